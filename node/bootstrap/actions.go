@@ -129,7 +129,11 @@ func retry(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
 	for {
-		if err := do(ctx); err == nil || !wait(ctx, pollInterval) {
+		err := do(ctx)
+		if err == nil {
+			return nil
+		}
+		if !wait(ctx, pollInterval) {
 			return err
 		}
 	}

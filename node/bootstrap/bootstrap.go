@@ -111,10 +111,15 @@ func (b *Bootstrap) AuthorizeJoin(
 ) (func(*access.Access) bool, error) {
 	who, err := b.passwords.Identify(a, authorization, fair.ClientAt(from))
 	isRoot := func(a *access.Access) bool { return slices.Contains(who.Roles(a), access.RootName) }
-	if errors.Is(err, auth.ErrWrong) || err == nil && !isRoot(a) {
-		err = replica.ErrForbidden
+	switch {
+	case errors.Is(err, auth.ErrWrong):
+		return isRoot, replica.ErrForbidden
+	case err != nil:
+		return isRoot, err
+	case !isRoot(a):
+		return isRoot, replica.ErrForbidden
 	}
-	return isRoot, err
+	return isRoot, nil
 }
 
 // Status returns this node's bootstrap state and the result of the last action.
@@ -138,7 +143,7 @@ func (b *Bootstrap) status() Status {
 	if s.State == "" {
 		s.State = Idle
 	}
-	if s.State != Idle && s.State != Failed || m == nil {
+	if s.State.Active() || m == nil {
 		return s
 	}
 	pending, _ := b.unfinished(m.Replica())
@@ -197,7 +202,9 @@ var ErrValidating = errors.New("another validation is in progress; try again")
 func (b *Bootstrap) Conflict() ConflictError { return b.conflict(b.Status().State) }
 
 func (b *Bootstrap) conflict(state State) ConflictError {
-	if action, _, _ := strings.Cut(b.manager.DataDir().Unfinished(), " "); action != "" && state == Failed {
+	unfinished := b.manager.DataDir().Unfinished()
+	action, _, _ := strings.Cut(unfinished, " ")
+	if action != "" && state == Failed {
 		return ConflictError("this node has not finished setting up its cluster; the only allowed action is " + action)
 	}
 	return ConflictError("this node's bootstrap state is " + state +

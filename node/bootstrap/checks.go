@@ -85,7 +85,9 @@ func (b *Bootstrap) checkJoin(ctx context.Context, r *Request) (through string, 
 	if err := info.checkUIDAndRack(r); err != nil {
 		return "", err
 	}
-	if here, there := b.SocketDir, info.SocketDir; here != "" && there != "" && here != there {
+	here, there := b.SocketDir, info.SocketDir
+	bothSet := here != "" && there != ""
+	if bothSet && here != there {
 		return "", NewProblem(SocketMismatch, map[string]any{"here": here, "cluster": there},
 			"--socket-dir is %s on this node but %s in the cluster; start this node with --socket-dir %s",
 			here, there, there)
@@ -113,19 +115,25 @@ func (info *clusterInfo) checkUIDAndRack(r *Request) error {
 			"node.identity.rack_id is required because the cluster is rack-aware; specify this node's rack (existing racks: %s)",
 			strings.Join(racks, ", "))
 	}
-	lost := slices.DeleteFunc(slices.Clone(info.Members), func(m memberInfo) bool { return !m.Failed || !m.Voter })
 	i := info.find(id.UID)
-	switch {
-	case i >= 0 && !info.Members[i].Failed:
+	if i < 0 {
+		lost := slices.DeleteFunc(slices.Clone(info.Members), func(m memberInfo) bool { return !m.Failed || !m.Voter })
+		if len(lost) > 0 {
+			return info.repairProblem(lost, id.RackID)
+		}
+		return nil
+	}
+	replaced := info.Members[i]
+	if !replaced.Failed {
 		return FieldProblem("node.identity.uid", "node %d (%s) is still running; only a failed node can be replaced",
-			id.UID, info.Members[i].Name)
-	case i >= 0 && info.RackAware && !id.OverrideRackID && !strings.EqualFold(info.Members[i].RackID, id.RackID):
+			id.UID, replaced.Name)
+	}
+	mustKeepRack := info.RackAware && !id.OverrideRackID
+	if mustKeepRack && !strings.EqualFold(replaced.RackID, id.RackID) {
 		return NewProblem(ConfigMismatch,
-			map[string]any{"setting": "rack_id", "here": id.RackID, "cluster": info.Members[i].RackID},
+			map[string]any{"setting": "rack_id", "here": id.RackID, "cluster": replaced.RackID},
 			"node %d was in rack %s, but this node is in rack %s; use a replacement in the same rack, or set override_rack_id",
-			id.UID, info.Members[i].RackID, id.RackID)
-	case i < 0 && len(lost) > 0:
-		return info.repairProblem(lost, id.RackID)
+			id.UID, replaced.RackID, id.RackID)
 	}
 	return nil
 }
@@ -140,7 +148,8 @@ func (info *clusterInfo) find(uid uint64) int {
 func (info *clusterInfo) racks() []string {
 	racks := []string{}
 	for _, m := range info.Members {
-		if m.RackID != "" && !slices.ContainsFunc(racks, func(r string) bool { return strings.EqualFold(r, m.RackID) }) {
+		listed := slices.ContainsFunc(racks, func(r string) bool { return strings.EqualFold(r, m.RackID) })
+		if m.RackID != "" && !listed {
 			racks = append(racks, m.RackID)
 		}
 	}

@@ -89,9 +89,9 @@ type failedQuery struct {
 func (b *Bootstrap) queryCluster(
 	ctx context.Context, r *Request,
 ) (info *clusterInfo, addr string, offset time.Duration, err error) {
-	times, pause := r.retries()
+	retries, pause := r.retries()
 	var tried []failedQuery
-	for i := 0; ; i++ {
+	for attempt := 0; ; attempt++ {
 		tried = nil
 		addrs, err := b.addresses(ctx, r)
 		if err != nil {
@@ -105,7 +105,7 @@ func (b *Bootstrap) queryCluster(
 			}
 			tried = append(tried, failedQuery{Address: addr, Reason: rootCause(err)})
 		}
-		if i >= times || !wait(ctx, pause) {
+		if attempt >= retries || !wait(ctx, pause) {
 			break
 		}
 	}
@@ -161,7 +161,9 @@ func (b *Bootstrap) query(
 	// interval.
 	there := time.Unix(0, info.UnixNano)
 	responded := b.now()
-	return info, min(max(0, sent.Sub(there)), responded.Sub(there)), nil
+	lowest, highest := sent.Sub(there), responded.Sub(there)
+	offset = min(max(0, lowest), highest)
+	return info, offset, nil
 }
 
 // addresses returns the peer addresses to query.

@@ -38,16 +38,25 @@ func readLicense(text string, key ed25519.PublicKey) (l license, err error) {
 			encoded.WriteString(strings.TrimSpace(line))
 		}
 	}
-	signed, err := base64.StdEncoding.DecodeString(encoded.String())
-	if err != nil || len(signed) < ed25519.SignatureSize ||
-		!ed25519.Verify(key, signed[ed25519.SignatureSize:], signed[:ed25519.SignatureSize]) {
+	payload, ok := verifyLicense(encoded.String(), key)
+	if !ok {
 		return l, licenseProblem(badSignature, "the signature does not match --license-public-key; request a new license")
 	}
-	decoder := json.NewDecoder(bytes.NewReader(signed[ed25519.SignatureSize:]))
+	decoder := json.NewDecoder(bytes.NewReader(payload))
 	if err := decoder.Decode(&l); err != nil {
 		return l, licenseProblem(badSignature, "invalid license format: %v; request a new license", err)
 	}
 	return l, nil
+}
+
+// verifyLicense returns the payload of a base64-encoded license, and reports whether key has signed it.
+func verifyLicense(encoded string, key ed25519.PublicKey) (payload []byte, ok bool) {
+	signed, err := base64.StdEncoding.DecodeString(encoded)
+	if err != nil || len(signed) < ed25519.SignatureSize {
+		return nil, false
+	}
+	signature, payload := signed[:ed25519.SignatureSize], signed[ed25519.SignatureSize:]
+	return payload, ed25519.Verify(key, payload, signature)
 }
 
 // checkLicense checks the request's license. No restrictions apply if there is no license or no key.
@@ -70,7 +79,9 @@ func (b *Bootstrap) checkLicense(r *Request) (l license, err error) {
 
 // checkNodeLimit enforces the node limit of the license with which the cluster was created.
 func (info *clusterInfo) checkNodeLimit(r *Request) error {
-	if info.MaxNodes > 0 && len(info.Members) >= info.MaxNodes && info.find(r.Node.Identity.UID) < 0 {
+	full := info.MaxNodes > 0 && len(info.Members) >= info.MaxNodes
+	replaces := info.find(r.Node.Identity.UID) >= 0
+	if full && !replaces {
 		return licenseProblem(tooManyNodes,
 			"node limit reached (%d in the cluster, %d allowed); replace a node by specifying its uid, or request a new license",
 			len(info.Members), info.MaxNodes)

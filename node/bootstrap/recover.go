@@ -36,7 +36,7 @@ func (s *recoverySource) close() error {
 // recoverCluster creates a single-node cluster from saved data. The old cluster's other nodes then join with their
 // UIDs. If an earlier attempt already created the cluster, only the remaining steps are run.
 func (b *Bootstrap) recoverCluster(ctx context.Context, r *Request) error {
-	path, isData, err := b.recoveryPath(r)
+	path, isData, err := b.recoveryPath(r) // err is checked below, because a recovery in progress takes precedence
 	if m := b.manager.Member(); m != nil {
 		if _, begun := b.unfinished(m.Replica()); begun != path {
 			return FieldProblem("recovery_filename",
@@ -135,11 +135,13 @@ func (b *Bootstrap) openRecoverySource(ctx context.Context, r *Request) (*recove
 	if err != nil {
 		return nil, err
 	}
-	if user := &r.Credentials; user.Username != "" && s.access.Enabled &&
-		!b.isAdministrator(s.access, user.Username, user.Password) {
-		return nil, errors.Join(NewProblem(AccessDenied, nil,
+	user := &r.Credentials
+	mustMatch := user.Username != "" && s.access.Enabled
+	if mustMatch && !b.isAdministrator(s.access, user.Username, user.Password) {
+		denied := NewProblem(AccessDenied, nil,
 			"%s: the credentials do not match any administrator in the backup; provide credentials that were valid at the time of the backup, or omit them",
-			s.path), s.close())
+			s.path)
+		return nil, errors.Join(denied, s.close())
 	}
 	return s, nil
 }

@@ -82,6 +82,9 @@ const (
 	maxClusterName = 64
 	maxRetries     = 100
 	maxRetrySecs   = 600
+
+	defaultRetries   = 3
+	defaultRetryTime = 2 * time.Second
 )
 
 var rackID = regexp.MustCompile(`^[A-Za-z]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?$`)
@@ -147,8 +150,8 @@ func (r *Request) rackAware() bool { return r.Cluster.RackAware || r.Policy.Rack
 
 // retries returns the number of retries for an unresponsive node and the delay between them.
 func (r *Request) retries() (int, time.Duration) {
-	times := 3
-	pause := 2 * time.Second
+	times := defaultRetries
+	pause := defaultRetryTime
 	if r.MaxRetries != nil {
 		times = int(*r.MaxRetries)
 	}

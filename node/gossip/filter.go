@@ -95,14 +95,21 @@ func newFilter(keys [][]byte) (*filter, error) {
 // bounds check.
 func (f *filter) decrypt(message, header []byte) (plain []byte, ok bool) {
 	for _, key := range f.keys {
-		if end := 1 + key.NonceSize(); len(message) >= end {
-			if plain, err := key.Open(nil, message[1:end], message[end:], header); err == nil {
-				if message[0] != 1 {
-					plain = nil
-				}
-				return plain, true
-			}
+		nonceEnd := 1 + key.NonceSize()
+		if len(message) < nonceEnd {
+			continue
 		}
+		version := message[0]
+		nonce := message[1:nonceEnd]
+		ciphertext := message[nonceEnd:]
+		plain, err := key.Open(nil, nonce, ciphertext, header)
+		if err != nil {
+			continue
+		}
+		if version != 1 {
+			return nil, true
+		}
+		return plain, true
 	}
 	return nil, false
 }
@@ -114,18 +121,21 @@ func (f *filter) allowsPacket(packet []byte, allowPlain bool) bool {
 	} else if !allowPlain {
 		return false
 	}
-	if len(packet) > 5 && packet[0] == msgCRC {
-		packet = packet[5:]
+	const crcHeaderBytes = 5 // message type and checksum
+	if len(packet) > crcHeaderBytes && packet[0] == msgCRC {
+		packet = packet[crcHeaderBytes:]
 	}
 	if len(packet) < 2 || packet[0] != msgCompound {
 		return isSimple(packet)
 	}
+	// A compound message holds the number of parts, a 16-bit length for each part, and then the parts.
 	count := int(packet[1])
 	lengths := packet[2:]
 	if len(lengths) < 2*count {
 		return false
 	}
-	for i, parts := 0, lengths[2*count:]; i < count; i++ {
+	parts := lengths[2*count:]
+	for i := range count {
 		n := int(binary.BigEndian.Uint16(lengths[2*i:]))
 		if n > len(parts) || !isSimple(parts[:n]) {
 			return false
@@ -137,10 +147,14 @@ func (f *filter) allowsPacket(packet []byte, allowPlain bool) bool {
 
 // isSimple reports whether a message is well-formed and contains no nested messages.
 func isSimple(message []byte) bool {
-	if len(message) == 0 || message[0] > msgDead && message[0] != msgNack {
+	if len(message) == 0 {
 		return false
 	}
-	_, ok := checkStruct(msgp.NewReaderSize(bytes.NewReader(message[1:]), maxTextBytes))
+	if kind := message[0]; kind > msgDead && kind != msgNack {
+		return false
+	}
+	body := bytes.NewReader(message[1:])
+	_, ok := checkStruct(msgp.NewReaderSize(body, maxTextBytes))
 	return ok
 }
 
@@ -157,11 +171,14 @@ func checkStruct(r *msgp.Reader) (nodes uint64, ok bool) {
 			return 0, false
 		}
 		name, err := r.R.Next(int(size))
-		limit, known := fieldLimits[string(name)]
-		isNodes := string(name) == "Nodes" // the next read overwrites name
-		if err != nil || !known {
+		if err != nil {
 			return 0, false
 		}
+		limit, known := fieldLimits[string(name)]
+		if !known {
+			return 0, false
+		}
+		isNodes := string(name) == "Nodes" // the next read overwrites name
 		n, err := checkValue(r, limit)
 		if err != nil || n > limit {
 			return 0, false
@@ -176,14 +193,16 @@ func checkStruct(r *msgp.Reader) (nodes uint64, ok bool) {
 // checkValue reads a scalar or a string of limited length, and returns its value if it is a number.
 func checkValue(r *msgp.Reader, limit uint64) (uint64, error) {
 	kind, err := r.NextType()
+	if err != nil {
+		return 0, errRejected
+	}
 	var size uint32
-	switch {
-	case err != nil:
-	case kind == msgp.IntType || kind == msgp.UintType:
+	switch kind {
+	case msgp.IntType, msgp.UintType:
 		return r.ReadUint64()
-	case kind == msgp.NilType || kind == msgp.BoolType:
+	case msgp.NilType, msgp.BoolType:
 		return 0, r.Skip()
-	case kind == msgp.BinType:
+	case msgp.BinType:
 		size, err = r.ReadBytesHeader()
 	default:
 		size, err = r.ReadStringHeader() // fails for extensions, arrays and maps
@@ -237,7 +256,8 @@ func (f *filter) checkStream(r io.Reader) error {
 			return err
 		}
 		var message bytes.Buffer
-		if _, err := io.CopyN(&message, r, int64(binary.BigEndian.Uint32(head[1:]))); err != nil {
+		size := binary.BigEndian.Uint32(head[1:])
+		if _, err := io.CopyN(&message, r, int64(size)); err != nil {
 			return err
 		}
 		plain, ok := f.decrypt(message.Bytes(), head)
@@ -250,7 +270,9 @@ func (f *filter) checkStream(r io.Reader) error {
 		kind = plain[0]
 		r = bytes.NewReader(plain[1:])
 	}
-	if kind != msgPing && kind != msgAck && kind != msgError && kind != msgPushPull {
+	switch kind {
+	case msgPing, msgAck, msgError, msgPushPull: // the only types that are sent on streams
+	default:
 		return errRejected
 	}
 	structs := msgp.NewReader(r)

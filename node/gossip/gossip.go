@@ -43,6 +43,12 @@ type Options struct {
 	RequireTLS bool
 }
 
+// sendsOverTLS reports whether packets are sent over peer connections instead of UDP.
+func (o Options) sendsOverTLS() bool {
+	encrypts := len(o.Keys) > 0 && len(o.Keys[0]) > 0
+	return o.RequireTLS && !encrypts
+}
+
 // Start starts gossiping on behalf of the node cfg.Self.
 func Start(cfg cluster.GossipConfig, o Options) (*Gossip, error) {
 	n := newNodeTable(cfg)
@@ -63,8 +69,7 @@ func Start(cfg cluster.GossipConfig, o Options) (*Gossip, error) {
 	mc.ProtocolVersion = protocolVersion
 	mc.TCPTimeout = joinTimeout
 	mc.EnableCompression = false // see filter.go
-	noUDP := o.RequireTLS && (len(o.Keys) == 0 || len(o.Keys[0]) == 0)
-	mc.Logger = log.New(&logFilter{out: cfg.Delegate, noUDP: noUDP}, "", 0)
+	mc.Logger = log.New(&logFilter{out: cfg.Delegate, noUDP: o.sendsOverTLS()}, "", 0)
 	var list *memberlist.Memberlist
 	if err = useKeys(mc, o.Keys); err == nil {
 		list, err = memberlist.Create(mc)

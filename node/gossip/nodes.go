@@ -101,7 +101,7 @@ func (n *nodeTable) set(peerAddr string, change func(*cluster.Node)) {
 		}
 		change(&node)
 		n.known[peerAddr] = node
-		key = (clusterKey{id: node.Cluster, lineage: node.Lineage})
+		key = clusterKey{id: node.Cluster, lineage: node.Lineage}
 		if node.Status == cluster.Alive && node.Cluster != 0 {
 			if n.alive[key] == nil {
 				n.alive[key] = map[string]bool{}
@@ -154,8 +154,11 @@ func (n *nodeTable) NotifyMerge(peers []*memberlist.Node) error {
 // for example at the address of a former member.
 func (n *nodeTable) NotifyAlive(m *memberlist.Node) error {
 	node, err := decode(m)
-	if err != nil || m.Name == n.self().PeerAddr {
+	if err != nil {
 		return err
+	}
+	if m.Name == n.self().PeerAddr {
+		return nil
 	}
 	if err := n.check(m.Name, node); err != nil {
 		return err
@@ -275,20 +278,14 @@ func decode(from *memberlist.Node) (cluster.Node, error) {
 	if m.Leaving {
 		node.Status = cluster.Leaving
 	}
-	for _, id := range []struct {
-		text string
-		to   *uint64
-	}{{text: m.Member, to: &node.Member}, {text: m.Cluster, to: &node.Cluster}} {
-		if id.text == "" {
-			continue
-		}
-		var err error
-		if *id.to, err = strconv.ParseUint(id.text, 16, 64); err != nil {
-			return node, fmt.Errorf("node %.64q has an invalid ID", from.Name)
-		}
+	var err error
+	if node.Member, err = parseID(m.Member); err != nil {
+		return node, fmt.Errorf("node %.64q has an invalid ID", from.Name)
+	}
+	if node.Cluster, err = parseID(m.Cluster); err != nil {
+		return node, fmt.Errorf("node %.64q has an invalid ID", from.Name)
 	}
 	if m.Lineage != "" {
-		var err error
 		if node.Lineage, err = kernel.ParseLineage(m.Lineage); err != nil {
 			return node, fmt.Errorf("node %.64q has an invalid cluster lineage", from.Name)
 		}
@@ -300,10 +297,24 @@ func decode(from *memberlist.Node) (cluster.Node, error) {
 		return node, fmt.Errorf("node %.64q has no IP address", from.Name)
 	}
 	// A single node with an incompatible version range would make every memberlist state exchange fail.
-	if from.PCur != protocolVersion || from.PMin > from.PCur || from.PMax < from.PCur || from.DMin != 0 || from.DCur != 0 {
+	if !hasCompatibleVersions(from) {
 		return node, fmt.Errorf("node %.64q uses an incompatible gossip protocol version", from.Name)
 	}
 	return node, nil
+}
+
+func hasCompatibleVersions(n *memberlist.Node) bool {
+	inRange := n.PMin <= n.PCur && n.PCur <= n.PMax
+	noDelegateVersion := n.DMin == 0 && n.DCur == 0
+	return n.PCur == protocolVersion && inRange && noDelegateVersion
+}
+
+// parseID is the inverse of formatID.
+func parseID(text string) (uint64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	return strconv.ParseUint(text, 16, 64)
 }
 
 func formatID(id uint64) string {

@@ -30,18 +30,13 @@ func (c *nameCache) resolve(name string, use func(addr string)) {
 		if c.known == nil || len(c.known) >= maxNodes {
 			c.known = map[string]resolvedName{}
 		}
-		c.known[name] = resolvedName{addr: last.addr, due: now.Add(nameTTL)}
+		due := now.Add(nameTTL)
+		c.known[name] = resolvedName{addr: last.addr, due: due}
 		c.lookups++
 		go func() {
-			to, err := net.ResolveUDPAddr("udp", name)
-			c.mu.Lock()
-			c.lookups--
-			if err == nil {
-				c.known[name] = resolvedName{addr: to.String(), due: now.Add(nameTTL)}
-			}
-			c.mu.Unlock()
-			if err == nil && last.addr == "" {
-				use(to.String())
+			addr, ok := c.lookup(name, due)
+			if ok && last.addr == "" {
+				use(addr)
 			}
 		}()
 	}
@@ -49,4 +44,18 @@ func (c *nameCache) resolve(name string, use func(addr string)) {
 	if last.addr != "" {
 		use(last.addr)
 	}
+}
+
+// lookup performs a lookup that resolve has counted, and caches a successful result until due.
+func (c *nameCache) lookup(name string, due time.Time) (addr string, ok bool) {
+	resolved, err := net.ResolveUDPAddr("udp", name)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lookups--
+	if err != nil {
+		return "", false
+	}
+	addr = resolved.String()
+	c.known[name] = resolvedName{addr: addr, due: due}
+	return addr, true
 }

@@ -55,18 +55,14 @@ func newTransport(cfg cluster.GossipConfig, o Options) (*packetTransport, error)
 		streams: make(chan net.Conn),
 		stop:    make(chan struct{}),
 	}
-	if o.RequireTLS && (len(o.Keys) == 0 || len(o.Keys[0]) == 0) {
+	if o.sendsOverTLS() {
 		t.sending = make(chan struct{}, maxStreams)
 	}
 	if o.RequireTLS && len(f.keys) == 0 {
 		o.Listen = nil
 	}
-	for _, text := range o.Listen {
-		addr, err := net.ResolveUDPAddr("udp", text)
-		var udp *net.UDPConn
-		if err == nil {
-			udp, err = net.ListenUDP("udp", addr)
-		}
+	for _, addr := range o.Listen {
+		udp, err := listenUDP(addr)
 		if err != nil {
 			err = fmt.Errorf(
 				"gossip: %w; the peer port must also be available for UDP; free the port or change --listen-peer-urls",
@@ -78,6 +74,14 @@ func newTransport(cfg cluster.GossipConfig, o Options) (*packetTransport, error)
 	}
 	t.wg.Go(t.acceptStreams)
 	return t, nil
+}
+
+func listenUDP(addr string) (*net.UDPConn, error) {
+	resolved, err := net.ResolveUDPAddr("udp", addr)
+	if err != nil {
+		return nil, err
+	}
+	return net.ListenUDP("udp", resolved)
 }
 
 func (t *packetTransport) readPackets(udp *net.UDPConn, allowPlain bool) {
@@ -161,7 +165,8 @@ func (t *packetTransport) readStream(s *filteredStream) (passed bool) {
 	}
 	if first[0] == packetStream {
 		if packet, err := io.ReadAll(io.LimitReader(s.unread, maxPacketBytes)); err == nil {
-			t.deliver(packet[1:], s.RemoteAddr(), true)
+			const allowPlain = true // the peer port has already applied its TLS requirement
+			t.deliver(packet[1:], s.RemoteAddr(), allowPlain)
 		}
 		return false
 	}

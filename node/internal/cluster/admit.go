@@ -20,14 +20,16 @@ import (
 // checks the initial configuration instead.
 func (m *Member) expects(id uint64, addr string) bool {
 	table, _, _ := m.replica.Cluster()
-	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id && hasPeerURL(&k, "http://"+addr) }) ||
-		len(table) == 0 && slices.Contains(m.replica.Servers(), members.Peer{ID: id, Addr: addr})
+	if len(table) == 0 {
+		return slices.Contains(m.replica.Servers(), members.Peer{ID: id, Addr: addr})
+	}
+	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id && hasPeerURL(&k, "http://"+addr) })
 }
 
 // admit adds an idle server on behalf of a caller, and returns the member ID that the server must use. If
 // "member add" has already created a member at that address, its ID is used and no permission is needed. Otherwise
 // admit returns replica.ErrForbidden if authentication is enabled and the caller is not root.
-func (m *Member) admit(ctx context.Context, caller replica.Caller, p *querier, addr string, id uint64) (uint64, error) {
+func (m *Member) admit(ctx context.Context, caller replica.Caller, q *querier, addr string, id uint64) (uint64, error) {
 	table, _, _ := m.replica.Cluster()
 	url := m.cfg.defaultPeerURL(addr)
 	// An initial member can vote before it has published its client URLs, so its ID is never given to another server.
@@ -40,21 +42,11 @@ func (m *Member) admit(ctx context.Context, caller replica.Caller, p *querier, a
 	case added < 0 && !caller.Permitted(m.replica.Access()):
 		return 0, replica.ErrForbidden
 	}
-	n, err := p.statusOf(ctx, addr)
-	switch {
-	case err != nil:
-		return 0, fmt.Errorf(
-			"member %s cannot reach the joining server: %w; check that server's --initial-advertise-peer-urls",
-			m.cfg.Name, err)
-	case n.Member == id && n.Starting:
-		return 0, fmt.Errorf("%s is already joining a cluster", n.label())
-	case n.Member != id || n.PeerAddr != addr || !n.idle():
-		return 0, fmt.Errorf("a different node, %s, responded at this address; set a unique --initial-advertise-peer-urls on each server",
-			n.label())
-	case n.Waits:
-		return 0, fmt.Errorf("the last bootstrap request to %s failed; retry it, or run 'holdfast join' on that node",
-			n.label())
-	case added >= 0 && n.Replaces == 0:
+	server, err := q.statusOfJoiner(ctx, addr, id)
+	if err != nil {
+		return 0, err
+	}
+	if added >= 0 && server.Replaces == 0 {
 		return table[added].ID, nil
 	}
 	if m.hasMember(id) || m.replica.MemberRemoved(id) {
@@ -62,43 +54,79 @@ func (m *Member) admit(ctx context.Context, caller replica.Caller, p *querier, a
 		id = NewMemberID()
 	}
 	// A learner must not become a voter by leaving or by losing its data.
-	learner := n.WasLearner || slices.ContainsFunc(table, func(k kernel.Member) bool {
-		return k.Learner && (hasPeerURL(&k, url) || k.UID == n.Replaces || k.ID == n.Former)
+	replacesLearner := slices.ContainsFunc(table, func(k kernel.Member) bool {
+		superseded := hasPeerURL(&k, url) || k.UID == server.Replaces || k.ID == server.Former
+		return k.Learner && superseded
 	})
-	if err = m.removeReplaced(ctx, caller, table, n); err == nil {
-		err = m.changeMembers(ctx, caller, &kernel.AddMember{
-			Member: kernel.Member{ID: id, UID: n.Replaces, PeerURLs: []string{url}, Learner: learner},
-		})
+	member := kernel.Member{
+		ID:       id,
+		UID:      server.Replaces,
+		PeerURLs: []string{url},
+		Learner:  server.WasLearner || replacesLearner,
 	}
+	err = m.removeReplaced(ctx, caller, table, server)
 	if err == nil {
-		m.logf("added peer %s (%s, member %016x), starting replication", addr, n.Name, id)
-	} else if !m.hasMember(id) { // otherwise a concurrent request added the server
+		err = m.changeMembers(ctx, caller, &kernel.AddMember{Member: member})
+	}
+	if err != nil {
+		if m.hasMember(id) {
+			return id, nil // a concurrent request added the server
+		}
 		return 0, err
 	}
+	m.logf("added peer %s (%s, member %016x), starting replication", addr, server.Name, id)
 	return id, nil
+}
+
+// statusOfJoiner returns the status of the server at addr. It fails unless that server is idle, has the given ID and is
+// ready to be added.
+func (q *querier) statusOfJoiner(ctx context.Context, addr string, id uint64) (*status, error) {
+	server, err := q.statusOf(ctx, addr)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf(
+			"member %s cannot reach the joining server: %w; check that server's --initial-advertise-peer-urls",
+			q.cfg.Name, err)
+	case server.Member == id && server.Starting:
+		return nil, fmt.Errorf("%s is already joining a cluster", server.label())
+	case server.Member != id || server.PeerAddr != addr || !server.idle():
+		return nil, fmt.Errorf("a different node, %s, responded at this address; set a unique --initial-advertise-peer-urls on each server",
+			server.label())
+	case server.Waits:
+		return nil, fmt.Errorf("the last bootstrap request to %s failed; retry it, or run 'holdfast join' on that node",
+			server.label())
+	}
+	return server, nil
 }
 
 // removeReplaced removes the members that an idle server supersedes: the member that it explicitly replaces, any member
 // at its address, and its own unused entry at an earlier address.
-func (m *Member) removeReplaced(ctx context.Context, caller replica.Caller, table []kernel.Member, n *status) error {
+func (m *Member) removeReplaced(ctx context.Context, caller replica.Caller, table []kernel.Member, server *status) error {
 	for _, k := range table {
-		unused := len(k.ClientURLs) == 0 && (k.ID == n.Member || k.ID == n.Former)
-		if !unused && !hasPeerURL(&k, "http://"+n.PeerAddr) {
-			if n.Replaces == 0 || k.UID != n.Replaces {
-				continue
-			}
-			if slices.ContainsFunc(m.replica.Health().Report().Members, func(h health.Member) bool {
-				return h.ID == k.ID && h.State != health.MemberFailed
-			}) {
-				return fmt.Errorf("member %016x with uid %d is still running; only a failed member can be replaced",
-					k.ID, k.UID)
-			}
+		ownEntry := k.ID == server.Member || k.ID == server.Former
+		unused := ownEntry && len(k.ClientURLs) == 0
+		obsolete := unused || hasPeerURL(&k, "http://"+server.PeerAddr)
+		replaced := server.Replaces != 0 && k.UID == server.Replaces
+		if !obsolete && !replaced {
+			continue
+		}
+		if !obsolete && m.isRunning(k.ID) {
+			return fmt.Errorf("member %016x with uid %d is still running; only a failed member can be replaced",
+				k.ID, k.UID)
 		}
 		if err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: k.ID}); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// isRunning reports whether the health report lists a member in any state other than failed.
+func (m *Member) isRunning(id uint64) bool {
+	report := m.replica.Health().Report()
+	return slices.ContainsFunc(report.Members, func(h health.Member) bool {
+		return h.ID == id && h.State != health.MemberFailed
+	})
 }
 
 // JoinHandler provides the parts of a join that belong to higher layers.

@@ -23,7 +23,8 @@ func NewMemberID() uint64 { return formation.NewMemberID() }
 func (mgr *Manager) mayBootstrap(ctx context.Context) (bool, error) {
 	for ctx.Err() == nil {
 		r := mgr.querier.query(ctx, mgr.cfg.joinList())
-		if peer, err := r.namedCluster(); peer != nil || err != nil {
+		peer, err := r.namedCluster()
+		if peer != nil || err != nil { // an error means that they belong to several clusters
 			mgr.warnf("settings: --bootstrap is ignored because the join addresses belong to an existing cluster; remove the flag")
 			return false, nil
 		}

@@ -61,7 +61,8 @@ func (mgr *Manager) Enter(ctx context.Context, e Entry) (*Member, error) {
 	err = mgr.Join(ctx, replica.Unprivileged(), e.Through, e.Credential)
 	if err == nil || errors.Is(err, errNotAdded) { // the reconciler keeps retrying
 		var m *Member
-		if m, err = mgr.awaitJoin(ctx, e.Timeout); err == nil {
+		m, err = mgr.awaitJoin(ctx, e.Timeout)
+		if err == nil {
 			return m, nil
 		}
 	}
@@ -134,7 +135,8 @@ func (mgr *Manager) awaitJoin(ctx context.Context, limit time.Duration) (*Member
 // OpenRecovery is like [OpenRecovery] for another member's data directory on this host, but also accepts a
 // single-member cluster.
 func (mgr *Manager) OpenRecovery(ctx context.Context, dir string) (*Recovery, error) {
-	return openRecovery(ctx, dir, mgr.cfg.Network, io.Discard, true)
+	const acceptAlone = true
+	return openRecovery(ctx, dir, mgr.cfg.Network, io.Discard, acceptAlone)
 }
 
 // claim reserves the single send on Manager.admitted by setting Manager.claimed. It returns false if another caller

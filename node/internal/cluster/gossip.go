@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -125,10 +124,7 @@ type Node struct {
 // Validate returns an error if a node received from the network contains strings that are unsafe to log or display.
 func (n *Node) Validate() error {
 	for _, text := range []string{n.Name, n.PeerAddr, n.Build, n.Datacenter} {
-		if len(text) > maxNodeTextBytes ||
-			strings.ContainsFunc(text, func(r rune) bool {
-				return unicode.IsSpace(r) || r == utf8.RuneError || !unicode.IsGraphic(r)
-			}) {
+		if len(text) > maxNodeTextBytes || strings.ContainsFunc(text, isUnsafeRune) {
 			return fmt.Errorf("node %.64q: %.64q is too long, or contains spaces or control characters", n.PeerAddr, text)
 		}
 	}
@@ -136,6 +132,10 @@ func (n *Node) Validate() error {
 		return fmt.Errorf("node %.64q: %w", n.PeerAddr, err)
 	}
 	return nil
+}
+
+func isUnsafeRune(r rune) bool {
+	return unicode.IsSpace(r) || r == utf8.RuneError || !unicode.IsGraphic(r)
 }
 
 // maxNodeTextBytes limits the length of each string field in a Node.
@@ -166,7 +166,10 @@ func checkMerge(ours, theirs []Node) error {
 // lineage.
 func sameCluster(a, b *Node) bool {
 	var none kernel.Lineage
-	return a.Cluster == b.Cluster && (a.Lineage == b.Lineage || a.Lineage == none || b.Lineage == none)
+	if a.Cluster != b.Cluster {
+		return false
+	}
+	return a.Lineage == b.Lineage || a.Lineage == none || b.Lineage == none
 }
 
 // formatCluster formats n's cluster ID. It adds the lineage if other has the same ID, as happens after a recovery.
@@ -181,8 +184,10 @@ func (n *Node) label() string { return fmt.Sprintf("%s at %s", n.Name, n.PeerAdd
 
 // findIn returns the entry in list with n's member ID and address, or nil.
 func (n *Node) findIn(list []Node) *Node {
-	if i := slices.IndexFunc(list, func(o Node) bool { return o.Member == n.Member && o.PeerAddr == n.PeerAddr }); i >= 0 {
-		return &list[i]
+	for i := range list {
+		if list[i].Member == n.Member && list[i].PeerAddr == n.PeerAddr {
+			return &list[i]
+		}
 	}
 	return nil
 }
@@ -219,13 +224,13 @@ func (mgr *Manager) startGossip() error {
 
 // publish gossips this node's metadata if it has changed.
 func (mgr *Manager) publish() {
-	now := mgr.describe()
+	current := mgr.describe()
 	mgr.mu.Lock()
-	same := sameNode(&now, &mgr.self)
-	mgr.self = now
+	changed := !sameNode(&current, &mgr.self)
+	mgr.self = current
 	mgr.mu.Unlock()
-	if !same && mgr.gossip != nil {
-		mgr.gossip.Update(now)
+	if changed && mgr.gossip != nil {
+		mgr.gossip.Update(current)
 	}
 }
 
@@ -240,7 +245,11 @@ func (mgr *Manager) checkGossip(ours, theirs []Node) error {
 		if err := mgr.querier.checkDatacenter(&n); err != nil {
 			return err
 		}
-		if n.Cluster != 0 && self.idle() && !mgr.claimed.Load() && !mgr.querier.contacts.reported(n.Cluster) {
+		if n.Cluster == 0 || !self.idle() {
+			continue
+		}
+		expected := mgr.claimed.Load() || mgr.querier.contacts.reported(n.Cluster)
+		if !expected {
 			return ErrNotJoined
 		}
 	}

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,16 +38,22 @@ func (mgr *Manager) requestAdmission(ctx context.Context, through string, creden
 		entries = mgr.cfg.joinList()
 		credential = mgr.cfg.JoinCredential
 	}
-	// Through may come from an unauthenticated caller.
-	r, err := mgr.findMembers(ctx, entries, through != "" && mgr.AwaitsConsent())
-	if err != nil || ctx.Err() != nil {
-		return cmp.Or(err, ctx.Err())
+	// The address may come from an unauthenticated caller.
+	trustEntries := through == "" || !mgr.AwaitsConsent()
+	r, err := mgr.findMembers(ctx, entries, trustEntries)
+	if err != nil {
+		return err
 	}
-	if r.reports(mgr.bootstrapper.Acceptor().ClusterID()) && mgr.startAsInitialMember() {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	acceptedCluster := mgr.bootstrapper.Acceptor().ClusterID()
+	if r.reports(acceptedCluster) && mgr.startAsInitialMember() {
 		// The cluster exists, so its configuration was chosen.
 		return nil
 	}
-	member := r.chooseMember(credential.Authorization != "")
+	hasCredential := credential.Authorization != ""
+	member := r.chooseMember(hasCredential)
 	if member == nil {
 		if through == "" {
 			mgr.expectServers(r, mgr.gossip.Nodes())
@@ -61,65 +66,101 @@ func (mgr *Manager) requestAdmission(ctx context.Context, through string, creden
 		credential = Credential{}
 	}
 	id := datadir.Identity{Cluster: member.Cluster, Lineage: member.Lineage, JoinAddr: mgr.cfg.peerAddr()}
-	id.Member, err = callWithCredential(ctx, admitMethod, mgr.cfg.anonymousClient(), member.dialed,
-		joinRequest{Member: mgr.memberID(), PeerAddr: mgr.cfg.peerAddr()}, credential)
+	request := joinRequest{Member: mgr.memberID(), PeerAddr: mgr.cfg.peerAddr()}
+	id.Member, err = callWithCredential(ctx, admitMethod, mgr.cfg.anonymousClient(), member.dialed, request, credential)
 	switch {
 	case errors.Is(err, ErrNoConsent):
 		return withConsentAdvice(err, mgr.cfg.peerAddr())
-	case err == nil && id.Member == 0:
+	case err != nil:
+		return err
+	case id.Member == 0:
 		return fmt.Errorf("%s returned no member ID", member.dialed)
-	case err == nil && mgr.claim():
+	}
+	if mgr.claim() {
 		mgr.admitted <- id // Wait receives id in another goroutine and calls becomeMember
 	}
-	return err
+	return nil
 }
 
 // findMembers queries the join addresses in entries, the contacts, and the servers that they or gossip suggest. The
-// result omits clusters that this idle server is not allowed to join. If unverified is set, being listed in entries
-// does not make a node trusted.
-func (mgr *Manager) findMembers(ctx context.Context, entries []string, unverified bool) (*queryResult, error) {
-	own := mgr.bootstrapper.Acceptor()
-	for _, v := range own.Voters {
+// result omits clusters that this idle server is not allowed to join. Being listed in entries makes a node trusted only
+// if trustEntries is set.
+func (mgr *Manager) findMembers(ctx context.Context, entries []string, trustEntries bool) (*queryResult, error) {
+	acceptor := mgr.bootstrapper.Acceptor()
+	for _, v := range acceptor.Voters {
 		mgr.querier.contacts.add(v.Addr, 0)
 	}
 	contacts := mgr.querier.contacts.addrs()
-	var former []string
+	var formerPeers []string
 	if mgr.JoinsAtStart() { // without a join list, a server that has left waits for an operator
-		former = mgr.formerPeers
+		formerPeers = mgr.formerPeers
 	}
-	r := mgr.querier.query(ctx, entries, slices.Concat(contacts, former, mgr.querier.sampleServers(mgr.gossip.Nodes()))...)
-	named, err := r.namedCluster()
+	gossiped := mgr.querier.sampleServers(mgr.gossip.Nodes())
+	result := mgr.querier.query(ctx, entries, slices.Concat(contacts, formerPeers, gossiped)...)
+	target, err := result.namedCluster()
 	if err != nil {
 		return nil, err
 	}
-	trusted := func(s *status) bool {
-		return s.Found == own.ClusterID() ||
-			former != nil && s.Lineage == mgr.formerLineage && s.Lineage != kernel.Lineage{} ||
-			!unverified && slices.Contains(r.named, s.dialed)
+	filter := clusterFilter{accepted: acceptor.ClusterID()}
+	if formerPeers != nil {
+		filter.formerLineage = mgr.formerLineage
 	}
+	if trustEntries {
+		filter.trustedAddrs = result.named
+		if target != nil {
+			filter.target = target.Found
+		}
+	}
+
+	// A node that has found a cluster without being a member knows where the members are.
 	var hints []string
-	for addr, s := range r.found {
-		if s.Found == 0 || named != nil && s.Found != named.Found && !unverified {
+	for addr, s := range result.found {
+		if s.Found == 0 || filter.excludes(s) {
 			continue
 		}
-		if trusted(s) || slices.Contains(contacts, addr) && mgr.mayJoin(s.Found, s.FoundLineage) {
-			mgr.querier.contacts.add(addr, s.Found)
-			if s.Cluster == 0 {
-				hints = append(hints, mgr.querier.sampleServers(s.Members)...)
-			}
+		joinableContact := slices.Contains(contacts, addr) && mgr.mayJoin(s.Found, s.FoundLineage)
+		if !filter.trusts(s) && !joinableContact {
+			continue
+		}
+		mgr.querier.contacts.add(addr, s.Found)
+		if s.Cluster == 0 {
+			hints = append(hints, mgr.querier.sampleServers(s.Members)...)
 		}
 	}
-	maps.Copy(r.found, mgr.querier.survey(ctx, slices.DeleteFunc(hints, func(addr string) bool {
-		return r.found[addr] != nil || r.failed[addr] != nil
-	})))
-	maps.DeleteFunc(r.found, func(_ string, s *status) bool {
-		if s.Found != 0 && named != nil && s.Found != named.Found && !unverified {
+	hints = slices.DeleteFunc(hints, result.queried)
+	hinted := mgr.querier.survey(ctx, hints)
+	maps.Copy(result.found, hinted)
+
+	maps.DeleteFunc(result.found, func(_ string, s *status) bool {
+		if filter.excludes(s) {
 			return true
 		}
-		return s.Cluster != 0 && !trusted(s) &&
-			!(mgr.querier.contacts.reported(s.Cluster) && mgr.mayJoin(s.Cluster, s.Lineage))
+		if s.Cluster == 0 || filter.trusts(s) {
+			return false
+		}
+		joinable := mgr.querier.contacts.reported(s.Cluster) && mgr.mayJoin(s.Cluster, s.Lineage)
+		return !joinable
 	})
-	return r, nil
+	return result, nil
+}
+
+// clusterFilter holds what an idle server knows about the cluster that it should join.
+type clusterFilter struct {
+	accepted      uint64         // ID of the cluster whose initial configuration this server has accepted, or 0
+	formerLineage kernel.Lineage // lineage of the cluster that this server should rejoin, or zero
+	trustedAddrs  []string       // join addresses that an operator specified
+	target        uint64         // ID of the cluster at those addresses, or 0
+}
+
+// trusts reports whether the cluster that a node reports may be joined without further checks.
+func (f *clusterFilter) trusts(s *status) bool {
+	inFormerCluster := f.formerLineage != (kernel.Lineage{}) && s.Lineage == f.formerLineage
+	return s.Found == f.accepted || inFormerCluster || slices.Contains(f.trustedAddrs, s.dialed)
+}
+
+// excludes reports whether a node reports a cluster other than the one at the join addresses.
+func (f *clusterFilter) excludes(s *status) bool {
+	return f.target != 0 && s.Found != 0 && s.Found != f.target
 }
 
 // withConsentAdvice extends ErrNoConsent with instructions for admitting the server at addr.
@@ -201,8 +242,10 @@ func (mgr *Manager) AwaitsConsent() bool { return mgr.isNewJoiner() && mgr.Clust
 // mayJoin reports whether this idle server may join a cluster that its own operator did not specify. This prevents
 // anyone who bootstraps an unprotected server from capturing nodes intended for another cluster.
 func (mgr *Manager) mayJoin(cluster uint64, lineage kernel.Lineage) bool {
-	switch found := mgr.tracker.view.Load().cluster; {
-	case mgr.cfg.Mode == Server && (mgr.formerAccess == nil || mgr.formerAccess.Enabled):
+	found := mgr.tracker.view.Load().cluster
+	protected := mgr.formerAccess == nil || mgr.formerAccess.Enabled
+	switch {
+	case mgr.cfg.Mode == Server && protected:
 		return lineage == mgr.formerLineage
 	case !mgr.JoinsAtStart():
 		return true
@@ -225,10 +268,10 @@ func (mgr *Manager) loadFormerAccess(dirs []string) error {
 		}
 		mgr.formerLineage = id.Lineage
 		m, err := replica.OpenStopped(datadir.RaftPath(dir), io.Discard)
-		if err == nil {
-			err = m.Close()
-		}
 		if err != nil {
+			return err
+		}
+		if err := m.Close(); err != nil { // its state remains readable
 			return err
 		}
 		mgr.formerPeers = nil
@@ -249,27 +292,24 @@ func (mgr *Manager) loadFormerAccess(dirs []string) error {
 func (mgr *Manager) openIdleServer(ctx context.Context, id datadir.Identity, hasLog bool) error {
 	mgr.bootstrapper.Reset()
 	oldData, err := datadir.FormerDirs(mgr.cfg.DataDir)
-	if err == nil && !hasLog {
-		err = mgr.bootstrapper.Load()
-	}
 	if err != nil {
 		return err
+	}
+	if !hasLog {
+		if err := mgr.bootstrapper.Load(); err != nil {
+			return err
+		}
 	}
 	mgr.hasData = hasLog || len(oldData) > 0
 	mgr.wasLearner = id.LeftAsLearner
 	if mgr.cfg.Bootstrap && !mgr.hasData {
-		if mgr.cfg.Bootstrap, err = mgr.mayBootstrap(ctx); err != nil {
-			return err
-		}
-	}
-	if mgr.cfg.Bootstrap && !mgr.hasData {
-		mgr.logf("bootstrap: creating a single-member cluster; 3 or 5 servers are recommended, because a single server cannot survive a disk failure")
-		first, err := mgr.singleMemberIdentity()
+		mgr.cfg.Bootstrap, err = mgr.mayBootstrap(ctx)
 		if err != nil {
 			return err
 		}
-		mgr.member, err = startMember(ctx, mgr.cfg, mgr.dir, nil, &first)
-		return err
+		if mgr.cfg.Bootstrap {
+			return mgr.createSingleMemberCluster(ctx)
+		}
 	}
 	if id.Removed {
 		mgr.logf("this server has left its cluster and is waiting to join a cluster; its old data is kept in %s until it joins",
@@ -282,7 +322,9 @@ func (mgr *Manager) openIdleServer(ctx context.Context, id datadir.Identity, has
 		mgr.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; start it with --join, or move its old data elsewhere",
 			err)
 	}
-	if mgr.hasData && (mgr.cfg.BootstrapExpect > 0 || mgr.cfg.Bootstrap && !hasLog) {
+	unreportedBootstrap := mgr.cfg.Bootstrap && !hasLog // with a log, openServer has already warned about the flag
+	wouldBootstrap := mgr.cfg.BootstrapExpect > 0 || unreportedBootstrap
+	if mgr.hasData && wouldBootstrap {
 		mgr.ignoreBootstrap(oldData[0])
 	}
 	mgr.mux, err = listenPeer(mgr.cfg, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel})
@@ -291,6 +333,17 @@ func (mgr *Manager) openIdleServer(ctx context.Context, id datadir.Identity, has
 	}
 	mgr.mux.Listener(transport.ProtoRaft) // queue connections from a new leader until the replica has started
 	return nil
+}
+
+// createSingleMemberCluster starts this server as the only member of a new cluster.
+func (mgr *Manager) createSingleMemberCluster(ctx context.Context) error {
+	mgr.logf("bootstrap: creating a single-member cluster; 3 or 5 servers are recommended, because a single server cannot survive a disk failure")
+	id, err := mgr.singleMemberIdentity()
+	if err != nil {
+		return err
+	}
+	mgr.member, err = startMember(ctx, mgr.cfg, mgr.dir, nil, &id)
+	return err
 }
 
 // ignoreBootstrap prevents a server with old cluster data in dir from creating a new cluster. Otherwise, servers that

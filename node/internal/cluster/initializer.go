@@ -45,10 +45,11 @@ type initializer struct {
 //
 // After an upgrade, setUp keeps running until the cluster reaches this build's feature level.
 func (in *initializer) setUp(ctx context.Context) {
-	for named := false; ctx.Err() == nil; {
+	loggedRename := false
+	for ctx.Err() == nil {
 		next := in.nextCommand(ctx)
-		if _, publish := next.(*kernel.PublishMember); publish && !named {
-			named = true
+		if _, publish := next.(*kernel.PublishMember); publish && !loggedRename {
+			loggedRename = true
 			in.logRename()
 		}
 		if next == nil {
@@ -70,17 +71,22 @@ func (in *initializer) setUp(ctx context.Context) {
 
 func (in *initializer) propose(ctx context.Context, c kernel.Command) error {
 	result, err := in.replica.Propose(ctx, replica.Internal(), c)
-	if _, update := c.(*kernel.UpdateMember); update && err == nil && result.Err != nil &&
-		result.Err.Code == kernel.CodeMemberExists {
+	if err != nil {
+		return err
+	}
+	if result.Err == nil {
+		return nil
+	}
+	if result.Err.Code != kernel.CodeMemberExists {
+		in.cfg.Log.Warnf("initialize cluster: %v", result.Err)
+		return result.Err
+	}
+	if _, isUpdate := c.(*kernel.UpdateMember); isUpdate {
 		in.cfg.Log.Warnf("peer URL: cannot register this member's URLs, because another member has the URL %s; correct --initial-advertise-peer-urls",
 			result.Err.Cause)
 		in.peerURLsRejected = true
 	}
-	if err == nil && result.Err != nil && result.Err.Code != kernel.CodeMemberExists {
-		in.cfg.Log.Warnf("initialize cluster: %v", result.Err)
-		return result.Err
-	}
-	return err
+	return nil
 }
 
 // nextCommand returns the next command that this member should propose, or nil if there is none
@@ -90,7 +96,8 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	known, version, settings := in.replica.Cluster()
 	leads := in.replica.Status().LeaderID == in.id
 	if leads {
-		if c := in.membersCommand(ctx, level, known, version == ""); c != nil {
+		creating := version == ""
+		if c := in.membersCommand(ctx, level, known, creating); c != nil {
 			return c
 		}
 	}
@@ -161,7 +168,11 @@ func (in *initializer) hasNewPeerURLs(own *kernel.Member) bool {
 	}
 	servers := in.replica.Servers()
 	i := slices.IndexFunc(servers, func(s members.Peer) bool { return s.ID == in.id })
-	return i >= 0 && hasAddr(urls, servers[i].Addr) && hasAddr(own.PeerURLs, servers[i].Addr)
+	if i < 0 {
+		return false
+	}
+	addr := servers[i].Addr
+	return hasAddr(urls, addr) && hasAddr(own.PeerURLs, addr)
 }
 
 // nextFeatureLevel returns a feature level that all members support. Every build supports level 1, so a new cluster
@@ -177,8 +188,11 @@ func (in *initializer) nextFeatureLevel(ctx context.Context, level int) int {
 func (in *initializer) isSetUp() bool {
 	known, version, settings := in.replica.Cluster()
 	i := slices.IndexFunc(known, func(k kernel.Member) bool { return k.ID == in.id })
-	if version == "" || i < 0 || !in.attributesPublished(&known[i]) || in.hasNewPeerURLs(&known[i]) ||
-		in.labelCommand() != nil {
+	if version == "" || i < 0 {
+		return false
+	}
+	own := &known[i]
+	if !in.attributesPublished(own) || in.hasNewPeerURLs(own) || in.labelCommand() != nil {
 		return false
 	}
 	if n := in.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {

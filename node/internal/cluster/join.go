@@ -32,6 +32,12 @@ const (
 	joinTimeout = 5 * time.Second
 )
 
+// Values for the direct parameter of Manager.contact.
+const (
+	byJoinCommand = true
+	byJoinList    = false
+)
+
 var (
 	errNoGossip = errors.New("this member belongs to a static cluster, which does not use gossip; add a server with 'holdfast member add', or run 'holdfast join' on the new node with this member's peer address")
 	errNotAdded = errors.New("the server was not added")
@@ -53,30 +59,30 @@ func (mgr *Manager) Join(ctx context.Context, caller replica.Caller, addr string
 	mgr.mu.Lock()
 	mgr.entry.failed = false
 	mgr.mu.Unlock()
-	peers, err := mgr.contact(ctx, true, addr)
+	peers, err := mgr.contact(ctx, byJoinCommand, addr)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	var reason error
+	var rejection error
 	for ; ctx.Err() == nil; wait.Sleep(ctx, idleInterval/2) {
-		var errs error
+		var firstErr error
 		peers = slices.DeleteFunc(peers, func(peer *status) bool {
 			done, err := mgr.tryCompleteJoin(ctx, caller, addr, peer, credential)
-			errs = cmp.Or(errs, err)
+			firstErr = cmp.Or(firstErr, err)
 			return done
 		})
-		if len(peers) == 0 || errors.Is(errs, ErrNoConsent) || errors.Is(errs, ErrClearText) ||
-			errors.Is(errs, replica.ErrRemoved) {
-			return errs
+		if len(peers) == 0 || isPermanentJoinError(firstErr) {
+			return firstErr
 		}
 		// Do not let a timeout mask the rejection from an earlier attempt. Check the deadline directly, because a
 		// connection can time out before ctx is done.
 		deadline, _ := ctx.Deadline()
-		timedOut := ctx.Err() != nil || !time.Now().Before(deadline) || errors.Is(errs, errNoMember)
-		if !timedOut || errs == nil || reason == nil {
-			reason = errs
+		expired := ctx.Err() != nil || !time.Now().Before(deadline)
+		timedOut := firstErr != nil && (expired || errors.Is(firstErr, errNoMember))
+		if !timedOut || rejection == nil {
+			rejection = firstErr
 		}
 	}
 	// If authentication is disabled, an idle server keeps requesting admission in the background.
@@ -84,12 +90,18 @@ func (mgr *Manager) Join(ctx context.Context, caller replica.Caller, addr string
 	if s := mgr.status(); s.Cluster != 0 {
 		auth = s.Auth || !s.Ready
 	}
-	if reason != nil && (auth || !errors.Is(reason, errNotReady)) {
-		return fmt.Errorf("%w: %w", errNotAdded, reasonOf(reason))
+	addedLater := !auth && errors.Is(rejection, errNotReady)
+	if rejection != nil && !addedLater {
+		return fmt.Errorf("%w: %w", errNotAdded, reasonOf(rejection))
 	}
 	mgr.warnf("join: contacted %s, but some servers are not voters yet; they will be promoted once the cluster has a leader and they have caught up",
 		addr)
 	return nil
+}
+
+// isPermanentJoinError reports whether retrying a join cannot help.
+func isPermanentJoinError(err error) bool {
+	return errors.Is(err, ErrNoConsent) || errors.Is(err, ErrClearText) || errors.Is(err, replica.ErrRemoved)
 }
 
 // contact connects to all nodes that entries resolve to, except members of other clusters, and returns them. It fails
@@ -100,7 +112,9 @@ func (mgr *Manager) contact(ctx context.Context, direct bool, entries ...string)
 		return nil, fmt.Errorf("join %s: %w", strings.Join(entries, ","), err)
 	}
 	// Do not introduce a member that has already reached its cluster, because its join list may be out of date.
-	introduce := direct || mgr.cfg.Mode != Client && (mgr.Member() == nil || !mgr.contacted.Load())
+	reachedCluster := mgr.Member() != nil && mgr.contacted.Load()
+	seekingServer := mgr.cfg.Mode != Client && !reachedCluster
+	introduce := direct || seekingServer
 	addrs := slices.Sorted(maps.Keys(r.found))
 	addrs = slices.AppendSeq(addrs, maps.Keys(r.failed))
 	errs := make([]error, len(addrs))
@@ -124,7 +138,8 @@ func (mgr *Manager) contact(ctx context.Context, direct bool, entries ...string)
 			peers = append(peers, cmp.Or(r.found[addr], &status{}))
 		}
 	}
-	if len(peers) == 0 && (!r.self || len(r.found) > 0) {
+	onlySelfResponded := r.self && len(r.found) == 0
+	if len(peers) == 0 && !onlySelfResponded {
 		return nil, cmp.Or(errors.Join(errs...), ctx.Err())
 	}
 	mgr.contacted.Store(true)
@@ -136,7 +151,8 @@ func (mgr *Manager) contact(ctx context.Context, direct bool, entries ...string)
 // addresses. Only an explicit join command (direct) replaces a cluster that was found earlier.
 func (mgr *Manager) chooseCluster(ctx context.Context, r *queryResult, direct bool) error {
 	v := mgr.tracker.view.Load()
-	if mgr.Member() != nil || v.cluster != 0 && !direct {
+	keepCluster := v.cluster != 0 && !direct
+	if mgr.Member() != nil || keepCluster {
 		return nil
 	}
 	peer, err := r.namedCluster()
@@ -179,19 +195,26 @@ func (mgr *Manager) connect(ctx context.Context, s *status, introduce, direct bo
 		q := introduction{PeerAddr: self.PeerAddr, Cluster: self.Found, Lineage: self.FoundLineage, Direct: direct}
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		if _, err := introduceMethod.Call(ctx, mgr.cfg.anonymousClient(), s.dialed, q); err != nil && self.Cluster != 0 {
+		_, err := introduceMethod.Call(ctx, mgr.cfg.anonymousClient(), s.dialed, q)
+		if err != nil && self.Cluster != 0 {
 			return fmt.Errorf("join %s: %w", s.dialed, err)
 		}
 	} else if s.idle() && s.Found != self.Found {
 		return nil
 	}
-	if g := s.findIn(mgr.gossip.Nodes()); !s.Gossip || !direct && g != nil && sameNode(g, &s.Node) {
+	if !s.Gossip {
 		return nil
 	}
-	if err := mgr.gossip.Join(ctx, s.dialed); !errors.Is(err, ErrNotJoined) {
-		return err
+	gossiped := s.findIn(mgr.gossip.Nodes())
+	upToDate := gossiped != nil && sameNode(gossiped, &s.Node)
+	if upToDate && !direct {
+		return nil
 	}
-	return nil // the peer has just become a member
+	err := mgr.gossip.Join(ctx, s.dialed)
+	if errors.Is(err, ErrNotJoined) {
+		return nil // the peer has just become a member
+	}
+	return err
 }
 
 // tryCompleteJoin makes one attempt to complete a join: if either this node or peer is an idle server, it is added to
@@ -213,19 +236,21 @@ func (mgr *Manager) tryCompleteJoin(
 		}
 		return false, err
 	case !peer.idle():
-		return m.hasJoined(m.id), m.checkRemoved(ctx, peer.dialed)
+		done = m.hasJoined(m.id)
+		return done, m.checkRemoved(ctx, peer.dialed)
 	}
-	now, err := mgr.querier.statusOf(ctx, peer.dialed)
+	latest, err := mgr.querier.statusOf(ctx, peer.dialed)
 	switch {
 	case err != nil:
 		return false, err
-	case now.Cluster != 0:
-		return m.hasJoined(now.Member), checkMerge([]Node{mgr.describe()}, []Node{now.Node})
-	case now.Starting:
+	case latest.Cluster != 0:
+		done = m.hasJoined(latest.Member)
+		return done, checkMerge([]Node{mgr.describe()}, []Node{latest.Node})
+	case latest.Starting:
 		return false, nil
 	}
 	if err = m.catchUp(ctx); err == nil {
-		_, err = m.admit(ctx, caller, mgr.querier, now.PeerAddr, now.Member)
+		_, err = m.admit(ctx, caller, mgr.querier, latest.PeerAddr, latest.Member)
 	}
 	if errors.Is(err, replica.ErrForbidden) {
 		err = withConsentAdvice(ErrNoConsent, peer.PeerAddr)
@@ -256,7 +281,7 @@ func (mgr *Manager) joinAtStart(ctx context.Context) error {
 	if len(mgr.cfg.Join) == 0 {
 		return nil
 	}
-	_, err := mgr.contact(ctx, false, mgr.cfg.Join...)
+	_, err := mgr.contact(ctx, byJoinList, mgr.cfg.Join...)
 	if err != nil && mgr.Member() != nil {
 		mgr.warnf("--join: %v; retrying", err)
 		return nil
@@ -269,29 +294,31 @@ func (mgr *Manager) joinAtStart(ctx context.Context) error {
 
 // keepJoined reconnects to lost nodes, and retries the join list while members are missing or no cluster is known.
 func (mgr *Manager) keepJoined(ctx context.Context) {
-	for reason := ""; ctx.Err() == nil; {
-		lost, member, complete := mgr.lostNodes()
+	lastWarning := ""
+	for ctx.Err() == nil {
+		lost, memberAddr, complete := mgr.lostNodes()
 		var wg sync.WaitGroup
 		wg.Go(func() { mgr.reconnect(ctx, lost) })
 		m := mgr.Member()
-		if mgr.JoinsAtStart() && (!complete || !mgr.contacted.Load()) {
-			entries := mgr.cfg.joinList()
-			if mgr.cfg.Mode == Client && mgr.tracker.view.Load().cluster == 0 {
-				entries = append(entries, mgr.querier.contacts.addrs()...)
-			}
-			_, err := mgr.contact(ctx, false, entries...)
+		joined := complete && mgr.contacted.Load()
+		if mgr.JoinsAtStart() && !joined {
+			err := mgr.retryJoinList(ctx)
+			failed := err != nil && ctx.Err() == nil
 			// Do not warn about members that are merely down or not yet started.
-			if err != nil && ctx.Err() == nil && reason != err.Error() && (m == nil || errors.Is(err, ErrTwoClusters)) {
-				reason = err.Error()
+			actionable := m == nil || errors.Is(err, ErrTwoClusters)
+			if failed && actionable && err.Error() != lastWarning {
+				lastWarning = err.Error()
 				mgr.warnf("%v; retrying", err)
 			}
 		}
 		wg.Wait()
 		hasLeader := m != nil && m.replica.Status().LeaderID != 0
 		if m != nil && !hasLeader {
-			_ = m.checkRemoved(ctx, member) // checkRemoved reports the error through Fatal
+			_ = m.checkRemoved(ctx, memberAddr) // checkRemoved reports the error through Fatal
 		}
-		if hasLeader && (member != "" || complete) || mgr.cfg.Mode == Client && complete {
+		memberConnected := hasLeader && (memberAddr != "" || complete)
+		agentConnected := mgr.cfg.Mode == Client && complete
+		if memberConnected || agentConnected {
 			wait.Sleep(ctx, reconnectInterval)
 		} else {
 			wait.Sleep(ctx, rejoinInterval)
@@ -299,30 +326,48 @@ func (mgr *Manager) keepJoined(ctx context.Context) {
 	}
 }
 
+// retryJoinList contacts the configured join addresses. A client agent without a cluster also tries its contacts.
+func (mgr *Manager) retryJoinList(ctx context.Context) error {
+	entries := mgr.cfg.joinList()
+	if mgr.cfg.Mode == Client && mgr.tracker.view.Load().cluster == 0 {
+		entries = append(entries, mgr.querier.contacts.addrs()...)
+	}
+	_, err := mgr.contact(ctx, byJoinList, entries...)
+	return err
+}
+
 // lostNodes returns the servers to reconnect to: on a member, the other members that gossip does not report as alive;
-// otherwise, the failed servers. member is the address of a random running member, or "". complete reports whether a
-// member sees all members, or a client agent sees at least one.
-func (mgr *Manager) lostNodes() (lost []Node, member string, complete bool) {
+// otherwise, the failed servers. memberAddr is the address of a random running member, or "". complete reports whether
+// a member sees all members, or a client agent sees at least one.
+func (mgr *Manager) lostNodes() (lost []Node, memberAddr string, complete bool) {
 	self := mgr.status()
 	gossiped := mgr.gossip.Nodes()
-	running := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool {
-		return n.Status != Alive || n.Cluster == 0 || n.Cluster != self.Found || n.PeerAddr == self.PeerAddr
-	})
+	var running []Node
+	for _, n := range gossiped {
+		inCluster := n.Cluster != 0 && n.Cluster == self.Found
+		if inCluster && n.Status == Alive && n.PeerAddr != self.PeerAddr {
+			running = append(running, n)
+		}
+	}
 	if len(running) > 0 {
-		member = running[rand.IntN(len(running))].PeerAddr
+		memberAddr = running[rand.IntN(len(running))].PeerAddr
 	}
 	m := mgr.Member()
 	if m == nil {
 		lost = slices.DeleteFunc(gossiped, func(n Node) bool { return n.Status != Failed || n.Role != RoleServer })
-		return lost[:min(len(lost), kernel.MaxMembers)], member, mgr.cfg.Mode == Client && member != ""
+		lost = lost[:min(len(lost), kernel.MaxMembers)]
+		complete = mgr.cfg.Mode == Client && memberAddr != ""
+		return lost, memberAddr, complete
 	}
 	servers := m.replica.Servers()
 	for _, s := range servers {
-		if n := (Node{Member: s.ID, PeerAddr: s.Addr}); s.ID != m.id && n.findIn(running) == nil {
+		n := Node{Member: s.ID, PeerAddr: s.Addr}
+		if s.ID != m.id && n.findIn(running) == nil {
 			lost = append(lost, n)
 		}
 	}
-	return lost, member, len(servers) > 0 && len(lost) == 0
+	complete = len(servers) > 0 && len(lost) == 0
+	return lost, memberAddr, complete
 }
 
 // reconnect rejoins the gossip of each lost node that responds again. A different node at the same address is ignored,
@@ -336,15 +381,25 @@ func (mgr *Manager) reconnect(ctx context.Context, lost []Node) {
 			if err != nil {
 				return
 			}
-			self := mgr.status()
-			switch {
-			case s.Cluster != 0 && s.Cluster == self.Found:
-			case s.idle() && self.Cluster != 0 && s.Member == n.Member: // an initial member that has not started yet
-			case s.idle() && self.idle() && s.Name == n.Name && self.Found == 0:
-			default:
+			if !isSameServer(mgr.status(), &n, s) {
 				return
 			}
-			_ = mgr.connect(ctx, s, true, s.idle()) // the next round retries
+			const introduce = true
+			direct := s.idle()
+			_ = mgr.connect(ctx, s, introduce, direct) // the next round retries
 		})
 	}
+}
+
+// isSameServer reports whether self may take the node that responded at the address of a lost node for that node.
+func isSameServer(self *status, lost *Node, responder *status) bool {
+	switch {
+	case responder.Cluster != 0:
+		return responder.Cluster == self.Found
+	case !responder.idle():
+		return false
+	case self.Cluster != 0:
+		return responder.Member == lost.Member // an initial member that has not started yet
+	}
+	return self.idle() && self.Found == 0 && responder.Name == lost.Name
 }

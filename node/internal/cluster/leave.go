@@ -82,12 +82,13 @@ func (m *Member) leave(ctx context.Context, caller replica.Caller) error {
 	m.replica.StopServing() // a removed member cannot learn the outcome of writes
 	learner := m.isStartedLearner(m.id)
 	err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: m.id})
-	if learner && (err == nil || errors.Is(err, replica.ErrUnknown)) {
+	mayBeRemoved := err == nil || errors.Is(err, replica.ErrUnknown)
+	if learner && mayBeRemoved {
 		if err := m.identity.Update(func(id *datadir.Identity) { id.LeftAsLearner = true }); err != nil {
 			m.warnf("%v; to rejoin as a learner, run 'holdfast member add --learner' first", err)
 		}
 	}
-	if err == nil || errors.Is(err, replica.ErrUnknown) {
+	if mayBeRemoved {
 		if m.awaitRemoval(ctx) {
 			return nil
 		}
@@ -104,18 +105,20 @@ func (m *Member) leave(ctx context.Context, caller replica.Caller) error {
 // awaitRemoval waits until this member is removed from raft's configuration. It returns false if ctx is done, or if
 // there has been no leader or no other voter for some time, as when all members leave concurrently.
 func (m *Member) awaitRemoval(ctx context.Context) bool {
-	tick := time.NewTicker(max(aloneTimeout, 2*m.replica.Roster().ElectionTimeout()) / 4)
+	const checks = 4 // per timeout
+	timeout := max(aloneTimeout, 2*m.replica.Roster().ElectionTimeout())
+	tick := time.NewTicker(timeout / checks)
 	defer tick.Stop()
-	for alone := 0; alone < 4; {
+	for ticksAlone := 0; ticksAlone < checks; {
 		select {
 		case <-m.removed:
 			return true
 		case <-ctx.Done():
 			return false
 		case <-tick.C:
-			alone++
+			ticksAlone++
 			if m.replica.Status().LeaderID != 0 && len(m.replica.Voters()) > 1 {
-				alone = 0
+				ticksAlone = 0
 			}
 		}
 	}
@@ -137,26 +140,20 @@ func (mgr *Manager) ForceLeave(ctx context.Context, caller replica.Caller, name 
 	if mgr.cfg.Mode == Client && mgr.gossip != nil {
 		mgr.tracker.refreshServers(ctx, nil) // the servers may just have removed the node
 	}
-	var stale error
+	var catchUpErr error
 	m := mgr.Member()
 	if m != nil {
-		stale = m.catchUp(ctx)
+		catchUpErr = m.catchUp(ctx)
 	}
 	nodes := mgr.Nodes()
 	found := mgr.matchNodes(nodes, name, m)
-	running := slices.ContainsFunc(nodes, func(n Node) bool {
-		isFound := slices.ContainsFunc(found, func(f Node) bool {
-			return f.PeerAddr == n.PeerAddr || f.Member != 0 && f.Member == n.Member
-		})
-		return isFound && (n.Status != Left || m != nil && m.hasMember(n.Member)) && mgr.isReachable(ctx, n.PeerAddr)
-	})
 	switch {
 	case len(found) == 0:
 		return fmt.Errorf("%w with name '%s'", ErrNoNode, name)
 	case len(found) > 1:
 		return request.Reject(fmt.Errorf("%d nodes are named %s; specify one by its address: %s, %s",
 			len(found), name, found[0].PeerAddr, found[1].PeerAddr))
-	case running:
+	case mgr.isResponding(ctx, &found[0], nodes, m):
 		return fmt.Errorf("%w: %s is still responding; run 'holdfast leave' on that node", ErrAlive, found[0].label())
 	}
 	n := found[0]
@@ -164,11 +161,12 @@ func (mgr *Manager) ForceLeave(ctx context.Context, caller replica.Caller, name 
 		if err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: n.Member}); err != nil {
 			return fmt.Errorf("remove %s: %w", n.label(), reasonOf(err))
 		}
-	} else if stale != nil && n.Cluster != 0 && !m.replica.MemberRemoved(n.Member) {
+	} else if catchUpErr != nil && n.Cluster != 0 && !m.replica.MemberRemoved(n.Member) {
 		// The node may be a member that is missing from the stale table.
-		return fmt.Errorf("remove %s: %w", n.label(), stale)
+		return fmt.Errorf("remove %s: %w", n.label(), catchUpErr)
 	}
-	if (prune || n.Role != RoleServer) && mgr.gossip != nil {
+	forget := prune || n.Role != RoleServer
+	if forget && mgr.gossip != nil {
 		mgr.gossip.Forget(n.PeerAddr)
 	}
 	return nil
@@ -178,8 +176,10 @@ func (mgr *Manager) ForceLeave(ctx context.Context, caller replica.Caller, name 
 // names can be forged. m is this node's member, or nil.
 func (mgr *Manager) matchNodes(nodes []Node, name string, m *Member) []Node {
 	var matches, members []Node
+	unpadded := strings.TrimLeft(name, "0")
 	for _, n := range nodes {
-		isID := strings.EqualFold(strings.TrimLeft(name, "0"), strings.TrimLeft(formatID(n.Member), "0"))
+		id := strings.TrimLeft(formatID(n.Member), "0")
+		isID := strings.EqualFold(unpadded, id)
 		if name != n.Name && name != n.PeerAddr && !isID {
 			continue
 		}
@@ -199,6 +199,25 @@ func (mgr *Manager) matchNodes(nodes []Node, name string, m *Member) []Node {
 		return members
 	}
 	return matches
+}
+
+// isResponding reports whether target responds at any address under which it is listed in nodes. m is this node's
+// member, or nil.
+func (mgr *Manager) isResponding(ctx context.Context, target *Node, nodes []Node, m *Member) bool {
+	for _, n := range nodes {
+		sameMember := target.Member != 0 && n.Member == target.Member
+		if n.PeerAddr != target.PeerAddr && !sameMember {
+			continue
+		}
+		isMember := m != nil && m.hasMember(n.Member)
+		if n.Status == Left && !isMember {
+			continue
+		}
+		if mgr.isReachable(ctx, n.PeerAddr) {
+			return true
+		}
+	}
+	return false
 }
 
 // isReachable reports whether a node responds on its peer port. Gossip takes several seconds to detect a failure.

@@ -146,7 +146,8 @@ func (mgr *Manager) openServer(ctx context.Context) error {
 		mgr.warnf("settings: --bootstrap is ignored because %s already contains a member's data; remove the flag",
 			mgr.cfg.DataDir)
 	}
-	if restart && id.JoinAddr != "" && id.JoinAddr != mgr.cfg.peerAddr() {
+	movedWhileJoining := id.JoinAddr != "" && id.JoinAddr != mgr.cfg.peerAddr()
+	if restart && movedWhileJoining {
 		// The cluster cannot reach the new address, and this server's log may list no member to notify, so the server
 		// must join again.
 		mgr.logf("the peer address changed from %s before this server finished joining; join it to the cluster again",

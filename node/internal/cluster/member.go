@@ -97,13 +97,8 @@ func checkLimits(cfg Config) error {
 // open starts the replica. It can be repeated safely after an interrupted start. assigned is the identity of a
 // formerly idle server, or nil.
 func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
-	rc := m.cfg.Replica
-	rc.Name = m.cfg.Name
-	rc.Network = m.cfg.Network
-	rc.Log = m.cfg.Log.Module("replica")
-	rc.Dir = datadir.RaftPath(m.cfg.DataDir)
-	var err error
-	if rc.Addr, err = hostPort(m.cfg.peerURL()); err != nil {
+	addr, err := hostPort(m.cfg.peerURL())
+	if err != nil {
 		return err
 	}
 	id, restart, err := identify(ctx, &m.cfg, assigned)
@@ -115,22 +110,6 @@ func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
 	}
 	m.id = id.Member
 	m.identity = datadir.NewIdentityFile(m.cfg.DataDir, id)
-	rc.Fatal = m.fatal
-	rc.ID = id.Member
-	rc.ClusterID = id.Cluster
-	rc.Voters = id.Voters
-	for _, i := range m.cfg.Initial {
-		if addr, err := hostPort(i.peerURL()); err == nil && addr != rc.Addr {
-			rc.Peers = append(rc.Peers, addr)
-		}
-	}
-	rc.SaveLineage = func(l kernel.Lineage) error {
-		return m.identity.Update(func(id *datadir.Identity) { id.Lineage = l })
-	}
-	rc.HadLog = id.HadLog
-	rc.SaveHadLog = func(members []uint64) error {
-		return m.identity.Update(func(id *datadir.Identity) { id.HadLog = members })
-	}
 	self := transport.ClusterIdentity{Cluster: id.Cluster, Lineage: id.Lineage, FeatureLevel: kernel.BuildFeatureLevel}
 	if m.mux != nil {
 		m.mux.SetIdentity(self)
@@ -142,8 +121,8 @@ func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
 			return errors.Join(err, m.mux.Close())
 		}
 	}
-	rc.Mux = m.mux
-	if m.replica, err = replica.Open(rc); err != nil {
+	m.replica, err = replica.Open(m.replicaConfig(id, addr))
+	if err != nil {
 		return errors.Join(withDiskAdvice(err), m.mux.Close())
 	}
 	if restart || m.cfg.Mode == Server { // an initial member may have moved since it was chosen
@@ -152,10 +131,11 @@ func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
 		}
 	}
 	if !id.LogCreated {
-		if err := m.identity.Update(func(id *datadir.Identity) {
+		err := m.identity.Update(func(id *datadir.Identity) {
 			id.LogCreated = true
 			id.Voters = nil
-		}); err != nil {
+		})
+		if err != nil {
 			return errors.Join(err, m.replica.Close())
 		}
 	}
@@ -165,6 +145,36 @@ func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
 		return errors.Join(withDiskAdvice(err), m.replica.Close())
 	}
 	return nil
+}
+
+// replicaConfig returns the configuration of the replica with the given identity and peer address. The peer port must
+// be open.
+func (m *Member) replicaConfig(id datadir.Identity, peerAddr string) replica.Config {
+	rc := m.cfg.Replica
+	rc.Name = m.cfg.Name
+	rc.Network = m.cfg.Network
+	rc.Log = m.cfg.Log.Module("replica")
+	rc.Dir = datadir.RaftPath(m.cfg.DataDir)
+	rc.Addr = peerAddr
+	rc.Mux = m.mux
+	rc.Fatal = m.fatal
+	rc.ID = id.Member
+	rc.ClusterID = id.Cluster
+	rc.Voters = id.Voters
+	for _, initial := range m.cfg.Initial {
+		addr, err := hostPort(initial.peerURL())
+		if err == nil && addr != peerAddr {
+			rc.Peers = append(rc.Peers, addr)
+		}
+	}
+	rc.SaveLineage = func(l kernel.Lineage) error {
+		return m.identity.Update(func(id *datadir.Identity) { id.Lineage = l })
+	}
+	rc.HadLog = id.HadLog
+	rc.SaveHadLog = func(members []uint64) error {
+		return m.identity.Update(func(id *datadir.Identity) { id.HadLog = members })
+	}
+	return rc
 }
 
 // listenPeer opens the peer ports.
@@ -202,8 +212,9 @@ func (m *Member) fatal(err error) {
 func withDiskAdvice(err error) error {
 	var path *fs.PathError
 	var link *os.LinkError
-	failed := errors.As(err, &path) || errors.As(err, &link)
-	if !failed || errors.Is(err, wal.ErrCorrupt) || errors.Is(err, wal.ErrEntriesLost) {
+	fromDisk := errors.As(err, &path) || errors.As(err, &link)
+	corrupt := errors.Is(err, wal.ErrCorrupt) || errors.Is(err, wal.ErrEntriesLost)
+	if !fromDisk || corrupt {
 		return err
 	}
 	if errors.Is(err, fs.ErrPermission) {
@@ -244,15 +255,18 @@ func identify(ctx context.Context, cfg *Config, assigned *datadir.Identity) (id 
 	}
 	// On a restart, the bootstrap flags are ignored; see compareFlags.
 	id, restart, err = datadir.LoadIdentity(cfg.DataDir)
-	if err != nil || restart {
-		if err == nil && id.Recovering {
-			err = fmt.Errorf("start: %s: %w; to complete it, run: holdfast recover --data-dir %s",
+	if err != nil {
+		return id, false, err
+	}
+	if restart {
+		if id.Recovering {
+			return id, true, fmt.Errorf("start: %s: %w; to complete it, run: holdfast recover --data-dir %s",
 				cfg.DataDir, ErrRecovering, cfg.DataDir)
 		}
 		if assigned != nil { // the data was adopted from another server
 			id.Labels = assigned.Labels
 		}
-		return id, restart, err
+		return id, true, nil
 	}
 	if cfg.Existing {
 		id, err = identifyExisting(ctx, cfg)

@@ -35,13 +35,14 @@ func (m *Member) hasMoved(known string) bool {
 // announcement only from a member of the same lineage.
 func (m *Member) announceMove(ctx context.Context) {
 	self := members.Peer{ID: m.id, Addr: m.cfg.peerAddr()}
-	reason := ""
+	lastWarning := ""
 	for tries := 1; !slices.Contains(m.replica.Servers(), self) && ctx.Err() == nil; tries++ {
 		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
 		err := m.replica.Mover().Announce(queryCtx, m.cfg.PeerURLs)
 		cancel()
-		if err != nil && ctx.Err() == nil && tries >= quietMoveAttempts && err.Error() != reason {
-			reason = err.Error()
+		failed := err != nil && ctx.Err() == nil
+		if failed && tries >= quietMoveAttempts && err.Error() != lastWarning {
+			lastWarning = err.Error()
 			m.warnf("peer URL: cannot register %s with the cluster yet: %v; retrying; if most members have moved, list their new addresses in --retry-join or --initial-cluster",
 				m.cfg.peerURL(), err)
 		}
@@ -60,11 +61,13 @@ func (mgr *Manager) locateMembers(ctx context.Context) {
 		}
 		hasLeader := m.replica.Status().LeaderID != 0
 		announced := m.replica.Addresses().TakeAnnounced()
-		if !hasLeader && !hadLeader || len(announced) > 0 {
+		stillLeaderless := !hasLeader && !hadLeader
+		if stillLeaderless || len(announced) > 0 {
 			seen, displaced, next, anyLeader := mgr.querier.queryMembers(ctx, m, append(announced, listed...))
 			listed = next
-			m.replica.Addresses().NoteSightings(seen, displaced,
-				!hadLeader && !hasLeader && !anyLeader && m.replica.Status().LeaderID == 0)
+			// Check again, because a leader may have been elected during the queries.
+			leaderless := stillLeaderless && !anyLeader && m.replica.Status().LeaderID == 0
+			m.replica.Addresses().NoteSightings(seen, displaced, leaderless)
 		}
 		hadLeader = hasLeader
 	}
@@ -93,23 +96,24 @@ func (q *querier) queryMembers(
 	// Abandoned addresses often drop packets, which delays every round by this timeout.
 	ctx, cancel := context.WithTimeout(ctx, max(queryTimeout/2, 2*q.cfg.Replica.ElectionTimeout))
 	defer cancel()
-	at := map[uint64]string{}
+	seenAt := map[uint64]string{}
 	registered := map[uint64]members.LogPosition{}
 	reached := map[string]bool{}
 	for reply := range q.statuses(ctx, addrs) {
-		addr := reply.Addr
-		s, err := reply.Value, reply.Err
-		if err == nil {
-			m.learnLineage(s)
+		if reply.Err != nil {
+			reached[reply.Addr] = transport.IsRefused(reply.Err)
+			continue
 		}
+		reached[reply.Addr] = true
+		s := reply.Value
+		m.learnLineage(s)
 		self := m.mux.Identity()
-		reached[addr] = err == nil || transport.IsRefused(err)
-		for id, old := range configured {
-			if err == nil && old == addr && s.Member != id {
+		for id, addr := range configured {
+			if addr == reply.Addr && s.Member != id {
 				displaced = append(displaced, id)
 			}
 		}
-		if err != nil || s.Member == m.id || s.Cluster != self.Cluster || s.Lineage != self.Lineage {
+		if s.Member == m.id || s.Cluster != self.Cluster || s.Lineage != self.Lineage {
 			continue
 		}
 		anyLeader = anyLeader || !s.NoLeader
@@ -118,14 +122,16 @@ func (q *querier) queryMembers(
 		}
 		// If two nodes report the same member ID, prefer the node at the configured address.
 		old, known := configured[s.Member]
-		if !known || at[s.Member] != old && !members.BecomesLoopback("http://"+s.PeerAddr, "http://"+old) {
-			at[s.Member] = s.PeerAddr
-			registered[s.Member] = s.Registered
+		keepOld := seenAt[s.Member] == old || members.BecomesLoopback("http://"+s.PeerAddr, "http://"+old)
+		if known && keepOld {
+			continue
 		}
+		seenAt[s.Member] = s.PeerAddr
+		registered[s.Member] = s.Registered
 	}
-	for _, id := range slices.Sorted(maps.Keys(at)) {
+	for _, id := range slices.Sorted(maps.Keys(seenAt)) {
 		seen = append(seen, members.Sighting{
-			Peer:       members.Peer{ID: id, Addr: at[id]},
+			Peer:       members.Peer{ID: id, Addr: seenAt[id]},
 			Vacated:    reached[configured[id]],
 			Registered: registered[id],
 		})
@@ -138,13 +144,18 @@ func (q *querier) queryMembers(
 // after losing their disk.
 func (m *Member) learnLineage(from *status) {
 	self := m.mux.Identity()
-	if m.cfg.Mode != Server || !m.moved || self.Lineage != (kernel.Lineage{}) || from.Cluster != self.Cluster {
+	if m.cfg.Mode != Server || !m.moved {
 		return
 	}
-	if len(from.Members) == 0 ||
-		slices.ContainsFunc(from.Members, func(n Node) bool { return n.Member == m.id && len(n.ClientURLs) == 0 }) {
-		if err := m.replica.AdoptLineage(from.Lineage); err != nil {
-			m.warnf("%v; retrying", err)
-		}
+	hasLineage := self.Lineage != (kernel.Lineage{})
+	if hasLineage || from.Cluster != self.Cluster {
+		return
+	}
+	listedAsNew := slices.ContainsFunc(from.Members, func(n Node) bool { return n.Member == m.id && len(n.ClientURLs) == 0 })
+	if len(from.Members) > 0 && !listedAsNew {
+		return
+	}
+	if err := m.replica.AdoptLineage(from.Lineage); err != nil {
+		m.warnf("%v; retrying", err)
 	}
 }

@@ -48,15 +48,18 @@ func (mgr *Manager) Nodes() []Node {
 func (mgr *Manager) observeMembers(members, gossiped []Node) {
 	var unknown []string
 	for i := range members {
-		if n := &members[i]; n.findIn(gossiped) != nil && len(n.ClientURLs) > 0 {
-			n.observe(n.findIn(gossiped))
+		n := &members[i]
+		entry := n.findIn(gossiped)
+		if entry != nil && len(n.ClientURLs) > 0 {
+			n.observe(entry)
 		} else {
 			unknown = append(unknown, n.PeerAddr)
 		}
 	}
 	found := mgr.querier.survey(mgr.background, unknown)
 	for i := range members {
-		if n, s := &members[i], found[members[i].PeerAddr]; s != nil && s.Member == n.Member {
+		n := &members[i]
+		if s := found[n.PeerAddr]; s != nil && s.Member == n.Member {
 			n.Name = s.Name // the name may not be in the log yet
 			n.observe(&s.Node)
 		}
@@ -134,7 +137,10 @@ func (mgr *Manager) FreshHealth() health.Report {
 	for _, addr := range slices.Sorted(maps.Keys(found)) {
 		s := found[addr]
 		listed := slices.ContainsFunc(report.Members, func(h health.Member) bool { return h.ID == s.Member })
-		if s.Found == m.mux.Identity().Cluster && !listed && !s.Waits && !m.replica.MemberRemoved(s.Member) {
+		if listed || s.Found != m.mux.Identity().Cluster {
+			continue
+		}
+		if !s.Waits && !m.replica.MemberRemoved(s.Member) {
 			report.AddJoining("server " + s.label())
 		}
 	}

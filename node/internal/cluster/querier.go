@@ -44,7 +44,13 @@ func (q *querier) statusOf(ctx context.Context, addr string) (*status, error) {
 
 // statuses queries each distinct address concurrently.
 func (q *querier) statuses(ctx context.Context, addrs []string) iter.Seq[peer.Reply[*status]] {
-	return peer.Gather(ctx, slices.Compact(slices.Sorted(slices.Values(addrs))), q.statusOf)
+	return peer.Gather(ctx, sortedDistinct(addrs), q.statusOf)
+}
+
+// sortedDistinct returns a sorted copy of addrs without duplicates.
+func sortedDistinct(addrs []string) []string {
+	sorted := slices.Sorted(slices.Values(addrs))
+	return slices.Compact(sorted)
 }
 
 // lookup resolves a host:port entry to all of its addresses.
@@ -104,22 +110,7 @@ func (q *querier) query(ctx context.Context, entries []string, more ...string) *
 		}
 	}
 	for _, group := range groups {
-		// A dual-stack name lists each server twice. Ignore an address family on which no server listens.
-		families := map[bool]bool{}
-		for _, addr := range group {
-			if r.failed[addr] == nil {
-				families[strings.HasPrefix(addr, "[")] = true
-			}
-		}
-		for _, addr := range group {
-			err := r.failed[addr]
-			v6 := strings.HasPrefix(addr, "[")
-			// Count a server that is down only once.
-			twice := transport.IsRefused(err) && v6 != strings.HasPrefix(slices.Min(group), "[")
-			if err != nil && (families[v6] || len(families) == 0 && !twice) {
-				unresponsive[addr] = err
-			}
-		}
+		maps.Copy(unresponsive, r.failuresIn(group))
 	}
 	for _, addr := range slices.Sorted(maps.Keys(unresponsive)) {
 		switch err := unresponsive[addr]; {
@@ -141,12 +132,47 @@ func (q *querier) query(ctx context.Context, entries []string, more ...string) *
 	return r
 }
 
+// failuresIn returns the errors of the unresponsive servers among the addresses of one host name. A dual-stack name
+// lists each server twice, so an address family on which no server listens is ignored.
+func (r *queryResult) failuresIn(addrs []string) map[string]error {
+	listening := map[bool]bool{} // keyed by isIPv6
+	for _, addr := range addrs {
+		if r.failed[addr] == nil {
+			listening[isIPv6(addr)] = true
+		}
+	}
+	failures := map[string]error{}
+	for _, addr := range addrs {
+		err := r.failed[addr]
+		if err == nil {
+			continue
+		}
+		counts := listening[isIPv6(addr)]
+		if len(listening) == 0 {
+			// Count a server that is down only once, in the family of the first address.
+			inFirstFamily := isIPv6(addr) == isIPv6(slices.Min(addrs))
+			counts = inFirstFamily || !transport.IsRefused(err)
+		}
+		if counts {
+			failures[addr] = err
+		}
+	}
+	return failures
+}
+
+func isIPv6(addr string) bool { return strings.HasPrefix(addr, "[") }
+
+// queried reports whether r holds a response or an error for addr.
+func (r *queryResult) queried(addr string) bool {
+	return r.found[addr] != nil || r.failed[addr] != nil
+}
+
 // namedCluster returns a named node, preferably a member, from the cluster that most named nodes report. It returns nil
 // if none reports a cluster, and an error on a tie.
 func (r *queryResult) namedCluster() (*status, error) {
 	count := map[uint64]int{}
 	best := map[uint64]*status{}
-	for _, addr := range slices.Compact(slices.Sorted(slices.Values(r.named))) {
+	for _, addr := range sortedDistinct(r.named) {
 		if s := r.found[addr]; s != nil && s.Found != 0 {
 			count[s.Found]++
 			if best[s.Found] == nil || best[s.Found].Cluster == 0 {
@@ -168,7 +194,9 @@ func (r *queryResult) namedCluster() (*status, error) {
 }
 
 func (q *querier) checkDatacenter(n *Node) error {
-	if theirs, ours := cmp.Or(n.Datacenter, DefaultDatacenter), q.cfg.datacenter(); theirs != ours {
+	theirs := cmp.Or(n.Datacenter, DefaultDatacenter)
+	ours := q.cfg.datacenter()
+	if theirs != ours {
 		return fmt.Errorf(
 			"%w: %s is in datacenter %s, and %s is in %s; start all nodes of a cluster with the same --datacenter",
 			ErrTwoClusters, n.label(), theirs, q.cfg.Name, ours)
@@ -246,7 +274,12 @@ func (c *contacts) anyCluster() (id uint64) {
 func (c *contacts) reported(cluster uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.viaAgent || slices.Contains(slices.Collect(maps.Values(c.clusters)), cluster)
+	for _, reported := range c.clusters {
+		if reported == cluster {
+			return true
+		}
+	}
+	return c.viaAgent
 }
 
 func (c *contacts) hasAgent() bool {
@@ -298,6 +331,7 @@ func (n *hostnameNetwork) Dial(ctx context.Context, addr string) (net.Conn, erro
 	if host.name == "" || !errors.As(err, &x509.HostnameError{}) {
 		return c, err
 	}
+	// The certificate does not list what was verified, so switch between the name and the address.
 	host.byName = !host.byName
 	n.mu.Lock()
 	n.hosts[addr] = host
@@ -307,15 +341,30 @@ func (n *hostnameNetwork) Dial(ctx context.Context, addr string) (net.Conn, erro
 
 // reports returns true if any responding node belongs to the given cluster or has found it.
 func (r *queryResult) reports(cluster uint64) bool {
-	return cluster != 0 &&
-		slices.ContainsFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Found == cluster })
+	if cluster == 0 {
+		return false
+	}
+	for _, s := range r.found {
+		if s.Found == cluster {
+			return true
+		}
+	}
+	return false
 }
 
 // chooseMember returns the leader, or else a random member, among the nodes that responded. It returns nil if none is a
 // member. If preferNamed is set, members at the addresses in r.named take precedence.
 func (r *queryResult) chooseMember(preferNamed bool) *status {
-	members := slices.DeleteFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Cluster == 0 })
-	named := slices.DeleteFunc(slices.Clone(members), func(s *status) bool { return !slices.Contains(r.named, s.dialed) })
+	var members, named []*status
+	for _, s := range r.found {
+		if s.Cluster == 0 {
+			continue
+		}
+		members = append(members, s)
+		if slices.Contains(r.named, s.dialed) {
+			named = append(named, s)
+		}
+	}
 	if preferNamed && len(named) > 0 {
 		members = named
 	}

@@ -82,7 +82,8 @@ func (r *reconciler) survey(ctx context.Context) {
 	} else {
 		r.nextSurvey = r.ticks + clientSurveyTicks
 		// Members that respond but have no client URLs are still creating the cluster.
-		retrySoon = r.mgr.tracker.refreshServers(ctx, nil) && len(r.mgr.ServerURLs()) == 0
+		responded := r.mgr.tracker.refreshServers(ctx, nil)
+		retrySoon = responded && len(r.mgr.ServerURLs()) == 0
 	}
 	r.lastSurvey = r.ticks
 	if retrySoon {
@@ -91,17 +92,9 @@ func (r *reconciler) survey(ctx context.Context) {
 }
 
 // findCluster makes one periodic attempt to join a cluster. It reports whether to retry soon.
-func (r *reconciler) findCluster(ctx context.Context) (soon bool) {
+func (r *reconciler) findCluster(ctx context.Context) (retrySoon bool) {
 	mgr := r.mgr
-	if r.ticks >= aloneTicks && len(mgr.gossip.Nodes()) == 1 && mgr.tracker.view.Load().cluster == 0 && !r.loggedAlone {
-		r.loggedAlone = true
-		if mgr.JoinsAtStart() {
-			mgr.logf("no known peers yet: still trying to reach %s", strings.Join(mgr.cfg.joinList(), ", "))
-		} else {
-			mgr.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member",
-				mgr.cfg.peerAddr())
-		}
-	}
+	r.logIfAlone()
 	mgr.mu.Lock()
 	through, credential := mgr.entry.Through, mgr.entry.Credential
 	mgr.mu.Unlock()
@@ -118,6 +111,25 @@ func (r *reconciler) findCluster(ctx context.Context) (soon bool) {
 		mgr.warnf("this server is not a member yet: %v", err)
 	}
 	return r.rejections < quietRejections && !errors.Is(err, ErrNoConsent)
+}
+
+// logIfAlone logs, once, that this idle server has not found any other node.
+func (r *reconciler) logIfAlone() {
+	if r.loggedAlone || r.ticks < aloneTicks {
+		return
+	}
+	mgr := r.mgr
+	alone := len(mgr.gossip.Nodes()) == 1 && mgr.tracker.view.Load().cluster == 0
+	if !alone {
+		return
+	}
+	r.loggedAlone = true
+	if mgr.JoinsAtStart() {
+		mgr.logf("no known peers yet: still trying to reach %s", strings.Join(mgr.cfg.joinList(), ", "))
+		return
+	}
+	mgr.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member",
+		mgr.cfg.peerAddr())
 }
 
 // logLeader logs leader changes.
@@ -155,7 +167,8 @@ func (r *reconciler) removeDeadServers(ctx context.Context, m *Member) {
 	}
 	table, _, _ := m.replica.Cluster()
 	for _, k := range table {
-		if k.ID == m.id || k.Learner || len(k.ClientURLs) == 0 || m.replica.Roster().Responsive(k.ID) {
+		exempt := k.ID == m.id || k.Learner || len(k.ClientURLs) == 0
+		if exempt || m.replica.Roster().Responsive(k.ID) {
 			delete(r.unresponsiveSince, k.ID)
 			delete(r.removalErrors, k.ID)
 			continue
@@ -169,7 +182,8 @@ func (r *reconciler) removeDeadServers(ctx context.Context, m *Member) {
 			continue
 		}
 		if err := m.changeMembers(ctx, replica.Internal(), &kernel.RemoveMember{ID: k.ID}); err != nil {
-			if reason := reasonOf(err).Error(); ctx.Err() == nil && r.removalErrors[k.ID] != reason {
+			reason := reasonOf(err).Error()
+			if ctx.Err() == nil && r.removalErrors[k.ID] != reason {
 				r.removalErrors[k.ID] = reason
 				r.mgr.warnf("%s is unreachable but cannot be removed: %s", m.nameOf(k.ID), reason)
 			}

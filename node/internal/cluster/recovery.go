@@ -69,13 +69,14 @@ type Recovery struct {
 // recovery would then create a second cluster. Errors wrap the sentinel errors of this package and package wal, and add
 // advice for the operator. Log repairs are reported to log.
 func OpenRecovery(ctx context.Context, dir string, network transport.Network, log io.Writer) (*Recovery, error) {
-	return openRecovery(ctx, dir, network, log, false)
+	const acceptAlone = false
+	return openRecovery(ctx, dir, network, log, acceptAlone)
 }
 
-// openRecovery implements OpenRecovery. If alone is set, it also accepts a single-member cluster, which needs no
+// openRecovery implements OpenRecovery. If acceptAlone is set, it also accepts a single-member cluster, which needs no
 // recovery.
 func openRecovery(
-	ctx context.Context, dir string, network transport.Network, log io.Writer, alone bool,
+	ctx context.Context, dir string, network transport.Network, log io.Writer, acceptAlone bool,
 ) (*Recovery, error) {
 	if _, err := os.Stat(datadir.RaftPath(dir)); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -87,7 +88,7 @@ func openRecovery(
 	if err := target.Lock(); err != nil {
 		return nil, err
 	}
-	r := &Recovery{dir: datadir.CompleteCopy(dir), target: target, alone: alone}
+	r := &Recovery{dir: datadir.CompleteCopy(dir), target: target, alone: acceptAlone}
 	if err := r.open(ctx, network, log); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
@@ -95,12 +96,12 @@ func openRecovery(
 }
 
 func (r *Recovery) open(ctx context.Context, network transport.Network, log io.Writer) error {
-	var restart bool
+	var hasLog bool
 	var err error
-	if r.id, restart, err = datadir.LoadIdentity(r.dir); err != nil {
+	if r.id, hasLog, err = datadir.LoadIdentity(r.dir); err != nil {
 		return err
 	}
-	if !restart {
+	if !hasLog {
 		return r.errNoData()
 	}
 	if r.member, err = replica.OpenStopped(datadir.RaftPath(r.dir), log); err != nil {
@@ -123,8 +124,9 @@ func (r *Recovery) open(ctx context.Context, network transport.Network, log io.W
 	r.Term = r.member.LastTerm
 	r.Index = state.Index()
 	r.Keys = state.View().Keys()
-	known := false
-	if r.Member, known = state.Member(r.id.Member); !known {
+	var known bool
+	r.Member, known = state.Member(r.id.Member)
+	if !known {
 		r.Member = kernel.Member{ID: r.id.Member, PeerURLs: []string{peerURLOf(r.self.Addr)}}
 		r.id.PeerURLs = nil // register the actual URLs at the next start
 	}
@@ -194,7 +196,8 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	if single {
 		return fmt.Errorf("%s: %w; start it with: holdfast agent --data-dir %s", r.dir, ErrAlone, r.dir)
 	}
-	running, foreign, err := r.queryServers(ctx, network, slices.DeleteFunc(slices.Clone(voters), isSelf))
+	otherVoters := slices.DeleteFunc(slices.Clone(voters), isSelf)
+	running, foreign, err := r.queryServers(ctx, network, otherVoters)
 	if err != nil {
 		return fmt.Errorf("%s: another member is running but cannot be queried: %w", r.dir, err)
 	}
@@ -237,11 +240,14 @@ func (r *Recovery) queryServers(
 		}
 	}
 	for i, s := range servers {
-		switch a := infos[i]; {
-		case a.ClusterID != r.id.Cluster:
-		case a.Lineage == r.id.Lineage:
+		info := infos[i]
+		if info.ClusterID != r.id.Cluster {
+			continue
+		}
+		switch {
+		case info.Lineage == r.id.Lineage:
 			running = append(running, s.Addr)
-		case a.Lineage != kernel.Lineage{}:
+		case info.Lineage != kernel.Lineage{}:
 			foreign = append(foreign, s.Addr)
 		}
 	}
@@ -265,8 +271,11 @@ func (r *Recovery) Run() error {
 	}
 	r.id.Recovering = false
 	r.id.JoinAddr = ""
-	if err := datadir.SaveIdentity(r.dir, r.id); err != nil || r.dir == r.target.Path() {
+	if err := datadir.SaveIdentity(r.dir, r.id); err != nil {
 		return err
+	}
+	if r.dir == r.target.Path() {
+		return nil
 	}
 	return datadir.MoveBack(r.dir, r.target.Path())
 }

@@ -164,8 +164,9 @@ func (mgr *Manager) acceptIntroduction(q *introduction) error {
 	if err := (&Node{PeerAddr: q.PeerAddr}).Validate(); err != nil {
 		return err
 	}
+	findsOwnCluster := mgr.JoinsAtStart() || mgr.cfg.BootstrapExpect > 0
 	switch {
-	case !q.Direct && (mgr.JoinsAtStart() || mgr.cfg.BootstrapExpect > 0): // the caller's join list may be out of date
+	case findsOwnCluster && !q.Direct: // the caller's join list may be out of date
 		return ErrNotJoined
 	case q.Cluster != 0 && !mgr.mayJoin(q.Cluster, q.Lineage):
 		return fmt.Errorf(

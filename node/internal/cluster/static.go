@@ -69,9 +69,7 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, 
 			if p.ID == id {
 				continue
 			}
-			queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
-			info, err := replica.QueryClusterInfo(queryCtx, cfg.Network, p.Addr)
-			cancel()
+			info, err := cfg.queryClusterInfo(ctx, p.Addr)
 			if err != nil {
 				continue
 			}
@@ -85,10 +83,7 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, 
 			case info.Freshness == replica.UpToDate && i >= 0:
 				return nil
 			case info.Freshness == replica.UpToDate:
-				queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
-				removed, err := guard.QueryRemoval(queryCtx, cfg.anonymousClient(), p.Addr, id)
-				cancel()
-				if err == nil && removed != guard.NotRemoved {
+				if cfg.wasRemoved(ctx, p.Addr, id) {
 					return cfg.errRemoved(id)
 				}
 				unlistedAt = p.Addr
@@ -112,6 +107,21 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, 
 			return fmt.Errorf("start: query peers: %w", err)
 		}
 	}
+}
+
+// queryClusterInfo asks the peer at addr about its cluster.
+func (c *Config) queryClusterInfo(ctx context.Context, addr string) (replica.ClusterInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	return replica.QueryClusterInfo(ctx, c.Network, addr)
+}
+
+// wasRemoved reports whether the peer at addr confirms that a member was removed.
+func (c *Config) wasRemoved(ctx context.Context, addr string, id uint64) bool {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	removal, err := guard.QueryRemoval(ctx, c.anonymousClient(), addr, id)
+	return err == nil && removal != guard.NotRemoved
 }
 
 // identifyExisting returns the identity of a new member of an existing cluster. It waits up to
@@ -144,9 +154,7 @@ func queryExisting(ctx context.Context, cfg *Config) (id datadir.Identity, err e
 		if hasAddr(cfg.PeerURLs, addr) {
 			continue
 		}
-		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
-		info, err := replica.QueryClusterInfo(queryCtx, cfg.Network, addr)
-		cancel()
+		info, err := cfg.queryClusterInfo(ctx, addr)
 		if err != nil {
 			failures = append(failures, err.Error())
 			continue
@@ -202,9 +210,11 @@ func (m *Member) compareFlags(id datadir.Identity) error {
 	if !hasAddr(m.cfg.PeerURLs, addr) {
 		// Check the name too, because the address may have been reassigned.
 		table, _ := m.replica.Members()
-		if slices.ContainsFunc(table, func(k kernel.Member) bool {
-			return k.ID != id.Member && hasPeerURL(&k, m.cfg.peerURL()) && (k.Name == m.cfg.Name || k.Name == "")
-		}) {
+		flagsMatchOther := slices.ContainsFunc(table, func(k kernel.Member) bool {
+			nameMatches := k.Name == m.cfg.Name || k.Name == ""
+			return k.ID != id.Member && nameMatches && hasPeerURL(&k, m.cfg.peerURL())
+		})
+		if flagsMatchOther {
 			return fmt.Errorf("start: %s: %w: that member's peer URL is %s, not %s; set --data-dir to this member's directory, or correct --initial-advertise-peer-urls",
 				m.cfg.DataDir, ErrOtherMember, own, m.cfg.peerURL())
 		}
@@ -222,8 +232,9 @@ func (m *Member) compareFlags(id datadir.Identity) error {
 		m.logIgnoredFlag("--initial-cluster with "+strings.Join(given, ","),
 			"the current members are "+strings.Join(members, ","))
 	}
-	if computed := formation.StaticMemberID(own, m.cfg.Token); computed != id.Member && m.cfg.Token != DefaultToken &&
-		!m.cfg.Existing {
+	computed := formation.StaticMemberID(own, m.cfg.Token)
+	usesToken := m.cfg.Token != DefaultToken && !m.cfg.Existing
+	if usesToken && computed != id.Member {
 		m.logIgnoredFlag("--initial-cluster-token "+m.cfg.Token,
 			fmt.Sprintf("this member's ID is %016x, not %016x", id.Member, computed))
 	}
@@ -243,19 +254,22 @@ func (m *Member) awaitFirstEntry(ctx context.Context) {
 		if err != nil || hasAddr(m.cfg.PeerURLs, addr) {
 			return false
 		}
-		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-		defer cancel()
-		_, err = replica.QueryClusterInfo(ctx, m.cfg.Network, addr)
+		_, err = m.cfg.queryClusterInfo(ctx, addr)
 		return err == nil
 	}
-	for lastResponse := time.Now(); ; {
+	done := func() bool { return ctx.Err() != nil || len(m.replica.Servers()) > 0 }
+	lastResponse := time.Now()
+	for {
 		wait.Sleep(ctx, m.cfg.BootstrapTimeout/8)
-		if ctx.Err() != nil || len(m.replica.Servers()) > 0 {
+		if done() {
 			return
 		}
 		if slices.ContainsFunc(m.cfg.Initial, responds) {
 			lastResponse = time.Now()
-		} else if time.Since(lastResponse) > m.cfg.BootstrapTimeout && ctx.Err() == nil && len(m.replica.Servers()) == 0 {
+			continue
+		}
+		// Check again, because the queries may have taken seconds.
+		if time.Since(lastResponse) > m.cfg.BootstrapTimeout && !done() {
 			m.cfg.Fatal(fmt.Errorf("join: %w: no member in --initial-cluster has responded for %v; check with 'holdfast member list' that this member was not removed, and list the current members in --initial-cluster",
 				ErrUnverified, m.cfg.BootstrapTimeout))
 			return

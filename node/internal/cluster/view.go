@@ -58,17 +58,29 @@ func (v *clusterView) identity() transport.ClusterIdentity {
 // excludes reports whether a node is outside this cluster. A recovered cluster has the same ID but a new lineage, and
 // counts as a different cluster.
 func (v *clusterView) excludes(n *Node) bool {
-	return n.Cluster == 0 ||
-		v.cluster != 0 && (n.Cluster != v.cluster || n.Lineage != v.lineage && v.lineage != kernel.Lineage{})
+	switch {
+	case n.Cluster == 0:
+		return true
+	case v.cluster == 0:
+		return false
+	case n.Cluster != v.cluster:
+		return true
+	}
+	return v.lineage != (kernel.Lineage{}) && n.Lineage != v.lineage
 }
 
 // with returns the view updated with a member's response. Stale responses are ignored.
 func (v clusterView) with(s *status) clusterView {
 	known := v.cluster == s.Cluster
-	if known && (len(s.Members) == 0 || v.lineage == s.Lineage && s.Applied < v.applied) {
+	older := v.lineage == s.Lineage && s.Applied < v.applied
+	if known && (older || len(s.Members) == 0) {
 		return v
 	}
-	auth := s.Auth || !s.Ready && (v.auth || !known)
+	auth := s.Auth
+	if !auth && !s.Ready {
+		// The member cannot tell yet. Keep the last result, or assume that authentication is enabled.
+		auth = v.auth || !known
+	}
 	v.cluster = s.Cluster
 	v.lineage = s.Lineage
 	v.applied = s.Applied
@@ -114,16 +126,15 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 	leaderless := map[uint64]bool{}
 	query := func(addrs []string) {
 		for _, s := range t.querier.survey(ctx, addrs) {
-			if !v.excludes(&s.Node) {
-				v = v.with(s)
-				running[s.Member] = s
-				delete(leaderless, s.Member)
-				if s.NoLeader {
-					leaderless[s.Member] = true
-				}
-			} else if s.Lineage != (kernel.Lineage{}) &&
-				slices.ContainsFunc(v.members, func(n Node) bool { return n.PeerAddr == s.PeerAddr }) {
-				t.cfg.Log.WarnRecurring("ignoring server "+s.label(), errForeignServer)
+			if v.excludes(&s.Node) {
+				t.warnIfForeign(s, v.members)
+				continue
+			}
+			v = v.with(s)
+			running[s.Member] = s
+			delete(leaderless, s.Member)
+			if s.NoLeader {
+				leaderless[s.Member] = true
 			}
 		}
 	}
@@ -148,6 +159,14 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 	v.members = withStatuses(v.members, running, ours)
 	t.view.Store(&v)
 	return len(running) > 0
+}
+
+// warnIfForeign logs a warning if a server outside the cluster responded at the address of a known member.
+func (t *viewTracker) warnIfForeign(s *status, members []Node) {
+	atMemberAddr := slices.ContainsFunc(members, func(n Node) bool { return n.PeerAddr == s.PeerAddr })
+	if atMemberAddr && s.Lineage != (kernel.Lineage{}) {
+		t.cfg.Log.WarnRecurring("ignoring server "+s.label(), errForeignServer)
+	}
 }
 
 // withStatuses returns a copy of members, sorted by address. The status of each member comes from its response in

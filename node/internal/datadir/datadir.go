@@ -109,7 +109,9 @@ func (d *Dir) Close() error {
 // directory that it is given.
 func (d *Dir) Install(write func(dir string) error) (err error) {
 	target := RaftPath(d.path)
-	if info, err := os.Lstat(target); err != nil || !info.IsDir() || !isEmpty(target) {
+	info, err := os.Lstat(target)
+	unused := err == nil && info.IsDir() && isEmpty(target)
+	if !unused {
 		return errors.Join(err, fmt.Errorf(
 			"%s: %w; nothing was changed; specify a new or empty directory with --data-dir",
 			d.path, ErrHasData))
@@ -160,7 +162,8 @@ func checkEntries(dir string) error {
 	has := func(name string) bool {
 		return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == name })
 	}
-	if HasMember(dir) || has(lockFile) && (has(raftDir) || has(tmpDir)) {
+	openedBefore := has(lockFile) && (has(raftDir) || has(tmpDir))
+	if HasMember(dir) || openedBefore {
 		return nil
 	}
 	if _, err := os.Stat(filepath.Join(dir, "member", "snap")); err == nil {
@@ -169,7 +172,8 @@ func checkEntries(dir string) error {
 	}
 	known := []string{raftDir, unfinishedFile, tmpDir, lockFile, keystoreDir, TLSDir}
 	for _, e := range entries {
-		if !slices.Contains(known, e.Name()) && !strings.HasPrefix(e.Name(), leftPrefix) && !isIncidental(e) {
+		ours := slices.Contains(known, e.Name()) || strings.HasPrefix(e.Name(), leftPrefix)
+		if !ours && !isIncidental(e) {
 			return fmt.Errorf("data directory: %s: %w: it contains %q; set --data-dir to an empty directory or an existing holdfast data directory",
 				dir, ErrNotDataDirectory, e.Name())
 		}
@@ -255,13 +259,20 @@ func (d *Dir) SetUnfinished(what string) error {
 // isEmpty reports whether dir is empty or does not exist.
 func isEmpty(dir string) bool {
 	entries, err := os.ReadDir(dir)
-	return len(entries) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	return len(entries) == 0
 }
 
 // isUnused is like isEmpty, but ignores entries such as lost+found.
 func isUnused(dir string) bool {
 	entries, err := os.ReadDir(dir)
-	return len(slices.DeleteFunc(entries, isIncidental)) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	entries = slices.DeleteFunc(entries, isIncidental)
+	return len(entries) == 0
 }
 
 // removeAll durably removes a file or directory, if it exists.

@@ -36,7 +36,9 @@ func RemoveFormerDirs(dir string, l kernel.Lineage) error {
 		// An unreadable identity indicates an interrupted deletion. Keep copies that were recovered into a new lineage.
 		old, _, loadErr := LoadIdentity(path)
 		if loadErr != nil || old.Member == 0 || old.Lineage == l {
-			err = errors.Join(err, removeAll(linkTarget(RaftPath(path))), removeAll(path))
+			data := linkTarget(RaftPath(path)) // may be on another disk
+			err = errors.Join(err, removeAll(data))
+			err = errors.Join(err, removeAll(path))
 		}
 	}
 	return err
@@ -96,7 +98,10 @@ func SetAside(dir string) (former string, err error) {
 // CompleteCopy returns the data directory to recover: dir itself, or the copy that was set aside by an unfinished join.
 func CompleteCopy(dir string) string {
 	id, hasLog, err := LoadIdentity(dir)
-	if err != nil || hasLog && id.JoinAddr == "" {
+	if err != nil {
+		return dir // the caller gets the same error when it reads dir
+	}
+	if hasLog && id.JoinAddr == "" {
 		return dir
 	}
 	prefix := leftPrefix
@@ -106,7 +111,8 @@ func CompleteCopy(dir string) string {
 	former, _ := formerDirs(dir, prefix) // the caller gets the same error when it reads dir
 	former = slices.DeleteFunc(former, func(dir string) bool {
 		old, hasLog, err := LoadIdentity(dir)
-		return err != nil || !hasLog || old.JoinAddr != ""
+		complete := err == nil && hasLog && old.JoinAddr == ""
+		return !complete
 	})
 	if len(former) != 1 {
 		return dir
@@ -122,7 +128,8 @@ func MoveBack(former, dir string) error {
 		err = removeAll(current)
 	}
 	if err == nil {
-		err = durable.Rename(linkTarget(filepath.Join(former, raftDir)), current)
+		recovered := linkTarget(RaftPath(former))
+		err = durable.Rename(recovered, current)
 	}
 	if err == nil {
 		err = errors.Join(durable.SyncDir(filepath.Dir(current)), removeAll(former))

@@ -99,22 +99,23 @@ func HasMember(dir string) bool {
 func LoadIdentity(dir string) (id Identity, hasLog bool, err error) {
 	path := filepath.Join(dir, raftDir, idFile)
 	id, err = readIdentity(path)
-	noFile := errors.Is(err, fs.ErrNotExist)
-	if err != nil && !noFile {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return id, false, err
 	}
+	hasFile := err == nil
 	_, err = os.Stat(filepath.Join(dir, raftDir, logDir))
-	noLog := errors.Is(err, fs.ErrNotExist)
-	switch {
-	case err != nil && !noLog:
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return id, false, fmt.Errorf("identity: %w", err)
-	case noLog && !noFile && id.LogCreated:
+	}
+	hasLog = err == nil
+	switch {
+	case hasFile && id.LogCreated && !hasLog:
 		return id, false, fmt.Errorf("identity: %s: %w: the log directory %s is missing; %s",
 			path, ErrDamaged, filepath.Join(raftDir, logDir), adviceLog)
-	case !noLog && noFile:
+	case hasLog && !hasFile:
 		return id, false, damaged(path, "the file is missing, but a log exists")
 	}
-	return id, !noLog, nil
+	return id, hasLog, nil
 }
 
 func readIdentity(path string) (id Identity, err error) {

@@ -27,16 +27,7 @@ func checkDir(path string) error {
 	if !filepath.IsAbs(path) {
 		return &PathError{Path: path, Reason: "is not an absolute path; specify a path that starts with /"}
 	}
-	info, err := os.Stat(path)
-	if err == nil && !info.IsDir() {
-		err = errors.New("is not a directory")
-	}
-	if err == nil {
-		var f *os.File
-		if f, err = os.CreateTemp(path, ".holdfast-"); err == nil {
-			err = errors.Join(f.Close(), os.Remove(f.Name()))
-		}
-	}
+	err := tryCreateFile(path)
 	if err == nil {
 		return nil
 	}
@@ -45,6 +36,22 @@ func checkDir(path string) error {
 		err = cause.Err
 	}
 	return &PathError{Path: path, Reason: fmt.Sprintf("%v; create the directory and make it writable by the agent", err)}
+}
+
+// tryCreateFile creates and removes a temporary file in dir.
+func tryCreateFile(dir string) error {
+	info, err := os.Stat(dir)
+	if err != nil {
+		return err
+	}
+	if !info.IsDir() {
+		return errors.New("is not a directory")
+	}
+	f, err := os.CreateTemp(dir, ".holdfast-")
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
 // CheckPaths validates the arguments of [Dir.UsePaths] without changing anything.
@@ -112,9 +119,10 @@ func (d *Dir) UsePaths(persistent, ephemeral string) error {
 	if err != nil {
 		return err
 	}
-	name := fnv.New32a()
-	_, _ = name.Write([]byte(own)) // never fails
-	return d.link(tmpDir, filepath.Join(ephemeral, fmt.Sprintf("holdfast-%08x", name.Sum32())))
+	hash := fnv.New32a()
+	_, _ = hash.Write([]byte(own)) // never fails
+	name := fmt.Sprintf("holdfast-%08x", hash.Sum32())
+	return d.link(tmpDir, filepath.Join(ephemeral, name))
 }
 
 // isRaftDir reports whether path is already this server's raft/ directory.
@@ -158,14 +166,15 @@ func (d *Dir) link(name, target string) error {
 
 // Paths returns the directories that hold this node's log and snapshots, and its temporary files.
 func (d *Dir) Paths() (persistent, ephemeral string) {
-	place := func(name string) string {
-		path, err := filepath.Abs(linkTarget(filepath.Join(d.path, name)))
+	parentOf := func(name string) string {
+		target := linkTarget(filepath.Join(d.path, name))
+		path, err := filepath.Abs(target)
 		if err != nil {
 			return d.path
 		}
 		return filepath.Dir(path)
 	}
-	return place(raftDir), place(tmpDir)
+	return parentOf(raftDir), parentOf(tmpDir)
 }
 
 // linkTarget returns the target of a symbolic link, or path itself if it is not a link.
@@ -183,13 +192,16 @@ func checkLinks(dir string) error {
 	to := linkTarget(link)
 	_, err := os.Stat(to)
 	moved, _ := filepath.Glob(to + "[.-]*") // see SetAside; the pattern is valid
-	if to != link && err != nil && len(moved) == 0 {
+	dangling := to != link && err != nil
+	if dangling && len(moved) == 0 {
 		return fmt.Errorf("data directory: %s links to %s: %w; mount the disk, or restore the directory", link, to, err)
 	}
 	for _, path := range []string{to, linkTarget(filepath.Join(dir, tmpDir))} {
-		if err := durable.MkdirAll(path); errors.Is(err, fs.ErrPermission) {
+		err := durable.MkdirAll(path)
+		if errors.Is(err, fs.ErrPermission) {
 			return fmt.Errorf("data directory: %w; create the directory and make this user its owner", err)
-		} else if err != nil {
+		}
+		if err != nil {
 			return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 		}
 	}
@@ -225,7 +237,9 @@ func (d *Dir) replaceDiskLock(lock io.Closer) error {
 // linkKeys links to the keystore directory of an adopted member, unless this server has its own.
 func (d *Dir) linkKeys(dir string) error {
 	ours := filepath.Join(d.path, keystoreDir)
-	if _, err := os.Lstat(ours); !errors.Is(err, fs.ErrNotExist) || isEmpty(dir) {
+	_, err := os.Lstat(ours)
+	hasOwn := !errors.Is(err, fs.ErrNotExist)
+	if hasOwn || isEmpty(dir) {
 		return nil
 	}
 	if err := os.Symlink(dir, ours); err != nil {

@@ -35,9 +35,12 @@ func lock(dir string) (io.Closer, error) {
 		}
 		return nil, fmt.Errorf("lock: %s: %w; set --data-dir to a directory on a local disk", path, err)
 	}
-	if err := errors.Join(f.Truncate(0), durable.WriteAt(f, fmt.Appendf(nil, "%d\n", os.Getpid()), 0)); err != nil {
-		return nil, errors.Join(fmt.Errorf("lock: %s: %w; check that the disk is writable and has free space",
-			path, err), f.Close())
+	pid := fmt.Appendf(nil, "%d\n", os.Getpid())
+	truncateErr := f.Truncate(0)
+	writeErr := durable.WriteAt(f, pid, 0)
+	if err := errors.Join(truncateErr, writeErr); err != nil {
+		err = fmt.Errorf("lock: %s: %w; check that the disk is writable and has free space", path, err)
+		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
 }
@@ -49,7 +52,8 @@ func isLocked(dir string) bool {
 		return false
 	}
 	defer f.Close() // releases the lock
-	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
+	err = syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB)
+	return errors.Is(err, syscall.EWOULDBLOCK)
 }
 
 // checkWritable returns an error if the current user cannot create files in dir.

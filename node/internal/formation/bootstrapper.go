@@ -96,7 +96,9 @@ func (b *Bootstrapper) Load() error {
 		return fmt.Errorf("identity: %w", err)
 	}
 	var saved Acceptor
-	if json.Unmarshal(data, &saved) != nil || saved.ID == 0 || len(saved.Voters) > kernel.MaxMembers {
+	err = json.Unmarshal(data, &saved)
+	valid := err == nil && saved.ID != 0 && len(saved.Voters) <= kernel.MaxMembers
+	if !valid {
 		return fmt.Errorf(
 			"identity: %s: %w; delete the file, and start this server while the other servers are running",
 			path, datadir.ErrDamaged)

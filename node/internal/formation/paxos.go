@@ -2,7 +2,6 @@ package formation
 
 import (
 	"cmp"
-	"slices"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
@@ -43,14 +42,14 @@ func (p Acceptor) step(others []Acceptor) (next Acceptor, chosen bool) {
 			latest = o
 		}
 	}
-	all := func(holds func(Acceptor) bool) bool {
-		return !slices.ContainsFunc(others, func(o Acceptor) bool { return !holds(o) })
-	}
+	allPromised := all(others, func(o Acceptor) bool { return o.Promised == p.Promised })
+	hasLowestID := all(others, func(o Acceptor) bool { return o.ID > p.ID })
+	isProposer := p.Promised.Server == p.ID
 	switch {
 	case latest.Voters != nil && latest.Accepted == p.Promised:
 		p.Accepted = latest.Accepted
 		p.Voters = latest.Voters
-	case p.Promised.Server == p.ID && all(func(o Acceptor) bool { return o.Promised == p.Promised }):
+	case isProposer && allPromised:
 		p.Accepted = p.Promised
 		p.Voters = latest.Voters
 		if p.Voters == nil {
@@ -59,10 +58,21 @@ func (p Acceptor) step(others []Acceptor) (next Acceptor, chosen bool) {
 				p.Voters = append(p.Voters, o.Peer)
 			}
 		}
-	case p.Promised.Server != p.ID && all(func(o Acceptor) bool { return o.ID > p.ID }): // one proposer avoids livelock
+	case !isProposer && hasLowestID: // one proposer avoids livelock
 		p.Promised = ballot{Round: p.Promised.Round + 1, Server: p.ID}
 	}
-	return p, p.Voters != nil && all(func(o Acceptor) bool { return o.Accepted == p.Accepted })
+	allAccepted := all(others, func(o Acceptor) bool { return o.Accepted == p.Accepted })
+	return p, p.Voters != nil && allAccepted
+}
+
+// all reports whether a condition holds for every acceptor.
+func all(acceptors []Acceptor, holds func(Acceptor) bool) bool {
+	for _, a := range acceptors {
+		if !holds(a) {
+			return false
+		}
+	}
+	return true
 }
 
 // ClusterID returns the ID of the cluster with the accepted configuration, or 0.

@@ -95,7 +95,9 @@ func (b *AddressBook) NoteSightings(seen []Sighting, displaced []uint64, leaderl
 		}
 	}
 	for _, s := range append(slices.Clip(seen), Sighting{Peer: b.roster.Self}) {
-		if id, to := ServerID(s.ID), raft.ServerAddress(s.Addr); to == configured[id] {
+		id := ServerID(s.ID)
+		to := raft.ServerAddress(s.Addr)
+		if to == configured[id] {
 			delete(moved, id)
 		} else if moved[id].to != to {
 			moved[id] = newAddress{from: configured[id], to: to}
@@ -104,13 +106,17 @@ func (b *AddressBook) NoteSightings(seen []Sighting, displaced []uint64, leaderl
 	b.moved = moved
 	voters := Voters(servers)
 	stayed := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
-		return moved[s.ID].to != "" || slices.ContainsFunc(displaced, func(id uint64) bool { return ServerID(id) == s.ID })
+		isDisplaced := slices.ContainsFunc(displaced, func(id uint64) bool { return ServerID(id) == s.ID })
+		return moved[s.ID].to != "" || isDisplaced
 	})
+	quorumMoved := len(stayed) <= len(voters)/2
 	for _, s := range seen {
 		id := ServerID(s.ID)
 		recorded := end.Before(s.Registered)
-		if a := moved[id]; leaderless && a.from != "" && !a.votes &&
-			(s.Vacated || recorded || len(stayed) <= len(voters)/2) {
+		safe := s.Vacated || recorded || quorumMoved
+		a := moved[id]
+		pending := a.from != "" && !a.votes
+		if leaderless && pending && safe {
 			moved[id] = newAddress{from: a.from, to: a.to, votes: true}
 			b.log.Infof("member %s has moved from %s to %s; using the new address for leader election", id, a.from, a.to)
 		}

@@ -85,7 +85,10 @@ type LogPosition struct{ Index, Term uint64 }
 
 // Before compares positions as raft does for votes: by term, then by index.
 func (p LogPosition) Before(q LogPosition) bool {
-	return p.Term < q.Term || p.Term == q.Term && p.Index < q.Index
+	if p.Term != q.Term {
+		return p.Term < q.Term
+	}
+	return p.Index < q.Index
 }
 
 // MainURL returns the peer URL at which other members contact a member, or "" if there are no URLs. The choice does not
@@ -135,6 +138,9 @@ func isLoopback(peerURL string) bool {
 	if err != nil {
 		return false
 	}
+	if u.Hostname() == "localhost" {
+		return true
+	}
 	ip := net.ParseIP(u.Hostname())
-	return u.Hostname() == "localhost" || ip != nil && ip.IsLoopback()
+	return ip != nil && ip.IsLoopback()
 }

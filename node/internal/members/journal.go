@@ -59,9 +59,8 @@ func (j *Journal) ObserveLeader(id, term uint64) {
 // not overlap.
 func (j *Journal) ObserveTable(table []kernel.Member, live bool) {
 	before := j.table
-	// Tables are immutable, so an unchanged table has the same address.
 	j.table = table
-	if !live || len(table) == len(before) && (len(table) == 0 || &table[0] == &before[0]) {
+	if !live || sameTable(table, before) {
 		return
 	}
 	find := func(list []kernel.Member, id uint64) int {
@@ -79,6 +78,15 @@ func (j *Journal) ObserveTable(table []kernel.Member, live bool) {
 			j.add(Event{Kind: Started, Member: m})
 		}
 	}
+}
+
+// sameTable reports whether a and b are the same slice. Tables are immutable, so an unchanged table has the same
+// address.
+func sameTable(a, b []kernel.Member) bool {
+	if len(a) != len(b) {
+		return false
+	}
+	return len(a) == 0 || &a[0] == &b[0]
 }
 
 func (j *Journal) add(e Event) {

@@ -15,8 +15,11 @@ import (
 func urlInUse(m *kernel.Member, table []kernel.Member) string {
 	addrs := PeerAddrs(m)
 	for i := range table {
+		if table[i].ID == m.ID {
+			continue
+		}
 		for _, text := range table[i].PeerURLs {
-			if addr := PeerAddr(text); table[i].ID != m.ID && addr != "" && slices.Contains(addrs, addr) {
+			if addr := PeerAddr(text); addr != "" && slices.Contains(addrs, addr) {
 				return text
 			}
 		}
@@ -32,13 +35,13 @@ func urlInUse(m *kernel.Member, table []kernel.Member) string {
 func unsafeChange(
 	c kernel.MemberChange,
 	servers []raft.Server,
-	at func(raft.Server) raft.ServerAddress,
+	addressOf func(raft.Server) raft.ServerAddress,
 	responded func(raft.ServerID) bool,
 ) string {
 	member := c.Target()
 	id := ServerID(member.ID)
 	voters := Voters(servers)
-	moves := func(s raft.Server) bool { return s.ID == id && !slices.Contains(PeerAddrs(&member), at(s)) }
+	moves := func(s raft.Server) bool { return s.ID == id && !slices.Contains(PeerAddrs(&member), addressOf(s)) }
 	switch c.(type) {
 	case *kernel.RemoveMember:
 		return whyNeeded(id, servers, responded)

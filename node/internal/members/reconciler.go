@@ -83,8 +83,11 @@ func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
 				return &kernel.Error{Code: kernel.CodeMemberExists, Cause: url}
 			}
 			reason = unsafeChange(c, current.Servers, r.addresses.current, responded)
-			if promotes && (!responded(ServerID(member.ID)) || r.roster.Progress(member.ID).Match < commit) {
-				reason = "the learner has not caught up with the leader"
+			if promotes {
+				caughtUp := responded(ServerID(member.ID)) && r.roster.Progress(member.ID).Match >= commit
+				if !caughtUp {
+					reason = "the learner has not caught up with the leader"
+				}
 			}
 			if reason == "" {
 				return nil
@@ -115,10 +118,12 @@ func (r *Reconciler) AwaitPromotion(id uint64) bool {
 }
 
 func (r *Reconciler) reconcileUntil(done func() bool) bool {
-	for deadline := time.Now().Add(2 * r.roster.ElectionTimeout()); !done(); r.Reconcile() {
+	deadline := time.Now().Add(2 * r.roster.ElectionTimeout())
+	for !done() {
 		if time.Now().After(deadline) || !wait.Sleep(r.ctx, pollInterval) {
 			return false
 		}
+		r.Reconcile()
 	}
 	return true
 }
@@ -179,7 +184,8 @@ func (r *Reconciler) changeConfiguration(rf Raft, step configurationStep, curren
 	case step.kind == stepDemote:
 		return rf.Await(rf.DemoteVoter(s.ID, current.Index, timeout))
 	case step.kind == stepAddress:
-		defer r.roster.Transport.ChangingAddress(s)()
+		done := r.roster.Transport.ChangingAddress(s)
+		defer done()
 	}
 	if step.kind == stepPromote || s.Suffrage == raft.Voter {
 		return rf.Await(rf.AddVoter(s.ID, s.Address, current.Index, timeout))
@@ -191,9 +197,15 @@ func (r *Reconciler) changeConfiguration(rf Raft, step configurationStep, curren
 // peer URLs.
 func (r *Reconciler) votesAtOldAddress(m *kernel.Member) bool {
 	current, err := r.roster.Committed()
-	return err != nil || len(PeerAddrs(m)) > 0 && slices.ContainsFunc(current.Servers, func(s raft.Server) bool {
-		return s.ID == ServerID(m.ID) && s.Suffrage == raft.Voter &&
-			!slices.Contains(PeerAddrs(m), raftrpc.HostPort(s.Address))
+	if err != nil {
+		return true // unknown, so the caller keeps waiting
+	}
+	addrs := PeerAddrs(m)
+	if len(addrs) == 0 {
+		return false
+	}
+	return slices.ContainsFunc(Voters(current.Servers), func(s raft.Server) bool {
+		return s.ID == ServerID(m.ID) && !slices.Contains(addrs, raftrpc.HostPort(s.Address))
 	})
 }
 
@@ -223,7 +235,8 @@ func (r *Reconciler) followerCaughtUp(s *raft.Server, term uint64) bool {
 		r.rounds[id] = round
 	}
 	p := r.roster.Transport.Progress(id)
-	return p.Term == term && p.Addr == s.Address && p.Match >= round.target && r.roster.responsive(id)
+	isCurrent := p.Term == term && p.Addr == s.Address
+	return isCurrent && p.Match >= round.target && r.roster.responsive(id)
 }
 
 // pruneRounds deletes the catch-up rounds of servers that are no longer learners.

@@ -42,11 +42,11 @@ func rackSizes(servers []raft.Server, labels []kernel.Label) map[raft.ServerID]i
 	for _, s := range Voters(servers) {
 		voters[racks[s.ID]]++
 	}
-	of := map[raft.ServerID]int{}
+	sizes := map[raft.ServerID]int{}
 	for id, rack := range racks {
-		of[id] = voters[rack]
+		sizes[id] = voters[rack]
 	}
-	return of
+	return sizes
 }
 
 // nextStep returns the next change needed for the configuration to match the member table. It depends
@@ -57,14 +57,15 @@ func rackSizes(servers []raft.Server, labels []kernel.Label) map[raft.ServerID]i
 // address. The old process may be partitioned rather than stopped. If the new process runs from a copy
 // of its directory, two disks would share one vote, and entries acknowledged by one could be lost when
 // the other votes for a leader that lacks them. Demotion ensures that no quorum depends on that member
-// during the move. A voter that already votes from its new address, according to at, is not demoted.
+// during the move. A voter that already votes from its new address, according to addressOf, is not
+// demoted.
 //
 // A voter is removed or demoted only if canSpare allows it. The quorum was checked when the change was
 // accepted, but another voter may have failed since.
 //
 // If several learners have caught up, the learner whose rack has the fewest voters is promoted first.
 func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, inRack map[raft.ServerID]int,
-	at func(raft.Server) raft.ServerAddress, caughtUp func(*raft.Server) bool, canSpare func(raft.ServerID) bool,
+	addressOf func(raft.Server) raft.ServerAddress, caughtUp func(*raft.Server) bool, canSpare func(raft.ServerID) bool,
 ) configurationStep {
 	if len(table) == 0 {
 		return configurationStep{}
@@ -76,15 +77,7 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 		if i >= 0 {
 			addrs = PeerAddrs(&table[i])
 		}
-		// raft rejects duplicate addresses, so when two members swap addresses, the first temporarily gets its new
-		// address qualified with its ID.
-		wanted := s.Address
-		if len(addrs) > 0 && !slices.Contains(addrs, wanted) {
-			wanted = addrs[0]
-			if slices.ContainsFunc(servers, func(o raft.Server) bool { return o.Address == addrs[0] }) {
-				wanted = raftrpc.Qualify(wanted, s.ID)
-			}
-		}
+		wanted := wantedAddress(s, addrs, servers)
 		switch {
 		case i < 0 && s.ID == self:
 			removed = configurationStep{kind: stepTransfer, server: s}
@@ -94,7 +87,7 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 			return configurationStep{kind: stepRemove, server: s}
 		case wanted != s.Address:
 			switch {
-			case s.Suffrage != raft.Voter || s.ID == self || slices.Contains(addrs, at(s)):
+			case s.Suffrage != raft.Voter || s.ID == self || slices.Contains(addrs, addressOf(s)):
 				s.Address = wanted
 				return configurationStep{kind: stepAddress, server: s}
 			case canSpare(s.ID):
@@ -113,21 +106,44 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 	if removed.kind != stepNone {
 		return removed
 	}
-	for i := range table {
-		addrs := PeerAddrs(&table[i])
-		// raft rejects duplicate addresses, and a removed voter may still occupy the new member's address.
-		known := func(s raft.Server) bool { return s.ID == ServerID(table[i].ID) || s.Address == addrs[0] }
-		if len(addrs) > 0 && !slices.ContainsFunc(servers, known) {
-			return configurationStep{
-				kind:   stepAdd,
-				server: raft.Server{Suffrage: raft.Nonvoter, ID: ServerID(table[i].ID), Address: addrs[0]},
-			}
-		}
+	if learner, ok := nextToAdd(servers, table); ok {
+		return configurationStep{kind: stepAdd, server: learner}
 	}
 	if promoted.kind != stepNone {
 		return promoted
 	}
 	return waiting
+}
+
+// wantedAddress returns the address that s should have in the configuration, given its addresses in the member table.
+func wantedAddress(s raft.Server, addrs []raft.ServerAddress, servers []raft.Server) raft.ServerAddress {
+	if len(addrs) == 0 || slices.Contains(addrs, s.Address) {
+		return s.Address
+	}
+	// raft rejects duplicate addresses, so when two members swap addresses, the first temporarily gets its new address
+	// qualified with its ID.
+	taken := slices.ContainsFunc(servers, func(other raft.Server) bool { return other.Address == addrs[0] })
+	if taken {
+		return raftrpc.Qualify(addrs[0], s.ID)
+	}
+	return addrs[0]
+}
+
+// nextToAdd returns the first member of the table that can be added to the configuration, as a learner.
+func nextToAdd(servers []raft.Server, table []kernel.Member) (learner raft.Server, ok bool) {
+	for i := range table {
+		addrs := PeerAddrs(&table[i])
+		if len(addrs) == 0 {
+			continue
+		}
+		id := ServerID(table[i].ID)
+		// raft rejects duplicate addresses, and a removed voter may still occupy the new member's address.
+		taken := slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id || s.Address == addrs[0] })
+		if !taken {
+			return raft.Server{Suffrage: raft.Nonvoter, ID: id, Address: addrs[0]}, true
+		}
+	}
+	return raft.Server{}, false
 }
 
 // String returns a description of the step for logging.
