@@ -8,6 +8,6 @@ import (
 )
 
 // LimitFiles is supported only on Linux.
-func (m *Member) LimitFiles(int64) error {
+func (m *Node) LimitFiles(int64) error {
 	return fmt.Errorf("limit the file size of %s: %w; run this on Linux", m.Name, errors.ErrUnsupported)
 }
