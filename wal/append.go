@@ -52,7 +52,7 @@ func (l *Log) store(entries []*raft.Log) error {
 	empty := l.empty()
 	next := tail.next()
 	tailFirst := tail.first
-	size := tail.size
+	tailSize := tail.size
 	l.mu.RUnlock()
 	first := entries[0].Index
 	leavesGap := first > next && !empty
@@ -67,7 +67,7 @@ func (l *Log) store(entries []*raft.Log) error {
 	}
 	var written []segment
 	err := l.writeOrFail("store entries", func() (err error) {
-		written, err = l.append(entries, tailFirst, size)
+		written, err = l.append(entries, tailFirst, tailSize)
 		return err
 	})
 	if err != nil {
@@ -77,43 +77,43 @@ func (l *Log) store(entries []*raft.Log) error {
 	return nil
 }
 
-// append writes and syncs entries, starting at offset size of the segment whose first index is first. It returns their
+// append writes and syncs entries, starting at offset in the segment whose first index is first. It returns their
 // positions, grouped by segment.
 //
 // A batch never spans segments: each full segment and the directory are synced before the next file is written. Open
 // can therefore treat any invalid record before the last file as corruption.
-func (l *Log) append(entries []*raft.Log, first uint64, size int64) ([]segment, error) {
+func (l *Log) append(entries []*raft.Log, first uint64, offset int64) ([]segment, error) {
 	l.storeCall++
-	part := segment{first: first}
+	current := segment{first: first}
 	var written []segment
 	writtenBytes := 0
 	for _, e := range entries {
-		n := entryBytes(e)
-		framePos := size + int64(prefixLen(n))
+		entrySize := entryBytes(e)
+		framePos := offset + int64(prefixLen(entrySize))
 		lag := commitLag(e.Index, l.commit.Load())
 		l.scratch = appendFrame(l.scratch[:0], l.key, first, framePos, e, l.storeCall, l.durable, lag)
 		l.tidwallBatch.Write(e.Index, l.scratch)
-		part.offsets = append(part.offsets, uint32(size))
-		size += int64(prefixLen(n) + n)
-		writtenBytes += n
-		if size < int64(l.opts.SegmentBytes) {
+		current.offsets = append(current.offsets, uint32(offset))
+		offset += int64(prefixLen(entrySize) + entrySize)
+		writtenBytes += entrySize
+		if offset < int64(l.opts.SegmentBytes) {
 			continue
 		}
 		if err := l.fillSegment(e.Index + 1); err != nil {
 			return nil, err
 		}
-		l.durable = watermark{index: e.Index, segment: first, offset: size}
-		part.size = size
-		written = append(written, part)
+		l.durable = watermark{index: e.Index, segment: first, offset: offset}
+		current.size = offset
+		written = append(written, current)
 		first = e.Index + 1
-		size = 0
-		part = segment{first: first}
+		offset = 0
+		current = segment{first: first}
 	}
-	if len(part.offsets) > 0 {
+	if len(current.offsets) > 0 {
 		if err := l.appender.WriteBatch(l.tidwallBatch); err != nil {
 			return nil, fmt.Errorf("write: %w", err)
 		}
-		if err := l.tailFile.preallocate(size, int64(l.opts.SegmentBytes)); err != nil {
+		if err := l.tailFile.preallocate(offset, int64(l.opts.SegmentBytes)); err != nil {
 			return nil, err
 		}
 		began := time.Now()
@@ -121,14 +121,18 @@ func (l *Log) append(entries []*raft.Log, first uint64, size int64) ([]segment, 
 			return nil, fmt.Errorf("sync: %w", err)
 		}
 		l.reportSync(began)
-		l.durable = watermark{index: entries[len(entries)-1].Index, segment: first, offset: size}
+		l.durable = watermark{index: entries[len(entries)-1].Index, segment: first, offset: offset}
 	}
-	part.size = size
+	current.size = offset
+	written = append(written, current)
 	if writtenBytes > scratchBytes {
 		l.scratch = nil
 		l.tidwallBatch = new(tidwall.Batch)
 	}
-	return append(written, part), l.watermarkFile.put(l.durable, l.storeCall)
+	if err := l.watermarkFile.put(l.durable, l.storeCall); err != nil {
+		return nil, err
+	}
+	return written, nil
 }
 
 // fillSegment writes the tidwall batch that fills the last segment. tidwall/wal then syncs that segment and

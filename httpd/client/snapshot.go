@@ -146,11 +146,21 @@ func (c *Client) Restore(ctx context.Context, file io.ReaderAt, size int64, sent
 		size:      size,
 		open:      func() io.Reader { return &countingReader{r: io.NewSectionReader(file, 0, size), sent: sent} },
 	}
-	r, err := c.failover(ctx, http.MethodPut, "/v1/snapshot", content, func(Response) bool { return false })
-	message := strings.TrimSpace(string(r.Body[:min(len(r.Body), maxErrorBytes)]))
-	switch {
-	case err != nil || r.Status == http.StatusOK:
+	// A 503 response is final: the archive is not sent again to the next endpoint.
+	neverRetry := func(Response) bool { return false }
+	r, err := c.failover(ctx, http.MethodPut, "/v1/snapshot", content, neverRetry)
+	if err != nil {
 		return err
+	}
+	if r.Status == http.StatusOK {
+		return nil
+	}
+	text := r.Body
+	if len(text) > maxErrorBytes {
+		text = text[:maxErrorBytes]
+	}
+	message := strings.TrimSpace(string(text))
+	switch {
 	case r.Status == http.StatusInternalServerError:
 		return &UnknownOutcomeError{Endpoint: r.Endpoint, Err: errors.New(message)}
 	case !isPlainText(message):

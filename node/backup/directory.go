@@ -104,20 +104,30 @@ func isInvalidPath(err error) bool {
 		errno == syscall.ENAMETOOLONG || errno == syscall.ELOOP
 }
 
-// relativePath returns the path of name relative to dir. It also tries dir with its symlinks resolved.
+// relativePath returns the path of name relative to dir, and whether name is at or under dir. It also tries dir with
+// its symlinks resolved.
 func relativePath(dir, name string) (relative string, ok bool, err error) {
-	if r, err := filepath.Rel(dir, name); err == nil && filepath.IsLocal(r) {
-		return r, true, nil
+	if relative, ok := pathWithin(dir, name); ok {
+		return relative, true, nil
 	}
-	resolved, err := filepath.EvalSymlinks(dir)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
+	resolvedDir, err := filepath.EvalSymlinks(dir)
+	if errors.Is(err, fs.ErrNotExist) {
 		return "", false, nil
-	case err != nil:
+	}
+	if err != nil {
 		return "", false, stripPath(err)
 	}
-	r, err := filepath.Rel(resolved, name)
-	return r, err == nil && filepath.IsLocal(r), nil
+	relative, ok = pathWithin(resolvedDir, name)
+	return relative, ok, nil
+}
+
+// pathWithin is like relativePath, but only compares the text of the paths.
+func pathWithin(dir, name string) (relative string, ok bool) {
+	relative, err := filepath.Rel(dir, name)
+	if err != nil || !filepath.IsLocal(relative) {
+		return "", false
+	}
+	return relative, true
 }
 
 func temporaryName(writer string) string { return ".holdfast-" + writer + ".tmp" }

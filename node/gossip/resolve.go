@@ -9,45 +9,54 @@ import (
 // nameTTL is how long the result of a lookup is used before it is refreshed.
 const nameTTL = 2 * time.Second
 
+// maxLookups limits the number of concurrent lookups.
+const maxLookups = 64
+
 // nameCache resolves the host names of nodes without blocking memberlist.
 type nameCache struct {
 	mu      sync.Mutex
-	known   map[string]resolvedName // keyed by host:port
+	entries map[string]resolvedName // keyed by host:port
 	lookups int                     // number of lookups in progress
 }
 
 type resolvedName struct {
-	addr string // IP address and port; empty if the name has never resolved
-	due  time.Time
+	addr    string // IP address and port; empty if the name has never resolved
+	expires time.Time
 }
 
 // resolve calls use with the cached address for name, and refreshes an expired entry in the background. If no address
 // is cached, use is called when the lookup succeeds.
 func (c *nameCache) resolve(name string, use func(addr string)) {
 	c.mu.Lock()
-	last := c.known[name]
-	if now := time.Now(); now.After(last.due) && c.lookups < maxStreams {
-		if c.known == nil || len(c.known) >= maxNodes {
-			c.known = map[string]resolvedName{}
-		}
-		due := now.Add(nameTTL)
-		c.known[name] = resolvedName{addr: last.addr, due: due}
-		c.lookups++
-		go func() {
-			addr, ok := c.lookup(name, due)
-			if ok && last.addr == "" {
-				use(addr)
-			}
-		}()
+	cached := c.entries[name]
+	now := time.Now()
+	if now.After(cached.expires) && c.lookups < maxLookups {
+		c.startLookupLocked(name, cached.addr, now.Add(nameTTL), use)
 	}
 	c.mu.Unlock()
-	if last.addr != "" {
-		use(last.addr)
+	if cached.addr != "" {
+		use(cached.addr)
 	}
 }
 
-// lookup performs a lookup that resolve has counted, and caches a successful result until due.
-func (c *nameCache) lookup(name string, due time.Time) (addr string, ok bool) {
+// startLookupLocked looks up name in the background, and calls use with the result if cachedAddr is empty. It extends
+// the entry until expires, so that other callers do not start the same lookup. The caller must hold c.mu.
+func (c *nameCache) startLookupLocked(name, cachedAddr string, expires time.Time, use func(addr string)) {
+	if c.entries == nil || len(c.entries) >= maxNodes {
+		c.entries = map[string]resolvedName{}
+	}
+	c.entries[name] = resolvedName{addr: cachedAddr, expires: expires}
+	c.lookups++
+	go func() {
+		addr, ok := c.lookup(name, expires)
+		if ok && cachedAddr == "" {
+			use(addr)
+		}
+	}()
+}
+
+// lookup performs a lookup that startLookupLocked has counted, and caches a successful result.
+func (c *nameCache) lookup(name string, expires time.Time) (addr string, ok bool) {
 	resolved, err := net.ResolveUDPAddr("udp", name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -56,6 +65,6 @@ func (c *nameCache) lookup(name string, due time.Time) (addr string, ok bool) {
 		return "", false
 	}
 	addr = resolved.String()
-	c.known[name] = resolvedName{addr: addr, due: due}
+	c.entries[name] = resolvedName{addr: addr, expires: expires}
 	return addr, true
 }

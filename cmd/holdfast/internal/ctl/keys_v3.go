@@ -32,13 +32,19 @@ const listPageKeys = 10_000
 // v3Action is the action of a key command with --v3.
 type v3Action func(context.Context, *cli.Command, *client.Client) error
 
-// withV3 adds a --v3 flag to a key command, which runs action instead of the v2 action. If prefix is not empty, withV3
-// also adds a --prefix flag with that usage text.
-func withV3(command *cli.Command, action v3Action, prefix string) *cli.Command {
+// withV3 adds a --v3 flag to a command, which runs action instead of the v2 action.
+func withV3(command *cli.Command, action v3Action) *cli.Command {
+	const noPrefixFlag = ""
+	return withV3Prefix(command, action, noPrefixFlag)
+}
+
+// withV3Prefix is like withV3, but also adds a --prefix flag with the given usage text, unless that is empty.
+func withV3Prefix(command *cli.Command, action v3Action, prefixUsage string) *cli.Command {
 	v2 := command.Action
 	command.Flags = append(command.Flags, v3Flag())
-	if prefix != "" {
-		command.Flags = append(command.Flags, &cli.BoolFlag{Name: "prefix", Usage: "with --v3, " + prefix, Local: true})
+	if prefixUsage != "" {
+		prefixFlag := &cli.BoolFlag{Name: "prefix", Usage: "with --v3, " + prefixUsage, Local: true}
+		command.Flags = append(command.Flags, prefixFlag)
 	}
 	command.Action = func(ctx context.Context, cmd *cli.Command) error {
 		switch {
@@ -46,7 +52,8 @@ func withV3(command *cli.Command, action v3Action, prefix string) *cli.Command {
 			return program.Usage(cmd, "--prefix requires --v3; for a v2 directory, use --recursive")
 		case !cmd.Bool("v3"):
 			return v2(ctx, cmd)
-		case prefix != "" && (cmd.Bool("recursive") || cmd.Bool("dir")): // a prefix can select more keys than a directory
+		case prefixUsage != "" && (cmd.Bool("recursive") || cmd.Bool("dir")):
+			// A prefix can select more keys than a directory.
 			return program.Usage(cmd,
 				"the v3 key space has no directories; use --prefix to select all keys that start with KEY")
 		}

@@ -28,31 +28,32 @@ func roleCommand() *cli.Command {
 			&cli.BoolFlag{Name: "readwrite", Aliases: []string{"rw"}, Usage: "read and write permission", Local: true},
 		}
 	}
+	get := &cli.Command{Name: "get", Usage: "show a role's permissions", ArgsUsage: "ROLE", Action: roleGet}
+	grant := &cli.Command{
+		Name:      "grant",
+		Usage:     "grant a permission to a role",
+		ArgsUsage: "ROLE",
+		Flags:     permissions(),
+		Action:    rolePermissions("grant"),
+	}
+	revoke := &cli.Command{
+		Name:      "revoke",
+		Usage:     "revoke a permission from a role",
+		ArgsUsage: "ROLE",
+		Flags:     permissions(),
+		Action:    rolePermissions("revoke"),
+	}
 	return &cli.Command{
-		Name: "role", Category: cmdline.CategoryAccess,
-		Usage: "manage roles and their permissions",
+		Name:     "role",
+		Category: cmdline.CategoryAccess,
+		Usage:    "manage roles and their permissions",
 		Commands: []*cli.Command{
 			{Name: "add", Usage: "add a role", ArgsUsage: "ROLE", Action: roleAdd},
-			withV3(&cli.Command{Name: "get", Usage: "show a role's permissions", ArgsUsage: "ROLE", Action: roleGet},
-				roleGetV3, ""),
+			withV3(get, roleGetV3),
 			{Name: "list", Usage: "list roles", Action: roleList},
 			{Name: "remove", Usage: "remove a role", ArgsUsage: "ROLE", Action: roleRemove},
-			withV3(&cli.Command{
-				Name:      "grant",
-				Usage:     "grant a permission to a role",
-				ArgsUsage: "ROLE",
-				Flags:     permissions(),
-				Action:    rolePermissions("grant"),
-			},
-				rolePermissionsV3("grant"), ""),
-			withV3(&cli.Command{
-				Name:      "revoke",
-				Usage:     "revoke a permission from a role",
-				ArgsUsage: "ROLE",
-				Flags:     permissions(),
-				Action:    rolePermissions("revoke"),
-			},
-				rolePermissionsV3("revoke"), ""),
+			withV3(grant, rolePermissionsV3("grant")),
+			withV3(revoke, rolePermissionsV3("revoke")),
 		},
 	}
 }
