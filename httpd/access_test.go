@@ -309,7 +309,7 @@ func TestConcurrentAccessChangesAreAllApplied(t *testing.T) {
 }
 
 // Watches end when their token expires, as at a shutdown. Others go on.
-func TestWatchEndsWithToken(t *testing.T) {
+func TestWatchEndsWhenTokenExpires(t *testing.T) {
 	t.Parallel()
 	f := secured(t)
 	watch := func(query, who string) (*conn, *http.Response) {

@@ -322,7 +322,7 @@ func TestPutAcceptsExpect100Continue(t *testing.T) {
 }
 
 // Memory that is reused between requests never shows data of an earlier one.
-func TestNothingLeaksBetweenRequests(t *testing.T) {
+func TestReusedBuffersDoNotExposeEarlierRequestData(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	resp, _ := c.roundTrip("PUT", "/v2/keys/a?prevExist=false&ttl=100", "value=%61%62")

@@ -19,7 +19,7 @@ import (
 )
 
 // A request over a limit gets a response that names the limit.
-func TestOversizedRequestIsToldTheLimit(t *testing.T) {
+func TestOversizedRequestErrorIncludesLimit(t *testing.T) {
 	f := newFixture(t, Limits{})
 	for _, c := range []struct {
 		name, method, target, body string

@@ -117,7 +117,7 @@ func TestDisconnectEndsWatch(t *testing.T) {
 
 // A stream with an old waitIndex first gets the past events and then the new ones, without a gap or
 // a duplicate.
-func TestStreamReplaysThenFollows(t *testing.T) {
+func TestStreamingWatchSendsPastThenNewEvents(t *testing.T) {
 	f := newFixture(t, Limits{})
 	first := f.put("/d/k", "0")
 	const replayed, total = 20, 200

@@ -105,7 +105,7 @@ func eachValue(v reflect.Value, path string, f func(path string, v reflect.Value
 
 // Corrupting any response field must cause a finding. This test fails for a new Operation field until a checker covers
 // it.
-func TestEveryFieldIsChecked(t *testing.T) {
+func TestCheckersDetectCorruptionOfAnyResponseField(t *testing.T) {
 	s := newRunBuilder(t)
 	everyField(s)
 	r := s.end()

@@ -350,7 +350,7 @@ func TestOrderDetectsMissingIndex(t *testing.T) {
 	})
 }
 
-func TestTTLAllowsOnlyForStarvationAfterDeadline(t *testing.T) {
+func TestTTLCheckerToleratesOnlyStallsAfterDeadline(t *testing.T) {
 	// The key expires about 5 s late.
 	late := func(starvations ...Stall) []Finding {
 		s := newRunBuilder(t)

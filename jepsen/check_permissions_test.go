@@ -244,7 +244,7 @@ func TestAccessChangeInRestoreEntry(t *testing.T) {
 }
 
 // No request may be denied if no users exist.
-func TestDenialWithoutUsersIsViolation(t *testing.T) {
+func TestCheckerReportsDeniedRequestWhenNoUsersExist(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "0"})
 	s.deny(Operation{Op: Write, Key: "/a", Arg: "1"})
@@ -252,7 +252,7 @@ func TestDenialWithoutUsersIsViolation(t *testing.T) {
 }
 
 // While a member catches up, a request may be served from a state older than the member had applied.
-func TestOlderPermissionsAreAllowedInCatchUp(t *testing.T) {
+func TestCheckerAllowsStalePermissionsWhileMemberCatchesUp(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "0"})
 	s.do(Operation{Op: Write, Key: "/a", Arg: "1"})
@@ -288,7 +288,7 @@ func TestSlowWatcherLosesPermission(t *testing.T) {
 }
 
 // If several requests with an unknown outcome can explain a change, a later change may need the first of them.
-func TestAccessChangeWithAmbiguousCauseIsAllowed(t *testing.T) {
+func TestCheckerAcceptsAccessChangeWithSeveralPossibleRequests(t *testing.T) {
 	s := newRunBuilder(t)
 	s.prepare()
 	s.allow(true)

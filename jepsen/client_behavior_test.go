@@ -143,7 +143,7 @@ func TestOperationExpiringInPauseIsAbandoned(t *testing.T) {
 }
 
 // An unread connection stays open after the client is closed.
-func TestUnreadConnectionOutlivesClient(t *testing.T) {
+func TestClientCloseLeavesNonReadingConnectionOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &testServer{answer: func(int) string { return whole }}
 		cl := newMisbehavior(t, s, 1)

@@ -68,7 +68,7 @@ func sent(t *testing.T) (parameters, headers map[string]bool) {
 }
 
 // Clients send every parameter that the API supports. This test fails for a new parameter until a workload uses it.
-func TestEveryParameterIsSent(t *testing.T) {
+func TestWorkloadsSendEverySupportedParameter(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "../httpd/etcdv2/params.go", nil, parser.SkipObjectResolution)
 	require.NoError(t, err)
 	parameters, _ := sent(t)
@@ -103,7 +103,7 @@ var notSent = map[string]string{
 var peeked = regexp.MustCompile(`\.Peek(?:Canonical)?\((header\w+|"[^"]+")\)`)
 
 // Clients send every header that httpd reads, except for those in notSent.
-func TestEveryHeaderIsSent(t *testing.T) {
+func TestWorkloadsSendEverySupportedHeader(t *testing.T) {
 	files, err := filepath.Glob("../httpd/*.go")
 	require.NoError(t, err)
 	source := ""

@@ -64,7 +64,7 @@ func TestLinearizableHistoryHasNoExplanation(t *testing.T) {
 }
 
 // Mentioned returns exactly the operations in the text of a finding, in order of appearance.
-func TestMentionedListsOperationsOfFinding(t *testing.T) {
+func TestOperationsAreExtractedFromViolationMessage(t *testing.T) {
 	r := &Run{History: History{
 		{Process: 1, Call: 10_000, Return: 20_000, Op: Write, Key: "/k", Arg: "a", Outcome: OK, Member: "m"},
 		{Process: 2, Call: 30_000, Return: 40_000, Op: Read, Key: "/k", Result: "z", Outcome: OK, Member: "m"},

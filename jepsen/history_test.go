@@ -51,7 +51,7 @@ func (w *brokenWriter) Write(b []byte) (int, error) {
 }
 
 // After a failed write, the recorder rejects all operations, because an incomplete history would be misleading.
-func TestRecorderErrorIsSticky(t *testing.T) {
+func TestRecorderRejectsOperationsAfterWriteError(t *testing.T) {
 	r := jepsen.NewRecorder(&brokenWriter{left: 2})
 	assert.NoError(t, r.Record(jepsen.Operation{}))
 	assert.ErrorContains(t, r.Record(jepsen.Operation{}), "disk full")

@@ -11,7 +11,7 @@ import (
 )
 
 // A short form identifies exactly one value, so corruption of the value is detected.
-func TestShortFormIsUnique(t *testing.T) {
+func TestAbbreviatedValueIdentifiesExactlyOneValue(t *testing.T) {
 	for _, length := range []int{20, 2000, tree.MaxValueBytes, values.MaxBytes} {
 		short := values.Long("p3-17", length)
 		value := values.Expand(short)

@@ -15,7 +15,7 @@ import (
 
 // Against a real member, the visitor is both allowed and denied, an unknown user is always denied, and the clients of
 // other workloads are never denied. The final state can be read back.
-func TestAccessWorkloadIsAllowedAndDenied(t *testing.T) {
+func TestAccessWorkloadProducesAllowedAndDeniedRequests(t *testing.T) {
 	// Whether the visitor sends a request while it has a permission depends on how the clients interleave.
 	for seed := uint64(2); runAccessWorkload(t, seed)["visitor"] == 0; seed++ {
 		require.Less(t, seed, uint64(10), "the visitor is never allowed")

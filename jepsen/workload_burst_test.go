@@ -14,7 +14,7 @@ import (
 )
 
 // A burst stops early if the member is down or unresponsive, but continues if the member restarts.
-func TestBurstStopsWithoutResponses(t *testing.T) {
+func TestRequestBurstStopsWhenMemberIsUnresponsive(t *testing.T) {
 	for name, c := range map[string]struct {
 		down       time.Duration
 		operations int

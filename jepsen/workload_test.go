@@ -366,7 +366,7 @@ func TestWorkloadSkipsOperations(t *testing.T) {
 }
 
 // A client that cannot connect to a member switches members immediately.
-func TestWorkloadLeavesUnreachableMember(t *testing.T) {
+func TestWorkloadSwitchesMemberAfterConnectionFailure(t *testing.T) {
 	var out bytes.Buffer
 	now := int64(0)
 	require.NoError(t, jepsen.RunWorkload(context.Background(), "register", jepsen.Env{

@@ -91,9 +91,9 @@ func TestRefreshRacesWithExpiry(t *testing.T) {
 	assert.Equal(t, 11*clustertime.Second, n.Deadline, "counted from the time at which the refresh applied")
 }
 
-// TestOverdueKeyIsReadable: a key whose deadline has passed can be read and written until the
+// TestKeyPastDeadlineIsReadableUntilExpireCommand: a key whose deadline has passed can be read and written until the
 // next expire command.
-func TestOverdueKeyIsReadable(t *testing.T) {
+func TestKeyPastDeadlineIsReadableUntilExpireCommand(t *testing.T) {
 	l := newLeader(t)
 	l.must(withTTL(set("/k", "v"), 1))
 	l.advance(5 * clustertime.Second)

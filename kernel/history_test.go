@@ -99,7 +99,7 @@ func TestWatchOfEventsBeforeRestoreFails(t *testing.T) {
 	checkState(t, l.s)
 }
 
-func TestViewKeepsItsEvents(t *testing.T) {
+func TestViewRetainsEventsEvictedFromHistory(t *testing.T) {
 	l := newLeader(t)
 	l.resize(2)
 	l.sets(3)

@@ -63,7 +63,7 @@ func TestRecoveryKeepsOneMemberAndAllData(t *testing.T) {
 // someMicros is a wall time in 2027, in Unix microseconds.
 const someMicros = 1_800_000_000_000_000
 
-func TestSuccessorIndexIsAheadOfOldCluster(t *testing.T) {
+func TestRecoveredClusterIndexExceedsOldClusterIndex(t *testing.T) {
 	const minute = 60_000_000
 	ahead := clockIndex(someMicros) + indexStep
 	for name, c := range map[string]struct {

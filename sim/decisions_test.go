@@ -43,7 +43,7 @@ func TestDecisionLogRoundTrip(t *testing.T) {
 }
 
 // Decisions without a verdict have no end record and count as edited.
-func TestLogWithoutVerdictCountsAsEdited(t *testing.T) {
+func TestDecisionLogWithoutEndRecordIsMarkedEdited(t *testing.T) {
 	d := drawn(1, 3)
 	var b bytes.Buffer
 	require.NoError(t, d.Write(&b))

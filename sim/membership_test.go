@@ -42,7 +42,7 @@ func (n *nemesis) table(t *testing.T, index uint64, ids map[int]string) {
 }
 
 // A new member gets a process and an empty disk. A removed member keeps both until it exits or is added again.
-func TestMachinesTrackMembership(t *testing.T) {
+func TestSimulatedMachinesAreUpdatedOnMembershipChange(t *testing.T) {
 	n := changing(t)
 	m, w := n.s.members, n.s.w
 	n.table(t, 4, map[int]string{0: "a", 1: "b"})

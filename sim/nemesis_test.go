@@ -177,7 +177,7 @@ func TestArmedFaultCountsWhenTriggered(t *testing.T) {
 }
 
 // A trigger that should tear a write ignores writes that cannot be torn.
-func TestTriggerIgnoresUntearableWrites(t *testing.T) {
+func TestTornWriteFaultSkipsAtomicWrites(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[0]
 	m.Disk = disk.New()

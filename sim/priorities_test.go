@@ -14,7 +14,7 @@ import (
 )
 
 // One seed in three uses priorities, covering all round lengths and point counts. The rest of the plan is unaffected.
-func TestOneSeedInThreeUsesPriorities(t *testing.T) {
+func TestOneThirdOfSeedsUsePriorityScheduling(t *testing.T) {
 	const seeds = 600
 	ranked := 0
 	points := map[int64]bool{}

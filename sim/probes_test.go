@@ -16,7 +16,7 @@ import (
 )
 
 // Whole-run probes are derived from the members' reports.
-func TestWholeRunProbesFollowMemberReports(t *testing.T) {
+func TestCoverageProbesAreDerivedFromMemberReports(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}}
 	w.commits = []jepsen.Commit{
 		{Member: "m1", Life: 1, At: 10, Term: 2},

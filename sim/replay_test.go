@@ -13,7 +13,7 @@ import (
 )
 
 // Only the same simulator build must reproduce a log's hash. With another build, the run's own verdict stands.
-func TestOtherBuildNeedNotReproduceHash(t *testing.T) {
+func TestReplayIgnoresHashMismatchFromDifferentBuild(t *testing.T) {
 	play := func(recorded, now string) *Report {
 		o := toyOptions(6, "good")
 		d := *o.Decisions

@@ -30,7 +30,7 @@ func toyOptions(seed uint64, mode string) Options {
 }
 
 // Each failure mode of the toy store produces the matching verdict, and a correct store passes.
-func TestEachFailureModeGetsItsVerdict(t *testing.T) {
+func TestRunVerdictMatchesInjectedFailure(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	for mode, want := range map[string]Verdict{
 		"good":      VerdictOK,

@@ -18,7 +18,7 @@ func clientStreams(t *testing.T) (w *world, requests, responses engine.Tap) {
 }
 
 // The probes follow a client that stops reading and then continues.
-func TestProbesFollowPausedStreamReader(t *testing.T) {
+func TestCoverageProbesRecordStreamPauseAndResume(t *testing.T) {
 	w, requests, responses := clientStreams(t)
 	requests.Blocked()
 	responses.Arrived(0, nil, false)

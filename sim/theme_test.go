@@ -36,7 +36,7 @@ func TestThemedRunUsesOnlyItsFaultsAndWorkloads(t *testing.T) {
 	}
 }
 
-func TestThemeBoostsOperations(t *testing.T) {
+func TestPlanThemeIncreasesOperationFrequency(t *testing.T) {
 	p := Derive(Options{Seed: 16, Nodes: 3, Duration: 20 * time.Second})
 	assert.True(t, p.Restores && p.hasUsers())
 	assert.Equal(t, themeBoost, p.RestoreBoost)

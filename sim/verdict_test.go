@@ -221,7 +221,7 @@ func TestOperationSpanningHistoryEndIsUnknown(t *testing.T) {
 
 // A watch counts as wrapped if its own member applies a full history's worth of events during it, or if it gets error
 // 401.
-func TestWatchesOutrunByHistoryAreCounted(t *testing.T) {
+func TestStatsCountWatchesDuringHistoryOverflow(t *testing.T) {
 	run := &jepsen.Run{Ring: 3, Addrs: map[string]string{"a": "m1", "b": "m2"}}
 	for i, at := range []int64{10, 20, 30} {
 		run.Commits = append(run.Commits,

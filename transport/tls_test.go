@@ -133,7 +133,7 @@ func TestPeerNameComesFromVerifiedCertificate(t *testing.T) {
 }
 
 // Only a user certificate names a user. The peer port recognizes an agent certificate, and the client port does not.
-func TestOnlyUserCertificateNamesUser(t *testing.T) {
+func TestUserNameIsReadOnlyFromUserCertificates(t *testing.T) {
 	path := func(dir, name string) string { return filepath.Join(dir, name) }
 	dir := t.TempDir()
 	ca, err := certs.NewAuthority("test", certs.AuthorityLife)

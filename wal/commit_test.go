@@ -48,7 +48,7 @@ func TestCommitIndexSurvivesReopen(t *testing.T) {
 }
 
 // The commit index in a record is never higher than the known one.
-func TestRecordedCommitIndexIsNeverAhead(t *testing.T) {
+func TestRecordedCommitIndexNeverExceedsActualCommitIndex(t *testing.T) {
 	for _, tt := range []struct{ index, commit, want uint64 }{
 		{5, 0, 0}, {5, 3, 3}, {5, 5, 5}, {5, 9, 5}, {1, 1, 1},
 		{math.MaxUint32 + 5, 5, 0}, {math.MaxUint32 + 5, 6, 6}, {math.MaxUint64, math.MaxUint64, math.MaxUint64},

@@ -143,7 +143,7 @@ func TestShrinkRejectsInvalidArguments(t *testing.T) {
 }
 
 // The shrunk command accepts the same flags as shrink and rejects the same values.
-func TestShrunkRejectsSameFlagsAsShrink(t *testing.T) {
+func TestShrinkCommandsRejectSameInvalidFlags(t *testing.T) {
 	module := noGuest(t)
 	log, _ := writeRun(t, module)
 	for want, args := range map[string][]string{

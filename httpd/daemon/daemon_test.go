@@ -96,7 +96,7 @@ func TestDaemonKeepsDataAcrossCleanStop(t *testing.T) {
 
 // A node that is stopped while it starts serves nobody. It does not leave its cluster either, although the signal also
 // closes Leave.
-func TestDaemonStoppedDuringStartServesNobody(t *testing.T) {
+func TestDaemonStoppedDuringStartServesNoRequests(t *testing.T) {
 	memory := transporttest.NewMemory()
 	dir := t.TempDir()
 	cfg := config(t, memory, dir, node.ModeStatic)
@@ -139,7 +139,7 @@ func TestPortInUseIsReportedBeforeWritingData(t *testing.T) {
 
 // An idle server answers requests about itself. All others get 503 in the form of their family. It ends
 // without an error when it is to leave.
-func TestIdleServerAnswersOnlyAboutItself(t *testing.T) {
+func TestServerWithoutClusterServesOnlyLocalEndpoints(t *testing.T) {
 	memory := transporttest.NewMemory()
 	cfg := config(t, memory, t.TempDir(), node.ModeServer)
 	leave := make(chan struct{})

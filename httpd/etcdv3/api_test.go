@@ -207,7 +207,7 @@ func TestWatchStreamAnswersEachRequest(t *testing.T) {
 	assertResponse(t, `header {revision: 3} watch_id: 9`, next(t, stream))
 }
 
-func TestLeasesLiveFromGrantToExpiry(t *testing.T) {
+func TestLeaseLifecycle(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	ctx := t.Context()
 	long, err := m.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 600})

@@ -118,7 +118,7 @@ func TestMemoryLimitClosesOnlyOffendingClient(t *testing.T) {
 }
 
 // Requests fail while their connection has too many unread responses. Rejected requests leave nothing behind.
-func TestUnreadResponsesRejectRequests(t *testing.T) {
+func TestRequestsFailWithTooManyUnreadResponses(t *testing.T) {
 	m := startMember(t, httpd.Limits{MaxClientMemory: 2 << 20})
 	m.put("large", make([]byte, 200<<10))
 	c := m.connectRaw()

@@ -34,7 +34,7 @@ func TestBlockedAttemptDoesNotDelayOthers(t *testing.T) {
 }
 
 // The error includes both the cancellation cause and the last attempt's error.
-func TestFirstSuccessReportsLastError(t *testing.T) {
+func TestCanceledRetryLoopReportsLastError(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
 	rejected := errors.New("rejected")

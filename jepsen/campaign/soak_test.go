@@ -86,7 +86,7 @@ func TestEvaluateRequiresEnoughSamples(t *testing.T) {
 	}
 }
 
-func TestFailuresAreExcusedOnlyNearFaults(t *testing.T) {
+func TestAvailabilityCheckAllowsFailuresOnlyNearFaults(t *testing.T) {
 	const second = int64(time.Second)
 	failed := jepsen.History{{Op: jepsen.Write, Key: "/k", Call: 20 * second, Return: 21 * second, Outcome: jepsen.Unknown}}
 	assert.Error(t, checkAvailability(failed, []Fault{{Start: second, End: 10 * second}}, nil, 60*second))

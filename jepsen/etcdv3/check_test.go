@@ -423,7 +423,7 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 }
 
 // A request with an unknown outcome can explain either of two revisions, but not both.
-func TestUnknownWriteAppliesOnce(t *testing.T) {
+func TestCheckerAppliesWriteWithUnknownOutcomeAtMostOnce(t *testing.T) {
 	s := &sample{named: map[string]*Op{}}
 	a := Span{Key: "a"}
 	mirror := s.add("", 0, 0, Request{Kind: Stream}, Response{})

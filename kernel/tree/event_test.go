@@ -106,7 +106,7 @@ func TestEventMatchesTheRightWatchers(t *testing.T) {
 	}
 }
 
-func TestEveryActionHasItsName(t *testing.T) {
+func TestActionString(t *testing.T) {
 	names := []string{}
 	for a := ActionInternal; a <= actionEnd; a++ {
 		names = append(names, a.String())

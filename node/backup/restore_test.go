@@ -122,7 +122,7 @@ func states(p *RestoreProgress) string {
 }
 
 // Each mode handles existing tables as documented, and leaves other tables unchanged.
-func TestRestoreModeDecidesFateOfExistingTables(t *testing.T) {
+func TestRestoreModesWithExistingTables(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)

@@ -18,7 +18,7 @@ func place(uid uint64, rack string, override bool) *Request {
 }
 
 // A joining node is either accepted or told which node to replace.
-func TestJoiningNodeIsAcceptedOrToldWhomToReplace(t *testing.T) {
+func TestJoinCheckAcceptsNodeOrSuggestsNodeToReplace(t *testing.T) {
 	info := &clusterInfo{RackAware: true, Members: []memberInfo{
 		{UID: 1, Name: "a", RackID: "r1", Voter: true},
 		{UID: 2, Name: "b", RackID: "r2", Voter: true, Failed: true},

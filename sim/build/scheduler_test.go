@@ -173,7 +173,7 @@ func TestSeedDeterminesSchedule(t *testing.T) {
 }
 
 // Without the changes to the runtime there is only one order.
-func TestUnpatchedSchedulerHasOneOrder(t *testing.T) {
+func TestUnpatchedSchedulerOrderIsIndependentOfSeed(t *testing.T) {
 	run := buildTurns(t, true)
 	for seed := range int64(3) {
 		said := run(seed)

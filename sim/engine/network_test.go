@@ -114,7 +114,7 @@ func TestErrnosMatchWASI(t *testing.T) {
 }
 
 // A one-way cut does not affect the other direction. Blocked data is retransmitted.
-func TestOneWayCutSparesOtherDirection(t *testing.T) {
+func TestOneWayPartitionDoesNotBlockReverseDirection(t *testing.T) {
 	w := newWires(t, 2)
 	a, b := w.connect(w.listen(1), 0)
 	w.net.SetCondition(0, 1, Condition{Cut: true})

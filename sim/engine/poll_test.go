@@ -103,7 +103,7 @@ func TestPollReportsFilesReadyBeforeTimeout(t *testing.T) {
 }
 
 // The first clock that is due ends the wait, and only its event is returned.
-func TestPollEndsAtFirstDueClock(t *testing.T) {
+func TestPollReturnsAtEarliestTimeout(t *testing.T) {
 	p := singleProcess()
 	p.local = 7_000
 	p.m.w.now = 7_000

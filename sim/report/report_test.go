@@ -302,14 +302,14 @@ func TestExplanationShowsActualAndRequiredState(t *testing.T) {
 }
 
 // A finding without an operation has the time of the finding only.
-func TestFindingWithoutOperationUsesOwnTime(t *testing.T) {
+func TestReportUsesViolationTimeWhenNoOperationIsInvolved(t *testing.T) {
 	f := focusOn(red(scene(), "invariants", "", "two leaders of term 3", 2100*ms))
 	assert.Equal(t, -1, f.main)
 	assert.Equal(t, int64(2100*ms), f.from)
 }
 
 // A finding about missing progress covers the time from the start of the quiet period.
-func TestProgressFindingStartsAtQuietPeriod(t *testing.T) {
+func TestLivenessViolationIsReportedFromEndOfFaults(t *testing.T) {
 	src := scene()
 	src.Report.Verdict = sim.VerdictLiveness
 	src.Report.Fired = "progress"

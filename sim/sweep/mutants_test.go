@@ -127,7 +127,7 @@ func TestMutationTestFailsOnMissOrFalseAlarm(t *testing.T) {
 }
 
 // An undecided run does not catch a mutant. A run without a report is an error.
-func TestUndecidedRunDoesNotCatchMutant(t *testing.T) {
+func TestInconclusiveRunDoesNotCountAsMutantDetection(t *testing.T) {
 	out, err := outcomeOf(&runResult{report: &Result{Verdict: verdictFailed, Detail: "nothing tested\nmore"}})
 	require.NoError(t, err)
 	assert.False(t, out.Failed())

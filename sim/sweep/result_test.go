@@ -37,7 +37,7 @@ func TestTailWriterKeepsLastBytes(t *testing.T) {
 	assert.Equal(t, "tuvwxyz!", string(w.kept))
 }
 
-func TestEachLimitsConcurrency(t *testing.T) {
+func TestWorkerPoolLimitsConcurrency(t *testing.T) {
 	running := make(chan struct{}, 2)
 	most := 0
 	next, done := 0, 0

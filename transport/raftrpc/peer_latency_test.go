@@ -35,7 +35,7 @@ func TestFollowerLearnsRoundTripTime(t *testing.T) {
 }
 
 // A vote that arrives after its timeout still shows that the peer is slow. The peer also reports its own latency.
-func TestLateVoteRaisesLatency(t *testing.T) {
+func TestLateVoteResponseIncreasesLatencyEstimate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const late = DefaultVoteTimeout * 3 / 2
 		const reported = 100 * time.Millisecond
@@ -59,7 +59,7 @@ func TestLateVoteRaisesLatency(t *testing.T) {
 
 // A server that its peers reject still learns that the network is slow. Otherwise its attempts to rejoin would time
 // out.
-func TestRejectionsRaiseLatency(t *testing.T) {
+func TestRejectedRPCsUpdateLatencyEstimate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = 600 * time.Millisecond
 		p := newPair(t, func(c *Config) {

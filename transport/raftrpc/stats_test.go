@@ -132,7 +132,7 @@ func TestRateWindowMatchesModel(t *testing.T) {
 	})
 }
 
-func TestEveryRPCClassHasItsName(t *testing.T) {
+func TestRPCClassString(t *testing.T) {
 	require.Equal(t, "heartbeat append vote install unknown class",
 		fmt.Sprint(ClassHeartbeat, " ", ClassAppend, " ", ClassVote, " ", ClassInstall, " ", Class(9)))
 }

@@ -119,7 +119,7 @@ func TestHealDeliversBufferedData(t *testing.T) {
 
 // While a link is cut, a writer does not notice that the peer has closed. It fills the buffer and
 // then blocks.
-func TestCutHidesClosedPeer(t *testing.T) {
+func TestWriterDoesNotDetectPeerCloseDuringPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewMemory()
 		n1, n2, closeAll := connect(t, m)

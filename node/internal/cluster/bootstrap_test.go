@@ -26,7 +26,7 @@ func (r *runningServer) waitForLog(text string) {
 }
 
 // Twice as many servers as expected create one cluster.
-func TestExpectWithSurplusServers(t *testing.T) {
+func TestBootstrapExpectWithExtraServersCreatesOneCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		list := []string{"a:2380", "b:2380", "d:2380", "e:2380"}
@@ -227,7 +227,7 @@ func TestBootstrapBlockedByFormerMember(t *testing.T) {
 }
 
 // A server with a join list does not follow a server that lists it, and that later enters an unrelated cluster.
-func TestJoinListOverridesIntroduction(t *testing.T) {
+func TestServerWithJoinListDoesNotJoinUnlistedCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		d := c.start("d", expecting(2, "d:2380"))

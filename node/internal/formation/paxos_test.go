@@ -12,7 +12,7 @@ import (
 
 // As long as quorums intersect, at most one configuration is chosen, regardless of interleaving and stale views. A
 // configuration is chosen once all servers see each other.
-func TestOneConfigurationIsChosen(t *testing.T) {
+func TestPaxosChoosesExactlyOneConfiguration(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		expect := rapid.IntRange(1, 4).Draw(t, "expect")
 		history := make([][]Acceptor, rapid.IntRange(expect, 2*expect-1).Draw(t, "servers")) // state history of each server

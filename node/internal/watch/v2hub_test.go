@@ -170,7 +170,7 @@ func TestSlowWatcherReceivesEvictedEvents(t *testing.T) {
 }
 
 // Neither unwatched events nor another slow watcher displace the events of a quiet key.
-func TestEventsOfQuietKeyAreNotDisplaced(t *testing.T) {
+func TestWritesToOtherKeysDoNotEvictWatchedEvents(t *testing.T) {
 	runV2(t, 10, func(t *testing.T, s *v2Store) {
 		quiet, busy := s.stream("/quiet"), s.stream("/busy")
 		poll := s.watch(V2Request{Path: "/poll"}).resume()
@@ -231,7 +231,7 @@ func TestWatcherReceivesBatchLargerThanHistory(t *testing.T) {
 }
 
 // A watch receives the events that were in the history when it started, regardless of later writes.
-func TestReplayIsNotDiscarded(t *testing.T) {
+func TestWatchReceivesPastEventsDespiteLaterWrites(t *testing.T) {
 	runV2(t, 5000, func(t *testing.T, s *v2Store) {
 		written := s.write("/k", 5000, 1)
 		slow := s.watch(V2Request{Path: "/k", Stream: true, Since: written[0]})
