@@ -30,6 +30,8 @@ var differences = map[string]string{
 	"TestAuthJWTOnly": "",
 	// The member list is public.
 	"TestAuthMemberList": "",
+	// While authentication is enabled, the root role is listed even if it was never added.
+	"TestAuthRoleList": "",
 	// etcd rejects membership changes until all members have been connected for 5 seconds. Holdfast does not wait.
 	"TestMemberAdd":    "/StrictReconfigCheck/NoWaitForQuorum/PeerTLS",
 	"TestMemberRemove": "/StrictReconfigCheck/NoWaitForQuorum/",
