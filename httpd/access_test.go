@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// basicAuth returns the header for a user whose password is his name.
+// basicAuth returns the header for a user whose password equals the user name.
 func basicAuth(user string) string {
 	if user == "" {
 		return "X-Guest: yes"

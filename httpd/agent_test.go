@@ -158,7 +158,7 @@ func TestClientAgentProxiesRequests(t *testing.T) {
 		resp, _ := c.roundTrip(4, row.method, row.target, row.body)
 		assert.Equal(t, row.status, resp.StatusCode, row.method+" "+row.target)
 	}
-	// A server may have the address of this client agent. It must not ask itself for ever.
+	// A server may have the address of this client agent. It must not proxy to itself in a loop.
 	resp, _ := c.roundTrip(4, "GET", "/v1/agent/members", "", HeaderProxied+": agent")
 	assert.Equal(t, 503, resp.StatusCode)
 	c.stop(1)

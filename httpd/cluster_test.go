@@ -197,7 +197,7 @@ func TestRequestsWaitForCatchUp(t *testing.T) {
 	}
 }
 
-// A member that has not caught up answers requests for the members from its disk, even if it can
+// A member that has not caught up serves the member list from its disk, even if it can
 // reach no other member.
 func TestMembersAreListedBeforeCatchUp(t *testing.T) {
 	c := newTestCluster(t)

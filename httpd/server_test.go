@@ -350,7 +350,7 @@ func TestOptionsAsteriskBypassesHandlers(t *testing.T) {
 	require.NotContains(t, resp.Header, "Access-Control-Allow-Origin")
 }
 
-// A change is answered at once, although the next request on the connection is incomplete.
+// A write gets its response immediately, although the next request on the connection is incomplete.
 func TestResponseIsFlushedBeforeIncompletePipelinedRequest(t *testing.T) {
 	f := newFixture(t, Limits{HeadTimeout: 3 * time.Second})
 	next := request("PUT", "/v2/keys/b", "value=y")

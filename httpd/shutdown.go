@@ -109,8 +109,8 @@ func (s *connections) closeRemaining() (unanswered int) {
 	left := s.sortedConns()
 	s.mu.Unlock()
 	for _, c := range left {
-		answered := c.draining.Load() || (c.http2.Load() && c.idleSince.Load() != notIdle)
-		if !answered {
+		responded := c.draining.Load() || (c.http2.Load() && c.idleSince.Load() != notIdle)
+		if !responded {
 			unanswered++
 		}
 		_ = c.Close()

@@ -9,7 +9,7 @@ import (
 )
 
 // requireGracefulClose reads a connection to its end, and then sends more than any buffer holds. That works only if the server
-// still reads. A socket that it has closed would be reset instead, and a client that had not read its answers would
+// still reads. A socket that it has closed would be reset instead, and a client that had not read its responses would
 // lose them (RFC 9112, section 9.6).
 func (c *conn) requireGracefulClose() {
 	rest, err := io.ReadAll(c.br)

@@ -55,7 +55,7 @@ func TestV2EventsMatchEtcd(t *testing.T) {
 			node:    tree.Node{Path: "/n/m/k", Value: "v", Created: 6, Modified: 6},
 		},
 		{
-			name:    "set replaces a key, which is created anew",
+			name:    "set replaces a key, which is re-created",
 			command: set("/a", "z"),
 			action:  tree.ActionSet,
 			node:    tree.Node{Path: "/a", Value: "z", Created: 6, Modified: 6},

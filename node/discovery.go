@@ -41,7 +41,7 @@ var (
 	ErrAlive       = cluster.ErrAlive       // the node to remove is still responding
 )
 
-// CheckPeer returns nil if the member at a peer address (host:port) answers a query over the given network. Otherwise
+// CheckPeer returns nil if the member at a peer address (host:port) responds to a query over the given network. Otherwise
 // the error explains why not, such as a TLS setting or a key that differs.
 func CheckPeer(ctx context.Context, network transport.Network, addr string) error {
 	_, err := replica.QueryClusterInfo(ctx, network, addr)

@@ -94,7 +94,7 @@ func TestDaemonKeepsDataAcrossCleanStop(t *testing.T) {
 	}
 }
 
-// A node that is stopped while it starts serves nobody. It does not leave its cluster either, although the signal also
+// A node that is stopped while it starts serves no client. It does not leave its cluster either, although the signal also
 // closes Leave.
 func TestDaemonStoppedDuringStartServesNoRequests(t *testing.T) {
 	memory := transporttest.NewMemory()

@@ -98,10 +98,10 @@ func TestEventMatchesTheRightWatchers(t *testing.T) {
 			e := &Event{Action: test.action, Index: 1, Node: &Node{Path: test.at, Dir: test.dir}}
 			assert.Equal(t, test.want, e.Matches(test.watched, test.recursive))
 			e.Refresh = true
-			assert.False(t, e.Matches(test.watched, test.recursive), "a refresh wakes nobody")
+			assert.False(t, e.Matches(test.watched, test.recursive), "a refresh matches no watch")
 			e.Node = nil
 			e.Refresh = false
-			assert.False(t, e.Matches(test.watched, test.recursive), "an internal event wakes nobody")
+			assert.False(t, e.Matches(test.watched, test.recursive), "an internal event matches no watch")
 		})
 	}
 }

@@ -84,6 +84,6 @@ func TestLicenseIsVerifiedAndLimitsNodes(t *testing.T) {
 	}
 	info := &clusterInfo{MaxNodes: 1, Members: []memberInfo{{UID: 1}}}
 	assert.Error(t, info.checkNodeLimit(place(0, "", false)))
-	assert.Error(t, info.checkNodeLimit(place(2, "", false)), "nobody has that uid")
+	assert.Error(t, info.checkNodeLimit(place(2, "", false)), "no node has that uid")
 	assert.NoError(t, info.checkNodeLimit(place(1, "", false)), "a replacement")
 }

@@ -121,7 +121,7 @@ func TestUnauthenticatedPeerIsRejected(t *testing.T) {
 			told:    "this node uses TLS, but the peer does not",
 		},
 		{
-			who:     "somebody in the middle",
+			who:     "man in the middle",
 			at:      relay(t, at),
 			network: friend,
 			told:    "the connection between the two nodes is being relayed or intercepted",
