@@ -186,7 +186,7 @@ func (it *instanceTransport) append(
 	if !resp.Success || resp.Term > args.Term {
 		return nil
 	}
-	t.progress.record(id, target, args, began)
+	t.progress.record(id, target, args, number, began)
 	t.suppressor.recordSuccess(id, req.class == ClassHeartbeat, args.Term, number, began)
 	if f := t.onConfirmed.Load(); f != nil {
 		(*f)(id, args.Term, number)

@@ -17,6 +17,8 @@ type Progress struct {
 	// Responded is the start time of the last request that the follower accepted. It is zero if a request has failed
 	// since.
 	Responded time.Time
+	// Number is the number of that request, or 0; see [Transport.LastRequestNumber].
+	Number uint64
 	// Heard is like Responded, but is not cleared by failures. CaughtUp is the start time of the last request that
 	// brought the follower up to the commit index.
 	Heard, CaughtUp time.Time
@@ -38,8 +40,10 @@ type progressTable struct {
 	peers map[raft.ServerID]*Progress
 }
 
-// record updates the progress of the peer at addr after it accepted r, which was sent at began.
-func (p *progressTable) record(id raft.ServerID, addr raft.ServerAddress, r *raft.AppendEntriesRequest, began time.Time) {
+// record updates the progress of the peer at addr after it accepted r, which has the given number and start time.
+func (p *progressTable) record(
+	id raft.ServerID, addr raft.ServerAddress, r *raft.AppendEntriesRequest, number uint64, began time.Time,
+) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	last := p.peers[id]
@@ -56,6 +60,7 @@ func (p *progressTable) record(id raft.ServerID, addr raft.ServerAddress, r *raf
 		*last = Progress{Term: r.Term, Addr: addr}
 	}
 	last.Match = max(last.Match, matchIndex(r)) // 0 for a heartbeat
+	last.Number = max(last.Number, number)
 	if began.After(last.Responded) {
 		last.Responded = began
 	}
@@ -75,5 +80,6 @@ func (p *progressTable) fail(id raft.ServerID) {
 	defer p.mu.Unlock()
 	if last := p.peers[id]; last != nil {
 		last.Responded = time.Time{}
+		last.Number = 0
 	}
 }

@@ -14,11 +14,11 @@ func TestProgressIsBounded(t *testing.T) {
 	var table progressTable
 	follower := func(i int) raft.ServerID { return raft.ServerID(fmt.Sprintf("s%d", i)) }
 	for i := range MaxProgress {
-		table.record(follower(i), "", entries(2, 7, "a"), time.Unix(1, 0))
+		table.record(follower(i), "", entries(2, 7, "a"), 1, time.Unix(1, 0))
 	}
 	require.Len(t, table.peers, MaxProgress)
 	require.EqualValues(t, 8, table.peers[follower(0)].Match)
-	table.record(follower(MaxProgress), "", entries(2, 7, "a"), time.Unix(1, 0))
+	table.record(follower(MaxProgress), "", entries(2, 7, "a"), 1, time.Unix(1, 0))
 	require.Len(t, table.peers, 1)
 }
 
@@ -29,13 +29,13 @@ func TestProgressRecordsWhenFollowerCaughtUp(t *testing.T) {
 	send := func(seconds int64, prev, committed uint64) {
 		r := entries(2, prev, "a")
 		r.LeaderCommitIndex = committed
-		table.record("f", "f:1", r, at(seconds))
+		table.record("f", "f:1", r, uint64(seconds), at(seconds))
 	}
 	send(1, 7, 8)
 	send(2, 8, 20) // the follower has 9 of 20 entries
-	require.Equal(t, Progress{Term: 2, Addr: "f:1", Match: 9, Responded: at(2), Heard: at(2), CaughtUp: at(1)},
+	require.Equal(t, Progress{Term: 2, Addr: "f:1", Match: 9, Responded: at(2), Number: 2, Heard: at(2), CaughtUp: at(1)},
 		*table.peers["f"])
-	table.record("f", "f:1", heartbeat(2), at(3))
+	table.record("f", "f:1", heartbeat(2), 3, at(3))
 	require.Equal(t, at(1), table.peers["f"].CaughtUp)
 	table.fail("f")
 	require.Equal(t, Progress{Term: 2, Addr: "f:1", Match: 9, Heard: at(3), CaughtUp: at(1)}, *table.peers["f"])
@@ -46,9 +46,10 @@ func TestProgressRecordsWhenFollowerCaughtUp(t *testing.T) {
 // Progress is reset when a peer's address changes.
 func TestProgressResetsOnAddressChange(t *testing.T) {
 	var table progressTable
-	table.record("f", "f:1", entries(2, 7, "a"), time.Unix(1, 0))
-	table.record("f", "f:2", heartbeat(2), time.Unix(2, 0))
-	require.Equal(t, Progress{Term: 2, Addr: "f:2", Responded: time.Unix(2, 0), Heard: time.Unix(2, 0)}, *table.peers["f"])
-	table.record("f", "f:1", entries(2, 7, "a"), time.Unix(1, 0)) // a delayed response
+	table.record("f", "f:1", entries(2, 7, "a"), 1, time.Unix(1, 0))
+	table.record("f", "f:2", heartbeat(2), 2, time.Unix(2, 0))
+	require.Equal(t, Progress{Term: 2, Addr: "f:2", Responded: time.Unix(2, 0), Number: 2, Heard: time.Unix(2, 0)},
+		*table.peers["f"])
+	table.record("f", "f:1", entries(2, 7, "a"), 1, time.Unix(1, 0)) // a delayed response
 	require.Equal(t, raft.ServerAddress("f:1"), table.peers["f"].Addr)
 }

@@ -118,11 +118,11 @@ func (r *Roster) Contact(id uint64) Contact {
 // Poll sends heartbeats immediately. The returned function reports whether a server has acknowledged a request sent
 // after the call. Older responses are ignored, because the voter may have failed since.
 func (r *Roster) Poll() (responded func(raft.ServerID) bool) {
-	since := time.Now()
-	r.Transport.ForceHeartbeats(r.Transport.LastRequestNumber())
+	last := r.Transport.LastRequestNumber()
+	r.Transport.ForceHeartbeats(last)
 	r.Raft().VerifyLeader() // called only to trigger heartbeats
 	return func(id raft.ServerID) bool {
-		return id == ServerID(r.Self.ID) || !r.Transport.Progress(id).Responded.Before(since)
+		return id == ServerID(r.Self.ID) || r.Transport.Progress(id).Number > last
 	}
 }
 
