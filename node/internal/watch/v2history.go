@@ -8,7 +8,7 @@ import (
 	"holdfast/kernel/tree"
 )
 
-// maxBacklogBytes limits the backlog of a v2History, regardless of the number of watchers.
+// maxBacklogBytes limits the backlog of a v2History, regardless of the number of watchers; see V2Hub.trimBacklog.
 const maxBacklogBytes = 16 << 20
 
 // v2History is the sequence of events that v2 watchers read: the backlog, followed by the store's history.
@@ -29,27 +29,22 @@ type position struct {
 	index tree.Index
 }
 
+func (p position) compare(other position) int {
+	return cmp.Or(cmp.Compare(p.epoch, other.epoch), cmp.Compare(p.index, other.index))
+}
+
 type backlogEvent struct {
 	*tree.Event
 	epoch uint64
 }
 
 func (e backlogEvent) compare(p position) int {
-	return cmp.Or(cmp.Compare(e.epoch, p.epoch), cmp.Compare(e.Index, p.index))
+	return position{epoch: e.epoch, index: e.Index}.compare(p)
 }
 
 // inStore reports whether the store has not yet evicted a position.
 func (h *v2History) inStore(p position) bool {
 	return p.epoch == h.epoch && p.index >= h.store.First()
-}
-
-// contains reports whether the event at p can still be read.
-func (h *v2History) contains(p position) bool {
-	if h.inStore(p) {
-		return true
-	}
-	_, found := slices.BinarySearchFunc(h.backlog, p, backlogEvent.compare)
-	return found
 }
 
 // since returns the events from p to the end of its epoch.
@@ -73,14 +68,18 @@ func (h *v2History) since(p position) iter.Seq[*tree.Event] {
 	}
 }
 
-// retain appends an evicted event to the backlog, and drops the oldest events that then exceed maxBacklogBytes.
-func (h *v2History) retain(e *tree.Event) {
-	h.backlog = append(h.backlog, backlogEvent{Event: e, epoch: h.epoch})
-	h.backlogBytes += eventSize(e)
-	for h.backlogBytes > maxBacklogBytes && len(h.backlog) > 1 {
-		h.backlogBytes -= eventSize(h.backlog[0].Event)
-		h.backlog[0] = backlogEvent{}
-		h.backlog = h.backlog[1:]
+// retain appends an evicted event to the backlog.
+func (h *v2History) retain(e backlogEvent) {
+	h.backlog = append(h.backlog, e)
+	h.backlogBytes += eventSize(e.Event)
+}
+
+// discard removes the events for which unneeded returns true from the backlog.
+func (h *v2History) discard(unneeded func(backlogEvent) bool) {
+	h.backlog = slices.DeleteFunc(h.backlog, unneeded)
+	h.backlogBytes = 0
+	for _, e := range h.backlog {
+		h.backlogBytes += eventSize(e.Event)
 	}
 }
 

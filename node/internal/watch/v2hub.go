@@ -237,16 +237,86 @@ func (h *V2Hub) retainUnread(events []*tree.Event, before tree.Index) {
 		if e.Index >= before {
 			return
 		}
+		evicted := backlogEvent{Event: e, epoch: h.history.epoch}
 		needed := false
 		for w := range h.candidates(e) {
-			if w.claim(e) {
+			if w.claim(evicted) {
 				needed = true
 			}
 		}
 		if needed {
-			h.history.retain(e)
+			h.history.retain(evicted)
+		}
+		if h.history.backlogBytes > maxBacklogBytes {
+			h.trimBacklog()
 		}
 	}
+}
+
+// trimBacklog shrinks the backlog to 7/8 of its limit, so that many events share the cost of one call. It keeps the
+// watchers whose unread events fit, starting with the one that is least behind, and ends the others. A watcher that
+// stalled earlier thus never displaces one that stalled later, and the few events of a quiet key usually still fit.
+func (h *V2Hub) trimBacklog() {
+	watchers := h.watchersBehind()
+	addedBytes := h.addedBytes(watchers)
+	free := maxBacklogBytes * 7 / 8
+	dropped := false
+	for i, w := range watchers {
+		size := addedBytes[i]
+		if dropped {
+			size = w.claimedBytes // its shared events may have been counted for a dropped watcher
+		}
+		if size > free {
+			w.dropUnread()
+			dropped = true
+			continue
+		}
+		free -= size
+	}
+	h.history.discard(func(e backlogEvent) bool {
+		for w := range h.candidates(e.Event) {
+			if w.needs(e) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// watchersBehind returns the watchers with unread events in the backlog, starting with the one that is least behind.
+func (h *V2Hub) watchersBehind() []*Watcher {
+	var behind []*Watcher
+	h.byPath.Scan(func(_ string, watchers *pathWatchers) bool {
+		for _, w := range watchers.list {
+			if w.claimed > 0 {
+				behind = append(behind, w)
+			}
+		}
+		return true
+	})
+	slices.SortStableFunc(behind, func(a, b *Watcher) int { return b.next.compare(a.next) })
+	return behind
+}
+
+// addedBytes returns, for each watcher, the size of the backlog events that it needs and no preceding watcher does.
+func (h *V2Hub) addedBytes(watchers []*Watcher) []int {
+	rank := make(map[*Watcher]int, len(watchers))
+	for i, w := range watchers {
+		rank[w] = i
+	}
+	added := make([]int, len(watchers))
+	for _, e := range h.history.backlog {
+		first := len(watchers)
+		for w := range h.candidates(e.Event) {
+			if w.needs(e) {
+				first = min(first, rank[w])
+			}
+		}
+		if first < len(watchers) {
+			added[first] += eventSize(e.Event)
+		}
+	}
+	return added
 }
 
 // candidates returns the watchers that an event may match: those of its path, of every ancestor and, if a directory was

@@ -155,7 +155,8 @@ func TestSlowWatcherReceivesEvictedEvents(t *testing.T) {
 		{history: 1000, events: 3000, valueBytes: 1, want: 1 + MaxBacklogEvents},
 		{history: 1, events: 1000, valueBytes: 7000, want: 1000},
 		{history: 100, events: 50, valueBytes: 1 << 20, want: 50},
-		{history: 1, events: 20, valueBytes: 1 << 20, want: 7}, // exceeds maxClaimedBytes
+		{history: 1, events: 9, valueBytes: 1 << 20, want: 9},
+		{history: 1, events: 20, valueBytes: 1 << 20, want: 1}, // exceeds maxBacklogBytes
 	} {
 		t.Run(fmt.Sprint(test), func(t *testing.T) {
 			runV2(t, test.history, func(t *testing.T, s *v2Store) {
@@ -196,6 +197,38 @@ func TestLargeValuesDoNotDisplaceEventsOfOtherWatchers(t *testing.T) {
 		require.Equal(t, written, quiet.resume().indices())
 		require.False(t, quiet.ended)
 		require.True(t, busy.resume().ended)
+	})
+}
+
+// Each event contains the new and the previous value, so each busy key needs about 10 MiB.
+func TestFullBacklogKeepsEventsOfQuietWatcher(t *testing.T) {
+	runV2(t, 1, func(t *testing.T, s *v2Store) {
+		quiet := s.stream("/quiet")
+		written := s.write("/quiet", 3, 1)
+		for _, path := range []string{"/a", "/b", "/c"} {
+			busy := s.stream(path)
+			defer busy.resume()
+			s.write(path, 80, 64<<10)
+			require.LessOrEqual(t, s.hub.Stats().BacklogBytes, uint64(maxBacklogBytes))
+		}
+		require.Equal(t, written, quiet.resume().indices())
+		require.False(t, quiet.ended)
+	})
+}
+
+// The watchers that stalled last keep their events, even though they need the most. Shared events count once.
+func TestFullBacklogEndsWatcherThatStalledFirst(t *testing.T) {
+	runV2(t, 1, func(t *testing.T, s *v2Store) {
+		early, late, alsoLate := s.stream("/early"), s.stream("/late"), s.stream("/late")
+		inFlight := s.write("/early", 2, 1)[:1]
+		written := s.write("/late", 80, 64<<10)
+		s.write("/early", 64, 64<<10)
+		require.Equal(t, inFlight, early.resume().indices())
+		require.True(t, early.ended)
+		for _, r := range []*recorder{late, alsoLate} {
+			require.Equal(t, written, r.resume().indices())
+			require.False(t, r.ended)
+		}
 	})
 }
 

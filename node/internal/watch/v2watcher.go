@@ -15,8 +15,6 @@ const (
 	// MaxBacklogEvents limits the events in the backlog that a watcher may claim while its client is not reading, so
 	// that the watcher of a busy key does not displace the events of the others. The watch ends after these events.
 	MaxBacklogEvents = 1024
-	// maxClaimedBytes limits the size of those events. It leaves part of maxBacklogBytes to the other watchers.
-	maxClaimedBytes = 14 << 20
 	// replayBytes is the size up to which such a watcher may claim more than MaxBacklogEvents, if they precede the
 	// start of its watch.
 	replayBytes = 1 << 20
@@ -202,17 +200,20 @@ func (w *Watcher) mark(e *tree.Event) {
 	w.wake()
 }
 
+// needs reports whether the watcher has yet to read an event.
+func (w *Watcher) needs(e backlogEvent) bool {
+	return w.pending && e.epoch == w.next.epoch && w.next.index <= e.Index && e.Index <= w.last && w.matches(e.Event)
+}
+
 // claim reports whether the watcher needs an event that the store is evicting. It ends the watch if it has too many.
-func (w *Watcher) claim(e *tree.Event) bool {
+func (w *Watcher) claim(e backlogEvent) bool {
 	h := w.hub
-	if !w.pending || w.next.epoch != h.history.epoch || e.Index < w.next.index || e.Index > w.last || !w.matches(e) {
+	if !w.needs(e) {
 		return false
 	}
-	size := eventSize(e)
+	size := eventSize(e.Event)
 	isReplay := e.Index <= w.Index && w.claimedBytes+size <= replayBytes
-	tooMany := w.claimed >= MaxBacklogEvents && !isReplay
-	tooLarge := w.claimed > 0 && w.claimedBytes+size > maxClaimedBytes
-	if w.blocked && (tooMany || tooLarge) {
+	if w.blocked && w.claimed >= MaxBacklogEvents && !isReplay {
 		w.endAfter(e.Index - 1)
 		return false
 	}
@@ -233,12 +234,11 @@ func (w *Watcher) read(buffer []*SharedEvent) (events []*SharedEvent, ended bool
 		w.release()
 		return append(buffer, h.cache.share(e)), true
 	}
-	if !w.pending && !w.ended {
-		return buffer, false
-	}
-	if !w.pending || !h.history.contains(w.next) {
-		w.release() // if an event was dropped, the client receives error 401 when it resumes
-		return buffer, true
+	if !w.pending {
+		if w.ended {
+			w.release()
+		}
+		return buffer, w.ended
 	}
 	events = buffer
 	total := 0
@@ -290,21 +290,26 @@ func (w *Watcher) wake() {
 	}
 }
 
-// release ends the watch immediately, and removes it from the hub.
-func (w *Watcher) release() {
-	h := w.hub
+// dropUnread ends the watch without its unread events. If the client resumes from an evicted event, it receives error
+// 401.
+func (w *Watcher) dropUnread() {
 	w.endAfter(0)
-	w.receiver = nil
-	w.pollEvent = nil
 	if w.pending {
 		w.pending = false
-		h.pending--
+		w.hub.pending--
 	}
 	if w.claimed > 0 {
 		w.claimed = 0
-		h.leaveBacklog()
+		w.hub.leaveBacklog()
 	}
-	h.remove(w)
+}
+
+// release ends the watch immediately, and removes it from the hub.
+func (w *Watcher) release() {
+	w.dropUnread()
+	w.receiver = nil
+	w.pollEvent = nil
+	w.hub.remove(w)
 }
 
 // deliver serves the watchers round-robin, so that one with many events does not delay the others.
