@@ -14,7 +14,9 @@ type Limit struct {
 	// package, such as "maxInflight" or "tree.MaxValueBytes".
 	Package, Const string
 	// Compared lists other expressions that hold the constant's value, in the form "function: expression".
-	Compared []string
+	// ComparedIn is their package; the default is Package.
+	Compared   []string
+	ComparedIn string
 	// Type is the type of the compared values; the default is int. OtherTypes lists exceptions, in the form "function:
 	// type".
 	Type       string

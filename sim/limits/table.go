@@ -75,12 +75,12 @@ var ofReplica = []Limit{
 	{Package: "node/internal/watch", Const: "MaxV2Watches", Low: 2, High: 8},
 	{Package: "node/internal/watch", Const: "MaxBacklogEvents", Low: 1, High: 8},
 	{Package: "node/internal/watch", Const: "maxUnmatchedEvents", Low: 1, High: 4},
-	{Package: "node/internal/watch", Const: "deliverGroup", Low: 1, High: 3},
+	{Package: "node/internal/watch", Const: "deliverGroup", Low: 1, High: 3, Unreached: uncompared},
 	{Package: "node/internal/replica", Const: "maxWaitingReads", Low: 1, High: 16},
 	{Package: "node/internal/watch", Const: "maxCachedEvents", Low: 1, High: 4},
-	{Package: "node/internal/watch", Const: "maxBacklogBytes", Low: 1 << 10, High: 64 << 10},
+	// Few events are evicted before they are read. At the lowest value, each of them overflows the backlog.
+	{Package: "node/internal/watch", Const: "maxBacklogBytes", Low: 128, High: 4 << 10},
 	{Package: "node/internal/watch", Const: "chunkBytes", Low: 64, High: 2 << 10},
-	{Package: "node/internal/watch", Const: "replayBytes", Low: 64, High: 2 << 10},
 	{Package: "node/internal/forward", Const: "maxPeerConns", Low: 12, High: 24, Unreached: absent},
 	{Package: "node/health", Const: "auditInterval", Type: "time.Duration", Low: second / 8, High: 8 * second, Unreached: uncompared},
 	{Package: "node/internal/replica", Const: "baseRequestTimeout", Type: "time.Duration", Low: second / 4, High: 2 * second, Unreached: uncompared},
@@ -91,7 +91,14 @@ var ofReplica = []Limit{
 var ofKernel = []Limit{
 	{Package: "kernel", Const: "snapshotBlockBytes", Low: 64, High: 4 << 10},
 	{Package: "kernel", Const: "ChunkBytes", Low: 256, High: 8 << 10},
-	{Package: "kernel", Const: "MaxExpirePerCommand", Low: 1, High: 4},
+	{
+		Package:    "kernel",
+		Const:      "MaxExpirePerCommand",
+		Low:        1,
+		High:       4,
+		Compared:   []string{"Expire: limit"},
+		ComparedIn: "kernel/clustertime",
+	},
 	{Package: "kernel", Const: "MinHistoryBytes", Type: "int64", Low: 24 << 10, High: 64 << 10},
 	{Package: "kernel", Const: "sampledFirst", Low: 1, High: 16},
 }

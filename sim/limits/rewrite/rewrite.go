@@ -21,8 +21,10 @@ var ErrSource = errors.New("rewrite limits")
 func Folders() []string {
 	var list []string
 	for _, l := range limits.All() {
-		if !slices.Contains(list, l.Package) {
-			list = append(list, l.Package)
+		for _, folder := range []string{l.Package, l.ComparedIn} {
+			if folder != "" && !slices.Contains(list, folder) {
+				list = append(list, folder)
+			}
 		}
 	}
 	return list
@@ -61,11 +63,13 @@ func (w *rewriter) reports(f *ast.FuncDecl) bool {
 func ofPackage(folder string) map[string]int {
 	known := map[string]int{}
 	for i, l := range limits.All() {
-		if l.Package != folder {
-			continue
+		if l.Package == folder {
+			known[l.Const] = i
 		}
-		for _, text := range append(l.Compared, l.Const) {
-			known[text] = i
+		if cmp.Or(l.ComparedIn, l.Package) == folder {
+			for _, text := range l.Compared {
+				known[text] = i
+			}
 		}
 	}
 	return known

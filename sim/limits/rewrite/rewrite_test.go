@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,8 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A limit that was renamed or deleted would otherwise be varied without any effect.
-func TestEveryLimitIsUsed(t *testing.T) {
+// A limit that was renamed or deleted would otherwise be varied without any effect. One that is no longer compared
+// would be reported only by a sweep, as a probe that is never reached.
+func TestEveryLimitIsUsedAndCompared(t *testing.T) {
 	rewritten := map[string]string{} // keyed by package
 	for _, folder := range Folders() {
 		paths, err := filepath.Glob(filepath.Join("../../..", folder, "*.go"))
@@ -35,6 +37,11 @@ func TestEveryLimitIsUsed(t *testing.T) {
 		lookup := fmt.Sprintf("](%d, %s)", i, l.Const)
 		assert.True(t, strings.Contains(rewritten[l.Package], lookup), "%s is not used; update sim/limits/table.go",
 			l.Name())
+		if l.Unreached == "" {
+			source := rewritten[l.Package] + rewritten[l.ComparedIn]
+			reports := regexp.MustCompile(fmt.Sprintf(`drawn\.(Over|Under|Cut)\(%d, `, i))
+			assert.True(t, reports.MatchString(source), "%s is not compared; update sim/limits/table.go", l.Name())
+		}
 	}
 }
 
