@@ -6,30 +6,25 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"slices"
-	"strings"
-	"time"
+
+	"holdfast/transport"
 
 	"github.com/valyala/fasthttp"
-
-	"holdfast/node"
-	"holdfast/transport"
 )
 
-// Agent serves the requests that a node cannot handle by itself while it is a client agent. Package httpd/agent
-// implements it.
+// Agent takes over the requests of the client port while the node is a client agent. Package httpd/agent implements it.
 type Agent interface {
-	// Proxy sends a request to a member and relays the response.
-	Proxy(ctx *fasthttp.RequestCtx, r *Request)
-	// Authorize is like [node.Node.Authorize] for a route that the agent serves locally.
-	Authorize(c node.Caller, need node.Permission) error
-	// CheckUpstream returns nil if the agent reaches a member that can serve a linearizable read.
-	CheckUpstream() error
+	// Serve serves a request that has passed the server's limits and browser policy, but has not been authorized.
+	// r.Route is the route that a member has for the path, or nil.
+	Serve(ctx *fasthttp.RequestCtx, r *Request)
 	// Inflight returns the number of requests that are being proxied, not counting watches.
 	Inflight() int
 	// Close aborts all requests and closes the connections to members.
 	Close()
 }
+
+// SetAgent must be called before Serve if the node is a client agent. The server closes the agent when it shuts down.
+func (s *Server) SetAgent(a Agent) { s.agent = a }
 
 // Headers of the requests that a client agent proxies.
 const (
@@ -46,28 +41,6 @@ var (
 	headerProxied = []byte(HeaderProxied)
 	headerClient  = []byte(HeaderClient)
 )
-
-// ProxyTimeout limits how long a client agent looks for a member that accepts a request. It is slightly longer than the
-// time after which a leaderless member responds with an error.
-const ProxyTimeout = 7 * time.Second
-
-// ErrClearText means that a request arrived over TLS, but no member serves TLS.
-var ErrClearText = errors.New("no member is available: the request was not processed: " +
-	"a request received over TLS cannot be forwarded unencrypted; " +
-	"add an https:// URL to the members' --advertise-client-urls")
-
-// ProxyTargets returns the client URLs to which a request may be proxied. A request that arrived over TLS is never sent
-// in clear text; if that excludes every URL, the error is ErrClearText.
-func ProxyTargets(urls []string, overTLS bool) ([]string, error) {
-	if !overTLS || len(urls) == 0 {
-		return urls, nil
-	}
-	urls = slices.DeleteFunc(slices.Clone(urls), func(url string) bool { return !strings.HasPrefix(url, "https://") })
-	if len(urls) == 0 {
-		return nil, ErrClearText
-	}
-	return urls, nil
-}
 
 // FormatIdentity formats the cluster and lineage IDs for HeaderCluster.
 func FormatIdentity(id transport.ClusterIdentity) string {
@@ -92,14 +65,8 @@ func (s *connections) DialMember(ctx context.Context, member string) (net.Conn, 
 	return s.tlsNetwork.Dial(ctx, u.Host)
 }
 
-// Proxy sends a request from a client agent to a member and relays the response.
-func (r *Request) Proxy(ctx *fasthttp.RequestCtx) {
-	r.proxied = true
-	r.server.agent.Proxy(ctx, r)
-}
-
-// CheckUpstream returns nil if this client agent reaches a member that can serve a linearizable read.
-func (r *Request) CheckUpstream() error { return r.server.agent.CheckUpstream() }
+// MarkProxied tells the audit log that a member decides the outcome of the request.
+func (r *Request) MarkProxied() { r.proxied = true }
 
 // fromAgent reports whether a client agent has proxied the request to this node.
 func (r *Request) fromAgent() bool { return len(r.Header.PeekCanonical(headerProxied)) > 0 }
@@ -123,14 +90,3 @@ func rejectProxied(ctx *fasthttp.RequestCtx, reason error) {
 	ctx.SetStatusCode(fasthttp.StatusServiceUnavailable)
 	ctx.Response.SetBodyString(reason.Error() + "\n")
 }
-
-// noAgent is the Agent of a server on which none was mounted.
-type noAgent struct{}
-
-var errNoAgent = errors.New("this server cannot proxy requests")
-
-func (noAgent) Proxy(ctx *fasthttp.RequestCtx, r *Request)   { r.Unavailable(ctx, errNoAgent.Error()) }
-func (noAgent) Authorize(node.Caller, node.Permission) error { return node.ErrAccessUnknown }
-func (noAgent) CheckUpstream() error                         { return errNoAgent }
-func (noAgent) Inflight() int                                { return 0 }
-func (noAgent) Close()                                       {}

@@ -166,6 +166,37 @@ func TestClientAgentProxiesRequests(t *testing.T) {
 	assert.Equal(t, 201, resp.StatusCode, "another server is asked")
 }
 
+// The routes in the agent's table work without a member. All others are proxied.
+func TestClientAgentServesOwnRoutesWithoutMember(t *testing.T) {
+	c := newTestCluster(t)
+	c.clientAgent()
+	for _, row := range []struct {
+		target, accept string
+		status         int
+	}{
+		{target: "/health?serializable=true", status: 200},
+		{target: "/livez", status: 200},
+		{target: "/readyz/data_corruption", status: 200},
+		{target: "/readyz/serializable_read", status: 503},
+		{target: "/metrics", status: 404}, // the test server has no handler for it
+		{target: "/debug/vars", status: 200},
+		{target: "/ui/", status: 200},
+		{target: "/openapi.yaml", status: 200},
+		{target: "/v3/none", status: 404},
+		{target: "/v3beta/none", status: 404},
+		{target: "/api/v1/status", status: 200},
+		{target: "/db/v1/status", status: 200},
+		{target: "/api/v1/status?fresh=true", status: 503},
+		{target: "/", accept: "text/html", status: 302},
+		{target: "/", status: 503},
+		{target: "/v1/status/leader", status: 503},
+		{target: "/v1/overview", status: 503},
+	} {
+		resp, body := c.roundTrip(4, "GET", row.target, "", "Accept: "+row.accept)
+		assert.Equal(t, row.status, resp.StatusCode, "%s: %s", row.target, body)
+	}
+}
+
 // A client agent has a member authorize the requests that it serves locally, and proxies force-leave.
 func TestClientAgentDelegatesAuthorization(t *testing.T) {
 	c := newTestCluster(t)

@@ -32,15 +32,13 @@ type API struct {
 	// GRPC, if not nil, creates the server for the HTTP/2 connections of the client port. It is called when the first
 	// one arrives. Only one API may set it.
 	GRPC func(Limits) GRPCServer
-	// Agent, if not nil, proxies requests while the node is a client agent. Only one API may set it.
-	Agent Agent
 }
 
 // Handler serves a request. Neither argument is valid after it has returned.
 type Handler func(ctx *fasthttp.RequestCtx, r *Request)
 
-// AllStates is the value of Route.Local for a route that needs no member.
-const AllStates = node.Starting | node.Idle | node.ClientAgent
+// AllStates is the value of Route.Local for a route that a server serves in any state.
+const AllStates = node.Starting | node.Idle
 
 // Route is an entry in the router's table. Path, the permissions and Serve are required.
 type Route struct {
@@ -49,8 +47,8 @@ type Route struct {
 	// Read is the permission for GET and HEAD, and Write the permission for all other methods.
 	Read, Write node.Permission
 	Serve       Handler
-	// Local lists the states in which a node serves the route without a member. In other states a client agent proxies
-	// the request to a member, and a server responds with 503.
+	// Local lists the states in which a server serves the route without a member. In other states it responds with 503.
+	// A client agent has its own table; see [Agent].
 	Local node.State
 	// Error sends an error in the route's format. The default is [SendText].
 	Error func(ctx *fasthttp.RequestCtx, status int, message string)
@@ -73,7 +71,8 @@ type Route struct {
 	// Redact returns the path of a failed request for the audit log, without names that could be mistyped secrets.
 	Redact func(*Request) string
 
-	api *API
+	api      *API
+	disabled bool // see Config.DisabledPaths
 }
 
 // need returns the permission that the route requires for the request's method.
@@ -105,12 +104,11 @@ func (s *Server) Mount(apis ...*API) {
 		for _, r := range api.Routes {
 			if r.hasPrefix(s.disabledPaths) {
 				r = Route{
-					Path:    r.Path,
-					Subtree: r.Subtree,
-					Read:    node.Public,
-					Write:   node.Public,
-					Local:   AllStates,
-					Serve:   serveDisabled,
+					Path:     r.Path,
+					Subtree:  r.Subtree,
+					Read:     node.Public,
+					Write:    node.Public,
+					disabled: true,
 				}
 			}
 			r.api = api
@@ -123,15 +121,7 @@ func (s *Server) Mount(apis ...*API) {
 		if api.GRPC != nil {
 			s.grpc.newServer = api.GRPC
 		}
-		if api.Agent != nil {
-			s.agent = api.Agent
-		}
 	}
-}
-
-// serveDisabled replaces the handler of a disabled route. Without a route, a client agent would proxy the request.
-func serveDisabled(ctx *fasthttp.RequestCtx, _ *Request) {
-	Error(ctx, fasthttp.StatusNotFound, "404 this API is turned off in the node's configuration")
 }
 
 // Endpoint is a method and a path within a route. If Path ends with a slash, a non-empty argument must follow it.

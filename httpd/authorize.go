@@ -1,22 +1,53 @@
 package httpd
 
 import (
+	"bytes"
 	"errors"
 
-	"github.com/valyala/fasthttp"
-
+	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/auth"
+
+	"github.com/valyala/fasthttp"
 )
 
-// authorize checks the permission for a route that is not public. Key operations are authorized by package node
-// instead, against the state that serves them.
-func (r *Request) authorize(need node.Permission) (err error) {
-	if r.server.node.State() == node.ClientAgent {
-		return r.server.agent.Authorize(r.Caller(), need)
+// Authorizer checks the permissions of callers. See [node.Node.Authorize].
+type Authorizer interface {
+	Authorize(c node.Caller, need node.Permission) (*access.Access, error)
+}
+
+// AuthorizeAndServe calls serve if the caller has the permission that the request's route requires. Key operations are
+// authorized by package node instead, against the state that serves them.
+func (r *Request) AuthorizeAndServe(ctx *fasthttp.RequestCtx, authorizer Authorizer, serve Handler) {
+	route := r.Route
+	need := route.need(r.Header)
+	if need == node.Public || need == node.PerKey {
+		serve(ctx, r)
+		return
 	}
-	r.access, err = r.server.node.Authorize(r.Caller(), need)
-	return err
+	if !route.api.Etcd && !bytes.Equal(ctx.Path(), r.Path) {
+		// Other APIs may use fasthttp's parser, which truncates the path at "#".
+		malformed(ctx)
+		return
+	}
+	if route.NeedsReady != nil && route.NeedsReady(ctx) && !r.AwaitReady(ctx) {
+		return
+	}
+	var err error
+	r.access, err = authorizer.Authorize(r.Caller(), need)
+	if err != nil {
+		r.Deny(ctx, err)
+		return
+	}
+	serve(ctx, r)
+	if !ctx.IsGet() && !ctx.IsHead() { // writes are checked again when they are applied
+		return
+	}
+	if err := r.reauthorize(need); err != nil {
+		ctx.Response.Reset()
+		r.server.setCORS(ctx)
+		r.Deny(ctx, err)
+	}
 }
 
 // reauthorize checks a read again after its response was produced, if users or roles have changed in the meantime.

@@ -93,3 +93,13 @@ func corsHeaders(origin string, set func(name, value string)) {
 func (s *Server) setCORS(ctx *fasthttp.RequestCtx) {
 	corsHeaders(s.browsers.allowedOrigin(&ctx.Request.Header), ctx.Response.Header.Set)
 }
+
+// IsNavigation reports whether a request comes from a browser's address bar. Java's HTTP client also asks for HTML by
+// default, but must receive the same response as from etcd.
+func IsNavigation(h *fasthttp.RequestHeader) bool {
+	if !h.IsGet() && !h.IsHead() {
+		return false
+	}
+	return bytes.Contains(h.Peek(fasthttp.HeaderAccept), []byte("text/html")) &&
+		!bytes.HasPrefix(h.UserAgent(), []byte("Java/"))
+}

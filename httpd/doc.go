@@ -1,5 +1,5 @@
 // Package httpd is a node's HTTP server. It manages connections and their limits, and has the router that authorizes
-// and audits every HTTP/1 request and, on a client agent, passes it to an [Agent]. It has no API of its own. gRPC calls
+// and audits every HTTP/1 request or, on a client agent, passes it to an [Agent]. It has no API of its own. gRPC calls
 // bypass the router: package httpd/etcdv3 dispatches them, with the same authorization in package node and the limits
 // and audit log of a [CallConn].
 //

@@ -8,12 +8,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/transport"
 	"holdfast/transport/fair"
+
+	"github.com/valyala/fasthttp"
 )
 
 // Request holds the routing and authorization state of one request.
@@ -23,7 +23,7 @@ type Request struct {
 	// Path is clean and unescaped. Query is still escaped, and has no question mark.
 	Path, Query []byte
 	// Member is nil if the node was not a member when the request arrived, which is possible only in the states listed
-	// in Route.Local.
+	// in Route.Local, and on a client agent.
 	Member *node.Member
 
 	server    *Server

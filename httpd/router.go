@@ -133,17 +133,21 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	s.audit.record(ctx, r)
 }
 
-// dispatch authorizes and serves a request, or proxies it to a member that does both.
+// dispatch authorizes and serves a request, or passes it to the client agent.
 func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 	route := r.Route
+	if route != nil && route.disabled {
+		Error(ctx, fasthttp.StatusNotFound, "404 this API is turned off in the node's configuration")
+		return
+	}
 	if r.Member == nil {
-		switch state := s.node.State(); {
-		case route != nil && route.servesWithoutMember(state):
-		case state != node.ClientAgent:
-			r.Unavailable(ctx, s.node.UnavailableReason())
+		state := s.node.State()
+		if state == node.ClientAgent && s.agent != nil {
+			s.agent.Serve(ctx, r)
 			return
-		default:
-			r.Proxy(ctx)
+		}
+		if route == nil || !route.servesWithoutMember(state) {
+			r.Unavailable(ctx, s.node.UnavailableReason())
 			return
 		}
 	}
@@ -151,33 +155,7 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 		s.serveUnknownPath(ctx, r)
 		return
 	}
-	need := route.need(r.Header)
-	if need == node.Public || need == node.PerKey {
-		route.Serve(ctx, r)
-		return
-	}
-	if !route.api.Etcd && !bytes.Equal(ctx.Path(), r.Path) {
-		// Other APIs may use fasthttp's parser, which truncates the path at "#".
-		malformed(ctx)
-		return
-	}
-	if route.NeedsReady != nil && route.NeedsReady(ctx) && !r.AwaitReady(ctx) {
-		return
-	}
-	if err := r.authorize(need); err != nil {
-		r.Deny(ctx, err)
-		return
-	}
-	route.Serve(ctx, r)
-	isRead := ctx.IsGet() || ctx.IsHead()
-	if !isRead || r.proxied { // writes are checked again when they are applied
-		return
-	}
-	if err := r.reauthorize(need); err != nil {
-		ctx.Response.Reset()
-		s.setCORS(ctx)
-		r.Deny(ctx, err)
-	}
+	r.AuthorizeAndServe(ctx, s.node, route.Serve)
 }
 
 func (s *Server) serveUnknownPath(ctx *fasthttp.RequestCtx, r *Request) {

@@ -8,11 +8,11 @@ import (
 	"net"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/node"
 	"holdfast/node/logs"
 	"holdfast/transport"
+
+	"github.com/valyala/fasthttp"
 )
 
 // Config configures a server. All fields are optional.
@@ -38,7 +38,7 @@ type Config struct {
 // Server serves a node's client port and operations port. Its methods are safe for concurrent use.
 type Server struct {
 	*connections
-	agent     Agent
+	agent     Agent // may be nil
 	http, ops *fasthttp.Server
 
 	apis                       []*API
@@ -56,7 +56,6 @@ type Server struct {
 func New(n *node.Node, cfg Config) *Server {
 	s := &Server{
 		connections:   newConnections(n, &cfg),
-		agent:         noAgent{},
 		browsers:      cfg.Browsers,
 		started:       time.Now(),
 		disabledPaths: cfg.DisabledPaths,

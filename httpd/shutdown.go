@@ -36,7 +36,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.waitForConns(ctx, left/2)
 	s.interruptReads(stageRejectPartial)
 	s.waitForConns(ctx, left)
-	defer s.agent.Close()
+	if s.agent != nil {
+		defer s.agent.Close()
+	}
 	defer s.grpc.running.Wait()
 	if n := s.closeRemaining(); n > 0 {
 		return fmt.Errorf("stop serving: %d connections were closed forcibly", n)

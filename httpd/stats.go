@@ -52,8 +52,11 @@ func (s *Server) Stats() Stats {
 		Client:       PortStats{Requests: s.requests.load(), ConnsLimit: s.limits.MaxConns},
 		Ops:          PortStats{Requests: s.opsRequests.load(), ConnsLimit: MaxOpsConns},
 		ClientMemory: s.clientMemory.load(),
-		Proxied:      node.Gauge{Now: uint64(s.agent.Inflight()), Limit: uint64(s.limits.MaxConns)},
+		Proxied:      node.Gauge{Limit: uint64(s.limits.MaxConns)},
 		Stats:        s.node.Stats(),
+	}
+	if s.agent != nil {
+		out.Proxied.Now = uint64(s.agent.Inflight())
 	}
 	for i := range s.latency {
 		out.Latency[i] = s.latency[i].Read()

@@ -2,14 +2,19 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
-
-	"golang.org/x/net/http/httpguts"
+	"slices"
+	"strings"
+	"time"
 
 	"holdfast/httpd"
+	"holdfast/kernel/access"
 	"holdfast/node"
+
+	"golang.org/x/net/http/httpguts"
 )
 
 // Read-only endpoints with which the agent checks a member, or a client's permission.
@@ -20,45 +25,68 @@ const (
 	rootPath    = "/v1/agent/self"
 )
 
-// agent implements [httpd.Agent]. Except for Inflight and Close, its methods are called only while the node is a client
-// agent.
-type agent struct {
+// proxyTimeout limits how long the agent looks for a member that accepts a request. It is slightly longer than the time
+// after which a leaderless member responds with an error.
+const proxyTimeout = 7 * time.Second
+
+// errClearText means that a request arrived over TLS, but no member serves TLS.
+var errClearText = errors.New("no member is available: the request was not processed: " +
+	"a request received over TLS cannot be forwarded unencrypted; " +
+	"add an https:// URL to the members' --advertise-client-urls")
+
+// Agent serves the requests and calls of a client agent. Serve, Authorize and ProxyCall may be called only while the
+// node is in the state [node.ClientAgent]. All methods are safe for concurrent use.
+type Agent struct {
 	node   *node.Node
 	server *httpd.Server
 	client *client
 	// slots has an element for each request in flight. There is one slot per client connection, because a lower limit
 	// would let one client's slow requests block all others.
-	slots chan struct{}
+	slots     chan struct{}
+	grpcConns grpcConns
 
 	ctx   context.Context // canceled by Close
 	close context.CancelFunc
 }
 
-// API returns the agent for a node and its server. It has no routes, and does nothing unless the node is a client agent.
-func API(n *node.Node, s *httpd.Server) *httpd.API {
+// New returns the agent for a node, which need not have started yet, and its server. It does nothing unless the node is
+// a client agent.
+func New(n *node.Node, s *httpd.Server) *Agent {
 	limits := s.Limits()
 	ctx, cancel := context.WithCancel(context.Background())
-	return &httpd.API{Agent: &agent{
+	return &Agent{
 		node:   n,
 		server: s,
 		client: newClient(s, limits.WriteTimeout),
 		slots:  make(chan struct{}, limits.MaxConns),
 		ctx:    ctx,
 		close:  cancel,
-	}}
+	}
 }
 
 // Inflight implements httpd.Agent.
-func (a *agent) Inflight() int { return len(a.slots) }
+func (a *Agent) Inflight() int { return len(a.slots) }
 
 // Close implements httpd.Agent.
-func (a *agent) Close() {
+func (a *Agent) Close() {
 	a.close()
 	a.client.transport.CloseIdleConnections()
 }
 
-// CheckUpstream implements httpd.Agent.
-func (a *agent) CheckUpstream() error {
+// CheckLocalRead returns nil if the node is a client agent that can reach a member.
+func (a *Agent) CheckLocalRead() error {
+	upstream := a.node.Upstream()
+	if upstream == nil || len(upstream.ServerURLs()) == 0 {
+		return errNoMember
+	}
+	return nil
+}
+
+// CheckQuorumRead returns nil if the node is a client agent, and reaches a member that can serve a linearizable read.
+func (a *Agent) CheckQuorumRead() error {
+	if a.node.Upstream() == nil {
+		return errNoMember
+	}
 	status, _, err := a.query(node.Caller{}, healthPath)
 	if err == nil && status != http.StatusOK {
 		return fmt.Errorf("member health check failed with status %d", status)
@@ -66,10 +94,15 @@ func (a *agent) CheckUpstream() error {
 	return err
 }
 
-// Authorize implements httpd.Agent. An agent stores no users, so it sends the credentials to a member in a read that
-// requires the same permission. If no member is reachable and the agent has never seen authentication enabled, it
-// accepts requests from its own host, so that an operator can join it to a cluster.
-func (a *agent) Authorize(c node.Caller, need node.Permission) error {
+// Authorize implements httpd.Authorizer. It never returns users and roles, because an agent does not store them.
+func (a *Agent) Authorize(c node.Caller, need node.Permission) (*access.Access, error) {
+	return nil, a.checkPermission(c, need)
+}
+
+// checkPermission sends a caller's credentials to a member in a read that requires the given permission. If no member
+// is reachable and the agent has never seen authentication enabled, it accepts requests from its own host, so that an
+// operator can join it to a cluster.
+func (a *Agent) checkPermission(c node.Caller, need node.Permission) error {
 	var path string
 	switch need {
 	case node.AnyUser:
@@ -102,7 +135,7 @@ func (a *agent) Authorize(c node.Caller, need node.Permission) error {
 }
 
 // query sends a GET with a caller's credentials to any member. It returns the response's status and that member.
-func (a *agent) query(c node.Caller, path string) (status int, member string, err error) {
+func (a *Agent) query(c node.Caller, path string) (status int, member string, err error) {
 	out := a.newRequest(c, http.MethodGet, path)
 	if len(c.Authorization) > 0 {
 		out.header.Set("Authorization", string(c.Authorization))
@@ -117,7 +150,7 @@ func (a *agent) query(c node.Caller, path string) (status int, member string, er
 }
 
 // newRequest returns a request on behalf of a caller. Only members of the agent's cluster accept it.
-func (a *agent) newRequest(c node.Caller, method, uri string) *request {
+func (a *Agent) newRequest(c node.Caller, method, uri string) *request {
 	header := http.Header{
 		httpd.HeaderProxied: {"agent"},
 		httpd.HeaderCluster: {httpd.FormatIdentity(a.node.Upstream().FoundCluster())},
@@ -127,4 +160,17 @@ func (a *agent) newRequest(c node.Caller, method, uri string) *request {
 		header.Set(httpd.HeaderClient, c.Client.Host)
 	}
 	return &request{method: method, uri: uri, header: header, overTLS: c.OverTLS}
+}
+
+// proxyTargets returns the client URLs to which a request may be proxied. A request that arrived over TLS is never sent
+// in clear text; if that excludes every URL, the error is errClearText.
+func proxyTargets(urls []string, overTLS bool) ([]string, error) {
+	if !overTLS || len(urls) == 0 {
+		return urls, nil
+	}
+	urls = slices.DeleteFunc(slices.Clone(urls), func(url string) bool { return !strings.HasPrefix(url, "https://") })
+	if len(urls) == 0 {
+		return nil, errClearText
+	}
+	return urls, nil
 }

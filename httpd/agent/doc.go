@@ -1,6 +1,9 @@
-// Package agent is the HTTP side of the client agent, a node that stores no data and proxies requests to members. It
-// shares the connections, limits and audit log of package httpd, and reaches members with a [net/http.Transport]. v3
-// calls are proxied over gRPC by package httpd/etcdv3 instead.
+// Package agent is the client agent, a node that stores no data and proxies requests to members. It shares the
+// connections, limits and audit log of package httpd.
+//
+// The router passes each HTTP request to [Agent.Serve]. The agent serves the few routes listed in routes.go itself, and
+// proxies all others with a [net/http.Transport]. Package httpd/etcdv3 passes each v3 call, including those of the JSON
+// gateway, to [Agent.ProxyCall], which proxies it over gRPC.
 //
 // The agent guarantees that:
 //
@@ -10,5 +13,5 @@
 //   - A request that arrived over TLS is sent only to https:// URLs.
 //   - Large responses and uploads are streamed.
 //
-// A watch ends when its member fails. The client resumes it with waitIndex, as it would after a member's restart.
+// A v2 watch ends when its member fails. The client resumes it with waitIndex, as it would after a member's restart.
 package agent

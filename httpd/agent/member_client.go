@@ -32,8 +32,8 @@ var (
 const (
 	dialTimeout = time.Second
 	// responseTimeout limits the wait for a member's response headers. It allows for the member's request timeout.
-	responseTimeout = httpd.ProxyTimeout + time.Second
-	// minAttempts lets a read fail over from a frozen member, whose timeout alone exceeds httpd.ProxyTimeout.
+	responseTimeout = proxyTimeout + time.Second
+	// minAttempts lets a read fail over from a frozen member, whose timeout alone exceeds proxyTimeout.
 	minAttempts = 2
 	// maxIdleConns limits the idle connections to each member. Each is kept for idleConnTimeout, which is shorter than a
 	// member's idle timeout.
@@ -142,17 +142,17 @@ func newClient(d dialer, stallTimeout time.Duration) *client {
 }
 
 // do sends a request to each member in turn until one accepts it, and returns the response and that member. It starts
-// no attempt after httpd.ProxyTimeout, other than the first minAttempts. The caller must close the response body. The
-// error is httpd.ErrClearText, or wraps errNoMember or, for a write, errNoResponse.
+// no attempt after proxyTimeout, other than the first minAttempts. The caller must close the response body. The
+// error is errClearText, or wraps errNoMember or, for a write, errNoResponse.
 func (c *client) do(ctx context.Context, members memberList, r *request) (_ *http.Response, member string, _ error) {
-	urls, err := httpd.ProxyTargets(members.ServerURLs(), r.overTLS)
+	urls, err := proxyTargets(members.ServerURLs(), r.overTLS)
 	if err != nil {
 		return nil, "", err
 	}
 	cause := errors.New("no members are known")
 	began := time.Now()
 	for attempt, member := range c.inOrder(urls) {
-		if attempt >= minAttempts && time.Since(began) >= httpd.ProxyTimeout {
+		if attempt >= minAttempts && time.Since(began) >= proxyTimeout {
 			break
 		}
 		resp, err := c.send(ctx, members, member, r)

@@ -14,13 +14,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/httpd"
+	"holdfast/transport/transporttest"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 	"go.uber.org/goleak"
-
-	"holdfast/httpd"
-	"holdfast/transport/transporttest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -267,7 +267,7 @@ func TestTLSRequestIsNotDowngraded(t *testing.T) {
 		require.NoError(t, err)
 	}
 	_, err := fetch(t.Context(), c, r, plain.url)
-	assert.ErrorIs(t, err, httpd.ErrClearText)
+	assert.ErrorIs(t, err, errClearText)
 	assert.Equal(t, []int{1, 1}, []int{len(plain.requests), len(secure.requests)})
 	assert.Contains(t, (<-secure.conns).RemoteAddr().String(), "tls:")
 }

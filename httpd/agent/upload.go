@@ -6,15 +6,15 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/node"
+
+	"github.com/valyala/fasthttp"
 )
 
 // proxyUpload streams an upload to a member. An upload cannot be replayed, so the agent first finds a member that
 // accepts its requests.
-func (a *agent) proxyUpload(ctx *fasthttp.RequestCtx, r *httpd.Request, out *request) {
+func (a *Agent) proxyUpload(ctx *fasthttp.RequestCtx, r *httpd.Request, out *request) {
 	_, member, err := a.query(r.Caller(), versionPath)
 	if err != nil {
 		r.Unavailable(ctx, err.Error())
@@ -26,7 +26,7 @@ func (a *agent) proxyUpload(ctx *fasthttp.RequestCtx, r *httpd.Request, out *req
 
 // upload is an upload on its way to a member. It implements [httpd.Upload].
 type upload struct {
-	agent   *agent
+	agent   *Agent
 	member  string
 	request *request
 	ended   atomic.Bool // the member has responded or failed

@@ -1,14 +1,14 @@
 package antfly
 
 import (
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/auth"
 	"holdfast/node/backup"
 	"holdfast/node/health"
+
+	"github.com/valyala/fasthttp"
 )
 
 // status is the response to GET /status. The first four fields are Antfly's.
@@ -40,14 +40,12 @@ type member struct {
 // serveStatus serves GET /status. It responds with 200 in every state, because clients could not read "unhealthy" or
 // "unknown" otherwise. With fresh=true, the leader contacts all members first.
 func serveStatus(ctx *fasthttp.RequestCtx, r *httpd.Request, n *node.Node) {
-	switch fresh := ctx.QueryArgs().GetBool("fresh"); {
-	case fresh && n.State() == node.ClientAgent:
-		r.Proxy(ctx)
+	switch {
 	case !ctx.IsGet():
 		methodNotAllowed(ctx, "GET")
 	case r.Member == nil:
 		httpd.SendJSON(ctx, fasthttp.StatusOK, newStatus(n.Health(), nil))
-	case fresh:
+	case ctx.QueryArgs().GetBool("fresh"):
 		httpd.SendJSON(ctx, fasthttp.StatusOK, newStatus(r.Member.FreshHealth(), r.Member.Applied()))
 	default:
 		httpd.SendJSON(ctx, fasthttp.StatusOK, newStatus(n.Health(), r.Member.Applied()))

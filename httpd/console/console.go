@@ -1,7 +1,6 @@
 package console
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"embed"
 	"fmt"
@@ -9,11 +8,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/node"
 	"holdfast/transport/certs"
+
+	"github.com/valyala/fasthttp"
 )
 
 // Config supplies data that is not available from the node or the server.
@@ -82,22 +81,13 @@ func fail(ctx *fasthttp.RequestCtx, status int, message string) {
 // serveRoot redirects browsers to the console. For other clients, it treats "/" as an unknown path.
 func (h *handler) serveRoot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	switch {
-	case (ctx.IsGet() || ctx.IsHead()) && isNavigation(r.Header):
+	case httpd.IsNavigation(r.Header):
 		redirect(ctx, "ui/")
 	case r.Member != nil:
 		httpd.NotFound(ctx)
-	case h.node.State() == node.ClientAgent:
-		r.Proxy(ctx)
 	default:
 		httpd.SendText(ctx, fasthttp.StatusServiceUnavailable, h.node.UnavailableReason())
 	}
-}
-
-// isNavigation reports whether a request comes from a browser's address bar. Java's HTTP client also asks for HTML by
-// default, but must receive the same response as from etcd.
-func isNavigation(h *fasthttp.RequestHeader) bool {
-	return bytes.Contains(h.Peek(fasthttp.HeaderAccept), []byte("text/html")) &&
-		!bytes.HasPrefix(h.UserAgent(), []byte("Java/"))
 }
 
 // redirect responds with a redirect to a relative URL, which also works behind a reverse proxy that adds a path prefix.

@@ -162,28 +162,13 @@ func (h handler) leave(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	failWith(ctx, err)
 }
 
-// forceLeave removes a node. A client agent proxies the request to a member and, with prune, then updates its own node
-// list.
 func (h handler) forceLeave(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
-	prune := ctx.QueryArgs().Has("prune")
-	isAgent := h.node.State() == node.ClientAgent
-	if isAgent {
-		r.Proxy(ctx)
-		if ctx.Response.StatusCode() != fasthttp.StatusOK || !prune {
-			return
-		}
-	}
-	switch err := h.node.ForceLeave(context.Background(), r.Caller(), name, prune); {
-	case isAgent && err != nil && !errors.Is(err, node.ErrNoNode):
-		fail(ctx, fasthttp.StatusInternalServerError,
-			"the node was removed from the cluster, but this client agent failed to update its local member list: "+
-				err.Error())
-	case isAgent: // the member's response stands
-	case errors.Is(err, node.ErrNoNode):
+	err := h.node.ForceLeave(context.Background(), r.Caller(), name, ctx.QueryArgs().Has("prune"))
+	if errors.Is(err, node.ErrNoNode) {
 		fail(ctx, fasthttp.StatusInternalServerError, fmt.Sprintf("agent: No node found with name '%s'", name))
-	default:
-		failWith(ctx, err)
+		return
 	}
+	failWith(ctx, err)
 }
 
 // gauge is a gauge in the response of /v1/agent/metrics.

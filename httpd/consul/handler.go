@@ -45,7 +45,6 @@ var endpoints = []httpd.Endpoint[endpoint]{
 // API returns the routes of the API for a node.
 func API(n *node.Node) *httpd.API {
 	h := handler{node: n}
-	agents := node.Idle | node.ClientAgent
 	return &httpd.API{
 		Routes: []httpd.Route{
 			{
@@ -56,8 +55,8 @@ func API(n *node.Node) *httpd.API {
 				Upload:     true,
 				NeedsReady: isConsistentRead,
 			},
-			{Path: joinPath, Subtree: true, Read: node.Joining, Write: node.Joining, Serve: h.serve, Local: agents},
-			{Path: "/v1/agent", Subtree: true, Read: node.Root, Write: node.Root, Serve: h.serve, Local: agents},
+			{Path: joinPath, Subtree: true, Read: node.Joining, Write: node.Joining, Serve: h.serve, Local: node.Idle},
+			{Path: "/v1/agent", Subtree: true, Read: node.Root, Write: node.Root, Serve: h.serve, Local: node.Idle},
 			{Path: "/v1/status", Subtree: true, Read: node.Public, Write: node.Public, Serve: h.serve, Local: node.Idle},
 			{Path: "/v1/operator", Subtree: true, Read: node.Root, Write: node.Root, Serve: h.serve},
 		},

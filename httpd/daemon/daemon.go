@@ -20,17 +20,18 @@ import (
 	"holdfast/node/logs"
 )
 
-// Mount adds Holdfast's APIs, except for the web console, to a node's server.
+// Mount adds Holdfast's APIs, except for the web console, and the client agent to a node's server.
 func Mount(s *httpd.Server, n *node.Node, cfg ops.Config, v3 etcdv3.Config) {
+	clientAgent := agent.New(n, s)
+	s.SetAgent(clientAgent)
 	s.Mount(
 		etcdv2.API(n),
-		etcdv3.API(n, v3),
+		etcdv3.API(n, clientAgent, v3),
 		consul.API(n),
 		antfly.API(n),
 		redis.API(n),
-		ops.API(n, cfg),
+		ops.API(n, clientAgent, cfg),
 		openapi.API(),
-		agent.API(n, s),
 	)
 }
 

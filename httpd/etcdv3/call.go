@@ -8,15 +8,15 @@ import (
 	"strings"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
-
 	"holdfast/httpd"
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/auth"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 )
 
 // stream is the transport of a call. RecvMsg takes an [*incoming], and SendMsg a [*message].
@@ -63,10 +63,10 @@ func (c *call) readMetadata(get func(key string) string) {
 		credentials = "Bearer " + credentials
 	}
 	c.caller.Authorization = []byte(credentials)
-	c.cluster = get(clusterKey)
+	c.cluster = get(MetadataCluster)
 	if c.cluster != "" { // the certificate is the agent's, not its client's
 		c.caller.Certified = ""
-		c.caller.Client.Origin = get(originKey)
+		c.caller.Client.Origin = get(MetadataClient)
 	}
 }
 
@@ -97,10 +97,8 @@ func (c *call) run() (err error) {
 	switch {
 	case !admitted:
 		return node.ErrBusy
-	case n.State() == node.ClientAgent && c.cluster == "" && methodsByName()[c.method.Name] != nil:
-		return c.proxy()
-	case n.State() == node.ClientAgent && c.cluster == "":
-		return c.method.serve(c) // unimplemented
+	case n.State() == node.ClientAgent && c.cluster == "" && c.server.proxy != nil:
+		return c.serveRaw(c.server.proxy)
 	case c.member == nil:
 		return status.Error(codes.Unavailable, n.UnavailableReason())
 	case c.cluster != "" && c.cluster != httpd.FormatIdentity(c.member.Identity()):

@@ -2,8 +2,8 @@
 // 3.7; docs/etcd-v3.md lists the differences.
 //
 // Each method is a row in methods.go, with its permission, its gateway path and its handler. Both transports pass a
-// call to the same function, which authorizes it and runs the handler. On a client agent it proxies the call to a
-// member instead.
+// call to the same function, which authorizes it and runs the handler. On a client agent it passes the call to a
+// [Proxy] instead.
 //
 // Requests are decoded into the types of go.etcd.io/etcd/api/v3. Responses that contain keys are encoded directly from
 // the store's immutable versions while they are sent, so a large response needs little memory. The gateway converts

@@ -13,15 +13,15 @@ import (
 	"strings"
 	"sync"
 
+	"holdfast/httpd"
+	"holdfast/kernel/mvcc"
+	"holdfast/node"
+
 	"github.com/valyala/fasthttp"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
-
-	"holdfast/httpd"
-	"holdfast/kernel/mvcc"
-	"holdfast/node"
 )
 
 const (
@@ -49,7 +49,7 @@ var methodsByPath = sync.OnceValue(func() map[string]*Method {
 func (s *server) gatewayRoutes() (routes []httpd.Route) {
 	for _, prefix := range []string{"/v3", "/v3beta"} {
 		routes = append(routes, httpd.Route{
-			Path: prefix, Subtree: true, Read: perKey, Write: perKey, Local: node.ClientAgent, Serve: s.serveJSON,
+			Path: prefix, Subtree: true, Read: perKey, Write: perKey, Serve: s.serveJSON,
 			Slow: func(ctx *fasthttp.RequestCtx) bool {
 				m := methodsByPath()[strings.TrimPrefix(string(ctx.Path()), prefix)]
 				return m == nil || m.shape != single

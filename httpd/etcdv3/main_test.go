@@ -107,7 +107,7 @@ func startConfigured(t *testing.T, size int, limits httpd.Limits, configure func
 		m.node = node.New(cfg)
 		require.NoError(t, m.node.Start(t.Context()))
 		m.server = httpd.New(m.node, httpd.Config{Limits: limits, Audit: &m.audit})
-		m.server.Mount(etcdv2.API(m.node), API(m.node, api))
+		m.server.Mount(etcdv2.API(m.node), API(m.node, nil, api))
 		ln, err := host.Listen(m.name + ":2379")
 		require.NoError(t, err)
 		served := make(chan error, 1)

@@ -5,15 +5,15 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/httpd"
+	"holdfast/kernel/mvcc"
+	"holdfast/node"
+
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
-
-	"holdfast/httpd"
-	"holdfast/kernel/mvcc"
-	"holdfast/node"
 )
 
 // DefaultProgressInterval is the default of Config.ProgressInterval, and MinProgressInterval its minimum.
@@ -77,13 +77,14 @@ func ServerLimits(limits mvcc.Limits) httpd.Limits {
 	return httpd.Limits{MaxBodyBytes: body, MaxClientMemory: 2 * uint64(request)}
 }
 
-// API returns the v3 API of a node.
-func API(n *node.Node, cfg Config) *httpd.API {
+// API returns the v3 API of a node. proxy may be nil unless the node is a client agent.
+func API(n *node.Node, proxy Proxy, cfg Config) *httpd.API {
 	cfg.ProgressInterval = cmp.Or(cfg.ProgressInterval, DefaultProgressInterval)
 	cfg.MaxStreams = cmp.Or(cfg.MaxStreams, MaxStreams)
 	cfg.MinPingInterval = cmp.Or(cfg.MinPingInterval, DefaultMinPingInterval)
 	s := &server{
 		node:    n,
+		proxy:   proxy,
 		cfg:     cfg,
 		limits:  n.V3Limits(),
 		scans:   semaphore.NewWeighted(maxScans),
@@ -94,12 +95,12 @@ func API(n *node.Node, cfg Config) *httpd.API {
 
 // server holds the state that all calls share.
 type server struct {
-	node      *node.Node
-	cfg       Config
-	limits    mvcc.Limits
-	scans     *semaphore.Weighted // see maxScans
-	decodes   *semaphore.Weighted // see maxDecodes
-	upstreams upstreams
+	node    *node.Node
+	proxy   Proxy // may be nil
+	cfg     Config
+	limits  mvcc.Limits
+	scans   *semaphore.Weighted // see maxScans
+	decodes *semaphore.Weighted // see maxDecodes
 }
 
 // methodsByName indexes Methods.

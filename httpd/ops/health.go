@@ -5,10 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
-	"holdfast/node"
+
+	"github.com/valyala/fasthttp"
 )
 
 // check is one of the named conditions of etcd's /livez and /readyz.
@@ -56,27 +55,30 @@ func isNotLearner(r *httpd.Request) bool { return r.Member == nil || !r.Member.I
 
 func (h handler) readsLinearizable(r *httpd.Request) bool {
 	if r.Member == nil {
-		return h.checkReady(r) == nil
+		return h.checkReady() == nil
 	}
 	return h.node.CheckReadable() == nil
 }
 
-func (h handler) readsSerializable(r *httpd.Request) bool {
+func (h handler) readsSerializable(r *httpd.Request) bool { return h.reader(r).CheckLocalRead() == nil }
+
+// reader returns what serves the node's reads.
+func (h handler) reader(r *httpd.Request) Reader {
 	if r.Member == nil {
-		return h.node.State() == node.ClientAgent && len(h.node.Upstream().ServerURLs()) > 0
+		return h.agent
 	}
-	return r.Member.CheckLocalRead() == nil
+	return r.Member
 }
 
 // checkReady returns nil if this node can serve reads and writes. A member must also be a voter.
-func (h handler) checkReady(r *httpd.Request) error {
+func (h handler) checkReady() error {
 	if err := h.node.CheckReady(); err != nil {
 		return err
 	}
-	if h.node.State() != node.ClientAgent {
+	if h.node.Member() != nil { // CheckReady has made a linearizable read
 		return nil
 	}
-	return r.CheckUpstream()
+	return h.agent.CheckQuorumRead()
 }
 
 // serveChecks returns the handler for a list of checks. The route's own path runs all checks that the query does not
@@ -152,9 +154,7 @@ func (h handler) unhealthyReason(ctx *fasthttp.RequestCtx, r *httpd.Request) str
 		return "ALARM CORRUPT"
 	case ctx.QueryArgs().GetBool("serializable"):
 		return ""
-	case r.Member != nil && r.Member.CheckQuorumRead() == nil:
-		return ""
-	case h.node.State() == node.ClientAgent && r.CheckUpstream() == nil:
+	case h.reader(r).CheckQuorumRead() == nil:
 		return ""
 	}
 	return "RAFT NO LEADER"
@@ -176,7 +176,7 @@ func (h handler) serveReadiness(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		serveChecks(h.readiness())(ctx, r)
 		return
 	}
-	if err := h.checkReady(r); err != nil {
+	if err := h.checkReady(); err != nil {
 		httpd.Error(ctx, fasthttp.StatusServiceUnavailable, "not ready: "+err.Error())
 		return
 	}

@@ -5,12 +5,12 @@ import (
 	"runtime"
 	"strconv"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/transport/fair"
+
+	"github.com/valyala/fasthttp"
 )
 
 // Config configures the optional metrics and profiling endpoints.
@@ -24,15 +24,25 @@ type Config struct {
 	EtcdMetricsPort bool
 }
 
+// Reader reports whether reads can be served. [node.Member] and the client agent implement it.
+type Reader interface {
+	// CheckQuorumRead returns nil if a linearizable read succeeds.
+	CheckQuorumRead() error
+	// CheckLocalRead returns nil if a serializable read can be served.
+	CheckLocalRead() error
+}
+
 type handler struct {
 	node        *node.Node
+	agent       Reader
 	cfg         Config
 	stateHashes *fair.Queue
 }
 
 // API returns the routes of the operations port for a node, and those of them that etcd also serves on its client port.
-func API(n *node.Node, cfg Config) *httpd.API {
-	h := handler{node: n, cfg: cfg, stateHashes: httpd.NewQueue()}
+// The health checks query agent while the node has no member.
+func API(n *node.Node, agent Reader, cfg Config) *httpd.API {
+	h := handler{node: n, agent: agent, cfg: cfg, stateHashes: httpd.NewQueue()}
 	public := func(path string, serve httpd.Handler) httpd.Route {
 		return httpd.Route{Path: path, Read: node.Public, Write: node.Public, Local: httpd.AllStates, Serve: serve}
 	}
@@ -49,7 +59,7 @@ func API(n *node.Node, cfg Config) *httpd.API {
 	api := &httpd.API{
 		Routes: []httpd.Route{
 			health, livez, readyz,
-			{Path: "/debug/pprof", Subtree: true, Read: node.Root, Write: node.Root, Serve: profiles, Local: node.ClientAgent},
+			{Path: "/debug/pprof", Subtree: true, Read: node.Root, Write: node.Root, Serve: profiles},
 		},
 		OpsRoutes: []httpd.Route{
 			public("/healthz", serveLiveness),

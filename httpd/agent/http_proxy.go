@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/node"
+
+	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -26,8 +26,9 @@ const (
 	watchBufferBytes = 4 << 10
 )
 
-// Proxy implements httpd.Agent.
-func (a *agent) Proxy(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+// proxy sends a request to a member and relays the response.
+func (a *Agent) proxy(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	r.MarkProxied()
 	out := a.newRequest(r.Caller(), string(ctx.Method()), string(r.Header.RequestURI()))
 	copyRequestHeader(out.header, r.Header)
 	switch {
@@ -54,13 +55,13 @@ func (a *agent) Proxy(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		switch {
 		case err == nil:
 			return
-		case errors.Is(err, httpd.ErrClearText):
+		case errors.Is(err, errClearText):
 			r.Unavailable(ctx, err.Error())
 		case !errors.Is(err, errNoMember):
 			r.Fail(ctx, fasthttp.StatusInternalServerError, node.ErrUnknown.Error())
 		case len(a.node.Upstream().ServerURLs()) == 0:
 			r.Unavailable(ctx, a.node.UnavailableReason())
-		case time.Since(began) >= httpd.ProxyTimeout || x.ctx.Err() != nil || a.server.Serving().Err() != nil:
+		case time.Since(began) >= proxyTimeout || x.ctx.Err() != nil || a.server.Serving().Err() != nil:
 			r.Unavailable(ctx, node.ErrNoLeader.Error())
 		default:
 			// Back off so that waiting requests do not flood starting members.
@@ -82,12 +83,12 @@ type exchange struct {
 
 // begin starts an exchange. The context of a long-running request is canceled when its client disconnects, and that of
 // a watch also when the server begins to shut down.
-func (a *agent) begin(ctx *fasthttp.RequestCtx, r *httpd.Request, kind requestKind) (*exchange, error) {
+func (a *Agent) begin(ctx *fasthttp.RequestCtx, r *httpd.Request, kind requestKind) (*exchange, error) {
 	x := &exchange{ctx: a.ctx}
 	if kind != watchRequest {
 		select {
 		case a.slots <- struct{}{}:
-		case <-time.After(httpd.ProxyTimeout):
+		case <-time.After(proxyTimeout):
 			return nil, node.ErrBusy
 		}
 		x.onRelease(func() { <-a.slots })
@@ -125,7 +126,7 @@ func (x *exchange) Close() error {
 
 // relay tries each member once, and copies the response to the client. If it succeeds, it takes over the exchange.
 // Otherwise the client has received nothing.
-func (a *agent) relay(ctx *fasthttp.RequestCtx, r *httpd.Request, out *request, x *exchange) error {
+func (a *Agent) relay(ctx *fasthttp.RequestCtx, r *httpd.Request, out *request, x *exchange) error {
 	resp, _, err := a.client.do(x.ctx, a.node.Upstream(), out)
 	if err != nil {
 		return err

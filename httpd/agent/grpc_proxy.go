@@ -1,4 +1,4 @@
-package etcdv3
+package agent
 
 import (
 	"context"
@@ -11,6 +11,10 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/httpd"
+	"holdfast/httpd/etcdv3"
+	"holdfast/node"
+
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
@@ -19,18 +23,6 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
-
-	"holdfast/httpd"
-	"holdfast/node"
-)
-
-// A client agent proxies each call to a member over gRPC. It does not decode messages, but carries them as the unknown
-// fields of an empty message.
-
-// The metadata that marks a proxied call: the agent's cluster, and the address of its client.
-const (
-	clusterKey = "x-holdfast-cluster"
-	originKey  = "x-holdfast-client"
 )
 
 const (
@@ -42,26 +34,30 @@ const (
 	retryPause = 50 * time.Millisecond
 	// aliveInterval is how often a connection checks that its member is still alive.
 	aliveInterval = 2 * time.Second
+	// streamWindowBytes and connWindowBytes are HTTP/2's flow control windows. They are fixed, like those of a member.
+	streamWindowBytes = 64 << 10
+	connWindowBytes   = 4 << 20
 )
 
-// upstreams holds a client agent's connections to the members. They are not shared between client connections, so that
+// grpcConns holds the agent's gRPC connections to the members. They are not shared between client connections, so that
 // the members' limits apply as if the client had connected directly, and so that one client cannot exhaust a connection
 // that others share.
-type upstreams struct {
+type grpcConns struct {
 	mu    sync.Mutex
-	conns map[upstream]*grpc.ClientConn
+	conns map[connKey]*grpc.ClientConn
 }
 
-type upstream struct {
+// connKey identifies a client's connection to a member.
+type connKey struct {
 	client *httpd.CallConn
 	url    string
 }
 
 // get returns a client's connection to a member.
-func (u *upstreams) get(key upstream, members node.Upstream) (*grpc.ClientConn, error) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if conn := u.conns[key]; conn != nil {
+func (g *grpcConns) get(key connKey, members node.Upstream) (*grpc.ClientConn, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if conn := g.conns[key]; conn != nil {
 		return conn, nil
 	}
 	conn, err := grpc.NewClient("passthrough:///member",
@@ -78,15 +74,15 @@ func (u *upstreams) get(key upstream, members node.Upstream) (*grpc.ClientConn, 
 	if err != nil {
 		return nil, err
 	}
-	if u.conns == nil {
-		u.conns = map[upstream]*grpc.ClientConn{}
+	if g.conns == nil {
+		g.conns = map[connKey]*grpc.ClientConn{}
 	}
-	u.conns[key] = conn
+	g.conns[key] = conn
 	go func() {
 		key.awaitEnd(members)
-		u.mu.Lock()
-		delete(u.conns, key)
-		u.mu.Unlock()
+		g.mu.Lock()
+		delete(g.conns, key)
+		g.mu.Unlock()
 		_ = conn.Close() // fails only if already closed
 	}()
 	return conn, nil
@@ -94,37 +90,17 @@ func (u *upstreams) get(key upstream, members node.Upstream) (*grpc.ClientConn, 
 
 // awaitEnd blocks until the client has disconnected, or the member is no longer alive. A connection to a frozen member
 // would otherwise stay open.
-func (u upstream) awaitEnd(members node.Upstream) {
+func (k connKey) awaitEnd(members node.Upstream) {
 	ticker := time.NewTicker(aliveInterval)
 	defer ticker.Stop()
 	for alive := true; alive; {
 		select {
-		case <-u.client.Done():
+		case <-k.client.Done():
 			return
 		case <-ticker.C:
-			alive = members.ServerRuns(u.url)
+			alive = members.ServerRuns(k.url)
 		}
 	}
-}
-
-// proxy serves a call on a client agent.
-func (c *call) proxy() error {
-	if c.method.shape == bidiStream {
-		requests, ctx := receiveAll(c, 0, func(r *emptypb.Empty) *emptypb.Empty { return r })
-		return c.proxyTo(ctx, func(to grpc.ClientStream) { go relayRequests(requests, to) })
-	}
-	return unary(func(c *call, r *emptypb.Empty) error {
-		ctx, cancel := context.WithTimeoutCause(c.ctx, httpd.ProxyTimeout+time.Second, node.ErrTimeout)
-		defer cancel()
-		if c.method.shape != single {
-			ctx, _ = c.lifetime()
-		}
-		return c.proxyTo(ctx, func(to grpc.ClientStream) {
-			// RecvMsg reports these errors.
-			_ = to.SendMsg(r)
-			_ = to.CloseSend()
-		})
-	})(c)
 }
 
 func relayRequests(requests <-chan *emptypb.Empty, to grpc.ClientStream) {
@@ -144,34 +120,42 @@ func relayRequests(requests <-chan *emptypb.Empty, to grpc.ClientStream) {
 	}
 }
 
-// proxyTo opens the call on the first reachable member, calls send to transmit the requests, and relays the responses.
-// A read is retried on another member if its connection breaks.
-func (c *call) proxyTo(ctx context.Context, send func(grpc.ClientStream)) error {
-	members := c.server.node.Upstream()
-	md := metadata.Pairs(clusterKey, httpd.FormatIdentity(members.FoundCluster()), originKey, c.caller.Client.Host)
-	credentials := string(c.caller.Authorization)
+// ProxyCall implements etcdv3.Proxy. It opens the call on the first reachable member. A read is retried on another
+// member if its connection breaks.
+func (a *Agent) ProxyCall(ctx context.Context, c *etcdv3.RawCall) error {
+	if !c.LongRunning {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, responseTimeout, node.ErrTimeout)
+		defer cancel()
+	}
+	members := a.node.Upstream()
+	md := metadata.Pairs(
+		etcdv3.MetadataCluster, httpd.FormatIdentity(members.FoundCluster()),
+		etcdv3.MetadataClient, c.Caller.Client.Host,
+	)
+	credentials := string(c.Caller.Authorization)
 	if strings.ContainsFunc(credentials, func(r rune) bool { return r < ' ' || r > '~' }) {
 		return rpctypes.ErrGRPCInvalidAuthToken // not valid in metadata
 	}
 	if credentials != "" {
 		md.Set(rpctypes.TokenFieldNameGRPC, credentials)
 	}
-	if c.needsLeader {
+	if c.NeedsLeader {
 		md.Set(rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
 	}
 	ctx = metadata.NewOutgoingContext(ctx, md)
 	for began := time.Now(); ctx.Err() == nil; time.Sleep(retryPause) {
-		urls, err := httpd.ProxyTargets(members.ServerURLs(), c.caller.OverTLS)
+		urls, err := proxyTargets(members.ServerURLs(), c.Caller.OverTLS)
 		switch {
 		case err != nil:
 			return status.Error(codes.Unavailable, err.Error())
 		case len(urls) == 0:
-			return status.Error(codes.Unavailable, c.server.node.UnavailableReason())
-		case time.Since(began) > httpd.ProxyTimeout:
+			return status.Error(codes.Unavailable, a.node.UnavailableReason())
+		case time.Since(began) > proxyTimeout:
 			return node.ErrNoLeader
 		}
 		for _, url := range urls {
-			if done, err := c.proxyOnce(ctx, url, send); done {
+			if done, err := a.proxyCallOnce(ctx, c, url); done {
 				return err
 			}
 		}
@@ -182,25 +166,30 @@ func (c *call) proxyTo(ctx context.Context, send func(grpc.ClientStream)) error 
 // transportCodes are the status codes with which gRPC itself reports a broken call.
 var transportCodes = []codes.Code{codes.Unavailable, codes.Canceled, codes.DeadlineExceeded, codes.Internal}
 
-// proxyOnce proxies the call to the member at url. done is false if the call may be retried on another member.
-func (c *call) proxyOnce(ctx context.Context, url string, send func(grpc.ClientStream)) (done bool, _ error) {
-	conn, err := c.server.upstreams.get(upstream{client: c.conn, url: url}, c.server.node.Upstream())
+// proxyCallOnce proxies the call to the member at url. done is false if the call may be retried on another member.
+func (a *Agent) proxyCallOnce(ctx context.Context, c *etcdv3.RawCall, url string) (done bool, _ error) {
+	conn, err := a.grpcConns.get(connKey{client: c.Conn, url: url}, a.node.Upstream())
 	if err != nil {
 		return true, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	to, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, c.method.Name)
+	to, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, c.Method)
 	if err != nil {
 		return false, nil
 	}
-	send(to)
+	if c.Request == nil {
+		go relayRequests(c.Requests, to)
+	} else { // RecvMsg reports these errors
+		_ = to.SendMsg(c.Request)
+		_ = to.CloseSend()
+	}
 	for {
 		var response emptypb.Empty
 		err := to.RecvMsg(&response)
 		if err == nil {
-			err = c.send(&message{tail: response.ProtoReflect().GetUnknown()})
-			if err != nil || c.method.shape < serverStream {
+			err = c.Send(&response)
+			if err != nil || !c.StreamsResponses {
 				return true, err
 			}
 			continue
@@ -212,11 +201,11 @@ func (c *call) proxyOnce(ctx context.Context, url string, send func(grpc.ClientS
 			return true, nil
 		case fromMember:
 			return true, err
-		case c.method.write:
+		case c.Write:
 			return true, node.ErrUnknown
 		case ctx.Err() != nil:
 			return true, context.Cause(ctx)
 		}
-		return c.method.shape != single, status.Error(codes.Unavailable, s.Message())
+		return c.LongRunning, status.Error(codes.Unavailable, s.Message())
 	}
 }
