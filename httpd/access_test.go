@@ -145,7 +145,7 @@ func TestWatchEndsWhenPermissionIsRevoked(t *testing.T) {
 		resp2, _ := f.dial().roundTrip("PUT", "/v2/keys/k?value=late", "", basicAuth("root"))
 		require.Less(t, resp2.StatusCode, 300)
 		rest, err := io.ReadAll(resp.Body)
-		require.NoError(t, err, "a complete answer")
+		require.NoError(t, err, "a complete response")
 		assert.Empty(t, rest, change.body)
 		event := make([]byte, 512)
 		n, err := kept.Body.Read(event)
@@ -215,7 +215,7 @@ func TestDataDirectoryOwnerIsAuthorized(t *testing.T) {
 	assert.NotContains(t, log.String(), strings.Fields(header)[1])
 }
 
-// As in etcd 3.4, from which these answers are, the user root cannot lose the role root.
+// As in etcd 3.4, from which these responses are, the user root cannot lose the role root.
 func TestRootKeepsItsRole(t *testing.T) {
 	f := secured(t)
 	const described = `{"user":"root","roles":[{"role":"root","permissions":{"kv":{"read":["/*"],"write":["/*"]}}}]}`
@@ -331,7 +331,7 @@ func TestWatchEndsWhenTokenExpires(t *testing.T) {
 		}
 		for c, resp := range map[*conn]*http.Response{poll: polled, stream: streamed} {
 			rest, err := io.ReadAll(resp.Body)
-			require.NoError(t, err, "a complete answer")
+			require.NoError(t, err, "a complete response")
 			assert.Empty(t, rest)
 			assert.False(t, time.Now().Before(*created.Expires))
 			next, _ := c.roundTrip("GET", "/v2/keys/ann/k?wait=true", "", bearer)

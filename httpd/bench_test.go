@@ -7,7 +7,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// Answering a GET.
+// Serving a GET.
 func BenchmarkGet(b *testing.B) {
 	f := newFixture(b, Limits{})
 	f.put("/some/key", strings.Repeat("v", 256))

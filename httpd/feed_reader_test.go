@@ -37,7 +37,7 @@ func watchFrom(key string, index tree.Index, headers ...string) string {
 }
 
 // The next requests may arrive at any moment around an event: before it, while it is written, and
-// after it. Each is answered, in order, whether it is a watch or not.
+// after it. Each is served, in order, whether it is a watch or not.
 func TestRequestsRacingWithEventAreAnsweredInOrder(t *testing.T) {
 	f := newFixture(t, Limits{})
 	const clients, rounds = 8, 100

@@ -300,7 +300,7 @@ func TestOnlyLongResponsesAreChunked(t *testing.T) {
 		old.send("HEAD /v2/keys/big HTTP/1.0\r\n\r\n")
 		resp, _ = old.readResponse("HEAD")
 		require.Equal(t, 200, resp.StatusCode)
-		require.True(t, old.closed(), "a body behind the answer to HEAD: %d", n)
+		require.True(t, old.closed(), "a body behind the response to HEAD: %d", n)
 	}
 }
 

@@ -24,18 +24,18 @@ func TestServerSurvivesFileDescriptorExhaustion(t *testing.T) {
 	require.NoError(t, err)
 	served := make(chan error, 1)
 	go func() { served <- server.ServeOps(ln) }()
-	ask := func() string {
+	get := func() string {
 		c, err := net.Dial("tcp", ln.Addr().String())
 		require.NoError(t, err)
 		defer c.Close()
 		require.NoError(t, c.SetDeadline(time.Now().Add(10*time.Second)))
 		_, err = io.WriteString(c, "GET /healthz HTTP/1.0\r\n\r\n")
 		require.NoError(t, err)
-		answer, err := io.ReadAll(c)
+		response, err := io.ReadAll(c)
 		require.NoError(t, err)
-		return string(answer)
+		return string(response)
 	}
-	require.Contains(t, ask(), " 200 OK")
+	require.Contains(t, get(), " 200 OK")
 	require.Eventually(t, func() bool { // its descriptor is free again
 		server.mu.Lock()
 		defer server.mu.Unlock()
@@ -67,16 +67,16 @@ func TestServerSurvivesFileDescriptorExhaustion(t *testing.T) {
 		last := len(opened) - 1
 		require.NoError(t, opened[last].Close())
 		opened = opened[:last]
-		answer := ask() // with that descriptor
+		response := get() // with that descriptor
 		one, err := os.Open(os.DevNull)
 		require.NoError(t, err)
 		opened = append(opened, one)
-		require.Contains(t, answer, "503 ")
-		require.Contains(t, answer, "too many connections")
+		require.Contains(t, response, "503 ")
+		require.Contains(t, response, "too many connections")
 	}
 	require.EqualValues(t, 3, server.Stats().Ops.ConnsRefused)
 	free()
-	require.Contains(t, ask(), " 200 OK")
+	require.Contains(t, get(), " 200 OK")
 	require.NoError(t, server.Shutdown(t.Context()))
 	require.NoError(t, <-served)
 }

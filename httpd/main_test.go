@@ -157,17 +157,17 @@ func (c *conn) send(text string) {
 	require.NoError(c.t, err)
 }
 
-// readHeader reads the head of an answer to a method.
+// readHeader reads the head of a response to a method.
 func (c *conn) readHeader(method string) *http.Response {
 	resp, err := http.ReadResponse(c.br, &http.Request{Method: method})
 	require.NoError(c.t, err)
 	return resp
 }
 
-// responseTimeout is how long a test waits for an answer.
+// responseTimeout is how long a test waits for a response.
 const responseTimeout = 20 * time.Second
 
-// roundTrip sends a request and reads the whole answer. Each request has the whole responseTimeout, so that
+// roundTrip sends a request and reads the whole response. Each request has the whole responseTimeout, so that
 // many of them on one connection pass on a busy machine, too.
 func (c *conn) roundTrip(method, target, body string, headers ...string) (*http.Response, string) {
 	require.NoError(c.t, c.SetDeadline(time.Now().Add(responseTimeout)))

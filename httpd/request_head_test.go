@@ -56,7 +56,7 @@ func TestRequestHeadIsNormalizedOnlyIfNeeded(t *testing.T) {
 	}
 }
 
-// Requests that are typed by hand are answered, one after the other.
+// Requests that are typed by hand are served, one after the other.
 func TestRequestsWithBareLineFeedsAreAnswered(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()

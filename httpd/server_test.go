@@ -193,8 +193,8 @@ func TestConnectionsOverLimitAreRefused(t *testing.T) {
 		c := f.dial()
 		defer c.Close()
 		_, _ = io.WriteString(c, request("GET", "/v2/keys/", "", "Connection: close")) // it may be refused
-		answer, _ := io.ReadAll(c)
-		return strings.HasPrefix(string(answer), "HTTP/1.1 200 OK")
+		response, _ := io.ReadAll(c)
+		return strings.HasPrefix(string(response), "HTTP/1.1 200 OK")
 	})
 }
 
@@ -211,9 +211,9 @@ func TestPanicFailsOnlyItsRequest(t *testing.T) {
 	require.NoError(t, err)
 	_, err = io.WriteString(raw, request("GET", "/", ""))
 	require.NoError(t, err)
-	answer, err := io.ReadAll(raw)
+	response, err := io.ReadAll(raw)
 	require.NoError(t, err)
-	require.Contains(t, string(answer), "500 Internal Server Error")
+	require.Contains(t, string(response), "500 Internal Server Error")
 	require.Contains(t, <-f.logged, "planted")
 	require.NoError(t, broken.Shutdown(context.Background()))
 	require.NoError(t, <-served)
@@ -246,10 +246,10 @@ func TestAcceptRetriesTemporaryErrors(t *testing.T) {
 	require.NoError(t, err)
 	_, err = io.WriteString(raw, request("GET", "/version", "", "Connection: close"))
 	require.NoError(t, err)
-	answer, err := io.ReadAll(raw)
+	response, err := io.ReadAll(raw)
 	require.NoError(t, err)
-	require.Contains(t, string(answer), `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`)
-	require.Contains(t, string(answer), "X-Holdfast-Version: 0.0.0-test")
+	require.Contains(t, string(response), `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`)
+	require.Contains(t, string(response), "X-Holdfast-Version: 0.0.0-test")
 	require.NoError(t, f.server.Shutdown(context.Background()))
 	require.NoError(t, <-served)
 }
@@ -267,45 +267,45 @@ func TestServeAfterShutdownClosesListener(t *testing.T) {
 // The ops port: health, readiness, and hashes of the state.
 func TestOpsPortServesHealthAndHashes(t *testing.T) {
 	f := newFixture(t, Limits{})
-	ask := func(method, target string) (int, string) {
+	call := func(method, target string) (int, string) {
 		var ctx fasthttp.RequestCtx
 		ctx.Request.Header.SetMethod(method)
 		ctx.Request.SetRequestURI(target)
 		f.server.handleOps(&ctx)
 		return ctx.Response.StatusCode(), string(ctx.Response.Body())
 	}
-	status, body := ask("GET", "/healthz")
+	status, body := call("GET", "/healthz")
 	require.Equal(t, 200, status)
 	require.Equal(t, "ok\n", body)
-	status, _ = ask("GET", "/readyz")
+	status, _ = call("GET", "/readyz")
 	require.Equal(t, 200, status)
 	before := f.member.Status().Applied
 	f.put("/k", "v")
-	status, body = ask("GET", fmt.Sprintf("/debug/kernel?index=%d", before))
+	status, body = call("GET", fmt.Sprintf("/debug/kernel?index=%d", before))
 	require.Equal(t, 200, status)
 	require.Regexp(t, fmt.Sprintf(`^\{"index":%d,"history_hash":"[0-9a-f]{16}","applied":\d+\}\n$`, before), body)
-	status, body = ask("GET", "/debug/kernel")
+	status, body = call("GET", "/debug/kernel")
 	require.Equal(t, 200, status)
 	require.Regexp(t, `^\{"index":\d+,"history_hash":"[0-9a-f]{16}","state_hash":"[0-9a-f]+","applied":\d+\}\n$`, body)
 	for target, want := range map[string]int{
 		"/debug/kernel?index=x": 400, "/debug/kernel?index=0": 400, "/debug/kernel?index=": 400,
 		"/debug/kernel?index=999999": 404, "/nowhere": 404, "/livez": 200, "/health": 200, "/health?serializable=true": 200,
 	} {
-		status, _ := ask("GET", target)
+		status, _ := call("GET", target)
 		require.Equal(t, want, status, target)
 	}
-	status, _ = ask("POST", "/healthz")
+	status, _ = call("POST", "/healthz")
 	require.Equal(t, 405, status)
 	require.NoError(t, f.node.Close())
-	status, _ = ask("GET", "/healthz")
+	status, _ = call("GET", "/healthz")
 	require.Equal(t, 503, status)
-	status, _ = ask("GET", "/readyz")
+	status, _ = call("GET", "/readyz")
 	require.Equal(t, 503, status)
-	status, _ = ask("GET", "/health")
+	status, _ = call("GET", "/health")
 	require.Equal(t, 503, status)
 }
 
-// Malformed requests are answered as net/http answers them for etcd: they do not reach etcd's
+// Malformed requests are served as net/http handles them for etcd: they do not reach etcd's
 // handlers, so their headers are missing. The responses are those of etcd 3.4.23, except where
 // noted.
 func TestMalformedRequestsAreAnsweredAsInEtcd(t *testing.T) {
@@ -360,5 +360,5 @@ func TestResponseIsFlushedBeforeIncompletePipelinedRequest(t *testing.T) {
 	require.Equal(t, 201, resp.StatusCode)
 	c.send(next[len(next)-3:])
 	resp, _ = c.readResponse("PUT")
-	require.Equal(t, 201, resp.StatusCode, "if the first answer had waited for it, the second would be 408")
+	require.Equal(t, 201, resp.StatusCode, "if the first response had waited for it, the second would be 408")
 }

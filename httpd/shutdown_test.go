@@ -46,7 +46,7 @@ func (f *fixture) stored(key string) bool {
 	return refused == nil
 }
 
-// A shutdown may come at any point of a request: every request that is executed is answered, and
+// A shutdown may come at any point of a request: every request that is executed gets a response, and
 // the response says that the connection will be closed.
 func TestShutdownAnswersEveryExecutedRequest(t *testing.T) {
 	put := func(key string) string { return request("PUT", "/v2/keys/"+key, "value=x") }
@@ -97,7 +97,7 @@ func TestShutdownAnswersEveryExecutedRequest(t *testing.T) {
 			f.server.beginStop()
 			c.send(row.early)
 			var last *http.Response
-			answer := func(status int) {
+			expectStatus := func(status int) {
 				last, _ = c.readResponse("GET")
 				assert.Equal(t, status, last.StatusCode)
 			}
@@ -106,7 +106,7 @@ func TestShutdownAnswersEveryExecutedRequest(t *testing.T) {
 				f.server.interruptReads(stageRejectPartial)
 			}
 			for _, status := range row.want {
-				answer(status)
+				expectStatus(status)
 			}
 			f.server.interruptReads(stageCloseIdle)
 			_, _ = io.WriteString(c, row.late) // the connection may be closed already
@@ -122,7 +122,7 @@ func TestShutdownAnswersEveryExecutedRequest(t *testing.T) {
 				require.False(t, f.stored(key), key)
 			}
 			if last != nil && !strings.HasPrefix(row.before, "GET") {
-				require.True(t, last.Close, "the answer says that the connection ends")
+				require.True(t, last.Close, "the response says that the connection ends")
 			}
 		})
 	}
@@ -156,9 +156,9 @@ type lateRequest struct {
 	reached  chan struct{} // closed by the shutdown, or with the connection
 	once     sync.Once
 
-	mu      sync.Mutex
-	closed  bool
-	answers []string
+	mu        sync.Mutex
+	closed    bool
+	responses []string
 }
 
 func (c *lateRequest) Read(p []byte) (int, error) {
@@ -179,7 +179,7 @@ func (c *lateRequest) Write(p []byte) (int, error) {
 	if c.closed {
 		return 0, net.ErrClosed
 	}
-	c.answers = append(c.answers, string(p))
+	c.responses = append(c.responses, string(p))
 	return len(p), nil
 }
 
@@ -232,21 +232,21 @@ func TestRequestArrivesDuringStop(t *testing.T) {
 	ln.conns <- c
 	served := make(chan error, 1)
 	go func() { served <- f.server.Serve(ln) }()
-	f.eventually("the first is answered", func() bool {
+	f.eventually("the first is served", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return len(c.answers) == 1
+		return len(c.responses) == 1
 	})
 	require.NoError(t, f.server.Shutdown(context.Background()))
 	require.True(t, f.stored("/late"))
-	require.Len(t, c.answers, 2)
-	require.Contains(t, c.answers[1], "201 Created")
-	require.Contains(t, c.answers[1], "Connection: close")
+	require.Len(t, c.responses, 2)
+	require.Contains(t, c.responses[1], "201 Created")
+	require.Contains(t, c.responses[1], "Connection: close")
 	require.NoError(t, <-served)
 }
 
 // Clients write without pause on persistent connections. Every write that is stored when the server
-// has stopped was answered.
+// has stopped was acknowledged.
 func TestShutdownUnderLoadAnswersStoredWrites(t *testing.T) {
 	for range 5 {
 		f := newFixture(t, Limits{})

@@ -89,7 +89,7 @@ func TestShutdownCancelsSlowRequest(t *testing.T) {
 	work := <-began
 	require.NoError(t, f.server.Shutdown(t.Context()))
 	assert.Error(t, work.Err())
-	answer, err := io.ReadAll(c)
+	response, err := io.ReadAll(c)
 	require.NoError(t, err)
-	assert.Contains(t, string(answer), "HTTP/1.1 200 OK")
+	assert.Contains(t, string(response), "HTTP/1.1 200 OK")
 }

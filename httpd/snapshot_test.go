@@ -43,7 +43,7 @@ func restore(t testing.TB, r io.Reader) (archive.Meta, *kernel.State) {
 	return about, state
 }
 
-// A snapshot includes every write that was answered before it was requested. Its headers describe
+// A snapshot includes every write that was acknowledged before it was requested. Its headers describe
 // its state. The connection can be used for the next request.
 func TestSnapshotIncludesAcknowledgedWrites(t *testing.T) {
 	f := newFixture(t, Limits{})

@@ -157,7 +157,7 @@ func TestLongPollOverHTTP10(t *testing.T) {
 	require.Empty(t, resp.TransferEncoding)
 	f.put("/k", "v")
 	body, err := io.ReadAll(resp.Body)
-	require.NoError(t, err, "the end of the connection ends the answer")
+	require.NoError(t, err, "the end of the connection ends the response")
 	require.Equal(t, "v", parseEvent(t, string(body)).Node.Value)
 }
 

@@ -28,11 +28,11 @@ func checkLocalReads(r *Run, _ Limits) Result {
 		return cmp.Or(cmp.Compare(a.member, b.member), cmp.Compare(a.joined, b.joined))
 	})
 	for _, m := range members {
-		for next, most := range highestBefore(byMember[m].asked, byMember[m].told) {
+		for next, greatest := range highestBefore(byMember[m].localReads, byMember[m].returned) {
 			c.operations++
-			if next.index < most.index {
+			if next.index < greatest.index {
 				c.add(next.o.Key, next.at, "%s went back to index %d; the same member had returned index %d at %s to %s",
-					r.describe(next.o), next.index, most.index, sec(most.at), r.describe(most.o))
+					r.describe(next.o), next.index, greatest.index, sec(greatest.at), r.describe(greatest.o))
 			}
 		}
 	}
@@ -40,18 +40,18 @@ func checkLocalReads(r *Run, _ Limits) Result {
 }
 
 // views holds the local reads and watches sent to one member, and the indexes that the member returned.
-type views struct{ asked, told []observedIndex }
+type views struct{ localReads, returned []observedIndex }
 
 func (v *views) add(o *Operation) {
 	watch := watches(o.Op)
 	if o.EtcdIndex == 0 || !watch && !revealsState(o) && (o.Op.Reads() || o.Outcome != OK) {
 		return
 	}
-	v.told = append(v.told, observedIndex{o: o, index: o.EtcdIndex, at: o.Return})
+	v.returned = append(v.returned, observedIndex{o: o, index: o.EtcdIndex, at: o.Return})
 	if watch || o.Op == LocalRead || o.Op == LocalList {
-		v.asked = append(v.asked, observedIndex{o: o, index: o.EtcdIndex, at: o.Return})
+		v.localReads = append(v.localReads, observedIndex{o: o, index: o.EtcdIndex, at: o.Return})
 	}
 	for i := range o.Events {
-		v.told = append(v.told, observedIndex{o: o, index: o.Events[i].Index, at: o.eventAt(i)})
+		v.returned = append(v.returned, observedIndex{o: o, index: o.Events[i].Index, at: o.eventAt(i)})
 	}
 }

@@ -109,7 +109,7 @@ func rejectedByState(code int) bool {
 	}, code)
 }
 
-func (p *replay) answers(index uint64) {
+func (p *replay) checkQueries(index uint64) {
 	for len(p.queries) > 0 && p.queries[0].EtcdIndex == index {
 		p.checkResponse(p.queries[0])
 		p.queries = p.queries[1:]
@@ -117,7 +117,7 @@ func (p *replay) answers(index uint64) {
 }
 
 func (p *replay) run() {
-	p.answers(0)
+	p.checkQueries(0)
 	for g := range p.log.known {
 		p.applyEvent(g)
 		if g.Session != p.wall.session {
@@ -125,7 +125,7 @@ func (p *replay) run() {
 		}
 		p.wall.follow(g, p.c)
 		p.applyWithinQuota(g)
-		p.answers(g.Index)
+		p.checkQueries(g.Index)
 	}
 	if p.log.gap != 0 {
 		return // the state after the missing event is unknown
@@ -341,15 +341,15 @@ func (p *replay) ttlViolation(o *Operation, n *treeNode, left int64) string {
 	case k == nil:
 		return ""
 	}
-	most := ceilSeconds(n.deadline - k.Now)
-	least := int64(0)
+	maxTTL := ceilSeconds(n.deadline - k.Now)
+	minTTL := int64(0)
 	if p.r.Tick > 0 {
-		least = ceilSeconds(n.deadline - k.Now - int64(p.r.Tick))
+		minTTL = ceilSeconds(n.deadline - k.Now - int64(p.r.Tick))
 	}
-	if left >= least && left <= most {
+	if left >= minTTL && left <= maxTTL {
 		return ""
 	}
-	return fmt.Sprintf("at log index %d, the remaining TTL was %d s, or %d s one tick later", o.RaftIndex, most, least)
+	return fmt.Sprintf("at log index %d, the remaining TTL was %d s, or %d s one tick later", o.RaftIndex, maxTTL, minTTL)
 }
 
 // ceilSeconds converts nanoseconds to seconds, rounding up. Negative values yield 0.
@@ -390,13 +390,13 @@ func checkRealTime(r *Run, m *causes, c *collector) {
 			claims = append(claims, observedIndex{o: o, index: o.EtcdIndex, at: o.Return})
 		}
 	}
-	for b, most := range highestBefore(claims, claims) {
+	for b, greatest := range highestBefore(claims, claims) {
 		if b.o.Op == LocalRead || b.o.Op == LocalList || b.o.Op == StaleSave || b.index == 0 {
 			continue // local reads may be stale
 		}
-		if b.index < most.index || b.o.Outcome == OK && !b.o.Op.Reads() && b.index == most.index {
+		if b.index < greatest.index || b.o.Outcome == OK && !b.o.Op.Reads() && b.index == greatest.index {
 			c.add(b.o.Key, b.o.Return, "%s got index %d, although %s had already returned index %d",
-				r.describe(b.o), b.index, r.describe(most.o), most.index)
+				r.describe(b.o), b.index, r.describe(greatest.o), greatest.index)
 		}
 	}
 }
@@ -413,16 +413,16 @@ type observedIndex struct {
 func highestBefore(requests, received []observedIndex) iter.Seq2[observedIndex, observedIndex] {
 	return func(yield func(request, highest observedIndex) bool) {
 		left := slices.SortedStableFunc(slices.Values(received), func(a, b observedIndex) int { return cmp.Compare(a.at, b.at) })
-		var most observedIndex
+		var greatest observedIndex
 		for _, next := range slices.SortedStableFunc(slices.Values(requests), func(a, b observedIndex) int {
 			return cmp.Compare(a.o.Call, b.o.Call)
 		}) {
 			for ; len(left) > 0 && left[0].at < next.o.Call; left = left[1:] {
-				if left[0].index > most.index {
-					most = left[0]
+				if left[0].index > greatest.index {
+					greatest = left[0]
 				}
 			}
-			if !yield(next, most) {
+			if !yield(next, greatest) {
 				return
 			}
 		}

@@ -393,7 +393,7 @@ func drawRun(t *rapid.T, tt testing.TB, n int) *runBuilder {
 				o.PrevIndex = uint64(s.k.Index())
 			}
 		}
-		if o.Op == Refresh && !o.compares() && rapid.Bool().Draw(t, "anew") {
+		if o.Op == Refresh && !o.compares() && rapid.Bool().Draw(t, "recreate") {
 			o.Variants = refreshBySet
 		}
 		if o.Op == Refresh || !o.Op.Reads() && rapid.IntRange(0, 3).Draw(t, "ttl") == 0 {

@@ -197,7 +197,7 @@ func (s *serviceCheck) check() {
 	}
 	slices.SortStableFunc(sorted, func(a, b *Operation) int { return cmp.Compare(a.Call, b.Call) })
 	failed := map[row][]*Operation{}
-	told := map[row]bool{}
+	reported := map[row]bool{}
 	silent := map[row]int64{} // return time of the last failed request
 	for _, o := range sorted {
 		member := s.run.member(o.Member)
@@ -225,19 +225,19 @@ func (s *serviceCheck) check() {
 		all := row{process: o.Process, member: member, service: ""}
 		if o.hasResponse() {
 			delete(failed, at)
-			delete(told, at)
+			delete(reported, at)
 			continue
 		}
 		if o.Call-silent[all] > int64(maxFailureGap) {
 			for _, service := range services {
 				delete(failed, row{process: o.Process, member: member, service: service})
-				delete(told, row{process: o.Process, member: member, service: service})
+				delete(reported, row{process: o.Process, member: member, service: service})
 			}
 		}
 		silent[all] = o.Return
 		failed[at] = append(failed[at], o)
-		if why := s.outage(failed[at]); why != "" && !told[at] {
-			told[at] = true
+		if why := s.outage(failed[at]); why != "" && !reported[at] {
+			reported[at] = true
 			s.describe(at, failed[at], why)
 		}
 	}

@@ -17,12 +17,12 @@ import (
 
 // respondToSave returns the response to a Save of the current state.
 func (s *runBuilder) respondToSave() *fasthttp.Response {
-	var answer fasthttp.Response
+	var response fasthttp.Response
 	state := s.k.Snapshot()
-	answer.Header.Set("X-Consul-Index", uintString(uint64(s.log)))
+	response.Header.Set("X-Consul-Index", uintString(uint64(s.log)))
 	require.NoError(s.t,
-		archive.Write(answer.BodyWriter(), state, archive.NewMeta(state, s.session.Term, 1, time.Unix(0, 0)), nil))
-	return &answer
+		archive.Write(response.BodyWriter(), state, archive.NewMeta(state, s.session.Term, 1, time.Unix(0, 0)), nil))
+	return &response
 }
 
 // savesStates alternates between writes and snapshot saves.

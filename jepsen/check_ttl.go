@@ -222,11 +222,11 @@ func (t *ttlCheck) checkEnd(set, end *loggedEvent, at int64) {
 	o := t.causes.cause(t.run, set.Index)
 	if end != nil && end.Action == actionExpire && o != nil {
 		t.c.operations++
-		if least := int64(ttl / (1 + t.run.Rho)); end.At-o.Call < least {
+		if minimum := int64(ttl / (1 + t.run.Rho)); end.At-o.Call < minimum {
 			t.c.add(set.Key, end.At,
 				"expired early: %s requested a TTL of %s (event %d), and event %d expired the key at %s (%s, log index %d), %s after the call; expected at least %s",
 				t.run.describe(o), sec(int64(ttl)), set.Index, end.Index, sec(end.At), end.Member, end.LogIndex,
-				sec(end.At-o.Call), sec(least))
+				sec(end.At-o.Call), sec(minimum))
 			return
 		}
 	}
@@ -276,18 +276,18 @@ func (t *ttlCheck) shown(o *Operation, key string, index uint64, left int64) {
 	if g == nil || g.Key != key || removes(g.Action) {
 		return
 	}
-	asked := int64(0)
+	requested := int64(0)
 	if g.Deadline != 0 {
-		asked = ceilSeconds(g.Deadline - g.nowAt())
+		requested = ceilSeconds(g.Deadline - g.nowAt())
 	}
-	if left > asked {
+	if left > requested {
 		t.c.add(key, o.Return, "%s returned a TTL of %d s for %s, but the last write (event %d) set %d s",
-			t.run.describe(o), left, key, index, asked)
+			t.run.describe(o), left, key, index, requested)
 	}
-	if least := t.minRemaining(o, g); left*int64(time.Second) < least {
+	if minimum := t.minRemaining(o, g); left*int64(time.Second) < minimum {
 		t.c.add(key, o.Return,
 			"%s returned a TTL of %d s for %s (0 if none), but the last write (event %d) set %d s, of which at least %s remain",
-			t.run.describe(o), left, key, index, asked, sec(least))
+			t.run.describe(o), left, key, index, requested, sec(minimum))
 	}
 }
 
@@ -301,11 +301,11 @@ func (t *ttlCheck) minRemaining(o *Operation, g *loggedEvent) int64 {
 	if !o.Op.Reads() { // the response to a write reflects the state at the time of the write
 		return g.Deadline - g.nowAt()
 	}
-	asked := t.causes.cause(t.run, g.Index)
-	if asked == nil {
+	requested := t.causes.cause(t.run, g.Index)
+	if requested == nil {
 		return 0
 	}
-	gone := float64(o.Return-asked.Call) * (1 + t.run.Rho)
+	gone := float64(o.Return-requested.Call) * (1 + t.run.Rho)
 	return g.Deadline - g.nowAt() - int64(gone) - int64(t.run.Tick)
 }
 

@@ -19,9 +19,9 @@ func interruptedWrites(s *runBuilder) {
 	write("a").GaveUp = true
 	killed := write("b")
 	s.r.Outages = append(s.r.Outages, Outage{Member: "n1", From: killed.Call + ms, To: killed.Call + ms})
-	told := write("c")
-	told.ErrorCode = 300
-	told.Error = "request timed out, outcome unknown"
+	reported := write("c")
+	reported.ErrorCode = 300
+	reported.Error = "request timed out, outcome unknown"
 	s.r.History = append(s.r.History, Operation{
 		Process: 1,
 		Call:    s.now,

@@ -162,22 +162,22 @@ func (w *watchCheck) checkCleared(o *Operation, t *memberTimes) {
 	if t == nil {
 		return
 	}
-	least, _, known := t.indices(o.Call, o.Return)
+	minimum, _, known := t.indices(o.Call, o.Return)
 	// A lagging member may have forwarded the request to another member.
-	most := uint64(0)
+	maximum := uint64(0)
 	for _, m := range w.members {
 		_, its, _ := m.indices(o.Call, o.Return)
-		most = max(most, its)
+		maximum = max(maximum, its)
 	}
 	switch {
-	case cleared && o.WaitIndex >= start(most):
+	case cleared && o.WaitIndex >= start(maximum):
 		w.c.add(o.Key, o.Return,
 			"%s requested index %d and was rejected with code 401, but no member had passed index %d, where the history of %d events starts at %d",
-			w.run.describe(o), o.WaitIndex, most, w.run.Ring, start(most))
-	case known && !cleared && o.WaitIndex < start(least):
+			w.run.describe(o), o.WaitIndex, maximum, w.run.Ring, start(maximum))
+	case known && !cleared && o.WaitIndex < start(minimum):
 		w.c.add(o.Key, o.Return,
 			"%s requested index %d and was not rejected, although %s had already reached index %d, where the history of %d events starts at %d",
-			w.run.describe(o), o.WaitIndex, w.run.member(o.Member), least, w.run.Ring, start(least))
+			w.run.describe(o), o.WaitIndex, w.run.member(o.Member), minimum, w.run.Ring, start(minimum))
 	}
 }
 
@@ -224,9 +224,9 @@ func (w *watchCheck) lostPermission(o *Operation, before *loggedEvent) bool {
 // fellBehind reports whether a watch may have been terminated because its client read so slowly that the event at index
 // from was evicted from the event ring.
 func (w *watchCheck) fellBehind(o *Operation, t *memberTimes, from uint64) bool {
-	_, most, _ := t.indices(o.Call, o.Return)
+	_, maximum, _ := t.indices(o.Call, o.Return)
 	// A few long values can exceed the size limit of the ring before any client has read them.
-	return o.readsLate() && w.run.Ring > 0 && most >= from+uint64(w.run.Ring) || from < w.log.ringStartBySize(w.run, most)
+	return o.readsLate() && w.run.Ring > 0 && maximum >= from+uint64(w.run.Ring) || from < w.log.ringStartBySize(w.run, maximum)
 }
 
 // memberTimes is the timeline of one member.
@@ -322,18 +322,18 @@ func (t *memberTimes) undisturbed(from, to int64) bool {
 
 // indices returns the member's minimum and maximum store index between from and to. The minimum is known only if the
 // member applied an entry before from.
-func (t *memberTimes) indices(from, to int64) (least, most uint64, known bool) {
+func (t *memberTimes) indices(from, to int64) (minimum, maximum uint64, known bool) {
 	i := sort.Search(len(t.commits), func(i int) bool { return t.commits[i].At >= from })
 	if i > 0 {
-		least = t.commits[i-1].StoreIndex
-		most = t.commits[i-1].StoreIndex
+		minimum = t.commits[i-1].StoreIndex
+		maximum = t.commits[i-1].StoreIndex
 		known = true
 	}
 	for ; i < len(t.commits) && t.commits[i].At <= to; i++ {
-		least = min(least, t.commits[i].StoreIndex)
-		most = max(most, t.commits[i].StoreIndex)
+		minimum = min(minimum, t.commits[i].StoreIndex)
+		maximum = max(maximum, t.commits[i].StoreIndex)
 	}
-	return least, most, known
+	return minimum, maximum, known
 }
 
 // reached returns the earliest time in [from, to] at which the member had applied a store index, or false if there is

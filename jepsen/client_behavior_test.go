@@ -23,12 +23,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// testServer is a test server that responds to the n-th complete request, counting from 0, with answer(n). It closes the
+// testServer is a test server that responds to the n-th complete request, counting from 0, with respond(n). It closes the
 // connection after an empty response.
 type testServer struct {
 	requests atomic.Int32 // complete requests received
 	open     atomic.Int32 // open connections
-	answer   func(n int) string
+	respond  func(n int) string
 }
 
 func (s *testServer) serve(c net.Conn) {
@@ -42,7 +42,7 @@ func (s *testServer) serve(c net.Conn) {
 		if _, err := io.Copy(io.Discard, r.Body); err != nil {
 			return
 		}
-		text := s.answer(int(s.requests.Add(1)) - 1)
+		text := s.respond(int(s.requests.Add(1)) - 1)
 		say(c, text)
 		if text == "" {
 			return
@@ -108,7 +108,7 @@ func TestWriteOutcomeIsCorrectForEveryBehavior(t *testing.T) {
 			seen := map[jepsen.Outcome]bool{}
 			for seed := range uint64(seeds) {
 				synctest.Test(t, func(t *testing.T) {
-					s := &testServer{answer: func(int) string { return whole }}
+					s := &testServer{respond: func(int) string { return whole }}
 					cl := newMisbehavior(t, s, seed)
 					o := cl.Do(t.Context(), jepsen.Operation{
 						Op:       jepsen.Write,
@@ -133,7 +133,7 @@ func TestWriteOutcomeIsCorrectForEveryBehavior(t *testing.T) {
 func TestOperationExpiringInPauseIsAbandoned(t *testing.T) {
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
-			cl := newMisbehavior(t, &testServer{answer: func(int) string { return whole }}, seed)
+			cl := newMisbehavior(t, &testServer{respond: func(int) string { return whole }}, seed)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			defer cancel()
 			o := cl.Do(ctx, jepsen.Operation{Op: jepsen.Write, Key: "/k", Arg: "v", Behavior: jepsen.Pauses})
@@ -145,7 +145,7 @@ func TestOperationExpiringInPauseIsAbandoned(t *testing.T) {
 // An unread connection stays open after the client is closed.
 func TestClientCloseLeavesNonReadingConnectionOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &testServer{answer: func(int) string { return whole }}
+		s := &testServer{respond: func(int) string { return whole }}
 		cl := newMisbehavior(t, s, 1)
 		for _, how := range []jepsen.Behavior{jepsen.NeverReads, ""} {
 			cl.Do(t.Context(), jepsen.Operation{Op: jepsen.Read, Key: "/k", Behavior: how})
@@ -174,7 +174,7 @@ func TestSlowStreamReaderGetsEachEventOnce(t *testing.T) {
 						`{"action":"set","node":{"key":"/k","value":"v","modifiedIndex":%d,"createdIndex":%d}}`,
 						i, i)))
 				}
-				cl := newMisbehavior(t, &testServer{answer: func(int) string { return head + all.String() }}, seed)
+				cl := newMisbehavior(t, &testServer{respond: func(int) string { return head + all.String() }}, seed)
 				o := cl.Do(t.Context(), jepsen.Operation{Op: jepsen.Stream, Key: "/k", Behavior: how})
 				require.Equal(t, jepsen.OK, o.Outcome, o.Error)
 				require.Len(t, o.Events, events)
@@ -191,9 +191,9 @@ func TestPipelinedResponsesArriveInOrder(t *testing.T) {
 	closing := strings.Replace(whole, "\r\n", "\r\nConnection: close\r\n", 1)
 	event := head + chunk(found) + "0\r\n\r\n"
 	for _, c := range []struct {
-		name    string
-		answers []string
-		want    []jepsen.Outcome
+		name      string
+		responses []string
+		want      []jepsen.Outcome
 	}{
 		{"all responses received", []string{whole, event, whole}, []jepsen.Outcome{jepsen.OK, jepsen.OK, jepsen.OK}},
 		{"closed by a response", []string{closing, "", ""}, []jepsen.Outcome{jepsen.OK, jepsen.Fail, jepsen.Fail}},
@@ -201,7 +201,7 @@ func TestPipelinedResponsesArriveInOrder(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				cl := newMisbehavior(t, &testServer{answer: func(n int) string { return c.answers[n] }}, 1)
+				cl := newMisbehavior(t, &testServer{respond: func(n int) string { return c.responses[n] }}, 1)
 				ops := []jepsen.Operation{
 					{Op: jepsen.Delete, Key: "/k"},
 					{Op: jepsen.Watch, Key: "/k"},
@@ -223,7 +223,7 @@ func TestTruncatedPipelineFailsIncompleteRequests(t *testing.T) {
 	seen := map[int32]bool{}
 	for seed := range uint64(100) {
 		synctest.Test(t, func(t *testing.T) {
-			s := &testServer{answer: func(int) string { return whole }}
+			s := &testServer{respond: func(int) string { return whole }}
 			cl := newMisbehavior(t, s, seed)
 			ops := slices.Repeat([]jepsen.Operation{{Op: jepsen.Delete, Key: "/k", Behavior: jepsen.TruncatesRequest}}, 3)
 			cl.Pipeline(t.Context(), ops)
@@ -254,7 +254,7 @@ func TestWorkloadUsesEveryBehavior(t *testing.T) {
 			Unread:     new(jepsen.UnreadConns),
 			Recorder:   jepsen.NewRecorder(&out),
 			Now:        func() int64 { return int64(time.Since(start)) },
-			Dial:       (&testServer{answer: func(int) string { return whole }}).listen(t),
+			Dial:       (&testServer{respond: func(int) string { return whole }}).listen(t),
 		}
 		t.Cleanup(env.Unread.Close)
 		require.NoError(t, jepsen.RunWorkload(t.Context(), "register", env))

@@ -12,7 +12,7 @@ import (
 // canned is a fake connection that always returns the same response immediately.
 type canned struct {
 	net.Conn
-	answer, left string
+	response, left string
 }
 
 func (c *canned) Read(p []byte) (int, error) {
@@ -22,7 +22,7 @@ func (c *canned) Read(p []byte) (int, error) {
 }
 
 func (c *canned) Write(p []byte) (int, error) {
-	c.left = c.answer
+	c.left = c.response
 	return len(p), nil
 }
 
@@ -36,7 +36,7 @@ func BenchmarkClient(b *testing.B) {
 	c := &jepsen.Client{Endpoint: "http://10.0.0.1:2379", Timeout: time.Second, Now: func() int64 { now++; return now },
 		Dial: func(context.Context, string) (net.Conn, error) {
 			return &canned{
-				answer: "HTTP/1.1 200 OK\r\nDate: Mon, 01 Jan 2024 00:00:00 GMT\r\nContent-Type: application/json\r\nContent-Length: 83\r\n" +
+				response: "HTTP/1.1 200 OK\r\nDate: Mon, 01 Jan 2024 00:00:00 GMT\r\nContent-Type: application/json\r\nContent-Length: 83\r\n" +
 					"Access-Control-Allow-Headers: accept, content-type, authorization\r\nAccess-Control-Allow-Methods: POST, GET, OPTIONS, PUT, DELETE\r\n" +
 					"Access-Control-Allow-Origin: *\r\nX-Etcd-Cluster-Id: 7e27652122e8b2ae\r\nX-Etcd-Index: 9\r\nX-Raft-Index: 30\r\nX-Raft-Term: 2\r\n\r\n" + found,
 			}, nil

@@ -118,13 +118,13 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 	alone := jepsen.Details{Expires: 1e9 + 2}
 	both := jepsen.Details{Expires: 1e9 + 2, PrevCreated: 4, PrevTTL: 1, PrevExpires: 5e8}
 	for _, c := range []struct {
-		name   string
-		status int
-		body   string
-		ask    op
-		want   op
+		name    string
+		status  int
+		body    string
+		request op
+		want    op
 	}{
-		{name: "read", status: 200, body: `{"action":"get",` + node + `}`, ask: op{Op: jepsen.Read},
+		{name: "read", status: 200, body: `{"action":"get",` + node + `}`, request: op{Op: jepsen.Read},
 			want: op{
 				Outcome:       jepsen.OK,
 				Action:        "get",
@@ -136,10 +136,10 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 				Details:       alone,
 			}},
 		{
-			name:   "read of a directory",
-			status: 200,
-			body:   `{"action":"get","node":{"key":"/k","dir":true,"nodes":[{"key":"/k/a"}],"modifiedIndex":7,"createdIndex":7}}`,
-			ask:    op{Op: jepsen.Read},
+			name:    "read of a directory",
+			status:  200,
+			body:    `{"action":"get","node":{"key":"/k","dir":true,"nodes":[{"key":"/k/a"}],"modifiedIndex":7,"createdIndex":7}}`,
+			request: op{Op: jepsen.Read},
 			want: op{
 				Outcome:       jepsen.OK,
 				Action:        "get",
@@ -151,18 +151,18 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 			},
 		},
 		{
-			name:   "absent",
-			status: 404,
-			body:   `{"errorCode":100,"message":"Key not found","cause":"/k","index":9}`,
-			ask:    op{Op: jepsen.LocalRead},
-			want:   op{Outcome: jepsen.OK, Missing: true, ErrorCode: 100, EtcdIndex: 9},
+			name:    "absent",
+			status:  404,
+			body:    `{"errorCode":100,"message":"Key not found","cause":"/k","index":9}`,
+			request: op{Op: jepsen.LocalRead},
+			want:    op{Outcome: jepsen.OK, Missing: true, ErrorCode: 100, EtcdIndex: 9},
 		},
 		{
 			name:   "list",
 			status: 200,
 			body: `{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","dir":true,"nodes":[{"key":"/a/z","value":"1","modifiedIndex":8,"createdIndex":4,"ttl":2}],` +
 				`"modifiedIndex":4,"createdIndex":4},{"key":"/a!","value":"2","modifiedIndex":6,"createdIndex":6}]}}`,
-			ask: op{Op: jepsen.List, Key: "/"},
+			request: op{Op: jepsen.List, Key: "/"},
 			want: op{Outcome: jepsen.OK, Action: "get", Dir: true, EtcdIndex: 9, Nodes: []jepsen.ListedNode{
 				{Key: "/a", Dir: true, ModifiedIndex: 4, CreatedIndex: 4},
 				{Key: "/a!", Value: "2", ModifiedIndex: 6, CreatedIndex: 6},
@@ -170,14 +170,14 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 			}},
 		},
 		{
-			name:   "list that is not sorted",
-			status: 200,
-			body:   `{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","dir":true,"nodes":[{"key":"/a/z"},{"key":"/a/y"}]},{"key":"/b"}]}}`,
-			ask:    op{Op: jepsen.List, Key: "/"},
+			name:    "list that is not sorted",
+			status:  200,
+			body:    `{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","dir":true,"nodes":[{"key":"/a/z"},{"key":"/a/y"}]},{"key":"/b"}]}}`,
+			request: op{Op: jepsen.List, Key: "/"},
 			want: op{Outcome: jepsen.OK, Action: "get", Dir: true, EtcdIndex: 9, Unsorted: true, Nodes: []jepsen.ListedNode{
 				{Key: "/a", Dir: true}, {Key: "/a/y"}, {Key: "/a/z"}, {Key: "/b"}}},
 		},
-		{name: "list of a key", status: 200, body: `{"action":"get",` + node + `}`, ask: op{Op: jepsen.LocalList},
+		{name: "list of a key", status: 200, body: `{"action":"get",` + node + `}`, request: op{Op: jepsen.LocalList},
 			want: op{
 				Outcome:       jepsen.OK,
 				Action:        "get",
@@ -188,7 +188,7 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 				EtcdIndex:     9,
 				Details:       alone,
 			}},
-		{name: "write", status: 200, body: `{"action":"set",` + node + prev + `}`, ask: op{Op: jepsen.Write, Arg: "v"},
+		{name: "write", status: 200, body: `{"action":"set",` + node + prev + `}`, request: op{Op: jepsen.Write, Arg: "v"},
 			want: op{
 				Outcome:       jepsen.OK,
 				Action:        "set",
@@ -200,7 +200,7 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 				EtcdIndex:     9,
 				Details:       both,
 			}},
-		{name: "swap", status: 200, body: `{"action":"compareAndSwap",` + node + prev + `}`, ask: op{Op: jepsen.CAS, Arg: "v", Prev: "u"},
+		{name: "swap", status: 200, body: `{"action":"compareAndSwap",` + node + prev + `}`, request: op{Op: jepsen.CAS, Arg: "v", Prev: "u"},
 			want: op{
 				Outcome:       jepsen.OK,
 				Action:        "compareAndSwap",
@@ -217,7 +217,7 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 			status: 200,
 			body: `{"action":"update","node":{"key":"/k","value":"u","modifiedIndex":7,"createdIndex":5,"ttl":3}` +
 				prev + `}`,
-			ask: op{Op: jepsen.Refresh, TTL: 3},
+			request: op{Op: jepsen.Refresh, TTL: 3},
 			want: op{
 				Outcome:       jepsen.OK,
 				Action:        "update",
@@ -231,10 +231,10 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 			},
 		},
 		{
-			name:   "a refresh changes the value",
-			status: 200,
-			body:   `{"action":"update",` + node + prev + `}`,
-			ask:    op{Op: jepsen.Refresh, TTL: 3},
+			name:    "a refresh changes the value",
+			status:  200,
+			body:    `{"action":"update",` + node + prev + `}`,
+			request: op{Op: jepsen.Refresh, TTL: 3},
 			want: op{
 				Outcome:       jepsen.OK,
 				Action:        "update",
@@ -249,10 +249,10 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 			},
 		},
 		{
-			name:   "another value",
-			status: 200,
-			body:   `{"action":"compareAndSwap",` + node + prev + `}`,
-			ask:    op{Op: jepsen.CAS, Arg: "w", Prev: "u"},
+			name:    "another value",
+			status:  200,
+			body:    `{"action":"compareAndSwap",` + node + prev + `}`,
+			request: op{Op: jepsen.CAS, Arg: "w", Prev: "u"},
 			want: op{
 				Outcome:       jepsen.OK,
 				Action:        "compareAndSwap",
@@ -267,13 +267,13 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 			},
 		},
 		{
-			name:   "no value, no key",
-			status: 201,
-			body:   `{"action":"create","node":{"modifiedIndex":7}}`,
-			ask:    op{Op: jepsen.Create, Arg: "w"},
-			want:   op{Outcome: jepsen.OK, Action: "create", Echoed: text(""), Node: "/", ModifiedIndex: 7, EtcdIndex: 9},
+			name:    "no value, no key",
+			status:  201,
+			body:    `{"action":"create","node":{"modifiedIndex":7}}`,
+			request: op{Op: jepsen.Create, Arg: "w"},
+			want:    op{Outcome: jepsen.OK, Action: "create", Echoed: text(""), Node: "/", ModifiedIndex: 7, EtcdIndex: 9},
 		},
-		{name: "a deleted node has a value", status: 200, body: `{"action":"delete",` + node + prev + `}`, ask: op{Op: jepsen.Delete},
+		{name: "a deleted node has a value", status: 200, body: `{"action":"delete",` + node + prev + `}`, request: op{Op: jepsen.Delete},
 			want: op{
 				Outcome:       jepsen.OK,
 				Action:        "delete",
@@ -287,17 +287,17 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 				Details:       both,
 			}},
 		{
-			name:   "created, but with a prevNode",
-			status: 200,
-			body:   `{"action":"create","node":{"key":"/k","value":"w","modifiedIndex":7}}`,
-			ask:    op{Op: jepsen.Create, Arg: "w"},
-			want:   op{Outcome: jepsen.OK, Status: 200, Action: "create", ModifiedIndex: 7, EtcdIndex: 9},
+			name:    "created, but with a prevNode",
+			status:  200,
+			body:    `{"action":"create","node":{"key":"/k","value":"w","modifiedIndex":7}}`,
+			request: op{Op: jepsen.Create, Arg: "w"},
+			want:    op{Outcome: jepsen.OK, Status: 200, Action: "create", ModifiedIndex: 7, EtcdIndex: 9},
 		},
 		{
-			name:   "replaced, but without a prevNode",
-			status: 201,
-			body:   `{"action":"set",` + node + prev + `}`,
-			ask:    op{Op: jepsen.Write, Arg: "v"},
+			name:    "replaced, but without a prevNode",
+			status:  201,
+			body:    `{"action":"set",` + node + prev + `}`,
+			request: op{Op: jepsen.Write, Arg: "v"},
 			want: op{
 				Outcome:       jepsen.OK,
 				Status:        201,
@@ -312,17 +312,17 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 			},
 		},
 		{
-			name:   "absent, and forbidden",
-			status: 403,
-			body:   `{"errorCode":100,"message":"Key not found","cause":"/k","index":9}`,
-			ask:    op{Op: jepsen.Read},
-			want:   op{Outcome: jepsen.OK, Status: 403, Missing: true, ErrorCode: 100, EtcdIndex: 9},
+			name:    "absent, and forbidden",
+			status:  403,
+			body:    `{"errorCode":100,"message":"Key not found","cause":"/k","index":9}`,
+			request: op{Op: jepsen.Read},
+			want:    op{Outcome: jepsen.OK, Status: 403, Missing: true, ErrorCode: 100, EtcdIndex: 9},
 		},
 		{
-			name:   "in order",
-			status: 201,
-			body:   `{"action":"create","node":{"key":"/k/00007","value":"v","modifiedIndex":7,"createdIndex":7}}`,
-			ask:    op{Op: jepsen.InOrder, Arg: "v"},
+			name:    "in order",
+			status:  201,
+			body:    `{"action":"create","node":{"key":"/k/00007","value":"v","modifiedIndex":7,"createdIndex":7}}`,
+			request: op{Op: jepsen.InOrder, Arg: "v"},
 			want: op{
 				Outcome:       jepsen.OK,
 				Action:        "create",
@@ -333,10 +333,10 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 			},
 		},
 		{
-			name:   "delete",
-			status: 200,
-			body:   `{"action":"delete","node":{"key":"/k","dir":true,"modifiedIndex":7,"createdIndex":5},"prevNode":{"key":"/k","dir":true,"modifiedIndex":5,"createdIndex":5}}`,
-			ask:    op{Op: jepsen.RemoveAll},
+			name:    "delete",
+			status:  200,
+			body:    `{"action":"delete","node":{"key":"/k","dir":true,"modifiedIndex":7,"createdIndex":5},"prevNode":{"key":"/k","dir":true,"modifiedIndex":5,"createdIndex":5}}`,
+			request: op{Op: jepsen.RemoveAll},
 			want: op{
 				Outcome:       jepsen.OK,
 				Action:        "delete",
@@ -349,24 +349,24 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 			},
 		},
 		{
-			name:   "value mismatch",
-			status: 412,
-			body:   `{"errorCode":101,"message":"Compare failed","cause":"[u != w]","index":9}`,
-			ask:    op{Op: jepsen.CAD, Prev: "u"},
-			want:   op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", Result: "w", EtcdIndex: 9},
+			name:    "value mismatch",
+			status:  412,
+			body:    `{"errorCode":101,"message":"Compare failed","cause":"[u != w]","index":9}`,
+			request: op{Op: jepsen.CAD, Prev: "u"},
+			want:    op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", Result: "w", EtcdIndex: 9},
 		},
 		{
-			name:   "index mismatch",
-			status: 412,
-			body:   `{"errorCode":101,"message":"Compare failed","cause":"[4 != 6]","index":9}`,
-			ask:    op{Op: jepsen.CAS, PrevIndex: 4, Arg: "v"},
-			want:   op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", PrevModified: 6, EtcdIndex: 9},
+			name:    "index mismatch",
+			status:  412,
+			body:    `{"errorCode":101,"message":"Compare failed","cause":"[4 != 6]","index":9}`,
+			request: op{Op: jepsen.CAS, PrevIndex: 4, Arg: "v"},
+			want:    op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", PrevModified: 6, EtcdIndex: 9},
 		},
 		{
-			name:   "value and index mismatch",
-			status: 412,
-			body:   `{"errorCode":101,"message":"Compare failed","cause":"[u != w] [4 != 6]","index":9}`,
-			ask:    op{Op: jepsen.CAS, Prev: "u", PrevIndex: 4, Arg: "v"},
+			name:    "value and index mismatch",
+			status:  412,
+			body:    `{"errorCode":101,"message":"Compare failed","cause":"[u != w] [4 != 6]","index":9}`,
+			request: op{Op: jepsen.CAS, Prev: "u", PrevIndex: 4, Arg: "v"},
 			want: op{
 				Outcome:      jepsen.Fail,
 				ErrorCode:    101,
@@ -377,38 +377,38 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 			},
 		},
 		{
-			name:   "both compared, value mismatch",
-			status: 412,
-			body:   `{"errorCode":101,"message":"Compare failed","cause":"[u != w]","index":9}`,
-			ask:    op{Op: jepsen.CAD, Prev: "u", PrevIndex: 4},
-			want:   op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", Result: "w", EtcdIndex: 9},
+			name:    "both compared, value mismatch",
+			status:  412,
+			body:    `{"errorCode":101,"message":"Compare failed","cause":"[u != w]","index":9}`,
+			request: op{Op: jepsen.CAD, Prev: "u", PrevIndex: 4},
+			want:    op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", Result: "w", EtcdIndex: 9},
 		},
 		{
-			name:   "both compared, index mismatch",
-			status: 412,
-			body:   `{"errorCode":101,"message":"Compare failed","cause":"[4 != 6]","index":9}`,
-			ask:    op{Op: jepsen.CAD, Prev: "u", PrevIndex: 4},
-			want:   op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", PrevModified: 6, EtcdIndex: 9},
+			name:    "both compared, index mismatch",
+			status:  412,
+			body:    `{"errorCode":101,"message":"Compare failed","cause":"[4 != 6]","index":9}`,
+			request: op{Op: jepsen.CAD, Prev: "u", PrevIndex: 4},
+			want:    op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", PrevModified: 6, EtcdIndex: 9},
 		},
 		{
-			name:   "exists",
-			status: 412,
-			body:   `{"errorCode":105,"message":"Key already exists","cause":"/k","index":9}`,
-			ask:    op{Op: jepsen.Create, Arg: "v"},
-			want:   op{Outcome: jepsen.Fail, ErrorCode: 105, Error: "Key already exists", EtcdIndex: 9},
+			name:    "exists",
+			status:  412,
+			body:    `{"errorCode":105,"message":"Key already exists","cause":"/k","index":9}`,
+			request: op{Op: jepsen.Create, Arg: "v"},
+			want:    op{Outcome: jepsen.Fail, ErrorCode: 105, Error: "Key already exists", EtcdIndex: 9},
 		},
 		{
-			name:   "missing",
-			status: 404,
-			body:   `{"errorCode":100,"message":"Key not found","cause":"/k","index":9}`,
-			ask:    op{Op: jepsen.Refresh, TTL: 1},
-			want:   op{Outcome: jepsen.Fail, Missing: true, ErrorCode: 100, Error: "Key not found", EtcdIndex: 9},
+			name:    "missing",
+			status:  404,
+			body:    `{"errorCode":100,"message":"Key not found","cause":"/k","index":9}`,
+			request: op{Op: jepsen.Refresh, TTL: 1},
+			want:    op{Outcome: jepsen.Fail, Missing: true, ErrorCode: 100, Error: "Key not found", EtcdIndex: 9},
 		},
 		{
-			name:   "history cleared",
-			status: 400,
-			body:   `{"errorCode":401,"message":"The event in requested index is outdated and cleared","cause":"the requested history has been cleared [5/2]","index":9}`,
-			ask:    op{Op: jepsen.Watch, WaitIndex: 2},
+			name:    "history cleared",
+			status:  400,
+			body:    `{"errorCode":401,"message":"The event in requested index is outdated and cleared","cause":"the requested history has been cleared [5/2]","index":9}`,
+			request: op{Op: jepsen.Watch, WaitIndex: 2},
 			want: op{
 				Outcome:      jepsen.Fail,
 				ErrorCode:    401,
@@ -418,21 +418,21 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 			},
 		},
 		{
-			name:   "a directory is missing",
-			status: 404,
-			body:   `{"errorCode":100,"message":"Key not found","cause":"/a","index":9}`,
-			ask:    op{Op: jepsen.Read, Key: "/a/b"},
-			want:   op{Outcome: jepsen.OK, Missing: true, ErrorCode: 100, Node: "/a", EtcdIndex: 9},
+			name:    "a directory is missing",
+			status:  404,
+			body:    `{"errorCode":100,"message":"Key not found","cause":"/a","index":9}`,
+			request: op{Op: jepsen.Read, Key: "/a/b"},
+			want:    op{Outcome: jepsen.OK, Missing: true, ErrorCode: 100, Node: "/a", EtcdIndex: 9},
 		},
-		{name: "polled", status: 200, body: `{"action":"set",` + node + prev + `}`, ask: op{Op: jepsen.Watch, WaitIndex: 2},
+		{name: "polled", status: 200, body: `{"action":"set",` + node + prev + `}`, request: op{Op: jepsen.Watch, WaitIndex: 2},
 			want: op{Outcome: jepsen.OK, EtcdIndex: 9, Events: []jepsen.Event{
 				{Index: 7, Action: "set", Key: "/k", Value: "v", CreatedIndex: 5, PrevIndex: 6, PrevValue: "u", TTLLeft: 3, Details: both}}}},
-		{name: "poll ended", status: 200, body: ``, ask: op{Op: jepsen.Watch, WaitIndex: 2}, want: op{Outcome: jepsen.OK, EtcdIndex: 9}},
+		{name: "poll ended", status: 200, body: ``, request: op{Op: jepsen.Watch, WaitIndex: 2}, want: op{Outcome: jepsen.OK, EtcdIndex: 9}},
 		{
-			name:   "too many watchers",
-			status: 200,
-			body:   `{"action":"set",` + node + `}{"action":"expire","node":{"key":"/k","dir":true,"modifiedIndex":8}}`,
-			ask:    op{Op: jepsen.Watch},
+			name:    "too many watchers",
+			status:  200,
+			body:    `{"action":"set",` + node + `}{"action":"expire","node":{"key":"/k","dir":true,"modifiedIndex":8}}`,
+			request: op{Op: jepsen.Watch},
 			want: op{Outcome: jepsen.OK, EtcdIndex: 9, Events: []jepsen.Event{
 				{Index: 7, Action: "set", Key: "/k", Value: "v", CreatedIndex: 5, TTLLeft: 3, Details: alone},
 				{Index: 8, Action: "expire", Key: "/k", Dir: true},
@@ -453,11 +453,11 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 					_, _ = io.WriteString(w, c.body)
 				}))
 				defer srv.Close()
-				if c.ask.Key == "" {
-					c.ask.Key = "/k"
+				if c.request.Key == "" {
+					c.request.Key = "/k"
 				}
 				cl := newClient(t, srv.URL)
-				got := cl.Do(context.Background(), c.ask)
+				got := cl.Do(context.Background(), c.request)
 				want := c.want
 				if !header && c.status >= 400 {
 					want.Malformed = "the index in the body is 9, but X-Etcd-Index is 0"
@@ -471,13 +471,13 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 				if !header && c.status < 400 {
 					want.EtcdIndex = 0
 				}
-				want.Op = c.ask.Op
-				want.Key = c.ask.Key
-				want.Arg = c.ask.Arg
-				want.Prev = c.ask.Prev
-				want.PrevIndex = c.ask.PrevIndex
-				want.TTL = c.ask.TTL
-				want.WaitIndex = c.ask.WaitIndex
+				want.Op = c.request.Op
+				want.Key = c.request.Key
+				want.Arg = c.request.Arg
+				want.Prev = c.request.Prev
+				want.PrevIndex = c.request.PrevIndex
+				want.TTL = c.request.TTL
+				want.WaitIndex = c.request.WaitIndex
 				assert.Equal(t, want, got)
 			})
 		}
@@ -491,7 +491,7 @@ func TestOperationFailsOnlyIfItHadNoEffect(t *testing.T) {
 	nobody := "http://" + closed.Addr().String()
 	require.NoError(t, closed.Close())
 
-	answer := func(status int, body string) http.HandlerFunc {
+	respond := func(status int, body string) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(status)
 			_, _ = io.WriteString(w, body)
@@ -516,21 +516,21 @@ func TestOperationFailsOnlyIfItHadNoEffect(t *testing.T) {
 		code, status       int
 	}{
 		{name: "no listener", write: jepsen.Fail, read: jepsen.Fail, watch: jepsen.Fail},
-		{name: "done", h: answer(200, ok), write: jepsen.OK, read: jepsen.OK, watch: jepsen.OK},
+		{name: "done", h: respond(200, ok), write: jepsen.OK, read: jepsen.OK, watch: jepsen.OK},
 		{name: "cut off", h: hangUpAfter(ok[:20]), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail},
-		{name: "truncated response", h: answer(200, ok[:20]), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 200},
+		{name: "truncated response", h: respond(200, ok[:20]), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 200},
 		{
 			name:  "in time",
-			h:     answer(500, `{"errorCode":300,"cause":"request timed out, outcome unknown"}`),
+			h:     respond(500, `{"errorCode":300,"cause":"request timed out, outcome unknown"}`),
 			write: jepsen.Unknown,
 			read:  jepsen.Fail,
 			watch: jepsen.Fail,
 			code:  300,
 		},
-		{name: "a panic", h: answer(500, "internal error\n"), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 500},
+		{name: "a panic", h: respond(500, "internal error\n"), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 500},
 		{
 			name:  "no leader",
-			h:     answer(500, `{"errorCode":300,"message":"Raft Internal Error"}`),
+			h:     respond(500, `{"errorCode":300,"message":"Raft Internal Error"}`),
 			write: jepsen.Fail,
 			read:  jepsen.Fail,
 			watch: jepsen.Fail,
@@ -538,7 +538,7 @@ func TestOperationFailsOnlyIfItHadNoEffect(t *testing.T) {
 		},
 		{
 			name:   "no place",
-			h:      answer(503, "too many connections; try again later\n"),
+			h:      respond(503, "too many connections; try again later\n"),
 			write:  jepsen.Fail,
 			read:   jepsen.Fail,
 			watch:  jepsen.Fail,
@@ -546,25 +546,25 @@ func TestOperationFailsOnlyIfItHadNoEffect(t *testing.T) {
 		},
 		{
 			name:   "not the API",
-			h:      answer(404, "404 page not found\n"),
+			h:      respond(404, "404 page not found\n"),
 			write:  jepsen.Fail,
 			read:   jepsen.Fail,
 			watch:  jepsen.Fail,
 			status: 404,
 		},
-		{name: "nothing", h: answer(204, ""), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 204},
-		{name: "no node", h: answer(200, `{}`), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 200},
-		{name: "no JSON", h: answer(200, `set`), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 200},
+		{name: "nothing", h: respond(204, ""), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 204},
+		{name: "no node", h: respond(200, `{}`), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 200},
+		{name: "no JSON", h: respond(200, `set`), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 200},
 		{
 			name:  "too long",
-			h:     answer(200, `{"action":"`+strings.Repeat("x", 33<<20)),
+			h:     respond(200, `{"action":"`+strings.Repeat("x", 33<<20)),
 			write: jepsen.Unknown,
 			read:  jepsen.Fail,
 			watch: jepsen.OK,
 		},
 		{
 			name:  "absent",
-			h:     answer(404, `{"errorCode":100,"message":"Key not found"}`),
+			h:     respond(404, `{"errorCode":100,"message":"Key not found"}`),
 			write: jepsen.Fail,
 			read:  jepsen.OK,
 			watch: jepsen.Fail,
@@ -572,7 +572,7 @@ func TestOperationFailsOnlyIfItHadNoEffect(t *testing.T) {
 		},
 		{
 			name:  "refused",
-			h:     answer(403, `{"errorCode":102,"message":"Not a file"}`),
+			h:     respond(403, `{"errorCode":102,"message":"Not a file"}`),
 			write: jepsen.Fail,
 			read:  jepsen.Fail,
 			watch: jepsen.Fail,
@@ -716,17 +716,17 @@ func TestStaleConnectionFailsWithoutRetry(t *testing.T) {
 			}
 		})
 		cl := newClient(t, s.url)
-		ask := jepsen.Operation{Op: c.kind, Key: "/k"}
-		require.Equal(t, jepsen.OK, cl.Do(context.Background(), ask).Outcome)
+		request := jepsen.Operation{Op: c.kind, Key: "/k"}
+		require.Equal(t, jepsen.OK, cl.Do(context.Background(), request).Outcome)
 		<-hungUp
-		o := cl.Do(context.Background(), ask)
+		o := cl.Do(context.Background(), request)
 		assert.Equal(t, c.want, o.Outcome)
 		assert.NotEmpty(t, o.Error)
 		assert.True(t, o.KeptConn)
 		assert.EqualValues(t, 1, s.accepted.Load(), "retried")
-		assert.Equal(t, jepsen.OK, cl.Do(context.Background(), ask).Outcome)
+		assert.Equal(t, jepsen.OK, cl.Do(context.Background(), request).Outcome)
 		cl.Close()
-		o = cl.Do(context.Background(), ask)
+		o = cl.Do(context.Background(), request)
 		assert.Equal(t, c.want, o.Outcome)
 		assert.False(t, o.KeptConn, "a new connection was closed without a response")
 		cl.Close()

@@ -74,7 +74,7 @@ func TestReadBackRetriesSlowMember(t *testing.T) {
 		var out bytes.Buffer
 		// Time of the first attempt of each request.
 		gone := now()
-		asked := map[string]time.Duration{}
+		firstRequest := map[string]time.Duration{}
 		env := jepsen.Env{
 			Process:      7,
 			Clients:      7,
@@ -84,8 +84,8 @@ func TestReadBackRetriesSlowMember(t *testing.T) {
 			Recorder:     jepsen.NewRecorder(&out),
 			PatientUntil: int64(30 * time.Second),
 			Dial: func(_ context.Context, addr string) (net.Conn, error) {
-				if _, ok := asked[addr]; !ok {
-					asked[addr] = now()
+				if _, ok := firstRequest[addr]; !ok {
+					firstRequest[addr] = now()
 				}
 				switch {
 				case addr == "gone:1":
@@ -106,11 +106,11 @@ func TestReadBackRetriesSlowMember(t *testing.T) {
 
 		h, err := jepsen.ReadHistory(&out)
 		require.NoError(t, err)
-		answered := map[string][]string{}
+		servedBy := map[string][]string{}
 		for i := range h {
 			assert.Equal(t, 7, h[i].Process)
 			if h[i].Outcome == jepsen.OK && (h[i].Op != jepsen.Watch || h[i].EtcdIndex != 0) {
-				answered[h[i].Member] = append(answered[h[i].Member], string(h[i].Op)+" "+h[i].Key)
+				servedBy[h[i].Member] = append(servedBy[h[i].Member], string(h[i].Op)+" "+h[i].Key)
 			}
 		}
 		all := []string{
@@ -120,8 +120,8 @@ func TestReadBackRetriesSlowMember(t *testing.T) {
 		}
 		first := append([]string{"write /final/0"}, all...) // only once, through the first member that responds
 		busy := slices.DeleteFunc(slices.Clone(all), func(s string) bool { return s == "save /" })
-		assert.Equal(t, map[string][]string{"http://slow:1": first, "http://late:1": all, "http://busy:1": busy}, answered)
-		assert.GreaterOrEqual(t, asked["slow:1"], 30*time.Second, "too soon")
-		assert.InDelta(t, 6, (gone - asked["gone:1"]).Seconds(), 0.5)
+		assert.Equal(t, map[string][]string{"http://slow:1": first, "http://late:1": all, "http://busy:1": busy}, servedBy)
+		assert.GreaterOrEqual(t, firstRequest["slow:1"], 30*time.Second, "too soon")
+		assert.InDelta(t, 6, (gone - firstRequest["gone:1"]).Seconds(), 0.5)
 	})
 }

@@ -244,13 +244,13 @@ func ReadBack(ctx context.Context, workloads []string, env Env) error {
 	if env.Users {
 		s.prepareFor(finalRetryTime)
 	}
-	ask := append([]Operation{{Op: Write, Key: final.root() + "/0", Arg: s.uniqueValue()}}, reads...)
+	requests := append([]Operation{{Op: Write, Key: final.root() + "/0", Arg: s.uniqueValue()}}, reads...)
 	for _, endpoint := range env.Endpoints {
 		s.client.Endpoint = endpoint
-		if !s.readBack(ask) {
+		if !s.readBack(requests) {
 			continue
 		}
-		ask = reads
+		requests = reads
 		if slices.ContainsFunc(workloads, IsV3) {
 			v3 := v3Env(s)
 			v3.Endpoints = []string{endpoint}
@@ -263,26 +263,26 @@ func ReadBack(ctx context.Context, workloads []string, env Env) error {
 // readBack sends the requests to one member, retrying until finalRetryTime expires. It reports whether any request
 // succeeded.
 func (s *session) readBack(reads []Operation) bool {
-	answered := s.env.Now()
+	lastResponse := s.env.Now()
 	for i := 0; i < len(reads) && s.env.Recorder.failure() == nil; {
 		o := s.perform(reads[i])
 		if o.Outcome == OK && (o.Op != Watch || o.EtcdIndex != 0) || o.OverQuota() {
 			i++
-			answered = o.Return
+			lastResponse = o.Return
 			continue
 		}
 		if o.ErrorCode == codeUnauthorized { // a late restore removed the users
 			s.prepare()
 			s.client.Endpoint = o.Member
 		}
-		if s.env.Now()-answered < int64(finalRetryTime) && s.sleep(finalPause) {
+		if s.env.Now()-lastResponse < int64(finalRetryTime) && s.sleep(finalPause) {
 			continue
 		}
 		if !strings.Contains(o.Error, tooManySaves) || s.ctx.Err() != nil {
 			return i > 0
 		}
 		i++
-		answered = o.Return
+		lastResponse = o.Return
 	}
 	return true
 }

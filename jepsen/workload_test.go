@@ -313,7 +313,7 @@ func requireEnds(t *testing.T, want *ends, h jepsen.History) {
 
 // The choices of each client depend only on the seed and its process number.
 func TestWorkloadIsDeterministic(t *testing.T) {
-	asked := func(seed uint64) (list []string) {
+	requests := func(seed uint64) (list []string) {
 		var out bytes.Buffer
 		network := transporttest.NewMemory()
 		now := int64(0)
@@ -328,16 +328,16 @@ func TestWorkloadIsDeterministic(t *testing.T) {
 		}
 		return list
 	}
-	first := asked(5)
-	assert.Equal(t, first, asked(5))
-	assert.NotEqual(t, first, asked(6))
+	first := requests(5)
+	assert.Equal(t, first, requests(5))
+	assert.NotEqual(t, first, requests(6))
 }
 
 // Skipped operations are neither sent nor recorded, and the client continues with the next.
 func TestWorkloadSkipsOperations(t *testing.T) {
-	asked := 0
+	requests := 0
 	store := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		asked++ // safe, because there is only one client
+		requests++ // safe, because there is only one client
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("X-Etcd-Cluster-Id", "1")
 		w.Header().Set("X-Etcd-Index", "1")
@@ -361,8 +361,8 @@ func TestWorkloadSkipsOperations(t *testing.T) {
 	history, err := jepsen.ReadHistory(&out)
 	require.NoError(t, err)
 	assert.Positive(t, skipped)
-	assert.Len(t, history, asked)
-	assert.InDelta(t, 2*skipped, asked, 2)
+	assert.Len(t, history, requests)
+	assert.InDelta(t, 2*skipped, requests, 2)
 }
 
 // A client that cannot connect to a member switches members immediately.

@@ -27,7 +27,7 @@ func stageInto(t *testing.T, l *leader, id string) (*Stager, *Command) {
 }
 
 // A store that was restored in another cluster has the same state hash. Its members are those of that
-// cluster, its index is above both, and watches from earlier indices are told to read anew.
+// cluster, its index is above both, and watches from earlier indices are told to read again.
 func TestRestoreIntoAnotherCluster(t *testing.T) {
 	from := newLeader(t)
 	to := newLeader(t)

@@ -280,7 +280,7 @@ func TestV2EventsMatchEtcd(t *testing.T) {
 			}
 			stored := test.node
 			if test.action == tree.ActionUpdate && stored.Dir {
-				stored.Modified = test.prev.Modified // as etcd: only the answer shows the new index
+				stored.Modified = test.prev.Modified // as etcd: only the response shows the new index
 			}
 			assert.Equal(t, &stored, n)
 		})

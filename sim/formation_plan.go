@@ -168,11 +168,11 @@ func scheduleFormation(o *Options, p *Plan, t *theme) (out []Fault) {
 	}
 	for i := range kinds {
 		k := &kinds[i]
-		switch asked := slices.Contains(o.Faults, k.name); {
-		case !k.fits(true) || o.Faults != nil && !asked:
+		switch requested := slices.Contains(o.Faults, k.name); {
+		case !k.fits(true) || o.Faults != nil && !requested:
 		case k.formation == procedure:
 			procedures = append(procedures, k)
-		case !asked && d.between(forFormation, 1, uint64(i), 0, 100) >= usualShare:
+		case !requested && d.between(forFormation, 1, uint64(i), 0, 100) >= usualShare:
 		case k.formation == atStart:
 			add(k, 0)
 		default:

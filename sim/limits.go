@@ -44,8 +44,8 @@ func (d draws) scaled(p purpose, lo, hi int64) int64 {
 	if d.at(p, 0, 3)%2 == 0 {
 		return lo
 	}
-	most := int64(bits.Len64(uint64(hi))) + 1
-	size := d.between(p, 0, 1, int64(bits.Len64(uint64(lo))), most)
+	maxBits := int64(bits.Len64(uint64(hi))) + 1
+	size := d.between(p, 0, 1, int64(bits.Len64(uint64(lo))), maxBits)
 	from := max(lo, int64(1)<<(size-1))
 	to := min(hi, int64(1)<<size-1)
 	return d.between(p, 0, 2, from, to+1)

@@ -74,17 +74,17 @@ func TestSimulatedMachinesAreUpdatedOnMembershipChange(t *testing.T) {
 func TestAcknowledgedChangesAppearInMemberTable(t *testing.T) {
 	n := changing(t)
 	n.table(t, 4, map[int]string{0: "a", 1: "b"})
-	told := func(op, id string) int {
+	report := func(op, id string) int {
 		r := operator.Report{Change: operator.Change{Op: op}, Outcome: operator.Done, ID: id}
 		require.NoError(t, n.s.w.notedOperator(reporter(n.s.members[0]), []byte(r.String())))
 		return len(n.s.w.violations)
 	}
-	assert.Equal(t, 0, told(operator.Add, "b"))
-	assert.Equal(t, 1, told(operator.Remove, "b"))
-	assert.Equal(t, 2, told(operator.Add, "c"))
+	assert.Equal(t, 0, report(operator.Add, "b"))
+	assert.Equal(t, 1, report(operator.Remove, "b"))
+	assert.Equal(t, 2, report(operator.Add, "c"))
 	n.table(t, 5, map[int]string{0: "a"})
-	assert.Equal(t, 2, told(operator.Remove, "b"))
-	assert.Equal(t, 2, told(operator.Add, "b"), "it was there until it was removed")
+	assert.Equal(t, 2, report(operator.Remove, "b"))
+	assert.Equal(t, 2, report(operator.Add, "b"), "it was there until it was removed")
 }
 
 // Only runs with spare machines change the membership, and they destroy a disk only to replace it.

@@ -18,7 +18,7 @@ func gracefulStop(n *nemesis, f *Fault) (string, func()) {
 		return "", nil
 	}
 	p := m.proc
-	ask := func() {
+	requestStop := func() {
 		waits := m.cond.onChange != nil
 		m.cond.onChange = nil
 		if !waits || m.proc != p || !m.signal() {
@@ -31,8 +31,8 @@ func gracefulStop(n *nemesis, f *Fault) (string, func()) {
 			w.reached(probeLeaderStops)
 		}
 	}
-	m.cond.onChange = ask
-	w.At(w.Now()+maxWriteWait, ask)
+	m.cond.onChange = requestStop
+	w.At(w.Now()+maxWriteWait, requestStop)
 	return fmt.Sprintf("signaled to shut down during its next write, and restarted after %v",
 		time.Duration(f.For).Round(time.Millisecond)), nil
 }

@@ -15,42 +15,42 @@ import (
 // A kill excuses responses that are missing at that instant. A graceful shutdown excuses only requests that exceed the
 // shutdown timeout.
 func TestMissingResponsesAreAllowedOnKillOrShutdownTimeout(t *testing.T) {
-	const asked = 5_000_000_000
+	const signaledAt = 5_000_000_000
 	for _, c := range []struct {
-		name  string
-		asked int64
-		took  int64
-		e     engine.Exit
-		want  []jepsen.Outage
+		name       string
+		signaledAt int64
+		took       int64
+		e          engine.Exit
+		want       []jepsen.Outage
 	}{
-		{name: "killed", took: 10, e: engine.Exit{Killed: true}, want: []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}}},
+		{name: "killed", took: 10, e: engine.Exit{Killed: true}, want: []jepsen.Outage{{Member: "m1", From: signaledAt + 10, To: signaledAt + 10}}},
 		{
-			name:  "killed while it stops",
-			asked: asked,
-			took:  10,
-			e:     engine.Exit{Killed: true},
-			want:  []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}},
+			name:       "killed while it stops",
+			signaledAt: signaledAt,
+			took:       10,
+			e:          engine.Exit{Killed: true},
+			want:       []jepsen.Outage{{Member: "m1", From: signaledAt + 10, To: signaledAt + 10}},
 		},
 		{
-			name:  "exits because of its disk",
-			asked: asked,
-			took:  10,
-			e:     engine.Exit{Exited: true, Code: 1},
-			want:  []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}},
+			name:       "exits because of its disk",
+			signaledAt: signaledAt,
+			took:       10,
+			e:          engine.Exit{Exited: true, Code: 1},
+			want:       []jepsen.Outage{{Member: "m1", From: signaledAt + 10, To: signaledAt + 10}},
 		},
-		{name: "stops in time", asked: asked, took: 1_900_000_000, e: engine.Exit{Exited: true}, want: nil},
+		{name: "stops in time", signaledAt: signaledAt, took: 1_900_000_000, e: engine.Exit{Exited: true}, want: nil},
 		{
-			name:  "stops late",
-			asked: asked,
-			took:  2_500_000_000,
-			e:     engine.Exit{Exited: true},
-			want:  []jepsen.Outage{{Member: "m1", From: asked + 1_980_198_019, To: asked + 2_500_000_000}},
+			name:       "stops late",
+			signaledAt: signaledAt,
+			took:       2_500_000_000,
+			e:          engine.Exit{Exited: true},
+			want:       []jepsen.Outage{{Member: "m1", From: signaledAt + 1_980_198_019, To: signaledAt + 2_500_000_000}},
 		},
 	} {
 		w := testWorld(t, Plan{})
-		advance(t, w, asked+c.took)
+		advance(t, w, signaledAt+c.took)
 		m := w.add(&machine{Machine: engine.Machine{Name: "m1"}})
-		m.cond.stopRequested = c.asked
+		m.cond.stopRequested = c.signaledAt
 		w.outageAtEnd(m, c.e)
 		assert.Equal(t, c.want, w.outages, c.name)
 	}

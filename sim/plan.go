@@ -308,8 +308,8 @@ func Derive(o Options) Plan {
 	// In half of the runs, clients have a small receive window, so that slow readers block the member. The window still
 	// fits an event with two large values; otherwise streams would fall behind.
 	if d.at(forOptions, drawClientWindow, 0)%2 == 0 {
-		least := 400 + 2*p.BulkBytes
-		p.ClientWindow = d.between(forOptions, drawClientWindow, 1, least, least+4<<10)
+		minimum := 400 + 2*p.BulkBytes
+		p.ClientWindow = d.between(forOptions, drawClientWindow, 1, minimum, minimum+4<<10)
 	}
 	p.Spares = drawSpareMachines(d, &o)
 	p.Workloads = theme.drawWork(d, o.Workloads)
@@ -340,10 +340,10 @@ func Derive(o Options) Plan {
 		if p.RoundNanos > 0 {
 			p.useBursts(p.RoundNanos)
 		}
-		asked := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsRestores })
-		p.Restores = asked || d.at(forOptions, drawRestores, 0)%costlyOneIn == 0
-		asked = slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsBackups })
-		p.Backups = asked || d.at(forOptions, drawBackups, 0)%costlyOneIn == 0
+		requested := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsRestores })
+		p.Restores = requested || d.at(forOptions, drawRestores, 0)%costlyOneIn == 0
+		requested = slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsBackups })
+		p.Backups = requested || d.at(forOptions, drawBackups, 0)%costlyOneIn == 0
 		p.drawChunks(d)
 		p.drawUsers(d, &o)
 		p.drawQuota(d, &o)
@@ -374,25 +374,25 @@ func (p *Plan) useBursts(interval int64) {
 
 // drawSpareMachines chooses the number of spare machines. Membership faults require at least one.
 func drawSpareMachines(d draws, o *Options) int {
-	most := min(maxSpares, MaxNodes-o.Nodes)
+	maximum := min(maxSpares, MaxNodes-o.Nodes)
 	if o.Nodes > MinNodes {
-		most = min(most, 1) // the final read-back waits for each machine without a member
+		maximum = min(maximum, 1) // the final read-back waits for each machine without a member
 	}
-	asked := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).changesMembers })
-	if most < 1 || len(o.Before) > 0 || len(o.memberArgs) > 0 ||
-		!asked && (o.Faults != nil || d.at(forOptions, drawSpares, 0)%costlyOneIn != 0) {
+	requested := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).changesMembers })
+	if maximum < 1 || len(o.Before) > 0 || len(o.memberArgs) > 0 ||
+		!requested && (o.Faults != nil || d.at(forOptions, drawSpares, 0)%costlyOneIn != 0) {
 		return 0
 	}
-	return int(d.between(forOptions, drawSpares, 1, 1, int64(most)+1))
+	return int(d.between(forOptions, drawSpares, 1, 1, int64(maximum)+1))
 }
 
 // machines returns the number of machines that can run members.
 func (p *Plan) machines() int { return p.Nodes + p.Spares }
 
 // drawWork chooses the number of clients for each workload. If no workloads are given, it picks two to four.
-func drawWork(d draws, asked []string) []Work {
-	names := slices.Clone(asked)
-	if asked == nil {
+func drawWork(d draws, requested []string) []Work {
+	names := slices.Clone(requested)
+	if requested == nil {
 		all := jepsen.KeyWorkloads() // drawUsers adds the remaining workload
 		for n := d.between(forOptions, drawWorkloads, 0, 2, 5); n > 0; n-- {
 			i := d.at(forOptions, drawWorkloads, uint64(n)) % uint64(len(all))
@@ -401,7 +401,7 @@ func drawWork(d draws, asked []string) []Work {
 		}
 	}
 	// Watches find more bugs than anything else and cost little.
-	if asked == nil && d.at(forOptions, drawWorkloads, 99)%2 == 0 && !slices.Contains(names, "watch") {
+	if requested == nil && d.at(forOptions, drawWorkloads, 99)%2 == 0 && !slices.Contains(names, "watch") {
 		names = append(names, "watch")
 	}
 	out := make([]Work, 0, len(names))

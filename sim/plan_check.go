@@ -76,7 +76,7 @@ func (p *Plan) check() error {
 // bounds returns the valid ranges of the plan's numeric fields. Fields that constrain other fields come first.
 func (p *Plan) bounds() []bound {
 	k := &p.Knobs
-	mostPoints := min(p.Priorities.Steps, maxPoints) // 0 if priorities are disabled
+	pointsLimit := min(p.Priorities.Steps, maxPoints) // 0 if priorities are disabled
 	return []bound{
 		{name: "nodes", is: int64(p.Nodes), lo: MinNodes, hi: MaxNodes},
 		{name: "spares", is: int64(p.Spares), hi: int64(MaxNodes - p.Nodes)},
@@ -110,7 +110,7 @@ func (p *Plan) bounds() []bound {
 		{name: "knobs.snapshot_check", is: int64(k.SnapshotCheck), lo: minPlanTick, hi: maxPlanTick},
 		{name: "knobs.segment_bytes", is: int64(k.SegmentBytes), lo: 1, hi: disk.MaxBytes},
 		{name: "priorities.steps", is: p.Priorities.Steps, hi: maxSteps},
-		{name: "priorities.points", is: p.Priorities.Points, hi: mostPoints},
+		{name: "priorities.points", is: p.Priorities.Points, hi: pointsLimit},
 	}
 }
 

@@ -28,8 +28,8 @@ const (
 // drawPriorities chooses the scheduling policy. One run in three uses priorities, with a log-uniform round length.
 // Short rounds expose bugs that depend on a few nearby context switches, and long rounds expose bugs that require
 // starving a goroutine.
-func drawPriorities(d draws, asked string) Priorities {
-	if asked == ScheduleUniform || asked == "" && d.at(forSchedule, 0, 0)%3 != 0 {
+func drawPriorities(d draws, requested string) Priorities {
+	if requested == ScheduleUniform || requested == "" && d.at(forSchedule, 0, 0)%3 != 0 {
 		return Priorities{}
 	}
 	shortest := int64(1) << d.between(forSchedule, 1, 0, shortestRound, longestRound)

@@ -31,17 +31,17 @@ func TestOneThirdOfSeedsUsePriorityScheduling(t *testing.T) {
 			long = long || p.Priorities.Steps >= 1<<16
 		}
 		o.Schedule = SchedulePriority
-		asked := Derive(o)
-		assert.Positive(t, asked.Priorities.Steps)
-		assert.Contains(t, strings.Join(asked.Lines(), "\n"), "schedule=priority, ")
+		requested := Derive(o)
+		assert.Positive(t, requested.Priorities.Steps)
+		assert.Contains(t, strings.Join(requested.Lines(), "\n"), "schedule=priority, ")
 		o.Schedule = ScheduleUniform
 		plain := Derive(o)
 		assert.Zero(t, plain.Priorities)
 		assert.Contains(t, strings.Join(plain.Lines(), "\n"), "schedule=uniform")
 		p.Priorities = Priorities{}
-		asked.Priorities = Priorities{}
+		requested.Priorities = Priorities{}
 		assert.Equal(t, plain, p)
-		assert.Equal(t, plain, asked)
+		assert.Equal(t, plain, requested)
 	}
 	assert.InDelta(t, seeds/3, ranked, seeds/15)
 	assert.Len(t, points, maxPoints)

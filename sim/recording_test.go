@@ -96,8 +96,8 @@ func (c *caught) SetWriteDeadline(time.Time) error { return nil }
 func (c *caught) LocalAddr() net.Addr              { return &net.TCPAddr{} }
 func (c *caught) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
 
-// asked returns the bytes that the real transport writes for one call, excluding the preamble.
-func asked(t *testing.T, call func(raft.Transport) error) []byte {
+// encodedRequest returns the bytes that the real transport writes for one call, excluding the preamble.
+func encodedRequest(t *testing.T, call func(raft.Transport) error) []byte {
 	t.Helper()
 	l, err := transporttest.NewMemory().Host("a").Listen("a:1")
 	require.NoError(t, err)
@@ -115,7 +115,7 @@ func asked(t *testing.T, call func(raft.Transport) error) []byte {
 }
 
 // preambles returns the preambles of both ends of a peer connection.
-func preambles(t *testing.T, proto transport.Proto) (dialled, answered []byte) {
+func preambles(t *testing.T, proto transport.Proto) (dialled, accepted []byte) {
 	t.Helper()
 	self := transport.ClusterIdentity{Cluster: 1, Lineage: [16]byte{2}, FeatureLevel: 3}
 	memory := transporttest.NewMemory()
@@ -148,11 +148,11 @@ func preambles(t *testing.T, proto transport.Proto) (dialled, answered []byte) {
 	require.NoError(t, err)
 	_, err = c.Write(dialled)
 	require.NoError(t, err)
-	answered = make([]byte, 1000)
-	n, err := c.Read(answered)
+	accepted = make([]byte, 1000)
+	n, err := c.Read(accepted)
 	require.NoError(t, err)
 	require.NoError(t, c.Close())
-	return dialled, answered[:n]
+	return dialled, accepted[:n]
 }
 
 // readAll decodes a stream in pieces of the given size and returns all frames except the preamble.
@@ -193,7 +193,7 @@ func TestDecodeRaftFrames(t *testing.T) {
 			return r.TimeoutNow("s2", "b:1", &raft.TimeoutNowRequest{RPCHeader: head}, &raft.TimeoutNowResponse{})
 		},
 	} {
-		b := asked(t, call)
+		b := encodedRequest(t, call)
 		frames, s := readAll(b, len(b))
 		if assert.Len(t, frames, 1) {
 			assert.Equal(t, want, frames[0])
@@ -215,9 +215,9 @@ func TestDecodeRaftFrames(t *testing.T) {
 func TestDecodeNonRaftFrames(t *testing.T) {
 	dialled := &frameReader{}
 	back := &frameReader{}
-	hello, answer := preambles(t, transport.ProtoMember)
+	hello, response := preambles(t, transport.ProtoMember)
 	assert.Equal(t, FrameHello, dialled.read(back, hello).Kind)
-	assert.Equal(t, FrameHello, back.read(dialled, answer).Kind)
+	assert.Equal(t, FrameHello, back.read(dialled, response).Kind)
 	one := func(kind byte, body int) []byte {
 		return append(append(binary.BigEndian.AppendUint32(nil, uint32(9+body)), kind), make([]byte, 8+body)...)
 	}

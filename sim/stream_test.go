@@ -35,10 +35,10 @@ func TestCoverageProbesRecordStreamPauseAndResume(t *testing.T) {
 // The probe is reached if a leader is elected between a request and its response.
 func TestLeaderChangeDuringRequestProbe(t *testing.T) {
 	w, requests, responses := clientStreams(t)
-	for _, c := range []struct{ sent, answered, want int }{{0, 1, 0}, {1, 1, 0}, {1, 2, 1}} {
+	for _, c := range []struct{ sent, responded, want int }{{0, 1, 0}, {1, 1, 0}, {1, 2, 1}} {
 		w.counts.Leaders = c.sent
 		requests.Sent(nil, 0, 0, false)
-		w.counts.Leaders = c.answered
+		w.counts.Leaders = c.responded
 		responses.Arrived(0, nil, false)
 		assert.Equal(t, c.want, w.probeCounts[probeOtherLeader])
 	}

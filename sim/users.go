@@ -20,8 +20,8 @@ func (p *Plan) drawUsers(d draws, o *Options) {
 	if p.Spares > 0 || p.Restores { // joins and restores are the hardest cases for access control
 		oneIn = 2
 	}
-	asked := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsUsers })
-	if o.Workloads == nil && (asked || d.at(forOptions, drawAccess, 0)%oneIn == 0) {
+	requested := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsUsers })
+	if o.Workloads == nil && (requested || d.at(forOptions, drawAccess, 0)%oneIn == 0) {
 		p.Workloads = append(p.Workloads, Work{
 			Name:    jepsen.AccessWorkload,
 			Clients: int(d.between(forOptions, drawAccess, 1, 3, 5)),

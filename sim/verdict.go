@@ -299,9 +299,9 @@ func (w *world) missingReads(history jepsen.History) string {
 	for _, work := range w.plan.Workloads {
 		reader += work.Clients
 	}
-	asked := []read{{op: jepsen.Watch, key: "/", member: ""}}
+	requested := []read{{op: jepsen.Watch, key: "/", member: ""}}
 	for _, work := range w.plan.Workloads {
-		asked = append(asked, read{op: jepsen.List, key: "/" + work.Name, member: ""})
+		requested = append(requested, read{op: jepsen.List, key: "/" + work.Name, member: ""})
 	}
 	for i := range history {
 		o := &history[i]
@@ -313,8 +313,8 @@ func (w *world) missingReads(history jepsen.History) string {
 			wrote = wrote || o.Outcome == jepsen.OK || o.OverQuota()
 			continue
 		}
-		if r := (read{op: o.Op, key: o.Key, member: ""}); !slices.Contains(asked, r) {
-			asked = append(asked, r)
+		if r := (read{op: o.Op, key: o.Key, member: ""}); !slices.Contains(requested, r) {
+			requested = append(requested, r)
 		}
 		ok := o.Outcome == jepsen.OK
 		if o.Op == jepsen.Watch { // a watch counts once its response header has arrived
@@ -334,7 +334,7 @@ func (w *world) missingReads(history jepsen.History) string {
 		if m.mayExit || m.absent() {
 			continue
 		}
-		for _, r := range asked {
+		for _, r := range requested {
 			r.member = clientURL(m)
 			if !confirmed[r] {
 				return fmt.Sprintf("the %s of %s was not acknowledged by %s after all faults were healed at %v",

@@ -211,7 +211,7 @@ type disk struct {
 	lies     atomic.Bool  // syncs succeed but make nothing durable
 	slow     atomic.Int64 // additional duration of each sync, in nanoseconds
 	hanging  atomic.Bool  // a sync waits for that time
-	answers  atomic.Int64 // how many syncs have waited so
+	waited   atomic.Int64 // how many syncs have waited so
 
 	mu     sync.Mutex
 	synced map[string]int64 // by path, the length of a file's records when it was synced
@@ -234,7 +234,7 @@ func (d *disk) do(op, path string, do func() error) error {
 		d.hanging.Store(true)
 		time.Sleep(time.Duration(d.slow.Load()))
 		d.hanging.Store(false)
-		d.answers.Add(1)
+		d.waited.Add(1)
 	}
 	if err := do(); err != nil {
 		return err

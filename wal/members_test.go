@@ -76,9 +76,9 @@ func TestHungLeaderIsReplaced(t *testing.T) {
 		for !hung.hanging.Load() {
 			time.Sleep(time.Millisecond)
 		}
-		answers := hung.answers.Load()
+		waited := hung.waited.Load()
 		w.progress()
-		assert.Equal(t, answers, hung.answers.Load(), "writes had to wait for the disk of the old leader")
+		assert.Equal(t, waited, hung.waited.Load(), "writes had to wait for the disk of the old leader")
 		hung.slow.Store(0)
 	})
 	if w.sound() {

@@ -92,12 +92,12 @@ func parseExchanges(ts *testscript.TestScript, text string) []exchange {
 	var list []exchange
 	for _, block := range strings.Split("\n"+text, "\n> ")[1:] {
 		lines := strings.SplitN(block, "\n", 3)
-		answer, ok := strings.CutPrefix(lines[1], "< ")
+		response, ok := strings.CutPrefix(lines[1], "< ")
 		if !ok {
-			ts.Fatalf("exchanges: no answer to %q", lines[0])
+			ts.Fatalf("exchanges: no response to %q", lines[0])
 		}
 		e := exchange{request: lines[0]}
-		e.status, e.index, _ = strings.Cut(answer, " ")
+		e.status, e.index, _ = strings.Cut(response, " ")
 		if len(lines) == 3 {
 			e.body = lines[2]
 		}

@@ -84,7 +84,7 @@ groups:
       # The window is shorter than "for", so that a single burst does not trigger the alert.
       - alert: HoldfastWritesFailing
         expr: |
-          sum by (job, namespace) (rate(holdfast_proposals_total{outcome!="answered"}[2m]))
+          sum by (job, namespace) (rate(holdfast_proposals_total{outcome!="applied"}[2m]))
           / sum by (job, namespace) (rate(holdfast_proposals_total[2m])) > 0.05
         for: 5m
         labels:

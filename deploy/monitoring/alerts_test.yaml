@@ -118,7 +118,7 @@ tests:
   - name: a burst of failed writes, and later persistent failures
     interval: 1m
     input_series:
-      - {series: 'holdfast_proposals_total{job="holdfast", instance="n1", outcome="answered"}', values: 0+90x30}
+      - {series: 'holdfast_proposals_total{job="holdfast", instance="n1", outcome="applied"}', values: 0+90x30}
       - {series: 'holdfast_proposals_total{job="holdfast", instance="n1", outcome="no_leader"}', values: 0 500x14 510+10x15}
     alert_rule_test:
       - {eval_time: 6m, alertname: HoldfastWritesFailing}

@@ -56,48 +56,48 @@ func send(t *testing.T, client *http.Client, method, path, body string) (status 
 	return resp.StatusCode, string(content)
 }
 
-// The answers are those of Antfly's document, under both names of the API.
+// The responses are those of Antfly's document, under both names of the API.
 func TestSecretsAPIMatchesAntfly(t *testing.T) {
 	client := startMember(t)
 	t.Setenv("AWS_SESSION_TOKEN", "environment")
 	for _, row := range []struct {
 		method, path, body string
 		status             int
-		answer             string
+		reply              string
 	}{
 		{
 			method: "GET",
 			path:   "/api/v1/secrets",
 			status: 200,
-			answer: `{"secrets":[{"key":"aws.session_token","status":"configured_env","env_var":"AWS_SESSION_TOKEN"}]}`,
+			reply:  `{"secrets":[{"key":"aws.session_token","status":"configured_env","env_var":"AWS_SESSION_TOKEN"}]}`,
 		},
 		{
 			method: "PUT",
 			path:   "/api/v1/secrets/openai.api_key",
 			body:   `{"value":"v1"}`,
 			status: 200,
-			answer: `"key":"openai.api_key","status":"configured_keystore","env_var":"OPENAI_API_KEY","created_at":"2`,
+			reply:  `"key":"openai.api_key","status":"configured_keystore","env_var":"OPENAI_API_KEY","created_at":"2`,
 		},
-		{method: "PUT", path: "/db/v1/secrets/openai.api_key", body: `{"value":"v2"}`, status: 200, answer: `"updated_at":"2`},
-		{method: "PUT", path: "/api/v1/secrets/aws.session_token", body: `{"value":"v"}`, status: 200, answer: `"configured_both"`},
-		{method: "GET", path: "/db/v1/secrets", status: 200, answer: `{"key":"openai.api_key","status":"configured_keystore"`},
-		{method: "PUT", path: "/api/v1/secrets/a b", body: `{"value":"v"}`, status: 400, answer: "letters, digits"},
-		{method: "PUT", path: "/api/v1/secrets/a", body: `{"value":""}`, status: 400, answer: "empty"},
-		{method: "PUT", path: "/api/v1/secrets/a", body: `v3`, status: 400, answer: "send a JSON object"},
-		{method: "PUT", path: "/api/v1/secrets/a", body: `{"value":3}`, status: 400, answer: "send a JSON object"},
-		{method: "PUT", path: "/api/v1/secrets/a", body: "{\"value\":\"\xff\"}", status: 400, answer: "not valid UTF-8"},
-		{method: "PUT", path: "/api/v1/secrets/rotate", body: `{"value":"v"}`, status: 200, answer: `"rotate"`},
-		{method: "POST", path: "/api/v1/secrets/rotate", status: 200, answer: `{"secrets":3}`},
-		{method: "POST", path: "/api/v1/secrets/a", status: 405, answer: "use PUT or DELETE"},
+		{method: "PUT", path: "/db/v1/secrets/openai.api_key", body: `{"value":"v2"}`, status: 200, reply: `"updated_at":"2`},
+		{method: "PUT", path: "/api/v1/secrets/aws.session_token", body: `{"value":"v"}`, status: 200, reply: `"configured_both"`},
+		{method: "GET", path: "/db/v1/secrets", status: 200, reply: `{"key":"openai.api_key","status":"configured_keystore"`},
+		{method: "PUT", path: "/api/v1/secrets/a b", body: `{"value":"v"}`, status: 400, reply: "letters, digits"},
+		{method: "PUT", path: "/api/v1/secrets/a", body: `{"value":""}`, status: 400, reply: "empty"},
+		{method: "PUT", path: "/api/v1/secrets/a", body: `v3`, status: 400, reply: "send a JSON object"},
+		{method: "PUT", path: "/api/v1/secrets/a", body: `{"value":3}`, status: 400, reply: "send a JSON object"},
+		{method: "PUT", path: "/api/v1/secrets/a", body: "{\"value\":\"\xff\"}", status: 400, reply: "not valid UTF-8"},
+		{method: "PUT", path: "/api/v1/secrets/rotate", body: `{"value":"v"}`, status: 200, reply: `"rotate"`},
+		{method: "POST", path: "/api/v1/secrets/rotate", status: 200, reply: `{"secrets":3}`},
+		{method: "POST", path: "/api/v1/secrets/a", status: 405, reply: "use PUT or DELETE"},
 		{method: "DELETE", path: "/api/v1/secrets/openai.api_key", status: 204},
-		{method: "DELETE", path: "/api/v1/secrets/openai.api_key", status: 404, answer: "secret openai.api_key not found"},
+		{method: "DELETE", path: "/api/v1/secrets/openai.api_key", status: 404, reply: "secret openai.api_key not found"},
 	} {
-		status, answer := send(t, client, row.method, row.path, row.body)
-		assert.Equal(t, row.status, status, "%s %s %s: %s", row.method, row.path, row.body, answer)
-		assert.Contains(t, answer, row.answer, "%s %s", row.method, row.path)
+		status, reply := send(t, client, row.method, row.path, row.body)
+		assert.Equal(t, row.status, status, "%s %s %s: %s", row.method, row.path, row.body, reply)
+		assert.Contains(t, reply, row.reply, "%s %s", row.method, row.path)
 		if status >= 400 {
 			var failure struct{ Error string }
-			require.NoError(t, json.Unmarshal([]byte(answer), &failure))
+			require.NoError(t, json.Unmarshal([]byte(reply), &failure))
 			assert.NotEmpty(t, failure.Error)
 		}
 	}

@@ -94,11 +94,11 @@ func respondWith(body string) http.HandlerFunc {
 func TestWriteIsSentOnce(t *testing.T) {
 	for name, handler := range map[string]http.HandlerFunc{
 		"connection lost": func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
-		"answer cut short": func(w http.ResponseWriter, _ *http.Request) {
+		"response cut short": func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Length", "100")
 			_, _ = w.Write([]byte(`{"action":`))
 		},
-		"no answer in time": unresponsive,
+		"no response in time": unresponsive,
 		"error of the store": func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(500)
 			respondWith(`{"errorCode":300,"message":"m"}`)(w, nil)

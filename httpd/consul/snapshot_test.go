@@ -9,7 +9,7 @@ import (
 	"holdfast/node"
 )
 
-// The answer without a quorum says once what is wrong, and that nothing has changed.
+// The response without a quorum says once what is wrong, and that nothing has changed.
 func TestRestoreRejectedWithoutQuorum(t *testing.T) {
 	for _, err := range []error{node.ErrNoLeader, fmt.Errorf("restore: %w (%w)", node.ErrTimeout, node.ErrNoLeader)} {
 		status, text := restoreStatus(err)

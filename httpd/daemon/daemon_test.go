@@ -55,7 +55,7 @@ func config(t *testing.T, memory *transporttest.Memory, dir string, mode node.Mo
 	}
 }
 
-// A member answers clients when it has started. It ends without an error when it is asked to stop,
+// A member serves clients when it has started. It ends without an error when it is asked to stop,
 // and a second one on the same directory has what the first was told.
 func TestDaemonKeepsDataAcrossCleanStop(t *testing.T) {
 	memory := transporttest.NewMemory()
@@ -82,11 +82,11 @@ func TestDaemonKeepsDataAcrossCleanStop(t *testing.T) {
 			strings.NewReader(fmt.Sprintf("value=%d", i)))
 		require.NoError(t, err)
 		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		answer, err := client.Do(request)
+		response, err := client.Do(request)
 		require.NoError(t, err)
-		body, err := io.ReadAll(answer.Body)
+		body, err := io.ReadAll(response.Body)
 		require.NoError(t, err)
-		require.NoError(t, answer.Body.Close())
+		require.NoError(t, response.Body.Close())
 		assert.Contains(t, string(body), fmt.Sprintf(`"value":"%d"`, i))
 		assert.Equal(t, i == 1, strings.Contains(string(body), "prevNode"), string(body))
 		stop()
@@ -137,7 +137,7 @@ func TestPortInUseIsReportedBeforeWritingData(t *testing.T) {
 	assert.NoDirExists(t, dir+"/raft")
 }
 
-// An idle server answers requests about itself. All others get 503 in the form of their family. It ends
+// An idle server serves requests about itself. All others get 503 in the form of their family. It ends
 // without an error when it is to leave.
 func TestServerWithoutClusterServesOnlyLocalEndpoints(t *testing.T) {
 	memory := transporttest.NewMemory()
@@ -178,12 +178,12 @@ func TestServerWithoutClusterServesOnlyLocalEndpoints(t *testing.T) {
 		{"http://n1:4200/healthz", 200, "ok"},
 		{"http://n1:4200/readyz", 503, none},
 	} {
-		answer, err := client.Get(row.url)
+		response, err := client.Get(row.url)
 		require.NoError(t, err)
-		body, err := io.ReadAll(answer.Body)
+		body, err := io.ReadAll(response.Body)
 		require.NoError(t, err)
-		require.NoError(t, answer.Body.Close())
-		assert.Equal(t, row.status, answer.StatusCode, row.url)
+		require.NoError(t, response.Body.Close())
+		assert.Equal(t, row.status, response.StatusCode, row.url)
 		assert.Contains(t, string(body), row.body, row.url)
 	}
 	close(leave)

@@ -127,8 +127,8 @@ func (f *fixture) connect(addr string) net.Conn {
 	return c
 }
 
-// ask sends one request on a connection of its own and reads the answer.
-func (f *fixture) ask(addr, method, target, form string) (*http.Response, string) {
+// roundTrip sends one request on a connection of its own and reads the response.
+func (f *fixture) roundTrip(addr, method, target, form string) (*http.Response, string) {
 	f.t.Helper()
 	c := f.connect(addr)
 	defer c.Close()
@@ -138,11 +138,11 @@ func (f *fixture) ask(addr, method, target, form string) (*http.Response, string
 	}
 	_, err := fmt.Fprintf(c, "%s %s HTTP/1.1\r\nHost: h\r\nConnection: close\r\n%s\r\n%s", method, target, head, form)
 	require.NoError(f.t, err)
-	answer, err := http.ReadResponse(bufio.NewReader(c), &http.Request{Method: method})
+	response, err := http.ReadResponse(bufio.NewReader(c), &http.Request{Method: method})
 	require.NoError(f.t, err)
-	body, err := io.ReadAll(answer.Body)
+	body, err := io.ReadAll(response.Body)
 	require.NoError(f.t, err)
-	return answer, string(body)
+	return response, string(body)
 }
 
 // watch begins a watch and returns when the server waits for an event.
@@ -162,8 +162,8 @@ func (f *fixture) watch(target string) net.Conn {
 // families scrapes the metrics and parses them with Prometheus' own parser.
 func (f *fixture) families() map[string]*dto.MetricFamily {
 	f.t.Helper()
-	answer, body := f.ask(opsAddr, "GET", "/metrics", "")
-	require.Equal(f.t, 200, answer.StatusCode, body)
+	response, body := f.roundTrip(opsAddr, "GET", "/metrics", "")
+	require.Equal(f.t, 200, response.StatusCode, body)
 	return parse(f.t, []byte(body))
 }
 

@@ -26,9 +26,9 @@ import (
 // name to which Prometheus' own linter has no objection.
 func TestMetricsFollowPrometheusTextFormat(t *testing.T) {
 	f := newFixture(t, httpd.Limits{}).withFollower()
-	answer, body := f.ask(opsAddr, "GET", "/metrics", "")
-	require.Equal(t, 200, answer.StatusCode)
-	require.Equal(t, "text/plain; version=0.0.4; charset=utf-8", answer.Header.Get("Content-Type"))
+	response, body := f.roundTrip(opsAddr, "GET", "/metrics", "")
+	require.Equal(t, 200, response.StatusCode)
+	require.Equal(t, "text/plain; version=0.0.4; charset=utf-8", response.Header.Get("Content-Type"))
 
 	parsed := parse(t, []byte(body))
 	for _, own := range families() {
@@ -100,17 +100,17 @@ func TestMetricsCountOperationsExactly(t *testing.T) {
 	require.EqualValues(t, 1, before[`holdfast_raft_state{state="leader"}`])
 
 	for _, key := range []string{"a", "b", "c"} {
-		answer, _ := f.ask(clientAddr, "PUT", "/v2/keys/"+key, "value=1")
-		require.Equal(t, 201, answer.StatusCode)
+		response, _ := f.roundTrip(clientAddr, "PUT", "/v2/keys/"+key, "value=1")
+		require.Equal(t, 201, response.StatusCode)
 	}
-	answer, _ := f.ask(clientAddr, "PUT", "/v2/keys/a", "value=2&prevValue=wrong")
-	require.Equal(t, 412, answer.StatusCode)
-	f.ask(clientAddr, "GET", "/v2/keys/a?quorum=true", "")
-	f.ask(clientAddr, "HEAD", "/v2/keys/a", "")
-	answer, _ = f.ask(clientAddr, "GET", "/v2/keys/none", "")
-	require.Equal(t, 404, answer.StatusCode)
-	f.ask(clientAddr, "BREW", "/v2/keys/a", "")
-	f.ask(clientAddr, "GET", "//", "")
+	response, _ := f.roundTrip(clientAddr, "PUT", "/v2/keys/a", "value=2&prevValue=wrong")
+	require.Equal(t, 412, response.StatusCode)
+	f.roundTrip(clientAddr, "GET", "/v2/keys/a?quorum=true", "")
+	f.roundTrip(clientAddr, "HEAD", "/v2/keys/a", "")
+	response, _ = f.roundTrip(clientAddr, "GET", "/v2/keys/none", "")
+	require.Equal(t, 404, response.StatusCode)
+	f.roundTrip(clientAddr, "BREW", "/v2/keys/a", "")
+	f.roundTrip(clientAddr, "GET", "//", "")
 	broken := f.connect(clientAddr)
 	_, err := io.WriteString(broken, "no request\r\n\r\n")
 	require.NoError(t, err)
@@ -134,7 +134,7 @@ func TestMetricsCountOperationsExactly(t *testing.T) {
 		`holdfast_http_watches{kind="long_poll"}`:           1,
 		`holdfast_http_watches{kind="stream"}`:              1,
 		"holdfast_watchers":                                 2,
-		`holdfast_proposals_total{outcome="answered"}`:      4,
+		`holdfast_proposals_total{outcome="applied"}`:       4,
 		"holdfast_replica_batch_commands_count":             3,
 		"holdfast_replica_batch_commands_sum":               3,
 		`holdfast_read_rounds_total{result="confirmed"}`:    2,
@@ -159,9 +159,9 @@ func TestMetricsCountOperationsExactly(t *testing.T) {
 
 	// A count that is too high, one that is too low and an unexpected one are found.
 	for name, by := range map[string]float64{
-		`holdfast_proposals_total{outcome="answered"}`: 1,
-		"holdfast_watchers":                            -1,
-		"holdfast_kernel_keys_with_ttl":                1,
+		`holdfast_proposals_total{outcome="applied"}`: 1,
+		"holdfast_watchers":                           -1,
+		"holdfast_kernel_keys_with_ttl":               1,
 	} {
 		after[name] += by
 		require.Len(t, moved(before, after, want, counted...), 1, name)
@@ -176,7 +176,7 @@ func TestMetricsCountOperationsExactly(t *testing.T) {
 	})
 	gone := f.figures()
 	require.Zero(t, gone[`holdfast_http_watches{kind="long_poll"}`]+gone[`holdfast_http_watches{kind="stream"}`])
-	f.ask(clientAddr, "PUT", "/v2/keys/t", "value=1&ttl=1000")
+	f.roundTrip(clientAddr, "PUT", "/v2/keys/t", "value=1&ttl=1000")
 	require.EqualValues(t, 1, f.figures()["holdfast_kernel_keys_with_ttl"])
 }
 
@@ -189,9 +189,9 @@ func TestRefusedConnectionsAreCounted(t *testing.T) {
 	f := newFixture(t, httpd.Limits{MaxConns: 2})
 	f.watch("/v2/keys/a?wait=true")
 	f.watch("/v2/keys/b?wait=true")
-	answer, err := io.ReadAll(f.connect(clientAddr))
+	response, err := io.ReadAll(f.connect(clientAddr))
 	require.NoError(t, err)
-	require.Contains(t, string(answer), "too many connections")
+	require.Contains(t, string(response), "too many connections")
 	shown := f.figures()
 	require.EqualValues(t, 2, shown[`holdfast_http_connections{port="client"}`])
 	require.EqualValues(t, 2, shown[`holdfast_http_connections_limit{port="client"}`])
@@ -200,21 +200,21 @@ func TestRefusedConnectionsAreCounted(t *testing.T) {
 	require.EqualValues(t, 1, shown[`holdfast_http_connections{port="ops"}`], "this very scrape")
 }
 
-// HEAD and wrong methods are answered as on the other paths of the ops port.
+// HEAD and wrong methods are served as on the other paths of the ops port.
 func TestMetricsEndpointChecksHTTPMethod(t *testing.T) {
 	f := newFixture(t, httpd.Limits{})
 	for _, path := range []string{"/healthz", "/metrics"} {
-		answer, body := f.ask(opsAddr, "HEAD", path, "")
-		require.Equal(t, 200, answer.StatusCode)
+		response, body := f.roundTrip(opsAddr, "HEAD", path, "")
+		require.Equal(t, 200, response.StatusCode)
 		require.Empty(t, body)
-		require.Positive(t, answer.ContentLength)
-		answer, body = f.ask(opsAddr, "POST", path, "x=y")
-		require.Equal(t, 405, answer.StatusCode)
-		require.Equal(t, "GET,HEAD", answer.Header.Get("Allow"))
+		require.Positive(t, response.ContentLength)
+		response, body = f.roundTrip(opsAddr, "POST", path, "x=y")
+		require.Equal(t, 405, response.StatusCode)
+		require.Equal(t, "GET,HEAD", response.Header.Get("Allow"))
 		require.Equal(t, "Method Not Allowed\n", body)
 	}
-	answer, _ := f.ask(clientAddr, "GET", "/metrics", "")
-	require.Equal(t, 404, answer.StatusCode, "not on the client port")
+	response, _ := f.roundTrip(clientAddr, "GET", "/metrics", "")
+	require.Equal(t, 404, response.StatusCode, "not on the client port")
 }
 
 // A server without a replica shows the metrics of its process, also on the client port if it should.
@@ -227,8 +227,8 @@ func TestMetricsOnNonMember(t *testing.T) {
 	f := &fixture{t: t, network: transporttest.NewMemory(), server: server}
 	f.serve()
 	for _, addr := range []string{clientAddr, opsAddr} {
-		answer, body := f.ask(addr, "GET", "/metrics", "")
-		require.Equal(t, 200, answer.StatusCode, body)
+		response, body := f.roundTrip(addr, "GET", "/metrics", "")
+		require.Equal(t, 200, response.StatusCode, body)
 		parsed := parse(t, []byte(body))
 		for _, own := range nodeFamilies {
 			assert.Contains(t, parsed, own.name)
@@ -236,8 +236,8 @@ func TestMetricsOnNonMember(t *testing.T) {
 		assert.NotContains(t, parsed, "holdfast_member_info")
 		assert.Contains(t, body, "\nholdfast_health{state=\"unknown\"} 1\n")
 	}
-	answer, _ := f.ask(clientAddr, "PUT", "/metrics", "x=y")
-	require.Equal(t, 405, answer.StatusCode)
+	response, _ := f.roundTrip(clientAddr, "PUT", "/metrics", "x=y")
+	require.Equal(t, 405, response.StatusCode)
 }
 
 // Names and versions pass through the text format unchanged.

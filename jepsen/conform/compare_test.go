@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func answered(body string) *response {
+func okResponse(body string) *response {
 	return &response{status: 200, header: http.Header{"X-Etcd-Index": {"12"}}, body: []byte(body), ended: true}
 }
 
@@ -78,23 +78,23 @@ func TestComparisonIgnoresOnlyAllowedDifferences(t *testing.T) {
 		{name: "broken JSON", step: get, a: `{"a":`, b: `{"a"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := difference(c.step, answered(c.a), answered(c.b), 10, 10)
+			d := difference(c.step, okResponse(c.a), okResponse(c.b), 10, 10)
 			assert.Equal(t, c.equal, d == "", d)
 		})
 	}
 	t.Run("offset", func(t *testing.T) {
-		b := answered(`{"errorCode":101,"cause":"[3 != 512]","node":{"key":"/r/00000000000000000512","modifiedIndex":512,"createdIndex":511}}`)
+		b := okResponse(`{"errorCode":101,"cause":"[3 != 512]","node":{"key":"/r/00000000000000000512","modifiedIndex":512,"createdIndex":511}}`)
 		b.header.Set("X-Etcd-Index", "512")
-		a := answered(`{"errorCode":101,"cause":"[3 != 12]","node":{"key":"/r/00000000000000000012","modifiedIndex":12,"createdIndex":11}}`)
+		a := okResponse(`{"errorCode":101,"cause":"[3 != 12]","node":{"key":"/r/00000000000000000012","modifiedIndex":12,"createdIndex":11}}`)
 		assert.Empty(t, difference(get, a, b, 10, 510))
 		b.header.Set("X-Etcd-Index", "513")
 		assert.NotEmpty(t, difference(get, a, b, 10, 510))
 	})
 	t.Run("headers", func(t *testing.T) {
 		for _, h := range append(append([]string{"Allow"}, equalHeaders...), presentHeaders...) {
-			b := answered("{}")
+			b := okResponse("{}")
 			b.header.Set(h, "1")
-			assert.NotEmpty(t, difference(get, answered("{}"), b, 10, 10), h)
+			assert.NotEmpty(t, difference(get, okResponse("{}"), b, 10, 10), h)
 		}
 	})
 	t.Run("ends", func(t *testing.T) {
@@ -125,7 +125,7 @@ func TestKnownDifferencesInReplayedWatches(t *testing.T) {
 		{"/b", "/r/a/_h", false},
 	} {
 		st := &Call{Method: "GET", Key: c.watched, Watch: HistoryWatch}
-		d := difference(st, answered(`{"action":"set","node":{"key":"`+c.key+`"}}`), &response{status: 200}, 10, 10)
+		d := difference(st, okResponse(`{"action":"set","node":{"key":"`+c.key+`"}}`), &response{status: 200}, 10, 10)
 		assert.Equal(t, c.forgiven, d == "", "%s %s: %s", c.watched, c.key, d)
 	}
 }
@@ -152,11 +152,11 @@ func TestKnownDifferencesInLiveWatches(t *testing.T) {
 		{name: "removal of the key not heard by the first", b: deleted},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := difference(live, answered(c.a), answered(c.b), 10, 10)
+			d := difference(live, okResponse(c.a), okResponse(c.b), 10, 10)
 			assert.Equal(t, c.equal, d == "", d)
 		})
 	}
-	assert.NotEmpty(t, difference(&Call{Method: "GET", Watch: HistoryWatch}, answered(""), answered(above), 10, 10))
+	assert.NotEmpty(t, difference(&Call{Method: "GET", Watch: HistoryWatch}, okResponse(""), okResponse(above), 10, 10))
 }
 
 // normalize must not panic on any response.

@@ -174,17 +174,17 @@ func responsesTo(t *testing.T, endpoint, text string) []string {
 	}
 	reader := bufio.NewReader(conn)
 	method, _, _ := strings.Cut(strings.TrimSpace(text), " ")
-	answers := []string{}
+	responses := []string{}
 	for {
 		one, again, err := readRawResponse(reader, method)
 		if err != nil {
 			if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
-				return append(answers, "closed")
+				return append(responses, "closed")
 			}
-			return append(answers, err.Error())
+			return append(responses, err.Error())
 		}
-		answers = append(answers, one)
-		if again && len(answers) == 1 && !half {
+		responses = append(responses, one)
+		if again && len(responses) == 1 && !half {
 			// Delay the second request, because it could complete a partial first request.
 			_, err = io.WriteString(conn, "GET /version HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
 			require.NoError(t, err)
@@ -201,7 +201,7 @@ var (
 )
 
 // readRawResponse reads one response and returns the parts that matter to a client.
-func readRawResponse(r *bufio.Reader, method string) (answer string, again bool, err error) {
+func readRawResponse(r *bufio.Reader, method string) (summary string, again bool, err error) {
 	resp, err := http.ReadResponse(r, &http.Request{Method: method})
 	if err != nil {
 		return "", false, err

@@ -55,10 +55,10 @@ func correctResponses() map[string]*canned {
 	}
 }
 
-func serve(t *testing.T, answers map[string]*canned) string {
+func serve(t *testing.T, responses map[string]*canned) string {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		what, root, _ := strings.Cut(r.URL.Path[1:], "/")
-		c := answers[what]
+		c := responses[what]
 		time.Sleep(c.tardily)
 		for k, v := range c.header {
 			w.Header().Set(k, v)
@@ -78,13 +78,13 @@ func serve(t *testing.T, answers map[string]*canned) string {
 	return srv.URL
 }
 
-func replayDeviation(t *testing.T, answers map[string]*canned) []string {
+func replayDeviation(t *testing.T, responses map[string]*canned) []string {
 	dir := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "x"), 0o755))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "x", "x-planted.json"), []byte(deviation), 0o644))
 	all, err := Load(dir)
 	require.NoError(t, err)
-	server := connect(t, serve(t, answers))
+	server := connect(t, serve(t, responses))
 	defer server.Close()
 	return server.Replay(t.Context(), all[0])
 }

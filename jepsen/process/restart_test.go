@@ -29,32 +29,32 @@ func TestRestartedMemberServesImmediately(t *testing.T) {
 		require.NoError(t, m.Start())
 		ready := make(chan error, 1)
 		go func() { ready <- m.WaitReady(ctx) }()
-		for answered, last := 0, false; !last; {
+		for served, last := 0, false; !last; {
 			select {
 			case err := <-ready:
 				require.NoError(t, err)
 				last = true
 			default:
 			}
-			for _, ask := range []struct{ method, path, form string }{
+			for _, call := range []struct{ method, path, form string }{
 				{"GET", "/v2/machines", ""}, {"GET", "/v2/members", ""}, {"GET", "/v2/keys/a", ""},
 				{"GET", "/v2/keys/a?quorum=true", ""}, {"PUT", "/v2/keys/a", url.Values{"value": {"2"}}.Encode()},
 			} {
-				request, err := http.NewRequestWithContext(ctx, ask.method, m.ClientURL+ask.path,
-					strings.NewReader(ask.form))
+				request, err := http.NewRequestWithContext(ctx, call.method, m.ClientURL+call.path,
+					strings.NewReader(call.form))
 				require.NoError(t, err)
 				request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 				request.Close = true
-				answer, err := http.DefaultClient.Do(request)
+				response, err := http.DefaultClient.Do(request)
 				if err != nil {
-					require.Zero(t, answered, "%v", err) // the member is still loading its data
+					require.Zero(t, served, "%v", err) // the member is still loading its data
 					break
 				}
-				body, err := io.ReadAll(answer.Body)
+				body, err := io.ReadAll(response.Body)
 				require.NoError(t, err)
-				require.NoError(t, answer.Body.Close())
-				require.Equal(t, 200, answer.StatusCode, "%s %s: %s", ask.method, ask.path, body)
-				answered++
+				require.NoError(t, response.Body.Close())
+				require.Equal(t, 200, response.StatusCode, "%s %s: %s", call.method, call.path, body)
+				served++
 			}
 		}
 	}

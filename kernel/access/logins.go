@@ -123,11 +123,11 @@ func (t *LoginTable) adjustCount(user string, change int) {
 // cannot log out the others.
 func (t *LoginTable) victim() (victim *Login) {
 	var first Login
-	most := 0
+	maximum := 0
 	t.counts.Scan(func(user string, n int) bool {
-		if n > most {
+		if n > maximum {
 			first.User = user
-			most = n
+			maximum = n
 		}
 		return true
 	})

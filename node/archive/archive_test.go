@@ -402,16 +402,16 @@ func keys(n int, value func(int) string) []kernel.Command {
 // A state is compressed only if that makes it much smaller.
 func TestStateIsCompressedOnlyIfMuchSmaller(t *testing.T) {
 	for name, c := range map[string]struct {
-		commands    []kernel.Command
-		least, most float64
+		commands         []kernel.Command
+		minimum, maximum float64
 	}{
 		"configuration":  {configuration(5000), 0.02, 0.25},
 		"incompressible": {incompressible(5000), 0.99, 1.01},
 	} {
 		s := stateOf(t, c.commands...)
 		ratio := float64(len(write(t, s))) / float64(len(stateBytes(t, s)))
-		assert.Greater(t, ratio, c.least, name)
-		assert.Less(t, ratio, c.most, name)
+		assert.Greater(t, ratio, c.minimum, name)
+		assert.Less(t, ratio, c.maximum, name)
 	}
 }
 
@@ -422,8 +422,8 @@ func TestMemoryUseIsBounded(t *testing.T) {
 	var archive bytes.Buffer
 	archive.Grow(20 << 20)
 	base := heap()
-	most := uint64(0)
-	look := func() { most = max(most, heap()) }
+	maximum := uint64(0)
+	look := func() { maximum = max(maximum, heap()) }
 	pieces := 0
 	err := Write(writerFunc(func(p []byte) (int, error) {
 		pieces++
@@ -435,9 +435,9 @@ func TestMemoryUseIsBounded(t *testing.T) {
 	require.NoError(t, err)
 	require.Greater(t, archive.Len(), 10<<20)
 	require.Greater(t, pieces, 100)
-	assert.Less(t, most, base+3<<20, "while it is written")
+	assert.Less(t, maximum, base+3<<20, "while it is written")
 
-	most = 0
+	maximum = 0
 	pieces = 0
 	_, _, err = Verify(readerFunc(func(p []byte) (int, error) {
 		pieces++
@@ -448,7 +448,7 @@ func TestMemoryUseIsBounded(t *testing.T) {
 	}))
 	require.NoError(t, err)
 	require.Greater(t, pieces, 100)
-	assert.Less(t, most, base+3<<20, "while it is verified")
+	assert.Less(t, maximum, base+3<<20, "while it is verified")
 	runtime.KeepAlive(s)
 }
 

@@ -178,7 +178,7 @@ type deaf struct {
 	gone bool
 }
 
-var errDeaf = errors.New("no answer")
+var errDeaf = errors.New("no response")
 
 // Create implements Storage.
 func (s *deaf) Create(ctx context.Context, name string, write func(io.Writer) error) error {

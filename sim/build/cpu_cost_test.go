@@ -61,11 +61,11 @@ func TestWorkConsumesVirtualTime(t *testing.T) {
 		{prices: "1000000/0", wrote: 1_000_000, others: "true"},
 	} {
 		said := run(1, WorkEnv, c.prices)
-		for i, least := range []int{c.walked, c.wrote} {
+		for i, minimum := range []int{c.walked, c.wrote} {
 			took, err := strconv.Atoi(said[i])
 			require.NoError(t, err)
-			assert.GreaterOrEqual(t, took, least, "%s: %v", c.prices, said)
-			if least == 0 {
+			assert.GreaterOrEqual(t, took, minimum, "%s: %v", c.prices, said)
+			if minimum == 0 {
 				assert.LessOrEqual(t, took, few, "%s: %v", c.prices, said)
 			}
 		}

@@ -58,8 +58,8 @@ func TestWokenGoroutinesAreDelayed(t *testing.T) {
 	run := buildPrinting(t, overtakes, false)
 	const seeds = 100
 	for _, c := range []struct {
-		oneIn       string
-		least, most int
+		oneIn            string
+		minimum, maximum int
 	}{
 		{"", 0, 0},
 		{"1", seeds / 10, seeds / 2},
@@ -79,8 +79,8 @@ func TestWokenGoroutinesAreDelayed(t *testing.T) {
 		}
 		for i, what := range []string{"a channel", "a mutex", "a select"} {
 			t.Logf("one in %q: late from %s with %d of %d seeds", c.oneIn, what, late[i], seeds)
-			assert.GreaterOrEqual(t, late[i], c.least, what)
-			assert.LessOrEqual(t, late[i], c.most, what)
+			assert.GreaterOrEqual(t, late[i], c.minimum, what)
+			assert.LessOrEqual(t, late[i], c.maximum, what)
 		}
 	}
 }

@@ -36,10 +36,10 @@ func TestFileMatchesModel(t *testing.T) {
 		h, errno := m.OpenFile("f", sys.O_CREAT|sys.O_RDWR, 0o600)
 		require.Zero(t, errno)
 		var volatile, durable []byte
-		const most = 5 * SectorBytes
+		const maxBytes = 5 * SectorBytes
 		t.Repeat(map[string]func(*rapid.T){
 			"write": func(t *rapid.T) {
-				off := rapid.IntRange(0, most).Draw(t, "off")
+				off := rapid.IntRange(0, maxBytes).Draw(t, "off")
 				p := rapid.SliceOfN(rapid.Byte(), 0, 2*SectorBytes).Draw(t, "bytes")
 				_, errno := h.Pwrite(p, int64(off))
 				require.Zero(t, errno)
@@ -52,7 +52,7 @@ func TestFileMatchesModel(t *testing.T) {
 				volatile = append(volatile[:off], append(slices.Clone(p), volatile[min(off+len(p), len(volatile)):]...)...)
 			},
 			"truncate": func(t *rapid.T) {
-				size := rapid.IntRange(0, most).Draw(t, "size")
+				size := rapid.IntRange(0, maxBytes).Draw(t, "size")
 				require.Zero(t, h.Truncate(int64(size)))
 				if size <= len(volatile) {
 					volatile = volatile[:size]
@@ -65,7 +65,7 @@ func TestFileMatchesModel(t *testing.T) {
 				durable = slices.Clone(volatile)
 			},
 			"": func(t *rapid.T) {
-				got := make([]byte, most*2)
+				got := make([]byte, maxBytes*2)
 				n, errno := h.Pread(got, 0)
 				require.Zero(t, errno)
 				require.True(t, bytes.Equal(volatile, got[:n]), "volatile half")

@@ -13,15 +13,15 @@ import (
 // faulty fails one type of operation and records the hook calls.
 type faulty struct {
 	quiet
-	op    Op
-	fault Fault
-	asked []Op
-	told  []Op
-	errno sys.Errno // result of the last operation
+	op          Op
+	fault       Fault
+	beforeCalls []Op
+	afterCalls  []Op
+	errno       sys.Errno // result of the last operation
 }
 
 func (f *faulty) Before(op Op, _ string) Fault {
-	f.asked = append(f.asked, op)
+	f.beforeCalls = append(f.beforeCalls, op)
 	if op == f.op {
 		return f.fault
 	}
@@ -29,7 +29,7 @@ func (f *faulty) Before(op Op, _ string) Fault {
 }
 
 func (f *faulty) After(op Op, _ string, _, _ int64, _ []byte, errno sys.Errno) {
-	f.told = append(f.told, op)
+	f.afterCalls = append(f.afterCalls, op)
 	f.errno = errno
 }
 
@@ -80,11 +80,11 @@ func TestInjectedDiskErrorLeavesNoEffect(t *testing.T) {
 			sectors, names := d.Unsynced()
 			hooks.op = c.op
 			hooks.fault = Fault{Errno: sys.EIO}
-			hooks.asked = nil
-			hooks.told = nil
+			hooks.beforeCalls = nil
+			hooks.afterCalls = nil
 			assert.Equal(t, sys.EIO, c.do(m, h))
-			assert.Equal(t, []Op{c.op}, hooks.asked)
-			assert.Equal(t, []Op{c.op}, hooks.told)
+			assert.Equal(t, []Op{c.op}, hooks.beforeCalls)
+			assert.Equal(t, []Op{c.op}, hooks.afterCalls)
 			assert.Equal(t, sys.EIO, hooks.errno)
 			assert.Equal(t, map[string]string{"f": "abc"}, image(d))
 			assert.Equal(t, before, d.root.dir.get("f").stat())

@@ -82,17 +82,17 @@ func TestPowerCutFileMatchesModel(t *testing.T) {
 		h := open(t, m, "f", sys.O_CREAT|sys.O_RDWR)
 		syncPath(t, m, ".")
 		var model fileModel
-		const most = 5 * SectorBytes
+		const maxBytes = 5 * SectorBytes
 		t.Repeat(map[string]func(*rapid.T){
 			"write": func(t *rapid.T) {
-				off := rapid.IntRange(0, most).Draw(t, "off")
+				off := rapid.IntRange(0, maxBytes).Draw(t, "off")
 				p := rapid.SliceOfN(rapid.Byte(), 1, 3*SectorBytes).Draw(t, "bytes")
 				_, errno := h.Pwrite(p, int64(off))
 				require.Zero(t, errno)
 				model.write(p, off)
 			},
 			"truncate": func(t *rapid.T) {
-				size := rapid.IntRange(0, most).Draw(t, "size")
+				size := rapid.IntRange(0, maxBytes).Draw(t, "size")
 				require.Zero(t, h.Truncate(int64(size)))
 				model.truncate(size)
 			},

@@ -77,11 +77,11 @@ func TestClockDriftIsBounded(t *testing.T) {
 			now += rapid.Int64Range(0, 60*second).Draw(t, "pass")
 			readings = append(readings, reading{at: now, shown: c.monotonic(now)})
 
-			ask := c.monotonic(now) + rapid.Int64Range(-second, 100*second).Draw(t, "ask")
-			at := c.monotonicAt(ask)
-			require.GreaterOrEqual(t, c.monotonic(at), ask)
+			target := c.monotonic(now) + rapid.Int64Range(-second, 100*second).Draw(t, "target")
+			at := c.monotonicAt(target)
+			require.GreaterOrEqual(t, c.monotonic(at), target)
 			if at > now {
-				require.Less(t, c.monotonic(at-1), ask, "it would have shown it earlier")
+				require.Less(t, c.monotonic(at-1), target, "it would have shown it earlier")
 			}
 			wall := c.wall(now) + rapid.Int64Range(0, 100*second).Draw(t, "wall")
 			require.GreaterOrEqual(t, c.wall(c.wallAt(wall)), wall)
@@ -91,12 +91,12 @@ func TestClockDriftIsBounded(t *testing.T) {
 				passed := b.at - a.at
 				shown := b.shown - a.shown
 				require.GreaterOrEqual(t, shown, int64(0))
-				most := new(big.Int).Mul(big.NewInt(passed), big.NewInt(million+MaxDriftPPM))
-				most.Div(most, big.NewInt(million))
-				require.LessOrEqual(t, shown, most.Int64()+1, "beyond ρ, and more than rounding")
-				least := new(big.Int).Mul(big.NewInt(passed), big.NewInt(million-MaxDriftPPM))
-				least.Div(least, big.NewInt(million))
-				require.GreaterOrEqual(t, shown, least.Int64()-stalls*2-changes-1)
+				maximum := new(big.Int).Mul(big.NewInt(passed), big.NewInt(million+MaxDriftPPM))
+				maximum.Div(maximum, big.NewInt(million))
+				require.LessOrEqual(t, shown, maximum.Int64()+1, "beyond ρ, and more than rounding")
+				minimum := new(big.Int).Mul(big.NewInt(passed), big.NewInt(million-MaxDriftPPM))
+				minimum.Div(minimum, big.NewInt(million))
+				require.GreaterOrEqual(t, shown, minimum.Int64()-stalls*2-changes-1)
 			}
 		}
 	})

@@ -29,11 +29,11 @@ func failsAt(red uint64, verdict sim.Verdict) RunFunc {
 
 func TestCampaignStopsAtFirstFailure(t *testing.T) {
 	for _, verdict := range []sim.Verdict{sim.VerdictSafety, sim.VerdictLiveness, sim.VerdictCrash} {
-		var told []uint64
+		var reported []uint64
 		c := Campaign{
 			RunSeed:  failsAt(104, verdict),
 			First:    100,
-			OnResult: func(seed uint64, _ RunResult) { told = append(told, seed) },
+			OnResult: func(seed uint64, _ RunResult) { reported = append(reported, seed) },
 		}
 		s, err := c.Run(t.Context(), "m.wasm")
 		require.NoError(t, err)
@@ -43,7 +43,7 @@ func TestCampaignStopsAtFirstFailure(t *testing.T) {
 		assert.Equal(t, 50*time.Second, s.CPU)
 		assert.Equal(t, verdict, s.Result.Verdict)
 		assert.Equal(t, "linearizable", s.Result.Checker)
-		assert.Equal(t, []uint64{100, 101, 102, 103, 104}, told)
+		assert.Equal(t, []uint64{100, 101, 102, 103, 104}, reported)
 	}
 }
 

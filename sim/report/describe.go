@@ -150,11 +150,11 @@ func describeEvents(events []jepsen.Event) string {
 	if len(events) == 0 {
 		return "nothing"
 	}
-	const most = 3
+	const maxListed = 3
 	var parts []string
 	for i := range events {
-		if i == most {
-			parts = append(parts, fmt.Sprintf("%d more", len(events)-most))
+		if i == maxListed {
+			parts = append(parts, fmt.Sprintf("%d more", len(events)-maxListed))
 			break
 		}
 		parts = append(parts, fmt.Sprintf("%s %s at index %d", events[i].Action, events[i].Key, events[i].Index))

@@ -264,19 +264,19 @@ func withOperations(d *sim.Decisions, began []operation, keep []int) *sim.Decisi
 		kept[began[i]] = true
 	}
 	out := map[operation]bool{} // never iterated
-	most := map[int]int{}       // number of operations per client; never iterated
+	counts := map[int]int{}     // number of operations per client; never iterated
 	for _, s := range d.Plan.Skips {
 		for n := s.From; n < s.To; n++ {
 			out[operation{client: s.Client, n: n}] = true
 		}
-		most[s.Client] = max(most[s.Client], s.To)
+		counts[s.Client] = max(counts[s.Client], s.To)
 	}
 	for _, o := range began {
 		out[o] = !kept[o]
-		most[o.client] = max(most[o.client], o.n+1)
+		counts[o.client] = max(counts[o.client], o.n+1)
 	}
 	for client := range clients(d) {
-		for n := 0; n < most[client]; n++ {
+		for n := 0; n < counts[client]; n++ {
 			if !out[operation{client: client, n: n}] {
 				continue
 			}

@@ -238,12 +238,12 @@ func TestShrinkKeepsFaultTargets(t *testing.T) {
 		{ID: 1, Kind: "stale-leader", At: 3e9, For: 2e9, Member: "m2", Other: "m1"},
 		{ID: 2, Kind: "kill", At: 4e9, For: 1e9, Member: "m1", Other: "m2"},
 	}
-	asked := false
+	tried := false
 	res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (TestResult, error) {
 		o := TestResult{Fails: len(c.Faults) == 2 && c.Plan.NoDelays && c.Seed != d.Seed, Faults: slices.Clone(c.Faults)}
 		for i := range o.Faults {
 			if f := &o.Faults[i]; f.Leader {
-				asked = true
+				tried = true
 				f.Leader = false
 				f.Member = "m3"
 			}
@@ -251,7 +251,7 @@ func TestShrinkKeepsFaultTargets(t *testing.T) {
 		return o, nil
 	}}.Run(t.Context(), d)
 	require.NoError(t, err)
-	assert.True(t, asked)
+	assert.True(t, tried)
 	assert.Equal(t, []string{"m3", "m1"}, []string{res.Decisions.Faults[0].Member, res.Decisions.Faults[1].Member})
 	assert.False(t, res.Decisions.Faults[0].Leader)
 	assert.Equal(t, "m2", d.Faults[0].Member, "the log given stays as it is")
@@ -290,27 +290,27 @@ func TestShrinkRemovesOperations(t *testing.T) {
 // retargeted at the current leader.
 func TestShrinkSimplifiesSchedule(t *testing.T) {
 	for name, c := range map[string]struct {
-		fails              func(d *sim.Decisions) bool
-		late, ranked, anew bool
+		fails                       func(d *sim.Decisions) bool
+		delays, priorities, newSeed bool
 	}{
 		"neither": {fails: func(*sim.Decisions) bool { return true }},
-		"late":    {fails: func(d *sim.Decisions) bool { return !d.Plan.NoDelays }, late: true},
+		"late":    {fails: func(d *sim.Decisions) bool { return !d.Plan.NoDelays }, delays: true},
 		"priorities": {
-			fails:  func(d *sim.Decisions) bool { return d.Plan.Priorities.Steps > 0 },
-			ranked: true,
+			fails:      func(d *sim.Decisions) bool { return d.Plan.Priorities.Steps > 0 },
+			priorities: true,
 		},
 		"both": {
-			fails:  func(d *sim.Decisions) bool { return !d.Plan.NoDelays && d.Plan.Priorities.Steps > 0 },
-			late:   true,
-			ranked: true,
+			fails:      func(d *sim.Decisions) bool { return !d.Plan.NoDelays && d.Plan.Priorities.Steps > 0 },
+			delays:     true,
+			priorities: true,
 		},
 		"either, or neither by luck": {
-			fails: func(d *sim.Decisions) bool { return !d.Plan.NoDelays || d.Plan.Priorities.Steps > 0 || d.Seed%4 == 1 },
-			anew:  true,
+			fails:   func(d *sim.Decisions) bool { return !d.Plan.NoDelays || d.Plan.Priorities.Steps > 0 || d.Seed%4 == 1 },
+			newSeed: true,
 		},
 		"late, and its seed, if ever": {
-			fails: func(d *sim.Decisions) bool { return !d.Plan.NoDelays && d.Seed == 3 },
-			late:  true,
+			fails:  func(d *sim.Decisions) bool { return !d.Plan.NoDelays && d.Seed == 3 },
+			delays: true,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -327,10 +327,10 @@ func TestShrinkSimplifiesSchedule(t *testing.T) {
 			res, err := Shrinker{Test: test}.Run(t.Context(), d)
 			require.NoError(t, err)
 			small := res.Decisions
-			assert.Equal(t, c.late, !small.Plan.NoDelays)
-			assert.Equal(t, c.ranked, small.Plan.Priorities != sim.Priorities{})
-			assert.Equal(t, c.anew, small.Seed != d.Seed)
-			assert.Equal(t, []bool{c.anew, false}, []bool{small.Faults[0].Leader, small.Faults[1].Leader})
+			assert.Equal(t, c.delays, !small.Plan.NoDelays)
+			assert.Equal(t, c.priorities, small.Plan.Priorities != sim.Priorities{})
+			assert.Equal(t, c.newSeed, small.Seed != d.Seed)
+			assert.Equal(t, []bool{c.newSeed, false}, []bool{small.Faults[0].Leader, small.Faults[1].Leader})
 		})
 	}
 }
@@ -382,7 +382,7 @@ func TestShrinkRemovesUpgrades(t *testing.T) {
 
 // Progress is reported. Individual operations are removed last, and then all passes are repeated.
 func TestShrinkReportsProgress(t *testing.T) {
-	var told []string
+	var reported []string
 	need := needs(nil, "cas", 1)
 	d := drawn(3, 5)
 	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 2}}
@@ -404,19 +404,19 @@ func TestShrinkReportsProgress(t *testing.T) {
 			return o, err
 		},
 		OnProgress: func(p Progress) {
-			told = append(told, p.What)
+			reported = append(reported, p.What)
 			if p.What == "individual operations" {
 				assert.Empty(t, p.Smallest.Faults)
 			}
 		},
 	}.Run(t.Context(), d)
 	require.NoError(t, err)
-	told = slices.Compact(told)
-	first := slices.Index(told, "individual operations")
+	reported = slices.Compact(reported)
+	first := slices.Index(reported, "individual operations")
 	round := []string{"faults", "special conditions", "scheduling options", "clients", "operations", "members", "time"}
-	assert.Equal(t, round, told[:len(round)])
-	assert.NotContains(t, told[len(round):first], "members", "all was taken")
-	assert.Contains(t, told[first:], "operations", "it goes round again")
+	assert.Equal(t, round, reported[:len(round)])
+	assert.NotContains(t, reported[len(round):first], "members", "all was taken")
+	assert.Contains(t, reported[first:], "operations", "it goes round again")
 }
 
 // readBack returns an error if a log cannot be read and played.

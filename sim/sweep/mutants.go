@@ -131,11 +131,11 @@ func (h *mutantTest) run(ctx context.Context, list []mutant.Mutant, page *mutant
 // spent returns the seeds that were run against any mutant.
 func (h *mutantTest) spent(page *mutant.Report) (seeds []uint64) {
 	for i := range h.Campaigns {
-		most := 0 // maximum number of seeds used by any mutant
+		maxSeeds := 0 // maximum number of seeds used by any mutant
 		for _, row := range page.Rows {
-			most = max(most, row.Scores[i].Seeds)
+			maxSeeds = max(maxSeeds, row.Scores[i].Seeds)
 		}
-		for n := range uint64(most) {
+		for n := range uint64(maxSeeds) {
 			seeds = append(seeds, h.first(i)+n)
 		}
 	}

@@ -39,7 +39,7 @@ func TestTailWriterKeepsLastBytes(t *testing.T) {
 
 func TestWorkerPoolLimitsConcurrency(t *testing.T) {
 	running := make(chan struct{}, 2)
-	most := 0
+	maximum := 0
 	next, done := 0, 0
 	each(t.Context(), 2,
 		func() (int, bool) { next++; return next, next <= 20 },
@@ -54,10 +54,10 @@ func TestWorkerPoolLimitsConcurrency(t *testing.T) {
 		},
 		func(r int) {
 			done++
-			most = min(most, r)
+			maximum = min(maximum, r)
 		}, func() {})
 	assert.Equal(t, 20, done)
-	assert.Zero(t, most)
+	assert.Zero(t, maximum)
 }
 
 // If the second run of a seed differs the test stops and names the step.

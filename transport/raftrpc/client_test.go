@@ -116,9 +116,9 @@ func TestStaleConnectionFailsOnce(t *testing.T) {
 func TestMismatchedResponseIsRejected(t *testing.T) {
 	yes := appendAppendResponse(nil, &raft.AppendEntriesResponse{Term: 1, Success: true})
 	tests := []struct {
-		name   string
-		answer []byte
-		want   error
+		name     string
+		response []byte
+		want     error
 	}{
 		{"right", rawFrame(kindAppend|responseBit, 1, yes), nil},
 		{"another call", rawFrame(kindAppend|responseBit, 2, yes), ErrFrame},
@@ -148,7 +148,7 @@ func TestMismatchedResponseIsRejected(t *testing.T) {
 					}
 					defer c.Close()
 					_, _ = io.ReadFull(c, make([]byte, headerBytes)) // the header is enough
-					_, _ = c.Write(tt.answer)
+					_, _ = c.Write(tt.response)
 				}()
 				caller := newTransport(t, network, "s1", nil)
 				it := attachFake(t, caller, agree)

@@ -18,7 +18,7 @@ type unresponsivePair struct {
 	*pair
 	needed   atomic.Bool // the result of Config.Replicates
 	request  *raft.AppendEntriesRequest
-	answer   raft.AppendEntriesResponse
+	response raft.AppendEntriesResponse
 	result   chan error
 	received atomic.Pointer[raft.AppendEntriesRequest] // the last request that s2 received
 }
@@ -45,7 +45,7 @@ func newUnresponsivePair(t *testing.T) *unresponsivePair {
 		require.NotNil(t, p.received.Load(), "no peer confirmed the request")
 	})
 	p.received.Store(nil)
-	go func() { p.result <- p.h.AppendEntries("s2", "s2:2380", p.request, &p.answer) }()
+	go func() { p.result <- p.h.AppendEntries("s2", "s2:2380", p.request, &p.response) }()
 	time.Sleep(time.Hour)
 	require.Empty(t, p.result, "raft would back off after an error")
 	return p
@@ -80,7 +80,7 @@ func TestAppendToUnresponsivePeerIsDelayed(t *testing.T) {
 				p.network.HealAll()
 				reappear(t, p)
 				require.NoError(t, p.ended(t))
-				require.True(t, p.answer.Success)
+				require.True(t, p.response.Success)
 				require.EqualValues(t, 7, p.received.Load().PrevLogEntry)
 				require.Empty(t, p.received.Load().Entries)
 				require.Empty(t, p.request.Entries, "raft uses it to update the follower's progress")
@@ -106,7 +106,7 @@ func TestObsoleteDelayedRequestFails(t *testing.T) {
 				p := newUnresponsivePair(t)
 				end(t, p)
 				require.Error(t, p.ended(t))
-				require.Zero(t, p.answer)
+				require.Zero(t, p.response)
 				require.Empty(t, p.caller.monitor.delayed)
 
 				began := time.Now()
@@ -199,9 +199,9 @@ func TestRaftIgnoresStartAnnouncement(t *testing.T) {
 		term := leader.raft.CurrentTerm()
 		for _, m := range c.members {
 			announcement := &raft.RequestPreVoteRequest{RPCHeader: c.followers(m)[0].t.header()}
-			answer, err := m.t.current.Load().dispatch(raft.RPC{Command: announcement}, time.Second)
+			response, err := m.t.current.Load().dispatch(raft.RPC{Command: announcement}, time.Second)
 			require.NoError(t, err)
-			require.False(t, answer.(*raft.RequestPreVoteResponse).Granted)
+			require.False(t, response.(*raft.RequestPreVoteResponse).Granted)
 		}
 		time.Sleep(time.Minute)
 		require.Equal(t, raft.Leader, leader.raft.State())

@@ -133,10 +133,10 @@ func TestCommitIndexIsClamped(t *testing.T) {
 func TestHandleLocallyPassesRequestToRaft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got *raft.AppendEntriesRequest
-		answer := func(rpc raft.RPC) (any, error) { return agree(rpc) }
+		respond := func(rpc raft.RPC) (any, error) { return agree(rpc) }
 		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
 			got, _ = rpc.Command.(*raft.AppendEntriesRequest)
-			return answer(rpc)
+			return respond(rpc)
 		})
 		req := entries(3, 7, "a")
 		req.LeaderCommitIndex = 8
@@ -158,12 +158,12 @@ func TestHandleLocallyPassesRequestToRaft(t *testing.T) {
 		require.ErrorIs(t, p.called.HandleLocally(unsafe), ErrUnverifiedCommit)
 		require.Nil(t, got, "raft never saw it")
 
-		answer = func(raft.RPC) (any, error) { return &raft.AppendEntriesResponse{Term: 4}, nil }
+		respond = func(raft.RPC) (any, error) { return &raft.AppendEntriesResponse{Term: 4}, nil }
 		require.ErrorIs(t, p.called.HandleLocally(heartbeat(3)), ErrRejected)
 		no := errors.New("no")
-		answer = func(raft.RPC) (any, error) { return nil, no }
+		respond = func(raft.RPC) (any, error) { return nil, no }
 		require.ErrorIs(t, p.called.HandleLocally(heartbeat(3)), no)
-		answer = func(raft.RPC) (any, error) { return "?", nil }
+		respond = func(raft.RPC) (any, error) { return "?", nil }
 		require.ErrorContains(t, p.called.HandleLocally(heartbeat(3)), "string")
 		require.Zero(t, p.called.LastRequestNumber(), "a local request is not sent")
 	})

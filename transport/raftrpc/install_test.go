@@ -70,15 +70,15 @@ func TestAppliedSnapshotIsNotInstalled(t *testing.T) {
 	tests := []struct {
 		name           string
 		applied, index uint64
-		answer         raft.AppendEntriesResponse
+		response       raft.AppendEntriesResponse
 		passes         bool
 	}{
-		{name: "newer", applied: 100, index: 101, answer: raft.AppendEntriesResponse{}, passes: true},
-		{name: "older", applied: 103, index: 100, answer: raft.AppendEntriesResponse{Term: 5, Success: true}},
+		{name: "newer", applied: 100, index: 101, response: raft.AppendEntriesResponse{}, passes: true},
+		{name: "older", applied: 103, index: 100, response: raft.AppendEntriesResponse{Term: 5, Success: true}},
 		// With an equal index it must not be installed either: later entries may be acknowledged
 		// and not yet applied, and the install would delete them.
-		{name: "duplicate", applied: 100, index: 100, answer: raft.AppendEntriesResponse{Term: 5, Success: true}},
-		{name: "from a deposed leader", applied: 103, index: 100, answer: raft.AppendEntriesResponse{Term: 6}},
+		{name: "duplicate", applied: 100, index: 100, response: raft.AppendEntriesResponse{Term: 5, Success: true}},
+		{name: "from a deposed leader", applied: 103, index: 100, response: raft.AppendEntriesResponse{Term: 6}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -89,7 +89,7 @@ func TestAppliedSnapshotIsNotInstalled(t *testing.T) {
 				p := newPair(t, applied, func(rpc raft.RPC) (any, error) {
 					if r, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
 						received = r
-						a := tt.answer
+						a := tt.response
 						return &a, nil
 					}
 					installs++
@@ -106,8 +106,8 @@ func TestAppliedSnapshotIsNotInstalled(t *testing.T) {
 				}
 				require.Zero(t, installs)
 				require.Equal(t, heartbeat(5), received, "same term and leader, no position, no commit index")
-				require.Equal(t, tt.answer.Term, resp.Term)
-				require.Equal(t, tt.answer.Success, resp.Success)
+				require.Equal(t, tt.response.Term, resp.Term)
+				require.Equal(t, tt.response.Success, resp.Success)
 				require.EqualValues(t, 1, p.called.Stats().StaleInstalls)
 			})
 		})

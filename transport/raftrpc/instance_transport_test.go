@@ -221,9 +221,9 @@ func TestRequestIsNumberedBeforeItIsSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.NewMemory()
 		called := newTransport(t, network, "s2", nil)
-		answer := raft.AppendEntriesResponse{Success: true}
+		response := raft.AppendEntriesResponse{Success: true}
 		attachFake(t, called, func(raft.RPC) (any, error) {
-			a := answer
+			a := response
 			return &a, nil
 		})
 		var caller *Transport
@@ -250,7 +250,7 @@ func TestRequestIsNumberedBeforeItIsSent(t *testing.T) {
 		}
 
 		require.Zero(t, caller.LastRequestNumber())
-		answer.Term = 5
+		response.Term = 5
 		require.NoError(t, send(heartbeat(5)))
 		require.EqualValues(t, 1, startedAtDial)
 		require.EqualValues(t, 1, startedAtWrite)
@@ -260,9 +260,9 @@ func TestRequestIsNumberedBeforeItIsSent(t *testing.T) {
 
 		got = nil
 		caller.ForceHeartbeats(caller.LastRequestNumber()) // so that heartbeats are sent
-		answer = raft.AppendEntriesResponse{Term: 5}       // rejected
+		response = raft.AppendEntriesResponse{Term: 5}     // rejected
 		require.NoError(t, send(heartbeat(5)))
-		answer = raft.AppendEntriesResponse{Term: 6, Success: true} // a higher term
+		response = raft.AppendEntriesResponse{Term: 6, Success: true} // a higher term
 		require.NoError(t, send(heartbeat(5)))
 		network.Cut("s1", "s2") // no response
 		require.Error(t, send(heartbeat(5)))

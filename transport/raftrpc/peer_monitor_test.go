@@ -65,7 +65,7 @@ func TestPeerRecoveryAbortsStaleRequests(t *testing.T) {
 
 // A dial started while the peer was down is canceled when the peer recovers, because TCP could take seconds to retry.
 func TestPeerRecoveryAbortsStaleDials(t *testing.T) {
-	for name, answers := range map[string]func(*pair){
+	for name, respond := range map[string]func(*pair){
 		"a heartbeat": func(p *pair) { p.caller.monitor.onHeartbeatDone("s2", time.Now(), nil) },
 		"its start":   func(p *pair) { p.caller.onPeerStarted("s2") },
 	} {
@@ -82,7 +82,7 @@ func TestPeerRecoveryAbortsStaleDials(t *testing.T) {
 				time.Sleep(time.Second)
 				require.Empty(t, result)
 				p.network.HealAll()
-				answers(p)
+				respond(p)
 				synctest.Wait()
 				require.Len(t, result, 1, "without a wait")
 				require.Error(t, <-result)

@@ -181,13 +181,13 @@ func TestOneInflightRequestPerConnection(t *testing.T) {
 		require.Equal(t, 1, handled)
 		require.EqualValues(t, 1, p.called.Stats().Traffic[ClassHeartbeat].ReceivedRequests)
 		close(free)
-		answer := make([]byte,
+		response := make([]byte,
 			100*len(rawFrame(kindAppend|responseBit, 1, appendAppendResponse(nil, &raft.AppendEntriesResponse{
 				RPCHeader: headerOf("s2"),
 				Term:      1,
 				Success:   true,
 			}))))
-		_, err = io.ReadFull(c, answer)
+		_, err = io.ReadFull(c, response)
 		require.NoError(t, err)
 		require.Equal(t, 100, handled)
 	})

@@ -52,9 +52,9 @@ func TestPeerKeyRotationLosesNoWrites(t *testing.T) {
 	}
 	for _, m := range c.Members {
 		for _, from := range []struct {
-			network transport.Network
-			told    error
-			logged  string
+			network  transport.Network
+			reported error
+			logged   string
 		}{
 			{transport.TCP(), transport.ErrNeedsTLS, "the peer does not use TLS; start it with"},
 			{overTLS, transport.ErrNeedsSecret, "this node has an --encrypt key, but the peer has none"},
@@ -62,7 +62,7 @@ func TestPeerKeyRotationLosesNoWrites(t *testing.T) {
 			{knowing(second), nil, ""},
 		} {
 			err := node.CheckPeer(ctx, from.network, strings.TrimPrefix(m.PeerURL, "http://"))
-			require.ErrorIs(t, err, from.told)
+			require.ErrorIs(t, err, from.reported)
 			require.Contains(t, m.LogTail(), from.logged)
 		}
 	}
@@ -96,40 +96,40 @@ func TestUnauthenticatedPeerIsRejected(t *testing.T) {
 	err = node.CheckPeer(t.Context(), friend, at)
 	require.NoError(t, err)
 	for _, row := range []struct {
-		who, at      string
-		network      transport.Network
-		told, logged string
+		who, at          string
+		network          transport.Network
+		reported, logged string
 	}{
 		{
-			who:     "no key",
-			at:      at,
-			network: transport.TCP(),
-			told:    "the peer requires an --encrypt key, but this node has none",
-			logged:  "this node has an --encrypt key, but the peer has none",
+			who:      "no key",
+			at:       at,
+			network:  transport.TCP(),
+			reported: "the peer requires an --encrypt key, but this node has none",
+			logged:   "this node has an --encrypt key, but the peer has none",
 		},
 		{
-			who:     "another key",
-			at:      at,
-			network: transport.Secret(transport.TCP(), transport.SecretConfig{Keys: [][]byte{other}}),
-			told:    "the peer uses a different --encrypt key",
-			logged:  "the peer uses a different --encrypt key",
+			who:      "another key",
+			at:       at,
+			network:  transport.Secret(transport.TCP(), transport.SecretConfig{Keys: [][]byte{other}}),
+			reported: "the peer uses a different --encrypt key",
+			logged:   "the peer uses a different --encrypt key",
 		},
 		{
-			who:     "TLS",
-			at:      at,
-			network: transport.TLS(transport.TCP(), transport.TLSConfig{Client: store.Client}),
-			told:    "this node uses TLS, but the peer does not",
+			who:      "TLS",
+			at:       at,
+			network:  transport.TLS(transport.TCP(), transport.TLSConfig{Client: store.Client}),
+			reported: "this node uses TLS, but the peer does not",
 		},
 		{
-			who:     "man in the middle",
-			at:      relay(t, at),
-			network: friend,
-			told:    "the connection between the two nodes is being relayed or intercepted",
-			logged:  "the connection between the two nodes is being relayed or intercepted",
+			who:      "man in the middle",
+			at:       relay(t, at),
+			network:  friend,
+			reported: "the connection between the two nodes is being relayed or intercepted",
+			logged:   "the connection between the two nodes is being relayed or intercepted",
 		},
 	} {
 		err := node.CheckPeer(t.Context(), row.network, row.at)
-		require.ErrorContains(t, err, row.told, row.who)
+		require.ErrorContains(t, err, row.reported, row.who)
 		require.Contains(t, m.LogTail(), row.logged, row.who)
 	}
 	again, err := transport.TCP().Dial(t.Context(), at)
@@ -137,10 +137,10 @@ func TestUnauthenticatedPeerIsRejected(t *testing.T) {
 	defer again.Close()
 	_, err = again.Write(recorded.Bytes())
 	require.NoError(t, err)
-	answer, err := io.ReadAll(again)
+	response, err := io.ReadAll(again)
 	require.NoError(t, err)
-	require.Len(t, answer, 72)
-	require.Equal(t, "HFST\x05", string(answer[40:45]), "after a new nonce: another key")
+	require.Len(t, response, 72)
+	require.Equal(t, "HFST\x05", string(response[40:45]), "after a new nonce: another key")
 }
 
 // recorder records what its connections send.

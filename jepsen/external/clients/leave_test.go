@@ -27,12 +27,12 @@ func TestLeaveUnderLoadLosesNoWrites(t *testing.T) {
 	}
 	agent := startNode(t, program, dir, "client", "--client", "--join", first.peer)
 
-	allVote := func(asked *consulNode) {
+	allVote := func(queried *consulNode) {
 		require.Eventually(t, func() bool {
-			c, err := asked.Operator().RaftGetConfiguration(nil)
+			c, err := queried.Operator().RaftGetConfiguration(nil)
 			return err == nil && len(c.Servers) == len(servers) &&
 				!slices.ContainsFunc(c.Servers, func(s *api.RaftServer) bool { return !s.Voter }) &&
-				asked.WaitReady(t.Context()) == nil
+				queried.WaitReady(t.Context()) == nil
 		}, consulTime, 10*time.Millisecond)
 	}
 	allVote(first)

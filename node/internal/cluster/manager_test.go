@@ -358,9 +358,9 @@ func TestForceLeaveAfterAddressChange(t *testing.T) {
 			cfg.DataDir = filepath.Join(c.dir, "b")
 		})
 		b.mustJoin("a")
-		for _, asked := range []*runningServer{a, d} {
+		for _, queried := range []*runningServer{a, d} {
 			eventually(t, "one line for b", func() bool {
-				nodes := asked.Nodes()
+				nodes := queried.Nodes()
 				return len(nodes) == 3 && nodes[1].PeerAddr == "b2:2380" && nodes[1].Status == Alive
 			})
 		}

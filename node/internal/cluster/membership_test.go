@@ -228,15 +228,15 @@ func TestPartitionedMemberIsNotUpToDate(t *testing.T) {
 		c, first := newGrowing(t)
 		c.join(first, 2)
 		c.join(first, 3)
-		ask := func() replica.Freshness {
+		freshness := func() replica.Freshness {
 			info, err := replica.QueryClusterInfo(t.Context(), c.memory.Host("new"), "n2:2380")
 			require.NoError(t, err)
 			return info.Freshness
 		}
-		eventually(t, "up to date", func() bool { return ask() == replica.UpToDate })
+		eventually(t, "up to date", func() bool { return freshness() == replica.UpToDate })
 		c.memory.Cut("n2", "n1")
 		c.memory.Cut("n2", "n3")
-		require.Equal(t, replica.Behind, ask())
+		require.Equal(t, replica.Behind, freshness())
 	})
 }
 
@@ -358,7 +358,7 @@ func TestUnsafeMembershipChangesAreRejected(t *testing.T) {
 		}
 		failures := first.Replica().PeerStats()[1].Fail
 		third.closeOnce(t)
-		eventually(t, "the leader knows that the third does not answer", func() bool {
+		eventually(t, "the leader knows that the third does not respond", func() bool {
 			return first.Replica().PeerStats()[1].Fail > failures
 		})
 		for _, m := range []*running{first, second} { // on the leader, and through a follower

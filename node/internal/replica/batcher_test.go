@@ -55,9 +55,9 @@ func TestSmallBatchWaitsOnlyForInflightEntry(t *testing.T) {
 
 // A small batch waits for the duration of the previous sync, up to maxOverlapDelay.
 func TestSmallBatchDelayMatchesSyncTime(t *testing.T) {
-	for _, c := range []struct{ took, minimum, most time.Duration }{
-		{took: maxOverlapDelay / 2, minimum: maxOverlapDelay / 2, most: maxOverlapDelay},
-		{took: time.Hour, minimum: maxOverlapDelay, most: maxOverlapDelay},
+	for _, c := range []struct{ took, minimum, maximum time.Duration }{
+		{took: maxOverlapDelay / 2, minimum: maxOverlapDelay / 2, maximum: maxOverlapDelay},
+		{took: time.Hour, minimum: maxOverlapDelay, maximum: maxOverlapDelay},
 	} {
 		b := newTestBatcher(nil)
 		b.syncing = true
@@ -66,7 +66,7 @@ func TestSmallBatchDelayMatchesSyncTime(t *testing.T) {
 		b.onSynced()
 		require.False(t, b.syncing)
 		require.False(t, b.overlapAt.Before(before.Add(c.minimum)))
-		require.False(t, b.overlapAt.After(time.Now().Add(c.most)))
+		require.False(t, b.overlapAt.After(time.Now().Add(c.maximum)))
 	}
 }
 

@@ -42,7 +42,7 @@ const (
 
 // String returns the kind's label in /metrics.
 func (k ProposalKind) String() string {
-	return [ProposalKinds]string{"answered", "unknown", "busy", "no_leader", "not_ready", "unreadable"}[k]
+	return [ProposalKinds]string{"applied", "unknown", "busy", "no_leader", "not_ready", "unreadable"}[k]
 }
 
 // proposalKindOf classifies the error of a proposal. ErrUnknown is checked first, since it may wrap one of the others.

@@ -118,8 +118,8 @@ func internalError(w http.ResponseWriter) {
 	_, _ = io.WriteString(w, `<Error><Code>InternalError</Code></Error>`)
 }
 
-// lostAnswer executes the request, then closes the connection without responding.
-func (s *service) lostAnswer(w http.ResponseWriter, r *http.Request) {
+// dropResponse executes the request, then closes the connection without responding.
+func (s *service) dropResponse(w http.ResponseWriter, r *http.Request) {
 	s.next.ServeHTTP(httptest.NewRecorder(), r)
 	panic(http.ErrAbortHandler)
 }
@@ -176,20 +176,20 @@ func TestUploadIsAtomicUnderFaults(t *testing.T) {
 	_, _ = random.Read(large) // never fails
 	for name, fault := range map[string]func(http.ResponseWriter, *http.Request, int) bool{
 		"none": nil,
-		"answers 500 once": func(w http.ResponseWriter, _ *http.Request, number int) bool {
+		"returns 500 once": func(w http.ResponseWriter, _ *http.Request, number int) bool {
 			if number == 1 {
 				internalError(w)
 			}
 			return number == 1
 		},
-		"cuts answers off": func(w http.ResponseWriter, r *http.Request, number int) bool {
+		"cuts responses off": func(w http.ResponseWriter, r *http.Request, number int) bool {
 			if number == 6 || r.Method != http.MethodGet {
 				return false
 			}
 			s.next.ServeHTTP(&cutWriter{ResponseWriter: w, left: 3 * partBytes / 5}, r)
 			return true
 		},
-		"cuts short answers off": func(w http.ResponseWriter, _ *http.Request, number int) bool {
+		"cuts short responses off": func(w http.ResponseWriter, _ *http.Request, number int) bool {
 			if number > 1 {
 				return false
 			}
@@ -206,9 +206,9 @@ func TestUploadIsAtomicUnderFaults(t *testing.T) {
 			}
 			return conditional
 		},
-		"loses answers": func(w http.ResponseWriter, r *http.Request, number int) bool {
+		"loses responses": func(w http.ResponseWriter, r *http.Request, number int) bool {
 			if number == 1 && r.Method == http.MethodPut {
-				s.lostAnswer(w, r)
+				s.dropResponse(w, r)
 			}
 			return false
 		},

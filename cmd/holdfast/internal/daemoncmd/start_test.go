@@ -59,13 +59,13 @@ func TestLoadingMemberIsAliveButNotReady(t *testing.T) {
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
 		require.NoError(t, err)
 		request.Close = true
-		answer, err := http.DefaultClient.Do(request)
+		reply, err := http.DefaultClient.Do(request)
 		if err != nil {
 			return 0, "", err
 		}
-		defer answer.Body.Close()
-		content, err := io.ReadAll(answer.Body)
-		return answer.StatusCode, string(content), err
+		defer reply.Body.Close()
+		content, err := io.ReadAll(reply.Body)
+		return reply.StatusCode, string(content), err
 	}
 	eventually := func(url string, status int, body string) {
 		require.Eventually(t, func() bool {
