@@ -106,7 +106,7 @@ alerts: ## check and test the Prometheus alerting rules (needs promtool)
 	promtool test rules deploy/monitoring/alerts_test.yaml
 
 patroni: ## kill members while Patroni uses them (needs root, patroni and postgresql)
-	$(GO) -C jepsen/external test -tags patroni -count=1 -timeout 0 -v -run TestPrimarySurvivesKills ./patroni $(TESTARGS)
+	$(GO) -C jepsen/external test -tags patroni -count=1 -timeout 0 -v -run TestPrimarySurvivesMemberKills ./patroni $(TESTARGS)
 
 # These are separate modules, to keep etcd's server out of Holdfast's go.mod.
 etcd35: ## build etcd 3.5 from source, for holdfast-bench

@@ -104,7 +104,7 @@ func TestKeyAndPrefixPermissionsAreDistinct(t *testing.T) {
 }
 
 // A listing shows only the readable children, also when it is streamed.
-func TestListingIsFiltered(t *testing.T) {
+func TestListingOmitsKeysWithoutReadPermission(t *testing.T) {
 	f := scoped(t)
 	f.keysAs("root", "PUT /app/secret?value=x")
 	for _, size := range []int{1, 256 << 10} {
@@ -116,7 +116,7 @@ func TestListingIsFiltered(t *testing.T) {
 }
 
 // etcd's test for its issue 5182 reads a key /app with "/app/*" while guests may read everything.
-func TestPublicKeyWithTrailingSlash(t *testing.T) {
+func TestPublicKeyIsReadableWithTrailingSlash(t *testing.T) {
 	f := scoped(t)
 	f.keysAs("root", "PUT /app?value=bar")
 	f.setAuth("PUT", "roles/guest", `{"role":"guest","grant":{"kv":{"read":["/*"]}}}`)
@@ -125,7 +125,7 @@ func TestPublicKeyWithTrailingSlash(t *testing.T) {
 }
 
 // A watch of /app/ with "/app/*" never shows a key /app: neither live nor from the history.
-func TestDirectoryWatchSkipsKey(t *testing.T) {
+func TestDirectoryWatchIgnoresKeyWithSameName(t *testing.T) {
 	c := newTestCluster(t)
 	for _, change := range scopeSetup() {
 		resp, body := c.roundTrip(1, "PUT", "/v2/auth/"+change[0], change[1], basicAuth("root"))

@@ -165,7 +165,7 @@ func TestWatchEndsWhenPermissionIsRevoked(t *testing.T) {
 }
 
 // Requests that manage the cluster need the role root. Each family refuses in its own form.
-func TestManagementNeedsRoot(t *testing.T) {
+func TestManagementEndpointsRequireRootRole(t *testing.T) {
 	f := secured(t)
 	for _, r := range []struct {
 		method, target   string
@@ -216,7 +216,7 @@ func TestDataDirectoryOwnerIsAuthorized(t *testing.T) {
 }
 
 // As in etcd 3.4, from which these responses are, the user root cannot lose the role root.
-func TestRootKeepsItsRole(t *testing.T) {
+func TestRootUserCannotLoseRootRole(t *testing.T) {
 	f := secured(t)
 	const described = `{"user":"root","roles":[{"role":"root","permissions":{"kv":{"read":["/*"],"write":["/*"]}}}]}`
 	for _, r := range []struct {
@@ -437,7 +437,7 @@ func TestRecreatedRoleIsNotGrantedToAnyone(t *testing.T) {
 }
 
 // The tokens of a former administrator are revoked, including those created with such a token.
-func TestTokensAfterCreatorLosesRootRole(t *testing.T) {
+func TestTokensAreRevokedWhenCreatorLosesRootRole(t *testing.T) {
 	f := secured(t)
 	kept := f.bearer("ann", basicAuth("root"))
 	for _, change := range [][2]string{{"DELETE", ""}, {"PUT", `{"user":"eve","revoke":["root"]}`}} {

@@ -284,7 +284,7 @@ func TestClientAgentReportsClusterHealth(t *testing.T) {
 }
 
 // A member may need longer than node.HealthCheckTimeout to respond, for example if it is far from the leader.
-func TestClientAgentIsReadyThroughSlowServer(t *testing.T) {
+func TestClientAgentStaysReadyWhenServerIsSlow(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, withServers(func(s *Server) {
 		handle := s.http.Handler
@@ -364,7 +364,7 @@ func TestClientAgentStreamsSnapshots(t *testing.T) {
 }
 
 // A client agent waits for a backup to finish, and cancels it when the client disconnects.
-func TestClientAgentWaitsForBackups(t *testing.T) {
+func TestClientAgentWaitsForBackupToFinish(t *testing.T) {
 	mount, began := longRequests("/api/v1/backup", "/db/v1/restore", "/api/v1/backups")
 	c := newTestCluster(t, withServers(mount))
 	c.clientAgent(1)
@@ -407,7 +407,7 @@ func (c *conn) watch(target string) *bufio.Reader {
 
 // A server of another cluster at a known address rejects whatever a client agent proxies, before the agent has noticed
 // it.
-func TestClientAgentSkipsForeignServer(t *testing.T) {
+func TestClientAgentSkipsServerOfOtherCluster(t *testing.T) {
 	for name, alone := range map[string]bool{"another ID": true, "another lineage": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -111,7 +111,7 @@ func TestAuditIgnoresOtherForbiddenResponses(t *testing.T) {
 }
 
 // An administrator who deletes their own account is still named, and long paths are cut.
-func TestAuditLogNamesUserWhoDeletesOwnAccount(t *testing.T) {
+func TestAuditLogRecordsUserWhoDeletesOwnAccount(t *testing.T) {
 	f := secured(t)
 	f.setAuth("PUT", "users/eve", `{"user":"eve","password":"eve","roles":["root"]}`)
 	log := make(auditLines, 1)
@@ -148,7 +148,7 @@ func TestAuditLogLimitsDenialsPerHost(t *testing.T) {
 }
 
 // Nodes without a replica write the audit log, too.
-func TestNonMembersWriteAuditLog(t *testing.T) {
+func TestNonMemberNodesWriteAuditLog(t *testing.T) {
 	c := newTestCluster(t)
 	log := make(auditLines, 1)
 	c.node(func(cfg *node.ClusterConfig) { cfg.Mode = node.ModeServer }).audit = &audit{to: log}

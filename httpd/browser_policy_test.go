@@ -57,7 +57,7 @@ func TestBrowserPolicyChecksOriginAndHost(t *testing.T) {
 }
 
 // A client agent applies its own policy, not that of the server to which it proxies.
-func TestBrowserPolicyOfClientAgent(t *testing.T) {
+func TestClientAgentAppliesItsOwnBrowserPolicy(t *testing.T) {
 	c := newTestCluster(t, withServers(func(s *Server) {
 		s.browsers = BrowserPolicy{Origins: []string{"*"}, Hosts: []string{"store.example"}}
 	}))

@@ -172,7 +172,7 @@ func TestLargeBuffersAreReleased(t *testing.T) {
 }
 
 // The ops port responds without waiting for a body.
-func TestOpsPortReadsNoBody(t *testing.T) {
+func TestOpsPortDoesNotReadRequestBodies(t *testing.T) {
 	f := newFixture(t, Limits{})
 	ln, err := f.network.Host("server").Listen("server:9")
 	require.NoError(t, err)

@@ -167,7 +167,7 @@ func (c *testCluster) roundTrip(i int, method, target, body string, headers ...s
 }
 
 // Requests to a member that is catching up wait, and are then served from a current state.
-func TestRequestsWaitForCatchUp(t *testing.T) {
+func TestRequestsWaitUntilMemberCatchesUp(t *testing.T) {
 	c := newTestCluster(t)
 	first, _ := c.roundTrip(3, "PUT", "/v2/keys/a", "value=1")
 	c.restartIsolated()
@@ -199,7 +199,7 @@ func TestRequestsWaitForCatchUp(t *testing.T) {
 
 // A member that has not caught up serves the member list from its disk, even if it can
 // reach no other member.
-func TestMembersAreListedBeforeCatchUp(t *testing.T) {
+func TestMemberListIsServedWhileCatchingUp(t *testing.T) {
 	c := newTestCluster(t)
 	machines := "http://h1:2379, http://h2:2379, http://h3:2379"
 	_, members := c.roundTrip(3, "GET", "/v2/members", "")
@@ -218,7 +218,7 @@ func TestMembersAreListedBeforeCatchUp(t *testing.T) {
 }
 
 // A member that cannot catch up rejects a client agent's request, and fails other requests after the request timeout.
-func TestRequestsFailWithoutCatchUp(t *testing.T) {
+func TestRequestsFailIfMemberCannotCatchUp(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.restartIsolated()

@@ -11,7 +11,7 @@ import (
 
 // A deadline is not set again if the one that is set is as late, or earlier by no more than the
 // slack.
-func TestSimilarDeadlineIsNotSetAgain(t *testing.T) {
+func TestConnectionSkipsRedundantDeadlineUpdate(t *testing.T) {
 	at := func(s int) time.Time { return time.Unix(int64(1000+s), 0) }
 	for _, row := range []struct {
 		name        string

@@ -155,7 +155,7 @@ func TestSlowReadersDoNotBlockClientAgent(t *testing.T) {
 }
 
 // A client that fills the password queue through a proxy leaves room for the proxy's other clients.
-func TestPasswordQueueBehindProxy(t *testing.T) {
+func TestClientBehindProxyCannotMonopolizePasswordChecks(t *testing.T) {
 	f := newFixture(t, Limits{})
 	root := "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte("root:pw"))
 	f.dial().roundTrip("PUT", "/v2/auth/users/root", `{"user":"root","password":"pw"}`, "Content-Type: application/json")
@@ -202,7 +202,7 @@ func TestScrapesDoNotStarveHealthChecks(t *testing.T) {
 }
 
 // The client that occupies the most memory gives way, even if it is more active or its requests are running.
-func TestClientMemoryIsShared(t *testing.T) {
+func TestClientUsingMostMemoryIsEvictedFirst(t *testing.T) {
 	server := &connections{clientMemory: newClientMemory(4 * minTrackedBytes), conns: map[*serverConn]struct{}{}}
 	open := func(host string, keep time.Time) *serverConn {
 		c := &serverConn{

@@ -38,7 +38,7 @@ func watchFrom(key string, index tree.Index, headers ...string) string {
 
 // The next requests may arrive at any moment around an event: before it, while it is written, and
 // after it. Each is served, in order, whether it is a watch or not.
-func TestRequestsRacingWithEventAreAnsweredInOrder(t *testing.T) {
+func TestRequestsRacingWithWatchEventAreServedInOrder(t *testing.T) {
 	f := newFixture(t, Limits{})
 	const clients, rounds = 8, 100
 	var group sync.WaitGroup
@@ -249,7 +249,7 @@ func (c *stoppingConn) Close() error {
 
 // If a shutdown comes while the end of a watch is written, the write is completed. No further
 // request is served, and the connection is closed.
-func TestShutdownDuringEndOfWatch(t *testing.T) {
+func TestShutdownCompletesFinalWatchResponse(t *testing.T) {
 	f := newFixture(t, Limits{})
 	bare := &stoppingConn{countingConn: new(countingConn), stop: f.server.beginStop}
 	w := watchOn(bare)
@@ -365,7 +365,7 @@ func TestConsecutiveWatchesAreCounted(t *testing.T) {
 }
 
 // During a watch the idle timeout does not apply. It begins with the end of the watch.
-func TestIdleTimeoutAfterWatch(t *testing.T) {
+func TestIdleTimeoutStartsWhenWatchEnds(t *testing.T) {
 	const idle = time.Minute
 	bare := new(countingConn)
 	w := watchOn(bare)

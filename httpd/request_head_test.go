@@ -12,7 +12,7 @@ import (
 // A head is passed to fasthttp unchanged, unless a line ends in a bare LF or the Host is empty.
 // What follows the head is never changed. The result does not depend on how the bytes are split
 // into reads.
-func TestRequestHeadIsNormalizedOnlyIfNeeded(t *testing.T) {
+func TestRequestHeadersAreNormalizedOnlyIfNeeded(t *testing.T) {
 	for _, row := range []struct{ name, head, want string }{
 		{"as it should be", "GET / HTTP/1.1\r\nHost: h\r\n\r\n", ""},
 		{"folded", "GET / HTTP/1.1\r\nHost: h\r\nX: a\r\n b\r\n\r\n", ""},
@@ -57,7 +57,7 @@ func TestRequestHeadIsNormalizedOnlyIfNeeded(t *testing.T) {
 }
 
 // Requests that are typed by hand are served, one after the other.
-func TestRequestsWithBareLineFeedsAreAnswered(t *testing.T) {
+func TestRequestsWithBareLineFeedsAreAccepted(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	for _, request := range []string{

@@ -358,7 +358,7 @@ func TestJoiningServerRejectsBootstrap(t *testing.T) {
 }
 
 // A read is denied if authentication was enabled while its response was produced.
-func TestResponseIsAuthorized(t *testing.T) {
+func TestReadIsDeniedIfAuthIsEnabledWhileItRuns(t *testing.T) {
 	f := secured(t)
 	f.setAuth("DELETE", "enable", "")
 	f.server.Mount(&API{
@@ -375,7 +375,7 @@ func TestResponseIsAuthorized(t *testing.T) {
 }
 
 // A watch that follows another one on a hijacked connection is checked like the first.
-func TestNextWatchOnConnectionIsAuthorized(t *testing.T) {
+func TestEachWatchOnConnectionIsAuthorizedSeparately(t *testing.T) {
 	f := secured(t)
 	resp, _ := f.dial().roundTrip("PUT", "/v2/keys/ann/k?value=v", "", basicAuth("ann"))
 	watch := "/v2/keys/ann/k?wait=true&waitIndex=" + resp.Header.Get("X-Etcd-Index")

@@ -122,7 +122,7 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 
 // fasthttp's own error responses reach the client also on a connection that was idle for longer
 // than the write timeout.
-func TestErrorResponseAfterLongIdle(t *testing.T) {
+func TestErrorResponseIsSentOnLongIdleConnection(t *testing.T) {
 	const patience = 50 * time.Millisecond
 	f := newFixture(t, Limits{WriteTimeout: patience, HeadTimeout: patience, BodyTimeout: patience})
 	f.put("/k", "v")
@@ -308,7 +308,7 @@ func TestOpsPortServesHealthAndHashes(t *testing.T) {
 // Malformed requests are served as net/http handles them for etcd: they do not reach etcd's
 // handlers, so their headers are missing. The responses are those of etcd 3.4.23, except where
 // noted.
-func TestMalformedRequestsAreAnsweredAsInEtcd(t *testing.T) {
+func TestMalformedRequestsGetSameResponsesAsInEtcd(t *testing.T) {
 	f := newFixture(t, Limits{})
 	for _, request := range []string{
 		"GET /v2/keys/%zz HTTP/1.1\r\nHost: h\r\n\r\n",

@@ -48,7 +48,7 @@ func (f *fixture) stored(key string) bool {
 
 // A shutdown may come at any point of a request: every request that is executed gets a response, and
 // the response says that the connection will be closed.
-func TestShutdownAnswersEveryExecutedRequest(t *testing.T) {
+func TestShutdownRespondsToEveryExecutedRequest(t *testing.T) {
 	put := func(key string) string { return request("PUT", "/v2/keys/"+key, "value=x") }
 	const watch = "GET /v2/keys/watched?wait=true HTTP/1.1\r\nHost: h\r\n\r\n"
 	half := len(put("a")) - 3
@@ -221,7 +221,7 @@ func (l *oneConn) Close() error {
 
 // If a request arrives just when its idle connection is about to be closed, the connection is
 // closed after the response.
-func TestRequestArrivesDuringStop(t *testing.T) {
+func TestRequestArrivingDuringShutdownIsServed(t *testing.T) {
 	f := newFixture(t, Limits{})
 	bare, other := net.Pipe()
 	defer bare.Close()
@@ -247,7 +247,7 @@ func TestRequestArrivesDuringStop(t *testing.T) {
 
 // Clients write without pause on persistent connections. Every write that is stored when the server
 // has stopped was acknowledged.
-func TestShutdownUnderLoadAnswersStoredWrites(t *testing.T) {
+func TestShutdownUnderLoadAcknowledgesAppliedWrites(t *testing.T) {
 	for range 5 {
 		f := newFixture(t, Limits{})
 		dial := f.overTCP()

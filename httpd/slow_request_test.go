@@ -59,7 +59,7 @@ func TestDisconnectCancelsSlowRequest(t *testing.T) {
 }
 
 // A request that is pipelined behind a slow one is served afterward.
-func TestPipelinedRequestAfterSlowRequest(t *testing.T) {
+func TestPipelinedRequestIsServedAfterSlowRequest(t *testing.T) {
 	mount, began := longRequests("/long")
 	f := newFixture(t, Limits{}, mount)
 	c := f.dial()

@@ -76,7 +76,7 @@ func TestSnapshotIncludesAcknowledgedWrites(t *testing.T) {
 }
 
 // Refusals say what to do instead.
-func TestInvalidSnapshotRequestsGetAdvice(t *testing.T) {
+func TestInvalidSnapshotRequestErrorsSuggestFix(t *testing.T) {
 	f := newFixture(t, Limits{})
 	for _, c := range []struct {
 		method, target string
@@ -156,7 +156,7 @@ func TestConcurrentSnapshotDownloadsAreLimited(t *testing.T) {
 
 // A snapshot that ends early, because the member stops or the client does not read, does not look
 // complete.
-func TestTruncatedSnapshotDoesNotLookComplete(t *testing.T) {
+func TestClientCanDetectTruncatedSnapshot(t *testing.T) {
 	t.Parallel()
 	for name, cut := range map[string]func(f *fixture){
 		"server stops": func(f *fixture) { _ = f.server.Shutdown(context.Background()) },

@@ -103,7 +103,7 @@ func (c *testCluster) dialTLS(port int) *conn {
 }
 
 // A client agent whose servers have only http:// URLs proxies nothing that arrived over TLS.
-func TestClientAgentDoesNotDowngrade(t *testing.T) {
+func TestClientAgentDoesNotDowngradeTLSToPlaintext(t *testing.T) {
 	c := newTestCluster(t)
 	c.clientAgent(1, 2, 3)
 	c.useTLS()

@@ -20,7 +20,7 @@ func (c *conn) requireGracefulClose() {
 }
 
 // A watch that is the last request of its connection closes it in the same way as any other request.
-func TestFinalWatchClosesConnectionGracefully(t *testing.T) {
+func TestWatchAsLastRequestClosesConnectionGracefully(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.clientAgent(1, 2, 3)

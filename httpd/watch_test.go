@@ -35,7 +35,7 @@ func parseEvent(t *testing.T, line string) sentEvent {
 
 // The head of a long poll is sent before any event. The poll ends with the first event. Then the
 // connection serves the next request, any number of times.
-func TestLongPollsOnOneConnection(t *testing.T) {
+func TestConsecutiveLongPollsReuseConnection(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	for i := range 50 {
@@ -64,7 +64,7 @@ func TestLongPollsOnOneConnection(t *testing.T) {
 
 // Past events are sent at once. Several long polls can be pipelined. Requests after a long poll
 // wait for its end, and none is lost.
-func TestPipelinedLongPollsAreAnsweredInOrder(t *testing.T) {
+func TestPipelinedLongPollsAreServedInOrder(t *testing.T) {
 	f := newFixture(t, Limits{})
 	first := f.put("/k", "0")
 	f.put("/k", "1")
@@ -142,14 +142,14 @@ func TestStreamingWatchSendsPastThenNewEvents(t *testing.T) {
 }
 
 // As in etcd, a GET with quorum and wait is a read.
-func TestQuorumTakesPrecedenceOverWait(t *testing.T) {
+func TestQuorumParameterOverridesWaitParameter(t *testing.T) {
 	f := newFixture(t, Limits{})
 	f.put("/k", "v")
 	_, body := f.dial().roundTrip("GET", "/v2/keys/k?quorum=true&wait=true", "")
 	require.Contains(t, body, `"action":"get"`)
 }
 
-func TestLongPollOverHTTP10(t *testing.T) {
+func TestLongPollWorksOverHTTP10(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	c.send("GET /v2/keys/k?wait=true HTTP/1.0\r\nConnection: keep-alive\r\n\r\n")
@@ -161,7 +161,7 @@ func TestLongPollOverHTTP10(t *testing.T) {
 	require.Equal(t, "v", parseEvent(t, string(body)).Node.Value)
 }
 
-func TestLongPollWithConnectionClose(t *testing.T) {
+func TestLongPollHonorsConnectionCloseHeader(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	c.send(request("GET", "/v2/keys/k?wait=true", "", "Connection: close"))
@@ -244,7 +244,7 @@ func TestStreamUsesLittleMemory(t *testing.T) {
 
 // A watch that ends while many events are being sent stops after the current write. The time limit
 // applies to all of them together, not to each write.
-func TestStreamStopsBetweenWrites(t *testing.T) {
+func TestEndedWatchStopsAfterCurrentWrite(t *testing.T) {
 	bare := &writeSizes{countingConn: new(countingConn)}
 	w := watchOn(bare)
 	events := largeChunks(100)
@@ -284,7 +284,7 @@ func (c *writeSizes) Write(p []byte) (int, error) {
 }
 
 // A client may send only a limited amount of data while its watch has not ended.
-func TestPipelineLimitDuringWatch(t *testing.T) {
+func TestPipelinedInputIsLimitedDuringWatch(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	c.send(request("GET", "/v2/keys/k?wait=true", ""))
@@ -414,7 +414,7 @@ func TestCanceledHijackLeavesNoWatcher(t *testing.T) {
 	require.NoError(t, far.Close())
 }
 
-func TestWatchFromCompactedIndex(t *testing.T) {
+func TestWatchFromCompactedIndexFails(t *testing.T) {
 	f := newFixture(t, Limits{})
 	for i := range kernel.DefaultHistoryEvents + 10 {
 		f.put("/k", fmt.Sprint(i))

@@ -51,7 +51,7 @@ func locking(s *runBuilder) {
 	}
 }
 
-func TestOrderDetectsBrokenLocks(t *testing.T) {
+func TestOrderCheckerDetectsLockViolations(t *testing.T) {
 	requireDetects(t, "order", locking, []corruption{
 		{name: "two concurrent lock holders", describe: func(s *runBuilder) {
 			eachEvent(s, action(actionCAD), func(e *Event) { e.Action = actionUpdate })
@@ -130,7 +130,7 @@ func confirmed(s *runBuilder) {
 	s.do(Operation{Op: Read, Key: "/d/a"})
 }
 
-func TestOrderDetectsLostWrites(t *testing.T) {
+func TestOrderCheckerDetectsLostWrites(t *testing.T) {
 	requireDetects(t, "order", confirmed, []corruption{
 		{name: "a write is missing from the log", describe: func(s *runBuilder) {
 			eachEvent(s, func(e *Event) bool { return e.Value == "x" }, func(e *Event) { e.Value = "z" })
@@ -165,7 +165,7 @@ func registers(s *runBuilder) {
 	s.do(Operation{Op: List, Key: "/"})
 }
 
-func TestLinearizableCheckerDetectsViolations(t *testing.T) {
+func TestLinearizabilityCheckerDetectsViolations(t *testing.T) {
 	requireDetects(t, "linearizable", registers, []corruption{
 		{name: "a create fails although the key is absent", describe: func(s *runBuilder) {
 			o := &s.r.History[4]
@@ -192,14 +192,14 @@ func TestLinearizableCheckerDetectsViolations(t *testing.T) {
 }
 
 // Directories are not registers, so only the order checker covers them.
-func TestOrderChecksListings(t *testing.T) {
+func TestOrderCheckerVerifiesDirectoryListings(t *testing.T) {
 	requireDetects(t, "order", registers, []corruption{
 		{name: "a listing omits a key", describe: func(s *runBuilder) { s.r.History[8].Nodes = nil }, want: "omitted /q"},
 	})
 }
 
 // The committed log resolves register operations that received no response.
-func TestLinearizableResolvesUnknown(t *testing.T) {
+func TestLinearizabilityCheckerResolvesUnknownOutcomesFromLog(t *testing.T) {
 	s := newRunBuilder(t)
 	for i := range 60 {
 		s.do(Operation{Op: Write, Key: "/r", Arg: fmt.Sprint("v", i)})
@@ -225,7 +225,7 @@ func TestLinearizableResolvesUnknown(t *testing.T) {
 }
 
 // A search that times out is neither ok nor illegal. Histories that are too long are not counted.
-func TestLinearizableTimeoutAndLimits(t *testing.T) {
+func TestLinearizabilityCheckIsInconclusiveOnTimeout(t *testing.T) {
 	var h History
 	for p := range 40 {
 		h = append(h, Operation{Process: p, Return: 100, Op: Write, Key: "/k", Arg: fmt.Sprint(p), Outcome: OK})

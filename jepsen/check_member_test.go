@@ -122,7 +122,7 @@ func TestRaftInvariantViolationsAreDetected(t *testing.T) {
 }
 
 // A Raft instance that is rebuilt in the same process restores an older snapshot and reapplies the same entries.
-func TestInvariantsAllowRaftRestart(t *testing.T) {
+func TestInvariantCheckerAllowsRaftRestart(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "w"})
 	old := *lastOf(s, "n2")

@@ -60,7 +60,7 @@ func TestMembersCheckerDetectsViolations(t *testing.T) {
 }
 
 // A replacement member on the same machine may have an earlier term, a different vote and an older state.
-func TestReplacementMemberHasOwnState(t *testing.T) {
+func TestCheckerAllowsReplacementMemberWithOlderState(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "x"})
 	s.do(Operation{Op: LocalRead, Key: "/a", Member: "http://10.0.0.3:2379"})
@@ -78,7 +78,7 @@ func TestReplacementMemberHasOwnState(t *testing.T) {
 }
 
 // A learner must eventually be promoted, unless its machine was destroyed.
-func TestLearnerMustBePromotedUnlessDestroyed(t *testing.T) {
+func TestCheckerRequiresPromotionOfSurvivingLearner(t *testing.T) {
 	for _, destroyed := range []bool{false, true} {
 		s := newRunBuilder(t)
 		threeVoters(s)
@@ -96,7 +96,7 @@ func TestLearnerMustBePromotedUnlessDestroyed(t *testing.T) {
 }
 
 // A member may become leader once it has stored the entry that promotes it, unless that entry was overwritten.
-func TestPromotedMemberMayLead(t *testing.T) {
+func TestCheckerAllowsPromotedLearnerToBecomeLeader(t *testing.T) {
 	for term, allowed := range map[uint64]bool{1: false, 2: true} {
 		s := newRunBuilder(t)
 		threeVoters(s)

@@ -38,7 +38,7 @@ func last(s *runBuilder, k Kind, key string) *Operation {
 	return nil
 }
 
-func TestOrderDetectsOmissions(t *testing.T) {
+func TestOrderCheckerDetectsMissingResponseFields(t *testing.T) {
 	shows := func(o *Operation, v string) { o.Echoed = &v }
 	requireDetects(t, "order", omitsFields, []corruption{
 		{
@@ -201,7 +201,7 @@ func TestOrderDetectsOmissions(t *testing.T) {
 	})
 }
 
-func TestTTLDetectsOmissions(t *testing.T) {
+func TestTTLCheckerDetectsMissingFields(t *testing.T) {
 	requireDetects(t, "ttl", omitsFields, []corruption{
 		{
 			name:     "a write shows no ttl",
@@ -243,7 +243,7 @@ func TestTTLDetectsOmissions(t *testing.T) {
 }
 
 // Only clock stalls during the lifetime of a key extend it.
-func TestTTLAllowsForClockStalls(t *testing.T) {
+func TestTTLCheckerToleratesClockStalls(t *testing.T) {
 	late := func(stalls func(set int64) []Stall) []Finding {
 		s := newRunBuilder(t)
 		set := s.now
@@ -273,7 +273,7 @@ func TestTTLAllowsForClockStalls(t *testing.T) {
 	}
 }
 
-func TestWatchDetectsOmissions(t *testing.T) {
+func TestWatchCheckerDetectsMissingFields(t *testing.T) {
 	requireDetects(t, "watch", watches1, []corruption{
 		{
 			name:     "an event has no createdIndex",
@@ -294,7 +294,7 @@ func TestWatchDetectsOmissions(t *testing.T) {
 }
 
 // The search also checks the previous node reported in each response.
-func TestLinearizableChecksPrevNode(t *testing.T) {
+func TestLinearizabilityCheckerVerifiesPrevNode(t *testing.T) {
 	good := func(s *runBuilder) {
 		s.do(Operation{Op: Write, Key: "/r", Arg: "a"})
 		s.do(Operation{Op: Write, Key: "/r", Arg: "b"})
@@ -340,7 +340,7 @@ func TestLinearizableChecksPrevNode(t *testing.T) {
 }
 
 // A final read without an index does not prove that the acknowledged write survived.
-func TestOrderDetectsMissingIndex(t *testing.T) {
+func TestOrderCheckerDetectsMissingIndex(t *testing.T) {
 	requireDetects(t, "order", confirmed, []corruption{
 		{
 			name:     "a read has no modifiedIndex",

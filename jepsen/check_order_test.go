@@ -337,7 +337,7 @@ func TestOrderCheckerDetectsViolations(t *testing.T) {
 }
 
 // An event without a cause is not a violation if the history is truncated.
-func TestOrderAllowsTruncatedHistory(t *testing.T) {
+func TestOrderCheckerAllowsTruncatedHistory(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 	s.do(Operation{Op: Write, Key: "/w", Arg: "y"})
@@ -427,7 +427,7 @@ func drawRun(t *rapid.T, tt testing.TB, n int) *runBuilder {
 }
 
 // All checkers accept all runs that the kernel can produce.
-func TestCheckersAcceptKernelHistories(t *testing.T) {
+func TestCheckersAcceptHistoriesFromRealStateMachine(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := drawRun(rt, t, rapid.IntRange(1, 60).Draw(rt, "n"))
 		requireValid(rt, s.end())
@@ -435,7 +435,7 @@ func TestCheckersAcceptKernelHistories(t *testing.T) {
 }
 
 // A read that returns the state of a different index is always detected.
-func TestOrderDetectsReadAtWrongIndex(t *testing.T) {
+func TestOrderCheckerDetectsReadAtWrongIndex(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := newRunBuilder(t)
 		n := rapid.IntRange(2, 30).Draw(rt, "n")
@@ -459,7 +459,7 @@ func TestOrderDetectsReadAtWrongIndex(t *testing.T) {
 }
 
 // The tolerated wall-clock drift grows with the length of the run.
-func TestWallClockDriftTolerance(t *testing.T) {
+func TestToleratedClockDriftGrowsWithRunLength(t *testing.T) {
 	for ahead, found := range map[time.Duration]bool{4 * time.Second: false, 6 * time.Second: true} {
 		s := newRunBuilder(t)
 		s.pass(300 * time.Second)

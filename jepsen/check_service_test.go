@@ -270,7 +270,7 @@ func TestServiceCheckerDetectsUnavailability(t *testing.T) {
 }
 
 // Responses that the API does not define for a request are violations.
-func TestUndefinedResponsesAreViolations(t *testing.T) {
+func TestResponseCheckerReportsUndefinedResponses(t *testing.T) {
 	refused := func(k Kind, code int) func(*runBuilder) {
 		return func(s *runBuilder) {
 			o := &s.r.History[0]
@@ -372,7 +372,7 @@ func TestUndefinedResponsesAreViolations(t *testing.T) {
 }
 
 // Internal errors, request timeouts, and reads without a recorded action are accepted.
-func TestResponsesCheckerAllowedErrors(t *testing.T) {
+func TestResponseCheckerAcceptsInternalErrorsAndTimeouts(t *testing.T) {
 	s := newRunBuilder(t)
 	for _, a := range []struct{ status, code int }{
 		{500, 0},
@@ -396,7 +396,7 @@ func TestResponsesCheckerAllowedErrors(t *testing.T) {
 }
 
 // The result counts exactly the operations that should have been served.
-func TestServiceCountsOperations(t *testing.T) {
+func TestServiceCheckerCountsOperations(t *testing.T) {
 	count := func(bend func(*Run)) int {
 		s := newRunBuilder(t)
 		s.r.QuietAt = 1
@@ -431,7 +431,7 @@ func TestServiceCountsOperations(t *testing.T) {
 
 // A member that is unresponsive for a long time in the quiet period is detected with any client behavior, even during
 // the final read-back.
-func TestServiceDetectsUnresponsiveMember(t *testing.T) {
+func TestServiceCheckerDetectsUnresponsiveMember(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		kind []Kind
@@ -458,7 +458,7 @@ func TestServiceDetectsUnresponsiveMember(t *testing.T) {
 }
 
 // Operations that were in progress when a run was stopped do not count as failures.
-func TestServiceIgnoresInterruptedOperations(t *testing.T) {
+func TestServiceCheckerIgnoresInterruptedOperations(t *testing.T) {
 	s := newRunBuilder(t)
 	s.r.QuietAt = 1
 	s.pass(12 * time.Second)
@@ -471,7 +471,7 @@ func TestServiceIgnoresInterruptedOperations(t *testing.T) {
 }
 
 // Without a quiet period, members may return internal errors at any time.
-func TestServiceWithoutQuietPeriod(t *testing.T) {
+func TestServiceCheckerAllowsErrorsIfFaultsNeverStop(t *testing.T) {
 	s := newRunBuilder(t)
 	s.pass(12 * time.Second)
 	for _, status := range []int{0, 503, 408} {

@@ -35,7 +35,7 @@ func interruptedWrites(s *runBuilder) {
 	})
 }
 
-func TestUnansweredCheckerDetectsLostResponses(t *testing.T) {
+func TestCheckerDetectsAppliedWriteWithoutResponse(t *testing.T) {
 	requireDetects(t, "unanswered", interruptedWrites, []corruption{
 		{
 			name:     "a client with a long timeout gets no response",
@@ -63,7 +63,7 @@ func TestUnansweredCheckerDetectsLostResponses(t *testing.T) {
 }
 
 // Only non-exempt operations without a response are counted.
-func TestUnansweredCountSkipsExemptOperations(t *testing.T) {
+func TestLostResponseCheckerDoesNotCountExemptOperations(t *testing.T) {
 	s := newRunBuilder(t)
 	interruptedWrites(s)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "e"})

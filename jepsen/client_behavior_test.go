@@ -89,7 +89,7 @@ func (s *testServer) listen(t *testing.T) func(context.Context, string) (net.Con
 }
 
 // With every Behavior, the client classifies the outcome of a write correctly, and the next operation is unaffected.
-func TestWriteOutcomeIsCorrectForEveryBehavior(t *testing.T) {
+func TestMisbehavingClientRecordsCorrectWriteOutcome(t *testing.T) {
 	const seeds = 200
 	for _, c := range []struct {
 		conduct jepsen.Behavior
@@ -130,7 +130,7 @@ func TestWriteOutcomeIsCorrectForEveryBehavior(t *testing.T) {
 }
 
 // An operation whose context expires during a pause is marked as abandoned.
-func TestOperationExpiringInPauseIsAbandoned(t *testing.T) {
+func TestOperationIsAbandonedIfContextExpiresWhileClientPauses(t *testing.T) {
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
 			cl := newMisbehavior(t, &testServer{respond: func(int) string { return whole }}, seed)
@@ -143,7 +143,7 @@ func TestOperationExpiringInPauseIsAbandoned(t *testing.T) {
 }
 
 // An unread connection stays open after the client is closed.
-func TestClientCloseLeavesNonReadingConnectionOpen(t *testing.T) {
+func TestClosingClientLeavesStalledConnectionOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &testServer{respond: func(int) string { return whole }}
 		cl := newMisbehavior(t, s, 1)
@@ -242,7 +242,7 @@ func TestTruncatedPipelineFailsIncompleteRequests(t *testing.T) {
 }
 
 // Some clients of a workload use every Behavior, and others use none.
-func TestWorkloadUsesEveryBehavior(t *testing.T) {
+func TestWorkloadUsesEveryClientMisbehavior(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		start := time.Now()

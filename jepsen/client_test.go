@@ -485,7 +485,7 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 }
 
 // An operation fails only if it definitely had no effect.
-func TestOperationFailsOnlyIfItHadNoEffect(t *testing.T) {
+func TestOperationIsRecordedAsFailedOnlyIfItHadNoEffect(t *testing.T) {
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	nobody := "http://" + closed.Addr().String()

@@ -17,7 +17,7 @@ func explained(t *testing.T, key string, h History) *Explanation {
 }
 
 // The explanation states why each operation cannot come next, and includes the state.
-func TestExplainStatesWhyNoOperationFits(t *testing.T) {
+func TestExplanationStatesWhyHistoryIsNotLinearizable(t *testing.T) {
 	wrote := Operation{Process: 1, Call: 10, Return: 20, Op: Write, Key: "/k", Arg: "a", Outcome: OK, ModifiedIndex: 5}
 	for why, o := range map[string]Operation{
 		`it returned "b", but the key is "a" (index = 5)`:                                                                 {Op: Read, Outcome: OK, Result: "b", ModifiedIndex: 6},

@@ -35,7 +35,7 @@ func linearizable(h jepsen.History) jepsen.Result {
 
 // The checker accepts valid handwritten histories and rejects invalid ones. Each file name begins with the expected
 // verdict.
-func TestRegisterSampleHistories(t *testing.T) {
+func TestRegisterCheckerClassifiesSampleHistories(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.jsonl")
 	require.NoError(t, err)
 	seen := map[jepsen.Verdict]int{}
@@ -148,7 +148,7 @@ func drawHistory(t *rapid.T) jepsen.History {
 }
 
 // All histories of a correct register are accepted.
-func TestRegisterAcceptsValidHistories(t *testing.T) {
+func TestRegisterCheckerAcceptsValidHistories(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rep := linearizable(drawHistory(t))
 		require.Equal(t, jepsen.Legal, rep.Verdict, rep.Findings)

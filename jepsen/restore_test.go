@@ -166,7 +166,7 @@ func TestIncorrectRestoresAreDetected(t *testing.T) {
 }
 
 // A restore changes the cluster time, but earlier events in the same entry keep their original time.
-func TestEventsBeforeRestoreKeepTheirTime(t *testing.T) {
+func TestEventsBeforeRestoreKeepTheirTimestamps(t *testing.T) {
 	events := EventsOf([]*tree.Event{
 		{Index: 5, Clock: clustertime.Clock{Now: 100}},
 		{Index: 6, Clock: clustertime.Clock{Now: 7}},

@@ -14,7 +14,7 @@ import (
 )
 
 // With Env.Round, all clients start their steps at the same times.
-func TestRoundsSynchronizeWorkloadClients(t *testing.T) {
+func TestWorkloadClientsStartEachRoundTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		start := time.Now()

@@ -102,7 +102,7 @@ func run(t *testing.T, store http.Handler, operations int) jepsen.History {
 }
 
 // The history of a correct store is legal, and the history of a store that loses acknowledged writes is illegal.
-func TestWorkloadHistoryIsCheckable(t *testing.T) {
+func TestWorkloadHistoryRevealsLostWrites(t *testing.T) {
 	newStore := func(forget int) *fakeStore {
 		return &fakeStore{values: map[string]string{}, at: map[string]int{}, index: 3, forget: forget}
 	}
@@ -334,7 +334,7 @@ func TestWorkloadIsDeterministic(t *testing.T) {
 }
 
 // Skipped operations are neither sent nor recorded, and the client continues with the next.
-func TestWorkloadSkipsOperations(t *testing.T) {
+func TestSkippedOperationsAreNeitherSentNorRecorded(t *testing.T) {
 	requests := 0
 	store := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		requests++ // safe, because there is only one client

@@ -32,7 +32,7 @@ func someAccess() *access.Access {
 
 // Users and roles are replaced as a whole, by a change that is based on what is there. They take no store
 // index, and are in snapshots.
-func TestAccessChangeSurvivesSnapshot(t *testing.T) {
+func TestUsersAndRolesSurviveSnapshot(t *testing.T) {
 	l := newLeader(t)
 	off := l.s.Snapshot().StateHash()
 	first := someAccess()
@@ -65,7 +65,7 @@ func TestAccessChangeSurvivesSnapshot(t *testing.T) {
 
 // With authentication on, a command on a key needs the current revision. One that was allowed before a change
 // is refused, conditional ones without an entry, too.
-func TestAccessRevisionOfCommands(t *testing.T) {
+func TestCommandWithStaleAuthRevisionIsRejected(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/a", "v"))
 	l.must(NewReplaceAccess(someAccess()))
@@ -156,7 +156,7 @@ func TestRestoreReplacesUsersAndRoles(t *testing.T) {
 
 // A privileged command needs the current revision or InternalRevision. A preview of the log
 // agrees.
-func TestAccessRevisionOfPrivilegedCommands(t *testing.T) {
+func TestPrivilegedCommandWithStaleAuthRevisionIsRejected(t *testing.T) {
 	member := Member{ID: 9, PeerURLs: []string{"http://n9:2380"}}
 	for _, c := range []Privileged{
 		&SetQuota{},
@@ -230,7 +230,7 @@ func TestOneUserCannotEvictTheLoginsOfOthers(t *testing.T) {
 }
 
 // The keys of a lease are checked when the command is applied, because they can change after it was proposed.
-func TestLeaseKeysAreCheckedWhenApplied(t *testing.T) {
+func TestPermissionsOnLeasedKeysAreCheckedAtApplyTime(t *testing.T) {
 	l := newLeader(t)
 	l.v3(&GrantLease{ID: 1, TTL: 60}, put("app/a", "", 1))
 	a := (&access.Access{Enabled: true}).WithUser(access.User{Name: access.RootName}).WithRole(access.Role{

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestRulesForAdvancingClusterTime checks the rules by which cluster time advances.
-func TestRulesForAdvancingClusterTime(t *testing.T) {
+// TestClusterTimeAdvancesOnlyWithCurrentLeaderClock checks the rules by which cluster time advances.
+func TestClusterTimeAdvancesOnlyWithCurrentLeaderClock(t *testing.T) {
 	s := New()
 	index := LogIndex(0)
 	apply := func(entry []byte) {
@@ -54,9 +54,9 @@ func TestRulesForAdvancingClusterTime(t *testing.T) {
 	assert.EqualValues(t, 18, restored(t, snapshotBytes(t, s)).Now())
 }
 
-// TestTimeIsBounded: no entry can make cluster time or a deadline overflow int64, or so large
+// TestClusterTimeCannotOverflow: no entry can make cluster time or a deadline overflow int64, or so large
 // that a snapshot of it cannot be restored.
-func TestTimeIsBounded(t *testing.T) {
+func TestClusterTimeCannotOverflow(t *testing.T) {
 	l := newLeader(t)
 	l.advance(clustertime.Max / 2)
 	l.must(withTTL(set("/a", ""), clustertime.MaxTTLSeconds))

@@ -70,9 +70,9 @@ func TestExpiredDirectoryIsRemovedInOneEvent(t *testing.T) {
 	checkState(t, l.s)
 }
 
-// TestRefreshRacesWithExpiry: a refresh before the expire command in the log keeps the key; after it,
+// TestRefreshKeepsKeyOnlyIfAppliedBeforeExpiry: a refresh before the expire command in the log keeps the key; after it,
 // the refresh fails.
-func TestRefreshRacesWithExpiry(t *testing.T) {
+func TestRefreshKeepsKeyOnlyIfAppliedBeforeExpiry(t *testing.T) {
 	refresh := withTTL(&KeyCommand{Op: OpUpdate, Path: "/k", Refresh: true}, 10)
 	expire := &Expire{}
 
@@ -105,7 +105,7 @@ func TestKeyPastDeadlineIsReadableUntilExpireCommand(t *testing.T) {
 	assert.Empty(t, l.expire(0))
 }
 
-func TestExpiryIsBounded(t *testing.T) {
+func TestExpireCommandRemovesLimitedNumberOfKeys(t *testing.T) {
 	l := newLeader(t)
 	const keys = 2*MaxExpirePerCommand + 1
 	list := make([]Command, keys)
@@ -150,7 +150,7 @@ func TestExpiredLeaseDeletesItsKeys(t *testing.T) {
 	assert.Equal(t, mvcc.ErrLeaseNotFound, l.do(&RevokeLease{ID: 1}).V3.Err)
 }
 
-func TestLeasesExpireInBoundedSteps(t *testing.T) {
+func TestNumberOfLeasesExpiredPerEntryIsLimited(t *testing.T) {
 	l := newLeader(t)
 	for id := range int64(MaxExpirePerCommand + 1) {
 		l.v3(&GrantLease{ID: id + 1})

@@ -10,7 +10,7 @@ import (
 )
 
 // A cluster gets its lineage together with its first feature level, and keeps it.
-func TestFirstFeatureLevelSetsLineage(t *testing.T) {
+func TestFirstFeatureLevelCommandSetsClusterLineage(t *testing.T) {
 	l := newLeader(t)
 	assert.Zero(t, l.s.ClusterFeatureLevel())
 	assert.Zero(t, l.s.Lineage())

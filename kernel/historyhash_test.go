@@ -92,8 +92,8 @@ func with(l *leader, path string, change func(*tree.Node)) *tree.Node {
 	return &n
 }
 
-// TestHistoryHashCoversCauses: the text of an error is part of the result.
-func TestHistoryHashCoversCauses(t *testing.T) {
+// TestHistoryHashIncludesErrorText: the text of an error is part of the result.
+func TestHistoryHashIncludesErrorText(t *testing.T) {
 	hashWithCause := func(cause string) uint64 {
 		s := New()
 		s.appliedIndex = 1

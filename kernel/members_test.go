@@ -54,7 +54,7 @@ func TestMemberTableTracksAdditionsAndRemovals(t *testing.T) {
 	checkState(t, l.s)
 }
 
-func TestMembersAreBounded(t *testing.T) {
+func TestMemberCountIsLimited(t *testing.T) {
 	l := newLeader(t)
 	for id := uint64(1); id <= MaxMembers; id++ {
 		l.must(&AddMember{Member: Member{ID: id}})
@@ -83,8 +83,8 @@ func TestClusterVersionSurvivesSnapshot(t *testing.T) {
 	assert.Equal(t, "3.4.0", restored(t, snapshotBytes(t, l.s)).ClusterVersion())
 }
 
-// TestSettingDoesNotAdvanceStoreIndex: a setting makes no event and does not increment the store index.
-func TestSettingDoesNotAdvanceStoreIndex(t *testing.T) {
+// TestChangingSettingDoesNotAdvanceStoreIndex: a setting makes no event and does not increment the store index.
+func TestChangingSettingDoesNotAdvanceStoreIndex(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/a", ""))
 	assert.Equal(t, Result{}, l.do(&SetHistoryEvents{Events: 2}))

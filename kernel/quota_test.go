@@ -21,7 +21,7 @@ func leaderWithQuota(t *testing.T, quota int64) *leader {
 }
 
 // A store above its quota rejects exactly the commands that would grow it, also after a restart.
-func TestQuotaRejectsOnlyGrowth(t *testing.T) {
+func TestQuotaRejectsOnlyWritesThatIncreaseSize(t *testing.T) {
 	full := leaderWithQuota(t, 1<<20)
 	full.must(set("/d/k", "value"))
 	full.must(set("/large", strings.Repeat("v", 2000)))

@@ -90,7 +90,7 @@ func TestRecoveredClusterIndexExceedsOldClusterIndex(t *testing.T) {
 }
 
 // A busy cluster loses a day of writes every day for 50 years. Its indices never repeat, and keep 14 digits.
-func TestIndicesFitIn14DigitsForDecades(t *testing.T) {
+func TestStoreIndexStaysWithin14DigitsAfterManyRecoveries(t *testing.T) {
 	const (
 		day          = 86_400_000_000
 		writesPerDay = 86_400 * 40_000

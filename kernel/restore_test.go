@@ -28,7 +28,7 @@ func stageInto(t *testing.T, l *leader, id string) (*Stager, *Command) {
 
 // A store that was restored in another cluster has the same state hash. Its members are those of that
 // cluster, its index is above both, and watches from earlier indices are told to read again.
-func TestRestoreIntoAnotherCluster(t *testing.T) {
+func TestRestoreIntoAnotherClusterPreservesData(t *testing.T) {
 	from := newLeader(t)
 	to := newLeader(t)
 	large := strings.Repeat("v", tree.MaxValueBytes)
@@ -152,7 +152,7 @@ func TestRestoreRejectsInvalidCommands(t *testing.T) {
 }
 
 // The directory /_root and the keys directly below the root are different tables.
-func TestRestoreDirectoryNamedLikeRootTable(t *testing.T) {
+func TestRestoreDistinguishesRootTableFromDirectoryOfSameName(t *testing.T) {
 	for _, table := range []string{RootTable, RootDirTable} {
 		t.Run(table, func(t *testing.T) {
 			l := newLeader(t)
@@ -174,7 +174,7 @@ func TestRestoreDirectoryNamedLikeRootTable(t *testing.T) {
 }
 
 // The age of staged data is replicated: neither a new leader nor a snapshot resets it, but a chunk does.
-func TestStagedDataAgeIsReplicated(t *testing.T) {
+func TestAgeOfPendingRestoreSurvivesLeaderChangeAndSnapshot(t *testing.T) {
 	l := newLeader(t)
 	l.expire(5 * clustertime.Second)
 	require.Zero(t, l.s.StagingIdle())

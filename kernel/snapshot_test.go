@@ -55,9 +55,9 @@ func settled(t testing.TB) *leader {
 	return l
 }
 
-// TestApplyAfterLoadSnapshot: a restored state writes the same snapshot as the original, and has the
+// TestStateLoadedFromSnapshotBehavesLikeOriginal: a restored state writes the same snapshot as the original, and has the
 // same results for later entries.
-func TestApplyAfterLoadSnapshot(t *testing.T) {
+func TestStateLoadedFromSnapshotBehavesLikeOriginal(t *testing.T) {
 	l := settled(t)
 	snapshot := snapshotBytes(t, l.s)
 	other := &leader{t: t, s: restored(t, snapshot), index: l.index, session: l.session, elapsed: l.elapsed}

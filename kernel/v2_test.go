@@ -413,8 +413,8 @@ func TestFailedV2CommandsChangeNothing(t *testing.T) {
 	}
 }
 
-// TestCreateInOrderWhenNextNameIsTaken: the next in-order name may already exist.
-func TestCreateInOrderWhenNextNameIsTaken(t *testing.T) {
+// TestCreateInOrderHandlesNameCollision: the next in-order name may already exist.
+func TestCreateInOrderHandlesNameCollision(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/q/00000000000000000002", ""))
 	r := l.do(&KeyCommand{Op: OpCreateInOrder, Path: "/q"})
@@ -436,9 +436,9 @@ func TestRemoveDirectoryRemovesDescendants(t *testing.T) {
 	assert.Len(t, l.expire(11*clustertime.Second), 5)
 }
 
-// TestDirectoryPathIsCopied: a directory may exist longer than the key for which it was
+// TestDirectoryDoesNotRetainMemoryOfChildPath: a directory may exist longer than the key for which it was
 // created. It must not keep that key's long path in memory.
-func TestDirectoryPathIsCopied(t *testing.T) {
+func TestDirectoryDoesNotRetainMemoryOfChildPath(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/d/"+strings.Repeat("k", 1000), ""))
 	dir, _ := l.s.View().Get("/d")

@@ -62,7 +62,7 @@ func someV3Commands() []Command {
 	}
 }
 
-func TestV3SharesTheQuota(t *testing.T) {
+func TestV2AndV3ShareStorageQuota(t *testing.T) {
 	l := newLeader(t)
 	l.must(&SetQuota{Bytes: MinQuotaBytes})
 	l.v3(put("k", strings.Repeat("v", MinQuotaBytes-mvcc.OverheadBytes-1), 0))
@@ -82,7 +82,7 @@ func TestV3SharesTheQuota(t *testing.T) {
 	assert.LessOrEqual(t, sizes.V3HistoryBytes, sizes.V3HistoryBytesLimit)
 }
 
-func TestV3IsDeniedWithAuthentication(t *testing.T) {
+func TestV3CommandWithStaleAuthRevisionIsRejected(t *testing.T) {
 	l := newLeader(t)
 	l.must(NewReplaceAccess(someAccess()))
 	for _, c := range someV3Commands() {
@@ -173,7 +173,7 @@ func TestDecodeCommandValidatesV3Operation(t *testing.T) {
 }
 
 // A proposer relies on its own validation, so its limits must not admit what the state machine rejects.
-func TestV3LimitsCannotExceedThoseOfStateMachine(t *testing.T) {
+func TestV3LimitsCannotExceedStateMachineLimits(t *testing.T) {
 	limits := mvcc.Limits{RequestBytes: 2 * mvcc.MaxRequestBytes, TxnOps: 2 * mvcc.MaxTxnOps}
 	large := &mvcc.Put{Key: "k", Value: strings.Repeat("v", mvcc.MaxRequestBytes)}
 	assert.ErrorIs(t, limits.Validate(large), mvcc.ErrTooLarge)

@@ -14,7 +14,7 @@ import (
 
 // A privileged command is proposed only for a caller that is permitted, and a permission that is lost between the check
 // and the application of the command does not count.
-func TestPrivilegedCommandIsCheckedWhenApplied(t *testing.T) {
+func TestPrivilegedCommandIsAuthorizedAtApplyTime(t *testing.T) {
 	m := startNode(t).Member()
 	ctx := t.Context()
 	changeAccess := func(change auth.Change) {

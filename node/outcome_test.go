@@ -54,7 +54,7 @@ func TestErrorsMapToOutcomes(t *testing.T) {
 	}
 }
 
-func TestOperationsWithoutEffectAreRejected(t *testing.T) {
+func TestErrorsWithoutSideEffectsHaveRejectedOutcome(t *testing.T) {
 	n := startNode(t)
 	m := n.Member()
 	ctx := t.Context()

@@ -75,7 +75,7 @@ func TestMajorityCountsOnlyVoters(t *testing.T) {
 }
 
 // A leader can change the configuration only after committing the previous change and an entry of its own term.
-func TestOneConfigurationChangeAtATime(t *testing.T) {
+func TestLeaderMustCommitBeforeChangingConfiguration(t *testing.T) {
 	r := newReporting(t, 3)
 	r.configured(0, jepsen.Used, 0, 0, 0, 1)
 	r.configured(0, jepsen.Applied, 1, 1, 0, 1)

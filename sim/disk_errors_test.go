@@ -64,7 +64,7 @@ func TestLogFailureIsFatal(t *testing.T) {
 }
 
 // A write-error fault stays armed after an earlier disk-error fault ends.
-func TestEndingDiskErrorFaultKeepsWriteErrorFaultActive(t *testing.T) {
+func TestOverlappingDiskFaultsEndIndependently(t *testing.T) {
 	n := testNemesis(t)
 	f := &Fault{ID: 2, Kind: "write-error", Member: "m1", N: 1}
 	_, undo := diskError(n, &Fault{ID: 1, Kind: "disk-error", Member: "m1"})

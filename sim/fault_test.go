@@ -42,7 +42,7 @@ func TestGeneratedSchedulesAreValid(t *testing.T) {
 }
 
 // Only the requested kinds of faults are generated. An empty list produces no faults.
-func TestScheduleUsesRequestedKinds(t *testing.T) {
+func TestFaultScheduleUsesRequestedFaultKinds(t *testing.T) {
 	o := Options{Seed: 4, Nodes: 3, Duration: time.Minute, Faults: []string{"kill", "clock-step"}}
 	p := Derive(o)
 	for _, f := range Schedule(o, &p) {
@@ -53,7 +53,7 @@ func TestScheduleUsesRequestedKinds(t *testing.T) {
 }
 
 // A 24-hour run keeps the requested pace until the final quiet period, and its log stays within the limits.
-func TestLongScheduleKeepsPace(t *testing.T) {
+func TestLongFaultScheduleKeepsRequestedFaultRate(t *testing.T) {
 	for seed := range uint64(40) {
 		o := Options{Seed: seed, Nodes: 3, Duration: MaxDuration, OpsPerSecond: 1, Pace: 6 * time.Minute, Module: []byte{0}}
 		require.NoError(t, o.check())
@@ -72,7 +72,7 @@ func TestLongScheduleKeepsPace(t *testing.T) {
 }
 
 // A shorter run's faults are a prefix of a longer run's faults for the same seed.
-func TestShortScheduleIsPrefixOfLong(t *testing.T) {
+func TestShortFaultScheduleIsPrefixOfLongerSchedule(t *testing.T) {
 	o := Options{Seed: 7, Nodes: 5, Duration: 30 * time.Second}
 	p := Derive(o)
 	short := Schedule(o, &p)

@@ -11,7 +11,7 @@ import (
 )
 
 // A process is allowed to exit with status 1 soon after a fault. Any other exit is a crash.
-func TestExitAfterFaultIsNotCrash(t *testing.T) {
+func TestExitAfterInjectedFaultIsNotReportedAsCrash(t *testing.T) {
 	gaveUp := engine.Exit{Exited: true, Code: 1}
 	at := int64(5e9)
 	m := &machine{}

@@ -189,7 +189,7 @@ func TestUpgradeIsPostponedAfterWipe(t *testing.T) {
 }
 
 // The probes of runs with mixed versions are counted.
-func TestMixedVersionProbesAreCounted(t *testing.T) {
+func TestMixedVersionCoverageProbesAreCounted(t *testing.T) {
 	begin := func(m *machine, at int64) *process {
 		advance(t, m.w, at)
 		m.proc.Kill()

@@ -104,7 +104,7 @@ func TestCloneFaultStopsCloneOnceClusterAcceptsIt(t *testing.T) {
 }
 
 // The fault requires intact disks and a member that can recognize another cluster.
-func TestForeignClusterFaultPreconditions(t *testing.T) {
+func TestForeignClusterFaultRequiresIntactDisks(t *testing.T) {
 	n := foreignNemesis(t)
 	m := n.s.members[0]
 	assert.True(t, n.canInjectForeign(m))

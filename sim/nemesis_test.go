@@ -165,7 +165,7 @@ func TestSlowStartFaultRestartsProcessSlowly(t *testing.T) {
 }
 
 // An armed fault is counted only when its trigger fires.
-func TestArmedFaultCountsWhenTriggered(t *testing.T) {
+func TestConditionalFaultIsCountedOnlyWhenTriggered(t *testing.T) {
 	n := testNemesis(t)
 	n.inject(Fault{ID: 1, Kind: "aimed-kill", Member: "m1", N: 0, For: 100}) // any access to the vote file
 	n.inject(Fault{ID: 2, Kind: "disk-error", Member: "m2", N: 0, For: 100})
@@ -190,7 +190,7 @@ func TestTornWriteFaultSkipsAtomicWrites(t *testing.T) {
 
 // Disk errors skip wazero's own open call, where they would cause a panic, and affect the process's first operation
 // instead.
-func TestDiskErrorSkipsRuntimeOpen(t *testing.T) {
+func TestDiskErrorIsNotInjectedIntoWasmRuntimeStartup(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[0]
 	n.inject(Fault{ID: 1, Kind: "disk-error", Member: m.Name, N: 0, For: 100})
@@ -199,7 +199,7 @@ func TestDiskErrorSkipsRuntimeOpen(t *testing.T) {
 }
 
 // A trigger can skip a number of matching operations.
-func TestTriggerSkipsOperations(t *testing.T) {
+func TestFaultTriggerSkipsConfiguredNumberOfOperations(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[0]
 	n.inject(Fault{ID: 1, Kind: "aimed-kill", Member: "m1", N: 12<<8 | 1, For: 100}) // the second record of a vote

@@ -49,7 +49,7 @@ func TestOneThirdOfSeedsUsePriorityScheduling(t *testing.T) {
 }
 
 // Priorities change the run, and its decision log reproduces it.
-func TestReplayPrioritySchedule(t *testing.T) {
+func TestRunWithPrioritySchedulingIsReproducible(t *testing.T) {
 	play := func(p Priorities) (*Report, *Decisions) {
 		var log bytes.Buffer
 		o := toyOptions(6, "good")

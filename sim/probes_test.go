@@ -42,7 +42,7 @@ func TestCoverageProbesAreDerivedFromMemberReports(t *testing.T) {
 }
 
 // An unknown probe in a note is an error and is not counted.
-func TestUnknownProbeIsAnError(t *testing.T) {
+func TestUnknownCoverageProbeIsRejected(t *testing.T) {
 	w := testWorld(t, Plan{})
 	p := reporter(w.add(&machine{Machine: engine.Machine{Name: "m1"}}))
 	w.noted(p, note.Probe, []byte(node.Probes()[0]))
@@ -53,7 +53,7 @@ func TestUnknownProbeIsAnError(t *testing.T) {
 	assert.Len(t, w.violations, 1)
 }
 
-func TestProbeNamesAreUnique(t *testing.T) {
+func TestCoverageProbeNamesAreUnique(t *testing.T) {
 	seen := map[string]bool{}
 	for _, name := range Probes() {
 		assert.False(t, seen[name], name)
@@ -62,7 +62,7 @@ func TestProbeNamesAreUnique(t *testing.T) {
 }
 
 // The probe is reached if a member is elected before a running leader has stepped down.
-func TestProbeDetectsTwoLeaders(t *testing.T) {
+func TestCoverageProbeDetectsTwoLeaders(t *testing.T) {
 	w := testNemesis(t).s.w
 	note := func(m int, text string) {
 		require.NoError(t, w.notedRole(w.machines[m].proc, text))
@@ -77,7 +77,7 @@ func TestProbeDetectsTwoLeaders(t *testing.T) {
 }
 
 // The probe is reached if the member applies a newer write before the snapshot download completes.
-func TestSnapshotDuringWriteProbe(t *testing.T) {
+func TestCoverageProbeDetectsWriteDuringSnapshotDownload(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}}
 	save := jepsen.Operation{Op: jepsen.Save, Outcome: jepsen.OK, Member: "u1", Call: 100, Return: 200, EtcdIndex: 7}
 	failed := save
@@ -98,7 +98,7 @@ func TestSnapshotDuringWriteProbe(t *testing.T) {
 	assert.Equal(t, probeCounts{probeSaveDuringChange: 1}, w.probeCounts)
 }
 
-func TestProbesCountPipelinedAndCutRequests(t *testing.T) {
+func TestCoverageProbesCountPipelinedAndTruncatedRequests(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}}
 	w.countClientProbes(jepsen.History{
 		{Process: 1, Outcome: jepsen.OK}, {Process: 1 + jepsen.ProcessStride, Outcome: jepsen.Fail},

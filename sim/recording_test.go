@@ -70,7 +70,7 @@ func TestReusedRecordingIsCleared(t *testing.T) {
 }
 
 // An armed fault has no hits until it fires. Unknown IDs are ignored.
-func TestArmedFaultHasNoHitsUntilItFires(t *testing.T) {
+func TestConditionalFaultAffectsNothingUntilTriggered(t *testing.T) {
 	rec := &Recording{}
 	rec.recordInjection(Fault{ID: 3, Kind: "aimed-kill", At: 10}, "1 host calls after accessing /log/")
 	assert.Empty(t, rec.Faults[0].Hits)

@@ -48,7 +48,7 @@ func TestReplayIgnoresHashMismatchFromDifferentBuild(t *testing.T) {
 }
 
 // A run that is stopped early cannot write a log, even if it is a replay.
-func TestPartialRunCannotWriteLog(t *testing.T) {
+func TestPartialRunCannotWriteDecisionLog(t *testing.T) {
 	var log bytes.Buffer
 	o := toyOptions(6, "good")
 	o.UntilStep = 100
@@ -65,7 +65,7 @@ func TestPartialRunCannotWriteLog(t *testing.T) {
 }
 
 // A postponed or abandoned destruction replays identically.
-func TestReplayPostponedDestruction(t *testing.T) {
+func TestPostponedDiskDestructionReplaysIdentically(t *testing.T) {
 	wipe := func(id int, member string, down int64) Fault {
 		return Fault{ID: id, Kind: "wipe", At: 7_000_000_000, For: down, Member: member}
 	}

@@ -60,7 +60,7 @@ func TestRunVerdictMatchesInjectedFailure(t *testing.T) {
 }
 
 // A run matches its own trace and diverges from the trace of another seed.
-func TestRunComparesWithTrace(t *testing.T) {
+func TestRunDetectsDivergenceFromRecordedTrace(t *testing.T) {
 	o := toyOptions(6, "good")
 	o.Record = true
 	first, err := Run(t.Context(), o)
@@ -140,7 +140,7 @@ type writerFunc func([]byte) (int, error)
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
 // If the real-time limit expires during a turn, the turn completes and no process is leaked.
-func TestWallTimeLimitDuringTurn(t *testing.T) {
+func TestWallTimeLimitLeaksNoRunningProcess(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)

@@ -13,7 +13,7 @@ import (
 )
 
 // Half of the runs have interrupts, which differ for each process.
-func TestHalfOfRunsHaveInterrupts(t *testing.T) {
+func TestHalfOfRunsUsePreemption(t *testing.T) {
 	off := 0
 	drawn := map[string]bool{}
 	for seed := range 100 {
@@ -41,7 +41,7 @@ func TestDelayRateVariesPerProcess(t *testing.T) {
 }
 
 // Setting NoDelays changes the run, which still replays deterministically.
-func TestReplayWithoutDelays(t *testing.T) {
+func TestRunWithoutSchedulingDelaysIsReproducible(t *testing.T) {
 	play := func(noDelays bool) (*Report, *Decisions, string) {
 		var log bytes.Buffer
 		o := toyOptions(6, "good")

@@ -33,7 +33,7 @@ func TestCoverageProbesRecordStreamPauseAndResume(t *testing.T) {
 }
 
 // The probe is reached if a leader is elected between a request and its response.
-func TestLeaderChangeDuringRequestProbe(t *testing.T) {
+func TestCoverageProbeDetectsLeaderChangeDuringRequest(t *testing.T) {
 	w, requests, responses := clientStreams(t)
 	for _, c := range []struct{ sent, responded, want int }{{0, 1, 0}, {1, 1, 0}, {1, 2, 1}} {
 		w.counts.Leaders = c.sent

@@ -271,7 +271,7 @@ func (l *flakyListener) Accept() (net.Conn, error) {
 	return l.Listener.Accept()
 }
 
-func TestMuxUnknownProtocolPanics(t *testing.T) {
+func TestMuxPanicsOnUnknownProtocol(t *testing.T) {
 	_, mux := newMux(t)
 	defer mux.Close()
 	require.Panics(t, func() { mux.Listener(0) })

@@ -83,7 +83,7 @@ func TestNetworkDeliversBytesInOrder(t *testing.T) {
 	})
 }
 
-func TestNetworkEOFAfterData(t *testing.T) {
+func TestReadReturnsBufferedDataBeforeEOF(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		a, b := connect(t, nw, l)
 		_, err := a.Write([]byte("last words"))
@@ -186,7 +186,7 @@ func TestNetworkCloseUnblocksRead(t *testing.T) {
 }
 
 // Writing to a closed peer fails after a while.
-func TestNetworkWriteAfterPeerClose(t *testing.T) {
+func TestWriteFailsAfterPeerCloses(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		a, b := connect(t, nw, l)
 		require.NoError(t, b.Close())
@@ -214,7 +214,7 @@ func TestListenerCloseUnblocksAccept(t *testing.T) {
 	})
 }
 
-func TestNetworkAddressInUse(t *testing.T) {
+func TestListenFailsIfAddressIsInUse(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		_, err := nw.Listen(l.Addr().String())
 		require.ErrorContains(t, err, "address already in use")
@@ -236,7 +236,7 @@ func TestNetworkRejectsInvalidAddresses(t *testing.T) {
 	})
 }
 
-func TestNetworkDialCanceledContext(t *testing.T) {
+func TestDialFailsWithCanceledContext(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
@@ -276,7 +276,7 @@ func TestTryWriteDoesNotBlock(t *testing.T) {
 }
 
 // TryWrite to a closed peer fails after a while.
-func TestNetworkTryWriteAfterPeerClose(t *testing.T) {
+func TestTryWriteFailsAfterPeerCloses(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		a, b := connect(t, nw, l)
 		require.NoError(t, b.Close())
@@ -289,7 +289,7 @@ func TestNetworkTryWriteAfterPeerClose(t *testing.T) {
 }
 
 // TryWrite to a connection of an unknown type writes nothing.
-func TestTryWriteUnsupportedConn(t *testing.T) {
+func TestTryWriteWritesNothingToUnsupportedConn(t *testing.T) {
 	local, remote := net.Pipe()
 	defer local.Close()
 	defer remote.Close()

@@ -99,7 +99,7 @@ func TestPeersConnectOnlyWithAcceptedKey(t *testing.T) {
 }
 
 // Authentication messages cannot be replayed or reflected.
-func TestSecretRejectsReplay(t *testing.T) {
+func TestHandshakeRejectsReplayAttack(t *testing.T) {
 	m := transporttest.NewMemory()
 	port := listenWithKeys(t, m.Host("n1"), keyA)
 	recorder := &recordingNetwork{Network: m.Host("n2")}
@@ -164,7 +164,7 @@ func (c recordingConn) Write(p []byte) (int, error) {
 
 // An attacker that a node dials, for example at a former member's address, cannot relay the proof to another node. If
 // the attacker intercepts the traffic, only TLS prevents this, regardless of the attacker's certificates.
-func TestSecretRejectsRelay(t *testing.T) {
+func TestHandshakeRejectsRelayAttack(t *testing.T) {
 	for _, row := range []struct {
 		name    string
 		address string // the attacker's address
@@ -234,7 +234,7 @@ func relay(ctx context.Context, l net.Listener, to Network) {
 }
 
 // A node that uses TLS gets a clear error from a plaintext peer.
-func TestTLSClientToPlaintextPort(t *testing.T) {
+func TestTLSClientGetsClearErrorFromPlaintextPeer(t *testing.T) {
 	m := transporttest.NewMemory()
 	listenWithKeys(t, m.Host("n1"))
 	_, err := secured(m.Host("n2")).Dial(t.Context(), "n1:2380")
@@ -273,7 +273,7 @@ func (c *scripted) RemoteAddr() net.Addr        { return transporttest.Addr("n2:
 
 // After a rejection, the listener waits for the peer to close the connection. Closing first would reset it if input
 // is unread, and the peer would lose the reason.
-func TestRejectionWaitsForPeer(t *testing.T) {
+func TestListenerWaitsForRejectedPeerToClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := transporttest.NewMemory()
 		port := listenWithKeys(t, m.Host("n1"), keyA, nil)

@@ -182,7 +182,7 @@ func TestUserNameIsReadOnlyFromUserCertificates(t *testing.T) {
 }
 
 // A plaintext HTTP client gets the same response as from etcd, and the server's callback is called.
-func TestPlaintextHTTPToTLSPort(t *testing.T) {
+func TestPlaintextHTTPRequestToTLSPortIsRejected(t *testing.T) {
 	m := transporttest.NewMemory()
 	n := secured(m.Host("n1")).(*tlsNetwork)
 	refused := make(chan error, 1)
@@ -210,7 +210,7 @@ func TestPlaintextHTTPToTLSPort(t *testing.T) {
 }
 
 // A plaintext member gets ErrNeedsTLS, and the TLS member logs a suggested fix.
-func TestPlaintextMemberToTLSPort(t *testing.T) {
+func TestPlaintextMemberIsRejectedByTLSPort(t *testing.T) {
 	m := transporttest.NewMemory()
 	cfg := secured(m.Host("n1")).(*tlsNetwork).cfg
 	refused := make(chan error, 1)

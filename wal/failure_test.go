@@ -163,7 +163,7 @@ func TestStalledWriteCompletes(t *testing.T) {
 }
 
 // StoreLogs needs one sync for any number of entries, and calls OnSync after it.
-func TestOneSyncPerStoreLogs(t *testing.T) {
+func TestStoreLogsSyncsOncePerCall(t *testing.T) {
 	l, a := openFaulty(t, t.TempDir(), bigSegments)
 	lastSynced := uint64(0)
 	l.OnSync(func(last uint64) {

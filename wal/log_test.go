@@ -49,7 +49,7 @@ func TestEntryFieldsRoundTrip(t *testing.T) {
 	check()
 }
 
-func TestEmptyLogReportsZero(t *testing.T) {
+func TestEmptyLogReportsZeroIndexes(t *testing.T) {
 	l := open(t, t.TempDir())
 	requireContains(t, l, 1, 0, 0)
 	require.NoError(t, l.DeleteRange(0, 0))

@@ -118,7 +118,7 @@ func TestReorderedUnsyncedSectorsAreNotCorruption(t *testing.T) {
 
 // A client may store a value that contains a record of this log. Its watermark proves nothing,
 // because a record is valid only at its own position.
-func TestRecordEmbeddedInValue(t *testing.T) {
+func TestRecordEmbeddedInValueIsNotTreatedAsLogRecord(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir, bigSegments)
 	store(t, l, entries(1, 5, 1)...)
@@ -149,7 +149,7 @@ func TestBitRotIsDetected(t *testing.T) {
 		for at := 0; at < int(segs[i].size); at += 7 {
 			for _, withWatermark := range []bool{true, false} {
 				if !withWatermark && i == len(files)-1 && at >= int(lastWrite) {
-					continue // see TestCorruptionInLastWrite
+					continue // see TestCorruptionInLastWriteIsDetectedOnlyWithWatermarkFile
 				}
 				d := copyDir(t, dir)
 				edit(t, filepath.Join(d, filepath.Base(path)), flip(at))
@@ -195,7 +195,7 @@ func TestRecordWatermarksDetectCorruption(t *testing.T) {
 
 // Damage in the last write can be detected only with the watermark file. Without it, the damage looks
 // like an interrupted write and is repaired like one. This is the only case that cannot be distinguished.
-func TestCorruptionInLastWrite(t *testing.T) {
+func TestCorruptionInLastWriteIsDetectedOnlyWithWatermarkFile(t *testing.T) {
 	dir, at := unsynced(t, entries(1, 5, 1), entries(6, 9, 1))
 	edit(t, segmentFiles(t, dir)[0], flip(int(at[1])+50))
 	requireContains(t, open(t, copyDir(t, dir), bigSegments), 1, 6, 1)

@@ -147,7 +147,7 @@ func TestSnapshotIsWrittenInCrashSafeOrder(t *testing.T) {
 
 // If the process stops at any step, the new snapshot exists completely or not at all. The old one
 // exists until the new one does.
-func TestSnapshotCrashAtEachStep(t *testing.T) {
+func TestSnapshotIsAtomicDespiteCrashAtAnyStep(t *testing.T) {
 	for stop := 0; ; stop++ {
 		s := openSnaps(t, t.TempDir(), 1)
 		snap(t, s, 1, 1)

@@ -58,7 +58,7 @@ func mustFirst(t *testing.T, l *Log) uint64 {
 
 // If a truncation stops at any step, the log opens and contains the right entries. (TestLogSurvivesPowerFailures
 // also loses what was not synced.)
-func TestTruncationCrashAtEachStep(t *testing.T) {
+func TestTruncationSurvivesCrashAtAnyStep(t *testing.T) {
 	for name, c := range map[string]struct {
 		do    func(*Log) error
 		valid func(first, next uint64) bool

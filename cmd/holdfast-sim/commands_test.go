@@ -20,7 +20,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-func TestAgainstFlagUsageErrors(t *testing.T) {
+func TestInvalidUseOfAgainstFlagIsRejected(t *testing.T) {
 	wasm := noGuest(t)
 	empty := t.TempDir()
 	half := t.TempDir()
@@ -95,7 +95,7 @@ func TestScenarioArgsRoundTrip(t *testing.T) {
 }
 
 // If the guest always crashes, its log shrinks to an empty one that can still be replayed.
-func TestShrinkReducesCrashToEmptyLog(t *testing.T) {
+func TestShrinkReducesUnconditionalCrashToEmptyLog(t *testing.T) {
 	t.Setenv(asCommand, "1")
 	module := noGuest(t)
 	log, _ := writeRun(t, module)
@@ -159,7 +159,7 @@ func TestShrinkCommandsRejectSameInvalidFlags(t *testing.T) {
 }
 
 // A sweep reads the reports, logs and exit statuses of real worker processes.
-func TestSweepWithWorkerProcesses(t *testing.T) {
+func TestSweepCollectsResultsFromWorkerProcesses(t *testing.T) {
 	t.Setenv(asCommand, "1")
 	keep := t.TempDir()
 	code, stdout, stderr := call(t, "sweep", "--from", "0x10", "--seeds", "2", "--nodes", "4", "--duration", "8s",
@@ -191,7 +191,7 @@ func TestWorkerRejectsInvalidInput(t *testing.T) {
 }
 
 // The corpus command reads a sweep's ledger and rejects seeds that require extra flags.
-func TestCorpusCommandReadsSweepLedger(t *testing.T) {
+func TestCorpusCommandReadsSavedSweepResults(t *testing.T) {
 	dir := t.TempDir()
 	ledgerOf := func(name, flags string, probes []string) string {
 		head := fmt.Sprintf(`{"module":"cafe","flags":%q}`, flags)

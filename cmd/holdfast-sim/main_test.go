@@ -107,7 +107,7 @@ func TestUsageErrorsSuggestFix(t *testing.T) {
 }
 
 // A module that is not a guest exits immediately, which is reported as a crash.
-func TestNonGuestModuleReportsCrash(t *testing.T) {
+func TestRunningInvalidWasmModuleReportsCrash(t *testing.T) {
 	report := filepath.Join(t.TempDir(), "report.json")
 	code, stdout, _ := call(t, "run", "--module", noGuest(t), "--cache", t.TempDir(), "--report", report)
 	assert.Equal(t, 12, code)

@@ -60,7 +60,7 @@ func TestReplayRejectsCorruptLogs(t *testing.T) {
 }
 
 // A run that stops early cannot write a log. The flags are rejected before the file is modified.
-func TestPartialRunCannotWriteLog(t *testing.T) {
+func TestPartialRunCannotWriteDecisionLog(t *testing.T) {
 	module := noGuest(t)
 	log := writeLog(t, module, func(s string) string { return s })
 	before, err := os.ReadFile(log)
@@ -74,7 +74,7 @@ func TestPartialRunCannotWriteLog(t *testing.T) {
 }
 
 // Flags may follow the file name. The output describes the log and reports whether the replay matches the recording.
-func TestReplayDescribesLog(t *testing.T) {
+func TestReplayCommandPrintsSummaryOfDecisionLog(t *testing.T) {
 	module := noGuest(t)
 	cache := t.TempDir()
 	for want, change := range map[string]func(string) string{

@@ -52,7 +52,7 @@ func TestReportOutputsCanBeRedirected(t *testing.T) {
 }
 
 // Usage errors in report and diff are reported before anything is replayed.
-func TestReportAndDiffUsageErrors(t *testing.T) {
+func TestReportAndDiffCommandsRejectInvalidArguments(t *testing.T) {
 	module := noGuest(t)
 	log := writeLog(t, module, same)
 	other := writeLog(t, module, func(s string) string { return strings.Replace(s, `"module":"`, `"module":"0`, 1) })

@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestScriptsWithDaemon runs the scripts that require no external programs. CI has those programs installed, so it
+// TestCommandScriptsPassAgainstRealDaemon runs the scripts that require no external programs. CI has those programs installed, so it
 // would not detect such a dependency.
-func TestScriptsWithDaemon(t *testing.T) {
+func TestCommandScriptsPassAgainstRealDaemon(t *testing.T) {
 	scripts, err := filepath.Glob("testdata/live/*.txtar")
 	require.NoError(t, err)
 	for _, name := range scripts {
@@ -31,8 +31,8 @@ func TestScriptsWithDaemon(t *testing.T) {
 	runLive(t, "testdata/live")
 }
 
-// TestOpenDataOfPreviousReleases opens the golden data of every release.
-func TestOpenDataOfPreviousReleases(t *testing.T) {
+// TestDaemonOpensDataOfPreviousReleases opens the golden data of every release.
+func TestDaemonOpensDataOfPreviousReleases(t *testing.T) {
 	archives, err := filepath.Glob("testdata/releases/*.tar.gz")
 	require.NoError(t, err)
 	require.NotEmpty(t, archives)
@@ -43,8 +43,8 @@ func TestOpenDataOfPreviousReleases(t *testing.T) {
 	}
 }
 
-// TestEtcdDeploymentManifests starts the daemon with the settings that etcd's installers and images use.
-func TestEtcdDeploymentManifests(t *testing.T) { runWithPorts(t, "testdata/manifests") }
+// TestDaemonStartsWithEtcdDeploymentSettings starts the daemon with the settings that etcd's installers and images use.
+func TestDaemonStartsWithEtcdDeploymentSettings(t *testing.T) { runWithPorts(t, "testdata/manifests") }
 
 // runLive is like runWithPorts, but makes the daemon listen on $CLIENT, $PEER and $OPS by default.
 func runLive(t *testing.T, dir string, variables ...string) {

@@ -11,7 +11,7 @@ import (
 )
 
 // Each variable is used, rejected, or reported as ignored. Kubernetes service variables never prevent startup.
-func TestEnvVariablesAreUsedRejectedOrReported(t *testing.T) {
+func TestNoEnvironmentVariableIsSilentlyIgnored(t *testing.T) {
 	for _, c := range []struct{ variable, value, refused, ignored string }{
 		{variable: "HOLDFAST_INITIAL_CLUSTER", value: "a=http://h:1"},
 		{variable: "HOLDFAST_CONFIG", value: "f"},

@@ -80,7 +80,7 @@ func TestHelpExamplesParse(t *testing.T) {
 	}
 }
 
-func TestConfigurationPageIsCurrent(t *testing.T) {
+func TestConfigurationPageIsUpToDate(t *testing.T) {
 	var text strings.Builder
 	for _, group := range flagGroups(completeApp(t).Command(cmdline.AgentCommand)) {
 		require.NotEmpty(t, group[0].topic)
@@ -98,7 +98,7 @@ func TestConfigurationPageIsCurrent(t *testing.T) {
 	assert.Equal(t, 3, options.BootstrapExpect)
 }
 
-func TestCommandLinePageIsCurrent(t *testing.T) {
+func TestCommandLinePageIsUpToDate(t *testing.T) {
 	app := completeApp(t)
 	var text strings.Builder
 	text.WriteString("\n## Global options\n\n")

@@ -4,5 +4,5 @@ package main
 
 import "testing"
 
-// TestScriptsWithOtherClients runs the scripts that need curl, etcdctl or rclone.
-func TestScriptsWithOtherClients(t *testing.T) { runLive(t, "testdata/other_clients") }
+// TestThirdPartyClientScriptsPass runs the scripts that need curl, etcdctl or rclone.
+func TestThirdPartyClientScriptsPass(t *testing.T) { runLive(t, "testdata/other_clients") }

@@ -191,7 +191,7 @@ func TestRejectedWriteIsSafeToRetry(t *testing.T) {
 }
 
 // Only a member that is unreachable or times out is tried last afterward.
-func TestMemberOrderAfterFailure(t *testing.T) {
+func TestUnreachableMemberIsTriedLast(t *testing.T) {
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	for _, row := range []struct {

@@ -13,7 +13,7 @@ import (
 )
 
 // Everybody may ask for the status. With users it does not tell the names of tables.
-func TestStatusHidesTables(t *testing.T) {
+func TestStatusHidesTableNamesWhenAuthIsEnabled(t *testing.T) {
 	for _, enabled := range []bool{false, true} {
 		job := &kernel.RestoreJob{
 			ID:          "j",

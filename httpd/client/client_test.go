@@ -49,7 +49,7 @@ func TestKeyPathsAreNormalizedAsInEtcd(t *testing.T) {
 
 // A silent host uses up only its part of a read's timeout. A write that could not connect tries
 // the next endpoint.
-func TestDeadlineIsShared(t *testing.T) {
+func TestRequestTimeoutIsSplitAcrossEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := inMemory(t, time.Second, unresponsive, respondWith(`{"action":"get","node":{"key":"/a","value":"v"}}`))
 		result, err := c.GetKey(context.Background(), "/a", nil)
@@ -189,7 +189,7 @@ func TestWatchFailsIfServerAlwaysRejects(t *testing.T) {
 }
 
 // A client that uses TLS follows neither a member's URL nor a redirect to clear text, unless the user listed that URL.
-func TestNoDowngradeToClearText(t *testing.T) {
+func TestClientDoesNotDowngradeTLSToPlaintext(t *testing.T) {
 	var requests atomic.Int32
 	plain := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
 	defer plain.Close()

@@ -83,7 +83,7 @@ func TestSnapshotRejectsInvalidResponse(t *testing.T) {
 
 // A snapshot may take longer than the timeout, but not stall. If the connection ends early, the
 // reader returns an error.
-func TestSnapshotDownloadStallAndTruncation(t *testing.T) {
+func TestStalledOrTruncatedSnapshotDownloadFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := beginning(func(*http.Request) { <-time.After(200 * time.Millisecond) })
 		s, err := inMemory(t, 100*time.Millisecond, slow).Snapshot(t.Context(), false)

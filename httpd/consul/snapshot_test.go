@@ -10,7 +10,7 @@ import (
 )
 
 // The response without a quorum says once what is wrong, and that nothing has changed.
-func TestRestoreRejectedWithoutQuorum(t *testing.T) {
+func TestRestoreIsRejectedWithoutQuorum(t *testing.T) {
 	for _, err := range []error{node.ErrNoLeader, fmt.Errorf("restore: %w (%w)", node.ErrTimeout, node.ErrNoLeader)} {
 		status, text := restoreStatus(err)
 		assert.Equal(t, 503, status)

@@ -28,7 +28,7 @@ func requireSameParams(t *testing.T, want url.Values, p *params) {
 	}
 }
 
-func TestScanMatchesParseQuery(t *testing.T) {
+func TestParameterScannerMatchesURLParseQuery(t *testing.T) {
 	for _, query := range []string{
 		"", "value=1", "value", "value=", "=x", "&&", "value=1&value=2", "value=a+b%2Bc", "v%61lue=%e6%97%a5",
 		"recursive=true&sorted",
@@ -102,7 +102,7 @@ func FuzzForm(f *testing.F) {
 	})
 }
 
-func TestNumbersAndBooleansMatchStrconv(t *testing.T) {
+func TestNumberAndBooleanParsingMatchesStrconv(t *testing.T) {
 	for _, text := range []string{
 		"", "0", "1", "t", "T", "true", "TRUE", "True", "tRUE", "f", "F", "false", "FALSE", "False", "yes", "on", "2",
 		"10", "-1", "+1",

@@ -121,7 +121,7 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 }
 
 // A follower returns results that are too large for the leader to send to it.
-func TestLargeResultsOnAFollower(t *testing.T) {
+func TestFollowerReturnsResultsTooLargeToForward(t *testing.T) {
 	const keys = 100
 	members := startCluster(t, 3, httpd.Limits{})
 	m := members[1]
@@ -173,7 +173,7 @@ func TestLargeResultsOnAFollower(t *testing.T) {
 	m.await(func(s httpd.Stats) bool { return s.ClientMemory.Now == 0 })
 }
 
-func TestWatchStreamAnswersEachRequest(t *testing.T) {
+func TestWatchStreamRespondsToEachRequest(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	m.put("a", []byte("1"))
 	require.NoError(t, errorOf(m.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte("a")})))

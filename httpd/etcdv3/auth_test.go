@@ -174,7 +174,7 @@ func TestAuthAPIManagesUsersAndRoles(t *testing.T) {
 
 // As in etcd, while authentication is disabled, the root role is listed only after it has been added, and is not
 // protected.
-func TestRootRoleIsOrdinaryWhileAuthIsDisabled(t *testing.T) {
+func TestRootRoleIsUnprotectedWhileAuthIsDisabled(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	const empty = `200 {"header":{"revision":"1"}}`
 	notFound := precondition("role name not found")
@@ -204,7 +204,7 @@ func TestRootRoleIsOrdinaryWhileAuthIsDisabled(t *testing.T) {
 	)
 }
 
-func TestRootRoleAfterEnablingThroughV2(t *testing.T) {
+func TestEnablingAuthThroughV2GrantsRootRoleInV3(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	m.connectJSON().script("/auth/user/add", `{"name": "root", "password": "root"}`, ok)
 	_, _, err := m.node.Member().ChangeAccess(t.Context(), node.Embedder(), auth.SetEnabled(true))

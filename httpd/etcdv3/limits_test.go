@@ -152,7 +152,7 @@ func count(s httpd.Stats, method, code string) uint64 {
 }
 
 // A write whose request never arrives does not protect its connection from eviction.
-func TestStalledWritesAreEvicted(t *testing.T) {
+func TestConnectionWithIncompleteWriteCanBeEvicted(t *testing.T) {
 	m := startMember(t, httpd.Limits{MaxConns: 3})
 	for range 3 {
 		c := m.connectRaw()
@@ -165,7 +165,7 @@ func TestStalledWritesAreEvicted(t *testing.T) {
 }
 
 // A list is encoded while it is sent, so a client that does not read it holds only a small part of it.
-func TestListsAreNotCopied(t *testing.T) {
+func TestUnreadRangeResponseUsesLittleMemory(t *testing.T) {
 	const keys, valueBytes, lists = 100, 40 << 10, 20
 	m := startMember(t, httpd.Limits{})
 	for i := range keys {
@@ -225,7 +225,7 @@ func TestShutdownEndsStreams(t *testing.T) {
 }
 
 // Decoding is recursive, so a deep transaction would grow the stack to thousands of times its size.
-func TestDeepTransactionsAreNotDecoded(t *testing.T) {
+func TestDeeplyNestedTransactionsAreNotDecoded(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	nested := func(depth int) *pb.TxnRequest {
 		r := new(pb.TxnRequest)
@@ -246,7 +246,7 @@ func TestDeepTransactionsAreNotDecoded(t *testing.T) {
 }
 
 // Unread responses with a large value share it with the store.
-func TestLargeValuesAreNotCopied(t *testing.T) {
+func TestUnreadResponsesShareLargeValuesWithStore(t *testing.T) {
 	kv := &mvcc.KeyValue{Key: "a", Value: strings.Repeat("v", 1<<20)}
 	var m message
 	m.page(mvcc.Page{KVs: []*mvcc.KeyValue{kv}}, new(pb.RangeRequest))
@@ -294,7 +294,7 @@ func TestRapidStreamResetsLeakNothing(t *testing.T) {
 
 // Each member applies its own limits to its clients, and applies the commands of other members whatever their limits
 // are.
-func TestMembersWithDifferentLimits(t *testing.T) {
+func TestEachMemberAppliesItsOwnRequestLimits(t *testing.T) {
 	highest := mvcc.Limits{RequestBytes: mvcc.MaxRequestBytes, TxnOps: mvcc.MaxTxnOps}
 	limits := []mvcc.Limits{{RequestBytes: 1 << 10, TxnOps: 2}, highest, highest}
 	members := startConfigured(t, 3, ServerLimits(highest), func(i int, cfg *node.Config, _ *Config) {

@@ -41,7 +41,7 @@ func exchange(t *testing.T, socket *websocket.Conn, request string) string {
 	return headerIDs.ReplaceAllString(string(text), "")
 }
 
-func TestWebSocketCarriesRequestsBetweenResponses(t *testing.T) {
+func TestWebSocketSupportsBidirectionalStreaming(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	watch, _ := m.openSocket("/watch", nil)
 	assert.Equal(t, `{"result":{"header":{"revision":"1"},"created":true}}`,
@@ -60,7 +60,7 @@ func TestWebSocketCarriesRequestsBetweenResponses(t *testing.T) {
 	m.openSocket("/watch", nil) // the shutdown must end an open socket
 }
 
-func TestWebSocketIsAuthorized(t *testing.T) {
+func TestWebSocketRequestsRequireAuthorization(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	m.secure()
 	token := m.login("ann", m).token

@@ -218,7 +218,7 @@ func TestMetricsEndpointChecksHTTPMethod(t *testing.T) {
 }
 
 // A server without a replica shows the metrics of its process, also on the client port if it should.
-func TestMetricsOnNonMember(t *testing.T) {
+func TestNonMemberNodeExportsProcessMetrics(t *testing.T) {
 	n := node.New(node.Config{})
 	server := httpd.New(n, httpd.Config{})
 	shown, err := Handler(n, server, sources)

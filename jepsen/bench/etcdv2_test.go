@@ -26,7 +26,7 @@ func testClient(t *testing.T, target Target, w Workload) *client {
 	return c
 }
 
-func TestEachLoadSendsExpectedV2Request(t *testing.T) {
+func TestEachLoadTypeSendsExpectedV2Request(t *testing.T) {
 	target, requests := serveText(t, "HTTP/1.1 200 OK\r\nContent-Length: 21\r\n\r\n"+`{"modifiedIndex":412}`)
 	for _, c := range []struct {
 		protocol Protocol
@@ -80,7 +80,7 @@ func TestSnapshotDownloadChecksResponse(t *testing.T) {
 }
 
 // The client takes the current index from a swap's response, whether or not the swap succeeded.
-func TestSwapTakesIndexFromResponse(t *testing.T) {
+func TestCompareAndSwapLoadUsesIndexFromResponse(t *testing.T) {
 	for _, step := range []struct {
 		response string
 		swapped  bool

@@ -12,7 +12,7 @@ import (
 )
 
 // The counts agree with the store's revision, which counts changes.
-func TestV3CountsMatchStoreRevision(t *testing.T) {
+func TestReportedV3WriteCountsMatchStoreRevision(t *testing.T) {
 	for _, p := range []process.Program{holdfast(t), process.TestEtcd(t)} {
 		t.Run(p.Title, func(t *testing.T) {
 			t.Parallel()

@@ -25,7 +25,7 @@ func measureOne(t *testing.T, l Load, g *generator) (slices []slice, sum tally, 
 }
 
 // The counts agree with the store's index, which counts changes.
-func TestCountsMatchStoreIndex(t *testing.T) {
+func TestReportedWriteCountsMatchStoreIndex(t *testing.T) {
 	target, index := startMember(t)
 	for _, w := range Workloads {
 		t.Run(string(w), func(t *testing.T) {

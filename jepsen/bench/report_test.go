@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSpreadHasMinMedianAndMax(t *testing.T) {
+func TestSpreadReportsMinMedianAndMax(t *testing.T) {
 	assert.Nil(t, SpreadOf(nil))
 	assert.Equal(t, &Spread{Min: 1, Median: 2.5, Max: 9}, SpreadOf([]float64{9, 1, 2, 3}))
 }

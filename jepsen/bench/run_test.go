@@ -30,7 +30,7 @@ func smallConfig(t *testing.T, program, against process.Program, only string) Co
 
 // Every kind of benchmark fills its rows and removes its data. Thresholds are not checked, because
 // the sizes are tiny and the machine may be busy.
-func TestEveryBenchmarkFillsRowsAndCleansUp(t *testing.T) {
+func TestEveryBenchmarkReportsResultsAndCleansUp(t *testing.T) {
 	holdfast := holdfast(t)
 	etcd := process.TestEtcd(t)
 	etcdV3, patient := etcd, holdfast

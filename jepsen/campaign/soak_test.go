@@ -22,7 +22,7 @@ func series(value func(second float64) float64) (points []point) {
 }
 
 // A flat series is accepted despite noise, spikes and cycles. Growth is detected.
-func TestSoakDetectsGrowthButToleratesNoise(t *testing.T) {
+func TestSoakDetectsResourceGrowthButToleratesNoise(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	q := resource{name: "live heap", share: 0.15, margin: 8}
 	noise := func() float64 { return 3 * rng.NormFloat64() }
@@ -78,7 +78,7 @@ func TestSoakDetectsGrowthButToleratesNoise(t *testing.T) {
 }
 
 // A series with few samples does not count as flat.
-func TestEvaluateRequiresEnoughSamples(t *testing.T) {
+func TestSoakEvaluationRequiresEnoughSamples(t *testing.T) {
 	flat := series(func(float64) float64 { return 1 })
 	for _, points := range [][]point{nil, flat[:2*minSamples], append(flat[:200:200], flat[598:]...)} {
 		_, err := resources[0].evaluate(points)

@@ -18,7 +18,7 @@ import (
 
 // Sectors that were not written since their last sync are unchanged, and an append-only file keeps all synced bytes.
 // Otherwise, a correct daemon would fail.
-func TestDamagePreservesSyncedData(t *testing.T) {
+func TestSimulatedPowerLossPreservesSyncedData(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		old := rapid.SliceOfN(rapid.Byte(), 0, 3*sector).Draw(t, "synced")
 		now := append([]byte{}, old...)
@@ -41,7 +41,7 @@ func TestDamagePreservesSyncedData(t *testing.T) {
 }
 
 // Each damageMode has the right effect on bytes that were appended since the last sync.
-func TestDamageModesAlterUnsyncedAppends(t *testing.T) {
+func TestSimulatedPowerLossAltersUnsyncedAppends(t *testing.T) {
 	old := make([]byte, 100)
 	for i := range old {
 		old[i] = 'o'
@@ -81,7 +81,7 @@ func TestDamageModesAlterUnsyncedAppends(t *testing.T) {
 
 // Unsynced directory entries are lost or kept independently, removed files reappear with their content, and the same
 // seed produces the same damage.
-func TestUnsyncedNamesAreLostIndependently(t *testing.T) {
+func TestUnsyncedDirectoryEntriesAreLostIndependently(t *testing.T) {
 	base := t.TempDir()
 	root := filepath.Join(base, "d")
 	record := filepath.Join(base, "r")

@@ -110,7 +110,7 @@ func TestComparisonIgnoresOnlyAllowedDifferences(t *testing.T) {
 }
 
 // For replayed watches only the events of hidden keys are ignored.
-func TestKnownDifferencesInReplayedWatches(t *testing.T) {
+func TestComparisonOfReplayedWatchesIgnoresOnlyHiddenKeys(t *testing.T) {
 	for _, c := range []struct {
 		watched, key string
 		forgiven     bool
@@ -131,7 +131,7 @@ func TestKnownDifferencesInReplayedWatches(t *testing.T) {
 }
 
 // For live watches only the two differences in known_differences.go are ignored.
-func TestKnownDifferencesInLiveWatches(t *testing.T) {
+func TestComparisonOfLiveWatchesIgnoresKnownDifferences(t *testing.T) {
 	const (
 		set     = `{"action":"set","node":{"key":"/r/d/a"}}` + "\n"
 		deleted = `{"action":"delete","node":{"key":"/r/d/a"}}` + "\n"

@@ -10,7 +10,7 @@ import (
 )
 
 // A reserved port cannot be taken by another process, because locking the same file fails.
-func TestPortsAreReserved(t *testing.T) {
+func TestReservedPortCannotBeReservedAgain(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir()) // reservations last until the process exits, and the test may run repeatedly
 	const port = firstPort
 	ours, err := reserve(port)

@@ -116,7 +116,7 @@ func TestStartTimesOutIfDaemonIsNeverReady(t *testing.T) {
 }
 
 // A program that is not a store receives only its own arguments.
-func TestNonStoreProgramGetsOnlyItsArguments(t *testing.T) {
+func TestOtherProgramsAreStartedWithoutDaemonFlags(t *testing.T) {
 	m := process.Other(t.TempDir(), "echo", "/bin/sh", "-c", `echo "$0 $@"; exit 3`, "a", "--b")
 	require.NoError(t, m.Start())
 	code, _, err := m.Wait(t.Context())

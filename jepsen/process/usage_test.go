@@ -40,7 +40,7 @@ func TestCPUTimeIsNotRoundedToTicks(t *testing.T) {
 }
 
 // The usage of this process is plausible, and a nonexistent process produces an error.
-func TestProcessUsageIsPlausible(t *testing.T) {
+func TestProcessResourceUsageIsMeasured(t *testing.T) {
 	u, err := UsageOf(os.Getpid())
 	require.NoError(t, err)
 	assert.Positive(t, u.Anonymous)

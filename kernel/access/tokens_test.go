@@ -7,7 +7,7 @@ import (
 )
 
 // When a token is added, those that have expired go.
-func TestWithTokenDropsExpiredTokens(t *testing.T) {
+func TestAddingTokenRemovesExpiredTokens(t *testing.T) {
 	a := &Access{Tokens: []Token{{ID: "a", Hash: "hash", Role: "dev", Expires: 300}, {ID: "b", Role: RootName}}}
 	a = a.WithToken(Token{ID: "aa", Role: "dev"}, 299)
 	assert.Len(t, a.Tokens, 3)

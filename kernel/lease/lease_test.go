@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestTableMatchesModel(t *testing.T) {
+func TestLeaseTableMatchesModel(t *testing.T) {
 	check := func(t *rapid.T, table *Table, model map[int64]Lease) {
 		byID := slices.SortedFunc(maps.Values(model), func(a, b Lease) int { return cmp.Compare(a.ID, b.ID) })
 		require.Equal(t, byID, slices.Collect(table.All()))

@@ -69,7 +69,7 @@ func TestValidateRejectsInvalidOperations(t *testing.T) {
 }
 
 // A full store rejects only what grows it, and accepts writes again after a deletion, without a compaction.
-func TestFullStoreRejectsOnlyGrowth(t *testing.T) {
+func TestFullStoreRejectsOnlyWritesThatIncreaseSize(t *testing.T) {
 	s := New()
 	do := func(op Op) error {
 		_, err := s.Do(op, testEnv{store: s, quota: OverheadBytes + 3})
@@ -109,7 +109,7 @@ func TestHistoryLimitCompactsDeterministically(t *testing.T) {
 	assert.Equal(t, s.Revision(), s.history.Compacted, "the last revision remains")
 }
 
-func TestLoadRejectsContradictions(t *testing.T) {
+func TestLoadRejectsInconsistentRevisions(t *testing.T) {
 	s := NewAt(5, 3)
 	assert.Error(t, s.Load(&KeyValue{Key: "b", Create: 2, Mod: 6, Version: 1}), "from the future")
 	require.NoError(t, s.Load(&KeyValue{Key: "b", Create: 2, Mod: 4, Version: 2}))
@@ -123,7 +123,7 @@ func TestLoadRejectsContradictions(t *testing.T) {
 	assert.Error(t, l.Add("b", 2, nil), "compacted")
 }
 
-func TestComparisonsAreBounded(t *testing.T) {
+func TestTxnThatComparesTooManyKeysIsRejected(t *testing.T) {
 	s := NewAt(2, 0)
 	for i := range 10_000 {
 		require.NoError(t, s.Load(&KeyValue{Key: strconv.Itoa(1e6 + i), Create: 2, Mod: 2, Version: 1}))

@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// TestEventMatchesTheRightWatchers checks which watchers get an event, case by case.
-func TestEventMatchesTheRightWatchers(t *testing.T) {
+// TestEventMatchesWatchedPaths checks which watchers get an event, case by case.
+func TestEventMatchesWatchedPaths(t *testing.T) {
 	const yes, no = true, false
 	for _, test := range []struct {
 		name      string

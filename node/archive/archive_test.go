@@ -416,7 +416,7 @@ func TestStateIsCompressedOnlyIfMuchSmaller(t *testing.T) {
 }
 
 // Neither Write nor Verify needs more memory for a larger store.
-func TestMemoryUseIsBounded(t *testing.T) {
+func TestArchiveMemoryUseIsBounded(t *testing.T) {
 	s := stateOf(t, incompressible(60_000)...)
 	sn := s.Snapshot()
 	var archive bytes.Buffer

@@ -59,7 +59,7 @@ func TestPasswordAuthenticatesUntilChanged(t *testing.T) {
 }
 
 // Any number of concurrent requests with the same password share one check.
-func TestConcurrentChecksAreDeduplicated(t *testing.T) {
+func TestConcurrentPasswordChecksAreDeduplicated(t *testing.T) {
 	c := NewChecker()
 	a := (&access.Access{}).WithUser(access.User{Name: "ann", Password: hashPassword("secret")})
 	c.queue.Running = 0 // nothing can be computed yet
@@ -79,7 +79,7 @@ func TestConcurrentChecksAreDeduplicated(t *testing.T) {
 }
 
 // A user occupies one entry of the cache, however the header is spelled and however often the password changes.
-func TestCacheHasOneEntryPerUser(t *testing.T) {
+func TestPasswordCacheHasOneEntryPerUser(t *testing.T) {
 	c := NewChecker()
 	a := (&access.Access{}).WithUser(access.User{Name: "bob", Password: hashPassword("p")})
 	_, err := c.Identify(a, basic("bob", "p"), client)
@@ -130,7 +130,7 @@ func TestTokenAuthenticatesUntilExpiredOrRevoked(t *testing.T) {
 
 // Only the writer of the proof file is the owner, and only until the file is removed. Reading the file reveals nothing,
 // and a planted symlink is not followed.
-func TestOnlyWriterOfProofFileIsOwner(t *testing.T) {
+func TestDataDirOwnershipRequiresWriteAccess(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "owner")
 	victim := filepath.Join(t.TempDir(), "victim")
 	require.NoError(t, os.WriteFile(victim, []byte("untouched"), 0o600))
@@ -167,7 +167,7 @@ func TestTokenIDAcceptsIDOrCompleteToken(t *testing.T) {
 }
 
 // A client whose queue is full cannot test passwords against the cache.
-func TestThrottledClientCannotUseCache(t *testing.T) {
+func TestThrottledClientCannotUsePasswordCache(t *testing.T) {
 	c := NewChecker()
 	guesser := fair.Client{Host: "guesser"}
 	a := new(access.Access).WithUser(access.User{Name: "root", Password: hashPassword("right")})

@@ -105,7 +105,7 @@ func TestBackupCanBeRetriedAfterCrash(t *testing.T) {
 
 // A concurrent attempt's files are kept until the backup is complete. That attempt is then rejected and removes only
 // its own files.
-func TestLosingBackupAttemptRemovesOnlyItsFiles(t *testing.T) {
+func TestConflictingBackupAttemptRemovesOnlyItsOwnFiles(t *testing.T) {
 	v := sampleView(t)
 	later := viewOf(t, set("/users/a", "later"))
 	for files := 1; files <= viewFiles; files++ {
@@ -131,7 +131,7 @@ func TestLosingBackupAttemptRemovesOnlyItsFiles(t *testing.T) {
 
 // A backup is complete once its manifest exists, even if the member is then killed. The next attempt removes the
 // leftover attempt file.
-func TestCrashAfterManifestIsWritten(t *testing.T) {
+func TestBackupSurvivesCrashAfterManifestIsWritten(t *testing.T) {
 	f := newFixture(t)
 	require.NoError(t, f.createAs("a", sampleView(t)))
 	files := f.files()
@@ -200,7 +200,7 @@ func (s *deaf) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 
 // If a file's creation has an unknown outcome, the backup either completes or is removed entirely. If the manifest's
 // existence cannot be determined, the files are kept.
-func TestCreateFileWithUnknownOutcome(t *testing.T) {
+func TestBackupCompletesOrIsRemovedAfterAmbiguousWriteError(t *testing.T) {
 	v := sampleView(t)
 	for files := 1; files <= viewFiles; files++ {
 		for _, gone := range []bool{false, true} {

@@ -342,7 +342,7 @@ func TestConcurrentBackupIsRejected(t *testing.T) {
 }
 
 // Any flipped bit in a shard or manifest is detected, as are misplaced files and files from another backup.
-func TestCorruptionIsDetected(t *testing.T) {
+func TestBackupCorruptionIsDetected(t *testing.T) {
 	f := newFixture(t)
 	v := sampleView(t)
 	_, err := f.create("n", v)

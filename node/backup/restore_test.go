@@ -122,7 +122,7 @@ func states(p *RestoreProgress) string {
 }
 
 // Each mode handles existing tables as documented, and leaves other tables unchanged.
-func TestRestoreModesWithExistingTables(t *testing.T) {
+func TestRestoreModeDeterminesHandlingOfExistingTables(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)
@@ -166,7 +166,7 @@ func TestRestoreModesWithExistingTables(t *testing.T) {
 
 // The directory /_root is distinct from the table of keys directly under /. Names that are not valid UTF-8 are also
 // restored.
-func TestRestoreSpecialTableNames(t *testing.T) {
+func TestTablesWithSpecialNamesAreRestored(t *testing.T) {
 	commands := []kernel.Command{set("/_root/x", "1"), set("/y", "2"), set("/\xff/z", "3")}
 	f := newFixture(t)
 	s := newStore(t)
@@ -398,7 +398,7 @@ func (s busyStore) RestoreStep(ctx context.Context, step kernel.Command) error {
 }
 
 // A cancellation succeeds although the job always takes a step first, and reports a table whose step is missing.
-func TestCancelRacesWithRestoreStep(t *testing.T) {
+func TestCancelSucceedsWhileRestoreMakesProgress(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)
@@ -418,7 +418,7 @@ func TestCancelRacesWithRestoreStep(t *testing.T) {
 }
 
 // A job is rejected at its first step, or has space for all of them, even if every table fails with a long message.
-func TestProgressRecordSizeLimit(t *testing.T) {
+func TestRestoreProgressRecordNeverExceedsSizeLimit(t *testing.T) {
 	for _, c := range []struct {
 		tables, nameBytes int
 		fits              bool

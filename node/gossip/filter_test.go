@@ -100,7 +100,7 @@ func TestStreamFilterBlocksHostileStreams(t *testing.T) {
 }
 
 // With peer TLS and no key, a node opens no UDP socket.
-func TestNoUDPWithoutKey(t *testing.T) {
+func TestGossipOpensNoUDPSocketWithoutEncryptionKey(t *testing.T) {
 	a := startWith(t, cluster.Node{Name: "a"}, Options{RequireTLS: true})
 	udp, err := net.ListenPacket("udp", a.addr)
 	require.NoError(t, err)

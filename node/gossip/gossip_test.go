@@ -213,7 +213,7 @@ func TestGossipContinuesDuringKeyRotation(t *testing.T) {
 }
 
 // The error for an unreachable node includes its address and the cause.
-func TestJoinErrorNamesUnreachableNode(t *testing.T) {
+func TestJoinErrorIdentifiesUnreachableNode(t *testing.T) {
 	a := start(t, cluster.Node{Name: "a"}, nil)
 	gone := start(t, cluster.Node{Name: "b"}, nil)
 	gone.end()
@@ -230,7 +230,7 @@ func TestNodeMetadataMustFitInPacket(t *testing.T) {
 }
 
 // The error for a UDP port that is in use includes the port and a suggested fix.
-func TestUDPPortInUseIsReportedWithAdvice(t *testing.T) {
+func TestUDPPortInUseErrorSuggestsFix(t *testing.T) {
 	a := start(t, cluster.Node{Name: "a"}, nil)
 	ln, err := transport.TCP().Listen("127.0.0.1:0")
 	require.NoError(t, err)

@@ -8,7 +8,7 @@ import (
 )
 
 // A responding member can still be lagging. Progress is unknown right after a leader change.
-func TestRespondingMemberCanBeLagging(t *testing.T) {
+func TestHealthReportsReachableMemberAsLagging(t *testing.T) {
 	const timeout = 500 * time.Millisecond
 	for _, tt := range []struct {
 		unresponsive, lag time.Duration

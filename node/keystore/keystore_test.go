@@ -174,7 +174,7 @@ func TestTamperedSecretIsRejected(t *testing.T) {
 }
 
 // With several voters, changes are rejected with a suggested fix. All members list the stored secrets.
-func TestChangesRequireSingleVoter(t *testing.T) {
+func TestSecretChangesRequireSingleVoterCluster(t *testing.T) {
 	for _, k := range start(t, 3) {
 		_, err := k.Set(background, replica.Unprivileged(), "db.key", "value")
 		require.ErrorContains(t, err, "set DB_KEY in each member's environment")

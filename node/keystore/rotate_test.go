@@ -74,7 +74,7 @@ func TestInterruptedKeyRotationLosesNoSecrets(t *testing.T) {
 }
 
 // If the key file is a symlink, its target receives the new key.
-func TestRotateLinkedKeyFile(t *testing.T) {
+func TestKeyRotationFollowsSymlinkedKeyFile(t *testing.T) {
 	k := start(t, 1)[0]
 	k.set(t, "s", "value")
 	real := filepath.Join(t.TempDir(), "real")

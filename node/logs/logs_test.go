@@ -73,7 +73,7 @@ func TestRecurringWarningIsRateLimited(t *testing.T) {
 }
 
 // A one-time warning gets no resolution message. InfoRecurring does, because the problem might have persisted.
-func TestOneTimeWarningLogsNoResolvedMessage(t *testing.T) {
+func TestOneTimeWarningIsNotLoggedAsResolved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		l := New(Options{Output: &out, NoTime: true})

@@ -48,7 +48,7 @@ func main() {
 
 // Work takes at least its configured cost, and other goroutines run in the meantime. With no costs, only clock readings
 // take time, 1 ms each in this test.
-func TestWorkConsumesVirtualTime(t *testing.T) {
+func TestCPUWorkConsumesVirtualTime(t *testing.T) {
 	run := buildPrinting(t, pays, false)
 	const few = 5_000
 	for _, c := range []struct {

@@ -252,7 +252,7 @@ func (l *dataLog) After(op Op, _ string, _, _ int64, data []byte, _ sys.Errno) {
 }
 
 // The hooks receive directory listings, so different names or a different order change the step's hash.
-func TestHooksReceiveListings(t *testing.T) {
+func TestDiskHooksReceiveDirectoryListings(t *testing.T) {
 	log := &dataLog{of: map[Op][]byte{}}
 	m := New().Mount(log)
 	for _, name := range []string{"b", "a", "c"} {

@@ -212,7 +212,7 @@ func TestFullDiskAcceptsOnlyWhatFits(t *testing.T) {
 }
 
 // The hooks receive the full results of stat and open, so any difference changes the step's hash.
-func TestHooksReceiveStatResults(t *testing.T) {
+func TestDiskHooksReceiveStatResults(t *testing.T) {
 	log := &dataLog{of: map[Op][]byte{}}
 	m := New().Mount(log)
 	h := write(t, m, "f", "abc")

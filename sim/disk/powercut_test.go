@@ -69,7 +69,7 @@ func outcomes(t *testing.T, steps func(sys.FS), tell func(*Disk, Loss) string) m
 }
 
 // Every allowed result for a few unsynced sectors and names occurs.
-func TestPowerCutReachesEveryOutcome(t *testing.T) {
+func TestPowerCutProducesEveryPossibleDiskState(t *testing.T) {
 	letters := func(d *Disk, _ Loss) string {
 		b, ok := d.ReadFile("f")
 		if !ok {
@@ -208,7 +208,7 @@ func TestPowerCutIsDeterministic(t *testing.T) {
 }
 
 // The counts in Loss are accurate.
-func TestPowerCutLossCounts(t *testing.T) {
+func TestPowerCutReportsAmountOfLostData(t *testing.T) {
 	for seed := range uint64(200) {
 		d, m := mounted()
 		h := write(t, m, "f", string(bytes.Repeat([]byte("a"), SectorBytes)))
@@ -298,7 +298,7 @@ func TestOnlyWritesAcrossSectorsCanTear(t *testing.T) {
 
 // A power cut in the middle of a write leaves any subset of its sectors, and the result of the
 // write before it.
-func TestPowerCutDuringWrite(t *testing.T) {
+func TestPowerCutDuringWriteKeepsAnySubsetOfSectors(t *testing.T) {
 	seen := map[string]bool{}
 	torn := 0
 	for seed := range uint64(3000) {
@@ -326,7 +326,7 @@ func TestPowerCutDuringWrite(t *testing.T) {
 }
 
 // A write that was interrupted by a kill is forgotten: a later power cut does not restore it.
-func TestKilledWriteIsNotTorn(t *testing.T) {
+func TestProcessKillDoesNotTearWrite(t *testing.T) {
 	for seed := range uint64(50) {
 		d := New()
 		log := &hookLog{dieAt: OpWrite}
@@ -366,7 +366,7 @@ func TestStaleHandlesReturnEIO(t *testing.T) {
 }
 
 // The number of unsynced names is bounded: the oldest become durable.
-func TestUnsyncedNamesAreBounded(t *testing.T) {
+func TestUnsyncedDirectoryEntriesAreBounded(t *testing.T) {
 	d, m := mounted()
 	for i := range MaxUnsyncedOps + 10 {
 		write(t, m, fmt.Sprintf("tmp%d", i), "")

@@ -14,7 +14,7 @@ import (
 const second = int64(1e9)
 
 // The clock readings are correct under each type of fault.
-func TestClockReadingsUnderFaults(t *testing.T) {
+func TestClockReadingsReflectInjectedFaults(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault func(*clock)
 		shows map[int64]int64 // expected count of the oscillator by virtual time
@@ -152,7 +152,7 @@ func TestPollTracksClockChanges(t *testing.T) {
 }
 
 // A change does not affect times that the process has already read ahead of the world.
-func TestClockChangeAfterReading(t *testing.T) {
+func TestClockChangeDoesNotAffectEarlierReadings(t *testing.T) {
 	p := singleProcess()
 	p.m.proc = p
 	var read int64

@@ -396,7 +396,7 @@ func TestPowerOffLeavesConnectionsHalfOpen(t *testing.T) {
 }
 
 // Data in flight during a power cut is lost if the link is cut, because the sender cannot retransmit it.
-func TestPowerOffWithInflightData(t *testing.T) {
+func TestPowerOffDuringPartitionLosesInflightData(t *testing.T) {
 	w := newWires(t, 2)
 	a, b := w.connect(w.listen(1), 0)
 	w.send(b, "in flight")

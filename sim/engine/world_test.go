@@ -235,7 +235,7 @@ func TestSameSeedProducesSameSteps(t *testing.T) {
 }
 
 // A single clock reading that is off by a few nanoseconds is detected, and its step is reported.
-func TestRealTimeLeakIsDetected(t *testing.T) {
+func TestDependenceOnRealTimeIsDetected(t *testing.T) {
 	first := playMixed(t, 11, nil, nil, nil)
 	const victim, reading = 1, 300
 	began := time.Now()

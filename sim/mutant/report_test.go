@@ -106,7 +106,7 @@ func TestMutantTableShowsCampaignMedians(t *testing.T) {
 	assert.Equal(t, 1, r.Missed(), "one campaign of three is not enough")
 }
 
-func TestMedianWithUnfinishedMeasurements(t *testing.T) {
+func TestMedianAccountsForUnfinishedMeasurements(t *testing.T) {
 	assert.Equal(t, measured{}, median(nil))
 	assert.Equal(t, measured{value: 2, open: false}, median([]measured{{value: 3, open: false}, {value: 1, open: false}}))
 	assert.Equal(t, measured{value: 2, open: true}, median([]measured{{value: 1, open: true}, {value: 3, open: false}}),

@@ -259,7 +259,7 @@ func golden(t *testing.T, name, got string) {
 }
 
 // Each kind of verdict has a summary with the member, the time and the key.
-func TestSummaryNamesMemberTimeAndKey(t *testing.T) {
+func TestSummaryIncludesMemberTimeAndKey(t *testing.T) {
 	for name, src := range map[string]*Source{
 		"green":        scene(),
 		"linearizable": red(scene(), "linearizable", "/a", "the operations on /a are not linearizable", 2704*ms),
@@ -320,7 +320,7 @@ func TestLivenessViolationIsReportedFromEndOfFaults(t *testing.T) {
 }
 
 // A linearizability violation is shown even if a more serious finding determined the verdict.
-func TestExplanationWithMultipleFindings(t *testing.T) {
+func TestReportExplainsLinearizabilityViolationAmongOtherFindings(t *testing.T) {
 	src := red(red(scene(), "linearizable", "/a", "no order", 2704*ms), "order", "/a", "p4's index is too old", 2704*ms)
 	r := Make(src)
 	require.NotNil(t, r.focus.explanation)

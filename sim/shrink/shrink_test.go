@@ -55,7 +55,7 @@ func needs(faults []int, workload string, clients int) Test {
 }
 
 // Everything that the failure requires is kept, and everything else is minimized, at any level of concurrency.
-func TestShrinkKeepsRequiredParts(t *testing.T) {
+func TestShrinkKeepsOnlyWhatReproducesFailure(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := drawn(rapid.Uint64().Draw(t, "seed"), 3+2*rapid.IntRange(0, 2).Draw(t, "size"))
 		work := rapid.SampledFrom(d.Plan.Workloads).Draw(t, "workload")

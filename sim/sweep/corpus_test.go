@@ -13,7 +13,7 @@ import (
 )
 
 // The corpus has short seeds for each probe.
-func TestCorpusCoversAllProbes(t *testing.T) {
+func TestSeedCorpusReachesAllCoverageProbes(t *testing.T) {
 	list, err := readCorpus(corpusText)
 	require.NoError(t, err)
 	seeds := map[string]int{}

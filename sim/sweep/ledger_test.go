@@ -50,7 +50,7 @@ func TestResumedSweepSkipsPassedSeeds(t *testing.T) {
 	assert.Equal(t, whole.totals, again.totals)
 }
 
-func TestSweepResumesFromTruncatedLedger(t *testing.T) {
+func TestSweepResumesFromTruncatedResultsFile(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "ledger")
 	sw, _, _ := playedWith(t, name, 3, nil)
 	_, err := sw.run(t.Context())
@@ -69,7 +69,7 @@ func TestSweepResumesFromTruncatedLedger(t *testing.T) {
 	assert.Equal(t, string(text), string(after))
 }
 
-func TestMismatchedLedgerIsRejected(t *testing.T) {
+func TestResultsFileOfDifferentSweepIsRejected(t *testing.T) {
 	head := ledgerHead{Module: "cafe", Flags: "--nodes 3"}
 	for name, c := range map[string]struct{ text, message string }{
 		"another module": {

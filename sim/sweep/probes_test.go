@@ -11,7 +11,7 @@ import (
 
 // The table has every probe, reached or not. With --every-probe a sweep fails if no seed reached
 // one of them.
-func TestSweepReportsUnreachedProbes(t *testing.T) {
+func TestSweepReportsUnreachedCoverageProbes(t *testing.T) {
 	names := sim.Probes()
 	p := probes{}
 	for seed := range uint64(3) {

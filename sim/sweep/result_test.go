@@ -61,7 +61,7 @@ func TestWorkerPoolLimitsConcurrency(t *testing.T) {
 }
 
 // If the second run of a seed differs the test stops and names the step.
-func TestDeterminismCheckNamesDivergentStep(t *testing.T) {
+func TestDeterminismCheckReportsDivergentStep(t *testing.T) {
 	different := runResult{report: &Result{Verdict: sim.VerdictNondeterminism, Detail: "first difference: step 77"}}
 	for bad, want := range map[uint64]int{0: 0, 3: 13} {
 		var out bytes.Buffer
@@ -82,7 +82,7 @@ func TestDeterminismCheckNamesDivergentStep(t *testing.T) {
 }
 
 // A seed whose checker timed out is still compared and counted.
-func TestDeterminismWithCheckerTimeout(t *testing.T) {
+func TestDeterminismCheckComparesRunsDespiteCheckerTimeout(t *testing.T) {
 	var out bytes.Buffer
 	code, err := checkDeterministic(t.Context(), Range{From: 1, Seeds: 3, Jobs: 1}, "cafe",
 		func(_ context.Context, s Scenario) runResult {
@@ -103,7 +103,7 @@ func TestDeterminismWithCheckerTimeout(t *testing.T) {
 
 // Two runs are compared unless either failed. A checker timeout is not a failure, but remains the verdict if the runs
 // match.
-func TestSmokeWithCheckerTimeout(t *testing.T) {
+func TestSmokeCheckComparesRunsDespiteCheckerTimeout(t *testing.T) {
 	ok := sim.Report{Verdict: sim.VerdictOK}
 	late := sim.Report{Verdict: sim.VerdictTimeout, Fired: sim.FiredLimit, CheckTimeouts: 1}
 	given := sim.Report{Verdict: sim.VerdictTimeout}
@@ -177,7 +177,7 @@ func TestBenchFailsBelowMinimumSpeed(t *testing.T) {
 }
 
 // Hashes are compared for all complete runs, even if a checker timed out.
-func TestCompleteRunsIncludeCheckerTimeouts(t *testing.T) {
+func TestRunWithCheckerTimeoutCountsAsComplete(t *testing.T) {
 	for want, reps := range map[bool][]sim.Report{
 		true: {
 			{Verdict: sim.VerdictOK},

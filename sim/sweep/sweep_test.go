@@ -184,7 +184,7 @@ func TestSweepVariesClusterSize(t *testing.T) {
 }
 
 // A failing seed is printed with the commands that repeat it, and its files are kept.
-func TestSweepKeepsFailures(t *testing.T) {
+func TestSweepSavesFailedRuns(t *testing.T) {
 	bad := failedRun(3, sim.VerdictSafety)
 	bad.output = []byte("last words\n")
 	bad.log = []byte("a log\n")
@@ -209,7 +209,7 @@ func TestSweepKeepsFailures(t *testing.T) {
 	require.ErrorContains(t, err, "save seed 0x3")
 }
 
-func TestSweepStopsEarly(t *testing.T) {
+func TestSweepStopsOnFailureOrTimeLimit(t *testing.T) {
 	sw, out := played(t, 9, map[uint64]runResult{2: failedRun(2, sim.VerdictCrash)})
 	sw.StopAtFirst = true
 	code, err := sw.run(t.Context())
@@ -241,7 +241,7 @@ func TestSweepStopsEarly(t *testing.T) {
 }
 
 // The command that a sweep of mixed versions prints repeats the run.
-func TestMixedVersionReplayCommand(t *testing.T) {
+func TestMixedVersionSweepPrintsWorkingReplayCommand(t *testing.T) {
 	s := Scenario{Module: DefaultModule}
 	assert.Equal(t, "holdfast-sim replay a.log", replayCommand("a.log", s))
 	s.Module = "m.wasm"

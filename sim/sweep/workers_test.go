@@ -120,7 +120,7 @@ func TestHungGuestTimesOut(t *testing.T) {
 }
 
 // A worker keeps both of its modules. Another earlier version needs another worker.
-func TestWorkerWithMixedVersions(t *testing.T) {
+func TestWorkerIsReusedOnlyForSameVersions(t *testing.T) {
 	ws := &workerPool{}
 	defer ws.close()
 	s := Scenario{

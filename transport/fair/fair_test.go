@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSharesLargestReturnsItemsOfTopClient(t *testing.T) {
+func TestLargestShareBelongsToClientWithHighestUsage(t *testing.T) {
 	var s Shares[string]
 	items, lead := s.Largest(Client{Host: "a"})
 	assert.Empty(t, slices.Collect(items))

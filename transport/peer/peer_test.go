@@ -125,7 +125,7 @@ func TestFailedPeerCallReportsItsCause(t *testing.T) {
 }
 
 // If a host opens too many calls, its oldest is closed, and the rest time out.
-func TestCallsAreLimited(t *testing.T) {
+func TestConcurrentCallsPerHostAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, network := serve(t)
 		failed := make(chan string, maxCalls+1)

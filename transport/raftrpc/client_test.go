@@ -79,7 +79,7 @@ func TestConnectionSurvivesRemoteErrors(t *testing.T) {
 
 // When an idle connection has died, one RPC fails, which is not sent again. The next RPC opens a
 // new connection.
-func TestStaleConnectionFailsOnce(t *testing.T) {
+func TestDeadIdleConnectionFailsOnlyOneRPC(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var handled atomic.Int64
 		count := func(rpc raft.RPC) (any, error) {

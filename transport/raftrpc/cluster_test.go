@@ -237,7 +237,7 @@ func (c *cluster) agrees(t *testing.T, last string) {
 }
 
 // A cluster recovers even if every handshake takes longer than an election round, a heartbeat and the leader's lease.
-func TestClusterWithSlowHandshakes(t *testing.T) {
+func TestClusterRecoversDespiteSlowHandshakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, func(cfg *Config) {
 			dial := cfg.Dial

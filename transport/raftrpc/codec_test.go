@@ -293,7 +293,7 @@ func TestInvalidResponseLeavesResultUnchanged(t *testing.T) {
 }
 
 // Appending to bytes from a payload does not overwrite the rest of the payload.
-func TestEntriesDoNotOverlap(t *testing.T) {
+func TestDecodedEntriesDoNotOverlapInMemory(t *testing.T) {
 	_, r, err := decodeAppendRequest(appendAppendRequest(nil, toS2, entries(1, 0, "first", "second")))
 	require.NoError(t, err)
 	_ = append(r.Entries[0].Data, strings.Repeat("x", 10)...) // few enough to fit the payload

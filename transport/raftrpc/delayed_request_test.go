@@ -146,7 +146,7 @@ func (r *closedReader) Close() error {
 
 // A snapshot is not sent to an unresponsive peer, nor kept open: raft sends its newest when the peer
 // is back.
-func TestInstallToUnresponsivePeerIsDelayed(t *testing.T) {
+func TestInstallSnapshotToUnresponsivePeerIsDelayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newUnresponsivePair(t)
 		snapshot := &closedReader{Reader: strings.NewReader("abc")}

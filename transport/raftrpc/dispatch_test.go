@@ -13,7 +13,7 @@ import (
 )
 
 // The newest raft instance receives the RPCs. Without an instance, they fail.
-func TestNewestInstanceReceivesRPCs(t *testing.T) {
+func TestNewestRaftInstanceReceivesRPCs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, nil)
 		_, err := p.append(heartbeat(1))
@@ -49,7 +49,7 @@ func TestNewestInstanceReceivesRPCs(t *testing.T) {
 }
 
 // A retired instance that still reads from its Consumer channel gets no RPC.
-func TestRetiredConsumerReceivesNoRPCs(t *testing.T) {
+func TestStoppedRaftInstanceReceivesNoRPCs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, nil)
 		old := p.called.Raft()
@@ -101,7 +101,7 @@ func TestAbandonedRequestsAreDropped(t *testing.T) {
 
 // The commit index is lowered to what the request checks or appends. raft would otherwise commit
 // its whole log up to the leader's commit index.
-func TestCommitIndexIsClamped(t *testing.T) {
+func TestCommitIndexIsLimitedToLastEntryOfRequest(t *testing.T) {
 	tests := []struct {
 		prev, commit, want uint64
 		data               []string
@@ -169,7 +169,7 @@ func TestHandleLocallyPassesRequestToRaft(t *testing.T) {
 	})
 }
 
-func TestHandleLocallyWithoutRaft(t *testing.T) {
+func TestHandleLocallyFailsIfRaftIsNotRunning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, nil)
 		p.called.Raft()

@@ -18,7 +18,7 @@ import (
 
 // A repeated install must not roll back the follower or delete acknowledged entries. With the check disabled (blind),
 // raft v1.8.0 does both.
-func TestDuplicateInstallDoesNotRewind(t *testing.T) {
+func TestDuplicateInstallSnapshotDoesNotRollBackState(t *testing.T) {
 	for _, blind := range []bool{false, true} {
 		for _, commit := range []uint64{100, 103} {
 			t.Run(fmt.Sprintf("blind %v, commit %d", blind, commit), func(t *testing.T) {
@@ -72,7 +72,7 @@ func TestDuplicateInstallDoesNotRewind(t *testing.T) {
 
 // A commit index beyond the request's entries does not commit entries that another leader has left
 // behind them.
-func TestStaleTailIsNotCommitted(t *testing.T) {
+func TestFollowerDoesNotCommitStaleEntriesOfOldLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.NewMemory()
 		follower := newMember(t, network, "s2", nil)
@@ -151,7 +151,7 @@ func TestAppendBeforeSnapshotIsAccepted(t *testing.T) {
 
 // A request that contradicts the snapshot's last entry, or continues with a lower term, is left
 // unchanged for raft to reject.
-func TestSkipSnapshottedIgnoresInconsistentRequests(t *testing.T) {
+func TestInconsistentAppendRequestIsNotTrimmedToSnapshot(t *testing.T) {
 	lastSnapshot := func() (index, term uint64) { return 100, 2 }
 	request := func(terms ...uint64) *raft.AppendEntriesRequest {
 		r := entries(3, 98)
@@ -175,7 +175,7 @@ func TestSkipSnapshottedIgnoresInconsistentRequests(t *testing.T) {
 
 // A TermOnly entry is neither sent nor accepted. A leader can read one if the log is compacted while it builds a
 // request. A follower that acknowledged it would be missing the command.
-func TestTermOnlyEntryIsRejected(t *testing.T) {
+func TestCompactedPlaceholderEntryIsNotReplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.NewMemory()
 		follower := newMember(t, network, "s2", nil)

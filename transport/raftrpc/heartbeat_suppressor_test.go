@@ -100,7 +100,7 @@ func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 }
 
 // A retired raft instance gets an error, also for a heartbeat that would have been suppressed.
-func TestRetiredInstanceHeartbeatFails(t *testing.T) {
+func TestHeartbeatFromStoppedRaftInstanceFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, agree)
 		p.mustAppend(heartbeat(4))
@@ -136,7 +136,7 @@ func (p *pair) mustAppend(req *raft.AppendEntriesRequest) {
 }
 
 // The suppressor keeps a bounded number of peers, and an older request does not replace a newer one.
-func TestSuppressorKeepsLatestContactPerPeer(t *testing.T) {
+func TestHeartbeatSuppressorKeepsLatestContactPerPeer(t *testing.T) {
 	var s heartbeatSuppressor
 	cfg := Config{HeartbeatTimeout: suppressDivisor, IdleTimeout: time.Hour}
 	began := time.Unix(9, 0)

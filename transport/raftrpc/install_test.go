@@ -31,7 +31,7 @@ func (p *pair) install(req *raft.InstallSnapshotRequest, data io.Reader) (raft.I
 }
 
 // Snapshots of all sizes arrive complete.
-func TestInstallDeliversSnapshotsOfAllSizes(t *testing.T) {
+func TestInstallSnapshotDeliversSnapshotsOfAllSizes(t *testing.T) {
 	for _, size := range []int{0, 1, 1000, chunkBytes - 1, chunkBytes, chunkBytes + 1, 3*chunkBytes + 7} {
 		synctest.Test(t, func(t *testing.T) {
 			want := make([]byte, size)
@@ -116,7 +116,7 @@ func TestAppliedSnapshotIsNotInstalled(t *testing.T) {
 
 // The applied index is compared only after raft has responded to all earlier RPCs, including one in progress when the
 // install arrives.
-func TestInstallWaitsForEarlierRPCs(t *testing.T) {
+func TestInstallSnapshotWaitsForEarlierRPCs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var applied atomic.Uint64
 		free := make(chan struct{})
@@ -153,7 +153,7 @@ func TestInstallWaitsForEarlierRPCs(t *testing.T) {
 
 // If a snapshot is shorter or longer than declared, raft's reader gets an error and not an end of
 // file, and the sender gets an error, too.
-func TestInstallBodySizeMismatch(t *testing.T) {
+func TestInstallSnapshotFailsOnSizeMismatch(t *testing.T) {
 	broken := errors.New("disk on fire")
 	tests := []struct {
 		name string
@@ -192,7 +192,7 @@ func TestInstallBodySizeMismatch(t *testing.T) {
 
 // If the next frame is not the body's next chunk, raft's reader gets an error within a limited
 // time.
-func TestInstallFailsOnMalformedBody(t *testing.T) {
+func TestInstallSnapshotFailsOnMalformedBody(t *testing.T) {
 	full := make([]byte, chunkBytes)
 	tests := []struct {
 		name   string
@@ -240,7 +240,7 @@ func TestInstallFailsOnMalformedBody(t *testing.T) {
 }
 
 // The sender times out if the receiver stops reading or never responds.
-func TestInstallTimesOutOnStalledReceiver(t *testing.T) {
+func TestInstallSnapshotTimesOutOnStalledReceiver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := make(chan struct{})
 		defer close(free)
@@ -276,7 +276,7 @@ func TestInstallTimesOutOnStalledReceiver(t *testing.T) {
 func zerosOf(n int64) io.Reader { return io.LimitReader(zeros{}, n) }
 
 // raft rejects some installs without reading the body. The sender still gets the response.
-func TestInstallRejectedBeforeBodyIsRead(t *testing.T) {
+func TestInstallSnapshotCanBeRejectedBeforeBodyIsRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, func(raft.RPC) (any, error) { return nil, raft.ErrUnsupportedProtocol })
 		_, err := p.install(install(1, 9, 1<<20), zerosOf(1<<20))
@@ -286,7 +286,7 @@ func TestInstallRejectedBeforeBodyIsRead(t *testing.T) {
 }
 
 // When the raft instance that reads a snapshot is retired, its reader gets an error.
-func TestRetiringRaftInstanceAbortsInstall(t *testing.T) {
+func TestStoppingRaftInstanceAbortsSnapshotInstall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		read := make(chan error, 1)
 		p := newPair(t, nil, nil)

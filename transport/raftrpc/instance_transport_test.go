@@ -21,7 +21,7 @@ import (
 
 // Heartbeats come out of Consumer and never reach the heartbeat handler, which is not safe
 // (hashicorp/raft#695).
-func TestHeartbeatsBypassFastPath(t *testing.T) {
+func TestHeartbeatsDoNotUseRaftFastPath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var consumed atomic.Int64
 		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
@@ -317,7 +317,7 @@ func TestLargeAppendIsTruncated(t *testing.T) {
 
 // A request of any kind for another server is rejected: the address may have been given to another
 // server.
-func TestWrongTargetIsRejected(t *testing.T) {
+func TestRPCForWrongMemberIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
 			t.Errorf("raft got a %T for another server", rpc.Command)

@@ -10,7 +10,7 @@ import (
 )
 
 // The table holds all followers of a cluster, and stays bounded when they are repeatedly replaced.
-func TestProgressIsBounded(t *testing.T) {
+func TestFollowerProgressTableIsBounded(t *testing.T) {
 	var table progressTable
 	follower := func(i int) raft.ServerID { return raft.ServerID(fmt.Sprintf("s%d", i)) }
 	for i := range MaxProgress {

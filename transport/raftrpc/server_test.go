@@ -95,7 +95,7 @@ func TestMalformedRPCClosesConnection(t *testing.T) {
 }
 
 // A connection that closes mid-frame is counted as an error. A close between frames is not.
-func TestCloseMidFrameIsCounted(t *testing.T) {
+func TestConnectionClosedMidFrameIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, agree)
 		c := p.rawConn(t)
@@ -116,7 +116,7 @@ func TestCloseMidFrameIsCounted(t *testing.T) {
 }
 
 // When an idle connection was closed, the peer's next request still works.
-func TestRedialAfterIdleClose(t *testing.T) {
+func TestPeerRedialsAfterIdleConnectionIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, agree)
 		for range 3 {

@@ -71,7 +71,7 @@ func TestDocExamplesRun(t *testing.T) {
 	}
 }
 
-func TestDocsDetectsBrokenExamples(t *testing.T) {
+func TestDocExampleRunnerDetectsBrokenExamples(t *testing.T) {
 	run := func(markdown string) error {
 		return docPage{path: "a.md"}.run(t, t.TempDir(), strings.ReplaceAll(markdown, "~~~", "```"))
 	}

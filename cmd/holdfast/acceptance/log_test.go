@@ -33,7 +33,7 @@ func logged(t *testing.T, m *process.Node, parts ...string) (lines []string) {
 }
 
 // Every kind of node starts, serves, stops and restarts without logging a warning.
-func TestNormalOperationWithoutWarnings(t *testing.T) {
+func TestNormalOperationLogsNoWarnings(t *testing.T) {
 	program := process.TestProgram(t)
 	c := process.TestCluster(t, program, 3)
 	var members []*process.Node

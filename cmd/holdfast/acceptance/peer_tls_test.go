@@ -25,7 +25,7 @@ import (
 
 // A running three-member cluster enables peer TLS one member at a time while clients write. No acknowledged write is
 // lost, and afterward a peer without a certificate is denied access.
-func TestEnablePeerTLSWithRollingRestart(t *testing.T) {
+func TestPeerTLSCanBeEnabledWithRollingRestart(t *testing.T) {
 	dir := t.TempDir()
 	flags := peerCertificate(t, dir)
 	c := process.TestCluster(t, process.TestProgram(t), 3)

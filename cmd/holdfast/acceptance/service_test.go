@@ -82,7 +82,7 @@ func TestSystemdIsNotified(t *testing.T) {
 }
 
 // A member that restarts without a quorum does not report readiness until it serves clients.
-func TestNotReadyWithoutQuorum(t *testing.T) {
+func TestMemberIsNotReadyWithoutQuorum(t *testing.T) {
 	c := process.TestCluster(t, process.TestProgram(t), 2)
 	require.NoError(t, c.StopAll())
 	s := manage(t, c.Members[0])
@@ -96,7 +96,7 @@ func TestNotReadyWithoutQuorum(t *testing.T) {
 }
 
 // Servers and client agents that are waiting for a cluster report readiness.
-func TestWaitingNodesAreReady(t *testing.T) {
+func TestNodesWaitingForClusterNotifySystemdOfReadiness(t *testing.T) {
 	program := process.TestProgram(t)
 	for mode, status := range map[string]string{"--server": "not part of a cluster", "--client": "no known servers"} {
 		m, err := process.New(program, t.TempDir(), "n")
@@ -173,7 +173,7 @@ func TestSIGHUPReopensAuditLog(t *testing.T) {
 }
 
 // Ports in use are not a configuration error for the running member itself, but they are for another node.
-func TestCheckConfigWithRunningMember(t *testing.T) {
+func TestConfigCheckAllowsPortsUsedByTheSameMember(t *testing.T) {
 	program := process.TestProgram(t)
 	m := process.TestCluster(t, program, 1).Members[0]
 	check := func(dir string) (string, error) {

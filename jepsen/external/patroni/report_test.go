@@ -19,7 +19,7 @@ const undisturbed = `2026-12-18 15:58:00.692 UTC [9420] LOG:  database system is
 `
 
 // Only lines after the given offset count, and any promotion or demotion message is a failure.
-func TestReportReadsLog(t *testing.T) {
+func TestReportFindsRoleChangesInPatroniLog(t *testing.T) {
 	const start = "2026-12-18 15:58:02,344 INFO: promoted self to leader by acquiring session lock\n"
 	for _, c := range []struct {
 		name, more string

@@ -196,7 +196,7 @@ func TestForgedGossipDoesNotChangeMembership(t *testing.T) {
 }
 
 // Forged candidates do not make a server create a cluster.
-func TestExpectIgnoresForgedCandidates(t *testing.T) {
+func TestBootstrapExpectIgnoresForgedCandidates(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.start("a", func(cfg *Config) { cfg.BootstrapExpect = 2 })
@@ -215,7 +215,7 @@ func TestExpectIgnoresForgedCandidates(t *testing.T) {
 }
 
 // A cluster reported only by gossip blocks the bootstrap, and the reason is logged.
-func TestExpectReportsUnconfirmedCluster(t *testing.T) {
+func TestBootstrapExpectWaitsIfGossipReportsExistingCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		expect := func(cfg *Config) { cfg.BootstrapExpect = 2 }
@@ -237,7 +237,7 @@ func TestExpectReportsUnconfirmedCluster(t *testing.T) {
 }
 
 // Invented nodes with the name, address or ID of a dead member do not make force-leave ambiguous.
-func TestForceLeavePrefersMembers(t *testing.T) {
+func TestForceLeaveIgnoresNodesImpersonatingMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -265,7 +265,7 @@ func TestForceLeavePrefersMembers(t *testing.T) {
 }
 
 // Nodes join a static cluster without gossip from their side, and its members report each other's status.
-func TestStaticClusterWithoutGossip(t *testing.T) {
+func TestNodesCanJoinStaticClusterWithoutGossip(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.start("a", func(cfg *Config) {
@@ -373,7 +373,7 @@ func TestAgentCertificateGrantsLimitedAccess(t *testing.T) {
 }
 
 // Another cluster cannot capture nodes that belong elsewhere by joining their gossip.
-func TestForeignClusterCannotAdoptNodes(t *testing.T) {
+func TestOtherClusterCannotTakeOverNodes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")

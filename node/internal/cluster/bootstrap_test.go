@@ -79,7 +79,7 @@ func TestInitialMemberWaitsForMajority(t *testing.T) {
 }
 
 // New servers do not create a cluster while an address in their join list may belong to one, wherever DNS lists it.
-func TestExpectContactsEveryAddress(t *testing.T) {
+func TestBootstrapExpectContactsEveryAddress(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		slow, err := c.memory.Host("old").Listen("old:2380") // accepts connections but never responds
@@ -180,7 +180,7 @@ func TestBootstrapExpectCreatesOneCluster(t *testing.T) {
 }
 
 // An unresolvable name blocks the bootstrap, because it may refer to an existing cluster.
-func TestExpectWaitsForDNS(t *testing.T) {
+func TestBootstrapExpectWaitsForDNS(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := newServers(t).start("a", func(cfg *Config) {
 			expecting(1, "old:2380")(cfg)
@@ -192,7 +192,7 @@ func TestExpectWaitsForDNS(t *testing.T) {
 }
 
 // A server that has lost its disk and still has --bootstrap joins the cluster in its join list.
-func TestBootstrapChecksJoinList(t *testing.T) {
+func TestWipedBootstrapServerJoinsExistingCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		flags := func(cfg *Config) {
@@ -207,7 +207,7 @@ func TestBootstrapChecksJoinList(t *testing.T) {
 }
 
 // New servers do not create a cluster next to a server that has left one, whose last member may only be down.
-func TestBootstrapBlockedByFormerMember(t *testing.T) {
+func TestBootstrapIsBlockedByFormerClusterMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -261,7 +261,7 @@ func TestClientAgentUsesJoinList(t *testing.T) {
 }
 
 // A name with an IPv4 and an IPv6 address is one server.
-func TestDualStackNameCountsOnce(t *testing.T) {
+func TestDualStackHostCountsAsOneServer(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		a := newServers(t).start("a", func(cfg *Config) {
 			cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"fd00::1", "10.0.0.1"}, nil }

@@ -32,7 +32,7 @@ func idleServer(t *testing.T, memory *transporttest.Memory, gossip *memoryGossip
 
 // An idle server creates a cluster with the given labels and directories, which persist across a restart along with the
 // pending setup. A new server can reuse the UID of a lost member.
-func TestEnterCreatesCluster(t *testing.T) {
+func TestIdleServerCreatesClusterOnRequest(t *testing.T) {
 	t.Parallel()
 	memory := transporttest.NewMemory()
 	gossip := &memoryGossip{nodes: map[string]*gossipNode{}}
@@ -93,7 +93,7 @@ func TestEnterCreatesCluster(t *testing.T) {
 }
 
 // A server can adopt the data of a stopped member.
-func TestEnterAdoptsExistingData(t *testing.T) {
+func TestIdleServerAdoptsDataOfStoppedMember(t *testing.T) {
 	memory := transporttest.NewMemory()
 	gossip := &memoryGossip{nodes: map[string]*gossipNode{}}
 	old := t.TempDir()
@@ -120,7 +120,7 @@ func TestEnterAdoptsExistingData(t *testing.T) {
 	require.NoError(t, b.Close())
 }
 
-func TestEnterRejectsInvalidPaths(t *testing.T) {
+func TestIdleServerRejectsInvalidDataPaths(t *testing.T) {
 	memory := transporttest.NewMemory()
 	gossip := &memoryGossip{nodes: map[string]*gossipNode{}}
 	data := t.TempDir()

@@ -143,7 +143,7 @@ func TestInitialClusterMismatchPreventsStart(t *testing.T) {
 }
 
 // If raft/id and the log come from different clusters, the member stops as soon as it detects the mismatch.
-func TestMismatchedIdentityAndLog(t *testing.T) {
+func TestMemberStopsIfIdentityAndLogAreFromDifferentClusters(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newStaticCluster(t)
 		cfg := c.config(1)

@@ -114,7 +114,7 @@ func (r *runningServer) read(path string) string {
 }
 
 // A join works in either direction, and the new server is a voter when Join returns.
-func TestServersJoinFromEitherSide(t *testing.T) {
+func TestJoinCanBeInitiatedByNewOrExistingServer(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -234,7 +234,7 @@ func TestLeavePreservesData(t *testing.T) {
 }
 
 // A leave that would lose quorum is rejected. The server stops but remains a member, and restarts without a join.
-func TestLeaveRejectedIfQuorumWouldBeLost(t *testing.T) {
+func TestLeaveIsRejectedIfQuorumWouldBeLost(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -344,7 +344,7 @@ func TestForceLeaveRemovesOnlyUnresponsiveNodes(t *testing.T) {
 }
 
 // A member that has moved is listed once, and cannot be removed by its old address.
-func TestForceLeaveAfterAddressChange(t *testing.T) {
+func TestForceLeaveRejectsOldAddressOfMovedMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -371,7 +371,7 @@ func TestForceLeaveAfterAddressChange(t *testing.T) {
 }
 
 // A member that was removed while it was down reports the removal, and then waits for a join.
-func TestRemovedServerRestartsIdle(t *testing.T) {
+func TestRemovedServerRestartsWithoutCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -463,7 +463,7 @@ func TestDeadServerIsRemoved(t *testing.T) {
 }
 
 // A restarted member without a leader does not falsely report a successful removal.
-func TestForceLeaveWithoutLeader(t *testing.T) {
+func TestForceLeaveFailsWithoutLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -477,7 +477,7 @@ func TestForceLeaveWithoutLeader(t *testing.T) {
 }
 
 // A removal that was proposed may commit later, so it must not be reported as rejected.
-func TestUnconfirmedLeaveIsUnknown(t *testing.T) {
+func TestUnconfirmedLeaveReportsUnknownOutcome(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -492,7 +492,7 @@ func TestUnconfirmedLeaveIsUnknown(t *testing.T) {
 }
 
 // A server that has lost its data is removed and then added again. The members are not confirmed in between.
-func TestHealthUnconfirmedDuringReplacement(t *testing.T) {
+func TestHealthIsUnconfirmedWhileMemberIsReplaced(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")

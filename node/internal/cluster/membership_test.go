@@ -241,7 +241,7 @@ func TestPartitionedMemberIsNotUpToDate(t *testing.T) {
 }
 
 // A static member that was removed and has lost its disk does not reuse its old ID.
-func TestRemovedMemberWithoutLog(t *testing.T) {
+func TestRemovedMemberWithLostDiskDoesNotReuseItsID(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newStaticCluster(t)
 		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
@@ -260,7 +260,7 @@ func TestRemovedMemberWithoutLog(t *testing.T) {
 }
 
 // A member that was removed while it was down detects the removal at startup.
-func TestMemberRemovedWhileDown(t *testing.T) {
+func TestMemberRemovedWhileDownDetectsRemovalAtStartup(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		second := c.join(first, 2)
@@ -278,7 +278,7 @@ func TestMemberRemovedWhileDown(t *testing.T) {
 }
 
 // A new member that is removed before it receives any entry learns of the removal from its peers.
-func TestMemberRemovedBeforeFirstEntry(t *testing.T) {
+func TestMemberWithEmptyLogLearnsOfRemovalFromPeers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		c.join(first, 2)
@@ -403,7 +403,7 @@ func TestConcurrentAdditionsConflictOnlyOnSameURL(t *testing.T) {
 
 // Members, including the leader, restart with new peer URLs, which the cluster learns automatically. A copy of a
 // running member's directory at another address is rejected.
-func TestRestartWithNewPeerURL(t *testing.T) {
+func TestClusterLearnsNewPeerURLOfRestartedMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		second := c.join(first, 2)

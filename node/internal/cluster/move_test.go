@@ -14,7 +14,7 @@ import (
 )
 
 // Servers restart with their disks at new addresses, elect a leader, and update the configuration.
-func TestRestartAtNewAddresses(t *testing.T) {
+func TestClusterRecoversAfterServersRestartAtNewAddresses(t *testing.T) {
 	t.Parallel()
 	names := []string{"a", "b", "d"}
 	for name, test := range map[string]struct {
@@ -73,7 +73,7 @@ func TestRestartAtNewAddresses(t *testing.T) {
 
 // One member moves away from an address that is now silent, and another loses its disk. The remaining two elect a
 // leader.
-func TestAddressChangeWithLostDisk(t *testing.T) {
+func TestLeaderIsElectedAfterAddressChangeAndDiskLoss(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -145,7 +145,7 @@ func TestClientAgentAvoidsLeaderlessServer(t *testing.T) {
 }
 
 // An update succeeds only when the member's vote is no longer needed at its old address.
-func TestUpdateWaitsForConfiguration(t *testing.T) {
+func TestAddressUpdateWaitsForRaftConfigurationChange(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")

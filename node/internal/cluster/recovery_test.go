@@ -121,7 +121,7 @@ func TestRecoveryFromQuorumLossKeepsWrites(t *testing.T) {
 }
 
 // A log that ends with the member's own removal is recovered under a new member ID.
-func TestRecoveryAfterOwnRemoval(t *testing.T) {
+func TestRemovedMemberIsRecoveredWithNewID(t *testing.T) {
 	c, keys := newLost(t, func(*Config) {})
 	before, err := readIdentity(c.data(1))
 	require.NoError(t, err)

@@ -81,7 +81,7 @@ func TestJoiningServerChangesAddress(t *testing.T) {
 }
 
 // A server that was removed before receiving any entry detects the removal, and the join fails.
-func TestJoiningServerIsRemoved(t *testing.T) {
+func TestJoinFailsIfServerIsRemovedWhileJoining(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		id := c.interruptJoin("b", c.first("a"))
@@ -100,7 +100,7 @@ func TestJoiningServerIsRemoved(t *testing.T) {
 }
 
 // Join fails if the cluster cannot reach the new server at its advertised address.
-func TestJoinWithWrongAddress(t *testing.T) {
+func TestJoinFailsIfAdvertisedAddressIsUnreachable(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		c.first("a").waitForVoters(1)

@@ -69,7 +69,7 @@ func TestStartIgnoresIncidentalFiles(t *testing.T) {
 	}
 }
 
-func TestDataDirIsAFile(t *testing.T) {
+func TestStartFailsIfDataDirIsAFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "data")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	err := startError(t, config(t, transporttest.NewMemory().Host("n1"), file, "n1:2380"))
@@ -78,7 +78,7 @@ func TestDataDirIsAFile(t *testing.T) {
 }
 
 // Files owned by another user, for example after running as root, are not reported as a disk failure.
-func TestPermissionErrorIsNotCalledDiskFailure(t *testing.T) {
+func TestPermissionErrorIsNotReportedAsDiskFailure(t *testing.T) {
 	err := withDiskAdvice(fmt.Errorf("open log: %w", &fs.PathError{
 		Op:   "open",
 		Path: "d/raft/log/1",
@@ -168,7 +168,7 @@ func TestStartFailsWithoutLogOrIdentity(t *testing.T) {
 }
 
 // Unreachable peers are no evidence that a member was not added.
-func TestJoinExistingClusterUnreachable(t *testing.T) {
+func TestUnreachablePeersAreNotReportedAsMissingMembership(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newStaticCluster(t)
 		cfg := c.config(3)
@@ -280,7 +280,7 @@ func TestDamagedIdentityFilePreventsStart(t *testing.T) {
 
 // A peer port that is in use is reported. Once it is free, a start in the same directory succeeds, even with different
 // flags, and the member listens on all its ports.
-func TestPeerPortInUse(t *testing.T) {
+func TestStartFailsIfPeerPortIsInUse(t *testing.T) {
 	nw := transporttest.NewMemory().Host("n1")
 	dir := t.TempDir()
 	other, err := nw.Listen("n1:2381")
@@ -350,7 +350,7 @@ func TestInterruptedFirstStartIsRepeated(t *testing.T) {
 }
 
 // A request to a peer that accepts the connection but never responds is canceled with its context.
-func TestPeerQueryIsCanceled(t *testing.T) {
+func TestPeerQueryStopsWhenContextIsCanceled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newStaticCluster(t)
 		unresponsive, err := c.memory.Host("n2").Listen("n2:2380")

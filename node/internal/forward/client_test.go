@@ -68,7 +68,7 @@ func TestProposeReturnsLeaderResult(t *testing.T) {
 	require.EqualValues(t, 9, client.notices.index)
 }
 
-func TestTooManyOutstandingRequests(t *testing.T) {
+func TestForwardingFailsWithTooManyOutstandingRequests(t *testing.T) {
 	var counts clientCounters
 	c := &leaderConn{counters: &counts, waiting: map[uint64]chan frame{}}
 	for i := range uint64(maxLeaderRequests) {
@@ -80,7 +80,7 @@ func TestTooManyOutstandingRequests(t *testing.T) {
 	require.Zero(t, counts.forwards.Load(), "the request was not sent")
 }
 
-func TestIdleClientReportsLimit(t *testing.T) {
+func TestIdleClientStatsIncludeRequestLimit(t *testing.T) {
 	require.Equal(t, metric.Gauge{Limit: maxLeaderRequests}, NewClient(nil, nil).Stats().Waiting)
 }
 

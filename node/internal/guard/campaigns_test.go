@@ -36,7 +36,7 @@ func TestMemberMissingCommitsDoesNotCampaign(t *testing.T) {
 }
 
 // A member reports the last entry that it knows to be committed, from its own log or from a member of the same lineage.
-func TestCommitReportsRequireSameLineage(t *testing.T) {
+func TestCommitIndexFromOtherClusterLineageIsIgnored(t *testing.T) {
 	own := members.LogPosition{Index: 7, Term: 2}
 	later := members.LogPosition{Index: 1, Term: 3}
 	c := newTestCampaigns(t, &fakeMember{committed: own})

@@ -13,7 +13,7 @@ import (
 func configured(s raft.Server) raft.ServerAddress { return raftrpc.HostPort(s.Address) }
 
 // The next step depends only on the difference between the configuration and the table.
-func TestNextStepMovesConfigurationTowardTable(t *testing.T) {
+func TestRaftConfigurationConvergesToMemberTable(t *testing.T) {
 	voter := func(id, addr string) raft.Server {
 		return raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(addr)}
 	}

@@ -139,7 +139,7 @@ func TestDeposedLeaderDoesNotRejectOnStaleState(t *testing.T) {
 }
 
 // A conditional command waits only for in-flight conditional commands on the same key.
-func TestConditionalCommandsBlockPerKey(t *testing.T) {
+func TestConditionalCommandWaitsOnlyForSameKey(t *testing.T) {
 	c := newConditions()
 	inflight := []proposal{conditional("/a"), conditional("/a"), {}, conditional("/b")}
 	c.addInflight(inflight)
@@ -206,7 +206,7 @@ func TestConditionalCommandsFailOnLeadershipLoss(t *testing.T) {
 
 // A command is not rejected if the state is older than its read index, as after a snapshot restore, because clients may
 // have seen a newer state.
-func TestRejectionRequiresAppliedReadIndex(t *testing.T) {
+func TestCommandIsNotRejectedBeforeReadIndexIsApplied(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	c.put(r, "/k", "1")
@@ -237,7 +237,7 @@ func TestRejectionRequiresAppliedReadIndex(t *testing.T) {
 }
 
 // ConditionFails does not allocate: it copies neither of the compared values.
-func TestConditionFailsDoesNotAllocate(t *testing.T) {
+func TestConditionCheckDoesNotAllocate(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	c.put(r, "/k", strings.Repeat("x", 1<<20))

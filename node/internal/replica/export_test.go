@@ -25,7 +25,7 @@ func restored(t *testing.T, c *ExportedSnapshot) *kernel.State {
 
 // After a linearizable read, any member's snapshot contains every acknowledged write, and reports the last leader
 // contact.
-func TestExportSnapshotOnAnyMember(t *testing.T) {
+func TestAnyMemberCanExportSnapshot(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	lead := c.leader()
 	for i, r := range c.live {
@@ -55,7 +55,7 @@ func TestExportSnapshotOnAnyMember(t *testing.T) {
 
 // Without a leader, an exported snapshot includes the whole log, even after a restart, and reports which entries may be
 // uncommitted.
-func TestExportSnapshotWithoutLeader(t *testing.T) {
+func TestSnapshotExportedWithoutLeaderIncludesWholeLog(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.put(c.live[0], "/k", "v")
 	c.put(c.live[0], "/last", "v")
@@ -100,7 +100,7 @@ func TestExportSnapshotWithoutLeader(t *testing.T) {
 }
 
 // A member that has never had a leader has nothing to export.
-func TestExportSnapshotOfEmptyMember(t *testing.T) {
+func TestEmptyMemberCannotExportSnapshot(t *testing.T) {
 	c := &testCluster{
 		t:      t,
 		memory: transporttest.NewMemory(),

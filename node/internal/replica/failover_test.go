@@ -118,7 +118,7 @@ func TestFirstLocalReadAfterRestartIsCurrent(t *testing.T) {
 
 // Close returns although raft never completes the future of an entry that is committed and not yet
 // applied when raft stops.
-func TestCloseWithUnappliedEntries(t *testing.T) {
+func TestCloseDoesNotHangOnUnappliedEntries(t *testing.T) {
 	for range 6 {
 		c := newCluster(t, 1, nil)
 		r := c.live[0]

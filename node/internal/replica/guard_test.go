@@ -114,7 +114,7 @@ func TestVoteIsNotRegrantedToReusedAddress(t *testing.T) {
 	})
 }
 
-func TestLastCommittedFollowsWrites(t *testing.T) {
+func TestLastCommittedEntryAdvancesWithWrites(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	result := c.put(r, "/a", "1")

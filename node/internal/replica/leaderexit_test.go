@@ -146,7 +146,7 @@ func TestSlowVoterDoesNotDeposeNewLeader(t *testing.T) {
 }
 
 // If a lagging successor loses its election, the next voter is elected without a timeout.
-func TestLeaderExitWithLaggingVoter(t *testing.T) {
+func TestLaggingVoterDoesNotDelayElectionAfterLeaderExit(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		all := map[uint64]*logBuffer{}
 		c := newCluster(t, 3, withLongTimeouts(all))

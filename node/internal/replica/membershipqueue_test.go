@@ -32,7 +32,7 @@ func newRemovableCluster(t *testing.T, n int) (c *testCluster, stopped chan uint
 }
 
 // A disk failure is still fatal while a removed member drains its requests. Otherwise raft would panic.
-func TestFailureAfterRemovalIsFatal(t *testing.T) {
+func TestDiskFailureAfterMemberRemovalIsFatal(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		reported := make(chan error, 2)
 		c := newCluster(t, 3, func(cfg *Config) { cfg.Fatal = func(err error) { reported <- err } })
@@ -55,7 +55,7 @@ func TestFailureAfterRemovalIsFatal(t *testing.T) {
 
 // A member is removed from the table, and another fails before the configuration changes. The removed member keeps its
 // vote until the failed member returns.
-func TestRemovedMemberVotesWhileNeeded(t *testing.T) {
+func TestRemovedMemberVotesWhileNeededForQuorum(t *testing.T) {
 	t.Parallel()
 	c, stopped := newRemovableCluster(t, 3)
 	leader := c.leader()

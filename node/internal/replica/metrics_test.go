@@ -65,7 +65,7 @@ func TestQueueRejectionsAreCounted(t *testing.T) {
 }
 
 // A follower counts forwarded requests, and the leader counts batched commands.
-func TestForwardsAreCounted(t *testing.T) {
+func TestForwardedRequestsAreCounted(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		lead := c.leader()

@@ -32,7 +32,7 @@ func isConfirmed(r *readRound) bool {
 
 // A round is confirmed only by voters responding in the same term to requests started after the reads arrived. Each
 // case could otherwise allow a stale read.
-func TestReadRoundIgnoresStaleResponses(t *testing.T) {
+func TestReadIndexIgnoresStaleResponses(t *testing.T) {
 	for _, row := range []struct {
 		name         string
 		peer         raft.ServerID
@@ -55,7 +55,7 @@ func TestReadRoundIgnoresStaleResponses(t *testing.T) {
 }
 
 // Repeated responses from one voter count once.
-func TestReadRoundCountsEachVoterOnce(t *testing.T) {
+func TestReadIndexCountsEachVoterOnce(t *testing.T) {
 	r := newTestRound(7, "b", "c", "d", "e")
 	r.quorum = 2
 	ri := &readIndexer{running: r}
@@ -67,7 +67,7 @@ func TestReadRoundCountsEachVoterOnce(t *testing.T) {
 	ri.onAppendResponse("e", 5, 9)
 }
 
-func TestReadRoundRequiresMajorityOfVoters(t *testing.T) {
+func TestReadIndexRequiresMajorityOfVoters(t *testing.T) {
 	server := func(id raft.ServerID, s raft.ServerSuffrage) raft.Server { return raft.Server{ID: id, Suffrage: s} }
 	for _, row := range []struct {
 		servers []raft.Server
@@ -93,7 +93,7 @@ func TestReadRoundRequiresMajorityOfVoters(t *testing.T) {
 }
 
 // A leader that is the only voter reads without a round.
-func TestSoleVoterSkipsReadRound(t *testing.T) {
+func TestSoleVoterServesReadIndexWithoutHeartbeats(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	c.put(r, "/k", "1")

@@ -260,7 +260,7 @@ func TestSnapshotThresholdGrowsWithState(t *testing.T) {
 	require.Equal(t, [2]uint64{maxLogFactor * minimum, maxLogFactor * DefaultSnapshotEntries}, due())
 }
 
-func TestSupportedFeatureLevelIsLowestOfMembers(t *testing.T) {
+func TestSupportedFeatureLevelIsMinimumAcrossMembers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		report := func(r *Replica, level uint16) {

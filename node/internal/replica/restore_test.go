@@ -187,7 +187,7 @@ func TestRestoreDoesNotBeginWithoutQuorum(t *testing.T) {
 }
 
 // The outcome is unknown if the swap may have been applied and another restore may have followed it.
-func TestUnconfirmedRestoreSwapHasUnknownOutcome(t *testing.T) {
+func TestUnconfirmedFinalRestoreStepHasUnknownOutcome(t *testing.T) {
 	ended := &kernel.Error{Code: kernel.CodeRestoreEnded}
 	require.NoError(t, stepError(&kernel.CommitRestore{}, nil, true))
 	require.ErrorIs(t, stepError(&kernel.CommitRestore{}, ended, true), ErrUnknown)
@@ -222,7 +222,7 @@ func TestIdleRestoreIsAborted(t *testing.T) {
 }
 
 // Only data from another lineage raises the index, whether it replaces the store or one table.
-func TestRestoreFromAnotherLineage(t *testing.T) {
+func TestOnlyRestoreFromAnotherClusterRaisesIndex(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		c.raiseLevel()

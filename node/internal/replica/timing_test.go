@@ -72,7 +72,7 @@ func (c *testCluster) requireMinimumTimeouts() {
 
 // Members that restart on slow disks elect a leader and keep it, both idle and busy. Their timeouts return to normal
 // with the disks, even without writes.
-func TestRestartOnSlowDisks(t *testing.T) {
+func TestLeaderIsStableAfterRestartOnSlowDisks(t *testing.T) {
 	for _, size := range []int{3, 5} {
 		for _, delay := range []time.Duration{200 * time.Millisecond, 700 * time.Millisecond, time.Second} {
 			t.Run(fmt.Sprintf("%d members/%v", size, delay), func(t *testing.T) {
@@ -244,7 +244,7 @@ func TestClusterKeepsLeaderOnSlowNetwork(t *testing.T) {
 }
 
 // Elections that fail for lack of a quorum do not delay the one that follows.
-func TestPartitionKeepsMinimumTimeouts(t *testing.T) {
+func TestPartitionDoesNotIncreaseElectionTimeout(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, defaultTiming)
 		c.memory.Cut("n0", "n1")

@@ -201,7 +201,7 @@ func TestLargeValuesDoNotDisplaceEventsOfOtherWatchers(t *testing.T) {
 }
 
 // Each event contains the new and the previous value, so each busy key needs about 10 MiB.
-func TestFullBacklogKeepsEventsOfQuietWatcher(t *testing.T) {
+func TestBacklogOverflowKeepsEventsOfRarelyWrittenKey(t *testing.T) {
 	runV2(t, 1, func(t *testing.T, s *v2Store) {
 		quiet := s.stream("/quiet")
 		written := s.write("/quiet", 3, 1)
@@ -217,7 +217,7 @@ func TestFullBacklogKeepsEventsOfQuietWatcher(t *testing.T) {
 }
 
 // The watchers that stalled last keep their events, even though they need the most. Shared events count once.
-func TestFullBacklogEndsWatcherThatStalledFirst(t *testing.T) {
+func TestBacklogOverflowEndsWatcherThatStalledFirst(t *testing.T) {
 	runV2(t, 1, func(t *testing.T, s *v2Store) {
 		early, late, alsoLate := s.stream("/early"), s.stream("/late"), s.stream("/late")
 		inFlight := s.write("/early", 2, 1)[:1]
@@ -278,7 +278,7 @@ func TestWatchReceivesPastEventsDespiteLaterWrites(t *testing.T) {
 	})
 }
 
-func TestWatchFromFutureIndex(t *testing.T) {
+func TestWatchFromFutureIndexSkipsEarlierEvents(t *testing.T) {
 	runV2(t, 10, func(t *testing.T, s *v2Store) {
 		stream := s.watch(V2Request{Path: "/k", Stream: true, Since: s.state.Index() + 51})
 		written := s.write("/k", 100, 1)
@@ -287,7 +287,7 @@ func TestWatchFromFutureIndex(t *testing.T) {
 }
 
 // Watches end after the events of the previous store, even if the new store reuses their indices.
-func TestResetEndsWatches(t *testing.T) {
+func TestReplacingStoreEndsWatches(t *testing.T) {
 	runV2(t, 1000, func(t *testing.T, s *v2Store) {
 		before, idle := s.stream("/k"), s.stream("/idle").resume()
 		written := s.write("/k", 5, 1)
@@ -338,7 +338,7 @@ func TestV2WatchesAreLimited(t *testing.T) {
 }
 
 // Publishing is on the path of every write, and most events match no watcher.
-func TestMatchingDoesNotAllocate(t *testing.T) {
+func TestEventMatchingDoesNotAllocate(t *testing.T) {
 	runV2(t, 10, func(t *testing.T, s *v2Store) {
 		s.stream("/a").resume()
 		events := s.apply(s.setKey("/a/b/c", 1))
@@ -351,7 +351,7 @@ func TestMatchingDoesNotAllocate(t *testing.T) {
 	})
 }
 
-func TestEventCacheCountsEncodings(t *testing.T) {
+func TestEventCacheSizeIncludesEncodedEvents(t *testing.T) {
 	var cache eventCache
 	first := cache.share(new(tree.Event))
 	first.Encoded(func(*tree.Event) []byte { return make([]byte, maxCachedBytes) })

@@ -83,7 +83,7 @@ func (c *client) receive(f *fixture, r V3Response) {
 
 // Every watch receives its events in order, without gaps or duplicates, however the hub, the writes and the polls
 // interleave.
-func TestWatchesMatchTheLog(t *testing.T) {
+func TestWatchesReceiveAllEventsInOrder(t *testing.T) {
 	keys := rapid.SampledFrom([]string{"a", "b", "c", "d"})
 	rapid.Check(t, func(t *rapid.T) {
 		f := newFixture(t)

@@ -160,7 +160,7 @@ func TestEtcdConfigFileReplacesEtcdVariables(t *testing.T) {
 }
 
 // The default operations port and data directory do not collide with those of other members.
-func TestDefaultsAvoidConflicts(t *testing.T) {
+func TestDefaultPortAndDataDirDoNotConflictBetweenMembers(t *testing.T) {
 	assert.Empty(t, optionsOf(t, "--listen-client-urls=http://127.0.0.2:4200").ListenOpsURLs)
 	assert.False(t, optionsOf(t, "--listen-metrics-urls="+DefaultOpsURL).OptionalOpsPort)
 	assert.Equal(t, "n1.holdfast", optionsOf(t, "--name=n1").DataDir)

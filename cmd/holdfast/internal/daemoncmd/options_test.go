@@ -195,7 +195,7 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 }
 
 // With --server, the name defaults to the node's address, and join addresses default to port 2380.
-func TestConsulFlagsDefaultNameAndJoinPort(t *testing.T) {
+func TestConsulFlagsImplyDefaultNameAndJoinPort(t *testing.T) {
 	key := "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 	o := optionsOf(t, "-server", "-join", "10.0.0.2, http://10.0.0.3:1", "-retry-join=node.example.org,[::1]",
 		"-encrypt", key,

@@ -131,7 +131,7 @@ func TestServesOnUnixSockets(t *testing.T) {
 }
 
 // The ports of --listen-client-http-urls and --listen-metrics-urls serve no more than they do in etcd.
-func TestHTTPAndMetricsPortsAreLimited(t *testing.T) {
+func TestHTTPAndMetricsPortsServeOnlyTheirEndpoints(t *testing.T) {
 	for flag, want := range map[string]struct{ v2, v3 int }{
 		"--enable-grpc-gateway=true":  {v2: 404, v3: 200},
 		"--enable-grpc-gateway=false": {v2: 404, v3: 404},

@@ -81,7 +81,7 @@ func TestPrepareReportsOversizedKey(t *testing.T) {
 	assert.ErrorContains(t, err, `v2 key "/a"`)
 }
 
-func TestMergeAccessKeepsTargetProtected(t *testing.T) {
+func TestMergeAccessDoesNotWeakenTargetPermissions(t *testing.T) {
 	all := []string{"/*"}
 	target := &access.Access{
 		Enabled: true,

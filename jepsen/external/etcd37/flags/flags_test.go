@@ -29,7 +29,7 @@ const listFile = "../../../../cmd/holdfast/internal/daemoncmd/testdata/etcd-flag
 
 var update = flag.Bool("update", false, "regenerate "+listFile)
 
-func TestEtcdFlagListIsCurrent(t *testing.T) {
+func TestEtcdFlagListIsUpToDate(t *testing.T) {
 	kinds := flagsOfMain(t)
 	set := flag.NewFlagSet("etcd", flag.ContinueOnError)
 	embed.NewConfig().AddFlags(set)

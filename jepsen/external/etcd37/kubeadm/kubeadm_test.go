@@ -29,9 +29,9 @@ const (
 	configDir = "/etc/kubernetes"
 )
 
-// TestKubeadmJoinAndReset joins a second control plane node, which kubeadm adds as a learner and then promotes. It then
+// TestKubeadmCanJoinAndResetNodes joins a second control plane node, which kubeadm adds as a learner and then promotes. It then
 // resets the first node, whose member kubeadm finds by its peer URL.
-func TestKubeadmJoinAndReset(t *testing.T) {
+func TestKubeadmCanJoinAndResetNodes(t *testing.T) {
 	if !inSandbox(t) {
 		return
 	}

@@ -53,8 +53,8 @@ func TestDocumentedV3RecipesRun(t *testing.T) {
 	}
 }
 
-// TestLocksExcludeEachOther checks "holdfast lock" against the Mutex of etcd's client, in both directions.
-func TestLocksExcludeEachOther(t *testing.T) {
+// TestLocksAreMutuallyExclusive checks "holdfast lock" against the Mutex of etcd's client, in both directions.
+func TestLocksAreMutuallyExclusive(t *testing.T) {
 	url := etcd37.Start(t, 1).URLs()[0]
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{url}, Logger: zap.NewNop()})
 	require.NoError(t, err)
