@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -476,15 +477,38 @@ func TestForceLeaveFailsWithoutLeader(t *testing.T) {
 	})
 }
 
+// partitioner is a replica.Observer that, once it is armed, separates a and b before the next entry is stored.
+type partitioner struct {
+	memory *transporttest.Memory
+	armed  atomic.Bool
+}
+
+func (p *partitioner) Storing(_, _, _ uint64) {
+	if p.armed.Load() {
+		p.memory.Cut("a", "b")
+	}
+}
+
+func (*partitioner) Applied(replica.AppliedState)          {}
+func (*partitioner) Role(string, uint64)                   {}
+func (*partitioner) Voted(uint64, string, bool)            {}
+func (*partitioner) Configured(replica.ConfigurationState) {}
+func (*partitioner) Reached(replica.Probe)                 {}
+
 // A removal that was proposed may commit later, so it must not be reported as rejected.
 func TestUnconfirmedLeaveReportsUnknownOutcome(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a := c.first("a")
-		b := c.start("b", nil)
+		partition := &partitioner{memory: c.memory}
+		a := c.start("a", func(cfg *Config) {
+			cfg.Bootstrap = true
+			cfg.Replica.Observer = partition
+		})
+		c.start("b", nil)
 		a.mustJoin("b")
-		put(t, a.Member(), "/x", "1")
-		b.end() // no time has passed since its last response, so the leader proposes the removal
+		a.waitForVoters(2)
+		time.Sleep(promotionTime) // afterward, the removal is the only entry left to write
+		partition.armed.Store(true)
 		err := a.Leave(context.Background(), guestCaller)
 		require.ErrorIs(t, err, replica.ErrUnknown)
 		require.NotErrorIs(t, err, ErrStillMember)
