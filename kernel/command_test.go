@@ -103,8 +103,8 @@ func unchecked(cmd Command) []byte {
 	return codec{out: binary.BigEndian.AppendUint16(nil, uint16(cmd.opcode()))}.run(cmd).out
 }
 
-// TestCommandSizeLimitsAreEnforcedAtBoundary: each limit allows its own value and no more, both when a command is encoded and
-// when it is decoded.
+// TestCommandSizeLimitsAreEnforcedAtBoundary: each limit allows its own value and no more, both when a command is
+// encoded and when it is decoded.
 func TestCommandSizeLimitsAreEnforcedAtBoundary(t *testing.T) {
 	path := func(bytes int) string { return "/" + strings.Repeat("p", bytes-1) }
 	deep := func(names int) string { return strings.Repeat("/n", names) }

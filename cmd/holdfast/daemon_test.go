@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestCommandScriptsPassAgainstRealDaemon runs the scripts that require no external programs. CI has those programs installed, so it
-// would not detect such a dependency.
+// TestCommandScriptsPassAgainstRealDaemon runs the scripts that require no external programs. CI has those programs
+// installed, so it would not detect such a dependency.
 func TestCommandScriptsPassAgainstRealDaemon(t *testing.T) {
 	scripts, err := filepath.Glob("testdata/live/*.txtar")
 	require.NoError(t, err)

@@ -96,7 +96,7 @@ func TestMemberIsNotReadyWithoutQuorum(t *testing.T) {
 }
 
 // Servers and client agents that are waiting for a cluster report readiness.
-func TestNodesWaitingForClusterNotifySystemdOfReadiness(t *testing.T) {
+func TestUnjoinedNodesNotifySystemd(t *testing.T) {
 	program := process.TestProgram(t)
 	for mode, status := range map[string]string{"--server": "not part of a cluster", "--client": "no known servers"} {
 		m, err := process.New(program, t.TempDir(), "n")
@@ -173,7 +173,7 @@ func TestSIGHUPReopensAuditLog(t *testing.T) {
 }
 
 // Ports in use are not a configuration error for the running member itself, but they are for another node.
-func TestConfigCheckAllowsPortsUsedByTheSameMember(t *testing.T) {
+func TestConfigCheckAllowsOwnPorts(t *testing.T) {
 	program := process.TestProgram(t)
 	m := process.TestCluster(t, program, 1).Members[0]
 	check := func(dir string) (string, error) {

@@ -21,7 +21,8 @@ var (
 	v3      = flag.Bool("v3", false, "use Patroni's etcd3 section; with -secured, this requires etcdctl")
 )
 
-// TestPrimarySurvivesMemberKills restarts one member just as the next is killed, and checks that Patroni keeps its primary.
+// TestPrimarySurvivesMemberKills restarts one member just as the next is killed, and checks that Patroni keeps its
+// primary.
 func TestPrimarySurvivesMemberKills(t *testing.T) {
 	require.Positive(t, *returns, "-returns")
 	require.GreaterOrEqual(t, *away, time.Second, "-away")
