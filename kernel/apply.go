@@ -16,6 +16,10 @@ type EntryResult struct {
 	Events []*tree.Event
 	// Changes are the events of the v3 key space, in revision order.
 	Changes []mvcc.Event
+	// Trimmed is the compacted part of the v3 history that the state no longer holds, or nil. CompactedEarly reports
+	// whether the entry compacted revisions that the retention covers.
+	Trimmed        *mvcc.History
+	CompactedEarly bool
 	// Swapped is non-nil if the entry committed a restore, which replaces nodes without emitting an event for each.
 	Swapped *Swapped
 }
@@ -49,6 +53,8 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 			out.Results[i] = s.applyCommand(&e.commands[i])
 		}
 		s.expireLeasesAndLogins()
+		out.CompactedEarly = s.compactHistory()
+		out.Trimmed = s.v3.Keys.Trim()
 		out.Events = s.events
 		s.events = nil
 		out.Changes = s.changes

@@ -49,6 +49,7 @@ const (
 	opRaiseFeatureLevel opcode = 0x0209
 	opAddLearner        opcode = 0x020a
 	opPromoteMember     opcode = 0x020b
+	opSetRetention      opcode = 0x020c
 
 	opReplaceAccess opcode = 0x0301
 	opSetSecret     opcode = 0x0302
@@ -81,6 +82,7 @@ var newCommand = map[opcode]func() Command{
 	opSetClusterVersion: func() Command { return new(SetClusterVersion) },
 	opSetHistoryEvents:  func() Command { return new(SetHistoryEvents) },
 	opSetQuota:          func() Command { return new(SetQuota) },
+	opSetRetention:      func() Command { return new(SetRetention) },
 	opRaiseFeatureLevel: func() Command { return new(RaiseFeatureLevel) },
 	opReplaceAccess:     func() Command { return new(ReplaceAccess) },
 	opSetSecret:         func() Command { return new(SetSecret) },

@@ -43,6 +43,7 @@ func someCommands() []Command {
 		&DeleteSecret{Name: "s"},
 		&KeyCommand{Op: OpSet, Path: "/a", AccessRevision: 300},
 		&SetQuota{Authorization: Authorization{AccessRevision: 7}, Bytes: 1 << 30, IfUnset: true},
+		&SetRetention{Authorization: Authorization{AccessRevision: 7}, Retention: Retention{Time: 5, Revisions: 6}},
 		&SetLabel{Name: "name", Value: "v"},
 		&StageChunk{
 			Authorization: Authorization{AccessRevision: 7},

@@ -170,14 +170,16 @@ func formatSnapshot(t *testing.T) string {
 	l.resize(1)
 	l.must(set("/d/k", "v"))
 	records := []field{
-		{name: "record of 39 bytes: S, applied log index 4, store index 2", bytes: "\x27S\x04\x02"},
+		{name: "record of 41 bytes: S, applied log index 4, store index 2", bytes: "\x29S\x04\x02"},
 		{name: "history hash", bytes: string(binary.BigEndian.AppendUint64(nil, l.s.HistoryHash()))},
 		{name: "session: term 3, restore count 0", bytes: "\x03\x00"},
 		{name: "cluster time 300 ns, opened at 0", bytes: "\xac\x02\x00"},
 		{name: "wall clock there, 1,000 ns", bytes: "\xd0\x0f"},
 		{name: "event history for 1 event", bytes: "\x01"},
 		{name: "last UID 1", bytes: "\x01"},
-		{name: "no quota, feature level 0", bytes: "\x00\x00"},
+		{name: "no quota", bytes: "\x00"},
+		{name: "default retention: no time, no revisions", bytes: "\x00\x00"},
+		{name: "feature level 0", bytes: "\x00"},
 		{name: "no lineage", bytes: string(make([]byte, 16))},
 		{name: "no cluster version", bytes: "\x00"},
 		{name: "record of 29 bytes: M, id", bytes: "\x1dM\x8e\x9e\x05\xc5\x21\x64\x69\x4d"},
@@ -198,7 +200,7 @@ func formatSnapshot(t *testing.T) string {
 	sum := crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli))
 	return example(t, snapshotBytes(t, l.s), append([]field{
 		{name: "magic", bytes: "HOLDFAST"},
-		{name: "version 2", bytes: "\x02"},
+		{name: "version 3", bytes: "\x03"},
 		{name: fmt.Sprintf("block of %d bytes", len(body)), bytes: string(binary.BigEndian.AppendUint32(nil, uint32(len(body))))},
 		{name: "CRC-32C of them", bytes: string(binary.BigEndian.AppendUint32(nil, sum))},
 	}, records...))

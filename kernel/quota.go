@@ -17,7 +17,7 @@ const (
 	MinQuotaBytes = 1 << 10
 	MaxQuotaBytes = 1 << 40
 	// The event history is limited to the quota divided by historyDivisor, or to MinHistoryBytes if that is more.
-	// The v3 history has a separate limit of the same form, which is 256 MiB with the default quota.
+	// The v3 history has a reserve of the same form, which is 256 MiB with the default quota; see Retention.
 	historyDivisor   = 4
 	v3HistoryDivisor = 8
 	MinHistoryBytes  = 8 << 20

@@ -1,7 +1,6 @@
 package kernel
 
 import (
-	"cmp"
 	"fmt"
 
 	"holdfast/kernel/tree"
@@ -14,6 +13,8 @@ type Settings struct {
 	HistoryEvents int
 	// QuotaBytes limits Usage.Size. It is 0, meaning unlimited, until the cluster is initialized.
 	QuotaBytes int64
+	// Retention determines when the v3 history is compacted.
+	Retention Retention
 }
 
 // The names of the settings in flags and errors.
@@ -29,11 +30,6 @@ func (s Settings) historyLimits() tree.HistoryLimits {
 		limits.Bytes = max(s.QuotaBytes/historyDivisor, MinHistoryBytes)
 	}
 	return limits
-}
-
-// v3HistoryBytes returns the size beyond which the v3 history is compacted automatically.
-func (s Settings) v3HistoryBytes() int64 {
-	return max(cmp.Or(s.QuotaBytes, DefaultQuotaBytes)/v3HistoryDivisor, MinHistoryBytes)
 }
 
 // SetHistoryEvents sets Settings.HistoryEvents. It fails with CodeInvalidField unless Events is between

@@ -20,7 +20,7 @@ import (
 // docs/formats.md describes the format.
 const (
 	snapshotMagic      = "HOLDFAST"
-	snapshotVersion    = 2 // 1 was used by development builds only
+	snapshotVersion    = 3 // 1 and 2 were used by development builds only
 	snapshotBlockBytes = 64 << 10
 	// firstBlockBytes is the initial capacity of the block buffer, which is enough for a small store.
 	firstBlockBytes = 4 << 10
@@ -156,6 +156,7 @@ func (s *State) appendStateRecord(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(s.settings.HistoryEvents))
 	b = binary.AppendUvarint(b, s.cluster.lastUID)
 	b = binary.AppendUvarint(b, uint64(s.settings.QuotaBytes))
+	b = appendNumbers(b, int64(s.settings.Retention.Time), s.settings.Retention.Revisions)
 	b = binary.AppendUvarint(b, uint64(s.level))
 	return wire.AppendString(append(b, s.lineage[:]...), s.version)
 }

@@ -153,6 +153,7 @@ func (l *loader) state(r *wire.Reader) {
 	size := r.Uvarint()
 	s.cluster.lastUID = r.Uvarint()
 	quota := r.Uvarint()
+	retention := Retention{Time: r.Time(clustertime.Max), Revisions: r.Int64()}
 	level := r.Uvarint()
 	r.Fill(s.lineage[:])
 	s.version = r.String(MaxNameBytes)
@@ -163,11 +164,13 @@ func (l *loader) state(r *wire.Reader) {
 		r.Fail("feature level or lineage")
 	case quota != 0 && (quota < MinQuotaBytes || quota > MaxQuotaBytes):
 		r.Fail("quota")
+	case !retention.valid():
+		r.Fail("retention")
 	case size < MinHistoryEvents || size > MaxHistoryEvents:
 		r.Fail("capacity of the event history")
 	}
 	s.level = int(level)
-	s.settings = Settings{HistoryEvents: int(size), QuotaBytes: int64(quota)}
+	s.settings = Settings{HistoryEvents: int(size), QuotaBytes: int64(quota), Retention: retention}
 	s.clearHistory()
 }
 

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"iter"
-	"slices"
 
+	"holdfast/kernel/clustertime"
 	"holdfast/kernel/internal/wire"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
@@ -49,19 +49,46 @@ func (v V3) records(kind byte) iter.Seq[[]byte] {
 				return
 			}
 		}
-		events, _ := history.Since(history.Compacted) // never discarded
-		for _, e := range slices.Backward(events) {
-			b = append(b[:0], kind, v3Change)
-			b = wire.AppendString(b, e.KV.Key)
-			b = appendNumbers(b, e.KV.Mod)
-			if e.Prev != nil {
-				b = appendVersion(b, e.Prev)
-			}
+		for c := range history.Changes() {
+			b = appendChange(append(b[:0], kind, v3Change), c)
 			if !yield(b) {
 				return
 			}
 		}
 	}
+}
+
+// The kinds of versions that a change can replace.
+const (
+	replacedNothing = iota
+	replacedValue
+	replacedMetadata // the value is the same as in the new version, and is omitted
+)
+
+func appendChange(b []byte, c mvcc.Change) []byte {
+	b = appendNumbers(wire.AppendString(b, c.Key), c.Revision, c.Time)
+	switch {
+	case c.Prev == nil:
+		return append(b, replacedNothing)
+	case c.KeptValue:
+		return appendMetadata(append(b, replacedMetadata), c.Prev)
+	}
+	return appendVersion(append(b, replacedValue), c.Prev)
+}
+
+func readChange(r *wire.Reader) mvcc.Change {
+	c := mvcc.Change{Key: r.String(mvcc.MaxRequestBytes), Revision: r.Int64(), Time: int64(r.Time(clustertime.Max))}
+	switch r.Byte() {
+	case replacedNothing:
+	case replacedValue:
+		c.Prev = readVersion(r, c.Key)
+	case replacedMetadata:
+		c.Prev = readMetadata(r)
+		c.KeptValue = true
+	default:
+		r.Fail("unknown kind of change")
+	}
+	return c
 }
 
 func appendNumbers(b []byte, list ...int64) []byte {
@@ -73,18 +100,24 @@ func appendNumbers(b []byte, list ...int64) []byte {
 
 // appendVersion appends all fields of kv except its key.
 func appendVersion(b []byte, kv *mvcc.KeyValue) []byte {
-	return appendNumbers(wire.AppendString(b, kv.Value), kv.Create, kv.Mod, kv.Version, kv.Lease)
+	return appendMetadata(wire.AppendString(b, kv.Value), kv)
 }
 
 func readVersion(r *wire.Reader, key string) *mvcc.KeyValue {
-	return &mvcc.KeyValue{
-		Key:     key,
-		Value:   r.String(mvcc.MaxRequestBytes - len(key)),
-		Create:  r.Int64(),
-		Mod:     r.Int64(),
-		Version: r.Int64(),
-		Lease:   r.Int64(),
-	}
+	value := r.String(mvcc.MaxRequestBytes - len(key))
+	kv := readMetadata(r)
+	kv.Key = key
+	kv.Value = value
+	return kv
+}
+
+// appendMetadata appends all fields of kv except its key and its value.
+func appendMetadata(b []byte, kv *mvcc.KeyValue) []byte {
+	return appendNumbers(b, kv.Create, kv.Mod, kv.Version, kv.Lease)
+}
+
+func readMetadata(r *wire.Reader) *mvcc.KeyValue {
+	return &mvcc.KeyValue{Create: r.Int64(), Mod: r.Int64(), Version: r.Int64(), Lease: r.Int64()}
 }
 
 // v3Loader builds a key space from its records.
@@ -123,13 +156,8 @@ func (l *v3Loader) load(r *wire.Reader, keep bool) {
 		kv := readVersion(r, r.String(mvcc.MaxRequestBytes))
 		add = func() error { return l.addKey(kv) }
 	case v3Change:
-		key := r.String(mvcc.MaxRequestBytes)
-		revision := r.Int64()
-		var prev *mvcc.KeyValue
-		if len(r.Rest) > 0 {
-			prev = readVersion(r, key)
-		}
-		add = func() error { return l.addChange(key, revision, prev) }
+		change := readChange(r)
+		add = func() error { return l.addChange(change) }
 	default:
 		r.Fail("unknown v3 record")
 	}
@@ -147,11 +175,11 @@ func (l *v3Loader) addKey(kv *mvcc.KeyValue) error {
 	return l.Keys.Load(kv)
 }
 
-func (l *v3Loader) addChange(key string, revision int64, prev *mvcc.KeyValue) error {
+func (l *v3Loader) addChange(c mvcc.Change) error {
 	if l.history == nil {
 		l.history = l.Keys.LoadHistory()
 	}
-	return l.history.Add(key, revision, prev)
+	return l.history.Add(c)
 }
 
 // finish returns the loaded key space. Call it after the last record.

@@ -60,7 +60,8 @@ type Sizes struct {
 	// V3Keys and Leases count the v3 keys and the leases. Revision and Compacted are as in mvcc.History.
 	V3Keys, Leases      int
 	Revision, Compacted int64
-	// V3HistoryBytes is the size of the v3 history, and V3HistoryBytesLimit the size at which it is compacted.
+	// V3HistoryBytes is the size of the v3 history, and V3HistoryBytesLimit the size at which it is compacted
+	// early; see Retention.
 	V3HistoryBytes, V3HistoryBytesLimit int64
 	// Members is the number of members, at most MaxMembers.
 	Members int
@@ -79,7 +80,7 @@ func (s *State) Sizes() Sizes {
 		Revision:            history.Revision,
 		Compacted:           history.Compacted,
 		V3HistoryBytes:      history.Size(),
-		V3HistoryBytesLimit: s.settings.v3HistoryBytes(),
+		V3HistoryBytesLimit: s.v3HistoryLimit(),
 		Nodes:               s.tree.Len(),
 		Deadlines:           s.tree.Deadlines().Len(),
 		Index:               s.index,

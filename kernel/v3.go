@@ -49,6 +49,8 @@ func (s *v3Env) HasLease(id int64) bool {
 
 func (s *v3Env) HasSpace(bytes int64) bool { return (*State)(s).Usage().Check(bytes) == nil }
 
+func (s *v3Env) Now() int64 { return int64(s.clock.now) }
+
 // applyV3 runs a command if its authorization is current.
 func (s *State) applyV3(c V3Command, run func(r *V3Result) error) Result {
 	h := c.Header()
@@ -63,18 +65,12 @@ func (s *State) applyV3(c V3Command, run func(r *V3Result) error) Result {
 	return Result{V3: r}
 }
 
-// emitV3 adds events to the result of the current entry, and compacts the history if they have made it too large.
-func (s *State) emitV3(events []mvcc.Event) {
-	s.changes = append(s.changes, events...)
-	s.v3.Keys.LimitHistory(s.settings.v3HistoryBytes())
-}
-
 // revokeLease removes a lease and its keys, and reports whether it existed.
 func (s *State) revokeLease(id int64) bool {
 	if !s.v3.Leases.Revoke(id) {
 		return false
 	}
-	s.emitV3(s.v3.Keys.DeleteLeased(id))
+	s.changes = append(s.changes, s.v3.Keys.DeleteLeased(id, int64(s.clock.now))...)
 	return true
 }
 
@@ -143,7 +139,7 @@ func (w *V3Write) fields(c *codec) {
 func (w *V3Write) apply(s *State) Result {
 	return s.applyV3(w, func(r *V3Result) (err error) {
 		r.Result, err = s.v3.Keys.Do(w.Op, (*v3Env)(s))
-		s.emitV3(r.Events)
+		s.changes = append(s.changes, r.Events...)
 		return err
 	})
 }

@@ -71,15 +71,6 @@ func TestV2AndV3ShareStorageQuota(t *testing.T) {
 	l.v3(&V3Write{Op: &mvcc.Delete{Span: mvcc.Span{Key: "k"}}})
 	l.must(set("/a", strings.Repeat("v", 700)))
 	assert.Equal(t, mvcc.ErrNoSpace, l.do(put("k", "", 0)).V3.Err)
-
-	l = newLeader(t)
-	l.must(&SetQuota{Bytes: 2 << 20})
-	for range 12 {
-		l.v3(put("k", strings.Repeat("v", 1<<20), 0))
-	}
-	sizes := l.s.Sizes()
-	assert.EqualValues(t, 7, sizes.Compacted, "the history is compacted instead of filling the store")
-	assert.LessOrEqual(t, sizes.V3HistoryBytes, sizes.V3HistoryBytesLimit)
 }
 
 func TestV3CommandWithStaleAuthRevisionIsRejected(t *testing.T) {

@@ -14,7 +14,7 @@ const v3OneIn = 3
 // Names of the limits on the size of the v3 history, and on the compacted events that running watches can still read.
 const (
 	v3HistoryDivisor = "kernel.v3HistoryDivisor"
-	v3GraceBytes     = "kernel/mvcc.graceBytes"
+	v3BlockEvents    = "kernel/mvcc.maxBlockEvents"
 )
 
 func (p *Plan) hasV3() bool {
@@ -27,7 +27,7 @@ func (p *Plan) drawV3(d draws, o *Options) {
 	switch all := jepsen.V3Workloads(); {
 	case o.Workloads != nil || len(o.memberArgs) > 0 || p.LongestValues || d.at(forV3, 0, 0)%v3OneIn != 0:
 	case p.hasV3():
-		for _, name := range []string{minHistoryBytes, v3HistoryDivisor, v3GraceBytes} {
+		for _, name := range []string{minHistoryBytes, v3HistoryDivisor, v3BlockEvents} {
 			p.setLimit(name, limits.All()[limits.ByName(name)].Low)
 		}
 	case p.Theme == "":

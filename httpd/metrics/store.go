@@ -30,8 +30,11 @@ var storeFamilies = slices.Concat([]family{
 	}),
 	gauge("holdfast_v3_compacted_revision", "Oldest v3 revision that can be read, or 0 before the first compaction.",
 		func(s *scrape) uint64 { return uint64(s.member.Store.Compacted) }),
+	counter("holdfast_v3_early_compactions_total",
+		"Number of times that the v3 history reached its limit, and was compacted before the end of its retention.",
+		func(s *scrape) uint64 { return s.member.EarlyCompactions }),
 },
-	bounded("holdfast_v3_history", "bytes", "Size of the v3 history. The oldest revisions are compacted at the limit.",
+	bounded("holdfast_v3_history", "bytes", "Size of the v3 history. At the limit, it is compacted early.",
 		func(s *scrape) node.Gauge {
 			return node.Gauge{Now: uint64(s.member.Store.V3HistoryBytes), Limit: uint64(s.member.Store.V3HistoryBytesLimit)}
 		}),

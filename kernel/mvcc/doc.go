@@ -4,6 +4,6 @@
 // Keys and values are arbitrary bytes. Each request that changes keys increments the store's revision by one.
 //
 // A [Store] consists of a B-tree of the current keys and a [History] of changes. Each change points to the version that
-// it replaced, so the history serves both watches and reads at old revisions, which undo the later changes. Versions
-// are immutable, so a copy of the store costs O(1).
+// it replaced, so the history serves both watches and reads at old revisions, which follow each key back through its
+// own changes. Versions are immutable, so a copy of the store costs O(1).
 package mvcc

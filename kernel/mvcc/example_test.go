@@ -11,6 +11,7 @@ type unlimited struct{}
 
 func (unlimited) HasLease(int64) bool { return false }
 func (unlimited) HasSpace(int64) bool { return true }
+func (unlimited) Now() int64          { return 0 }
 
 // Example updates a key only if it is unchanged, and then reads its old value.
 func Example() {

@@ -1,97 +1,180 @@
 package mvcc
 
 import (
+	"iter"
 	"slices"
 	"sort"
 )
 
-// Event is the change of one key.
-type Event struct {
-	// KV is the new version. For a deletion, only its Key and Mod are set.
-	KV *KeyValue
-	// Prev is the version that was replaced, or nil if the key was created.
-	Prev *KeyValue
-}
-
-// Deleted reports whether the event deleted its key.
-func (e Event) Deleted() bool { return e.KV.Version == 0 }
-
-const (
-	// eventBytes is the size charged for an event in addition to the version that it replaced. The new version is
-	// either current, or charged to a later event.
-	eventBytes = 96
-	// graceBytes is the size of the compacted events that are retained for running watches, so that a watch does not
-	// fail merely because a compaction follows a write closely.
-	graceBytes = 4 << 20
-)
-
 // History lists the changes of a store in revision order. A copy is an immutable view, which is safe for concurrent
 // use.
+//
+// Compacted events remain in the history until [Store.Trim] removes them. When that happens differs between members,
+// so only watches may depend on it.
 type History struct {
 	// Revision is the revision of the last change. It is 1 in a new store.
 	Revision int64
 	// Compacted is the oldest revision that can be read or watched, or 0 if there has been no compaction.
 	Compacted int64
 
-	// These slices are append-only, because copies share them.
-	events  []Event
-	offsets []int64 // for each event, the total size of all earlier events
+	full   []*block // append-only, because copies share it
+	open   block    // receives the new events
+	oldest int64    // see Oldest
 
-	oldest int64 // events is complete from this revision on; at most Compacted
-	end    int64 // the offset of the next event
+	compactedBytes int64 // the total size of all events before Compacted, including trimmed ones
+	totalBytes     int64 // the total size of all events, including trimmed ones
 }
 
-// Since returns the events from a revision on, or false if some of them have been discarded. Events may remain
-// available for a short time after their compaction; how long differs between members. The caller must not modify the
-// result.
-func (h *History) Since(revision int64) ([]Event, bool) {
-	if revision < h.oldest {
-		return nil, false
+// Oldest returns the revision from which on the history has all events. It is at most Compacted.
+func (h *History) Oldest() int64 { return h.oldest }
+
+// Size returns the total [Event.Size] of the events that are not compacted. It is the same on every member.
+func (h *History) Size() int64 { return h.totalBytes - h.compactedBytes }
+
+// Events returns the events of a span from a revision on, in order. The result is incomplete if from is before
+// [History.Oldest]. Events of other keys cost one binary search per several hundred.
+func (h *History) Events(span Span, from int64) iter.Seq[Event] {
+	return func(yield func(Event) bool) {
+		for i := h.blockOf(from); i <= len(h.full); i++ {
+			if !h.block(i).scan(span, from, yield) {
+				return
+			}
+		}
 	}
-	return slices.Clip(h.events[h.find(revision):]), true
 }
 
-// Size estimates the memory, in bytes, of the events that are not compacted. It is the same on every member.
-func (h *History) Size() int64 { return h.end - h.offsetAt(h.find(h.Compacted)) }
-
-// find returns the position of the first event at or after a revision.
-func (h *History) find(revision int64) int {
-	return sort.Search(len(h.events), func(i int) bool { return h.events[i].KV.Mod >= revision })
-}
-
-func (h *History) offsetAt(i int) int64 {
-	if i == len(h.events) {
-		return h.end
+// Select returns a history with the events for which keep returns true, for [History.Events] and [History.Size].
+func (h *History) Select(keep func(Event) bool) *History {
+	selected := &History{oldest: h.oldest}
+	for e := range h.Events(All, 0) {
+		if !keep(e) {
+			continue
+		}
+		if e.KV.Mod != selected.Revision {
+			selected.endRevision(0)
+		}
+		selected.add(e)
 	}
-	return h.offsets[i]
+	selected.endRevision(0)
+	selected.Revision = h.Revision
+	return selected
 }
 
-func (h *History) add(kv, prev *KeyValue) {
-	h.events = append(h.events, Event{KV: kv, Prev: prev})
-	h.offsets = append(h.offsets, h.end)
-	h.end += eventBytes + prev.Size()
-}
-
-// oldestWithin returns the oldest revision whose events all start at or after an offset.
-func (h *History) oldestWithin(offset int64) int64 {
-	i, _ := slices.BinarySearch(h.offsets, offset)
-	if i == 0 {
-		return h.oldest
+// OldestWithin returns the oldest revision to which the history can be compacted so that its size is at most the given
+// number of bytes. The result is between Compacted and Revision, so the last revision remains even if it is larger.
+func (h *History) OldestWithin(bytes int64) int64 {
+	if h.Size() <= bytes {
+		return h.Compacted
 	}
-	return h.events[i-1].KV.Mod + 1
+	newestExcess, _ := h.find(func(r revision) bool { return r.end >= h.totalBytes-bytes })
+	return min(newestExcess.number+1, h.Revision)
 }
 
-// compact sets the compacted revision. Freeing events requires copying the remaining ones, so it is deferred until it
-// frees a fraction of the history. This makes the amortized cost per event constant.
-func (h *History) compact(revision int64) {
-	h.Compacted = revision
-	start := h.offsetAt(h.find(revision))
-	compactedBytes := start - h.offsetAt(0)
-	liveBytes := h.end - start
-	if compactedBytes > 2*graceBytes+liveBytes/4 {
-		h.oldest = min(h.oldestWithin(start-graceBytes), revision)
-		i := h.find(h.oldest)
-		h.events = slices.Clone(h.events[i:])
-		h.offsets = slices.Clone(h.offsets[i:])
+// RevisionAt returns the revision that was current at a time (see [Env]), or Compacted if that is later.
+func (h *History) RevisionAt(time int64) int64 {
+	next, ok := h.find(func(r revision) bool { return r.time > time })
+	if !ok {
+		return h.Revision
 	}
+	return max(next.number-1, h.Compacted)
+}
+
+// block returns a full block, or the open block if i is their number.
+func (h *History) block(i int) *block {
+	if i == len(h.full) {
+		return &h.open
+	}
+	return h.full[i]
+}
+
+// blockOf returns the number of the first block that may have events from a revision on.
+func (h *History) blockOf(revision int64) int {
+	return sort.Search(len(h.full), func(i int) bool { return h.full[i].last().number >= revision })
+}
+
+// find returns the first revision that matches. All revisions after a match must match too.
+func (h *History) find(matches func(revision) bool) (_ revision, ok bool) {
+	b := h.block(sort.Search(len(h.full), func(i int) bool { return matches(h.full[i].last()) }))
+	i := sort.Search(len(b.revisions), func(i int) bool { return matches(b.revisions[i]) })
+	if i == len(b.revisions) {
+		return revision{}, false
+	}
+	return b.revisions[i], true
+}
+
+// versionAt returns the version that a key had at a revision, given a later version from before the key was deleted.
+// It takes at most one step per block in which the key changed. It returns nil if the history lacks these changes.
+func (h *History) versionAt(kv *KeyValue, revision int64) *KeyValue {
+	for kv != nil && kv.Mod > revision {
+		later := kv
+		kv = nil
+		h.block(h.blockOf(later.Mod)).scan(Span{Key: later.Key}, revision+1, func(e Event) bool {
+			if e.Prev != nil && e.Prev.Mod < later.Mod {
+				kv = e.Prev
+			}
+			return false
+		})
+	}
+	return kv
+}
+
+// add appends an event. endRevision must follow the last event of each revision.
+func (h *History) add(e Event) {
+	h.Revision = e.KV.Mod
+	h.totalBytes += e.Size()
+	h.open.events = append(h.open.events, e)
+}
+
+// endRevision records the time of the events that were added since its last call, if there are any.
+func (h *History) endRevision(time int64) {
+	b := &h.open
+	if len(b.events) == 0 || len(b.revisions) > 0 && b.last().end == h.totalBytes {
+		return
+	}
+	b.revisions = append(b.revisions, revision{number: h.Revision, time: time, end: h.totalBytes})
+	if b.isFull() {
+		h.endBlock()
+	}
+}
+
+func (h *History) endBlock() {
+	h.full = append(h.full, h.open.indexed())
+	h.open = block{start: h.totalBytes}
+}
+
+// compact sets the compacted revision.
+func (h *History) compact(to int64) {
+	h.Compacted = to
+	b := h.block(h.blockOf(to))
+	h.compactedBytes = b.start
+	if i := sort.Search(len(b.revisions), func(i int) bool { return b.revisions[i].number >= to }); i > 0 {
+		h.compactedBytes = b.revisions[i-1].end
+	}
+}
+
+// trim removes the blocks that are wholly compacted, and returns them as a history. It returns nil if there are none.
+func (h *History) trim() *History {
+	if len(h.full) == 0 || h.full[0].last().number >= h.Compacted {
+		return nil
+	}
+	n := h.blockOf(h.Compacted)
+	last := h.full[n-1].last()
+	trimmed := &History{
+		Revision:       last.number,
+		full:           slices.Clone(h.full[:n]),
+		oldest:         h.oldest,
+		compactedBytes: h.full[0].start,
+		totalBytes:     last.end,
+	}
+	h.full = slices.Clone(h.full[n:])
+	h.oldest = last.number + 1
+	return trimmed
+}
+
+// clipped returns a copy whose appends do not affect h.
+func (h History) clipped() History {
+	h.full = slices.Clip(h.full)
+	h.open.events = slices.Clip(h.open.events)
+	h.open.revisions = slices.Clip(h.open.revisions)
+	return h
 }

@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"errors"
+	"iter"
 	"slices"
 )
 
@@ -32,12 +33,46 @@ func (s *Store) Load(kv *KeyValue) error {
 	return nil
 }
 
-// HistoryLoader rebuilds the history of a store whose keys are loaded. It undoes the changes one by one, so a saved
-// change needs only the version that it replaced, and no version is saved twice.
+// Change is the saved form of an event. It lacks the new version, which is either current or in a later change, so no
+// version is saved twice.
+type Change struct {
+	Key            string
+	Revision, Time int64
+	// Prev is the version that was replaced, or nil. Its Key is ignored.
+	Prev *KeyValue
+	// KeptValue reports whether the new version has the same value as Prev, whose Value is then ignored.
+	KeptValue bool
+}
+
+// Changes returns the events that are not compacted, newest first, as [HistoryLoader.Add] expects them.
+func (h *History) Changes() iter.Seq[Change] {
+	return func(yield func(Change) bool) {
+		for i := len(h.full); i >= 0; i-- {
+			b := h.block(i)
+			r := len(b.revisions) - 1
+			for _, e := range slices.Backward(b.events) {
+				if b.revisions[r].number != e.KV.Mod {
+					r--
+				}
+				c := Change{Key: e.KV.Key, Revision: e.KV.Mod, Time: b.revisions[r].time, Prev: e.Prev, KeptValue: e.keptValue()}
+				if c.Revision < h.Compacted || !yield(c) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// HistoryLoader rebuilds the history of a store whose keys are loaded, by undoing the changes one by one.
 type HistoryLoader struct {
 	store  *Store
 	undone map[string]*KeyValue // version of each key before its oldest loaded change; nil if it did not exist
-	events []Event              // newest first
+	events []timedEvent         // newest first
+}
+
+type timedEvent struct {
+	Event
+	time int64
 }
 
 // LoadHistory returns a loader for the history of s. No keys may be loaded afterward.
@@ -45,39 +80,58 @@ func (s *Store) LoadHistory() *HistoryLoader {
 	return &HistoryLoader{store: s, undone: map[string]*KeyValue{}}
 }
 
-// Add adds the next older change: its key, its revision, and the version that it replaced, if any. It returns an error
-// if the change contradicts the keys or the later changes.
-func (l *HistoryLoader) Add(key string, revision int64, prev *KeyValue) error {
-	kv, changed := l.undone[key]
+// Add adds the next older change, and takes ownership of c.Prev. It returns an error if the change contradicts the
+// keys or the later changes.
+func (l *HistoryLoader) Add(c Change) error {
+	kv, changed := l.undone[c.Key]
 	if !changed {
-		kv = l.store.Get(key)
+		kv = l.store.Get(c.Key)
 	}
-	if kv == nil && prev != nil {
-		kv = &KeyValue{Key: key, Mod: revision}
+	if kv == nil && c.Prev != nil {
+		kv = &KeyValue{Key: c.Key, Mod: c.Revision}
 	}
-	latest := l.store.Revision()
-	if n := len(l.events); n > 0 {
-		latest = l.events[n-1].KV.Mod
-	}
-	inOrder := l.store.history.Compacted <= revision && revision <= latest
-	if kv == nil || kv.Mod != revision || !inOrder {
+	if kv == nil || kv.Mod != c.Revision || !l.mayPrecede(c) {
 		return errors.New("the history does not match the keys")
 	}
-	if prev != nil {
-		prev.Key = kv.Key
-		if err := prev.check(revision); err != nil {
+	e := Event{KV: kv, Prev: c.Prev}
+	if e.Prev != nil {
+		e.Prev.Key = kv.Key
+		if c.KeptValue {
+			e.Prev.Value = kv.Value
+		}
+		if err := e.Prev.check(c.Revision); err != nil {
 			return err
 		}
 	}
-	l.undone[kv.Key] = prev
-	l.events = append(l.events, Event{KV: kv, Prev: prev})
+	if e.keptValue() != c.KeptValue {
+		return errors.New("a value is saved twice")
+	}
+	l.undone[kv.Key] = e.Prev
+	l.events = append(l.events, timedEvent{Event: e, time: c.Time})
 	return nil
+}
+
+// mayPrecede reports whether the revision and the time of c fit before the changes that are loaded.
+func (l *HistoryLoader) mayPrecede(c Change) bool {
+	if c.Revision < l.store.history.Compacted {
+		return false
+	}
+	if len(l.events) == 0 {
+		return c.Revision == l.store.Revision()
+	}
+	next := l.events[len(l.events)-1]
+	if c.Revision == next.KV.Mod {
+		return c.Time == next.time
+	}
+	return c.Revision < next.KV.Mod && c.Time <= next.time
 }
 
 // Finish adds the changes to the store. The loader must not be used again.
 func (l *HistoryLoader) Finish() {
-	for _, e := range slices.Backward(l.events) {
-		l.store.history.add(e.KV, e.Prev)
+	for i, e := range slices.Backward(l.events) {
+		l.store.addEvent(e.Event)
+		if i == 0 || l.events[i-1].KV.Mod != e.KV.Mod {
+			l.store.endRevision(e.time)
+		}
 	}
-	l.store.view = nil
 }

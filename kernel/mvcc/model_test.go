@@ -182,7 +182,10 @@ const missingLease = 3
 type testEnv struct {
 	store *Store
 	quota int64
+	now   int64
 }
+
+func (e testEnv) Now() int64 { return e.now }
 
 func (testEnv) HasLease(id int64) bool  { return id != missingLease }
 func (e testEnv) HasSpace(n int64) bool { return e.store == nil || e.store.Size()+n <= e.quota }
@@ -264,14 +267,12 @@ func reload(t require.TestingT, s *Store) *Store {
 	for kv := range s.All() {
 		require.NoError(t, loaded.Load(new(*kv)))
 	}
-	events, _ := history.Since(history.Compacted)
 	l := loaded.LoadHistory()
-	for _, e := range slices.Backward(events) {
-		prev := e.Prev
-		if prev != nil {
-			prev = new(*prev)
+	for c := range history.Changes() {
+		if c.Prev != nil {
+			c.Prev = new(*c.Prev)
 		}
-		require.NoError(t, l.Add(e.KV.Key, e.KV.Mod, prev))
+		require.NoError(t, l.Add(c))
 	}
 	l.Finish()
 	require.Equal(t, history.Size(), loaded.history.Size())
@@ -284,8 +285,13 @@ func (m *model) check(t require.TestingT, s *Store) {
 	history := s.History()
 	all := Span{Key: "\x00", End: Unbounded}
 	require.Equal(t, m.compacted, history.Compacted)
-	events, complete := history.Since(m.compacted)
-	require.True(t, complete)
+	require.LessOrEqual(t, history.Oldest(), m.compacted)
+	events := slices.Collect(history.Events(all, m.compacted))
+	var eventsSize int64
+	for _, e := range events {
+		eventsSize += e.Size()
+	}
+	require.Equal(t, eventsSize, history.Size())
 	for revision := max(m.compacted, 1); revision <= m.revision(); revision++ {
 		read := &Range{Span: all, Revision: revision}
 		r, err := s.Do(read, nil)
@@ -311,6 +317,13 @@ func (m *model) check(t require.TestingT, s *Store) {
 		size += kv.Size()
 	}
 	require.Equal(t, size, s.Size())
+}
+
+// endBlock ends the open block of the history as if it were full.
+func endBlock(s *Store) {
+	if h := &s.history; len(h.open.events) > 0 {
+		h.endBlock()
+	}
 }
 
 func TestStoreMatchesModel(t *testing.T) {
@@ -348,7 +361,19 @@ func TestStoreMatchesModel(t *testing.T) {
 				if len(next) < s.Len() {
 					m.states = append(m.states, next)
 				}
-				s.DeleteLeased(id)
+				s.DeleteLeased(id, 0)
+			},
+			"end block": func(*rapid.T) { endBlock(s) },
+			"trim":      func(*rapid.T) { s.Trim() },
+			"events": func(t *rapid.T) {
+				g := generator{T: t, revision: s.Revision()}
+				span := g.span()
+				from := g.number()
+				history := s.History()
+				want := slices.DeleteFunc(slices.Collect(history.Events(All, 0)), func(e Event) bool {
+					return e.KV.Mod < from || !span.Contains(e.KV.Key)
+				})
+				require.True(t, slices.Equal(want, slices.Collect(history.Events(span, from))))
 			},
 			"reload": func(t *rapid.T) { s = reload(t, s) },
 			"view": func(t *rapid.T) {

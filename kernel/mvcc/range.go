@@ -84,8 +84,8 @@ func (s *Store) selectKeys(r *Range) selection {
 	return selection{request: r, view: s.View()}
 }
 
-// Page returns the keys that a Range selected. It is safe to call while the store changes. Counting takes O(log² n),
-// and a read at an old revision also takes time proportional to the number of later changes.
+// Page returns the keys that a Range selected. It is safe to call while the store changes. Counting takes O(log² n).
+// At an old revision, it also visits the creations and deletions that the history has within the span.
 func (r *Result) Page() (p Page) {
 	q := r.selection.request
 	if view := r.selection.view; view != nil {
@@ -139,42 +139,47 @@ func (r *Range) page(keys iter.Seq[*KeyValue], count int64) Page {
 	return p
 }
 
-// at returns the keys of a span as of a revision that is not compacted, in order, and their count. It merges the keys
-// that are unchanged since that revision with the versions that later changes replaced.
+// at returns the keys of a span as of a revision that is not compacted, in order, and their count. It merges the current
+// keys that existed then with those that have been deleted since, and follows each back to that revision.
 func (s *Store) at(span Span, revision int64) (iter.Seq[*KeyValue], int64) {
 	count := s.count(span)
-	if revision <= 0 {
+	if revision <= 0 || revision == s.history.Revision {
 		return s.current(span), count
 	}
-	var replaced []*KeyValue
-	for _, e := range s.eventsFrom(s.history.find(revision + 1)) {
+	var deleted []*KeyValue // the last version of each key
+	first := lifetimeEvent{Event: Event{KV: &KeyValue{Key: span.Key}}}
+	s.lifetimes.Ascend(first, func(e lifetimeEvent) bool {
 		switch {
 		case !span.Contains(e.KV.Key):
-			continue
+			return false
+		case e.KV.Mod <= revision:
 		case e.Prev == nil:
 			count--
-			continue
-		case e.Deleted():
+		default:
 			count++
+			if e.Prev.Create <= revision {
+				deleted = append(deleted, e.Prev)
+			}
 		}
-		if e.Prev.Mod <= revision {
-			replaced = append(replaced, e.Prev)
-		}
-	}
+		return true
+	})
 	merged := func(yield func(*KeyValue) bool) {
-		slices.SortFunc(replaced, FieldKey.compare)
-		rest := replaced
+		yieldOld := func(kv *KeyValue) bool {
+			old := s.history.versionAt(kv, revision)
+			return old == nil || yield(old)
+		}
+		rest := deleted
 		for kv := range s.current(span) {
 			for ; len(rest) > 0 && rest[0].Key <= kv.Key; rest = rest[1:] {
-				if !yield(rest[0]) {
+				if !yieldOld(rest[0]) {
 					return
 				}
 			}
-			if kv.Mod <= revision && !yield(kv) {
+			if kv.Create <= revision && !yieldOld(kv) {
 				return
 			}
 		}
-		slices.Values(rest)(yield)
+		slices.Values(rest)(yieldOld)
 	}
 	return merged, max(count, 0)
 }

@@ -3,6 +3,7 @@ package mvcc
 import (
 	"iter"
 	"slices"
+	"strings"
 
 	"holdfast/kernel/sorted"
 )
@@ -13,7 +14,28 @@ type Store struct {
 	leased  sorted.Set[*KeyValue] // the keys that have a lease, by lease and key
 	size    int64
 	history History
-	view    *Store // an immutable copy, or nil if the store has changed since the last one; a view points to itself
+	// lifetimes indexes the creations and deletions in the history, which determine the keys of an old revision.
+	lifetimes sorted.Set[lifetimeEvent]
+	view      *Store // an immutable copy, or nil if the store has changed since the last one; a view points to itself
+}
+
+// lifetimeEvent is the creation or the deletion of a key.
+type lifetimeEvent struct {
+	Event
+	// offset is the total size of all earlier events. Unlike the revision, it is unique.
+	offset int64
+}
+
+func (e Event) changesLifetime() bool { return e.Prev == nil || e.Deleted() }
+
+// newLifetimes returns an empty set that is ordered by key, and then by time.
+func newLifetimes() sorted.Set[lifetimeEvent] {
+	return sorted.NewSet(func(a, b lifetimeEvent) bool {
+		if order := strings.Compare(a.KV.Key, b.KV.Key); order != 0 {
+			return order < 0
+		}
+		return a.offset < b.offset
+	})
 }
 
 // New returns an empty store at revision 1.
@@ -29,16 +51,20 @@ func NewAt(revision, compacted int64) *Store {
 			}
 			return a.Key < b.Key
 		}),
-		history: History{Revision: revision, Compacted: compacted, oldest: compacted},
+		history:   History{Revision: revision, Compacted: compacted, oldest: compacted},
+		lifetimes: newLifetimes(),
 	}
 }
 
 // Copy returns an independent copy in O(1). It must not be called on a view.
 func (s *Store) Copy() *Store {
-	c := &Store{keys: s.keys.Copy(), leased: s.leased.Copy(), size: s.size, history: s.history}
-	c.history.events = slices.Clip(s.history.events)
-	c.history.offsets = slices.Clip(s.history.offsets)
-	return c
+	return &Store{
+		keys:      s.keys.Copy(),
+		leased:    s.leased.Copy(),
+		size:      s.size,
+		history:   s.history.clipped(),
+		lifetimes: s.lifetimes.Copy(),
+	}
 }
 
 // View returns a read-only copy in O(1), which is safe for concurrent use while the store changes.
@@ -93,8 +119,9 @@ func (s *Store) current(span Span) iter.Seq[*KeyValue] {
 	}
 }
 
-// Compact discards the history before a revision. Reads at that revision, and its events, remain available. It returns
-// ErrFutureRevision if the revision does not exist yet, and ErrCompacted if it is at or before the last compaction.
+// Compact makes the history before a revision unavailable; [Store.Trim] frees it. Reads at that revision, and its events,
+// remain available. It returns ErrFutureRevision if the revision does not exist yet, and ErrCompacted if it is at or
+// before the last compaction.
 func (s *Store) Compact(revision int64) error {
 	switch {
 	case revision == 0 && s.history.Compacted == 0: // etcd accepts this in a new store
@@ -109,18 +136,24 @@ func (s *Store) Compact(revision int64) error {
 	return nil
 }
 
-// LimitHistory compacts the oldest revisions until [History.Size] is at most the given number of bytes, or only the
-// last revision remains.
-func (s *Store) LimitHistory(bytes int64) {
-	h := &s.history
-	if h.end-h.offsetAt(0) <= bytes {
-		return
+// Trim removes compacted events from the history, except for up to about 1 MiB of them. It returns the removed part,
+// which running watches may still need, or nil.
+func (s *Store) Trim() *History {
+	trimmed := s.history.trim()
+	if trimmed == nil {
+		return nil
 	}
-	revision := min(h.oldestWithin(h.end-bytes), h.Revision)
-	if revision > h.Compacted {
-		s.view = nil
-		h.compact(revision)
+	s.view = nil
+	offset := trimmed.compactedBytes
+	for _, b := range trimmed.full {
+		for _, e := range b.events {
+			if e.changesLifetime() {
+				s.lifetimes.Delete(lifetimeEvent{Event: e, offset: offset})
+			}
+			offset += e.Size()
+		}
 	}
+	return trimmed
 }
 
 // ResetHistory discards the history and continues at a later revision, which counts as compacted. Every watch therefore
@@ -128,16 +161,27 @@ func (s *Store) LimitHistory(bytes int64) {
 func (s *Store) ResetHistory(revision int64) {
 	s.view = nil
 	s.history = History{Revision: revision, Compacted: revision, oldest: revision}
+	s.lifetimes = newLifetimes()
 }
 
-// DeleteLeased deletes the keys of a lease in one revision, and returns the events.
-func (s *Store) DeleteLeased(lease int64) []Event {
-	start := len(s.history.events)
+// DeleteLeased deletes the keys of a lease in one revision with the given time (see [Env]), and returns the events.
+func (s *Store) DeleteLeased(lease, now int64) []Event {
+	start := len(s.history.open.events)
 	s.deleteAll(slices.Collect(s.Leased(lease)), s.history.Revision+1)
-	return s.eventsFrom(start)
+	events := s.eventsFrom(start)
+	s.endRevision(now)
+	return events
 }
 
-func (s *Store) eventsFrom(position int) []Event { return slices.Clip(s.history.events[position:]) }
+// eventsFrom returns the events of the revision in progress, from a position in the open block on.
+func (s *Store) eventsFrom(position int) []Event {
+	return slices.Clip(s.history.open.events[position:])
+}
+
+func (s *Store) endRevision(now int64) {
+	s.view = nil
+	s.history.endRevision(now)
+}
 
 func (s *Store) deleteAll(list []*KeyValue, revision int64) {
 	for _, prev := range list {
@@ -154,7 +198,7 @@ func (s *Store) put(p *Put, revision int64) {
 		kv.Key = prev.Key
 		kv.Create = prev.Create
 		kv.Version = prev.Version + 1
-		if p.IgnoreValue {
+		if p.IgnoreValue || p.Value == prev.Value { // see Event.Size
 			kv.Value = prev.Value
 		}
 		if p.IgnoreLease {
@@ -174,6 +218,12 @@ func (s *Store) record(kv, prev *KeyValue) {
 		s.leased.Set(kv)
 	}
 	s.view = nil
-	s.history.Revision = kv.Mod
-	s.history.add(kv, prev)
+	s.addEvent(Event{KV: kv, Prev: prev})
+}
+
+func (s *Store) addEvent(e Event) {
+	if e.changesLifetime() {
+		s.lifetimes.Set(lifetimeEvent{Event: e, offset: s.history.totalBytes})
+	}
+	s.history.add(e)
 }

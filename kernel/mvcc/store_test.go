@@ -84,29 +84,48 @@ func TestFullStoreRejectsOnlyWritesThatIncreaseSize(t *testing.T) {
 	assert.NoError(t, do(put("b")))
 }
 
-// The compacted revision depends only on the writes, not on how much memory has been freed.
+// Where to compact depends only on the writes, not on how the history is divided into blocks or how much is trimmed.
 func TestHistoryLimitCompactsDeterministically(t *testing.T) {
 	const limit, valueBytes = 2 << 20, 64 << 10
 	s := New()
 	reloaded := New()
-	value := strings.Repeat("v", valueBytes)
-	for i := range 500 {
+	for i := range int64(200) {
+		value := strings.Repeat(strconv.FormatInt(i%10, 10), valueBytes)
 		for _, store := range []*Store{s, reloaded} {
-			_, err := store.Do(&Put{Key: strconv.Itoa(i % 3), Value: value}, testEnv{})
+			_, err := store.Do(&Put{Key: strconv.FormatInt(i%3, 10), Value: value}, testEnv{now: 10 * i})
 			require.NoError(t, err)
-			store.LimitHistory(limit)
+			_ = store.Compact(store.history.OldestWithin(limit)) // fails if there is nothing to compact
+			store.Trim()
 		}
 		reloaded = reload(t, reloaded)
 		h := s.History()
 		require.Equal(t, reloaded.history.Compacted, h.Compacted)
 		require.LessOrEqual(t, h.Size(), int64(limit))
-		require.Less(t, len(h.events)*valueBytes, 2*limit+2*graceBytes, "memory is freed")
-		_, retained := h.Since(max(h.Compacted-graceBytes/valueBytes/2, 0))
-		require.True(t, retained, "running watches can read recently compacted events")
+		require.LessOrEqual(t, h.totalBytes-h.block(0).start, int64(limit+maxBlockBytes+valueBytes), "memory is freed")
+		for _, store := range []*Store{s, reloaded} {
+			require.Equal(t, max(i-1, 1), store.history.RevisionAt(10*i-21))
+			require.Equal(t, max(h.Compacted, 1), store.history.RevisionAt(-1))
+			require.Equal(t, h.Revision, store.history.RevisionAt(10*i))
+		}
 	}
 	assert.Greater(t, s.history.Size(), int64(limit-2*valueBytes))
-	s.LimitHistory(0)
-	assert.Equal(t, s.Revision(), s.history.Compacted, "the last revision remains")
+	assert.Equal(t, s.Revision(), s.history.OldestWithin(0), "the last revision remains")
+	assert.Zero(t, s.lifetimes.Len())
+}
+
+func TestSharedValueIsCountedOnce(t *testing.T) {
+	const valueBytes = 1 << 20
+	s := New()
+	for _, p := range []*Put{
+		{Key: "a", Value: strings.Repeat("v", valueBytes)},
+		{Key: "a", IgnoreValue: true},
+		{Key: "a", Value: strings.Repeat("v", valueBytes)},
+		{Key: "a", Value: "other"},
+	} {
+		_, err := s.Do(p, testEnv{})
+		require.NoError(t, err)
+	}
+	assert.InDelta(t, valueBytes, reload(t, s).history.Size(), 4*OverheadBytes)
 }
 
 func TestLoadRejectsInconsistentRevisions(t *testing.T) {
@@ -115,12 +134,17 @@ func TestLoadRejectsInconsistentRevisions(t *testing.T) {
 	require.NoError(t, s.Load(&KeyValue{Key: "b", Create: 2, Mod: 4, Version: 2}))
 	assert.Error(t, s.Load(&KeyValue{Key: "a", Create: 2, Mod: 2, Version: 1}), "out of order")
 	l := s.LoadHistory()
-	old := &KeyValue{Create: 2, Mod: 2, Version: 1}
-	assert.Error(t, l.Add("b", 5, old), "not the key's revision")
-	assert.Error(t, l.Add("c", 5, nil), "created but missing")
-	require.NoError(t, l.Add("b", 4, old))
-	assert.Error(t, l.Add("c", 5, old), "out of order")
-	assert.Error(t, l.Add("b", 2, nil), "compacted")
+	change := func(key string, revision, time int64) Change {
+		return Change{Key: key, Revision: revision, Time: time, Prev: &KeyValue{Value: "old", Create: 2, Mod: 2, Version: 1}}
+	}
+	assert.Error(t, l.Add(change("b", 5, 7)), "not the key's revision")
+	assert.Error(t, l.Add(Change{Key: "c", Revision: 5}), "created but missing")
+	assert.Error(t, l.Add(change("b", 4, 7)), "the last revision is missing")
+	require.NoError(t, l.Add(change("d", 5, 7)))
+	assert.Error(t, l.Add(change("b", 4, 8)), "time goes backward")
+	require.NoError(t, l.Add(change("b", 4, 7)))
+	assert.Error(t, l.Add(change("c", 5, 7)), "out of order")
+	assert.Error(t, l.Add(Change{Key: "b", Revision: 2}), "compacted")
 }
 
 func TestTxnThatComparesTooManyKeysIsRejected(t *testing.T) {

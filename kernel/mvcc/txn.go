@@ -89,6 +89,8 @@ type Env interface {
 	HasLease(id int64) bool
 	// HasSpace reports whether the store may grow by this many bytes.
 	HasSpace(bytes int64) bool
+	// Now returns the time to record for a new revision. It must never decrease.
+	Now() int64
 }
 
 // Do executes an operation that has passed [Validate], and uses at most one new revision. If the operation is
@@ -107,6 +109,9 @@ func (s *Store) Do(op Op, env Env) (r Result, err error) {
 		return Result{}, err
 	}
 	s.execute(op, s.history.Revision+1, &r)
+	if len(r.Events) > 0 {
+		s.endRevision(env.Now())
+	}
 	return r, nil
 }
 
@@ -178,7 +183,7 @@ func (p *planner) test(c *Compare) bool {
 
 // execute performs the operations that plan has chosen. Their changes get the given revision.
 func (s *Store) execute(op Op, revision int64, r *Result) {
-	start := len(s.history.events)
+	start := len(s.history.open.events)
 	switch op := op.(type) {
 	case *Range:
 		r.selection = s.selectKeys(op)

@@ -107,7 +107,7 @@ var ofV3 = []Limit{
 	// A large divisor reduces the limit of the v3 history to kernel.MinHistoryBytes.
 	{Package: "kernel", Const: "v3HistoryDivisor", Type: "int64", Low: 1 << 20, High: 1 << 20, Unreached: uncompared},
 	{Package: "kernel/access", Const: "MaxLogins", Low: 1, High: 4, Unreached: "few runs have logins"},
-	{Package: "kernel/mvcc", Const: "graceBytes", Type: "int64", Low: 1, High: 4 << 10},
+	{Package: "kernel/mvcc", Const: "maxBlockEvents", Low: 1, High: 16},
 	{Package: "node/internal/watch", Const: "responseBytes", Type: "int64", Low: 1, High: 2 << 10},
 	{Package: "httpd/etcdv3", Const: "pieceBytes", OtherTypes: []string{"serveJSON: int64"}, Low: 64, High: 2 << 10},
 }

@@ -77,6 +77,8 @@ type Config struct {
 	Token string
 	// HistoryEvents is the capacity of the event history in a new cluster. Zero selects the kernel's default.
 	HistoryEvents int
+	// Retention, if it is not nil, replaces the cluster's retention of the v3 history when this member starts.
+	Retention *kernel.Retention
 	// QuotaBytes is the initial quota of a new cluster. It defaults to DefaultQuotaBytes, and then to
 	// kernel.DefaultQuotaBytes.
 	QuotaBytes, DefaultQuotaBytes int64

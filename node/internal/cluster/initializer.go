@@ -30,6 +30,9 @@ type initializer struct {
 	// peerURLsRejected is set if the cluster did not accept this member's peer URLs. They are tried again at the next
 	// start.
 	peerURLsRejected bool
+	// retentionSet is set once the cluster has had this member's retention, so that members with different flags do
+	// not keep replacing each other's.
+	retentionSet bool
 }
 
 // setUp runs in the background after a member starts. It proposes the commands that the log must
@@ -37,7 +40,7 @@ type initializer struct {
 //
 //  1. The leader raises the feature level to 1, which assigns the lineage, and adds the members
 //     of the initial configuration.
-//  2. Every member publishes its own labels, peer URLs, name and client URLs.
+//  2. Every member publishes its own labels, retention, peer URLs, name and client URLs.
 //  3. The leader sets the quota and the cluster version.
 //
 // In a new single-member cluster, three of these commands increment the store index, so the
@@ -75,6 +78,10 @@ func (in *initializer) propose(ctx context.Context, c kernel.Command) error {
 		return err
 	}
 	if result.Err == nil {
+		if set, ok := c.(*kernel.SetRetention); ok {
+			in.retentionSet = true
+			in.cfg.Log.Infof("settings: the v3 history is now kept for %s, as set by --auto-compaction-retention", set.Retention)
+		}
 		return nil
 	}
 	if result.Err.Code != kernel.CodeMemberExists {
@@ -109,6 +116,9 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	}
 	if c := in.labelCommand(); c != nil { // publish labels before the client URLs, which allow promotion
 		return c
+	}
+	if in.hasNewRetention(settings) {
+		return &kernel.SetRetention{Retention: *in.cfg.Retention}
 	}
 	if in.hasNewPeerURLs(&known[i]) {
 		return &kernel.UpdateMember{ID: in.id, PeerURLs: in.cfg.PeerURLs}
@@ -159,6 +169,11 @@ func (in *initializer) attributesPublished(own *kernel.Member) bool {
 	return own.Name == in.cfg.Name && slices.Equal(own.ClientURLs, in.cfg.ClientURLs)
 }
 
+// hasNewRetention reports whether this member has yet to give the cluster the retention of its flags.
+func (in *initializer) hasNewRetention(settings kernel.Settings) bool {
+	return in.cfg.Retention != nil && *in.cfg.Retention != settings.Retention && !in.retentionSet
+}
+
 // hasNewPeerURLs reports whether this member's flags have changed its peer URLs without changing its address, for
 // example to https. A new address needs more checks; see [Member.announceMove].
 func (in *initializer) hasNewPeerURLs(own *kernel.Member) bool {
@@ -192,7 +207,7 @@ func (in *initializer) isSetUp() bool {
 		return false
 	}
 	own := &known[i]
-	if !in.attributesPublished(own) || in.hasNewPeerURLs(own) || in.labelCommand() != nil {
+	if !in.attributesPublished(own) || in.hasNewPeerURLs(own) || in.labelCommand() != nil || in.hasNewRetention(settings) {
 		return false
 	}
 	if n := in.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {

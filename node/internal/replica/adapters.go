@@ -44,7 +44,7 @@ func (s healthSource) LeaderChanged() time.Time     { return s.r.leader.lastChan
 func (s healthSource) Usage() kernel.Usage          { return s.r.Usage() }
 
 func (s healthSource) Warnings() []string {
-	list := s.r.timing.Warnings()
+	list := append(s.r.timing.Warnings(), s.r.earlyCompactions.warnings()...)
 	if s.r.cfg.Warnings != nil {
 		list = append(list, s.r.cfg.Warnings()...)
 	}

@@ -29,6 +29,8 @@ type fsm struct {
 	peers    *guard.Peers
 	restores *restoreSupervisor
 	sessions *sessionManager
+
+	earlyCompactions *earlyCompactions
 	// restoringOwnSnapshot is set while raft starts from a local snapshot. All other restored snapshots come from a
 	// leader.
 	restoringOwnSnapshot *atomic.Bool
@@ -100,6 +102,12 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 			changed: len(done.Events)+len(done.Changes) > 0,
 		}
 		s.v3Results.applied(done.Results)
+		if done.Trimmed != nil {
+			s.trimmed = append(s.trimmed, done.Trimmed)
+		}
+		if done.CompactedEarly && f.gate.serving.Load() { // not while the log is replayed
+			f.earlyCompactions.record(f.cfg.Log)
+		}
 		if o := f.cfg.Observer; o != nil {
 			seen := newAppliedState(s.kernel, l.Term, done.Events)
 			seen.Swapped = done.Swapped

@@ -123,6 +123,9 @@ type Metrics struct {
 	// the limit, the apply loop matches them itself.
 	EventQueue metric.Gauge
 
+	// EarlyCompactions counts the entries that compacted the v3 history before the end of its retention.
+	EarlyCompactions uint64
+
 	Store kernel.Sizes
 	Log   wal.Stats
 	// LogSinceSnapshot is the size of the log after the newest snapshot, in bytes. Reaching Limit triggers a snapshot.
@@ -177,6 +180,7 @@ func (r *Replica) Metrics() Metrics {
 		LeaderChanges:      m.leaderChanges.Load(),
 		SnapshotsTaken:     m.snapshotsTaken.Load(),
 		SnapshotsFailed:    m.snapshotsFailed.Load(),
+		EarlyCompactions:   r.earlyCompactions.count.Load(),
 		SnapshotsInstalled: m.snapshotsInstalled.Load(),
 		RaftRestarts:       m.raftRestarts.Load(),
 		BatchCommands:      m.batchCommands.Read(),

@@ -165,6 +165,7 @@ func (r *Replica) newFSM(restoringOwnSnapshot *atomic.Bool) *fsm {
 		peers:                r.peers,
 		restores:             r.restores,
 		sessions:             r.sessions,
+		earlyCompactions:     &r.earlyCompactions,
 		restoringOwnSnapshot: restoringOwnSnapshot,
 	}
 }

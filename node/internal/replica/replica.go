@@ -55,6 +55,8 @@ type Replica struct {
 	health     *health.Checker
 	auditor    *health.Auditor
 
+	earlyCompactions earlyCompactions
+
 	// Background work.
 	leader      *leaderTracker
 	exits       *exitDetector

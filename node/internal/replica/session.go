@@ -79,7 +79,7 @@ func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 				// The opening entry failed, although this member is still the leader.
 				m.openSession(rf)
 			}
-			if m.state.hasTTLs.Load() {
+			if m.state.hasTTLs.Load() || m.state.compactionDue() {
 				m.batcher.expire()
 			}
 			m.restores.supervise()

@@ -11,6 +11,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
+	"holdfast/kernel/mvcc"
 	"holdfast/node/health"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/watch"
@@ -30,6 +31,8 @@ type state struct {
 	// lastEntryTerm is the term of the last applied entry of any type. It is 0 after a snapshot restore, until the next
 	// entry is applied.
 	lastEntryTerm uint64
+	// trimmed holds the parts of the v3 history that the kernel has released since the last call of publishApplied.
+	trimmed []*mvcc.History
 
 	// appliedIndex is the kernel's log index. lastCommandTerm is the term of the last applied entry
 	// with commands. Both may be read without the lock.
@@ -84,8 +87,7 @@ func (s *state) view() *kernel.View {
 // expiry is driven by the log.
 func (s *state) viewWithClock(tick time.Duration) *kernel.View {
 	v := s.view()
-	idle := time.Since(s.start) - time.Duration(s.changedAt.Load())
-	since := min(idle, tick)
+	since := min(s.idleTime(), tick)
 	if since <= 0 {
 		return v
 	}
@@ -105,7 +107,8 @@ func (s *state) publishApplied(term uint64) (at time.Duration) {
 	s.access.Store(s.kernel.Access())
 	s.logins.Store(s.kernel.Logins())
 	s.now.Store(int64(s.kernel.Now()))
-	s.v3Hub.Publish(s.kernel.V3().Keys.History()) // after access, which watches check before they deliver events
+	s.v3Hub.Publish(s.kernel.V3().Keys.History(), s.trimmed...) // after access, which watches check first
+	s.trimmed = nil
 	s.appliedIndex.Store(uint64(index))
 	if term != 0 {
 		s.lastCommandTerm.Store(term)
@@ -149,6 +152,18 @@ func (s *state) expiryDue() bool {
 	defer s.mu.Unlock()
 	next, ok := s.kernel.NextDeadline()
 	return ok && next <= s.kernel.Now()
+}
+
+// compactionDue reports whether another entry would compact the v3 history.
+func (s *state) compactionDue() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.kernel.CompactionDue(clustertime.Time(s.idleTime()))
+}
+
+// idleTime returns the time since an entry was last applied.
+func (s *state) idleTime() time.Duration {
+	return time.Since(s.start) - time.Duration(s.changedAt.Load())
 }
 
 // reject returns the result for a command that the leader rejects without logging it.

@@ -9,8 +9,9 @@
 //
 // # v3
 //
-// [V3Hub] reads the store's history, which lasts until it is compacted, also across the installation of a snapshot. The
-// owner of each [Stream] waits until it is ready, and calls [Stream.Poll].
+// [V3Hub] reads the store's history, also across the installation of a snapshot, and extends it with the compacted events
+// that a watch has yet to read; see v3History. The owner of each [Stream] waits until it is ready, and calls
+// [Stream.Poll].
 //
 // # v2
 //

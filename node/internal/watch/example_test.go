@@ -12,6 +12,7 @@ type unlimited struct{}
 
 func (unlimited) HasLease(int64) bool { return false }
 func (unlimited) HasSpace(int64) bool { return true }
+func (unlimited) Now() int64          { return 0 }
 
 // This example watches one key of a store.
 func ExampleV3Hub() {

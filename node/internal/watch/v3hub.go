@@ -1,7 +1,7 @@
 package watch
 
 import (
-	"maps"
+	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -19,15 +19,18 @@ const ownerFactor = 4
 
 // V3Hub tracks the v3 watches of a member. Its methods are safe for concurrent use.
 type V3Hub struct {
-	latest  atomic.Pointer[mvcc.History]
-	changed chan struct{}
+	latest   atomic.Pointer[v3History]
+	updateMu sync.Mutex    // held to replace latest, and never for long
+	changed  chan struct{} // signals a new revision
+	prunable chan struct{} // signals that the backlog may have events that no watch needs
+	// reducedBytes is the size of the backlog after its last reduction. Only prune uses it.
+	reducedBytes int64
 
 	mu sync.Mutex
 	// revision is the last revision that has been matched against the watches. A watch that is not pending has no
 	// undelivered events up to this revision, however far back its position is.
 	revision int64
-	byKey    map[string]list[*v3Watch] // the watches of single keys
-	spans    list[*v3Watch]            // all other watches
+	index    v3Index
 	count    int
 	byOwner  map[string]int
 	rejected uint64
@@ -38,26 +41,38 @@ func NewV3Hub() *V3Hub {
 	history := mvcc.New().History()
 	h := &V3Hub{
 		changed:  make(chan struct{}, 1),
+		prunable: make(chan struct{}, 1),
 		revision: history.Revision,
-		byKey:    map[string]list[*v3Watch]{},
+		index:    v3Index{groups: map[string]*v3Group{}},
 		byOwner:  map[string]int{},
 	}
-	h.latest.Store(&history)
+	h.latest.Store(&v3History{store: history})
 	return h
 }
 
-// Publish makes a history available to watches, without blocking. Calls must not be concurrent. A history older than
-// the latest published history is ignored, because a member reapplies some entries after a Raft restart.
-func (h *V3Hub) Publish(history mvcc.History) {
+// Publish makes a history available to watches, without blocking. trimmed holds the results of [mvcc.Store.Trim] since
+// the last call. A history older than the latest published history is ignored, because a member reapplies some entries
+// after a Raft restart.
+func (h *V3Hub) Publish(history mvcc.History, trimmed ...*mvcc.History) {
+	h.updateMu.Lock()
+	defer h.updateMu.Unlock()
 	last := h.latest.Load()
-	if history.Revision > last.Revision || history.Revision == last.Revision && history.Compacted > last.Compacted {
-		h.latest.Store(new(history))
-		wait.Signal(h.changed)
+	order := cmp.Or(cmp.Compare(history.Revision, last.store.Revision), cmp.Compare(history.Compacted, last.store.Compacted))
+	if order <= 0 {
+		return
+	}
+	h.latest.Store(last.followedBy(history, trimmed))
+	wait.Signal(h.changed)
+	if len(trimmed) > 0 {
+		wait.Signal(h.prunable)
 	}
 }
 
-// Run wakes the streams that have new events, until stop is closed.
+// Run wakes the streams that have new events and prunes the backlog, until stop is closed.
 func (h *V3Hub) Run(stop <-chan struct{}) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { h.runPruning(stop) }) // separately, because a large backlog takes long
 	for {
 		select {
 		case <-h.changed:
@@ -70,8 +85,69 @@ func (h *V3Hub) Run(stop <-chan struct{}) {
 	}
 }
 
+func (h *V3Hub) runPruning(stop <-chan struct{}) {
+	for {
+		select {
+		case <-h.prunable:
+			h.prune()
+		case <-stop:
+			return
+		}
+	}
+}
+
+// prune removes the parts of the backlog that every watch has passed. If the rest is too large, it keeps only the events
+// that watches need, and ends the watches that need too many. Calls must not be concurrent.
+func (h *V3Hub) prune() {
+	history, lagging := h.laggingWatches()
+	from := history.store.Oldest()
+	for _, r := range lagging {
+		from = min(from, r.from)
+	}
+	backlog := history.backlog.since(from)
+	h.reducedBytes = min(h.reducedBytes, backlog.size())
+	if backlog.size() > h.reducedBytes+maxV3BacklogBytes {
+		var dropped []read
+		backlog, dropped = backlog.reduce(lagging)
+		h.reducedBytes = backlog.size()
+		for _, r := range dropped {
+			r.oldest.Store(history.store.Oldest())
+		}
+	}
+	h.updateMu.Lock()
+	defer h.updateMu.Unlock()
+	latest := *h.latest.Load()
+	if latest.epoch == history.epoch {
+		latest.backlog = slices.Concat(backlog, latest.backlog[len(history.backlog):])
+		h.latest.Store(&latest)
+	}
+}
+
+// laggingWatches returns the latest history, and the watches that may have unread events in its backlog.
+func (h *V3Hub) laggingWatches() (*v3History, []read) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	history := h.match()
+	isLagging := func(w *v3Watch) bool {
+		from := w.unreadFrom()
+		return from < history.store.Oldest() && history.isComplete(w, from)
+	}
+	var lagging []read
+	for _, w := range h.index.filter(isLagging) {
+		lagging = append(lagging, read{v3Watch: w, from: w.unreadFrom()})
+	}
+	return history, lagging
+}
+
+// noteProgress is called when a watch has read events from the backlog, or has ended.
+func (h *V3Hub) noteProgress() {
+	if len(h.latest.Load().backlog) > 0 {
+		wait.Signal(h.prunable)
+	}
+}
+
 // Revision returns the revision of the latest history.
-func (h *V3Hub) Revision() int64 { return h.latest.Load().Revision }
+func (h *V3Hub) Revision() int64 { return h.latest.Load().store.Revision }
 
 // Load returns the number of watches, and the number of watches rejected because of MaxV3Watches.
 func (h *V3Hub) Load() (watches int, rejected uint64) {
@@ -80,59 +156,36 @@ func (h *V3Hub) Load() (watches int, rejected uint64) {
 	return h.count, h.rejected
 }
 
-// match advances h.revision to the latest history, which it returns, and marks the watches that have new events. Its
-// cost per span is logarithmic in the number of events, so a hub that falls behind becomes more efficient. The caller
-// must hold mu.
-func (h *V3Hub) match() *mvcc.History {
+// match advances h.revision to the latest history, which it returns, and marks the watches that have new events. It
+// visits each watch at most once, so a hub that falls behind becomes more efficient. The caller must hold mu.
+func (h *V3Hub) match() *v3History {
 	history := h.latest.Load()
 	first := h.revision + 1
-	h.revision = history.Revision
+	h.revision = history.store.Revision
 	if first > h.revision || h.count == 0 {
 		return history
 	}
-	events, complete := history.Since(first)
-	if !complete { // any key may have changed
-		for _, w := range h.all() {
+	if first < history.oldest { // the store was replaced, and any key may have changed
+		for _, w := range h.index.filter(func(*v3Watch) bool { return true }) {
 			w.markFrom(first)
 		}
 		return history
 	}
-	keys := make([]string, len(events))
-	for i, e := range events {
-		keys[i] = e.KV.Key
+	var keys []string
+	for e := range history.events(mvcc.All, first) {
+		keys = append(keys, e.KV.Key)
 	}
 	slices.Sort(keys)
-	keys = slices.Compact(keys)
-	for _, key := range keys {
-		for _, w := range h.byKey[key] {
-			w.markFrom(first)
-		}
-	}
-	for _, w := range h.spans {
-		if i, _ := slices.BinarySearch(keys, w.Key); i < len(keys) && w.Contains(keys[i]) {
-			w.markFrom(first)
-		}
+	for w := range h.index.matching(slices.Compact(keys)) {
+		w.markFrom(first)
 	}
 	return history
-}
-
-// all returns the watches in an order that does not depend on map iteration, so that simulations are repeatable.
-func (h *V3Hub) all() []*v3Watch {
-	watches := slices.Clone(h.spans)
-	for _, key := range slices.Sorted(maps.Keys(h.byKey)) {
-		watches = append(watches, h.byKey[key]...)
-	}
-	return watches
 }
 
 func (h *V3Hub) add(w *v3Watch) {
 	h.byOwner[w.stream.owner]++
 	h.count++
-	if w.Single() {
-		h.byKey[w.Key] = h.byKey[w.Key].with(w)
-	} else {
-		h.spans = h.spans.with(w)
-	}
+	h.index.add(w)
 }
 
 func (h *V3Hub) remove(w *v3Watch) {
@@ -141,11 +194,6 @@ func (h *V3Hub) remove(w *v3Watch) {
 		delete(h.byOwner, w.stream.owner)
 	}
 	h.count--
-	if !w.Single() {
-		h.spans = h.spans.without(w)
-	} else if rest := h.byKey[w.Key].without(w); len(rest) > 0 {
-		h.byKey[w.Key] = rest
-	} else {
-		delete(h.byKey, w.Key)
-	}
+	h.index.remove(w)
+	h.noteProgress()
 }

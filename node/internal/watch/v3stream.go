@@ -3,7 +3,9 @@ package watch
 import (
 	"cmp"
 	"errors"
+	"math"
 	"slices"
+	"sync/atomic"
 
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/sorted"
@@ -62,6 +64,11 @@ type v3Watch struct {
 	stream *Stream
 	quiet  bool // no events were delivered since the last Tick
 
+	// reading is the revision from which Poll is about to read the watch's events, or 0. It is set under V3Hub.mu.
+	reading atomic.Int64
+	// oldest is raised before the watch's events are dropped from the backlog. It can no longer read earlier revisions.
+	oldest atomic.Int64
+
 	// These fields are guarded by V3Hub.mu.
 	next    int64 // the first revision that has not been read
 	pending bool  // whether the watch is in Stream.pending
@@ -69,6 +76,18 @@ type v3Watch struct {
 }
 
 func (w *v3Watch) listSlot() *int { return &w.slot }
+
+// unreadFrom returns the first revision that may have unread events, up to the hub's revision, or math.MaxInt64. The
+// caller must hold V3Hub.mu.
+func (w *v3Watch) unreadFrom() int64 {
+	if from := w.reading.Load(); from != 0 {
+		return from
+	}
+	if w.pending {
+		return w.next
+	}
+	return math.MaxInt64
+}
 
 // markFrom marks the watch as pending, with possible events at or after revision. The caller must hold V3Hub.mu.
 func (w *v3Watch) markFrom(revision int64) {
@@ -115,7 +134,7 @@ func (s *Stream) Add(r V3Request) (id, revision, compacted int64, err error) {
 	h := s.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	history := h.match()
+	history := &h.match().store
 	switch {
 	case !r.Single() && !r.Contains(r.Key):
 		return 0, history.Revision, 0, ErrEmptySpan
@@ -201,13 +220,18 @@ func (s *Stream) Poll(send func(V3Response) error) error {
 	caughtUp := true
 	for i, r := range s.reads {
 		s.reads[i] = read{}
-		response, next := r.collect(s.hub.latest.Load(), through)
+		history := s.hub.latest.Load()
+		response, next := r.collect(history, through)
 		switch {
 		case response.Compacted != 0:
 			s.Cancel(r.ID)
 		case next <= through:
 			caughtUp = false
 			s.resume(r.v3Watch, next)
+		}
+		r.reading.Store(0)
+		if r.from < history.store.Oldest() {
+			s.hub.noteProgress()
 		}
 		if response.Compacted != 0 || len(response.Events) > 0 {
 			r.quiet = false
@@ -226,10 +250,11 @@ func (s *Stream) Poll(send func(V3Response) error) error {
 func (s *Stream) takePending() int64 {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
-	through := s.hub.match().Revision
+	through := s.hub.match().store.Revision
 	s.reads = s.reads[:0]
 	for _, w := range s.pending {
 		s.reads = append(s.reads, read{v3Watch: w, from: w.next})
+		w.reading.Store(w.next)
 		w.next = through + 1
 		w.pending = false
 	}
@@ -248,22 +273,21 @@ func (s *Stream) resume(w *v3Watch, revision int64) {
 
 // collect returns the watch's next events up to a revision, and the revision at which to continue. The response does
 // not refer to the history, so a blocked client does not keep compacted events in memory.
-func (r read) collect(history *mvcc.History, through int64) (_ V3Response, next int64) {
+func (r read) collect(history *v3History, through int64) (_ V3Response, next int64) {
 	response := V3Response{Watch: &r.V3Request}
-	events, complete := history.Since(r.from)
-	if !complete {
-		response.Compacted = history.Compacted
+	if !history.isComplete(r.v3Watch, r.from) {
+		response.Compacted = history.store.Compacted
 		return response, 0
 	}
 	var size int64
-	for _, e := range events {
+	for e := range history.events(r.Span, r.from) {
 		if e.KV.Mod > through {
 			break
 		}
 		if size >= responseBytes && e.KV.Mod != response.Revision {
 			return response, e.KV.Mod
 		}
-		if !r.Contains(e.KV.Key) || r.NoDelete && e.Deleted() || r.NoPut && !e.Deleted() {
+		if r.NoDelete && e.Deleted() || r.NoPut && !e.Deleted() {
 			continue
 		}
 		size += e.KV.Size()

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -27,12 +28,34 @@ func newFixture(t require.TestingT) *fixture {
 
 func (*fixture) HasLease(int64) bool { return false }
 func (*fixture) HasSpace(int64) bool { return true }
+func (*fixture) Now() int64          { return 0 }
 
 func (f *fixture) do(ops ...mvcc.Op) {
 	r, err := f.store.Do(&mvcc.Txn{Then: ops}, f)
 	require.NoError(f.t, err)
 	f.log = append(f.log, r.Events...)
+	f.publish()
+}
+
+func (f *fixture) publish() {
+	if trimmed := f.store.Trim(); trimmed != nil {
+		f.hub.Publish(f.store.History(), trimmed)
+		return
+	}
 	f.hub.Publish(f.store.History())
+}
+
+// putAndCompact writes a key, compacts all earlier revisions, and prunes the backlog.
+func (f *fixture) putAndCompact(key, value string) {
+	f.do(&mvcc.Put{Key: key, Value: value})
+	require.NoError(f.t, f.store.Compact(f.store.Revision()))
+	f.publish()
+	f.hub.prune()
+}
+
+func (f *fixture) watch(span mvcc.Span) {
+	_, _, _, err := f.Add(V3Request{Span: span})
+	require.NoError(f.t, err)
 }
 
 func (f *fixture) match() {
@@ -58,7 +81,10 @@ func (f *fixture) drain() (list []V3Response) {
 	return list
 }
 
-var large = strings.Repeat("v", responseBytes/2)
+var digits = strings.Repeat("0123456789", responseBytes)
+
+// large returns a value of half the size of a response. It differs from those for the next nine numbers.
+func large(n int64) string { return digits[n%10:][:responseBytes/2] }
 
 // client is what the client of a watch has received.
 type client struct {
@@ -91,7 +117,7 @@ func TestWatchesReceiveAllEventsInOrder(t *testing.T) {
 		progressed := false
 		write := func(t *rapid.T) {
 			key := keys.Draw(t, "key")
-			value := rapid.SampledFrom([]string{"", large}).Draw(t, "value")
+			value := rapid.SampledFrom([]string{"", large(f.store.Revision())}).Draw(t, "value")
 			if rapid.Bool().Draw(t, "put") {
 				f.do(&mvcc.Put{Key: key, Value: value}, &mvcc.Put{Key: key + "2", Value: value})
 			} else {
@@ -107,6 +133,7 @@ func TestWatchesReceiveAllEventsInOrder(t *testing.T) {
 				}
 			case r.Compacted != 0:
 				require.Less(t, c.through+1, r.Compacted)
+				require.Greater(t, len(f.log)*len(large(0)), maxV3BacklogBytes)
 				delete(clients, c.ID)
 			default:
 				require.True(t, len(r.Events) > 0 || c.Progress)
@@ -143,14 +170,21 @@ func TestWatchesReceiveAllEventsInOrder(t *testing.T) {
 			},
 			"compact": func(t *rapid.T) {
 				_ = f.store.Compact(rapid.Int64Range(1, f.store.Revision()).Draw(t, "revision")) // fails if it is compacted
-				f.hub.Publish(f.store.History())
+				f.publish()
 			},
+			"prune":    func(*rapid.T) { f.hub.prune() },
 			"match":    func(*rapid.T) { f.match() },
 			"tick":     func(*rapid.T) { f.Tick() },
 			"progress": func(*rapid.T) { f.RequestProgress() },
 			"poll":     func(*rapid.T) { f.poll(receive) },
 			"write during a poll": func(t *rapid.T) {
-				f.poll(func(r V3Response) { receive(r); write(t); f.match() })
+				f.poll(func(r V3Response) {
+					receive(r)
+					write(t)
+					_ = f.store.Compact(f.store.Revision()) // fails if nothing was written
+					f.publish()
+					f.hub.prune()
+				})
 			},
 		})
 		f.do(&mvcc.Put{Key: "z"})
@@ -168,35 +202,104 @@ func TestWatchesReceiveAllEventsInOrder(t *testing.T) {
 			require.Equal(t, f.store.Revision(), c.through)
 		}
 		f.Close()
-		require.True(t, f.hub.count == 0 && len(f.hub.byKey) == 0 && len(f.hub.spans) == 0)
+		f.hub.prune()
+		require.Zero(t, f.hub.count)
+		require.Empty(t, f.hub.index.groups)
+		require.Empty(t, f.hub.latest.Load().backlog)
 	})
 }
 
-// A compaction ends a watch only if it has missed events.
+// However much the store compacts, a watch ends only if it is far behind with its own events.
 func TestCompactionEndsOnlyLaggingWatches(t *testing.T) {
 	f := newFixture(t)
-	for _, key := range []string{"idle", "busy"} {
-		_, _, _, err := f.Add(V3Request{Span: mvcc.Span{Key: key}})
-		require.NoError(t, err)
+	const idle, quiet, busy = 0, 1, 2
+	for _, key := range []string{"idle", "quiet", "busy"} {
+		f.watch(mvcc.Span{Key: key})
 	}
-	for range 200 {
-		f.do(&mvcc.Put{Key: "busy", Value: large})
-		f.store.LimitHistory(0)
-		f.match()
+	const writes = 4 * maxV3BacklogBytes / (responseBytes / 2)
+	for i := range int64(writes) {
+		f.putAndCompact("busy", large(i))
+		f.putAndCompact("quiet", "")
+		require.LessOrEqual(t, f.hub.latest.Load().backlog.size(), int64(2*maxV3BacklogBytes))
 	}
 	f.do(&mvcc.Put{Key: "idle"})
-	got := f.drain()
-	require.Len(t, got, 2)
-	assert.Equal(t, []int64{1, 201}, []int64{got[0].Watch.ID, got[0].Compacted})
-	assert.Equal(t, []int64{0, 202}, []int64{got[1].Watch.ID, got[1].Revision})
+	events := map[int64]int{}
+	var ended []int64
+	for _, r := range f.drain() {
+		events[r.Watch.ID] += len(r.Events)
+		if r.Compacted != 0 {
+			ended = append(ended, r.Watch.ID)
+		}
+	}
+	assert.Equal(t, []int64{busy}, ended)
+	assert.Equal(t, map[int64]int{idle: 1, quiet: writes, busy: 0}, events)
+}
 
+// A revision that is larger than the backlog is compacted before any watch has read it, while another watch on the same
+// keys is far behind.
+func TestUpToDateWatchesReceiveLargeRevision(t *testing.T) {
+	const keys, watches = 3 * maxV3BacklogBytes / (responseBytes / 2), 50
+	span := mvcc.Span{Key: "a", End: "b"}
+	f := newFixture(t)
+	f.watch(span)
+	stalled := f.Stream
+	for i := range keys {
+		f.do(&mvcc.Put{Key: fmt.Sprint("a", i), Value: large(0)})
+		f.do(&mvcc.Put{Key: fmt.Sprint("a", i), Value: large(1)})
+	}
+	f.Stream = f.hub.NewStream("up to date")
+	for range watches {
+		f.watch(span)
+	}
+	f.do(&mvcc.Delete{Span: span})
+	for i := range int64(keys) {
+		f.putAndCompact("other", large(i))
+	}
+	responses := f.drain()
+	require.Len(t, responses, watches)
+	for _, r := range responses {
+		assert.Equal(t, keys, len(r.Events))
+	}
+	f.Stream = stalled
+	assert.NotZero(t, f.drain()[0].Compacted)
+}
+
+func TestRestoreEndsEveryV3Watch(t *testing.T) {
+	f := newFixture(t)
+	f.watch(mvcc.Span{Key: "idle"})
+	f.do(&mvcc.Put{Key: "other"})
 	before := f.store.History()
 	f.store.ResetHistory(1000)
-	f.hub.Publish(f.store.History())
+	f.publish()
 	f.hub.Publish(before) // ignored
-	got = f.drain()
+	got := f.drain()
 	require.Len(t, got, 1)
-	assert.EqualValues(t, 1000, got[0].Compacted, "a restore ends every watch")
+	assert.EqualValues(t, 1000, got[0].Compacted)
+}
+
+func TestV3IndexFindsExactlyTheMatchingWatches(t *testing.T) {
+	long := strings.Repeat("a", maxPrefixBytes-1)
+	keys := rapid.Custom(func(t *rapid.T) string {
+		suffix := rapid.SliceOfN(rapid.SampledFrom([]byte("\x00ab\xff")), 1, 3).Draw(t, "suffix")
+		return rapid.SampledFrom([]string{"", long}).Draw(t, "prefix") + string(suffix)
+	})
+	rapid.Check(t, func(t *rapid.T) {
+		index := v3Index{groups: map[string]*v3Group{}}
+		changed := rapid.SliceOfN(keys, 1, 4).Draw(t, "changed")
+		slices.Sort(changed)
+		var want []*v3Watch
+		for range 20 {
+			w := new(v3Watch)
+			w.Span = mvcc.Span{Key: keys.Draw(t, "key"), End: rapid.OneOf(rapid.Just(""), keys).Draw(t, "end")}
+			index.add(w)
+			if rapid.Bool().Draw(t, "remove") {
+				index.remove(w)
+			} else if slices.ContainsFunc(changed, w.Contains) {
+				want = append(want, w)
+			}
+		}
+		require.ElementsMatch(t, want, slices.Collect(index.matching(changed)))
+	})
 }
 
 func TestInvalidOrExcessV3WatchesAreRejected(t *testing.T) {

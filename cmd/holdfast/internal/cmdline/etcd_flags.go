@@ -45,8 +45,8 @@ var EtcdAliases = map[string]string{
 
 // etcdIgnored lists the etcd flags that are ignored with a warning.
 var etcdIgnored = slices.Concat(
-	// Holdfast has its own rule for automatic compaction.
-	strings.Fields(`auto-compaction-mode auto-compaction-retention compaction-batch-limit compaction-sleep-interval`),
+	// A compaction takes effect immediately.
+	strings.Fields(`compaction-batch-limit compaction-sleep-interval`),
 	// These tune etcd's storage engine, Raft implementation and sockets.
 	strings.Fields(`wal-dir max-snapshots max-wals snapshot-catchup-entries backend-batch-interval backend-batch-limit
 		backend-bbolt-freelist-type bootstrap-defrag-threshold-megabytes memory-mlock unsafe-no-fsync

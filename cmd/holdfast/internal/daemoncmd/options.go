@@ -22,6 +22,7 @@ import (
 	"holdfast/httpd/client"
 	"holdfast/httpd/etcdv3"
 	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/schedule"
@@ -74,10 +75,11 @@ type Options struct {
 	InitialClusterToken string
 	HeartbeatInterval   time.Duration
 	ElectionTimeout     time.Duration
-	SnapshotCount       uint64 // log entries between snapshots; 0 if not set
-	HistoryEvents       int    // initial value for a new cluster; 0 if not set
-	QuotaBytes          int64  // initial value for a new cluster; 0 if not set
-	Pprof               bool   // serve /debug/pprof/
+	SnapshotCount       uint64            // log entries between snapshots; 0 if not set
+	HistoryEvents       int               // initial value for a new cluster; 0 if not set
+	QuotaBytes          int64             // initial value for a new cluster; 0 if not set
+	Retention           *kernel.Retention // nil if not set
+	Pprof               bool              // serve /debug/pprof/
 	LogLevel            hclog.Level
 	LogFormat           string // logText or logJSON
 	AuditLog            string // file path, "-" for standard output, or empty to disable
@@ -138,6 +140,7 @@ func (p *optionParser) options() Options {
 		SnapshotCount:       p.snapshotCount(),
 		HistoryEvents:       p.historyEvents(),
 		QuotaBytes:          p.quota(),
+		Retention:           p.retention(),
 		OptionalOpsPort:     !cmd.IsSet("listen-ops-urls"),
 		Pprof:               cmd.Bool("enable-pprof"),
 		LogLevel:            p.logLevel(),
@@ -381,6 +384,49 @@ func (p *optionParser) historyEvents() int {
 		return kernel.MinHistoryEvents
 	}
 	return int(events)
+}
+
+// The flags that set the retention of the v3 history, and the values of the mode.
+const (
+	retentionFlag      = "auto-compaction-retention"
+	compactionModeFlag = "auto-compaction-mode"
+	periodicMode       = "periodic"
+	revisionMode       = "revision"
+)
+
+// revisionModeDelay is the interval at which etcd compacts in revision mode. Its clients therefore have time to finish
+// a list even if only a few revisions are retained.
+const revisionModeDelay = 5 * time.Minute
+
+// retention returns nil if the flag is not set, in which case the cluster keeps its current setting.
+func (p *optionParser) retention() *kernel.Retention {
+	mode := cmp.Or(p.cmd.String(compactionModeFlag), periodicMode)
+	amount := p.cmd.String(retentionFlag)
+	switch {
+	case mode != periodicMode && mode != revisionMode:
+		p.fail(compactionModeFlag, "unknown mode", "use periodic or revision")
+		return nil
+	case amount == "":
+		return nil
+	case amount == "0":
+		return &kernel.Retention{}
+	case mode == revisionMode:
+		revisions, err := strconv.ParseInt(amount, 10, 64)
+		if duration, durationErr := time.ParseDuration(amount); err != nil && durationErr == nil {
+			revisions, err = int64(duration), nil // as in etcd
+			p.warn("--%s %s means %d revisions in revision mode; did you mean --%s periodic?",
+				retentionFlag, amount, revisions, compactionModeFlag)
+		}
+		if err != nil || revisions < 0 {
+			p.fail(retentionFlag, "must be a number of revisions in revision mode", "use a value such as 10000")
+		}
+		return &kernel.Retention{Time: clustertime.Time(revisionModeDelay), Revisions: revisions}
+	}
+	duration, err := cmdline.ParseDuration(amount, time.Hour)
+	if err != nil || duration < 0 {
+		p.fail(retentionFlag, "must be a duration or a number of hours", "use a value such as 30m or 24")
+	}
+	return &kernel.Retention{Time: min(clustertime.Time(duration), clustertime.Max)}
 }
 
 // urls parses a flag's comma-separated URLs and removes duplicates.

@@ -303,6 +303,7 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) node.C
 		Token:           o.InitialClusterToken,
 		HistoryEvents:   o.HistoryEvents,
 		QuotaBytes:      o.QuotaBytes,
+		Retention:       o.Retention,
 		Log:             log,
 		Build:           program.Version,
 		Datacenter:      o.Datacenter,

@@ -1,0 +1,31 @@
+package mvcc
+
+// Event is the change of one key.
+type Event struct {
+	// KV is the new version. For a deletion, only its Key and Mod are set.
+	KV *KeyValue
+	// Prev is the version that was replaced, or nil if the key was created.
+	Prev *KeyValue
+}
+
+// Deleted reports whether the event deleted its key.
+func (e Event) Deleted() bool { return e.KV.Version == 0 }
+
+// creationBytes is the size of an event that replaced no version.
+const creationBytes = 96
+
+// Size estimates the memory that the event adds to a history, in bytes. That is the version that it replaced, because
+// the new version is either current, or counted by a later event. So a deletion moves bytes from the keys to the
+// history without adding any, and a value that several versions share is counted once.
+func (e Event) Size() int64 {
+	switch {
+	case e.Prev == nil:
+		return creationBytes
+	case e.keptValue():
+		return e.Prev.Size() - int64(len(e.Prev.Value))
+	}
+	return e.Prev.Size()
+}
+
+// keptValue reports whether the event left the value of an existing key unchanged. The versions then share its memory.
+func (e Event) keptValue() bool { return e.Prev != nil && e.Prev.Value == e.KV.Value }

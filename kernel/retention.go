@@ -1,0 +1,103 @@
+package kernel
+
+import (
+	"cmp"
+	"fmt"
+
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/mvcc"
+)
+
+// Retention specifies how much of the v3 history the cluster keeps. A revision is compacted once it is covered by
+// neither field. The zero value keeps DefaultRetention, and older revisions too while the history is within its
+// reserve: an eighth of the quota.
+//
+// The history may use its reserve, and the part of the quota that the store leaves free. Beyond that, it is compacted
+// early, regardless of the retention.
+type Retention struct {
+	// Time is how long a revision remains readable after a later one was created.
+	Time clustertime.Time
+	// Revisions is the number of revisions before the current one that remain readable.
+	Revisions int64
+}
+
+// DefaultRetention is twice the interval at which Kubernetes compacts, because it expects to be the only one that does.
+const DefaultRetention = 10 * 60 * clustertime.Second
+
+// String describes the retention, such as "3600 s" or "1000 revisions and at least 300 s".
+func (r Retention) String() string {
+	seconds := float64(cmp.Or(r.Time, DefaultRetention)) / float64(clustertime.Second)
+	if r.Revisions == 0 {
+		return fmt.Sprintf("%.10g s", seconds)
+	}
+	return fmt.Sprintf("%d revisions and at least %.10g s", r.Revisions, float64(r.Time)/float64(clustertime.Second))
+}
+
+func (r Retention) valid() bool {
+	return r.Time >= 0 && r.Time <= clustertime.Max && r.Revisions >= 0
+}
+
+// SetRetention sets Settings.Retention. Its fields must not be negative.
+type SetRetention struct {
+	Authorization
+	Retention Retention
+}
+
+func (*SetRetention) opcode() opcode { return opSetRetention }
+
+func (r *SetRetention) fields(c *codec) {
+	number(c, &r.AccessRevision)
+	number(c, &r.Retention.Time)
+	number(c, &r.Retention.Revisions)
+	c.require(r.Retention.valid(), "retention out of range")
+}
+
+func (r *SetRetention) apply(s *State) Result {
+	s.settings.Retention = r.Retention
+	return Result{}
+}
+
+// v3HistoryReserve returns the size that the v3 history may have even if the store is full.
+func (s *State) v3HistoryReserve() int64 {
+	return max(cmp.Or(s.settings.QuotaBytes, DefaultQuotaBytes)/v3HistoryDivisor, MinHistoryBytes)
+}
+
+// v3HistoryLimit returns the size beyond which the v3 history is compacted early.
+func (s *State) v3HistoryLimit() int64 {
+	usage := s.Usage()
+	return s.v3HistoryReserve() + max(usage.Quota-usage.Size, 0)
+}
+
+// oldestRetained returns the oldest revision that the retention covers at a cluster time.
+func (s *State) oldestRetained(history *mvcc.History, now clustertime.Time) int64 {
+	retention := s.settings.Retention
+	if retention != (Retention{}) {
+		return min(history.RevisionAt(int64(now-retention.Time)), history.Revision-retention.Revisions)
+	}
+	return min(history.RevisionAt(int64(now-DefaultRetention)), history.OldestWithin(s.v3HistoryReserve()))
+}
+
+// CompactionDue reports whether an entry would compact the v3 history after this much more cluster time has passed.
+func (s *State) CompactionDue(after clustertime.Time) bool {
+	history := s.v3.Keys.History()
+	return isCompactable(&history, s.oldestRetained(&history, s.clock.now+after))
+}
+
+// isCompactable reports whether a compaction to a revision would discard anything. Revision 1 is the empty store.
+func isCompactable(history *mvcc.History, revision int64) bool {
+	return revision > max(history.Compacted, 1)
+}
+
+// compactHistory runs at the end of each entry. It compacts what exceeds the retention or the limit of the v3 history,
+// and reports whether the limit took precedence.
+func (s *State) compactHistory() (early bool) {
+	history := s.v3.Keys.History()
+	retained := s.oldestRetained(&history, s.clock.now)
+	fitting := history.OldestWithin(s.v3HistoryLimit())
+	revision := max(retained, fitting)
+	if !isCompactable(&history, revision) {
+		return false
+	}
+	_ = s.v3.Keys.Compact(revision) // it cannot fail, because the revision is in the history
+	return fitting > retained
+}

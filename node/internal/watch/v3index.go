@@ -1,0 +1,111 @@
+package watch
+
+import (
+	"iter"
+	"maps"
+	"slices"
+
+	"holdfast/kernel/mvcc"
+)
+
+// maxPrefixBytes limits the prefixes of a v3Index, and with them the lookups per key.
+const maxPrefixBytes = 256
+
+// v3Index finds the watches of a key without visiting the others. It groups the watches by the prefix that all keys of
+// their span share, so a key can only match the groups of its own prefixes.
+type v3Index struct {
+	groups map[string]*v3Group
+	// groupsByLength counts the groups by the length of their prefix. Most lengths have none.
+	groupsByLength [maxPrefixBytes + 1]int32
+	searches       uint64
+}
+
+type v3Group struct {
+	watches list[*v3Watch]
+	search  uint64 // the last search that visited the group
+}
+
+// prefixOf returns a prefix of all keys of a span.
+func prefixOf(span mvcc.Span) string {
+	prefix := span.Key[:min(len(span.Key), maxPrefixBytes)]
+	switch {
+	case span.Single():
+		return prefix
+	case span.End == mvcc.Unbounded:
+		return ""
+	}
+	n := 0
+	for n < len(prefix) && n < len(span.End) && prefix[n] == span.End[n] {
+		n++
+	}
+	return prefix[:n]
+}
+
+func (x *v3Index) add(w *v3Watch) {
+	prefix := prefixOf(w.Span)
+	group := x.groups[prefix]
+	if group == nil {
+		group = new(v3Group)
+		x.groups[prefix] = group
+		x.groupsByLength[len(prefix)]++
+	}
+	group.watches = group.watches.with(w)
+}
+
+func (x *v3Index) remove(w *v3Watch) {
+	prefix := prefixOf(w.Span)
+	group := x.groups[prefix]
+	group.watches = group.watches.without(w)
+	if len(group.watches) == 0 {
+		delete(x.groups, prefix)
+		x.groupsByLength[len(prefix)]--
+	}
+}
+
+// matching returns each watch whose span contains one of the sorted keys, once.
+func (x *v3Index) matching(keys []string) iter.Seq[*v3Watch] {
+	return func(yield func(*v3Watch) bool) {
+		for _, group := range x.groupsOf(keys) {
+			for _, w := range group.watches {
+				i, _ := slices.BinarySearch(keys, w.Key)
+				if i < len(keys) && w.Contains(keys[i]) && !yield(w) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// groupsOf returns each group whose prefix is a prefix of one of the keys, once.
+func (x *v3Index) groupsOf(keys []string) (groups []*v3Group) {
+	x.searches++
+	for _, key := range keys {
+		for length, count := range x.groupsByLength[:min(len(key), maxPrefixBytes)+1] {
+			if count == 0 {
+				continue
+			}
+			if group := x.groups[key[:length]]; group != nil && group.search != x.searches {
+				group.search = x.searches
+				groups = append(groups, group)
+			}
+		}
+	}
+	return groups
+}
+
+// filter returns the watches for which keep returns true. Their order does not depend on map iteration, so that
+// simulations are repeatable.
+func (x *v3Index) filter(keep func(*v3Watch) bool) (watches []*v3Watch) {
+	kept := map[string][]*v3Watch{}
+	for prefix, group := range x.groups {
+		for _, w := range group.watches {
+			if keep(w) {
+				kept[prefix] = append(kept[prefix], w)
+			}
+		}
+	}
+	for _, prefix := range slices.Sorted(maps.Keys(kept)) {
+		watches = append(watches, kept[prefix]...)
+	}
+	return watches
+}
