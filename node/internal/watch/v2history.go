@@ -74,12 +74,14 @@ func (h *v2History) retain(e backlogEvent) {
 	h.backlogBytes += eventSize(e.Event)
 }
 
-// discard removes the events for which unneeded returns true from the backlog.
-func (h *v2History) discard(unneeded func(backlogEvent) bool) {
-	h.backlog = slices.DeleteFunc(h.backlog, unneeded)
-	h.backlogBytes = 0
-	for _, e := range h.backlog {
-		h.backlogBytes += eventSize(e.Event)
+// keepOnly removes each event backlog[i] for which kept[i] is false.
+func (h *v2History) keepOnly(kept []bool) {
+	events := h.backlog
+	h.clearBacklog()
+	for i, e := range events {
+		if kept[i] {
+			h.retain(e)
+		}
 	}
 }
 

@@ -218,10 +218,12 @@ func (h *V2Hub) advance(events []*tree.Event, history tree.History) {
 // markWatchers marks the watchers of an event. It removes the long polls that the event completes, so that later events
 // are not matched against them.
 func (h *V2Hub) markWatchers(e *tree.Event) {
-	for w := range h.candidates(e) {
-		w.mark(e)
-		if w.pollEvent != nil {
-			h.completed = append(h.completed, w)
+	for watchers := range h.candidates(e) {
+		for _, w := range watchers.list {
+			w.mark(e)
+			if w.pollEvent != nil {
+				h.completed = append(h.completed, w)
+			}
 		}
 	}
 	for _, w := range h.completed {
@@ -239,9 +241,11 @@ func (h *V2Hub) retainUnread(events []*tree.Event, before tree.Index) {
 		}
 		evicted := backlogEvent{Event: e, epoch: h.history.epoch}
 		needed := false
-		for w := range h.candidates(e) {
-			if w.claim(evicted) {
-				needed = true
+		for watchers := range h.candidates(e) {
+			for _, w := range watchers.list {
+				if w.claim(evicted) {
+					needed = true
+				}
 			}
 		}
 		if needed {
@@ -254,33 +258,25 @@ func (h *V2Hub) retainUnread(events []*tree.Event, before tree.Index) {
 }
 
 // trimBacklog shrinks the backlog to 7/8 of its limit, so that many events share the cost of one call. It keeps the
-// watchers whose unread events fit, starting with the one that is least behind, and ends the others. A watcher that
-// stalled earlier thus never displaces one that stalled later, and the few events of a quiet key usually still fit.
+// watchers whose unread events fit, starting with the one that is least behind. A watcher that stalled earlier thus
+// never displaces one that stalled later, and the few events of a quiet key usually still fit. The other watches end
+// after the events that fit in the remaining space.
 func (h *V2Hub) trimBacklog() {
 	watchers := h.watchersBehind()
-	addedBytes := h.addedBytes(watchers)
-	free := maxBacklogBytes * 7 / 8
-	dropped := false
-	for i, w := range watchers {
-		size := addedBytes[i]
-		if dropped {
-			size = w.claimedBytes // its shared events may have been counted for a dropped watcher
-		}
-		if size > free {
-			w.dropUnread()
-			dropped = true
+	trim := newBacklogTrim(h, watchers, maxBacklogBytes*7/8)
+	for _, w := range watchers {
+		if w.overflowed || !trim.fits(w) {
+			w.overflowed = true
 			continue
 		}
-		free -= size
+		trim.keep(w)
 	}
-	h.history.discard(func(e backlogEvent) bool {
-		for w := range h.candidates(e.Event) {
-			if w.needs(e) {
-				return false
-			}
+	for _, w := range watchers {
+		if w.overflowed {
+			trim.keep(w)
 		}
-		return true
-	})
+	}
+	h.history.keepOnly(trim.kept)
 }
 
 // watchersBehind returns the watchers with unread events in the backlog, starting with the one that is least behind.
@@ -298,49 +294,24 @@ func (h *V2Hub) watchersBehind() []*Watcher {
 	return behind
 }
 
-// addedBytes returns, for each watcher, the size of the backlog events that it needs and no preceding watcher does.
-func (h *V2Hub) addedBytes(watchers []*Watcher) []int {
-	rank := make(map[*Watcher]int, len(watchers))
-	for i, w := range watchers {
-		rank[w] = i
-	}
-	added := make([]int, len(watchers))
-	for _, e := range h.history.backlog {
-		first := len(watchers)
-		for w := range h.candidates(e.Event) {
-			if w.needs(e) {
-				first = min(first, rank[w])
-			}
-		}
-		if first < len(watchers) {
-			added[first] += eventSize(e.Event)
-		}
-	}
-	return added
-}
-
 // candidates returns the watchers that an event may match: those of its path, of every ancestor and, if a directory was
 // removed, of every descendant.
-func (h *V2Hub) candidates(e *tree.Event) iter.Seq[*Watcher] {
-	return func(yield func(*Watcher) bool) {
+func (h *V2Hub) candidates(e *tree.Event) iter.Seq[*pathWatchers] {
+	return func(yield func(*pathWatchers) bool) {
 		if e.Node == nil || e.Refresh {
 			return
 		}
 		for path := e.Node.Path; ; path = tree.Parent(path) {
-			if watchers, ok := h.byPath.Get(path); ok {
-				for _, w := range watchers.list {
-					if !yield(w) {
-						return
-					}
-				}
+			if watchers, ok := h.byPath.Get(path); ok && !yield(watchers) {
+				return
 			}
 			if path == "/" {
 				break
 			}
 		}
 		if e.Action.Removes() && e.Node.Dir {
-			for _, w := range h.below(e.Node.Path) {
-				if !yield(w) {
+			for _, watchers := range h.below(e.Node.Path) {
+				if !yield(watchers) {
 					return
 				}
 			}
@@ -349,13 +320,13 @@ func (h *V2Hub) candidates(e *tree.Event) iter.Seq[*Watcher] {
 }
 
 // below returns the watchers of the descendants of a directory.
-func (h *V2Hub) below(dir string) []*Watcher {
-	var found []*Watcher
+func (h *V2Hub) below(dir string) []*pathWatchers {
+	var found []*pathWatchers
 	h.byPath.Ascend(dir+"/", func(path string, watchers *pathWatchers) bool {
 		if !tree.Below(path, dir) {
 			return false
 		}
-		found = append(found, watchers.list...)
+		found = append(found, watchers)
 		return true
 	})
 	return found

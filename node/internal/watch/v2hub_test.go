@@ -156,7 +156,7 @@ func TestSlowWatcherReceivesEvictedEvents(t *testing.T) {
 		{history: 1, events: 1000, valueBytes: 7000, want: 1000},
 		{history: 100, events: 50, valueBytes: 1 << 20, want: 50},
 		{history: 1, events: 9, valueBytes: 1 << 20, want: 9},
-		{history: 1, events: 20, valueBytes: 1 << 20, want: 1}, // exceeds maxBacklogBytes
+		{history: 1, events: 20, valueBytes: 1 << 20, want: 7}, // exceeds maxBacklogBytes
 	} {
 		t.Run(fmt.Sprint(test), func(t *testing.T) {
 			runV2(t, test.history, func(t *testing.T, s *v2Store) {
@@ -219,16 +219,106 @@ func TestBacklogOverflowKeepsEventsOfRarelyWrittenKey(t *testing.T) {
 // The watchers that stalled last keep their events, even though they need the most. Shared events count once.
 func TestBacklogOverflowEndsWatcherThatStalledFirst(t *testing.T) {
 	runV2(t, 1, func(t *testing.T, s *v2Store) {
-		early, late, alsoLate := s.stream("/early"), s.stream("/late"), s.stream("/late")
-		inFlight := s.write("/early", 2, 1)[:1]
+		early := s.stream("/early")
+		late, alsoLate := s.stream("/late"), s.stream("/late")
+		writtenEarly := s.write("/early", 2, 1)
 		written := s.write("/late", 80, 64<<10)
-		s.write("/early", 64, 64<<10)
-		require.Equal(t, inFlight, early.resume().indices())
+		writtenEarly = append(writtenEarly, s.write("/early", 64, 64<<10)...)
+		require.Equal(t, writtenEarly[:35], early.resume().indices(), "the events that fit in the remaining 4 MiB")
 		require.True(t, early.ended)
 		for _, r := range []*recorder{late, alsoLate} {
 			require.Equal(t, written, r.resume().indices())
 			require.False(t, r.ended)
 		}
+	})
+}
+
+// The events that streams share count once, even after a stream that stalled later has overflowed.
+func TestBacklogOverflowKeepsWatchersThatShareEvents(t *testing.T) {
+	runV2(t, 1, func(t *testing.T, s *v2Store) {
+		var sharing []*recorder
+		for i := range 200 {
+			sharing = append(sharing, s.watch(V2Request{Path: "/shared", Recursive: i%2 == 0, Stream: true}))
+		}
+		written := s.write("/shared", 51, 1<<10)
+		busy := s.stream("/busy")
+		s.write("/busy", 20, 1<<20)
+		busy.resume()
+		for _, r := range sharing {
+			r.resume()
+		}
+		require.True(t, busy.ended)
+		for _, r := range sharing {
+			require.Equal(t, written, r.indices())
+			require.False(t, r.ended)
+		}
+	})
+}
+
+// The remaining events of a watch that has overflowed give way to a watch that can continue.
+func TestOverflowedWatcherDoesNotDisplaceOthers(t *testing.T) {
+	runV2(t, 1, func(t *testing.T, s *v2Store) {
+		early, late := s.stream("/early"), s.stream("/late")
+		written := s.write("/early", 2, 1)
+		writtenLate := s.write("/late", 20, 1<<20)
+		written = append(written, s.write("/early", 5, 1<<20)...)
+		s.write("/unwatched", 1, 1)
+		late.resume()
+		require.Equal(t, written, early.resume().indices())
+		require.False(t, early.ended)
+		require.Equal(t, writtenLate[:len(late.events)], late.indices())
+		require.True(t, late.ended)
+	})
+}
+
+func TestStalledReplayReceivesEventsThatFitInBacklog(t *testing.T) {
+	runV2(t, 200, func(t *testing.T, s *v2Store) {
+		written := s.write("/k", 200, 64<<10)
+		slow := s.watch(V2Request{Path: "/k", Stream: true, Since: written[0]})
+		s.write("/other", 200, 1)
+		require.Equal(t, written[:2+111], slow.resume().indices(), "two chunks in flight, and 14 MiB")
+		require.True(t, slow.ended)
+	})
+}
+
+func TestWatcherReceivesStartOfBatchLargerThanBacklog(t *testing.T) {
+	runV2(t, 1, func(t *testing.T, s *v2Store) {
+		stream := s.stream("/k").resume()
+		var events []*tree.Event
+		for range 2 * MaxBacklogEvents {
+			events = append(events, s.apply(s.setKey("/k", 5000))...)
+		}
+		s.hub.Publish(s.state, events)
+		synctest.Wait()
+		require.Greater(t, len(stream.events), MaxBacklogEvents)
+		for i, e := range stream.events {
+			require.Same(t, events[i], e.Event)
+		}
+		require.True(t, stream.ended)
+	})
+}
+
+// Otherwise a trim would hold the hub's lock for a time in proportion to watchers times events.
+func TestBacklogTrimVisitsSharedEventsOncePerGroup(t *testing.T) {
+	runV2(t, 1, func(t *testing.T, s *v2Store) {
+		for range 100 {
+			slow := s.watch(V2Request{Path: "/", Recursive: true, Stream: true})
+			defer slow.resume()
+			s.write("/k", 3, 1)
+		}
+		s.hub.mu.Lock()
+		defer s.hub.mu.Unlock()
+		watchers := s.hub.watchersBehind()
+		trim := newBacklogTrim(s.hub, watchers, maxBacklogBytes)
+		group := trim.group(watchers[0])
+		visited := 0
+		for _, w := range watchers {
+			require.Same(t, group, trim.group(w))
+			from, to := trim.unread(w, group.unkept)
+			visited += to - from
+			trim.keep(w)
+		}
+		require.Equal(t, len(trim.backlog), visited)
 	})
 }
 

@@ -76,13 +76,14 @@ type Watcher struct {
 	ended      bool // last is set
 	delivering bool // a goroutine is calling the receiver
 	blocked    bool // the receiver is waiting for its client, or has not been set yet
+	overflowed bool // the unread events did not fit in the backlog; see V2Hub.trimBacklog
 
 	// pollEvent is the one event of a long poll, once it has occurred. A long poll does not read the history.
 	pollEvent *tree.Event
 
 	next position   // no event before it is unread
 	last tree.Index // no event after it is delivered
-	// claimed and claimedBytes measure the unread events in the backlog.
+	// claimed and claimedBytes measure the unread events in the backlog. claimedBytes is unused after an overflow.
 	claimed, claimedBytes int
 
 	receiver Receiver      // nil before Deliver and after the last event
@@ -199,6 +200,9 @@ func (w *Watcher) mark(e *tree.Event) {
 	}
 	w.wake()
 }
+
+// end returns the position after which no event is delivered.
+func (w *Watcher) end() position { return position{epoch: w.next.epoch, index: w.last} }
 
 // needs reports whether the watcher has yet to read an event.
 func (w *Watcher) needs(e backlogEvent) bool {
