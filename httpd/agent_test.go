@@ -197,6 +197,27 @@ func TestClientAgentServesOwnRoutesWithoutMember(t *testing.T) {
 	}
 }
 
+// The agent's table refers to the routes of other packages by path. If one is renamed, the agent would proxy it.
+func TestClientAgentTableMatchesMountedRoutes(t *testing.T) {
+	c := newTestCluster(t)
+	c.clientAgent()
+	routes := c.agent.clientRoutes
+	for i := range routes {
+		routes[i].Read = node.Public
+		routes[i].Serve = func(ctx *fasthttp.RequestCtx, _ *Request) { ctx.SetBodyString("local") }
+	}
+	var local []string
+	for _, route := range routes {
+		if _, body := c.roundTrip(4, "GET", route.Path, "", "Accept: text/html"); body == "local" {
+			local = append(local, route.Path)
+		}
+	}
+	assert.ElementsMatch(t, []string{
+		"/", "/ui", "/openapi.yaml", "/health", "/livez", "/readyz", "/metrics", "/debug/vars", "/debug/pprof",
+		"/v3", "/v3beta", "/v1/agent", "/v1/agent/join", "/api/v1/status", "/db/v1/status",
+	}, local)
+}
+
 // A client agent has a member authorize the requests that it serves locally, and proxies force-leave.
 func TestClientAgentDelegatesAuthorization(t *testing.T) {
 	c := newTestCluster(t)
@@ -224,6 +245,15 @@ func TestClientAgentDelegatesAuthorization(t *testing.T) {
 				assert.Equal(t, "Permission denied: this operation requires a user or token with the root role", body)
 			}
 		}
+	}
+	for user, want := range map[string]string{
+		"":     "profiles require the root role",
+		"ann":  "profiles require the root role",
+		"root": "profile of agent",
+	} {
+		resp, body := c.roundTrip(4, "GET", "/debug/pprof/heap", "", basicAuth(user))
+		assert.Equal(t, want, strings.TrimSpace(body), "as %q", user)
+		assert.Equal(t, user == "root", resp.StatusCode == 200, "status %d as %q", resp.StatusCode, user)
 	}
 	resp, _ := c.roundTrip(4, "GET", "/v1/agent/self?token=%01", "")
 	assert.Equal(t, 403, resp.StatusCode, "a token that is not a valid header value")

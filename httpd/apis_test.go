@@ -13,7 +13,8 @@ import (
 
 func init() {
 	httpd.MountAPIs = func(s *httpd.Server, n *node.Node, metrics fasthttp.RequestHandler) {
-		daemon.Mount(s, n, ops.Config{Metrics: metrics, ClientMetrics: true}, etcdv3.Config{})
+		profile := func(ctx *fasthttp.RequestCtx) { ctx.SetBodyString("profile of " + n.Self().Name) }
+		daemon.Mount(s, n, ops.Config{Metrics: metrics, Pprof: profile, ClientMetrics: true}, etcdv3.Config{})
 		s.Mount(console.API(n, s, console.Config{}))
 	}
 	for _, m := range etcdv3.Methods() {

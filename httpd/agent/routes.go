@@ -24,7 +24,7 @@ func (a *Agent) Serve(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 }
 
 // localHandler is the agent's route table. It returns the handler for a request that the agent authorizes itself, or
-// nil for a request that is left to a member.
+// nil for a request that is left to a member. TestClientAgentTableMatchesMountedRoutes checks that the paths exist.
 func (a *Agent) localHandler(ctx *fasthttp.RequestCtx, r *httpd.Request) httpd.Handler {
 	if r.Route == nil {
 		return nil
