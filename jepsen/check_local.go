@@ -28,7 +28,7 @@ func checkLocalReads(r *Run, _ Limits) Result {
 		return cmp.Or(cmp.Compare(a.member, b.member), cmp.Compare(a.joined, b.joined))
 	})
 	for _, m := range members {
-		for next, greatest := range highestBefore(byMember[m].localReads, byMember[m].returned) {
+		for next, greatest := range highestBefore(byMember[m].readsAndWatches, byMember[m].returned) {
 			c.operations++
 			if next.index < greatest.index {
 				c.add(next.o.Key, next.at, "%s went back to index %d; the same member had returned index %d at %s to %s",
@@ -40,7 +40,7 @@ func checkLocalReads(r *Run, _ Limits) Result {
 }
 
 // views holds the local reads and watches sent to one member, and the indexes that the member returned.
-type views struct{ localReads, returned []observedIndex }
+type views struct{ readsAndWatches, returned []observedIndex }
 
 func (v *views) add(o *Operation) {
 	watch := watches(o.Op)
@@ -49,7 +49,7 @@ func (v *views) add(o *Operation) {
 	}
 	v.returned = append(v.returned, observedIndex{o: o, index: o.EtcdIndex, at: o.Return})
 	if watch || o.Op == LocalRead || o.Op == LocalList {
-		v.localReads = append(v.localReads, observedIndex{o: o, index: o.EtcdIndex, at: o.Return})
+		v.readsAndWatches = append(v.readsAndWatches, observedIndex{o: o, index: o.EtcdIndex, at: o.Return})
 	}
 	for i := range o.Events {
 		v.returned = append(v.returned, observedIndex{o: o, index: o.Events[i].Index, at: o.eventAt(i)})

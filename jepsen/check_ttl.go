@@ -301,11 +301,11 @@ func (t *ttlCheck) minRemaining(o *Operation, g *loggedEvent) int64 {
 	if !o.Op.Reads() { // the response to a write reflects the state at the time of the write
 		return g.Deadline - g.nowAt()
 	}
-	requested := t.causes.cause(t.run, g.Index)
-	if requested == nil {
+	request := t.causes.cause(t.run, g.Index)
+	if request == nil {
 		return 0
 	}
-	gone := float64(o.Return-requested.Call) * (1 + t.run.Rho)
+	gone := float64(o.Return-request.Call) * (1 + t.run.Rho)
 	return g.Deadline - g.nowAt() - int64(gone) - int64(t.run.Tick)
 }
 

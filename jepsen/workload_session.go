@@ -29,9 +29,9 @@ const (
 	restoreOneIn = 40
 )
 
-// fastFailure is the latency below which a failed request suggests that the member is down, so the client switches members.
-// After a slower failure the client may stay, in order to observe a deposed leader.
-const fastFailure = 20 * time.Millisecond
+// fastFailureThreshold is the latency below which a failed request suggests that the member is down, so the client
+// switches members. After a slower failure the client may stay, in order to observe a deposed leader.
+const fastFailureThreshold = 20 * time.Millisecond
 
 // session is the state of one workload client.
 type session struct {
@@ -172,7 +172,8 @@ func (s *session) do(o Operation) Operation {
 		o.Behavior.GivesUp() && !s.client.unreached {
 		return o
 	}
-	switch away := s.client.unreached || o.Outcome == Fail && o.ErrorCode == 0 && o.Return-o.Call < int64(fastFailure); {
+	failedFast := o.Outcome == Fail && o.ErrorCode == 0 && o.Return-o.Call < int64(fastFailureThreshold)
+	switch away := s.client.unreached || failedFast; {
 	case away:
 		s.moveAway()
 	case s.oneIn(moveAwayOneIn) && !s.misbehavior.patient:
