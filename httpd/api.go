@@ -75,8 +75,8 @@ type Route struct {
 	disabled bool // see Config.DisabledPaths
 }
 
-// need returns the permission that the route requires for the request's method.
-func (r *Route) need(h *fasthttp.RequestHeader) node.Permission {
+// requiredPermission returns the permission that the route requires for the request's method.
+func (r *Route) requiredPermission(h *fasthttp.RequestHeader) node.Permission {
 	if h.IsGet() || h.IsHead() {
 		return r.Read
 	}

@@ -30,12 +30,12 @@ const (
 type audit struct {
 	log *logs.Logger
 
-	mu      sync.Mutex
-	to      io.Writer
-	second  int64          // the current rate-limit window, in Unix seconds
-	denials int            // denials logged in this window
-	byHost  map[string]int // denials logged in this window, by client address
-	missing int
+	mu           sync.Mutex
+	to           io.Writer
+	windowSecond int64          // the current rate-limit window, in Unix seconds
+	denials      int            // denials logged in this window
+	byHost       map[string]int // denials logged in this window, by client address
+	dropped      int
 }
 
 // dataOwner is the user in the audit log for a caller that proved write access to the data directory.
@@ -58,7 +58,7 @@ func (a *audit) record(ctx *fasthttp.RequestCtx, r *Request) {
 		return
 	}
 	status := ctx.Response.StatusCode()
-	manages := r.Route != nil && r.Route.need(r.Header) >= node.Root
+	manages := r.Route != nil && r.Route.requiredPermission(r.Header) >= node.Root
 	forbidden := manages && status == fasthttp.StatusForbidden && !r.Route.api.Etcd
 	if forbidden || status == fasthttp.StatusUnauthorized {
 		r.denied = true
@@ -125,15 +125,15 @@ func (a *audit) add(line auditLine) {
 func (a *audit) write(line *auditLine) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if now := line.Time.Unix(); now != a.second {
-		a.second = now
+	if now := line.Time.Unix(); now != a.windowSecond {
+		a.windowSecond = now
 		a.denials = 0
 		a.byHost = map[string]int{}
 	}
 	if !line.Allowed {
 		host, _, _ := net.SplitHostPort(line.From) // "" for an address without a port
 		if a.denials >= maxAuditedDenials || a.byHost[host] >= maxAuditedDenialsPerHost {
-			a.missing++
+			a.dropped++
 			return nil
 		}
 		a.denials++
@@ -141,7 +141,7 @@ func (a *audit) write(line *auditLine) error {
 	}
 	line.Method = shorten(line.Method)
 	line.Path = shorten(line.Path)
-	line.Missing = a.missing
+	line.Missing = a.dropped
 	text, err := json.Marshal(line)
 	if err != nil {
 		return err
@@ -149,7 +149,7 @@ func (a *audit) write(line *auditLine) error {
 	if _, err := a.to.Write(append(text, '\n')); err != nil {
 		return err
 	}
-	a.missing = 0
+	a.dropped = 0
 	return nil
 }
 

@@ -20,14 +20,14 @@ type Authorizer interface {
 // authorized by package node instead, against the state that serves them.
 func (r *Request) AuthorizeAndServe(ctx *fasthttp.RequestCtx, authorizer Authorizer, serve Handler) {
 	route := r.Route
-	need := route.need(r.Header)
+	need := route.requiredPermission(r.Header)
 	if need == node.Public || need == node.PerKey {
 		serve(ctx, r)
 		return
 	}
 	if !route.api.Etcd && !bytes.Equal(ctx.Path(), r.Path) {
 		// Other APIs may use fasthttp's parser, which truncates the path at "#".
-		malformed(ctx)
+		rejectMalformed(ctx)
 		return
 	}
 	if route.NeedsReady != nil && route.NeedsReady(ctx) && !r.AwaitReady(ctx) {

@@ -28,7 +28,7 @@ var (
 
 func (p *BrowserPolicy) acceptsHost(h *fasthttp.RequestHeader) bool {
 	host := UnsafeString(h.Host())
-	if i := strings.LastIndexByte(host, ':'); i > strings.LastIndexByte(host, ']') {
+	if i := strings.LastIndexByte(host, ':'); i > strings.LastIndexByte(host, ']') { // strip the port
 		host = host[:i]
 	}
 	if host == "" || host == "-" { // headNormalizer replaces an empty Host with "-"

@@ -34,7 +34,8 @@ type memoryUse struct {
 	share  *fair.Share[*memoryUse]
 	bytes  uint64
 	shared *sharedMemory
-	keep   time.Time // the connection is not closed before this time
+	// protectedUntil is the time before which the connection must not be closed.
+	protectedUntil time.Time
 }
 
 // sharedMemory is counted once for all its users.
@@ -49,29 +50,29 @@ func newClientMemory(limit uint64) *clientMemory {
 
 // set updates the memory accounted to a connection and reports whether the connection is still open. If it is not, its
 // pending request must not be executed. For shareable memory, shared points to the last byte; otherwise it is nil. The
-// connection is not closed before keep.
-func (m *clientMemory) set(c *serverConn, bytes int, shared *byte, keep time.Time) (open bool) {
+// connection is not closed before protectedUntil.
+func (m *clientMemory) set(c *serverConn, bytes int, shared *byte, protectedUntil time.Time) (open bool) {
 	var closing []*serverConn
 	m.mu.Lock()
 	if e := m.byConn[c]; e != nil {
 		m.drop(e)
 	}
 	if bytes > 0 && !c.untracked {
-		m.add(&memoryUse{conn: c, bytes: uint64(bytes), keep: keep}, shared)
+		m.add(&memoryUse{conn: c, bytes: uint64(bytes), protectedUntil: protectedUntil}, shared)
 	}
+	hardLimit := m.limit + m.limit/4
 	for m.total > m.limit {
 		largest, _ := m.uses.Largest(c.client)
-		e := longestIdle(largest)
-		if e == nil && m.total > m.limit+m.limit/4 {
-			e = longestIdle(m.uses.All())
+		victim := nextToClose(largest)
+		if victim == nil && m.total > hardLimit {
+			victim = nextToClose(m.uses.All())
 		}
-		if e == nil {
+		if victim == nil {
 			break
 		}
-		idle := e.conn
-		idle.untracked = true
-		closing = append(closing, idle)
-		m.drop(e)
+		victim.conn.untracked = true
+		closing = append(closing, victim.conn)
+		m.drop(victim)
 		m.closed++
 	}
 	open = !c.untracked
@@ -80,6 +81,11 @@ func (m *clientMemory) set(c *serverConn, bytes int, shared *byte, keep time.Tim
 		_ = c.Close()
 	}
 	return open
+}
+
+// release records that a connection holds no memory anymore.
+func (m *clientMemory) release(c *serverConn) {
+	m.set(c, 0, nil, time.Time{})
 }
 
 // forget removes a closed connection. Later calls to set ignore it.
@@ -123,20 +129,30 @@ func (m *clientMemory) drop(use *memoryUse) {
 	}
 }
 
-// longestIdle returns the next connection to close, or nil if none may be closed. Closing one of many watches that
-// share an event frees nothing, so connections with a small share of shared memory are chosen last.
-func longestIdle(uses iter.Seq[*memoryUse]) (first *memoryUse) {
+// nextToClose selects the connection to close among uses, which must list each client's connections longest idle first.
+// It returns nil if all of them are protected.
+//
+// Closing one of many watches that share an event frees no memory, so such a connection is only a fallback.
+func nextToClose(uses iter.Seq[*memoryUse]) *memoryUse {
 	now := time.Now()
+	var fallback *memoryUse
 	for use := range uses {
-		switch {
-		case use.keep.After(now):
-		case use.shared == nil || use.shared.bytes/use.shared.users >= minTrackedBytes:
+		if use.protectedUntil.After(now) {
+			continue
+		}
+		if !use.isWidelyShared() {
 			return use
-		case first == nil:
-			first = use
+		}
+		if fallback == nil {
+			fallback = use
 		}
 	}
-	return first
+	return fallback
+}
+
+// isWidelyShared reports whether so many connections share the memory that this connection's part is negligible.
+func (u *memoryUse) isWidelyShared() bool {
+	return u.shared != nil && u.shared.bytes/u.shared.users < minTrackedBytes
 }
 
 func (m *clientMemory) load() node.Gauge {

@@ -260,7 +260,7 @@ func (c *fasthttpConn) Write(p []byte) (int, error) {
 			counted = 0
 		}
 		c.server.clientMemory.set(c.serverConn, counted, nil, c.respondBy)
-		defer c.server.clientMemory.set(c.serverConn, 0, nil, time.Time{})
+		defer c.server.clientMemory.release(c.serverConn)
 	}
 	c.received = 0
 	c.allocated = 0

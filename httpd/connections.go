@@ -81,7 +81,7 @@ func (s *connections) addConn(c *serverConn) bool {
 	s.mu.Lock()
 	if p.conns.Total() >= p.limit {
 		p.refused++
-		evicted = p.victim(c.client)
+		evicted = p.connToEvict(c.client)
 		if evicted == nil {
 			s.mu.Unlock()
 			return false
@@ -103,20 +103,22 @@ func (s *connections) addConn(c *serverConn) bool {
 	return true
 }
 
-// victim returns the connection to evict for a new connection from client, or nil. It picks the longest-idle connection
-// of the client with the most connections. Watches and running requests are evicted only in favor of a client with
-// fewer connections. A running write is never evicted, because it would still be applied.
-func (p *port) victim(client fair.Client) (victim *serverConn) {
+// connToEvict returns the connection to evict for a new connection from client, or nil. It picks the longest-idle
+// connection of the client with the most connections. Watches and running requests are evicted only in favor of a
+// client with fewer connections. A running write is never evicted, because it would still be applied.
+func (p *port) connToEvict(client fair.Client) (victim *serverConn) {
 	conns, lead := p.conns.Largest(client)
-	longest := uint64(notIdle)
+	oldestIdleSince := uint64(notIdle)
 	for c := range conns {
 		since := c.idleSince.Load()
-		noneIdle := since == notIdle && longest == notIdle
+		noneIdle := since == notIdle && oldestIdleSince == notIdle
+		// With a lead of one, an eviction would only swap the positions of the two clients.
 		mayInterrupt := noneIdle && lead > 1 && !c.writesKey.Load()
-		if since < longest || mayInterrupt {
-			victim, longest = c, since
+		if since < oldestIdleSince || mayInterrupt {
+			victim = c
+			oldestIdleSince = since
 		}
-		if longest <= c.number { // the remaining connections were accepted later
+		if oldestIdleSince <= c.number { // the remaining connections were accepted later
 			break
 		}
 	}

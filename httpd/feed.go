@@ -365,7 +365,7 @@ func (w *FeedResponse) flushUntil(until time.Time) error {
 	if next := time.Now().Add(w.server.limits.WriteTimeout); next.Before(until) {
 		until = next
 	}
-	_, err := w.conn.writeUntil(w.out.bytes, until, true)
+	_, err := w.conn.writeUntil(w.out.bytes, until, true /* mayWait */)
 	w.out.release()
 	w.out = nil
 	return err

@@ -61,7 +61,7 @@ func newHijackedConn(wrapped net.Conn) (c *hijackedConn, ok bool) {
 	from.hijacked.Store(true)
 	from.active.Store(false)
 	if from.allocated >= minTrackedBytes {
-		from.server.clientMemory.set(from.serverConn, 0, nil, time.Time{}) // the request's body was released
+		from.server.clientMemory.release(from.serverConn) // the request's body was released
 	}
 	// fasthttp has cleared the connection's deadlines.
 	c = &hijackedConn{serverConn: from.serverConn, tryWriter: transport.NewTryWriter(from.serverConn.Conn)}
@@ -113,7 +113,7 @@ func (c *hijackedConn) writeUntil(p []byte, until time.Time, mayWait bool) (n in
 	if mayWait {
 		if len(p) >= minTrackedBytes {
 			c.server.clientMemory.set(c.serverConn, len(p), &p[len(p)-1], time.Time{})
-			defer c.server.clientMemory.set(c.serverConn, 0, nil, time.Time{})
+			defer c.server.clientMemory.release(c.serverConn)
 		}
 		return c.serverConn.Write(p)
 	}

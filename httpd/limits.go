@@ -14,7 +14,7 @@ const (
 	DefaultMaxBodyBytes = 4 << 20
 
 	// DefaultMaxConns limits open client connections, including watches. At the limit, a new connection either evicts
-	// another (see port.victim) or gets status 503 and is closed.
+	// another (see port.connToEvict) or gets status 503 and is closed.
 	DefaultMaxConns = 16384
 	// DefaultMaxClientMemory limits the memory used by large pending requests and large unread responses. Connections
 	// are closed when it is exceeded; see clientMemory. Requests and responses smaller than minTrackedBytes are not

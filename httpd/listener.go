@@ -26,11 +26,11 @@ func (ln *listener) Accept() (net.Conn, error) {
 	pause := acceptPauseMin
 	for {
 		c, err := ln.Listener.Accept()
-		switch {
-		case err == nil:
-		case ln.server.stopping() || errors.Is(err, net.ErrClosed) || errors.Is(err, io.EOF):
-			return nil, err
-		default:
+		if err != nil {
+			closed := errors.Is(err, net.ErrClosed) || errors.Is(err, io.EOF)
+			if closed || ln.server.stopping() {
+				return nil, err
+			}
 			ln.server.log.Warnf("failed to accept a connection on %v: %v; retrying in %v", ln.Addr(), err, pause)
 			time.Sleep(pause)
 			pause = min(2*pause, acceptPauseMax)

@@ -41,8 +41,9 @@ func (h *headNormalizer) normalize(p []byte) (normalized []byte) {
 		length := h.length + n
 		bareLF := length == 0 || h.last != '\r'
 		blank := length == 0 || (length == 1 && !bareLF)
+		atFirstField := h.lines == 1 && h.length == 0
 		switch {
-		case h.lines == 1 && h.length == 0 && isEmptyHost(p[at:end]):
+		case atFirstField && isEmptyHost(p[at:end]):
 			normalized = append(append(normalized, p[done:at]...), "Host: -\r\n"...)
 			done = end + 1
 		case bareLF:
@@ -108,8 +109,10 @@ func hasBody(h *fasthttp.RequestHeader) bool {
 // normalizeExpect makes fasthttp match net/http: it sends "100 Continue" only if there is a body, and rejects any other
 // expectation without reading the body.
 func normalizeExpect(h *fasthttp.RequestHeader) {
+	if len(h.PeekCanonical(headerExpect)) == 0 {
+		return
+	}
 	switch {
-	case len(h.PeekCanonical(headerExpect)) == 0:
 	case !expectsContinue(h):
 		h.SetContentLength(0)
 	case hasBody(h):

@@ -37,9 +37,9 @@ func Error(ctx *fasthttp.RequestCtx, status int, text string) {
 	SendText(ctx, status, text+"\n")
 }
 
-// malformed responds to an unparsable request like net/http, without etcd's headers or a trailing newline, and closes
-// the connection.
-func malformed(ctx *fasthttp.RequestCtx) {
+// rejectMalformed responds to an unparsable request like net/http, without etcd's headers or a trailing newline, and
+// closes the connection.
+func rejectMalformed(ctx *fasthttp.RequestCtx) {
 	SendText(ctx, fasthttp.StatusBadRequest, "400 Bad Request")
 	ctx.SetConnectionClose()
 }

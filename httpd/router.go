@@ -105,7 +105,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 		ctx.SetConnectionClose()
 		return
 	case uriInvalid:
-		malformed(ctx)
+		rejectMalformed(ctx)
 		return
 	case uriAsterisk:
 		return
@@ -115,7 +115,8 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	case routed:
 		s.dispatch(ctx, r)
 		s.observeLatency(ctx, r, time.Since(s.started)-began)
-	case isOptions: // etcd responds with 200 to every path
+	case isOptions:
+		// Keep the default response: etcd responds with 200 to every path.
 	case hostRejected:
 		r.denied = true
 		Error(ctx, fasthttp.StatusMisdirectedRequest, hostRejectedText)
@@ -174,8 +175,10 @@ func (s *Server) handleOps(ctx *fasthttp.RequestCtx) {
 		c.writesKey.Store(false) // the request may be evicted, whatever its method
 	}
 	r.Route = findRoute(s.opsRoutes, ctx.Path())
+	if !Allows(ctx, "GET", "HEAD") {
+		return
+	}
 	switch {
-	case !Allows(ctx, "GET", "HEAD"):
 	case !s.browsers.acceptsHost(r.Header) && !r.overTLS():
 		Error(ctx, fasthttp.StatusMisdirectedRequest, hostRejectedText)
 	case r.Route == nil || r.Route.Read != node.Public:

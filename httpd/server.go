@@ -249,7 +249,7 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 		Error(ctx, fasthttp.StatusRequestHeaderFieldsTooLarge,
 			fmt.Sprintf("431 the request line and headers exceed %d bytes; shorten them", MaxHeadBytes))
 	case errors.Is(err, fasthttp.ErrUnsupportedTransferEncoding):
-		malformed(ctx)
+		rejectMalformed(ctx)
 		ctx.SetStatusCode(fasthttp.StatusNotImplemented)
 		ctx.Response.SetBodyString("Unsupported transfer encoding")
 	case isTimeout(err):
@@ -262,7 +262,7 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 			fmt.Sprintf("408 request timed out: the limit is %v for the headers, plus %v for a large body",
 				s.limits.HeadTimeout, s.limits.BodyTimeout))
 	default:
-		malformed(ctx)
+		rejectMalformed(ctx)
 	}
 }
 

@@ -106,7 +106,8 @@ func (r *uploadReader) Read(p []byte) (int, error) {
 		n, err := r.c.serverConn.Read(p)
 		r.deadline = r.deadline.Add(time.Duration(n) * time.Second / minUploadRate)
 		// An earlier timeout means that another goroutine has interrupted the read.
-		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) || time.Now().Before(until) {
+		intervalElapsed := errors.Is(err, os.ErrDeadlineExceeded) && !time.Now().Before(until)
+		if n > 0 || !intervalElapsed {
 			return n, err
 		}
 	}

@@ -60,10 +60,7 @@ func isClean(p []byte) bool {
 			return true
 		case p[0] == '/':
 			return false
-		case p[0] != '.':
-		case len(p) == 1 || p[1] == '/':
-			return false
-		case p[1] == '.' && (len(p) == 2 || p[2] == '/'):
+		case p[0] == '.' && startsWithDotSegment(p):
 			return false
 		}
 	}
@@ -117,6 +114,12 @@ func AppendUnescaped(dst, s []byte, query bool) []byte {
 		}
 	}
 	return dst
+}
+
+// startsWithDotSegment reports whether the first segment of a relative path is "." or "..".
+func startsWithDotSegment(p []byte) bool {
+	segment, _, _ := bytes.Cut(p, []byte("/"))
+	return string(segment) == "." || string(segment) == ".."
 }
 
 func isHex(c byte) bool {

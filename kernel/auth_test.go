@@ -177,8 +177,8 @@ func TestPrivilegedCommandWithStaleAuthRevisionIsRejected(t *testing.T) {
 			l := newLeader(t)
 			l.must(NewReplaceAccess(someAccess()))
 			c.Authorize(row.revision)
-			preview := l.s.LogPreview()
-			require.NoError(t, preview.Read(batch(t, l.session, l.elapsed, c)))
+			preview := NewLogPreview(l.s)
+			require.NoError(t, preview.Apply(batch(t, l.session, l.elapsed, c)))
 			err := l.do(c).Err
 			assert.Equal(t, row.rejected, err != nil && err.Code == CodeAccessChanged, "%T, %+v", c, row)
 			assert.Equal(t, l.s.Members(), preview.Members())

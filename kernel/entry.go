@@ -83,7 +83,8 @@ func decodeEntry(b []byte, buffer []decodedCommand) (entry, error) {
 	r := wire.Reader{Rest: b}
 	version := r.Byte()
 	e := entry{kind: r.Byte()}
-	if r.Err == nil && (version > entryVersion || e.kind > kindSession) {
+	isNewer := version > entryVersion || e.kind > kindSession
+	if r.Err == nil && isNewer {
 		return e, fmt.Errorf("entry: version %d, kind %d: %w", version, e.kind, ErrNewerVersion)
 	}
 	if r.Err == nil && version < entryVersion {

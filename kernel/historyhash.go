@@ -47,6 +47,7 @@ func (h *historyHasher) next(s *State, entry []byte, out *EntryResult) uint64 {
 	return h.digest.Sum64()
 }
 
+// node hashes a tag (0 for no node, 1 for a key, 2 for a directory), followed by the fields of the node.
 func (h *historyHasher) node(n *tree.Node) {
 	if n == nil {
 		h.numbers(0)
@@ -68,15 +69,15 @@ func (h *historyHasher) numbers(list ...uint64) {
 			n = 0
 		}
 	}
-	_, _ = h.digest.Write(b[:n])
+	_, _ = h.digest.Write(b[:n]) // never fails
 }
 
 func (h *historyHasher) bytes(b []byte) {
 	h.numbers(uint64(len(b)))
-	_, _ = h.digest.Write(b)
+	_, _ = h.digest.Write(b) // never fails
 }
 
 func (h *historyHasher) string(v string) {
 	h.numbers(uint64(len(v)))
-	_, _ = h.digest.WriteString(v)
+	_, _ = h.digest.WriteString(v) // never fails
 }

@@ -47,7 +47,7 @@ func (data *Import) Replace(s *State) (*State, error) {
 	for _, n := range data.Nodes {
 		shifted := *n
 		if n.Deadline != 0 {
-			ttl := min(max(n.Deadline, 1), maxTTL)
+			ttl := min(max(n.Deadline, 1), maxTTL) // a deadline of 0 would mean never
 			shifted.Deadline = s.clock.now + ttl
 		}
 		if !tree.ValidPath(n.Path) || len(n.Value) > tree.MaxValueBytes {

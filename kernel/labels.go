@@ -43,7 +43,8 @@ func (t *memberTable) setLabel(l Label) *Error {
 	switch {
 	case l.Value == "" && exists:
 		t.labels = slices.Delete(slices.Clone(t.labels), i, i+1)
-	case l.Value == "": // nothing to remove
+	case l.Value == "":
+		return nil // nothing to remove
 	case !exists && len(t.labels) >= MaxLabels:
 		return &Error{Code: CodeInvalidField, Cause: "there are " + strconv.Itoa(MaxLabels) + " labels already"}
 	default:

@@ -50,7 +50,8 @@ func (t *memberTable) add(m Member) *Error {
 		return &Error{Code: CodeTooMany, Cause: strconv.Itoa(MaxMembers)}
 	}
 	// After a recovery, the requested UID can be one that this cluster has not assigned yet.
-	if m.UID == 0 || m.UID > t.lastUID+MaxMembers || t.hasUID(m.UID) {
+	outOfRange := m.UID == 0 || m.UID > t.lastUID+MaxMembers
+	if outOfRange || t.hasUID(m.UID) {
 		m.UID = t.lastUID + 1
 	}
 	t.lastUID = max(t.lastUID, m.UID)

@@ -10,54 +10,52 @@ import (
 // After a restart, a member cannot tell which of its entries are committed until it hears from a leader. Until then it
 // serves this information from a preview.
 type LogPreview struct {
-	s State
-	// restore is the ID of the restore in progress, and staged holds its users and roles.
-	restore string
-	staged  *access.Access
+	// state holds only the members, the cluster version, and the users and roles.
+	state State
+	// restoreID identifies the restore in progress, and stagedAccess holds the users and roles that it will install.
+	restoreID    string
+	stagedAccess *access.Access
 }
 
-// LogPreview returns a preview that starts from the current state.
-func (s *State) LogPreview() *LogPreview {
-	p := &LogPreview{
-		s: State{
-			cluster: s.cluster,
-			version: s.version,
-			access:  s.access,
-			history: tree.NewHistory(tree.HistoryLimits{Events: 1}, 0),
-		},
-	}
+// NewLogPreview returns a preview that initially equals s. Applying entries to the preview does not change s.
+func NewLogPreview(s *State) *LogPreview {
+	// Commands add events to the history, but a preview never reads them.
+	minimalHistory := tree.NewHistory(tree.HistoryLimits{Events: 1}, 0)
+	p := &LogPreview{state: State{cluster: s.cluster, version: s.version, access: s.access, history: minimalHistory}}
 	if s.staging != nil {
-		p.restore = s.staging.id
-		p.staged = s.staging.access
+		p.restoreID = s.staging.id
+		p.stagedAccess = s.staging.access
 	}
 	return p
 }
 
-// Read applies the next entry to the preview. It returns the same errors as State.Apply.
-func (p *LogPreview) Read(entry []byte) error {
+// Apply applies the next entry to the preview. It returns the same errors as State.Apply.
+func (p *LogPreview) Apply(entry []byte) error {
 	e, err := decodeEntry(entry, nil)
 	if err != nil {
 		return err
 	}
 	for _, d := range e.commands {
-		if p.s.authorize(d.other) != nil {
-			continue
+		if p.state.authorize(d.other) != nil {
+			continue // State.Apply rejects the command too
 		}
 		switch c := d.other.(type) {
 		case MemberChange, *PublishMember, *SetClusterVersion, *ReplaceAccess:
-			c.apply(&p.s) // a command that fails changes nothing
+			c.apply(&p.state) // a command that fails changes nothing
 		case *StageChunk:
 			p.stage(c)
 		case *CommitRestore:
 			// Assume that the restore succeeds. If it fails, the preview may require credentials until the entry is
 			// applied.
-			if c.Swap.Table == "" && p.staged != nil && c.RestoreID == p.restore {
-				p.s.access = p.s.access.Successor(*p.staged)
-				p.staged = nil
+			replacesAll := c.Swap.Table == ""
+			isStaged := p.stagedAccess != nil && c.RestoreID == p.restoreID
+			if replacesAll && isStaged {
+				p.state.access = p.state.access.Successor(*p.stagedAccess)
+				p.stagedAccess = nil
 			}
 		}
 	}
-	p.s.events = nil
+	p.state.events = nil
 	return nil
 }
 
@@ -66,23 +64,23 @@ func (p *LogPreview) stage(c *StageChunk) {
 	if c.Number != 1 {
 		return
 	}
-	p.restore = c.RestoreID
-	p.staged = nil
+	p.restoreID = c.RestoreID
+	p.stagedAccess = nil
 	chunk := wire.Reader{Rest: []byte(c.Records)}
 	record := wire.Reader{Rest: chunk.Bytes(MaxChunkBytes)}
 	if record.Byte() != recordAccess {
 		return
 	}
 	if a := access.ReadRecord(&record); record.End() == nil {
-		p.staged = a
+		p.stagedAccess = a
 	}
 }
 
 // Members returns the members, sorted by ID. The caller must not modify the slice.
-func (p *LogPreview) Members() []Member { return p.s.cluster.members }
+func (p *LogPreview) Members() []Member { return p.state.cluster.members }
 
 // ClusterVersion is like [State.ClusterVersion].
-func (p *LogPreview) ClusterVersion() string { return p.s.version }
+func (p *LogPreview) ClusterVersion() string { return p.state.version }
 
 // Access returns the users and roles. The caller must not modify them.
-func (p *LogPreview) Access() *access.Access { return p.s.access }
+func (p *LogPreview) Access() *access.Access { return p.state.access }

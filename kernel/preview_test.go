@@ -40,7 +40,7 @@ func TestLogPreviewMatchesAppliedState(t *testing.T) {
 	l.must(&AddMember{Member: member(2, "b")})
 	l.must(&RemoveMember{ID: member(2, "b").ID})
 	before := l.s.Members()
-	preview := l.s.LogPreview()
+	preview := NewLogPreview(l.s)
 	for _, list := range [][]Command{
 		{&AddMember{Member: member(3, "c")}, &KeyCommand{Op: OpSet, Path: "/k", Value: "v"}, &AddMember{Member: member(2, "b")}},
 		{
@@ -58,7 +58,7 @@ func TestLogPreviewMatchesAppliedState(t *testing.T) {
 	} {
 		entry := batch(t, l.session, l.elapsed, list...)
 		ahead := bytes.Clone(entry)
-		require.NoError(t, preview.Read(ahead))
+		require.NoError(t, preview.Apply(ahead))
 		clear(ahead) // the preview must not point into the entry
 		assert.Equal(t, before, l.s.Members())
 		l.entry(entry)
@@ -68,5 +68,5 @@ func TestLogPreviewMatchesAppliedState(t *testing.T) {
 		assert.Equal(t, l.s.Access(), preview.Access())
 	}
 	assert.Len(t, before, 2)
-	require.ErrorIs(t, preview.Read([]byte{0xff, 1}), ErrNewerVersion)
+	require.ErrorIs(t, preview.Apply([]byte{0xff, 1}), ErrNewerVersion)
 }

@@ -30,7 +30,8 @@ type Usage struct{ Size, Quota int64 }
 // Check returns an error with CodeQuotaExceeded if growing by this many bytes would exceed the quota. A change that
 // does not grow the store is always allowed.
 func (u Usage) Check(growth int64) *Error {
-	if growth <= 0 || u.Quota == 0 || u.Size+growth <= u.Quota {
+	fits := u.Quota == 0 || u.Size+growth <= u.Quota
+	if growth <= 0 || fits {
 		return nil
 	}
 	return &Error{

@@ -80,18 +80,19 @@ func (k *StageChunk) apply(s *State) Result {
 	st := s.staging
 	id := k.RestoreID
 	first := k.Number == 1
+	inProgress := st != nil && st.id == id
 	switch {
-	case st != nil && st.id == id && k.Number == st.chunks:
+	case inProgress && k.Number == st.chunks:
 		return Result{} // a retry
 	case first && s.job.Running() && !s.job.allows(id):
 		return reject(CodeRestoreRunning, s.job.ID)
 	case first && !s.job.allows(id):
 		return reject(CodeRestoreEnded, id)
-	case first && st != nil && st.id != id:
+	case first && st != nil && !inProgress:
 		return reject(CodeRestoreRunning, st.id)
 	case first && st == nil && s.swapped.id != id:
 		st = &staging{id: id, v3: newV3(), nodes: tree.NewLoader()}
-	case st == nil || st.id != id || k.Number != st.chunks+1:
+	case !inProgress || k.Number != st.chunks+1:
 		return reject(CodeRestoreEnded, id)
 	}
 	s.staging = nil
@@ -232,12 +233,13 @@ func (r *CommitRestore) fields(c *codec) {
 	c.array(w.Sum[:])
 }
 
-// problem returns why the staged data cannot be committed as w specifies, or "".
-func (w *Swap) problem(st *staging) string {
+// invalidReason returns why the staged data cannot be committed as w specifies, or "".
+func (w *Swap) invalidReason(st *staging) string {
+	historyOutOfRange := w.HistoryEvents < MinHistoryEvents || w.HistoryEvents > MaxHistoryEvents
 	switch {
 	case w.Now < 0 || w.Now > clustertime.Max:
 		return "cluster time out of range"
-	case w.Table == "" && (w.HistoryEvents < MinHistoryEvents || w.HistoryEvents > MaxHistoryEvents):
+	case w.Table == "" && historyOutOfRange:
 		return "event history capacity out of range"
 	case w.Table != "" && !validTable(w.Table):
 		return "invalid table name"
@@ -271,7 +273,7 @@ func (r *CommitRestore) apply(s *State) Result {
 		return reject(CodeRestoreEnded, r.RestoreID)
 	}
 	s.staging = nil
-	if problem := w.problem(st); problem != "" {
+	if problem := w.invalidReason(st); problem != "" {
 		return reject(CodeInvalidField, fmt.Sprintf("swap: %s: %v", problem, ErrMalformed))
 	}
 	highest := w.Index
@@ -315,7 +317,6 @@ func (st *staging) replaceStore(s *State, w *Swap) {
 // replaceTable replaces one table. TTLs resume as if no time had passed since the backup.
 func (st *staging) replaceTable(s *State, w *Swap) *Error {
 	old := tableNodes(&s.tree, w.Table)
-	problem := ""
 	if len(old) > 0 && !w.Overwrite {
 		return s.newError(CodeNodeExist, w.Table)
 	}
@@ -323,6 +324,7 @@ func (st *staging) replaceTable(s *State, w *Swap) *Error {
 	for _, n := range old {
 		replaced[n.Path] = true
 	}
+	problem := ""
 	st.nodes.Tree.Scan(func(path string, n *tree.Node) bool {
 		switch {
 		case !inTable(n, w.Table):

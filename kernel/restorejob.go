@@ -86,13 +86,15 @@ func (c *codec) job(id *string, revision *uint64, step *RestoreStep, textLimit i
 }
 
 func (a *AdvanceJob) apply(s *State) Result {
-	j, step := s.job, a.Step
+	j := s.job
+	step := a.Step
 	next := RestoreJob{ID: a.JobID, Revision: a.Revision + 1, RestoreStep: step}
 	next.AnyRevision = false
 	switch {
 	case j != nil && j.ID == a.JobID:
 		sameStep := j.Member == step.Member && j.Ended == step.Ended && strings.HasSuffix(j.Text, step.Text)
-		if sameStep && (j.Revision == next.Revision || step.AnyRevision) {
+		mayBeApplied := j.Revision == next.Revision || step.AnyRevision
+		if sameStep && mayBeApplied {
 			return Result{} // a retry
 		}
 		movedOn := j.Revision != a.Revision && !step.AnyRevision

@@ -23,10 +23,9 @@ func ValidSecretName(name string) bool {
 		return false
 	}
 	for _, r := range name {
-		switch {
-		case 'a' <= r && r <= 'z', 'A' <= r && r <= 'Z', '0' <= r && r <= '9':
-		case r == '.', r == '_', r == '-':
-		default:
+		isLetter := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
+		isDigit := '0' <= r && r <= '9'
+		if !isLetter && !isDigit && !strings.ContainsRune("._-", r) {
 			return false
 		}
 	}

@@ -12,7 +12,11 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-const blockHeaderBytes = 8 // length and checksum of a block
+// The header of a block consists of the length and the checksum of its body.
+const (
+	blockHeaderBytes    = 8
+	blockChecksumOffset = 4
+)
 
 // blockWriter groups records into checksummed blocks. After the first error it writes nothing.
 type blockWriter struct {
@@ -22,6 +26,7 @@ type blockWriter struct {
 	err error
 }
 
+// raw writes b without a block header, unless an earlier write has failed.
 func (bw *blockWriter) raw(b []byte) {
 	if bw.err == nil {
 		var n int
@@ -32,7 +37,7 @@ func (bw *blockWriter) raw(b []byte) {
 
 // record appends a record. A record that is larger than a block gets its own block.
 func (bw *blockWriter) record(b []byte) {
-	if len(bw.buf) > blockHeaderBytes && !fits(len(bw.buf)-blockHeaderBytes, len(b)) {
+	if len(bw.buf) > blockHeaderBytes && !fitsInBlock(len(bw.buf)-blockHeaderBytes, len(b)) {
 		bw.flush()
 	}
 	if len(bw.buf) == 0 {
@@ -45,7 +50,7 @@ func (bw *blockWriter) record(b []byte) {
 func (bw *blockWriter) flush() {
 	body := bw.buf[blockHeaderBytes:]
 	binary.BigEndian.PutUint32(bw.buf, uint32(len(body)))
-	binary.BigEndian.PutUint32(bw.buf[4:], crc32.Checksum(body, castagnoli))
+	binary.BigEndian.PutUint32(bw.buf[blockChecksumOffset:], crc32.Checksum(body, castagnoli))
 	bw.raw(bw.buf)
 	bw.buf = bw.buf[:0]
 }
@@ -59,7 +64,7 @@ type blockSizer struct {
 func (bs *blockSizer) record(b []byte) { bs.add(len(b)) }
 
 func (bs *blockSizer) add(size int) {
-	if bs.body > 0 && !fits(bs.body, size) {
+	if bs.body > 0 && !fitsInBlock(bs.body, size) {
 		bs.body = 0
 	}
 	if bs.body == 0 {
@@ -70,9 +75,9 @@ func (bs *blockSizer) add(size int) {
 	bs.n += int64(size)
 }
 
-// fits reports whether a block with body bytes of records has space for another one of size
+// fitsInBlock reports whether a block with body bytes of records has space for another one of size
 // bytes.
-func fits(body, size int) bool { return body+size+binary.MaxVarintLen32 <= snapshotBlockBytes }
+func fitsInBlock(body, size int) bool { return body+size+binary.MaxVarintLen32 <= snapshotBlockBytes }
 
 // blockReader verifies blocks and returns their records.
 type blockReader struct {
@@ -83,7 +88,7 @@ type blockReader struct {
 	rest  []byte // unread records of the current block
 }
 
-func (br *blockReader) header() error {
+func (br *blockReader) readHeader() error {
 	b := make([]byte, len(snapshotMagic)+1)
 	if _, err := io.ReadFull(br.r, b); err != nil {
 		return fmt.Errorf("header: %w", orMalformed(err))
@@ -114,7 +119,7 @@ func orMalformed(err error) error {
 // next returns the next record, which is valid until the following call.
 func (br *blockReader) next() ([]byte, error) {
 	if len(br.rest) == 0 {
-		if err := br.block(); err != nil {
+		if err := br.readBlock(); err != nil {
 			return nil, err
 		}
 	}
@@ -127,7 +132,7 @@ func (br *blockReader) next() ([]byte, error) {
 	return rec, nil
 }
 
-func (br *blockReader) block() error {
+func (br *blockReader) readBlock() error {
 	var head [blockHeaderBytes]byte
 	br.start = br.end
 	if _, err := io.ReadFull(br.r, head[:]); err != nil {
@@ -144,7 +149,7 @@ func (br *blockReader) block() error {
 	if _, err := io.ReadFull(br.r, br.buf); err != nil {
 		return fmt.Errorf("records: %w", orMalformed(err))
 	}
-	if crc32.Checksum(br.buf, castagnoli) != binary.BigEndian.Uint32(head[4:]) {
+	if crc32.Checksum(br.buf, castagnoli) != binary.BigEndian.Uint32(head[blockChecksumOffset:]) {
 		return fmt.Errorf("checksum mismatch: %w", ErrMalformed)
 	}
 	br.rest = br.buf
@@ -152,7 +157,7 @@ func (br *blockReader) block() error {
 	return nil
 }
 
-func (br *blockReader) atEnd() error {
+func (br *blockReader) expectEOF() error {
 	var b [1]byte
 	n, err := io.ReadFull(br.r, b[:])
 	if n != 0 || len(br.rest) != 0 {

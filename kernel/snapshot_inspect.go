@@ -58,7 +58,7 @@ func (i *SnapshotInfo) add(kind byte, rec []byte) {
 	case recordEvent:
 		i.Events.add(rec)
 	case recordV3:
-		switch rec[1] {
+		switch v3Kind := rec[1]; v3Kind {
 		case v3Lease:
 			i.Leases.add(rec)
 		case v3Key:

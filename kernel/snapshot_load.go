@@ -48,7 +48,7 @@ func newLoader() *loader {
 
 func (l *loader) read(r io.Reader) error {
 	in := &blockReader{r: r}
-	if err := in.header(); err != nil {
+	if err := in.readHeader(); err != nil {
 		return err
 	}
 	for l.last != recordEnd {
@@ -60,7 +60,7 @@ func (l *loader) read(r io.Reader) error {
 			return fmt.Errorf("block at byte %d: %w", in.start, err)
 		}
 	}
-	return in.atEnd()
+	return in.expectEOF()
 }
 
 func (l *loader) load(rec []byte) error {
@@ -72,13 +72,13 @@ func (l *loader) load(rec []byte) error {
 	l.last = kind
 	switch kind {
 	case recordState:
-		l.state(r)
+		l.loadState(r)
 	case recordMember:
-		l.member(r)
+		l.loadMember(r)
 	case recordRemoved:
-		l.removed(r)
+		l.loadRemoved(r)
 	case recordLabel:
-		l.label(r)
+		l.loadLabel(r)
 	case recordAccess:
 		l.s.access = access.ReadRecord(r)
 	case recordLogin:
@@ -86,26 +86,26 @@ func (l *loader) load(rec []byte) error {
 	case recordSecret:
 		l.s.secrets = readSecret(r, l.s.secrets)
 	case recordNode:
-		l.node(r)
+		l.loadNode(r)
 	case recordV3:
 		l.v3Records++
 		l.v3.load(r, l.info == nil)
 	case recordEvent:
-		l.event(r)
+		l.loadEvent(r)
 	case recordJob:
-		l.job(r)
+		l.loadJob(r)
 	case recordRestore:
-		l.restore(r)
+		l.loadRestore(r)
 	case recordStagedAccess:
-		l.stagedAccess(r)
+		l.loadStagedAccess(r)
 	case recordStagedSecret:
-		l.stagedSecret(r)
+		l.loadStagedSecret(r)
 	case recordStagedNode:
-		l.stagedNode(r)
+		l.loadStagedNode(r)
 	case recordStagedV3:
-		l.stagedV3(r)
+		l.loadStagedV3(r)
 	case recordEnd:
-		l.end(r)
+		l.verifyEnd(r)
 	}
 	if err := r.End(); err != nil {
 		return fmt.Errorf("record %q: %w", kind, err)
@@ -141,7 +141,7 @@ func isRestored(kind byte, rec []byte) bool {
 	return false
 }
 
-func (l *loader) state(r *wire.Reader) {
+func (l *loader) loadState(r *wire.Reader) {
 	s := l.s
 	s.appliedIndex = LogIndex(r.Uvarint())
 	s.index = tree.Index(r.Uvarint())
@@ -150,31 +150,32 @@ func (l *loader) state(r *wire.Reader) {
 	s.clock.now = r.Time(clustertime.Max)
 	s.clock.base = r.Time(s.clock.now)
 	s.clock.wall = r.Varint()
-	size := r.Uvarint()
+	historyEvents := r.Uvarint()
 	s.cluster.lastUID = r.Uvarint()
 	quota := r.Uvarint()
 	retention := Retention{Time: r.Time(clustertime.Max), Revisions: r.Int64()}
 	level := r.Uvarint()
 	r.Fill(s.lineage[:])
 	s.version = r.String(MaxNameBytes)
+	quotaInRange := MinQuotaBytes <= quota && quota <= MaxQuotaBytes
 	switch {
 	case r.Err == nil && level > BuildFeatureLevel:
 		r.Err = newerFeatureLevel(level)
 	case (level == 0) != (s.lineage == Lineage{}):
 		r.Fail("feature level or lineage")
-	case quota != 0 && (quota < MinQuotaBytes || quota > MaxQuotaBytes):
+	case quota != 0 && !quotaInRange:
 		r.Fail("quota")
 	case !retention.valid():
 		r.Fail("retention")
-	case size < MinHistoryEvents || size > MaxHistoryEvents:
+	case historyEvents < MinHistoryEvents || historyEvents > MaxHistoryEvents:
 		r.Fail("capacity of the event history")
 	}
 	s.level = int(level)
-	s.settings = Settings{HistoryEvents: int(size), QuotaBytes: int64(quota), Retention: retention}
+	s.settings = Settings{HistoryEvents: int(historyEvents), QuotaBytes: int64(quota), Retention: retention}
 	s.clearHistory()
 }
 
-func (l *loader) member(r *wire.Reader) {
+func (l *loader) loadMember(r *wire.Reader) {
 	m := readMember(r)
 	list := l.s.cluster.members
 	validUID := m.UID != 0 && m.UID <= l.s.cluster.lastUID
@@ -191,17 +192,19 @@ func (l *loader) member(r *wire.Reader) {
 	l.s.cluster.members = append(list, m)
 }
 
-func (l *loader) removed(r *wire.Reader) {
+func (l *loader) loadRemoved(r *wire.Reader) {
 	id := r.Uint64()
-	_, known := l.s.cluster.find(id)
-	if id == 0 || known || l.s.MemberRemoved(id) || len(l.s.cluster.removed) >= MaxRemovedMembers {
+	_, isMember := l.s.cluster.find(id)
+	duplicate := isMember || l.s.MemberRemoved(id)
+	full := len(l.s.cluster.removed) >= MaxRemovedMembers
+	if id == 0 || duplicate || full {
 		r.Fail("a removed member")
 		return
 	}
 	l.s.cluster.removed = append(l.s.cluster.removed, id)
 }
 
-func (l *loader) node(r *wire.Reader) {
+func (l *loader) loadNode(r *wire.Reader) {
 	n := tree.ReadNode(r)
 	if r.Err != nil {
 		return
@@ -224,7 +227,7 @@ func (l *loader) addNode(r *wire.Reader, nodes *tree.Loader, n *tree.Node) {
 	}
 }
 
-func (l *loader) event(r *wire.Reader) {
+func (l *loader) loadEvent(r *wire.Reader) {
 	e := tree.ReadEvent(r)
 	if r.Err != nil {
 		return
@@ -243,14 +246,16 @@ func (l *loader) event(r *wire.Reader) {
 	}
 }
 
-func (l *loader) end(r *wire.Reader) {
+// verifyEnd checks that the counts in the final record match what was loaded, and that nothing is missing.
+func (l *loader) verifyEnd(r *wire.Reader) {
 	s := l.s
-	want := appendEnd(nil, len(s.cluster.members), len(s.cluster.removed), l.nodes, l.events, len(s.secrets),
+	wantRecord := appendEnd(nil, len(s.cluster.members), len(s.cluster.removed), l.nodes, l.events, len(s.secrets),
 		len(s.cluster.labels), l.v3Records, s.access.Revision)
-	if !slices.Equal(r.Rest, want[1:]) {
+	wantCounts := wantRecord[1:] // load has already read the first byte, the record kind
+	if !slices.Equal(r.Rest, wantCounts) {
 		r.Fail("counts differ")
 	}
-	r.Rest = nil
+	r.Rest = nil // the comparison consumed the record
 	if s.history.Last() != s.index {
 		r.Fail("events missing")
 	}
@@ -259,8 +264,8 @@ func (l *loader) end(r *wire.Reader) {
 	}
 }
 
-// restore decodes the output of appendRestore. The staged data follows in separate records.
-func (l *loader) restore(r *wire.Reader) {
+// loadRestore decodes the output of appendRestore. The staged data follows in separate records.
+func (l *loader) loadRestore(r *wire.Reader) {
 	s := l.s
 	s.swapped = swapped{id: r.String(MaxNameBytes), Swapped: Swapped{Index: tree.Index(r.Uvarint())}}
 	incomplete := (s.swapped.id == "") != (s.swapped.Index == 0)
@@ -281,7 +286,7 @@ func (l *loader) restore(r *wire.Reader) {
 	}
 }
 
-func (l *loader) stagedAccess(r *wire.Reader) {
+func (l *loader) loadStagedAccess(r *wire.Reader) {
 	if l.pendingRecords == 0 {
 		r.Fail("users and roles too many")
 		return
@@ -290,7 +295,7 @@ func (l *loader) stagedAccess(r *wire.Reader) {
 	l.s.staging.access = access.ReadRecord(r)
 }
 
-func (l *loader) stagedSecret(r *wire.Reader) {
+func (l *loader) loadStagedSecret(r *wire.Reader) {
 	if l.pendingRecords == 0 {
 		r.Fail("a staged secret too many")
 		return
@@ -299,9 +304,10 @@ func (l *loader) stagedSecret(r *wire.Reader) {
 	l.s.staging.secrets = readSecret(r, l.s.staging.secrets)
 }
 
-func (l *loader) stagedNode(r *wire.Reader) {
+func (l *loader) loadStagedNode(r *wire.Reader) {
 	n := tree.ReadNode(r)
-	if r.Err == nil && (l.s.staging == nil || l.pendingNodes == 0) {
+	expected := l.s.staging != nil && l.pendingNodes > 0
+	if r.Err == nil && !expected {
 		r.Fail("a staged node too many")
 	}
 	if r.Err != nil {
@@ -311,7 +317,7 @@ func (l *loader) stagedNode(r *wire.Reader) {
 	l.addNode(r, &l.s.staging.nodes, n)
 }
 
-func (l *loader) stagedV3(r *wire.Reader) {
+func (l *loader) loadStagedV3(r *wire.Reader) {
 	l.v3Records++
 	switch {
 	case l.s.staging == nil:
@@ -323,12 +329,13 @@ func (l *loader) stagedV3(r *wire.Reader) {
 	}
 }
 
-func (l *loader) label(r *wire.Reader) {
+func (l *loader) loadLabel(r *wire.Reader) {
 	next := Label{Member: r.Uint64(), Name: r.String(MaxNameBytes), Value: r.String(MaxNameBytes)}
 	list := l.s.cluster.labels
 	_, isMember := l.s.cluster.find(next.Member)
 	validOwner := next.Member == 0 || isMember
-	if next.Name == "" || next.Value == "" || !validOwner || len(list) >= MaxLabels {
+	incomplete := next.Name == "" || next.Value == ""
+	if incomplete || !validOwner || len(list) >= MaxLabels {
 		r.Fail("a label")
 		return
 	}
@@ -338,7 +345,7 @@ func (l *loader) label(r *wire.Reader) {
 	l.s.cluster.labels = append(list, next)
 }
 
-func (l *loader) job(r *wire.Reader) {
+func (l *loader) loadJob(r *wire.Reader) {
 	c := codec{Reader: *r, decoding: true}
 	j := new(RestoreJob)
 	c.job(&j.ID, &j.Revision, &j.RestoreStep, len(r.Rest))

@@ -159,7 +159,8 @@ func checkPath(path string) error {
 
 // storedValue returns the value that the command stores, or "" if it creates a directory.
 func (k *KeyCommand) storedValue() string {
-	if k.Dir && k.Op != OpUpdate && k.Op != OpCompareAndSwap {
+	mayCreate := k.Op != OpUpdate && k.Op != OpCompareAndSwap
+	if k.Dir && mayCreate {
 		return ""
 	}
 	return k.Value
@@ -361,7 +362,9 @@ func (s *State) compare(c *KeyCommand) (*tree.Node, *Error) {
 }
 
 func (c *KeyCommand) matches(n *tree.Node) bool {
-	return (c.PrevValue == "" || c.PrevValue == n.Value) && (c.PrevIndex == 0 || c.PrevIndex == n.Modified)
+	valueMatches := c.PrevValue == "" || c.PrevValue == n.Value
+	indexMatches := c.PrevIndex == 0 || c.PrevIndex == n.Modified
+	return valueMatches && indexMatches
 }
 
 func (s *State) delete(c *KeyCommand) (*tree.Event, *Error) {

@@ -70,7 +70,9 @@ func (m *Member) AddMember(ctx context.Context, c Caller, peerURLs []string, lea
 	if err != nil {
 		return kernel.Member{}, err
 	}
-	if limit := m.node.cfg.MaxLearners; learner && limit != nil && countLearners(view.Members) >= *limit {
+	limit := m.node.cfg.MaxLearners
+	atLimit := limit != nil && countLearners(view.Members) >= *limit
+	if learner && atLimit {
 		return kernel.Member{}, ErrTooManyLearners
 	}
 	added := kernel.Member{ID: cluster.NewMemberID(), PeerURLs: peerURLs, Learner: learner}

@@ -24,11 +24,10 @@ func CheckPeerURLs(list []string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		switch u.Scheme {
-		case "http", "https":
-		case "unix", "unixs":
+		if u.Scheme == "unix" || u.Scheme == "unixs" {
 			return nil, fmt.Errorf("%w: %s", ErrUnixPeerURL, text)
-		default:
+		}
+		if u.Scheme != "http" && u.Scheme != "https" {
 			return nil, fmt.Errorf("URL scheme must be http, https, unix, or unixs: %s", text)
 		}
 		if _, _, err := net.SplitHostPort(u.Host); err != nil {

@@ -137,13 +137,13 @@ func (m *Member) Write(ctx context.Context, c Caller, command *kernel.KeyCommand
 		command.AccessRevision = 0
 		command.Recursive = recursive
 		mayRead, err := m.authorizeWrite(a, c, command, asDir)
-		switch {
-		case err == nil:
-		case m.accessChanged(a):
-			continue
-		case !m.replica.Ready(): // the caller's permission may not have been applied yet
-			return Result{}, ErrNotReady
-		default:
+		if err != nil {
+			if m.accessChanged(a) {
+				continue
+			}
+			if !m.replica.Ready() { // the caller's permission may not have been applied yet
+				return Result{}, ErrNotReady
+			}
 			return Result{}, err
 		}
 		result, err := m.replica.Propose(ctx, replica.Unprivileged(), command)

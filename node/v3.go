@@ -216,7 +216,8 @@ func (v *V3) propose(
 			return kernel.V3Result{}, request.Reject(mvcc.ErrTooLarge)
 		case err != nil:
 			return kernel.V3Result{}, err
-		case result.Err != nil: // the command had no effect, and this member now has the new users and roles
+		case result.Err != nil:
+			continue // the command had no effect, and this member now has the new users and roles
 		case errors.Is(result.V3.Err, kernel.ErrLeaseDenied):
 			return kernel.V3Result{}, ErrForbidden
 		default:

@@ -75,10 +75,10 @@ func (v *V3) Campaign(
 		case errors.Is(cause, ErrNoLeader) || errors.Is(cause, ErrTimeout):
 			// Retry immediately: both errors follow a full request timeout.
 			err = nil
-		case err != nil:
-		case !result.Succeeded:
-			return Candidate{}, 0, ErrCandidateGone
-		default:
+		case err == nil:
+			if !result.Succeeded {
+				return Candidate{}, 0, ErrCandidateGone
+			}
 			predecessor := result.Results[0].Page().KVs
 			if len(predecessor) == 0 {
 				return v.confirm(ctx, c, put, &result)

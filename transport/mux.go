@@ -12,9 +12,9 @@ import (
 
 // Mux routes inbound connections to per-protocol listeners based on their preambles. It is safe for concurrent use.
 type Mux struct {
-	ls   []net.Listener // at least one
-	done chan struct{}  // closed when the mux stops accepting connections
-	wg   sync.WaitGroup
+	ports []net.Listener // at least one
+	done  chan struct{}  // closed when the mux stops accepting connections
+	wg    sync.WaitGroup
 
 	mu        sync.Mutex
 	closed    bool
@@ -40,12 +40,12 @@ type MuxStats struct {
 // NewMux starts a mux that takes ownership of the given listeners. It sends the identity self to peers.
 func NewMux(l net.Listener, self ClusterIdentity, more ...net.Listener) *Mux {
 	m := &Mux{
-		ls:       append([]net.Listener{l}, more...),
+		ports:    append([]net.Listener{l}, more...),
 		done:     make(chan struct{}),
 		identity: self,
 		onReject: func(net.Addr, error) {},
 	}
-	for _, l := range m.ls {
+	for _, l := range m.ports {
 		m.wg.Go(func() { m.acceptLoop(l) })
 	}
 	return m
@@ -118,7 +118,7 @@ type peerConn struct {
 }
 
 // Addr returns the address of the first underlying listener.
-func (m *Mux) Addr() net.Addr { return m.ls[0].Addr() }
+func (m *Mux) Addr() net.Addr { return m.ports[0].Addr() }
 
 // Stats returns the current statistics.
 func (m *Mux) Stats() MuxStats {
@@ -133,7 +133,7 @@ func (m *Mux) Stats() MuxStats {
 // for the mux's goroutines to exit.
 func (m *Mux) Close() error {
 	var errs error
-	for _, l := range m.ls {
+	for _, l := range m.ports {
 		if err := l.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 			errs = errors.Join(errs, fmt.Errorf("transport: close the peer listener: %w", err))
 		}
@@ -175,6 +175,7 @@ func (m *Mux) acceptLoop(l net.Listener) {
 			m.closeAll()
 			return
 		}
+		// Retry after other errors, such as running out of file descriptors.
 		t := time.NewTimer(pause)
 		select {
 		case <-t.C:
@@ -228,7 +229,8 @@ func (m *Mux) route(c net.Conn, e *pendingConn) {
 	queued := false
 	onReject := m.onReject
 	switch {
-	case evicted || m.closed: // already closed
+	case evicted || m.closed:
+		// The mux closed the connection itself, so the result of the handshake is not counted.
 	case errors.Is(err, ErrForeign):
 		m.stats.ClosedForeign++
 		// Call the callback after unlocking, because it may wait for a goroutine that calls Identity.
@@ -277,7 +279,8 @@ func (m *Mux) handshake(c net.Conn) (preamble, error) {
 	if err != nil {
 		return p, err
 	}
-	if IsAgent(c) && p.proto != ProtoGossip && p.proto != ProtoNode {
+	openToAgents := p.proto == ProtoGossip || p.proto == ProtoNode
+	if IsAgent(c) && !openToAgents {
 		sendFinalResponse(c, appendPreamble(nil, statusMembersOnly, ClusterIdentity{}))
 		return p, ErrAgentCertificate
 	}

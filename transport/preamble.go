@@ -46,6 +46,10 @@ const (
 	preambleMagic = "HFST"
 	// headBytes is the length of the prefix common to all preamble versions.
 	headBytes = 8
+	// The offsets of the fields that follow the magic number.
+	protoOffset        = 4
+	versionOffset      = 5
+	featureLevelOffset = 6
 	// preambleVersion covers the preamble and the formats of all protocols. Versions 1 and 2 were used by development
 	// builds only, and 3 is preambleSecret.
 	preambleVersion = 4
@@ -77,10 +81,10 @@ var rejections = map[Proto]error{
 // rejectionOf returns the error for the rejection that starts with head, or nil if head is not a rejection. head must
 // be at least five bytes long.
 func rejectionOf(head []byte) error {
-	if string(head[:4]) != preambleMagic {
+	if string(head[:protoOffset]) != preambleMagic {
 		return nil
 	}
-	return rejections[Proto(head[4])]
+	return rejections[Proto(head[protoOffset])]
 }
 
 // appendPreamble appends the preamble for protocol p. If p is a status code, the result is a response.
@@ -107,19 +111,21 @@ func readPreamble(r io.Reader) (preamble, error) {
 	if _, err := io.ReadFull(r, head); err != nil {
 		return preamble{}, err
 	}
-	p := preamble{proto: Proto(b[4])}
+	magic := head[:protoOffset]
+	version := head[versionOffset]
+	p := preamble{proto: Proto(head[protoOffset])}
 	switch {
-	case string(head[:4]) != preambleMagic:
+	case string(magic) != preambleMagic:
 		return p, fmt.Errorf("preamble: invalid magic number % x: %w; check that the address is a peer port",
-			head[:4], ErrPreamble)
-	case b[5] != preambleVersion:
+			magic, ErrPreamble)
+	case version != preambleVersion:
 		return p, fmt.Errorf("%w: %w: the peer uses protocol version %d, and this build uses %d; run the same release of holdfast on both nodes",
-			ErrPreamble, errPeerVersion, b[5], preambleVersion)
+			ErrPreamble, errPeerVersion, version, preambleVersion)
 	}
 	if _, err := io.ReadFull(r, rest); err != nil {
 		return p, err
 	}
-	p.peer = parseIdentity(binary.LittleEndian.Uint16(head[6:]), rest)
+	p.peer = parseIdentity(binary.LittleEndian.Uint16(head[featureLevelOffset:]), rest)
 	return p, nil
 }
 

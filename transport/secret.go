@@ -89,7 +89,8 @@ const secretBytes = sha256.Size
 // appendSecretMessage appends an authentication message with the given body.
 func appendSecretMessage(b, body []byte) []byte {
 	b = append(b, preambleMagic...)
-	b = append(b, statusAccepted, preambleSecret, 0, 0)
+	b = append(b, statusAccepted, preambleSecret)
+	b = append(b, 0, 0) // in place of the feature level
 	return append(b, body...)
 }
 

@@ -110,7 +110,7 @@ func (c *tlsConn) doHandshake(ctx context.Context) error {
 // Read implements net.Conn. The first Read on an accepted connection performs the handshake.
 func (c *tlsConn) Read(p []byte) (int, error) {
 	if c.state.Load() == tlsNew {
-		if err := c.begin(); err != nil {
+		if err := c.negotiate(); err != nil {
 			return 0, err
 		}
 	}
@@ -120,8 +120,8 @@ func (c *tlsConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// begin detects whether the peer uses TLS and, if so, performs the handshake.
-func (c *tlsConn) begin() error {
+// negotiate detects whether the peer uses TLS and, if so, performs the handshake.
+func (c *tlsConn) negotiate() error {
 	if c.optional {
 		usesTLS, err := c.out.peek()
 		if err != nil {
@@ -189,10 +189,10 @@ func sendFinalResponse(c net.Conn, response []byte) {
 }
 
 // Write implements net.Conn.
-func (c *tlsConn) Write(p []byte) (int, error) { return c.write(p, true) }
+func (c *tlsConn) Write(p []byte) (int, error) { return c.write(p, true /* mayWait */) }
 
 // WriteNonblocking implements nonblockingConn.
-func (c *tlsConn) WriteNonblocking(p []byte) (int, error) { return c.write(p, false) }
+func (c *tlsConn) WriteNonblocking(p []byte) (int, error) { return c.write(p, false /* mayWait */) }
 
 // write encrypts and sends p one record at a time. A record counts as written only when it is fully sent. A partly sent
 // record is completed by the next call without being encrypted again.

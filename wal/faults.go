@@ -32,8 +32,8 @@ type injectedAppender struct {
 	inject *faults.Injector
 }
 
-// newest returns the path of the last segment file.
-func (a *injectedAppender) newest() (string, error) {
+// lastSegmentPath returns the path of the last segment file.
+func (a *injectedAppender) lastSegmentPath() (string, error) {
 	firsts, err := listSegments(a.dir)
 	if err != nil || len(firsts) == 0 {
 		return a.dir, err
@@ -42,14 +42,14 @@ func (a *injectedAppender) newest() (string, error) {
 }
 
 func (a *injectedAppender) WriteBatch(b *tidwall.Batch) error {
-	path, err := a.newest()
+	path, err := a.lastSegmentPath()
 	if err != nil {
 		return err
 	}
 	next := path
 	write := func() error { return a.appender.WriteBatch(b) }
 	filled := func() (_ bool, err error) {
-		next, err = a.newest()
+		next, err = a.lastSegmentPath()
 		return next != path, err
 	}
 	undo := func() error { return os.Remove(next) }

@@ -100,7 +100,8 @@ func appendFrame(
 	dst = le.AppendUint32(dst, k.bodySum(e.Data, e.Extensions))
 	dst = le.AppendUint32(dst, uint32(len(e.Data)))
 	dst = le.AppendUint32(dst, uint32(len(e.Extensions)))
-	dst = append(dst, byte(e.Type), 0, 0, 0)
+	dst = append(dst, byte(e.Type))
+	dst = append(dst, 0, 0, 0) // padding
 	dst = le.AppendUint64(dst, e.Index)
 	dst = le.AppendUint64(dst, e.Term)
 	dst = le.AppendUint64(dst, storeCall)

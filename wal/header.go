@@ -38,7 +38,7 @@ func newLogHeader() (logHeader, error) {
 
 func (h logHeader) encode() []byte {
 	b := append(make([]byte, 0, logHeaderBytes), logHeaderMagic...)
-	b = append(b, 0, 0, 0, 0)
+	b = binary.LittleEndian.AppendUint32(b, 0) // checksum, set below
 	b = append(b, h.salt[:]...)
 	b = binary.LittleEndian.AppendUint64(b, h.resetTo)
 	binary.LittleEndian.PutUint32(b[4:], crc32.Checksum(b[8:], castagnoli))

@@ -139,15 +139,16 @@ func (s *segmentScan) scanRecord(r *bufio.Reader, k frameKey, buf []byte) ([]byt
 		return buf, err
 	}
 	n, width, cause := decodePrefix(prefix)
-	switch {
-	case cause != "":
-	case int64(width+n) > left:
-		cause = "record extends beyond the end of the file"
-	case s.size > math.MaxUint32:
-		cause = "file exceeds the maximum segment size"
-	}
 	if cause != "" {
 		s.stopCause = cause
+		return buf, nil
+	}
+	if int64(width+n) > left {
+		s.stopCause = "record extends beyond the end of the file"
+		return buf, nil
+	}
+	if s.size > math.MaxUint32 {
+		s.stopCause = "file exceeds the maximum segment size"
 		return buf, nil
 	}
 	if _, err := r.Discard(width); err != nil {

@@ -26,7 +26,7 @@ type stableRecord struct {
 
 func (r stableRecord) encode() []byte {
 	le := binary.LittleEndian
-	b := append([]byte(stableMagic), 0, 0, 0, 0)
+	b := le.AppendUint32([]byte(stableMagic), 0) // checksum, set below
 	b = le.AppendUint64(b, r.number)
 	b = le.AppendUint32(b, uint32(len(r.values)))
 	for _, k := range slices.Sorted(maps.Keys(r.values)) {
@@ -91,6 +91,7 @@ func readStable(dir string) (newest stableRecord, damage, err error) {
 		rec, err := readStableFile(filepath.Join(dir, name))
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
+			continue // the other copy may exist
 		case errors.Is(err, ErrCorrupt):
 			damage = cmp.Or(damage, err)
 		case err != nil:

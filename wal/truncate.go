@@ -22,8 +22,9 @@ func (l *Log) DeleteRange(lo, hi uint64) error {
 		return err
 	}
 	first, next := l.bounds()
+	outsideLog := hi < first || lo >= next
 	switch {
-	case lo > hi || hi < first || lo >= next:
+	case lo > hi || outsideLog:
 		return nil
 	case hi >= next-1:
 		return l.deleteToEnd(lo, hi)
@@ -39,7 +40,8 @@ func (l *Log) deleteToEnd(lo, hi uint64) error {
 	l.writeMu.Lock()
 	err := l.check()
 	first, next := l.bounds()
-	if err == nil && first < next && hi >= next-1 {
+	stillSuffix := first < next && hi >= next-1
+	if err == nil && stillSuffix {
 		defer l.writeMu.Unlock()
 		return l.dropSuffix(max(lo, first))
 	}

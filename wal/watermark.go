@@ -40,7 +40,7 @@ const (
 
 func encodeWatermark(k frameKey, w watermark, storeCall uint64) []byte {
 	b := append(make([]byte, 0, watermarkFileBytes), watermarkMagic...)
-	b = append(b, 0, 0, 0, 0)
+	b = binary.LittleEndian.AppendUint32(b, 0) // checksum, set below
 	for _, v := range []uint64{w.index, w.segment, uint64(w.offset), storeCall} {
 		b = binary.LittleEndian.AppendUint64(b, v)
 	}

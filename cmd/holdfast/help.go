@@ -79,7 +79,7 @@ func helpText(cmd *cli.Command) string {
 			for _, variable := range f.variables {
 				description += " [$" + variable + "]"
 			}
-			lines = append(lines, f.syntax, wrap(description, "    ", helpWidth-2))
+			lines = append(lines, f.syntax, wrapText(description, "    ", helpWidth-2))
 		}
 		section(cmp.Or(group[0].topic, heading), lines...)
 	}
@@ -154,8 +154,8 @@ func describeFlag(f cli.Flag) flagHelp {
 	return h
 }
 
-// wrap breaks text into indented lines that fit in width columns.
-func wrap(text, indent string, width int) string {
+// wrapText breaks text into indented lines that fit in width columns.
+func wrapText(text, indent string, width int) string {
 	var lines []string
 	for word := range strings.FieldsSeq(text) {
 		if last := len(lines) - 1; last >= 0 && len(lines[last])+1+len(word) <= width {

@@ -93,18 +93,22 @@ func (g *grpcConns) get(key connKey, members node.Upstream) (*grpc.ClientConn, e
 func (k connKey) awaitEnd(members node.Upstream) {
 	ticker := time.NewTicker(aliveInterval)
 	defer ticker.Stop()
-	for alive := true; alive; {
+	for {
 		select {
 		case <-k.client.Done():
 			return
 		case <-ticker.C:
-			alive = members.ServerRuns(k.url)
+			if !members.ServerRuns(k.url) {
+				return
+			}
 		}
 	}
 }
 
+// relayRequests sends the requests of a streaming call to the member, until either side ends the call.
 func relayRequests(requests <-chan *emptypb.Empty, to grpc.ClientStream) {
-	for done := to.Context().Done(); ; {
+	done := to.Context().Done()
+	for {
 		select {
 		case r, ok := <-requests:
 			if !ok {
@@ -134,7 +138,8 @@ func (a *Agent) ProxyCall(ctx context.Context, c *etcdv3.RawCall) error {
 		etcdv3.MetadataClient, c.Caller.Client.Host,
 	)
 	credentials := string(c.Caller.Authorization)
-	if strings.ContainsFunc(credentials, func(r rune) bool { return r < ' ' || r > '~' }) {
+	notPrintableASCII := func(r rune) bool { return r < ' ' || r > '~' }
+	if strings.ContainsFunc(credentials, notPrintableASCII) {
 		return rpctypes.ErrGRPCInvalidAuthToken // not valid in metadata
 	}
 	if credentials != "" {
@@ -176,7 +181,7 @@ func (a *Agent) proxyCallOnce(ctx context.Context, c *etcdv3.RawCall, url string
 	defer cancel()
 	to, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, c.Method)
 	if err != nil {
-		return false, nil
+		return false, nil // nothing was sent, so the next member can be tried
 	}
 	if c.Request == nil {
 		go relayRequests(c.Requests, to)

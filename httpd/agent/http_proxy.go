@@ -44,13 +44,14 @@ func (a *Agent) proxy(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		out.body = ctx.Request.Body()
 	}
 
-	x, err := a.begin(ctx, r, out.kind)
+	x, err := a.beginExchange(ctx, r, out.kind)
 	if err != nil {
 		r.Unavailable(ctx, err.Error())
 		return
 	}
 	// Retry until a member accepts the request, so that clients do not notice when a member stops.
-	for began := time.Now(); ; {
+	began := time.Now()
+	for {
 		err := a.relay(ctx, r, out, x)
 		switch {
 		case err == nil:
@@ -81,9 +82,9 @@ type exchange struct {
 	once     sync.Once
 }
 
-// begin starts an exchange. The context of a long-running request is canceled when its client disconnects, and that of
-// a watch also when the server begins to shut down.
-func (a *Agent) begin(ctx *fasthttp.RequestCtx, r *httpd.Request, kind requestKind) (*exchange, error) {
+// beginExchange starts an exchange. The context of a long-running request is canceled when its client disconnects, and
+// that of a watch also when the server begins to shut down.
+func (a *Agent) beginExchange(ctx *fasthttp.RequestCtx, r *httpd.Request, kind requestKind) (*exchange, error) {
 	x := &exchange{ctx: a.ctx}
 	if kind != watchRequest {
 		select {
@@ -179,13 +180,13 @@ func copyEvents(to io.Writer, from io.Reader) error {
 				return err
 			}
 		}
-		switch {
-		case readErr == nil:
-		case midEvent && !errors.Is(readErr, io.EOF):
-			return readErr
-		default:
-			return nil
+		if readErr == nil {
+			continue
 		}
+		if midEvent && !errors.Is(readErr, io.EOF) {
+			return readErr
+		}
+		return nil
 	}
 }
 

@@ -151,7 +151,7 @@ func (c *client) do(ctx context.Context, members memberList, r *request) (_ *htt
 	}
 	cause := errors.New("no members are known")
 	began := time.Now()
-	for attempt, member := range c.inOrder(urls) {
+	for attempt, member := range c.sortByPreference(urls) {
 		if attempt >= minAttempts && time.Since(began) >= proxyTimeout {
 			break
 		}
@@ -251,25 +251,27 @@ func awaitFailure(ctx context.Context, members memberList, member string, kind r
 	}
 }
 
-// inOrder sorts failed members last. Within each group, the member that responded most recently comes first.
-func (c *client) inOrder(members []string) []string {
+// sortByPreference sorts failed members last. Within each group, the member that responded most recently comes first.
+func (c *client) sortByPreference(members []string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	rank := func(member string) (n int) {
+	const failedPenalty, notLastPenalty = 2, 1
+	rank := func(member string) (penalty int) {
 		if c.failed[member] {
-			n = 2
+			penalty += failedPenalty
 		}
 		if member != c.last {
-			n++
+			penalty += notLastPenalty
 		}
-		return n
+		return penalty
 	}
 	members = slices.Clone(members)
 	slices.SortStableFunc(members, func(a, b string) int { return rank(a) - rank(b) })
 	return members
 }
 
-// markFailed is not called for rejections and closed connections, which a single bad request can cause.
+// markFailed makes later requests try a member last. It is not called for rejections and closed connections, which a
+// single bad request can cause.
 func (c *client) markFailed(member string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -217,7 +217,7 @@ func TestUnreachableMemberIsTriedLast(t *testing.T) {
 			}
 			_, err := fetch(row.ctx, c, newTestRequest("GET"), "http://a:1")
 			require.ErrorIs(t, err, errNoMember)
-			assert.Equal(t, "http://"+row.first+":1", c.inOrder([]string{"http://a:1", "http://b:1"})[0])
+			assert.Equal(t, "http://"+row.first+":1", c.sortByPreference([]string{"http://a:1", "http://b:1"})[0])
 		})
 	}
 }

@@ -76,15 +76,15 @@ func cancelRestore(c call) {
 // decode parses a JSON request body into v. If the body is invalid, it responds with status 400 and returns false.
 func decode(ctx *fasthttp.RequestCtx, v any) bool {
 	err := json.Unmarshal(ctx.PostBody(), v)
-	var wrong *json.UnmarshalTypeError
+	var typeErr *json.UnmarshalTypeError
 	switch {
 	case !utf8.Valid(ctx.PostBody()): // the decoder would silently replace invalid bytes in names
 		err = errors.New("not valid UTF-8")
-	case errors.As(err, &wrong) && wrong.Field == "":
-		err = fmt.Errorf("unexpected JSON %s", wrong.Value)
-	case errors.As(err, &wrong):
-		field := wrong.Field[strings.LastIndexByte(wrong.Field, '.')+1:]
-		err = fmt.Errorf("field %s has the wrong type (%s)", field, wrong.Value)
+	case errors.As(err, &typeErr) && typeErr.Field == "":
+		err = fmt.Errorf("unexpected JSON %s", typeErr.Value)
+	case errors.As(err, &typeErr):
+		field := typeErr.Field[strings.LastIndexByte(typeErr.Field, '.')+1:] // without enclosing fields
+		err = fmt.Errorf("field %s has the wrong type (%s)", field, typeErr.Value)
 	}
 	if err != nil {
 		fail(ctx, fasthttp.StatusBadRequest,

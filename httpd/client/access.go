@@ -50,7 +50,7 @@ func (c *Client) Access(ctx context.Context, method, path string, request, resul
 		return nil, err
 	}
 	if result != nil && json.Unmarshal(resp.Body, result) != nil {
-		return nil, resp.unexpected()
+		return nil, resp.protocolError()
 	}
 	return resp.Body, nil
 }

@@ -21,7 +21,7 @@ type BootstrapStatus struct {
 // StartBootstrap submits a bootstrap action, which the node executes in the background. The client should have a single
 // endpoint.
 func (c *Client) StartBootstrap(ctx context.Context, action string, body any) error {
-	ctx, cancel := c.limit(ctx, http.MethodPost)
+	ctx, cancel := c.withManagementTimeout(ctx, http.MethodPost)
 	defer cancel()
 	r, err := c.Do(ctx, http.MethodPost, "/v1/bootstrap/"+action, body)
 	if err != nil || r.Status == http.StatusOK {

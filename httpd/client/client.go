@@ -45,7 +45,7 @@ type Client struct {
 
 	endpoints     []string // scheme://host:port, no trailing slash
 	timeout       time.Duration
-	stall         time.Duration // inactivity timeout for snapshot downloads
+	stallTimeout  time.Duration // inactivity timeout for snapshot downloads
 	http          *http.Client
 	authorization string // Authorization header; omitted if empty
 }
@@ -65,7 +65,7 @@ func New(endpoints []string, timeout time.Duration) (*Client, error) {
 	normal := make([]string, len(endpoints))
 	for i, text := range endpoints {
 		var err error
-		if normal[i], err = normalize(text); err != nil {
+		if normal[i], err = normalizeEndpoint(text); err != nil {
 			return nil, err
 		}
 	}
@@ -78,7 +78,12 @@ func ForURL(server *url.URL, timeout time.Duration) *Client {
 }
 
 func newClient(endpoints []string, timeout time.Duration) *Client {
-	c := &Client{endpoints: endpoints, timeout: timeout, stall: stallTimeout, SlowTimeout: max(timeout, defaultSlowTimeout)}
+	c := &Client{
+		endpoints:    endpoints,
+		timeout:      timeout,
+		stallTimeout: stallTimeout,
+		SlowTimeout:  max(timeout, defaultSlowTimeout),
+	}
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
 		share := timeout / time.Duration(len(endpoints))
 		ctx, cancel := context.WithTimeout(ctx, min(dialTimeout, share))
@@ -105,7 +110,7 @@ func (c *Client) Next() {
 	c.endpoints = slices.Concat(c.endpoints[1:], c.endpoints[:1])
 }
 
-func normalize(endpoint string) (string, error) {
+func normalizeEndpoint(endpoint string) (string, error) {
 	text := strings.TrimSpace(endpoint)
 	if text == "" {
 		return "", &EndpointError{Endpoint: endpoint, Reason: "is empty"}
@@ -153,13 +158,13 @@ func (r Response) err() error {
 	}
 	e := &StoreError{Status: r.Status, Endpoint: r.Endpoint}
 	if json.Unmarshal(r.Body, e) != nil || e.Message == "" {
-		return r.unexpected()
+		return r.protocolError()
 	}
 	return e
 }
 
-// unexpected returns the error for a response that is not from the etcd v2 API.
-func (r Response) unexpected() error {
+// protocolError returns the error for a response that is not from the etcd v2 API.
+func (r Response) protocolError() error {
 	return &ProtocolError{
 		Endpoint: r.Endpoint,
 		Status:   r.Status,
@@ -170,14 +175,16 @@ func (r Response) unexpected() error {
 // Get reads a path from the first endpoint that responds. It fails over after a lost connection, a timeout or a 5xx
 // status.
 func (c *Client) Get(ctx context.Context, path string, query url.Values) (Response, error) {
-	return first(ctx, c, func(endpoint string, timeout time.Duration) (Response, error) {
+	return tryEndpoints(ctx, c, func(endpoint string, timeout time.Duration) (Response, error) {
 		return c.getOne(ctx, endpoint, path, query, timeout)
 	})
 }
 
-// first calls try for each endpoint in turn until one responds. The client's timeout covers all attempts, and each
-// attempt gets an equal share of the remaining time.
-func first[T any](ctx context.Context, c *Client, try func(endpoint string, timeout time.Duration) (T, error)) (T, error) {
+// tryEndpoints calls try for each endpoint in turn until one responds. The client's timeout covers all attempts, and
+// each attempt gets an equal share of the remaining time.
+func tryEndpoints[T any](
+	ctx context.Context, c *Client, try func(endpoint string, timeout time.Duration) (T, error),
+) (T, error) {
 	var none T
 	var failed []Attempt
 	var storeErr error
@@ -376,14 +383,14 @@ func (c *Client) start(ctx context.Context, method, url string, content body) (*
 		request.Header.Set("Authorization", c.authorization)
 	}
 	response, err := c.http.Do(request)
-	return response, plain(err)
+	return response, withoutURL(err)
 }
 
 // readResponse reads a response. An oversized body results in an error rather than being truncated.
 func readResponse(response *http.Response, endpoint string) (Response, error) {
 	body, err := io.ReadAll(io.LimitReader(response.Body, MaxResponseBytes+1))
 	if err != nil {
-		return Response{}, fmt.Errorf("truncated response: %w", plain(err))
+		return Response{}, fmt.Errorf("truncated response: %w", withoutURL(err))
 	}
 	if len(body) > MaxResponseBytes {
 		return Response{}, &ProtocolError{
@@ -412,9 +419,9 @@ func isSuccess(status int) bool { return status/100 == 2 }
 // isServerError reports whether an HTTP status is 5xx.
 func isServerError(status int) bool { return status/100 == 5 }
 
-// plain strips the method and URL from a transport error, because the final message already includes the endpoint and
-// key.
-func plain(err error) error {
+// withoutURL strips the method and URL from a transport error, because the final message already includes the endpoint
+// and key.
+func withoutURL(err error) error {
 	var wrapped *url.Error
 	if errors.As(err, &wrapped) {
 		err = wrapped.Err
@@ -438,7 +445,7 @@ func (c *Client) UseTLS(cfg *tls.Config) {
 		if err != nil {
 			return nil, err
 		}
-		host, _, _ := net.SplitHostPort(addr)
+		host, _, _ := net.SplitHostPort(addr) // the address was just dialed
 		cfg := cfg.Clone()
 		cfg.ServerName, _, _ = strings.Cut(host, "%")
 		return tls.Client(conn, cfg), nil // net/http does the handshake

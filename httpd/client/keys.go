@@ -77,7 +77,7 @@ func (c *Client) WriteKey(ctx context.Context, method, key string, query, form u
 func decodeResult(resp Response) (Result, error) {
 	var result Result
 	if json.Unmarshal(resp.Body, &result) != nil || result.Action == "" {
-		return Result{}, resp.unexpected()
+		return Result{}, resp.protocolError()
 	}
 	result.Index = resp.Index
 	result.Raw = resp.Body

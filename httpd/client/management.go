@@ -14,7 +14,7 @@ import (
 // Antfly sends an Antfly API request and returns the response body. path must already be escaped, and body is sent as
 // JSON. See [Client.Do] for endpoint selection.
 func (c *Client) Antfly(ctx context.Context, method, path string, body any) ([]byte, error) {
-	ctx, cancel := c.limit(ctx, method)
+	ctx, cancel := c.withManagementTimeout(ctx, method)
 	defer cancel()
 	return c.AntflyLong(ctx, method, path, nil, body)
 }
@@ -32,7 +32,7 @@ func (c *Client) AntflyLong(ctx context.Context, method, path string, query url.
 
 // Consul sends a Consul API request and returns the response body. path must already be escaped. See [Client.Do].
 func (c *Client) Consul(ctx context.Context, method, path string, query url.Values) ([]byte, error) {
-	ctx, cancel := c.limit(ctx, method)
+	ctx, cancel := c.withManagementTimeout(ctx, method)
 	defer cancel()
 	r, err := c.Do(ctx, method, path+target("", query), nil)
 	if err == nil && r.Status != http.StatusOK {
@@ -44,9 +44,9 @@ func (c *Client) Consul(ctx context.Context, method, path string, query url.Valu
 	return r.Body, err
 }
 
-// limit returns a context with the timeout for a management request: the client's timeout for a GET, and SlowTimeout
-// otherwise.
-func (c *Client) limit(ctx context.Context, method string) (context.Context, context.CancelFunc) {
+// withManagementTimeout returns a context with the timeout for a management request: the client's timeout for a GET,
+// and SlowTimeout otherwise.
+func (c *Client) withManagementTimeout(ctx context.Context, method string) (context.Context, context.CancelFunc) {
 	if method == http.MethodGet {
 		return context.WithTimeout(ctx, c.timeout)
 	}

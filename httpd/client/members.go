@@ -27,7 +27,7 @@ func (c *Client) Members(ctx context.Context) (members []Member, raw []byte, err
 		Members *[]Member `json:"members"`
 	}
 	if json.Unmarshal(resp.Body, &list) != nil || list.Members == nil {
-		return nil, nil, resp.unexpected()
+		return nil, nil, resp.protocolError()
 	}
 	return *list.Members, resp.Body, nil
 }
@@ -43,7 +43,7 @@ func (c *Client) AddMember(ctx context.Context, peerURLs []string, learner bool)
 		return added, nil, err
 	}
 	if json.Unmarshal(resp.Body, &added) != nil || added.ID == "" {
-		return added, nil, resp.unexpected()
+		return added, nil, resp.protocolError()
 	}
 	return added, resp.Body, nil
 }
@@ -74,7 +74,7 @@ func (c *Client) Leader(ctx context.Context) (Member, error) {
 	}
 	var leader Member
 	if json.Unmarshal(resp.Body, &leader) != nil || leader.ID == "" {
-		return Member{}, resp.unexpected()
+		return Member{}, resp.protocolError()
 	}
 	return leader, nil
 }
@@ -92,7 +92,7 @@ func (c *Client) Health(ctx context.Context, clientURL string) (bool, error) {
 		Health any `json:"health"`
 	}
 	if json.NewDecoder(bytes.NewReader(resp.Body)).Decode(&health) != nil || health.Health == nil {
-		return false, resp.unexpected()
+		return false, resp.protocolError()
 	}
 	return health.Health == "true" || health.Health == true, nil
 }

@@ -55,7 +55,7 @@ func (c *Client) Snapshot(ctx context.Context, stale bool) (*Snapshot, error) {
 	if stale {
 		query.Set("stale", "true")
 	}
-	return first(ctx, c, func(endpoint string, timeout time.Duration) (*Snapshot, error) {
+	return tryEndpoints(ctx, c, func(endpoint string, timeout time.Duration) (*Snapshot, error) {
 		return c.snapshotFrom(ctx, endpoint, query, timeout)
 	})
 }
@@ -69,21 +69,21 @@ func (c *Client) snapshotFrom(
 	inTime := late.Stop()
 	if err == nil && inTime && response.StatusCode == http.StatusOK {
 		s := &Snapshot{Endpoint: endpoint, Contents: contentsOf(response.Header), body: response.Body, cancel: cancel}
-		s.stall = time.AfterFunc(c.stall, func() { cancel(ErrStalled) })
-		s.Reader = progressReader{ctx: ctx, r: response.Body, made: func() { s.stall.Reset(c.stall) }}
+		s.stall = time.AfterFunc(c.stallTimeout, func() { cancel(ErrStalled) })
+		s.Reader = progressReader{ctx: ctx, r: response.Body, made: func() { s.stall.Reset(c.stallTimeout) }}
 		return s, nil
 	}
 	defer cancel(nil)
 	if err != nil {
-		return nil, cmp.Or(plain(context.Cause(ctx)), err)
+		return nil, cmp.Or(withoutURL(context.Cause(ctx)), err)
 	}
 	defer response.Body.Close()
 	if !inTime {
-		return nil, plain(context.DeadlineExceeded)
+		return nil, withoutURL(context.DeadlineExceeded)
 	}
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxErrorBytes))
 	if err != nil {
-		return nil, fmt.Errorf("truncated response: %w", plain(err))
+		return nil, fmt.Errorf("truncated response: %w", withoutURL(err))
 	}
 	message := strings.TrimSpace(string(text))
 	if isServerError(response.StatusCode) && isPlainText(message) {
@@ -92,7 +92,7 @@ func (c *Client) snapshotFrom(
 		message, _, _ = strings.Cut(message, "; ")
 		return nil, &StoreError{Status: response.StatusCode, Endpoint: endpoint, Message: message}
 	}
-	return nil, Response{Endpoint: endpoint, Status: response.StatusCode, Body: text}.unexpected()
+	return nil, Response{Endpoint: endpoint, Status: response.StatusCode, Body: text}.protocolError()
 }
 
 // isPlainText reports whether the body of an error is a message, rather than empty or the HTML page of a proxy.
@@ -164,7 +164,7 @@ func (c *Client) Restore(ctx context.Context, file io.ReaderAt, size int64, sent
 	case r.Status == http.StatusInternalServerError:
 		return &UnknownOutcomeError{Endpoint: r.Endpoint, Err: errors.New(message)}
 	case !isPlainText(message):
-		return r.unexpected()
+		return r.protocolError()
 	}
 	return &StoreError{Status: r.Status, Endpoint: r.Endpoint, Message: message}
 }

@@ -95,7 +95,7 @@ func TestStalledOrTruncatedSnapshotDownloadFails(t *testing.T) {
 
 		hangs := beginning(func(r *http.Request) { <-r.Context().Done() })
 		c := inMemory(t, 5*time.Second, hangs)
-		c.stall = 50 * time.Millisecond
+		c.stallTimeout = 50 * time.Millisecond
 		s, err = c.Snapshot(t.Context(), false)
 		require.NoError(t, err)
 		_, err = io.ReadAll(s)

@@ -32,7 +32,7 @@ func (c *Client) ReadV3(ctx context.Context, method string, request, response pr
 	if deadline, ok := ctx.Deadline(); ok {
 		limited.timeout = min(c.timeout, time.Until(deadline))
 	}
-	_, err = first(ctx, &limited, func(endpoint string, timeout time.Duration) (Response, error) {
+	_, err = tryEndpoints(ctx, &limited, func(endpoint string, timeout time.Duration) (Response, error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		r, err := c.roundTrip(ctx, http.MethodPost, endpoint, "/v3/"+method, content)
@@ -97,7 +97,7 @@ func (r Response) decodeV3(response proto.Message) error {
 		r.Body = stream.Result
 	}
 	if (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(r.Body, response) != nil {
-		return r.unexpected()
+		return r.protocolError()
 	}
 	return nil
 }
@@ -162,18 +162,18 @@ func (c *Client) streamV3(
 	defer late.Stop()
 	response, err := c.start(ctx, http.MethodPost, endpoint+"/v3/watch", content)
 	if err != nil {
-		return false, cmp.Or(plain(context.Cause(ctx)), err)
+		return false, cmp.Or(withoutURL(context.Cause(ctx)), err)
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
 		r, err := readResponse(response, endpoint)
-		return false, cmp.Or(err, r.decodeV3(new(pb.WatchResponse)), r.unexpected())
+		return false, cmp.Or(err, r.decodeV3(new(pb.WatchResponse)), r.protocolError())
 	}
 	for decoder := json.NewDecoder(response.Body); ; created = true {
 		r := Response{Status: http.StatusOK, Endpoint: endpoint}
 		message := new(pb.WatchResponse)
 		if err := decoder.Decode((*json.RawMessage)(&r.Body)); err != nil {
-			return created, fmt.Errorf("the watch ended: %w", plain(err))
+			return created, fmt.Errorf("the watch ended: %w", withoutURL(err))
 		}
 		late.Stop() // only the first message has a timeout
 		switch err := r.decodeV3(message); {

@@ -98,7 +98,7 @@ func (w *Watcher) poll(ctx context.Context, endpoint string) (resp Response, con
 	defer timer.Stop()
 	response, err := w.client.start(ctx, http.MethodGet, endpoint+target(KeyPath(w.key), query), body{})
 	if err != nil {
-		return Response{}, false, cmp.Or(plain(context.Cause(ctx)), err)
+		return Response{}, false, cmp.Or(withoutURL(context.Cause(ctx)), err)
 	}
 	defer response.Body.Close()
 	timer.Stop() // the headers have arrived, and the event has no deadline

@@ -135,8 +135,10 @@ func fail(ctx *fasthttp.RequestCtx, status int, text string) { httpd.SendText(ct
 
 // failWith maps the error of an operation, which may be nil, to a response.
 func failWith(ctx *fasthttp.RequestCtx, err error) {
+	if err == nil {
+		return
+	}
 	switch temporary := node.Temporary(err); {
-	case err == nil:
 	case errors.Is(err, node.ErrForbidden):
 		fail(ctx, fasthttp.StatusForbidden, permissionDenied)
 	case errors.Is(err, node.ErrNoConsent):

@@ -59,7 +59,7 @@ func (h handler) configuration(ctx *fasthttp.RequestCtx, _ *httpd.Request, view 
 	for _, s := range view.Servers {
 		list = append(list, server{
 			ID:              formatID(s.ID),
-			Node:            find(nodes, s.ID).Name,
+			Node:            findNode(nodes, s.ID).Name,
 			Address:         s.Addr,
 			Leader:          s.ID == view.LeaderID,
 			ProtocolVersion: "3",
@@ -70,8 +70,8 @@ func (h handler) configuration(ctx *fasthttp.RequestCtx, _ *httpd.Request, view 
 	send(ctx, map[string]any{"Servers": list, "Index": 0})
 }
 
-// find returns the node with the given member ID. If there is none, it returns an empty Node with status Failed.
-func find(nodes []node.Info, id uint64) node.Info {
+// findNode returns the node with the given member ID. If there is none, it returns an empty Node with status Failed.
+func findNode(nodes []node.Info, id uint64) node.Info {
 	if i := slices.IndexFunc(nodes, func(n node.Info) bool { return n.Member == id }); i >= 0 {
 		return nodes[i]
 	}
@@ -154,7 +154,7 @@ func (h handler) health(ctx *fasthttp.RequestCtx, _ *httpd.Request, view node.Re
 	healthy := true
 	responsive := 0
 	for _, s := range view.Servers {
-		n := find(nodes, s.ID)
+		n := findNode(nodes, s.ID)
 		c := view.Contacts[s.ID]
 		voter := slices.Contains(view.Voters, s)
 		healthy = healthy && c.Responsive

@@ -18,8 +18,10 @@ import (
 
 // serveSnapshot serves /v1/snapshot. A GET downloads the whole state as an archive, and a PUT restores one.
 func (h handler) serveSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	if !httpd.Allows(ctx, "GET", "PUT") {
+		return
+	}
 	switch stale := ctx.QueryArgs().Has("stale"); {
-	case !httpd.Allows(ctx, "GET", "PUT"):
 	case ctx.IsPut() && stale:
 		httpd.Error(ctx, fasthttp.StatusBadRequest, "stale not allowed for restore")
 	case ctx.IsGet() && !ctx.Request.Header.IsHTTP11(): // without chunks, a truncated archive looks complete

@@ -161,7 +161,7 @@ func appendEvent(dst []byte, e *tree.Event, actionOnly bool) []byte {
 	}
 	if !actionOnly && e.Prev != nil {
 		dst = append(dst, `,"prevNode":`...)
-		dst = appendNode(dst, e.Prev, e.Clock, false)
+		dst = appendNode(dst, e.Prev, e.Clock, false /* removed */)
 	}
 	return append(dst, '}', '\n')
 }

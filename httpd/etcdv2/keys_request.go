@@ -157,8 +157,10 @@ func (q *keysRequest) parseRefresh(p *params) (invalid *kernel.Error) {
 	if c.Refresh, ok = p.bool(paramRefresh); !ok {
 		return newError(kernel.CodeInvalidField, "invalid value for refresh")
 	}
+	if !c.Refresh {
+		return nil
+	}
 	switch {
-	case !c.Refresh:
 	case len(p.text(paramValue)) > 0:
 		return newError(codeRefreshValue, "A value was provided on a refresh")
 	case !c.HasTTL:

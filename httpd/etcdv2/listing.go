@@ -27,13 +27,13 @@ type lister struct {
 func (w *lister) list(n *tree.Node, limit int) {
 	w.limit = limit
 	w.out = append(w.out, `{"action":"get","node":`...)
-	w.appendNode(n, true)
+	w.appendNode(n, true /* withChildren */)
 	w.out = append(w.out, '}', '\n')
 }
 
 // appendNode encodes n and, if withChildren is set, its children. It returns false if the listing must stop.
 func (w *lister) appendNode(n *tree.Node, withChildren bool) bool {
-	w.out = appendNodeOpen(w.out, n, w.view.Clock, false)
+	w.out = appendNodeOpen(w.out, n, w.view.Clock, false /* removed */)
 	if n.Dir && withChildren && !w.appendChildren(n.Path) {
 		return false
 	}

@@ -47,11 +47,13 @@ func (h *handler) serveMembers(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	members, err := h.members(r.Member)
-	switch rest := strings.TrimPrefix(string(r.Path[len(membersPrefix):]), "/"); {
-	case !succeeded(ctx, r, err):
-	case ctx.IsGet():
+	if !succeeded(ctx, r, err) {
+		return
+	}
+	rest := strings.TrimPrefix(string(r.Path[len(membersPrefix):]), "/")
+	if ctx.IsGet() {
 		getMembers(ctx, r, members, rest)
-	default:
+	} else {
 		changeMembers(ctx, r, rest)
 	}
 }

@@ -45,8 +45,10 @@ func (h *handler) serveRoles(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		}
 	}
 	serveOne := func(name string) {
+		if !h.beginAuth(ctx, "GET", "PUT", "DELETE") {
+			return
+		}
 		switch {
-		case !h.beginAuth(ctx, "GET", "PUT", "DELETE"):
 		case ctx.IsPut():
 			putRole(ctx, r, name)
 		case ctx.IsDelete():
@@ -63,8 +65,10 @@ func (h *handler) serveRoles(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 // putRole creates a role, or changes its permissions.
 func putRole(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
 	var in role
+	if !decodeBody(ctx, &in) {
+		return
+	}
 	switch {
-	case !decodeBody(ctx, &in):
 	case in.Role != name:
 		sendMessage(ctx, fasthttp.StatusBadRequest, "Role JSON name does not match the name in the URL")
 	case in.Grant.isEmpty() && in.Revoke.isEmpty():

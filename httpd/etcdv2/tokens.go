@@ -38,19 +38,20 @@ func describeToken(t *access.Token) token {
 // serveTokens serves /v2/auth/tokens.
 func (h *handler) serveTokens(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	serveAll := func() {
-		switch {
-		case !h.beginAuth(ctx, "GET", "POST"):
-		case ctx.IsPost():
-			createToken(ctx, r)
-		default:
-			list := []token{}
-			for _, t := range r.Access().Tokens {
-				if !auth.Expired(&t) {
-					list = append(list, describeToken(&t))
-				}
-			}
-			sendJSON(ctx, map[string]any{"tokens": list})
+		if !h.beginAuth(ctx, "GET", "POST") {
+			return
 		}
+		if ctx.IsPost() {
+			createToken(ctx, r)
+			return
+		}
+		list := []token{}
+		for _, t := range r.Access().Tokens {
+			if !auth.Expired(&t) {
+				list = append(list, describeToken(&t))
+			}
+		}
+		sendJSON(ctx, map[string]any{"tokens": list})
 	}
 	serveOne := func(id string) {
 		if h.beginAuth(ctx, "DELETE") {

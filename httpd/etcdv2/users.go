@@ -48,8 +48,10 @@ func (h *handler) serveUsers(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		}
 	}
 	serveOne := func(name string) {
+		if !h.beginAuth(ctx, "GET", "PUT", "DELETE") {
+			return
+		}
 		switch {
-		case !h.beginAuth(ctx, "GET", "PUT", "DELETE"):
 		case ctx.IsPut():
 			putUser(ctx, r, name)
 		case ctx.IsDelete():
@@ -78,13 +80,12 @@ func putUser(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
 	case len(in.Grant)+len(in.Revoke) > 0 && len(in.Roles) > 0:
 		sendMessage(ctx, fasthttp.StatusBadRequest, "User JSON contains both roles and grant/revoke")
 		return
-	case in.Password == "":
-	case len(name)+len(in.Password) > auth.MaxBytes:
+	case in.Password != "" && len(name)+len(in.Password) > auth.MaxBytes:
 		sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf(
 			"auth: The user name and password exceed %d bytes combined; choose a shorter password",
 			auth.MaxBytes))
 		return
-	default:
+	case in.Password != "":
 		update.PasswordHash, err = r.Member.HashPassword(r.Caller(), in.Password)
 	}
 	if !succeeded(ctx, r, err) {

@@ -150,7 +150,7 @@ func serveUserGet(c *call, r *pb.AuthUserGetRequest) error {
 	}
 	return c.sendProto(&pb.AuthUserGetResponse{
 		Header: c.currentHeader(),
-		Roles:  names(roles, func(role string) string { return role }),
+		Roles:  sortedNames(roles, func(role string) string { return role }),
 	})
 }
 
@@ -194,20 +194,20 @@ func serveRoleGet(c *call, r *pb.AuthRoleGetRequest) error {
 func serveUserList(c *call, _ *pb.AuthUserListRequest) error {
 	return c.sendProto(&pb.AuthUserListResponse{
 		Header: c.currentHeader(),
-		Users:  names(c.access.Users, func(u access.User) string { return u.Name }),
+		Users:  sortedNames(c.access.Users, func(u access.User) string { return u.Name }),
 	})
 }
 
 func serveRoleList(c *call, _ *pb.AuthRoleListRequest) error {
 	return c.sendProto(&pb.AuthRoleListResponse{
 		Header: c.currentHeader(),
-		Roles:  names(withRootRole(c.access).Roles, func(r access.Role) string { return r.Name }),
+		Roles:  sortedNames(withRootRole(c.access).Roles, func(r access.Role) string { return r.Name }),
 	})
 }
 
-// names returns the sorted names of the elements of list. It converts them to valid UTF-8, which protobuf requires but
-// the other APIs do not enforce.
-func names[T any](list []T, name func(T) string) (sorted []string) {
+// sortedNames returns the sorted names of the elements of list. It converts them to valid UTF-8, which protobuf
+// requires but the other APIs do not enforce.
+func sortedNames[T any](list []T, name func(T) string) (sorted []string) {
 	for _, element := range list {
 		sorted = append(sorted, validUTF8(name(element)))
 	}

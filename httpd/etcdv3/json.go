@@ -34,11 +34,11 @@ func (w *jsonWriter) convert(m *message, d protoreflect.MessageDescriptor) error
 	w.in = m.pieces.Reader()
 	m.pieces.Free()
 	defer w.in.Close()
-	return w.object(d, w.in.Remaining())
+	return w.convertObject(d, w.in.Remaining())
 }
 
-// object converts the next size bytes of input to a JSON object.
-func (w *jsonWriter) object(d protoreflect.MessageDescriptor, size int) error {
+// convertObject converts the next size bytes of input to a JSON object.
+func (w *jsonWriter) convertObject(d protoreflect.MessageDescriptor, size int) error {
 	w.out = append(w.out, '{')
 	var previous protoreflect.FieldDescriptor
 	for end := w.in.Remaining() - size; w.in.Remaining() > end; {
@@ -59,9 +59,9 @@ func (w *jsonWriter) object(d protoreflect.MessageDescriptor, size int) error {
 		w.beginValue(previous, f)
 		previous = f
 		if f.Kind() == protoreflect.MessageKind {
-			err = w.object(f.Message(), int(n))
+			err = w.convertObject(f.Message(), int(n))
 		} else {
-			err = w.scalar(f, n)
+			err = w.convertScalar(f, n)
 		}
 		if err = cmp.Or(err, w.flushIfFull()); err != nil {
 			return err
@@ -82,8 +82,8 @@ func (w *jsonWriter) flushIfFull() (err error) {
 	return err
 }
 
-// base64 converts the next n bytes in pieces, because a value can be much larger than the output buffer.
-func (w *jsonWriter) base64(n int) (err error) {
+// convertBytes converts the next n bytes in pieces, because a value can be much larger than the output buffer.
+func (w *jsonWriter) convertBytes(n int) (err error) {
 	w.out = append(w.out, '"')
 	for ; n > 0 && err == nil; n -= len(w.piece) {
 		part := w.piece[:min(n, len(w.piece))]
@@ -122,11 +122,11 @@ func (w *jsonWriter) beginValue(previous, f protoreflect.FieldDescriptor) {
 	}
 }
 
-// scalar converts the number n, or a string of n bytes.
-func (w *jsonWriter) scalar(f protoreflect.FieldDescriptor, n uint64) error {
+// convertScalar converts the number n, or a string of n bytes.
+func (w *jsonWriter) convertScalar(f protoreflect.FieldDescriptor, n uint64) error {
 	switch f.Kind() {
 	case protoreflect.BytesKind:
-		return w.base64(int(n))
+		return w.convertBytes(int(n))
 	case protoreflect.StringKind:
 		text := make([]byte, n)
 		if _, err := io.ReadFull(w.in, text); err != nil {

@@ -101,7 +101,7 @@ func (w *watchCall) create(r *pb.WatchCreateRequest) error {
 		NoDelete: slices.Contains(r.Filters, pb.WatchCreateRequest_NODELETE),
 	})
 	if httpd.IsDenial(err) {
-		return reject(w.denial(err))
+		return reject(w.recordDenial(err))
 	}
 	if err != nil {
 		return reject(cmp.Or(rejections[err], err.Error()))
@@ -125,8 +125,8 @@ func (w *watchCall) sendCanceled(response *pb.WatchResponse) error {
 	return w.sendProto(response)
 }
 
-// denial records that a watch was denied, and returns the reason for the client.
-func (w *watchCall) denial(err error) string {
+// recordDenial records that a watch was denied, and returns the reason for the client.
+func (w *watchCall) recordDenial(err error) string {
 	w.audit(auditDenied)
 	return w.statusOf(err).Error()
 }
@@ -134,7 +134,11 @@ func (w *watchCall) denial(err error) string {
 // deliver sends events, a progress notification, or the end of a watch.
 func (w *watchCall) deliver(r node.WatchResponse) error {
 	if r.Denied != nil {
-		return w.sendCanceled(&pb.WatchResponse{Header: w.header(0), WatchId: r.Watch.ID, CancelReason: w.denial(r.Denied)})
+		return w.sendCanceled(&pb.WatchResponse{
+			Header:       w.header(0),
+			WatchId:      r.Watch.ID,
+			CancelReason: w.recordDenial(r.Denied),
+		})
 	}
 	if r.Compacted != 0 {
 		return w.sendCanceled(&pb.WatchResponse{Header: w.header(0), WatchId: r.Watch.ID, CompactRevision: r.Compacted})

@@ -130,9 +130,10 @@ var watchFamilies = slices.Concat(
 	boundedWithRejections("holdfast_v3_watches", "", "Number of v3 watches on this member.",
 		func(s *scrape) node.Gauge { return s.member.V3Watches }),
 	[]family{
-		timestamp("holdfast_backup_last_success_timestamp_seconds", "Unix time of the last successful table backup, or 0.",
+		timestampGauge("holdfast_backup_last_success_timestamp_seconds",
+			"Unix time of the last successful table backup, or 0.",
 			func(s *scrape) time.Time { return s.http.LastBackup }),
-		timestamp("holdfast_snapshot_last_success_timestamp_seconds",
+		timestampGauge("holdfast_snapshot_last_success_timestamp_seconds",
 			"Unix time of the last successful scheduled snapshot, or 0.",
 			func(s *scrape) time.Time { return s.http.LastSnapshot }),
 		gauge("holdfast_snapshot_interval_seconds",
@@ -149,8 +150,8 @@ var watchFamilies = slices.Concat(
 		func(s *scrape) node.Gauge { return s.member.EventQueue }),
 )
 
-// timestamp returns a gauge that reports a time in Unix seconds, or 0 for the zero time.
-func timestamp(name, help string, read func(s *scrape) time.Time) family {
+// timestampGauge returns a gauge that reports a time in Unix seconds, or 0 for the zero time.
+func timestampGauge(name, help string, read func(s *scrape) time.Time) family {
 	return family{
 		name:    name,
 		help:    help,

@@ -26,7 +26,7 @@ type Sources struct {
 // Handler returns the /metrics handler for a node and its server, for use in ops.Config. Member metrics appear once the
 // node has joined a cluster. If gathering fails, the handler responds with status 500 and the error.
 func Handler(n *node.Node, server *httpd.Server, sources Sources) (fasthttp.RequestHandler, error) {
-	registry, err := register(func() scrape {
+	registry, err := newRegistry(func() scrape {
 		s := scrape{http: server.Stats(), health: n.Health(), v3Limits: n.V3Limits(), sources: sources}
 		s.version, s.revision = n.Build()
 		if r := n.Member(); r != nil {
@@ -63,8 +63,8 @@ type scrape struct {
 // runtimeMetrics selects the Go runtime's memory metrics to export in addition to the library's defaults.
 var runtimeMetrics = regexp.MustCompile(`^/(gc/heap/(live|goal)|memory/classes/(heap/objects|total)):bytes$`)
 
-// register returns a registry with all metrics. The process metrics depend on the operating system.
-func register(read func() scrape) (*prometheus.Registry, error) {
+// newRegistry returns a registry with all metrics. The process metrics depend on the operating system.
+func newRegistry(read func() scrape) (*prometheus.Registry, error) {
 	registry := prometheus.NewPedanticRegistry()
 	for _, c := range []prometheus.Collector{
 		newCollector(read),

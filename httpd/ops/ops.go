@@ -54,8 +54,8 @@ func API(n *node.Node, agent Reader, cfg Config) *httpd.API {
 	health := public("/health", h.serveHealth)
 	livez := publicSubtree("/livez", serveChecks(liveness))
 	readyz := publicSubtree("/readyz", serveChecks(h.readiness()))
-	metrics := public("/metrics", queued(cfg.Metrics, "GET", "HEAD"))
-	profiles := queued(cfg.Pprof, "GET", "HEAD", "POST") // "go tool pprof" posts addresses to /debug/pprof/symbol
+	metrics := public("/metrics", oneAtATime(cfg.Metrics, "GET", "HEAD"))
+	profiles := oneAtATime(cfg.Pprof, "GET", "HEAD", "POST") // "go tool pprof" posts addresses to /debug/pprof/symbol
 	api := &httpd.API{
 		Routes: []httpd.Route{
 			health, livez, readyz,
@@ -75,13 +75,13 @@ func API(n *node.Node, agent Reader, cfg Config) *httpd.API {
 			publicSubtree("/debug/pprof", profiles))
 	}
 	if cfg.ClientMetrics {
-		api.Routes = append(api.Routes, metrics, public("/debug/vars", queued(serveVariables, "GET", "HEAD")))
+		api.Routes = append(api.Routes, metrics, public("/debug/vars", oneAtATime(serveVariables, "GET", "HEAD")))
 	}
 	return api
 }
 
-// queued runs an expensive handler, which may be nil, for one request at a time. It allows only the given methods.
-func queued(serve fasthttp.RequestHandler, methods ...string) httpd.Handler {
+// oneAtATime runs an expensive handler, which may be nil, for one request at a time. It allows only the given methods.
+func oneAtATime(serve fasthttp.RequestHandler, methods ...string) httpd.Handler {
 	queue := httpd.NewQueue()
 	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		if serve == nil {

@@ -32,9 +32,9 @@ func API(n *node.Node) *httpd.API {
 		api.Routes = append(api.Routes, route)
 	}
 	api.Routes = append(api.Routes,
-		rootRoute("/v1/cluster", read(h.cluster)),
-		rootRoute("/v1/nodes", read(h.nodes)),
-		rootRoute("/v1/cluster/check", read(h.check)),
+		rootRoute("/v1/cluster", readOnlyHandler(h.describeCluster)),
+		rootRoute("/v1/nodes", readOnlyHandler(h.describeNodes)),
+		rootRoute("/v1/cluster/check", readOnlyHandler(h.describeCheck)),
 	)
 	return api
 }
@@ -53,13 +53,13 @@ func (h handler) serveBootstrap(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		fail(ctx, fasthttp.StatusNotFound, "not_found",
 			"unknown action; use create_cluster, join_cluster or recover_cluster")
 	case allows(ctx, "POST"):
-		h.act(ctx, r, action, validate)
+		h.serveAction(ctx, r, action, validate)
 	}
 }
 
-// act starts or validates an action. Because an idle node accepts actions without credentials, act rejects requests
-// from web pages: forms cannot send JSON, and scripts send an Origin header.
-func (h handler) act(ctx *fasthttp.RequestCtx, r *httpd.Request, action string, validate bool) {
+// serveAction starts or validates an action. Because an idle node accepts actions without credentials, it rejects
+// requests from web pages: forms cannot send JSON, and scripts send an Origin header.
+func (h handler) serveAction(ctx *fasthttp.RequestCtx, r *httpd.Request, action string, validate bool) {
 	mediaType, _, err := mime.ParseMediaType(string(ctx.Request.Header.ContentType()))
 	if err != nil || mediaType != httpd.TypeJSON {
 		fail(ctx, fasthttp.StatusBadRequest, "invalid_schema",
@@ -103,8 +103,9 @@ func sendError(ctx *fasthttp.RequestCtx, err error) {
 	}
 }
 
-// read returns a read-only handler that sends the result of describe as JSON, or 503 if the node is not a member.
-func read(describe func(*kernel.View) any) httpd.Handler {
+// readOnlyHandler returns a read-only handler that sends the result of describe as JSON, or 503 if the node is not a
+// member.
+func readOnlyHandler(describe func(*kernel.View) any) httpd.Handler {
 	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		switch {
 		case r.Member == nil:

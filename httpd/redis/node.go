@@ -62,8 +62,8 @@ type clusterNode struct {
 	*bootstrap.HostInfo          // set only for the local node
 }
 
-// nodes builds the response for /v1/nodes.
-func (h handler) nodes(state *kernel.View) any {
+// describeNodes builds the response for /v1/nodes.
+func (h handler) describeNodes(state *kernel.View) any {
 	list := []clusterNode{}
 	own := h.node.Member().ID()
 	known := h.node.Nodes()
@@ -106,8 +106,8 @@ func statusOf(m *health.Member) string {
 	return "active"
 }
 
-// cluster builds the response for /v1/cluster.
-func (h handler) cluster(state *kernel.View) any {
+// describeCluster builds the response for /v1/cluster.
+func (h handler) describeCluster(state *kernel.View) any {
 	return struct {
 		Name      string `json:"name"`
 		Created   string `json:"created_time,omitempty"`
@@ -119,8 +119,8 @@ func (h handler) cluster(state *kernel.View) any {
 	}
 }
 
-// check builds the response for /v1/cluster/check.
-func (h handler) check(_ *kernel.View) any {
+// describeCheck builds the response for /v1/cluster/check.
+func (h handler) describeCheck(_ *kernel.View) any {
 	type result struct {
 		UID    uint64 `json:"node_uid"`
 		Result bool   `json:"result"`

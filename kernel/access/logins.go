@@ -92,7 +92,7 @@ func (t *LoginTable) View() *Logins {
 func (t *LoginTable) Put(l *Login) {
 	t.Remove(l.TokenHash)
 	if t.byToken.Len() >= MaxLogins {
-		t.Remove(t.victim().TokenHash)
+		t.Remove(t.loginToEvict().TokenHash)
 	}
 	t.byToken.Set(l.TokenHash, l)
 	t.deadlines.Add(l.TokenHash, l.Deadline)
@@ -119,9 +119,9 @@ func (t *LoginTable) adjustCount(user string, change int) {
 	}
 }
 
-// victim returns the login to evict from a full table. It picks from the user with the most logins, so that one user
-// cannot log out the others.
-func (t *LoginTable) victim() (victim *Login) {
+// loginToEvict returns the login to evict from a full table. It picks from the user with the most logins, so that one
+// user cannot log out the others.
+func (t *LoginTable) loginToEvict() (victim *Login) {
 	var first Login
 	maximum := 0
 	t.counts.Scan(func(user string, n int) bool {

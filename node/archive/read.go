@@ -72,7 +72,7 @@ func read(in io.Reader, restore func(Meta, io.Reader) error) (meta Meta, err err
 	raw := bufio.NewReaderSize(io.TeeReader(in, sum), bufferBytes)
 	z, err := gzip.NewReader(raw)
 	if err != nil {
-		return meta, damaged("gzip", err)
+		return meta, damagedError("gzip", err)
 	}
 	z.Multistream(false)
 	t := tar.NewReader(z)
@@ -95,20 +95,20 @@ func read(in io.Reader, restore func(Meta, io.Reader) error) (meta Meta, err err
 		return meta, err
 	}
 	if _, err := t.Next(); !errors.Is(err, io.EOF) {
-		return meta, damaged("extra file after "+sumsFile, err)
+		return meta, damagedError("extra file after "+sumsFile, err)
 	}
 	// Read the gzip stream to its end, which verifies the gzip checksum.
 	if err := expectPadding(z); err != nil {
-		return meta, damaged("after the last file", err)
+		return meta, damagedError("after the last file", err)
 	}
 	if err := expectEOFOrTrailer(raw, sum); err != nil {
-		return meta, damaged("after the end of the archive", err)
+		return meta, damagedError("after the end of the archive", err)
 	}
 	return meta, nil
 }
 
-// damaged returns an error that wraps ErrDamaged for the named part of the archive. cause may be nil.
-func damaged(what string, cause error) error {
+// damagedError returns an error that wraps ErrDamaged for the named part of the archive. cause may be nil.
+func damagedError(what string, cause error) error {
 	switch {
 	case cause == nil:
 		return fmt.Errorf("%s: %w", what, ErrDamaged)
@@ -148,7 +148,7 @@ func expectPadding(r io.Reader) error {
 func nextFile(t *tar.Reader, name string) (size int64, err error) {
 	h, err := t.Next()
 	if err != nil {
-		return 0, damaged(name, err)
+		return 0, damagedError(name, err)
 	}
 	if h.Name != name || h.Typeflag != tar.TypeReg {
 		return 0, fmt.Errorf("%s: %w: unexpected archive entry %.64q", name, ErrDamaged, h.Name)
@@ -167,7 +167,7 @@ func readFile(t *tar.Reader, name string, limit int64) ([]byte, error) {
 	}
 	content := make([]byte, size)
 	if _, err := io.ReadFull(t, content); err != nil {
-		return nil, damaged(name, err)
+		return nil, damagedError(name, err)
 	}
 	return content, nil
 }
@@ -185,14 +185,14 @@ func readState(t *tar.Reader, meta Meta, restore func(Meta, io.Reader) error) (s
 	in := &errorTrackingReader{r: io.TeeReader(t, h)}
 	switch err := restore(meta, in); {
 	case in.err != nil:
-		return sum, damaged(stateFile, in.err)
+		return sum, damagedError(stateFile, in.err)
 	case errors.Is(err, kernel.ErrMalformed):
-		return sum, damaged(stateFile, err)
+		return sum, damagedError(stateFile, err)
 	case err != nil:
 		return sum, fmt.Errorf("%s: %w", stateFile, err)
 	}
 	if err := expectEOF(in); err != nil {
-		return sum, damaged(stateFile, err)
+		return sum, damagedError(stateFile, err)
 	}
 	return [sha256.Size]byte(h.Sum(nil)), nil
 }

@@ -112,7 +112,8 @@ type UserUpdate struct {
 func (in *UserUpdate) Apply(a *access.Access) (_ *access.Access, err error) {
 	var u access.User
 	changesRoles := len(in.Grant) > 0 || len(in.Revoke) > 0
-	if !changesRoles && (a.User(in.Name) == nil || len(in.Roles) > 0) {
+	describesNewUser := a.User(in.Name) == nil || len(in.Roles) > 0
+	if describesNewUser && !changesRoles {
 		u, err = in.create(a)
 	} else {
 		u, err = in.update(a)

@@ -39,7 +39,7 @@ const (
 
 // Checker verifies credentials. It is safe for concurrent use.
 type Checker struct {
-	key   [sha256.Size]byte // random key for sum, so that no fast unkeyed password hash is kept in memory
+	key   [sha256.Size]byte // random key for hashCredentials, so that no fast unkeyed password hash is kept
 	queue fair.Queue
 	// checks deduplicates concurrent checks of the same credentials.
 	checks singleflight.Group
@@ -96,7 +96,7 @@ func (c *Checker) Verify(a *access.Access, name, password string, client fair.Cl
 	if c.queue.Rejects(client) {
 		return Identity{}, ErrBusy
 	}
-	sum := c.sum(name, password)
+	sum := c.hashCredentials(name, password)
 	if user, ok := c.cached(a, sum); ok {
 		return user, nil
 	}
@@ -149,9 +149,9 @@ func (i Identity) hasPassword(a *access.Access) bool {
 	return u != nil && u.Password == i.hash
 }
 
-// sum returns the keyed hash of credentials. The hash never leaves this process, so prefixing the key is sufficient and
-// HMAC is not needed.
-func (c *Checker) sum(name, password string) [sha256.Size]byte {
+// hashCredentials returns the keyed hash of credentials. The hash never leaves this process, so prefixing the key is
+// sufficient and HMAC is not needed.
+func (c *Checker) hashCredentials(name, password string) [sha256.Size]byte {
 	var memory [256]byte
 	b := append(memory[:0], c.key[:]...)
 	b = binary.AppendUvarint(b, uint64(len(name)))

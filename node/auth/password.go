@@ -46,11 +46,12 @@ func deriveKey(password string, salt []byte) []byte {
 
 // parseHash extracts the salt and digest from a hash.
 func parseHash(hash string) (salt, sum []byte, ok bool) {
-	rest, ok := strings.CutPrefix(hash, hashPrefix)
+	rest, hasPrefix := strings.CutPrefix(hash, hashPrefix)
 	saltText, sumText, _ := strings.Cut(rest, "$")
 	salt, saltErr := base64.RawStdEncoding.DecodeString(saltText)
 	sum, sumErr := base64.RawStdEncoding.DecodeString(sumText)
-	return salt, sum, ok && saltErr == nil && sumErr == nil && len(sum) == hashBytes
+	decoded := saltErr == nil && sumErr == nil
+	return salt, sum, hasPrefix && decoded && len(sum) == hashBytes
 }
 
 func passwordMatches(hash, password string) bool {

@@ -73,7 +73,7 @@ func (a *attempt) discard(ctx context.Context, s Storage) error {
 		return err
 	}
 	for _, suffix := range []string{shardSuffix, metadataSuffix} {
-		files, err := s.Find(ctx, "-"+a.fileID()+suffix, false)
+		files, err := s.Find(ctx, "-"+a.fileID()+suffix, false /* recursive */)
 		if err != nil {
 			return err
 		}
@@ -83,7 +83,7 @@ func (a *attempt) discard(ctx context.Context, s Storage) error {
 			if err == nil && writer == a.Writer {
 				err = s.Remove(ctx, name)
 			}
-			if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errDamaged) {
+			if err != nil && !isMissingOrDamaged(err) {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 		}
@@ -91,21 +91,33 @@ func (a *attempt) discard(ctx context.Context, s Storage) error {
 	return nil
 }
 
+// remove removes the attempt file. It first discards the data files, unless the attempt was made by keepWriter.
+func (a *attempt) remove(ctx context.Context, s Storage, keepWriter string) error {
+	if a.Writer != keepWriter {
+		if err := a.discard(ctx, s); err != nil {
+			return err
+		}
+	}
+	return s.Remove(ctx, attemptName(a.BackupID, a.number))
+}
+
 // removeAttempts removes all attempt files of a completed backup, and the data files of every attempt except writer's.
 func removeAttempts(ctx context.Context, s Storage, id, writer string) error {
 	for number := 1; number <= maxAttempts; number++ {
 		a, err := readAttempt(ctx, s, id, number)
-		if err == nil && a != nil && a.Writer != writer {
-			err = a.discard(ctx, s)
-		}
-		if err == nil && a != nil {
-			err = s.Remove(ctx, attemptName(id, number))
+		if a != nil {
+			err = a.remove(ctx, s, writer)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	return nil
+}
+
+// isMissingOrDamaged reports whether an error of writerOf means that the file belongs to no attempt.
+func isMissingOrDamaged(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, errDamaged)
 }
 
 // writerOf returns the writer ID stored in a shard or table metadata file.
@@ -121,10 +133,10 @@ func writerOf(ctx context.Context, s Storage, name string) (string, error) {
 		}
 		return m.Writer, nil
 	}
-	var a shardHeader
+	var header shardHeader
 	err := openShard(ctx, s, name, func(r *shardReader, _ *hashingStream) (err error) {
-		a, err = r.readHeader()
+		header, err = r.readHeader()
 		return err
 	})
-	return a.Writer, err
+	return header.Writer, err
 }

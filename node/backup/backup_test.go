@@ -397,7 +397,7 @@ func TestBackupCorruptionIsDetected(t *testing.T) {
 		var m Manifest
 		require.NoError(t, json.Unmarshal([]byte(files[manifestName("n")]), &m))
 		change(&m)
-		m.SHA256, err = m.sum()
+		m.SHA256, err = m.checksum()
 		require.NoError(t, err)
 		content, err := json.Marshal(&m)
 		require.NoError(t, err)
@@ -485,7 +485,7 @@ func TestListSortsByTime(t *testing.T) {
 	for i := range count {
 		m := Manifest{BackupID: fmt.Sprint(i), Timestamp: time.Unix(int64(i), 0).UTC(), Format: version}
 		var err error
-		m.SHA256, err = m.sum()
+		m.SHA256, err = m.checksum()
 		require.NoError(t, err)
 		content, err := json.Marshal(m)
 		require.NoError(t, err)

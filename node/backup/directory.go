@@ -100,8 +100,14 @@ func stripPath(err error) error {
 // or permission errors, a retry or another member may succeed.
 func isInvalidPath(err error) bool {
 	var errno syscall.Errno
-	return !errors.As(err, &errno) || errno == syscall.ENOENT || errno == syscall.ENOTDIR ||
-		errno == syscall.ENAMETOOLONG || errno == syscall.ELOOP
+	if !errors.As(err, &errno) {
+		return true // os.Root itself rejected the path
+	}
+	switch errno {
+	case syscall.ENOENT, syscall.ENOTDIR, syscall.ENAMETOOLONG, syscall.ELOOP:
+		return true
+	}
+	return false
 }
 
 // relativePath returns the path of name relative to dir, and whether name is at or under dir. It also tries dir with

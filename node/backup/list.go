@@ -49,7 +49,7 @@ func (b *Creator) List(ctx context.Context, location string) (_ *Listing, err er
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	files, err := s.Find(ctx, manifestSuffix, true)
+	files, err := s.Find(ctx, manifestSuffix, true /* recursive */)
 	if err != nil {
 		return nil, err
 	}

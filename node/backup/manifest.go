@@ -54,12 +54,12 @@ type Manifest struct {
 	Tables  []Table `json:"tables"`
 	// AuthEnabled records that authentication was enabled. A restore warns if it is disabled in the target cluster.
 	AuthEnabled bool `json:"auth_enabled,omitempty"`
-	// SHA256 is the checksum of the manifest without this field; see sum.
+	// SHA256 is the checksum of the manifest without this field; see checksum.
 	SHA256 string `json:"sha256"`
 }
 
-// sum returns the SHA-256 of the manifest's JSON encoding, with the SHA256 field empty.
-func (m Manifest) sum() (string, error) {
+// checksum returns the SHA-256 of the manifest's JSON encoding, with the SHA256 field empty.
+func (m Manifest) checksum() (string, error) {
 	m.SHA256 = ""
 	content, err := json.Marshal(&m)
 	sum := sha256.Sum256(content)
@@ -171,7 +171,7 @@ func readManifest(ctx context.Context, s Storage, name string) (m *Manifest, err
 	if m == nil || m.Format != version || m.BackupID == "" || m.ClusterTime < 0 {
 		return nil, fmt.Errorf("%w: a field is missing or invalid", errDamaged)
 	}
-	if sum, err := m.sum(); err != nil || sum != m.SHA256 {
+	if sum, err := m.checksum(); err != nil || sum != m.SHA256 {
 		return nil, fmt.Errorf("%w: checksum mismatch", errDamaged)
 	}
 	return m, nil

@@ -69,7 +69,9 @@ func LastRestore(v *kernel.View) *RestoreProgress {
 	if err != nil || p == nil {
 		return nil
 	}
-	if i := p.next(); p.Status == Running && i < len(p.Tables) && v.Job.IsTable(v.Restoring.ID, i) {
+	i := p.nextTable()
+	hasNextTable := p.Status == Running && i < len(p.Tables)
+	if hasNextTable && v.Job.IsTable(v.Restoring.ID, i) {
 		t := &p.Tables[i]
 		// Cap the count, because Nodes includes directories.
 		t.State = Copying
@@ -120,7 +122,7 @@ func progressOf(v *kernel.View) (p *RestoreProgress, err error) {
 // noteSwap marks the next table as completed if v shows that it was swapped but the step was not recorded. It reports
 // whether the table was marked.
 func (p *RestoreProgress) noteSwap(v *kernel.View) bool {
-	i := p.next()
+	i := p.nextTable()
 	swapped := i < len(p.Tables) && v.Job.IsTable(v.Restored, i)
 	if swapped {
 		p.Tables[i].end(Completed, "")
@@ -128,8 +130,8 @@ func (p *RestoreProgress) noteSwap(v *kernel.View) bool {
 	return swapped
 }
 
-// next returns the index of the first waiting table, or len(p.Tables) if there is none.
-func (p *RestoreProgress) next() int {
+// nextTable returns the index of the first waiting table, or len(p.Tables) if there is none.
+func (p *RestoreProgress) nextTable() int {
 	for i := range p.Tables {
 		if p.Tables[i].State == Waiting {
 			return i

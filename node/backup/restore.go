@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -79,11 +80,8 @@ const triggered = "triggered"
 // changed, unless the error reports an unknown outcome. It returns a *RequestError for an invalid request or backup,
 // ErrRestoring, or an error from the store or the storage.
 func (r *Restorer) Start(ctx context.Context, req RestoreRequest, store Store) (*RestoreResult, error) {
-	switch req.Mode {
-	case "":
-		req.Mode = FailIfExists
-	case FailIfExists, SkipIfExists, Overwrite:
-	default:
+	req.Mode = cmp.Or(req.Mode, FailIfExists)
+	if req.Mode != FailIfExists && req.Mode != SkipIfExists && req.Mode != Overwrite {
 		return nil, reject("restore_mode %.100q: unknown mode; use %s, %s or %s",
 			req.Mode, FailIfExists, SkipIfExists, Overwrite)
 	}
@@ -190,7 +188,7 @@ func allTablesRestored(v *kernel.View) bool {
 		return false
 	}
 	p.noteSwap(v)
-	return p.next() == len(p.Tables)
+	return p.nextTable() == len(p.Tables)
 }
 
 // checkFiles verifies the files of all tables that are not skipped, and checks that they fit within the quota and
@@ -266,7 +264,7 @@ func (r *Restorer) Resume(ctx context.Context, store Store) error {
 	// This step aborts any work begun by an earlier process on any member. If that process stopped right after swapping
 	// a table, the table is complete.
 	var first step
-	if i := p.next(); p.noteSwap(view) {
+	if i := p.nextTable(); p.noteSwap(view) {
 		first = step{Table: i, State: Completed}
 	}
 	if err := job.record(ctx, store, kernel.RestoreStep{Anywhere: job.Anywhere}, first, 0); err != nil {
@@ -287,7 +285,7 @@ func (r *Restorer) restoreTables(ctx context.Context, store Store, job *jobRecor
 			}
 		}()
 	}
-	for i := p.next(); i < len(p.Tables) && failure == nil; i = p.next() {
+	for i := p.nextTable(); i < len(p.Tables) && failure == nil; i = p.nextTable() {
 		done := step{Table: i}
 		var err error
 		done.State, done.Error, err = s.restore(ctx, store, job.RestoreID(i), tables[i], p.Mode)

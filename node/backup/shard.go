@@ -248,7 +248,7 @@ func (r *shardReader) read(ctx context.Context, visit func(*tree.Node) error) er
 		}
 		var visitErr error
 		err = tree.DecodeNodes(content, func(n *tree.Node) error {
-			if err := r.check(n); err != nil {
+			if err := r.checkNode(n); err != nil {
 				return err
 			}
 			visitErr = visit(n)
@@ -267,9 +267,12 @@ func (r *shardReader) read(ctx context.Context, visit func(*tree.Node) error) er
 	return nil
 }
 
-// check validates a node's order, index and table, and updates the remaining counts.
-func (r *shardReader) check(n *tree.Node) error {
-	if r.nodes == 0 || !n.Dir && r.keys == 0 || n.Path <= r.path || n.Modified > r.want.Index {
+// checkNode validates a node's order, index and table, and updates the remaining counts.
+func (r *shardReader) checkNode(n *tree.Node) error {
+	exceedsCount := r.nodes == 0 || (!n.Dir && r.keys == 0)
+	outOfOrder := n.Path <= r.path
+	newerThanBackup := n.Modified > r.want.Index
+	if exceedsCount || outOfOrder || newerThanBackup {
 		return errors.New("unexpected or out-of-order node")
 	}
 	r.nodes--
@@ -277,7 +280,7 @@ func (r *shardReader) check(n *tree.Node) error {
 		r.keys--
 	}
 	r.path = n.Path
-	return r.table.check(n)
+	return r.table.checkContains(n)
 }
 
 // readFile reads the next file, which must have the given name.

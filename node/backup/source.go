@@ -139,7 +139,9 @@ func (s *source) restore(
 		return "", "", err
 	case rejection.Code == kernel.CodeRestoreEnded, rejection.Code == kernel.CodeRestoreRunning:
 		return "", "", err
-	case mode == SkipIfExists && rejection.Code == kernel.CodeNodeExist && rejection.Cause == t.table().swapName():
+	}
+	tableExists := rejection.Code == kernel.CodeNodeExist && rejection.Cause == t.table().swapName()
+	if tableExists && mode == SkipIfExists {
 		return Skipped, "", nil // the table was created after the restore began
 	}
 	return Failed, err.Error(), nil

@@ -63,8 +63,9 @@ func (l *Locations) open(ctx context.Context, location, writer string) (Storage,
 	if err != nil {
 		return nil, err
 	}
+	isLocalFile := u.Scheme == "file" && (u.Host == "" || u.Host == "localhost")
 	switch {
-	case u.Scheme == "file" && (u.Host == "" || u.Host == "localhost") && strings.HasPrefix(u.Path, "/"):
+	case isLocalFile && strings.HasPrefix(u.Path, "/"):
 		return openDirectory(l.Dirs, u.Path, writer)
 	case u.Scheme == "s3" && u.Host != "" && l.S3 != nil:
 		s, err := l.S3.Open(ctx, u.Host, strings.Trim(u.Path, "/"))

@@ -92,14 +92,18 @@ func (t table) nodes(v *kernel.View) iter.Seq[*tree.Node] {
 			v.Children("/", func(n *tree.Node) bool { return n.Dir || yield(n) })
 			return
 		}
-		if n, err := v.Get(t.dir); err == nil && n.Dir && yield(n) {
+		dir, err := v.Get(t.dir)
+		if err != nil || !dir.Dir {
+			return // the table does not exist
+		}
+		if yield(dir) {
 			v.Descendants(t.dir, yield)
 		}
 	}
 }
 
-// check returns an error if n does not belong to the table.
-func (t table) check(n *tree.Node) error {
+// checkContains returns an error if n does not belong to the table.
+func (t table) checkContains(n *tree.Node) error {
 	top, below := n.Path, false
 	for i := 1; i < len(n.Path); i++ {
 		if n.Path[i] == '/' {

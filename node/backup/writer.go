@@ -34,11 +34,11 @@ type backupWriter struct {
 }
 
 // write writes all files of the backup. It first checks for name collisions in order to fail early.
-func (w *backupWriter) write(tables []table, done func()) error {
+func (w *backupWriter) write(tables []table, tableDone func()) error {
 	if err := w.checkNew(); err != nil {
 		return err
 	}
-	if err := w.begin(); err != nil {
+	if err := w.claimAttempt(); err != nil {
 		return err
 	}
 	var names []string
@@ -58,10 +58,10 @@ func (w *backupWriter) write(tables []table, done func()) error {
 		if err := w.writeTable(t); err != nil {
 			return err
 		}
-		done()
+		tableDone()
 	}
 	var err error
-	if w.manifest.SHA256, err = w.manifest.sum(); err != nil {
+	if w.manifest.SHA256, err = w.manifest.checksum(); err != nil {
 		return err
 	}
 	if err := w.writeManifest(); err != nil {
@@ -89,7 +89,7 @@ func (w *backupWriter) writeManifest() error {
 	case err == nil || errors.Is(err, fs.ErrNotExist):
 		return createErr
 	}
-	w.created = nil
+	w.created = nil // keep rollback from removing the files of a backup that may be complete
 	return fmt.Errorf("%w; cannot determine whether the backup is complete: %w", createErr, err)
 }
 
@@ -169,7 +169,7 @@ func (w *backupWriter) createJSON(name string, v any) error {
 func (w *backupWriter) writeTable(t table) error {
 	next, stop := iter.Pull(t.nodes(w.view))
 	defer stop()
-	n, _ := next()
+	n, _ := next() // nil if the table is empty
 	metadataFile := metadataName(t.name, w.attempt.fileID())
 	header := shardHeader{
 		BackupID:    w.attempt.BackupID,
@@ -227,13 +227,14 @@ func (w *backupWriter) rollback(err error) error {
 		switch {
 		case cleanupErr == nil && writer == w.attempt.Writer:
 			w.created = append(w.created, w.maybeCreated)
-		case cleanupErr != nil && !errors.Is(cleanupErr, fs.ErrNotExist) && !errors.Is(cleanupErr, errDamaged):
+		case cleanupErr != nil && !isMissingOrDamaged(cleanupErr):
 			filesRemain = true
 			err = fmt.Errorf("%w; cannot determine whether %s was written: %w", err, w.maybeCreated, cleanupErr)
 		}
 	}
 	for i, name := range slices.Backward(w.created) {
-		if i == 0 && filesRemain {
+		isAttemptFile := i == 0
+		if isAttemptFile && filesRemain {
 			break
 		}
 		if cleanupErr := w.storage.Remove(ctx, name); cleanupErr != nil && !errors.Is(cleanupErr, fs.ErrNotExist) {
@@ -244,25 +245,42 @@ func (w *backupWriter) rollback(err error) error {
 	return err
 }
 
-// begin writes the attempt file. Earlier attempts by this member are no longer running, so their files are removed
-// first to free disk space.
-func (w *backupWriter) begin() error {
-	for w.attempt.number = 1; w.attempt.number <= maxAttempts; w.attempt.number++ {
-		old, err := readAttempt(w.ctx, w.storage, w.attempt.BackupID, w.attempt.number)
-		switch {
-		case err != nil:
-		case old == nil:
-			err = w.createJSON(attemptName(w.attempt.BackupID, w.attempt.number), &w.attempt)
-			if !errors.Is(err, fs.ErrExist) {
-				return err
-			}
-		case old.Member == w.attempt.Member && w.attempt.Member != "":
-			err = old.discard(w.ctx, w.storage)
+// claimAttempt creates the attempt file under the first free attempt number.
+func (w *backupWriter) claimAttempt() error {
+	for number := 1; number <= maxAttempts; number++ {
+		free, err := w.checkAttemptNumber(number)
+		if errors.Is(err, errDamaged) || errors.Is(err, fs.ErrExist) {
+			continue // a damaged or conflicting file makes only this number unusable
 		}
-		if err != nil && !errors.Is(err, errDamaged) && !errors.Is(err, fs.ErrExist) {
+		if err != nil {
 			return err
 		}
+		if !free {
+			continue
+		}
+		w.attempt.number = number
+		createErr := w.createJSON(attemptName(w.attempt.BackupID, number), &w.attempt)
+		if errors.Is(createErr, fs.ErrExist) {
+			continue // another member took the number first
+		}
+		return createErr
 	}
 	return reject("backup %q: %d previous attempts were interrupted; delete the files in %s whose names contain the backup ID, or choose another backup_id",
 		w.attempt.BackupID, maxAttempts, w.location)
+}
+
+// checkAttemptNumber reports whether an attempt number is unused. If this member used it earlier, that attempt is no
+// longer running, so its data files are removed to free disk space. The number then remains taken.
+func (w *backupWriter) checkAttemptNumber(number int) (free bool, err error) {
+	earlier, err := readAttempt(w.ctx, w.storage, w.attempt.BackupID, number)
+	if err != nil {
+		return false, err
+	}
+	if earlier == nil {
+		return true, nil
+	}
+	if w.attempt.Member != "" && earlier.Member == w.attempt.Member {
+		return false, earlier.discard(w.ctx, w.storage)
+	}
+	return false, nil
 }

@@ -146,7 +146,7 @@ func (b *Bootstrap) status() Status {
 	if s.State.Active() || m == nil {
 		return s
 	}
-	pending, _ := b.unfinished(m.Replica())
+	pending, _ := b.unfinishedAction(m.Replica())
 	switch {
 	case pending == "" && s.State == Failed && b.node.CheckReady() != nil:
 		return s // the node is a member but has not caught up
@@ -162,9 +162,9 @@ func (b *Bootstrap) status() Status {
 	return s
 }
 
-// unfinished returns the action that created this node's cluster but did not complete, if any, and its recovery path.
-// Only that action can be resumed, and only while authentication is disabled.
-func (b *Bootstrap) unfinished(r *replica.Replica) (action, from string) {
+// unfinishedAction returns the action that created this node's cluster but did not complete, if any, and its recovery
+// path. Only that action can be resumed, and only while authentication is disabled.
+func (b *Bootstrap) unfinishedAction(r *replica.Replica) (action, from string) {
 	action, from, _ = strings.Cut(b.manager.DataDir().Unfinished(), " ")
 	switch {
 	case action == "" || !r.Access().Enabled:
@@ -236,7 +236,7 @@ func (b *Bootstrap) Start(action string, parse Parser) error {
 		return b.conflict(state)
 	}
 	if m := b.manager.Member(); m != nil {
-		if unfinished, _ := b.unfinished(m.Replica()); unfinished != action {
+		if unfinished, _ := b.unfinishedAction(m.Replica()); unfinished != action {
 			return b.conflict(state)
 		}
 	}

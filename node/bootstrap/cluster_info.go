@@ -89,7 +89,7 @@ type failedQuery struct {
 func (b *Bootstrap) queryCluster(
 	ctx context.Context, r *Request,
 ) (info *clusterInfo, addr string, offset time.Duration, err error) {
-	retries, pause := r.retries()
+	retries, pause := r.retryPolicy()
 	var tried []failedQuery
 	for attempt := 0; ; attempt++ {
 		tried = nil

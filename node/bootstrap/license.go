@@ -67,10 +67,11 @@ func (b *Bootstrap) checkLicense(r *Request) (l license, err error) {
 	if l, err = readLicense(r.License, b.LicenseKey); err != nil {
 		return l, err
 	}
+	bothNamed := l.Cluster != "" && r.Cluster.Name != ""
 	switch {
 	case !l.Expires.IsZero() && b.now().After(l.Expires):
 		return l, licenseProblem(expired, "expired on %s; request a new license", l.Expires.Format(time.DateOnly))
-	case l.Cluster != "" && r.Cluster.Name != "" && !strings.EqualFold(l.Cluster, r.Cluster.Name):
+	case bothNamed && !strings.EqualFold(l.Cluster, r.Cluster.Name):
 		return l, licenseProblem(otherCluster, "issued for cluster %s, not %s; request a new license",
 			l.Cluster, r.Cluster.Name)
 	}

@@ -38,7 +38,7 @@ func (s *recoverySource) close() error {
 func (b *Bootstrap) recoverCluster(ctx context.Context, r *Request) error {
 	path, isData, err := b.recoveryPath(r) // err is checked below, because a recovery in progress takes precedence
 	if m := b.manager.Member(); m != nil {
-		if _, begun := b.unfinished(m.Replica()); begun != path {
+		if _, begun := b.unfinishedAction(m.Replica()); begun != path {
 			return FieldProblem("recovery_filename",
 				"this node has already started recovering from %s; specify the same path again", begun)
 		}

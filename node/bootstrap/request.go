@@ -148,8 +148,8 @@ func (r *Request) Check(action string) *Problem {
 
 func (r *Request) rackAware() bool { return r.Cluster.RackAware || r.Policy.RackAware }
 
-// retries returns the number of retries for an unresponsive node and the delay between them.
-func (r *Request) retries() (int, time.Duration) {
+// retryPolicy returns the number of retries for an unresponsive node and the delay between them.
+func (r *Request) retryPolicy() (int, time.Duration) {
 	times := defaultRetries
 	pause := defaultRetryTime
 	if r.MaxRetries != nil {

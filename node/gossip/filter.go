@@ -270,18 +270,27 @@ func (f *filter) checkStream(r io.Reader) error {
 		kind = plain[0]
 		r = bytes.NewReader(plain[1:])
 	}
-	switch kind {
-	case msgPing, msgAck, msgError, msgPushPull: // the only types that are sent on streams
-	default:
+	if !isStreamMessage(kind) {
 		return errRejected
 	}
 	structs := msgp.NewReader(r)
 	nodes, ok := checkStruct(structs)
-	for ; ok && nodes > 0; nodes-- {
-		_, ok = checkStruct(structs)
-	}
 	if !ok {
 		return errRejected
 	}
+	for range nodes {
+		if _, ok := checkStruct(structs); !ok {
+			return errRejected
+		}
+	}
 	return nil
+}
+
+// isStreamMessage reports whether memberlist sends messages of this type on streams.
+func isStreamMessage(kind byte) bool {
+	switch kind {
+	case msgPing, msgAck, msgError, msgPushPull:
+		return true
+	}
+	return false
 }

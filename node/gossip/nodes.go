@@ -147,7 +147,7 @@ func (n *nodeTable) NotifyMerge(peers []*memberlist.Node) error {
 		}
 		theirs = append(theirs, node)
 	}
-	return n.check("", theirs...)
+	return n.checkConflicts("", theirs...)
 }
 
 // NotifyAlive implements memberlist.AliveDelegate. It ignores nodes from other clusters that appear without joining,
@@ -160,7 +160,7 @@ func (n *nodeTable) NotifyAlive(m *memberlist.Node) error {
 	if m.Name == n.self().PeerAddr {
 		return nil
 	}
-	if err := n.check(m.Name, node); err != nil {
+	if err := n.checkConflicts(m.Name, node); err != nil {
 		return err
 	}
 	n.mu.Lock()
@@ -180,9 +180,9 @@ func (n *nodeTable) NotifyAlive(m *memberlist.Node) error {
 	return nil
 }
 
-// check returns an error if the nodes in theirs conflict with this node or with a known cluster. Each cluster is
-// represented by one live node whose address differs from except.
-func (n *nodeTable) check(except string, theirs ...cluster.Node) error {
+// checkConflicts returns an error if the nodes in theirs conflict with this node or with a known cluster. Each cluster
+// is represented by one live node whose address differs from except.
+func (n *nodeTable) checkConflicts(except string, theirs ...cluster.Node) error {
 	n.mu.Lock()
 	var ours []cluster.Node
 	if n.own.Status == cluster.Alive {

@@ -116,11 +116,13 @@ func (c *Checker) buildReport(fresh bool) Report {
 	}
 	h.Confirmed = h.Confirmed && ready
 	c.addOwnConditions(&h, !ready && leader != 0)
-	switch voters := h.Voters(); {
-	case h.State != "":
-	case voters == 1:
+	if h.State != "" {
+		return h
+	}
+	switch voters := h.Voters(); voters {
+	case 1:
 		h.add(Healthy, "the only voter is healthy, but no failure is tolerated")
-	case voters == 2:
+	case 2:
 		h.add(Healthy,
 			"all 2 voters are reachable and up to date, but no failure is tolerated, because a quorum needs both; add a third")
 	default:

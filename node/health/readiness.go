@@ -61,7 +61,8 @@ func (c *Checker) confirmMembers() (missing []string) {
 				missing = append(missing, m.Label()+" has not published its name yet")
 			case isSelf && m.Addr == members.PlaceholderAddr && m.Addr != c.roster.Self.Addr:
 				missing = append(missing, m.Label()+" has not published its address yet")
-			case isSelf: // the remaining checks apply only to followers
+			case isSelf:
+				continue // the remaining checks apply only to followers
 			case !responded(members.ServerID(m.ID)) || p.Term != term:
 				missing = append(missing, m.Label()+" did not respond to the latest heartbeat")
 			case p.Match < max(commit, current.Index):

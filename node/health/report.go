@@ -171,7 +171,9 @@ func (c *Cache) getFresh(build func() Report) Report {
 // jobCause describes a running table restore that is not currently staging data.
 func (h *Report) jobCause(job *kernel.RestoreJob) string {
 	for i := range h.Members {
-		if m := &h.Members[i]; m.ID == job.Member && m.State == MemberFailed && !job.Anywhere {
+		m := &h.Members[i]
+		isRequired := m.ID == job.Member && !job.Anywhere
+		if isRequired && m.State == MemberFailed {
 			return fmt.Sprintf("a table restore is waiting for %s, which has the backup; start that member, or cancel the restore with: holdfast restore --cancel",
 				m.Label())
 		}

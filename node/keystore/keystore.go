@@ -37,7 +37,7 @@ var awsNames = []string{"aws.access_key_id", "aws.secret_access_key", "aws.sessi
 func New(keyFile string, configured ...string) *Keystore {
 	k := &Keystore{file: keyFile, listed: slices.Clone(awsNames)}
 	for _, text := range configured {
-		k.listed = append(k.listed, references(text)...)
+		k.listed = append(k.listed, referencedSecrets(text)...)
 	}
 	slices.Sort(k.listed)
 	k.listed = slices.Compact(k.listed)

@@ -101,8 +101,8 @@ func (k *Keystore) Expand(text string) (string, error) {
 	}
 }
 
-// references returns the names of the secrets referenced in text.
-func references(text string) (names []string) {
+// referencedSecrets returns the names of the secrets referenced in text.
+func referencedSecrets(text string) (names []string) {
 	for _, part := range strings.Split(text, ReferenceStart)[1:] {
 		if name, _, closed := strings.Cut(part, referenceEnd); closed && kernel.ValidSecretName(name) {
 			names = append(names, name)

@@ -26,7 +26,7 @@ func (k *Keystore) Set(ctx context.Context, caller replica.Caller, name, value s
 			"secret %s: the value is %d bytes, which exceeds the limit of %d; use a shorter value",
 			name, len(value), MaxValueBytes)
 	}
-	c, err := k.begin(ctx, caller,
+	c, err := k.lockForChange(ctx, caller,
 		"set "+variable+" in each member's environment instead, and restart the members one at a time")
 	if err != nil {
 		return Entry{}, err
@@ -64,7 +64,7 @@ func (k *Keystore) Delete(ctx context.Context, caller replica.Caller, name strin
 	if !kernel.ValidSecretName(name) {
 		return reject(Invalid, `invalid secret name; use only letters, digits, ".", "_" and "-"`)
 	}
-	c, err := k.begin(ctx, caller, "the encrypted secret can be deleted only when the cluster has a single voter")
+	c, err := k.lockForChange(ctx, caller, "the encrypted secret can be deleted only when the cluster has a single voter")
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (k *Keystore) Delete(ctx context.Context, caller replica.Caller, name strin
 // Rotate generates a new key, re-encrypts all secrets, and returns the count. The old key stays in the key file
 // until no secret uses it. If Rotate is interrupted, all secrets remain readable and it is safe to retry.
 func (k *Keystore) Rotate(ctx context.Context, caller replica.Caller) (int, error) {
-	c, err := k.begin(ctx, caller, "the key can be rotated only when the cluster has a single voter")
+	c, err := k.lockForChange(ctx, caller, "the key can be rotated only when the cluster has a single voter")
 	if err != nil {
 		return 0, err
 	}
@@ -141,9 +141,9 @@ type change struct {
 	keys    keys
 }
 
-// begin checks that this member can change secrets and, on success, locks k.changes. instead is the advice to include
-// in the error if there are several voters.
-func (k *Keystore) begin(ctx context.Context, caller replica.Caller, instead string) (c *change, err error) {
+// lockForChange checks that this member can change secrets and, on success, locks k.changes. instead is the advice to
+// include in the error if there are several voters.
+func (k *Keystore) lockForChange(ctx context.Context, caller replica.Caller, instead string) (c *change, err error) {
 	r := k.replica.Load()
 	if r == nil {
 		return nil, reject(Unavailable, "this node is not part of a cluster yet; see docs/consul.md")

@@ -80,13 +80,8 @@ func (s *Schedule) lastSuccess() time.Time {
 // Warnings returns warnings about overdue snapshots and failures to delete old snapshots.
 func (s *Schedule) Warnings() (list []string) {
 	failure := s.saveErr.Load()
-	last := s.lastSuccess()
-	switch {
-	case !s.replica.Status().Ready: // the state may be stale
-	case last.IsZero() && (failure != nil || time.Since(s.started) > s.grace()):
-		list = append(list, "scheduled snapshots are overdue: no snapshot has been saved")
-	case !last.IsZero() && time.Since(last)-s.grace() > s.cfg.Interval:
-		list = append(list, "scheduled snapshots are overdue: the last snapshot was saved at "+last.Format(time.RFC3339))
+	if reason := s.overdueReason(failure != nil); reason != "" {
+		list = append(list, "scheduled snapshots are overdue: "+reason)
 	}
 	if list != nil && failure != nil {
 		list = append(list, fmt.Sprintf("failed to save a snapshot to %s: %.500v", s.cfg.Location, *failure))
@@ -95,6 +90,24 @@ func (s *Schedule) Warnings() (list []string) {
 		list = append(list, fmt.Sprintf("failed to delete old snapshots in %s: %.500v", s.cfg.Location, *err))
 	}
 	return list
+}
+
+// overdueReason explains why a snapshot is overdue, or returns "" if none is.
+func (s *Schedule) overdueReason(saveFailed bool) string {
+	last := s.lastSuccess()
+	if !s.replica.Status().Ready {
+		return "" // the state may be stale
+	}
+	if last.IsZero() {
+		if saveFailed || time.Since(s.started) > s.grace() {
+			return "no snapshot has been saved"
+		}
+		return ""
+	}
+	if time.Since(last)-s.grace() > s.cfg.Interval {
+		return "the last snapshot was saved at " + last.Format(time.RFC3339)
+	}
+	return ""
 }
 
 // Run saves snapshots as they become due while this member is the leader. It returns when ctx is done.
@@ -115,26 +128,26 @@ func (s *Schedule) Run(ctx context.Context) {
 		if time.Now().Before(s.notBefore) || time.Since(s.lastSuccess()) < s.cfg.Interval {
 			continue
 		}
-		if err := s.attempt(ctx); err == nil {
+		if err := s.saveIfDue(ctx); err == nil {
 			s.saveErr.Store(nil)
 		} else if ctx.Err() == nil {
 			s.saveErr.Store(&err)
 			s.cfg.Log.WarnRecurring("scheduled snapshot to "+s.cfg.Location+" failed and will be retried", err)
-			s.pause(min(s.cfg.Interval, maxRetryPause))
+			s.postpone(min(s.cfg.Interval, maxRetryPause))
 		}
 	}
 }
 
-// pause postpones the next attempt by at least d from now.
-func (s *Schedule) pause(d time.Duration) {
+// postpone postpones the next attempt by at least d from now.
+func (s *Schedule) postpone(d time.Duration) {
 	if until := time.Now().Add(d); until.After(s.notBefore) {
 		s.notBefore = until
 	}
 }
 
-// attempt saves a snapshot if one is still due after a linearizable read, which ensures that a new leader sees its
+// saveIfDue saves a snapshot if one is still due after a linearizable read, which ensures that a new leader sees its
 // predecessor's last success.
-func (s *Schedule) attempt(ctx context.Context) (err error) {
+func (s *Schedule) saveIfDue(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	r := s.replica
@@ -167,7 +180,7 @@ func (s *Schedule) attempt(ctx context.Context) (err error) {
 		return errors.Join(fmt.Errorf("verify %s: %w", name, err), storage.Remove(ctx, name))
 	}
 	// Wait a full interval even if RecordSuccess fails, so that rapid retries do not displace the older snapshots.
-	s.pause(s.cfg.Interval - time.Since(meta.Time))
+	s.postpone(s.cfg.Interval - time.Since(meta.Time))
 	s.cfg.Log.Infof("saved and verified scheduled snapshot %s (index %d) in %s", name, meta.Index, s.cfg.Location)
 	if err := s.prune(ctx, storage, name); err != nil {
 		s.pruneErr.Store(&err)
@@ -194,7 +207,7 @@ func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest str
 		return nil
 	}
 	lineageSuffix := newest[strings.LastIndexByte(newest, '-'):]
-	files, err := storage.Find(ctx, lineageSuffix, false)
+	files, err := storage.Find(ctx, lineageSuffix, false /* recursive */)
 	if err != nil {
 		return err
 	}

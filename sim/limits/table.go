@@ -35,7 +35,7 @@ var ofServer = []Limit{
 	{
 		Package:    "httpd",
 		Const:      "minTrackedBytes",
-		OtherTypes: []string{"CopyResponse: int64", "longestIdle: uint64"},
+		OtherTypes: []string{"CopyResponse: int64", "isWidelyShared: uint64"},
 		Low:        64,
 		High:       2 << 10,
 	},

@@ -99,15 +99,15 @@ func (a *Authority) Issue(kind Kind, name string, hosts []string, life time.Dura
 	if kind != User {
 		template.Subject.OrganizationalUnit = []string{string(kind)}
 	}
-	if template.NotAfter, err = a.limit(template.NotAfter); err != nil {
+	if template.NotAfter, err = a.capExpiry(template.NotAfter); err != nil {
 		return Issued{}, err
 	}
 	template.addHosts(hosts)
 	return issue(template, a.certificate, a.key)
 }
 
-// limit caps notAfter at the CA's expiry time. It returns an error if the CA is expired or not yet valid.
-func (a *Authority) limit(notAfter time.Time) (time.Time, error) {
+// capExpiry caps notAfter at the CA's expiry time. It returns an error if the CA is expired or not yet valid.
+func (a *Authority) capExpiry(notAfter time.Time) (time.Time, error) {
 	if notAfter.After(a.certificate.NotAfter) {
 		notAfter = a.certificate.NotAfter
 	}
@@ -249,7 +249,7 @@ func (a *Authority) Renew(listFile, certFile string, life time.Duration) (time.T
 	if old.Equal(a.certificate) {
 		parent = &next
 	} else {
-		next.NotAfter, err = a.limit(next.NotAfter)
+		next.NotAfter, err = a.capExpiry(next.NotAfter)
 		if err != nil {
 			return time.Time{}, err
 		}
@@ -262,7 +262,7 @@ func (a *Authority) Renew(listFile, certFile string, life time.Duration) (time.T
 		return time.Time{}, fmt.Errorf("sign the certificate: %w", err)
 	}
 	chain[0] = &x509.Certificate{Raw: der}
-	return next.NotAfter, replace(certFile, encodeCertificates(chain))
+	return next.NotAfter, replaceFile(certFile, encodeCertificates(chain))
 }
 
 // keepReplaced saves old, which is about to be renewed, in the replacedSuffix file. It fails if old is revoked in
@@ -280,7 +280,7 @@ func keepReplaced(listFile, certFile string, old *x509.Certificate) error {
 	if err != nil {
 		return err
 	}
-	return replace(certFile+replacedSuffix, encodeCertificates(replaced))
+	return replaceFile(certFile+replacedSuffix, encodeCertificates(replaced))
 }
 
 // readReplaced returns current, the certificate in certFile, and its predecessors with the same key.
@@ -318,9 +318,9 @@ func encodeCertificates(list []*x509.Certificate) (content []byte) {
 	return content
 }
 
-// replace atomically and durably replaces a world-readable file. Concurrent readers see either the old or the new
+// replaceFile atomically and durably replaces a world-readable file. Concurrent readers see either the old or the new
 // content.
-func replace(name string, content []byte) error {
+func replaceFile(name string, content []byte) error {
 	next := name + ".new"
 	if err := writeNew(next, content, 0o644); err != nil {
 		return err
@@ -371,7 +371,7 @@ func (a *Authority) Revoke(listFile, certFile string) error {
 	if err != nil {
 		return fmt.Errorf("sign the certificate revocation list: %w", err)
 	}
-	return replace(listFile, append(encodeList(content), others...))
+	return replaceFile(listFile, append(encodeList(content), others...))
 }
 
 func encodeList(der []byte) []byte {

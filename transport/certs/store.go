@@ -74,15 +74,15 @@ type stamps [4]os.FileInfo
 
 func (s stamps) equal(other stamps) bool {
 	for i := range s {
-		if !unchanged(s[i], other[i]) {
+		if !sameFileVersion(s[i], other[i]) {
 			return false
 		}
 	}
 	return true
 }
 
-// unchanged reports whether two results of os.Stat describe the same version of a file, or are both nil.
-func unchanged(a, b os.FileInfo) bool {
+// sameFileVersion reports whether two results of os.Stat describe the same version of a file, or are both nil.
+func sameFileVersion(a, b os.FileInfo) bool {
 	if a == nil || b == nil {
 		return a == nil && b == nil
 	}
@@ -268,7 +268,7 @@ func (l *loaded) checkPeer(o *Options, state tls.ConnectionState) error {
 	case len(o.AllowedNames) > 0 && !slices.Contains(o.AllowedNames, name):
 		return fmt.Errorf("the certificate was issued to %q, but only %q is allowed",
 			name, strings.Join(o.AllowedNames, ","))
-	case o.Members && !allows(peer, x509.ExtKeyUsageServerAuth):
+	case o.Members && !allowsUsage(peer, x509.ExtKeyUsageServerAuth):
 		return fmt.Errorf("the certificate for %q is valid only for client authentication, but members also need server authentication",
 			name)
 	}
@@ -436,11 +436,11 @@ func (l *loaded) checkPurpose(o *Options) error {
 	leaf := l.chain[0]
 	const advice = `issue a new certificate with "holdfast cert issue NAME HOST..."`
 	switch {
-	case len(o.Hosts) > 0 && !allows(leaf, x509.ExtKeyUsageServerAuth):
+	case len(o.Hosts) > 0 && !allowsUsage(leaf, x509.ExtKeyUsageServerAuth):
 		return fmt.Errorf(
 			"%s: the certificate is not valid for server authentication (missing serverAuth extended key usage); %s",
 			o.CertFile, advice)
-	case o.Dials && !allows(leaf, x509.ExtKeyUsageClientAuth):
+	case o.Dials && !allowsUsage(leaf, x509.ExtKeyUsageClientAuth):
 		return fmt.Errorf("%s: the certificate is not valid for client authentication (missing clientAuth extended key usage), which peer connections require; %s",
 			o.CertFile, advice)
 	}
@@ -454,8 +454,9 @@ func (l *loaded) checkPurpose(o *Options) error {
 	return nil
 }
 
-// allows reports whether a certificate permits an extended key usage. A certificate that lists no usages permits all.
-func allows(c *x509.Certificate, usage x509.ExtKeyUsage) bool {
+// allowsUsage reports whether a certificate permits an extended key usage. A certificate that lists no usages permits
+// all.
+func allowsUsage(c *x509.Certificate, usage x509.ExtKeyUsage) bool {
 	return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 ||
 		slices.Contains(c.ExtKeyUsage, usage) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
 }

@@ -86,7 +86,7 @@ func (q *Queue) Release() {
 		q.running--
 		return
 	}
-	q.waiters.next().admitted <- true
+	q.waiters.popNext().admitted <- true
 }
 
 // Load returns how many callers are waiting, and how many have been rejected so far.

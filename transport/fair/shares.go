@@ -144,8 +144,8 @@ func (n *Share[T]) walk(yield func(T) bool) bool {
 	return true
 }
 
-// next removes and returns the oldest item of the next client in round-robin order. s must not be empty.
-func (s *Shares[T]) next() T {
+// popNext removes and returns the oldest item of the next client in round-robin order. s must not be empty.
+func (s *Shares[T]) popNext() T {
 	n := &s.root
 	for n.children.Len() > 0 {
 		first := n.children.Front()

@@ -135,7 +135,7 @@ func (s *Server) serveConn(ctx context.Context, c net.Conn) {
 func (s *Server) serveRequest(ctx context.Context, from Caller, c io.ReadWriter) {
 	var q request
 	if decode(c, s.service.MaxRequestBytes, &q) != nil {
-		return
+		return // the caller reports a missing response
 	}
 	var r response
 	result, err := s.dispatch(ctx, from, &q)

@@ -49,7 +49,7 @@ func (it *instanceTransport) call(req outboundRequest) (time.Duration, error) {
 
 func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error) {
 	begin := time.Now()
-	timeout := it.t.extend(req.timeout)
+	timeout := it.t.extendTimeout(req.timeout)
 	p := bufferPool.Get().(*[]byte)
 	b := startFrame((*p)[:0], req.kind, 0)
 	b = req.encode(b, envelope{target: req.target, timeout: timeout})
@@ -88,7 +88,8 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	// The peer closes the connection after some errors. Reusing a closed connection costs an append only a retry, but
 	// a lost vote can cost an election round, so a vote connection is not reused after an error.
 	harmlessErr := errors.Is(err, ErrRemote) && req.class != ClassVote
-	if active && reusable && (err == nil || harmlessErr) {
+	staysOpen := err == nil || harmlessErr
+	if active && reusable && staysOpen {
 		it.t.putIdle(rc, end)
 		return took, err
 	}
@@ -151,7 +152,7 @@ func (it *instanceTransport) connect(
 		err error
 	}
 	dialed := make(chan result)
-	it.t.run(func() {
+	it.t.goTracked(func() {
 		rc, err := it.dial(class, peer, addr, now)
 		select {
 		case dialed <- result{rc: rc, err: err}:

@@ -72,9 +72,9 @@ func (s *heartbeatSuppressor) forget(id raft.ServerID) {
 	delete(s.contacts, id)
 }
 
-// redundant reports whether a heartbeat can be skipped because the peer recently acknowledged this server as the leader
-// of term, in a request numbered above the last ForceHeartbeats.
-func (s *heartbeatSuppressor) redundant(id raft.ServerID, term uint64, now time.Time, cfg *Config) bool {
+// isRedundant reports whether a heartbeat can be skipped because the peer recently acknowledged this server as the
+// leader of term, in a request numbered above the last ForceHeartbeats.
+func (s *heartbeatSuppressor) isRedundant(id raft.ServerID, term uint64, now time.Time, cfg *Config) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	last, known := s.contacts[id]

@@ -148,8 +148,8 @@ func TestHeartbeatSuppressorKeepsLatestContactPerPeer(t *testing.T) {
 	s.recordSuccess("A", true, 4, 5, now)
 	s.recordSuccess("A", false, 4, 7, now)
 	s.recordSuccess("A", false, 4, 6, began)
-	require.True(t, s.redundant("A", 4, now, &cfg))
-	require.False(t, s.redundant("B", 4, now, &cfg))
+	require.True(t, s.isRedundant("A", 4, now, &cfg))
+	require.False(t, s.isRedundant("B", 4, now, &cfg))
 	s.forget("A")
-	require.False(t, s.redundant("A", 4, now, &cfg))
+	require.False(t, s.isRedundant("A", 4, now, &cfg))
 }

@@ -103,7 +103,8 @@ func (t *Transport) sendBody(rc *rpcConn, data io.Reader, size int64) error {
 		sent += int64(n)
 		if sent == size {
 			var beyond [1]byte
-			if got, _ := io.ReadFull(data, beyond[:]); got > 0 {
+			got, _ := io.ReadFull(data, beyond[:]) // expected to fail with io.EOF
+			if got > 0 {
 				return fmt.Errorf("snapshot exceeds its declared size of %d bytes: %w", size, ErrSnapshotBody)
 			}
 		}

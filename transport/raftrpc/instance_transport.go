@@ -106,7 +106,7 @@ func (it *instanceTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
 	if isHeartbeat(args) {
-		if it.ctx.Err() == nil && it.t.suppressor.redundant(id, args.Term, time.Now(), &it.t.cfg) {
+		if it.ctx.Err() == nil && it.t.suppressor.isRedundant(id, args.Term, time.Now(), &it.t.cfg) {
 			*resp = raft.AppendEntriesResponse{Term: args.Term, Success: true}
 			return nil
 		}
@@ -291,7 +291,8 @@ func (it *instanceTransport) abandonRequests(peer raft.ServerID) {
 	it.mu.Lock()
 	defer it.mu.Unlock()
 	for _, rc := range it.inflight {
-		if rc.peer == peer && (rc.class == ClassAppend || rc.class == ClassInstall) {
+		replicates := rc.class == ClassAppend || rc.class == ClassInstall
+		if rc.peer == peer && replicates {
 			rc.conn.Close()
 		}
 	}

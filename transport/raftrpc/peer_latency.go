@@ -106,7 +106,8 @@ func (l *latencyTable) networkLatency(id raft.ServerID) time.Duration {
 		return 0
 	}
 	// A request can wait for one write, and a vote then needs two more.
-	if typical := p.roundTrips.Typical(now); typical > 3*p.reported.Took {
+	const writesPerVote = 3
+	if typical := p.roundTrips.Typical(now); typical > writesPerVote*p.reported.Took {
 		return typical
 	}
 	return 0

@@ -153,8 +153,8 @@ func (t *Transport) Close() error {
 	return err
 }
 
-// run calls f on a goroutine that Close waits for, unless the transport is closed.
-func (t *Transport) run(f func()) {
+// goTracked calls f on a goroutine that Close waits for, unless the transport is closed.
+func (t *Transport) goTracked(f func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.closed {
@@ -216,7 +216,7 @@ func (t *Transport) AnnounceStart(peers []raft.Server) {
 		if p.ID == t.cfg.LocalID {
 			continue
 		}
-		t.run(func() {
+		t.goTracked(func() {
 			// Ignore errors: an unreachable peer has no delayed requests to send.
 			_ = it.RequestPreVote(p.ID, p.Address, &raft.RequestPreVoteRequest{RPCHeader: t.header()},
 				new(raft.RequestPreVoteResponse))
@@ -326,8 +326,8 @@ func (t *Transport) reportedLatency(peer raft.ServerID, now time.Time) time.Dura
 	return max(t.latencies.latencyOf(peer, now), t.cfg.LocalLatency())
 }
 
-// extend returns a timeout that is at least minimum, and allows for the current latency.
-func (t *Transport) extend(minimum time.Duration) time.Duration {
+// extendTimeout returns a timeout that is at least minimum, and allows for the current latency.
+func (t *Transport) extendTimeout(minimum time.Duration) time.Duration {
 	return max(minimum, timeoutLatencies*t.cfg.Latency())
 }
 
@@ -337,7 +337,7 @@ func (t *Transport) extend(minimum time.Duration) time.Duration {
 // It first closes connections that are nearing the peer's idle timeout, and vote connections from earlier elections.
 func (t *Transport) takeIdle(class Class, addr raft.ServerAddress, now time.Time) *rpcConn {
 	fresh := now.Add(-t.cfg.IdleTimeout / 2)
-	freshVote := now.Add(-voteIdleTimeouts * t.extend(t.cfg.VoteTimeout))
+	freshVote := now.Add(-voteIdleTimeouts * t.extendTimeout(t.cfg.VoteTimeout))
 	t.dropIdleIf(func(rc *rpcConn) bool {
 		staleVote := rc.class == ClassVote && rc.idleSince.Before(freshVote)
 		return staleVote || rc.idleSince.Before(fresh)

@@ -163,12 +163,13 @@ func (i *Injector) capture(op, path string) (save func() error, err error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	_, inside := i.relative(path)
-	switch {
-	case i.record == nil || !inside:
-	case op == "sync" || op == "fill":
-		return i.record.file(path)
-	case op == "syncdir":
-		return i.record.directory(path)
+	if i.record != nil && inside {
+		switch op {
+		case "sync", "fill":
+			return i.record.captureFile(path)
+		case "syncdir":
+			return i.record.captureDirectory(path)
+		}
 	}
 	return func() error { return nil }, nil
 }

@@ -43,9 +43,9 @@ func newRecorder(root, dir string) (*recorder, error) {
 		if err != nil {
 			return err
 		}
-		capture := r.file
+		capture := r.captureFile
 		if entry.IsDir() {
-			capture = r.directory
+			capture = r.captureDirectory
 		}
 		save, err := capture(path)
 		if err != nil {
@@ -79,8 +79,8 @@ func (r *recorder) open(path string) (inode uint64, f *os.File, err error) {
 // Inode returns a file's inode number.
 func Inode(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }
 
-// file reads the file at path, and returns a function that records its contents as durable.
-func (r *recorder) file(path string) (save func() error, err error) {
+// captureFile reads the file at path, and returns a function that records its contents as durable.
+func (r *recorder) captureFile(path string) (save func() error, err error) {
 	inode, f, err := r.open(path)
 	if err != nil {
 		return nil, fmt.Errorf("record: %w", err)
@@ -92,8 +92,8 @@ func (r *recorder) file(path string) (save func() error, err error) {
 	return func() error { return r.put(filePrefix, inode, content) }, nil
 }
 
-// directory reads the directory at path, and returns a function that records its entries as durable.
-func (r *recorder) directory(path string) (save func() error, err error) {
+// captureDirectory reads the directory at path, and returns a function that records its entries as durable.
+func (r *recorder) captureDirectory(path string) (save func() error, err error) {
 	inode, _, err := r.open(path)
 	if err != nil {
 		return nil, fmt.Errorf("record: %w", err)

@@ -78,7 +78,7 @@ func Run(ctx context.Context, app *cli.Command, args []string) int {
 
 // Execute runs a command line. It returns nil on success, and otherwise the error message and exit code.
 func Execute(ctx context.Context, app *cli.Command, args []string) *PlainError {
-	prepare(app)
+	applyCommonSettings(app)
 	err := app.Run(ctx, args)
 	var plain *PlainError
 	if err == nil || errors.As(err, &plain) {
@@ -103,8 +103,9 @@ type actionError struct{ error }
 
 func (e *actionError) Unwrap() error { return e.error }
 
-// prepare applies the common settings to every command, because the library does not propagate them to subcommands.
-func prepare(app *cli.Command) {
+// applyCommonSettings applies the common settings to every command, because the library does not propagate them to
+// subcommands.
+func applyCommonSettings(app *cli.Command) {
 	app.Version = Version
 	app.HideHelpCommand = app.Command("help") != nil
 	// Prevent the library from calling os.Exit.
@@ -112,7 +113,7 @@ func prepare(app *cli.Command) {
 	cli.VersionPrinter = func(cmd *cli.Command) { _ = PrintVersion(cmd.Root().Writer, cmd.Root().Name) }
 	_ = app.Walk(func(cmd *cli.Command) error {
 		if cmd.Action == nil {
-			cmd.Action = group
+			cmd.Action = runGroup
 		}
 		cmd.Action = markErrors(cmd.Action)
 		cmd.OnUsageError = func(_ context.Context, cmd *cli.Command, err error, _ bool) error {
@@ -133,8 +134,8 @@ func markErrors(action cli.ActionFunc) cli.ActionFunc {
 	}
 }
 
-// group is the action of a command that only has subcommands. It reports a missing or unknown subcommand.
-func group(_ context.Context, cmd *cli.Command) error {
+// runGroup is the action of a command that only has subcommands. It reports a missing or unknown subcommand.
+func runGroup(_ context.Context, cmd *cli.Command) error {
 	if !cmd.Args().Present() {
 		return Usage(cmd, "no command specified")
 	}

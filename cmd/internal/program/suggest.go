@@ -2,6 +2,9 @@ package program
 
 import "fmt"
 
+// maxTypos is the largest edit distance at which a name is suggested.
+const maxTypos = 3
+
 // DidYouMean returns " (did you mean ...?)" with prefix and the most similar name, or "" if no name is similar.
 func DidYouMean(prefix, misspelled string, names []string) string {
 	if name := Nearest(misspelled, names); name != "" {
@@ -12,19 +15,31 @@ func DidYouMean(prefix, misspelled string, names []string) string {
 
 // Nearest returns the name most similar to misspelled, or "" if none is close enough.
 func Nearest(misspelled string, names []string) string {
-	const limit = 4 // names at this edit distance or more are never suggested
-	best, minimum := "", limit
+	best := ""
+	bestDistance := maxTypos + 1
 	for _, name := range names {
-		if d := distance(misspelled, name, minimum); d > 0 && d < minimum && d <= (len(name)+1)/4 {
-			best, minimum = name, d
+		d := editDistance(misspelled, name, bestDistance)
+		if d == 0 {
+			continue // the name itself is no suggestion
+		}
+		if d < bestDistance && d <= allowedTypos(name) {
+			best = name
+			bestDistance = d
 		}
 	}
 	return best
 }
 
-// distance returns the number of insertions, deletions, substitutions and transpositions needed to turn a into b. It
-// may return limit if the distance is larger.
-func distance(a, b string, limit int) int {
+// allowedTypos returns the largest edit distance at which name is still recognizable: one for a name of three
+// characters, and one more for every four further characters.
+func allowedTypos(name string) int {
+	const charactersPerTypo = 4
+	return (len(name) + 1) / charactersPerTypo
+}
+
+// editDistance returns the number of insertions, deletions, substitutions and transpositions needed to turn a into b.
+// It may return limit if the distance is larger.
+func editDistance(a, b string, limit int) int {
 	if max(len(a)-len(b), len(b)-len(a)) >= limit {
 		return limit
 	}
@@ -41,10 +56,18 @@ func distance(a, b string, limit int) int {
 				continue
 			}
 			rows[i][j] = 1 + min(rows[i-1][j-1], rows[i-1][j], rows[i][j-1])
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
+			if endsTransposed(a[:i], b[:j]) {
 				rows[i][j] = min(rows[i][j], 1+rows[i-2][j-2])
 			}
 		}
 	}
 	return rows[len(a)][len(b)]
+}
+
+// endsTransposed reports whether a and b end in the same two characters, in opposite order.
+func endsTransposed(a, b string) bool {
+	if len(a) < 2 || len(b) < 2 {
+		return false
+	}
+	return a[len(a)-1] == b[len(b)-2] && a[len(a)-2] == b[len(b)-1]
 }

@@ -120,8 +120,9 @@ func (e *Entry) close() error {
 func (mgr *Manager) awaitJoin(ctx context.Context, limit time.Duration) (*Member, error) {
 	for began := time.Now(); ctx.Err() == nil; wait.Sleep(ctx, retryPause) {
 		m := mgr.Member()
+		timedOut := limit > 0 && time.Since(began) > limit
 		switch {
-		case m == nil && limit > 0 && time.Since(began) > limit:
+		case m == nil && timedOut:
 			return nil, fmt.Errorf(
 				"the cluster did not add this server within %v; check this server's log for the cause",
 				limit)

@@ -248,7 +248,7 @@ func (mgr *Manager) checkGossip(ours, theirs []Node) error {
 		if n.Cluster == 0 || !self.idle() {
 			continue
 		}
-		expected := mgr.claimed.Load() || mgr.querier.contacts.reported(n.Cluster)
+		expected := mgr.claimed.Load() || mgr.querier.contacts.anyReported(n.Cluster)
 		if !expected {
 			return ErrNotJoined
 		}

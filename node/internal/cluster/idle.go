@@ -22,10 +22,9 @@ import (
 var errNoMember = errors.New("no cluster member is reachable")
 
 // requestAdmission makes one attempt to obtain an identity for this idle server, from a member or by creating the
-// cluster with --bootstrap-expect, and sends the identity to Wait. It queries the address through, or the join list if
-// through is empty. Credentials are sent only to the addresses that were specified with them, never to an address from
-// gossip.
-func (mgr *Manager) requestAdmission(ctx context.Context, through string, credential Credential) error {
+// cluster with --bootstrap-expect, and sends the identity to Wait. It queries addr, or the join list if addr is empty.
+// Credentials are sent only to the addresses that were specified with them, never to an address from gossip.
+func (mgr *Manager) requestAdmission(ctx context.Context, addr string, credential Credential) error {
 	if err := mgr.tracker.lock(ctx); err != nil {
 		return err
 	}
@@ -33,13 +32,14 @@ func (mgr *Manager) requestAdmission(ctx context.Context, through string, creden
 	if mgr.claimed.Load() {
 		return nil
 	}
-	entries := []string{through}
-	if through == "" {
+	entries := []string{addr}
+	useJoinList := addr == ""
+	if useJoinList {
 		entries = mgr.cfg.joinList()
 		credential = mgr.cfg.JoinCredential
 	}
 	// The address may come from an unauthenticated caller.
-	trustEntries := through == "" || !mgr.AwaitsConsent()
+	trustEntries := useJoinList || !mgr.AwaitsConsent()
 	r, err := mgr.findMembers(ctx, entries, trustEntries)
 	if err != nil {
 		return err
@@ -48,19 +48,19 @@ func (mgr *Manager) requestAdmission(ctx context.Context, through string, creden
 		return err
 	}
 	acceptedCluster := mgr.bootstrapper.Acceptor().ClusterID()
-	if r.reports(acceptedCluster) && mgr.startAsInitialMember() {
+	if r.anyReportsCluster(acceptedCluster) && mgr.startAsInitialMember() {
 		// The cluster exists, so its configuration was chosen.
 		return nil
 	}
 	hasCredential := credential.Authorization != ""
 	member := r.chooseMember(hasCredential)
 	if member == nil {
-		if through == "" {
+		if useJoinList {
 			mgr.expectServers(r, mgr.gossip.Nodes())
 		}
 		return errNoMember
 	}
-	view := mgr.tracker.view.Load().with(member)
+	view := mgr.tracker.view.Load().updatedWith(member)
 	mgr.tracker.view.Store(&view)
 	if !slices.Contains(r.named, member.dialed) {
 		credential = Credential{}
@@ -127,7 +127,7 @@ func (mgr *Manager) findMembers(ctx context.Context, entries []string, trustEntr
 			hints = append(hints, mgr.querier.sampleServers(s.Members)...)
 		}
 	}
-	hints = slices.DeleteFunc(hints, result.queried)
+	hints = slices.DeleteFunc(hints, result.wasQueried)
 	hinted := mgr.querier.survey(ctx, hints)
 	maps.Copy(result.found, hinted)
 
@@ -138,7 +138,7 @@ func (mgr *Manager) findMembers(ctx context.Context, entries []string, trustEntr
 		if s.Cluster == 0 || filter.trusts(s) {
 			return false
 		}
-		joinable := mgr.querier.contacts.reported(s.Cluster) && mgr.mayJoin(s.Cluster, s.Lineage)
+		joinable := mgr.querier.contacts.anyReported(s.Cluster) && mgr.mayJoin(s.Cluster, s.Lineage)
 		return !joinable
 	})
 	return result, nil

@@ -101,8 +101,8 @@ func (in *initializer) propose(ctx context.Context, c kernel.Command) error {
 func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	level := in.replica.FeatureLevel() // read first, so that the table is at least as new
 	known, version, settings := in.replica.Cluster()
-	leads := in.replica.Status().LeaderID == in.id
-	if leads {
+	isLeader := in.replica.Status().LeaderID == in.id
+	if isLeader {
 		creating := version == ""
 		if c := in.membersCommand(ctx, level, known, creating); c != nil {
 			return c
@@ -126,7 +126,7 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	if !in.attributesPublished(&known[i]) {
 		return &kernel.PublishMember{ID: in.id, Name: in.cfg.Name, ClientURLs: in.cfg.ClientURLs}
 	}
-	if leads && version == "" {
+	if isLeader && version == "" {
 		return in.versionCommand(settings)
 	}
 	return nil
@@ -169,7 +169,7 @@ func (in *initializer) attributesPublished(own *kernel.Member) bool {
 	return own.Name == in.cfg.Name && slices.Equal(own.ClientURLs, in.cfg.ClientURLs)
 }
 
-// hasNewRetention reports whether this member has yet to give the cluster the retention of its flags.
+// hasNewRetention reports whether this member still has to propose the retention that its flags specify.
 func (in *initializer) hasNewRetention(settings kernel.Settings) bool {
 	return in.cfg.Retention != nil && *in.cfg.Retention != settings.Retention && !in.retentionSet
 }
@@ -178,7 +178,11 @@ func (in *initializer) hasNewRetention(settings kernel.Settings) bool {
 // example to https. A new address needs more checks; see [Member.announceMove].
 func (in *initializer) hasNewPeerURLs(own *kernel.Member) bool {
 	urls := in.cfg.PeerURLs
-	if in.peerURLsRejected || slices.Equal(urls, own.PeerURLs) || slices.Equal(urls, in.identity.Get().PeerURLs) {
+	if in.peerURLsRejected {
+		return false
+	}
+	unchanged := slices.Equal(urls, own.PeerURLs) || slices.Equal(urls, in.identity.Get().PeerURLs)
+	if unchanged {
 		return false
 	}
 	servers := in.replica.Servers()
@@ -207,7 +211,10 @@ func (in *initializer) isSetUp() bool {
 		return false
 	}
 	own := &known[i]
-	if !in.attributesPublished(own) || in.hasNewPeerURLs(own) || in.labelCommand() != nil || in.hasNewRetention(settings) {
+	if !in.attributesPublished(own) || in.hasNewPeerURLs(own) {
+		return false
+	}
+	if in.labelCommand() != nil || in.hasNewRetention(settings) {
 		return false
 	}
 	if n := in.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
@@ -257,7 +264,8 @@ func (in *initializer) recordPublished() bool {
 	if in.peerURLsRejected {
 		urls = id.PeerURLs
 	}
-	if len(id.Labels) == 0 && id.UID == 0 && slices.Equal(id.PeerURLs, urls) {
+	nothingToRemove := len(id.Labels) == 0 && id.UID == 0
+	if nothingToRemove && slices.Equal(id.PeerURLs, urls) {
 		return true
 	}
 	err := in.identity.Update(func(id *datadir.Identity) {

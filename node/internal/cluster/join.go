@@ -169,7 +169,7 @@ func (mgr *Manager) chooseCluster(ctx context.Context, r *queryResult, direct bo
 		mgr.tracker.refreshServers(ctx, peer)
 		return nil
 	case v.cluster == 0 && peer.Cluster != 0: // set the view now, so that AwaitsConsent is accurate immediately
-		first := v.with(peer)
+		first := v.updatedWith(peer)
 		mgr.tracker.view.CompareAndSwap(v, &first)
 	}
 	mgr.querier.contacts.add(peer.dialed, peer.Found)
@@ -379,19 +379,18 @@ func (mgr *Manager) reconnect(ctx context.Context, lost []Node) {
 		wg.Go(func() {
 			s, err := mgr.querier.statusOf(ctx, n.PeerAddr)
 			if err != nil {
-				return
+				return // still lost; the next round retries
 			}
 			if !isSameServer(mgr.status(), &n, s) {
 				return
 			}
-			const introduce = true
 			direct := s.idle()
-			_ = mgr.connect(ctx, s, introduce, direct) // the next round retries
+			_ = mgr.connect(ctx, s, true /* introduce */, direct) // the next round retries
 		})
 	}
 }
 
-// isSameServer reports whether self may take the node that responded at the address of a lost node for that node.
+// isSameServer reports whether responder, which was reached at the address of a lost node, is that node.
 func isSameServer(self *status, lost *Node, responder *status) bool {
 	switch {
 	case responder.Cluster != 0:

@@ -228,7 +228,7 @@ func (mgr *Manager) isReachable(ctx context.Context, peerAddr string) bool {
 	if err != nil {
 		return false
 	}
-	_ = c.Close()
+	_ = c.Close() // the handshake is all that was needed
 	return true
 }
 

@@ -154,7 +154,7 @@ func (mgr *Manager) openServer(ctx context.Context) error {
 			id.JoinAddr)
 		mgr.formerID = id.Member
 	} else if restart && !id.Removed {
-		mgr.member, err = startMember(ctx, mgr.cfg, mgr.dir, nil, nil)
+		mgr.member, err = startMember(ctx, mgr.cfg, mgr.dir, nil /* mux */, nil /* id */)
 		return err
 	}
 	return mgr.openIdleServer(ctx, id, restart)

@@ -48,7 +48,7 @@ func Start(ctx context.Context, cfg Config) (*Member, error) {
 	if err := dir.Open(); err != nil {
 		return nil, err
 	}
-	return startMember(ctx, cfg, dir, nil, nil)
+	return startMember(ctx, cfg, dir, nil /* mux */, nil /* id */)
 }
 
 // startMember starts a member in an open directory. mux is an already open peer port and id an already assigned

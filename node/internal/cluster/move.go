@@ -19,15 +19,15 @@ const moveRetryInterval = 500 * time.Millisecond
 // leader must first detect that the old address is unresponsive.
 const quietMoveAttempts = 5
 
-// hasMoved reports whether this member has left the registered URL that it no longer advertises, and logs the change. A
-// change to a loopback address is ignored, because it usually indicates a missing flag.
-func (m *Member) hasMoved(known string) bool {
-	if members.BecomesLoopback(m.cfg.peerURL(), known) {
+// acceptMove reports whether this member should replace its registered peer URL with the one that it now advertises,
+// and logs the decision. A change to a loopback address is ignored, because it usually indicates a missing flag.
+func (m *Member) acceptMove(registeredURL string) bool {
+	if members.BecomesLoopback(m.cfg.peerURL(), registeredURL) {
 		m.warnf("peer URL: keeping this member's registered URL %s, because other hosts cannot reach %s; set --initial-advertise-peer-urls",
-			known, m.cfg.peerURL())
+			registeredURL, m.cfg.peerURL())
 		return false
 	}
-	m.logf("peer URL: changed from %s to %s; notifying the cluster", known, m.cfg.peerURL())
+	m.logf("peer URL: changed from %s to %s; notifying the cluster", registeredURL, m.cfg.peerURL())
 	return true
 }
 
@@ -99,7 +99,7 @@ func (q *querier) queryMembers(
 	seenAt := map[uint64]string{}
 	registered := map[uint64]members.LogPosition{}
 	reached := map[string]bool{}
-	for reply := range q.statuses(ctx, addrs) {
+	for reply := range q.queryStatuses(ctx, addrs) {
 		if reply.Err != nil {
 			reached[reply.Addr] = transport.IsRefused(reply.Err)
 			continue
@@ -113,7 +113,8 @@ func (q *querier) queryMembers(
 				displaced = append(displaced, id)
 			}
 		}
-		if s.Member == m.id || s.Cluster != self.Cluster || s.Lineage != self.Lineage {
+		foreign := s.Cluster != self.Cluster || s.Lineage != self.Lineage
+		if foreign || s.Member == m.id {
 			continue
 		}
 		anyLeader = anyLeader || !s.NoLeader

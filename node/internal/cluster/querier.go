@@ -42,8 +42,8 @@ func (q *querier) statusOf(ctx context.Context, addr string) (*status, error) {
 	return &s, nil
 }
 
-// statuses queries each distinct address concurrently.
-func (q *querier) statuses(ctx context.Context, addrs []string) iter.Seq[peer.Reply[*status]] {
+// queryStatuses queries each distinct address concurrently.
+func (q *querier) queryStatuses(ctx context.Context, addrs []string) iter.Seq[peer.Reply[*status]] {
 	return peer.Gather(ctx, sortedDistinct(addrs), q.statusOf)
 }
 
@@ -60,12 +60,12 @@ func (q *querier) lookup(ctx context.Context, entry string) (addrs []string, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	host, port, _ := net.SplitHostPort(entry)
+	host, port, _ := net.SplitHostPort(entry) // if entry is invalid, the lookup fails
 	ips, err := q.cfg.LookupHost(ctx, host)
 	for _, ip := range ips {
 		addrs = append(addrs, net.JoinHostPort(ip, port))
 		if ip != host {
-			q.network.resolved(net.JoinHostPort(ip, port), host)
+			q.network.recordName(net.JoinHostPort(ip, port), host)
 		}
 	}
 	return addrs, err
@@ -99,7 +99,7 @@ func (q *querier) query(ctx context.Context, entries []string, more ...string) *
 		r.named = append(r.named, groups[i]...)
 	}
 	unresponsive := maps.Clone(r.failed)
-	for reply := range q.statuses(ctx, slices.Concat(r.named, more)) {
+	for reply := range q.queryStatuses(ctx, slices.Concat(r.named, more)) {
 		switch {
 		case reply.Err != nil:
 			r.failed[reply.Addr] = reply.Err
@@ -162,8 +162,8 @@ func (r *queryResult) failuresIn(addrs []string) map[string]error {
 
 func isIPv6(addr string) bool { return strings.HasPrefix(addr, "[") }
 
-// queried reports whether r holds a response or an error for addr.
-func (r *queryResult) queried(addr string) bool {
+// wasQueried reports whether r holds a response or an error for addr.
+func (r *queryResult) wasQueried(addr string) bool {
 	return r.found[addr] != nil || r.failed[addr] != nil
 }
 
@@ -269,9 +269,9 @@ func (c *contacts) anyCluster() (id uint64) {
 	return id
 }
 
-// reported reports whether a contact has reported the given cluster. It is always true if a contact is a client agent,
-// whose cluster is unknown.
-func (c *contacts) reported(cluster uint64) bool {
+// anyReported reports whether a contact has reported the given cluster. It is always true if a contact is a client
+// agent, whose cluster is unknown.
+func (c *contacts) anyReported(cluster uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, reported := range c.clusters {
@@ -307,7 +307,7 @@ type resolvedHost struct {
 	byName bool // verify certificates against the name first
 }
 
-func (n *hostnameNetwork) resolved(addr, name string) {
+func (n *hostnameNetwork) recordName(addr, name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.hosts == nil || len(n.hosts) >= maxContacts {
@@ -339,8 +339,8 @@ func (n *hostnameNetwork) Dial(ctx context.Context, addr string) (net.Conn, erro
 	return dial()
 }
 
-// reports returns true if any responding node belongs to the given cluster or has found it.
-func (r *queryResult) reports(cluster uint64) bool {
+// anyReportsCluster returns true if any responding node belongs to the given cluster or has found it.
+func (r *queryResult) anyReportsCluster(cluster uint64) bool {
 	if cluster == 0 {
 		return false
 	}

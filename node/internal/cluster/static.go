@@ -218,7 +218,7 @@ func (m *Member) compareFlags(id datadir.Identity) error {
 			return fmt.Errorf("start: %s: %w: that member's peer URL is %s, not %s; set --data-dir to this member's directory, or correct --initial-advertise-peer-urls",
 				m.cfg.DataDir, ErrOtherMember, own, m.cfg.peerURL())
 		}
-		m.moved = m.hasMoved(own)
+		m.moved = m.acceptMove(own)
 	}
 	var given []string
 	var ids []uint64

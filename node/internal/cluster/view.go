@@ -69,11 +69,12 @@ func (v *clusterView) excludes(n *Node) bool {
 	return v.lineage != (kernel.Lineage{}) && n.Lineage != v.lineage
 }
 
-// with returns the view updated with a member's response. Stale responses are ignored.
-func (v clusterView) with(s *status) clusterView {
+// updatedWith returns the view updated with a member's response. Stale responses are ignored.
+func (v clusterView) updatedWith(s *status) clusterView {
 	known := v.cluster == s.Cluster
 	older := v.lineage == s.Lineage && s.Applied < v.applied
-	if known && (older || len(s.Members) == 0) {
+	nothingNew := older || len(s.Members) == 0
+	if known && nothingNew {
 		return v
 	}
 	auth := s.Auth
@@ -113,7 +114,7 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 	gossiped := t.querier.gossip.Nodes()
 	switch {
 	case joined != nil && joined.Cluster != 0:
-		v = v.with(joined)
+		v = v.updatedWith(joined)
 	case joined != nil && v.cluster == 0: // the joined node is not a member either
 		v.cluster = joined.Found
 		v.lineage = joined.FoundLineage
@@ -130,7 +131,7 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 				t.warnIfForeign(s, v.members)
 				continue
 			}
-			v = v.with(s)
+			v = v.updatedWith(s)
 			running[s.Member] = s
 			delete(leaderless, s.Member)
 			if s.NoLeader {

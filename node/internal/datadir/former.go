@@ -35,7 +35,8 @@ func RemoveFormerDirs(dir string, l kernel.Lineage) error {
 	for _, path := range copies {
 		// An unreadable identity indicates an interrupted deletion. Keep copies that were recovered into a new lineage.
 		old, _, loadErr := LoadIdentity(path)
-		if loadErr != nil || old.Member == 0 || old.Lineage == l {
+		partlyDeleted := loadErr != nil || old.Member == 0
+		if partlyDeleted || old.Lineage == l {
 			data := linkTarget(RaftPath(path)) // may be on another disk
 			err = errors.Join(err, removeAll(data))
 			err = errors.Join(err, removeAll(path))

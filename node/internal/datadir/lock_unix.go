@@ -26,7 +26,7 @@ func lock(dir string) (io.Closer, error) {
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		pid := make([]byte, 32)
-		n, _ := f.ReadAt(pid, 0)
+		n, _ := f.ReadAt(pid, 0) // only for the message
 		_ = f.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
 			return nil, fmt.Errorf(

@@ -138,12 +138,12 @@ func (c *Client) connection(addr string) (*leaderConn, *pendingDial, error) {
 	c.addr = addr
 	c.dialing = dial
 	c.wg.Add(1)
-	go c.open(addr, dial)
+	go c.completeDial(addr, dial)
 	return nil, dial, nil
 }
 
-// open dials addr and completes dial.
-func (c *Client) open(addr string, dial *pendingDial) {
+// completeDial dials addr and completes dial.
+func (c *Client) completeDial(addr string, dial *pendingDial) {
 	defer c.wg.Done()
 	ctx, cancel := context.WithTimeout(context.Background(), c.follower.DialTimeout())
 	defer cancel()

@@ -51,15 +51,15 @@ func (c *CommitNotices) add(index kernel.LogIndex, term uint64) {
 func (c *CommitNotices) OnSynced(last uint64) {
 	c.mu.Lock()
 	c.lastSynced = last
-	due := c.due()
+	due := c.isDue()
 	c.mu.Unlock()
 	if due {
 		wait.Signal(c.wake)
 	}
 }
 
-// due reports whether a notice is ready for delivery to raft. The caller must hold mu.
-func (c *CommitNotices) due() bool { return c.index > c.delivered && c.lastSynced >= uint64(c.index) }
+// isDue reports whether a notice is ready for delivery to raft. The caller must hold mu.
+func (c *CommitNotices) isDue() bool { return c.index > c.delivered && c.lastSynced >= uint64(c.index) }
 
 // Run delivers notices to raft until stop is closed.
 func (c *CommitNotices) Run(stop <-chan struct{}) {
@@ -70,7 +70,7 @@ func (c *CommitNotices) Run(stop <-chan struct{}) {
 			return
 		}
 		c.mu.Lock()
-		due := c.due()
+		due := c.isDue()
 		index := c.index
 		term := c.term
 		if due {

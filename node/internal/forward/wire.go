@@ -163,14 +163,17 @@ func decodeIndex(b []byte) (index kernel.LogIndex, term uint64, err error) {
 
 // errorFrame encodes the error of a request.
 func errorFrame(id uint64, err error) frame {
-	kind := byte(frameUnknown)
+	var kind byte
 	switch {
 	case errors.Is(err, request.ErrUnknown):
 		// Checked first, because it may wrap an error below, which would make the follower retry.
+		kind = frameUnknown
 	case errors.Is(err, request.ErrNoLeader), errors.Is(err, request.ErrStopped):
 		kind = frameRejected
 	case errors.Is(err, request.ErrBusy):
 		kind = frameBusy
+	default:
+		kind = frameUnknown
 	}
 	return frame{kind: kind, id: id, body: []byte(err.Error())}
 }

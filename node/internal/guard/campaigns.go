@@ -56,15 +56,15 @@ func NewCampaigns(cfg *Config, log Log, peers *Peers) *Campaigns {
 // Register registers the RPC with which other members exchange their committed positions.
 func (c *Campaigns) Register(s *peer.Server) { lastCommittedMethod.Handle(s, c.serveLastCommitted) }
 
-// reported returns the last committed position that other members have reported.
-func (c *Campaigns) reported() members.LogPosition {
+// reportedPosition returns the last committed position that other members have reported.
+func (c *Campaigns) reportedPosition() members.LogPosition {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.last
 }
 
-// note records a report, unless it may be about another cluster.
-func (c *Campaigns) note(r commitReport) {
+// recordReport records a report, unless it may be about another cluster.
+func (c *Campaigns) recordReport(r commitReport) {
 	if r.Lineage == (kernel.Lineage{}) || r.Lineage != c.cfg.Mux.Identity().Lineage {
 		return
 	}
@@ -91,20 +91,20 @@ func (c *Campaigns) Exchange(ctx context.Context) {
 	others := members.Addrs(members.PeersOf(servers), c.cfg.ID)
 	for reply := range lastCommittedMethod.CallAll(ctx, c.cfg.peers(), others, c.report()) {
 		if reply.Err == nil { // a member that is down repeats the exchange when it starts
-			c.note(reply.Value)
+			c.recordReport(reply.Value)
 		}
 	}
 }
 
 func (c *Campaigns) serveLastCommitted(_ context.Context, _ peer.Caller, theirs commitReport) (commitReport, error) {
-	c.note(theirs)
+	c.recordReport(theirs)
 	return c.report(), nil
 }
 
 // lastCommitted returns the last position known to be committed, from the local log or from peer reports.
 func (c *Campaigns) lastCommitted() members.LogPosition {
 	known := c.log.LastCommitted()
-	if at := c.reported(); known.Before(at) {
+	if at := c.reportedPosition(); known.Before(at) {
 		return at
 	}
 	return known
@@ -116,7 +116,7 @@ var ErrMissingCommitted = errors.New("this member's log is missing committed ent
 // Check is called with the last log position before this member requests votes. It returns an error if the log
 // is missing committed entries.
 func (c *Campaigns) Check(index, term uint64) error {
-	at := c.reported()
+	at := c.reportedPosition()
 	logEnd := members.LogPosition{Index: index, Term: term}
 	if !logEnd.Before(at) {
 		return nil

@@ -18,8 +18,8 @@ func TestMemberMissingCommitsDoesNotCampaign(t *testing.T) {
 	require.NoError(t, c.Check(1, 1), "no member has reported a position")
 	lineage := kernel.Lineage{1}
 	c.cfg.Mux.SetIdentity(transport.ClusterIdentity{Cluster: 99, Lineage: lineage})
-	c.note(commitReport{Lineage: lineage, Last: members.LogPosition{Index: 100, Term: 5}})
-	c.note(commitReport{Lineage: lineage, Last: members.LogPosition{Index: 900, Term: 4}})
+	c.recordReport(commitReport{Lineage: lineage, Last: members.LogPosition{Index: 100, Term: 5}})
+	c.recordReport(commitReport{Lineage: lineage, Last: members.LogPosition{Index: 900, Term: 4}})
 	for _, tt := range []struct {
 		term, index uint64
 		allowed     bool

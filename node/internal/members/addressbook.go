@@ -157,8 +157,8 @@ func (b *AddressBook) Locate(id raft.ServerID, configured raft.ServerAddress) ra
 	return configured
 }
 
-// current is like Locate, but also handles this member.
-func (b *AddressBook) current(s raft.Server) raft.ServerAddress {
+// currentAddress is like Locate, but also handles this member.
+func (b *AddressBook) currentAddress(s raft.Server) raft.ServerAddress {
 	if s.ID == ServerID(b.roster.Self.ID) {
 		return raft.ServerAddress(b.roster.Self.Addr)
 	}

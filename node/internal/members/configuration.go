@@ -28,8 +28,8 @@ func ServerID(id uint64) raft.ServerID { return raft.ServerID(strconv.FormatUint
 
 // MemberID is the inverse of ServerID. It returns 0 for an empty ID.
 func MemberID(id raft.ServerID) uint64 {
-	v, _ := strconv.ParseUint(string(id), 16, 64)
-	return v
+	member, _ := strconv.ParseUint(string(id), 16, 64) // ServerID produced every ID that is not empty
+	return member
 }
 
 // PeersOf converts raft servers to Peers.

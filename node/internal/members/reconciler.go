@@ -82,7 +82,7 @@ func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
 			if url := urlInUse(&member, table); url != "" && PeerAddr(url) != seen {
 				return &kernel.Error{Code: kernel.CodeMemberExists, Cause: url}
 			}
-			reason = unsafeChange(c, current.Servers, r.addresses.current, responded)
+			reason = unsafeChange(c, current.Servers, r.addresses.currentAddress, responded)
 			if promotes {
 				caughtUp := responded(ServerID(member.ID)) && r.roster.Progress(member.ID).Match >= commit
 				if !caughtUp {
@@ -150,7 +150,7 @@ func (r *Reconciler) Reconcile() (possible, settled bool) {
 		}
 		r.pruneRounds(current.Servers)
 		step := nextStep(current.Servers, table, ServerID(r.roster.Self.ID),
-			rackSizes(current.Servers, r.roster.Applied().Labels), r.addresses.current,
+			rackSizes(current.Servers, r.roster.Applied().Labels), r.addresses.currentAddress,
 			func(s *raft.Server) bool { return r.followerCaughtUp(s, term) },
 			func(id raft.ServerID) bool { return r.canSpare(id, current.Servers) })
 		if step.kind == stepNone || step.kind == stepWait {

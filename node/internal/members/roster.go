@@ -141,7 +141,8 @@ func (r *Roster) Successor(servers []raft.Server) (best raft.Server, ok bool) {
 	longest := uint64(0)
 	for _, s := range Voters(servers) {
 		match := r.Transport.Progress(s.ID).Match
-		if s.ID != ServerID(r.Self.ID) && r.responsive(s.ID) && match >= longest {
+		eligible := s.ID != ServerID(r.Self.ID) && r.responsive(s.ID)
+		if eligible && match >= longest {
 			best = s
 			longest = match
 			ok = true

@@ -94,7 +94,8 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 				return configurationStep{kind: stepDemote, server: s}
 			}
 			waiting = configurationStep{kind: stepWait, server: s}
-		case table[i].Learner: // waits for a PromoteMember
+		case table[i].Learner:
+			continue // waits for a PromoteMember
 		// Promote only members that have published their client URLs. The table then records that the member has run,
 		// which prevents it from returning under the same ID with an empty disk.
 		case s.Suffrage != raft.Voter && len(table[i].ClientURLs) > 0 && caughtUp(&s):

@@ -171,12 +171,12 @@ func (b *batcher) appendTo(to *[]proposal, list []proposal) {
 
 // abandon fails commands that are counted in b.bytes but are not in any list.
 func (b *batcher) abandon(list []proposal, err error) {
-	b.uncount(list)
+	b.releaseBytes(list)
 	failAll(list, err)
 }
 
-// uncount subtracts the size of the commands from b.bytes.
-func (b *batcher) uncount(list []proposal) {
+// releaseBytes subtracts the size of the commands from b.bytes.
+func (b *batcher) releaseBytes(list []proposal) {
 	b.mu.Lock()
 	for _, p := range list {
 		b.bytes -= len(p.command)
@@ -226,7 +226,7 @@ func (b *batcher) rejectChunk(list []proposal, index kernel.LogIndex) {
 			succeeding = append(succeeding, p)
 			continue
 		}
-		b.uncount(list[i : i+1])
+		b.releaseBytes(list[i : i+1])
 		b.counters.rejectedUnlogged.Add(1)
 		p.done(results[i], nil)
 	}

@@ -38,24 +38,24 @@ func (p *logPreview) get(end *members.LogPosition, maxBytes uint64) (_ *kernel.L
 // exceeds maxBytes, it returns only the applied state.
 func (p *logPreview) read(end, maxBytes uint64) (_ *kernel.LogPreview, complete bool) {
 	p.stores.state.mu.Lock()
-	preview := p.stores.state.kernel.LogPreview()
-	next := uint64(p.stores.state.kernel.AppliedIndex()) + 1
+	preview := kernel.NewLogPreview(p.stores.state.kernel)
+	applied := uint64(p.stores.state.kernel.AppliedIndex())
 	p.stores.state.mu.Unlock()
-	if preview.ClusterVersion() != "" && p.stores.log.BytesSince(next-1) > maxBytes {
+	if preview.ClusterVersion() != "" && p.stores.log.BytesSince(applied) > maxBytes {
 		return preview, false
 	}
-	for ; next <= end; next++ {
+	for index := applied + 1; index <= end; index++ {
 		var l raft.Log
-		err := p.stores.log.GetLog(next, &l)
+		err := p.stores.log.GetLog(index, &l)
 		if err == nil && l.Type == raft.LogCommand {
-			err = preview.Read(l.Data)
+			err = preview.Apply(l.Data)
 		}
 		if errors.Is(err, raft.ErrLogNotFound) {
 			break
 		}
 		if err != nil {
 			p.logger.Warnf("cannot read entry %d: %v; later membership and permission changes are unavailable until this member has caught up",
-				next, err)
+				index, err)
 			return preview, false
 		}
 	}

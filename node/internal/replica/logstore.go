@@ -79,7 +79,7 @@ func (s logStore) StoreLogs(logs []*raft.Log) error {
 	if err := s.StageCommitIndex(s.owner.commitIndex()); err != nil {
 		return fmt.Errorf("stage commit index: %w", err)
 	}
-	s.report(logs)
+	s.notifyObserver(logs)
 	err := s.timing.MeasureWrite(func() error { return s.Log.StoreLogs(logs) })
 	if err == nil {
 		s.owner.noteConflict(nil)
@@ -87,8 +87,8 @@ func (s logStore) StoreLogs(logs []*raft.Log) error {
 	return err
 }
 
-// report notifies the observer of entries that are about to be stored.
-func (s logStore) report(logs []*raft.Log) {
+// notifyObserver notifies the observer of entries that are about to be stored.
+func (s logStore) notifyObserver(logs []*raft.Log) {
 	if s.observer == nil {
 		return
 	}
@@ -139,16 +139,16 @@ func (s logStore) DeleteRange(lo, hi uint64) error {
 	}
 	snapshotEnd, _ := s.owner.appliedSnapshotEnd()
 	committed := max(known, s.owner.commitIndex())
-	switch {
-	case min(hi, committed) <= snapshotEnd || committed < lo:
-		// Every entry in the range is either uncommitted or covered by the snapshot.
-	case lo <= snapshotEnd:
+	// An entry is needed if it is committed and the snapshot does not cover it.
+	includesNeeded := lo <= committed && min(hi, committed) > snapshotEnd
+	if includesNeeded {
+		if lo > snapshotEnd {
+			err := fmt.Errorf("the leader requested deletion of entries starting at index %d: %w (commit index %d)",
+				lo, ErrCommitted, committed)
+			s.owner.noteConflict(err)
+			return err
+		}
 		hi = snapshotEnd // keep the committed entries after the snapshot
-	default:
-		err := fmt.Errorf("the leader requested deletion of entries starting at index %d: %w (commit index %d)",
-			lo, ErrCommitted, committed)
-		s.owner.noteConflict(err)
-		return err
 	}
 	deleteRange := func() error { return s.Log.DeleteRange(lo, hi) }
 	if lo > snapshotEnd && lo > committed {

@@ -131,8 +131,11 @@ func (q *membershipQueue) execute(p proposal) {
 	if !delayed {
 		return
 	}
+	if o.err != nil || o.result.Err != nil {
+		p.done(o.result, o.err)
+		return
+	}
 	switch target := change.Target(); {
-	case o.err != nil || o.result.Err != nil:
 	case moves && !q.reconciler.AwaitMove(&target):
 		o = proposalOutcome{err: fmt.Errorf("%w: the member may still be needed at its old address", ErrUnknown)}
 	case promotes && !q.reconciler.AwaitPromotion(target.ID):

@@ -61,7 +61,8 @@ func (m *Mover) Announce(ctx context.Context, peerURLs []string) error {
 		switch {
 		case !errors.As(reply.Err, &failed):
 			return nil
-		case !errors.Is(err, ErrNoLeader): // keep the leader's error
+		case !errors.Is(err, ErrNoLeader):
+			continue // keep the leader's error
 		case !failed.Remote || errors.Is(failed, ErrStopped):
 			err = fmt.Errorf("%w (%w)", ErrNoLeader, failed)
 		default:
@@ -87,8 +88,9 @@ func (m *Mover) serveMove(ctx context.Context, from peer.Caller, q moveRequest) 
 	if len(addrs) > 0 {
 		m.addresses.NoteAnnounced(q.Member, addrs[0])
 	}
-	at := m.addresses.Locate(members.ServerID(q.Member), m.roster.Progress(q.Member).Addr)
-	if m.batcher.isLeading() && m.roster.Responsive(q.Member) && !slices.Contains(addrs, at) {
+	currentAddr := m.addresses.Locate(members.ServerID(q.Member), m.roster.Progress(q.Member).Addr)
+	stillResponds := m.batcher.isLeading() && m.roster.Responsive(q.Member)
+	if stillResponds && !slices.Contains(addrs, currentAddr) {
 		return none, ErrOldAddressInUse
 	}
 	return none, proposalError(m.proposer.proposeLocally(ctx, command, m.cfg.RequestTimeout()))

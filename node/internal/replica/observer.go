@@ -104,7 +104,7 @@ func observeRole(rf *raft.Raft, o Observer) {
 	}
 	reportConfiguration()
 	o.Role(strings.ToLower(rf.State().String()), rf.CurrentTerm())
-	rf.RegisterObserver(raft.NewObserver(nil, false, func(seen *raft.Observation) bool {
+	rf.RegisterObserver(raft.NewObserver(nil, false /* blocking */, func(seen *raft.Observation) bool {
 		if state, ok := seen.Data.(raft.RaftState); ok {
 			reportConfiguration()
 			o.Role(strings.ToLower(state.String()), rf.CurrentTerm())

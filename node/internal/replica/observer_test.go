@@ -92,6 +92,6 @@ func TestFailedVoteIsFatal(t *testing.T) {
 func TestStoredEntriesAreObserved(t *testing.T) {
 	seen := &recordingObserver{}
 	s := logStore{observer: seen, raft: noRaft()}
-	s.report([]*raft.Log{{Index: 4, Term: 2}, {Index: 5, Term: 2}, {Index: 6, Term: 3}})
+	s.notifyObserver([]*raft.Log{{Index: 4, Term: 2}, {Index: 5, Term: 2}, {Index: 6, Term: 3}})
 	assert.Equal(t, []string{"4 to 5 of term 2", "6 to 6 of term 3"}, seen.calls)
 }

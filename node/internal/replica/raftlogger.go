@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"holdfast/node/internal/guard"
@@ -35,16 +36,17 @@ func (l raftLogger) Warn(text string, args ...any) {
 	switch text {
 	case "Election timeout reached, restarting election":
 		l.log.InfoRecurring("cannot elect a leader",
-			l.explain("a majority of voters is unreachable, slow or not up to date"))
+			l.lostQuorumCause("a majority of voters is unreachable, slow or not up to date"))
 	case "failed to contact quorum of nodes, stepping down":
-		l.log.Warnf("stepping down as leader: %s", l.explain("a majority of voters is unreachable or slow"))
+		l.log.Warnf("stepping down as leader: %s", l.lostQuorumCause("a majority of voters is unreachable or slow"))
 	default:
 		l.Debug(text, args...)
 	}
 }
 
-// explain returns the likely cause of a lost quorum: this member's own problems if it has any, and otherwise fallback.
-func (l raftLogger) explain(fallback string) string {
+// lostQuorumCause returns the likely cause of a lost quorum: this member's own problems if it has any, and otherwise
+// fallback.
+func (l raftLogger) lostQuorumCause(fallback string) string {
 	return cmp.Or(strings.Join(l.timing.Warnings(), "; "), fallback)
 }
 
@@ -75,12 +77,17 @@ func neverSent(err error) bool {
 		errors.Is(err, raft.ErrNotLeader)
 }
 
+// unreachableMessages are the log messages with which raft reports a failed call. Their first attribute is the peer.
+var unreachableMessages = []string{
+	"failed to heartbeat to",
+	"failed to appendEntries to",
+	"failed to pipeline appendEntries",
+	"failed to make requestVote RPC",
+}
+
 // unreachablePeer returns the peer's address if a raft log message reports an unreachable peer.
 func unreachablePeer(text string, args []any) (addr raft.ServerAddress, found bool) {
-	switch text {
-	case "failed to heartbeat to", "failed to appendEntries to", "failed to pipeline appendEntries",
-		"failed to make requestVote RPC":
-	default:
+	if !slices.Contains(unreachableMessages, text) {
 		return "", false
 	}
 	switch peer := args[1].(type) {

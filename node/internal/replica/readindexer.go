@@ -251,11 +251,12 @@ func (round *readRound) setQuorum(c raft.Configuration, self raft.ServerID) {
 	others := 0
 	selfVotes := 0
 	for _, s := range c.Servers {
-		switch {
-		case s.Suffrage != raft.Voter:
-		case s.ID == self:
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		if s.ID == self {
 			selfVotes = 1
-		default:
+		} else {
 			round.voters = append(round.voters, s.ID)
 			others++
 		}

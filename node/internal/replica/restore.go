@@ -53,8 +53,9 @@ func (r *Replica) Restore(
 		}
 		err = s.Swap(swap)
 	}
-	var rejection *kernel.Error
-	if err != nil && !errors.Is(err, ErrUnknown) && !errors.As(err, &rejection) {
+	_, rejected := errors.AsType[*kernel.Error](err)
+	interrupted := err != nil && !rejected
+	if interrupted && !errors.Is(err, ErrUnknown) {
 		// Abort the restore now. Otherwise it would block other restores until the leader times it out.
 		abortCtx, cancel := context.WithTimeout(context.Background(), r.RequestTimeout())
 		defer cancel()

@@ -144,10 +144,11 @@ func (r *Replica) serveClusterInfo(context.Context, peer.Caller, struct{}) (Clus
 	last, err := r.stores.log.LastIndex()
 	_, leader := rf.LeaderWithID()
 	inCurrentTerm := leader != "" && r.gate.caughtUp() && r.state.lastCommandTerm.Load() == rf.CurrentTerm()
+	noCommands := err == nil && last <= 1 // the first entry is the initial configuration
 	switch {
 	case inCurrentTerm && r.appliedAll():
 		info.Freshness = UpToDate
-	case err == nil && last <= 1 && r.stores.newestSnapshotIndex() == 0:
+	case noCommands && r.stores.newestSnapshotIndex() == 0:
 		info.Freshness = Empty
 	}
 	info.Members = r.state.view().Members

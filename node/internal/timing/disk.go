@@ -45,8 +45,8 @@ func (d *diskMonitor) setPending(pending []time.Time) {
 	d.oldest.Store(new(pending[0]))
 }
 
-// waiting returns how long the oldest write in progress has taken so far, or 0 if there is none.
-func (d *diskMonitor) waiting() time.Duration {
+// oldestWriteAge returns how long the oldest write in progress has taken so far, or 0 if there is none.
+func (d *diskMonitor) oldestWriteAge() time.Duration {
 	if began := d.oldest.Load(); began != nil {
 		return time.Since(*began)
 	}

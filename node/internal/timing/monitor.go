@@ -85,7 +85,7 @@ func (m *Monitor) SetTransport(transport *raftrpc.Transport) { m.transport.Store
 func (m *Monitor) MeasureWrite(write func() error) error { return m.disk.measure(write) }
 
 // Writing reports whether a disk write is in progress.
-func (m *Monitor) Writing() bool { return m.disk.waiting() > 0 }
+func (m *Monitor) Writing() bool { return m.disk.oldestWriteAge() > 0 }
 
 // CandidateDelay returns a delay that is long enough for one candidate to complete an election.
 func (m *Monitor) CandidateDelay() time.Duration {
@@ -116,7 +116,7 @@ func (m *Monitor) isSlow(d time.Duration) bool {
 // overdue returns by how much the oldest write in progress has exceeded the time that this disk needs. It is negative
 // if no write is overdue.
 func (m *Monitor) overdue() time.Duration {
-	return m.disk.waiting() - max(m.cfg.ElectionTimeout, followerLatencies*m.LocalLatency())
+	return m.disk.oldestWriteAge() - max(m.cfg.ElectionTimeout, followerLatencies*m.LocalLatency())
 }
 
 // ErrStalled is the reason why a leader with a hung disk stops sending heartbeats.
@@ -194,7 +194,7 @@ func (m *Monitor) SampleDiskWhileSlow(ctx context.Context) {
 	for wait.Sleep(ctx, m.cfg.ElectionTimeout) {
 		last := m.disk.writes.Last()
 		minIdle := sampleIdleFactor * min(last.Took, latency.Max)
-		idle := m.disk.waiting() == 0 && time.Since(last.End) >= minIdle
+		idle := m.disk.oldestWriteAge() == 0 && time.Since(last.End) >= minIdle
 		if idle && m.raisesTimeout(m.disk.writes.Estimate(time.Now())) {
 			m.sampleDisk()
 		}

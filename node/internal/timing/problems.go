@@ -28,7 +28,7 @@ func (m *Monitor) diskStall() problem {
 	p := problem{summary: "the disk is not responding", recovery: "the disk is responding again", over: !m.Stalled()}
 	if !p.over {
 		p.detail = fmt.Sprintf("a write to %s has been pending for %v; the member is not ready until it completes",
-			m.cfg.Dir, m.disk.waiting().Round(100*time.Millisecond))
+			m.cfg.Dir, m.disk.oldestWriteAge().Round(100*time.Millisecond))
 	}
 	return p
 }

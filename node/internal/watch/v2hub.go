@@ -342,6 +342,7 @@ func (h *V2Hub) startDeliveries() {
 	h.woken = h.woken[:0]
 }
 
+// add registers a watcher under its path.
 func (h *V2Hub) add(w *Watcher) {
 	watchers, ok := h.byPath.Get(w.path)
 	if !ok {
@@ -349,15 +350,16 @@ func (h *V2Hub) add(w *Watcher) {
 		h.byPath.Set(w.path, watchers)
 	}
 	watchers.list = watchers.with(w)
-	w.siblings = watchers
+	w.registeredIn = watchers
 }
 
+// remove unregisters a watcher, so that no further events are matched against it. It may be called more than once.
 func (h *V2Hub) remove(w *Watcher) {
-	watchers := w.siblings
+	watchers := w.registeredIn
 	if watchers == nil {
-		return
+		return // not registered
 	}
-	w.siblings = nil
+	w.registeredIn = nil
 	watchers.list = watchers.without(w)
 	if len(watchers.list) == 0 {
 		h.byPath.Delete(w.path)

@@ -53,13 +53,13 @@ func newBacklogTrim(h *V2Hub, watchers []*Watcher, maxBytes int) *backlogTrim {
 
 // group returns a watcher's group, and creates it if necessary.
 func (t *backlogTrim) group(w *Watcher) *watcherGroup {
-	for _, g := range t.groups[w.siblings] {
+	for _, g := range t.groups[w.registeredIn] {
 		if g.sample.recursive == w.recursive && g.sample.dirOnly == w.dirOnly {
 			return g
 		}
 	}
 	g := &watcherGroup{sample: w}
-	t.groups[w.siblings] = append(t.groups[w.siblings], g)
+	t.groups[w.registeredIn] = append(t.groups[w.registeredIn], g)
 	return g
 }
 

@@ -86,9 +86,9 @@ type Watcher struct {
 	// claimed and claimedBytes measure the unread events in the backlog. claimedBytes is unused after an overflow.
 	claimed, claimedBytes int
 
-	receiver Receiver      // nil before Deliver and after the last event
-	siblings *pathWatchers // the list that contains the watcher, or nil
-	slot     int           // the position in that list
+	receiver     Receiver      // nil before Deliver and after the last event
+	registeredIn *pathWatchers // the hub's list for path; nil before V2Hub.add and after V2Hub.remove
+	slot         int           // the position in that list
 }
 
 // Watch starts a watch after the latest published state. term is the current raft term. It returns a *kernel.Error with
@@ -177,17 +177,27 @@ func (w *Watcher) matches(e *tree.Event) bool {
 	if !e.Matches(w.path, w.recursive) {
 		return false
 	}
-	return !w.dirOnly || e.Node.Path != w.path || e.Node.Dir && (e.Prev == nil || e.Prev.Dir)
+	if !w.dirOnly || e.Node.Path != w.path {
+		return true
+	}
+	wasKey := e.Prev != nil && !e.Prev.Dir
+	return e.Node.Dir && !wasKey
 }
 
 func (w *Watcher) isAllowed(a *access.Access) bool {
-	return !a.Enabled || w.allowed != nil && w.allowed(a)
+	if !a.Enabled {
+		return true
+	}
+	return w.allowed != nil && w.allowed(a)
 }
 
 // mark moves the cursor to a new event if that is the watcher's first unread one. The caller must hold V2Hub.mu, as for
 // all methods down to release.
 func (w *Watcher) mark(e *tree.Event) {
-	if w.pending || w.ended || e.Index < w.next.index || !w.matches(e) {
+	if w.pending || w.ended {
+		return
+	}
+	if e.Index < w.next.index || !w.matches(e) {
 		return
 	}
 	if w.stream {
@@ -206,7 +216,11 @@ func (w *Watcher) end() position { return position{epoch: w.next.epoch, index: w
 
 // needs reports whether the watcher has yet to read an event.
 func (w *Watcher) needs(e backlogEvent) bool {
-	return w.pending && e.epoch == w.next.epoch && w.next.index <= e.Index && e.Index <= w.last && w.matches(e.Event)
+	if !w.pending || e.epoch != w.next.epoch {
+		return false
+	}
+	unread := w.next.index <= e.Index && e.Index <= w.last
+	return unread && w.matches(e.Event)
 }
 
 // claim reports whether the watcher needs an event that the store is evicting. It ends the watch if it has too many.
@@ -350,7 +364,7 @@ func (w *Watcher) send(c chunk) (more bool) {
 	if c.receiver == nil {
 		return false
 	}
-	if !c.receiver.Receive(c.events, c.ended, false) {
+	if !c.receiver.Receive(c.events, c.ended, false /* mayWait */) {
 		c.events = slices.Clone(c.events)
 		go w.sendWaiting(c)
 		return false
@@ -364,7 +378,7 @@ func (w *Watcher) sendWaiting(c chunk) {
 	w.blocked = true
 	w.hub.mu.Unlock()
 	for c.receiver != nil {
-		c.receiver.Receive(c.events, c.ended, true)
+		c.receiver.Receive(c.events, c.ended, true /* mayWait */)
 		if c.ended || !w.continueDelivery() {
 			return
 		}

@@ -66,7 +66,7 @@ func (secret Secret) Put(ctx context.Context, bucket, key string, r io.Reader) e
 	}
 	defer s.Close()
 	writer := rand.Text()
-	if err := s.upload(ctx, key, writer, true, r); err != nil {
+	if err := s.upload(ctx, key, writer, true /* replace */, r); err != nil {
 		if settled := s.resolveUpload(ctx, key, writer, err); !errors.Is(settled, fs.ErrExist) {
 			return settled
 		}
@@ -122,7 +122,7 @@ func (s *storage) Create(ctx context.Context, name string, write func(io.Writer)
 		_ = w.CloseWithError(err) // never fails
 	}()
 	writer := rand.Text()
-	err := s.upload(ctx, name, writer, false, r)
+	err := s.upload(ctx, name, writer, false /* replace */, r)
 	_ = r.Close() // unblock write
 	if writeErr := <-written; writeErr != nil && !errors.Is(writeErr, io.ErrClosedPipe) {
 		return writeErr
@@ -154,7 +154,7 @@ func (s *storage) resolveUpload(ctx context.Context, name, writer string, err er
 // Open implements backup.Storage.
 func (s *storage) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 	o := &object{redactor: s.redactor, ctx: ctx, client: s.client, bucket: s.bucket, key: s.prefix + name}
-	if err := o.connect(); err != nil {
+	if err := o.requestRemainder(); err != nil {
 		return nil, err
 	}
 	return o, nil
@@ -300,8 +300,8 @@ type object struct {
 	body  io.ReadCloser // nil after an error
 }
 
-// connect requests the remainder of the object.
-func (o *object) connect() error {
+// requestRemainder requests the remainder of the object.
+func (o *object) requestRemainder() error {
 	var options minio.GetObjectOptions
 	if o.etag != "" {
 		if err := errors.Join(options.SetRange(o.at, 0), options.SetMatchETag(o.etag)); err != nil {
@@ -327,7 +327,7 @@ func (o *object) Read(p []byte) (int, error) {
 			return 0, io.EOF
 		}
 		if o.body == nil {
-			if err := o.connect(); err != nil {
+			if err := o.requestRemainder(); err != nil {
 				return 0, err
 			}
 		}

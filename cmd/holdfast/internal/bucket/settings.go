@@ -63,6 +63,7 @@ func readSettings() (s settings, err error) {
 	}
 	switch style := s3Setting(profile, "addressing_style"); style {
 	case "", "auto":
+		s.lookup = minio.BucketLookupAuto
 	case "path":
 		s.lookup = minio.BucketLookupPath
 	case "virtual":

@@ -107,7 +107,7 @@ func Scan(app *cli.Command, args []string) []string {
 					value, rest = rest[0], rest[1:]
 				}
 			}
-			line.record(name, value, false)
+			line.record(name, value, false /* accumulates */)
 			line.Unknown = append(slices.DeleteFunc(line.Unknown, func(f UnknownFlag) bool { return f.Name == name }),
 				UnknownFlag{Name: name, Value: value})
 		case strings.HasSuffix(cmd.ArgsUsage, "KEY [VALUE]") && len(operands) == 1 &&
@@ -120,7 +120,8 @@ func Scan(app *cli.Command, args []string) []string {
 	}
 	lacksSubcommand := len(line.Command.Commands) > 0
 	guessedWrong := guessed && len(operands) > 2 // more than KEY and VALUE
-	if lacksSubcommand || guessedWrong || args[len(args)-1] == "--generate-shell-completion" {
+	completing := args[len(args)-1] == "--generate-shell-completion"
+	if lacksSubcommand || guessedWrong || completing {
 		return args
 	}
 	if len(operands) > 0 {
@@ -152,9 +153,10 @@ func (l *Line) WantsJSON() bool {
 		format = os.Getenv(EnvName("output"))
 	}
 	value, given := l.flags["json"]
-	on, _ := strconv.ParseBool(value)
+	on, _ := strconv.ParseBool(value) // the flag parser reports an invalid value
 	hasJSONFlag := given && (on || value == "")
-	return !l.printsText() && (format == FormatJSON || hasJSONFlag)
+	requested := format == FormatJSON || hasJSONFlag
+	return !l.printsText() && requested
 }
 
 // Check rejects the global flags that the command does not use, and warns about repeated flags.

@@ -31,14 +31,17 @@ var KubernetesVariables = regexp.MustCompile(
 // the typo is not silently ignored. Other unknown variables may belong to another program, and only produce a warning
 // in ignored.
 func CheckEnvironment(cmd *cli.Command, flags []cli.Flag) (ignored []string, err error) {
-	settings := variables(flags)
-	known := slices.Concat(variables(GlobalFlags()), variables(cmd.Root().Command(AgentCommand).Flags), ExtraVariables,
-		[]string{PasswordVariable})
+	settings := variableNames(flags)
+	known := slices.Concat(variableNames(GlobalFlags()), variableNames(cmd.Root().Command(AgentCommand).Flags),
+		ExtraVariables, []string{PasswordVariable})
 	for _, entry := range slices.Sorted(slices.Values(os.Environ())) {
 		variable, _, _ := strings.Cut(entry, "=")
 		name, hasPrefix := strings.CutPrefix(variable, EnvPrefix)
-		if !hasPrefix || slices.Contains(known, name) || slices.Contains(EtcdOnlyFlags(), FlagName(name)) ||
-			KubernetesVariables.MatchString(entry) {
+		if !hasPrefix {
+			continue
+		}
+		isSetting := slices.Contains(known, name) || slices.Contains(EtcdOnlyFlags(), FlagName(name))
+		if isSetting || KubernetesVariables.MatchString(entry) {
 			continue
 		}
 		if meant := program.Nearest(name, settings); meant != "" {
@@ -56,8 +59,8 @@ func CheckEnvironment(cmd *cli.Command, flags []cli.Flag) (ignored []string, err
 // FlagName converts an environment variable name, without its prefix, to a flag name.
 func FlagName(variable string) string { return strings.ToLower(strings.ReplaceAll(variable, "_", "-")) }
 
-// variables returns the names of the flags' environment variables, without the prefix.
-func variables(flags []cli.Flag) (names []string) {
+// variableNames returns the names of the flags' environment variables, without the prefix.
+func variableNames(flags []cli.Flag) (names []string) {
 	for _, f := range flags {
 		if f, ok := f.(cli.DocGenerationFlag); ok {
 			for _, variable := range f.GetEnvVars() {

@@ -34,11 +34,12 @@ func createArchive(ctx context.Context, cmd *cli.Command, name string) (out arch
 		return &streamedOutput{w: rawOutput(cmd.Root().Writer)}, cmd.Root().ErrWriter, nil
 	}
 	p, err := parseFile(name)
-	switch {
-	case err != nil:
-	case p.Bucket != "":
+	if err != nil {
+		return nil, cmd.Root().Writer, err
+	}
+	if p.Bucket != "" {
 		out, err = createUpload(ctx, p)
-	default:
+	} else {
 		out, err = createAtomicFile(p.Path)
 	}
 	return out, cmd.Root().Writer, err
@@ -47,7 +48,8 @@ func createArchive(ctx context.Context, cmd *cli.Command, name string) (out arch
 // parseFile parses the path or URL of an archive.
 func parseFile(name string) (bucket.Location, error) {
 	p, err := bucket.ParseLocation(name)
-	if p.Bucket != "" && (p.Path == "" || strings.HasSuffix(p.Path, "/")) {
+	lacksFileName := p.Path == "" || strings.HasSuffix(p.Path, "/")
+	if p.Bucket != "" && lacksFileName {
 		err = errors.New("the URL has no file name; use the form s3://bucket/path/store.snap")
 	}
 	return p, err
@@ -91,7 +93,8 @@ func download(ctx context.Context, from bucket.Location) (*os.File, error) {
 
 // fileAdvice returns advice if name is a local file, and a hint about AWS settings if name is an S3 URL.
 func fileAdvice(name, advice string) string {
-	if p, _ := bucket.ParseLocation(name); p.Bucket != "" {
+	p, _ := bucket.ParseLocation(name) // the caller is already reporting an error
+	if p.Bucket != "" {
 		return "check the URL and your AWS settings (see docs/backup.md)"
 	}
 	return advice

@@ -13,7 +13,6 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
-	"text/tabwriter"
 	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
@@ -239,7 +238,7 @@ func backupList(ctx context.Context, cmd *cli.Command) error {
 	}
 	printWarnings(cmd, list.Warnings)
 	var text bytes.Buffer
-	w := tabwriter.NewWriter(&text, 0, 8, 3, ' ', 0)
+	w := newTable(&text, listingColumnGap)
 	fmt.Fprintln(w, "BACKUP ID\tTIME\tTABLES\tLOCATION")
 	for _, b := range list.Backups {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", b.BackupID, b.Timestamp.UTC().Format(time.RFC3339), len(b.Tables), b.Location)

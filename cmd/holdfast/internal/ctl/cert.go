@@ -34,7 +34,7 @@ func certCommand() *cli.Command {
 				Usage: "create a certificate authority (ca.crt and ca.key)",
 				Flags: []cli.Flag{dir, daysFlag("3650")},
 				Action: func(_ context.Context, cmd *cli.Command) error {
-					issued, err := certs.NewAuthority("holdfast authority", lifetime(cmd, caName))
+					issued, err := certs.NewAuthority("holdfast authority", certificateLifetime(cmd, caName))
 					return saveCertificate(cmd, caName, issued, err)
 				},
 			},
@@ -85,8 +85,8 @@ func daysFlag(standard string) cli.Flag {
 	}
 }
 
-// lifetime returns the validity period for the named certificate.
-func lifetime(cmd *cli.Command, name string) time.Duration {
+// certificateLifetime returns the validity period for the named certificate.
+func certificateLifetime(cmd *cli.Command, name string) time.Duration {
 	switch {
 	case cmd.IsSet("days"):
 		return time.Duration(cmd.Uint64("days")) * 24 * time.Hour
@@ -101,7 +101,7 @@ func renewCertificate(cmd *cli.Command, authority *certs.Authority, name, list s
 	var until time.Time
 	target, err := durable.ResolveLinks(cert)
 	if err == nil {
-		until, err = authority.Renew(list, target, lifetime(cmd, name))
+		until, err = authority.Renew(list, target, certificateLifetime(cmd, name))
 	}
 	if err != nil {
 		return fmt.Errorf("cert renew: %w", err)
@@ -115,7 +115,8 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 		return err
 	}
 	name := args[0]
-	if name == caName || name == "" || strings.ContainsAny(name, `/\`) || strings.HasPrefix(name, ".") {
+	isPathOrHidden := strings.ContainsAny(name, `/\`) || strings.HasPrefix(name, ".")
+	if name == "" || name == caName || isPathOrHidden {
 		return program.Usage(cmd, "invalid certificate name %q; use a name such as node1", name)
 	}
 	var hosts []string
@@ -148,7 +149,7 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 			"cert issue: %s already exists; extend it with \"holdfast cert renew %s\", or remove its files first",
 			cert, name)
 	}
-	issued, err := authority.Issue(kind, name, hosts, lifetime(cmd, name))
+	issued, err := authority.Issue(kind, name, hosts, certificateLifetime(cmd, name))
 	return saveCertificate(cmd, name, issued, err)
 }
 
@@ -202,7 +203,7 @@ func saveCertificate(cmd *cli.Command, name string, issued certs.Issued, err err
 
 // printCertificate reports the files of a new or renewed certificate.
 func printCertificate(cmd *cli.Command, name, cert, key string, until time.Time) error {
-	if time.Until(until) < lifetime(cmd, name)-time.Hour {
+	if time.Until(until) < certificateLifetime(cmd, name)-time.Hour {
 		cmdline.Warn(cmd,
 			`warning: the certificate's validity is limited by the CA's expiry; run "holdfast cert renew ca", then renew the certificate`)
 	}

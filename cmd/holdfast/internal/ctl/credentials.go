@@ -25,10 +25,11 @@ func authenticate(cmd *cli.Command, c *client.Client) error {
 	typedUser := cmdline.HasFlag(cmd, "username")
 	typedToken := cmdline.HasFlag(cmd, "token")
 	skipUser := username == "" || typedToken
+	bothSet := username != "" && token != ""
 	switch {
 	case typedToken && token == "":
 		return program.Usage(cmd, "--token is empty; set a value or omit the flag")
-	case username != "" && token != "" && typedUser == typedToken:
+	case bothSet && typedUser == typedToken:
 		return program.Usage(cmd,
 			"both a user and a token are set; use only one of --username (HOLDFAST_USERNAME) and --token (HOLDFAST_TOKEN)")
 	case cmdline.HasFlag(cmd, "password-file") && skipUser:

@@ -44,7 +44,7 @@ func requestError(what string, c *client.Client, err error) error {
 		return commandError(what, unreachable.Endpoints(), err,
 			"check that the node is running and that --endpoints is its client URL")
 	case errors.As(err, &rejection):
-		return commandError(what, rejection.Endpoint, err, advice(rejection))
+		return commandError(what, rejection.Endpoint, err, storeErrorAdvice(rejection))
 	case errors.As(err, &protocol) && protocol.Status == http.StatusForbidden:
 		return commandError(what, protocol.Endpoint, err,
 			"set --username to a user with the root role, and check the password")
@@ -62,8 +62,8 @@ func invalidUTF8Error(what string) error {
 	return commandError(what, "arguments and input", client.ErrNotUTF8, "convert the text to UTF-8")
 }
 
-// advice returns a suggested fix for a store error, based on its etcd v2 error code or its v3 message.
-func advice(rejection *client.StoreError) string {
+// storeErrorAdvice returns a suggested fix for a store error, based on its etcd v2 error code or its v3 message.
+func storeErrorAdvice(rejection *client.StoreError) string {
 	code := rejection.Code
 	switch {
 	case deniedV3(rejection):
@@ -165,7 +165,8 @@ func exitCode(err error) int {
 	case status == http.StatusInternalServerError && strings.Contains(err.Error(), "outcome unknown"):
 		// These APIs have no error codes.
 		return exitUnknown
-	case foreign: // a 404 from an unrelated service does not mean that the key is missing
+	case foreign:
+		return program.ExitFailed // a 404 from an unrelated service does not mean that the key is missing
 	case status == http.StatusNotFound || status == http.StatusGone:
 		return exitNotFound
 	case status == http.StatusConflict || status == http.StatusPreconditionFailed:
@@ -187,9 +188,10 @@ func report(stderr io.Writer, line *cmdline.Line, failure *program.PlainError) i
 		// The exit codes describe the failures of clients.
 		code = exitCode(failure)
 	}
-	switch {
-	case failure.Text == "":
-	case line.WantsJSON():
+	if failure.Text == "" {
+		return code
+	}
+	if line.WantsJSON() {
 		fields := map[string]any{"error": failure.Text, "kind": errorKinds[code], "exitCode": code}
 		if e, ok := errors.AsType[*client.StoreError](failure); ok && e.Code != 0 {
 			fields["errorCode"] = e.Code
@@ -198,7 +200,7 @@ func report(stderr io.Writer, line *cmdline.Line, failure *program.PlainError) i
 			fields["index"] = e.Index
 		}
 		_ = printJSON(stderr, fields) // there is nowhere left to report an error
-	default:
+	} else {
 		fmt.Fprintln(stderr, failure.Text)
 	}
 	return code

@@ -78,7 +78,7 @@ func lsCommand() *cli.Command {
 				if format != cmdline.FormatSimple {
 					return printResult(cmd.Root().Writer, result, format)
 				}
-				return write(cmd.Root().Writer, listing(result.Node, cmd.Bool("p")))
+				return write(cmd.Root().Writer, formatListing(result.Node, cmd.Bool("p")))
 			})
 		},
 	}
@@ -101,9 +101,9 @@ func read(ctx context.Context, cmd *cli.Command, key string, print func(client.R
 	return print(result, outputFormat(cmd))
 }
 
-// listing formats the keys under a directory in depth-first order, one per line. If node is not a directory, it lists
-// only its key.
-func listing(node client.Node, markDirs bool) []byte {
+// formatListing formats the keys under a directory in depth-first order, one per line. If node is not a directory, it
+// lists only its key.
+func formatListing(node client.Node, markDirs bool) []byte {
 	var text bytes.Buffer
 	if !node.Dir {
 		text.WriteString(printableKey(node.Key) + "\n")

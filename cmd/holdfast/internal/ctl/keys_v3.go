@@ -47,12 +47,13 @@ func withV3Prefix(command *cli.Command, action v3Action, prefixUsage string) *cl
 		command.Flags = append(command.Flags, prefixFlag)
 	}
 	command.Action = func(ctx context.Context, cmd *cli.Command) error {
+		hasDirFlag := cmd.Bool("recursive") || cmd.Bool("dir")
 		switch {
 		case !cmd.Bool("v3") && cmd.Bool("prefix"):
 			return program.Usage(cmd, "--prefix requires --v3; for a v2 directory, use --recursive")
 		case !cmd.Bool("v3"):
 			return v2(ctx, cmd)
-		case prefixUsage != "" && (cmd.Bool("recursive") || cmd.Bool("dir")):
+		case prefixUsage != "" && hasDirFlag:
 			// A prefix can select more keys than a directory.
 			return program.Usage(cmd,
 				"the v3 key space has no directories; use --prefix to select all keys that start with KEY")
@@ -273,7 +274,8 @@ func rmV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if end != nil && (cmd.IsSet("with-value") || cmd.IsSet("with-index")) {
+	hasCondition := cmd.IsSet("with-value") || cmd.IsSet("with-index")
+	if end != nil && hasCondition {
 		return program.Usage(cmd, "--prefix cannot be combined with a condition")
 	}
 	op := &pb.RequestOp{

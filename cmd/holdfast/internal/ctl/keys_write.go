@@ -38,7 +38,8 @@ func (kw keyWrite) send(ctx context.Context, cmd *cli.Command) error {
 	}
 	format := outputFormat(cmd)
 	deletedDir := kw.method == http.MethodDelete && result.Node.Dir
-	if (kw.silent || deletedDir) && format == cmdline.FormatSimple {
+	nothingToShow := kw.silent || deletedDir
+	if nothingToShow && format == cmdline.FormatSimple {
 		return nil
 	}
 	return printResult(cmd.Root().Writer, result, format)

@@ -136,7 +136,7 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if err != nil {
 		return requestError(what, c, err)
 	}
-	go func() { lose(l.monitor(held)) }()
+	go func() { lose(l.awaitLoss(held)) }()
 	return l.run(held, cmd, command, signals)
 }
 
@@ -206,8 +206,8 @@ func (l *lock) acquire(ctx context.Context, wait bool) error {
 	}
 }
 
-// monitor waits until ctx is done or the client's key is deleted.
-func (l *lock) monitor(ctx context.Context) error {
+// awaitLoss waits until ctx is done or the client's key is deleted.
+func (l *lock) awaitLoss(ctx context.Context) error {
 	for {
 		own, err := l.read(ctx, &pb.RangeRequest{Key: []byte(l.key)})
 		if err != nil {

@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/daemoncmd"
@@ -175,7 +174,7 @@ func statusOf(n *nodeInfo) string {
 
 func describeNodes(cmd *cli.Command, nodes []nodeInfo) string {
 	var text strings.Builder
-	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	table := newTable(&text, columnGap)
 	if cmd.Bool("detailed") {
 		fmt.Fprintln(table, "Node\tAddress\tStatus\tTags")
 	} else {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"text/tabwriter"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/httpd/client"
@@ -78,7 +79,8 @@ func rawOutput(w io.Writer) io.Writer {
 
 // finish prints the buffered text as JSON. A successful command always prints a JSON document.
 func (j *jsonOutput) finish(succeeded bool) error {
-	if j.Len() == 0 && (j.used || !succeeded) {
+	needsDocument := succeeded && !j.used
+	if j.Len() == 0 && !needsDocument {
 		return nil
 	}
 	return printJSON(j.w, map[string]string{"message": strings.TrimSpace(j.String())})
@@ -114,4 +116,17 @@ func printResponse(cmd *cli.Command, raw []byte, text string) error {
 		return printRaw(cmd.Root().Writer, raw)
 	}
 	return write(cmd.Root().Writer, []byte(text))
+}
+
+// The number of spaces between the columns of a table.
+const (
+	columnGap        = 2
+	listingColumnGap = 3 // lists of backups and snapshots
+	inspectColumnGap = 6 // the description of one snapshot
+)
+
+// newTable returns a writer that aligns tab-separated columns with spaces. The caller must flush it.
+func newTable(w io.Writer, gap int) *tabwriter.Writer {
+	const minWidth, tabWidth, flags = 0, 0, 0
+	return tabwriter.NewWriter(w, minWidth, tabWidth, gap, ' ', flags)
 }

@@ -10,7 +10,6 @@ import (
 	"path"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/daemoncmd"
@@ -108,7 +107,7 @@ func du(ctx context.Context, cmd *cli.Command) error {
 
 func describeUsage(u etcdv2.Usage) string {
 	var text strings.Builder
-	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	table := newTable(&text, columnGap)
 	fmt.Fprintln(table, "SIZE\tNODES\tKEY")
 	row := func(e etcdv2.UsageEntry, name string) {
 		fmt.Fprintf(table, "%s\t%d\t%s\n", formatSize(e.Bytes), e.Nodes, name)

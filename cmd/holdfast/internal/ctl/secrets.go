@@ -12,7 +12,6 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
-	"text/tabwriter"
 	"time"
 	"unicode/utf8"
 
@@ -81,7 +80,7 @@ func listSecrets(ctx context.Context, cmd *cli.Command) error {
 		return commandError("secrets list", "invalid response", err, "check that --endpoints is the client URL of a member")
 	}
 	var text strings.Builder
-	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	table := newTable(&text, columnGap)
 	if len(list.Secrets) > 0 {
 		fmt.Fprintln(table, "NAME\tFROM\tVARIABLE\tUPDATED")
 	}

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"text/tabwriter"
 	"time"
 
 	"holdfast/cmd/holdfast/internal/bucket"
@@ -179,7 +178,7 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 // describeSnapshot formats a snapshot's metadata, including the fields that Consul prints.
 func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 	var text bytes.Buffer
-	w := tabwriter.NewWriter(&text, 0, 8, 6, ' ', 0)
+	w := newTable(&text, inspectColumnGap)
 	type field struct {
 		name  string
 		value any
@@ -248,7 +247,7 @@ func snapshotList(ctx context.Context, cmd *cli.Command) error {
 	var files []backup.File
 	storage, err := bucket.OpenLocation(ctx, args[0], "", bucket.Environment)
 	if err == nil {
-		files, err = storage.Find(ctx, schedule.Suffix, false)
+		files, err = storage.Find(ctx, schedule.Suffix, false /* recursive */)
 		err = errors.Join(err, storage.Close())
 	}
 	if err != nil {
@@ -262,7 +261,7 @@ func snapshotList(ctx context.Context, cmd *cli.Command) error {
 	}
 	entries := []entry{}
 	var text bytes.Buffer
-	w := tabwriter.NewWriter(&text, 0, 8, 3, ' ', 0)
+	w := newTable(&text, listingColumnGap)
 	fmt.Fprintln(w, "MODIFIED\tBYTES\tFILE")
 	for _, f := range files {
 		e := entry{File: strings.TrimSuffix(args[0], "/") + "/" + f.Name, Bytes: f.Size, Modified: f.Modified.UTC()}

@@ -131,7 +131,7 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 
 // confirmReplace prompts for confirmation if the store is not empty.
 func confirmReplace(ctx context.Context, cmd *cli.Command, c *client.Client, file string, keys uint64) error {
-	present, err := c.Snapshot(ctx, false)
+	present, err := c.Snapshot(ctx, false /* stale */)
 	if err != nil {
 		return restoreError(c, err)
 	}

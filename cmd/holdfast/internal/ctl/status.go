@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"text/tabwriter"
 	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
@@ -111,7 +110,8 @@ func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration
 	defer cancel()
 	for first := true; ; first = false {
 		response, err := c.Get(ctx, statusPath, url.Values{"fresh": {"true"}})
-		if ctx.Err() != nil && err != nil && !first {
+		timedOut := ctx.Err() != nil && err != nil
+		if timedOut && !first {
 			return last, lastErr
 		}
 		if isFinalStatus(response, err) {
@@ -150,7 +150,7 @@ func describeStatus(s *clusterStatus) string {
 		fmt.Fprintln(&text, "  "+cause)
 	}
 	if len(s.Members) > 0 {
-		table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+		table := newTable(&text, columnGap)
 		fmt.Fprintln(table, "\nUID\tName\tAddress\tState\tRole")
 		for _, m := range s.Members {
 			role := "joining"

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
@@ -60,7 +59,7 @@ func tokenList(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	var text strings.Builder
-	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	table := newTable(&text, columnGap)
 	if len(list.Tokens) > 0 {
 		fmt.Fprintln(table, "ID\tROLE\tEXPIRES")
 	}

@@ -43,7 +43,12 @@ func (c *certificates) open(o certs.Options, of string, log *logs.Logger) (*cert
 // check returns an error if clients or peers would reject any of the certificates.
 func (c *certificates) check() (err error) {
 	for _, s := range c.stores {
-		if problem := s.Check(); problem != nil && (err == nil || err.Error() != problem.Error()) {
+		problem := s.Check()
+		if problem == nil {
+			continue
+		}
+		alreadyReported := err != nil && err.Error() == problem.Error()
+		if !alreadyReported {
 			err = errors.Join(err, problem)
 		}
 	}
@@ -91,6 +96,6 @@ func (c *certificates) warnings() (list []string) {
 // read.
 func ExpiryWarnings(o certs.Options) []string {
 	files := certificates{warning: defaultExpiryWarning}
-	_, _ = files.open(o, "", nil)
+	_, _ = files.open(o, "", nil) // an unreadable file yields no warning
 	return files.warnings()
 }

@@ -560,7 +560,9 @@ func ParseAddress(text string) (string, error) {
 	if !isHTTP || u.Host == "" {
 		return "", fmt.Errorf("%q is not an http URL", text)
 	}
-	if strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" || u.User != nil {
+	hasPath := strings.Trim(u.Path, "/") != ""
+	hasQueryOrFragment := u.RawQuery != "" || u.Fragment != ""
+	if hasPath || hasQueryOrFragment || u.User != nil {
 		return "", fmt.Errorf("%q must contain only a scheme, host and port", text)
 	}
 	if err := checkPort(u); err != nil {

@@ -34,8 +34,11 @@ func (p *optionParser) advertisedURLs(flag, listenFlag string, listen []string) 
 	advice := "set --" + flag + " to an address that is reachable from other machines"
 	for i, text := range list {
 		ip := net.ParseIP(urlHost(text))
+		isWildcard := ip != nil && ip.IsUnspecified()
+		if !isWildcard {
+			continue
+		}
 		switch {
-		case ip == nil || !ip.IsUnspecified():
 		case p.isStatic() && p.optional(flag) != "":
 			p.warn("--%s %s works only on this host; %s", flag, text, advice)
 		case p.isStatic() && (p.etcdFile || listenFlag == "listen-peer-urls"):
@@ -69,10 +72,13 @@ func (p *optionParser) peerOptions(o *Options) {
 		listed = o.InitialCluster[self].PeerURLs
 	}
 	o.AdvertisePeerURLs = withListedHosts(advertised, listed)
+	agree := slices.Equal(addresses(o.AdvertisePeerURLs), addresses(listed))
+	if agree || node.HasMember(o.DataDir) {
+		return
+	}
+	listsOnlyDefault := len(o.InitialCluster) == 1 && slices.Equal(listed, []string{etcdDefaultPeerURL})
 	switch {
-	case slices.Equal(addresses(o.AdvertisePeerURLs), addresses(listed)):
-	case node.HasMember(o.DataDir):
-	case len(o.InitialCluster) == 1 && slices.Equal(listed, []string{etcdDefaultPeerURL}) && p.optional(flag) == "":
+	case listsOnlyDefault && p.optional(flag) == "":
 		// No other member relies on the listed URL, and members that are added later need one that works.
 		o.InitialCluster[self].PeerURLs = o.AdvertisePeerURLs
 		p.warn("--initial-cluster lists %s, but this member does not listen there; it advertises %s instead",

@@ -63,8 +63,10 @@ func (p *optionParser) checkDefaultDataDir(o *Options) {
 		isListed := slices.ContainsFunc(o.InitialCluster, func(m node.InitialMember) bool {
 			return defaultDataDir(m.Name) == dir
 		})
+		if isListed || !node.HasMember(dir) {
+			continue
+		}
 		switch {
-		case isListed || !node.HasMember(dir):
 		case dir == DefaultDataDir || name == defaultName: // --name was probably added or removed
 			p.fail("name",
 				fmt.Sprintf("selects the new data directory %s, but %s contains a member's data", o.DataDir, dir),

@@ -40,7 +40,8 @@ func (p *optionParser) encryptKeys() (keys [][]byte) {
 			continue
 		}
 		key, err := base64.StdEncoding.DecodeString(part)
-		if (err != nil || len(key) != gossip.KeyBytes) && p.err == nil {
+		invalid := err != nil || len(key) != gossip.KeyBytes
+		if invalid && p.err == nil {
 			// Omit the value from the error, because it is a secret.
 			p.err = &program.UsageError{
 				Text: fmt.Sprintf(

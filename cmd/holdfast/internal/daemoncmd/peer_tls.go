@@ -56,7 +56,8 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 	auto := p.cmd.Bool("peer-auto-tls") && t.CertFile == ""
 	onlyHTTP := len(o.ListenPeerURLs) > 0 && !p.securePeers
 	certificateWithoutCA := t.CertFile != "" && t.KeyFile != "" && t.CAFile == ""
-	if o.PeerTLSUse == "" && o.Mode == node.ModeStatic && onlyHTTP && certificateWithoutCA {
+	etcdIgnoresCertificate := o.Mode == node.ModeStatic && onlyHTTP && certificateWithoutCA
+	if o.PeerTLSUse == "" && etcdIgnoresCertificate {
 		o.PeerTLSUse = peerTLSOff // as in etcd
 		p.warn("--peer-cert-file has no effect, and peers connect without TLS, because every peer URL uses http:// and --peer-trusted-ca-file is not set; see docs/tls.md")
 	}
@@ -68,7 +69,7 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 	}
 	const advice = `set this flag (see "holdfast cert" to create certificates)`
 	switch {
-	case o.PeerTLSUse != peerTLSOff && o.PeerTLSUse != peerTLSPrefer && o.PeerTLSUse != peerTLSRequire:
+	case !slices.Contains([]string{peerTLSOff, peerTLSPrefer, peerTLSRequire}, o.PeerTLSUse):
 		p.fail("peer-tls", "unknown mode", "use off, prefer or require")
 	case o.PeerTLSUse == peerTLSOff && p.securePeers:
 		p.fail("peer-tls", "conflicts with an https:// peer URL", "use prefer or require, or change the URL to http://")

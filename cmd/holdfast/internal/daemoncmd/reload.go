@@ -71,7 +71,7 @@ func (s *service) reload() {
 		if slices.Contains(secretFlags, name) {
 			values = ""
 		}
-		if !s.change(name, &found) {
+		if !s.changeSetting(name, &found) {
 			advice := "restart this node to apply the change"
 			switch name {
 			case kernel.SettingQuota:
@@ -90,10 +90,11 @@ func (s *service) reload() {
 	}
 }
 
-// change applies the new value of a setting. It returns false if the setting cannot be changed at run time.
-func (s *service) change(name string, found *Options) bool {
+// changeSetting applies the new value of a setting. It returns false if the setting cannot be changed at run time.
+func (s *service) changeSetting(name string, found *Options) bool {
 	switch name {
-	case "log-level": // handled by reload
+	case "log-level":
+		return true // reload applies it
 	case "snapshot-count":
 		entries := found.SnapshotCount
 		s.changes = append(s.changes, func(m *node.Member) { m.SetSnapshotEntries(entries) })

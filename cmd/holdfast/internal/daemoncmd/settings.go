@@ -73,7 +73,7 @@ type settingsReader struct {
 // precedence. The returned error lists all invalid settings.
 func (r *settingsReader) applySettings() error {
 	cmd := r.cmd
-	ours, etcdSettings := r.environment()
+	ours, etcdSettings := r.readEnvironment()
 	var unknown []setting
 	for _, f := range cmdline.Of(cmd).Unknown {
 		unknown = append(unknown, setting{name: f.Name, value: f.Value, from: fromCommandLine})
@@ -84,7 +84,7 @@ func (r *settingsReader) applySettings() error {
 		r.apply(etcdSettings[i : i+1])
 		etcdSettings = slices.Delete(etcdSettings, i, i+1)
 	}
-	r.apply(r.file(cmd.String("config")))
+	r.apply(r.readFile(cmd.String("config")))
 	if r.etcdFile && len(etcdSettings) > 0 { // as in etcd; unit files set defaults that contradict the file
 		r.notes = append(r.notes, "ignoring the ETCD_* environment variables, because etcd's configuration file is used")
 	} else {
@@ -131,6 +131,7 @@ func (r *settingsReader) apply(settings []setting) {
 		case rejected && s.value != "" && !isFalse:
 			r.problem("%s: %s", where, reason)
 		case rejected:
+			continue // an unsupported feature that is turned off is harmless
 		case s.name == "feature-gates" && cmdline.CheckFeatureGates(s.value) != nil:
 			r.problem("%s: %v", where, cmdline.CheckFeatureGates(s.value))
 		case cmdline.IsIgnoredEtcdFlag(s.name):
@@ -185,9 +186,9 @@ func (r *settingsReader) set(s setting, flag, where string) {
 	}
 }
 
-// environment returns the environment variables that correspond to etcd flags, separated by prefix (HOLDFAST_ and
+// readEnvironment returns the environment variables that correspond to etcd flags, separated by prefix (HOLDFAST_ and
 // ETCD_). As in etcd, empty variables are ignored.
-func (r *settingsReader) environment() (ours, etcdSettings []setting) {
+func (r *settingsReader) readEnvironment() (ours, etcdSettings []setting) {
 	etcdOnly := cmdline.EtcdOnlyFlags()
 	known := slices.Concat(cmdline.SharedWithEtcd, etcdOnly)
 	client := program.FlagNames(cmdline.GlobalFlags())
@@ -196,8 +197,10 @@ func (r *settingsReader) environment() (ours, etcdSettings []setting) {
 		prefix, rest, _ := strings.Cut(variable, "_")
 		name := cmdline.FlagName(rest)
 		prefix += "_"
+		if value == "" || cmdline.KubernetesVariables.MatchString(entry) {
+			continue
+		}
 		switch {
-		case value == "" || cmdline.KubernetesVariables.MatchString(entry):
 		case prefix == cmdline.EnvPrefix && slices.Contains(client, name):
 			if slices.Contains(cmdline.SharedWithEtcd, name) && !r.cmd.IsSet(name) {
 				r.notes = append(r.notes, fmt.Sprintf("%s applies only to client commands; the agent reads %s",
@@ -206,6 +209,7 @@ func (r *settingsReader) environment() (ours, etcdSettings []setting) {
 		case prefix == cmdline.EnvPrefix && slices.Contains(etcdOnly, name):
 			ours = append(ours, setting{name: name, value: value, from: fromEnvironment, where: variable})
 		case prefix != cmdline.EtcdPrefix:
+			continue // not a variable of etcd
 		case slices.Contains(known, name):
 			etcdSettings = append(etcdSettings, setting{name: name, value: value, from: fromEtcdVariable, where: variable})
 		case program.Nearest(name, cmdline.SharedWithEtcd) != "":
@@ -220,8 +224,8 @@ func (r *settingsReader) environment() (ours, etcdSettings []setting) {
 	return ours, etcdSettings
 }
 
-// file returns the settings in a configuration file, or nil if path is empty.
-func (r *settingsReader) file(path string) []setting {
+// readFile returns the settings in a configuration file, or nil if path is empty.
+func (r *settingsReader) readFile(path string) []setting {
 	if path == "" {
 		return nil
 	}
@@ -233,11 +237,11 @@ func (r *settingsReader) file(path string) []setting {
 		r.problem("--config %s: %v; fix the file or omit the flag", path, err)
 		return nil
 	}
-	return r.section(path, top, "", true)
+	return r.readSection(path, top, "" /* prefix */, true /* isTop */)
 }
 
-// section returns the settings in a YAML mapping, with prefix prepended to their names.
-func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string, isTop bool) (settings []setting) {
+// readSection returns the settings in a YAML mapping, with prefix prepended to their names.
+func (r *settingsReader) readSection(path string, mapping *yaml.Node, prefix string, isTop bool) (settings []setting) {
 	last := map[string]*yaml.Node{}
 	for pair := range slices.Chunk(mapping.Content, 2) {
 		last[pair[0].Value] = pair[0]
@@ -254,8 +258,9 @@ func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string,
 		}
 		isNull := value.Tag == "!!null"
 		inner, isSection := cmdline.EtcdSections[name]
-		if isSection && isTop && (value.Kind == yaml.MappingNode || isNull) {
-			settings = append(settings, r.section(path, value, inner, false)...)
+		mayHaveKeys := value.Kind == yaml.MappingNode || isNull
+		if isSection && isTop && mayHaveKeys {
+			settings = append(settings, r.readSection(path, value, inner, false /* isTop */)...)
 			continue
 		}
 		values := []string{value.Value}
@@ -265,8 +270,9 @@ func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string,
 		case value.Kind != yaml.ScalarNode && value.Decode(&values) != nil:
 			r.problem("%s: %s must be a single value or a list of values", where, name)
 		case len(values) == 0:
+			continue // an empty list keeps the default
 		case r.etcdFile && (isNull || slices.Equal(values, []string{""})):
-			// etcd's sample configuration lists unset keys with empty values.
+			continue // etcd's sample configuration lists unset keys with empty values
 		case isNull:
 			r.problem("%s: %s has no value; set a value or remove the line", where, name)
 		default:

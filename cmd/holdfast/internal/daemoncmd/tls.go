@@ -216,7 +216,8 @@ func warnUnencrypted(o *Options, log *logs.Logger) {
 	if o.PeerTLSUse == "" {
 		urls = slices.Concat(urls, o.ListenPeerURLs)
 	}
-	if o.PeerTLSUse != peerTLSRequire && o.Mode != node.ModeClient && slices.ContainsFunc(o.ListenClientURLs, IsHTTPS) {
+	mayReplicateInPlaintext := o.PeerTLSUse != peerTLSRequire && o.Mode != node.ModeClient
+	if mayReplicateInPlaintext && slices.ContainsFunc(o.ListenClientURLs, IsHTTPS) {
 		log.Warnf("the client port uses TLS but the peer port does not require it, so keys and values may be replicated in plaintext; " +
 			"use --peer-auto-tls with --encrypt, or peer certificates (see docs/tls.md)")
 	}

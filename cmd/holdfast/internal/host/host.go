@@ -88,8 +88,11 @@ func (h Host) addresses() (list []bootstrap.Addr) {
 	}
 	for _, text := range h.Listen {
 		ip := net.ParseIP(text)
-		if ip != nil && ip.IsLoopback() &&
-			!slices.ContainsFunc(list, func(a bootstrap.Addr) bool { return a.Address == ip.String() }) {
+		if ip == nil || !ip.IsLoopback() {
+			continue
+		}
+		listed := slices.ContainsFunc(list, func(a bootstrap.Addr) bool { return a.Address == ip.String() })
+		if !listed {
 			list = append(list, addr(ip, loopback))
 		}
 	}

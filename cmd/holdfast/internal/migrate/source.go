@@ -61,7 +61,7 @@ func Open(ctx context.Context, cfg Config) (*Source, error) {
 			c.Authenticate(cfg.User, cfg.Password)
 		}
 		s.v2 = newV2Source(c, cfg.Hidden)
-		if _, err := s.v2.index(ctx); err != nil {
+		if _, err := s.v2.currentIndex(ctx); err != nil {
 			c.Close()
 			canSkipV2 := cfg.V3 && len(cfg.Hidden) == 0
 			if client.StatusOf(err) != http.StatusNotFound || !canSkipV2 {
@@ -109,7 +109,7 @@ func (s *Source) Follow(ctx context.Context) error {
 	var reached []string
 	if s.v2 != nil {
 		before := s.v2.scanned
-		if err := s.v2.scan(ctx, followWait); err != nil {
+		if err := s.v2.scanForHiddenPaths(ctx, followWait); err != nil {
 			return fmt.Errorf("v2 API: %w", err)
 		}
 		if s.v2.scanned != before {
@@ -194,7 +194,7 @@ func Verify(ctx context.Context, s *Source, target *client.Client, c *Copy) erro
 	if err != nil {
 		return fmt.Errorf("read the target: %w", err)
 	}
-	if differing := c.compare(contents(state.View(), ""), true); differing != "" {
+	if differing := c.describeDifferences(contents(state.View(), ""), true /* withLeases */); differing != "" {
 		return fmt.Errorf("%w: the target has changed since the cutover: %s", ErrDiffers, differing)
 	}
 	var again Copy
@@ -202,13 +202,13 @@ func Verify(ctx context.Context, s *Source, target *client.Client, c *Copy) erro
 		err = s.v2.read(ctx, &again)
 	}
 	if s.v3 != nil && err == nil {
-		err = s.v3.retry(ctx, s.v3.list)
+		err = s.v3.retry(ctx, s.v3.copyAllKeys)
 		again.Keys = s.v3.sortedKeys()
 	}
 	if err != nil {
 		return fmt.Errorf("read the source: %w", err)
 	}
-	if differing := c.compare(again.Import, false); differing != "" {
+	if differing := c.describeDifferences(again.Import, false /* withLeases */); differing != "" {
 		return fmt.Errorf("%w: the source has changed since the cutover: %s", ErrDiffers, differing)
 	}
 	return nil

@@ -64,23 +64,23 @@ func (s *v2Source) get(ctx context.Context, key string) (client.Result, error) {
 	return result, err
 }
 
-// index returns the current index. It reads a key that is unlikely to exist, because the root may be large.
-func (s *v2Source) index(ctx context.Context) (uint64, error) {
+// currentIndex returns the current index. It reads a key that is unlikely to exist, because the root may be large.
+func (s *v2Source) currentIndex(ctx context.Context) (uint64, error) {
 	result, err := s.get(ctx, "/holdfast-import-probe")
 	return result.Index, err
 }
 
-// scan searches the events up to the current index for hidden paths.
-func (s *v2Source) scan(ctx context.Context, wait time.Duration) error {
+// scanForHiddenPaths searches the events up to the current index for hidden paths.
+func (s *v2Source) scanForHiddenPaths(ctx context.Context, wait time.Duration) error {
 	began := time.Now()
-	current, err := s.index(ctx)
+	current, err := s.currentIndex(ctx)
 	if err != nil {
 		return err
 	}
 	wait += 2 * time.Since(began)
 	for s.scanned < current {
 		replaying, cancel := context.WithTimeout(ctx, wait)
-		event, err := s.client.Watch("/", true, s.scanned).Next(replaying)
+		event, err := s.client.Watch("/", true /* recursive */, s.scanned).Next(replaying)
 		cancel()
 		rejection, _ := errors.AsType[*client.StoreError](err)
 		isLive := err == nil && event.Node.ModifiedIndex > current
@@ -107,7 +107,7 @@ func (s *v2Source) scan(ctx context.Context, wait time.Duration) error {
 
 // read lists the v2 tree and stores its nodes and index in c.
 func (s *v2Source) read(ctx context.Context, c *Copy) error {
-	if err := s.scan(ctx, readWait); err != nil {
+	if err := s.scanForHiddenPaths(ctx, readWait); err != nil {
 		return err
 	}
 	nodes := map[string]*tree.Node{}
@@ -187,7 +187,8 @@ func (s *v2Source) readAccess(ctx context.Context, a *access.Access, v3Protected
 	for _, r := range list.Roles {
 		*a = *a.WithRole(access.Role{Name: r.Name, Read: r.Permissions.KV.Read, Write: r.Permissions.KV.Write})
 	}
-	if v3Protected && !list.Enabled && len(list.Users) > 0 {
+	onlyV3Protected := v3Protected && !list.Enabled
+	if onlyV3Protected && len(list.Users) > 0 {
 		return errors.New("the users are omitted, because the source requires authentication only for v3")
 	}
 	for _, u := range list.Users {
@@ -195,7 +196,7 @@ func (s *v2Source) readAccess(ctx context.Context, a *access.Access, v3Protected
 		for _, r := range u.Roles {
 			user.Roles = append(user.Roles, r.Name)
 		}
-		*a = *grant(a, user)
+		*a = *withUserRoles(a, user)
 	}
 	return nil
 }

@@ -113,8 +113,8 @@ func keyValue(kv *mvccpb.KeyValue) *mvcc.KeyValue {
 	}
 }
 
-// list replaces the copy with the keys at the current revision.
-func (s *v3Source) list(ctx context.Context) error {
+// copyAllKeys replaces the copy with the keys at the current revision.
+func (s *v3Source) copyAllKeys(ctx context.Context) error {
 	keys := map[string]*mvcc.KeyValue{}
 	request := &pb.RangeRequest{Key: allKeys, RangeEnd: allKeys, Limit: s.pageKeys}
 	for {
@@ -143,7 +143,7 @@ func (s *v3Source) list(ctx context.Context) error {
 // catchUp updates the copy to the current revision. It uses a watch if the history is still available.
 func (s *v3Source) catchUp(ctx context.Context) error {
 	if s.keys == nil {
-		return s.list(ctx)
+		return s.copyAllKeys(ctx)
 	}
 	now, err := call(ctx, s, pb.NewKVClient(s.conn).Range, &pb.RangeRequest{Key: allKeys, CountOnly: true})
 	if err != nil {
@@ -154,18 +154,18 @@ func (s *v3Source) catchUp(ctx context.Context) error {
 		return nil
 	}
 	if current > s.revision { // otherwise the source was restored
-		if err := s.watch(ctx, current); !errors.Is(err, rpctypes.ErrCompacted) {
+		if err := s.applyEventsUntil(ctx, current); !errors.Is(err, rpctypes.ErrCompacted) {
 			return err
 		}
 	}
 	s.cfg.Logf("The source no longer has revision %d; reading all v3 keys again.", s.revision)
 	s.keys = nil
-	return s.list(ctx)
+	return s.copyAllKeys(ctx)
 }
 
-// watch applies events until the copy reaches revision until. Every revision has an event, because all keys are
-// watched.
-func (s *v3Source) watch(ctx context.Context, until int64) error {
+// applyEventsUntil applies events until the copy reaches revision until. Every revision has an event, because all keys
+// are watched.
+func (s *v3Source) applyEventsUntil(ctx context.Context, until int64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stall := time.AfterFunc(s.cfg.Timeout, cancel)
@@ -286,7 +286,7 @@ func (s *v3Source) readAccess(ctx context.Context, a *access.Access) error {
 		if err != nil {
 			return err
 		}
-		*a = *grant(a, access.User{Name: name, Roles: user.Roles})
+		*a = *withUserRoles(a, access.User{Name: name, Roles: user.Roles})
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ import (
 // Download returns the current state of a Holdfast cluster. Unlike a listing, it includes hidden keys, and is
 // consistent across both key spaces. It requires the root role.
 func Download(ctx context.Context, c *client.Client) (state *kernel.State, _ error) {
-	snapshot, err := c.Snapshot(ctx, false)
+	snapshot, err := c.Snapshot(ctx, false /* stale */)
 	if err != nil {
 		return nil, err
 	}
@@ -83,8 +83,8 @@ func Load(ctx context.Context, target *client.Client, state *kernel.State) error
 	return target.Restore(ctx, bytes.NewReader(file.Bytes()), int64(file.Len()), nil)
 }
 
-// grant returns a copy of a in which the user u.Name is granted u's roles. The user is created if necessary.
-func grant(a *access.Access, u access.User) *access.Access {
+// withUserRoles returns a copy of a in which the user u.Name is granted u's roles. The user is created if necessary.
+func withUserRoles(a *access.Access, u access.User) *access.Access {
 	merged := *cmp.Or(a.User(u.Name), &access.User{Name: u.Name})
 	for _, role := range u.Roles {
 		if !slices.Contains(merged.Roles, role) {
@@ -100,8 +100,10 @@ func mergeAccess(target, source *access.Access) (merged *access.Access, warnings
 	merged = target
 	var kept, locked, admins []string
 	for _, r := range source.Roles {
+		if r.Name == access.RootName {
+			continue // built in
+		}
 		switch existing := target.Role(r.Name); {
-		case r.Name == access.RootName:
 		case existing != nil:
 			if fmt.Sprint(*existing) != fmt.Sprint(r) { // nil and empty lists are equivalent
 				kept = append(kept, r.Name)
@@ -125,7 +127,7 @@ func mergeAccess(target, source *access.Access) (merged *access.Access, warnings
 		u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(role string) bool {
 			return role == access.RootName || merged.Role(role) == nil
 		})
-		merged = grant(merged, u)
+		merged = withUserRoles(merged, u)
 		if merged.User(u.Name).Password == "" {
 			locked = append(locked, u.Name)
 		}
@@ -152,9 +154,9 @@ func mergeAccess(target, source *access.Access) (merged *access.Access, warnings
 	return merged, warnings
 }
 
-// compare describes how other differs from the copy, or returns "". Items that may have expired since the copy was read
-// can be missing.
-func (c *Copy) compare(other kernel.Import, withLeases bool) string {
+// describeDifferences describes how other differs from the copy, or returns "". Items that may have expired since the
+// copy was read can be missing.
+func (c *Copy) describeDifferences(other kernel.Import, withLeases bool) string {
 	elapsed := clustertime.Time(time.Since(c.read)) + clustertime.Second // TTLs were rounded up
 	expiredLeases := map[int64]bool{}
 	expiredNodes := map[string]bool{}

@@ -63,7 +63,7 @@ func TestCompareReportsDifferingKeysAndLeases(t *testing.T) {
 	} {
 		other := sample()
 		c.change(&other)
-		assert.Equal(t, c.want, (&Copy{Import: sample(), read: time.Now()}).compare(other, true), c.name)
+		assert.Equal(t, c.want, (&Copy{Import: sample(), read: time.Now()}).describeDifferences(other, true), c.name)
 	}
 }
 
@@ -71,7 +71,7 @@ func TestPrepareReportsOversizedKey(t *testing.T) {
 	c := &Copy{Import: sample()}
 	state, _, err := c.Prepare(kernel.New())
 	require.NoError(t, err)
-	assert.Empty(t, c.compare(contents(state.View(), ""), true))
+	assert.Empty(t, c.describeDifferences(contents(state.View(), ""), true))
 
 	c.Keys[0].Value = string(make([]byte, mvcc.MaxRequestBytes))
 	_, _, err = c.Prepare(kernel.New())
