@@ -112,6 +112,14 @@ func (b v3Backlog) largestRevision() (largest int64) {
 	return largest
 }
 
+// hasEvents reports whether the backlog has an event that a watch has yet to read.
+func (b v3Backlog) hasEvents(r read) bool {
+	for range b.events(r.Span, r.from) {
+		return true
+	}
+	return false
+}
+
 // lag returns how far behind a watch is: the size of its events in the backlog after their first revision. It is 0 for
 // a watch that was up to date before that revision.
 func (b v3Backlog) lag(r read) (bytes int64) {
@@ -132,6 +140,7 @@ func (b v3Backlog) lag(r read) (bytes int64) {
 // reduce returns a backlog with only the events that the given watches need, and the watches whose events did not fit.
 // It prefers the watches that are least behind.
 func (b v3Backlog) reduce(watches []read) (reduced v3Backlog, dropped []read) {
+	watches = slices.DeleteFunc(watches, func(r read) bool { return !b.hasEvents(r) })
 	lags := map[*v3Watch]int64{}
 	for _, r := range watches {
 		lags[r.v3Watch] = b.lag(r)

@@ -264,6 +264,33 @@ func TestUpToDateWatchesReceiveLargeRevision(t *testing.T) {
 	assert.NotZero(t, f.drain()[0].Compacted)
 }
 
+// A watch is pending from its creation until its stream is polled, even if it has no events.
+func TestFullBacklogDoesNotEndWatchWithoutEvents(t *testing.T) {
+	const keys = 2 * maxV3BacklogBytes / (responseBytes / 2)
+	f := newFixture(t)
+	spans := []mvcc.Span{{Key: "a", End: "b"}, {Key: "b", End: "c"}}
+	for _, span := range spans {
+		for i := range keys {
+			f.do(&mvcc.Put{Key: fmt.Sprint(span.Key, i), Value: large(0)})
+		}
+	}
+	idle, _, _, err := f.Add(V3Request{Span: mvcc.Span{Key: "idle"}, Start: 1})
+	require.NoError(t, err)
+	for _, span := range spans {
+		f.watch(span)
+		f.do(&mvcc.Delete{Span: span})
+	}
+	f.putAndCompact("other", "")
+	var ended []int64
+	for _, r := range f.drain() {
+		if r.Compacted != 0 {
+			ended = append(ended, r.Watch.ID)
+		}
+	}
+	assert.Len(t, ended, 1, "only one of the deletions fits")
+	assert.NotContains(t, ended, idle)
+}
+
 func TestRestoreEndsEveryV3Watch(t *testing.T) {
 	f := newFixture(t)
 	f.watch(mvcc.Span{Key: "idle"})
