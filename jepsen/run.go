@@ -33,6 +33,8 @@ type Run struct {
 	// members may have compacted the v3 history on their own.
 	V3             History
 	AutoCompaction bool
+	// SmallBacklog reports whether members keep so few compacted events for v3 watches that a run can exceed the limit.
+	SmallBacklog bool
 	// Formation describes the nodes of a cluster formed through discovery. It is nil for a static cluster.
 	Formation *Formation
 	// Ring is the capacity of the event ring, or 0 if unknown.

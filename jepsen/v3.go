@@ -98,6 +98,7 @@ func CheckV3(r *Run, lim Limits) (results []Result) {
 	h := etcdv3.History{
 		Restores:       v3Restores(r.History),
 		AutoCompaction: r.AutoCompaction,
+		SmallBacklog:   r.SmallBacklog,
 		Rho:            r.Rho,
 		QuietAt:        r.QuietAt,
 		CommitLatency:  int64(r.CommitLatency),
@@ -109,6 +110,7 @@ func CheckV3(r *Run, lim Limits) (results []Result) {
 	for _, s := range r.Stalls {
 		h.Stalls = append(h.Stalls, etcdv3.Interval(s))
 	}
+	loads := snapshotLoads(r.Commits)
 	for i := range r.V3 {
 		o := &r.V3[i]
 		v := *o.V3
@@ -119,6 +121,10 @@ func CheckV3(r *Run, lim Limits) (results []Result) {
 		v.Member = r.member(o.Member)
 		v.Outcome = string(o.Outcome)
 		v.Error = o.Error
+		v.SnapshotLoads = loads[v.Member]
+		if len(r.Commits) == 0 { // real processes do not report them
+			v.SnapshotLoads = []etcdv3.Interval{{From: o.Call, To: o.Return}}
+		}
 		if joined := r.identity(v.Member, o.Return).joined; joined > 0 {
 			v.Member += fmt.Sprintf(" (join %d)", joined)
 		}
@@ -135,6 +141,25 @@ func CheckV3(r *Run, lim Limits) (results []Result) {
 		}
 	}
 	return results
+}
+
+// snapshotLoads returns the periods in which each member replaced its state with a snapshot. Watches may notice that
+// before the member reports it, but not before its previous report.
+func snapshotLoads(commits []Commit) map[string][]etcdv3.Interval {
+	loads := map[string][]etcdv3.Interval{}
+	previous := map[string]*Commit{} // never iterated
+	for i := range commits {
+		c := &commits[i]
+		if c.Restored {
+			period := etcdv3.Interval{From: c.At, To: c.At}
+			if p := previous[c.Member]; p != nil && p.Life == c.Life {
+				period.From = p.At
+			}
+			loads[c.Member] = append(loads[c.Member], period)
+		}
+		previous[c.Member] = c
+	}
+	return loads
 }
 
 // v3Scopes returns the value of etcdv3.History.Scopes.

@@ -18,9 +18,10 @@ const (
 	MaxQuotaBytes = 1 << 40
 	// The event history is limited to the quota divided by historyDivisor, or to MinHistoryBytes if that is more.
 	// The v3 history has a reserve of the same form, which is 256 MiB with the default quota; see Retention.
-	historyDivisor   = 4
-	v3HistoryDivisor = 8
-	MinHistoryBytes  = 8 << 20
+	historyDivisor      = 4
+	v3HistoryDivisor    = 8
+	MinHistoryBytes     = 8 << 20
+	minV3HistoryReserve = 8 << 20
 )
 
 // Usage is the size of the store and its quota, in bytes. Quota is 0, meaning unlimited, until the cluster is

@@ -59,7 +59,7 @@ func (r *SetRetention) apply(s *State) Result {
 
 // v3HistoryReserve returns the size that the v3 history may have even if the store is full.
 func (s *State) v3HistoryReserve() int64 {
-	return max(cmp.Or(s.settings.QuotaBytes, DefaultQuotaBytes)/v3HistoryDivisor, MinHistoryBytes)
+	return max(cmp.Or(s.settings.QuotaBytes, DefaultQuotaBytes)/v3HistoryDivisor, minV3HistoryReserve)
 }
 
 // v3HistoryLimit returns the size beyond which the v3 history is compacted early.

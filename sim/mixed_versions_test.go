@@ -66,6 +66,8 @@ func TestGeneratedUpgradesAreValid(t *testing.T) {
 		plain.Restores = false
 		plain.Backups = false
 		plain.Knobs.QuotaBytes = 0
+		plain.Knobs.RetentionTime = 0
+		plain.Knobs.RetentionRevisions = 0
 		plain.Workloads = slices.DeleteFunc(plain.Workloads, func(w Work) bool {
 			return w.Name == "access" || jepsen.IsV3(w.Name)
 		})

@@ -464,6 +464,9 @@ func (p *Plan) Lines() []string {
 	if k.QuotaBytes > 0 {
 		lines = append(lines, fmt.Sprintf("quota=%d bytes", k.QuotaBytes))
 	}
+	if retention := k.Retention(); retention != nil {
+		lines = append(lines, "retention="+retention.String())
+	}
 	if p.LongestValues {
 		lines = append(lines, "some values are at the size limit or one byte over it")
 	}

@@ -14,13 +14,17 @@ const (
 )
 
 // drawQuota sometimes sets a quota small enough for the workloads to reach: 10 to 30 keys and directories, plus one or
-// two large values. It keeps the default in runs with explicit workloads, maximum-size values, a formation (procedures
-// must be able to write) or users (the checkers do not model their size).
+// two large values.
 func (p *Plan) drawQuota(d draws, o *Options) {
-	if o.Workloads == nil && o.Formation == "" && !p.hasUsers() && !p.LongestValues &&
-		d.at(forOptions, drawQuota, 0)%quotaOneIn == 0 {
+	if p.allowsQuota(o) && d.at(forOptions, drawQuota, 0)%quotaOneIn == 0 {
 		p.Knobs.QuotaBytes = d.between(forOptions, drawQuota, 1, 2<<10, 6<<10+p.BulkBytes)
 	}
+}
+
+// allowsQuota reports whether the run may have a small quota. It keeps the default if it has explicit workloads,
+// maximum-size values, a formation (procedures must be able to write) or users (the checkers do not model their size).
+func (p *Plan) allowsQuota(o *Options) bool {
+	return o.Workloads == nil && o.Formation == "" && !p.hasUsers() && !p.LongestValues
 }
 
 // limit returns the plan's override for the named limit, or 0 if there is none.
@@ -35,6 +39,12 @@ func (p *Plan) limit(name string) int64 {
 func (p *Plan) setLimit(name string, value int64) {
 	p.dropLimit(name)
 	p.Limits = append(p.Limits, limits.Value{Limit: name, Value: value})
+}
+
+// reduceLimit overrides the named limit with a random value from its range.
+func (p *Plan) reduceLimit(d draws, name string) {
+	l := limits.All()[limits.ByName(name)]
+	p.setLimit(name, d.scaled(forLimits+purpose(name), l.Low, l.High))
 }
 
 // dropLimit restores a limit to its production value.

@@ -150,6 +150,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		SmallLimits:    len(w.plan.Limits) > 0,
 		ShortRequests:  w.plan.shortRequests(),
 		AutoCompaction: w.plan.autoCompaction(),
+		SmallBacklog:   w.plan.limit(v3BacklogBytes) > 0,
 	}
 	run.Starvations = w.starvations
 	run.Configurations = w.reported

@@ -36,8 +36,10 @@ type History struct {
 	Ops []*Op
 	// Restores lists the whole-store restores that may have taken effect, or is empty if they were not recorded.
 	Restores []Restore
-	// AutoCompaction reports whether the history may have been large enough to be compacted automatically.
+	// AutoCompaction reports whether the history may have been compacted automatically.
 	AutoCompaction bool
+	// SmallBacklog reports whether the compacted events that watches had yet to read may have exceeded a member's limit.
+	SmallBacklog bool
 	// Rho is the maximum drift of a clock, such as 0.01. Stalls lists the intervals in which a member's clock stood
 	// still.
 	Rho    float64

@@ -13,9 +13,11 @@ const maxDelay = int64(2 * time.Second)
 type watcher struct {
 	Watch
 	stream            *Op
+	id                int64
 	created, canceled bool
 	late              bool // whether delays are expected or already reported
 	createdAt         int64
+	createdRevision   int64   // the member's revision when it created the watch
 	position          int64   // all events up to this revision have been delivered
 	fragments         []Event // events of an incomplete response
 }
@@ -48,7 +50,7 @@ func (c *checker) checkWatches() (res, service Result) {
 			}
 		}
 		for i, spec := range o.Watches {
-			w := &watcher{Watch: spec, stream: o, late: o.Slow}
+			w := &watcher{Watch: spec, stream: o, id: int64(i + 1), late: o.Slow}
 			for _, m := range o.Messages {
 				// Any message proves that the connection still works.
 				if since := m.At - maxDelay - c.CommitLatency; w.created && !w.canceled && !w.late &&
@@ -61,7 +63,7 @@ func (c *checker) checkWatches() (res, service Result) {
 						w.late = true
 					}
 				}
-				if active := w.created && !w.canceled; m.ID != int64(i+1) && (m.ID != allWatches || m.Created || !active) {
+				if active := w.created && !w.canceled; m.ID != w.id && (m.ID != allWatches || m.Created || !active) {
 					continue
 				}
 				res.Checked++
@@ -103,6 +105,7 @@ func (c *checker) receive(w *watcher, m *Message) string {
 	case m.Created:
 		w.created = true
 		w.createdAt = m.At
+		w.createdRevision = m.Revision
 		w.position = w.Start - 1
 		if w.Start == 0 {
 			w.position = m.Revision
@@ -113,7 +116,7 @@ func (c *checker) receive(w *watcher, m *Message) string {
 		if m.Compacted <= w.position+1 || !c.mayBeCompacted(m.Compacted-1, m.At) {
 			return fmt.Sprintf("it reported a compaction that did not happen or does not affect revision %d", w.position+1)
 		}
-		return ""
+		return c.checkCancellation(w, m)
 	case m.Canceled:
 		w.canceled = true
 		if !w.Cancel && !m.Denied {
@@ -148,4 +151,62 @@ func (c *checker) receive(w *watcher, m *Message) string {
 	w.position = m.Revision
 	w.fragments = nil
 	return ""
+}
+
+// checkCancellation checks that a watch which was canceled as compacted could not have continued. A compaction alone is
+// no reason, because the member keeps the events that running watches have yet to read. It describes the violation, or
+// returns "".
+func (c *checker) checkCancellation(w *watcher, m *Message) string {
+	startWasCompacted := w.position == w.Start-1 && m.Compacted <= w.createdRevision
+	loadedSnapshot := slices.ContainsFunc(w.stream.SnapshotLoads, func(load Interval) bool {
+		return load.From <= m.At && w.stream.Call <= load.To
+	})
+	if startWasCompacted || loadedSnapshot || restoredBetween(w.createdRevision, m.Compacted) {
+		return ""
+	}
+	const problem = "a compaction canceled it while it was running, without a restore or a snapshot on its member"
+	switch unread := c.changesBetween(w.Span, w.position+1, m.Compacted-1); {
+	case unread == 0:
+		return problem + ", although it had received every change of its keys"
+	case !c.SmallBacklog:
+		return problem
+	case unread == 1 && !c.hasCompetitor(w, m.At):
+		return problem + ", although it was only one revision behind and had the backlog to itself"
+	}
+	return ""
+}
+
+// changesBetween returns how many revisions from first to last, inclusive, may have changed a key in the span.
+func (c *checker) changesBetween(span Span, first, last int64) int64 {
+	if !c.mayChange(span) {
+		return 0
+	}
+	count := last - first + 1
+	for _, rev := range c.between(first, last) {
+		if rev.previous != nil && !slices.ContainsFunc(rev.events, func(e Event) bool { return span.contains(e.Key) }) {
+			count--
+		}
+	}
+	return count
+}
+
+// mayChange reports whether a key in the span may ever have existed.
+func (c *checker) mayChange(span Span) bool {
+	return slices.ContainsFunc(c.Ops, func(o *Op) bool { return o.Outcome != failed && o.Request.mayPut(span) })
+}
+
+// hasCompetitor reports whether another watch on the same member may have had events in the backlog by the given time.
+// A stream that its client has closed still counts, because the member may not have noticed.
+func (c *checker) hasCompetitor(w *watcher, at int64) bool {
+	for _, o := range c.Ops {
+		if o.Member != w.stream.Member || o.Call > at {
+			continue
+		}
+		for i, other := range o.Watches {
+			if (o != w.stream || int64(i+1) != w.id) && c.mayChange(other.Span) {
+				return true
+			}
+		}
+	}
+	return false
 }

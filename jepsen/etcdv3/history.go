@@ -40,6 +40,8 @@ type Op struct {
 	Process                      int    `json:"-"`
 	Call, Return                 int64  `json:"-"`
 	User, Member, Outcome, Error string `json:"-"`
+	// SnapshotLoads lists the periods in which the member may have replaced its state with a snapshot.
+	SnapshotLoads []Interval `json:"-"`
 
 	Request  Request  `json:"request"`
 	Response Response `json:"response,omitzero"`
@@ -89,6 +91,12 @@ func (r *Request) branch(succeeded bool) []Request {
 		return r.Then
 	}
 	return r.Else
+}
+
+// mayPut reports whether the request has a put of a key in the span, in any branch.
+func (r *Request) mayPut(span Span) bool {
+	return r.Kind == Put && span.contains(r.Key) ||
+		slices.ContainsFunc(slices.Concat(r.Then, r.Else), func(inner Request) bool { return inner.mayPut(span) })
 }
 
 // Compare is a condition of a transaction. It compares Target with the same field of With.

@@ -162,7 +162,7 @@ func (c *client) watch(ctx context.Context) {
 		for len(o.Watches) == 0 || len(o.Watches) < 4 && c.oneIn(2) {
 			filter := c.rng.IntN(8)
 			o.Watches = append(o.Watches, Watch{
-				Span:     pick(c, c.span(), allKeys),
+				Span:     pick(c, c.span(), c.span(), allKeys, allKeys, idleKey),
 				Start:    pick(c, 0, c.revision(), c.revision()),
 				NoPut:    filter == 0,
 				NoDelete: filter == 1,

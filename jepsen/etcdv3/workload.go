@@ -60,10 +60,19 @@ type Shared struct {
 
 func (s *Shared) observe(revision int64) { s.latest.Store(max(s.latest.Load(), revision)) }
 
-// All clients write the hot keys. Each lease also has keys of its own, which usually last until it ends.
+// All clients write the hot keys. Each lease also has keys of its own, which usually last until it ends. No client
+// writes the idle key.
 var (
 	hotKeys = []string{"k/0", "k/1", "k/2", "k/3", "k/4", "k/5"}
 	allKeys = Span{Key: "a", End: "z"}
+	idleKey = Span{Key: "idle"}
+)
+
+// One in largeRevisionOneIn steps creates large revisions, from up to largeRevisionKeys values of largeValueBytes.
+const (
+	largeRevisionOneIn = 30
+	largeRevisionKeys  = 6
+	largeValueBytes    = 700
 )
 
 // Inverse probabilities that a step switches members, and that it calls trespass.
@@ -111,6 +120,8 @@ func Run(ctx context.Context, name string, env Env) {
 			w.compact(ctx)
 		case env.Permit != nil && w.oneIn(trespassOneIn):
 			w.useRevokedPermission(ctx)
+		case w.oneIn(largeRevisionOneIn):
+			w.writeLargeRevisions()
 		case name == LeaseWorkload && !w.oneIn(4), name == WatchWorkload && w.oneIn(8):
 			w.useLease()
 		case name == KVWorkload && w.oneIn(3), w.oneIn(8):
@@ -231,6 +242,29 @@ func (w *worker) write() {
 		w.rng.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
 		w.send(w.txn(keys))
 	}
+}
+
+// writeLargeRevisions fills a prefix with large values, and deletes them in one revision. If the quota is small, that
+// revision exceeds the history's reserve. It sometimes overwrites them all first, which frees no quota, so that the
+// revision also exceeds the history's limit.
+func (w *worker) writeLargeRevisions() {
+	prefix := fmt.Sprintf("b/%d/", w.process)
+	put := func(i int) Request {
+		w.values++
+		value := values.Long(fmt.Sprintf("p%d-%d", w.process, w.values), largeValueBytes)
+		return Request{Kind: Put, Span: Span{Key: fmt.Sprint(prefix, i)}, Value: value}
+	}
+	overwrite := Request{Kind: Txn}
+	for i := range largeRevisionKeys {
+		if w.send(put(i)).Outcome != ok {
+			break
+		}
+		overwrite.Then = append(overwrite.Then, put(i))
+	}
+	if overwrite.Then != nil && w.oneIn(2) {
+		w.send(overwrite)
+	}
+	w.send(Request{Kind: Delete, Span: Span{Key: prefix, End: prefix + "~"}})
 }
 
 // txn returns a random transaction in which each branch writes each of the keys at most once.

@@ -68,6 +68,7 @@ func configure(name, ip, knobsArg string, network transport.Network) (*node.Conf
 		Log:           log,
 		HistoryEvents: knobs.HistoryEvents,
 		QuotaBytes:    knobs.QuotaBytes,
+		Retention:     knobs.Retention(),
 		Replica: node.ReplicaConfig{
 			ElectionTimeout: knobs.ElectionTimeout, Tick: knobs.Tick, SnapshotEntries: knobs.SnapshotEntries,
 			SnapshotBytes: knobs.SnapshotBytes, TrailingBytes: knobs.TrailingBytes, SnapshotCheck: knobs.SnapshotCheck,

@@ -104,10 +104,14 @@ var ofKernel = []Limit{
 }
 
 var ofV3 = []Limit{
-	// A large divisor reduces the limit of the v3 history to kernel.MinHistoryBytes.
+	// A large divisor reduces the reserve of the v3 history to its minimum.
 	{Package: "kernel", Const: "v3HistoryDivisor", Type: "int64", Low: 1 << 20, High: 1 << 20, Unreached: uncompared},
+	{Package: "kernel", Const: "minV3HistoryReserve", Type: "int64", Low: 256, High: 8 << 10, Unreached: uncompared},
+	{Package: "kernel", Const: "DefaultRetention", Type: "clustertime.Time", Low: second / 8, High: 2 * second, Unreached: uncompared},
 	{Package: "kernel/access", Const: "MaxLogins", Low: 1, High: 4, Unreached: "few runs have logins"},
 	{Package: "kernel/mvcc", Const: "maxBlockEvents", Low: 1, High: 16},
+	{Package: "kernel/mvcc", Const: "maxBlockBytes", Type: "int64", Low: 64, High: 4 << 10},
+	{Package: "node/internal/watch", Const: "maxV3BacklogBytes", Type: "int64", Low: 1, High: 4 << 10},
 	{Package: "node/internal/watch", Const: "responseBytes", Type: "int64", Low: 1, High: 2 << 10},
 	{Package: "httpd/etcdv3", Const: "pieceBytes", OtherTypes: []string{"serveJSON: int64"}, Low: 64, High: 2 << 10},
 }

@@ -4,6 +4,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"time"
+
+	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
 )
 
 // SignalPort is the port on which a member treats an incoming connection as a stop signal. WASI has no signals.
@@ -21,6 +24,17 @@ type Knobs struct {
 	TrailingBytes   uint64        `json:"trailing_bytes"`
 	SnapshotCheck   time.Duration `json:"snapshot_check"`
 	SegmentBytes    int           `json:"segment_bytes"`
+	// The retention of the v3 history. If both fields are 0, the members use the default.
+	RetentionTime      time.Duration `json:"retention_time,omitempty"`
+	RetentionRevisions int64         `json:"retention_revisions,omitempty"`
+}
+
+// Retention returns the retention of the v3 history, or nil for the default.
+func (k Knobs) Retention() *kernel.Retention {
+	if k.RetentionTime == 0 && k.RetentionRevisions == 0 {
+		return nil
+	}
+	return &kernel.Retention{Time: clustertime.Time(k.RetentionTime), Revisions: k.RetentionRevisions}
 }
 
 // Arg encodes the knobs as a command-line argument for [ParseKnobs].
