@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
+	"holdfast/wal/durable"
+
 	"github.com/hashicorp/raft"
 	tidwall "github.com/tidwall/wal"
-
-	"holdfast/wal/durable"
 )
 
 // StoreLog stores one entry; see StoreLogs.
@@ -113,6 +113,7 @@ func (l *Log) append(entries []*raft.Log, first uint64, offset int64) ([]segment
 		if err := l.appender.WriteBatch(l.tidwallBatch); err != nil {
 			return nil, fmt.Errorf("write: %w", err)
 		}
+		l.tailFile.noteWrite(int64(writtenBytes))
 		if err := l.tailFile.preallocate(offset, int64(l.opts.SegmentBytes)); err != nil {
 			return nil, err
 		}

@@ -2,12 +2,13 @@ package wal_test
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/wal"
+
+	"github.com/hashicorp/raft"
 )
 
 // A member opens its three stores, lets Reconcile make log and snapshots agree, and passes the
@@ -34,7 +35,8 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	if err := wal.Reconcile(log, snapshots); err != nil {
+	load := func(state io.Reader) error { return nil } // a state machine would restore itself here
+	if err := wal.Reconcile(log, snapshots, load); err != nil {
 		panic(err)
 	}
 

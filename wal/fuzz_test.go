@@ -81,7 +81,7 @@ func FuzzStableRecord(f *testing.F) {
 func FuzzSnapshotMeta(f *testing.F) {
 	m := snapMeta{
 		SnapshotMeta: raft.SnapshotMeta{Version: 1, ID: "1-2-3", Index: 2, Term: 1, Configuration: someServers, Size: 9},
-		StateCRC64:   1 << 63,
+		StateXXH64:   1 << 63,
 	}
 	b, err := m.encode()
 	require.NoError(f, err)

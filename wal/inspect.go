@@ -92,7 +92,7 @@ func (r *Report) addSnapshots(dir string, log logReader) error {
 	for _, f := range found {
 		r.Snapshots = append(r.Snapshots, f.id.String())
 	}
-	plan, err := planReconcile(dir, log)
+	plan, err := planReconcile(dir, log, ignoreState)
 	if err != nil {
 		return err
 	}

@@ -3,13 +3,18 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/hashicorp/raft"
 )
 
 // Reconcile makes the log consistent with the snapshots. Call it before every raft.NewRaft, including when a Raft
-// instance is replaced within a process. It reads the newest snapshot in full.
+// instance is replaced within a process.
+//
+// It has to read the newest snapshot in full, so it passes the state to load, which saves Raft from reading it again.
+// If that snapshot is damaged, the reader fails before its end, and load is called again with the next older one. load
+// need not read everything. Its error is returned if the snapshot is intact.
 //
 // A power failure can occur between persisting a snapshot and updating the log, and Raft detects the inconsistency too
 // late or not at all. There are three cases:
@@ -19,8 +24,8 @@ import (
 //   - There is a gap between that snapshot and the log, or a newer snapshot is corrupt and the log does not cover it.
 //     Entries that other members rely on are lost: Reconcile returns ErrEntriesLost, and the member must not start.
 //   - A newer snapshot is corrupt, but the log covers it. The snapshot is renamed with the suffix ".damaged".
-func Reconcile(l *Log, s *Snapshots) error {
-	p, err := planReconcile(s.dir, l)
+func Reconcile(l *Log, s *Snapshots, load func(state io.Reader) error) error {
+	p, err := planReconcile(s.dir, l, load)
 	if err != nil {
 		return fmt.Errorf("reconcile log and snapshots: %w", err)
 	}
@@ -54,7 +59,7 @@ type reconcilePlan struct {
 	reason  string
 }
 
-func planReconcile(snapDir string, l logReader) (p reconcilePlan, err error) {
+func planReconcile(snapDir string, l logReader, load func(io.Reader) error) (p reconcilePlan, err error) {
 	found, err := scanSnapshots(snapDir)
 	if err != nil {
 		return p, err
@@ -62,7 +67,7 @@ func planReconcile(snapDir string, l logReader) (p reconcilePlan, err error) {
 	for i := range found {
 		c := &found[i]
 		if c.corruption == nil {
-			c.corruption = checkSnapshot(snapDir, c.id)
+			c.corruption = loadSnapshot(snapDir, c.id, load)
 		}
 		if c.corruption == nil {
 			p.base = c

@@ -1,6 +1,8 @@
 package wal
 
 import (
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -157,7 +159,7 @@ func TestReconcileAlignsLogWithSnapshots(t *testing.T) {
 			c.plant(t, d)
 			before := append(listOf(t, d.l.dir), listOf(t, d.s.dir)...)
 			_, verr := Verify(d.root)
-			err := Reconcile(d.l, d.s)
+			err := Reconcile(d.l, d.s, ignoreState)
 			if c.err != nil {
 				require.ErrorIs(t, err, c.err)
 				require.ErrorContains(t, err, "starting this member could lose")
@@ -166,10 +168,30 @@ func TestReconcileAlignsLogWithSnapshots(t *testing.T) {
 				return
 			}
 			require.NoError(t, err)
-			require.NoError(t, Reconcile(d.l, d.s), "again")
+			require.NoError(t, Reconcile(d.l, d.s, ignoreState), "again")
 			c.then(t, d)
 		})
 	}
+}
+
+func TestReconcileLoadsNewestIntactSnapshot(t *testing.T) {
+	d := newDataDir(t)
+	store(t, d.l, entries(1, 50, 1)...)
+	snap(t, d.s, 20, 1)
+	d.damage(t, snap(t, d.s, 40, 1))
+	var loaded []string
+	require.NoError(t, Reconcile(d.l, d.s, func(r io.Reader) error {
+		state, err := io.ReadAll(r)
+		if err == nil {
+			loaded = append(loaded, string(state))
+		}
+		return err
+	}))
+	require.Equal(t, []string{string(stateOf(20, 1))}, loaded)
+
+	unsupported := errors.New("unsupported format")
+	require.ErrorIs(t, Reconcile(d.l, d.s, func(io.Reader) error { return unsupported }), unsupported)
+	require.Len(t, ids(t, d.s), 1, "an intact snapshot is not quarantined")
 }
 
 func listOf(t testing.TB, dir string) (names []string) {
@@ -193,7 +215,7 @@ func TestRaftRestartsFromLogAndSnapshots(t *testing.T) {
 		require.NoError(t, err)
 		sn, err := OpenSnapshots(filepath.Join(root, "snapshots"), 2)
 		require.NoError(t, err)
-		require.NoError(t, Reconcile(l, sn))
+		require.NoError(t, Reconcile(l, sn, ignoreState))
 		conf := raft.DefaultConfig()
 		conf.LocalID = "1"
 		conf.LogLevel = "ERROR"

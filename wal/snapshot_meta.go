@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"hash/crc64"
 	"os"
 	"path/filepath"
 	"sort"
@@ -22,17 +21,15 @@ import (
 const (
 	snapStateFile = "state"
 	snapMetaFile  = "meta"
-	snapMagic     = "HFS\x01"
+	snapMagic     = "HFS\x02"
 	snapHeadBytes = 4 + 4 + 4
 	damagedSuffix = ".damaged"
 )
 
-var crc64Table = crc64.MakeTable(crc64.ECMA)
-
 // snapMeta is a snapshot's metadata. The file contains a checksum followed by JSON.
 type snapMeta struct {
 	raft.SnapshotMeta
-	StateCRC64 uint64 // CRC-64 (ECMA) of the state file
+	StateXXH64 uint64 // 64-bit xxHash of the state file
 }
 
 func (m *snapMeta) encode() ([]byte, error) {

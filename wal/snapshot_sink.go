@@ -4,25 +4,32 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"hash/crc64"
 	"os"
 	"path/filepath"
 
 	"holdfast/wal/durable"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/raft"
 )
 
 var _ raft.SnapshotSink = (*sink)(nil)
 
+// snapshotSyncBytes is how much of a snapshot is written between syncs. A sync of the log may have to wait for all
+// unsynced data on its file system.
+const snapshotSyncBytes = 8 << 20
+
 // sink writes one snapshot. It must be used by one goroutine only.
 type sink struct {
-	store *Snapshots
-	tmp   string // the snapshot's directory until Close
-	meta  snapMeta
-	f     *os.File
-	w     *bufio.Writer
-	done  bool
+	store   *Snapshots
+	tmp     string // the snapshot's directory until Close
+	meta    snapMeta
+	f       *os.File
+	w       *bufio.Writer
+	sum     *xxhash.Digest
+	synced  int64 // the size at the last sync
+	syncErr error
+	done    bool
 }
 
 // ID returns the snapshot's id: term-index-counter.
@@ -31,9 +38,24 @@ func (k *sink) ID() string { return k.meta.ID }
 // Write appends to the state.
 func (k *sink) Write(p []byte) (int, error) {
 	n, err := k.w.Write(p)
-	k.meta.StateCRC64 = crc64.Update(k.meta.StateCRC64, crc64Table, p[:n])
+	_, _ = k.sum.Write(p[:n]) // never fails
 	k.meta.Size += int64(n)
+	if err == nil && k.meta.Size-k.synced >= snapshotSyncBytes {
+		err = k.sync()
+	}
 	return n, err
+}
+
+// sync makes the state durable. After a failure it keeps failing, because another sync would not write the lost pages.
+func (k *sink) sync() error {
+	if k.syncErr == nil {
+		k.syncErr = k.w.Flush()
+	}
+	if k.syncErr == nil {
+		k.syncErr = durable.Sync(k.f)
+	}
+	k.synced = k.meta.Size
+	return k.syncErr
 }
 
 // Cancel removes the incomplete snapshot.
@@ -58,13 +80,7 @@ func (k *sink) Close() error {
 	if err := k.finish(); err != nil {
 		return errors.Join(fmt.Errorf("finish snapshot %s: %w", k.meta.ID, err), durable.RemoveAll(k.tmp))
 	}
-	k.store.mu.Lock()
-	defer k.store.mu.Unlock()
-	defer k.store.changes.Add(1) // also after an error: the snapshot may exist
-	if err := durable.Rename(k.tmp, filepath.Join(k.store.dir, k.meta.ID)); err != nil {
-		return errors.Join(fmt.Errorf("finish snapshot %s: %w", k.meta.ID, err), durable.RemoveAll(k.tmp))
-	}
-	if err := durable.SyncDir(k.store.dir); err != nil {
+	if err := k.publish(); err != nil {
 		return fmt.Errorf("finish snapshot %s: %w", k.meta.ID, err)
 	}
 	// The snapshot is committed even if an old one cannot be removed. The next Close retries the removal.
@@ -74,17 +90,26 @@ func (k *sink) Close() error {
 	return nil
 }
 
-func (k *sink) finish() error {
-	err := k.w.Flush()
-	if err == nil {
-		err = durable.Sync(k.f)
+// publish gives a finished snapshot its name.
+func (k *sink) publish() error {
+	k.store.mu.Lock()
+	defer k.store.mu.Unlock()
+	defer k.store.changes.Add(1) // also after an error: the snapshot may exist
+	if err := durable.Rename(k.tmp, filepath.Join(k.store.dir, k.meta.ID)); err != nil {
+		return errors.Join(err, durable.RemoveAll(k.tmp))
 	}
+	return durable.SyncDir(k.store.dir)
+}
+
+func (k *sink) finish() error {
+	err := k.sync()
 	if cerr := k.f.Close(); err == nil {
 		err = cerr
 	}
 	if err != nil {
 		return err
 	}
+	k.meta.StateXXH64 = k.sum.Sum64()
 	b, err := k.meta.encode()
 	if err != nil {
 		return err

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"hash/crc64"
 	"io"
 	"io/fs"
 	"os"
@@ -15,6 +14,7 @@ import (
 
 	"holdfast/wal/durable"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/raft"
 )
 
@@ -168,40 +168,52 @@ func openSnapshot(dir, name string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("open snapshot: %w", err)
 	}
-	return &meta.SnapshotMeta, &stateReader{f: f, left: meta.Size, want: meta.StateCRC64}, nil
+	return &meta.SnapshotMeta, &stateReader{f: f, left: meta.Size, sum: xxhash.New(), want: meta.StateXXH64}, nil
 }
 
 // checkSnapshot reads a whole snapshot and returns an error if it is damaged.
-func checkSnapshot(dir string, id snapID) error {
+func checkSnapshot(dir string, id snapID) error { return loadSnapshot(dir, id, ignoreState) }
+
+func ignoreState(io.Reader) error { return nil }
+
+// loadSnapshot passes a snapshot's state to load, and verifies all of it. If the snapshot is damaged, the error is a
+// *CorruptionError, whatever load has returned.
+func loadSnapshot(dir string, id snapID, load func(io.Reader) error) error {
 	_, r, err := openSnapshot(dir, id.String())
 	if err != nil {
 		return err
 	}
 	defer r.Close()
-	_, err = io.Copy(io.Discard, r)
-	return err
+	loadErr := load(r)
+	if _, err := io.Copy(io.Discard, r); err != nil {
+		return err
+	}
+	if loadErr != nil {
+		return fmt.Errorf("snapshot %s: %w", id, loadErr)
+	}
+	return nil
 }
 
 // stateReader reads a snapshot's state and verifies its checksum.
 type stateReader struct {
 	f    *os.File
 	left int64
-	sum  uint64
+	sum  *xxhash.Digest
 	want uint64
 }
 
 func (r *stateReader) Read(p []byte) (int, error) {
-	if r.left == 0 && r.sum == r.want {
+	if r.left == 0 && r.sum.Sum64() == r.want {
 		return 0, io.EOF
 	}
 	if int64(len(p)) > r.left {
 		p = p[:r.left]
 	}
 	n, err := r.f.Read(p)
-	r.sum = crc64.Update(r.sum, crc64Table, p[:n])
+	_, _ = r.sum.Write(p[:n]) // never fails
 	r.left -= int64(n)
 	switch {
-	case r.left == 0 && r.sum != r.want:
+	case r.left == 0 && r.sum.Sum64() != r.want:
 		return 0, &CorruptionError{File: r.f.Name(), Cause: "snapshot state checksum mismatch"}
 	case err == io.EOF && r.left > 0:
 		return n, &CorruptionError{
@@ -228,11 +240,27 @@ func (s *Snapshots) quarantine(id snapID) error {
 	return durable.SyncDir(s.dir)
 }
 
-// removeOld removes every snapshot, intact or not, that is older than the retained ones. The caller holds s.mu.
+// removeOld removes every snapshot, intact or not, that is older than the retained ones. Deleting a large file takes
+// long, so it does not hold s.mu meanwhile.
 func (s *Snapshots) removeOld() error {
-	found, files, err := s.scan()
+	hidden, err := s.hideOld()
+	for _, path := range hidden {
+		err = errors.Join(err, durable.RemoveAll(path))
+	}
 	if err != nil {
 		return fmt.Errorf("remove old snapshots: %w", err)
+	}
+	return nil
+}
+
+// hideOld durably gives temporary names to the snapshots that are older than the retained ones, so that an interrupted
+// removal does not leave a damaged snapshot. It returns their paths, also after an error.
+func (s *Snapshots) hideOld() (hidden []string, _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	found, files, err := s.scan()
+	if err != nil {
+		return nil, err
 	}
 	intact := 0
 	var oldest snapID // oldest snapshot to keep
@@ -243,34 +271,23 @@ func (s *Snapshots) removeOld() error {
 		}
 	}
 	if intact < s.keep {
-		return nil
+		return nil, nil
 	}
 	for _, f := range files {
 		id, ours := parseSnapID(strings.TrimSuffix(f.Name(), damagedSuffix))
 		if !ours || !oldest.newer(id) {
 			continue
 		}
-		if err := s.remove(f.Name(), id); err != nil {
-			return err
+		tmp := filepath.Join(s.dir, id.String()+durable.TempSuffix)
+		if err := durable.Rename(filepath.Join(s.dir, f.Name()), tmp); err != nil {
+			return hidden, err
 		}
+		if err := durable.SyncDir(s.dir); err != nil {
+			return hidden, err
+		}
+		hidden = append(hidden, tmp)
 	}
-	return nil
-}
-
-// remove deletes a snapshot. It renames the directory first, so that an interrupted removal does not
-// leave a damaged snapshot.
-func (s *Snapshots) remove(name string, id snapID) error {
-	tmp := filepath.Join(s.dir, id.String()+durable.TempSuffix)
-	if err := durable.Rename(filepath.Join(s.dir, name), tmp); err != nil {
-		return fmt.Errorf("remove old snapshot: %w", err)
-	}
-	if err := durable.SyncDir(s.dir); err != nil {
-		return err
-	}
-	if err := durable.RemoveAll(tmp); err != nil {
-		return fmt.Errorf("remove old snapshot: %w", err)
-	}
-	return nil
+	return hidden, nil
 }
 
 // Create starts a snapshot, which exists once the sink's Close returns nil. Cancel or a crash discards it. The
@@ -291,6 +308,7 @@ func (s *Snapshots) Create(
 	s.mu.Unlock()
 	k := &sink{
 		store: s,
+		sum:   xxhash.New(),
 		tmp:   filepath.Join(s.dir, id.String()+durable.TempSuffix),
 		meta: snapMeta{SnapshotMeta: raft.SnapshotMeta{
 			Version:            version,

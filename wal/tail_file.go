@@ -13,6 +13,10 @@ const (
 	// maxPreallocatedBytes.
 	minPreallocatedBytes = 64 << 10
 	maxPreallocatedBytes = 1 << 20
+	// Nothing is preallocated while the average of about the last averagedWrites writes is at least largeWriteBytes.
+	// Preallocation writes every byte twice, which only pays off for small writes.
+	largeWriteBytes = 4 << 10
+	averagedWrites  = 32
 )
 
 // zeros is the block that is written to preallocate space.
@@ -30,8 +34,9 @@ var zeros [64 << 10]byte
 // Zeros are not a valid record, and Open and Close truncate them. They never extend beyond Options.SegmentBytes, so a
 // full segment ends with its last record.
 type tailFile struct {
-	f   *os.File
-	end int64 // length of the file: records, then zeros
+	f            *os.File
+	end          int64 // length of the file: records, then zeros
+	averageWrite int64 // see largeWriteBytes
 }
 
 // openTailFile opens the last segment, which must have size bytes of records and no preallocated space.
@@ -43,10 +48,16 @@ func openTailFile(dir string, first uint64, size int64) (*tailFile, error) {
 	return &tailFile{f: f, end: size}, nil
 }
 
+// noteWrite records the size of a write.
+func (r *tailFile) noteWrite(bytes int64) {
+	r.averageWrite += (bytes - r.averageWrite) / averagedWrites
+}
+
 // preallocate writes zeros after the records, which end at size, if the records have used up the
 // preallocated space. limit is the largest length of the file. The zeros need not be durable.
 func (r *tailFile) preallocate(size, limit int64) error {
-	if size <= r.end {
+	if size <= r.end || r.averageWrite >= largeWriteBytes {
+		r.end = max(r.end, size)
 		return nil
 	}
 	growth := min(max(size, minPreallocatedBytes), maxPreallocatedBytes)
@@ -83,6 +94,7 @@ func (r *tailFile) switchTo(dir string, first uint64) error {
 	if err != nil {
 		return err
 	}
+	next.averageWrite = r.averageWrite
 	old := *r
 	*r = *next
 	return old.close()

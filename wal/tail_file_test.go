@@ -75,6 +75,24 @@ func TestZeroedRecordsAreCorruption(t *testing.T) {
 
 // The preallocated space is as long as the records, within its limits, and ends where the segment
 // is full.
+func TestOnlySmallWritesCausePreallocation(t *testing.T) {
+	f, err := os.Create(segmentPath(t.TempDir(), 1))
+	require.NoError(t, err)
+	r := &tailFile{f: f}
+	for range 2 * averagedWrites {
+		r.noteWrite(2 * largeWriteBytes)
+	}
+	r.noteWrite(1)
+	require.NoError(t, r.preallocate(100, 1<<20))
+	require.EqualValues(t, 100, r.end)
+	for range 2 * averagedWrites {
+		r.noteWrite(1)
+	}
+	require.NoError(t, r.preallocate(200, 1<<20))
+	require.EqualValues(t, 200+minPreallocatedBytes, r.end)
+	require.NoError(t, r.close())
+}
+
 func TestPreallocationIsBounded(t *testing.T) {
 	for _, c := range []struct{ size, limit, end int64 }{
 		{1, 4 << 20, 1 + minPreallocatedBytes},

@@ -210,7 +210,7 @@ func TestCommandIsNotRejectedBeforeReadIndexIsApplied(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	c.put(r, "/k", "1")
-	s, err := r.newFSM(new(atomic.Bool)).Snapshot()
+	s, err := r.newFSM().Snapshot()
 	require.NoError(t, err)
 	var snapshot bytes.Buffer
 	_, err = s.(fsmSnapshot).WriteTo(&snapshot)
@@ -219,9 +219,9 @@ func TestCommandIsNotRejectedBeforeReadIndexIsApplied(t *testing.T) {
 	index, err := r.batcher.appliedReadIndex()
 	require.NoError(t, err)
 	for _, replayed := range []bool{false, true} {
-		require.NoError(t, r.newFSM(new(atomic.Bool)).Restore(io.NopCloser(bytes.NewReader(snapshot.Bytes()))))
+		require.NoError(t, r.newFSM().Restore(io.NopCloser(bytes.NewReader(snapshot.Bytes()))))
 		if replayed { // replay one of the following entries
-			r.newFSM(new(atomic.Bool)).ApplyBatch([]*raft.Log{
+			r.newFSM().ApplyBatch([]*raft.Log{
 				{Index: uint64(index) - 1, Term: 2, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})},
 			})
 		}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"holdfast/kernel"
@@ -31,9 +30,6 @@ type fsm struct {
 	sessions *sessionManager
 
 	earlyCompactions *earlyCompactions
-	// restoringOwnSnapshot is set while raft starts from a local snapshot. All other restored snapshots come from a
-	// leader.
-	restoringOwnSnapshot *atomic.Bool
 }
 
 var _ raft.BatchingFSM = (*fsm)(nil)
@@ -209,13 +205,22 @@ func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 
 func (fsmSnapshot) Release() {}
 
-// Restore replaces the state with a snapshot. Existing watchers would miss events, so they are terminated without an
-// error, and their clients resume from the snapshot's event history.
+// Restore installs a snapshot from the leader.
 func (f *fsm) Restore(source io.ReadCloser) error {
-	k, err := kernel.LoadSnapshot(source)
+	k, err := loadSnapshot(source)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
+	if err := f.replace(k); err != nil {
+		return err
+	}
+	f.counters.snapshotsInstalled.Add(1)
+	return nil
+}
+
+// replace replaces the state with that of a snapshot. Existing v2 watchers would miss events, so they are terminated
+// without an error, and their clients resume from the snapshot's event history.
+func (f *fsm) replace(k *kernel.State) error {
 	if err := f.adoptCluster(k); err != nil {
 		f.owner.fatal(err)
 		return fmt.Errorf("restore: %w", err)
@@ -238,9 +243,6 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	s.mu.Unlock()
 	s.hasTTLs.Store(deadlines)
 	f.gate.noteProgress()
-	if !f.restoringOwnSnapshot.Swap(false) {
-		f.counters.snapshotsInstalled.Add(1)
-	}
 	return nil
 }
 

@@ -12,7 +12,6 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
 	"holdfast/transport/peer"
-	"holdfast/wal"
 
 	"github.com/hashicorp/raft"
 )
@@ -63,6 +62,7 @@ func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 	// Disable raft's own snapshot trigger in favor of the snapshotter.
 	c.SnapshotThreshold = math.MaxUint64
 	c.SnapshotInterval = 24 * time.Hour
+	c.NoSnapshotRestoreOnStart = true // stores.reconcile has loaded it
 	c.NoLegacyTelemetry = true
 	c.ShutdownOnRemove = false
 	c.Logger = r.raftLogger
@@ -89,11 +89,14 @@ func (r *Replica) startRaft() error {
 	if err := stable.readBack(); err != nil {
 		return err
 	}
-	// NewRaft restores the newest snapshot, if there is one.
-	own := new(atomic.Bool)
-	own.Store(r.stores.newestSnapshotIndex() > 0)
+	machine := r.newFSM()
+	if k := r.stores.takeLoaded(); k != nil {
+		if err := machine.replace(k); err != nil {
+			return err
+		}
+	}
 	log := r.newLogStore(&started)
-	created, err := raft.NewRaft(r.raftConfig(notify), r.newFSM(own), log, stable, r.stores.snapshots, r.transport.Raft())
+	created, err := raft.NewRaft(r.raftConfig(notify), machine, log, stable, r.stores.snapshots, r.transport.Raft())
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
@@ -153,20 +156,19 @@ func (r *Replica) electSoleVoter(rf *raftInstance) error {
 	return r.transport.StartElection(func() bool { return rf.State() == raft.Follower })
 }
 
-func (r *Replica) newFSM(restoringOwnSnapshot *atomic.Bool) *fsm {
+func (r *Replica) newFSM() *fsm {
 	return &fsm{
-		cfg:                  &r.cfg,
-		owner:                r,
-		state:                r.state,
-		gate:                 r.gate,
-		batcher:              r.batcher,
-		counters:             r.counters,
-		journal:              &r.leader.journal,
-		peers:                r.peers,
-		restores:             r.restores,
-		sessions:             r.sessions,
-		earlyCompactions:     &r.earlyCompactions,
-		restoringOwnSnapshot: restoringOwnSnapshot,
+		cfg:              &r.cfg,
+		owner:            r,
+		state:            r.state,
+		gate:             r.gate,
+		batcher:          r.batcher,
+		counters:         r.counters,
+		journal:          &r.leader.journal,
+		peers:            r.peers,
+		restores:         r.restores,
+		sessions:         r.sessions,
+		earlyCompactions: &r.earlyCompactions,
 	}
 }
 
@@ -228,7 +230,7 @@ func (r *Replica) restartRaftIfStuck() error {
 		return nil
 	default:
 	}
-	if err := wal.Reconcile(r.stores.log, r.stores.snapshots); err != nil {
+	if err := r.stores.reconcile(); err != nil {
 		return fmt.Errorf("reconcile log and snapshots: %w", err)
 	}
 	if err := r.startRaft(); err != nil {

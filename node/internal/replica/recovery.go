@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -88,23 +89,15 @@ func (m *StoppedMember) read() error {
 	return err
 }
 
-// restoreSnapshot loads the newest snapshot into State and returns its configuration.
+// restoreSnapshot sets State to the newest snapshot and returns its configuration.
 func (m *StoppedMember) restoreSnapshot() (c raft.Configuration, err error) {
-	m.State = kernel.New()
+	m.State = cmp.Or(m.stores.takeLoaded(), kernel.New())
 	list, err := m.stores.snapshots.List()
 	if err != nil || len(list) == 0 {
 		return c, err
 	}
-	meta, state, err := m.stores.snapshots.Open(list[0].ID)
-	if err != nil {
-		return c, err
-	}
-	defer state.Close()
-	if m.State, err = kernel.LoadSnapshot(state); err != nil {
-		return c, fmt.Errorf("snapshot %s: %w", meta.ID, err)
-	}
-	m.LastTerm = meta.Term
-	return meta.Configuration, nil
+	m.LastTerm = list[0].Term
+	return list[0].Configuration, nil
 }
 
 // KeepOnly makes this member the sole member of a cluster with a new lineage. described is this member's entry, and is

@@ -1,12 +1,15 @@
 package replica
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"strconv"
 	"sync"
 
+	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/wal"
 
@@ -22,6 +25,10 @@ type stores struct {
 	stable    *wal.Stable
 	snapshots *wal.Snapshots
 	state     *state // used to check whether the newest snapshot has been applied
+
+	// loaded is the state of the newest snapshot, from the last call of reconcile until takeLoaded. It is nil if there
+	// is no snapshot.
+	loaded *kernel.State
 
 	endAtOpen      members.LogPosition // the last entry in the log or in a snapshot
 	newestSnapshot newestSnapshot
@@ -46,13 +53,44 @@ func openStores(cfg *Config, s *state, options wal.Options) (_ *stores, err erro
 		return nil, errors.Join(err, st.log.Close())
 	}
 	st.snapshots.LogTo(options.Logf)
-	if err = wal.Reconcile(st.log, st.snapshots); err == nil {
+	if err = st.reconcile(); err == nil {
 		err = st.findEnd(stablePath)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("verify raft state on disk: %w", err), st.log.Close())
 	}
 	return st, nil
+}
+
+// reconcile makes the log consistent with the snapshots, and loads the newest snapshot.
+func (st *stores) reconcile() error {
+	return wal.Reconcile(st.log, st.snapshots, func(state io.Reader) (err error) {
+		st.loaded, err = loadSnapshot(state)
+		return err
+	})
+}
+
+// takeLoaded returns and clears st.loaded.
+func (st *stores) takeLoaded() *kernel.State {
+	k := st.loaded
+	st.loaded = nil
+	return k
+}
+
+// snapshotReadBytes is how much of a snapshot is read at a time while the previous part is decoded.
+const snapshotReadBytes = 256 << 10
+
+// loadSnapshot is like [kernel.LoadSnapshot], but reads and verifies the file on another CPU.
+func loadSnapshot(source io.Reader) (*kernel.State, error) {
+	r, w := io.Pipe()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer r.Close()
+	wg.Go(func() {
+		_, err := io.CopyBuffer(w, source, make([]byte, snapshotReadBytes))
+		w.CloseWithError(err)
+	})
+	return kernel.LoadSnapshot(bufio.NewReaderSize(r, snapshotReadBytes))
 }
 
 // findEnd sets endAtOpen. It fails if there are entries but no term and vote: a member that has lost its vote could
