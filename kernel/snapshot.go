@@ -108,6 +108,20 @@ func (s *State) Snapshot() *Snapshot {
 	return sn
 }
 
+// EstimateSnapshotSize returns roughly how many bytes a snapshot would have, in O(1).
+func (s *State) EstimateSnapshotSize() int64 {
+	const recordBytes = 16 // a typical record without its key and value, in place of their overhead in memory
+	history := s.v3.Keys.History()
+	versions := int64(s.v3.Keys.Len()) + history.Revision - history.Compacted
+	v3 := s.v3.size() + history.Size() - versions*(mvcc.OverheadBytes-recordBytes)
+	v2 := s.tree.Size() - int64(s.tree.Len())*(tree.ItemOverheadBytes-recordBytes)
+	size := max(v3, versions*recordBytes) + v2 + s.history.Size() + s.otherSize
+	if s.staging != nil {
+		size += s.staging.nodes.Tree.Size() + s.staging.v3.size()
+	}
+	return size
+}
+
 // WithoutRestore drops the restore job, any staged data and the logins, which are meaningless outside this cluster.
 func (sn *Snapshot) WithoutRestore() {
 	sn.job = nil

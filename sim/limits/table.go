@@ -85,7 +85,6 @@ var ofReplica = []Limit{
 	{Package: "node/health", Const: "auditInterval", Type: "time.Duration", Low: second / 8, High: 8 * second, Unreached: uncompared},
 	{Package: "node/internal/replica", Const: "baseRequestTimeout", Type: "time.Duration", Low: second / 4, High: 2 * second, Unreached: uncompared},
 	{Package: "node/internal/replica", Const: "restoreIdleTimeout", Type: "time.Duration", Low: second / 4, High: 4 * second},
-	{Package: "node/internal/replica", Const: "maxLogFactor", Type: "uint64", Low: 1, High: 8},
 }
 
 var ofKernel = []Limit{
@@ -118,6 +117,8 @@ var ofV3 = []Limit{
 
 var ofLog = []Limit{
 	{Package: "wal", Const: "readAheadBytes", Type: "int64", Low: 64, High: 4 << 10},
+	{Package: "wal", Const: "snapshotSyncBytes", Type: "int64", Low: 256, High: 8 << 10},
+	{Package: "wal", Const: "largeWriteBytes", Type: "int64", Low: 256, High: 4 << 10},
 	{Package: "wal", Const: "scratchBytes", Low: 64, High: 4 << 10},
 	{Package: "wal", Const: "minPreallocatedBytes", Type: "int64", Low: 64, High: 4 << 10},
 	{Package: "wal", Const: "maxPreallocatedBytes", Type: "int64", Low: 4 << 10, High: 64 << 10},

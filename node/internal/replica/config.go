@@ -21,14 +21,14 @@ const (
 	DefaultHeartbeatInterval = 100 * time.Millisecond
 	// DefaultTick is how often a leader expires keys.
 	DefaultTick = 500 * time.Millisecond
-	// DefaultSnapshotBytes is the log growth that triggers a snapshot. The threshold increases if the last snapshot was
+	// DefaultSnapshotBytes is the log growth that triggers a snapshot. The threshold increases if the state is
 	// larger; see snapshotDue.
 	DefaultSnapshotBytes = 64 << 20
 	// DefaultTrailingBytes is how much of the log is retained before the newest snapshot, so that a follower can catch
 	// up after a brief outage without a snapshot.
 	DefaultTrailingBytes = 32 << 20
 	// DefaultSnapshotEntries is the number of log entries that triggers a snapshot, as with etcd's --snapshot-count.
-	// Like DefaultSnapshotBytes, it scales with the snapshot size.
+	// Like DefaultSnapshotBytes, it scales with the state, and so does a configured value.
 	DefaultSnapshotEntries = 100_000
 	// DefaultSnapshotCheck is how often the snapshot thresholds are checked.
 	DefaultSnapshotCheck = time.Second

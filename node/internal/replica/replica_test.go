@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
 
@@ -223,7 +224,7 @@ func TestIdleFollowerIsContactedRegularly(t *testing.T) {
 	require.Equal(t, r.cfg.HeartbeatInterval, 2*r.raftConfig(nil).CommitTimeout)
 }
 
-// The snapshot threshold grows with the size of the newest snapshot, up to a limit, including after a restart.
+// The thresholds grow with the state without a limit, and shrink with it.
 func TestSnapshotThresholdGrowsWithState(t *testing.T) {
 	const minimum = 16 << 10
 	c := newCluster(t, 1, func(cfg *Config) {
@@ -231,33 +232,45 @@ func TestSnapshotThresholdGrowsWithState(t *testing.T) {
 		cfg.SnapshotCheck = time.Hour
 	})
 	r := c.live[0]
-	due := func() [2]uint64 {
+	due := func() []uint64 {
 		bytes, entries := r.snapshotter.snapshotDue()
 		require.Equal(t, bytes, r.Metrics().LogSinceSnapshot.Limit)
-		return [2]uint64{bytes, entries}
+		return []uint64{bytes, entries}
 	}
-	require.Equal(t, [2]uint64{minimum, DefaultSnapshotEntries}, due())
-	c.put(r, "/a", strings.Repeat("x", 3*minimum))
-	r.snapshotter.snapshotIfDue(r.stores.newestSnapshotIndex())
-	size := r.stores.newestSnapshotEnd().size
-	require.Greater(t, size, uint64(3*minimum))
-	require.Equal(t, [2]uint64{size, size / minimum * DefaultSnapshotEntries}, due())
-
+	put := func(value string) {
+		_, err := r.Propose(t.Context(), Internal(), &kernel.V3Write{Op: &mvcc.Put{Key: "k", Value: value}})
+		require.NoError(t, err)
+	}
+	require.Equal(t, []uint64{minimum, DefaultSnapshotEntries}, due())
+	large := strings.Repeat("x", 40*minimum)
+	put(large)
+	put(large)
+	r.snapshotter.snapshotIfDue(0)
 	first := r.stores.newestSnapshotIndex()
-	c.put(r, "/b", strings.Repeat("x", 2*minimum))
+	require.NotZero(t, first)
+	require.InEpsilon(t, r.stores.newestSnapshotEnd().size, due()[0], 0.01)
+	r.SetSnapshotEntries(100)
+	require.InEpsilonSlice(t, []uint64{40 * minimum, 40 * 100}, due(), 0.01)
+
+	put(large[:2*minimum])
 	r.snapshotter.snapshotIfDue(first)
-	require.Equal(t, first, r.stores.newestSnapshotIndex(), "less than was written for the last")
-	c.put(r, "/b", strings.Repeat("x", 10*minimum))
+	require.Equal(t, first, r.stores.newestSnapshotIndex(), "the log has grown by less than the state")
+	put("")
+	put("")
+	_, err := r.Propose(t.Context(), Internal(), &kernel.Compact{Revision: r.V3Hub().Revision()})
+	require.NoError(t, err)
 	r.snapshotter.snapshotIfDue(first)
 	require.Greater(t, r.stores.newestSnapshotIndex(), first)
-	require.Equal(t, [2]uint64{maxLogFactor * minimum, maxLogFactor * DefaultSnapshotEntries}, due())
-	c.stop(0)
-	c.start(0)
-	r = c.live[0]
-	r.SetSnapshotEntries(7)
-	require.Equal(t, [2]uint64{maxLogFactor * minimum, 7}, due(), "the configured value takes effect")
-	r.SetSnapshotEntries(0)
-	require.Equal(t, [2]uint64{maxLogFactor * minimum, maxLogFactor * DefaultSnapshotEntries}, due())
+	require.Equal(t, []uint64{minimum, 100}, due())
+}
+
+func TestMembersHaveDifferentSnapshotThresholds(t *testing.T) {
+	var thresholds []uint64
+	table := []kernel.Member{{ID: 1}, {ID: 2}, {ID: 3}}
+	for _, m := range table {
+		thresholds = append(thresholds, scaled(600, staggering(table, m.ID)))
+	}
+	require.InDeltaSlice(t, []uint64{600, 700, 800}, thresholds, 1)
 }
 
 func TestSupportedFeatureLevelIsMinimumAcrossMembers(t *testing.T) {

@@ -1,9 +1,14 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
+	"math"
+	"slices"
 	"sync/atomic"
 	"time"
+
+	"holdfast/kernel"
 
 	"github.com/hashicorp/raft"
 )
@@ -33,20 +38,32 @@ func (s *snapshotter) run() {
 	}
 }
 
-// maxLogFactor caps the growth of the snapshot threshold for large states. A longer log slows down startup and uses
-// disk space.
-const maxLogFactor = 8
-
 // snapshotDue returns the log growth, in bytes and entries, that triggers the next snapshot. The thresholds scale with
-// the snapshot size, so that a large state is not rewritten after only a few changes.
+// the state, so that snapshots write no more than the log does, however large the store is.
 func (s *snapshotter) snapshotDue() (bytes, entries uint64) {
-	minimum := s.cfg.SnapshotBytes
-	bytes = max(minimum, min(s.stores.newestSnapshotEnd().size, maxLogFactor*minimum))
-	entries = s.entries.Load()
-	if entries == 0 {
-		entries = DefaultSnapshotEntries * (bytes / minimum)
+	state := s.stores.state
+	state.mu.Lock()
+	size := state.kernel.EstimateSnapshotSize()
+	table := state.kernel.Members()
+	state.mu.Unlock()
+	scale := max(float64(size)/float64(s.cfg.SnapshotBytes), 1) * staggering(table, s.cfg.ID)
+	entries = cmp.Or(s.entries.Load(), DefaultSnapshotEntries)
+	return scaled(s.cfg.SnapshotBytes, scale), scaled(entries, scale)
+}
+
+// staggering returns a factor from 1 to 1.5 that differs for each member of a table. All members have the same log and
+// state, and would otherwise take their snapshots at the same time.
+func staggering(table []kernel.Member, id uint64) float64 {
+	rank := slices.IndexFunc(table, func(m kernel.Member) bool { return m.ID == id })
+	if rank < 0 {
+		return 1
 	}
-	return bytes, entries
+	return 1 + float64(rank)/float64(2*len(table))
+}
+
+// scaled multiplies a threshold by a factor, without overflow.
+func scaled(threshold uint64, factor float64) uint64 {
+	return uint64(min(float64(threshold)*factor, math.MaxInt64))
 }
 
 // snapshotIfDue takes a snapshot if the log after index last exceeds a threshold.

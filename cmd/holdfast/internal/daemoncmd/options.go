@@ -357,8 +357,7 @@ func (p *optionParser) maxClockOffset() time.Duration {
 	return d
 }
 
-// snapshotCount returns 0 if the flag is not set, in which case the interval also depends on the size of the last
-// snapshot.
+// snapshotCount returns 0 if the flag is not set.
 func (p *optionParser) snapshotCount() uint64 {
 	entries := p.cmd.Uint64("snapshot-count")
 	if !p.cmd.IsSet("snapshot-count") || entries == 0 {
