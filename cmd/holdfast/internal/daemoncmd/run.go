@@ -56,6 +56,7 @@ func run(ctx context.Context, o Options) error {
 	files := &certificates{warning: o.ExpiryWarning}
 	process := limits.ReadProcess()
 	usable := limits.LimitHeap(process)
+	memory.PaceCollector()
 	network := clientNetwork{Network: transport.TCP()}
 	secured, err := files.clientTLS(&o, network, log)
 	if err != nil {

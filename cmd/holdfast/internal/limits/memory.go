@@ -4,9 +4,9 @@ import (
 	"os"
 	"runtime/debug"
 
-	"github.com/shirou/gopsutil/v4/mem"
-
 	"holdfast/kernel"
+
+	"github.com/shirou/gopsutil/v4/mem"
 )
 
 // Memory is the number of bytes available to this process, or math.MaxUint64 if unknown.
@@ -21,8 +21,8 @@ const (
 	heapPercent = 75
 )
 
-// LimitHeap sets Go's soft memory limit, unless GOMEMLIMIT is set. Without a limit, the heap grows to twice the live
-// data. It returns the minimum of the process limit, the machine's memory and GOMEMLIMIT.
+// LimitHeap sets Go's soft memory limit, unless GOMEMLIMIT is set. It returns the minimum of the process limit, the
+// machine's memory and GOMEMLIMIT.
 func LimitHeap(p Process) Memory {
 	usable := p.Memory
 	if machine, err := mem.VirtualMemory(); err == nil && machine.Total > 0 {

@@ -1,7 +1,7 @@
-// Package memory returns unused memory to the operating system when the member
-// becomes idle.
+// Package memory decides when garbage is collected: [PaceCollector] under load, and
+// [ReleaseWhenIdle] when the member becomes idle.
 //
-// Go collects garbage when the heap has doubled, or after two minutes. When many
+// Go collects garbage when the heap has grown enough, or after two minutes. When many
 // clients disconnect together, the heap stops growing, so their stacks, buffers and
 // request bodies stay allocated for minutes. Objects in a sync.Pool survive one more
 // collection, and the runtime then releases free memory slowly, using 1% of a CPU.
