@@ -153,13 +153,14 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 }
 
 func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, file *os.File) (archive.Meta, error) {
-	meta, _, err := archive.Verify(file)
+	meta, info, err := archive.Verify(file)
 	if err != nil {
 		return meta, request.Reject(err)
 	}
-	if limit := m.node.cfg.MaxRestoreBytes; limit > 0 && uint64(meta.Size) > limit {
+	size := uint64(meta.Size) - info.Events.Bytes - info.V3Events.Bytes // a restore omits the history
+	if limit := m.node.cfg.MaxRestoreBytes; limit > 0 && size > limit {
 		return meta, fmt.Errorf("%w: it contains %d MiB of data, and the limit is %d MiB",
-			ErrTooLarge, meta.Size>>20, limit>>20)
+			ErrTooLarge, size>>20, limit>>20)
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return meta, request.Reject(err)
