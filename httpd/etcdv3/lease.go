@@ -2,11 +2,13 @@ package etcdv3
 
 import (
 	"context"
-
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"sync/atomic"
+	"time"
 
 	"holdfast/kernel"
 	"holdfast/kernel/lease"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 func serveGrant(c *call, r *pb.LeaseGrantRequest) error {
@@ -21,10 +23,40 @@ func serveRevoke(c *call, r *pb.LeaseRevokeRequest) error {
 	return c.sendHeader(c.keys.Revoke(c.ctx, r.ID))
 }
 
+// The periodic renewals of a busy member share a log entry at intervals between these bounds. Their ratio is a power of
+// two, so that the ends of all intervals coincide. The maximum is a tenth of the shortest TTL.
+const (
+	minRenewalInterval = 25 * time.Millisecond
+	maxRenewalInterval = 200 * time.Millisecond
+)
+
+// renewalPacer aligns the renewals of different streams, so that they share a log entry and its fsync.
+type renewalPacer struct {
+	last atomic.Int64 // the arrival of the last renewal, in Unix nanoseconds
+}
+
+// delay returns how long a renewal should wait: until the next multiple of an interval, which is about the same time on
+// all members. idle is the time since the previous response on its stream, or 0 for the first renewal.
+//
+// The interval is never longer than idle, so a client that renews many leases one after another does not fall behind. A
+// renewal does not wait if there was no other one within the interval.
+func (p *renewalPacer) delay(now time.Time, idle time.Duration) time.Duration {
+	previous := time.Unix(0, p.last.Swap(now.UnixNano()))
+	interval := maxRenewalInterval
+	for interval > idle {
+		interval /= 2
+	}
+	if interval < minRenewalInterval || now.Sub(previous) >= interval {
+		return 0
+	}
+	return now.Truncate(interval).Add(interval).Sub(now)
+}
+
 // serveKeepAlive serves a keepalive stream. It batches pending renewals into one command, so that a client with many
 // leases does not wait for one fsync per lease.
 func serveKeepAlive(c *call) error {
 	requests, ctx := receiveAll(c, kernel.MaxRenewals, (*pb.LeaseKeepAliveRequest).GetID)
+	var responded time.Time
 	for {
 		var ids []int64
 		select {
@@ -36,6 +68,11 @@ func serveKeepAlive(c *call) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+		var idle time.Duration
+		if !responded.IsZero() {
+			idle = time.Since(responded)
+		}
+		time.Sleep(c.server.renewals.delay(time.Now(), idle))
 		for range min(len(requests), kernel.MaxRenewals-1) {
 			ids = append(ids, <-requests)
 		}
@@ -49,6 +86,7 @@ func serveKeepAlive(c *call) error {
 				return err
 			}
 		}
+		responded = time.Now()
 	}
 }
 

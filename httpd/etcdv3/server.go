@@ -95,12 +95,13 @@ func API(n *node.Node, proxy Proxy, cfg Config) *httpd.API {
 
 // server holds the state that all calls share.
 type server struct {
-	node    *node.Node
-	proxy   Proxy // may be nil
-	cfg     Config
-	limits  mvcc.Limits
-	scans   *semaphore.Weighted // see maxScans
-	decodes *semaphore.Weighted // see maxDecodes
+	node     *node.Node
+	proxy    Proxy // may be nil
+	cfg      Config
+	limits   mvcc.Limits
+	scans    *semaphore.Weighted // see maxScans
+	decodes  *semaphore.Weighted // see maxDecodes
+	renewals renewalPacer
 }
 
 // methodsByName indexes Methods.
