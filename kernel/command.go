@@ -133,6 +133,9 @@ func AppendCommand(dst []byte, cmd Command) ([]byte, error) {
 		c.out = append(c.out, byte(op>>8), byte(op))
 		k.fields(&c)
 	} else {
+		if w, ok := cmd.(*V3Write); ok && dst == nil {
+			dst = make([]byte, 0, v3WriteOverhead+opBytes(w.Op))
+		}
 		c = codec{out: append(dst, byte(op>>8), byte(op))}.run(cmd)
 	}
 	c.limit("command", len(c.out)-len(dst), MaxCommandBytes)

@@ -144,6 +144,33 @@ func (w *V3Write) apply(s *State) Result {
 	})
 }
 
+// v3WriteOverhead is the typical size of an encoded V3Write without its operation.
+const v3WriteOverhead = 16
+
+// opBytes estimates the encoded size of an operation, so that its values are not copied again as the buffer grows.
+func opBytes(op mvcc.Op) int {
+	const overhead = 24
+	size := overhead
+	switch op := op.(type) {
+	case *mvcc.Range:
+		size += len(op.Key) + len(op.End)
+	case *mvcc.Put:
+		size += len(op.Key) + len(op.Value)
+	case *mvcc.Delete:
+		size += len(op.Key) + len(op.End)
+	case *mvcc.Txn:
+		for _, c := range op.If {
+			size += overhead + len(c.Key) + len(c.End) + len(c.Value)
+		}
+		for _, branch := range [...][]mvcc.Op{op.Then, op.Else} {
+			for _, inner := range branch {
+				size += opBytes(inner)
+			}
+		}
+	}
+	return size
+}
+
 // The kinds of operations in an encoded V3Write.
 const (
 	kindRange = 1 + iota

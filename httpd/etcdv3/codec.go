@@ -3,19 +3,19 @@ package etcdv3
 import (
 	"iter"
 
+	"holdfast/kernel/mvcc"
+	"holdfast/node"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
-
-	"holdfast/kernel/mvcc"
-	"holdfast/node"
 )
 
 const (
-	// requestCopies is the number of copies of a write's data that exist until it is applied: the message, the
-	// operation and the command.
+	// requestCopies is the number of copies of a write's data that exist until it is applied: the message, the command
+	// and the log entry.
 	requestCopies = 3
 	// elementBytes is the memory of a decoded comparison or operation, whose encoding may be as short as two bytes.
 	elementBytes = 512

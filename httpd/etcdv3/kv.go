@@ -1,12 +1,14 @@
 package etcdv3
 
 import (
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
+	"unsafe"
 
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // linearizable is the "serializable" argument of [node.V3.Do] for an operation that needs a quorum.
@@ -197,10 +199,13 @@ func rangeOf(r *pb.RangeRequest) *mvcc.Range {
 	return op
 }
 
+// sharedString converts a field of a request without copying it. Decoded requests are never modified or reused.
+func sharedString(field []byte) string { return unsafe.String(unsafe.SliceData(field), len(field)) }
+
 func putOf(r *pb.PutRequest) *mvcc.Put {
 	return &mvcc.Put{
-		Key:         string(r.Key),
-		Value:       string(r.Value),
+		Key:         sharedString(r.Key),
+		Value:       sharedString(r.Value),
 		Lease:       r.Lease,
 		IgnoreValue: r.IgnoreValue,
 		IgnoreLease: r.IgnoreLease,
