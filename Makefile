@@ -135,7 +135,7 @@ release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) patroni TESTARGS="-run TestMigrationKeepsPrimary"
 	$(MAKE) patroni TESTARGS='-secured -v3'
 	bin/holdfast-bench run --only .
-	bin/holdfast-bench run --against bin/etcd37 --only '^v3/|large-store'
+	bin/holdfast-bench run --against bin/etcd37 --only '^v3/|^large/'
 
 clean: ## remove bin/, dist/ and .cache/, including the data of make cluster
 	rm -rf bin dist .cache

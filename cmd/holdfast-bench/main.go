@@ -68,7 +68,11 @@ apply to etcd; to compare two Holdfast builds, use --min-ratio. Benchmarks:
 			&cli.BoolFlag{Name: "tls", Usage: "use TLS for the client connections of the load benchmarks"},
 			&cli.BoolFlag{Name: "auth", Usage: "authenticate Holdfast's clients in the load benchmarks with a password"},
 			program.Int("rounds", sizes.Rounds, 1, 1000, "`COUNT` of leader failures and of empty starts per store"),
-			program.Int("keys", sizes.LargeKeys, 1, maxKeys, "`COUNT` of keys in the large-store benchmark"),
+			&cli.FloatFlag{
+				Name: "size", Value: 1,
+				Usage:     "multiply the sizes of the large/ and capacity benchmarks by `FACTOR`",
+				Validator: func(factor float64) error { return program.InBounds(factor, 0.001, 10) },
+			},
 		),
 		Others: []string{"against"},
 		Do: func(ctx context.Context, r *experiment.Run) error {
@@ -81,7 +85,6 @@ apply to etcd; to compare two Holdfast builds, use --min-ratio. Benchmarks:
 				return err
 			}
 			sizes.Rounds = r.Int("rounds")
-			sizes.LargeKeys = r.Int("keys")
 			config := bench.Config{
 				Program:  r.Program,
 				Against:  r.Others["against"],
@@ -92,7 +95,7 @@ apply to etcd; to compare two Holdfast builds, use --min-ratio. Benchmarks:
 				Auth:     r.Bool("auth"),
 				Slices:   r.Int("slices"),
 				Slice:    r.Duration("slice"),
-				Sizes:    sizes,
+				Sizes:    sizes.Scale(r.Float("size")),
 				Helper:   []string{self, "helper"},
 				Progress: r.Progress,
 			}

@@ -13,7 +13,9 @@ type benchmark struct {
 	// against lists the protocols of the stores that the benchmark can be compared with, in addition to another
 	// Holdfast build. If it is empty, the benchmark measures Holdfast alone.
 	against []Protocol
-	run     func(context.Context, *runner) error
+	// optional lets the benchmark measure Holdfast alone if there is no store to compare with.
+	optional bool
+	run      func(context.Context, *runner) error
 }
 
 var (
@@ -22,10 +24,14 @@ var (
 	anyEtcd = []Protocol{EtcdV2, EtcdV3}
 )
 
+// atMostEtcd requires that a cost is no higher than etcd's.
+var atMostEtcd = Threshold{MaxRatio: 1}
+
 // benchmarks is the table of all benchmarks and their thresholds.
 //
 // The thresholds catch regressions. Each limit on a ratio to etcd allows a result about 20% worse than the one in
-// docs/performance.md. Limits on times of a few milliseconds have a wider margin.
+// docs/performance.md. Limits on times of a few milliseconds have a wider margin. The exceptions are design goals:
+// the efficiency of v3 writes, and the limits of the large/ and capacity benchmarks.
 var benchmarks = slices.Concat(
 	loadBenchmarks([]loadCase{
 		{members: 1, workload: Put, clients: 1, minRate: 0.85},
@@ -45,10 +51,10 @@ var benchmarks = slices.Concat(
 		{members: 1, workload: Watch, minRate: 1.6},
 		{members: 1, workload: WatchStream, minRate: 1.1},
 
-		{v3: true, members: 1, workload: Put, clients: 64, minRate: 1.25, minPerCPU: 1.4},
-		{v3: true, members: 3, workload: Put, clients: 64, minRate: 1.25, minPerCPU: 1.5},
-		{v3: true, members: 1, workload: Update, clients: 64, minRate: 1.25, minPerCPU: 1.45},
-		{v3: true, members: 3, workload: Update, clients: 64, minRate: 1.35, minPerCPU: 1.75},
+		{v3: true, members: 1, workload: Put, clients: 64, minRate: 1.25, minPerCPU: 2.5},
+		{v3: true, members: 3, workload: Put, clients: 64, minRate: 1.25, minPerCPU: 3},
+		{v3: true, members: 1, workload: Update, clients: 64, minRate: 1.25, minPerCPU: 2.5},
+		{v3: true, members: 3, workload: Update, clients: 64, minRate: 1.35, minPerCPU: 3},
 		{v3: true, members: 1, workload: QuorumGet, clients: 64, minPerCPU: 1.75},
 		{v3: true, members: 3, workload: QuorumGet, clients: 64, minPerCPU: 1.15},
 		{v3: true, members: 1, workload: Watch, minPerCPU: 1.5},
@@ -68,10 +74,23 @@ var benchmarks = slices.Concat(
 		{name: "cluster/idle", against: anyEtcd, run: idleCost},
 		{name: "cluster/stable-leader", against: nil, run: stableLeader},
 
+		largeBenchmark("kubernetes", kubernetes(atMostEtcd)),
+		largeBenchmark("store", largeStore(largeStoreLimits{memory: atMostEtcd, disk: atMostEtcd, other: atMostEtcd})),
+		largeBenchmark("old-revision", oldRevision(atMostEtcd)),
+		largeBenchmark("prefix-watches", prefixWatches(atMostEtcd)),
+		largeBenchmark("deletion", largeDeletion(atMostEtcd)),
+		largeBenchmark("values", largeValues(atMostEtcd)),
+		largeBenchmark("leases", keepAlives(atMostEtcd)),
+
+		// The load of large/store, with absolute limits. They are meant for gigabytes, where fixed costs are negligible.
 		{
-			name:    "large-store",
-			against: v3Only,
-			run:     largeStore(largeStoreLimits{loaded: 1.3, restarted: 0.85, restart: 0.9, snapshot: 0.45}),
+			name:    "capacity",
+			against: nil,
+			run: overV3(largeStore(largeStoreLimits{
+				memory: Threshold{Max: 2},
+				disk:   Threshold{Max: 3},
+				stall:  Threshold{Max: 250},
+			})),
 		},
 
 		// A put copies one page per level of the tree. Starts and snapshots have a fixed cost, which
@@ -99,11 +118,17 @@ type Sizes struct {
 	MissedKeys   int             // keys written while a follower is down
 	SingleWrites int             // writes used to measure replication lag
 	StableFor    time.Duration   // how long the leader must survive a full load
-	LargeKeys    int             // keys in the large store
-	Restarts     int             // restarts of the large store
 	RangeKeys    int             // keys under the prefix that is counted and listed
 	Lists        int             // repetitions of the concurrent full lists
 	Settle       time.Duration   // idle time before or during a resource usage measurement
+
+	Objects        int // objects in the Kubernetes cluster, and keys that are read at an old revision
+	LargeObjects   int // objects in the large store
+	DeletedObjects int // objects that are deleted in one revision
+	PrefixWatches  int // watches on distinct prefixes
+	LargePuts      int // puts of 1 MB per sample
+	Leases         int // leases, each of which is renewed once per sample
+	Repeats        int // samples per store in the large/ benchmarks that run both stores together
 
 	// Parameter values for the scaling benchmarks, in increasing order. ClusterWatches are spread over four members,
 	// because a member accepts only 16,384 connections.
@@ -119,11 +144,17 @@ func FullSizes() Sizes {
 		MissedKeys:   100_000,
 		SingleWrites: 100,
 		StableFor:    5 * time.Minute,
-		LargeKeys:    1_000_000,
-		Restarts:     5,
 		Settle:       20 * time.Second,
 		RangeKeys:    200_000,
 		Lists:        3,
+
+		Objects:        100_000,
+		LargeObjects:   300_000,
+		DeletedObjects: 12_000,
+		PrefixWatches:  10_000,
+		LargePuts:      150,
+		Leases:         10_000,
+		Repeats:        3,
 
 		Keys:           []int{10_000, 30_000, 100_000, 300_000, 1_000_000, 3_000_000},
 		Clients:        []int{1, 8, 64, 256, 1000, 2000},
@@ -132,6 +163,15 @@ func FullSizes() Sizes {
 		ClusterWatches: []int{4, 1000, 10_000, 50_000},
 		Watchers:       []int{1, 10, 100, 1000},
 	}
+}
+
+// Scale returns s with the sizes of the large/ and capacity benchmarks multiplied by factor. The deletion keeps its
+// size, because it must exceed 256 MiB, the history that Holdfast always retains.
+func (s Sizes) Scale(factor float64) Sizes {
+	for _, size := range []*int{&s.Objects, &s.LargeObjects, &s.PrefixWatches, &s.LargePuts, &s.Leases} {
+		*size = max(1, int(float64(*size)*factor))
+	}
+	return s
 }
 
 // A loadCase compares two stores under one load.
@@ -161,6 +201,10 @@ func loadBenchmarks(cases []loadCase) (list []benchmark) {
 		list = append(list, b)
 	}
 	return list
+}
+
+func largeBenchmark(name string, run func(context.Context, *runner) error) benchmark {
+	return benchmark{name: "large/" + name, against: v3Only, optional: true, run: overV3(run)}
 }
 
 // overV3 makes the clients of a benchmark use the v3 API on both sides, without TLS or authentication.

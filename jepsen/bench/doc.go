@@ -1,8 +1,8 @@
 // Package bench measures Holdfast and compares it with etcd, Consul or another build of Holdfast.
 //
 // [Run] starts real processes and runs entries of the benchmark table (benchmarks.go): throughput
-// under load with the v2 and v3 APIs, recovery times, the cost of a large store, and how costs
-// scale. [Measure] applies one load to stores that are already running. Both produce a [Report],
+// under load with the v2 and v3 APIs, recovery times, the costs of large workloads, and how
+// costs scale. [Measure] applies one load to stores that are already running. Both produce a [Report],
 // whose rows compare two series of samples and check them against a threshold.
 //
 // The method tolerates a noisy machine. Two stores are measured alternately in short time slices,

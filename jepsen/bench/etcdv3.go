@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
@@ -47,11 +48,32 @@ func (s *grpcSession) close() {
 	s.socket.close()
 }
 
+// callV3 is like [Target.call] for a target with the v3 API.
+func (t Target) callV3(ctx context.Context, f func(*grpcSession) error) error {
+	return t.call(ctx, 0, recoveryTimeout, func(s session) error { return f(s.(*grpcSession)) })
+}
+
+// callEach runs [forEach] with new sessions to a target with the v3 API.
+func (t Target) callEach(ctx context.Context, callers, count, rate int, f func(s *grpcSession, n int) error) error {
+	sessions := t.sessions(callers, recoveryTimeout)
+	for _, s := range sessions {
+		defer s.close()
+	}
+	return forEach(ctx, sessions, count, rate, func(s session, n int) error {
+		s.setDeadline(time.Now().Add(recoveryTimeout))
+		return f(s.(*grpcSession), n)
+	})
+}
+
 // prefixEnd returns the end of the range of keys that start with prefix, whose last byte must not be 0xff.
 func prefixEnd(prefix []byte) []byte {
 	end := slices.Clone(prefix)
 	end[len(end)-1]++
 	return end
+}
+
+func prefixWatch(prefix []byte) *pb.WatchCreateRequest {
+	return &pb.WatchCreateRequest{Key: prefix, RangeEnd: prefixEnd(prefix)}
 }
 
 // rangeBelow returns a linearizable request for all keys below dir.
@@ -126,7 +148,7 @@ func (s *grpcSession) watch(prefix []byte, after uint64, ownStream bool, registe
 	if err != nil {
 		return err
 	}
-	create := &pb.WatchCreateRequest{Key: prefix, RangeEnd: prefixEnd(prefix)}
+	create := prefixWatch(prefix)
 	if after > 0 {
 		create.StartRevision = int64(after) + 1
 	}

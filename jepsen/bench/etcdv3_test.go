@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"holdfast/jepsen/process"
 )
@@ -49,4 +51,30 @@ func TestReportedV3WriteCountsMatchStoreRevision(t *testing.T) {
 			assert.ErrorIs(t, c.get(c.key(0), true), errNotFound)
 		})
 	}
+}
+
+// A compaction that the dataset did not request fails its next compaction, and the watches that need the history.
+func TestEarlyCompactionIsDetected(t *testing.T) {
+	const objects = 10
+	ctx := t.Context()
+	s := &store{Cluster: process.TestCluster(t, holdfast(t), 1), Program: holdfast(t), v3: true}
+	d, err := newDataset(ctx, s, objects, smallValues)
+	require.NoError(t, err)
+	created := d.retained
+	_, err = d.update(ctx, objects, 0)
+	require.NoError(t, err)
+	require.NoError(t, d.target.callV3(ctx, func(c *grpcSession) error {
+		_, err := c.kv.Compact(ctx, &pb.CompactionRequest{Revision: created + objects})
+		return err
+	}))
+
+	assert.ErrorIs(t, d.compact(ctx), rpctypes.ErrGRPCCompacted)
+
+	// The cancellation may arrive before or after countEvents returns.
+	watch, err := countEvents(ctx, d.target, &pb.WatchCreateRequest{Key: objectKey(0), StartRevision: created})
+	if err == nil {
+		defer watch.stop()
+		err = watch.wait(ctx, 1)
+	}
+	assert.ErrorContains(t, err, "was canceled")
 }

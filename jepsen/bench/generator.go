@@ -43,30 +43,49 @@ func newGenerator(t Target) *generator { return &generator{Target: t, dir: rando
 
 // fill creates the keys of l that do not exist yet.
 func (g *generator) fill(ctx context.Context, l Load) error {
-	var next atomic.Int64
-	next.Store(int64(g.filled))
-	group, ctx := errgroup.WithContext(ctx)
-	for _, c := range g.clients(min(fillClients, max(0, l.Keys-g.filled)), l) {
+	missing := max(0, l.Keys-g.filled)
+	clients := g.clients(min(fillClients, missing), l)
+	for _, c := range clients {
 		defer c.close()
+	}
+	err := forEach(ctx, clients, missing, 0, func(c *client, n int) error {
+		c.setDeadline(time.Now().Add(l.Timeout))
+		return c.put(c.key(g.filled+n), c.nextValue(), 0)
+	})
+	if err != nil {
+		return fmt.Errorf("create keys: %w", err)
+	}
+	g.filled = max(g.filled, l.Keys)
+	return nil
+}
+
+// forEach calls f for each n from 0 to count-1, with one goroutine per caller, and stops at the first error. rate
+// limits the total number of calls per second unless it is 0.
+func forEach[C any](ctx context.Context, callers []C, count, rate int, f func(caller C, n int) error) error {
+	var next atomic.Int64
+	start := time.Now()
+	group, ctx := errgroup.WithContext(ctx)
+	for _, c := range callers {
 		group.Go(func() error {
 			for ctx.Err() == nil {
-				key := int(next.Add(1)) - 1
-				if key >= l.Keys {
+				n := int(next.Add(1)) - 1
+				if n >= count {
 					break
 				}
-				c.setDeadline(time.Now().Add(l.Timeout))
-				if err := c.put(c.key(key), c.nextValue(), 0); err != nil {
-					return fmt.Errorf("create keys: %w", err)
+				if rate > 0 {
+					due := start.Add(time.Duration(n) * time.Second / time.Duration(rate))
+					if err := sleep(ctx, time.Until(due)); err != nil {
+						return err
+					}
+				}
+				if err := f(c, n); err != nil {
+					return err
 				}
 			}
 			return ctx.Err()
 		})
 	}
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	g.filled = max(g.filled, l.Keys)
-	return nil
+	return group.Wait()
 }
 
 // removeKeys removes the generator's directory. It takes no context, because it must also run after cancellation.

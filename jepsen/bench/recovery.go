@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"sync"
 	"time"
@@ -83,21 +82,23 @@ func failover(limit Threshold) func(context.Context, *runner) error {
 	}
 }
 
-// timeStart starts a single member and adds the time until its first successful write to row.
-func (s *store) timeStart(ctx context.Context, row *Row) error {
-	m := s.Members[0]
-	start := time.Now()
-	if err := m.Start(); err != nil {
-		return err
-	}
+// timeStart starts all members and adds the time until the first successful write to row. It attempts a write at the
+// given interval.
+func (s *store) timeStart(ctx context.Context, row *Row, interval time.Duration) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	go func() {
-		if _, _, err := m.Wait(ctx); err == nil {
-			cancel(errors.New("the process exited"))
+	start := time.Now()
+	for _, m := range s.Members {
+		if err := m.Start(); err != nil {
+			return err
 		}
-	}()
-	at, err := firstSuccess(ctx, startInterval, s.target(m).tryWrite)
+		go func() {
+			if _, _, err := m.Wait(ctx); err == nil {
+				cancel(errors.New("the process exited"))
+			}
+		}()
+	}
+	at, err := firstSuccess(ctx, interval, s.target(s.Members...).tryWrite)
 	if err == nil {
 		row.add(s.side, at.Sub(start).Seconds())
 	}
@@ -116,7 +117,7 @@ func emptyStart(limit Threshold) func(context.Context, *runner) error {
 			if err := errors.Join(s.KillAll(), os.RemoveAll(s.Members[0].DataDir)); err != nil {
 				return err
 			}
-			return s.timeStart(ctx, row)
+			return s.timeStart(ctx, row, startInterval)
 		})
 	}
 }
@@ -256,81 +257,4 @@ func stallTime(ctx context.Context, m *process.Node) (stalled time.Duration) {
 		before = progress
 	}
 	return stalled
-}
-
-// largeStoreLimits holds the maximum ratios to etcd 3.6: memory after loading and after a restart,
-// and the durations of a restart and of a snapshot.
-type largeStoreLimits struct{ loaded, restarted, restart, snapshot float64 }
-
-// largeStore measures the memory, restarts and snapshots of a member with many keys.
-func largeStore(limits largeStoreLimits) func(context.Context, *runner) error {
-	return func(ctx context.Context, r *runner) error {
-		var (
-			loaded    = r.row("resident memory after loading", "MB", Threshold{MaxRatio: limits.loaded})
-			anonymous = r.row("anonymous memory after loading", "MB", Threshold{})
-			restarted = r.row("resident memory after a restart", "MB", Threshold{MaxRatio: limits.restarted})
-			restart   = r.row("restart to first write", "s", Threshold{MaxRatio: limits.restart})
-			snapshot  = r.row("saving a snapshot", "s", Threshold{MaxRatio: limits.snapshot})
-			size      = r.row("snapshot size", "MB", Threshold{})
-		)
-		stores, err := r.startAll(ctx, 1)
-		if err != nil {
-			return err
-		}
-		l := r.load()
-		l.Keys = r.Sizes.LargeKeys
-		err = alternate(stores, 1, func(s *store, _ int) error { return newGenerator(s.target(s.Members...)).fill(ctx, l) })
-		if err != nil {
-			return err
-		}
-		usageAfter := func(s *store, idle time.Duration) (process.Usage, error) {
-			if err := sleep(ctx, idle); err != nil {
-				return process.Usage{}, err
-			}
-			return s.Members[0].Usage()
-		}
-		if err := sleep(ctx, r.Sizes.Settle); err != nil {
-			return err
-		}
-		err = alternate(stores, r.Sizes.Restarts, func(s *store, _ int) error {
-			u, err := usageAfter(s, r.Sizes.Settle/20)
-			loaded.add(s.side, megabytes(u.Resident))
-			anonymous.add(s.side, megabytes(u.Anonymous))
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		return alternate(stores, r.Sizes.Restarts, func(s *store, _ int) error {
-			if err := errors.Join(s.KillAll(), s.timeStart(ctx, restart)); err != nil {
-				return err
-			}
-			u, err := usageAfter(s, r.Sizes.Settle/4)
-			if err != nil {
-				return err
-			}
-			restarted.add(s.side, megabytes(u.Resident))
-			return s.timeSnapshot(ctx, snapshot, size)
-		})
-	}
-}
-
-// timeSnapshot saves a snapshot to a synced file, and adds its duration and size to the rows.
-func (s *store) timeSnapshot(ctx context.Context, duration, size *Row) (err error) {
-	file, err := os.Create(filepath.Join(s.dir, "snapshot"))
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, file.Close(), os.Remove(file.Name())) }()
-	start := time.Now()
-	err = s.target(s.Members...).call(ctx, 0, snapshotTimeout, func(s session) error { return s.snapshot(file) })
-	if err := errors.Join(err, file.Sync()); err != nil {
-		return fmt.Errorf("save a snapshot: %w", err)
-	}
-	duration.add(s.side, time.Since(start).Seconds())
-	info, err := file.Stat()
-	if err == nil {
-		size.add(s.side, megabytes(info.Size()))
-	}
-	return err
 }

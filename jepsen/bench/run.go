@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -62,7 +63,7 @@ func (c Config) againstEtcd() bool { return !isHoldfast(c.Against) && !c.Against
 
 func (c Config) selected() []benchmark {
 	return slices.DeleteFunc(slices.Clone(benchmarks), func(b benchmark) bool {
-		supported := b.against == nil || isHoldfast(c.Against) ||
+		supported := b.against == nil || isHoldfast(c.Against) || b.optional && c.Against.Path == "" ||
 			c.Against.Path != "" && slices.Contains(b.against, protocolOf(c.Against))
 		return !supported || !c.Only.MatchString(b.name)
 	})
@@ -98,7 +99,7 @@ func Run(ctx context.Context, c Config) (*Report, error) {
 	for _, b := range c.selected() {
 		fmt.Fprintf(c.Progress, "%6.0fs  %s\n", time.Since(report.Started).Seconds(), b.name)
 		r := &runner{Config: c, name: b.name, report: report, programs: []process.Program{c.Program}}
-		if b.against != nil {
+		if b.against != nil && c.Against.Path != "" {
 			r.programs = append(r.programs, c.Against)
 		}
 		if failure := errors.Join(b.run(ctx, r), r.stop()); failure != nil {
@@ -118,6 +119,8 @@ type runner struct {
 	report   *Report
 	programs []process.Program // indexed by side
 	v3       bool              // clients use the v3 API, also with stores that have another
+	// liveBytes is the expected size of the data. If it is not 0, stores are started with a quota that fits it.
+	liveBytes int64
 
 	mu        sync.Mutex
 	processes []*process.Node
@@ -137,7 +140,7 @@ func (r *runner) addRows(rows ...*Row) {
 
 // row adds a new row to the report and returns it. t.MaxRatio is ignored unless the baseline is etcd.
 func (r *runner) row(name, unit string, t Threshold) *Row {
-	if !r.againstEtcd() {
+	if len(r.programs) == 1 || !r.againstEtcd() {
 		t.MaxRatio = 0
 	}
 	row := &Row{Name: name, Unit: unit, Threshold: t}
@@ -201,11 +204,24 @@ func (r *runner) start(ctx context.Context, side, members int, flags ...string) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
+	flags = append(r.quotaFlags(s.Program), flags...)
 	if s.Cluster, err = process.StartCluster(ctx, s.Program, s.dir, members, flags...); err != nil {
 		return nil, err
 	}
 	r.own(s.Members...)
 	return s, nil
+}
+
+// quotaFlags returns the flags that make room for r.liveBytes and its history.
+func (r *runner) quotaFlags(p process.Program) []string {
+	if r.liveBytes == 0 {
+		return nil
+	}
+	quota := max(2<<30, r.liveBytes*3/2)
+	if !isHoldfast(p) {
+		quota *= 4 // etcd's quota also covers the free pages of its database file
+	}
+	return []string{"--quota-backend-bytes", strconv.FormatInt(quota, 10)}
 }
 
 // startAll starts a cluster for each side.
@@ -218,6 +234,21 @@ func (r *runner) startAll(ctx context.Context, members int) (stores []*store, er
 		stores = append(stores, s)
 	}
 	return stores, nil
+}
+
+// runEach starts a cluster for one side at a time and calls f with it. It suits stores that are too large to run
+// together, or whose background work would disturb the other side.
+func (r *runner) runEach(ctx context.Context, members int, f func(*store) error) error {
+	for side := range r.programs {
+		s, err := r.start(ctx, side, members)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(f(s), r.stop()); err != nil {
+			return fmt.Errorf("%s: %w", s.Title, err)
+		}
+	}
+	return nil
 }
 
 // alternate calls f for each store in each round. The stores take turns going first.

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"holdfast/jepsen/process"
 )
 
 // growth limits how a cost may grow with a parameter. The costs are CPU time and memory, so the
@@ -161,7 +159,7 @@ func scaleKeys(perRequest, perKey growth) func(context.Context, *runner) error {
 		for _, l.Keys = range r.Sizes.Keys {
 			g.Target = s.target(m) // each restart changes the process ID
 			added := l.Keys - g.filled
-			cpu, err := cpuDuring(m, func() error { return g.fill(ctx, l) })
+			cpu, err := s.cpuDuring(func() error { return g.fill(ctx, l) })
 			if err != nil {
 				return err
 			}
@@ -191,16 +189,6 @@ func scaleKeys(perRequest, perKey growth) func(context.Context, *runner) error {
 		}
 		return nil
 	}
-}
-
-// cpuDuring returns the CPU time that m uses while f runs.
-func cpuDuring(m *process.Node, f func() error) (time.Duration, error) {
-	before, err := m.Usage()
-	if err := errors.Join(err, f()); err != nil {
-		return 0, err
-	}
-	after, err := m.Usage()
-	return after.CPU - before.CPU, err
 }
 
 // snapshotCPU restarts a single member with the shortest snapshot interval, triggers a snapshot and returns its CPU
@@ -234,7 +222,7 @@ func (s *store) snapshotCPU(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	return cpuDuring(m, func() error {
+	return s.cpuDuring(func() error {
 		err := s.target(m).call(ctx, 0, recoveryTimeout, func(c session) (err error) {
 			for i := 0; i < interval*3/2 && err == nil; i++ {
 				err = c.put(readinessKey, []byte("x"), 0)

@@ -78,6 +78,21 @@ func (m *Node) Usage() (Usage, error) {
 	return u, nil
 }
 
+// BytesWritten returns the number of bytes that the member's process has written to storage. Writes to a file system in
+// memory do not count. It requires Linux.
+func (m *Node) BytesWritten() (int64, error) {
+	counters, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", m.PID()))
+	if err != nil {
+		return 0, fmt.Errorf("disk writes of %s: %w", m.Name, err)
+	}
+	_, value, _ := strings.Cut(string(counters), "\nwrite_bytes:")
+	var written int64
+	if _, err := fmt.Sscan(value, &written); err != nil {
+		return 0, fmt.Errorf("disk writes of %s: parse write_bytes: %w", m.Name, err)
+	}
+	return written, nil
+}
+
 // ResetPeak resets Usage.Peak to the current resident set size.
 func (m *Node) ResetPeak() error {
 	// Writing 5 resets the peak resident set size; see proc_pid_clear_refs(5).
