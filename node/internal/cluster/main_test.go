@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 }
 
 // waitTimeout is how long tests wait for a condition.
-const waitTimeout = 30 * time.Second
+const waitTimeout = 3 * time.Minute
 
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()

@@ -19,8 +19,9 @@ import (
 	"go.uber.org/goleak"
 )
 
-// testTimeout is how long tests wait for a condition.
-const testTimeout = 30 * time.Second
+// testTimeout is how long tests wait for a condition. Elections are randomized, and a round can take several seconds in
+// the tests of slow disks and networks, so it must allow for dozens of split votes in a row.
+const testTimeout = 3 * time.Minute
 
 // testCluster is a cluster of in-process members on an in-memory network, with real logs on disk.
 type testCluster struct {
