@@ -45,7 +45,7 @@ snapshot-retain: 24
 
 # Maximum size of the store. It never lowers the quota of an existing cluster; to do that,
 # lower it on every member and run "holdfast quota set". A larger value here raises the
-# quota again at the next restart. Each member needs memory equal to eight times the quota.
+# quota again at the next restart. Each member needs memory equal to four times the quota.
 #quota-backend-bytes: 2GiB
 
 # Raft timing in milliseconds. Increase both values on a high-latency network.

@@ -122,6 +122,14 @@ groups:
           summary: "{{ $labels.job }} is using {{ $value | humanizePercentage }} of its storage quota."
           runbook: docs/troubleshooting.md#holdfastquotanearlyfull
 
+      - alert: HoldfastHistoryCompactedEarly
+        expr: max by (job, namespace) (increase(holdfast_v3_early_compactions_total[5m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has too little free quota to keep its v3 history for the retention period."
+          runbook: docs/troubleshooting.md#holdfasthistorycompactedearly
+
       # The grace period is one interval or one hour, whichever is shorter, as in "holdfast status".
       - alert: HoldfastBackupOverdue
         expr: |

@@ -171,6 +171,21 @@ tests:
               summary: holdfast is using 96% of its storage quota.
               runbook: docs/troubleshooting.md#holdfastquotanearlyfull
 
+  - name: the history is compacted early during a burst of writes
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_v3_early_compactions_total{job="holdfast", instance="n1"}', values: 0x9 40x20}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: HoldfastHistoryCompactedEarly}
+      - eval_time: 11m
+        alertname: HoldfastHistoryCompactedEarly
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: holdfast has too little free quota to keep its v3 history for the retention period.
+              runbook: docs/troubleshooting.md#holdfasthistorycompactedearly
+      - {eval_time: 20m, alertname: HoldfastHistoryCompactedEarly}
+
   - name: snapshots every 10 minutes stop after the second one
     interval: 1m
     input_series:
