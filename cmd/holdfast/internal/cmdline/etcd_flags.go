@@ -14,6 +14,7 @@ import (
 // SharedWithEtcd lists the daemon flags that have the same name and meaning in etcd.
 var SharedWithEtcd = strings.Fields(`name data-dir listen-client-urls listen-client-http-urls advertise-client-urls
 	listen-peer-urls initial-advertise-peer-urls initial-cluster initial-cluster-state initial-cluster-token
+	auto-compaction-mode auto-compaction-retention
 	heartbeat-interval election-timeout snapshot-count quota-backend-bytes enable-pprof cors host-whitelist log-level log-format
 	max-request-bytes max-txn-ops max-concurrent-streams grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout
 	watch-progress-notify-interval auth-token auth-token-ttl enable-grpc-gateway enable-v2 max-learners

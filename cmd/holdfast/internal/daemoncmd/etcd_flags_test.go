@@ -13,6 +13,8 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd"
 	"holdfast/httpd/etcdv3"
+	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 
@@ -53,6 +55,19 @@ func TestEtcdFlagsAreListedOnceAndDocumented(t *testing.T) {
 		assert.False(t, seen[name], name)
 		seen[name] = true
 		assert.True(t, strings.Contains(string(doc), "`--"+name+"`"), "docs/etcd.md lacks --%s", name)
+	}
+}
+
+func TestAutoCompactionFlagsSetRetention(t *testing.T) {
+	const minute = 60 * clustertime.Second
+	for flags, want := range map[string]*kernel.Retention{
+		"--auto-compaction-mode=revision":                               nil,
+		"--auto-compaction-retention=0":                                 {},
+		"--auto-compaction-retention=2":                                 {Time: 120 * minute},
+		"--auto-compaction-retention=30m --auto-compaction-mode=":       {Time: 30 * minute},
+		"--auto-compaction-retention=7 --auto-compaction-mode=revision": {Time: 5 * minute, Revisions: 7},
+	} {
+		assert.Equal(t, want, optionsOf(t, strings.Fields(flags)...).Retention, flags)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/httpd"
+	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/schedule"
 	"holdfast/transport/certs"
@@ -153,6 +154,7 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 		SnapshotCount:       1000,
 		HistoryEvents:       5,
 		QuotaBytes:          4096,
+		Retention:           &kernel.Retention{Revisions: 5},
 		Mode:                node.ModeServer,
 		Bootstrap:           true,
 		BootstrapExpect:     3,
