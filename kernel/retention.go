@@ -77,10 +77,11 @@ func (s *State) oldestRetained(history *mvcc.History, now clustertime.Time) int6
 	return min(history.RevisionAt(int64(now-DefaultRetention)), history.OldestWithin(s.v3HistoryReserve()))
 }
 
-// CompactionDue reports whether an entry would compact the v3 history after this much more cluster time has passed.
+// CompactionDue reports whether an entry would compact the v3 history after this much more cluster time has passed, or
+// would free more of what is compacted.
 func (s *State) CompactionDue(after clustertime.Time) bool {
 	history := s.v3.Keys.History()
-	return isCompactable(&history, s.oldestRetained(&history, s.clock.now+after))
+	return history.Trimmable() || isCompactable(&history, s.oldestRetained(&history, s.clock.now+after))
 }
 
 // isCompactable reports whether a compaction to a revision would discard anything. Revision 1 is the empty store.

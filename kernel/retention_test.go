@@ -67,6 +67,22 @@ func TestIdleStoreReportsWhenCompactionIsDue(t *testing.T) {
 	assert.False(t, l.s.CompactionDue(retention))
 }
 
+// One entry frees a limited part of a large compaction, so that it does not delay the next write.
+func TestCompactedHistoryIsFreedOverSeveralEntries(t *testing.T) {
+	const writes = 40
+	l := newLeader(t)
+	for i := range writes {
+		l.v3(put("k", strings.Repeat(strconv.Itoa(i%10), 1<<20), 0))
+	}
+	require.NotNil(t, l.batch(&Compact{Revision: writes}).Trimmed)
+	require.True(t, l.s.CompactionDue(0))
+	for l.s.CompactionDue(0) {
+		require.NotNil(t, l.batch(&Expire{}).Trimmed)
+	}
+	history := l.s.V3().Keys.History()
+	assert.EqualValues(t, writes, history.Oldest())
+}
+
 // A deletion frees as much of the quota as it adds to the history.
 func TestDeletionInFullStoreCompactsNothing(t *testing.T) {
 	const keys, valueBytes = 20, 1 << 20

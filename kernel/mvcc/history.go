@@ -152,12 +152,19 @@ func (h *History) compact(to int64) {
 	}
 }
 
-// trim removes the blocks that are wholly compacted, and returns them as a history. It returns nil if there are none.
+// Trimmable reports whether [Store.Trim] would remove any events.
+func (h *History) Trimmable() bool { return len(h.full) > 0 && h.full[0].last().number < h.Compacted }
+
+// maxTrimBlocks limits the work of one call of [Store.Trim] to a few milliseconds.
+const maxTrimBlocks = 16
+
+// trim removes the oldest blocks that are wholly compacted, and returns them as a history. It returns nil if there are
+// none.
 func (h *History) trim() *History {
-	if len(h.full) == 0 || h.full[0].last().number >= h.Compacted {
+	if !h.Trimmable() {
 		return nil
 	}
-	n := h.blockOf(h.Compacted)
+	n := min(h.blockOf(h.Compacted), maxTrimBlocks)
 	last := h.full[n-1].last()
 	trimmed := &History{
 		Revision:       last.number,

@@ -136,8 +136,8 @@ func (s *Store) Compact(revision int64) error {
 	return nil
 }
 
-// Trim removes compacted events from the history, except for up to about 1 MiB of them. It returns the removed part,
-// which running watches may still need, or nil.
+// Trim removes a limited number of compacted events from the history. It returns the removed part, which running watches
+// may still need, or nil if at most about 1 MiB of compacted events is left.
 func (s *Store) Trim() *History {
 	trimmed := s.history.trim()
 	if trimmed == nil {

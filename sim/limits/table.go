@@ -108,6 +108,7 @@ var ofV3 = []Limit{
 	{Package: "kernel", Const: "minV3HistoryReserve", Type: "int64", Low: 256, High: 8 << 10, Unreached: uncompared},
 	{Package: "kernel", Const: "DefaultRetention", Type: "clustertime.Time", Low: second / 8, High: 2 * second, Unreached: uncompared},
 	{Package: "kernel/access", Const: "MaxLogins", Low: 1, High: 4, Unreached: "few runs have logins"},
+	{Package: "kernel/mvcc", Const: "maxTrimBlocks", Low: 1, High: 4},
 	{Package: "kernel/mvcc", Const: "maxBlockEvents", Low: 1, High: 16},
 	{Package: "kernel/mvcc", Const: "maxBlockBytes", Type: "int64", Low: 64, High: 4 << 10},
 	{Package: "node/internal/watch", Const: "maxV3BacklogBytes", Type: "int64", Low: 1, High: 4 << 10},

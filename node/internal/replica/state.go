@@ -146,12 +146,12 @@ func (s *state) clockSession() kernel.ClockSession {
 	return s.kernel.ClockSession()
 }
 
-// expiryDue reports whether any key is due to expire at the current cluster time.
+// expiryDue reports whether any key is due to expire, or any history to be freed, at the current cluster time.
 func (s *state) expiryDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next, ok := s.kernel.NextDeadline()
-	return ok && next <= s.kernel.Now()
+	return ok && next <= s.kernel.Now() || s.kernel.CompactionDue(0)
 }
 
 // compactionDue reports whether another entry would compact the v3 history.

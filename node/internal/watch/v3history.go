@@ -149,8 +149,17 @@ func (b v3Backlog) reduce(watches []read) (reduced v3Backlog, dropped []read) {
 		return cmp.Or(cmp.Compare(lags[x.v3Watch], lags[y.v3Watch]), cmp.Compare(y.from, x.from))
 	})
 	needed := eventSet{events: map[mvcc.Event]bool{}, budget: maxV3BacklogBytes + b.largestRevision()}
-	for len(watches) > 0 && needed.addAll(b.events(watches[0].Span, watches[0].from)) {
-		watches = watches[1:]
+	type position struct {
+		span mvcc.Span
+		from int64
+	}
+	added := map[position]bool{} // many clients may watch the same keys
+	for ; len(watches) > 0; watches = watches[1:] {
+		p := position{span: watches[0].Span, from: watches[0].from}
+		if !added[p] && !needed.addAll(b.events(p.span, p.from)) {
+			break
+		}
+		added[p] = true
 	}
 	for _, part := range b {
 		if kept := part.Select(func(e mvcc.Event) bool { return needed.events[e] }); kept.Size() > 0 {

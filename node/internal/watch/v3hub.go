@@ -57,7 +57,11 @@ func (h *V3Hub) Publish(history mvcc.History, trimmed ...*mvcc.History) {
 	h.updateMu.Lock()
 	defer h.updateMu.Unlock()
 	last := h.latest.Load()
-	order := cmp.Or(cmp.Compare(history.Revision, last.store.Revision), cmp.Compare(history.Compacted, last.store.Compacted))
+	order := cmp.Or(
+		cmp.Compare(history.Revision, last.store.Revision),
+		cmp.Compare(history.Compacted, last.store.Compacted),
+		cmp.Compare(history.Oldest(), last.store.Oldest()),
+	)
 	if order <= 0 {
 		return
 	}

@@ -38,11 +38,10 @@ func (f *fixture) do(ops ...mvcc.Op) {
 }
 
 func (f *fixture) publish() {
-	if trimmed := f.store.Trim(); trimmed != nil {
-		f.hub.Publish(f.store.History(), trimmed)
-		return
-	}
 	f.hub.Publish(f.store.History())
+	for trimmed := f.store.Trim(); trimmed != nil; trimmed = f.store.Trim() {
+		f.hub.Publish(f.store.History(), trimmed)
+	}
 }
 
 // putAndCompact writes a key, compacts all earlier revisions, and prunes the backlog.
