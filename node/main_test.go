@@ -15,15 +15,19 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // startNode starts a single-member cluster, and waits until it serves requests.
-func startNode(t *testing.T) *node.Node {
+func startNode(t *testing.T, changes ...func(*node.Config)) *node.Node {
 	t.Helper()
-	n := node.New(node.Config{Config: node.ClusterConfig{
+	cfg := node.Config{Config: node.ClusterConfig{
 		Name:       "one",
 		DataDir:    t.TempDir(),
 		ListenPeer: []string{"one:2380"},
 		PeerURLs:   []string{"http://one:2380"},
 		Network:    transporttest.NewMemory().Host("one"),
-	}})
+	}}
+	for _, change := range changes {
+		change(&cfg)
+	}
+	n := node.New(cfg)
 	require.NoError(t, n.Start(t.Context()))
 	t.Cleanup(func() { assert.NoError(t, n.Close()) })
 	require.True(t, n.Member().WaitReady(time.Minute))

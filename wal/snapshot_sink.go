@@ -83,7 +83,7 @@ func (k *sink) Close() error {
 	if err := k.publish(); err != nil {
 		return fmt.Errorf("finish snapshot %s: %w", k.meta.ID, err)
 	}
-	// The snapshot is committed even if an old one cannot be removed. The next Close retries the removal.
+	// The snapshot is committed even if an old one cannot be removed. The next start retries the removal.
 	if err := k.store.removeOld(); err != nil {
 		k.store.logf("%v", err)
 	}

@@ -73,8 +73,6 @@ func TestZeroedRecordsAreCorruption(t *testing.T) {
 	require.ErrorContains(t, err, "the rest of the file is zeros, but the log was already synced through entry 9")
 }
 
-// The preallocated space is as long as the records, within its limits, and ends where the segment
-// is full.
 func TestOnlySmallWritesCausePreallocation(t *testing.T) {
 	f, err := os.Create(segmentPath(t.TempDir(), 1))
 	require.NoError(t, err)
@@ -93,6 +91,8 @@ func TestOnlySmallWritesCausePreallocation(t *testing.T) {
 	require.NoError(t, r.close())
 }
 
+// The preallocated space is as long as the records, within its limits, and ends where the segment
+// is full.
 func TestPreallocationIsBounded(t *testing.T) {
 	for _, c := range []struct{ size, limit, end int64 }{
 		{1, 4 << 20, 1 + minPreallocatedBytes},

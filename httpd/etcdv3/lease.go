@@ -38,8 +38,8 @@ type renewalPacer struct {
 // delay returns how long a renewal should wait: until the next multiple of an interval, which is about the same time on
 // all members. idle is the time since the previous response on its stream, or 0 for the first renewal.
 //
-// The interval is never longer than idle, so a client that renews many leases one after another does not fall behind. A
-// renewal does not wait if there was no other one within the interval.
+// The interval is never longer than idle, so a client that renews many leases one after another keeps most of its speed.
+// A renewal does not wait if there was no other one within the interval.
 func (p *renewalPacer) delay(now time.Time, idle time.Duration) time.Duration {
 	previous := time.Unix(0, p.last.Swap(now.UnixNano()))
 	interval := maxRenewalInterval
@@ -52,19 +52,30 @@ func (p *renewalPacer) delay(now time.Time, idle time.Duration) time.Duration {
 	return now.Truncate(interval).Add(interval).Sub(now)
 }
 
+// minDelayableSeconds is the remaining TTL below which a renewal is never delayed.
+const minDelayableSeconds = 2
+
+// canDelayRenewal reports whether a lease has enough time left that its renewal may wait. A client that renews late, or
+// that the delays have slowed down, is thus served immediately.
+func canDelayRenewal(view *kernel.View, id int64) bool {
+	l, ok := view.V3.Leases.Get(id)
+	remaining := l.Remaining(int64(view.Clock.Now))
+	return ok && remaining >= minDelayableSeconds && 2*remaining >= l.TTL
+}
+
 // serveKeepAlive serves a keepalive stream. It batches pending renewals into one command, so that a client with many
 // leases does not wait for one fsync per lease.
 func serveKeepAlive(c *call) error {
 	requests, ctx := receiveAll(c, kernel.MaxRenewals, (*pb.LeaseKeepAliveRequest).GetID)
 	var responded time.Time
 	for {
-		var ids []int64
+		var first int64
 		select {
 		case id, ok := <-requests:
 			if !ok {
 				return nil
 			}
-			ids = append(ids, id)
+			first = id
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -72,10 +83,8 @@ func serveKeepAlive(c *call) error {
 		if !responded.IsZero() {
 			idle = time.Since(responded)
 		}
-		time.Sleep(c.server.renewals.delay(time.Now(), idle))
-		for range min(len(requests), kernel.MaxRenewals-1) {
-			ids = append(ids, <-requests)
-		}
+		delay := c.server.renewals.delay(time.Now(), idle)
+		ids := collectRenewals(first, requests, delay, func(id int64) bool { return canDelayRenewal(c.member.Applied(), id) })
 		ttls, revision, err := c.keys.Renew(ctx, ids)
 		if err != nil {
 			return err
@@ -88,6 +97,32 @@ func serveKeepAlive(c *call) error {
 		}
 		responded = time.Now()
 	}
+}
+
+// collectRenewals returns first and the lease IDs that follow it, up to kernel.MaxRenewals. It waits for more until the
+// delay has passed, or until it has an ID that canWait rejects.
+func collectRenewals(first int64, requests <-chan int64, delay time.Duration, canWait func(id int64) bool) []int64 {
+	ids := []int64{first}
+	if delay > 0 {
+		timer := time.NewTimer(delay)
+		defer timer.Stop()
+		for waiting := canWait(first); waiting && len(ids) < kernel.MaxRenewals; {
+			select {
+			case id, ok := <-requests:
+				if !ok {
+					return ids
+				}
+				ids = append(ids, id)
+				waiting = canWait(id)
+			case <-timer.C:
+				waiting = false
+			}
+		}
+	}
+	for range min(len(requests), kernel.MaxRenewals-len(ids)) {
+		ids = append(ids, <-requests)
+	}
+	return ids
 }
 
 // serveTimeToLive reports the remaining TTL of a lease, or -1 if the lease does not exist.

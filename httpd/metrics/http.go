@@ -146,6 +146,9 @@ var watchFamilies = slices.Concat(
 	},
 	bounded("holdfast_watch_backlog", "bytes", "Size of the events kept for slow watchers beyond the event history.",
 		func(s *scrape) node.Gauge { return s.member.WatchBacklog }),
+	boundedWithRejections("holdfast_v3_watch_backlog", "bytes",
+		"Size of the compacted events kept for slow v3 watches. One large revision may exceed the limit.",
+		func(s *scrape) node.Gauge { return s.member.V3WatchBacklog }),
 	bounded("holdfast_watch_queue", "events", "Number of events awaiting dispatch to watchers. Writes stall at the limit.",
 		func(s *scrape) node.Gauge { return s.member.EventQueue }),
 )

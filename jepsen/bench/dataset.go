@@ -58,6 +58,8 @@ type dataset struct {
 	revisions []uint64 // the mod revision of each object
 	// retained is the revision at the last call of retain or compact. The store must not compact it on its own.
 	retained int64
+	// compacted is the revision of the last compaction, or 0.
+	compacted int64
 }
 
 // newDataset creates objects through the leader of s.
@@ -179,16 +181,18 @@ func (d *dataset) retain(ctx context.Context) error {
 	})
 }
 
-// compact discards the history before the previous call, as Kubernetes does. It fails if the store has already
-// compacted that revision.
+// compact discards the history before the previous call, as Kubernetes does. It fails if the store has compacted
+// more than the previous call did.
 func (d *dataset) compact(ctx context.Context) error {
+	oldest := cmp.Or(d.compacted, d.retained)
 	revision := d.retained
+	d.compacted = revision
 	if err := d.retain(ctx); err != nil {
 		return err
 	}
 	return d.target.callV3(ctx, func(s *grpcSession) error {
-		if _, err := s.kv.Range(ctx, &pb.RangeRequest{Key: objectKey(0), Revision: revision}); err != nil {
-			return fmt.Errorf("read revision %d, which the client has not compacted: %w", revision, err)
+		if _, err := s.kv.Range(ctx, &pb.RangeRequest{Key: objectKey(0), Revision: oldest}); err != nil {
+			return fmt.Errorf("read revision %d, which the client has not compacted: %w", oldest, err)
 		}
 		_, err := s.kv.Compact(ctx, &pb.CompactionRequest{Revision: revision, Physical: true})
 		return err

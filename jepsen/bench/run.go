@@ -217,7 +217,7 @@ func (r *runner) quotaFlags(p process.Program) []string {
 	if r.liveBytes == 0 {
 		return nil
 	}
-	quota := max(2<<30, r.liveBytes*3/2)
+	quota := max(2<<30, r.liveBytes*5/2) // Kubernetes' history can exceed the live data
 	if !isHoldfast(p) {
 		quota *= 4 // etcd's quota also covers the free pages of its database file
 	}

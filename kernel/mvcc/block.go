@@ -55,7 +55,7 @@ func (b *block) scan(span Span, from int64, yield func(Event) bool) bool {
 		first = sort.Search(len(b.events), func(i int) bool { return b.events[i].KV.Mod >= from })
 	}
 	rest := b.events[first:]
-	positions := b.lookUp(span)
+	positions := b.lookup(span)
 	if b.byKey == nil || 2*len(positions) >= len(rest) { // the index would not save much
 		for _, e := range rest {
 			if span.Contains(e.KV.Key) && !yield(e) {
@@ -77,8 +77,8 @@ func (b *block) scan(span Span, from int64, yield func(Event) bool) bool {
 	return true
 }
 
-// lookUp returns the part of byKey that belongs to a span.
-func (b *block) lookUp(span Span) []int32 {
+// lookup returns the part of byKey that belongs to a span.
+func (b *block) lookup(span Span) []int32 {
 	low := sort.Search(len(b.byKey), func(i int) bool { return b.events[b.byKey[i]].KV.Key >= span.Key })
 	rest := b.byKey[low:]
 	n := sort.Search(len(rest), func(i int) bool { return !span.Contains(b.events[rest[i]].KV.Key) })

@@ -25,7 +25,7 @@ type History struct {
 	totalBytes     int64 // the total size of all events, including trimmed ones
 }
 
-// Oldest returns the revision from which on the history has all events. It is at most Compacted.
+// Oldest returns the first revision that has not been trimmed. It is at most Compacted.
 func (h *History) Oldest() int64 { return h.oldest }
 
 // Size returns the total [Event.Size] of the events that are not compacted. It is the same on every member.

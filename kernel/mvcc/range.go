@@ -85,7 +85,7 @@ func (s *Store) selectKeys(r *Range) selection {
 }
 
 // Page returns the keys that a Range selected. It is safe to call while the store changes. Counting takes O(log² n).
-// At an old revision, it also visits the creations and deletions that the history has within the span.
+// At an old revision, it also visits changes within the span; see Store.lifetimeEventsAfter.
 func (r *Result) Page() (p Page) {
 	q := r.selection.request
 	if view := r.selection.view; view != nil {
@@ -147,22 +147,17 @@ func (s *Store) at(span Span, revision int64) (iter.Seq[*KeyValue], int64) {
 		return s.current(span), count
 	}
 	var deleted []*KeyValue // the last version of each key
-	first := lifetimeEvent{Event: Event{KV: &KeyValue{Key: span.Key}}}
-	s.lifetimes.Ascend(first, func(e lifetimeEvent) bool {
-		switch {
-		case !span.Contains(e.KV.Key):
-			return false
-		case e.KV.Mod <= revision:
-		case e.Prev == nil:
+	for e := range s.lifetimeEventsAfter(span, revision) {
+		if e.Prev == nil {
 			count--
-		default:
-			count++
-			if e.Prev.Create <= revision {
-				deleted = append(deleted, e.Prev)
-			}
+			continue
 		}
-		return true
-	})
+		count++
+		if e.Prev.Create <= revision {
+			deleted = append(deleted, e.Prev)
+		}
+	}
+	slices.SortFunc(deleted, FieldKey.compare)
 	merged := func(yield func(*KeyValue) bool) {
 		yieldOld := func(kv *KeyValue) bool {
 			old := s.history.versionAt(kv, revision)
@@ -182,6 +177,26 @@ func (s *Store) at(span Span, revision int64) (iter.Seq[*KeyValue], int64) {
 		slices.Values(rest)(yieldOld)
 	}
 	return merged, max(count, 0)
+}
+
+// lifetimeEventsAfter returns the creations and deletions in a span after a revision, in any order. It searches the later
+// events, or the index of all creations and deletions if that is likely to be shorter.
+func (s *Store) lifetimeEventsAfter(span Span, revision int64) iter.Seq[Event] {
+	laterEvents := (len(s.history.full) - s.history.blockOf(revision+1) + 1) * maxBlockEvents
+	return func(yield func(Event) bool) {
+		if laterEvents < min(s.lifetimes.Len(), int(s.count(span))) {
+			for e := range s.history.Events(span, revision+1) {
+				if e.changesLifetime() && !yield(e) {
+					return
+				}
+			}
+			return
+		}
+		first := lifetimeEvent{Event: Event{KV: &KeyValue{Key: span.Key}}}
+		s.lifetimes.Ascend(first, func(e lifetimeEvent) bool {
+			return span.Contains(e.KV.Key) && (e.KV.Mod <= revision || yield(e.Event))
+		})
+	}
 }
 
 // count returns the number of current keys in a span without visiting them.

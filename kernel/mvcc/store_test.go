@@ -113,6 +113,32 @@ func TestHistoryLimitCompactsDeterministically(t *testing.T) {
 	assert.Zero(t, s.lifetimes.Len())
 }
 
+// With many keys, recent revisions are read by searching the later events, and old ones through the index.
+func TestLargeStoreIsReadAtOldRevisions(t *testing.T) {
+	const keys = 4 * maxBlockEvents
+	s := New()
+	listed := map[int64][]*KeyValue{}
+	for i := range 4 * keys {
+		key := strconv.Itoa(i * 7 % keys)
+		op := Op(put(key))
+		if i > keys && i%5 == 0 {
+			op = del(key, "")
+		}
+		_, err := s.Do(op, testEnv{})
+		require.NoError(t, err)
+		if i%199 == 0 {
+			listed[s.Revision()] = slices.Collect(s.All())
+		}
+	}
+	for revision, want := range listed {
+		r, err := s.Do(&Range{Span: All, Revision: revision}, nil)
+		require.NoError(t, err)
+		page := r.Page()
+		require.EqualValues(t, len(want), page.Count)
+		require.True(t, slices.Equal(want, page.KVs), "revision %d", revision)
+	}
+}
+
 func TestSharedValueIsCountedOnce(t *testing.T) {
 	const valueBytes = 1 << 20
 	s := New()

@@ -16,11 +16,11 @@ const DefaultMaxClockOffset = 10 * time.Second
 
 const (
 	peerPort = "2380"
-	// A node needs memory for twice the state plus overhead, and disk space for three snapshots, the log and an
-	// archive.
+	// A node needs memory for twice the state plus overhead, and disk space for three snapshots, an archive and the
+	// log, which can be larger than a snapshot.
 	baseMemoryBytes = 64 << 20
 	logBytes        = 150 << 20
-	diskFactor      = 4
+	diskFactor      = 6
 	validateTimeout = 9 * time.Second // bounds one call to Validate
 )
 

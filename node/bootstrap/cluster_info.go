@@ -61,7 +61,7 @@ func (b *Bootstrap) clusterInfo(r *replica.Replica, report *health.Report) *clus
 	info := &clusterInfo{
 		UnixNano:   b.now().UnixNano(),
 		RackAware:  state.Label(0, LabelRackAware) != "",
-		StateBytes: r.NewestSnapshotBytes(),
+		StateBytes: r.SnapshotBytes(),
 		Settings:   b.Settings,
 		SocketDir:  b.SocketDir,
 		MaxNodes:   maxNodes,

@@ -30,8 +30,7 @@ type initializer struct {
 	// peerURLsRejected is set if the cluster did not accept this member's peer URLs. They are tried again at the next
 	// start.
 	peerURLsRejected bool
-	// retentionSet is set once the cluster has had this member's retention, so that members with different flags do
-	// not keep replacing each other's.
+	// retentionSet reports whether Config.Retention has been applied since this member started.
 	retentionSet bool
 }
 
@@ -80,7 +79,7 @@ func (in *initializer) propose(ctx context.Context, c kernel.Command) error {
 	if result.Err == nil {
 		if set, ok := c.(*kernel.SetRetention); ok {
 			in.retentionSet = true
-			in.cfg.Log.Infof("settings: the v3 history is now kept for %s, as set by --auto-compaction-retention", set.Retention)
+			in.cfg.Log.Infof("settings: the v3 history is kept for %s, as set by --auto-compaction-retention", set.Retention)
 		}
 		return nil
 	}
@@ -117,7 +116,7 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	if c := in.labelCommand(); c != nil { // publish labels before the client URLs, which allow promotion
 		return c
 	}
-	if in.hasNewRetention(settings) {
+	if in.mustSetRetention() {
 		return &kernel.SetRetention{Retention: *in.cfg.Retention}
 	}
 	if in.hasNewPeerURLs(&known[i]) {
@@ -169,10 +168,9 @@ func (in *initializer) attributesPublished(own *kernel.Member) bool {
 	return own.Name == in.cfg.Name && slices.Equal(own.ClientURLs, in.cfg.ClientURLs)
 }
 
-// hasNewRetention reports whether this member still has to propose the retention that its flags specify.
-func (in *initializer) hasNewRetention(settings kernel.Settings) bool {
-	return in.cfg.Retention != nil && *in.cfg.Retention != settings.Retention && !in.retentionSet
-}
+// mustSetRetention reports whether this member has yet to propose the retention of its flags. It does so once per start,
+// because its own copy of the settings may be stale.
+func (in *initializer) mustSetRetention() bool { return in.cfg.Retention != nil && !in.retentionSet }
 
 // hasNewPeerURLs reports whether this member's flags have changed its peer URLs without changing its address, for
 // example to https. A new address needs more checks; see [Member.announceMove].
@@ -214,7 +212,7 @@ func (in *initializer) isSetUp() bool {
 	if !in.attributesPublished(own) || in.hasNewPeerURLs(own) {
 		return false
 	}
-	if in.labelCommand() != nil || in.hasNewRetention(settings) {
+	if in.labelCommand() != nil || in.mustSetRetention() {
 		return false
 	}
 	if n := in.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {

@@ -22,13 +22,13 @@ const (
 	// DefaultTick is how often a leader expires keys.
 	DefaultTick = 500 * time.Millisecond
 	// DefaultSnapshotBytes is the log growth that triggers a snapshot. The threshold increases if the state is
-	// larger; see snapshotDue.
+	// larger; see snapshotter.threshold.
 	DefaultSnapshotBytes = 64 << 20
 	// DefaultTrailingBytes is how much of the log is retained before the newest snapshot, so that a follower can catch
 	// up after a brief outage without a snapshot.
 	DefaultTrailingBytes = 32 << 20
 	// DefaultSnapshotEntries is the number of log entries that triggers a snapshot, as with etcd's --snapshot-count.
-	// Like DefaultSnapshotBytes, it scales with the state, and so does a configured value.
+	// It is raised for a large state, and so is a configured value.
 	DefaultSnapshotEntries = 100_000
 	// DefaultSnapshotCheck is how often the snapshot thresholds are checked.
 	DefaultSnapshotCheck = time.Second

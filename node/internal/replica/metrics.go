@@ -119,6 +119,9 @@ type Metrics struct {
 	WatchBacklog           metric.Gauge
 	WatchBacklogEventLimit uint64
 	WatchersLagged         uint64
+	// V3WatchBacklog is the size in bytes of the compacted events that are kept for slow v3 watches. Rejected counts the
+	// watches whose events were dropped.
+	V3WatchBacklog metric.Gauge
 	// EventQueue counts the v2 events that have not been matched against the watchers yet. Events are never dropped: at
 	// the limit, the apply loop matches them itself.
 	EventQueue metric.Gauge
@@ -201,7 +204,7 @@ func (r *Replica) Metrics() Metrics {
 	rf := r.currentRaft()
 	out.LastLogIndex = rf.LastIndex()
 	out.LastContact = lastContact(rf.Raft)
-	due, _ := r.snapshotter.snapshotDue()
+	due := r.snapshotter.threshold().bytes
 	out.LogSinceSnapshot = metric.Gauge{Now: r.stores.log.BytesSince(out.SnapshotIndex), Limit: due}
 	r.state.mu.Lock()
 	out.Store = r.state.kernel.Sizes()
@@ -241,6 +244,7 @@ func (r *Replica) queueMetrics(out *Metrics) {
 	v3Watches, rejected := r.state.v3Hub.Load()
 	out.V3Watches = metric.Gauge{Now: uint64(v3Watches), Limit: watch.MaxV3Watches, Rejected: rejected}
 	out.WatchersLagged = w.Lagged
+	out.V3WatchBacklog = r.state.v3Hub.Backlog()
 	out.WatchBacklogEventLimit = watch.MaxBacklogEvents
 	out.WatchBacklog = metric.Gauge{Now: w.BacklogBytes, Limit: w.BacklogBytesLimit}
 	out.EventQueue = metric.Gauge{Now: w.Unmatched, Limit: w.UnmatchedLimit}

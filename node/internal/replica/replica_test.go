@@ -232,45 +232,48 @@ func TestSnapshotThresholdGrowsWithState(t *testing.T) {
 		cfg.SnapshotCheck = time.Hour
 	})
 	r := c.live[0]
-	due := func() []uint64 {
-		bytes, entries := r.snapshotter.snapshotDue()
-		require.Equal(t, bytes, r.Metrics().LogSinceSnapshot.Limit)
-		return []uint64{bytes, entries}
-	}
-	put := func(value string) {
-		_, err := r.Propose(t.Context(), Internal(), &kernel.V3Write{Op: &mvcc.Put{Key: "k", Value: value}})
-		require.NoError(t, err)
-	}
-	require.Equal(t, []uint64{minimum, DefaultSnapshotEntries}, due())
-	large := strings.Repeat("x", 40*minimum)
+	put := func(value string) { c.propose(r, &kernel.V3Write{Op: &mvcc.Put{Key: "k", Value: value}}) }
+	large := strings.Repeat("x", 41*minimum)
 	put(large)
-	put(large)
+	require.Equal(t, logGrowth{bytes: minimum, entries: DefaultSnapshotEntries}, r.snapshotter.threshold(),
+		"a store that has only grown")
 	r.snapshotter.snapshotIfDue(0)
 	first := r.stores.newestSnapshotIndex()
 	require.NotZero(t, first)
-	require.InEpsilon(t, r.stores.newestSnapshotEnd().size, due()[0], 0.01)
+	require.InEpsilon(t, r.stores.newestSnapshotEnd().size, r.Metrics().LogSinceSnapshot.Limit, 0.01)
 	r.SetSnapshotEntries(100)
-	require.InEpsilonSlice(t, []uint64{40 * minimum, 40 * 100}, due(), 0.01)
+	require.InDelta(t, 40*minimum/entryDiskBytes, r.snapshotter.threshold().entries, 1)
 
 	put(large[:2*minimum])
 	r.snapshotter.snapshotIfDue(first)
 	require.Equal(t, first, r.stores.newestSnapshotIndex(), "the log has grown by less than the state")
 	put("")
 	put("")
-	_, err := r.Propose(t.Context(), Internal(), &kernel.Compact{Revision: r.V3Hub().Revision()})
-	require.NoError(t, err)
+	c.propose(r, &kernel.Compact{Revision: r.V3Hub().Revision()})
 	r.snapshotter.snapshotIfDue(first)
 	require.Greater(t, r.stores.newestSnapshotIndex(), first)
-	require.Equal(t, []uint64{minimum, 100}, due())
+	require.Equal(t, logGrowth{bytes: minimum, entries: 100}, r.snapshotter.threshold())
 }
 
-func TestMembersHaveDifferentSnapshotThresholds(t *testing.T) {
-	var thresholds []uint64
-	table := []kernel.Member{{ID: 1}, {ID: 2}, {ID: 3}}
-	for _, m := range table {
-		thresholds = append(thresholds, scaled(600, staggering(table, m.ID)))
-	}
-	require.InDeltaSlice(t, []uint64{600, 700, 800}, thresholds, 1)
+// The snapshot becomes due for all members at the same entry, and long after the threshold.
+func TestMembersTakeSnapshotsInTurn(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) {
+			cfg.SnapshotEntries = 100
+			cfg.SnapshotCheck = time.Hour
+		})
+		c.put(c.live[0], "/k", "1")
+		var turns []uint64
+		for _, r := range c.live {
+			c.eventually("the member table", func() bool { return len(r.Applied().Members) == 3 })
+			entries := uint64(600)
+			for !r.snapshotter.isTurn(0, logGrowth{bytes: 100 * entries, entries: entries}) {
+				entries++
+			}
+			turns = append(turns, entries)
+		}
+		require.ElementsMatch(t, []uint64{600, 700, 800}, turns)
+	})
 }
 
 func TestSupportedFeatureLevelIsMinimumAcrossMembers(t *testing.T) {

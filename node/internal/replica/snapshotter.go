@@ -3,7 +3,6 @@ package replica
 import (
 	"cmp"
 	"errors"
-	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -21,6 +20,21 @@ type snapshotter struct {
 	batcher  *batcher
 	counters *counters
 	entries  atomic.Uint64 // the current value of Config.SnapshotEntries
+	// plan is set while a snapshot is due, and this member waits for its turn. Only run uses it.
+	plan *snapshotPlan
+}
+
+// logGrowth is an amount of log.
+type logGrowth struct{ bytes, entries uint64 }
+
+func (g logGrowth) reaches(threshold logGrowth) bool {
+	return g.bytes >= threshold.bytes || g.entries >= threshold.entries
+}
+
+// snapshotPlan specifies when to take the snapshot that follows the one at index last.
+type snapshotPlan struct {
+	last   uint64
+	growth logGrowth
 }
 
 // run takes a snapshot whenever the log has grown by enough bytes or entries. raft's own threshold is not used because
@@ -38,35 +52,41 @@ func (s *snapshotter) run() {
 	}
 }
 
-// snapshotDue returns the log growth, in bytes and entries, that triggers the next snapshot. The thresholds scale with
-// the state, so that snapshots write no more than the log does, however large the store is.
-func (s *snapshotter) snapshotDue() (bytes, entries uint64) {
-	state := s.stores.state
-	state.mu.Lock()
-	size := state.kernel.EstimateSnapshotSize()
-	table := state.kernel.Members()
-	state.mu.Unlock()
-	scale := max(float64(size)/float64(s.cfg.SnapshotBytes), 1) * staggering(table, s.cfg.ID)
-	entries = cmp.Or(s.entries.Load(), DefaultSnapshotEntries)
-	return scaled(s.cfg.SnapshotBytes, scale), scaled(entries, scale)
+const (
+	// maxLogFactor limits the log to a multiple of the newest snapshot. A store that only grows would otherwise never
+	// get a snapshot, because it grows as fast as its log.
+	maxLogFactor = 4
+	// entryDiskBytes is the minimum that a synced entry writes to the disk: one page.
+	entryDiskBytes = 4 << 10
+)
+
+// threshold returns the log growth at which a snapshot is due. It scales with the state, so that snapshots write about
+// as much as the log does, however large the store is.
+func (s *snapshotter) threshold() logGrowth {
+	size := min(s.stores.state.snapshotSize(), maxLogFactor*s.stores.newestSnapshotEnd().size)
+	excess := size - min(size, s.cfg.SnapshotBytes)
+	entries := cmp.Or(s.entries.Load(), DefaultSnapshotEntries)
+	return logGrowth{bytes: s.cfg.SnapshotBytes + excess, entries: max(entries, excess/entryDiskBytes)}
 }
 
-// staggering returns a factor from 1 to 1.5 that differs for each member of a table. All members have the same log and
-// state, and would otherwise take their snapshots at the same time.
-func staggering(table []kernel.Member, id uint64) float64 {
-	rank := slices.IndexFunc(table, func(m kernel.Member) bool { return m.ID == id })
-	if rank < 0 {
-		return 1
+// isTurn reports whether to take a snapshot now that the log has grown by this much since the one at index last.
+//
+// All members have the same log and state, so a snapshot becomes due for all of them at once, typically after a
+// compaction. Each then lets its log grow by a different fraction, of up to a half.
+func (s *snapshotter) isTurn(last uint64, growth logGrowth) bool {
+	if s.plan == nil || s.plan.last != last {
+		if !growth.reaches(s.threshold()) {
+			return false
+		}
+		table := s.stores.state.view().Members
+		rank := max(slices.IndexFunc(table, func(m kernel.Member) bool { return m.ID == s.cfg.ID }), 0)
+		later := func(n uint64) uint64 { return n + n*uint64(rank)/uint64(2*max(len(table), 1)) }
+		s.plan = &snapshotPlan{last: last, growth: logGrowth{bytes: later(growth.bytes), entries: later(growth.entries)}}
 	}
-	return 1 + float64(rank)/float64(2*len(table))
+	return growth.reaches(s.plan.growth)
 }
 
-// scaled multiplies a threshold by a factor, without overflow.
-func scaled(threshold uint64, factor float64) uint64 {
-	return uint64(min(float64(threshold)*factor, math.MaxInt64))
-}
-
-// snapshotIfDue takes a snapshot if the log after index last exceeds a threshold.
+// snapshotIfDue takes a snapshot if the log after index last has grown enough.
 func (s *snapshotter) snapshotIfDue(last uint64) {
 	end, err := s.stores.log.LastIndex()
 	if err != nil {
@@ -75,11 +95,11 @@ func (s *snapshotter) snapshotIfDue(last uint64) {
 	if end <= last || s.stores.state.appliedIndex.Load() <= last {
 		return // nothing was applied since the last snapshot
 	}
-	bytes, entries := s.snapshotDue()
-	if s.stores.log.BytesSince(last) < bytes && end-last < entries {
+	growth := logGrowth{bytes: s.stores.log.BytesSince(last), entries: end - last}
+	if !s.isTurn(last, growth) {
 		return
 	}
-	if end-last < entries && s.batcher.hasInflight() {
+	if growth.entries < s.threshold().entries && s.batcher.hasInflight() {
 		s.cfg.notifyReached(ProbeSnapshotDuringBatch)
 	}
 	rf := s.raft.Load()

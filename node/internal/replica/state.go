@@ -161,6 +161,13 @@ func (s *state) compactionDue() bool {
 	return s.kernel.CompactionDue(clustertime.Time(s.idleTime()))
 }
 
+// snapshotSize estimates the size of a snapshot of the current state, in bytes.
+func (s *state) snapshotSize() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return uint64(s.kernel.EstimateSnapshotSize())
+}
+
 // idleTime returns the time since an entry was last applied.
 func (s *state) idleTime() time.Duration {
 	return time.Since(s.start) - time.Duration(s.changedAt.Load())

@@ -93,7 +93,7 @@ func (r *Replica) Members() (members []kernel.Member, version string) {
 		members, version, _ = r.Cluster()
 		return members, version
 	}
-	p, _ := r.preview.get(r.gate.catchUpTo.Load(), r.cfg.SnapshotBytes)
+	p, _ := r.preview.get(r.gate.catchUpTo.Load(), 2*r.cfg.SnapshotBytes) // the log of any small store
 	return p.Members(), p.ClusterVersion()
 }
 
@@ -135,8 +135,8 @@ func (r *Replica) WaitReady(ctx context.Context) bool {
 	}
 }
 
-// NewestSnapshotBytes returns the size of the newest snapshot, or 0 if there is none.
-func (r *Replica) NewestSnapshotBytes() uint64 { return r.stores.newestSnapshotEnd().size }
+// SnapshotBytes estimates the size that a snapshot would have now.
+func (r *Replica) SnapshotBytes() uint64 { return r.state.snapshotSize() }
 
 func (r *Replica) serveClusterInfo(context.Context, peer.Caller, struct{}) (ClusterInfo, error) {
 	info := ClusterInfo{ClusterID: r.cfg.ClusterID, Lineage: r.Identity().Lineage, Freshness: Behind}

@@ -3,7 +3,6 @@ package watch
 import (
 	"cmp"
 	"iter"
-	"math"
 	"slices"
 
 	"holdfast/kernel/mvcc"
@@ -15,6 +14,8 @@ const (
 	maxV3BacklogBytes = 16 << 20
 	// maxComparedEvents limits the events that are visited to find out how far behind a watch is.
 	maxComparedEvents = 1000
+	// maxReductionVisits limits the events that a reduction visits for all watches together, to about a second's work.
+	maxReductionVisits = 16 << 20
 )
 
 // v3History is the sequence of events that v3 watches read: the backlog, followed by the store's history. It is
@@ -25,7 +26,7 @@ const (
 type v3History struct {
 	store   mvcc.History
 	backlog v3Backlog
-	// oldest is the revision from which on every watch can read its events, except as noted in v3Watch.oldest.
+	// oldest is the first revision that a running watch can read, unless v3Watch.oldest is later.
 	oldest int64
 	// epoch counts how often the store was replaced, which empties the backlog.
 	epoch int
@@ -120,8 +121,8 @@ func (b v3Backlog) hasEvents(r read) bool {
 	return false
 }
 
-// lag returns how far behind a watch is: the size of its events in the backlog after their first revision. It is 0 for
-// a watch that was up to date before that revision.
+// lag returns how far behind a watch is: the size of its next maxComparedEvents events in the backlog, not counting
+// their first revision. It is 0 for a watch that was up to date before that revision.
 func (b v3Backlog) lag(r read) (bytes int64) {
 	for first := range b.events(r.Span, r.from) {
 		count := 0
@@ -129,7 +130,7 @@ func (b v3Backlog) lag(r read) (bytes int64) {
 			bytes += e.Size()
 			count++
 			if count == maxComparedEvents {
-				return math.MaxInt64
+				break
 			}
 		}
 		break
@@ -148,48 +149,51 @@ func (b v3Backlog) reduce(watches []read) (reduced v3Backlog, dropped []read) {
 	slices.SortStableFunc(watches, func(x, y read) int {
 		return cmp.Or(cmp.Compare(lags[x.v3Watch], lags[y.v3Watch]), cmp.Compare(y.from, x.from))
 	})
-	needed := eventSet{events: map[mvcc.Event]bool{}, budget: maxV3BacklogBytes + b.largestRevision()}
+	needed := eventSet{events: map[mvcc.Event]bool{}, space: maxV3BacklogBytes + b.largestRevision()}
 	type position struct {
 		span mvcc.Span
 		from int64
 	}
-	added := map[position]bool{} // many clients may watch the same keys
-	for ; len(watches) > 0; watches = watches[1:] {
-		p := position{span: watches[0].Span, from: watches[0].from}
-		if !added[p] && !needed.addAll(b.events(p.span, p.from)) {
-			break
+	fits := map[position]bool{} // many clients may watch the same keys
+	for _, r := range watches {
+		p := position{span: r.Span, from: r.from}
+		if _, known := fits[p]; !known {
+			fits[p] = needed.addAll(b.events(p.span, p.from))
 		}
-		added[p] = true
+		if !fits[p] {
+			dropped = append(dropped, r)
+		}
 	}
 	for _, part := range b {
 		if kept := part.Select(func(e mvcc.Event) bool { return needed.events[e] }); kept.Size() > 0 {
 			reduced = append(reduced, kept)
 		}
 	}
-	return reduced, watches
+	return reduced, dropped
 }
 
 // eventSet is a set of events with a limited size.
 type eventSet struct {
 	events map[mvcc.Event]bool
-	budget int64 // the bytes that may still be added
+	space  int64 // the bytes that may still be added
+	visits int
 }
 
-// addAll adds events and returns true, or adds none if they exceed the budget. An event that is already in the set
-// costs one byte, which bounds the work for any number of watches.
+// addAll adds events and returns true. It adds none if they do not fit, or after maxReductionVisits.
 func (s *eventSet) addAll(events iter.Seq[mvcc.Event]) bool {
 	var added []mvcc.Event
+	space := s.space
 	for e := range events {
-		if s.events[e] {
-			s.budget--
-		} else {
-			s.budget -= e.Size()
+		if !s.events[e] {
+			space -= e.Size()
 			added = append(added, e)
 		}
-		if s.budget < 0 {
+		s.visits++
+		if space < 0 || s.visits > maxReductionVisits {
 			return false
 		}
 	}
+	s.space = space
 	for _, e := range added {
 		s.events[e] = true
 	}

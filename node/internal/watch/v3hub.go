@@ -5,8 +5,10 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"holdfast/kernel/mvcc"
+	"holdfast/node/internal/metric"
 	"holdfast/node/internal/wait"
 )
 
@@ -17,6 +19,9 @@ const MaxV3Watches = 65536
 // others.
 const ownerFactor = 4
 
+// prunePause limits how often the backlog is pruned, because that visits every watch.
+const prunePause = 20 * time.Millisecond
+
 // V3Hub tracks the v3 watches of a member. Its methods are safe for concurrent use.
 type V3Hub struct {
 	latest   atomic.Pointer[v3History]
@@ -25,6 +30,7 @@ type V3Hub struct {
 	prunable chan struct{} // signals that the backlog may have events that no watch needs
 	// reducedBytes is the size of the backlog after its last reduction. Only prune uses it.
 	reducedBytes int64
+	dropped      atomic.Uint64 // the number of watches whose events a reduction has dropped
 
 	mu sync.Mutex
 	// revision is the last revision that has been matched against the watches. A watch that is not pending has no
@@ -76,7 +82,7 @@ func (h *V3Hub) Publish(history mvcc.History, trimmed ...*mvcc.History) {
 func (h *V3Hub) Run(stop <-chan struct{}) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { h.runPruning(stop) }) // separately, because a large backlog takes long
+	wg.Go(func() { h.runPruning(stop) }) // separately, so that a large backlog does not delay the watches
 	for {
 		select {
 		case <-h.changed:
@@ -97,11 +103,16 @@ func (h *V3Hub) runPruning(stop <-chan struct{}) {
 		case <-stop:
 			return
 		}
+		select {
+		case <-time.After(prunePause):
+		case <-stop:
+			return
+		}
 	}
 }
 
 // prune removes the parts of the backlog that every watch has passed. If the rest is too large, it keeps only the events
-// that watches need, and ends the watches that need too many. Calls must not be concurrent.
+// that watches need, and cancels the watches that need too many. Calls must not be concurrent.
 func (h *V3Hub) prune() {
 	history, lagging := h.laggingWatches()
 	from := history.store.Oldest()
@@ -114,6 +125,7 @@ func (h *V3Hub) prune() {
 		var dropped []read
 		backlog, dropped = backlog.reduce(lagging)
 		h.reducedBytes = backlog.size()
+		h.dropped.Add(uint64(len(dropped)))
 		for _, r := range dropped {
 			r.oldest.Store(history.store.Oldest())
 		}
@@ -152,6 +164,12 @@ func (h *V3Hub) noteProgress() {
 
 // Revision returns the revision of the latest history.
 func (h *V3Hub) Revision() int64 { return h.latest.Load().store.Revision }
+
+// Backlog returns the size of the backlog in bytes, and the number of watches that were canceled to limit it.
+func (h *V3Hub) Backlog() metric.Gauge {
+	size := h.latest.Load().backlog.size()
+	return metric.Gauge{Now: uint64(size), Limit: 2 * maxV3BacklogBytes, Rejected: h.dropped.Load()}
+}
 
 // Load returns the number of watches, and the number of watches rejected because of MaxV3Watches.
 func (h *V3Hub) Load() (watches int, rejected uint64) {

@@ -22,7 +22,7 @@ var (
 // AllWatches is the ID of a progress notification that applies to every watch of a stream.
 const AllWatches = -1
 
-// responseBytes is a soft limit on the size of a response; a revision is never split. A backlog is sent in chunks, so
+// responseBytes is a soft limit on the size of a response; a revision is never split. Old events are sent in chunks, so
 // that a lagging watch does not delay the other watches on its stream.
 const responseBytes = 256 << 10
 
@@ -220,8 +220,7 @@ func (s *Stream) Poll(send func(V3Response) error) error {
 	caughtUp := true
 	for i, r := range s.reads {
 		s.reads[i] = read{}
-		history := s.hub.latest.Load()
-		response, next := r.collect(history, through)
+		response, next := r.collect(s.hub.latest.Load(), through)
 		switch {
 		case response.Compacted != 0:
 			s.Cancel(r.ID)
@@ -230,7 +229,7 @@ func (s *Stream) Poll(send func(V3Response) error) error {
 			s.resume(r.v3Watch, next)
 		}
 		r.reading.Store(0)
-		if r.from < history.store.Oldest() {
+		if r.from < s.hub.latest.Load().store.Oldest() {
 			s.hub.noteProgress()
 		}
 		if response.Compacted != 0 || len(response.Events) > 0 {

@@ -290,6 +290,26 @@ func TestFullBacklogDoesNotEndWatchWithoutEvents(t *testing.T) {
 	assert.NotContains(t, ended, idle)
 }
 
+func TestWatchOutlastsAnotherThatOverflowsBacklog(t *testing.T) {
+	f := newFixture(t)
+	const small = 1
+	f.watch(mvcc.Span{Key: "large"})
+	f.watch(mvcc.Span{Key: "small"})
+	for range 2 * maxComparedEvents {
+		f.do(&mvcc.Put{Key: "small"})
+	}
+	for i := range int64(3 * maxV3BacklogBytes / (responseBytes / 2)) {
+		f.putAndCompact("large", large(i))
+	}
+	events := 0
+	for _, r := range f.drain() {
+		require.Equal(t, r.Watch.ID != small, r.Compacted != 0)
+		events += len(r.Events)
+	}
+	assert.Equal(t, 2*maxComparedEvents, events)
+	assert.EqualValues(t, 1, f.hub.Backlog().Rejected)
+}
+
 func TestRestoreEndsEveryV3Watch(t *testing.T) {
 	f := newFixture(t)
 	f.watch(mvcc.Span{Key: "idle"})

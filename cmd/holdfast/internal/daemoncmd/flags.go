@@ -86,7 +86,7 @@ func flags() []cli.Flag {
 				"`AMOUNT` of v3 history that the whole cluster keeps: a duration or a number of hours, or of revisions in revision mode; 0 restores the default (default: 10m, or more if it fits in 1/8 of the quota)"),
 			b.text(compactionModeFlag, periodicMode, "`MODE` of --auto-compaction-retention: periodic or revision"),
 			b.number("snapshot-count", defaultSnapshotCount,
-				"number of log `ENTRIES` between Raft snapshots, for each 64MiB of the store"),
+				"number of log `ENTRIES` between Raft snapshots; large stores are snapshotted less often"),
 			b.text("secrets-key-file", "",
 				"`FILE` containing the key that encrypts stored secrets; create one with \"holdfast keygen\" (default: generated in --data-dir)"),
 		}),
