@@ -15,12 +15,13 @@ const (
 	maxPreallocatedBytes = 1 << 20
 	// Nothing is preallocated while the average of about the last averagedWrites writes is at least largeWriteBytes.
 	// Preallocation writes every byte twice, which only pays off for small writes.
-	largeWriteBytes = 4 << 10
+	largeWriteBytes = 16 << 10
 	averagedWrites  = 32
 )
 
-// zeros is the block that is written to preallocate space.
-var zeros [64 << 10]byte
+// zeros is the block that is written to preallocate space. It is one page, because Linux caches a larger write as one
+// unit, and would count all of it as written for each small record.
+var zeros [4 << 10]byte
 
 // tailFile is the last segment file, with zeros preallocated after its records.
 //
