@@ -16,6 +16,7 @@ import (
 	"holdfast/node/archive"
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
+	"holdfast/wal/durable"
 )
 
 const (
@@ -219,12 +220,13 @@ func (u *uploadFile) receive(from io.Reader) (file *os.File, err error) {
 
 // copy writes an upload to the file, and fails with ErrNoSpace before it would fill the disk.
 func (u *uploadFile) copy(file *os.File, from io.Reader) error {
+	w := &durable.LargeWriter{File: file}
 	for {
 		if free, known := freeBytes(filepath.Dir(u.path)); known && free < minFreeBytes+uploadChunkBytes {
 			return fmt.Errorf("%w: %d MiB is free, and at least %d MiB must remain free",
 				ErrNoSpace, free>>20, minFreeBytes>>20)
 		}
-		_, err := io.CopyN(file, from, uploadChunkBytes)
+		_, err := io.CopyN(w, from, uploadChunkBytes)
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
@@ -235,6 +237,8 @@ func (u *uploadFile) copy(file *os.File, from io.Reader) error {
 }
 
 func (u *uploadFile) discard(file *os.File) {
+	// Errors are harmless, because the next upload or restart cleans up.
 	_ = file.Close()
-	_ = os.Remove(u.path) // best effort: the next upload or restart cleans up
+	_ = durable.Shrink(u.path)
+	_ = os.Remove(u.path)
 }

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"holdfast/wal/durable"
@@ -15,21 +14,15 @@ import (
 
 var _ raft.SnapshotSink = (*sink)(nil)
 
-// snapshotSyncBytes is how much of a snapshot is written between syncs. A sync of the log may have to wait for all
-// unsynced data on its file system.
-const snapshotSyncBytes = 8 << 20
-
 // sink writes one snapshot. It must be used by one goroutine only.
 type sink struct {
-	store   *Snapshots
-	tmp     string // the snapshot's directory until Close
-	meta    snapMeta
-	f       *os.File
-	w       *bufio.Writer
-	sum     *xxhash.Digest
-	synced  int64 // the size at the last sync
-	syncErr error
-	done    bool
+	store *Snapshots
+	tmp   string // the snapshot's directory until Close
+	meta  snapMeta
+	file  *durable.LargeWriter
+	w     *bufio.Writer
+	sum   *xxhash.Digest
+	done  bool
 }
 
 // ID returns the snapshot's id: term-index-counter.
@@ -40,22 +33,7 @@ func (k *sink) Write(p []byte) (int, error) {
 	n, err := k.w.Write(p)
 	_, _ = k.sum.Write(p[:n]) // never fails
 	k.meta.Size += int64(n)
-	if err == nil && k.meta.Size-k.synced >= snapshotSyncBytes {
-		err = k.sync()
-	}
 	return n, err
-}
-
-// sync makes the state durable. After a failure it keeps failing, because another sync would not write the lost pages.
-func (k *sink) sync() error {
-	if k.syncErr == nil {
-		k.syncErr = k.w.Flush()
-	}
-	if k.syncErr == nil {
-		k.syncErr = durable.Sync(k.f)
-	}
-	k.synced = k.meta.Size
-	return k.syncErr
 }
 
 // Cancel removes the incomplete snapshot.
@@ -64,7 +42,7 @@ func (k *sink) Cancel() error {
 		return nil
 	}
 	k.done = true
-	if err := errors.Join(k.f.Close(), durable.RemoveAll(k.tmp)); err != nil {
+	if err := errors.Join(k.file.File.Close(), durable.RemoveAll(k.tmp)); err != nil {
 		return fmt.Errorf("cancel snapshot: %w", err)
 	}
 	return nil
@@ -102,8 +80,11 @@ func (k *sink) publish() error {
 }
 
 func (k *sink) finish() error {
-	err := k.sync()
-	if cerr := k.f.Close(); err == nil {
+	err := k.w.Flush()
+	if err == nil {
+		err = k.file.Sync()
+	}
+	if cerr := k.file.File.Close(); err == nil {
 		err = cerr
 	}
 	if err != nil {

@@ -245,6 +245,7 @@ func (s *Snapshots) quarantine(id snapID) error {
 func (s *Snapshots) removeOld() error {
 	hidden, err := s.hideOld()
 	for _, path := range hidden {
+		_ = durable.Shrink(filepath.Join(path, snapStateFile)) // only an optimization; a damaged snapshot may lack the file
 		err = errors.Join(err, durable.RemoveAll(path))
 	}
 	if err != nil {
@@ -326,7 +327,7 @@ func (s *Snapshots) Create(
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), durable.RemoveAll(k.tmp))
 	}
-	k.f = f
-	k.w = bufio.NewWriterSize(durable.Writer{File: f}, 128<<10)
+	k.file = &durable.LargeWriter{File: f}
+	k.w = bufio.NewWriterSize(k.file, 128<<10)
 	return k, nil
 }

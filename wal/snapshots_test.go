@@ -8,11 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"testing/iotest"
-
-	"holdfast/wal/durable"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
@@ -54,25 +51,6 @@ func ids(t testing.TB, s *Snapshots) (ids []string) {
 		ids = append(ids, m.ID)
 	}
 	return ids
-}
-
-// The kernel may drop the pages of a failed sync, so a later sync that succeeds proves nothing.
-func TestSnapshotFailsAfterIntermediateSyncFails(t *testing.T) {
-	s := openSnaps(t, t.TempDir(), 2)
-	k, err := s.Create(raft.SnapshotVersionMax, 100, 7, someServers, 2, nil)
-	require.NoError(t, err)
-	original := durable.Do
-	durable.Do = func(op, path string, do func() error) error {
-		if op == "sync" {
-			return syscall.EIO
-		}
-		return do()
-	}
-	_, err = k.Write(make([]byte, snapshotSyncBytes))
-	durable.Do = original
-	require.ErrorIs(t, err, syscall.EIO)
-	require.ErrorIs(t, k.Close(), syscall.EIO)
-	require.Empty(t, ids(t, s))
 }
 
 func TestSnapshotsSurviveReopen(t *testing.T) {

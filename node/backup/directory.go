@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"holdfast/wal/durable"
 )
 
 // directory is a Storage on the local file system. Paths are relative to a root that symlinks cannot escape.
@@ -145,8 +147,9 @@ func (d *directory) Create(ctx context.Context, name string, write func(io.Write
 	if err != nil {
 		return err
 	}
-	if err = write(contextWriter{ctx: ctx, w: f}); err == nil {
-		err = f.Sync()
+	w := &durable.LargeWriter{File: f}
+	if err = write(contextWriter{ctx: ctx, w: w}); err == nil {
+		err = w.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
 		err = d.publish(temporary, path.Join(d.path, name))

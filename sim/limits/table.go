@@ -119,7 +119,7 @@ var ofV3 = []Limit{
 
 var ofLog = []Limit{
 	{Package: "wal", Const: "readAheadBytes", Type: "int64", Low: 64, High: 4 << 10},
-	{Package: "wal", Const: "snapshotSyncBytes", Type: "int64", Low: 256, High: 8 << 10},
+	{Package: "wal/durable", Const: "stepBytes", Type: "int64", Low: 2 << 10, High: 16 << 10},
 	{Package: "wal", Const: "largeWriteBytes", Type: "int64", Low: 256, High: 4 << 10},
 	{Package: "wal", Const: "scratchBytes", Low: 64, High: 4 << 10},
 	{Package: "wal", Const: "minPreallocatedBytes", Type: "int64", Low: 64, High: 4 << 10},
