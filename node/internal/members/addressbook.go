@@ -42,13 +42,15 @@ func (b *AddressBook) Registration() LogPosition {
 	return end
 }
 
-// logEnd returns the position of the last entry, which may be in a snapshot.
+// logEnd returns the position of the last entry, which is the later of the log's end and the snapshot's end. raft
+// reveals the terms only in its statistics.
 func (b *AddressBook) logEnd() (end LogPosition) {
 	stats := b.roster.Raft().Stats()
 	for _, prefix := range []string{"last_log_", "last_snapshot_"} {
 		term, _ := strconv.ParseUint(stats[prefix+"term"], 10, 64) // cannot fail: raft formats both values from integers
 		index, _ := strconv.ParseUint(stats[prefix+"index"], 10, 64)
-		if last := (LogPosition{Index: index, Term: term}); end.Before(last) {
+		last := LogPosition{Index: index, Term: term}
+		if end.Before(last) {
 			end = last
 		}
 	}
@@ -86,24 +88,13 @@ func (b *AddressBook) NoteSightings(seen []Sighting, displaced []uint64, leaderl
 		configured[s.ID] = raftrpc.HostPort(s.Address)
 	}
 	end := b.logEnd()
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	moved := map[raft.ServerID]newAddress{}
-	for id, a := range b.moved {
-		if a.from == configured[id] && a.from != "" {
-			moved[id] = a
-		}
-	}
-	for _, s := range append(slices.Clip(seen), Sighting{Peer: b.roster.Self}) {
-		id := ServerID(s.ID)
-		to := raft.ServerAddress(s.Addr)
-		if to == configured[id] {
-			delete(moved, id)
-		} else if moved[id].to != to {
-			moved[id] = newAddress{from: configured[id], to: to}
-		}
-	}
-	b.moved = moved
+	moved := b.updateMoved(seen, configured)
+
+	// A moved member could be a copy of one that is still running. Its new address is safe for elections only if
+	// it has left the old one, if a leader has recorded the move, or if no quorum is possible without it.
 	voters := Voters(servers)
 	stayed := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
 		isDisplaced := slices.ContainsFunc(displaced, func(id uint64) bool { return ServerID(id) == s.ID })
@@ -121,6 +112,31 @@ func (b *AddressBook) NoteSightings(seen []Sighting, displaced []uint64, leaderl
 			b.log.Infof("member %s has moved from %s to %s; using the new address for leader election", id, a.from, a.to)
 		}
 	}
+}
+
+// updateMoved rebuilds b.moved from the latest sightings and this member's own address, and returns it. configured
+// holds each member's address in raft's configuration. The caller must hold mu.
+func (b *AddressBook) updateMoved(
+	seen []Sighting, configured map[raft.ServerID]raft.ServerAddress,
+) map[raft.ServerID]newAddress {
+	moved := map[raft.ServerID]newAddress{}
+	// A move is obsolete once the configuration no longer has its old address.
+	for id, address := range b.moved {
+		if address.from == configured[id] && address.from != "" {
+			moved[id] = address
+		}
+	}
+	for _, s := range append(slices.Clip(seen), Sighting{Peer: b.roster.Self}) {
+		id := ServerID(s.ID)
+		to := raft.ServerAddress(s.Addr)
+		if to == configured[id] {
+			delete(moved, id)
+		} else if moved[id].to != to {
+			moved[id] = newAddress{from: configured[id], to: to}
+		}
+	}
+	b.moved = moved
+	return moved
 }
 
 // TakeAnnounced returns and clears the addresses announced since the last call.
@@ -151,8 +167,9 @@ func (b *AddressBook) get(id raft.ServerID) newAddress {
 // Locate returns the address that raft should dial for a server, given its ID and configured address.
 func (b *AddressBook) Locate(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
 	configured = raftrpc.HostPort(configured)
-	if a := b.get(id); a.votes && a.from == configured {
-		return a.to
+	move := b.get(id)
+	if move.votes && move.from == configured {
+		return move.to
 	}
 	return configured
 }
@@ -167,17 +184,17 @@ func (b *AddressBook) currentAddress(s raft.Server) raft.ServerAddress {
 
 // Others returns the last known address of each other member.
 func (b *AddressBook) Others() (addrs []string) {
-	at := map[raft.ServerID]string{}
+	addrByID := map[raft.ServerID]string{}
 	for _, s := range b.roster.Servers() {
-		at[ServerID(s.ID)] = s.Addr
+		addrByID[ServerID(s.ID)] = s.Addr
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for id, a := range b.moved {
-		if string(a.from) == at[id] {
-			at[id] = string(a.to)
+	for id, move := range b.moved {
+		if string(move.from) == addrByID[id] { // otherwise the configuration has changed since the move
+			addrByID[id] = string(move.to)
 		}
 	}
-	delete(at, ServerID(b.roster.Self.ID))
-	return slices.Sorted(maps.Values(at))
+	delete(addrByID, ServerID(b.roster.Self.ID))
+	return slices.Sorted(maps.Values(addrByID))
 }

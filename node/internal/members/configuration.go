@@ -100,6 +100,7 @@ func MainURL(peerURLs []string) string {
 	return slices.MinFunc(peerURLs, comparePeerURLs)
 }
 
+// comparePeerURLs orders peer URLs by their host:port, with the loopback URLs last.
 func comparePeerURLs(a, b string) int {
 	switch {
 	case isLoopback(a) == isLoopback(b):
@@ -113,8 +114,8 @@ func comparePeerURLs(a, b string) int {
 // PeerAddrs returns the host:port of a member's peer URLs, starting with its [MainURL].
 func PeerAddrs(m *kernel.Member) []raft.ServerAddress {
 	var addrs []raft.ServerAddress
-	for _, text := range slices.SortedFunc(slices.Values(m.PeerURLs), comparePeerURLs) {
-		if addr := PeerAddr(text); addr != "" {
+	for _, peerURL := range slices.SortedFunc(slices.Values(m.PeerURLs), comparePeerURLs) {
+		if addr := PeerAddr(peerURL); addr != "" {
 			addrs = append(addrs, addr)
 		}
 	}
@@ -122,8 +123,8 @@ func PeerAddrs(m *kernel.Member) []raft.ServerAddress {
 }
 
 // PeerAddr returns the host:port of a URL, or "" if it has none.
-func PeerAddr(text string) raft.ServerAddress {
-	u, err := url.Parse(text)
+func PeerAddr(peerURL string) raft.ServerAddress {
+	u, err := url.Parse(peerURL)
 	if err != nil {
 		return ""
 	}
@@ -133,6 +134,7 @@ func PeerAddr(text string) raft.ServerAddress {
 // BecomesLoopback reports whether peerURL is a loopback URL and known is not, which usually indicates a missing flag.
 func BecomesLoopback(peerURL, known string) bool { return isLoopback(peerURL) && !isLoopback(known) }
 
+// isLoopback reports whether the host of a URL is "localhost" or a loopback IP address. It does not resolve names.
 func isLoopback(peerURL string) bool {
 	u, err := url.Parse(peerURL)
 	if err != nil {

@@ -63,21 +63,25 @@ func (j *Journal) ObserveTable(table []kernel.Member, live bool) {
 	if !live || sameTable(table, before) {
 		return
 	}
-	find := func(list []kernel.Member, id uint64) int {
-		return slices.IndexFunc(list, func(m kernel.Member) bool { return m.ID == id })
-	}
+
 	for _, m := range before {
-		if find(table, m.ID) < 0 {
+		if indexOfMember(table, m.ID) < 0 {
 			j.add(Event{Kind: Removed, Member: m})
 		}
 	}
 	for _, m := range table {
-		if i := find(before, m.ID); i < 0 {
+		i := indexOfMember(before, m.ID)
+		if i < 0 {
 			j.add(Event{Kind: Added, Member: m})
-		} else if before[i].Name == "" && m.Name != "" {
+		} else if before[i].Name == "" && m.Name != "" { // a member publishes its name when it first starts
 			j.add(Event{Kind: Started, Member: m})
 		}
 	}
+}
+
+// indexOfMember returns the position of a member in table, or -1.
+func indexOfMember(table []kernel.Member, id uint64) int {
+	return slices.IndexFunc(table, func(m kernel.Member) bool { return m.ID == id })
 }
 
 // sameTable reports whether a and b are the same slice. Tables are immutable, so an unchanged table has the same
@@ -89,6 +93,7 @@ func sameTable(a, b []kernel.Member) bool {
 	return len(a) == 0 || &a[0] == &b[0]
 }
 
+// add records an event with the current time. If the journal is full, it drops the oldest event.
 func (j *Journal) add(e Event) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -18,9 +18,9 @@ func urlInUse(m *kernel.Member, table []kernel.Member) string {
 		if table[i].ID == m.ID {
 			continue
 		}
-		for _, text := range table[i].PeerURLs {
-			if addr := PeerAddr(text); addr != "" && slices.Contains(addrs, addr) {
-				return text
+		for _, peerURL := range table[i].PeerURLs {
+			if addr := PeerAddr(peerURL); addr != "" && slices.Contains(addrs, addr) {
+				return peerURL
 			}
 		}
 	}
@@ -33,16 +33,17 @@ func urlInUse(m *kernel.Member, table []kernel.Member) string {
 // in etcd the responding voters must also be a majority of the enlarged cluster. A cluster with a single voter is
 // exempt from this check.
 func unsafeChange(
-	c kernel.MemberChange,
+	change kernel.MemberChange,
 	servers []raft.Server,
 	addressOf func(raft.Server) raft.ServerAddress,
 	responded func(raft.ServerID) bool,
 ) string {
-	member := c.Target()
+	member := change.Target()
 	id := ServerID(member.ID)
 	voters := Voters(servers)
-	moves := func(s raft.Server) bool { return s.ID == id && !slices.Contains(PeerAddrs(&member), addressOf(s)) }
-	switch c.(type) {
+	isMovingVoter := func(s raft.Server) bool { return s.ID == id && !slices.Contains(PeerAddrs(&member), addressOf(s)) }
+
+	switch change.(type) {
 	case *kernel.RemoveMember:
 		return whyNeeded(id, servers, responded)
 	case *kernel.AddMember:
@@ -51,7 +52,7 @@ func unsafeChange(
 		}
 	case *kernel.UpdateMember:
 		reason := whyNeeded(id, servers, responded)
-		if reason != "" && len(voters) != 1 && slices.ContainsFunc(voters, moves) {
+		if reason != "" && len(voters) != 1 && slices.ContainsFunc(voters, isMovingVoter) {
 			return "a member cannot vote while its address is changing, and " + reason
 		}
 	}

@@ -64,44 +64,61 @@ func (r *Reconciler) Interval(settled bool) time.Duration {
 //
 // It returns nil, a *kernel.Error that rejects the change, ErrNotLeader, or the error of the reconciler's context.
 func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
-	member := c.Target()
 	deadline := time.Now().Add(2 * r.roster.ElectionTimeout())
 	responded := r.roster.Poll()
-	commit := r.roster.Raft().CommitIndex()
-	_, promotes := c.(*kernel.PromoteMember)
+	commitIndex := r.roster.Raft().CommitIndex()
 	for {
-		reason := "a previous membership change is still in progress; try again when the affected member is reachable"
-		if possible, _ := r.Reconcile(); possible {
-			current, err := r.roster.Committed()
-			if err != nil {
-				return fmt.Errorf("%w: %w", ErrNotLeader, err)
-			}
-			table, _ := r.roster.Table()
-			// Allow a URL that is registered to another member if this member has been seen running at that address.
-			seen := r.addresses.get(ServerID(member.ID)).to
-			if url := urlInUse(&member, table); url != "" && PeerAddr(url) != seen {
-				return &kernel.Error{Code: kernel.CodeMemberExists, Cause: url}
-			}
-			reason = unsafeChange(c, current.Servers, r.addresses.currentAddress, responded)
-			if promotes {
-				caughtUp := responded(ServerID(member.ID)) && r.roster.Progress(member.ID).Match >= commit
-				if !caughtUp {
-					reason = "the learner has not caught up with the leader"
-				}
-			}
-			if reason == "" {
-				return nil
-			}
+		reason, err := r.reasonToWait(c, responded, commitIndex)
+		if err != nil {
+			return err
 		}
-		switch {
-		case !leading():
+		if reason == "" {
+			return nil
+		}
+
+		if !leading() {
 			return ErrNotLeader
-		case time.Now().After(deadline):
+		}
+		if time.Now().After(deadline) {
 			return &kernel.Error{Code: kernel.CodeUnsafeChange, Cause: reason}
-		case !wait.Sleep(r.ctx, pollInterval):
+		}
+		if !wait.Sleep(r.ctx, pollInterval) {
 			return r.ctx.Err()
 		}
 	}
+}
+
+// reasonToWait reconciles the configuration, and returns why a membership change cannot be proposed yet, or "" if it
+// can. An error means that waiting would not help. responded reports which servers are reachable, and a learner must
+// have reached commitIndex to be promoted.
+func (r *Reconciler) reasonToWait(
+	change kernel.MemberChange, responded func(raft.ServerID) bool, commitIndex uint64,
+) (string, error) {
+	if possible, _ := r.Reconcile(); !possible {
+		return "a previous membership change is still in progress; try again when the affected member is reachable", nil
+	}
+	current, err := r.roster.Committed()
+	if err != nil {
+		return "", fmt.Errorf("%w: %w", ErrNotLeader, err)
+	}
+
+	// Allow a URL that is registered to another member if this member has been seen running at that address.
+	member := change.Target()
+	table, _ := r.roster.Table()
+	seenAt := r.addresses.get(ServerID(member.ID)).to
+	takenURL := urlInUse(&member, table)
+	if takenURL != "" && PeerAddr(takenURL) != seenAt {
+		return "", &kernel.Error{Code: kernel.CodeMemberExists, Cause: takenURL}
+	}
+
+	reason := unsafeChange(change, current.Servers, r.addresses.currentAddress, responded)
+	if _, isPromotion := change.(*kernel.PromoteMember); isPromotion {
+		caughtUp := responded(ServerID(member.ID)) && r.roster.Progress(member.ID).Match >= commitIndex
+		if !caughtUp {
+			reason = "the learner has not caught up with the leader"
+		}
+	}
+	return reason, nil
 }
 
 // AwaitMove reconciles until m is no longer a voter at its old address. It returns false after two election timeouts.
@@ -117,6 +134,8 @@ func (r *Reconciler) AwaitPromotion(id uint64) bool {
 	})
 }
 
+// reconcileUntil calls Reconcile repeatedly until done returns true. It returns false if that takes longer than two
+// election timeouts, or if the member stops.
 func (r *Reconciler) reconcileUntil(done func() bool) bool {
 	deadline := time.Now().Add(2 * r.roster.ElectionTimeout())
 	for !done() {
@@ -148,11 +167,13 @@ func (r *Reconciler) Reconcile() (possible, settled bool) {
 		if !setUp {
 			return false, false
 		}
+
 		r.pruneRounds(current.Servers)
-		step := nextStep(current.Servers, table, ServerID(r.roster.Self.ID),
-			rackSizes(current.Servers, r.roster.Applied().Labels), r.addresses.currentAddress,
-			func(s *raft.Server) bool { return r.followerCaughtUp(s, term) },
-			func(id raft.ServerID) bool { return r.canSpare(id, current.Servers) })
+		self := ServerID(r.roster.Self.ID)
+		inRack := rackSizes(current.Servers, r.roster.Applied().Labels)
+		caughtUp := func(s *raft.Server) bool { return r.followerCaughtUp(s, term) }
+		canSpare := func(id raft.ServerID) bool { return r.canSpare(id, current.Servers) }
+		step := nextStep(current.Servers, table, self, inRack, r.addresses.currentAddress, caughtUp, canSpare)
 		if step.kind == stepNone || step.kind == stepWait {
 			return true, step.kind == stepNone
 		}
@@ -171,26 +192,29 @@ func (r *Reconciler) Reconcile() (possible, settled bool) {
 
 // changeConfiguration performs one step and waits until it is committed. raft rejects it if current is out of date.
 func (r *Reconciler) changeConfiguration(rf Raft, step configurationStep, current *Configuration) error {
-	s, timeout := step.server, r.timeout
-	switch {
-	case step.kind == stepTransfer:
+	server := step.server
+	switch step.kind {
+	case stepTransfer:
 		successor, ok := r.roster.Successor(current.Servers)
 		if !ok {
 			return ErrNoSuccessor
 		}
 		return rf.Await(rf.LeadershipTransferToServer(successor.ID, successor.Address))
-	case step.kind == stepRemove:
-		return rf.Await(rf.RemoveServer(s.ID, current.Index, timeout))
-	case step.kind == stepDemote:
-		return rf.Await(rf.DemoteVoter(s.ID, current.Index, timeout))
-	case step.kind == stepAddress:
-		done := r.roster.Transport.ChangingAddress(s)
+	case stepRemove:
+		return rf.Await(rf.RemoveServer(server.ID, current.Index, r.timeout))
+	case stepDemote:
+		return rf.Await(rf.DemoteVoter(server.ID, current.Index, r.timeout))
+	case stepAddress:
+		done := r.roster.Transport.ChangingAddress(server)
 		defer done()
 	}
-	if step.kind == stepPromote || s.Suffrage == raft.Voter {
-		return rf.Await(rf.AddVoter(s.ID, s.Address, current.Index, timeout))
+
+	// The remaining steps add, promote or readdress a server. raft does all three through its Add methods, which
+	// update a server that already exists.
+	if step.kind == stepPromote || server.Suffrage == raft.Voter {
+		return rf.Await(rf.AddVoter(server.ID, server.Address, current.Index, r.timeout))
 	}
-	return rf.Await(rf.AddNonvoter(s.ID, s.Address, current.Index, timeout))
+	return rf.Await(rf.AddNonvoter(server.ID, server.Address, current.Index, r.timeout))
 }
 
 // votesAtOldAddress reports whether the committed configuration lists m as a voter at an address that is not in m's
@@ -226,7 +250,9 @@ type catchUpRound struct {
 	began  time.Time
 }
 
-// followerCaughtUp reports whether a learner has caught up in the given term.
+// followerCaughtUp reports whether a learner has caught up in the given term: it must reach the commit index from the
+// start of a round within an election timeout. If the learner has no round, or has missed that deadline, a new round
+// starts.
 func (r *Reconciler) followerCaughtUp(s *raft.Server, term uint64) bool {
 	id := s.ID
 	round, known := r.rounds[id]
@@ -234,9 +260,10 @@ func (r *Reconciler) followerCaughtUp(s *raft.Server, term uint64) bool {
 		round = catchUpRound{target: r.roster.Raft().CommitIndex(), began: time.Now()}
 		r.rounds[id] = round
 	}
-	p := r.roster.Transport.Progress(id)
-	isCurrent := p.Term == term && p.Addr == s.Address
-	return isCurrent && p.Match >= round.target && r.roster.responsive(id)
+
+	progress := r.roster.Transport.Progress(id)
+	isCurrent := progress.Term == term && progress.Addr == s.Address
+	return isCurrent && progress.Match >= round.target && r.roster.responsive(id)
 }
 
 // pruneRounds deletes the catch-up rounds of servers that are no longer learners.

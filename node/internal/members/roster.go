@@ -118,17 +118,18 @@ func (r *Roster) Contact(id uint64) Contact {
 // Poll sends heartbeats immediately. The returned function reports whether a server has acknowledged a request sent
 // after the call. Older responses are ignored, because the voter may have failed since.
 func (r *Roster) Poll() (responded func(raft.ServerID) bool) {
-	last := r.Transport.LastRequestNumber()
-	r.Transport.ForceHeartbeats(last)
+	lastRequest := r.Transport.LastRequestNumber()
+	r.Transport.ForceHeartbeats(lastRequest)
 	r.Raft().VerifyLeader() // called only to trigger heartbeats
 	return func(id raft.ServerID) bool {
-		return id == ServerID(r.Self.ID) || r.Transport.Progress(id).Number > last
+		return id == ServerID(r.Self.ID) || r.Transport.Progress(id).Number > lastRequest
 	}
 }
 
 // Await waits up to an election timeout for a condition, and reports whether it holds.
 func (r *Roster) Await(ctx context.Context, holds func() bool) bool {
-	for deadline := time.Now().Add(r.ElectionTimeout()); !holds(); {
+	deadline := time.Now().Add(r.ElectionTimeout())
+	for !holds() {
 		if time.Now().After(deadline) || !wait.Sleep(ctx, pollInterval/4) {
 			return false
 		}

@@ -32,19 +32,19 @@ const (
 
 // rackSizes maps each member that has a rack label to the number of voters in that rack.
 func rackSizes(servers []raft.Server, labels []kernel.Label) map[raft.ServerID]int {
-	racks := map[raft.ServerID]string{}
-	voters := map[string]int{}
-	for _, l := range labels {
-		if l.Name == kernel.LabelRack {
-			racks[ServerID(l.Member)] = strings.ToLower(l.Value)
+	rackOf := map[raft.ServerID]string{}
+	votersInRack := map[string]int{}
+	for _, label := range labels {
+		if label.Name == kernel.LabelRack {
+			rackOf[ServerID(label.Member)] = strings.ToLower(label.Value)
 		}
 	}
 	for _, s := range Voters(servers) {
-		voters[racks[s.ID]]++
+		votersInRack[rackOf[s.ID]]++
 	}
 	sizes := map[raft.ServerID]int{}
-	for id, rack := range racks {
-		sizes[id] = voters[rack]
+	for id, rack := range rackOf {
+		sizes[id] = votersInRack[rack]
 	}
 	return sizes
 }
@@ -70,20 +70,23 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 	if len(table) == 0 {
 		return configurationStep{}
 	}
-	var removed, promoted, waiting configurationStep
+
+	// Removals and address changes are returned at once. The other steps are collected, and ranked below.
+	var transfer, promotion, waiting configurationStep
 	for _, s := range servers {
 		i := slices.IndexFunc(table, func(m kernel.Member) bool { return ServerID(m.ID) == s.ID })
+		wasRemoved := i < 0
 		var addrs []raft.ServerAddress
-		if i >= 0 {
+		if !wasRemoved {
 			addrs = PeerAddrs(&table[i])
 		}
 		wanted := wantedAddress(s, addrs, servers)
 		switch {
-		case i < 0 && s.ID == self:
-			removed = configurationStep{kind: stepTransfer, server: s}
-		case i < 0 && s.Suffrage == raft.Voter && !canSpare(s.ID):
+		case wasRemoved && s.ID == self:
+			transfer = configurationStep{kind: stepTransfer, server: s}
+		case wasRemoved && s.Suffrage == raft.Voter && !canSpare(s.ID):
 			waiting = configurationStep{kind: stepWait, server: s}
-		case i < 0:
+		case wasRemoved:
 			return configurationStep{kind: stepRemove, server: s}
 		case wanted != s.Address:
 			switch {
@@ -99,19 +102,20 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 		// Promote only members that have published their client URLs. The table then records that the member has run,
 		// which prevents it from returning under the same ID with an empty disk.
 		case s.Suffrage != raft.Voter && len(table[i].ClientURLs) > 0 && caughtUp(&s):
-			if promoted.kind == stepNone || inRack[s.ID] < inRack[promoted.server.ID] {
-				promoted = configurationStep{kind: stepPromote, server: s}
+			if promotion.kind == stepNone || inRack[s.ID] < inRack[promotion.server.ID] {
+				promotion = configurationStep{kind: stepPromote, server: s}
 			}
 		}
 	}
-	if removed.kind != stepNone {
-		return removed
+
+	if transfer.kind != stepNone {
+		return transfer
 	}
 	if learner, ok := nextToAdd(servers, table); ok {
 		return configurationStep{kind: stepAdd, server: learner}
 	}
-	if promoted.kind != stepNone {
-		return promoted
+	if promotion.kind != stepNone {
+		return promotion
 	}
 	return waiting
 }
@@ -149,13 +153,13 @@ func nextToAdd(servers []raft.Server, table []kernel.Member) (learner raft.Serve
 
 // String returns a description of the step for logging.
 func (s configurationStep) String() string {
-	format := map[stepKind]string{
+	formats := map[stepKind]string{
 		stepTransfer: "transferring leadership because this member (%s at %s) was removed",
 		stepRemove:   "removing %s at %s",
 		stepDemote:   "demoting %s (previously at %s) to learner until it catches up at its new address",
 		stepAddress:  "changing the address of %s to %s",
 		stepAdd:      "adding %s at %s as a learner",
 		stepPromote:  "promoting %s at %s to voter",
-	}[s.kind]
-	return fmt.Sprintf(format, s.server.ID, s.server.Address)
+	}
+	return fmt.Sprintf(formats[s.kind], s.server.ID, s.server.Address)
 }
