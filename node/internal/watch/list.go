@@ -18,9 +18,10 @@ func (l list[W]) with(w W) list[W] {
 
 // without returns the list with w removed. The last element takes its place.
 func (l list[W]) without(w W) list[W] {
-	slot, last := *w.listSlot(), len(l)-1
+	slot := *w.listSlot()
+	last := len(l) - 1
 	l[slot] = l[last]
 	*l[slot].listSlot() = slot
-	clear(l[last:])
+	clear(l[last:]) // lets the watch be garbage collected
 	return l[:last]
 }

@@ -51,7 +51,7 @@ type eventCache struct {
 	bytes             atomic.Int64 // size of the events and encodings that were added during the current generation
 }
 
-// share returns the SharedEvent for e. The caller must hold the hub's lock.
+// share returns the cached SharedEvent for e, and creates it if there is none. The caller must hold the hub's lock.
 func (c *eventCache) share(e *tree.Event) *SharedEvent {
 	if shared := c.current[e]; shared != nil {
 		return shared
@@ -59,11 +59,8 @@ func (c *eventCache) share(e *tree.Event) *SharedEvent {
 	if shared := c.previous[e]; shared != nil {
 		return shared
 	}
-	if len(c.current) >= maxCachedEvents || c.bytes.Load() >= maxCachedBytes {
-		c.current, c.previous = c.previous, c.current
-		clear(c.current)
-		c.bytes.Store(0)
-	}
+
+	c.rotateIfFull()
 	if c.current == nil {
 		c.current = map[*tree.Event]*SharedEvent{}
 	}
@@ -71,4 +68,14 @@ func (c *eventCache) share(e *tree.Event) *SharedEvent {
 	c.current[e] = shared
 	c.bytes.Add(int64(eventSize(e)))
 	return shared
+}
+
+// rotateIfFull starts a new generation if the current one is full. It forgets the previous generation, which bounds the
+// memory of the cache, and reuses its map.
+func (c *eventCache) rotateIfFull() {
+	if len(c.current) >= maxCachedEvents || c.bytes.Load() >= maxCachedBytes {
+		c.current, c.previous = c.previous, c.current
+		clear(c.current)
+		c.bytes.Store(0)
+	}
 }

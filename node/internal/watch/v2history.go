@@ -47,7 +47,8 @@ func (h *v2History) inStore(p position) bool {
 	return p.epoch == h.epoch && p.index >= h.store.First()
 }
 
-// since returns the events from p to the end of its epoch.
+// since returns the events from p to the end of its epoch: first those in the backlog, and then those in the store's
+// history.
 func (h *v2History) since(p position) iter.Seq[*tree.Event] {
 	return func(yield func(*tree.Event) bool) {
 		first, _ := slices.BinarySearchFunc(h.backlog, p, backlogEvent.compare)
@@ -57,7 +58,7 @@ func (h *v2History) since(p position) iter.Seq[*tree.Event] {
 			}
 		}
 		if p.epoch != h.epoch {
-			return
+			return // the store was replaced, so it has no events of this epoch
 		}
 		events, _ := h.store.Since(max(p.index, h.store.First()))
 		for _, e := range events {

@@ -86,7 +86,8 @@ func NewV2Hub(k *kernel.State) *V2Hub {
 // or tokens have changed, the watches that lost their permission end before these events. The store must not change
 // during the call.
 func (h *V2Hub) Publish(k *kernel.State, events []*tree.Event) {
-	if k.Access() != h.published.access { // only this goroutine writes the field
+	accessChanged := k.Access() != h.published.access // needs no lock, because only this goroutine writes the field
+	if accessChanged {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		h.match()
@@ -94,7 +95,10 @@ func (h *V2Hub) Publish(k *kernel.State, events []*tree.Event) {
 		h.setPublished(k, events)
 		return
 	}
-	if h.setPublished(k, events) > maxUnmatchedEvents {
+
+	unmatched := h.setPublished(k, events)
+	if unmatched > maxUnmatchedEvents {
+		// The hub's goroutine has fallen behind. Do its work here, to bound the queue.
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		h.match()
@@ -105,16 +109,17 @@ func (h *V2Hub) Publish(k *kernel.State, events []*tree.Event) {
 func (h *V2Hub) setPublished(k *kernel.State, events []*tree.Event) int {
 	h.publishedMu.Lock()
 	defer h.publishedMu.Unlock()
-	p := &h.published
+	published := &h.published
 	history := k.History()
-	if len(events) > 0 || history.First() != p.history.First() {
+	// Wake the hub's goroutine only if events were added or evicted.
+	if len(events) > 0 || history.First() != published.history.First() {
 		wait.Signal(h.changed)
 	}
-	p.events = append(p.events, events...)
-	p.history = history
-	p.logIndex = k.AppliedIndex()
-	p.access = k.Access()
-	return len(p.events)
+	published.events = append(published.events, events...)
+	published.history = history
+	published.logIndex = k.AppliedIndex()
+	published.access = k.Access()
+	return len(published.events)
 }
 
 // Reset is like Publish for a store that a snapshot or an archive has replaced. Watches would miss changes, so they all
@@ -124,12 +129,16 @@ func (h *V2Hub) Reset(k *kernel.State, lastEvents []*tree.Event) {
 	defer h.mu.Unlock()
 	h.match()
 	h.endForbidden(k.Access())
-	last := h.history.store.Last()
+
+	lastIndex := h.history.store.Last()
 	if len(lastEvents) > 0 {
-		last = lastEvents[len(lastEvents)-1].Index
+		lastIndex = lastEvents[len(lastEvents)-1].Index
 	}
-	h.advance(lastEvents, tree.NewHistory(tree.HistoryLimits{}, last)) // evicts all events
+	// Advancing to an empty history evicts all events, which moves the unread ones to the backlog.
+	emptyHistory := tree.NewHistory(tree.HistoryLimits{}, lastIndex)
+	h.advance(lastEvents, emptyHistory)
 	h.endAll()
+
 	h.history.epoch++
 	h.history.store = k.History()
 	h.setPublished(k, nil)
@@ -187,7 +196,8 @@ func (h *V2Hub) Stats() V2Stats {
 	}
 }
 
-// match advances the hub to the latest published state. The caller must hold mu, as for all methods below.
+// match matches the events that were published since the last call against the watchers, and advances the hub to the
+// latest published state. The caller must hold mu, as for the other unexported methods that follow.
 func (h *V2Hub) match() {
 	h.publishedMu.Lock()
 	latest := h.published
@@ -196,6 +206,8 @@ func (h *V2Hub) match() {
 
 	h.logIndex = latest.logIndex
 	h.advance(latest.events, latest.history)
+
+	// The two event buffers take turns, so that publishing does not allocate.
 	clear(latest.events)
 	h.spare = latest.events[:0]
 }
@@ -208,6 +220,7 @@ func (h *V2Hub) advance(events []*tree.Event, history tree.History) {
 		}
 	}
 	if h.pending > 0 {
+		// The new history may have evicted old events, and even some of the new ones.
 		h.retainUnread(h.history.store.All(), history.First())
 		h.retainUnread(events, history.First())
 	}
@@ -226,6 +239,7 @@ func (h *V2Hub) markWatchers(e *tree.Event) {
 			}
 		}
 	}
+	// Removing a watcher reorders its list, so this cannot be done in the loop above.
 	for _, w := range h.completed {
 		h.remove(w)
 	}
@@ -271,6 +285,7 @@ func (h *V2Hub) trimBacklog() {
 		}
 		trim.keep(w)
 	}
+	// Give the remaining space to the watchers that did not fit.
 	for _, w := range watchers {
 		if w.overflowed {
 			trim.keep(w)
@@ -299,10 +314,11 @@ func (h *V2Hub) watchersBehind() []*Watcher {
 func (h *V2Hub) candidates(e *tree.Event) iter.Seq[*pathWatchers] {
 	return func(yield func(*pathWatchers) bool) {
 		if e.Node == nil || e.Refresh {
-			return
+			return // no watcher is notified of such an event
 		}
 		for path := e.Node.Path; ; path = tree.Parent(path) {
-			if watchers, ok := h.byPath.Get(path); ok && !yield(watchers) {
+			watchers, ok := h.byPath.Get(path)
+			if ok && !yield(watchers) {
 				return
 			}
 			if path == "/" {
@@ -310,7 +326,7 @@ func (h *V2Hub) candidates(e *tree.Event) iter.Seq[*pathWatchers] {
 			}
 		}
 		if e.Action.Removes() && e.Node.Dir {
-			for _, watchers := range h.below(e.Node.Path) {
+			for _, watchers := range h.descendantWatchers(e.Node.Path) {
 				if !yield(watchers) {
 					return
 				}
@@ -319,8 +335,8 @@ func (h *V2Hub) candidates(e *tree.Event) iter.Seq[*pathWatchers] {
 	}
 }
 
-// below returns the watchers of the descendants of a directory.
-func (h *V2Hub) below(dir string) []*pathWatchers {
+// descendantWatchers returns the watchers of the descendants of a directory.
+func (h *V2Hub) descendantWatchers(dir string) []*pathWatchers {
 	var found []*pathWatchers
 	h.byPath.Ascend(dir+"/", func(path string, watchers *pathWatchers) bool {
 		if !tree.Below(path, dir) {
@@ -379,13 +395,16 @@ func (h *V2Hub) endAll() {
 	h.endIf(func(*Watcher) bool { return true })
 }
 
-// endForbidden ends the watches that a does not allow, after the events that have been matched.
+// endForbidden switches to the users, roles and tokens in a, and ends the watches that they do not allow, after the
+// events that have been matched.
 func (h *V2Hub) endForbidden(a *access.Access) {
 	h.access = a
 	h.scheduleExpiry()
 	h.endIf(func(w *Watcher) bool { return !w.isAllowed(a) })
 }
 
+// endIf ends each running watch for which mustEnd returns true. The watch still receives the events that have been
+// matched, and is then told that it has ended.
 func (h *V2Hub) endIf(mustEnd func(*Watcher) bool) {
 	h.byPath.Scan(func(_ string, watchers *pathWatchers) bool {
 		for _, w := range watchers.list {

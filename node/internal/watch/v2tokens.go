@@ -14,32 +14,38 @@ type tokenExpiry struct {
 
 // scheduleExpiry sets the timer for the next token expiry. The caller must hold mu.
 func (h *V2Hub) scheduleExpiry() {
-	e := &h.expiry
-	e.next = 0
+	expiry := &h.expiry
+	expiry.next = 0
 	if !h.access.Enabled || h.closed {
 		return // a pending timer fires harmlessly
 	}
 	now := time.Now()
-	e.next = h.access.NextExpiry(uint64(now.Unix()))
-	if e.next == 0 {
+	expiry.next = h.access.NextExpiry(uint64(now.Unix()))
+	if expiry.next == 0 {
 		return
 	}
-	seconds := min(e.next-uint64(now.Unix()), maxExpirySeconds)
-	wait := time.Duration(seconds)*time.Second - time.Duration(now.Nanosecond())
-	if e.timer == nil {
-		e.timer = time.AfterFunc(wait, h.expireTokens)
+
+	// Tokens expire on a whole second of the wall clock. Timers do not follow changes of that clock, so the
+	// delay is capped.
+	seconds := min(expiry.next-uint64(now.Unix()), maxExpirySeconds)
+	delay := time.Duration(seconds)*time.Second - time.Duration(now.Nanosecond())
+	if expiry.timer == nil {
+		expiry.timer = time.AfterFunc(delay, h.expireTokens)
 		return
 	}
-	e.timer.Reset(wait)
+	expiry.timer.Reset(delay)
 }
 
-// expireTokens terminates the watches whose token has expired.
+// expireTokens is called by the expiry timer. It ends the watches whose token has expired, and sets the timer again.
+// The timer may fire before any token is due, because its delay is capped.
 func (h *V2Hub) expireTokens() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if next := h.expiry.next; next != 0 && next <= uint64(time.Now().Unix()) {
+	next := h.expiry.next
+	isDue := next != 0 && next <= uint64(time.Now().Unix())
+	if isDue {
 		h.match()
-		h.endForbidden(h.access)
+		h.endForbidden(h.access) // also sets the timer
 		return
 	}
 	h.scheduleExpiry()

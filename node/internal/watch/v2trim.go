@@ -29,29 +29,31 @@ type watcherGroup struct {
 	end   position
 }
 
-// newBacklogTrim prepares to keep up to maxBytes for the result of V2Hub.watchersBehind.
+// newBacklogTrim prepares to keep up to maxBytes of the hub's backlog. It groups the watchers, which must be sorted
+// with the least behind first, and finds the events that each group needs.
 func newBacklogTrim(h *V2Hub, watchers []*Watcher, maxBytes int) *backlogTrim {
-	t := &backlogTrim{
+	trim := &backlogTrim{
 		backlog: h.history.backlog,
 		kept:    make([]bool, len(h.history.backlog)),
 		free:    maxBytes,
 		groups:  map[*pathWatchers][]*watcherGroup{},
 	}
 	for _, w := range watchers {
-		g := t.group(w)
-		g.ahead = append(g.ahead, w)
+		group := trim.group(w)
+		group.ahead = append(group.ahead, w)
 	}
-	for offset, e := range t.backlog {
+	for offset, e := range trim.backlog {
 		for candidates := range h.candidates(e.Event) {
-			for _, g := range t.groups[candidates] {
-				g.addIfNeeded(offset, e)
+			for _, group := range trim.groups[candidates] {
+				group.addIfNeeded(offset, e)
 			}
 		}
 	}
-	return t
+	return trim
 }
 
-// group returns a watcher's group, and creates it if necessary.
+// group returns a watcher's group, and creates it if necessary. Watchers share a group if they have the same path and
+// options, because they then match the same events.
 func (t *backlogTrim) group(w *Watcher) *watcherGroup {
 	for _, g := range t.groups[w.registeredIn] {
 		if g.sample.recursive == w.recursive && g.sample.dirOnly == w.dirOnly {
@@ -65,6 +67,7 @@ func (t *backlogTrim) group(w *Watcher) *watcherGroup {
 
 // addIfNeeded adds an event if one of the group's watchers needs it. Events must be passed in order.
 func (g *watcherGroup) addIfNeeded(offset int, e backlogEvent) {
+	// Extend g.end by the range of each watcher whose unread events begin at or before e.
 	for i, w := range slices.Backward(g.ahead) {
 		if e.compare(w.next) < 0 {
 			break
@@ -108,25 +111,26 @@ func (t *backlogTrim) fits(w *Watcher) bool {
 
 // keep keeps the unread events of a watcher. If one does not fit, the watch ends before it.
 func (t *backlogTrim) keep(w *Watcher) {
-	g := t.group(w)
-	from, to := t.unread(w, g.unkept)
+	group := t.group(w)
+	from, to := t.unread(w, group.unkept)
 	next := from
-	for next < to && t.cost(g.unkept[next]) <= t.free {
-		t.free -= t.cost(g.unkept[next])
-		t.kept[g.unkept[next]] = true
+	for next < to && t.cost(group.unkept[next]) <= t.free {
+		t.free -= t.cost(group.unkept[next])
+		t.kept[group.unkept[next]] = true
 		next++
 	}
 	if next < to {
-		t.endBefore(w, g.unkept[next])
+		t.endBefore(w, group.unkept[next])
 	}
-	g.unkept = slices.Delete(g.unkept, from, next)
+	group.unkept = slices.Delete(group.unkept, from, next)
 }
 
-// endBefore ends a watch before one of its unread events.
+// endBefore ends a watch just before the unread event at a backlog offset, and reduces the watcher's claim on the
+// backlog to the unread events that precede it.
 func (t *backlogTrim) endBefore(w *Watcher, offset int) {
 	w.endAfter(t.backlog[offset].Index - 1)
 	from, to := t.unread(w, t.group(w).events)
-	if from == to {
+	if from == to { // no unread event remains
 		w.dropUnread()
 		return
 	}

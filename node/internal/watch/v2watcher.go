@@ -173,6 +173,8 @@ func (w *Watcher) Close() {
 
 func (w *Watcher) listSlot() *int { return &w.slot }
 
+// matches reports whether an event concerns the watched path. A watch with a trailing slash skips the events in which
+// the path itself is, or was, a key instead of a directory.
 func (w *Watcher) matches(e *tree.Event) bool {
 	if !e.Matches(w.path, w.recursive) {
 		return false
@@ -191,8 +193,9 @@ func (w *Watcher) isAllowed(a *access.Access) bool {
 	return w.allowed != nil && w.allowed(a)
 }
 
-// mark moves the cursor to a new event if that is the watcher's first unread one. The caller must hold V2Hub.mu, as for
-// all methods down to release.
+// mark notifies the watcher of a new event, if it matches and is the watcher's first unread one. A stream moves its
+// cursor to the event, and a long poll ends with it. The caller must hold V2Hub.mu, as for the other methods that use
+// the cursor.
 func (w *Watcher) mark(e *tree.Event) {
 	if w.pending || w.ended {
 		return
@@ -223,19 +226,24 @@ func (w *Watcher) needs(e backlogEvent) bool {
 	return unread && w.matches(e.Event)
 }
 
-// claim reports whether the watcher needs an event that the store is evicting. It ends the watch if it has too many.
+// claim reports whether the watcher needs an event that the store is evicting, and if so counts the event toward the
+// watcher's share of the backlog. If the client is not reading and has used up its share, the watch instead ends
+// before the event.
 func (w *Watcher) claim(e backlogEvent) bool {
 	h := w.hub
 	if !w.needs(e) {
 		return false
 	}
 	size := eventSize(e.Event)
+
+	// Events from before the start of the watch get extra room, since the client had no chance to read them.
 	isReplay := e.Index <= w.Index && w.claimedBytes+size <= replayBytes
 	if w.blocked && w.claimed >= MaxBacklogEvents && !isReplay {
 		w.endAfter(e.Index - 1)
 		return false
 	}
-	if w.claimed == 0 {
+
+	if w.claimed == 0 { // this is its first event in the backlog
 		h.behind++
 		h.lagged++
 	}
@@ -311,7 +319,7 @@ func (w *Watcher) wake() {
 // dropUnread ends the watch without its unread events. If the client resumes from an evicted event, it receives error
 // 401.
 func (w *Watcher) dropUnread() {
-	w.endAfter(0)
+	w.endAfter(0) // index 0 precedes every event
 	if w.pending {
 		w.pending = false
 		w.hub.pending--
@@ -334,12 +342,18 @@ func (w *Watcher) release() {
 func deliver(watchers []*Watcher) {
 	var buffer []*SharedEvent
 	for len(watchers) > 0 {
-		watchers = slices.DeleteFunc(watchers, func(w *Watcher) bool {
+		// Send one chunk to each watcher, and keep those that have more.
+		unfinished := watchers[:0]
+		for _, w := range watchers {
 			clear(buffer)
-			c := w.nextChunk(buffer[:0])
-			buffer = c.events
-			return !w.send(c)
-		})
+			next := w.nextChunk(buffer[:0])
+			buffer = next.events
+			if more := w.send(next); more {
+				unfinished = append(unfinished, w)
+			}
+		}
+		clear(watchers[len(unfinished):])
+		watchers = unfinished
 	}
 }
 
@@ -362,10 +376,11 @@ func (w *Watcher) nextChunk(buffer []*SharedEvent) chunk {
 // block, a new goroutine takes over.
 func (w *Watcher) send(c chunk) (more bool) {
 	if c.receiver == nil {
-		return false
+		return false // the watcher was closed
 	}
-	if !c.receiver.Receive(c.events, c.ended, false /* mayWait */) {
-		c.events = slices.Clone(c.events)
+	received := c.receiver.Receive(c.events, c.ended, false /* mayWait */)
+	if !received {
+		c.events = slices.Clone(c.events) // the caller reuses the buffer
 		go w.sendWaiting(c)
 		return false
 	}
@@ -377,7 +392,8 @@ func (w *Watcher) sendWaiting(c chunk) {
 	w.hub.mu.Lock()
 	w.blocked = true
 	w.hub.mu.Unlock()
-	for c.receiver != nil {
+
+	for c.receiver != nil { // nil once the watcher is closed
 		c.receiver.Receive(c.events, c.ended, true /* mayWait */)
 		if c.ended || !w.continueDelivery() {
 			return

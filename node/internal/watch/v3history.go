@@ -32,23 +32,28 @@ type v3History struct {
 	epoch int
 }
 
-// followedBy returns the history that results from a newer history of the store, and the parts that it has trimmed
-// since.
+// followedBy returns the history that succeeds h. store is a newer history of the store, and trimmed holds the parts
+// that the store has released since, which join the backlog. A gap between consecutive parts means that the store was
+// replaced, so everything before the gap is discarded.
 func (h v3History) followedBy(store mvcc.History, trimmed []*mvcc.History) *v3History {
-	expected := h.store.Oldest()
-	continueAt := func(oldest int64) {
-		if oldest != expected {
-			h = v3History{oldest: oldest, epoch: h.epoch + 1}
-		}
-	}
+	nextRevision := h.store.Oldest()
 	for _, part := range trimmed {
-		continueAt(part.Oldest())
-		h.backlog = append(slices.Clip(h.backlog), part)
-		expected = part.Revision + 1
+		if part.Oldest() != nextRevision {
+			h = h.nextEpoch(part.Oldest())
+		}
+		h.backlog = append(slices.Clip(h.backlog), part) // copies, because earlier histories share the slice
+		nextRevision = part.Revision + 1
 	}
-	continueAt(store.Oldest())
+	if store.Oldest() != nextRevision {
+		h = h.nextEpoch(store.Oldest())
+	}
 	h.store = store
 	return &h
+}
+
+// nextEpoch returns the empty history that follows h after the store was replaced. It begins at revision oldest.
+func (h v3History) nextEpoch(oldest int64) v3History {
+	return v3History{oldest: oldest, epoch: h.epoch + 1}
 }
 
 // isComplete reports whether the history has all events of a watch from a revision on.
@@ -99,7 +104,7 @@ func (b v3Backlog) size() (bytes int64) {
 	return bytes
 }
 
-// largestRevision returns the size of the largest revision.
+// largestRevision returns the total size in bytes of the events of the largest revision in the backlog.
 func (b v3Backlog) largestRevision() (largest int64) {
 	var revision, size int64
 	for e := range b.events(mvcc.All, 0) {
@@ -115,25 +120,33 @@ func (b v3Backlog) largestRevision() (largest int64) {
 
 // hasEvents reports whether the backlog has an event that a watch has yet to read.
 func (b v3Backlog) hasEvents(r read) bool {
-	for range b.events(r.Span, r.from) {
-		return true
+	_, ok := b.firstUnread(r)
+	return ok
+}
+
+// firstUnread returns the first event in the backlog that a watch has yet to read, if there is one.
+func (b v3Backlog) firstUnread(r read) (first mvcc.Event, ok bool) {
+	for e := range b.events(r.Span, r.from) {
+		return e, true
 	}
-	return false
+	return mvcc.Event{}, false
 }
 
 // lag returns how far behind a watch is: the size of its next maxComparedEvents events in the backlog, not counting
 // their first revision. It is 0 for a watch that was up to date before that revision.
 func (b v3Backlog) lag(r read) (bytes int64) {
-	for first := range b.events(r.Span, r.from) {
-		count := 0
-		for e := range b.events(r.Span, first.KV.Mod+1) {
-			bytes += e.Size()
-			count++
-			if count == maxComparedEvents {
-				break
-			}
+	first, ok := b.firstUnread(r)
+	if !ok {
+		return 0
+	}
+
+	count := 0
+	for e := range b.events(r.Span, first.KV.Mod+1) {
+		bytes += e.Size()
+		count++
+		if count == maxComparedEvents {
+			break
 		}
-		break
 	}
 	return bytes
 }
@@ -142,13 +155,8 @@ func (b v3Backlog) lag(r read) (bytes int64) {
 // It prefers the watches that are least behind.
 func (b v3Backlog) reduce(watches []read) (reduced v3Backlog, dropped []read) {
 	watches = slices.DeleteFunc(watches, func(r read) bool { return !b.hasEvents(r) })
-	lags := map[*v3Watch]int64{}
-	for _, r := range watches {
-		lags[r.v3Watch] = b.lag(r)
-	}
-	slices.SortStableFunc(watches, func(x, y read) int {
-		return cmp.Or(cmp.Compare(lags[x.v3Watch], lags[y.v3Watch]), cmp.Compare(y.from, x.from))
-	})
+	b.sortByLag(watches)
+
 	needed := eventSet{events: map[mvcc.Event]bool{}, space: maxV3BacklogBytes + b.largestRevision()}
 	type position struct {
 		span mvcc.Span
@@ -164,12 +172,26 @@ func (b v3Backlog) reduce(watches []read) (reduced v3Backlog, dropped []read) {
 			dropped = append(dropped, r)
 		}
 	}
+
 	for _, part := range b {
-		if kept := part.Select(func(e mvcc.Event) bool { return needed.events[e] }); kept.Size() > 0 {
+		kept := part.Select(func(e mvcc.Event) bool { return needed.events[e] })
+		if kept.Size() > 0 {
 			reduced = append(reduced, kept)
 		}
 	}
 	return reduced, dropped
+}
+
+// sortByLag sorts watches so that the one that is least behind comes first. Among watches with the same lag, the one
+// at the later revision comes first.
+func (b v3Backlog) sortByLag(watches []read) {
+	lags := map[*v3Watch]int64{}
+	for _, r := range watches {
+		lags[r.v3Watch] = b.lag(r)
+	}
+	slices.SortStableFunc(watches, func(x, y read) int {
+		return cmp.Or(cmp.Compare(lags[x.v3Watch], lags[y.v3Watch]), cmp.Compare(y.from, x.from))
+	})
 }
 
 // eventSet is a set of events with a limited size.
@@ -179,7 +201,8 @@ type eventSet struct {
 	visits int
 }
 
-// addAll adds events and returns true. It adds none if they do not fit, or after maxReductionVisits.
+// addAll adds all of the events to the set and returns true, or adds none and returns false. It fails if the new
+// events do not fit, or if the calls on this set have together visited more than maxReductionVisits events.
 func (s *eventSet) addAll(events iter.Seq[mvcc.Event]) bool {
 	var added []mvcc.Event
 	space := s.space

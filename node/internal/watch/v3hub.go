@@ -95,6 +95,8 @@ func (h *V3Hub) Run(stop <-chan struct{}) {
 	}
 }
 
+// runPruning prunes the backlog whenever it may hold events that no watch needs, with a pause after each run, until
+// stop is closed.
 func (h *V3Hub) runPruning(stop <-chan struct{}) {
 	for {
 		select {
@@ -115,11 +117,13 @@ func (h *V3Hub) runPruning(stop <-chan struct{}) {
 // that watches need, and cancels the watches that need too many. Calls must not be concurrent.
 func (h *V3Hub) prune() {
 	history, lagging := h.laggingWatches()
-	from := history.store.Oldest()
+	oldestUnread := history.store.Oldest()
 	for _, r := range lagging {
-		from = min(from, r.from)
+		oldestUnread = min(oldestUnread, r.from)
 	}
-	backlog := history.backlog.since(from)
+	backlog := history.backlog.since(oldestUnread)
+
+	// A reduction is expensive, so it is repeated only after the backlog has grown by maxV3BacklogBytes.
 	h.reducedBytes = min(h.reducedBytes, backlog.size())
 	if backlog.size() > h.reducedBytes+maxV3BacklogBytes {
 		var dropped []read
@@ -127,14 +131,21 @@ func (h *V3Hub) prune() {
 		h.reducedBytes = backlog.size()
 		h.dropped.Add(uint64(len(dropped)))
 		for _, r := range dropped {
-			r.oldest.Store(history.store.Oldest())
+			r.oldest.Store(history.store.Oldest()) // the watch ends as compacted at its next read
 		}
 	}
+	h.replaceBacklog(history, backlog)
+}
+
+// replaceBacklog publishes pruned in place of the backlog of the history base. It keeps the parts that were appended
+// since base was the latest history. If the store was replaced in the meantime, pruned is obsolete and is discarded.
+func (h *V3Hub) replaceBacklog(base *v3History, pruned v3Backlog) {
 	h.updateMu.Lock()
 	defer h.updateMu.Unlock()
 	latest := *h.latest.Load()
-	if latest.epoch == history.epoch {
-		latest.backlog = slices.Concat(backlog, latest.backlog[len(history.backlog):])
+	if latest.epoch == base.epoch {
+		appendedSince := latest.backlog[len(base.backlog):]
+		latest.backlog = slices.Concat(pruned, appendedSince)
 		h.latest.Store(&latest)
 	}
 }
@@ -182,24 +193,25 @@ func (h *V3Hub) Load() (watches int, rejected uint64) {
 // visits each watch at most once, so a hub that falls behind becomes more efficient. The caller must hold mu.
 func (h *V3Hub) match() *v3History {
 	history := h.latest.Load()
-	first := h.revision + 1
+	firstNew := h.revision + 1
 	h.revision = history.store.Revision
-	if first > h.revision || h.count == 0 {
+	if firstNew > h.revision || h.count == 0 {
 		return history
 	}
-	if first < history.oldest { // the store was replaced, and any key may have changed
+	if firstNew < history.oldest { // the store was replaced, and any key may have changed
 		for _, w := range h.index.filter(func(*v3Watch) bool { return true }) {
-			w.markFrom(first)
+			w.markFrom(firstNew)
 		}
 		return history
 	}
-	var keys []string
-	for e := range history.events(mvcc.All, first) {
-		keys = append(keys, e.KV.Key)
+
+	var changedKeys []string
+	for e := range history.events(mvcc.All, firstNew) {
+		changedKeys = append(changedKeys, e.KV.Key)
 	}
-	slices.Sort(keys)
-	for w := range h.index.matching(slices.Compact(keys)) {
-		w.markFrom(first)
+	slices.Sort(changedKeys)
+	for w := range h.index.matching(slices.Compact(changedKeys)) {
+		w.markFrom(firstNew)
 	}
 	return history
 }

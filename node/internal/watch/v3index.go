@@ -25,7 +25,7 @@ type v3Group struct {
 	search  uint64 // the last search that visited the group
 }
 
-// prefixOf returns a prefix of all keys of a span.
+// prefixOf returns a prefix that all keys of a span share. It has at most maxPrefixBytes, and may be empty.
 func prefixOf(span mvcc.Span) string {
 	prefix := span.Key[:min(len(span.Key), maxPrefixBytes)]
 	switch {
@@ -34,11 +34,12 @@ func prefixOf(span mvcc.Span) string {
 	case span.End == mvcc.Unbounded:
 		return ""
 	}
-	n := 0
-	for n < len(prefix) && n < len(span.End) && prefix[n] == span.End[n] {
-		n++
+	// Every key between the two bounds starts with their common prefix.
+	common := 0
+	for common < len(prefix) && common < len(span.End) && prefix[common] == span.End[common] {
+		common++
 	}
-	return prefix[:n]
+	return prefix[:common]
 }
 
 func (x *v3Index) add(w *v3Watch) {
@@ -67,8 +68,10 @@ func (x *v3Index) matching(keys []string) iter.Seq[*v3Watch] {
 	return func(yield func(*v3Watch) bool) {
 		for _, group := range x.groupsOf(keys) {
 			for _, w := range group.watches {
+				// If the span contains any of the keys, it contains the first one at or after its start.
 				i, _ := slices.BinarySearch(keys, w.Key)
-				if i < len(keys) && w.Contains(keys[i]) && !yield(w) {
+				matches := i < len(keys) && w.Contains(keys[i])
+				if matches && !yield(w) {
 					return
 				}
 			}
@@ -78,13 +81,16 @@ func (x *v3Index) matching(keys []string) iter.Seq[*v3Watch] {
 
 // groupsOf returns each group whose prefix is a prefix of one of the keys, once.
 func (x *v3Index) groupsOf(keys []string) (groups []*v3Group) {
+	// Each group is stamped with the number of the search that last found it, which avoids a set of visited groups.
 	x.searches++
 	for _, key := range keys {
-		for length, count := range x.groupsByLength[:min(len(key), maxPrefixBytes)+1] {
-			if count == 0 {
+		longestPrefix := min(len(key), maxPrefixBytes)
+		for length, groupCount := range x.groupsByLength[:longestPrefix+1] {
+			if groupCount == 0 {
 				continue
 			}
-			if group := x.groups[key[:length]]; group != nil && group.search != x.searches {
+			group := x.groups[key[:length]]
+			if group != nil && group.search != x.searches {
 				group.search = x.searches
 				groups = append(groups, group)
 			}

@@ -77,10 +77,10 @@ type v3Watch struct {
 
 func (w *v3Watch) listSlot() *int { return &w.slot }
 
-// unreadFrom returns the first revision that may have unread events, up to the hub's revision, or math.MaxInt64. The
-// caller must hold V3Hub.mu.
+// unreadFrom returns the first revision at which the watch may have unread events. It returns math.MaxInt64 if the
+// watch has read everything up to the hub's revision. The caller must hold V3Hub.mu.
 func (w *v3Watch) unreadFrom() int64 {
-	if from := w.reading.Load(); from != 0 {
+	if from := w.reading.Load(); from != 0 { // a Poll is in progress
 		return from
 	}
 	if w.pending {
@@ -92,7 +92,7 @@ func (w *v3Watch) unreadFrom() int64 {
 // markFrom marks the watch as pending, with possible events at or after revision. The caller must hold V3Hub.mu.
 func (w *v3Watch) markFrom(revision int64) {
 	if w.pending || w.next > w.stream.hub.revision {
-		return
+		return // already marked, or the watch begins at a future revision
 	}
 	w.next = max(w.next, revision)
 	w.pending = true
@@ -135,20 +135,22 @@ func (s *Stream) Add(r V3Request) (id, revision, compacted int64, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	history := &h.match().store
-	switch {
-	case !r.Single() && !r.Contains(r.Key):
+	isEmptySpan := !r.Single() && !r.Contains(r.Key)
+	if isEmptySpan {
 		return 0, history.Revision, 0, ErrEmptySpan
-	case r.ID != 0 && s.has(r.ID) || r.ID == AllWatches:
+	}
+	isIDTaken := r.ID != 0 && s.has(r.ID)
+	if isIDTaken || r.ID == AllWatches {
 		return 0, history.Revision, 0, ErrDuplicateID
-	case h.byOwner[s.owner] >= ownerFactor*(MaxV3Watches-h.count):
+	}
+	// An owner's limit shrinks with the free capacity, so that one client cannot starve the others.
+	if h.byOwner[s.owner] >= ownerFactor*(MaxV3Watches-h.count) {
 		h.rejected++
 		return 0, history.Revision, 0, ErrTooManyV3Watches
-	case r.ID == 0:
-		for s.has(s.nextID) {
-			s.nextID++
-		}
-		r.ID = s.nextID
-		s.nextID++
+	}
+
+	if r.ID == 0 {
+		r.ID = s.allocateID()
 	}
 	if r.Start != 0 && r.Start < history.Compacted {
 		return r.ID, history.Revision, history.Compacted, nil
@@ -158,6 +160,16 @@ func (s *Stream) Add(r V3Request) (id, revision, compacted int64, err error) {
 	h.add(w)
 	w.markFrom(w.next)
 	return r.ID, history.Revision, 0, nil
+}
+
+// allocateID returns the next watch ID that is not in use. It skips the IDs that the client has chosen itself.
+func (s *Stream) allocateID() int64 {
+	for s.has(s.nextID) {
+		s.nextID++
+	}
+	id := s.nextID
+	s.nextID++
+	return id
 }
 
 func (s *Stream) has(id int64) bool {
@@ -219,17 +231,18 @@ func (s *Stream) Poll(send func(V3Response) error) error {
 	through := s.takePending()
 	caughtUp := true
 	for i, r := range s.reads {
-		s.reads[i] = read{}
+		s.reads[i] = read{} // the slice is reused, and must not keep an ended watch alive
 		response, next := r.collect(s.hub.latest.Load(), through)
 		switch {
 		case response.Compacted != 0:
 			s.Cancel(r.ID)
-		case next <= through:
+		case next <= through: // the response is full, and more events remain
 			caughtUp = false
 			s.resume(r.v3Watch, next)
 		}
 		r.reading.Store(0)
-		if r.from < s.hub.latest.Load().store.Oldest() {
+		readFromBacklog := r.from < s.hub.latest.Load().store.Oldest()
+		if readFromBacklog {
 			s.hub.noteProgress()
 		}
 		if response.Compacted != 0 || len(response.Events) > 0 {
