@@ -64,7 +64,7 @@ func (m *Member) runRestoreJobs(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-m.replica.OwnRestoreJob():
+		case <-m.replica.RestoreJobAssigned():
 		case <-retry:
 		}
 		switch err := m.restores.Resume(ctx, store); {

@@ -85,14 +85,18 @@ type guardedMember struct{ r *Replica }
 func (m guardedMember) SaveLineage(l kernel.Lineage) error { return m.r.cfg.SaveLineage(l) }
 func (m guardedMember) SaveHadLog(ids []uint64) error      { return m.r.cfg.SaveHadLog(ids) }
 
+// LastCommitted returns the position of the last entry that this member knows to be committed. If the log cannot be
+// read, it falls back to the end of the applied snapshot, which is always committed.
 func (m guardedMember) LastCommitted() members.LogPosition {
 	var snapshot members.LogPosition
 	snapshot.Index, snapshot.Term = m.r.stores.appliedSnapshotEnd()
-	staged, err := m.r.stores.log.GetCommitIndex()
-	index := max(staged, m.r.raft.commitIndex())
+
+	storedCommit, err := m.r.stores.log.GetCommitIndex()
+	index := max(storedCommit, m.r.raft.commitIndex())
 	if err != nil || index <= snapshot.Index {
 		return snapshot
 	}
+
 	var entry raft.Log
 	if err := m.r.stores.log.GetLog(index, &entry); err != nil {
 		return snapshot

@@ -86,7 +86,7 @@ func newBatcher(cfg *Config, s *state, counters *counters, reads *readIndexer) *
 		proposed:    make(chan *inflightEntry, maxInflight),
 		conditions:  newConditions(),
 	}
-	b.notifier.timer = time.AfterFunc(time.Hour, b.notifyLate)
+	b.notifier.timer = time.AfterFunc(time.Hour, b.notifyLate) // the delay is a placeholder until noteApplied resets it
 	return b
 }
 
@@ -105,6 +105,7 @@ func (b *batcher) submit(p proposal) error {
 		}
 		return err
 	}
+
 	// Wake the batcher only if it can make progress. Otherwise the event that it is waiting for will wake it.
 	wake := false
 	if conditional {
@@ -145,7 +146,8 @@ func (b *batcher) checkOpen() error {
 // waiting returns the number of commands not yet sealed into an entry. The caller must hold mu.
 func (b *batcher) waiting() int { return len(b.queue) + b.conditions.count() }
 
-// onSynced is called after each sync of this member's log.
+// onSynced is called after each sync of this member's log, when raft can accept the next entry. If an entry is still
+// in flight, a small batch first waits for more commands, for as long as that entry took to sync.
 func (b *batcher) onSynced() {
 	b.mu.Lock()
 	b.syncing = false
@@ -178,6 +180,8 @@ func (b *batcher) endLeadership(l *leadership) {
 	failAll(rejected, ErrNoLeader)
 }
 
+// replaceLeadership switches to leadership l. If l is nil, it removes and returns the waiting proposals, which the
+// caller must fail after it has released mu. The caller must hold mu.
 func (b *batcher) replaceLeadership(l *leadership) (rejected []proposal) {
 	b.leadership = l
 	b.syncing = false
@@ -210,6 +214,8 @@ func (b *batcher) session() kernel.ClockSession {
 	return b.leadership.session
 }
 
+// close stops accepting proposals, and fails the waiting ones with ErrStopped. Entries that are in flight are not
+// affected.
 func (b *batcher) close() {
 	b.mu.Lock()
 	b.closed = true
@@ -224,12 +230,12 @@ func (b *batcher) close() {
 // takeAll removes and returns all waiting proposals. Commands whose conditions are being evaluated are not included,
 // and remain counted in b.bytes. The caller must hold mu.
 func (b *batcher) takeAll() []proposal {
-	all := append(b.queue, b.conditions.takeAll()...)
+	proposals := append(b.queue, b.conditions.takeAll()...)
 	b.queue = nil
-	for _, p := range all {
+	for _, p := range proposals {
 		b.bytes -= len(p.command)
 	}
-	return all
+	return proposals
 }
 
 // failAll fails proposals that were never submitted to raft.
@@ -260,7 +266,11 @@ func (b *batcher) expire() {
 	}
 	b.expiring = true
 	b.mu.Unlock()
-	b.proposeInBackground(&kernel.Expire{}, func(_ ProposeResult, err error) { b.onExpireDone(err == nil) })
+
+	b.proposeInBackground(&kernel.Expire{}, func(_ ProposeResult, err error) {
+		applied := err == nil
+		b.onExpireDone(applied)
+	})
 }
 
 // onExpireDone is called when an expire command completes. Each command removes a limited number of keys, so it
@@ -290,15 +300,17 @@ func (b *batcher) run() {
 	wg.Go(b.awaitOutcomes)
 	wg.Go(b.confirmRejections)
 	defer close(b.proposed)
-	overlap := time.NewTimer(time.Hour) // fires at overlapAt
+
+	// The timer wakes the loop when a delayed batch is due. Its initial duration is a placeholder.
+	overlap := time.NewTimer(time.Hour)
 	defer overlap.Stop()
 	for {
 		b.evaluateConditions()
 		// Yield so that runnable goroutines can add commands to this batch.
 		runtime.Gosched()
-		l, batch, delay := b.nextBatch()
-		if l != nil {
-			b.propose(l, batch)
+		leading, batch, delay := b.nextBatch()
+		if leading != nil {
+			b.propose(leading, batch)
 			continue
 		}
 		if delay > 0 {
@@ -346,21 +358,24 @@ func (b *batcher) nextBatch() (l *leadership, batch []proposal, delay time.Durat
 	if len(b.queue) == 0 || !b.raftIsFree() {
 		return nil, nil, 0
 	}
-	n, bytes := 0, 0
-	for n < len(b.queue) && n < kernel.MaxCommandsPerEntry {
-		size := len(b.queue[n].command)
-		if n > 0 && bytes+size > maxBatchBytes {
+
+	// Take as many commands as fit in an entry. The first one is taken whatever its size.
+	count, batchBytes := 0, 0
+	for count < len(b.queue) && count < kernel.MaxCommandsPerEntry {
+		size := len(b.queue[count].command)
+		if count > 0 && batchBytes+size > maxBatchBytes {
 			break
 		}
-		bytes += size
-		n++
+		batchBytes += size
+		count++
 	}
-	batch = b.queue[:n:n]
-	b.queue = b.queue[n:]
+
+	batch = b.queue[:count:count]
+	b.queue = b.queue[count:]
 	if len(b.queue) == 0 {
-		b.queue = make([]proposal, 0, n) // the next batch is likely to be of similar size
+		b.queue = make([]proposal, 0, count) // the next batch is likely to be of similar size
 	}
-	b.bytes -= bytes
+	b.bytes -= batchBytes
 	b.syncing = true
 	return b.leadership, batch, 0
 }
@@ -397,14 +412,16 @@ func (b *batcher) propose(l *leadership, batch []proposal) {
 // handoffs of raft's future. The entry is identified by its data pointer, because raft does not copy data on the
 // leader.
 func (b *batcher) entryApplied(data []byte, done *appliedEntry) {
+	hasSameData := func(e *inflightEntry) bool { return len(data) > 0 && &e.data[0] == &data[0] }
 	b.mu.Lock()
-	e := b.removeInflight(func(e *inflightEntry) bool { return len(data) > 0 && &e.data[0] == &data[0] })
+	e := b.removeInflight(hasSameData)
 	morePending := len(b.queue)+len(b.inflight) > 0
 	notify := e != nil && b.notifier.noteApplied(e, done, morePending)
 	b.mu.Unlock()
 	if e == nil {
-		return
+		return // the entry is not one of this batcher's
 	}
+
 	wait.Signal(b.wake)
 	b.counters.commitTime.ObserveDuration(time.Since(e.sealedAt))
 	for i, p := range e.proposals {
@@ -441,21 +458,27 @@ func (b *batcher) awaitOutcomes() {
 		}
 		b.mu.Unlock()
 		if failed == nil {
-			continue
+			continue // entryApplied has completed its proposals
 		}
+
 		wait.Signal(b.wake)
-		if err == nil {
-			err = ErrUnknown // the entry is in the log, but there is no result
-		} else {
-			if errors.Is(err, raft.ErrLeadershipLost) {
-				b.cfg.notifyReached(ProbeDeposedWithWrites)
-			}
-			err = translateRaftError(err)
-		}
+		err = b.failureOf(err)
 		for _, p := range e.proposals {
 			p.done(ProposeResult{}, err)
 		}
 	}
+}
+
+// failureOf returns the error for the proposals of an entry whose future has completed with raftErr, although the entry
+// produced no results on this member.
+func (b *batcher) failureOf(raftErr error) error {
+	if raftErr == nil {
+		return ErrUnknown // the entry is in the log, but there is no result
+	}
+	if errors.Is(raftErr, raft.ErrLeadershipLost) {
+		b.cfg.notifyReached(ProbeDeposedWithWrites)
+	}
+	return translateRaftError(raftErr)
 }
 
 // translateRaftError translates the error from a raft proposal. It returns ErrNoLeader if the entry was definitely not
@@ -494,17 +517,19 @@ const (
 	notifyDelay = 2 * time.Millisecond
 )
 
-// noteApplied records an entry applied on the leader, and reports whether to notify the followers now. more indicates
-// that further entries are pending.
-func (n *commitNotifier) noteApplied(e *inflightEntry, done *appliedEntry, more bool) (notify bool) {
+// noteApplied records an entry applied on the leader, and reports whether to notify the followers now. morePending
+// indicates that further entries are pending.
+func (n *commitNotifier) noteApplied(e *inflightEntry, done *appliedEntry, morePending bool) (notify bool) {
 	sincePrevious := e.sealedAt.Sub(n.appliedAt)
 	n.pending = n.pending || done.changed
 	n.last = done
 	n.appliedAt = time.Now()
-	if !n.pending || more {
+	// The requests that replicate further entries carry the commit index anyway.
+	if !n.pending || morePending {
 		return false
 	}
 	if sincePrevious < quickWrite {
+		// The client seems to write in a loop, so its next write will probably make the notice unnecessary.
 		n.timer.Reset(notifyDelay)
 		return false
 	}

@@ -34,15 +34,19 @@ func (c Caller) Permitted(a *access.Access) bool {
 // encodeAs encodes a command. If the command is privileged, it first checks the caller's permission and records the
 // access revision. If the applied state was stale, the state machine rejects that revision.
 func (s *state) encodeAs(caller Caller, c kernel.Command) ([]byte, error) {
-	if p, ok := c.(kernel.Privileged); ok {
-		switch a := s.access.Load(); {
-		case !caller.Permitted(a):
-			return nil, ErrForbidden
-		case caller.internal:
-			p.Authorize(kernel.InternalRevision)
-		default:
-			p.Authorize(a.Revision)
-		}
+	privileged, ok := c.(kernel.Privileged)
+	if !ok {
+		return kernel.AppendCommand(nil, c)
+	}
+
+	permissions := s.access.Load()
+	if !caller.Permitted(permissions) {
+		return nil, ErrForbidden
+	}
+	if caller.internal {
+		privileged.Authorize(kernel.InternalRevision)
+	} else {
+		privileged.Authorize(permissions.Revision)
 	}
 	return kernel.AppendCommand(nil, c)
 }

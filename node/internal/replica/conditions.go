@@ -47,22 +47,23 @@ func (c *conditions) count() int { return len(c.waiting) + c.blockedCount + len(
 
 // takeAll removes and returns all waiting proposals.
 func (c *conditions) takeAll() []proposal {
-	all := append(c.waiting, c.unconfirmed...)
+	proposals := append(c.waiting, c.unconfirmed...)
 	for _, path := range slices.Sorted(maps.Keys(c.blocked)) {
-		all = append(all, c.blocked[path]...)
+		proposals = append(proposals, c.blocked[path]...)
 	}
+
 	clear(c.blocked)
 	c.waiting = nil
 	c.blockedCount = 0
 	c.unconfirmed = nil
-	return all
+	return proposals
 }
 
 // addInflight counts the conditional commands of a newly proposed entry.
 func (c *conditions) addInflight(batch []proposal) {
 	for i := range batch {
-		if k := batch[i].decoded; k != nil {
-			c.inflight[k.Path]++
+		if command := batch[i].decoded; command != nil {
+			c.inflight[command.Path]++
 		}
 	}
 }
@@ -71,19 +72,20 @@ func (c *conditions) addInflight(batch []proposal) {
 // entry.
 func (c *conditions) removeInflight(batch []proposal) {
 	for i := range batch {
-		k := batch[i].decoded
-		if k == nil {
+		command := batch[i].decoded
+		if command == nil {
+			continue // not a conditional command
+		}
+		c.inflight[command.Path]--
+		if c.inflight[command.Path] > 0 {
 			continue
 		}
-		c.inflight[k.Path]--
-		if c.inflight[k.Path] > 0 {
-			continue
-		}
-		delete(c.inflight, k.Path)
-		if list, ok := c.blocked[k.Path]; ok {
-			c.waiting = append(c.waiting, list...)
-			c.blockedCount -= len(list)
-			delete(c.blocked, k.Path)
+
+		delete(c.inflight, command.Path)
+		if unblocked, ok := c.blocked[command.Path]; ok {
+			c.waiting = append(c.waiting, unblocked...)
+			c.blockedCount -= len(unblocked)
+			delete(c.blocked, command.Path)
 		}
 	}
 }
@@ -92,7 +94,8 @@ func (c *conditions) removeInflight(batch []proposal) {
 // It preserves their order.
 func (c *conditions) sortWaiting() {
 	for _, p := range c.waiting {
-		if path := p.decoded.Path; c.inflight[path] > 0 {
+		path := p.decoded.Path
+		if c.inflight[path] > 0 {
 			c.blocked[path] = append(c.blocked[path], p)
 			c.blockedCount++
 		} else {
@@ -115,11 +118,17 @@ func (b *batcher) evaluateConditions() {
 	if len(c.ready) == 0 {
 		return
 	}
+
 	b.state.evaluate(c)
 	b.appendTo(&b.queue, c.succeeding)
 	if len(c.failing) > 0 {
 		b.confirmOrReject(c.failing)
 	}
+	c.resetScratch()
+}
+
+// resetScratch empties the scratch buffers. They keep their capacity, but no longer refer to any proposal.
+func (c *conditions) resetScratch() {
 	clear(c.ready)
 	clear(c.succeeding)
 	clear(c.failing)
@@ -128,7 +137,8 @@ func (b *batcher) evaluateConditions() {
 	c.failing = c.failing[:0]
 }
 
-// evaluate checks the conditions of the ready commands against the applied state.
+// evaluate checks the condition of each command in c.ready against the applied state, and appends the command to
+// c.succeeding or c.failing.
 func (s *state) evaluate(c *conditions) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,7 +154,8 @@ func (s *state) evaluate(c *conditions) {
 // confirmOrReject rejects commands immediately if this member is the only voter. Otherwise it queues them in
 // unconfirmed to wait for a read index.
 func (b *batcher) confirmOrReject(list []proposal) {
-	if index, ok := b.readIndexer.soleVoterIndex(); ok && b.state.appliedIndex.Load() >= uint64(index) {
+	index, isSoleVoter := b.readIndexer.soleVoterIndex()
+	if isSoleVoter && b.state.appliedIndex.Load() >= uint64(index) {
 		b.reject(list, index)
 		return
 	}
@@ -191,42 +202,27 @@ const rejectionsPerLock = 16
 // reject completes commands with their condition errors, once their read index has been applied. Commands that would
 // now succeed are queued instead.
 func (b *batcher) reject(list []proposal, index kernel.LogIndex) {
-	for some := range slices.Chunk(list, rejectionsPerLock) {
-		b.rejectChunk(some, index)
+	for chunk := range slices.Chunk(list, rejectionsPerLock) {
+		b.rejectChunk(chunk, index)
 	}
 }
 
-func (b *batcher) rejectChunk(list []proposal, index kernel.LogIndex) {
-	s := b.state
-	results := make([]ProposeResult, len(list))
-	s.mu.Lock()
-	if s.lastEntryTerm == 0 || s.kernel.AppliedIndex() < index {
-		// A snapshot was installed, so this member is no longer the leader. A rejection would also need the term of the
-		// last applied entry, which is unknown after an install.
-		s.mu.Unlock()
-		b.abandon(list, ErrNoLeader)
+// rejectChunk evaluates conditional commands again, now that their read index is applied. It completes those that
+// still fail with their condition error, and queues the others for the log.
+func (b *batcher) rejectChunk(proposals []proposal, index kernel.LogIndex) {
+	results, ok := b.state.conditionResults(proposals, index)
+	if !ok {
+		b.abandon(proposals, ErrNoLeader)
 		return
 	}
-	for i, p := range list {
-		e := s.kernel.ConditionError(p.decoded)
-		if e != nil {
-			s.kernel.CountFailed(p.decoded, e)
-		}
-		results[i] = ProposeResult{
-			Result:   kernel.Result{Err: e},
-			LogIndex: s.kernel.AppliedIndex(),
-			Term:     s.lastEntryTerm,
-			Unlogged: true,
-		}
-	}
-	s.mu.Unlock()
+
 	var succeeding []proposal
-	for i, p := range list {
+	for i, p := range proposals {
 		if results[i].Err == nil { // the state has changed, and the condition now holds
 			succeeding = append(succeeding, p)
 			continue
 		}
-		b.releaseBytes(list[i : i+1])
+		b.releaseBytes(proposals[i : i+1])
 		b.counters.rejectedUnlogged.Add(1)
 		p.done(results[i], nil)
 	}
@@ -234,6 +230,35 @@ func (b *batcher) rejectChunk(list []proposal, index kernel.LogIndex) {
 		b.appendTo(&b.queue, succeeding)
 		wait.Signal(b.wake)
 	}
+}
+
+// conditionResults evaluates conditional commands against the applied state, which must include index, and counts the
+// failures in the store's statistics. The result of a command whose condition holds has no error.
+//
+// ok is false if a snapshot was installed, which means that this member is no longer the leader. A rejection would also
+// need the term of the last applied entry, which is unknown after an install.
+func (s *state) conditionResults(proposals []proposal, index kernel.LogIndex) (results []ProposeResult, ok bool) {
+	results = make([]ProposeResult, len(proposals))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	snapshotInstalled := s.lastEntryTerm == 0 || s.kernel.AppliedIndex() < index
+	if snapshotInstalled {
+		return nil, false
+	}
+
+	for i, p := range proposals {
+		rejection := s.kernel.ConditionError(p.decoded)
+		if rejection != nil {
+			s.kernel.CountFailed(p.decoded, rejection)
+		}
+		results[i] = ProposeResult{
+			Result:   kernel.Result{Err: rejection},
+			LogIndex: s.kernel.AppliedIndex(),
+			Term:     s.lastEntryTerm,
+			Unlogged: true,
+		}
+	}
+	return results, true
 }
 
 // confirmRejections obtains a shared read index for each group of unconfirmed commands, until the replica stops.
@@ -244,33 +269,38 @@ func (b *batcher) confirmRejections() {
 		case <-b.state.stop:
 			return
 		}
+
 		b.mu.Lock()
-		list := b.conditions.unconfirmed
+		unconfirmed := b.conditions.unconfirmed
 		b.conditions.unconfirmed = nil
 		b.mu.Unlock()
-		if len(list) == 0 {
+		if len(unconfirmed) == 0 {
 			continue
 		}
+
 		index, err := b.appliedReadIndex()
 		if err != nil {
-			b.abandon(list, err)
+			b.abandon(unconfirmed, err)
 			continue
 		}
-		b.reject(list, index)
+		b.reject(unconfirmed, index)
 	}
 }
 
-// appliedReadIndex obtains a read index and waits until it is applied. It returns ErrNoLeader if leadership cannot be
-// confirmed.
+// appliedReadIndex obtains a read index and waits until this member has applied it. It returns ErrNoLeader if this
+// member cannot confirm its leadership, or does not finish within the request timeout.
 func (b *batcher) appliedReadIndex() (kernel.LogIndex, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), b.cfg.RequestTimeout())
 	defer cancel()
+
 	index, err := b.readIndexer.readIndex(ctx)
 	if err == nil {
 		err = b.state.waitApplied(ctx, index)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return 0, fmt.Errorf("%w (%w)", ErrNoLeader, err) // the command had no effect
+		// The caller fails its waiting proposals with this error. None of them has reached the log, and ErrNoLeader
+		// tells their proposers that it is safe to retry.
+		return 0, fmt.Errorf("%w (%w)", ErrNoLeader, err)
 	}
 	return index, err
 }

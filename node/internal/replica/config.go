@@ -83,6 +83,7 @@ type Config struct {
 	Log *logs.Logger
 }
 
+// complete returns a copy of c with defaults in place of the unset fields, or an error if a required field is missing.
 func (c Config) complete() (Config, error) {
 	required := []struct {
 		field   string
@@ -100,12 +101,13 @@ func (c Config) complete() (Config, error) {
 			return c, fmt.Errorf("replica: config: %s is required", r.field)
 		}
 	}
-	c.ElectionTimeout = cmp.Or(max(c.ElectionTimeout, 0), DefaultElectionTimeout)
-	c.HeartbeatInterval = cmp.Or(max(c.HeartbeatInterval, 0), DefaultHeartbeatInterval)
-	c.Tick = cmp.Or(max(c.Tick, 0), DefaultTick)
+
+	c.ElectionTimeout = positiveOr(c.ElectionTimeout, DefaultElectionTimeout)
+	c.HeartbeatInterval = positiveOr(c.HeartbeatInterval, DefaultHeartbeatInterval)
+	c.Tick = positiveOr(c.Tick, DefaultTick)
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, DefaultSnapshotBytes)
 	c.TrailingBytes = cmp.Or(c.TrailingBytes, DefaultTrailingBytes)
-	c.SnapshotCheck = cmp.Or(max(c.SnapshotCheck, 0), DefaultSnapshotCheck)
+	c.SnapshotCheck = positiveOr(c.SnapshotCheck, DefaultSnapshotCheck)
 	if c.SaveLineage == nil {
 		c.SaveLineage = func(kernel.Lineage) error { return nil }
 	}
@@ -113,6 +115,14 @@ func (c Config) complete() (Config, error) {
 		c.SaveHadLog = func([]uint64) error { return nil }
 	}
 	return c, nil
+}
+
+// positiveOr returns d if it is positive, and fallback otherwise.
+func positiveOr(d, fallback time.Duration) time.Duration {
+	if d > 0 {
+		return d
+	}
+	return fallback
 }
 
 const baseRequestTimeout = 5 * time.Second

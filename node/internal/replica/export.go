@@ -42,17 +42,19 @@ func (r *Replica) ExportSnapshot(since kernel.LogIndex) (*ExportedSnapshot, erro
 		return nil, ErrStopped
 	default:
 	}
+
 	rf := r.currentRaft()
-	contacted := rf.LastContact()
-	term := rf.CurrentTerm()
+	contactBefore := rf.LastContact()
+	termBefore := rf.CurrentTerm()
 	hasLeader := func() bool {
 		_, leader := rf.LeaderWithID()
 		return leader != ""
 	}
+
 	if since == 0 && !hasLeader() {
 		exported, err := r.exportLog()
 		// Discard the result if a leader may have overwritten entries during the read.
-		undisturbed := !hasLeader() && rf.LastContact().Equal(contacted) && rf.CurrentTerm() == term
+		undisturbed := !hasLeader() && rf.LastContact().Equal(contactBefore) && rf.CurrentTerm() == termBefore
 		if undisturbed {
 			return exported, err
 		}
@@ -67,7 +69,7 @@ func (r *Replica) newExport(knownLeader bool) *ExportedSnapshot {
 		LastContact: lastContact(r.currentRaft().Raft),
 		Term:        r.state.lastCommandTerm.Load(),
 	}
-	if exported.LastContact < 0 {
+	if exported.LastContact < 0 { // no leader has made contact since startup
 		exported.LastContact = time.Since(r.started)
 	}
 	return exported
@@ -99,29 +101,34 @@ func (r *Replica) exportLog() (*ExportedSnapshot, error) {
 	exported := r.newExport(false)
 	s := r.state
 	s.mu.Lock()
-	k := s.kernel.Copy()
+	copied := s.kernel.Copy()
 	broken := s.broken
 	s.mu.Unlock()
 	if broken != nil {
 		return nil, broken
 	}
-	known, err := r.stores.log.GetCommitIndex()
+
+	commitIndex, err := r.stores.log.GetCommitIndex()
 	if err != nil {
 		return nil, err
 	}
-	known = max(known, r.raft.commitIndex())
-	committed := max(k.AppliedIndex(), kernel.LogIndex(known))
-	term, err := applyLog(k, r.stores.log, func(*raft.Log) error { return nil })
+	commitIndex = max(commitIndex, r.raft.commitIndex())
+	lastCommitted := max(copied.AppliedIndex(), kernel.LogIndex(commitIndex))
+
+	term, err := applyLog(copied, r.stores.log, func(*raft.Log) error { return nil })
 	if err != nil {
 		return nil, err
 	}
-	if k.ClockSession() == (kernel.ClockSession{}) {
+	// A leader opens a clock session before it proposes any command.
+	hasCommands := copied.ClockSession() != (kernel.ClockSession{})
+	if !hasCommands {
 		return nil, ErrEmpty
 	}
-	if k.AppliedIndex() > committed {
-		exported.Committed = committed
+
+	if copied.AppliedIndex() > lastCommitted {
+		exported.Committed = lastCommitted
 	}
-	exported.Snapshot = k.Snapshot()
+	exported.Snapshot = copied.Snapshot()
 	exported.Term = max(exported.Term, term)
 	exported.WithoutRestore()
 	return exported, nil
@@ -131,19 +138,19 @@ func (r *Replica) exportLog() (*ExportedSnapshot, error) {
 // the last command entry, or 0 if there was none.
 func applyLog(k *kernel.State, log *wal.Log, visit func(*raft.Log) error) (term uint64, err error) {
 	for {
-		var l raft.Log
+		var entry raft.Log
 		index := k.AppliedIndex() + 1
-		err := log.GetLog(uint64(index), &l)
+		err := log.GetLog(uint64(index), &entry)
 		if errors.Is(err, raft.ErrLogNotFound) {
 			return term, nil
 		}
-		if err == nil && l.Type == raft.LogCommand {
-			term = l.Term
-			_, err = k.Apply(index, l.Data)
+		if err == nil && entry.Type == raft.LogCommand {
+			term = entry.Term
+			_, err = k.Apply(index, entry.Data)
 		}
 		if err == nil {
-			k.Skip(index)
-			err = visit(&l)
+			k.Skip(index) // advances the applied index past an entry that has no commands
+			err = visit(&entry)
 		}
 		if err != nil {
 			return 0, fmt.Errorf("log entry %d: %w", index, err)

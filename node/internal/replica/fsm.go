@@ -46,8 +46,9 @@ type appliedEntry struct {
 // member. No later entry is applied, because a snapshot could make the gap permanent.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	out := make([]any, len(logs))
-	for done := 0; done < len(logs); {
-		done += f.apply(logs[done:], out[done:])
+	for next := 0; next < len(logs); {
+		consumed := f.apply(logs[next:], out[next:])
+		next += consumed
 	}
 	return out
 }
@@ -61,9 +62,10 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	var broken error
 	var term uint64
 	var swapped *kernel.Swapped
+
 	s.mu.Lock()
-	job := s.kernel.Job()
-	access := s.kernel.Access()
+	jobBefore := s.kernel.Job()
+	accessBefore := s.kernel.Access()
 	for i, l := range logs {
 		if l.Type == raft.LogConfiguration {
 			f.applyConfiguration(l)
@@ -73,7 +75,8 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 			s.lastEntryTerm = l.Term
 			continue
 		}
-		level := s.kernel.ClusterFeatureLevel()
+
+		levelBefore := s.kernel.ClusterFeatureLevel()
 		done, err := s.kernel.Apply(kernel.LogIndex(l.Index), l.Data)
 		if err != nil {
 			broken = fmt.Errorf("apply: cannot decode entry %d (term %d): %w", l.Index, l.Term, err)
@@ -85,43 +88,25 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 			s.broken = err
 			break
 		}
-		if level < s.kernel.ClusterFeatureLevel() && s.kernel.ClusterVersion() != "" {
+		if levelBefore < s.kernel.ClusterFeatureLevel() && s.kernel.ClusterVersion() != "" {
 			f.cfg.notifyReached(ProbeFeatureLevel)
 		}
 		term = l.Term
 		s.lastEntryTerm = l.Term
-		s.hashes.put(health.HistoryHash{Index: kernel.LogIndex(l.Index), Hash: s.kernel.HistoryHash()})
-		out[i] = &appliedEntry{
-			results: done.Results,
-			index:   kernel.LogIndex(l.Index),
-			term:    l.Term,
-			changed: len(done.Events)+len(done.Changes) > 0,
-		}
-		s.v3Results.applied(done.Results)
-		if done.Trimmed != nil {
-			s.trimmed = append(s.trimmed, done.Trimmed)
-		}
-		if done.CompactedEarly && f.gate.serving.Load() { // not while the log is replayed
-			f.earlyCompactions.record(f.cfg.Log)
-		}
-		if o := f.cfg.Observer; o != nil {
-			seen := newAppliedState(s.kernel, l.Term, done.Events)
-			seen.Swapped = done.Swapped
-			seen.Entry = l.Data
-			seen.Results = done.Results
-			o.Applied(seen)
-		}
+		out[i] = f.recordApplied(l, done)
+
 		if events == nil {
-			events = done.Events
+			events = done.Events // avoids a copy if there is only one entry
 		} else {
 			events = append(events, done.Events...)
 		}
 		swapped = done.Swapped
-		if swapped != nil || s.kernel.Access() != access {
+		if swapped != nil || s.kernel.Access() != accessBefore {
 			logs = logs[:i+1]
 			break
 		}
 	}
+
 	ended := s.publishApplied(term)
 	if swapped != nil {
 		s.v2Hub.Reset(s.kernel, eventsBeforeRestore(events, swapped))
@@ -130,14 +115,15 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	}
 	f.counters.applyTime.ObserveDuration(ended - began)
 	deadlines := hasDeadlines(s.kernel)
-	if newJob := s.kernel.Job(); newJob != job {
+	if newJob := s.kernel.Job(); newJob != jobBefore {
 		f.restores.onJobChanged(newJob)
 	}
 	s.mu.Unlock()
+
 	s.hasTTLs.Store(deadlines)
 	f.gate.noteProgress()
 	if swapped != nil {
-		f.sessions.reopen()
+		f.sessions.reopen() // an archive restore ends the clock session
 	}
 	for i, l := range logs {
 		if done, ok := out[i].(*appliedEntry); ok {
@@ -146,9 +132,37 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	}
 	if broken != nil {
 		f.owner.fatal(broken)
-		<-s.stop
+		<-s.stop // keep raft from applying any later entry
 	}
 	return len(logs)
+}
+
+// recordApplied does the bookkeeping for a command entry that the kernel has just applied with the outcome done, and
+// returns the entry's result for raft. The caller must hold the state's lock.
+func (f *fsm) recordApplied(l *raft.Log, done kernel.EntryResult) *appliedEntry {
+	s := f.state
+	s.hashes.put(health.HistoryHash{Index: kernel.LogIndex(l.Index), Hash: s.kernel.HistoryHash()})
+	entry := &appliedEntry{
+		results: done.Results,
+		index:   kernel.LogIndex(l.Index),
+		term:    l.Term,
+		changed: len(done.Events)+len(done.Changes) > 0,
+	}
+	s.v3Results.applied(done.Results)
+	if done.Trimmed != nil {
+		s.trimmed = append(s.trimmed, done.Trimmed)
+	}
+	if done.CompactedEarly && f.gate.serving.Load() { // not while the log is replayed
+		f.earlyCompactions.record(f.cfg.Log)
+	}
+	if observer := f.cfg.Observer; observer != nil {
+		seen := newAppliedState(s.kernel, l.Term, done.Events)
+		seen.Swapped = done.Swapped
+		seen.Entry = l.Data
+		seen.Results = done.Results
+		observer.Applied(seen)
+	}
+	return entry
 }
 
 // applyConfiguration records a committed configuration entry. The caller must hold the state's lock.

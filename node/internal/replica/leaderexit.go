@@ -61,14 +61,15 @@ func (d *exitDetector) onPeerDisconnect(peer raft.ServerID) {
 func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.ServerID) {
 	defer d.checking.Store(false)
 	// Do not disrupt a candidate that this member votes for in the meantime.
-	voted := d.stores.lastVoteTerm()
+	voteTermBefore := d.stores.lastVoteTerm()
 	noNewLeader := func() bool {
 		_, id := rf.LeaderWithID()
 		if id != leader && id != "" {
 			return false
 		}
-		return rf.State() == raft.Follower && d.stores.lastVoteTerm() == voted
+		return rf.State() == raft.Follower && d.stores.lastVoteTerm() == voteTermBefore
 	}
+
 	rank, isVoter := d.successorRank(rf, leader)
 	addr, id := rf.LeaderWithID()
 	if !isVoter || id != leader {
@@ -77,6 +78,7 @@ func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.ServerI
 	if !d.hasExited(string(addr)) {
 		return
 	}
+
 	untilTurn := time.Duration(rank) * d.timing.CandidateDelay()
 	if !wait.Sleep(d.ctx, untilTurn) || !noNewLeader() {
 		return
@@ -107,11 +109,11 @@ func (d *exitDetector) hasExited(addr string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), d.timing.CandidateDelay())
 	defer cancel()
 	for pause := initialDialDelay; ; pause *= 2 {
-		c, err := d.cfg.Network.Dial(ctx, addr)
+		conn, err := d.cfg.Network.Dial(ctx, addr)
 		if err != nil {
 			return transport.IsRefused(err)
 		}
-		_ = c.Close() // the leader is still listening
+		_ = conn.Close() // the leader is still listening
 		if !wait.Sleep(d.ctx, pause) || ctx.Err() != nil {
 			return false
 		}

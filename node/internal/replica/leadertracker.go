@@ -29,9 +29,9 @@ type leaderTerm struct {
 	term uint64
 }
 
-// isNew records a leader and reports whether it differs from the previous leader. A restarted raft instance reports the
-// same leader again.
-func (l *leaderTracker) isNew(seen leaderTerm) bool {
+// recordIfNew records a leader, and reports whether it or its term differs from the one recorded last. A restarted
+// raft instance reports the same leader again.
+func (l *leaderTracker) recordIfNew(seen leaderTerm) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if seen.id == "" || seen == l.last {
@@ -74,17 +74,19 @@ func (l *leaderTracker) otherLeader() string {
 }
 
 // track records leader changes and maintains the connection to the leader.
-func (l *leaderTracker) track(rf *raftInstance, seen <-chan raft.Observation, client *forward.Client) {
-	check := time.NewTicker(time.Second)
-	defer check.Stop()
+func (l *leaderTracker) track(rf *raftInstance, observations <-chan raft.Observation, client *forward.Client) {
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
 	for {
 		select {
-		case <-check.C:
-			l.gate.noteProgress() // the end of a disk stall reveals the leader without an observation
+		case <-ticker.C:
+			// No leader is reported while the disk is stalled, and raft sends no observation when the stall ends.
+			l.gate.noteProgress()
 			client.KeepConnected()
-		case o := <-seen:
-			leader := o.Data.(raft.LeaderObservation)
-			if l.isNew(leaderTerm{id: leader.LeaderID, term: rf.CurrentTerm()}) {
+		case observation := <-observations:
+			leader := observation.Data.(raft.LeaderObservation)
+			current := leaderTerm{id: leader.LeaderID, term: rf.CurrentTerm()}
+			if l.recordIfNew(current) {
 				l.counters.leaderChanges.Add(1)
 				l.journal.ObserveLeader(members.MemberID(leader.LeaderID), rf.CurrentTerm())
 			}

@@ -41,14 +41,18 @@ func (p *logPreview) read(end, maxBytes uint64) (_ *kernel.LogPreview, complete 
 	preview := kernel.NewLogPreview(p.stores.state.kernel)
 	applied := uint64(p.stores.state.kernel.AppliedIndex())
 	p.stores.state.mu.Unlock()
-	if preview.ClusterVersion() != "" && p.stores.log.BytesSince(applied) > maxBytes {
+
+	// Before the cluster is set up, the applied state is of no use, so the log is read whatever its size.
+	isSetUp := preview.ClusterVersion() != ""
+	if isSetUp && p.stores.log.BytesSince(applied) > maxBytes {
 		return preview, false
 	}
+
 	for index := applied + 1; index <= end; index++ {
-		var l raft.Log
-		err := p.stores.log.GetLog(index, &l)
-		if err == nil && l.Type == raft.LogCommand {
-			err = preview.Apply(l.Data)
+		var entry raft.Log
+		err := p.stores.log.GetLog(index, &entry)
+		if err == nil && entry.Type == raft.LogCommand {
+			err = preview.Apply(entry.Data)
 		}
 		if errors.Is(err, raft.ErrLogNotFound) {
 			break

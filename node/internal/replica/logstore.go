@@ -82,7 +82,7 @@ func (s logStore) StoreLogs(logs []*raft.Log) error {
 	s.notifyObserver(logs)
 	err := s.timing.MeasureWrite(func() error { return s.Log.StoreLogs(logs) })
 	if err == nil {
-		s.owner.noteConflict(nil)
+		s.owner.noteConflict(nil) // the log accepts the leader's entries, so any conflict is over
 	}
 	return err
 }
@@ -93,19 +93,14 @@ func (s logStore) notifyObserver(logs []*raft.Log) {
 		return
 	}
 	if rf := s.raft.Load(); rf != nil {
-		if used := members.Latest(rf); !slices.Equal(used, *s.used) {
+		// Truncating the log may have reverted the configuration since it was last reported.
+		used := members.Latest(rf)
+		if !slices.Equal(used, *s.used) {
 			*s.used = used
 			s.observer.Configured(ConfigurationState{Stage: ConfigurationUsed, Servers: used})
 		}
 	}
-	for first := 0; first < len(logs); {
-		last := first
-		for last+1 < len(logs) && logs[last+1].Term == logs[first].Term {
-			last++
-		}
-		s.observer.Storing(logs[first].Index, logs[last].Index, logs[first].Term)
-		first = last + 1
-	}
+	s.reportStoring(logs)
 	for _, l := range logs {
 		if l.Type == raft.LogConfiguration {
 			*s.used = raft.DecodeConfiguration(l.Data).Servers
@@ -116,6 +111,18 @@ func (s logStore) notifyObserver(logs []*raft.Log) {
 				Servers: *s.used,
 			})
 		}
+	}
+}
+
+// reportStoring calls Observer.Storing once for each run of consecutive entries that have the same term.
+func (s logStore) reportStoring(logs []*raft.Log) {
+	for first := 0; first < len(logs); {
+		last := first
+		for last+1 < len(logs) && logs[last+1].Term == logs[first].Term {
+			last++
+		}
+		s.observer.Storing(logs[first].Index, logs[last].Index, logs[first].Term)
+		first = last + 1
 	}
 }
 
@@ -133,12 +140,13 @@ var ErrCommitted = errors.New("committed entries must not be deleted")
 // means that the leader belongs to another cluster or has lost data. DeleteRange then returns an error,
 // and raft rejects the leader's request.
 func (s logStore) DeleteRange(lo, hi uint64) error {
-	known, err := s.GetCommitIndex()
+	storedCommit, err := s.GetCommitIndex()
 	if err != nil {
 		return err
 	}
 	snapshotEnd, _ := s.owner.appliedSnapshotEnd()
-	committed := max(known, s.owner.commitIndex())
+	committed := max(storedCommit, s.owner.commitIndex())
+
 	// An entry is needed if it is committed and the snapshot does not cover it.
 	includesNeeded := lo <= committed && min(hi, committed) > snapshotEnd
 	if includesNeeded {
@@ -150,15 +158,19 @@ func (s logStore) DeleteRange(lo, hi uint64) error {
 		}
 		hi = snapshotEnd // keep the committed entries after the snapshot
 	}
+
 	deleteRange := func() error { return s.Log.DeleteRange(lo, hi) }
-	if lo > snapshotEnd && lo > committed {
-		err = s.timing.MeasureWrite(deleteRange) // a conflicting suffix, which raft's main goroutine waits for
+	isConflictingSuffix := lo > snapshotEnd && lo > committed
+	if isConflictingSuffix {
+		// raft's main goroutine waits for this deletion, so it counts toward the disk latency.
+		err = s.timing.MeasureWrite(deleteRange)
 	} else {
 		err = deleteRange()
 	}
 	if err != nil {
 		return err
 	}
+
 	if last, err := s.LastIndex(); err == nil && last == 0 {
 		s.owner.noteLogEmptied()
 	}

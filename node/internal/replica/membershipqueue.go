@@ -46,6 +46,7 @@ func (q *membershipQueue) submit(p proposal) error {
 	}
 }
 
+// close rejects further membership changes, and fails the queued ones with ErrStopped.
 func (q *membershipQueue) close() {
 	q.mu.Lock()
 	q.closed = true
@@ -58,12 +59,13 @@ func (q *membershipQueue) close() {
 
 // run executes membership changes while this member is the leader, until ctx is done. On a follower it calls onFollower
 // with the number of consecutive ticks without a leader, and stops if that returns false.
-func (q *membershipQueue) run(ctx context.Context, onFollower func(leaderless int) bool) {
+func (q *membershipQueue) run(ctx context.Context, onFollower func(leaderlessTicks int) bool) {
 	defer q.close()
-	tick := time.NewTicker(time.Hour)
+	tick := time.NewTicker(time.Hour) // reset before each wait
 	defer tick.Stop()
 	settled := false // whether the last tick found nothing to do
-	for leaderless := 0; ; {
+	leaderlessTicks := 0
+	for {
 		tick.Reset(q.reconciler.Interval(settled))
 		select {
 		case p := <-q.waiting:
@@ -71,17 +73,17 @@ func (q *membershipQueue) run(ctx context.Context, onFollower func(leaderless in
 			settled = false
 		case <-tick.C:
 			if q.raft.Load().State() == raft.Leader {
-				leaderless = 0
+				leaderlessTicks = 0
 				_, settled = q.reconciler.Reconcile()
 				continue
 			}
 			if _, leader := q.raft.Load().LeaderWithID(); leader != "" {
-				leaderless = 0
+				leaderlessTicks = 0
 			} else {
-				leaderless++
+				leaderlessTicks++
 			}
-			settled = leaderless == 0
-			if !onFollower(leaderless) {
+			settled = leaderlessTicks == 0
+			if !onFollower(leaderlessTicks) {
 				return
 			}
 		case <-ctx.Done():
@@ -98,48 +100,68 @@ func (q *membershipQueue) execute(p proposal) {
 		p.done(ProposeResult{}, errors.Join(ErrUnreadable, err))
 		return
 	}
-	// Delay the response to an update or a promotion until the configuration has changed: the operator may stop a voter
-	// next, and until then its vote may be needed.
-	_, moves := change.(*kernel.UpdateMember)
-	_, promotes := change.(*kernel.PromoteMember)
-	delayed := moves || promotes
-	applied := make(chan proposalOutcome, 1)
-	var rejection *kernel.Error
+
 	err = q.reconciler.Check(change, q.batcher.isLeading)
+	var rejection *kernel.Error
 	switch {
+	case err == nil:
+		q.propose(p, change)
 	case errors.As(err, &rejection):
 		p.done(q.state.reject(rejection))
-		return
 	case errors.Is(err, members.ErrNotLeader):
-		err = fmt.Errorf("%w (%w)", ErrNoLeader, err)
-	case err != nil:
-		err = ErrStopped
-	default:
-		err = q.batcher.submit(proposal{command: p.command, done: func(result ProposeResult, err error) {
-			if !delayed {
-				p.done(result, err)
-			}
-			applied <- proposalOutcome{result: result, err: err}
-		}})
+		p.done(ProposeResult{}, fmt.Errorf("%w (%w)", ErrNoLeader, err))
+	default: // the reconciler's context is done
+		p.done(ProposeResult{}, ErrStopped)
 	}
-	if err != nil {
+}
+
+// propose submits a membership change that has passed its check, waits for the outcome, and updates raft's
+// configuration. change is the decoded command of p.
+func (q *membershipQueue) propose(p proposal, change kernel.MemberChange) {
+	// Delay the response to an update or a promotion until the configuration has changed: the operator may stop a voter
+	// next, and until then its vote may be needed.
+	_, isUpdate := change.(*kernel.UpdateMember)
+	_, isPromotion := change.(*kernel.PromoteMember)
+	delayResponse := isUpdate || isPromotion
+
+	applied := make(chan proposalOutcome, 1)
+	onOutcome := func(result ProposeResult, err error) {
+		if !delayResponse {
+			p.done(result, err)
+		}
+		applied <- proposalOutcome{result: result, err: err}
+	}
+	if err := q.batcher.submit(proposal{command: p.command, done: onOutcome}); err != nil {
 		p.done(ProposeResult{}, err)
 		return
 	}
-	o := <-applied
+	outcome := <-applied
 	q.reconciler.Reconcile()
-	if !delayed {
+	if !delayResponse {
 		return
 	}
-	if o.err != nil || o.result.Err != nil {
-		p.done(o.result, o.err)
-		return
+
+	if outcome.err == nil && outcome.result.Err == nil {
+		if err := q.awaitConfiguration(change); err != nil {
+			outcome = proposalOutcome{err: err}
+		}
 	}
-	switch target := change.Target(); {
-	case moves && !q.reconciler.AwaitMove(&target):
-		o = proposalOutcome{err: fmt.Errorf("%w: the member may still be needed at its old address", ErrUnknown)}
-	case promotes && !q.reconciler.AwaitPromotion(target.ID):
-		o = proposalOutcome{err: fmt.Errorf("%w: the member becomes a voter once it has caught up", ErrUnknown)}
+	p.done(outcome.result, outcome.err)
+}
+
+// awaitConfiguration waits until raft's configuration reflects an applied update or promotion. If that takes too long,
+// it returns an error that wraps ErrUnknown.
+func (q *membershipQueue) awaitConfiguration(change kernel.MemberChange) error {
+	target := change.Target()
+	switch change.(type) {
+	case *kernel.UpdateMember:
+		if !q.reconciler.AwaitMove(&target) {
+			return fmt.Errorf("%w: the member may still be needed at its old address", ErrUnknown)
+		}
+	case *kernel.PromoteMember:
+		if !q.reconciler.AwaitPromotion(target.ID) {
+			return fmt.Errorf("%w: the member becomes a voter once it has caught up", ErrUnknown)
+		}
 	}
-	p.done(o.result, o.err)
+	return nil
 }

@@ -176,40 +176,43 @@ func newCounters() *counters {
 // Metrics returns the current metrics. The result is not an atomic snapshot, because each component is locked
 // separately.
 func (r *Replica) Metrics() Metrics {
-	m := r.counters
+	counters := r.counters
 	out := Metrics{
 		Status:             r.Status(),
 		SnapshotIndex:      r.stores.newestSnapshotIndex(),
-		LeaderChanges:      m.leaderChanges.Load(),
-		SnapshotsTaken:     m.snapshotsTaken.Load(),
-		SnapshotsFailed:    m.snapshotsFailed.Load(),
+		LeaderChanges:      counters.leaderChanges.Load(),
+		SnapshotsTaken:     counters.snapshotsTaken.Load(),
+		SnapshotsFailed:    counters.snapshotsFailed.Load(),
 		EarlyCompactions:   r.earlyCompactions.count.Load(),
-		SnapshotsInstalled: m.snapshotsInstalled.Load(),
-		RaftRestarts:       m.raftRestarts.Load(),
-		BatchCommands:      m.batchCommands.Read(),
-		BatchBytes:         m.batchBytes.Read(),
-		CommitTime:         m.commitTime.Read(),
-		ApplyTime:          m.applyTime.Read(),
-		SyncTime:           m.syncTime.Read(),
-		ReadRounds:         m.readRounds.Load(),
-		ReadRoundsFailed:   m.readRoundsFailed.Load(),
-		RejectedUnlogged:   m.rejectedUnlogged.Load(),
+		SnapshotsInstalled: counters.snapshotsInstalled.Load(),
+		RaftRestarts:       counters.raftRestarts.Load(),
+		BatchCommands:      counters.batchCommands.Read(),
+		BatchBytes:         counters.batchBytes.Read(),
+		CommitTime:         counters.commitTime.Read(),
+		ApplyTime:          counters.applyTime.Read(),
+		SyncTime:           counters.syncTime.Read(),
+		ReadRounds:         counters.readRounds.Load(),
+		ReadRoundsFailed:   counters.readRoundsFailed.Load(),
+		RejectedUnlogged:   counters.rejectedUnlogged.Load(),
 		Log:                r.stores.log.Stats(),
 		Transport:          r.TransportStats(),
 		Peers:              r.cfg.Mux.Stats(),
 	}
 	for i := range out.Proposals {
-		out.Proposals[i] = m.proposals[i].Load()
+		out.Proposals[i] = counters.proposals[i].Load()
 	}
+
 	rf := r.currentRaft()
 	out.LastLogIndex = rf.LastIndex()
 	out.LastContact = lastContact(rf.Raft)
-	due := r.snapshotter.threshold().bytes
-	out.LogSinceSnapshot = metric.Gauge{Now: r.stores.log.BytesSince(out.SnapshotIndex), Limit: due}
+	snapshotDueAt := r.snapshotter.threshold().bytes
+	out.LogSinceSnapshot = metric.Gauge{Now: r.stores.log.BytesSince(out.SnapshotIndex), Limit: snapshotDueAt}
+
 	r.state.mu.Lock()
 	out.Store = r.state.kernel.Sizes()
 	r.state.mu.Unlock()
 	r.queueMetrics(&out)
+	r.watchMetrics(&out)
 	if out.LeaderID == r.cfg.ID {
 		out.Followers = r.followerMetrics(out.LastLogIndex)
 	}
@@ -219,19 +222,26 @@ func (r *Replica) Metrics() Metrics {
 // Events returns the latest elections and membership changes since Open, oldest first.
 func (r *Replica) Events() []members.Event { return r.leader.journal.Events() }
 
+// queueMetrics fills in the metrics of the queues in which proposals, reads and forwarded requests wait.
 func (r *Replica) queueMetrics(out *Metrics) {
-	m, b := r.counters, r.batcher
+	b := r.batcher
 	b.mu.Lock()
-	out.QueuedCommands = metric.Gauge{Now: uint64(b.waiting()), Limit: maxQueuedCommands, Rejected: m.queueRejected.Load()}
+	out.QueuedCommands = metric.Gauge{
+		Now:      uint64(b.waiting()),
+		Limit:    maxQueuedCommands,
+		Rejected: r.counters.queueRejected.Load(),
+	}
 	out.QueuedBytes = metric.Gauge{Now: uint64(b.bytes), Limit: maxQueuedBytes}
 	out.InflightEntries = metric.Gauge{Now: uint64(len(b.inflight)), Limit: maxInflight}
 	b.mu.Unlock()
+
 	out.WaitingReads = metric.Gauge{
 		Now:      r.readIndexer.waitingReads(),
 		Limit:    maxWaitingReads,
-		Rejected: m.readsRejected.Load(),
+		Rejected: r.counters.readsRejected.Load(),
 	}
 	out.ApplyWaiters = r.state.waiters.len()
+
 	client := r.forwardClient.Stats()
 	out.Forwards = client.Waiting
 	out.ForwardUnsent = client.Unsent
@@ -239,15 +249,19 @@ func (r *Replica) queueMetrics(out *Metrics) {
 	server := r.forwardServer.Stats()
 	out.ForwardConns = server.Conns
 	out.ResponseUnsent = server.Unsent
-	w := r.state.v2Hub.Stats()
-	out.Watchers = metric.Gauge{Now: w.Watchers, Limit: watch.MaxV2Watches, Rejected: w.Rejected}
-	v3Watches, rejected := r.state.v3Hub.Load()
-	out.V3Watches = metric.Gauge{Now: uint64(v3Watches), Limit: watch.MaxV3Watches, Rejected: rejected}
-	out.WatchersLagged = w.Lagged
+}
+
+// watchMetrics fills in the metrics of the v2 and v3 watches.
+func (r *Replica) watchMetrics(out *Metrics) {
+	v2Stats := r.state.v2Hub.Stats()
+	out.Watchers = metric.Gauge{Now: v2Stats.Watchers, Limit: watch.MaxV2Watches, Rejected: v2Stats.Rejected}
+	v3Watches, v3Rejected := r.state.v3Hub.Load()
+	out.V3Watches = metric.Gauge{Now: uint64(v3Watches), Limit: watch.MaxV3Watches, Rejected: v3Rejected}
+	out.WatchersLagged = v2Stats.Lagged
 	out.V3WatchBacklog = r.state.v3Hub.Backlog()
 	out.WatchBacklogEventLimit = watch.MaxBacklogEvents
-	out.WatchBacklog = metric.Gauge{Now: w.BacklogBytes, Limit: w.BacklogBytesLimit}
-	out.EventQueue = metric.Gauge{Now: w.Unmatched, Limit: w.UnmatchedLimit}
+	out.WatchBacklog = metric.Gauge{Now: v2Stats.BacklogBytes, Limit: v2Stats.BacklogBytesLimit}
+	out.EventQueue = metric.Gauge{Now: v2Stats.Unmatched, Limit: v2Stats.UnmatchedLimit}
 }
 
 // lastContact returns the time since the last contact with a leader: 0 on the leader, or -1 if there was none.
@@ -274,18 +288,19 @@ func (r *Replica) observeSync(took time.Duration) {
 	}
 }
 
+// observeAppend logs an AppendEntries round trip to a follower if it was slow.
 func (r *Replica) observeAppend(peer raft.ServerID, addr raft.ServerAddress, took time.Duration) {
 	if took < SlowThreshold {
 		return
 	}
-	m := health.Member{ID: members.MemberID(peer), Addr: string(addr)}
+	follower := health.Member{ID: members.MemberID(peer), Addr: string(addr)}
 	table, _, _ := r.Cluster()
 	for i := range table {
-		if table[i].ID == m.ID {
-			m.Name = table[i].Name
+		if table[i].ID == follower.ID {
+			follower.Name = table[i].Name
 		}
 	}
-	r.cfg.Log.InfoRecurring("slow replication to "+m.Label(),
+	r.cfg.Log.InfoRecurring("slow replication to "+follower.Label(),
 		fmt.Sprintf("a round trip took %v; check that member's disk, CPU and network", took.Round(time.Millisecond)))
 }
 
@@ -316,16 +331,21 @@ type peerTrips struct {
 	failures atomic.Uint64
 }
 
+// of returns the round-trip statistics of a peer, and creates them on first use.
 func (t *roundTrips) of(peer raft.ServerID) *peerTrips {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.byPeer[peer] == nil {
-		if t.byPeer == nil || len(t.byPeer) >= kernel.MaxMembers { // reset, because most entries belong to removed members
-			t.byPeer = map[raft.ServerID]*peerTrips{}
-		}
-		t.byPeer[peer] = &peerTrips{times: metric.NewRecorder(metric.TimeBounds)}
+	if trips := t.byPeer[peer]; trips != nil {
+		return trips
 	}
-	return t.byPeer[peer]
+
+	// Entries are never deleted one by one. A full map mostly holds removed members, so start again with an empty one.
+	if t.byPeer == nil || len(t.byPeer) >= kernel.MaxMembers {
+		t.byPeer = map[raft.ServerID]*peerTrips{}
+	}
+	trips := &peerTrips{times: metric.NewRecorder(metric.TimeBounds)}
+	t.byPeer[peer] = trips
+	return trips
 }
 
 func (t *roundTrips) observe(peer raft.ServerID, took time.Duration, ok bool) {
@@ -337,25 +357,27 @@ func (t *roundTrips) observe(peer raft.ServerID, took time.Duration, ok bool) {
 	}
 }
 
+// followerMetrics returns the replication metrics of every other member. lastIndex is the last index in this leader's
+// log.
 func (r *Replica) followerMetrics(lastIndex uint64) (list []FollowerMetrics) {
 	stats := r.transport.PeerStats()
-	for _, m := range r.health.Members() {
-		if m.ID == r.cfg.ID {
+	for _, member := range r.health.Members() {
+		if member.ID == r.cfg.ID {
 			continue
 		}
-		id := members.ServerID(m.ID)
+		id := members.ServerID(member.ID)
 		acknowledged := min(lastIndex, r.transport.Progress(id).Match)
-		f := FollowerMetrics{ID: m.ID, Name: m.Name, LagEntries: lastIndex - acknowledged}
+		follower := FollowerMetrics{ID: member.ID, Name: member.Name, LagEntries: lastIndex - acknowledged}
 		trips := r.counters.roundTrips.of(id)
-		f.RoundTrip = trips.times.Read()
-		f.Failures = trips.failures.Load()
-		for _, s := range stats {
-			if s.ID == id {
-				f.Appends = s.Success
-				f.AppendSeconds = s.Latency.Average * float64(s.Success)
+		follower.RoundTrip = trips.times.Read()
+		follower.Failures = trips.failures.Load()
+		for _, peerStats := range stats {
+			if peerStats.ID == id {
+				follower.Appends = peerStats.Success
+				follower.AppendSeconds = peerStats.Latency.Average * float64(peerStats.Success)
 			}
 		}
-		list = append(list, f)
+		list = append(list, follower)
 	}
 	return list
 }

@@ -132,7 +132,7 @@ func TestLeaderChangesAreCounted(t *testing.T) {
 			{"b", 3, true},
 			{"b", 3, false},
 		} {
-			require.Equal(t, one.begun, l.isNew(leaderTerm{id: one.id, term: one.term}), one)
+			require.Equal(t, one.begun, l.recordIfNew(leaderTerm{id: one.id, term: one.term}), one)
 		}
 	})
 }

@@ -54,18 +54,21 @@ func (m *Mover) Announce(ctx context.Context, peerURLs []string) error {
 		update := &kernel.UpdateMember{ID: m.cfg.ID, PeerURLs: peerURLs}
 		return proposalError(m.proposer.Propose(ctx, Internal(), update))
 	}
+
 	err := ErrNoLeader
 	move := moveRequest{Member: m.cfg.ID, PeerURLs: peerURLs}
 	for reply := range moveMethod.CallAll(ctx, m.cfg.peers(), m.addresses.Others(), move) {
 		var failed *peer.Error
-		switch {
-		case !errors.As(reply.Err, &failed):
-			return nil
-		case !errors.Is(err, ErrNoLeader):
+		if !errors.As(reply.Err, &failed) {
+			return nil // the leader has accepted the move
+		}
+		if !errors.Is(err, ErrNoLeader) {
 			continue // keep the leader's error
-		case !failed.Remote || errors.Is(failed, ErrStopped):
+		}
+		// A member that is unreachable or stopping cannot act as the leader.
+		if !failed.Remote || errors.Is(failed, ErrStopped) {
 			err = fmt.Errorf("%w (%w)", ErrNoLeader, failed)
-		default:
+		} else {
 			err = failed
 		}
 	}
@@ -75,22 +78,23 @@ func (m *Mover) Announce(ctx context.Context, peerURLs []string) error {
 // serveMove proposes an address change for another member of the same lineage. It fails if the member still responds at
 // its old address: one process is then running from a copy of the other's directory, and both could vote in the same
 // term.
-func (m *Mover) serveMove(ctx context.Context, from peer.Caller, q moveRequest) (none struct{}, err error) {
+func (m *Mover) serveMove(ctx context.Context, from peer.Caller, req moveRequest) (none struct{}, err error) {
 	if from.Identity.Lineage != m.cfg.Mux.Identity().Lineage {
 		return none, transport.ErrForeign
 	}
-	move := &kernel.UpdateMember{ID: q.Member, PeerURLs: q.PeerURLs}
+	move := &kernel.UpdateMember{ID: req.Member, PeerURLs: req.PeerURLs}
 	command, err := m.state.encodeAs(Internal(), move)
 	if err != nil {
 		return none, err
 	}
-	addrs := members.PeerAddrs(new(move.Target()))
-	if len(addrs) > 0 {
-		m.addresses.NoteAnnounced(q.Member, addrs[0])
+
+	newAddrs := members.PeerAddrs(new(move.Target()))
+	if len(newAddrs) > 0 {
+		m.addresses.NoteAnnounced(req.Member, newAddrs[0])
 	}
-	currentAddr := m.addresses.Locate(members.ServerID(q.Member), m.roster.Progress(q.Member).Addr)
-	stillResponds := m.batcher.isLeading() && m.roster.Responsive(q.Member)
-	if stillResponds && !slices.Contains(addrs, currentAddr) {
+	currentAddr := m.addresses.Locate(members.ServerID(req.Member), m.roster.Progress(req.Member).Addr)
+	stillResponds := m.batcher.isLeading() && m.roster.Responsive(req.Member)
+	if stillResponds && !slices.Contains(newAddrs, currentAddr) {
 		return none, ErrOldAddressInUse
 	}
 	return none, proposalError(m.proposer.proposeLocally(ctx, command, m.cfg.RequestTimeout()))
@@ -100,6 +104,7 @@ func (m *Mover) serveMove(ctx context.Context, from peer.Caller, q moveRequest) 
 // cannot reach it. This happens if a copy of the data directory was started during a partition. The leader rejects the
 // change while the copy is running.
 func (m *Mover) reclaimAddress(ctx context.Context) {
+	// Ask the other members in turn, and act on the first up-to-date answer from this cluster.
 	for _, addr := range m.addresses.Others() {
 		queryCtx, cancel := context.WithTimeout(ctx, 2*m.roster.ElectionTimeout()) // the peer may query its leader
 		info, err := QueryClusterInfo(queryCtx, m.cfg.Network, addr)
@@ -110,7 +115,7 @@ func (m *Mover) reclaimAddress(ctx context.Context) {
 		if info.Freshness != UpToDate || info.Lineage != m.cfg.Mux.Identity().Lineage {
 			continue
 		}
-		i := slices.IndexFunc(info.Members, func(k kernel.Member) bool { return k.ID == m.cfg.ID })
+		i := slices.IndexFunc(info.Members, func(member kernel.Member) bool { return member.ID == m.cfg.ID })
 		if i >= 0 {
 			m.correctRegistration(ctx, &info.Members[i])
 		}
@@ -126,26 +131,29 @@ func (m *Mover) correctRegistration(ctx context.Context, registered *kernel.Memb
 	if slices.Contains(members.PeerAddrs(registered), raft.ServerAddress(m.cfg.Addr)) {
 		return
 	}
-	known, err := url.Parse(members.MainURL(registered.PeerURLs))
+
+	registeredURL, err := url.Parse(members.MainURL(registered.PeerURLs))
 	if err != nil {
 		return
 	}
-	own := *known
-	own.Host = m.cfg.Addr
-	if members.BecomesLoopback(own.String(), known.String()) {
-		return
+	ownURL := *registeredURL
+	ownURL.Host = m.cfg.Addr
+	if members.BecomesLoopback(ownURL.String(), registeredURL.String()) {
+		return // a loopback address usually means that a flag is missing, not that the member has moved
 	}
+
 	announceCtx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout())
-	err = m.Announce(announceCtx, []string{own.String()})
+	err = m.Announce(announceCtx, []string{ownURL.String()})
 	cancel()
 	if err != nil {
-		m.cfg.Log.WarnRecurring(fmt.Sprintf("peer URL: this member is registered at %v instead of %v", known, &own),
-			err)
+		problem := fmt.Sprintf("peer URL: this member is registered at %v instead of %v", registeredURL, &ownURL)
+		m.cfg.Log.WarnRecurring(problem, err)
 		return
 	}
-	m.cfg.Log.Infof("peer URL: this member's registered URL %v is unreachable; changed it to %v", known, &own)
+	m.cfg.Log.Infof("peer URL: this member's registered URL %v is unreachable; changed it to %v", registeredURL, &ownURL)
 }
 
+// proposalError returns the error of a proposal, or else the state machine's rejection of it, or nil.
 func proposalError(result ProposeResult, err error) error {
 	if err == nil && result.Err != nil {
 		err = result.Err

@@ -93,8 +93,8 @@ func newAppliedState(k *kernel.State, term uint64, events []*tree.Event) Applied
 	}
 }
 
-// observeRole reports raft's role changes to o. The filter runs on raft's goroutine, so the term is consistent with the
-// role.
+// observeRole reports raft's current role and every later change to o. It reports from within a raft observer's
+// filter, which runs on raft's goroutine, so that the term is consistent with the role.
 func observeRole(rf *raft.Raft, o Observer) {
 	if o == nil {
 		return
@@ -104,13 +104,15 @@ func observeRole(rf *raft.Raft, o Observer) {
 	}
 	reportConfiguration()
 	o.Role(strings.ToLower(rf.State().String()), rf.CurrentTerm())
-	rf.RegisterObserver(raft.NewObserver(nil, false /* blocking */, func(seen *raft.Observation) bool {
-		if state, ok := seen.Data.(raft.RaftState); ok {
+
+	filter := func(observation *raft.Observation) bool {
+		if state, ok := observation.Data.(raft.RaftState); ok {
 			reportConfiguration()
 			o.Role(strings.ToLower(state.String()), rf.CurrentTerm())
 		}
-		return false
-	}))
+		return false // there is no channel to send the observation to
+	}
+	rf.RegisterObserver(raft.NewObserver(nil, false /* blocking */, filter))
 }
 
 // Probe identifies a rare condition that simulations should exercise, such as a raft restart. It corresponds to a code

@@ -64,6 +64,7 @@ func (r *Replica) propose(ctx context.Context, command []byte) (ProposeResult, e
 	if !errors.Is(err, ErrNoLeader) {
 		return result, err // fast path: avoids allocating a context on the leader
 	}
+
 	ctx, cancel := context.WithDeadline(ctx, began.Add(timeout))
 	defer cancel()
 	for {
@@ -93,7 +94,8 @@ func (r *Replica) proposeLocally(ctx context.Context, command []byte, timeout ti
 
 // submit passes a proposal to the batcher. Once the cluster is set up, a membership change must be checked first.
 func (r *Replica) submit(p proposal) error {
-	if kernel.ChangesMembers(p.command) && r.state.view().ClusterVersion != "" {
+	needsCheck := kernel.ChangesMembers(p.command) && r.state.view().ClusterVersion != ""
+	if needsCheck {
 		return r.membership.submit(p)
 	}
 	return r.batcher.submit(p)
@@ -105,10 +107,13 @@ func (r *Replica) forward(ctx context.Context, command []byte) (ProposeResult, e
 	if !isV3 {
 		return r.forwardAndWait(ctx, command)
 	}
+	// The leader's response omits the result of a v3 command, which can be large. This member records the result
+	// when it applies the command itself.
 	r.state.v3Results.register(id)
 	result, err := r.forwardAndWait(ctx, command)
 	result.V3 = r.state.v3Results.take(id)
-	if err == nil && result.Err == nil && result.V3 == nil {
+	succeeded := err == nil && result.Err == nil
+	if succeeded && result.V3 == nil {
 		return ProposeResult{}, fmt.Errorf("%w (this member was removed, or received the entry in a snapshot)", ErrUnknown)
 	}
 	return result, err
@@ -161,21 +166,22 @@ var waiters = sync.Pool{New: func() any {
 // reused, because the outcome may still arrive.
 func (w *waiter) wait(ctx context.Context, timeout time.Duration) (ProposeResult, error) {
 	w.timer.Reset(timeout)
-	var o proposalOutcome
+	var outcome proposalOutcome
 	if canceled := ctx.Done(); canceled == nil { // a plain receive is much cheaper than a select
-		o = <-w.outcome
+		outcome = <-w.outcome
 	} else {
 		select {
-		case o = <-w.outcome:
+		case outcome = <-w.outcome:
 		case <-canceled:
 			w.timer.Stop()
 			return ProposeResult{}, fmt.Errorf("%w (%w)", ErrUnknown, ctx.Err())
 		}
 	}
+	// If the timer has fired, the channel receives a second value, which the next user must not see.
 	if w.timer.Stop() {
 		waiters.Put(w)
 	}
-	return o.result, o.err
+	return outcome.result, outcome.err
 }
 
 // removalPause is the delay between two checks of AwaitRemoval.

@@ -22,23 +22,26 @@ func (r *Replica) bootstrap() error {
 	if len(r.cfg.Voters) == 0 {
 		return nil
 	}
-	var first raft.Configuration
+	var initial raft.Configuration
 	for _, p := range r.cfg.Voters {
-		first.Servers = append(first.Servers, raft.Server{ID: members.ServerID(p.ID), Address: raft.ServerAddress(p.Addr)})
+		voter := raft.Server{ID: members.ServerID(p.ID), Address: raft.ServerAddress(p.Addr)}
+		initial.Servers = append(initial.Servers, voter)
 	}
-	st := r.stores
-	exists, err := raft.HasExistingState(st.log, st.stable, st.snapshots)
+
+	stores := r.stores
+	exists, err := raft.HasExistingState(stores.log, stores.stable, stores.snapshots)
 	if err != nil {
 		return fmt.Errorf("bootstrap: check for existing state: %w", err)
 	}
 	if !exists {
-		err = raft.BootstrapCluster(r.raftConfig(nil), st.log, st.stable, st.snapshots, r.transport.Raft(), first)
-	} else if st.bootstrapInterrupted() {
-		err = st.log.StoreLog(&raft.Log{
+		config := r.raftConfig(nil)
+		err = raft.BootstrapCluster(config, stores.log, stores.stable, stores.snapshots, r.transport.Raft(), initial)
+	} else if stores.bootstrapInterrupted() {
+		err = stores.log.StoreLog(&raft.Log{
 			Index: 1,
 			Term:  1,
 			Type:  raft.LogConfiguration,
-			Data:  raft.EncodeConfiguration(first),
+			Data:  raft.EncodeConfiguration(initial),
 		})
 	}
 	if err != nil {
@@ -47,6 +50,8 @@ func (r *Replica) bootstrap() error {
 	return nil
 }
 
+// raftConfig returns the configuration for a new raft instance. If notify is not nil, raft reports on it when this
+// member gains or loses leadership.
 func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = members.ServerID(r.cfg.ID)
@@ -89,9 +94,10 @@ func (r *Replica) startRaft() error {
 	if err := stable.readBack(); err != nil {
 		return err
 	}
+
 	machine := r.newFSM()
-	if k := r.stores.takeLoaded(); k != nil {
-		if err := machine.replace(k); err != nil {
+	if loaded := r.stores.takeLoaded(); loaded != nil {
+		if err := machine.replace(loaded); err != nil {
 			return err
 		}
 	}
@@ -104,21 +110,8 @@ func (r *Replica) startRaft() error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), created.Shutdown().Error())
 	}
-	seen := make(chan raft.Observation, 16)
-	rf.RegisterObserver(raft.NewObserver(seen, false, func(o *raft.Observation) bool {
-		switch seen := o.Data.(type) {
-		case raft.LeaderObservation:
-			return true
-		case raft.RaftState:
-			rf.updateTimeouts()
-			r.transport.Recheck()
-		case raft.PeerObservation:
-			r.transport.Recheck() // called on raft's goroutine, so that no change is missed
-		case raft.ResumedHeartbeatObservation:
-			r.raftLogger.peerRecovered(o.Raft, seen.PeerID)
-		}
-		return false
-	}))
+
+	seen := r.observeRaft(rf)
 	started.Store(rf.Raft)
 	observeRole(rf.Raft, r.cfg.Observer)
 	r.raft.Store(rf)
@@ -133,6 +126,29 @@ func (r *Replica) startRaft() error {
 		return errors.Join(fmt.Errorf("start raft: %w", err), rf.shutDown())
 	}
 	return nil
+}
+
+// observeRaft keeps the timeouts, the transport and the logger informed of changes in a raft instance. It returns a
+// channel that receives the changes of leader.
+func (r *Replica) observeRaft(rf *raftInstance) <-chan raft.Observation {
+	// raft calls the filter on its own goroutines, so it misses no change. The channel drops observations when full.
+	filter := func(observation *raft.Observation) bool {
+		switch data := observation.Data.(type) {
+		case raft.LeaderObservation:
+			return true
+		case raft.RaftState:
+			rf.updateTimeouts()
+			r.transport.Recheck()
+		case raft.PeerObservation:
+			r.transport.Recheck()
+		case raft.ResumedHeartbeatObservation:
+			r.raftLogger.peerRecovered(observation.Raft, data.PeerID)
+		}
+		return false
+	}
+	leaderChanges := make(chan raft.Observation, 16)
+	rf.RegisterObserver(raft.NewObserver(leaderChanges, false /* blocking */, filter))
+	return leaderChanges
 }
 
 // knownPeers returns the servers in the configuration, or the configured peer addresses if a new member has no
@@ -212,13 +228,19 @@ func (r *Replica) restartRaftIfStuck() error {
 	rf := r.currentRaft()
 	// Use VerifyLeader as a barrier: raft's main loop handles it only after the install.
 	_ = rf.Await(rf.VerifyLeader())
-	if stuck, err := r.stores.isStuck(rf.Raft); err != nil || !stuck {
+	stuck, err := r.stores.isStuck(rf.Raft)
+	if err != nil {
 		return err
 	}
+	if !stuck {
+		return nil
+	}
+
 	r.warnf("restarting raft: installing a snapshot removed log entries up to index %d, which raft still references",
 		rf.LastIndex())
 	// The new instance restores the snapshot again. Stop serving until it has caught up, to keep local reads monotonic.
-	r.gate.catchUpTo.Store(&members.LogPosition{Term: r.state.lastCommandTerm.Load(), Index: r.state.appliedIndex.Load()})
+	applied := members.LogPosition{Term: r.state.lastCommandTerm.Load(), Index: r.state.appliedIndex.Load()}
+	r.gate.catchUpTo.Store(&applied)
 	r.gate.serving.Store(false)
 	r.transport.Retire()
 	if err := rf.shutDown(); err != nil {
@@ -230,6 +252,7 @@ func (r *Replica) restartRaftIfStuck() error {
 		return nil
 	default:
 	}
+
 	if err := r.stores.reconcile(); err != nil {
 		return fmt.Errorf("reconcile log and snapshots: %w", err)
 	}
@@ -283,19 +306,18 @@ func (r *Replica) TransferLeadership(id uint64) error {
 		return ErrNoLeader
 	}
 	current := &members.Configuration{Servers: members.Latest(rf)}
-	to, ok := r.roster.Successor(current.Servers)
+	successor, ok := r.roster.Successor(current.Servers)
 	if id != 0 {
-		i := current.Find(id)
-		ok = i >= 0 && current.Servers[i].Suffrage == raft.Voter
+		ok = current.IsVoter(id)
 		if ok {
-			to = current.Servers[i]
+			successor = current.Servers[current.Find(id)]
 		}
 	}
 	if !ok {
 		return members.ErrNoSuccessor
 	}
-	if err := rf.Await(rf.LeadershipTransferToServer(to.ID, to.Address)); err != nil {
-		return fmt.Errorf("transfer leadership to %s: %w", to.ID, err)
+	if err := rf.Await(rf.LeadershipTransferToServer(successor.ID, successor.Address)); err != nil {
+		return fmt.Errorf("transfer leadership to %s: %w", successor.ID, err)
 	}
 	return nil
 }
@@ -375,7 +397,9 @@ func (r *Replica) RequestTransfer(ctx context.Context, id uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, r.RequestTimeout())
 	defer cancel()
 	_, err := transferMethod.Call(ctx, r.cfg.peers(), addr, id)
-	if failure, ok := errors.AsType[*peer.Error](err); ok && !failure.Remote {
+	failure, isPeerError := errors.AsType[*peer.Error](err)
+	if isPeerError && !failure.Remote {
+		// No response arrived, so the leader may or may not have started the transfer.
 		return fmt.Errorf("%w (%w)", ErrUnknown, err)
 	}
 	return err

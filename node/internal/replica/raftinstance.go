@@ -26,6 +26,8 @@ type raftInstance struct {
 	config   *atomic.Value // holds the raft.Config that raft reads; see reconfigure
 }
 
+// newRaftInstance wraps a running raft. It uses reflection to reach raft's private configuration, because raft has no
+// API to change the leader lease (see reconfigure). It fails if that field is missing or has another type.
 func newRaftInstance(rf *raft.Raft, cfg *Config, t *timing.Monitor) (*raftInstance, error) {
 	config := reflect.ValueOf(rf).Elem().FieldByName("conf")
 	if !config.IsValid() || config.Type() != reflect.TypeFor[atomic.Value]() {
@@ -55,20 +57,20 @@ func (rf *raftInstance) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
 // updateTimeouts passes the current timeouts to raft. Call it also whenever raft's role changes.
 func (rf *raftInstance) updateTimeouts() {
 	rf.timing.Update()
-	minimum := rf.cfg.ElectionTimeout
-	follower := rf.timing.FollowerTimeout()
-	if err := rf.shortenFollowerTimer(follower); err != nil {
+	minTimeout := rf.cfg.ElectionTimeout
+	followerTimeout := rf.timing.FollowerTimeout()
+	if err := rf.shortenFollowerTimer(followerTimeout); err != nil {
 		rf.cfg.Log.WarnRecurring("cannot lower the election timeout", err)
 	}
 	rf.reconfigure(func(c *raft.Config) {
-		c.ElectionTimeout = max(rf.timing.ElectionTimeout(), follower)
-		c.HeartbeatTimeout = follower
-		c.LeaderLeaseTimeout = minimum // unused, but ReloadConfig rejects a lease above HeartbeatTimeout
+		c.ElectionTimeout = max(rf.timing.ElectionTimeout(), followerTimeout)
+		c.HeartbeatTimeout = followerTimeout
+		c.LeaderLeaseTimeout = minTimeout // unused, but ReloadConfig rejects a lease above HeartbeatTimeout
 		if rf.State() == raft.Leader {
-			c.HeartbeatTimeout = minimum // raft derives the interval between heartbeats from it
+			c.HeartbeatTimeout = minTimeout // raft derives the interval between heartbeats from it
 			// The lease is longer than the followers' timeout, so that the leader survives the first writes on disks
 			// that have just become slow.
-			c.LeaderLeaseTimeout = max(2*minimum, c.ElectionTimeout)
+			c.LeaderLeaseTimeout = max(2*minTimeout, c.ElectionTimeout)
 		}
 	})
 }
@@ -91,12 +93,12 @@ func (rf *raftInstance) reconfigure(change func(*raft.Config)) {
 func (rf *raftInstance) shortenFollowerTimer(timeout time.Duration) error {
 	rf.configMu.Lock()
 	defer rf.configMu.Unlock()
-	rc := rf.ReloadableConfig()
-	if rf.State() != raft.Follower || rc.HeartbeatTimeout <= timeout {
+	config := rf.ReloadableConfig()
+	if rf.State() != raft.Follower || config.HeartbeatTimeout <= timeout {
 		return nil
 	}
-	rc.HeartbeatTimeout = timeout
-	return rf.ReloadConfig(rc)
+	config.HeartbeatTimeout = timeout
+	return rf.ReloadConfig(config)
 }
 
 // shutDown stops raft. Await then returns ErrRaftShutdown for futures that raft never completes.
@@ -127,6 +129,7 @@ func (rf *raftInstance) Await(f raft.Future) error {
 		return err
 	case <-rf.stopped:
 	}
+	// raft has stopped. Prefer the future's own result if it is ready too.
 	select {
 	case err := <-done:
 		return err

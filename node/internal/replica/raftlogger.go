@@ -52,6 +52,7 @@ func (l raftLogger) lostQuorumCause(fallback string) string {
 
 // Error implements hclog.Logger. Repeated failures to reach a peer are logged as a single recurring problem.
 func (l raftLogger) Error(text string, args ...any) {
+	// args alternates between keys and values. The value of the key "error" is the cause.
 	var detail strings.Builder
 	var cause any
 	for i := 0; i+1 < len(args); i += 2 {

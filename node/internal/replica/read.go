@@ -45,15 +45,16 @@ func (r *Replica) checkLocalRead() error {
 
 // localView returns the applied state, even if this member is not ready.
 func (r *Replica) localView() View {
-	var v View
+	var view View
 	if r.state.hasTTLs.Load() {
-		v.View = r.state.viewWithClock(r.cfg.Tick)
+		// Cluster time advances only with log entries, so the remaining TTLs need a correction.
+		view.View = r.state.viewWithClock(r.cfg.Tick)
 	} else {
-		v.View = r.state.view()
+		view.View = r.state.view()
 	}
 	// Read after the state, so that it is at least the term of the last applied entry.
-	v.Term = r.currentRaft().CurrentTerm()
-	return v
+	view.Term = r.currentRaft().CurrentTerm()
+	return view
 }
 
 // Linearizable returns a state that includes every write acknowledged by any member before the call. It may return
@@ -62,16 +63,25 @@ func (r *Replica) Linearizable(ctx context.Context) (View, error) {
 	if err := r.gate.checkServing(); err != nil {
 		return View{}, err
 	}
+
+	// Fast path: the leader has usually applied the read index already, and needs no timeout.
 	began := time.Now()
 	index, ok := r.firstReadIndex(ctx)
 	if ok && r.state.appliedIndex.Load() >= uint64(index) {
 		return r.viewAt(index)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, r.RequestTimeout()-time.Since(began))
 	defer cancel()
 	if ok && r.state.waitApplied(ctx, index) == nil {
 		return r.viewAt(index)
 	}
+	return r.retryLinearizable(ctx)
+}
+
+// retryLinearizable obtains a read index from the leader, waits until it is applied, and returns the resulting view.
+// While there is no leader, it retries until ctx is done.
+func (r *Replica) retryLinearizable(ctx context.Context) (View, error) {
 	for {
 		changed := r.leader.nextChange()
 		index, err := r.readIndex(ctx)
@@ -153,21 +163,24 @@ func (r *Replica) Watch(
 		return nil, err
 	}
 	r.state.awaitPublished()
+
 	request := watch.V2Request{Path: path, Recursive: recursive, Stream: stream, Since: since, Allowed: allowed}
-	w, err := r.state.v2Hub.Watch(request, r.raft.term())
+	watcher, err := r.state.v2Hub.Watch(request, r.raft.term())
+	// Translate the hub's errors to those that callers of the replica check for.
 	switch {
 	case errors.Is(err, watch.ErrClosed):
 		err = ErrStopped
 	case errors.Is(err, watch.ErrForbidden):
 		err = ErrForbidden
 	}
-	return w, err
+	return watcher, err
 }
 
 // Watchers returns the number of waiting watchers.
 func (r *Replica) Watchers() int { return int(r.state.v2Hub.Stats().Watchers) }
 
-// syncOnce performs a linearizable read, unless one has succeeded since startup. See servingGate.synced.
+// syncOnce performs a linearizable read, unless one has succeeded since startup. Before that read, the applied state
+// may be arbitrarily old.
 func (r *Replica) syncOnce() error {
 	if r.gate.synced.Load() {
 		return nil
@@ -185,7 +198,7 @@ func (r *Replica) catchUpAtStart() {
 	if !r.WaitReady(r.ctx) {
 		return
 	}
-	for r.syncOnce() != nil {
+	for r.syncOnce() != nil { // retry until a leader confirms a read
 		if !wait.Sleep(r.ctx, r.cfg.Tick) {
 			return
 		}

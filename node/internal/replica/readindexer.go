@@ -117,11 +117,12 @@ func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (ke
 	round.reads++
 	ri.mu.Unlock()
 	wait.Signal(ri.wake)
-	t := timers.Get().(*time.Timer)
-	t.Reset(timeout)
+
+	timer := timers.Get().(*time.Timer)
+	timer.Reset(timeout)
 	defer func() {
-		t.Stop()
-		timers.Put(t)
+		timer.Stop()
+		timers.Put(timer)
 	}()
 	select {
 	case <-round.done:
@@ -131,7 +132,7 @@ func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (ke
 		return round.index, nil
 	case <-ri.state.stop:
 		return 0, ErrStopped
-	case <-t.C:
+	case <-timer.C:
 		return 0, context.DeadlineExceeded
 	case <-ctx.Done():
 		return 0, ctx.Err()
@@ -248,7 +249,7 @@ func (ri *readIndexer) checkStillLeader(round *readRound) error {
 
 // setQuorum records the other voters and the number of responses required.
 func (round *readRound) setQuorum(c raft.Configuration, self raft.ServerID) {
-	others := 0
+	otherVoters := 0
 	selfVotes := 0
 	for _, s := range c.Servers {
 		if s.Suffrage != raft.Voter {
@@ -258,12 +259,14 @@ func (round *readRound) setQuorum(c raft.Configuration, self raft.ServerID) {
 			selfVotes = 1
 		} else {
 			round.voters = append(round.voters, s.ID)
-			others++
+			otherVoters++
 		}
 	}
-	round.quorum = (others+selfVotes)/2 + 1 - selfVotes
+	majority := (otherVoters+selfVotes)/2 + 1
+	round.quorum = majority - selfVotes // the leader's own vote needs no response
 }
 
+// awaitQuorum waits for up to an election timeout until enough voters have confirmed the round.
 func (ri *readIndexer) awaitQuorum(round *readRound) error {
 	t := time.NewTimer(ri.timing.ElectionTimeout())
 	defer t.Stop()

@@ -50,9 +50,12 @@ func CreateStopped(dir string, state *kernel.State) (*StoppedMember, error) {
 	})
 }
 
+// openStopped opens the stores in dir without starting raft, and calls load to fill in the member. It closes the
+// stores again if load fails.
 func openStopped(dir string, log io.Writer, load func(*StoppedMember) error) (*StoppedMember, error) {
 	cfg := &Config{Dir: dir, Log: logs.New(logs.Options{Output: log, NoTime: true})}
-	stores, err := openStores(cfg, newState(nil), wal.Options{Fatal: func(err error) { cfg.Log.Errorf("fatal: %v", err) }})
+	logFatal := func(err error) { cfg.Log.Errorf("fatal: %v", err) }
+	stores, err := openStores(cfg, newState(nil), wal.Options{Fatal: logFatal})
 	if err != nil {
 		return nil, err
 	}
@@ -63,29 +66,32 @@ func openStopped(dir string, log io.Writer, load func(*StoppedMember) error) (*S
 	return m, nil
 }
 
+// read fills in m from its stores: it loads the newest snapshot, and applies every later log entry, committed or not.
 func (m *StoppedMember) read() error {
-	known, err := m.stores.log.GetCommitIndex()
+	commitIndex, err := m.stores.log.GetCommitIndex()
 	if err != nil {
 		return fmt.Errorf("read the commit index: %w", err)
 	}
 	if m.term, err = m.stores.stable.GetUint64(keyTerm); err != nil {
 		return fmt.Errorf("read the term: %w", err)
 	}
-	latest, err := m.restoreSnapshot()
+
+	configuration, err := m.restoreSnapshot()
 	if err != nil {
 		return err
 	}
-	m.Committed = max(m.State.AppliedIndex(), kernel.LogIndex(known))
-	_, err = applyLog(m.State, m.stores.log, func(l *raft.Log) error {
-		m.LastTerm = l.Term
-		if l.Type == raft.LogConfiguration {
-			m.Former = append(m.Former, members.PeersOf(latest.Servers)...)
-			latest = raft.DecodeConfiguration(l.Data)
+
+	m.Committed = max(m.State.AppliedIndex(), kernel.LogIndex(commitIndex))
+	_, err = applyLog(m.State, m.stores.log, func(entry *raft.Log) error {
+		m.LastTerm = entry.Term
+		if entry.Type == raft.LogConfiguration {
+			m.Former = append(m.Former, members.PeersOf(configuration.Servers)...)
+			configuration = raft.DecodeConfiguration(entry.Data)
 		}
 		return nil
 	})
-	m.Servers = members.PeersOf(latest.Servers)
-	m.Voters = members.PeersOf(members.Voters(latest.Servers))
+	m.Servers = members.PeersOf(configuration.Servers)
+	m.Voters = members.PeersOf(members.Voters(configuration.Servers))
 	return err
 }
 
@@ -108,11 +114,12 @@ func (m *StoppedMember) restoreSnapshot() (c raft.Configuration, err error) {
 // therefore crash-safe and can be retried.
 func (m *StoppedMember) KeepOnly(self members.Peer, described kernel.Member, lineage kernel.Lineage) error {
 	m.State.KeepOnlyMember(described, lineage, m.State.AppliedIndex()+1, time.Now().UnixMicro())
-	end := uint64(m.State.AppliedIndex())
-	sole := raft.Configuration{
+	index := uint64(m.State.AppliedIndex())
+	configuration := raft.Configuration{
 		Servers: []raft.Server{{ID: members.ServerID(self.ID), Address: raft.ServerAddress(self.Addr)}},
 	}
-	sink, err := m.stores.snapshots.Create(raft.SnapshotVersionMax, end, m.term, sole, end, nil)
+	// The snapshot's index is also that of its configuration.
+	sink, err := m.stores.snapshots.Create(raft.SnapshotVersionMax, index, m.term, configuration, index, nil)
 	if err != nil {
 		return err
 	}

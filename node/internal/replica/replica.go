@@ -109,6 +109,8 @@ func Open(cfg Config) (*Replica, error) {
 	return r, nil
 }
 
+// start creates the components in the order of their dependencies, and starts the transport, raft and the background
+// work.
 func (r *Replica) start() error {
 	r.connectMembership()
 	if err := r.startTransport(); err != nil {
@@ -166,10 +168,11 @@ func (r *Replica) newRPCServer() *peer.Server {
 	return s
 }
 
-// checkMembership runs periodically on a follower, which may have been removed or registered at another address. It
-// reports whether this member still belongs to the cluster.
+// checkMembership runs periodically on a follower, which may have been removed or registered at another address.
+// leaderless is the number of consecutive calls without a leader. It reports whether this member still belongs to the
+// cluster, and starts the shutdown if not.
 func (r *Replica) checkMembership(leaderless int) bool {
-	startedEmpty := r.gate.catchUpTo.Load().Index <= 1
+	startedEmpty := r.gate.catchUpTo.Load().Index <= 1 // the first entry is the initial configuration
 	if r.removal.Check(r.ctx, leaderless, startedEmpty) {
 		r.gate.serving.Store(false)
 		close(r.state.removed)
@@ -177,6 +180,7 @@ func (r *Replica) checkMembership(leaderless int) bool {
 		r.cfg.Fatal(fmt.Errorf("member %x: %w", r.cfg.ID, ErrRemoved))
 		return false
 	}
+	// The leader may be silent because it has another address for this member.
 	if leaderless > 0 && leaderless%guard.LeaderlessTicks == 0 {
 		r.mover.reclaimAddress(r.ctx)
 	}
@@ -249,6 +253,7 @@ func (r *Replica) connectBackgroundWork() {
 	})
 }
 
+// startTransport creates the raft transport, and hands it to the components that were created before it.
 func (r *Replica) startTransport() (err error) {
 	r.exits = &exitDetector{
 		ctx:    r.ctx,

@@ -42,8 +42,8 @@ func (r *Replica) Restore(
 	if err != nil {
 		return err
 	}
-	s := kernel.NewStager(id, func(c kernel.Command) error { return r.proposeStep(ctx, caller, c) })
-	swap, err := stage(s)
+	stager := kernel.NewStager(id, func(c kernel.Command) error { return r.proposeStep(ctx, caller, c) })
+	swap, err := stage(stager)
 	err = request.Reject(err) // staged data is not visible before the swap
 	if err == nil {
 		if swap.Origin != view.Lineage { // skip past any index that the source cluster may have issued since the backup
@@ -51,20 +51,27 @@ func (r *Replica) Restore(
 			swap.MinIndex = kernel.SuccessorIndex(swap.Index, swap.SavedAt, now)
 			swap.MinRevision = kernel.SuccessorIndex(tree.Index(swap.Revision), swap.SavedAt, now)
 		}
-		err = s.Swap(swap)
+		err = stager.Swap(swap)
 	}
+
 	_, rejected := errors.AsType[*kernel.Error](err)
-	interrupted := err != nil && !rejected
-	if interrupted && !errors.Is(err, ErrUnknown) {
-		// Abort the restore now. Otherwise it would block other restores until the leader times it out.
-		abortCtx, cancel := context.WithTimeout(context.Background(), r.RequestTimeout())
-		defer cancel()
-		abortErr := r.endRestore(abortCtx, id)
-		if abortErr != nil && abortErr.Error() != err.Error() {
-			err = errors.Join(err, abortErr)
-		}
+	if err == nil || rejected || errors.Is(err, ErrUnknown) {
+		return err
 	}
-	return err
+	return r.abortInterruptedRestore(id, err)
+}
+
+// abortInterruptedRestore aborts a restore that has failed with cause, so that it does not block other restores until
+// the leader times it out. It returns cause, joined with the abort's error if that is a different one.
+func (r *Replica) abortInterruptedRestore(id string, cause error) error {
+	// The restore's own context may be done already.
+	ctx, cancel := context.WithTimeout(context.Background(), r.RequestTimeout())
+	defer cancel()
+	abortErr := r.endRestore(ctx, id)
+	if abortErr != nil && abortErr.Error() != cause.Error() {
+		return errors.Join(cause, abortErr)
+	}
+	return cause
 }
 
 // RestoreStep proposes a step of a [kernel.RestoreJob]. It returns a [kernel.Error] if the state machine rejects the
@@ -94,14 +101,9 @@ func (r *Replica) proposeStep(ctx context.Context, caller Caller, c kernel.Comma
 			return stepError(c, result.Err, maybeApplied)
 		}
 		if errors.Is(err, ErrForbidden) {
-			if commit, ok := c.(*kernel.CommitRestore); ok && r.Applied().Restored == commit.RestoreID {
-				return nil // an earlier attempt succeeded, and replaced the caller's permissions
-			}
-			if _, isChunk := c.(*kernel.StageChunk); !maybeApplied || isChunk {
-				return err
-			}
-			return fmt.Errorf("restore: %w: the caller's permission was revoked before the retry", ErrUnknown)
+			return r.forbiddenStepError(c, err, maybeApplied)
 		}
+
 		maybeApplied = maybeApplied || errors.Is(err, ErrUnknown)
 		invalid := errors.Is(err, ErrUnreadable) || errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed)
 		giveUp := invalid || errors.Is(err, ErrStopped) || ctx.Err() != nil
@@ -112,6 +114,21 @@ func (r *Replica) proposeStep(ctx context.Context, caller Caller, c kernel.Comma
 			return fmt.Errorf("restore: %w", err)
 		}
 	}
+}
+
+// forbiddenStepError returns the outcome of a restore step whose latest attempt failed with the permission error
+// forbidden. maybeApplied reports whether an earlier attempt may have been applied.
+func (r *Replica) forbiddenStepError(step kernel.Command, forbidden error, maybeApplied bool) error {
+	commit, isCommit := step.(*kernel.CommitRestore)
+	if isCommit && r.Applied().Restored == commit.RestoreID {
+		return nil // an earlier attempt succeeded, and replaced the caller's permissions
+	}
+	// A staged chunk is not visible, so it does not matter whether it was applied.
+	_, isChunk := step.(*kernel.StageChunk)
+	if !maybeApplied || isChunk {
+		return forbidden
+	}
+	return fmt.Errorf("restore: %w: the caller's permission was revoked before the retry", ErrUnknown)
 }
 
 // stepError returns the error for the result of a step. The state machine records only the latest restore and job, so a
@@ -131,9 +148,9 @@ func stepError(c kernel.Command, rejection *kernel.Error, maybeApplied bool) err
 	return rejection
 }
 
-// OwnRestoreJob returns a channel that is signaled when a [kernel.RestoreJob] is assigned to this member, and at
+// RestoreJobAssigned returns a channel that is signaled when a [kernel.RestoreJob] is assigned to this member, and at
 // startup if a job is already assigned.
-func (r *Replica) OwnRestoreJob() <-chan struct{} { return r.restores.ownJob }
+func (r *Replica) RestoreJobAssigned() <-chan struct{} { return r.restores.ownJob }
 
 // takeOverTimeouts is the number of election timeouts after which the leader takes over a table restore from an
 // unresponsive member.
@@ -146,7 +163,7 @@ type restoreSupervisor struct {
 	batcher *batcher
 	roster  *members.Roster
 	leader  *leaderTracker
-	ownJob  chan struct{} // see Replica.OwnRestoreJob
+	ownJob  chan struct{} // see Replica.RestoreJobAssigned
 }
 
 // onJobChanged signals ownJob if a running job is assigned to this member.
@@ -163,12 +180,14 @@ func (s *restoreSupervisor) takeOverJob(job *kernel.RestoreJob, isMember bool) {
 	if !job.Running() || job.Member == s.cfg.ID {
 		return
 	}
-	heard := wait.Later(s.roster.Progress(job.Member).Heard, s.leader.lastChange())
-	silent := time.Since(heard) >= takeOverTimeouts*s.roster.ElectionTimeout()
+	// A new leader has not heard from anyone yet, so silence counts from the last leader change at the earliest.
+	lastHeard := wait.Later(s.roster.Progress(job.Member).Heard, s.leader.lastChange())
+	silent := time.Since(lastHeard) >= takeOverTimeouts*s.roster.ElectionTimeout()
 	canTakeOver := !isMember || (silent && job.Anywhere)
 	if !canTakeOver {
 		return
 	}
+
 	step := job.Next(kernel.RestoreStep{Member: s.cfg.ID, Anywhere: job.Anywhere})
 	step.Authorize(kernel.InternalRevision)
 	s.batcher.proposeInBackground(step, func(result ProposeResult, err error) {
@@ -194,9 +213,10 @@ func (s *restoreSupervisor) supervise() {
 		_, isMember = s.state.kernel.Member(job.Member)
 	}
 	s.state.mu.Unlock()
+
 	s.takeOverJob(job, isMember)
 	if staged.ID == "" {
-		return
+		return // no restore has staged any data
 	}
 	if time.Duration(idle) < restoreIdleTimeout {
 		s.batcher.expire() // propose an entry to advance cluster time, which measures the idle time

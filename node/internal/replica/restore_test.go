@@ -274,7 +274,7 @@ func TestLeaderTakesOverRestoreJob(t *testing.T) {
 				Member:   c.peers[other].ID,
 				Anywhere: anywhere,
 			}))
-			<-c.live[other].OwnRestoreJob()
+			<-c.live[other].RestoreJobAssigned()
 			c.stop(other)
 			if !anywhere {
 				// Wait until the member has been unresponsive long enough for a takeover.
@@ -285,11 +285,11 @@ func TestLeaderTakesOverRestoreJob(t *testing.T) {
 				require.Contains(t, report.Message(), "is waiting for member")
 				require.Equal(t, c.peers[other].ID, owner())
 				c.start(other)
-				<-c.live[other].OwnRestoreJob()
+				<-c.live[other].RestoreJobAssigned()
 				c.stop(other)
 				propose(c.live[lead], &kernel.RemoveMember{ID: c.peers[other].ID})
 			}
-			<-c.live[lead].OwnRestoreJob()
+			<-c.live[lead].RestoreJobAssigned()
 			require.Equal(t, c.peers[lead].ID, owner())
 		}
 	})

@@ -63,10 +63,11 @@ const (
 // threshold returns the log growth at which a snapshot is due. It scales with the state, so that snapshots write about
 // as much as the log does, however large the store is.
 func (s *snapshotter) threshold() logGrowth {
-	size := min(s.stores.state.snapshotSize(), maxLogFactor*s.stores.newestSnapshotEnd().size)
-	excess := size - min(size, s.cfg.SnapshotBytes)
+	stateBytes := min(s.stores.state.snapshotSize(), maxLogFactor*s.stores.newestSnapshotEnd().size)
+	// Only the part of the state that exceeds the configured threshold raises it.
+	excessBytes := stateBytes - min(stateBytes, s.cfg.SnapshotBytes)
 	entries := cmp.Or(s.entries.Load(), DefaultSnapshotEntries)
-	return logGrowth{bytes: s.cfg.SnapshotBytes + excess, entries: max(entries, excess/entryDiskBytes)}
+	return logGrowth{bytes: s.cfg.SnapshotBytes + excessBytes, entries: max(entries, excessBytes/entryDiskBytes)}
 }
 
 // isTurn reports whether to take a snapshot now that the log has grown by this much since the one at index last.
@@ -78,12 +79,22 @@ func (s *snapshotter) isTurn(last uint64, growth logGrowth) bool {
 		if !growth.reaches(s.threshold()) {
 			return false
 		}
-		table := s.stores.state.view().Members
-		rank := max(slices.IndexFunc(table, func(m kernel.Member) bool { return m.ID == s.cfg.ID }), 0)
-		later := func(n uint64) uint64 { return n + n*uint64(rank)/uint64(2*max(len(table), 1)) }
-		s.plan = &snapshotPlan{last: last, growth: logGrowth{bytes: later(growth.bytes), entries: later(growth.entries)}}
+		s.plan = &snapshotPlan{last: last, growth: s.staggered(growth)}
 	}
 	return growth.reaches(s.plan.growth)
+}
+
+// staggered increases growth by a fraction of less than a half, which depends on this member's position in the member
+// table and therefore differs between members.
+func (s *snapshotter) staggered(growth logGrowth) logGrowth {
+	table := s.stores.state.view().Members
+	position := slices.IndexFunc(table, func(m kernel.Member) bool { return m.ID == s.cfg.ID })
+	rank := uint64(max(position, 0)) // a member that is not in the table goes first
+	divisor := uint64(2 * max(len(table), 1))
+	return logGrowth{
+		bytes:   growth.bytes + growth.bytes*rank/divisor,
+		entries: growth.entries + growth.entries*rank/divisor,
+	}
 }
 
 // snapshotIfDue takes a snapshot if the log after index last has grown enough.
@@ -102,17 +113,28 @@ func (s *snapshotter) snapshotIfDue(last uint64) {
 	if growth.entries < s.threshold().entries && s.batcher.hasInflight() {
 		s.cfg.notifyReached(ProbeSnapshotDuringBatch)
 	}
+	s.takeSnapshot(end)
+}
+
+// takeSnapshot makes raft take a snapshot and compact the log, which ends at lastLogIndex. A failure is only logged,
+// because the snapshot is still due at the next check.
+func (s *snapshotter) takeSnapshot(lastLogIndex uint64) {
+	// raft measures the log that it retains in entries, so convert TrailingBytes.
 	rf := s.raft.Load()
 	oldestKept := s.stores.log.OldestWithin(s.cfg.TrailingBytes)
-	keep := end - min(end, oldestKept-1)
-	rf.reconfigure(func(c *raft.Config) { c.TrailingLogs = keep })
-	const failed = "snapshot failed and will be retried"
-	switch err := rf.Snapshot().Error(); {
-	case err == nil:
-		s.counters.snapshotsTaken.Add(1)
-		s.cfg.Log.Recovered(failed, "snapshots are succeeding again")
-	case !errors.Is(err, raft.ErrNothingNewToSnapshot) && !errors.Is(err, raft.ErrRaftShutdown):
-		s.counters.snapshotsFailed.Add(1)
-		s.cfg.Log.WarnRecurring(failed, err)
+	trailingEntries := lastLogIndex - min(lastLogIndex, oldestKept-1)
+	rf.reconfigure(func(c *raft.Config) { c.TrailingLogs = trailingEntries })
+
+	const problem = "snapshot failed and will be retried"
+	err := rf.Snapshot().Error()
+	if errors.Is(err, raft.ErrNothingNewToSnapshot) || errors.Is(err, raft.ErrRaftShutdown) {
+		return // neither a success nor a failure
 	}
+	if err != nil {
+		s.counters.snapshotsFailed.Add(1)
+		s.cfg.Log.WarnRecurring(problem, err)
+		return
+	}
+	s.counters.snapshotsTaken.Add(1)
+	s.cfg.Log.Recovered(problem, "snapshots are succeeding again")
 }

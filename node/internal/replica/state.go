@@ -86,14 +86,14 @@ func (s *state) view() *kernel.View {
 // capped at one tick, the maximum gap between entries while any key has a TTL. It affects only the TTLs in responses;
 // expiry is driven by the log.
 func (s *state) viewWithClock(tick time.Duration) *kernel.View {
-	v := s.view()
-	since := min(s.idleTime(), tick)
-	if since <= 0 {
-		return v
+	view := s.view()
+	elapsed := min(s.idleTime(), tick)
+	if elapsed <= 0 {
+		return view
 	}
-	later := *v
-	later.Clock.Now += clustertime.Time(since)
-	return &later
+	advanced := *view
+	advanced.Clock.Now += clustertime.Time(elapsed)
+	return &advanced
 }
 
 // publishApplied makes applied entries visible to readers, and wakes the waiters. term is the term of the last command
@@ -334,11 +334,16 @@ func (r *v3Results) take(id uint64) *kernel.V3Result {
 func (r *v3Results) applied(results []kernel.Result) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for i := 0; i < len(results) && len(r.awaited) > 0; i++ {
-		if result := results[i].V3; result != nil {
-			if _, ok := r.awaited[result.RequestID]; ok {
-				r.awaited[result.RequestID] = result
-			}
+	if len(r.awaited) == 0 {
+		return
+	}
+	for i := range results {
+		result := results[i].V3
+		if result == nil {
+			continue // not a v3 command
+		}
+		if _, isAwaited := r.awaited[result.RequestID]; isAwaited {
+			r.awaited[result.RequestID] = result
 		}
 	}
 }

@@ -93,8 +93,10 @@ func (r *Replica) Members() (members []kernel.Member, version string) {
 		members, version, _ = r.Cluster()
 		return members, version
 	}
-	p, _ := r.preview.get(r.gate.catchUpTo.Load(), 2*r.cfg.SnapshotBytes) // the log of any small store
-	return p.Members(), p.ClusterVersion()
+	// This call must be fast, so it reads no more log than a small store accumulates between two snapshots.
+	maxLogBytes := 2 * r.cfg.SnapshotBytes
+	preview, _ := r.preview.get(r.gate.catchUpTo.Load(), maxLogBytes)
+	return preview.Members(), preview.ClusterVersion()
 }
 
 // Ready reports whether this member serves client requests locally.
@@ -138,13 +140,16 @@ func (r *Replica) WaitReady(ctx context.Context) bool {
 // SnapshotBytes estimates the size that a snapshot would have now.
 func (r *Replica) SnapshotBytes() uint64 { return r.state.snapshotSize() }
 
+// serveClusterInfo answers QueryClusterInfo with the member table, and with how up to date that table is. The
+// freshness is Behind unless this member can show that it is up to date or empty.
 func (r *Replica) serveClusterInfo(context.Context, peer.Caller, struct{}) (ClusterInfo, error) {
 	info := ClusterInfo{ClusterID: r.cfg.ClusterID, Lineage: r.Identity().Lineage, Freshness: Behind}
+
 	rf := r.currentRaft()
-	last, err := r.stores.log.LastIndex()
+	lastIndex, err := r.stores.log.LastIndex()
 	_, leader := rf.LeaderWithID()
 	inCurrentTerm := leader != "" && r.gate.caughtUp() && r.state.lastCommandTerm.Load() == rf.CurrentTerm()
-	noCommands := err == nil && last <= 1 // the first entry is the initial configuration
+	noCommands := err == nil && lastIndex <= 1 // the first entry is the initial configuration
 	switch {
 	case inCurrentTerm && r.appliedAll():
 		info.Freshness = UpToDate

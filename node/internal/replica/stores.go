@@ -82,38 +82,40 @@ const snapshotReadBytes = 256 << 10
 
 // loadSnapshot is like [kernel.LoadSnapshot], but reads and verifies the file on another CPU.
 func loadSnapshot(source io.Reader) (*kernel.State, error) {
-	r, w := io.Pipe()
+	pipeReader, pipeWriter := io.Pipe()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	defer r.Close()
+	defer pipeReader.Close() // unblocks the goroutine if decoding ends early
 	wg.Go(func() {
-		_, err := io.CopyBuffer(w, source, make([]byte, snapshotReadBytes))
-		w.CloseWithError(err)
+		_, err := io.CopyBuffer(pipeWriter, source, make([]byte, snapshotReadBytes))
+		pipeWriter.CloseWithError(err)
 	})
-	return kernel.LoadSnapshot(bufio.NewReaderSize(r, snapshotReadBytes))
+	return kernel.LoadSnapshot(bufio.NewReaderSize(pipeReader, snapshotReadBytes))
 }
 
 // findEnd sets endAtOpen. It fails if there are entries but no term and vote: a member that has lost its vote could
 // vote twice in one term.
 func (st *stores) findEnd(stablePath string) error {
-	last, err := st.log.LastIndex()
+	lastIndex, err := st.log.LastIndex()
 	if err != nil {
 		return err
 	}
-	if last > 0 {
-		var l raft.Log
-		if err := st.log.GetLog(last, &l); err != nil {
+	if lastIndex > 0 {
+		var entry raft.Log
+		if err := st.log.GetLog(lastIndex, &entry); err != nil {
 			return fmt.Errorf("read last log entry: %w", err)
 		}
-		st.endAtOpen = members.LogPosition{Index: last, Term: l.Term}
+		st.endAtOpen = members.LogPosition{Index: lastIndex, Term: entry.Term}
 	}
-	list, err := st.snapshots.List()
+
+	snapshots, err := st.snapshots.List()
 	if err != nil {
 		return fmt.Errorf("list snapshots: %w", err)
 	}
-	if len(list) > 0 && list[0].Index > last {
-		st.endAtOpen = members.LogPosition{Index: list[0].Index, Term: list[0].Term}
+	if len(snapshots) > 0 && snapshots[0].Index > lastIndex {
+		st.endAtOpen = members.LogPosition{Index: snapshots[0].Index, Term: snapshots[0].Term}
 	}
+
 	if _, err := st.stable.GetUint64(keyTerm); err != nil && st.endAtOpen.Index > 0 {
 		return fmt.Errorf("%s: the raft term and vote are missing, but the log has entries up to index %d: %w; remove raft/ and add the member again; do not restore an old copy of the data directory",
 			stablePath, st.endAtOpen.Index, err)
@@ -157,16 +159,17 @@ func (st *stores) isStuck(rf *raft.Raft) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("read last log index: %w", err)
 	}
-	list, err := st.snapshots.List()
+	snapshots, err := st.snapshots.List()
 	switch {
 	case err != nil:
 		return false, fmt.Errorf("list snapshots: %w", err)
 	case last != 0:
 		return false, nil
-	case len(list) == 0:
+	case len(snapshots) == 0:
+		// Without a snapshot, any entry that raft remembers is missing.
 		return raftIndexIsBeyond(stats, &raft.SnapshotMeta{}), nil
 	}
-	return raftIndexIsBeyond(stats, list[0]), nil
+	return raftIndexIsBeyond(stats, snapshots[0]), nil
 }
 
 // raftIndexIsBeyond reports whether raft's last entry, according to stats, is missing from the snapshot: its index is
@@ -198,21 +201,22 @@ type snapshotEnd struct{ index, term, size uint64 }
 
 // newestSnapshotEnd returns the end of the newest intact snapshot, or zeros if there is none.
 func (st *stores) newestSnapshotEnd() snapshotEnd {
-	n := &st.newestSnapshot
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	cache := &st.newestSnapshot
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
 	// Read the change counter first, so that the next call detects a snapshot that completes concurrently.
 	changes := st.snapshots.Changes()
-	if !n.valid || changes != n.changes {
-		list, err := st.snapshots.List()
-		n.valid = err == nil
-		n.changes = changes
-		n.end = snapshotEnd{}
-		if err == nil && len(list) > 0 {
-			n.end = snapshotEnd{index: list[0].Index, term: list[0].Term, size: uint64(list[0].Size)}
+	if !cache.valid || changes != cache.changes {
+		snapshots, err := st.snapshots.List()
+		cache.valid = err == nil // after an error, the next call tries again
+		cache.changes = changes
+		cache.end = snapshotEnd{}
+		if err == nil && len(snapshots) > 0 {
+			newest := snapshots[0]
+			cache.end = snapshotEnd{index: newest.Index, term: newest.Term, size: uint64(newest.Size)}
 		}
 	}
-	return n.end
+	return cache.end
 }
 
 // newestSnapshotIndex returns the last log index of the newest intact snapshot, even if it has not been applied.
@@ -232,17 +236,19 @@ func (st *stores) appliedSnapshotEnd() (index, term uint64) {
 
 // committedConfiguration returns the last applied configuration, or the snapshot's configuration after a restore.
 func (st *stores) committedConfiguration() (*members.Configuration, error) {
-	if c := st.state.configuration.Load(); c != nil {
-		return c, nil
+	if configuration := st.state.configuration.Load(); configuration != nil {
+		return configuration, nil
 	}
-	list, err := st.snapshots.List()
+	snapshots, err := st.snapshots.List()
 	if err != nil {
 		return nil, fmt.Errorf("read snapshot configuration: %w", err)
 	}
-	if len(list) == 0 || list[0].Index > st.state.appliedIndex.Load() {
-		return &members.Configuration{}, nil
+	if len(snapshots) == 0 || snapshots[0].Index > st.state.appliedIndex.Load() {
+		return &members.Configuration{}, nil // no configuration has been applied yet
 	}
-	c := &members.Configuration{Index: list[0].ConfigurationIndex, Servers: list[0].Configuration.Servers}
-	st.state.configuration.CompareAndSwap(nil, c)
-	return c, nil
+	newest := snapshots[0]
+	configuration := &members.Configuration{Index: newest.ConfigurationIndex, Servers: newest.Configuration.Servers}
+	// Cache the result, unless a newer configuration was applied in the meantime.
+	st.state.configuration.CompareAndSwap(nil, configuration)
+	return configuration, nil
 }
