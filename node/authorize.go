@@ -73,11 +73,13 @@ func (n *Node) Authorize(c Caller, need Permission) (*access.Access, error) {
 // currentAccess returns the users and roles in effect, or nil if they are unknown. The error, if any, explains why they
 // are unknown.
 func (n *Node) currentAccess(c Caller, need Permission) (*access.Access, error) {
-	switch m, b := n.Member(), n.Bootstrap(); {
-	case b == nil || b.InProgress(): // still starting, or a new cluster does not have its users yet
+	member := n.Member()
+	bootstrap := n.Bootstrap()
+	switch {
+	case bootstrap == nil || bootstrap.InProgress(): // still starting, or a new cluster does not have its users yet
 		return nil, nil
-	case m != nil:
-		return m.replica.CurrentAccess(), nil
+	case member != nil:
+		return member.replica.CurrentAccess(), nil
 	case n.manager.AwaitsConsent() && need != Joining:
 		return nil, errAwaitingApproval
 	case n.manager.SeeksCluster() && need != AnyUser && !c.SameHost:
@@ -90,7 +92,7 @@ func (n *Node) currentAccess(c Caller, need Permission) (*access.Access, error) 
 // data directory are allowed.
 func (n *Node) Check(a *access.Access, c Caller, need Permission) error {
 	switch {
-	case need < AnyUser:
+	case need < AnyUser: // these levels are not checked here, so fail closed
 		return ErrForbidden
 	case c.embedder || n.IsOwner(c):
 		return nil
@@ -99,6 +101,7 @@ func (n *Node) Check(a *access.Access, c Caller, need Permission) error {
 	case !a.Enabled:
 		return nil
 	}
+
 	who, err := n.identify(a, c)
 	switch {
 	case err != nil:

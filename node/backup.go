@@ -16,11 +16,8 @@ const restoreRetryPause = time.Second
 
 // BackupTables writes a backup of some or all tables, and returns when it is complete. See [backup.Creator.Create].
 func (m *Member) BackupTables(ctx context.Context, c Caller, req backup.Request) (*backup.Result, error) {
-	writer := fmt.Sprintf("%x/%x", m.Identity().Lineage, m.ID()) // unique among the members of all clusters
-	if m.Identity().Lineage == [16]byte{} {
-		writer = ""
-	}
-	result, err := m.backups.Create(ctx, writer, req, m.tableStore(m.node.proposer(c)).View)
+	store := m.tableStore(m.node.proposer(c))
+	result, err := m.backups.Create(ctx, m.backupWriterID(), req, store.View)
 	if err == nil && result.Status == backup.Completed {
 		if err := m.replica.RecordSuccess(ctx, replica.TableBackup, time.Now()); err != nil {
 			m.backups.Log.Warnf("backup %q completed, but updating the last-success metric failed: %v",
@@ -28,6 +25,16 @@ func (m *Member) BackupTables(ctx context.Context, c Caller, req backup.Request)
 		}
 	}
 	return result, request.Reject(err) // a backup does not change the store
+}
+
+// backupWriterID returns a name for this member that is unique among the members of all clusters, or "" if the member
+// does not know its lineage yet.
+func (m *Member) backupWriterID() string {
+	lineage := m.Identity().Lineage
+	if lineage == (kernel.Lineage{}) {
+		return ""
+	}
+	return fmt.Sprintf("%x/%x", lineage, m.ID())
 }
 
 // BackupProgress describes this member's current or last backup.
@@ -52,13 +59,15 @@ func (m *Member) CancelRestore(ctx context.Context, c Caller) (*backup.RestorePr
 	return backup.Cancel(ctx, m.tableStore(m.node.proposer(c)))
 }
 
-// runRestoreJobs runs the table restores that are assigned to this member, until ctx is canceled.
+// runRestoreJobs runs the table restores that are assigned to this member, until ctx is canceled. A restore that fails
+// is retried after a pause.
 func (m *Member) runRestoreJobs(ctx context.Context) {
 	store := m.tableStore(replica.Internal()) // the job was authorized when it was created
-	var failure string
+	needsRetry := false
+	lastWarning := "" // avoids logging the same error on every retry
 	for {
-		var retry <-chan time.Time
-		if failure != "" {
+		var retry <-chan time.Time // blocks forever while it is nil
+		if needsRetry {
 			retry = time.After(restoreRetryPause)
 		}
 		select {
@@ -67,11 +76,16 @@ func (m *Member) runRestoreJobs(ctx context.Context) {
 		case <-m.replica.RestoreJobAssigned():
 		case <-retry:
 		}
-		switch err := m.restores.Resume(ctx, store); {
-		case err == nil:
-			failure = ""
-		case err.Error() != failure && ctx.Err() == nil:
-			failure = err.Error()
+
+		err := m.restores.Resume(ctx, store)
+		if err == nil {
+			needsRetry = false
+			lastWarning = ""
+			continue
+		}
+		if ctx.Err() == nil && err.Error() != lastWarning {
+			needsRetry = true
+			lastWarning = err.Error()
 			m.restores.Log.Warnf("restore: %v; retrying", err)
 		}
 	}

@@ -62,83 +62,95 @@ func (m *Member) Browse(ctx context.Context, c Caller, q BrowseQuery) (page []En
 	return page, more, err
 }
 
+// browseV2 passes the v2 entries that q selects and that the caller may read to add, in key order, until add returns
+// false.
 func (m *Member) browseV2(c Caller, q BrowseQuery, add func(Entry) bool) (err error) {
 	q.Prefix = "/" + strings.TrimPrefix(q.Prefix, "/")
-	query := Query{Path: q.Prefix}
+	readQuery := Query{Path: q.Prefix}
 	if !q.Exact {
 		dirEnd := max(strings.LastIndexByte(q.Prefix, '/'), 1) // the root keeps its slash
-		query = Query{Path: q.Prefix[:dirEnd], AsDir: true}
+		readQuery = Query{Path: q.Prefix[:dirEnd], AsDir: true}
 	}
-	var l Listing
-	if l.View, err = m.replica.Local(); err == nil {
-		err = m.authorizeRead(&l, c, query)
+
+	var listing Listing
+	listing.View, err = m.replica.Local()
+	if err == nil {
+		err = m.authorizeRead(&listing, c, readQuery)
 	}
 	// A pattern such as "/conf*" covers a prefix, but not the directory that contains it.
-	mayRead := func(q Query) bool { return m.authorizeRead(&Listing{View: l.View}, c, q) == nil }
+	mayRead := func(target Query) bool { return m.authorizeRead(&Listing{View: listing.View}, c, target) == nil }
 	if errors.Is(err, ErrForbidden) && !q.Exact && mayRead(Query{Path: q.Prefix}) {
 		err = nil
-		l.Visible = func(n *tree.Node) bool { return mayRead(Query{Path: n.Path, AsDir: n.Dir}) }
+		listing.Visible = func(n *tree.Node) bool { return mayRead(Query{Path: n.Path, AsDir: n.Dir}) }
 	}
 	if err != nil {
 		return err
 	}
-	entry := func(n *tree.Node) Entry {
-		e := Entry{
-			Key:      n.Path,
-			Value:    n.Value,
-			Dir:      n.Dir,
-			Created:  int64(n.Created),
-			Modified: int64(n.Modified),
-			Expires:  n.Deadline != 0,
-		}
-		if n.Dir {
-			e.Key = strings.TrimSuffix(n.Path, "/") + "/"
-		}
-		if e.Expires {
-			e.TTL = max(time.Duration(n.Deadline-l.View.Clock.Now), 0)
-		}
-		return e
-	}
+
 	if q.Exact {
-		if n, missing := l.View.Get(q.Prefix); missing == nil {
-			add(entry(n))
+		if n, missing := listing.View.Get(q.Prefix); missing == nil {
+			add(v2Entry(n, &listing.View))
 		}
 		return nil
 	}
+
 	from := q.Prefix
 	if q.After != "" {
+		// Appending a zero byte yields the smallest key after the previous page.
 		from = max(from, strings.TrimSuffix(q.After, "/")+"\x00")
 	}
-	l.View.ChildrenFrom(query.Path, from, func(n *tree.Node) bool {
+	listing.View.ChildrenFrom(readQuery.Path, from, func(n *tree.Node) bool {
 		if !strings.HasPrefix(n.Path, q.Prefix) {
 			return false
 		}
 		if n.Hidden() {
 			return true
 		}
-		if l.Visible != nil && !l.Visible(n) {
+		if listing.Visible != nil && !listing.Visible(n) {
 			return true
 		}
-		return add(entry(n))
+		return add(v2Entry(n, &listing.View))
 	})
 	return nil
 }
 
+// v2Entry converts a node of view to an Entry.
+func v2Entry(n *tree.Node, view *View) Entry {
+	entry := Entry{
+		Key:      n.Path,
+		Value:    n.Value,
+		Dir:      n.Dir,
+		Created:  int64(n.Created),
+		Modified: int64(n.Modified),
+		Expires:  n.Deadline != 0,
+	}
+	if n.Dir {
+		entry.Key = strings.TrimSuffix(n.Path, "/") + "/"
+	}
+	if entry.Expires {
+		entry.TTL = max(time.Duration(n.Deadline-view.Clock.Now), 0)
+	}
+	return entry
+}
+
+// browse passes the v3 entries that q selects to add, in key order, until add returns false. Keys that share a
+// directory, or that are too long to list, are collapsed into one entry.
 func (v *V3) browse(ctx context.Context, q BrowseQuery, add func(Entry) bool) error {
 	span := mvcc.Prefix(q.Prefix)
 	if q.Exact {
 		span = mvcc.Span{Key: q.Prefix}
 	}
-	view, err := v.read(ctx, serializableRead, func(g *permissions) bool { return g.Allows(&mvcc.Range{Span: span}) })
+	view, err := v.read(ctx, serializableRead, func(p *permissions) bool { return p.Allows(&mvcc.Range{Span: span}) })
 	if err != nil {
 		return err
 	}
+
 	keys := view.V3.Keys
-	longest := max(MaxListedKeyBytes, len(q.Prefix)+1)
-	// next returns the first key that follows the entry and all keys that it represents, or nil.
-	next := func(key string) *mvcc.KeyValue {
+	maxKeyBytes := max(MaxListedKeyBytes, len(q.Prefix)+1)
+	// seekPast returns the first key that follows the entry and all keys that it represents, or nil.
+	seekPast := func(key string) *mvcc.KeyValue {
 		isDir := len(key) > len(q.Prefix) && strings.HasSuffix(key, "/")
-		if len(key) < longest && !isDir {
+		if len(key) < maxKeyBytes && !isDir {
 			return keys.Seek(max(key+"\x00", span.Key))
 		}
 		if end := mvcc.Prefix(key).End; end != mvcc.Unbounded {
@@ -146,19 +158,27 @@ func (v *V3) browse(ctx context.Context, q BrowseQuery, add func(Entry) bool) er
 		}
 		return nil
 	}
-	for kv := next(q.After); kv != nil && span.Contains(kv.Key); {
-		e := Entry{Key: kv.Key, Value: kv.Value, Created: kv.Create, Modified: kv.Mod, Version: kv.Version, Lease: kv.Lease}
-		afterPrefix := kv.Key[len(q.Prefix):min(len(kv.Key), longest)]
-		if i := strings.IndexByte(afterPrefix, '/'); i >= 0 {
-			e = Entry{Key: kv.Key[:len(q.Prefix)+i+1], Dir: true}
-		} else if len(kv.Key) >= longest {
-			e = Entry{Key: kv.Key[:longest], Truncated: true}
-		} else if l, ok := view.V3.Leases.Get(kv.Lease); ok {
-			e.Expires = true
-			e.TTL = max(time.Duration(l.Deadline-int64(view.Clock.Now)), 0)
+
+	for kv := seekPast(q.After); kv != nil && span.Contains(kv.Key); {
+		entry := Entry{
+			Key:      kv.Key,
+			Value:    kv.Value,
+			Created:  kv.Create,
+			Modified: kv.Mod,
+			Version:  kv.Version,
+			Lease:    kv.Lease,
 		}
-		kv = next(e.Key)
-		if !add(e) {
+		afterPrefix := kv.Key[len(q.Prefix):min(len(kv.Key), maxKeyBytes)]
+		if slash := strings.IndexByte(afterPrefix, '/'); slash >= 0 {
+			entry = Entry{Key: kv.Key[:len(q.Prefix)+slash+1], Dir: true}
+		} else if len(kv.Key) >= maxKeyBytes {
+			entry = Entry{Key: kv.Key[:maxKeyBytes], Truncated: true}
+		} else if lease, ok := view.V3.Leases.Get(kv.Lease); ok {
+			entry.Expires = true
+			entry.TTL = max(time.Duration(lease.Deadline-int64(view.Clock.Now)), 0)
+		}
+		kv = seekPast(entry.Key)
+		if !add(entry) {
 			break
 		}
 	}

@@ -45,17 +45,25 @@ type Member struct {
 	renewingLogin           atomic.Bool
 }
 
+// newMember wraps the running cluster member of n in a Member, which stores uploaded archives in tempDir.
 func newMember(n *Node, joined *cluster.Member, tempDir string) *Member {
 	cfg := &n.cfg
 	m := &Member{
-		node: n, clusterMember: joined, replica: joined.Replica(),
-		backups: &backup.Creator{Locations: cfg.Backups, Version: cfg.Build, Log: cfg.Log.Module("backup")},
+		node:          n,
+		clusterMember: joined,
+		replica:       joined.Replica(),
+		backups: &backup.Creator{
+			Locations: cfg.Backups,
+			Version:   cfg.Build,
+			Log:       cfg.Log.Module("backup"),
+		},
 		restores: &backup.Restorer{
 			Locations: cfg.Backups,
 			MaxBytes:  cfg.MaxRestoreBytes,
 			Log:       cfg.Log.Module("backup"),
 		},
 	}
+
 	m.upload.open(tempDir)
 	if cfg.Schedule.Location != "" {
 		m.schedule = schedule.New(cfg.Schedule, m.replica)

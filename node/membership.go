@@ -112,12 +112,15 @@ func (m *Member) RemoveServer(ctx context.Context, c Caller, id uint64) error {
 	return m.node.manager.RemoveMember(ctx, m.node.proposer(c), id)
 }
 
+// changeMember proposes a command that applies to the existing member id. It returns ErrNoMember or ErrRemoved if there
+// is no such member.
 func (m *Member) changeMember(ctx context.Context, c Caller, id uint64, command kernel.Command) error {
 	if _, err := m.findMember(ctx, id); err != nil {
 		return err
 	}
 	err := m.propose(ctx, c, command)
-	if rejected, ok := errors.AsType[*kernel.Error](err); ok && rejected.Code == kernel.CodeKeyNotFound {
+	rejected, ok := errors.AsType[*kernel.Error](err)
+	if ok && rejected.Code == kernel.CodeKeyNotFound {
 		return ErrRemoved // removed by a concurrent request
 	}
 	return err
@@ -136,8 +139,9 @@ func (m *Member) PromoteMember(ctx context.Context, c Caller, id uint64) error {
 		return ErrNotStarted
 	}
 	err = m.changeMember(ctx, c, id, &kernel.PromoteMember{ID: id})
-	if rejected, ok := errors.AsType[*kernel.Error](err); ok && rejected.Code == kernel.CodeUnsafeChange {
-		return ErrLagging
+	rejected, ok := errors.AsType[*kernel.Error](err)
+	if ok && rejected.Code == kernel.CodeUnsafeChange {
+		return ErrLagging // the leader refuses to promote a learner that has not caught up
 	}
 	return err
 }
@@ -163,7 +167,7 @@ func (m *Member) findMember(ctx context.Context, id uint64) (*kernel.Member, err
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(view.Members, func(m kernel.Member) bool { return m.ID == id }); i >= 0 {
+	if i := slices.IndexFunc(view.Members, func(listed kernel.Member) bool { return listed.ID == id }); i >= 0 {
 		return &view.Members[i], nil
 	}
 	if view.MemberRemoved(id) {

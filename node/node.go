@@ -107,13 +107,14 @@ func (n *Node) Start(ctx context.Context) (err error) {
 // node leaves its cluster.
 func (n *Node) supervise() {
 	if n.Member() == nil {
-		switch m, err := n.manager.Wait(n.ctx); {
-		case err != nil:
+		member, err := n.manager.Wait(n.ctx)
+		if err != nil {
 			n.finish(err)
-		case m != nil:
-			n.setMember(m)
+		} else if member != nil { // nil if the node leaves or is closed first
+			n.setMember(member)
 		}
 	}
+
 	select {
 	case <-n.manager.Done():
 		n.finish(nil)

@@ -88,6 +88,8 @@ type snapshotSlots struct {
 	open, rejected uint64
 }
 
+// acquire takes one of the MaxSnapshots slots, and returns a function that releases it and may be called repeatedly. ok
+// is false if all slots are in use.
 func (s *snapshotSlots) acquire() (release func(), ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,11 +98,13 @@ func (s *snapshotSlots) acquire() (release func(), ok bool) {
 		return nil, false
 	}
 	s.open++
-	return sync.OnceFunc(func() {
-		s.mu.Lock()
-		s.open--
-		s.mu.Unlock()
-	}), true
+	return sync.OnceFunc(s.releaseSlot), true
+}
+
+func (s *snapshotSlots) releaseSlot() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.open--
 }
 
 func (s *snapshotSlots) load() Gauge {
@@ -153,27 +157,35 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 	return nil
 }
 
+// restoreFile verifies the archive in file, checks its size, and replaces the contents of the store with it.
 func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, file *os.File) (archive.Meta, error) {
 	meta, info, err := archive.Verify(file)
 	if err != nil {
 		return meta, request.Reject(err)
 	}
 	size := uint64(meta.Size) - info.Events.Bytes - info.V3Events.Bytes // a restore omits the history
-	if limit := m.node.cfg.MaxRestoreBytes; limit > 0 && size > limit {
+	limit := m.node.cfg.MaxRestoreBytes
+	if limit > 0 && size > limit {
 		return meta, fmt.Errorf("%w: it contains %d MiB of data, and the limit is %d MiB",
 			ErrTooLarge, size>>20, limit>>20)
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return meta, request.Reject(err)
 	}
-	stage := func(to *kernel.Stager) (swap kernel.Swap, err error) {
-		_, err = archive.Read(file, func(_ archive.Meta, state io.Reader) (err error) {
-			swap, err = to.Snapshot(state)
-			return err
-		})
-		return swap, err
-	}
-	return meta, m.replica.Restore(ctx, caller, rand.Text(), stage)
+	restoreID := rand.Text()
+	stage := func(stager *kernel.Stager) (kernel.Swap, error) { return stageArchive(stager, file) }
+	return meta, m.replica.Restore(ctx, caller, restoreID, stage)
+}
+
+// stageArchive passes the state in an archive to stager, and returns the command that makes the staged state current.
+func stageArchive(stager *kernel.Stager, from io.Reader) (kernel.Swap, error) {
+	var swap kernel.Swap
+	_, err := archive.Read(from, func(_ archive.Meta, state io.Reader) error {
+		var stageErr error
+		swap, stageErr = stager.Snapshot(state)
+		return stageErr
+	})
+	return swap, err
 }
 
 // bootstrapTarget adapts a Node to the bootstrap.Node interface.
@@ -222,7 +234,8 @@ func (u *uploadFile) receive(from io.Reader) (file *os.File, err error) {
 func (u *uploadFile) copy(file *os.File, from io.Reader) error {
 	w := &durable.LargeWriter{File: file}
 	for {
-		if free, known := freeBytes(filepath.Dir(u.path)); known && free < minFreeBytes+uploadChunkBytes {
+		free, known := freeBytes(filepath.Dir(u.path))
+		if known && free < minFreeBytes+uploadChunkBytes {
 			return fmt.Errorf("%w: %d MiB is free, and at least %d MiB must remain free",
 				ErrNoSpace, free>>20, minFreeBytes>>20)
 		}

@@ -50,6 +50,7 @@ func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change)
 		case result.Err.Code != kernel.CodeAccessChanged:
 			return nil, nil, result.Err
 		}
+		// The users or roles were changed concurrently, so apply the change to the new state.
 	}
 	return nil, nil, ErrBusy
 }
@@ -64,27 +65,28 @@ func (m *Member) HashPassword(c Caller, password string) (string, error) {
 // which is not stored.
 func (m *Member) CreateToken(
 	ctx context.Context, c Caller, role string, ttl time.Duration,
-) (t access.Token, text string, err error) {
+) (token access.Token, text string, err error) {
 	var expires time.Time
 	if ttl > 0 {
 		expires = time.Now().Add(ttl)
 	}
-	t, text = auth.NewToken(role, expires)
+
+	token, text = auth.NewToken(role, expires)
 	_, _, err = m.ChangeAccess(ctx, c, func(a *access.Access) (*access.Access, error) {
 		if _, err := auth.FindRole(a, role); err != nil {
 			return nil, err
 		}
-		t.Creator = "" // an earlier attempt may have set it
+		token.Creator = "" // an earlier attempt may have set it
 		if a.Enabled && !m.node.IsOwner(c) {
 			who, err := m.node.identify(a, c)
 			if err != nil {
 				return nil, err
 			}
-			t.Creator = who.TokenCreator(a)
+			token.Creator = who.TokenCreator(a)
 		}
-		return a.WithToken(t, uint64(time.Now().Unix())), nil
+		return a.WithToken(token, uint64(time.Now().Unix())), nil
 	})
-	return t, text, err
+	return token, text, err
 }
 
 // DefaultLoginTimeout is the default of Config.LoginTimeout, as in etcd, and MaxLoginTimeout is its maximum.
@@ -132,23 +134,28 @@ func (m *Member) identifyLogin(a *access.Access, tokenHash string) (auth.Identit
 	}
 	login, remaining := m.replica.Login(tokenHash)
 	if login == nil { // the client may have just logged in at another member
-		m.accessChanged(a)
+		m.accessChanged(a) // called only to catch up with the leader
 		login, remaining = m.replica.Login(tokenHash)
 	}
+
 	if login == nil || !auth.LoggedIn(login).Valid(a) {
 		return auth.Identity{}, ErrUnauthenticated
 	}
-	if remaining < clustertime.Time(m.node.cfg.LoginTimeout) && !m.renewingLogin.Swap(true) {
-		go func() { // if this renewal fails or is skipped, the next use of the token retries it
-			defer m.renewingLogin.Store(false)
-			renewal := &kernel.PutLogin{
-				TokenHash: login.TokenHash,
-				User:      login.User,
-				Password:  login.Password,
-				TTL:       m.node.loginTTL(),
-			}
-			_, _ = m.replica.Propose(m.node.ctx, replica.Unprivileged(), renewal)
-		}()
+	expiresSoon := remaining < clustertime.Time(m.node.cfg.LoginTimeout)
+	if expiresSoon && m.renewingLogin.CompareAndSwap(false, true) { // one renewal at a time
+		go m.renewLogin(&kernel.PutLogin{
+			TokenHash: login.TokenHash,
+			User:      login.User,
+			Password:  login.Password,
+			TTL:       m.node.loginTTL(),
+		})
 	}
 	return auth.LoggedIn(login), nil
+}
+
+// renewLogin proposes the renewal of a login, and then clears m.renewingLogin. A failure is ignored, because the next
+// use of the token retries the renewal.
+func (m *Member) renewLogin(renewal *kernel.PutLogin) {
+	defer m.renewingLogin.Store(false)
+	_, _ = m.replica.Propose(m.node.ctx, replica.Unprivileged(), renewal)
 }

@@ -44,41 +44,45 @@ type Listing struct {
 
 // Get reads a key or directory. With quorum the read is linearizable. Otherwise it may be stale, but is never older
 // than an earlier read from this member. A missing key is a *kernel.Error with kernel.CodeKeyNotFound.
-func (m *Member) Get(ctx context.Context, c Caller, q Query, quorum bool) (l Listing, err error) {
+func (m *Member) Get(ctx context.Context, c Caller, q Query, quorum bool) (listing Listing, err error) {
 	if quorum {
-		l.View, err = m.replica.Linearizable(ctx)
+		listing.View, err = m.replica.Linearizable(ctx)
 	} else {
-		l.View, err = m.replica.Local()
+		listing.View, err = m.replica.Local()
 	}
 	if err != nil {
 		m.readsFail.Add(1)
 		return Listing{}, err
 	}
-	if l.View.Access.Enabled {
-		err = m.authorizeRead(&l, c, q)
-		if err != nil && m.accessChanged(l.View.Access) {
+
+	if listing.View.Access.Enabled {
+		err = m.authorizeRead(&listing, c, q)
+		// If the read is denied, this member may be lagging. Try once more if it has newer permissions.
+		if err != nil && m.accessChanged(listing.View.Access) {
 			if newer, readErr := m.replica.Local(); readErr == nil {
-				l.View = newer
-				err = m.authorizeRead(&l, c, q)
+				listing.View = newer
+				err = m.authorizeRead(&listing, c, q)
 			}
 		}
 		if err != nil {
 			return Listing{}, err
 		}
 	}
+
 	var missing *kernel.Error
-	l.Node, missing = l.View.Get(q.Path)
+	listing.Node, missing = listing.View.Get(q.Path)
 	if missing != nil {
 		m.readsFail.Add(1)
 		return Listing{}, missing
 	}
 	m.readsSuccess.Add(1)
-	return l, nil
+	return listing, nil
 }
 
-// authorizeRead checks a read against the permissions in l.View, and sets l.Visible if they cover only some children.
-func (m *Member) authorizeRead(l *Listing, c Caller, q Query) error {
-	a := l.View.Access
+// authorizeRead checks a read against the permissions in listing.View, and sets listing.Visible if they cover only some
+// children.
+func (m *Member) authorizeRead(listing *Listing, c Caller, q Query) error {
+	a := listing.View.Access
 	if !a.Enabled {
 		return nil
 	}
@@ -86,18 +90,20 @@ func (m *Member) authorizeRead(l *Listing, c Caller, q Query) error {
 	if err != nil {
 		return err
 	}
+
 	roles := who.Roles(a)
-	switch may := a.MayRead(roles, q.Path); {
+	may := a.MayRead(roles, q.Path)
+	switch {
 	case !q.allowedBy(may):
 		return ErrForbidden
 	case !may.Below:
-		l.Visible = func(child *tree.Node) bool {
-			may := a.MayRead(roles, child.Path)
-			return may.Self || (may.Below && child.Dir)
+		listing.Visible = func(child *tree.Node) bool {
+			childScope := a.MayRead(roles, child.Path)
+			return childScope.Self || (childScope.Below && child.Dir)
 		}
 	case !may.Self:
 		// etcd lets "/app/*" match a key named /app. Allow that only if guests can read the key.
-		n, _ := l.View.Get(q.Path)
+		n, _ := listing.View.Get(q.Path)
 		isKey := n != nil && !n.Dir
 		if isKey && !a.MayRead([]string{access.GuestRole}, q.Path).Self {
 			return ErrForbidden
@@ -178,6 +184,7 @@ func (m *Member) authorizeWrite(
 	if !a.Enabled {
 		return true, nil
 	}
+
 	who, err := m.node.identify(a, c)
 	if err != nil {
 		return false, err
@@ -195,6 +202,7 @@ func (m *Member) authorizeWrite(
 	case kernel.OpUpdate: // let the kernel check, because the key may become a directory before the command is applied
 		command.Recursive = may.Below
 	}
+
 	mayRead = a.MayRead(roles, command.Path).Self
 	if !allowed {
 		return false, ErrForbidden
@@ -262,14 +270,17 @@ func (m *Member) authorizeWatch(
 	if !a.Enabled {
 		return nil, false, nil
 	}
+
 	who, err := m.node.identify(a, c)
 	if err != nil {
 		return nil, false, err
 	}
+	// Copy the path, because the check outlives the request.
 	q := Query{Path: strings.Clone(query.Path), AsDir: query.AsDir, Recursive: query.Recursive}
 	hidesKey := !a.MayRead(who.Roles(a), q.Path).Self
-	return func(a *access.Access) bool {
-		may := a.MayRead(who.Roles(a), q.Path)
+	stillAllowed := func(current *access.Access) bool {
+		may := current.MayRead(who.Roles(current), q.Path)
 		return q.allowedBy(may) && (may.Self || hidesKey)
-	}, hidesKey, nil
+	}
+	return stillAllowed, hidesKey, nil
 }

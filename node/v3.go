@@ -62,10 +62,11 @@ func (v *V3) authorize(a *access.Access, allowed func(*permissions) bool) error 
 		}
 		v.identity = who
 	}
+
 	if !v.identity.Valid(a) { // the guest role does not apply to v3 keys
 		return ErrUnauthenticated
 	}
-	if v.permissions.access != a {
+	if v.permissions.access != a { // the cached permissions are out of date
 		roles := v.identity.Roles(a)
 		v.permissions = permissions{
 			V3Scope:    a.V3Scope(roles),
@@ -74,6 +75,7 @@ func (v *V3) authorize(a *access.Access, allowed func(*permissions) bool) error 
 			restricted: !slices.Contains(roles, access.RootName),
 		}
 	}
+
 	if v.permissions.restricted && !allowed(&v.permissions) {
 		return ErrForbidden
 	}
@@ -180,7 +182,8 @@ func (v *V3) read(ctx context.Context, serializable bool, allowed func(*permissi
 		if err != nil {
 			return View{}, err
 		}
-		if err = v.authorize(view.Access, allowed); err == nil {
+		err = v.authorize(view.Access, allowed)
+		if err == nil {
 			return view, nil
 		}
 		mayBeStale := serializable && errors.Is(err, ErrForbidden)
@@ -205,10 +208,10 @@ func (v *V3) propose(
 		if err != nil {
 			return kernel.V3Result{}, err
 		}
-		h := command.Header()
-		*h = kernel.V3Header{Restricted: v.permissions.restricted, Roles: v.permissions.roles}
+		header := command.Header()
+		*header = kernel.V3Header{Restricted: v.permissions.restricted, Roles: v.permissions.roles}
 		if v.permissions.access.Enabled {
-			h.AccessRevision = v.permissions.access.Revision
+			header.AccessRevision = v.permissions.access.Revision
 		}
 		result, err := v.m.replica.Propose(ctx, replica.Unprivileged(), command)
 		switch {

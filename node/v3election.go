@@ -42,34 +42,31 @@ func (c Candidate) exists() mvcc.Compare {
 // until its lease expires. The error may be ErrCandidateGone or context.Cause(ctx).
 func (v *V3) Campaign(
 	ctx context.Context, name string, lease int64, value string,
-) (c Candidate, revision int64, err error) {
+) (candidate Candidate, revision int64, err error) {
 	if lease == 0 {
 		granted, _, err := v.Grant(ctx, 0, defaultCandidateTTL)
 		if err != nil {
-			return c, 0, err
+			return candidate, 0, err
 		}
 		lease = granted.ID
 	}
+
 	candidates := mvcc.Prefix(name + "/")
-	own := mvcc.Span{Key: fmt.Sprintf("%s/%x", name, lease)}
-	result, err := v.Do(ctx, &mvcc.Put{Key: own.Key, Value: value, Lease: lease}, linearizableRead, candidates)
+	ownKey := mvcc.Span{Key: fmt.Sprintf("%s/%x", name, lease)}
+	result, err := v.Do(ctx, &mvcc.Put{Key: ownKey.Key, Value: value, Lease: lease}, linearizableRead, candidates)
 	if err != nil {
-		return c, 0, err
+		return candidate, 0, err
 	}
 	put := result.Events[0].KV
-	// An existing candidate may be the leader already.
-	c = Candidate{Key: put.Key, Create: put.Create, Lease: lease}
+	candidate = Candidate{Key: put.Key, Create: put.Create, Lease: lease}
+	// If the key already existed, the candidate may be the leader already, and must not be withdrawn on failure.
 	waiting := put.Version == 1
-	query := &mvcc.Txn{
-		If: []mvcc.Compare{c.exists()},
-		Then: []mvcc.Op{
-			&mvcc.Range{Span: candidates, MaxCreate: c.Create - 1, SortBy: mvcc.FieldCreate, Descending: true, Limit: 1},
-			&mvcc.Range{Span: own},
-		},
-	}
+
+	query := positionQuery(candidate, candidates, ownKey)
 	for err == nil {
 		result, err = v.Do(ctx, query, linearizableRead)
-		switch cause := Temporary(err); {
+		cause := Temporary(err)
+		switch {
 		case ctx.Err() != nil:
 			err = context.Cause(ctx)
 		case errors.Is(cause, ErrNoLeader) || errors.Is(cause, ErrTimeout):
@@ -81,20 +78,41 @@ func (v *V3) Campaign(
 			}
 			predecessor := result.Results[0].Page().KVs
 			if len(predecessor) == 0 {
-				return v.confirm(ctx, c, put, &result)
+				return v.confirm(ctx, candidate, put, &result)
 			}
 			waiting = true
-			_, err = v.awaitChange(ctx, result.Revision, own, mvcc.Span{Key: predecessor[0].Key})
+			_, err = v.awaitChange(ctx, result.Revision, ownKey, mvcc.Span{Key: predecessor[0].Key})
 		}
 	}
+
 	if waiting {
-		// Delete the key only if it is unmodified. The client may have retried the call on another member, and may even
-		// be the leader by now; see confirm.
-		unchanged := mvcc.Compare{Span: own, Field: mvcc.FieldMod, Number: put.Mod}
-		withdraw := &mvcc.Txn{If: []mvcc.Compare{unchanged}, Then: []mvcc.Op{&mvcc.Delete{Span: own}}}
-		_, _ = v.Do(context.WithoutCancel(ctx), withdraw, linearizableRead) // on failure, the key expires with its lease
+		v.withdraw(ctx, ownKey, put.Mod)
 	}
 	return Candidate{}, 0, err
+}
+
+// positionQuery returns a transaction that fails if c no longer exists. Otherwise its first result holds the candidate
+// just ahead of c, if there is one, and its second result holds c's own key.
+func positionQuery(c Candidate, candidates, ownKey mvcc.Span) *mvcc.Txn {
+	predecessor := &mvcc.Range{
+		Span:       candidates,
+		MaxCreate:  c.Create - 1,
+		SortBy:     mvcc.FieldCreate,
+		Descending: true,
+		Limit:      1,
+	}
+	return &mvcc.Txn{
+		If:   []mvcc.Compare{c.exists()},
+		Then: []mvcc.Op{predecessor, &mvcc.Range{Span: ownKey}},
+	}
+}
+
+// withdraw deletes a candidate's key, even if ctx is canceled, provided that it was last modified at modRevision.
+// Otherwise the client has retried its Campaign, possibly on another member, and may be the leader by now.
+func (v *V3) withdraw(ctx context.Context, own mvcc.Span, modRevision int64) {
+	unchanged := mvcc.Compare{Span: own, Field: mvcc.FieldMod, Number: modRevision}
+	txn := &mvcc.Txn{If: []mvcc.Compare{unchanged}, Then: []mvcc.Op{&mvcc.Delete{Span: own}}}
+	_, _ = v.Do(context.WithoutCancel(ctx), txn, linearizableRead) // on failure, the key expires with its lease
 }
 
 // confirm completes the Campaign of a candidate that is first in line. If a concurrent Campaign has written the key
@@ -102,7 +120,8 @@ func (v *V3) Campaign(
 func (v *V3) confirm(
 	ctx context.Context, c Candidate, put *mvcc.KeyValue, query *mvcc.Result,
 ) (_ Candidate, revision int64, err error) {
-	if current := query.Results[1].Page().KVs[0]; current.Mod != put.Mod {
+	current := query.Results[1].Page().KVs[0] // the second range of the query reads the candidate's own key
+	if current.Mod != put.Mod {
 		revision, err = v.Proclaim(ctx, c, current.Value)
 		return c, revision, err
 	}
@@ -146,24 +165,25 @@ func (v *V3) Leader(ctx context.Context, name string, at int64) (_ *mvcc.KeyValu
 // the change. It runs until send or a read fails, or until ctx is done. A caller that falls behind a compaction
 // continues with the current leader.
 func (v *V3) Observe(ctx context.Context, name string, send func(leader *mvcc.KeyValue, revision int64) error) error {
-	var at, sent int64
+	var readRevision int64 // the revision at which to read the leader, or 0 for the current revision
+	var sentRevision int64 // the revision that last modified the leader that was sent
 	for {
-		leader, revision, err := v.Leader(ctx, name, at)
-		if at == 0 {
-			at = revision
+		leader, revision, err := v.Leader(ctx, name, readRevision)
+		if readRevision == 0 {
+			readRevision = revision
 		}
 		switch {
 		case errors.Is(err, mvcc.ErrCompacted):
-			at = 0
+			readRevision = 0
 			continue
 		case errors.Is(err, ErrNoCandidate):
-			err = nil
-		case err == nil && leader.Mod != sent:
-			sent = leader.Mod
-			err = send(leader, at)
+			err = nil // wait for the first candidate
+		case err == nil && leader.Mod != sentRevision:
+			sentRevision = leader.Mod
+			err = send(leader, readRevision)
 		}
 		if err == nil {
-			at, err = v.awaitChange(ctx, at, mvcc.Prefix(name+"/"))
+			readRevision, err = v.awaitChange(ctx, readRevision, mvcc.Prefix(name+"/"))
 		}
 		if err != nil {
 			return err
@@ -188,6 +208,7 @@ func (v *V3) awaitChange(ctx context.Context, after int64, spans ...mvcc.Span) (
 			return 0, nil
 		}
 	}
+
 	var responses []WatchResponse
 	for len(responses) == 0 {
 		select {
@@ -200,8 +221,10 @@ func (v *V3) awaitChange(ctx context.Context, after int64, spans ...mvcc.Span) (
 			return 0, context.Cause(ctx)
 		}
 	}
-	if len(responses[0].Events) == 0 {
-		return 0, responses[0].Denied
+
+	first := responses[0]
+	if len(first.Events) == 0 {
+		return 0, first.Denied // nil if the watch ended because of a compaction
 	}
-	return responses[0].Events[0].KV.Mod, nil
+	return first.Events[0].KV.Mod, nil
 }

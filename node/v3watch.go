@@ -70,30 +70,34 @@ func (s *WatchStream) Add(r WatchRequest) (id, revision, compacted int64, err er
 // WatchResponse.Denied. A member publishes users and roles before the events that follow them, so no event from
 // after a revocation is delivered.
 func (s *WatchStream) Poll(send func(WatchResponse) error) error {
-	deny := func(w *WatchRequest, reason error) error {
-		s.Cancel(w.ID)
-		return send(WatchResponse{Watch: w, Denied: reason})
-	}
-	a := s.v3.m.Access()
-	needsCheck := a.Enabled && (a != s.checked || !s.v3.identity.Valid(a)) // a token can expire at any time
-	if needsCheck {
-		s.checked = a
+	current := s.v3.m.Access()
+	// Check the identity even if the users are unchanged, because a token can expire at any time.
+	recheckAll := current.Enabled && (current != s.checked || !s.v3.identity.Valid(current))
+	if recheckAll {
+		s.checked = current
 		for _, w := range s.Requests() {
 			reason := s.check(w.Span)
 			if reason == nil {
 				continue
 			}
-			if err := deny(w, reason); err != nil {
+			if err := s.cancelDenied(w, reason, send); err != nil {
 				return err
 			}
 		}
 	}
+
 	return s.Stream.Poll(func(r WatchResponse) error {
 		if len(r.Events) > 0 {
 			if reason := s.check(r.Watch.Span); reason != nil {
-				return deny(r.Watch, reason)
+				return s.cancelDenied(r.Watch, reason, send)
 			}
 		}
 		return send(r)
 	})
+}
+
+// cancelDenied cancels a watch that the caller may no longer read, and sends the reason to the client.
+func (s *WatchStream) cancelDenied(w *WatchRequest, reason error, send func(WatchResponse) error) error {
+	s.Cancel(w.ID)
+	return send(WatchResponse{Watch: w, Denied: reason})
 }

@@ -32,37 +32,36 @@ func (m *Member) expects(id uint64, addr string) bool {
 func (m *Member) admit(ctx context.Context, caller replica.Caller, q *querier, addr string, id uint64) (uint64, error) {
 	table, _, _ := m.replica.Cluster()
 	url := m.cfg.defaultPeerURL(addr)
-	// An initial member can vote before it has published its client URLs, so its ID is never given to another server.
-	added := slices.IndexFunc(table, func(k kernel.Member) bool {
+	// Look for an entry that "member add" has created and that no server has used yet. An initial member can vote
+	// before it has published its client URLs, so its ID is never given to another server.
+	unusedIndex := slices.IndexFunc(table, func(k kernel.Member) bool {
 		return hasPeerURL(&k, url) && len(k.ClientURLs) == 0 && !m.isVoter(k.ID)
 	})
-	switch {
-	case m.expects(id, addr):
+	addedByOperator := unusedIndex >= 0
+	if m.expects(id, addr) {
 		return id, nil
-	case added < 0 && !caller.Permitted(m.replica.Access()):
+	}
+	if !addedByOperator && !caller.Permitted(m.replica.Access()) {
 		return 0, replica.ErrForbidden
 	}
+
 	server, err := q.statusOfJoiner(ctx, addr, id)
 	if err != nil {
 		return 0, err
 	}
-	if added >= 0 && server.Replaces == 0 {
-		return table[added].ID, nil
+	if addedByOperator && server.Replaces == 0 {
+		return table[unusedIndex].ID, nil
 	}
 	if m.hasMember(id) || m.replica.MemberRemoved(id) {
 		// An initial member that has moved or was removed before its first start.
 		id = NewMemberID()
 	}
-	// A learner must not become a voter by leaving or by losing its data.
-	replacesLearner := slices.ContainsFunc(table, func(k kernel.Member) bool {
-		superseded := hasPeerURL(&k, url) || k.UID == server.Replaces || k.ID == server.Former
-		return k.Learner && superseded
-	})
+
 	member := kernel.Member{
 		ID:       id,
 		UID:      server.Replaces,
 		PeerURLs: []string{url},
-		Learner:  server.WasLearner || replacesLearner,
+		Learner:  server.WasLearner || replacesLearner(table, server, url),
 	}
 	err = m.removeReplaced(ctx, caller, table, server)
 	if err == nil {
@@ -76,6 +75,15 @@ func (m *Member) admit(ctx context.Context, caller replica.Caller, q *querier, a
 	}
 	m.logf("added peer %s (%s, member %016x), starting replication", addr, server.Name, id)
 	return id, nil
+}
+
+// replacesLearner reports whether the joining server, whose peer URL is url, takes the place of a learner in table. A
+// learner must not become a voter by leaving or by losing its data.
+func replacesLearner(table []kernel.Member, server *status, url string) bool {
+	return slices.ContainsFunc(table, func(k kernel.Member) bool {
+		superseded := hasPeerURL(&k, url) || k.UID == server.Replaces || k.ID == server.Former
+		return k.Learner && superseded
+	})
 }
 
 // statusOfJoiner returns the status of the server at addr. It fails unless that server is idle, has the given ID and is
@@ -102,19 +110,19 @@ func (q *querier) statusOfJoiner(ctx context.Context, addr string, id uint64) (*
 // removeReplaced removes the members that an idle server supersedes: the member that it explicitly replaces, any member
 // at its address, and its own unused entry at an earlier address.
 func (m *Member) removeReplaced(ctx context.Context, caller replica.Caller, table []kernel.Member, server *status) error {
-	for _, k := range table {
-		ownEntry := k.ID == server.Member || k.ID == server.Former
-		unused := ownEntry && len(k.ClientURLs) == 0
-		obsolete := unused || hasPeerURL(&k, "http://"+server.PeerAddr)
-		replaced := server.Replaces != 0 && k.UID == server.Replaces
+	for _, member := range table {
+		ownEntry := member.ID == server.Member || member.ID == server.Former
+		unused := ownEntry && len(member.ClientURLs) == 0
+		obsolete := unused || hasPeerURL(&member, "http://"+server.PeerAddr)
+		replaced := server.Replaces != 0 && member.UID == server.Replaces
 		if !obsolete && !replaced {
 			continue
 		}
-		if !obsolete && m.isRunning(k.ID) {
+		if !obsolete && m.isRunning(member.ID) {
 			return fmt.Errorf("member %016x with uid %d is still running; only a failed member can be replaced",
-				k.ID, k.UID)
+				member.ID, member.UID)
 		}
-		if err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: k.ID}); err != nil {
+		if err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: member.ID}); err != nil {
 			return err
 		}
 	}
@@ -151,60 +159,64 @@ func (mgr *Manager) joinHandler() JoinHandler {
 	return mgr.joins
 }
 
-func (mgr *Manager) serveAdmit(ctx context.Context, from peer.Caller, q joinRequest) (id uint64, err error) {
-	m := mgr.Member()
-	h := mgr.joinHandler()
+// serveAdmit handles the request of an idle server to be added to the cluster. It returns the member ID that the server
+// must use.
+func (mgr *Manager) serveAdmit(ctx context.Context, from peer.Caller, req joinRequest) (id uint64, err error) {
+	member := mgr.Member()
+	handler := mgr.joinHandler()
 	switch {
-	case m == nil:
+	case member == nil:
 		return 0, errNoCluster
-	case h == nil && q.Authorization != "":
+	case handler == nil && req.Authorization != "":
 		return 0, errStarting
-	case m.expects(q.Member, q.PeerAddr): // already added, so no leader is needed
-		return q.Member, nil
+	case member.expects(req.Member, req.PeerAddr): // already added, so no leader is needed
+		return req.Member, nil
 	}
-	caller, err := authenticate(ctx, h, m, from, q.Authorization)
+	caller, err := authenticate(ctx, handler, member, from, req.Authorization)
 	if err != nil {
 		return 0, joinError(err)
 	}
-	id, err = m.admit(ctx, caller, mgr.querier, q.PeerAddr, q.Member)
+	id, err = member.admit(ctx, caller, mgr.querier, req.PeerAddr, req.Member)
 	return id, joinError(err)
 }
 
-func (mgr *Manager) serveDescribe(ctx context.Context, from peer.Caller, q joinRequest) (json.RawMessage, error) {
-	m := mgr.Member()
-	h := mgr.joinHandler()
+// serveDescribe handles the request of a joining server for a description of the cluster. If authentication is enabled,
+// the request must carry root's credential.
+func (mgr *Manager) serveDescribe(ctx context.Context, from peer.Caller, req joinRequest) (json.RawMessage, error) {
+	member := mgr.Member()
+	handler := mgr.joinHandler()
 	switch {
-	case m == nil:
+	case member == nil:
 		return nil, errNoCluster
-	case h == nil:
+	case handler == nil:
 		return nil, errStarting
 	}
-	caller, err := authenticate(ctx, h, m, from, q.Authorization)
+	caller, err := authenticate(ctx, handler, member, from, req.Authorization)
 	if err != nil {
 		return nil, joinError(err)
 	}
-	if !caller.Permitted(m.replica.Access()) {
+	if !caller.Permitted(member.replica.Access()) {
 		return nil, ErrNoConsent
 	}
-	return h.DescribeCluster(m.replica)
+	return handler.DescribeCluster(member.replica)
 }
 
-// authenticate waits until m has the current permissions, and returns the caller that the credential identifies.
-// h may be nil if there is no credential.
+// authenticate waits until member has the current permissions, and returns the caller that the credential identifies.
+// handler may be nil if there is no credential.
 func authenticate(
-	ctx context.Context, h JoinHandler, m *Member, from peer.Caller, authorization string,
+	ctx context.Context, handler JoinHandler, member *Member, from peer.Caller, authorization string,
 ) (replica.Caller, error) {
-	if err := m.catchUp(ctx); err != nil {
+	if err := member.catchUp(ctx); err != nil {
 		return replica.Unprivileged(), err
 	}
-	access := m.replica.Access()
-	if !access.Enabled || authorization == "" {
+	permissions := member.replica.Access()
+	if !permissions.Enabled || authorization == "" {
 		return replica.Unprivileged(), nil
 	}
-	allowed, err := h.AuthorizeJoin(access, []byte(authorization), from.Addr)
+	allowed, err := handler.AuthorizeJoin(permissions, []byte(authorization), from.Addr)
 	if err != nil {
 		host, _, _ := net.SplitHostPort(from.Addr.String())
-		m.warnf("rejected the join credentials of the node at %s: %v", host, err)
+		member.warnf("rejected the join credentials of the node at %s: %v", host, err)
 		return replica.Unprivileged(), err
 	}
 	return replica.Client(allowed), nil

@@ -22,13 +22,15 @@ func NewMemberID() uint64 { return formation.NewMemberID() }
 // has lost its disk.
 func (mgr *Manager) mayBootstrap(ctx context.Context) (bool, error) {
 	for ctx.Err() == nil {
-		r := mgr.querier.query(ctx, mgr.cfg.joinList())
-		peer, err := r.namedCluster()
-		if peer != nil || err != nil { // an error means that they belong to several clusters
+		responses := mgr.querier.query(ctx, mgr.cfg.joinList())
+		peer, err := responses.namedCluster()
+		// namedCluster fails only if the join addresses belong to several clusters.
+		clusterExists := peer != nil || err != nil
+		if clusterExists {
 			mgr.warnf("settings: --bootstrap is ignored because the join addresses belong to an existing cluster; remove the flag")
 			return false, nil
 		}
-		if mgr.bootstrapper.MayCreateAlone(newSurvey(r, nil)) {
+		if mgr.bootstrapper.MayCreateAlone(newSurvey(responses, nil)) {
 			return true, nil
 		}
 		wait.Sleep(ctx, rejoinInterval)
@@ -44,11 +46,11 @@ func (mgr *Manager) singleMemberIdentity() (datadir.Identity, error) {
 }
 
 // expectServers takes one step toward creating the cluster with --bootstrap-expect.
-func (mgr *Manager) expectServers(r *queryResult, gossiped []Node) {
+func (mgr *Manager) expectServers(responses *queryResult, gossiped []Node) {
 	if mgr.cfg.BootstrapExpect == 0 {
 		return
 	}
-	survey := newSurvey(r, gossiped)
+	survey := newSurvey(responses, gossiped)
 	survey.Cluster = cmp.Or(mgr.tracker.view.Load().cluster, mgr.querier.contacts.anyCluster())
 	hasQuorum, chosen := mgr.bootstrapper.Step(survey, mgr.cfg.BootstrapExpect)
 	if chosen {
@@ -71,23 +73,24 @@ func (mgr *Manager) startAsInitialMember() bool {
 }
 
 // newSurvey converts the responses to a query, and the nodes known through gossip, to the input of package formation.
-func newSurvey(r *queryResult, gossiped []Node) *formation.Survey {
-	survey := &formation.Survey{Down: r.down, Unknown: r.unknown}
-	for _, addr := range slices.Sorted(maps.Keys(r.found)) {
-		s := r.found[addr]
+func newSurvey(responses *queryResult, gossiped []Node) *formation.Survey {
+	survey := &formation.Survey{Down: responses.down, Unknown: responses.unknown}
+	for _, addr := range slices.Sorted(maps.Keys(responses.found)) {
+		responder := responses.found[addr]
 		survey.Responded = append(survey.Responded, formation.Peer{
-			Name:     s.Name,
-			Addr:     s.PeerAddr,
-			Cluster:  s.Cluster,
-			Expect:   s.Expect,
-			Member:   s.Member,
-			Idle:     s.idle(),
-			HasData:  s.HasData,
-			Acceptor: s.Acceptor,
+			Name:     responder.Name,
+			Addr:     responder.PeerAddr,
+			Cluster:  responder.Cluster,
+			Expect:   responder.Expect,
+			Member:   responder.Member,
+			Idle:     responder.idle(),
+			HasData:  responder.HasData,
+			Acceptor: responder.Acceptor,
 		})
 	}
+
 	for _, n := range gossiped {
-		if n.Status != Left && r.found[n.PeerAddr] == nil {
+		if n.Status != Left && responses.found[n.PeerAddr] == nil {
 			silent := formation.Peer{Name: n.Name, Addr: n.PeerAddr, Cluster: n.Cluster, Expect: n.Expect}
 			survey.Silent = append(survey.Silent, silent)
 		}

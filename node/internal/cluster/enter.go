@@ -49,8 +49,9 @@ func (mgr *Manager) Enter(ctx context.Context, e Entry) (*Member, error) {
 	if !mgr.claim() {
 		return nil, errors.Join(ErrHasCluster, e.close())
 	}
+
 	id, err := mgr.prepareEntry(&e)
-	if err == nil && e.Through == "" {
+	if err == nil && !e.joinsExistingCluster() {
 		mgr.admitted <- id // Wait receives id in another goroutine and calls becomeMember
 		return mgr.awaitJoin(ctx, e.Timeout)
 	}
@@ -58,6 +59,7 @@ func (mgr *Manager) Enter(ctx context.Context, e Entry) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	err = mgr.Join(ctx, replica.Unprivileged(), e.Through, e.Credential)
 	if err == nil || errors.Is(err, errNotAdded) { // the reconciler keeps retrying
 		var m *Member
@@ -71,37 +73,39 @@ func (mgr *Manager) Enter(ctx context.Context, e Entry) (*Member, error) {
 }
 
 // prepareEntry prepares the data directory. When creating a new cluster, it returns the identity of the first member.
-func (mgr *Manager) prepareEntry(e *Entry) (id datadir.Identity, err error) {
-	err = mgr.dir.SetUnfinished(e.Unfinished)
-	if err == nil {
-		err = mgr.dir.UsePaths(e.Persistent, e.Ephemeral)
+func (mgr *Manager) prepareEntry(e *Entry) (datadir.Identity, error) {
+	if err := mgr.dir.SetUnfinished(e.Unfinished); err != nil {
+		return datadir.Identity{}, errors.Join(err, e.close())
 	}
-	if err != nil {
-		return id, errors.Join(err, e.close())
+	if err := mgr.dir.UsePaths(e.Persistent, e.Ephemeral); err != nil {
+		return datadir.Identity{}, errors.Join(err, e.close())
 	}
 	mgr.setEntry(*e)
+
 	switch {
-	case e.Through != "":
-		return id, nil
-	case e.Data != nil:
-		err = mgr.adopt(e.Data)
+	case e.joinsExistingCluster(): // a member of that cluster assigns the identity
+		return datadir.Identity{}, nil
+	case e.Data != nil: // the adopted data includes the identity
+		return datadir.Identity{}, mgr.adopt(e.Data)
 	default:
-		id, err = mgr.singleMemberIdentity()
+		return mgr.singleMemberIdentity()
 	}
-	return id, err
 }
 
-// adopt recovers a stopped member's data if necessary, and links it into this server's data directory. It closes r.
-func (mgr *Manager) adopt(r *Recovery) error {
+func (e *Entry) joinsExistingCluster() bool { return e.Through != "" }
+
+// adopt recovers a stopped member's data if necessary, and links it into this server's data directory. It closes
+// recovery.
+func (mgr *Manager) adopt(recovery *Recovery) error {
 	err := mgr.dir.CheckNoData()
-	if err == nil && !r.alone {
-		err = r.Run()
+	if err == nil && !recovery.alone {
+		err = recovery.Run()
 	}
-	err = errors.Join(err, r.member.Close())
+	err = errors.Join(err, recovery.member.Close())
 	if err != nil {
-		return errors.Join(err, r.target.Close())
+		return errors.Join(err, recovery.target.Close())
 	}
-	return mgr.dir.Adopt(r.target)
+	return mgr.dir.Adopt(recovery.target)
 }
 
 func (mgr *Manager) setEntry(e Entry) {
@@ -117,18 +121,22 @@ func (e *Entry) close() error {
 	return e.Data.Close()
 }
 
+// awaitJoin waits until this server has joined its cluster, and returns its member. A positive limit bounds the wait
+// for the member to start, but not the time that it then needs to catch up.
 func (mgr *Manager) awaitJoin(ctx context.Context, limit time.Duration) (*Member, error) {
-	for began := time.Now(); ctx.Err() == nil; wait.Sleep(ctx, retryPause) {
-		m := mgr.Member()
+	began := time.Now()
+	for ctx.Err() == nil {
+		member := mgr.Member()
 		timedOut := limit > 0 && time.Since(began) > limit
-		switch {
-		case m == nil && timedOut:
+		if member == nil && timedOut {
 			return nil, fmt.Errorf(
 				"the cluster did not add this server within %v; check this server's log for the cause",
 				limit)
-		case m != nil && m.hasJoined(m.id):
-			return m, nil
 		}
+		if member != nil && member.hasJoined(member.id) {
+			return member, nil
+		}
+		wait.Sleep(ctx, retryPause)
 	}
 	return nil, ctx.Err()
 }

@@ -150,13 +150,13 @@ var ErrTwoClusters = errors.New("clusters cannot be merged")
 // checkMerge returns an error if a join would merge two clusters. The check is symmetric, so both sides reject the
 // join.
 func checkMerge(ours, theirs []Node) error {
-	for _, a := range ours {
-		for _, b := range theirs {
-			if a.Cluster == 0 || b.Cluster == 0 || sameCluster(&a, &b) {
+	for _, our := range ours {
+		for _, their := range theirs {
+			if our.Cluster == 0 || their.Cluster == 0 || sameCluster(&our, &their) {
 				continue
 			}
 			return fmt.Errorf("%w: %s belongs to cluster %s, and %s belongs to cluster %s; stop the node whose data you do not need, remove raft/ from its --data-dir, start it without --bootstrap, and join again",
-				ErrTwoClusters, a.label(), a.formatCluster(&b), b.label(), b.formatCluster(&a))
+				ErrTwoClusters, our.label(), our.formatCluster(&their), their.label(), their.formatCluster(&our))
 		}
 	}
 	return nil
@@ -204,6 +204,7 @@ func sameNode(a, b *Node) bool {
 	return a.Member == b.Member && a.Cluster == b.Cluster && a.Lineage == b.Lineage && a.Status == b.Status
 }
 
+// startGossip starts the gossip protocol with this node's current metadata. It does nothing if gossip is disabled.
 func (mgr *Manager) startGossip() error {
 	if mgr.cfg.StartGossip == nil {
 		return nil
@@ -238,7 +239,8 @@ func (mgr *Manager) publish() {
 // cluster. It also occurs briefly while a cluster forms.
 var ErrNotJoined = errors.New("this server is not configured to join that cluster")
 
-// checkGossip implements [GossipDelegate.CheckMerge].
+// checkGossip implements [GossipDelegate.CheckMerge]. It rejects nodes from another datacenter or cluster. An idle
+// server also rejects members, unless it is being admitted or one of its contacts has reported their cluster.
 func (mgr *Manager) checkGossip(ours, theirs []Node) error {
 	self := mgr.describe()
 	for _, n := range theirs {

@@ -30,51 +30,67 @@ func (mgr *Manager) requestAdmission(ctx context.Context, addr string, credentia
 	}
 	defer mgr.tracker.unlock()
 	if mgr.claimed.Load() {
-		return nil
+		return nil // an identity is already being assigned
 	}
+
 	entries := []string{addr}
 	useJoinList := addr == ""
 	if useJoinList {
 		entries = mgr.cfg.joinList()
 		credential = mgr.cfg.JoinCredential
 	}
-	// The address may come from an unauthenticated caller.
+
+	// While this server awaits consent, addr may come from an unauthenticated caller, so it is not trusted.
 	trustEntries := useJoinList || !mgr.AwaitsConsent()
-	r, err := mgr.findMembers(ctx, entries, trustEntries)
+	responses, err := mgr.findMembers(ctx, entries, trustEntries)
 	if err != nil {
 		return err
 	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+
 	acceptedCluster := mgr.bootstrapper.Acceptor().ClusterID()
-	if r.anyReportsCluster(acceptedCluster) && mgr.startAsInitialMember() {
+	if responses.anyReportsCluster(acceptedCluster) && mgr.startAsInitialMember() {
 		// The cluster exists, so its configuration was chosen.
 		return nil
 	}
+
 	hasCredential := credential.Authorization != ""
-	member := r.chooseMember(hasCredential)
+	member := responses.chooseMember(hasCredential)
 	if member == nil {
 		if useJoinList {
-			mgr.expectServers(r, mgr.gossip.Nodes())
+			mgr.expectServers(responses, mgr.gossip.Nodes())
 		}
 		return errNoMember
 	}
+
 	view := mgr.tracker.view.Load().updatedWith(member)
 	mgr.tracker.view.Store(&view)
-	if !slices.Contains(r.named, member.dialed) {
+	if !slices.Contains(responses.named, member.dialed) {
 		credential = Credential{}
 	}
-	id := datadir.Identity{Cluster: member.Cluster, Lineage: member.Lineage, JoinAddr: mgr.cfg.peerAddr()}
+	return mgr.requestAdmissionFrom(ctx, member, credential)
+}
+
+// requestAdmissionFrom asks a member to add this idle server to its cluster, and sends the resulting identity to Wait.
+func (mgr *Manager) requestAdmissionFrom(ctx context.Context, member *status, credential Credential) error {
 	request := joinRequest{Member: mgr.memberID(), PeerAddr: mgr.cfg.peerAddr()}
-	id.Member, err = callWithCredential(ctx, admitMethod, mgr.cfg.anonymousClient(), member.dialed, request, credential)
+	memberID, err := callWithCredential(ctx, admitMethod, mgr.cfg.anonymousClient(), member.dialed, request, credential)
 	switch {
 	case errors.Is(err, ErrNoConsent):
 		return withConsentAdvice(err, mgr.cfg.peerAddr())
 	case err != nil:
 		return err
-	case id.Member == 0:
+	case memberID == 0:
 		return fmt.Errorf("%s returned no member ID", member.dialed)
+	}
+
+	id := datadir.Identity{
+		Member:   memberID,
+		Cluster:  member.Cluster,
+		Lineage:  member.Lineage,
+		JoinAddr: mgr.cfg.peerAddr(),
 	}
 	if mgr.claim() {
 		mgr.admitted <- id // Wait receives id in another goroutine and calls becomeMember
@@ -112,36 +128,43 @@ func (mgr *Manager) findMembers(ctx context.Context, entries []string, trustEntr
 		}
 	}
 
-	// A node that has found a cluster without being a member knows where the members are.
+	mgr.followHints(ctx, result, &filter, contacts)
+	maps.DeleteFunc(result.found, func(_ string, s *status) bool { return !mgr.acceptsResponder(s, &filter) })
+	return result, nil
+}
+
+// followHints records as contacts the acceptable nodes in result that know of a cluster. Those that are not members
+// themselves know where the members are, so followHints also queries these members and adds their responses to result.
+// contacts holds the addresses that were contacts before the query.
+func (mgr *Manager) followHints(ctx context.Context, result *queryResult, filter *clusterFilter, contacts []string) {
 	var hints []string
-	for addr, s := range result.found {
-		if s.Found == 0 || filter.excludes(s) {
+	for addr, responder := range result.found {
+		if responder.Found == 0 || filter.excludes(responder) {
 			continue
 		}
-		joinableContact := slices.Contains(contacts, addr) && mgr.mayJoin(s.Found, s.FoundLineage)
-		if !filter.trusts(s) && !joinableContact {
+		joinableContact := slices.Contains(contacts, addr) && mgr.mayJoin(responder.Found, responder.FoundLineage)
+		if !filter.trusts(responder) && !joinableContact {
 			continue
 		}
-		mgr.querier.contacts.add(addr, s.Found)
-		if s.Cluster == 0 {
-			hints = append(hints, mgr.querier.sampleServers(s.Members)...)
+		mgr.querier.contacts.add(addr, responder.Found)
+		if responder.Cluster == 0 {
+			hints = append(hints, mgr.querier.sampleServers(responder.Members)...)
 		}
 	}
 	hints = slices.DeleteFunc(hints, result.wasQueried)
 	hinted := mgr.querier.survey(ctx, hints)
 	maps.Copy(result.found, hinted)
+}
 
-	maps.DeleteFunc(result.found, func(_ string, s *status) bool {
-		if filter.excludes(s) {
-			return true
-		}
-		if s.Cluster == 0 || filter.trusts(s) {
-			return false
-		}
-		joinable := mgr.querier.contacts.anyReported(s.Cluster) && mgr.mayJoin(s.Cluster, s.Lineage)
-		return !joinable
-	})
-	return result, nil
+// acceptsResponder reports whether this idle server may act on the status that another node has reported.
+func (mgr *Manager) acceptsResponder(s *status, filter *clusterFilter) bool {
+	if filter.excludes(s) {
+		return false
+	}
+	if s.Cluster == 0 || filter.trusts(s) {
+		return true
+	}
+	return mgr.querier.contacts.anyReported(s.Cluster) && mgr.mayJoin(s.Cluster, s.Lineage)
 }
 
 // clusterFilter holds what an idle server knows about the cluster that it should join.
@@ -179,31 +202,35 @@ func (mgr *Manager) memberID() uint64 {
 // becomeMember starts the member of a formerly idle server with the identity that Wait received from Manager.admitted.
 // Any earlier member's data is set aside.
 func (mgr *Manager) becomeMember(ctx context.Context, id datadir.Identity) (*Member, error) {
-	if id.Member != 0 { // otherwise the identity is already in the data directory
-		former, err := datadir.SetAside(mgr.cfg.DataDir)
+	// A server that has adopted the data of a stopped member finds its identity in the data directory.
+	hasNewIdentity := id.Member != 0
+	if hasNewIdentity {
+		formerDir, err := datadir.SetAside(mgr.cfg.DataDir)
 		if err != nil {
 			return nil, fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 		}
-		if former != "" && !datadir.IsFormerDirOf(former, id.Lineage) {
+		if formerDir != "" && !datadir.IsFormerDirOf(formerDir, id.Lineage) {
 			mgr.warnf("data directory: the data from this server's former cluster was moved to %s; delete it when it is no longer needed, or see docs/troubleshooting.md",
-				former)
+				formerDir)
 		}
 		mgr.logf("this server is member %016x of cluster %x", id.Member, id.Cluster)
 	}
+
 	mgr.mu.Lock()
 	id.Labels = mgr.entry.Labels
 	id.UID = mgr.entry.Replaces
 	mgr.mu.Unlock()
-	m, err := startMember(ctx, mgr.cfg, mgr.dir, mgr.mux, &id)
+	member, err := startMember(ctx, mgr.cfg, mgr.dir, mgr.mux, &id)
 	if err != nil {
 		return nil, err
 	}
+
 	mgr.mu.Lock()
-	mgr.member = m
+	mgr.member = member
 	mgr.entry.Credential = Credential{}
 	mgr.mu.Unlock()
 	mgr.wake()
-	return m, nil
+	return member, nil
 }
 
 // NoCluster is the error message that an idle server returns for requests that need a cluster.
@@ -242,21 +269,24 @@ func (mgr *Manager) AwaitsConsent() bool { return mgr.isNewJoiner() && mgr.Clust
 // mayJoin reports whether this idle server may join a cluster that its own operator did not specify. This prevents
 // anyone who bootstraps an unprotected server from capturing nodes intended for another cluster.
 func (mgr *Manager) mayJoin(cluster uint64, lineage kernel.Lineage) bool {
-	found := mgr.tracker.view.Load().cluster
-	protected := mgr.formerAccess == nil || mgr.formerAccess.Enabled
-	switch {
-	case mgr.cfg.Mode == Server && protected:
+	foundCluster := mgr.tracker.view.Load().cluster
+	// If the former users are unknown, assume that authentication was enabled.
+	protectedByFormerUsers := mgr.formerAccess == nil || mgr.formerAccess.Enabled
+	if mgr.cfg.Mode == Server && protectedByFormerUsers {
 		return lineage == mgr.formerLineage
-	case !mgr.JoinsAtStart():
-		return true
-	case found != 0:
-		return cluster == found
+	}
+	if !mgr.JoinsAtStart() {
+		return true // this server is not intended for any particular cluster
+	}
+	if foundCluster != 0 {
+		return cluster == foundCluster
 	}
 	return mgr.contacted.Load()
 }
 
 // loadFormerAccess loads the users that protect an idle server, from the first of dirs that has authentication enabled.
-// After an error the users remain unknown.
+// It also records the lineage and the peers of the last former cluster that it has read. After an error the users
+// remain unknown.
 func (mgr *Manager) loadFormerAccess(dirs []string) error {
 	for _, dir := range dirs {
 		id, hasLog, err := datadir.LoadIdentity(dir)
@@ -267,23 +297,23 @@ func (mgr *Manager) loadFormerAccess(dirs []string) error {
 			continue
 		}
 		mgr.formerLineage = id.Lineage
-		m, err := replica.OpenStopped(datadir.RaftPath(dir), io.Discard)
+		stopped, err := replica.OpenStopped(datadir.RaftPath(dir), io.Discard)
 		if err != nil {
 			return err
 		}
-		if err := m.Close(); err != nil { // its state remains readable
+		if err := stopped.Close(); err != nil { // its state remains readable
 			return err
 		}
 		mgr.formerPeers = nil
-		for _, s := range m.Servers {
-			mgr.formerPeers = append(mgr.formerPeers, s.Addr)
+		for _, server := range stopped.Servers {
+			mgr.formerPeers = append(mgr.formerPeers, server.Addr)
 		}
-		if m.State.Access().Enabled {
-			mgr.formerAccess = m.State.Access()
+		if stopped.State.Access().Enabled {
+			mgr.formerAccess = stopped.State.Access()
 			return nil
 		}
 	}
-	mgr.formerAccess = new(access.Access)
+	mgr.formerAccess = new(access.Access) // no former cluster had authentication enabled
 	return nil
 }
 
@@ -291,16 +321,17 @@ func (mgr *Manager) loadFormerAccess(dirs []string) error {
 // is set, the data directory contains the log of the former member id.
 func (mgr *Manager) openIdleServer(ctx context.Context, id datadir.Identity, hasLog bool) error {
 	mgr.bootstrapper.Reset()
-	oldData, err := datadir.FormerDirs(mgr.cfg.DataDir)
+	oldDataDirs, err := datadir.FormerDirs(mgr.cfg.DataDir)
 	if err != nil {
 		return err
 	}
+
 	if !hasLog {
 		if err := mgr.bootstrapper.Load(); err != nil {
 			return err
 		}
 	}
-	mgr.hasData = hasLog || len(oldData) > 0
+	mgr.hasData = hasLog || len(oldDataDirs) > 0
 	mgr.wasLearner = id.LeftAsLearner
 	if mgr.cfg.Bootstrap && !mgr.hasData {
 		mgr.cfg.Bootstrap, err = mgr.mayBootstrap(ctx)
@@ -311,22 +342,25 @@ func (mgr *Manager) openIdleServer(ctx context.Context, id datadir.Identity, has
 			return mgr.createSingleMemberCluster(ctx)
 		}
 	}
+
 	if id.Removed {
 		mgr.logf("this server has left its cluster and is waiting to join a cluster; its old data is kept in %s until it joins",
 			mgr.cfg.DataDir)
 	}
 	if hasLog {
-		oldData = append([]string{mgr.cfg.DataDir}, oldData...)
+		oldDataDirs = append([]string{mgr.cfg.DataDir}, oldDataDirs...)
 	}
-	if err := mgr.loadFormerAccess(oldData); err != nil {
+
+	if err := mgr.loadFormerAccess(oldDataDirs); err != nil {
 		mgr.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; start it with --join, or move its old data elsewhere",
 			err)
 	}
 	unreportedBootstrap := mgr.cfg.Bootstrap && !hasLog // with a log, openServer has already warned about the flag
 	wouldBootstrap := mgr.cfg.BootstrapExpect > 0 || unreportedBootstrap
 	if mgr.hasData && wouldBootstrap {
-		mgr.ignoreBootstrap(oldData[0])
+		mgr.ignoreBootstrap(oldDataDirs[0])
 	}
+
 	mgr.mux, err = listenPeer(mgr.cfg, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel})
 	if err != nil {
 		return err

@@ -50,44 +50,51 @@ func (in *initializer) setUp(ctx context.Context) {
 	loggedRename := false
 	for ctx.Err() == nil {
 		next := in.nextCommand(ctx)
-		if _, publish := next.(*kernel.PublishMember); publish && !loggedRename {
+		if next == nil {
+			if !in.isSetUp() || !in.recordPublished() {
+				wait.Sleep(ctx, retryPause)
+				continue
+			}
+			if in.replica.FeatureLevel() >= kernel.BuildFeatureLevel {
+				return
+			}
+			wait.Sleep(ctx, featureLevelInterval)
+			continue
+		}
+
+		_, publishesName := next.(*kernel.PublishMember)
+		if publishesName && !loggedRename {
 			loggedRename = true
 			in.logRename()
 		}
-		if next == nil {
-			switch {
-			case !in.isSetUp() || !in.recordPublished():
-				wait.Sleep(ctx, retryPause)
-			case in.replica.FeatureLevel() < kernel.BuildFeatureLevel:
-				wait.Sleep(ctx, featureLevelInterval)
-			default:
-				return
-			}
-			continue
-		}
-		if err := in.propose(ctx, next); err != nil && ctx.Err() == nil {
+		err := in.propose(ctx, next)
+		if err != nil && ctx.Err() == nil {
 			wait.Sleep(ctx, retryPause)
 		}
 	}
 }
 
-func (in *initializer) propose(ctx context.Context, c kernel.Command) error {
-	result, err := in.replica.Propose(ctx, replica.Internal(), c)
+// propose proposes one of the commands of setUp, and records its effect. A rejection because a member already exists is
+// not an error: either an earlier attempt has added the member, or another member has this member's peer URL, which a
+// retry would not change.
+func (in *initializer) propose(ctx context.Context, command kernel.Command) error {
+	result, err := in.replica.Propose(ctx, replica.Internal(), command)
 	if err != nil {
 		return err
 	}
 	if result.Err == nil {
-		if set, ok := c.(*kernel.SetRetention); ok {
+		if set, ok := command.(*kernel.SetRetention); ok {
 			in.retentionSet = true
 			in.cfg.Log.Infof("settings: the v3 history is kept for %s, as set by --auto-compaction-retention", set.Retention)
 		}
 		return nil
 	}
+
 	if result.Err.Code != kernel.CodeMemberExists {
 		in.cfg.Log.Warnf("initialize cluster: %v", result.Err)
 		return result.Err
 	}
-	if _, isUpdate := c.(*kernel.UpdateMember); isUpdate {
+	if _, isUpdate := command.(*kernel.UpdateMember); isUpdate {
 		in.cfg.Log.Warnf("peer URL: cannot register this member's URLs, because another member has the URL %s; correct --initial-advertise-peer-urls",
 			result.Err.Cause)
 		in.peerURLsRejected = true
@@ -99,33 +106,37 @@ func (in *initializer) propose(ctx context.Context, c kernel.Command) error {
 // now.
 func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	level := in.replica.FeatureLevel() // read first, so that the table is at least as new
-	known, version, settings := in.replica.Cluster()
+	table, version, settings := in.replica.Cluster()
 	isLeader := in.replica.Status().LeaderID == in.id
+	creating := version == "" // setting the version is the last step in creating a cluster
 	if isLeader {
-		creating := version == ""
-		if c := in.membersCommand(ctx, level, known, creating); c != nil {
-			return c
+		if command := in.membersCommand(ctx, level, table, creating); command != nil {
+			return command
 		}
 	}
-	i := slices.IndexFunc(known, func(k kernel.Member) bool { return k.ID == in.id })
+
+	ownIndex := slices.IndexFunc(table, func(k kernel.Member) bool { return k.ID == in.id })
 	// A member is added to the table before it is added to the configuration, which hasNewPeerURLs needs.
 	configured := slices.ContainsFunc(in.replica.Servers(), func(s members.Peer) bool { return s.ID == in.id })
-	if i < 0 || !configured || !in.finishJoin() {
+	if ownIndex < 0 || !configured || !in.finishJoin() {
 		return nil
 	}
-	if c := in.labelCommand(); c != nil { // publish labels before the client URLs, which allow promotion
-		return c
+
+	if command := in.labelCommand(); command != nil { // publish labels before the client URLs, which allow promotion
+		return command
 	}
 	if in.mustSetRetention() {
 		return &kernel.SetRetention{Retention: *in.cfg.Retention}
 	}
-	if in.hasNewPeerURLs(&known[i]) {
+
+	if in.hasNewPeerURLs(&table[ownIndex]) {
 		return &kernel.UpdateMember{ID: in.id, PeerURLs: in.cfg.PeerURLs}
 	}
-	if !in.attributesPublished(&known[i]) {
+	if !in.attributesPublished(&table[ownIndex]) {
 		return &kernel.PublishMember{ID: in.id, Name: in.cfg.Name, ClientURLs: in.cfg.ClientURLs}
 	}
-	if isLeader && version == "" {
+
+	if isLeader && creating {
 		return in.versionCommand(settings)
 	}
 	return nil
@@ -133,16 +144,19 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 
 // membersCommand returns the leader's next command to raise the feature level or add an initial member, or nil if there
 // is none.
-func (in *initializer) membersCommand(ctx context.Context, level int, known []kernel.Member, creating bool) kernel.Command {
+func (in *initializer) membersCommand(
+	ctx context.Context, level int, table []kernel.Member, creating bool,
+) kernel.Command {
 	if next := in.nextFeatureLevel(ctx, level); next > level {
 		return &kernel.RaiseFeatureLevel{Level: next, Lineage: formation.NewLineage()}
 	}
 	if !creating {
 		return nil // from now on, raft's configuration follows the member table
 	}
-	for _, v := range in.replica.Servers() {
-		if !slices.ContainsFunc(known, func(k kernel.Member) bool { return k.ID == v.ID }) {
-			return &kernel.AddMember{Member: kernel.Member{ID: v.ID, UID: in.identity.Get().UID, PeerURLs: in.peerURLs(v)}}
+	for _, server := range in.replica.Servers() {
+		if !slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == server.ID }) {
+			member := kernel.Member{ID: server.ID, UID: in.identity.Get().UID, PeerURLs: in.peerURLs(server)}
+			return &kernel.AddMember{Member: member}
 		}
 	}
 	return nil
@@ -157,8 +171,9 @@ func (in *initializer) versionCommand(settings kernel.Settings) kernel.Command {
 			IfUnset: true,
 		}
 	}
-	if n := in.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
-		return &kernel.SetHistoryEvents{Events: n}
+	capacity := in.cfg.HistoryEvents
+	if capacity != 0 && capacity != settings.HistoryEvents {
+		return &kernel.SetHistoryEvents{Events: capacity}
 	}
 	return &kernel.SetClusterVersion{Version: apiVersion}
 }
@@ -168,8 +183,8 @@ func (in *initializer) attributesPublished(own *kernel.Member) bool {
 	return own.Name == in.cfg.Name && slices.Equal(own.ClientURLs, in.cfg.ClientURLs)
 }
 
-// mustSetRetention reports whether this member has yet to propose the retention of its flags. It does so once per start,
-// because its own copy of the settings may be stale.
+// mustSetRetention reports whether this member has yet to propose the retention of its flags. It does so once per
+// start, because its own copy of the settings may be stale.
 func (in *initializer) mustSetRetention() bool { return in.cfg.Retention != nil && !in.retentionSet }
 
 // hasNewPeerURLs reports whether this member's flags have changed its peer URLs without changing its address, for
@@ -184,11 +199,11 @@ func (in *initializer) hasNewPeerURLs(own *kernel.Member) bool {
 		return false
 	}
 	servers := in.replica.Servers()
-	i := slices.IndexFunc(servers, func(s members.Peer) bool { return s.ID == in.id })
-	if i < 0 {
+	ownIndex := slices.IndexFunc(servers, func(s members.Peer) bool { return s.ID == in.id })
+	if ownIndex < 0 {
 		return false
 	}
-	addr := servers[i].Addr
+	addr := servers[ownIndex].Addr
 	return hasAddr(urls, addr) && hasAddr(own.PeerURLs, addr)
 }
 
@@ -201,39 +216,47 @@ func (in *initializer) nextFeatureLevel(ctx context.Context, level int) int {
 	return in.replica.SupportedFeatureLevel(ctx)
 }
 
-// isSetUp reports whether the cluster is set up and has this member's name and URLs.
+// isSetUp reports whether the cluster is set up and has this member's name and URLs. If so, it also warns of flags that
+// have no effect.
 func (in *initializer) isSetUp() bool {
-	known, version, settings := in.replica.Cluster()
-	i := slices.IndexFunc(known, func(k kernel.Member) bool { return k.ID == in.id })
-	if version == "" || i < 0 {
+	table, version, settings := in.replica.Cluster()
+	ownIndex := slices.IndexFunc(table, func(k kernel.Member) bool { return k.ID == in.id })
+	if version == "" || ownIndex < 0 {
 		return false
 	}
-	own := &known[i]
+	own := &table[ownIndex]
 	if !in.attributesPublished(own) || in.hasNewPeerURLs(own) {
 		return false
 	}
 	if in.labelCommand() != nil || in.mustSetRetention() {
 		return false
 	}
-	if n := in.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
-		in.cfg.Log.Warnf("settings: --history-events %d is ignored: the cluster's value is %d; the flag applies only when the cluster is created",
-			n, settings.HistoryEvents)
-	}
-	if n := in.cfg.QuotaBytes; n != 0 && n < settings.QuotaBytes {
-		in.cfg.Log.Warnf("settings: --quota-backend-bytes %d is ignored: the cluster's quota is %d bytes; to lower it, run: holdfast quota set %d",
-			n, settings.QuotaBytes, n)
-	}
+	in.warnOfIgnoredSettings(settings)
 	return true
 }
 
+// warnOfIgnoredSettings logs the flags that have no effect because the cluster's settings take precedence.
+func (in *initializer) warnOfIgnoredSettings(settings kernel.Settings) {
+	events := in.cfg.HistoryEvents
+	if events != 0 && events != settings.HistoryEvents {
+		in.cfg.Log.Warnf("settings: --history-events %d is ignored: the cluster's value is %d; the flag applies only when the cluster is created",
+			events, settings.HistoryEvents)
+	}
+	quota := in.cfg.QuotaBytes
+	if quota != 0 && quota < settings.QuotaBytes {
+		in.cfg.Log.Warnf("settings: --quota-backend-bytes %d is ignored: the cluster's quota is %d bytes; to lower it, run: holdfast quota set %d",
+			quota, settings.QuotaBytes, quota)
+	}
+}
+
 // peerURLs returns the peer URLs of an initial voter.
-func (in *initializer) peerURLs(p members.Peer) []string {
-	for _, i := range in.cfg.Initial {
-		if formation.StaticMemberID(i.peerURL(), in.cfg.Token) == p.ID {
-			return i.PeerURLs
+func (in *initializer) peerURLs(voter members.Peer) []string {
+	for _, initial := range in.cfg.Initial {
+		if formation.StaticMemberID(initial.peerURL(), in.cfg.Token) == voter.ID {
+			return initial.PeerURLs
 		}
 	}
-	return []string{in.cfg.defaultPeerURL(p.Addr)}
+	return []string{in.cfg.defaultPeerURL(voter.Addr)}
 }
 
 // labelCommand returns a command that sets the next unpublished label, or nil.
@@ -243,12 +266,13 @@ func (in *initializer) labelCommand() kernel.Command {
 		return nil
 	}
 	state := in.replica.Applied()
-	for _, l := range labels {
-		if l.Member != 0 {
-			l.Member = in.id
+	for _, label := range labels {
+		// Member 0 stands for the cluster. All other labels apply to this member.
+		if label.Member != 0 {
+			label.Member = in.id
 		}
-		if state.Label(l.Member, l.Name) != l.Value {
-			return &kernel.SetLabel{Member: l.Member, Name: l.Name, Value: l.Value}
+		if state.Label(label.Member, label.Name) != label.Value {
+			return &kernel.SetLabel{Member: label.Member, Name: label.Name, Value: label.Value}
 		}
 	}
 	return nil
@@ -262,6 +286,7 @@ func (in *initializer) recordPublished() bool {
 	if in.peerURLsRejected {
 		urls = id.PeerURLs
 	}
+
 	nothingToRemove := len(id.Labels) == 0 && id.UID == 0
 	if nothingToRemove && slices.Equal(id.PeerURLs, urls) {
 		return true
@@ -298,13 +323,13 @@ func (in *initializer) finishJoin() bool {
 
 // logRename logs a pending name change, and warns if another member has the same name.
 func (in *initializer) logRename() {
-	known, _, _ := in.replica.Cluster()
-	for _, k := range known {
+	table, _, _ := in.replica.Cluster()
+	for _, member := range table {
 		switch {
-		case k.ID == in.id && k.Name != "" && k.Name != in.cfg.Name:
-			in.cfg.Log.Infof("name: renaming this member from %q to %q, as set by --name", k.Name, in.cfg.Name)
-		case k.ID != in.id && k.Name == in.cfg.Name:
-			in.cfg.Log.Warnf("name: member %016x is also named %q; set a unique --name on each member", k.ID, k.Name)
+		case member.ID == in.id && member.Name != "" && member.Name != in.cfg.Name:
+			in.cfg.Log.Infof("name: renaming this member from %q to %q, as set by --name", member.Name, in.cfg.Name)
+		case member.ID != in.id && member.Name == in.cfg.Name:
+			in.cfg.Log.Warnf("name: member %016x is also named %q; set a unique --name on each member", member.ID, member.Name)
 		}
 	}
 }

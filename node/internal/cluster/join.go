@@ -56,6 +56,7 @@ func (mgr *Manager) Join(ctx context.Context, caller replica.Caller, addr string
 	if _, _, err := net.SplitHostPort(addr); err != nil {
 		addr = net.JoinHostPort(strings.Trim(addr, "[]"), defaultPeerPort)
 	}
+
 	mgr.mu.Lock()
 	mgr.entry.failed = false
 	mgr.mu.Unlock()
@@ -63,6 +64,7 @@ func (mgr *Manager) Join(ctx context.Context, caller replica.Caller, addr string
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	var rejection error
@@ -85,12 +87,19 @@ func (mgr *Manager) Join(ctx context.Context, caller replica.Caller, addr string
 			rejection = firstErr
 		}
 	}
-	// If authentication is disabled, an idle server keeps requesting admission in the background.
-	auth := mgr.ClusterRequiresAuth()
-	if s := mgr.status(); s.Cluster != 0 {
-		auth = s.Auth || !s.Ready
+	return mgr.reportUnfinishedJoin(addr, rejection)
+}
+
+// reportUnfinishedJoin returns the result of a Join of addr that has timed out. rejection is the reason why a server
+// was not added, or nil. If the join is going to complete in the background, it logs a warning and returns nil.
+func (mgr *Manager) reportUnfinishedJoin(addr string, rejection error) error {
+	mayRequireAuth := mgr.ClusterRequiresAuth()
+	if self := mgr.status(); self.Cluster != 0 {
+		mayRequireAuth = self.Auth || !self.Ready
 	}
-	addedLater := !auth && errors.Is(rejection, errNotReady)
+
+	// If authentication is disabled, an idle server keeps requesting admission in the background.
+	addedLater := !mayRequireAuth && errors.Is(rejection, errNotReady)
 	if rejection != nil && !addedLater {
 		return fmt.Errorf("%w: %w", errNotAdded, reasonOf(rejection))
 	}
@@ -107,38 +116,37 @@ func isPermanentJoinError(err error) bool {
 // contact connects to all nodes that entries resolve to, except members of other clusters, and returns them. It fails
 // if there are none. direct indicates an explicit join command.
 func (mgr *Manager) contact(ctx context.Context, direct bool, entries ...string) (peers []*status, err error) {
-	r := mgr.querier.query(ctx, entries)
-	if err := mgr.chooseCluster(ctx, r, direct); err != nil {
+	responses := mgr.querier.query(ctx, entries)
+	if err := mgr.chooseCluster(ctx, responses, direct); err != nil {
 		return nil, fmt.Errorf("join %s: %w", strings.Join(entries, ","), err)
 	}
 	// Do not introduce a member that has already reached its cluster, because its join list may be out of date.
 	reachedCluster := mgr.Member() != nil && mgr.contacted.Load()
 	seekingServer := mgr.cfg.Mode != Client && !reachedCluster
 	introduce := direct || seekingServer
-	addrs := slices.Sorted(maps.Keys(r.found))
-	addrs = slices.AppendSeq(addrs, maps.Keys(r.failed))
+	addrs := slices.Sorted(maps.Keys(responses.found))
+	addrs = slices.AppendSeq(addrs, maps.Keys(responses.failed))
 	errs := make([]error, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
 		wg.Go(func() {
-			if s := r.found[addr]; s != nil {
+			if s := responses.found[addr]; s != nil {
 				errs[i] = mgr.connect(ctx, s, introduce, direct)
-				return
-			}
-			// Prefer the gossip error, which has better advice.
-			errs[i] = mgr.gossip.Join(ctx, addr)
-			if errs[i] == nil && !errors.Is(r.failed[addr], transport.ErrAgentCertificate) {
-				errs[i] = fmt.Errorf("join %s: %w", addr, r.failed[addr])
+			} else {
+				errs[i] = mgr.connectByGossip(ctx, addr, responses.failed[addr])
 			}
 		})
 	}
 	wg.Wait()
+
 	for i, addr := range addrs {
 		if errs[i] == nil {
-			peers = append(peers, cmp.Or(r.found[addr], &status{}))
+			// A client agent that was reached only through gossip has reported no status.
+			peers = append(peers, cmp.Or(responses.found[addr], &status{}))
 		}
 	}
-	onlySelfResponded := r.self && len(r.found) == 0
+
+	onlySelfResponded := responses.self && len(responses.found) == 0
 	if len(peers) == 0 && !onlySelfResponded {
 		return nil, cmp.Or(errors.Join(errs...), ctx.Err())
 	}
@@ -147,15 +155,28 @@ func (mgr *Manager) contact(ctx context.Context, direct bool, entries ...string)
 	return peers, nil
 }
 
+// connectByGossip exchanges gossip with the node at addr, whose status query has failed with queryErr. It succeeds only
+// for a node with a client agent certificate, which cannot be queried.
+func (mgr *Manager) connectByGossip(ctx context.Context, addr string, queryErr error) error {
+	if err := mgr.gossip.Join(ctx, addr); err != nil {
+		return err // has better advice than queryErr
+	}
+	if !errors.Is(queryErr, transport.ErrAgentCertificate) {
+		return fmt.Errorf("join %s: %w", addr, queryErr)
+	}
+	return nil
+}
+
 // chooseCluster selects the cluster for a client agent or idle server, based on the responses from the join
 // addresses. Only an explicit join command (direct) replaces a cluster that was found earlier.
-func (mgr *Manager) chooseCluster(ctx context.Context, r *queryResult, direct bool) error {
-	v := mgr.tracker.view.Load()
-	keepCluster := v.cluster != 0 && !direct
+func (mgr *Manager) chooseCluster(ctx context.Context, responses *queryResult, direct bool) error {
+	view := mgr.tracker.view.Load()
+	keepCluster := view.cluster != 0 && !direct
 	if mgr.Member() != nil || keepCluster {
 		return nil
 	}
-	peer, err := r.namedCluster()
+
+	peer, err := responses.namedCluster()
 	switch {
 	case peer == nil:
 		return err
@@ -168,49 +189,57 @@ func (mgr *Manager) chooseCluster(ctx context.Context, r *queryResult, direct bo
 		}
 		mgr.tracker.refreshServers(ctx, peer)
 		return nil
-	case v.cluster == 0 && peer.Cluster != 0: // set the view now, so that AwaitsConsent is accurate immediately
-		first := v.updatedWith(peer)
-		mgr.tracker.view.CompareAndSwap(v, &first)
+	case view.cluster == 0 && peer.Cluster != 0: // set the view now, so that AwaitsConsent is accurate immediately
+		firstView := view.updatedWith(peer)
+		mgr.tracker.view.CompareAndSwap(view, &firstView)
 	}
 	mgr.querier.contacts.add(peer.dialed, peer.Found)
 	return nil
 }
 
-// connect exchanges gossip with the node that reported s, unless that node belongs to another cluster. If introduce is
-// set and that node is an idle server, connect also registers this node as its contact.
-func (mgr *Manager) connect(ctx context.Context, s *status, introduce, direct bool) error {
+// connect exchanges gossip with the node that reported remote, unless that node belongs to another cluster. If
+// introduce is set and that node is an idle server, connect also registers this node as its contact.
+func (mgr *Manager) connect(ctx context.Context, remote *status, introduce, direct bool) error {
 	self := mgr.status()
 	ours := self.Node
 	if mgr.cfg.Mode == Client || !direct {
 		ours.Cluster = self.Found
 		ours.Lineage = self.FoundLineage
 	}
-	if err := checkMerge([]Node{ours}, []Node{s.Node}); err != nil {
-		return fmt.Errorf("join %s: %w", s.dialed, err)
+
+	if err := checkMerge([]Node{ours}, []Node{remote.Node}); err != nil {
+		return fmt.Errorf("join %s: %w", remote.dialed, err)
 	}
 	if direct && self.Cluster == 0 {
-		mgr.querier.contacts.add(s.dialed, s.Found)
+		mgr.querier.contacts.add(remote.dialed, remote.Found)
 	}
-	if introduce && s.idle() {
-		q := introduction{PeerAddr: self.PeerAddr, Cluster: self.Found, Lineage: self.FoundLineage, Direct: direct}
+
+	if introduce && remote.idle() {
+		intro := introduction{PeerAddr: self.PeerAddr, Cluster: self.Found, Lineage: self.FoundLineage, Direct: direct}
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		_, err := introduceMethod.Call(ctx, mgr.cfg.anonymousClient(), s.dialed, q)
+		_, err := introduceMethod.Call(ctx, mgr.cfg.anonymousClient(), remote.dialed, intro)
 		if err != nil && self.Cluster != 0 {
-			return fmt.Errorf("join %s: %w", s.dialed, err)
+			return fmt.Errorf("join %s: %w", remote.dialed, err)
 		}
-	} else if s.idle() && s.Found != self.Found {
+	} else if remote.idle() && remote.Found != self.Found {
+		return nil // that idle server has not found the same cluster as this node
+	}
+	return mgr.exchangeGossip(ctx, remote, direct)
+}
+
+// exchangeGossip exchanges node lists with the node that reported remote, if it uses gossip. The exchange is skipped if
+// gossip already has that node's current metadata, unless direct indicates an explicit join command.
+func (mgr *Manager) exchangeGossip(ctx context.Context, remote *status, direct bool) error {
+	if !remote.Gossip {
 		return nil
 	}
-	if !s.Gossip {
-		return nil
-	}
-	gossiped := s.findIn(mgr.gossip.Nodes())
-	upToDate := gossiped != nil && sameNode(gossiped, &s.Node)
+	gossiped := remote.findIn(mgr.gossip.Nodes())
+	upToDate := gossiped != nil && sameNode(gossiped, &remote.Node)
 	if upToDate && !direct {
 		return nil
 	}
-	err := mgr.gossip.Join(ctx, s.dialed)
+	err := mgr.gossip.Join(ctx, remote.dialed)
 	if errors.Is(err, ErrNotJoined) {
 		return nil // the peer has just become a member
 	}
@@ -222,35 +251,44 @@ func (mgr *Manager) connect(ctx context.Context, s *status, introduce, direct bo
 func (mgr *Manager) tryCompleteJoin(
 	ctx context.Context, caller replica.Caller, addr string, peer *status, credential Credential,
 ) (done bool, err error) {
-	m := mgr.Member()
+	member := mgr.Member()
 	switch {
 	case mgr.cfg.Mode == Client:
 		if peer.idle() && mgr.ClusterRequiresAuth() { // a client agent cannot relay root's consent
 			return false, withConsentAdvice(ErrNoConsent, peer.PeerAddr)
 		}
 		return true, nil
-	case m == nil:
+	case member == nil: // this node is the idle server
 		err = mgr.requestAdmission(ctx, addr, credential)
 		if errors.Is(err, errNoMember) && peer.Cluster == 0 {
-			return true, nil
+			return true, nil // neither side has a cluster to join
 		}
 		return false, err
-	case !peer.idle():
-		done = m.hasJoined(m.id)
-		return done, m.checkRemoved(ctx, peer.dialed)
+	case !peer.idle(): // there is no server to add
+		done = member.hasJoined(member.id)
+		return done, member.checkRemoved(ctx, peer.dialed)
 	}
+	return mgr.tryAdmitPeer(ctx, caller, member, peer)
+}
+
+// tryAdmitPeer makes one attempt to add peer, which was idle when it was last queried, to the cluster of member. done
+// reports whether peer has joined, which only a later attempt can observe.
+func (mgr *Manager) tryAdmitPeer(
+	ctx context.Context, caller replica.Caller, member *Member, peer *status,
+) (done bool, err error) {
 	latest, err := mgr.querier.statusOf(ctx, peer.dialed)
 	switch {
 	case err != nil:
 		return false, err
 	case latest.Cluster != 0:
-		done = m.hasJoined(latest.Member)
+		done = member.hasJoined(latest.Member)
 		return done, checkMerge([]Node{mgr.describe()}, []Node{latest.Node})
 	case latest.Starting:
 		return false, nil
 	}
-	if err = m.catchUp(ctx); err == nil {
-		_, err = m.admit(ctx, caller, mgr.querier, latest.PeerAddr, latest.Member)
+
+	if err = member.catchUp(ctx); err == nil {
+		_, err = member.admit(ctx, caller, mgr.querier, latest.PeerAddr, latest.Member)
 	}
 	if errors.Is(err, replica.ErrForbidden) {
 		err = withConsentAdvice(ErrNoConsent, peer.PeerAddr)
@@ -282,14 +320,14 @@ func (mgr *Manager) joinAtStart(ctx context.Context) error {
 		return nil
 	}
 	_, err := mgr.contact(ctx, byJoinList, mgr.cfg.Join...)
-	if err != nil && mgr.Member() != nil {
+	if err == nil {
+		return nil
+	}
+	if mgr.Member() != nil {
 		mgr.warnf("--join: %v; retrying", err)
 		return nil
 	}
-	if err != nil {
-		return fmt.Errorf("--join: %w; use --retry-join to retry automatically", err)
-	}
-	return nil
+	return fmt.Errorf("--join: %w; use --retry-join to retry automatically", err)
 }
 
 // keepJoined reconnects to lost nodes, and retries the join list while members are missing or no cluster is known.
@@ -299,22 +337,22 @@ func (mgr *Manager) keepJoined(ctx context.Context) {
 		lost, memberAddr, complete := mgr.lostNodes()
 		var wg sync.WaitGroup
 		wg.Go(func() { mgr.reconnect(ctx, lost) })
-		m := mgr.Member()
+		member := mgr.Member()
 		joined := complete && mgr.contacted.Load()
 		if mgr.JoinsAtStart() && !joined {
 			err := mgr.retryJoinList(ctx)
 			failed := err != nil && ctx.Err() == nil
 			// Do not warn about members that are merely down or not yet started.
-			actionable := m == nil || errors.Is(err, ErrTwoClusters)
+			actionable := member == nil || errors.Is(err, ErrTwoClusters)
 			if failed && actionable && err.Error() != lastWarning {
 				lastWarning = err.Error()
 				mgr.warnf("%v; retrying", err)
 			}
 		}
 		wg.Wait()
-		hasLeader := m != nil && m.replica.Status().LeaderID != 0
-		if m != nil && !hasLeader {
-			_ = m.checkRemoved(ctx, memberAddr) // checkRemoved reports the error through Fatal
+		hasLeader := member != nil && member.replica.Status().LeaderID != 0
+		if member != nil && !hasLeader {
+			_ = member.checkRemoved(ctx, memberAddr) // checkRemoved reports the error through Fatal
 		}
 		memberConnected := hasLeader && (memberAddr != "" || complete)
 		agentConnected := mgr.cfg.Mode == Client && complete
@@ -349,20 +387,22 @@ func (mgr *Manager) lostNodes() (lost []Node, memberAddr string, complete bool) 
 			running = append(running, n)
 		}
 	}
+
 	if len(running) > 0 {
 		memberAddr = running[rand.IntN(len(running))].PeerAddr
 	}
-	m := mgr.Member()
-	if m == nil {
+	member := mgr.Member()
+	if member == nil {
 		lost = slices.DeleteFunc(gossiped, func(n Node) bool { return n.Status != Failed || n.Role != RoleServer })
 		lost = lost[:min(len(lost), kernel.MaxMembers)]
 		complete = mgr.cfg.Mode == Client && memberAddr != ""
 		return lost, memberAddr, complete
 	}
-	servers := m.replica.Servers()
+
+	servers := member.replica.Servers()
 	for _, s := range servers {
 		n := Node{Member: s.ID, PeerAddr: s.Addr}
-		if s.ID != m.id && n.findIn(running) == nil {
+		if s.ID != member.id && n.findIn(running) == nil {
 			lost = append(lost, n)
 		}
 	}
@@ -375,17 +415,17 @@ func (mgr *Manager) lostNodes() (lost []Node, memberAddr string, complete bool) 
 func (mgr *Manager) reconnect(ctx context.Context, lost []Node) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for _, n := range lost {
+	for _, node := range lost {
 		wg.Go(func() {
-			s, err := mgr.querier.statusOf(ctx, n.PeerAddr)
+			responder, err := mgr.querier.statusOf(ctx, node.PeerAddr)
 			if err != nil {
 				return // still lost; the next round retries
 			}
-			if !isSameServer(mgr.status(), &n, s) {
+			if !isSameServer(mgr.status(), &node, responder) {
 				return
 			}
-			direct := s.idle()
-			_ = mgr.connect(ctx, s, true /* introduce */, direct) // the next round retries
+			direct := responder.idle()
+			_ = mgr.connect(ctx, responder, true /* introduce */, direct) // the next round retries
 		})
 	}
 }

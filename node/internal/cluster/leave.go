@@ -49,6 +49,7 @@ func (mgr *Manager) Leave(ctx context.Context, caller replica.Caller) error {
 	return mgr.leaveErr
 }
 
+// leave removes this node's member, if it has one, from the cluster, and then announces the departure through gossip.
 func (mgr *Manager) leave(ctx context.Context, caller replica.Caller) error {
 	if m := mgr.Member(); m != nil {
 		err := m.leave(ctx, caller)
@@ -62,6 +63,7 @@ func (mgr *Manager) leave(ctx context.Context, caller replica.Caller) error {
 	} else {
 		mgr.logf("this node is leaving the cluster")
 	}
+
 	if mgr.gossip != nil {
 		if err := mgr.gossip.Leave(); err != nil {
 			mgr.warnf("%v; other nodes will report this node as failed", err)
@@ -73,21 +75,23 @@ func (mgr *Manager) leave(ctx context.Context, caller replica.Caller) error {
 // leave removes this member from the member table, which makes a leader transfer leadership. It then waits for the
 // removal from raft's configuration, because the member's vote may be needed until then.
 func (m *Member) leave(ctx context.Context, caller replica.Caller) error {
-	ctx, cancel := context.WithTimeout(ctx, max(leaveTimeout, 4*m.replica.Roster().ElectionTimeout()))
+	timeout := max(leaveTimeout, 4*m.replica.Roster().ElectionTimeout())
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	m.leaving.Store(true)
 	readyCtx, cancelReady := context.WithTimeout(context.Background(), readyTimeout)
 	m.replica.WaitReady(readyCtx) // after a timeout, changeMembers reports the error
 	cancelReady()
 	m.replica.StopServing() // a removed member cannot learn the outcome of writes
-	learner := m.isStartedLearner(m.id)
+	wasLearner := m.isStartedLearner(m.id)
 	err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: m.id})
 	mayBeRemoved := err == nil || errors.Is(err, replica.ErrUnknown)
-	if learner && mayBeRemoved {
+	if wasLearner && mayBeRemoved {
 		if err := m.identity.Update(func(id *datadir.Identity) { id.LeftAsLearner = true }); err != nil {
 			m.warnf("%v; to rejoin as a learner, run 'holdfast member add --learner' first", err)
 		}
 	}
+
 	if mayBeRemoved {
 		if m.awaitRemoval(ctx) {
 			return nil
@@ -95,9 +99,11 @@ func (m *Member) leave(ctx context.Context, caller replica.Caller) error {
 		err = fmt.Errorf("%w: the removal may still complete once the other members are running; check with 'holdfast member list' on one of them",
 			replica.ErrUnknown)
 	}
+
 	m.leaving.Store(false)
-	if h := m.replica.Health().Report(); h.State == health.Unhealthy {
-		return fmt.Errorf("the removal was not confirmed by a quorum (%s): %w", h.Message(), reasonOf(err))
+	report := m.replica.Health().Report()
+	if report.State == health.Unhealthy {
+		return fmt.Errorf("the removal was not confirmed by a quorum (%s): %w", report.Message(), reasonOf(err))
 	}
 	return reasonOf(err)
 }
@@ -105,17 +111,17 @@ func (m *Member) leave(ctx context.Context, caller replica.Caller) error {
 // awaitRemoval waits until this member is removed from raft's configuration. It returns false if ctx is done, or if
 // there has been no leader or no other voter for some time, as when all members leave concurrently.
 func (m *Member) awaitRemoval(ctx context.Context) bool {
-	const checks = 4 // per timeout
+	const checksPerTimeout = 4
 	timeout := max(aloneTimeout, 2*m.replica.Roster().ElectionTimeout())
-	tick := time.NewTicker(timeout / checks)
-	defer tick.Stop()
-	for ticksAlone := 0; ticksAlone < checks; {
+	ticker := time.NewTicker(timeout / checksPerTimeout)
+	defer ticker.Stop()
+	for ticksAlone := 0; ticksAlone < checksPerTimeout; {
 		select {
 		case <-m.removed:
 			return true
 		case <-ctx.Done():
 			return false
-		case <-tick.C:
+		case <-ticker.C:
 			ticksAlone++
 			if m.replica.Status().LeaderID != 0 && len(m.replica.Voters()) > 1 {
 				ticksAlone = 0
@@ -141,79 +147,93 @@ func (mgr *Manager) ForceLeave(ctx context.Context, caller replica.Caller, name 
 		mgr.tracker.refreshServers(ctx, nil) // the servers may just have removed the node
 	}
 	var catchUpErr error
-	m := mgr.Member()
-	if m != nil {
-		catchUpErr = m.catchUp(ctx)
+	local := mgr.Member()
+	if local != nil {
+		catchUpErr = local.catchUp(ctx)
 	}
+
 	nodes := mgr.Nodes()
-	found := mgr.matchNodes(nodes, name, m)
+	matches := mgr.matchNodes(nodes, name, local)
 	switch {
-	case len(found) == 0:
+	case len(matches) == 0:
 		return fmt.Errorf("%w with name '%s'", ErrNoNode, name)
-	case len(found) > 1:
+	case len(matches) > 1:
 		return request.Reject(fmt.Errorf("%d nodes are named %s; specify one by its address: %s, %s",
-			len(found), name, found[0].PeerAddr, found[1].PeerAddr))
-	case mgr.isResponding(ctx, &found[0], nodes, m):
-		return fmt.Errorf("%w: %s is still responding; run 'holdfast leave' on that node", ErrAlive, found[0].label())
+			len(matches), name, matches[0].PeerAddr, matches[1].PeerAddr))
+	case mgr.isResponding(ctx, &matches[0], nodes, local):
+		return fmt.Errorf("%w: %s is still responding; run 'holdfast leave' on that node", ErrAlive, matches[0].label())
 	}
-	n := found[0]
-	if m != nil && m.hasMember(n.Member) {
-		if err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: n.Member}); err != nil {
-			return fmt.Errorf("remove %s: %w", n.label(), reasonOf(err))
+
+	target := matches[0]
+	if local != nil && local.hasMember(target.Member) {
+		if err := local.changeMembers(ctx, caller, &kernel.RemoveMember{ID: target.Member}); err != nil {
+			return fmt.Errorf("remove %s: %w", target.label(), reasonOf(err))
 		}
-	} else if catchUpErr != nil && n.Cluster != 0 && !m.replica.MemberRemoved(n.Member) {
+	} else if catchUpErr != nil && target.Cluster != 0 && !local.replica.MemberRemoved(target.Member) {
 		// The node may be a member that is missing from the stale table.
-		return fmt.Errorf("remove %s: %w", n.label(), catchUpErr)
+		return fmt.Errorf("remove %s: %w", target.label(), catchUpErr)
 	}
-	forget := prune || n.Role != RoleServer
+
+	forget := prune || target.Role != RoleServer
 	if forget && mgr.gossip != nil {
-		mgr.gossip.Forget(n.PeerAddr)
+		mgr.gossip.Forget(target.PeerAddr)
 	}
 	return nil
 }
 
-// matchNodes returns the nodes that have name as their name, address or member ID. It prefers members, because gossiped
-// names can be forged. m is this node's member, or nil.
-func (mgr *Manager) matchNodes(nodes []Node, name string, m *Member) []Node {
-	var matches, members []Node
-	unpadded := strings.TrimLeft(name, "0")
-	for _, n := range nodes {
-		id := strings.TrimLeft(formatID(n.Member), "0")
-		isID := strings.EqualFold(unpadded, id)
-		if name != n.Name && name != n.PeerAddr && !isID {
+// matchNodes returns the nodes that have name as their name, address or member ID. If any of them are members, it
+// returns only those, because gossiped names can be forged. local is this node's member, or nil.
+func (mgr *Manager) matchNodes(nodes []Node, name string, local *Member) []Node {
+	var matches, matchingMembers []Node
+	for _, node := range nodes {
+		if !node.isIdentifiedBy(name) {
 			continue
 		}
-		matches = append(matches, n)
-		var isMember bool
-		if m != nil {
-			isMember = m.hasMember(n.Member)
-		} else {
-			known := mgr.tracker.view.Load().members
-			isMember = slices.ContainsFunc(known, func(k Node) bool { return k.Member == n.Member })
-		}
-		if isMember {
-			members = append(members, n)
+		matches = append(matches, node)
+		if mgr.isKnownMember(node.Member, local) {
+			matchingMembers = append(matchingMembers, node)
 		}
 	}
-	if len(members) > 0 {
-		return members
+
+	if len(matchingMembers) > 0 {
+		return matchingMembers
 	}
 	return matches
 }
 
-// isResponding reports whether target responds at any address under which it is listed in nodes. m is this node's
+// isIdentifiedBy reports whether text is the node's name, peer address or hexadecimal member ID. Leading zeros and case
+// are ignored in an ID.
+func (n *Node) isIdentifiedBy(text string) bool {
+	if text == n.Name || text == n.PeerAddr {
+		return true
+	}
+	unpaddedID := strings.TrimLeft(formatID(n.Member), "0")
+	return strings.EqualFold(strings.TrimLeft(text, "0"), unpaddedID)
+}
+
+// isKnownMember reports whether id belongs to a member of the cluster. local is this node's member. If it is nil, the
+// answer comes from the member list that another node has reported.
+func (mgr *Manager) isKnownMember(id uint64, local *Member) bool {
+	if local != nil {
+		return local.hasMember(id)
+	}
+	reported := mgr.tracker.view.Load().members
+	return slices.ContainsFunc(reported, func(n Node) bool { return n.Member == id })
+}
+
+// isResponding reports whether target responds at any address under which it is listed in nodes. local is this node's
 // member, or nil.
-func (mgr *Manager) isResponding(ctx context.Context, target *Node, nodes []Node, m *Member) bool {
-	for _, n := range nodes {
-		sameMember := target.Member != 0 && n.Member == target.Member
-		if n.PeerAddr != target.PeerAddr && !sameMember {
+func (mgr *Manager) isResponding(ctx context.Context, target *Node, nodes []Node, local *Member) bool {
+	for _, node := range nodes {
+		sameMember := target.Member != 0 && node.Member == target.Member
+		if node.PeerAddr != target.PeerAddr && !sameMember {
 			continue
 		}
-		isMember := m != nil && m.hasMember(n.Member)
-		if n.Status == Left && !isMember {
+		isMember := local != nil && local.hasMember(node.Member)
+		if node.Status == Left && !isMember {
 			continue
 		}
-		if mgr.isReachable(ctx, n.PeerAddr) {
+		if mgr.isReachable(ctx, node.PeerAddr) {
 			return true
 		}
 	}

@@ -70,6 +70,7 @@ func StartManager(ctx context.Context, cfg Config) (*Manager, error) {
 		admitted: make(chan datadir.Identity, 1),
 		done:     make(chan struct{}),
 	}
+
 	mgr.querier = &querier{
 		cfg:      &mgr.cfg,
 		network:  hostnameNetwork{Network: cfg.Network},
@@ -91,6 +92,8 @@ func StartManager(ctx context.Context, cfg Config) (*Manager, error) {
 	return mgr, nil
 }
 
+// start opens the node, and starts its RPC server, gossip and background tasks. After an error, the caller must call
+// Close.
 func (mgr *Manager) start(ctx context.Context) error {
 	if err := mgr.open(ctx); err != nil {
 		return err
@@ -100,12 +103,14 @@ func (mgr *Manager) start(ctx context.Context) error {
 	if err := mgr.startGossip(); err != nil {
 		return err
 	}
+
 	tasks := &reconciler{mgr: mgr}
 	mgr.wg.Go(func() { tasks.run(mgr.background) })
 	mgr.wg.Go(func() { mgr.locateMembers(mgr.background) })
 	if mgr.gossip == nil {
 		return nil
 	}
+
 	if err := mgr.joinAtStart(ctx); err != nil {
 		return err
 	}
@@ -138,26 +143,28 @@ func (mgr *Manager) openServer(ctx context.Context) error {
 	if err := mgr.dir.Open(); err != nil {
 		return err
 	}
-	id, restart, err := datadir.LoadIdentity(mgr.cfg.DataDir)
+
+	id, hasLog, err := datadir.LoadIdentity(mgr.cfg.DataDir)
 	if err != nil {
 		return err
 	}
-	if restart && mgr.cfg.Bootstrap {
+	if hasLog && mgr.cfg.Bootstrap {
 		mgr.warnf("settings: --bootstrap is ignored because %s already contains a member's data; remove the flag",
 			mgr.cfg.DataDir)
 	}
+
 	movedWhileJoining := id.JoinAddr != "" && id.JoinAddr != mgr.cfg.peerAddr()
-	if restart && movedWhileJoining {
+	if hasLog && movedWhileJoining {
 		// The cluster cannot reach the new address, and this server's log may list no member to notify, so the server
 		// must join again.
 		mgr.logf("the peer address changed from %s before this server finished joining; join it to the cluster again",
 			id.JoinAddr)
 		mgr.formerID = id.Member
-	} else if restart && !id.Removed {
+	} else if hasLog && !id.Removed {
 		mgr.member, err = startMember(ctx, mgr.cfg, mgr.dir, nil /* mux */, nil /* id */)
 		return err
 	}
-	return mgr.openIdleServer(ctx, id, restart)
+	return mgr.openIdleServer(ctx, id, hasLog)
 }
 
 // wake triggers an iteration of the reconciler.
@@ -199,24 +206,32 @@ func (mgr *Manager) Done() <-chan struct{} { return mgr.done }
 
 // describe returns this node's current metadata.
 func (mgr *Manager) describe() Node {
-	n := Node{
-		Name: mgr.cfg.Name, Role: RoleServer, PeerAddr: mgr.cfg.peerAddr(), Status: Alive, ClientURLs: mgr.cfg.ClientURLs,
-		Bootstrap: mgr.cfg.Bootstrap, Expect: mgr.cfg.BootstrapExpect, Datacenter: mgr.cfg.Datacenter, Build: mgr.cfg.Build,
+	self := Node{
+		Name:       mgr.cfg.Name,
+		Role:       RoleServer,
+		PeerAddr:   mgr.cfg.peerAddr(),
+		Status:     Alive,
+		ClientURLs: mgr.cfg.ClientURLs,
+		Bootstrap:  mgr.cfg.Bootstrap,
+		Expect:     mgr.cfg.BootstrapExpect,
+		Datacenter: mgr.cfg.Datacenter,
+		Build:      mgr.cfg.Build,
 	}
+
 	if mgr.cfg.Mode == Client {
-		n.Role = RoleClient
+		self.Role = RoleClient
 	}
-	n.Member = mgr.bootstrapper.Acceptor().ID
-	if m := mgr.Member(); m != nil {
-		id := m.mux.Identity()
-		n.Member = m.id
-		n.Cluster = id.Cluster
-		n.Lineage = id.Lineage
-		if m.leaving.Load() {
-			n.Status = Leaving
+	self.Member = mgr.bootstrapper.Acceptor().ID
+	if member := mgr.Member(); member != nil {
+		id := member.mux.Identity()
+		self.Member = member.id
+		self.Cluster = id.Cluster
+		self.Lineage = id.Lineage
+		if member.leaving.Load() {
+			self.Status = Leaving
 		}
 	}
-	return n
+	return self
 }
 
 // Go runs f in a new goroutine. Close cancels its context and waits for it to return.
@@ -239,6 +254,7 @@ func (mgr *Manager) Close() error {
 		errs = mgr.gossip.Close()
 	}
 	if m := mgr.Member(); m != nil {
+		// The member owns the peer port and the data directory, and closes both.
 		return errors.Join(errs, m.Close())
 	}
 	if mgr.mux != nil {

@@ -62,11 +62,13 @@ func startMember(
 	if len(cfg.Initial) == 0 {
 		cfg.Initial = []InitialMember{{Name: cfg.Name, PeerURLs: cfg.PeerURLs}}
 	}
+
 	m := &Member{cfg: cfg, dir: dir, mux: mux, removed: make(chan struct{})}
 	m.SetDeadServerAfter(cfg.DeadServerAfter)
 	if err := m.open(ctx, id); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
+
 	background, cancel := context.WithCancel(context.Background())
 	m.stop = cancel
 	m.wg.Go(func() { m.initializer().setUp(background) })
@@ -108,41 +110,59 @@ func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
 	if id.Removed {
 		return m.cfg.errRemoved(id.Member)
 	}
+
 	m.id = id.Member
 	m.identity = datadir.NewIdentityFile(m.cfg.DataDir, id)
 	self := transport.ClusterIdentity{Cluster: id.Cluster, Lineage: id.Lineage, FeatureLevel: kernel.BuildFeatureLevel}
 	if m.mux != nil {
 		m.mux.SetIdentity(self)
-	} else if m.mux, err = listenPeer(m.cfg, self); err != nil {
-		return err
+	} else {
+		m.mux, err = listenPeer(m.cfg, self)
+		if err != nil {
+			return err
+		}
 	}
+
+	// Save a new identity before the log is created. Labels must be saved too, because they are not published yet.
 	if !restart || len(id.Labels) > 0 {
 		if err := datadir.SaveIdentity(m.cfg.DataDir, id); err != nil {
 			return errors.Join(err, m.mux.Close())
 		}
 	}
+
 	m.replica, err = replica.Open(m.replicaConfig(id, addr))
 	if err != nil {
 		return errors.Join(withDiskAdvice(err), m.mux.Close())
 	}
+	if err := m.finishOpen(id, restart); err != nil {
+		return errors.Join(err, m.replica.Close())
+	}
+	return nil
+}
+
+// finishOpen runs once the replica has opened its log. It checks the flags against the log, and records in the data
+// directory that the log exists. restart reports whether id was loaded from that directory.
+func (m *Member) finishOpen(id datadir.Identity, restart bool) error {
 	if restart || m.cfg.Mode == Server { // an initial member may have moved since it was chosen
 		if err := m.compareFlags(id); err != nil {
-			return errors.Join(err, m.replica.Close())
+			return err
 		}
 	}
+
 	if !id.LogCreated {
 		err := m.identity.Update(func(id *datadir.Identity) {
 			id.LogCreated = true
 			id.Voters = nil
 		})
 		if err != nil {
-			return errors.Join(err, m.replica.Close())
+			return err
 		}
 	}
+
 	// Delete the bootstrap state. If the log were lost later, the server would reuse the member ID in that file and
 	// could vote twice in a term.
 	if err := datadir.RemoveBootstrapFile(m.cfg.DataDir); err != nil {
-		return errors.Join(withDiskAdvice(err), m.replica.Close())
+		return withDiskAdvice(err)
 	}
 	return nil
 }
@@ -150,31 +170,32 @@ func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
 // replicaConfig returns the configuration of the replica with the given identity and peer address. The peer port must
 // be open.
 func (m *Member) replicaConfig(id datadir.Identity, peerAddr string) replica.Config {
-	rc := m.cfg.Replica
-	rc.Name = m.cfg.Name
-	rc.Network = m.cfg.Network
-	rc.Log = m.cfg.Log.Module("replica")
-	rc.Dir = datadir.RaftPath(m.cfg.DataDir)
-	rc.Addr = peerAddr
-	rc.Mux = m.mux
-	rc.Fatal = m.fatal
-	rc.ID = id.Member
-	rc.ClusterID = id.Cluster
-	rc.Voters = id.Voters
+	config := m.cfg.Replica
+	config.Name = m.cfg.Name
+	config.Network = m.cfg.Network
+	config.Log = m.cfg.Log.Module("replica")
+	config.Dir = datadir.RaftPath(m.cfg.DataDir)
+	config.Addr = peerAddr
+	config.Mux = m.mux
+	config.Fatal = m.fatal
+	config.ID = id.Member
+	config.ClusterID = id.Cluster
+	config.Voters = id.Voters
 	for _, initial := range m.cfg.Initial {
 		addr, err := hostPort(initial.peerURL())
 		if err == nil && addr != peerAddr {
-			rc.Peers = append(rc.Peers, addr)
+			config.Peers = append(config.Peers, addr)
 		}
 	}
-	rc.SaveLineage = func(l kernel.Lineage) error {
+
+	config.SaveLineage = func(l kernel.Lineage) error {
 		return m.identity.Update(func(id *datadir.Identity) { id.Lineage = l })
 	}
-	rc.HadLog = id.HadLog
-	rc.SaveHadLog = func(members []uint64) error {
+	config.HadLog = id.HadLog
+	config.SaveHadLog = func(members []uint64) error {
 		return m.identity.Update(func(id *datadir.Identity) { id.HadLog = members })
 	}
-	return rc
+	return config
 }
 
 // listenPeer opens the peer ports.
@@ -200,6 +221,7 @@ func (m *Member) fatal(err error) {
 	if errors.Is(err, replica.ErrRemoved) {
 		saveErr := m.identity.Update(func(id *datadir.Identity) { id.Removed = true })
 		if m.leaving.Load() && saveErr == nil {
+			// This member asked to be removed, so report the success to awaitRemoval instead of failing.
 			m.removal.Do(func() { close(m.removed) })
 			return
 		}
@@ -210,9 +232,9 @@ func (m *Member) fatal(err error) {
 
 // withDiskAdvice adds advice to an error from a failed or full disk. Corruption errors already include advice.
 func withDiskAdvice(err error) error {
-	var path *fs.PathError
-	var link *os.LinkError
-	fromDisk := errors.As(err, &path) || errors.As(err, &link)
+	var pathErr *fs.PathError
+	var linkErr *os.LinkError
+	fromDisk := errors.As(err, &pathErr) || errors.As(err, &linkErr)
 	corrupt := errors.Is(err, wal.ErrCorrupt) || errors.Is(err, wal.ErrEntriesLost)
 	if !fromDisk || corrupt {
 		return err
@@ -258,6 +280,7 @@ func identify(ctx context.Context, cfg *Config, assigned *datadir.Identity) (id 
 	if err != nil {
 		return id, false, err
 	}
+
 	if restart {
 		if id.Recovering {
 			return id, true, fmt.Errorf("start: %s: %w; to complete it, run: holdfast recover --data-dir %s",
@@ -268,6 +291,7 @@ func identify(ctx context.Context, cfg *Config, assigned *datadir.Identity) (id 
 		}
 		return id, true, nil
 	}
+
 	if cfg.Existing {
 		id, err = identifyExisting(ctx, cfg)
 		return id, false, err
@@ -319,8 +343,10 @@ var errNotReady = errors.New("the cluster is not ready")
 // changeMembers proposes a membership change on behalf of a caller. A rejection is returned as a
 // *kernel.Error.
 func (m *Member) changeMembers(ctx context.Context, caller replica.Caller, change kernel.MemberChange) error {
-	if _, version, _ := m.replica.Cluster(); version == "" {
-		// Wait for setUp, which could not re-add a removed initial member.
+	_, version, _ := m.replica.Cluster()
+	if version == "" {
+		// The cluster is still being created. If an initial member were removed now, the leader would keep trying to
+		// add it again, and fail.
 		return fmt.Errorf("%w: %w", errNotReady, replica.ErrNotReady)
 	}
 	result, err := m.replica.Propose(ctx, caller, change)

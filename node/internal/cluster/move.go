@@ -53,21 +53,23 @@ func (m *Member) announceMove(ctx context.Context) {
 // locateMembers searches for members whose address has changed, until ctx is canceled. It searches while there is no
 // leader, and after a member announces a new address.
 func (mgr *Manager) locateMembers(ctx context.Context) {
-	var listed []string
-	for hadLeader := true; ctx.Err() == nil; wait.Sleep(ctx, moveRetryInterval) {
-		m := mgr.Member()
-		if m == nil {
+	var listedAddrs []string // from the member lists in the previous search
+	hadLeader := true
+	for ; ctx.Err() == nil; wait.Sleep(ctx, moveRetryInterval) {
+		member := mgr.Member()
+		if member == nil {
 			continue
 		}
-		hasLeader := m.replica.Status().LeaderID != 0
-		announced := m.replica.Addresses().TakeAnnounced()
+
+		hasLeader := member.replica.Status().LeaderID != 0
+		announced := member.replica.Addresses().TakeAnnounced()
 		stillLeaderless := !hasLeader && !hadLeader
 		if stillLeaderless || len(announced) > 0 {
-			seen, displaced, next, anyLeader := mgr.querier.queryMembers(ctx, m, append(announced, listed...))
-			listed = next
+			seen, displaced, listed, anyLeader := mgr.querier.queryMembers(ctx, member, append(announced, listedAddrs...))
+			listedAddrs = listed
 			// Check again, because a leader may have been elected during the queries.
-			leaderless := stillLeaderless && !anyLeader && m.replica.Status().LeaderID == 0
-			m.replica.Addresses().NoteSightings(seen, displaced, leaderless)
+			leaderless := stillLeaderless && !anyLeader && member.replica.Status().LeaderID == 0
+			member.replica.Addresses().NoteSightings(seen, displaced, leaderless)
 		}
 		hadLeader = hasLeader
 	}
@@ -79,65 +81,76 @@ func (mgr *Manager) locateMembers(ctx context.Context) {
 func (q *querier) queryMembers(
 	ctx context.Context, m *Member, addrs []string,
 ) (seen []members.Sighting, displaced []uint64, listed []string, anyLeader bool) {
-	addrs = append(addrs, q.resolve(ctx, q.cfg.joinList()...)...)
-	for _, i := range q.cfg.Initial {
-		if addr, err := hostPort(i.peerURL()); err == nil {
+	addrs = append(addrs, q.possibleMemberAddrs(ctx)...)
+	configured := map[uint64]string{}
+	for _, server := range m.replica.Servers() {
+		configured[server.ID] = server.Addr
+		addrs = append(addrs, server.Addr)
+	}
+
+	// Abandoned addresses often drop packets, which delays every round by this timeout.
+	ctx, cancel := context.WithTimeout(ctx, max(queryTimeout/2, 2*q.cfg.Replica.ElectionTimeout))
+	defer cancel()
+	seenAt := map[uint64]string{}
+	registered := map[uint64]members.LogPosition{}
+	hostResponded := map[string]bool{}
+	for reply := range q.queryStatuses(ctx, addrs) {
+		if reply.Err != nil {
+			hostResponded[reply.Addr] = transport.IsRefused(reply.Err)
+			continue
+		}
+		hostResponded[reply.Addr] = true
+		server := reply.Value
+		m.learnLineage(server)
+		self := m.mux.Identity()
+		for id, addr := range configured {
+			if addr == reply.Addr && server.Member != id {
+				displaced = append(displaced, id)
+			}
+		}
+
+		foreign := server.Cluster != self.Cluster || server.Lineage != self.Lineage
+		if foreign || server.Member == m.id {
+			continue
+		}
+		anyLeader = anyLeader || !server.NoLeader
+		for _, n := range server.Members {
+			listed = append(listed, n.PeerAddr)
+		}
+
+		// If two nodes report the same member ID, prefer the node at the configured address.
+		configuredAddr, isConfigured := configured[server.Member]
+		seenAtConfiguredAddr := seenAt[server.Member] == configuredAddr
+		movesToLoopback := members.BecomesLoopback("http://"+server.PeerAddr, "http://"+configuredAddr)
+		if isConfigured && (seenAtConfiguredAddr || movesToLoopback) {
+			continue
+		}
+		seenAt[server.Member] = server.PeerAddr
+		registered[server.Member] = server.Registered
+	}
+
+	for _, id := range slices.Sorted(maps.Keys(seenAt)) {
+		seen = append(seen, members.Sighting{
+			Peer:       members.Peer{ID: id, Addr: seenAt[id]},
+			Vacated:    hostResponded[configured[id]],
+			Registered: registered[id],
+		})
+	}
+	return seen, displaced, listed, anyLeader
+}
+
+// possibleMemberAddrs returns the addresses at which the flags or gossip suggest that a member may be running.
+func (q *querier) possibleMemberAddrs(ctx context.Context) []string {
+	addrs := q.resolve(ctx, q.cfg.joinList()...)
+	for _, initial := range q.cfg.Initial {
+		if addr, err := hostPort(initial.peerURL()); err == nil {
 			addrs = append(addrs, addr)
 		}
 	}
 	if q.gossip != nil {
 		addrs = append(addrs, q.sampleServers(q.gossip.Nodes())...)
 	}
-	configured := map[uint64]string{}
-	for _, s := range m.replica.Servers() {
-		configured[s.ID] = s.Addr
-		addrs = append(addrs, s.Addr)
-	}
-	// Abandoned addresses often drop packets, which delays every round by this timeout.
-	ctx, cancel := context.WithTimeout(ctx, max(queryTimeout/2, 2*q.cfg.Replica.ElectionTimeout))
-	defer cancel()
-	seenAt := map[uint64]string{}
-	registered := map[uint64]members.LogPosition{}
-	reached := map[string]bool{}
-	for reply := range q.queryStatuses(ctx, addrs) {
-		if reply.Err != nil {
-			reached[reply.Addr] = transport.IsRefused(reply.Err)
-			continue
-		}
-		reached[reply.Addr] = true
-		s := reply.Value
-		m.learnLineage(s)
-		self := m.mux.Identity()
-		for id, addr := range configured {
-			if addr == reply.Addr && s.Member != id {
-				displaced = append(displaced, id)
-			}
-		}
-		foreign := s.Cluster != self.Cluster || s.Lineage != self.Lineage
-		if foreign || s.Member == m.id {
-			continue
-		}
-		anyLeader = anyLeader || !s.NoLeader
-		for _, n := range s.Members {
-			listed = append(listed, n.PeerAddr)
-		}
-		// If two nodes report the same member ID, prefer the node at the configured address.
-		old, known := configured[s.Member]
-		keepOld := seenAt[s.Member] == old || members.BecomesLoopback("http://"+s.PeerAddr, "http://"+old)
-		if known && keepOld {
-			continue
-		}
-		seenAt[s.Member] = s.PeerAddr
-		registered[s.Member] = s.Registered
-	}
-	for _, id := range slices.Sorted(maps.Keys(seenAt)) {
-		seen = append(seen, members.Sighting{
-			Peer:       members.Peer{ID: id, Addr: seenAt[id]},
-			Vacated:    reached[configured[id]],
-			Registered: registered[id],
-		})
-	}
-	return seen, displaced, listed, anyLeader
+	return addrs
 }
 
 // learnLineage adopts a peer's lineage if this initial member moved before receiving any entry. The leader cannot reach

@@ -16,28 +16,31 @@ import (
 // come from gossip. Members missing from gossip are queried directly.
 func (mgr *Manager) Nodes() []Node {
 	self := mgr.describe()
-	m := mgr.Member()
+	local := mgr.Member()
 	var others, members []Node
 	if mgr.gossip != nil {
 		others = slices.DeleteFunc(mgr.gossip.Nodes(), func(n Node) bool { return n.PeerAddr == self.PeerAddr })
 	}
+
 	switch {
-	case m != nil:
-		members = slices.DeleteFunc(m.nodes(), func(n Node) bool { return n.Member == self.Member })
+	case local != nil:
+		members = slices.DeleteFunc(local.nodes(), func(n Node) bool { return n.Member == self.Member })
 		mgr.observeMembers(members, others)
 	case mgr.cfg.Mode == Client:
 		members = mgr.tracker.view.Load().members
 	}
+
 	nodes := append([]Node{self}, members...)
-	others = slices.DeleteFunc(others, func(o Node) bool {
-		return o.Member != 0 && slices.ContainsFunc(nodes, func(n Node) bool { return n.Member == o.Member })
+	others = slices.DeleteFunc(others, func(other Node) bool {
+		return other.Member != 0 && slices.ContainsFunc(nodes, func(n Node) bool { return n.Member == other.Member })
 	})
 	nodes = append(nodes, others...)
 	for i := range nodes {
-		if m != nil && m.replica.MemberRemoved(nodes[i].Member) {
+		if local != nil && local.replica.MemberRemoved(nodes[i].Member) {
 			nodes[i].Status = Left
 		}
 	}
+
 	slices.SortFunc(nodes, func(a, b Node) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.PeerAddr, b.PeerAddr))
 	})
@@ -46,22 +49,24 @@ func (mgr *Manager) Nodes() []Node {
 
 // observeMembers sets each member's status from gossip, or by querying the member directly.
 func (mgr *Manager) observeMembers(members, gossiped []Node) {
-	var unknown []string
+	var addrsToQuery []string
 	for i := range members {
-		n := &members[i]
-		entry := n.findIn(gossiped)
-		if entry != nil && len(n.ClientURLs) > 0 {
-			n.observe(entry)
+		member := &members[i]
+		entry := member.findIn(gossiped)
+		if entry != nil && len(member.ClientURLs) > 0 {
+			member.observe(entry)
 		} else {
-			unknown = append(unknown, n.PeerAddr)
+			addrsToQuery = append(addrsToQuery, member.PeerAddr)
 		}
 	}
-	found := mgr.querier.survey(mgr.background, unknown)
+
+	responses := mgr.querier.survey(mgr.background, addrsToQuery)
 	for i := range members {
-		n := &members[i]
-		if s := found[n.PeerAddr]; s != nil && s.Member == n.Member {
-			n.Name = s.Name // the name may not be in the log yet
-			n.observe(&s.Node)
+		member := &members[i]
+		s := responses[member.PeerAddr]
+		if s != nil && s.Member == member.Member {
+			member.Name = s.Name // the name may not be in the log yet
+			member.observe(&s.Node)
 		}
 	}
 }
@@ -70,18 +75,18 @@ func (mgr *Manager) observeMembers(members, gossiped []Node) {
 func (m *Member) nodes() (nodes []Node) {
 	table, _ := m.replica.Members() // works even without a leader
 	id := m.mux.Identity()
-	for _, k := range table {
-		addr, err := hostPort(members.MainURL(k.PeerURLs))
+	for _, member := range table {
+		addr, err := hostPort(members.MainURL(member.PeerURLs))
 		if err != nil {
 			continue // the member has no address to report
 		}
 		nodes = append(nodes, Node{
-			Name:       cmp.Or(k.Name, formatID(k.ID)),
+			Name:       cmp.Or(member.Name, formatID(member.ID)),
 			Role:       RoleServer,
 			PeerAddr:   addr,
 			Status:     Failed,
-			Member:     k.ID,
-			ClientURLs: k.ClientURLs,
+			Member:     member.ID,
+			ClientURLs: member.ClientURLs,
 			Cluster:    id.Cluster,
 			Lineage:    id.Lineage,
 		})
@@ -123,28 +128,35 @@ func (mgr *Manager) FreshHealth() health.Report {
 	if !report.Confirmed || mgr.gossip == nil {
 		return report
 	}
+
+	addrs := unlistedServerAddrs(mgr.gossip.Nodes(), report.Members)
+	ctx, cancel := context.WithTimeout(mgr.background, joiningTimeout)
+	defer cancel()
+	responses := mgr.querier.survey(ctx, addrs)
+	for _, addr := range slices.Sorted(maps.Keys(responses)) {
+		server := responses[addr]
+		listed := slices.ContainsFunc(report.Members, func(h health.Member) bool { return h.ID == server.Member })
+		if listed || server.Found != m.mux.Identity().Cluster {
+			continue
+		}
+		if !server.Waits && !m.replica.MemberRemoved(server.Member) {
+			report.AddJoining("server " + server.label())
+		}
+	}
+	return report
+}
+
+// unlistedServerAddrs returns the addresses of up to kernel.MaxMembers servers in gossiped that are not among the
+// reported members. It includes failed servers, because gossip may not have noticed a restart yet.
+func unlistedServerAddrs(gossiped []Node, reported []health.Member) []string {
 	var addrs []string
-	for _, n := range mgr.gossip.Nodes() {
-		listed := slices.ContainsFunc(report.Members, func(h health.Member) bool { return h.Addr == n.PeerAddr })
-		// Include failed servers, because gossip may not have noticed the restart yet.
+	for _, n := range gossiped {
+		listed := slices.ContainsFunc(reported, func(h health.Member) bool { return h.Addr == n.PeerAddr })
 		if n.Role == RoleServer && !listed && len(addrs) < kernel.MaxMembers {
 			addrs = append(addrs, n.PeerAddr)
 		}
 	}
-	ctx, cancel := context.WithTimeout(mgr.background, joiningTimeout)
-	defer cancel()
-	found := mgr.querier.survey(ctx, addrs)
-	for _, addr := range slices.Sorted(maps.Keys(found)) {
-		s := found[addr]
-		listed := slices.ContainsFunc(report.Members, func(h health.Member) bool { return h.ID == s.Member })
-		if listed || s.Found != m.mux.Identity().Cluster {
-			continue
-		}
-		if !s.Waits && !m.replica.MemberRemoved(s.Member) {
-			report.AddJoining("server " + s.label())
-		}
-	}
-	return report
+	return addrs
 }
 
 // joiningTimeout limits how long FreshHealth waits for servers that are not members. Some of them no longer exist.

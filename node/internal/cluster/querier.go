@@ -87,73 +87,85 @@ type queryResult struct {
 	unknown error
 }
 
-// query resolves entries, and concurrently requests the status of those nodes and of the addresses in more.
-func (q *querier) query(ctx context.Context, entries []string, more ...string) *queryResult {
-	r := &queryResult{found: map[string]*status{}, failed: map[string]error{}}
-	groups := make([][]string, len(entries))
+// query resolves entries, and concurrently requests the status of those nodes and of the addresses in extraAddrs.
+func (q *querier) query(ctx context.Context, entries []string, extraAddrs ...string) *queryResult {
+	result := &queryResult{found: map[string]*status{}, failed: map[string]error{}}
+	addrsByEntry := make([][]string, len(entries))
 	for i, entry := range entries {
 		var err error
-		if groups[i], err = q.lookup(ctx, entry); err != nil {
-			r.failed[entry] = err
+		if addrsByEntry[i], err = q.lookup(ctx, entry); err != nil {
+			result.failed[entry] = err
 		}
-		r.named = append(r.named, groups[i]...)
+		result.named = append(result.named, addrsByEntry[i]...)
 	}
-	unresponsive := maps.Clone(r.failed)
-	for reply := range q.queryStatuses(ctx, slices.Concat(r.named, more)) {
+
+	unresponsive := maps.Clone(result.failed)
+	for reply := range q.queryStatuses(ctx, slices.Concat(result.named, extraAddrs)) {
 		switch {
 		case reply.Err != nil:
-			r.failed[reply.Addr] = reply.Err
+			result.failed[reply.Addr] = reply.Err
 		case reply.Value.PeerAddr != q.cfg.peerAddr():
-			r.found[reply.Addr] = reply.Value
-		case slices.Contains(r.named, reply.Addr):
-			r.self = true
+			result.found[reply.Addr] = reply.Value
+		case slices.Contains(result.named, reply.Addr):
+			result.self = true
 		}
 	}
-	for _, group := range groups {
-		maps.Copy(unresponsive, r.failuresIn(group))
+
+	for _, addrs := range addrsByEntry {
+		maps.Copy(unresponsive, result.failuresIn(addrs))
 	}
+	q.classifyFailures(ctx, result, unresponsive)
+	return result
+}
+
+// classifyFailures sets result.down and result.unknown from the errors of the join addresses that did not respond to a
+// query.
+func (q *querier) classifyFailures(ctx context.Context, result *queryResult, unresponsive map[string]error) {
 	for _, addr := range slices.Sorted(maps.Keys(unresponsive)) {
-		switch err := unresponsive[addr]; {
+		err := unresponsive[addr]
+		switch {
 		case transport.IsRefused(err):
-			r.down++
+			result.down++
 		case errors.Is(err, transport.ErrAgentCertificate):
+			// A client agent cannot be queried, but its gossip reveals whether a cluster exists.
 			q.contacts.addAgent()
 			if q.gossip == nil || q.gossip.Join(ctx, addr) != nil {
-				r.unknown = fmt.Errorf("the client agent at %s is not responding to gossip messages", addr)
+				result.unknown = fmt.Errorf("the client agent at %s is not responding to gossip messages", addr)
 			}
 		default:
-			r.unknown = err
+			result.unknown = err
 		}
 	}
-	if r.unknown != nil {
-		r.unknown = fmt.Errorf("cannot determine whether a cluster already exists at a join address: %w; make the address reachable, or remove it from the list",
-			r.unknown)
+
+	if result.unknown != nil {
+		result.unknown = fmt.Errorf("cannot determine whether a cluster already exists at a join address: %w; make the address reachable, or remove it from the list",
+			result.unknown)
 	}
-	return r
 }
 
 // failuresIn returns the errors of the unresponsive servers among the addresses of one host name. A dual-stack name
 // lists each server twice, so an address family on which no server listens is ignored.
 func (r *queryResult) failuresIn(addrs []string) map[string]error {
-	listening := map[bool]bool{} // keyed by isIPv6
+	familyListens := map[bool]bool{} // keyed by isIPv6
 	for _, addr := range addrs {
 		if r.failed[addr] == nil {
-			listening[isIPv6(addr)] = true
+			familyListens[isIPv6(addr)] = true
 		}
 	}
+
 	failures := map[string]error{}
 	for _, addr := range addrs {
 		err := r.failed[addr]
 		if err == nil {
 			continue
 		}
-		counts := listening[isIPv6(addr)]
-		if len(listening) == 0 {
+		isFailure := familyListens[isIPv6(addr)]
+		if len(familyListens) == 0 {
 			// Count a server that is down only once, in the family of the first address.
 			inFirstFamily := isIPv6(addr) == isIPv6(slices.Min(addrs))
-			counts = inFirstFamily || !transport.IsRefused(err)
+			isFailure = inFirstFamily || !transport.IsRefused(err)
 		}
-		if counts {
+		if isFailure {
 			failures[addr] = err
 		}
 	}
@@ -170,29 +182,35 @@ func (r *queryResult) wasQueried(addr string) bool {
 // namedCluster returns a named node, preferably a member, from the cluster that most named nodes report. It returns nil
 // if none reports a cluster, and an error on a tie.
 func (r *queryResult) namedCluster() (*status, error) {
-	count := map[uint64]int{}
-	best := map[uint64]*status{}
+	reports := map[uint64]int{}
+	representative := map[uint64]*status{}
 	for _, addr := range sortedDistinct(r.named) {
-		if s := r.found[addr]; s != nil && s.Found != 0 {
-			count[s.Found]++
-			if best[s.Found] == nil || best[s.Found].Cluster == 0 {
-				best[s.Found] = s
-			}
+		node := r.found[addr]
+		if node == nil || node.Found == 0 {
+			continue
+		}
+		reports[node.Found]++
+		hasMember := representative[node.Found] != nil && representative[node.Found].Cluster != 0
+		if !hasMember {
+			representative[node.Found] = node
 		}
 	}
-	ids := slices.SortedFunc(maps.Keys(count), func(a, b uint64) int {
-		return cmp.Or(count[b]-count[a], cmp.Compare(a, b))
+
+	// Sort the cluster IDs by descending number of reports.
+	ids := slices.SortedFunc(maps.Keys(reports), func(a, b uint64) int {
+		return cmp.Or(reports[b]-reports[a], cmp.Compare(a, b))
 	})
 	switch {
 	case len(ids) == 0:
 		return nil, nil
-	case len(ids) > 1 && count[ids[0]] == count[ids[1]]:
+	case len(ids) > 1 && reports[ids[0]] == reports[ids[1]]:
 		return nil, fmt.Errorf("%w: the join addresses belong to both cluster %x (%s) and cluster %x (%s); specify addresses from only one cluster",
-			ErrTwoClusters, ids[0], best[ids[0]].label(), ids[1], best[ids[1]].label())
+			ErrTwoClusters, ids[0], representative[ids[0]].label(), ids[1], representative[ids[1]].label())
 	}
-	return best[ids[0]], nil
+	return representative[ids[0]], nil
 }
 
+// checkDatacenter returns an error that wraps ErrTwoClusters if n is in a different datacenter than this node.
 func (q *querier) checkDatacenter(n *Node) error {
 	theirs := cmp.Or(n.Datacenter, DefaultDatacenter)
 	ours := q.cfg.datacenter()
@@ -210,12 +228,12 @@ func (q *querier) survey(ctx context.Context, addrs []string) map[string]*status
 }
 
 // resolve resolves host:port entries to all of their addresses.
-func (q *querier) resolve(ctx context.Context, entries ...string) (all []string) {
+func (q *querier) resolve(ctx context.Context, entries ...string) (resolved []string) {
 	for _, entry := range entries {
 		addrs, _ := q.lookup(ctx, entry) // resolution errors are reported by Manager.contact
-		all = append(all, addrs...)
+		resolved = append(resolved, addrs...)
 	}
-	return all
+	return resolved
 }
 
 // sampleServers returns the addresses of the other live servers in gossiped. Gossip is untrusted and unbounded, so a
@@ -245,10 +263,13 @@ type contacts struct {
 // maxContacts limits the size of contacts.clusters, because remote nodes can add entries.
 const maxContacts = 256
 
+// add records a contact and the cluster that it reports. A cluster of 0 does not overwrite an earlier report. New
+// contacts are ignored once there are maxContacts.
 func (c *contacts) add(addr string, cluster uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if last, known := c.clusters[addr]; known || len(c.clusters) < maxContacts {
+	last, known := c.clusters[addr]
+	if known || len(c.clusters) < maxContacts {
 		c.clusters[addr] = cmp.Or(cluster, last)
 	}
 }
@@ -307,13 +328,18 @@ type resolvedHost struct {
 	byName bool // verify certificates against the name first
 }
 
+// recordName records that addr was resolved from the host name.
 func (n *hostnameNetwork) recordName(addr, name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
+	// Names can resolve to ever new addresses, so start over when the table is full. Each lookup records its name again.
 	if n.hosts == nil || len(n.hosts) >= maxContacts {
 		n.hosts = map[string]resolvedHost{}
 	}
-	n.hosts[addr] = resolvedHost{name: name, byName: n.hosts[addr].byName}
+	host := n.hosts[addr]
+	host.name = name
+	n.hosts[addr] = host
 }
 
 // Dial implements transport.Network.
@@ -321,22 +347,24 @@ func (n *hostnameNetwork) Dial(ctx context.Context, addr string) (net.Conn, erro
 	n.mu.Lock()
 	host := n.hosts[addr]
 	n.mu.Unlock()
-	dial := func() (net.Conn, error) {
-		if host.byName {
-			return n.Network.Dial(transport.WithServerName(ctx, host.name), addr)
-		}
-		return n.Network.Dial(ctx, addr)
-	}
-	c, err := dial()
+	conn, err := n.dialHost(ctx, addr, host)
 	if host.name == "" || !errors.As(err, &x509.HostnameError{}) {
-		return c, err
+		return conn, err
 	}
 	// The certificate does not list what was verified, so switch between the name and the address.
 	host.byName = !host.byName
 	n.mu.Lock()
 	n.hosts[addr] = host
 	n.mu.Unlock()
-	return dial()
+	return n.dialHost(ctx, addr, host)
+}
+
+// dialHost connects to addr, and verifies the certificate against either the host name or the address.
+func (n *hostnameNetwork) dialHost(ctx context.Context, addr string, host resolvedHost) (net.Conn, error) {
+	if host.byName {
+		ctx = transport.WithServerName(ctx, host.name)
+	}
+	return n.Network.Dial(ctx, addr)
 }
 
 // anyReportsCluster returns true if any responding node belongs to the given cluster or has found it.
@@ -365,12 +393,14 @@ func (r *queryResult) chooseMember(preferNamed bool) *status {
 			named = append(named, s)
 		}
 	}
+
 	if preferNamed && len(named) > 0 {
 		members = named
 	}
 	if i := slices.IndexFunc(members, func(s *status) bool { return s.Leader }); i >= 0 {
 		return members[i]
 	}
+
 	if len(members) == 0 {
 		return nil
 	}

@@ -102,6 +102,7 @@ func (r *reconciler) findCluster(ctx context.Context) (retrySoon bool) {
 	if err == nil || ctx.Err() != nil || errors.Is(err, errNoMember) {
 		return false
 	}
+
 	if err.Error() != r.rejection {
 		r.rejection = err.Error()
 		r.rejections = 0
@@ -161,35 +162,42 @@ func (r *reconciler) removeDeadServers(ctx context.Context, m *Member) {
 		r.unresponsiveSince = nil // only the leader tracks member liveness
 		return
 	}
+
 	if r.unresponsiveSince == nil {
 		r.unresponsiveSince = map[uint64]time.Time{}
 		r.removalErrors = map[uint64]string{}
 	}
 	table, _, _ := m.replica.Cluster()
-	for _, k := range table {
-		exempt := k.ID == m.id || k.Learner || len(k.ClientURLs) == 0
-		if exempt || m.replica.Roster().Responsive(k.ID) {
-			delete(r.unresponsiveSince, k.ID)
-			delete(r.removalErrors, k.ID)
+	for _, server := range table {
+		exempt := server.ID == m.id || server.Learner || len(server.ClientURLs) == 0
+		if exempt || m.replica.Roster().Responsive(server.ID) {
+			delete(r.unresponsiveSince, server.ID)
+			delete(r.removalErrors, server.ID)
 			continue
 		}
-		since, known := r.unresponsiveSince[k.ID]
+		since, known := r.unresponsiveSince[server.ID]
 		if !known {
-			r.unresponsiveSince[k.ID] = time.Now()
+			r.unresponsiveSince[server.ID] = time.Now()
 			continue
 		}
 		if time.Since(since) < limit {
 			continue
 		}
-		if err := m.changeMembers(ctx, replica.Internal(), &kernel.RemoveMember{ID: k.ID}); err != nil {
-			reason := reasonOf(err).Error()
-			if ctx.Err() == nil && r.removalErrors[k.ID] != reason {
-				r.removalErrors[k.ID] = reason
-				r.mgr.warnf("%s is unreachable but cannot be removed: %s", m.nameOf(k.ID), reason)
-			}
-			continue
-		}
-		delete(r.unresponsiveSince, k.ID)
-		r.mgr.warnf("removed %s (member %016x), which was unreachable for %v", k.Name, k.ID, limit)
+		r.removeDeadServer(ctx, m, &server, limit)
 	}
+}
+
+// removeDeadServer removes a member that has been unreachable for limit. If that fails, it logs the reason, unless the
+// previous attempt failed for the same reason.
+func (r *reconciler) removeDeadServer(ctx context.Context, m *Member, dead *kernel.Member, limit time.Duration) {
+	if err := m.changeMembers(ctx, replica.Internal(), &kernel.RemoveMember{ID: dead.ID}); err != nil {
+		reason := reasonOf(err).Error()
+		if ctx.Err() == nil && r.removalErrors[dead.ID] != reason {
+			r.removalErrors[dead.ID] = reason
+			r.mgr.warnf("%s is unreachable but cannot be removed: %s", m.nameOf(dead.ID), reason)
+		}
+		return
+	}
+	delete(r.unresponsiveSince, dead.ID)
+	r.mgr.warnf("removed %s (member %016x), which was unreachable for %v", dead.Name, dead.ID, limit)
 }

@@ -84,6 +84,7 @@ func openRecovery(
 		}
 		return nil, fmt.Errorf("%s: %w; set --data-dir to the data directory of an existing member", dir, err)
 	}
+
 	target := datadir.New(dir)
 	if err := target.Lock(); err != nil {
 		return nil, err
@@ -95,6 +96,7 @@ func openRecovery(
 	return r, nil
 }
 
+// open reads the member's identity and log, checks that a recovery is needed, and fills in the exported fields of r.
 func (r *Recovery) open(ctx context.Context, network transport.Network, log io.Writer) error {
 	var hasLog bool
 	var err error
@@ -107,6 +109,7 @@ func (r *Recovery) open(ctx context.Context, network transport.Network, log io.W
 	if r.member, err = replica.OpenStopped(datadir.RaftPath(r.dir), log); err != nil {
 		return r.withCorruptionAdvice(err)
 	}
+
 	state := r.member.State
 	if state.ClusterVersion() == "" {
 		return r.errNoData()
@@ -114,11 +117,19 @@ func (r *Recovery) open(ctx context.Context, network transport.Network, log io.W
 	if err := r.findSelf(); err != nil {
 		return err
 	}
+
 	if r.id.Recovering {
-		r.alone = false
+		r.alone = false // an interrupted recovery must always be repeated
 	} else if err := r.checkNeeded(ctx, network); err != nil {
 		return err
 	}
+	r.summarizeState()
+	return nil
+}
+
+// summarizeState fills in the exported fields that tell the operator what a recovery would keep and remove.
+func (r *Recovery) summarizeState() {
+	state := r.member.State
 	r.Last = state.AppliedIndex()
 	r.Committed = r.member.Committed
 	r.Term = r.member.LastTerm
@@ -130,12 +141,12 @@ func (r *Recovery) open(ctx context.Context, network transport.Network, log io.W
 		r.Member = kernel.Member{ID: r.id.Member, PeerURLs: []string{peerURLOf(r.self.Addr)}}
 		r.id.PeerURLs = nil // register the actual URLs at the next start
 	}
+
 	for _, m := range state.Members() {
 		if m.ID != r.id.Member {
 			r.Others = append(r.Others, m)
 		}
 	}
-	return nil
 }
 
 // findSelf determines the sole server of the recovered cluster. A server that has left gets a new ID.
@@ -143,19 +154,23 @@ func (r *Recovery) findSelf() error {
 	isSelf := func(s members.Peer) bool { return s.ID == r.id.Member }
 	// The log may end with the member's own removal, which it has not applied or recorded in raft/id yet.
 	left := r.id.Removed || r.member.State.MemberRemoved(r.id.Member)
-	if i := slices.IndexFunc(r.member.Servers, isSelf); i >= 0 && !left {
+	i := slices.IndexFunc(r.member.Servers, isSelf)
+	if i >= 0 && !left {
 		r.self = r.member.Servers[i]
 		return nil
 	}
+
 	if !left && !r.id.Recovering {
 		return fmt.Errorf("%s: member %016x is %w; recover a different member", r.dir, r.id.Member, ErrNotMember)
 	}
+	// Use the last address that the log has for this server, if there is one.
 	r.self = members.Peer{Addr: placeholderAddr}
 	for _, former := range append(r.member.Former, r.member.Servers...) {
 		if isSelf(former) {
 			r.self.Addr = former.Addr
 		}
 	}
+
 	if left {
 		r.Left = true
 		r.former = r.id.Member
@@ -188,12 +203,14 @@ func (r *Recovery) withCorruptionAdvice(err error) error {
 func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) error {
 	voters := r.member.Voters
 	isSelf := func(s members.Peer) bool { return s.ID == r.id.Member || s.ID == r.former }
-	single := len(voters) == 1 && isSelf(voters[0]) && !r.Left
-	if single && r.alone {
+	isOnlyVoter := len(voters) == 1 && isSelf(voters[0]) && !r.Left
+	acceptAlone := r.alone
+	r.alone = isOnlyVoter && acceptAlone
+	if r.alone {
 		return nil
 	}
-	r.alone = false
-	if single {
+
+	if isOnlyVoter {
 		return fmt.Errorf("%s: %w; start it with: holdfast agent --data-dir %s", r.dir, ErrAlone, r.dir)
 	}
 	otherVoters := slices.DeleteFunc(slices.Clone(voters), isSelf)
@@ -201,6 +218,7 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	if err != nil {
 		return fmt.Errorf("%s: another member is running but cannot be queried: %w", r.dir, err)
 	}
+
 	if len(foreign) > 0 {
 		return fmt.Errorf("%s: %s %w with the same ID, which was recovered or re-created without this member; add this member to that cluster with an empty data directory, or stop that cluster first to recover from this directory",
 			r.dir, strings.Join(foreign, ", "), ErrOtherCluster)
@@ -209,6 +227,7 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	if slices.ContainsFunc(voters, isSelf) && !r.Left {
 		votes++
 	}
+
 	if r.Left && len(running) > 0 { // voters may have been added since this server left
 		return fmt.Errorf("%s: %w: this server has left the cluster, but other members are running (%s); start this server and rejoin the cluster, or stop those members before recovering",
 			r.dir, ErrMajority, strings.Join(running, ", "))
@@ -232,6 +251,7 @@ func (r *Recovery) queryServers(
 	query := func(ctx context.Context, addr string) (replica.ClusterInfo, error) {
 		return replica.QueryClusterInfo(ctx, network, addr)
 	}
+
 	for reply := range peer.Gather(ctx, members.Addrs(servers, 0), query) {
 		// Any other error means that the server is down, which is expected during a recovery.
 		infos[reply.Index] = reply.Value
@@ -239,16 +259,17 @@ func (r *Recovery) queryServers(
 			failures[reply.Index] = reply.Err
 		}
 	}
-	for i, s := range servers {
+
+	for i, server := range servers {
 		info := infos[i]
 		if info.ClusterID != r.id.Cluster {
 			continue
 		}
 		switch {
 		case info.Lineage == r.id.Lineage:
-			running = append(running, s.Addr)
+			running = append(running, server.Addr)
 		case info.Lineage != kernel.Lineage{}:
-			foreign = append(foreign, s.Addr)
+			foreign = append(foreign, server.Addr)
 		}
 	}
 	return running, foreign, errors.Join(failures...)
@@ -266,6 +287,7 @@ func (r *Recovery) Run() error {
 	if err := datadir.SaveIdentity(r.dir, r.id); err != nil {
 		return err
 	}
+
 	if err := r.member.KeepOnly(r.self, r.Member, r.id.Lineage); err != nil {
 		return fmt.Errorf("write snapshot: %w; check that the disk is writable and has free space", err)
 	}
@@ -274,9 +296,11 @@ func (r *Recovery) Run() error {
 	if err := datadir.SaveIdentity(r.dir, r.id); err != nil {
 		return err
 	}
+
 	if r.dir == r.target.Path() {
 		return nil
 	}
+	// The data was recovered from a copy that an unfinished join had set aside.
 	return datadir.MoveBack(r.dir, r.target.Path())
 }
 
@@ -315,6 +339,7 @@ func writeMember(dir string, state *kernel.State) error {
 	if err != nil {
 		return err
 	}
+
 	id := NewMemberID()
 	r := &Recovery{
 		Member: kernel.Member{ID: id, PeerURLs: []string{peerURLOf(placeholderAddr)}},

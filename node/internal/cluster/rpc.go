@@ -107,28 +107,30 @@ func (mgr *Manager) DescribeCluster(ctx context.Context, addr string, c Credenti
 	return callWithCredential(ctx, describeMethod, mgr.cfg.anonymousClient(), addr, joinRequest{}, c)
 }
 
-// callWithCredential sends a joining server's request without credentials, and retries with c only if the cluster
-// requires them.
+// callWithCredential sends a joining server's request without credentials, and retries with the credential only if the
+// cluster requires one.
 func callWithCredential[R any](
-	ctx context.Context, m peer.Method[joinRequest, R], client peer.Client, addr string, q joinRequest, c Credential,
+	ctx context.Context, method peer.Method[joinRequest, R], client peer.Client, addr string,
+	req joinRequest, credential Credential,
 ) (R, error) {
-	call := func() (R, error) {
-		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	call := func(client peer.Client, req joinRequest) (R, error) {
+		callCtx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		return m.Call(ctx, client, addr, q)
+		return method.Call(callCtx, client, addr, req)
 	}
-	result, err := call()
-	if !errors.Is(err, ErrNoConsent) || c.Authorization == "" {
+	result, err := call(client, req)
+	if !errors.Is(err, ErrNoConsent) || credential.Authorization == "" {
 		return result, err
 	}
-	q.Authorization = c.Authorization
-	client.RequireTLS = c.NeedsTLS
-	result, err = call()
-	switch {
-	case errors.Is(err, peer.ErrNoTLS):
-		err = ErrClearText
-	case errors.Is(err, ErrNoConsent):
-		err = fmt.Errorf("%s rejected the credentials: %w", addr, err)
+
+	req.Authorization = credential.Authorization
+	client.RequireTLS = credential.NeedsTLS
+	result, err = call(client, req)
+	if errors.Is(err, peer.ErrNoTLS) {
+		return result, ErrClearText
+	}
+	if errors.Is(err, ErrNoConsent) {
+		return result, fmt.Errorf("%s rejected the credentials: %w", addr, err)
 	}
 	return result, err
 }
@@ -140,44 +142,48 @@ var (
 
 // newRPCServer returns the server that handles RPCs from other nodes.
 func (mgr *Manager) newRPCServer() *peer.Server {
-	s := peer.NewServer(nodeService, mgr.mux, callTimeout)
-	statusMethod.Handle(s, func(context.Context, peer.Caller, struct{}) (status, error) { return *mgr.status(), nil })
-	healthMethod.Handle(s, func(context.Context, peer.Caller, struct{}) (health.Report, error) {
+	server := peer.NewServer(nodeService, mgr.mux, callTimeout)
+	statusMethod.Handle(server, func(context.Context, peer.Caller, struct{}) (status, error) { return *mgr.status(), nil })
+	healthMethod.Handle(server, func(context.Context, peer.Caller, struct{}) (health.Report, error) {
 		if m := mgr.Member(); m != nil {
 			return m.replica.Health().Report(), nil
 		}
 		return health.Report{}, errNoCluster
 	})
-	introduceMethod.Handle(s, func(_ context.Context, _ peer.Caller, q introduction) (struct{}, error) {
+	introduceMethod.Handle(server, func(_ context.Context, _ peer.Caller, q introduction) (struct{}, error) {
 		return struct{}{}, mgr.acceptIntroduction(&q)
 	})
-	admitMethod.Handle(s, mgr.serveAdmit)
-	describeMethod.Handle(s, mgr.serveDescribe)
-	return s
+	admitMethod.Handle(server, mgr.serveAdmit)
+	describeMethod.Handle(server, mgr.serveDescribe)
+	return server
 }
 
 // acceptIntroduction records the caller as a contact of this idle server.
-func (mgr *Manager) acceptIntroduction(q *introduction) error {
+func (mgr *Manager) acceptIntroduction(intro *introduction) error {
 	if self := mgr.describe(); !self.idle() {
 		return nil
 	}
-	if err := (&Node{PeerAddr: q.PeerAddr}).Validate(); err != nil {
+	caller := Node{PeerAddr: intro.PeerAddr}
+	if err := caller.Validate(); err != nil {
 		return err
 	}
+
 	findsOwnCluster := mgr.JoinsAtStart() || mgr.cfg.BootstrapExpect > 0
 	switch {
-	case findsOwnCluster && !q.Direct: // the caller's join list may be out of date
+	case findsOwnCluster && !intro.Direct: // the caller's join list may be out of date
 		return ErrNotJoined
-	case q.Cluster != 0 && !mgr.mayJoin(q.Cluster, q.Lineage):
+	case intro.Cluster != 0 && !mgr.mayJoin(intro.Cluster, intro.Lineage):
 		return fmt.Errorf(
 			"%s is waiting to join a different cluster; to override this, run 'holdfast join %s' on that server",
-			mgr.cfg.Name, q.PeerAddr)
+			mgr.cfg.Name, intro.PeerAddr)
 	}
-	mgr.querier.contacts.add(q.PeerAddr, q.Cluster)
+	mgr.querier.contacts.add(intro.PeerAddr, intro.Cluster)
 	mgr.wake()
 	return nil
 }
 
+// status returns this node's response to a status query. A node that is not a member describes the cluster that it has
+// found.
 func (mgr *Manager) status() *status {
 	s := &status{
 		Starting: mgr.claimed.Load(),
@@ -185,36 +191,44 @@ func (mgr *Manager) status() *status {
 		Gossip:   mgr.cfg.StartGossip != nil,
 		Former:   mgr.formerID,
 	}
+
 	s.Found = s.Cluster
 	s.FoundLineage = s.Lineage
 	if s.Cluster == 0 {
-		v := mgr.tracker.view.Load()
+		view := mgr.tracker.view.Load()
 		s.HasData = mgr.hasData
 		s.WasLearner = mgr.wasLearner
-		s.Found = v.cluster
-		s.FoundLineage = v.lineage
-		s.Members = v.members
+		s.Found = view.cluster
+		s.FoundLineage = view.lineage
+		s.Members = view.members
 		s.Acceptor = mgr.bootstrapper.Acceptor()
 	}
+
 	mgr.mu.Lock()
 	s.Replaces = mgr.entry.Replaces
 	s.Waits = mgr.entry.failed
 	mgr.mu.Unlock()
-	if m := mgr.Member(); m != nil && s.Cluster != 0 {
-		// Read these two fields first, so that the other fields are at least as new.
-		s.Ready = m.replica.Ready()
-		s.Applied = uint64(m.replica.Status().Applied)
-		s.Members = m.nodes()
-		s.Leader = m.replica.Status().LeaderID == m.id
-		s.Auth = m.replica.Access().Enabled
-		s.NoLeader = m.replica.Status().LeaderID == 0
-		if s.NoLeader {
-			s.Registered = m.replica.Addresses().Registration()
-		}
-		// A joining member is ready only once it has applied its own client URLs, and with them all earlier permission
-		// changes.
-		own := s.findIn(s.Members)
-		s.Ready = s.Ready && own != nil && len(own.ClientURLs) > 0
+	member := mgr.Member()
+	if member != nil && s.Cluster != 0 {
+		member.fillStatus(s)
 	}
 	return s
+}
+
+// fillStatus sets the fields of s that only a member reports.
+func (m *Member) fillStatus(s *status) {
+	// Read these two fields first, so that the other fields are at least as new.
+	s.Ready = m.replica.Ready()
+	s.Applied = uint64(m.replica.Status().Applied)
+	s.Members = m.nodes()
+	s.Leader = m.replica.Status().LeaderID == m.id
+	s.Auth = m.replica.Access().Enabled
+	s.NoLeader = m.replica.Status().LeaderID == 0
+	if s.NoLeader {
+		s.Registered = m.replica.Addresses().Registration()
+	}
+	// A joining member is ready only once it has applied its own client URLs, and with them all earlier permission
+	// changes.
+	own := s.findIn(s.Members)
+	s.Ready = s.Ready && own != nil && len(own.ClientURLs) > 0
 }

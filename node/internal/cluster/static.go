@@ -65,30 +65,30 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, 
 	for {
 		staleAt := ""    // address of a peer that is not up to date
 		unlistedAt := "" // address of a peer whose member table lacks this member
-		for _, p := range peers {
-			if p.ID == id {
+		for _, other := range peers {
+			if other.ID == id {
 				continue
 			}
-			info, err := cfg.queryClusterInfo(ctx, p.Addr)
+			info, err := cfg.queryClusterInfo(ctx, other.Addr)
 			if err != nil {
-				continue
+				continue // the peer may not have started yet
 			}
 			if info.ClusterID != cluster {
-				return errOtherCluster(p.Addr, info.ClusterID, cluster)
+				return errOtherCluster(other.Addr, info.ClusterID, cluster)
 			}
-			i := slices.IndexFunc(info.Members, func(k kernel.Member) bool { return k.ID == id })
+			ownIndex := slices.IndexFunc(info.Members, func(k kernel.Member) bool { return k.ID == id })
 			switch {
-			case i >= 0 && len(info.Members[i].ClientURLs) > 0:
-				return cfg.errBootstrapped(id, p.Addr)
-			case info.Freshness == replica.UpToDate && i >= 0:
+			case ownIndex >= 0 && len(info.Members[ownIndex].ClientURLs) > 0:
+				return cfg.errBootstrapped(id, other.Addr)
+			case info.Freshness == replica.UpToDate && ownIndex >= 0:
 				return nil
 			case info.Freshness == replica.UpToDate:
-				if cfg.wasRemoved(ctx, p.Addr, id) {
+				if cfg.wasRemoved(ctx, other.Addr, id) {
 					return cfg.errRemoved(id)
 				}
-				unlistedAt = p.Addr
+				unlistedAt = other.Addr
 			case info.Freshness == replica.Behind:
-				staleAt = p.Addr
+				staleAt = other.Addr
 			}
 		}
 		if staleAt == "" && unlistedAt == "" {
@@ -145,9 +145,9 @@ func identifyExisting(ctx context.Context, cfg *Config) (datadir.Identity, error
 // member with the same peer URL.
 func queryExisting(ctx context.Context, cfg *Config) (id datadir.Identity, err error) {
 	var failures []string
-	stale, unlisted := false, false
-	for _, i := range cfg.Initial {
-		addr, err := hostPort(i.peerURL())
+	anyStale, anyUnlisted := false, false
+	for _, initial := range cfg.Initial {
+		addr, err := hostPort(initial.peerURL())
 		if err != nil {
 			return id, err
 		}
@@ -159,27 +159,28 @@ func queryExisting(ctx context.Context, cfg *Config) (id datadir.Identity, err e
 			failures = append(failures, err.Error())
 			continue
 		}
-		own := slices.IndexFunc(info.Members, func(k kernel.Member) bool { return hasPeerURL(&k, cfg.peerURL()) })
+		ownIndex := slices.IndexFunc(info.Members, func(k kernel.Member) bool { return hasPeerURL(&k, cfg.peerURL()) })
 		switch {
 		case info.Freshness != replica.UpToDate:
-			stale = true
+			anyStale = true
 			failures = append(failures, addr+" has no leader")
-		case own >= 0 && len(info.Members[own].ClientURLs) > 0:
-			return id, cfg.errBootstrapped(info.Members[own].ID, addr)
-		case own >= 0:
-			return datadir.Identity{Member: info.Members[own].ID, Cluster: info.ClusterID, Lineage: info.Lineage}, nil
+		case ownIndex >= 0 && len(info.Members[ownIndex].ClientURLs) > 0:
+			return id, cfg.errBootstrapped(info.Members[ownIndex].ID, addr)
+		case ownIndex >= 0:
+			return datadir.Identity{Member: info.Members[ownIndex].ID, Cluster: info.ClusterID, Lineage: info.Lineage}, nil
 		default:
-			unlisted = true
+			anyUnlisted = true
 			failures = append(failures, fmt.Sprintf("%s has no member with peer URL %s", addr, cfg.peerURL()))
 		}
 	}
+
 	cause, advice := ErrUnverified, "start the other members first, or correct their peer URLs in --initial-cluster"
 	switch {
 	case len(failures) == 0:
 		return id, errors.New("start: --initial-cluster-state existing: --initial-cluster lists no other members; list the current members of the cluster")
-	case stale:
+	case anyStale:
 		advice = "start a majority of the other members first"
-	case unlisted:
+	case anyUnlisted:
 		cause, advice = ErrNotMember, "add this member first with 'holdfast member add', using its advertised peer URL"
 	}
 	return id, fmt.Errorf("start: --initial-cluster-state existing: %w: %s; %s",
@@ -195,18 +196,19 @@ const DefaultToken = "holdfast-cluster"
 // If the name and peer URL match another member of the cluster, the wrong data directory was
 // specified, and startup fails.
 func (m *Member) compareFlags(id datadir.Identity) error {
-	var members []string
+	var memberURLs []string
 	addr := "" // this member's registered address
-	for _, v := range m.replica.Servers() {
-		members = append(members, m.cfg.defaultPeerURL(v.Addr))
-		if v.ID == id.Member {
-			addr = v.Addr
+	for _, server := range m.replica.Servers() {
+		memberURLs = append(memberURLs, m.cfg.defaultPeerURL(server.Addr))
+		if server.ID == id.Member {
+			addr = server.Addr
 		}
 	}
+
 	if addr == "" {
 		return nil // no leader has replicated the configuration yet
 	}
-	own := m.cfg.defaultPeerURL(addr)
+	registeredURL := m.cfg.defaultPeerURL(addr)
 	if !hasAddr(m.cfg.PeerURLs, addr) {
 		// Check the name too, because the address may have been reassigned.
 		table, _ := m.replica.Members()
@@ -216,29 +218,38 @@ func (m *Member) compareFlags(id datadir.Identity) error {
 		})
 		if flagsMatchOther {
 			return fmt.Errorf("start: %s: %w: that member's peer URL is %s, not %s; set --data-dir to this member's directory, or correct --initial-advertise-peer-urls",
-				m.cfg.DataDir, ErrOtherMember, own, m.cfg.peerURL())
+				m.cfg.DataDir, ErrOtherMember, registeredURL, m.cfg.peerURL())
 		}
-		m.moved = m.acceptMove(own)
+		m.moved = m.acceptMove(registeredURL)
 	}
-	var given []string
-	var ids []uint64
-	for _, i := range m.cfg.Initial {
-		given = append(given, i.peerURL())
-		ids = append(ids, formation.StaticMemberID(i.peerURL(), m.cfg.Token))
-	}
-	slices.Sort(members)
-	slices.Sort(given)
-	if len(given) > 1 && formation.ClusterID(ids) != id.Cluster && !slices.Equal(given, members) {
-		m.logIgnoredFlag("--initial-cluster with "+strings.Join(given, ","),
-			"the current members are "+strings.Join(members, ","))
-	}
-	computed := formation.StaticMemberID(own, m.cfg.Token)
-	usesToken := m.cfg.Token != DefaultToken && !m.cfg.Existing
-	if usesToken && computed != id.Member {
-		m.logIgnoredFlag("--initial-cluster-token "+m.cfg.Token,
-			fmt.Sprintf("this member's ID is %016x, not %016x", id.Member, computed))
-	}
+	m.warnOfIgnoredFlags(id, registeredURL, memberURLs)
 	return nil
+}
+
+// warnOfIgnoredFlags logs a warning if --initial-cluster or --initial-cluster-token does not match the existing
+// cluster. ownURL is this member's registered peer URL, and memberURLs holds those of all members.
+func (m *Member) warnOfIgnoredFlags(id datadir.Identity, ownURL string, memberURLs []string) {
+	var initialURLs []string
+	var initialIDs []uint64
+	for _, initial := range m.cfg.Initial {
+		initialURLs = append(initialURLs, initial.peerURL())
+		initialIDs = append(initialIDs, formation.StaticMemberID(initial.peerURL(), m.cfg.Token))
+	}
+
+	slices.Sort(memberURLs)
+	slices.Sort(initialURLs)
+	describesCluster := formation.ClusterID(initialIDs) == id.Cluster || slices.Equal(initialURLs, memberURLs)
+	if len(initialURLs) > 1 && !describesCluster {
+		m.logIgnoredFlag("--initial-cluster with "+strings.Join(initialURLs, ","),
+			"the current members are "+strings.Join(memberURLs, ","))
+	}
+
+	idFromToken := formation.StaticMemberID(ownURL, m.cfg.Token)
+	usesToken := m.cfg.Token != DefaultToken && !m.cfg.Existing
+	if usesToken && idFromToken != id.Member {
+		m.logIgnoredFlag("--initial-cluster-token "+m.cfg.Token,
+			fmt.Sprintf("this member's ID is %016x, not %016x", id.Member, idFromToken))
+	}
 }
 
 // logIgnoredFlag logs that a flag has no effect, and the value that is used instead.
@@ -249,30 +260,37 @@ func (m *Member) logIgnoredFlag(flag, instead string) {
 // awaitFirstEntry waits for a new member to receive its configuration, and stops the member if no peer responds for
 // BootstrapTimeout. Otherwise, a member that was removed along with those peers would wait forever.
 func (m *Member) awaitFirstEntry(ctx context.Context) {
-	responds := func(peer InitialMember) bool {
-		addr, err := hostPort(peer.peerURL())
-		if err != nil || hasAddr(m.cfg.PeerURLs, addr) {
-			return false
-		}
-		_, err = m.cfg.queryClusterInfo(ctx, addr)
-		return err == nil
-	}
-	done := func() bool { return ctx.Err() != nil || len(m.replica.Servers()) > 0 }
+	const checksPerTimeout = 8
+	stopWaiting := func() bool { return ctx.Err() != nil || len(m.replica.Servers()) > 0 }
 	lastResponse := time.Now()
 	for {
-		wait.Sleep(ctx, m.cfg.BootstrapTimeout/8)
-		if done() {
+		wait.Sleep(ctx, m.cfg.BootstrapTimeout/checksPerTimeout)
+		if stopWaiting() {
 			return
 		}
-		if slices.ContainsFunc(m.cfg.Initial, responds) {
+		if m.anyInitialPeerResponds(ctx) {
 			lastResponse = time.Now()
 			continue
 		}
 		// Check again, because the queries may have taken seconds.
-		if time.Since(lastResponse) > m.cfg.BootstrapTimeout && !done() {
+		if time.Since(lastResponse) > m.cfg.BootstrapTimeout && !stopWaiting() {
 			m.cfg.Fatal(fmt.Errorf("join: %w: no member in --initial-cluster has responded for %v; check with 'holdfast member list' that this member was not removed, and list the current members in --initial-cluster",
 				ErrUnverified, m.cfg.BootstrapTimeout))
 			return
 		}
 	}
+}
+
+// anyInitialPeerResponds reports whether any other member in Config.Initial responds to a query.
+func (m *Member) anyInitialPeerResponds(ctx context.Context) bool {
+	for _, initial := range m.cfg.Initial {
+		addr, err := hostPort(initial.peerURL())
+		if err != nil || hasAddr(m.cfg.PeerURLs, addr) {
+			continue
+		}
+		if _, err := m.cfg.queryClusterInfo(ctx, addr); err == nil {
+			return true
+		}
+	}
+	return false
 }

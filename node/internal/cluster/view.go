@@ -70,23 +70,24 @@ func (v *clusterView) excludes(n *Node) bool {
 }
 
 // updatedWith returns the view updated with a member's response. Stale responses are ignored.
-func (v clusterView) updatedWith(s *status) clusterView {
-	known := v.cluster == s.Cluster
-	older := v.lineage == s.Lineage && s.Applied < v.applied
-	nothingNew := older || len(s.Members) == 0
-	if known && nothingNew {
+func (v clusterView) updatedWith(response *status) clusterView {
+	isSameCluster := v.cluster == response.Cluster
+	older := v.lineage == response.Lineage && response.Applied < v.applied
+	nothingNew := older || len(response.Members) == 0
+	if isSameCluster && nothingNew {
 		return v
 	}
-	auth := s.Auth
-	if !auth && !s.Ready {
+
+	auth := response.Auth
+	if !auth && !response.Ready {
 		// The member cannot tell yet. Keep the last result, or assume that authentication is enabled.
-		auth = v.auth || !known
+		auth = v.auth || !isSameCluster
 	}
-	v.cluster = s.Cluster
-	v.lineage = s.Lineage
-	v.applied = s.Applied
+	v.cluster = response.Cluster
+	v.lineage = response.Lineage
+	v.applied = response.Applied
 	v.auth = auth
-	v.members = slices.Clone(s.Members)
+	v.members = slices.Clone(response.Members)
 	return v
 }
 
@@ -110,56 +111,74 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 		return false
 	}
 	defer t.unlock()
-	v := *t.view.Load()
+	view := *t.view.Load()
 	gossiped := t.querier.gossip.Nodes()
 	switch {
 	case joined != nil && joined.Cluster != 0:
-		v = v.updatedWith(joined)
-	case joined != nil && v.cluster == 0: // the joined node is not a member either
-		v.cluster = joined.Found
-		v.lineage = joined.FoundLineage
-		v.members = joined.Members
-		v.auth = true
-	case v.cluster == 0 && len(t.cfg.joinList()) > 0 && !t.querier.contacts.hasAgent():
+		view = view.updatedWith(joined)
+	case joined != nil && view.cluster == 0: // the joined node is not a member either
+		view.cluster = joined.Found
+		view.lineage = joined.FoundLineage
+		view.members = joined.Members
+		view.auth = true // assume that it is enabled until a member responds
+	case view.cluster == 0 && len(t.cfg.joinList()) > 0 && !t.querier.contacts.hasAgent():
 		return false // only the join addresses determine the cluster; see chooseCluster
 	}
-	running := map[uint64]*status{}
-	leaderless := map[uint64]bool{}
-	query := func(addrs []string) {
-		for _, s := range t.querier.survey(ctx, addrs) {
-			if v.excludes(&s.Node) {
-				t.warnIfForeign(s, v.members)
-				continue
-			}
-			v = v.updatedWith(s)
-			running[s.Member] = s
-			delete(leaderless, s.Member)
-			if s.NoLeader {
-				leaderless[s.Member] = true
-			}
-		}
+	gossipedMembers := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool { return view.excludes(&n) })
+
+	// Start with as few queries as possible, and widen the search while members report that they have no leader.
+	survey := &serverSurvey{view: view, running: map[uint64]*status{}, leaderless: map[uint64]bool{}}
+	hadLeaderless := len(view.leaderless) > 0
+	if !hadLeaderless {
+		t.extendSurvey(ctx, survey, membersToQuery(view.members, gossipedMembers, view.surveys))
 	}
-	ours := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool { return v.excludes(&n) })
-	if len(v.leaderless) == 0 {
-		query(membersToQuery(v.members, ours, v.surveys))
+	if hadLeaderless || len(survey.leaderless) > 0 {
+		allMembers := membersToQuery(survey.view.members, nil /* gossiped */, 0 /* turn */)
+		t.extendSurvey(ctx, survey, allMembers)
 	}
-	if len(v.leaderless)+len(leaderless) > 0 {
-		query(membersToQuery(v.members, nil, 0))
+	if !survey.anyHasLeader() { // a partitioned server may have a stale member list
+		t.extendSurvey(ctx, survey, t.querier.resolve(ctx, t.cfg.joinList()...))
 	}
-	if len(running) == len(leaderless) { // a partitioned server may have a stale member list
-		query(t.querier.resolve(ctx, t.cfg.joinList()...))
-	}
-	if len(running) == len(leaderless) {
-		query(t.querier.sampleServers(gossiped))
+	if !survey.anyHasLeader() {
+		t.extendSurvey(ctx, survey, t.querier.sampleServers(gossiped))
 	}
 	if ctx.Err() != nil {
 		return false // do not mark servers as failed because of cancellation
 	}
-	v.leaderless = leaderless
-	v.surveys++
-	v.members = withStatuses(v.members, running, ours)
-	t.view.Store(&v)
-	return len(running) > 0
+
+	updated := survey.view
+	updated.leaderless = survey.leaderless
+	updated.surveys++
+	updated.members = withStatuses(updated.members, survey.running, gossipedMembers)
+	t.view.Store(&updated)
+	return len(survey.running) > 0
+}
+
+// serverSurvey collects the responses during one call of refreshServers.
+type serverSurvey struct {
+	view       clusterView        // updated with each response
+	running    map[uint64]*status // the members that responded, by ID
+	leaderless map[uint64]bool    // those of them that have no leader
+}
+
+func (s *serverSurvey) anyHasLeader() bool { return len(s.running) > len(s.leaderless) }
+
+// extendSurvey queries the servers at addrs, and adds the responses of this cluster's members to survey.
+func (t *viewTracker) extendSurvey(ctx context.Context, survey *serverSurvey, addrs []string) {
+	for _, server := range t.querier.survey(ctx, addrs) {
+		if survey.view.excludes(&server.Node) {
+			t.warnIfForeign(server, survey.view.members)
+			continue
+		}
+
+		survey.view = survey.view.updatedWith(server)
+		survey.running[server.Member] = server
+		if server.NoLeader {
+			survey.leaderless[server.Member] = true
+		} else {
+			delete(survey.leaderless, server.Member)
+		}
+	}
 }
 
 // warnIfForeign logs a warning if a server outside the cluster responded at the address of a known member.
@@ -175,12 +194,12 @@ func (t *viewTracker) warnIfForeign(s *status, members []Node) {
 func withStatuses(members []Node, running map[uint64]*status, gossiped []Node) []Node {
 	members = slices.Clone(members)
 	for i := range members {
-		n := &members[i]
-		n.Status = Failed
-		if s := running[n.Member]; s != nil {
-			n.observe(&s.Node)
-		} else if g := n.findIn(gossiped); g != nil {
-			n.observe(g)
+		member := &members[i]
+		member.Status = Failed
+		if response := running[member.Member]; response != nil {
+			member.observe(&response.Node)
+		} else if entry := member.findIn(gossiped); entry != nil {
+			member.observe(entry)
 		}
 	}
 	slices.SortFunc(members, func(a, b Node) int { return cmp.Compare(a.PeerAddr, b.PeerAddr) })
@@ -192,7 +211,8 @@ func withStatuses(members []Node, running map[uint64]*status, gossiped []Node) [
 func membersToQuery(members, gossiped []Node, turn int) (addrs []string) {
 	var alive []string
 	for _, n := range members {
-		if g := n.findIn(gossiped); g != nil && g.Status == Alive {
+		entry := n.findIn(gossiped)
+		if entry != nil && entry.Status == Alive {
 			alive = append(alive, n.PeerAddr)
 		} else {
 			addrs = append(addrs, n.PeerAddr)
@@ -207,18 +227,18 @@ func membersToQuery(members, gossiped []Node, turn int) (addrs []string) {
 // ServerURLs returns the client URLs to which a client agent proxies requests. It prefers servers that have a leader,
 // and falls back to all running servers. The result is empty on other nodes.
 func (mgr *Manager) ServerURLs() []string {
-	var all, withLeader []string
+	var allURLs, urlsWithLeader []string
 	leaderless := mgr.tracker.view.Load().leaderless
 	for _, n := range mgr.tracker.servers() {
-		all = append(all, n.ClientURLs...)
+		allURLs = append(allURLs, n.ClientURLs...)
 		if !leaderless[n.Member] {
-			withLeader = append(withLeader, n.ClientURLs...)
+			urlsWithLeader = append(urlsWithLeader, n.ClientURLs...)
 		}
 	}
-	if len(withLeader) == 0 {
-		return all
+	if len(urlsWithLeader) == 0 {
+		return allURLs
 	}
-	return withLeader
+	return urlsWithLeader
 }
 
 // ServerRuns reports whether url is the client URL of a running server known to this client agent, even one with no
@@ -258,9 +278,10 @@ func (t *viewTracker) healthOfServers() health.Report {
 	if len(addrs) == 0 {
 		return health.UnknownReport(noServers)
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
 	defer cancel()
-	var last health.Report
+	var lastReport health.Report
 	var lastErr error
 	// Members of other clusters reject this identity.
 	client := peer.Client{Network: t.cfg.Network, Identity: t.view.Load().identity()}
@@ -271,12 +292,14 @@ func (t *viewTracker) healthOfServers() health.Report {
 		case reply.Value.Serves():
 			return reply.Value
 		default:
-			last = reply.Value
+			lastReport = reply.Value
 		}
 	}
-	if last.State == "" {
+
+	anyResponded := lastReport.State != ""
+	if !anyResponded {
 		return health.UnknownReport(fmt.Sprintf("none of the %d known servers is reachable from client agent %s: %v",
 			len(addrs), t.cfg.Name, lastErr))
 	}
-	return last
+	return lastReport
 }

@@ -84,7 +84,7 @@ func (d *Dir) Lock() error {
 	link := RaftPath(d.path)
 	target := linkTarget(link)
 	if target == link {
-		return nil
+		return nil // raft/ is not a link
 	}
 	if d.disk, err = lock(filepath.Dir(target)); err != nil {
 		return errors.Join(err, d.Close())
@@ -118,23 +118,29 @@ func (d *Dir) Install(write func(dir string) error) (err error) {
 	}
 	scratch := filepath.Join(d.path, tmpDir, "restore")
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
-	err = os.RemoveAll(scratch)
-	if err == nil {
-		err = write(scratch)
-	}
-	if err == nil {
-		err = os.Remove(target) // os.Rename does not replace an empty directory
-	}
-	if err == nil {
-		err = durable.Rename(RaftPath(scratch), target)
-	}
-	if err == nil {
-		err = durable.SyncDir(d.path)
-	}
-	if err != nil {
+	if err := d.installVia(scratch, write); err != nil {
 		return fmt.Errorf("%s: %w; check that the disk is writable and has free space, then try again", d.path, err)
 	}
 	return nil
+}
+
+// installVia lets write create a member in the directory scratch, and then moves its raft/ into place.
+func (d *Dir) installVia(scratch string, write func(dir string) error) error {
+	if err := os.RemoveAll(scratch); err != nil { // left over from an interrupted attempt
+		return err
+	}
+	if err := write(scratch); err != nil {
+		return err
+	}
+
+	target := RaftPath(d.path)
+	if err := os.Remove(target); err != nil { // os.Rename does not replace an empty directory
+		return err
+	}
+	if err := durable.Rename(RaftPath(scratch), target); err != nil {
+		return err
+	}
+	return durable.SyncDir(d.path)
 }
 
 // RaftPath returns the subdirectory of dir that holds the member's identity, log and snapshots.
@@ -159,13 +165,15 @@ func checkEntries(dir string) error {
 			"data directory: %s: %w; set --data-dir to a directory that is readable and writable by this user",
 			dir, err)
 	}
-	has := func(name string) bool {
+
+	hasEntry := func(name string) bool {
 		return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == name })
 	}
-	openedBefore := has(lockFile) && (has(raftDir) || has(tmpDir))
+	openedBefore := hasEntry(lockFile) && (hasEntry(raftDir) || hasEntry(tmpDir))
 	if HasMember(dir) || openedBefore {
 		return nil
 	}
+
 	if _, err := os.Stat(filepath.Join(dir, "member", "snap")); err == nil {
 		return fmt.Errorf("data directory: %s: %w: it contains etcd data, which holdfast cannot read; set --data-dir to a new directory, and copy the keys with a client",
 			dir, ErrNotDataDirectory)
@@ -210,19 +218,25 @@ func Check(dir string) (inUse bool, err error) {
 	if _, _, err := LoadIdentity(dir); err != nil {
 		return false, err
 	}
-	existing := filepath.Clean(dir)
-	for {
-		_, err := os.Stat(existing)
-		if !errors.Is(err, fs.ErrNotExist) || existing == filepath.Dir(existing) {
-			break
-		}
-		existing = filepath.Dir(existing)
-	}
+	existing := nearestExistingDir(dir) // startup creates the missing directories in it
 	if err := checkWritable(existing); err != nil {
 		return false, fmt.Errorf("data directory: %s: %w; set --data-dir to a directory that is writable by this user",
 			existing, err)
 	}
 	return isLocked(dir), nil
+}
+
+// nearestExistingDir returns dir if it exists, and otherwise its closest ancestor that does.
+func nearestExistingDir(dir string) string {
+	dir = filepath.Clean(dir)
+	for {
+		_, err := os.Stat(dir)
+		parent := filepath.Dir(dir)
+		if !errors.Is(err, fs.ErrNotExist) || dir == parent {
+			return dir
+		}
+		dir = parent
+	}
 }
 
 // Unfinished returns the value saved by [Dir.SetUnfinished], or "".
@@ -236,17 +250,18 @@ func (d *Dir) Unfinished() string {
 
 // SetUnfinished persists a description of the pending setup of a new cluster. An empty string marks the setup as
 // complete.
-func (d *Dir) SetUnfinished(what string) error {
+func (d *Dir) SetUnfinished(description string) error {
 	path := filepath.Join(d.path, unfinishedFile)
 	var err error
-	if what == "" {
+	if description == "" {
 		err = os.Remove(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 	} else {
-		err = durable.WriteFile(path, []byte(what))
+		err = durable.WriteFile(path, []byte(description))
 	}
+
 	if err == nil {
 		err = durable.SyncDir(d.path)
 	}

@@ -30,13 +30,13 @@ func IsFormerDirOf(path string, l kernel.Lineage) bool {
 }
 
 // RemoveFormerDirs deletes the old copies of the data of the cluster with the given lineage.
-func RemoveFormerDirs(dir string, l kernel.Lineage) error {
-	copies, err := formerDirs(dir, formerName(l))
+func RemoveFormerDirs(dir string, lineage kernel.Lineage) error {
+	copies, err := formerDirs(dir, formerName(lineage))
 	for _, path := range copies {
 		// An unreadable identity indicates an interrupted deletion. Keep copies that were recovered into a new lineage.
 		old, _, loadErr := LoadIdentity(path)
 		partlyDeleted := loadErr != nil || old.Member == 0
-		if partlyDeleted || old.Lineage == l {
+		if partlyDeleted || old.Lineage == lineage {
 			data := linkTarget(RaftPath(path)) // may be on another disk
 			err = errors.Join(err, removeAll(data))
 			err = errors.Join(err, removeAll(path))
@@ -74,26 +74,34 @@ func SetAside(dir string) (former string, err error) {
 		}
 		return "", errors.Join(err, durable.MkdirAll(current))
 	}
-	first := filepath.Join(dir, formerName(old.Lineage))
-	former = first
-	for i := 2; !isEmpty(filepath.Join(former, raftDir)); i++ {
-		former = fmt.Sprint(first, "-", i)
-	}
+	former = unusedFormerDir(dir, old.Lineage)
 	if err := durable.MkdirAll(former); err != nil {
 		return "", err
 	}
-	to := filepath.Join(former, raftDir)
+	destination := filepath.Join(former, raftDir)
 	err = durable.Do("rename", former, func() error {
 		if current == link {
-			return os.Rename(current, to)
+			return os.Rename(current, destination)
 		}
-		sibling := current + strings.TrimPrefix(filepath.Base(former), "left") // stay on the same file system
-		return errors.Join(os.Rename(current, sibling), os.Symlink(sibling, to))
+		// raft/ links to another file system. Rename the data there, and link to its new name.
+		sibling := current + strings.TrimPrefix(filepath.Base(former), "left")
+		return errors.Join(os.Rename(current, sibling), os.Symlink(sibling, destination))
 	})
 	if err != nil {
 		return "", err
 	}
 	return former, errors.Join(durable.SyncDir(former), durable.MkdirAll(current))
+}
+
+// unusedFormerDir returns a subdirectory of dir that is named after the lineage and holds no member's data. If
+// necessary, it appends "-2", "-3" and so on to the name.
+func unusedFormerDir(dir string, lineage kernel.Lineage) string {
+	base := filepath.Join(dir, formerName(lineage))
+	candidate := base
+	for suffix := 2; !isEmpty(RaftPath(candidate)); suffix++ {
+		candidate = fmt.Sprint(base, "-", suffix)
+	}
+	return candidate
 }
 
 // CompleteCopy returns the data directory to recover: dir itself, or the copy that was set aside by an unfinished join.
@@ -105,39 +113,45 @@ func CompleteCopy(dir string) string {
 	if hasLog && id.JoinAddr == "" {
 		return dir
 	}
+
 	prefix := leftPrefix
 	if id.JoinAddr != "" {
 		prefix = formerName(id.Lineage)
 	}
-	former, _ := formerDirs(dir, prefix) // the caller gets the same error when it reads dir
-	former = slices.DeleteFunc(former, func(dir string) bool {
-		old, hasLog, err := LoadIdentity(dir)
+	copies, _ := formerDirs(dir, prefix) // the caller gets the same error when it reads dir
+	copies = slices.DeleteFunc(copies, func(path string) bool {
+		old, hasLog, err := LoadIdentity(path)
 		complete := err == nil && hasLog && old.JoinAddr == ""
 		return !complete
 	})
-	if len(former) != 1 {
-		return dir
+	if len(copies) != 1 {
+		return dir // there is no complete copy, or the choice is ambiguous
 	}
-	return former[0]
+	return copies[0]
 }
 
 // MoveBack sets the current data of dir aside, and replaces it with the data in the subdirectory former.
 func MoveBack(former, dir string) error {
-	current := linkTarget(filepath.Join(dir, raftDir))
-	_, err := SetAside(dir)
-	if err == nil {
-		err = removeAll(current)
-	}
-	if err == nil {
-		recovered := linkTarget(RaftPath(former))
-		err = durable.Rename(recovered, current)
-	}
-	if err == nil {
-		err = errors.Join(durable.SyncDir(filepath.Dir(current)), removeAll(former))
-	}
-	if err != nil {
+	if err := moveBack(former, dir); err != nil {
 		return fmt.Errorf("move the recovered data from %s to %s: %w; start the member with --data-dir %s",
 			former, dir, err, former)
 	}
 	return nil
+}
+
+// moveBack implements [MoveBack], without adding advice to errors.
+func moveBack(former, dir string) error {
+	current := linkTarget(RaftPath(dir))
+	if _, err := SetAside(dir); err != nil {
+		return err
+	}
+	if err := removeAll(current); err != nil {
+		return err
+	}
+
+	recovered := linkTarget(RaftPath(former))
+	if err := durable.Rename(recovered, current); err != nil {
+		return err
+	}
+	return errors.Join(durable.SyncDir(filepath.Dir(current)), removeAll(former))
 }

@@ -103,6 +103,7 @@ func LoadIdentity(dir string) (id Identity, hasLog bool, err error) {
 		return id, false, err
 	}
 	hasFile := err == nil
+
 	_, err = os.Stat(filepath.Join(dir, raftDir, logDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return id, false, fmt.Errorf("identity: %w", err)
@@ -118,6 +119,7 @@ func LoadIdentity(dir string) (id Identity, hasLog bool, err error) {
 	return id, hasLog, nil
 }
 
+// readIdentity reads and decodes the identity file at path. The error wraps fs.ErrNotExist if the file is missing.
 func readIdentity(path string) (id Identity, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -126,30 +128,32 @@ func readIdentity(path string) (id Identity, err error) {
 	if info.Size() > maxIdentityBytes {
 		return id, damaged(path, fmt.Sprintf("file size %d exceeds the limit of %d bytes", info.Size(), maxIdentityBytes))
 	}
-	b, err := os.ReadFile(path)
+	data, err := os.ReadFile(path)
 	if err != nil {
 		return id, fmt.Errorf("identity: %w", err)
 	}
-	return decodeIdentity(path, b)
+	return decodeIdentity(path, data)
 }
 
 // decodeIdentity decodes the content of raft/id. path is used only in error messages.
-func decodeIdentity(path string, b []byte) (id Identity, err error) {
+func decodeIdentity(path string, data []byte) (id Identity, err error) {
 	// Check the version first, because a later version may change the other fields.
 	var version struct {
 		Version int `json:"version"`
 	}
-	if err := json.Unmarshal(b, &version); err != nil {
+	if err := json.Unmarshal(data, &version); err != nil {
 		return id, damaged(path, err.Error())
 	}
 	if version.Version != identityVersion {
 		return id, fmt.Errorf("identity: %s: unsupported version %d; run the version of holdfast that wrote the file",
 			path, version.Version)
 	}
+
 	var file identityJSON
-	if err := json.Unmarshal(b, &file); err != nil {
+	if err := json.Unmarshal(data, &file); err != nil {
 		return id, damaged(path, err.Error())
 	}
+
 	id.LogCreated = file.LogCreated
 	id.Removed = file.Removed
 	id.Recovering = file.Recovering
@@ -165,6 +169,7 @@ func decodeIdentity(path string, b []byte) (id Identity, err error) {
 			return id, damaged(path, err.Error())
 		}
 	}
+
 	for _, text := range file.HadLog {
 		member, err := parseID(text)
 		if err != nil {
@@ -172,6 +177,7 @@ func decodeIdentity(path string, b []byte) (id Identity, err error) {
 		}
 		id.HadLog = append(id.HadLog, member)
 	}
+
 	id.UID = file.UID
 	id.JoinAddr = file.JoinAddr
 	id.PeerURLs = file.PeerURLs
@@ -182,6 +188,7 @@ func decodeIdentity(path string, b []byte) (id Identity, err error) {
 		}
 		id.Labels = append(id.Labels, label)
 	}
+
 	for _, v := range file.Voters {
 		voter, err := parseID(v.Member)
 		if err != nil {
@@ -218,23 +225,26 @@ func SaveIdentity(dir string, id Identity) error {
 		PeerURLs:      id.PeerURLs,
 		UID:           id.UID,
 	}
+
 	if id.Lineage != (kernel.Lineage{}) {
 		file.Lineage = id.Lineage.String()
 	}
 	for _, member := range id.HadLog {
 		file.HadLog = append(file.HadLog, formatID(member))
 	}
+
 	for _, l := range id.Labels {
 		file.Labels = append(file.Labels, labelJSON{OfCluster: l.Member == 0, Name: l.Name, Value: l.Value})
 	}
 	for _, v := range id.Voters {
 		file.Voters = append(file.Voters, voterJSON{Member: formatID(v.ID), Addr: v.Addr})
 	}
-	b, err := json.Marshal(file)
+
+	data, err := json.Marshal(file)
 	if err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
-	if err := durable.ReplaceFile(filepath.Join(dir, raftDir, idFile), append(b, '\n')); err != nil {
+	if err := durable.ReplaceFile(filepath.Join(dir, raftDir, idFile), append(data, '\n')); err != nil {
 		return fmt.Errorf("identity: %w; check that the disk is writable and has free space", err)
 	}
 	return nil

@@ -33,7 +33,7 @@ func checkDir(path string) error {
 	}
 	var cause *fs.PathError
 	if errors.As(err, &cause) {
-		err = cause.Err
+		err = cause.Err // do not repeat the path in the message
 	}
 	return &PathError{Path: path, Reason: fmt.Sprintf("%v; create the directory and make it writable by the agent", err)}
 }
@@ -64,6 +64,7 @@ func (d *Dir) CheckPaths(persistent, ephemeral string) error {
 			return err
 		}
 	}
+
 	if persistent == "" {
 		return nil
 	}
@@ -100,17 +101,11 @@ func (d *Dir) UsePaths(persistent, ephemeral string) error {
 		return err
 	}
 	if persistent != "" && !d.isRaftDir(filepath.Join(persistent, raftDir)) {
-		locked, err := lock(persistent)
-		if err != nil {
-			return &PathError{Path: persistent, Reason: err.Error()}
-		}
-		if err := d.link(raftDir, filepath.Join(persistent, raftDir)); err != nil {
-			return errors.Join(err, locked.Close())
-		}
-		if err := d.replaceDiskLock(locked); err != nil {
+		if err := d.moveRaftDir(persistent); err != nil {
 			return err
 		}
 	}
+
 	if ephemeral == "" {
 		return nil
 	}
@@ -123,6 +118,18 @@ func (d *Dir) UsePaths(persistent, ephemeral string) error {
 	_, _ = hash.Write([]byte(own)) // never fails
 	name := fmt.Sprintf("holdfast-%08x", hash.Sum32())
 	return d.link(tmpDir, filepath.Join(ephemeral, name))
+}
+
+// moveRaftDir locks the directory persistent, and makes the empty raft/ a link to a subdirectory of it.
+func (d *Dir) moveRaftDir(persistent string) error {
+	diskLock, err := lock(persistent)
+	if err != nil {
+		return &PathError{Path: persistent, Reason: err.Error()}
+	}
+	if err := d.link(raftDir, filepath.Join(persistent, raftDir)); err != nil {
+		return errors.Join(err, diskLock.Close())
+	}
+	return d.replaceDiskLock(diskLock)
 }
 
 // isRaftDir reports whether path is already this server's raft/ directory.
@@ -143,8 +150,9 @@ func (d *Dir) link(name, target string) error {
 	}
 	remove := os.Remove
 	if name == tmpDir {
-		remove = os.RemoveAll
+		remove = os.RemoveAll // unlike raft/, tmp/ holds nothing that must be kept
 	}
+
 	err := durable.MkdirAll(target)
 	if err == nil {
 		err = durable.Do("remove", link, func() error { return remove(link) })
@@ -189,14 +197,16 @@ func linkTarget(path string) string {
 // missing tmp/, and a raft/ that an interrupted SetAside left missing.
 func checkLinks(dir string) error {
 	link := filepath.Join(dir, raftDir)
-	to := linkTarget(link)
-	_, err := os.Stat(to)
-	moved, _ := filepath.Glob(to + "[.-]*") // see SetAside; the pattern is valid
-	dangling := to != link && err != nil
-	if dangling && len(moved) == 0 {
-		return fmt.Errorf("data directory: %s links to %s: %w; mount the disk, or restore the directory", link, to, err)
+	target := linkTarget(link)
+	_, err := os.Stat(target)
+	// SetAside renames the target by appending a suffix. Glob fails only for an invalid pattern.
+	setAside, _ := filepath.Glob(target + "[.-]*")
+	dangling := target != link && err != nil
+	if dangling && len(setAside) == 0 {
+		return fmt.Errorf("data directory: %s links to %s: %w; mount the disk, or restore the directory", link, target, err)
 	}
-	for _, path := range []string{to, linkTarget(filepath.Join(dir, tmpDir))} {
+
+	for _, path := range []string{target, linkTarget(filepath.Join(dir, tmpDir))} {
 		err := durable.MkdirAll(path)
 		if errors.Is(err, fs.ErrPermission) {
 			return fmt.Errorf("data directory: %w; create the directory and make this user its owner", err)

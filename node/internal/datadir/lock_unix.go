@@ -24,17 +24,19 @@ func lock(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock: %w; set --data-dir to a directory that is writable by this user", err)
 	}
+
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		pid := make([]byte, 32)
-		n, _ := f.ReadAt(pid, 0) // only for the message
+		ownerPID := make([]byte, 32)
+		n, _ := f.ReadAt(ownerPID, 0) // only for the message
 		_ = f.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
 			return nil, fmt.Errorf(
 				"data directory: %s: %w by the process with pid %s; stop that process, or use a different --data-dir",
-				dir, ErrInUse, strings.TrimSpace(string(pid[:n])))
+				dir, ErrInUse, strings.TrimSpace(string(ownerPID[:n])))
 		}
 		return nil, fmt.Errorf("lock: %s: %w; set --data-dir to a directory on a local disk", path, err)
 	}
+
 	pid := fmt.Appendf(nil, "%d\n", os.Getpid())
 	truncateErr := f.Truncate(0)
 	writeErr := durable.WriteAt(f, pid, 0)

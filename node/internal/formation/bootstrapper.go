@@ -95,6 +95,7 @@ func (b *Bootstrapper) Load() error {
 	if err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
+
 	var saved Acceptor
 	err = json.Unmarshal(data, &saved)
 	valid := err == nil && saved.ID != 0 && len(saved.Voters) <= kernel.MaxMembers
@@ -158,15 +159,16 @@ func (b *Bootstrapper) MayCreateAlone(s *Survey) bool {
 // Step takes one step toward creating a cluster of at least expect servers, unless a cluster may exist already.
 // hasQuorum reports whether enough servers responded, so that the next step should follow soon. chosen reports whether
 // they have agreed on a configuration. If the step makes no progress because of an error, the reason is logged.
-func (b *Bootstrapper) Step(s *Survey, expect int) (hasQuorum, chosen bool) {
-	others, err := b.quorum(s, expect)
+func (b *Bootstrapper) Step(survey *Survey, expect int) (hasQuorum, chosen bool) {
+	others, err := b.quorum(survey, expect)
 	if err != nil {
 		b.logWait(err)
 		return false, false
 	}
 	own := b.Acceptor()
 	next, chosen := own.step(others)
-	if next.Promised != own.Promised || next.Accepted != own.Accepted {
+	changed := next.Promised != own.Promised || next.Accepted != own.Accepted
+	if changed {
 		if err := b.save(next); err != nil {
 			b.logWait(err)
 			return true, false

@@ -34,34 +34,38 @@ type Acceptor struct {
 // the whole quorum has accepted next.Voters.
 func (p Acceptor) step(others []Acceptor) (next Acceptor, chosen bool) {
 	latest := p
-	for _, o := range others {
-		if o.Promised.compare(p.Promised) > 0 {
-			p.Promised = o.Promised
+	for _, other := range others {
+		if other.Promised.compare(p.Promised) > 0 {
+			p.Promised = other.Promised
 		}
-		if o.Accepted.compare(latest.Accepted) > 0 {
-			latest = o
+		if other.Accepted.compare(latest.Accepted) > 0 {
+			latest = other
 		}
 	}
-	allPromised := all(others, func(o Acceptor) bool { return o.Promised == p.Promised })
-	hasLowestID := all(others, func(o Acceptor) bool { return o.ID > p.ID })
+
+	allPromised := all(others, func(other Acceptor) bool { return other.Promised == p.Promised })
+	hasLowestID := all(others, func(other Acceptor) bool { return other.ID > p.ID })
 	isProposer := p.Promised.Server == p.ID
 	switch {
 	case latest.Voters != nil && latest.Accepted == p.Promised:
+		// Accept the proposal of the ballot that this server has promised.
 		p.Accepted = latest.Accepted
 		p.Voters = latest.Voters
 	case isProposer && allPromised:
+		// Propose the most recently accepted configuration or, if there is none, the servers of this quorum.
 		p.Accepted = p.Promised
 		p.Voters = latest.Voters
 		if p.Voters == nil {
 			p.Voters = []members.Peer{p.Peer}
-			for _, o := range others[:min(len(others), kernel.MaxMembers-1)] {
-				p.Voters = append(p.Voters, o.Peer)
+			for _, other := range others[:min(len(others), kernel.MaxMembers-1)] {
+				p.Voters = append(p.Voters, other.Peer)
 			}
 		}
-	case !isProposer && hasLowestID: // one proposer avoids livelock
+	case !isProposer && hasLowestID:
+		// Start a new ballot. Only the server with the lowest ID does so, which avoids livelock.
 		p.Promised = ballot{Round: p.Promised.Round + 1, Server: p.ID}
 	}
-	allAccepted := all(others, func(o Acceptor) bool { return o.Accepted == p.Accepted })
+	allAccepted := all(others, func(other Acceptor) bool { return other.Accepted == p.Accepted })
 	return p, p.Voters != nil && allAccepted
 }
 
