@@ -51,11 +51,12 @@ func IsSettingsError(err error) bool {
 			return true
 		}
 	}
-	var header tls.RecordHeaderError
-	var certificate *tls.CertificateVerificationError
-	if errors.As(err, &header) || errors.As(err, &certificate) {
+	var headerErr tls.RecordHeaderError
+	var certErr *tls.CertificateVerificationError
+	if errors.As(err, &headerErr) || errors.As(err, &certErr) {
 		return true
 	}
+	// crypto/tls has no exported type for an alert from the peer. It reports one as a net.OpError with this Op.
 	var alert *net.OpError
 	return errors.As(err, &alert) && alert.Op == "remote error"
 }

@@ -65,7 +65,7 @@ func (m *Mux) Listener(proto Proto) net.Listener {
 	}
 	ml := &muxListener{addr: m.Addr(), queue: make(chan net.Conn, AcceptQueue), done: make(chan struct{})}
 	if m.closed {
-		ml.Close()
+		ml.Close() // so that Accept fails instead of blocking
 	}
 	m.listeners[proto] = ml
 	return ml
@@ -162,12 +162,13 @@ func (m *Mux) closeAll() {
 	}
 }
 
+// acceptLoop accepts connections from l until l or the mux is closed. Closing l also closes the mux.
 func (m *Mux) acceptLoop(l net.Listener) {
-	pause := acceptBackoffMin
+	backoff := acceptBackoffMin
 	for {
 		c, err := l.Accept()
 		if err == nil {
-			pause = acceptBackoffMin
+			backoff = acceptBackoffMin
 			m.awaitPreamble(c)
 			continue
 		}
@@ -176,12 +177,12 @@ func (m *Mux) acceptLoop(l net.Listener) {
 			return
 		}
 		// Retry after other errors, such as running out of file descriptors.
-		t := time.NewTimer(pause)
+		timer := time.NewTimer(backoff)
 		select {
-		case <-t.C:
-			pause = min(2*pause, acceptBackoffMax)
+		case <-timer.C:
+			backoff = min(2*backoff, acceptBackoffMax)
 		case <-m.done:
-			t.Stop()
+			timer.Stop()
 			return
 		}
 	}
@@ -203,59 +204,83 @@ func (m *Mux) awaitPreamble(c net.Conn) {
 		c.Close()
 		return
 	}
+
 	from := fair.ClientAt(c.RemoteAddr())
-	e := &pendingConn{Conn: c}
 	if m.pending.Total() >= MaxPending {
-		conns, _ := m.pending.Largest(from)
-		for oldest := range conns {
-			m.pending.Remove(oldest.share)
-			oldest.Close()
-			m.stats.ClosedEvicted++
-			break
-		}
+		m.evictPending(from)
 	}
-	e.share = m.pending.Add(from, e, 1)
+	pending := &pendingConn{Conn: c}
+	pending.share = m.pending.Add(from, pending, 1)
 	m.wg.Add(1)
-	go m.route(c, e)
+	go m.route(c, pending)
+}
+
+// evictPending makes room for a connection from newcomer. It closes the oldest connection of the host with the most
+// pending connections. The caller holds mu.
+func (m *Mux) evictPending(newcomer fair.Client) {
+	oldestFirst, _ := m.pending.Largest(newcomer)
+	for oldest := range oldestFirst {
+		m.pending.Remove(oldest.share)
+		oldest.Close()
+		m.stats.ClosedEvicted++
+		return
+	}
 }
 
 // route exchanges preambles on c, and then queues it for its protocol's listener or closes it.
-func (m *Mux) route(c net.Conn, e *pendingConn) {
+func (m *Mux) route(c net.Conn, pending *pendingConn) {
 	defer m.wg.Done()
-	p, err := m.handshake(c)
+	received, err := m.handshake(c)
 
 	m.mu.Lock()
-	evicted := !m.pending.Remove(e.share)
-	queued := false
+	evicted := !m.pending.Remove(pending.share)
 	onReject := m.onReject
+	var queued, rejected bool
 	switch {
 	case evicted || m.closed:
 		// The mux closed the connection itself, so the result of the handshake is not counted.
-	case errors.Is(err, ErrForeign):
-		m.stats.ClosedForeign++
-		// Call the callback after unlocking, because it may wait for a goroutine that calls Identity.
-		defer func() { onReject(c.RemoteAddr(), err) }()
-	case errors.Is(err, errPeerVersion):
-		m.stats.ClosedBadPreamble++
-		defer func() { onReject(c.RemoteAddr(), err) }()
 	case err != nil:
-		var ne net.Error
-		if errors.As(err, &ne) && ne.Timeout() {
-			m.stats.ClosedTimeout++
-		} else {
-			m.stats.ClosedBadPreamble++
-		}
-	case !m.hasListener(p.proto):
-		m.stats.ClosedNoListener++
-	case m.listeners[p.proto].offer(peerConn{Conn: c, proto: p.proto, peer: p.peer}):
-		queued = true
+		m.countHandshakeError(err)
+		rejected = errors.Is(err, ErrForeign) || errors.Is(err, errPeerVersion)
 	default:
-		m.stats.ClosedQueueFull++
+		queued = m.enqueue(peerConn{Conn: c, proto: received.proto, peer: received.peer})
 	}
 	m.mu.Unlock()
+
 	if !queued {
 		c.Close()
 	}
+	if rejected {
+		// The callback runs without the lock, because it may wait for a goroutine that calls Identity.
+		onReject(c.RemoteAddr(), err)
+	}
+}
+
+// countHandshakeError counts a connection whose handshake failed with err, by cause. The caller holds mu.
+func (m *Mux) countHandshakeError(err error) {
+	var netErr net.Error
+	switch {
+	case errors.Is(err, ErrForeign):
+		m.stats.ClosedForeign++
+	case errors.As(err, &netErr) && netErr.Timeout():
+		m.stats.ClosedTimeout++
+	default:
+		m.stats.ClosedBadPreamble++
+	}
+}
+
+// enqueue passes c to the listener of its protocol. If there is none or its queue is full, enqueue counts the cause and
+// returns false. The caller holds mu.
+func (m *Mux) enqueue(c peerConn) bool {
+	if !m.hasListener(c.proto) {
+		m.stats.ClosedNoListener++
+		return false
+	}
+	if !m.listeners[c.proto].offer(c) {
+		m.stats.ClosedQueueFull++
+		return false
+	}
+	return true
 }
 
 // hasListener reports whether proto is a known protocol with an open listener. The caller holds mu.
@@ -272,31 +297,35 @@ func (m *Mux) handshake(c net.Conn) (preamble, error) {
 	if err := c.SetDeadline(time.Now().Add(PreambleTimeout)); err != nil {
 		return preamble{}, err
 	}
-	p, err := readPreamble(c)
+	received, err := readPreamble(c)
 	if errors.Is(err, errPeerVersion) {
-		sendFinalResponse(c, appendPreamble(nil, statusForeign, ClusterIdentity{})) // so that the peer can report both versions
+		// Respond anyway, so that the peer can report both versions.
+		sendFinalResponse(c, appendPreamble(nil, statusForeign, ClusterIdentity{}))
 	}
 	if err != nil {
-		return p, err
+		return received, err
 	}
-	openToAgents := p.proto == ProtoGossip || p.proto == ProtoNode
+
+	openToAgents := received.proto == ProtoGossip || received.proto == ProtoNode
 	if IsAgent(c) && !openToAgents {
 		sendFinalResponse(c, appendPreamble(nil, statusMembersOnly, ClusterIdentity{}))
-		return p, ErrAgentCertificate
+		return received, ErrAgentCertificate
 	}
+
+	// A peer from another cluster also receives this identity, so that it can report the mismatch.
 	self := m.Identity()
-	foreign := self.Check(p.peer, p.proto)
-	verdict := Proto(statusAccepted)
-	if foreign != nil {
-		verdict = statusForeign
+	foreignErr := self.Check(received.peer, received.proto)
+	status := Proto(statusAccepted)
+	if foreignErr != nil {
+		status = statusForeign
 	}
-	if _, err := c.Write(appendPreamble(nil, verdict, self)); err != nil {
-		return p, errors.Join(foreign, err)
+	if _, err := c.Write(appendPreamble(nil, status, self)); err != nil {
+		return received, errors.Join(foreignErr, err)
 	}
-	if foreign != nil {
-		return p, foreign
+	if foreignErr != nil {
+		return received, foreignErr
 	}
-	return p, c.SetDeadline(time.Time{})
+	return received, c.SetDeadline(time.Time{})
 }
 
 // muxListener is the listener of one protocol.

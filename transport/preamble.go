@@ -135,20 +135,25 @@ func readPreamble(r io.Reader) (preamble, error) {
 // protocols the error wraps [ErrAgentCertificate].
 func DialProto(
 	ctx context.Context, nw Network, addr string, proto Proto, self ClusterIdentity,
-) (c net.Conn, peer ClusterIdentity, err error) {
-	c, err = dialAndHandshake(ctx, nw, addr, func(c net.Conn) (err error) {
+) (net.Conn, ClusterIdentity, error) {
+	var peer ClusterIdentity
+	exchangePreambles := func(c net.Conn) error {
 		if proto != ProtoGossip && IsAgent(c) {
 			return ErrAgentCertificate
 		}
-		if _, err = c.Write(appendPreamble(nil, proto, self)); err == nil {
-			peer, err = readPreambleResponse(c, self)
+		_, err := c.Write(appendPreamble(nil, proto, self))
+		if err != nil {
+			return err
 		}
+		peer, err = readPreambleResponse(c, self)
 		return err
-	})
+	}
+
+	conn, err := dialAndHandshake(ctx, nw, addr, exchangePreambles)
 	if err != nil {
 		return nil, peer, fmt.Errorf("transport: dial %s for %v: %w", addr, proto, err)
 	}
-	return c, peer, nil
+	return conn, peer, nil
 }
 
 // dialAndHandshake opens a connection and runs handshake within PreambleTimeout.
@@ -165,18 +170,14 @@ func dialAndHandshake(ctx context.Context, nw Network, addr string, handshake fu
 	if ctxEndsFirst {
 		deadline = ctxDeadline
 	}
-	err = c.SetDeadline(deadline)
-	if err == nil {
-		err = handshake(c)
-	}
-	if err == nil {
-		err = c.SetDeadline(time.Time{})
-	}
-	switch {
-	case !stop():
-		err = ctx.Err() // ctx was canceled, which closed c
-	case ctxEndsFirst && errors.Is(err, os.ErrDeadlineExceeded):
-		err = context.DeadlineExceeded // the context's deadline expired first
+	err = runWithDeadline(c, deadline, handshake)
+
+	// If ctx has ended the handshake, report that instead of the resulting I/O error.
+	closedByCtx := !stop()
+	if closedByCtx {
+		err = ctx.Err()
+	} else if ctxEndsFirst && errors.Is(err, os.ErrDeadlineExceeded) {
+		err = context.DeadlineExceeded
 	}
 	if err != nil {
 		c.Close()
@@ -185,17 +186,35 @@ func dialAndHandshake(ctx context.Context, nw Network, addr string, handshake fu
 	return c, nil
 }
 
+// runWithDeadline runs handshake with a deadline on c, and clears the deadline if it succeeds.
+func runWithDeadline(c net.Conn, deadline time.Time, handshake func(net.Conn) error) error {
+	if err := c.SetDeadline(deadline); err != nil {
+		return err
+	}
+	if err := handshake(c); err != nil {
+		return err
+	}
+	return c.SetDeadline(time.Time{})
+}
+
+// readPreambleResponse reads the listener's response to a preamble, and returns the listener's identity. If the
+// connection was rejected, the error says why. self is only used to describe a listener from another cluster.
 func readPreambleResponse(c net.Conn, self ClusterIdentity) (ClusterIdentity, error) {
 	response, err := readPreamble(c)
-	switch {
-	case err != nil:
+	if err != nil {
 		return ClusterIdentity{}, err
-	case rejections[response.proto] != nil:
-		return ClusterIdentity{}, rejections[response.proto]
-	case response.proto != statusAccepted && response.proto != statusForeign:
-		return ClusterIdentity{}, fmt.Errorf("unexpected response %d: %w", response.proto, ErrPreamble)
-	case response.proto == statusForeign:
-		return response.peer, self.foreignError(response.peer)
 	}
-	return response.peer, nil
+
+	status := response.proto // a response has a status code in place of the protocol
+	if err := rejections[status]; err != nil {
+		return ClusterIdentity{}, err
+	}
+	switch status {
+	case statusAccepted:
+		return response.peer, nil
+	case statusForeign:
+		return response.peer, self.foreignError(response.peer)
+	default:
+		return ClusterIdentity{}, fmt.Errorf("unexpected response %d: %w", status, ErrPreamble)
+	}
 }

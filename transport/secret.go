@@ -55,7 +55,8 @@ func (n *secretNetwork) Dial(ctx context.Context, addr string) (net.Conn, error)
 	return dialAndHandshake(ctx, n.base, addr, func(c net.Conn) error { return proveAsDialer(c, key) })
 }
 
-// proveAsDialer exchanges proofs on an outbound connection.
+// proveAsDialer authenticates an outbound connection. It sends a nonce and the channel binding, answers the listener's
+// challenge with a proof that it has key, and then verifies the listener's own proof.
 func proveAsDialer(c net.Conn, key []byte) error {
 	channel, err := channelOf(c, c.RemoteAddr())
 	if err != nil {
@@ -73,10 +74,13 @@ func proveAsDialer(c net.Conn, key []byte) error {
 		return err
 	}
 	response, err := readSecretResponse(c)
-	if err == nil && !hmac.Equal(response, proof(key, byListener, hello, challenge)) {
-		err = ErrOtherSecret
+	if err != nil {
+		return err
 	}
-	return err
+	if !hmac.Equal(response, proof(key, byListener, hello, challenge)) {
+		return ErrOtherSecret
+	}
+	return nil
 }
 
 // preambleSecret is the preamble version that marks authentication messages, which the dialer sends before its
@@ -103,7 +107,7 @@ func isSecretMessage(head []byte) bool {
 // connection.
 func readSecretResponse(r io.Reader) ([]byte, error) {
 	response := make([]byte, headBytes+secretBytes)
-	head, field := response[:headBytes], response[headBytes:]
+	head, body := response[:headBytes], response[headBytes:]
 	if _, err := io.ReadFull(r, head); err != nil {
 		return nil, err
 	}
@@ -113,8 +117,8 @@ func readSecretResponse(r io.Reader) ([]byte, error) {
 	if !isSecretMessage(head) {
 		return nil, fmt.Errorf("unexpected response % x: %w", head, ErrPreamble)
 	}
-	_, err := io.ReadFull(r, field)
-	return field, err
+	_, err := io.ReadFull(r, body)
+	return body, err
 }
 
 func newNonce() []byte {
@@ -225,48 +229,62 @@ func (c *secretConn) admit() error {
 		sendFinalResponse(c.Conn, appendPreamble(nil, statusWithoutTLS, ClusterIdentity{}))
 		return ErrPreamble // the peer reports the error or retries without TLS
 	}
-	key := slices.IndexFunc(c.cfg.Keys, isNone)
-	hasSecret := slices.ContainsFunc(c.cfg.Keys, func(k []byte) bool { return !isNone(k) })
-	switch proves := isSecretMessage(head); {
-	case !proves && key < 0:
-		return c.reject(statusNeedsSecret, ErrWithoutSecret)
-	case !proves:
-		c.first = head
-	case !hasSecret:
-		return c.reject(statusWithoutSecret, ErrNeedsSecret)
-	default:
-		var err error
-		if key, err = c.verify(head); err != nil {
-			return err
-		}
+
+	keyIndex, err := c.matchKey(head)
+	if err != nil {
+		return err
 	}
-	if key > 0 && c.cfg.OnSecondaryKey != nil {
+	if keyIndex > 0 && c.cfg.OnSecondaryKey != nil {
 		c.cfg.OnSecondaryKey(c.RemoteAddr())
 	}
 	return nil
 }
 
+// matchKey returns the index of the configured key that the peer uses, or rejects the peer if there is none. head is
+// the start of the peer's first message. A rejection describes this node to the peer, and its error describes the peer.
+func (c *secretConn) matchKey(head []byte) (keyIndex int, err error) {
+	if !isSecretMessage(head) { // the peer skips authentication
+		emptyKeyIndex := slices.IndexFunc(c.cfg.Keys, isNone)
+		if emptyKeyIndex < 0 {
+			return 0, c.reject(statusNeedsSecret, ErrWithoutSecret)
+		}
+		c.first = head // it belongs to the next protocol layer, so Read must return it
+		return emptyKeyIndex, nil
+	}
+
+	hasSecret := slices.ContainsFunc(c.cfg.Keys, func(key []byte) bool { return !isNone(key) })
+	if !hasSecret {
+		return 0, c.reject(statusWithoutSecret, ErrNeedsSecret)
+	}
+	return c.verify(head)
+}
+
 // verify exchanges proofs with the peer, whose first message begins with head. It returns the index of the matching
 // key.
-func (c *secretConn) verify(head []byte) (key int, err error) {
+func (c *secretConn) verify(head []byte) (keyIndex int, err error) {
+	// The rest of the peer's first message is its nonce and its channel binding.
 	hello := append(head, make([]byte, 2*secretBytes)...)
 	if _, err := io.ReadFull(c.Conn, hello[headBytes:]); err != nil {
 		return 0, err
 	}
+
+	// Challenge the peer, and find the key that its proof was made with.
 	nonce := newNonce()
 	if _, err := c.Conn.Write(appendSecretMessage(nil, nonce)); err != nil {
 		return 0, err
 	}
-	claim := make([]byte, secretBytes)
-	if _, err := io.ReadFull(c.Conn, claim); err != nil {
+	peerProof := make([]byte, secretBytes)
+	if _, err := io.ReadFull(c.Conn, peerProof); err != nil {
 		return 0, err
 	}
-	key = slices.IndexFunc(c.cfg.Keys, func(k []byte) bool {
-		return !isNone(k) && hmac.Equal(claim, proof(k, byDialer, hello, nonce))
+	keyIndex = slices.IndexFunc(c.cfg.Keys, func(k []byte) bool {
+		return !isNone(k) && hmac.Equal(peerProof, proof(k, byDialer, hello, nonce))
 	})
-	if key < 0 {
+	if keyIndex < 0 {
 		return 0, c.reject(statusOtherSecret, ErrOtherSecret)
 	}
+
+	// The channel bindings of the two ends differ if the connection is relayed.
 	channel, err := channelOf(c.Conn, c.LocalAddr())
 	if err != nil {
 		return 0, err
@@ -274,9 +292,11 @@ func (c *secretConn) verify(head []byte) (key int, err error) {
 	if !hmac.Equal(channel, hello[headBytes+secretBytes:]) {
 		return 0, c.reject(statusRelayed, ErrRelayed)
 	}
-	response := proof(c.cfg.Keys[key], byListener, hello, nonce)
+
+	// Prove to the peer that this end has the key too.
+	response := proof(c.cfg.Keys[keyIndex], byListener, hello, nonce)
 	_, err = c.Conn.Write(appendSecretMessage(nil, response))
-	return key, err
+	return keyIndex, err
 }
 
 // reject sends a rejection to the peer and returns cause.

@@ -60,6 +60,8 @@ func (n *tlsNetwork) Listen(addr string) (net.Listener, error) {
 	return &tlsListener{Listener: l, cfg: n.cfg}, nil
 }
 
+// Dial connects to addr and performs the TLS handshake. If the handshake fails and TLS is optional, it dials again
+// without TLS.
 func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if n.cfg.Client == nil {
 		return nil, fmt.Errorf("transport: dial %s: %w", addr, errNoCertificate)
@@ -68,13 +70,8 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg := n.cfg.Client().Clone()
-	if name, ok := ctx.Value(serverNameKey{}).(string); ok {
-		cfg.ServerName = name
-	}
-	if host, _, err := net.SplitHostPort(addr); err == nil && cfg.ServerName == "" {
-		cfg.ServerName, _, _ = strings.Cut(host, "%") // certificates have no IPv6 zones
-	}
+
+	cfg := n.clientConfig(ctx, addr)
 	secured := newTLSConn(c, func(raw net.Conn) *tls.Conn { return tls.Client(raw, cfg) })
 	secured.peerPort = n.cfg.PeerPort
 	err = secured.doHandshake(ctx)
@@ -82,6 +79,8 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return secured, nil
 	}
 	_ = c.Close() // the handshake error takes precedence
+
+	// A peer without TLS responds with a plaintext rejection, which explains more than the TLS error does.
 	var header tls.RecordHeaderError
 	if errors.As(err, &header) {
 		err = cmp.Or(rejectionOf(header.RecordHeader[:]), err)
@@ -93,6 +92,22 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		n.cfg.OnPlaintext(addr, err)
 	}
 	return n.base.Dial(ctx, addr)
+}
+
+// clientConfig returns the TLS configuration for dialing addr. The name to verify comes from [WithServerName], from the
+// configuration, or from addr, in that order.
+func (n *tlsNetwork) clientConfig(ctx context.Context, addr string) *tls.Config {
+	cfg := n.cfg.Client().Clone()
+	if name, ok := ctx.Value(serverNameKey{}).(string); ok {
+		cfg.ServerName = name
+	}
+	if cfg.ServerName != "" {
+		return cfg
+	}
+	if host, _, err := net.SplitHostPort(addr); err == nil {
+		cfg.ServerName, _, _ = strings.Cut(host, "%") // certificates have no IPv6 zones
+	}
+	return cfg
 }
 
 type tlsListener struct {

@@ -94,10 +94,14 @@ func (c *tlsConn) doHandshake(ctx context.Context) error {
 	if err := c.HandshakeContext(ctx); err != nil {
 		return err
 	}
-	if state := c.ConnectionState(); len(state.VerifiedChains) > 0 {
-		switch leaf := state.PeerCertificates[0]; certs.KindOf(leaf) {
+
+	// Only a verified certificate identifies the peer. A member's certificate needs no record.
+	state := c.ConnectionState()
+	if len(state.VerifiedChains) > 0 {
+		leaf := state.PeerCertificates[0]
+		switch certs.KindOf(leaf) {
 		case certs.Agent:
-			c.agent = c.peerPort
+			c.agent = c.peerPort // agents are told apart only on the peer port
 		case certs.User:
 			c.name = leaf.Subject.CommonName
 		}
@@ -152,17 +156,19 @@ func (c *tlsConn) reject(cause error) {
 	var header tls.RecordHeaderError
 	var response []byte
 	if errors.As(cause, &header) {
-		switch first := string(header.RecordHeader[:]); {
-		case slices.Contains(httpStarts, first):
+		// The peer did not send a TLS record. Its first bytes show which protocol it speaks instead.
+		firstBytes := string(header.RecordHeader[:])
+		switch {
+		case slices.Contains(httpStarts, firstBytes):
 			cause = errPlainHTTP
 			response = []byte(plainHTTP)
-		case strings.HasPrefix(first, preambleMagic):
+		case strings.HasPrefix(firstBytes, preambleMagic):
 			cause = errPlainMember
 			response = appendPreamble(nil, statusNeedsTLS, ClusterIdentity{})
 		}
 	}
-	ended := errors.Is(cause, io.EOF) || errors.Is(cause, net.ErrClosed) // typical of TCP health checks
-	if c.onReject != nil && !ended {
+	peerClosed := errors.Is(cause, io.EOF) || errors.Is(cause, net.ErrClosed) // typical of TCP health checks
+	if c.onReject != nil && !peerClosed {
 		c.onReject(c.RemoteAddr(), cause)
 	}
 	if response != nil {
@@ -196,7 +202,7 @@ func (c *tlsConn) WriteNonblocking(p []byte) (int, error) { return c.write(p, fa
 
 // write encrypts and sends p one record at a time. A record counts as written only when it is fully sent. A partly sent
 // record is completed by the next call without being encrypted again.
-func (c *tlsConn) write(p []byte, mayWait bool) (n int, err error) {
+func (c *tlsConn) write(p []byte, mayWait bool) (written int, err error) {
 	switch c.state.Load() {
 	case tlsNew:
 		return 0, errBeforeHandshake
@@ -206,18 +212,21 @@ func (c *tlsConn) write(p []byte, mayWait bool) (n int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for {
-		sent, err := c.out.flush(mayWait)
-		if err != nil || !sent {
-			return n, err
+		// Finish sending the previous record, which may be left over from an earlier call, and count it as written.
+		flushed, err := c.out.flush(mayWait)
+		if err != nil || !flushed {
+			return written, err
 		}
-		n += min(c.encrypted, len(p)-n)
+		written += min(c.encrypted, len(p)-written)
 		c.encrypted = 0
-		if n == len(p) {
-			return n, nil
+		if written == len(p) {
+			return written, nil
 		}
-		record := p[n:min(n+maxRecordBytes, len(p))]
+
+		// Encrypt the next record. This never blocks, because c.out buffers what the socket does not accept.
+		record := p[written:min(written+maxRecordBytes, len(p))]
 		if _, err := c.Conn.Write(record); err != nil {
-			return n, err
+			return written, err
 		}
 		c.encrypted = len(record)
 	}
@@ -298,13 +307,16 @@ func (o *tlsOut) writePlain(p []byte, mayWait bool) (int, error) {
 	return o.try.TryWrite(p)
 }
 
-// Write implements net.Conn.
+// Write implements net.Conn. After the handshake it never blocks: it buffers what the socket does not accept at once,
+// and fails if the buffer would exceed maxWaitingBytes.
 func (o *tlsOut) Write(p []byte) (int, error) {
 	if !o.established.Load() {
 		return o.Conn.Write(p)
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
+	// To keep the bytes in order, write directly only if no earlier data is unsent.
 	sent := 0
 	if len(o.waiting) == 0 && !o.flushing {
 		var err error
@@ -319,7 +331,8 @@ func (o *tlsOut) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// flush sends the buffered ciphertext and reports whether all of it was sent.
+// flush sends the buffered ciphertext and reports whether all of it was sent. Unless mayWait is set, it sends only what
+// the socket accepts without blocking.
 func (o *tlsOut) flush(mayWait bool) (sent bool, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -329,6 +342,7 @@ func (o *tlsOut) flush(mayWait bool) (sent bool, err error) {
 		return len(o.waiting) == 0, err
 	}
 	for len(o.waiting) > 0 {
+		// Unlock during the blocking write, so that Write can keep buffering.
 		piece := o.waiting
 		o.waiting = nil
 		o.flushing = true
@@ -337,7 +351,7 @@ func (o *tlsOut) flush(mayWait bool) (sent bool, err error) {
 		o.mu.Lock()
 		o.flushing = false
 		if err != nil {
-			o.waiting = append(piece[n:], o.waiting...)
+			o.waiting = append(piece[n:], o.waiting...) // put the unsent part back in front
 			return false, err
 		}
 	}

@@ -45,6 +45,7 @@ func (w *TryWriter) TryWrite(p []byte) (n int, err error) {
 	case w.raw == nil:
 		return 0, nil
 	}
+	// The callback takes its argument and returns its results through fields, which avoids allocating a closure.
 	w.p = p
 	w.n = 0
 	w.err = nil
@@ -56,6 +57,9 @@ func (w *TryWriter) TryWrite(p []byte) (n int, err error) {
 	return w.n, err
 }
 
+// write is the callback for syscall.RawConn.Write. It writes w.p to fd, and stores the result in w.n and w.err. A full
+// send buffer (EAGAIN) is not an error. It always reports that it is done, because RawConn would otherwise wait for the
+// socket to become writable.
 func (w *TryWriter) write(fd uintptr) (done bool) {
 	for {
 		n, err := syscall.Write(int(fd), w.p)

@@ -94,14 +94,16 @@ func KindOf(c *x509.Certificate) Kind {
 // Issue issues a certificate with the given common name. It always allows client authentication, and also server
 // authentication for any DNS names or IP addresses in hosts. It expires after life or with the CA, whichever is
 // earlier.
-func (a *Authority) Issue(kind Kind, name string, hosts []string, life time.Duration) (_ Issued, err error) {
+func (a *Authority) Issue(kind Kind, name string, hosts []string, life time.Duration) (Issued, error) {
 	template := newTemplate(name, life)
 	if kind != User {
 		template.Subject.OrganizationalUnit = []string{string(kind)}
 	}
-	if template.NotAfter, err = a.capExpiry(template.NotAfter); err != nil {
+	notAfter, err := a.capExpiry(template.NotAfter)
+	if err != nil {
 		return Issued{}, err
 	}
+	template.NotAfter = notAfter
 	template.addHosts(hosts)
 	return issue(template, a.certificate, a.key)
 }
@@ -144,10 +146,11 @@ func Covers(certFile, keyFile string, hosts []string) bool {
 // template is a certificate before it is signed.
 type template struct{ x509.Certificate }
 
+// newTemplate returns the template of a client certificate with a random serial number, which expires after life.
 func newTemplate(name string, life time.Duration) *template {
 	serial := make([]byte, 16)
 	_, _ = rand.Read(serial) // never fails
-	serial[0] &= 0x7f
+	serial[0] &= 0x7f        // clear the top bit, so that DER needs no extra byte to mark the number as positive
 	now := time.Now()
 	return &template{Certificate: x509.Certificate{
 		SerialNumber: new(big.Int).SetBytes(serial),
@@ -159,12 +162,14 @@ func newTemplate(name string, life time.Duration) *template {
 	}}
 }
 
+// addHosts makes the certificate valid for the given DNS names and IP addresses. If there are any, it also allows
+// server authentication.
 func (t *template) addHosts(hosts []string) {
-	for _, h := range hosts {
-		if ip := net.ParseIP(h); ip != nil {
+	for _, host := range hosts {
+		if ip := net.ParseIP(host); ip != nil {
 			t.IPAddresses = append(t.IPAddresses, ip)
 		} else {
-			t.DNSNames = append(t.DNSNames, h)
+			t.DNSNames = append(t.DNSNames, host)
 		}
 	}
 	if len(hosts) > 0 {
@@ -209,6 +214,7 @@ func (i Issued) Save(certFile, keyFile string) error {
 	return nil
 }
 
+// writeNew durably writes a file that must not exist yet. If the write fails, it removes the incomplete file.
 func writeNew(name string, content []byte, mode os.FileMode) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, os.ErrExist) {
@@ -240,16 +246,19 @@ func (a *Authority) Renew(listFile, certFile string, life time.Duration) (time.T
 		return time.Time{}, err
 	}
 	old := chain[0]
-	t := newTemplate("", life)
+
+	// Copy the old certificate, and take only the serial number and the validity period from a new template.
+	fresh := newTemplate("", life)
+	renewed := *old
+	renewed.SerialNumber = fresh.SerialNumber
+	renewed.NotBefore = fresh.NotBefore
+	renewed.NotAfter = fresh.NotAfter
+
 	parent := a.certificate
-	next := *old
-	next.SerialNumber = t.SerialNumber
-	next.NotBefore = t.NotBefore
-	next.NotAfter = t.NotAfter
 	if old.Equal(a.certificate) {
-		parent = &next
+		parent = &renewed // the CA's own certificate is self-signed
 	} else {
-		next.NotAfter, err = a.capExpiry(next.NotAfter)
+		renewed.NotAfter, err = a.capExpiry(renewed.NotAfter)
 		if err != nil {
 			return time.Time{}, err
 		}
@@ -257,12 +266,13 @@ func (a *Authority) Renew(listFile, certFile string, life time.Duration) (time.T
 			return time.Time{}, err
 		}
 	}
-	der, err := x509.CreateCertificate(rand.Reader, &next, parent, old.PublicKey, a.key)
+
+	der, err := x509.CreateCertificate(rand.Reader, &renewed, parent, old.PublicKey, a.key)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("sign the certificate: %w", err)
 	}
 	chain[0] = &x509.Certificate{Raw: der}
-	return next.NotAfter, replaceFile(certFile, encodeCertificates(chain))
+	return renewed.NotAfter, replaceFile(certFile, encodeCertificates(chain))
 }
 
 // keepReplaced saves old, which is about to be renewed, in the replacedSuffix file. It fails if old is revoked in
@@ -272,6 +282,7 @@ func keepReplaced(listFile, certFile string, old *x509.Certificate) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	// Apply the revocation check of a handshake, as if a peer had presented old.
 	state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{old}}
 	if err := revokedIn(lists).check(state); err != nil {
 		return fmt.Errorf("%s: %w; remove the certificate and key files, and issue a new certificate", certFile, err)
@@ -342,36 +353,49 @@ func (a *Authority) Revoke(listFile, certFile string) error {
 	if err != nil {
 		return err
 	}
-	list := &x509.RevocationList{Number: big.NewInt(0), ThisUpdate: time.Now(), NextUpdate: a.certificate.NotAfter}
-	var others []byte // CRLs from other CAs are preserved
-	if _, err := os.Stat(listFile); !errors.Is(err, fs.ErrNotExist) {
-		lists, err := parseRevocations(listFile)
-		if err != nil {
-			return err
-		}
-		for _, old := range lists {
-			if old.CheckSignatureFrom(a.certificate) != nil {
-				others = append(others, encodeList(old.Raw)...)
-				continue
-			}
-			list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, old.RevokedCertificateEntries...)
-			if old.Number != nil && old.Number.Cmp(list.Number) > 0 {
-				list.Number = old.Number
-			}
-		}
+	list, otherListsPEM, err := a.nextRevocationList(listFile)
+	if err != nil {
+		return err
 	}
-	list.Number = new(big.Int).Add(list.Number, big.NewInt(1))
+
 	for _, c := range revoked {
-		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{
-			SerialNumber:   c.SerialNumber,
-			RevocationTime: list.ThisUpdate,
-		})
+		entry := x509.RevocationListEntry{SerialNumber: c.SerialNumber, RevocationTime: list.ThisUpdate}
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, entry)
 	}
-	content, err := x509.CreateRevocationList(rand.Reader, list, a.certificate, a.key)
+	der, err := x509.CreateRevocationList(rand.Reader, list, a.certificate, a.key)
 	if err != nil {
 		return fmt.Errorf("sign the certificate revocation list: %w", err)
 	}
-	return replaceFile(listFile, append(encodeList(content), others...))
+	return replaceFile(listFile, append(encodeList(der), otherListsPEM...))
+}
+
+// nextRevocationList returns an unsigned CRL that supersedes this CA's CRLs in listFile: it has all of their entries,
+// and a higher number. It also returns the file's CRLs from other CAs, which must be preserved. listFile need not
+// exist.
+func (a *Authority) nextRevocationList(listFile string) (next *x509.RevocationList, otherListsPEM []byte, err error) {
+	next = &x509.RevocationList{ThisUpdate: time.Now(), NextUpdate: a.certificate.NotAfter}
+	var existing []*x509.RevocationList
+	if _, statErr := os.Stat(listFile); !errors.Is(statErr, fs.ErrNotExist) {
+		existing, err = parseRevocations(listFile)
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+
+	highestNumber := big.NewInt(0)
+	for _, list := range existing {
+		signedByThisCA := list.CheckSignatureFrom(a.certificate) == nil
+		if !signedByThisCA {
+			otherListsPEM = append(otherListsPEM, encodeList(list.Raw)...)
+			continue
+		}
+		next.RevokedCertificateEntries = append(next.RevokedCertificateEntries, list.RevokedCertificateEntries...)
+		if list.Number != nil && list.Number.Cmp(highestNumber) > 0 {
+			highestNumber = list.Number
+		}
+	}
+	next.Number = new(big.Int).Add(highestNumber, big.NewInt(1))
+	return next, otherListsPEM, nil
 }
 
 func encodeList(der []byte) []byte {

@@ -139,11 +139,15 @@ func (s *Store) refresh() *loaded {
 	if stamps.equal(s.stamps) && !retryDue {
 		return s.current
 	}
+
 	s.stamps = stamps
-	changed, err := s.options.load()
+	reloaded, err := s.options.load()
 	if err == nil && s.current.checkPurpose(&s.options) == nil {
-		err = changed.checkPurpose(&s.options)
+		// Never replace a certificate that suits this port with one that does not.
+		err = reloaded.checkPurpose(&s.options)
 	}
+
+	// A failed load is retried periodically, so report each distinct error only once.
 	alreadyReported := err != nil && err.Error() == s.failure
 	if s.options.Changed != nil && !alreadyReported {
 		s.options.Changed(err)
@@ -153,10 +157,10 @@ func (s *Store) refresh() *loaded {
 		s.failure = err.Error()
 		return s.current
 	}
-	s.current = changed
+	s.current = reloaded
 	s.retry = time.Time{}
 	s.failure = ""
-	return changed
+	return reloaded
 }
 
 func (o *Options) stamps() (list stamps) {
@@ -168,86 +172,116 @@ func (o *Options) stamps() (list stamps) {
 	return list
 }
 
+// load reads and validates the certificate, CA and CRL files that are configured, and builds the TLS configurations
+// from them.
 func (o *Options) load() (*loaded, error) {
-	l := new(loaded)
+	result := new(loaded)
 	var err error
 	switch {
 	case o.CertFile != "":
-		if l.certificate, l.chain, err = readCertificate(o.CertFile, o.KeyFile); err == nil {
-			err = checkValidity(o.CertFile, l.chain[0])
+		result.certificate, result.chain, err = readCertificate(o.CertFile, o.KeyFile)
+		if err == nil {
+			err = checkValidity(o.CertFile, result.chain[0])
 		}
 	case o.SelfSigned:
-		l.certificate, err = makeCertificate()
+		result.certificate, err = makeCertificate()
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	var trusted []*x509.Certificate
 	if o.CAFile != "" {
 		if trusted, err = readAuthorities(o.CAFile); err != nil {
 			return nil, err
 		}
-		l.authorities = x509.NewCertPool()
-		l.lastAuthority = lastToExpire(trusted, l.chain)
-		for _, a := range trusted {
-			l.authorities.AddCert(a)
+		result.authorities = x509.NewCertPool()
+		result.lastAuthority = lastToExpire(trusted, result.chain)
+		for _, authority := range trusted {
+			result.authorities.AddCert(authority)
 		}
 	}
 	if o.CRLFile != "" {
-		if l.revoked, err = readRevocations(o.CRLFile, trusted); err != nil {
+		if result.revoked, err = readRevocations(o.CRLFile, trusted); err != nil {
 			return nil, err
 		}
 	}
-	l.configure(o)
-	return l, nil
+	result.configure(o)
+	return result, nil
 }
 
 // configure builds the server and client TLS configurations.
 func (l *loaded) configure(o *Options) {
-	common := tls.Config{
-		MinVersion: max(o.MinVersion, tls.VersionTLS12), MaxVersion: o.MaxVersion, CipherSuites: o.CipherSuites,
-		SessionTicketsDisabled:      true,
+	l.server = l.serverConfig(o)
+	l.client = l.clientConfig(o)
+}
+
+// commonConfig returns a TLS configuration with the settings that servers and clients share.
+func (o *Options) commonConfig() *tls.Config {
+	return &tls.Config{
+		MinVersion:                  max(o.MinVersion, tls.VersionTLS12),
+		MaxVersion:                  o.MaxVersion,
+		CipherSuites:                o.CipherSuites,
+		SessionTicketsDisabled:      true, // a resumed session would skip the verification of certificates
 		DynamicRecordSizingDisabled: true, // reduces the system calls per response
 	}
-	l.server = common.Clone()
-	l.client = common.Clone()
-	l.server.NextProtos = o.NextProtos
-	check := func(state tls.ConnectionState) error { return l.checkClient(o, state) }
-	l.client.VerifyConnection = func(state tls.ConnectionState) error {
-		if peer := state.PeerCertificates[0]; o.NoAgentServers && KindOf(peer) == Agent {
-			return fmt.Errorf("the certificate for %q was issued to a client agent, not a member", peer.Subject.CommonName)
+}
+
+// serverConfig returns the TLS configuration for inbound connections.
+func (l *loaded) serverConfig(o *Options) *tls.Config {
+	cfg := o.commonConfig()
+	cfg.NextProtos = o.NextProtos
+	if l.certificate != nil {
+		cfg.Certificates = []tls.Certificate{*l.certificate}
+	}
+	if !o.VerifyClients {
+		return cfg
+	}
+
+	if o.Tolerate == nil {
+		cfg.ClientAuth = tls.RequireAndVerifyClientCert
+		cfg.ClientCAs = l.authorities
+		cfg.VerifyConnection = func(state tls.ConnectionState) error { return l.checkClient(o, state) }
+		return cfg
+	}
+
+	// crypto/tls would abort the handshake of a client that fails verification, so verify it here and only report.
+	cfg.ClientAuth = tls.RequestClientCert
+	cfg.VerifyConnection = func(state tls.ConnectionState) error {
+		err := l.verifyClient(state.PeerCertificates)
+		if err == nil {
+			err = l.checkClient(o, state)
+		}
+		if err != nil {
+			o.Tolerate(err)
+		}
+		return nil
+	}
+	return cfg
+}
+
+// clientConfig returns the TLS configuration for outbound connections.
+func (l *loaded) clientConfig(o *Options) *tls.Config {
+	cfg := o.commonConfig()
+	cfg.RootCAs = l.authorities
+	cfg.InsecureSkipVerify = o.TrustAnyServer
+	cfg.VerifyConnection = func(state tls.ConnectionState) error {
+		server := state.PeerCertificates[0]
+		if o.NoAgentServers && KindOf(server) == Agent {
+			return fmt.Errorf("the certificate for %q was issued to a client agent, not a member",
+				server.Subject.CommonName)
 		}
 		return l.checkPeer(o, state)
 	}
-	switch {
-	case o.VerifyClients && o.Tolerate != nil:
-		l.server.ClientAuth = tls.RequestClientCert
-		l.server.VerifyConnection = func(state tls.ConnectionState) error {
-			err := l.verifyClient(state.PeerCertificates)
-			if err == nil {
-				err = check(state)
-			}
-			if err != nil {
-				o.Tolerate(err)
-			}
-			return nil
+
+	if l.certificate != nil {
+		// Always send the certificate. By default, crypto/tls sends none if the server lists other CAs, which obscures
+		// the server's error.
+		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return l.certificate, nil
 		}
-	case o.VerifyClients:
-		l.server.ClientAuth = tls.RequireAndVerifyClientCert
-		l.server.ClientCAs = l.authorities
-		l.server.VerifyConnection = check
 	}
-	l.client.RootCAs = l.authorities
-	l.client.InsecureSkipVerify = o.TrustAnyServer
-	if l.certificate == nil {
-		return
-	}
-	l.server.Certificates = []tls.Certificate{*l.certificate}
-	// Always send the certificate. By default, crypto/tls sends none if the server lists other CAs, which obscures the
-	// server's error.
-	l.client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		return l.certificate, nil
-	}
+	return cfg
 }
 
 // checkClient is like checkPeer, but adds the checks that apply only to clients.
@@ -264,7 +298,8 @@ func (l *loaded) checkClient(o *Options, state tls.ConnectionState) error {
 // checkPeer performs the peer certificate checks that crypto/tls does not.
 func (l *loaded) checkPeer(o *Options, state tls.ConnectionState) error {
 	peer := state.PeerCertificates[0]
-	switch name := peer.Subject.CommonName; {
+	name := peer.Subject.CommonName
+	switch {
 	case len(o.AllowedNames) > 0 && !slices.Contains(o.AllowedNames, name):
 		return fmt.Errorf("the certificate was issued to %q, but only %q is allowed",
 			name, strings.Join(o.AllowedNames, ","))
@@ -280,15 +315,15 @@ func (l *loaded) verifyClient(chain []*x509.Certificate) error {
 	if len(chain) == 0 {
 		return errors.New("the client did not provide a certificate")
 	}
-	o := x509.VerifyOptions{
+	options := x509.VerifyOptions{
 		Roots:         l.authorities,
 		Intermediates: x509.NewCertPool(),
 		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	for _, c := range chain[1:] {
-		o.Intermediates.AddCert(c)
+		options.Intermediates.AddCert(c)
 	}
-	_, err := chain[0].Verify(o)
+	_, err := chain[0].Verify(options)
 	return err
 }
 
@@ -326,7 +361,8 @@ func readCertificate(certFile, keyFile string) (*tls.Certificate, []*x509.Certif
 
 // checkValidity returns an error if c is expired or not yet valid.
 func checkValidity(file string, c *x509.Certificate) error {
-	switch now := time.Now(); {
+	now := time.Now()
+	switch {
 	case now.After(c.NotAfter):
 		return fmt.Errorf("%s: the certificate expired at %s; renew it with \"holdfast cert renew\", or replace it",
 			file, c.NotAfter.Format(time.RFC3339))
@@ -340,20 +376,29 @@ func checkValidity(file string, c *x509.Certificate) error {
 // maxFileBytes is the maximum size of a certificate, key or CRL file. A bundle of all public CAs is about 250 KiB.
 const maxFileBytes = 4 << 20
 
+// readFile reads a certificate, key or CRL file of at most maxFileBytes. Its errors suggest a fix.
 func readFile(name string) ([]byte, error) {
 	info, err := os.Stat(name)
-	if err == nil && info.Size() > maxFileBytes {
+	if err != nil {
+		return nil, explainFileError(name, err)
+	}
+	if info.Size() > maxFileBytes {
 		return nil, fmt.Errorf("%s: file is larger than %d bytes; specify a PEM file", name, maxFileBytes)
 	}
-	var content []byte
-	if err == nil {
-		content, err = os.ReadFile(name)
+	content, err := os.ReadFile(name)
+	if err != nil {
+		return nil, explainFileError(name, err)
 	}
+	return content, nil
+}
+
+// explainFileError rewrites a file system error as "name: cause; fix", like the other errors of this package.
+func explainFileError(name string, err error) error {
 	var pathErr *os.PathError
 	if errors.As(err, &pathErr) {
-		return nil, fmt.Errorf("%s: %w; specify a file that this process can read", name, pathErr.Err)
+		return fmt.Errorf("%s: %w; specify a file that this process can read", name, pathErr.Err)
 	}
-	return content, err
+	return err
 }
 
 // Expiry describes when a certificate in one of a store's files expires.
@@ -384,7 +429,8 @@ func expiryOf(file string, c *x509.Certificate) Expiry {
 
 func byExpiry(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
 
-// lastToExpire selects the CA that Expiries reports.
+// lastToExpire returns the CA that expires last among the trusted CAs that issued a certificate in chain. If none did,
+// it considers all trusted CAs.
 func lastToExpire(trusted, chain []*x509.Certificate) *x509.Certificate {
 	var issuers []*x509.Certificate
 	for _, ca := range trusted {
@@ -401,29 +447,31 @@ func lastToExpire(trusted, chain []*x509.Certificate) *x509.Certificate {
 
 // Check returns an error if a peer with the same options would reject the certificates in use.
 func (s *Store) Check() error {
-	l := s.refresh()
-	o := &s.options
+	current := s.refresh()
+	options := &s.options
 	var expired error
-	for _, e := range s.Expiries() {
-		if time.Now().After(e.NotAfter) {
+	for _, expiry := range s.Expiries() {
+		if time.Now().After(expiry.NotAfter) {
 			expired = errors.Join(expired, fmt.Errorf("%s: the certificate for %q expired at %s; replace it",
-				e.File, e.Name, e.NotAfter.Format(time.RFC3339)))
+				expiry.File, expiry.Name, expiry.NotAfter.Format(time.RFC3339)))
 		}
 	}
-	if err := errors.Join(expired, l.checkPurpose(o)); err != nil {
+	if err := errors.Join(expired, current.checkPurpose(options)); err != nil {
 		return err
 	}
-	if !o.Members || l.chain == nil {
+	if !options.Members || current.chain == nil {
 		return nil
 	}
-	err := l.verifyClient(l.chain)
+
+	// Members connect to each other, so this certificate must pass the checks that this port applies to its clients.
+	err := current.verifyClient(current.chain)
 	if err == nil {
-		err = l.checkClient(o, tls.ConnectionState{PeerCertificates: l.chain})
+		err = current.checkClient(options, tls.ConnectionState{PeerCertificates: current.chain})
 	}
 	if err != nil {
 		return fmt.Errorf(
 			"%s: certificate verification against the CA in %s failed: %w; use a valid certificate from that CA",
-			o.CertFile, o.CAFile, err)
+			options.CertFile, options.CAFile, err)
 	}
 	return nil
 }
@@ -445,7 +493,7 @@ func (l *loaded) checkPurpose(o *Options) error {
 			o.CertFile, advice)
 	}
 	for _, host := range o.Hosts {
-		host, _, _ = strings.Cut(host, "%")
+		host, _, _ = strings.Cut(host, "%") // certificates have no IPv6 zones
 		if leaf.VerifyHostname(host) != nil {
 			return fmt.Errorf("%s: the certificate is not valid for the advertised host %s (valid for %v); %s, or advertise a host listed in the certificate",
 				o.CertFile, host, hostsOf(leaf), advice)

@@ -29,14 +29,14 @@ func (q *Queue) Acquire(c Client) bool {
 	case q.running < q.Running:
 		q.running++
 		w.admitted <- true
-	case !q.isFull(c):
+	case q.isFull(c):
+		q.rejected++
+		w.admitted <- false
+	default: // wait for Release to admit the caller, or for a later caller to evict it
 		if q.waiters.Total() >= q.Waiting {
 			q.evict(c)
 		}
 		w.share = q.waiters.Add(c, w, 1)
-	default:
-		q.rejected++
-		w.admitted <- false
 	}
 	q.mu.Unlock()
 	return <-w.admitted
@@ -66,11 +66,11 @@ func (q *Queue) isFull(c Client) bool {
 	return lead <= 1
 }
 
-// evict rejects the newest waiter of the client with the most waiters.
+// evict makes room for c by rejecting the newest waiter of the client with the most waiters.
 func (q *Queue) evict(c Client) {
 	waiters, _ := q.waiters.Largest(c)
 	var newest *waiter
-	for w := range waiters {
+	for w := range waiters { // oldest first
 		newest = w
 	}
 	q.waiters.Remove(newest.share)
@@ -86,7 +86,9 @@ func (q *Queue) Release() {
 		q.running--
 		return
 	}
-	q.waiters.popNext().admitted <- true
+	// The slot passes directly to the next waiter, so the number of running callers is unchanged.
+	next := q.waiters.popNext()
+	next.admitted <- true
 }
 
 // Load returns how many callers are waiting, and how many have been rejected so far.

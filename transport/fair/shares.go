@@ -48,6 +48,7 @@ func (s *Shares[T]) Add(c Client, item T, weight int) *Share[T] {
 	return leaf
 }
 
+// group returns the child with the given name, creating it if necessary.
 func (n *Share[T]) group(name string) *Share[T] {
 	if n.byName == nil {
 		n.byName = map[string]*Share[T]{}
@@ -68,6 +69,8 @@ func (s *Shares[T]) Remove(leaf *Share[T]) bool {
 	if leaf == nil || leaf.parent == nil {
 		return false
 	}
+
+	// Subtract the item's weight from its ancestors, and unlink each node that has no children left.
 	for n := leaf; n.parent != nil; n = n.parent {
 		n.parent.weight -= leaf.weight
 		if n.children.Len() == 0 {
@@ -103,37 +106,44 @@ func (n *Share[T]) total() int {
 // on the largest host, preferring c in a tie. lead is how much more that client holds than c; if their hosts differ,
 // the host totals are compared.
 func (s *Shares[T]) Largest(c Client) (items iter.Seq[T], lead int) {
-	n := &s.root
-	own := &s.root
-	for _, name := range [...]string{c.Host, c.Origin} {
-		same := n == own
-		own = own.child(name)
-		var largest *Share[T]
-		if same {
-			largest = own
-		}
-		for e := n.children.Front(); e != nil; e = e.Next() {
-			child := e.Value.(*Share[T])
-			if largest == nil || child.weight > largest.weight {
-				largest = child
-			}
-		}
-		if largest == nil {
-			return func(func(T) bool) {}, 0
-		}
-		n = largest
-		if same {
-			lead = n.weight - own.total()
+	ownHost := s.root.child(c.Host)
+	host := s.root.largestChild(ownHost)
+	if host == nil {
+		return func(func(T) bool) {}, 0 // there are no items
+	}
+
+	var origin *Share[T]
+	if host == ownHost {
+		ownOrigin := host.child(c.Origin)
+		origin = host.largestChild(ownOrigin)
+		lead = origin.weight - ownOrigin.total()
+	} else {
+		origin = host.largestChild(nil)
+		lead = host.weight - ownHost.total()
+	}
+	return func(yield func(T) bool) { origin.walk(yield) }, lead
+}
+
+// largestChild returns the child with the most weight, or nil if n has no children. A tie goes to preferred, which may
+// be nil, and otherwise to the first child.
+func (n *Share[T]) largestChild(preferred *Share[T]) *Share[T] {
+	largest := preferred
+	for e := n.children.Front(); e != nil; e = e.Next() {
+		child := e.Value.(*Share[T])
+		if largest == nil || child.weight > largest.weight {
+			largest = child
 		}
 	}
-	return func(yield func(T) bool) { n.walk(yield) }, lead
+	return largest
 }
 
 // All returns an iterator over the items of all clients.
 func (s *Shares[T]) All() iter.Seq[T] { return func(yield func(T) bool) { s.root.walk(yield) } }
 
+// walk calls yield for each item in the subtree of n. It stops and returns false as soon as yield does.
 func (n *Share[T]) walk(yield func(T) bool) bool {
-	if n.parent != nil && n.children.Len() == 0 {
+	isItem := n.parent != nil && n.children.Len() == 0 // an empty root has no children either
+	if isItem {
 		return yield(n.item)
 	}
 	for e := n.children.Front(); e != nil; e = e.Next() {
@@ -146,6 +156,7 @@ func (n *Share[T]) walk(yield func(T) bool) bool {
 
 // popNext removes and returns the oldest item of the next client in round-robin order. s must not be empty.
 func (s *Shares[T]) popNext() T {
+	// At each level, descend into the first child and move it to the back, so that its siblings come first next time.
 	n := &s.root
 	for n.children.Len() > 0 {
 		first := n.children.Front()

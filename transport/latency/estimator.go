@@ -49,7 +49,9 @@ func (e *Estimator) Observe(begin, end time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, s := range e.samples {
-		if s.End.After(begin) && s.Took >= took/2 {
+		overlaps := s.End.After(begin)
+		similarOrLonger := s.Took >= took/2
+		if overlaps && similarOrLonger {
 			return
 		}
 	}
@@ -88,10 +90,12 @@ func (e *Estimator) Typical(now time.Time) time.Duration {
 	}
 	durations := make([]time.Duration, min(e.count, window))
 	for i := range durations {
-		if s := e.samples[i]; s.At(now) > 0 {
-			durations[i] = s.Took
+		sample := e.samples[i]
+		if sample.At(now) > 0 { // an expired sample counts as 0
+			durations[i] = sample.Took
 		}
 	}
 	slices.Sort(durations)
-	return durations[len(durations)-1-len(durations)/3]
+	slowestThird := len(durations) / 3
+	return durations[len(durations)-1-slowestThird]
 }

@@ -59,40 +59,47 @@ func (m Method[P, R]) Call(ctx context.Context, c Client, addr string, params P)
 		return zero, &Error{Peer: peer, message: err.Error(), cause: err}
 	}
 	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	stopCloseOnCancel := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stopCloseOnCancel()
 	if c.RequireTLS && !transport.IsTLS(conn) {
 		return zero, &Error{Peer: peer, message: ErrNoTLS.Error(), cause: ErrNoTLS}
 	}
-	r, err := m.roundTrip(conn, params, &result)
-	switch {
-	case err != nil && ctx.Err() != nil:
-		err = fmt.Errorf("no response from %s: %w", addr, ctx.Err())
-	case err != nil:
-		err = fmt.Errorf("no valid response from %s: %w", addr, err)
-	case r.Error != "":
-		return zero, &Error{Peer: peer, Remote: true, message: fmt.Sprintf("%.2048s", r.Error), cause: m.Errors[r.Code]}
-	default:
-		return result, nil
+
+	resp, err := m.roundTrip(conn, params, &result)
+	if err != nil {
+		if ctx.Err() != nil {
+			err = fmt.Errorf("no response from %s: %w", addr, ctx.Err())
+		} else {
+			err = fmt.Errorf("no valid response from %s: %w", addr, err)
+		}
+		return zero, &Error{Peer: peer, message: err.Error(), cause: err}
 	}
-	return zero, &Error{Peer: peer, message: err.Error(), cause: err}
+	if resp.Error != "" {
+		message := fmt.Sprintf("%.2048s", resp.Error) // limit the text that a peer can inject
+		return zero, &Error{Peer: peer, Remote: true, message: message, cause: m.Errors[resp.Code]}
+	}
+	return result, nil
 }
 
-func (m Method[P, R]) roundTrip(conn io.ReadWriter, params P, result *R) (r response, err error) {
-	q := request{Method: m.Name}
-	if q.Params, err = json.Marshal(params); err != nil {
-		return r, err
-	}
-	if err = json.NewEncoder(conn).Encode(q); err != nil {
-		return r, err
-	}
-	err = decode(conn, m.Service.MaxResponseBytes, &r)
+// roundTrip sends one request and reads its response. Unless the response carries an error from the peer, it also
+// decodes the result into result.
+func (m Method[P, R]) roundTrip(conn io.ReadWriter, params P, result *R) (response, error) {
+	encodedParams, err := json.Marshal(params)
 	if err != nil {
-		return r, err
+		return response{}, err
 	}
-	if r.Error != "" {
-		return r, nil
+	if err := json.NewEncoder(conn).Encode(request{Method: m.Name, Params: encodedParams}); err != nil {
+		return response{}, err
 	}
-	return r, json.Unmarshal(r.Result, result)
+
+	var resp response
+	if err := decode(conn, m.Service.MaxResponseBytes, &resp); err != nil {
+		return resp, err
+	}
+	if resp.Error != "" {
+		return resp, nil
+	}
+	return resp, json.Unmarshal(resp.Result, result)
 }
 
 // Reply is the outcome of one of several concurrent calls.

@@ -84,10 +84,11 @@ type call struct {
 func (s *Server) Serve(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	defer context.AfterFunc(ctx, func() { _ = s.listener.Close() })()
-	var mu sync.Mutex
-	var calls fair.Shares[*call]
-	var running atomic.Int64
+	stopCloseOnCancel := context.AfterFunc(ctx, func() { _ = s.listener.Close() })
+	defer stopCloseOnCancel()
+
+	var calls callTable
+	var running atomic.Int64 // unlike calls, includes canceled handlers that have not returned yet
 	for {
 		conn, err := s.listener.Accept()
 		if err != nil {
@@ -97,33 +98,55 @@ func (s *Server) Serve(ctx context.Context) {
 			_ = conn.Close() // the caller reports a missing response
 			continue
 		}
+
 		running.Add(1)
-		ctx, cancel := context.WithTimeout(ctx, s.timeout)
-		c := &call{cancel: cancel}
-		from := fair.ClientAt(conn.RemoteAddr())
-		if transport.IsAgent(conn) { // all client agents count as a single host
-			from = fair.Client{Host: "agents", Origin: from.Host}
-		}
-		mu.Lock()
-		if calls.Total() >= maxCalls {
-			largest, _ := calls.Largest(from)
-			for oldest := range largest {
-				calls.Remove(oldest.share)
-				oldest.cancel()
-				break
-			}
-		}
-		c.share = calls.Add(from, c, 1)
-		mu.Unlock()
+		callCtx, cancel := context.WithTimeout(ctx, s.timeout)
+		newCall := &call{cancel: cancel}
+		calls.add(clientOf(conn), newCall)
 		wg.Go(func() {
 			defer running.Add(-1)
 			defer cancel()
-			s.serveConn(ctx, conn)
-			mu.Lock()
-			defer mu.Unlock()
-			calls.Remove(c.share)
+			s.serveConn(callCtx, conn)
+			calls.remove(newCall)
 		})
 	}
+}
+
+// clientOf returns the client whose share of the calls conn uses. All client agents count as a single host.
+func clientOf(conn net.Conn) fair.Client {
+	client := fair.ClientAt(conn.RemoteAddr())
+	if transport.IsAgent(conn) {
+		return fair.Client{Host: "agents", Origin: client.Host}
+	}
+	return client
+}
+
+// callTable tracks the calls in progress by client. It is safe for concurrent use.
+type callTable struct {
+	mu     sync.Mutex
+	shares fair.Shares[*call]
+}
+
+// add registers a call. If the table is full, it first cancels the oldest call of the client with the most calls.
+func (t *callTable) add(from fair.Client, c *call) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.shares.Total() >= maxCalls {
+		oldestFirst, _ := t.shares.Largest(from)
+		for oldest := range oldestFirst {
+			t.shares.Remove(oldest.share)
+			oldest.cancel()
+			break
+		}
+	}
+	c.share = t.shares.Add(from, c, 1)
+}
+
+// remove unregisters a call, unless add has evicted it already.
+func (t *callTable) remove(c *call) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.shares.Remove(c.share)
 }
 
 func (s *Server) serveConn(ctx context.Context, c net.Conn) {
@@ -132,37 +155,40 @@ func (s *Server) serveConn(ctx context.Context, c net.Conn) {
 	s.serveRequest(ctx, Caller{Addr: c.RemoteAddr(), Identity: s.mux.Peer(c), agent: transport.IsAgent(c)}, c)
 }
 
-func (s *Server) serveRequest(ctx context.Context, from Caller, c io.ReadWriter) {
-	var q request
-	if decode(c, s.service.MaxRequestBytes, &q) != nil {
+// serveRequest reads one request from conn, runs its handler and writes the response. An error that the method declares
+// is sent with its code, so that the caller can test for it.
+func (s *Server) serveRequest(ctx context.Context, from Caller, conn io.ReadWriter) {
+	var req request
+	if decode(conn, s.service.MaxRequestBytes, &req) != nil {
 		return // the caller reports a missing response
 	}
-	var r response
-	result, err := s.dispatch(ctx, from, &q)
+	var resp response
+	result, err := s.dispatch(ctx, from, &req)
 	if err == nil {
-		r.Result, err = json.Marshal(result)
+		resp.Result, err = json.Marshal(result)
 	}
 	if err != nil {
-		r.Error = err.Error()
-		known := s.methods[q.Method].errors
-		for _, code := range slices.Sorted(maps.Keys(known)) {
-			if errors.Is(err, known[code]) {
-				r.Code = code
+		resp.Error = err.Error()
+		errorsByCode := s.methods[req.Method].errors
+		for _, code := range slices.Sorted(maps.Keys(errorsByCode)) {
+			if errors.Is(err, errorsByCode[code]) {
+				resp.Code = code
 			}
 		}
 	}
-	_ = json.NewEncoder(c).Encode(r) // the caller reports a missing response
+	_ = json.NewEncoder(conn).Encode(resp) // the caller reports a missing response
 }
 
-func (s *Server) dispatch(ctx context.Context, from Caller, q *request) (any, error) {
-	m, known := s.methods[q.Method]
+// dispatch checks that the requested method exists and that the caller may use it, and then runs its handler.
+func (s *Server) dispatch(ctx context.Context, from Caller, req *request) (any, error) {
+	target, known := s.methods[req.Method]
 	switch {
-	case from.agent && m.access != Nodes:
+	case from.agent && target.access != Nodes:
 		return nil, transport.ErrAgentCertificate
 	case !known:
-		return nil, fmt.Errorf("unknown operation %.32q; upgrade all nodes to the same version", q.Method)
-	case m.access == Members && from.Identity.Cluster != s.mux.Identity().Cluster:
+		return nil, fmt.Errorf("unknown operation %.32q; upgrade all nodes to the same version", req.Method)
+	case target.access == Members && from.Identity.Cluster != s.mux.Identity().Cluster:
 		return nil, errNotMember
 	}
-	return m.call(ctx, from, q.Params)
+	return target.call(ctx, from, req.Params)
 }

@@ -30,6 +30,7 @@ type outboundRequest struct {
 // bufferPool holds buffers for outbound frames.
 var bufferPool = sync.Pool{New: func() any { return new([]byte) }}
 
+// releaseBuffer returns b to the pool through p, the pointer that the pool gave out, unless b has grown too large.
 func releaseBuffer(p *[]byte, b []byte) {
 	if cap(b) <= maxPooledBufferBytes {
 		*p = b[:0]
@@ -47,15 +48,18 @@ func (it *instanceTransport) call(req outboundRequest) (time.Duration, error) {
 	return took, nil
 }
 
+// exchange sends a request on an idle or new connection, decodes the response, and returns the round-trip time. The
+// connection is then kept for reuse or closed.
 func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error) {
 	begin := time.Now()
 	timeout := it.t.extendTimeout(req.timeout)
-	p := bufferPool.Get().(*[]byte)
-	b := startFrame((*p)[:0], req.kind, 0)
-	b = req.encode(b, envelope{target: req.target, timeout: timeout})
-	defer func() { releaseBuffer(p, b) }()
-	setLatency(b, it.t.reportedLatency(req.target, begin))
-	transferTime := time.Duration(len(b)) * time.Second / bytesPerSecond
+	pooled := bufferPool.Get().(*[]byte)
+	encoded := startFrame((*pooled)[:0], req.kind, 0)
+	encoded = req.encode(encoded, envelope{target: req.target, timeout: timeout})
+	defer func() { releaseBuffer(pooled, encoded) }()
+	setLatency(encoded, it.t.reportedLatency(req.target, begin))
+
+	transferTime := time.Duration(len(encoded)) * time.Second / bytesPerSecond
 	deadline := begin.Add(timeout + transferTime)
 
 	rc, err := it.connect(req.class, req.target, req.addr, begin, deadline)
@@ -65,18 +69,21 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 		}
 		return 0, err
 	}
-	if rc.lastRequest == 0 {
+	isNewConn := rc.lastRequest == 0
+	if isNewConn {
 		begin = time.Now() // exclude the dial time
 	}
+
 	rc.peer = req.target
 	it.addInflight(rc)
 	it.t.monitor.onRequest(rc, begin)
-	response, err := it.t.roundTrip(rc, req, b, begin, deadline.Add(req.overtime))
+	response, err := it.t.roundTrip(rc, req, encoded, begin, deadline.Add(req.overtime))
 	end := time.Now()
 	took := end.Sub(begin)
 	reusable := it.t.monitor.onRequestDone(rc, end, err)
-	// Rejections count too, because they are all that a removed or displaced member receives. A peer that waited for
-	// raft until the timeout, however, has stalled.
+
+	// Measure the peer's latency on rejections too, because they are all that a removed member receives. A rejection that
+	// took the whole timeout, however, shows a stall and not latency.
 	rejectedInTime := errors.Is(err, ErrRemote) && took < timeout
 	if err == nil || rejectedInTime {
 		it.t.latencies.recordResponse(req, begin, end, response.latency)
@@ -84,6 +91,7 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	if err == nil {
 		err = req.decode(response.payload)
 	}
+
 	active := it.removeInflight(rc)
 	// The peer closes the connection after some errors. Reusing a closed connection costs an append only a retry, but
 	// a lost vote can cost an election round, so a vote connection is not reused after an error.
@@ -101,15 +109,18 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	return took, it.closeCause(err)
 }
 
-func (t *Transport) roundTrip(rc *rpcConn, req outboundRequest, b []byte, now, deadline time.Time) (frame, error) {
-	if err := rc.finishRequest(b); err != nil {
+// roundTrip completes the header of the encoded request, writes it to rc, and reads the response by deadline.
+func (t *Transport) roundTrip(
+	rc *rpcConn, req outboundRequest, encoded []byte, now, deadline time.Time,
+) (frame, error) {
+	if err := rc.finishRequest(encoded); err != nil {
 		return frame{}, err
 	}
 	if err := rc.conn.SetDeadline(deadline); err != nil {
 		return frame{}, err
 	}
-	t.counters.sent(req.class, len(b), now)
-	if _, err := rc.conn.Write(b); err != nil {
+	t.counters.sent(req.class, len(encoded), now)
+	if _, err := rc.conn.Write(encoded); err != nil {
 		return frame{}, fmt.Errorf("send: %w", err)
 	}
 	return rc.readResponse(req.kind)
@@ -140,35 +151,42 @@ func (it *instanceTransport) connect(
 		return nil, it.closeCause(it.ctx.Err())
 	}
 	addr = it.t.cfg.Locate(peer, addr)
-	if class != ClassInstall {
+	if class != ClassInstall { // each snapshot uses a new connection
 		if rc := it.t.takeIdle(class, addr, now); rc != nil {
 			return rc, nil
 		}
 	}
-	waiting, cancel := context.WithDeadline(it.ctx, deadline)
+
+	waitCtx, cancel := context.WithDeadline(it.ctx, deadline)
 	defer cancel()
-	type result struct {
+	type dialResult struct {
 		rc  *rpcConn
 		err error
 	}
-	dialed := make(chan result)
+	dialed := make(chan dialResult)
 	it.t.goTracked(func() {
 		rc, err := it.dial(class, peer, addr, now)
 		select {
-		case dialed <- result{rc: rc, err: err}:
-		case <-waiting.Done():
-			if err == nil { // several late dials can complete together, but one connection is enough
-				it.t.dropIdleIf(func(other *rpcConn) bool { return other.class == class && other.addr == addr })
-				it.t.putIdle(rc, time.Now())
+		case dialed <- dialResult{rc: rc, err: err}:
+		case <-waitCtx.Done():
+			if err == nil { // the request has given up, so keep the connection for the next one
+				it.t.replaceIdle(rc)
 			}
 		}
 	})
 	select {
 	case r := <-dialed:
 		return r.rc, it.closeCause(r.err)
-	case <-waiting.Done():
+	case <-waitCtx.Done():
 		return nil, it.closeCause(fmt.Errorf("dial: %w", os.ErrDeadlineExceeded))
 	}
+}
+
+// replaceIdle keeps rc as the only idle connection of its class to its address. Several late dials can complete
+// together, but one connection is enough.
+func (t *Transport) replaceIdle(rc *rpcConn) {
+	t.dropIdleIf(func(other *rpcConn) bool { return other.class == rc.class && other.addr == rc.addr })
+	t.putIdle(rc, time.Now())
 }
 
 // dial opens and registers a connection. It takes at most dialTimeout.
@@ -178,6 +196,7 @@ func (it *instanceTransport) dial(
 	ctx, cancel := context.WithDeadline(it.ctx, now.Add(dialTimeout))
 	defer cancel()
 	if class == ClassAppend || class == ClassInstall {
+		// Let the monitor cancel the dial if the peer restarts, instead of waiting for TCP to retransmit.
 		done := it.t.monitor.onDial(&dial{peer: peer, began: now, cancel: cancel})
 		defer done()
 	}
@@ -205,14 +224,17 @@ func (it *instanceTransport) delayAppend(
 	resp *raft.AppendEntriesResponse,
 	err error,
 ) error {
-	d := it.delayIfUnresponsive(args.Term, id, target)
-	if d == nil {
+	delayed := it.delayIfUnresponsive(args.Term, id, target)
+	if delayed == nil {
 		return err
 	}
-	defer it.t.monitor.removeDelayed(d)
+	defer it.t.monitor.removeDelayed(delayed)
+
+	// The wait can be long, so release the entries, including any that were cut off to fit the request.
 	clear(args.Entries[:cap(args.Entries)])
 	args.Entries = args.Entries[:0]
-	for err != nil && it.awaitRetry(d, target, args.Term) {
+
+	for err != nil && it.awaitRetry(delayed, target, args.Term) {
 		err = it.append(ClassAppend, id, target, args, resp)
 	}
 	return err
@@ -226,23 +248,23 @@ func (it *instanceTransport) delayAppend(
 func (it *instanceTransport) waitInsteadOfInstall(
 	id raft.ServerID, target raft.ServerAddress, term uint64, snapshot io.Reader,
 ) bool {
-	d := it.delayIfUnresponsive(term, id, target)
-	if d == nil {
+	delayed := it.delayIfUnresponsive(term, id, target)
+	if delayed == nil {
 		return false
 	}
-	defer it.t.monitor.removeDelayed(d)
+	defer it.t.monitor.removeDelayed(delayed)
 	if c, ok := snapshot.(io.Closer); ok {
 		_ = c.Close() // read-only; raft closes it again later
 	}
-	it.awaitRetry(d, target, term)
+	it.awaitRetry(delayed, target, term)
 	return true
 }
 
 // awaitRetry waits until the request may be sent again. It returns false if raft no longer needs it.
-func (it *instanceTransport) awaitRetry(d *delayedRequest, target raft.ServerAddress, term uint64) bool {
+func (it *instanceTransport) awaitRetry(delayed *delayedRequest, target raft.ServerAddress, term uint64) bool {
 	select {
-	case <-d.retry:
-		return it.t.cfg.Replicates(term, d.peer, target)
+	case <-delayed.retry:
+		return it.t.cfg.Replicates(term, delayed.peer, target)
 	case <-it.ctx.Done():
 		return false
 	}
@@ -253,14 +275,14 @@ func (it *instanceTransport) awaitRetry(d *delayedRequest, target raft.ServerAdd
 func (it *instanceTransport) delayIfUnresponsive(
 	term uint64, peer raft.ServerID, addr raft.ServerAddress,
 ) *delayedRequest {
-	d := it.t.monitor.addDelayed(peer)
-	if d == nil {
+	delayed := it.t.monitor.addDelayed(peer)
+	if delayed == nil {
 		return nil
 	}
-	// Check after registering d, so that no call to Recheck is missed.
+	// Check after registering the request, so that no call to Recheck is missed.
 	if !it.t.cfg.Replicates(term, peer, addr) {
-		it.t.monitor.removeDelayed(d)
+		it.t.monitor.removeDelayed(delayed)
 		return nil
 	}
-	return d
+	return delayed
 }

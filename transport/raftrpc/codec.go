@@ -38,6 +38,7 @@ func (d *decoder) fail(what string, args ...any) {
 	}
 }
 
+// uvarint reads an unsigned varint. field names it in the error message.
 func (d *decoder) uvarint(field string) uint64 {
 	v, n := binary.Uvarint(d.b)
 	if n <= 0 {
@@ -79,17 +80,17 @@ func (d *decoder) bool(field string) bool {
 // bytes reads a length-prefixed byte string and returns it without copying, or nil if it is empty. The
 // slice's capacity is clipped, so that appending to it cannot overwrite the rest of the payload.
 func (d *decoder) bytes(field string, limit int) []byte {
-	n := d.uvarint(field)
-	if n > uint64(limit) || n > uint64(len(d.b)) {
-		d.fail("%s: invalid length %d (limit %d, %d bytes remaining)", field, n, limit, len(d.b))
+	length := d.uvarint(field)
+	if length > uint64(limit) || length > uint64(len(d.b)) {
+		d.fail("%s: invalid length %d (limit %d, %d bytes remaining)", field, length, limit, len(d.b))
 		return nil
 	}
-	if n == 0 {
+	if length == 0 {
 		return nil
 	}
-	v := d.b[:n:n]
-	d.b = d.b[n:]
-	return v
+	value := d.b[:length:length]
+	d.b = d.b[length:]
+	return value
 }
 
 // version reads one of raft's version numbers, at most 255.
@@ -165,50 +166,54 @@ func entrySize(l *raft.Log) int { return len(l.Data) + len(l.Extensions) + entry
 
 // fitEntries returns how many entries fit within appendSoftBytes and maxEntries. The first entry is always included.
 func fitEntries(entries []*raft.Log) int {
-	total := 0
-	for i, l := range entries {
-		total += entrySize(l)
-		if i > 0 && (total > appendSoftBytes || i == maxEntries) {
+	totalBytes := 0
+	for i, entry := range entries {
+		totalBytes += entrySize(entry)
+		if i > 0 && (totalBytes > appendSoftBytes || i == maxEntries) {
 			return i
 		}
 	}
 	return len(entries)
 }
 
-func appendAppendRequest(b []byte, e envelope, r *raft.AppendEntriesRequest) []byte {
-	b = appendHeader(e.append(b), r.RPCHeader)
-	b = binary.AppendUvarint(b, r.Term)
-	b = appendBytes(b, r.Leader)
-	b = binary.AppendUvarint(b, r.PrevLogEntry)
-	b = binary.AppendUvarint(b, r.PrevLogTerm)
-	b = binary.AppendUvarint(b, r.LeaderCommitIndex)
-	b = binary.AppendUvarint(b, uint64(len(r.Entries)))
-	for _, l := range r.Entries {
+// appendAppendRequest appends the encoding of an AppendEntries request to b.
+func appendAppendRequest(b []byte, to envelope, req *raft.AppendEntriesRequest) []byte {
+	b = appendHeader(to.append(b), req.RPCHeader)
+	b = binary.AppendUvarint(b, req.Term)
+	b = appendBytes(b, req.Leader)
+	b = binary.AppendUvarint(b, req.PrevLogEntry)
+	b = binary.AppendUvarint(b, req.PrevLogTerm)
+	b = binary.AppendUvarint(b, req.LeaderCommitIndex)
+	b = binary.AppendUvarint(b, uint64(len(req.Entries)))
+	for _, l := range req.Entries {
 		b = appendEntry(b, l)
 	}
 	return b
 }
 
-func appendEntry(b []byte, l *raft.Log) []byte {
-	b = binary.AppendUvarint(b, l.Index)
-	b = binary.AppendUvarint(b, l.Term)
-	b = append(b, byte(l.Type))
-	if l.AppendedAt.IsZero() {
-		b = append(b, 0)
-	} else {
-		b = binary.AppendVarint(append(b, 1), l.AppendedAt.Unix())
-		b = binary.AppendUvarint(b, uint64(l.AppendedAt.Nanosecond()))
+// appendEntry appends the encoding of a log entry to b. Its timestamp is optional, and is preceded by a flag.
+func appendEntry(b []byte, entry *raft.Log) []byte {
+	b = binary.AppendUvarint(b, entry.Index)
+	b = binary.AppendUvarint(b, entry.Term)
+	b = append(b, byte(entry.Type))
+
+	hasTime := !entry.AppendedAt.IsZero()
+	b = appendBool(b, hasTime)
+	if hasTime {
+		b = binary.AppendVarint(b, entry.AppendedAt.Unix())
+		b = binary.AppendUvarint(b, uint64(entry.AppendedAt.Nanosecond()))
 	}
-	b = appendBytes(b, l.Extensions)
-	return appendBytes(b, l.Data)
+
+	b = appendBytes(b, entry.Extensions)
+	return appendBytes(b, entry.Data)
 }
 
 // decodeAppendRequest decodes a request without copying: the entries refer to the payload. raft
 // keeps them, so the payload must not be reused.
 func decodeAppendRequest(payload []byte) (envelope, *raft.AppendEntriesRequest, error) {
 	d := &decoder{b: payload}
-	e := d.envelope()
-	r := &raft.AppendEntriesRequest{
+	to := d.envelope()
+	req := &raft.AppendEntriesRequest{
 		RPCHeader:         d.header(),
 		Term:              d.uvarint("term"),
 		Leader:            d.bytes("leader", maxNameBytes),
@@ -216,83 +221,89 @@ func decodeAppendRequest(payload []byte) (envelope, *raft.AppendEntriesRequest, 
 		PrevLogTerm:       d.uvarint("previous term"),
 		LeaderCommitIndex: d.uvarint("commit index"),
 	}
-	r.Entries = d.entries(r)
+	req.Entries = d.entries(req)
 	if err := d.done(); err != nil {
 		return envelope{}, nil, err
 	}
-	return e, r, nil
+	return to, req, nil
 }
 
 // entries decodes and validates the entries of r. Indexes must be consecutive from the previous index, and terms must
 // neither decrease nor exceed r.Term. Without this check, raft would store invalid entries or panic.
 func (d *decoder) entries(r *raft.AppendEntriesRequest) []*raft.Log {
-	n := d.uvarint("entries")
-	if n > maxEntries || n > uint64(len(d.b)/minEntryBytes) {
-		d.fail("invalid entry count %d for a payload of %d bytes", n, len(d.b))
+	count := d.uvarint("entries")
+	if count > maxEntries || count > uint64(len(d.b)/minEntryBytes) {
+		d.fail("invalid entry count %d for a payload of %d bytes", count, len(d.b))
 	}
-	if d.err != nil || n == 0 {
+	if d.err != nil || count == 0 {
 		return nil
 	}
-	logs := make([]raft.Log, n)
-	entries := make([]*raft.Log, n)
-	index, term := r.PrevLogEntry, r.PrevLogTerm
+
+	logs := make([]raft.Log, count) // one allocation for all entries
+	entries := make([]*raft.Log, count)
+	prevIndex, prevTerm := r.PrevLogEntry, r.PrevLogTerm
 	for i := range logs {
-		l := &logs[i]
-		d.entry(l)
+		entry := &logs[i]
+		d.entry(entry)
 		switch {
 		case d.err != nil:
 			return nil
-		case l.Index != index+1 || l.Index == 0:
-			d.fail("entry %d is out of sequence (previous index %d)", l.Index, index)
+		case entry.Index != prevIndex+1 || entry.Index == 0: // 0 means that the index has overflowed
+			d.fail("entry %d is out of sequence (previous index %d)", entry.Index, prevIndex)
 			return nil
-		case l.Term < term || l.Term > r.Term:
+		case entry.Term < prevTerm || entry.Term > r.Term:
 			d.fail("entry %d: term %d is not between the previous entry's term %d and the leader's term %d",
-				l.Index, l.Term, term, r.Term)
+				entry.Index, entry.Term, prevTerm, r.Term)
 			return nil
 		}
-		index, term = l.Index, l.Term
-		entries[i] = l
+		prevIndex, prevTerm = entry.Index, entry.Term
+		entries[i] = entry
 	}
 	return entries
 }
 
-func (d *decoder) entry(l *raft.Log) {
-	l.Index = d.uvarint("entry's index")
-	l.Term = d.uvarint("entry's term")
-	l.Type = raft.LogType(d.byte("entry's type"))
-	if d.bool("entry's time") {
+// entry decodes and validates one log entry. A failure is recorded in d.err.
+func (d *decoder) entry(entry *raft.Log) {
+	entry.Index = d.uvarint("entry's index")
+	entry.Term = d.uvarint("entry's term")
+	entry.Type = raft.LogType(d.byte("entry's type"))
+	hasTime := d.bool("entry's time")
+	if hasTime {
 		sec := d.varint("entry's seconds")
 		nsec := d.uvarint("entry's nanoseconds")
 		if nsec >= uint64(time.Second) {
 			d.fail("entry's nanoseconds: %d", nsec)
 			return
 		}
-		l.AppendedAt = time.Unix(sec, int64(nsec)).UTC()
+		entry.AppendedAt = time.Unix(sec, int64(nsec)).UTC()
 	}
-	l.Extensions = d.bytes("entry's extensions", MaxReplicatedEntryBytes)
-	l.Data = d.bytes("entry's data", MaxReplicatedEntryBytes)
-	switch l.Type {
+	entry.Extensions = d.bytes("entry's extensions", MaxReplicatedEntryBytes)
+	entry.Data = d.bytes("entry's data", MaxReplicatedEntryBytes)
+	switch entry.Type {
 	case raft.LogCommand, raft.LogNoop, raft.LogBarrier:
+		// raft does not interpret their data.
 	case raft.LogConfiguration:
 		if d.err == nil {
-			d.err = checkConfiguration(l.Data)
+			d.err = checkConfiguration(entry.Data)
 		}
 	default: // raft panics when it commits an entry of unknown type
-		d.fail("entry %d: invalid type %d", l.Index, l.Type)
+		d.fail("entry %d: invalid type %d", entry.Index, entry.Type)
 	}
 }
 
-func appendAppendResponse(b []byte, r *raft.AppendEntriesResponse) []byte {
-	b = appendHeader(b, r.RPCHeader)
-	b = binary.AppendUvarint(b, r.Term)
-	b = binary.AppendUvarint(b, r.LastLog)
-	b = appendBool(b, r.Success)
-	return appendBool(b, r.NoRetryBackoff)
+// appendAppendResponse appends the encoding of an AppendEntries response to b.
+func appendAppendResponse(b []byte, resp *raft.AppendEntriesResponse) []byte {
+	b = appendHeader(b, resp.RPCHeader)
+	b = binary.AppendUvarint(b, resp.Term)
+	b = binary.AppendUvarint(b, resp.LastLog)
+	b = appendBool(b, resp.Success)
+	return appendBool(b, resp.NoRetryBackoff)
 }
 
-func decodeAppendResponse(payload []byte, r *raft.AppendEntriesResponse) error {
+// decodeAppendResponse decodes the payload of an AppendEntries response into resp. On error, resp is unchanged.
+func decodeAppendResponse(payload []byte, resp *raft.AppendEntriesResponse) error {
 	d := &decoder{b: payload}
-	v := raft.AppendEntriesResponse{
+	decoded := raft.AppendEntriesResponse{
 		RPCHeader:      d.header(),
 		Term:           d.uvarint("term"),
 		LastLog:        d.uvarint("last index"),
@@ -302,23 +313,25 @@ func decodeAppendResponse(payload []byte, r *raft.AppendEntriesResponse) error {
 	if err := d.done(); err != nil {
 		return err
 	}
-	*r = v
+	*resp = decoded
 	return nil
 }
 
-func appendVoteRequest(b []byte, e envelope, r *raft.RequestVoteRequest) []byte {
-	b = appendHeader(e.append(b), r.RPCHeader)
-	b = binary.AppendUvarint(b, r.Term)
-	b = appendBytes(b, r.Candidate)
-	b = binary.AppendUvarint(b, r.LastLogIndex)
-	b = binary.AppendUvarint(b, r.LastLogTerm)
-	return appendBool(b, r.LeadershipTransfer)
+// appendVoteRequest appends the encoding of a RequestVote request to b.
+func appendVoteRequest(b []byte, to envelope, req *raft.RequestVoteRequest) []byte {
+	b = appendHeader(to.append(b), req.RPCHeader)
+	b = binary.AppendUvarint(b, req.Term)
+	b = appendBytes(b, req.Candidate)
+	b = binary.AppendUvarint(b, req.LastLogIndex)
+	b = binary.AppendUvarint(b, req.LastLogTerm)
+	return appendBool(b, req.LeadershipTransfer)
 }
 
+// decodeVoteRequest decodes the payload of a RequestVote request.
 func decodeVoteRequest(payload []byte) (envelope, *raft.RequestVoteRequest, error) {
 	d := &decoder{b: payload}
-	e := d.envelope()
-	r := &raft.RequestVoteRequest{
+	to := d.envelope()
+	req := &raft.RequestVoteRequest{
 		RPCHeader:          d.header(),
 		Term:               d.uvarint("term"),
 		Candidate:          d.bytes("candidate", maxNameBytes),
@@ -329,19 +342,21 @@ func decodeVoteRequest(payload []byte) (envelope, *raft.RequestVoteRequest, erro
 	if err := d.done(); err != nil {
 		return envelope{}, nil, err
 	}
-	return e, r, nil
+	return to, req, nil
 }
 
-func appendVoteResponse(b []byte, r *raft.RequestVoteResponse) []byte {
-	b = appendHeader(b, r.RPCHeader)
-	b = binary.AppendUvarint(b, r.Term)
-	b = appendBytes(b, r.Peers)
-	return appendBool(b, r.Granted)
+// appendVoteResponse appends the encoding of a RequestVote response to b.
+func appendVoteResponse(b []byte, resp *raft.RequestVoteResponse) []byte {
+	b = appendHeader(b, resp.RPCHeader)
+	b = binary.AppendUvarint(b, resp.Term)
+	b = appendBytes(b, resp.Peers)
+	return appendBool(b, resp.Granted)
 }
 
-func decodeVoteResponse(payload []byte, r *raft.RequestVoteResponse) error {
+// decodeVoteResponse decodes the payload of a RequestVote response into resp. On error, resp is unchanged.
+func decodeVoteResponse(payload []byte, resp *raft.RequestVoteResponse) error {
 	d := &decoder{b: payload}
-	v := raft.RequestVoteResponse{
+	decoded := raft.RequestVoteResponse{
 		RPCHeader: d.header(),
 		Term:      d.uvarint("term"),
 		Peers:     d.bytes("peers", maxPeersBytes),
@@ -350,21 +365,23 @@ func decodeVoteResponse(payload []byte, r *raft.RequestVoteResponse) error {
 	if err := d.done(); err != nil {
 		return err
 	}
-	*r = v
+	*resp = decoded
 	return nil
 }
 
-func appendPreVoteRequest(b []byte, e envelope, r *raft.RequestPreVoteRequest) []byte {
-	b = appendHeader(e.append(b), r.RPCHeader)
-	b = binary.AppendUvarint(b, r.Term)
-	b = binary.AppendUvarint(b, r.LastLogIndex)
-	return binary.AppendUvarint(b, r.LastLogTerm)
+// appendPreVoteRequest appends the encoding of a RequestPreVote request to b.
+func appendPreVoteRequest(b []byte, to envelope, req *raft.RequestPreVoteRequest) []byte {
+	b = appendHeader(to.append(b), req.RPCHeader)
+	b = binary.AppendUvarint(b, req.Term)
+	b = binary.AppendUvarint(b, req.LastLogIndex)
+	return binary.AppendUvarint(b, req.LastLogTerm)
 }
 
+// decodePreVoteRequest decodes the payload of a RequestPreVote request.
 func decodePreVoteRequest(payload []byte) (envelope, *raft.RequestPreVoteRequest, error) {
 	d := &decoder{b: payload}
-	e := d.envelope()
-	r := &raft.RequestPreVoteRequest{
+	to := d.envelope()
+	req := &raft.RequestPreVoteRequest{
 		RPCHeader:    d.header(),
 		Term:         d.uvarint("term"),
 		LastLogIndex: d.uvarint("last index"),
@@ -373,18 +390,20 @@ func decodePreVoteRequest(payload []byte) (envelope, *raft.RequestPreVoteRequest
 	if err := d.done(); err != nil {
 		return envelope{}, nil, err
 	}
-	return e, r, nil
+	return to, req, nil
 }
 
-func appendPreVoteResponse(b []byte, r *raft.RequestPreVoteResponse) []byte {
-	b = appendHeader(b, r.RPCHeader)
-	b = binary.AppendUvarint(b, r.Term)
-	return appendBool(b, r.Granted)
+// appendPreVoteResponse appends the encoding of a RequestPreVote response to b.
+func appendPreVoteResponse(b []byte, resp *raft.RequestPreVoteResponse) []byte {
+	b = appendHeader(b, resp.RPCHeader)
+	b = binary.AppendUvarint(b, resp.Term)
+	return appendBool(b, resp.Granted)
 }
 
-func decodePreVoteResponse(payload []byte, r *raft.RequestPreVoteResponse) error {
+// decodePreVoteResponse decodes the payload of a RequestPreVote response into resp. On error, resp is unchanged.
+func decodePreVoteResponse(payload []byte, resp *raft.RequestPreVoteResponse) error {
 	d := &decoder{b: payload}
-	v := raft.RequestPreVoteResponse{
+	decoded := raft.RequestPreVoteResponse{
 		RPCHeader: d.header(),
 		Term:      d.uvarint("term"),
 		Granted:   d.bool("granted"),
@@ -392,55 +411,61 @@ func decodePreVoteResponse(payload []byte, r *raft.RequestPreVoteResponse) error
 	if err := d.done(); err != nil {
 		return err
 	}
-	*r = v
+	*resp = decoded
 	return nil
 }
 
-func appendTimeoutNowRequest(b []byte, e envelope, r *raft.TimeoutNowRequest) []byte {
-	return appendHeader(e.append(b), r.RPCHeader)
+// appendTimeoutNowRequest appends the encoding of a TimeoutNow request to b.
+func appendTimeoutNowRequest(b []byte, to envelope, req *raft.TimeoutNowRequest) []byte {
+	return appendHeader(to.append(b), req.RPCHeader)
 }
 
+// decodeTimeoutNowRequest decodes the payload of a TimeoutNow request.
 func decodeTimeoutNowRequest(payload []byte) (envelope, *raft.TimeoutNowRequest, error) {
 	d := &decoder{b: payload}
-	e := d.envelope()
-	r := &raft.TimeoutNowRequest{RPCHeader: d.header()}
+	to := d.envelope()
+	req := &raft.TimeoutNowRequest{RPCHeader: d.header()}
 	if err := d.done(); err != nil {
 		return envelope{}, nil, err
 	}
-	return e, r, nil
+	return to, req, nil
 }
 
-func appendTimeoutNowResponse(b []byte, r *raft.TimeoutNowResponse) []byte {
-	return appendHeader(b, r.RPCHeader)
+// appendTimeoutNowResponse appends the encoding of a TimeoutNow response to b.
+func appendTimeoutNowResponse(b []byte, resp *raft.TimeoutNowResponse) []byte {
+	return appendHeader(b, resp.RPCHeader)
 }
 
-func decodeTimeoutNowResponse(payload []byte, r *raft.TimeoutNowResponse) error {
+// decodeTimeoutNowResponse decodes the payload of a TimeoutNow response into resp. On error, resp is unchanged.
+func decodeTimeoutNowResponse(payload []byte, resp *raft.TimeoutNowResponse) error {
 	d := &decoder{b: payload}
-	v := raft.TimeoutNowResponse{RPCHeader: d.header()}
+	decoded := raft.TimeoutNowResponse{RPCHeader: d.header()}
 	if err := d.done(); err != nil {
 		return err
 	}
-	*r = v
+	*resp = decoded
 	return nil
 }
 
-func appendInstallRequest(b []byte, e envelope, r *raft.InstallSnapshotRequest) []byte {
-	b = appendHeader(e.append(b), r.RPCHeader)
-	b = binary.AppendUvarint(b, uint64(r.SnapshotVersion))
-	b = binary.AppendUvarint(b, r.Term)
-	b = appendBytes(b, r.Leader)
-	b = binary.AppendUvarint(b, r.LastLogIndex)
-	b = binary.AppendUvarint(b, r.LastLogTerm)
-	b = appendBytes(b, r.Peers)
-	b = appendBytes(b, r.Configuration)
-	b = binary.AppendUvarint(b, r.ConfigurationIndex)
-	return binary.AppendUvarint(b, uint64(r.Size))
+// appendInstallRequest appends the encoding of an InstallSnapshot request to b.
+func appendInstallRequest(b []byte, to envelope, req *raft.InstallSnapshotRequest) []byte {
+	b = appendHeader(to.append(b), req.RPCHeader)
+	b = binary.AppendUvarint(b, uint64(req.SnapshotVersion))
+	b = binary.AppendUvarint(b, req.Term)
+	b = appendBytes(b, req.Leader)
+	b = binary.AppendUvarint(b, req.LastLogIndex)
+	b = binary.AppendUvarint(b, req.LastLogTerm)
+	b = appendBytes(b, req.Peers)
+	b = appendBytes(b, req.Configuration)
+	b = binary.AppendUvarint(b, req.ConfigurationIndex)
+	return binary.AppendUvarint(b, uint64(req.Size))
 }
 
+// decodeInstallRequest decodes the payload of an InstallSnapshot request.
 func decodeInstallRequest(payload []byte) (envelope, *raft.InstallSnapshotRequest, error) {
 	d := &decoder{b: payload}
-	e := d.envelope()
-	r := &raft.InstallSnapshotRequest{
+	to := d.envelope()
+	req := &raft.InstallSnapshotRequest{
 		RPCHeader:          d.header(),
 		SnapshotVersion:    raft.SnapshotVersion(d.version("snapshot version")),
 		Term:               d.uvarint("term"),
@@ -455,25 +480,28 @@ func decodeInstallRequest(payload []byte) (envelope, *raft.InstallSnapshotReques
 	if size > MaxSnapshotBytes {
 		d.fail("snapshot size %d exceeds the limit of %d bytes", size, int64(MaxSnapshotBytes))
 	}
-	r.Size = int64(size)
-	if d.err == nil && r.SnapshotVersion > 0 {
-		d.err = checkConfiguration(r.Configuration)
+	req.Size = int64(size)
+	// raft decodes the configuration only from snapshot version 1 on; version 0 uses the Peers field.
+	if d.err == nil && req.SnapshotVersion > 0 {
+		d.err = checkConfiguration(req.Configuration)
 	}
 	if err := d.done(); err != nil {
 		return envelope{}, nil, err
 	}
-	return e, r, nil
+	return to, req, nil
 }
 
-func appendInstallResponse(b []byte, r *raft.InstallSnapshotResponse) []byte {
-	b = appendHeader(b, r.RPCHeader)
-	b = binary.AppendUvarint(b, r.Term)
-	return appendBool(b, r.Success)
+// appendInstallResponse appends the encoding of an InstallSnapshot response to b.
+func appendInstallResponse(b []byte, resp *raft.InstallSnapshotResponse) []byte {
+	b = appendHeader(b, resp.RPCHeader)
+	b = binary.AppendUvarint(b, resp.Term)
+	return appendBool(b, resp.Success)
 }
 
-func decodeInstallResponse(payload []byte, r *raft.InstallSnapshotResponse) error {
+// decodeInstallResponse decodes the payload of an InstallSnapshot response into resp. On error, resp is unchanged.
+func decodeInstallResponse(payload []byte, resp *raft.InstallSnapshotResponse) error {
 	d := &decoder{b: payload}
-	v := raft.InstallSnapshotResponse{
+	decoded := raft.InstallSnapshotResponse{
 		RPCHeader: d.header(),
 		Term:      d.uvarint("term"),
 		Success:   d.bool("success"),
@@ -481,6 +509,6 @@ func decodeInstallResponse(payload []byte, r *raft.InstallSnapshotResponse) erro
 	if err := d.done(); err != nil {
 		return err
 	}
-	*r = v
+	*resp = decoded
 	return nil
 }

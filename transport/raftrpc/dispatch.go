@@ -41,8 +41,10 @@ func (t *lazyTimer) stop() {
 	}
 }
 
-// acquireTurn waits until raft is not handling another RPC.
+// acquireTurn waits until raft is not handling another RPC, or returns ErrBusy when the timer expires. After a success,
+// the caller must call releaseTurn.
 func (it *instanceTransport) acquireTurn(timer *lazyTimer) error {
+	// Try without waiting first, which avoids creating the timer.
 	select {
 	case it.turn <- struct{}{}:
 		return nil
@@ -80,6 +82,7 @@ func (it *instanceTransport) callRaft(rpc raft.RPC, timer *lazyTimer) (any, erro
 
 // sendToRaft waits until raft receives an RPC.
 func (it *instanceTransport) sendToRaft(rpc raft.RPC, timer *lazyTimer) error {
+	// Try without waiting first, which avoids creating the timer.
 	select {
 	case it.consumer <- rpc:
 		return nil
@@ -97,16 +100,16 @@ func (it *instanceTransport) sendToRaft(rpc raft.RPC, timer *lazyTimer) error {
 
 // copyRequest returns a deep copy of r, because raft keeps the entries that it is given.
 func copyRequest(r *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
-	c := *r
-	c.ID = bytes.Clone(r.ID)
-	c.Addr = bytes.Clone(r.Addr)
-	c.Leader = bytes.Clone(r.Leader)
-	c.Entries = nil
-	for _, l := range r.Entries {
-		e := *l
-		e.Data = bytes.Clone(l.Data)
-		e.Extensions = bytes.Clone(l.Extensions)
-		c.Entries = append(c.Entries, &e)
+	clone := *r
+	clone.ID = bytes.Clone(r.ID)
+	clone.Addr = bytes.Clone(r.Addr)
+	clone.Leader = bytes.Clone(r.Leader)
+	clone.Entries = nil
+	for _, entry := range r.Entries {
+		entryClone := *entry
+		entryClone.Data = bytes.Clone(entry.Data)
+		entryClone.Extensions = bytes.Clone(entry.Extensions)
+		clone.Entries = append(clone.Entries, &entryClone)
 	}
-	return &c
+	return &clone
 }

@@ -17,6 +17,16 @@ const (
 	headerBytes  = 16
 )
 
+// The offsets of the header's fields. The checksum is the last field, and covers the others.
+const (
+	versionOffset  = 0
+	kindOffset     = 1
+	latencyOffset  = 2
+	requestOffset  = 4
+	lengthOffset   = 8
+	checksumOffset = 12
+)
+
 // kind is the type of a payload.
 type kind byte
 
@@ -72,45 +82,56 @@ func startFrame(b []byte, k kind, request uint32) []byte {
 
 // setLatency writes the sender's latency into the header at the start of b. Call it before finishFrame.
 func setLatency(b []byte, d time.Duration) {
-	binary.LittleEndian.PutUint16(b[2:], uint16(min(d.Milliseconds(), math.MaxUint16)))
+	binary.LittleEndian.PutUint16(b[latencyOffset:], uint16(min(d.Milliseconds(), math.MaxUint16)))
 }
 
+// finishFrame fills in the length and the checksum of the frame at b[start:]. It fails if the payload exceeds the limit
+// for its kind.
 func finishFrame(b []byte, start int) error {
-	f := b[start:]
-	k := kind(f[1])
-	length := len(f) - headerBytes
+	encoded := b[start:]
+	k := kind(encoded[kindOffset])
+	length := len(encoded) - headerBytes
 	if limit, _ := k.maxPayload(); length > limit {
 		return fmt.Errorf("raftrpc: frame (kind %d, %d bytes) %w of %d bytes", k, length, ErrTooLarge, limit)
 	}
-	binary.LittleEndian.PutUint32(f[8:], uint32(length))
-	sum := crc32.Update(crc32.Checksum(f[:12], castagnoli), castagnoli, f[headerBytes:])
-	binary.LittleEndian.PutUint32(f[12:], sum)
+	binary.LittleEndian.PutUint32(encoded[lengthOffset:], uint32(length))
+	sum := checksum(encoded[:checksumOffset], encoded[headerBytes:])
+	binary.LittleEndian.PutUint32(encoded[checksumOffset:], sum)
 	return nil
 }
 
 // parseHeader decodes and validates a header. It does not verify the checksum, which also covers the payload.
 func parseHeader(b *[headerBytes]byte) (header, error) {
-	h := header{kind: kind(b[1]), request: binary.LittleEndian.Uint32(b[4:]), sum: binary.LittleEndian.Uint32(b[12:])}
-	length := binary.LittleEndian.Uint32(b[8:])
+	h := header{
+		kind:    kind(b[kindOffset]),
+		request: binary.LittleEndian.Uint32(b[requestOffset:]),
+		sum:     binary.LittleEndian.Uint32(b[checksumOffset:]),
+	}
+	length := binary.LittleEndian.Uint32(b[lengthOffset:])
 	limit, known := h.kind.maxPayload()
 	switch {
-	case b[0] != frameVersion:
+	case b[versionOffset] != frameVersion:
 		return h, fmt.Errorf("header: unsupported version %d: %w; this build supports version %d",
-			b[0], ErrFrame, frameVersion)
+			b[versionOffset], ErrFrame, frameVersion)
 	case !known:
-		return h, fmt.Errorf("header: kind %d: %w", b[1], ErrFrame)
+		return h, fmt.Errorf("header: kind %d: %w", b[kindOffset], ErrFrame)
 	case uint64(length) > uint64(limit):
 		return h, fmt.Errorf("header: payload is too large (kind %d, %d bytes, limit %d): %w",
-			b[1], length, limit, ErrFrame)
+			b[kindOffset], length, limit, ErrFrame)
 	}
 	h.length = int(length)
-	h.latency = time.Duration(binary.LittleEndian.Uint16(b[2:])) * time.Millisecond
+	h.latency = time.Duration(binary.LittleEndian.Uint16(b[latencyOffset:])) * time.Millisecond
 	return h, nil
+}
+
+// checksum returns the CRC-32C of a frame's header fields followed by its payload.
+func checksum(fields, payload []byte) uint32 {
+	return crc32.Update(crc32.Checksum(fields, castagnoli), castagnoli, payload)
 }
 
 // verifyChecksum verifies the frame's checksum.
 func verifyChecksum(b *[headerBytes]byte, h header, payload []byte) error {
-	if crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, payload) != h.sum {
+	if checksum(b[:checksumOffset], payload) != h.sum {
 		return fmt.Errorf("checksum mismatch (frame kind %d, %d bytes): %w", h.kind, h.length, ErrFrame)
 	}
 	return nil

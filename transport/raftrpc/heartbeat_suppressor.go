@@ -49,12 +49,12 @@ func (s *heartbeatSuppressor) recordSuccess(id raft.ServerID, heartbeat bool, te
 	defer s.mu.Unlock()
 	last, known := s.contacts[id]
 	if !known && len(s.contacts) >= maxTrackedPeers {
-		return
+		return // an untracked peer simply receives all of its heartbeats
 	}
-	switch {
-	case heartbeat:
+
+	if heartbeat {
 		last.heartbeatTime = begin
-	case last.number < number:
+	} else if number > last.number { // ignore a response that was overtaken by a later one
 		last.term = term
 		last.number = number
 		last.appendBegin = begin
@@ -86,7 +86,7 @@ func (s *heartbeatSuppressor) isRedundant(id raft.ServerID, term uint64, now tim
 	return recentAppend && connInUse
 }
 
-// force implements [Transport.ForceHeartbeats].
+// force stops the requests numbered up to n from suppressing heartbeats. It never lowers that threshold.
 func (s *heartbeatSuppressor) force(n uint64) {
 	for {
 		old := s.forcedAfter.Load()

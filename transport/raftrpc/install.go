@@ -29,6 +29,7 @@ func (it *instanceTransport) install(
 	return nil
 }
 
+// sendInstall opens a connection, sends the request and the snapshot data, and decodes the response into resp.
 func (it *instanceTransport) sendInstall(
 	id raft.ServerID,
 	target raft.ServerAddress,
@@ -39,9 +40,9 @@ func (it *instanceTransport) sendInstall(
 	if args.Size < 0 || args.Size > MaxSnapshotBytes {
 		return fmt.Errorf("snapshot size %d %w of %d bytes", args.Size, ErrTooLarge, int64(MaxSnapshotBytes))
 	}
-	progress := it.t.cfg.InstallProgressTimeout
+	stepTimeout := it.t.cfg.InstallProgressTimeout
 	now := time.Now()
-	rc, err := it.connect(ClassInstall, id, target, now, now.Add(progress))
+	rc, err := it.connect(ClassInstall, id, target, now, now.Add(stepTimeout))
 	if err != nil {
 		return err
 	}
@@ -49,19 +50,21 @@ func (it *instanceTransport) sendInstall(
 	it.addInflight(rc)
 	defer it.removeInflight(rc)
 
-	b := startFrame(nil, kindInstall, 0)
-	b = appendInstallRequest(b, envelope{target: id, timeout: progress}, args)
-	if err := rc.finishRequest(b); err != nil {
+	request := startFrame(nil, kindInstall, 0)
+	request = appendInstallRequest(request, envelope{target: id, timeout: stepTimeout}, args)
+	if err := rc.finishRequest(request); err != nil {
 		return err
 	}
-	if err := it.t.sendInstallFrame(rc, b); err != nil {
+	if err := it.t.sendInstallFrame(rc, request); err != nil {
 		return fmt.Errorf("send the request: %w", err)
 	}
 	if err := it.t.sendBody(rc, data, args.Size); err != nil {
 		return err
 	}
-	wait := it.t.cfg.InstallResponseTimeout + time.Duration(args.Size/bytesPerSecond)*time.Second
-	if err := rc.conn.SetReadDeadline(time.Now().Add(wait)); err != nil {
+
+	// The peer responds after it has restored the snapshot, which takes longer for a large one.
+	responseWait := it.t.cfg.InstallResponseTimeout + time.Duration(args.Size/bytesPerSecond)*time.Second
+	if err := rc.conn.SetReadDeadline(time.Now().Add(responseWait)); err != nil {
 		return err
 	}
 	response, err := rc.readResponse(kindInstall)
@@ -77,7 +80,9 @@ func (t *Transport) sendInstallFrame(rc *rpcConn, b []byte) error {
 	if err := rc.conn.SetWriteDeadline(now.Add(t.cfg.InstallProgressTimeout)); err != nil {
 		return err
 	}
-	if kind(b[1]) == kindInstall {
+
+	// The first frame counts as a request. The chunks that follow only add to its bytes.
+	if kind(b[kindOffset]) == kindInstall {
 		t.counters.sent(ClassInstall, len(b), now)
 	} else {
 		t.counters.sentMore(ClassInstall, len(b))
@@ -91,23 +96,21 @@ func (t *Transport) sendInstallFrame(rc *rpcConn, b []byte) error {
 func (t *Transport) sendBody(rc *rpcConn, data io.Reader, size int64) error {
 	buf := make([]byte, 0, headerBytes+min(size, chunkBytes))
 	for sent := int64(0); sent < size; {
-		n := int(min(size-sent, chunkBytes))
-		buf = startFrame(buf[:0], kindChunk, rc.lastRequest)[:headerBytes+n]
-		got, err := io.ReadFull(data, buf[headerBytes:])
+		chunkSize := int(min(size-sent, chunkBytes))
+		buf = startFrame(buf[:0], kindChunk, rc.lastRequest)
+		buf = buf[:headerBytes+chunkSize] // make room for the chunk after the header
+		bytesRead, err := io.ReadFull(data, buf[headerBytes:])
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return fmt.Errorf("expected %d bytes, got %d: %w", size, sent+int64(got), ErrSnapshotBody)
+			return fmt.Errorf("expected %d bytes, got %d: %w", size, sent+int64(bytesRead), ErrSnapshotBody)
 		}
 		if err != nil {
 			return fmt.Errorf("read snapshot at offset %d: %w", sent, err)
 		}
-		sent += int64(n)
-		if sent == size {
-			var beyond [1]byte
-			got, _ := io.ReadFull(data, beyond[:]) // expected to fail with io.EOF
-			if got > 0 {
-				return fmt.Errorf("snapshot exceeds its declared size of %d bytes: %w", size, ErrSnapshotBody)
-			}
+		sent += int64(chunkSize)
+		if sent == size && hasMoreData(data) {
+			return fmt.Errorf("snapshot exceeds its declared size of %d bytes: %w", size, ErrSnapshotBody)
 		}
+
 		if err := finishFrame(buf, 0); err != nil {
 			return err
 		}
@@ -116,6 +119,19 @@ func (t *Transport) sendBody(rc *rpcConn, data io.Reader, size int64) error {
 		}
 	}
 	return nil
+}
+
+// hasMoreData tries to read one byte from r, and reports whether there was one.
+func hasMoreData(r io.Reader) bool {
+	var extra [1]byte
+	n, _ := io.ReadFull(r, extra[:]) // expected to fail with io.EOF
+	return n > 0
+}
+
+// isInstallRejection reports whether err means that the transport, and not raft, has failed an inbound install.
+func isInstallRejection(err error) bool {
+	return errors.Is(err, ErrWrongServer) || errors.Is(err, ErrNoRaft) ||
+		errors.Is(err, ErrBusy) || errors.Is(err, ErrClosed)
 }
 
 // serveInstall handles an InstallSnapshot. It always returns an error, so that the caller closes the connection.
@@ -129,6 +145,7 @@ func (t *Transport) serveInstall(rc *rpcConn, f frame) error {
 	if err := t.cfg.Admit(rc.conn, ClassInstall, req.RPCHeader); err != nil {
 		return t.reject(rc, f, err) // the body is left unread
 	}
+
 	body := &bodyReader{t: t, rc: rc, request: f.request, left: req.Size}
 	var resp any
 	it := t.current.Load()
@@ -140,13 +157,12 @@ func (t *Transport) serveInstall(rc *rpcConn, f frame) error {
 	default:
 		resp, err = it.receiveInstall(req, body, to.timeout)
 	}
-	for _, rejection := range []error{ErrWrongServer, ErrNoRaft, ErrBusy, ErrClosed} {
-		if errors.Is(err, rejection) {
-			// Either the body is not needed, or raft is still reading it and must be interrupted. Closing the
-			// connection handles both cases, so do not drain the body.
-			return errors.Join(err, t.respondError(rc, f, err))
-		}
+	if isInstallRejection(err) {
+		// Either the body is not needed, or raft is still reading it and must be interrupted. Closing the
+		// connection handles both cases, so do not drain the body.
+		return errors.Join(err, t.respondError(rc, f, err))
 	}
+
 	// Drain the body, because the sender reads the response only after sending all of it. Normally raft has already
 	// consumed it.
 	if _, discardErr := io.Copy(io.Discard, body); discardErr != nil {
@@ -250,24 +266,24 @@ func (r *bodyReader) nextChunk() error {
 	if err != nil {
 		return err
 	}
-	want := int(min(r.left, chunkBytes))
-	if h.kind != kindChunk || h.request != r.request || h.length != want {
+	chunkSize := int(min(r.left, chunkBytes))
+	if h.kind != kindChunk || h.request != r.request || h.length != chunkSize {
 		return fmt.Errorf(
 			"unexpected frame (kind %d, %d bytes, request %d), expected a snapshot chunk (%d bytes, request %d): %w",
-			h.kind, h.length, h.request, want, r.request, ErrFrame)
+			h.kind, h.length, h.request, chunkSize, r.request, ErrFrame)
 	}
 	if r.buf == nil {
-		r.buf = make([]byte, want)
+		r.buf = make([]byte, chunkSize) // no later chunk is larger than the first
 	}
-	chunk := r.buf[:want]
+	chunk := r.buf[:chunkSize]
 	if _, err := io.ReadFull(r.rc.br, chunk); err != nil {
 		return err
 	}
 	if err := verifyChecksum(&raw, h, chunk); err != nil {
 		return err
 	}
-	r.t.counters.receivedMore(ClassInstall, headerBytes+want)
+	r.t.counters.receivedMore(ClassInstall, headerBytes+chunkSize)
 	r.chunk = chunk
-	r.left -= int64(want)
+	r.left -= int64(chunkSize)
 	return nil
 }

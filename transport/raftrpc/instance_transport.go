@@ -56,7 +56,7 @@ func (it *instanceTransport) addInflight(rc *rpcConn) {
 	it.mu.Lock()
 	defer it.mu.Unlock()
 	it.inflight = append(it.inflight, rc)
-	if it.ctx.Err() != nil {
+	if it.ctx.Err() != nil { // retire has run already, and has missed this connection
 		rc.conn.Close()
 	}
 }
@@ -122,8 +122,11 @@ func (it *instanceTransport) AppendEntries(
 	if err != nil {
 		return err
 	}
-	if s := it.t.moving.Load(); s != nil && s.ID == id && s.Address != target {
-		return fmt.Errorf("raftrpc: append to %s at %s: peer address is being updated to %s", id, target, s.Address)
+
+	// A success at a peer's previous address would race with the update of that address in raft; see ChangingAddress.
+	moving := it.t.moving.Load()
+	if moving != nil && moving.ID == id && moving.Address != target {
+		return fmt.Errorf("raftrpc: append to %s at %s: peer address is being updated to %s", id, target, moving.Address)
 	}
 	return nil
 }
@@ -184,12 +187,13 @@ func (it *instanceTransport) append(
 		return err
 	}
 	if !resp.Success || resp.Term > args.Term {
-		return nil
+		return nil // raft handles the rejection; it confirms neither progress nor leadership
 	}
+
 	t.progress.record(id, target, args, number, began)
 	t.suppressor.recordSuccess(id, req.class == ClassHeartbeat, args.Term, number, began)
-	if f := t.onConfirmed.Load(); f != nil {
-		(*f)(id, args.Term, number)
+	if onConfirmed := t.onConfirmed.Load(); onConfirmed != nil {
+		(*onConfirmed)(id, args.Term, number)
 	}
 	return nil
 }
@@ -242,9 +246,13 @@ func (it *instanceTransport) TimeoutNow(
 	id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
 ) error {
 	_, err := it.call(outboundRequest{
-		class: ClassVote, kind: kindTimeoutNow, target: id, addr: target, timeout: it.t.cfg.VoteTimeout,
-		encode: func(b []byte, e envelope) []byte { return appendTimeoutNowRequest(b, e, args) },
-		decode: func(payload []byte) error { return decodeTimeoutNowResponse(payload, resp) },
+		class:   ClassVote,
+		kind:    kindTimeoutNow,
+		target:  id,
+		addr:    target,
+		timeout: it.t.cfg.VoteTimeout,
+		encode:  func(b []byte, e envelope) []byte { return appendTimeoutNowRequest(b, e, args) },
+		decode:  func(payload []byte) error { return decodeTimeoutNowResponse(payload, resp) },
 	})
 	return err
 }

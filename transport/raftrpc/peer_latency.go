@@ -33,21 +33,39 @@ func (p *peerLatency) estimate(now time.Time) time.Duration {
 	return max(p.roundTrips.Estimate(now), p.reported.At(now))
 }
 
-// recordResponse records that a peer responded to req, and the latency that it reported.
+// recordResponse updates the latency of the peer that responded to req. The request lasted from begin to end, and
+// reported is the latency that the peer stated in its response.
 func (l *latencyTable) recordResponse(req outboundRequest, begin, end time.Time, reported time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	p := l.peers[req.target]
-	if p == nil {
-		if l.peers == nil || len(l.peers) >= MaxProgress {
-			l.peers = map[raft.ServerID]*peerLatency{} // reset, because some peers may have left the cluster
-		}
-		p = &peerLatency{}
-		l.peers[req.target] = p
-	}
-	p.reported = latency.Sample{End: end, Took: reported}
+	peer := l.getOrAddPeer(req.target)
+	peer.reported = latency.Sample{End: end, Took: reported}
+
+	// The duration of a request with entries depends on their size, so it is no measure of the round-trip time.
 	if !req.hasEntries {
-		p.roundTrips.Observe(begin, end)
+		peer.roundTrips.Observe(begin, end)
+	}
+}
+
+// getOrAddPeer returns the measurements of a peer, which are empty if it is new. The caller holds mu.
+func (l *latencyTable) getOrAddPeer(id raft.ServerID) *peerLatency {
+	if peer, ok := l.peers[id]; ok {
+		return peer
+	}
+	l.resetIfFull()
+	if l.peers == nil {
+		l.peers = map[raft.ServerID]*peerLatency{}
+	}
+	peer := &peerLatency{}
+	l.peers[id] = peer
+	return peer
+}
+
+// resetIfFull bounds the table, which would otherwise keep the peers that have left the cluster forever. Current peers
+// are added again by their next response. The caller holds mu.
+func (l *latencyTable) resetIfFull() {
+	if len(l.peers) >= MaxProgress {
+		clear(l.peers)
 	}
 }
 
@@ -77,7 +95,7 @@ func (l *latencyTable) latencyOf(id raft.ServerID, now time.Time) time.Duration 
 	return p.estimate(now)
 }
 
-// slowest implements [Transport.SlowestLatency].
+// slowest returns the highest latency of any peer, or 0 if none has responded recently.
 func (l *latencyTable) slowest() time.Duration {
 	now := time.Now()
 	l.mu.Lock()
@@ -96,18 +114,22 @@ func (l *latencyTable) senderLatency() time.Duration {
 	return l.sender
 }
 
-// networkLatency implements [Transport.NetworkLatency].
+// networkLatency returns the typical round-trip time to a peer. It returns 0 if the time is unknown, or if the peer's
+// slow disk or CPU is enough to explain it.
 func (l *latencyTable) networkLatency(id raft.ServerID) time.Duration {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	p := l.peers[id]
-	if p == nil {
+	peer := l.peers[id]
+	if peer == nil {
 		return 0
 	}
-	// A request can wait for one write, and a vote then needs two more.
+
+	// The slowest request is a vote: it can wait for a disk write in progress, and then needs two writes of its own.
 	const writesPerVote = 3
-	if typical := p.roundTrips.Typical(now); typical > writesPerVote*p.reported.Took {
+	timeOnPeer := writesPerVote * peer.reported.Took
+	typical := peer.roundTrips.Typical(now)
+	if typical > timeOnPeer {
 		return typical
 	}
 	return 0

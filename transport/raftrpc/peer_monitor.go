@@ -73,7 +73,14 @@ type peerStatus struct {
 	aborted bool
 }
 
-// onRequest registers a non-heartbeat AppendEntries as in flight. Call it just before sending any request.
+// isUnresponsive reports whether the last heartbeat to the peer failed.
+func (s peerStatus) isUnresponsive() bool { return !s.unresponsiveSince.IsZero() }
+
+// isHealthy reports whether there is nothing to remember about the peer.
+func (s peerStatus) isHealthy() bool { return !s.isUnresponsive() && !s.aborted }
+
+// onRequest must be called just before any request is sent. If it is an AppendEntries other than a heartbeat, it is
+// registered as in flight, so that it can be aborted if the peer turns out to have restarted.
 func (m *peerMonitor) onRequest(rc *rpcConn, now time.Time) {
 	if rc.class != ClassAppend {
 		return
@@ -88,24 +95,37 @@ func (m *peerMonitor) onRequest(rc *rpcConn, now time.Time) {
 func (m *peerMonitor) onRequestDone(rc *rpcConn, now time.Time, err error) (reusable bool) {
 	switch rc.class {
 	case ClassAppend:
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if p, known := m.peers[rc.peer]; known && err == nil && p.aborted {
-			p.aborted = false
-			m.setPeerStatus(rc.peer, p)
-		}
-		i := slices.Index(m.appends, rc)
-		if i < 0 {
-			return false // onPeerResponse closed the connection, possibly after the response
-		}
-		m.appends = slices.Delete(m.appends, i, i+1)
+		return m.onAppendDone(rc, err)
 	case ClassHeartbeat:
 		m.onHeartbeatDone(rc.peer, now, err)
+		return true
+	default: // other requests are not monitored
+		return true
 	}
+}
+
+// onAppendDone unregisters an in-flight AppendEntries, and reports whether its connection can be reused.
+func (m *peerMonitor) onAppendDone(rc *rpcConn, err error) (reusable bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	// Once an append has succeeded, requests to the peer may be aborted again.
+	status := m.peers[rc.peer]
+	if err == nil && status.aborted {
+		status.aborted = false
+		m.setPeerStatus(rc.peer, status)
+	}
+
+	i := slices.Index(m.appends, rc)
+	if i < 0 {
+		return false // the request was aborted, which closed its connection, possibly after the response
+	}
+	m.appends = slices.Delete(m.appends, i, i+1)
 	return true
 }
 
-// onHeartbeatDone records the result of a heartbeat.
+// onHeartbeatDone records the result of a heartbeat. A peer is unresponsive from a failed heartbeat until its next
+// response.
 func (m *peerMonitor) onHeartbeatDone(peer raft.ServerID, now time.Time, err error) {
 	if err == nil {
 		m.onPeerResponse(peer)
@@ -113,9 +133,9 @@ func (m *peerMonitor) onHeartbeatDone(peer raft.ServerID, now time.Time, err err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	p := m.peers[peer]
-	p.unresponsiveSince = now
-	m.setPeerStatus(peer, p)
+	status := m.peers[peer]
+	status.unresponsiveSince = now
+	m.setPeerStatus(peer, status)
 }
 
 // onPeerResponse is called when a peer responds to a heartbeat or announces its start. If the peer was unresponsive,
@@ -125,37 +145,56 @@ func (m *peerMonitor) onPeerResponse(peer raft.ServerID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.retryDelayed(peer)
-	p := m.peers[peer]
-	since := p.unresponsiveSince
-	if since.IsZero() {
+
+	status := m.peers[peer]
+	if !status.isUnresponsive() {
 		return
 	}
-	p.unresponsiveSince = time.Time{}
-	if !p.aborted {
-		p.aborted = m.cancelDials(peer, since)
-		m.appends = slices.DeleteFunc(m.appends, func(rc *rpcConn) bool {
-			stale := rc.peer == peer && rc.sentAt.Before(since)
-			if stale {
-				p.aborted = true
-				rc.conn.Close()
-			}
-			return stale
-		})
+
+	// Do not abort twice in a row, or requests on a slow network would never complete.
+	if !status.aborted {
+		canceledDial := m.cancelDials(peer, status.unresponsiveSince)
+		abortedAppend := m.abortAppends(peer, status.unresponsiveSince)
+		status.aborted = canceledDial || abortedAppend
 	}
-	m.setPeerStatus(peer, p)
+	status.unresponsiveSince = time.Time{}
+	m.setPeerStatus(peer, status)
 }
 
-// setPeerStatus stores a peer's status, or deletes it if the peer is healthy. At maxTrackedPeers it first clears the
-// table, because some peers may have left the cluster. The caller holds mu.
-func (m *peerMonitor) setPeerStatus(peer raft.ServerID, p peerStatus) {
-	if m.peers == nil || len(m.peers) >= maxTrackedPeers {
-		m.peers = map[raft.ServerID]peerStatus{}
+// abortAppends closes and unregisters the connections of the AppendEntries requests that were sent to peer before the
+// given time. It reports whether there were any. The caller holds mu.
+func (m *peerMonitor) abortAppends(peer raft.ServerID, before time.Time) (aborted bool) {
+	isStale := func(rc *rpcConn) bool { return rc.peer == peer && rc.sentAt.Before(before) }
+	for _, rc := range m.appends {
+		if isStale(rc) {
+			rc.conn.Close()
+			aborted = true
+		}
 	}
-	if p == (peerStatus{}) {
+	m.appends = slices.DeleteFunc(m.appends, isStale)
+	return aborted
+}
+
+// setPeerStatus stores the status of a peer. Only peers with a problem have an entry, so the entry of a healthy peer is
+// deleted. The caller holds mu.
+func (m *peerMonitor) setPeerStatus(peer raft.ServerID, status peerStatus) {
+	m.resetPeersIfFull()
+	if status.isHealthy() {
 		delete(m.peers, peer)
 		return
 	}
-	m.peers[peer] = p
+	if m.peers == nil {
+		m.peers = map[raft.ServerID]peerStatus{}
+	}
+	m.peers[peer] = status
+}
+
+// resetPeersIfFull bounds the status table, which would otherwise keep the peers that have left the cluster forever. A
+// peer that is still unresponsive is added again by its next failed heartbeat. The caller holds mu.
+func (m *peerMonitor) resetPeersIfFull() {
+	if len(m.peers) >= maxTrackedPeers {
+		clear(m.peers)
+	}
 }
 
 // delayedRequest is a request to an unresponsive peer, meaning one whose last heartbeat failed. It waits until the peer
@@ -187,7 +226,7 @@ type delayedRequest struct {
 func (m *peerMonitor) addDelayed(peer raft.ServerID) *delayedRequest {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.peers[peer].unresponsiveSince.IsZero() {
+	if !m.peers[peer].isUnresponsive() {
 		return nil
 	}
 	d := &delayedRequest{peer: peer, retry: make(chan struct{}, 1)}

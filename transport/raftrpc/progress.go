@@ -40,38 +40,54 @@ type progressTable struct {
 	peers map[raft.ServerID]*Progress
 }
 
-// record updates the progress of the peer at addr after it accepted r, which has the given number and start time.
+// record updates the progress of the peer at addr after it accepted req, which has the given number and start time.
+// Responses can arrive out of order, so within a term no field moves backward.
 func (p *progressTable) record(
-	id raft.ServerID, addr raft.ServerAddress, r *raft.AppendEntriesRequest, number uint64, began time.Time,
+	id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, number uint64, began time.Time,
 ) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	last := p.peers[id]
-	switch {
-	case last == nil:
-		if len(p.peers) >= MaxProgress || p.peers == nil {
-			p.peers = map[raft.ServerID]*Progress{} // reset, because some peers may have left the cluster
-		}
-		last = &Progress{Term: r.Term, Addr: addr}
-		p.peers[id] = last
-	case r.Term < last.Term:
-		return
-	case r.Term > last.Term || addr != last.Addr:
-		*last = Progress{Term: r.Term, Addr: addr}
+	progress := p.peers[id]
+	if progress == nil {
+		progress = &Progress{Term: req.Term, Addr: addr}
+		p.add(id, progress)
 	}
-	last.Match = max(last.Match, matchIndex(r)) // 0 for a heartbeat
-	last.Number = max(last.Number, number)
-	if began.After(last.Responded) {
-		last.Responded = began
+	if req.Term < progress.Term {
+		return // a late response from an earlier term
 	}
-	if began.After(last.Heard) {
-		last.Heard = began
+	if req.Term > progress.Term || addr != progress.Addr {
+		// What the peer acknowledged in another term or at another address may no longer hold.
+		*progress = Progress{Term: req.Term, Addr: addr}
 	}
-	committed := r.LeaderCommitIndex // 0 in a heartbeat
-	caughtUp := committed > 0 && matchIndex(r) >= committed
-	if caughtUp && began.After(last.CaughtUp) {
-		last.CaughtUp = began
+
+	match := matchIndex(req) // 0 for a heartbeat
+	progress.Match = max(progress.Match, match)
+	progress.Number = max(progress.Number, number)
+	if began.After(progress.Responded) {
+		progress.Responded = began
 	}
+	if began.After(progress.Heard) {
+		progress.Heard = began
+	}
+
+	committed := req.LeaderCommitIndex // 0 in a heartbeat
+	caughtUp := committed > 0 && match >= committed
+	if caughtUp && began.After(progress.CaughtUp) {
+		progress.CaughtUp = began
+	}
+}
+
+// add starts tracking a peer. The caller holds mu.
+func (p *progressTable) add(id raft.ServerID, progress *Progress) {
+	if len(p.peers) >= MaxProgress {
+		// The table exceeds any cluster, so it holds peers that have left. Start over: the current peers are added
+		// again by their next response.
+		clear(p.peers)
+	}
+	if p.peers == nil {
+		p.peers = map[raft.ServerID]*Progress{}
+	}
+	p.peers[id] = progress
 }
 
 // fail records that a request to a peer failed.

@@ -61,18 +61,18 @@ func (rc *rpcConn) readRest(raw *[headerBytes]byte, h header, reserve func(int) 
 	return frame{header: h, payload: payload}, verifyChecksum(raw, h, payload)
 }
 
-// readResponse reads the response to the last request, which was of kind k. The caller sets the deadline. With
+// readResponse reads the response to the last request, which was of requestKind. The caller sets the deadline. With
 // ErrRemote, the frame is still valid. After any other error the connection must be closed.
-func (rc *rpcConn) readResponse(k kind) (frame, error) {
+func (rc *rpcConn) readResponse(requestKind kind) (frame, error) {
 	var raw [headerBytes]byte
 	h, err := rc.readHeader(&raw)
 	if err != nil {
 		return frame{}, fmt.Errorf("wait for response: %w", unexpected(err))
 	}
-	expectedKind := h.kind == k|responseBit || h.kind == kindError
+	expectedKind := h.kind == requestKind|responseBit || h.kind == kindError
 	if h.request != rc.lastRequest || !expectedKind {
 		return frame{}, fmt.Errorf("unexpected response (kind %d, request %d), expected request %d with kind %d: %w",
-			h.kind, h.request, rc.lastRequest, k, ErrFrame)
+			h.kind, h.request, rc.lastRequest, requestKind, ErrFrame)
 	}
 	// Responses are small, so no memory needs to be reserved.
 	f, err := rc.readRest(&raw, h, func(int) error { return nil })
@@ -88,6 +88,6 @@ func (rc *rpcConn) readResponse(k kind) (frame, error) {
 // finishRequest writes the next request number into a frame, and then its length and checksum.
 func (rc *rpcConn) finishRequest(b []byte) error {
 	rc.lastRequest++
-	binary.LittleEndian.PutUint32(b[4:], rc.lastRequest)
+	binary.LittleEndian.PutUint32(b[requestOffset:], rc.lastRequest)
 	return finishFrame(b, 0)
 }

@@ -13,24 +13,25 @@ import (
 // acceptLoop serves inbound connections until the listener is closed.
 func (t *Transport) acceptLoop() {
 	defer t.wg.Done()
-	pause := acceptBackoffMin
+	backoff := acceptBackoffMin
 	for {
 		c, err := t.cfg.Listener.Accept()
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
-			timer := time.NewTimer(pause)
+			// Retry after other errors, such as running out of file descriptors.
+			timer := time.NewTimer(backoff)
 			select {
 			case <-timer.C:
-				pause = min(2*pause, acceptBackoffMax)
+				backoff = min(2*backoff, acceptBackoffMax)
 				continue
 			case <-t.ctx.Done():
 				timer.Stop()
 				return
 			}
 		}
-		pause = acceptBackoffMin
+		backoff = acceptBackoffMin
 		if !t.trackConn(c, inboundConn) {
 			t.counters.add(&t.counters.ClosedTooMany)
 			c.Close()
@@ -41,7 +42,8 @@ func (t *Transport) acceptLoop() {
 	}
 }
 
-// serve handles the requests on a connection sequentially.
+// serve handles the requests on an inbound connection one at a time until an error occurs. It then reports the error
+// and the disconnect, unless the transport is closing.
 func (t *Transport) serve(c net.Conn) {
 	defer t.wg.Done()
 	defer t.closeConn(c, inboundConn)
@@ -54,7 +56,8 @@ func (t *Transport) serve(c net.Conn) {
 		if !errors.Is(err, io.EOF) && t.ctx.Err() == nil {
 			t.cfg.OnConnError(c.RemoteAddr(), err)
 		}
-		if rc.leader != "" && t.ctx.Err() == nil {
+		usedByLeader := rc.leader != ""
+		if usedByLeader && t.ctx.Err() == nil {
 			t.cfg.OnDisconnect(rc.leader)
 		}
 		return
@@ -67,16 +70,19 @@ var errCloseConn = fmt.Errorf("the connection will be closed after this response
 // serveRequest reads one request, handles it and responds. After an error the connection is closed. io.EOF indicates a
 // clean close.
 func (t *Transport) serveRequest(rc *rpcConn) error {
-	reserved := 0 // bytes reserved for this request's payload
+	// The payload counts toward the memory limit of all inbound requests until this one has been handled.
+	reserved := 0
 	defer func() { t.inboundBytes.Add(-int64(reserved)) }()
-	f, err := t.readRequest(rc, func(n int) error {
+	reserve := func(n int) error {
 		if t.inboundBytes.Add(int64(n)) > maxInboundBytes {
 			t.inboundBytes.Add(-int64(n))
 			return fmt.Errorf("pending inbound requests are using %d bytes: %w", maxInboundBytes, ErrTooLarge)
 		}
 		reserved += n
 		return nil
-	})
+	}
+
+	f, err := t.readRequest(rc, reserve)
 	if err != nil {
 		t.countReadError(err)
 		return err
@@ -127,10 +133,11 @@ func (t *Transport) handleRequest(rc *rpcConn, f frame, rpc inboundRequest) erro
 
 // prepareAppend records the sender of r as the connection's leader, and trims the entries that a snapshot covers.
 func (t *Transport) prepareAppend(rc *rpcConn, r *raft.AppendEntriesRequest) {
-	if r.Term >= t.cfg.CurrentTerm() { // otherwise the sender has been deposed
+	// A request from a current leader means that this server is a follower, which does not measure its peers.
+	if r.Term >= t.cfg.CurrentTerm() {
 		t.latencies.forgetPeers()
 	}
-	if string(r.ID) != string(rc.leader) { // the comparison avoids an allocation
+	if string(r.ID) != string(rc.leader) { // convert the ID only if it has changed, because that allocates
 		rc.leader = raft.ServerID(r.ID)
 	}
 	if r.PrevLogEntry < t.cfg.AppliedIndex() {
@@ -164,6 +171,7 @@ func (t *Transport) readRequest(rc *rpcConn, reserve func(int) error) (frame, er
 	return rc.readRest(&raw, h, reserve)
 }
 
+// countReadError counts a connection that is closed because of err, by cause. A clean close is not counted.
 func (t *Transport) countReadError(err error) {
 	switch {
 	case errors.Is(err, ErrFrame), errors.Is(err, ErrTooLarge):
@@ -238,27 +246,27 @@ func clampCommit(r *raft.AppendEntriesRequest) {
 // they match the leader's (Leader Completeness). raft v1.8.0 looks for the previous entry only in its log, and rejects
 // r if that entry was compacted. The leader would then back up and eventually send its own snapshot, and the cycle
 // would repeat forever if that snapshot is older than this server's.
-func skipSnapshotted(r *raft.AppendEntriesRequest, lastSnapshot func() (index, term uint64)) {
+func skipSnapshotted(r *raft.AppendEntriesRequest, lastSnapshot func() (snapshotIndex, snapshotTerm uint64)) {
 	if r.PrevLogEntry == 0 && len(r.Entries) == 0 {
 		return // a heartbeat has no position in the log
 	}
-	index, term := lastSnapshot()
-	if r.PrevLogEntry >= index {
+	snapshotIndex, snapshotTerm := lastSnapshot()
+	if r.PrevLogEntry >= snapshotIndex {
 		return
 	}
-	rest := r.Entries
-	for len(rest) > 0 && rest[0].Index <= index {
-		if rest[0].Index == index && rest[0].Term != term {
+	remaining := r.Entries
+	for len(remaining) > 0 && remaining[0].Index <= snapshotIndex {
+		if remaining[0].Index == snapshotIndex && remaining[0].Term != snapshotTerm {
 			return // no valid leader sends this; let raft reject it
 		}
-		rest = rest[1:]
+		remaining = remaining[1:]
 	}
-	if len(rest) > 0 && rest[0].Term < term {
-		return
+	if len(remaining) > 0 && remaining[0].Term < snapshotTerm {
+		return // terms never decrease along a log, so this request is invalid too
 	}
-	r.Entries = rest
-	r.PrevLogEntry = index
-	r.PrevLogTerm = term
+	r.Entries = remaining
+	r.PrevLogEntry = snapshotIndex
+	r.PrevLogTerm = snapshotTerm
 }
 
 // reject responds with cause to a request that was not admitted, and closes the connection. The peer may be admitted on
@@ -276,7 +284,7 @@ func (t *Transport) wrongServer(to envelope) error {
 	return fmt.Errorf("%w: target ID is %s, local ID is %s", ErrWrongServer, to.target, t.cfg.LocalID)
 }
 
-// respond sends raft's response or error.
+// respond responds to the request in f with resp, one of the response types of raft, or with err if it is not nil.
 func (t *Transport) respond(rc *rpcConn, f frame, resp any, err error) error {
 	if err != nil {
 		return t.respondError(rc, f, err)
@@ -305,6 +313,7 @@ func (t *Transport) respondError(rc *rpcConn, f frame, err error) error {
 	return t.send(rc, append(startFrame(nil, kindError, f.request), text...))
 }
 
+// send completes the header of the response frame in b, including this server's latency, and writes the frame.
 func (t *Transport) send(rc *rpcConn, b []byte) error {
 	setLatency(b, t.cfg.LocalLatency())
 	if err := finishFrame(b, 0); err != nil {

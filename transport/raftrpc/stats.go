@@ -144,6 +144,7 @@ type rateWindow struct {
 	bytes int
 }
 
+// add records a request, replacing the oldest one if the window is full.
 func (w *rateWindow) add(now time.Time, bytes int) {
 	if w.count == len(w.at) {
 		w.bytes -= w.size[w.next]
@@ -162,14 +163,15 @@ func (w *rateWindow) rate(now time.Time) Rate {
 	if w.count == 0 {
 		return Rate{}
 	}
-	n := len(w.at)
-	last := w.at[(w.next+n-1)%n]
-	first := w.at[(w.next+n-w.count)%n]
-	if now.Sub(last) > time.Second {
+	capacity := len(w.at)
+	newest := w.at[(w.next+capacity-1)%capacity]
+	oldest := w.at[(w.next+capacity-w.count)%capacity]
+	if now.Sub(newest) > time.Second {
+		// Traffic has paused. Empty the window, so that the pause does not lower the next rate.
 		*w = rateWindow{}
 		return Rate{}
 	}
-	span := last.Sub(first).Seconds()
+	span := newest.Sub(oldest).Seconds()
 	if span <= 0 {
 		return Rate{}
 	}
@@ -204,7 +206,8 @@ type peerState struct {
 	squares float64 // sum of squared deviations from the mean (Welford's algorithm)
 }
 
-func (p *peerTable) record(id raft.ServerID, took time.Duration, ok bool) {
+// record counts a request to a peer, adding the peer to the table if it is new.
+func (p *peerTable) record(id raft.ServerID, took time.Duration, succeeded bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	i, found := slices.BinarySearchFunc(p.peers, id, func(s peerState, id raft.ServerID) int {
@@ -212,37 +215,40 @@ func (p *peerTable) record(id raft.ServerID, took time.Duration, ok bool) {
 	})
 	if !found {
 		if len(p.peers) >= maxTrackedPeers {
-			return
+			return // the table is full, so this peer gets no statistics
 		}
 		p.peers = slices.Insert(p.peers, i, peerState{PeerStats: PeerStats{ID: id}})
 	}
-	if ok {
-		p.peers[i].succeeded(took.Seconds())
+	if succeeded {
+		p.peers[i].recordSuccess(took.Seconds())
 	} else {
 		p.peers[i].Fail++
 	}
 }
 
-func (s *peerState) succeeded(seconds float64) {
+// recordSuccess counts a successful request, and adds its round-trip time to the latency statistics.
+func (s *peerState) recordSuccess(seconds float64) {
 	s.Success++
-	l := &s.Latency
-	l.Current = seconds
-	l.Maximum = max(l.Maximum, seconds)
-	if s.Success == 1 || seconds < l.Minimum {
-		l.Minimum = seconds
+	latency := &s.Latency
+	latency.Current = seconds
+	latency.Maximum = max(latency.Maximum, seconds)
+	if s.Success == 1 || seconds < latency.Minimum {
+		latency.Minimum = seconds
 	}
-	delta := seconds - l.Average
-	l.Average += delta / float64(s.Success)
-	s.squares += delta * (seconds - l.Average)
-	l.StandardDeviation = math.Sqrt(s.squares / float64(s.Success))
+
+	// Welford's algorithm updates the mean and the deviation without keeping the samples.
+	delta := seconds - latency.Average
+	latency.Average += delta / float64(s.Success)
+	s.squares += delta * (seconds - latency.Average)
+	latency.StandardDeviation = math.Sqrt(s.squares / float64(s.Success))
 }
 
 func (p *peerTable) read() []PeerStats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	all := make([]PeerStats, len(p.peers))
+	stats := make([]PeerStats, len(p.peers))
 	for i := range p.peers {
-		all[i] = p.peers[i].PeerStats
+		stats[i] = p.peers[i].PeerStats
 	}
-	return all
+	return stats
 }

@@ -336,11 +336,11 @@ func (t *Transport) extendTimeout(minimum time.Duration) time.Duration {
 //
 // It first closes connections that are nearing the peer's idle timeout, and vote connections from earlier elections.
 func (t *Transport) takeIdle(class Class, addr raft.ServerAddress, now time.Time) *rpcConn {
-	fresh := now.Add(-t.cfg.IdleTimeout / 2)
-	freshVote := now.Add(-voteIdleTimeouts * t.extendTimeout(t.cfg.VoteTimeout))
+	cutoff := now.Add(-t.cfg.IdleTimeout / 2)
+	voteCutoff := now.Add(-voteIdleTimeouts * t.extendTimeout(t.cfg.VoteTimeout))
 	t.dropIdleIf(func(rc *rpcConn) bool {
-		staleVote := rc.class == ClassVote && rc.idleSince.Before(freshVote)
-		return staleVote || rc.idleSince.Before(fresh)
+		staleVote := rc.class == ClassVote && rc.idleSince.Before(voteCutoff)
+		return staleVote || rc.idleSince.Before(cutoff)
 	})
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -356,7 +356,8 @@ func (t *Transport) takeIdle(class Class, addr raft.ServerAddress, now time.Time
 	return nil
 }
 
-// putIdle keeps a connection for reuse, unless it was opened for a snapshot.
+// putIdle keeps a connection for reuse, unless it was opened for a snapshot. If there are too many idle connections,
+// the oldest is closed.
 func (t *Transport) putIdle(rc *rpcConn, now time.Time) {
 	if rc.class == ClassInstall {
 		t.closeConn(rc.conn, outboundConn)
@@ -388,6 +389,7 @@ func (t *Transport) DropIdle() {
 	t.dropIdleIf(func(*rpcConn) bool { return true })
 }
 
+// dropIdleIf closes the idle connections for which match returns true. match is called with mu held.
 func (t *Transport) dropIdleIf(match func(*rpcConn) bool) {
 	var dropped []*rpcConn
 	t.mu.Lock()
@@ -399,6 +401,8 @@ func (t *Transport) dropIdleIf(match func(*rpcConn) bool) {
 		return false
 	})
 	t.mu.Unlock()
+
+	// closeConn takes the lock itself.
 	for _, rc := range dropped {
 		t.closeConn(rc.conn, outboundConn)
 	}

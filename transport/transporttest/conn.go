@@ -48,6 +48,7 @@ type deadline struct {
 	passed     bool
 }
 
+// set replaces the deadline, which belongs to p. A zero t means no deadline. The caller holds the lock.
 func (d *deadline) set(p *pipe, t time.Time) {
 	if d.timer != nil {
 		d.timer.Stop()
@@ -75,6 +76,7 @@ func (d *deadline) set(p *pipe, t time.Time) {
 	})
 }
 
+// Read implements net.Conn. While the link is cut, it delivers neither data nor the end of the stream.
 func (c *conn) Read(b []byte) (int, error) {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
@@ -82,9 +84,9 @@ func (c *conn) Read(b []byte) (int, error) {
 	for {
 		switch {
 		case c.closed:
-			return 0, c.fail("read", net.ErrClosed)
+			return 0, c.opError("read", net.ErrClosed)
 		case p.readDeadline.passed:
-			return 0, c.fail("read", os.ErrDeadlineExceeded)
+			return 0, c.opError("read", os.ErrDeadlineExceeded)
 		case len(b) == 0:
 			return 0, nil
 		case p.linkUp() && len(p.buf) > 0:
@@ -104,6 +106,8 @@ func (c *conn) Write(b []byte) (int, error) { return c.write(b, true) }
 // WriteNonblocking writes as much of b as fits into the buffer. transport.TryWriter uses it.
 func (c *conn) WriteNonblocking(b []byte) (int, error) { return c.write(b, false) }
 
+// write copies b into the pipe's buffer. If the buffer is full, it waits for room if wait is set, and otherwise returns
+// a short count.
 func (c *conn) write(b []byte, wait bool) (int, error) {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
@@ -112,11 +116,11 @@ func (c *conn) write(b []byte, wait bool) (int, error) {
 	for {
 		switch {
 		case c.closed:
-			return written, c.fail("write", net.ErrClosed)
+			return written, c.opError("write", net.ErrClosed)
 		case p.writeDeadline.passed:
-			return written, c.fail("write", os.ErrDeadlineExceeded)
+			return written, c.opError("write", os.ErrDeadlineExceeded)
 		case p.ended, p.broken && c.rd.linkUp(): // the reset arrives over the reverse link
-			return written, c.fail("write", syscall.EPIPE)
+			return written, c.opError("write", syscall.EPIPE)
 		}
 		if room := BufferSize - len(p.buf); room > 0 {
 			n := min(room, len(b)-written)
@@ -135,7 +139,7 @@ func (c *conn) Close() error {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	if c.closed {
-		return c.fail("close", net.ErrClosed)
+		return c.opError("close", net.ErrClosed)
 	}
 	c.closeLocked()
 	return nil
@@ -146,7 +150,7 @@ func (c *conn) CloseWrite() error {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	if c.closed {
-		return c.fail("close write", net.ErrClosed)
+		return c.opError("close write", net.ErrClosed)
 	}
 	c.wr.ended = true
 	c.wr.cond.Broadcast()
@@ -178,7 +182,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	if c.closed {
-		return c.fail("set deadline", net.ErrClosed)
+		return c.opError("set deadline", net.ErrClosed)
 	}
 	c.rd.readDeadline.set(c.rd, t)
 	return nil
@@ -188,12 +192,12 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	if c.closed {
-		return c.fail("set deadline", net.ErrClosed)
+		return c.opError("set deadline", net.ErrClosed)
 	}
 	c.wr.writeDeadline.set(c.wr, t)
 	return nil
 }
 
-func (c *conn) fail(op string, err error) error {
+func (c *conn) opError(op string, err error) error {
 	return &net.OpError{Op: op, Net: "memory", Source: c.local, Addr: c.remote, Err: err}
 }
