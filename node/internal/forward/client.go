@@ -64,7 +64,10 @@ func (c *Client) Close() {
 	c.mu.Lock()
 	c.closed = true
 	c.mu.Unlock()
+
+	// Wait for the pending dials first, because each of them may still set c.conn.
 	c.wg.Wait()
+
 	c.mu.Lock()
 	conn := c.conn
 	c.conn = nil
@@ -106,9 +109,13 @@ func (c *Client) connect(ctx context.Context) (*leaderConn, error) {
 		return nil, request.ErrNoLeader
 	}
 	conn, dial, err := c.connection(addr)
-	if dial == nil {
-		return conn, err
+	if err != nil {
+		return nil, err
 	}
+	if conn != nil {
+		return conn, nil
+	}
+
 	select {
 	case <-dial.done:
 		return dial.conn, dial.err
@@ -117,7 +124,8 @@ func (c *Client) connect(ctx context.Context) (*leaderConn, error) {
 	}
 }
 
-// connection returns the connection to addr, or the pending dial that opens it.
+// connection returns either the open connection to addr or the pending dial that opens it. If there is neither, it
+// closes any previous connection and starts a dial. It never blocks.
 func (c *Client) connection(addr string) (*leaderConn, *pendingDial, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -142,7 +150,8 @@ func (c *Client) connection(addr string) (*leaderConn, *pendingDial, error) {
 	return nil, dial, nil
 }
 
-// completeDial dials addr and completes dial.
+// completeDial dials addr, stores the result in dial, and wakes the requests that wait for it. The connection becomes
+// the client's current one, unless a dial to a new leader has superseded this dial.
 func (c *Client) completeDial(addr string, dial *pendingDial) {
 	defer c.wg.Done()
 	ctx, cancel := context.WithTimeout(context.Background(), c.follower.DialTimeout())
@@ -181,13 +190,17 @@ func (c *Client) Propose(ctx context.Context, command []byte) (request.Result, e
 	if err := response.rejection(); err != nil {
 		return request.Result{}, err
 	}
+
 	result, err := decodeResult(response.body)
 	result.Unlogged = response.kind == frameUnlogged
 	isResult := response.kind == frameResult || response.kind == frameUnlogged
 	if err != nil || !isResult {
+		// The leader has violated the protocol, so nothing more on this connection can be trusted.
 		conn.fail(fmt.Errorf("unexpected response type %d: %w", response.kind, errFrame))
 		return request.Result{}, fmt.Errorf("%w (cannot decode the leader's response)", request.ErrUnknown)
 	}
+
+	// The leader has applied the entry, so the response also serves as a commit notice.
 	c.notices.add(result.LogIndex, result.Term)
 	return result, nil
 }
@@ -203,7 +216,7 @@ func (c *Client) ReadIndex(ctx context.Context) (kernel.LogIndex, error) {
 		err = response.rejection()
 	}
 	if errors.Is(err, request.ErrUnknown) {
-		// Reads have no side effects, so they are safe to retry.
+		// Reads have no side effects, so replace ErrUnknown with an error that lets the caller retry.
 		return 0, fmt.Errorf("%w (%v)", request.ErrNoLeader, err)
 	}
 	if err != nil {
@@ -214,7 +227,7 @@ func (c *Client) ReadIndex(ctx context.Context) (kernel.LogIndex, error) {
 		conn.fail(errFrame)
 		return 0, fmt.Errorf("%w (cannot decode the leader's response)", request.ErrNoLeader)
 	}
-	c.notices.add(index, term)
+	c.notices.add(index, term) // a read index is committed, so it also serves as a commit notice
 	return index, nil
 }
 
@@ -297,8 +310,8 @@ func (c *leaderConn) fail(err error) {
 	// Close fails only if the connection is already broken.
 	_ = c.nc.Close()
 	c.out.close()
-	for _, ch := range waiting {
-		close(ch)
+	for _, responseCh := range waiting {
+		close(responseCh)
 	}
 }
 
@@ -321,6 +334,7 @@ func (c *leaderConn) roundTrip(ctx context.Context, kind byte, body []byte) (fra
 	id := c.lastID
 	c.waiting[id] = ch
 	c.mu.Unlock()
+
 	if !c.out.tryWrite(frame{kind: kind, id: id, body: body}) {
 		// Keep the connection: closing it would fail all outstanding requests with ErrUnknown.
 		c.forget(id)
@@ -346,11 +360,13 @@ func (c *leaderConn) forget(id uint64) {
 	delete(c.waiting, id)
 }
 
+// read reads frames until the connection fails. It records commit notices, and passes each response to the request that
+// waits for it.
 func (c *leaderConn) read() {
 	defer close(c.readerDone)
-	br := bufio.NewReaderSize(c.nc, readBufferBytes)
+	reader := bufio.NewReaderSize(c.nc, readBufferBytes)
 	for {
-		f, err := readFrame(br)
+		f, err := readFrame(reader)
 		if err != nil {
 			c.fail(err)
 			return
@@ -365,11 +381,11 @@ func (c *leaderConn) read() {
 			continue
 		}
 		c.mu.Lock()
-		ch := c.waiting[f.id]
+		responseCh := c.waiting[f.id]
 		delete(c.waiting, f.id)
 		c.mu.Unlock()
-		if ch != nil {
-			ch <- f
+		if responseCh != nil { // nil if the request has given up
+			responseCh <- f
 		}
 	}
 }

@@ -69,34 +69,44 @@ func (c *CommitNotices) Run(stop <-chan struct{}) {
 		case <-stop:
 			return
 		}
-		c.mu.Lock()
-		due := c.isDue()
-		index := c.index
-		term := c.term
-		if due {
-			c.delivered = index
-		}
-		c.mu.Unlock()
-		if due && c.follower.AppliedIndex() < uint64(index) {
+
+		index, term, ok := c.takeDue()
+		if ok && c.follower.AppliedIndex() < uint64(index) {
 			c.deliver(index, term)
 		}
 	}
 }
 
+// takeDue returns the latest notice and marks it as delivered. ok is false if no notice is ready for delivery.
+func (c *CommitNotices) takeDue() (index kernel.LogIndex, term uint64, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.isDue() {
+		return 0, 0, false
+	}
+	c.delivered = c.index
+	return c.index, c.term, true
+}
+
+// deliver tells the local raft instance that the entry at index is committed, by passing it an empty AppendEntries
+// request in the leader's name. It does nothing unless this member follows another leader in the entry's term.
 func (c *CommitNotices) deliver(index kernel.LogIndex, term uint64) {
-	rf := c.roster.Raft()
+	instance := c.roster.Raft()
 	// Read the term before the leader. raft clears the leader before it enters a new term, so the leader belongs to
 	// this term or a later one.
-	current := rf.CurrentTerm()
-	addr, id := rf.LeaderWithID()
-	if id == "" || members.MemberID(id) == c.roster.Self.ID {
+	termBefore := instance.CurrentTerm()
+	leaderAddr, leaderID := instance.LeaderWithID()
+	if leaderID == "" || members.MemberID(leaderID) == c.roster.Self.ID {
 		return
 	}
-	if current != term || rf.CurrentTerm() != term {
+	// Reading the term again rules out a leader from a later term.
+	if termBefore != term || instance.CurrentTerm() != term {
 		return
 	}
+
+	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leaderID), Addr: []byte(leaderAddr)}
 	err := c.roster.Transport.HandleLocally(&raft.AppendEntriesRequest{
-		RPCHeader:         raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(addr)},
+		RPCHeader:         header,
 		Term:              term,
 		PrevLogEntry:      uint64(index),
 		PrevLogTerm:       term,

@@ -43,7 +43,8 @@ func (w *frameWriter) write(f frame) {
 	}
 }
 
-// tryWrite queues a frame. It returns false if the queue is full.
+// tryWrite queues a frame. It returns false if the queue is full. After the writer is closed, frames are silently
+// dropped.
 func (w *frameWriter) tryWrite(f frame) bool {
 	w.mu.Lock()
 	full := request.CountedBytes(len(w.buf), len(f.body)) > maxUnsentBytes
@@ -69,26 +70,28 @@ func (w *frameWriter) close() {
 	wait.Signal(w.wake)
 }
 
+// run writes the queued frames to the connection until the writer is closed or a write fails. It alternates between two
+// buffers, so that frames can be queued in one while the other is being written.
 func (w *frameWriter) run() {
 	var spare []byte
 	for range w.wake {
 		for {
 			w.mu.Lock()
-			out, closed := w.buf, w.closed
+			queued, closed := w.buf, w.closed
 			w.buf = spare[:0]
 			w.mu.Unlock()
 			if closed {
 				return
 			}
-			if len(out) == 0 {
-				spare = out
+			if len(queued) == 0 {
+				spare = queued
 				break
 			}
-			if err := w.send(out); err != nil {
+			if err := w.send(queued); err != nil {
 				w.onError(err)
 				return
 			}
-			spare = out
+			spare = queued
 		}
 	}
 }

@@ -56,6 +56,8 @@ func NewServer(leader Leader, ln net.Listener, log *logs.Logger) *Server {
 	return s
 }
 
+// accept serves each inbound connection on its own goroutine, until the listener is closed. Connections beyond
+// maxPeerConns are closed at once.
 func (s *Server) accept() {
 	defer s.wg.Done()
 	for {
@@ -80,7 +82,7 @@ func (s *Server) accept() {
 
 // writer returns the response writer for nc. A peer that stops reading responses is disconnected.
 func (s *Server) writer(nc net.Conn) *frameWriter {
-	var once sync.Once
+	var once sync.Once // many writes can overflow, but the connection is counted only once
 	return newFrameWriter(nc, func(err error) {
 		_ = nc.Close()
 		if errors.Is(err, request.ErrBusy) {
@@ -121,6 +123,8 @@ func (s *Server) Close() {
 	s.wg.Wait()
 }
 
+// serve reads the requests on one connection, and responds through w. Requests are handled concurrently. It closes the
+// connection after a read error or a request of an unknown kind.
 func (s *Server) serve(nc net.Conn, w *frameWriter) {
 	defer s.wg.Done()
 	defer func() {
@@ -170,6 +174,8 @@ func (s *Server) NotifyCommitted(index kernel.LogIndex, term uint64) {
 	}
 }
 
+// handlePropose submits the command in f without waiting for it. The response is written to w when the command
+// completes.
 func (s *Server) handlePropose(w *frameWriter, f frame) {
 	// Validate the command first: a malformed command in the log would stop every member.
 	if _, err := kernel.DecodeCommand(f.body); err != nil {
@@ -186,6 +192,7 @@ func (s *Server) handlePropose(w *frameWriter, f frame) {
 			kind = frameUnlogged
 		}
 		w.write(frame{kind: kind, id: f.id, body: appendResult(nil, result)})
+		// The response shows that the entry is committed, so this follower needs no commit notice for it.
 		w.notified.Store(uint64(result.LogIndex))
 	}
 	if err := s.leader.Submit(f.body, done); err != nil {
@@ -193,6 +200,7 @@ func (s *Server) handlePropose(w *frameWriter, f frame) {
 	}
 }
 
+// handleReadIndex obtains a read index, and writes it to w as the response to the request with the given ID.
 func (s *Server) handleReadIndex(w *frameWriter, id uint64) {
 	defer s.wg.Done()
 	ctx, cancel := context.WithTimeout(context.Background(), s.leader.RequestTimeout())

@@ -66,22 +66,22 @@ func readFrame(r io.Reader) (frame, error) {
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return frame{}, err
 	}
-	n := binary.BigEndian.Uint32(head[:])
-	if n < kindAndIDBytes || n > maxFrameBytes {
-		return frame{}, fmt.Errorf("%w: length %d", errFrame, n)
+	length := binary.BigEndian.Uint32(head[:])
+	if length < kindAndIDBytes || length > maxFrameBytes {
+		return frame{}, fmt.Errorf("%w: length %d", errFrame, length)
 	}
 	f := frame{kind: head[lengthBytes], id: binary.BigEndian.Uint64(head[lengthBytes+1:])}
-	const step = 64 << 10
-	left := int(n) - kindAndIDBytes
-	f.body = make([]byte, 0, min(left, step))
-	for left > 0 {
-		k := min(left, step)
-		at := len(f.body)
-		f.body = append(f.body, make([]byte, k)...)
-		if _, err := io.ReadFull(r, f.body[at:]); err != nil {
+	const growBytes = 64 << 10
+	remaining := int(length) - kindAndIDBytes
+	f.body = make([]byte, 0, min(remaining, growBytes))
+	for remaining > 0 {
+		size := min(remaining, growBytes)
+		offset := len(f.body)
+		f.body = append(f.body, make([]byte, size)...)
+		if _, err := io.ReadFull(r, f.body[offset:]); err != nil {
 			return frame{}, fmt.Errorf("truncated frame: %w", err)
 		}
-		left -= k
+		remaining -= size
 	}
 	return f, nil
 }
@@ -103,46 +103,52 @@ func appendResult(dst []byte, result request.Result) []byte {
 	return append(dst, tagEmpty)
 }
 
+// decodeResult decodes a result that appendResult has encoded: a log index, a term, a tag, and the data that the tag
+// announces.
 func decodeResult(b []byte) (request.Result, error) {
 	var result request.Result
-	fields := [2]uint64{}
-	b, err := uvarints(b, fields[:])
-	if err != nil || len(b) == 0 {
+	index, term, rest, err := decodeUvarintPair(b)
+	if err != nil || len(rest) == 0 {
 		return result, fmt.Errorf("%w: truncated response", errFrame)
 	}
-	result.LogIndex = kernel.LogIndex(fields[0])
-	result.Term = fields[1]
-	switch b[0] {
+	result.LogIndex = kernel.LogIndex(index)
+	result.Term = term
+
+	tag, data := rest[0], rest[1:]
+	switch tag {
 	case tagError:
-		b, err := uvarints(b[1:], fields[:])
+		code, storeIndex, cause, err := decodeUvarintPair(data)
 		if err != nil {
 			return result, err
 		}
-		result.Err = &kernel.Error{Code: kernel.Code(fields[0]), Index: tree.Index(fields[1]), Cause: string(b)}
+		result.Err = &kernel.Error{Code: kernel.Code(code), Index: tree.Index(storeIndex), Cause: string(cause)}
 	case tagEvent:
-		if result.Event, err = tree.DecodeEvent(b[1:]); err != nil {
+		result.Event, err = tree.DecodeEvent(data)
+		if err != nil {
 			return result, fmt.Errorf("%w: %w", errFrame, err)
 		}
 	case tagEmpty:
-		if len(b) != 1 {
+		if len(data) > 0 {
 			return result, fmt.Errorf("%w: trailing data after an empty response", errFrame)
 		}
 	default:
-		return result, fmt.Errorf("%w: unexpected response type %q", errFrame, b[0])
+		return result, fmt.Errorf("%w: unexpected response type %q", errFrame, tag)
 	}
 	return result, nil
 }
 
-func uvarints(b []byte, into []uint64) ([]byte, error) {
-	for i := range into {
-		v, n := binary.Uvarint(b)
-		if n <= 0 {
-			return nil, fmt.Errorf("%w: bad number", errFrame)
-		}
-		into[i] = v
-		b = b[n:]
+// decodeUvarintPair decodes two unsigned varints from the start of b, and returns the bytes that follow them.
+func decodeUvarintPair(b []byte) (first, second uint64, rest []byte, err error) {
+	first, size := binary.Uvarint(b)
+	if size <= 0 {
+		return 0, 0, nil, fmt.Errorf("%w: bad number", errFrame)
 	}
-	return b, nil
+	b = b[size:]
+	second, size = binary.Uvarint(b)
+	if size <= 0 {
+		return 0, 0, nil, fmt.Errorf("%w: bad number", errFrame)
+	}
+	return first, second, b[size:], nil
 }
 
 // appendIndex appends the log index of a committed entry and its term. A read index is sent in the
@@ -152,13 +158,16 @@ func appendIndex(dst []byte, index kernel.LogIndex, term uint64) []byte {
 	return binary.AppendUvarint(dst, term)
 }
 
-func decodeIndex(b []byte) (index kernel.LogIndex, term uint64, err error) {
-	fields := [2]uint64{}
-	rest, err := uvarints(b, fields[:])
-	if err == nil && len(rest) != 0 {
-		err = fmt.Errorf("%w: unexpected trailing data after the log index", errFrame)
+// decodeIndex decodes a log index and a term that appendIndex has encoded.
+func decodeIndex(b []byte) (kernel.LogIndex, uint64, error) {
+	index, term, rest, err := decodeUvarintPair(b)
+	if err != nil {
+		return 0, 0, err
 	}
-	return kernel.LogIndex(fields[0]), fields[1], err
+	if len(rest) > 0 {
+		return 0, 0, fmt.Errorf("%w: unexpected trailing data after the log index", errFrame)
+	}
+	return kernel.LogIndex(index), term, nil
 }
 
 // errorFrame encodes the error of a request.
@@ -172,7 +181,7 @@ func errorFrame(id uint64, err error) frame {
 		kind = frameRejected
 	case errors.Is(err, request.ErrBusy):
 		kind = frameBusy
-	default:
+	default: // an unrecognized error does not prove that the request had no effect
 		kind = frameUnknown
 	}
 	return frame{kind: kind, id: id, body: []byte(err.Error())}

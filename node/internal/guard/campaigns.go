@@ -65,7 +65,7 @@ func (c *Campaigns) reportedPosition() members.LogPosition {
 
 // recordReport records a report, unless it may be about another cluster.
 func (c *Campaigns) recordReport(r commitReport) {
-	if r.Lineage == (kernel.Lineage{}) || r.Lineage != c.cfg.Mux.Identity().Lineage {
+	if !isAssigned(r.Lineage) || r.Lineage != c.cfg.Mux.Identity().Lineage {
 		return
 	}
 	c.mu.Lock()
@@ -82,7 +82,7 @@ func (c *Campaigns) report() commitReport {
 // Exchange sends the last committed position to all other members, and records their positions. A member without a
 // lineage neither sends nor accepts reports, because it may be about to join another cluster.
 func (c *Campaigns) Exchange(ctx context.Context) {
-	if c.cfg.Mux.Identity().Lineage == (kernel.Lineage{}) {
+	if !isAssigned(c.cfg.Mux.Identity().Lineage) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.RequestTimeout)
@@ -103,11 +103,11 @@ func (c *Campaigns) serveLastCommitted(_ context.Context, _ peer.Caller, theirs 
 
 // lastCommitted returns the last position known to be committed, from the local log or from peer reports.
 func (c *Campaigns) lastCommitted() members.LogPosition {
-	known := c.log.LastCommitted()
-	if at := c.reportedPosition(); known.Before(at) {
-		return at
+	local := c.log.LastCommitted()
+	if reported := c.reportedPosition(); local.Before(reported) {
+		return reported
 	}
-	return known
+	return local
 }
 
 // ErrMissingCommitted is the reason why [Campaigns.Check] denies a campaign.
@@ -116,16 +116,20 @@ var ErrMissingCommitted = errors.New("this member's log is missing committed ent
 // Check is called with the last log position before this member requests votes. It returns an error if the log
 // is missing committed entries.
 func (c *Campaigns) Check(index, term uint64) error {
-	at := c.reportedPosition()
+	committed := c.reportedPosition()
 	logEnd := members.LogPosition{Index: index, Term: term}
-	if !logEnd.Before(at) {
+	if !logEnd.Before(committed) {
 		return nil
 	}
-	if c.peers.CheckAddress(members.ServerID(c.cfg.ID), raft.ServerAddress(c.cfg.Addr)) != nil {
-		return nil // the other members will deny the vote, and both sides log the reason
+
+	addressErr := c.peers.CheckAddress(members.ServerID(c.cfg.ID), raft.ServerAddress(c.cfg.Addr))
+	if addressErr != nil {
+		// This member is not at its registered address, so it cannot win. Let it campaign anyway: the other members
+		// deny the vote, and both sides log the reason.
+		return nil
 	}
 	c.cfg.Log.WarnRecurring("election: not campaigning",
 		fmt.Errorf("%w: the last log index is %d, but the commit index is %d; start the members that have these entries; if a data directory was restored from an old copy, see docs/troubleshooting.md",
-			ErrMissingCommitted, index, at.Index))
+			ErrMissingCommitted, index, committed.Index))
 	return ErrMissingCommitted
 }

@@ -29,21 +29,27 @@ func (h *hadLog) contains(server raft.ServerID) bool {
 	return slices.ContainsFunc(ids, func(id uint64) bool { return members.ServerID(id) == server })
 }
 
+// isSameTable reports whether two member tables are the same version. The table is copy-on-write, so comparing the
+// addresses is enough.
+func isSameTable(a, b []kernel.Member) bool {
+	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
+}
+
 // noteMembers persists the IDs of the members that have had a log, as shown by their published client URLs. Only
 // removed members are dropped, because the table is incomplete during log replay.
 func (g *Peers) noteMembers(k *kernel.State) error {
-	h := &g.hadLog
 	table := k.Members()
-	if len(table) == len(h.table) && (len(table) == 0 || &table[0] == &h.table[0]) {
-		// Unchanged, since the table is copy-on-write.
+	if isSameTable(table, g.hadLog.table) {
 		return nil
 	}
-	h.table = table
-	known := *h.members.Load()
+	g.hadLog.table = table
+
+	known := *g.hadLog.members.Load()
 	ids := slices.DeleteFunc(slices.Clone(known), k.MemberRemoved)
-	for i := range table {
-		if len(table[i].ClientURLs) > 0 && !slices.Contains(ids, table[i].ID) {
-			ids = append(ids, table[i].ID)
+	for _, member := range table {
+		hasPublished := len(member.ClientURLs) > 0
+		if hasPublished && !slices.Contains(ids, member.ID) {
+			ids = append(ids, member.ID)
 		}
 	}
 	if slices.Equal(ids, known) {
@@ -52,11 +58,12 @@ func (g *Peers) noteMembers(k *kernel.State) error {
 	if err := g.store.SaveHadLog(ids); err != nil {
 		return fmt.Errorf("save the list of initialized members: %w", err)
 	}
-	h.members.Store(&ids)
+	g.hadLog.members.Store(&ids)
 	return nil
 }
 
-// checkPeerLog returns an error if the identity sent by the member at addr shows that it has lost its log.
+// checkPeerLog returns an error if the member at addr has lost its log. That is the case if it is known to have had a
+// log, but its identity lacks the lineage that this cluster has committed.
 func (g *Peers) checkPeerLog(addr string, peer transport.ClusterIdentity) error {
 	none := kernel.Lineage{}
 	if g.cfg.Mux.Identity().Lineage == none || peer.Lineage != none {

@@ -60,25 +60,30 @@ func (g *Peers) AdoptCluster(k *kernel.State) error {
 // AdoptLineage saves a committed lineage in raft/id and uses it for new connections. The replica calls it before it
 // applies any later entry. From then on this member rejects peers of other lineages, even after a restart. A zero
 // lineage is ignored, and a lineage that differs from the saved value is an error.
-func (g *Peers) AdoptLineage(l kernel.Lineage) error {
+func (g *Peers) AdoptLineage(lineage kernel.Lineage) error {
 	self := g.cfg.Mux.Identity()
-	switch {
-	case l == self.Lineage || l == kernel.Lineage{}:
+	if !isAssigned(lineage) || lineage == self.Lineage {
 		return nil
-	case self.Lineage != kernel.Lineage{}:
-		return fmt.Errorf("lineage: the log has lineage ID %v, but raft/id has %x; the data directory contains files from different members; restore a matching set of files; see docs/troubleshooting.md",
-			l, self.Lineage)
 	}
-	if err := g.store.SaveLineage(l); err != nil {
+	if isAssigned(self.Lineage) {
+		return fmt.Errorf("lineage: the log has lineage ID %v, but raft/id has %x; the data directory contains files from different members; restore a matching set of files; see docs/troubleshooting.md",
+			lineage, self.Lineage)
+	}
+
+	if err := g.store.SaveLineage(lineage); err != nil {
 		return fmt.Errorf("save lineage ID: %w", err)
 	}
-	self.Lineage = l
+	self.Lineage = lineage
 	g.cfg.Mux.SetIdentity(self)
 	g.transport.DropIdle() // idle connections were opened without a lineage
 	return nil
 }
 
-// Dial opens a connection to a peer and sends it this member's identity.
+// isAssigned reports whether a lineage is set. It is zero until the cluster has committed one.
+func isAssigned(lineage kernel.Lineage) bool { return lineage != kernel.Lineage{} }
+
+// Dial opens a connection to a peer and sends it this member's identity. A raft connection fails if the peer has lost
+// its log, because its votes and acknowledgments must not count.
 func (g *Peers) Dial(ctx context.Context, addr string, proto transport.Proto) (net.Conn, error) {
 	c, peer, err := transport.DialProto(ctx, g.cfg.Network, addr, proto, g.cfg.Mux.Identity())
 	if errors.Is(err, transport.ErrForeign) {
@@ -127,7 +132,7 @@ func (g *Peers) Admit(c net.Conn, class raftrpc.Class, sender raft.RPCHeader) er
 func (g *Peers) CheckAddress(id raft.ServerID, addr raft.ServerAddress) error {
 	servers, started := g.raft.Latest()
 	if !started {
-		return nil
+		return nil // there is no configuration to compare with yet
 	}
 	for _, s := range servers {
 		if s.ID == id && g.addresses.Locate(id, s.Address) != addr {

@@ -47,6 +47,7 @@ func (d *RemovalDetector) Check(ctx context.Context, leaderless int, startedEmpt
 		}
 		addrs = d.cfg.Peers // a joining member can be removed before it receives any entry
 	}
+
 	inTable := slices.ContainsFunc(table, func(m kernel.Member) bool { return m.ID == d.cfg.ID })
 	inConfiguration := slices.ContainsFunc(servers, func(s members.Peer) bool { return s.ID == d.cfg.ID })
 	missingFromTable := len(table) > 0 && !inTable
@@ -56,6 +57,12 @@ func (d *RemovalDetector) Check(ctx context.Context, leaderless int, startedEmpt
 	if !needsQuery {
 		return false
 	}
+	return d.anyConfirmsRemoval(ctx, addrs)
+}
+
+// anyConfirmsRemoval queries the members at addrs in turn, and reports whether one of them says that the removal of
+// this member is complete. Unreachable members are skipped.
+func (d *RemovalDetector) anyConfirmsRemoval(ctx context.Context, addrs []string) bool {
 	ctx, cancel := context.WithTimeout(ctx, d.roster.ElectionTimeout())
 	defer cancel()
 	for _, addr := range addrs {
@@ -95,10 +102,14 @@ func (d *RemovalDetector) removalOf(id uint64) Removal {
 	if !d.roster.Applied().MemberRemoved(id) {
 		return NotRemoved
 	}
-	if current, err := d.roster.Committed(); err == nil && current.Find(id) < 0 {
-		return Removed
+	configuration, err := d.roster.Committed()
+	if err != nil {
+		return Leaving // the member may still be in the configuration
 	}
-	return Leaving
+	if configuration.Find(id) >= 0 {
+		return Leaving
+	}
+	return Removed
 }
 
 // IsRemoved reports whether a member's removal is complete. The leader stops replicating to a member that it removes,

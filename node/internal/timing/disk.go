@@ -18,7 +18,8 @@ type diskMonitor struct {
 	oldest  atomic.Pointer[time.Time] // the first of pending, or nil; requests read it without the lock
 }
 
-// measure runs a write, and records its duration.
+// measure runs a write, and records its duration. While it runs, the write is listed as pending, so that a hung disk
+// can be detected.
 func (d *diskMonitor) measure(write func() error) error {
 	began := time.Now()
 	d.mu.Lock()

@@ -13,7 +13,8 @@ import (
 // A problem is a condition that slows down or stops this member.
 type problem struct {
 	summary  string // does not change while the problem lasts
-	detail   string // empty unless the problem is present
+	present  bool
+	detail   string // set if the problem is present
 	recovery string // the log message when the problem is over
 	// over is set once the problem is clearly absent. A measurement near the threshold would otherwise flood the log.
 	over bool
@@ -27,12 +28,15 @@ func (m *Monitor) problems() []problem {
 func (m *Monitor) diskStall() problem {
 	p := problem{summary: "the disk is not responding", recovery: "the disk is responding again", over: !m.Stalled()}
 	if !p.over {
+		p.present = true
 		p.detail = fmt.Sprintf("a write to %s has been pending for %v; the member is not ready until it completes",
 			m.cfg.Dir, m.disk.oldestWriteAge().Round(100*time.Millisecond))
 	}
 	return p
 }
 
+// slowDisk returns the state of the slow-disk problem. It is present if a typical write is slow, and over once even the
+// slower writes are fast.
 func (m *Monitor) slowDisk() problem {
 	now := time.Now()
 	p := problem{
@@ -40,12 +44,16 @@ func (m *Monitor) slowDisk() problem {
 		recovery: "the disk is fast again",
 		over:     !m.isSlow(m.disk.writes.Estimate(now)),
 	}
-	if took := m.disk.writes.Typical(now); m.isSlow(took) {
+	took := m.disk.writes.Typical(now)
+	if m.isSlow(took) {
+		p.present = true
 		p.detail = m.describe("a write to "+m.cfg.Dir+" takes", took, "use a faster disk")
 	}
 	return p
 }
 
+// slowCPU returns the state of the CPU shortage problem. It is present if the process typically wakes up late, and over
+// once even its longer pauses are short.
 func (m *Monitor) slowCPU() problem {
 	now := time.Now()
 	p := problem{
@@ -53,17 +61,22 @@ func (m *Monitor) slowCPU() problem {
 		recovery: "the process has enough CPU time again",
 		over:     !m.isSlow(m.cpu.Estimate(now)),
 	}
-	if late := m.cpu.Typical(now); m.isSlow(late) {
+	late := m.cpu.Typical(now)
+	if m.isSlow(late) {
+		p.present = true
 		p.detail = m.describe("it is repeatedly paused for", late, "raise its CPU limit or reduce the machine's load")
 	}
 	return p
 }
 
+// slowNetwork returns the state of the slow-network problem, based on the voter with the longest round trips.
 func (m *Monitor) slowNetwork() problem {
 	p := problem{summary: "the network is slow", recovery: "the network is fast again", over: !m.isSlow(m.Latency())}
 	peer, took := m.slowestRoundTrip()
-	// A paused process also measures long round trips.
+	// A process that is short of CPU time also measures long round trips, so blame the network only if they clearly
+	// exceed its pauses.
 	if m.isSlow(took) && took > 2*m.cpu.Estimate(time.Now()) {
+		p.present = true
 		p.detail = m.describe("a round trip to "+string(peer)+" takes", took, "check the network")
 	}
 	return p
@@ -83,10 +96,10 @@ func (m *Monitor) slowestRoundTrip() (peer raft.ServerAddress, took time.Duratio
 	if !started {
 		return "", 0
 	}
-	for _, s := range members.Voters(servers) {
-		if d := m.transport.Load().NetworkLatency(s.ID); d > took {
-			peer = raftrpc.HostPort(s.Address)
-			took = d
+	for _, voter := range members.Voters(servers) {
+		if roundTrip := m.transport.Load().NetworkLatency(voter.ID); roundTrip > took {
+			peer = raftrpc.HostPort(voter.Address)
+			took = roundTrip
 		}
 	}
 	return peer, took
@@ -96,7 +109,7 @@ func (m *Monitor) slowestRoundTrip() (peer raft.ServerAddress, took time.Duratio
 func (m *Monitor) Warnings() []string {
 	var list []string
 	for _, p := range m.problems() {
-		if p.detail != "" {
+		if p.present {
 			list = append(list, p.summary+": "+p.detail)
 		}
 	}
@@ -105,7 +118,7 @@ func (m *Monitor) Warnings() []string {
 
 func (m *Monitor) logProblems() {
 	for _, p := range m.problems() {
-		if p.detail != "" {
+		if p.present {
 			m.cfg.Log.WarnRecurring(p.summary, p.detail)
 		} else if p.over {
 			m.cfg.Log.Recovered(p.summary, p.recovery)
