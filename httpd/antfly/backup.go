@@ -23,15 +23,15 @@ func createBackup(c call) {
 		backup.Request
 		Format string `json:"format"`
 	}
-	if !decode(c.RequestCtx, &request) {
+	if !decodeOrReject(c.RequestCtx, &request) {
 		return
 	}
 	if !slices.Contains(formats, request.Format) {
-		fail(c.RequestCtx, fasthttp.StatusBadRequest,
+		sendError(c.RequestCtx, fasthttp.StatusBadRequest,
 			fmt.Sprintf("unsupported format %.100q; omit the format field", request.Format))
 		return
 	}
-	result, err := c.member.BackupTables(c.work, c.caller, request.Request)
+	result, err := c.member.BackupTables(c.operationCtx, c.caller, request.Request)
 	c.respond(fasthttp.StatusOK, result, err, backupAdvice)
 }
 
@@ -39,14 +39,15 @@ func backupProgress(c call) {
 	httpd.SendJSON(c.RequestCtx, fasthttp.StatusOK, c.member.BackupProgress())
 }
 
+// listBackups serves GET /backups, which lists the backups at the location in the query.
 func listBackups(c call) {
 	location := string(c.QueryArgs().Peek("location"))
 	if location == "" {
-		fail(c.RequestCtx, fasthttp.StatusBadRequest,
+		sendError(c.RequestCtx, fasthttp.StatusBadRequest,
 			"location is required; add ?location=file:///srv/backup or ?location=s3://bucket/path")
 		return
 	}
-	found, err := c.member.ListBackups(c.work, location)
+	found, err := c.member.ListBackups(c.operationCtx, location)
 	c.respond(fasthttp.StatusOK, found, err, backupAdvice)
 }
 
@@ -54,27 +55,30 @@ func listBackups(c call) {
 // background.
 func startRestore(c call) {
 	var request backup.RestoreRequest
-	if decode(c.RequestCtx, &request) {
-		result, err := c.member.RestoreTables(c.work, c.caller, request)
-		c.respond(fasthttp.StatusAccepted, result, err, backupAdvice)
+	if !decodeOrReject(c.RequestCtx, &request) {
+		return
 	}
+	result, err := c.member.RestoreTables(c.operationCtx, c.caller, request)
+	c.respond(fasthttp.StatusAccepted, result, err, backupAdvice)
 }
 
 func restoreProgress(c call) {
 	httpd.SendJSON(c.RequestCtx, fasthttp.StatusOK, backup.LastRestore(c.member.Applied()))
 }
 
+// cancelRestore serves DELETE /restore, and responds with the final progress of the canceled restore.
 func cancelRestore(c call) {
-	canceled, err := c.member.CancelRestore(c.work, c.caller)
+	canceled, err := c.member.CancelRestore(c.operationCtx, c.caller)
 	if err == nil && canceled == nil {
-		fail(c.RequestCtx, fasthttp.StatusNotFound, "no restore is in progress")
+		sendError(c.RequestCtx, fasthttp.StatusNotFound, "no restore is in progress")
 		return
 	}
 	c.respond(fasthttp.StatusOK, canceled, err, backupAdvice)
 }
 
-// decode parses a JSON request body into v. If the body is invalid, it responds with status 400 and returns false.
-func decode(ctx *fasthttp.RequestCtx, v any) bool {
+// decodeOrReject parses a JSON request body into v. If the body is invalid, it responds with status 400 and returns
+// false.
+func decodeOrReject(ctx *fasthttp.RequestCtx, v any) bool {
 	err := json.Unmarshal(ctx.PostBody(), v)
 	var typeErr *json.UnmarshalTypeError
 	switch {
@@ -87,7 +91,7 @@ func decode(ctx *fasthttp.RequestCtx, v any) bool {
 		err = fmt.Errorf("field %s has the wrong type (%s)", field, typeErr.Value)
 	}
 	if err != nil {
-		fail(ctx, fasthttp.StatusBadRequest,
+		sendError(ctx, fasthttp.StatusBadRequest,
 			fmt.Sprintf("invalid request body: %v; send a JSON object as described in docs/antfly.md", err))
 		return false
 	}

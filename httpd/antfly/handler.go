@@ -24,10 +24,10 @@ const permissionDenied = "this operation requires a user or token with the root 
 // call is one request to a member.
 type call struct {
 	*fasthttp.RequestCtx
-	work     context.Context // lasts as long as the request
-	member   *node.Member
-	caller   node.Caller
-	argument string // the rest of the path
+	operationCtx context.Context // lasts as long as the request
+	member       *node.Member
+	caller       node.Caller
+	argument     string // the rest of the path
 }
 
 var endpoints = []httpd.Endpoint[func(call)]{
@@ -45,36 +45,54 @@ var endpoints = []httpd.Endpoint[func(call)]{
 
 // API returns the routes of the API for a node.
 func API(n *node.Node) *httpd.API {
-	api := &httpd.API{Deny: deny}
+	serveNodeStatus := func(ctx *fasthttp.RequestCtx, r *httpd.Request) { serveStatus(ctx, r, n) }
+
+	api := &httpd.API{Deny: sendDenial}
 	for _, prefix := range prefixes {
-		api.Routes = append(api.Routes, httpd.Route{
-			Path: prefix + "/status", Read: node.AnyUser, Write: node.AnyUser, Local: httpd.AllStates, Error: fail,
-			Serve: func(ctx *fasthttp.RequestCtx, r *httpd.Request) { serveStatus(ctx, r, n) },
-		}, httpd.Route{
+		// Any user may ask for the status, even before the node has joined a cluster.
+		statusRoute := httpd.Route{
+			Path:  prefix + "/status",
+			Read:  node.AnyUser,
+			Write: node.AnyUser,
+			Local: httpd.AllStates,
+			Serve: serveNodeStatus,
+			Error: sendError,
+		}
+		// All other paths manage secrets and backups, which requires the root role.
+		adminRoute := httpd.Route{
 			Path:    prefix,
 			Subtree: true,
 			Read:    node.Root,
 			Write:   node.Root,
-			Serve:   serve,
-			Error:   fail,
+			Serve:   serveEndpoint,
+			Error:   sendError,
 			Slow:    usesBackups,
-			Redact:  redact,
-		})
+			Redact:  redactPath,
+		}
+		api.Routes = append(api.Routes, statusRoute, adminRoute)
 	}
 	return api
 }
 
-func serve(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	serve, argument, allowed := httpd.FindEndpoint(endpoints, ctx.Method(), r.Path[len(r.Route.Path):])
+// serveEndpoint passes a request to the endpoint for its method and path.
+func serveEndpoint(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	subpath := r.Path[len(r.Route.Path):]
+	handle, argument, allowedMethods := httpd.FindEndpoint(endpoints, ctx.Method(), subpath)
 	switch {
-	case serve != nil:
-		work, stop := r.Context(ctx)
-		defer stop()
-		serve(call{RequestCtx: ctx, work: work, member: r.Member, caller: r.Caller(), argument: argument})
-	case allowed != nil:
-		methodNotAllowed(ctx, allowed...)
+	case handle != nil:
+		operationCtx, cancel := r.Context(ctx)
+		defer cancel()
+		handle(call{
+			RequestCtx:   ctx,
+			operationCtx: operationCtx,
+			member:       r.Member,
+			caller:       r.Caller(),
+			argument:     argument,
+		})
+	case allowedMethods != nil:
+		sendMethodNotAllowed(ctx, allowedMethods...)
 	default:
-		fail(ctx, fasthttp.StatusNotFound, "unknown API path; see docs/antfly.md")
+		sendError(ctx, fasthttp.StatusNotFound, "unknown API path; see docs/antfly.md")
 	}
 }
 
@@ -86,11 +104,12 @@ func usesBackups(ctx *fasthttp.RequestCtx) bool {
 	return ctx.IsDelete() && bytes.HasSuffix(ctx.Path(), []byte("/restore"))
 }
 
-// redact hides the name of a secret that does not exist, because it could be a mistyped value.
-func redact(r *httpd.Request) string {
+// redactPath returns the path of a request for the log. It hides the name of a secret that does not exist, because the
+// name could be a mistyped value.
+func redactPath(r *httpd.Request) string {
 	prefix := r.Route.Path + "/secrets/"
 	name, isSecret := strings.CutPrefix(string(r.Path), prefix)
-	if !isSecret || name == "rotate" {
+	if !isSecret || name == "rotate" { // /secrets/rotate is an endpoint, not a secret
 		return string(r.Path)
 	}
 	hasName := func(s kernel.Secret) bool { return s.Name == name }
@@ -100,24 +119,26 @@ func redact(r *httpd.Request) string {
 	return prefix + "?"
 }
 
-func deny(ctx *fasthttp.RequestCtx, _ *httpd.Request, status int) {
+// sendDenial responds to a request that is not allowed. If the request has no credentials, the response lists the
+// accepted schemes.
+func sendDenial(ctx *fasthttp.RequestCtx, _ *httpd.Request, status int) {
 	if status == fasthttp.StatusForbidden {
-		fail(ctx, status, permissionDenied)
+		sendError(ctx, status, permissionDenied)
 		return
 	}
 	if len(ctx.Request.Header.Peek(fasthttp.HeaderAuthorization)) == 0 {
 		ctx.Response.Header.Set(fasthttp.HeaderWWWAuthenticate, "Basic, ApiKey, Bearer")
 	}
-	fail(ctx, status, "invalid or missing credentials; provide a user name and password, or a token")
+	sendError(ctx, status, "invalid or missing credentials; provide a user name and password, or a token")
 }
 
-func methodNotAllowed(ctx *fasthttp.RequestCtx, allowed ...string) {
+func sendMethodNotAllowed(ctx *fasthttp.RequestCtx, allowed ...string) {
 	ctx.Response.Header.Set(fasthttp.HeaderAllow, strings.Join(allowed, ","))
-	fail(ctx, fasthttp.StatusMethodNotAllowed,
+	sendError(ctx, fasthttp.StatusMethodNotAllowed,
 		"method "+string(ctx.Method())+" not allowed; use "+strings.Join(allowed, " or "))
 }
 
-func fail(ctx *fasthttp.RequestCtx, status int, message string) {
+func sendError(ctx *fasthttp.RequestCtx, status int, message string) {
 	httpd.SendJSON(ctx, status, map[string]string{"error": message})
 }
 
@@ -155,26 +176,27 @@ var secretStatus = map[keystore.Cause]int{
 // respond sends the result of an operation, or maps its error to a response.
 func (c call) respond(status int, result any, err error, advice advice) {
 	ctx := c.RequestCtx
-	secret, isSecret := errors.AsType[*keystore.RequestError](err)
-	switch outcome := node.OutcomeOf(err); {
+	outcome := node.OutcomeOf(err)
+	secretErr, isSecretErr := errors.AsType[*keystore.RequestError](err)
+	switch {
 	case outcome == node.Applied && result == nil:
 		ctx.SetStatusCode(status)
 	case outcome == node.Applied:
 		httpd.SendJSON(ctx, status, result)
 	case outcome == node.Unknown:
-		fail(ctx, fasthttp.StatusInternalServerError, err.Error()+"; "+advice.unknown)
-	case isSecret:
-		fail(ctx, secretStatus[secret.Cause], err.Error())
+		sendError(ctx, fasthttp.StatusInternalServerError, err.Error()+"; "+advice.unknown)
+	case isSecretErr:
+		sendError(ctx, secretStatus[secretErr.Cause], err.Error())
 	case errors.As(err, new(*backup.RequestError)):
-		fail(ctx, fasthttp.StatusBadRequest, err.Error())
+		sendError(ctx, fasthttp.StatusBadRequest, err.Error())
 	case errors.Is(err, node.ErrForbidden):
-		fail(ctx, fasthttp.StatusForbidden, permissionDenied)
+		sendError(ctx, fasthttp.StatusForbidden, permissionDenied)
 	case node.Temporary(err) != nil || errors.Is(err, backup.ErrBusy) || errors.Is(err, backup.ErrRestoring):
 		if advice.retryAfter != "" {
 			ctx.Response.Header.Set(fasthttp.HeaderRetryAfter, advice.retryAfter)
 		}
-		fail(ctx, fasthttp.StatusServiceUnavailable, err.Error()+"; "+advice.temporary)
+		sendError(ctx, fasthttp.StatusServiceUnavailable, err.Error()+"; "+advice.temporary)
 	default:
-		fail(ctx, advice.otherStatus, err.Error()+"; "+advice.other)
+		sendError(ctx, advice.otherStatus, err.Error()+"; "+advice.other)
 	}
 }

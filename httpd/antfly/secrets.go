@@ -22,18 +22,25 @@ type secret struct {
 	Error string `json:"error,omitempty"`
 }
 
-func describeSecret(e *keystore.Entry) secret {
-	s := secret{Key: e.Name, Status: "configured_keystore", EnvVar: e.Variable, CreatedAt: e.Created, UpdatedAt: e.Updated}
+// describeSecret converts a keystore entry to Antfly's format, whose status tells where the secret is configured.
+func describeSecret(entry *keystore.Entry) secret {
+	described := secret{
+		Key:       entry.Name,
+		Status:    "configured_keystore",
+		EnvVar:    entry.Variable,
+		CreatedAt: entry.Created,
+		UpdatedAt: entry.Updated,
+	}
 	switch {
-	case !e.Stored:
-		s.Status = "configured_env"
-	case e.InEnvironment:
-		s.Status = "configured_both"
+	case !entry.Stored:
+		described.Status = "configured_env"
+	case entry.InEnvironment:
+		described.Status = "configured_both"
 	}
-	if e.Problem != nil {
-		s.Error = e.Problem.Error()
+	if entry.Problem != nil {
+		described.Error = entry.Problem.Error()
 	}
-	return s
+	return described
 }
 
 func listSecrets(c call) {
@@ -44,30 +51,31 @@ func listSecrets(c call) {
 	httpd.SendJSON(c.RequestCtx, fasthttp.StatusOK, map[string][]secret{"secrets": list})
 }
 
+// setSecret serves PUT /secrets/NAME. No response contains any part of the value.
 func setSecret(c call) {
 	var body struct {
 		Value string `json:"value"`
 	}
 	switch {
 	case !utf8.Valid(c.PostBody()): // the decoder would silently replace invalid bytes in the value
-		fail(c.RequestCtx, fasthttp.StatusBadRequest,
+		sendError(c.RequestCtx, fasthttp.StatusBadRequest,
 			"the request body is not valid UTF-8; encode binary values, for example as base64")
 	case json.Unmarshal(c.PostBody(), &body) != nil: // the decoder's error could reveal part of the value
-		fail(c.RequestCtx, fasthttp.StatusBadRequest,
+		sendError(c.RequestCtx, fasthttp.StatusBadRequest,
 			`invalid request body; send a JSON object of the form {"value":"..."}`)
 	default:
-		e, err := c.member.SetSecret(c.work, c.caller, c.argument, body.Value)
-		c.respond(fasthttp.StatusOK, describeSecret(&e), err, secretAdvice)
+		entry, err := c.member.SetSecret(c.operationCtx, c.caller, c.argument, body.Value)
+		c.respond(fasthttp.StatusOK, describeSecret(&entry), err, secretAdvice)
 	}
 }
 
 func deleteSecret(c call) {
-	err := c.member.DeleteSecret(c.work, c.caller, c.argument)
+	err := c.member.DeleteSecret(c.operationCtx, c.caller, c.argument)
 	c.respond(fasthttp.StatusNoContent, nil, err, secretAdvice)
 }
 
 // rotateSecrets serves POST /secrets/rotate, which is not part of Antfly's API.
 func rotateSecrets(c call) {
-	n, err := c.member.RotateSecrets(c.work, c.caller)
+	n, err := c.member.RotateSecrets(c.operationCtx, c.caller)
 	c.respond(fasthttp.StatusOK, map[string]int{"secrets": n}, err, secretAdvice)
 }

@@ -42,7 +42,7 @@ type member struct {
 func serveStatus(ctx *fasthttp.RequestCtx, r *httpd.Request, n *node.Node) {
 	switch {
 	case !ctx.IsGet():
-		methodNotAllowed(ctx, "GET")
+		sendMethodNotAllowed(ctx, "GET")
 	case r.Member == nil:
 		httpd.SendJSON(ctx, fasthttp.StatusOK, newStatus(n.Health(), nil))
 	case ctx.QueryArgs().GetBool("fresh"):
@@ -52,26 +52,26 @@ func serveStatus(ctx *fasthttp.RequestCtx, r *httpd.Request, n *node.Node) {
 	}
 }
 
-// newStatus builds the response to GET /status. v is the member's applied state, or nil.
-func newStatus(health health.Report, v *kernel.View) status {
-	s := status{
-		Health:    health.State,
-		Message:   health.Message(),
-		SwarmMode: health.Voters() == 1,
-		Causes:    health.Causes,
+// newStatus builds the response to GET /status. view is the member's applied state, or nil.
+func newStatus(report health.Report, view *kernel.View) status {
+	response := status{
+		Health:    report.State,
+		Message:   report.Message(),
+		SwarmMode: report.Voters() == 1,
+		Causes:    report.Causes,
 		Members:   []member{},
-		Confirmed: health.Confirmed,
+		Confirmed: report.Confirmed,
 	}
-	if v != nil {
-		s.GuestAccess = auth.GuestAccessOf(v.Access)
-		s.AuthEnabled = v.Access.Enabled
+	if view != nil {
+		response.GuestAccess = auth.GuestAccessOf(view.Access)
+		response.AuthEnabled = view.Access.Enabled
 		// Any user may read the status, but table names are only for root, which can use GET /restore.
-		if !s.AuthEnabled {
-			s.Restore = backup.LastRestore(v)
+		if !response.AuthEnabled {
+			response.Restore = backup.LastRestore(view)
 		}
 	}
-	for _, m := range health.Members {
-		s.Members = append(s.Members, member{
+	for _, m := range report.Members {
+		response.Members = append(response.Members, member{
 			Name:    m.Name,
 			UID:     m.UID,
 			Address: m.Addr,
@@ -81,5 +81,5 @@ func newStatus(health health.Report, v *kernel.View) status {
 			Learner: m.Learner,
 		})
 	}
-	return s
+	return response
 }

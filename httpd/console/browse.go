@@ -35,64 +35,66 @@ type entry struct {
 
 // serveBrowse returns a page of the keys with a prefix, without their values, or one key with its value.
 func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	q, err := parseBrowse(ctx.QueryArgs())
+	query, err := parseBrowse(ctx.QueryArgs())
 	if err != nil {
-		fail(ctx, fasthttp.StatusBadRequest, err.Error())
+		sendError(ctx, fasthttp.StatusBadRequest, err.Error())
 		return
 	}
-	page, more, err := r.Member.Browse(context.Background(), r.KeyCaller(), q)
+	page, more, err := r.Member.Browse(context.Background(), r.KeyCaller(), query)
 	if httpd.IsDenial(err) {
 		r.Deny(ctx, err)
 		return
 	}
 	if err != nil {
-		fail(ctx, fasthttp.StatusServiceUnavailable, err.Error())
+		sendError(ctx, fasthttp.StatusServiceUnavailable, err.Error())
 		return
 	}
 	entries := make([]entry, len(page))
-	for i, e := range page {
+	for i, found := range page {
 		entries[i] = entry{
-			Key:       []byte(e.Key),
-			Dir:       e.Dir,
-			Truncated: e.Truncated,
-			Size:      len(e.Value),
-			Created:   e.Created,
-			Modified:  e.Modified,
-			Version:   e.Version,
-			Lease:     e.Lease,
+			Key:       []byte(found.Key),
+			Dir:       found.Dir,
+			Truncated: found.Truncated,
+			Size:      len(found.Value),
+			Created:   found.Created,
+			Modified:  found.Modified,
+			Version:   found.Version,
+			Lease:     found.Lease,
 		}
-		if q.Exact {
-			entries[i].Value = []byte(e.Value)
+		if query.Exact {
+			entries[i].Value = []byte(found.Value)
 		}
-		if e.Expires {
-			entries[i].TTL = new(e.TTL.Milliseconds())
+		if found.Expires {
+			entries[i].TTL = new(found.TTL.Milliseconds())
 		}
 	}
 	httpd.SendJSON(ctx, fasthttp.StatusOK, map[string]any{"entries": entries, "more": more})
 }
 
+// parseBrowse parses and validates the query parameters of /v1/browse.
 func parseBrowse(args *fasthttp.Args) (node.BrowseQuery, error) {
 	space := cmp.Or(string(args.Peek("space")), "v2")
-	q := node.BrowseQuery{
+	query := node.BrowseQuery{
 		V3:     space == "v3",
 		Prefix: string(args.Peek("prefix")),
 		After:  string(args.Peek("after")),
 		Limit:  defaultEntries,
 	}
 	if args.Has("key") {
-		q.Exact = true
-		q.Prefix = string(args.Peek("key"))
+		// An exact query carries its key in Prefix.
+		query.Exact = true
+		query.Prefix = string(args.Peek("key"))
 	}
 	if args.Has("limit") {
-		q.Limit = args.GetUintOrZero("limit")
+		query.Limit = args.GetUintOrZero("limit")
 	}
 	switch {
 	case space != "v2" && space != "v3":
-		return q, fmt.Errorf(`"space" must be v2 or v3, not %.20q`, space)
-	case q.Exact && (args.Has("prefix") || args.Has("after")):
-		return q, errors.New(`"key" cannot be combined with "prefix" or "after"`)
-	case q.Limit < 1 || q.Limit > maxEntries:
-		return q, fmt.Errorf(`"limit" must be a number from 1 to %d`, maxEntries)
+		return query, fmt.Errorf(`"space" must be v2 or v3, not %.20q`, space)
+	case query.Exact && (args.Has("prefix") || args.Has("after")):
+		return query, errors.New(`"key" cannot be combined with "prefix" or "after"`)
+	case query.Limit < 1 || query.Limit > maxEntries:
+		return query, fmt.Errorf(`"limit" must be a number from 1 to %d`, maxEntries)
 	}
-	return q, nil
+	return query, nil
 }

@@ -31,22 +31,7 @@ type handler struct {
 // API returns the routes of the console for a node and its server. The pages contain no data, so they are public.
 func API(n *node.Node, server *httpd.Server, cfg Config) *httpd.API {
 	h := &handler{cfg: cfg, node: n, server: server}
-	data := func(path string, need node.Permission, local node.State, serve httpd.Handler) httpd.Route {
-		return httpd.Route{
-			Path:   path,
-			Read:   need,
-			Write:  max(need, node.AnyUser),
-			Local:  local,
-			Polled: true,
-			Error:  fail,
-			Serve: func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-				if httpd.Allows(ctx, "GET", "HEAD") {
-					ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
-					serve(ctx, r)
-				}
-			},
-		}
-	}
+	const memberOnly node.State = 0 // the node must be a member to serve the route itself
 	return &httpd.API{
 		Routes: []httpd.Route{
 			{Path: "/", Read: node.Public, Write: node.Public, Local: httpd.AllStates, Serve: h.serveRoot},
@@ -59,22 +44,41 @@ func API(n *node.Node, server *httpd.Server, cfg Config) *httpd.API {
 				Polled:  true,
 				Serve:   serveFile,
 			},
-			data("/v1/overview", node.AnyUser, node.Idle, h.serveOverview),
-			data("/v1/overview/nodes", node.AnyUser, node.Idle, h.serveNodes),
-			data("/v1/browse", node.PerKey, 0, serveBrowse),
+			dataRoute("/v1/overview", node.AnyUser, node.Idle, h.serveOverview),
+			dataRoute("/v1/overview/nodes", node.AnyUser, node.Idle, h.serveNodes),
+			dataRoute("/v1/browse", node.PerKey, memberOnly, serveBrowse),
 		},
 		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, status int) {
 			// WWW-Authenticate would open the browser's own prompt.
 			if status == fasthttp.StatusUnauthorized {
-				fail(ctx, status, "invalid or missing credentials")
+				sendError(ctx, status, "invalid or missing credentials")
 			} else {
-				fail(ctx, status, "permission denied")
+				sendError(ctx, status, "permission denied")
 			}
 		},
 	}
 }
 
-func fail(ctx *fasthttp.RequestCtx, status int, message string) {
+// dataRoute returns a read-only route for data that the console polls. Browsers must not cache its responses.
+func dataRoute(path string, need node.Permission, local node.State, serve httpd.Handler) httpd.Route {
+	return httpd.Route{
+		Path:   path,
+		Read:   need,
+		Write:  max(need, node.AnyUser),
+		Local:  local,
+		Polled: true,
+		Error:  sendError,
+		Serve: func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+			if !httpd.Allows(ctx, "GET", "HEAD") {
+				return
+			}
+			ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
+			serve(ctx, r)
+		},
+	}
+}
+
+func sendError(ctx *fasthttp.RequestCtx, status int, message string) {
 	httpd.SendJSON(ctx, status, map[string]string{"message": message})
 }
 
@@ -131,13 +135,14 @@ var files = sync.OnceValue(func() map[string]file {
 	return index
 })
 
+// serveFile serves one of the embedded files of the console, compressed if the client accepts gzip.
 func serveFile(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	name, hasSlash := strings.CutPrefix(string(r.Path), "/ui/")
-	f, found := files()[name]
+	name, isBelowUI := strings.CutPrefix(string(r.Path), "/ui/")
+	asset, found := files()[name]
 	switch {
 	case !httpd.Allows(ctx, "GET", "HEAD"):
 		return
-	case !hasSlash:
+	case !isBelowUI:
 		redirect(ctx, "ui/")
 		return
 	case !found:
@@ -146,21 +151,22 @@ func serveFile(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	case name == "":
 		name = "index.html"
 	}
-	h := &ctx.Response.Header
-	h.SetContentType(contentTypes[path.Ext(name)])
-	h.Set(fasthttp.HeaderContentSecurityPolicy, policy)
-	h.Set(fasthttp.HeaderXContentTypeOptions, "nosniff")
-	h.Set(fasthttp.HeaderReferrerPolicy, "no-referrer")
-	h.Set(fasthttp.HeaderCacheControl, "no-cache") // an upgrade takes effect at the next page load
-	h.Set(fasthttp.HeaderETag, f.etag)
-	h.Add(fasthttp.HeaderVary, fasthttp.HeaderAcceptEncoding)
+
+	header := &ctx.Response.Header
+	header.SetContentType(contentTypes[path.Ext(name)])
+	header.Set(fasthttp.HeaderContentSecurityPolicy, policy)
+	header.Set(fasthttp.HeaderXContentTypeOptions, "nosniff")
+	header.Set(fasthttp.HeaderReferrerPolicy, "no-referrer")
+	header.Set(fasthttp.HeaderCacheControl, "no-cache") // an upgrade takes effect at the next page load
+	header.Set(fasthttp.HeaderETag, asset.etag)
+	header.Add(fasthttp.HeaderVary, fasthttp.HeaderAcceptEncoding)
 	switch {
-	case string(r.Header.Peek(fasthttp.HeaderIfNoneMatch)) == f.etag:
+	case string(r.Header.Peek(fasthttp.HeaderIfNoneMatch)) == asset.etag:
 		ctx.SetStatusCode(fasthttp.StatusNotModified)
 	case r.Header.HasAcceptEncoding("gzip"):
-		h.SetContentEncoding("gzip")
-		ctx.Response.SetBodyRaw(f.gzipped)
+		header.SetContentEncoding("gzip")
+		ctx.Response.SetBodyRaw(asset.gzipped)
 	default:
-		ctx.Response.SetBodyRaw(f.plain)
+		ctx.Response.SetBodyRaw(asset.plain)
 	}
 }

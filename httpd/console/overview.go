@@ -106,6 +106,7 @@ type histogram struct {
 	Counts []uint64 `json:"counts"`
 }
 
+// add adds the counts of other to h. All histograms that are added must have the same bounds.
 func (h *histogram) add(other node.Histogram) {
 	if h.Counts == nil {
 		h.Bounds = other.Bounds
@@ -121,22 +122,28 @@ func formatID(id uint64) string { return strconv.FormatUint(id, 16) }
 // serveOverview serves /v1/overview. It responds with 200 even if the cluster is unhealthy.
 func (h *handler) serveOverview(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	report := h.node.Health()
-	o := overview{
-		Name: h.node.Self().Name, Health: report.State, Causes: report.Causes, Caller: h.describeCaller(r),
-		Certificates: []certificate{}, Members: []member{}, Events: []event{},
+	response := overview{
+		Name:   h.node.Self().Name,
+		Health: report.State,
+		Causes: report.Causes,
+		Caller: h.describeCaller(r),
+		// Empty lists must be encoded as [], not as null.
+		Certificates: []certificate{},
+		Members:      []member{},
+		Events:       []event{},
 	}
 	if h.cfg.Certificates != nil {
 		for _, e := range h.cfg.Certificates() {
-			o.Certificates = append(o.Certificates, certificate{Name: e.Name, Expires: e.NotAfter})
+			response.Certificates = append(response.Certificates, certificate{Name: e.Name, Expires: e.NotAfter})
 		}
 	}
-	if m := r.Member; m != nil {
-		table, _ := m.Members()
-		for _, seen := range report.Members {
-			o.Members = append(o.Members, describeMember(seen, table))
+	if self := r.Member; self != nil {
+		table, _ := self.Members()
+		for _, memberHealth := range report.Members {
+			response.Members = append(response.Members, describeMember(memberHealth, table))
 		}
-		for _, e := range m.Events() {
-			o.Events = append(o.Events, event{
+		for _, e := range self.Events() {
+			response.Events = append(response.Events, event{
 				Time:     e.Time,
 				Kind:     string(e.Kind),
 				ID:       formatID(e.Member.ID),
@@ -145,81 +152,99 @@ func (h *handler) serveOverview(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 				Term:     e.Term,
 			})
 		}
-		metrics := m.Metrics()
+		metrics := self.Metrics()
 		stats := h.server.Stats()
-		o.Store, o.Counters = measure(&metrics, &stats)
+		response.Store, response.Counters = describeMetrics(&metrics, &stats)
 	}
-	o.Time = time.Now()
-	httpd.SendJSON(ctx, fasthttp.StatusOK, o)
+	response.Time = time.Now()
+	httpd.SendJSON(ctx, fasthttp.StatusOK, response)
 }
 
+// describeCaller returns the name of the user who sent the request, and the permissions of all of their roles.
 func (h *handler) describeCaller(r *httpd.Request) caller {
-	a := r.Access()
-	who := r.Caller()
-	c := caller{AuthEnabled: a.Enabled, GuestAccess: auth.GuestAccessOf(a), V2: []permission{}, V3: []permission{}}
-	c.Root = h.node.Check(a, who, node.Root) == nil
-	if a.Enabled {
-		c.Name = h.node.NameOf(a, who)
+	access := r.Access()
+	requester := r.Caller()
+	described := caller{
+		AuthEnabled: access.Enabled,
+		GuestAccess: auth.GuestAccessOf(access),
+		V2:          []permission{},
+		V3:          []permission{},
 	}
-	for _, name := range h.node.Roles(a, who) {
-		role := a.Role(name)
+	described.Root = h.node.Check(access, requester, node.Root) == nil
+	if access.Enabled {
+		described.Name = h.node.NameOf(access, requester)
+	}
+	for _, name := range h.node.Roles(access, requester) {
+		role := access.Role(name)
 		if role == nil { // the root role is built in
 			continue
 		}
 		for _, pattern := range role.Read {
-			c.V2 = append(c.V2, permission{Key: []byte(pattern), Read: true})
+			described.V2 = append(described.V2, permission{Key: []byte(pattern), Read: true})
 		}
 		for _, pattern := range role.Write {
-			c.V2 = append(c.V2, permission{Key: []byte(pattern), Write: true})
+			described.V2 = append(described.V2, permission{Key: []byte(pattern), Write: true})
 		}
 		for _, p := range role.Ranges {
-			c.V3 = append(c.V3, permission{Key: []byte(p.Key), End: []byte(p.End), Read: p.Read, Write: p.Write})
+			described.V3 = append(described.V3, permission{
+				Key:   []byte(p.Key),
+				End:   []byte(p.End),
+				Read:  p.Read,
+				Write: p.Write,
+			})
 		}
 	}
-	return c
+	return described
 }
 
-func describeMember(seen health.Member, table []kernel.Member) member {
-	m := member{
-		ID:         formatID(seen.ID),
-		Name:       seen.Name,
-		State:      seen.State,
-		Leader:     seen.Leader,
-		Voter:      seen.Voter,
+// describeMember combines a member's health with its URLs from the member table.
+func describeMember(reported health.Member, table []kernel.Member) member {
+	described := member{
+		ID:         formatID(reported.ID),
+		Name:       reported.Name,
+		State:      reported.State,
+		Leader:     reported.Leader,
+		Voter:      reported.Voter,
 		PeerURLs:   []string{},
 		ClientURLs: []string{},
 	}
-	if i := slices.IndexFunc(table, func(k kernel.Member) bool { return k.ID == seen.ID }); i >= 0 {
-		m.PeerURLs = append(m.PeerURLs, table[i].PeerURLs...)
-		m.ClientURLs = append(m.ClientURLs, table[i].ClientURLs...)
+	if i := slices.IndexFunc(table, func(entry kernel.Member) bool { return entry.ID == reported.ID }); i >= 0 {
+		described.PeerURLs = append(described.PeerURLs, table[i].PeerURLs...)
+		described.ClientURLs = append(described.ClientURLs, table[i].ClientURLs...)
 	}
-	if r := seen.Replication; r != nil {
-		m.Replication = &replication{Term: r.Term, Lag: r.Lag, LastContact: r.LastContact.Milliseconds()}
+	if progress := reported.Replication; progress != nil {
+		described.Replication = &replication{
+			Term:        progress.Term,
+			Lag:         progress.Lag,
+			LastContact: progress.LastContact.Milliseconds(),
+		}
 	}
-	return m
+	return described
 }
 
-func measure(m *node.Metrics, http *httpd.Stats) (*store, *counters) {
-	c := &counters{Started: m.Started, Watches: m.Watchers.Now + m.V3Watches.Now}
-	c.Fsyncs.add(m.SyncTime)
-	for _, latency := range http.Latency {
-		c.Requests.add(latency)
+// describeMetrics converts the metrics of the member and the server to the store and counters sections of the overview.
+// The latencies of all HTTP and gRPC methods are merged into one histogram.
+func describeMetrics(metrics *node.Metrics, httpStats *httpd.Stats) (*store, *counters) {
+	totals := &counters{Started: metrics.Started, Watches: metrics.Watchers.Now + metrics.V3Watches.Now}
+	totals.Fsyncs.add(metrics.SyncTime)
+	for _, latency := range httpStats.Latency {
+		totals.Requests.add(latency)
 	}
-	for _, method := range http.GRPC.Methods {
-		c.Requests.add(method.Latency.Read())
+	for _, method := range httpStats.GRPC.Methods {
+		totals.Requests.add(method.Latency.Read())
 	}
-	s := &m.Store
+	storeMetrics := &metrics.Store
 	return &store{
-		Size:         s.Usage.Size,
-		Quota:        s.Usage.Quota,
-		V2Keys:       s.Nodes,
-		V3Keys:       s.V3Keys,
-		Leases:       s.Leases,
-		Index:        uint64(s.Index),
-		Revision:     s.Revision,
-		LastBackup:   http.LastBackup,
-		LastSnapshot: http.LastSnapshot,
-	}, c
+		Size:         storeMetrics.Usage.Size,
+		Quota:        storeMetrics.Usage.Quota,
+		V2Keys:       storeMetrics.Nodes,
+		V3Keys:       storeMetrics.V3Keys,
+		Leases:       storeMetrics.Leases,
+		Index:        uint64(storeMetrics.Index),
+		Revision:     storeMetrics.Revision,
+		LastBackup:   httpStats.LastBackup,
+		LastSnapshot: httpStats.LastSnapshot,
+	}, totals
 }
 
 // nodeListTTL is how long a nodeList is cached, because computing it may query every member.
@@ -241,15 +266,16 @@ type knownNode struct {
 	Version string `json:"version"`
 }
 
+// serveNodes serves /v1/overview/nodes from a cache, which it refreshes after nodeListTTL.
 func (h *handler) serveNodes(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	root := h.node.Check(r.Access(), r.Caller(), node.Root) == nil
-	list := &h.nodes
-	list.mu.Lock()
-	defer list.mu.Unlock()
-	if time.Since(list.updated) >= nodeListTTL {
-		list.nodes = nil
+	isRoot := h.node.Check(r.Access(), r.Caller(), node.Root) == nil
+	cache := &h.nodes
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if time.Since(cache.updated) >= nodeListTTL {
+		cache.nodes = nil
 		for _, n := range h.node.Nodes() {
-			list.nodes = append(list.nodes, knownNode{
+			cache.nodes = append(cache.nodes, knownNode{
 				ID:      formatID(n.Member),
 				Name:    n.Name,
 				Role:    string(n.Role),
@@ -257,11 +283,11 @@ func (h *handler) serveNodes(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 				Version: n.Build,
 			})
 		}
-		list.updated = time.Now()
+		cache.updated = time.Now()
 	}
 	// As in Consul's API, only the root role may list client agents.
-	nodes := slices.DeleteFunc(slices.Clone(list.nodes), func(n knownNode) bool {
-		return !root && n.Role != string(node.RoleServer)
+	nodes := slices.DeleteFunc(slices.Clone(cache.nodes), func(n knownNode) bool {
+		return !isRoot && n.Role != string(node.RoleServer)
 	})
 	httpd.SendJSON(ctx, fasthttp.StatusOK, map[string]any{"nodes": nodes})
 }

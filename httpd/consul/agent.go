@@ -31,28 +31,40 @@ type member struct {
 	DelegateCur uint8
 }
 
-func (h handler) newMember(n *node.Info) member {
-	host, portText, _ := net.SplitHostPort(n.PeerAddr)
+// newMember describes a node in Consul's format, in which servers have the role "consul" and client agents the role
+// "node".
+func (h handler) newMember(info *node.Info) member {
+	host, portText, _ := net.SplitHostPort(info.PeerAddr)
 	port, _ := strconv.ParseUint(portText, 10, 16)
-	m := member{
-		Name: n.Name, Addr: host, Port: uint16(port), Status: int(n.Status),
-		ProtocolMin: 1, ProtocolMax: 5, ProtocolCur: 2, DelegateMin: 2, DelegateMax: 5, DelegateCur: 4,
-		Tags: map[string]string{"build": n.Build + ":", "dc": h.node.Datacenter(), "role": "node", "vsn": "2"},
+	described := member{
+		Name:   info.Name,
+		Addr:   host,
+		Port:   uint16(port),
+		Status: int(info.Status),
+		// Consul reports the versions of its gossip protocol in these fields. Holdfast sends fixed values.
+		ProtocolMin: 1,
+		ProtocolMax: 5,
+		ProtocolCur: 2,
+		DelegateMin: 2,
+		DelegateMax: 5,
+		DelegateCur: 4,
+		Tags:        map[string]string{"build": info.Build + ":", "dc": h.node.Datacenter(), "role": "node", "vsn": "2"},
 	}
-	if n.Role == node.RoleServer {
-		m.Tags["role"] = "consul"
-		m.Tags["id"] = formatID(n.Member)
-		m.Tags["port"] = portText
+	if info.Role == node.RoleServer {
+		described.Tags["role"] = "consul"
+		described.Tags["id"] = formatID(info.Member)
+		described.Tags["port"] = portText
 	}
-	if n.Bootstrap {
-		m.Tags["bootstrap"] = "1"
+	if info.Bootstrap {
+		described.Tags["bootstrap"] = "1"
 	}
-	if n.Expect > 0 {
-		m.Tags["expect"] = strconv.Itoa(n.Expect)
+	if info.Expect > 0 {
+		described.Tags["expect"] = strconv.Itoa(info.Expect)
 	}
-	return m
+	return described
 }
 
+// members serves /v1/agent/members. The list for wan=1 is empty, because Holdfast has no gossip between datacenters.
 func (h handler) members(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	list := []member{}
 	if wan := string(ctx.QueryArgs().Peek("wan")); wan != "1" {
@@ -60,13 +72,14 @@ func (h handler) members(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 			list = append(list, h.newMember(&n))
 		}
 	}
-	send(ctx, list)
+	sendJSON(ctx, list)
 }
 
+// self serves /v1/agent/self, which describes this node.
 func (h handler) self(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	self := h.node.Self()
 	version, revision := h.node.Build()
-	send(ctx, map[string]any{
+	sendJSON(ctx, map[string]any{
 		"Config": map[string]any{
 			"Datacenter":        h.node.Datacenter(),
 			"PrimaryDatacenter": h.node.Datacenter(),
@@ -85,15 +98,6 @@ func (h handler) self(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 // stats returns the values that "consul info" prints.
 func (h handler) stats(self *node.Info) map[string]map[string]string {
 	nodes := h.node.Nodes()
-	count := func(matches func(*node.Info) bool) string {
-		n := 0
-		for i := range nodes {
-			if matches(&nodes[i]) {
-				n++
-			}
-		}
-		return strconv.Itoa(n)
-	}
 	version, revision := h.node.Build()
 	version, prerelease, _ := strings.Cut(version, "-")
 	stats := map[string]map[string]string{
@@ -108,20 +112,21 @@ func (h handler) stats(self *node.Info) map[string]map[string]string {
 		},
 		"serf_lan": {
 			"members": strconv.Itoa(len(nodes)),
-			"failed":  count(func(n *node.Info) bool { return n.Status == node.Failed }),
-			"left":    count(func(n *node.Info) bool { return n.Status == node.Left }),
+			"failed":  formatCount(nodes, func(n *node.Info) bool { return n.Status == node.Failed }),
+			"left":    formatCount(nodes, func(n *node.Info) bool { return n.Status == node.Left }),
 		},
 	}
 	if self.Role == node.RoleClient {
 		stats["consul"] = map[string]string{
 			"acl":    "disabled",
 			"server": "false",
-			"known_servers": count(func(n *node.Info) bool {
+			"known_servers": formatCount(nodes, func(n *node.Info) bool {
 				return n.Role == node.RoleServer && n.Status == node.Alive
 			}),
 		}
 		return stats
 	}
+
 	consul := map[string]string{
 		"acl":         "disabled",
 		"server":      "true",
@@ -139,6 +144,17 @@ func (h handler) stats(self *node.Info) map[string]map[string]string {
 	return stats
 }
 
+// formatCount returns the number of nodes that match, as a decimal string.
+func formatCount(nodes []node.Info, matches func(*node.Info) bool) string {
+	count := 0
+	for i := range nodes {
+		if matches(&nodes[i]) {
+			count++
+		}
+	}
+	return strconv.Itoa(count)
+}
+
 // idleRaft returns the Raft statistics of a server that has no cluster yet.
 func idleRaft() map[string]string {
 	stats := map[string]string{"state": "Follower", "last_contact": "never", "latest_configuration": "[]"}
@@ -154,21 +170,21 @@ func idleRaft() map[string]string {
 
 func (h handler) join(ctx *fasthttp.RequestCtx, r *httpd.Request, addr string) {
 	err := h.node.Join(context.Background(), r.Caller(), addr)
-	failWith(ctx, err)
+	sendIfError(ctx, err)
 }
 
 func (h handler) leave(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	err := h.node.Leave(context.Background(), r.Caller())
-	failWith(ctx, err)
+	sendIfError(ctx, err)
 }
 
 func (h handler) forceLeave(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
 	err := h.node.ForceLeave(context.Background(), r.Caller(), name, ctx.QueryArgs().Has("prune"))
 	if errors.Is(err, node.ErrNoNode) {
-		fail(ctx, fasthttp.StatusInternalServerError, fmt.Sprintf("agent: No node found with name '%s'", name))
+		sendError(ctx, fasthttp.StatusInternalServerError, fmt.Sprintf("agent: No node found with name '%s'", name))
 		return
 	}
-	failWith(ctx, err)
+	sendIfError(ctx, err)
 }
 
 // gauge is a gauge in the response of /v1/agent/metrics.
@@ -178,18 +194,19 @@ type gauge struct {
 	Labels map[string]string
 }
 
+// metrics serves /v1/agent/metrics with a few of Consul's gauges. The other kinds of metrics are always empty.
 func (h handler) metrics(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	gauges := []gauge{
 		{Name: "consul.runtime.num_goroutines", Value: float64(runtime.NumGoroutine()), Labels: map[string]string{}},
 	}
 	if m := h.node.Member(); m != nil {
-		s := m.Status()
+		status := m.Status()
 		gauges = append(gauges,
-			gauge{Name: "consul.raft.applied_index", Value: float64(s.Applied), Labels: map[string]string{}},
-			gauge{Name: "consul.raft.commit_index", Value: float64(s.Commit), Labels: map[string]string{}})
+			gauge{Name: "consul.raft.applied_index", Value: float64(status.Applied), Labels: map[string]string{}},
+			gauge{Name: "consul.raft.commit_index", Value: float64(status.Commit), Labels: map[string]string{}})
 	}
 	none := []string{}
-	send(ctx, map[string]any{
+	sendJSON(ctx, map[string]any{
 		"Timestamp": time.Now().UTC().Truncate(time.Second).String(),
 		"Gauges":    gauges,
 		"Points":    none,

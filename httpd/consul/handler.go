@@ -45,6 +45,10 @@ var endpoints = []httpd.Endpoint[endpoint]{
 // API returns the routes of the API for a node.
 func API(n *node.Node) *httpd.API {
 	h := handler{node: n}
+	// idleRoute returns a route for a subtree that a server also serves before it has joined a cluster.
+	idleRoute := func(path string, need node.Permission) httpd.Route {
+		return httpd.Route{Path: path, Subtree: true, Read: need, Write: need, Serve: h.serveEndpoint, Local: node.Idle}
+	}
 	return &httpd.API{
 		Routes: []httpd.Route{
 			{
@@ -55,37 +59,41 @@ func API(n *node.Node) *httpd.API {
 				Upload:     true,
 				NeedsReady: isConsistentRead,
 			},
-			{Path: joinPath, Subtree: true, Read: node.Joining, Write: node.Joining, Serve: h.serve, Local: node.Idle},
-			{Path: "/v1/agent", Subtree: true, Read: node.Root, Write: node.Root, Serve: h.serve, Local: node.Idle},
-			{Path: "/v1/status", Subtree: true, Read: node.Public, Write: node.Public, Serve: h.serve, Local: node.Idle},
-			{Path: "/v1/operator", Subtree: true, Read: node.Root, Write: node.Root, Serve: h.serve},
+			idleRoute(joinPath, node.Joining),
+			idleRoute("/v1/agent", node.Root),
+			idleRoute("/v1/status", node.Public),
+			{Path: "/v1/operator", Subtree: true, Read: node.Root, Write: node.Root, Serve: h.serveEndpoint},
 		},
 		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, _ int) {
-			fail(ctx, fasthttp.StatusForbidden, permissionDenied)
+			sendError(ctx, fasthttp.StatusForbidden, permissionDenied)
 		},
 		Unimplemented: func(ctx *fasthttp.RequestCtx, path string) bool {
-			if isPath(path) {
-				notImplemented(ctx)
+			if !isConsulPath(path) {
+				return false
 			}
-			return isPath(path)
+			sendNotImplemented(ctx)
+			return true
 		},
 	}
 }
 
-func (h handler) serve(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	switch serve, argument, allowed := httpd.FindEndpoint(endpoints, ctx.Method(), r.Path); {
-	case h.otherDatacenter(ctx):
-		fail(ctx, fasthttp.StatusInternalServerError, noDatacenter)
-	case serve == nil && allowed == nil:
-		notImplemented(ctx)
-	case serve == nil:
-		ctx.Response.Header.Set(fasthttp.HeaderAllow, "OPTIONS,"+allowed[0])
-		fail(ctx, fasthttp.StatusMethodNotAllowed, "method "+string(ctx.Method())+" not allowed")
+// serveEndpoint passes a request to the endpoint for its method and path, unless it uses a feature of Consul that
+// Holdfast lacks.
+func (h handler) serveEndpoint(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	handle, argument, allowedMethods := httpd.FindEndpoint(endpoints, ctx.Method(), r.Path)
+	switch {
+	case h.isForOtherDatacenter(ctx):
+		sendError(ctx, fasthttp.StatusInternalServerError, noDatacenter)
+	case handle == nil && allowedMethods == nil:
+		sendNotImplemented(ctx)
+	case handle == nil:
+		ctx.Response.Header.Set(fasthttp.HeaderAllow, "OPTIONS,"+allowedMethods[0]) // each path has one method
+		sendError(ctx, fasthttp.StatusMethodNotAllowed, "method "+string(ctx.Method())+" not allowed")
 	case len(ctx.QueryArgs().Peek("filter")) > 0:
-		fail(ctx, fasthttp.StatusNotImplemented,
+		sendError(ctx, fasthttp.StatusNotImplemented,
 			"Holdfast does not implement Consul's filter parameter; filter the result in the client")
 	default:
-		serve(h, ctx, r, argument)
+		handle(h, ctx, r, argument)
 	}
 }
 
@@ -98,7 +106,7 @@ func withLeader(serve leaderEndpoint) endpoint {
 	return func(h handler, ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 		view, err := r.Member.Replication(context.Background(), ctx.QueryArgs().Has("stale"))
 		if err != nil {
-			fail(ctx, fasthttp.StatusServiceUnavailable, "No cluster leader")
+			sendError(ctx, fasthttp.StatusServiceUnavailable, "No cluster leader")
 			return
 		}
 		serve(h, ctx, r, view)
@@ -109,56 +117,58 @@ func withLeader(serve leaderEndpoint) endpoint {
 var families = strings.Fields(`acl agent catalog config connect coordinate discovery-chain event exported-services health
 	imported-services internal kv namespace namespaces operator partition partitions peering peerings query session status txn`)
 
-// isPath reports whether a path belongs to Consul's HTTP API, whether Holdfast implements it or not.
-func isPath(path string) bool {
+// isConsulPath reports whether a path belongs to Consul's HTTP API, whether Holdfast implements it or not.
+func isConsulPath(path string) bool {
 	rest, ok := strings.CutPrefix(path, "/v1/")
 	family, _, _ := strings.Cut(rest, "/")
 	return ok && slices.Contains(families, family)
 }
 
-// notImplemented responds with 501, because Consul's clients would interpret a 404 as an empty result.
-func notImplemented(ctx *fasthttp.RequestCtx) {
-	fail(ctx, fasthttp.StatusNotImplemented,
+// sendNotImplemented responds with 501, because Consul's clients would interpret a 404 as an empty result.
+func sendNotImplemented(ctx *fasthttp.RequestCtx) {
+	sendError(ctx, fasthttp.StatusNotImplemented,
 		"Holdfast implements only the membership, Raft and snapshot endpoints of Consul's API; for keys, use etcd's v2 API at /v2/keys (see docs/http-api.md)")
 }
 
 const noDatacenter = "No path to datacenter"
 
-// otherDatacenter reports whether a request is for another datacenter, which Holdfast cannot reach.
-func (h handler) otherDatacenter(ctx *fasthttp.RequestCtx) bool {
+// isForOtherDatacenter reports whether a request is for another datacenter, which Holdfast cannot reach.
+func (h handler) isForOtherDatacenter(ctx *fasthttp.RequestCtx) bool {
 	dc := string(ctx.QueryArgs().Peek("dc"))
 	return dc != "" && !strings.EqualFold(dc, h.node.Datacenter())
 }
 
-// fail responds with an error as Consul does, in plain text without a newline.
-func fail(ctx *fasthttp.RequestCtx, status int, text string) { httpd.SendText(ctx, status, text) }
+// sendError responds with an error as Consul does, in plain text without a newline.
+func sendError(ctx *fasthttp.RequestCtx, status int, text string) { httpd.SendText(ctx, status, text) }
 
-// failWith maps the error of an operation, which may be nil, to a response.
-func failWith(ctx *fasthttp.RequestCtx, err error) {
+// sendIfError responds with the error of an operation. If err is nil, it leaves the default response, which is an empty
+// 200.
+func sendIfError(ctx *fasthttp.RequestCtx, err error) {
 	if err == nil {
 		return
 	}
-	switch temporary := node.Temporary(err); {
+	temporary := node.Temporary(err)
+	switch {
 	case errors.Is(err, node.ErrForbidden):
-		fail(ctx, fasthttp.StatusForbidden, permissionDenied)
+		sendError(ctx, fasthttp.StatusForbidden, permissionDenied)
 	case errors.Is(err, node.ErrNoConsent):
-		fail(ctx, fasthttp.StatusForbidden, err.Error())
+		sendError(ctx, fasthttp.StatusForbidden, err.Error())
 	case temporary == node.ErrNoLeader || temporary == node.ErrNotReady:
-		fail(ctx, fasthttp.StatusServiceUnavailable, err.Error())
+		sendError(ctx, fasthttp.StatusServiceUnavailable, err.Error())
 	default:
-		fail(ctx, fasthttp.StatusInternalServerError, err.Error())
+		sendError(ctx, fasthttp.StatusInternalServerError, err.Error())
 	}
 }
 
-// send responds with JSON, which is indented if the request has the pretty parameter.
-func send(ctx *fasthttp.RequestCtx, v any) {
+// sendJSON responds with JSON, which is indented if the request has the pretty parameter.
+func sendJSON(ctx *fasthttp.RequestCtx, v any) {
 	body, err := json.Marshal(v)
 	if ctx.QueryArgs().Has("pretty") && err == nil {
 		body, err = json.MarshalIndent(v, "", "    ")
 		body = append(body, '\n')
 	}
 	if err != nil {
-		fail(ctx, fasthttp.StatusInternalServerError, err.Error())
+		sendError(ctx, fasthttp.StatusInternalServerError, err.Error())
 		return
 	}
 	ctx.Response.Header.SetContentType("application/json")

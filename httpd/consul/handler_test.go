@@ -14,9 +14,9 @@ import (
 func TestUnknownOutcomeReturnsStatus500(t *testing.T) {
 	var ctx fasthttp.RequestCtx
 	for _, cause := range []error{node.ErrNoLeader, node.ErrNotReady} {
-		failWith(&ctx, cause)
+		sendIfError(&ctx, cause)
 		assert.Equal(t, fasthttp.StatusServiceUnavailable, ctx.Response.StatusCode())
-		failWith(&ctx, fmt.Errorf("%w (%w)", node.ErrUnknown, cause))
+		sendIfError(&ctx, fmt.Errorf("%w (%w)", node.ErrUnknown, cause))
 		assert.Equal(t, fasthttp.StatusInternalServerError, ctx.Response.StatusCode())
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
+// leaderAddr returns the peer address of the leader, or "" if the member knows of none.
 func leaderAddr(m *node.Member) string {
 	leader := m.Status().LeaderID
 	servers, _ := m.Servers()
@@ -28,9 +29,11 @@ func (h handler) leader(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	if m := h.node.Member(); m != nil {
 		addr = leaderAddr(m)
 	}
-	send(ctx, addr)
+	sendJSON(ctx, addr)
 }
 
+// peers serves /v1/status/peers, which lists the peer addresses of all servers. The list is empty until this node has
+// joined a cluster.
 func (h handler) peers(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	addrs := []string{}
 	if m := h.node.Member(); m != nil {
@@ -39,7 +42,7 @@ func (h handler) peers(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 			addrs = append(addrs, s.Addr)
 		}
 	}
-	send(ctx, addrs)
+	sendJSON(ctx, addrs)
 }
 
 // server is an entry in the Raft configuration.
@@ -53,6 +56,7 @@ type server struct {
 	LastIndex       uint64
 }
 
+// configuration serves /v1/operator/raft/configuration, which lists the servers in the Raft configuration.
 func (h handler) configuration(ctx *fasthttp.RequestCtx, _ *httpd.Request, view node.Replication) {
 	nodes := h.node.Nodes()
 	list := []server{}
@@ -67,7 +71,7 @@ func (h handler) configuration(ctx *fasthttp.RequestCtx, _ *httpd.Request, view 
 			LastIndex:       view.Contacts[s.ID].Index,
 		})
 	}
-	send(ctx, map[string]any{"Servers": list, "Index": 0})
+	sendJSON(ctx, map[string]any{"Servers": list, "Index": 0})
 }
 
 // findNode returns the node with the given member ID. If there is none, it returns an empty Node with status Failed.
@@ -78,56 +82,62 @@ func findNode(nodes []node.Info, id uint64) node.Info {
 	return node.Info{Status: node.Failed}
 }
 
+// transfer serves /v1/operator/raft/transfer-leader. It transfers leadership to the voter named by the id parameter, or
+// to any other voter if there is no such parameter.
 func (h handler) transfer(ctx *fasthttp.RequestCtx, r *httpd.Request, view node.Replication) {
-	var to uint64
-	if text := string(ctx.QueryArgs().Peek("id")); text != "" {
-		id, err := strconv.ParseUint(text, 16, 64)
-		known := slices.ContainsFunc(view.Voters, func(v node.Peer) bool { return v.ID == id })
+	var targetID uint64
+	if idText := string(ctx.QueryArgs().Peek("id")); idText != "" {
+		id, err := strconv.ParseUint(idText, 16, 64)
+		isVoter := slices.ContainsFunc(view.Voters, func(v node.Peer) bool { return v.ID == id })
 		switch {
-		case err != nil || !known:
-			fail(ctx, fasthttp.StatusInternalServerError, "Could not find address for server id "+text)
+		case err != nil || !isVoter:
+			sendError(ctx, fasthttp.StatusInternalServerError, "Could not find address for server id "+idText)
 			return
 		case id == view.LeaderID:
-			fail(ctx, fasthttp.StatusInternalServerError, "cannot transfer leadership to itself")
+			sendError(ctx, fasthttp.StatusInternalServerError, "cannot transfer leadership to itself")
 			return
 		}
-		to = id
+		targetID = id
 	}
-	if err := r.Member.RequestTransfer(context.Background(), to); err != nil {
-		failWith(ctx, err)
+	if err := r.Member.RequestTransfer(context.Background(), targetID); err != nil {
+		sendIfError(ctx, err)
 		return
 	}
-	send(ctx, map[string]bool{"Success": true})
+	sendJSON(ctx, map[string]bool{"Success": true})
 }
 
+// removePeer serves DELETE /v1/operator/raft/peer. It removes the server that the query names by either its hexadecimal
+// ID or its address.
 func (h handler) removePeer(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
-	m := r.Member
-	servers, _ := m.Servers()
+	self := r.Member
+	servers, _ := self.Servers()
 	id := string(ctx.QueryArgs().Peek("id"))
 	addr := string(ctx.QueryArgs().Peek("address"))
 	switch {
 	case id == "" && addr == "":
-		fail(ctx, fasthttp.StatusBadRequest,
+		sendError(ctx, fasthttp.StatusBadRequest,
 			"Must specify either ?id with the server's ID or ?address with IP:port of peer to remove")
 		return
 	case id != "" && addr != "":
-		fail(ctx, fasthttp.StatusBadRequest, "Must specify only one of ?id or ?address")
+		sendError(ctx, fasthttp.StatusBadRequest, "Must specify only one of ?id or ?address")
 		return
 	}
-	number, err := strconv.ParseUint(id, 16, 64)
+
+	// A malformed ID is reported like an ID that matches no server.
+	parsedID, parseErr := strconv.ParseUint(id, 16, 64)
 	i := slices.IndexFunc(servers, func(s node.Peer) bool {
 		if addr != "" {
 			return s.Addr == addr
 		}
-		return err == nil && s.ID == number
+		return parseErr == nil && s.ID == parsedID
 	})
 	switch {
 	case i < 0 && id != "":
-		fail(ctx, fasthttp.StatusInternalServerError, `id "`+id+`" was not found in the Raft configuration`)
+		sendError(ctx, fasthttp.StatusInternalServerError, `id "`+id+`" was not found in the Raft configuration`)
 	case i < 0:
-		fail(ctx, fasthttp.StatusInternalServerError, `address "`+addr+`" was not found in the Raft configuration`)
+		sendError(ctx, fasthttp.StatusInternalServerError, `address "`+addr+`" was not found in the Raft configuration`)
 	default:
-		failWith(ctx, m.RemoveServer(context.Background(), r.Caller(), servers[i].ID))
+		sendIfError(ctx, self.RemoveServer(context.Background(), r.Caller(), servers[i].ID))
 	}
 }
 
@@ -150,36 +160,36 @@ type serverHealth struct {
 // health reports the health of each server. It responds with status 429 if any server is unhealthy, as Consul does.
 func (h handler) health(ctx *fasthttp.RequestCtx, _ *httpd.Request, view node.Replication) {
 	nodes := h.node.Nodes()
-	list := []serverHealth{}
-	healthy := true
-	responsive := 0
-	for _, s := range view.Servers {
-		n := findNode(nodes, s.ID)
-		c := view.Contacts[s.ID]
-		voter := slices.Contains(view.Voters, s)
-		healthy = healthy && c.Responsive
-		if c.Responsive && voter {
-			responsive++
+	servers := []serverHealth{}
+	allHealthy := true
+	responsiveVoters := 0
+	for _, peer := range view.Servers {
+		info := findNode(nodes, peer.ID)
+		contact := view.Contacts[peer.ID]
+		isVoter := slices.Contains(view.Voters, peer)
+		allHealthy = allHealthy && contact.Responsive
+		if contact.Responsive && isVoter {
+			responsiveVoters++
 		}
-		list = append(list, serverHealth{
-			ID:          formatID(s.ID),
-			Name:        n.Name,
-			Address:     s.Addr,
-			SerfStatus:  n.Status.String(),
-			Version:     n.Build,
-			Leader:      s.ID == view.LeaderID,
-			LastContact: c.Since.String(),
-			LastTerm:    c.Term,
-			LastIndex:   c.Index,
-			Healthy:     c.Responsive,
-			Voter:       voter,
+		servers = append(servers, serverHealth{
+			ID:          formatID(peer.ID),
+			Name:        info.Name,
+			Address:     peer.Addr,
+			SerfStatus:  info.Status.String(),
+			Version:     info.Build,
+			Leader:      peer.ID == view.LeaderID,
+			LastContact: contact.Since.String(),
+			LastTerm:    contact.Term,
+			LastIndex:   contact.Index,
+			Healthy:     contact.Responsive,
+			Voter:       isVoter,
 			StableSince: view.LeaderSince.UTC(),
 		})
 	}
 	quorum := len(view.Voters)/2 + 1
-	tolerance := max(responsive-quorum, 0)
-	send(ctx, map[string]any{"Healthy": healthy, "FailureTolerance": tolerance, "Servers": list})
-	if !healthy {
+	tolerance := max(responsiveVoters-quorum, 0)
+	sendJSON(ctx, map[string]any{"Healthy": allHealthy, "FailureTolerance": tolerance, "Servers": servers})
+	if !allHealthy {
 		ctx.SetStatusCode(fasthttp.StatusTooManyRequests)
 	}
 }

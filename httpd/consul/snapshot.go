@@ -21,7 +21,8 @@ func (h handler) serveSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if !httpd.Allows(ctx, "GET", "PUT") {
 		return
 	}
-	switch stale := ctx.QueryArgs().Has("stale"); {
+	stale := ctx.QueryArgs().Has("stale")
+	switch {
 	case ctx.IsPut() && stale:
 		httpd.Error(ctx, fasthttp.StatusBadRequest, "stale not allowed for restore")
 	case ctx.IsGet() && !ctx.Request.Header.IsHTTP11(): // without chunks, a truncated archive looks complete
@@ -29,12 +30,12 @@ func (h handler) serveSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 			"505 snapshot downloads require chunked encoding; use HTTP/1.1")
 	case stale && ctx.QueryArgs().Has("consistent"):
 		httpd.Error(ctx, fasthttp.StatusBadRequest, "Cannot specify ?stale with ?consistent, conflicting semantics.")
-	case h.otherDatacenter(ctx):
+	case h.isForOtherDatacenter(ctx):
 		httpd.Error(ctx, fasthttp.StatusInternalServerError, noDatacenter)
 	case ctx.IsPut():
-		restore(ctx, r)
+		restoreSnapshot(ctx, r)
 	default:
-		save(ctx, r, stale)
+		downloadSnapshot(ctx, r, stale)
 	}
 }
 
@@ -44,45 +45,54 @@ func isConsistentRead(ctx *fasthttp.RequestCtx) bool {
 	return ctx.IsGet() && !ctx.QueryArgs().Has("stale")
 }
 
-func save(ctx *fasthttp.RequestCtx, r *httpd.Request, stale bool) {
-	unavailable := func(err error, advice string) {
-		httpd.Error(ctx, fasthttp.StatusServiceUnavailable,
-			fmt.Sprintf("503 %v; %s", cmp.Or(node.Temporary(err), err), advice))
-	}
-	var since kernel.LogIndex
+// downloadSnapshot streams an archive of the state. Unless stale is set, it includes all acknowledged writes.
+func downloadSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request, stale bool) {
+	var minIndex kernel.LogIndex
 	if !stale { // wait before Snapshot, so that requests blocked on a leader do not hold download slots
 		view, err := r.Member.Linearizable(context.Background())
 		if err != nil {
-			unavailable(err, "try again, or add ?stale to download a snapshot that may be out of date")
+			sendUnavailable(ctx, err, "try again, or add ?stale to download a snapshot that may be out of date")
 			return
 		}
-		since = view.AppliedIndex
+		minIndex = view.AppliedIndex
 	}
-	s, err := r.Member.Snapshot(r.Caller(), since)
+
+	snapshot, err := r.Member.Snapshot(r.Caller(), minIndex)
 	switch {
 	case httpd.IsDenial(err):
 		r.Deny(ctx, err)
+		return
 	case errors.Is(err, node.ErrTooManySnapshots):
-		unavailable(err, "try again later, or use another member")
+		sendUnavailable(ctx, err, "try again later, or use another member")
+		return
 	case err != nil:
-		unavailable(err, "try again, or use another member")
-	default:
-		contents := s.Contents()
-		h := &ctx.Response.Header
-		h.SetContentType("application/x-gzip")
-		httpd.SetUint(h, []byte("X-Consul-Index"), uint64(s.AppliedIndex()))
-		h.Set("X-Consul-Knownleader", strconv.FormatBool(s.KnownLeader))
-		httpd.SetUint(h, []byte("X-Consul-Lastcontact"), uint64(s.LastContact.Milliseconds()))
-		// These extensions let a client describe the snapshot before it has received all of it.
-		httpd.SetUint(h, []byte("X-Holdfast-Nodes"), contents.Nodes)
-		httpd.SetUint(h, []byte("X-Holdfast-Secrets"), contents.Secrets)
-		httpd.SetUint(h, []byte("X-Holdfast-Access"), contents.Access)
-		ctx.Response.ImmediateHeaderFlush = true // computing the size of the state takes a while
-		r.Stream(ctx, httpd.Body{Write: s.WriteArchive, Closer: s})
+		sendUnavailable(ctx, err, "try again, or use another member")
+		return
 	}
+
+	contents := snapshot.Contents()
+	header := &ctx.Response.Header
+	header.SetContentType("application/x-gzip")
+	httpd.SetUint(header, []byte("X-Consul-Index"), uint64(snapshot.AppliedIndex()))
+	header.Set("X-Consul-Knownleader", strconv.FormatBool(snapshot.KnownLeader))
+	httpd.SetUint(header, []byte("X-Consul-Lastcontact"), uint64(snapshot.LastContact.Milliseconds()))
+	// These extensions let a client describe the snapshot before it has received all of it.
+	httpd.SetUint(header, []byte("X-Holdfast-Nodes"), contents.Nodes)
+	httpd.SetUint(header, []byte("X-Holdfast-Secrets"), contents.Secrets)
+	httpd.SetUint(header, []byte("X-Holdfast-Access"), contents.Access)
+
+	ctx.Response.ImmediateHeaderFlush = true // computing the size of the state takes a while
+	r.Stream(ctx, httpd.Body{Write: snapshot.WriteArchive, Closer: snapshot})
 }
 
-func restore(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+// sendUnavailable responds with status 503, the cause of err, and advice for the client.
+func sendUnavailable(ctx *fasthttp.RequestCtx, err error, advice string) {
+	cause := cmp.Or(node.Temporary(err), err)
+	httpd.Error(ctx, fasthttp.StatusServiceUnavailable, fmt.Sprintf("503 %v; %s", cause, advice))
+}
+
+// restoreSnapshot replaces the state with the archive in the request body.
+func restoreSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	upload, err := r.Member.BeginRestore(r.Caller())
 	if err != nil {
 		ctx.Response.Header.Set(fasthttp.HeaderRetryAfter, "10")
@@ -98,7 +108,8 @@ func restore(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 func restoreStatus(err error) (status int, text string) {
 	const unchanged = "nothing was changed"
 	rejected, isRejected := errors.AsType[*kernel.Error](err)
-	switch outcome := node.OutcomeOf(err); {
+	outcome := node.OutcomeOf(err)
+	switch {
 	case outcome == node.Applied:
 		return fasthttp.StatusOK, ""
 	case outcome == node.Unknown:

@@ -105,7 +105,9 @@ func (c *collector) Describe(out chan<- *prometheus.Desc) {
 func (c *collector) Collect(out chan<- prometheus.Metric) {
 	s := c.read()
 	for i, f := range c.families {
-		if i >= len(nodeFamilies) && s.member == nil {
+		// The member families come last, so a node that is not a member has nothing more to export.
+		isMemberFamily := i >= len(nodeFamilies)
+		if isMemberFamily && s.member == nil {
 			return
 		}
 		if f.histogram != nil {
@@ -123,27 +125,29 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 // constMetric returns a metric. Labels such as a member's name may contain invalid UTF-8, which is
 // replaced. The text format escapes everything else.
 func constMetric(desc *prometheus.Desc, kind prometheus.ValueType, value float64, labels []string) prometheus.Metric {
-	clean := make([]string, len(labels))
-	for i, l := range labels {
-		clean[i] = strings.ToValidUTF8(l, "\uFFFD")
+	validLabels := make([]string, len(labels))
+	for i, label := range labels {
+		validLabels[i] = strings.ToValidUTF8(label, "\uFFFD")
 	}
-	m, err := prometheus.NewConstMetric(desc, kind, value, clean...)
+	m, err := prometheus.NewConstMetric(desc, kind, value, validLabels...)
 	if err != nil {
 		return prometheus.NewInvalidMetric(desc, err)
 	}
 	return m
 }
 
+// constHistogram converts h to a Prometheus histogram, whose buckets are cumulative. It multiplies the bounds and the
+// sum by unit.
 func constHistogram(desc *prometheus.Desc, h node.Histogram, unit float64, labels ...string) prometheus.Metric {
 	buckets := make(map[float64]uint64, len(h.Bounds))
-	count := uint64(0)
-	for i, n := range h.Counts {
-		count += n
-		if i < len(h.Bounds) {
-			buckets[float64(h.Bounds[i])*unit] = count
+	cumulative := uint64(0)
+	for i, inBucket := range h.Counts {
+		cumulative += inBucket
+		if i < len(h.Bounds) { // the last bucket has no upper bound
+			buckets[float64(h.Bounds[i])*unit] = cumulative
 		}
 	}
-	m, err := prometheus.NewConstHistogram(desc, count, float64(h.Sum)*unit, buckets, labels...)
+	m, err := prometheus.NewConstHistogram(desc, cumulative, float64(h.Sum)*unit, buckets, labels...)
 	if err != nil {
 		return prometheus.NewInvalidMetric(desc, err)
 	}

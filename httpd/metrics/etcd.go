@@ -27,6 +27,7 @@ func eachMethod(s *scrape, f func(m *httpd.GRPCCounters, labels ...string)) {
 		}
 	}
 	for i := range methods {
+		// Method names have the form "/SERVICE/METHOD".
 		service, name, _ := strings.Cut(methods[i].Name[1:], "/")
 		f(&methods[i], methods[i].Type, service, name)
 	}

@@ -273,7 +273,7 @@ func pageOf(t *testing.T, s scrape) []byte {
 	t.Helper()
 	registry := prometheus.NewPedanticRegistry()
 	require.NoError(t, registry.Register(newCollector(func() scrape { return s })))
-	page, err := write(registry, expfmt.NewFormat(expfmt.TypeTextPlain))
+	page, err := gatherAndEncode(registry, expfmt.NewFormat(expfmt.TypeTextPlain))
 	require.NoError(t, err)
 	return page
 }
@@ -305,12 +305,12 @@ func TestHistogramBucketsAreCumulative(t *testing.T) {
 // A metric that cannot be created causes an error. It is not silently omitted.
 func TestInvalidMetricFailsScrape(t *testing.T) {
 	broken := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return nil, errors.New("planted") })
-	_, err := write(broken, expfmt.NewFormat(expfmt.TypeTextPlain))
+	_, err := gatherAndEncode(broken, expfmt.NewFormat(expfmt.TypeTextPlain))
 	require.ErrorContains(t, err, "gather: planted")
 	c := newCollector(func() scrape { return scrape{} })
 	c.families[0].collect = func(_ *scrape, emit emit) { emit(1, "too few labels") }
 	registry := prometheus.NewPedanticRegistry()
 	require.NoError(t, registry.Register(c))
-	_, err = write(registry, expfmt.NewFormat(expfmt.TypeTextPlain))
+	_, err = gatherAndEncode(registry, expfmt.NewFormat(expfmt.TypeTextPlain))
 	require.ErrorContains(t, err, "inconsistent label cardinality")
 }

@@ -37,6 +37,7 @@ func (h handler) readiness() []check {
 	}
 }
 
+// isLive reports whether the node is running, that is, it has no member that has stopped.
 func isLive(r *httpd.Request) bool {
 	if r.Member == nil {
 		return true
@@ -85,20 +86,25 @@ func (h handler) checkReady() error {
 // exclude, and a path below it runs the check of that name.
 func serveChecks(checks []check) httpd.Handler {
 	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-		name, single := strings.CutPrefix(string(ctx.Path()), r.Route.Path+"/")
-		selected := slices.DeleteFunc(slices.Clone(checks), func(c check) bool {
-			if single {
-				return c.name != name
+		name, namesOneCheck := strings.CutPrefix(string(ctx.Path()), r.Route.Path+"/")
+		var selected []check
+		for _, c := range checks {
+			wanted := c.name == name
+			if !namesOneCheck {
+				wanted = !isExcluded(ctx, c.name)
 			}
-			return isExcluded(ctx, c.name)
-		})
-		if single && len(selected) == 0 {
+			if wanted {
+				selected = append(selected, c)
+			}
+		}
+		if namesOneCheck && len(selected) == 0 {
 			httpd.NotFound(ctx)
 			return
 		}
 		if !httpd.Allows(ctx, "GET", "HEAD") {
 			return
 		}
+
 		report, passed := runChecks(selected, r)
 		switch {
 		case !passed:

@@ -43,27 +43,29 @@ type handler struct {
 // The health checks query agent while the node has no member.
 func API(n *node.Node, agent Reader, cfg Config) *httpd.API {
 	h := handler{node: n, agent: agent, cfg: cfg, stateHashes: httpd.NewQueue()}
-	public := func(path string, serve httpd.Handler) httpd.Route {
+	publicRoute := func(path string, serve httpd.Handler) httpd.Route {
 		return httpd.Route{Path: path, Read: node.Public, Write: node.Public, Local: httpd.AllStates, Serve: serve}
 	}
 	publicSubtree := func(path string, serve httpd.Handler) httpd.Route {
-		route := public(path, serve)
+		route := publicRoute(path, serve)
 		route.Subtree = true
 		return route
 	}
-	health := public("/health", h.serveHealth)
+
+	health := publicRoute("/health", h.serveHealth)
 	livez := publicSubtree("/livez", serveChecks(liveness))
 	readyz := publicSubtree("/readyz", serveChecks(h.readiness()))
-	metrics := public("/metrics", oneAtATime(cfg.Metrics, "GET", "HEAD"))
+	metrics := publicRoute("/metrics", oneAtATime(cfg.Metrics, "GET", "HEAD"))
 	profiles := oneAtATime(cfg.Pprof, "GET", "HEAD", "POST") // "go tool pprof" posts addresses to /debug/pprof/symbol
+
 	api := &httpd.API{
 		Routes: []httpd.Route{
 			health, livez, readyz,
 			{Path: "/debug/pprof", Subtree: true, Read: node.Root, Write: node.Root, Serve: profiles},
 		},
 		OpsRoutes: []httpd.Route{
-			public("/healthz", serveLiveness),
-			public("/readyz", h.serveReadiness),
+			publicRoute("/healthz", serveLiveness),
+			publicRoute("/readyz", h.serveReadiness),
 			health, livez, readyz, metrics,
 		},
 		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, status int) {
@@ -71,11 +73,11 @@ func API(n *node.Node, agent Reader, cfg Config) *httpd.API {
 		},
 	}
 	if !cfg.EtcdMetricsPort {
-		api.OpsRoutes = append(api.OpsRoutes, public("/debug/kernel", h.serveHashes),
+		api.OpsRoutes = append(api.OpsRoutes, publicRoute("/debug/kernel", h.serveHashes),
 			publicSubtree("/debug/pprof", profiles))
 	}
 	if cfg.ClientMetrics {
-		api.Routes = append(api.Routes, metrics, public("/debug/vars", oneAtATime(serveVariables, "GET", "HEAD")))
+		api.Routes = append(api.Routes, metrics, publicRoute("/debug/vars", oneAtATime(serveVariables, "GET", "HEAD")))
 	}
 	return api
 }
@@ -116,13 +118,13 @@ func (h handler) serveHashes(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		h.sendCurrentHashes(ctx, r, applied)
 		return
 	}
-	text := string(ctx.QueryArgs().Peek("index"))
-	index, err := strconv.ParseUint(text, 10, 64)
+	indexText := string(ctx.QueryArgs().Peek("index"))
+	index, err := strconv.ParseUint(indexText, 10, 64)
 	if err != nil || index == 0 {
-		sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("invalid index %q: must be a positive integer", text))
+		sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("invalid index %q: must be a positive integer", indexText))
 		return
 	}
-	hashes, ok := r.Member.HistoryHash(kernel.LogIndex(index))
+	history, ok := r.Member.HistoryHash(kernel.LogIndex(index))
 	if !ok {
 		sendMessage(ctx, fasthttp.StatusNotFound, fmt.Sprintf(
 			"no hash for index %d: the applied index is %d, and hashes are retained only for the last 4096 command entries",
@@ -130,19 +132,21 @@ func (h handler) serveHashes(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
-	ctx.Response.SetBodyString(fmt.Sprintf(`{"index":%d,"history_hash":"%016x","applied":%d}`+"\n", hashes.Index,
-		hashes.Hash, applied))
+	ctx.Response.SetBodyString(fmt.Sprintf(`{"index":%d,"history_hash":"%016x","applied":%d}`+"\n", history.Index,
+		history.Hash, applied))
 }
 
+// sendCurrentHashes responds with the history hash and the hash of the whole current state. Hashing the state is
+// expensive, so requests take turns.
 func (h handler) sendCurrentHashes(ctx *fasthttp.RequestCtx, r *httpd.Request, applied kernel.LogIndex) {
 	if !r.AwaitTurn(ctx, h.stateHashes) {
 		return
 	}
 	defer h.stateHashes.Release()
-	state, hashes := r.Member.StateHash()
+	stateHash, history := r.Member.StateHash()
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
 	ctx.Response.SetBodyString(fmt.Sprintf(`{"index":%d,"history_hash":"%016x","state_hash":%q,"applied":%d}`+"\n",
-		hashes.Index, hashes.Hash, state, max(applied, hashes.Index)))
+		history.Index, history.Hash, stateHash, max(applied, history.Index)))
 }
 
 func sendMessage(ctx *fasthttp.RequestCtx, status int, text string) {

@@ -26,22 +26,30 @@ type localNode struct {
 	Drivers        []string         `json:"supported_bigstore_drivers"`
 }
 
+// localNode describes this node and its machine. The UID is 0 until the node is a member.
 func (h handler) localNode() localNode {
-	info, persistent, ephemeral := h.node.Bootstrap().Machine()
+	host, persistentPath, ephemeralPath := h.node.Bootstrap().Machine()
 	version, _ := h.node.Build()
-	n := localNode{
-		SoftwareVersion: version, Architecture: architecture(), PersistentPath: persistent, EphemeralPath: ephemeral,
-		HostInfo: info, Drivers: bootstrap.Drivers[1:],
+	local := localNode{
+		SoftwareVersion: version,
+		Architecture:    architecture(),
+		HostInfo:        host,
+		PersistentPath:  persistentPath,
+		EphemeralPath:   ephemeralPath,
+		AvailableAddrs:  host.AvailableAddresses,
+		Drivers:         bootstrap.Drivers[1:], // the first entry is "", for a request that names no driver
 	}
-	n.AvailableAddrs = n.AvailableAddresses
-	if m := h.node.Member(); m != nil {
-		for _, k := range m.Applied().Members {
-			if k.ID == m.ID() {
-				n.UID = k.UID
-			}
+
+	self := h.node.Member()
+	if self == nil {
+		return local
+	}
+	for _, member := range self.Applied().Members {
+		if member.ID == self.ID() {
+			local.UID = member.UID
 		}
 	}
-	return n
+	return local
 }
 
 // architecture returns the CPU architecture as uname reports it.
@@ -64,38 +72,39 @@ type clusterNode struct {
 
 // describeNodes builds the response for /v1/nodes.
 func (h handler) describeNodes(state *kernel.View) any {
-	list := []clusterNode{}
-	own := h.node.Member().ID()
-	known := h.node.Nodes()
-	for _, m := range h.node.Health().Members {
-		addr, _, _ := net.SplitHostPort(m.Addr) // stored addresses always have a port
-		n := clusterNode{
-			UID:          m.UID,
-			Name:         m.Name,
+	entries := []clusterNode{}
+	selfID := h.node.Member().ID()
+	knownNodes := h.node.Nodes()
+	for _, member := range h.node.Health().Members {
+		addr, _, _ := net.SplitHostPort(member.Addr) // stored addresses always have a port
+		entry := clusterNode{
+			UID:          member.UID,
+			Name:         member.Name,
 			Addr:         addr,
 			ExternalAddr: []string{},
-			Status:       statusOf(&m),
-			RackID:       state.Label(m.ID, kernel.LabelRack),
+			Status:       statusOf(&member),
+			RackID:       state.Label(member.ID, kernel.LabelRack),
 		}
-		if text := state.Label(m.ID, bootstrap.LabelExternal); text != "" {
-			n.ExternalAddr = strings.Split(text, ",")
+		if external := state.Label(member.ID, bootstrap.LabelExternal); external != "" {
+			entry.ExternalAddr = strings.Split(external, ",")
 		}
-		for i := range known {
-			if known[i].Member == m.ID {
-				n.SoftwareVersion = known[i].Build
+		for i := range knownNodes {
+			if knownNodes[i].Member == member.ID {
+				entry.SoftwareVersion = knownNodes[i].Build
 			}
 		}
-		if m.ID == own {
+		if member.ID == selfID {
 			local := h.localNode()
-			n.HostInfo = &local.HostInfo
-			n.SoftwareVersion = local.SoftwareVersion
+			entry.HostInfo = &local.HostInfo
+			entry.SoftwareVersion = local.SoftwareVersion
 		}
-		list = append(list, n)
+		entries = append(entries, entry)
 	}
-	slices.SortFunc(list, func(a, b clusterNode) int { return cmp.Compare(a.UID, b.UID) })
-	return list
+	slices.SortFunc(entries, func(a, b clusterNode) int { return cmp.Compare(a.UID, b.UID) })
+	return entries
 }
 
+// statusOf returns Redis Enterprise's node status for a member.
 func statusOf(m *health.Member) string {
 	switch {
 	case m.State == health.MemberFailed:
@@ -108,14 +117,15 @@ func statusOf(m *health.Member) string {
 
 // describeCluster builds the response for /v1/cluster.
 func (h handler) describeCluster(state *kernel.View) any {
+	const wholeCluster = 0 // the member ID of labels that belong to no member
 	return struct {
 		Name      string `json:"name"`
 		Created   string `json:"created_time,omitempty"`
 		RackAware bool   `json:"rack_aware"`
 	}{
-		Name:      state.Label(0, bootstrap.LabelName),
-		Created:   state.Label(0, bootstrap.LabelCreated),
-		RackAware: state.Label(0, bootstrap.LabelRackAware) != "",
+		Name:      state.Label(wholeCluster, bootstrap.LabelName),
+		Created:   state.Label(wholeCluster, bootstrap.LabelCreated),
+		RackAware: state.Label(wholeCluster, bootstrap.LabelRackAware) != "",
 	}
 }
 
@@ -127,17 +137,17 @@ func (h handler) describeCheck(_ *kernel.View) any {
 		Error  string `json:"error,omitempty"`
 	}
 	report := h.node.Health()
-	all := report.State == health.Healthy
-	list := []result{}
-	for _, m := range report.Members {
-		r := result{UID: m.UID, Result: m.State == health.MemberAlive}
-		if !r.Result {
-			r.Error = "the node is " + string(m.State)
+	clusterHealthy := report.State == health.Healthy
+	nodeResults := []result{}
+	for _, member := range report.Members {
+		nodeResult := result{UID: member.UID, Result: member.State == health.MemberAlive}
+		if !nodeResult.Result {
+			nodeResult.Error = "the node is " + string(member.State)
 		}
-		list = append(list, r)
+		nodeResults = append(nodeResults, nodeResult)
 	}
 	return struct {
 		Result bool     `json:"cluster_test_result"`
 		Nodes  []result `json:"nodes"`
-	}{Result: all, Nodes: list}
+	}{Result: clusterHealthy, Nodes: nodeResults}
 }

@@ -36,36 +36,40 @@ var unsupported = []string{"user_defined_modules", "witness_disk"}
 
 // parseRequest parses the body of an action and runs the checks that need no other state.
 func parseRequest(action string, body []byte) (*bootstrap.Request, []bootstrap.Warning, *bootstrap.Problem) {
-	r := &bootstrap.Request{}
-	if err := json.Unmarshal(body, r); err != nil {
-		var wrong *json.UnmarshalTypeError
-		if errors.As(err, &wrong) && wrong.Field != "" {
-			return nil, nil, bootstrap.FieldProblem(wrong.Field,
-				"unexpected JSON %s; see docs/redis-enterprise.md for the request format", wrong.Value)
+	request := &bootstrap.Request{}
+	if err := json.Unmarshal(body, request); err != nil {
+		var typeErr *json.UnmarshalTypeError
+		if errors.As(err, &typeErr) && typeErr.Field != "" {
+			return nil, nil, bootstrap.FieldProblem(typeErr.Field,
+				"unexpected JSON %s; see docs/redis-enterprise.md for the request format", typeErr.Value)
 		}
 		return nil, nil, bootstrap.NewProblem(bootstrap.ConfigError, nil, "the request body is not a JSON object: %v", err)
 	}
-	var all map[string]any
-	if err := json.Unmarshal(body, &all); err != nil || all == nil {
+
+	// Decode the body again without a schema, to find the fields that Request does not have.
+	var fields map[string]any
+	if err := json.Unmarshal(body, &fields); err != nil || fields == nil {
 		return nil, nil, bootstrap.NewProblem(bootstrap.ConfigError, nil,
 			"the request body is not a JSON object; see docs/redis-enterprise.md for an example")
 	}
 	for _, field := range unsupported {
-		if value := all[field]; !isEmpty(value) {
+		if value := fields[field]; !isEmpty(value) {
 			return nil, nil, bootstrap.FieldProblem(field, "not supported; omit this field")
 		}
 	}
-	warnings := warningsFor(r, all)
+
+	warnings := warningsFor(request, fields)
 	if omitted := len(warnings) - maxWarnings; omitted > 0 {
 		warnings = warnings[:maxWarnings]
 		warnings[maxWarnings-1].Message += fmt.Sprintf(" (%d more warnings omitted)", omitted)
 	}
-	return r, warnings, r.Check(action)
+	return request, warnings, request.Check(action)
 }
 
 // maxWarnings limits the warnings that are stored for a request with many unknown fields.
 const maxWarnings = 32
 
+// isEmpty reports whether a decoded JSON value is null, false, or an empty string, array or object.
 func isEmpty(v any) bool {
 	switch v := v.(type) {
 	case nil:
@@ -82,39 +86,54 @@ func isEmpty(v any) bool {
 	return false
 }
 
-// warningsFor lists the fields that have no effect.
-func warningsFor(r *bootstrap.Request, all map[string]any) (list []bootstrap.Warning) {
-	encoded, _ := json.Marshal(r) // cannot fail
-	var known map[string]any
-	_ = json.Unmarshal(encoded, &known) // cannot fail
-	var visit func(prefix string, got, known map[string]any)
-	visit = func(prefix string, got, known map[string]any) {
-		for _, name := range slices.Sorted(maps.Keys(got)) {
-			field := prefix + name
-			value := got[name]
-			reason, isIgnored := ignored[field]
-			inside, isObject := value.(map[string]any)
-			counterpart, isKnown := known[name]
-			if below, ok := counterpart.(map[string]any); ok && isObject {
-				visit(field+".", inside, below)
-				continue
-			}
-			if isKnown || isEmpty(value) {
-				continue
-			}
-			if !isIgnored {
-				reason = ignored[strings.TrimSuffix(prefix, ".")]
-				if reason == "" {
-					reason = "unknown field"
-				}
-			}
-			list = append(list, bootstrap.Warning{
-				Type:    "ignored_field",
-				Message: field + " has no effect: " + reason,
-				Details: map[string]any{"field": field},
-			})
+// warningsFor returns a warning for each field of the request body that has no effect. sentFields is the body from
+// which request was decoded.
+func warningsFor(request *bootstrap.Request, sentFields map[string]any) []bootstrap.Warning {
+	// Encoding the request again yields exactly the fields that Request supports.
+	encoded, _ := json.Marshal(request) // cannot fail
+	var supportedFields map[string]any
+	_ = json.Unmarshal(encoded, &supportedFields) // cannot fail
+
+	return warningsForObject("", sentFields, supportedFields)
+}
+
+// warningsForObject returns a warning for each field of the JSON object sent that is not empty and is missing from
+// supported, including the fields of nested objects. prefix is the path of the object, such as "node.identity.", or ""
+// for the whole body.
+func warningsForObject(prefix string, sent, supported map[string]any) []bootstrap.Warning {
+	var warnings []bootstrap.Warning
+	for _, name := range slices.Sorted(maps.Keys(sent)) {
+		field := prefix + name
+		supportedValue, isSupported := supported[name]
+
+		sentObject, sentIsObject := sent[name].(map[string]any)
+		supportedObject, supportedIsObject := supportedValue.(map[string]any)
+		if sentIsObject && supportedIsObject {
+			warnings = append(warnings, warningsForObject(field+".", sentObject, supportedObject)...)
+			continue
 		}
+
+		if isSupported || isEmpty(sent[name]) {
+			continue
+		}
+		warnings = append(warnings, bootstrap.Warning{
+			Type:    "ignored_field",
+			Message: field + " has no effect: " + reasonIgnored(prefix, name),
+			Details: map[string]any{"field": field},
+		})
 	}
-	visit("", all, known)
-	return list
+	return warnings
+}
+
+// reasonIgnored explains why a field of the object at prefix has no effect. A field without an explanation of its own
+// shares that of its object.
+func reasonIgnored(prefix, name string) string {
+	if reason, ok := ignored[prefix+name]; ok {
+		return reason
+	}
+	object := strings.TrimSuffix(prefix, ".")
+	if reason, ok := ignored[object]; ok {
+		return reason
+	}
+	return "unknown field"
 }

@@ -26,7 +26,7 @@ func Read(r io.Reader, restore func(meta Meta, state io.Reader) error) (Meta, er
 	if err == nil {
 		return meta, nil
 	}
-	if in.err != nil {
+	if in.err != nil { // an I/O failure must not be reported as a damaged archive
 		return Meta{}, fmt.Errorf("read archive: %w", in.err)
 	}
 	return Meta{}, fmt.Errorf("read archive: %w", err)
@@ -67,41 +67,45 @@ func (s *errorTrackingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// read reads the files of an archive in order, verifies their checksums, and checks that nothing unexpected follows
+// them.
 func read(in io.Reader, restore func(Meta, io.Reader) error) (meta Meta, err error) {
-	sum := &trailerSum{Hash: sha256.New()}
-	raw := bufio.NewReaderSize(io.TeeReader(in, sum), bufferBytes)
-	z, err := gzip.NewReader(raw)
+	inputSum := &trailerSum{Hash: sha256.New()}
+	raw := bufio.NewReaderSize(io.TeeReader(in, inputSum), bufferBytes)
+	decompressor, err := gzip.NewReader(raw)
 	if err != nil {
 		return meta, damagedError("gzip", err)
 	}
-	z.Multistream(false)
-	t := tar.NewReader(z)
-	metaJSON, err := readFile(t, metaFile, MaxMetaBytes)
+	decompressor.Multistream(false) // a trailer may follow the gzip stream
+
+	files := tar.NewReader(decompressor)
+	metaJSON, err := readFile(files, metaFile, MaxMetaBytes)
 	if err != nil {
 		return meta, err
 	}
 	if meta, err = decodeMeta(metaJSON); err != nil {
 		return meta, err
 	}
-	stateSum, err := readState(t, meta, restore)
+	stateSum, err := readState(files, meta, restore)
 	if err != nil {
 		return meta, err
 	}
-	sums, err := readFile(t, sumsFile, MaxSumsBytes)
+	sums, err := readFile(files, sumsFile, MaxSumsBytes)
 	if err != nil {
 		return meta, err
 	}
 	if err := checkSums(sums, sha256.Sum256(metaJSON), stateSum); err != nil {
 		return meta, err
 	}
-	if _, err := t.Next(); !errors.Is(err, io.EOF) {
+
+	if _, err := files.Next(); !errors.Is(err, io.EOF) {
 		return meta, damagedError("extra file after "+sumsFile, err)
 	}
 	// Read the gzip stream to its end, which verifies the gzip checksum.
-	if err := expectPadding(z); err != nil {
+	if err := expectPadding(decompressor); err != nil {
 		return meta, damagedError("after the last file", err)
 	}
-	if err := expectEOFOrTrailer(raw, sum); err != nil {
+	if err := expectEOFOrTrailer(raw, inputSum); err != nil {
 		return meta, damagedError("after the end of the archive", err)
 	}
 	return meta, nil
@@ -172,6 +176,7 @@ func readFile(t *tar.Reader, name string, limit int64) ([]byte, error) {
 	return content, nil
 }
 
+// readState passes the state file to restore, checks that all of it was read, and returns its checksum.
 func readState(t *tar.Reader, meta Meta, restore func(Meta, io.Reader) error) (sum [sha256.Size]byte, err error) {
 	size, err := nextFile(t, stateFile)
 	if err != nil {
@@ -180,10 +185,11 @@ func readState(t *tar.Reader, meta Meta, restore func(Meta, io.Reader) error) (s
 	if size != meta.Size {
 		return sum, fmt.Errorf("%s: %w: found %d bytes, but %s lists %d", stateFile, ErrDamaged, size, metaFile, meta.Size)
 	}
-	h := sha256.New()
+	hasher := sha256.New()
 	// A read error at this layer means that the archive itself is corrupt.
-	in := &errorTrackingReader{r: io.TeeReader(t, h)}
-	switch err := restore(meta, in); {
+	in := &errorTrackingReader{r: io.TeeReader(t, hasher)}
+	err = restore(meta, in)
+	switch {
 	case in.err != nil:
 		return sum, damagedError(stateFile, in.err)
 	case errors.Is(err, kernel.ErrMalformed):
@@ -194,7 +200,7 @@ func readState(t *tar.Reader, meta Meta, restore func(Meta, io.Reader) error) (s
 	if err := expectEOF(in); err != nil {
 		return sum, damagedError(stateFile, err)
 	}
-	return [sha256.Size]byte(h.Sum(nil)), nil
+	return [sha256.Size]byte(hasher.Sum(nil)), nil
 }
 
 // checkSums compares the content of SHA256SUMS with the actual checksums.
@@ -203,11 +209,14 @@ func checkSums(sums []byte, metaSum, stateSum [sha256.Size]byte) error {
 	if bytes.Equal(sums, want) {
 		return nil
 	}
-	half := len(want) - len(stateFile) - 2*sha256.Size - len("  \n")
+
+	// Find out which line differs. The first is for the metadata, and the second for the state.
+	stateLineBytes := 2*sha256.Size + len("  ") + len(stateFile) + len("\n")
+	metaLineBytes := len(want) - stateLineBytes
 	switch {
 	case len(sums) != len(want):
 		return fmt.Errorf("%s: %w: expected checksums for exactly two files", sumsFile, ErrDamaged)
-	case !bytes.Equal(sums[:half], want[:half]):
+	case !bytes.Equal(sums[:metaLineBytes], want[:metaLineBytes]):
 		return fmt.Errorf("%s: %w: checksum does not match %s", metaFile, ErrDamaged, sumsFile)
 	}
 	return fmt.Errorf("%s: %w: checksum does not match %s", stateFile, ErrDamaged, sumsFile)
@@ -245,6 +254,7 @@ func expectEOFOrTrailer(r io.Reader, sum *trailerSum) error {
 	if padding < 0 || padding >= TrailerBlockBytes {
 		return errTrailingData
 	}
+	// The expected trailer is the zero padding with the checksum appended.
 	trailer := sum.Sum(make([]byte, padding))
 	if !bytes.Equal(rest, trailer) {
 		return errTrailingData

@@ -39,21 +39,22 @@ func Write(w io.Writer, state *kernel.Snapshot, meta Meta, stop <-chan struct{})
 	if err != nil {
 		return fmt.Errorf("write archive: choose compression level: %w", err)
 	}
-	out := bufio.NewWriterSize(w, bufferBytes)
-	z, err := gzip.NewWriterLevel(out, level)
+	buffered := bufio.NewWriterSize(w, bufferBytes)
+	compressor, err := gzip.NewWriterLevel(buffered, level)
 	if err != nil {
 		return fmt.Errorf("write archive: %w", err)
 	}
-	t := &tarWriter{Writer: tar.NewWriter(z), modTime: meta.Time.Truncate(time.Second), stop: stop}
-	err = t.writeFiles(state, meta)
+	files := &tarWriter{Writer: tar.NewWriter(compressor), modTime: meta.Time.Truncate(time.Second), stop: stop}
+	err = files.writeFiles(state, meta)
+	// Finish each layer in turn, unless an earlier step has failed.
 	if err == nil {
-		err = t.Close()
+		err = files.Close()
 	}
 	if err == nil {
-		err = z.Close()
+		err = compressor.Close()
 	}
 	if err == nil {
-		err = out.Flush()
+		err = buffered.Flush()
 	}
 	if err != nil {
 		return fmt.Errorf("write archive: %w", err)
@@ -63,21 +64,22 @@ func Write(w io.Writer, state *kernel.Snapshot, meta Meta, stop <-chan struct{})
 
 // measure sets the size of the state in meta and chooses the compression level.
 func measure(state *kernel.Snapshot, meta *Meta) (level int, err error) {
-	var plain, compressed byteCounter
-	z, err := gzip.NewWriterLevel(&compressed, gzip.BestSpeed)
+	var plainBytes, compressedBytes byteCounter
+	compressor, err := gzip.NewWriterLevel(&compressedBytes, gzip.BestSpeed)
 	if err != nil {
 		return 0, err
 	}
-	sampled := io.MultiWriter(&plain, z)
+	// EncodedSize passes a sample of the records, which shows how well the state compresses.
+	sampled := io.MultiWriter(&plainBytes, compressor)
 	meta.Size = state.EncodedSize(func(record []byte) {
 		if _, writeErr := sampled.Write(record); writeErr != nil {
 			err = writeErr
 		}
 	})
-	if err = errors.Join(err, z.Close()); err != nil {
+	if err = errors.Join(err, compressor.Close()); err != nil {
 		return 0, err
 	}
-	if float64(compressed) <= maxRatio*float64(plain) {
+	if float64(compressedBytes) <= maxRatio*float64(plainBytes) {
 		return gzip.BestSpeed, nil
 	}
 	return gzip.NoCompression, nil
@@ -106,6 +108,7 @@ type tarWriter struct {
 	stop    <-chan struct{}
 }
 
+// writeFiles writes the three files of an archive: the metadata, the state, and the checksums of both.
 func (t *tarWriter) writeFiles(state *kernel.Snapshot, meta Meta) error {
 	metaJSON, err := json.Marshal(&meta)
 	if err != nil {
@@ -115,21 +118,31 @@ func (t *tarWriter) writeFiles(state *kernel.Snapshot, meta Meta) error {
 	if err := t.writeFile(metaFile, metaJSON); err != nil {
 		return err
 	}
-	if err := t.beginFile(stateFile, meta.Size); err != nil {
-		return err
-	}
-	sum := sha256.New()
-	_, err = state.WriteTo(writerFunc(func(p []byte) (int, error) {
-		if stopped(t.stop) {
-			return 0, ErrStopped
-		}
-		sum.Write(p) // never fails
-		return t.Write(p)
-	}))
+	stateSum, err := t.writeState(state, meta.Size)
 	if err != nil {
 		return err
 	}
-	return t.writeFile(sumsFile, appendSums(nil, sha256.Sum256(metaJSON), [sha256.Size]byte(sum.Sum(nil))))
+	metaSum := sha256.Sum256(metaJSON)
+	return t.writeFile(sumsFile, appendSums(nil, metaSum, stateSum))
+}
+
+// writeState writes the state file and returns its checksum. It returns ErrStopped once t.stop is closed.
+func (t *tarWriter) writeState(state *kernel.Snapshot, size int64) (sum [sha256.Size]byte, err error) {
+	if err := t.beginFile(stateFile, size); err != nil {
+		return sum, err
+	}
+	hasher := sha256.New()
+	hashAndWrite := func(p []byte) (int, error) {
+		if stopped(t.stop) {
+			return 0, ErrStopped
+		}
+		hasher.Write(p) // never fails
+		return t.Write(p)
+	}
+	if _, err := state.WriteTo(writerFunc(hashAndWrite)); err != nil {
+		return sum, err
+	}
+	return [sha256.Size]byte(hasher.Sum(nil)), nil
 }
 
 func (t *tarWriter) beginFile(name string, size int64) error {

@@ -86,14 +86,16 @@ func SetEnabled(enabled bool) Change {
 			return nil, errorf(Conflict, "already disabled")
 		case enabled && a.User(access.RootName) == nil:
 			return nil, errorf(Conflict, "No root user available, please create one")
-		case !enabled:
+		}
+
+		if !enabled {
 			next.WasEnabled = true
-		case !a.WasEnabled && a.Role(access.GuestRole) == nil:
-			return next.WithoutRole(access.GuestRole).WithRole(access.Role{
-				Name:  access.GuestRole,
-				Read:  []string{"/*"},
-				Write: []string{"/*"},
-			}), nil
+			return &next, nil
+		}
+		if !a.WasEnabled && a.Role(access.GuestRole) == nil {
+			guest := access.Role{Name: access.GuestRole, Read: []string{"/*"}, Write: []string{"/*"}}
+			// WithoutRole clears any references to the name before the role is created.
+			return next.WithoutRole(access.GuestRole).WithRole(guest), nil
 		}
 		return &next, nil
 	}
@@ -110,62 +112,65 @@ type UserUpdate struct {
 
 // Apply returns a copy of a with the user created or updated. It can be used as a [Change].
 func (in *UserUpdate) Apply(a *access.Access) (_ *access.Access, err error) {
-	var u access.User
+	var user access.User
 	changesRoles := len(in.Grant) > 0 || len(in.Revoke) > 0
 	describesNewUser := a.User(in.Name) == nil || len(in.Roles) > 0
 	if describesNewUser && !changesRoles {
-		u, err = in.create(a)
+		user, err = in.create(a)
 	} else {
-		u, err = in.update(a)
+		user, err = in.update(a)
 	}
 	for _, role := range slices.Concat(in.Roles, in.Grant) {
 		if err == nil { // reject unknown roles, or the grant would silently take effect once the role is created
 			_, err = FindRole(a, role)
 		}
 	}
-	return a.WithUser(u), err
+	return a.WithUser(user), err
 }
 
+// create returns the new user. It fails if the password is missing or the user exists.
 func (in *UserUpdate) create(a *access.Access) (access.User, error) {
-	u := access.User{Name: in.Name, Password: in.PasswordHash, Roles: in.Roles}
+	user := access.User{Name: in.Name, Password: in.PasswordHash, Roles: in.Roles}
 	switch {
-	case u.Password == "":
-		return u, errorf(Invalid, "Cannot create user %s with an empty password", u.Name)
-	case a.User(u.Name) != nil:
-		return u, errorf(Conflict, "User %s already exists.", u.Name)
+	case user.Password == "":
+		return user, errorf(Invalid, "Cannot create user %s with an empty password", user.Name)
+	case a.User(user.Name) != nil:
+		return user, errorf(Conflict, "User %s already exists.", user.Name)
 	}
-	u.Roles = u.AllRoles()
-	return u, nil
+	user.Roles = user.AllRoles()
+	return user, nil
 }
 
+// update returns the existing user with the new password and roles. Like etcd, it rejects an update that changes
+// nothing.
 func (in *UserUpdate) update(a *access.Access) (access.User, error) {
 	old, err := FindUser(a, in.Name)
 	if err != nil {
 		return access.User{}, err
 	}
-	u := access.User{
+	user := access.User{
 		Name:     in.Name,
 		Password: cmp.Or(in.PasswordHash, old.Password),
 		Roles:    append([]string{}, old.AllRoles()...),
 	}
-	for _, name := range in.Grant {
-		if slices.Contains(u.Roles, name) {
-			return u, errorf(Conflict, "Granting duplicate role %s for user %s", name, u.Name)
+	for _, role := range in.Grant {
+		if slices.Contains(user.Roles, role) {
+			return user, errorf(Conflict, "Granting duplicate role %s for user %s", role, user.Name)
 		}
-		u.Roles = append(u.Roles, name)
+		user.Roles = append(user.Roles, role)
 	}
-	for _, name := range in.Revoke {
-		i := slices.Index(u.Roles, name)
+	for _, role := range in.Revoke {
+		i := slices.Index(user.Roles, role)
 		if i < 0 {
-			return u, errorf(Conflict, "Revoking ungranted role %s for user %s", name, u.Name)
+			return user, errorf(Conflict, "Revoking ungranted role %s for user %s", role, user.Name)
 		}
-		u.Roles = slices.Delete(u.Roles, i, i+1)
+		user.Roles = slices.Delete(user.Roles, i, i+1)
 	}
-	slices.Sort(u.Roles)
-	if u.Password == old.Password && sameList(u.Roles, old.AllRoles()) {
-		return u, errorf(Invalid, "User not updated. Use grant/revoke/password to update the user.")
+	slices.Sort(user.Roles)
+	if user.Password == old.Password && sameList(user.Roles, old.AllRoles()) {
+		return user, errorf(Invalid, "User not updated. Use grant/revoke/password to update the user.")
 	}
-	return u, nil
+	return user, nil
 }
 
 // sameList compares lists as etcd does: a nil list differs from an empty one.
@@ -213,26 +218,28 @@ func UpdateRole(name string, grant, revoke *Patterns) Change {
 		if err != nil {
 			return nil, err
 		}
-		r := *old
+		updated := *old
 		if grant != nil {
-			if r.Read, err = withPatterns("read", r.Read, grant.Read); err != nil {
+			if updated.Read, err = withPatterns("read", updated.Read, grant.Read); err != nil {
 				return nil, err
 			}
-			if r.Write, err = withPatterns("write", r.Write, grant.Write); err != nil {
+			if updated.Write, err = withPatterns("write", updated.Write, grant.Write); err != nil {
 				return nil, err
 			}
 		}
 		if revoke != nil {
-			r.Read = withoutPatterns(r.Read, revoke.Read)
-			r.Write = withoutPatterns(r.Write, revoke.Write)
+			updated.Read = withoutPatterns(updated.Read, revoke.Read)
+			updated.Write = withoutPatterns(updated.Write, revoke.Write)
 		}
-		if sameList(r.Read, old.Read) && sameList(r.Write, old.Write) {
+		if sameList(updated.Read, old.Read) && sameList(updated.Write, old.Write) {
 			return nil, errorf(Invalid, "Role not updated. Use grant/revoke to update the role.")
 		}
-		return a.WithRole(r), nil
+		return a.WithRole(updated), nil
 	}
 }
 
+// withPatterns returns a sorted copy of list that includes the added patterns, and fails on a duplicate. kind is "read"
+// or "write", for the error message.
 func withPatterns(kind string, list, added []string) ([]string, error) {
 	list = append([]string{}, list...)
 	for _, pattern := range added {

@@ -134,12 +134,12 @@ func GrantRange(role string, p access.RangePermission) Change {
 		if old == nil {
 			return nil, ErrNoRole
 		}
-		r := *old
-		r.Ranges = append(withoutSpan(r.Ranges, p.Span), p)
-		slices.SortFunc(r.Ranges, func(a, b access.RangePermission) int {
+		updated := *old
+		updated.Ranges = append(withoutSpan(updated.Ranges, p.Span), p)
+		slices.SortFunc(updated.Ranges, func(a, b access.RangePermission) int {
 			return cmp.Or(strings.Compare(a.Key, b.Key), strings.Compare(a.End, b.End))
 		})
-		return a.WithRole(r), nil
+		return a.WithRole(updated), nil
 	}
 }
 
@@ -150,12 +150,12 @@ func RevokeRange(role string, span mvcc.Span) Change {
 		if old == nil {
 			return nil, ErrNoRole
 		}
-		r := *old
-		r.Ranges = withoutSpan(r.Ranges, span)
-		if len(r.Ranges) == len(old.Ranges) {
+		updated := *old
+		updated.Ranges = withoutSpan(updated.Ranges, span)
+		if len(updated.Ranges) == len(old.Ranges) {
 			return nil, ErrRangeNotGranted
 		}
-		return a.WithRole(r), nil
+		return a.WithRole(updated), nil
 	}
 }
 

@@ -96,43 +96,47 @@ func (c *Checker) Verify(a *access.Access, name, password string, client fair.Cl
 	if c.queue.Rejects(client) {
 		return Identity{}, ErrBusy
 	}
-	sum := c.hashCredentials(name, password)
-	if user, ok := c.cached(a, sum); ok {
+	cacheKey := c.hashCredentials(name, password)
+	if user, ok := c.cached(a, cacheKey); ok {
 		return user, nil
 	}
-	// Concurrent requests with the same credentials share one check.
-	check := strconv.FormatUint(a.Revision, 10) + " " + string(sum[:])
-	user, err, _ := c.checks.Do(check, func() (any, error) {
+	// Concurrent requests with the same credentials share one check, if they see the same revision of the users.
+	checkKey := strconv.FormatUint(a.Revision, 10) + " " + string(cacheKey[:])
+	user, err, _ := c.checks.Do(checkKey, func() (any, error) {
 		if !c.queue.Acquire(client) {
 			return Identity{}, ErrBusy
 		}
 		defer c.queue.Release()
-		if user, ok := c.cached(a, sum); ok { // another check completed while this one was queued
+		if user, ok := c.cached(a, cacheKey); ok { // another check completed while this one was queued
 			return user, nil
 		}
-		return c.verify(a, name, password, sum)
+		return c.verify(a, name, password, cacheKey)
 	})
 	return user.(Identity), err
 }
 
-// verify checks a user's password and, if it is correct, caches the identity under sum.
-func (c *Checker) verify(a *access.Access, name, password string, sum [sha256.Size]byte) (Identity, error) {
-	u := a.User(name)
+// verify checks a user's password and, if it is correct, caches the identity under cacheKey.
+func (c *Checker) verify(a *access.Access, name, password string, cacheKey [sha256.Size]byte) (Identity, error) {
+	stored := a.User(name)
+	// Hash the password even for an unknown user, so that the response time does not reveal who exists.
 	hash := unknownUserHash
-	if u != nil && u.Password != "" {
-		hash = u.Password
+	if stored != nil && stored.Password != "" {
+		hash = stored.Password
 	}
 	if !passwordMatches(hash, password) || hash == unknownUserHash {
 		return Identity{}, ErrWrong
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// Keep the cache small by dropping users who were deleted or have changed their password.
 	maps.DeleteFunc(c.verified, func(_ [sha256.Size]byte, old Identity) bool { return !old.hasPassword(a) })
-	user := Identity{name: u.Name, hash: u.Password}
-	c.verified[sum] = user
+	user := Identity{name: stored.Name, hash: stored.Password}
+	c.verified[cacheKey] = user
 	return user, nil
 }
 
+// cached returns the identity that was verified for the hashed credentials, unless its password has changed since.
 func (c *Checker) cached(a *access.Access, sum [sha256.Size]byte) (user Identity, ok bool) {
 	c.mu.RLock()
 	user, ok = c.verified[sum]
@@ -171,7 +175,8 @@ func NameIn(a *access.Access, authorization []byte) string {
 		}
 		return Identity{name: id, isToken: true}.Name()
 	}
-	if name, _, _ := parseBasic(authorization); a == nil || a.User(name) != nil {
+	name, _, _ := parseBasic(authorization)
+	if a == nil || a.User(name) != nil {
 		return name
 	}
 	return ""

@@ -104,17 +104,19 @@ func GuestAccessOf(a *access.Access) *GuestAccess {
 	if guest == nil {
 		guest = new(access.Role)
 	}
-	extent := func(atRoot access.Scope, patterns []string) string {
-		switch {
-		case atRoot.Below:
-			return "all"
-		case len(patterns) > 0:
-			return "some"
-		}
-		return "none"
-	}
 	return &GuestAccess{
-		Read:  extent(a.MayRead(guestRoles, "/"), guest.Read),
-		Write: extent(a.MayWrite(guestRoles, "/"), guest.Write),
+		Read:  describeExtent(a.MayRead(guestRoles, "/"), guest.Read),
+		Write: describeExtent(a.MayWrite(guestRoles, "/"), guest.Write),
 	}
+}
+
+// describeExtent returns "all", "some" or "none" for a role's patterns, given the scope that they grant at "/".
+func describeExtent(atRoot access.Scope, patterns []string) string {
+	switch {
+	case atRoot.Below:
+		return "all"
+	case len(patterns) > 0:
+		return "some"
+	}
+	return "none"
 }

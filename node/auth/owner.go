@@ -19,24 +19,24 @@ import (
 // ownerScheme is the scheme of the Authorization header.
 const ownerScheme = "DataDirectory "
 
-// ProveOwner writes the proof file and returns the matching Authorization header. The caller must call done after its
-// requests to remove the file.
-func ProveOwner(file string) (authorization string, done func() error, err error) {
+// ProveOwner writes the proof file and returns the matching Authorization header. The caller must call removeFile
+// after its requests.
+func ProveOwner(file string) (authorization string, removeFile func() error, err error) {
 	secret := randomText(secretChars)
-	done = func() error {
+	removeFile = func() error {
 		if err := os.Remove(file); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return nil
 	}
 	// Remove the file first. This may run as root in another user's directory, so it must not follow a planted symlink.
-	if err = done(); err == nil {
+	if err = removeFile(); err == nil {
 		err = writeNew(file, hashSecret(secret))
 	}
 	if err != nil {
 		return "", nil, fmt.Errorf("prove ownership of the data directory: %w", err)
 	}
-	return ownerScheme + secret, done, nil
+	return ownerScheme + secret, removeFile, nil
 }
 
 // writeNew writes a file that the member can read, even if it runs as another user.

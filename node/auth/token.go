@@ -24,13 +24,16 @@ const (
 
 const alphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
+// randomText returns a cryptographically random alphanumeric string of the given length.
 func randomText(length int) string {
 	text := make([]byte, 0, length)
-	var b [1]byte
+	var random [1]byte
 	for len(text) < length {
-		_, _ = rand.Read(b[:]) // never fails
-		if n := int(b[0] & 63); n < len(alphabet) {
-			text = append(text, alphabet[n])
+		_, _ = rand.Read(random[:]) // never fails
+		// Take six bits, and discard values beyond the alphabet so that all characters are equally likely.
+		index := int(random[0] & 0b111111)
+		if index < len(alphabet) {
+			text = append(text, alphabet[index])
 		}
 	}
 	return string(text)
@@ -42,7 +45,7 @@ func NewToken(role string, expires time.Time) (t access.Token, text string) {
 	secret := randomText(secretChars)
 	t = access.Token{ID: randomText(tokenIDChars), Hash: hashSecret(secret), Role: role}
 	if !expires.IsZero() {
-		t.Expires = uint64(max(expires.Unix(), 1))
+		t.Expires = uint64(max(expires.Unix(), 1)) // 0 would mean that the token never expires
 	}
 	return t, base64.StdEncoding.EncodeToString([]byte(t.ID + ":" + secret))
 }
@@ -82,16 +85,18 @@ func parseToken(text string) (id, secret string, ok bool) {
 	return strings.Cut(string(raw), ":")
 }
 
+// checkToken authenticates the token in text. It returns ErrWrong if the token is malformed, unknown or expired, or has
+// the wrong secret.
 func checkToken(a *access.Access, text string) (Identity, error) {
-	id, secret, ok := parseToken(text)
-	t := a.Token(id)
-	if !ok || t == nil || Expired(t) {
+	id, secret, wellFormed := parseToken(text)
+	token := a.Token(id)
+	if !wellFormed || token == nil || Expired(token) {
 		return Identity{}, ErrWrong
 	}
-	if subtle.ConstantTimeCompare([]byte(hashSecret(secret)), []byte(t.Hash)) != 1 {
+	if subtle.ConstantTimeCompare([]byte(hashSecret(secret)), []byte(token.Hash)) != 1 {
 		return Identity{}, ErrWrong
 	}
-	return Identity{name: t.ID, hash: t.Hash, isToken: true}, nil
+	return Identity{name: token.ID, hash: token.Hash, isToken: true}, nil
 }
 
 // loginPrefix distinguishes a login token from an encoded access.Token, which never contains a period.

@@ -48,40 +48,40 @@ func (a *attempt) fileID() string {
 }
 
 // readAttempt reads the attempt file with the given number. It returns nil if the file does not exist.
-func readAttempt(ctx context.Context, s Storage, id string, number int) (*attempt, error) {
-	content, err := readMetadataFile(ctx, s, attemptName(id, number))
+func readAttempt(ctx context.Context, storage Storage, id string, number int) (*attempt, error) {
+	content, err := readMetadataFile(ctx, storage, attemptName(id, number))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", attemptName(id, number), err)
 	}
-	a := &attempt{number: number}
-	err = json.Unmarshal(content, a)
-	validWriter := a.Writer != "" && !strings.ContainsAny(a.Writer, `/\`)
-	if err != nil || a.BackupID != id || !validWriter {
+	found := &attempt{number: number}
+	err = json.Unmarshal(content, found)
+	validWriter := found.Writer != "" && !strings.ContainsAny(found.Writer, `/\`)
+	if err != nil || found.BackupID != id || !validWriter {
 		return nil, fmt.Errorf("%s: %w", attemptName(id, number), errDamaged)
 	}
-	return a, nil
+	return found, nil
 }
 
 // discard removes the files of an attempt that can no longer complete. It keeps the attempt file, because the storage
 // service may still complete a dead member's last request.
-func (a *attempt) discard(ctx context.Context, s Storage) error {
+func (a *attempt) discard(ctx context.Context, storage Storage) error {
 	// Only directory storage creates this file.
-	if err := s.Remove(ctx, temporaryName(a.Writer)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := storage.Remove(ctx, temporaryName(a.Writer)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	for _, suffix := range []string{shardSuffix, metadataSuffix} {
-		files, err := s.Find(ctx, "-"+a.fileID()+suffix, false /* recursive */)
+		files, err := storage.Find(ctx, "-"+a.fileID()+suffix, false /* recursive */)
 		if err != nil {
 			return err
 		}
 		for _, f := range files {
 			name := f.Name
-			writer, err := writerOf(ctx, s, name)
+			writer, err := writerOf(ctx, storage, name)
 			if err == nil && writer == a.Writer {
-				err = s.Remove(ctx, name)
+				err = storage.Remove(ctx, name)
 			}
 			if err != nil && !isMissingOrDamaged(err) {
 				return fmt.Errorf("%s: %w", name, err)
@@ -121,20 +121,20 @@ func isMissingOrDamaged(err error) bool {
 }
 
 // writerOf returns the writer ID stored in a shard or table metadata file.
-func writerOf(ctx context.Context, s Storage, name string) (string, error) {
+func writerOf(ctx context.Context, storage Storage, name string) (string, error) {
 	if strings.HasSuffix(name, metadataSuffix) {
-		content, err := readMetadataFile(ctx, s, name)
+		content, err := readMetadataFile(ctx, storage, name)
 		if err != nil {
 			return "", err
 		}
-		var m TableMetadata
-		if err := json.Unmarshal(content, &m); err != nil {
+		var metadata TableMetadata
+		if err := json.Unmarshal(content, &metadata); err != nil {
 			return "", fmt.Errorf("%w: %w", errDamaged, err)
 		}
-		return m.Writer, nil
+		return metadata.Writer, nil
 	}
 	var header shardHeader
-	err := openShard(ctx, s, name, func(r *shardReader, _ *hashingStream) (err error) {
+	err := openShard(ctx, storage, name, func(r *shardReader, _ *hashingStream) (err error) {
 		header, err = r.readHeader()
 		return err
 	})

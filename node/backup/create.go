@@ -150,6 +150,8 @@ func (b *Creator) Create(ctx context.Context, member string, r Request, view Vie
 	return result, nil
 }
 
+// create opens the location and writes the requested tables from one view of the state. If writing fails, it removes
+// the files.
 func (b *Creator) create(ctx context.Context, member string, r Request, view View) (_ *Result, err error) {
 	now := time.Now().UTC()
 	writer := rand.Text()
@@ -213,6 +215,7 @@ func (b *Creator) create(ctx context.Context, member string, r Request, view Vie
 	return result, nil
 }
 
+// newResult returns the result of a backup that wrote tables. missing lists the requested tables that do not exist.
 func newResult(m *Manifest, tables []table, missing []string) *Result {
 	result := &Result{BackupID: m.BackupID, Index: m.Index, Status: Completed, Warnings: []string{omittedDataWarning}}
 	if m.AuthEnabled {

@@ -31,11 +31,11 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 			"location %.200s: no backup directories are configured on this member; start it with --backup-dirs %.200s",
 			name, name)
 	}
-	var unknown error // errors from resolving symlinks
+	var resolveErr error // errors from resolving symlinks
 	for _, dir := range allowed {
 		relative, ok, err := relativePath(dir, name)
 		if !ok {
-			unknown = errors.Join(unknown, err)
+			resolveErr = errors.Join(resolveErr, err)
 			continue
 		}
 		root, err := os.OpenRoot(dir)
@@ -68,9 +68,9 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 		}
 		return d, nil
 	}
-	if unknown != nil {
+	if resolveErr != nil {
 		return nil, fmt.Errorf("location %s: %w; check that the directories in --backup-dirs exist and are accessible",
-			name, unknown)
+			name, resolveErr)
 	}
 	return nil, reject("location %.200s: outside the allowed backup directories (%s); choose a location inside them, or add it to --backup-dirs",
 		name, strings.Join(allowed, ", "))
@@ -231,31 +231,35 @@ func (d *directory) Find(ctx context.Context, suffix string, recursive bool) (fo
 	if err != nil {
 		return nil, err
 	}
-	err = fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
+	err = fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, walkErr error) error {
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case name == ".":
-			return err
+		case name == ".": // an unreadable starting directory fails the whole search
+			return walkErr
 		case entry.IsDir() && (!recursive || entry.Name() == "lost+found"):
 			return fs.SkipDir
-		case err == nil && (entry.IsDir() || !strings.HasSuffix(name, suffix)):
+		case walkErr == nil && (entry.IsDir() || !strings.HasSuffix(name, suffix)):
 			return nil
 		case len(found) == MaxFound:
 			return ErrTooMany
 		}
-		f := File{Name: name, Err: err}
-		if err == nil {
-			var info fs.FileInfo
-			if info, f.Err = fs.Stat(files, name); f.Err == nil {
-				f.Size = info.Size()
-				f.Modified = info.ModTime()
-			}
-		}
-		found = append(found, f)
+		found = append(found, describeFile(files, name, walkErr))
 		return nil
 	})
 	return found, err
+}
+
+// describeFile returns the File for an entry of a directory walk. Its Err is walkErr, or else the error from Stat.
+func describeFile(files fs.FS, name string, walkErr error) File {
+	if walkErr != nil {
+		return File{Name: name, Err: walkErr}
+	}
+	info, err := fs.Stat(files, name)
+	if err != nil {
+		return File{Name: name, Err: err}
+	}
+	return File{Name: name, Size: info.Size(), Modified: info.ModTime()}
 }
 
 // Close closes the root.

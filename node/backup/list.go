@@ -44,77 +44,87 @@ type Summary struct {
 // List recursively lists the backups at a location. It skips corrupt or unreadable entries with a warning. Any other
 // failure is an error. An oversized listing also results in an error rather than being truncated.
 func (b *Creator) List(ctx context.Context, location string) (_ *Listing, err error) {
-	s, err := b.Locations.open(ctx, location, "")
+	storage, err := b.Locations.open(ctx, location, "")
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, s.Close()) }()
-	files, err := s.Find(ctx, manifestSuffix, true /* recursive */)
+	defer func() { err = errors.Join(err, storage.Close()) }()
+	files, err := storage.Find(ctx, manifestSuffix, true /* recursive */)
 	if err != nil {
 		return nil, err
 	}
-	listed, err := readSummaries(ctx, s, location, files)
+	summaries, err := readSummaries(ctx, storage, location, files)
 	if err != nil {
 		return nil, err
 	}
-	l := &Listing{Backups: []Summary{}}
-	for i, f := range files {
-		if f.Err != nil {
-			l.Warnings = append(l.Warnings, "skipped "+joinLocation(location, f.Name)+": "+stripPath(f.Err).Error())
+	listing := &Listing{Backups: []Summary{}}
+	for i, file := range files {
+		if file.Err != nil {
+			listing.Warnings = append(listing.Warnings,
+				"skipped "+joinLocation(location, file.Name)+": "+stripPath(file.Err).Error())
 		} else {
-			l.Backups = append(l.Backups, listed[i])
+			listing.Backups = append(listing.Backups, summaries[i])
 		}
 	}
-	slices.SortFunc(l.Backups, func(a, b Summary) int {
+	slices.SortFunc(listing.Backups, func(a, b Summary) int {
 		return cmp.Or(a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.BackupID, b.BackupID),
 			cmp.Compare(a.Location, b.Location))
 	})
-	return l, nil
+	return listing, nil
 }
 
-// readSummaries reads manifests concurrently. It sets Err for each file that is skipped.
-func readSummaries(ctx context.Context, s Storage, location string, files []File) ([]Summary, error) {
-	listed := make([]Summary, len(files))
+// readSummaries reads manifests concurrently, and returns a summary at the index of each file. It sets Err for each
+// file that is skipped.
+func readSummaries(ctx context.Context, storage Storage, location string, files []File) ([]Summary, error) {
+	summaries := make([]Summary, len(files))
+	// The manifests that are being read may together be as large as the largest valid one.
 	memory := semaphore.NewWeighted(MaxManifestBytes)
-	var total atomic.Int64
+	var listingBytes atomic.Int64
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(listReaders)
 	for i := range files {
-		f := &files[i]
-		if f.Err != nil {
+		file := &files[i]
+		if file.Err != nil {
 			continue
 		}
 		group.Go(func() error {
-			size := min(max(f.Size, 0), MaxManifestBytes)
+			size := min(max(file.Size, 0), MaxManifestBytes)
 			if err := memory.Acquire(ctx, size); err != nil {
 				return err
 			}
 			defer memory.Release(size)
-			m, err := readManifest(ctx, s, f.Name)
-			invalid := errors.Is(err, errDamaged) || errors.Is(err, kernel.ErrNewerVersion)
-			unreadable := errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)
-			if invalid || unreadable {
-				f.Err = err
+
+			manifest, err := readManifest(ctx, storage, file.Name)
+			if isSkippable(err) {
+				file.Err = err
 				return nil
 			}
 			if err != nil {
 				return err
 			}
-			listed[i] = Summary{
-				BackupID:      m.BackupID,
-				Timestamp:     m.Timestamp,
-				Tables:        make([]string, 0, len(m.Tables)),
-				Location:      parentLocation(location, f.Name),
-				AntflyVersion: m.AntflyVersion,
+
+			summaries[i] = Summary{
+				BackupID:      manifest.BackupID,
+				Timestamp:     manifest.Timestamp,
+				Tables:        make([]string, 0, len(manifest.Tables)),
+				Location:      parentLocation(location, file.Name),
+				AntflyVersion: manifest.AntflyVersion,
 			}
-			for _, t := range m.Tables {
-				listed[i].Tables = append(listed[i].Tables, t.Name)
-				if total.Add(int64(len(t.Name)+tableOverhead)) > maxListBytes {
+			for _, t := range manifest.Tables {
+				summaries[i].Tables = append(summaries[i].Tables, t.Name)
+				if listingBytes.Add(int64(len(t.Name)+tableOverhead)) > maxListBytes {
 					return ErrTooMany
 				}
 			}
 			return nil
 		})
 	}
-	return listed, group.Wait()
+	return summaries, group.Wait()
+}
+
+// isSkippable reports whether an error concerns only one manifest, so that a listing can continue without it.
+func isSkippable(err error) bool {
+	invalid := errors.Is(err, errDamaged) || errors.Is(err, kernel.ErrNewerVersion)
+	unreadable := errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)
+	return invalid || unreadable
 }

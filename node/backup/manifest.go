@@ -107,16 +107,16 @@ type ShardRange struct {
 
 func manifestName(id string) string { return url.PathEscape(id) + manifestSuffix }
 
-// tableFile returns the name of a table's file. part is the result of attempt.fileID. If the name would be too long,
+// tableFile returns the name of a table's file. fileID comes from attempt.fileID. If the name would be too long,
 // the table name is replaced with a comma and its hash. Readers are unaffected, because the manifest lists all shard
 // names.
-func tableFile(prefix, table, part, suffix string) string {
-	name := prefix + url.PathEscape(table) + "-" + part + suffix
+func tableFile(prefix, table, fileID, suffix string) string {
+	name := prefix + url.PathEscape(table) + "-" + fileID + suffix
 	if len(name) <= maxFileNameBytes {
 		return name
 	}
 	sum := sha256.Sum256([]byte(table))
-	return prefix + "," + hex.EncodeToString(sum[:16]) + "-" + part + suffix
+	return prefix + "," + hex.EncodeToString(sum[:16]) + "-" + fileID + suffix
 }
 
 func metadataName(table, part string) string { return tableFile("", table, part, metadataSuffix) }

@@ -65,58 +65,60 @@ func LastRestore(v *kernel.View) *RestoreProgress {
 	if v == nil {
 		return nil
 	}
-	p, err := progressOf(v)
-	if err != nil || p == nil {
+	progress, err := progressOf(v)
+	if err != nil || progress == nil {
 		return nil
 	}
-	i := p.nextTable()
-	hasNextTable := p.Status == Running && i < len(p.Tables)
+	i := progress.nextTable()
+	hasNextTable := progress.Status == Running && i < len(progress.Tables)
 	if hasNextTable && v.Job.IsTable(v.Restoring.ID, i) {
-		t := &p.Tables[i]
+		current := &progress.Tables[i]
 		// Cap the count, because Nodes includes directories.
-		t.State = Copying
-		t.KeysDone = min(uint64(v.Restoring.Nodes), t.Keys)
+		current.State = Copying
+		current.KeysDone = min(uint64(v.Restoring.Nodes), current.Keys)
 	}
-	return p
+	return progress
 }
 
-// progressOf decodes the progress of the restore job in v.
-func progressOf(v *kernel.View) (p *RestoreProgress, err error) {
+// progressOf reconstructs the progress of the restore job in v by replaying the steps in the job's text. It returns nil
+// if there is no job.
+func progressOf(v *kernel.View) (progress *RestoreProgress, err error) {
 	job := v.Job
 	if job == nil {
 		return nil, nil
 	}
-	var end step
-	for steps := json.NewDecoder(strings.NewReader(job.Text)); steps.More(); {
+	var lastStep step
+	decoder := json.NewDecoder(strings.NewReader(job.Text))
+	for decoder.More() {
 		var s step
-		if err := steps.Decode(&s); err != nil {
+		if err := decoder.Decode(&s); err != nil {
 			return nil, fmt.Errorf("decode restore progress: %w", err)
 		}
 		switch {
 		case s.Begun != nil:
-			p = s.Begun
-		case p == nil || s.Table < 0 || s.Table >= len(p.Tables):
+			progress = s.Begun
+		case progress == nil || s.Table < 0 || s.Table >= len(progress.Tables):
 			return nil, errors.New("the restore progress record was written by a different version")
 		case s.Ended != nil:
-			end = s
+			lastStep = s
 		default:
-			p.Tables[s.Table].end(s.State, s.Error)
+			progress.Tables[s.Table].end(s.State, s.Error)
 		}
 	}
-	if p == nil {
+	if progress == nil {
 		return nil, errors.New("the restore progress record is empty")
 	}
 	if job.Ended {
-		if end.Ended == nil { // the text had no space for the last step
-			end = step{Ended: &p.Started, Error: canceled}
+		if lastStep.Ended == nil { // the text had no space for the last step
+			lastStep = step{Ended: &progress.Started, Error: canceled}
 		}
-		p.noteSwap(v) // the job may have been canceled before a swap was recorded
-		p.end(*end.Ended, end.Error)
+		progress.noteSwap(v) // the job may have been canceled before a swap was recorded
+		progress.end(*lastStep.Ended, lastStep.Error)
 	}
-	p.JobID = job.ID
-	p.Revision = job.Revision
-	p.Member = strconv.FormatUint(job.Member, 16)
-	return p, nil
+	progress.JobID = job.ID
+	progress.Revision = job.Revision
+	progress.Member = strconv.FormatUint(job.Member, 16)
+	return progress, nil
 }
 
 // noteSwap marks the next table as completed if v shows that it was swapped but the step was not recorded. It reports
@@ -194,19 +196,19 @@ func newJobRecorder(job kernel.RestoreJob) *jobRecorder {
 // first step fails with kernel.ErrLimit unless all steps fit. An error message is truncated to the step's share of the
 // free space.
 func (j *jobRecorder) record(ctx context.Context, store Store, next kernel.RestoreStep, s step, later int) error {
-	for message := s.Error; s != (step{}); {
-		text, err := json.Marshal(s)
+	hasContent := s != (step{})
+	if hasContent {
+		share := min(j.free/(later+1), maxStepBytes)
+		text, err := s.encodeTruncated(share)
 		if err != nil {
 			return fmt.Errorf("restore: %w", err)
 		}
-		next.Text = string(text)
-		if message == "" || len(text) <= min(j.free/(later+1), maxStepBytes) {
-			break
-		}
-		message = strings.ToValidUTF8(message[:len(message)*3/4], "")
-		s.Error = message + "..."
+		next.Text = text
 	}
-	if need := len(next.Text) + later*minStepBytes; need > j.free && s.Begun != nil {
+
+	isFirstStep := s.Begun != nil
+	need := len(next.Text) + later*minStepBytes
+	if isFirstStep && need > j.free {
 		return fmt.Errorf("progress record of %d bytes is %w of %d", need, kernel.ErrLimit, j.free)
 	}
 	next.Member = store.ID()
@@ -218,7 +220,31 @@ func (j *jobRecorder) record(ctx context.Context, store Store, next kernel.Resto
 	return nil
 }
 
-// checkTargets skips or rejects existing tables, depending on the restore mode.
+// recordEnd proposes the job's last step. Tables that are still waiting fail with the given reason.
+func (j *jobRecorder) recordEnd(ctx context.Context, store Store, reason string) error {
+	now := time.Now().UTC()
+	return j.record(ctx, store, kernel.RestoreStep{Ended: true}, step{Ended: &now, Error: reason}, 0)
+}
+
+// encodeTruncated returns the JSON encoding of s. It shortens the error message, a quarter at a time, until the
+// encoding fits in maxBytes or nothing is left of the message.
+func (s step) encodeTruncated(maxBytes int) (string, error) {
+	message := s.Error
+	for {
+		text, err := json.Marshal(s)
+		if err != nil {
+			return "", err
+		}
+		if message == "" || len(text) <= maxBytes {
+			return string(text), nil
+		}
+		message = strings.ToValidUTF8(message[:len(message)*3/4], "")
+		s.Error = message + "..."
+	}
+}
+
+// checkTargets adds an entry to p.Tables for each table. A table that already exists is overwritten, skipped or
+// rejected, depending on the restore mode.
 func (p *RestoreProgress) checkTargets(v *kernel.View, tables []Table) error {
 	for _, t := range tables {
 		exists := t.table().exists(v)
@@ -227,14 +253,14 @@ func (p *RestoreProgress) checkTargets(v *kernel.View, tables []Table) error {
 				"table %s already exists; nothing was changed; choose other tables, or set restore_mode to %s or %s",
 				t.Name, SkipIfExists, Overwrite)
 		}
-		one := TableProgress{Name: t.Name, State: Waiting}
+		entry := TableProgress{Name: t.Name, State: Waiting}
 		if exists && p.Mode == SkipIfExists {
-			one.State = Skipped
+			entry.State = Skipped
 		}
-		for _, s := range t.Shards {
-			one.Keys += s.Keys
+		for _, shard := range t.Shards {
+			entry.Keys += shard.Keys
 		}
-		p.Tables = append(p.Tables, one)
+		p.Tables = append(p.Tables, entry)
 	}
 	return nil
 }

@@ -90,19 +90,23 @@ func (r *Restorer) Start(ctx context.Context, req RestoreRequest, store Store) (
 	}
 	defer r.checking.Unlock()
 	job := new(jobRecorder)
-	p, err := r.check(ctx, req, store, job)
+	progress, err := r.check(ctx, req, store, job)
 	if err != nil {
 		return nil, request.Reject(err)
 	}
-	result := &RestoreResult{JobID: job.ID, Status: triggered, Warnings: p.Warnings}
-	for _, t := range p.Tables {
+	result := &RestoreResult{JobID: job.ID, Status: triggered, Warnings: progress.Warnings}
+	for _, t := range progress.Tables {
 		status := triggered
 		if t.State == Skipped {
 			status = Skipped
 		}
 		result.Tables = append(result.Tables, TableResult{Name: t.Name, Status: status})
 	}
-	err = job.record(ctx, store, kernel.RestoreStep{Anywhere: !isFile(req.Location)}, step{Begun: p}, len(p.Tables)+1)
+
+	// Another member can take over the job, unless the backup is in a local directory.
+	begin := kernel.RestoreStep{Anywhere: !isFile(req.Location)}
+	laterSteps := len(progress.Tables) + 1 // one for each table, and one to end the job
+	err = job.record(ctx, store, begin, step{Begun: progress}, laterSteps)
 	result.Revision = job.Revision
 	var rejection *kernel.Error
 	switch {
@@ -114,23 +118,24 @@ func (r *Restorer) Start(ctx context.Context, req RestoreRequest, store Store) (
 	case errors.Is(err, kernel.ErrLimit) || rejection != nil:
 		return nil, reject(
 			"cannot restore %d tables in one operation: %v; nothing was changed; restore fewer tables at a time",
-			len(p.Tables), err)
+			len(progress.Tables), err)
 	case err != nil:
 		return nil, err
 	}
 	return result, nil
 }
 
-// check verifies that a restore can complete, and prepares the first step of the job.
+// check verifies that a restore can complete. It initializes *job as the successor of the previous job, and returns the
+// initial progress.
 func (r *Restorer) check(
 	ctx context.Context, request RestoreRequest, store Store, job *jobRecorder,
 ) (_ *RestoreProgress, err error) {
-	s, err := r.Locations.openSource(ctx, request.Location, request.BackupID)
+	src, err := r.Locations.openSource(ctx, request.Location, request.BackupID)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, s.Close()) }()
-	tables, err := s.tables(request.Tables)
+	defer func() { err = errors.Join(err, src.Close()) }()
+	tables, err := src.tables(request.Tables)
 	if err != nil {
 		return nil, err
 	}
@@ -142,19 +147,23 @@ func (r *Restorer) check(
 	if view.Job != nil {
 		job.Revision = view.Job.Revision
 	}
-	p := &RestoreProgress{
-		BackupID: request.BackupID, Location: request.Location, Mode: request.Mode,
-		Status: Running, Started: time.Now().UTC(), Tables: []TableProgress{},
+	progress := &RestoreProgress{
+		BackupID: request.BackupID,
+		Location: request.Location,
+		Mode:     request.Mode,
+		Status:   Running,
+		Started:  time.Now().UTC(),
+		Tables:   []TableProgress{},
+		Warnings: []string{omittedDataWarning},
 	}
-	p.Warnings = []string{omittedDataWarning}
-	if s.manifest.AuthEnabled && !view.Access.Enabled {
-		p.Warnings = append(p.Warnings,
+	if src.manifest.AuthEnabled && !view.Access.Enabled {
+		progress.Warnings = append(progress.Warnings,
 			`authentication was enabled when this backup was created, but is disabled on this cluster, so all clients can access the restored keys; create users and run "holdfast auth enable"`)
 	}
-	if err := p.checkTargets(view, tables); err != nil {
+	if err := progress.checkTargets(view, tables); err != nil {
 		return nil, err
 	}
-	return p, r.checkFiles(ctx, view, s, tables, p)
+	return progress, r.checkFiles(ctx, view, src, tables, progress)
 }
 
 // Once all tables are in place, a restore finishes within endTimeout unless its member is down.
@@ -167,49 +176,56 @@ const (
 // replaced all its tables, clients consider it finished, so this function waits up to endTimeout for its final step.
 // Any other running restore results in ErrRestoring.
 func waitForPreviousRestore(ctx context.Context, store Store) (*kernel.View, error) {
-	for deadline := time.Now().Add(endTimeout); ; time.Sleep(endPoll) {
+	deadline := time.Now().Add(endTimeout)
+	for {
 		view, err := store.View(ctx)
 		if err != nil {
 			return nil, err
 		}
-		switch {
-		case view.Restoring.ID == "" && !view.Job.Running():
+		inProgress := view.Restoring.ID != "" || view.Job.Running()
+		if !inProgress {
 			return view, nil
-		case !allTablesRestored(view) || time.Now().After(deadline):
+		}
+		if !allTablesRestored(view) || time.Now().After(deadline) {
 			return nil, ErrRestoring
 		}
+		time.Sleep(endPoll)
 	}
 }
 
 // allTablesRestored reports whether all tables of the current restore are done.
 func allTablesRestored(v *kernel.View) bool {
-	p, err := progressOf(v)
-	if err != nil || p == nil || v.Restoring.ID != "" {
+	progress, err := progressOf(v)
+	if err != nil || progress == nil || v.Restoring.ID != "" {
 		return false
 	}
-	p.noteSwap(v)
-	return p.nextTable() == len(p.Tables)
+	progress.noteSwap(v)
+	return progress.nextTable() == len(progress.Tables)
 }
 
 // checkFiles verifies the files of all tables that are not skipped, and checks that they fit within the quota and
 // MaxBytes. It also rejects top-level paths that are a key in the backup but a directory in the store, or vice versa.
-func (r *Restorer) checkFiles(ctx context.Context, v *kernel.View, s *source, tables []Table, p *RestoreProgress) error {
-	size := uint64(0)
-	usage := v.Usage
+func (r *Restorer) checkFiles(
+	ctx context.Context, view *kernel.View, src *source, tables []Table, progress *RestoreProgress,
+) error {
+	totalBytes := uint64(0)
+	usage := view.Usage
 	for i, t := range tables {
-		if p.Tables[i].State == Skipped {
+		if progress.Tables[i].State == Skipped {
 			continue
 		}
-		growth := -v.TableSize(t.table().swapName())
-		err := s.read(ctx, t, func(n *tree.Node) error {
+		// The table replaces its current contents, so only the difference counts against the quota.
+		growth := -view.TableSize(t.table().swapName())
+		err := src.read(ctx, t, func(n *tree.Node) error {
 			growth += n.Size()
-			size += uint64(len(n.Path) + len(n.Value))
-			if strings.LastIndexByte(n.Path, '/') > 0 {
+			totalBytes += uint64(len(n.Path) + len(n.Value))
+			isTopLevel := strings.LastIndexByte(n.Path, '/') <= 0
+			if !isTopLevel {
 				return nil
 			}
-			if present, err := v.Get(n.Path); err == nil && present.Dir != n.Dir {
+			if existing, err := view.Get(n.Path); err == nil && existing.Dir != n.Dir {
 				return reject("table %s: %s is a %s in the store but a %s in the backup; nothing was changed; delete it, or choose other tables",
-					t.Name, n.Path, kindOf(present), kindOf(n))
+					t.Name, n.Path, kindOf(existing), kindOf(n))
 			}
 			return nil
 		})
@@ -223,13 +239,13 @@ func (r *Restorer) checkFiles(ctx context.Context, v *kernel.View, s *source, ta
 		if err != nil {
 			return err
 		}
-		if over := usage.Check(growth); over != nil {
+		if exceeded := usage.Check(growth); exceeded != nil {
 			return reject(
 				"table %s: %s; nothing was changed; delete keys, or raise the quota with: holdfast quota set SIZE",
-				t.Name, over.Cause)
+				t.Name, exceeded.Cause)
 		}
 		usage.Size += growth
-		if r.MaxBytes > 0 && size > r.MaxBytes {
+		if r.MaxBytes > 0 && totalBytes > r.MaxBytes {
 			return reject("the tables exceed this member's restore memory limit of %d MiB; nothing was changed; restore fewer tables at a time",
 				r.MaxBytes>>20)
 		}
@@ -256,7 +272,7 @@ func (r *Restorer) Resume(ctx context.Context, store Store) error {
 		return nil
 	}
 	job := newJobRecorder(*view.Job)
-	p, err := progressOf(view)
+	progress, err := progressOf(view)
 	if err != nil {
 		r.Log.Warnf("restore: aborted: %v", err)
 		return job.record(ctx, store, kernel.RestoreStep{Ended: true}, step{}, 0)
@@ -264,73 +280,75 @@ func (r *Restorer) Resume(ctx context.Context, store Store) error {
 	// This step aborts any work begun by an earlier process on any member. If that process stopped right after swapping
 	// a table, the table is complete.
 	var first step
-	if i := p.nextTable(); p.noteSwap(view) {
-		first = step{Table: i, State: Completed}
+	nextTable := progress.nextTable()
+	if progress.noteSwap(view) {
+		first = step{Table: nextTable, State: Completed}
 	}
 	if err := job.record(ctx, store, kernel.RestoreStep{Anywhere: job.Anywhere}, first, 0); err != nil {
 		return err
 	}
-	return r.restoreTables(ctx, store, job, p)
+	return r.restoreTables(ctx, store, job, progress)
 }
 
-func (r *Restorer) restoreTables(ctx context.Context, store Store, job *jobRecorder, p *RestoreProgress) error {
-	s, tables, failure := r.reopen(ctx, p)
-	if failure != nil && ctx.Err() != nil {
-		return failure
+// restoreTables restores the tables that are still waiting, and then ends the job. If the backup cannot be opened, it
+// ends the job with that failure.
+func (r *Restorer) restoreTables(ctx context.Context, store Store, job *jobRecorder, progress *RestoreProgress) error {
+	src, tables, err := r.reopen(ctx, progress)
+	if err != nil {
+		if ctx.Err() != nil {
+			return err // the backup is not at fault, so the job can be resumed
+		}
+		r.Log.Warnf("restore %q: %v", progress.BackupID, err)
+		return job.recordEnd(ctx, store, err.Error())
 	}
-	if failure == nil {
-		defer func() {
-			if err := s.Close(); err != nil {
-				r.Log.Warnf("restore %q: close backup location: %v", p.BackupID, err)
-			}
-		}()
-	}
-	for i := p.nextTable(); i < len(p.Tables) && failure == nil; i = p.nextTable() {
-		done := step{Table: i}
-		var err error
-		done.State, done.Error, err = s.restore(ctx, store, job.RestoreID(i), tables[i], p.Mode)
+	defer func() {
+		if err := src.Close(); err != nil {
+			r.Log.Warnf("restore %q: close backup location: %v", progress.BackupID, err)
+		}
+	}()
+
+	for i := progress.nextTable(); i < len(progress.Tables); i = progress.nextTable() {
+		state, reason, err := src.restore(ctx, store, job.RestoreID(i), tables[i], progress.Mode)
 		if err != nil {
 			return err
 		}
-		if done.State == Failed {
-			r.Log.Warnf("restore %q: table %s: %s", p.BackupID, p.Tables[i].Name, done.Error)
+		if state == Failed {
+			r.Log.Warnf("restore %q: table %s: %s", progress.BackupID, progress.Tables[i].Name, reason)
 		}
-		if err := job.record(ctx, store, kernel.RestoreStep{Anywhere: job.Anywhere}, done, len(p.Tables)-i); err != nil {
+
+		result := step{Table: i, State: state, Error: reason}
+		laterSteps := len(progress.Tables) - i
+		if err := job.record(ctx, store, kernel.RestoreStep{Anywhere: job.Anywhere}, result, laterSteps); err != nil {
 			return err
 		}
-		p.Tables[i].end(done.State, done.Error)
+		progress.Tables[i].end(state, reason)
 	}
-	now := time.Now().UTC()
-	reason := ""
-	if failure != nil {
-		reason = failure.Error()
-		r.Log.Warnf("restore %q: %v", p.BackupID, failure)
-	}
-	return job.record(ctx, store, kernel.RestoreStep{Ended: true}, step{Ended: &now, Error: reason}, 0)
+	return job.recordEnd(ctx, store, "")
 }
 
 // reopen opens the backup for a restore that is in progress.
-func (r *Restorer) reopen(ctx context.Context, p *RestoreProgress) (*source, []Table, error) {
-	s, err := r.Locations.openSource(ctx, p.Location, p.BackupID)
+func (r *Restorer) reopen(ctx context.Context, progress *RestoreProgress) (*source, []Table, error) {
+	src, err := r.Locations.openSource(ctx, progress.Location, progress.BackupID)
 	if err != nil {
 		return nil, nil, err
 	}
 	var names []string
-	for _, t := range p.Tables {
+	for _, t := range progress.Tables {
 		names = append(names, t.Name)
 	}
-	tables, err := s.tables(names)
+	tables, err := src.tables(names)
 	if err != nil {
-		return nil, nil, errors.Join(err, s.Close())
+		return nil, nil, errors.Join(err, src.Close())
 	}
-	return s, tables, nil
+	return src, tables, nil
 }
 
 // Cancel cancels the cluster's restore job, leaving the remaining tables unchanged. It returns the canceled restore, or
 // nil if none was in progress.
 func Cancel(ctx context.Context, store Store) (*RestoreProgress, error) {
-	var rejected error
-	for tried := uint64(0); ; {
+	var recordErr error
+	var triedRevision uint64
+	for {
 		view, err := store.View(ctx)
 		if err != nil {
 			return nil, err
@@ -338,19 +356,19 @@ func Cancel(ctx context.Context, store Store) (*RestoreProgress, error) {
 		if !view.Job.Running() {
 			return nil, nil
 		}
-		if view.Job.Revision == tried { // the revision is unchanged, so a retry would also fail
-			return nil, rejected
+		if view.Job.Revision == triedRevision { // the revision is unchanged, so a retry would also fail
+			return nil, recordErr
 		}
-		tried = view.Job.Revision
+		triedRevision = view.Job.Revision
 		job := newJobRecorder(*view.Job)
 		now := time.Now().UTC()
 		end := kernel.RestoreStep{Ended: true, AnyRevision: true}
-		rejected = job.record(ctx, store, end, step{Ended: &now, Error: canceled}, 0)
-		if errors.As(rejected, new(*kernel.Error)) {
-			continue
+		recordErr = job.record(ctx, store, end, step{Ended: &now, Error: canceled}, 0)
+		if errors.As(recordErr, new(*kernel.Error)) {
+			continue // the job may have changed since the view was read
 		}
-		if rejected != nil {
-			return nil, rejected
+		if recordErr != nil {
+			return nil, recordErr
 		}
 		if view, err = store.View(ctx); err != nil {
 			// Do not wrap err, because a store error would imply that nothing was changed.

@@ -162,41 +162,46 @@ func (c *hashingStream) Read(p []byte) (int, error) {
 
 // openShard opens the named shard and calls read with a reader for its contents and a hash of its raw bytes. If the
 // storage fails, that error is returned instead of the error from read.
-func openShard(ctx context.Context, st Storage, name string, read func(*shardReader, *hashingStream) error) (err error) {
-	f, err := st.Open(ctx, name)
+func openShard(
+	ctx context.Context, storage Storage, name string, read func(*shardReader, *hashingStream) error,
+) (err error) {
+	file, err := storage.Open(ctx, name)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	in := &hashingStream{r: f, hash: sha256.New()}
-	z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowBytes),
+	defer func() { err = errors.Join(err, file.Close()) }()
+	raw := &hashingStream{r: file, hash: sha256.New()}
+	decompressor, err := zstd.NewReader(raw, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowBytes),
 		zstd.WithDecoderLowmem(true))
 	if err != nil {
 		return err
 	}
-	defer z.Close()
-	err = read(&shardReader{tar: tar.NewReader(z)}, in)
-	if in.err != nil {
-		return in.err
+	defer decompressor.Close()
+	err = read(&shardReader{tar: tar.NewReader(decompressor)}, raw)
+	if raw.err != nil {
+		return raw.err
 	}
 	return err
 }
 
 // readShard reads an entire shard and verifies it against the manifest. It calls visit for each node before
 // verification is complete.
-func readShard(ctx context.Context, st Storage, s Shard, t table, want shardHeader, visit func(*tree.Node) error) error {
-	return openShard(ctx, st, s.File, func(r *shardReader, in *hashingStream) error {
-		r.table = t
-		r.want = want
-		r.keys = s.Keys
-		r.nodes = s.Nodes
-		if err := r.read(ctx, visit); err != nil {
+func readShard(
+	ctx context.Context, storage Storage, shard Shard, t table, wantHeader shardHeader, visit func(*tree.Node) error,
+) error {
+	return openShard(ctx, storage, shard.File, func(reader *shardReader, raw *hashingStream) error {
+		reader.table = t
+		reader.want = wantHeader
+		reader.keys = shard.Keys
+		reader.nodes = shard.Nodes
+		if err := reader.read(ctx, visit); err != nil {
 			return err
 		}
-		if _, err := io.Copy(io.Discard, io.LimitReader(in, s.Bytes)); err != nil {
+		// The decompressor may not have consumed the end of the file, which the checksum also covers.
+		if _, err := io.Copy(io.Discard, io.LimitReader(raw, shard.Bytes)); err != nil {
 			return err
 		}
-		if in.n != s.Bytes || hex.EncodeToString(in.hash.Sum(nil)) != s.SHA256 {
+		if raw.n != shard.Bytes || hex.EncodeToString(raw.hash.Sum(nil)) != shard.SHA256 {
 			return fmt.Errorf("%w: checksum does not match the manifest", errDamaged)
 		}
 		return nil
@@ -225,6 +230,8 @@ func (r *shardReader) readHeader() (header shardHeader, err error) {
 	return header, nil
 }
 
+// read checks the header of the shard, and calls visit for each node. It fails unless the shard holds exactly the
+// expected numbers of nodes and keys.
 func (r *shardReader) read(ctx context.Context, visit func(*tree.Node) error) error {
 	header, err := r.readHeader()
 	if err != nil {
@@ -235,34 +242,43 @@ func (r *shardReader) read(ctx context.Context, visit func(*tree.Node) error) er
 			"%w: the shard header does not match the manifest (found shard %d of table %.100q, backup %.200q)",
 			errDamaged, header.Number, header.Table, header.BackupID)
 	}
-	for files := 1; r.nodes > 0; files++ {
+	for fileNumber := 1; r.nodes > 0; fileNumber++ {
 		if err := context.Cause(ctx); err != nil {
 			return err
 		}
-		content, err := r.readFile("nodes-"+strconv.Itoa(files), maxChunkBytes)
+		content, err := r.readFile("nodes-"+strconv.Itoa(fileNumber), maxChunkBytes)
 		if err != nil {
 			return err
 		}
 		if len(content) == 0 {
 			return fmt.Errorf("%w: the file is empty", errDamaged)
 		}
-		var visitErr error
-		err = tree.DecodeNodes(content, func(n *tree.Node) error {
-			if err := r.checkNode(n); err != nil {
-				return err
-			}
-			visitErr = visit(n)
-			return visitErr
-		})
-		if visitErr != nil {
-			return visitErr
-		}
-		if err != nil {
-			return fmt.Errorf("%w: %w", errDamaged, err)
+		if err := r.visitNodes(content, visit); err != nil {
+			return err
 		}
 	}
 	if _, err := r.tar.Next(); !errors.Is(err, io.EOF) || r.keys != 0 {
 		return fmt.Errorf("%w: the shard contents do not match the manifest", errDamaged)
+	}
+	return nil
+}
+
+// visitNodes decodes and checks the nodes in one file, and calls visit for each. An error from visit is returned as it
+// is. Any other error wraps errDamaged.
+func (r *shardReader) visitNodes(content []byte, visit func(*tree.Node) error) error {
+	var visitErr error
+	err := tree.DecodeNodes(content, func(n *tree.Node) error {
+		if err := r.checkNode(n); err != nil {
+			return err
+		}
+		visitErr = visit(n)
+		return visitErr
+	})
+	if visitErr != nil {
+		return visitErr
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", errDamaged, err)
 	}
 	return nil
 }
@@ -283,19 +299,20 @@ func (r *shardReader) checkNode(n *tree.Node) error {
 	return r.table.checkContains(n)
 }
 
-// readFile reads the next file, which must have the given name.
+// readFile reads the next file, which must have the given name and at most limit bytes. The result is valid until the
+// next call.
 func (r *shardReader) readFile(name string, limit int64) ([]byte, error) {
-	h, err := r.tar.Next()
+	header, err := r.tar.Next()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", errDamaged, name, err)
 	}
-	if h.Name != name || h.Size > limit {
-		return nil, fmt.Errorf("%w: %s: unexpected entry %.100q of %d bytes", errDamaged, name, h.Name, h.Size)
+	if header.Name != name || header.Size > limit {
+		return nil, fmt.Errorf("%w: %s: unexpected entry %.100q of %d bytes", errDamaged, name, header.Name, header.Size)
 	}
-	if int64(cap(r.chunk)) < h.Size {
-		r.chunk = make([]byte, h.Size)
+	if int64(cap(r.chunk)) < header.Size {
+		r.chunk = make([]byte, header.Size)
 	}
-	r.chunk = r.chunk[:h.Size]
+	r.chunk = r.chunk[:header.Size]
 	if _, err := io.ReadFull(r.tar, r.chunk); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", errDamaged, name, err)
 	}

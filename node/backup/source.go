@@ -22,24 +22,24 @@ func (l *Locations) openSource(ctx context.Context, location, id string) (*sourc
 	if err := checkID(id); err != nil {
 		return nil, err
 	}
-	s, err := l.open(ctx, location, "")
+	storage, err := l.open(ctx, location, "")
 	if err != nil {
 		return nil, err
 	}
-	m, err := readManifest(ctx, s, manifestName(id))
-	if err == nil && m.BackupID != id {
-		err = fmt.Errorf("%w: the manifest belongs to backup %.200q", errDamaged, m.BackupID)
+	manifest, err := readManifest(ctx, storage, manifestName(id))
+	if err == nil && manifest.BackupID != id {
+		err = fmt.Errorf("%w: the manifest belongs to backup %.200q", errDamaged, manifest.BackupID)
 	}
 	switch {
 	case err == nil:
-		return &source{Storage: s, manifest: m}, nil
+		return &source{Storage: storage, manifest: manifest}, nil
 	case errors.Is(err, fs.ErrNotExist):
 		err = reject("backup %q not found in %s; list the available backups with: holdfast backup list --location %s",
 			id, location, location)
 	case errors.Is(err, errDamaged) || errors.Is(err, kernel.ErrNewerVersion):
 		err = reject("%s: %v; choose another backup", manifestName(id), err)
 	}
-	return nil, errors.Join(err, s.Close())
+	return nil, errors.Join(err, storage.Close())
 }
 
 // tables returns the named tables, or all tables if names is empty.
@@ -73,16 +73,16 @@ func (s *source) read(ctx context.Context, t Table, visit func(*tree.Node) error
 	if len(t.Shards) == 0 || t.ShardCount != len(t.Shards) {
 		return fmt.Errorf("table %s: %w: shards are missing from the manifest", t.Name, errDamaged)
 	}
-	want := t.table()
-	last := ""
-	if want.name != t.Name {
-		return fmt.Errorf("table %s: %w: the manifest lists the directory of table %s", t.Name, errDamaged, want.name)
+	wantTable := t.table()
+	previousPath := ""
+	if wantTable.name != t.Name {
+		return fmt.Errorf("table %s: %w: the manifest lists the directory of table %s", t.Name, errDamaged, wantTable.name)
 	}
 	for i, shard := range t.Shards {
 		if strings.ContainsAny(shard.File, `/\`) {
 			return fmt.Errorf("table %s: %w: shard %d has an invalid name", t.Name, errDamaged, i+1)
 		}
-		header := shardHeader{
+		wantHeader := shardHeader{
 			BackupID:    s.manifest.BackupID,
 			Table:       t.Name,
 			Directory:   t.Directory,
@@ -90,11 +90,11 @@ func (s *source) read(ctx context.Context, t Table, visit func(*tree.Node) error
 			Index:       s.manifest.Index,
 			ClusterTime: s.manifest.ClusterTime,
 		}
-		err := readShard(ctx, s, shard, want, header, func(n *tree.Node) error {
-			if n.Path <= last {
+		err := readShard(ctx, s, shard, wantTable, wantHeader, func(n *tree.Node) error {
+			if n.Path <= previousPath {
 				return fmt.Errorf("%w: the shard overlaps the previous shard", errDamaged)
 			}
-			last = n.Path
+			previousPath = n.Path
 			return visit(n)
 		})
 		if err != nil {
@@ -110,23 +110,28 @@ func (s *source) restore(
 	ctx context.Context, store Store, id string, t Table, mode string,
 ) (state, reason string, err error) {
 	var readErr error
-	err = store.Restore(ctx, id, func(to *kernel.Stager) (kernel.Swap, error) {
+	err = store.Restore(ctx, id, func(stager *kernel.Stager) (kernel.Swap, error) {
 		var stageErr error
 		readErr = s.read(ctx, t, func(n *tree.Node) error {
-			stageErr = to.Node(n)
+			stageErr = stager.Node(n)
 			return stageErr
 		})
 		if stageErr != nil {
-			readErr = nil
+			readErr = nil // it only repeats stageErr, and the backup is not at fault
 			return kernel.Swap{}, stageErr
 		}
 		// Without a lineage, the backup is treated as another cluster's.
 		origin, _ := kernel.ParseLineage(s.manifest.Lineage)
 		return kernel.Swap{
-			Table: t.table().swapName(), Overwrite: mode == Overwrite, Index: s.manifest.Index, Now: s.manifest.ClusterTime,
-			Origin: origin, SavedAt: s.manifest.Timestamp.UnixMicro(),
+			Table:     t.table().swapName(),
+			Overwrite: mode == Overwrite,
+			Index:     s.manifest.Index,
+			Now:       s.manifest.ClusterTime,
+			Origin:    origin,
+			SavedAt:   s.manifest.Timestamp.UnixMicro(),
 		}, readErr
 	})
+
 	var rejection *kernel.Error
 	switch {
 	case err == nil:
@@ -138,6 +143,7 @@ func (s *source) restore(
 	case !errors.As(err, &rejection):
 		return "", "", err
 	case rejection.Code == kernel.CodeRestoreEnded, rejection.Code == kernel.CodeRestoreRunning:
+		// These rejections concern the job, not this table.
 		return "", "", err
 	}
 	tableExists := rejection.Code == kernel.CodeNodeExist && rejection.Cause == t.table().swapName()

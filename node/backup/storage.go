@@ -106,12 +106,14 @@ func redacted(location string) string {
 // withoutUser strips the user information and query from an invalid location. It does not parse the URL, because a
 // password may contain any character.
 func withoutUser(location string) string {
-	scheme := ""
-	if i := strings.Index(location, "://"); i >= 0 {
-		scheme, location = location[:i+3], location[i+3:]
+	const separator = "://"
+	prefix, rest := "", location
+	if scheme, afterScheme, found := strings.Cut(location, separator); found {
+		prefix, rest = scheme+separator, afterScheme
 	}
-	location, _, _ = strings.Cut(location[strings.LastIndexByte(location, '@')+1:], "?")
-	return scheme + location
+	afterUser := rest[strings.LastIndexByte(rest, '@')+1:]
+	hostAndPath, _, _ := strings.Cut(afterUser, "?")
+	return prefix + hostAndPath
 }
 
 // isFile reports whether location is a local directory, which other members may be unable to access.

@@ -26,7 +26,7 @@ func tableOf(dir string) table {
 	name := dir[1:]
 	switch {
 	case name == kernel.RootTable:
-		name = kernel.RootDirTable
+		name = kernel.RootDirTable // must not collide with the table of the keys directly under /
 	case !utf8.ValidString(name):
 		name = url.PathEscape(name) + "/"
 	}
@@ -40,19 +40,27 @@ func listTables(v *kernel.View, names []string) (tables []table, missing []strin
 	for _, name := range names {
 		wanted[name] = true
 	}
-	add := func(t table) bool {
+	addIfWanted := func(t table) {
 		if len(names) == 0 || wanted[t.name] {
 			tables = append(tables, t)
 			delete(wanted, t.name)
 		}
-		return len(tables) <= MaxTables
 	}
-	add(table{name: kernel.RootTable})
-	v.Children("/", func(n *tree.Node) bool { return !n.Dir || add(tableOf(n.Path)) })
+
+	addIfWanted(table{name: kernel.RootTable})
+	v.Children("/", func(child *tree.Node) bool {
+		if !child.Dir {
+			return true // keys directly under / belong to the root table
+		}
+		addIfWanted(tableOf(child.Path))
+		return len(tables) <= MaxTables
+	})
 	if len(tables) > MaxTables {
 		return nil, nil, reject("cannot back up more than %d tables; specify which tables to include, or save the whole store with: holdfast snapshot save FILE",
 			MaxTables)
 	}
+
+	// The names that are still wanted were not found.
 	for _, name := range names {
 		if wanted[name] && !slices.Contains(missing, name) {
 			missing = append(missing, name)
@@ -89,7 +97,13 @@ func (t table) exists(v *kernel.View) bool {
 func (t table) nodes(v *kernel.View) iter.Seq[*tree.Node] {
 	return func(yield func(*tree.Node) bool) {
 		if t.dir == "" {
-			v.Children("/", func(n *tree.Node) bool { return n.Dir || yield(n) })
+			// The root table consists of the keys directly under /. Each directory there is a table of its own.
+			v.Children("/", func(child *tree.Node) bool {
+				if child.Dir {
+					return true
+				}
+				return yield(child)
+			})
 			return
 		}
 		dir, err := v.Get(t.dir)
@@ -104,18 +118,19 @@ func (t table) nodes(v *kernel.View) iter.Seq[*tree.Node] {
 
 // checkContains returns an error if n does not belong to the table.
 func (t table) checkContains(n *tree.Node) error {
-	top, below := n.Path, false
+	// Find the first element of the path, such as "/a" for "/a/b/c".
+	topLevelPath, isNested := n.Path, false
 	for i := 1; i < len(n.Path); i++ {
 		if n.Path[i] == '/' {
-			top, below = n.Path[:i], true
+			topLevelPath, isNested = n.Path[:i], true
 			break
 		}
 	}
-	isRootKey := !below && !n.Dir
+	isRootKey := !isNested && !n.Dir
 	if isRootKey && t.dir == "" {
 		return nil
 	}
-	if !isRootKey && t.dir == top {
+	if !isRootKey && t.dir == topLevelPath {
 		return nil
 	}
 	return fmt.Errorf("%w: found a key that belongs to another table", errDamaged)

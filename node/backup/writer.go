@@ -41,19 +41,10 @@ func (w *backupWriter) write(tables []table, tableDone func()) error {
 	if err := w.claimAttempt(); err != nil {
 		return err
 	}
-	var names []string
-	for _, t := range tables {
-		names = append(names, metadataName(t.name, w.attempt.fileID()), shardName(1, t.name, w.attempt.fileID()))
+	if err := w.checkNamesFree(tables); err != nil {
+		return err
 	}
-	for _, name := range names {
-		taken, err := exists(w.ctx, w.storage, name)
-		if err != nil {
-			return err
-		}
-		if taken {
-			return w.errExists(name)
-		}
-	}
+
 	for _, t := range tables {
 		if err := w.writeTable(t); err != nil {
 			return err
@@ -71,6 +62,25 @@ func (w *backupWriter) write(tables []table, tableDone func()) error {
 	return nil
 }
 
+// checkNamesFree returns an error if the metadata file or the first shard of any table already exists.
+func (w *backupWriter) checkNamesFree(tables []table) error {
+	fileID := w.attempt.fileID()
+	var names []string
+	for _, t := range tables {
+		names = append(names, metadataName(t.name, fileID), shardName(1, t.name, fileID))
+	}
+	for _, name := range names {
+		taken, err := exists(w.ctx, w.storage, name)
+		if err != nil {
+			return err
+		}
+		if taken {
+			return w.errExists(name)
+		}
+	}
+	return nil
+}
+
 // writeManifest creates the manifest. After a storage error it checks whether the manifest exists anyway, because the
 // files of a complete backup must not be removed.
 func (w *backupWriter) writeManifest() error {
@@ -79,12 +89,13 @@ func (w *backupWriter) writeManifest() error {
 	if createErr == nil || errors.Is(createErr, fs.ErrExist) {
 		return createErr
 	}
-	w.maybeCreated = ""
+
+	w.maybeCreated = "" // the manifest is examined here, so rollback need not do it
 	ctx, cancel := w.cleanupContext()
 	defer cancel()
-	m, err := readManifest(ctx, w.storage, name)
+	stored, err := readManifest(ctx, w.storage, name)
 	switch {
-	case err == nil && m.SHA256 == w.manifest.SHA256:
+	case err == nil && stored.SHA256 == w.manifest.SHA256:
 		return nil
 	case err == nil || errors.Is(err, fs.ErrNotExist):
 		return createErr
@@ -97,7 +108,7 @@ func (w *backupWriter) writeManifest() error {
 // member that completed the backup may have been killed before cleaning up.
 func (w *backupWriter) checkNew() error {
 	name := manifestName(w.attempt.BackupID)
-	m, err := readManifest(w.ctx, w.storage, name)
+	existing, err := readManifest(w.ctx, w.storage, name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
@@ -106,8 +117,9 @@ func (w *backupWriter) checkNew() error {
 	case err != nil:
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	if len(m.Tables) > 0 && len(m.Tables[0].Shards) > 0 {
-		if writer, err := writerOf(w.ctx, w.storage, m.Tables[0].Shards[0].File); err == nil && writer != "" {
+	// Any shard identifies the attempt that completed the backup, whose files must be kept.
+	if len(existing.Tables) > 0 && len(existing.Tables[0].Shards) > 0 {
+		if writer, err := writerOf(w.ctx, w.storage, existing.Tables[0].Shards[0].File); err == nil && writer != "" {
 			w.removeOtherAttempts(writer)
 		}
 	}
@@ -169,7 +181,7 @@ func (w *backupWriter) createJSON(name string, v any) error {
 func (w *backupWriter) writeTable(t table) error {
 	next, stop := iter.Pull(t.nodes(w.view))
 	defer stop()
-	n, _ := next() // nil if the table is empty
+	nextNode, _ := next() // nil if the table is empty
 	metadataFile := metadataName(t.name, w.attempt.fileID())
 	header := shardHeader{
 		BackupID:    w.attempt.BackupID,
@@ -188,21 +200,23 @@ func (w *backupWriter) writeTable(t table) error {
 		Status:         Completed,
 	}
 	metadata := TableMetadata{Name: t.name, Indexes: map[string]any{}, Writer: w.attempt.Writer}
-	for first := true; first || n != nil; first = false {
+
+	// Even an empty table has one shard.
+	for first := true; first || nextNode != nil; first = false {
 		header.Number++
 		name := shardName(header.Number, t.name, w.attempt.fileID())
-		start := pathOf(n)
-		var s Shard
+		start := pathOf(nextNode)
+		var shard Shard
 		err := w.create(name, func(to io.Writer) (err error) {
-			s, n, err = w.shards.write(to, header, n, next)
+			shard, nextNode, err = w.shards.write(to, header, nextNode, next)
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		s.File = name
-		entry.Shards = append(entry.Shards, s)
-		metadata.Shards = append(metadata.Shards, ShardRange{File: name, ByteRange: [2][]byte{start, pathOf(n)}})
+		shard.File = name
+		entry.Shards = append(entry.Shards, shard)
+		metadata.Shards = append(metadata.Shards, ShardRange{File: name, ByteRange: [2][]byte{start, pathOf(nextNode)}})
 	}
 	entry.ShardCount = len(entry.Shards)
 	w.manifest.Tables = append(w.manifest.Tables, entry)
@@ -222,6 +236,7 @@ func (w *backupWriter) rollback(err error) error {
 	ctx, cancel := w.cleanupContext()
 	defer cancel()
 	filesRemain := false
+	// A failed Create may have left the file. Remove it only if this attempt wrote it.
 	if w.maybeCreated != "" {
 		writer, cleanupErr := writerOf(ctx, w.storage, w.maybeCreated)
 		switch {

@@ -79,6 +79,8 @@ func (b *Bootstrap) setAdministrator(ctx context.Context, r *Request) error {
 	})
 }
 
+// addAdministrator adds a user with the root role and enables authentication, in a single change. It also adds the root
+// user, with rootHash, if there is none. It is safe to retry.
 func addAdministrator(ctx context.Context, r *replica.Replica, name, hash, rootHash string) error {
 	view, err := r.Linearizable(ctx)
 	if err != nil {
@@ -88,12 +90,12 @@ func addAdministrator(ctx context.Context, r *replica.Replica, name, hash, rootH
 		return nil // an earlier attempt with an unknown outcome succeeded
 	}
 	roles := []string{access.RootName}
-	next := view.Access.WithUser(access.User{Name: name, Password: hash, Roles: roles})
-	if next.User(access.RootName) == nil {
-		next = next.WithUser(access.User{Name: access.RootName, Password: rootHash, Roles: roles})
+	updated := view.Access.WithUser(access.User{Name: name, Password: hash, Roles: roles})
+	if updated.User(access.RootName) == nil {
+		updated = updated.WithUser(access.User{Name: access.RootName, Password: rootHash, Roles: roles})
 	}
-	next.Enabled = true
-	result, err := r.Propose(ctx, replica.Unprivileged(), kernel.NewReplaceAccess(next))
+	updated.Enabled = true
+	result, err := r.Propose(ctx, replica.Unprivileged(), kernel.NewReplaceAccess(updated))
 	if err == nil && result.Err != nil {
 		err = result.Err
 	}

@@ -105,7 +105,7 @@ func New(cfg Config, manager *cluster.Manager, passwords *auth.Checker, node Nod
 }
 
 // AuthorizeJoin implements [cluster.JoinHandler]. It verifies a joining server's credentials, subject to the same
-// limits as client credentials.
+// limits as client credentials. The returned function reports whether they still have the root role in a later state.
 func (b *Bootstrap) AuthorizeJoin(
 	a *access.Access, authorization []byte, from net.Addr,
 ) (func(*access.Access) bool, error) {
@@ -136,34 +136,36 @@ func (b *Bootstrap) InProgress() bool {
 	return b.last.State == Creating || b.last.State == Recovering
 }
 
-// status returns the state of this node. The caller must hold b.mu.
+// status returns the result of the last action, corrected for what the node's membership and data directory show. The
+// caller must hold b.mu.
 func (b *Bootstrap) status() Status {
-	s := b.last
-	m := b.manager.Member()
-	if s.State == "" {
-		s.State = Idle
+	current := b.last
+	member := b.manager.Member()
+	if current.State == "" {
+		current.State = Idle
 	}
-	if s.State.Active() || m == nil {
-		return s
+	if current.State.Active() || member == nil {
+		return current
 	}
-	pending, _ := b.unfinishedAction(m.Replica())
+	unfinished, _ := b.unfinishedAction(member.Replica())
 	switch {
-	case pending == "" && s.State == Failed && b.node.CheckReady() != nil:
-		return s // the node is a member but has not caught up
-	case pending == "":
+	case unfinished == "" && current.State == Failed && b.node.CheckReady() != nil:
+		return current // the node is a member but has not caught up
+	case unfinished == "":
 		return Status{State: Completed} // the node joined by another method or before a restart
-	case s.State == Idle:
-		p := NewProblem(InternalError, nil,
-			"this node stopped before it finished setting up the new cluster; retry the %s request", pending)
-		s.State = Failed
-		s.Code = p.Code
-		s.Details = p.Details
+	case current.State == Idle:
+		problem := NewProblem(InternalError, nil,
+			"this node stopped before it finished setting up the new cluster; retry the %s request", unfinished)
+		current.State = Failed
+		current.Code = problem.Code
+		current.Details = problem.Details
 	}
-	return s
+	return current
 }
 
 // unfinishedAction returns the action that created this node's cluster but did not complete, if any, and its recovery
-// path. Only that action can be resumed, and only while authentication is disabled.
+// path. Only that action can be resumed, and only while authentication is disabled. Once authentication is enabled, it
+// clears the record of the action in the data directory.
 func (b *Bootstrap) unfinishedAction(r *replica.Replica) (action, from string) {
 	action, from, _ = strings.Cut(b.manager.DataDir().Unfinished(), " ")
 	switch {
@@ -235,18 +237,19 @@ func (b *Bootstrap) Start(action string, parse Parser) error {
 	if state.Active() {
 		return b.conflict(state)
 	}
-	if m := b.manager.Member(); m != nil {
-		if unfinished, _ := b.unfinishedAction(m.Replica()); unfinished != action {
+	if member := b.manager.Member(); member != nil {
+		// A node that already has a cluster may only resume the action that created it.
+		if unfinished, _ := b.unfinishedAction(member.Replica()); unfinished != action {
 			return b.conflict(state)
 		}
 	}
-	r, warnings, invalid := parse()
+	request, warnings, problem := parse()
 	b.last = Status{State: Initiated, StartTime: timestamp(), Warnings: warnings}
-	if invalid != nil {
-		b.finish(invalid)
-		return invalid
+	if problem != nil {
+		b.finish(problem)
+		return problem
 	}
-	b.manager.Go(func(ctx context.Context) { b.run(ctx, action, r) })
+	b.manager.Go(func(ctx context.Context) { b.run(ctx, action, request) })
 	return nil
 }
 
@@ -265,18 +268,18 @@ func (b *Bootstrap) Validate(action string, parse Parser) (Status, error) {
 	defer b.validating.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), validateTimeout)
 	defer cancel()
-	r, warnings, problem := parse()
-	s := Status{State: Idle, StartTime: timestamp(), Warnings: warnings}
+	request, warnings, problem := parse()
+	result := Status{State: Idle, StartTime: timestamp(), Warnings: warnings}
 	if problem == nil {
-		problem = problemOf(b.check(ctx, action, r))
+		problem = problemOf(b.check(ctx, action, request))
 	}
-	s.EndTime = timestamp()
+	result.EndTime = timestamp()
 	if problem != nil {
-		s.State = Failed
-		s.Code = problem.Code
-		s.Details = problem.Details
+		result.State = Failed
+		result.Code = problem.Code
+		result.Details = problem.Details
 	}
-	return s, nil
+	return result, nil
 }
 
 // check runs the checks of an action. It has no side effects.

@@ -24,7 +24,8 @@ const (
 	validateTimeout = 9 * time.Second // bounds one call to Validate
 )
 
-// checkLocal checks this node's address, paths, memory and disk space. It has no side effects.
+// checkLocal checks this node's address and paths, and that it has enough memory and disk space for a state of
+// stateBytes. Sizes that the host does not report are not checked. It has no side effects.
 func (b *Bootstrap) checkLocal(r *Request, stateBytes uint64) error {
 	if err := b.checkAddr(r.Node.Identity.Addr); err != nil {
 		return err
@@ -38,17 +39,17 @@ func (b *Bootstrap) checkLocal(r *Request, stateBytes uint64) error {
 	if r.Node.Paths.Persistent != "" {
 		persistent = r.Node.Paths.Persistent
 	}
-	node := b.describe(persistent, ephemeral)
-	if need := 2*stateBytes + baseMemoryBytes; node.TotalMemory > 0 && node.TotalMemory < need {
-		return NewProblem(NoMemory, map[string]any{"required_memory": need, "available_memory": node.TotalMemory},
+	host := b.describe(persistent, ephemeral)
+	if need := 2*stateBytes + baseMemoryBytes; host.TotalMemory > 0 && host.TotalMemory < need {
+		return NewProblem(NoMemory, map[string]any{"required_memory": need, "available_memory": host.TotalMemory},
 			"this node has %d MiB of memory but requires %d MiB; add memory or raise the cgroup memory limit",
-			node.TotalMemory>>20, need>>20)
+			host.TotalMemory>>20, need>>20)
 	}
-	if need := diskFactor*stateBytes + logBytes; node.PersistentFree > 0 && node.PersistentFree < need {
+	if need := diskFactor*stateBytes + logBytes; host.PersistentFree > 0 && host.PersistentFree < need {
 		return NewProblem(NoFlash,
-			map[string]any{"required_flash": need, "available_flash": node.PersistentFree, "path": persistent},
+			map[string]any{"required_flash": need, "available_flash": host.PersistentFree, "path": persistent},
 			"%s has %d MiB of free space but %d MiB is required; free up disk space or specify a different persistent_path",
-			persistent, node.PersistentFree>>20, need>>20)
+			persistent, host.PersistentFree>>20, need>>20)
 	}
 	return nil
 }
@@ -65,75 +66,86 @@ func (b *Bootstrap) checkAddr(addr string) error {
 }
 
 // checkJoin checks that this node can join the cluster, and returns the address of the member that responded.
-func (b *Bootstrap) checkJoin(ctx context.Context, r *Request) (through string, err error) {
+func (b *Bootstrap) checkJoin(ctx context.Context, r *Request) (memberAddr string, err error) {
 	if _, err := b.checkLicense(r); err != nil {
 		return "", err
 	}
 	if err := b.checkLocal(r, 0); err != nil {
 		return "", err
 	}
-	info, through, offset, err := b.queryCluster(ctx, r)
+	info, memberAddr, clockOffset, err := b.queryCluster(ctx, r)
 	if err != nil {
 		return "", err
 	}
-	if allowed := cmp.Or(b.MaxClockOffset, DefaultMaxClockOffset); offset.Abs() > allowed {
+	if allowed := cmp.Or(b.MaxClockOffset, DefaultMaxClockOffset); clockOffset.Abs() > allowed {
 		return "", NewProblem(TimeNotSync,
-			map[string]any{"offset_seconds": offset.Seconds(), "allowed_seconds": allowed.Seconds()},
+			map[string]any{"offset_seconds": clockOffset.Seconds(), "allowed_seconds": allowed.Seconds()},
 			"this node's clock differs from the cluster's by %v (maximum %v); run a time synchronization service, such as chrony, on all nodes",
-			offset.Round(time.Millisecond), allowed)
+			clockOffset.Round(time.Millisecond), allowed)
 	}
 	if err := info.checkUIDAndRack(r); err != nil {
 		return "", err
 	}
-	here, there := b.SocketDir, info.SocketDir
-	bothSet := here != "" && there != ""
-	if bothSet && here != there {
-		return "", NewProblem(SocketMismatch, map[string]any{"here": here, "cluster": there},
-			"--socket-dir is %s on this node but %s in the cluster; start this node with --socket-dir %s",
-			here, there, there)
-	}
-	for _, name := range slices.Sorted(maps.Keys(b.Settings)) {
-		here, there := b.Settings[name], info.Settings[name]
-		if there != "" && here != there {
-			return "", NewProblem(ConfigMismatch, map[string]any{"setting": name, "here": here, "cluster": there},
-				"--%s is %s on this node but %s in the cluster; start this node with --%s %s",
-				name, here, there, name, there)
-		}
+	if err := b.checkSettings(info); err != nil {
+		return "", err
 	}
 	if err := info.checkNodeLimit(r); err != nil {
 		return "", err
 	}
-	return through, b.checkLocal(r, info.StateBytes)
+	// Repeat the local checks, now that the size of the state is known.
+	return memberAddr, b.checkLocal(r, info.StateBytes)
+}
+
+// checkSettings checks the flags that must be equal on all nodes. It skips those that the cluster does not report.
+func (b *Bootstrap) checkSettings(info *clusterInfo) error {
+	bothHaveSocketDir := b.SocketDir != "" && info.SocketDir != ""
+	if bothHaveSocketDir && b.SocketDir != info.SocketDir {
+		return NewProblem(SocketMismatch, map[string]any{"here": b.SocketDir, "cluster": info.SocketDir},
+			"--socket-dir is %s on this node but %s in the cluster; start this node with --socket-dir %s",
+			b.SocketDir, info.SocketDir, info.SocketDir)
+	}
+	for _, name := range slices.Sorted(maps.Keys(b.Settings)) {
+		local, remote := b.Settings[name], info.Settings[name]
+		if remote != "" && local != remote {
+			return NewProblem(ConfigMismatch, map[string]any{"setting": name, "here": local, "cluster": remote},
+				"--%s is %s on this node but %s in the cluster; start this node with --%s %s",
+				name, local, remote, name, remote)
+		}
+	}
+	return nil
 }
 
 // checkUIDAndRack checks the requested UID and rack against the cluster's members.
 func (info *clusterInfo) checkUIDAndRack(r *Request) error {
-	id := &r.Node.Identity
-	if info.RackAware && id.RackID == "" {
+	identity := &r.Node.Identity
+	if info.RackAware && identity.RackID == "" {
 		racks := info.racks()
 		return NewProblem(RackIDRequired, map[string]any{"current_rack_ids": racks},
 			"node.identity.rack_id is required because the cluster is rack-aware; specify this node's rack (existing racks: %s)",
 			strings.Join(racks, ", "))
 	}
-	i := info.find(id.UID)
+	i := info.find(identity.UID)
 	if i < 0 {
-		lost := slices.DeleteFunc(slices.Clone(info.Members), func(m memberInfo) bool { return !m.Failed || !m.Voter })
-		if len(lost) > 0 {
-			return info.repairProblem(lost, id.RackID)
+		// The node replaces no member. It may be added only if no voter has failed.
+		failedVoters := slices.DeleteFunc(slices.Clone(info.Members), func(m memberInfo) bool {
+			return !m.Failed || !m.Voter
+		})
+		if len(failedVoters) > 0 {
+			return info.repairProblem(failedVoters, identity.RackID)
 		}
 		return nil
 	}
 	replaced := info.Members[i]
 	if !replaced.Failed {
 		return FieldProblem("node.identity.uid", "node %d (%s) is still running; only a failed node can be replaced",
-			id.UID, replaced.Name)
+			identity.UID, replaced.Name)
 	}
-	mustKeepRack := info.RackAware && !id.OverrideRackID
-	if mustKeepRack && !strings.EqualFold(replaced.RackID, id.RackID) {
+	mustKeepRack := info.RackAware && !identity.OverrideRackID
+	if mustKeepRack && !strings.EqualFold(replaced.RackID, identity.RackID) {
 		return NewProblem(ConfigMismatch,
-			map[string]any{"setting": "rack_id", "here": id.RackID, "cluster": replaced.RackID},
+			map[string]any{"setting": "rack_id", "here": identity.RackID, "cluster": replaced.RackID},
 			"node %d was in rack %s, but this node is in rack %s; use a replacement in the same rack, or set override_rack_id",
-			id.UID, replaced.RackID, id.RackID)
+			identity.UID, replaced.RackID, identity.RackID)
 	}
 	return nil
 }

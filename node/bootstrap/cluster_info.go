@@ -55,12 +55,15 @@ func (b *Bootstrap) DescribeCluster(r *replica.Replica) ([]byte, error) {
 	return json.Marshal(b.clusterInfo(r, &report))
 }
 
+// clusterInfo collects the settings and members against which a joining node checks itself.
 func (b *Bootstrap) clusterInfo(r *replica.Replica, report *health.Report) *clusterInfo {
 	state := r.Applied()
-	maxNodes, _ := strconv.Atoi(state.Label(0, labelMaxNodes)) // 0 without a license
+	// The member ID of labels that belong to no member.
+	const wholeCluster = 0
+	maxNodes, _ := strconv.Atoi(state.Label(wholeCluster, labelMaxNodes)) // 0 without a license
 	info := &clusterInfo{
 		UnixNano:   b.now().UnixNano(),
-		RackAware:  state.Label(0, LabelRackAware) != "",
+		RackAware:  state.Label(wholeCluster, LabelRackAware) != "",
 		StateBytes: r.SnapshotBytes(),
 		Settings:   b.Settings,
 		SocketDir:  b.SocketDir,
@@ -92,7 +95,7 @@ func (b *Bootstrap) queryCluster(
 	retries, pause := r.retryPolicy()
 	var tried []failedQuery
 	for attempt := 0; ; attempt++ {
-		tried = nil
+		tried = nil // only the failures of the last round are reported
 		addrs, err := b.addresses(ctx, r)
 		if err != nil {
 			tried = []failedQuery{{Address: r.Cluster.Name, Reason: err.Error()}}
@@ -100,7 +103,7 @@ func (b *Bootstrap) queryCluster(
 		for _, addr := range addrs {
 			info, offset, err := b.query(ctx, addr, r.credential())
 			var problem *Problem
-			if err == nil || errors.As(err, &problem) {
+			if err == nil || errors.As(err, &problem) { // a Problem is final, so no other node is tried
 				return info, addr, offset, err
 			}
 			tried = append(tried, failedQuery{Address: addr, Reason: rootCause(err)})
@@ -110,8 +113,8 @@ func (b *Bootstrap) queryCluster(
 		}
 	}
 	var reasons []string
-	for _, a := range tried {
-		reasons = append(reasons, a.Address+": "+a.Reason)
+	for _, failure := range tried {
+		reasons = append(reasons, failure.Address+": "+failure.Reason)
 	}
 	return nil, "", 0, NewProblem(ConnectError, map[string]any{"tried": tried},
 		"cannot reach any node in the cluster: %s; specify the peer address of a running node (default port 2380)",
@@ -137,6 +140,8 @@ func rootCause(err error) string {
 // queryTimeout bounds one query to a node.
 const queryTimeout = 3 * time.Second
 
+// query asks the node at addr to describe its cluster, and estimates how far the local clock is ahead of that node's. A
+// failure that a retry cannot fix is returned as a *Problem.
 func (b *Bootstrap) query(
 	ctx context.Context, addr string, credential cluster.Credential,
 ) (info *clusterInfo, offset time.Duration, err error) {
@@ -159,15 +164,16 @@ func (b *Bootstrap) query(
 	}
 	// The member read its clock between sent and responded, so return the smallest offset consistent with that
 	// interval.
-	there := time.Unix(0, info.UnixNano)
+	remoteTime := time.Unix(0, info.UnixNano)
 	responded := b.now()
-	lowest, highest := sent.Sub(there), responded.Sub(there)
+	lowest, highest := sent.Sub(remoteTime), responded.Sub(remoteTime)
 	offset = min(max(0, lowest), highest)
 	return info, offset, nil
 }
 
-// addresses returns the peer addresses to query.
-func (b *Bootstrap) addresses(ctx context.Context, r *Request) (list []string, err error) {
+// addresses returns the peer addresses to query, without this node's own. If the request lists no nodes, it looks up
+// the cluster's name in DNS.
+func (b *Bootstrap) addresses(ctx context.Context, r *Request) (addrs []string, err error) {
 	names := slices.DeleteFunc(slices.Clone(r.Cluster.Nodes), func(s string) bool { return s == "" })
 	if len(names) == 0 {
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -178,14 +184,15 @@ func (b *Bootstrap) addresses(ctx context.Context, r *Request) (list []string, e
 	}
 	for _, addr := range names {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
+			// The address has no port. JoinHostPort restores the brackets of an IPv6 address.
 			addr = net.JoinHostPort(strings.Trim(addr, "[]"), peerPort)
 		}
 		if addr != b.manager.Self().PeerAddr {
-			list = append(list, addr)
+			addrs = append(addrs, addr)
 		}
 	}
-	if len(list) == 0 {
+	if len(addrs) == 0 {
 		return nil, fmt.Errorf("%s is this node's own address", strings.Join(names, ", "))
 	}
-	return list, nil
+	return addrs, nil
 }

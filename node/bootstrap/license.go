@@ -31,7 +31,7 @@ func licenseProblem(violation, format string, args ...any) error {
 
 // readLicense verifies and decodes a license, which is a base64-encoded signature and payload. Lines that start with
 // "-" are ignored.
-func readLicense(text string, key ed25519.PublicKey) (l license, err error) {
+func readLicense(text string, key ed25519.PublicKey) (terms license, err error) {
 	var encoded strings.Builder
 	for line := range strings.Lines(text) {
 		if !strings.HasPrefix(line, "-") {
@@ -40,13 +40,14 @@ func readLicense(text string, key ed25519.PublicKey) (l license, err error) {
 	}
 	payload, ok := verifyLicense(encoded.String(), key)
 	if !ok {
-		return l, licenseProblem(badSignature, "the signature does not match --license-public-key; request a new license")
+		return terms, licenseProblem(badSignature,
+			"the signature does not match --license-public-key; request a new license")
 	}
 	decoder := json.NewDecoder(bytes.NewReader(payload))
-	if err := decoder.Decode(&l); err != nil {
-		return l, licenseProblem(badSignature, "invalid license format: %v; request a new license", err)
+	if err := decoder.Decode(&terms); err != nil {
+		return terms, licenseProblem(badSignature, "invalid license format: %v; request a new license", err)
 	}
-	return l, nil
+	return terms, nil
 }
 
 // verifyLicense returns the payload of a base64-encoded license, and reports whether key has signed it.
@@ -60,22 +61,22 @@ func verifyLicense(encoded string, key ed25519.PublicKey) (payload []byte, ok bo
 }
 
 // checkLicense checks the request's license. No restrictions apply if there is no license or no key.
-func (b *Bootstrap) checkLicense(r *Request) (l license, err error) {
+func (b *Bootstrap) checkLicense(r *Request) (terms license, err error) {
 	if r.License == "" || b.LicenseKey == nil {
-		return l, nil
+		return terms, nil
 	}
-	if l, err = readLicense(r.License, b.LicenseKey); err != nil {
-		return l, err
+	if terms, err = readLicense(r.License, b.LicenseKey); err != nil {
+		return terms, err
 	}
-	bothNamed := l.Cluster != "" && r.Cluster.Name != ""
+	bothNamed := terms.Cluster != "" && r.Cluster.Name != ""
 	switch {
-	case !l.Expires.IsZero() && b.now().After(l.Expires):
-		return l, licenseProblem(expired, "expired on %s; request a new license", l.Expires.Format(time.DateOnly))
-	case bothNamed && !strings.EqualFold(l.Cluster, r.Cluster.Name):
-		return l, licenseProblem(otherCluster, "issued for cluster %s, not %s; request a new license",
-			l.Cluster, r.Cluster.Name)
+	case !terms.Expires.IsZero() && b.now().After(terms.Expires):
+		return terms, licenseProblem(expired, "expired on %s; request a new license", terms.Expires.Format(time.DateOnly))
+	case bothNamed && !strings.EqualFold(terms.Cluster, r.Cluster.Name):
+		return terms, licenseProblem(otherCluster, "issued for cluster %s, not %s; request a new license",
+			terms.Cluster, r.Cluster.Name)
 	}
-	return l, nil
+	return terms, nil
 }
 
 // checkNodeLimit enforces the node limit of the license with which the cluster was created.

@@ -53,15 +53,15 @@ func FieldProblem(field, format string, args ...any) *Problem {
 
 // problemOf converts err to a Problem. It returns nil if err is nil.
 func problemOf(err error) *Problem {
-	var known *Problem
-	var path *datadir.PathError
+	var problem *Problem
+	var pathErr *datadir.PathError
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, &known):
-		return known
-	case errors.As(err, &path):
-		return NewProblem(PathFailed, map[string]any{"path": path.Path, "reason": path.Reason}, "%v", path)
+	case errors.As(err, &problem):
+		return problem
+	case errors.As(err, &pathErr):
+		return NewProblem(PathFailed, map[string]any{"path": pathErr.Path, "reason": pathErr.Reason}, "%v", pathErr)
 	}
 	return NewProblem(InternalError, nil, "%v; see this node's log for details", err)
 }

@@ -33,40 +33,46 @@ func (s *recoverySource) close() error {
 	return s.data.Close()
 }
 
+// labelsFor returns the labels of the recovered cluster. A cluster name in the request replaces the saved one.
+func (s *recoverySource) labelsFor(r *Request) []kernel.Label {
+	labels := append(r.labels(), s.labels...)
+	if r.Cluster.Name == "" {
+		return labels
+	}
+	labels = slices.DeleteFunc(labels, func(l kernel.Label) bool { return l.Name == LabelName })
+	return append(labels, kernel.Label{Name: LabelName, Value: r.Cluster.Name})
+}
+
 // recoverCluster creates a single-node cluster from saved data. The old cluster's other nodes then join with their
 // UIDs. If an earlier attempt already created the cluster, only the remaining steps are run.
 func (b *Bootstrap) recoverCluster(ctx context.Context, r *Request) error {
-	path, isData, err := b.recoveryPath(r) // err is checked below, because a recovery in progress takes precedence
-	if m := b.manager.Member(); m != nil {
-		if _, begun := b.unfinishedAction(m.Replica()); begun != path {
+	path, isDataDir, err := b.recoveryPath(r) // err is checked below, because a recovery in progress takes precedence
+	if member := b.manager.Member(); member != nil {
+		if _, startedFrom := b.unfinishedAction(member.Replica()); startedFrom != path {
 			return FieldProblem("recovery_filename",
-				"this node has already started recovering from %s; specify the same path again", begun)
+				"this node has already started recovering from %s; specify the same path again", startedFrom)
 		}
-		if isData {
+		if isDataDir {
 			return b.endRecovery(ctx, r)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	from, err := b.openRecoverySource(ctx, r)
+	source, err := b.openRecoverySource(ctx, r)
 	if err != nil {
 		return err
 	}
 	b.setState(Recovering)
-	if from.data != nil || b.manager.Member() == nil {
-		labels := append(r.labels(), from.labels...)
-		if r.Cluster.Name != "" {
-			labels = slices.DeleteFunc(labels, func(l kernel.Label) bool { return l.Name == LabelName })
-			labels = append(labels, kernel.Label{Name: LabelName, Value: r.Cluster.Name})
-		}
-		entry := cluster.Entry{Data: from.data, Labels: labels, Unfinished: RecoverCluster + " " + path}
+	isArchive := source.data == nil
+	if !isArchive || b.manager.Member() == nil {
+		entry := cluster.Entry{Data: source.data, Labels: source.labelsFor(r), Unfinished: RecoverCluster + " " + path}
 		if err := b.enter(ctx, r, entry); err != nil {
 			return err
 		}
 	}
-	if from.data == nil {
-		if err := b.restore(ctx, from.path); err != nil {
+	if isArchive {
+		if err := b.restore(ctx, source.path); err != nil {
 			return err
 		}
 	}
@@ -103,7 +109,7 @@ func (b *Bootstrap) endRecovery(ctx context.Context, r *Request) error {
 }
 
 // recoveryPath resolves the request's recovery path and reports whether it is a directory.
-func (b *Bootstrap) recoveryPath(r *Request) (path string, isData bool, err error) {
+func (b *Bootstrap) recoveryPath(r *Request) (path string, isDataDir bool, err error) {
 	path = r.RecoveryFilename
 	if !filepath.IsAbs(path) {
 		persistent, _ := b.manager.DataDir().Paths()
@@ -121,34 +127,34 @@ func (b *Bootstrap) recoveryPath(r *Request) (path string, isData bool, err erro
 
 // openRecoverySource checks this node, then opens and fully verifies the recovery source.
 func (b *Bootstrap) openRecoverySource(ctx context.Context, r *Request) (*recoverySource, error) {
-	path, isData, err := b.recoveryPath(r)
+	path, isDataDir, err := b.recoveryPath(r)
 	if err != nil {
 		return nil, err
 	}
-	s := &recoverySource{path: path}
-	if isData {
+	source := &recoverySource{path: path}
+	if isDataDir {
 		r.Node.Paths.Persistent = "" // the data is recovered in place
-		err = b.openData(ctx, s, r)
+		err = b.openData(ctx, source, r)
 	} else {
-		err = b.openArchive(s, r)
+		err = b.openArchive(source, r)
 	}
 	if err != nil {
 		return nil, err
 	}
 	user := &r.Credentials
-	mustMatch := user.Username != "" && s.access.Enabled
-	if mustMatch && !b.isAdministrator(s.access, user.Username, user.Password) {
+	mustMatch := user.Username != "" && source.access.Enabled
+	if mustMatch && !b.isAdministrator(source.access, user.Username, user.Password) {
 		denied := NewProblem(AccessDenied, nil,
 			"%s: the credentials do not match any administrator in the backup; provide credentials that were valid at the time of the backup, or omit them",
-			s.path)
-		return nil, errors.Join(denied, s.close())
+			source.path)
+		return nil, errors.Join(denied, source.close())
 	}
-	return s, nil
+	return source, nil
 }
 
 // openData opens a stopped member's data directory, given its path or that of its raft/ subdirectory.
-func (b *Bootstrap) openData(ctx context.Context, s *recoverySource, r *Request) error {
-	dir := s.path
+func (b *Bootstrap) openData(ctx context.Context, source *recoverySource, r *Request) error {
+	dir := source.path
 	if parent := filepath.Dir(dir); !datadir.HasMember(dir) && datadir.HasMember(parent) {
 		dir = parent
 	}
@@ -157,17 +163,19 @@ func (b *Bootstrap) openData(ctx context.Context, s *recoverySource, r *Request)
 	}
 	data, err := b.manager.OpenRecovery(ctx, dir)
 	if err != nil {
-		return recoveryPathProblem(s.path, err)
+		return recoveryPathProblem(source.path, err)
 	}
-	s.data = data
-	s.access = data.Access()
+	source.data = data
+	source.access = data.Access()
 	return nil
 }
 
-func (b *Bootstrap) openArchive(s *recoverySource, r *Request) error {
-	file, err := os.Open(s.path)
+// openArchive verifies the archive at source.path, checks that this node has room for it, and copies its users and
+// cluster labels to source.
+func (b *Bootstrap) openArchive(source *recoverySource, r *Request) error {
+	file, err := os.Open(source.path)
 	if err != nil {
-		return recoveryPathProblem(s.path, err)
+		return recoveryPathProblem(source.path, err)
 	}
 	defer file.Close()
 	meta, _, err := archive.Verify(file)
@@ -175,7 +183,7 @@ func (b *Bootstrap) openArchive(s *recoverySource, r *Request) error {
 		_, err = file.Seek(0, io.SeekStart)
 	}
 	if err != nil {
-		return recoveryPathProblem(s.path, err)
+		return recoveryPathProblem(source.path, err)
 	}
 	// Double the size, because a restore holds both the old and the new state in memory.
 	if err := b.checkLocal(r, 2*uint64(meta.Size)); err != nil {
@@ -186,12 +194,13 @@ func (b *Bootstrap) openArchive(s *recoverySource, r *Request) error {
 		if err != nil {
 			return err
 		}
-		s.access = state.Access()
-		s.labels = slices.DeleteFunc(slices.Clone(state.View().Labels), func(l kernel.Label) bool { return l.Member != 0 })
+		source.access = state.Access()
+		belongsToMember := func(l kernel.Label) bool { return l.Member != 0 }
+		source.labels = slices.DeleteFunc(slices.Clone(state.View().Labels), belongsToMember)
 		return nil
 	})
 	if err != nil {
-		return recoveryPathProblem(s.path, err)
+		return recoveryPathProblem(source.path, err)
 	}
 	return nil
 }

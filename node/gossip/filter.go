@@ -71,6 +71,8 @@ type filter struct {
 	keys []cipher.AEAD
 }
 
+// newFilter returns a filter that can decrypt messages with any of the keys. An empty key stands for no encryption, and
+// is skipped.
 func newFilter(keys [][]byte) (*filter, error) {
 	f := new(filter)
 	for _, key := range keys {
@@ -128,19 +130,24 @@ func (f *filter) allowsPacket(packet []byte, allowPlain bool) bool {
 	if len(packet) < 2 || packet[0] != msgCompound {
 		return isSimple(packet)
 	}
-	// A compound message holds the number of parts, a 16-bit length for each part, and then the parts.
-	count := int(packet[1])
-	lengths := packet[2:]
+	return isCompoundOfSimple(packet)
+}
+
+// isCompoundOfSimple reports whether all parts of a compound message are simple. After its type, a compound message
+// holds the number of parts, a 16-bit length for each part, and then the parts. It must be at least two bytes long.
+func isCompoundOfSimple(message []byte) bool {
+	count := int(message[1])
+	lengths := message[2:]
 	if len(lengths) < 2*count {
 		return false
 	}
 	parts := lengths[2*count:]
 	for i := range count {
-		n := int(binary.BigEndian.Uint16(lengths[2*i:]))
-		if n > len(parts) || !isSimple(parts[:n]) {
+		partBytes := int(binary.BigEndian.Uint16(lengths[2*i:]))
+		if partBytes > len(parts) || !isSimple(parts[:partBytes]) {
 			return false
 		}
-		parts = parts[n:]
+		parts = parts[partBytes:]
 	}
 	return true
 }
@@ -161,16 +168,16 @@ func isSimple(message []byte) bool {
 // checkStruct reads one encoded memberlist struct and returns its Nodes field. It accepts only a flat map within
 // fieldLimits.
 func checkStruct(r *msgp.Reader) (nodes uint64, ok bool) {
-	fields, err := r.ReadMapHeader()
-	if err != nil || uint64(fields) > uint64(len(fieldLimits)) {
+	fieldCount, err := r.ReadMapHeader()
+	if err != nil || uint64(fieldCount) > uint64(len(fieldLimits)) {
 		return 0, false
 	}
-	for range fields {
-		size, err := r.ReadStringHeader()
-		if err != nil || size > maxTextBytes {
+	for range fieldCount {
+		nameBytes, err := r.ReadStringHeader()
+		if err != nil || nameBytes > maxTextBytes {
 			return 0, false
 		}
-		name, err := r.R.Next(int(size))
+		name, err := r.R.Next(int(nameBytes))
 		if err != nil {
 			return 0, false
 		}
@@ -179,12 +186,12 @@ func checkStruct(r *msgp.Reader) (nodes uint64, ok bool) {
 			return 0, false
 		}
 		isNodes := string(name) == "Nodes" // the next read overwrites name
-		n, err := checkValue(r, limit)
-		if err != nil || n > limit {
+		value, err := checkValue(r, limit)
+		if err != nil || value > limit {
 			return 0, false
 		}
 		if isNodes {
-			nodes = n
+			nodes = value
 		}
 	}
 	return nodes, true
@@ -210,7 +217,7 @@ func checkValue(r *msgp.Reader, limit uint64) (uint64, error) {
 	if err != nil || uint64(size) > min(limit, maxTextBytes) {
 		return 0, errRejected
 	}
-	_, err = r.R.Next(int(size))
+	_, err = r.R.Next(int(size)) // skip the content
 	return 0, err
 }
 
@@ -255,12 +262,12 @@ func (f *filter) checkStream(r io.Reader) error {
 		if _, err := io.ReadFull(r, head[1:]); err != nil {
 			return err
 		}
-		var message bytes.Buffer
+		var encrypted bytes.Buffer
 		size := binary.BigEndian.Uint32(head[1:])
-		if _, err := io.CopyN(&message, r, int64(size)); err != nil {
+		if _, err := io.CopyN(&encrypted, r, int64(size)); err != nil {
 			return err
 		}
-		plain, ok := f.decrypt(message.Bytes(), head)
+		plain, ok := f.decrypt(encrypted.Bytes(), head)
 		switch {
 		case !ok:
 			return nil // memberlist cannot decrypt it either, and reports that the keys differ
@@ -273,12 +280,14 @@ func (f *filter) checkStream(r io.Reader) error {
 	if !isStreamMessage(kind) {
 		return errRejected
 	}
+
+	// The message is one struct, followed by one for each node that it announces in its Nodes field.
 	structs := msgp.NewReader(r)
-	nodes, ok := checkStruct(structs)
+	nodeCount, ok := checkStruct(structs)
 	if !ok {
 		return errRejected
 	}
-	for range nodes {
+	for range nodeCount {
 		if _, ok := checkStruct(structs); !ok {
 			return errRejected
 		}

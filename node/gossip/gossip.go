@@ -50,44 +50,48 @@ func (o Options) sendsOverTLS() bool {
 }
 
 // Start starts gossiping on behalf of the node cfg.Self.
-func Start(cfg cluster.GossipConfig, o Options) (*Gossip, error) {
-	n := newNodeTable(cfg)
-	if err := n.setSelf(cfg.Self); err != nil {
+func Start(cfg cluster.GossipConfig, options Options) (*Gossip, error) {
+	nodes := newNodeTable(cfg)
+	if err := nodes.setSelf(cfg.Self); err != nil {
 		return nil, err
 	}
-	t, err := newTransport(cfg, o)
+	packets, err := newTransport(cfg, options)
 	if err != nil {
 		return nil, err
 	}
-	mc := memberlist.DefaultLANConfig()
-	mc.Name = cfg.Self.PeerAddr
-	mc.Transport = t
-	mc.Delegate = n
-	mc.Events = n
-	mc.Merge = n
-	mc.Alive = n
-	mc.ProtocolVersion = protocolVersion
-	mc.TCPTimeout = joinTimeout
-	mc.EnableCompression = false // see filter.go
-	mc.Logger = log.New(&logFilter{out: cfg.Delegate, noUDP: o.sendsOverTLS()}, "", 0)
+
+	listConfig := memberlist.DefaultLANConfig()
+	listConfig.Name = cfg.Self.PeerAddr
+	listConfig.Transport = packets
+	listConfig.Delegate = nodes
+	listConfig.Events = nodes
+	listConfig.Merge = nodes
+	listConfig.Alive = nodes
+	listConfig.ProtocolVersion = protocolVersion
+	listConfig.TCPTimeout = joinTimeout
+	listConfig.EnableCompression = false // see filter.go
+	listConfig.Logger = log.New(&logFilter{out: cfg.Delegate, noUDP: options.sendsOverTLS()}, "", 0)
+
 	var list *memberlist.Memberlist
-	if err = useKeys(mc, o.Keys); err == nil {
-		list, err = memberlist.Create(mc)
+	if err = useKeys(listConfig, options.Keys); err == nil {
+		list, err = memberlist.Create(listConfig)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("gossip: %w", err), t.Shutdown())
+		return nil, errors.Join(fmt.Errorf("gossip: %w", err), packets.Shutdown())
 	}
-	return &Gossip{list: list, nodes: n}, nil
+	return &Gossip{list: list, nodes: nodes}, nil
 }
 
-func useKeys(mc *memberlist.Config, keys [][]byte) (err error) {
-	known := slices.DeleteFunc(slices.Clone(keys), func(k []byte) bool { return len(k) == 0 })
-	if len(known) == 0 {
+// useKeys configures memberlist's encryption. An empty key stands for plaintext: in the first position it disables
+// the encryption of outgoing messages, and in any position it allows unencrypted incoming messages.
+func useKeys(config *memberlist.Config, keys [][]byte) (err error) {
+	nonEmpty := slices.DeleteFunc(slices.Clone(keys), func(key []byte) bool { return len(key) == 0 })
+	if len(nonEmpty) == 0 {
 		return nil
 	}
-	mc.Keyring, err = memberlist.NewKeyring(known, known[0])
-	mc.GossipVerifyOutgoing = len(keys[0]) > 0
-	mc.GossipVerifyIncoming = len(known) == len(keys)
+	config.Keyring, err = memberlist.NewKeyring(nonEmpty, nonEmpty[0])
+	config.GossipVerifyOutgoing = len(keys[0]) > 0
+	config.GossipVerifyIncoming = len(nonEmpty) == len(keys)
 	return err
 }
 

@@ -25,10 +25,15 @@ var unreadable = regexp.MustCompile(
 // Write implements io.Writer. memberlist writes one line at a time.
 func (f *logFilter) Write(line []byte) (int, error) {
 	text := string(line)
-	if match := unreadable.FindStringSubmatch(text); match != nil && isKeyError(match[1]) {
-		f.out.Warnf("rejected gossip from %s: the --encrypt keys do not match, or only one node has a key; start all nodes with the same --encrypt key",
-			match[2])
-	} else if !f.noUDP && strings.HasPrefix(text, "[WARN] memberlist: Was able to connect to ") {
+	if match := unreadable.FindStringSubmatch(text); match != nil {
+		cause, senderHost := match[1], match[2]
+		if isKeyError(cause) {
+			f.out.Warnf("rejected gossip from %s: the --encrypt keys do not match, or only one node has a key; start all nodes with the same --encrypt key",
+				senderHost)
+		}
+	}
+	onlyTCPWorks := strings.HasPrefix(text, "[WARN] memberlist: Was able to connect to ")
+	if onlyTCPWorks && !f.noUDP {
 		f.out.Warnf("a node is reachable over TCP but not UDP; unless its address has just changed, allow both protocols on the peer port")
 	}
 	return len(line), nil

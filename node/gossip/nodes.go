@@ -89,28 +89,41 @@ func (n *nodeTable) forget(peerAddr string) {
 	}
 }
 
-// set applies a change reported by memberlist to the node at peerAddr.
+// set applies a change reported by memberlist to the node at peerAddr, and notifies the delegate. Changes to this
+// node's own entry are ignored.
 func (n *nodeTable) set(peerAddr string, change func(*cluster.Node)) {
 	n.mu.Lock()
 	if peerAddr != n.own.PeerAddr {
 		node := n.known[peerAddr]
-		key := clusterKey{id: node.Cluster, lineage: node.Lineage}
-		delete(n.alive[key], peerAddr)
-		if len(n.alive[key]) == 0 {
-			delete(n.alive, key)
-		}
+		n.removeFromAliveLocked(peerAddr, &node)
 		change(&node)
 		n.known[peerAddr] = node
-		key = clusterKey{id: node.Cluster, lineage: node.Lineage}
 		if node.Status == cluster.Alive && node.Cluster != 0 {
-			if n.alive[key] == nil {
-				n.alive[key] = map[string]bool{}
-			}
-			n.alive[key][peerAddr] = true
+			n.addToAliveLocked(peerAddr, &node)
 		}
 	}
 	n.mu.Unlock()
+
 	n.cfg.Delegate.NodesChanged()
+}
+
+// addToAliveLocked records that a node is alive in its cluster. The caller must hold n.mu.
+func (n *nodeTable) addToAliveLocked(peerAddr string, node *cluster.Node) {
+	key := clusterKey{id: node.Cluster, lineage: node.Lineage}
+	if n.alive[key] == nil {
+		n.alive[key] = map[string]bool{}
+	}
+	n.alive[key][peerAddr] = true
+}
+
+// removeFromAliveLocked undoes addToAliveLocked, and forgets a cluster that has no live node left. The caller must hold
+// n.mu.
+func (n *nodeTable) removeFromAliveLocked(peerAddr string, node *cluster.Node) {
+	key := clusterKey{id: node.Cluster, lineage: node.Lineage}
+	delete(n.alive[key], peerAddr)
+	if len(n.alive[key]) == 0 {
+		delete(n.alive, key)
+	}
 }
 
 // NotifyJoin implements memberlist.EventDelegate.
@@ -163,16 +176,22 @@ func (n *nodeTable) NotifyAlive(m *memberlist.Node) error {
 	if err := n.checkConflicts(m.Name, node); err != nil {
 		return err
 	}
+	return n.admit(m.Name)
+}
+
+// admit returns nil if the node at peerAddr is known, or may be added within the limits on new nodes. To make room in a
+// full table, it forgets the nodes that have left or failed.
+func (n *nodeTable) admit(peerAddr string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if _, known := n.known[m.Name]; known {
+	if _, known := n.known[peerAddr]; known {
 		return nil
 	}
 	if !n.arrivals.Allow() {
 		return errors.New("too many new nodes")
 	}
 	if len(n.known) >= maxNodes {
-		maps.DeleteFunc(n.known, func(_ string, o cluster.Node) bool { return o.Status >= cluster.Left })
+		maps.DeleteFunc(n.known, func(_ string, node cluster.Node) bool { return node.Status >= cluster.Left })
 	}
 	if len(n.known) >= maxNodes {
 		return fmt.Errorf("more than %d nodes", maxNodes)
@@ -237,8 +256,9 @@ type meta struct {
 	Datacenter string `json:"d,omitempty"`
 }
 
+// encode returns the metadata that a node advertises. It fails if the result is too large for memberlist.
 func encode(node cluster.Node) ([]byte, error) {
-	m := meta{
+	advertised := meta{
 		Name:       node.Name,
 		Client:     node.Role == cluster.RoleClient,
 		Leaving:    node.Status == cluster.Leaving,
@@ -250,43 +270,51 @@ func encode(node cluster.Node) ([]byte, error) {
 		Datacenter: node.Datacenter,
 	}
 	if node.Lineage != (kernel.Lineage{}) {
-		m.Lineage = node.Lineage.String()
+		advertised.Lineage = node.Lineage.String()
 	}
-	b, err := json.Marshal(m)
-	if err == nil && len(b) > memberlist.MetaMaxSize {
+	encoded, err := json.Marshal(advertised)
+	if err == nil && len(encoded) > memberlist.MetaMaxSize {
 		err = fmt.Errorf("node metadata is %d bytes, which exceeds the limit of %d; use a shorter --name",
-			len(b), memberlist.MetaMaxSize)
+			len(encoded), memberlist.MetaMaxSize)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
-	return b, nil
+	return encoded, nil
 }
 
+// decode converts a memberlist node to a cluster.Node. It validates everything, because the data comes from another
+// node.
 func decode(from *memberlist.Node) (cluster.Node, error) {
-	var m meta
-	if err := json.Unmarshal(from.Meta, &m); err != nil {
+	var advertised meta
+	if err := json.Unmarshal(from.Meta, &advertised); err != nil {
 		return cluster.Node{}, fmt.Errorf("node %.64q: %w; only Holdfast nodes can join", from.Name, err)
 	}
 	node := cluster.Node{
-		Name: strings.Clone(m.Name), Role: cluster.RoleServer, PeerAddr: from.Name, Status: cluster.Alive,
-		Bootstrap: m.Bootstrap, Expect: m.Expect, Build: m.Build, Datacenter: m.Datacenter,
+		Name:       strings.Clone(advertised.Name),
+		Role:       cluster.RoleServer,
+		PeerAddr:   from.Name,
+		Status:     cluster.Alive,
+		Bootstrap:  advertised.Bootstrap,
+		Expect:     advertised.Expect,
+		Build:      advertised.Build,
+		Datacenter: advertised.Datacenter,
 	}
-	if m.Client {
+	if advertised.Client {
 		node.Role = cluster.RoleClient
 	}
-	if m.Leaving {
+	if advertised.Leaving {
 		node.Status = cluster.Leaving
 	}
 	var err error
-	if node.Member, err = parseID(m.Member); err != nil {
+	if node.Member, err = parseID(advertised.Member); err != nil {
 		return node, fmt.Errorf("node %.64q has an invalid ID", from.Name)
 	}
-	if node.Cluster, err = parseID(m.Cluster); err != nil {
+	if node.Cluster, err = parseID(advertised.Cluster); err != nil {
 		return node, fmt.Errorf("node %.64q has an invalid ID", from.Name)
 	}
-	if m.Lineage != "" {
-		if node.Lineage, err = kernel.ParseLineage(m.Lineage); err != nil {
+	if advertised.Lineage != "" {
+		if node.Lineage, err = kernel.ParseLineage(advertised.Lineage); err != nil {
 			return node, fmt.Errorf("node %.64q has an invalid cluster lineage", from.Name)
 		}
 	}

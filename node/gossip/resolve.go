@@ -42,9 +42,7 @@ func (c *nameCache) resolve(name string, use func(addr string)) {
 // startLookupLocked looks up name in the background, and calls use with the result if cachedAddr is empty. It extends
 // the entry until expires, so that other callers do not start the same lookup. The caller must hold c.mu.
 func (c *nameCache) startLookupLocked(name, cachedAddr string, expires time.Time, use func(addr string)) {
-	if c.entries == nil || len(c.entries) >= maxNodes {
-		c.entries = map[string]resolvedName{}
-	}
+	c.makeRoomLocked()
 	c.entries[name] = resolvedName{addr: cachedAddr, expires: expires}
 	c.lookups++
 	go func() {
@@ -53,6 +51,14 @@ func (c *nameCache) startLookupLocked(name, cachedAddr string, expires time.Time
 			use(addr)
 		}
 	}()
+}
+
+// makeRoomLocked ensures that an entry can be added. A full cache is emptied, which bounds its size and only costs new
+// lookups. The caller must hold c.mu.
+func (c *nameCache) makeRoomLocked() {
+	if c.entries == nil || len(c.entries) >= maxNodes {
+		c.entries = map[string]resolvedName{}
+	}
 }
 
 // lookup performs a lookup that startLookupLocked has counted, and caches a successful result.

@@ -43,25 +43,26 @@ type packetTransport struct {
 	names   nameCache
 }
 
-func newTransport(cfg cluster.GossipConfig, o Options) (*packetTransport, error) {
-	f, err := newFilter(o.Keys)
+// newTransport opens the UDP sockets, and starts reading packets and accepting streams.
+func newTransport(cfg cluster.GossipConfig, options Options) (*packetTransport, error) {
+	messageFilter, err := newFilter(options.Keys)
 	if err != nil {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
 	t := &packetTransport{
 		cfg:     cfg,
-		filter:  f,
+		filter:  messageFilter,
 		packets: make(chan *memberlist.Packet),
 		streams: make(chan net.Conn),
 		stop:    make(chan struct{}),
 	}
-	if o.sendsOverTLS() {
+	if options.sendsOverTLS() {
 		t.sending = make(chan struct{}, maxStreams)
 	}
-	if o.RequireTLS && len(f.keys) == 0 {
-		o.Listen = nil
+	if options.RequireTLS && len(messageFilter.keys) == 0 {
+		options.Listen = nil // without a key, no UDP packet could be accepted
 	}
-	for _, addr := range o.Listen {
+	for _, addr := range options.Listen {
 		udp, err := listenUDP(addr)
 		if err != nil {
 			err = fmt.Errorf(
@@ -70,7 +71,8 @@ func newTransport(cfg cluster.GossipConfig, o Options) (*packetTransport, error)
 			return nil, errors.Join(err, t.Shutdown())
 		}
 		t.udp = append(t.udp, udp)
-		t.wg.Go(func() { t.readPackets(udp, !o.RequireTLS) })
+		allowPlain := !options.RequireTLS
+		t.wg.Go(func() { t.readPackets(udp, allowPlain) })
 	}
 	t.wg.Go(t.acceptStreams)
 	return t, nil
@@ -84,6 +86,7 @@ func listenUDP(addr string) (*net.UDPConn, error) {
 	return net.ListenUDP("udp", resolved)
 }
 
+// readPackets delivers the packets from a socket until it is closed. Unless allowPlain is set, they must be encrypted.
 func (t *packetTransport) readPackets(udp *net.UDPConn, allowPlain bool) {
 	buffer := make([]byte, maxPacketBytes)
 	for {
@@ -119,35 +122,37 @@ func (t *packetTransport) acceptStreams() {
 	var mu sync.Mutex
 	var slots fair.Shares[*slot]
 	for {
-		c, err := t.cfg.Streams.Accept()
+		conn, err := t.cfg.Streams.Accept()
 		if err != nil {
 			return // the listener is closed
 		}
-		own := &slot{Conn: c}
-		from := fair.ClientAt(c.RemoteAddr())
-		if transport.IsAgent(c) { // all client agents together count as one host
-			from = fair.Client{Host: "agents", Origin: from.Host}
+		accepted := &slot{Conn: conn}
+		client := fair.ClientAt(conn.RemoteAddr())
+		if transport.IsAgent(conn) { // all client agents together count as one host
+			client = fair.Client{Host: "agents", Origin: client.Host}
 		}
+
 		mu.Lock()
 		if slots.Total() >= maxStreams {
-			largest, _ := slots.Largest(from)
-			for oldest := range largest {
+			busiestHostSlots, _ := slots.Largest(client)
+			for oldest := range busiestHostSlots { // only the first slot, which is the oldest, is closed
 				slots.Remove(oldest.share)
 				t.wg.Go(func() { _ = oldest.Close() }) // closing a TLS connection may block
 				break
 			}
 		}
-		own.share = slots.Add(from, own, 1)
+		accepted.share = slots.Add(client, accepted, 1)
 		mu.Unlock()
-		s := t.filter.stream(c)
-		s.release = func() {
+
+		stream := t.filter.stream(conn)
+		stream.release = func() {
 			mu.Lock()
 			defer mu.Unlock()
-			slots.Remove(own.share)
+			slots.Remove(accepted.share)
 		}
 		t.wg.Go(func() {
-			if !t.readStream(s) {
-				_ = s.Close()
+			if !t.readStream(stream) {
+				_ = stream.Close()
 			}
 		})
 	}
@@ -186,7 +191,7 @@ func (t *packetTransport) sendAsStream(packet []byte, addr string) {
 	select {
 	case t.sending <- struct{}{}:
 	default:
-		return
+		return // too many packets are in flight, so drop this one
 	}
 	message := append([]byte{packetStream}, packet...)
 	go func() { // memberlist still sends during Shutdown, so t.wg cannot be used
@@ -203,11 +208,11 @@ func (t *packetTransport) sendAsStream(packet []byte, addr string) {
 // the unspecified IP address and resolved by the other nodes, because the DNS record may be missing or stale at
 // startup.
 func (t *packetTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
-	host, text, err := net.SplitHostPort(t.cfg.Self.PeerAddr)
+	host, portText, err := net.SplitHostPort(t.cfg.Self.PeerAddr)
 	if err != nil {
 		return nil, 0, err
 	}
-	port, err := strconv.Atoi(text)
+	port, err := strconv.Atoi(portText)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -232,6 +237,7 @@ func (t *packetTransport) WriteToAddress(b []byte, node memberlist.Address) (tim
 	if !byName || t.sending != nil {
 		return t.WriteTo(b, addr)
 	}
+	// The packet may be sent after this call has returned.
 	b = bytes.Clone(b)
 	t.names.resolve(addr, func(ip string) { _, _ = t.WriteTo(b, ip) }) // best effort, as with any UDP packet
 	return time.Now(), nil

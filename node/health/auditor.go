@@ -69,17 +69,18 @@ func (a *Auditor) Diverged() bool { return a.diverged.Load() != nil }
 
 // Run compares hashes periodically. It returns nil when ctx is done, or an error that wraps ErrDiverged.
 func (a *Auditor) Run(ctx context.Context) error {
-	var last kernel.LogIndex
+	var lastAudited kernel.LogIndex
 	for wait.Sleep(ctx, auditInterval) {
-		mine, known := a.history.HistoryHashAt(0)
-		if !known || mine.Index == last {
+		mine, known := a.history.HistoryHashAt(0) // index 0 selects the latest hash
+		if !known || mine.Index == lastAudited {
 			continue
 		}
 		// Without a lineage, the other members might belong to another cluster with the same ID.
-		if a.roster.PeerClient().Identity.Lineage == (kernel.Lineage{}) {
+		hasLineage := a.roster.PeerClient().Identity.Lineage != (kernel.Lineage{})
+		if !hasLineage {
 			continue
 		}
-		last = mine.Index
+		lastAudited = mine.Index
 		if !wait.Sleep(ctx, a.roster.ElectionTimeout()) { // give the other members time to apply the entry
 			break
 		}
@@ -98,7 +99,7 @@ func (a *Auditor) Compare(mine HistoryHash) error {
 	defer cancel()
 	voters := a.roster.Voters()
 	votes := map[uint64]int{} // number of voters per hash
-	var others []uint64
+	var dissenters []uint64
 	for _, voter := range voters {
 		if voter.ID == a.roster.Self.ID {
 			votes[mine.Hash]++
@@ -110,27 +111,34 @@ func (a *Auditor) Compare(mine HistoryHash) error {
 		}
 		votes[hash]++
 		if hash != mine.Hash {
-			others = append(others, voter.ID)
+			dissenters = append(dissenters, voter.ID)
 		}
 	}
-	agreed := votes[mine.Hash] > len(voters)/2
+
+	majorityAgrees := votes[mine.Hash] > len(voters)/2
 	for hash, count := range votes {
 		if hash != mine.Hash && count > len(voters)/2 {
 			return fmt.Errorf("log index %d: %w: history hash is %016x, expected %016x; the cause may be faulty memory, a faulty disk or a bug on this member, or another member running from an old copy of its data directory; see docs/troubleshooting.md",
 				mine.Index, ErrDiverged, mine.Hash, hash)
 		}
 	}
-	if len(others) == 0 || agreed {
+	if len(dissenters) == 0 || majorityAgrees {
 		a.diverged.Store(nil)
 		return nil
 	}
+	a.recordDivergence(mine.Index, dissenters)
+	return nil
+}
+
+// recordDivergence records a mismatch with other members at a log index. Only the first of consecutive mismatches is
+// logged, and it determines the start time.
+func (a *Auditor) recordDivergence(index kernel.LogIndex, others []uint64) {
 	since := time.Now()
-	if before := a.diverged.Load(); before != nil {
-		since = before.since
+	if previous := a.diverged.Load(); previous != nil {
+		since = previous.since
 	} else {
 		a.log.Warnf("audit: log index %d: state mismatch between members; a majority of members do not agree on the state; see docs/troubleshooting.md",
-			mine.Index)
+			index)
 	}
-	a.diverged.Store(&divergence{since: since, index: mine.Index, others: others})
-	return nil
+	a.diverged.Store(&divergence{since: since, index: index, others: others})
 }

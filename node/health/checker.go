@@ -98,69 +98,81 @@ func (c *Checker) FreshReport() Report {
 	return c.fresh.getFresh(func() Report { return c.buildReport(true) })
 }
 
+// buildReport computes the health of the cluster from the best available source, and adds this member's own conditions.
+// If fresh is set, the leader contacts all members first.
 func (c *Checker) buildReport(fresh bool) Report {
-	var h Report
+	var report Report
 	leader := c.roster.Leader()
 	ready := c.local.Ready()
 	switch {
 	case c.local.Stalled():
-		h = Report{Members: c.Members()}
-		h.add(Unhealthy, "this member (%s) is waiting for its disk", c.name)
-		c.addWarnings(&h)
+		report = Report{Members: c.Members()}
+		report.add(Unhealthy, "this member (%s) is waiting for its disk", c.name)
+		c.addWarnings(&report)
 	case leader == 0:
-		h = c.reportWithoutLeader()
+		report = c.reportWithoutLeader()
 	case leader == c.roster.Self.ID:
-		h = c.reportAsLeader(fresh)
+		report = c.reportAsLeader(fresh)
 	default:
-		h = c.reportFromLeader(leader, fresh)
+		report = c.reportFromLeader(leader, fresh)
 	}
-	h.Confirmed = h.Confirmed && ready
-	c.addOwnConditions(&h, !ready && leader != 0)
-	if h.State != "" {
-		return h
+
+	report.Confirmed = report.Confirmed && ready
+	catchingUp := !ready && leader != 0
+	c.addOwnConditions(&report, catchingUp)
+
+	if report.State == "" { // no condition has been added
+		addHealthyCause(&report)
 	}
-	switch voters := h.Voters(); voters {
+	return report
+}
+
+// addHealthyCause marks a report as healthy, and warns if the cluster is too small to tolerate a failure.
+func addHealthyCause(report *Report) {
+	switch voters := report.Voters(); voters {
 	case 1:
-		h.add(Healthy, "the only voter is healthy, but no failure is tolerated")
+		report.add(Healthy, "the only voter is healthy, but no failure is tolerated")
 	case 2:
-		h.add(Healthy,
+		report.add(Healthy,
 			"all 2 voters are reachable and up to date, but no failure is tolerated, because a quorum needs both; add a third")
 	default:
-		h.add(Healthy, "all %d voters are reachable and up to date", voters)
+		report.add(Healthy, "all %d voters are reachable and up to date", voters)
 	}
-	return h
 }
 
 // addOwnConditions adds the conditions that this member detects locally.
-func (c *Checker) addOwnConditions(h *Report, catchingUp bool) {
-	if d := c.auditor.diverged.Load(); d != nil {
+func (c *Checker) addOwnConditions(report *Report, catchingUp bool) {
+	if mismatch := c.auditor.diverged.Load(); mismatch != nil {
 		var others []string
-		for i := range h.Members {
-			if m := &h.Members[i]; slices.Contains(d.others, m.ID) {
+		for i := range report.Members {
+			if m := &report.Members[i]; slices.Contains(mismatch.others, m.ID) {
 				others = append(others, m.Label())
 			}
 		}
-		h.add(Inconsistent,
+		report.add(Inconsistent,
 			"state mismatch between this member (%s) and %s for %s (log index %d); a majority of members do not agree on the state; see docs/troubleshooting.md",
-			c.name, strings.Join(others, " and "), formatDuration(time.Since(d.since)), d.index)
+			c.name, strings.Join(others, " and "), formatDuration(time.Since(mismatch.since)), mismatch.index)
 	}
 	since, conflict := c.local.Conflict()
 	if conflict != nil {
-		h.add(Inconsistent, "log conflict between this member (%s) and the leader, unresolved for %s: %v",
+		report.add(Inconsistent, "log conflict between this member (%s) and the leader, unresolved for %s: %v",
 			c.name, formatDuration(time.Since(since)), conflict)
 	}
-	if v := c.roster.Applied(); v.Restoring.ID != "" {
-		h.add(Degraded, "a restore is in progress: %d keys and directories received", v.Restoring.Nodes)
-	} else if v.Job.Running() {
-		h.add(Degraded, "%s", h.jobCause(v.Job))
+	if view := c.roster.Applied(); view.Restoring.ID != "" {
+		report.add(Degraded, "a restore is in progress: %d keys and directories received", view.Restoring.Nodes)
+	} else if view.Job.Running() {
+		report.add(Degraded, "%s", report.jobCause(view.Job))
 	}
-	if u := c.local.Usage(); u.Quota != 0 && 100*u.Size/u.Quota >= QuotaWarnPercent {
-		h.add(Degraded,
-			"the store is using %d%% of its quota (%d of %d bytes), and writes that exceed the quota are rejected; delete keys (see holdfast du), or raise the quota with holdfast quota set",
-			100*u.Size/u.Quota, u.Size, u.Quota)
+	if usage := c.local.Usage(); usage.Quota != 0 {
+		percentUsed := 100 * usage.Size / usage.Quota
+		if percentUsed >= QuotaWarnPercent {
+			report.add(Degraded,
+				"the store is using %d%% of its quota (%d of %d bytes), and writes that exceed the quota are rejected; delete keys (see holdfast du), or raise the quota with holdfast quota set",
+				percentUsed, usage.Size, usage.Quota)
+		}
 	}
 	if catchingUp && conflict == nil {
-		h.add(Degraded, "this member (%s) started %s ago and has not caught up yet",
+		report.add(Degraded, "this member (%s) started %s ago and has not caught up yet",
 			c.name, formatDuration(time.Since(c.started)))
 	}
 }
@@ -171,40 +183,44 @@ func (c *Checker) reportAsLeader(fresh bool) Report {
 	if fresh {
 		unconfirmed = c.confirmMembers()
 	}
-	h := Report{Members: c.Members(), Confirmed: fresh && len(unconfirmed) == 0, Replicated: c.roster.Raft().CommitIndex()}
-	for _, cause := range unconfirmed {
-		h.add(Degraded, "%s", cause)
+	report := Report{
+		Members:    c.Members(),
+		Confirmed:  fresh && len(unconfirmed) == 0,
+		Replicated: c.roster.Raft().CommitIndex(),
 	}
-	since := c.local.LeaderChanged()
-	committed := h.Replicated
-	for i := range h.Members {
-		m := &h.Members[i]
-		m.Leader = m.ID == c.roster.Self.ID
-		if m.Leader {
-			m.Replication = &Replication{Term: c.roster.Raft().CurrentTerm()}
+	for _, cause := range unconfirmed {
+		report.add(Degraded, "%s", cause)
+	}
+	leaderSince := c.local.LeaderChanged()
+	committed := report.Replicated
+	for i := range report.Members {
+		member := &report.Members[i]
+		member.Leader = member.ID == c.roster.Self.ID
+		if member.Leader {
+			member.Replication = &Replication{Term: c.roster.Raft().CurrentTerm()}
 			continue
 		}
-		// Measure from the last leader change, because earlier progress is unknown.
-		p := c.roster.Progress(m.ID)
-		if !p.Heard.IsZero() {
-			m.Replication = &Replication{
-				Term:        p.Term,
-				Lag:         committed - min(committed, p.Match),
-				LastContact: time.Since(p.Heard),
+		progress := c.roster.Progress(member.ID)
+		if !progress.Heard.IsZero() {
+			member.Replication = &Replication{
+				Term:        progress.Term,
+				Lag:         committed - min(committed, progress.Match),
+				LastContact: time.Since(progress.Heard),
 			}
 		}
-		unresponsive := time.Since(wait.Later(p.Heard, since))
-		lag := time.Since(wait.Later(p.CaughtUp, since))
-		cause := m.updateState(unresponsive, lag, c.roster.ElectionTimeout())
-		if cause != "" && m.Voter {
-			h.add(Degraded, "%s", cause)
+		// Measure from the last leader change, because earlier progress is unknown.
+		unresponsive := time.Since(wait.Later(progress.Heard, leaderSince))
+		lag := time.Since(wait.Later(progress.CaughtUp, leaderSince))
+		cause := member.updateState(unresponsive, lag, c.roster.ElectionTimeout())
+		if cause != "" && member.Voter {
+			report.add(Degraded, "%s", cause)
 		}
-		if m.Voter && m.State != MemberFailed {
-			h.Replicated = min(h.Replicated, max(p.Match, 1))
+		if member.Voter && member.State != MemberFailed {
+			report.Replicated = min(report.Replicated, max(progress.Match, 1)) // 0 would mean "not reported"
 		}
 	}
-	c.addWarnings(&h)
-	return h
+	c.addWarnings(&report)
+	return report
 }
 
 // Members returns the union of the member table and raft's configuration. It does not check liveness: every State is
@@ -213,33 +229,33 @@ func (c *Checker) Members() []Member {
 	table, _ := c.roster.Table()
 	servers := c.roster.Servers()
 	voters := c.roster.Voters()
-	var list []Member
+	var merged []Member
 	for i := range table {
 		m := Member{ID: table[i].ID, UID: table[i].UID, Name: table[i].Name, Learner: table[i].Learner, State: MemberAlive}
 		mainURL := members.MainURL(table[i].PeerURLs)
 		m.Addr = string(members.PeerAddr(mainURL))
-		list = append(list, m)
+		merged = append(merged, m)
 	}
-	for _, s := range servers {
-		i := slices.IndexFunc(list, func(m Member) bool { return m.ID == s.ID })
+	for _, server := range servers {
+		i := slices.IndexFunc(merged, func(m Member) bool { return m.ID == server.ID })
 		if i < 0 {
-			i = len(list)
-			list = append(list, Member{ID: s.ID, State: MemberAlive})
+			i = len(merged)
+			merged = append(merged, Member{ID: server.ID, State: MemberAlive})
 		}
-		list[i].Addr = s.Addr
-		list[i].Voter = slices.Contains(voters, s)
+		merged[i].Addr = server.Addr
+		merged[i].Voter = slices.Contains(voters, server)
 	}
-	slices.SortFunc(list, func(a, b Member) int { return cmp.Or(cmp.Compare(a.UID, b.UID), cmp.Compare(a.ID, b.ID)) })
-	return list
+	slices.SortFunc(merged, func(a, b Member) int { return cmp.Or(cmp.Compare(a.UID, b.UID), cmp.Compare(a.ID, b.ID)) })
+	return merged
 }
 
 // reportFromLeader requests a report from the leader.
 func (c *Checker) reportFromLeader(leader uint64, fresh bool) Report {
-	h := Report{Members: c.Members()}
-	i := slices.IndexFunc(h.Members, func(m Member) bool { return m.ID == leader })
+	report := Report{Members: c.Members()}
+	i := slices.IndexFunc(report.Members, func(m Member) bool { return m.ID == leader })
 	if i < 0 {
-		h.add(Degraded, "this member (%s) has not received the leader's address yet", c.name)
-		return h
+		report.add(Degraded, "this member (%s) has not received the leader's address yet", c.name)
+		return report
 	}
 	timeout := c.roster.ElectionTimeout()
 	if fresh {
@@ -247,39 +263,39 @@ func (c *Checker) reportFromLeader(leader uint64, fresh bool) Report {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
-	report, err := healthMethod.Call(ctx, c.roster.PeerClient(), h.Members[i].Addr, healthRequest{
-		Member:   c.roster.Self.ID,
-		Warnings: c.local.Warnings(),
-		Fresh:    fresh,
-	})
-	var failed *peer.Error
-	validState := report.State == "" || severity(report.State) >= 0
-	responded := err == nil || (errors.As(err, &failed) && failed.Peer.Cluster != 0)
+	leaderEntry := &report.Members[i]
+	query := healthRequest{Member: c.roster.Self.ID, Warnings: c.local.Warnings(), Fresh: fresh}
+	leaderReport, err := healthMethod.Call(ctx, c.roster.PeerClient(), leaderEntry.Addr, query)
+
+	// The state is empty if the leader has found no condition to report.
+	validState := leaderReport.State == "" || severity(leaderReport.State) >= 0
+	var peerErr *peer.Error
+	responded := err == nil || (errors.As(err, &peerErr) && peerErr.Peer.Cluster != 0)
 	switch {
 	case err == nil && validState:
-		return report
+		return leaderReport
 	case responded:
 		// The peer is running, but may no longer be the leader.
-		h.Members[i].Leader = true
-		h.add(Healthy, "%s is the leader but did not report the health of the other members", h.Members[i].Label())
+		leaderEntry.Leader = true
+		report.add(Healthy, "%s is the leader but did not report the health of the other members", leaderEntry.Label())
 	default:
-		h.Members[i].State = MemberFailed
-		h.add(Unhealthy, "the leader, %s, is not responding to this member (%s)", h.Members[i].Label(), c.name)
-		h.addSettingsError(&h.Members[i], err)
+		leaderEntry.State = MemberFailed
+		report.add(Unhealthy, "the leader, %s, is not responding to this member (%s)", leaderEntry.Label(), c.name)
+		report.addSettingsError(leaderEntry, err)
 	}
-	c.addWarnings(&h)
-	return h
+	c.addWarnings(&report)
+	return report
 }
 
 // reportWithoutLeader builds a report by contacting the other members directly.
 func (c *Checker) reportWithoutLeader() Report {
-	h := Report{Members: c.Members()}
+	report := Report{Members: c.Members()}
 	ctx, cancel := context.WithTimeout(c.ctx, c.roster.ElectionTimeout())
 	defer cancel()
 	var others []*Member
 	var addrs []string
-	for i := range h.Members {
-		if m := &h.Members[i]; m.ID != c.roster.Self.ID {
+	for i := range report.Members {
+		if m := &report.Members[i]; m.ID != c.roster.Self.ID {
 			others = append(others, m)
 			addrs = append(addrs, m.Addr)
 		}
@@ -291,22 +307,31 @@ func (c *Checker) reportWithoutLeader() Report {
 			others[reply.Index].State = MemberFailed
 		}
 	}
+
+	report.add(Unhealthy, "%s", c.noLeaderCause(&report))
+	for i, err := range failures {
+		report.addSettingsError(others[i], err)
+	}
+	c.addWarnings(&report)
+	return report
+}
+
+// noLeaderCause describes how long the cluster has had no leader, and names the voters that the report lists as failed.
+func (c *Checker) noLeaderCause(report *Report) string {
 	var unresponsive []string
-	for i := range h.Members {
-		if m := &h.Members[i]; m.Voter && m.State == MemberFailed {
-			unresponsive = append(unresponsive, m.Label())
+	for _, member := range report.Members {
+		if member.Voter && member.State == MemberFailed {
+			unresponsive = append(unresponsive, member.Label())
 		}
 	}
+
 	leaderlessSince := wait.Later(c.local.LeaderChanged(), c.started)
 	cause := fmt.Sprintf("no leader for %s", formatDuration(time.Since(leaderlessSince)))
-	if voters := h.Voters(); len(unresponsive) > 0 {
+	if len(unresponsive) > 0 {
+		voters := report.Voters()
+		quorum := voters/2 + 1
 		cause += fmt.Sprintf(": a quorum requires %d of %d voters; no response from %s",
-			voters/2+1, voters, strings.Join(unresponsive, " and "))
+			quorum, voters, strings.Join(unresponsive, " and "))
 	}
-	h.add(Unhealthy, "%s", cause)
-	for i, err := range failures {
-		h.addSettingsError(others[i], err)
-	}
-	c.addWarnings(&h)
-	return h
+	return cause
 }

@@ -14,16 +14,16 @@ import (
 var ErrLearner = errors.New("this member is not a voter yet")
 
 // CheckVoter returns nil if this member's promotion to voter is committed and replicated to all responding voters. A
-// voter that lacks the promotion would reject this member as a candidate. h is the result of Report.
-func (c *Checker) CheckVoter(h *Report) error {
-	current, err := c.roster.Committed()
+// voter that lacks the promotion would reject this member as a candidate. report comes from Report.
+func (c *Checker) CheckVoter(report *Report) error {
+	configuration, err := c.roster.Committed()
 	switch {
 	case err != nil:
 		return err
-	case !current.IsVoter(c.roster.Self.ID):
+	case !configuration.IsVoter(c.roster.Self.ID):
 		c.voteReplicated.Store(false)
 		return ErrLearner
-	case h.Replicated >= current.Index:
+	case report.Replicated >= configuration.Index:
 		c.voteReplicated.Store(true) // later configuration changes do not affect this member's vote
 	case !c.voteReplicated.Load():
 		return errors.New("this member's promotion to voter has not been replicated to all voters yet")
@@ -35,38 +35,38 @@ func (c *Checker) CheckVoter(h *Report) error {
 // have responded to a new heartbeat, and have reached the current commit index. After an election timeout it returns
 // the unmet conditions.
 func (c *Checker) confirmMembers() (missing []string) {
-	rf := c.roster.Raft()
-	term := rf.CurrentTerm()
-	commit := rf.CommitIndex()
+	raftNode := c.roster.Raft()
+	term := raftNode.CurrentTerm()
+	commit := raftNode.CommitIndex()
 	responded := c.roster.Poll()
 	c.roster.Await(c.ctx, func() bool {
-		current, err := c.roster.Committed()
-		if err != nil || rf.State() != raft.Leader || c.roster.LastCommandTerm() != term {
+		configuration, err := c.roster.Committed()
+		if err != nil || raftNode.State() != raft.Leader || c.roster.LastCommandTerm() != term {
 			missing = []string{"a leader change is in progress"}
 			return false
 		}
 		missing = nil
 		table, _ := c.roster.Table()
-		for _, m := range c.Members() {
-			p := c.roster.Progress(m.ID)
-			isSelf := m.ID == c.roster.Self.ID
-			isVoter := m.Voter && current.IsVoter(m.ID)
-			hasClientURLs := func(k kernel.Member) bool { return k.ID == m.ID && len(k.ClientURLs) > 0 }
+		for _, member := range c.Members() {
+			progress := c.roster.Progress(member.ID)
+			isSelf := member.ID == c.roster.Self.ID
+			isVoter := member.Voter && configuration.IsVoter(member.ID)
+			hasClientURLs := func(entry kernel.Member) bool { return entry.ID == member.ID && len(entry.ClientURLs) > 0 }
 			switch {
-			case c.roster.Applied().MemberRemoved(m.ID):
-				missing = append(missing, m.Label()+" is being removed")
-			case !m.Learner && !isVoter:
-				missing = append(missing, m.Label()+" is not a voter yet")
-			case m.Name == "" && !slices.ContainsFunc(table, hasClientURLs):
-				missing = append(missing, m.Label()+" has not published its name yet")
-			case isSelf && m.Addr == members.PlaceholderAddr && m.Addr != c.roster.Self.Addr:
-				missing = append(missing, m.Label()+" has not published its address yet")
+			case c.roster.Applied().MemberRemoved(member.ID):
+				missing = append(missing, member.Label()+" is being removed")
+			case !member.Learner && !isVoter:
+				missing = append(missing, member.Label()+" is not a voter yet")
+			case member.Name == "" && !slices.ContainsFunc(table, hasClientURLs):
+				missing = append(missing, member.Label()+" has not published its name yet")
+			case isSelf && member.Addr == members.PlaceholderAddr && member.Addr != c.roster.Self.Addr:
+				missing = append(missing, member.Label()+" has not published its address yet")
 			case isSelf:
 				continue // the remaining checks apply only to followers
-			case !responded(members.ServerID(m.ID)) || p.Term != term:
-				missing = append(missing, m.Label()+" did not respond to the latest heartbeat")
-			case p.Match < max(commit, current.Index):
-				missing = append(missing, m.Label()+" has not caught up")
+			case !responded(members.ServerID(member.ID)) || progress.Term != term:
+				missing = append(missing, member.Label()+" did not respond to the latest heartbeat")
+			case progress.Match < max(commit, configuration.Index):
+				missing = append(missing, member.Label()+" has not caught up")
 			}
 		}
 		return len(missing) == 0

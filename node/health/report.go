@@ -181,8 +181,8 @@ func (h *Report) jobCause(job *kernel.RestoreJob) string {
 	return "a table restore is in progress"
 }
 
-// updateState sets a member's state from the times since it last responded and was last caught up. It returns a description
-// of the problem, or "" if the member is healthy.
+// updateState sets a member's state from the times since it last responded and was last caught up. It returns a
+// description of the problem, or "" if the member is healthy.
 func (m *Member) updateState(unresponsive, lag, electionTimeout time.Duration) string {
 	switch {
 	case unresponsive >= 2*electionTimeout:
@@ -218,7 +218,7 @@ func (h *Report) addSettingsError(m *Member, err error) {
 // AddJoining records that a server is about to become a member, so the members are not confirmed.
 func (h *Report) AddJoining(server string) {
 	if h.State == Healthy {
-		h.Causes = nil
+		h.Causes = nil // they say that all is well, which is no longer true
 	}
 	h.Causes = slices.Clone(h.Causes) // copies of a cached report share the slice
 	h.Confirmed = false

@@ -33,44 +33,46 @@ type warningReports struct {
 	byMember map[uint64]warningReport
 }
 
+// recordWarnings stores the warnings that a member has sent, unless they are too large. It rebuilds the table from the
+// current members, which drops the reports of removed and unknown members.
 func (c *Checker) recordWarnings(from uint64, warnings []string) {
 	if len(strings.Join(warnings, ",")) > maxWarningBytes {
 		return
 	}
-	current := map[uint64]warningReport{}
-	all := c.Members()
+	reports := map[uint64]warningReport{}
+	currentMembers := c.Members()
 	c.warnings.mu.Lock()
 	defer c.warnings.mu.Unlock()
-	for _, m := range all {
-		current[m.ID] = c.warnings.byMember[m.ID]
+	for _, m := range currentMembers {
+		reports[m.ID] = c.warnings.byMember[m.ID]
 		if m.ID == from {
-			current[m.ID] = warningReport{Warnings: warnings, received: time.Now()}
+			reports[m.ID] = warningReport{Warnings: warnings, received: time.Now()}
 		}
 	}
-	c.warnings.byMember = current
+	c.warnings.byMember = reports
 }
 
 // addWarnings adds this member's warnings and those that the others have reported. A warning that
 // several members share is added once.
-func (c *Checker) addWarnings(h *Report) {
-	own := c.local.Warnings()
+func (c *Checker) addWarnings(report *Report) {
+	ownWarnings := c.local.Warnings()
 	c.warnings.mu.Lock()
 	defer c.warnings.mu.Unlock()
 	labels := map[string][]string{} // member labels, keyed by warning
-	for i := range h.Members {
-		m := &h.Members[i]
-		report := c.warnings.byMember[m.ID]
+	for i := range report.Members {
+		m := &report.Members[i]
+		sent := c.warnings.byMember[m.ID]
 		if m.ID == c.roster.Self.ID {
-			report.Warnings = own
-		} else if time.Since(report.received) >= warningTTL {
+			sent.Warnings = ownWarnings
+		} else if time.Since(sent.received) >= warningTTL {
 			continue
 		}
-		for _, w := range report.Warnings {
-			labels[w] = append(labels[w], m.Label())
+		for _, warning := range sent.Warnings {
+			labels[warning] = append(labels[warning], m.Label())
 		}
 	}
-	for _, w := range slices.Sorted(maps.Keys(labels)) {
-		h.Warn(strings.Join(labels[w], ", "), w)
+	for _, warning := range slices.Sorted(maps.Keys(labels)) {
+		report.Warn(strings.Join(labels[warning], ", "), warning)
 	}
 }
 

@@ -46,6 +46,7 @@ func keyOf(raw []byte) (key, error) {
 		return key{}, err
 	}
 	k := key{raw: raw}
+	// The ID is the start of a hash of the key. The prefix keeps it distinct from any other hash of the same key.
 	sum := sha256.Sum256(append([]byte("holdfast secrets key\x00"), raw...))
 	copy(k.id[:], sum[:])
 	k.aead, err = cipher.NewGCMWithRandomNonce(block)
@@ -74,15 +75,25 @@ func (h header) append(b []byte) []byte {
 // errFormat indicates that an encrypted value is corrupt or uses an unsupported format.
 var errFormat = errors.New("the data is corrupt or was written by a different version of holdfast")
 
-func headerOf(s kernel.Secret) (h header, err error) {
+// headerOf decodes the header of an encrypted secret. It returns errFormat if the header is truncated or has another
+// version.
+func headerOf(s kernel.Secret) (header, error) {
 	if len(s.Sealed) < headerBytes || s.Sealed[0] != sealedVersion {
 		return header{}, errFormat
 	}
-	b := []byte(s.Sealed[1:headerBytes])
-	b = b[copy(h.key[:], b):]
-	seconds := func(b []byte) time.Time { return time.Unix(int64(binary.BigEndian.Uint64(b)), 0).UTC() }
-	h.created, h.updated = seconds(b), seconds(b[8:])
+	fields := []byte(s.Sealed[1:headerBytes])
+
+	var h header
+	keyIDBytes := copy(h.key[:], fields)
+	timestamps := fields[keyIDBytes:]
+	h.created = decodeUnixTime(timestamps[:8])
+	h.updated = decodeUnixTime(timestamps[8:])
 	return h, nil
+}
+
+// decodeUnixTime decodes a 64-bit big-endian number of seconds.
+func decodeUnixTime(b []byte) time.Time {
+	return time.Unix(int64(binary.BigEndian.Uint64(b)), 0).UTC()
 }
 
 func (k *key) seal(name, value string, created, updated time.Time) kernel.Secret {

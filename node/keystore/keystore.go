@@ -64,21 +64,22 @@ type Entry struct {
 // It requires neither a leader nor the key.
 func (k *Keystore) List() []Entry {
 	var stored []kernel.Secret
-	var list keys
+	var fileKeys keys
 	var keyErr error
 	if r := k.replica.Load(); r != nil {
 		k.keyFile.RLock()
 		stored = r.Applied().Secrets
-		list, keyErr = readKeys(k.file)
+		fileKeys, keyErr = readKeys(k.file)
 		k.keyFile.RUnlock()
 	}
 	entries := make([]Entry, 0, len(stored)+len(k.listed))
-	for _, s := range stored {
-		entries = append(entries, k.describe(s, list, keyErr))
+	for _, secret := range stored {
+		entries = append(entries, k.describe(secret, fileKeys, keyErr))
 	}
 	for _, name := range k.listed {
-		isStored := slices.ContainsFunc(stored, func(s kernel.Secret) bool { return s.Name == name })
-		if value := os.Getenv(EnvironmentName(name)); value != "" && !isStored {
+		isStored := slices.ContainsFunc(stored, func(secret kernel.Secret) bool { return secret.Name == name })
+		inEnvironment := os.Getenv(EnvironmentName(name)) != ""
+		if inEnvironment && !isStored {
 			entries = append(entries, Entry{Name: name, InEnvironment: true, Variable: EnvironmentName(name)})
 		}
 	}
@@ -86,19 +87,21 @@ func (k *Keystore) List() []Entry {
 	return entries
 }
 
-func (k *Keystore) describe(s kernel.Secret, list keys, keyErr error) Entry {
-	e := Entry{Name: s.Name, Stored: true, Variable: EnvironmentName(s.Name)}
-	e.InEnvironment = os.Getenv(e.Variable) != ""
-	if h, err := headerOf(s); err == nil {
-		e.Created = h.created
-		e.Updated = h.updated
+// describe returns the entry for a stored secret, and tries to decrypt it with fileKeys to detect problems. keyErr is
+// the error from reading the key file, if any.
+func (k *Keystore) describe(secret kernel.Secret, fileKeys keys, keyErr error) Entry {
+	entry := Entry{Name: secret.Name, Stored: true, Variable: EnvironmentName(secret.Name)}
+	entry.InEnvironment = os.Getenv(entry.Variable) != ""
+	if h, err := headerOf(secret); err == nil {
+		entry.Created = h.created
+		entry.Updated = h.updated
 	}
 	if keyErr != nil {
-		e.Problem = keyErr
+		entry.Problem = keyErr
 	} else {
-		_, e.Problem = k.decrypt(s, list)
+		_, entry.Problem = k.decrypt(secret, fileKeys)
 	}
-	return e
+	return entry
 }
 
 // decrypt decrypts a secret with the matching key in list.
@@ -134,8 +137,10 @@ func (k *Keystore) Check() error {
 	if cause == nil {
 		return nil
 	}
+	const maxNames = 3
+	examples := unreadable[:min(maxNames, len(unreadable))]
 	return fmt.Errorf("this member cannot decrypt %d of the stored secrets (%s): %w",
-		len(unreadable), strings.Join(unreadable[:min(3, len(unreadable))], ", "), cause)
+		len(unreadable), strings.Join(examples, ", "), cause)
 }
 
 // CheckAtStart waits until this member has caught up and then logs any error from Check.
@@ -150,18 +155,18 @@ func (k *Keystore) CheckAtStart(log *logs.Logger) {
 }
 
 // keysAndView returns the keys and a view that is consistent with them.
-func (k *Keystore) keysAndView(view func() (replica.View, error)) (keys, replica.View, error) {
+func (k *Keystore) keysAndView(readView func() (replica.View, error)) (keys, replica.View, error) {
 	k.keyFile.RLock()
 	defer k.keyFile.RUnlock()
-	v, err := view()
+	view, err := readView()
 	if err != nil {
-		return nil, v, err
+		return nil, view, err
 	}
-	list, err := readKeys(k.file)
+	fileKeys, err := readKeys(k.file)
 	if err != nil {
 		err = reject(Unavailable, "secrets: %v", err)
 	}
-	return list, v, err
+	return fileKeys, view, err
 }
 
 func (k *Keystore) writeKeys(list keys) error {

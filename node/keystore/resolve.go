@@ -59,20 +59,22 @@ var (
 	errNoState = errors.New("the replicated state is not available")
 )
 
+// stored decrypts a secret from this member's local state. It returns errNoState if there is no replica yet, and
+// errNotStored if there is no such secret.
 func (k *Keystore) stored(name string) (string, error) {
-	r := k.replica.Load()
-	if r == nil {
+	member := k.replica.Load()
+	if member == nil {
 		return "", errNoState
 	}
-	list, v, err := k.keysAndView(func() (replica.View, error) { return r.Local() })
+	fileKeys, view, err := k.keysAndView(func() (replica.View, error) { return member.Local() })
 	if err != nil {
 		return "", err
 	}
-	s, exists := v.Secret(name)
+	secret, exists := view.Secret(name)
 	if !exists {
 		return "", errNotStored
 	}
-	return k.decrypt(s, list)
+	return k.decrypt(secret, fileKeys)
 }
 
 // ReferenceStart is the prefix of a secret reference.

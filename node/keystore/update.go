@@ -26,37 +26,39 @@ func (k *Keystore) Set(ctx context.Context, caller replica.Caller, name, value s
 			"secret %s: the value is %d bytes, which exceeds the limit of %d; use a shorter value",
 			name, len(value), MaxValueBytes)
 	}
-	c, err := k.lockForChange(ctx, caller,
+	pending, err := k.lockForChange(ctx, caller,
 		"set "+variable+" in each member's environment instead, and restart the members one at a time")
 	if err != nil {
 		return Entry{}, err
 	}
 	defer k.changes.Unlock()
-	old, exists := c.view.Secret(name)
-	if !exists && len(c.view.Secrets) >= kernel.MaxSecrets {
+	old, exists := pending.view.Secret(name)
+	if !exists && len(pending.view.Secrets) >= kernel.MaxSecrets {
 		return Entry{}, reject(Unavailable, "the limit of %d secrets has been reached; delete a secret first",
 			kernel.MaxSecrets)
 	}
 	// Fail if existing secrets are unreadable, because generating a new key would mask the loss of the old key.
-	if err := k.checkReadable(c); err != nil {
+	if err := k.checkReadable(pending); err != nil {
 		return Entry{}, err
 	}
-	if len(c.keys) == 0 {
-		c.keys = keys{newKey()}
-		if err := k.writeKeys(c.keys); err != nil {
+	if len(pending.keys) == 0 { // the first secret creates the key file
+		pending.keys = keys{newKey()}
+		if err := k.writeKeys(pending.keys); err != nil {
 			return Entry{}, err
 		}
 	}
+
+	// Replacing a secret keeps its creation time.
 	now := time.Now()
 	created := now
-	if h, err := headerOf(old); exists && err == nil {
-		created = h.created
+	if oldHeader, err := headerOf(old); exists && err == nil {
+		created = oldHeader.created
 	}
-	sealed := c.keys[0].seal(name, value, created, now)
-	if err := c.propose(ctx, name, &kernel.SetSecret{Name: name, Sealed: sealed.Sealed}); err != nil {
+	sealed := pending.keys[0].seal(name, value, created, now)
+	if err := pending.propose(ctx, name, &kernel.SetSecret{Name: name, Sealed: sealed.Sealed}); err != nil {
 		return Entry{}, err
 	}
-	return k.describe(sealed, c.keys, nil), nil
+	return k.describe(sealed, pending.keys, nil), nil
 }
 
 // Delete removes a stored secret. It requires a single-voter cluster, but not the key.
@@ -64,73 +66,75 @@ func (k *Keystore) Delete(ctx context.Context, caller replica.Caller, name strin
 	if !kernel.ValidSecretName(name) {
 		return reject(Invalid, `invalid secret name; use only letters, digits, ".", "_" and "-"`)
 	}
-	c, err := k.lockForChange(ctx, caller, "the encrypted secret can be deleted only when the cluster has a single voter")
+	pending, err := k.lockForChange(ctx, caller,
+		"the encrypted secret can be deleted only when the cluster has a single voter")
 	if err != nil {
 		return err
 	}
 	defer k.changes.Unlock()
-	if _, exists := c.view.Secret(name); !exists {
+	if _, exists := pending.view.Secret(name); !exists {
 		return reject(NotFound, "secret %s not found; list the stored secrets with: holdfast secrets list", name)
 	}
-	return c.propose(ctx, name, &kernel.DeleteSecret{Name: name})
+	return pending.propose(ctx, name, &kernel.DeleteSecret{Name: name})
 }
 
 // Rotate generates a new key, re-encrypts all secrets, and returns the count. The old key stays in the key file
 // until no secret uses it. If Rotate is interrupted, all secrets remain readable and it is safe to retry.
 func (k *Keystore) Rotate(ctx context.Context, caller replica.Caller) (int, error) {
-	c, err := k.lockForChange(ctx, caller, "the key can be rotated only when the cluster has a single voter")
+	pending, err := k.lockForChange(ctx, caller, "the key can be rotated only when the cluster has a single voter")
 	if err != nil {
 		return 0, err
 	}
 	defer k.changes.Unlock()
-	if err := k.checkReadable(c); err != nil {
+	if err := k.checkReadable(pending); err != nil {
 		return 0, err
 	}
 	// First complete any interrupted rotation, which leaves a single key.
-	if len(c.keys) > 1 {
-		if err := k.encryptAll(ctx, c); err != nil {
+	if len(pending.keys) > 1 {
+		if err := k.encryptAll(ctx, pending); err != nil {
 			return 0, err
 		}
 	}
-	c.keys = append(keys{newKey()}, c.keys...)
-	if err := k.writeKeys(c.keys); err != nil {
+	pending.keys = append(keys{newKey()}, pending.keys...)
+	if err := k.writeKeys(pending.keys); err != nil {
 		return 0, err
 	}
-	if err := k.encryptAll(ctx, c); err != nil {
+	if err := k.encryptAll(ctx, pending); err != nil {
 		return 0, err
 	}
-	return len(c.view.Secrets), nil
+	return len(pending.view.Secrets), nil
 }
 
 // encryptAll encrypts all secrets with the first key, and then removes the others from the key file.
-func (k *Keystore) encryptAll(ctx context.Context, c *change) error {
-	for _, s := range c.view.Secrets {
-		value, err := k.decrypt(s, c.keys)
+func (k *Keystore) encryptAll(ctx context.Context, pending *change) error {
+	for _, secret := range pending.view.Secrets {
+		value, err := k.decrypt(secret, pending.keys)
 		if err != nil {
-			return reject(Unavailable, "secret %s: %v", s.Name, err)
+			return reject(Unavailable, "secret %s: %v", secret.Name, err)
 		}
-		h, _ := headerOf(s) // decrypt has validated the header
-		if h.key == c.keys[0].id {
+		head, _ := headerOf(secret) // decrypt has validated the header
+		if head.key == pending.keys[0].id {
 			continue
 		}
-		sealed := c.keys[0].seal(s.Name, value, h.created, h.updated)
-		if err := c.propose(ctx, s.Name, &kernel.SetSecret{Name: s.Name, Sealed: sealed.Sealed}); err != nil {
-			return fmt.Errorf("secret %s: %w", s.Name, err)
+		sealed := pending.keys[0].seal(secret.Name, value, head.created, head.updated)
+		command := &kernel.SetSecret{Name: secret.Name, Sealed: sealed.Sealed}
+		if err := pending.propose(ctx, secret.Name, command); err != nil {
+			return fmt.Errorf("secret %s: %w", secret.Name, err)
 		}
 	}
 	// Use a linearizable read to confirm that the old keys are no longer needed.
-	v, err := c.replica.Linearizable(ctx)
+	latest, err := pending.replica.Linearizable(ctx)
 	if err != nil {
 		return err
 	}
-	for _, s := range v.Secrets {
-		if h, err := headerOf(s); err != nil || h.key != c.keys[0].id {
-			return reject(Unavailable, "secret %s was modified concurrently; run the command again", s.Name)
+	for _, secret := range latest.Secrets {
+		if head, err := headerOf(secret); err != nil || head.key != pending.keys[0].id {
+			return reject(Unavailable, "secret %s was modified concurrently; run the command again", secret.Name)
 		}
 	}
-	c.view = v
-	c.keys = c.keys[:1]
-	return k.writeKeys(c.keys)
+	pending.view = latest
+	pending.keys = pending.keys[:1]
+	return k.writeKeys(pending.keys)
 }
 
 // change holds the state and keys on which a change to the secrets is based.
@@ -141,9 +145,12 @@ type change struct {
 	keys    keys
 }
 
-// lockForChange checks that this member can change secrets and, on success, locks k.changes. instead is the advice to
-// include in the error if there are several voters.
-func (k *Keystore) lockForChange(ctx context.Context, caller replica.Caller, instead string) (c *change, err error) {
+// lockForChange checks that this member can change secrets, and reads the current keys and state. On success it returns
+// with k.changes locked, and the caller must unlock it. multiVoterAdvice is appended to the error if the cluster has
+// several voters.
+func (k *Keystore) lockForChange(
+	ctx context.Context, caller replica.Caller, multiVoterAdvice string,
+) (pending *change, err error) {
 	r := k.replica.Load()
 	if r == nil {
 		return nil, reject(Unavailable, "this node is not part of a cluster yet; see docs/consul.md")
@@ -152,7 +159,7 @@ func (k *Keystore) lockForChange(ctx context.Context, caller replica.Caller, ins
 	switch {
 	case len(voters) > 1:
 		return nil, reject(Unavailable, "this cluster has %d voters, but the encryption key is not replicated: %s",
-			len(voters), instead)
+			len(voters), multiVoterAdvice)
 	case len(voters) == 1 && voters[0].ID != r.Status().ID:
 		return nil, reject(Unavailable,
 			"this member is not a voter; send the request to the member with peer address %s", voters[0].Addr)
@@ -163,12 +170,12 @@ func (k *Keystore) lockForChange(ctx context.Context, caller replica.Caller, ins
 			k.changes.Unlock()
 		}
 	}()
-	c = &change{replica: r, caller: caller}
-	c.keys, c.view, err = k.keysAndView(func() (replica.View, error) { return r.Linearizable(ctx) })
+	pending = &change{replica: r, caller: caller}
+	pending.keys, pending.view, err = k.keysAndView(func() (replica.View, error) { return r.Linearizable(ctx) })
 	if err != nil {
 		return nil, err
 	}
-	return c, nil
+	return pending, nil
 }
 
 // checkReadable returns an error if a stored secret cannot be decrypted.
@@ -183,6 +190,8 @@ func (k *Keystore) checkReadable(c *change) error {
 	return nil
 }
 
+// propose proposes a command that changes the named secret. It converts a rejection by the state machine to a
+// *RequestError.
 func (c *change) propose(ctx context.Context, name string, command kernel.Command) error {
 	result, err := c.replica.Propose(ctx, c.caller, command)
 	switch {

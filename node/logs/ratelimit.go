@@ -54,43 +54,47 @@ type problem struct {
 	began, last, next time.Time // next is the earliest time for another message
 }
 
-// report logs a problem if it is new or has not been logged recently.
-func (r *rateLimiter) report(out hclog.Logger, from callSite, first hclog.Level, what, detail string) {
+// report logs a problem if it is new or has not been logged recently. what identifies the problem, and detail is
+// appended to the message. The first message has the level first, and repeats are warnings.
+func (r *rateLimiter) report(out hclog.Logger, site callSite, first hclog.Level, what, detail string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
 	line := what + detail
 	line = line[:min(len(line), maxLineBytes)]
-	remembered := what[:min(len(what), maxWhatBytes)]
-	key := out.Name() + "\n" + remembered
-	p := r.known[key]
-	if p == nil && r.counts[from] >= maxProblems {
-		key = fmt.Sprint(from)
-		remembered = "further messages like: " + remembered
-		p = r.known[key]
+	description := what[:min(len(what), maxWhatBytes)]
+	key := out.Name() + "\n" + description
+	ongoing := r.known[key]
+	if ongoing == nil && r.counts[site] >= maxProblems {
+		// The call site has too many distinct problems, so the rest share one entry.
+		key = fmt.Sprint(site)
+		description = "further messages like: " + description
+		ongoing = r.known[key]
 	}
-	if p == nil {
+
+	if ongoing == nil {
 		r.known[key] = &problem{
 			out:    out,
-			source: from,
+			source: site,
 			first:  first,
-			what:   remembered,
+			what:   description,
 			count:  1,
 			began:  now,
 			last:   now,
 			next:   now.Add(firstRepeatAfter),
 		}
-		r.counts[from]++
+		r.counts[site]++
 		out.Log(first, line)
 		return
 	}
-	p.count++
-	p.last = now
-	if now.Before(p.next) {
+
+	ongoing.count++
+	ongoing.last = now
+	if now.Before(ongoing.next) {
 		return
 	}
-	p.next = now.Add(repeatAfter)
-	out.Warn(line + p.summary(p.last))
+	ongoing.next = now.Add(repeatAfter)
+	out.Warn(line + ongoing.summary(ongoing.last))
 }
 
 // resolve clears a problem and logs the recovery message, or a generic message if recovery is empty.
@@ -98,17 +102,23 @@ func (r *rateLimiter) resolve(module, what, recovery string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	key := module + "\n" + what[:min(len(what), maxWhatBytes)]
-	if p := r.known[key]; p != nil {
-		delete(r.known, key)
-		r.counts[p.source]--
-		if recovery == "" {
-			p.out.Info("resolved: " + p.what + p.summary(time.Now()))
-		} else {
-			p.out.Info(fmt.Sprintf("%s after %v", recovery, time.Since(p.began).Round(100*time.Millisecond)))
-		}
+	resolved := r.known[key]
+	if resolved == nil {
+		return
 	}
+	delete(r.known, key)
+	r.counts[resolved.source]--
+
+	if recovery == "" {
+		resolved.out.Info("resolved: " + resolved.what + resolved.summary(time.Now()))
+		return
+	}
+	duration := time.Since(resolved.began).Round(100 * time.Millisecond)
+	resolved.out.Info(fmt.Sprintf("%s after %v", recovery, duration))
 }
 
+// resolveIdle forgets the problems that have not occurred for idleTimeout. It logs their end, except for a warning that
+// occurred only once.
 func (r *rateLimiter) resolveIdle() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -78,18 +78,19 @@ func (s *Schedule) lastSuccess() time.Time {
 }
 
 // Warnings returns warnings about overdue snapshots and failures to delete old snapshots.
-func (s *Schedule) Warnings() (list []string) {
-	failure := s.saveErr.Load()
-	if reason := s.overdueReason(failure != nil); reason != "" {
-		list = append(list, "scheduled snapshots are overdue: "+reason)
-	}
-	if list != nil && failure != nil {
-		list = append(list, fmt.Sprintf("failed to save a snapshot to %s: %.500v", s.cfg.Location, *failure))
+func (s *Schedule) Warnings() (warnings []string) {
+	saveErr := s.saveErr.Load()
+	if reason := s.overdueReason(saveErr != nil); reason != "" {
+		warnings = append(warnings, "scheduled snapshots are overdue: "+reason)
+		// A failed attempt is reported only once a snapshot is overdue.
+		if saveErr != nil {
+			warnings = append(warnings, fmt.Sprintf("failed to save a snapshot to %s: %.500v", s.cfg.Location, *saveErr))
+		}
 	}
 	if err := s.pruneErr.Load(); err != nil {
-		list = append(list, fmt.Sprintf("failed to delete old snapshots in %s: %.500v", s.cfg.Location, *err))
+		warnings = append(warnings, fmt.Sprintf("failed to delete old snapshots in %s: %.500v", s.cfg.Location, *err))
 	}
-	return list
+	return warnings
 }
 
 // overdueReason explains why a snapshot is overdue, or returns "" if none is.
@@ -119,23 +120,35 @@ func (s *Schedule) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-		}
-		if status := s.replica.Status(); status.LeaderID != status.ID || !status.Ready {
-			s.saveErr.Store(nil)
-			s.pruneErr.Store(nil)
-			continue
-		}
-		if time.Now().Before(s.notBefore) || time.Since(s.lastSuccess()) < s.cfg.Interval {
-			continue
-		}
-		if err := s.saveIfDue(ctx); err == nil {
-			s.saveErr.Store(nil)
-		} else if ctx.Err() == nil {
-			s.saveErr.Store(&err)
-			s.cfg.Log.WarnRecurring("scheduled snapshot to "+s.cfg.Location+" failed and will be retried", err)
-			s.postpone(min(s.cfg.Interval, maxRetryPause))
+			s.onTick(ctx)
 		}
 	}
+}
+
+// onTick saves a snapshot if this member is the leader and one is due, and records the result for Warnings.
+func (s *Schedule) onTick(ctx context.Context) {
+	status := s.replica.Status()
+	if status.LeaderID != status.ID || !status.Ready {
+		// Only the leader saves snapshots, so this member's earlier failures no longer matter.
+		s.saveErr.Store(nil)
+		s.pruneErr.Store(nil)
+		return
+	}
+	if time.Now().Before(s.notBefore) || time.Since(s.lastSuccess()) < s.cfg.Interval {
+		return
+	}
+
+	err := s.saveIfDue(ctx)
+	if err == nil {
+		s.saveErr.Store(nil)
+		return
+	}
+	if ctx.Err() != nil {
+		return // the member is stopping
+	}
+	s.saveErr.Store(&err)
+	s.cfg.Log.WarnRecurring("scheduled snapshot to "+s.cfg.Location+" failed and will be retried", err)
+	s.postpone(min(s.cfg.Interval, maxRetryPause))
 }
 
 // postpone postpones the next attempt by at least d from now.
@@ -150,25 +163,27 @@ func (s *Schedule) postpone(d time.Duration) {
 func (s *Schedule) saveIfDue(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	r := s.replica
-	view, err := r.Linearizable(ctx)
+	member := s.replica
+	view, err := member.Linearizable(ctx)
 	if err != nil {
 		return err
 	}
 	if time.Since(s.lastSuccess()) < s.cfg.Interval {
 		return nil
 	}
-	storage, err := s.cfg.Open(ctx, fmt.Sprintf("snapshot-%x", r.Status().ID))
+
+	storage, err := s.cfg.Open(ctx, fmt.Sprintf("snapshot-%x", member.Status().ID))
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, storage.Close()) }()
-	state, err := r.ExportSnapshot(view.AppliedIndex)
+
+	state, err := member.ExportSnapshot(view.AppliedIndex)
 	if err != nil {
 		return err
 	}
-	meta := archive.NewMeta(state.Snapshot, state.Term, r.Status().ClusterID, time.Now())
-	lineage := r.Identity().Lineage
+	meta := archive.NewMeta(state.Snapshot, state.Term, member.Status().ClusterID, time.Now())
+	lineage := member.Identity().Lineage
 	name := fmt.Sprintf("holdfast-%s-%x%s", meta.Time.Format(timeLayout), lineage[:4], Suffix)
 	err = storage.Create(ctx, name, func(w io.Writer) error {
 		return archive.Write(w, state.Snapshot, meta, ctx.Done())
@@ -179,6 +194,7 @@ func (s *Schedule) saveIfDue(ctx context.Context) (err error) {
 	if err := verify(ctx, storage, name); err != nil {
 		return errors.Join(fmt.Errorf("verify %s: %w", name, err), storage.Remove(ctx, name))
 	}
+
 	// Wait a full interval even if RecordSuccess fails, so that rapid retries do not displace the older snapshots.
 	s.postpone(s.cfg.Interval - time.Since(meta.Time))
 	s.cfg.Log.Infof("saved and verified scheduled snapshot %s (index %d) in %s", name, meta.Index, s.cfg.Location)
@@ -187,7 +203,7 @@ func (s *Schedule) saveIfDue(ctx context.Context) (err error) {
 	} else {
 		s.pruneErr.Store(nil)
 	}
-	return r.RecordSuccess(ctx, replica.ScheduledSnapshot, meta.Time)
+	return member.RecordSuccess(ctx, replica.ScheduledSnapshot, meta.Time)
 }
 
 // verify reads a snapshot back, so that a corrupt snapshot never displaces a good one.
@@ -218,12 +234,12 @@ func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest str
 		}
 	}
 	slices.Sort(older)
-	var failed error
+	var lastErr error
 	excess := max(0, len(older)+1-s.cfg.Retain) // newest also counts toward Retain
 	for _, name := range older[:excess] {
 		if err := storage.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			failed = fmt.Errorf("%s: %w", name, err) // continue, so that one undeletable file does not block pruning
+			lastErr = fmt.Errorf("%s: %w", name, err) // continue, so that one undeletable file does not block pruning
 		}
 	}
-	return failed
+	return lastErr
 }
