@@ -114,10 +114,10 @@ func examplesOf(cmd *cli.Command) (lines []string) {
 	for _, args := range examples[program.CommandName(cmd)] {
 		lines = append(lines, strings.TrimSpace(cmd.FullName()+" "+args))
 	}
-	const shown = 3
+	const maxExamples = 3
 	for _, sub := range cmd.VisibleCommands() {
-		if own := examplesOf(sub); len(own) > 0 && len(lines) < shown {
-			lines = append(lines, own[0])
+		if subExamples := examplesOf(sub); len(subExamples) > 0 && len(lines) < maxExamples {
+			lines = append(lines, subExamples[0])
 		}
 	}
 	return lines

@@ -44,6 +44,7 @@ func helpCommand() *cli.Command {
 	}
 }
 
+// helpText returns the help page of a command.
 func helpText(cmd *cli.Command) string {
 	var text strings.Builder
 	section := func(heading string, lines ...string) {
@@ -58,30 +59,18 @@ func helpText(cmd *cli.Command) string {
 		fmt.Fprintf(&text, "\n%s\n", strings.TrimSpace(cmd.Description))
 	}
 	section("Examples", examplesOf(cmd)...)
+	// Commands without a category come first.
 	for _, category := range append([]string{""}, cmdline.Categories...) {
-		var lines []string
-		for _, sub := range cmd.VisibleCommands() {
-			if sub.Category == category {
-				lines = append(lines, fmt.Sprintf("%-16s %s", strings.Join(sub.Names(), ", "), sub.Usage))
-			}
-		}
-		section(cmp.Or(category, "Commands"), lines...)
+		section(cmp.Or(category, "Commands"), subcommandLines(cmd, category)...)
 	}
+
 	isRoot := cmd == cmd.Root()
 	heading := "Options"
 	if isRoot {
 		heading = "Global options"
 	}
 	for _, group := range flagGroups(cmd) {
-		var lines []string
-		for _, f := range group {
-			description := f.description
-			for _, variable := range f.variables {
-				description += " [$" + variable + "]"
-			}
-			lines = append(lines, f.syntax, wrapText(description, "    ", helpWidth-2))
-		}
-		section(cmp.Or(group[0].topic, heading), lines...)
+		section(cmp.Or(group[0].topic, heading), flagLines(group)...)
 	}
 	if len(cmd.VisibleCommands()) > 0 {
 		fmt.Fprintf(&text, "\nRun \"%s COMMAND --help\" for details about a command.\n", cmd.FullName())
@@ -89,6 +78,31 @@ func helpText(cmd *cli.Command) string {
 		text.WriteString("\nRun \"holdfast --help\" for the global options.\n")
 	}
 	return text.String()
+}
+
+// subcommandLines returns one line of help for each visible subcommand of cmd in the given category.
+func subcommandLines(cmd *cli.Command, category string) []string {
+	var lines []string
+	for _, sub := range cmd.VisibleCommands() {
+		if sub.Category == category {
+			lines = append(lines, fmt.Sprintf("%-16s %s", strings.Join(sub.Names(), ", "), sub.Usage))
+		}
+	}
+	return lines
+}
+
+// flagLines returns the syntax of each flag, followed by its wrapped description and environment variables.
+func flagLines(flags []flagHelp) []string {
+	const sectionIndent = 2 // added by helpText
+	var lines []string
+	for _, f := range flags {
+		description := f.description
+		for _, variable := range f.variables {
+			description += " [$" + variable + "]"
+		}
+		lines = append(lines, f.syntax, wrapText(description, "    ", helpWidth-sectionIndent))
+	}
+	return lines
 }
 
 // usesGlobalOptions reports whether the global options apply to cmd, which must not be the root command.
@@ -123,42 +137,53 @@ func flagGroups(cmd *cli.Command) (groups [][]flagHelp) {
 		if f.Names()[0] == "help" {
 			continue
 		}
-		h := describeFlag(f)
-		if len(groups) == 0 || groups[len(groups)-1][0].topic != h.topic {
+		help := describeFlag(f)
+		startsTopic := len(groups) == 0 || groups[len(groups)-1][0].topic != help.topic
+		if startsTopic {
 			groups = append(groups, nil)
 		}
-		groups[len(groups)-1] = append(groups[len(groups)-1], h)
+		groups[len(groups)-1] = append(groups[len(groups)-1], help)
 	}
 	return groups
 }
 
+// describeFlag returns the documentation of a flag, including its default value.
 func describeFlag(f cli.Flag) flagHelp {
 	doc := f.(cli.DocGenerationFlag)
 	var names []string
 	for _, name := range f.Names() {
-		names = append(names, strings.Repeat("-", min(len(name), 2))+name)
+		dashes := strings.Repeat("-", min(len(name), 2)) // a one-letter name has a single dash
+		names = append(names, dashes+name)
 	}
-	h := flagHelp{
-		topic: f.(cli.CategorizableFlag).GetCategory(), syntax: strings.Join(names, ", "),
-		description: strings.ReplaceAll(doc.GetUsage(), "`", ""), variables: doc.GetEnvVars(),
+	help := flagHelp{
+		topic:       f.(cli.CategorizableFlag).GetCategory(),
+		syntax:      strings.Join(names, ", "),
+		description: strings.ReplaceAll(doc.GetUsage(), "`", ""),
+		variables:   doc.GetEnvVars(),
 	}
+
+	// The usage text names the flag's value in backquotes.
 	if match := placeholderSyntax.FindStringSubmatch(doc.GetUsage()); match != nil {
-		h.syntax += " " + match[1]
+		help.syntax += " " + match[1]
 	}
-	switch value := strings.Trim(cmp.Or(doc.GetDefaultText(), doc.GetValue()), `"`); {
-	case f.(cli.RequiredFlag).IsRequired():
-		h.description += " (required)"
-	case doc.TakesValue() && value != "" && value != "0":
-		h.description += " (default: " + value + ")"
+
+	defaultValue := strings.Trim(cmp.Or(doc.GetDefaultText(), doc.GetValue()), `"`)
+	hasDefault := doc.TakesValue() && defaultValue != "" && defaultValue != "0"
+	if f.(cli.RequiredFlag).IsRequired() {
+		help.description += " (required)"
+	} else if hasDefault {
+		help.description += " (default: " + defaultValue + ")"
 	}
-	return h
+	return help
 }
 
 // wrapText breaks text into indented lines that fit in width columns.
 func wrapText(text, indent string, width int) string {
 	var lines []string
 	for word := range strings.FieldsSeq(text) {
-		if last := len(lines) - 1; last >= 0 && len(lines[last])+1+len(word) <= width {
+		last := len(lines) - 1
+		fitsOnLastLine := last >= 0 && len(lines[last])+len(" ")+len(word) <= width
+		if fitsOnLastLine {
 			lines[last] += " " + word
 		} else {
 			lines = append(lines, indent+word)

@@ -62,19 +62,29 @@ func (e Experiment) Command() *cli.Command {
 				Out:      cmd.Root().Writer,
 				Progress: cmd.Root().ErrWriter,
 			}
-			for _, flag := range append([]string{"bin"}, e.Others...) {
-				if path := cmd.String(flag); path != "" || flag == "bin" {
-					p, err := process.FromPath(path)
-					if err != nil {
-						return fmt.Errorf("%s: --%s: %w", cmd.Name, flag, err)
-					}
-					r.Others[flag] = p
-				}
+			if err := r.findPrograms(e.Others); err != nil {
+				return err
 			}
-			r.Program = r.Others["bin"]
 			return r.do(ctx, e.Do)
 		},
 	}
+}
+
+// findPrograms sets r.Program from --bin, and r.Others from those of the optional flags that are set.
+func (r *Run) findPrograms(optionalFlags []string) error {
+	for _, flag := range append([]string{"bin"}, optionalFlags...) {
+		path := r.String(flag)
+		if path == "" && flag != "bin" {
+			continue
+		}
+		daemon, err := process.FromPath(path)
+		if err != nil {
+			return fmt.Errorf("%s: --%s: %w", r.Name, flag, err)
+		}
+		r.Others[flag] = daemon
+	}
+	r.Program = r.Others["bin"]
+	return nil
 }
 
 // do creates the working directory and runs the experiment. It removes a temporary directory unless the experiment
@@ -85,7 +95,8 @@ func (r *Run) do(ctx context.Context, do func(context.Context, *Run) error) erro
 		return fmt.Errorf("%s: --dir: %w", r.Name, err)
 	}
 	err := do(ctx, r)
-	if err != nil && !errors.As(err, new(*program.UsageError)) {
+	_, isUsageError := errors.AsType[*program.UsageError](err)
+	if err != nil && !isUsageError {
 		return fmt.Errorf("%s: %w\ndata and logs are in %s", r.Name, err, r.Dir)
 	}
 	if temporary {

@@ -80,10 +80,14 @@ func Run(ctx context.Context, app *cli.Command, args []string) int {
 func Execute(ctx context.Context, app *cli.Command, args []string) *PlainError {
 	applyCommonSettings(app)
 	err := app.Run(ctx, args)
+	if err == nil {
+		return nil
+	}
 	var plain *PlainError
-	if err == nil || errors.As(err, &plain) {
+	if errors.As(err, &plain) {
 		return plain
 	}
+
 	// Errors that do not come from an action come from the flag library, for example for an invalid value in the
 	// environment. Treat them as usage errors.
 	var fromAction *actionError

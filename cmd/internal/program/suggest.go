@@ -18,13 +18,13 @@ func Nearest(misspelled string, names []string) string {
 	best := ""
 	bestDistance := maxTypos + 1
 	for _, name := range names {
-		d := editDistance(misspelled, name, bestDistance)
-		if d == 0 {
+		distance := editDistance(misspelled, name, bestDistance)
+		if distance == 0 {
 			continue // the name itself is no suggestion
 		}
-		if d < bestDistance && d <= allowedTypos(name) {
+		if distance < bestDistance && distance <= allowedTypos(name) {
 			best = name
-			bestDistance = d
+			bestDistance = distance
 		}
 	}
 	return best

@@ -66,28 +66,33 @@ func (secret Secret) Put(ctx context.Context, bucket, key string, r io.Reader) e
 	}
 	defer s.Close()
 	writer := rand.Text()
-	if err := s.upload(ctx, key, writer, true /* replace */, r); err != nil {
-		if settled := s.resolveUpload(ctx, key, writer, err); !errors.Is(settled, fs.ErrExist) {
-			return settled
-		}
-		return s.storageError(err) // the previous object was not replaced
+	uploadErr := s.upload(ctx, key, writer, true /* replace */, r)
+	if uploadErr == nil {
+		return nil
 	}
-	return nil
+
+	// The upload may have succeeded even though its response was lost.
+	err = s.resolveUpload(ctx, key, writer, uploadErr)
+	if errors.Is(err, fs.ErrExist) {
+		return s.storageError(uploadErr) // the previous object was not replaced
+	}
+	return err
 }
 
+// open returns the storage for a path in a bucket. Connections that make no progress for stall are aborted.
 func (secret Secret) open(ctx context.Context, bucket, path string, stall time.Duration) (*storage, error) {
 	settings, err := readSettings()
 	if err != nil {
 		return nil, err
 	}
-	access, values, err := secret.credentials(ctx, settings.roleARN)
+	creds, secretValues, err := secret.credentials(ctx, settings.roleARN)
 	if err != nil {
 		return nil, err
 	}
-	s := &storage{redactor: values, transport: newTransport(stall), bucket: bucket}
+	s := &storage{redactor: secretValues, transport: newTransport(stall), bucket: bucket}
 	s.transport.TLSClientConfig = &tls.Config{RootCAs: settings.rootCAs}
 	s.client.Client, err = minio.New(settings.endpoint.Host, &minio.Options{
-		Creds:        access,
+		Creds:        creds,
 		Secure:       settings.endpoint.Scheme == "https",
 		Transport:    retryTransport{Transport: s.transport},
 		MaxRetries:   maxAttempts,
@@ -108,12 +113,10 @@ func (secret Secret) open(ctx context.Context, bucket, path string, stall time.D
 // Some services reject or ignore conditional requests, so Create first checks that the object does not exist. On such a
 // service, two concurrent writers of the same name can both succeed.
 func (s *storage) Create(ctx context.Context, name string, write func(io.Writer) error) error {
-	// Ignore a permission error, which S3 returns for a missing object if the bucket cannot be listed.
-	if _, err := s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{}); err == nil {
-		return fs.ErrExist
-	} else if err := s.storageError(err); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
+	if err := s.checkAbsent(ctx, name); err != nil {
 		return err
 	}
+
 	r, w := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
@@ -133,9 +136,23 @@ func (s *storage) Create(ctx context.Context, name string, write func(io.Writer)
 	return s.resolveUpload(ctx, name, writer, err)
 }
 
-// resolveUpload determines the outcome of an upload that failed with err. It returns nil if this writer created the
-// object, which happens when a response is lost and the retry then fails.
-func (s *storage) resolveUpload(ctx context.Context, name, writer string, err error) error {
+// checkAbsent returns fs.ErrExist if the named object exists.
+func (s *storage) checkAbsent(ctx context.Context, name string) error {
+	_, err := s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{})
+	if err == nil {
+		return fs.ErrExist
+	}
+	err = s.storageError(err)
+	// S3 returns a permission error for a missing object if the bucket cannot be listed.
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+		return nil
+	}
+	return err
+}
+
+// resolveUpload determines the outcome of an upload that failed with uploadErr. It returns nil if this writer created
+// the object, which happens when a response is lost and the retry then fails.
+func (s *storage) resolveUpload(ctx context.Context, name, writer string, uploadErr error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	info, statErr := s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{})
@@ -143,12 +160,12 @@ func (s *storage) resolveUpload(ctx context.Context, name, writer string, err er
 	case statErr == nil && info.UserMetadata[writerKey] == writer:
 		return nil
 	case statErr == nil:
-		return fmt.Errorf("%w: %w", fs.ErrExist, s.redact(err))
-	case errors.Is(s.storageError(statErr), fs.ErrNotExist) || errors.Is(s.storageError(err), fs.ErrPermission):
-		return s.storageError(err)
+		return fmt.Errorf("%w: %w", fs.ErrExist, s.redact(uploadErr))
+	case errors.Is(s.storageError(statErr), fs.ErrNotExist) || errors.Is(s.storageError(uploadErr), fs.ErrPermission):
+		return s.storageError(uploadErr)
 	}
 	return fmt.Errorf("%w; cannot determine whether the object was written: %w",
-		s.storageError(err), s.storageError(statErr))
+		s.storageError(uploadErr), s.storageError(statErr))
 }
 
 // Open implements backup.Storage.
@@ -167,22 +184,22 @@ func (s *storage) Remove(ctx context.Context, name string) error {
 
 // Find implements backup.Storage.
 func (s *storage) Find(ctx context.Context, suffix string, recursive bool) (found []backup.File, err error) {
-	for o := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{
+	for entry := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{
 		Prefix:    s.prefix,
 		Recursive: recursive,
 	}) {
 		switch {
-		case o.Err != nil:
-			return nil, s.storageError(o.Err)
-		case !strings.HasSuffix(o.Key, suffix):
+		case entry.Err != nil:
+			return nil, s.storageError(entry.Err)
+		case !strings.HasSuffix(entry.Key, suffix):
 			continue
 		case len(found) == backup.MaxFound:
 			return nil, backup.ErrTooMany
 		}
 		found = append(found, backup.File{
-			Name:     strings.TrimPrefix(o.Key, s.prefix),
-			Size:     o.Size,
-			Modified: o.LastModified,
+			Name:     strings.TrimPrefix(entry.Key, s.prefix),
+			Size:     entry.Size,
+			Modified: entry.LastModified,
 		})
 	}
 	return found, context.Cause(ctx) // the iterator stops without an error when ctx is canceled
@@ -202,53 +219,70 @@ func (s *storage) Close() error {
 func (s *storage) upload(ctx context.Context, name, writer string, replace bool, r io.Reader) error {
 	key := s.prefix + name
 	options := minio.PutObjectOptions{UserMetadata: map[string]string{writerKey: writer}, DisableContentSha256: true}
-	p, err := s.readPart(r)
+	first, err := s.readPart(r)
 	if err != nil {
 		return err
 	}
-	if p.Size() < partBytes {
+	if first.Size() < partBytes {
 		return s.sendIfAbsent(options, replace, func(o minio.PutObjectOptions) error {
-			_, err := s.client.PutObject(ctx, s.bucket, key, io.NewSectionReader(p, 0, p.Size()), p.Size(), p.md5,
-				p.sha256, o)
+			body := io.NewSectionReader(first, 0, first.Size()) // unread, in case this is a retry
+			_, err := s.client.PutObject(ctx, s.bucket, key, body, first.Size(), first.md5, first.sha256, o)
 			return err
 		})
 	}
-	id, err := s.client.NewMultipartUpload(ctx, s.bucket, key, options)
+
+	uploadID, err := s.client.NewMultipartUpload(ctx, s.bucket, key, options)
 	if err != nil {
 		return err
 	}
-	var parts []minio.CompletePart
-	for err == nil && p.Size() > 0 {
-		var sent minio.ObjectPart
-		sent, err = s.client.PutObjectPart(ctx, s.bucket, key, id, len(parts)+1, p, p.Size(),
-			minio.PutObjectPartOptions{Md5Base64: p.md5, Sha256Hex: p.sha256, DisableContentSha256: true})
-		if err == nil {
-			parts = append(parts, minio.CompletePart{PartNumber: len(parts) + 1, ETag: sent.ETag})
-			p, err = s.readPart(r)
-		}
-	}
+	parts, err := s.uploadParts(ctx, key, uploadID, first, r)
 	if err == nil {
 		err = s.sendIfAbsent(minio.PutObjectOptions{}, replace, func(o minio.PutObjectOptions) error {
-			_, err := s.client.CompleteMultipartUpload(ctx, s.bucket, key, id, parts, o)
+			_, err := s.client.CompleteMultipartUpload(ctx, s.bucket, key, uploadID, parts, o)
 			return err
 		})
 	}
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stallTimeout)
 		defer cancel()
-		_ = s.client.AbortMultipartUpload(ctx, s.bucket, key, id) // best effort; leftover parts are not visible
+		_ = s.client.AbortMultipartUpload(ctx, s.bucket, key, uploadID) // best effort; leftover parts are not visible
 	}
 	return err
 }
 
-// sendIfAbsent sends a request with If-None-Match, and retries without the header if the service does not support it.
+// uploadParts sends first and the contents of rest as the parts of a multipart upload.
+func (s *storage) uploadParts(
+	ctx context.Context, key, uploadID string, first part, rest io.Reader,
+) ([]minio.CompletePart, error) {
+	var parts []minio.CompletePart
+	next := first
+	for next.Size() > 0 {
+		number := len(parts) + 1
+		options := minio.PutObjectPartOptions{Md5Base64: next.md5, Sha256Hex: next.sha256, DisableContentSha256: true}
+		sent, err := s.client.PutObjectPart(ctx, s.bucket, key, uploadID, number, next, next.Size(), options)
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, minio.CompletePart{PartNumber: number, ETag: sent.ETag})
+
+		next, err = s.readPart(rest)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return parts, nil
+}
+
+// sendIfAbsent calls send with an If-None-Match header, unless replace is set. If the service does not support the
+// header, it retries without it, and omits it from later requests.
 func (s *storage) sendIfAbsent(plain minio.PutObjectOptions, replace bool, send func(minio.PutObjectOptions) error) error {
 	if !replace && !s.unconditional {
 		conditional := plain
 		conditional.SetMatchETagExcept("*")
 		err := send(conditional)
 		// Services report an unsupported header with status 501, or with status 400 and various error codes.
-		if status := minio.ToErrorResponse(err).StatusCode; status != http.StatusNotImplemented && !isUnsupported(err) {
+		unsupported := minio.ToErrorResponse(err).StatusCode == http.StatusNotImplemented || isUnsupported(err)
+		if !unsupported {
 			return err
 		}
 		s.unconditional = true
@@ -256,6 +290,7 @@ func (s *storage) sendIfAbsent(plain minio.PutObjectOptions, replace bool, send 
 	return send(plain)
 }
 
+// isUnsupported reports whether err is one of the errors with which services reject an unsupported header.
 func isUnsupported(err error) bool {
 	switch minio.ToErrorResponse(err).Code {
 	case minio.NotImplemented, minio.InvalidArgument, "InvalidRequest", "UnsupportedHeader":
@@ -276,12 +311,12 @@ func (s *storage) readPart(r io.Reader) (part, error) {
 	if _, err := io.CopyN(&s.buffer, r, partBytes); err != nil && !errors.Is(err, io.EOF) {
 		return part{}, err
 	}
-	weak := md5.Sum(s.buffer.Bytes())
-	strong := sha256.Sum256(s.buffer.Bytes())
+	md5Sum := md5.Sum(s.buffer.Bytes())
+	sha256Sum := sha256.Sum256(s.buffer.Bytes())
 	return part{
 		Reader: bytes.NewReader(s.buffer.Bytes()),
-		md5:    base64.StdEncoding.EncodeToString(weak[:]),
-		sha256: hex.EncodeToString(strong[:]),
+		md5:    base64.StdEncoding.EncodeToString(md5Sum[:]),
+		sha256: hex.EncodeToString(sha256Sum[:]),
 	}, nil
 }
 
@@ -303,7 +338,9 @@ type object struct {
 // requestRemainder requests the remainder of the object.
 func (o *object) requestRemainder() error {
 	var options minio.GetObjectOptions
-	if o.etag != "" {
+	resuming := o.etag != ""
+	if resuming {
+		// The ETag makes the request fail if the object has been replaced in the meantime.
 		if err := errors.Join(options.SetRange(o.at, 0), options.SetMatchETag(o.etag)); err != nil {
 			return err
 		}
@@ -313,7 +350,7 @@ func (o *object) requestRemainder() error {
 		return o.storageError(err)
 	}
 	o.body = body
-	if o.etag == "" {
+	if !resuming {
 		o.etag = info.ETag
 		o.size = info.Size
 	}
@@ -336,7 +373,8 @@ func (o *object) Read(p []byte) (int, error) {
 		if n > 0 {
 			o.tries = 0
 		}
-		if err != nil && o.at < o.size {
+		interrupted := err != nil && o.at < o.size
+		if interrupted {
 			o.tries++
 			if o.tries == maxAttempts || o.ctx.Err() != nil {
 				return n, errors.Join(err, context.Cause(o.ctx))

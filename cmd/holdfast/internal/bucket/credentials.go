@@ -40,8 +40,8 @@ func (secret Secret) credentials(
 	found := map[string]string{}
 	for _, name := range []string{accessKeyID, secretAccessKey, sessionToken} {
 		value, err := secret(name)
-		var missing *keystore.RequestError
-		notFound := errors.As(err, &missing) && missing.Cause == keystore.NotFound
+		var requestErr *keystore.RequestError
+		notFound := errors.As(err, &requestErr) && requestErr.Cause == keystore.NotFound
 		if err != nil && !notFound {
 			return nil, nil, fmt.Errorf("credentials: %w", err)
 		}
@@ -60,12 +60,12 @@ func (secret Secret) credentials(
 		return nil, nil, fmt.Errorf("credentials: profile %s has a role_arn, which is not supported; use a profile with a credential_process that runs \"aws configure export-credentials\"",
 			profileName())
 	}
-	access, err := ambientCredentials(ctx)
+	ambient, err := ambientCredentials(ctx)
 	if err != nil {
 		return nil, nil, fmt.Errorf("credentials: %w", err)
 	}
-	v, err := access.GetWithContext(nil) // returns the cached value
-	return access, append(values, v.AccessKeyID, v.SecretAccessKey, v.SessionToken), err
+	keys, err := ambient.GetWithContext(nil) // returns the cached value
+	return ambient, append(values, keys.AccessKeyID, keys.SecretAccessKey, keys.SessionToken), err
 }
 
 // ambientCredentials returns the credentials of the profile or, failing that, the instance role. Like the AWS tools, it
@@ -78,17 +78,15 @@ func ambientCredentials(ctx context.Context) (*credentials.Credentials, error) {
 		Context: ctx,
 	}
 	profile := credentials.NewFileAWSCredentials("", profileName())
-	v, profileErr := profile.GetWithContext(lookup)
+	keys, profileErr := profile.GetWithContext(lookup)
 	switch {
-	case profileErr == nil && v.AccessKeyID != "":
+	case profileErr == nil && keys.AccessKeyID != "":
 		return profile, nil
 	case profileErr != nil && profileName() != "default":
 		return nil, fmt.Errorf("profile %s: %w", profileName(), profileErr)
 	}
 	roleErr := errors.New("AWS_EC2_METADATA_DISABLED is set")
-	container := os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") + os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") +
-		os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI")
-	if container != "" || !strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
+	if canLookUpRole() {
 		role := credentials.NewIAM("")
 		if _, roleErr = role.GetWithContext(lookup); roleErr == nil {
 			return role, nil
@@ -102,7 +100,16 @@ func ambientCredentials(ctx context.Context) (*credentials.Credentials, error) {
 		roleErr)
 }
 
-func errIncompleteCredentials(name, other string) error {
+// canLookUpRole reports whether the environment offers a role: through a web identity, a container's credential
+// endpoint, or the EC2 metadata service.
+func canLookUpRole() bool {
+	return os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "" ||
+		os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != "" ||
+		os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") != "" ||
+		!strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true")
+}
+
+func errIncompleteCredentials(missing, present string) error {
 	return fmt.Errorf("credentials: secret %s is set, but %s is missing; run 'holdfast secrets set %s', or set %s in the node's environment",
-		other, name, name, keystore.EnvironmentName(name))
+		present, missing, missing, keystore.EnvironmentName(missing))
 }

@@ -17,31 +17,32 @@ type Location struct{ Bucket, Path string }
 // percent-encoded. Errors omit the input, which may contain credentials.
 func ParseLocation(text string) (Location, error) {
 	scheme, rest, isURL := strings.Cut(text, "://")
-	switch name, key, _ := strings.Cut(rest, "/"); {
+	host, key, _ := strings.Cut(rest, "/")
+	switch {
 	case !isURL || strings.Contains(scheme, "/"):
 		return Location{Path: text}, nil
-	case strings.EqualFold(scheme, "file") && name == "" && rest != "":
+	case strings.EqualFold(scheme, "file") && host == "" && rest != "":
 		return Location{Path: rest}, nil
 	case !strings.EqualFold(scheme, "s3"):
 		return Location{}, errors.New("unsupported URL; use a path, file:///path or s3://bucket/path")
-	case name == "" || strings.ContainsAny(name, ":@?"):
+	case host == "" || strings.ContainsAny(host, ":@?"):
 		return Location{}, errors.New("invalid bucket name; use s3://bucket/path, and set the endpoint and credentials with AWS_ENDPOINT_URL and the other AWS variables")
 	default:
-		return Location{Bucket: name, Path: key}, nil
+		return Location{Bucket: host, Path: key}, nil
 	}
 }
 
 // OpenLocation opens a local directory or a prefix in a bucket. writer identifies the node that will write to a
 // directory; if it is not empty, a missing directory is created.
 func OpenLocation(ctx context.Context, location, writer string, secret Secret) (backup.Storage, error) {
-	p, err := ParseLocation(location)
+	parsed, err := ParseLocation(location)
 	if err != nil {
 		return nil, err
 	}
-	if p.Bucket != "" {
-		return secret.Open(ctx, p.Bucket, strings.Trim(p.Path, "/"))
+	if parsed.Bucket != "" {
+		return secret.Open(ctx, parsed.Bucket, strings.Trim(parsed.Path, "/"))
 	}
-	dir, err := filepath.Abs(p.Path)
+	dir, err := filepath.Abs(parsed.Path)
 	if err == nil && writer != "" {
 		err = os.MkdirAll(dir, 0o700)
 	}

@@ -35,7 +35,8 @@ func (c redactor) redact(err error) error {
 
 // storageError converts service errors to the errors documented by backup.Storage.
 func (c redactor) storageError(err error) error {
-	switch response := minio.ToErrorResponse(err); {
+	response := minio.ToErrorResponse(err)
+	switch {
 	case response.StatusCode == http.StatusNotFound && response.Code == minio.NoSuchKey:
 		return fmt.Errorf("%w: %w", fs.ErrNotExist, c.redact(err))
 	case response.StatusCode == http.StatusForbidden:

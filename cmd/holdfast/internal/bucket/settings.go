@@ -27,28 +27,21 @@ type settings struct {
 
 // readSettings reads the AWS settings. Environment variables take precedence over the profile.
 func readSettings() (s settings, err error) {
-	home, _ := os.UserHomeDir() // without a home directory, there is no default file
-	name := cmp.Or(os.Getenv("AWS_CONFIG_FILE"), filepath.Join(cmp.Or(home, "/"), ".aws", "config"))
-	file, err := ini.LoadSources(ini.LoadOptions{Loose: true, AllowNestedValues: true, SpaceBeforeInlineComment: true},
-		name)
-	if errors.Is(err, os.ErrPermission) && os.Getenv("AWS_CONFIG_FILE") == "" { // for example, with systemd's ProtectHome
-		file = ini.Empty()
-		err = nil
-	}
+	file, fileName, err := loadConfigFile()
 	if err != nil {
-		// The cause may quote a secret.
-		return s, fmt.Errorf("%s: cannot read the AWS configuration file; check its permissions and syntax", name)
+		return s, err
 	}
 	profile := file.Section("profile " + profileName())
 	if profileName() == "default" && len(profile.Keys()) == 0 {
 		profile = file.Section("default")
 	}
-	value := func(key string) string { return profile.Key(key).String() }
-	s.region = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), value("region"))
-	s.roleARN = value("role_arn")
+	fromProfile := func(key string) string { return profile.Key(key).String() }
+	s.region = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), fromProfile("region"))
+	s.roleARN = fromProfile("role_arn")
 	endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"),
-		s3Setting(file.Section("services "+value("services")), "endpoint_url"), value("endpoint_url"), amazon)
-	ignoreEndpoint := cmp.Or(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), value("ignore_configured_endpoint_urls"))
+		s3Setting(file.Section("services "+fromProfile("services")), "endpoint_url"), fromProfile("endpoint_url"), amazon)
+	ignoreEndpoint := cmp.Or(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"),
+		fromProfile("ignore_configured_endpoint_urls"))
 	if strings.EqualFold(ignoreEndpoint, "true") {
 		endpoint = amazon
 	}
@@ -69,17 +62,45 @@ func readSettings() (s settings, err error) {
 	case "virtual":
 		s.lookup = minio.BucketLookupDNS
 	default:
-		return s, fmt.Errorf("%s: unknown addressing_style %q; use auto, path or virtual", name, style)
+		return s, fmt.Errorf("%s: unknown addressing_style %q; use auto, path or virtual", fileName, style)
 	}
-	if bundle := cmp.Or(os.Getenv("AWS_CA_BUNDLE"), value("ca_bundle")); bundle != "" {
-		content, err := os.ReadFile(bundle)
-		s.rootCAs = x509.NewCertPool()
-		if err != nil || !s.rootCAs.AppendCertsFromPEM(content) {
-			return s, fmt.Errorf("AWS_CA_BUNDLE or ca_bundle %s: %w; specify a PEM file",
-				bundle, cmp.Or(err, errors.New("no certificates found")))
+	if bundle := cmp.Or(os.Getenv("AWS_CA_BUNDLE"), fromProfile("ca_bundle")); bundle != "" {
+		s.rootCAs, err = readCABundle(bundle)
+		if err != nil {
+			return s, err
 		}
 	}
 	return s, nil
+}
+
+// loadConfigFile returns the AWS configuration file and its name. A missing file counts as empty.
+func loadConfigFile() (*ini.File, string, error) {
+	home, _ := os.UserHomeDir() // without a home directory, there is no default file
+	explicitName := os.Getenv("AWS_CONFIG_FILE")
+	name := cmp.Or(explicitName, filepath.Join(cmp.Or(home, "/"), ".aws", "config"))
+
+	options := ini.LoadOptions{Loose: true, AllowNestedValues: true, SpaceBeforeInlineComment: true}
+	file, err := ini.LoadSources(options, name)
+	if errors.Is(err, os.ErrPermission) && explicitName == "" {
+		// The default file may be inaccessible, for example with systemd's ProtectHome.
+		return ini.Empty(), name, nil
+	}
+	if err != nil {
+		// Omit the cause, which may quote a secret.
+		return nil, name, fmt.Errorf("%s: cannot read the AWS configuration file; check its permissions and syntax", name)
+	}
+	return file, name, nil
+}
+
+// readCABundle returns the certificates in a PEM file, which must contain at least one.
+func readCABundle(path string) (*x509.CertPool, error) {
+	content, err := os.ReadFile(path)
+	pool := x509.NewCertPool()
+	if err != nil || !pool.AppendCertsFromPEM(content) {
+		cause := cmp.Or(err, errors.New("no certificates found"))
+		return nil, fmt.Errorf("AWS_CA_BUNDLE or ca_bundle %s: %w; specify a PEM file", path, cause)
+	}
+	return pool, nil
 }
 
 // isEndpoint reports whether u is an HTTP or HTTPS URL with a host, and without a user, path or query.

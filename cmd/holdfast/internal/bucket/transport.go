@@ -62,7 +62,8 @@ const maxResponseBytes = 8 << 20
 // as a failed request.
 type retryTransport struct{ *http.Transport }
 
-// RoundTrip implements http.RoundTripper.
+// RoundTrip implements http.RoundTripper. Except for object downloads, it buffers the response and waits until the
+// request body has been closed, so that the caller can safely retry.
 func (t retryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	awaitBodyClosed := func() {}
 	if r.Body != nil && r.Body != http.NoBody {
@@ -74,20 +75,22 @@ func (t retryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	response, err := t.Transport.RoundTrip(r)
 	isDownload := r.Method == http.MethodGet && !r.URL.Query().Has("list-type")
-	if err == nil && isDownload && response.StatusCode < http.StatusMultipleChoices {
+	if err != nil {
+		awaitBodyClosed()
+		return nil, err
+	}
+	if isDownload && response.StatusCode < http.StatusMultipleChoices {
 		return response, nil
 	}
-	if err == nil {
-		// If the service responded without reading the whole request body, the connection is closed after the response.
-		content, readErr := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
-		if err = errors.Join(readErr, response.Body.Close()); err == nil {
-			response.Body = io.NopCloser(bytes.NewReader(content))
-		}
-	}
+
+	// If the service responded without reading the whole request body, the connection is closed after the response.
+	content, readErr := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
+	err = errors.Join(readErr, response.Body.Close())
 	awaitBodyClosed()
 	if err != nil {
 		return nil, err
 	}
+	response.Body = io.NopCloser(bytes.NewReader(content))
 	return response, nil
 }
 

@@ -52,84 +52,144 @@ var flagSyntax = regexp.MustCompile(`^--?([A-Za-z][\w.-]*)(?:(=)((?s).*))?$`)
 func Scan(app *cli.Command, args []string) []string {
 	line := &Line{Command: app, flags: map[string]string{}}
 	app.Metadata = map[string]any{lineKey: line}
-	var flags, operands []string
-	guessed := false // an unknown flag was interpreted as VALUE
-	for rest := args[1:]; len(rest) > 0; {
-		cmd, arg := line.Command, rest[0]
-		rest = rest[1:]
-		if sub := cmd.Command(arg); sub != nil {
-			line.Command = sub
-			line.path = append(line.path, sub.Name)
-			continue
-		}
-		match := flagSyntax.FindStringSubmatch(arg)
-		if match == nil && len(cmd.Commands) > 0 {
+	s := &scanner{app: app, line: line, rest: args[1:]}
+	for len(s.rest) > 0 {
+		if valid := s.scanArgument(); !valid {
 			return args
-		}
-		if arg == "--" {
-			operands = append(operands, rest...)
-			break
-		}
-		flagsEnded := cmd.StopOnNthArg != nil && len(operands) >= *cmd.StopOnNthArg
-		if match == nil || flagsEnded {
-			operands = append(operands, arg)
-			if cmd.StopOnNthArg != nil && len(operands) > *cmd.StopOnNthArg {
-				operands = append(operands, rest...)
-				break
-			}
-			continue
-		}
-		name := match[1]
-		hasValue := match[2] != ""
-		value := match[3]
-		known := slices.Concat(cmd.Flags, app.Flags, []cli.Flag{cli.HelpFlag})
-		i := slices.IndexFunc(known, func(f cli.Flag) bool { return slices.Contains(f.Names(), name) })
-		switch {
-		case i < 0 && len(cmd.Commands) > 0:
-			line.ForAgent = cmd == app && slices.Contains(slices.Concat(SharedWithEtcd, EtcdOnlyFlags()), name)
-			return args
-		case i >= 0:
-			flags = append(flags, arg)
-			if f, ok := known[i].(cli.DocGenerationFlag); ok && f.TakesValue() && !hasValue {
-				if len(rest) == 0 {
-					return args
-				}
-				value = rest[0]
-				flags = append(flags, rest[0])
-				rest = rest[1:]
-			}
-			multi, ok := known[i].(cli.DocGenerationMultiValueFlag)
-			line.record(known[i].Names()[0], value, ok && multi.IsMultiValueFlag())
-		case cmd.Name == AgentCommand:
-			if !hasValue {
-				value = "true"
-				if len(rest) > 0 && !flagSyntax.MatchString(rest[0]) {
-					value, rest = rest[0], rest[1:]
-				}
-			}
-			line.record(name, value, false /* accumulates */)
-			line.Unknown = append(slices.DeleteFunc(line.Unknown, func(f UnknownFlag) bool { return f.Name == name }),
-				UnknownFlag{Name: name, Value: value})
-		case strings.HasSuffix(cmd.ArgsUsage, "KEY [VALUE]") && len(operands) == 1 &&
-			program.Nearest(name, program.FlagNames(known)) == "":
-			operands = append(operands, arg)
-			guessed = true
-		default:
-			flags = append(flags, arg)
 		}
 	}
+
 	lacksSubcommand := len(line.Command.Commands) > 0
-	guessedWrong := guessed && len(operands) > 2 // more than KEY and VALUE
+	guessedWrong := s.guessedValue && len(s.operands) > 2 // more than KEY and VALUE
 	completing := args[len(args)-1] == "--generate-shell-completion"
 	if lacksSubcommand || guessedWrong || completing {
 		return args
 	}
-	if len(operands) > 0 {
-		flags = append(flags, "--")
+
+	if len(s.operands) > 0 {
+		s.flags = append(s.flags, "--")
 	}
-	return slices.Concat(args[:1], line.path, flags, operands)
+	return slices.Concat(args[:1], line.path, s.flags, s.operands)
 }
 
+// scanner sorts the arguments of a command line into commands, flags and operands.
+type scanner struct {
+	app          *cli.Command
+	line         *Line
+	rest         []string // arguments that have not been scanned yet
+	flags        []string
+	operands     []string
+	guessedValue bool // an unknown flag was interpreted as the VALUE operand
+}
+
+// next consumes and returns the next argument.
+func (s *scanner) next() string {
+	arg := s.rest[0]
+	s.rest = s.rest[1:]
+	return arg
+}
+
+// takeRestAsOperands consumes all remaining arguments as operands.
+func (s *scanner) takeRestAsOperands() {
+	s.operands = append(s.operands, s.rest...)
+	s.rest = nil
+}
+
+// scanArgument consumes the next subcommand, flag or operand. It returns false if the command line is invalid.
+func (s *scanner) scanArgument() (valid bool) {
+	cmd := s.line.Command
+	arg := s.next()
+	if sub := cmd.Command(arg); sub != nil {
+		s.line.Command = sub
+		s.line.path = append(s.line.path, sub.Name)
+		return true
+	}
+
+	looksLikeFlag := flagSyntax.MatchString(arg)
+	if !looksLikeFlag && len(cmd.Commands) > 0 {
+		return false // an unknown subcommand
+	}
+	if arg == "--" {
+		s.takeRestAsOperands()
+		return true
+	}
+
+	// A command that runs another program accepts flags only before its first StopOnNthArg operands.
+	flagsEnded := cmd.StopOnNthArg != nil && len(s.operands) >= *cmd.StopOnNthArg
+	if looksLikeFlag && !flagsEnded {
+		return s.scanFlag(arg)
+	}
+	s.operands = append(s.operands, arg)
+	if flagsEnded {
+		s.takeRestAsOperands()
+	}
+	return true
+}
+
+// scanFlag handles an argument that matches flagSyntax, and consumes the flag's value if that is a separate argument.
+// It returns false if the command line is invalid.
+func (s *scanner) scanFlag(arg string) (valid bool) {
+	match := flagSyntax.FindStringSubmatch(arg)
+	name := match[1]
+	hasValue := match[2] != ""
+	value := match[3]
+
+	cmd := s.line.Command
+	known := slices.Concat(cmd.Flags, s.app.Flags, []cli.Flag{cli.HelpFlag})
+	if i := slices.IndexFunc(known, func(f cli.Flag) bool { return slices.Contains(f.Names(), name) }); i >= 0 {
+		s.flags = append(s.flags, arg)
+		return s.scanKnownFlag(known[i], value, hasValue)
+	}
+
+	expectsValue := strings.HasSuffix(cmd.ArgsUsage, "KEY [VALUE]") && len(s.operands) == 1
+	switch {
+	case len(cmd.Commands) > 0:
+		s.line.ForAgent = cmd == s.app && slices.Contains(slices.Concat(SharedWithEtcd, EtcdOnlyFlags()), name)
+		return false
+	case cmd.Name == AgentCommand: // may be one of etcd's flags
+		if !hasValue {
+			value = s.unknownFlagValue()
+		}
+		s.line.recordUnknown(name, value)
+	case expectsValue && program.Nearest(name, program.FlagNames(known)) == "": // not a misspelled flag
+		s.operands = append(s.operands, arg)
+		s.guessedValue = true
+	default: // the library reports the unknown flag
+		s.flags = append(s.flags, arg)
+	}
+	return true
+}
+
+// scanKnownFlag records a defined flag. If the flag needs a value and had none after "=", it consumes the next argument.
+// It returns false if that argument is missing.
+func (s *scanner) scanKnownFlag(flag cli.Flag, value string, hasValue bool) (valid bool) {
+	documented, ok := flag.(cli.DocGenerationFlag)
+	takesValue := ok && documented.TakesValue()
+	if takesValue && !hasValue {
+		if len(s.rest) == 0 {
+			return false
+		}
+		value = s.next()
+		s.flags = append(s.flags, value)
+	}
+
+	multi, ok := flag.(cli.DocGenerationMultiValueFlag)
+	accumulates := ok && multi.IsMultiValueFlag()
+	s.line.record(flag.Names()[0], value, accumulates)
+	return true
+}
+
+// unknownFlagValue consumes and returns the next argument as the value of an unknown flag. If no value follows, the
+// flag is assumed to be a boolean.
+func (s *scanner) unknownFlagValue() string {
+	if len(s.rest) == 0 || flagSyntax.MatchString(s.rest[0]) {
+		return "true"
+	}
+	return s.next()
+}
+
+// record stores the value of a flag. If this overrides a different value, the flag is noted for a warning, unless its
+// values accumulate.
 func (l *Line) record(name, value string, accumulates bool) {
 	before, ok := l.flags[name]
 	changed := ok && before != value
@@ -137,6 +197,13 @@ func (l *Line) record(name, value string, accumulates bool) {
 		l.repeated = append(l.repeated, name)
 	}
 	l.flags[name] = value
+}
+
+// recordUnknown records a flag that the daemon does not define, replacing any earlier occurrence.
+func (l *Line) recordUnknown(name, value string) {
+	l.record(name, value, false /* accumulates */)
+	l.Unknown = slices.DeleteFunc(l.Unknown, func(f UnknownFlag) bool { return f.Name == name })
+	l.Unknown = append(l.Unknown, UnknownFlag{Name: name, Value: value})
 }
 
 // textCommands lists the commands without JSON output. They print a log, a prompt, or another program's output.
@@ -165,7 +232,7 @@ func (l *Line) Check() error {
 	for _, name := range l.repeated {
 		Warn(cmd, "--%s was specified more than once; only the last value is used", name)
 	}
-	category := ""
+	category := "" // of the top-level command
 	if len(l.path) > 0 {
 		category = cmd.Root().Command(l.path[0]).Category
 	}
@@ -174,8 +241,8 @@ func (l *Line) Check() error {
 			return err
 		}
 	}
-	if l.flags["output"] == FormatExtended &&
-		!slices.Contains([]string{CategoryKeys, CategoryConditional, CategoryWatch}, category) {
+	isKeyCommand := slices.Contains([]string{CategoryKeys, CategoryConditional, CategoryWatch}, category)
+	if l.flags["output"] == FormatExtended && !isKeyCommand {
 		return program.Usage(cmd, "--output extended only applies to key commands; use simple or json")
 	}
 	if category == CategoryLocal || category == CategoryServer {
@@ -187,9 +254,11 @@ func (l *Line) Check() error {
 // RejectFlags returns an error if any of the named global flags is set on the command line. The corresponding
 // environment variables are allowed, because they may be intended for other commands.
 func RejectFlags(cmd *cli.Command, names ...string) error {
-	if slices.Contains(names, "endpoints") { // the command sends no requests
+	if slices.Contains(names, "endpoints") { // the command sends no requests, so it needs no credentials either
 		for _, f := range slices.Concat(credentialFlags(), ClientTLSFlags()) {
-			if name := f.Names()[0]; !slices.Contains(program.FlagNames(cmd.Flags), name) {
+			name := f.Names()[0]
+			isOwnFlag := slices.Contains(program.FlagNames(cmd.Flags), name)
+			if !isOwnFlag {
 				names = append(names, name)
 			}
 		}

@@ -83,13 +83,15 @@ func ParseNumber(text string, _ uint64) (uint64, error) {
 	if n, err := strconv.ParseUint(text, 10, 64); err == nil {
 		return n, nil
 	}
+
+	const maxExactInteger = 1 << 53 // a float64 rounds larger integers
 	f, err := strconv.ParseFloat(text, 64)
 	switch {
 	case err != nil || f != math.Trunc(f):
 		return 0, errors.New("not a whole number")
 	case f < 0:
 		return 0, errors.New("must not be negative")
-	case f > 1<<53:
+	case f > maxExactInteger:
 		return 0, errors.New("too large")
 	}
 	return uint64(f), nil
@@ -104,6 +106,8 @@ func ParseDuration(text string, unit time.Duration) (time.Duration, error) {
 	if strings.HasPrefix(text, "-") {
 		return 0, errors.New("must not be negative")
 	}
+
+	// time.ParseDuration supports neither days nor bare numbers, so split the text into a count of units and a rest.
 	number, rest := text, ""
 	if match := leadingDays.FindStringSubmatch(text); match != nil {
 		number = match[1]
@@ -114,17 +118,19 @@ func ParseDuration(text string, unit time.Duration) (time.Duration, error) {
 	if err != nil || unit == 0 { // fall back to time.ParseDuration
 		count, rest = 0, text
 	}
-	var d time.Duration
+	var restDuration time.Duration
 	if rest != "" || text == "" {
-		d, err = time.ParseDuration(rest)
+		restDuration, err = time.ParseDuration(rest)
 	}
-	switch whole, part := math.Modf(count); {
+
+	whole, fraction := math.Modf(count)
+	switch {
 	case err != nil || math.IsNaN(count):
 		return 0, errors.New("must be a duration such as 500ms, 10s, 1h30m or 7d")
-	case count*float64(unit)+float64(d) >= math.MaxInt64:
+	case count*float64(unit)+float64(restDuration) >= math.MaxInt64:
 		return 0, errors.New("too large")
 	default:
-		return time.Duration(whole)*unit + time.Duration(math.Round(part*float64(unit))) + d, nil
+		return time.Duration(whole)*unit + time.Duration(math.Round(fraction*float64(unit))) + restDuration, nil
 	}
 }
 

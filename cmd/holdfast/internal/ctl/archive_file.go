@@ -33,26 +33,26 @@ func createArchive(ctx context.Context, cmd *cli.Command, name string) (out arch
 	if name == stdioName {
 		return &streamedOutput{w: rawOutput(cmd.Root().Writer)}, cmd.Root().ErrWriter, nil
 	}
-	p, err := parseFile(name)
+	location, err := parseFile(name)
 	if err != nil {
 		return nil, cmd.Root().Writer, err
 	}
-	if p.Bucket != "" {
-		out, err = createUpload(ctx, p)
+	if location.Bucket != "" {
+		out, err = createUpload(ctx, location)
 	} else {
-		out, err = createAtomicFile(p.Path)
+		out, err = createAtomicFile(location.Path)
 	}
 	return out, cmd.Root().Writer, err
 }
 
 // parseFile parses the path or URL of an archive.
 func parseFile(name string) (bucket.Location, error) {
-	p, err := bucket.ParseLocation(name)
-	lacksFileName := p.Path == "" || strings.HasSuffix(p.Path, "/")
-	if p.Bucket != "" && lacksFileName {
+	location, err := bucket.ParseLocation(name)
+	lacksFileName := location.Path == "" || strings.HasSuffix(location.Path, "/")
+	if location.Bucket != "" && lacksFileName {
 		err = errors.New("the URL has no file name; use the form s3://bucket/path/store.snap")
 	}
-	return p, err
+	return location, err
 }
 
 // uploadedOutput buffers an archive in a temporary file and uploads it after verification, so that a slow bucket does
@@ -63,14 +63,17 @@ type uploadedOutput struct {
 	put  func() error
 }
 
+// createUpload returns an output that writes to an empty temporary file, and uploads that file on commit.
 func createUpload(ctx context.Context, to bucket.Location) (*uploadedOutput, error) {
 	file, err := copyToTemporary(strings.NewReader(""))
 	if err != nil {
 		return nil, err
 	}
-	return &uploadedOutput{streamedOutput: streamedOutput{w: file}, file: file, put: func() error {
-		return bucket.Secret(bucket.Environment).Put(ctx, to.Bucket, to.Path, io.NewSectionReader(file, 0, math.MaxInt64))
-	}}, nil
+	put := func() error {
+		content := io.NewSectionReader(file, 0, math.MaxInt64) // the whole file, regardless of the write offset
+		return bucket.Secret(bucket.Environment).Put(ctx, to.Bucket, to.Path, content)
+	}
+	return &uploadedOutput{streamedOutput: streamedOutput{w: file}, file: file, put: put}, nil
 }
 
 func (u *uploadedOutput) commit() error { return u.put() }
@@ -93,8 +96,8 @@ func download(ctx context.Context, from bucket.Location) (*os.File, error) {
 
 // fileAdvice returns advice if name is a local file, and a hint about AWS settings if name is an S3 URL.
 func fileAdvice(name, advice string) string {
-	p, _ := bucket.ParseLocation(name) // the caller is already reporting an error
-	if p.Bucket != "" {
+	location, _ := bucket.ParseLocation(name) // the caller is already reporting an error
+	if location.Bucket != "" {
 		return "check the URL and your AWS settings (see docs/backup.md)"
 	}
 	return advice
@@ -120,29 +123,29 @@ func (s *streamedOutput) failed() bool  { return s.broken }
 // openArchive opens an archive so that it can be read more than once. Input from a pipe or a bucket is first copied to
 // an unlinked temporary file.
 func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
-	p, err := parseFile(name)
+	location, err := parseFile(name)
 	if err != nil {
 		return nil, err
 	}
-	if p.Bucket != "" {
-		return download(ctx, p)
+	if location.Bucket != "" {
+		return download(ctx, location)
 	}
-	from := cmd.Root().Reader
+	input := cmd.Root().Reader
 	if name != stdioName {
-		file, err := os.Open(p.Path)
+		file, err := os.Open(location.Path)
 		if err != nil {
 			return nil, err
 		}
-		from = file
+		input = file
 	}
-	if file, isFile := from.(*os.File); isFile {
+	if file, isFile := input.(*os.File); isFile {
 		info, err := file.Stat()
 		if err != nil || info.Mode().IsRegular() || info.IsDir() {
 			return file, err
 		}
 		defer file.Close()
 	}
-	file, err := copyToTemporary(from)
+	file, err := copyToTemporary(input)
 	if err != nil {
 		// Do not wrap, because callers strip the context from a PathError.
 		return nil, fmt.Errorf("copy to %s: %v", os.TempDir(), stripPath(err))

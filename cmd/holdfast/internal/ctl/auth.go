@@ -31,38 +31,58 @@ func authCommand() *cli.Command {
 // result.
 func authAction(method string) cli.ActionFunc {
 	return withClient(func(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-		var state struct {
-			Enabled     bool        `json:"enabled"`
-			GuestAccess guestAccess `json:"guest_access"`
+		if method == http.MethodGet {
+			return printAuthStatus(ctx, cmd, c)
 		}
-		what := program.CommandName(cmd)
+		if _, err := c.Access(ctx, method, "enable", nil, nil); err != nil {
+			return requestError(program.CommandName(cmd), c, err)
+		}
+		if outputFormat(cmd) == cmdline.FormatJSON {
+			return printAuthStatus(ctx, cmd, c)
+		}
+
 		out := cmd.Root().Writer
-		if method != http.MethodGet {
-			if _, err := c.Access(ctx, method, "enable", nil, nil); err != nil {
-				return requestError(what, c, err)
-			}
-			if outputFormat(cmd) != cmdline.FormatJSON {
-				enabled := method == http.MethodPut
-				if err := write(out, []byte(authLine(enabled))); err != nil {
-					return err
-				}
-				if !enabled { // guest access matters only while authentication is enabled
-					return nil
-				}
-			}
+		enabled := method == http.MethodPut
+		if err := write(out, []byte(authLine(enabled))); err != nil {
+			return err
 		}
-		response, err := c.Get(ctx, "/v2/auth/enable", url.Values{"guest": {"true"}})
-		if err == nil {
-			err = json.Unmarshal(response.Body, &state)
+		if !enabled { // guest access matters only while authentication is enabled
+			return nil
 		}
-		switch {
-		case err != nil:
-			return requestError("auth status", c, err)
-		case method == http.MethodGet || outputFormat(cmd) == cmdline.FormatJSON:
-			return printResponse(cmd, response.Body, authLine(state.Enabled)+state.GuestAccess.notice())
+		status, _, err := getAuthStatus(ctx, c)
+		if err != nil {
+			return err
 		}
-		return write(out, []byte(state.GuestAccess.notice()))
+		return write(out, []byte(status.GuestAccess.notice()))
 	})
+}
+
+// authStatus is the response from /v2/auth/enable.
+type authStatus struct {
+	Enabled     bool        `json:"enabled"`
+	GuestAccess guestAccess `json:"guest_access"`
+}
+
+// getAuthStatus returns the cluster's authentication status, both decoded and as JSON.
+func getAuthStatus(ctx context.Context, c *client.Client) (authStatus, []byte, error) {
+	var status authStatus
+	response, err := c.Get(ctx, "/v2/auth/enable", url.Values{"guest": {"true"}})
+	if err == nil {
+		err = json.Unmarshal(response.Body, &status)
+	}
+	if err != nil {
+		return authStatus{}, nil, requestError("auth status", c, err)
+	}
+	return status, response.Body, nil
+}
+
+// printAuthStatus prints whether authentication is enabled, and what guests may do.
+func printAuthStatus(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	status, raw, err := getAuthStatus(ctx, c)
+	if err != nil {
+		return err
+	}
+	return printResponse(cmd, raw, authLine(status.Enabled)+status.GuestAccess.notice())
 }
 
 // authLine returns the authentication status line as etcdctl prints it.
@@ -78,20 +98,20 @@ type guestAccess struct{ Read, Write string }
 
 // notice returns a warning that describes guest access and how to revoke it, or "" if guests have no access.
 func (g guestAccess) notice() string {
-	var can []string
+	var abilities []string
 	if g.Read == "all" || g.Read == "some" {
-		can = append(can, "read "+g.Read+" keys")
+		abilities = append(abilities, "read "+g.Read+" keys")
 	}
 	if g.Write == "all" || g.Write == "some" {
-		can = append(can, "write "+g.Write+" keys")
+		abilities = append(abilities, "write "+g.Write+" keys")
 	}
-	switch {
-	case len(can) == 0:
+	if len(abilities) == 0 {
 		return ""
-	case g.Read == g.Write:
-		can = []string{"read and write " + g.Read + " keys"}
+	}
+	if g.Read == g.Write {
+		abilities = []string{"read and write " + g.Read + " keys"}
 	}
 	return fmt.Sprintf("Warning: guests (requests without credentials) can still %s.\n"+
 		"To revoke this access, run the following with root credentials: holdfast role remove guest\n",
-		strings.Join(can, " and "))
+		strings.Join(abilities, " and "))
 }

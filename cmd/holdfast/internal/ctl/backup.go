@@ -73,6 +73,7 @@ func tablesFlag(verb string) cli.Flag {
 	}
 }
 
+// backupCreate implements "backup create". It fails unless every table was saved.
 func backupCreate(ctx context.Context, cmd *cli.Command) error {
 	request := backup.Request{
 		BackupID: cmd.String("backup-id"),
@@ -80,13 +81,13 @@ func backupCreate(ctx context.Context, cmd *cli.Command) error {
 		Tables:   cmd.StringSlice("tables"),
 	}
 	var result backup.Result
-	text, err := longManagementRequest(ctx, cmd, http.MethodPost, "/backup", request, &result, backupProgress)
+	body, err := longManagementRequest(ctx, cmd, http.MethodPost, "/backup", request, &result, backupProgress)
 	if err != nil {
 		return err
 	}
 	printWarnings(cmd, result.Warnings)
 	if outputFormat(cmd) == cmdline.FormatJSON {
-		err = printRaw(cmd.Root().Writer, text)
+		err = printRaw(cmd.Root().Writer, body)
 	} else if result.Status == backup.Completed {
 		err = write(cmd.Root().Writer, fmt.Appendf(nil, "Saved %d tables in %s\n", len(result.Tables), request.Location))
 	}
@@ -96,14 +97,14 @@ func backupCreate(ctx context.Context, cmd *cli.Command) error {
 	if result.Status == backup.Completed {
 		return nil
 	}
-	var missing []string
-	for _, t := range result.Tables {
-		if t.Status != backup.Completed {
-			missing = append(missing, t.Name+": "+t.Error)
+	var failures []string
+	for _, table := range result.Tables {
+		if table.Status != backup.Completed {
+			failures = append(failures, table.Name+": "+table.Error)
 		}
 	}
 	return commandError("backup create", request.BackupID,
-		errors.New("some tables were not saved: "+strings.Join(missing, ", ")),
+		errors.New("some tables were not saved: "+strings.Join(failures, ", ")),
 		"check --tables and retry with a new --backup-id")
 }
 
@@ -148,7 +149,9 @@ func longManagementRequest(
 }
 
 // showProgress displays a progress line, if standard error is a terminal, until the returned function is called.
-func showProgress(ctx context.Context, cmd *cli.Command, line func(context.Context, *client.Client) string) (end func()) {
+func showProgress(
+	ctx context.Context, cmd *cli.Command, progressLine func(context.Context, *client.Client) string,
+) (stop func()) {
 	terminal, isFile := cmd.Root().ErrWriter.(*os.File)
 	if !isFile || !isatty.IsTerminal(terminal.Fd()) {
 		return func() {}
@@ -170,7 +173,7 @@ func showProgress(ctx context.Context, cmd *cli.Command, line func(context.Conte
 				_, _ = io.WriteString(terminal, clearLine)
 				return
 			case <-tick.C:
-				if text := line(ctx, c); text != "" {
+				if text := progressLine(ctx, c); text != "" {
 					_, _ = io.WriteString(terminal, clearLine+text)
 				}
 			}
@@ -182,16 +185,17 @@ func showProgress(ctx context.Context, cmd *cli.Command, line func(context.Conte
 	}
 }
 
+// backupProgress returns the progress line of the running backup, or "" if there is none or the request fails.
 func backupProgress(ctx context.Context, c *client.Client) string {
-	var p backup.Progress
+	var progress backup.Progress
 	body, err := c.AntflyLong(ctx, http.MethodGet, "/backup", nil, nil)
 	if err != nil {
 		return ""
 	}
-	if err := json.Unmarshal(body, &p); err != nil || p.Status != backup.Running {
+	if err := json.Unmarshal(body, &progress); err != nil || progress.Status != backup.Running {
 		return ""
 	}
-	return fmt.Sprintf("%d of %d tables, %d keys", p.TablesDone, p.Tables, p.Keys)
+	return fmt.Sprintf("%d of %d tables, %d keys", progress.TablesDone, progress.Tables, progress.Keys)
 }
 
 // managementGet sends a GET request to the management API and decodes the response into result.
@@ -229,6 +233,7 @@ func managementError(cmd *cli.Command, c *client.Client, err error) error {
 	return requestError(program.CommandName(cmd), c, err)
 }
 
+// backupList implements "backup list".
 func backupList(ctx context.Context, cmd *cli.Command) error {
 	var list backup.Listing
 	timeout := timeoutOr(cmd, listTimeout)
@@ -247,22 +252,24 @@ func backupList(ctx context.Context, cmd *cli.Command) error {
 	return printResponse(cmd, body, text.String())
 }
 
+// backupStatus implements "backup status".
 func backupStatus(ctx context.Context, cmd *cli.Command) error {
-	var p backup.Progress
-	body, err := managementGet(ctx, cmd, cmd.Duration("timeout"), "/backup", nil, &p)
+	var progress backup.Progress
+	body, err := managementGet(ctx, cmd, cmd.Duration("timeout"), "/backup", nil, &progress)
 	if err != nil {
 		return err
 	}
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		return printRaw(cmd.Root().Writer, body)
 	}
-	if p.Status == "" {
+	if progress.Status == "" {
 		return write(cmd.Root().Writer, []byte("This member has not created a backup since it started\n"))
 	}
 	text := fmt.Appendf(nil, "%s to %s: %s, %d of %d tables, %d keys, started %s\n",
-		p.BackupID, p.Location, p.Status, p.TablesDone, p.Tables, p.Keys, p.Started.UTC().Format(time.RFC3339))
-	if p.Error != "" {
-		text = fmt.Appendf(text, "%s\n", p.Error)
+		progress.BackupID, progress.Location, progress.Status, progress.TablesDone, progress.Tables, progress.Keys,
+		progress.Started.UTC().Format(time.RFC3339))
+	if progress.Error != "" {
+		text = fmt.Appendf(text, "%s\n", progress.Error)
 	}
 	return write(cmd.Root().Writer, text)
 }

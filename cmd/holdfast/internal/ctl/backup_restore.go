@@ -55,6 +55,7 @@ func antflyRestoreCommand() *cli.Command {
 	return cmd
 }
 
+// restore implements "backup restore". It starts a restore and, unless --no-wait is set, waits for the result.
 func restore(ctx context.Context, cmd *cli.Command) error {
 	if cmd.Bool("cancel") {
 		return cancelRestore(ctx, cmd)
@@ -83,20 +84,21 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 	if cmd.Bool("no-wait") {
 		return printResponse(cmd, body, fmt.Sprintf("Started restoring %d tables\n", len(started.Tables)))
 	}
-	p, err := awaitRestore(ctx, cmd, &started)
+	result, err := awaitRestore(ctx, cmd, &started)
 	if err != nil {
 		return err
 	}
-	if err := printTextOrJSON(cmd, p, describeRestore(p)); err != nil {
+	if err := printTextOrJSON(cmd, result, describeRestore(result)); err != nil {
 		return err
 	}
-	if p.Status == backup.Completed {
+	if result.Status == backup.Completed {
 		return nil
 	}
 	return commandError("restore", request.BackupID, errors.New("not all tables were restored"),
 		"retry the failed tables with --tables")
 }
 
+// cancelRestore implements "backup restore --cancel".
 func cancelRestore(ctx context.Context, cmd *cli.Command) error {
 	for _, name := range []string{"backup-id", "location", "tables", "mode", "no-wait"} {
 		if cmd.IsSet(name) {
@@ -123,13 +125,15 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.Restore
 	defer c.Close()
 	stopProgress := showProgress(ctx, cmd, restoreLine)
 	defer stopProgress()
-	for lastResponse := time.Now(); ; {
-		p, err := restoreProgress(ctx, c)
-		hasJob := err == nil && p != nil
+
+	lastResponse := time.Now()
+	for {
+		progress, err := restoreProgress(ctx, c)
+		hasJob := err == nil && progress != nil
 		switch {
-		case hasJob && p.JobID == started.JobID && p.Status != backup.Running:
-			return p, nil
-		case hasJob && p.JobID != started.JobID && p.Revision > started.Revision:
+		case hasJob && progress.JobID == started.JobID && progress.Status != backup.Running:
+			return progress, nil
+		case hasJob && progress.JobID != started.JobID && progress.Revision > started.Revision:
 			return nil, commandError("restore", c.Endpoints()[0],
 				errors.New("the result is no longer available because another restore has started"),
 				"check the contents of the tables")
@@ -139,7 +143,7 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.Restore
 			return nil, commandError("restore", c.Endpoints()[0], err,
 				"the restore may still be running; check with: holdfast status")
 		default:
-			c.Next()
+			c.Next() // try another endpoint
 		}
 		select {
 		case <-time.After(progressInterval):
@@ -150,6 +154,7 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.Restore
 	}
 }
 
+// restoreProgress returns the cluster's current or most recent restore, or nil if there is none.
 func restoreProgress(ctx context.Context, c *client.Client) (p *backup.RestoreProgress, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cmdline.DefaultTimeout)
 	defer cancel()
@@ -162,27 +167,28 @@ func restoreProgress(ctx context.Context, c *client.Client) (p *backup.RestorePr
 
 // restoreLine returns the progress line for a running restore.
 func restoreLine(ctx context.Context, c *client.Client) string {
-	p, err := restoreProgress(ctx, c)
-	if err != nil || p == nil || p.Status != backup.Running {
+	progress, err := restoreProgress(ctx, c)
+	if err != nil || progress == nil || progress.Status != backup.Running {
 		return ""
 	}
-	for _, t := range p.Tables {
-		if t.State == backup.Copying {
-			return fmt.Sprintf("%s %s, %d of %d keys", t.State, t.Name, t.KeysDone, t.Keys)
+	for _, table := range progress.Tables {
+		if table.State == backup.Copying {
+			return fmt.Sprintf("%s %s, %d of %d keys", table.State, table.Name, table.KeysDone, table.Keys)
 		}
 	}
 	return ""
 }
 
-func describeRestore(p *backup.RestoreProgress) string {
+// describeRestore returns one line for each table, with its state and any error.
+func describeRestore(progress *backup.RestoreProgress) string {
 	var text strings.Builder
-	for _, t := range p.Tables {
-		fmt.Fprintf(&text, "%s: %s", t.Name, t.State)
-		if t.State == backup.Completed {
-			fmt.Fprintf(&text, ", %d keys", t.Keys)
+	for _, table := range progress.Tables {
+		fmt.Fprintf(&text, "%s: %s", table.Name, table.State)
+		if table.State == backup.Completed {
+			fmt.Fprintf(&text, ", %d keys", table.Keys)
 		}
-		if t.Error != "" {
-			fmt.Fprintf(&text, ": %s", t.Error)
+		if table.Error != "" {
+			fmt.Fprintf(&text, ": %s", table.Error)
 		}
 		text.WriteByte('\n')
 	}

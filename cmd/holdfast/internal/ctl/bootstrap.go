@@ -29,8 +29,8 @@ const (
 
 // bootstrapCommand returns the command-line interface to the Redis Enterprise bootstrap API.
 func bootstrapCommand() *cli.Command {
-	text := func(name, usage string) cli.Flag { return &cli.StringFlag{Name: name, Usage: usage, Local: true} }
-	name := text(flagClusterName, "cluster `NAME`, at most 64 characters")
+	stringFlag := func(name, usage string) cli.Flag { return &cli.StringFlag{Name: name, Usage: usage, Local: true} }
+	name := stringFlag(flagClusterName, "cluster `NAME`, at most 64 characters")
 	node := &cmdline.ListFlag{
 		Name:   flagNode,
 		Config: cmdline.ParseList,
@@ -45,9 +45,9 @@ func bootstrapCommand() *cli.Command {
 		Local:  true,
 	}
 	common := []cli.Flag{
-		text("rack-id", "`RACK` of the node"),
-		text("persistent-path", "`DIRECTORY` on the node for the log and snapshots (default: in --data-dir)"),
-		text("ephemeral-path", "`DIRECTORY` on the node for temporary files (default: in --data-dir)"),
+		stringFlag("rack-id", "`RACK` of the node"),
+		stringFlag("persistent-path", "`DIRECTORY` on the node for the log and snapshots (default: in --data-dir)"),
+		stringFlag("ephemeral-path", "`DIRECTORY` on the node for temporary files (default: in --data-dir)"),
 	}
 	rackAware := &cli.BoolFlag{Name: "rack-aware", Usage: "require a rack ID on every node", Local: true}
 	override := &cli.BoolFlag{
@@ -55,11 +55,11 @@ func bootstrapCommand() *cli.Command {
 		Usage: "allow the replacement node to be in a different rack",
 		Local: true,
 	}
-	action := func(verb, usage, about string, flags ...cli.Flag) *cli.Command {
+	actionCommand := func(verb, usage, description string, flags ...cli.Flag) *cli.Command {
 		return &cli.Command{
 			Name:        verb,
 			Usage:       usage,
-			Description: about,
+			Description: description,
 			Flags:       slices.Concat(flags, common),
 			Action: func(ctx context.Context, cmd *cli.Command) error {
 				return bootstrapNode(ctx, cmd, verb)
@@ -73,11 +73,11 @@ func bootstrapCommand() *cli.Command {
 			"and --username set to the cluster administrator. See docs/redis-enterprise.md.",
 		Commands: []*cli.Command{
 			{Name: "status", Usage: "show a node's bootstrap state", Action: withClient(bootstrapStatus)},
-			action("create", "create a cluster on a node",
+			actionCommand("create", "create a cluster on a node",
 				"The user given by --username becomes the first administrator, and authentication is enabled.", name,
 				rackAware),
-			action("join", "add a node to a cluster", "", name, node, uid, override),
-			action("recover", "create a cluster from a snapshot",
+			actionCommand("join", "add a node to a cluster", "", name, node, uid, override),
+			actionCommand("recover", "create a cluster from a snapshot",
 				"The other nodes then join with their previous --uid.", name, file, uid),
 			{
 				Name: "validate", Usage: "validate an action without applying it", ArgsUsage: "create|join|recover",
@@ -118,19 +118,22 @@ func bootstrapBody(cmd *cli.Command) (map[string]any, error) {
 	body := map[string]any{}
 	identity := map[string]any{}
 	paths := map[string]any{}
-	for flag, key := range map[string]string{"rack-id": "rack_id", "override-rack-id": "override_rack_id", flagUID: "uid"} {
+	identityKeys := map[string]string{"rack-id": "rack_id", "override-rack-id": "override_rack_id", flagUID: "uid"}
+	for flag, key := range identityKeys {
 		if cmd.IsSet(flag) {
 			identity[key] = cmd.Value(flag)
 		}
 	}
-	for _, path := range []struct {
+
+	pathFlags := []struct {
 		flag, key string
 		in        map[string]any
 	}{
 		{flag: "persistent-path", key: "persistent_path", in: paths},
 		{flag: "ephemeral-path", key: "ephemeral_path", in: paths},
 		{flag: flagFile, key: "recovery_filename", in: body},
-	} {
+	}
+	for _, path := range pathFlags {
 		if cmd.String(path.flag) == "" {
 			continue
 		}
@@ -155,6 +158,7 @@ func bootstrapBody(cmd *cli.Command) (map[string]any, error) {
 	return body, nil
 }
 
+// validateBootstrap implements "bootstrap validate".
 func validateBootstrap(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, 1, "the action")
 	if err != nil {
@@ -184,36 +188,38 @@ func bootstrapNode(ctx context.Context, cmd *cli.Command, verb string) error {
 	defer c.Close()
 	began := time.Now()
 	stopProgress := showProgress(ctx, cmd, func(ctx context.Context, c *client.Client) string {
-		s, _, err := c.Bootstrap(ctx)
+		status, _, err := c.Bootstrap(ctx)
 		if err != nil {
 			return ""
 		}
-		return fmt.Sprintf("%s, %v", s.State, time.Since(began).Round(time.Second))
+		return fmt.Sprintf("%s, %v", status.State, time.Since(began).Round(time.Second))
 	})
-	s, err := awaitBootstrap(ctx, c)
+	status, err := awaitBootstrap(ctx, c)
 	stopProgress()
 	switch {
 	case err != nil:
 		return managementError(cmd, c, err)
-	case s.Code != "":
-		return fmt.Errorf("%s: %s: %s", program.CommandName(cmd), s.Code, s.Details.Message)
+	case status.Code != "":
+		return fmt.Errorf("%s: %s: %s", program.CommandName(cmd), status.Code, status.Details.Message)
 	}
-	for _, w := range s.Warnings {
-		fmt.Fprintln(cmd.Root().ErrWriter, w.Message)
+	for _, warning := range status.Warnings {
+		fmt.Fprintln(cmd.Root().ErrWriter, warning.Message)
 	}
-	return printTextOrJSON(cmd, s, s.State+"\n")
+	return printTextOrJSON(cmd, status, status.State+"\n")
 }
 
+// awaitBootstrap polls the node's bootstrap status until the action has completed or failed, or ctx is done.
 func awaitBootstrap(ctx context.Context, c *client.Client) (client.BootstrapStatus, error) {
+	const pollInterval = progressInterval / 5
 	for {
-		s, _, err := c.Bootstrap(ctx)
-		if err != nil || s.State == "completed" || s.State == "error" {
-			return s, err
+		status, _, err := c.Bootstrap(ctx)
+		if err != nil || status.State == "completed" || status.State == "error" {
+			return status, err
 		}
 		select {
-		case <-time.After(progressInterval / 5):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
-			return s, &client.UnknownOutcomeError{
+			return status, &client.UnknownOutcomeError{
 				Endpoint: c.Endpoints()[0],
 				Err:      errors.New(`stopped waiting, but the action is still running (see "holdfast bootstrap status")`),
 			}
@@ -222,14 +228,14 @@ func awaitBootstrap(ctx context.Context, c *client.Client) (client.BootstrapStat
 }
 
 func bootstrapStatus(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	s, response, err := c.Bootstrap(ctx)
+	status, response, err := c.Bootstrap(ctx)
 	if err != nil {
 		return managementError(cmd, c, err)
 	}
 	noteEndpoint(cmd, c)
-	text := s.State + "\n"
-	if s.Code != "" {
-		text += s.Code + ": " + s.Details.Message + "\n"
+	text := status.State + "\n"
+	if status.Code != "" {
+		text += status.Code + ": " + status.Details.Message + "\n"
 	}
 	return printResponse(cmd, response, text)
 }

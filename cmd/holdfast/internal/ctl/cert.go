@@ -72,9 +72,9 @@ func certCommand() *cli.Command {
 // maxDays limits --days to 100 years.
 const maxDays = 36500
 
-func daysFlag(standard string) cli.Flag {
+func daysFlag(defaultText string) cli.Flag {
 	return &cmdline.NumberFlag{
-		Name: "days", Usage: "validity period in `DAYS`", DefaultText: standard, Local: true,
+		Name: "days", Usage: "validity period in `DAYS`", DefaultText: defaultText, Local: true,
 		Config: cmdline.CountOf(24 * time.Hour),
 		Validator: func(days uint64) error {
 			if days < 1 || days > maxDays {
@@ -96,19 +96,23 @@ func certificateLifetime(cmd *cli.Command, name string) time.Duration {
 	return certs.CertificateLife
 }
 
-func renewCertificate(cmd *cli.Command, authority *certs.Authority, name, list string) error {
-	cert, key := certificateFiles(cmd, name)
+// renewCertificate extends the validity of the named certificate in place. If its file is a symbolic link, the target
+// is updated.
+func renewCertificate(cmd *cli.Command, authority *certs.Authority, name, crlPath string) error {
+	certPath, keyPath := certificateFiles(cmd, name)
 	var until time.Time
-	target, err := durable.ResolveLinks(cert)
+	target, err := durable.ResolveLinks(certPath)
 	if err == nil {
-		until, err = authority.Renew(list, target, certificateLifetime(cmd, name))
+		until, err = authority.Renew(crlPath, target, certificateLifetime(cmd, name))
 	}
 	if err != nil {
 		return fmt.Errorf("cert renew: %w", err)
 	}
-	return printCertificate(cmd, name, cert, key, until)
+	return printCertificate(cmd, name, certPath, keyPath, until)
 }
 
+// issueAction implements "cert issue". It issues a user certificate if no hosts are given, and otherwise a certificate
+// for a member or, with --agent, for a client agent.
 func issueAction(_ context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, -1, "NAME")
 	if err != nil {
@@ -119,17 +123,11 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 	if name == "" || name == caName || isPathOrHidden {
 		return program.Usage(cmd, "invalid certificate name %q; use a name such as node1", name)
 	}
-	var hosts []string
-	for _, list := range args[1:] {
-		entries := cmdline.SplitList(list)
-		if len(entries) == 0 || slices.ContainsFunc(entries, isInvalidHost) {
-			return program.Usage(cmd, "invalid host %q; use a host name or an address such as 10.0.0.1", list)
-		}
-		for _, host := range entries {
-			host, _, _ = strings.Cut(strings.Trim(host, "[]"), "%") // certificates cannot contain IPv6 zones
-			hosts = append(hosts, host)
-		}
+	hosts, err := parseHosts(cmd, args[1:])
+	if err != nil {
+		return err
 	}
+
 	kind := certs.User
 	switch {
 	case cmd.Bool("agent") && len(args) == 1:
@@ -153,22 +151,39 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 	return saveCertificate(cmd, name, issued, err)
 }
 
+// parseHosts returns the host names and addresses in the HOST arguments, each of which is a comma-separated list.
+func parseHosts(cmd *cli.Command, args []string) ([]string, error) {
+	var hosts []string
+	for _, list := range args {
+		entries := cmdline.SplitList(list)
+		if len(entries) == 0 || slices.ContainsFunc(entries, isInvalidHost) {
+			return nil, program.Usage(cmd, "invalid host %q; use a host name or an address such as 10.0.0.1", list)
+		}
+		for _, host := range entries {
+			host, _, _ = strings.Cut(strings.Trim(host, "[]"), "%") // certificates cannot contain IPv6 zones
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts, nil
+}
+
 func isInvalidHost(host string) bool { return strings.ContainsAny(host, "/ ") }
 
-func revokeCertificate(cmd *cli.Command, authority *certs.Authority, name, list string) error {
-	revoked, _ := certificateFiles(cmd, name)
-	target, err := durable.ResolveLinks(list) // update the link's target, which members may read directly
+// revokeCertificate adds the named certificate to the revocation list at crlPath.
+func revokeCertificate(cmd *cli.Command, authority *certs.Authority, name, crlPath string) error {
+	certPath, _ := certificateFiles(cmd, name)
+	crlTarget, err := durable.ResolveLinks(crlPath) // update the link's target, which members may read directly
 	if err == nil {
-		revoked, err = durable.ResolveLinks(revoked) // resolve links as renewCertificate does
+		certPath, err = durable.ResolveLinks(certPath) // resolve links as renewCertificate does
 	}
 	if err == nil {
-		err = authority.Revoke(target, revoked)
+		err = authority.Revoke(crlTarget, certPath)
 	}
 	if err != nil {
 		return fmt.Errorf("cert revoke: %w", err)
 	}
 	fmt.Fprintf(cmd.Root().Writer, "Revoked %s in %s; copy the revocation list to all members\n"+
-		"The list takes effect only if client-crl-file and peer-crl-file refer to it; see docs/tls.md\n", revoked, list)
+		"The list takes effect only if client-crl-file and peer-crl-file refer to it; see docs/tls.md\n", certPath, crlPath)
 	return nil
 }
 
@@ -212,7 +227,7 @@ func printCertificate(cmd *cli.Command, name, cert, key string, until time.Time)
 }
 
 // withCA returns an action that calls do with the CA, the NAME argument and the path of the revocation list.
-func withCA(do func(cmd *cli.Command, authority *certs.Authority, name, list string) error) cli.ActionFunc {
+func withCA(do func(cmd *cli.Command, authority *certs.Authority, name, crlPath string) error) cli.ActionFunc {
 	return func(_ context.Context, cmd *cli.Command) error {
 		args, err := program.Arguments(cmd, 1, 1, "NAME")
 		if err != nil {

@@ -18,8 +18,10 @@ func useTLS(cmd *cli.Command, c *client.Client) error {
 	if err != nil {
 		return program.Usage(cmd, "%v", err)
 	}
+	usesHTTPS := slices.ContainsFunc(c.Endpoints(), daemoncmd.IsHTTPS)
 	for _, f := range cmdline.ClientTLSFlags() {
-		if name := f.Names()[0]; cmdline.HasFlag(cmd, name) && !slices.ContainsFunc(c.Endpoints(), daemoncmd.IsHTTPS) {
+		name := f.Names()[0]
+		if cmdline.HasFlag(cmd, name) && !usesHTTPS {
 			cmdline.Warn(cmd, "--%s is ignored because no endpoint uses https://", name)
 		}
 	}
@@ -29,11 +31,12 @@ func useTLS(cmd *cli.Command, c *client.Client) error {
 
 // warnIfExpiring warns if the client's own certificate or CA expires soon, which nodes cannot report.
 func warnIfExpiring(cmd *cli.Command) {
-	for _, warning := range daemoncmd.ExpiryWarnings(certs.Options{
+	files := certs.Options{
 		CertFile: cmd.String("cert-file"),
 		KeyFile:  cmd.String("key-file"),
 		CAFile:   cmd.String("ca-file"),
-	}) {
+	}
+	for _, warning := range daemoncmd.ExpiryWarnings(files) {
 		cmdline.Warn(cmd, "warning: %s", warning)
 	}
 }

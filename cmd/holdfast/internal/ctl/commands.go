@@ -52,7 +52,9 @@ func Commands() []*cli.Command {
 func rejectArguments(commands []*cli.Command) {
 	for _, command := range commands {
 		rejectArguments(command.Commands)
-		if action := command.Action; action != nil && command.ArgsUsage == "" {
+		action := command.Action
+		takesArguments := command.ArgsUsage != ""
+		if action != nil && !takesArguments {
 			command.Action = func(ctx context.Context, cmd *cli.Command) error {
 				if _, err := program.Arguments(cmd, 0, 0); err != nil {
 					return err
@@ -70,14 +72,17 @@ func Execute(ctx context.Context, app *cli.Command, args []string) int {
 	output := &jsonOutput{w: app.Writer}
 	app.Before = func(context.Context, *cli.Command) (context.Context, error) {
 		// Watches print one JSON document per event, and commands with subcommands only print shell completions.
-		if line.WantsJSON() && line.Command.Category != cmdline.CategoryWatch && len(line.Command.Commands) == 0 {
+		printsOneDocument := line.Command.Category != cmdline.CategoryWatch && len(line.Command.Commands) == 0
+		if line.WantsJSON() && printsOneDocument {
 			app.Writer = output
 		}
 		return nil, line.Check()
 	}
 	failure := program.Execute(ctx, app, args)
 	if app.Writer == output {
-		if err := output.finish(failure == nil); err != nil && failure == nil {
+		succeeded := failure == nil
+		err := output.finish(succeeded)
+		if err != nil && succeeded {
 			failure = &program.PlainError{Text: app.Name + " " + err.Error(), Code: program.ExitFailed}
 		}
 	}

@@ -47,9 +47,11 @@ func confirm(ctx context.Context, cmd *cli.Command, question, command string) er
 	if err := write(cmd.Root().ErrWriter, []byte(question+" [y/N] ")); err != nil {
 		return err
 	}
+
+	const maxAnswerBytes = 64
 	answered := make(chan string, 1)
 	go func() { // may block until the process exits
-		line, err := bufio.NewReader(io.LimitReader(cmd.Root().Reader, 64)).ReadString('\n')
+		line, err := bufio.NewReader(io.LimitReader(cmd.Root().Reader, maxAnswerBytes)).ReadString('\n')
 		if err != nil {
 			line = ""
 		}

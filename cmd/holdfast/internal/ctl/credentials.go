@@ -22,14 +22,14 @@ import (
 func authenticate(cmd *cli.Command, c *client.Client) error {
 	username := cmd.String("username")
 	token := strings.TrimSpace(cmd.String("token"))
-	typedUser := cmdline.HasFlag(cmd, "username")
-	typedToken := cmdline.HasFlag(cmd, "token")
-	skipUser := username == "" || typedToken
+	hasUserFlag := cmdline.HasFlag(cmd, "username")
+	hasTokenFlag := cmdline.HasFlag(cmd, "token")
+	skipUser := username == "" || hasTokenFlag
 	bothSet := username != "" && token != ""
 	switch {
-	case typedToken && token == "":
+	case hasTokenFlag && token == "":
 		return program.Usage(cmd, "--token is empty; set a value or omit the flag")
-	case bothSet && typedUser == typedToken:
+	case bothSet && hasUserFlag == hasTokenFlag: // neither takes precedence
 		return program.Usage(cmd,
 			"both a user and a token are set; use only one of --username (HOLDFAST_USERNAME) and --token (HOLDFAST_TOKEN)")
 	case cmdline.HasFlag(cmd, "password-file") && skipUser:
@@ -43,8 +43,8 @@ func authenticate(cmd *cli.Command, c *client.Client) error {
 	case username == "":
 		return nil
 	}
-	name, password, given := strings.Cut(username, ":")
-	if !given {
+	name, password, hasPassword := strings.Cut(username, ":")
+	if !hasPassword {
 		var err error
 		if password, err = findPassword(cmd, name, ""); err != nil {
 			return err
@@ -69,16 +69,19 @@ func findPassword(cmd *cli.Command, name, prefix string) (string, error) {
 		line, _, _ := strings.Cut(string(content), "\n")
 		return strings.TrimSuffix(line, "\r"), nil
 	}
-	if password, ok := os.LookupEnv(cmdline.EnvPrefix + cmdline.PasswordVariable); ok && prefix == "" {
+
+	forOtherServer := prefix != ""
+	password, inEnvironment := os.LookupEnv(cmdline.EnvPrefix + cmdline.PasswordVariable)
+	if inEnvironment && !forOtherServer {
 		return password, nil
 	}
 	if in, ok := cmd.Root().Reader.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
-		if prefix != "" {
+		if forOtherServer {
 			name += " at " + cmd.String(strings.TrimSuffix(prefix, "-"))
 		}
 		return promptPassword(cmd, in, "Password for "+name+": ")
 	}
-	if prefix != "" {
+	if forOtherServer {
 		return "", program.Usage(cmd, "no password provided for --%susername %s; use --%[1]spassword-file", prefix, name)
 	}
 	return "", program.Usage(cmd,

@@ -64,6 +64,7 @@ func invalidUTF8Error(what string) error {
 
 // storeErrorAdvice returns a suggested fix for a store error, based on its etcd v2 error code or its v3 message.
 func storeErrorAdvice(rejection *client.StoreError) string {
+	// Translate v3 errors to the equivalent v2 codes, so that both get the same advice.
 	code := rejection.Code
 	switch {
 	case deniedV3(rejection):
@@ -98,7 +99,8 @@ func storeErrorAdvice(rejection *client.StoreError) string {
 	if rejection.Status == http.StatusUnauthorized {
 		return `set --username to a user with the root role; to reset a lost password, run "holdfast user passwd root --data-dir DIRECTORY"`
 	}
-	if rejection.Status/100 == 5 {
+	isServerError := rejection.Status/100 == 5
+	if isServerError {
 		return `try again, and check for a leader with "holdfast status"`
 	}
 	return "check the arguments"
@@ -143,8 +145,8 @@ func exitCode(err error) int {
 	if _, ok := errors.AsType[*client.UnreachableError](err); ok {
 		return exitUnavailable
 	}
-	if e, ok := errors.AsType[*client.StoreError](err); ok && e.Code != 0 {
-		switch kernel.Code(e.Code) {
+	if storeErr, ok := errors.AsType[*client.StoreError](err); ok && storeErr.Code != 0 {
+		switch kernel.Code(storeErr.Code) {
 		case kernel.CodeKeyNotFound:
 			return exitNotFound
 		case kernel.CodeTestFailed, kernel.CodeNodeExist, kernel.CodeDirNotEmpty:
@@ -156,8 +158,9 @@ func exitCode(err error) int {
 		}
 		return program.ExitFailed // etcd also uses status 403 for errors such as "not a file"
 	}
-	_, foreign := errors.AsType[*client.ProtocolError](err)
-	switch status := client.StatusOf(err); {
+	_, isProtocolError := errors.AsType[*client.ProtocolError](err)
+	status := client.StatusOf(err)
+	switch {
 	case status == http.StatusUnauthorized || status == http.StatusForbidden:
 		return exitDenied
 	case status == http.StatusServiceUnavailable:
@@ -165,7 +168,7 @@ func exitCode(err error) int {
 	case status == http.StatusInternalServerError && strings.Contains(err.Error(), "outcome unknown"):
 		// These APIs have no error codes.
 		return exitUnknown
-	case foreign:
+	case isProtocolError:
 		return program.ExitFailed // a 404 from an unrelated service does not mean that the key is missing
 	case status == http.StatusNotFound || status == http.StatusGone:
 		return exitNotFound
@@ -193,11 +196,11 @@ func report(stderr io.Writer, line *cmdline.Line, failure *program.PlainError) i
 	}
 	if line.WantsJSON() {
 		fields := map[string]any{"error": failure.Text, "kind": errorKinds[code], "exitCode": code}
-		if e, ok := errors.AsType[*client.StoreError](failure); ok && e.Code != 0 {
-			fields["errorCode"] = e.Code
-			fields["message"] = e.Message
-			fields["cause"] = e.Cause
-			fields["index"] = e.Index
+		if storeErr, ok := errors.AsType[*client.StoreError](failure); ok && storeErr.Code != 0 {
+			fields["errorCode"] = storeErr.Code
+			fields["message"] = storeErr.Message
+			fields["cause"] = storeErr.Cause
+			fields["index"] = storeErr.Index
 		}
 		_ = printJSON(stderr, fields) // there is nowhere left to report an error
 	} else {

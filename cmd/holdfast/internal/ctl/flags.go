@@ -18,8 +18,9 @@ func newClient(cmd *cli.Command) (*client.Client, error) {
 		return nil, err
 	}
 	endpoints := cmd.StringSlice("endpoints")
-	if _, isSet := os.LookupEnv(cmdline.EnvName("endpoints")); len(endpoints) == 0 && !isSet {
-		// An empty variable is reported as an error.
+	// A variable that is set but empty does not select the default. client.New reports it as an error.
+	_, hasVariable := os.LookupEnv(cmdline.EnvName("endpoints"))
+	if len(endpoints) == 0 && !hasVariable {
 		endpoints = []string{cmdline.DefaultEndpoint}
 	}
 	c, err := client.New(endpoints, cmd.Duration("timeout"))

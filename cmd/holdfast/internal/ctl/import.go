@@ -144,6 +144,7 @@ func confirmImport(ctx context.Context, cmd *cli.Command, effect string) error {
 	return nil
 }
 
+// importFile implements "import FILE", which writes the output of "holdfast export" to the cluster.
 func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	for _, f := range sourceFlags() {
 		if name := f.Names()[0]; cmd.IsSet(name) {
@@ -152,7 +153,7 @@ func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	name := cmd.Args().First()
 	input := cmd.Root().Reader
-	if name != "-" {
+	if name != stdioName {
 		opened, err := os.Open(name)
 		if err != nil {
 			return commandError("import", name, stripPath(err), "specify a readable file")
@@ -166,17 +167,8 @@ func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	file.Select(keySpaces(cmd))
 	if !cmd.Bool("yes") {
-		state, err := migrate.Download(ctx, c)
-		if err != nil {
-			return requestError("import", c, err)
-		}
-		present := migrate.Export(state.View(), string(file.Prefix))
-		present.Select(len(file.V2) > 0, len(file.V3) > 0)
-		if len(present.V2)+len(present.V3) > 0 {
-			effect := fmt.Sprintf("write to the prefix %q, which already has %v", file.Prefix, present)
-			if err := confirmImport(ctx, cmd, effect); err != nil {
-				return err
-			}
+		if err := confirmOverwrite(ctx, cmd, c, file); err != nil {
+			return err
 		}
 	}
 	if err := file.Write(ctx, c); err != nil {
@@ -186,11 +178,29 @@ func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	return write(cmd.Root().Writer, fmt.Appendf(nil, "Imported %v.\n", file))
 }
 
+// confirmOverwrite asks for confirmation if the cluster has keys under the file's prefix, in a key space that the file
+// writes to.
+func confirmOverwrite(ctx context.Context, cmd *cli.Command, c *client.Client, file *migrate.File) error {
+	state, err := migrate.Download(ctx, c)
+	if err != nil {
+		return requestError("import", c, err)
+	}
+	existing := migrate.Export(state.View(), string(file.Prefix))
+	existing.Select(len(file.V2) > 0, len(file.V3) > 0)
+	if len(existing.V2)+len(existing.V3) == 0 {
+		return nil
+	}
+	effect := fmt.Sprintf("write to the prefix %q, which already has %v", file.Prefix, existing)
+	return confirmImport(ctx, cmd, effect)
+}
+
 // sourceConfig builds the configuration of the source cluster from the flags.
 func sourceConfig(cmd *cli.Command) (cfg migrate.Config, err error) {
 	cfg = migrate.Config{Hidden: cmd.StringSlice("hidden"), Timeout: timeoutOr(cmd, sourceTimeout)}
 	cfg.V2, cfg.V3 = keySpaces(cmd)
 	cfg.Logf = func(format string, args ...any) { fmt.Fprintf(cmd.Root().ErrWriter, format+"\n", args...) }
+
+	// Parse --from like an entry of --endpoints.
 	parsed, err := client.New([]string{cmd.String("from")}, cfg.Timeout)
 	if err == nil {
 		cfg.URL, err = client.ParseURL(parsed.Endpoints()[0])
@@ -206,7 +216,7 @@ func sourceConfig(cmd *cli.Command) (cfg migrate.Config, err error) {
 	switch {
 	case (files.CertFile == "") != (files.KeyFile == ""):
 		return cfg, program.Usage(cmd, "--from-cert-file and --from-key-file must be specified together")
-	case files.CAFile+files.CertFile != "" && cfg.URL.Scheme != "https":
+	case (files.CAFile != "" || files.CertFile != "") && cfg.URL.Scheme != "https":
 		return cfg, program.Usage(cmd, "certificates are specified for the source, but --from does not use https://")
 	case cmd.IsSet("from-password-file") && cmd.String("from-username") == "":
 		return cfg, program.Usage(cmd, "--from-password-file is only used with --from-username")
@@ -217,10 +227,10 @@ func sourceConfig(cmd *cli.Command) (cfg migrate.Config, err error) {
 	if err != nil {
 		return cfg, program.Usage(cmd, "certificates for the source: %v", err)
 	}
-	var given bool
+	var hasPassword bool
 	cfg.TLS = store.Client()
-	cfg.User, cfg.Password, given = strings.Cut(cmd.String("from-username"), ":")
-	if cfg.User != "" && !given {
+	cfg.User, cfg.Password, hasPassword = strings.Cut(cmd.String("from-username"), ":")
+	if cfg.User != "" && !hasPassword {
 		cfg.Password, err = findPassword(cmd, cfg.User, "from-")
 	}
 	return cfg, err
@@ -235,31 +245,33 @@ type etcdImport struct {
 	confirmed bool // overwriting the target's keys has been confirmed
 }
 
+// importEtcd implements "import --from". It copies a running etcd, follows its changes until the user confirms the
+// cutover, loads the copy into target, and compares both stores.
 func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) (err error) {
-	m := &etcdImport{cmd: cmd, target: target}
+	migration := &etcdImport{cmd: cmd, target: target}
 	began := time.Now()
-	if m.cfg, err = sourceConfig(cmd); err != nil {
+	if migration.cfg, err = sourceConfig(cmd); err != nil {
 		return err
 	}
-	if _, err := m.checkTarget(ctx); err != nil {
+	if _, err := migration.checkTarget(ctx); err != nil {
 		return err
 	}
-	if m.source, err = migrate.Open(ctx, m.cfg); err != nil {
-		return m.sourceError(err)
+	if migration.source, err = migrate.Open(ctx, migration.cfg); err != nil {
+		return migration.sourceError(err)
 	}
-	defer m.source.Close()
+	defer migration.source.Close()
 	// Without --now, this is a dry run that reveals problems while the source's clients are still running.
-	copied, state, warnings, err := m.prepare(ctx, nil)
+	copied, state, warnings, err := migration.prepare(ctx, nil)
 	if err != nil {
 		return err
 	}
-	m.cfg.Logf("Read %v in %.1fs.", copied, time.Since(began).Seconds())
+	migration.cfg.Logf("Read %v in %.1fs.", copied, time.Since(began).Seconds())
 	if !cmd.Bool("now") {
-		if err := m.follow(ctx); err != nil {
+		if err := migration.follow(ctx); err != nil {
 			return err
 		}
 		began = time.Now()
-		if copied, state, warnings, err = m.prepare(ctx, warnings); err != nil {
+		if copied, state, warnings, err = migration.prepare(ctx, warnings); err != nil {
 			return err
 		}
 	}
@@ -267,8 +279,8 @@ func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) (e
 		return commandError("import", strings.Join(target.Endpoints(), ","), err,
 			`check the cluster with "holdfast status", and run the import again`)
 	}
-	m.cfg.Logf("Loaded the copy into the target; comparing both stores.")
-	if err := migrate.Verify(ctx, m.source, target, copied); err != nil {
+	migration.cfg.Logf("Loaded the copy into the target; comparing both stores.")
+	if err := migrate.Verify(ctx, migration.source, target, copied); err != nil {
 		if errors.Is(err, migrate.ErrDiffers) {
 			err = codedError{error: err, code: exitCondition}
 		}
@@ -286,15 +298,16 @@ func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) (e
 		copied, time.Since(began).Seconds(), strings.Join(target.Endpoints(), ",")))
 }
 
-// checkTarget returns the target's state if it is empty or may be overwritten.
+// checkTarget returns the target's state. The first time that it finds data there, it asks for confirmation to
+// overwrite it.
 func (m *etcdImport) checkTarget(ctx context.Context) (*kernel.State, error) {
 	state, err := migrate.Download(ctx, m.target)
 	if err != nil {
 		return nil, requestError("import", m.target, err)
 	}
-	v := state.View()
-	keys := v.Len() + v.V3.Keys.Len()
-	leases := v.V3.Leases.Len()
+	view := state.View()
+	keys := view.Len() + view.V3.Keys.Len()
+	leases := view.V3.Leases.Len()
 	if keys+leases > 0 && !m.confirmed {
 		m.confirmed = true
 		err = confirmImport(ctx, m.cmd, fmt.Sprintf("replace the %d keys and directories and the %d leases at %s",
@@ -333,7 +346,9 @@ func (m *etcdImport) follow(ctx context.Context) error {
 		_, err := bufio.NewReader(m.cmd.Root().Reader).ReadString('\n')
 		entered <- err
 	}()
-	for failing := false; ; {
+
+	wasFailing := false // log only the start and the end of an outage
+	for {
 		select {
 		case err := <-entered:
 			if err != nil {
@@ -344,12 +359,12 @@ func (m *etcdImport) follow(ctx context.Context) error {
 		case <-time.After(followInterval):
 		}
 		err := m.source.Follow(ctx)
-		if err != nil && !failing {
+		if err != nil && !wasFailing {
 			m.cfg.Logf("Cannot read the source: %v; retrying.", err)
-		} else if err == nil && failing {
+		} else if err == nil && wasFailing {
 			m.cfg.Logf("The source is available again.")
 		}
-		failing = err != nil
+		wasFailing = err != nil
 	}
 }
 

@@ -95,7 +95,8 @@ func read(ctx context.Context, cmd *cli.Command, key string, print func(client.R
 	if err != nil {
 		return keyError(ctx, cmd, c, program.CommandName(cmd)+" "+client.CleanKey(key), err)
 	}
-	if cmd.Name == "ls" && result.Node.Dir && len(result.Node.Nodes) == 0 {
+	isEmptyDir := result.Node.Dir && len(result.Node.Nodes) == 0
+	if cmd.Name == "ls" && isEmptyDir { // the user may be looking for v3 keys
 		printHint(cmd, hintV3(ctx, cmd, c, cmd.Args().First()))
 	}
 	return print(result, outputFormat(cmd))
@@ -108,19 +109,21 @@ func formatListing(node client.Node, markDirs bool) []byte {
 	if !node.Dir {
 		text.WriteString(printableKey(node.Key) + "\n")
 	}
-	var list func(nodes []client.Node)
-	list = func(nodes []client.Node) {
-		for _, n := range nodes {
-			text.WriteString(printableKey(n.Key))
-			if n.Dir && markDirs {
-				text.WriteByte('/')
-			}
-			text.WriteByte('\n')
-			list(n.Nodes)
-		}
-	}
-	list(node.Nodes)
+	writeDescendants(&text, node, markDirs)
 	return text.Bytes()
+}
+
+// writeDescendants writes the keys under dir in depth-first order, one per line. If markDirs is set, directories end
+// with a slash.
+func writeDescendants(text *bytes.Buffer, dir client.Node, markDirs bool) {
+	for _, child := range dir.Nodes {
+		text.WriteString(printableKey(child.Key))
+		if child.Dir && markDirs {
+			text.WriteByte('/')
+		}
+		text.WriteByte('\n')
+		writeDescendants(text, child, markDirs)
+	}
 }
 
 // printableKey quotes a key that contains control characters, which could forge lines or control the terminal.

@@ -40,7 +40,7 @@ func withV3(command *cli.Command, action v3Action) *cli.Command {
 
 // withV3Prefix is like withV3, but also adds a --prefix flag with the given usage text, unless that is empty.
 func withV3Prefix(command *cli.Command, action v3Action, prefixUsage string) *cli.Command {
-	v2 := command.Action
+	v2Action := command.Action
 	command.Flags = append(command.Flags, v3Flag())
 	if prefixUsage != "" {
 		prefixFlag := &cli.BoolFlag{Name: "prefix", Usage: "with --v3, " + prefixUsage, Local: true}
@@ -52,7 +52,7 @@ func withV3Prefix(command *cli.Command, action v3Action, prefixUsage string) *cl
 		case !cmd.Bool("v3") && cmd.Bool("prefix"):
 			return program.Usage(cmd, "--prefix requires --v3; for a v2 directory, use --recursive")
 		case !cmd.Bool("v3"):
-			return v2(ctx, cmd)
+			return v2Action(ctx, cmd)
 		case prefixUsage != "" && hasDirFlag:
 			// A prefix can select more keys than a directory.
 			return program.Usage(cmd,
@@ -69,7 +69,9 @@ func v3Flag() cli.Flag {
 
 // hintV3 returns a hint if a key that was not found in v2 has a match in the v3 key space, and "" otherwise.
 func hintV3(ctx context.Context, cmd *cli.Command, c *client.Client, key string) string {
-	for _, key := range slices.Compact([]string{key, client.CleanKey(key)}) {
+	// Try the key as it was typed, and in its v2 form with a leading slash.
+	spellings := slices.Compact([]string{key, client.CleanKey(key)})
+	for _, key := range spellings {
 		request := &pb.RangeRequest{Key: []byte(key), CountOnly: true, Serializable: true}
 		response := new(pb.RangeResponse)
 		if cmd.Name == "ls" || cmd.Name == "du" || cmd.Bool("recursive") {
@@ -99,16 +101,17 @@ func hintV2(ctx context.Context, c *client.Client, key string) string {
 
 // keyError is like requestError for a v2 key command, but also looks for a missing key in the v3 key space.
 func keyError(ctx context.Context, cmd *cli.Command, c *client.Client, what string, err error) error {
-	e, ok := errors.AsType[*client.StoreError](err)
-	notFound := ok && e.Code == int(kernel.CodeKeyNotFound)
+	storeErr, ok := errors.AsType[*client.StoreError](err)
+	notFound := ok && storeErr.Code == int(kernel.CodeKeyNotFound)
 	if notFound && cmd.Category == cmdline.CategoryKeys {
 		if hint := hintV3(ctx, cmd, c, cmd.Args().First()); hint != "" {
-			return commandError(what, e.Endpoint, err, hint)
+			return commandError(what, storeErr.Endpoint, err, hint)
 		}
 	}
 	return requestError(what, c, err)
 }
 
+// describeV3 returns the command and its key, as the prefix of an error message.
 func describeV3(cmd *cli.Command) string {
 	return strings.TrimSpace(program.CommandName(cmd) + " --v3 " + printableKey(cmd.Args().First()))
 }
@@ -151,6 +154,7 @@ func formatV3(cmd *cli.Command, kv *mvccpb.KeyValue, revision int64) string {
 		revision, kv.GetValue())
 }
 
+// getV3 implements "get --v3".
 func getV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	key, _, err := v3Range(cmd)
 	if err != nil {
@@ -166,12 +170,13 @@ func getV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	return printV3(cmd, response, formatV3(cmd, response.Kvs[0], response.GetHeader().GetRevision()))
 }
 
+// lsV3 implements "ls --v3". It reads the keys with the given prefix page by page.
 func lsV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if _, err := program.Arguments(cmd, 0, 1); err != nil {
 		return err
 	}
 	request := &pb.RangeRequest{KeysOnly: outputFormat(cmd) != cmdline.FormatJSON, Limit: listPageKeys}
-	all := new(pb.RangeResponse)
+	merged := new(pb.RangeResponse)
 	request.Key, request.RangeEnd = client.PrefixRange(cmd.Args().First())
 	var text bytes.Buffer
 	for more := true; more; {
@@ -179,20 +184,20 @@ func lsV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		if err := c.ReadV3(ctx, "kv/range", request, page); err != nil {
 			return requestError(describeV3(cmd), c, err)
 		}
-		all.Header = cmp.Or(all.Header, page.Header)
-		all.Kvs = append(all.Kvs, page.Kvs...)
-		all.Count = max(all.Count, page.Count)
-		request.Revision = all.GetHeader().GetRevision()
+		merged.Header = cmp.Or(merged.Header, page.Header)
+		merged.Kvs = append(merged.Kvs, page.Kvs...)
+		merged.Count = max(merged.Count, page.Count)
+		request.Revision = merged.GetHeader().GetRevision() // read all pages at the revision of the first
 		more = page.More
 		for _, kv := range page.Kvs {
 			text.WriteString(printableKey(string(kv.Key)) + "\n")
-			request.Key = append(slices.Clip(kv.Key), 0)
+			request.Key = append(slices.Clip(kv.Key), 0) // the next page starts right after this key
 		}
 	}
-	if len(all.Kvs) == 0 {
+	if len(merged.Kvs) == 0 {
 		printHint(cmd, hintV2(ctx, c, cmd.Args().First()))
 	}
-	return printV3(cmd, all, text.String())
+	return printV3(cmd, merged, text.String())
 }
 
 // printHint prints hint, if any, to explain why a listing is empty.
@@ -207,7 +212,7 @@ func writeV3(
 	ctx context.Context, cmd *cli.Command, c *client.Client, valueFlag, indexFlag string, op *pb.RequestOp,
 ) (*pb.TxnResponse, error) {
 	key := []byte(cmd.Args().First())
-	count := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key, CountOnly: true}}}
+	countKey := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key, CountOnly: true}}}
 	txn := &pb.TxnRequest{Success: []*pb.RequestOp{op}}
 	response := new(pb.TxnResponse)
 	if cmd.IsSet(valueFlag) {
@@ -225,9 +230,12 @@ func writeV3(
 		})
 	}
 	if len(txn.Compare) > 0 { // an unconditional write must not require read permission
-		txn.Failure = []*pb.RequestOp{count}
+		// The count tells a missing key from a failed comparison.
+		txn.Failure = []*pb.RequestOp{countKey}
 	}
-	switch err := c.WriteV3(ctx, "kv/txn", txn, response); {
+
+	err := c.WriteV3(ctx, "kv/txn", txn, response)
+	switch {
 	case err != nil:
 		return nil, requestError(describeV3(cmd), c, err)
 	case len(response.Responses) != 1:
@@ -242,6 +250,7 @@ func writeV3(
 		codedError{error: errors.New("compare failed"), code: exitCondition}, "read the current value and retry")
 }
 
+// setV3 implements "set --v3". With --ttl, the key gets a lease of its own.
 func setV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	key, value, err := keyAndValue(cmd)
 	if err != nil {
@@ -255,9 +264,8 @@ func setV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		}
 	}
 	put := &pb.PutRequest{Key: []byte(key), Value: []byte(value), Lease: lease.ID}
-	response, err := writeV3(ctx, cmd, c, "swap-with-value", "swap-with-index", &pb.RequestOp{
-		Request: &pb.RequestOp_RequestPut{RequestPut: put},
-	})
+	op := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}}
+	response, err := writeV3(ctx, cmd, c, "swap-with-value", "swap-with-index", op)
 	if err != nil {
 		return err
 	}
@@ -269,6 +277,7 @@ func setV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	return printV3(cmd, &pb.PutResponse{Header: response.Header}, text)
 }
 
+// rmV3 implements "rm --v3". It fails if no key was deleted.
 func rmV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	key, end, err := v3Range(cmd)
 	if err != nil {
@@ -293,6 +302,7 @@ func rmV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		fmt.Sprintf("Deleted: %d\n", deleted))
 }
 
+// watchV3 implements "watch --v3".
 func watchV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	key, end, err := v3Range(cmd)
 	if err != nil {
@@ -304,19 +314,22 @@ func watchV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
 	defer stop()
+
+	isRange := end != nil
 	var printErr error
 	err = c.WatchV3(ctx, watch, func(response *pb.WatchResponse) bool {
-		for _, e := range response.Events {
+		for _, event := range response.Events {
 			// Without --forever, stop after a whole revision, so that a script can continue with --after-index.
-			if !cmd.Bool("forever") && e.GetKv().GetModRevision() != response.Events[0].GetKv().GetModRevision() {
+			inFirstRevision := event.GetKv().GetModRevision() == response.Events[0].GetKv().GetModRevision()
+			if !cmd.Bool("forever") && !inFirstRevision {
 				break
 			}
-			text := formatV3(cmd, e.Kv, response.GetHeader().GetRevision())
-			if end != nil {
+			text := formatV3(cmd, event.Kv, response.GetHeader().GetRevision())
+			if isRange {
 				text = fmt.Sprintf("[%s] %s\n%s",
-					strings.ToLower(e.Type.String()), printableKey(string(e.GetKv().GetKey())), text)
+					strings.ToLower(event.Type.String()), printableKey(string(event.GetKv().GetKey())), text)
 			}
-			if printErr = printV3(cmd, e, text); printErr != nil {
+			if printErr = printV3(cmd, event, text); printErr != nil {
 				return false
 			}
 		}

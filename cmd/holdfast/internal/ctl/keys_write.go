@@ -26,6 +26,7 @@ type keyWrite struct {
 	silent      bool // print nothing in simple format
 }
 
+// send sends the request and prints the response.
 func (kw keyWrite) send(ctx context.Context, cmd *cli.Command) error {
 	c, err := newClient(cmd)
 	if err != nil {
@@ -182,9 +183,9 @@ func updateCommand() *cli.Command {
 }
 
 // dirCommand returns a command that writes a directory. An empty prevExist makes the write unconditional.
-func dirCommand(name, text, prevExist string) *cli.Command {
+func dirCommand(name, usage, prevExist string) *cli.Command {
 	return &cli.Command{
-		Name: name, Category: cmdline.CategoryConditional, Usage: text, ArgsUsage: "KEY",
+		Name: name, Category: cmdline.CategoryConditional, Usage: usage, ArgsUsage: "KEY",
 		Flags: []cli.Flag{ttlFlag()},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			args, err := program.Arguments(cmd, 1, 1, "KEY")

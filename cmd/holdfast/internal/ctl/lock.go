@@ -79,6 +79,7 @@ type lock struct {
 	token     int64         // the create revision of key
 }
 
+// runLocked implements "holdfast lock". It acquires the lock, runs the command, and releases the lock.
 func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	name, command, err := nameAndCommand(cmd, "NAME")
 	if err != nil {
@@ -90,15 +91,10 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 			lease.MinTTL)
 	}
 	what := "lock " + printableKey(name)
-	signals := make(chan os.Signal, 1)
-	for _, s := range []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
-		if !signal.Ignored(s) { // keep ignoring signals that are already ignored, as under nohup
-			signal.Notify(signals, s)
-		}
-	}
+	signals := notifyTermination()
 	defer signal.Stop(signals)
 
-	sent := time.Now()
+	grantRequested := time.Now()
 	granted := new(pb.LeaseGrantResponse)
 	if err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{TTL: int64(ttl)}, granted); err != nil {
 		return requestError(what, c, err)
@@ -110,15 +106,14 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		lease:  granted.ID,
 		tenth:  time.Duration(granted.TTL) * time.Second / 10,
 	}
-	held, lose := context.WithCancelCause(ctx)
+
+	// held is canceled, with the reason as its cause, as soon as the lock is lost.
+	held, markLost := context.WithCancelCause(ctx)
 	defer func() {
-		lose(nil)
-		err := c.ReadV3(ctx, "lease/revoke", &pb.LeaseRevokeRequest{ID: l.lease}, new(pb.LeaseRevokeResponse))
-		if err != nil && !errors.Is(err, rpctypes.ErrLeaseNotFound) {
-			cmdline.Warn(cmd, "could not release the lock: %v; it expires within %d seconds", err, ttl)
-		}
+		markLost(nil)
+		l.release(ctx, cmd, ttl)
 	}()
-	go func() { lose(l.keepAlive(held, sent)) }()
+	go func() { markLost(l.keepAlive(held, grantRequested)) }()
 
 	acquired := make(chan error, 1)
 	go func() { acquired <- l.acquire(held, !cmd.Bool("no-wait")) }()
@@ -136,14 +131,35 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if err != nil {
 		return requestError(what, c, err)
 	}
-	go func() { lose(l.awaitLoss(held)) }()
+	go func() { markLost(l.awaitLoss(held)) }()
 	return l.run(held, cmd, command, signals)
+}
+
+// notifyTermination returns a channel that receives the signals that ask the process to exit.
+func notifyTermination() chan os.Signal {
+	signals := make(chan os.Signal, 1)
+	for _, s := range []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
+		if !signal.Ignored(s) { // keep ignoring signals that are already ignored, as under nohup
+			signal.Notify(signals, s)
+		}
+	}
+	return signals
+}
+
+// release revokes the lease, which deletes the client's key. A failure only causes a warning, because the lease expires
+// within ttl seconds anyway.
+func (l *lock) release(ctx context.Context, cmd *cli.Command, ttl uint64) {
+	err := l.client.ReadV3(ctx, "lease/revoke", &pb.LeaseRevokeRequest{ID: l.lease}, new(pb.LeaseRevokeResponse))
+	if err != nil && !errors.Is(err, rpctypes.ErrLeaseNotFound) {
+		cmdline.Warn(cmd, "could not release the lock: %v; it expires within %d seconds", err, ttl)
+	}
 }
 
 // keepAlive renews the lease until ctx is done or the lock is lost. confirmed is when the lease was requested.
 func (l *lock) keepAlive(ctx context.Context, confirmed time.Time) error {
 	var failure error
-	for pause := renewTenths * l.tenth; ; {
+	pause := renewTenths * l.tenth
+	for {
 		deadline := confirmed.Add(giveUpTenths * l.tenth)
 		select {
 		case <-ctx.Done():
@@ -197,7 +213,7 @@ func (l *lock) acquire(ctx context.Context, wait bool) error {
 		switch {
 		case err != nil:
 			return err
-		case len(queue.Kvs) == 1:
+		case len(queue.Kvs) == 1: // no predecessor
 			return nil
 		case !wait:
 			return codedError{error: errors.New("the lock is held"), code: exitCondition}
@@ -270,7 +286,9 @@ func (l *lock) run(held context.Context, cmd *cli.Command, command []string, sig
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- child.Wait() }()
-	for interrupted := false; ; {
+
+	interrupted := false
+	for {
 		select {
 		case s := <-signals:
 			interrupted = true
@@ -290,6 +308,7 @@ func (l *lock) run(held context.Context, cmd *cli.Command, command []string, sig
 				err = &program.PlainError{Code: code}
 			}
 			if interrupted {
+				// Keep the lock for up to one TTL while the command's children exit.
 				killAfter(held, child, 10*l.tenth)
 			}
 			return err

@@ -34,6 +34,7 @@ func memberCommand() *cli.Command {
 	}
 }
 
+// memberList implements "member list", in the format of etcdctl.
 func memberList(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	members, raw, err := c.Members(ctx)
 	if err != nil {
@@ -80,6 +81,7 @@ func clusterHealthCommand() *cli.Command {
 	}
 }
 
+// clusterHealth implements "cluster-health". With --forever, it repeats the check until it is interrupted.
 func clusterHealth(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
 	defer stop()
@@ -145,7 +147,7 @@ func healthWord(healthy bool) string {
 	return "unhealthy"
 }
 
-// checkMember tries a member's client URLs in turn until one responds.
+// checkMember tries a member's client URLs in turn until one responds, and appends a line about each attempt to text.
 func checkMember(ctx context.Context, c *client.Client, m client.Member, text *bytes.Buffer) memberHealth {
 	health := memberHealth{ID: m.ID, Name: m.Name}
 	if len(m.ClientURLs) == 0 {
@@ -206,13 +208,14 @@ func memberChangeCommands() []*cli.Command {
 }
 
 // memberArguments returns the first argument and the peer URLs, which come from --peer-urls or the second argument.
-func memberArguments(cmd *cli.Command, first string) (string, []string, error) {
+// firstName describes the first argument in errors.
+func memberArguments(cmd *cli.Command, firstName string) (string, []string, error) {
 	urls := cmd.StringSlice("peer-urls")
 	count := 2
 	if len(urls) > 0 {
 		count = 1
 	}
-	args, err := program.Arguments(cmd, count, count, first, "the peer URL")
+	args, err := program.Arguments(cmd, count, count, firstName, "the peer URL")
 	if err != nil {
 		return "", nil, err
 	}
@@ -225,6 +228,7 @@ func memberArguments(cmd *cli.Command, first string) (string, []string, error) {
 	return args[0], append([]string{}, urls...), nil
 }
 
+// memberAdd implements "member add". It prints the settings with which the new member must be started.
 func memberAdd(ctx context.Context, cmd *cli.Command) error {
 	name, urls, err := memberArguments(cmd, "the name of the new member")
 	if err != nil {
@@ -255,17 +259,6 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return requestError("member add: "+added.ID+" was added, but the member list could not be retrieved", c, err)
 	}
-	var initial []string
-	for _, m := range members {
-		if m.ID == added.ID {
-			m.Name = name
-		}
-		for _, u := range m.PeerURLs {
-			if m.Name != "" { // skip other members that have not started yet
-				initial = append(initial, m.Name+"="+u)
-			}
-		}
-	}
 	// The note goes to standard error, because scripts evaluate standard output.
 	defer fmt.Fprintln(cmd.Root().ErrWriter,
 		"If the new node runs with --server, ignore these settings and start it with its usual configuration.")
@@ -275,7 +268,25 @@ HOLDFAST_NAME="%s"
 HOLDFAST_INITIAL_CLUSTER="%s"
 HOLDFAST_INITIAL_ADVERTISE_PEER_URLS="%s"
 HOLDFAST_INITIAL_CLUSTER_STATE="existing"
-`, name, added.ID, name, strings.Join(initial, ","), strings.Join(added.PeerURLs, ",")))
+`, name, added.ID, name, initialCluster(members, added.ID, name), strings.Join(added.PeerURLs, ",")))
+}
+
+// initialCluster returns the value of --initial-cluster for a new member, whose name the cluster does not know yet.
+func initialCluster(members []client.Member, newID, newName string) string {
+	var entries []string
+	for _, m := range members {
+		name := m.Name
+		if m.ID == newID {
+			name = newName
+		}
+		if name == "" {
+			continue // another member that has not started yet
+		}
+		for _, peerURL := range m.PeerURLs {
+			entries = append(entries, name+"="+peerURL)
+		}
+	}
+	return strings.Join(entries, ",")
 }
 
 func memberUpdate(ctx context.Context, cmd *cli.Command) error {
@@ -308,11 +319,11 @@ func memberPromote(ctx context.Context, cmd *cli.Command) error {
 	return sendChange(ctx, cmd, args[0], "Member %s promoted in cluster\n", (*client.Client).PromoteMember)
 }
 
-// sendChange applies a membership change. On success, it prints the member's ID using the format string done.
+// sendChange resolves member to an ID and calls change with it. On success, it prints the ID using successFormat.
 func sendChange(
 	ctx context.Context,
 	cmd *cli.Command,
-	member, done string,
+	member, successFormat string,
 	change func(*client.Client, context.Context, string) error,
 ) error {
 	c, err := newClient(cmd)
@@ -327,7 +338,7 @@ func sendChange(
 	if err := change(c, ctx, id); err != nil {
 		return memberChangeError(cmd, c, err)
 	}
-	return printTextOrJSON(cmd, map[string]string{"id": id}, fmt.Sprintf(done, id))
+	return printTextOrJSON(cmd, map[string]string{"id": id}, fmt.Sprintf(successFormat, id))
 }
 
 // resolveMember returns the ID of the member identified by a name, uid, peer address or ID. An unknown ID is returned
@@ -343,37 +354,30 @@ func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text
 	}
 	addresses := []string{daemoncmd.PeerAddress(text)}
 	if uid, err := strconv.ParseUint(text, 10, 32); err == nil && uid > 0 {
-		var s clusterStatus
-		response, err := c.Get(ctx, statusPath, nil)
-		if err == nil {
-			err = json.Unmarshal(response.Body, &s)
-		}
-		if err != nil && client.StatusOf(err) != http.StatusNotFound { // etcd has no uids
+		uidAddresses, err := addressesOfUID(ctx, c, uid)
+		if err != nil {
 			return "", requestError(what, c, err)
 		}
-		for _, m := range s.Members {
-			if m.UID == uid {
-				addresses = append(addresses, m.Address)
-			}
-		}
+		addresses = append(addresses, uidAddresses...)
 	}
+
 	id, err := strconv.ParseUint(text, 16, 64)
 	isID := err == nil
-	var found []string
+	var matches []string
 	for _, m := range members {
-		isAt := slices.ContainsFunc(m.PeerURLs, func(u string) bool {
+		hasAddress := slices.ContainsFunc(m.PeerURLs, func(u string) bool {
 			return slices.Contains(addresses, daemoncmd.HostPort(u))
 		})
 		hasID := isID && m.ID == strconv.FormatUint(id, 16)
-		if isAt || m.Name == text || hasID {
-			found = append(found, m.ID)
+		if hasAddress || m.Name == text || hasID {
+			matches = append(matches, m.ID)
 		}
 	}
 	switch {
-	case len(found) == 1:
-		return found[0], nil
-	case len(found) > 1:
-		return "", commandError(what, text, fmt.Errorf("matches multiple members: %s", strings.Join(found, " and ")),
+	case len(matches) == 1:
+		return matches[0], nil
+	case len(matches) > 1:
+		return "", commandError(what, text, fmt.Errorf("matches multiple members: %s", strings.Join(matches, " and ")),
 			"specify one of these IDs")
 	case isID:
 		return text, nil
@@ -381,6 +385,26 @@ func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text
 	return "", commandError(what, text,
 		codedError{error: errors.New("no member has this name, uid, peer address or ID"), code: exitNotFound},
 		`see "holdfast status"`)
+}
+
+// addressesOfUID returns the peer addresses that the cluster status lists for a uid.
+func addressesOfUID(ctx context.Context, c *client.Client, uid uint64) ([]string, error) {
+	var status clusterStatus
+	response, err := c.Get(ctx, statusPath, nil)
+	if err == nil {
+		err = json.Unmarshal(response.Body, &status)
+	}
+	if err != nil && client.StatusOf(err) != http.StatusNotFound { // etcd has no uids
+		return nil, err
+	}
+
+	var addresses []string
+	for _, m := range status.Members {
+		if m.UID == uid {
+			addresses = append(addresses, m.Address)
+		}
+	}
+	return addresses, nil
 }
 
 // transferLeader transfers leadership and waits for the new leader to be elected. It succeeds if the target is already
@@ -396,20 +420,20 @@ func transferLeader(ctx context.Context, cmd *cli.Command) error {
 	}
 	defer c.Close()
 	what := program.CommandName(cmd)
-	target := ""
+	targetID := ""
 	query := url.Values{}
 	if len(args) == 1 {
-		if target, err = resolveMember(ctx, cmd, c, args[0]); err != nil {
+		if targetID, err = resolveMember(ctx, cmd, c, args[0]); err != nil {
 			return err
 		}
-		query.Set("id", target)
+		query.Set("id", targetID)
 	}
-	before, err := c.Leader(ctx)
+	oldLeader, err := c.Leader(ctx)
 	if err != nil {
 		return requestError(what, c, err)
 	}
-	leader := before
-	if before.ID != target {
+	leader := oldLeader
+	if oldLeader.ID != targetID {
 		_, err := c.Consul(ctx, http.MethodPost, "/v1/operator/raft/transfer-leader", query)
 		if _, ok := errors.AsType[*client.APIError](err); ok {
 			return commandError(what, c.Endpoints()[0], err,
@@ -418,21 +442,29 @@ func transferLeader(ctx context.Context, cmd *cli.Command) error {
 		if err != nil {
 			return memberChangeError(cmd, c, err)
 		}
-		deadline := time.Now().Add(c.SlowTimeout)
-		for err != nil || leader.ID == before.ID { // requests fail during the election
-			if time.Now().After(deadline) {
-				return commandError(what, c.Endpoints()[0],
-					codedError{error: errors.New("timed out waiting for a new leader"), code: exitUnknown},
-					`see "holdfast status"`)
-			}
-			time.Sleep(leaderPollInterval)
-			leader, err = c.Leader(ctx)
+		leader, err = awaitNewLeader(ctx, c, oldLeader.ID)
+		if err != nil {
+			return commandError(what, c.Endpoints()[0], err, `see "holdfast status"`)
 		}
 	}
-	if target != "" && leader.ID != target {
+	if targetID != "" && leader.ID != targetID {
 		return commandError(what, args[0], fmt.Errorf("%s was elected leader instead", leader.Name), "try again")
 	}
 	return printTextOrJSON(cmd, leader, fmt.Sprintf("Member %s (%s) is the leader\n", leader.Name, leader.ID))
+}
+
+// awaitNewLeader polls the cluster until its leader is no longer oldID, for at most c.SlowTimeout.
+func awaitNewLeader(ctx context.Context, c *client.Client, oldID string) (client.Member, error) {
+	deadline := time.Now().Add(c.SlowTimeout)
+	for !time.Now().After(deadline) {
+		time.Sleep(leaderPollInterval)
+		// Errors are expected, because requests fail during the election.
+		leader, err := c.Leader(ctx)
+		if err == nil && leader.ID != oldID {
+			return leader, nil
+		}
+	}
+	return client.Member{}, codedError{error: errors.New("timed out waiting for a new leader"), code: exitUnknown}
 }
 
 // leaderPollInterval is how often the current leader is queried during a leadership transfer.
@@ -442,14 +474,14 @@ const leaderPollInterval = 50 * time.Millisecond
 func memberChangeError(cmd *cli.Command, c *client.Client, err error) error {
 	var rejection *client.StoreError
 	var unknown *client.UnknownOutcomeError
-	const look = `check "holdfast member list" before retrying`
+	const checkFirst = `check "holdfast member list" before retrying`
 	switch {
 	case errors.As(err, &unknown):
-		return commandError(program.CommandName(cmd), unknown.Endpoint, err, look)
+		return commandError(program.CommandName(cmd), unknown.Endpoint, err, checkFirst)
 	case errors.As(err, &rejection) && rejection.Status == http.StatusPreconditionFailed:
 		return commandError(program.CommandName(cmd), rejection.Endpoint, err, "try again in a moment")
 	case errors.As(err, &rejection) && rejection.Status/100 == 4:
-		return commandError(program.CommandName(cmd), rejection.Endpoint, err, look)
+		return commandError(program.CommandName(cmd), rejection.Endpoint, err, checkFirst)
 	}
 	return requestError(program.CommandName(cmd), c, err)
 }

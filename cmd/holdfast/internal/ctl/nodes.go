@@ -90,6 +90,7 @@ func noteEndpoint(cmd *cli.Command, c *client.Client) {
 	}
 }
 
+// join implements "holdfast join". It succeeds if the node can join at least one of the addresses.
 func join(ctx context.Context, cmd *cli.Command) error {
 	addrs := cmd.Args().Slice()
 	if len(addrs) == 0 {
@@ -102,7 +103,7 @@ func join(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	var joined []string
-	var cause error
+	var lastCause error
 	for _, addr := range addrs {
 		_, err := consulRequest(ctx, cmd, "Error joining address '"+addr+"'", http.MethodPut,
 			"/v1/agent/join/"+url.PathEscape(daemoncmd.PeerAddress(addr)), nil)
@@ -110,7 +111,7 @@ func join(ctx context.Context, cmd *cli.Command) error {
 		switch {
 		case errors.As(err, &failure):
 			fmt.Fprintln(cmd.Root().ErrWriter, failure.Text)
-			cause = failure.Err
+			lastCause = failure.Err
 		case err != nil:
 			return err
 		default:
@@ -118,7 +119,7 @@ func join(ctx context.Context, cmd *cli.Command) error {
 		}
 	}
 	if len(joined) == 0 {
-		return &program.PlainError{Text: "Failed to join any nodes.", Code: program.ExitFailed, Err: cause}
+		return &program.PlainError{Text: "Failed to join any nodes.", Code: program.ExitFailed, Err: lastCause}
 	}
 	return printTextOrJSON(cmd, map[string]any{"joined": joined},
 		fmt.Sprintf("Successfully joined cluster by contacting %d nodes.\n", len(joined)))
@@ -136,6 +137,7 @@ type nodeInfo struct {
 
 var nodeStatus = []string{"none", "alive", "leaving", "left", "failed"}
 
+// listNodes implements "holdfast members".
 func listNodes(ctx context.Context, cmd *cli.Command) error {
 	pattern, err := regexp.Compile("^(?:" + cmd.String("status") + ")$")
 	if err != nil {
@@ -145,21 +147,21 @@ func listNodes(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	var all, nodes []nodeInfo
-	var whole, entries []json.RawMessage // raw entries, including fields that nodeInfo omits
-	if err = json.Unmarshal(body, &all); err == nil {
-		err = json.Unmarshal(body, &whole)
+	var allNodes, nodes []nodeInfo
+	var allEntries, entries []json.RawMessage // raw entries, including fields that nodeInfo omits
+	if err = json.Unmarshal(body, &allNodes); err == nil {
+		err = json.Unmarshal(body, &allEntries)
 	}
 	if err != nil {
 		return &program.PlainError{Text: "Error retrieving members: " + err.Error(), Code: program.ExitFailed}
 	}
-	for i, n := range all {
-		if pattern.MatchString(statusOf(&n)) {
-			nodes = append(nodes, n)
-			entries = append(entries, whole[i])
+	for i, node := range allNodes {
+		if pattern.MatchString(statusOf(&node)) {
+			nodes = append(nodes, node)
+			entries = append(entries, allEntries[i])
 		}
 	}
-	if len(nodes) == 0 {
+	if len(nodes) == 0 { // as in Consul, only the exit code reports that nothing matched
 		return &program.PlainError{Text: "", Code: program.ExitUsage}
 	}
 	return printTextOrJSON(cmd, entries, describeNodes(cmd, nodes))
@@ -172,6 +174,7 @@ func statusOf(n *nodeInfo) string {
 	return nodeStatus[n.Status]
 }
 
+// describeNodes formats nodes as the table that "consul members" prints.
 func describeNodes(cmd *cli.Command, nodes []nodeInfo) string {
 	var text strings.Builder
 	table := newTable(&text, columnGap)
@@ -201,6 +204,7 @@ func describeNodes(cmd *cli.Command, nodes []nodeInfo) string {
 	return text.String()
 }
 
+// info implements "holdfast info", which prints the node's statistics by section.
 func info(ctx context.Context, cmd *cli.Command) error {
 	body, err := consulRequest(ctx, cmd, "Error querying agent", http.MethodGet, "/v1/agent/self", nil)
 	if err != nil {
@@ -222,6 +226,7 @@ func info(ctx context.Context, cmd *cli.Command) error {
 	return printTextOrJSON(cmd, self.Stats, text.String())
 }
 
+// leave implements "holdfast leave", which removes the node at --endpoints from its cluster.
 func leave(ctx context.Context, cmd *cli.Command) error {
 	if err := requireOneEndpoint(cmd); err != nil {
 		return err
@@ -235,6 +240,7 @@ func leave(ctx context.Context, cmd *cli.Command) error {
 	return write(cmd.Root().Writer, []byte("Graceful leave complete\n"))
 }
 
+// forceLeave implements "holdfast force-leave", which removes another node from the cluster.
 func forceLeave(ctx context.Context, cmd *cli.Command) error {
 	args := cmd.Args().Slice()
 	if len(args) != 1 {

@@ -30,13 +30,13 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 		return err
 	}
 	defer c.Close()
-	header, done, err := auth.ProveOwner(node.OwnerFile(dir))
+	authorization, removeProof, err := auth.ProveOwner(node.OwnerFile(dir))
 	if err != nil {
 		return commandError(program.CommandName(cmd), dir, err,
 			"set --data-dir to the data directory of a running member, and run as a user with write access to it")
 	}
-	defer func() { err = errors.Join(err, done()) }()
-	c.Authorize(header)
+	defer func() { err = errors.Join(err, removeProof()) }()
+	c.Authorize(authorization)
 	if err := findMember(ctx, cmd, c, "users/"+name, dir); err != nil {
 		return err
 	}

@@ -87,6 +87,7 @@ func quotaSet(ctx context.Context, cmd *cli.Command) error {
 	})
 }
 
+// du implements "holdfast du".
 func du(ctx context.Context, cmd *cli.Command) error {
 	if _, err := program.Arguments(cmd, 0, 1); err != nil {
 		return err
@@ -105,38 +106,42 @@ func du(ctx context.Context, cmd *cli.Command) error {
 	})
 }
 
-func describeUsage(u etcdv2.Usage) string {
+// describeUsage formats the table that "holdfast du" prints, followed by the quota.
+func describeUsage(usage etcdv2.Usage) string {
 	var text strings.Builder
 	table := newTable(&text, columnGap)
 	fmt.Fprintln(table, "SIZE\tNODES\tKEY")
-	row := func(e etcdv2.UsageEntry, name string) {
-		fmt.Fprintf(table, "%s\t%d\t%s\n", formatSize(e.Bytes), e.Nodes, name)
+	printRow := func(entry etcdv2.UsageEntry, name string) {
+		fmt.Fprintf(table, "%s\t%d\t%s\n", formatSize(entry.Bytes), entry.Nodes, name)
 	}
-	for _, e := range u.Children {
-		name := e.Key
+	for _, entry := range usage.Children {
+		name := entry.Key
 		if strings.ContainsFunc(name, func(r rune) bool { return !strconv.IsPrint(r) }) {
 			name = strconv.Quote(name) // key names are untrusted input
-		} else if e.Dir {
+		} else if entry.Dir {
 			name += "/"
 		}
-		row(e, name)
+		printRow(entry, name)
 	}
-	if u.OmittedChildren > 0 {
-		row(u.Omitted, fmt.Sprintf("(%d more; see --limit)", u.OmittedChildren))
+	if usage.OmittedChildren > 0 {
+		printRow(usage.Omitted, fmt.Sprintf("(%d more; see --limit)", usage.OmittedChildren))
 	}
-	whole := u.Total.Key == "/" && u.Total.Dir
-	if whole && u.V3.Bytes > 0 {
-		row(u.V3, `(v3 keys and leases; see "holdfast du --v3")`)
-		u.Total.Bytes += u.V3.Bytes
-		u.Total.Nodes += u.V3.Nodes
+
+	// For the root, also list the data outside the v2 tree, so that the total equals the store's size.
+	isRoot := usage.Total.Key == "/" && usage.Total.Dir
+	if isRoot && usage.V3.Bytes > 0 {
+		printRow(usage.V3, `(v3 keys and leases; see "holdfast du --v3")`)
+		usage.Total.Bytes += usage.V3.Bytes
+		usage.Total.Nodes += usage.V3.Nodes
 	}
-	if other := u.SizeBytes - u.Total.Bytes; whole && other > 0 {
+	other := usage.SizeBytes - usage.Total.Bytes
+	if isRoot && other > 0 {
 		fmt.Fprintf(table, "%s\t-\t(users, roles, tokens and secrets)\n", formatSize(other))
-		u.Total.Bytes += other
+		usage.Total.Bytes += other
 	}
-	row(u.Total, "total")
+	printRow(usage.Total, "total")
 	_ = table.Flush() // writes to a strings.Builder cannot fail
-	return text.String() + "\n" + describeQuota(u.Quota)
+	return text.String() + "\n" + describeQuota(usage.Quota)
 }
 
 // requestReport sends a request and prints the response, either as raw JSON or formatted by describe.

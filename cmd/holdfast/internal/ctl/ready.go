@@ -25,6 +25,7 @@ func readyCommand() *cli.Command {
 	}
 }
 
+// ready implements "holdfast ready", which queries the readiness endpoint of one node.
 func ready(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if _, err := program.Arguments(cmd, 0, 1); err != nil {
 		return err
@@ -38,7 +39,8 @@ func ready(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return write(cmd.Root().Writer, response.Body)
 	}
 	advice := "check that the node is running and that the URL is in its --listen-ops-urls"
-	if rejection, ok := errors.AsType[*client.ProtocolError](err); ok && rejection.Status == http.StatusServiceUnavailable {
+	rejection, responded := errors.AsType[*client.ProtocolError](err)
+	if responded && rejection.Status == http.StatusServiceUnavailable {
 		err = errors.New(rejection.Body)
 		advice = "see docs/monitoring.md"
 	}

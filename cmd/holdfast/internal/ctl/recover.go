@@ -40,6 +40,8 @@ func recoverCommand() *cli.Command {
 	}
 }
 
+// recoverMember implements "holdfast recover". It describes the stopped member's data and, after confirmation, turns it
+// into a single-member cluster.
 func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	if err := cmdline.RejectFlags(cmd, "endpoints", "timeout"); err != nil {
 		return err
@@ -54,17 +56,18 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	dir := cmd.String("data-dir")
-	if candidates := daemoncmd.NamedDataDirs(); !cmd.IsSet("data-dir") && len(candidates) > 0 {
+	candidates := daemoncmd.NamedDataDirs()
+	if !cmd.IsSet("data-dir") && len(candidates) > 0 {
 		return program.Usage(cmd, "--data-dir is required, because the working directory contains %s",
 			strings.Join(candidates, ", "))
 	}
-	r, err := node.OpenRecovery(ctx, dir, network, cmd.Root().ErrWriter)
+	recovery, err := node.OpenRecovery(ctx, dir, network, cmd.Root().ErrWriter)
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
-	defer r.Close()
+	defer recovery.Close()
 	out := cmd.Root().Writer
-	if err := write(out, describeRecovery(r, dir)); err != nil {
+	if err := write(out, describeRecovery(recovery, dir)); err != nil {
 		return err
 	}
 	if !cmd.Bool("yes") {
@@ -73,7 +76,7 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 			return fmt.Errorf("recover: %s: %w", dir, err)
 		}
 	}
-	if err := r.Run(); err != nil {
+	if err := recovery.Run(); err != nil {
 		return fmt.Errorf("recover: %w; then run this command again", err)
 	}
 	return write(out, fmt.Appendf(nil,

@@ -110,6 +110,7 @@ func permissionFlags(cmd *cli.Command) (pattern string, read, write bool, err er
 	return pattern, read || both, write || both, err
 }
 
+// rolePermissions returns the action that changes a role's v2 permissions. change is "grant" or "revoke".
 func rolePermissions(change string) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
 		name, err := nameArgument(cmd, "ROLE")
@@ -137,17 +138,17 @@ func roleGet(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	var r client.Role
-	raw, err := accessRequest(ctx, cmd, http.MethodGet, "roles/"+name, nil, &r)
+	var role client.Role
+	raw, err := accessRequest(ctx, cmd, http.MethodGet, "roles/"+name, nil, &role)
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("Role: %s\nKV Read:\n", r.Name)
-	for _, pattern := range r.Permissions.KV.Read {
+	text := fmt.Sprintf("Role: %s\nKV Read:\n", role.Name)
+	for _, pattern := range role.Permissions.KV.Read {
 		text += "\t" + pattern + "\n"
 	}
 	text += "KV Write:\n"
-	for _, pattern := range r.Permissions.KV.Write {
+	for _, pattern := range role.Permissions.KV.Write {
 		text += "\t" + pattern + "\n"
 	}
 	return printResponse(cmd, raw, text)
@@ -166,6 +167,7 @@ func roleList(ctx context.Context, cmd *cli.Command) error {
 	return printResponse(cmd, raw, text)
 }
 
+// getRoleV3 returns the ROLE argument and the v3 permissions of that role.
 func getRoleV3(ctx context.Context, cmd *cli.Command, c *client.Client) (string, *pb.AuthRoleGetResponse, error) {
 	name, err := nameArgument(cmd, "ROLE")
 	if err != nil {
@@ -178,6 +180,7 @@ func getRoleV3(ctx context.Context, cmd *cli.Command, c *client.Client) (string,
 	return name, role, nil
 }
 
+// roleGetV3 implements "role get --v3".
 func roleGetV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	name, role, err := getRoleV3(ctx, cmd, c)
 	if err != nil {
@@ -185,12 +188,7 @@ func roleGetV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	var read, write string
 	for _, p := range role.Perm {
-		line := printableKey(string(p.Key))
-		if _, end := client.PrefixRange(string(p.Key)); bytes.Equal(p.RangeEnd, end) {
-			line = printableKey(strings.TrimPrefix(string(p.Key), "\x00") + "*")
-		} else if len(p.RangeEnd) > 0 {
-			line = fmt.Sprintf("[%s, %s)", line, printableKey(string(p.RangeEnd)))
-		}
+		line := formatKeyRange(p)
 		if p.PermType != authpb.Permission_WRITE {
 			read += "\t" + line + "\n"
 		}
@@ -201,11 +199,25 @@ func roleGetV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	return printV3(cmd, role, fmt.Sprintf("Role: %s\nv3 Read:\n%sv3 Write:\n%s", name, read, write))
 }
 
+// formatKeyRange formats the keys that a permission covers as KEY, PREFIX* or [START, END).
+func formatKeyRange(p *authpb.Permission) string {
+	key := string(p.Key)
+	_, prefixEnd := client.PrefixRange(key)
+	if bytes.Equal(p.RangeEnd, prefixEnd) {
+		prefix := strings.TrimPrefix(key, "\x00") // the range of all keys starts with a zero byte
+		return printableKey(prefix + "*")
+	}
+	if len(p.RangeEnd) > 0 {
+		return fmt.Sprintf("[%s, %s)", printableKey(key), printableKey(string(p.RangeEnd)))
+	}
+	return printableKey(key)
+}
+
 // rolePermissionsV3 grants or revokes access to one range. The API stores a single permission per range, so the command
 // combines it with the existing one, as it does for v2 keys.
 func rolePermissionsV3(change string) v3Action {
 	return func(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-		pattern, read, writable, err := permissionFlags(cmd)
+		pattern, readable, writable, err := permissionFlags(cmd)
 		if err != nil {
 			return err
 		}
@@ -213,45 +225,51 @@ func rolePermissionsV3(change string) v3Action {
 		if err != nil {
 			return err
 		}
-		p := &authpb.Permission{Key: []byte(pattern)}
+		permission := &authpb.Permission{Key: []byte(pattern)}
 		if prefix, ok := strings.CutSuffix(pattern, "*"); ok {
-			p.Key, p.RangeEnd = client.PrefixRange(prefix)
+			permission.Key, permission.RangeEnd = client.PrefixRange(prefix)
 		}
 		i := slices.IndexFunc(role.Perm, func(old *authpb.Permission) bool {
-			return bytes.Equal(old.Key, p.Key) && bytes.Equal(old.RangeEnd, p.RangeEnd)
+			return bytes.Equal(old.Key, permission.Key) && bytes.Equal(old.RangeEnd, permission.RangeEnd)
 		})
 		hadRead := i >= 0 && role.Perm[i].PermType != authpb.Permission_WRITE
 		hadWrite := i >= 0 && role.Perm[i].PermType != authpb.Permission_READ
-		holdsRequested := (read && hadRead) || (writable && hadWrite)
+		holdsRequested := (readable && hadRead) || (writable && hadWrite)
 		switch {
 		case change == "grant":
-			read = read || hadRead
+			readable = readable || hadRead
 			writable = writable || hadWrite
 		case holdsRequested:
-			read = hadRead && !read
+			readable = hadRead && !readable
 			writable = hadWrite && !writable
 		default:
 			return commandError(describeV3(cmd), strings.Join(c.Endpoints(), ","),
 				errors.New("the role does not have this permission"),
 				`list its permissions with "holdfast role get --v3"`)
 		}
-		switch {
-		case read && writable:
-			p.PermType = authpb.Permission_READWRITE
-		case writable:
-			p.PermType = authpb.Permission_WRITE
-		}
-		if read || writable {
-			err = c.WriteV3(ctx, "auth/role/grant", &pb.AuthRoleGrantPermissionRequest{Name: name, Perm: p},
-				new(pb.AuthRoleGrantPermissionResponse))
-		} else {
-			err = c.WriteV3(ctx, "auth/role/revoke",
-				&pb.AuthRoleRevokePermissionRequest{Role: name, Key: p.Key, RangeEnd: p.RangeEnd},
-				new(pb.AuthRoleRevokePermissionResponse))
-		}
+		err = setPermissionV3(ctx, c, name, permission, readable, writable)
 		if err != nil {
 			return requestError(program.CommandName(cmd), c, err)
 		}
 		return write(cmd.Root().Writer, []byte("Role "+name+" updated\n"))
 	}
+}
+
+// setPermissionV3 gives a role exactly the specified access to the range of p, and sets p's type accordingly.
+func setPermissionV3(
+	ctx context.Context, c *client.Client, role string, p *authpb.Permission, readable, writable bool,
+) error {
+	switch {
+	case readable && writable:
+		p.PermType = authpb.Permission_READWRITE
+	case writable:
+		p.PermType = authpb.Permission_WRITE
+	case readable:
+		p.PermType = authpb.Permission_READ
+	default:
+		revoke := &pb.AuthRoleRevokePermissionRequest{Role: role, Key: p.Key, RangeEnd: p.RangeEnd}
+		return c.WriteV3(ctx, "auth/role/revoke", revoke, new(pb.AuthRoleRevokePermissionResponse))
+	}
+	grant := &pb.AuthRoleGrantPermissionRequest{Name: role, Perm: p}
+	return c.WriteV3(ctx, "auth/role/grant", grant, new(pb.AuthRoleGrantPermissionResponse))
 }

@@ -61,6 +61,14 @@ func secretsRequest(ctx context.Context, cmd *cli.Command, what, method, path st
 	return response, nil
 }
 
+// secretSources maps the status of a secret in the API to the FROM column of "secrets list".
+var secretSources = map[string]string{
+	"configured_keystore": "store",
+	"configured_env":      "environment",
+	"configured_both":     "store, environment",
+}
+
+// listSecrets implements "secrets list". Secrets that cannot be used are explained below the table.
 func listSecrets(ctx context.Context, cmd *cli.Command) error {
 	response, err := secretsRequest(ctx, cmd, "secrets list", http.MethodGet, "", nil)
 	if err != nil {
@@ -85,25 +93,21 @@ func listSecrets(ctx context.Context, cmd *cli.Command) error {
 		fmt.Fprintln(table, "NAME\tFROM\tVARIABLE\tUPDATED")
 	}
 	problems := ""
-	for _, s := range list.Secrets {
+	for _, secret := range list.Secrets {
 		updated := "-"
-		if !s.UpdatedAt.IsZero() {
-			updated = s.UpdatedAt.Format(time.RFC3339)
+		if !secret.UpdatedAt.IsZero() {
+			updated = secret.UpdatedAt.Format(time.RFC3339)
 		}
-		from := map[string]string{
-			"configured_keystore": "store",
-			"configured_env":      "environment",
-			"configured_both":     "store, environment",
-		}[s.Status]
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", s.Key, from, s.EnvVar, updated)
-		if s.Error != "" {
-			problems += fmt.Sprintf("%s cannot be used: %s\n", s.Key, s.Error)
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", secret.Key, secretSources[secret.Status], secret.EnvVar, updated)
+		if secret.Error != "" {
+			problems += fmt.Sprintf("%s cannot be used: %s\n", secret.Key, secret.Error)
 		}
 	}
 	_ = table.Flush() // writes to a strings.Builder cannot fail
 	return write(cmd.Root().Writer, []byte(text.String()+problems))
 }
 
+// setSecret implements "secrets set", which reads the value from standard input.
 func setSecret(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, -1, "NAME")
 	if err != nil {
@@ -140,14 +144,14 @@ func readSecret(ctx context.Context, cmd *cli.Command, name string) (string, err
 		defer fmt.Fprintln(cmd.Root().ErrWriter)
 		return readHidden(ctx, int(f.Fd()))
 	}
-	const tooLong = keystore.MaxValueBytes + 3 // leave room for "\r\n" and one more byte, to detect an oversized value
-	value, err := io.ReadAll(io.LimitReader(in, tooLong))
+	const readLimit = keystore.MaxValueBytes + 3 // leave room for "\r\n" and one more byte, to detect an oversized value
+	value, err := io.ReadAll(io.LimitReader(in, readLimit))
 	return strings.TrimSuffix(strings.TrimSuffix(string(value), "\n"), "\r"), err
 }
 
 // readHidden reads a line from a terminal without echoing it. Echo is restored if the command is interrupted.
 func readHidden(ctx context.Context, terminal int) (string, error) {
-	before, err := term.GetState(terminal)
+	savedState, err := term.GetState(terminal)
 	if err != nil {
 		return "", err
 	}
@@ -166,7 +170,7 @@ func readHidden(ctx context.Context, terminal int) (string, error) {
 	case l := <-typed:
 		return string(l.text), l.err
 	case <-ctx.Done():
-		return "", errors.Join(errors.New("interrupted: nothing was changed"), term.Restore(terminal, before))
+		return "", errors.Join(errors.New("interrupted: nothing was changed"), term.Restore(terminal, savedState))
 	}
 }
 

@@ -58,6 +58,8 @@ func snapshotCommand() *cli.Command {
 	}
 }
 
+// snapshotSave implements "snapshot save". It verifies the snapshot while it downloads, and keeps the file only if it
+// is intact.
 func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, 1, "FILE")
 	if err != nil {
@@ -76,14 +78,14 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 		return commandError("snapshot save", args[0], err, fileAdvice(args[0], "specify a file in a writable directory"))
 	}
 	defer file.discard()
-	from, err := c.Snapshot(ctx, cmd.Bool("stale"))
+	snapshot, err := c.Snapshot(ctx, cmd.Bool("stale"))
 	if err != nil {
 		return saveError(c, err, cmd.Bool("stale"))
 	}
-	defer from.Close()
-	meta, _, err := archive.Verify(io.TeeReader(from, file))
+	defer snapshot.Close()
+	meta, _, err := archive.Verify(io.TeeReader(snapshot, file))
 	if err != nil {
-		return commandError("snapshot save", from.Endpoint, err, saveAdvice(err, file.failed()))
+		return commandError("snapshot save", snapshot.Endpoint, err, saveAdvice(err, file.failed()))
 	}
 	if err := file.commit(); err != nil {
 		return commandError("snapshot save", args[0], err,
@@ -119,10 +121,10 @@ func saveError(c *client.Client, err error, stale bool) error {
 	return requestError("snapshot save", c, err)
 }
 
-// saveAdvice returns a suggested fix for an incomplete archive. disk reports whether writing the file failed.
-func saveAdvice(err error, disk bool) string {
+// saveAdvice returns a suggested fix for an incomplete archive. writeFailed reports whether writing the file failed.
+func saveAdvice(err error, writeFailed bool) string {
 	switch {
-	case disk:
+	case writeFailed:
 		return "nothing was saved; check the disk and its free space, then try again"
 	case errors.Is(err, kernel.ErrNewerVersion):
 		return "nothing was saved; upgrade this holdfast binary to the cluster's version"
@@ -132,6 +134,7 @@ func saveAdvice(err error, disk bool) string {
 	return "nothing was saved; try again"
 }
 
+// snapshotInspect implements "snapshot inspect".
 func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, 1, "FILE")
 	if err != nil {
@@ -155,7 +158,7 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 		return commandError("snapshot inspect", args[0], stripPath(err), advice)
 	}
 	if outputFormat(cmd) == cmdline.FormatJSON {
-		return printJSON(cmd.Root().Writer, struct {
+		report := struct {
 			archive.Meta
 			Contents map[string]kernel.RecordCount `json:"Holds"`
 		}{Meta: meta, Contents: map[string]kernel.RecordCount{
@@ -170,7 +173,8 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 			"V3Keys":         info.V3Keys,
 			"V3Events":       info.V3Events,
 			"Leases":         info.Leases,
-		}})
+		}}
+		return printJSON(cmd.Root().Writer, report)
 	}
 	return write(cmd.Root().Writer, describeSnapshot(meta, info))
 }
@@ -203,7 +207,7 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 		fmt.Fprintf(w, "%s\t%v\n", field.name, field.value)
 	}
 	fmt.Fprintf(w, "\nType\tCount\tSize\n")
-	for _, kind := range []struct {
+	kinds := []struct {
 		name  string
 		tally kernel.RecordCount
 	}{
@@ -218,7 +222,8 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 		{name: "v3 keys", tally: info.V3Keys},
 		{name: "v3 events", tally: info.V3Events},
 		{name: "Leases", tally: info.Leases},
-	} {
+	}
+	for _, kind := range kinds {
 		fmt.Fprintf(w, "%s\t%d\t%d\n", kind.name, kind.tally.Count, kind.tally.Bytes)
 	}
 	_ = w.Flush() // writes to a bytes.Buffer cannot fail
@@ -233,6 +238,7 @@ func snapshotListCommand() *cli.Command {
 	}
 }
 
+// snapshotList implements "snapshot list".
 func snapshotList(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, 1, "LOCATION")
 	if err != nil {

@@ -45,6 +45,7 @@ func snapshotRestoreCommand() *cli.Command {
 	}
 }
 
+// snapshotRestore implements "snapshot restore". It verifies the file and asks for confirmation before it uploads it.
 func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, 1, "FILE")
 	if err != nil {
@@ -131,21 +132,22 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 
 // confirmReplace prompts for confirmation if the store is not empty.
 func confirmReplace(ctx context.Context, cmd *cli.Command, c *client.Client, file string, keys uint64) error {
-	present, err := c.Snapshot(ctx, false /* stale */)
+	// Request a snapshot only for its summary of the store's contents, without reading the data.
+	current, err := c.Snapshot(ctx, false /* stale */)
 	if err != nil {
 		return restoreError(c, err)
 	}
-	if err := present.Close(); err != nil {
+	if err := current.Close(); err != nil {
 		return restoreError(c, err)
 	}
-	lost := describeContents(present.Contents)
+	lost := describeContents(current.Contents)
 	if lost == "" {
 		return nil
 	}
 	question := fmt.Sprintf("This will replace all data at %s (%s) with the %d keys in %s. Continue?",
-		present.Endpoint, lost, keys, file)
+		current.Endpoint, lost, keys, file)
 	if err := confirm(ctx, cmd, question, "holdfast snapshot restore --yes "+file); err != nil {
-		return fmt.Errorf("snapshot restore: this would replace the data at %s (%s); %w", present.Endpoint, lost, err)
+		return fmt.Errorf("snapshot restore: this would replace the data at %s (%s); %w", current.Endpoint, lost, err)
 	}
 	return nil
 }
@@ -156,14 +158,15 @@ func describeContents(c *kernel.Contents) string {
 		return "its contents are unknown"
 	}
 	var parts []string
-	for _, part := range []struct {
+	kinds := []struct {
 		count uint64
 		name  string
 	}{
 		{count: c.Nodes, name: "keys and directories"},
 		{count: c.Secrets, name: "secrets"},
 		{count: c.Access, name: "users, roles and tokens"},
-	} {
+	}
+	for _, part := range kinds {
 		if part.count > 0 {
 			parts = append(parts, fmt.Sprintf("%s: %d", part.name, part.count))
 		}
@@ -171,6 +174,7 @@ func describeContents(c *kernel.Contents) string {
 	return strings.Join(parts, "; ")
 }
 
+// restoreError is like requestError, with advice specific to a snapshot restore.
 func restoreError(c *client.Client, err error) error {
 	var rejection *client.StoreError
 	var unknown *client.UnknownOutcomeError

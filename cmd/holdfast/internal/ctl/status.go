@@ -65,6 +65,8 @@ type clusterStatus struct {
 	} `json:"members"`
 }
 
+// status implements "holdfast status". It fails if the cluster cannot serve requests or, with --wait, if a member is
+// not ready in time.
 func status(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	warnIfExpiring(cmd)
 	var response client.Response
@@ -78,19 +80,19 @@ func status(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if err != nil {
 		return requestError("status", c, err)
 	}
-	var s clusterStatus
-	if err := json.Unmarshal(response.Body, &s); err != nil || s.Health == "" {
+	var cluster clusterStatus
+	if err := json.Unmarshal(response.Body, &cluster); err != nil || cluster.Health == "" {
 		return commandError("status", response.Endpoint, errors.New("the response is not a cluster status"),
 			"check that --endpoints is the client URL of a node running this version")
 	}
-	if err := printResponse(cmd, response.Body, describeStatus(&s)); err != nil {
+	if err := printResponse(cmd, response.Body, describeStatus(&cluster)); err != nil {
 		return err
 	}
 	switch {
-	case cmd.Bool("wait") && !s.allReady():
+	case cmd.Bool("wait") && !cluster.allReady():
 		return commandError("status", response.Endpoint, fmt.Errorf("not all members are ready after %v", timeout),
 			"do not stop another member; see docs/monitoring.md")
-	case !s.serves():
+	case !cluster.serves():
 		return commandError("status", response.Endpoint, errNotServing, "see docs/monitoring.md")
 	}
 	return nil
@@ -111,7 +113,7 @@ func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration
 	for first := true; ; first = false {
 		response, err := c.Get(ctx, statusPath, url.Values{"fresh": {"true"}})
 		timedOut := ctx.Err() != nil && err != nil
-		if timedOut && !first {
+		if timedOut && !first { // the previous result says more than the timeout
 			return last, lastErr
 		}
 		if isFinalStatus(response, err) {

@@ -15,7 +15,6 @@ import (
 )
 
 // userCommand returns "holdfast user", which is compatible with etcdctl's v2 command.
-
 func userCommand() *cli.Command {
 	roles := func() []cli.Flag {
 		return []cli.Flag{
@@ -91,19 +90,20 @@ func userArgument(cmd *cli.Command) (string, error) {
 	return name, err
 }
 
+// userAdd implements "user add".
 func userAdd(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, 1, "USER")
 	if err != nil {
 		return err
 	}
-	name, password, given := strings.Cut(args[0], ":")
+	name, password, hasPassword := strings.Cut(args[0], ":")
 	if name == "" {
 		return program.Usage(cmd, "USER is missing")
 	}
 	if err := mustNotExist(ctx, cmd, "users/"+name, "User "+name); err != nil {
 		return err
 	}
-	if !given {
+	if !hasPassword {
 		if password, err = newPassword(cmd); err != nil {
 			return err
 		}
@@ -127,6 +127,7 @@ func mustNotExist(ctx context.Context, cmd *cli.Command, path, what string) erro
 	return err
 }
 
+// userPassword implements "user passwd".
 func userPassword(ctx context.Context, cmd *cli.Command) error {
 	name, err := userArgument(cmd)
 	if err != nil {
@@ -135,6 +136,7 @@ func userPassword(ctx context.Context, cmd *cli.Command) error {
 	if dir := cmd.String("data-dir"); dir != "" {
 		return replaceLostPassword(ctx, cmd, name, dir)
 	}
+	// Check that the user exists, because the PUT request would create it.
 	if _, err := accessRequest(ctx, cmd, http.MethodGet, "users/"+name, nil, nil); err != nil {
 		return err
 	}
@@ -154,6 +156,7 @@ func userRemove(ctx context.Context, cmd *cli.Command) error {
 	return changeAccess(ctx, cmd, http.MethodDelete, "users/"+name, nil, "User "+name+" removed")
 }
 
+// userRoles returns the action that changes a user's roles. change is "grant" or "revoke".
 func userRoles(change string) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
 		name, err := userArgument(cmd)
@@ -174,18 +177,18 @@ func userGet(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	var u client.User
-	raw, err := accessRequest(ctx, cmd, http.MethodGet, "users/"+name, nil, &u)
+	var user client.User
+	raw, err := accessRequest(ctx, cmd, http.MethodGet, "users/"+name, nil, &user)
 	if err != nil {
 		return err
 	}
-	names := make([]string, len(u.Roles))
-	for i, r := range u.Roles {
+	names := make([]string, len(user.Roles))
+	for i, r := range user.Roles {
 		names[i] = r.Name
 	}
 	// etcdctl prints an extra space for each role.
-	return printResponse(cmd, raw,
-		fmt.Sprintf("User: %s\nRoles: %*s%s\n", u.Name, len(names), "", strings.Join(names, " ")))
+	padding := strings.Repeat(" ", len(names))
+	return printResponse(cmd, raw, fmt.Sprintf("User: %s\nRoles: %s%s\n", user.Name, padding, strings.Join(names, " ")))
 }
 
 func userList(ctx context.Context, cmd *cli.Command) error {

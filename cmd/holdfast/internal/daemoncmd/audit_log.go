@@ -50,10 +50,10 @@ func (a *auditLog) reopen() error {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	before := a.file
+	previous := a.file
 	a.file = file
-	if before != nil {
-		return before.Close()
+	if previous != nil {
+		return previous.Close()
 	}
 	return nil
 }

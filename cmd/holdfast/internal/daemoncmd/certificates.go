@@ -22,18 +22,18 @@ type certificates struct {
 	automatic string
 }
 
-// open loads the TLS files for one port. The of argument ("clients" or "members") identifies the port in log messages.
-func (c *certificates) open(o certs.Options, of string, log *logs.Logger) (*certs.Store, error) {
-	o.Changed = func(err error) {
+// open loads the TLS files for one port. portName ("clients" or "members") identifies the port in log messages.
+func (c *certificates) open(options certs.Options, portName string, log *logs.Logger) (*certs.Store, error) {
+	options.Changed = func(err error) {
 		if err != nil {
-			log.Warnf("cannot reload the TLS files for %s, will retry: %v", of, err)
+			log.Warnf("cannot reload the TLS files for %s, will retry: %v", portName, err)
 			return
 		}
-		if o.CertFile != "" || o.CAFile != "" { // SIGHUP also reloads a store that has no files
-			log.Infof("reloaded the TLS files for %s", of)
+		if options.CertFile != "" || options.CAFile != "" { // SIGHUP also reloads a store that has no files
+			log.Infof("reloaded the TLS files for %s", portName)
 		}
 	}
-	store, err := certs.Open(o)
+	store, err := certs.Open(options)
 	if err == nil {
 		c.stores = append(c.stores, store)
 	}
@@ -47,6 +47,7 @@ func (c *certificates) check() (err error) {
 		if problem == nil {
 			continue
 		}
+		// Both ports may use the same files.
 		alreadyReported := err != nil && err.Error() == problem.Error()
 		if !alreadyReported {
 			err = errors.Join(err, problem)
@@ -73,21 +74,22 @@ func (c *certificates) expiries() (list []certs.Expiry) {
 
 // warnings describes the certificates that have expired or will expire soon.
 func (c *certificates) warnings() (list []string) {
-	for _, e := range c.expiries() {
-		left := time.Until(e.NotAfter)
-		verb := "expires"
-		advice := `renew it with "holdfast cert renew", or replace the file`
-		if left >= c.warning {
+	for _, expiry := range c.expiries() {
+		remaining := time.Until(expiry.NotAfter)
+		if remaining >= c.warning {
 			continue
 		}
-		if left < 0 {
+
+		verb := "expires"
+		if remaining < 0 {
 			verb = "expired"
 		}
-		if e.File == c.automatic {
+		advice := `renew it with "holdfast cert renew", or replace the file`
+		if expiry.File == c.automatic {
 			advice = "restart this node to replace it"
 		}
 		list = append(list, fmt.Sprintf("certificate %s (%q) %s at %s; %s",
-			e.File, e.Name, verb, e.NotAfter.UTC().Format(time.RFC3339), advice))
+			expiry.File, expiry.Name, verb, expiry.NotAfter.UTC().Format(time.RFC3339), advice))
 	}
 	return list
 }

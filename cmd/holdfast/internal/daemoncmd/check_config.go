@@ -51,8 +51,8 @@ func checkStart(cmd *cli.Command, o Options) error {
 func checkPorts(urls []string, flag string, running bool) (errs error) {
 	network := clientNetwork{Network: transport.TCP()}
 	for _, u := range urls {
-		list, err := listenAll(network, network, []string{u}, flag)
-		err = errors.Join(err, closeAll(list))
+		listeners, err := listenAll(network, network, []string{u}, flag)
+		err = errors.Join(err, closeAll(listeners))
 		usedByNode := running && errors.Is(err, syscall.EADDRINUSE)
 		if err != nil && !usedByNode {
 			errs = errors.Join(errs, err)

@@ -205,7 +205,8 @@ func flagVariable(flag string) string {
 
 // EnvSources returns the environment variables of a daemon flag, for other commands that accept the same flag.
 func EnvSources(flag string) cli.ValueSourceChain {
-	if variable := etcdVariable(flag); slices.Contains(cmdline.SharedWithEtcd, flag) && os.Getenv(variable) != "" {
+	variable := etcdVariable(flag)
+	if slices.Contains(cmdline.SharedWithEtcd, flag) && os.Getenv(variable) != "" {
 		return cli.EnvVars(flagVariable(flag), variable)
 	}
 	return cli.EnvVars(flagVariable(flag))

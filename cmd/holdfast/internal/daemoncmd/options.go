@@ -186,7 +186,7 @@ type optionParser struct {
 	securePeers bool
 }
 
-// fail records an error about a flag's value.
+// fail records an error about a flag's value, unless an earlier error has been recorded.
 func (p *optionParser) fail(flag, cause, advice string) {
 	if p.err == nil {
 		p.err = &program.UsageError{
@@ -241,6 +241,7 @@ func (p *optionParser) name() string {
 // isStatic reports whether the node is started like etcd, without --server or --client.
 func (p *optionParser) isStatic() bool { return !p.cmd.Bool("server") && !p.cmd.Bool("client") }
 
+// badName returns the reason why name is not a valid member name, or "" if it is valid.
 func badName(name string) string {
 	switch {
 	case name == "":
@@ -306,6 +307,7 @@ func (p *optionParser) checkTimes(o *Options) {
 	}
 }
 
+// deadServerAfter parses --dead-server-after. It returns 0 if the flag is not set.
 func (p *optionParser) deadServerAfter() time.Duration {
 	const flag = "dead-server-after"
 	text := p.optional(flag)
@@ -324,6 +326,7 @@ func (p *optionParser) deadServerAfter() time.Duration {
 	return d
 }
 
+// licenseKey reads the file named by --license-public-key. It returns nil if the flag is not set.
 func (p *optionParser) licenseKey() ed25519.PublicKey {
 	const flag = "license-public-key"
 	path := p.optional(flag)
@@ -337,7 +340,7 @@ func (p *optionParser) licenseKey() ed25519.PublicKey {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		block = &pem.Block{}
+		block = &pem.Block{} // fails to parse below
 	}
 	key, err := x509.ParsePKIXPublicKey(block.Bytes)
 	public, ok := key.(ed25519.PublicKey)
@@ -357,7 +360,7 @@ func (p *optionParser) maxClockOffset() time.Duration {
 	return d
 }
 
-// snapshotCount returns 0 if the flag is not set.
+// snapshotCount returns the value of --snapshot-count, raised to its minimum, or 0 if the flag is not set.
 func (p *optionParser) snapshotCount() uint64 {
 	entries := p.cmd.Uint64("snapshot-count")
 	if !p.cmd.IsSet("snapshot-count") || entries == 0 {
@@ -370,7 +373,8 @@ func (p *optionParser) snapshotCount() uint64 {
 	return entries
 }
 
-// historyEvents returns 0 if the flag is not set, in which case the cluster keeps its current setting.
+// historyEvents returns the value of --history-events, or 0 if the flag is not set, in which case the cluster keeps its
+// current setting.
 func (p *optionParser) historyEvents() int {
 	if !p.cmd.IsSet("history-events") {
 		return 0
@@ -397,7 +401,8 @@ const (
 // a list even if only a few revisions are retained.
 const revisionModeDelay = 5 * time.Minute
 
-// retention returns nil if the flag is not set, in which case the cluster keeps its current setting.
+// retention parses the auto-compaction flags. It returns nil if no retention is set, in which case the cluster keeps
+// its current setting.
 func (p *optionParser) retention() *kernel.Retention {
 	mode := cmp.Or(p.cmd.String(compactionModeFlag), periodicMode)
 	amount := p.cmd.String(retentionFlag)
@@ -407,19 +412,10 @@ func (p *optionParser) retention() *kernel.Retention {
 		return nil
 	case amount == "":
 		return nil
-	case amount == "0":
+	case amount == "0": // restores the default
 		return &kernel.Retention{}
 	case mode == revisionMode:
-		revisions, err := strconv.ParseInt(amount, 10, 64)
-		if duration, durationErr := time.ParseDuration(amount); err != nil && durationErr == nil {
-			revisions, err = int64(duration), nil // as in etcd
-			p.warn("--%s %s means %d revisions in revision mode; did you mean --%s periodic?",
-				retentionFlag, amount, revisions, compactionModeFlag)
-		}
-		if err != nil || revisions < 0 {
-			p.fail(retentionFlag, "must be a number of revisions in revision mode", "use a value such as 10000")
-		}
-		return &kernel.Retention{Time: clustertime.Time(revisionModeDelay), Revisions: revisions}
+		return &kernel.Retention{Time: clustertime.Time(revisionModeDelay), Revisions: p.retainedRevisions(amount)}
 	}
 	duration, err := cmdline.ParseDuration(amount, time.Hour)
 	if err != nil || duration < 0 {
@@ -428,14 +424,32 @@ func (p *optionParser) retention() *kernel.Retention {
 	return &kernel.Retention{Time: min(clustertime.Time(duration), clustertime.Max)}
 }
 
+// retainedRevisions parses the value of --auto-compaction-retention in revision mode.
+func (p *optionParser) retainedRevisions(amount string) int64 {
+	revisions, err := strconv.ParseInt(amount, 10, 64)
+	if err != nil {
+		// As in etcd, a duration is accepted, and its nanoseconds count as revisions.
+		if duration, durationErr := time.ParseDuration(amount); durationErr == nil {
+			revisions, err = int64(duration), nil
+			p.warn("--%s %s means %d revisions in revision mode; did you mean --%s periodic?",
+				retentionFlag, amount, revisions, compactionModeFlag)
+		}
+	}
+	if err != nil || revisions < 0 {
+		p.fail(retentionFlag, "must be a number of revisions in revision mode", "use a value such as 10000")
+	}
+	return revisions
+}
+
 // urls parses a flag's comma-separated URLs and removes duplicates.
 func (p *optionParser) urls(flag string) []string {
+	parse := parseClientAddress
+	if strings.Contains(flag, "peer") {
+		parse = p.parsePeerAddress
+	}
+
 	var list []string
 	for _, text := range p.list(flag) {
-		parse := parseClientAddress
-		if strings.Contains(flag, "peer") {
-			parse = p.parsePeerAddress
-		}
 		u, err := parse(text)
 		if err != nil {
 			p.fail(flag, err.Error(), "use the form http://HOST:PORT")
@@ -531,7 +545,9 @@ func (p *optionParser) checkSharedPorts(o Options) {
 	claim := func(flag string, urls []string) {
 		for _, u := range urls {
 			address := listenAddress(u)
-			if other, ok := owners[address]; ok && !strings.HasSuffix(address, ":0") {
+			other, taken := owners[address]
+			picksFreePort := strings.HasSuffix(address, ":0")
+			if taken && !picksFreePort {
 				p.fail(flag, fmt.Sprintf("%s is also used by --%s", address, other), "use different ports")
 			}
 			owners[address] = flag
@@ -570,6 +586,7 @@ func ParseAddress(text string) (string, error) {
 	return client.BaseURL(u), nil
 }
 
+// checkPort returns an error unless u has a host and a valid port.
 func checkPort(u *url.URL) error {
 	if u.Hostname() == "" {
 		return errors.New("the host is missing")

@@ -24,15 +24,15 @@ const lookupTimeout = 10 * time.Second
 // advertisedURLs parses the URLs to advertise to clients or peers. They default to the listen URLs. Other machines
 // cannot reach a wildcard address such as 0.0.0.0, so it is accepted only where etcd accepts it.
 func (p *optionParser) advertisedURLs(flag, listenFlag string, listen []string) []string {
-	list := slices.DeleteFunc(slices.Clone(listen), isSocket) // clients on other machines cannot use a socket
-	if len(list) == 0 {
-		list = slices.Clone(listen)
+	advertised := slices.DeleteFunc(slices.Clone(listen), isSocket) // clients on other machines cannot use a socket
+	if len(advertised) == 0 {
+		advertised = slices.Clone(listen)
 	}
 	if p.optional(flag) != "" {
-		list = p.urls(flag)
+		advertised = p.urls(flag)
 	}
 	advice := "set --" + flag + " to an address that is reachable from other machines"
-	for i, text := range list {
+	for i, text := range advertised {
 		ip := net.ParseIP(urlHost(text))
 		isWildcard := ip != nil && ip.IsUnspecified()
 		if !isWildcard {
@@ -42,14 +42,15 @@ func (p *optionParser) advertisedURLs(flag, listenFlag string, listen []string) 
 		case p.isStatic() && p.optional(flag) != "":
 			p.warn("--%s %s works only on this host; %s", flag, text, advice)
 		case p.isStatic() && (p.etcdFile || listenFlag == "listen-peer-urls"):
+			// etcd advertises localhost by default in these cases.
 			scheme, _, _ := strings.Cut(text, "://")
-			list[i] = scheme + "://localhost:" + urlPort(text)
+			advertised[i] = scheme + "://localhost:" + urlPort(text)
 		default:
 			p.fail(flag, fmt.Sprintf("--%s listens on all interfaces, so its address cannot be advertised", listenFlag),
 				advice)
 		}
 	}
-	return list
+	return advertised
 }
 
 // peerOptions sets the advertised peer URLs and the initial cluster, and checks that they agree. An existing member
@@ -59,6 +60,8 @@ func (p *optionParser) peerOptions(o *Options) {
 	if len(o.ListenPeerURLs) == 0 {
 		return // an error is already recorded
 	}
+
+	// By default, advertise the first listen URL that other machines can reach.
 	exposed := slices.IndexFunc(o.ListenPeerURLs, func(u string) bool { return isExposed([]string{u}) })
 	preferred := max(exposed, 0) // the first URL if none is exposed
 	advertised := p.advertisedURLs(flag, "listen-peer-urls", o.ListenPeerURLs[preferred:preferred+1])
@@ -66,26 +69,26 @@ func (p *optionParser) peerOptions(o *Options) {
 		return
 	}
 	o.InitialCluster = p.initialCluster(o.Name)
-	var listed []string
-	self := slices.IndexFunc(o.InitialCluster, func(m node.InitialMember) bool { return m.Name == o.Name })
-	if self >= 0 {
-		listed = o.InitialCluster[self].PeerURLs
+	var listedURLs []string
+	selfIndex := slices.IndexFunc(o.InitialCluster, func(m node.InitialMember) bool { return m.Name == o.Name })
+	if selfIndex >= 0 {
+		listedURLs = o.InitialCluster[selfIndex].PeerURLs
 	}
-	o.AdvertisePeerURLs = withListedHosts(advertised, listed)
-	agree := slices.Equal(addresses(o.AdvertisePeerURLs), addresses(listed))
+	o.AdvertisePeerURLs = withListedHosts(advertised, listedURLs)
+	agree := slices.Equal(addresses(o.AdvertisePeerURLs), addresses(listedURLs))
 	if agree || node.HasMember(o.DataDir) {
 		return
 	}
-	listsOnlyDefault := len(o.InitialCluster) == 1 && slices.Equal(listed, []string{etcdDefaultPeerURL})
+	listsOnlyDefault := len(o.InitialCluster) == 1 && slices.Equal(listedURLs, []string{etcdDefaultPeerURL})
 	switch {
 	case listsOnlyDefault && p.optional(flag) == "":
 		// No other member relies on the listed URL, and members that are added later need one that works.
-		o.InitialCluster[self].PeerURLs = o.AdvertisePeerURLs
+		o.InitialCluster[selfIndex].PeerURLs = o.AdvertisePeerURLs
 		p.warn("--initial-cluster lists %s, but this member does not listen there; it advertises %s instead",
 			etcdDefaultPeerURL, o.AdvertisePeerURLs[0])
-	case self >= 0:
+	case selfIndex >= 0:
 		p.fail("initial-cluster", fmt.Sprintf("lists %s=%s, but this member advertises %s",
-			o.Name, strings.Join(listed, ","), strings.Join(advertised, ",")),
+			o.Name, strings.Join(listedURLs, ","), strings.Join(advertised, ",")),
 			"use the same URLs in --"+flag)
 	case o.InitialCluster != nil:
 		p.fail("initial-cluster", fmt.Sprintf("does not include this member (--name %s)", o.Name),
@@ -99,17 +102,26 @@ func (p *optionParser) peerOptions(o *Options) {
 // lists, it gets the listed host, from which the member's ID is derived.
 func withListedHosts(advertised, listed []string) (urls []string) {
 	for _, u := range advertised {
-		if !slices.Contains(addresses(listed), HostPort(u)) {
-			if i := slices.IndexFunc(listed, func(other string) bool { return sameAddress(u, other) }); i >= 0 {
-				scheme, _, _ := strings.Cut(u, "://")
-				_, host, _ := strings.Cut(listed[i], "://")
-				u = scheme + "://" + host
-			}
-		}
-		urls = append(urls, u)
+		urls = append(urls, withListedHost(u, listed))
 	}
 	slices.Sort(urls)
 	return slices.Compact(urls)
+}
+
+// withListedHost returns peerURL with the host of the first listed URL that refers to the same address. It returns
+// peerURL unchanged if its host and port are listed as they are, or if no listed URL matches.
+func withListedHost(peerURL string, listed []string) string {
+	if slices.Contains(addresses(listed), HostPort(peerURL)) {
+		return peerURL
+	}
+	for _, candidate := range listed {
+		if sameAddress(peerURL, candidate) {
+			scheme, _, _ := strings.Cut(peerURL, "://")
+			_, host, _ := strings.Cut(candidate, "://")
+			return scheme + "://" + host
+		}
+	}
+	return peerURL
 }
 
 // addresses returns the distinct host:port addresses of URLs, sorted.

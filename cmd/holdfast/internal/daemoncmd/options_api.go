@@ -96,6 +96,7 @@ func (p *optionParser) boundedNumber(flag string, limit uint64) uint64 {
 	return n
 }
 
+// requestBytes parses --max-request-bytes. It returns 0 if the flag is not set.
 func (p *optionParser) requestBytes() int {
 	const flag = "max-request-bytes"
 	text := p.optional(flag)
@@ -148,11 +149,7 @@ func (p *optionParser) loginTimeout() time.Duration {
 	if kind == "simple" || kind == "" {
 		return timeout
 	}
-	options := map[string]string{}
-	for _, option := range cmdline.SplitList(list) {
-		name, value, _ := strings.Cut(option, "=")
-		options[name] = value
-	}
+	options := parseTokenOptions(list)
 	switch {
 	case kind != "jwt":
 		p.fail(flag, "unknown type", "use simple or jwt")
@@ -172,6 +169,16 @@ func (p *optionParser) loginTimeout() time.Duration {
 		"--auth-token: ttl=%v counts from a token's last use, so unlike a JWT, a token that stays in use never expires",
 		timeout)
 	return timeout
+}
+
+// parseTokenOptions parses the comma-separated OPTION=VALUE pairs of --auth-token.
+func parseTokenOptions(list string) map[string]string {
+	options := map[string]string{}
+	for _, option := range cmdline.SplitList(list) {
+		name, value, _ := strings.Cut(option, "=")
+		options[name] = value
+	}
+	return options
 }
 
 // requestLimits returns the node's limits on v3 requests, and raises the server's limits so that such requests fit.
@@ -204,25 +211,13 @@ func isOrigin(text string) bool {
 // browserPolicy parses --cors and --host-whitelist. Without a whitelist, the Host header is checked only if all client
 // URLs are loopback addresses, because other nodes may be reached under any name.
 func (p *optionParser) browserPolicy(o *Options) (policy httpd.BrowserPolicy) {
-	for _, origin := range p.list("cors") {
-		origin = strings.TrimSuffix(origin, "/")
-		if origin != "*" && !isOrigin(origin) {
-			p.fail("cors", origin+" is not an origin", "use https://HOST, https://HOST:PORT, or * for all origins")
-		}
-		policy.Origins = append(policy.Origins, origin)
-	}
-	for _, host := range p.list("host-whitelist") {
-		if name, _, err := net.SplitHostPort(host); err == nil && !strings.Contains(host, "/") {
-			host = name
-		}
-		if host != "*" && strings.ContainsAny(host, "/* ") {
-			p.fail("host-whitelist", host+" is not a host name", "list full names such as store.example.com, or * for all")
-		}
-		policy.Hosts = append(policy.Hosts, strings.TrimSuffix(host, "."))
-	}
+	policy.Origins = p.corsOrigins()
+	policy.Hosts = p.whitelistedHosts()
 	if len(policy.Hosts) == 0 && isExposed(o.ListenClientURLs) {
 		policy.Hosts = []string{"*"}
 	}
+
+	// Clients must be able to use the names that the node advertises.
 	for _, u := range o.AdvertiseClientURLs {
 		host := urlHost(u)
 		isName := host != "localhost" && net.ParseIP(host) == nil
@@ -231,4 +226,32 @@ func (p *optionParser) browserPolicy(o *Options) (policy httpd.BrowserPolicy) {
 		}
 	}
 	return policy
+}
+
+// corsOrigins returns the entries of --cors, without trailing slashes.
+func (p *optionParser) corsOrigins() []string {
+	var origins []string
+	for _, origin := range p.list("cors") {
+		origin = strings.TrimSuffix(origin, "/")
+		if origin != "*" && !isOrigin(origin) {
+			p.fail("cors", origin+" is not an origin", "use https://HOST, https://HOST:PORT, or * for all origins")
+		}
+		origins = append(origins, origin)
+	}
+	return origins
+}
+
+// whitelistedHosts returns the entries of --host-whitelist, without ports and trailing dots.
+func (p *optionParser) whitelistedHosts() []string {
+	var hosts []string
+	for _, host := range p.list("host-whitelist") {
+		if name, _, err := net.SplitHostPort(host); err == nil && !strings.Contains(host, "/") {
+			host = name
+		}
+		if host != "*" && strings.ContainsAny(host, "/* ") {
+			p.fail("host-whitelist", host+" is not a host name", "list full names such as store.example.com, or * for all")
+		}
+		hosts = append(hosts, strings.TrimSuffix(host, "."))
+	}
+	return hosts
 }

@@ -14,6 +14,7 @@ import (
 // defaultPeerPort is used for join addresses that do not specify a port.
 const defaultPeerPort = "2380"
 
+// consulOptions parses the Consul-style flags, which select the mode of the node and how it finds its cluster.
 func (p *optionParser) consulOptions(o *Options) {
 	server := p.cmd.Bool("server")
 	client := p.cmd.Bool("client")
@@ -30,12 +31,28 @@ func (p *optionParser) consulOptions(o *Options) {
 	case client:
 		o.Mode = node.ModeClient
 	}
-	const neither = "requires --server or --client"
+	p.checkFormationFlags(o)
+
+	o.Datacenter = strings.ToLower(p.cmd.String("datacenter"))
+	if !datacenterPattern.MatchString(o.Datacenter) {
+		p.fail("datacenter", fmt.Sprintf("%q is not a valid name", o.Datacenter),
+			"use 1 to 64 letters, digits, hyphens and underscores")
+	}
+	o.JoinAuthorization = p.joinAuthorization(o)
+	if o.Mode != node.ModeStatic && !p.cmd.IsSet("name") {
+		o.Name = o.peerHost()
+	}
+}
+
+// checkFormationFlags rejects cluster formation flags that conflict with each other or with the node's mode.
+func (p *optionParser) checkFormationFlags(o *Options) {
+	server := p.cmd.Bool("server")
+	const needsMode = "requires --server or --client"
 	switch {
 	case o.Mode == node.ModeStatic && o.Join != nil:
-		p.fail("join", neither, "add one of these flags")
+		p.fail("join", needsMode, "add one of these flags")
 	case o.Mode == node.ModeStatic && o.RetryJoin != nil:
-		p.fail("retry-join", neither, "add one of these flags")
+		p.fail("retry-join", needsMode, "add one of these flags")
 	case o.Bootstrap && !server:
 		p.fail("bootstrap", "only a node started with --server can create a cluster", "add --server")
 	case o.BootstrapExpect > 0 && !server:
@@ -48,21 +65,13 @@ func (p *optionParser) consulOptions(o *Options) {
 	case o.Mode != node.ModeStatic && o.InitialCluster != nil:
 		p.fail("initial-cluster", "cannot be combined with --server or --client", "remove one of the flags")
 	}
-	o.Datacenter = strings.ToLower(p.cmd.String("datacenter"))
-	if !datacenterPattern.MatchString(o.Datacenter) {
-		p.fail("datacenter", fmt.Sprintf("%q is not a valid name", o.Datacenter),
-			"use 1 to 64 letters, digits, hyphens and underscores")
-	}
-	o.JoinAuthorization = p.joinAuthorization(o)
-	if o.Mode != node.ModeStatic && !p.cmd.IsSet("name") {
-		o.Name = o.peerHost()
-	}
 }
 
 // datacenterPattern matches the datacenter names that Consul accepts.
 var datacenterPattern = regexp.MustCompile(`^[a-z0-9_-]{1,64}$`)
 
-// joinAuthorization reads the join credential. It is only needed for joining, so the file may be deleted afterward.
+// joinAuthorization returns the Authorization header for the credential in --join-credential-file. The credential is
+// only needed for joining, so the file may be deleted afterward.
 func (p *optionParser) joinAuthorization(o *Options) string {
 	const flag = "join-credential-file"
 	path := p.optional(flag)
@@ -77,7 +86,7 @@ func (p *optionParser) joinAuthorization(o *Options) string {
 	case o.Mode != node.ModeServer || !joins:
 		p.fail(flag, "only applies to a node that joins a cluster as a member",
 			"use --server with either --join or --retry-join")
-	case err != nil && node.HasMember(o.DataDir):
+	case err != nil && node.HasMember(o.DataDir): // the node has already joined
 		return ""
 	case err != nil:
 		p.fail(flag, err.Error(), "specify a readable file")

@@ -45,6 +45,7 @@ func (p *optionParser) logLevel() hclog.Level {
 	return level
 }
 
+// logFormat parses --log-format, and returns logText or logJSON if it is valid.
 func (p *optionParser) logFormat() string {
 	const flag = "log-format"
 	format := p.cmd.String(flag)

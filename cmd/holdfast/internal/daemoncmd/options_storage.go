@@ -82,24 +82,25 @@ func scheduleFlags(b flagBuilder) []cli.Flag {
 // scheduleOptions parses the flags for scheduled snapshots. Location is empty if they are disabled.
 func (p *optionParser) scheduleOptions(o *Options) schedule.Config {
 	const flag = "snapshot-location"
-	c := schedule.Config{
-		Location: p.optional(flag), Interval: p.duration("snapshot-interval", schedule.MinInterval),
-		Retain: int(min(p.cmd.Uint64("snapshot-retain"), math.MaxInt32)),
+	config := schedule.Config{
+		Location: p.optional(flag),
+		Interval: p.duration("snapshot-interval", schedule.MinInterval),
+		Retain:   int(min(p.cmd.Uint64("snapshot-retain"), math.MaxInt32)),
 	}
-	if c.Location == "" {
+	if config.Location == "" {
 		for _, other := range []string{"snapshot-interval", "snapshot-retain"} {
 			if p.cmd.IsSet(other) {
 				p.fail(other, "--snapshot-location is missing", "specify a directory or s3://bucket/path")
 			}
 		}
-		return c
+		return config
 	}
-	if _, err := bucket.ParseLocation(c.Location); err != nil && p.err == nil {
+	if _, err := bucket.ParseLocation(config.Location); err != nil && p.err == nil {
 		// Omit the value, which may contain credentials.
 		p.err = &program.UsageError{Text: fmt.Sprintf("%s: --%s: %v", program.CommandName(p.cmd), flag, err)}
 	}
 	if o.Mode == node.ModeClient {
 		p.fail(flag, "a client agent does not store data", "set this flag on the members")
 	}
-	return c
+	return config
 }

@@ -30,16 +30,16 @@ func (p *optionParser) encryptKeys() (keys [][]byte) {
 	if text == "" {
 		return nil
 	}
-	parts := cmdline.SplitList(p.expandSecrets(text))
-	if len(parts) == 0 {
+	entries := cmdline.SplitList(p.expandSecrets(text))
+	if len(entries) == 0 {
 		p.fail("encrypt", "must not be empty", "set a value or omit the flag")
 	}
-	for _, part := range parts {
-		if part == noKey {
+	for _, entry := range entries {
+		if entry == noKey {
 			keys = append(keys, nil)
 			continue
 		}
-		key, err := base64.StdEncoding.DecodeString(part)
+		key, err := base64.StdEncoding.DecodeString(entry)
 		invalid := err != nil || len(key) != gossip.KeyBytes
 		if invalid && p.err == nil {
 			// Omit the value from the error, because it is a secret.

@@ -40,33 +40,25 @@ func peerTLSFlags(b flagBuilder) []cli.Flag {
 
 // peerTLSOptions parses the peer TLS flags. The cipher suites and TLS versions also apply to peer connections.
 func (p *optionParser) peerTLSOptions(o *Options) {
-	t := &o.PeerTLS
-	t.CertFile = p.optional("peer-cert-file")
-	t.KeyFile = p.optional("peer-key-file")
-	t.CAFile = p.optional("peer-trusted-ca-file")
-	t.CRLFile = p.optional("peer-crl-file")
-	t.AllowedNames = p.list("peer-cert-allowed-cn")
-	t.AllowedHosts = p.list("peer-cert-allowed-hostname")
-	t.MaxVersion = o.TLS.MaxVersion
-	t.VerifyClients = true
-	t.Members = true
-	t.CipherSuites = o.TLS.CipherSuites
-	t.MinVersion = o.TLS.MinVersion
+	peerTLS := &o.PeerTLS
+	peerTLS.CertFile = p.optional("peer-cert-file")
+	peerTLS.KeyFile = p.optional("peer-key-file")
+	peerTLS.CAFile = p.optional("peer-trusted-ca-file")
+	peerTLS.CRLFile = p.optional("peer-crl-file")
+	peerTLS.AllowedNames = p.list("peer-cert-allowed-cn")
+	peerTLS.AllowedHosts = p.list("peer-cert-allowed-hostname")
+	peerTLS.MaxVersion = o.TLS.MaxVersion
+	peerTLS.VerifyClients = true
+	peerTLS.Members = true
+	peerTLS.CipherSuites = o.TLS.CipherSuites
+	peerTLS.MinVersion = o.TLS.MinVersion
+
+	auto := p.cmd.Bool("peer-auto-tls") && peerTLS.CertFile == ""
 	o.PeerTLSUse = p.optional("peer-tls")
-	auto := p.cmd.Bool("peer-auto-tls") && t.CertFile == ""
-	onlyHTTP := len(o.ListenPeerURLs) > 0 && !p.securePeers
-	certificateWithoutCA := t.CertFile != "" && t.KeyFile != "" && t.CAFile == ""
-	etcdIgnoresCertificate := o.Mode == node.ModeStatic && onlyHTTP && certificateWithoutCA
-	if o.PeerTLSUse == "" && etcdIgnoresCertificate {
-		o.PeerTLSUse = peerTLSOff // as in etcd
-		p.warn("--peer-cert-file has no effect, and peers connect without TLS, because every peer URL uses http:// and --peer-trusted-ca-file is not set; see docs/tls.md")
-	}
 	if o.PeerTLSUse == "" {
-		o.PeerTLSUse = peerTLSOff
-		if t.CertFile != "" || auto || p.securePeers {
-			o.PeerTLSUse = peerTLSRequire
-		}
+		o.PeerTLSUse = p.defaultPeerTLSMode(o, auto)
 	}
+
 	const advice = `set this flag (see "holdfast cert" to create certificates)`
 	switch {
 	case !slices.Contains([]string{peerTLSOff, peerTLSPrefer, peerTLSRequire}, o.PeerTLSUse):
@@ -78,13 +70,30 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 		o.PeerTLSUse = ""
 	case auto:
 		p.peerAutoTLS(o)
-	case t.CertFile == "":
+	case peerTLS.CertFile == "":
 		p.fail("peer-cert-file", "peer TLS requires a certificate", advice)
-	case t.KeyFile == "":
+	case peerTLS.KeyFile == "":
 		p.fail("peer-key-file", "--peer-cert-file requires a private key", advice)
-	case t.CAFile == "":
+	case peerTLS.CAFile == "":
 		p.fail("peer-trusted-ca-file", "peer TLS requires a trusted CA", advice)
 	}
+}
+
+// defaultPeerTLSMode returns the value of --peer-tls that the other flags imply. auto reports whether the node uses a
+// self-signed peer certificate.
+func (p *optionParser) defaultPeerTLSMode(o *Options, auto bool) string {
+	files := &o.PeerTLS
+	onlyHTTP := len(o.ListenPeerURLs) > 0 && !p.securePeers
+	certificateWithoutCA := files.CertFile != "" && files.KeyFile != "" && files.CAFile == ""
+	if o.Mode == node.ModeStatic && onlyHTTP && certificateWithoutCA {
+		// etcd also ignores the certificate in this case.
+		p.warn("--peer-cert-file has no effect, and peers connect without TLS, because every peer URL uses http:// and --peer-trusted-ca-file is not set; see docs/tls.md")
+		return peerTLSOff
+	}
+	if files.CertFile != "" || auto || p.securePeers {
+		return peerTLSRequire
+	}
+	return peerTLSOff
 }
 
 // peerAutoTLS configures self-signed peer certificates. They are not verified, so only --encrypt authenticates peers.
@@ -148,7 +157,9 @@ func (c *certificates) peerNetwork(o *Options, network transport.Network, log *l
 	if err != nil {
 		return nil, err
 	}
-	switch isAgent := store.Kind() == certs.Agent; {
+
+	isAgent := store.Kind() == certs.Agent
+	switch {
 	case isAgent && o.Mode != node.ModeClient:
 		return nil, fmt.Errorf("--peer-cert-file %s: %w", options.CertFile, transport.ErrAgentCertificate)
 	case !isAgent && o.Mode == node.ModeClient && options.CertFile != "":

@@ -46,60 +46,65 @@ func ParseOptions(args []string) (o Options, err error) {
 // reload rereads the configuration and applies the settings that can change at run time. On error, the current settings
 // are kept.
 func (s *service) reload() {
-	const what = "configuration"
+	const logPrefix = "configuration"
 	file := s.settings["config"]
 	if file == "" {
-		s.log.Infof("%s: nothing to reload because the node was started without --config", what)
+		s.log.Infof("%s: nothing to reload because the node was started without --config", logPrefix)
 		return
 	}
-	found, err := ParseOptions(os.Args)
+	reloaded, err := ParseOptions(os.Args)
 	if err != nil {
-		s.log.Warnf("%s: reload failed, keeping the current settings: %v", what, err)
+		s.log.Warnf("%s: reload failed, keeping the current settings: %v", logPrefix, err)
 		return
 	}
 	// Log the changes at the more verbose of the old and new levels.
-	s.log.SetLevel(min(s.log.Raw().GetLevel(), found.LogLevel))
-	defer s.log.SetLevel(found.LogLevel)
+	s.log.SetLevel(min(s.log.Raw().GetLevel(), reloaded.LogLevel))
+	defer s.log.SetLevel(reloaded.LogLevel)
 	changes := 0
-	for _, name := range slices.Sorted(maps.Keys(found.settings)) {
-		before, now := s.settings[name], found.settings[name]
-		if before == now {
+	for _, name := range slices.Sorted(maps.Keys(reloaded.settings)) {
+		oldValue, newValue := s.settings[name], reloaded.settings[name]
+		if oldValue == newValue {
 			continue
 		}
 		changes++
-		values := fmt.Sprintf(" from %q to %q", before, now)
+		values := fmt.Sprintf(" from %q to %q", oldValue, newValue)
 		if slices.Contains(secretFlags, name) {
 			values = ""
 		}
-		if !s.changeSetting(name, &found) {
-			advice := "restart this node to apply the change"
-			switch name {
-			case kernel.SettingQuota:
-				advice = "to change the cluster's quota, run: holdfast quota set SIZE"
-			case kernel.SettingHistoryEvents:
-				advice = "this setting only applies to a new cluster"
-			}
-			s.log.Warnf("%s: --%s changed%s in %s; %s", what, name, values, file, advice)
+		if !s.changeSetting(name, &reloaded) {
+			s.log.Warnf("%s: --%s changed%s in %s; %s", logPrefix, name, values, file, adviceForFixedSetting(name))
 			continue
 		}
-		s.settings[name] = now
-		s.log.Infof("%s: changed --%s%s", what, name, values)
+		s.settings[name] = newValue
+		s.log.Infof("%s: changed --%s%s", logPrefix, name, values)
 	}
 	if changes == 0 {
-		s.log.Infof("%s: reloaded %s with no changes", what, file)
+		s.log.Infof("%s: reloaded %s with no changes", logPrefix, file)
+	}
+}
+
+// adviceForFixedSetting tells the operator what to do about a changed setting that a reload cannot apply.
+func adviceForFixedSetting(name string) string {
+	switch name {
+	case kernel.SettingQuota:
+		return "to change the cluster's quota, run: holdfast quota set SIZE"
+	case kernel.SettingHistoryEvents:
+		return "this setting only applies to a new cluster"
+	default:
+		return "restart this node to apply the change"
 	}
 }
 
 // changeSetting applies the new value of a setting. It returns false if the setting cannot be changed at run time.
-func (s *service) changeSetting(name string, found *Options) bool {
+func (s *service) changeSetting(name string, reloaded *Options) bool {
 	switch name {
 	case "log-level":
 		return true // reload applies it
 	case "snapshot-count":
-		entries := found.SnapshotCount
+		entries := reloaded.SnapshotCount
 		s.changes = append(s.changes, func(m *node.Member) { m.SetSnapshotEntries(entries) })
 	case "dead-server-after":
-		limit := found.DeadServerAfter
+		limit := reloaded.DeadServerAfter
 		s.changes = append(s.changes, func(m *node.Member) { m.SetDeadServerAfter(limit) })
 	default:
 		return false

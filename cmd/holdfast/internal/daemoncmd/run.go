@@ -53,18 +53,22 @@ func run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	files := &certificates{warning: o.ExpiryWarning}
+
+	// Adapt the garbage collector to the resources of the process.
 	process := limits.ReadProcess()
-	usable := limits.LimitHeap(process)
+	usableMemory := limits.LimitHeap(process)
 	memory.PaceCollector()
+
+	// Load the certificates, and prepare the networks for clients and peers.
 	network := clientNetwork{Network: transport.TCP()}
-	secured, err := files.clientTLS(&o, network, log)
+	files := &certificates{warning: o.ExpiryWarning}
+	securedNetwork, err := files.clientTLS(&o, network, log)
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
 	warnUnencrypted(&o, log)
 	limit := limits.For(process)
-	peers, err := files.peerNetwork(&o, transport.TCP(), log)
+	peerNetwork, err := files.peerNetwork(&o, transport.TCP(), log)
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
@@ -74,11 +78,12 @@ func run(ctx context.Context, o Options) error {
 	}
 	v3Limits, serverLimits := clientLimits(&o, process, limit, log)
 
-	cfg := nodeConfig(&o, limits.LimitConns(peers, limit.PeerConns), log)
+	// Create the node and its client APIs. They are started by daemon.Run.
+	cfg := nodeConfig(&o, limits.LimitConns(peerNetwork, limit.PeerConns), log)
 	cfg.MaxRestoreBytes = limit.RestoreBytes
 	cfg.V3Limits = v3Limits
 	cfg.Replica.Warnings = files.warnings
-	cfg.DefaultQuotaBytes = usable.DefaultQuota()
+	cfg.DefaultQuotaBytes = usableMemory.DefaultQuota()
 	n := node.New(cfg)
 	svc := &service{
 		node:         n,
@@ -87,7 +92,7 @@ func run(ctx context.Context, o Options) error {
 		audit:        audit,
 		openPeerPort: o.peerPortIsOpen(),
 		files:        files,
-		memory:       usable,
+		memory:       usableMemory,
 	}
 	startService(ctx, svc)
 	server := httpd.New(n, httpd.Config{
@@ -95,7 +100,7 @@ func run(ctx context.Context, o Options) error {
 		CertificateUsers: o.CertificateUsers,
 		Browsers:         o.Browsers,
 		Network:          network,
-		TLSNetwork:       secured,
+		TLSNetwork:       securedNetwork,
 		Log:              log.Module("httpd"),
 		Limits:           serverLimits,
 		DisabledPaths:    o.DisabledPaths,
@@ -114,6 +119,7 @@ func run(ctx context.Context, o Options) error {
 	if o.UI {
 		ui = console.API(n, server, console.Config{Certificates: files.expiries})
 	}
+
 	started := func(m *node.Member) {
 		svc.listening.Store(true)
 		logStarted(&o, m, log)
@@ -124,13 +130,15 @@ func run(ctx context.Context, o Options) error {
 		svc.listening.Store(true)
 		logWaiting(&o, log)
 	}
+
 	// Unregister the callback before the deferred stop cancels ctx, which would be mistaken for a signal.
 	unregister := context.AfterFunc(ctx, func() {
 		logShutdown(n, log)
 		stop() // a second signal terminates the process immediately
 	})
 	defer unregister()
-	listen := &ports{options: &o, plain: network, secured: secured, log: log}
+
+	listeners := &ports{options: &o, plain: network, secured: securedNetwork, log: log}
 	err = daemon.Run(ctx, daemon.Config{
 		Node:          n,
 		Server:        server,
@@ -141,9 +149,9 @@ func run(ctx context.Context, o Options) error {
 		Started:       started,
 		Leave:         leave,
 		Log:           log,
-		ClientPorts:   listen.client,
-		HTTPOnlyPorts: listen.httpOnly,
-		OpsPorts:      listen.ops,
+		ClientPorts:   listeners.client,
+		HTTPOnlyPorts: listeners.httpOnly,
+		OpsPorts:      listeners.ops,
 	})
 	if err != nil {
 		return fmt.Errorf("agent: %w", escapedError{error: err})
@@ -229,9 +237,12 @@ func (e escapedError) Unwrap() error { return e.error }
 // raiseQuota raises the cluster's quota to the value of --quota-backend-bytes, because that is how etcd's users get
 // more space. It never lowers the quota, so members with different flags do not undo each other's changes.
 func raiseQuota(ctx context.Context, m *node.Member, bytes int64, log *logs.Logger) {
-	for bytes > 0 {
-		_, err := m.Linearizable(ctx)
-		quota := m.Usage().Quota // 0 until a new cluster is initialized
+	if bytes <= 0 {
+		return // the flag is not set
+	}
+	for {
+		_, err := m.Linearizable(ctx) // catch up, so that the quota is current
+		quota := m.Usage().Quota      // 0 until a new cluster is initialized
 		if err == nil && quota >= bytes {
 			return
 		}
@@ -283,15 +294,18 @@ func notifySignals(ctx context.Context, mode node.Mode) (stopped context.Context
 		stopped, stop = signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 		return stopped, nil, stop
 	}
-	interrupted, restore := signal.NotifyContext(ctx, syscall.SIGINT)
-	context.AfterFunc(interrupted, restore)
+
+	// SIGINT makes the node leave the cluster, and SIGTERM only stops it.
+	interrupted, stopInterrupt := signal.NotifyContext(ctx, syscall.SIGINT)
+	context.AfterFunc(interrupted, stopInterrupt)
 	stopped, stopTerm := signal.NotifyContext(ctx, syscall.SIGTERM)
 	return stopped, interrupted.Done(), func() {
-		restore()
+		stopInterrupt()
 		stopTerm()
 	}
 }
 
+// memberConfig returns the settings with which the node forms or joins its cluster.
 func memberConfig(o Options, log *logs.Logger, network transport.Network) node.ClusterConfig {
 	c := node.ClusterConfig{
 		Name:            o.Name,
@@ -364,23 +378,24 @@ func (p *ports) ops() ([]net.Listener, error) {
 	return listeners, err
 }
 
-// listenAll listens on each URL, using secured for URLs with TLS and network for the rest.
-func listenAll(network, secured transport.Network, urls []string, flag string) ([]net.Listener, error) {
-	var list []net.Listener
+// listenAll listens on each URL, using secured for URLs with TLS and plain for the rest. On error, it closes
+// the listeners that it has opened.
+func listenAll(plain, secured transport.Network, urls []string, flag string) ([]net.Listener, error) {
+	var listeners []net.Listener
 	for _, u := range urls {
-		at := network
+		selected := plain
 		if IsHTTPS(u) {
-			at = secured
+			selected = secured
 		}
-		l, err := at.Listen(listenAddress(u))
+		listener, err := selected.Listen(listenAddress(u))
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf(
 				"%s %s: %w; stop the process that is using the port, or choose another port",
-				flag, u, err), closeAll(list))
+				flag, u, err), closeAll(listeners))
 		}
-		list = append(list, l)
+		listeners = append(listeners, listener)
 	}
-	return list, nil
+	return listeners, nil
 }
 
 func closeAll(list []net.Listener) error {

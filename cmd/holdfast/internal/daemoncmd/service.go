@@ -52,13 +52,19 @@ func startService(ctx context.Context, s *service) {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP) // by default, SIGHUP terminates the process
 	go s.run(ctx, hangups)
-	if interval, err := daemon.SdWatchdogEnabled(false); err != nil {
+
+	timeout, err := daemon.SdWatchdogEnabled(false /* unsetEnvironment */)
+	if err != nil {
 		s.log.Warnf("watchdog: invalid WATCHDOG_USEC or WATCHDOG_PID: %v; check the systemd unit", err)
-	} else if interval > 0 {
-		go s.feedWatchdog(ctx, interval/3)
+		return
+	}
+	if timeout > 0 {
+		const notificationsPerTimeout = 3
+		go s.feedWatchdog(ctx, timeout/notificationsPerTimeout)
 	}
 }
 
+// run polls the node's state and handles SIGHUP until ctx is canceled.
 func (s *service) run(ctx context.Context, hangups chan os.Signal) {
 	defer signal.Stop(hangups)
 	tick := time.NewTicker(startingInterval)
@@ -68,21 +74,27 @@ func (s *service) run(ctx context.Context, hangups chan os.Signal) {
 		select {
 		case <-tick.C:
 		case <-hangups:
-			s.notify(daemon.SdNotifyReloading, strings.TrimSpace(daemon.SdNotifyMonotonicUsec()))
-			if err := s.audit.reopen(); err != nil {
-				s.log.Warnf("cannot reopen the audit log, still writing to the previous file: %v", err)
-			}
-			for _, store := range s.files.stores {
-				store.Reload()
-			}
-			s.reload()
-			if s.ready {
-				s.notify(daemon.SdNotifyReady)
-			}
+			s.handleHangup()
 		case <-ctx.Done():
 			s.notify(daemon.SdNotifyStopping, "STATUS=stopping")
 			return
 		}
+	}
+}
+
+// handleHangup reopens the audit log and reloads the certificates and the configuration. The service manager is
+// notified before and after.
+func (s *service) handleHangup() {
+	s.notify(daemon.SdNotifyReloading, strings.TrimSpace(daemon.SdNotifyMonotonicUsec()))
+	if err := s.audit.reopen(); err != nil {
+		s.log.Warnf("cannot reopen the audit log, still writing to the previous file: %v", err)
+	}
+	for _, store := range s.files.stores {
+		store.Reload()
+	}
+	s.reload()
+	if s.ready {
+		s.notify(daemon.SdNotifyReady)
 	}
 }
 
@@ -93,36 +105,41 @@ func (s *service) poll(tick *time.Ticker) {
 		s.log.Warnf("%s", warning)
 	}
 	if m := s.node.Member(); m != nil {
-		for _, change := range s.changes {
-			change(m)
-		}
-		s.changes = nil
-		s.logUsage(m.Usage())
-		if s.openPeerPort && m.Applied().Access.Enabled {
-			s.openPeerPort = false
-			s.log.Warnf("authentication is enabled, but the peer port is unauthenticated, so anyone who can reach it has root permissions; " +
-				"use --encrypt or peer certificates (see docs/tls.md)")
-		}
+		s.pollMember(m)
 	}
 	ready, status := s.describe()
-	var changes []string
+	var notifications []string
 	if status != s.status {
 		s.status = status
-		changes = append(changes, "STATUS="+status)
+		notifications = append(notifications, "STATUS="+status)
 	}
 	if ready && !s.ready && s.listening.Load() {
 		s.ready = true
-		changes = append(changes, daemon.SdNotifyReady)
+		notifications = append(notifications, daemon.SdNotifyReady)
 		tick.Reset(pollInterval)
 	}
-	if changes != nil {
-		s.notify(changes...)
+	if len(notifications) > 0 {
+		s.notify(notifications...)
+	}
+}
+
+// pollMember applies reloaded settings to the running member, and logs warnings about its quota and its peer port.
+func (s *service) pollMember(m *node.Member) {
+	for _, change := range s.changes {
+		change(m)
+	}
+	s.changes = nil
+	s.logUsage(m.Usage())
+	if s.openPeerPort && m.Applied().Access.Enabled {
+		s.openPeerPort = false // warn only once
+		s.log.Warnf("authentication is enabled, but the peer port is unauthenticated, so anyone who can reach it has root permissions; " +
+			"use --encrypt or peer certificates (see docs/tls.md)")
 	}
 }
 
 // logUsage logs quota changes, and warns if the quota does not fit in memory or the store is nearly full.
 func (s *service) logUsage(u kernel.Usage) {
-	if u.Quota == 0 {
+	if u.Quota == 0 { // the cluster is not initialized yet
 		return
 	}
 	if u.Quota != s.quota {
@@ -134,7 +151,9 @@ func (s *service) logUsage(u kernel.Usage) {
 				formatSize(u.Quota), formatSize(int64(s.memory)), s.memory.DefaultQuota()>>20)
 		}
 	}
-	if 100*u.Size/u.Quota >= health.QuotaWarnPercent {
+
+	percentUsed := 100 * u.Size / u.Quota
+	if percentUsed >= health.QuotaWarnPercent {
 		s.log.WarnRecurring("quota: the store is nearly full", fmt.Sprintf(
 			`%s of %s used; run "holdfast du" to find the largest keys`,
 			formatSize(u.Size), formatSize(u.Quota)))
@@ -148,7 +167,8 @@ func (s *service) describe() (ready bool, status string) {
 	starting := s.node.State() == node.Starting
 	m := s.node.Member()
 	if m == nil {
-		switch upstream := s.node.Upstream(); {
+		upstream := s.node.Upstream() // set on a client agent
+		switch {
 		case starting:
 			return false, "loading the snapshot and log"
 		case upstream != nil && len(upstream.ServerURLs()) > 0:

@@ -73,13 +73,15 @@ type settingsReader struct {
 // precedence. The returned error lists all invalid settings.
 func (r *settingsReader) applySettings() error {
 	cmd := r.cmd
-	ours, etcdSettings := r.readEnvironment()
+	holdfastSettings, etcdSettings := r.readEnvironment()
 	var unknown []setting
 	for _, f := range cmdline.Of(cmd).Unknown {
 		unknown = append(unknown, setting{name: f.Name, value: f.Value, from: fromCommandLine})
 	}
 	r.apply(unknown)
-	r.apply(ours)
+	r.apply(holdfastSettings)
+
+	// ETCD_CONFIG_FILE must be applied early, because it names the file to read.
 	if i := slices.IndexFunc(etcdSettings, func(s setting) bool { return s.name == "config-file" }); i >= 0 {
 		r.apply(etcdSettings[i : i+1])
 		etcdSettings = slices.Delete(etcdSettings, i, i+1)
@@ -91,13 +93,8 @@ func (r *settingsReader) applySettings() error {
 		r.apply(etcdSettings)
 	}
 	r.checkPeerClientFiles()
-	if len(r.etcdVariables) > 0 {
-		r.notes = append(r.notes, "using etcd environment variables: "+strings.Join(r.etcdVariables, ", "))
-	}
-	if len(r.ignored) > 0 {
-		r.notes = append(r.notes,
-			"ignoring etcd settings that Holdfast does not use: "+strings.Join(r.ignored, ", ")+"; see docs/etcd.md")
-	}
+	r.summarizeEtcdSettings()
+
 	if len(r.problems) > 0 {
 		text := strings.Join(r.problems, "\n"+cmd.FullName()+": ")
 		text = strings.ReplaceAll(text, "--data-dir DATA_DIR", "--data-dir "+dataDir(cmd))
@@ -106,25 +103,38 @@ func (r *settingsReader) applySettings() error {
 	return nil
 }
 
+// summarizeEtcdSettings adds one warning that lists etcd's variables in use, and one that lists the ignored settings.
+func (r *settingsReader) summarizeEtcdSettings() {
+	if len(r.etcdVariables) > 0 {
+		r.notes = append(r.notes, "using etcd environment variables: "+strings.Join(r.etcdVariables, ", "))
+	}
+	if len(r.ignored) > 0 {
+		r.notes = append(r.notes,
+			"ignoring etcd settings that Holdfast does not use: "+strings.Join(r.ignored, ", ")+"; see docs/etcd.md")
+	}
+}
+
 func (r *settingsReader) problem(format string, args ...any) {
 	r.problems = append(r.problems, fmt.Sprintf(format, args...))
 }
 
+// apply sets the flag that corresponds to each setting. For a setting without such a flag, it records an error or a
+// warning, depending on whether ignoring the setting is safe.
 func (r *settingsReader) apply(settings []setting) {
-	own := program.FlagNames(r.cmd.Flags)
+	ownFlags := program.FlagNames(r.cmd.Flags)
 	for _, s := range settings {
 		where := s.location()
 		flag := cmp.Or(cmdline.EtcdAliases[s.name], s.name)
-		on, err := cmdline.ParseBool(s.value, false)
-		isFalse := err == nil && !on
-		if s.name == "debug" && on {
+		isTrue, err := cmdline.ParseBool(s.value, false)
+		isFalse := err == nil && !isTrue
+		if s.name == "debug" && isTrue { // etcd's --debug means --log-level debug
 			flag = "log-level"
 			s.value = "debug"
 		}
 		reason, rejected := cmdline.EtcdRejected[s.name]
 		misplaced := s.from == fromFile && slices.Contains(commandLineOnly, flag)
 		switch {
-		case slices.Contains(own, flag) && !misplaced:
+		case slices.Contains(ownFlags, flag) && !misplaced:
 			r.set(s, flag, where)
 		case rejected && s.value != "" && strings.HasPrefix(s.name, "peer-client-"):
 			r.peerClientFiles = append(r.peerClientFiles, s)
@@ -138,13 +148,13 @@ func (r *settingsReader) apply(settings []setting) {
 			r.ignored = append(r.ignored, s.label())
 		case s.from == fromFile && r.etcdFile: // etcd ignores unknown keys
 			r.notes = append(r.notes,
-				fmt.Sprintf("%s: ignoring unknown setting %q%s", s.where, s.name, program.DidYouMean("", s.name, own)))
+				fmt.Sprintf("%s: ignoring unknown setting %q%s", s.where, s.name, program.DidYouMean("", s.name, ownFlags)))
 		case s.from == fromCommandLine:
 			r.problem(`command line: flag provided but not defined: -%s%s; see "holdfast agent --help"`,
-				s.name, program.DidYouMean("--", s.name, append(own, cmdline.EtcdOnlyFlags()...)))
+				s.name, program.DidYouMean("--", s.name, append(ownFlags, cmdline.EtcdOnlyFlags()...)))
 		default:
 			r.problem(`%s: unknown setting %q%s; see "holdfast agent --help"`,
-				s.where, s.name, program.DidYouMean("", s.name, own))
+				s.where, s.name, program.DidYouMean("", s.name, ownFlags))
 		}
 	}
 }
@@ -153,7 +163,8 @@ func (r *settingsReader) apply(settings []setting) {
 // certificate and its key.
 func (r *settingsReader) checkPeerClientFiles() {
 	for _, s := range r.peerClientFiles {
-		used := r.cmd.String(strings.Replace(s.name, "-client", "", 1))
+		peerFlag := strings.Replace(s.name, "-client", "", 1) // --peer-cert-file or --peer-key-file
+		used := r.cmd.String(peerFlag)
 		if filepath.Clean(s.value) != filepath.Clean(used) {
 			r.problem("%s: %s", s.location(), cmdline.EtcdRejected[s.name])
 		}
@@ -188,10 +199,10 @@ func (r *settingsReader) set(s setting, flag, where string) {
 
 // readEnvironment returns the environment variables that correspond to etcd flags, separated by prefix (HOLDFAST_ and
 // ETCD_). As in etcd, empty variables are ignored.
-func (r *settingsReader) readEnvironment() (ours, etcdSettings []setting) {
+func (r *settingsReader) readEnvironment() (holdfastSettings, etcdSettings []setting) {
 	etcdOnly := cmdline.EtcdOnlyFlags()
 	known := slices.Concat(cmdline.SharedWithEtcd, etcdOnly)
-	client := program.FlagNames(cmdline.GlobalFlags())
+	clientFlags := program.FlagNames(cmdline.GlobalFlags())
 	for _, entry := range slices.Sorted(slices.Values(os.Environ())) {
 		variable, value, _ := strings.Cut(entry, "=")
 		prefix, rest, _ := strings.Cut(variable, "_")
@@ -201,13 +212,14 @@ func (r *settingsReader) readEnvironment() (ours, etcdSettings []setting) {
 			continue
 		}
 		switch {
-		case prefix == cmdline.EnvPrefix && slices.Contains(client, name):
+		case prefix == cmdline.EnvPrefix && slices.Contains(clientFlags, name):
 			if slices.Contains(cmdline.SharedWithEtcd, name) && !r.cmd.IsSet(name) {
 				r.notes = append(r.notes, fmt.Sprintf("%s applies only to client commands; the agent reads %s",
 					variable, flagVariable(name)))
 			}
 		case prefix == cmdline.EnvPrefix && slices.Contains(etcdOnly, name):
-			ours = append(ours, setting{name: name, value: value, from: fromEnvironment, where: variable})
+			holdfastSettings = append(holdfastSettings,
+				setting{name: name, value: value, from: fromEnvironment, where: variable})
 		case prefix != cmdline.EtcdPrefix:
 			continue // not a variable of etcd
 		case slices.Contains(known, name):
@@ -221,7 +233,7 @@ func (r *settingsReader) readEnvironment() (ours, etcdSettings []setting) {
 			r.ignored = append(r.ignored, variable)
 		}
 	}
-	return ours, etcdSettings
+	return holdfastSettings, etcdSettings
 }
 
 // readFile returns the settings in a configuration file, or nil if path is empty.
@@ -242,9 +254,10 @@ func (r *settingsReader) readFile(path string) []setting {
 
 // readSection returns the settings in a YAML mapping, with prefix prepended to their names.
 func (r *settingsReader) readSection(path string, mapping *yaml.Node, prefix string, isTop bool) (settings []setting) {
-	last := map[string]*yaml.Node{}
+	// The content alternates between keys and values. If a key is repeated, its last occurrence wins.
+	lastKey := map[string]*yaml.Node{}
 	for pair := range slices.Chunk(mapping.Content, 2) {
-		last[pair[0].Value] = pair[0]
+		lastKey[pair[0].Value] = pair[0]
 	}
 	for pair := range slices.Chunk(mapping.Content, 2) {
 		key := pair[0]
@@ -252,15 +265,15 @@ func (r *settingsReader) readSection(path string, mapping *yaml.Node, prefix str
 		value := cmp.Or(pair[1].Alias, pair[1])
 		name = cmp.Or(cmdline.EtcdSectionKeys[name], name)
 		where := fmt.Sprintf("--config %s, line %d", path, key.Line)
-		if last[key.Value] != key {
+		if lastKey[key.Value] != key {
 			r.notes = append(r.notes, fmt.Sprintf("%s: ignoring %s, because it is set again later", where, name))
 			continue
 		}
 		isNull := value.Tag == "!!null"
-		inner, isSection := cmdline.EtcdSections[name]
+		sectionPrefix, isSection := cmdline.EtcdSections[name]
 		mayHaveKeys := value.Kind == yaml.MappingNode || isNull
 		if isSection && isTop && mayHaveKeys {
-			settings = append(settings, r.readSection(path, value, inner, false /* isTop */)...)
+			settings = append(settings, r.readSection(path, value, sectionPrefix, false /* isTop */)...)
 			continue
 		}
 		values := []string{value.Value}
@@ -276,16 +289,25 @@ func (r *settingsReader) readSection(path string, mapping *yaml.Node, prefix str
 		case isNull:
 			r.problem("%s: %s has no value; set a value or remove the line", where, name)
 		default:
-			text := strings.Join(values, ",")
-			nanoseconds, err := cmdline.ParseNumber(text, 0)
-			isDuration := slices.Contains(cmdline.EtcdDurations, cmp.Or(cmdline.EtcdAliases[name], name))
-			if r.etcdFile && isDuration && err == nil {
-				text = time.Duration(nanoseconds).String()
-			}
+			text := r.convertEtcdDuration(name, strings.Join(values, ","))
 			settings = append(settings, setting{name: name, value: text, from: fromFile, where: where})
 		}
 	}
 	return settings
+}
+
+// convertEtcdDuration adds a unit to a duration that etcd's configuration file gives as a number of nanoseconds. Other
+// values are returned unchanged.
+func (r *settingsReader) convertEtcdDuration(name, value string) string {
+	flag := cmp.Or(cmdline.EtcdAliases[name], name)
+	if !r.etcdFile || !slices.Contains(cmdline.EtcdDurations, flag) {
+		return value
+	}
+	nanoseconds, err := cmdline.ParseNumber(value, 0)
+	if err != nil {
+		return value
+	}
+	return time.Duration(nanoseconds).String()
 }
 
 // isKnown reports whether name is a flag of the daemon or of etcd.
@@ -307,28 +329,40 @@ func readConfigFile(path string) (*yaml.Node, error) {
 	if len(content) > maxConfigBytes {
 		return nil, fmt.Errorf("file exceeds %d bytes", maxConfigBytes)
 	}
-	var document yaml.Node
-	for decoder := yaml.NewDecoder(bytes.NewReader(content)); ; {
-		var next yaml.Node
-		if err := decoder.Decode(&next); errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			return nil, err
-		}
-		if next.Content[0].Tag == "!!null" {
-			continue
-		}
-		if document.Kind != 0 {
-			return nil, fmt.Errorf("unexpected second YAML document at line %d", next.Line)
-		}
-		document = next
+	document, err := decodeSingleDocument(content)
+	if err != nil {
+		return nil, err
 	}
-	if document.Kind == 0 {
-		return &document, nil
+	if document == nil {
+		return &yaml.Node{}, nil
 	}
 	top := document.Content[0]
 	if top.Kind != yaml.MappingNode {
 		return nil, errors.New(`expected a YAML mapping of "name: value" lines`)
 	}
 	return top, nil
+}
+
+// decodeSingleDocument returns the only non-empty YAML document in content, or nil if there is none.
+func decodeSingleDocument(content []byte) (*yaml.Node, error) {
+	var document *yaml.Node
+	decoder := yaml.NewDecoder(bytes.NewReader(content))
+	for {
+		var next yaml.Node
+		err := decoder.Decode(&next)
+		if errors.Is(err, io.EOF) {
+			return document, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+
+		if next.Content[0].Tag == "!!null" {
+			continue // an empty document
+		}
+		if document != nil {
+			return nil, fmt.Errorf("unexpected second YAML document at line %d", next.Line)
+		}
+		document = &next
+	}
 }

@@ -47,19 +47,21 @@ func tlsFlags(b flagBuilder) []cli.Flag {
 	}
 }
 
+// tlsOptions parses the TLS flags of the client and operations ports.
 func (p *optionParser) tlsOptions(o *Options) {
-	t := &o.TLS
-	t.CertFile = p.optional("cert-file")
-	t.KeyFile = p.optional("key-file")
-	t.CAFile = p.optional("trusted-ca-file")
-	t.CRLFile = p.optional("client-crl-file")
-	t.VerifyClients = t.CAFile != ""
+	config := &o.TLS
+	config.CertFile = p.optional("cert-file")
+	config.KeyFile = p.optional("key-file")
+	config.CAFile = p.optional("trusted-ca-file")
+	config.CRLFile = p.optional("client-crl-file")
+	config.VerifyClients = config.CAFile != ""
 	o.CertificateUsers = p.cmd.Bool("client-cert-auth")
-	t.AllowedHosts = p.list("client-cert-allowed-hostname")
-	t.CipherSuites = p.cipherSuites()
-	t.MinVersion = p.tlsVersion("tls-min-version")
-	t.MaxVersion = p.tlsVersion("tls-max-version")
-	o.AutoTLS = p.cmd.Bool("auto-tls") && t.CertFile == ""
+	config.AllowedHosts = p.list("client-cert-allowed-hostname")
+	config.CipherSuites = p.cipherSuites()
+	config.MinVersion = p.tlsVersion("tls-min-version")
+	config.MaxVersion = p.tlsVersion("tls-max-version")
+
+	o.AutoTLS = p.cmd.Bool("auto-tls") && config.CertFile == ""
 	usesTLS := slices.ContainsFunc(slices.Concat(o.ListenClientURLs, o.ListenOpsURLs), IsHTTPS)
 	if o.AutoTLS && !usesTLS {
 		p.warn("--auto-tls has no effect, because no listener uses TLS; use https:// in --listen-client-urls")
@@ -73,28 +75,34 @@ func (p *optionParser) tlsOptions(o *Options) {
 		p.warn("--client-cert-auth has no effect, and clients connect without a certificate, because no listener uses TLS; use https:// in --listen-client-urls")
 	}
 	o.ExpiryWarning = p.duration("cert-expiry-warning", 0)
-	t.Dials = t.VerifyClients && o.Mode == node.ModeClient
+	config.Dials = config.VerifyClients && o.Mode == node.ModeClient
 	for _, u := range o.AdvertiseClientURLs {
 		if IsHTTPS(u) && !isSocket(u) {
-			t.Hosts = append(t.Hosts, urlHost(u))
+			config.Hosts = append(config.Hosts, urlHost(u))
 		}
 	}
+	p.checkClientTLS(o, usesTLS)
+}
+
+// checkClientTLS rejects incomplete or contradictory client TLS flags. usesTLS reports whether any listener uses TLS.
+func (p *optionParser) checkClientTLS(o *Options, usesTLS bool) {
+	config := &o.TLS
 	switch {
-	case t.CertFile != "" && t.KeyFile == "":
+	case config.CertFile != "" && config.KeyFile == "":
 		p.fail("cert-file", "--key-file is missing", "specify the certificate's private key")
-	case t.KeyFile != "" && t.CertFile == "":
+	case config.KeyFile != "" && config.CertFile == "":
 		p.fail("key-file", "--cert-file is missing", "specify the matching certificate")
-	case o.CertificateUsers && usesTLS && t.CAFile == "":
+	case o.CertificateUsers && usesTLS && config.CAFile == "":
 		p.fail("client-cert-auth", "requires a trusted CA", "set --trusted-ca-file")
-	case t.CRLFile != "" && t.CAFile == "":
+	case config.CRLFile != "" && config.CAFile == "":
 		p.fail("client-crl-file", "has no effect unless client certificates are required", "set --trusted-ca-file")
-	case usesTLS && t.CertFile == "" && !o.AutoTLS:
+	case usesTLS && config.CertFile == "" && !o.AutoTLS:
 		p.fail("listen-client-urls", "https:// requires a certificate",
 			`set --cert-file and --key-file (see "holdfast cert"), or use --auto-tls`)
-	case t.AllowedHosts != nil && t.CAFile == "":
+	case config.AllowedHosts != nil && config.CAFile == "":
 		p.fail("client-cert-allowed-hostname", "has no effect unless client certificates are required",
 			"set --trusted-ca-file")
-	case t.MaxVersion != 0 && t.MaxVersion < t.MinVersion:
+	case config.MaxVersion != 0 && config.MaxVersion < config.MinVersion:
 		p.fail("tls-max-version", "is below --tls-min-version", "change one of the flags")
 	}
 }
@@ -123,6 +131,7 @@ func (p *optionParser) tlsVersion(flag string) uint16 {
 	return version
 }
 
+// cipherSuites returns the IDs of the suites in --cipher-suites, and warns about insecure ones.
 func (p *optionParser) cipherSuites() (ids []uint16) {
 	const flag = "cipher-suites"
 	names := p.list(flag)
@@ -177,7 +186,7 @@ func (c *certificates) clientTLS(o *Options, network transport.Network, log *log
 
 // selfSigned sets the certificate and key files of a node with --auto-tls. It generates a new certificate if none
 // exists or the existing one does not cover the node's current hosts.
-func selfSigned(o *Options, to *certs.Options) error {
+func selfSigned(o *Options, options *certs.Options) error {
 	if _, err := node.CheckDataDir(o.DataDir); err != nil {
 		return err
 	}
@@ -188,10 +197,10 @@ func selfSigned(o *Options, to *certs.Options) error {
 		}
 	}
 	dir := filepath.Join(o.DataDir, node.TLSDir)
-	to.CertFile = filepath.Join(dir, "cert.pem")
-	to.KeyFile = filepath.Join(dir, "key.pem")
-	to.TrustAnyServer = true // the other members also use self-signed certificates
-	if certs.Covers(to.CertFile, to.KeyFile, hosts) {
+	options.CertFile = filepath.Join(dir, "cert.pem")
+	options.KeyFile = filepath.Join(dir, "key.pem")
+	options.TrustAnyServer = true // the other members also use self-signed certificates
+	if certs.Covers(options.CertFile, options.KeyFile, hosts) {
 		return nil
 	}
 	issued, err := certs.SelfSigned(hosts, o.AutoTLSLife)
@@ -199,7 +208,7 @@ func selfSigned(o *Options, to *certs.Options) error {
 		err = errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700))
 	}
 	if err == nil {
-		err = issued.Save(to.CertFile, to.KeyFile)
+		err = issued.Save(options.CertFile, options.KeyFile)
 	}
 	if err != nil {
 		return fmt.Errorf("--auto-tls: %w", err)
@@ -221,6 +230,8 @@ func warnUnencrypted(o *Options, log *logs.Logger) {
 		log.Warnf("the client port uses TLS but the peer port does not require it, so keys and values may be replicated in plaintext; " +
 			"use --peer-auto-tls with --encrypt, or peer certificates (see docs/tls.md)")
 	}
+
+	// Warn only about the first exposed URL.
 	for _, u := range urls {
 		ip := net.ParseIP(urlHost(u))
 		if IsHTTPS(u) || ip == nil || ip.IsLoopback() {

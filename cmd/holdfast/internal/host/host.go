@@ -45,12 +45,12 @@ func (h Host) Describe(persistent, ephemeral string) bootstrap.HostInfo {
 	if memory, err := mem.VirtualMemory(); err == nil {
 		info.TotalMemory = min(memory.Total, limits.ReadProcess().Memory)
 	}
-	if u, err := disk.Usage(persistent); err == nil {
-		info.PersistentSize = float64(u.Total)
-		info.PersistentFree = u.Free
+	if usage, err := disk.Usage(persistent); err == nil {
+		info.PersistentSize = float64(usage.Total)
+		info.PersistentFree = usage.Free
 	}
-	if u, err := disk.Usage(ephemeral); err == nil {
-		info.EphemeralSize = float64(u.Total)
+	if usage, err := disk.Usage(ephemeral); err == nil {
+		info.EphemeralSize = float64(usage.Total)
 	}
 	return info
 }
@@ -71,18 +71,18 @@ func (h Host) addresses() (list []bootstrap.Addr) {
 	if err != nil {
 		return nil
 	}
-	loopback := "lo"
-	for _, i := range interfaces {
-		if i.Flags&net.FlagLoopback != 0 {
-			loopback = i.Name
+	loopbackName := "lo"
+	for _, iface := range interfaces {
+		if iface.Flags&net.FlagLoopback != 0 {
+			loopbackName = iface.Name
 		}
-		addrs, err := i.Addrs()
-		if err != nil || i.Flags&net.FlagUp == 0 {
+		addrs, err := iface.Addrs()
+		if err != nil || iface.Flags&net.FlagUp == 0 {
 			continue
 		}
 		for _, a := range addrs {
-			if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
-				list = append(list, addr(n.IP, i.Name))
+			if ipNet, ok := a.(*net.IPNet); ok && ipNet.IP.IsGlobalUnicast() {
+				list = append(list, addr(ipNet.IP, iface.Name))
 			}
 		}
 	}
@@ -93,7 +93,7 @@ func (h Host) addresses() (list []bootstrap.Addr) {
 		}
 		listed := slices.ContainsFunc(list, func(a bootstrap.Addr) bool { return a.Address == ip.String() })
 		if !listed {
-			list = append(list, addr(ip, loopback))
+			list = append(list, addr(ip, loopbackName))
 		}
 	}
 	return list

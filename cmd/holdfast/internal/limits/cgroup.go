@@ -19,28 +19,37 @@ func cgroupMemory(root fs.FS) uint64 {
 		return lowest
 	}
 	for line := range strings.Lines(string(list)) {
+		// Each line has the form ID:CONTROLLERS:PATH.
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		if len(fields) != 3 {
 			continue
 		}
-		mount, file := "sys/fs/cgroup", "memory.max"
-		if fields[1] == "memory" {
+		controller, group := fields[1], fields[2]
+		mount, file := "sys/fs/cgroup", "memory.max" // cgroup v2, which names no controller
+		if controller == "memory" {
 			mount, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
-		} else if fields[1] != "" {
+		} else if controller != "" {
 			continue
 		}
-		// In a container, the path may be relative to the host's hierarchy, while the mount is rooted at the
-		// container's cgroup.
-		for group := path.Join("/", fields[2]); ; group = path.Dir(group) {
-			text, err := fs.ReadFile(root, path.Join(mount, group, file))
-			limit, parseErr := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
-			if err == nil && parseErr == nil && limit < noLimit {
-				lowest = min(lowest, limit)
-			}
-			if group == "/" {
-				break
-			}
-		}
+		lowest = min(lowest, lowestLimit(root, mount, group, file))
 	}
 	return lowest
+}
+
+// lowestLimit returns the lowest value of a limit file in group and its ancestors, in the hierarchy at mount.
+//
+// Missing files are skipped: in a container, group may be relative to the host's hierarchy, while the mount is rooted
+// at the container's cgroup.
+func lowestLimit(root fs.FS, mount, group, file string) uint64 {
+	lowest := uint64(unknown)
+	for dir := path.Join("/", group); ; dir = path.Dir(dir) {
+		text, err := fs.ReadFile(root, path.Join(mount, dir, file))
+		limit, parseErr := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
+		if err == nil && parseErr == nil && limit < noLimit {
+			lowest = min(lowest, limit)
+		}
+		if dir == "/" {
+			return lowest
+		}
+	}
 }

@@ -49,18 +49,21 @@ const (
 
 // For computes the client and peer limits for a process with the given resource limits.
 func For(p Process) Limits {
-	part := p.Files / minFraction
-	peers := min(peerFiles, part)
-	others := min(ownFiles, part) + peers + httpd.MaxOpsConns
+	// Reserve descriptors for the member itself, its peers and the operations port. Clients get the rest, as far as
+	// the memory allows.
+	minShare := p.Files / minFraction
+	peers := min(peerFiles, minShare)
+	reservedFiles := min(ownFiles, minShare) + peers + httpd.MaxOpsConns
 	clients := min(httpd.DefaultMaxConns, p.Memory/connMemoryFraction/connMemory)
-	if p.Files > others {
-		clients = min(clients, p.Files-others)
+	if p.Files > reservedFiles {
+		clients = min(clients, p.Files-reservedFiles)
 	} else {
-		clients = min(clients, part)
+		clients = min(clients, minShare)
 	}
 	l := Limits{
-		ClientConns: int(max(clients, 1)), PeerConns: int(max(peers, 1)),
-		BodyBytes: max(min(httpd.DefaultMaxClientMemory, p.Memory/bodyMemoryFraction), 2*httpd.DefaultMaxBodyBytes),
+		ClientConns: int(max(clients, 1)),
+		PeerConns:   int(max(peers, 1)),
+		BodyBytes:   max(min(httpd.DefaultMaxClientMemory, p.Memory/bodyMemoryFraction), 2*httpd.DefaultMaxBodyBytes),
 	}
 	if p.Memory != unknown {
 		l.RestoreBytes = p.Memory / restoreMemoryFraction

@@ -35,7 +35,7 @@ type listener struct {
 	free atomic.Int64
 }
 
-// Accept implements net.Listener.
+// Accept implements net.Listener. It closes connections that exceed the limit, and waits for the next one.
 func (l *listener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()

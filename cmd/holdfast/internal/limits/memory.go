@@ -29,7 +29,8 @@ func LimitHeap(p Process) Memory {
 		usable = min(usable, machine.Total)
 	}
 	if os.Getenv("GOMEMLIMIT") != "" {
-		return Memory(min(usable, uint64(debug.SetMemoryLimit(-1))))
+		heapLimit := debug.SetMemoryLimit(-1) // a negative value only reads the limit
+		return Memory(min(usable, uint64(heapLimit)))
 	}
 	if usable != unknown {
 		debug.SetMemoryLimit(int64(usable / 100 * heapPercent))

@@ -15,7 +15,8 @@ func rlimitMemory() uint64 {
 		_, _ = fmt.Sscan(string(text), &virtual, &skip, &skip, &skip, &skip, &data)
 	}
 	lowest := uint64(unknown)
-	for resource, pages := range map[int]uint64{syscall.RLIMIT_AS: virtual, syscall.RLIMIT_DATA: data} {
+	pagesInUse := map[int]uint64{syscall.RLIMIT_AS: virtual, syscall.RLIMIT_DATA: data}
+	for resource, pages := range pagesInUse {
 		var limit syscall.Rlimit
 		if syscall.Getrlimit(resource, &limit) == nil && limit.Cur < noLimit {
 			used := pages * uint64(os.Getpagesize())

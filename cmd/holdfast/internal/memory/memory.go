@@ -42,7 +42,8 @@ func ReleaseWhenIdle(ctx context.Context) {
 		if !p.due(time.Now(), before) {
 			continue
 		}
-		if p.maxGoroutines >= before.goroutines+manyGoroutines {
+		manyDisconnected := p.maxGoroutines >= before.goroutines+manyGoroutines
+		if manyDisconnected {
 			runtime.GC() // objects in pools survive the first collection
 		}
 		debug.FreeOSMemory()
@@ -84,13 +85,15 @@ type policy struct {
 	maxGoroutines uint64  // peak goroutine count since the last release
 }
 
-// due reports whether memory should be released now.
+// due records a sample of the counters, and reports whether memory should be released now.
 func (p *policy) due(now time.Time, u usage) bool {
 	p.maxGoroutines = max(p.maxGoroutines, u.goroutines)
 	if p.lastAt.IsZero() {
 		p.lastAt = now
 	}
-	if u.collections != p.collections || u.allocated-p.allocated >= idleBytes || p.busyAt.IsZero() {
+	firstCheck := p.busyAt.IsZero()
+	busy := u.collections != p.collections || u.allocated-p.allocated >= idleBytes
+	if busy || firstCheck {
 		p.busyAt = now
 	}
 	p.collections = u.collections
@@ -100,9 +103,11 @@ func (p *policy) due(now time.Time, u usage) bool {
 	}
 	// Assume that everything allocated since the last release is garbage, as is the memory of finished goroutines.
 	gain := float64(u.allocated-p.last.allocated) + float64(p.maxGoroutines-u.goroutines)*perGoroutine
-	return gain >= minGain && gain*now.Sub(p.lastAt).Seconds() >= p.cost*bytesPerCPUSecond
+	worthTheCost := gain*now.Sub(p.lastAt).Seconds() >= p.cost*bytesPerCPUSecond
+	return gain >= minGain && worthTheCost
 }
 
+// released restarts the policy after a release that took cost CPU seconds and ended with the counters u.
 func (p *policy) released(now time.Time, cost float64, u usage) {
 	*p = policy{
 		collections:   u.collections,

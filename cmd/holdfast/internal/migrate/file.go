@@ -81,19 +81,19 @@ func (t *Text) UnmarshalJSON(data []byte) error {
 }
 
 // Export returns the v2 subtree at prefix, and the v3 keys that start with it.
-func Export(v *kernel.View, prefix string) *File {
+func Export(view *kernel.View, prefix string) *File {
 	f := &File{Version: fileVersion, Prefix: Text(prefix), Leases: map[int64]int64{}}
-	all := contents(v, prefix)
-	for _, n := range all.Nodes {
+	subtree := contents(view, prefix)
+	for _, n := range subtree.Nodes {
 		node := FileNode{Key: Text(n.Path), Value: Text(n.Value), Dir: n.Dir}
 		if n.Deadline != 0 {
-			node.TTL = max(v.Clock.TTLSeconds(n.Deadline), 1)
+			node.TTL = max(view.Clock.TTLSeconds(n.Deadline), 1)
 		}
 		f.V2 = append(f.V2, node)
 	}
-	for _, kv := range all.Keys {
+	for _, kv := range subtree.Keys {
 		f.V3 = append(f.V3, FileKey{Key: Text(kv.Key), Value: Text(kv.Value), Lease: kv.Lease})
-		if l, ok := v.V3.Leases.Get(kv.Lease); ok {
+		if l, ok := view.V3.Leases.Get(kv.Lease); ok {
 			f.Leases[l.ID] = l.TTL
 		}
 	}
@@ -170,10 +170,8 @@ func (f *File) writeV3(ctx context.Context, c *client.Client) error {
 				break
 			}
 			if !granted[kv.Lease] {
-				request := &pb.LeaseGrantRequest{ID: kv.Lease, TTL: f.Leases[kv.Lease]}
-				err := c.WriteV3(ctx, "lease/grant", request, new(pb.LeaseGrantResponse))
-				if err != nil && !errors.Is(err, rpctypes.ErrLeaseExist) {
-					return fmt.Errorf("lease %d: %w", kv.Lease, err)
+				if err := f.grantLease(ctx, c, kv.Lease); err != nil {
+					return err
 				}
 				granted[kv.Lease] = true
 			}
@@ -194,6 +192,17 @@ func (f *File) writeV3(ctx context.Context, c *client.Client) error {
 	return nil
 }
 
+// grantLease grants one of the file's leases, unless the cluster already has a lease with that ID.
+func (f *File) grantLease(ctx context.Context, c *client.Client, id int64) error {
+	request := &pb.LeaseGrantRequest{ID: id, TTL: f.Leases[id]}
+	err := c.WriteV3(ctx, "lease/grant", request, new(pb.LeaseGrantResponse))
+	if err != nil && !errors.Is(err, rpctypes.ErrLeaseExist) {
+		return fmt.Errorf("lease %d: %w", id, err)
+	}
+	return nil
+}
+
+// write stores the key or directory in a cluster.
 func (n *FileNode) write(ctx context.Context, c *client.Client) error {
 	form := url.Values{"value": {string(n.Value)}}
 	if n.Dir {
@@ -203,7 +212,9 @@ func (n *FileNode) write(ctx context.Context, c *client.Client) error {
 		form.Set("ttl", strconv.FormatInt(n.TTL, 10))
 	}
 	_, err := c.WriteKey(ctx, http.MethodPut, string(n.Key), nil, form)
-	if e, ok := errors.AsType[*client.StoreError](err); ok && n.Dir && e.Code == int(kernel.CodeNotFile) {
+	storeErr, rejected := errors.AsType[*client.StoreError](err)
+	isExistingDir := rejected && storeErr.Code == int(kernel.CodeNotFile)
+	if n.Dir && isExistingDir {
 		return nil // keep the existing directory, because its TTL also applies to keys that are not in the file
 	}
 	return err

@@ -189,26 +189,26 @@ func (c *Copy) String() string {
 var ErrDiffers = errors.New("the stores are not equal")
 
 // Verify reads all keys of both stores again, and compares them with the copy that was loaded.
-func Verify(ctx context.Context, s *Source, target *client.Client, c *Copy) error {
+func Verify(ctx context.Context, source *Source, target *client.Client, loaded *Copy) error {
 	state, err := Download(ctx, target)
 	if err != nil {
 		return fmt.Errorf("read the target: %w", err)
 	}
-	if differing := c.describeDifferences(contents(state.View(), ""), true /* withLeases */); differing != "" {
+	if differing := loaded.describeDifferences(contents(state.View(), ""), true /* withLeases */); differing != "" {
 		return fmt.Errorf("%w: the target has changed since the cutover: %s", ErrDiffers, differing)
 	}
-	var again Copy
-	if s.v2 != nil {
-		err = s.v2.read(ctx, &again)
+	var reread Copy
+	if source.v2 != nil {
+		err = source.v2.read(ctx, &reread)
 	}
-	if s.v3 != nil && err == nil {
-		err = s.v3.retry(ctx, s.v3.copyAllKeys)
-		again.Keys = s.v3.sortedKeys()
+	if source.v3 != nil && err == nil {
+		err = source.v3.retry(ctx, source.v3.copyAllKeys)
+		reread.Keys = source.v3.sortedKeys()
 	}
 	if err != nil {
 		return fmt.Errorf("read the source: %w", err)
 	}
-	if differing := c.describeDifferences(again.Import, false /* withLeases */); differing != "" {
+	if differing := loaded.describeDifferences(reread.Import, false /* withLeases */); differing != "" {
 		return fmt.Errorf("%w: the source has changed since the cutover: %s", ErrDiffers, differing)
 	}
 	return nil
@@ -222,5 +222,6 @@ func formatNames(names []string) string {
 		more = fmt.Sprintf(" and %d more", len(names)-shown)
 	}
 	text := fmt.Sprintf("%.200q", names[:min(len(names), shown)])
-	return cmp.Or(text[1:len(text)-1], "none") + more
+	withoutBrackets := text[1 : len(text)-1]
+	return cmp.Or(withoutBrackets, "none") + more
 }

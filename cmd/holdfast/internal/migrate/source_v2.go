@@ -46,6 +46,7 @@ func newV2Source(c *client.Client, hidden []string) *v2Source {
 	return s
 }
 
+// noteHidden records the hidden paths, whose last element starts with an underscore, among key and its ancestors.
 func (s *v2Source) noteHidden(key string) {
 	for key = client.CleanKey(key); key != "/"; key = path.Dir(key) {
 		if strings.HasPrefix(path.Base(key), "_") {
@@ -77,7 +78,7 @@ func (s *v2Source) scanForHiddenPaths(ctx context.Context, wait time.Duration) e
 	if err != nil {
 		return err
 	}
-	wait += 2 * time.Since(began)
+	wait += 2 * time.Since(began) // allow for the round-trip time
 	for s.scanned < current {
 		replaying, cancel := context.WithTimeout(ctx, wait)
 		event, err := s.client.Watch("/", true /* recursive */, s.scanned).Next(replaying)
@@ -110,32 +111,9 @@ func (s *v2Source) read(ctx context.Context, c *Copy) error {
 	if err := s.scanForHiddenPaths(ctx, readWait); err != nil {
 		return err
 	}
-	nodes := map[string]*tree.Node{}
-	var found, altered []string
-	var add func(n *client.Node)
-	add = func(n *client.Node) {
-		if n.Key != "" && n.Key != "/" {
-			node := &tree.Node{
-				Path:     n.Key,
-				Value:    n.Value,
-				Dir:      n.Dir,
-				Created:  tree.Index(n.CreatedIndex),
-				Modified: tree.Index(n.ModifiedIndex),
-			}
-			if n.Expiration != "" { // the TTL can be zero or negative just before the expiration
-				seconds := min(n.TTLSeconds, clustertime.MaxTTLSeconds)
-				node.Deadline = max(clustertime.Time(seconds)*clustertime.Second, 1)
-			}
-			nodes[n.Key] = node
-			c.Index = max(c.Index, node.Modified)
-		}
-		if strings.ContainsRune(n.Key, utf8.RuneError) || strings.ContainsRune(n.Value, utf8.RuneError) {
-			altered = append(altered, n.Key)
-		}
-		for i := range n.Nodes {
-			add(&n.Nodes[i])
-		}
-	}
+	listing := v2Listing{nodes: map[string]*tree.Node{}}
+	nodes := listing.nodes
+	var found []string
 	for _, key := range append([]string{"/"}, slices.Sorted(maps.Keys(s.hidden))...) {
 		parent := path.Dir(key)
 		parentIsDir := parent == "/" || (nodes[parent] != nil && nodes[parent].Dir)
@@ -147,7 +125,8 @@ func (s *v2Source) read(ctx context.Context, c *Copy) error {
 			return err
 		}
 		c.Index = max(c.Index, tree.Index(result.Index))
-		add(&result.Node)
+		listing.add(&result.Node)
+		c.Index = max(c.Index, listing.lastModified)
 		if nodes[key] != nil {
 			found = append(found, key)
 		}
@@ -165,10 +144,50 @@ func (s *v2Source) read(ctx context.Context, c *Copy) error {
 			c.warn("--hidden %q does not exist in the source", key)
 		}
 	}
-	if len(altered) > 0 {
-		c.warn("etcd's v2 API replaces bytes that are not UTF-8, so these keys may be altered: %s", formatNames(altered))
+	if len(listing.altered) > 0 {
+		c.warn("etcd's v2 API replaces bytes that are not UTF-8, so these keys may be altered: %s",
+			formatNames(listing.altered))
 	}
 	return nil
+}
+
+// v2Listing collects the nodes of several recursive reads.
+type v2Listing struct {
+	nodes        map[string]*tree.Node // keyed by path
+	lastModified tree.Index            // the highest modified index of the nodes
+	altered      []string              // keys in which etcd may have replaced bytes that are not UTF-8
+}
+
+// add adds n and its descendants. It skips the root, and the empty node that stands for a missing key.
+func (l *v2Listing) add(n *client.Node) {
+	if n.Key != "" && n.Key != "/" {
+		node := treeNode(n)
+		l.nodes[n.Key] = node
+		l.lastModified = max(l.lastModified, node.Modified)
+	}
+	if strings.ContainsRune(n.Key, utf8.RuneError) || strings.ContainsRune(n.Value, utf8.RuneError) {
+		l.altered = append(l.altered, n.Key)
+	}
+	for i := range n.Nodes {
+		l.add(&n.Nodes[i])
+	}
+}
+
+// treeNode converts a node from etcd, without its children. The deadline of the result holds the remaining TTL.
+func treeNode(n *client.Node) *tree.Node {
+	node := &tree.Node{
+		Path:     n.Key,
+		Value:    n.Value,
+		Dir:      n.Dir,
+		Created:  tree.Index(n.CreatedIndex),
+		Modified: tree.Index(n.ModifiedIndex),
+	}
+	if n.Expiration != "" {
+		// The TTL can be zero or negative just before the expiration, but a deadline of 0 would mean no expiration.
+		seconds := min(n.TTLSeconds, clustertime.MaxTTLSeconds)
+		node.Deadline = max(clustertime.Time(seconds)*clustertime.Second, 1)
+	}
+	return node
 }
 
 // readAccess adds the v2 users and roles to a. If authentication is enabled only for v3, it omits the users, because

@@ -57,18 +57,12 @@ type v3Source struct {
 // retry calls do with an authenticated context, and retries a limited number of times on failure.
 func (s *v3Source) retry(ctx context.Context, do func(context.Context) error) (err error) {
 	for attempt := 1; ; attempt++ {
-		err = s.authenticate(ctx)
-		if err == nil && s.token == "" {
-			err = do(ctx)
-		} else if err == nil {
-			err = do(metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, s.token))
-		}
-		err = rpctypes.Error(err)
+		err = rpctypes.Error(s.withToken(ctx, do))
 		denied := slices.Contains(deniedErrors, err)
 		if err == nil || denied || attempt == attempts {
 			return err
 		}
-		s.token = ""
+		s.token = "" // it may have expired
 		select {
 		case <-ctx.Done():
 			return err
@@ -77,6 +71,18 @@ func (s *v3Source) retry(ctx context.Context, do func(context.Context) error) (e
 	}
 }
 
+// withToken logs in if necessary, and calls do with a context that carries the token.
+func (s *v3Source) withToken(ctx context.Context, do func(context.Context) error) error {
+	if err := s.authenticate(ctx); err != nil {
+		return err
+	}
+	if s.token != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, s.token)
+	}
+	return do(ctx)
+}
+
+// authenticate logs in, unless there is no user or the source already has a token.
 func (s *v3Source) authenticate(ctx context.Context) error {
 	if s.cfg.User == "" || s.token != "" {
 		return nil
@@ -121,14 +127,15 @@ func (s *v3Source) copyAllKeys(ctx context.Context) error {
 		page, err := call(ctx, s, pb.NewKVClient(s.conn).Range, request)
 		if err != nil {
 			if !errors.Is(rpctypes.Error(err), rpctypes.ErrCompacted) {
-				s.pageKeys = safePageKeys
+				s.pageKeys = safePageKeys // the page may have been too large
 			}
 			return err
 		}
+		// Read all pages at the revision of the first.
 		request.Revision = cmp.Or(request.Revision, page.GetHeader().GetRevision())
 		for _, kv := range page.Kvs {
 			keys[string(kv.Key)] = keyValue(kv)
-			request.Key = append(kv.Key, 0)
+			request.Key = append(kv.Key, 0) // the next page starts right after this key
 		}
 		if !page.More {
 			s.keys = keys
@@ -145,11 +152,11 @@ func (s *v3Source) catchUp(ctx context.Context) error {
 	if s.keys == nil {
 		return s.copyAllKeys(ctx)
 	}
-	now, err := call(ctx, s, pb.NewKVClient(s.conn).Range, &pb.RangeRequest{Key: allKeys, CountOnly: true})
+	response, err := call(ctx, s, pb.NewKVClient(s.conn).Range, &pb.RangeRequest{Key: allKeys, CountOnly: true})
 	if err != nil {
 		return err
 	}
-	current := now.GetHeader().GetRevision()
+	current := response.GetHeader().GetRevision()
 	if current == s.revision {
 		return nil
 	}
@@ -226,7 +233,7 @@ func (s *v3Source) read(ctx context.Context, c *Copy) error {
 	for _, kv := range s.keys {
 		ids[kv.Lease] = true // if the lease has just expired, it expires again on the target and deletes the key
 	}
-	delete(ids, 0)
+	delete(ids, 0) // 0 means no lease
 	c.Keys = s.sortedKeys()
 	c.Revision = s.revision
 	c.Leases = make([]lease.Lease, len(ids))
@@ -261,20 +268,7 @@ func (s *v3Source) readAccess(ctx context.Context, a *access.Access) error {
 			return err
 		}
 		role := *cmp.Or(a.Role(name), &access.Role{Name: name})
-		role.Ranges = nil
-		for _, p := range response.Perm {
-			span := mvcc.Span{Key: string(p.Key), End: string(p.RangeEnd)}
-			if !span.Single() {
-				span.Key = max(span.Key, mvcc.All.Key)
-			}
-			if span.Key != "" && span.Contains(span.Key) { // older versions of etcd accept empty ranges
-				role.Ranges = append(role.Ranges, access.RangePermission{
-					Span:  span,
-					Read:  p.PermType != authpb.Permission_WRITE,
-					Write: p.PermType != authpb.Permission_READ,
-				})
-			}
-		}
+		role.Ranges = rangePermissions(response.Perm)
 		*a = *a.WithRole(role)
 	}
 	users, err := call(ctx, s, api.UserList, new(pb.AuthUserListRequest))
@@ -289,4 +283,25 @@ func (s *v3Source) readAccess(ctx context.Context, a *access.Access) error {
 		*a = *withUserRoles(a, access.User{Name: name, Roles: user.Roles})
 	}
 	return nil
+}
+
+// rangePermissions converts the permissions of an etcd role. It drops empty ranges, which older versions of etcd accept.
+func rangePermissions(permissions []*authpb.Permission) []access.RangePermission {
+	var ranges []access.RangePermission
+	for _, p := range permissions {
+		span := mvcc.Span{Key: string(p.Key), End: string(p.RangeEnd)}
+		if !span.Single() {
+			span.Key = max(span.Key, mvcc.All.Key) // an empty start means the lowest key
+		}
+		isEmpty := span.Key == "" || !span.Contains(span.Key)
+		if isEmpty {
+			continue
+		}
+		ranges = append(ranges, access.RangePermission{
+			Span:  span,
+			Read:  p.PermType != authpb.Permission_WRITE,
+			Write: p.PermType != authpb.Permission_READ,
+		})
+	}
+	return ranges
 }

@@ -39,34 +39,35 @@ func Download(ctx context.Context, c *client.Client) (state *kernel.State, _ err
 
 // contents returns the v2 subtree at prefix, the v3 keys that start with prefix, and all leases. Deadlines remain in
 // cluster time.
-func contents(v *kernel.View, prefix string) (f kernel.Import) {
+func contents(view *kernel.View, prefix string) (result kernel.Import) {
 	dir := client.CleanKey(prefix)
-	if n, _ := v.Get(dir); n != nil && dir != "/" {
-		f.Nodes = append(f.Nodes, n)
+	if n, _ := view.Get(dir); n != nil && dir != "/" {
+		result.Nodes = append(result.Nodes, n)
 	}
-	v.Descendants(dir, func(n *tree.Node) bool {
-		f.Nodes = append(f.Nodes, n)
+	view.Descendants(dir, func(n *tree.Node) bool {
+		result.Nodes = append(result.Nodes, n)
 		return true
 	})
-	for kv := range v.V3.Keys.All() {
+	for kv := range view.V3.Keys.All() {
 		if strings.HasPrefix(kv.Key, prefix) {
-			f.Keys = append(f.Keys, kv)
+			result.Keys = append(result.Keys, kv)
 		}
 	}
-	f.Leases = slices.Collect(v.V3.Leases.All())
-	return f
+	result.Leases = slices.Collect(view.V3.Leases.All())
+	return result
 }
 
 // Prepare builds the target's new state from c, and returns it with warnings about data that is not imported. It fails
 // if the target cannot store the copy.
 func (c *Copy) Prepare(target *kernel.State) (_ *kernel.State, warnings []string, _ error) {
-	f := c.Import
-	f.Access, warnings = mergeAccess(target.Access(), &c.access)
-	state, err := f.Replace(target)
+	imported := c.Import
+	imported.Access, warnings = mergeAccess(target.Access(), &c.access)
+	state, err := imported.Replace(target)
 	if err != nil {
 		return nil, nil, err
 	}
-	if u := state.Usage(); u.Quota != 0 && u.Size > u.Quota {
+	u := state.Usage()
+	if u.Quota != 0 && u.Size > u.Quota {
 		return nil, nil, fmt.Errorf("the data needs %d bytes, and the target's quota is %d bytes", u.Size, u.Quota)
 	}
 	return state, slices.Concat(c.Warnings, warnings), nil
@@ -98,50 +99,53 @@ func withUserRoles(a *access.Access, u access.User) *access.Access {
 // mergeAccess adds the source's users and roles to the target's. It returns nil if there is nothing to add.
 func mergeAccess(target, source *access.Access) (merged *access.Access, warnings []string) {
 	merged = target
-	var kept, locked, admins []string
-	for _, r := range source.Roles {
-		if r.Name == access.RootName {
+	var conflictingRoles, withoutPassword, rootUsers []string
+	for _, role := range source.Roles {
+		if role.Name == access.RootName {
 			continue // built in
 		}
-		switch existing := target.Role(r.Name); {
+		existing := target.Role(role.Name)
+		switch {
 		case existing != nil:
-			if fmt.Sprint(*existing) != fmt.Sprint(r) { // nil and empty lists are equivalent
-				kept = append(kept, r.Name)
+			if fmt.Sprint(*existing) != fmt.Sprint(role) { // nil and empty lists are equivalent
+				conflictingRoles = append(conflictingRoles, role.Name)
 			}
-		case r.Name == access.GuestRole && target.Enabled:
+		case role.Name == access.GuestRole && target.Enabled:
 			warnings = append(warnings,
 				"the guest role is not imported, because it would open the target to unauthenticated clients")
 		default:
-			merged = merged.WithRole(r)
+			merged = merged.WithRole(role)
 		}
 	}
-	for _, u := range source.Users {
+	for _, user := range source.Users {
 		// A root user without a password would let "auth enable" lock everyone out.
-		if u.Name == access.RootName {
+		if user.Name == access.RootName {
 			continue
 		}
-		if slices.Contains(u.Roles, access.RootName) {
+		if slices.Contains(user.Roles, access.RootName) {
 			// In Holdfast, root covers both key spaces, the secrets and the cluster.
-			admins = append(admins, u.Name)
+			rootUsers = append(rootUsers, user.Name)
 		}
-		u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(role string) bool {
-			return role == access.RootName || merged.Role(role) == nil
+		user.Roles = slices.DeleteFunc(slices.Clone(user.Roles), func(name string) bool {
+			return name == access.RootName || merged.Role(name) == nil
 		})
-		merged = withUserRoles(merged, u)
-		if merged.User(u.Name).Password == "" {
-			locked = append(locked, u.Name)
+		merged = withUserRoles(merged, user)
+		if merged.User(user.Name).Password == "" {
+			withoutPassword = append(withoutPassword, user.Name)
 		}
 	}
-	if len(kept) > 0 {
+	if len(conflictingRoles) > 0 {
 		warnings = append(warnings,
-			"these roles exist on the target with different permissions, and are not changed: "+formatNames(kept))
+			"these roles exist on the target with different permissions, and are not changed: "+
+				formatNames(conflictingRoles))
 	}
-	if len(admins) > 0 {
+	if len(rootUsers) > 0 {
 		warnings = append(warnings,
-			"the root role of these users is not imported: "+formatNames(admins)+`; grant it with "holdfast user grant"`)
+			"the root role of these users is not imported: "+formatNames(rootUsers)+`; grant it with "holdfast user grant"`)
 	}
-	if len(locked) > 0 {
-		warnings = append(warnings, "etcd does not reveal passwords, so these users have none: "+formatNames(locked)+
+	if len(withoutPassword) > 0 {
+		warnings = append(warnings, "etcd does not reveal passwords, so these users have none: "+
+			formatNames(withoutPassword)+
 			`; run "holdfast user add" before the cutover, or "holdfast user passwd" after it`)
 	}
 	if len(source.Users) > 0 && !target.Enabled {
@@ -157,6 +161,37 @@ func mergeAccess(target, source *access.Access) (merged *access.Access, warnings
 // describeDifferences describes how other differs from the copy, or returns "". Items that may have expired since the
 // copy was read can be missing.
 func (c *Copy) describeDifferences(other kernel.Import, withLeases bool) string {
+	expiredLeases, expiredNodes := c.possiblyExpired()
+
+	var parts []string
+	report := func(what string, names []string) {
+		if len(names) > 0 {
+			parts = append(parts, what+" "+formatNames(names))
+		}
+	}
+	describeNode := func(n *tree.Node) (name string, value tree.Node, optional bool) {
+		compared := *n
+		compared.Deadline = min(n.Deadline, 1) // compare only whether a TTL is set
+		return n.Path, compared, expiredNodes[n.Path]
+	}
+	describeKey := func(kv *mvcc.KeyValue) (name string, value mvcc.KeyValue, optional bool) {
+		return kv.Key, *kv, expiredLeases[kv.Lease]
+	}
+	describeLease := func(l lease.Lease) (name string, value int64, optional bool) {
+		return fmt.Sprintf("%x", l.ID), l.TTL, expiredLeases[l.ID]
+	}
+
+	report("v2 keys", differences(c.Nodes, other.Nodes, describeNode))
+	report("v3 keys", differences(c.Keys, other.Keys, describeKey))
+	if withLeases {
+		report("leases", differences(c.Leases, other.Leases, describeLease))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// possiblyExpired returns the IDs of the leases and the paths of the v2 nodes that may have expired since the copy was
+// read. A node also expires with its parent.
+func (c *Copy) possiblyExpired() (map[int64]bool, map[string]bool) {
 	elapsed := clustertime.Time(time.Since(c.read)) + clustertime.Second // TTLs were rounded up
 	expiredLeases := map[int64]bool{}
 	expiredNodes := map[string]bool{}
@@ -169,26 +204,7 @@ func (c *Copy) describeDifferences(other kernel.Import, withLeases bool) string 
 			expiredNodes[n.Path] = true
 		}
 	}
-	var parts []string
-	report := func(what string, names []string) {
-		if len(names) > 0 {
-			parts = append(parts, what+" "+formatNames(names))
-		}
-	}
-	report("v2 keys", differences(c.Nodes, other.Nodes, func(n *tree.Node) (string, tree.Node, bool) {
-		compared := *n
-		compared.Deadline = min(n.Deadline, 1) // compare only whether a TTL is set
-		return n.Path, compared, expiredNodes[n.Path]
-	}))
-	report("v3 keys", differences(c.Keys, other.Keys, func(kv *mvcc.KeyValue) (string, mvcc.KeyValue, bool) {
-		return kv.Key, *kv, expiredLeases[kv.Lease]
-	}))
-	if withLeases {
-		report("leases", differences(c.Leases, other.Leases, func(l lease.Lease) (string, int64, bool) {
-			return fmt.Sprintf("%x", l.ID), l.TTL, expiredLeases[l.ID]
-		}))
-	}
-	return strings.Join(parts, ", ")
+	return expiredLeases, expiredNodes
 }
 
 // differences returns the sorted names of the items that differ. describe returns an item's name, the value to compare,
