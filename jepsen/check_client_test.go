@@ -199,7 +199,7 @@ func TestOrderCheckerVerifiesDirectoryListings(t *testing.T) {
 }
 
 // The committed log resolves register operations that received no response.
-func TestLinearizabilityCheckerResolvesUnknownOutcomesFromLog(t *testing.T) {
+func TestUnknownOutcomesAreResolvedFromLog(t *testing.T) {
 	s := newRunBuilder(t)
 	for i := range 60 {
 		s.do(Operation{Op: Write, Key: "/r", Arg: fmt.Sprint("v", i)})

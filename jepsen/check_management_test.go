@@ -112,7 +112,7 @@ func TestManagementPermissionsAreChecked(t *testing.T) {
 }
 
 // A member without a leader may use its local permissions, which can be older or newer than the committed permissions.
-func TestCheckerAllowsLeaderlessMemberToUseLocalPermissions(t *testing.T) {
+func TestLocalPermissionsAreAllowedWithoutLeader(t *testing.T) {
 	t.Run("it never got the revocation", func(t *testing.T) {
 		s := newRunBuilder(t)
 		manages(s)

@@ -221,7 +221,7 @@ func TestPermissionsCheckerDetectsViolations(t *testing.T) {
 
 // Restoring an archive without users keeps the current users. They may change in the same entry, but only at a client's
 // request.
-func TestCheckerAllowsOnlyRequestedPermissionChangesDuringRestore(t *testing.T) {
+func TestPermissionChangesDuringRestore(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "0"})
 	old := s.archive()
@@ -271,7 +271,7 @@ func TestCheckerAllowsStalePermissionsWhileMemberCatchesUp(t *testing.T) {
 
 // A paused client may be slow to notice that a revoked permission terminated its watch. A client that keeps the
 // permission must not miss events.
-func TestCheckerAllowsSlowWatcherToNoticeRevocationLate(t *testing.T) {
+func TestSlowWatcherMayNoticeRevocationLate(t *testing.T) {
 	for user, found := range map[string]int{visitor: 0, worker: 1} {
 		s := newRunBuilder(t)
 		s.prepare()
@@ -288,7 +288,7 @@ func TestCheckerAllowsSlowWatcherToNoticeRevocationLate(t *testing.T) {
 }
 
 // If several requests with an unknown outcome can explain a change, a later change may need the first of them.
-func TestCheckerAcceptsPermissionChangeMatchingSeveralRequests(t *testing.T) {
+func TestAmbiguousPermissionChangeIsAccepted(t *testing.T) {
 	s := newRunBuilder(t)
 	s.prepare()
 	s.allow(true)

@@ -63,7 +63,7 @@ func TestCheckerDetectsAppliedWriteWithoutResponse(t *testing.T) {
 }
 
 // Only non-exempt operations without a response are counted.
-func TestLostResponseCheckerDoesNotCountExemptOperations(t *testing.T) {
+func TestLostResponseCheckerExemptions(t *testing.T) {
 	s := newRunBuilder(t)
 	interruptedWrites(s)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "e"})

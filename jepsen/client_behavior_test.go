@@ -130,7 +130,7 @@ func TestMisbehavingClientRecordsCorrectWriteOutcome(t *testing.T) {
 }
 
 // An operation whose context expires during a pause is marked as abandoned.
-func TestOperationIsAbandonedIfContextExpiresWhileClientPauses(t *testing.T) {
+func TestPausedOperationStopsOnTimeout(t *testing.T) {
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
 			cl := newMisbehavior(t, &testServer{respond: func(int) string { return whole }}, seed)

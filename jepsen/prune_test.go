@@ -10,7 +10,7 @@ import (
 )
 
 // dropUnobserved never changes a verdict, on random and mostly impossible histories.
-func TestDroppingUnobservedOperationsPreservesVerdict(t *testing.T) {
+func TestUnobservedOperationsCanBeDropped(t *testing.T) {
 	verdicts := map[Verdict]int{}
 	dropped := 0
 	rapid.Check(t, func(t *rapid.T) {

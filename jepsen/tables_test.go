@@ -224,7 +224,7 @@ func TestTableRestorePreservesTTL(t *testing.T) {
 }
 
 // A restore with an unknown backup index is rematched if it is the only possible cause of a later event.
-func TestCheckerMatchesRestoreOfUnknownBackupToLaterEvent(t *testing.T) {
+func TestCheckRestoreOfUnknownBackup(t *testing.T) {
 	r := &Run{History: History{
 		{Op: RestoreTable, Table: "t", Archive: 25, Outcome: Unknown},
 		{Op: RestoreTable, Table: "t", Outcome: OK, Return: 9},

@@ -84,7 +84,7 @@ func TestCloneRunsWhileOriginalIsIsolated(t *testing.T) {
 }
 
 // The clone is stopped as soon as the cluster accepts it, before it can act as the member.
-func TestCloneFaultStopsCloneOnceClusterAcceptsIt(t *testing.T) {
+func TestCloneIsStoppedWhenAccepted(t *testing.T) {
 	n := foreignNemesis(t)
 	m := n.s.members
 	n.inject(Fault{ID: 1, Kind: "clone", Member: "m1", Other: "m2", For: 1e9})

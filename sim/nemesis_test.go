@@ -190,7 +190,7 @@ func TestTornWriteFaultSkipsAtomicWrites(t *testing.T) {
 
 // Disk errors skip wazero's own open call, where they would cause a panic, and affect the process's first operation
 // instead.
-func TestDiskErrorIsNotInjectedIntoWasmRuntimeStartup(t *testing.T) {
+func TestNoDiskErrorsDuringRuntimeStartup(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[0]
 	n.inject(Fault{ID: 1, Kind: "disk-error", Member: m.Name, N: 0, For: 100})

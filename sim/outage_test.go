@@ -14,7 +14,7 @@ import (
 
 // A kill excuses responses that are missing at that instant. A graceful shutdown excuses only requests that exceed the
 // shutdown timeout.
-func TestMissingResponsesAreAllowedOnKillOrShutdownTimeout(t *testing.T) {
+func TestKilledMemberMayDropResponses(t *testing.T) {
 	const signaledAt = 5_000_000_000
 	for _, c := range []struct {
 		name       string
@@ -57,7 +57,7 @@ func TestMissingResponsesAreAllowedOnKillOrShutdownTimeout(t *testing.T) {
 }
 
 // A removed member has an outage only if its shutdown timed out or its disk failed.
-func TestMemberRemovalCountsAsOutageOnlyIfShutdownFails(t *testing.T) {
+func TestCleanMemberRemovalIsNotAnOutage(t *testing.T) {
 	w := testWorld(t, Plan{})
 	advance(t, w, 5e9)
 	m := w.add(&machine{Machine: engine.Machine{Name: "m1"}})
@@ -89,7 +89,7 @@ func TestLostResponsesAreAllowedDuringClientPartition(t *testing.T) {
 }
 
 // A write is in flight during a shutdown if it spans the shutdown request on the same member.
-func TestWriteOverlappingShutdownIsCountedAsInFlight(t *testing.T) {
+func TestCountWritesDuringShutdown(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}, stopRequests: []stopRequested{{member: "m1", at: 100}}}
 	at := func(member string, call, end int64, op jepsen.Kind) jepsen.Operation {
 		return jepsen.Operation{Member: member, Call: call, Return: end, Op: op}

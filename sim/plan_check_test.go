@@ -129,7 +129,7 @@ func TestPlanCheckRejectsOnlyInvalidValues(t *testing.T) {
 }
 
 // Returning members must catch up quickly, unless the plan prevents it.
-func TestCatchUpDeadlineAppliesUnlessFaultsPreventIt(t *testing.T) {
+func TestCatchUpDeadline(t *testing.T) {
 	for _, c := range []struct {
 		plan Plan
 		want bool

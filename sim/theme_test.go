@@ -10,7 +10,7 @@ import (
 )
 
 // A themed run is valid for every cluster size, and has only the faults and workloads of its theme.
-func TestRunUsesOnlyFaultsAndWorkloadsOfItsTheme(t *testing.T) {
+func TestThemeRestrictsFaultsAndWorkloads(t *testing.T) {
 	for seed := range uint64(20 * len(themes)) {
 		o := Options{Seed: seed, Nodes: MinNodes + int(seed)/len(themes)%(MaxNodes-MinNodes+1), Duration: 20 * time.Second}
 		d := decide(&o)

@@ -163,7 +163,7 @@ func TestVerdictRequiresCompleteReadBack(t *testing.T) {
 	assert.Equal(t, VerdictOK, rep.Verdict, "a client of a workload may fail")
 }
 
-func TestVerdictDoesNotRequireServiceFromDestroyedMembers(t *testing.T) {
+func TestDestroyedMembersMayBeUnavailable(t *testing.T) {
 	rep, err := evaluated(t, whole(), true, nil)
 	require.NoError(t, err)
 	require.Equal(t, VerdictOK, rep.Verdict)
@@ -186,7 +186,7 @@ func TestHostViolationsTakePrecedence(t *testing.T) {
 
 // The history of a stopped run lacks in-flight operations. Their effects are not violations, but the earlier history is
 // still checked.
-func TestVerdictOfStoppedRunIgnoresInflightOperations(t *testing.T) {
+func TestStoppedRunIgnoresPendingOperations(t *testing.T) {
 	crash := func(w *world) { w.crashes = []string{"m1: exit status 1"} }
 	h := jepsen.History{
 		op(0, 10, 20, jepsen.Write, jepsen.OK, "a", 5), op(1, 12, 22, jepsen.Read, jepsen.OK, "a", 5),
@@ -205,7 +205,7 @@ func TestVerdictOfStoppedRunIgnoresInflightOperations(t *testing.T) {
 }
 
 // An operation that spans the end of the history is kept with an unknown outcome.
-func TestOperationUnfinishedAtEndOfHistoryHasUnknownOutcome(t *testing.T) {
+func TestUnfinishedOperationHasUnknownOutcome(t *testing.T) {
 	h := jepsen.History{
 		op(0, 1, 10, jepsen.Write, jepsen.OK, "a", 5), op(1, 2, 6, jepsen.Read, jepsen.OK, "a", 5),
 		op(1, 8, 12, jepsen.CAS, jepsen.OK, "b", 6), op(1, 13, 14, jepsen.Read, jepsen.OK, "c", 7),

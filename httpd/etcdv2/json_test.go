@@ -131,7 +131,7 @@ func naive(v *kernel.View, n *tree.Node, depth int) *jsonNode {
 }
 
 // A listing has the bytes that encoding/json writes for the same tree, in one piece or in several.
-func TestListingsMatchEncodingJSON(t *testing.T) {
+func TestDirectoryListingJSON(t *testing.T) {
 	keys := []string{"/a", "/b/c", "/b/d/e", "/b/_hidden", "/_all/x", "/b!", "/b-", "/empty/only/_h", "/z/\"q\""}
 	view := viewOf(t, keys, func(key string) string { return "v" + key })
 	for _, path := range []string{"/", "/b", "/b/d", "/a", "/empty", "/_all", "/z"} {

@@ -15,7 +15,7 @@ func okResponse(body string) *response {
 }
 
 // Only the allowed differences are ignored. The script starts at index 10 on server a, and at 10 or 510 on server b.
-func TestComparisonIgnoresOnlyAllowedDifferences(t *testing.T) {
+func TestCompareIgnoresAllowedDifferences(t *testing.T) {
 	const node = `{"action":"get","node":{"key":"/r/a","value":"1","expiration":"2030-01-01T00:00:05.5Z","ttl":5,"modifiedIndex":11,"createdIndex":11}}` + "\n"
 	sorted := &Call{Method: "GET", Query: []string{"sorted=true"}}
 	get := &Call{Method: "GET"}
@@ -110,7 +110,7 @@ func TestComparisonIgnoresOnlyAllowedDifferences(t *testing.T) {
 }
 
 // For replayed watches only the events of hidden keys are ignored.
-func TestComparisonOfReplayedWatchesIgnoresOnlyHiddenKeys(t *testing.T) {
+func TestCompareReplayedWatchEvents(t *testing.T) {
 	for _, c := range []struct {
 		watched, key string
 		forgiven     bool
@@ -131,7 +131,7 @@ func TestComparisonOfReplayedWatchesIgnoresOnlyHiddenKeys(t *testing.T) {
 }
 
 // For live watches only the two differences in known_differences.go are ignored.
-func TestComparisonOfLiveWatchesIgnoresKnownDifferences(t *testing.T) {
+func TestCompareLiveWatchEvents(t *testing.T) {
 	const (
 		set     = `{"action":"set","node":{"key":"/r/d/a"}}` + "\n"
 		deleted = `{"action":"delete","node":{"key":"/r/d/a"}}` + "\n"

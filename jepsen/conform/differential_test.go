@@ -65,7 +65,7 @@ func TestRandomScriptsMatchEtcd(t *testing.T) {
 
 // Two etcd servers with different indexes compare equal, so the comparison is not too strict. Responses altered by a
 // proxy are detected and the scripts are shrunk, so it is strict enough.
-func TestComparisonDetectsOnlyAlteredEtcdResponses(t *testing.T) {
+func TestCompareDetectsModifiedResponses(t *testing.T) {
 	t.Parallel()
 	a := process.TestCluster(t, process.TestEtcd(t), 1).Members[0].ClientURL
 	b := process.TestCluster(t, process.TestEtcd(t), 1).Members[0].ClientURL

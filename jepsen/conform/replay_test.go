@@ -171,7 +171,7 @@ func TestInjectedDeviationsAreDetected(t *testing.T) {
 }
 
 // An allowed difference covers only the listed failures, and is an error if it does not occur.
-func TestAllowedDifferenceCoversOnlyListedFailures(t *testing.T) {
+func TestUnlistedDifferencesAreReported(t *testing.T) {
 	failing := map[string][]string{"a/a-b": {"step 1 (GET /): body.state: want x"}}
 	list := func(id string, where ...string) []Difference {
 		return []Difference{{Scenario: id, Where: where, Reason: "r"}}

@@ -302,7 +302,7 @@ func TestExplanationShowsActualAndRequiredState(t *testing.T) {
 }
 
 // A finding without an operation has the time of the finding only.
-func TestReportUsesViolationTimeWhenNoOperationIsInvolved(t *testing.T) {
+func TestReportViolationWithoutOperation(t *testing.T) {
 	f := focusOn(red(scene(), "invariants", "", "two leaders of term 3", 2100*ms))
 	assert.Equal(t, -1, f.main)
 	assert.Equal(t, int64(2100*ms), f.from)
@@ -320,7 +320,7 @@ func TestLivenessViolationIsReportedFromEndOfFaults(t *testing.T) {
 }
 
 // A linearizability violation is shown even if a more serious finding determined the verdict.
-func TestReportExplainsLinearizabilityViolationAmongOtherFindings(t *testing.T) {
+func TestReportWithMultipleViolations(t *testing.T) {
 	src := red(red(scene(), "linearizable", "/a", "no order", 2704*ms), "order", "/a", "p4's index is too old", 2704*ms)
 	r := Make(src)
 	require.NotNil(t, r.focus.explanation)

@@ -22,7 +22,7 @@ func TestStepWindowKeepsRequestedLines(t *testing.T) {
 }
 
 // Equal timelines, and one that is longer than the other.
-func TestDiffShowsEqualAndLongerTimelines(t *testing.T) {
+func TestTimelineDiffOutput(t *testing.T) {
 	acts := []sim.TimelineEvent{
 		{At: 1e9, Who: "m1", What: "start", Detail: "incarnation 1"},
 		{At: 2e9, Who: "m1", What: "leader", Detail: "term 2"},

@@ -41,7 +41,7 @@ func newMutantTest(t *testing.T, redFrom map[string]uint64) (*mutantTest, *bytes
 	}, &out
 }
 
-func TestMutationTestPassesIfAllAreCaught(t *testing.T) {
+func TestMutationRunPassesIfAllMutantsAreCaught(t *testing.T) {
 	h, out := newMutantTest(t, map[string]uint64{"M01": 0x10, "M02": 0x12})
 	var page mutant.Report
 	ok, err := h.run(t.Context(), twoMutants, &page)
@@ -106,7 +106,7 @@ func TestMutationTestAllowsLimitedMisses(t *testing.T) {
 }
 
 // The test fails if a mutant is missed, or if the clean module fails on a seed that was used for a mutant.
-func TestMutationTestFailsOnMissOrFalseAlarm(t *testing.T) {
+func TestMutationRunFailsOnWrongResult(t *testing.T) {
 	h, out := newMutantTest(t, map[string]uint64{"M01": 0x10})
 	var page mutant.Report
 	ok, err := h.run(t.Context(), twoMutants, &page)
@@ -127,7 +127,7 @@ func TestMutationTestFailsOnMissOrFalseAlarm(t *testing.T) {
 }
 
 // An undecided run does not catch a mutant. A run without a report is an error.
-func TestInconclusiveRunDoesNotCountAsMutantDetection(t *testing.T) {
+func TestUndecidedRunDoesNotCatchMutant(t *testing.T) {
 	out, err := outcomeOf(&runResult{report: &Result{Verdict: verdictFailed, Detail: "nothing tested\nmore"}})
 	require.NoError(t, err)
 	assert.False(t, out.Failed())

@@ -82,7 +82,7 @@ func TestDeterminismCheckReportsDivergentStep(t *testing.T) {
 }
 
 // A seed whose checker timed out is still compared and counted.
-func TestDeterminismCheckComparesRunsDespiteCheckerTimeout(t *testing.T) {
+func TestDeterminismCheckIgnoresCheckerTimeout(t *testing.T) {
 	var out bytes.Buffer
 	code, err := checkDeterministic(t.Context(), Range{From: 1, Seeds: 3, Jobs: 1}, "cafe",
 		func(_ context.Context, s Scenario) runResult {
@@ -103,7 +103,7 @@ func TestDeterminismCheckComparesRunsDespiteCheckerTimeout(t *testing.T) {
 
 // Two runs are compared unless either failed. A checker timeout is not a failure, but remains the verdict if the runs
 // match.
-func TestSmokeCheckComparesRunsDespiteCheckerTimeout(t *testing.T) {
+func TestSmokeCheckIgnoresCheckerTimeout(t *testing.T) {
 	ok := sim.Report{Verdict: sim.VerdictOK}
 	late := sim.Report{Verdict: sim.VerdictTimeout, Fired: sim.FiredLimit, CheckTimeouts: 1}
 	given := sim.Report{Verdict: sim.VerdictTimeout}
@@ -177,7 +177,7 @@ func TestBenchFailsBelowMinimumSpeed(t *testing.T) {
 }
 
 // Hashes are compared for all complete runs, even if a checker timed out.
-func TestRunWithCheckerTimeoutCountsAsComplete(t *testing.T) {
+func TestRunIsCompleteAfterCheckerTimeout(t *testing.T) {
 	for want, reps := range map[bool][]sim.Report{
 		true: {
 			{Verdict: sim.VerdictOK},

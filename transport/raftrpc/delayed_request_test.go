@@ -192,7 +192,7 @@ func TestStartAnnouncementAbortsInflightRequests(t *testing.T) {
 }
 
 // An announced start has no effect if it reaches Raft.
-func TestRaftIgnoresStartAnnouncement(t *testing.T) {
+func TestEmptyPreVoteDoesNotDisruptLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, nil)
 		leader := c.leader(t, nil)

@@ -168,7 +168,7 @@ func TestStartFailsWithoutLogOrIdentity(t *testing.T) {
 }
 
 // Unreachable peers are no evidence that a member was not added.
-func TestUnreachablePeersAreNotReportedAsMissingMembership(t *testing.T) {
+func TestJoinFailsIfPeersAreUnreachable(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newStaticCluster(t)
 		cfg := c.config(3)
