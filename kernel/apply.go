@@ -36,11 +36,12 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 	if index <= s.appliedIndex {
 		return EntryResult{}, fmt.Errorf("apply: log index %d after %d: %w", index, s.appliedIndex, ErrMalformed)
 	}
-	var buffer [64]decodedCommand // on the stack
+	var buffer [64]decodedCommand // avoids an allocation for all but large batches
 	e, err := decodeEntry(entry, buffer[:])
 	if err != nil {
 		return EntryResult{}, fmt.Errorf("apply: log index %d: %w", index, err)
 	}
+
 	out := EntryResult{}
 	swapped := s.swapped
 	if e.kind == kindSession {
@@ -52,18 +53,23 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 		for i := range e.commands {
 			out.Results[i] = s.applyCommand(&e.commands[i])
 		}
+		// Every batch ends with the housekeeping that depends on cluster time.
 		s.expireLeasesAndLogins()
 		out.CompactedEarly = s.compactHistory()
 		out.Trimmed = s.v3.Keys.Trim()
+		// Hand over the events that the commands have collected in s.
 		out.Events = s.events
 		s.events = nil
 		out.Changes = s.changes
 		s.changes = nil
 	}
+
+	// s.swapped describes the last completed restore, so it changes only if this entry committed one.
 	if s.swapped != swapped {
 		done := s.swapped.Swapped
 		out.Swapped = &done
 	}
+
 	s.appliedIndex = index
 	s.historyHash = new(historyHasher).next(s, entry, &out)
 	return out, nil
@@ -77,17 +83,22 @@ func (s *State) Skip(index LogIndex) {
 	}
 }
 
-func (s *State) applyCommand(d *decodedCommand) (r Result) {
-	if d.other == nil {
-		r = d.key.apply(s)
-	} else if r.Err = s.authorize(d.other); r.Err == nil {
-		r = d.other.apply(s)
+// applyCommand authorizes and executes one command of an entry.
+func (s *State) applyCommand(cmd *decodedCommand) (result Result) {
+	if cmd.other == nil {
+		result = cmd.key.apply(s) // a KeyCommand checks its own authorization
+	} else if denied := s.authorize(cmd.other); denied != nil {
+		result.Err = denied
+	} else {
+		result = cmd.other.apply(s)
 	}
-	if r.Err != nil {
-		r.Err.Index = s.index
-		r.Err.Cause = strings.Clone(r.Err.Cause) // it may point into the entry
+
+	if result.Err != nil {
+		result.Err.Index = s.index
+		// The cause may point into the entry, which the result must not retain.
+		result.Err.Cause = strings.Clone(result.Err.Cause)
 	}
-	return r
+	return result
 }
 
 // emit adds an event to the history and to the result of the current entry.

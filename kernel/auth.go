@@ -18,15 +18,18 @@ func NewReplaceAccess(a *access.Access) *ReplaceAccess { return &ReplaceAccess{A
 
 func (*ReplaceAccess) opcode() opcode { return opReplaceAccess }
 
+// fields encodes or decodes the command: the revision, and then all users, roles and tokens as one string.
 func (r *ReplaceAccess) fields(c *codec) {
 	revision := r.Access.Revision
 	encoded := string(r.Access.Append(nil))
 	number(c, &revision)
 	c.text("value", &encoded, access.MaxBytes)
-	a, err := access.Decode(encoded) // also validates what is being encoded
+
+	// Decode in both directions, so that a command that the members would reject is never encoded.
+	decoded, err := access.Decode(encoded)
 	c.check(err)
 	if c.decoding && err == nil {
-		r.Access = *a
+		r.Access = *decoded
 		r.Access.Revision = revision
 	}
 }
@@ -130,16 +133,17 @@ func leasesOf(c V3Command) (ids []int64) {
 // mayUseLeases reports whether the proposer of a command may write the keys of every lease that it uses. Otherwise a
 // client could delete other clients' keys, or keep them alive.
 func (s *State) mayUseLeases(c V3Command) bool {
-	h := c.Header()
-	if !h.Restricted || !s.access.Enabled {
+	header := c.Header()
+	if !header.Restricted || !s.access.Enabled {
 		return true
 	}
-	ids := leasesOf(c)
-	if len(ids) == 0 {
+	leaseIDs := leasesOf(c)
+	if len(leaseIDs) == 0 {
 		return true
 	}
-	writable := s.access.V3Scope(h.Roles).Write
-	for _, id := range ids {
+
+	writable := s.access.V3Scope(header.Roles).Write
+	for _, id := range leaseIDs {
 		if !writable.CoversLease(s.v3.Keys, id) {
 			return false
 		}

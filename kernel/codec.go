@@ -53,18 +53,20 @@ func number[T ~uint64 | ~int64 | ~int](c *codec, v *T) {
 }
 
 // flags encodes or decodes up to eight booleans as one byte, starting with the lowest bit.
-func (c *codec) flags(list ...*bool) {
-	var bits byte
+func (c *codec) flags(flags ...*bool) {
 	if c.decoding {
-		bits = c.Byte()
-		c.require(bits>>len(list) == 0, "unknown flags")
-		for i, f := range list {
-			*f = bits&(1<<i) != 0
+		bits := c.Byte()
+		unknownBits := bits >> len(flags)
+		c.require(unknownBits == 0, "unknown flags")
+		for i, flag := range flags {
+			*flag = bits&(1<<i) != 0
 		}
 		return
 	}
-	for i, f := range list {
-		bits |= wire.FlagIf(*f, 1<<i)
+
+	var bits byte
+	for i, flag := range flags {
+		bits |= wire.FlagIf(*flag, 1<<i)
 	}
 	c.out = append(c.out, bits)
 }
@@ -79,16 +81,20 @@ func (c *codec) text(name string, v *string, limit int) {
 	c.limit(name, len(*v), limit)
 }
 
-// list encodes or decodes at most limit elements, each by a call to element.
-func list[T any](c *codec, v *[]T, limit int, element func(*T)) {
-	if !c.decoding {
-		c.require(len(*v) <= limit, "list too long")
-		c.out = binary.AppendUvarint(c.out, uint64(len(*v)))
-	} else if n := c.Count(limit); n > 0 {
-		*v = make([]T, n)
+// list encodes or decodes a slice of at most limit items: its length, and then each item by a call to codeItem. An empty
+// list is decoded as nil.
+func list[T any](c *codec, items *[]T, limit int, codeItem func(*T)) {
+	if c.decoding {
+		if length := c.Count(limit); length > 0 {
+			*items = make([]T, length)
+		}
+	} else {
+		c.require(len(*items) <= limit, "list too long")
+		c.out = binary.AppendUvarint(c.out, uint64(len(*items)))
 	}
-	for i := 0; i < len(*v) && c.Err == nil; i++ {
-		element(&(*v)[i])
+
+	for i := 0; i < len(*items) && c.Err == nil; i++ {
+		codeItem(&(*items)[i])
 	}
 }
 
@@ -110,6 +116,7 @@ func (c *codec) fixed(id *uint64) {
 	}
 }
 
+// urls encodes or decodes a member's list of URLs, and enforces MaxURLs and MaxURLBytes in both directions.
 func (c *codec) urls(list *[]string) {
 	if c.decoding {
 		*list = c.Strings(MaxURLs, MaxURLBytes)

@@ -123,26 +123,30 @@ func AppendCommand(dst []byte, cmd Command) ([]byte, error) {
 	if cmd == nil {
 		return dst, fmt.Errorf("nil command: %w", ErrMalformed)
 	}
+
 	op := cmd.opcode()
-	var c codec
-	if k, ok := cmd.(*KeyCommand); ok { // a direct call keeps the codec off the heap
-		c.out = dst
+	var encoder codec
+	if keyCmd, ok := cmd.(*KeyCommand); ok {
+		// This is the hot path. Calling fields directly, not through the interface, keeps the codec off the heap.
+		encoder.out = dst
 		if dst == nil {
-			c.out = make([]byte, 0, len(k.Path)+len(k.Value)+len(k.PrevValue)+keyCommandOverhead)
+			encoder.out = make([]byte, 0, len(keyCmd.Path)+len(keyCmd.Value)+len(keyCmd.PrevValue)+keyCommandOverhead)
 		}
-		c.out = append(c.out, byte(op>>8), byte(op))
-		k.fields(&c)
+		encoder.out = append(encoder.out, byte(op>>8), byte(op))
+		keyCmd.fields(&encoder)
 	} else {
-		if w, ok := cmd.(*V3Write); ok && dst == nil {
-			dst = make([]byte, 0, v3WriteOverhead+opBytes(w.Op))
+		// Size the buffer in advance, so that large values are copied only once.
+		if write, ok := cmd.(*V3Write); ok && dst == nil {
+			dst = make([]byte, 0, v3WriteOverhead+opBytes(write.Op))
 		}
-		c = codec{out: append(dst, byte(op>>8), byte(op))}.run(cmd)
+		encoder = codec{out: append(dst, byte(op>>8), byte(op))}.run(cmd)
 	}
-	c.limit("command", len(c.out)-len(dst), MaxCommandBytes)
-	if c.Err != nil {
-		return dst, fmt.Errorf("command: %w", c.Err)
+
+	encoder.limit("command", len(encoder.out)-len(dst), MaxCommandBytes)
+	if encoder.Err != nil {
+		return dst, fmt.Errorf("command: %w", encoder.Err)
 	}
-	return c.out, nil
+	return encoder.out, nil
 }
 
 // DecodeCommand decodes and validates the output of AppendCommand. The result does not share memory with b. The error
@@ -158,10 +162,7 @@ func DecodeCommand(b []byte) (Command, error) {
 	if err := d.decode(b[0], slices.Clone(b[1:])); err != nil {
 		return nil, err
 	}
-	if d.other != nil {
-		return d.other, nil
-	}
-	return &d.key, nil
+	return d.command(), nil
 }
 
 // decodedCommand holds a KeyCommand by value, so that decoding a write does not allocate.
@@ -170,24 +171,36 @@ type decodedCommand struct {
 	other Command    // nil for a KeyCommand
 }
 
+// decode decodes and validates a command into d. The first byte of payload selects the operation within the family.
 func (d *decodedCommand) decode(family byte, payload []byte) error {
-	c := codec{Reader: wire.Reader{Rest: payload}, decoding: true}
-	number := c.Byte()
-	op := opcode(family)<<8 | opcode(number)
+	decoder := codec{Reader: wire.Reader{Rest: payload}, decoding: true}
+	operation := decoder.Byte()
+	op := opcode(family)<<8 | opcode(operation)
+
 	switch {
-	case family == 0 || number == 0:
-		c.Fail("operation 0")
+	case family == 0 || operation == 0:
+		decoder.Fail("operation 0")
 	case op.keyOp() != 0:
 		d.key.Op = op.keyOp()
-		d.key.fields(&c)
+		d.key.fields(&decoder)
+	// An unknown operation is not corruption: a later release may have added it.
 	case newCommand[op] == nil:
-		return fmt.Errorf("command: family %d, operation %d: %w", family, number, ErrNewerVersion)
+		return fmt.Errorf("command: family %d, operation %d: %w", family, operation, ErrNewerVersion)
 	default:
 		d.other = newCommand[op]()
-		c = c.run(d.other)
+		decoder = decoder.run(d.other)
 	}
-	if err := c.End(); err != nil {
+
+	if err := decoder.End(); err != nil {
 		return fmt.Errorf("command: %w", err)
 	}
 	return nil
+}
+
+// command returns the command that d holds.
+func (d *decodedCommand) command() Command {
+	if d.other != nil {
+		return d.other
+	}
+	return &d.key
 }

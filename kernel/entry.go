@@ -61,16 +61,13 @@ type entry struct {
 
 // EntryCommands decodes the commands of a log entry, for diagnostics. Their strings may point into b.
 func EntryCommands(b []byte) ([]Command, error) {
-	e, err := decodeEntry(b, nil)
+	decoded, err := decodeEntry(b, nil)
 	if err != nil {
 		return nil, err
 	}
-	commands := make([]Command, len(e.commands))
-	for i := range e.commands {
-		commands[i] = e.commands[i].other
-		if commands[i] == nil {
-			commands[i] = &e.commands[i].key
-		}
+	commands := make([]Command, len(decoded.commands))
+	for i := range decoded.commands {
+		commands[i] = decoded.commands[i].command()
 	}
 	return commands, nil
 }
@@ -80,38 +77,41 @@ func decodeEntry(b []byte, buffer []decodedCommand) (entry, error) {
 	if len(b) > MaxBatchEntryBytes {
 		return entry{}, fmt.Errorf("entry: %d bytes: %w of %d", len(b), ErrLimit, MaxBatchEntryBytes)
 	}
+
 	r := wire.Reader{Rest: b}
 	version := r.Byte()
-	e := entry{kind: r.Byte()}
-	isNewer := version > entryVersion || e.kind > kindSession
+	decoded := entry{kind: r.Byte()}
+	isNewer := version > entryVersion || decoded.kind > kindSession
 	if r.Err == nil && isNewer {
-		return e, fmt.Errorf("entry: version %d, kind %d: %w", version, e.kind, ErrNewerVersion)
+		return decoded, fmt.Errorf("entry: version %d, kind %d: %w", version, decoded.kind, ErrNewerVersion)
 	}
 	if r.Err == nil && version < entryVersion {
-		return e, fmt.Errorf("entry: %w", olderVersion(version))
+		return decoded, fmt.Errorf("entry: %w", olderVersion(version))
 	}
-	e.session = ClockSession{Term: r.Uvarint(), ArchiveRestores: r.Uvarint()}
-	if e.kind == kindSession {
-		e.wall = r.Varint()
-		if e.session.Term == 0 {
+
+	decoded.session = ClockSession{Term: r.Uvarint(), ArchiveRestores: r.Uvarint()}
+	if decoded.kind == kindSession {
+		decoded.wall = r.Varint()
+		if decoded.session.Term == 0 {
 			r.Fail("a clock session of term 0")
 		}
 	} else {
-		e.elapsed = r.Time(clustertime.Max)
-		e.commands = readCommands(&r, buffer)
+		decoded.elapsed = r.Time(clustertime.Max)
+		decoded.commands = readCommands(&r, buffer)
 	}
 	if err := r.End(); err != nil {
-		return e, fmt.Errorf("entry: %w", err)
+		return decoded, fmt.Errorf("entry: %w", err)
 	}
-	return e, nil
+	return decoded, nil
 }
 
+// readCommands decodes the commands of a batch, and reports errors through r. It stores them in buffer if they fit.
 func readCommands(r *wire.Reader, buffer []decodedCommand) []decodedCommand {
-	n := r.Count(MaxCommandsPerEntry)
-	if n > len(buffer) {
-		buffer = make([]decodedCommand, n)
+	count := r.Count(MaxCommandsPerEntry)
+	if count > len(buffer) {
+		buffer = make([]decodedCommand, count)
 	}
-	for i := 0; i < n && r.Err == nil; i++ {
+	for i := 0; i < count && r.Err == nil; i++ {
 		family := r.Byte()
 		payload := r.Bytes(MaxCommandBytes)
 		if r.Err != nil {
@@ -121,7 +121,7 @@ func readCommands(r *wire.Reader, buffer []decodedCommand) []decodedCommand {
 			r.Err = fmt.Errorf("command %d: %w", i, err)
 		}
 	}
-	return buffer[:n]
+	return buffer[:count]
 }
 
 func appendSession(dst []byte, s ClockSession) []byte {

@@ -54,6 +54,8 @@ func ParseLineage(text string) (l Lineage, err error) {
 	if len(text) == hex.EncodedLen(len(l)) {
 		_, err = hex.Decode(l[:], []byte(text))
 	}
+
+	// Text of the wrong length has left l zero. The comparison with String rejects uppercase digits.
 	if err != nil || l == (Lineage{}) || l.String() != text {
 		return Lineage{}, fmt.Errorf("lineage ID %.64q: %w; expected %d hexadecimal digits, not all zero",
 			text, ErrMalformed, hex.EncodedLen(len(l)))

@@ -98,7 +98,7 @@ func FuzzDecodeEvent(f *testing.F) {
 func FuzzRestore(f *testing.F) {
 	f.Add(snapshotBytes(f, settled(f).s))
 	f.Add(snapshotBytes(f, New()))
-	f.Add(snapshotOf(appendEnd(nil, 0, 0, 0, 0, 0, 0, 0, 0)))
+	f.Add(snapshotOf(appendEnd(nil, endRecord{})))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, input := range [][]byte{b, withChecksums(b)} {
 			s, err := LoadSnapshot(bytes.NewReader(input))

@@ -18,33 +18,45 @@ func (h *historyHasher) next(s *State, entry []byte, out *EntryResult) uint64 {
 	h.digest.Reset()
 	h.numbers(s.historyHash, uint64(s.appliedIndex), uint64(s.index), uint64(s.clock.now))
 	h.bytes(entry)
+
 	for i := range out.Results {
-		switch r := &out.Results[i]; {
-		case r.Err != nil:
-			h.numbers(uint64(i), uint64(r.Err.Code), uint64(r.Err.Index))
-			h.string(r.Err.Cause)
-		case r.Event != nil:
-			h.numbers(uint64(i), uint64(r.Event.Index))
-		case r.V3 != nil && r.V3.Err != nil:
-			h.numbers(uint64(i)) // the text of the error may differ between builds
-		case r.V3 != nil:
-			h.numbers(uint64(i), uint64(r.V3.Revision), uint64(wire.FlagIf(r.V3.Succeeded, 1)))
-		}
+		h.result(uint64(i), &out.Results[i])
 	}
-	for _, e := range out.Events {
-		h.numbers(uint64(e.Action), uint64(e.Index), uint64(wire.FlagIf(e.Refresh, 1)), uint64(e.Clock.WallOffset))
-		h.node(e.Node)
-		h.node(e.Prev)
+	for _, event := range out.Events {
+		refresh := uint64(wire.FlagIf(event.Refresh, 1))
+		h.numbers(uint64(event.Action), uint64(event.Index), refresh, uint64(event.Clock.WallOffset))
+		h.node(event.Node)
+		h.node(event.Prev)
 	}
-	for _, e := range out.Changes {
-		h.numbers(uint64(e.KV.Create), uint64(e.KV.Mod), uint64(e.KV.Version), uint64(e.KV.Lease))
-		h.string(e.KV.Key)
-		h.string(e.KV.Value)
+	for _, change := range out.Changes {
+		kv := change.KV
+		h.numbers(uint64(kv.Create), uint64(kv.Mod), uint64(kv.Version), uint64(kv.Lease))
+		h.string(kv.Key)
+		h.string(kv.Value)
 	}
-	if history := s.v3.Keys.History(); history.Compacted != 0 || s.v3.size() != 0 {
-		h.numbers(uint64(history.Compacted), uint64(s.v3.size()))
+
+	// Compactions and leases change the v3 key space without an event.
+	compacted := s.v3.Keys.History().Compacted
+	if compacted != 0 || s.v3.size() != 0 {
+		h.numbers(uint64(compacted), uint64(s.v3.size()))
 	}
 	return h.digest.Sum64()
+}
+
+// result hashes the result of the command at a position in its entry. An empty result adds nothing to the hash.
+func (h *historyHasher) result(position uint64, r *Result) {
+	switch {
+	case r.Err != nil:
+		h.numbers(position, uint64(r.Err.Code), uint64(r.Err.Index))
+		h.string(r.Err.Cause)
+	case r.Event != nil:
+		h.numbers(position, uint64(r.Event.Index))
+	case r.V3 != nil && r.V3.Err != nil:
+		h.numbers(position) // the text of the error may differ between builds
+	case r.V3 != nil:
+		succeeded := uint64(wire.FlagIf(r.V3.Succeeded, 1))
+		h.numbers(position, uint64(r.V3.Revision), succeeded)
+	}
 }
 
 // node hashes a tag (0 for no node, 1 for a key, 2 for a directory), followed by the fields of the node.
@@ -58,18 +70,20 @@ func (h *historyHasher) node(n *tree.Node) {
 	h.string(n.Value)
 }
 
-func (h *historyHasher) numbers(list ...uint64) {
-	var b [64]byte
-	n := 0
-	for _, v := range list {
-		binary.BigEndian.PutUint64(b[n:], v)
-		n += 8
-		if n == len(b) {
-			_, _ = h.digest.Write(b[:]) // never fails
-			n = 0
+// numbers hashes each number as eight big-endian bytes. It collects them in a buffer to make fewer writes to the
+// digest.
+func (h *historyHasher) numbers(values ...uint64) {
+	var buf [64]byte
+	used := 0
+	for _, value := range values {
+		binary.BigEndian.PutUint64(buf[used:], value)
+		used += 8
+		if used == len(buf) {
+			_, _ = h.digest.Write(buf[:]) // never fails
+			used = 0
 		}
 	}
-	_, _ = h.digest.Write(b[:n]) // never fails
+	_, _ = h.digest.Write(buf[:used]) // never fails
 }
 
 func (h *historyHasher) bytes(b []byte) {

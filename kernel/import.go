@@ -36,45 +36,70 @@ func (data *Import) Replace(s *State) (*State, error) {
 	out.secrets = s.secrets
 	out.index = data.Index
 	out.clearHistory()
+
 	if data.Access != nil {
-		if _, err := AppendCommand(nil, NewReplaceAccess(data.Access)); err != nil { // checks the size and every field
+		// Encoding the users and roles as a command checks their size and every field.
+		if _, err := AppendCommand(nil, NewReplaceAccess(data.Access)); err != nil {
 			return nil, fmt.Errorf("users and roles: %w", err)
 		}
 		out.access = s.access.Successor(*data.Access)
 	}
-	const maxTTL = clustertime.MaxTTLSeconds * clustertime.Second
-	nodes := tree.NewLoader()
-	for _, n := range data.Nodes {
-		shifted := *n
-		if n.Deadline != 0 {
-			ttl := min(max(n.Deadline, 1), maxTTL) // a deadline of 0 would mean never
-			shifted.Deadline = s.clock.now + ttl
-		}
-		if !tree.ValidPath(n.Path) || len(n.Value) > tree.MaxValueBytes {
-			return nil, fmt.Errorf("v2 key %.200q: the path is invalid, or the value exceeds %d bytes: %w",
-				n.Path, tree.MaxValueBytes, ErrLimit)
-		}
-		if err := nodes.Add(&shifted); err != nil {
-			return nil, fmt.Errorf("v2 key %.200q: %w: %w", n.Path, err, ErrMalformed)
-		}
+
+	var err error
+	if out.tree, err = data.buildTree(s.clock.now); err != nil {
+		return nil, err
 	}
-	v3 := v3Loader{V3: V3{Keys: mvcc.NewAt(max(data.Revision, 1), 0), Leases: lease.New()}}
-	for _, l := range data.Leases {
-		l.TTL = max(l.TTL, lease.MinTTL)
-		remaining := min(clustertime.Time(l.Deadline), maxTTL)
-		l.Deadline = int64(s.clock.now + remaining)
-		if err := v3.Leases.Load(l); err != nil {
-			return nil, fmt.Errorf("lease %x: %w", l.ID, err)
-		}
+	if out.v3, err = data.buildV3(s.clock.now); err != nil {
+		return nil, err
 	}
-	for _, kv := range data.Keys {
-		validateErr := mvcc.Validate(&mvcc.Put{Key: kv.Key, Value: kv.Value})
-		if err := errors.Join(validateErr, v3.addKey(kv)); err != nil {
-			return nil, fmt.Errorf("v3 key %.200q: %w", kv.Key, err)
-		}
-	}
-	out.tree = nodes.Tree
-	out.v3 = v3.V3
 	out.updateOtherSize()
 	return out, nil
+}
+
+// maxImportedTTL is the TTL to which longer imported ones are reduced.
+const maxImportedTTL = clustertime.MaxTTLSeconds * clustertime.Second
+
+// buildTree validates the imported v2 nodes and returns them as a tree. Their TTLs start at now.
+func (data *Import) buildTree(now clustertime.Time) (tree.Tree, error) {
+	nodes := tree.NewLoader()
+	for _, imported := range data.Nodes {
+		node := *imported
+		if imported.Deadline != 0 {
+			ttl := min(max(imported.Deadline, 1), maxImportedTTL) // a deadline of 0 would mean never
+			node.Deadline = now + ttl
+		}
+		if !tree.ValidPath(node.Path) || len(node.Value) > tree.MaxValueBytes {
+			return tree.Tree{}, fmt.Errorf("v2 key %.200q: the path is invalid, or the value exceeds %d bytes: %w",
+				node.Path, tree.MaxValueBytes, ErrLimit)
+		}
+		if err := nodes.Add(&node); err != nil {
+			return tree.Tree{}, fmt.Errorf("v2 key %.200q: %w: %w", node.Path, err, ErrMalformed)
+		}
+	}
+	return nodes.Tree, nil
+}
+
+// buildV3 validates the imported leases and v3 keys and returns them as a key space. The time that remains on each lease
+// is counted from now.
+func (data *Import) buildV3(now clustertime.Time) (V3, error) {
+	revision := max(data.Revision, 1) // an empty store is at revision 1
+	v3 := v3Loader{V3: V3{Keys: mvcc.NewAt(revision, 0), Leases: lease.New()}}
+
+	for _, l := range data.Leases {
+		l.TTL = max(l.TTL, lease.MinTTL)
+		remaining := min(clustertime.Time(l.Deadline), maxImportedTTL)
+		l.Deadline = int64(now + remaining)
+		if err := v3.Leases.Load(l); err != nil {
+			return V3{}, fmt.Errorf("lease %x: %w", l.ID, err)
+		}
+	}
+
+	for _, kv := range data.Keys {
+		validateErr := mvcc.Validate(&mvcc.Put{Key: kv.Key, Value: kv.Value})
+		addErr := v3.addKey(kv)
+		if err := errors.Join(validateErr, addErr); err != nil {
+			return V3{}, fmt.Errorf("v3 key %.200q: %w", kv.Key, err)
+		}
+	}
+	return v3.V3, nil
 }

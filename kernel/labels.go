@@ -35,20 +35,22 @@ func (l *SetLabel) fields(c *codec) {
 	c.text("value", &l.Value, MaxNameBytes)
 }
 
-func (t *memberTable) setLabel(l Label) *Error {
-	if _, isMember := t.find(l.Member); l.Member != 0 && !isMember {
-		return memberNotFound(l.Member)
+// setLabel sets a label of a member, or of the cluster if label.Member is 0. An empty value removes the label. The list
+// is copied, because views share it.
+func (t *memberTable) setLabel(label Label) *Error {
+	if _, isMember := t.find(label.Member); label.Member != 0 && !isMember {
+		return memberNotFound(label.Member)
 	}
-	i, exists := slices.BinarySearchFunc(t.labels, l, compareLabels)
+	i, exists := slices.BinarySearchFunc(t.labels, label, compareLabels)
 	switch {
-	case l.Value == "" && exists:
+	case label.Value == "" && exists:
 		t.labels = slices.Delete(slices.Clone(t.labels), i, i+1)
-	case l.Value == "":
+	case label.Value == "":
 		return nil // nothing to remove
 	case !exists && len(t.labels) >= MaxLabels:
 		return &Error{Code: CodeInvalidField, Cause: "there are " + strconv.Itoa(MaxLabels) + " labels already"}
 	default:
-		t.labels = sorted.Upsert(t.labels, l, l, compareLabels)
+		t.labels = sorted.Upsert(t.labels, label, label, compareLabels)
 	}
 	return nil
 }

@@ -41,6 +41,8 @@ func (t *memberTable) hasUID(uid uint64) bool {
 	return slices.ContainsFunc(t.members, func(m Member) bool { return m.UID == uid })
 }
 
+// add adds a member whose ID has not been used before. It keeps the UID that m requests if that is free and in range,
+// and otherwise assigns the next one.
 func (t *memberTable) add(m Member) *Error {
 	i, exists := t.find(m.ID)
 	if exists || slices.Contains(t.removed, m.ID) {
@@ -49,7 +51,9 @@ func (t *memberTable) add(m Member) *Error {
 	if len(t.members) >= MaxMembers {
 		return &Error{Code: CodeTooMany, Cause: strconv.Itoa(MaxMembers)}
 	}
-	// After a recovery, the requested UID can be one that this cluster has not assigned yet.
+
+	// A UID may be somewhat higher than lastUID: after a recovery, a member can request one that the lost cluster
+	// assigned.
 	outOfRange := m.UID == 0 || m.UID > t.lastUID+MaxMembers
 	if outOfRange || t.hasUID(m.UID) {
 		m.UID = t.lastUID + 1
@@ -59,6 +63,7 @@ func (t *memberTable) add(m Member) *Error {
 	return nil
 }
 
+// update applies change to the member with this ID. It works on a copy of the list, because views share it.
 func (t *memberTable) update(id uint64, change func(*Member)) *Error {
 	i, ok := t.find(id)
 	if !ok {
@@ -69,6 +74,7 @@ func (t *memberTable) update(id uint64, change func(*Member)) *Error {
 	return nil
 }
 
+// remove removes a member and its labels, and remembers its ID among the last MaxRemovedMembers removed ones.
 func (t *memberTable) remove(id uint64) *Error {
 	i, ok := t.find(id)
 	if !ok {
@@ -230,6 +236,7 @@ func (r *RemoveMember) fields(c *codec) {
 // learnerMark ends the snapshot record of a member that was added as a learner.
 const learnerMark = 1
 
+// appendMember appends the snapshot record of a member. Only the record of a learner ends with a mark.
 func appendMember(dst []byte, m *Member) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, m.ID)
 	dst = binary.AppendUvarint(dst, m.UID)
@@ -242,11 +249,17 @@ func appendMember(dst []byte, m *Member) []byte {
 	return dst
 }
 
+// readMember decodes the output of appendMember, which must be all that is left in r.
 func readMember(r *wire.Reader) Member {
 	m := Member{
-		ID: r.Uint64(), UID: r.Uvarint(), Name: r.String(MaxNameBytes),
-		PeerURLs: r.Strings(MaxURLs, MaxURLBytes), ClientURLs: r.Strings(MaxURLs, MaxURLBytes),
+		ID:         r.Uint64(),
+		UID:        r.Uvarint(),
+		Name:       r.String(MaxNameBytes),
+		PeerURLs:   r.Strings(MaxURLs, MaxURLBytes),
+		ClientURLs: r.Strings(MaxURLs, MaxURLBytes),
 	}
+
+	// Only the record of a learner has another byte.
 	m.Learner = len(r.Rest) > 0
 	if m.Learner && r.Byte() != learnerMark {
 		r.Fail("the role of a member")

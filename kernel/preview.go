@@ -31,30 +31,32 @@ func NewLogPreview(s *State) *LogPreview {
 
 // Apply applies the next entry to the preview. It returns the same errors as State.Apply.
 func (p *LogPreview) Apply(entry []byte) error {
-	e, err := decodeEntry(entry, nil)
+	decoded, err := decodeEntry(entry, nil)
 	if err != nil {
 		return err
 	}
-	for _, d := range e.commands {
-		if p.state.authorize(d.other) != nil {
+	for _, command := range decoded.commands {
+		if p.state.authorize(command.other) != nil {
 			continue // State.Apply rejects the command too
 		}
-		switch c := d.other.(type) {
+		switch cmd := command.other.(type) {
 		case MemberChange, *PublishMember, *SetClusterVersion, *ReplaceAccess:
-			c.apply(&p.state) // a command that fails changes nothing
+			cmd.apply(&p.state) // a command that fails changes nothing
 		case *StageChunk:
-			p.stage(c)
+			p.stage(cmd)
 		case *CommitRestore:
 			// Assume that the restore succeeds. If it fails, the preview may require credentials until the entry is
 			// applied.
-			replacesAll := c.Swap.Table == ""
-			isStaged := p.stagedAccess != nil && c.RestoreID == p.restoreID
+			replacesAll := cmd.Swap.Table == ""
+			isStaged := p.stagedAccess != nil && cmd.RestoreID == p.restoreID
 			if replacesAll && isStaged {
 				p.state.access = p.state.access.Successor(*p.stagedAccess)
 				p.stagedAccess = nil
 			}
 		}
 	}
+
+	// A preview has no watchers, so discard the events that the commands emitted.
 	p.state.events = nil
 	return nil
 }
@@ -66,13 +68,16 @@ func (p *LogPreview) stage(c *StageChunk) {
 	}
 	p.restoreID = c.RestoreID
 	p.stagedAccess = nil
+
+	// A chunk without valid users and roles is not an error here: State.Apply decides whether it is accepted.
 	chunk := wire.Reader{Rest: []byte(c.Records)}
 	record := wire.Reader{Rest: chunk.Bytes(MaxChunkBytes)}
 	if record.Byte() != recordAccess {
 		return
 	}
-	if a := access.ReadRecord(&record); record.End() == nil {
-		p.stagedAccess = a
+	staged := access.ReadRecord(&record)
+	if record.End() == nil {
+		p.stagedAccess = staged
 	}
 }
 

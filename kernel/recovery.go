@@ -59,9 +59,12 @@ func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now
 		s.cluster.add(self)
 	}
 	s.cluster.update(self.ID, func(m *Member) { m.Learner = false })
+
 	s.level = BuildFeatureLevel
 	s.lineage = lineage
 	s.staging = nil
+
+	// Skip the indices and revisions that the lost members may have issued.
 	s.index = SuccessorIndex(s.index, s.clock.unixMicro(), now)
 	s.clearHistory()
 	revision := SuccessorIndex(tree.Index(s.v3.Keys.Revision()), s.clock.unixMicro(), now)

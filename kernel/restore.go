@@ -76,36 +76,41 @@ func (k *StageChunk) fields(c *codec) {
 	c.text("chunk", &k.Records, MaxChunkBytes)
 }
 
+// apply adds the chunk to the staging area, which the first chunk of a restore creates.
 func (k *StageChunk) apply(s *State) Result {
-	st := s.staging
+	staged := s.staging
 	id := k.RestoreID
-	first := k.Number == 1
-	inProgress := st != nil && st.id == id
+	isFirst := k.Number == 1
+	inProgress := staged != nil && staged.id == id
+	completed := s.swapped.id == id
 	switch {
-	case inProgress && k.Number == st.chunks:
-		return Result{} // a retry
-	case first && s.job.Running() && !s.job.allows(id):
+	case inProgress && k.Number == staged.chunks:
+		return Result{} // a retry of the previous chunk
+	case isFirst && s.job.Running() && !s.job.allows(id):
 		return reject(CodeRestoreRunning, s.job.ID)
-	case first && !s.job.allows(id):
-		return reject(CodeRestoreEnded, id)
-	case first && st != nil && !inProgress:
-		return reject(CodeRestoreRunning, st.id)
-	case first && st == nil && s.swapped.id != id:
-		st = &staging{id: id, v3: newV3(), nodes: tree.NewLoader()}
-	case !inProgress || k.Number != st.chunks+1:
+	case isFirst && !s.job.allows(id):
+		return reject(CodeRestoreEnded, id) // it belongs to a job that has ended
+	case isFirst && staged != nil && !inProgress:
+		return reject(CodeRestoreRunning, staged.id)
+	case isFirst && staged == nil && !completed:
+		staged = &staging{id: id, v3: newV3(), nodes: tree.NewLoader()}
+	case !inProgress || k.Number != staged.chunks+1:
 		return reject(CodeRestoreEnded, id)
 	}
+
+	// Any failure from here on aborts the restore, so the staging area is put back only on success.
 	s.staging = nil
-	if err := st.load([]byte(k.Records)); err != nil {
+	if err := staged.load([]byte(k.Records)); err != nil {
 		return reject(CodeInvalidField, fmt.Sprintf("chunk %d: %v", k.Number, err))
 	}
 	// The data to be replaced is not known until the commit, so check only the size of the staged data.
-	if quota := s.settings.QuotaBytes; quota != 0 && st.size() > quota {
+	if quota := s.settings.QuotaBytes; quota != 0 && staged.size() > quota {
 		return reject(CodeQuotaExceeded, fmt.Sprintf("the restored data is larger than the quota of %d bytes", quota))
 	}
-	st.chunks++
-	st.touched = s.clock.now
-	s.staging = st
+
+	staged.chunks++
+	staged.touched = s.clock.now
+	s.staging = staged
 	return Result{}
 }
 
@@ -114,39 +119,47 @@ func (st *staging) size() int64 {
 	return st.nodes.Tree.Size() + st.v3.size() + secretsSize(st.secrets) + st.access.Size()
 }
 
+// load adds the records of a chunk to the staged data, and the chunk to the running checksum.
 func (st *staging) load(chunk []byte) error {
 	st.sum = nextSum(st.sum, chunk)
 	r := &wire.Reader{Rest: chunk}
 	for len(r.Rest) > 0 {
-		rec := wire.Reader{Rest: r.Bytes(MaxChunkBytes)}
+		record := r.Bytes(MaxChunkBytes)
 		if r.Err != nil {
 			return r.Err
 		}
-		switch kind := rec.Byte(); kind {
-		case recordAccess:
-			if st.access != nil {
-				rec.Fail("users and roles twice")
-			}
-			st.access = access.ReadRecord(&rec)
-		case recordSecret:
-			st.secrets = readSecret(&rec, st.secrets)
-		case recordNode:
-			n := tree.ReadNode(&rec)
-			if rec.Err == nil {
-				if err := st.nodes.Add(n); err != nil {
-					rec.Fail(err.Error())
-				}
-			}
-		case recordV3:
-			st.v3.stage(&rec)
-		default:
-			return fmt.Errorf("record %q: %w", kind, ErrMalformed)
-		}
-		if err := rec.End(); err != nil {
+		if err := st.loadRecord(record); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// loadRecord adds one snapshot record to the staged data. It rejects the kinds of records that are not restored.
+func (st *staging) loadRecord(record []byte) error {
+	r := wire.Reader{Rest: record}
+	switch kind := r.Byte(); kind {
+	case recordAccess:
+		if st.access != nil {
+			r.Fail("users and roles twice")
+		}
+		st.access = access.ReadRecord(&r)
+	case recordSecret:
+		st.secrets = readSecret(&r, st.secrets)
+	case recordNode:
+		node := tree.ReadNode(&r)
+		if r.Err != nil {
+			return r.Err
+		}
+		if err := st.nodes.Add(node); err != nil {
+			r.Fail(err.Error())
+		}
+	case recordV3:
+		st.v3.stage(&r)
+	default:
+		return fmt.Errorf("record %q: %w", kind, ErrMalformed)
+	}
+	return r.End()
 }
 
 // AbortRestore discards the staging area of a restore. It fails with CodeRestoreEnded if that restore is not in
@@ -218,19 +231,20 @@ type CommitRestore struct {
 
 func (*CommitRestore) opcode() opcode { return opCommitRestore }
 
+// fields encodes or decodes the command. It omits the fields of Swap that only the proposer uses.
 func (r *CommitRestore) fields(c *codec) {
-	w := &r.Swap
+	swap := &r.Swap
 	number(c, &r.AccessRevision)
 	c.text("restore ID", &r.RestoreID, MaxNameBytes)
-	c.flags(&w.Overwrite)
-	c.text("table", &w.Table, tree.MaxPathBytes)
-	number(c, &w.Index)
-	number(c, &w.MinIndex)
-	number(c, &w.MinRevision)
-	number(c, &w.Now)
-	number(c, &w.HistoryEvents)
-	number(c, &w.Chunks)
-	c.array(w.Sum[:])
+	c.flags(&swap.Overwrite)
+	c.text("table", &swap.Table, tree.MaxPathBytes)
+	number(c, &swap.Index)
+	number(c, &swap.MinIndex)
+	number(c, &swap.MinRevision)
+	number(c, &swap.Now)
+	number(c, &swap.HistoryEvents)
+	number(c, &swap.Chunks)
+	c.array(swap.Sum[:])
 }
 
 // invalidReason returns why the staged data cannot be committed as w specifies, or "".
@@ -239,19 +253,22 @@ func (w *Swap) invalidReason(st *staging) string {
 	switch {
 	case w.Now < 0 || w.Now > clustertime.Max:
 		return "cluster time out of range"
-	case w.Table == "" && historyOutOfRange:
+	case w.wholeStore() && historyOutOfRange:
 		return "event history capacity out of range"
-	case w.Table != "" && !validTable(w.Table):
+	case !w.wholeStore() && !validTable(w.Table):
 		return "invalid table name"
 	case w.Chunks != st.chunks || w.Sum != st.sum:
 		return "the staged chunks do not match their checksum"
-	case w.Table == "" && st.nodes.Modified > w.Index:
+	case w.wholeStore() && st.nodes.Modified > w.Index:
 		return "a node is newer than the store"
 	case st.v3.Keys.Revision() > maxRevision:
 		return "v3 revision out of range"
 	}
 	return ""
 }
+
+// wholeStore reports whether the swap replaces the whole store, rather than one table.
+func (w *Swap) wholeStore() bool { return w.Table == "" }
 
 func validTable(name string) bool {
 	if name == RootDirTable {
@@ -263,33 +280,46 @@ func validTable(name string) bool {
 // tableDir returns the directory of a table other than RootTable.
 func tableDir(table string) string { return "/" + strings.TrimSuffix(table, "/") }
 
+// apply swaps the staged data in, and moves the store index past every index of that data.
 func (r *CommitRestore) apply(s *State) Result {
 	if s.swapped.id == r.RestoreID {
 		return Result{} // a retry
 	}
-	st := s.staging
-	w := &r.Swap
-	if st == nil || st.id != r.RestoreID {
+	staged := s.staging
+	swap := &r.Swap
+	if staged == nil || staged.id != r.RestoreID {
 		return reject(CodeRestoreEnded, r.RestoreID)
 	}
+
+	// The restore ends here, whether or not the swap succeeds.
 	s.staging = nil
-	if problem := w.invalidReason(st); problem != "" {
+	if problem := swap.invalidReason(staged); problem != "" {
 		return reject(CodeInvalidField, fmt.Sprintf("swap: %s: %v", problem, ErrMalformed))
 	}
-	highest := w.Index
-	if w.Table == "" {
-		st.replaceStore(s, w)
+
+	restoredIndex := swap.Index
+	if swap.wholeStore() {
+		staged.replaceStore(s, swap)
 	} else {
-		if failure := st.replaceTable(s, w); failure != nil {
+		if failure := staged.replaceTable(s, swap); failure != nil {
 			return Result{Err: failure}
 		}
-		highest = st.nodes.Modified
+		restoredIndex = staged.nodes.Modified
 	}
-	s.index = max(s.index, highest, w.MinIndex) + 1
+
+	s.index = max(s.index, restoredIndex, swap.MinIndex) + 1
 	s.swapped = swapped{
-		id:      st.id,
-		Swapped: Swapped{Index: s.index, From: w.Index, Table: w.Table, Overwrite: w.Overwrite, FromTime: w.Now},
+		id: staged.id,
+		Swapped: Swapped{
+			Index:     s.index,
+			From:      swap.Index,
+			Table:     swap.Table,
+			Overwrite: swap.Overwrite,
+			FromTime:  swap.Now,
+		},
 	}
+
+	// The swap has no event per node, so no watch can resume from before it.
 	result := s.emit(s.event(tree.ActionInternal, s.index, nil, nil))
 	s.clearHistory()
 	return result
@@ -297,64 +327,84 @@ func (r *CommitRestore) apply(s *State) Result {
 
 // replaceStore replaces all keys, leases and secrets, and adopts the source's cluster time. It replaces users and roles
 // only if the source ever had any; otherwise an old archive would disable authentication.
-func (st *staging) replaceStore(s *State, w *Swap) {
+func (st *staging) replaceStore(s *State, swap *Swap) {
 	// Skip every revision that a client may have seen, and the next one, at which a watch would resume.
 	revision := max(s.v3.Keys.Revision(), st.v3.Keys.Revision()) + indexStep
 	s.v3 = st.v3
-	minRevision := int64(min(w.MinRevision, maxRevision))
+	minRevision := int64(min(swap.MinRevision, maxRevision))
 	s.v3.Keys.ResetHistory(max(revision, minRevision))
+
 	s.tree = st.nodes.Tree
 	s.secrets = st.secrets
 	if st.access != nil {
 		s.access = s.access.Successor(*st.access)
 	}
 	s.updateOtherSize()
-	s.settings.HistoryEvents = w.HistoryEvents // the quota is not restored, because it depends on this cluster's memory
-	s.logins.Shift(w.Now - s.clock.now)
-	s.clock.restart(w.Now)
+	s.settings.HistoryEvents = swap.HistoryEvents // the quota is not restored, because it depends on this cluster's memory
+
+	// Logins are not restored. Move their deadlines along with the clock, so that they keep their remaining time.
+	s.logins.Shift(swap.Now - s.clock.now)
+	s.clock.restart(swap.Now)
 }
 
-// replaceTable replaces one table. TTLs resume as if no time had passed since the backup.
-func (st *staging) replaceTable(s *State, w *Swap) *Error {
-	old := tableNodes(&s.tree, w.Table)
-	if len(old) > 0 && !w.Overwrite {
-		return s.newError(CodeNodeExist, w.Table)
+// replaceTable replaces one table with the staged nodes. On failure, the state is unchanged.
+func (st *staging) replaceTable(s *State, swap *Swap) *Error {
+	oldNodes := tableNodes(&s.tree, swap.Table)
+	if len(oldNodes) > 0 && !swap.Overwrite {
+		return s.newError(CodeNodeExist, swap.Table)
 	}
-	replaced := make(map[string]bool, len(old))
-	for _, n := range old {
-		replaced[n.Path] = true
-	}
-	problem := ""
-	st.nodes.Tree.Scan(func(path string, n *tree.Node) bool {
-		switch {
-		case !inTable(n, w.Table):
-			problem = path + " is not in table " + w.Table
-		case s.tree.Get(path) != nil && !replaced[path]:
-			problem = path + " belongs to another table" // a key and a directory have the same name
-		}
-		return problem == ""
-	})
-	if problem != "" {
-		return s.newError(CodeNodeExist, problem)
-	}
-	if failure := s.checkGrowth(st.nodes.Tree.Size() - nodesSize(old)); failure != nil {
+	if failure := st.checkTable(s, swap.Table, oldNodes); failure != nil {
 		return failure
 	}
-	for _, n := range old {
+	if failure := s.checkGrowth(st.nodes.Tree.Size() - nodesSize(oldNodes)); failure != nil {
+		return failure
+	}
+
+	for _, n := range oldNodes {
 		s.tree.Delete(n.Path)
 	}
 	st.nodes.Tree.Scan(func(_ string, n *tree.Node) bool {
-		if n.Deadline != 0 {
-			shifted := *n
-			remaining := max(n.Deadline-w.Now, 0)
-			deadline := min(s.clock.now+remaining, clustertime.MaxDeadline)
-			shifted.Deadline = max(deadline, 1) // 0 would mean never
-			n = &shifted
-		}
-		s.tree.Put(n)
+		s.tree.Put(resumeTTL(n, swap.Now, s.clock.now))
 		return true
 	})
 	return nil
+}
+
+// checkTable returns an error if a staged node is outside the table, or would replace a node other than oldNodes, the
+// current nodes of the table.
+func (st *staging) checkTable(s *State, table string, oldNodes []*tree.Node) *Error {
+	replaced := make(map[string]bool, len(oldNodes))
+	for _, n := range oldNodes {
+		replaced[n.Path] = true
+	}
+
+	var failure *Error
+	st.nodes.Tree.Scan(func(path string, n *tree.Node) bool {
+		if !inTable(n, table) {
+			failure = s.newError(CodeNodeExist, path+" is not in table "+table)
+			return false
+		}
+		// This happens if a top-level key and a top-level directory have the same name.
+		if s.tree.Get(path) != nil && !replaced[path] {
+			failure = s.newError(CodeNodeExist, path+" belongs to another table")
+			return false
+		}
+		return true
+	})
+	return failure
+}
+
+// resumeTTL returns a node that has as much time left at now as n had at savedAt, the time of its backup.
+func resumeTTL(n *tree.Node, savedAt, now clustertime.Time) *tree.Node {
+	if n.Deadline == 0 {
+		return n // it has no TTL
+	}
+	remaining := max(n.Deadline-savedAt, 0)
+	deadline := min(now+remaining, clustertime.MaxDeadline)
+
+	resumed := *n
+	resumed.Deadline = max(deadline, 1) // 0 would mean never
+	return &resumed
 }
 
 func inTable(n *tree.Node, table string) bool {
@@ -368,6 +418,7 @@ func inTable(n *tree.Node, table string) bool {
 
 // tableNodes returns the nodes of a table, or nil if it does not exist.
 func tableNodes(t *tree.Tree, table string) (list []*tree.Node) {
+	// The root table has only the top-level keys. Each top-level directory is a table of its own.
 	if table == RootTable {
 		t.Children("/", "", func(n *tree.Node) bool {
 			if !n.Dir {
@@ -402,6 +453,7 @@ func NewStager(id string, propose func(Command) error) *Stager {
 // Node stages a node. Nodes must be staged in path order, including their parent directories.
 func (s *Stager) Node(n *tree.Node) error { return s.add(tree.AppendNode([]byte{recordNode}, n)) }
 
+// add appends a record to the current chunk. If the record does not fit, it proposes that chunk first.
 func (s *Stager) add(record []byte) error {
 	if len(s.chunk) > 0 && len(s.chunk)+len(record)+binary.MaxVarintLen32 > ChunkBytes {
 		if err := s.flush(); err != nil {
@@ -424,6 +476,8 @@ func (s *Stager) flush() error {
 // replaces the whole store with them. It fails like [InspectSnapshot], or with an error from propose.
 func (s *Stager) Snapshot(r io.Reader) (Swap, error) {
 	l := newLoader()
+
+	// With info set, the loader verifies the records without keeping them in memory.
 	l.info = new(SnapshotInfo)
 	l.visit = s.add
 	if err := l.read(r); err != nil {
@@ -441,6 +495,7 @@ func (s *Stager) Snapshot(r io.Reader) (Swap, error) {
 
 // Swap flushes the last chunk and commits the restore. It sets w.Chunks and w.Sum.
 func (s *Stager) Swap(w Swap) error {
+	// Even an empty restore needs one chunk, which starts it.
 	if len(s.chunk) > 0 || s.chunks == 0 {
 		if err := s.flush(); err != nil {
 			return err

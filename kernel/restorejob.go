@@ -85,34 +85,39 @@ func (c *codec) job(id *string, revision *uint64, step *RestoreStep, textLimit i
 	c.text("value", &step.Text, textLimit)
 }
 
+// apply continues the current job if the command has its ID, and otherwise starts a new job.
 func (a *AdvanceJob) apply(s *State) Result {
-	j := s.job
+	current := s.job
 	step := a.Step
 	next := RestoreJob{ID: a.JobID, Revision: a.Revision + 1, RestoreStep: step}
-	next.AnyRevision = false
+	next.AnyRevision = false // an option of the command, which is not stored in the job
+
 	switch {
-	case j != nil && j.ID == a.JobID:
-		sameStep := j.Member == step.Member && j.Ended == step.Ended && strings.HasSuffix(j.Text, step.Text)
-		mayBeApplied := j.Revision == next.Revision || step.AnyRevision
+	case current != nil && current.ID == a.JobID:
+		sameStep := current.Member == step.Member && current.Ended == step.Ended &&
+			strings.HasSuffix(current.Text, step.Text)
+		mayBeApplied := current.Revision == next.Revision || step.AnyRevision
 		if sameStep && mayBeApplied {
 			return Result{} // a retry
 		}
-		movedOn := j.Revision != a.Revision && !step.AnyRevision
-		if j.Ended || movedOn {
+		movedOn := current.Revision != a.Revision && !step.AnyRevision
+		if current.Ended || movedOn {
 			return reject(CodeRestoreEnded, a.JobID)
 		}
-		next.Revision = j.Revision + 1
-		next.Text = j.Text + step.Text
-	case j.Running():
-		return reject(CodeRestoreRunning, j.ID)
+		next.Revision = current.Revision + 1
+		next.Text = current.Text + step.Text
+	// The remaining cases are the obstacles to starting a new job.
+	case current.Running():
+		return reject(CodeRestoreRunning, current.ID)
 	case s.staging != nil:
 		return reject(CodeRestoreRunning, s.staging.id)
-	case j != nil && j.Revision != a.Revision:
-		return reject(CodeRestoreRunning, j.ID) // another job ran after this command was proposed
+	case current != nil && current.Revision != a.Revision:
+		return reject(CodeRestoreRunning, current.ID) // another job ran after this command was proposed
 	}
 	if len(next.Text) > MaxRestoreJobBytes {
 		return reject(CodeInvalidField, "the text of a restore is longer than "+strconv.Itoa(MaxRestoreJobBytes)+" bytes")
 	}
+
 	s.job = &next
 	s.staging = nil
 	return Result{}

@@ -93,12 +93,12 @@ func isCompactable(history *mvcc.History, revision int64) bool {
 // and reports whether the limit took precedence.
 func (s *State) compactHistory() (early bool) {
 	history := s.v3.Keys.History()
-	retained := s.oldestRetained(&history, s.clock.now)
-	fitting := history.OldestWithin(s.v3HistoryLimit())
-	revision := max(retained, fitting)
+	oldestRetained := s.oldestRetained(&history, s.clock.now)
+	oldestFitting := history.OldestWithin(s.v3HistoryLimit())
+	revision := max(oldestRetained, oldestFitting)
 	if !isCompactable(&history, revision) {
 		return false
 	}
 	_ = s.v3.Keys.Compact(revision) // it cannot fail, because the revision is in the history
-	return fitting > retained
+	return oldestFitting > oldestRetained
 }

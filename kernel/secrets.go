@@ -53,6 +53,7 @@ func (w *SetSecret) fields(c *codec) {
 	c.require(w.Sealed != "", "secret value")
 }
 
+// apply stores the secret in a copy of the list, and installs the copy if it is within the quota and MaxSecrets.
 func (w *SetSecret) apply(s *State) Result {
 	next := sorted.Upsert(s.secrets, Secret{Name: w.Name, Sealed: w.Sealed}, w.Name, compareSecret)
 	growth := secretsSize(next) - secretsSize(s.secrets)

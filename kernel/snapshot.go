@@ -110,12 +110,17 @@ func (s *State) Snapshot() *Snapshot {
 
 // EstimateSnapshotSize returns roughly how many bytes a snapshot would have, in O(1).
 func (s *State) EstimateSnapshotSize() int64 {
-	const recordBytes = 16 // a typical record without its key and value, in place of their overhead in memory
+	// The sizes that the state tracks include a fixed memory overhead per item. In a snapshot, an item takes only about
+	// recordBytes in addition to its key and value.
+	const recordBytes = 16
+
 	history := s.v3.Keys.History()
-	versions := int64(s.v3.Keys.Len()) + history.Revision - history.Compacted
-	v3 := s.v3.size() + history.Size() - versions*(mvcc.OverheadBytes-recordBytes)
-	v2 := s.tree.Size() - int64(s.tree.Len())*(tree.ItemOverheadBytes-recordBytes)
-	size := max(v3, versions*recordBytes) + v2 + s.history.Size() + s.otherSize
+	v3Versions := int64(s.v3.Keys.Len()) + history.Revision - history.Compacted
+	v3Bytes := s.v3.size() + history.Size() - v3Versions*(mvcc.OverheadBytes-recordBytes)
+	v3Bytes = max(v3Bytes, v3Versions*recordBytes)
+	v2Bytes := s.tree.Size() - int64(s.tree.Len())*(tree.ItemOverheadBytes-recordBytes)
+
+	size := v3Bytes + v2Bytes + s.history.Size() + s.otherSize
 	if s.staging != nil {
 		size += s.staging.nodes.Tree.Size() + s.staging.v3.size()
 	}
@@ -151,13 +156,15 @@ type Contents struct {
 
 // Contents counts the snapshot's data in O(1).
 func (sn *Snapshot) Contents() Contents {
-	a := sn.access
 	return Contents{
-		Nodes: uint64(sn.tree.Len() + sn.v3.Keys.Len()), Secrets: uint64(len(sn.secrets)),
-		Access: uint64(len(a.Users) + len(a.Roles) + len(a.Tokens)),
+		Nodes:   uint64(sn.tree.Len() + sn.v3.Keys.Len()),
+		Secrets: uint64(len(sn.secrets)),
+		Access:  uint64(len(sn.access.Users) + len(sn.access.Roles) + len(sn.access.Tokens)),
 	}
 }
 
+// appendStateRecord appends the first record of a snapshot, which holds the indices, the clock and the settings.
+// loader.loadState reads the fields in the same order.
 func (s *State) appendStateRecord(b []byte) []byte {
 	b = append(b, recordState)
 	b = binary.AppendUvarint(b, uint64(s.appliedIndex))
@@ -172,7 +179,8 @@ func (s *State) appendStateRecord(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(s.settings.QuotaBytes))
 	b = appendNumbers(b, int64(s.settings.Retention.Time), s.settings.Retention.Revisions)
 	b = binary.AppendUvarint(b, uint64(s.level))
-	return wire.AppendString(append(b, s.lineage[:]...), s.version)
+	b = append(b, s.lineage[:]...)
+	return wire.AppendString(b, s.version)
 }
 
 // WriteTo implements [io.WriterTo]. It buffers one block at a time, and is safe to call while the state changes. The
@@ -180,12 +188,15 @@ func (s *State) appendStateRecord(b []byte) []byte {
 func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	out := &blockWriter{w: w, buf: make([]byte, 0, firstBlockBytes)}
 	out.raw(append([]byte(snapshotMagic), snapshotVersion))
-	var b []byte
-	sn.records(out.record, func(n *tree.Node) bool {
-		b = tree.AppendNode(append(b[:0], recordNode), n)
-		out.record(b)
+
+	var buf []byte
+	writeNode := func(n *tree.Node) bool {
+		buf = tree.AppendNode(append(buf[:0], recordNode), n)
+		out.record(buf)
 		return out.err == nil
-	})
+	}
+	sn.records(out.record, writeNode)
+
 	out.flush()
 	if out.err != nil {
 		return out.n, fmt.Errorf("write snapshot: %w", out.err)
@@ -202,109 +213,155 @@ const (
 // EncodedSize returns the number of bytes that WriteTo would write, without encoding most nodes. It calls sample with a
 // subset of the encoded nodes and v3 records; sample must not retain them.
 func (sn *Snapshot) EncodedSize(sample func(record []byte)) int64 {
-	out := &blockSizer{n: int64(len(snapshotMagic) + 1)}
-	nodes := 0
-	var b []byte
-	sampled := func() bool {
-		nodes++
-		return nodes <= sampledFirst || nodes%sampledEach == 1
+	sizer := &blockSizer{n: int64(len(snapshotMagic) + 1)}
+
+	// Sample every item of a small store, but only a fraction of a large one.
+	seen := 0
+	var buf []byte
+	sampleNext := func() bool {
+		seen++
+		return seen <= sampledFirst || seen%sampledEach == 1
 	}
+
 	visitRecord := func(record []byte) {
-		if record[0] == recordV3 && sampled() {
+		if record[0] == recordV3 && sampleNext() {
 			sample(record)
 		}
-		out.record(record)
+		sizer.record(record)
 	}
 	visitNode := func(n *tree.Node) bool {
-		if sampled() {
-			b = tree.AppendNode(append(b[:0], recordNode), n)
-			sample(b)
+		if sampleNext() {
+			buf = tree.AppendNode(append(buf[:0], recordNode), n)
+			sample(buf)
 		}
-		out.add(1 + tree.EncodedSize(n))
+		sizer.add(1 + tree.EncodedSize(n)) // one byte for the kind of the record
 		return true
 	}
+
 	sn.records(visitRecord, visitNode)
-	return out.n
+	return sizer.n
 }
 
-// records calls record for each encoded record, and node for each node, in the order of the
-// snapshot. It skips the remaining nodes when node returns false.
-func (sn *Snapshot) records(record func([]byte), node func(*tree.Node) bool) {
-	record(sn.head)
-	for i := range sn.members {
-		record(appendMember([]byte{recordMember}, &sn.members[i]))
+// records calls visitRecord for each encoded record, and visitNode for each v2 node, in the order of the snapshot. It
+// skips the remaining nodes when visitNode returns false. A record is valid only until visitRecord returns.
+func (sn *Snapshot) records(visitRecord func([]byte), visitNode func(*tree.Node) bool) {
+	counts := endRecord{
+		members:        len(sn.members),
+		removed:        len(sn.removed),
+		events:         len(sn.events),
+		secrets:        len(sn.secrets),
+		labels:         len(sn.labels),
+		accessRevision: sn.access.Revision,
 	}
-	var b []byte
+
+	visitRecord(sn.head)
+	sn.clusterRecords(visitRecord)
+	sn.tree.Scan(func(_ string, n *tree.Node) bool {
+		counts.nodes++
+		return visitNode(n)
+	})
+	for record := range sn.v3.records(recordV3) {
+		visitRecord(record)
+		counts.v3Records++
+	}
+
+	var buf []byte
+	for _, event := range sn.events {
+		buf = tree.AppendEvent(append(buf[:0], recordEvent), event)
+		visitRecord(buf)
+	}
+
+	stagedV3Records := sn.restoreRecords(visitRecord)
+	counts.v3Records += stagedV3Records
+	visitRecord(appendEnd(buf[:0], counts))
+}
+
+// clusterRecords calls visit for the records of the members, labels, users and roles, logins and secrets.
+func (sn *Snapshot) clusterRecords(visit func(record []byte)) {
+	for i := range sn.members {
+		visit(appendMember([]byte{recordMember}, &sn.members[i]))
+	}
+	var buf []byte
 	for _, id := range sn.removed {
-		b = binary.BigEndian.AppendUint64(append(b[:0], recordRemoved), id)
-		record(b)
+		buf = binary.BigEndian.AppendUint64(append(buf[:0], recordRemoved), id)
+		visit(buf)
 	}
 	for i := range sn.labels {
-		b = appendLabel(append(b[:0], recordLabel), &sn.labels[i])
-		record(b)
+		buf = appendLabel(append(buf[:0], recordLabel), &sn.labels[i])
+		visit(buf)
 	}
-	b = access.AppendRecord(b[:0], recordAccess, sn.access)
-	if len(b) > 0 {
-		record(b)
+
+	// Users and roles have no record until they are first changed.
+	buf = access.AppendRecord(buf[:0], recordAccess, sn.access)
+	if len(buf) > 0 {
+		visit(buf)
 	}
-	for _, l := range sn.logins.All() {
-		b = access.AppendLogin(append(b[:0], recordLogin), l)
-		record(b)
+	for _, login := range sn.logins.All() {
+		buf = access.AppendLogin(append(buf[:0], recordLogin), login)
+		visit(buf)
 	}
 	for i := range sn.secrets {
-		b = appendSecret(append(b[:0], recordSecret), &sn.secrets[i])
-		record(b)
+		buf = appendSecret(append(buf[:0], recordSecret), &sn.secrets[i])
+		visit(buf)
 	}
-	nodes := 0
-	sn.tree.Scan(func(_ string, n *tree.Node) bool {
-		nodes++
-		return node(n)
-	})
-	v3 := 0
-	for rec := range sn.v3.records(recordV3) {
-		record(rec)
-		v3++
-	}
-	for _, e := range sn.events {
-		b = tree.AppendEvent(append(b[:0], recordEvent), e)
-		record(b)
-	}
-	for _, rec := range [][]byte{sn.job, sn.restore} {
-		if len(rec) > 0 {
-			record(rec)
-		}
-	}
-	if sn.stagedAccess != nil {
-		record(access.AppendRecord(nil, recordStagedAccess, sn.stagedAccess))
-	}
-	for i := range sn.stagedSecrets {
-		b = appendSecret(append(b[:0], recordStagedSecret), &sn.stagedSecrets[i])
-		record(b)
-	}
-	if sn.stagedNodes != nil {
-		sn.stagedNodes.Scan(func(_ string, n *tree.Node) bool {
-			b = tree.AppendNode(append(b[:0], recordStagedNode), n)
-			record(b)
-			return true
-		})
-		for rec := range sn.stagedV3.records(recordStagedV3) {
-			record(rec)
-			v3++
-		}
-	}
-	record(appendEnd(b[:0], len(sn.members), len(sn.removed), nodes, len(sn.events), len(sn.secrets), len(sn.labels),
-		v3, sn.access.Revision))
 }
 
-// appendEnd appends the end record, whose counts let a reader detect missing blocks.
-func appendEnd(b []byte, members, removed, nodes, events, secrets, labels, v3 int, accessRevision uint64) []byte {
-	b = append(b, recordEnd)
-	for _, n := range []int{members, removed, nodes, events, secrets, labels} {
-		b = binary.AppendUvarint(b, uint64(n))
+// restoreRecords calls visit for the records that describe restores, and for the data that a restore in progress has
+// staged. It returns the number of v3 records among them, which the end record counts.
+func (sn *Snapshot) restoreRecords(visit func(record []byte)) (v3Records int) {
+	if len(sn.job) > 0 {
+		visit(sn.job)
 	}
-	b = binary.AppendUvarint(b, accessRevision)
-	if v3 > 0 {
-		b = binary.AppendUvarint(b, uint64(v3))
+	if len(sn.restore) > 0 {
+		visit(sn.restore)
+	}
+
+	if sn.stagedAccess != nil {
+		visit(access.AppendRecord(nil, recordStagedAccess, sn.stagedAccess))
+	}
+	var buf []byte
+	for i := range sn.stagedSecrets {
+		buf = appendSecret(append(buf[:0], recordStagedSecret), &sn.stagedSecrets[i])
+		visit(buf)
+	}
+	if sn.stagedNodes == nil {
+		return 0 // no restore is in progress
+	}
+
+	sn.stagedNodes.Scan(func(_ string, n *tree.Node) bool {
+		buf = tree.AppendNode(append(buf[:0], recordStagedNode), n)
+		visit(buf)
+		return true
+	})
+	for record := range sn.stagedV3.records(recordStagedV3) {
+		visit(record)
+		v3Records++
+	}
+	return v3Records
+}
+
+// endRecord is the last record of a snapshot. It counts the earlier records, so that a reader can detect missing blocks.
+type endRecord struct {
+	members, removed, nodes, events, secrets, labels int
+
+	accessRevision uint64 // 0 if there is no record of users and roles
+	v3Records      int    // including the staged ones
+}
+
+// appendEnd appends the encoding of the record that ends a snapshot.
+func appendEnd(b []byte, end endRecord) []byte {
+	b = append(b, recordEnd)
+	b = binary.AppendUvarint(b, uint64(end.members))
+	b = binary.AppendUvarint(b, uint64(end.removed))
+	b = binary.AppendUvarint(b, uint64(end.nodes))
+	b = binary.AppendUvarint(b, uint64(end.events))
+	b = binary.AppendUvarint(b, uint64(end.secrets))
+	b = binary.AppendUvarint(b, uint64(end.labels))
+	b = binary.AppendUvarint(b, end.accessRevision)
+
+	// The snapshot of a cluster that has never used the v3 API has no v3 records, and omits their count too.
+	if end.v3Records > 0 {
+		b = binary.AppendUvarint(b, uint64(end.v3Records))
 	}
 	return b
 }
@@ -313,50 +370,57 @@ func appendEnd(b []byte, members, removed, nodes, events, secrets, labels, v3 in
 // v3 keys and leases, the secrets, and the users and roles. It excludes the log, the events, the v3 revision and the
 // members, so a cluster that was restored from another one has the same hash.
 func (sn *Snapshot) StateHash() string {
-	h := sha256.New()
-	b := binary.AppendUvarint(nil, uint64(sn.settings.HistoryEvents))
-	h.Write(b)
+	hash := sha256.New()
+	buf := binary.AppendUvarint(nil, uint64(sn.settings.HistoryEvents))
+	hash.Write(buf)
 	sn.tree.Scan(func(_ string, n *tree.Node) bool {
-		b = tree.AppendNode(b[:0], n)
-		h.Write(b)
+		buf = tree.AppendNode(buf[:0], n)
+		hash.Write(buf)
 		return true
 	})
-	for rec := range sn.v3.records(recordV3) {
-		if isV3Change(rec) {
+
+	// The v3 records are the revisions, the leases, the keys and then the history. Only leases and keys are hashed.
+	for record := range sn.v3.records(recordV3) {
+		if isV3Change(record) {
 			break
 		}
-		if rec[1] != v3Revisions {
-			h.Write(rec)
+		if v3Kind := record[1]; v3Kind != v3Revisions {
+			hash.Write(record)
 		}
 	}
+
 	for i := range sn.secrets {
-		b = appendSecret(append(b[:0], recordSecret), &sn.secrets[i])
-		h.Write(b)
+		buf = appendSecret(append(buf[:0], recordSecret), &sn.secrets[i])
+		hash.Write(buf)
 	}
 	if sn.access.Revision != 0 {
-		h.Write(sn.access.Append([]byte{recordAccess}))
+		hash.Write(sn.access.Append([]byte{recordAccess}))
 	}
-	return hex.EncodeToString(h.Sum(nil))
+	return hex.EncodeToString(hash.Sum(nil))
 }
 
 // appendRestore appends the record of the staging area and the last completed restore, or nothing if neither exists.
-func appendRestore(b []byte, last *swapped, st *staging) []byte {
-	if st == nil && last.id == "" {
+func appendRestore(b []byte, completed *swapped, staged *staging) []byte {
+	if staged == nil && completed.id == "" {
 		return b
 	}
-	b = wire.AppendString(append(b, recordRestore), last.id)
-	b = binary.AppendUvarint(b, uint64(last.Index))
-	if st == nil {
-		return wire.AppendString(b, "")
+	b = append(b, recordRestore)
+	b = wire.AppendString(b, completed.id)
+	b = binary.AppendUvarint(b, uint64(completed.Index))
+
+	if staged == nil {
+		return wire.AppendString(b, "") // an empty ID means that no restore is in progress
 	}
-	b = wire.AppendString(b, st.id)
-	b = binary.AppendUvarint(b, st.chunks)
-	b = append(b, st.sum[:]...)
-	b = binary.AppendUvarint(b, uint64(st.touched))
-	records := uint64(len(st.secrets))
-	if st.access != nil {
-		records++
+	b = wire.AppendString(b, staged.id)
+	b = binary.AppendUvarint(b, staged.chunks)
+	b = append(b, staged.sum[:]...)
+	b = binary.AppendUvarint(b, uint64(staged.touched))
+
+	// The staged data follows in separate records. Their counts let a reader detect missing ones.
+	secretAndAccessRecords := uint64(len(staged.secrets))
+	if staged.access != nil {
+		secretAndAccessRecords++
 	}
-	b = binary.AppendUvarint(b, records)
-	return binary.AppendUvarint(b, uint64(st.nodes.Tree.Len()))
+	b = binary.AppendUvarint(b, secretAndAccessRecords)
+	return binary.AppendUvarint(b, uint64(staged.nodes.Tree.Len()))
 }

@@ -63,6 +63,7 @@ type blockSizer struct {
 
 func (bs *blockSizer) record(b []byte) { bs.add(len(b)) }
 
+// add counts a record of size bytes with its length prefix, and a block header if the record starts a new block.
 func (bs *blockSizer) add(size int) {
 	if bs.body > 0 && !fitsInBlock(bs.body, size) {
 		bs.body = 0
@@ -88,13 +89,15 @@ type blockReader struct {
 	rest  []byte // unread records of the current block
 }
 
+// readHeader reads the magic string and the version byte that start a snapshot. Only the current version is accepted.
 func (br *blockReader) readHeader() error {
-	b := make([]byte, len(snapshotMagic)+1)
-	if _, err := io.ReadFull(br.r, b); err != nil {
+	header := make([]byte, len(snapshotMagic)+1)
+	if _, err := io.ReadFull(br.r, header); err != nil {
 		return fmt.Errorf("header: %w", orMalformed(err))
 	}
-	version := b[len(snapshotMagic)]
-	if string(b[:len(snapshotMagic)]) != snapshotMagic || version == 0 {
+
+	version := header[len(snapshotMagic)]
+	if string(header[:len(snapshotMagic)]) != snapshotMagic || version == 0 {
 		return fmt.Errorf("header: not a kernel snapshot: %w", ErrMalformed)
 	}
 	if version > snapshotVersion {
@@ -103,7 +106,7 @@ func (br *blockReader) readHeader() error {
 	if version < snapshotVersion {
 		return olderVersion(version)
 	}
-	br.end = int64(len(b))
+	br.end = int64(len(header))
 	return nil
 }
 
@@ -123,40 +126,45 @@ func (br *blockReader) next() ([]byte, error) {
 			return nil, err
 		}
 	}
-	n, size := binary.Uvarint(br.rest)
-	if size <= 0 || n > uint64(len(br.rest)-size) {
+
+	length, prefixLen := binary.Uvarint(br.rest)
+	if prefixLen <= 0 || length > uint64(len(br.rest)-prefixLen) {
 		return nil, fmt.Errorf("bad record length: %w", ErrMalformed)
 	}
-	rec := br.rest[size : size+int(n)]
-	br.rest = br.rest[size+int(n):]
-	return rec, nil
+	record := br.rest[prefixLen : prefixLen+int(length)]
+	br.rest = br.rest[prefixLen+int(length):]
+	return record, nil
 }
 
+// readBlock reads the next block and verifies its checksum. Its records are then in br.rest.
 func (br *blockReader) readBlock() error {
-	var head [blockHeaderBytes]byte
+	var header [blockHeaderBytes]byte
 	br.start = br.end
-	if _, err := io.ReadFull(br.r, head[:]); err != nil {
+	if _, err := io.ReadFull(br.r, header[:]); err != nil {
 		return fmt.Errorf("block header: %w", orMalformed(err))
 	}
-	n := binary.BigEndian.Uint32(head[:])
-	if n == 0 || n > maxBlockBytes {
-		return fmt.Errorf("bad length %d: %w", n, ErrMalformed)
+	length := binary.BigEndian.Uint32(header[:])
+	if length == 0 || length > maxBlockBytes {
+		return fmt.Errorf("bad length %d: %w", length, ErrMalformed)
 	}
-	if cap(br.buf) < int(n) {
-		br.buf = make([]byte, n)
+
+	if cap(br.buf) < int(length) {
+		br.buf = make([]byte, length)
 	}
-	br.buf = br.buf[:n]
+	br.buf = br.buf[:length]
 	if _, err := io.ReadFull(br.r, br.buf); err != nil {
 		return fmt.Errorf("records: %w", orMalformed(err))
 	}
-	if crc32.Checksum(br.buf, castagnoli) != binary.BigEndian.Uint32(head[blockChecksumOffset:]) {
+	if crc32.Checksum(br.buf, castagnoli) != binary.BigEndian.Uint32(header[blockChecksumOffset:]) {
 		return fmt.Errorf("checksum mismatch: %w", ErrMalformed)
 	}
+
 	br.rest = br.buf
-	br.end = br.start + int64(len(head)) + int64(n)
+	br.end = br.start + int64(len(header)) + int64(length)
 	return nil
 }
 
+// expectEOF returns an error if the current block or the input has any bytes left.
 func (br *blockReader) expectEOF() error {
 	var b [1]byte
 	n, err := io.ReadFull(br.r, b[:])

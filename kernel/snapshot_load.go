@@ -46,30 +46,36 @@ func newLoader() *loader {
 	return &loader{s: New(), tree: tree.NewLoader(), v3: newV3Loader()}
 }
 
+// inspecting reports whether the loader only verifies and counts the data, instead of building a state from it.
+func (l *loader) inspecting() bool { return l.info != nil }
+
+// read loads all records of a snapshot, and checks that nothing follows the end record.
 func (l *loader) read(r io.Reader) error {
-	in := &blockReader{r: r}
-	if err := in.readHeader(); err != nil {
+	blocks := &blockReader{r: r}
+	if err := blocks.readHeader(); err != nil {
 		return err
 	}
 	for l.last != recordEnd {
-		rec, err := in.next()
+		record, err := blocks.next()
 		if err == nil {
-			err = l.load(rec)
+			err = l.load(record)
 		}
 		if err != nil {
-			return fmt.Errorf("block at byte %d: %w", in.start, err)
+			return fmt.Errorf("block at byte %d: %w", blocks.start, err)
 		}
 	}
-	return in.expectEOF()
+	return blocks.expectEOF()
 }
 
-func (l *loader) load(rec []byte) error {
-	r := &wire.Reader{Rest: rec}
+// load decodes one record and adds it to the state. The methods that it calls report their errors through the reader.
+func (l *loader) load(record []byte) error {
+	r := &wire.Reader{Rest: record}
 	kind := r.Byte()
 	if !mayFollow(kind, l.last) {
 		return fmt.Errorf("record %q out of place: %w", kind, ErrMalformed)
 	}
 	l.last = kind
+
 	switch kind {
 	case recordState:
 		l.loadState(r)
@@ -89,7 +95,8 @@ func (l *loader) load(rec []byte) error {
 		l.loadNode(r)
 	case recordV3:
 		l.v3Records++
-		l.v3.load(r, l.info == nil)
+		keep := !l.inspecting()
+		l.v3.load(r, keep)
 	case recordEvent:
 		l.loadEvent(r)
 	case recordJob:
@@ -110,23 +117,26 @@ func (l *loader) load(rec []byte) error {
 	if err := r.End(); err != nil {
 		return fmt.Errorf("record %q: %w", kind, err)
 	}
-	if l.info != nil {
-		l.info.add(kind, rec)
+
+	if l.inspecting() {
+		l.info.add(kind, record)
 	}
-	if l.visit != nil && isRestored(kind, rec) {
-		return l.visit(rec)
+	if l.visit != nil && isRestored(kind, record) {
+		return l.visit(record)
 	}
 	return nil
 }
 
 // mayFollow reports whether a record of this kind may follow one of the kind last, which is 0 for the first record.
 func mayFollow(kind, last byte) bool {
-	switch last {
-	case 0:
+	if last == 0 {
 		return kind == recordState
-	case kind:
-		return strings.IndexByte(singleRecords, kind) < 0
 	}
+	if kind == last {
+		mayRepeat := strings.IndexByte(singleRecords, kind) < 0
+		return mayRepeat
+	}
+	// An unknown kind has position -1, so it never follows anything.
 	return strings.IndexByte(recordOrder, kind) > strings.IndexByte(recordOrder, last)
 }
 
@@ -141,6 +151,7 @@ func isRestored(kind byte, rec []byte) bool {
 	return false
 }
 
+// loadState decodes and validates the output of State.appendStateRecord. It reports errors through r.
 func (l *loader) loadState(r *wire.Reader) {
 	s := l.s
 	s.appliedIndex = LogIndex(r.Uvarint())
@@ -157,10 +168,12 @@ func (l *loader) loadState(r *wire.Reader) {
 	level := r.Uvarint()
 	r.Fill(s.lineage[:])
 	s.version = r.String(MaxNameBytes)
+
 	quotaInRange := MinQuotaBytes <= quota && quota <= MaxQuotaBytes
 	switch {
 	case r.Err == nil && level > BuildFeatureLevel:
 		r.Err = newerFeatureLevel(level)
+	// The first RaiseFeatureLevel sets both the level and the lineage, so a state has both or neither.
 	case (level == 0) != (s.lineage == Lineage{}):
 		r.Fail("feature level or lineage")
 	case quota != 0 && !quotaInRange:
@@ -170,28 +183,32 @@ func (l *loader) loadState(r *wire.Reader) {
 	case historyEvents < MinHistoryEvents || historyEvents > MaxHistoryEvents:
 		r.Fail("capacity of the event history")
 	}
+
 	s.level = int(level)
 	s.settings = Settings{HistoryEvents: int(historyEvents), QuotaBytes: int64(quota), Retention: retention}
 	s.clearHistory()
 }
 
+// loadMember adds the next member. Members must be sorted by ID, and their UIDs must be unique. It reports errors
+// through r.
 func (l *loader) loadMember(r *wire.Reader) {
-	m := readMember(r)
-	list := l.s.cluster.members
-	validUID := m.UID != 0 && m.UID <= l.s.cluster.lastUID
-	if m.ID == 0 || !validUID || len(list) >= MaxMembers {
+	member := readMember(r)
+	loaded := l.s.cluster.members
+	validUID := member.UID != 0 && member.UID <= l.s.cluster.lastUID
+	if member.ID == 0 || !validUID || len(loaded) >= MaxMembers {
 		r.Fail("a member")
 		return
 	}
-	if len(list) > 0 && list[len(list)-1].ID >= m.ID {
+	if len(loaded) > 0 && loaded[len(loaded)-1].ID >= member.ID {
 		r.Fail("order of members")
 	}
-	if slices.ContainsFunc(list, func(other Member) bool { return other.UID == m.UID }) {
+	if slices.ContainsFunc(loaded, func(other Member) bool { return other.UID == member.UID }) {
 		r.Fail("a UID given twice")
 	}
-	l.s.cluster.members = append(list, m)
+	l.s.cluster.members = append(loaded, member)
 }
 
+// loadRemoved adds the ID of a removed member. It reports errors through r.
 func (l *loader) loadRemoved(r *wire.Reader) {
 	id := r.Uint64()
 	_, isMember := l.s.cluster.find(id)
@@ -204,6 +221,7 @@ func (l *loader) loadRemoved(r *wire.Reader) {
 	l.s.cluster.removed = append(l.s.cluster.removed, id)
 }
 
+// loadNode adds the next v2 node, which must not be newer than the store. It reports errors through r.
 func (l *loader) loadNode(r *wire.Reader) {
 	n := tree.ReadNode(r)
 	if r.Err != nil {
@@ -219,7 +237,7 @@ func (l *loader) loadNode(r *wire.Reader) {
 // addNode adds a node to a tree. An inspection only checks it.
 func (l *loader) addNode(r *wire.Reader, nodes *tree.Loader, n *tree.Node) {
 	add := nodes.Add
-	if l.info != nil {
+	if l.inspecting() {
 		add = nodes.Check
 	}
 	if err := add(n); err != nil {
@@ -227,35 +245,49 @@ func (l *loader) addNode(r *wire.Reader, nodes *tree.Loader, n *tree.Node) {
 	}
 }
 
+// loadEvent adds the next event to the v2 history. It reports errors through r.
 func (l *loader) loadEvent(r *wire.Reader) {
-	e := tree.ReadEvent(r)
+	event := tree.ReadEvent(r)
 	if r.Err != nil {
 		return
 	}
+
 	history := &l.s.history
-	consecutive := l.events == 0 || e.Index == history.Last()+1
-	if !consecutive || l.events >= history.Limits().Events || e.Index > l.s.index {
+	consecutive := l.events == 0 || event.Index == history.Last()+1
+	historyFull := l.events >= history.Limits().Events
+	if !consecutive || historyFull || event.Index > l.s.index {
 		r.Fail("order of events")
 		return
 	}
+
 	l.events++
-	if l.info == nil {
-		history.Add(e)
-	} else {
-		*history = tree.NewHistory(history.Limits(), e.Index) // an inspection keeps only the position
+	if l.inspecting() {
+		// Keep only the index, against which the next event is checked.
+		*history = tree.NewHistory(history.Limits(), event.Index)
+		return
 	}
+	history.Add(event)
 }
 
 // verifyEnd checks that the counts in the final record match what was loaded, and that nothing is missing.
 func (l *loader) verifyEnd(r *wire.Reader) {
 	s := l.s
-	wantRecord := appendEnd(nil, len(s.cluster.members), len(s.cluster.removed), l.nodes, l.events, len(s.secrets),
-		len(s.cluster.labels), l.v3Records, s.access.Revision)
+	wantRecord := appendEnd(nil, endRecord{
+		members:        len(s.cluster.members),
+		removed:        len(s.cluster.removed),
+		nodes:          l.nodes,
+		events:         l.events,
+		secrets:        len(s.secrets),
+		labels:         len(s.cluster.labels),
+		accessRevision: s.access.Revision,
+		v3Records:      l.v3Records,
+	})
 	wantCounts := wantRecord[1:] // load has already read the first byte, the record kind
 	if !slices.Equal(r.Rest, wantCounts) {
 		r.Fail("counts differ")
 	}
 	r.Rest = nil // the comparison consumed the record
+
 	if s.history.Last() != s.index {
 		r.Fail("events missing")
 	}
@@ -267,11 +299,16 @@ func (l *loader) verifyEnd(r *wire.Reader) {
 // loadRestore decodes the output of appendRestore. The staged data follows in separate records.
 func (l *loader) loadRestore(r *wire.Reader) {
 	s := l.s
-	s.swapped = swapped{id: r.String(MaxNameBytes), Swapped: Swapped{Index: tree.Index(r.Uvarint())}}
-	incomplete := (s.swapped.id == "") != (s.swapped.Index == 0)
-	if incomplete || s.swapped.Index > s.index {
+	completedID := r.String(MaxNameBytes)
+	completedIndex := tree.Index(r.Uvarint())
+	s.swapped = swapped{id: completedID, Swapped: Swapped{Index: completedIndex}}
+	hasID := completedID != ""
+	hasIndex := completedIndex != 0
+	if hasID != hasIndex || completedIndex > s.index {
 		r.Fail("a restore")
 	}
+
+	// The rest of the record is present only if a restore is in progress.
 	id := r.String(MaxNameBytes)
 	if r.Err != nil || id == "" {
 		return
@@ -286,6 +323,7 @@ func (l *loader) loadRestore(r *wire.Reader) {
 	}
 }
 
+// loadStagedAccess adds the users and roles of the restore in progress. It reports errors through r.
 func (l *loader) loadStagedAccess(r *wire.Reader) {
 	if l.pendingRecords == 0 {
 		r.Fail("users and roles too many")
@@ -295,6 +333,7 @@ func (l *loader) loadStagedAccess(r *wire.Reader) {
 	l.s.staging.access = access.ReadRecord(r)
 }
 
+// loadStagedSecret adds a secret to the restore in progress. It reports errors through r.
 func (l *loader) loadStagedSecret(r *wire.Reader) {
 	if l.pendingRecords == 0 {
 		r.Fail("a staged secret too many")
@@ -304,6 +343,8 @@ func (l *loader) loadStagedSecret(r *wire.Reader) {
 	l.s.staging.secrets = readSecret(r, l.s.staging.secrets)
 }
 
+// loadStagedNode adds a node to the restore in progress, whose record has announced how many there are. It reports
+// errors through r.
 func (l *loader) loadStagedNode(r *wire.Reader) {
 	n := tree.ReadNode(r)
 	expected := l.s.staging != nil && l.pendingNodes > 0
@@ -317,41 +358,47 @@ func (l *loader) loadStagedNode(r *wire.Reader) {
 	l.addNode(r, &l.s.staging.nodes, n)
 }
 
+// loadStagedV3 adds a v3 record to the restore in progress. It reports errors through r.
 func (l *loader) loadStagedV3(r *wire.Reader) {
 	l.v3Records++
 	switch {
 	case l.s.staging == nil:
 		r.Fail("staged v3 data without a restore")
-	case l.info != nil:
+	case l.inspecting():
 		r.Rest = nil // an inspection retains nothing to check the record against
 	default:
 		l.s.staging.v3.stage(r)
 	}
 }
 
+// loadLabel adds the next label. Labels must be sorted, and belong to the cluster (member 0) or to a loaded member. It
+// reports errors through r.
 func (l *loader) loadLabel(r *wire.Reader) {
-	next := Label{Member: r.Uint64(), Name: r.String(MaxNameBytes), Value: r.String(MaxNameBytes)}
-	list := l.s.cluster.labels
-	_, isMember := l.s.cluster.find(next.Member)
-	validOwner := next.Member == 0 || isMember
-	incomplete := next.Name == "" || next.Value == ""
-	if incomplete || !validOwner || len(list) >= MaxLabels {
+	label := Label{Member: r.Uint64(), Name: r.String(MaxNameBytes), Value: r.String(MaxNameBytes)}
+	loaded := l.s.cluster.labels
+	_, isMember := l.s.cluster.find(label.Member)
+	validOwner := label.Member == 0 || isMember
+	incomplete := label.Name == "" || label.Value == ""
+	if incomplete || !validOwner || len(loaded) >= MaxLabels {
 		r.Fail("a label")
 		return
 	}
-	if len(list) > 0 && compareLabels(list[len(list)-1], next) >= 0 {
+	if len(loaded) > 0 && compareLabels(loaded[len(loaded)-1], label) >= 0 {
 		r.Fail("order of labels")
 	}
-	l.s.cluster.labels = append(list, next)
+	l.s.cluster.labels = append(loaded, label)
 }
 
+// loadJob decodes the record of the last restore job. It reports errors through r.
 func (l *loader) loadJob(r *wire.Reader) {
-	c := codec{Reader: *r, decoding: true}
-	j := new(RestoreJob)
-	c.job(&j.ID, &j.Revision, &j.RestoreStep, len(r.Rest))
-	*r = c.Reader
-	l.s.job = j
-	if j.Revision == 0 || len(j.Text) > MaxRestoreJobBytes {
+	// A job is encoded like a command. The codec reads from a copy of r, so copy its position and error back.
+	decoder := codec{Reader: *r, decoding: true}
+	job := new(RestoreJob)
+	decoder.job(&job.ID, &job.Revision, &job.RestoreStep, len(r.Rest))
+	*r = decoder.Reader
+
+	l.s.job = job
+	if job.Revision == 0 || len(job.Text) > MaxRestoreJobBytes {
 		r.Fail("a job")
 	}
 }

@@ -23,35 +23,37 @@ const (
 // ample headroom for later writes and restores.
 const maxRevision = 1 << 61
 
-// records returns the encoded records of a view, each valid until the next one. A key space that has never been used
-// has none.
+// records returns the snapshot records of the key space, each starting with the byte kind. They share one buffer, so
+// each is valid only until the next one.
 func (v V3) records(kind byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		history := v.Keys.History()
-		if history.Revision == 1 && history.Compacted == 0 && v.size() == 0 {
+		neverUsed := history.Revision == 1 && history.Compacted == 0 && v.size() == 0
+		if neverUsed {
 			return
 		}
-		b := appendNumbers([]byte{kind, v3Revisions}, history.Revision, history.Compacted)
-		if !yield(b) {
+
+		record := appendNumbers([]byte{kind, v3Revisions}, history.Revision, history.Compacted)
+		if !yield(record) {
 			return
 		}
 		for l := range v.Leases.All() {
-			b = appendNumbers(append(b[:0], kind, v3Lease), l.ID, l.TTL, l.Deadline)
-			if !yield(b) {
+			record = appendNumbers(append(record[:0], kind, v3Lease), l.ID, l.TTL, l.Deadline)
+			if !yield(record) {
 				return
 			}
 		}
 		for kv := range v.Keys.All() {
-			b = append(b[:0], kind, v3Key)
-			b = wire.AppendString(b, kv.Key)
-			b = appendVersion(b, kv)
-			if !yield(b) {
+			record = append(record[:0], kind, v3Key)
+			record = wire.AppendString(record, kv.Key)
+			record = appendVersion(record, kv)
+			if !yield(record) {
 				return
 			}
 		}
-		for c := range history.Changes() {
-			b = appendChange(append(b[:0], kind, v3Change), c)
-			if !yield(b) {
+		for change := range history.Changes() {
+			record = appendChange(append(record[:0], kind, v3Change), change)
+			if !yield(record) {
 				return
 			}
 		}
@@ -65,6 +67,7 @@ const (
 	replacedMetadata // the value is the same as in the new version, and is omitted
 )
 
+// appendChange appends a change of the v3 history: its key, revision and time, and then the version that it replaced.
 func appendChange(b []byte, c mvcc.Change) []byte {
 	b = appendNumbers(wire.AppendString(b, c.Key), c.Revision, c.Time)
 	switch {
@@ -76,10 +79,16 @@ func appendChange(b []byte, c mvcc.Change) []byte {
 	return appendVersion(append(b, replacedValue), c.Prev)
 }
 
+// readChange decodes the output of appendChange. It reports errors through r.
 func readChange(r *wire.Reader) mvcc.Change {
-	c := mvcc.Change{Key: r.String(mvcc.MaxRequestBytes), Revision: r.Int64(), Time: int64(r.Time(clustertime.Max))}
+	c := mvcc.Change{
+		Key:      r.String(mvcc.MaxRequestBytes),
+		Revision: r.Int64(),
+		Time:     int64(r.Time(clustertime.Max)),
+	}
 	switch r.Byte() {
 	case replacedNothing:
+		// The change created the key.
 	case replacedValue:
 		c.Prev = readVersion(r, c.Key)
 	case replacedMetadata:
@@ -132,40 +141,56 @@ func newV3Loader() v3Loader { return v3Loader{V3: newV3()} }
 // load reads a record after its first byte. If keep is false, it checks only the record's syntax and position, and
 // retains no leases or keys.
 func (l *v3Loader) load(r *wire.Reader, keep bool) {
+	// The record of the revisions comes first, and only once. The others are sorted by kind.
 	kind := r.Byte()
 	isFirst := l.last == 0
-	if kind < l.last || isFirst != (kind == v3Revisions) {
+	mustBeFirst := kind == v3Revisions
+	if kind < l.last || isFirst != mustBeFirst {
 		r.Fail("order of v3 records")
 		return
 	}
 	l.last = kind
-	var add func() error
+
+	var err error
 	switch kind {
 	case v3Revisions:
-		revision := r.Int64()
-		compacted := r.Int64()
-		if revision < 1 || revision > 2*maxRevision || compacted < 0 || compacted > revision {
-			r.Fail("v3 revisions")
-		}
-		l.Keys = mvcc.NewAt(revision, compacted)
-		return
+		l.loadRevisions(r)
 	case v3Lease:
 		saved := lease.Lease{ID: r.Int64(), TTL: r.Int64(), Deadline: r.Int64()}
-		add = func() error { return l.Leases.Load(saved) }
+		if r.Err == nil && keep {
+			err = l.Leases.Load(saved)
+		}
 	case v3Key:
-		kv := readVersion(r, r.String(mvcc.MaxRequestBytes))
-		add = func() error { return l.addKey(kv) }
+		key := r.String(mvcc.MaxRequestBytes)
+		kv := readVersion(r, key)
+		if r.Err == nil && keep {
+			err = l.addKey(kv)
+		}
 	case v3Change:
 		change := readChange(r)
-		add = func() error { return l.addChange(change) }
+		if r.Err == nil && keep {
+			err = l.addChange(change)
+		}
 	default:
 		r.Fail("unknown v3 record")
 	}
-	if r.Err == nil && keep {
-		if err := add(); err != nil {
-			r.Fail(err.Error())
-		}
+	if err != nil {
+		r.Fail(err.Error())
 	}
+}
+
+// loadRevisions reads the current and the compacted revision, and starts an empty store at them.
+func (l *v3Loader) loadRevisions(r *wire.Reader) {
+	revision := r.Int64()
+	compacted := r.Int64()
+
+	// A store that was restored at maxRevision continues beyond it.
+	validRevision := revision >= 1 && revision <= 2*maxRevision
+	validCompacted := compacted >= 0 && compacted <= revision
+	if !validRevision || !validCompacted {
+		r.Fail("v3 revisions")
+	}
+	l.Keys = mvcc.NewAt(revision, compacted)
 }
 
 func (l *v3Loader) addKey(kv *mvcc.KeyValue) error {
@@ -193,19 +218,24 @@ func (l *v3Loader) finish() V3 {
 // isV3Change reports whether a record belongs to the v3 history, which a restore omits.
 func isV3Change(record []byte) bool { return len(record) > 1 && record[1] == v3Change }
 
-// stage loads a record of a restore. Its position is derived from the staged data alone, because a member that has
-// loaded that data from a snapshot must accept the same records.
+// stage adds one v3 record of a restore to the staged key space v. It reports errors through r.
 func (v *V3) stage(r *wire.Reader) {
-	l := v3Loader{V3: *v}
-	switch {
-	case len(r.Rest) > 0 && r.Rest[0] == v3Change:
+	hasKind := len(r.Rest) > 0
+	if hasKind && r.Rest[0] == v3Change {
 		r.Fail("v3 history in a restore")
 		return
-	case v.Keys.Len() > 0:
+	}
+
+	// The loader checks the order of the records, so it needs the kind of the previous one. Infer that from the staged
+	// data, because a member that has loaded this data from a snapshot must accept the same records.
+	l := v3Loader{V3: *v}
+	followsRevisions := hasKind && r.Rest[0] != v3Revisions
+	if v.Keys.Len() > 0 {
 		l.last = v3Key
-	case v.Leases.Len() > 0, len(r.Rest) > 0 && r.Rest[0] != v3Revisions:
+	} else if v.Leases.Len() > 0 || followsRevisions {
 		l.last = v3Revisions
 	}
+
 	const keep = true
 	l.load(r, keep)
 	*v = l.V3

@@ -172,18 +172,18 @@ func (s *State) clearHistory() {
 
 // Copy returns an independent copy of the state, with Stats reset. Nodes are shared copy-on-write.
 func (s *State) Copy() *State {
-	c := *s
-	c.tree = s.tree.Copy()
-	c.v3 = s.v3.copy()
-	c.logins = s.logins.Copy()
-	c.history = s.history.Copy()
+	copied := *s
+	copied.tree = s.tree.Copy()
+	copied.v3 = s.v3.copy()
+	copied.logins = s.logins.Copy()
+	copied.history = s.history.Copy()
 	if s.staging != nil {
-		st := *s.staging
-		st.nodes.Tree = st.nodes.Tree.Copy()
-		st.v3 = st.v3.copy()
-		st.secrets = slices.Clip(st.secrets)
-		c.staging = &st
+		staged := *s.staging
+		staged.nodes.Tree = staged.nodes.Tree.Copy()
+		staged.v3 = staged.v3.copy()
+		staged.secrets = slices.Clip(staged.secrets) // so that appends do not write to the shared array
+		copied.staging = &staged
 	}
-	c.stats = Stats{}
-	return &c
+	copied.stats = Stats{}
+	return &copied
 }

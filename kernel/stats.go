@@ -15,19 +15,26 @@ type Stats struct {
 // Count holds the number of successes and failures for one kind of operation.
 type Count struct{ Success, Fail uint64 }
 
-// count records a command and its error, if any.
+// count records a command as a success or a failure, in the way that etcd does. failure is nil if it succeeded.
 func (st *Stats) count(c *KeyCommand, failure *Error) {
-	counts := [...]*Count{
-		OpSet: &st.Sets, OpCreate: &st.Creates, OpCreateInOrder: &st.Creates, OpUpdate: &st.Updates,
-		OpCompareAndSwap: &st.Swaps, OpDelete: &st.Deletes, OpCompareAndDelete: &st.CompareDeletes,
+	counterByOp := [...]*Count{
+		OpSet:              &st.Sets,
+		OpCreate:           &st.Creates,
+		OpCreateInOrder:    &st.Creates,
+		OpUpdate:           &st.Updates,
+		OpCompareAndSwap:   &st.Swaps,
+		OpDelete:           &st.Deletes,
+		OpCompareAndDelete: &st.CompareDeletes,
 	}
-	n := counts[c.Op]
+	counter := counterByOp[c.Op]
 	if failure == nil || c.Op.countedAsSuccess(failure.Code) {
-		n.Success++
+		counter.Success++
 		return
 	}
-	n.Fail++
-	if n == &st.Creates && failure.Code == CodeNotDir {
+
+	counter.Fail++
+	isCreate := c.Op == OpCreate || c.Op == OpCreateInOrder
+	if isCreate && failure.Code == CodeNotDir {
 		st.Sets.Fail++ // etcd also counts a create below a key as a failed set
 	}
 }

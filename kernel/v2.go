@@ -71,53 +71,72 @@ const (
 	keyFlagsEnd
 )
 
-// fields encodes or decodes k. It runs on every write, so it bypasses the codec's helpers, which would add about 50 ns
-// in each direction. Decoded strings point into the input.
+// fields encodes or decodes k, and validates it. It runs on every write, so it bypasses the codec's helpers, which would
+// add about 50 ns in each direction.
 func (k *KeyCommand) fields(c *codec) {
 	if c.decoding {
-		k.AccessRevision = c.Uvarint()
-		flags := c.Byte()
-		c.require(flags < keyFlagsEnd, "unknown flags")
-		k.Dir = flags&keyDir != 0
-		k.Recursive = flags&keyRecursive != 0
-		k.Refresh = flags&keyRefresh != 0
-		k.HasTTL = flags&keyHasTTL != 0
-		k.Path = c.SharedString(MaxCommandBytes)
-		k.Value = c.SharedString(MaxCommandBytes)
-		k.TTLSeconds = c.Uvarint()
-		k.PrevValue = c.SharedString(MaxCommandBytes)
-		k.PrevIndex = tree.Index(c.Uvarint())
+		k.readFields(c)
 	} else {
-		b := binary.AppendUvarint(c.out, k.AccessRevision)
-		flags := wire.FlagIf(k.Dir, keyDir) | wire.FlagIf(k.Recursive, keyRecursive) |
-			wire.FlagIf(k.Refresh, keyRefresh) | wire.FlagIf(k.HasTTL, keyHasTTL)
-		b = append(b, flags)
-		b = wire.AppendString(b, k.Path)
-		b = wire.AppendString(b, k.Value)
-		b = binary.AppendUvarint(b, k.TTLSeconds)
-		b = wire.AppendString(b, k.PrevValue)
-		c.out = binary.AppendUvarint(b, uint64(k.PrevIndex))
+		c.out = k.appendFields(c.out)
 	}
 	c.check(k.validate())
 }
 
+// readFields decodes the output of appendFields. The decoded strings point into the input.
+func (k *KeyCommand) readFields(c *codec) {
+	k.AccessRevision = c.Uvarint()
+
+	flags := c.Byte()
+	c.require(flags < keyFlagsEnd, "unknown flags")
+	k.Dir = flags&keyDir != 0
+	k.Recursive = flags&keyRecursive != 0
+	k.Refresh = flags&keyRefresh != 0
+	k.HasTTL = flags&keyHasTTL != 0
+
+	k.Path = c.SharedString(MaxCommandBytes)
+	k.Value = c.SharedString(MaxCommandBytes)
+	k.TTLSeconds = c.Uvarint()
+	k.PrevValue = c.SharedString(MaxCommandBytes)
+	k.PrevIndex = tree.Index(c.Uvarint())
+}
+
+// appendFields appends the encoding of all fields except Op, which is part of the opcode.
+func (k *KeyCommand) appendFields(b []byte) []byte {
+	flags := wire.FlagIf(k.Dir, keyDir) |
+		wire.FlagIf(k.Recursive, keyRecursive) |
+		wire.FlagIf(k.Refresh, keyRefresh) |
+		wire.FlagIf(k.HasTTL, keyHasTTL)
+
+	b = binary.AppendUvarint(b, k.AccessRevision)
+	b = append(b, flags)
+	b = wire.AppendString(b, k.Path)
+	b = wire.AppendString(b, k.Value)
+	b = binary.AppendUvarint(b, k.TTLSeconds)
+	b = wire.AppendString(b, k.PrevValue)
+	return binary.AppendUvarint(b, uint64(k.PrevIndex))
+}
+
+// validate checks the constraints of the command that do not depend on the store.
 func (k *KeyCommand) validate() error {
-	switch size := max(len(k.Value), len(k.PrevValue)); {
+	longestValue := max(len(k.Value), len(k.PrevValue))
+	switch {
 	case !k.Op.valid():
 		return fmt.Errorf("key operation %d: %w", k.Op, ErrMalformed)
-	case size > tree.MaxValueBytes:
-		return fmt.Errorf("value of %d bytes is %w of %d", size, ErrLimit, tree.MaxValueBytes)
+	case longestValue > tree.MaxValueBytes:
+		return fmt.Errorf("value of %d bytes is %w of %d", longestValue, ErrLimit, tree.MaxValueBytes)
 	case k.TTLSeconds > clustertime.MaxTTLSeconds:
 		return fmt.Errorf("TTL of %d seconds is %w of %d", k.TTLSeconds, ErrLimit, int64(clustertime.MaxTTLSeconds))
 	}
 	return checkPath(k.Path)
 }
 
+// apply executes the operation if its authorization is still current, counts it in the statistics, and emits its event.
 func (k *KeyCommand) apply(s *State) Result {
 	failure := s.checkAccessRevision(k.AccessRevision)
 	if failure != nil {
 		return Result{Err: failure}
 	}
+
 	var ev *tree.Event
 	switch k.Op {
 	case OpSet:
@@ -135,6 +154,7 @@ func (k *KeyCommand) apply(s *State) Result {
 	case OpCompareAndDelete:
 		ev, failure = s.compareAndDelete(k)
 	}
+
 	s.stats.count(k, failure)
 	if failure != nil {
 		return Result{Err: failure}
@@ -178,14 +198,18 @@ func (s *State) deadline(c *KeyCommand) clustertime.Time {
 	return max(s.clock.now+ttl, 1) // 0 would mean never
 }
 
+// set creates or replaces the node at c.Path. It cannot replace a directory. A refresh keeps the value, and requires
+// that the key exists.
 func (s *State) set(c *KeyCommand) (*tree.Event, *Error) {
 	if c.Path == "/" {
 		return nil, s.newError(CodeRootReadOnly, "/")
 	}
+
 	old := s.tree.Get(c.Path)
 	var failure *Error
 	switch {
 	case old == nil && c.Refresh:
+		// There is nothing to refresh. resolve reports which part of the path is missing.
 		_, failure = resolve(&s.tree, c.Path, s.index)
 	case old == nil:
 		failure = s.checkNew(c, c.Path)
@@ -197,6 +221,7 @@ func (s *State) set(c *KeyCommand) (*tree.Event, *Error) {
 	if failure != nil {
 		return nil, failure
 	}
+
 	n := s.newNode(c, c.Path, old)
 	if c.Refresh && !c.Dir {
 		n.Value = old.Value
@@ -211,6 +236,8 @@ func (s *State) set(c *KeyCommand) (*tree.Event, *Error) {
 func (s *State) newNode(c *KeyCommand, path string, old *tree.Node) *tree.Node {
 	index := s.nextIndex()
 	n := &tree.Node{Created: index, Modified: index, Deadline: s.deadline(c), Dir: c.Dir}
+
+	// The strings of a command point into its log entry, which the node must not retain.
 	if old != nil {
 		// Reuse the tree's string instead of copying the path.
 		n.Path = old.Path
@@ -266,6 +293,7 @@ func (s *State) createInOrder(c *KeyCommand) (*tree.Event, *Error) {
 	return s.create(c, path)
 }
 
+// update changes the value and the TTL of an existing key, or the TTL of an existing directory.
 func (s *State) update(c *KeyCommand) (*tree.Event, *Error) {
 	if c.Path == "/" {
 		return nil, s.newError(CodeRootReadOnly, "/")
@@ -277,51 +305,53 @@ func (s *State) update(c *KeyCommand) (*tree.Event, *Error) {
 	if old.Dir && c.Value != "" {
 		return nil, s.newError(CodeNotFile, c.Path)
 	}
-	// The API layer cannot do this check, because a key may become a directory before the command is applied.
+	// A directory's TTL affects everything below it, so the client must be authorized for all of that. The API layer
+	// cannot do this check, because a key may become a directory before the command is applied.
 	if old.Dir && !c.Recursive && s.access.Enabled {
 		return nil, s.newError(CodeUnauthorized, "Insufficient credentials")
 	}
 	if failure := s.checkOverwrite(c, old); failure != nil {
 		return nil, failure
 	}
-	index := s.nextIndex()
-	n := *old
-	n.Deadline = s.deadline(c)
-	reported := &n
+
+	updated := *old
+	updated.Modified = s.nextIndex()
+	updated.Deadline = s.deadline(c)
 	if old.Dir {
-		// As in etcd, the directory keeps its modifiedIndex, but the response shows the
-		// new index.
-		stored := n
+		// As in etcd, the stored directory keeps its modifiedIndex, although the event shows the new one.
+		stored := updated
+		stored.Modified = old.Modified
 		s.tree.Put(&stored)
-		n.Modified = index
 	} else {
-		n.Modified = index
 		if !c.Refresh {
-			n.Value = strings.Clone(c.Value)
+			updated.Value = strings.Clone(c.Value)
 		}
-		s.tree.Put(reported)
+		s.tree.Put(&updated)
 	}
-	ev := s.event(tree.ActionUpdate, index, reported, old)
+
+	ev := s.event(tree.ActionUpdate, updated.Modified, &updated, old)
 	ev.Refresh = c.Refresh
 	return ev, nil
 }
 
+// compareAndSwap updates a key if it meets the command's conditions. A refresh renews only the TTL.
 func (s *State) compareAndSwap(c *KeyCommand) (*tree.Event, *Error) {
 	old, failure := s.compareForSwap(c)
-	if failure == nil {
-		failure = s.checkOverwrite(c, old)
-	}
 	if failure != nil {
 		return nil, failure
 	}
-	n := *old
-	n.Modified = s.nextIndex()
-	n.Deadline = s.deadline(c)
-	if !c.Refresh {
-		n.Value = strings.Clone(c.Value)
+	if failure := s.checkOverwrite(c, old); failure != nil {
+		return nil, failure
 	}
-	s.tree.Put(&n)
-	ev := s.event(tree.ActionCompareAndSwap, n.Modified, &n, old)
+
+	updated := *old
+	updated.Modified = s.nextIndex()
+	updated.Deadline = s.deadline(c)
+	if !c.Refresh {
+		updated.Value = strings.Clone(c.Value)
+	}
+	s.tree.Put(&updated)
+	ev := s.event(tree.ActionCompareAndSwap, updated.Modified, &updated, old)
 	ev.Refresh = c.Refresh
 	return ev, nil
 }
@@ -349,6 +379,8 @@ func (s *State) compare(c *KeyCommand) (*tree.Node, *Error) {
 	if c.matches(n) {
 		return n, nil
 	}
+
+	// List each condition that failed, in the format of etcd's error.
 	causes := make([]string, 0, 2)
 	if c.PrevValue != "" && c.PrevValue != n.Value {
 		causes = append(causes, "["+c.PrevValue+" != "+n.Value+"]")
@@ -367,6 +399,8 @@ func (c *KeyCommand) matches(n *tree.Node) bool {
 	return valueMatches && indexMatches
 }
 
+// delete removes a key or a directory. An empty directory requires c.Dir or c.Recursive, and any other directory
+// requires c.Recursive.
 func (s *State) delete(c *KeyCommand) (*tree.Event, *Error) {
 	if c.Path == "/" {
 		return nil, s.newError(CodeRootReadOnly, "/")
@@ -432,6 +466,8 @@ func resolve(t *tree.Tree, path string, index tree.Index) (*tree.Node, *Error) {
 	if n := t.Get(path); n != nil {
 		return n, nil
 	}
+
+	// Check each ancestor, which is the part of the path before a slash.
 	for i := 1; i < len(path); i++ {
 		if path[i] != '/' {
 			continue
@@ -482,8 +518,8 @@ func (s *State) ConditionError(c *KeyCommand) *Error {
 // ConditionFails reports whether ConditionError would return an error. It avoids formatting the cause, which can
 // contain two large values.
 func (s *State) ConditionFails(c *KeyCommand) bool {
-	compares := c.Op == OpCompareAndSwap || c.Op == OpCompareAndDelete
-	if s.checkAccessRevision(c.AccessRevision) != nil || !compares {
+	isCompare := c.Op == OpCompareAndSwap || c.Op == OpCompareAndDelete
+	if s.checkAccessRevision(c.AccessRevision) != nil || !isCompare {
 		return s.ConditionError(c) != nil
 	}
 	n := s.tree.Get(c.Path)

@@ -51,18 +51,22 @@ func (s *v3Env) HasSpace(bytes int64) bool { return (*State)(s).Usage().Check(by
 
 func (s *v3Env) Now() int64 { return int64(s.clock.now) }
 
-// applyV3 runs a command if its authorization is current.
-func (s *State) applyV3(c V3Command, run func(r *V3Result) error) Result {
-	h := c.Header()
-	if failure := s.checkAccessRevision(h.AccessRevision); failure != nil {
+// applyV3 calls run to execute a v3 command, unless its authorization is outdated or it uses a lease that its proposer
+// may not use. run fills in the parts of the result that are specific to the command.
+func (s *State) applyV3(c V3Command, run func(result *V3Result) error) Result {
+	header := c.Header()
+	if failure := s.checkAccessRevision(header.AccessRevision); failure != nil {
 		return Result{Err: failure}
 	}
-	r := &V3Result{RequestID: h.RequestID, Err: ErrLeaseDenied}
+
+	result := &V3Result{RequestID: header.RequestID}
 	if s.mayUseLeases(c) {
-		r.Err = run(r)
+		result.Err = run(result)
+	} else {
+		result.Err = ErrLeaseDenied
 	}
-	r.Revision = s.v3.Keys.Revision()
-	return Result{V3: r}
+	result.Revision = s.v3.Keys.Revision()
+	return Result{V3: result}
 }
 
 // revokeLease removes a lease and its keys, and reports whether it existed.
@@ -125,6 +129,8 @@ type V3Write struct {
 
 func (*V3Write) opcode() opcode { return opV3Write }
 
+// fields encodes or decodes the command. It validates the operation only when decoding, because a proposer has already
+// done so.
 func (w *V3Write) fields(c *codec) {
 	w.V3Header.fields(c)
 	c.op(&w.Op, 0)
@@ -179,46 +185,52 @@ const (
 	kindTxn
 )
 
-// op encodes or decodes an operation that is nested in depth transactions.
-func (c *codec) op(op *mvcc.Op, depth int) {
+// op encodes or decodes an operation: its kind, and then its fields. depth is the number of transactions that enclose it.
+func (c *codec) op(target *mvcc.Op, depth int) {
 	if c.decoding {
-		*op = newOp(c.Byte())
+		*target = newOp(c.Byte())
 	}
-	kind := func(k byte) {
-		if !c.decoding {
-			c.out = append(c.out, k)
-		}
-	}
-	switch op := (*op).(type) {
+	switch op := (*target).(type) {
 	case *mvcc.Range:
-		kind(kindRange)
+		c.encodeKind(kindRange)
 		c.span(&op.Span)
 		c.flags(&op.CountOnly, &op.Descending)
 		number(c, &op.SortBy)
-		for _, n := range [...]*int64{&op.Revision, &op.Limit, &op.MinMod, &op.MaxMod, &op.MinCreate, &op.MaxCreate} {
-			number(c, n)
-		}
+		number(c, &op.Revision)
+		number(c, &op.Limit)
+		number(c, &op.MinMod)
+		number(c, &op.MaxMod)
+		number(c, &op.MinCreate)
+		number(c, &op.MaxCreate)
 	case *mvcc.Put:
-		kind(kindPut)
+		c.encodeKind(kindPut)
 		c.text("key", &op.Key, mvcc.MaxRequestBytes)
 		c.text("value", &op.Value, mvcc.MaxRequestBytes)
 		number(c, &op.Lease)
 		c.flags(&op.IgnoreValue, &op.IgnoreLease)
 	case *mvcc.Delete:
-		kind(kindDelete)
+		c.encodeKind(kindDelete)
 		c.span(&op.Span)
 	case *mvcc.Txn:
-		kind(kindTxn)
+		c.encodeKind(kindTxn)
 		c.require(depth <= mvcc.MaxTxnDepth, "transactions nested too deeply")
 		list(c, &op.If, mvcc.MaxTxnOps, c.compare)
-		inner := func(op *mvcc.Op) { c.op(op, depth+1) }
-		list(c, &op.Then, mvcc.MaxTxnOps, inner)
-		list(c, &op.Else, mvcc.MaxTxnOps, inner)
+		nestedOp := func(nested *mvcc.Op) { c.op(nested, depth+1) }
+		list(c, &op.Then, mvcc.MaxTxnOps, nestedOp)
+		list(c, &op.Else, mvcc.MaxTxnOps, nestedOp)
 	default:
 		c.Fail("unknown v3 operation")
 	}
 }
 
+// encodeKind appends the kind of an operation. It does nothing when decoding, because the kind has already been read.
+func (c *codec) encodeKind(kind byte) {
+	if !c.decoding {
+		c.out = append(c.out, kind)
+	}
+}
+
+// newOp returns an empty operation of an encoded kind, or nil if the kind is unknown.
 func newOp(kind byte) mvcc.Op {
 	switch kind {
 	case kindRange:

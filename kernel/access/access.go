@@ -110,6 +110,8 @@ func (a *Access) WithoutRole(name string) *Access {
 		creatorLosesRoot := name == RootName && t.Creator != ""
 		return t.Role == name || creatorLosesRoot
 	})
+
+	// The slices are shared with a, so they are cloned before they are changed.
 	next.Roles = slices.DeleteFunc(slices.Clone(a.Roles), func(r Role) bool { return r.Name == name })
 	next.Users = slices.Clone(a.Users)
 	for i := range next.Users {
@@ -138,33 +140,34 @@ func (a *Access) check() error {
 //
 // The proposer of a ReplaceAccess checks the quota instead of Apply, because a LogPreview must predict the result
 // without the nodes. MaxBytes bounds any overshoot.
-func (a *Access) Size() (size int64) {
+func (a *Access) Size() int64 {
 	if a == nil {
 		return 0
 	}
-	add := func(name string, lists ...[]string) {
-		size += tree.ItemSize(name, "")
-		for _, list := range lists {
-			for _, text := range list {
-				size += int64(len(text))
-			}
+	var size int64
+	for _, user := range a.Users {
+		if user.Name != RootName {
+			size += tree.ItemSize(user.Name, "") + totalLength(user.Roles)
 		}
 	}
-	for _, u := range a.Users {
-		if u.Name != RootName {
-			add(u.Name, u.Roles)
+	for _, role := range a.Roles {
+		if role.Name != GuestRole {
+			size += tree.ItemSize(role.Name, "") + totalLength(role.Read) + totalLength(role.Write)
+		}
+		for _, permission := range role.Ranges {
+			size += int64(len(permission.Key) + len(permission.End))
 		}
 	}
-	for _, r := range a.Roles {
-		if r.Name != GuestRole {
-			add(r.Name, r.Read, r.Write)
-		}
-		for _, p := range r.Ranges {
-			size += int64(len(p.Key) + len(p.End))
-		}
-	}
-	for _, t := range a.Tokens {
-		add(t.ID)
+	for _, token := range a.Tokens {
+		size += tree.ItemSize(token.ID, "")
 	}
 	return size
+}
+
+func totalLength(list []string) int64 {
+	var total int64
+	for _, text := range list {
+		total += int64(len(text))
+	}
+	return total
 }

@@ -22,31 +22,35 @@ func (a *Access) Append(b []byte) []byte {
 	flags := wire.FlagIf(a.Enabled, accessEnabled) |
 		wire.FlagIf(a.WasEnabled, accessWasEnabled) |
 		wire.FlagIf(a.hasRanges(), accessHasRanges)
-	b = binary.AppendUvarint(append(b, flags), uint64(len(a.Users)))
+	b = append(b, flags)
+
+	b = binary.AppendUvarint(b, uint64(len(a.Users)))
 	for i := range a.Users {
-		u := &a.Users[i]
-		b = wire.AppendString(b, u.Name)
-		b = wire.AppendString(b, u.Password)
-		b = appendOptional(b, u.Roles)
+		user := &a.Users[i]
+		b = wire.AppendString(b, user.Name)
+		b = wire.AppendString(b, user.Password)
+		b = appendOptional(b, user.Roles)
 	}
+
 	b = binary.AppendUvarint(b, uint64(len(a.Roles)))
 	for i := range a.Roles {
-		r := &a.Roles[i]
-		b = wire.AppendString(b, r.Name)
-		b = appendOptional(b, r.Read)
-		b = appendOptional(b, r.Write)
+		role := &a.Roles[i]
+		b = wire.AppendString(b, role.Name)
+		b = appendOptional(b, role.Read)
+		b = appendOptional(b, role.Write)
 		if flags&accessHasRanges != 0 {
-			b = appendRanges(b, r.Ranges)
+			b = appendRanges(b, role.Ranges)
 		}
 	}
+
 	b = binary.AppendUvarint(b, uint64(len(a.Tokens)))
 	for i := range a.Tokens {
-		t := &a.Tokens[i]
-		b = wire.AppendString(b, t.ID)
-		b = wire.AppendString(b, t.Hash)
-		b = wire.AppendString(b, t.Role)
-		b = binary.AppendUvarint(b, t.Expires)
-		b = wire.AppendString(b, t.Creator)
+		token := &a.Tokens[i]
+		b = wire.AppendString(b, token.ID)
+		b = wire.AppendString(b, token.Hash)
+		b = wire.AppendString(b, token.Role)
+		b = binary.AppendUvarint(b, token.Expires)
+		b = wire.AppendString(b, token.Creator)
 	}
 	return b
 }
@@ -70,6 +74,7 @@ func appendRanges(b []byte, list []RangePermission) []byte {
 	return b
 }
 
+// readRanges decodes the output of appendRanges. It fails r if a permission selects no keys or grants nothing.
 func readRanges(r *wire.Reader) (list []RangePermission) {
 	for range r.Count(MaxBytes) {
 		span := mvcc.Span{Key: r.String(MaxBytes), End: r.String(MaxBytes)}
@@ -93,12 +98,13 @@ func appendOptional(b []byte, list []string) []byte {
 	return wire.AppendStrings(append(b, 1), list)
 }
 
-func readOptional(r *wire.Reader, each int) []string {
+// readOptional decodes the output of appendOptional: a byte that is 1 if the list is present, and then the list.
+func readOptional(r *wire.Reader, maxStringBytes int) []string {
 	switch r.Byte() {
 	case 0:
 		return nil
 	case 1:
-		return append([]string{}, r.Strings(MaxBytes, each)...)
+		return append([]string{}, r.Strings(MaxBytes, maxStringBytes)...) // not nil, even if it is empty
 	}
 	r.Fail("an optional list")
 	return nil
@@ -114,7 +120,7 @@ func Decode(value string) (*Access, error) {
 	return a, nil
 }
 
-// readAccess decodes the output of Access.Append. The caller limits the input size.
+// readAccess decodes the output of Access.Append, and reports errors through r. The caller limits the input size.
 func readAccess(r *wire.Reader) *Access {
 	a := new(Access)
 	flags := r.Byte()
@@ -122,46 +128,64 @@ func readAccess(r *wire.Reader) *Access {
 	if flags >= accessFlagsEnd {
 		r.Fail("flags of users and roles")
 	}
-	last := ""
+	withRanges := flags&accessHasRanges != 0
+
+	if !a.readUsers(r) || !a.readRoles(r, withRanges) {
+		return a
+	}
+	// Only the canonical encoding is accepted, in which the flag is not set needlessly.
+	if a.hasRanges() != withRanges {
+		r.Fail("flags of users and roles")
+	}
+	a.WasEnabled = flags&accessWasEnabled != 0
+	a.Tokens = readTokens(r)
+
+	if r.Err == nil {
+		r.Err = a.check()
+	}
+	return a
+}
+
+// readUsers decodes the list of users into a. If their names are not in ascending order, it fails r and returns false.
+func (a *Access) readUsers(r *wire.Reader) bool {
+	previousName := ""
 	for range r.Count(MaxBytes) {
-		u := User{
+		user := User{
 			Name:     r.String(wire.MaxNameBytes),
 			Password: r.String(wire.MaxNameBytes),
 			Roles:    readOptional(r, wire.MaxNameBytes),
 		}
-		if u.Name <= last {
+		if user.Name <= previousName {
 			r.Fail("order of users")
-			return a
+			return false
 		}
-		last = u.Name
-		a.Users = append(a.Users, u)
+		previousName = user.Name
+		a.Users = append(a.Users, user)
 	}
-	last = ""
+	return true
+}
+
+// readRoles decodes the list of roles into a. If their names are not in ascending order, it fails r and returns false.
+// withRanges specifies whether each role is followed by its v3 permissions.
+func (a *Access) readRoles(r *wire.Reader, withRanges bool) bool {
+	previousName := ""
 	for range r.Count(MaxBytes) {
 		role := Role{
 			Name:  r.String(wire.MaxNameBytes),
 			Read:  readOptional(r, tree.MaxPathBytes),
 			Write: readOptional(r, tree.MaxPathBytes),
 		}
-		if flags&accessHasRanges != 0 {
+		if withRanges {
 			role.Ranges = readRanges(r)
 		}
-		if role.Name <= last {
+		if role.Name <= previousName {
 			r.Fail("order of roles")
-			return a
+			return false
 		}
-		last = role.Name
+		previousName = role.Name
 		a.Roles = append(a.Roles, role)
 	}
-	if a.hasRanges() != (flags&accessHasRanges != 0) {
-		r.Fail("flags of users and roles")
-	}
-	a.WasEnabled = flags&accessWasEnabled != 0
-	a.Tokens = readTokens(r)
-	if err := a.check(); err != nil && r.Err == nil {
-		r.Err = err
-	}
-	return a
+	return true
 }
 
 // AppendRecord appends the snapshot record of users and roles, or nothing if they were never changed.
@@ -185,21 +209,22 @@ func ReadRecord(r *wire.Reader) *Access {
 	return a
 }
 
-func readTokens(r *wire.Reader) (list []Token) {
+// readTokens decodes a list of tokens. It fails r unless their IDs are in ascending order.
+func readTokens(r *wire.Reader) (tokens []Token) {
 	for range r.Count(MaxBytes) {
-		t := Token{
+		token := Token{
 			ID:      r.String(wire.MaxNameBytes),
 			Hash:    r.String(wire.MaxNameBytes),
 			Role:    r.String(wire.MaxNameBytes),
 			Expires: r.Uvarint(),
 			Creator: r.String(wire.MaxNameBytes),
 		}
-		outOfOrder := len(list) > 0 && t.ID <= list[len(list)-1].ID
-		if t.ID == "" || outOfOrder {
+		outOfOrder := len(tokens) > 0 && token.ID <= tokens[len(tokens)-1].ID
+		if token.ID == "" || outOfOrder {
 			r.Fail("order of tokens")
 			return nil
 		}
-		list = append(list, t)
+		tokens = append(tokens, token)
 	}
-	return list
+	return tokens
 }

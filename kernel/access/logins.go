@@ -88,7 +88,7 @@ func (t *LoginTable) View() *Logins {
 	return t.cached
 }
 
-// Put adds or replaces a login.
+// Put adds or replaces a login. If the table is full, it evicts another login first.
 func (t *LoginTable) Put(l *Login) {
 	t.Remove(l.TokenHash)
 	if t.byToken.Len() >= MaxLogins {
@@ -111,6 +111,8 @@ func (t *LoginTable) Remove(tokenHash string) {
 	t.adjustCount(l.User, -1)
 }
 
+// adjustCount records that a user has gained or lost a login, which makes the cached view stale. Users without logins
+// have no count.
 func (t *LoginTable) adjustCount(user string, change int) {
 	t.cached = nil
 	n, _ := t.counts.Delete(user)
@@ -121,18 +123,21 @@ func (t *LoginTable) adjustCount(user string, change int) {
 
 // loginToEvict returns the login to evict from a full table. It picks from the user with the most logins, so that one
 // user cannot log out the others.
-func (t *LoginTable) loginToEvict() (victim *Login) {
-	var first Login
-	maximum := 0
-	t.counts.Scan(func(user string, n int) bool {
-		if n > maximum {
-			first.User = user
-			maximum = n
+func (t *LoginTable) loginToEvict() *Login {
+	busiestUser := ""
+	mostLogins := 0
+	t.counts.Scan(func(user string, logins int) bool {
+		if logins > mostLogins {
+			busiestUser = user
+			mostLogins = logins
 		}
 		return true
 	})
-	t.byUser.Ascend(&first, func(l *Login) bool {
-		victim = l
+
+	// The logins of a user are sorted by deadline, so the first one is the next to expire.
+	var victim *Login
+	t.byUser.Ascend(&Login{User: busiestUser}, func(login *Login) bool {
+		victim = login
 		return false
 	})
 	return victim
@@ -153,7 +158,7 @@ func AppendLogin(b []byte, l *Login) []byte {
 	return binary.AppendUvarint(b, uint64(l.Deadline))
 }
 
-// Load adds the next login of a snapshot.
+// Load decodes the next login of a snapshot and adds it. It fails r unless the logins are sorted by token hash.
 func (t *LoginTable) Load(r *wire.Reader) {
 	l := &Login{
 		TokenHash: r.String(wire.MaxNameBytes),

@@ -25,29 +25,32 @@ func (a *Access) MayWrite(roles []string, path string) Scope {
 	return a.scope(roles, path, func(r *Role) []string { return r.Write })
 }
 
-func (a *Access) scope(roles []string, path string, patterns func(*Role) []string) (s Scope) {
+// scope returns what the roles together may access at a v2 path. patternsOf selects either the read or the write
+// patterns of a role.
+func (a *Access) scope(roles []string, path string, patternsOf func(*Role) []string) (granted Scope) {
 	for _, name := range roles {
 		if name == RootName {
 			return Scope{Self: true, Below: true}
 		}
-		r := a.Role(name)
-		if r == nil {
+		role := a.Role(name)
+		if role == nil {
 			continue
 		}
-		for _, pattern := range patterns(r) {
+		for _, pattern := range patternsOf(role) {
 			prefix, wildcard := strings.CutSuffix(pattern, "*")
 			if wildcard && strings.HasPrefix(path, prefix) {
 				return Scope{Self: true, Below: true}
 			}
 			if pattern == path {
-				s.Self = true
+				granted.Self = true
 			}
+			// "/app/*" covers everything in /app, but not /app itself.
 			if wildcard && path != "/" && prefix == path+"/" {
-				s.Below = true
+				granted.Below = true
 			}
 		}
 	}
-	return s
+	return granted
 }
 
 // RangePermission grants access to v3 keys. Span selects at least one key, and at least one of Read and Write is set.

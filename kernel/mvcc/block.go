@@ -48,22 +48,28 @@ func (b block) indexed() *block {
 	return &b
 }
 
-// scan calls yield in order for the events of a span from a revision on. It stops and returns false if yield does.
+// scan calls yield, in order, for the events of a span whose revision is at least from. It stops and returns false if
+// yield returns false.
 func (b *block) scan(span Span, from int64, yield func(Event) bool) bool {
 	first := 0
 	if len(b.events) > 0 && b.events[0].KV.Mod < from {
 		first = sort.Search(len(b.events), func(i int) bool { return b.events[i].KV.Mod >= from })
 	}
-	rest := b.events[first:]
+	candidates := b.events[first:]
+
+	// Use the index only if the block has one, and if it rules out more than half of the candidates.
 	positions := b.lookup(span)
-	if b.byKey == nil || 2*len(positions) >= len(rest) { // the index would not save much
-		for _, e := range rest {
+	useIndex := b.byKey != nil && 2*len(positions) < len(candidates)
+	if !useIndex {
+		for _, e := range candidates {
 			if span.Contains(e.KV.Key) && !yield(e) {
 				return false
 			}
 		}
 		return true
 	}
+
+	// The index is sorted by key first, so the positions of several keys must be put back in order.
 	if !span.Single() {
 		positions = slices.Clone(positions)
 		slices.Sort(positions)

@@ -50,6 +50,7 @@ func (h *History) Select(keep func(Event) bool) *History {
 		if !keep(e) {
 			continue
 		}
+		// A selection does not keep the times of its revisions, so they are all 0.
 		if e.KV.Mod != selected.Revision {
 			selected.endRevision(0)
 		}
@@ -108,6 +109,7 @@ func (h *History) versionAt(kv *KeyValue, revision int64) *KeyValue {
 	for kv != nil && kv.Mod > revision {
 		later := kv
 		kv = nil
+		// Step back to the version that the key's first change in this block, after the revision, replaced.
 		h.block(h.blockOf(later.Mod)).scan(Span{Key: later.Key}, revision+1, func(e Event) bool {
 			if e.Prev != nil && e.Prev.Mod < later.Mod {
 				kv = e.Prev
@@ -127,12 +129,17 @@ func (h *History) add(e Event) {
 
 // endRevision records the time of the events that were added since its last call, if there are any.
 func (h *History) endRevision(time int64) {
-	b := &h.open
-	if len(b.events) == 0 || len(b.revisions) > 0 && b.last().end == h.totalBytes {
+	open := &h.open
+	if len(open.events) == 0 {
 		return
 	}
-	b.revisions = append(b.revisions, revision{number: h.Revision, time: time, end: h.totalBytes})
-	if b.isFull() {
+	alreadyEnded := len(open.revisions) > 0 && open.last().end == h.totalBytes
+	if alreadyEnded {
+		return
+	}
+
+	open.revisions = append(open.revisions, revision{number: h.Revision, time: time, end: h.totalBytes})
+	if open.isFull() {
 		h.endBlock()
 	}
 }
@@ -164,17 +171,19 @@ func (h *History) trim() *History {
 	if !h.Trimmable() {
 		return nil
 	}
-	n := min(h.blockOf(h.Compacted), maxTrimBlocks)
-	last := h.full[n-1].last()
+	blockCount := min(h.blockOf(h.Compacted), maxTrimBlocks)
+	lastTrimmed := h.full[blockCount-1].last()
 	trimmed := &History{
-		Revision:       last.number,
-		full:           slices.Clone(h.full[:n]),
+		Revision:       lastTrimmed.number,
+		full:           slices.Clone(h.full[:blockCount]),
 		oldest:         h.oldest,
 		compactedBytes: h.full[0].start,
-		totalBytes:     last.end,
+		totalBytes:     lastTrimmed.end,
 	}
-	h.full = slices.Clone(h.full[n:])
-	h.oldest = last.number + 1
+
+	// Clone the rest, so that the old array no longer keeps the trimmed blocks in memory.
+	h.full = slices.Clone(h.full[blockCount:])
+	h.oldest = lastTrimmed.number + 1
 	return trimmed
 }
 

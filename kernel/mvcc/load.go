@@ -49,13 +49,20 @@ func (h *History) Changes() iter.Seq[Change] {
 	return func(yield func(Change) bool) {
 		for i := len(h.full); i >= 0; i-- {
 			b := h.block(i)
-			r := len(b.revisions) - 1
+			// Walk the block's revisions backward along with its events, to find the time of each event.
+			revisionPos := len(b.revisions) - 1
 			for _, e := range slices.Backward(b.events) {
-				if b.revisions[r].number != e.KV.Mod {
-					r--
+				if b.revisions[revisionPos].number != e.KV.Mod {
+					revisionPos--
 				}
-				c := Change{Key: e.KV.Key, Revision: e.KV.Mod, Time: b.revisions[r].time, Prev: e.Prev, KeptValue: e.keptValue()}
-				if c.Revision < h.Compacted || !yield(c) {
+				change := Change{
+					Key:       e.KV.Key,
+					Revision:  e.KV.Mod,
+					Time:      b.revisions[revisionPos].time,
+					Prev:      e.Prev,
+					KeptValue: e.keptValue(),
+				}
+				if change.Revision < h.Compacted || !yield(change) {
 					return
 				}
 			}
@@ -83,31 +90,36 @@ func (s *Store) LoadHistory() *HistoryLoader {
 // Add adds the next older change, and takes ownership of c.Prev. It returns an error if the change contradicts the
 // keys or the later changes.
 func (l *HistoryLoader) Add(c Change) error {
-	kv, changed := l.undone[c.Key]
-	if !changed {
-		kv = l.store.Get(c.Key)
+	// Find the version that the change wrote: the one that the key's next change replaced, or else the current one.
+	written, changedLater := l.undone[c.Key]
+	if !changedLater {
+		written = l.store.Get(c.Key)
 	}
-	if kv == nil && c.Prev != nil {
-		kv = &KeyValue{Key: c.Key, Mod: c.Revision}
+	if written == nil && c.Prev != nil {
+		// The key existed before the change but not after it, so the change is a deletion.
+		written = &KeyValue{Key: c.Key, Mod: c.Revision}
 	}
-	if kv == nil || kv.Mod != c.Revision || !l.mayPrecede(c) {
+	if written == nil || written.Mod != c.Revision || !l.mayPrecede(c) {
 		return errors.New("the history does not match the keys")
 	}
-	e := Event{KV: kv, Prev: c.Prev}
-	if e.Prev != nil {
-		e.Prev.Key = kv.Key
+
+	// Fill in the parts of the previous version that were not saved.
+	event := Event{KV: written, Prev: c.Prev}
+	if event.Prev != nil {
+		event.Prev.Key = written.Key
 		if c.KeptValue {
-			e.Prev.Value = kv.Value
+			event.Prev.Value = written.Value
 		}
-		if err := e.Prev.check(c.Revision); err != nil {
+		if err := event.Prev.check(c.Revision); err != nil {
 			return err
 		}
 	}
-	if e.keptValue() != c.KeptValue {
+	if event.keptValue() != c.KeptValue {
 		return errors.New("a value is saved twice")
 	}
-	l.undone[kv.Key] = e.Prev
-	l.events = append(l.events, timedEvent{Event: e, time: c.Time})
+
+	l.undone[written.Key] = event.Prev
+	l.events = append(l.events, timedEvent{Event: event, time: c.Time})
 	return nil
 }
 

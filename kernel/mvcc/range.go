@@ -20,6 +20,7 @@ const (
 	FieldLease
 )
 
+// compare orders two versions by the field f. The result is like that of cmp.Compare.
 func (f Field) compare(a, b *KeyValue) int {
 	switch f {
 	case FieldVersion:
@@ -85,43 +86,52 @@ func (s *Store) selectKeys(r *Range) selection {
 }
 
 // Page returns the keys that a Range selected. It is safe to call while the store changes. Counting takes O(log² n).
-// At an old revision, it also visits changes within the span; see Store.lifetimeEventsAfter.
-func (r *Result) Page() (p Page) {
-	q := r.selection.request
+// At an old revision, it also visits the later creations and deletions within the span.
+func (r *Result) Page() Page {
+	request := r.selection.request
 	if view := r.selection.view; view != nil {
-		keys, count := view.at(q.Span, q.Revision)
-		return q.page(keys, count)
+		keys, count := view.at(request.Span, request.Revision)
+		return request.page(keys, count)
 	}
-	if kv := r.selection.single; kv != nil {
-		p.Count = 1
-		if !q.CountOnly && q.accepts(kv) {
-			p.KVs = []*KeyValue{kv}
-		}
+
+	// The request was for the current version of a single key, which has already been looked up.
+	kv := r.selection.single
+	if kv == nil {
+		return Page{}
 	}
-	return p
+	page := Page{Count: 1}
+	if !request.CountOnly && request.accepts(kv) {
+		page.KVs = []*KeyValue{kv}
+	}
+	return page
 }
 
+// page filters, sorts and limits the keys of a span as r specifies. keys yields them in ascending order, and count is
+// their number.
 func (r *Range) page(keys iter.Seq[*KeyValue], count int64) Page {
-	p := Page{Count: count}
+	result := Page{Count: count}
 	if r.CountOnly {
-		return p
+		return result
 	}
+
+	// If the keys are already in the requested order, reading can stop just after the limit.
 	needed := count
-	sorted := r.SortBy == FieldKey && !r.Descending
-	if sorted && r.Limit > 0 && r.Limit < count {
+	inKeyOrder := r.SortBy == FieldKey && !r.Descending
+	if inKeyOrder && r.Limit > 0 && r.Limit < count {
 		needed = r.Limit + 1 // one more key determines More
 	}
-	p.KVs = make([]*KeyValue, 0, needed)
+	result.KVs = make([]*KeyValue, 0, needed)
 	for kv := range keys {
 		if r.accepts(kv) {
-			p.KVs = append(p.KVs, kv)
-			if int64(len(p.KVs)) == needed {
+			result.KVs = append(result.KVs, kv)
+			if int64(len(result.KVs)) == needed {
 				break
 			}
 		}
 	}
-	if !sorted {
-		slices.SortFunc(p.KVs, func(a, b *KeyValue) int {
+
+	if !inKeyOrder {
+		slices.SortFunc(result.KVs, func(a, b *KeyValue) int {
 			order := r.SortBy.compare(a, b)
 			if r.Descending {
 				order = -order
@@ -129,26 +139,31 @@ func (r *Range) page(keys iter.Seq[*KeyValue], count int64) Page {
 			return cmp.Or(order, cmp.Compare(a.Key, b.Key))
 		})
 	}
-	p.More = r.Limit > 0 && int64(len(p.KVs)) > r.Limit
-	if p.More {
-		p.KVs = p.KVs[:r.Limit]
+
+	result.More = r.Limit > 0 && int64(len(result.KVs)) > r.Limit
+	if result.More {
+		result.KVs = result.KVs[:r.Limit]
 	}
-	if cap(p.KVs) > 2*len(p.KVs) { // do not retain the omitted keys while the page is sent
-		p.KVs = slices.Clone(p.KVs)
+	if cap(result.KVs) > 2*len(result.KVs) { // do not retain the omitted keys while the page is sent
+		result.KVs = slices.Clone(result.KVs)
 	}
-	return p
+	return result
 }
 
-// at returns the keys of a span as of a revision that is not compacted, in order, and their count. It merges the current
-// keys that existed then with those that have been deleted since, and follows each back to that revision.
+// at returns the keys of a span as of a revision that is not compacted, in order, and their count. A revision of 0 or
+// less selects the current keys.
 func (s *Store) at(span Span, revision int64) (iter.Seq[*KeyValue], int64) {
 	count := s.count(span)
 	if revision <= 0 || revision == s.history.Revision {
 		return s.current(span), count
 	}
-	var deleted []*KeyValue // the last version of each key
+
+	// Undo the later creations and deletions in the count, and collect the last version of each key that existed at the
+	// revision but has been deleted since.
+	var deleted []*KeyValue
 	for e := range s.lifetimeEventsAfter(span, revision) {
-		if e.Prev == nil {
+		isCreation := e.Prev == nil
+		if isCreation {
 			count--
 			continue
 		}
@@ -158,31 +173,43 @@ func (s *Store) at(span Span, revision int64) (iter.Seq[*KeyValue], int64) {
 		}
 	}
 	slices.SortFunc(deleted, FieldKey.compare)
-	merged := func(yield func(*KeyValue) bool) {
-		yieldOld := func(kv *KeyValue) bool {
-			old := s.history.versionAt(kv, revision)
+	return s.versionsAt(span, revision, deleted), max(count, 0)
+}
+
+// versionsAt returns the versions that the keys of a span had at a revision, in key order. It merges the current keys
+// that already existed then with deleted, the sorted last versions of the keys that have been deleted since.
+func (s *Store) versionsAt(span Span, revision int64, deleted []*KeyValue) iter.Seq[*KeyValue] {
+	return func(yield func(*KeyValue) bool) {
+		yieldOldVersion := func(latest *KeyValue) bool {
+			old := s.history.versionAt(latest, revision)
 			return old == nil || yield(old)
 		}
-		rest := deleted
+
+		pending := deleted
 		for kv := range s.current(span) {
-			for ; len(rest) > 0 && rest[0].Key <= kv.Key; rest = rest[1:] {
-				if !yieldOld(rest[0]) {
+			for len(pending) > 0 && pending[0].Key <= kv.Key {
+				if !yieldOldVersion(pending[0]) {
 					return
 				}
+				pending = pending[1:]
 			}
-			if kv.Create <= revision && !yieldOld(kv) {
+			if kv.Create <= revision && !yieldOldVersion(kv) {
 				return
 			}
 		}
-		slices.Values(rest)(yieldOld)
+		for _, kv := range pending {
+			if !yieldOldVersion(kv) {
+				return
+			}
+		}
 	}
-	return merged, max(count, 0)
 }
 
 // lifetimeEventsAfter returns the creations and deletions in a span after a revision, in any order. It searches the later
 // events, or the index of all creations and deletions if that is likely to be shorter.
 func (s *Store) lifetimeEventsAfter(span Span, revision int64) iter.Seq[Event] {
-	laterEvents := (len(s.history.full) - s.history.blockOf(revision+1) + 1) * maxBlockEvents
+	laterBlocks := len(s.history.full) - s.history.blockOf(revision+1) + 1 // including the open block
+	laterEvents := laterBlocks * maxBlockEvents
 	return func(yield func(Event) bool) {
 		if laterEvents < min(s.lifetimes.Len(), int(s.count(span))) {
 			for e := range s.history.Events(span, revision+1) {
@@ -194,7 +221,13 @@ func (s *Store) lifetimeEventsAfter(span Span, revision int64) iter.Seq[Event] {
 		}
 		first := lifetimeEvent{Event: Event{KV: &KeyValue{Key: span.Key}}}
 		s.lifetimes.Ascend(first, func(e lifetimeEvent) bool {
-			return span.Contains(e.KV.Key) && (e.KV.Mod <= revision || yield(e.Event))
+			if !span.Contains(e.KV.Key) {
+				return false // past the end of the span
+			}
+			if e.KV.Mod <= revision {
+				return true
+			}
+			return yield(e.Event)
 		})
 	}
 }

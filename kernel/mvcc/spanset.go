@@ -11,11 +11,14 @@ var All = Span{Key: "\x00", End: Unbounded}
 
 // Prefix returns the span of the keys that begin with prefix.
 func Prefix(prefix string) Span {
+	// The span ends at the prefix with its last byte incremented. Trailing 0xff bytes cannot be incremented, so they
+	// are dropped first.
 	end := []byte(prefix)
 	for len(end) > 0 && end[len(end)-1] == 0xff {
 		end = end[:len(end)-1]
 	}
 	if len(end) == 0 {
+		// No key follows those with this prefix. An empty prefix starts at the lowest possible key.
 		return Span{Key: max(prefix, All.Key), End: Unbounded}
 	}
 	end[len(end)-1]++
@@ -50,6 +53,7 @@ func Union(spans ...Span) (set SpanSet) {
 		if !s.Contains(s.Key) {
 			continue // empty
 		}
+		// Extend the last span of the set if s overlaps or touches it.
 		last := len(set.spans) - 1
 		joinsLast := last >= 0 && (set.spans[last].Contains(s.Key) || set.spans[last].End == s.Key)
 		if !joinsLast {
@@ -80,20 +84,18 @@ func (set SpanSet) find(key string) (Span, bool) {
 // CoversLease reports whether the set contains every key that is attached to a lease in a store. It takes one lookup
 // per span, however many keys the lease has.
 func (set SpanSet) CoversLease(s *Store, lease int64) bool {
-	for from := ""; from != Unbounded; {
-		var next *KeyValue
-		s.leased.Ascend(&KeyValue{Lease: lease, Key: from}, func(kv *KeyValue) bool {
-			next = kv
-			return false
-		})
-		if next == nil || next.Lease != lease {
+	from := ""
+	for from != Unbounded {
+		kv := s.firstLeased(lease, from)
+		if kv == nil {
 			break
 		}
-		found, ok := set.find(next.Key)
+		covering, ok := set.find(kv.Key)
 		if !ok {
 			return false
 		}
-		from = found.End
+		// All other keys in that span are covered too, so continue after it.
+		from = covering.End
 	}
 	return true
 }

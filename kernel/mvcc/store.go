@@ -112,6 +112,18 @@ func (s *Store) Leased(lease int64) iter.Seq[*KeyValue] {
 	}
 }
 
+// firstLeased returns the first key of a lease that is not less than from, or nil if there is none.
+func (s *Store) firstLeased(lease int64, from string) *KeyValue {
+	var first *KeyValue
+	s.leased.Ascend(&KeyValue{Lease: lease, Key: from}, func(kv *KeyValue) bool {
+		if kv.Lease == lease {
+			first = kv
+		}
+		return false
+	})
+	return first
+}
+
 // current returns the current keys of a span in order.
 func (s *Store) current(span Span) iter.Seq[*KeyValue] {
 	return func(yield func(*KeyValue) bool) {
@@ -144,6 +156,9 @@ func (s *Store) Trim() *History {
 		return nil
 	}
 	s.view = nil
+
+	// Remove the trimmed creations and deletions from their index, which identifies an event by the total size of all
+	// earlier ones.
 	offset := trimmed.compactedBytes
 	for _, b := range trimmed.full {
 		for _, e := range b.events {
@@ -191,14 +206,16 @@ func (s *Store) deleteAll(list []*KeyValue, revision int64) {
 	}
 }
 
+// put stores a new version of a key at the given revision, and records its event.
 func (s *Store) put(p *Put, revision int64) {
 	kv := &KeyValue{Key: p.Key, Value: p.Value, Create: revision, Mod: revision, Version: 1, Lease: p.Lease}
 	prev, _ := s.keys.Set(kv.Key, kv)
 	if prev != nil {
+		// Share the memory of the key, and of an unchanged value, with the previous version. Event.Size relies on this.
 		kv.Key = prev.Key
 		kv.Create = prev.Create
 		kv.Version = prev.Version + 1
-		if p.IgnoreValue || p.Value == prev.Value { // see Event.Size
+		if p.IgnoreValue || p.Value == prev.Value {
 			kv.Value = prev.Value
 		}
 		if p.IgnoreLease {

@@ -59,15 +59,20 @@ type Compare struct {
 	Number int64
 }
 
+// holds reports whether one version of a key satisfies the comparison.
 func (c *Compare) holds(kv *KeyValue) bool {
-	order := c.Field.compare(kv, &KeyValue{
+	// Field.compare looks at only one field, so the operand can be put in all of them.
+	operand := KeyValue{
 		Value:   c.Value,
 		Create:  c.Number,
 		Mod:     c.Number,
 		Version: c.Number,
 		Lease:   c.Number,
-	})
-	return [...]bool{Equal: order == 0, Greater: order > 0, Less: order < 0, NotEqual: order != 0}[c.Relation]
+	}
+	order := c.Field.compare(kv, &operand)
+
+	outcomes := [...]bool{Equal: order == 0, Greater: order > 0, Less: order < 0, NotEqual: order != 0}
+	return outcomes[c.Relation]
 }
 
 // Result is the result of an operation. For a Range, call [Result.Page].
@@ -100,6 +105,7 @@ type Env interface {
 // ErrKeyNotFound or ErrNoSpace for a Put. Deletions in a Txn do not offset the space that its Puts need. A Txn
 // fails with ErrTooManyOps if its comparisons would visit the keys of a large store several times.
 func (s *Store) Do(op Op, env Env) (r Result, err error) {
+	// Check everything first, so that an operation that fails changes nothing.
 	p := planner{Store: s, env: env, visits: 2*s.Len() + minVisits}
 	err = p.plan(op, &r)
 	if err == nil && p.growth > 0 && !env.HasSpace(p.growth) {
@@ -108,6 +114,7 @@ func (s *Store) Do(op Op, env Env) (r Result, err error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	s.execute(op, s.history.Revision+1, &r)
 	if len(r.Events) > 0 {
 		s.endRevision(env.Now())
@@ -127,7 +134,7 @@ type planner struct {
 	visits int   // the number of keys that comparisons may still visit
 }
 
-// plan chooses the branches of op, records them in r, and checks that they can be executed.
+// plan chooses the branches of op, records them in r, and checks that they can be executed. A Delete cannot fail.
 func (p *planner) plan(op Op, r *Result) error {
 	switch op := op.(type) {
 	case *Range:
@@ -138,34 +145,51 @@ func (p *planner) plan(op Op, r *Result) error {
 			return ErrCompacted
 		}
 	case *Put:
-		switch prev := p.Get(op.Key); {
-		case op.Lease != 0 && !p.env.HasLease(op.Lease):
-			return ErrLeaseNotFound
-		case prev == nil && (op.IgnoreValue || op.IgnoreLease):
-			return ErrKeyNotFound
-		case !op.IgnoreValue:
-			next := KeyValue{Key: op.Key, Value: op.Value}
-			p.growth += next.Size() - prev.Size()
-		}
+		return p.planPut(op)
 	case *Txn:
-		r.Succeeded = true
-		for i := 0; i < len(op.If) && r.Succeeded; i++ {
-			r.Succeeded = p.test(&op.If[i])
-			if p.visits < 0 {
-				return ErrTooManyOps
-			}
+		return p.planTxn(op, r)
+	}
+	return nil
+}
+
+// planPut checks that the lease and the key that a Put needs exist, and adds the space that it takes to p.growth.
+func (p *planner) planPut(put *Put) error {
+	prev := p.Get(put.Key)
+	if put.Lease != 0 && !p.env.HasLease(put.Lease) {
+		return ErrLeaseNotFound
+	}
+	if prev == nil && (put.IgnoreValue || put.IgnoreLease) {
+		return ErrKeyNotFound
+	}
+
+	if !put.IgnoreValue {
+		next := KeyValue{Key: put.Key, Value: put.Value}
+		p.growth += next.Size() - prev.Size()
+	}
+	return nil
+}
+
+// planTxn evaluates the comparisons of a transaction, records the outcome in r, and plans the chosen branch.
+func (p *planner) planTxn(txn *Txn, r *Result) error {
+	r.Succeeded = true
+	for i := 0; i < len(txn.If) && r.Succeeded; i++ {
+		r.Succeeded = p.test(&txn.If[i])
+		if p.visits < 0 {
+			return ErrTooManyOps // the comparisons have visited too many keys
 		}
-		branch := op.Branch(r.Succeeded)
-		r.Results = make([]Result, len(branch))
-		for i, inner := range branch {
-			if err := p.plan(inner, &r.Results[i]); err != nil {
-				return err
-			}
+	}
+
+	branch := txn.Branch(r.Succeeded)
+	r.Results = make([]Result, len(branch))
+	for i, op := range branch {
+		if err := p.plan(op, &r.Results[i]); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
+// test reports whether a comparison holds for every key in its span. It deducts the keys that it visits from p.visits.
 func (p *planner) test(c *Compare) bool {
 	empty := true
 	for kv := range p.current(c.Span) {
@@ -176,6 +200,7 @@ func (p *planner) test(c *Compare) bool {
 		}
 	}
 	if empty {
+		// As in etcd, a missing key has no value to compare, and its other fields count as zero.
 		return c.Field != FieldValue && c.holds(new(KeyValue))
 	}
 	return true

@@ -77,14 +77,17 @@ func (l Limits) Validate(op Op) error {
 	if err := v.check(op, l.TxnOps, 0); err != nil {
 		return err
 	}
-	if t, ok := op.(*Txn); ok {
-		if _, err := writesOfTxn(t); err != nil {
-			return err
-		}
-		var order writeOrder
-		return order.check(t)
+
+	// Only a transaction can contain writes that conflict with each other.
+	txn, ok := op.(*Txn)
+	if !ok {
+		return nil
 	}
-	return nil
+	if _, err := writesOfTxn(txn); err != nil {
+		return err
+	}
+	var order writeOrder
+	return order.check(txn)
 }
 
 type validator struct {
@@ -113,6 +116,7 @@ func (v *validator) check(op Op, maxOps, depth int) error {
 	return ErrInvalidOp
 }
 
+// put checks that a Put has a key, does not both keep and set its value or lease, and is not too large.
 func (v *validator) put(p *Put) error {
 	switch {
 	case p.Key == "":
@@ -127,7 +131,8 @@ func (v *validator) put(p *Put) error {
 	return nil
 }
 
-// span checks a span. readsHistory is true for a read at an old revision, which is expensive even for a single key.
+// span checks that a span has a key, and counts it against the limit on expensive operations if it may select many
+// keys. readsHistory is true for a read at an old revision, which is expensive even for a single key.
 func (v *validator) span(s Span, readsHistory bool) error {
 	if s.Key == "" {
 		return ErrEmptyKey
@@ -141,6 +146,8 @@ func (v *validator) span(s Span, readsHistory bool) error {
 	return nil
 }
 
+// txn checks a transaction and everything in it. maxOps limits the length of its lists. As in etcd, nested transactions
+// get what its longest list leaves of that limit.
 func (v *validator) txn(t *Txn, maxOps, depth int) error {
 	maxOps -= max(len(t.If), len(t.Then), len(t.Else))
 	if maxOps < 0 || depth > MaxTxnDepth {
@@ -174,61 +181,66 @@ type writes struct {
 }
 
 // writesOfTxn returns the writes of both branches. The branches exclude each other, so they cannot conflict.
-func writesOfTxn(t *Txn) (all writes, _ error) {
+func writesOfTxn(t *Txn) (combined writes, _ error) {
 	for _, branch := range [...][]Op{t.Then, t.Else} {
-		w, err := writesOfBranch(branch)
+		branchWrites, err := writesOfBranch(branch)
 		if err != nil {
-			return all, err
+			return combined, err
 		}
-		all.puts = append(all.puts, w.puts...)
-		all.deletes = append(all.deletes, w.deletes...)
+		combined.puts = append(combined.puts, branchWrites.puts...)
+		combined.deletes = append(combined.deletes, branchWrites.deletes...)
 	}
-	slices.Sort(all.puts)
-	all.puts = slices.Compact(all.puts)
-	return all, nil
+	slices.Sort(combined.puts)
+	combined.puts = slices.Compact(combined.puts)
+	return combined, nil
 }
 
 // writesOfBranch returns the writes of ops, or ErrDuplicateKey if one operation may put a key that another may put or
 // delete. It omits deletions without an upper bound; see writeOrder.
-func writesOfBranch(ops []Op) (all writes, _ error) {
+func writesOfBranch(ops []Op) (combined writes, _ error) {
 	var nested []writes
 	for _, op := range ops {
 		switch op := op.(type) {
 		case *Put:
-			all.puts = append(all.puts, op.Key)
+			combined.puts = append(combined.puts, op.Key)
 		case *Delete:
 			if op.End != Unbounded {
-				all.deletes = append(all.deletes, op.Span)
+				combined.deletes = append(combined.deletes, op.Span)
 			}
 		case *Txn:
-			w, err := writesOfTxn(op)
+			txnWrites, err := writesOfTxn(op)
 			if err != nil {
-				return all, err
+				return combined, err
 			}
-			all.puts = append(all.puts, w.puts...)
-			nested = append(nested, w)
+			combined.puts = append(combined.puts, txnWrites.puts...)
+			nested = append(nested, txnWrites)
 		}
 	}
-	count := len(all.puts)
-	slices.Sort(all.puts)
-	all.puts = slices.Compact(all.puts)
-	if len(all.puts) < count {
-		return all, ErrDuplicateKey
+
+	// No key may be put twice.
+	putCount := len(combined.puts)
+	slices.Sort(combined.puts)
+	combined.puts = slices.Compact(combined.puts)
+	if len(combined.puts) < putCount {
+		return combined, ErrDuplicateKey
 	}
-	for _, s := range all.deletes {
-		if all.putsIn(s) > 0 {
-			return all, ErrDuplicateKey
+
+	// No key may be both put and deleted.
+	for _, deleted := range combined.deletes {
+		if combined.putsIn(deleted) > 0 {
+			return combined, ErrDuplicateKey
 		}
 	}
-	for _, w := range nested {
-		for _, s := range w.deletes {
-			if all.putsIn(s) > w.putsIn(s) { // a Txn may delete in one branch what it puts in the other
-				return all, ErrDuplicateKey
+	for _, txnWrites := range nested {
+		for _, deleted := range txnWrites.deletes {
+			// A nested Txn may delete in one branch what it puts in the other, so only other puts conflict.
+			if combined.putsIn(deleted) > txnWrites.putsIn(deleted) {
+				return combined, ErrDuplicateKey
 			}
 		}
-		all.deletes = append(all.deletes, w.deletes...)
+		combined.deletes = append(combined.deletes, txnWrites.deletes...)
 	}
-	return all, nil
+	return combined, nil
 }
 
 // putsIn counts the puts within a span.
@@ -265,6 +277,8 @@ func (o *writeOrder) check(op Op) error {
 		}
 		o.add(writeOrder{deletedFrom: op.Key})
 	case *Txn:
+		// Only one branch runs, so each is checked against the writes before the transaction. Later operations must
+		// allow for both.
 		before := *o
 		for _, branch := range [...][]Op{op.Then, op.Else} {
 			inBranch := before

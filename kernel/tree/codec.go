@@ -79,6 +79,7 @@ func ReadNode(r *wire.Reader) *Node {
 	if flags >= nodeFlagsEnd {
 		r.Fail("flags of a node")
 	}
+
 	n := &Node{Dir: flags&nodeDir != 0, Path: r.String(MaxPathBytes), Value: r.String(MaxValueBytes)}
 	n.Created = Index(r.Uvarint())
 	n.Modified = Index(r.Uvarint())
@@ -88,6 +89,7 @@ func ReadNode(r *wire.Reader) *Node {
 			r.Fail("deadline of a node")
 		}
 	}
+
 	validPath := n.Path != "/" && ValidPath(n.Path)
 	dirWithValue := n.Dir && n.Value != ""
 	hasIndices := n.Created != 0 && n.Modified != 0
@@ -99,28 +101,30 @@ func ReadNode(r *wire.Reader) *Node {
 
 // ReadEvent decodes the output of AppendEvent. The result does not share memory with the input.
 func ReadEvent(r *wire.Reader) *Event {
-	e := &Event{Action: Action(r.Byte())}
+	event := &Event{Action: Action(r.Byte())}
 	flags := r.Byte()
-	if flags >= eventFlagsEnd || e.Action >= actionEnd {
+	if flags >= eventFlagsEnd || event.Action >= actionEnd {
 		r.Fail("flags of an event")
 	}
-	e.Refresh = flags&eventRefresh != 0
-	e.Index = Index(r.Uvarint())
-	e.Clock = clustertime.Clock{Now: r.Time(clustertime.Max), WallOffset: r.Varint()}
+	event.Refresh = flags&eventRefresh != 0
+	event.Index = Index(r.Uvarint())
+	event.Clock = clustertime.Clock{Now: r.Time(clustertime.Max), WallOffset: r.Varint()}
 	if flags&eventNode != 0 {
-		e.Node = ReadNode(r)
+		event.Node = ReadNode(r)
 	}
 	if flags&eventPrev != 0 {
-		e.Prev = ReadNode(r)
+		event.Prev = ReadNode(r)
 	}
-	validNodes := e.Node != nil
-	if e.Action == ActionInternal {
-		validNodes = e.Node == nil && e.Prev == nil
+
+	// An internal event has no nodes. Every other event has at least the new one.
+	validNodes := event.Node != nil
+	if event.Action == ActionInternal {
+		validNodes = event.Node == nil && event.Prev == nil
 	}
-	if e.Index == 0 || !validNodes {
+	if event.Index == 0 || !validNodes {
 		r.Fail("an event")
 	}
-	return e
+	return event
 }
 
 // DecodeEvent decodes the output of AppendEvent. The result does not share memory with b. The error wraps kernel.ErrMalformed.

@@ -34,8 +34,11 @@ func (l *Loader) Add(n *Node) error {
 	if err := l.Check(n); err != nil {
 		return err
 	}
-	// Parents sort before their children.
-	if dir := Parent(n.Path); dir != "/" && dir != l.knownDir {
+
+	// Parents sort before their children, so the node's directory must already be loaded. knownDir saves looking it up
+	// again for each sibling.
+	dir := Parent(n.Path)
+	if dir != "/" && dir != l.knownDir {
 		if parent := l.Tree.Get(dir); parent == nil || !parent.Dir {
 			return errors.New("a node without its directory")
 		}

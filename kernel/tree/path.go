@@ -24,17 +24,19 @@ func CountComponents(path string) (depth int, canonical bool) {
 	if path == "" || path[0] != '/' {
 		return 0, false
 	}
-	for i := 0; i < len(path); {
-		j := i + 1
-		for j < len(path) && path[j] != '/' {
-			j++
+
+	// Each component reaches from a slash to the next one, or to the end of the path.
+	for slash := 0; slash < len(path); {
+		end := slash + 1
+		for end < len(path) && path[end] != '/' {
+			end++
 		}
-		switch path[i+1 : j] {
+		switch path[slash+1 : end] {
 		case "", ".", "..":
 			return 0, false
 		}
 		depth++
-		i = j
+		slash = end
 	}
 	return depth, true
 }

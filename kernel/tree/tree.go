@@ -106,21 +106,22 @@ func (t *Tree) Scan(f func(path string, n *Node) bool) { t.nodes.Scan(f) }
 // returns false.
 func (t *Tree) Children(dir, from string, f func(*Node) bool) {
 	prefix := childPrefix(dir)
-	it := t.nodes.Cursor()
-	for ok := it.Seek(max(prefix, from)); ok; {
-		key := it.Key()
-		if !strings.HasPrefix(key, prefix) {
+	cursor := t.nodes.Cursor()
+	for ok := cursor.Seek(max(prefix, from)); ok; {
+		path := cursor.Key()
+		if !strings.HasPrefix(path, prefix) {
 			return
 		}
-		if i := strings.IndexByte(key[len(prefix):], '/'); i >= 0 {
-			// This is a descendant of a child: skip that child's range.
-			ok = it.Seek(key[:len(prefix)+i] + "0")
+		if i := strings.IndexByte(path[len(prefix):], '/'); i >= 0 {
+			// This is a descendant of a child. Skip all of them: '0' is the character that follows '/'.
+			childPath := path[:len(prefix)+i]
+			ok = cursor.Seek(childPath + "0")
 			continue
 		}
-		if key != prefix && !f(it.Value()) {
+		if path != prefix && !f(cursor.Value()) {
 			return
 		}
-		ok = it.Next()
+		ok = cursor.Next()
 	}
 }
 

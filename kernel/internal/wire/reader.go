@@ -45,17 +45,17 @@ func (r *Reader) Byte() byte {
 
 // Uvarint reads an unsigned varint.
 func (r *Reader) Uvarint() uint64 {
-	if len(r.Rest) > 0 && r.Rest[0] < 0x80 { // the common case
+	if len(r.Rest) > 0 && r.Rest[0] < 0x80 { // fast path for a number that fits in one byte
 		return uint64(r.Byte())
 	}
-	v, n := binary.Uvarint(r.Rest)
-	padded := n > 1 && r.Rest[n-1] == 0 // not the shortest encoding
-	if n <= 0 || padded {
+	value, width := binary.Uvarint(r.Rest)
+	padded := width > 1 && r.Rest[width-1] == 0 // not the shortest encoding
+	if width <= 0 || padded {
 		r.Fail("bad number")
 		return 0
 	}
-	r.Rest = r.Rest[n:]
-	return v
+	r.Rest = r.Rest[width:]
+	return value
 }
 
 // Varint reads a signed number whose sign is the lowest bit (zigzag encoding).
@@ -124,15 +124,15 @@ func (r *Reader) SharedString(limit int) string {
 	return unsafe.String(&b[0], len(b))
 }
 
-// Strings reads a list of at most limit strings, of at most each bytes. It returns nil for an empty list.
-func (r *Reader) Strings(limit, each int) []string {
-	n := r.Count(limit)
+// Strings reads a list of at most maxStrings strings, each of at most maxStringBytes. It returns nil for an empty list.
+func (r *Reader) Strings(maxStrings, maxStringBytes int) []string {
+	n := r.Count(maxStrings)
 	if n == 0 {
 		return nil
 	}
 	list := make([]string, n)
 	for i := range list {
-		list[i] = r.String(each)
+		list[i] = r.String(maxStringBytes)
 	}
 	return list
 }
