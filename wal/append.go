@@ -32,21 +32,18 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	return nil
 }
 
+// store is StoreLogs without the OnSync callback. It checks the entries, writes and syncs them, and then makes them
+// visible to readers.
 func (l *Log) store(entries []*raft.Log) error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
 	if err := l.check(); err != nil {
 		return err
 	}
-	for i, e := range entries {
-		if n := len(e.Data) + len(e.Extensions); n > MaxEntryDataBytes {
-			return fmt.Errorf("store entry %d (%d bytes): %w; the limit is %d bytes",
-				e.Index, n, ErrTooLarge, MaxEntryDataBytes)
-		}
-		if want := entries[0].Index + uint64(i); e.Index != want || e.Index == 0 {
-			return fmt.Errorf("store entry %d: previous index is %d: %w", e.Index, want-1, ErrGap)
-		}
+	if err := checkEntries(entries); err != nil {
+		return err
 	}
+
 	l.mu.RLock()
 	tail := l.segments[len(l.segments)-1]
 	empty := l.empty()
@@ -54,17 +51,20 @@ func (l *Log) store(entries []*raft.Log) error {
 	tailFirst := tail.first
 	tailSize := tail.size
 	l.mu.RUnlock()
+
 	first := entries[0].Index
 	leavesGap := first > next && !empty
 	if first < next || leavesGap {
 		return fmt.Errorf("store entry %d: expected index %d: %w", first, next, ErrGap)
 	}
 	if first > next {
+		// The log is empty, and Raft continues after a snapshot that it has installed.
 		if err := l.reset(first); err != nil {
 			return err
 		}
 		tailFirst = first
 	}
+
 	var written []segment
 	err := l.writeOrFail("store entries", func() (err error) {
 		written, err = l.append(entries, tailFirst, tailSize)
@@ -74,6 +74,22 @@ func (l *Log) store(entries []*raft.Log) error {
 		return err
 	}
 	l.publish(entries, written)
+	return nil
+}
+
+// checkEntries returns an error if an entry is too large, or if the indices are not consecutive and greater than 0.
+func checkEntries(entries []*raft.Log) error {
+	for i, e := range entries {
+		size := len(e.Data) + len(e.Extensions)
+		if size > MaxEntryDataBytes {
+			return fmt.Errorf("store entry %d (%d bytes): %w; the limit is %d bytes",
+				e.Index, size, ErrTooLarge, MaxEntryDataBytes)
+		}
+		wantIndex := entries[0].Index + uint64(i)
+		if e.Index != wantIndex || e.Index == 0 {
+			return fmt.Errorf("store entry %d: previous index is %d: %w", e.Index, wantIndex-1, ErrGap)
+		}
+	}
 	return nil
 }
 
@@ -87,6 +103,7 @@ func (l *Log) append(entries []*raft.Log, first uint64, offset int64) ([]segment
 	current := segment{first: first}
 	var written []segment
 	writtenBytes := 0
+
 	for _, e := range entries {
 		entrySize := entryBytes(e)
 		framePos := offset + int64(prefixLen(entrySize))
@@ -99,6 +116,7 @@ func (l *Log) append(entries []*raft.Log, first uint64, offset int64) ([]segment
 		if offset < int64(l.opts.SegmentBytes) {
 			continue
 		}
+		// This entry fills the segment. Make it durable, and continue in a new one.
 		if err := l.fillSegment(e.Index + 1); err != nil {
 			return nil, err
 		}
@@ -109,6 +127,8 @@ func (l *Log) append(entries []*raft.Log, first uint64, offset int64) ([]segment
 		offset = 0
 		current = segment{first: first}
 	}
+
+	// Write the rest, unless the last entry has just filled a segment.
 	if len(current.offsets) > 0 {
 		if err := l.appender.WriteBatch(l.tidwallBatch); err != nil {
 			return nil, fmt.Errorf("write: %w", err)
@@ -126,6 +146,8 @@ func (l *Log) append(entries []*raft.Log, first uint64, offset int64) ([]segment
 	}
 	current.size = offset
 	written = append(written, current)
+
+	// Release the buffers after an unusually large batch.
 	if writtenBytes > scratchBytes {
 		l.scratch = nil
 		l.tidwallBatch = new(tidwall.Batch)
@@ -154,22 +176,27 @@ func (l *Log) fillSegment(next uint64) error {
 	return l.tailFile.switchTo(l.dir, next)
 }
 
-// publish makes durable entries visible to readers.
+// publish makes durable entries visible to readers. written holds their positions: written[0] continues the current last
+// segment, and any others are new segments.
 func (l *Log) publish(entries []*raft.Log, written []segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	tail := l.segments[len(l.segments)-1]
-	added := -tail.size
+
+	// The size of written[0] includes the records that the segment already had.
+	var totalSize int64
 	for i := range written {
-		added += written[i].size
+		totalSize += written[i].size
 	}
 	l.written.entries.Add(uint64(len(entries)))
-	l.written.bytes.Add(uint64(added))
+	l.written.bytes.Add(uint64(totalSize - tail.size))
+
 	tail.offsets = append(tail.offsets, written[0].offsets...)
 	tail.size = written[0].size
-	for i := range written[1:] {
-		l.segments = append(l.segments, &written[i+1])
+	for i := 1; i < len(written); i++ {
+		l.segments = append(l.segments, &written[i])
 	}
+
 	for _, e := range entries {
 		l.cache.add(normalized(e))
 	}

@@ -31,21 +31,31 @@ func (c *cache) get(index uint64) (raft.Log, bool) {
 	return e, ok
 }
 
+// add caches an entry, and evicts the oldest entries until the cache is within its limit. It ignores an entry that is
+// already cached or that is larger than the whole cache.
 func (c *cache) add(e raft.Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if _, ok := c.entries[e.Index]; ok || entryBytes(&e) > c.max {
+	_, cached := c.entries[e.Index]
+	if cached || entryBytes(&e) > c.max {
 		return
 	}
+
 	c.entries[e.Index] = e
 	c.order = append(c.order, e.Index)
 	c.bytes += entryBytes(&e)
+
 	for c.bytes > c.max {
-		old := c.entries[c.order[c.head]]
-		c.bytes -= entryBytes(&old)
-		delete(c.entries, old.Index)
+		oldest := c.entries[c.order[c.head]]
+		c.bytes -= entryBytes(&oldest)
+		delete(c.entries, oldest.Index)
 		c.head++
 	}
+	c.compactOrder()
+}
+
+// compactOrder drops the evicted indices from c.order once they make up most of it. The caller holds c.mu.
+func (c *cache) compactOrder() {
 	const minEvicted = 1024 // fewer are not worth the copying
 	if c.head > minEvicted && c.head > len(c.order)/2 {
 		c.order = append(c.order[:0], c.order[c.head:]...)

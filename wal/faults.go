@@ -41,17 +41,19 @@ func (a *injectedAppender) lastSegmentPath() (string, error) {
 	return segmentPath(a.dir, firsts[len(firsts)-1]), nil
 }
 
+// WriteBatch writes a batch through the injector. If the batch fills the last segment, tidwall/wal creates the next
+// one, so the injector also gets the means to detect and undo that.
 func (a *injectedAppender) WriteBatch(b *tidwall.Batch) error {
-	path, err := a.lastSegmentPath()
+	pathBefore, err := a.lastSegmentPath()
 	if err != nil {
 		return err
 	}
-	next := path
+	pathAfter := pathBefore
 	write := func() error { return a.appender.WriteBatch(b) }
 	filled := func() (_ bool, err error) {
-		next, err = a.lastSegmentPath()
-		return next != path, err
+		pathAfter, err = a.lastSegmentPath()
+		return pathAfter != pathBefore, err
 	}
-	undo := func() error { return os.Remove(next) }
-	return a.inject.Append(path, write, filled, undo)
+	undo := func() error { return os.Remove(pathAfter) }
+	return a.inject.Append(pathBefore, write, filled, undo)
 }

@@ -48,3 +48,6 @@ const (
 	dirMode  fs.FileMode = 0o700
 	fileMode fs.FileMode = 0o600
 )
+
+// fileBufferBytes is the size of the buffer for reading or writing a whole file.
+const fileBufferBytes = 128 << 10

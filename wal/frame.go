@@ -26,6 +26,13 @@ const (
 	maxPrefixBytes = 4
 )
 
+// Every frame, and every file that is not a segment or a snapshot's state, starts with a 4-byte magic string and a
+// 4-byte checksum.
+const (
+	checksumOffset = 4
+	checksumEnd    = 8
+)
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // saltBytes is the length of the random salt that each log has.
@@ -51,8 +58,8 @@ func (k frameKey) headerSum(hdr []byte, segment uint64, pos int64) uint32 {
 	binary.LittleEndian.PutUint64(place[:], segment)
 	binary.LittleEndian.PutUint64(place[8:], uint64(pos))
 	sum := crc32.Update(uint32(k), castagnoli, place[:])
-	sum = crc32.Update(sum, castagnoli, hdr[:4])
-	return crc32.Update(sum, castagnoli, hdr[8:frameHeaderBytes])
+	sum = crc32.Update(sum, castagnoli, hdr[:checksumOffset])
+	return crc32.Update(sum, castagnoli, hdr[checksumEnd:frameHeaderBytes])
 }
 
 type frameHeader struct {
@@ -82,7 +89,9 @@ func (h frameHeader) entry(frame []byte) raft.Log {
 	return e
 }
 
-// appendFrame appends the frame of e to dst. pos is the offset that the frame will have in its segment.
+// appendFrame appends the frame of e to dst: a checksummed header, and then the entry's data. segment and pos are the
+// segment and the offset at which the frame will be stored; the checksum is valid only there. storeCall, durable and
+// commitLag are stored in the header; see frameHeader.
 func appendFrame(
 	dst []byte,
 	k frameKey,
@@ -111,8 +120,10 @@ func appendFrame(
 	dst = le.AppendUint64(dst, durable.index)
 	dst = le.AppendUint64(dst, durable.segment)
 	dst = le.AppendUint64(dst, uint64(durable.offset))
+
 	hdr := dst[start : start+frameHeaderBytes]
-	le.PutUint32(hdr[4:], k.headerSum(hdr, segment, pos))
+	le.PutUint32(hdr[checksumOffset:], k.headerSum(hdr, segment, pos))
+
 	dst = append(dst, e.Data...)
 	return append(dst, e.Extensions...)
 }
@@ -153,12 +164,14 @@ func decodeFrameHeader(b []byte, k frameKey, segment uint64, pos int64) (frameHe
 	case h.index < segment:
 		return frameHeader{}, fmt.Sprintf("record has index %d, but the file starts at %d", h.index, segment)
 	case h.durable.covers(segment, pos) || h.durable.index >= h.index:
+		// A record cannot have been synced before it was written.
 		return frameHeader{}, "record has an invalid sync position"
 	}
 	return h, ""
 }
 
-// decodeFrame verifies a complete frame, which must hold the entry with the given index.
+// decodeFrame verifies a complete frame at offset pos of a segment, which must hold the entry with the given index. It
+// returns the header, or else a description of what is wrong with the frame.
 func decodeFrame(frame []byte, k frameKey, segment uint64, pos int64, index uint64) (frameHeader, string) {
 	h, cause := decodeFrameHeader(frame, k, segment, pos)
 	switch {
@@ -177,20 +190,23 @@ func decodeFrame(frame []byte, k frameKey, segment uint64, pos int64, index uint
 }
 
 // decodePrefix decodes a frame's length prefix, and also returns the width of the prefix. It accepts only the shortest
-// encoding of a plausible length, because tidwall/wal would read a zero byte as an empty record.
+// encoding of a plausible length, because tidwall/wal would read a zero byte as an empty record. cause describes an
+// invalid prefix, and is empty otherwise.
 func decodePrefix(b []byte) (frameLen, width int, cause string) {
-	n, w := binary.Uvarint(b[:min(len(b), maxPrefixBytes+1)])
+	// Read one byte more than a valid prefix can have, to tell an overlong prefix from a truncated one.
+	length, width := binary.Uvarint(b[:min(len(b), maxPrefixBytes+1)])
+	decoded := width > 0
 	switch {
-	case w <= 0 && len(b) <= maxPrefixBytes:
+	case !decoded && len(b) <= maxPrefixBytes:
 		return 0, 0, "record length is truncated"
-	case w <= 0 || n > maxFrameBytes:
+	case !decoded || length > maxFrameBytes:
 		return 0, 0, "record exceeds the maximum entry size"
-	case n < frameHeaderBytes:
-		return 0, 0, fmt.Sprintf("record of %d bytes is too short", n)
-	case w != prefixLen(int(n)):
+	case length < frameHeaderBytes:
+		return 0, 0, fmt.Sprintf("record of %d bytes is too short", length)
+	case width != prefixLen(int(length)):
 		return 0, 0, "record length is not minimally encoded"
 	}
-	return int(n), w, ""
+	return int(length), width, ""
 }
 
 // prefixLen returns the width of the length prefix for a frame of n bytes.

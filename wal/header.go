@@ -41,39 +41,41 @@ func (h logHeader) encode() []byte {
 	b = binary.LittleEndian.AppendUint32(b, 0) // checksum, set below
 	b = append(b, h.salt[:]...)
 	b = binary.LittleEndian.AppendUint64(b, h.resetTo)
-	binary.LittleEndian.PutUint32(b[4:], crc32.Checksum(b[8:], castagnoli))
+	binary.LittleEndian.PutUint32(b[checksumOffset:], crc32.Checksum(b[checksumEnd:], castagnoli))
 	return b
 }
 
+// decodeLogHeader decodes the contents of the header file. If they are invalid, cause describes the problem.
 func decodeLogHeader(b []byte) (h logHeader, cause string) {
 	switch {
 	case len(b) != logHeaderBytes:
 		return h, fmt.Sprintf("file size is %d bytes, expected %d", len(b), logHeaderBytes)
-	case string(b[:4]) != logHeaderMagic:
+	case string(b[:len(logHeaderMagic)]) != logHeaderMagic:
 		return h, "invalid log header or unsupported version"
-	case binary.LittleEndian.Uint32(b[4:]) != crc32.Checksum(b[8:], castagnoli):
+	case binary.LittleEndian.Uint32(b[checksumOffset:]) != crc32.Checksum(b[checksumEnd:], castagnoli):
 		return h, "checksum does not match"
 	}
-	copy(h.salt[:], b[8:])
-	h.resetTo = binary.LittleEndian.Uint64(b[8+saltBytes:])
+	copy(h.salt[:], b[checksumEnd:])
+	h.resetTo = binary.LittleEndian.Uint64(b[checksumEnd+saltBytes:])
 	return h, ""
 }
 
 // readLogHeader reads the header file. If there is none, the error wraps fs.ErrNotExist.
 func readLogHeader(dir string) (logHeader, error) {
 	path := filepath.Join(dir, logHeaderFile)
-	b, err := readBounded(path, logHeaderBytes)
+	data, err := readBounded(path, logHeaderBytes)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrCorrupt) {
+		return logHeader{}, err // it already names the file and the problem
+	}
 	if err != nil {
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrCorrupt) {
-			return logHeader{}, err
-		}
 		return logHeader{}, fmt.Errorf("read log header: %w", err)
 	}
-	h, cause := decodeLogHeader(b)
+
+	header, cause := decodeLogHeader(data)
 	if cause != "" {
-		return h, &CorruptionError{File: path, Cause: cause}
+		return header, &CorruptionError{File: path, Cause: cause}
 	}
-	return h, nil
+	return header, nil
 }
 
 func writeLogHeader(dir string, h logHeader) error {

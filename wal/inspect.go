@@ -43,24 +43,27 @@ func Verify(dir string) (Report, error) {
 
 const stableCopyNote = "one copy of the term and vote is invalid, and will be rewritten from the other"
 
+// verify checks the log, the stable store and the snapshots under root, in that order. After an error, the report
+// describes what was read up to then.
 func verify(root string) (Report, error) {
-	var r Report
+	var report Report
 	logDir := filepath.Join(root, "log")
 	scan, err := scanLog(logDir)
 	if scan != nil {
-		r.addLog(scan)
+		report.addLog(scan)
 	}
 	if err != nil {
-		return r, err
+		return report, err
 	}
-	if err := r.addStable(filepath.Join(root, "stable")); err != nil {
-		return r, err
+	if err := report.addStable(filepath.Join(root, "stable")); err != nil {
+		return report, err
 	}
-	err = r.addSnapshots(filepath.Join(root, "snapshots"), &logFiles{dir: logDir, scan: scan})
-	return r, err
+	err = report.addSnapshots(filepath.Join(root, "snapshots"), &logFiles{dir: logDir, scan: scan})
+	return report, err
 }
 
-// addStable verifies the stable store at path. It must be called after addLog.
+// addStable verifies the stable store at path, and adds its term to the report. r.LastIndex must already be set,
+// because the store may be missing only if the log is empty.
 func (r *Report) addStable(path string) error {
 	rec, damage, err := readStable(path)
 	switch {
@@ -77,8 +80,8 @@ func (r *Report) addStable(path string) error {
 	if damage != nil {
 		r.Notes = append(r.Notes, stableCopyNote)
 	}
-	if v := rec.values["CurrentTerm"]; len(v) == 8 {
-		r.Term = be64(v)
+	if term := rec.values["CurrentTerm"]; len(term) == uint64Bytes {
+		r.Term = be64(term)
 	}
 	return nil
 }
@@ -92,6 +95,8 @@ func (r *Report) addSnapshots(dir string, log logReader) error {
 	for _, f := range found {
 		r.Snapshots = append(r.Snapshots, f.id.String())
 	}
+
+	// Report what the next start would do, without doing it.
 	plan, err := planReconcile(dir, log, ignoreState)
 	if err != nil {
 		return err
@@ -102,6 +107,8 @@ func (r *Report) addSnapshots(dir string, log logReader) error {
 	if len(plan.damaged) > 0 {
 		return plan.damaged[0].corruption
 	}
+
+	// The plan has read only the newest snapshot in full.
 	for _, f := range found {
 		if err := checkSnapshot(dir, f.id); err != nil {
 			return err
@@ -110,17 +117,24 @@ func (r *Report) addSnapshots(dir string, log logReader) error {
 	return nil
 }
 
+// addLog adds the results of a log scan to the report. The scan may have stopped before the first segment.
 func (r *Report) addLog(scan *logScan) {
+	r.InterruptedWrite = scan.tailCause
+	r.Reset = scan.header.resetTo
 	r.Segments = len(scan.segments)
 	for _, s := range scan.segments {
 		r.Bytes += s.size
 	}
-	if n := len(scan.segments); n > 0 && scan.segments[n-1].next() > scan.segments[0].first {
-		r.FirstIndex = scan.segments[0].first
-		r.LastIndex = scan.segments[n-1].next() - 1
+	if len(scan.segments) == 0 {
+		return
 	}
-	r.InterruptedWrite = scan.tailCause
-	r.Reset = scan.header.resetTo
+
+	first := scan.segments[0].first
+	next := scan.segments[len(scan.segments)-1].next()
+	if next > first {
+		r.FirstIndex = first
+		r.LastIndex = next - 1
+	}
 }
 
 // Inspect prints the contents and problems of each file under dir, which is a data directory or its raft subdirectory,
@@ -130,19 +144,25 @@ func Inspect(w io.Writer, dir string) error {
 	if err != nil {
 		return fmt.Errorf("inspect: %w", err)
 	}
-	p := &printer{w: w}
-	for _, part := range []func(string) error{p.log, p.stable, p.snapshots} {
-		if partErr := part(root); partErr != nil {
-			p.printf("  FAULT: %v\n", partErr)
-			if err == nil {
-				err = fmt.Errorf("inspect: %w", partErr)
-			}
+
+	// Continue after a fault, so that the output covers all parts.
+	out := &printer{w: w}
+	var firstFault error
+	for _, printPart := range []func(root string) error{out.log, out.stable, out.snapshots} {
+		fault := printPart(root)
+		if fault == nil {
+			continue
+		}
+		out.printf("  FAULT: %v\n", fault)
+		if firstFault == nil {
+			firstFault = fmt.Errorf("inspect: %w", fault)
 		}
 	}
-	if p.err != nil {
-		return fmt.Errorf("inspect: %w", p.err)
+
+	if out.err != nil {
+		return fmt.Errorf("inspect: %w", out.err)
 	}
-	return err
+	return firstFault
 }
 
 // printer writes text and keeps the first error.
@@ -157,18 +177,21 @@ func (p *printer) printf(format string, args ...any) {
 	}
 }
 
+// log prints the segments, the tail and the watermark of the log under root. If the log is damaged, it prints what
+// could be read, and then returns the error.
 func (p *printer) log(root string) error {
 	dir := filepath.Join(root, "log")
 	p.printf("log %s\n", dir)
-	scan, err := scanLog(dir)
+	scan, scanErr := scanLog(dir)
 	if scan == nil {
-		return err
+		return scanErr
 	}
 	if scan.header.resetTo != 0 {
 		p.printf("  reset in progress: the log will restart at entry %d, and existing entries will be discarded\n",
 			scan.header.resetTo)
-		return err
+		return scanErr
 	}
+
 	for i, s := range scan.segments {
 		last := frameHeader{}
 		if i < len(scan.lasts) {
@@ -180,6 +203,7 @@ func (p *printer) log(root string) error {
 		}
 		p.printf("\n")
 	}
+
 	if scan.tailCause != "" {
 		validBytes := scan.segments[len(scan.segments)-1].size
 		p.printf("  torn write at offset %d: %s; the write was never synced, so the next start will truncate %d bytes\n",
@@ -194,9 +218,10 @@ func (p *printer) log(root string) error {
 		p.printf("  hint: synced up to entry %d, offset %d of %s\n",
 			scan.watermark.index, scan.watermark.offset, segmentName(scan.watermark.segment))
 	}
-	return err
+	return scanErr
 }
 
+// stable prints the keys and values of the stable store under root. Values of eight bytes are printed as numbers.
 func (p *printer) stable(root string) error {
 	path := filepath.Join(root, "stable")
 	p.printf("stable %s\n", path)
@@ -208,39 +233,43 @@ func (p *printer) stable(root string) error {
 		p.printf("  %s\n", stableCopyNote)
 	}
 	p.printf("  record %d\n", rec.number)
-	for _, k := range slices.Sorted(maps.Keys(rec.values)) {
-		if v := rec.values[k]; len(v) == 8 {
-			p.printf("  %s: %d\n", k, be64(v))
+	for _, key := range slices.Sorted(maps.Keys(rec.values)) {
+		value := rec.values[key]
+		if len(value) == uint64Bytes {
+			p.printf("  %s: %d\n", key, be64(value))
 		} else {
-			p.printf("  %s: %q\n", k, v)
+			p.printf("  %s: %q\n", key, value)
 		}
 	}
 	return nil
 }
 
+// snapshots verifies each snapshot under root in full, and prints a line about it. The error includes the first
+// corruption.
 func (p *printer) snapshots(root string) error {
 	dir := filepath.Join(root, "snapshots")
 	p.printf("snapshots %s\n", dir)
-	found, err := scanSnapshots(dir)
-	var first error
-	for _, f := range found {
-		if f.corruption == nil {
-			f.corruption = checkSnapshot(dir, f.id)
+	found, scanErr := scanSnapshots(dir)
+	var firstCorruption error
+	for _, snapshot := range found {
+		if snapshot.corruption == nil {
+			snapshot.corruption = checkSnapshot(dir, snapshot.id)
 		}
-		if f.corruption != nil {
-			p.printf("  %s: %v\n", f.id, f.corruption)
-			if first == nil {
-				first = f.corruption
+		if snapshot.corruption != nil {
+			p.printf("  %s: %v\n", snapshot.id, snapshot.corruption)
+			if firstCorruption == nil {
+				firstCorruption = snapshot.corruption
 			}
 			continue
 		}
+		meta := &snapshot.meta
 		p.printf("  %s: index %d, term %d, %d bytes, %d servers\n",
-			f.id, f.meta.Index, f.meta.Term, f.meta.Size, len(f.meta.Configuration.Servers))
+			snapshot.id, meta.Index, meta.Term, meta.Size, len(meta.Configuration.Servers))
 	}
-	return errors.Join(err, first)
+	return errors.Join(scanErr, firstCorruption)
 }
 
-// raftDir returns the directory that contains the directories log, stable and snapshots.
+// raftDir returns the directory that contains the directories log, stable and snapshots: either dir/raft or dir itself.
 func raftDir(dir string) (string, error) {
 	for _, root := range []string{filepath.Join(dir, "raft"), dir} {
 		fi, err := os.Stat(filepath.Join(root, "log"))
@@ -265,12 +294,14 @@ func (l *logFiles) bounds() (first, next uint64) {
 	return segments[0].first, segments[len(segments)-1].next()
 }
 
+// GetLog reads an entry from the segment files into out, or returns raft.ErrLogNotFound.
 func (l *logFiles) GetLog(index uint64, out *raft.Log) error {
-	s, i := find(l.scan.segments, index)
-	if s == nil {
+	seg, position := find(l.scan.segments, index)
+	if seg == nil {
 		return raft.ErrLogNotFound
 	}
-	entries, err := readEntries(l.dir, l.scan.key, index, s.rangeOf(i, 0))
+	const truncations = 0 // a closed log is never truncated
+	entries, err := readEntries(l.dir, l.scan.key, index, seg.rangeOf(position, truncations))
 	if err != nil {
 		return err
 	}

@@ -40,6 +40,7 @@ type Options struct {
 	Logf func(format string, args ...any)
 }
 
+// setDefaults replaces zero fields with their defaults, and returns an error if a field is out of range.
 func (o *Options) setDefaults() error {
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = DefaultSegmentBytes
@@ -118,18 +119,24 @@ func Open(dir string, o Options) (*Log, error) {
 	if err := durable.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
+
 	l := &Log{dir: dir, opts: o, cache: newCache(o.CacheBytes), tidwallBatch: new(tidwall.Batch)}
 	scan, err := l.load()
 	if err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
+
 	l.header = scan.header
 	l.key = scan.key
 	l.segments = scan.segments
 	l.storeCall = scan.storeCall
 	l.commit.Store(scan.commit)
+
 	first, next := l.bounds()
-	l.hadWatermark = scan.watermarkCause == "" || first == next
+	isEmpty := first == next
+	foundWatermark := scan.watermarkCause == ""
+	l.hadWatermark = foundWatermark || isEmpty
+
 	if err := l.openFiles(); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
@@ -150,11 +157,13 @@ func (l *Log) load() (*logScan, error) {
 	if err := l.ensureHeader(); err != nil {
 		return nil, err
 	}
+
 	scan, err := scanLog(l.dir)
 	if err != nil {
 		return nil, err
 	}
 	if scan.header.resetTo != 0 {
+		// The log is new, or a crash has interrupted a reset.
 		if err := finishReset(l.dir, scan.header); err != nil {
 			return nil, fmt.Errorf("finish reset: %w", err)
 		}
@@ -191,7 +200,8 @@ func checkMissingHeader(dir string) error {
 		return err
 	}
 	_, err = os.Stat(filepath.Join(dir, watermarkFileName))
-	if len(firsts) > 0 || err == nil {
+	hasWatermarkFile := err == nil
+	if len(firsts) > 0 || hasWatermarkFile {
 		return &CorruptionError{
 			File:  filepath.Join(dir, logHeaderFile),
 			Cause: "the file is missing, but other log files exist",
@@ -214,6 +224,7 @@ func (l *Log) openFiles() error {
 		l.segments = append(l.segments, tail)
 		l.mu.Unlock()
 	}
+
 	appender, err := openAppender(l.dir, &tidwall.Options{
 		NoSync:           true, // append syncs once per StoreLogs call
 		SegmentSize:      l.opts.SegmentBytes,
@@ -225,11 +236,14 @@ func (l *Log) openFiles() error {
 	if err != nil {
 		return fmt.Errorf("open segments: %w", err)
 	}
-	if last, err := appender.LastIndex(); err != nil || last != tail.next()-1 {
+	// tidwall/wal reads the last segment by itself, and must agree with the scan about where the log ends.
+	last, err := appender.LastIndex()
+	if err != nil || last != tail.next()-1 {
 		mismatch := fmt.Errorf("open segments: last index %d does not match the last verified index %d: %v",
 			last, tail.next()-1, err)
 		return errors.Join(mismatch, appender.Close())
 	}
+
 	tailFile, err := openTailFile(l.dir, tail.first, tail.size)
 	if err != nil {
 		return errors.Join(err, appender.Close())
@@ -238,6 +252,7 @@ func (l *Log) openFiles() error {
 	if err != nil {
 		return errors.Join(err, tailFile.close(), appender.Close())
 	}
+
 	l.appender = appender
 	l.tailFile = tailFile
 	l.watermarkFile = watermarkFile
@@ -261,13 +276,15 @@ func (l *Log) Close() error {
 	if l.closed.Swap(true) {
 		return ErrClosed
 	}
+
+	// Remove the preallocated space, unless a failed write has left the end of the file unknown.
 	var err error
 	if l.failure.Load() == nil {
 		err = l.tailFile.trim(l.segments[len(l.segments)-1].size)
 	}
 	err = errors.Join(err, l.closeFiles())
-	if p := l.failure.Load(); p != nil {
-		return *p
+	if failure := l.failure.Load(); failure != nil {
+		return *failure
 	}
 	if err != nil {
 		return fmt.Errorf("close log: %w", err)
@@ -301,6 +318,8 @@ func (l *Log) writeOrFail(what string, op func() error) error {
 	return nil
 }
 
+// fail marks the log as unusable, logs the cause and calls Options.Fatal. Only the first call has an effect. It returns
+// the error that all later operations return.
 func (l *Log) fail(cause error) error {
 	l.failOnce.Do(func() {
 		err := fmt.Errorf("%w: %w; the write may not have been persisted; restart the process", ErrFailed, cause)
@@ -351,25 +370,29 @@ type counters struct{ entries, bytes atomic.Uint64 }
 
 // Stats returns the current statistics. It also works on a failed or closed log.
 func (l *Log) Stats() Stats {
-	s := Stats{
+	stats := Stats{
 		EntriesWritten:  l.written.entries.Load(),
 		BytesWritten:    l.written.bytes.Load(),
 		CacheLimitBytes: l.opts.CacheBytes,
 	}
+
 	l.cache.mu.Lock()
-	s.CacheBytes = l.cache.bytes
+	stats.CacheBytes = l.cache.bytes
 	l.cache.mu.Unlock()
+
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	s.Segments = len(l.segments)
+	stats.Segments = len(l.segments)
 	for _, seg := range l.segments {
-		s.Bytes += uint64(seg.size)
+		stats.Bytes += uint64(seg.size)
 	}
-	if first, next := l.segments[0].first, l.segments[len(l.segments)-1].next(); first != next {
-		s.FirstIndex = first
-		s.LastIndex = next - 1
+	first := l.segments[0].first
+	next := l.segments[len(l.segments)-1].next()
+	if first != next {
+		stats.FirstIndex = first
+		stats.LastIndex = next - 1
 	}
-	return s
+	return stats
 }
 
 // reportSync calls Options.ObserveSync with the duration of a sync.

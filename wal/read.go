@@ -54,20 +54,22 @@ type diskRange struct {
 	size        int64 // where the segment's last published record ends
 }
 
-// locate returns an entry from the cache, or else its position on disk. It does not find entries
-// that are not durable yet.
-func (l *Log) locate(index uint64) (e raft.Log, cached bool, p diskRange, found bool) {
+// locate returns an entry from the cache, or else its position on disk. found is false if the log does not contain the
+// entry, or if it is not durable yet.
+func (l *Log) locate(index uint64) (entry raft.Log, cached bool, onDisk diskRange, found bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	s, i := find(l.segments, index)
-	if s == nil {
-		return e, false, p, false
+	seg, position := find(l.segments, index)
+	if seg == nil {
+		return raft.Log{}, false, diskRange{}, false
 	}
+
 	// Read the cache under l.mu, so that no truncation happens in between.
-	if e, cached = l.cache.get(index); cached {
-		return e, true, p, true
+	entry, cached = l.cache.get(index)
+	if !cached {
+		onDisk = seg.rangeOf(position, l.truncations)
 	}
-	return e, false, s.rangeOf(i, l.truncations), true
+	return entry, cached, onDisk, true
 }
 
 // find returns the segment that contains the entry at index, and the entry's position in it. The segment is nil if
@@ -87,23 +89,24 @@ func (l *Log) GetLog(index uint64, out *raft.Log) error {
 		if err := l.check(); err != nil {
 			return err
 		}
-		e, cached, p, found := l.locate(index)
+		entry, cached, onDisk, found := l.locate(index)
 		if !found {
 			return raft.ErrLogNotFound
 		}
 		if cached {
-			*out = e
+			*out = entry
 			return nil
 		}
-		entries, err := readEntries(l.dir, l.key, index, p)
+
+		entries, err := readEntries(l.dir, l.key, index, onDisk)
 		// A concurrent truncation can invalidate the data or cause the error. In that case nothing is cached, and the
 		// read is retried, at most once per truncation.
-		unchanged := l.cacheEntries(entries, p.truncations)
+		notTruncated := l.cacheEntries(entries, onDisk.truncations)
 		if err == nil {
 			*out = entries[0]
 			return nil
 		}
-		if unchanged {
+		if notTruncated {
 			return fmt.Errorf("read entry %d: %w", index, err)
 		}
 	}
@@ -125,61 +128,87 @@ func (l *Log) cacheEntries(entries []raft.Log, truncations uint64) bool {
 
 // readEntries reads the entry at index, and any following entries within readAheadBytes. It holds no lock, and opens
 // the file on each call; the read-ahead amortizes that cost.
-func readEntries(dir string, k frameKey, index uint64, p diskRange) ([]raft.Log, error) {
-	f, err := os.Open(segmentPath(dir, p.segment))
+func readEntries(dir string, key frameKey, index uint64, onDisk diskRange) ([]raft.Log, error) {
+	f, err := os.Open(segmentPath(dir, onDisk.segment))
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	size := max(p.end-p.off, readAheadBytes)
-	buf := make([]byte, min(size, p.size-p.off))
-	if _, err := f.ReadAt(buf, p.off); err != nil {
+
+	// Read at least the requested record, but nothing beyond the segment's last published one.
+	wantBytes := max(onDisk.end-onDisk.off, readAheadBytes)
+	buf := make([]byte, min(wantBytes, onDisk.size-onDisk.off))
+	if _, err := f.ReadAt(buf, onDisk.off); err != nil {
 		if err == io.EOF {
-			err = &CorruptionError{File: f.Name(), Offset: p.off, Cause: "the file was truncated"}
+			err = &CorruptionError{File: f.Name(), Offset: onDisk.off, Cause: "the file was truncated"}
 		}
 		return nil, err
 	}
+
 	var entries []raft.Log
-	off := p.off
+	offset := onDisk.off
 	for len(buf) > 0 {
-		n, width, cause := decodePrefix(buf)
-		if cause == "" && width+n > len(buf) {
-			cause = "record extends beyond the end of the log"
-		}
-		var h frameHeader
-		if cause == "" {
-			h, cause = decodeFrame(buf[width:width+n], k, p.segment, off+int64(width), index)
-		}
-		if cause != "" && len(entries) == 0 {
-			return nil, &CorruptionError{File: f.Name(), Offset: off, Cause: cause}
-		}
+		entry, recordLen, cause := decodeRecord(buf, key, onDisk.segment, offset, index)
 		if cause != "" {
-			break // cut off by the end of buf, or corrupt; a read of that entry will report it
+			if len(entries) == 0 {
+				return nil, &CorruptionError{File: f.Name(), Offset: offset, Cause: cause}
+			}
+			break // a later record is cut off by the end of buf, or corrupt; a read of that entry will report it
 		}
-		entries = append(entries, h.entry(buf[width:width+n]))
-		buf = buf[width+n:]
-		off += int64(width + n)
+		entries = append(entries, entry)
+		buf = buf[recordLen:]
+		offset += int64(recordLen)
 		index++
 	}
 	return entries, nil
+}
+
+// decodeRecord decodes the record at the start of buf, which was read from an offset of a segment and must hold the
+// entry with the given index. The entry shares memory with buf. If the record is invalid, cause describes the problem.
+func decodeRecord(
+	buf []byte,
+	key frameKey,
+	segment uint64,
+	offset int64,
+	index uint64,
+) (entry raft.Log, recordLen int, cause string) {
+	frameLen, prefixWidth, cause := decodePrefix(buf)
+	if cause != "" {
+		return raft.Log{}, 0, cause
+	}
+	recordLen = prefixWidth + frameLen
+	if recordLen > len(buf) {
+		return raft.Log{}, 0, "record extends beyond the end of the log"
+	}
+
+	frame := buf[prefixWidth:recordLen]
+	header, cause := decodeFrame(frame, key, segment, offset+int64(prefixWidth), index)
+	if cause != "" {
+		return raft.Log{}, 0, cause
+	}
+	return header.entry(frame), recordLen, ""
 }
 
 // BytesSince returns the size in bytes, on disk, of the entries after index.
 func (l *Log) BytesSince(index uint64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	var sum int64
+	var total int64
 	for i := len(l.segments) - 1; i >= 0; i-- {
-		s := l.segments[i]
-		if index >= s.first {
-			if n := index - s.first; n < uint64(len(s.offsets)) {
-				sum += s.size - s.end(int(n))
-			}
-			break
+		seg := l.segments[i]
+		if index < seg.first {
+			total += seg.size
+			continue
 		}
-		sum += s.size
+
+		// This segment contains index, unless that is beyond the end of the log. Count only the records after it.
+		position := index - seg.first
+		if position < uint64(len(seg.offsets)) {
+			total += seg.size - seg.end(int(position))
+		}
+		break
 	}
-	return uint64(sum)
+	return uint64(total)
 }
 
 // OldestWithin returns the lowest index from which the rest of the log occupies at most maxBytes on disk. It returns

@@ -25,21 +25,21 @@ import (
 //     Entries that other members rely on are lost: Reconcile returns ErrEntriesLost, and the member must not start.
 //   - A newer snapshot is corrupt, but the log covers it. The snapshot is renamed with the suffix ".damaged".
 func Reconcile(l *Log, s *Snapshots, load func(state io.Reader) error) error {
-	p, err := planReconcile(s.dir, l, load)
+	plan, err := planReconcile(s.dir, l, load)
 	if err != nil {
 		return fmt.Errorf("reconcile log and snapshots: %w", err)
 	}
-	for _, d := range p.damaged {
-		s.logf("quarantined damaged snapshot %s; its entries are still in the log: %v", d.id, d.corruption)
-		if err := s.quarantine(d.id); err != nil {
+	for _, damaged := range plan.damaged {
+		s.logf("quarantined damaged snapshot %s; its entries are still in the log: %v", damaged.id, damaged.corruption)
+		if err := s.quarantine(damaged.id); err != nil {
 			return fmt.Errorf("reconcile log and snapshots: %w", err)
 		}
 	}
-	if p.resetTo == 0 {
+	if plan.resetTo == 0 {
 		return nil
 	}
-	l.opts.Logf("%s", p.reason)
-	if err := l.Reset(p.resetTo); err != nil {
+	l.opts.Logf("%s", plan.reason)
+	if err := l.Reset(plan.resetTo); err != nil {
 		return fmt.Errorf("reconcile log and snapshots: %w", err)
 	}
 	return nil
@@ -59,43 +59,57 @@ type reconcilePlan struct {
 	reason  string
 }
 
-func planReconcile(snapDir string, l logReader, load func(io.Reader) error) (p reconcilePlan, err error) {
+// planReconcile decides what Reconcile must do, without changing any file. It passes the state of the newest intact
+// snapshot to load. If entries are missing from both the log and the snapshots, the error wraps ErrEntriesLost.
+func planReconcile(snapDir string, l logReader, load func(io.Reader) error) (reconcilePlan, error) {
+	var plan reconcilePlan
+	if err := plan.loadNewestIntact(snapDir, load); err != nil {
+		return plan, err
+	}
+	if err := plan.checkStart(l); err != nil {
+		return plan, err
+	}
+	if err := plan.decideReset(l); err != nil {
+		return plan, err
+	}
+
+	// A damaged snapshot can be given up only if the log has its entries, and is not about to be reset.
+	for _, damaged := range plan.damaged {
+		inLog, err := sameTerm(l, damaged.id)
+		if err != nil {
+			return plan, err
+		}
+		if !inLog || plan.resetTo != 0 {
+			return plan, plan.entriesLost(fmt.Sprintf(
+				"snapshot %s is damaged, and neither an older snapshot nor the log contains its entries",
+				damaged.id))
+		}
+	}
+	return plan, nil
+}
+
+// loadNewestIntact passes the snapshots to load, newest first, until one is intact. That one becomes p.base, and the
+// newer ones p.damaged. It returns any error other than corruption.
+func (p *reconcilePlan) loadNewestIntact(snapDir string, load func(io.Reader) error) error {
 	found, err := scanSnapshots(snapDir)
 	if err != nil {
-		return p, err
+		return err
 	}
 	for i := range found {
-		c := &found[i]
-		if c.corruption == nil {
-			c.corruption = loadSnapshot(snapDir, c.id, load)
+		snapshot := &found[i]
+		if snapshot.corruption == nil {
+			snapshot.corruption = loadSnapshot(snapDir, snapshot.id, load)
 		}
-		if c.corruption == nil {
-			p.base = c
-			break
+		if snapshot.corruption == nil {
+			p.base = snapshot
+			return nil
 		}
-		if !errors.Is(c.corruption, ErrCorrupt) {
-			return p, c.corruption
+		if !errors.Is(snapshot.corruption, ErrCorrupt) {
+			return snapshot.corruption
 		}
-		p.damaged = append(p.damaged, *c)
+		p.damaged = append(p.damaged, *snapshot)
 	}
-	if err := p.checkStart(l); err != nil {
-		return p, err
-	}
-	if err := p.decideReset(l); err != nil {
-		return p, err
-	}
-	for _, d := range p.damaged {
-		inLog, err := sameTerm(l, d.id)
-		if err != nil {
-			return p, err
-		}
-		if !inLog || p.resetTo != 0 {
-			return p, p.entriesLost(fmt.Sprintf(
-				"snapshot %s is damaged, and neither an older snapshot nor the log contains its entries",
-				d.id))
-		}
-	}
-	return p, nil
+	return nil
 }
 
 // checkStart returns an error if there is a gap between snapshot and log.
@@ -113,6 +127,8 @@ func (p *reconcilePlan) checkStart(l logReader) error {
 		first, first-1, base))
 }
 
+// decideReset sets p.resetTo and p.reason if the log cannot continue from the newest intact snapshot: it ends before
+// the snapshot, or has another term at the snapshot's index.
 func (p *reconcilePlan) decideReset(l logReader) error {
 	if p.base == nil {
 		return nil
@@ -128,13 +144,17 @@ func (p *reconcilePlan) decideReset(l logReader) error {
 	if id.index < first {
 		return nil // the log begins right after the snapshot: no term to compare
 	}
+
 	same, err := sameTerm(l, id)
-	if err == nil && !same {
+	if err != nil {
+		return err
+	}
+	if !same {
 		p.resetTo = id.index + 1
 		p.reason = fmt.Sprintf("the term of snapshot %s does not match the log; resetting the log to start at entry %d",
 			id, p.resetTo)
 	}
-	return err
+	return nil
 }
 
 // sameTerm reports whether the log contains an entry with the snapshot's index and term.
@@ -144,7 +164,10 @@ func sameTerm(l logReader, id snapID) (bool, error) {
 	if errors.Is(err, raft.ErrLogNotFound) {
 		return false, nil
 	}
-	return err == nil && e.Term == id.term, err
+	if err != nil {
+		return false, err
+	}
+	return e.Term == id.term, nil
 }
 
 func (p *reconcilePlan) entriesLost(why string) error {

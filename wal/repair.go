@@ -40,6 +40,7 @@ type logScan struct {
 func scanLog(dir string) (*logScan, error) {
 	h, err := readLogHeader(dir)
 	if errors.Is(err, fs.ErrNotExist) {
+		// A missing header is corruption if other log files exist.
 		if headerErr := checkMissingHeader(dir); headerErr != nil {
 			err = headerErr
 		}
@@ -47,6 +48,7 @@ func scanLog(dir string) (*logScan, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	scan := &logScan{header: h, key: newFrameKey(h.salt)}
 	scan.watermark, scan.storeCall, scan.watermarkCause, err = readWatermark(dir, scan.key)
 	if err != nil {
@@ -59,6 +61,7 @@ func scanLog(dir string) (*logScan, error) {
 		scan.segments = []*segment{{first: h.resetTo}}
 		return scan, nil
 	}
+
 	firsts, err := listSegments(dir)
 	if err != nil {
 		return scan, err
@@ -67,7 +70,8 @@ func scanLog(dir string) (*logScan, error) {
 		return scan, &CorruptionError{File: dir, Cause: "the log has a header but no segment files"}
 	}
 	for i, first := range firsts {
-		if err := scan.addSegment(dir, first, i == len(firsts)-1); err != nil {
+		isLast := i == len(firsts)-1
+		if err := scan.addSegment(dir, first, isLast); err != nil {
 			return scan, err
 		}
 	}
@@ -78,34 +82,41 @@ func scanLog(dir string) (*logScan, error) {
 //
 // A segment is created only after the previous one and the directory have been synced. Any invalid record before the
 // last file is therefore corruption, and so is a gap between two files.
-func (scan *logScan) addSegment(dir string, first uint64, last bool) error {
-	if n := len(scan.segments); n > 0 && scan.segments[n-1].next() != first {
-		prev := scan.segments[n-1]
-		return &CorruptionError{File: segmentPath(dir, prev.first), Offset: prev.size,
-			Cause: fmt.Sprintf("the file ends at entry %d, but the next file, %s, starts at entry %d",
-				prev.next()-1, segmentName(first), first)}
+func (scan *logScan) addSegment(dir string, first uint64, isLast bool) error {
+	if len(scan.segments) > 0 {
+		prev := scan.segments[len(scan.segments)-1]
+		if prev.next() != first {
+			return &CorruptionError{
+				File:   segmentPath(dir, prev.first),
+				Offset: prev.size,
+				Cause: fmt.Sprintf("the file ends at entry %d, but the next file, %s, starts at entry %d",
+					prev.next()-1, segmentName(first), first),
+			}
+		}
 	}
-	s, err := scanSegment(dir, scan.key, first)
+
+	scanned, err := scanSegment(dir, scan.key, first)
 	if err != nil {
 		return err
 	}
 	path := segmentPath(dir, first)
-	if s.stopCause != "" && !last {
-		return &CorruptionError{File: path, Offset: s.size, Cause: s.stopCause + " in a non-final segment"}
+	if scanned.stopCause != "" && !isLast {
+		return &CorruptionError{File: path, Offset: scanned.size, Cause: scanned.stopCause + " in a non-final segment"}
 	}
-	if last {
-		if err := s.checkTail(dir, scan.key); err != nil {
+	if isLast {
+		if err := scanned.checkTail(dir, scan.key); err != nil {
 			return err
 		}
 	}
-	scan.segments = append(scan.segments, &s.segment)
-	scan.lasts = append(scan.lasts, s.last)
-	scan.storeCall = max(scan.storeCall, s.last.storeCall)
-	scan.commit = max(scan.commit, s.last.committed())
-	if !last {
+
+	scan.segments = append(scan.segments, &scanned.segment)
+	scan.lasts = append(scan.lasts, scanned.last)
+	scan.storeCall = max(scan.storeCall, scanned.last.storeCall)
+	scan.commit = max(scan.commit, scanned.last.committed())
+	if !isLast {
 		return nil
 	}
-	return scan.classifyTail(dir, &s)
+	return scan.classifyTail(dir, &scanned)
 }
 
 // classifyTail decides whether the bytes after the last valid record are corruption or a torn write. They are
@@ -127,18 +138,18 @@ func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 		}
 	}
 	if scan.watermark.covers(s.first, validBytes) {
-		what := s.stopCause
+		symptom := s.stopCause
 		switch {
-		case what == "":
-			what = "unexpected end of file"
+		case symptom == "":
+			symptom = "unexpected end of file"
 		case s.zeroTail:
-			what = "the rest of the file is zeros"
+			symptom = "the rest of the file is zeros"
 		}
 		return &CorruptionError{
 			File:   path,
 			Offset: validBytes,
 			Cause: fmt.Sprintf("%s, but the log was already synced through entry %d (offset %d)",
-				what, scan.watermark.index, scan.watermark.offset),
+				symptom, scan.watermark.index, scan.watermark.offset),
 		}
 	}
 	if s.proof > 0 {
@@ -149,6 +160,9 @@ func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 				s.stopCause, s.proof),
 		}
 	}
+
+	// Nothing synced is damaged. Note how much of the segment is known to be durable, so that repair rewrites only the
+	// rest.
 	scan.durable = watermark{segment: s.first}
 	for _, w := range []watermark{scan.watermark, s.last.durable} {
 		if w.segment == s.first && w.offset > scan.durable.offset {
@@ -168,6 +182,7 @@ func (scan *logScan) repair(dir string, logf func(string, ...any)) error {
 		return fmt.Errorf("repair log: %w", err)
 	}
 	defer f.Close()
+
 	if scan.tailCause != "" {
 		logf("%s: offset %d: %s; recovering from an unsynced write by truncating %d bytes after entry %d",
 			path, tail.size, scan.tailCause, scan.fileSize-tail.size, tail.next()-1)
@@ -178,6 +193,8 @@ func (scan *logScan) repair(dir string, logf func(string, ...any)) error {
 			return fmt.Errorf("truncate log tail: %w", err)
 		}
 	}
+
+	// Write the records that are not known to be durable again, in case an earlier sync of them failed.
 	if err := rewrite(f, scan.durable.offset, tail.size); err != nil {
 		return fmt.Errorf("repair log: %w", err)
 	}
@@ -238,6 +255,7 @@ func finishReset(dir string, h logHeader) error {
 	if err := durable.Remove(filepath.Join(dir, watermarkFileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("reset log: %w", err)
 	}
+
 	if err := startSegment(dir, h.resetTo); err != nil {
 		return err
 	}

@@ -47,9 +47,11 @@ func listSegments(dir string) ([]uint64, error) {
 	var firsts []uint64
 	for _, f := range files {
 		name := f.Name()
-		if len(name) < segmentNameLen || strings.Trim(name[:segmentNameLen], "0123456789") != "" {
+		startsWithIndex := len(name) >= segmentNameLen && strings.Trim(name[:segmentNameLen], "0123456789") == ""
+		if !startsWithIndex {
 			continue
 		}
+
 		first, err := strconv.ParseUint(name[:segmentNameLen], 10, 64)
 		suffix := name[segmentNameLen:]
 		isCopy := len(firsts) > 0 && firsts[len(firsts)-1] == first
@@ -57,6 +59,7 @@ func listSegments(dir string) ([]uint64, error) {
 		if isCopy && !isTruncation {
 			continue
 		}
+
 		validName := err == nil && first != 0 && suffix == ""
 		if !validName || f.IsDir() {
 			return nil, &CorruptionError{File: filepath.Join(dir, name), Cause: "unexpected file in the log directory"}
@@ -98,13 +101,17 @@ func (s *segmentScan) scanRest(dir string, k frameKey) error {
 	s.fileSize = fi.Size()
 	s.stopCause = ""
 	s.zeroTail = false
-	r := bufio.NewReaderSize(io.NewSectionReader(f, s.size, s.fileSize-s.size), 128<<10)
+
+	unscanned := io.NewSectionReader(f, s.size, s.fileSize-s.size)
+	r := bufio.NewReaderSize(unscanned, fileBufferBytes)
 	var buf []byte
 	for s.stopCause == "" && s.size < s.fileSize {
 		if buf, err = s.scanRecord(r, k, buf); err != nil {
 			return fmt.Errorf("read segment %s: %w", f.Name(), err)
 		}
 	}
+
+	// The scan has stopped before the end of the file. Find out whether the rest is only preallocated space.
 	if s.stopCause != "" {
 		rest := io.NewSectionReader(f, s.size, s.fileSize-s.size)
 		if s.zeroTail, err = onlyZeros(rest); err != nil {
@@ -151,6 +158,7 @@ func (s *segmentScan) scanRecord(r *bufio.Reader, k frameKey, buf []byte) ([]byt
 		s.stopCause = "file exceeds the maximum segment size"
 		return buf, nil
 	}
+
 	if _, err := r.Discard(width); err != nil {
 		return buf, err
 	}
@@ -165,6 +173,7 @@ func (s *segmentScan) scanRecord(r *bufio.Reader, k frameKey, buf []byte) ([]byt
 		s.stopCause = cause
 		return buf, nil
 	}
+
 	s.last = h
 	s.offsets = append(s.offsets, uint32(s.size))
 	s.size += int64(width + n)
@@ -176,34 +185,42 @@ func (s *segmentScan) scanRecord(r *bufio.Reader, k frameKey, buf []byte) ([]byt
 //
 // Only the header is verified. A valid header was written by this log at this position, so its watermark holds even if
 // the record's data is corrupt.
-func findSyncProof(dir string, k frameKey, first uint64, from int64) (at int64, found bool, err error) {
+func findSyncProof(dir string, key frameKey, first uint64, from int64) (at int64, found bool, err error) {
 	f, err := os.Open(segmentPath(dir, first))
 	if err != nil {
 		return 0, false, fmt.Errorf("search segment: %w", err)
 	}
 	defer f.Close()
-	window := make([]byte, 1<<20)
-	for pos := from; ; {
-		n, err := f.ReadAt(window, pos)
+
+	const windowBytes = 1 << 20
+	window := make([]byte, windowBytes)
+	windowStart := from
+	for {
+		n, err := f.ReadAt(window, windowStart)
 		if err != nil && err != io.EOF {
 			return 0, false, fmt.Errorf("search segment: %w", err)
 		}
-		w := window[:n]
-		for i := 0; i+frameHeaderBytes <= n; i++ {
-			j := bytes.Index(w[i:n-frameHeaderBytes+len(frameMagic)], []byte(frameMagic))
-			if j < 0 {
+
+		// The record boundaries after the damage are unknown, so try each magic string that a whole header can follow.
+		lastHeaderStart := n - frameHeaderBytes
+		for i := 0; i <= lastHeaderStart; i++ {
+			distance := bytes.Index(window[i:lastHeaderStart+len(frameMagic)], []byte(frameMagic))
+			if distance < 0 {
 				break
 			}
-			i += j
-			h, cause := decodeFrameHeader(w[i:i+frameHeaderBytes], k, first, pos+int64(i))
-			if cause == "" && h.durable.covers(first, from) {
-				return pos + int64(i), true, nil
+			i += distance
+			offset := windowStart + int64(i)
+			header, cause := decodeFrameHeader(window[i:i+frameHeaderBytes], key, first, offset)
+			if cause == "" && header.durable.covers(first, from) {
+				return offset, true, nil
 			}
 		}
+
 		if n < len(window) {
-			return 0, false, nil
+			return 0, false, nil // the end of the file
 		}
-		pos += int64(n - frameHeaderBytes + 1)
+		// The windows overlap, so that a header that spans two of them is not missed.
+		windowStart += int64(lastHeaderStart + 1)
 	}
 }
 
@@ -213,19 +230,21 @@ func findSyncProof(dir string, k frameKey, first uint64, from int64) (at int64, 
 func (s *segmentScan) checkTail(dir string, k frameKey) error {
 	for s.stopCause != "" {
 		validBytes := s.size
-		at, found, err := findSyncProof(dir, k, s.first, validBytes)
+		proofOffset, found, err := findSyncProof(dir, k, s.first, validBytes)
 		if err != nil {
 			return err
 		}
 		if err := s.scanRest(dir, k); err != nil {
 			return err
 		}
-		if s.size == validBytes {
-			if found && s.stopCause != "" {
-				s.proof = at
-			}
-			return nil
+		if s.size != validBytes {
+			continue // the member has written more records
 		}
+
+		if found && s.stopCause != "" {
+			s.proof = proofOffset
+		}
+		return nil
 	}
 	return nil
 }

@@ -32,6 +32,8 @@ type snapMeta struct {
 	StateXXH64 uint64 // 64-bit xxHash of the state file
 }
 
+// encode returns the contents of the metadata file: the magic string, a checksum of all that follows it, the length of
+// the JSON, and the JSON.
 func (m *snapMeta) encode() ([]byte, error) {
 	body, err := json.Marshal(m)
 	if err != nil {
@@ -41,22 +43,32 @@ func (m *snapMeta) encode() ([]byte, error) {
 		return nil, fmt.Errorf("snapshot metadata is %d bytes: %w; the limit is %d",
 			len(body), ErrTooLarge, MaxSnapshotMetaBytes)
 	}
-	b := append([]byte(snapMagic), 0, 0, 0, 0)
+
+	b := append([]byte(snapMagic), 0, 0, 0, 0) // checksum, set below
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(body)))
 	b = append(b, body...)
-	binary.LittleEndian.PutUint32(b[4:], crc32.Checksum(b[8:], castagnoli))
+	binary.LittleEndian.PutUint32(b[checksumOffset:], crc32.Checksum(b[checksumEnd:], castagnoli))
 	return b, nil
 }
 
+// clone returns a copy that shares no memory with m.
+func (m *snapMeta) clone() snapMeta {
+	cloned := *m
+	cloned.Configuration = m.Configuration.Clone()
+	cloned.Peers = bytes.Clone(m.Peers)
+	return cloned
+}
+
+// decodeSnapMeta decodes the output of snapMeta.encode. If it is invalid, cause describes the problem.
 func decodeSnapMeta(b []byte) (m snapMeta, cause string) {
 	switch {
 	case len(b) < snapHeadBytes:
 		return m, fmt.Sprintf("snapshot metadata is too short (%d bytes)", len(b))
-	case string(b[:4]) != snapMagic:
+	case string(b[:len(snapMagic)]) != snapMagic:
 		return m, "invalid snapshot metadata or unsupported version"
-	case binary.LittleEndian.Uint32(b[4:]) != crc32.Checksum(b[8:], castagnoli):
+	case binary.LittleEndian.Uint32(b[checksumOffset:]) != crc32.Checksum(b[checksumEnd:], castagnoli):
 		return m, "checksum does not match"
-	case int64(binary.LittleEndian.Uint32(b[8:])) != int64(len(b)-snapHeadBytes):
+	case int64(binary.LittleEndian.Uint32(b[checksumEnd:])) != int64(len(b)-snapHeadBytes):
 		return m, "length does not match"
 	}
 	if err := json.Unmarshal(b[snapHeadBytes:], &m); err != nil {
@@ -86,17 +98,19 @@ func (id snapID) newer(o snapID) bool {
 	return id.counter > o.counter
 }
 
+// parseSnapID parses a name of the form term-index-counter. It accepts only what snapID.String produces, so each ID has
+// a single name.
 func parseSnapID(name string) (id snapID, ok bool) {
 	parts := strings.Split(name, "-")
 	if len(parts) != 3 {
 		return id, false
 	}
-	for i, to := range []*uint64{&id.term, &id.index, &id.counter} {
-		v, err := strconv.ParseUint(parts[i], 10, 64)
+	for i, field := range []*uint64{&id.term, &id.index, &id.counter} {
+		number, err := strconv.ParseUint(parts[i], 10, 64)
 		if err != nil {
 			return id, false
 		}
-		*to = v
+		*field = number
 	}
 	return id, id.String() == name
 }
@@ -120,20 +134,16 @@ func (k *metaCache) decode(id snapID, b []byte) (snapMeta, string) {
 	if k == nil {
 		return decodeSnapMeta(b)
 	}
-	if known, ok := k.byID[id]; ok && bytes.Equal(known.text, b) {
-		m := known.meta
-		m.Configuration = m.Configuration.Clone()
-		m.Peers = bytes.Clone(m.Peers)
-		return m, ""
+	cached, ok := k.byID[id]
+	if ok && bytes.Equal(cached.text, b) {
+		return cached.meta.clone(), ""
 	}
-	m, cause := decodeSnapMeta(b)
+
+	meta, cause := decodeSnapMeta(b)
 	if cause == "" {
-		known := cachedMeta{text: b, meta: m}
-		known.meta.Configuration = m.Configuration.Clone()
-		known.meta.Peers = bytes.Clone(m.Peers)
-		k.byID[id] = known
+		k.byID[id] = cachedMeta{text: b, meta: meta.clone()}
 	}
-	return m, cause
+	return meta, cause
 }
 
 // keepOnly evicts the metadata of snapshots that are not in found.
@@ -150,46 +160,54 @@ func (k *metaCache) keepOnly(found []foundSnapshot) {
 	k.byID = kept
 }
 
-// read is like readSnapMeta, but uses the cache.
+// read reads and verifies the metadata of the snapshot in dir, and checks the size of its state file. Damage is returned
+// as a *CorruptionError. k may be nil, in which case nothing is cached.
 func (k *metaCache) read(dir string, id snapID) (snapMeta, error) {
 	path := filepath.Join(dir, snapMetaFile)
-	b, err := readBounded(path, snapHeadBytes+MaxSnapshotMetaBytes)
+	data, err := readBounded(path, snapHeadBytes+MaxSnapshotMetaBytes)
 	if errors.Is(err, os.ErrNotExist) {
 		return snapMeta{}, &CorruptionError{File: path, Cause: "the file is missing"}
 	}
 	if err != nil {
 		return snapMeta{}, err
 	}
-	m, cause := k.decode(id, b)
-	if cause == "" && (m.ID != id.String() || m.Index != id.index || m.Term != id.term) {
-		cause = fmt.Sprintf("metadata belongs to snapshot %.64q", m.ID)
-	}
+
+	meta, cause := k.decode(id, data)
 	if cause != "" {
-		return m, &CorruptionError{File: path, Cause: cause}
+		return meta, &CorruptionError{File: path, Cause: cause}
 	}
-	state := filepath.Join(dir, snapStateFile)
-	fi, err := os.Stat(state)
-	switch {
-	case errors.Is(err, os.ErrNotExist):
-		return m, &CorruptionError{File: state, Cause: "the file is missing"}
-	case err != nil:
-		return m, err
-	case fi.Size() != m.Size:
-		return m, &CorruptionError{
-			File:   state,
-			Offset: min(fi.Size(), m.Size),
-			Cause:  fmt.Sprintf("file size is %d bytes, expected %d", fi.Size(), m.Size),
-		}
+	if meta.ID != id.String() || meta.Index != id.index || meta.Term != id.term {
+		return meta, &CorruptionError{File: path, Cause: fmt.Sprintf("metadata belongs to snapshot %.64q", meta.ID)}
 	}
-	return m, nil
+	return meta, checkStateSize(filepath.Join(dir, snapStateFile), meta.Size)
 }
 
-// findSnapshots returns the snapshots among the files of a directory, newest first.
+// checkStateSize returns a *CorruptionError if the state file at path is missing or does not have the expected size.
+func checkStateSize(path string, wantSize int64) error {
+	info, err := os.Stat(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return &CorruptionError{File: path, Cause: "the file is missing"}
+	}
+	if err != nil {
+		return err
+	}
+	if info.Size() != wantSize {
+		return &CorruptionError{
+			File:   path,
+			Offset: min(info.Size(), wantSize),
+			Cause:  fmt.Sprintf("file size is %d bytes, expected %d", info.Size(), wantSize),
+		}
+	}
+	return nil
+}
+
+// findSnapshots returns the snapshots among the files of a directory, newest first. A damaged snapshot is included
+// along with its error.
 func (k *metaCache) findSnapshots(dir string, files []os.DirEntry) ([]foundSnapshot, error) {
 	var found []foundSnapshot
 	for _, f := range files {
-		id, ours := parseSnapID(f.Name())
-		if !ours {
+		id, isSnapshot := parseSnapID(f.Name())
+		if !isSnapshot {
 			continue
 		}
 		meta, err := k.read(filepath.Join(dir, f.Name()), id)

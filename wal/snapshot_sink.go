@@ -79,23 +79,26 @@ func (k *sink) publish() error {
 	return durable.SyncDir(k.store.dir)
 }
 
+// finish makes the snapshot durable in its temporary directory: first the state, then the metadata with the state's
+// checksum. It closes the state file even if it fails.
 func (k *sink) finish() error {
 	err := k.w.Flush()
 	if err == nil {
 		err = k.file.Sync()
 	}
-	if cerr := k.file.File.Close(); err == nil {
-		err = cerr
+	if closeErr := k.file.File.Close(); err == nil {
+		err = closeErr
 	}
 	if err != nil {
 		return err
 	}
+
 	k.meta.StateXXH64 = k.sum.Sum64()
-	b, err := k.meta.encode()
+	encodedMeta, err := k.meta.encode()
 	if err != nil {
 		return err
 	}
-	if err := durable.WriteFile(filepath.Join(k.tmp, snapMetaFile), b); err != nil {
+	if err := durable.WriteFile(filepath.Join(k.tmp, snapMetaFile), encodedMeta); err != nil {
 		return err
 	}
 	return durable.SyncDir(k.tmp)

@@ -42,6 +42,7 @@ func OpenSnapshots(dir string, keep int) (*Snapshots, error) {
 	if err := durable.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
+
 	s := &Snapshots{
 		dir:      dir,
 		keep:     keep,
@@ -49,29 +50,39 @@ func OpenSnapshots(dir string, keep int) (*Snapshots, error) {
 		reported: map[string]bool{},
 		metas:    metaCache{byID: map[snapID]cachedMeta{}},
 	}
+
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
 	for _, f := range files {
-		if name, isTmp := strings.CutSuffix(f.Name(), durable.TempSuffix); isTmp {
-			if _, ours := parseSnapID(name); !ours {
-				continue
-			}
+		if isIncompleteSnapshot(f.Name()) {
 			if err := durable.RemoveAll(filepath.Join(dir, f.Name())); err != nil {
 				return nil, fmt.Errorf("open snapshots: remove temporary files: %w", err)
 			}
 		}
-		if id, ours := parseSnapID(strings.TrimSuffix(f.Name(), damagedSuffix)); ours {
+		// New snapshots must not reuse the ID of an existing one, even if that is quarantined.
+		if id, isSnapshot := parseSnapID(strings.TrimSuffix(f.Name(), damagedSuffix)); isSnapshot {
 			s.counter = max(s.counter, id.counter)
 		}
 	}
+
 	// A process may have been killed after it renamed a snapshot and before it synced the
 	// directory. Raft will rely on the snapshots in List, so they must be durable.
 	if err := durable.SyncDir(dir); err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
 	return s, nil
+}
+
+// isIncompleteSnapshot reports whether name is that of a snapshot whose creation or removal has not finished.
+func isIncompleteSnapshot(name string) bool {
+	id, isTemporary := strings.CutSuffix(name, durable.TempSuffix)
+	if !isTemporary {
+		return false
+	}
+	_, isSnapshot := parseSnapID(id)
+	return isSnapshot
 }
 
 // LogTo sets the logger for corrupt snapshots, each of which is reported once, and for the actions of Reconcile. It
@@ -119,14 +130,23 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	}
 	metas := []*raft.SnapshotMeta{}
 	for i := range found {
-		if found[i].corruption == nil {
-			metas = append(metas, &found[i].meta.SnapshotMeta)
-		} else if id := found[i].id.String(); !s.reported[id] {
-			s.reported[id] = true
-			s.logf("ignoring damaged snapshot %s: %v", id, found[i].corruption)
+		snapshot := &found[i]
+		if snapshot.corruption != nil {
+			s.logDamageOnce(snapshot)
+			continue
 		}
+		metas = append(metas, &snapshot.meta.SnapshotMeta)
 	}
 	return metas, nil
+}
+
+// logDamageOnce logs that a snapshot is damaged, unless that has been logged before. The caller holds s.mu.
+func (s *Snapshots) logDamageOnce(snapshot *foundSnapshot) {
+	id := snapshot.id.String()
+	if !s.reported[id] {
+		s.reported[id] = true
+		s.logf("ignoring damaged snapshot %s: %v", id, snapshot.corruption)
+	}
 }
 
 // Changes returns the number of snapshots that were completed or quarantined since the store was opened. A caller can
@@ -155,6 +175,7 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return openSnapshot(s.dir, id)
 }
 
+// openSnapshot returns the metadata of the named snapshot in dir, and a reader of its state that verifies the checksum.
 func openSnapshot(dir, name string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	id, ok := parseSnapID(name)
 	if !ok {
@@ -168,7 +189,8 @@ func openSnapshot(dir, name string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("open snapshot: %w", err)
 	}
-	return &meta.SnapshotMeta, &stateReader{f: f, left: meta.Size, sum: xxhash.New(), want: meta.StateXXH64}, nil
+	state := &stateReader{f: f, left: meta.Size, sum: xxhash.New(), want: meta.StateXXH64}
+	return &meta.SnapshotMeta, state, nil
 }
 
 // checkSnapshot reads a whole snapshot and returns an error if it is damaged.
@@ -185,6 +207,8 @@ func loadSnapshot(dir string, id snapID, load func(io.Reader) error) error {
 	}
 	defer r.Close()
 	loadErr := load(r)
+
+	// The checksum is verified at the end of the state, so read whatever load has left.
 	if _, err := io.Copy(io.Discard, r); err != nil {
 		return err
 	}
@@ -202,6 +226,8 @@ type stateReader struct {
 	want uint64
 }
 
+// Read implements [io.Reader]. If the checksum does not match, it returns a *CorruptionError in place of the last
+// bytes, so that a caller never receives the whole of a damaged state.
 func (r *stateReader) Read(p []byte) (int, error) {
 	if r.left == 0 && r.sum.Sum64() == r.want {
 		return 0, io.EOF
@@ -209,9 +235,11 @@ func (r *stateReader) Read(p []byte) (int, error) {
 	if int64(len(p)) > r.left {
 		p = p[:r.left]
 	}
+
 	n, err := r.f.Read(p)
 	_, _ = r.sum.Write(p[:n]) // never fails
 	r.left -= int64(n)
+
 	switch {
 	case r.left == 0 && r.sum.Sum64() != r.want:
 		return 0, &CorruptionError{File: r.f.Name(), Cause: "snapshot state checksum mismatch"}
@@ -263,20 +291,23 @@ func (s *Snapshots) hideOld() (hidden []string, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	intact := 0
-	var oldest snapID // oldest snapshot to keep
+
+	// found is sorted newest first. Nothing is removed until there are s.keep intact snapshots.
+	kept := 0
+	var oldestKept snapID
 	for _, f := range found {
-		if f.corruption == nil && intact < s.keep {
-			intact++
-			oldest = f.id
+		if f.corruption == nil && kept < s.keep {
+			kept++
+			oldestKept = f.id
 		}
 	}
-	if intact < s.keep {
+	if kept < s.keep {
 		return nil, nil
 	}
+
 	for _, f := range files {
-		id, ours := parseSnapID(strings.TrimSuffix(f.Name(), damagedSuffix))
-		if !ours || !oldest.newer(id) {
+		id, isSnapshot := parseSnapID(strings.TrimSuffix(f.Name(), damagedSuffix))
+		if !isSnapshot || !oldestKept.newer(id) {
 			continue
 		}
 		tmp := filepath.Join(s.dir, id.String()+durable.TempSuffix)
@@ -303,11 +334,13 @@ func (s *Snapshots) Create(
 	if version != raft.SnapshotVersionMax {
 		return nil, fmt.Errorf("create snapshot: unsupported version %d, expected %d", version, raft.SnapshotVersionMax)
 	}
+
 	s.mu.Lock()
 	s.counter++
 	id := snapID{term: term, index: index, counter: s.counter}
 	s.mu.Unlock()
-	k := &sink{
+
+	snapshot := &sink{
 		store: s,
 		sum:   xxhash.New(),
 		tmp:   filepath.Join(s.dir, id.String()+durable.TempSuffix),
@@ -320,14 +353,15 @@ func (s *Snapshots) Create(
 			ConfigurationIndex: configurationIndex,
 		}},
 	}
-	if err := durable.Mkdir(k.tmp); err != nil {
+
+	if err := durable.Mkdir(snapshot.tmp); err != nil {
 		return nil, fmt.Errorf("create snapshot: %w", err)
 	}
-	f, err := durable.Create(filepath.Join(k.tmp, snapStateFile), os.O_EXCL)
+	f, err := durable.Create(filepath.Join(snapshot.tmp, snapStateFile), os.O_EXCL)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), durable.RemoveAll(k.tmp))
+		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), durable.RemoveAll(snapshot.tmp))
 	}
-	k.file = &durable.LargeWriter{File: f}
-	k.w = bufio.NewWriterSize(k.file, 128<<10)
-	return k, nil
+	snapshot.file = &durable.LargeWriter{File: f}
+	snapshot.w = bufio.NewWriterSize(snapshot.file, fileBufferBytes)
+	return snapshot, nil
 }

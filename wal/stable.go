@@ -58,6 +58,7 @@ func OpenStable(dir string) (*Stable, error) {
 	return s, nil
 }
 
+// load reads the newest valid record, or starts with an empty one in a new store, and writes it to both files.
 func (s *Stable) load() error {
 	if err := durable.MkdirAll(s.dir); err != nil {
 		return err
@@ -145,7 +146,7 @@ func (s *Stable) GetUint64(key []byte) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if len(val) != 8 {
+	if len(val) != uint64Bytes {
 		return 0, fmt.Errorf("get %.32q: value of %d bytes is not a uint64", key, len(val))
 	}
 	return be64(val), nil

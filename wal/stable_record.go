@@ -24,63 +24,74 @@ type stableRecord struct {
 	values map[string][]byte
 }
 
+// encode returns the contents of a stable file: the magic string, a checksum of all that follows it, the sequence
+// number, the number of keys, and then the keys and values in key order.
 func (r stableRecord) encode() []byte {
 	le := binary.LittleEndian
 	b := le.AppendUint32([]byte(stableMagic), 0) // checksum, set below
 	b = le.AppendUint64(b, r.number)
 	b = le.AppendUint32(b, uint32(len(r.values)))
-	for _, k := range slices.Sorted(maps.Keys(r.values)) {
-		b = le.AppendUint16(b, uint16(len(k)))
-		b = le.AppendUint32(b, uint32(len(r.values[k])))
-		b = append(b, k...)
-		b = append(b, r.values[k]...)
+	for _, key := range slices.Sorted(maps.Keys(r.values)) {
+		b = le.AppendUint16(b, uint16(len(key)))
+		b = le.AppendUint32(b, uint32(len(r.values[key])))
+		b = append(b, key...)
+		b = append(b, r.values[key]...)
 	}
-	le.PutUint32(b[4:], crc32.Checksum(b[8:], castagnoli))
+	le.PutUint32(b[checksumOffset:], crc32.Checksum(b[checksumEnd:], castagnoli))
 	return b
 }
 
-// decodeStable decodes a stable record. It accepts only the canonical encoding: sorted keys and no trailing bytes.
+// decodeStable decodes a stable record. If it is invalid, cause describes the problem.
 func decodeStable(b []byte) (r stableRecord, cause string) {
+	const numberOffset, keyCountOffset = checksumEnd, checksumEnd + 8
 	le := binary.LittleEndian
 	switch {
 	case len(b) < stableHeadBytes:
 		return r, fmt.Sprintf("record is too short (%d bytes)", len(b))
-	case string(b[:4]) != stableMagic:
+	case string(b[:len(stableMagic)]) != stableMagic:
 		return r, "invalid stable record or unsupported version"
-	case le.Uint32(b[4:]) != crc32.Checksum(b[8:], castagnoli):
+	case le.Uint32(b[checksumOffset:]) != crc32.Checksum(b[checksumEnd:], castagnoli):
 		return r, "checksum does not match"
 	}
-	r = stableRecord{number: le.Uint64(b[8:]), values: map[string][]byte{}}
-	n := le.Uint32(b[16:])
-	if n > MaxStableKeys {
-		return r, fmt.Sprintf("too many keys (%d)", n)
+
+	r = stableRecord{number: le.Uint64(b[numberOffset:]), values: map[string][]byte{}}
+	keyCount := le.Uint32(b[keyCountOffset:])
+	if keyCount > MaxStableKeys {
+		return r, fmt.Sprintf("too many keys (%d)", keyCount)
 	}
-	b = b[stableHeadBytes:]
-	last := ""
-	for i := range n {
-		const lengthBytes = 2 + 4 // of the key and the value
-		if len(b) < lengthBytes {
-			return r, "a key is truncated"
+	cause = r.decodeValues(b[stableHeadBytes:], keyCount)
+	return r, cause
+}
+
+// decodeValues decodes keyCount keys and their values from b into r.values. It accepts only the canonical encoding: sorted
+// keys and no trailing bytes. If b is invalid, cause describes the problem.
+func (r stableRecord) decodeValues(b []byte, keyCount uint32) (cause string) {
+	const keyLenBytes, valueLenBytes = 2, 4
+	previousKey := ""
+	for i := range keyCount {
+		if len(b) < keyLenBytes+valueLenBytes {
+			return "a key is truncated"
 		}
-		keyLen := int(le.Uint16(b))
-		valueLen := int(le.Uint32(b[2:]))
-		b = b[lengthBytes:]
+		keyLen := int(binary.LittleEndian.Uint16(b))
+		valueLen := int(binary.LittleEndian.Uint32(b[keyLenBytes:]))
+		b = b[keyLenBytes+valueLenBytes:]
+
 		end := keyLen + valueLen
 		if keyLen > MaxStableKeyBytes || valueLen > MaxStableValueBytes || len(b) < end {
-			return r, "a key is truncated or too long"
+			return "a key is truncated or too long"
 		}
 		key := string(b[:keyLen])
-		if i > 0 && key <= last {
-			return r, "keys are not in order"
+		if i > 0 && key <= previousKey {
+			return "keys are not in order"
 		}
 		r.values[key] = b[keyLen:end:end]
-		last = key
+		previousKey = key
 		b = b[end:]
 	}
 	if len(b) > 0 {
-		return r, "trailing data after the last key"
+		return "trailing data after the last key"
 	}
-	return r, ""
+	return ""
 }
 
 // readStable returns the newest valid record in dir. damage describes a copy that exists but is invalid. If no copy is
@@ -107,6 +118,7 @@ func readStable(dir string) (newest stableRecord, damage, err error) {
 	return newest, damage, nil
 }
 
+// readStableFile reads one copy of the stable record. If its contents are invalid, the error is a *CorruptionError.
 func readStableFile(path string) (stableRecord, error) {
 	b, err := readBounded(path, maxStableBytes)
 	if err != nil {
@@ -118,6 +130,9 @@ func readStableFile(path string) (stableRecord, error) {
 	}
 	return r, nil
 }
+
+// uint64Bytes is the length of a value that holds a number.
+const uint64Bytes = 8
 
 // be64 decodes a big-endian uint64, the encoding that Raft's stable stores use.
 func be64(b []byte) uint64 { return binary.BigEndian.Uint64(b) }

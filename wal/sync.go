@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// syncData makes a file's contents durable. Only fdatasync is platform-specific, so the simulator exercises the same
-// error handling as the daemon.
+// syncData makes a file's contents durable with fdatasync, or the platform's equivalent. It retries only if a signal
+// interrupts the call: after any other error, a second sync could succeed although data was lost.
 func syncData(f *os.File) error {
 	c, err := f.SyscallConn()
 	if err != nil {

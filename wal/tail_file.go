@@ -54,23 +54,26 @@ func (r *tailFile) noteWrite(bytes int64) {
 	r.averageWrite += (bytes - r.averageWrite) / averagedWrites
 }
 
-// preallocate writes zeros after the records, which end at size, if the records have used up the
-// preallocated space. limit is the largest length of the file. The zeros need not be durable.
-func (r *tailFile) preallocate(size, limit int64) error {
-	if size <= r.end || r.averageWrite >= largeWriteBytes {
-		r.end = max(r.end, size)
+// preallocate writes zeros after the records once they have used up the preallocated space. recordsEnd is the offset at
+// which the records end, and maxFileSize limits the length of the file. The zeros need not be durable.
+func (r *tailFile) preallocate(recordsEnd, maxFileSize int64) error {
+	// Preallocation writes every byte twice, so it is skipped while the writes are large.
+	if recordsEnd <= r.end || r.averageWrite >= largeWriteBytes {
+		r.end = max(r.end, recordsEnd)
 		return nil
 	}
-	growth := min(max(size, minPreallocatedBytes), maxPreallocatedBytes)
-	end := min(limit, size+growth)
-	for at := size; at < end; {
-		n := min(end-at, int64(len(zeros)))
-		if err := durable.WriteAt(r.f, zeros[:n], at); err != nil {
+
+	// Double the file, within bounds.
+	growth := min(max(recordsEnd, minPreallocatedBytes), maxPreallocatedBytes)
+	newEnd := min(maxFileSize, recordsEnd+growth)
+	for offset := recordsEnd; offset < newEnd; {
+		n := min(newEnd-offset, int64(len(zeros)))
+		if err := durable.WriteAt(r.f, zeros[:n], offset); err != nil {
 			return fmt.Errorf("preallocate: %w", err)
 		}
-		at += n
+		offset += n
 	}
-	r.end = max(size, end)
+	r.end = max(recordsEnd, newEnd)
 	return nil
 }
 
@@ -89,7 +92,8 @@ func (r *tailFile) trim(size int64) error {
 	return durable.Truncate(r.f, size)
 }
 
-// switchTo closes the file and opens the next segment.
+// switchTo closes the file and continues with the empty segment whose first index is first. The average write size
+// carries over.
 func (r *tailFile) switchTo(dir string, first uint64) error {
 	next, err := openTailFile(dir, first, 0)
 	if err != nil {

@@ -23,12 +23,14 @@ func (l *Log) DeleteRange(lo, hi uint64) error {
 	}
 	first, next := l.bounds()
 	outsideLog := hi < first || lo >= next
+	includesFirst := lo <= first
+	includesLast := hi >= next-1
 	switch {
 	case lo > hi || outsideLog:
 		return nil
-	case hi >= next-1:
+	case includesLast:
 		return l.deleteToEnd(lo, hi)
-	case lo <= first:
+	case includesFirst:
 		return l.dropPrefix(hi)
 	}
 	return fmt.Errorf("delete entries [%d, %d] from log range [%d, %d]: %w", lo, hi, first, next-1, ErrInvalidRange)
@@ -45,9 +47,14 @@ func (l *Log) deleteToEnd(lo, hi uint64) error {
 		defer l.writeMu.Unlock()
 		return l.dropSuffix(max(lo, first))
 	}
+
+	// Deleting a prefix does not block appends.
 	l.writeMu.Unlock()
-	if err != nil || first == next {
+	if err != nil {
 		return err
+	}
+	if first == next {
+		return nil // the log is empty
 	}
 	return l.dropPrefix(hi)
 }
@@ -75,12 +82,13 @@ func (l *Log) reset(next uint64) error {
 		if err := l.closeFiles(); err != nil {
 			return err
 		}
-		h := l.header
-		h.resetTo = next
-		if err := writeLogHeader(l.dir, h); err != nil {
+		// Record the reset in the header first, so that the next start finishes it after a crash.
+		header := l.header
+		header.resetTo = next
+		if err := writeLogHeader(l.dir, header); err != nil {
 			return err
 		}
-		if err := finishReset(l.dir, h); err != nil {
+		if err := finishReset(l.dir, header); err != nil {
 			return err
 		}
 		return l.openFiles()
@@ -101,19 +109,19 @@ func (l *Log) updateSegments(change func()) {
 // and syncs the directory after each, so a crash cannot leave a gap. Appends can continue, and tidwall/wal can stay
 // open, because both use only the last segment.
 func (l *Log) dropPrefix(hi uint64) error {
-	var gone []uint64
+	var removed []uint64
 	l.mu.Lock()
 	for len(l.segments) > 1 && l.segments[0].next()-1 <= hi {
-		gone = append(gone, l.segments[0].first)
+		removed = append(removed, l.segments[0].first)
 		l.segments = l.segments[1:]
 		l.truncations++
 	}
 	l.mu.Unlock()
-	if len(gone) == 0 {
+	if len(removed) == 0 {
 		return nil
 	}
 	return l.writeOrFail("delete oldest segments", func() error {
-		for _, first := range gone {
+		for _, first := range removed {
 			if err := l.removeSegment(first); err != nil {
 				return err
 			}
@@ -139,37 +147,43 @@ func (l *Log) removeSegment(first uint64) error {
 // tidwall/wal is closed meanwhile, because it has the last segment open. The caller holds
 // truncateMu and writeMu, and the log contains from.
 func (l *Log) dropSuffix(from uint64) error {
-	var keep *segment
-	var gone []uint64
+	var newTail *segment
+	var removed []uint64
 	l.updateSegments(func() {
-		s, i := find(l.segments, from)
-		keep = &segment{first: s.first, offsets: s.offsets[:i:i], size: int64(s.offsets[i])}
-		for l.segments[len(l.segments)-1] != s {
-			gone = append(gone, l.segments[len(l.segments)-1].first)
+		cutSegment, cut := find(l.segments, from)
+		newTail = &segment{
+			first:   cutSegment.first,
+			offsets: cutSegment.offsets[:cut:cut],
+			size:    int64(cutSegment.offsets[cut]),
+		}
+		for l.segments[len(l.segments)-1] != cutSegment {
+			removed = append(removed, l.segments[len(l.segments)-1].first)
 			l.segments = l.segments[:len(l.segments)-1]
 		}
-		l.segments[len(l.segments)-1] = keep
+		l.segments[len(l.segments)-1] = newTail
 	})
+
 	return l.writeOrFail("delete newest entries", func() error {
 		if err := l.closeFiles(); err != nil {
 			return err
 		}
-		w := watermark{index: from - 1, segment: keep.first, offset: keep.size}
-		if err := moveWatermarkBack(l.dir, l.key, w, l.storeCall); err != nil {
+		newWatermark := watermark{index: from - 1, segment: newTail.first, offset: newTail.size}
+		if err := moveWatermarkBack(l.dir, l.key, newWatermark, l.storeCall); err != nil {
 			return err
 		}
-		for _, first := range gone {
+		for _, first := range removed {
 			if err := l.removeSegment(first); err != nil {
 				return err
 			}
 		}
-		if err := truncateSynced(segmentPath(l.dir, keep.first), keep.size); err != nil {
+		if err := truncateSynced(segmentPath(l.dir, newTail.first), newTail.size); err != nil {
 			return err
 		}
 		return l.openFiles()
 	})
 }
 
+// truncateSynced truncates the file at path to size bytes, and syncs it.
 func truncateSynced(path string, size int64) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, fileMode)
 	if err != nil {
@@ -178,8 +192,8 @@ func truncateSynced(path string, size int64) error {
 	if err = durable.Truncate(f, size); err == nil {
 		err = durable.Sync(f)
 	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
+	if closeErr := f.Close(); err == nil {
+		err = closeErr
 	}
 	if err != nil {
 		return fmt.Errorf("truncate %s: %w", filepath.Base(path), err)

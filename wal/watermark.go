@@ -38,35 +38,41 @@ const (
 	watermarkFileBytes = 4 + 4 + 4*8
 )
 
+// encodeWatermark returns the contents of the watermark file: the magic string, a checksum of all that follows it, the
+// watermark, and the number of the last StoreLogs call.
 func encodeWatermark(k frameKey, w watermark, storeCall uint64) []byte {
 	b := append(make([]byte, 0, watermarkFileBytes), watermarkMagic...)
 	b = binary.LittleEndian.AppendUint32(b, 0) // checksum, set below
 	for _, v := range []uint64{w.index, w.segment, uint64(w.offset), storeCall} {
 		b = binary.LittleEndian.AppendUint64(b, v)
 	}
-	binary.LittleEndian.PutUint32(b[4:], crc32.Update(uint32(k), castagnoli, b[8:]))
+	binary.LittleEndian.PutUint32(b[checksumOffset:], crc32.Update(uint32(k), castagnoli, b[checksumEnd:]))
 	return b
 }
 
+// decodeWatermark decodes the output of encodeWatermark. If it is invalid, cause describes the problem.
 func decodeWatermark(b []byte, k frameKey) (w watermark, storeCall uint64, cause string) {
 	switch {
 	case len(b) != watermarkFileBytes:
 		return w, 0, fmt.Sprintf("file size is %d bytes, expected %d", len(b), watermarkFileBytes)
-	case string(b[:4]) != watermarkMagic:
+	case string(b[:len(watermarkMagic)]) != watermarkMagic:
 		return w, 0, "invalid hint file or unsupported version"
-	case binary.LittleEndian.Uint32(b[4:]) != crc32.Update(uint32(k), castagnoli, b[8:]):
+	case binary.LittleEndian.Uint32(b[checksumOffset:]) != crc32.Update(uint32(k), castagnoli, b[checksumEnd:]):
 		return w, 0, "checksum does not match"
 	}
-	word := func(i int) uint64 { return binary.LittleEndian.Uint64(b[8+8*i:]) }
-	w = watermark{index: word(0), segment: word(1), offset: int64(word(2))}
+
+	// The checksum is followed by four numbers of eight bytes each.
+	field := func(i int) uint64 { return binary.LittleEndian.Uint64(b[checksumEnd+8*i:]) }
+	w = watermark{index: field(0), segment: field(1), offset: int64(field(2))}
+	storeCall = field(3)
 	if w.offset < 0 || w.segment == 0 {
 		return watermark{}, 0, "invalid log position"
 	}
-	return w, word(3), ""
+	return w, storeCall, ""
 }
 
-// readWatermark returns the zero watermark and a cause if the file is missing or invalid. That is not an error, because
-// a power failure can cause it.
+// readWatermark reads the watermark file. If that is missing or invalid, it returns the zero watermark, and cause
+// describes the problem. This is not an error, because a power failure can leave the file in that state.
 func readWatermark(dir string, k frameKey) (w watermark, storeCall uint64, cause string, err error) {
 	b, err := readBounded(filepath.Join(dir, watermarkFileName), watermarkFileBytes)
 	switch {
@@ -86,6 +92,7 @@ type watermarkFile struct {
 	k frameKey
 }
 
+// openWatermarkFile opens the watermark file for writing, and creates it if necessary.
 func openWatermarkFile(dir string, k frameKey) (*watermarkFile, error) {
 	f, err := durable.Create(filepath.Join(dir, watermarkFileName), 0)
 	if err != nil {

@@ -27,7 +27,9 @@ func ReplaceFile(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if _, err = (Writer{File: f}).Write(data); err != nil {
+
+	_, err = Writer{File: f}.Write(data)
+	if err != nil {
 		err = errors.Join(err, f.Close())
 	} else {
 		err = Commit(f, path)
@@ -46,6 +48,7 @@ func Commit(f *os.File, path string) error {
 	}
 	err := Rename(f.Name(), path)
 	if errors.Is(err, syscall.EBUSY) {
+		// rename(2) fails with EBUSY if the target is a mount point.
 		return ErrMounted
 	}
 	if err != nil {
@@ -60,7 +63,8 @@ func WriteFile(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if _, err = (Writer{File: f}).Write(data); err == nil {
+	_, err = Writer{File: f}.Write(data)
+	if err == nil {
 		err = Sync(f)
 	}
 	return errors.Join(err, f.Close())
@@ -73,16 +77,21 @@ func WriteFile(path string, data []byte) error {
 func MkdirAll(dir string) error {
 	parent := filepath.Dir(dir)
 	if _, err := os.Stat(dir); err == nil {
-		if err := SyncDir(parent); !errors.Is(err, fs.ErrPermission) {
-			return err
+		err := SyncDir(parent)
+		if errors.Is(err, fs.ErrPermission) {
+			return nil
 		}
-		return nil
+		return err
 	}
-	if _, err := os.Stat(parent); parent != dir && errors.Is(err, fs.ErrNotExist) {
+
+	_, err := os.Stat(parent)
+	isRoot := parent == dir
+	if !isRoot && errors.Is(err, fs.ErrNotExist) {
 		if err := MkdirAll(parent); err != nil {
 			return err
 		}
 	}
+
 	if err := Mkdir(dir); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}

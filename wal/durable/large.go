@@ -46,9 +46,11 @@ func Shrink(path string) (err error) {
 		return err
 	}
 	stat, ok := info.Sys().(*syscall.Stat_t)
-	if info.Size() <= stepBytes || !info.Mode().IsRegular() || !ok || stat.Nlink != 1 {
+	isOnlyLink := ok && stat.Nlink == 1
+	if info.Size() <= stepBytes || !info.Mode().IsRegular() || !isOnlyLink {
 		return nil
 	}
+
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err

@@ -19,6 +19,7 @@ func ResolveLinks(name string) (string, error) {
 		if !errors.Is(err, fs.ErrNotExist) {
 			return target, err
 		}
+		// name is either missing or a link to something missing. Follow such a link by one step.
 		next, err := os.Readlink(name)
 		if err != nil {
 			return name, nil // not a link, and the file does not exist yet

@@ -77,18 +77,23 @@ func (i *Injector) Append(path string, do func() error, filled func() (bool, err
 	if err := i.do("append", path, do, kill); err != nil {
 		return err
 	}
-	if full, err := filled(); err != nil || !full {
+
+	full, err := filled()
+	if err != nil || !full {
 		return err
 	}
+	// tidwall/wal has already synced the full segment, so this only applies the rules and records the sync.
 	return i.do("fill", path, func() error { return nil }, kill)
 }
 
-func (i *Injector) do(op, path string, do func() error, kill func()) error {
+// do runs an operation, unless a rule replaces it with a fault, and records what it has made durable. kill ends the
+// process and does not return.
+func (i *Injector) do(op, path string, operation func() error, kill func()) error {
 	switch action := i.nextAction(op, path); action {
 	case Kill:
 		kill()
 	case KillAfter:
-		if err := do(); err != nil {
+		if err := operation(); err != nil {
 			return err
 		}
 		kill()
@@ -101,11 +106,13 @@ func (i *Injector) do(op, path string, do func() error, kill func()) error {
 	case Omit:
 		return nil
 	}
+
+	// No rule applies. Capture the data first, because a sync covers only what was written before it.
 	save, err := i.capture(op, path)
 	if err != nil {
 		return err
 	}
-	if err := do(); err != nil {
+	if err := operation(); err != nil {
 		return err
 	}
 	i.mu.Lock()
@@ -127,14 +134,14 @@ func (i *Injector) nextAction(op, path string) Action {
 	name, _ := i.relative(path)
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	for n, r := range i.plan.Rules {
-		if !r.applies(op, name, &i.counts[n]) {
+	for ruleIndex, rule := range i.plan.Rules {
+		if !rule.applies(op, name, &i.counts[ruleIndex]) {
 			continue
 		}
 		if i.record != nil {
-			i.record.logAction(fmt.Sprintf("%s: %s %s", r.Do, op, name))
+			i.record.logAction(fmt.Sprintf("%s: %s %s", rule.Do, op, name))
 		}
-		return r.Do
+		return rule.Do
 	}
 	return ""
 }
@@ -155,15 +162,15 @@ func (i *Injector) kill(err error) {
 	if err != nil {
 		panic(err)
 	}
-	select {}
+	select {} // wait for the signal to arrive
 }
 
 // capture reads the data that a sync is about to make durable, and returns a function that records it.
 func (i *Injector) capture(op, path string) (save func() error, err error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	_, inside := i.relative(path)
-	if i.record != nil && inside {
+	_, underRoot := i.relative(path)
+	if i.record != nil && underRoot {
 		switch op {
 		case "sync", "fill":
 			return i.record.captureFile(path)
@@ -171,5 +178,7 @@ func (i *Injector) capture(op, path string) (save func() error, err error) {
 			return i.record.captureDirectory(path)
 		}
 	}
+
+	// Any other operation makes nothing durable, or is not recorded.
 	return func() error { return nil }, nil
 }

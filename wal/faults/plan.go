@@ -69,28 +69,30 @@ var (
 )
 
 // parsePlan decodes and checks a plan.
-func parsePlan(text string) (p Plan, err error) {
+func parsePlan(text string) (plan Plan, err error) {
 	decoder := json.NewDecoder(bytes.NewReader([]byte(text)))
 	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&p); err != nil {
-		return p, fmt.Errorf("%s: %w; expected a JSON plan, see wal/faults", Environment, err)
+	if err := decoder.Decode(&plan); err != nil {
+		return plan, fmt.Errorf("%s: %w; expected a JSON plan, see wal/faults", Environment, err)
 	}
-	validRecord := p.Record == "" || path.IsAbs(p.Record)
-	if !path.IsAbs(p.Root) || !validRecord {
-		return p, fmt.Errorf("%s: root %q and record %q must be absolute paths", Environment, p.Root, p.Record)
+
+	validRecord := plan.Record == "" || path.IsAbs(plan.Record)
+	if !path.IsAbs(plan.Root) || !validRecord {
+		return plan, fmt.Errorf("%s: root %q and record %q must be absolute paths", Environment, plan.Root, plan.Record)
 	}
-	if len(p.Rules) > MaxRules {
-		return p, fmt.Errorf("%s: %d rules exceed the limit of %d", Environment, len(p.Rules), MaxRules)
+	if len(plan.Rules) > MaxRules {
+		return plan, fmt.Errorf("%s: %d rules exceed the limit of %d", Environment, len(plan.Rules), MaxRules)
 	}
-	for i, r := range p.Rules {
-		_, patternErr := path.Match(r.Path, "")
-		known := slices.Contains(actions, r.Do) && slices.Contains(operations, r.Op)
-		if !known || r.Nth < 0 || patternErr != nil {
-			return p, fmt.Errorf("%s: rule %d: %+v: invalid operation, action, count or pattern; see wal/faults",
-				Environment, i, r)
+	for i, rule := range plan.Rules {
+		// Match is called only to check the syntax of the pattern.
+		_, patternErr := path.Match(rule.Path, "")
+		known := slices.Contains(actions, rule.Do) && slices.Contains(operations, rule.Op)
+		if !known || rule.Nth < 0 || patternErr != nil {
+			return plan, fmt.Errorf("%s: rule %d: %+v: invalid operation, action, count or pattern; see wal/faults",
+				Environment, i, rule)
 		}
 	}
-	return p, nil
+	return plan, nil
 }
 
 // applies reports whether the rule applies to an operation. It increments *count if op and name match.

@@ -31,6 +31,8 @@ type recorder struct {
 	files map[uint64]*os.File
 }
 
+// newRecorder starts a new record in dir, replacing any old one. Everything that already exists under root is recorded
+// as durable. root need not exist.
 func newRecorder(root, dir string) (*recorder, error) {
 	r := &recorder{dir: dir, files: map[uint64]*os.File{}}
 	if err := os.RemoveAll(dir); err != nil {
@@ -39,6 +41,7 @@ func newRecorder(root, dir string) (*recorder, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("begin record: %w", err)
 	}
+
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -59,7 +62,8 @@ func newRecorder(root, dir string) (*recorder, error) {
 	return r, nil
 }
 
-// open opens a file, keeps it open until the process ends, and returns its inode.
+// open opens a file, keeps it open until the process ends, and returns its inode. If that inode is already open, it
+// returns the existing file.
 func (r *recorder) open(path string) (inode uint64, f *os.File, err error) {
 	if f, err = os.Open(path); err != nil {
 		return 0, nil, err
@@ -85,7 +89,9 @@ func (r *recorder) captureFile(path string) (save func() error, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("record: %w", err)
 	}
-	content, err := io.ReadAll(io.NewSectionReader(f, 0, 1<<40))
+	// f may have been read before, so read it from the start regardless of its offset.
+	const maxFileBytes = 1 << 40
+	content, err := io.ReadAll(io.NewSectionReader(f, 0, maxFileBytes))
 	if err != nil {
 		return nil, fmt.Errorf("record: %w", err)
 	}
@@ -120,6 +126,7 @@ func (r *recorder) captureDirectory(path string) (save func() error, err error) 
 	return func() error { return r.put(dirPrefix, inode, content) }, nil
 }
 
+// put atomically replaces the recorded content of an inode. prefix is filePrefix or dirPrefix.
 func (r *recorder) put(prefix string, inode uint64, content []byte) error {
 	path := filepath.Join(r.dir, prefix+strconv.FormatUint(inode, 10))
 	err := os.WriteFile(path+".tmp", content, 0o600)
@@ -158,33 +165,34 @@ type Record struct {
 
 // ReadRecord reads the record in dir. The process that wrote it must have exited.
 func ReadRecord(dir string) (*Record, error) {
-	list, err := os.ReadDir(dir)
+	files, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("read record: %w", err)
 	}
-	r := &Record{Files: map[uint64][]byte{}, Directories: map[uint64]map[string]uint64{}}
-	for _, e := range list {
-		content, err := os.ReadFile(filepath.Join(dir, e.Name()))
+	record := &Record{Files: map[uint64][]byte{}, Directories: map[uint64]map[string]uint64{}}
+	for _, file := range files {
+		content, err := os.ReadFile(filepath.Join(dir, file.Name()))
 		if err != nil {
 			return nil, fmt.Errorf("read record: %w", err)
 		}
-		if e.Name() == actsFile {
-			r.Acts = strings.Split(strings.TrimSpace(string(content)), "\n")
+		if file.Name() == actsFile {
+			record.Acts = strings.Split(strings.TrimSpace(string(content)), "\n")
 			continue
 		}
-		inode, err := strconv.ParseUint(e.Name()[1:], 10, 64)
+		// Every other name is a one-letter prefix, for a file or a directory, followed by an inode number.
+		inode, err := strconv.ParseUint(file.Name()[1:], 10, 64)
 		if err != nil {
 			continue // a leftover temporary file
 		}
-		if strings.HasPrefix(e.Name(), filePrefix) {
-			r.Files[inode] = content
+		if strings.HasPrefix(file.Name(), filePrefix) {
+			record.Files[inode] = content
 			continue
 		}
 		var entries map[string]uint64
 		if err := json.Unmarshal(content, &entries); err != nil {
-			return nil, fmt.Errorf("read record: %s: %w", e.Name(), err)
+			return nil, fmt.Errorf("read record: %s: %w", file.Name(), err)
 		}
-		r.Directories[inode] = entries
+		record.Directories[inode] = entries
 	}
-	return r, nil
+	return record, nil
 }
