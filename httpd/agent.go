@@ -48,19 +48,21 @@ func FormatIdentity(id transport.ClusterIdentity) string {
 }
 
 // DialMember connects to a member's client URL through Config.Network or Config.TLSNetwork.
-func (s *connections) DialMember(ctx context.Context, member string) (net.Conn, error) {
-	u, err := url.Parse(member)
+func (s *connections) DialMember(ctx context.Context, clientURL string) (net.Conn, error) {
+	u, err := url.Parse(clientURL)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("client URL: %w", err)
-	case u.Scheme == "unix" || u.Scheme == "unixs": // on this host, the path could belong to another program
+	case u.Scheme == "unix" || u.Scheme == "unixs":
+		// The path names a socket on the member's host. On this host, it could belong to another program.
 		return nil, fmt.Errorf(
-			"cannot connect to %s: requests are not proxied to sockets; advertise an http or https URL as well", member)
+			"cannot connect to %s: requests are not proxied to sockets; advertise an http or https URL as well",
+			clientURL)
 	case u.Scheme != "https":
 		return s.network.Dial(ctx, u.Host)
 	case s.tlsNetwork == nil:
 		return nil, fmt.Errorf(
-			"cannot connect to %s: this node has no TLS certificates; start it with --trusted-ca-file", member)
+			"cannot connect to %s: this node has no TLS certificates; start it with --trusted-ca-file", clientURL)
 	}
 	return s.tlsNetwork.Dial(ctx, u.Host)
 }

@@ -101,20 +101,21 @@ func (r *Route) hasPrefix(prefixes []string) bool {
 func (s *Server) Mount(apis ...*API) {
 	for _, api := range apis {
 		s.apis = append(s.apis, api)
-		for _, r := range api.Routes {
-			if r.hasPrefix(s.disabledPaths) {
-				r = Route{
-					Path:     r.Path,
-					Subtree:  r.Subtree,
+		for _, route := range api.Routes {
+			if route.hasPrefix(s.disabledPaths) {
+				// Keep the path, so that anyone who requests it is told that the API is turned off.
+				route = Route{
+					Path:     route.Path,
+					Subtree:  route.Subtree,
 					Read:     node.Public,
 					Write:    node.Public,
 					disabled: true,
 				}
 			}
-			r.api = api
-			s.clientRoutes = append(s.clientRoutes, r)
-			if r.Upload {
-				s.uploadPaths = append(s.uploadPaths, r.Path)
+			route.api = api
+			s.clientRoutes = append(s.clientRoutes, route)
+			if route.Upload {
+				s.uploadPaths = append(s.uploadPaths, route.Path)
 			}
 		}
 		s.opsRoutes = append(s.opsRoutes, api.OpsRoutes...)

@@ -52,14 +52,16 @@ type auditLine struct {
 	Missing int       `json:"missing,omitempty"` // denials dropped since the previous entry
 }
 
-// record logs a request that has been served, if it was denied or manages the cluster. a may be nil.
+// record logs a request that has been served, if it was denied or manages the cluster. It does nothing if the receiver
+// is nil, or for a gRPC call, which writes its own entries.
 func (a *audit) record(ctx *fasthttp.RequestCtx, r *Request) {
 	if a == nil || r.isCall {
 		return
 	}
 	status := ctx.Response.StatusCode()
-	manages := r.Route != nil && r.Route.requiredPermission(r.Header) >= node.Root
-	forbidden := manages && status == fasthttp.StatusForbidden && !r.Route.api.Etcd
+	isManagement := r.Route != nil && r.Route.requiredPermission(r.Header) >= node.Root
+	// In etcd's APIs, status 403 does not mean that access was denied.
+	forbidden := isManagement && status == fasthttp.StatusForbidden && !r.Route.api.Etcd
 	if forbidden || status == fasthttp.StatusUnauthorized {
 		r.denied = true
 	}
@@ -67,7 +69,7 @@ func (a *audit) record(ctx *fasthttp.RequestCtx, r *Request) {
 	succeeded := status < fasthttp.StatusMultipleChoices && !outcomePending
 	// If this node did not authorize the request, a failure does not show whether the caller was permitted.
 	authorized := r.access != nil || succeeded
-	if r.denied || (manages && authorized) {
+	if r.denied || (isManagement && authorized) {
 		a.add(newAuditLine(ctx, r))
 	}
 }
@@ -90,12 +92,14 @@ func newAuditLine(ctx *fasthttp.RequestCtx, r *Request) auditLine {
 		r.Route = route
 		line.Path = route.Redact(r)
 	}
-	c := r.KeyCaller()
+
+	caller := r.KeyCaller()
 	upstream := r.server.node.Upstream()
-	line.User = auditedUser(r.server.node, r.Access(), c)
+	line.User = auditedUser(r.server.node, r.Access(), caller)
 	allowedWithoutName := line.User == "" && line.Allowed
 	if allowedWithoutName && upstream != nil && upstream.ClusterRequiresAuth() {
-		line.User = auth.NameIn(nil, c.Authorization)
+		// A client agent stores no users, so it takes the name from the credentials that a member has accepted.
+		line.User = auth.NameIn(nil, caller.Authorization)
 	}
 	return line
 }
@@ -122,23 +126,38 @@ func (a *audit) add(line auditLine) {
 	}
 }
 
-func (a *audit) write(line *auditLine) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if now := line.Time.Unix(); now != a.windowSecond {
-		a.windowSecond = now
+// advanceWindow resets the rate limits if now is in a different second than the previous entry.
+func (a *audit) advanceWindow(now time.Time) {
+	if second := now.Unix(); second != a.windowSecond {
+		a.windowSecond = second
 		a.denials = 0
 		a.byHost = map[string]int{}
 	}
-	if !line.Allowed {
-		host, _, _ := net.SplitHostPort(line.From) // "" for an address without a port
-		if a.denials >= maxAuditedDenials || a.byHost[host] >= maxAuditedDenialsPerHost {
-			a.dropped++
-			return nil
-		}
-		a.denials++
-		a.byHost[host]++
+}
+
+// reserveDenial counts a denied request from the given address against the rate limits. It returns false if a limit has
+// been reached.
+func (a *audit) reserveDenial(from string) bool {
+	host, _, _ := net.SplitHostPort(from) // "" for an address without a port
+	if a.denials >= maxAuditedDenials || a.byHost[host] >= maxAuditedDenialsPerHost {
+		return false
 	}
+	a.denials++
+	a.byHost[host]++
+	return true
+}
+
+// write appends a line to the audit log. It drops denials that exceed the rate limits, and reports their number in the
+// next line that it writes.
+func (a *audit) write(line *auditLine) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.advanceWindow(line.Time)
+	if !line.Allowed && !a.reserveDenial(line.From) {
+		a.dropped++
+		return nil
+	}
+
 	line.Method = shorten(line.Method)
 	line.Path = shorten(line.Path)
 	line.Missing = a.dropped

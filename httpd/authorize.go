@@ -30,9 +30,11 @@ func (r *Request) AuthorizeAndServe(ctx *fasthttp.RequestCtx, authorizer Authori
 		rejectMalformed(ctx)
 		return
 	}
-	if route.NeedsReady != nil && route.NeedsReady(ctx) && !r.AwaitReady(ctx) {
+	needsReady := route.NeedsReady != nil && route.NeedsReady(ctx)
+	if needsReady && !r.AwaitReady(ctx) {
 		return
 	}
+
 	var err error
 	r.access, err = authorizer.Authorize(r.Caller(), need)
 	if err != nil {
@@ -40,7 +42,10 @@ func (r *Request) AuthorizeAndServe(ctx *fasthttp.RequestCtx, authorizer Authori
 		return
 	}
 	serve(ctx, r)
-	if !ctx.IsGet() && !ctx.IsHead() { // writes are checked again when they are applied
+
+	// The caller may have lost its permission in the meantime. A write is checked again when it is applied, but a read
+	// must be checked here, before its response is sent.
+	if !ctx.IsGet() && !ctx.IsHead() {
 		return
 	}
 	if err := r.reauthorize(need); err != nil {
@@ -52,15 +57,15 @@ func (r *Request) AuthorizeAndServe(ctx *fasthttp.RequestCtx, authorizer Authori
 
 // reauthorize checks a read again after its response was produced, if users or roles have changed in the meantime.
 func (r *Request) reauthorize(need node.Permission) error {
-	m := r.server.node.Member() // an idle server may have become a member
-	if m == nil {
+	member := r.server.node.Member() // an idle server may have become a member
+	if member == nil {
 		return nil
 	}
 	checkedByMember := r.Member != nil && r.access != nil
-	if checkedByMember && m.Access().Revision <= r.access.Revision {
+	if checkedByMember && member.Access().Revision <= r.access.Revision {
 		return nil
 	}
-	return r.server.node.Check(m.Access(), r.Caller(), need)
+	return r.server.node.Check(member.Access(), r.Caller(), need)
 }
 
 // IsDenial reports whether err is an authorization error that should be passed to [Request.Deny].
@@ -76,15 +81,15 @@ func (r *Request) Deny(ctx *fasthttp.RequestCtx, err error) {
 	r.denied = true
 	ctx.Response.ResetBody()
 	api := r.Route.api
-	unknown := errors.Is(err, node.ErrAccessUnknown)
+	accessUnknown := errors.Is(err, node.ErrAccessUnknown)
 	switch {
 	case errors.Is(err, node.ErrUnauthenticated):
 		api.Deny(ctx, r, fasthttp.StatusUnauthorized)
 	case errors.Is(err, node.ErrForbidden):
 		api.Deny(ctx, r, fasthttp.StatusForbidden)
-	case unknown && api.DeniesUnknown:
+	case accessUnknown && api.DeniesUnknown:
 		api.Deny(ctx, r, fasthttp.StatusServiceUnavailable)
-	case unknown && r.fromAgent():
+	case accessUnknown && r.fromAgent():
 		rejectProxied(ctx, err)
 	default:
 		r.Unavailable(ctx, err.Error())

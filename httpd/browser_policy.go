@@ -26,10 +26,13 @@ var (
 	headerFetchSite = []byte("Sec-Fetch-Site")
 )
 
+// acceptsHost reports whether the Host header is safe from DNS rebinding. That is the case if it is empty, an IP
+// address, localhost or one of p.Hosts. If p.Hosts is empty, names without a dot are accepted too.
 func (p *BrowserPolicy) acceptsHost(h *fasthttp.RequestHeader) bool {
 	host := UnsafeString(h.Host())
-	if i := strings.LastIndexByte(host, ':'); i > strings.LastIndexByte(host, ']') { // strip the port
-		host = host[:i]
+	// Strip the port. A colon within brackets belongs to an IPv6 address.
+	if colon := strings.LastIndexByte(host, ':'); colon > strings.LastIndexByte(host, ']') {
+		host = host[:colon]
 	}
 	if host == "" || host == "-" { // headNormalizer replaces an empty Host with "-"
 		return true
@@ -71,6 +74,8 @@ func (p *BrowserPolicy) isForgedWrite(h *fasthttp.RequestHeader) bool {
 	if site := string(h.PeekCanonical(headerFetchSite)); site != "" {
 		return site != "same-origin" && site != "none"
 	}
+
+	// Older browsers send only the Origin header, and other clients send neither.
 	origin := h.PeekCanonical(headerOrigin)
 	_, host, found := bytes.Cut(origin, []byte("://"))
 	sameOrigin := found && bytes.EqualFold(host, h.Host())

@@ -54,12 +54,14 @@ func newClientMemory(limit uint64) *clientMemory {
 func (m *clientMemory) set(c *serverConn, bytes int, shared *byte, protectedUntil time.Time) (open bool) {
 	var closing []*serverConn
 	m.mu.Lock()
-	if e := m.byConn[c]; e != nil {
-		m.drop(e)
+	if previous := m.byConn[c]; previous != nil {
+		m.drop(previous)
 	}
 	if bytes > 0 && !c.untracked {
 		m.add(&memoryUse{conn: c, bytes: uint64(bytes), protectedUntil: protectedUntil}, shared)
 	}
+
+	// Above the limit, close connections of the client that uses the most memory. Above the hard limit, close any.
 	hardLimit := m.limit + m.limit/4
 	for m.total > m.limit {
 		largest, _ := m.uses.Largest(c.client)
@@ -77,8 +79,10 @@ func (m *clientMemory) set(c *serverConn, bytes int, shared *byte, protectedUnti
 	}
 	open = !c.untracked
 	m.mu.Unlock()
-	for _, c := range closing {
-		_ = c.Close()
+
+	// Closing a connection acquires m.mu again.
+	for _, conn := range closing {
+		_ = conn.Close()
 	}
 	return open
 }
@@ -93,28 +97,32 @@ func (m *clientMemory) forget(c *serverConn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c.untracked = true
-	if e := m.byConn[c]; e != nil {
-		m.drop(e)
+	if use := m.byConn[c]; use != nil {
+		m.drop(use)
 	}
 }
 
+// add starts to count a connection's memory. If shared is not nil, it identifies memory that other connections may use
+// too, which counts only for the first of them. The caller must hold m.mu.
 func (m *clientMemory) add(use *memoryUse, shared *byte) {
 	m.byConn[use.conn] = use
-	before := m.total
-	defer func() { use.share = m.uses.Add(use.conn.client, use, int(m.total-before)) }()
-	if shared == nil {
-		m.total += use.bytes
-		return
+	addedBytes := use.bytes
+	if shared != nil {
+		use.shared = m.shared[shared]
+		if use.shared == nil {
+			use.shared = &sharedMemory{last: shared, bytes: use.bytes}
+			m.shared[shared] = use.shared
+		} else {
+			addedBytes = 0
+		}
+		use.shared.users++
 	}
-	use.shared = m.shared[shared]
-	if use.shared == nil {
-		use.shared = &sharedMemory{last: shared, bytes: use.bytes}
-		m.shared[shared] = use.shared
-		m.total += use.bytes
-	}
-	use.shared.users++
+	m.total += addedBytes
+	use.share = m.uses.Add(use.conn.client, use, int(addedBytes))
 }
 
+// drop stops counting a connection's memory. Shared memory counts until its last user is dropped. The caller must hold
+// m.mu.
 func (m *clientMemory) drop(use *memoryUse) {
 	m.uses.Remove(use.share)
 	delete(m.byConn, use.conn)

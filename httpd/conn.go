@@ -60,6 +60,7 @@ func (c *serverConn) Close() (err error) {
 	c.closed.Do(func() {
 		c.server.removeConn(c)
 		err = c.Conn.Close()
+		// Notify the gRPC calls of this connection, if it has any.
 		if calls := c.calls.Swap(closedCallConn); calls != nil {
 			close(calls.done)
 		}
@@ -83,6 +84,8 @@ func (c *serverConn) closeGracefully() error {
 	return c.Close()
 }
 
+// drain half-closes the connection, and discards incoming data until the client closes its side or a limit is reached.
+// It gives up after any error, because the connection is closed next anyway.
 func (c *serverConn) drain() {
 	if c.ended.Load() {
 		return
@@ -93,8 +96,11 @@ func (c *serverConn) drain() {
 	}
 	c.draining.Store(true)
 	c.setIdle()
-	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok && w.CloseWrite() != nil {
-		return
+
+	if halfCloser, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		if err := halfCloser.CloseWrite(); err != nil {
+			return
+		}
 	}
 	if c.SetReadDeadline(time.Now().Add(timeout)) != nil {
 		return
@@ -129,8 +135,9 @@ type fasthttpConn struct {
 	mayBeHTTP2 bool
 }
 
-// Read implements io.Reader. On a hijacked connection it returns io.EOF, so that fasthttp's own
-// buffer can be emptied without blocking.
+// Read implements io.Reader. It rewrites request headers that fasthttp would reject, and keeps the rewritten bytes that
+// do not fit into p for the next call. On a hijacked connection it returns io.EOF, so that fasthttp's own buffer can be
+// emptied without blocking.
 func (c *fasthttpConn) Read(p []byte) (int, error) {
 	if c.hijacked.Load() {
 		return 0, io.EOF
@@ -149,11 +156,11 @@ func (c *fasthttpConn) Read(p []byte) (int, error) {
 		if n == 0 {
 			return n, err
 		}
-		if !c.active.Load() {
+		if !c.active.Load() { // these are the first bytes of a request
 			c.head = headNormalizer{inHead: true}
 		}
 		c.normalized = c.head.normalize(p[:n])
-		if c.normalized == nil {
+		if c.normalized == nil { // p needs no change
 			return n, err
 		}
 	}
@@ -215,13 +222,15 @@ func (c *fasthttpConn) beginRequest() bool {
 	if c.allocated < minTrackedBytes {
 		return true
 	}
+	// Protect the connection from the memory limit while the request executes.
 	return c.server.clientMemory.set(c.serverConn, c.allocated, nil, time.Now().Add(executeGrace))
 }
 
 // shutdownError returns an error once the server has stopped reading from this connection because of a shutdown. The
 // same goroutine reads and closes a connection, so every request that was read gets a response.
 func (c *fasthttpConn) shutdownError() error {
-	switch stage := c.server.stage.Load(); {
+	stage := c.server.stage.Load()
+	switch {
 	case stage >= stageCloseIdle && !c.active.Load():
 		return io.EOF
 	case stage >= stageRejectPartial:
@@ -254,6 +263,8 @@ func (c *fasthttpConn) Write(p []byte) (int, error) {
 		}
 		c.writeDeadline.current = c.writeDeadline.wanted
 	}
+
+	// The request no longer counts against the memory limit. A large response does, until it has been written.
 	if max(len(p), c.allocated) >= minTrackedBytes {
 		counted := len(p)
 		if counted < minTrackedBytes {
@@ -314,6 +325,7 @@ func (c *fasthttpConn) Close() error {
 	if cancel := c.cancelHijack.Swap(nil); cancel != nil {
 		(*cancel)()
 	}
+	// An idle connection has no response to lose, so a shutdown need not wait for its client.
 	if c.server.stopping() && !c.active.Load() {
 		return c.serverConn.Close()
 	}

@@ -88,8 +88,10 @@ func (s *connections) addConn(c *serverConn) bool {
 		}
 		evicted.evicted.Store(true)
 		p.conns.Remove(evicted.share)
-		if owner := evicted.client; evicted.idleSince.Load() == notIdle {
-			c.displaced = &owner
+		evictedClient := evicted.client
+		wasBusy := evicted.idleSince.Load() == notIdle
+		if wasBusy {
+			c.displaced = &evictedClient
 		}
 	}
 	c.number = s.lastNumber.Add(1)
@@ -107,16 +109,17 @@ func (s *connections) addConn(c *serverConn) bool {
 // connection of the client with the most connections. Watches and running requests are evicted only in favor of a
 // client with fewer connections. A running write is never evicted, because it would still be applied.
 func (p *port) connToEvict(client fair.Client) (victim *serverConn) {
+	// lead is how many more connections the largest client has than the new connection's client.
 	conns, lead := p.conns.Largest(client)
 	oldestIdleSince := uint64(notIdle)
 	for c := range conns {
-		since := c.idleSince.Load()
-		noneIdle := since == notIdle && oldestIdleSince == notIdle
+		idleSince := c.idleSince.Load()
+		noneIdle := idleSince == notIdle && oldestIdleSince == notIdle
 		// With a lead of one, an eviction would only swap the positions of the two clients.
 		mayInterrupt := noneIdle && lead > 1 && !c.writesKey.Load()
-		if since < oldestIdleSince || mayInterrupt {
+		if idleSince < oldestIdleSince || mayInterrupt {
 			victim = c
-			oldestIdleSince = since
+			oldestIdleSince = idleSince
 		}
 		if oldestIdleSince <= c.number { // the remaining connections were accepted later
 			break
@@ -164,6 +167,7 @@ func clientOf(ctx *fasthttp.RequestCtx) fair.Client {
 	return fair.Client{} // not from our listener
 }
 
+// removeConn unregisters a closed connection, and releases the memory that was counted for it.
 func (s *connections) removeConn(c *serverConn) {
 	s.clientMemory.forget(c)
 	s.mu.Lock()

@@ -32,6 +32,8 @@ func (r *Request) ServeFeed(ctx *fasthttp.RequestCtx, feed Feed) {
 	r.server.hijack(ctx, r.newFeedResponse(feed).serve, feed.Close)
 }
 
+// newFeedResponse prepares the response for a feed. It copies what it needs from the request, which is not valid after
+// the handler has returned.
 func (r *Request) newFeedResponse(feed Feed) *FeedResponse {
 	s, h := r.server, r.Header
 	return &FeedResponse{
@@ -109,7 +111,7 @@ func (w *FeedResponse) begin() (ok bool) {
 	if w.encode(chunks, ended) != nil {
 		return false
 	}
-	if _, err := w.flush(true); err != nil {
+	if _, err := w.flush(true /* mayWait */); err != nil {
 		return false
 	}
 	if !ended {
@@ -160,6 +162,7 @@ func (w *FeedResponse) Send(chunks []Chunk, ended, mayWait bool) (done bool) {
 		w.closeConn()
 		return true
 	case w.state == feedDone && (w.pipelined || w.server.stopping()):
+		// The reader must not wait for more input: it has the next request to serve, or a connection to close.
 		w.woken = true
 		w.conn.wakeReader()
 	}
@@ -183,7 +186,7 @@ func (w *FeedResponse) send(chunks []Chunk, ended, mayWait bool) (done bool, err
 		if w.finished() || !ended {
 			return true, nil
 		}
-		chunks = nil
+		chunks = nil // they have now been written, and only the end of the body remains
 	}
 	if !mayWait && w.needsSeveralWrites(chunks) {
 		return false, nil
@@ -204,12 +207,12 @@ func (w *FeedResponse) send(chunks []Chunk, ended, mayWait bool) (done bool, err
 
 // encode copies chunks and the body terminator into w.unwritten. Large batches are partly written along the way.
 func (w *FeedResponse) encode(chunks []Chunk, ended bool) error {
-	if err := w.encodeChunks(chunks); errors.Is(err, errFeedEnded) {
-		ended = true
-	} else if err != nil {
+	err := w.encodeChunks(chunks)
+	endedEarly := errors.Is(err, errFeedEnded)
+	if err != nil && !endedEarly {
 		return err
 	}
-	if ended {
+	if ended || endedEarly {
 		w.endBody()
 	}
 	if w.out != nil {
@@ -276,20 +279,20 @@ var errFeedEnded = errors.New("feed ended")
 // encodeChunks appends chunks to w.out and flushes it whenever it grows large, so each feed buffers little more than
 // one chunk. The whole batch is limited by LargeResponseTimeout.
 func (w *FeedResponse) encodeChunks(chunks []Chunk) error {
-	var until time.Time
-	for i, c := range chunks {
+	var batchDeadline time.Time
+	for i, chunk := range chunks {
 		if w.out == nil {
 			w.out = newBuffer()
 		}
-		w.out.bytes = append(w.out.bytes, w.encoded(c)...)
+		w.out.bytes = append(w.out.bytes, w.encoded(chunk)...)
 		chunks[i] = nil // free it, unless other responses share it
 		if len(w.out.bytes) <= MaxPooled || !w.stream {
 			continue
 		}
-		if until.IsZero() {
-			until = time.Now().Add(LargeResponseTimeout)
+		if batchDeadline.IsZero() {
+			batchDeadline = time.Now().Add(LargeResponseTimeout)
 		}
-		if err := w.flushUntil(until); err != nil {
+		if err := w.flushUntil(batchDeadline); err != nil {
 			return err
 		}
 		if w.stopping.Load() {
@@ -371,17 +374,18 @@ func (w *FeedResponse) flushUntil(until time.Time) error {
 	return err
 }
 
+// appendHead appends the status line and the headers of the response, including the blank line that ends them.
 func (w *FeedResponse) appendHead(dst []byte) []byte {
 	dst = append(dst, "HTTP/1.1 200 OK\r\nDate: "...)
 	dst = fasthttp.AppendHTTPDate(dst, time.Now())
-	add := func(name, value string) {
+	addHeader := func(name, value string) {
 		dst = append(dst, "\r\n"...)
 		dst = append(dst, name...)
 		dst = append(dst, ": "...)
 		dst = append(dst, value...)
 	}
-	add("Content-Type", TypeJSON)
-	corsHeaders(w.origin, add)
+	addHeader("Content-Type", TypeJSON)
+	corsHeaders(w.origin, addHeader)
 	dst = w.feed.AppendHeaders(dst)
 	if w.chunked {
 		dst = append(dst, "\r\nTransfer-Encoding: chunked"...)
@@ -422,14 +426,15 @@ const (
 // NewChunk returns a chunk with the bytes that appendPayload appends, which must not be empty.
 func NewChunk(appendPayload func(dst []byte) []byte) Chunk {
 	const trailer = "\r\n" + lastChunk
-	b := appendPayload(make([]byte, maxLengthLine))
-	var line [maxLengthLine]byte
-	payloadBytes := len(b) - maxLengthLine
-	length := strconv.AppendUint(line[:0], uint64(payloadBytes), 16)
-	length = append(length, "\r\n"...)
-	from := maxLengthLine - len(length)
-	copy(b[from:], length)
-	return append(b, trailer...)[from:]
+	// The length is not known yet, so reserve room for the longest length line, and fill in only its end afterward.
+	buffer := appendPayload(make([]byte, maxLengthLine))
+	var scratch [maxLengthLine]byte
+	payloadBytes := len(buffer) - maxLengthLine
+	lengthLine := strconv.AppendUint(scratch[:0], uint64(payloadBytes), 16)
+	lengthLine = append(lengthLine, "\r\n"...)
+	start := maxLengthLine - len(lengthLine)
+	copy(buffer[start:], lengthLine)
+	return append(buffer, trailer...)[start:]
 }
 
 // withEnd returns the framed payload, followed by the body terminator.

@@ -45,8 +45,8 @@ func (w *FeedResponse) endHalfClosed() (again bool) {
 	return done && again
 }
 
-// checkRead runs before each read. If done is true, readConn must stop and return the second result. Otherwise
-// checkRead records whether another request has begun, and sets the read deadline.
+// checkRead runs before each read. If done is true, reading must stop, and again reports whether the connection has
+// another request to serve. Otherwise checkRead records whether another request has begun, and sets the read deadline.
 func (w *FeedResponse) checkRead() (done, again bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -55,8 +55,9 @@ func (w *FeedResponse) checkRead() (done, again bool) {
 	idleSince := now
 	if w.woken {
 		w.woken = false
-		c.readDeadline.current = longAgo
+		c.readDeadline.current = longAgo // the deadline that wakeReader has set
 	}
+
 	switch {
 	case w.state == feedClosed:
 		return true, false
@@ -109,6 +110,8 @@ func (s *Server) nextFeed(c *hijackedConn) *FeedResponse {
 	if !ok {
 		return nil
 	}
+
+	// Remove the request from the buffer only now that fasthttp will not have to serve it.
 	remaining := copy(c.buffered, c.buffered[length:])
 	c.buffered = c.buffered[:remaining]
 	s.requests.countFeed()
@@ -146,5 +149,6 @@ func (r *headReader) read(b []byte) (length int, ok bool) {
 	if r.uri.Parse(h.Host(), h.RequestURI()) != nil {
 		return 0, false
 	}
-	return len(b) - r.source.Len() - r.buffered.Buffered(), true
+	unread := r.source.Len() + r.buffered.Buffered()
+	return len(b) - unread, true
 }

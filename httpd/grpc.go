@@ -118,6 +118,8 @@ type GRPCStats struct {
 	ReceivedBytes, SentBytes uint64
 }
 
+// begin counts the start of a call. It returns the counters of its method, and the number of calls in progress,
+// including this one.
 func (p *grpcPort) begin(method GRPCMethod) (_ *GRPCCounters, inProgress uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -131,6 +133,7 @@ func (p *grpcPort) begin(method GRPCMethod) (_ *GRPCCounters, inProgress uint64)
 	return counters, p.inProgress
 }
 
+// end counts the end of a call with the given status code. took is 0 if the duration is not to be recorded.
 func (p *grpcPort) end(counters *GRPCCounters, code string, took time.Duration) {
 	if took > 0 {
 		counters.Latency.Observe(took)
@@ -141,20 +144,21 @@ func (p *grpcPort) end(counters *GRPCCounters, code string, took time.Duration) 
 	p.inProgress--
 }
 
+// stats returns a copy of the counters, with the methods sorted by name.
 func (p *grpcPort) stats() GRPCStats {
-	s := GRPCStats{ReceivedBytes: p.received.Load(), SentBytes: p.sent.Load()}
+	stats := GRPCStats{ReceivedBytes: p.received.Load(), SentBytes: p.sent.Load()}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, c := range p.methods {
-		s.Methods = append(s.Methods, GRPCCounters{
-			GRPCMethod: c.GRPCMethod,
-			Started:    c.Started,
-			Handled:    maps.Clone(c.Handled),
-			Latency:    c.Latency,
+	for _, counters := range p.methods {
+		stats.Methods = append(stats.Methods, GRPCCounters{
+			GRPCMethod: counters.GRPCMethod,
+			Started:    counters.Started,
+			Handled:    maps.Clone(counters.Handled),
+			Latency:    counters.Latency,
 		})
 	}
-	slices.SortFunc(s.Methods, func(a, b GRPCCounters) int { return strings.Compare(a.Name, b.Name) })
-	return s
+	slices.SortFunc(stats.Methods, func(a, b GRPCCounters) int { return strings.Compare(a.Name, b.Name) })
+	return stats
 }
 
 // http2Start is enough of HTTP/2's connection preface (RFC 9113, section 3.4) to distinguish it from any HTTP/1
@@ -164,6 +168,7 @@ const http2Start = "PRI * "
 // detectHTTP2 reads the first bytes of a new connection into p, and passes the connection to the gRPC server if they
 // begin with HTTP/2's preface. fasthttp then sees a connection that ended without a request.
 func (c *fasthttpConn) detectHTTP2(p []byte) (n int, err error) {
+	// Keep reading for as long as the bytes could still turn out to be the preface.
 	for err == nil && n < len(http2Start) && strings.HasPrefix(http2Start, string(p[:n])) {
 		var more int
 		more, err = c.readRaw(p[n:])

@@ -37,7 +37,7 @@ func (c *serverConn) callConn() *CallConn {
 		return calls
 	}
 	calls := &CallConn{serverConn: c, done: make(chan struct{})}
-	if !c.calls.CompareAndSwap(nil, calls) {
+	if !c.calls.CompareAndSwap(nil, calls) { // the connection is already closed
 		close(calls.done)
 	}
 	return calls
@@ -141,9 +141,11 @@ func (c *CallConn) BeginCall(method GRPCMethod, stream bool) (_ *GRPCCounters, o
 // the memory limit. A burst of requests is thus rejected before it can cause the connection to be closed.
 func (c *CallConn) BeginRequest(bytes int, write bool) (ok bool) {
 	open := c.update(func() {
-		ok = c.held == 0 || uint64(c.size()+bytes) <= c.server.limits.MaxClientMemory/2
+		holdsNothing := c.held == 0
+		withinLimit := uint64(c.size()+bytes) <= c.server.limits.MaxClientMemory/2
+		ok = holdsNothing || withinLimit
 		if ok {
-			c.countRequest(bytes, write, 1)
+			c.countRequest(bytes, write, +1)
 		}
 	})
 	if !ok {
@@ -161,6 +163,8 @@ func (c *CallConn) EndRequest(bytes int, write bool) {
 	c.update(func() { c.countRequest(bytes, write, -1) })
 }
 
+// countRequest adds a request to the connection's totals if change is +1, and removes it if change is -1. The caller
+// must hold c.mu.
 func (c *CallConn) countRequest(bytes int, write bool, change int) {
 	c.held += change * bytes
 	if write {
@@ -192,7 +196,8 @@ func (c *CallConn) Hold(bytes int) bool { return bytes == 0 || c.update(func() {
 
 func (c *CallConn) size() int { return c.open*callBytes + c.held }
 
-// update calls change with mu held, and reports significant changes of the connection's memory to clientMemory.
+// update calls change with c.mu held, and reports whether the connection is still open. To keep small calls cheap, it
+// tells clientMemory only about significant changes of the connection's memory.
 func (c *CallConn) update(change func()) (open bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -201,7 +206,7 @@ func (c *CallConn) update(change func()) (open bool) {
 	difference := max(size-c.reported, c.reported-size)
 	releasedAll := size <= 0 && c.reported != 0
 	if difference < minTrackedBytes && !releasedAll {
-		return c.calls.Load() == c
+		return c.calls.Load() == c // Close replaces it
 	}
 	c.reported = size
 	return c.server.clientMemory.set(c.serverConn, size, nil, time.Time{})

@@ -43,22 +43,23 @@ func newPartialResponses() *partialMessages {
 	}
 }
 
-// received consumes the next bytes from the peer.
+// received scans the next bytes from the peer, and updates the memory of the messages that they belong to.
 func (r *partialMessages) received(p []byte) {
-	r.in.scan(p, func(f *frameScanner, data []byte) {
-		m, open := r.streams[f.stream]
-		isLastFrame := f.kind <= frameHeaders && f.flags&flagEndStream != 0
-		streamEnded := isLastFrame && f.data == 0
+	r.in.scan(p, func(frame *frameScanner, data []byte) {
+		message, open := r.streams[frame.stream]
+		mayEndStream := frame.kind == frameData || frame.kind == frameHeaders
+		isLastFrame := mayEndStream && frame.flags&flagEndStream != 0
+		streamEnded := isLastFrame && frame.data == 0
 		switch {
-		case f.kind == frameReset || streamEnded:
-			r.forget(f.stream)
-		case f.kind == frameHeaders && !open && !r.isClient:
-			r.streams[f.stream] = m
+		case frame.kind == frameReset || streamEnded:
+			r.forget(frame.stream)
+		case frame.kind == frameHeaders && !open && !r.isClient:
+			r.streams[frame.stream] = message // the client has opened a stream
 		case open && len(data) > 0:
-			r.bytes -= m.bytes
-			m.add(data)
-			r.bytes += m.bytes
-			r.streams[f.stream] = m
+			r.bytes -= message.bytes
+			message.add(data)
+			r.bytes += message.bytes
+			r.streams[frame.stream] = message
 		}
 	})
 }
@@ -84,19 +85,22 @@ func (r *partialMessages) forget(stream uint32) {
 	delete(r.streams, stream)
 }
 
+// add counts a piece of a DATA frame, which may span several messages. Each message is a length prefix followed by that
+// many bytes, and stops counting once it is complete.
 func (m *partialMessage) add(data []byte) {
 	m.bytes += frameBytes
 	for len(data) > 0 {
-		n := 1
-		if m.prefix < messagePrefixBytes { // the first byte, a flag, is shifted out
+		consumed := 1
+		if m.prefix < messagePrefixBytes {
+			// The prefix is a flag byte and a big-endian uint32. The flag is shifted out by the four bytes after it.
 			m.prefix++
 			m.missing = m.missing<<8 | uint32(data[0])
 		} else {
-			n = int(min(uint32(len(data)), m.missing))
-			m.missing -= uint32(n)
+			consumed = int(min(uint32(len(data)), m.missing))
+			m.missing -= uint32(consumed)
 		}
-		m.bytes += n
-		data = data[n:]
+		m.bytes += consumed
+		data = data[consumed:]
 		if m.prefix == messagePrefixBytes && m.missing == 0 {
 			*m = partialMessage{}
 		}
@@ -125,7 +129,9 @@ func (f *frameScanner) scan(p []byte, visit func(f *frameScanner, data []byte)) 
 			n = min(f.skip, len(p))
 			f.skip -= n
 		default:
-			n = min(max(frameHeaderBytes-len(f.header), 1), len(p))
+			// After the fixed part of the header, only the one byte of the padding length can be missing.
+			missing := max(frameHeaderBytes-len(f.header), 1)
+			n = min(missing, len(p))
 			f.header = append(f.header, p[:n]...)
 			if f.parseHeader() {
 				visit(f, nil)
@@ -134,31 +140,32 @@ func (f *frameScanner) scan(p []byte, visit func(f *frameScanner, data []byte)) 
 	}
 }
 
-// parseHeader starts the next frame, and reports whether its header is complete.
+// parseHeader reports whether f.header is complete. If so, it makes the frame that the header describes the current
+// one.
 func (f *frameScanner) parseHeader() bool {
-	h := f.header
-	if len(h) < frameHeaderBytes {
+	header := f.header
+	if len(header) < frameHeaderBytes {
 		return false
 	}
 	// The header has a 24-bit length, the type, the flags, a reserved bit and a 31-bit stream ID.
 	const reservedBit = 1 << 31
-	length := int(binary.BigEndian.Uint32(h) >> 8)
-	kind, flags := h[3], h[4]
+	length := int(binary.BigEndian.Uint32(header) >> 8)
+	kind, flags := header[3], header[4]
 	padded := kind == frameData && flags&flagPadded != 0
-	if padded && len(h) == frameHeaderBytes {
+	if padded && len(header) == frameHeaderBytes {
 		return false // the padding length is still missing
 	}
-	f.skip = length - len(h[frameHeaderBytes:])
+	f.skip = length - len(header[frameHeaderBytes:])
 	f.kind = kind
 	f.flags = flags
-	f.stream = binary.BigEndian.Uint32(h[5:]) &^ reservedBit
-	f.header = h[:0]
+	f.stream = binary.BigEndian.Uint32(header[5:]) &^ reservedBit
+	f.header = header[:0]
 	if f.kind == frameData {
 		f.data = f.skip
 		f.skip = 0
 	}
-	if len(h) > frameHeaderBytes {
-		f.skip = int(h[frameHeaderBytes])
+	if len(header) > frameHeaderBytes { // the extra byte is the length of the padding that follows the data
+		f.skip = int(header[frameHeaderBytes])
 		f.data -= f.skip
 	}
 	return true

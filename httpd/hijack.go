@@ -53,29 +53,34 @@ func newHijackedConn(wrapped net.Conn) (c *hijackedConn, ok bool) {
 	if !ok {
 		return nil, false
 	}
-	from, ok := wrapper.UnsafeConn().(*fasthttpConn)
+	original, ok := wrapper.UnsafeConn().(*fasthttpConn)
 	if !ok {
 		return nil, false
 	}
-	from.cancelHijack.Store(nil)
-	from.hijacked.Store(true)
-	from.active.Store(false)
-	if from.allocated >= minTrackedBytes {
-		from.server.clientMemory.release(from.serverConn) // the request's body was released
+	original.cancelHijack.Store(nil)
+	original.hijacked.Store(true)
+	original.active.Store(false)
+	if original.allocated >= minTrackedBytes {
+		original.server.clientMemory.release(original.serverConn) // the request's body was released
 	}
 	// fasthttp has cleared the connection's deadlines.
-	c = &hijackedConn{serverConn: from.serverConn, tryWriter: transport.NewTryWriter(from.serverConn.Conn)}
+	c = &hijackedConn{serverConn: original.serverConn, tryWriter: transport.NewTryWriter(original.serverConn.Conn)}
+
+	// Collect what the client has sent after its request, in order: first from fasthttp's buffer, then from our own.
 	var buffer [1024]byte
 	for {
 		n, err := wrapped.Read(buffer[:]) // reads only from fasthttp's buffer and never blocks
 		c.buffered = append(c.buffered, buffer[:n]...)
 		if err != nil || n == 0 {
-			c.buffered = append(append(c.buffered, from.normalized...), from.buffered...)
+			c.buffered = append(c.buffered, original.normalized...)
+			c.buffered = append(c.buffered, original.buffered...)
 			return c, true
 		}
 	}
 }
 
+// serveHijacked calls run for a hijacked connection. Afterward it hands the connection back to fasthttp if run returns
+// true, and closes it otherwise.
 func (s *Server) serveHijacked(c *hijackedConn, run func(*hijackedConn) bool) {
 	defer s.endHijack()
 	if !s.runHijacked(c, run) {
@@ -85,7 +90,10 @@ func (s *Server) serveHijacked(c *hijackedConn, run func(*hijackedConn) bool) {
 	c.setIdle()
 	// Any error concerns the client's connection, which is closed anyway.
 	_ = s.http.ServeConn(&fasthttpConn{
-		serverConn: c.serverConn, buffered: c.buffered, readDeadline: c.readDeadline, writeDeadline: c.writeDeadline,
+		serverConn:    c.serverConn,
+		buffered:      c.buffered,
+		readDeadline:  c.readDeadline,
+		writeDeadline: c.writeDeadline,
 	})
 }
 
@@ -110,14 +118,17 @@ func (c *hijackedConn) writeUntil(p []byte, until time.Time, mayWait bool) (n in
 			return 0, err
 		}
 	}
-	if mayWait {
-		if len(p) >= minTrackedBytes {
-			c.server.clientMemory.set(c.serverConn, len(p), &p[len(p)-1], time.Time{})
-			defer c.server.clientMemory.release(c.serverConn)
-		}
-		return c.serverConn.Write(p)
+	if !mayWait {
+		return c.tryWriter.TryWrite(p)
 	}
-	return c.tryWriter.TryWrite(p)
+
+	if len(p) >= minTrackedBytes {
+		// Many watches may be writing the same event. Its last byte identifies it, so that it is counted only once.
+		lastByte := &p[len(p)-1]
+		c.server.clientMemory.set(c.serverConn, len(p), lastByte, time.Time{})
+		defer c.server.clientMemory.release(c.serverConn)
+	}
+	return c.serverConn.Write(p)
 }
 
 // readUntil sets the read deadline for later calls to readMore.

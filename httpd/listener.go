@@ -45,7 +45,8 @@ func (ln *listener) Accept() (net.Conn, error) {
 			client:   fair.ClientAt(c.RemoteAddr()),
 		}
 		if ln.server.addConn(conn) {
-			return &fasthttpConn{serverConn: conn, mayBeHTTP2: ln.port == &ln.server.clientPort && !ln.httpOnly}, nil
+			servesGRPC := ln.port == &ln.server.clientPort && !ln.httpOnly
+			return &fasthttpConn{serverConn: conn, mayBeHTTP2: servesGRPC}, nil
 		}
 		ln.server.refusedConns.add(c)
 	}
@@ -81,8 +82,8 @@ func (r *refusedConns) add(c net.Conn) {
 	refuseConn(c)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if before := r.conns[r.next]; before != nil {
-		_ = before.Close()
+	if oldest := r.conns[r.next]; oldest != nil {
+		_ = oldest.Close()
 	}
 	r.conns[r.next] = c
 	r.next = (r.next + 1) % maxRefusedConns
@@ -106,14 +107,16 @@ func (s *connections) withReserve(ln net.Listener, refused *uint64) *reserveList
 	}}
 }
 
-// Accept implements net.Listener. Only one goroutine at a time may call it.
+// Accept implements net.Listener. When the process is out of file descriptors, it gives up the reserved one to accept
+// the next client and respond with 503. Only one goroutine at a time may call it.
 func (ln *reserveListener) Accept() (net.Conn, error) {
 	for {
 		ln.openReserve()
 		c, err := ln.Listener.Accept()
 		outOfDescriptors := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 		if ln.reserve == nil || !outOfDescriptors {
-			if _, refused := ln.reserve.(net.Conn); refused || errors.Is(err, net.ErrClosed) {
+			_, reserveIsRefusedConn := ln.reserve.(net.Conn)
+			if reserveIsRefusedConn || errors.Is(err, net.ErrClosed) {
 				ln.closeReserve()
 			}
 			return c, err

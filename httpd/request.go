@@ -113,19 +113,21 @@ func acceptedConn(c net.Conn) net.Conn {
 	return c
 }
 
+// isSameHost reports whether the client runs on this host: it uses a Unix socket, a loopback address, or the same
+// address that it has connected to.
 func isSameHost(c net.Conn) bool {
 	if _, isSocket := c.LocalAddr().(*net.UnixAddr); isSocket {
 		return true
 	}
-	from, isTCP := c.RemoteAddr().(*net.TCPAddr)
-	to, _ := c.LocalAddr().(*net.TCPAddr)
+	remote, isTCP := c.RemoteAddr().(*net.TCPAddr)
+	local, _ := c.LocalAddr().(*net.TCPAddr)
 	if !isTCP {
 		return false
 	}
-	if from.IP.IsLoopback() {
+	if remote.IP.IsLoopback() {
 		return true
 	}
-	return to != nil && !from.IP.IsUnspecified() && from.IP.Equal(to.IP)
+	return local != nil && !remote.IP.IsUnspecified() && remote.IP.Equal(local.IP)
 }
 
 // Access returns the users and roles that the request was authorized against. If it has not been authorized, Access
@@ -154,14 +156,14 @@ func (r *Request) AwaitReady(ctx *fasthttp.RequestCtx) bool {
 		rejectProxied(ctx, node.ErrNotReady)
 		return false
 	}
-	waiting, cancel := context.WithCancel(r.server.serving)
+	waitCtx, cancel := context.WithCancel(r.server.serving)
 	defer cancel()
 	if !r.IsUpload() { // the body of an upload is still unread
-		connected, stop := r.WhileConnected(ctx)
+		clientCtx, stop := r.WhileConnected(ctx)
 		defer stop()
-		context.AfterFunc(connected, cancel)
+		context.AfterFunc(clientCtx, cancel)
 	}
-	r.Member.AwaitReady(waiting)
+	r.Member.AwaitReady(waitCtx)
 	return true
 }
 
@@ -238,25 +240,31 @@ func (r *Request) WhileConnected(ctx *fasthttp.RequestCtx) (work context.Context
 	if c.serverConn.SetReadDeadline(time.Time{}) != nil || c.shutdownError() != nil { // the order matters; see readRaw
 		cancel(errClientGone)
 	}
-	var sent []byte // pipelined requests from the client
-	ended := make(chan struct{})
+
+	// The only way to notice a disconnect is to keep reading. Whatever arrives is saved for fasthttp.
+	var pipelined []byte
+	readerDone := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(readerDone)
 		defer cancel(errClientGone) // once the buffer is full, a disconnect could not be detected
 		buffer := make([]byte, maxPipelined)
-		for err := error(nil); err == nil && len(sent) < len(buffer); {
-			var n int
-			n, err = c.serverConn.Read(buffer[len(sent):])
-			sent = buffer[:len(sent)+n]
+		for len(pipelined) < len(buffer) {
+			n, err := c.serverConn.Read(buffer[len(pipelined):])
+			pipelined = buffer[:len(pipelined)+n]
+			if err != nil {
+				return
+			}
 		}
 	}()
+
 	return work, func() {
+		// Interrupt the read with a deadline in the past.
 		if c.serverConn.SetReadDeadline(longAgo) != nil {
 			_ = c.serverConn.Close()
 		}
-		<-ended
+		<-readerDone
 		cancel(nil)
 		c.readDeadline.current = longAgo
-		c.buffered = append(c.buffered, sent...)
+		c.buffered = append(c.buffered, pipelined...)
 	}
 }

@@ -24,44 +24,44 @@ func (h *headNormalizer) normalize(p []byte) (normalized []byte) {
 		h.inHead = false
 		return nil
 	}
-	done := 0 // bytes of p that were copied or replaced
-	for at := 0; h.inHead; {
-		n := bytes.IndexByte(p[at:], '\n')
-		if n < 0 {
-			h.length += len(p) - at
-			if at < len(p) {
+	copied := 0 // bytes of p that were copied or replaced
+	for lineStart := 0; h.inHead; {
+		n := bytes.IndexByte(p[lineStart:], '\n')
+		if n < 0 { // the line continues in the next read
+			h.length += len(p) - lineStart
+			if lineStart < len(p) {
 				h.last = p[len(p)-1]
 			}
 			break
 		}
-		end := at + n
+		lineEnd := lineStart + n
 		if n > 0 {
-			h.last = p[end-1]
+			h.last = p[lineEnd-1]
 		}
 		length := h.length + n
 		bareLF := length == 0 || h.last != '\r'
 		blank := length == 0 || (length == 1 && !bareLF)
 		atFirstField := h.lines == 1 && h.length == 0
 		switch {
-		case atFirstField && isEmptyHost(p[at:end]):
-			normalized = append(append(normalized, p[done:at]...), "Host: -\r\n"...)
-			done = end + 1
+		case atFirstField && isEmptyHost(p[lineStart:lineEnd]):
+			normalized = append(append(normalized, p[copied:lineStart]...), "Host: -\r\n"...)
+			copied = lineEnd + 1
 		case bareLF:
-			normalized = append(append(normalized, p[done:end]...), "\r\n"...)
-			done = end + 1
+			normalized = append(append(normalized, p[copied:lineEnd]...), "\r\n"...)
+			copied = lineEnd + 1
 		}
 		if blank {
-			h.inHead = h.lines == 0
+			h.inHead = h.lines == 0 // a blank line ends the head, unless it precedes the request line
 		} else {
 			h.lines++
 		}
 		h.length = 0
-		at = end + 1
+		lineStart = lineEnd + 1
 	}
 	if normalized == nil {
 		return nil
 	}
-	return append(normalized, p[done:]...)
+	return append(normalized, p[copied:]...)
 }
 
 // isNormal is a fast check that a complete request needs no normalization. It matches nearly every request without a

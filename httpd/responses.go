@@ -101,24 +101,26 @@ const NoTimeout = 100 * 365 * 24 * time.Hour
 
 // Stream responds with a body of unknown length. The status and the headers must have been set.
 func (r *Request) Stream(ctx *fasthttp.RequestCtx, body Body) {
-	b := &streamedBody{Body: body, conn: ctx.Conn(), pieceTimeout: r.server.limits.WriteTimeout}
-	b.end = time.Now().Add(cmp.Or(body.Timeout, StreamedResponseTimeout))
+	streamed := &streamedBody{Body: body, conn: ctx.Conn(), pieceTimeout: r.server.limits.WriteTimeout}
+	streamed.end = time.Now().Add(cmp.Or(body.Timeout, StreamedResponseTimeout))
 	if ctx.Request.Header.IsHTTP11() {
-		ctx.Response.SetBodyStream(b, chunkedLength)
+		ctx.Response.SetBodyStream(streamed, chunkedLength)
 		return
 	}
 	// HTTP/1.0 has no chunked encoding, so the response is delimited by closing the connection.
 	head := appendHead(nil, ctx)
 	headOnly := ctx.IsHead()
-	r.server.hijack(ctx, func(c *hijackedConn) bool {
-		defer b.Close()
-		b.conn = c.serverConn
-		b.to = c.serverConn
-		if _, err := b.Write(head); err == nil && !headOnly {
-			_ = body.Write(b) // a slow client receives a truncated response
+	writeResponse := func(c *hijackedConn) (again bool) {
+		defer streamed.Close()
+		streamed.conn = c.serverConn
+		streamed.to = c.serverConn
+		if _, err := streamed.Write(head); err == nil && !headOnly {
+			_ = body.Write(streamed) // a slow client receives a truncated response
 		}
 		return false
-	}, func() { _ = b.Close() })
+	}
+	abandon := func() { _ = streamed.Close() }
+	r.server.hijack(ctx, writeResponse, abandon)
 }
 
 // streamedBody adapts a Body to fasthttp.
@@ -135,6 +137,7 @@ type streamedBody struct {
 func (b *streamedBody) WriteTo(to io.Writer) (int64, error) {
 	b.to = to
 	if c, ok := b.conn.(*fasthttpConn); ok && b.Timeout == NoTimeout {
+		// Like a watch, an endless response must not be evicted as an idle connection.
 		c.idleSince.Store(notIdle)
 		defer c.setIdle()
 	}

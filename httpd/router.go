@@ -86,6 +86,8 @@ func (s *Server) route(r *Request) routeResult {
 
 const hostRejectedText = "the Host header was rejected to prevent DNS rebinding; add the host name to --host-whitelist"
 
+// handle is fasthttp's handler for the client port. It routes a request, serves or rejects it, and writes the audit
+// log.
 func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	if s.isUpload(&ctx.Request.Header) {
 		// The body has not been read. Unless the handler hijacks the connection, it must be closed.
@@ -97,8 +99,9 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	result := s.route(r)
 	isKeyRoute := r.Route != nil && r.Route.Write == node.PerKey
 	if c, ok := ctx.Conn().(*fasthttpConn); ok && !ctx.IsGet() && !isKeyRoute {
-		c.writesKey.Store(false)
+		c.writesKey.Store(false) // only a key write protects its connection from eviction
 	}
+
 	switch result { // as in etcd, these responses have no CORS headers
 	case uriTooLong:
 		Error(ctx, fasthttp.StatusRequestURITooLong, "414 URI too long; shorten the key or the query")
@@ -159,6 +162,8 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 	r.AuthorizeAndServe(ctx, s.node, route.Serve)
 }
 
+// serveUnknownPath responds to a path without a route. An API may report it as not implemented; otherwise the status is
+// 404.
 func (s *Server) serveUnknownPath(ctx *fasthttp.RequestCtx, r *Request) {
 	for _, api := range s.apis {
 		if api.Unimplemented != nil && api.Unimplemented(ctx, string(r.Path)) {
@@ -168,6 +173,7 @@ func (s *Server) serveUnknownPath(ctx *fasthttp.RequestCtx, r *Request) {
 	NotFound(ctx)
 }
 
+// handleOps is fasthttp's handler for the operations port, which serves only public reads.
 func (s *Server) handleOps(ctx *fasthttp.RequestCtx) {
 	r := s.newRequest(&ctx.Request.Header, ctx.Conn(), clientOf(ctx))
 	defer r.release()

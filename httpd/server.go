@@ -81,6 +81,7 @@ func (s *Server) Limits() Limits { return s.limits }
 // Serving returns a context that is canceled when the server begins to shut down.
 func (s *Server) Serving() context.Context { return s.serving }
 
+// newHTTP returns the fasthttp server for one port, which records its responses in counts.
 func (s *Server) newHTTP(handler fasthttp.RequestHandler, counts *requestCounts) *fasthttp.Server {
 	return &fasthttp.Server{
 		Handler: s.recoverAndCount(handler, counts),
@@ -109,16 +110,16 @@ func (s *Server) newHTTP(handler fasthttp.RequestHandler, counts *requestCounts)
 }
 
 // headReceived is called by fasthttp after it has read a request's headers. It gives large bodies their own timeout.
-func (s *Server) headReceived(h *fasthttp.RequestHeader) (c fasthttp.RequestConfig) {
+func (s *Server) headReceived(h *fasthttp.RequestHeader) (config fasthttp.RequestConfig) {
 	normalizeExpect(h)
 	if s.isUpload(h) {
 		hideBody(h)
-		return c
+		return config
 	}
-	if n := h.ContentLength(); n > MaxHeadBytes || n == chunkedLength {
-		c.ReadTimeout = s.limits.BodyTimeout
+	if length := h.ContentLength(); length > MaxHeadBytes || length == chunkedLength {
+		config.ReadTimeout = s.limits.BodyTimeout
 	}
-	return c
+	return config
 }
 
 // ignoreBody is headReceived for the ops port, which reads no bodies. The connection closes after a request that has
@@ -167,6 +168,8 @@ func (s *Server) ServeOps(ln net.Listener) error {
 	})
 }
 
+// serve registers ln, so that a shutdown closes it, and serves it. If the shutdown has already begun, it closes ln
+// immediately.
 func (s *Server) serve(server *fasthttp.Server, ln net.Listener) error {
 	s.mu.Lock()
 	stopped := s.stopping()
@@ -184,9 +187,9 @@ func (s *Server) serve(server *fasthttp.Server, ln net.Listener) error {
 // recoverAndCount wraps a handler to count its responses and to turn a panic into status 500 for that request.
 func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *requestCounts) fasthttp.RequestHandler {
 	return func(ctx *fasthttp.RequestCtx) {
-		c, ok := ctx.Conn().(*fasthttpConn)
-		if ok {
-			c.writesKey.Store(!ctx.IsGet()) // handle clears this if the request is not for a key
+		conn, _ := ctx.Conn().(*fasthttpConn) // nil if the connection is not from our listener
+		if conn != nil {
+			conn.writesKey.Store(!ctx.IsGet()) // handle clears this if the request is not for a key
 		}
 		defer func() {
 			if recovered := recover(); recovered != nil {
@@ -195,39 +198,54 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 				Error(ctx, fasthttp.StatusInternalServerError, "internal error; see this member's log")
 				ctx.SetConnectionClose()
 			}
-			if s.stopping() {
-				ctx.SetConnectionClose()
-			}
-			if ok && !ctx.IsGet() && !ctx.IsHead() {
-				now := time.Now()
-				c.respondBy = now.Add(responseGrace)
-				// fasthttp buffers the response to a pipelined request while the next request is incomplete, unless the
-				// handler sets a deadline. The response to a write must not depend on a request that may never arrive.
-				_ = ctx.SetWriteDeadline(now.Add(s.limits.WriteTimeout)) // fasthttpConn.SetWriteDeadline never fails
-			}
-			if ok && !ctx.Hijacked() {
-				c.setIdle()
-			}
+			s.endRequest(ctx, conn)
 			counts.count(ctx)
 			ctx.Request.ReleaseBody(maxKeptBody) // clientMemory stops counting the body when the response is sent
 		}()
-		// Set an error status, because an evicted connection may still be open and fasthttp would respond with 200 by
-		// default.
-		admitted := true
-		if ok {
-			admitted = c.beginRequest() && c.setOrigin(ctx.Request.Header.PeekCanonical(headerClient))
-		}
+		admitAndServe(ctx, conn, handler)
+	}
+}
+
+// admitAndServe calls handler, unless the connection has been evicted or the request has an unsupported Expect header.
+// conn may be nil.
+func admitAndServe(ctx *fasthttp.RequestCtx, conn *fasthttpConn, handler fasthttp.RequestHandler) {
+	header := &ctx.Request.Header
+	if conn != nil {
+		admitted := conn.beginRequest() && conn.setOrigin(header.PeekCanonical(headerClient))
 		if !admitted {
+			// An evicted connection may still be open, and fasthttp would respond with 200 by default.
 			Error(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)
 			ctx.SetConnectionClose()
 			return
 		}
-		if len(ctx.Request.Header.PeekCanonical(headerExpect)) > 0 && !expectsContinue(&ctx.Request.Header) {
-			ctx.SetStatusCode(fasthttp.StatusExpectationFailed)
-			ctx.SetConnectionClose()
-			return
-		}
-		handler(ctx)
+	}
+	if len(header.PeekCanonical(headerExpect)) > 0 && !expectsContinue(header) {
+		ctx.SetStatusCode(fasthttp.StatusExpectationFailed)
+		ctx.SetConnectionClose()
+		return
+	}
+	handler(ctx)
+}
+
+// endRequest prepares the connection for sending the response, once the handler has returned. conn may be nil.
+func (s *Server) endRequest(ctx *fasthttp.RequestCtx, conn *fasthttpConn) {
+	if s.stopping() {
+		ctx.SetConnectionClose()
+	}
+	if conn == nil {
+		return
+	}
+
+	isWrite := !ctx.IsGet() && !ctx.IsHead()
+	if isWrite {
+		now := time.Now()
+		conn.respondBy = now.Add(responseGrace)
+		// fasthttp buffers the response to a pipelined request while the next request is incomplete, unless the handler
+		// sets a deadline. The response to a write must not depend on a request that may never arrive.
+		_ = ctx.SetWriteDeadline(now.Add(s.limits.WriteTimeout)) // fasthttpConn.SetWriteDeadline never fails
+	}
+	if !ctx.Hijacked() {
+		conn.setIdle()
 	}
 }
 
@@ -278,6 +296,7 @@ func isTimeout(err error) bool {
 func (s *Server) bodyTooLarge(ctx *fasthttp.RequestCtx) {
 	message := fmt.Sprintf("the request body is longer than %d bytes", s.limits.MaxBodyBytes)
 	SendText(ctx, fasthttp.StatusRequestEntityTooLarge, message)
+	// One API may replace the plain text with its own format.
 	for _, api := range s.apis {
 		if api.BodyTooLarge != nil {
 			api.BodyTooLarge(ctx, message)

@@ -29,19 +29,21 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, ShutdownTimeout)
 	defer cancel()
 	s.beginStop()
-	end, _ := ctx.Deadline()
-	left := time.Until(end)
-	s.waitForConns(ctx, min(idleGraceTime, left/4))
+
+	// Give the connections time to finish before each stage: first close the idle ones, then reject partial requests.
+	deadline, _ := ctx.Deadline()
+	timeLeft := time.Until(deadline)
+	s.waitForConns(ctx, min(idleGraceTime, timeLeft/4))
 	s.interruptReads(stageCloseIdle)
-	s.waitForConns(ctx, left/2)
+	s.waitForConns(ctx, timeLeft/2)
 	s.interruptReads(stageRejectPartial)
-	s.waitForConns(ctx, left)
+	s.waitForConns(ctx, timeLeft)
 	if s.agent != nil {
 		defer s.agent.Close()
 	}
 	defer s.grpc.running.Wait()
-	if n := s.closeRemaining(); n > 0 {
-		return fmt.Errorf("stop serving: %d connections were closed forcibly", n)
+	if unanswered := s.closeRemaining(); unanswered > 0 {
+		return fmt.Errorf("stop serving: %d connections were closed forcibly", unanswered)
 	}
 	return nil
 }
@@ -67,6 +69,7 @@ func (s *connections) beginStop() {
 	}
 }
 
+// waitForConns blocks until all connections are closed, the timeout has passed, or ctx is done.
 func (s *connections) waitForConns(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -108,9 +111,9 @@ func (s *connections) busy() bool {
 // closeRemaining closes all connections and returns how many were still waiting for a response.
 func (s *connections) closeRemaining() (unanswered int) {
 	s.mu.Lock()
-	left := s.sortedConns()
+	remaining := s.sortedConns()
 	s.mu.Unlock()
-	for _, c := range left {
+	for _, c := range remaining {
 		responded := c.draining.Load() || (c.http2.Load() && c.idleSince.Load() != notIdle)
 		if !responded {
 			unanswered++

@@ -48,7 +48,7 @@ type Stats struct {
 
 // Stats returns the current counters.
 func (s *Server) Stats() Stats {
-	out := Stats{
+	stats := Stats{
 		Client:       PortStats{Requests: s.requests.load(), ConnsLimit: s.limits.MaxConns},
 		Ops:          PortStats{Requests: s.opsRequests.load(), ConnsLimit: MaxOpsConns},
 		ClientMemory: s.clientMemory.load(),
@@ -56,21 +56,21 @@ func (s *Server) Stats() Stats {
 		Stats:        s.node.Stats(),
 	}
 	if s.agent != nil {
-		out.Proxied.Now = uint64(s.agent.Inflight())
+		stats.Proxied.Now = uint64(s.agent.Inflight())
 	}
 	for i := range s.latency {
-		out.Latency[i] = s.latency[i].Read()
+		stats.Latency[i] = s.latency[i].Read()
 	}
-	out.GRPC = s.grpc.stats()
+	stats.GRPC = s.grpc.stats()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out.Client.Conns = s.clientPort.conns.Total()
-	out.Client.ConnsRefused = s.clientPort.refused
-	out.Ops.Conns = s.opsPort.conns.Total()
-	out.Ops.ConnsRefused = s.opsPort.refused
-	out.LongPolls = int(s.longPolls.Load())
-	out.Streams = int(s.streams.Load())
-	return out
+	stats.Client.Conns = s.clientPort.conns.Total()
+	stats.Client.ConnsRefused = s.clientPort.refused
+	stats.Ops.Conns = s.opsPort.conns.Total()
+	stats.Ops.ConnsRefused = s.opsPort.refused
+	stats.LongPolls = int(s.longPolls.Load())
+	stats.Streams = int(s.streams.Load())
+	return stats
 }
 
 // observeLatency records how long a request took to handle, and logs slow key requests. Other requests, such as
@@ -113,6 +113,7 @@ func (c *requestCounts) load() (out RequestCounts) {
 
 func classNumber(status int) int { return min(max(status/100, 1), len(Classes)) - 1 }
 
+// methodNumber returns the index of a method's label in Methods.
 func methodNumber(method []byte) int {
 	switch string(method) {
 	case "GET":

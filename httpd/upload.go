@@ -91,22 +91,25 @@ func (r *uploadReader) Read(p []byte) (int, error) {
 		r.c.buffered = r.c.buffered[n:]
 		return n, nil
 	}
-	for began := time.Now(); ; {
-		left := min(time.Until(r.deadline), time.Until(r.end), r.timeout-time.Since(began))
+
+	// Read in short intervals, so that a stalled upload notices when its sender loses the permission.
+	began := time.Now()
+	for {
+		timeLeft := min(time.Until(r.deadline), time.Until(r.end), r.timeout-time.Since(began))
 		switch {
 		case !r.upload.Permitted():
 			return 0, node.ErrForbidden
-		case left <= 0:
+		case timeLeft <= 0:
 			return 0, ErrSlowUpload
 		}
-		until := time.Now().Add(min(left, uploadCheckInterval))
-		if err := r.c.serverConn.SetReadDeadline(until); err != nil {
+		intervalEnd := time.Now().Add(min(timeLeft, uploadCheckInterval))
+		if err := r.c.serverConn.SetReadDeadline(intervalEnd); err != nil {
 			return 0, err
 		}
 		n, err := r.c.serverConn.Read(p)
 		r.deadline = r.deadline.Add(time.Duration(n) * time.Second / minUploadRate)
 		// An earlier timeout means that another goroutine has interrupted the read.
-		intervalElapsed := errors.Is(err, os.ErrDeadlineExceeded) && !time.Now().Before(until)
+		intervalElapsed := errors.Is(err, os.ErrDeadlineExceeded) && !time.Now().Before(intervalEnd)
 		if n > 0 || !intervalElapsed {
 			return n, err
 		}
@@ -133,23 +136,31 @@ func (r *Request) Receive(ctx *fasthttp.RequestCtx, upload Upload, read func(io.
 	}
 	framing := string(r.Header.Peek(headerUpload))
 	line := newAuditLine(ctx, r)
-	s.hijack(ctx, func(c *hijackedConn) (again bool) {
-		status, text := func() (int, string) {
-			defer upload.Close() // before the response, which allows the client to start another upload
-			return read(uploadBody(framing, newUploadReader(c, upload)))
-		}()
+	readAndClose := func(c *hijackedConn) (status int, text string) {
+		defer upload.Close() // before the response, which allows the client to start another upload
+		return read(uploadBody(framing, newUploadReader(c, upload)))
+	}
+	serveUpload := func(c *hijackedConn) (again bool) {
+		status, text := readAndClose(c)
 		if status == fasthttp.StatusForbidden { // the request is already logged as allowed
 			line.Time = time.Now()
 			line.Allowed = false
 			s.audit.add(line)
 		}
-		response := fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nDate: ", status, fasthttp.StatusMessage(status))
-		response = fasthttp.AppendHTTPDate(response, time.Now())
-		response = fmt.Appendf(response, "\r\nContent-Type: %s\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s",
-			typeText, len(text), text)
-		const mayWait = true
-		until := time.Now().Add(s.limits.WriteTimeout)
-		_, _ = c.writeUntil(response, until, mayWait) // fails only if the client has disconnected
+		c.sendFinalText(status, text)
 		return false
-	}, upload.Close)
+	}
+	s.hijack(ctx, serveUpload, upload.Close)
+}
+
+// sendFinalText writes a plain text response, which tells the client that the connection will be closed.
+func (c *hijackedConn) sendFinalText(status int, text string) {
+	response := fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nDate: ", status, fasthttp.StatusMessage(status))
+	response = fasthttp.AppendHTTPDate(response, time.Now())
+	response = fmt.Appendf(response, "\r\nContent-Type: %s\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s",
+		typeText, len(text), text)
+
+	const mayWait = true
+	until := time.Now().Add(c.server.limits.WriteTimeout)
+	_, _ = c.writeUntil(response, until, mayWait) // fails only if the client has disconnected
 }

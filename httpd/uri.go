@@ -12,7 +12,8 @@ import (
 // mark. A "#" is an ordinary character. ok is false for URIs that net/http rejects with status 400.
 func splitURI(uri []byte) (escaped, query []byte, ok bool) {
 	for _, c := range uri {
-		if c <= ' ' || c == 0x7f {
+		isSpaceOrControl := c <= ' ' || c == 0x7f
+		if isSpaceOrControl {
 			return nil, nil, false
 		}
 	}
@@ -96,10 +97,10 @@ func BadEscape(s []byte) string {
 	}
 }
 
-// AppendUnescaped appends s to dst and decodes its percent escapes, which must be valid. If query is true, "+" is
-// decoded as a space.
-func AppendUnescaped(dst, s []byte, query bool) []byte {
-	if !query && bytes.IndexByte(s, '%') < 0 {
+// AppendUnescaped appends s to dst and decodes its percent escapes, which must be valid. If plusIsSpace is true, "+" is
+// decoded as a space, as in a query.
+func AppendUnescaped(dst, s []byte, plusIsSpace bool) []byte {
+	if !plusIsSpace && bytes.IndexByte(s, '%') < 0 {
 		return append(dst, s...) // fast path: nothing to decode
 	}
 	for i := 0; i < len(s); i++ {
@@ -107,7 +108,7 @@ func AppendUnescaped(dst, s []byte, query bool) []byte {
 		case c == '%':
 			dst = append(dst, unhex(s[i+1])<<4|unhex(s[i+2]))
 			i += 2
-		case c == '+' && query:
+		case c == '+' && plusIsSpace:
 			dst = append(dst, ' ')
 		default:
 			dst = append(dst, c)
@@ -126,6 +127,7 @@ func isHex(c byte) bool {
 	return '0' <= c && c <= '9' || 'a' <= c && c <= 'f' || 'A' <= c && c <= 'F'
 }
 
+// unhex returns the value of c, which must be a hexadecimal digit.
 func unhex(c byte) byte {
 	switch {
 	case c <= '9':

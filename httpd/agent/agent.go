@@ -118,12 +118,13 @@ func (a *Agent) checkPermission(c node.Caller, need node.Permission) error {
 	}
 	upstream := a.node.Upstream()
 	status, _, err := a.query(c, path)
+	memberResponded := err == nil
 	switch {
 	case status == http.StatusOK:
 		return nil
 	case status == http.StatusUnauthorized || status == http.StatusForbidden:
 		return node.ErrUnauthenticated
-	case err == nil:
+	case memberResponded: // but it cannot check permissions yet
 		return node.ErrNotCaughtUp
 	case !upstream.ClusterRequiresAuth() && (need == node.AnyUser || c.SameHost):
 		return nil

@@ -53,24 +53,16 @@ type connKey struct {
 	url    string
 }
 
-// get returns a client's connection to a member.
+// get returns a client's connection to a member, which it creates if necessary. The connection is closed when the
+// client disconnects or the member fails.
 func (g *grpcConns) get(key connKey, members node.Upstream) (*grpc.ClientConn, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if conn := g.conns[key]; conn != nil {
 		return conn, nil
 	}
-	conn, err := grpc.NewClient("passthrough:///member",
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-			return key.client.DialMember(ctx, key.url)
-		}),
-		grpc.WithTransportCredentials(insecure.NewCredentials()), // the network provides TLS
-		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: redialPause, MaxDelay: redialPause},
-			MinConnectTimeout: connectTimeout,
-		}),
-		grpc.WithStaticStreamWindowSize(streamWindowBytes), grpc.WithStaticConnWindowSize(connWindowBytes),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32))) // DialMember applies the memory limit
+
+	conn, err := key.newConn()
 	if err != nil {
 		return nil, err
 	}
@@ -86,6 +78,24 @@ func (g *grpcConns) get(key connKey, members node.Upstream) (*grpc.ClientConn, e
 		_ = conn.Close() // fails only if already closed
 	}()
 	return conn, nil
+}
+
+// newConn creates the gRPC connection to the member. It dials through the client's connection, which provides TLS and
+// applies the memory limit, so gRPC does neither.
+func (k connKey) newConn() (*grpc.ClientConn, error) {
+	dial := func(ctx context.Context, _ string) (net.Conn, error) { return k.client.DialMember(ctx, k.url) }
+	connectParams := grpc.ConnectParams{
+		Backoff:           backoff.Config{BaseDelay: redialPause, MaxDelay: redialPause},
+		MinConnectTimeout: connectTimeout,
+	}
+	return grpc.NewClient("passthrough:///member",
+		grpc.WithContextDialer(dial),
+		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithConnectParams(connectParams),
+		grpc.WithStaticStreamWindowSize(streamWindowBytes),
+		grpc.WithStaticConnWindowSize(connWindowBytes),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
+	)
 }
 
 // awaitEnd blocks until the client has disconnected, or the member is no longer alive. A connection to a frozen member
@@ -133,23 +143,14 @@ func (a *Agent) ProxyCall(ctx context.Context, c *etcdv3.RawCall) error {
 		defer cancel()
 	}
 	members := a.node.Upstream()
-	md := metadata.Pairs(
-		etcdv3.MetadataCluster, httpd.FormatIdentity(members.FoundCluster()),
-		etcdv3.MetadataClient, c.Caller.Client.Host,
-	)
-	credentials := string(c.Caller.Authorization)
-	notPrintableASCII := func(r rune) bool { return r < ' ' || r > '~' }
-	if strings.ContainsFunc(credentials, notPrintableASCII) {
-		return rpctypes.ErrGRPCInvalidAuthToken // not valid in metadata
-	}
-	if credentials != "" {
-		md.Set(rpctypes.TokenFieldNameGRPC, credentials)
-	}
-	if c.NeedsLeader {
-		md.Set(rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
+	md, err := outgoingMetadata(c, members)
+	if err != nil {
+		return err
 	}
 	ctx = metadata.NewOutgoingContext(ctx, md)
-	for began := time.Now(); ctx.Err() == nil; time.Sleep(retryPause) {
+
+	began := time.Now()
+	for ctx.Err() == nil {
 		urls, err := proxyTargets(members.ServerURLs(), c.Caller.OverTLS)
 		switch {
 		case err != nil:
@@ -164,8 +165,30 @@ func (a *Agent) ProxyCall(ctx context.Context, c *etcdv3.RawCall) error {
 				return err
 			}
 		}
+		time.Sleep(retryPause)
 	}
 	return context.Cause(ctx)
+}
+
+// outgoingMetadata returns the metadata with which a call is proxied. It identifies the agent's cluster and its client,
+// and passes on the client's credentials.
+func outgoingMetadata(c *etcdv3.RawCall, members node.Upstream) (metadata.MD, error) {
+	md := metadata.Pairs(
+		etcdv3.MetadataCluster, httpd.FormatIdentity(members.FoundCluster()),
+		etcdv3.MetadataClient, c.Caller.Client.Host,
+	)
+	credentials := string(c.Caller.Authorization)
+	notPrintableASCII := func(r rune) bool { return r < ' ' || r > '~' }
+	if strings.ContainsFunc(credentials, notPrintableASCII) {
+		return nil, rpctypes.ErrGRPCInvalidAuthToken // gRPC does not allow such characters in metadata
+	}
+	if credentials != "" {
+		md.Set(rpctypes.TokenFieldNameGRPC, credentials)
+	}
+	if c.NeedsLeader {
+		md.Set(rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
+	}
+	return md, nil
 }
 
 // transportCodes are the status codes with which gRPC itself reports a broken call.
@@ -179,38 +202,47 @@ func (a *Agent) proxyCallOnce(ctx context.Context, c *etcdv3.RawCall, url string
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	to, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, c.Method)
+	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, c.Method)
 	if err != nil {
 		return false, nil // nothing was sent, so the next member can be tried
 	}
 	if c.Request == nil {
-		go relayRequests(c.Requests, to)
+		go relayRequests(c.Requests, stream)
 	} else { // RecvMsg reports these errors
-		_ = to.SendMsg(c.Request)
-		_ = to.CloseSend()
+		_ = stream.SendMsg(c.Request)
+		_ = stream.CloseSend()
 	}
+
 	for {
 		var response emptypb.Empty
-		err := to.RecvMsg(&response)
-		if err == nil {
-			err = c.Send(&response)
-			if err != nil || !c.StreamsResponses {
-				return true, err
-			}
-			continue
+		if err := stream.RecvMsg(&response); err != nil {
+			return callOutcome(ctx, c, err)
 		}
-		s := status.Convert(err)
-		fromMember := strings.HasPrefix(s.Message(), "etcdserver: ") || !slices.Contains(transportCodes, s.Code())
-		switch {
-		case errors.Is(err, io.EOF):
-			return true, nil
-		case fromMember:
+		if err := c.Send(&response); err != nil {
 			return true, err
-		case c.Write:
-			return true, node.ErrUnknown
-		case ctx.Err() != nil:
-			return true, context.Cause(ctx)
 		}
-		return c.LongRunning, status.Error(codes.Unavailable, s.Message())
+		if !c.StreamsResponses {
+			return true, nil
+		}
+	}
+}
+
+// callOutcome converts the error that ended the stream from a member to the error for the client. done is false if the
+// call may be retried on another member, which is the case only for a short read whose connection broke.
+func callOutcome(ctx context.Context, c *etcdv3.RawCall, recvErr error) (done bool, _ error) {
+	recvStatus := status.Convert(recvErr)
+	hasEtcdMessage := strings.HasPrefix(recvStatus.Message(), "etcdserver: ")
+	sentByMember := hasEtcdMessage || !slices.Contains(transportCodes, recvStatus.Code())
+	switch {
+	case errors.Is(recvErr, io.EOF):
+		return true, nil
+	case sentByMember:
+		return true, recvErr
+	case c.Write:
+		return true, node.ErrUnknown // the member may have applied the write
+	case ctx.Err() != nil:
+		return true, context.Cause(ctx)
+	default:
+		return c.LongRunning, status.Error(codes.Unavailable, recvStatus.Message())
 	}
 }

@@ -44,32 +44,38 @@ func (a *Agent) proxy(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		out.body = ctx.Request.Body()
 	}
 
-	x, err := a.beginExchange(ctx, r, out.kind)
+	exch, err := a.beginExchange(ctx, r, out.kind)
 	if err != nil {
 		r.Unavailable(ctx, err.Error())
 		return
 	}
-	// Retry until a member accepts the request, so that clients do not notice when a member stops.
+	a.relayWithRetries(ctx, r, out, exch)
+}
+
+// relayWithRetries retries a request until a member accepts it, so that clients do not notice when a member stops. If
+// that fails, it responds with an error and releases the exchange.
+func (a *Agent) relayWithRetries(ctx *fasthttp.RequestCtx, r *httpd.Request, out *request, exch *exchange) {
 	began := time.Now()
 	for {
-		err := a.relay(ctx, r, out, x)
+		err := a.relay(ctx, r, out, exch)
 		switch {
 		case err == nil:
 			return
 		case errors.Is(err, errClearText):
 			r.Unavailable(ctx, err.Error())
 		case !errors.Is(err, errNoMember):
+			// A member may have executed the request, so it must not be sent again.
 			r.Fail(ctx, fasthttp.StatusInternalServerError, node.ErrUnknown.Error())
 		case len(a.node.Upstream().ServerURLs()) == 0:
 			r.Unavailable(ctx, a.node.UnavailableReason())
-		case time.Since(began) >= proxyTimeout || x.ctx.Err() != nil || a.server.Serving().Err() != nil:
+		case time.Since(began) >= proxyTimeout || exch.ctx.Err() != nil || a.server.Serving().Err() != nil:
 			r.Unavailable(ctx, node.ErrNoLeader.Error())
 		default:
 			// Back off so that waiting requests do not flood starting members.
 			time.Sleep(max(minRetryPause, time.Since(began)/retryPauseDivisor))
 			continue
 		}
-		x.release()
+		exch.release()
 		return
 	}
 }
@@ -85,28 +91,28 @@ type exchange struct {
 // beginExchange starts an exchange. The context of a long-running request is canceled when its client disconnects, and
 // that of a watch also when the server begins to shut down.
 func (a *Agent) beginExchange(ctx *fasthttp.RequestCtx, r *httpd.Request, kind requestKind) (*exchange, error) {
-	x := &exchange{ctx: a.ctx}
-	if kind != watchRequest {
+	exch := &exchange{ctx: a.ctx}
+	if kind != watchRequest { // watches do not count as requests in flight
 		select {
 		case a.slots <- struct{}{}:
 		case <-time.After(proxyTimeout):
 			return nil, node.ErrBusy
 		}
-		x.onRelease(func() { <-a.slots })
+		exch.onRelease(func() { <-a.slots })
 	}
 	if kind == ordinaryRequest {
-		return x, nil
+		return exch, nil
 	}
 	parent := a.ctx
 	if kind == watchRequest {
 		parent = a.server.Serving()
 	}
-	work, cancel := context.WithCancel(parent)
-	connected, stop := r.WhileConnected(ctx)
-	context.AfterFunc(connected, cancel)
-	x.ctx = work
-	x.onRelease(stop)
-	return x, nil
+	requestCtx, cancel := context.WithCancel(parent)
+	clientCtx, stopMonitoring := r.WhileConnected(ctx)
+	context.AfterFunc(clientCtx, cancel)
+	exch.ctx = requestCtx
+	exch.onRelease(stopMonitoring)
+	return exch, nil
 }
 
 func (x *exchange) onRelease(cleanup func()) { x.cleanups = append(x.cleanups, cleanup) }
@@ -127,22 +133,24 @@ func (x *exchange) Close() error {
 
 // relay tries each member once, and copies the response to the client. If it succeeds, it takes over the exchange.
 // Otherwise the client has received nothing.
-func (a *Agent) relay(ctx *fasthttp.RequestCtx, r *httpd.Request, out *request, x *exchange) error {
-	resp, _, err := a.client.do(x.ctx, a.node.Upstream(), out)
+func (a *Agent) relay(ctx *fasthttp.RequestCtx, r *httpd.Request, out *request, exch *exchange) error {
+	resp, _, err := a.client.do(exch.ctx, a.node.Upstream(), out)
 	if err != nil {
 		return err
 	}
 	body := resp.Body
-	x.onRelease(func() { _ = body.Close() })
+	exch.onRelease(func() { _ = body.Close() })
+
+	hasSmallBody := resp.ContentLength >= 0 && resp.ContentLength < largeBodyBytes
 	switch {
 	case ctx.IsHead():
 		copyResponseHeader(&ctx.Response.Header, resp)
 		ctx.Response.SkipBody = true
 		ctx.Response.Header.SetContentLength(int(resp.ContentLength))
-		x.release()
-	case resp.ContentLength >= 0 && resp.ContentLength < largeBodyBytes:
+		exch.release()
+	case hasSmallBody:
 		content, err := io.ReadAll(body)
-		if err != nil && out.isRead() {
+		if err != nil && out.isRead() { // unlike a write, a read may be sent again
 			return errors.Join(errNoMember, err)
 		}
 		if err != nil {
@@ -150,19 +158,19 @@ func (a *Agent) relay(ctx *fasthttp.RequestCtx, r *httpd.Request, out *request, 
 		}
 		copyResponseHeader(&ctx.Response.Header, resp)
 		ctx.Response.SetBody(content)
-		x.release()
+		exch.release()
 	case out.kind == watchRequest && resp.StatusCode == http.StatusOK:
 		copyResponseHeader(&ctx.Response.Header, resp)
 		ctx.Response.ImmediateHeaderFlush = true
 		write := func(to io.Writer) error { return copyEvents(to, body) }
-		r.Stream(ctx, httpd.Body{Write: write, Closer: x, Timeout: httpd.NoTimeout})
+		r.Stream(ctx, httpd.Body{Write: write, Closer: exch, Timeout: httpd.NoTimeout})
 	default: // a streamed body does not count against the client memory limit
 		copyResponseHeader(&ctx.Response.Header, resp)
 		write := func(to io.Writer) error {
 			_, err := io.CopyBuffer(to, body, make([]byte, httpd.ChunkBytes))
 			return err
 		}
-		r.Stream(ctx, httpd.Body{Write: write, Closer: x})
+		r.Stream(ctx, httpd.Body{Write: write, Closer: exch})
 	}
 	return nil
 }

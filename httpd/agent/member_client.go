@@ -114,6 +114,7 @@ type client struct {
 	failed map[string]bool // members that were unreachable or timed out, which are tried last
 }
 
+// newClient returns a client that connects to members through d, which also provides TLS.
 func newClient(d dialer, stallTimeout time.Duration) *client {
 	dial := func(ctx context.Context, url string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
@@ -149,7 +150,7 @@ func (c *client) do(ctx context.Context, members memberList, r *request) (_ *htt
 	if err != nil {
 		return nil, "", err
 	}
-	cause := errors.New("no members are known")
+	lastErr := errors.New("no members are known")
 	began := time.Now()
 	for attempt, member := range c.sortByPreference(urls) {
 		if attempt >= minAttempts && time.Since(began) >= proxyTimeout {
@@ -162,9 +163,9 @@ func (c *client) do(ctx context.Context, members memberList, r *request) (_ *htt
 		if errors.Is(err, errNoResponse) && !r.isRead() {
 			return nil, "", err
 		}
-		cause = err
+		lastErr = err
 	}
-	return nil, "", fmt.Errorf("%w (%w)", errNoMember, cause)
+	return nil, "", fmt.Errorf("%w (%w)", errNoMember, lastErr)
 }
 
 // send sends a request to one member. Unless the error wraps errNoResponse, the request was not executed.
@@ -186,7 +187,9 @@ func (c *client) send(ctx context.Context, members memberList, member string, r 
 		go func() { cancel(awaitFailure(ctx, members, member, kind)) }()
 	}
 
-	var connected atomic.Bool // once the request has a connection, the member may receive it
+	// Once the request has a connection, the member may receive it. Once it is written, the timer limits the wait for the
+	// response instead.
+	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{
 		GetConn: func(string) { connected.Store(false) }, // also called when the transport retries
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
@@ -218,7 +221,8 @@ func (c *client) send(ctx context.Context, members memberList, member string, r 
 		body.timeout = httpd.NoTimeout
 	}
 	resp.Body = body
-	if resp.Header.Get(httpd.HeaderProxied) != "" {
+	rejectedByMember := resp.Header.Get(httpd.HeaderProxied) != ""
+	if rejectedByMember {
 		defer body.Close()
 		reason, _ := io.ReadAll(io.LimitReader(body, maxReasonBytes)) // a partial reason is good enough
 		return nil, fmt.Errorf("proxy to %s: %s", member, bytes.TrimSpace(reason))

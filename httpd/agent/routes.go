@@ -35,7 +35,8 @@ func (a *Agent) localHandler(ctx *fasthttp.RequestCtx, r *httpd.Request) httpd.H
 	case "/v3", "/v3beta": // the gateway converts the request to a call for ProxyCall
 		return r.Route.Serve
 	case "/v1/agent", "/v1/agent/join":
-		if name, ok := strings.CutPrefix(string(r.Path), forceLeavePath); ok && name != "" && ctx.IsPut() {
+		nodeName, isForceLeave := strings.CutPrefix(string(r.Path), forceLeavePath)
+		if isForceLeave && nodeName != "" && ctx.IsPut() {
 			return a.forceLeave
 		}
 		return r.Route.Serve
@@ -52,7 +53,8 @@ func (a *Agent) localHandler(ctx *fasthttp.RequestCtx, r *httpd.Request) httpd.H
 	return nil
 }
 
-// forceLeave has a member remove a node. With prune, it then updates the agent's own node list.
+// forceLeave asks a member to remove a node. If that succeeds and the request has the "prune" parameter, it also
+// removes the node from the agent's own list, where it may already be missing.
 func (a *Agent) forceLeave(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	a.proxy(ctx, r)
 	prune := ctx.QueryArgs().Has("prune")

@@ -60,9 +60,11 @@ func (u *upload) send(body io.Reader) (status int, text string) {
 	return status, text
 }
 
+// roundTrip sends the upload to the member, and returns the response for the client. If the member's response is lost,
+// the outcome is unknown, because the member may have applied the upload.
 func (u *upload) roundTrip() (status int, text string) {
-	a := u.agent
-	resp, err := a.client.send(a.ctx, a.node.Upstream(), u.member, u.request)
+	agent := u.agent
+	resp, err := agent.client.send(agent.ctx, agent.node.Upstream(), u.member, u.request)
 	if errors.Is(err, errNoResponse) {
 		return http.StatusInternalServerError, node.ErrUnknown.Error()
 	}

@@ -23,32 +23,36 @@ type BootstrapStatus struct {
 func (c *Client) StartBootstrap(ctx context.Context, action string, body any) error {
 	ctx, cancel := c.withManagementTimeout(ctx, http.MethodPost)
 	defer cancel()
-	r, err := c.Do(ctx, http.MethodPost, "/v1/bootstrap/"+action, body)
-	if err != nil || r.Status == http.StatusOK {
+	resp, err := c.Do(ctx, http.MethodPost, "/v1/bootstrap/"+action, body)
+	if err != nil {
 		return err
 	}
+	if resp.Status == http.StatusOK {
+		return nil
+	}
+
 	var failure struct {
 		BootstrapStatus        // set by validation requests
 		Description     string `json:"description"`
 	}
-	_ = json.Unmarshal(r.Body, &failure) // on failure, apiError reports the raw body
-	return r.apiError(failure.Description + failure.Details.Message)
+	_ = json.Unmarshal(resp.Body, &failure) // on failure, apiError reports the raw body
+	return resp.apiError(failure.Description + failure.Details.Message)
 }
 
 // Bootstrap returns the bootstrap status of the first endpoint that responds, and the raw response. Unauthenticated
 // clients receive only the state.
-func (c *Client) Bootstrap(ctx context.Context) (s BootstrapStatus, resp []byte, err error) {
+func (c *Client) Bootstrap(ctx context.Context) (status BootstrapStatus, raw []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	r, err := c.Do(ctx, http.MethodGet, "/v1/bootstrap", nil)
+	resp, err := c.Do(ctx, http.MethodGet, "/v1/bootstrap", nil)
 	if err != nil {
-		return s, nil, err
+		return status, nil, err
 	}
 	var body struct {
 		Status *BootstrapStatus `json:"bootstrap_status"`
 	}
-	if json.Unmarshal(r.Body, &body) != nil || body.Status == nil {
-		return s, nil, r.apiError("")
+	if json.Unmarshal(resp.Body, &body) != nil || body.Status == nil {
+		return status, nil, resp.apiError("")
 	}
-	return *body.Status, r.Body, nil
+	return *body.Status, resp.Body, nil
 }

@@ -62,14 +62,14 @@ func New(endpoints []string, timeout time.Duration) (*Client, error) {
 			Reason:   fmt.Sprintf("exceeds the limit of %d endpoints", MaxEndpoints),
 		}
 	}
-	normal := make([]string, len(endpoints))
+	normalized := make([]string, len(endpoints))
 	for i, text := range endpoints {
 		var err error
-		if normal[i], err = normalizeEndpoint(text); err != nil {
+		if normalized[i], err = normalizeEndpoint(text); err != nil {
 			return nil, err
 		}
 	}
-	return newClient(normal, timeout), nil
+	return newClient(normalized, timeout), nil
 }
 
 // ForURL returns a client for the server in an http or https URL. The URL's path is ignored.
@@ -77,6 +77,7 @@ func ForURL(server *url.URL, timeout time.Duration) *Client {
 	return newClient([]string{BaseURL(server)}, timeout)
 }
 
+// newClient returns a client for endpoints that have been normalized.
 func newClient(endpoints []string, timeout time.Duration) *Client {
 	c := &Client{
 		endpoints:    endpoints,
@@ -85,6 +86,7 @@ func newClient(endpoints []string, timeout time.Duration) *Client {
 		SlowTimeout:  max(timeout, defaultSlowTimeout),
 	}
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
+		// An unresponsive endpoint must leave time for the others.
 		share := timeout / time.Duration(len(endpoints))
 		ctx, cancel := context.WithTimeout(ctx, min(dialTimeout, share))
 		defer cancel()
@@ -110,6 +112,7 @@ func (c *Client) Next() {
 	c.endpoints = slices.Concat(c.endpoints[1:], c.endpoints[:1])
 }
 
+// normalizeEndpoint validates an endpoint and returns it as scheme://host:port. The default scheme is http.
 func normalizeEndpoint(endpoint string) (string, error) {
 	text := strings.TrimSpace(endpoint)
 	if text == "" {
@@ -210,6 +213,7 @@ func tryEndpoints[T any](
 	return none, &UnreachableError{Attempts: failed}
 }
 
+// getOne reads a path from one endpoint. A status other than 2xx is an error.
 func (c *Client) getOne(
 	ctx context.Context, endpoint, path string, query url.Values, timeout time.Duration,
 ) (Response, error) {
@@ -272,25 +276,29 @@ func jsonBody(request any) (body, error) {
 	return textBody("application/json", string(text)), nil
 }
 
+// write is [Client.Write] for a body of any media type.
 func (c *Client) write(ctx context.Context, method, path string, query url.Values, content body) (Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	// A proxy may return 503 after forwarding the request. The store returns 503 only if nothing was changed,
-	// except for the timeouts of the v3 API.
-	unapplied := func(r Response) bool {
-		e, fromStore := errors.AsType[*StoreError](r.err())
-		return fromStore && r.Status == http.StatusServiceUnavailable &&
-			!strings.HasPrefix(e.Message, rpctypes.ErrTimeout.Error())
-	}
-	r, err := c.failover(ctx, method, target(path, query), content, unapplied)
+	resp, err := c.failover(ctx, method, target(path, query), content, isNotApplied)
 	if err != nil {
-		return r, err
+		return resp, err
 	}
-	err = r.err()
-	if isServerError(r.Status) && !unapplied(r) {
-		err = &UnknownOutcomeError{Endpoint: r.Endpoint, Err: err}
+	err = resp.err()
+	if isServerError(resp.Status) && !isNotApplied(resp) {
+		return resp, &UnknownOutcomeError{Endpoint: resp.Endpoint, Err: err}
 	}
-	return r, err
+	return resp, err
+}
+
+// isNotApplied reports whether a response is a 503 that proves that a write was not applied. A proxy may return 503
+// after forwarding the request. The store returns 503 only if nothing was changed, except for timeouts of the v3 API.
+func isNotApplied(resp Response) bool {
+	storeErr, fromStore := errors.AsType[*StoreError](resp.err())
+	if !fromStore || resp.Status != http.StatusServiceUnavailable {
+		return false
+	}
+	return !strings.HasPrefix(storeErr.Message, rpctypes.ErrTimeout.Error())
 }
 
 // writeJSON sends a write with a JSON body, or without a body if request is nil.
@@ -303,29 +311,29 @@ func (c *Client) writeJSON(ctx context.Context, method, path string, request any
 }
 
 // failover tries the endpoints in turn and returns the last response, whatever its status. It moves on after a
-// connection failure, a failed read request, or a 503 response for which retry returns true. Reads divide the remaining
-// time among the endpoints.
+// connection failure, a failed read request, or a 503 response for which shouldRetry returns true. Reads divide the
+// remaining time among the endpoints.
 func (c *Client) failover(
-	ctx context.Context, method, target string, content body, retry func(Response) bool,
+	ctx context.Context, method, target string, content body, shouldRetry func(Response) bool,
 ) (last Response, _ error) {
 	var failed []Attempt
 	for i, endpoint := range c.endpoints {
-		attempt := ctx
+		attemptCtx := ctx
 		cancel := func() {}
 		if deadline, ok := ctx.Deadline(); ok && method == http.MethodGet {
 			share := time.Until(deadline) / time.Duration(len(c.endpoints)-i)
-			attempt, cancel = context.WithTimeout(ctx, share)
+			attemptCtx, cancel = context.WithTimeout(ctx, share)
 		}
-		r, err := c.roundTrip(attempt, method, endpoint, target, content)
+		resp, err := c.roundTrip(attemptCtx, method, endpoint, target, content)
 		cancel()
 		if _, unknown := errors.AsType[*UnknownOutcomeError](err); unknown {
-			return r, err
+			return resp, err
 		}
 		if err != nil {
 			failed = append(failed, Attempt{Endpoint: endpoint, Err: err})
 		} else {
-			last = r
-			if r.Status != http.StatusServiceUnavailable || !retry(r) {
+			last = resp
+			if resp.Status != http.StatusServiceUnavailable || !shouldRetry(resp) {
 				break
 			}
 		}
@@ -333,7 +341,9 @@ func (c *Client) failover(
 			break
 		}
 	}
-	if last.Status == 0 {
+
+	anyResponded := last.Status != 0
+	if !anyResponded {
 		return last, &UnreachableError{Attempts: failed}
 	}
 	return last, nil
@@ -354,6 +364,7 @@ func (c *Client) roundTrip(ctx context.Context, method, endpoint, target string,
 	if err == nil || method == http.MethodGet {
 		return r, err
 	}
+	// A server that rejects the client's certificate has not read the request.
 	if connected.Load() && !IsCertificateRejected(err) {
 		err = &UnknownOutcomeError{Endpoint: endpoint, Err: err}
 	}
@@ -436,7 +447,8 @@ func withoutURL(err error) error {
 func (c *Client) UseTLS(cfg *tls.Config) {
 	transport := c.http.Transport.(*http.Transport)
 	transport.TLSClientConfig = cfg
-	if !strings.Contains(strings.Join(c.endpoints, ""), "%") {
+	hasIPv6Zone := func(endpoint string) bool { return strings.Contains(endpoint, "%") }
+	if !slices.ContainsFunc(c.endpoints, hasIPv6Zone) {
 		return
 	}
 	// Strip the IPv6 zone, which net/http would otherwise match against the certificate.
@@ -446,8 +458,8 @@ func (c *Client) UseTLS(cfg *tls.Config) {
 			return nil, err
 		}
 		host, _, _ := net.SplitHostPort(addr) // the address was just dialed
-		cfg := cfg.Clone()
-		cfg.ServerName, _, _ = strings.Cut(host, "%")
-		return tls.Client(conn, cfg), nil // net/http does the handshake
+		connConfig := cfg.Clone()
+		connConfig.ServerName, _, _ = strings.Cut(host, "%")
+		return tls.Client(conn, connConfig), nil // net/http does the handshake
 	}
 }

@@ -59,9 +59,9 @@ func (c *Client) GetKey(ctx context.Context, key string, query url.Values) (Resu
 func (c *Client) WriteKey(ctx context.Context, method, key string, query, form url.Values) (Result, error) {
 	switch method {
 	case http.MethodDelete:
-		form = nil
+		form = nil // the server reads no form from the body of a DELETE
 	case http.MethodPost:
-		key += "/"
+		key += "/" // the key is a directory, and a permission such as "/app/*" covers /app/ but not /app
 	}
 	resp, err := c.Write(ctx, method, KeyPath(key), query, form)
 	if err != nil {
@@ -69,11 +69,13 @@ func (c *Client) WriteKey(ctx context.Context, method, key string, query, form u
 	}
 	result, err := decodeResult(resp)
 	if err != nil {
+		// The response is not from the store, so it does not tell whether the write was applied.
 		return Result{}, &UnknownOutcomeError{Endpoint: resp.Endpoint, Err: err}
 	}
 	return result, nil
 }
 
+// decodeResult decodes a successful response of the keys API. Any other body results in a *ProtocolError.
 func decodeResult(resp Response) (Result, error) {
 	var result Result
 	if json.Unmarshal(resp.Body, &result) != nil || result.Action == "" {

@@ -34,14 +34,14 @@ func (c *Client) AntflyLong(ctx context.Context, method, path string, query url.
 func (c *Client) Consul(ctx context.Context, method, path string, query url.Values) ([]byte, error) {
 	ctx, cancel := c.withManagementTimeout(ctx, method)
 	defer cancel()
-	r, err := c.Do(ctx, method, path+target("", query), nil)
-	if err == nil && r.Status != http.StatusOK {
+	resp, err := c.Do(ctx, method, path+target("", query), nil)
+	if err == nil && resp.Status != http.StatusOK {
 		return nil, &APIError{
-			Status: r.Status,
-			Text:   fmt.Sprintf("Unexpected response code: %d (%s)", r.Status, strings.TrimSpace(string(r.Body))),
+			Status: resp.Status,
+			Text:   fmt.Sprintf("Unexpected response code: %d (%s)", resp.Status, strings.TrimSpace(string(resp.Body))),
 		}
 	}
-	return r.Body, err
+	return resp.Body, err
 }
 
 // withManagementTimeout returns a context with the timeout for a management request: the client's timeout for a GET,
@@ -62,11 +62,14 @@ func (c *Client) Do(ctx context.Context, method, target string, request any) (Re
 	if err != nil {
 		return Response{}, err
 	}
-	r, err := c.failover(ctx, method, target, content, func(Response) bool { return true })
-	if i := slices.Index(c.endpoints, r.Endpoint); i > 0 {
+	alwaysRetry := func(Response) bool { return true }
+	resp, err := c.failover(ctx, method, target, content, alwaysRetry)
+
+	// Rotate the endpoints, so that the one that responded comes first.
+	if i := slices.Index(c.endpoints, resp.Endpoint); i > 0 {
 		c.endpoints = slices.Concat(c.endpoints[i:], c.endpoints[:i])
 	}
-	return r, err
+	return resp, err
 }
 
 // apiError returns an *APIError with the server's message, or with the start of the body if message is empty.

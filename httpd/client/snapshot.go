@@ -60,39 +60,55 @@ func (c *Client) Snapshot(ctx context.Context, stale bool) (*Snapshot, error) {
 	})
 }
 
+// snapshotFrom starts a download from one endpoint. The timeout applies only to the response headers. After that, the
+// download is canceled if it stalls.
 func (c *Client) snapshotFrom(
 	ctx context.Context, endpoint string, query url.Values, timeout time.Duration,
 ) (*Snapshot, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	late := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
+	headerTimer := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
 	response, err := c.start(ctx, http.MethodGet, endpoint+target("/v1/snapshot", query), body{})
-	inTime := late.Stop()
+	inTime := headerTimer.Stop()
 	if err == nil && inTime && response.StatusCode == http.StatusOK {
-		s := &Snapshot{Endpoint: endpoint, Contents: contentsOf(response.Header), body: response.Body, cancel: cancel}
-		s.stall = time.AfterFunc(c.stallTimeout, func() { cancel(ErrStalled) })
-		s.Reader = progressReader{ctx: ctx, r: response.Body, made: func() { s.stall.Reset(c.stallTimeout) }}
-		return s, nil
+		snapshot := &Snapshot{
+			Endpoint: endpoint,
+			Contents: contentsOf(response.Header),
+			body:     response.Body,
+			cancel:   cancel,
+			stall:    time.AfterFunc(c.stallTimeout, func() { cancel(ErrStalled) }),
+		}
+		resetStallTimer := func() { snapshot.stall.Reset(c.stallTimeout) }
+		snapshot.Reader = progressReader{ctx: ctx, r: response.Body, onProgress: resetStallTimer}
+		return snapshot, nil
 	}
+
 	defer cancel(nil)
 	if err != nil {
+		// If the request was canceled, the cause says more than the transport's error.
 		return nil, cmp.Or(withoutURL(context.Cause(ctx)), err)
 	}
 	defer response.Body.Close()
 	if !inTime {
 		return nil, withoutURL(context.DeadlineExceeded)
 	}
+	return nil, readSnapshotError(response, endpoint)
+}
+
+// readSnapshotError returns the error that a failed snapshot request reports in its body.
+func readSnapshotError(response *http.Response, endpoint string) error {
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxErrorBytes))
 	if err != nil {
-		return nil, fmt.Errorf("truncated response: %w", withoutURL(err))
+		return fmt.Errorf("truncated response: %w", withoutURL(err))
 	}
 	message := strings.TrimSpace(string(text))
-	if isServerError(response.StatusCode) && isPlainText(message) {
-		message = strings.TrimPrefix(message, strconv.Itoa(response.StatusCode)+" ")
-		// Drop the server's advice, because the command line adds its own.
-		message, _, _ = strings.Cut(message, "; ")
-		return nil, &StoreError{Status: response.StatusCode, Endpoint: endpoint, Message: message}
+	if !isServerError(response.StatusCode) || !isPlainText(message) {
+		return Response{Endpoint: endpoint, Status: response.StatusCode, Body: text}.protocolError()
 	}
-	return nil, Response{Endpoint: endpoint, Status: response.StatusCode, Body: text}.protocolError()
+
+	// The message has the form "STATUS reason; advice". Keep only the reason: the command line adds its own advice.
+	message = strings.TrimPrefix(message, strconv.Itoa(response.StatusCode)+" ")
+	reason, _, _ := strings.Cut(message, "; ")
+	return &StoreError{Status: response.StatusCode, Endpoint: endpoint, Message: reason}
 }
 
 // isPlainText reports whether the body of an error is a message, rather than empty or the HTML page of a proxy.
@@ -100,34 +116,30 @@ func isPlainText(message string) bool { return message != "" && !strings.HasPref
 
 // contentsOf returns the object counts in a snapshot's response headers, or nil if any is missing.
 func contentsOf(h http.Header) *kernel.Contents {
-	var c kernel.Contents
-	for name, count := range map[string]*uint64{
-		"X-Holdfast-Nodes":   &c.Nodes,
-		"X-Holdfast-Secrets": &c.Secrets,
-		"X-Holdfast-Access":  &c.Access,
-	} {
-		var err error
-		if *count, err = strconv.ParseUint(h.Get(name), 10, 64); err != nil {
-			return nil
-		}
+	nodes, nodesErr := strconv.ParseUint(h.Get("X-Holdfast-Nodes"), 10, 64)
+	secrets, secretsErr := strconv.ParseUint(h.Get("X-Holdfast-Secrets"), 10, 64)
+	access, accessErr := strconv.ParseUint(h.Get("X-Holdfast-Access"), 10, 64)
+	if nodesErr != nil || secretsErr != nil || accessErr != nil {
+		return nil
 	}
-	return &c
+	return &kernel.Contents{Nodes: nodes, Secrets: secrets, Access: access}
 }
 
-// progressReader is a reader that calls its made function after each read that returns data, to reset the stall timeout.
+// progressReader is a reader that calls onProgress after each read that returns data.
 type progressReader struct {
-	ctx  context.Context
-	r    io.Reader
-	made func()
+	ctx        context.Context
+	r          io.Reader
+	onProgress func()
 }
 
 // Read implements io.Reader.
 func (p progressReader) Read(b []byte) (int, error) {
 	n, err := p.r.Read(b)
 	if n > 0 {
-		p.made()
+		p.onProgress()
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
+		// If the download was canceled, report why, such as ErrStalled.
 		if cause := context.Cause(p.ctx); cause != nil {
 			err = cause
 		}
@@ -148,25 +160,25 @@ func (c *Client) Restore(ctx context.Context, file io.ReaderAt, size int64, sent
 	}
 	// A 503 response is final: the archive is not sent again to the next endpoint.
 	neverRetry := func(Response) bool { return false }
-	r, err := c.failover(ctx, http.MethodPut, "/v1/snapshot", content, neverRetry)
+	resp, err := c.failover(ctx, http.MethodPut, "/v1/snapshot", content, neverRetry)
 	if err != nil {
 		return err
 	}
-	if r.Status == http.StatusOK {
+	if resp.Status == http.StatusOK {
 		return nil
 	}
-	text := r.Body
+	text := resp.Body
 	if len(text) > maxErrorBytes {
 		text = text[:maxErrorBytes]
 	}
 	message := strings.TrimSpace(string(text))
 	switch {
-	case r.Status == http.StatusInternalServerError:
-		return &UnknownOutcomeError{Endpoint: r.Endpoint, Err: errors.New(message)}
+	case resp.Status == http.StatusInternalServerError:
+		return &UnknownOutcomeError{Endpoint: resp.Endpoint, Err: errors.New(message)}
 	case !isPlainText(message):
-		return r.protocolError()
+		return resp.protocolError()
 	}
-	return &StoreError{Status: r.Status, Endpoint: r.Endpoint, Message: message}
+	return &StoreError{Status: resp.Status, Endpoint: resp.Endpoint, Message: message}
 }
 
 // countingReader is a reader that reports the number of bytes read so far.

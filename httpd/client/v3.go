@@ -28,21 +28,21 @@ func (c *Client) ReadV3(ctx context.Context, method string, request, response pr
 	if err != nil {
 		return err
 	}
-	limited := *c
+	withShorterTimeout := *c
 	if deadline, ok := ctx.Deadline(); ok {
-		limited.timeout = min(c.timeout, time.Until(deadline))
+		withShorterTimeout.timeout = min(c.timeout, time.Until(deadline))
 	}
-	_, err = tryEndpoints(ctx, &limited, func(endpoint string, timeout time.Duration) (Response, error) {
+	_, err = tryEndpoints(ctx, &withShorterTimeout, func(endpoint string, timeout time.Duration) (Response, error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		r, err := c.roundTrip(ctx, http.MethodPost, endpoint, "/v3/"+method, content)
+		resp, err := c.roundTrip(ctx, http.MethodPost, endpoint, "/v3/"+method, content)
 		if unknown, ok := errors.AsType[*UnknownOutcomeError](err); ok {
-			err = unknown.Err
+			err = unknown.Err // the request is a POST, but it is safe to repeat
 		}
 		if err != nil {
-			return r, err
+			return resp, err
 		}
-		return r, r.decodeV3(response)
+		return resp, resp.decodeV3(response)
 	})
 	return err
 }
@@ -58,11 +58,13 @@ func (c *Client) WriteV3(ctx context.Context, method string, request, response p
 		return err
 	}
 	if err := r.decodeV3(response); err != nil {
+		// An unreadable response does not tell whether the write was applied.
 		return &UnknownOutcomeError{Endpoint: r.Endpoint, Err: err}
 	}
 	return nil
 }
 
+// protoBody encodes a v3 request as the JSON body for the gateway.
 func protoBody(request proto.Message) (body, error) {
 	text, err := protojson.Marshal(request)
 	if err == nil {
@@ -74,29 +76,31 @@ func protoBody(request proto.Message) (body, error) {
 	return textBody("application/json", string(text)), nil
 }
 
-// decodeV3 decodes a response, or one message of a stream.
+// decodeV3 decodes a response, or one message of a stream. The gateway wraps each message of a stream in an object with
+// either a result or an error.
 func (r Response) decodeV3(response proto.Message) error {
-	var stream struct {
+	var envelope struct {
 		Result json.RawMessage
 		Error  *struct {
 			Message string
 			Status  int `json:"http_code"`
 		}
 	}
-	if json.Unmarshal(r.Body, &stream) == nil && stream.Error != nil {
+	if json.Unmarshal(r.Body, &envelope) == nil && envelope.Error != nil {
 		return &StoreError{
-			Message:  stream.Error.Message,
-			Status:   cmp.Or(stream.Error.Status, http.StatusServiceUnavailable),
+			Message:  envelope.Error.Message,
+			Status:   cmp.Or(envelope.Error.Status, http.StatusServiceUnavailable),
 			Endpoint: r.Endpoint,
 		}
 	}
 	if err := r.err(); err != nil {
 		return err
 	}
-	if stream.Result != nil {
-		r.Body = stream.Result
+	if envelope.Result != nil {
+		r.Body = envelope.Result
 	}
-	if (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(r.Body, response) != nil {
+	options := protojson.UnmarshalOptions{DiscardUnknown: true}
+	if options.Unmarshal(r.Body, response) != nil {
 		return r.protocolError()
 	}
 	return nil
@@ -137,8 +141,10 @@ func (c *Client) WatchV3(
 			failed = nil
 		}
 		failed = append(failed, Attempt{Endpoint: endpoint, Err: err})
-		if len(failed) >= len(c.endpoints) && time.Since(lastContact) > c.timeout {
-			return &UnreachableError{Attempts: failed[len(failed)-len(c.endpoints):]}
+		triedAll := len(failed) >= len(c.endpoints)
+		if triedAll && time.Since(lastContact) > c.timeout {
+			lastRound := failed[len(failed)-len(c.endpoints):]
+			return &UnreachableError{Attempts: lastRound}
 		}
 		select {
 		case <-ctx.Done():
@@ -158,49 +164,68 @@ func (c *Client) streamV3(
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	late := time.AfterFunc(c.timeout, func() { cancel(context.DeadlineExceeded) })
-	defer late.Stop()
+	firstMessageTimer := time.AfterFunc(c.timeout, func() { cancel(context.DeadlineExceeded) })
+	defer firstMessageTimer.Stop()
 	response, err := c.start(ctx, http.MethodPost, endpoint+"/v3/watch", content)
 	if err != nil {
 		return false, cmp.Or(withoutURL(context.Cause(ctx)), err)
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		r, err := readResponse(response, endpoint)
-		return false, cmp.Or(err, r.decodeV3(new(pb.WatchResponse)), r.protocolError())
+		resp, err := readResponse(response, endpoint)
+		return false, cmp.Or(err, resp.decodeV3(new(pb.WatchResponse)), resp.protocolError())
 	}
-	for decoder := json.NewDecoder(response.Body); ; created = true {
-		r := Response{Status: http.StatusOK, Endpoint: endpoint}
+
+	decoder := json.NewDecoder(response.Body)
+	for {
+		resp := Response{Status: http.StatusOK, Endpoint: endpoint}
 		message := new(pb.WatchResponse)
-		if err := decoder.Decode((*json.RawMessage)(&r.Body)); err != nil {
+		if err := decoder.Decode((*json.RawMessage)(&resp.Body)); err != nil {
 			return created, fmt.Errorf("the watch ended: %w", withoutURL(err))
 		}
-		late.Stop() // only the first message has a timeout
-		switch err := r.decodeV3(message); {
-		case err != nil:
+		firstMessageTimer.Stop() // only the first message has a timeout
+		if err := resp.decodeV3(message); err != nil {
 			return created, err
-		case message.CompactRevision != 0:
-			return true, &StoreError{
-				Status:   http.StatusBadRequest,
-				Endpoint: endpoint,
-				Message:  rpctypes.ErrCompacted.Error(),
-			}
-		case message.Canceled:
-			_, reason, _ := strings.Cut(message.CancelReason, " desc = ") // etcd sends a formatted gRPC status
-			return true, &StoreError{
-				Status:   http.StatusBadRequest,
-				Endpoint: endpoint,
-				Message:  cmp.Or(reason, message.CancelReason),
-			}
-		case len(message.Events) > 0:
-			last := message.Events[len(message.Events)-1]
-			watch.StartRevision = last.GetKv().GetModRevision() + 1
-			if !handle(message) {
-				return true, nil
-			}
-		case watch.StartRevision == 0 || !message.Created:
-			// A progress notification keeps an idle watch ahead of compactions.
-			watch.StartRevision = max(watch.StartRevision, message.GetHeader().GetRevision()+1)
 		}
+		created = true
+
+		if err := cancellationError(message, endpoint); err != nil {
+			return true, err
+		}
+		advanceStartRevision(watch, message)
+		if len(message.Events) > 0 && !handle(message) {
+			return true, nil
+		}
+	}
+}
+
+// cancellationError returns a *StoreError if message ends its watch, and nil otherwise.
+func cancellationError(message *pb.WatchResponse, endpoint string) error {
+	var reason string
+	switch {
+	case message.CompactRevision != 0:
+		reason = rpctypes.ErrCompacted.Error()
+	case message.Canceled:
+		// etcd may send a formatted gRPC status, of which only the description is useful.
+		_, description, _ := strings.Cut(message.CancelReason, " desc = ")
+		reason = cmp.Or(description, message.CancelReason)
+	default:
+		return nil
+	}
+	return &StoreError{Status: http.StatusBadRequest, Endpoint: endpoint, Message: reason}
+}
+
+// advanceStartRevision updates watch, so that it resumes after message if it has to be created again.
+func advanceStartRevision(watch *pb.WatchCreateRequest, message *pb.WatchResponse) {
+	if len(message.Events) > 0 {
+		last := message.Events[len(message.Events)-1]
+		watch.StartRevision = last.GetKv().GetModRevision() + 1
+		return
+	}
+	// A progress notification keeps an idle watch ahead of compactions. The confirmation of a new watch counts only if
+	// the watch starts at the current revision, because older events may still follow otherwise.
+	startsAtCurrentRevision := watch.StartRevision == 0
+	if startsAtCurrentRevision || !message.Created {
+		watch.StartRevision = max(watch.StartRevision, message.GetHeader().GetRevision()+1)
 	}
 }

@@ -55,9 +55,7 @@ func (w *Watcher) Next(ctx context.Context) (Result, error) {
 			}
 			return result, err
 		case err == nil: // the server closed the watch; resume after its index
-			if w.waitIndex == 0 && resp.Index > 0 {
-				w.waitIndex = resp.Index + 1
-			}
+			w.pinStart(resp.Index)
 			err = errors.New("the server closed the watch")
 		case !canTryNext(err):
 			return Result{}, err
@@ -67,8 +65,10 @@ func (w *Watcher) Next(ctx context.Context) (Result, error) {
 			failed = nil
 		}
 		failed = append(failed, Attempt{Endpoint: endpoint, Err: err})
-		if len(failed) >= len(w.client.endpoints) && time.Since(lastContact) > w.client.timeout {
-			return Result{}, &UnreachableError{Attempts: failed[len(failed)-len(w.client.endpoints):]}
+		triedAll := len(failed) >= len(w.client.endpoints)
+		if triedAll && time.Since(lastContact) > w.client.timeout {
+			lastRound := failed[len(failed)-len(w.client.endpoints):]
+			return Result{}, &UnreachableError{Attempts: lastRound}
 		}
 		w.current = (w.current + 1) % len(w.client.endpoints)
 		select {
@@ -108,10 +108,16 @@ func (w *Watcher) poll(ctx context.Context, endpoint string) (resp Response, con
 	if err == nil {
 		err = resp.err()
 	}
-	// Save the starting index if the connection failed before the first event.
-	interrupted := connected && err != nil
-	if interrupted && w.waitIndex == 0 && index > 0 {
-		w.waitIndex = index + 1
+	if connected && err != nil {
+		w.pinStart(index)
 	}
 	return resp, connected, err
+}
+
+// pinStart makes a watcher without a wait index resume after storeIndex, the index at which an interrupted poll began.
+// Otherwise it would miss the events between two polls. storeIndex is 0 if it is unknown.
+func (w *Watcher) pinStart(storeIndex uint64) {
+	if w.waitIndex == 0 && storeIndex > 0 {
+		w.waitIndex = storeIndex + 1
+	}
 }

@@ -69,25 +69,25 @@ func Run(ctx context.Context, cfg Config) error {
 	if cfg.Console != nil {
 		cfg.Server.Mount(cfg.Console)
 	}
-	p := &ports{failed: make(chan error, 1)}
-	err := start(ctx, &cfg, p)
+	openPorts := &ports{failed: make(chan error, 1)}
+	err := start(ctx, &cfg, openPorts)
 	switch {
 	case err == nil:
-		err = run(ctx, &cfg, p)
+		err = run(ctx, &cfg, openPorts)
 	case ctx.Err() != nil && errors.Is(err, ctx.Err()):
 		err = nil // the node was stopped during startup
 	}
-	if aborted := cfg.Server.Shutdown(context.Background()); aborted != nil { // not a failure of the node
-		cfg.Log.Warnf("%v", aborted)
+	if shutdownErr := cfg.Server.Shutdown(context.Background()); shutdownErr != nil { // not a failure of the node
+		cfg.Log.Warnf("%v", shutdownErr)
 	}
 	err = errors.Join(err, cfg.Node.Close())
-	p.serving.Wait()
+	openPorts.serving.Wait()
 	return err
 }
 
 // start checks that the client ports are free, opens the operations ports, starts the node and then opens the client
 // ports.
-func start(ctx context.Context, cfg *Config, p *ports) error {
+func start(ctx context.Context, cfg *Config, openPorts *ports) error {
 	if err := checkListen(cfg.ClientPorts); err != nil {
 		return err
 	}
@@ -97,20 +97,20 @@ func start(ctx context.Context, cfg *Config, p *ports) error {
 		}
 	}
 	if cfg.OpsPorts != nil {
-		if err := p.open(cfg.OpsPorts, cfg.Server.ServeOps); err != nil {
+		if err := openPorts.open(cfg.OpsPorts, cfg.Server.ServeOps); err != nil {
 			return err
 		}
 	}
 	if err := cfg.Node.Start(ctx); err != nil {
 		return err
 	}
-	if err := p.open(cfg.ClientPorts, cfg.Server.Serve); err != nil {
+	if err := openPorts.open(cfg.ClientPorts, cfg.Server.Serve); err != nil {
 		return err
 	}
 	if cfg.HTTPOnlyPorts == nil {
 		return nil
 	}
-	return p.open(cfg.HTTPOnlyPorts, cfg.Server.ServeHTTPOnly)
+	return openPorts.open(cfg.HTTPOnlyPorts, cfg.Server.ServeHTTPOnly)
 }
 
 // checkListen returns an error if the listeners cannot be opened.
@@ -123,22 +123,26 @@ func checkListen(listen func() ([]net.Listener, error)) error {
 }
 
 // run blocks until the node should stop. It returns the failure that caused the stop, if any.
-func run(ctx context.Context, cfg *Config, p *ports) error {
+func run(ctx context.Context, cfg *Config, openPorts *ports) error {
 	var leaving sync.WaitGroup
 	defer leaving.Wait()
-	background, cancel := context.WithCancel(ctx)
+	leaveCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	n := cfg.Node
 	if n.Member() == nil && cfg.Waiting != nil {
 		cfg.Waiting()
 	}
-	for leave, joined := cfg.Leave, n.Joined(); ; {
+
+	// Each of these channels is set to nil once it has been handled. All other cases stop the node.
+	leave := cfg.Leave
+	joined := n.Joined()
+	for {
 		var err error
 		select {
 		case <-ctx.Done():
 		case <-n.Done():
 			err = n.Err()
-		case err = <-p.failed:
+		case err = <-openPorts.failed:
 		case <-joined:
 			joined = nil
 			if cfg.Started != nil {
@@ -149,7 +153,7 @@ func run(ctx context.Context, cfg *Config, p *ports) error {
 			if ctx.Err() == nil { // canceling ctx may also close Leave, but the node must then stay in its cluster
 				leave = nil
 				// Leave logs its error and always closes Done.
-				leaving.Go(func() { _ = n.Leave(background, node.Embedder()) })
+				leaving.Go(func() { _ = n.Leave(leaveCtx, node.Embedder()) })
 				continue
 			}
 		}
@@ -166,6 +170,8 @@ type ports struct {
 	serving sync.WaitGroup
 }
 
+// open opens listeners and serves each in its own goroutine. The first failure is sent to p.failed, and later ones are
+// dropped.
 func (p *ports) open(listen func() ([]net.Listener, error), serve func(net.Listener) error) error {
 	listeners, err := listen()
 	if err != nil {

@@ -7,68 +7,80 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
-	"holdfast/kernel/access"
 	"holdfast/node/auth"
+
+	"github.com/valyala/fasthttp"
 )
 
-// beginAuth is like begin, but also sets the JSON content type, which the auth API sends even without a body.
-func (h *handler) beginAuth(ctx *fasthttp.RequestCtx, methods ...string) bool {
-	ok := h.begin(ctx, methods...)
-	if ok {
-		ctx.Response.Header.SetContentType(httpd.TypeJSON)
+// setAuthHeaders sets the headers of a response of the auth API, which has the JSON content type even without a body.
+func (h *handler) setAuthHeaders(ctx *fasthttp.RequestCtx) {
+	h.setClusterID(ctx)
+	ctx.Response.Header.SetContentType(httpd.TypeJSON)
+}
+
+// serveCollection returns the handler for /v2/auth/COLLECTION and the paths below it. It calls serveElement if the
+// path continues with the name of a user, role or token, and serveList otherwise.
+func serveCollection(
+	serveList httpd.Handler, serveElement func(ctx *fasthttp.RequestCtx, r *httpd.Request, name string),
+) httpd.Handler {
+	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+		subpath := strings.Trim(string(r.Path[len(authPrefix):]), "/")
+		_, name, _ := strings.Cut(subpath, "/")
+		switch {
+		case name == "":
+			serveList(ctx, r)
+		case auth.IsName(name):
+			serveElement(ctx, r, name)
+		default:
+			sendMessage(ctx, fasthttp.StatusBadRequest, "Invalid path")
+		}
 	}
-	return ok
 }
 
-// serveCollection dispatches a request for users, roles or tokens to list or, if the path specifies a name, to element.
-func serveCollection(ctx *fasthttp.RequestCtx, r *httpd.Request, list func(), element func(name string)) {
-	rest := strings.Trim(string(r.Path[len(authPrefix):]), "/")
-	_, name, _ := strings.Cut(rest, "/")
-	switch {
-	case name == "":
-		list()
-	case auth.IsName(name):
-		element(name)
-	default:
-		sendMessage(ctx, fasthttp.StatusBadRequest, "Invalid path")
+// serveAccessChange applies a change of users, roles or tokens. The response has a body only if the change fails.
+func serveAccessChange(ctx *fasthttp.RequestCtx, r *httpd.Request, change auth.Change) {
+	if _, _, err := r.Member.ChangeAccess(context.Background(), r.Caller(), change); err != nil {
+		sendManagementError(ctx, r, err)
 	}
 }
 
-// changeAccess applies a change of users or roles. If it fails, changeAccess responds and returns nil.
-func changeAccess(ctx *fasthttp.RequestCtx, r *httpd.Request, change auth.Change) (before, after *access.Access) {
-	before, after, err := r.Member.ChangeAccess(context.Background(), r.Caller(), change)
-	succeeded(ctx, r, err)
-	return before, after
-}
-
-// serveAuthEnable serves /v2/auth/enable.
+// serveAuthEnable serves /v2/auth/enable. PUT enables authentication, DELETE disables it, and GET reports its state.
 func (h *handler) serveAuthEnable(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	if !h.beginAuth(ctx, "GET", "PUT", "DELETE") {
+	if !httpd.Allows(ctx, "GET", "PUT", "DELETE") {
+		return // responded with status 405
+	}
+	h.setAuthHeaders(ctx)
+
+	if ctx.IsGet() {
+		getAuthStatus(ctx, r)
 		return
 	}
-	if !ctx.IsGet() {
-		changeAccess(ctx, r, auth.SetEnabled(ctx.IsPut()))
-		return
-	}
+	enable := ctx.IsPut()
+	serveAccessChange(ctx, r, auth.SetEnabled(enable))
+}
+
+// getAuthStatus responds with whether authentication is enabled.
+func getAuthStatus(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if !r.AwaitReady(ctx) {
 		return
 	}
-	a, err := r.Member.CurrentAccess()
-	if !succeeded(ctx, r, err) {
+	current, err := r.Member.CurrentAccess()
+	if err != nil {
+		sendManagementError(ctx, r, err)
 		return
 	}
-	status := map[string]any{"enabled": a.Enabled}
-	if a.Enabled && ctx.QueryArgs().Has("guest") { // without this parameter, the response is identical to etcd's
-		status["guest_access"] = auth.GuestAccessOf(a)
+
+	status := map[string]any{"enabled": current.Enabled}
+	// The guest's access is reported only on request, so that the default response is identical to etcd's.
+	if current.Enabled && ctx.QueryArgs().Has("guest") {
+		status["guest_access"] = auth.GuestAccessOf(current)
 	}
 	sendJSON(ctx, status)
 }
 
-// decodeBody parses the first JSON value in the body, as etcd does. It rejects invalid UTF-8, which the decoder would
-// silently replace, even in a password.
+// decodeBody parses the first JSON value in the body, as etcd does. If the body is invalid, it responds with status 400
+// and returns false. It rejects invalid UTF-8, which the decoder would silently replace, even in a password.
 func decodeBody(ctx *fasthttp.RequestCtx, into any) (ok bool) {
 	if !utf8.Valid(ctx.PostBody()) {
 		sendMessage(ctx, fasthttp.StatusBadRequest, "The request body is not valid UTF-8.")

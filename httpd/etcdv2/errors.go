@@ -1,7 +1,6 @@
 package etcdv2
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -28,6 +27,7 @@ const (
 	codeRaftInternal      kernel.Code = 300
 )
 
+// message returns etcd's message for an error code.
 func message(c kernel.Code) string {
 	switch c {
 	case codePrevValueRequired:
@@ -48,6 +48,7 @@ func message(c kernel.Code) string {
 	return c.Message()
 }
 
+// statusOf returns the HTTP status of a keys API response with the given error code.
 func statusOf(c kernel.Code) int {
 	switch c {
 	case kernel.CodeUnauthorized:
@@ -75,7 +76,8 @@ var errDenied = newError(kernel.CodeUnauthorized, "Insufficient credentials")
 
 // errorOf maps the error of an operation to an error of the keys API.
 func errorOf(err error) *kernel.Error {
-	if errors.Is(err, node.ErrUnknown) { // omit the cause, which could suggest that nothing was changed
+	if errors.Is(err, node.ErrUnknown) {
+		// Omit the cause, which could suggest that nothing was changed.
 		return newError(codeRaftInternal, node.ErrUnknown.Error())
 	}
 	if rejected, ok := errors.AsType[*kernel.Error](err); ok {
@@ -84,7 +86,10 @@ func errorOf(err error) *kernel.Error {
 	if errors.Is(err, node.ErrForbidden) {
 		return errDenied
 	}
-	return newError(codeRaftInternal, cmp.Or(node.Temporary(err), err).Error())
+	if temporaryCause := node.Temporary(err); temporaryCause != nil {
+		return newError(codeRaftInternal, temporaryCause.Error())
+	}
+	return newError(codeRaftInternal, err.Error())
 }
 
 // authStatus maps the reason for a rejected user or role change to an HTTP status.
@@ -95,36 +100,45 @@ var authStatus = map[auth.Reason]int{
 	auth.Protected: fasthttp.StatusForbidden,
 }
 
-// succeeded reports whether a management operation succeeded. If not, it sends the error response. Status 500 means
-// that the outcome is unknown; any other status means that nothing was changed.
-func succeeded(ctx *fasthttp.RequestCtx, r *httpd.Request, err error) bool {
+// sendManagementError responds to a management operation that failed with err. Status 500 means that the outcome is
+// unknown; any other status means that nothing was changed.
+func sendManagementError(ctx *fasthttp.RequestCtx, r *httpd.Request, err error) {
 	rejected, isRejected := errors.AsType[*kernel.Error](err)
-	invalid, isInvalid := errors.AsType[*auth.Error](err)
-	switch outcome := node.OutcomeOf(err); {
-	case outcome == node.Applied:
-		return true
-	case outcome == node.Unknown:
+	authErr, isAuthErr := errors.AsType[*auth.Error](err)
+	switch {
+	case node.OutcomeOf(err) == node.Unknown:
 		sendMessage(ctx, fasthttp.StatusInternalServerError, errorOf(err).Cause)
 	case httpd.IsDenial(err):
 		r.Deny(ctx, err)
-	case isInvalid:
-		sendMessage(ctx, authStatus[invalid.Reason], invalid.Error())
+	case isAuthErr:
+		sendMessage(ctx, authStatus[authErr.Reason], authErr.Error())
 	case errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed):
 		sendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
-	case !isRejected:
+	case isRejected:
+		sendRejection(ctx, r, rejected)
+	default:
 		sendMessage(ctx, fasthttp.StatusServiceUnavailable, errorOf(err).Cause)
+	}
+}
+
+// sendRejection responds to a management operation that the state machine has rejected. The members, auth and keys
+// APIs each have their own error format.
+func sendRejection(ctx *fasthttp.RequestCtx, r *httpd.Request, rejected *kernel.Error) {
+	isMembersAPI := r.Route.Path == membersPrefix
+	isAuthAPI := strings.HasPrefix(r.Route.Path, authPrefix)
+	switch {
 	case rejected.Code == kernel.CodeMemberExists:
 		sendMessage(ctx, fasthttp.StatusConflict, "membership: peerURL exists")
-	case rejected.Code == kernel.CodeUnsafeChange: // etcd responds with 500, but its clients show the reason only for a 409
+	case rejected.Code == kernel.CodeUnsafeChange:
+		// etcd responds with 500, but its clients show the reason only for a 409.
 		sendMessage(ctx, fasthttp.StatusConflict, "unsafe membership change: "+rejected.Cause)
-	case r.Route.Path == membersPrefix:
+	case isMembersAPI:
 		sendMessage(ctx, fasthttp.StatusConflict, rejected.Code.Message()+": "+rejected.Cause)
-	case rejected.Code == kernel.CodeQuotaExceeded || !strings.HasPrefix(r.Route.Path, authPrefix):
-		sendError(ctx, rejected)
-	default:
+	case isAuthAPI && rejected.Code != kernel.CodeQuotaExceeded:
 		sendMessage(ctx, fasthttp.StatusBadRequest, rejected.Error())
+	default:
+		sendError(ctx, rejected)
 	}
-	return false
 }
 
 // sendError responds with an error of the keys API.
@@ -156,7 +170,8 @@ func sendMessage(ctx *fasthttp.RequestCtx, status int, text string) {
 	ctx.Response.SetBody(append(body, '}'))
 }
 
-// tooLarge returns the error for a command that exceeds one of the kernel's limits.
+// tooLarge returns the error for a command that is known to exceed one of the kernel's limits. If neither a value nor
+// the TTL is at fault, it must be the key.
 func tooLarge(c *kernel.KeyCommand) *kernel.Error {
 	switch {
 	case len(c.Value) > tree.MaxValueBytes:
@@ -171,6 +186,7 @@ func tooLarge(c *kernel.KeyCommand) *kernel.Error {
 		"the key is longer than %d bytes or more than %d levels deep", tree.MaxPathBytes, tree.MaxDepth))
 }
 
+// appendError appends the JSON encoding of a keys API error, followed by a newline.
 func appendError(dst []byte, e *kernel.Error) []byte {
 	dst = append(dst, `{"errorCode":`...)
 	dst = strconv.AppendInt(dst, int64(e.Code), 10)

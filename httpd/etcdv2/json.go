@@ -43,28 +43,26 @@ func plainEnd(s string, i int) int {
 // and \f as \u0008 and \u000c.
 func appendString(dst []byte, s string) []byte {
 	dst = append(dst, '"')
-	from := 0
-	for i := 0; ; {
-		i = plainEnd(s, i)
-		if i == len(s) {
-			return append(append(dst, s[from:]...), '"')
-		}
-		size, escape := 1, ""
-		if s[i] >= utf8.RuneSelf {
-			size, escape = nonASCII(s[i:])
-			if escape == "" {
-				i += size
-				continue
-			}
-		}
-		dst = append(dst, s[from:i]...)
-		if escape == "" {
+	copied := 0 // s[:copied] has been appended
+	for i := plainEnd(s, 0); i < len(s); i = plainEnd(s, i) {
+		if s[i] < utf8.RuneSelf {
+			dst = append(dst, s[copied:i]...)
 			dst = appendEscape(dst, s[i])
+			i++
+			copied = i
+			continue
 		}
-		dst = append(dst, escape...)
+
+		size, escape := nonASCII(s[i:])
+		if escape != "" {
+			dst = append(dst, s[copied:i]...)
+			dst = append(dst, escape...)
+			copied = i + size
+		}
 		i += size
-		from = i
 	}
+	dst = append(dst, s[copied:]...)
+	return append(dst, '"')
 }
 
 // nonASCII returns the size of the non-ASCII character at the start of s, and its escape sequence if it needs one.
@@ -82,6 +80,7 @@ func nonASCII(s string) (size int, escape string) {
 	return size, ""
 }
 
+// appendEscape appends the JSON escape sequence for an ASCII character.
 func appendEscape(dst []byte, c byte) []byte {
 	switch c {
 	case '"', '\\':
@@ -97,25 +96,25 @@ func appendEscape(dst []byte, c byte) []byte {
 }
 
 // appendNodeOpen appends the fields of a node that precede "nodes", in etcd's order. appendNodeClose appends the rest.
-// The root has neither a key nor indices.
+// The root has no key, and a node that has been removed has no value.
 func appendNodeOpen(dst []byte, n *tree.Node, clock clustertime.Clock, removed bool) []byte {
 	dst = append(dst, '{')
-	from := len(dst)
+	fieldsStart := len(dst)
 	if n.Path != "/" {
 		dst = append(dst, `"key":`...)
 		dst = appendString(dst, n.Path)
 	}
 	switch {
 	case n.Dir:
-		dst = append(appendComma(dst, from), `"dir":true`...)
+		dst = append(appendComma(dst, fieldsStart), `"dir":true`...)
 	case !removed:
-		dst = append(appendComma(dst, from), `"value":`...)
+		dst = append(appendComma(dst, fieldsStart), `"value":`...)
 		dst = appendString(dst, n.Value)
 	}
 	if n.Deadline == 0 {
 		return dst
 	}
-	dst = append(appendComma(dst, from), `"expiration":"`...)
+	dst = append(appendComma(dst, fieldsStart), `"expiration":"`...)
 	dst = time.Unix(0, clock.UnixNano(n.Deadline)).UTC().AppendFormat(dst, time.RFC3339Nano)
 	dst = append(dst, '"')
 	if ttl := clock.TTLSeconds(n.Deadline); ttl > 0 {
@@ -133,6 +132,7 @@ func appendComma(dst []byte, from int) []byte {
 	return append(dst, ',')
 }
 
+// appendNodeClose appends a node's indices and the closing brace. The indices of the root are zero, and are omitted.
 func appendNodeClose(dst []byte, n *tree.Node) []byte {
 	if n.Modified != 0 {
 		dst = append(dst, `,"modifiedIndex":`...)

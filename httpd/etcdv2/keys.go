@@ -45,6 +45,7 @@ func parseKeys(r *httpd.Request, body []byte) (*exchange, *kernel.Error) {
 	return x, invalid
 }
 
+// release returns the exchange to the pool. It drops large buffers, so that the pool does not keep them alive.
 func (x *exchange) release() {
 	x.request = keysRequest{}
 	x.params.reset(0)
@@ -60,29 +61,31 @@ func (x *exchange) release() {
 // serveKeys serves /v2/keys.
 func (h *handler) serveKeys(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	isGet := ctx.IsGet()
-	reads := isGet || ctx.IsHead()
-	allowed := reads || ctx.IsPut() || ctx.IsPost() || ctx.IsDelete()
-	if !allowed {
+	isRead := isGet || ctx.IsHead()
+	methodAllowed := isRead || ctx.IsPut() || ctx.IsPost() || ctx.IsDelete()
+	if !methodAllowed {
 		httpd.MethodNotAllowed(ctx, "HEAD,GET,PUT,POST,DELETE")
 		return
 	}
-	ctx.Response.Header.SetCanonical(headerClusterID, h.clusterID())
-	x, invalid := parseKeys(r, ctx.Request.Body())
-	defer x.release()
-	if invalid != nil {
-		sendError(ctx, invalid)
+	h.setClusterID(ctx)
+
+	exchange, parseErr := parseKeys(r, ctx.Request.Body())
+	defer exchange.release()
+	if parseErr != nil {
+		sendError(ctx, parseErr)
 		return
 	}
 	if !r.AwaitReady(ctx) {
 		return
 	}
+
 	switch {
-	case isGet && x.request.watches():
-		h.serveWatch(ctx, r, x.request.watchQuery())
-	case reads:
-		x.read(ctx, r)
+	case isGet && exchange.request.watches():
+		h.serveWatch(ctx, r, exchange.request.watchQuery())
+	case isRead:
+		exchange.read(ctx, r)
 	default:
-		x.write(ctx, r)
+		exchange.write(ctx, r)
 	}
 }
 
@@ -94,24 +97,26 @@ func sendKeysError(ctx *fasthttp.RequestCtx, r *httpd.Request, err error) {
 	sendError(ctx, errorOf(err))
 }
 
+// write serves PUT, POST and DELETE.
 func (x *exchange) write(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	q := &x.request
+	request := &x.request
 	switch {
 	case ctx.IsPut():
-		q.choosePut()
+		request.choosePut()
 	case ctx.IsPost():
-		q.choosePost()
+		request.choosePost()
 	default:
-		q.chooseDelete()
+		request.chooseDelete()
 	}
-	result, err := r.Member.Write(context.Background(), r.KeyCaller(), &q.command, q.trailingSlash)
+	result, err := r.Member.Write(context.Background(), r.KeyCaller(), &request.command, request.trailingSlash)
 	switch {
 	case err == nil:
 		x.sendEvent(ctx, &result)
 	case errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed):
-		e := tooLarge(&q.command)
-		sendError(ctx, e)
-		if e.Code == kernel.CodeInvalidField {
+		limitErr := tooLarge(&request.command)
+		sendError(ctx, limitErr)
+		// An oversized key or value gets status 413, whereas an excessive TTL remains a bad request.
+		if limitErr.Code == kernel.CodeInvalidField {
 			ctx.SetStatusCode(fasthttp.StatusRequestEntityTooLarge)
 		}
 	default:
@@ -119,19 +124,20 @@ func (x *exchange) write(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 }
 
+// sendEvent responds to a successful write with the event that it caused.
 func (x *exchange) sendEvent(ctx *fasthttp.RequestCtx, result *node.Result) {
-	e := result.Event
-	setsNewKey := e.Action == tree.ActionSet && !result.Replaced
-	if e.Action == tree.ActionCreate || setsNewKey {
+	event := result.Event
+	setsNewKey := event.Action == tree.ActionSet && !result.Replaced
+	if event.Action == tree.ActionCreate || setsNewKey {
 		ctx.SetStatusCode(fasthttp.StatusCreated)
 	}
-	actionOnly := x.request.noValueOnSuccess && !e.Action.Removes()
-	setIndices(&ctx.Response.Header, e.Index, result.LogIndex, result.Term)
+	actionOnly := x.request.noValueOnSuccess && !event.Action.Removes()
+	setIndices(&ctx.Response.Header, event.Index, result.LogIndex, result.Term)
 	x.out = x.out[:0]
 	if !actionOnly {
-		x.out = slices.Grow(x.out, eventBytes(e))
+		x.out = slices.Grow(x.out, eventBytes(event))
 	}
-	x.out = appendEvent(x.out, e, actionOnly)
+	x.out = appendEvent(x.out, event, actionOnly)
 	x.send(ctx)
 }
 
@@ -149,19 +155,25 @@ func (x *exchange) read(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		sendKeysError(ctx, r, err)
 		return
 	}
-	n := found.Node
+	root := found.Node
 	view := &found.View
 	setIndices(&ctx.Response.Header, view.Index, view.AppliedIndex, view.Term)
-	w := lister{view: view.View, recursive: x.request.recursive, visible: found.Visible, out: x.out[:0]}
+
+	// Try to encode the whole response in memory first.
+	buffered := lister{view: view.View, recursive: x.request.recursive, visible: found.Visible, out: x.out[:0]}
 	limit := maxBuffered
-	if !n.Dir { // a key is always sent in one piece, so a limit would only encode a large value twice
+	if !root.Dir {
+		// A key is always sent in one piece, so a limit would only encode a large value twice.
 		limit = math.MaxInt
-		w.out = slices.Grow(w.out, nodeBytes+len(n.Path)+len(n.Value))
+		buffered.out = slices.Grow(buffered.out, nodeBytes+len(root.Path)+len(root.Value))
 	}
-	w.list(n, limit)
-	x.out = w.out
-	if w.tooLong {
-		streamListing(ctx, r, n, lister{view: w.view, recursive: w.recursive, visible: w.visible})
+	buffered.list(root, limit)
+	x.out = buffered.out
+
+	if buffered.tooLong {
+		// Start over, and encode the listing while it is being sent.
+		streamed := lister{view: buffered.view, recursive: buffered.recursive, visible: buffered.visible}
+		streamListing(ctx, r, root, streamed)
 		return
 	}
 	x.send(ctx)

@@ -53,29 +53,36 @@ func keyOf(path []byte) []byte {
 // and POST have a form in their body, only one content type is parsed, and the body comes before
 // the query.
 func readParams(p *params, h *fasthttp.RequestHeader, body, query []byte) *kernel.Error {
-	problem := ""
 	p.reset(len(query) + len(body))
+
+	var bodyProblem, queryProblem string
 	if h.IsPut() || h.IsPost() {
-		problem = readBody(p, h.ContentType(), body)
+		bodyProblem = readBody(p, h.ContentType(), body)
 	}
 	if len(query) > 0 {
-		if queryProblem := p.scan(query); problem == "" {
-			problem = queryProblem
-		}
+		queryProblem = p.scan(query)
 	}
-	if problem != "" {
-		return newError(codeInvalidForm, problem)
+
+	if bodyProblem != "" {
+		return newError(codeInvalidForm, bodyProblem)
+	}
+	if queryProblem != "" {
+		return newError(codeInvalidForm, queryProblem)
 	}
 	return nil
 }
 
+// readBody parses the body into p if its content type is that of a form. It returns the message of the error that
+// http.Request.ParseForm would return, or "".
 func readBody(p *params, contentType, body []byte) (problem string) {
-	if isForm(contentType) {
+	if isForm(contentType) { // the common case, which needs no MIME parser
 		return p.scan(body)
 	}
 	if len(contentType) == 0 {
 		return ""
 	}
+
+	// ParseMediaType returns the media type even if one of its parameters is invalid.
 	media, _, err := mime.ParseMediaType(string(contentType))
 	if media == formType {
 		problem = p.scan(body)
@@ -90,8 +97,8 @@ func readBody(p *params, contentType, body []byte) (problem string) {
 // error.
 func (q *keysRequest) parse(p *params, key []byte, isGet bool) *kernel.Error {
 	*q = keysRequest{}
-	c := &q.command
-	c.Path = httpd.UnsafeString(key)
+	command := &q.command
+	command.Path = httpd.UnsafeString(key)
 	prevIndex, ok := p.uint(paramPrevIndex)
 	if !ok {
 		return newError(codeIndexNotNumber, `invalid value for "prevIndex"`)
@@ -99,22 +106,22 @@ func (q *keysRequest) parse(p *params, key []byte, isGet bool) *kernel.Error {
 	if q.waitIndex, ok = p.uint(paramWaitIndex); !ok {
 		return newError(codeIndexNotNumber, `invalid value for "waitIndex"`)
 	}
-	c.PrevIndex = tree.Index(prevIndex)
+	command.PrevIndex = tree.Index(prevIndex)
 	if invalid := q.parseFlags(p); invalid != nil {
 		return invalid
 	}
 	if q.wait && !isGet {
 		return newError(kernel.CodeInvalidField, `"wait" can only be used with GET requests`)
 	}
-	c.PrevValue = httpd.UnsafeString(p.text(paramPrevValue))
-	if p.given[paramPrevValue] && c.PrevValue == "" {
+	command.PrevValue = httpd.UnsafeString(p.text(paramPrevValue))
+	if p.given[paramPrevValue] && command.PrevValue == "" {
 		return newError(codePrevValueRequired, `"prevValue" cannot be empty`)
 	}
 	if q.noValueOnSuccess, ok = p.bool(paramNoValueOnSuccess); !ok {
 		return newError(kernel.CodeInvalidField, `invalid value for "noValueOnSuccess"`)
 	}
 	if len(p.text(paramTTL)) > 0 {
-		if c.TTLSeconds, c.HasTTL = p.uint(paramTTL); !c.HasTTL {
+		if command.TTLSeconds, command.HasTTL = p.uint(paramTTL); !command.HasTTL {
 			return newError(codeTTLNotNumber, `invalid value for "ttl"`)
 		}
 	}
@@ -125,12 +132,13 @@ func (q *keysRequest) parse(p *params, key []byte, isGet bool) *kernel.Error {
 	if invalid := q.parseRefresh(p); invalid != nil {
 		return invalid
 	}
-	c.Value = httpd.UnsafeString(p.text(paramValue))
+	command.Value = httpd.UnsafeString(p.text(paramValue))
 	return nil
 }
 
+// parseFlags parses the boolean parameters that etcd validates together, in etcd's order.
 func (q *keysRequest) parseFlags(p *params) *kernel.Error {
-	for _, flag := range [...]struct {
+	flags := [...]struct {
 		id    param
 		into  *bool
 		cause string
@@ -141,9 +149,11 @@ func (q *keysRequest) parseFlags(p *params) *kernel.Error {
 		{id: paramDir, into: &q.command.Dir, cause: `invalid value for "dir"`},
 		{id: paramQuorum, into: &q.quorum, cause: `invalid value for "quorum"`},
 		{id: paramStream, into: &q.stream, cause: `invalid value for "stream"`},
-	} {
-		var ok bool
-		if *flag.into, ok = p.bool(flag.id); !ok {
+	}
+	for _, flag := range flags {
+		value, ok := p.bool(flag.id)
+		*flag.into = value
+		if !ok {
 			return newError(kernel.CodeInvalidField, flag.cause)
 		}
 	}
@@ -151,19 +161,21 @@ func (q *keysRequest) parseFlags(p *params) *kernel.Error {
 	return nil
 }
 
+// parseRefresh parses the "refresh" parameter. A refresh changes only the TTL of a key, so it must have a TTL and no
+// value. The TTL must already have been parsed.
 func (q *keysRequest) parseRefresh(p *params) (invalid *kernel.Error) {
 	var ok bool
-	c := &q.command
-	if c.Refresh, ok = p.bool(paramRefresh); !ok {
+	command := &q.command
+	if command.Refresh, ok = p.bool(paramRefresh); !ok {
 		return newError(kernel.CodeInvalidField, "invalid value for refresh")
 	}
-	if !c.Refresh {
+	if !command.Refresh {
 		return nil
 	}
 	switch {
 	case len(p.text(paramValue)) > 0:
 		return newError(codeRefreshValue, "A value was provided on a refresh")
-	case !c.HasTTL:
+	case !command.HasTTL:
 		return newError(codeRefreshTTL, "No TTL value set")
 	}
 	return nil
@@ -172,23 +184,24 @@ func (q *keysRequest) parseRefresh(p *params) (invalid *kernel.Error) {
 // choosePut sets the operation of a PUT. As in etcd, prevExist=false takes precedence, and only a
 // request with something to compare is a compare-and-swap.
 func (q *keysRequest) choosePut() {
-	c := &q.command
-	compares := c.PrevIndex > 0 || c.PrevValue != ""
+	command := &q.command
+	hasCondition := command.PrevIndex > 0 || command.PrevValue != ""
 	switch {
 	case q.hasPrevExist && !q.prevExist:
-		c.Op = kernel.OpCreate
-		c.PrevIndex = 0
-		c.PrevValue = ""
-		c.Refresh = false
-	case compares:
-		c.Op = kernel.OpCompareAndSwap
+		command.Op = kernel.OpCreate
+		command.PrevIndex = 0
+		command.PrevValue = ""
+		command.Refresh = false
+	case hasCondition:
+		command.Op = kernel.OpCompareAndSwap
 	case q.hasPrevExist:
-		c.Op = kernel.OpUpdate
+		command.Op = kernel.OpUpdate
 	default:
-		c.Op = kernel.OpSet
+		command.Op = kernel.OpSet
 	}
 }
 
+// choosePost sets the operation of a POST, which always creates a new key and therefore ignores conditions.
 func (q *keysRequest) choosePost() {
 	c := &q.command
 	c.Op = kernel.OpCreateInOrder
@@ -197,15 +210,16 @@ func (q *keysRequest) choosePost() {
 	c.Refresh = false
 }
 
+// chooseDelete sets the operation of a DELETE, which is a compare-and-delete if the request has a condition.
 func (q *keysRequest) chooseDelete() {
-	c := &q.command
-	c.Op = kernel.OpDelete
-	if c.PrevIndex > 0 || c.PrevValue != "" {
-		c.Op = kernel.OpCompareAndDelete
+	command := &q.command
+	command.Op = kernel.OpDelete
+	if command.PrevIndex > 0 || command.PrevValue != "" {
+		command.Op = kernel.OpCompareAndDelete
 	}
 	// A delete stores nothing, even if the request has a value or a time to live.
-	c.Value = ""
-	c.TTLSeconds = 0
-	c.HasTTL = false
-	c.Refresh = false
+	command.Value = ""
+	command.TTLSeconds = 0
+	command.HasTTL = false
+	command.Refresh = false
 }

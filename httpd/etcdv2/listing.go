@@ -80,19 +80,22 @@ func (w *lister) flushIfLarge() bool {
 }
 
 // streamListing responds with a listing that is encoded while it is written.
-func streamListing(ctx *fasthttp.RequestCtx, r *httpd.Request, n *tree.Node, w lister) {
-	r.Stream(ctx, httpd.Body{Timeout: httpd.LargeResponseTimeout, Write: func(to io.Writer) error {
-		w.out = make([]byte, 0, httpd.ChunkBytes+httpd.ChunkBytes/4)
+func streamListing(ctx *fasthttp.RequestCtx, r *httpd.Request, root *tree.Node, w lister) {
+	// A piece is emitted only after it has exceeded the chunk size, so leave room for the excess.
+	const bufferBytes = httpd.ChunkBytes + httpd.ChunkBytes/4
+	writeListing := func(to io.Writer) error {
+		w.out = make([]byte, 0, bufferBytes)
 		w.emit = func(piece []byte) error {
 			_, err := to.Write(piece)
 			return err
 		}
-		w.list(n, httpd.ChunkBytes)
+		w.list(root, httpd.ChunkBytes)
 		if w.err != nil {
 			return w.err
 		}
-		return w.emit(w.out)
-	}})
+		return w.emit(w.out) // the last piece
+	}
+	r.Stream(ctx, httpd.Body{Timeout: httpd.LargeResponseTimeout, Write: writeListing})
 }
 
 // chunkedBody is a response body that is sent as a single chunk.

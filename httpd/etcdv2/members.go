@@ -27,39 +27,49 @@ type member struct {
 func newMember(m *kernel.Member) member {
 	// Copy into empty slices, so that the lists are never encoded as null.
 	return member{
-		ID: strconv.FormatUint(m.ID, 16), Name: m.Name, IsLearner: m.Learner,
-		PeerURLs: append([]string{}, m.PeerURLs...), ClientURLs: append([]string{}, m.ClientURLs...),
+		ID:         strconv.FormatUint(m.ID, 16),
+		Name:       m.Name,
+		IsLearner:  m.Learner,
+		PeerURLs:   append([]string{}, m.PeerURLs...),
+		ClientURLs: append([]string{}, m.ClientURLs...),
 	}
 }
 
 // members returns this member's view of the cluster membership, sorted by ID. When a cluster first starts, it waits
 // until the membership is known, as etcd does.
 func (h *handler) members(m *node.Member) ([]kernel.Member, error) {
-	if _, version := m.Members(); version == "" && !m.WaitReady(h.node.RequestTimeout()) {
+	_, clusterVersion := m.Members()
+	membershipKnown := clusterVersion != ""
+	if !membershipKnown && !m.WaitReady(h.node.RequestTimeout()) {
 		return nil, node.ErrNotReady
 	}
 	members, _ := m.Members()
 	return members, nil
 }
 
+// serveMembers serves /v2/members and the paths below it.
 func (h *handler) serveMembers(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	if !h.begin(ctx, "GET", "POST", "DELETE", "PUT") {
-		return
+	if !httpd.Allows(ctx, "GET", "POST", "DELETE", "PUT") {
+		return // responded with status 405
 	}
+	h.setClusterID(ctx)
+
 	members, err := h.members(r.Member)
-	if !succeeded(ctx, r, err) {
+	if err != nil {
+		sendManagementError(ctx, r, err)
 		return
 	}
-	rest := strings.TrimPrefix(string(r.Path[len(membersPrefix):]), "/")
+	subpath := strings.TrimPrefix(string(r.Path[len(membersPrefix):]), "/")
 	if ctx.IsGet() {
-		getMembers(ctx, r, members, rest)
+		getMembers(ctx, r, members, subpath)
 	} else {
-		changeMembers(ctx, r, rest)
+		changeMembers(ctx, r, subpath)
 	}
 }
 
-func getMembers(ctx *fasthttp.RequestCtx, r *httpd.Request, members []kernel.Member, rest string) {
-	switch rest {
+// getMembers responds with all members, or with the leader. subpath is the path below /v2/members.
+func getMembers(ctx *fasthttp.RequestCtx, r *httpd.Request, members []kernel.Member, subpath string) {
+	switch subpath {
 	case "":
 		list := make([]member, len(members))
 		for i := range members {
@@ -72,8 +82,8 @@ func getMembers(ctx *fasthttp.RequestCtx, r *httpd.Request, members []kernel.Mem
 		if !r.AwaitReady(ctx) {
 			return
 		}
-		leader := r.Member.Status().LeaderID
-		i := slices.IndexFunc(members, func(m kernel.Member) bool { return m.ID == leader })
+		leaderID := r.Member.Status().LeaderID
+		i := slices.IndexFunc(members, func(m kernel.Member) bool { return m.ID == leaderID })
 		if i < 0 {
 			sendMessage(ctx, fasthttp.StatusServiceUnavailable, "During election")
 			return
@@ -104,29 +114,31 @@ func (h *handler) serveMachines(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	httpd.SendText(ctx, fasthttp.StatusOK, strings.Join(urls, ", "))
 }
 
-// changeMembers serves a POST, PUT or DELETE of the members API. rest is the path below /v2/members.
-func changeMembers(ctx *fasthttp.RequestCtx, r *httpd.Request, rest string) {
-	name, promote := rest, false
+// changeMembers serves a POST, PUT or DELETE of the members API. subpath is the path below /v2/members.
+func changeMembers(ctx *fasthttp.RequestCtx, r *httpd.Request, subpath string) {
+	hexID := subpath
 	if ctx.IsPost() {
-		name, promote = strings.CutSuffix(rest, "/promote")
-		if !promote {
+		var isPromotion bool
+		hexID, isPromotion = strings.CutSuffix(subpath, "/promote")
+		if !isPromotion {
 			addMember(ctx, r)
 			return
 		}
 	}
-	id, err := strconv.ParseUint(name, 16, 64)
-	switch {
-	case name == "":
+
+	if hexID == "" {
 		httpd.MethodNotAllowed(ctx, "")
 		return
-	case err != nil:
-		sendMessage(ctx, fasthttp.StatusNotFound, "No such member: "+name)
+	}
+	id, err := strconv.ParseUint(hexID, 16, 64)
+	if err != nil {
+		sendMessage(ctx, fasthttp.StatusNotFound, "No such member: "+hexID)
 		return
-	case promote:
-		err = r.Member.PromoteMember(context.Background(), r.Caller(), id)
-		if errors.Is(err, node.ErrNotLearner) { // lets a script wait for an automatic promotion
-			err = r.Member.CheckPromoted(context.Background(), id)
-		}
+	}
+
+	switch {
+	case ctx.IsPost():
+		err = promoteMember(r, id)
 	case ctx.IsDelete():
 		err = r.Member.RemoveMember(context.Background(), r.Caller(), id)
 	default:
@@ -136,31 +148,54 @@ func changeMembers(ctx *fasthttp.RequestCtx, r *httpd.Request, rest string) {
 		}
 		err = r.Member.UpdateMember(context.Background(), r.Caller(), id, request.PeerURLs)
 	}
-	name = strconv.FormatUint(id, 16)
+	if err != nil {
+		sendMemberError(ctx, r, id, err)
+		return
+	}
+	ctx.SetStatusCode(fasthttp.StatusNoContent)
+}
+
+// promoteMember makes a learner a voter. For any other member it checks whether that is a voter yet, which lets a
+// script wait for an automatic promotion.
+func promoteMember(r *httpd.Request, id uint64) error {
+	err := r.Member.PromoteMember(context.Background(), r.Caller(), id)
+	if errors.Is(err, node.ErrNotLearner) {
+		return r.Member.CheckPromoted(context.Background(), id)
+	}
+	return err
+}
+
+// sendMemberError responds to a failed promotion, removal or update of the member with the given ID.
+func sendMemberError(ctx *fasthttp.RequestCtx, r *httpd.Request, id uint64, err error) {
+	hexID := strconv.FormatUint(id, 16)
 	switch {
 	case errors.Is(err, node.ErrNoMember):
-		sendMessage(ctx, fasthttp.StatusNotFound, "No such member: "+name)
+		sendMessage(ctx, fasthttp.StatusNotFound, "No such member: "+hexID)
 	case errors.Is(err, node.ErrRemoved) && ctx.IsPut():
 		// etcd responds with 500, but its clients show the message only for a 404.
-		sendMessage(ctx, fasthttp.StatusNotFound, "Member permanently removed: "+name)
+		sendMessage(ctx, fasthttp.StatusNotFound, "Member permanently removed: "+hexID)
 	case errors.Is(err, node.ErrRemoved):
-		sendMessage(ctx, fasthttp.StatusGone, "Member permanently removed: "+name)
+		sendMessage(ctx, fasthttp.StatusGone, "Member permanently removed: "+hexID)
 	case errors.Is(err, node.ErrNotStarted) || errors.Is(err, node.ErrLagging):
 		sendMessage(ctx, fasthttp.StatusPreconditionFailed, err.Error())
-	case succeeded(ctx, r, err):
-		ctx.SetStatusCode(fasthttp.StatusNoContent)
+	default:
+		sendManagementError(ctx, r, err)
 	}
 }
 
+// addMember adds the member that the request's body describes, and responds with the new member.
 func addMember(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	request, ok := readMemberRequest(ctx)
 	if !ok {
 		return
 	}
 	added, err := r.Member.AddMember(context.Background(), r.Caller(), request.PeerURLs, request.IsLearner)
-	if errors.Is(err, node.ErrTooManyLearners) {
+	switch {
+	case errors.Is(err, node.ErrTooManyLearners):
 		sendMessage(ctx, fasthttp.StatusConflict, err.Error())
-	} else if succeeded(ctx, r, err) {
+	case err != nil:
+		sendManagementError(ctx, r, err)
+	default:
 		httpd.SendJSON(ctx, fasthttp.StatusCreated, newMember(&added))
 	}
 }
@@ -174,7 +209,8 @@ type memberRequest struct {
 // readMemberRequest parses the body of a request to the members API. If it is invalid, readMemberRequest
 // sends the error response and returns false.
 func readMemberRequest(ctx *fasthttp.RequestCtx) (request memberRequest, ok bool) {
-	if media := trimFold(string(ctx.Request.Header.ContentType())); media != httpd.TypeJSON {
+	media := mediaTypeOf(string(ctx.Request.Header.ContentType()))
+	if media != httpd.TypeJSON {
 		sendMessage(ctx, fasthttp.StatusUnsupportedMediaType, "Bad Content-Type "+media+", accept application/json")
 		return request, false
 	}

@@ -48,6 +48,7 @@ func (p *params) reset(n int) {
 	p.decoded = p.decoded[:0]
 }
 
+// paramOf returns the parameter with the given name, or false if the keys API has none.
 func paramOf(name []byte) (param, bool) {
 	switch string(name) {
 	case "recursive":
@@ -95,7 +96,7 @@ func (p *params) scan(query []byte) (problem string) {
 			query = nil
 		}
 		if bytes.IndexByte(pair, ';') >= 0 {
-			problem = badSemicolon
+			problem = badSemicolon // as in url.ParseQuery, this replaces an earlier error
 			continue
 		}
 		if len(pair) == 0 {
@@ -157,16 +158,17 @@ func (p *params) uint(id param) (value uint64, ok bool) {
 	if !p.given[id] {
 		return 0, true
 	}
-	s := p.values[id]
-	if len(s) == 0 {
+	digits := p.values[id]
+	if len(digits) == 0 {
 		return 0, false
 	}
-	for _, c := range s {
-		if c < '0' || c > '9' {
+	for _, digit := range digits {
+		if digit < '0' || digit > '9' {
 			return 0, false
 		}
-		next := value*10 + uint64(c-'0')
-		if value > math.MaxUint64/10 || next < value*10 {
+		next := value*10 + uint64(digit-'0')
+		overflows := value > math.MaxUint64/10 || next < value*10
+		if overflows {
 			return 0, false
 		}
 		value = next
@@ -184,9 +186,9 @@ func isForm(contentType []byte) bool {
 
 const formType = "application/x-www-form-urlencoded"
 
-// trimFold normalizes a content type as etcd's members API does. If there are parameters, it strips them and returns
+// mediaTypeOf normalizes a content type as etcd's members API does. If there are parameters, it strips them and returns
 // the trimmed, lowercase media type. Otherwise it returns contentType unchanged.
-func trimFold(contentType string) string {
+func mediaTypeOf(contentType string) string {
 	if i := strings.IndexByte(contentType, ';'); i >= 0 {
 		return strings.TrimSpace(strings.ToLower(contentType[:i]))
 	}

@@ -67,13 +67,16 @@ func serveQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	view, err := r.Member.Linearizable(context.Background())
-	if err != nil && ctx.IsPut() { // the quota has changed, so the response must not be an error
+	if err != nil && ctx.IsPut() {
+		// The quota has already changed, so the response must not be an error. Report the local state instead.
 		view.View = r.Member.Applied()
 		err = nil
 	}
-	if succeeded(ctx, r, err) {
-		sendJSON(ctx, Quota{SizeBytes: view.Usage.Size, QuotaBytes: view.Usage.Quota})
+	if err != nil {
+		sendManagementError(ctx, r, err)
+		return
 	}
+	sendJSON(ctx, Quota{SizeBytes: view.Usage.Size, QuotaBytes: view.Usage.Quota})
 }
 
 // setQuota changes the quota, or responds with an error and returns false.
@@ -88,8 +91,11 @@ func setQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) bool {
 			fmt.Sprintf(`"bytes" must be a number from %d to %d`, kernel.MinQuotaBytes, int64(kernel.MaxQuotaBytes)))
 		return false
 	}
-	err = r.Member.SetQuota(context.Background(), r.Caller(), bytes)
-	return succeeded(ctx, r, err)
+	if err := r.Member.SetQuota(context.Background(), r.Caller(), bytes); err != nil {
+		sendManagementError(ctx, r, err)
+		return false
+	}
+	return true
 }
 
 // serveUsage returns the handler for /v2/usage/KEY, which reports a directory's space usage, and for
@@ -112,22 +118,30 @@ func serveUsage(scans *fair.Queue) httpd.Handler {
 			return
 		}
 		defer scans.Release()
-		view, err := r.Member.Linearizable(context.Background())
-		if !succeeded(ctx, r, err) {
-			return
-		}
-		if args := ctx.QueryArgs(); args.Has("v3") {
-			sendJSON(ctx, usageOfV3(view.View, string(args.Peek("v3")), limit))
-			return
-		}
-		key := path.Join("/", string(r.Path[len(usagePrefix):]))
-		n, missing := view.Get(key)
-		if missing != nil {
-			sendError(ctx, missing)
-			return
-		}
-		sendJSON(ctx, usageOf(view.View, n, limit))
+		sendUsage(ctx, r, limit)
 	}
+}
+
+// sendUsage responds with the space usage of the requested v3 prefix or v2 key, and of its limit largest children.
+func sendUsage(ctx *fasthttp.RequestCtx, r *httpd.Request, limit int) {
+	view, err := r.Member.Linearizable(context.Background())
+	if err != nil {
+		sendManagementError(ctx, r, err)
+		return
+	}
+	if args := ctx.QueryArgs(); args.Has("v3") {
+		prefix := string(args.Peek("v3"))
+		sendJSON(ctx, usageOfV3(view.View, prefix, limit))
+		return
+	}
+
+	key := path.Join("/", string(r.Path[len(usagePrefix):]))
+	root, getErr := view.Get(key)
+	if getErr != nil {
+		sendError(ctx, getErr)
+		return
+	}
+	sendJSON(ctx, usageOf(view.View, root, limit))
 }
 
 // add adds a child to the total. It keeps at most 2*limit children in memory.
@@ -139,6 +153,7 @@ func (u *Usage) add(child UsageEntry, limit int) {
 	}
 }
 
+// keepLargest keeps the limit largest children, largest first, and counts the others as omitted.
 func (u *Usage) keepLargest(limit int) {
 	slices.SortStableFunc(u.Children, func(a, b UsageEntry) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	kept := min(limit, len(u.Children))
@@ -149,6 +164,7 @@ func (u *Usage) keepLargest(limit int) {
 	u.Children = u.Children[:kept]
 }
 
+// newUsage returns a report without children, in which the store-wide figures are filled in.
 func newUsage(v *kernel.View, total UsageEntry) *Usage {
 	leaseBytes := int64(v.V3.Leases.Len()) * lease.SizeBytes
 	v3 := UsageEntry{Bytes: v.V3.Keys.Size() + leaseBytes, Nodes: int64(v.V3.Keys.Len())}
@@ -161,52 +177,55 @@ func newUsage(v *kernel.View, total UsageEntry) *Usage {
 }
 
 // usageOf returns the space usage of a node and of its largest children. It visits each descendant once.
-func usageOf(v *kernel.View, node *tree.Node, limit int) *Usage {
-	u := newUsage(v, UsageEntry{Key: node.Path, Dir: node.Dir})
+func usageOf(view *kernel.View, node *tree.Node, limit int) *Usage {
+	usage := newUsage(view, UsageEntry{Key: node.Path, Dir: node.Dir})
 	if node.Path != "/" {
-		u.Total.add(node.Size(), 1)
+		usage.Total.add(node.Size(), 1)
 	}
-	v.Children(node.Path, func(child *tree.Node) bool {
-		e := UsageEntry{Key: child.Path, Dir: child.Dir, Bytes: child.Size(), Nodes: 1}
+	view.Children(node.Path, func(child *tree.Node) bool {
+		entry := UsageEntry{Key: child.Path, Dir: child.Dir, Bytes: child.Size(), Nodes: 1}
 		if child.Dir {
-			v.Descendants(child.Path, func(n *tree.Node) bool {
-				e.add(n.Size(), 1)
+			view.Descendants(child.Path, func(descendant *tree.Node) bool {
+				entry.add(descendant.Size(), 1)
 				return true
 			})
 		}
-		u.add(e, limit)
+		usage.add(entry, limit)
 		return true
 	})
-	u.keepLargest(limit)
-	return u
+	usage.keepLargest(limit)
+	return usage
 }
 
 // usageOfV3 returns the space usage of the v3 keys with a prefix. Keys that are equal up to the next slash count as one
 // directory. A slash that directly follows the prefix is skipped.
-func usageOfV3(v *kernel.View, prefix string, limit int) *Usage {
-	u := newUsage(v, UsageEntry{Key: prefix})
+func usageOfV3(view *kernel.View, prefix string, limit int) *Usage {
+	usage := newUsage(view, UsageEntry{Key: prefix})
 	group := UsageEntry{}
-	for kv := range v.V3.Keys.All() {
+	for kv := range view.V3.Keys.All() {
 		rest, ok := strings.CutPrefix(kv.Key, prefix)
 		if !ok {
 			continue
 		}
-		_, below, dir := strings.Cut(strings.TrimPrefix(rest, "/"), "/")
+		_, pathInDir, isDir := strings.Cut(strings.TrimPrefix(rest, "/"), "/")
 		name := kv.Key
-		if dir {
-			name = kv.Key[:len(kv.Key)-len(below)-1]
+		if isDir {
+			name = kv.Key[:len(kv.Key)-len(pathInDir)-len("/")]
 		}
-		if name != group.Key || dir != group.Dir {
+
+		// The keys are sorted, so those of one directory are adjacent.
+		startsGroup := name != group.Key || isDir != group.Dir
+		if startsGroup {
 			if group.Nodes > 0 {
-				u.add(group, limit)
+				usage.add(group, limit)
 			}
-			group = UsageEntry{Key: name, Dir: dir}
+			group = UsageEntry{Key: name, Dir: isDir}
 		}
 		group.add(kv.Size(), 1)
 	}
 	if group.Nodes > 0 {
-		u.add(group, limit)
+		usage.add(group, limit)
 	}
-	u.keepLargest(limit)
-	return u
+	usage.keepLargest(limit)
+	return usage
 }

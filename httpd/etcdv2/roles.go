@@ -1,11 +1,13 @@
 package etcdv2
 
 import (
-	"github.com/valyala/fasthttp"
+	"context"
 
 	"holdfast/httpd"
 	"holdfast/kernel/access"
 	"holdfast/node/auth"
+
+	"github.com/valyala/fasthttp"
 )
 
 // role is the JSON form of a role.
@@ -33,55 +35,83 @@ func describeRole(r *access.Role) role {
 	return role{Role: r.Name, Permissions: permissions{KV: auth.Patterns{Read: r.Read, Write: r.Write}}}
 }
 
-// serveRoles serves /v2/auth/roles.
+// serveRoles serves /v2/auth/roles, which lists all roles, including the built-in root role.
 func (h *handler) serveRoles(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	serveAll := func() {
-		if h.beginAuth(ctx, "GET") {
-			var list []role
-			for _, one := range r.Access().WithRole(auth.RootRole).Roles {
-				list = append(list, describeRole(&one))
-			}
-			sendJSON(ctx, map[string]any{"roles": list})
-		}
+	if !httpd.Allows(ctx, "GET") {
+		return // responded with status 405
 	}
-	serveOne := func(name string) {
-		if !h.beginAuth(ctx, "GET", "PUT", "DELETE") {
-			return
-		}
-		switch {
-		case ctx.IsPut():
-			putRole(ctx, r, name)
-		case ctx.IsDelete():
-			changeAccess(ctx, r, auth.DeleteRole(name))
-		default:
-			if found, err := auth.FindRole(r.Access(), name); succeeded(ctx, r, err) {
-				sendJSON(ctx, describeRole(found))
-			}
-		}
+	h.setAuthHeaders(ctx)
+
+	var roles []role
+	for _, stored := range r.Access().WithRole(auth.RootRole).Roles {
+		roles = append(roles, describeRole(&stored))
 	}
-	serveCollection(ctx, r, serveAll, serveOne)
+	sendJSON(ctx, map[string]any{"roles": roles})
 }
 
-// putRole creates a role, or changes its permissions.
-func putRole(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
-	var in role
-	if !decodeBody(ctx, &in) {
+// serveRole serves /v2/auth/roles/NAME.
+func (h *handler) serveRole(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
+	if !httpd.Allows(ctx, "GET", "PUT", "DELETE") {
+		return // responded with status 405
+	}
+	h.setAuthHeaders(ctx)
+
+	switch {
+	case ctx.IsPut():
+		putRole(ctx, r, name)
+	case ctx.IsDelete():
+		serveAccessChange(ctx, r, auth.DeleteRole(name))
+	default:
+		getRole(ctx, r, name)
+	}
+}
+
+// getRole responds with a role and its permissions.
+func getRole(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
+	found, err := auth.FindRole(r.Access(), name)
+	if err != nil {
+		sendManagementError(ctx, r, err)
 		return
 	}
+	sendJSON(ctx, describeRole(found))
+}
+
+// putRole changes the permissions of a role if the request grants or revokes any. Otherwise it creates the role.
+func putRole(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
+	var request role
+	if !decodeBody(ctx, &request) {
+		return // responded with status 400
+	}
 	switch {
-	case in.Role != name:
+	case request.Role != name:
 		sendMessage(ctx, fasthttp.StatusBadRequest, "Role JSON name does not match the name in the URL")
-	case in.Grant.isEmpty() && in.Revoke.isEmpty():
-		create := auth.CreateRole(access.Role{Name: name, Read: in.Permissions.KV.Read, Write: in.Permissions.KV.Write})
-		if _, after := changeAccess(ctx, r, create); after != nil {
-			httpd.SendJSON(ctx, fasthttp.StatusCreated, in)
-		}
-	case !in.Permissions.isEmpty():
+	case request.Grant.isEmpty() && request.Revoke.isEmpty():
+		createRole(ctx, r, request)
+	case !request.Permissions.isEmpty():
 		sendMessage(ctx, fasthttp.StatusBadRequest, "Role JSON contains both permissions and grant/revoke")
 	default:
-		update := auth.UpdateRole(name, in.Grant.patterns(), in.Revoke.patterns())
-		if _, after := changeAccess(ctx, r, update); after != nil {
-			sendJSON(ctx, describeRole(after.Role(name)))
-		}
+		updateRole(ctx, r, request)
 	}
+}
+
+// createRole creates the requested role, and echoes the request in the response.
+func createRole(ctx *fasthttp.RequestCtx, r *httpd.Request, request role) {
+	patterns := request.Permissions.KV
+	change := auth.CreateRole(access.Role{Name: request.Role, Read: patterns.Read, Write: patterns.Write})
+	if _, _, err := r.Member.ChangeAccess(context.Background(), r.Caller(), change); err != nil {
+		sendManagementError(ctx, r, err)
+		return
+	}
+	httpd.SendJSON(ctx, fasthttp.StatusCreated, request)
+}
+
+// updateRole grants and revokes the requested permissions, and responds with the resulting role.
+func updateRole(ctx *fasthttp.RequestCtx, r *httpd.Request, request role) {
+	change := auth.UpdateRole(request.Role, request.Grant.patterns(), request.Revoke.patterns())
+	_, after, err := r.Member.ChangeAccess(context.Background(), r.Caller(), change)
+	if err != nil {
+		sendManagementError(ctx, r, err)
+		return
+	}
+	sendJSON(ctx, describeRole(after.Role(request.Role)))
 }

@@ -80,11 +80,9 @@ func API(n *node.Node) *httpd.API {
 				Error:      sendMessage,
 				NeedsReady: always,
 			},
-			accessRoute("/users", h.serveUsers, func(a *access.Access, name string) bool { return a.User(name) != nil }),
-			accessRoute("/roles", h.serveRoles, func(a *access.Access, name string) bool {
-				return name == access.RootName || a.Role(name) != nil
-			}),
-			accessRoute("/tokens", h.serveTokens, func(a *access.Access, id string) bool { return a.Token(id) != nil }),
+			accessRoute("/users", serveCollection(h.serveUsers, h.serveUser), userExists),
+			accessRoute("/roles", serveCollection(h.serveRoles, h.serveRole), roleExists),
+			accessRoute("/tokens", serveCollection(h.serveTokens, h.serveToken), tokenExists),
 			{Path: "/v2/quota", Read: node.AnyUser, Write: node.Root, Serve: serveQuota, NeedsReady: always},
 			{
 				Path:       usagePrefix,
@@ -107,18 +105,22 @@ func API(n *node.Node) *httpd.API {
 // redact hides the name of a user, role or token that does not exist, because it could be a mistyped password or token.
 func redact(exists func(*access.Access, string) bool) func(*httpd.Request) string {
 	return func(r *httpd.Request) string {
-		if name, ok := strings.CutPrefix(string(r.Path), r.Route.Path+"/"); ok && !exists(r.Access(), name) {
+		name, hasName := strings.CutPrefix(string(r.Path), r.Route.Path+"/")
+		if hasName && !exists(r.Access(), name) {
 			return r.Route.Path + "/?"
 		}
 		return string(r.Path)
 	}
 }
 
-// begin sets the cluster ID header. If the method is not one of methods, it responds with 405 and returns false.
-func (h *handler) begin(ctx *fasthttp.RequestCtx, methods ...string) bool {
-	ok := httpd.Allows(ctx, methods...)
-	if ok {
-		ctx.Response.Header.SetCanonical(headerClusterID, h.clusterID())
-	}
-	return ok
+// userExists, roleExists and tokenExists are the arguments of redact.
+func userExists(a *access.Access, name string) bool { return a.User(name) != nil }
+func roleExists(a *access.Access, name string) bool {
+	return name == access.RootName || a.Role(name) != nil
+}
+func tokenExists(a *access.Access, id string) bool { return a.Token(id) != nil }
+
+// setClusterID sets the X-Etcd-Cluster-Id header of the response.
+func (h *handler) setClusterID(ctx *fasthttp.RequestCtx) {
+	ctx.Response.Header.SetCanonical(headerClusterID, h.clusterID())
 }

@@ -37,7 +37,7 @@ func serveStats(collect func(*node.Member) (stats any, ok bool)) httpd.Handler {
 
 // storeStats returns the counters of this member's store since its start.
 func (h *handler) storeStats(m *node.Member) (any, bool) {
-	k, watchers := m.StoreStats()
+	writes, watchers := m.StoreStats()
 	reads := h.node.Stats()
 	return struct {
 		GetsSuccess             uint64 `json:"getsSuccess"`
@@ -59,19 +59,19 @@ func (h *handler) storeStats(m *node.Member) (any, bool) {
 	}{
 		GetsSuccess:             reads.ReadsSuccess,
 		GetsFail:                reads.ReadsFail,
-		SetsSuccess:             k.Sets.Success,
-		SetsFail:                k.Sets.Fail,
-		DeleteSuccess:           k.Deletes.Success,
-		DeleteFail:              k.Deletes.Fail,
-		UpdateSuccess:           k.Updates.Success,
-		UpdateFail:              k.Updates.Fail,
-		CreateSuccess:           k.Creates.Success,
-		CreateFail:              k.Creates.Fail,
-		CompareAndSwapSuccess:   k.Swaps.Success,
-		CompareAndSwapFail:      k.Swaps.Fail,
-		CompareAndDeleteSuccess: k.CompareDeletes.Success,
-		CompareAndDeleteFail:    k.CompareDeletes.Fail,
-		ExpireCount:             k.Expired,
+		SetsSuccess:             writes.Sets.Success,
+		SetsFail:                writes.Sets.Fail,
+		DeleteSuccess:           writes.Deletes.Success,
+		DeleteFail:              writes.Deletes.Fail,
+		UpdateSuccess:           writes.Updates.Success,
+		UpdateFail:              writes.Updates.Fail,
+		CreateSuccess:           writes.Creates.Success,
+		CreateFail:              writes.Creates.Fail,
+		CompareAndSwapSuccess:   writes.Swaps.Success,
+		CompareAndSwapFail:      writes.Swaps.Fail,
+		CompareAndDeleteSuccess: writes.CompareDeletes.Success,
+		CompareAndDeleteFail:    writes.CompareDeletes.Fail,
+		ExpireCount:             writes.Expired,
 		Watchers:                watchers,
 	}, true
 }
@@ -85,12 +85,12 @@ type leaderInfo struct {
 // selfStats returns the counters of this member. As in etcd, rates are omitted while they are zero.
 func selfStats(m *node.Member) (any, bool) {
 	status := m.Status()
-	net, _ := m.TransportStats()
+	transportStats, _ := m.TransportStats()
 	leader := leaderInfo{Leader: strconv.FormatUint(status.LeaderID, 16), StartTime: status.LeaderSince.UTC()}
 	if status.LeaderID != 0 {
 		leader.Uptime = time.Since(status.LeaderSince).String()
 	}
-	appends := net.Traffic[raftrpc.ClassAppend]
+	appends := transportStats.Traffic[raftrpc.ClassAppend]
 	return struct {
 		Name              string     `json:"name"`
 		ID                string     `json:"id"`
@@ -110,11 +110,11 @@ func selfStats(m *node.Member) (any, bool) {
 		StartTime:         status.Started.UTC(),
 		LeaderInfo:        leader,
 		RecvAppendCount:   appends.ReceivedRequests,
-		RecvPkgRate:       net.RecvAppend.RequestsPerSecond,
-		RecvBandwidthRate: net.RecvAppend.BytesPerSecond,
+		RecvPkgRate:       transportStats.RecvAppend.RequestsPerSecond,
+		RecvBandwidthRate: transportStats.RecvAppend.BytesPerSecond,
 		SendAppendCount:   appends.SentRequests,
-		SendPkgRate:       net.SendAppend.RequestsPerSecond,
-		SendBandwidthRate: net.SendAppend.BytesPerSecond,
+		SendPkgRate:       transportStats.SendAppend.RequestsPerSecond,
+		SendBandwidthRate: transportStats.SendAppend.BytesPerSecond,
 	}, true
 }
 
@@ -149,17 +149,17 @@ func leaderStats(m *node.Member) (any, bool) {
 	}
 	followers := map[string]followerStats{} // json.Marshal sorts them
 	_, peers := m.TransportStats()
-	for _, p := range peers {
-		var f followerStats
-		const ms = 1000
-		f.Latency.Current = p.Latency.Current * ms
-		f.Latency.Average = p.Latency.Average * ms
-		f.Latency.StandardDeviation = p.Latency.StandardDeviation * ms
-		f.Latency.Minimum = p.Latency.Minimum * ms
-		f.Latency.Maximum = p.Latency.Maximum * ms
-		f.Counts.Fail = p.Fail
-		f.Counts.Success = p.Success
-		followers[string(p.ID)] = f
+	for _, peer := range peers {
+		var follower followerStats
+		const millisPerSecond = 1000
+		follower.Latency.Current = peer.Latency.Current * millisPerSecond
+		follower.Latency.Average = peer.Latency.Average * millisPerSecond
+		follower.Latency.StandardDeviation = peer.Latency.StandardDeviation * millisPerSecond
+		follower.Latency.Minimum = peer.Latency.Minimum * millisPerSecond
+		follower.Latency.Maximum = peer.Latency.Maximum * millisPerSecond
+		follower.Counts.Fail = peer.Fail
+		follower.Counts.Success = peer.Success
+		followers[string(peer.ID)] = follower
 	}
 	return struct {
 		Leader    string                   `json:"leader"`

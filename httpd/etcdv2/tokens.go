@@ -26,59 +26,68 @@ type token struct {
 	Token string `json:"token,omitempty"`
 }
 
+// describeToken returns the JSON form of a token, without its secret.
 func describeToken(t *access.Token) token {
-	d := token{ID: t.ID, Role: t.Role, Creator: t.Creator}
+	described := token{ID: t.ID, Role: t.Role, Creator: t.Creator}
 	if t.Expires != 0 {
-		at := time.Unix(int64(t.Expires), 0).UTC()
-		d.Expires = &at
+		expires := time.Unix(int64(t.Expires), 0).UTC()
+		described.Expires = &expires
 	}
-	return d
+	return described
 }
 
-// serveTokens serves /v2/auth/tokens.
+// serveTokens serves /v2/auth/tokens. POST creates a token, and GET lists those that have not expired.
 func (h *handler) serveTokens(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	serveAll := func() {
-		if !h.beginAuth(ctx, "GET", "POST") {
-			return
-		}
-		if ctx.IsPost() {
-			createToken(ctx, r)
-			return
-		}
-		list := []token{}
-		for _, t := range r.Access().Tokens {
-			if !auth.Expired(&t) {
-				list = append(list, describeToken(&t))
-			}
-		}
-		sendJSON(ctx, map[string]any{"tokens": list})
+	if !httpd.Allows(ctx, "GET", "POST") {
+		return // responded with status 405
 	}
-	serveOne := func(id string) {
-		if h.beginAuth(ctx, "DELETE") {
-			changeAccess(ctx, r, auth.RevokeToken(id))
+	h.setAuthHeaders(ctx)
+
+	if ctx.IsPost() {
+		createToken(ctx, r)
+		return
+	}
+	tokens := []token{} // encoded as [] rather than null
+	for _, stored := range r.Access().Tokens {
+		if !auth.Expired(&stored) {
+			tokens = append(tokens, describeToken(&stored))
 		}
 	}
-	serveCollection(ctx, r, serveAll, serveOne)
+	sendJSON(ctx, map[string]any{"tokens": tokens})
 }
 
+// serveToken serves /v2/auth/tokens/ID, where DELETE revokes the token.
+func (h *handler) serveToken(ctx *fasthttp.RequestCtx, r *httpd.Request, id string) {
+	if !httpd.Allows(ctx, "DELETE") {
+		return // responded with status 405
+	}
+	h.setAuthHeaders(ctx)
+	serveAccessChange(ctx, r, auth.RevokeToken(id))
+}
+
+// createToken creates a token for the requested role. The response is the only one that contains its secret.
 func createToken(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	var in struct {
+	var request struct {
 		Role string
 		TTL  int64 // in seconds; 0 means no expiration
 	}
-	if !decodeBody(ctx, &in) {
+	if !decodeBody(ctx, &request) {
 		return
 	}
-	if in.TTL < 0 || in.TTL > maxTokenTTL {
+	if request.TTL < 0 || request.TTL > maxTokenTTL {
 		sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf(
 			"ttl must be between 1 and %d seconds (100 years); omit it for a token that does not expire",
 			int64(maxTokenTTL)))
 		return
 	}
-	created, text, err := r.Member.CreateToken(context.Background(), r.Caller(), in.Role, time.Duration(in.TTL)*time.Second)
-	if succeeded(ctx, r, err) {
-		response := describeToken(&created)
-		response.Token = text
-		httpd.SendJSON(ctx, fasthttp.StatusCreated, response)
+
+	ttl := time.Duration(request.TTL) * time.Second
+	created, secret, err := r.Member.CreateToken(context.Background(), r.Caller(), request.Role, ttl)
+	if err != nil {
+		sendManagementError(ctx, r, err)
+		return
 	}
+	response := describeToken(&created)
+	response.Token = secret
+	httpd.SendJSON(ctx, fasthttp.StatusCreated, response)
 }

@@ -1,13 +1,14 @@
 package etcdv2
 
 import (
+	"context"
 	"fmt"
-
-	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd"
 	"holdfast/kernel/access"
 	"holdfast/node/auth"
+
+	"github.com/valyala/fasthttp"
 )
 
 // user is the JSON form of a user in requests and in responses to changes.
@@ -25,76 +26,106 @@ type describedUser struct {
 	Roles []role `json:"roles,omitempty"`
 }
 
+// describeUser returns a user together with the permissions of its roles. It skips roles that do not exist.
 func describeUser(a *access.Access, u *access.User) describedUser {
-	d := describedUser{User: u.Name}
+	described := describedUser{User: u.Name}
 	for _, name := range u.AllRoles() {
-		if r, err := auth.FindRole(a, name); err == nil {
-			d.Roles = append(d.Roles, describeRole(r))
+		if found, err := auth.FindRole(a, name); err == nil {
+			described.Roles = append(described.Roles, describeRole(found))
 		}
 	}
-	return d
+	return described
 }
 
-// serveUsers serves /v2/auth/users.
+// serveUsers serves /v2/auth/users, which lists all users with their roles.
 func (h *handler) serveUsers(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	a := r.Access()
-	serveAll := func() {
-		if h.beginAuth(ctx, "GET") {
-			var list []describedUser
-			for i := range a.Users {
-				list = append(list, describeUser(a, &a.Users[i]))
-			}
-			sendJSON(ctx, map[string]any{"users": list})
-		}
+	if !httpd.Allows(ctx, "GET") {
+		return // responded with status 405
 	}
-	serveOne := func(name string) {
-		if !h.beginAuth(ctx, "GET", "PUT", "DELETE") {
-			return
-		}
-		switch {
-		case ctx.IsPut():
-			putUser(ctx, r, name)
-		case ctx.IsDelete():
-			changeAccess(ctx, r, auth.DeleteUser(name))
-		default:
-			if u, err := auth.FindUser(a, name); succeeded(ctx, r, err) {
-				sendJSON(ctx, describeUser(a, u))
-			}
-		}
+	h.setAuthHeaders(ctx)
+
+	authState := r.Access()
+	var users []describedUser
+	for i := range authState.Users {
+		users = append(users, describeUser(authState, &authState.Users[i]))
 	}
-	serveCollection(ctx, r, serveAll, serveOne)
+	sendJSON(ctx, map[string]any{"users": users})
+}
+
+// serveUser serves /v2/auth/users/NAME.
+func (h *handler) serveUser(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
+	if !httpd.Allows(ctx, "GET", "PUT", "DELETE") {
+		return // responded with status 405
+	}
+	h.setAuthHeaders(ctx)
+
+	switch {
+	case ctx.IsPut():
+		putUser(ctx, r, name)
+	case ctx.IsDelete():
+		serveAccessChange(ctx, r, auth.DeleteUser(name))
+	default:
+		getUser(ctx, r, name)
+	}
+}
+
+// getUser responds with a user and its roles.
+func getUser(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
+	authState := r.Access()
+	found, err := auth.FindUser(authState, name)
+	if err != nil {
+		sendManagementError(ctx, r, err)
+		return
+	}
+	sendJSON(ctx, describeUser(authState, found))
 }
 
 // putUser creates a user, or changes its password or roles.
 func putUser(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
-	var in user
-	if !decodeBody(ctx, &in) {
+	var request user
+	if !decodeBody(ctx, &request) {
+		return // responded with status 400
+	}
+	if problem := request.validate(name); problem != "" {
+		sendMessage(ctx, fasthttp.StatusBadRequest, problem)
 		return
 	}
-	update := auth.UserUpdate{Name: name, Roles: in.Roles, Grant: in.Grant, Revoke: in.Revoke}
-	var err error
-	switch {
-	case in.User != name:
-		sendMessage(ctx, fasthttp.StatusBadRequest, "User JSON name does not match the name in the URL")
-		return
-	case len(in.Grant)+len(in.Revoke) > 0 && len(in.Roles) > 0:
-		sendMessage(ctx, fasthttp.StatusBadRequest, "User JSON contains both roles and grant/revoke")
-		return
-	case in.Password != "" && len(name)+len(in.Password) > auth.MaxBytes:
-		sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf(
-			"auth: The user name and password exceed %d bytes combined; choose a shorter password",
-			auth.MaxBytes))
-		return
-	case in.Password != "":
-		update.PasswordHash, err = r.Member.HashPassword(r.Caller(), in.Password)
-	}
-	if !succeeded(ctx, r, err) {
-		return
-	}
-	if before, after := changeAccess(ctx, r, update.Apply); after != nil {
-		sendJSON(ctx, user{User: name, Roles: after.User(name).Roles})
-		if before.User(name) == nil && len(in.Roles) == 0 { // etcd responds with 200 if the new user has roles
-			ctx.SetStatusCode(fasthttp.StatusCreated)
+
+	update := auth.UserUpdate{Name: name, Roles: request.Roles, Grant: request.Grant, Revoke: request.Revoke}
+	if request.Password != "" {
+		hash, err := r.Member.HashPassword(r.Caller(), request.Password)
+		if err != nil {
+			sendManagementError(ctx, r, err)
+			return
 		}
+		update.PasswordHash = hash
 	}
+	before, after, err := r.Member.ChangeAccess(context.Background(), r.Caller(), update.Apply)
+	if err != nil {
+		sendManagementError(ctx, r, err)
+		return
+	}
+
+	sendJSON(ctx, user{User: name, Roles: after.User(name).Roles})
+	// As in etcd, the status is 201 only for a new user without roles.
+	created := before.User(name) == nil
+	if created && len(request.Roles) == 0 {
+		ctx.SetStatusCode(fasthttp.StatusCreated)
+	}
+}
+
+// validate checks the body of a PUT for the user with the given name. It returns the message for the client, or "" if
+// the body is valid.
+func (u *user) validate(name string) (problem string) {
+	grantsOrRevokes := len(u.Grant) > 0 || len(u.Revoke) > 0
+	switch {
+	case u.User != name:
+		return "User JSON name does not match the name in the URL"
+	case grantsOrRevokes && len(u.Roles) > 0:
+		return "User JSON contains both roles and grant/revoke"
+	case u.Password != "" && len(name)+len(u.Password) > auth.MaxBytes:
+		return fmt.Sprintf(
+			"auth: The user name and password exceed %d bytes combined; choose a shorter password", auth.MaxBytes)
+	}
+	return ""
 }

@@ -9,6 +9,8 @@ import (
 	"holdfast/node"
 )
 
+// serveVersion serves /version. The body has the etcd versions that clients check, and a header has Holdfast's own.
+// Until the cluster version is known, the body has etcd's placeholders.
 func (h *handler) serveVersion(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if !httpd.Allows(ctx, "GET") {
 		return
@@ -16,12 +18,12 @@ func (h *handler) serveVersion(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if build, _ := h.node.Build(); build != "" {
 		ctx.Response.Header.Set("X-Holdfast-Version", build)
 	}
-	_, cluster := r.Member.Members()
+	_, clusterVersion := r.Member.Members()
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
 	body := []byte(`{"etcdserver":"` + node.EtcdVersion + `"`)
 	body = append(body, `,"etcdcluster":`...)
-	body = appendString(body, cmp.Or(cluster, "not_decided"))
+	body = appendString(body, cmp.Or(clusterVersion, "not_decided"))
 	body = append(body, `,"storage":`...)
-	body = appendString(body, cmp.Or(cluster, "unknown"))
+	body = appendString(body, cmp.Or(clusterVersion, "unknown"))
 	ctx.Response.SetBody(append(body, '}'))
 }

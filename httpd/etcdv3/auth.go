@@ -14,6 +14,7 @@ import (
 	"holdfast/node/auth"
 )
 
+// serveAuthenticate checks a user's password, and responds with a token.
 func serveAuthenticate(c *call, r *pb.AuthenticateRequest) error {
 	c.member.AwaitReady(c.ctx)
 	token, err := c.member.Login(c.ctx, c.caller, r.Name, r.Password)
@@ -106,22 +107,23 @@ func roleDelete(_ *call, r *pb.AuthRoleDeleteRequest) (auth.Change, error) {
 	return auth.RemoveRole(r.Role), nil
 }
 
+// roleGrantPermission returns the change that grants a role access to a range of keys. The range must not be empty.
 func roleGrantPermission(_ *call, r *pb.AuthRoleGrantPermissionRequest) (auth.Change, error) {
 	if r.Perm == nil {
 		return nil, rpctypes.ErrGRPCPermissionNotGiven
 	}
 	kind := r.Perm.PermType
-	p := access.RangePermission{
+	permission := access.RangePermission{
 		Span:  spanOf(r.Perm.Key, r.Perm.RangeEnd),
 		Read:  kind == authpb.Permission_READ || kind == authpb.Permission_READWRITE,
 		Write: kind == authpb.Permission_WRITE || kind == authpb.Permission_READWRITE,
 	}
-	validSpan := p.Key != "" && p.Contains(p.Key)
-	validKind := p.Read || p.Write
+	validSpan := permission.Key != "" && permission.Contains(permission.Key)
+	validKind := permission.Read || permission.Write
 	if !validSpan || !validKind {
 		return nil, rpctypes.ErrGRPCInvalidAuthMgmt
 	}
-	return auth.GrantRange(r.Name, p), nil
+	return auth.GrantRange(r.Name, permission), nil
 }
 
 func roleRevokePermission(_ *call, r *pb.AuthRoleRevokePermissionRequest) (auth.Change, error) {
@@ -136,8 +138,10 @@ func (c *call) requireRootUnless(own func(*access.User) bool) error {
 	return c.server.node.Check(c.access, c.caller, root)
 }
 
+// serveUserGet responds with the roles of a user. Without the root role, users may look up only themselves.
 func serveUserGet(c *call, r *pb.AuthUserGetRequest) error {
-	if err := c.requireRootUnless(func(u *access.User) bool { return u.Name == r.Name }); err != nil {
+	isSelf := func(u *access.User) bool { return u.Name == r.Name }
+	if err := c.requireRootUnless(isSelf); err != nil {
 		return err
 	}
 	u, err := auth.FindUser(c.access, r.Name)
@@ -163,8 +167,10 @@ func withRootRole(a *access.Access) *access.Access {
 	return a.WithRole(auth.RootRole)
 }
 
+// serveRoleGet responds with the permissions of a role. Without the root role, users may look up only their own roles.
 func serveRoleGet(c *call, r *pb.AuthRoleGetRequest) error {
-	if err := c.requireRootUnless(func(u *access.User) bool { return slices.Contains(u.Roles, r.Role) }); err != nil {
+	hasRole := func(u *access.User) bool { return slices.Contains(u.Roles, r.Role) }
+	if err := c.requireRootUnless(hasRole); err != nil {
 		return err
 	}
 	role := withRootRole(c.access).Role(r.Role)
@@ -172,20 +178,20 @@ func serveRoleGet(c *call, r *pb.AuthRoleGetRequest) error {
 		return auth.ErrNoRole
 	}
 	if role.Name == access.RootName {
-		role = &auth.RootRole
+		role = &auth.RootRole // root may access everything, whatever is stored for it
 	}
 	response := &pb.AuthRoleGetResponse{Header: c.currentHeader()}
-	for _, p := range role.Ranges {
+	for _, permission := range role.Ranges {
 		kind := authpb.Permission_READWRITE
-		if !p.Write {
+		if !permission.Write {
 			kind = authpb.Permission_READ
-		} else if !p.Read {
+		} else if !permission.Read {
 			kind = authpb.Permission_WRITE
 		}
 		response.Perm = append(response.Perm, &authpb.Permission{
 			PermType: kind,
-			Key:      []byte(p.Key),
-			RangeEnd: []byte(p.End),
+			Key:      []byte(permission.Key),
+			RangeEnd: []byte(permission.End),
 		})
 	}
 	return c.sendProto(response)

@@ -52,7 +52,8 @@ func unimplemented(name string) *Method {
 	}}
 }
 
-// readMetadata reads the credentials, the require-leader flag and the proxy fields from the client's metadata.
+// readMetadata reads the credentials, the require-leader flag and the proxy fields from the client's metadata. As in
+// etcd, the token can be under either of two keys. Without one, the credentials of the HTTP request apply.
 func (c *call) readMetadata(get func(key string) string) {
 	c.needsLeader = get(rpctypes.MetadataRequireLeaderKey) == rpctypes.MetadataHasLeader
 	credentials := get(rpctypes.TokenFieldNameGRPC)
@@ -64,7 +65,7 @@ func (c *call) readMetadata(get func(key string) string) {
 	}
 	c.caller.Authorization = []byte(credentials)
 	c.cluster = get(MetadataCluster)
-	if c.cluster != "" { // the certificate is the agent's, not its client's
+	if c.isFromAgent() { // the certificate is the agent's, not its client's
 		c.caller.Certified = ""
 		c.caller.Client.Origin = get(MetadataClient)
 	}
@@ -89,19 +90,27 @@ func (c *call) run() (err error) {
 			took = time.Since(began)
 		}
 		err = c.statusOf(err)
-		c.conn.Hold(-c.held)
+		c.conn.Hold(-c.held) // releases the memory that the call still holds
 		c.conn.EndCall(counters, status.Code(err).String(), took)
 	}()
-	n := c.server.node
-	c.member = n.Member()
-	switch {
-	case !admitted:
+
+	c.member = c.server.node.Member()
+	if !admitted {
 		return node.ErrBusy
-	case n.State() == node.ClientAgent && c.cluster == "" && c.server.proxy != nil:
+	}
+	return c.dispatch()
+}
+
+// dispatch passes the call to the proxy if the node is a client agent. Otherwise it checks that this member can serve
+// the call, and serves it.
+func (c *call) dispatch() error {
+	n := c.server.node
+	switch {
+	case n.State() == node.ClientAgent && !c.isFromAgent() && c.server.proxy != nil: // a call is never proxied twice
 		return c.serveRaw(c.server.proxy)
 	case c.member == nil:
 		return status.Error(codes.Unavailable, n.UnavailableReason())
-	case c.cluster != "" && c.cluster != httpd.FormatIdentity(c.member.Identity()):
+	case c.isFromAgent() && c.cluster != httpd.FormatIdentity(c.member.Identity()):
 		return status.Error(codes.Unavailable, "this server belongs to a different cluster than the client agent")
 	case c.needsLeader && !c.hasLeader():
 		return node.ErrNoLeader
@@ -110,16 +119,32 @@ func (c *call) run() (err error) {
 	if c.method.write {
 		c.member.AwaitReady(c.ctx)
 	}
-	if need := c.method.Need; need != public && need != perKey { // unlike a read, this succeeds without a quorum
-		if c.access, err = n.Authorize(c.caller, need); err != nil {
-			return err
-		}
-		if need == root {
-			c.audit(auditAllowed)
-		}
+	if err := c.authorize(); err != nil {
+		return err
 	}
 	return c.method.serve(c)
 }
+
+// authorize checks the permission that the method requires, and audits calls that require the root role. Unlike a read,
+// it succeeds without a quorum. Permissions for keys are checked later, by the operation itself.
+func (c *call) authorize() error {
+	need := c.method.Need
+	if need == public || need == perKey {
+		return nil
+	}
+	var err error
+	c.access, err = c.server.node.Authorize(c.caller, need)
+	if err != nil {
+		return err
+	}
+	if need == root {
+		c.audit(auditAllowed)
+	}
+	return nil
+}
+
+// isFromAgent reports whether a client agent has proxied the call to this node.
+func (c *call) isFromAgent() bool { return c.cluster != "" }
 
 // The arguments of call.audit.
 const (
@@ -185,18 +210,22 @@ func unary[R any, P request[R]](serve func(*call, P) error) handler {
 // The returned context comes from [call.lifetime], and is also canceled by an invalid request. The goroutine ends with
 // the call.
 func receiveAll[R any, P request[R], T any](c *call, capacity int, convert func(P) T) (<-chan T, context.Context) {
-	ctx, end := c.lifetime()
+	ctx, cancel := c.lifetime()
 	requests := make(chan T, capacity)
 	go func() {
-		previous := 0 // the size of the request that the receiver may still be using
-		defer func() { context.AfterFunc(ctx, func() { c.conn.Hold(-previous) }) }()
+		// The receiver may use a request until it takes the next one, or until the call ends. Its memory counts against
+		// the limit for that long.
+		previousSize := 0
+		releasePrevious := func() { c.conn.Hold(-previousSize) }
+		defer context.AfterFunc(ctx, releasePrevious)
+
 		for ctx.Err() == nil {
 			r, size, err := receive[R, P](c)
 			if err == io.EOF { // gRPC never wraps it
 				close(requests)
 				return
 			} else if err != nil {
-				end(err)
+				cancel(err)
 				return
 			}
 			c.conn.Hold(size)
@@ -204,8 +233,8 @@ func receiveAll[R any, P request[R], T any](c *call, capacity int, convert func(
 			case requests <- convert(r):
 			case <-ctx.Done():
 			}
-			c.conn.Hold(-previous)
-			previous = size
+			releasePrevious()
+			previousSize = size
 		}
 	}()
 	return requests, ctx
@@ -233,7 +262,9 @@ func (c *call) awaitEnd(ctx context.Context) error {
 		defer ticker.Stop()
 		ticks = ticker.C
 	}
-	for leaderless := 0; leaderless < leaderlessTimeouts; {
+
+	leaderless := 0 // consecutive election timeouts without a leader
+	for leaderless < leaderlessTimeouts {
 		select {
 		case <-ticks:
 			leaderless++

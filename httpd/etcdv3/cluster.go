@@ -26,6 +26,7 @@ func (c *call) isOnlyVoter(id uint64) bool {
 	return len(voters) == 1 && voters[0].ID == id
 }
 
+// members returns the members of the cluster, as far as this member knows them.
 func (c *call) members() (list []*pb.Member) {
 	members, _ := c.member.Members()
 	for _, m := range members {
@@ -83,19 +84,22 @@ func serveMemberAdd(c *call, r *pb.MemberAddRequest) error {
 	})
 }
 
+// serveMemberRemove removes a member, and responds with the remaining ones.
 func serveMemberRemove(c *call, r *pb.MemberRemoveRequest) error {
 	err := c.member.RemoveMember(c.ctx, c.caller, r.ID)
 	rejected, ok := errors.AsType[*kernel.Error](err)
 	if ok && rejected.Code == kernel.CodeUnsafeChange && c.isOnlyVoter(r.ID) {
-		return rpctypes.ErrGRPCMemberNotEnoughStarted
+		return rpctypes.ErrGRPCMemberNotEnoughStarted // etcd's error for removing the last voter
 	}
 	if err != nil {
 		return err
 	}
-	// A member that removes itself may not apply the change.
+
+	// A member that removes itself might never apply the change, so it could still be in its own list.
+	isRemoved := func(m *pb.Member) bool { return m.ID == r.ID }
 	return c.sendProto(&pb.MemberRemoveResponse{
 		Header:  c.header(0),
-		Members: slices.DeleteFunc(c.members(), func(m *pb.Member) bool { return m.ID == r.ID }),
+		Members: slices.DeleteFunc(c.members(), isRemoved),
 	})
 }
 

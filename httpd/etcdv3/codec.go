@@ -55,26 +55,34 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	})
 }
 
-// limited calls decode. A large request first waits for its share of the maxDecodes slots, and is rejected if the
-// connection closes in the meantime.
+// limited calls decode, but limits how many large requests are decoded at the same time. If the call or its connection
+// ends while the request waits for its turn, limited sets in.rejection instead.
 func (in *incoming) limited(size int, decode func() error) error {
 	if size < largeRequestBytes {
 		return decode()
 	}
+
+	// A request takes more slots the more memory it may need. An element can be as short as two bytes.
+	maxElements := min(size/2, in.limits.TxnElements())
+	worstCaseBytes := requestMemory(size, maxElements)
+	slots := int64(min(1+worstCaseBytes/decodeSlotBytes, maxDecodes))
+
 	c := in.call
-	worstCase := requestMemory(size, min(size/2, in.limits.TxnElements()))
-	slots := int64(min(1+worstCase/decodeSlotBytes, maxDecodes))
+	connOpen := c.conn.Hold(size)
 	defer c.conn.Hold(-size)
-	if c.conn.Hold(size) && c.server.decodes.Acquire(c.ctx, slots) == nil {
-		defer c.server.decodes.Release(slots)
-		select {
-		case <-c.conn.Done():
-		default:
-			return decode()
-		}
+	if !connOpen || c.server.decodes.Acquire(c.ctx, slots) != nil {
+		in.rejection = node.ErrBusy
+		return nil
 	}
-	in.rejection = node.ErrBusy
-	return nil
+	defer c.server.decodes.Release(slots)
+
+	select {
+	case <-c.conn.Done():
+		in.rejection = node.ErrBusy
+		return nil
+	default:
+		return decode()
+	}
 }
 
 // decode checks the request limits and unmarshals b into in.message. It discards unknown fields, which newer clients
@@ -111,8 +119,9 @@ func countElements(txn []byte, depth, limit int, count *int) {
 		if field == fieldTxnCompare {
 			continue
 		}
-		for field, op := range nestedFields(element) {
-			if field == fieldRequestTxn {
+		// The element is an operation, which may itself be a transaction.
+		for opField, op := range nestedFields(element) {
+			if opField == fieldRequestTxn {
 				countElements(op, depth+1, limit, count)
 			}
 		}
@@ -130,7 +139,8 @@ func nestedFields(b []byte) iter.Seq2[protowire.Number, []byte] {
 			}
 			if kind == protowire.BytesType {
 				_, _, tagSize := protowire.ConsumeTag(b)
-				if content, _ := protowire.ConsumeBytes(b[tagSize:]); !yield(field, content) {
+				content, _ := protowire.ConsumeBytes(b[tagSize:]) // ConsumeField has validated it
+				if !yield(field, content) {
 					return
 				}
 			}

@@ -20,6 +20,8 @@ var (
 	errNoLeaderKey    = status.Error(codes.Unknown, `"leader" field must be provided`)
 )
 
+// serveLock waits until the caller holds a lock, and responds with the key that represents it. A lock is an election
+// whose candidates have no value.
 func serveLock(c *call, r fields) error {
 	ctx, _ := c.lifetime()
 	holder, revision, err := c.keys.Campaign(ctx, r.text("name"), r.number("lease"), "")
@@ -29,9 +31,9 @@ func serveLock(c *call, r fields) error {
 	if err != nil {
 		return err
 	}
-	m := c.newResponse(revision)
-	m.text(fieldLockKey, holder.Key)
-	return c.send(m)
+	response := c.newResponse(revision)
+	response.text(fieldLockKey, holder.Key)
+	return c.send(response)
 }
 
 func serveUnlock(c *call, r fields) error {
@@ -40,20 +42,21 @@ func serveUnlock(c *call, r fields) error {
 	return c.sendHeader(result.Revision, err)
 }
 
+// serveCampaign waits until the caller has won an election, and responds with the key that proves its leadership.
 func serveCampaign(c *call, r fields) error {
 	ctx, _ := c.lifetime()
 	leader, revision, err := c.keys.Campaign(ctx, r.text("name"), r.number("lease"), r.text("value"))
 	if err != nil {
 		return err
 	}
-	var key message
-	key.text(fieldLeaderKeyName, r.text("name"))
-	key.text(fieldLeaderKeyKey, leader.Key)
-	key.number(fieldLeaderKeyRev, leader.Create)
-	key.number(fieldLeaderKeyLease, leader.Lease)
-	m := c.newResponse(revision)
-	m.embed(fieldCampaignLeader, &key)
-	return c.send(m)
+	var leaderKey message
+	leaderKey.text(fieldLeaderKeyName, r.text("name"))
+	leaderKey.text(fieldLeaderKeyKey, leader.Key)
+	leaderKey.number(fieldLeaderKeyRev, leader.Create)
+	leaderKey.number(fieldLeaderKeyLease, leader.Lease)
+	response := c.newResponse(revision)
+	response.embed(fieldCampaignLeader, &leaderKey)
+	return c.send(response)
 }
 
 // candidateOf returns the candidate in a request's "leader" field, or false if it is missing.

@@ -75,21 +75,30 @@ func (c *call) statusOf(err error) error {
 	if _, ok := status.FromError(err); ok {
 		return err
 	}
-	switch unauthenticated := errors.Is(err, node.ErrUnauthenticated); {
-	case unauthenticated && len(c.caller.Authorization) > 0:
-		return rpctypes.ErrGRPCInvalidAuthToken // clients log in again
-	case unauthenticated && c.caller.Certified == "":
-		return rpctypes.ErrGRPCUserEmpty
-	}
-	for _, s := range statuses {
-		if errors.Is(err, s.err) {
-			return s.status
+	if errors.Is(err, node.ErrUnauthenticated) {
+		if len(c.caller.Authorization) > 0 {
+			return rpctypes.ErrGRPCInvalidAuthToken // makes the client log in again
+		}
+		hasCertificate := c.caller.Certified != ""
+		if !hasCertificate {
+			return rpctypes.ErrGRPCUserEmpty
 		}
 	}
-	switch rejected, ok := errors.AsType[*kernel.Error](err); {
+	for _, mapping := range statuses {
+		if errors.Is(err, mapping.err) {
+			return mapping.status
+		}
+	}
+	return statusOfKernelError(err)
+}
+
+// statusOfKernelError converts an error of the state machine to a gRPC status. Any other error has the code Unknown.
+func statusOfKernelError(err error) error {
+	rejected, isRejected := errors.AsType[*kernel.Error](err)
+	switch {
 	case errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed):
 		return status.Error(codes.InvalidArgument, err.Error())
-	case !ok:
+	case !isRejected:
 		return status.Error(codes.Unknown, err.Error())
 	case rejected.Code == kernel.CodeQuotaExceeded:
 		return rpctypes.ErrGRPCNoSpace

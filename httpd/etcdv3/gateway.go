@@ -46,18 +46,25 @@ var methodsByPath = sync.OnceValue(func() map[string]*Method {
 	return index
 })
 
+// gatewayRoutes returns the routes of the JSON gateway, which is served under two prefixes.
 func (s *server) gatewayRoutes() (routes []httpd.Route) {
+	sendUnavailable := func(ctx *fasthttp.RequestCtx, httpStatus int, text string) {
+		sendError(ctx, status.Error(codes.Unavailable, text), single)
+		ctx.SetStatusCode(httpStatus)
+	}
 	for _, prefix := range []string{"/v3", "/v3beta"} {
+		mayRunIndefinitely := func(ctx *fasthttp.RequestCtx) bool {
+			method := methodsByPath()[strings.TrimPrefix(string(ctx.Path()), prefix)]
+			return method == nil || method.shape != single
+		}
 		routes = append(routes, httpd.Route{
-			Path: prefix, Subtree: true, Read: perKey, Write: perKey, Serve: s.serveJSON,
-			Slow: func(ctx *fasthttp.RequestCtx) bool {
-				m := methodsByPath()[strings.TrimPrefix(string(ctx.Path()), prefix)]
-				return m == nil || m.shape != single
-			},
-			Error: func(ctx *fasthttp.RequestCtx, httpStatus int, text string) {
-				sendError(ctx, status.Error(codes.Unavailable, text), single)
-				ctx.SetStatusCode(httpStatus)
-			},
+			Path:    prefix,
+			Subtree: true,
+			Read:    perKey,
+			Write:   perKey,
+			Serve:   s.serveJSON,
+			Slow:    mayRunIndefinitely,
+			Error:   sendUnavailable,
 		})
 	}
 	return routes
@@ -80,31 +87,25 @@ func (s *server) serveJSON(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		ctx.Response.Header.Set(fasthttp.HeaderAllow, fasthttp.MethodPost)
 		return
 	}
-	j := s.newJSONCall(ctx, r, method)
-	first, ok := j.next()
+
+	gatewayCall := s.newJSONCall(ctx, r, method)
+	first, hasResponse := gatewayCall.next()
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
 	switch {
-	case !ok:
-		_ = j.Close()
-		if j.err != nil {
-			sendError(ctx, j.err, method.shape)
+	case !hasResponse:
+		_ = gatewayCall.Close()
+		if gatewayCall.err != nil {
+			sendError(ctx, gatewayCall.err, method.shape)
 		}
-	case method.shape < serverStream && first.len() < pieceBytes:
-		_, response := method.schema()
-		var w jsonWriter
-		err := w.convert(first, response)
-		ctx.Response.SetBodyRaw(w.out)
-		j.next() // lets the call finish
-		if cmp.Or(err, j.Close()) != nil {
-			sendError(ctx, j.statusOf(node.ErrUnknown), single)
-		}
+	case !method.shape.streamsResponses() && first.len() < pieceBytes:
+		gatewayCall.sendOnlyResponse(ctx, first)
 	default:
 		timeout := httpd.LargeResponseTimeout
-		if method.shape >= serverStream {
+		if method.shape.streamsResponses() {
 			timeout = httpd.NoTimeout
 		}
-		j.unsent = first
-		r.Stream(ctx, httpd.Body{Write: j.writeBody, Closer: j, Timeout: timeout})
+		gatewayCall.unsent = first
+		r.Stream(ctx, httpd.Body{Write: gatewayCall.writeBody, Closer: gatewayCall, Timeout: timeout})
 	}
 }
 
@@ -121,12 +122,16 @@ type jsonCall struct {
 	stop   func()
 }
 
+// newJSONCall prepares a gateway call as a coroutine, which does not run until its next function is called. The caller
+// must close the result.
 func (s *server) newJSONCall(ctx *fasthttp.RequestCtx, r *httpd.Request, method *Method) *jsonCall {
-	connected, disconnect := r.Context(ctx)
-	work, cancel := context.WithCancel(context.Background())
-	context.AfterFunc(connected, cancel) // unlike a child context, work does not inherit a cause that has no status
+	clientCtx, stopMonitoring := r.Context(ctx)
+	callCtx, cancel := context.WithCancel(context.Background())
+	// A child context would inherit the cause of the disconnect, which has no gRPC status.
+	context.AfterFunc(clientCtx, cancel)
+
 	j := &jsonCall{
-		call: call{server: s, method: method, ctx: work, conn: r.CallConn(), caller: r.Caller()},
+		call: call{server: s, method: method, ctx: callCtx, conn: r.CallConn(), caller: r.Caller()},
 		body: ctx.Request.Body(),
 	}
 	j.stream = j
@@ -145,9 +150,24 @@ func (s *server) newJSONCall(ctx *fasthttp.RequestCtx, r *httpd.Request, method 
 	j.stop = sync.OnceFunc(func() {
 		cancel()
 		stop()
-		disconnect()
+		stopMonitoring()
 	})
 	return j
+}
+
+// sendOnlyResponse converts the call's only response to JSON in memory, and ends the call. If that fails, the client is
+// told that the outcome is unknown, because the call has already been executed.
+func (j *jsonCall) sendOnlyResponse(ctx *fasthttp.RequestCtx, response *message) {
+	_, descriptor := j.method.schema()
+	var w jsonWriter
+	convertErr := w.convert(response, descriptor)
+	ctx.Response.SetBodyRaw(w.out)
+
+	j.next() // lets the call finish
+	closeErr := j.Close()
+	if convertErr != nil || closeErr != nil {
+		sendError(ctx, j.statusOf(node.ErrUnknown), single)
+	}
 }
 
 // Close ends the call.
@@ -162,19 +182,22 @@ func (j *jsonCall) Close() error {
 
 var errorPosition = regexp.MustCompile(`\(line \d+:\d+\)`)
 
-// RecvMsg implements stream.
+// RecvMsg implements stream. The request is the whole body or, for a stream of requests, its next JSON value.
 func (j *jsonCall) RecvMsg(v any) error {
-	var text json.RawMessage
-	if j.requests != nil {
-		if err := j.requests.Decode(&text); err == io.EOF { // never wrapped
-			return err
-		} else if err != nil {
-			return status.Errorf(codes.InvalidArgument, "invalid JSON: %v", err)
-		}
-	} else {
-		text = bytes.TrimSpace(j.body)
+	in := v.(*incoming)
+	if j.requests == nil {
+		return in.decodeJSON(bytes.TrimSpace(j.body))
 	}
-	return v.(*incoming).decodeJSON(text)
+
+	var text json.RawMessage
+	err := j.requests.Decode(&text)
+	if err == io.EOF { // never wrapped
+		return err
+	}
+	if err != nil {
+		return status.Errorf(codes.InvalidArgument, "invalid JSON: %v", err)
+	}
+	return in.decodeJSON(text)
 }
 
 // decodeJSON converts a request to protobuf, so that all transports decode and limit it in the same way. An empty text
@@ -189,22 +212,26 @@ func (in *incoming) decodeJSON(text []byte) error {
 	})
 }
 
+// convertRequest converts a request from JSON to its protobuf encoding.
 func (in *incoming) convertRequest(text []byte) ([]byte, error) {
 	if len(text) == 0 {
 		return nil, nil
 	}
-	if bytes.Count(text, []byte("{")) > 2*in.limits.TxnElements()+1 { // each operation of a transaction has two objects
+	// Reject an oversized transaction before decoding it. The request is one object, and each operation adds two.
+	maxObjects := 2*in.limits.TxnElements() + 1
+	if bytes.Count(text, []byte("{")) > maxObjects {
 		return nil, mvcc.ErrTooManyOps
 	}
+
 	request, _ := in.call.method.schema()
 	options := protojson.UnmarshalOptions{DiscardUnknown: true, RecursionLimit: maxDepth}
 	if err := options.Unmarshal(text, request); err != nil {
-		// The rest of the error quotes the request, which may contain a password.
-		where := errorPosition.FindString(err.Error())
+		// Report only the position. The rest of the error quotes the request, which may contain a password.
+		position := errorPosition.FindString(err.Error())
 		name := request.ProtoReflect().Descriptor().Name()
-		what := strings.TrimSpace(string(name) + " " + where)
+		subject := strings.TrimSpace(string(name) + " " + position)
 		return nil, status.Errorf(codes.InvalidArgument,
-			"the body is not a valid %s; keys and values must be encoded in base64", what)
+			"the body is not a valid %s; keys and values must be encoded in base64", subject)
 	}
 	return proto.Marshal(request)
 }
@@ -226,7 +253,7 @@ func (j *jsonCall) writeBody(to io.Writer) error {
 			return err
 		}
 	}
-	if j.err == nil || j.method.shape < serverStream {
+	if j.err == nil || !j.method.shape.streamsResponses() {
 		return j.err
 	}
 	body, _ := json.Marshal(errorBody(j.err, j.method.shape)) // never fails
@@ -237,33 +264,34 @@ func (j *jsonCall) writeBody(to io.Writer) error {
 // writeJSON writes a response of c as JSON, and frees it. The response of a stream is wrapped in a result, and followed
 // by separator.
 func writeJSON(to io.Writer, c *call, m *message, separator string) error {
+	// A buffer counts against the memory limit for as long as a slow client blocks its write.
 	write := func(p []byte) error {
 		defer c.conn.Hold(-cap(p))
 		c.conn.Hold(cap(p))
 		_, err := to.Write(p)
 		return err
 	}
-	var before, after string
+	var prefix, suffix string
 	flushBytes := httpd.ChunkBytes
-	if c.method.shape >= serverStream {
-		before = `{"result":`
-		after = "}" + separator
+	if c.method.shape.streamsResponses() {
+		prefix = `{"result":`
+		suffix = "}" + separator
 		flushBytes = chunkRequests * max(c.server.limits.RequestBytes, mvcc.DefaultRequestBytes)
 	}
 	estimate := m.len()*3/2 + responseBytes // base64 adds a third
-	size := int(min(estimate, int64(flushBytes+httpd.ChunkBytes)))
-	if !c.hold(size) {
+	bufferBytes := int(min(estimate, int64(flushBytes+httpd.ChunkBytes)))
+	if !c.hold(bufferBytes) {
 		m.pieces.Free()
 		return net.ErrClosed
 	}
-	_, response := c.method.schema()
-	w := jsonWriter{out: append(make([]byte, 0, size), before...), flush: write, flushBytes: flushBytes}
-	err := w.convert(m, response)
-	c.hold(-size)
+	_, descriptor := c.method.schema()
+	w := jsonWriter{out: append(make([]byte, 0, bufferBytes), prefix...), flush: write, flushBytes: flushBytes}
+	err := w.convert(m, descriptor)
+	c.hold(-bufferBytes)
 	if err != nil {
 		return err
 	}
-	return write(append(w.out, after...))
+	return write(append(w.out, suffix...))
 }
 
 func sendError(ctx *fasthttp.RequestCtx, err error, s shape) {
@@ -275,7 +303,7 @@ func sendError(ctx *fasthttp.RequestCtx, err error, s shape) {
 func errorBody(err error, s shape) map[string]any {
 	code := status.Code(err)
 	text := status.Convert(err).Message()
-	if s < serverStream {
+	if !s.streamsResponses() {
 		return map[string]any{"error": text, "code": code, "message": text}
 	}
 	return map[string]any{"error": map[string]any{

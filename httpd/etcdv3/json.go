@@ -38,30 +38,31 @@ func (w *jsonWriter) convert(m *message, d protoreflect.MessageDescriptor) error
 }
 
 // convertObject converts the next size bytes of input to a JSON object.
-func (w *jsonWriter) convertObject(d protoreflect.MessageDescriptor, size int) error {
+func (w *jsonWriter) convertObject(descriptor protoreflect.MessageDescriptor, size int) error {
 	w.out = append(w.out, '{')
 	var previous protoreflect.FieldDescriptor
-	for end := w.in.Remaining() - size; w.in.Remaining() > end; {
+	end := w.in.Remaining() - size // the input that remains after this object
+	for w.in.Remaining() > end {
 		tag, tagErr := binary.ReadUvarint(w.in)
-		n, err := binary.ReadUvarint(w.in) // the value, or its length
+		valueOrLength, err := binary.ReadUvarint(w.in) // the value, or its length
 		number, kind := protowire.DecodeTag(tag)
-		f := d.Fields().ByNumber(number)
+		field := descriptor.Fields().ByNumber(number)
 		if tagErr != nil || err != nil {
 			return errEncoding
 		}
-		if f == nil || kind != wireType(f) {
+		if field == nil || kind != wireType(field) {
 			return errEncoding
 		}
 		available := max(w.in.Remaining()-end, 0)
-		if kind == protowire.BytesType && n > uint64(available) {
+		if kind == protowire.BytesType && valueOrLength > uint64(available) {
 			return errEncoding
 		}
-		w.beginValue(previous, f)
-		previous = f
-		if f.Kind() == protoreflect.MessageKind {
-			err = w.convertObject(f.Message(), int(n))
+		w.beginValue(previous, field)
+		previous = field
+		if field.Kind() == protoreflect.MessageKind {
+			err = w.convertObject(field.Message(), int(valueOrLength))
 		} else {
-			err = w.convertScalar(f, n)
+			err = w.convertScalar(field, valueOrLength)
 		}
 		if err = cmp.Or(err, w.flushIfFull()); err != nil {
 			return err
@@ -82,14 +83,18 @@ func (w *jsonWriter) flushIfFull() (err error) {
 	return err
 }
 
-// convertBytes converts the next n bytes in pieces, because a value can be much larger than the output buffer.
+// convertBytes converts the next n bytes to a base64 string. It works in pieces, because a value can be much larger
+// than the output buffer.
 func (w *jsonWriter) convertBytes(n int) (err error) {
 	w.out = append(w.out, '"')
-	for ; n > 0 && err == nil; n -= len(w.piece) {
-		part := w.piece[:min(n, len(w.piece))]
-		if _, err = io.ReadFull(w.in, part); err == nil {
-			w.out = base64.StdEncoding.AppendEncode(w.out, part)
-			err = w.flushIfFull()
+	for remaining := n; remaining > 0; remaining -= len(w.piece) {
+		part := w.piece[:min(remaining, len(w.piece))]
+		if _, err = io.ReadFull(w.in, part); err != nil {
+			break
+		}
+		w.out = base64.StdEncoding.AppendEncode(w.out, part)
+		if err = w.flushIfFull(); err != nil {
+			break
 		}
 	}
 	w.out = append(w.out, '"')
@@ -122,7 +127,8 @@ func (w *jsonWriter) beginValue(previous, f protoreflect.FieldDescriptor) {
 	}
 }
 
-// convertScalar converts the number n, or a string of n bytes.
+// convertScalar appends the value of a field that is not a message. For a string or bytes field, n is the length of the
+// value, which follows in the input. For all others, n is the value itself.
 func (w *jsonWriter) convertScalar(f protoreflect.FieldDescriptor, n uint64) error {
 	switch f.Kind() {
 	case protoreflect.BytesKind:
@@ -147,9 +153,9 @@ func (w *jsonWriter) convertScalar(f protoreflect.FieldDescriptor, n uint64) err
 	case protoreflect.EnumKind:
 		if v := f.Enum().Values().ByNumber(protoreflect.EnumNumber(n)); v != nil {
 			w.out = strconv.AppendQuote(w.out, string(v.Name()))
-			break
+		} else {
+			w.out = strconv.AppendInt(w.out, int64(n), 10)
 		}
-		fallthrough
 	default:
 		w.out = strconv.AppendInt(w.out, int64(n), 10)
 	}

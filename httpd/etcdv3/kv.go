@@ -47,14 +47,11 @@ func (c *call) page(result *mvcc.Result, singleKey bool) (mvcc.Page, error) {
 // serveRangeStream sends a range in several messages. Only the last one has the header, the count and the More flag.
 func serveRangeStream(c *call, r *pb.RangeRequest) error {
 	op := rangeOf(r)
-	switch err := c.server.limits.Validate(op); {
-	case err != nil:
+	if err := c.server.limits.Validate(op); err != nil {
 		return err
-	case r.SortOrder != pb.RangeRequest_NONE && (op.SortBy != mvcc.FieldKey || op.Descending):
-		// etcd accepts a target without an order.
-		return status.Error(codes.Unimplemented, "RangeStream does not support custom sort orders")
-	case op.MinMod|op.MaxMod|op.MinCreate|op.MaxCreate != 0:
-		return status.Error(codes.Unimplemented, "RangeStream does not support revision filters")
+	}
+	if err := checkStreamable(r, op); err != nil {
+		return err
 	}
 	revision, page, err := c.read(op, r.Serializable)
 	if err != nil {
@@ -63,61 +60,80 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 	if !c.hold(len(page.KVs) * pointerBytes) {
 		return node.ErrBusy
 	}
-	for last := false; !last; {
-		part := page
-		inner := new(message)
-		n := prefixWithin(page.KVs, c.server.limits.RequestBytes, rangeKeyValues(r))
-		last = n == len(page.KVs)
-		if last {
-			inner = c.newResponse(revision)
-		} else {
-			part = mvcc.Page{KVs: page.KVs[:n]}
-			page.KVs = page.KVs[n:]
+
+	for {
+		count := prefixWithin(page.KVs, c.server.limits.RequestBytes, rangeKeyValues(r))
+		if count == len(page.KVs) {
+			return c.sendRangePart(c.newResponse(revision), page, r)
 		}
-		var m message
-		inner.page(part, r)
-		m.embed(fieldRangeStreamResponse, inner)
-		if err := c.send(&m); err != nil {
+		part := mvcc.Page{KVs: page.KVs[:count]}
+		page.KVs = page.KVs[count:]
+		if err := c.sendRangePart(new(message), part, r); err != nil {
 			return err
 		}
+	}
+}
+
+// checkStreamable returns an error if a request, whose operation is op, has options that RangeStream does not support.
+func checkStreamable(r *pb.RangeRequest, op *mvcc.Range) error {
+	// As in etcd, a sort target without an order is accepted.
+	hasOrder := r.SortOrder != pb.RangeRequest_NONE
+	ascendsByKey := op.SortBy == mvcc.FieldKey && !op.Descending
+	if hasOrder && !ascendsByKey {
+		return status.Error(codes.Unimplemented, "RangeStream does not support custom sort orders")
+	}
+	if op.MinMod != 0 || op.MaxMod != 0 || op.MinCreate != 0 || op.MaxCreate != 0 {
+		return status.Error(codes.Unimplemented, "RangeStream does not support revision filters")
 	}
 	return nil
 }
 
+// sendRangePart adds part to rangeResponse, and sends the result as one message of a RangeStream.
+func (c *call) sendRangePart(rangeResponse *message, part mvcc.Page, r *pb.RangeRequest) error {
+	rangeResponse.page(part, r)
+	var streamResponse message
+	streamResponse.embed(fieldRangeStreamResponse, rangeResponse)
+	return c.send(&streamResponse)
+}
+
+// servePut stores a key, and responds with its previous value if that was requested.
 func servePut(c *call, r *pb.PutRequest) error {
 	revealed := revealedSpans(r.PrevKv, r.Key, nil)
 	result, err := c.keys.Do(c.ctx, putOf(r), linearizable, revealed...)
 	if err != nil {
 		return err
 	}
-	m := c.newResponse(result.Revision)
-	m.put(r, &result)
-	return c.send(m)
+	response := c.newResponse(result.Revision)
+	response.put(r, &result)
+	return c.send(response)
 }
 
+// serveDeleteRange deletes a range of keys, and responds with their previous values if those were requested.
 func serveDeleteRange(c *call, r *pb.DeleteRangeRequest) error {
 	revealed := revealedSpans(r.PrevKv, r.Key, r.RangeEnd)
 	result, err := c.keys.Do(c.ctx, deleteOf(r), linearizable, revealed...)
 	if err != nil {
 		return err
 	}
-	m := c.newResponse(result.Revision)
-	m.deleteRange(r, &result)
-	return c.send(m)
+	response := c.newResponse(result.Revision)
+	response.deleteRange(r, &result)
+	return c.send(response)
 }
 
+// serveTxn executes a transaction, and responds with the results of the branch that was taken.
 func serveTxn(c *call, r *pb.TxnRequest) error {
 	result, err := c.keys.Do(c.ctx, txnOf(r), isSerializable(r), revealedSpansOfTxn(r)...)
 	if err != nil {
 		return err
 	}
-	m := c.newResponse(result.Revision)
-	before := c.held
-	if !c.encodeTxn(m, r, &result) {
+	response := c.newResponse(result.Revision)
+	heldBefore := c.held
+	if !c.encodeTxn(response, r, &result) {
 		return node.ErrUnknown // the transaction is applied, but the client is gone
 	}
-	c.hold(before - c.held) // send counts the response from here on
-	return c.send(m)
+	// Release the memory that encodeTxn has reserved, because send counts the response again.
+	c.hold(heldBefore - c.held)
+	return c.send(response)
 }
 
 // serveCompact compacts the history. It ignores the Physical flag, because a compaction takes effect immediately.
@@ -133,6 +149,8 @@ func revealedSpans(prevKV bool, key, end []byte) []mvcc.Span {
 	return []mvcc.Span{spanOf(key, end)}
 }
 
+// revealedSpansOfTxn returns the spans whose previous values the response could reveal, in either branch and in nested
+// transactions.
 func revealedSpansOfTxn(r *pb.TxnRequest) (spans []mvcc.Span) {
 	for _, branch := range [...][]*pb.RequestOp{r.Success, r.Failure} {
 		for _, op := range branch {
@@ -140,8 +158,8 @@ func revealedSpansOfTxn(r *pb.TxnRequest) (spans []mvcc.Span) {
 			case *pb.RequestOp_RequestPut:
 				spans = append(spans, revealedSpans(op.RequestPut.PrevKv, op.RequestPut.Key, nil)...)
 			case *pb.RequestOp_RequestDeleteRange:
-				spans = append(spans,
-					revealedSpans(op.RequestDeleteRange.PrevKv, op.RequestDeleteRange.Key, op.RequestDeleteRange.RangeEnd)...)
+				deletion := op.RequestDeleteRange
+				spans = append(spans, revealedSpans(deletion.PrevKv, deletion.Key, deletion.RangeEnd)...)
 			case *pb.RequestOp_RequestTxn:
 				spans = append(spans, revealedSpansOfTxn(op.RequestTxn)...)
 			}
@@ -180,6 +198,8 @@ func fieldOf[T ~int32](fields []mvcc.Field, target T) mvcc.Field {
 
 func spanOf(key, end []byte) mvcc.Span { return mvcc.Span{Key: string(key), End: string(end)} }
 
+// rangeOf converts a request to an operation. An unknown sort order or target becomes invalidField, so that validation
+// rejects the operation.
 func rangeOf(r *pb.RangeRequest) *mvcc.Range {
 	op := &mvcc.Range{
 		Span:       spanOf(r.Key, r.RangeEnd),
@@ -216,29 +236,30 @@ func deleteOf(r *pb.DeleteRangeRequest) *mvcc.Delete {
 	return &mvcc.Delete{Span: spanOf(r.Key, r.RangeEnd)}
 }
 
+// txnOf converts a request to a transaction, without validating it.
 func txnOf(r *pb.TxnRequest) *mvcc.Txn {
-	t := &mvcc.Txn{If: make([]mvcc.Compare, len(r.Compare)), Then: opsOf(r.Success), Else: opsOf(r.Failure)}
-	for i, c := range r.Compare {
-		test := mvcc.Compare{
-			Span:     spanOf(c.Key, c.RangeEnd),
-			Field:    fieldOf(compareFields, c.Target),
-			Relation: mvcc.Relation(c.Result),
+	txn := &mvcc.Txn{If: make([]mvcc.Compare, len(r.Compare)), Then: opsOf(r.Success), Else: opsOf(r.Failure)}
+	for i, requested := range r.Compare {
+		compare := mvcc.Compare{
+			Span:     spanOf(requested.Key, requested.RangeEnd),
+			Field:    fieldOf(compareFields, requested.Target),
+			Relation: mvcc.Relation(requested.Result),
 		}
-		switch test.Field { // as in etcd, an operand of another type counts as zero
+		switch compare.Field { // as in etcd, an operand of another type counts as zero
 		case mvcc.FieldVersion:
-			test.Number = c.GetVersion()
+			compare.Number = requested.GetVersion()
 		case mvcc.FieldCreate:
-			test.Number = c.GetCreateRevision()
+			compare.Number = requested.GetCreateRevision()
 		case mvcc.FieldMod:
-			test.Number = c.GetModRevision()
+			compare.Number = requested.GetModRevision()
 		case mvcc.FieldLease:
-			test.Number = c.GetLease()
+			compare.Number = requested.GetLease()
 		default:
-			test.Value = string(c.GetValue())
+			compare.Value = string(requested.GetValue())
 		}
-		t.If[i] = test
+		txn.If[i] = compare
 	}
-	return t
+	return txn
 }
 
 // opsOf converts a branch. An empty operation becomes nil, which mvcc.Validate rejects.

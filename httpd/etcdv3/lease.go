@@ -67,36 +67,45 @@ func canDelayRenewal(view *kernel.View, id int64) bool {
 // leases does not wait for one fsync per lease.
 func serveKeepAlive(c *call) error {
 	requests, ctx := receiveAll(c, kernel.MaxRenewals, (*pb.LeaseKeepAliveRequest).GetID)
-	var responded time.Time
+	var lastResponse time.Time
 	for {
-		var first int64
+		var firstID int64
 		select {
 		case id, ok := <-requests:
 			if !ok {
 				return nil
 			}
-			first = id
+			firstID = id
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 		var idle time.Duration
-		if !responded.IsZero() {
-			idle = time.Since(responded)
+		if !lastResponse.IsZero() {
+			idle = time.Since(lastResponse)
 		}
 		delay := c.server.renewals.delay(time.Now(), idle)
-		ids := collectRenewals(first, requests, delay, func(id int64) bool { return canDelayRenewal(c.member.Applied(), id) })
-		ttls, revision, err := c.keys.Renew(ctx, ids)
-		if err != nil {
+		canWait := func(id int64) bool { return canDelayRenewal(c.member.Applied(), id) }
+		ids := collectRenewals(firstID, requests, delay, canWait)
+		if err := c.renewAndRespond(ctx, ids); err != nil {
 			return err
 		}
-		for i, id := range ids {
-			response := &pb.LeaseKeepAliveResponse{Header: c.header(revision), ID: id, TTL: ttls[i]}
-			if err := c.sendProto(response); err != nil {
-				return err
-			}
-		}
-		responded = time.Now()
+		lastResponse = time.Now()
 	}
+}
+
+// renewAndRespond renews leases with one command, and sends a response for each.
+func (c *call) renewAndRespond(ctx context.Context, ids []int64) error {
+	ttls, revision, err := c.keys.Renew(ctx, ids)
+	if err != nil {
+		return err
+	}
+	for i, id := range ids {
+		response := &pb.LeaseKeepAliveResponse{Header: c.header(revision), ID: id, TTL: ttls[i]}
+		if err := c.sendProto(response); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // collectRenewals returns first and the lease IDs that follow it, up to kernel.MaxRenewals. It waits for more until the
@@ -119,6 +128,8 @@ func collectRenewals(first int64, requests <-chan int64, delay time.Duration, ca
 			}
 		}
 	}
+
+	// Add the requests that are already queued, which takes no waiting.
 	for range min(len(requests), kernel.MaxRenewals-len(ids)) {
 		ids = append(ids, <-requests)
 	}
@@ -127,12 +138,14 @@ func collectRenewals(first int64, requests <-chan int64, delay time.Duration, ca
 
 // serveTimeToLive reports the remaining TTL of a lease, or -1 if the lease does not exist.
 func serveTimeToLive(c *call, r *pb.LeaseTimeToLiveRequest) error {
-	view, err := c.keys.Leases(c.ctx, false, func(*lease.Table) []int64 {
+	// The caller needs permission to read the lease's keys only if the response lists them.
+	revealedLeases := func(*lease.Table) []int64 {
 		if r.Keys {
 			return []int64{r.ID}
 		}
 		return nil
-	})
+	}
+	view, err := c.keys.Leases(c.ctx, linearizable, revealedLeases)
 	if err != nil {
 		return err
 	}
@@ -152,12 +165,15 @@ func serveTimeToLive(c *call, r *pb.LeaseTimeToLiveRequest) error {
 // serveLeases lists the leases. As in etcd, it needs no quorum.
 func serveLeases(c *call, _ *pb.LeaseLeasesRequest) error {
 	c.member.Sync(c.ctx)
-	view, err := c.keys.Leases(c.ctx, true, func(t *lease.Table) (ids []int64) {
-		for l := range t.All() {
+	// The caller needs permission to read the keys of every lease.
+	allLeaseIDs := func(table *lease.Table) (ids []int64) {
+		for l := range table.All() {
 			ids = append(ids, l.ID)
 		}
 		return ids
-	})
+	}
+	const serializable = true
+	view, err := c.keys.Leases(c.ctx, serializable, allLeaseIDs)
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ const fullPercent = 99
 // serveStatus reports the member's status. There is no fragmentation, so DbSize and DbSizeInUse are both the size that
 // counts against the quota.
 func serveStatus(c *call, _ *pb.StatusRequest) error {
-	s := c.member.Status()
+	raftStatus := c.member.Status()
 	usage := c.member.Usage()
 	_, clusterVersion := c.member.Members()
 	size := max(usage.Size, 1) // etcdctl divides by it
@@ -35,17 +35,17 @@ func serveStatus(c *call, _ *pb.StatusRequest) error {
 		Header:           c.currentHeader(),
 		Version:          node.EtcdVersion,
 		StorageVersion:   clusterVersion,
-		Leader:           s.LeaderID,
-		RaftTerm:         s.Term,
-		RaftIndex:        uint64(s.Commit),
-		RaftAppliedIndex: uint64(s.Applied),
+		Leader:           raftStatus.LeaderID,
+		RaftTerm:         raftStatus.Term,
+		RaftIndex:        uint64(raftStatus.Commit),
+		RaftAppliedIndex: uint64(raftStatus.Applied),
 		IsLearner:        c.member.IsLearner(),
 		DbSize:           size,
 		DbSizeInUse:      size,
 		DbSizeQuota:      usage.Quota,
 		DowngradeInfo:    new(pb.DowngradeInfo),
 	}
-	if s.LeaderID == 0 {
+	if raftStatus.LeaderID == 0 {
 		response.Errors = []string{rpctypes.ErrNoLeader.Error()}
 	}
 	for _, alarm := range c.alarms() {
@@ -56,7 +56,9 @@ func serveStatus(c *call, _ *pb.StatusRequest) error {
 
 // alarms returns this member's alarms. They describe its current state, and end together with their cause.
 func (c *call) alarms() (list []*pb.AlarmMember) {
-	if usage := c.member.Usage(); usage.Quota > 0 && usage.Size*100 >= usage.Quota*fullPercent {
+	usage := c.member.Usage()
+	nearlyFull := usage.Quota > 0 && usage.Size*100 >= usage.Quota*fullPercent
+	if nearlyFull {
 		list = append(list, &pb.AlarmMember{MemberID: c.member.ID(), Alarm: pb.AlarmType_NOSPACE})
 	}
 	if c.member.Status().Diverged {
@@ -65,7 +67,8 @@ func (c *call) alarms() (list []*pb.AlarmMember) {
 	return list
 }
 
-// serveAlarm lists the alarms. They block nothing, so disarming them has no effect.
+// serveAlarm lists the alarms. The other actions require the root role: raising an alarm is not supported, and
+// disarming one has no effect, because alarms block nothing.
 func serveAlarm(c *call, r *pb.AlarmRequest) error {
 	if r.Action == pb.AlarmRequest_GET {
 		alarms := slices.DeleteFunc(c.alarms(), func(a *pb.AlarmMember) bool {
@@ -99,6 +102,8 @@ func serveHash(c *call, _ *pb.HashRequest) error {
 	return c.sendProto(&pb.HashResponse{Header: c.header(revision), Hash: hash})
 }
 
+// serveHashKV responds with a checksum of the keys as of the requested revision, or as of the current one if the
+// request has none.
 func serveHashKV(c *call, r *pb.HashKVRequest) error {
 	hash, revision, err := c.hashKeys(r.Revision)
 	if err != nil {
@@ -125,22 +130,25 @@ func (c *call) hashKeys(at int64) (sum uint32, revision int64, _ error) {
 		return 0, 0, node.ErrBusy
 	}
 	table := crc32.MakeTable(crc32.Castagnoli)
-	m := new(message)
+	encoded := new(message) // reused to encode each key-value pair
 	for _, kv := range page.KVs {
-		currentField.add(m, kv)
-		sum = crc32.Update(sum, table, m.tail)
-		m.tail = m.tail[:0]
+		currentField.add(encoded, kv)
+		sum = crc32.Update(sum, table, encoded.tail)
+		encoded.tail = encoded.tail[:0]
 	}
 	return sum, revision, nil
 }
 
+// serveMoveLeader transfers the leadership to another voter. As in etcd, only the leader accepts the request.
 func serveMoveLeader(c *call, r *pb.MoveLeaderRequest) error {
-	switch leader, _ := c.member.Leader(); {
-	case leader != c.member.ID():
+	leaderID, _ := c.member.Leader()
+	if leaderID != c.member.ID() {
 		return rpctypes.ErrGRPCNotLeader
-	case !c.isVoter(r.TargetID):
+	}
+	if !c.isVoter(r.TargetID) {
 		return rpctypes.ErrGRPCBadLeaderTransferee
-	case r.TargetID != leader:
+	}
+	if r.TargetID != leaderID {
 		if err := c.member.TransferLeadership(r.TargetID); err != nil {
 			return err
 		}
@@ -165,8 +173,10 @@ func serveSnapshot(c *call, _ *pb.SnapshotRequest) error {
 	hash := sha256.New()
 	out := bufio.NewWriterSize(io.MultiWriter(blobs, hash), pieceBytes)
 	if err := cmp.Or(snapshot.WriteArchive(out), out.Flush()); err != nil {
-		return cmp.Or(blobs.err, err)
+		return cmp.Or(blobs.err, err) // a failed send has the better status
 	}
+
+	// The trailer pads the archive to a whole block, and ends with the checksum of everything before it.
 	const block = archive.TrailerBlockBytes
 	padding := make([]byte, (block-blobs.size%block)%block)
 	hash.Write(padding)

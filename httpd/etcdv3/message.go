@@ -40,7 +40,8 @@ func (m *message) len() int64 { return m.size + int64(len(m.tail)) }
 // number adds an integer field.
 func (m *message) number(field protowire.Number, v int64) { m.tail = appendNumber(m.tail, field, v) }
 
-// text adds a string or bytes field.
+// text adds a string or bytes field, unless v is empty. While m.sharing is set, a long v becomes a piece of its own
+// instead of being copied.
 func (m *message) text(field protowire.Number, v string) {
 	if v == "" {
 		return
@@ -96,39 +97,42 @@ type element[T any] interface {
 
 // repeated adds a repeated field. Unless the message is small, the elements are encoded only when gRPC sends them, so
 // they must not change. The keys and values of a large element are not copied at all. itemBytes is the size of a T.
-func repeated[T any, E element[T]](m *message, list []T, itemBytes int, e E) {
+func repeated[T any, E element[T]](m *message, list []T, itemBytes int, encoder E) {
 	for len(list) > 0 {
-		n, size := 0, 0
-		for ; n < len(list); n++ {
-			next := e.size(list[n])
-			if size+next > pieceBytes {
+		// Take as many elements as fit into one piece.
+		count, size := 0, 0
+		for ; count < len(list); count++ {
+			elementSize := encoder.size(list[count])
+			if size+elementSize > pieceBytes {
 				break
 			}
-			size += next
+			size += elementSize
 		}
-		if n == 0 {
+		if count == 0 {
+			// The next element alone exceeds a piece, so refer to its data instead of copying it.
 			m.sharing = true
-			e.add(m, list[0])
+			encoder.add(m, list[0])
 			m.sharing = false
 			list = list[1:]
 			continue
 		}
-		part := list[:n]
-		list = list[n:]
-		if len(m.pieces) == 0 && len(m.tail)+size < pieceBytes {
+		part := list[:count]
+		list = list[count:]
+		messageIsSmall := len(m.pieces) == 0 && len(m.tail)+size < pieceBytes
+		if messageIsSmall {
 			m.tail = slices.Grow(m.tail, size)
-			addAll(m, part, e)
+			addAll(m, part, encoder)
 			continue
 		}
 		m.endPiece()
-		p := &piece{
+		lazyPiece := &piece{
 			size:   size,
-			encode: func() []byte { return addAll(&message{tail: make([]byte, 0, size)}, part, e).tail },
+			encode: func() []byte { return addAll(&message{tail: make([]byte, 0, size)}, part, encoder).tail },
 		}
-		p.refs.Store(1)
-		m.pieces = append(m.pieces, p)
+		lazyPiece.refs.Store(1)
+		m.pieces = append(m.pieces, lazyPiece)
 		m.size += int64(size)
-		m.memory += n * itemBytes
+		m.memory += count * itemBytes
 	}
 }
 
@@ -191,6 +195,7 @@ func (p *lastPiece) Free() {
 	}
 }
 
+// release stops counting the response's memory, and cancels its timeout. Only the first call has an effect.
 func (p *lastPiece) release() {
 	if p.released.Swap(true) {
 		return

@@ -21,6 +21,9 @@ func (s shape) grpcType() string {
 	return [...]string{"unary", "unary", "server_stream", "bidi_stream"}[s]
 }
 
+// streamsResponses reports whether a call may have more than one response.
+func (s shape) streamsResponses() bool { return s >= serverStream }
+
 // handler serves a call and returns its status.
 type handler func(*call) error
 

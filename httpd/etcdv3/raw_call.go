@@ -52,13 +52,13 @@ func (c *RawCall) Send(response *emptypb.Empty) error {
 // serveRaw passes the call to a proxy, with the same limits as if it were served here.
 func (c *call) serveRaw(proxy Proxy) error {
 	if methodsByName()[c.method.Name] == nil {
-		return c.method.serve(c) // unimplemented
+		return c.method.serve(c) // reports that the method is not implemented
 	}
 	raw := &RawCall{
 		Method:           c.method.Name,
 		Write:            c.method.write,
 		LongRunning:      c.method.shape != single,
-		StreamsResponses: c.method.shape >= serverStream,
+		StreamsResponses: c.method.shape.streamsResponses(),
 		Conn:             c.conn,
 		Caller:           c.caller,
 		NeedsLeader:      c.needsLeader,

@@ -41,6 +41,7 @@ func (c *call) newResponse(revision int64) *message {
 	return m
 }
 
+// header adds the ResponseHeader field.
 func (m *message) header(h *pb.ResponseHeader) {
 	cluster := int64(h.ClusterId)
 	member := int64(h.MemberId)
@@ -68,6 +69,7 @@ func rangeKeyValues(r *pb.RangeRequest) keyValues {
 	}
 }
 
+// contentSize returns the encoded size of kv, without the tag and the length that precede it.
 func (f keyValues) contentSize(kv *mvcc.KeyValue) int {
 	size := textSize(kv.Key) + numberSize(kv.Create) + numberSize(kv.Mod) + numberSize(kv.Version)
 	if !f.omitValue {
@@ -81,6 +83,7 @@ func (f keyValues) contentSize(kv *mvcc.KeyValue) int {
 
 func (f keyValues) size(kv *mvcc.KeyValue) int { return nestedSize(f.contentSize(kv)) }
 
+// add encodes kv as one element of the field.
 func (f keyValues) add(m *message, kv *mvcc.KeyValue) {
 	m.nested(f.field, f.contentSize(kv))
 	m.text(fieldKVKey, kv.Key)
@@ -140,29 +143,30 @@ func (c *call) encodeTxn(m *message, r *pb.TxnRequest, result *mvcc.Result) bool
 	for i, op := range branch {
 		var inner, wrapper message
 		var kind protowire.Number
-		result := &result.Results[i]
+		opResult := &result.Results[i]
 		header := new(pb.ResponseHeader)
 		if op.GetRequestTxn() == nil {
-			header.Revision = result.Revision
+			header.Revision = opResult.Revision
 		}
 		inner.header(header)
 		switch op := op.Request.(type) {
 		case *pb.RequestOp_RequestRange:
 			kind = fieldResponseRange
-			page, err := c.page(result, len(op.RequestRange.RangeEnd) == 0)
+			singleKey := len(op.RequestRange.RangeEnd) == 0
+			page, err := c.page(opResult, singleKey)
 			inner.page(page, op.RequestRange)
 			if err != nil || !c.hold(inner.memory+len(inner.tail)) {
 				return false
 			}
 		case *pb.RequestOp_RequestPut:
 			kind = fieldResponsePut
-			inner.put(op.RequestPut, result)
+			inner.put(op.RequestPut, opResult)
 		case *pb.RequestOp_RequestDeleteRange:
 			kind = fieldResponseDeleteRange
-			inner.deleteRange(op.RequestDeleteRange, result)
+			inner.deleteRange(op.RequestDeleteRange, opResult)
 		case *pb.RequestOp_RequestTxn:
 			kind = fieldResponseTxn
-			if !c.encodeTxn(&inner, op.RequestTxn, result) {
+			if !c.encodeTxn(&inner, op.RequestTxn, opResult) {
 				return false
 			}
 		}

@@ -75,15 +75,16 @@ var electionSchema = sync.OnceValue(func() protoreflect.MessageDescriptors {
 func (m *Method) schema() (request proto.Message, response protoreflect.MessageDescriptor) {
 	service, name, _ := strings.Cut(m.Name[1:], "/")
 	service, generated := strings.CutPrefix(service, "etcdserverpb.")
-	if !generated {
+	if !generated { // the Lock and Election services have no generated Go types
 		messages := electionSchema()
 		request = dynamicpb.NewMessage(messages.ByName(protoreflect.Name(name + "Request")))
 		return request, messages.ByName(protoreflect.Name(name + "Response"))
 	}
 	methods := pb.File_rpc_proto.Services().ByName(protoreflect.Name(service)).Methods()
-	d := methods.ByName(protoreflect.Name(name))
-	requestType, _ := protoregistry.GlobalTypes.FindMessageByName(d.Input().FullName()) // registered by package pb
-	return requestType.New().Interface(), d.Output()
+	descriptor := methods.ByName(protoreflect.Name(name))
+	// The lookup cannot fail, because package pb has registered its types.
+	requestType, _ := protoregistry.GlobalTypes.FindMessageByName(descriptor.Input().FullName())
+	return requestType.New().Interface(), descriptor.Output()
 }
 
 // fields provides access by field name to a message that has no generated Go type.

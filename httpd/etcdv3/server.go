@@ -113,12 +113,17 @@ var methodsByName = sync.OnceValue(func() map[string]*Method {
 	return index
 })
 
+// newGRPCServer returns a gRPC server without registered services, which passes every call to serveGRPC.
 func (s *server) newGRPCServer(limits httpd.Limits) httpd.GRPCServer {
 	return grpc.NewServer(
-		grpc.UnknownServiceHandler(s.serveGRPC), grpc.ForceServerCodecV2(codec{}), grpc.NumStreamWorkers(workers),
-		grpc.MaxRecvMsgSize(s.limits.RequestBytes+messageSlackBytes), grpc.MaxHeaderListSize(httpd.MaxHeadBytes),
+		grpc.UnknownServiceHandler(s.serveGRPC),
+		grpc.ForceServerCodecV2(codec{}),
+		grpc.NumStreamWorkers(workers),
+		grpc.MaxRecvMsgSize(s.limits.RequestBytes+messageSlackBytes),
+		grpc.MaxHeaderListSize(httpd.MaxHeadBytes),
 		grpc.MaxConcurrentStreams(s.cfg.MaxStreams),
-		grpc.StaticStreamWindowSize(streamWindowBytes), grpc.StaticConnWindowSize(connWindowBytes),
+		grpc.StaticStreamWindowSize(streamWindowBytes),
+		grpc.StaticConnWindowSize(connWindowBytes),
 		grpc.ConnectionTimeout(limits.HeadTimeout),
 		grpc.KeepaliveParams(keepalive.ServerParameters{
 			MaxConnectionIdle: limits.IdleTimeout,

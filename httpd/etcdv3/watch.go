@@ -28,8 +28,10 @@ type watchCall struct {
 // serveWatch serves a stream until it fails. It continues after the client has closed its side.
 func serveWatch(c *call) error {
 	watches, err := c.keys.Watch(c.ctx)
-	if cause := node.Temporary(err); cause != nil && !c.needsLeader {
-		return status.Error(codes.Unavailable, cause.Error()) // clients abandon their watches after etcd's "no leader"
+	temporaryCause := node.Temporary(err)
+	if temporaryCause != nil && !c.needsLeader {
+		// Avoid etcd's "no leader" error, after which clients abandon their watches instead of retrying.
+		return status.Error(codes.Unavailable, temporaryCause.Error())
 	}
 	if err != nil {
 		return err
@@ -39,13 +41,15 @@ func serveWatch(c *call) error {
 	requests, ctx := receiveAll(c, 0, func(r *pb.WatchRequest) *pb.WatchRequest { return r })
 	progress := time.NewTicker(c.server.cfg.ProgressInterval)
 	defer progress.Stop()
-	for deliver := w.deliver; err == nil; {
+
+	deliver := w.deliver
+	for err == nil {
 		select {
 		case r, ok := <-requests:
 			if ok {
 				err = w.handle(r)
 			} else {
-				requests = nil
+				requests = nil // the client has closed its side
 			}
 		case <-watches.Ready():
 			err = watches.Poll(deliver)
@@ -64,7 +68,9 @@ func (w *watchCall) handle(r *pb.WatchRequest) error {
 	case *pb.WatchRequest_CreateRequest:
 		return w.create(r.CreateRequest)
 	case *pb.WatchRequest_CancelRequest:
-		if id := r.CancelRequest.WatchId; w.watches.Cancel(id) {
+		id := r.CancelRequest.WatchId
+		existed := w.watches.Cancel(id)
+		if existed {
 			return w.sendCanceled(&pb.WatchResponse{Header: w.currentHeader(), WatchId: id})
 		}
 	case *pb.WatchRequest_ProgressRequest:
@@ -79,18 +85,27 @@ var rejections = map[error]string{
 	node.ErrDuplicateWatchID: "mvcc: duplicate watch ID provided on the WatchStream",
 }
 
+// sendRejection responds to a request for a watch that cannot be created. As in etcd, the response reports the watch as
+// both created and canceled.
+func (w *watchCall) sendRejection(reason string) error {
+	return w.sendProto(&pb.WatchResponse{
+		Header:       w.currentHeader(),
+		WatchId:      node.AllWatches,
+		Created:      true,
+		Canceled:     true,
+		CancelReason: reason,
+	})
+}
+
+// create adds a watch to the stream and confirms it. If its start revision has been compacted, the watch is canceled
+// right after the confirmation. An error ends the whole stream, so an invalid request is answered with a rejection.
 func (w *watchCall) create(r *pb.WatchCreateRequest) error {
-	reject := func(reason string) error {
-		return w.sendProto(&pb.WatchResponse{
-			Header: w.currentHeader(), WatchId: node.AllWatches, Created: true, Canceled: true, CancelReason: reason,
-		})
-	}
 	if r.StartRevision < 0 {
-		return reject(rpctypes.ErrCompacted.Error())
+		return w.sendRejection(rpctypes.ErrCompacted.Error())
 	}
 	span := spanOf(r.Key, r.RangeEnd)
 	span.Key = cmp.Or(span.Key, "\x00") // the smallest key
-	id, revision, compacted, err := w.watches.Add(node.WatchRequest{
+	id, revision, compactRevision, err := w.watches.Add(node.WatchRequest{
 		Span:     span,
 		ID:       r.WatchId,
 		Start:    r.StartRevision,
@@ -101,20 +116,21 @@ func (w *watchCall) create(r *pb.WatchCreateRequest) error {
 		NoDelete: slices.Contains(r.Filters, pb.WatchCreateRequest_NODELETE),
 	})
 	if httpd.IsDenial(err) {
-		return reject(w.recordDenial(err))
+		return w.sendRejection(w.recordDenial(err))
 	}
 	if err != nil {
-		return reject(cmp.Or(rejections[err], err.Error()))
+		return w.sendRejection(cmp.Or(rejections[err], err.Error()))
 	}
+
 	w.memory[id] = watchBytes + len(span.Key) + len(span.End)
 	if !w.hold(w.memory[id]) {
 		return node.ErrBusy
 	}
 	err = w.sendProto(&pb.WatchResponse{Header: w.header(revision), WatchId: id, Created: true})
-	if err != nil || compacted == 0 {
+	if err != nil || compactRevision == 0 {
 		return err
 	}
-	return w.sendCanceled(&pb.WatchResponse{Header: w.header(0), WatchId: id, CompactRevision: compacted})
+	return w.sendCanceled(&pb.WatchResponse{Header: w.header(0), WatchId: id, CompactRevision: compactRevision})
 }
 
 // sendCanceled sends the last response of a watch.
@@ -144,16 +160,21 @@ func (w *watchCall) deliver(r node.WatchResponse) error {
 		return w.sendCanceled(&pb.WatchResponse{Header: w.header(0), WatchId: r.Watch.ID, CompactRevision: r.Compacted})
 	}
 	encoding := events{prevKV: r.Watch.PrevKV}
-	for rest := r.Events; ; {
-		n := len(rest)
+	unsent := r.Events
+	for {
+		count := len(unsent)
 		if r.Watch.Fragment {
-			n = prefixWithin(rest, w.server.limits.RequestBytes, encoding)
+			count = prefixWithin(unsent, w.server.limits.RequestBytes, encoding)
 		}
-		m := w.newResponse(r.Revision)
-		m.watchEvents(r.Watch.ID, rest[:n], encoding, n < len(rest))
-		if err := w.send(m); err != nil || n == len(rest) {
+		response := w.newResponse(r.Revision)
+		moreFragments := count < len(unsent)
+		response.watchEvents(r.Watch.ID, unsent[:count], encoding, moreFragments)
+		if err := w.send(response); err != nil {
 			return err
 		}
-		rest = rest[n:]
+		if !moreFragments {
+			return nil
+		}
+		unsent = unsent[count:]
 	}
 }

@@ -59,7 +59,10 @@ func (s *server) serveWebSocket(ctx *fasthttp.RequestCtx, r *httpd.Request, meth
 		received: make(chan struct{}, 1),
 	}
 	c.stream = c
-	if token, ok := strings.CutPrefix(request.Header.Get("Sec-WebSocket-Protocol"), bearerProtocol+","); ok {
+
+	// Browsers cannot set headers on a WebSocket, so they pass their token as a subprotocol.
+	protocols := request.Header.Get("Sec-WebSocket-Protocol")
+	if token, ok := strings.CutPrefix(protocols, bearerProtocol+","); ok {
 		c.caller.Authorization = []byte(strings.TrimSpace(token))
 	}
 	c.readMetadata(func(key string) string { return request.Header.Get("Grpc-Metadata-" + key) })
@@ -94,6 +97,7 @@ func (c *socketCall) serve(conn net.Conn) {
 	}
 	_ = c.socket.WriteMessage(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""))
 	cancel(nil)
+	// Interrupt the reading goroutine.
 	if conn.SetReadDeadline(time.Now()) != nil {
 		_ = conn.Close()
 	}
@@ -122,10 +126,11 @@ func (c *socketCall) readRequests() {
 		if err != nil {
 			return
 		}
-		if count > 0 {
+		isFirst := count == 0
+		if !isFirst { // the timeout for the first message has been running since the upgrade
 			c.timeout.Reset(c.conn.BodyTimeout())
 		}
-		if count == 0 || c.method.shape == bidiStream {
+		if isFirst || c.method.shape == bidiStream {
 			err = c.readRequest(message)
 		} else {
 			_, err = io.Copy(io.Discard, message)
@@ -137,6 +142,8 @@ func (c *socketCall) readRequests() {
 	}
 }
 
+// readRequest reads one message completely, signals its arrival, and waits until RecvMsg has taken it. The message
+// counts against the memory limit until then.
 func (c *socketCall) readRequest(message io.Reader) error {
 	text := heldBuffer{conn: c.conn}
 	defer text.release()
