@@ -71,6 +71,6 @@ var storeFamilies = slices.Concat([]family{
 		return node.Gauge{Now: uint64(s.member.Log.CacheBytes), Limit: uint64(s.member.Log.CacheLimitBytes)}
 	}),
 	bounded("holdfast_wal_behind_snapshot", "bytes",
-		"Size of the log since the latest snapshot. Reaching the limit triggers a snapshot.",
+		"Size of the log since the latest snapshot. At the limit a snapshot is due, and members take turns.",
 		func(s *scrape) node.Gauge { return s.member.LogSinceSnapshot }),
 )

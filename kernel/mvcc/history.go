@@ -162,7 +162,8 @@ func (h *History) compact(to int64) {
 // Trimmable reports whether [Store.Trim] would remove any events.
 func (h *History) Trimmable() bool { return len(h.full) > 0 && h.full[0].last().number < h.Compacted }
 
-// maxTrimBlocks limits the work of one call of [Store.Trim] to a few milliseconds.
+// maxTrimBlocks limits the work of one call of [Store.Trim]: a few milliseconds, or about as much as it took to write a
+// revision with very many events.
 const maxTrimBlocks = 16
 
 // trim removes the oldest blocks that are wholly compacted, and returns them as a history. It returns nil if there are

@@ -266,13 +266,16 @@ func TestMembersTakeSnapshotsInTurn(t *testing.T) {
 		var turns []uint64
 		for _, r := range c.live {
 			c.eventually("the member table", func() bool { return len(r.Applied().Members) == 3 })
-			entries := uint64(600)
+			entries := uint64(180)
 			for !r.snapshotter.isTurn(0, logGrowth{bytes: 100 * entries, entries: entries}) {
 				entries++
 			}
 			turns = append(turns, entries)
 		}
-		require.ElementsMatch(t, []uint64{600, 700, 800}, turns)
+		require.ElementsMatch(t, []uint64{180, 210, 240}, turns)
+		for _, r := range c.live {
+			require.True(t, r.snapshotter.isTurn(1, logGrowth{entries: 100 * overdueFactor}), "after a restart")
+		}
 	})
 }
 

@@ -56,6 +56,8 @@ const (
 	// maxLogFactor limits the log to a multiple of the newest snapshot. A store that only grows would otherwise never
 	// get a snapshot, because it grows as fast as its log.
 	maxLogFactor = 4
+	// overdueFactor is the multiple of the threshold at which a member no longer waits for its turn.
+	overdueFactor = 3
 	// entryDiskBytes is the minimum that a synced entry writes to the disk: one page.
 	entryDiskBytes = 4 << 10
 )
@@ -75,13 +77,16 @@ func (s *snapshotter) threshold() logGrowth {
 // All members have the same log and state, so a snapshot becomes due for all of them at once, typically after a
 // compaction. Each then lets its log grow by a different fraction, of up to a half.
 func (s *snapshotter) isTurn(last uint64, growth logGrowth) bool {
+	threshold := s.threshold()
 	if s.plan == nil || s.plan.last != last {
-		if !growth.reaches(s.threshold()) {
+		if !growth.reaches(threshold) {
 			return false
 		}
 		s.plan = &snapshotPlan{last: last, growth: s.staggered(growth)}
 	}
-	return growth.reaches(s.plan.growth)
+	// Every restart makes a new plan, so a member that restarts often would otherwise keep waiting.
+	share := logGrowth{bytes: growth.bytes / overdueFactor, entries: growth.entries / overdueFactor}
+	return growth.reaches(s.plan.growth) || share.reaches(threshold)
 }
 
 // staggered increases growth by a fraction of less than a half, which depends on this member's position in the member
