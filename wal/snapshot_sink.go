@@ -42,7 +42,7 @@ func (k *sink) Cancel() error {
 		return nil
 	}
 	k.done = true
-	if err := errors.Join(k.file.File.Close(), durable.RemoveAll(k.tmp)); err != nil {
+	if err := errors.Join(k.file.File.Close(), k.store.removeDir(k.tmp)); err != nil {
 		return fmt.Errorf("cancel snapshot: %w", err)
 	}
 	return nil

@@ -25,6 +25,7 @@ type Snapshots struct {
 	dir     string
 	keep    int // number of intact snapshots to keep
 	changes atomic.Uint64
+	readers atomic.Int64 // the results of Open that have not been closed
 
 	mu       sync.Mutex
 	counter  uint64 // highest snapID.counter in use
@@ -172,7 +173,25 @@ func (s *Snapshots) Damaged() ([]error, error) {
 // Open returns a snapshot's metadata and a reader of its state. The reader withholds the last bytes until it has
 // verified the checksum, and returns a *CorruptionError on a mismatch.
 func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	return openSnapshot(s.dir, id)
+	s.readers.Add(1)
+	release := sync.OnceFunc(func() { s.readers.Add(-1) })
+	meta, state, err := openSnapshot(s.dir, id)
+	if err != nil {
+		release()
+		return nil, nil, err
+	}
+	return meta, countedReader{ReadCloser: state, release: release}, nil
+}
+
+// countedReader is a reader that counts toward Snapshots.readers until it is closed.
+type countedReader struct {
+	io.ReadCloser
+	release func()
+}
+
+func (r countedReader) Close() error {
+	r.release()
+	return r.ReadCloser.Close()
 }
 
 // openSnapshot returns the metadata of the named snapshot in dir, and a reader of its state that verifies the checksum.
@@ -273,13 +292,21 @@ func (s *Snapshots) quarantine(id snapID) error {
 func (s *Snapshots) removeOld() error {
 	hidden, err := s.hideOld()
 	for _, path := range hidden {
-		_ = durable.Shrink(filepath.Join(path, snapStateFile)) // only an optimization; a damaged snapshot may lack the file
-		err = errors.Join(err, durable.RemoveAll(path))
+		err = errors.Join(err, s.removeDir(path))
 	}
 	if err != nil {
 		return fmt.Errorf("remove old snapshots: %w", err)
 	}
 	return nil
+}
+
+// removeDir removes the directory of a snapshot that has a temporary name. It frees the state in steps, unless a
+// snapshot is open: a follower may still be receiving this one, which a removal alone does not disturb.
+func (s *Snapshots) removeDir(path string) error {
+	if s.readers.Load() == 0 {
+		_ = durable.Shrink(filepath.Join(path, snapStateFile)) // only an optimization; a damaged snapshot may lack the file
+	}
+	return durable.RemoveAll(path)
 }
 
 // hideOld durably gives temporary names to the snapshots that are older than the retained ones, so that an interrupted

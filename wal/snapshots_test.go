@@ -53,6 +53,23 @@ func ids(t testing.TB, s *Snapshots) (ids []string) {
 	return ids
 }
 
+func TestOpenSnapshotRemainsReadableAfterRemoval(t *testing.T) {
+	const size = 20 << 20 // large enough to be freed in steps
+	s := openSnaps(t, t.TempDir(), 1)
+	k, err := s.Create(raft.SnapshotVersionMax, 100, 7, someServers, 2, nil)
+	require.NoError(t, err)
+	_, err = k.Write(make([]byte, size))
+	require.NoError(t, errors.Join(err, k.Close()))
+	_, r, err := s.Open(k.ID())
+	require.NoError(t, err)
+	defer r.Close()
+
+	require.Equal(t, []string{snap(t, s, 200, 7)}, ids(t, s))
+	n, err := io.Copy(io.Discard, r)
+	require.NoError(t, err)
+	require.EqualValues(t, size, n)
+}
+
 func TestSnapshotsSurviveReopen(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "raft", "snapshots")
 	id := snap(t, openSnaps(t, dir, 2), 100, 7)
