@@ -99,7 +99,7 @@ func (s *Server) setCORS(ctx *fasthttp.RequestCtx) {
 	corsHeaders(s.browsers.allowedOrigin(&ctx.Request.Header), ctx.Response.Header.Set)
 }
 
-// IsNavigation reports whether a request comes from a browser's address bar. Java's HTTP client also asks for HTML by
+// IsNavigation reports whether a request comes from a browser's address bar. Java's HTTP client also requests HTML by
 // default, but must receive the same response as from etcd.
 func IsNavigation(h *fasthttp.RequestHeader) bool {
 	if !h.IsGet() && !h.IsHead() {

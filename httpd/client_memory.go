@@ -61,7 +61,7 @@ func (m *clientMemory) set(c *serverConn, bytes int, shared *byte, protectedUnti
 		m.add(&memoryUse{conn: c, bytes: uint64(bytes), protectedUntil: protectedUntil}, shared)
 	}
 
-	// Above the limit, close connections of the client that uses the most memory. Above the hard limit, close any.
+	// Above the limit, close connections of the client that uses the most memory. Above the hard limit, close those of any client.
 	hardLimit := m.limit + m.limit/4
 	for m.total > m.limit {
 		largest, _ := m.uses.Largest(c.client)

@@ -141,7 +141,7 @@ func (m *Member) PromoteMember(ctx context.Context, c Caller, id uint64) error {
 	err = m.changeMember(ctx, c, id, &kernel.PromoteMember{ID: id})
 	rejected, ok := errors.AsType[*kernel.Error](err)
 	if ok && rejected.Code == kernel.CodeUnsafeChange {
-		return ErrLagging // the leader refuses to promote a learner that has not caught up
+		return ErrLagging // the leader does not promote a learner that has not caught up
 	}
 	return err
 }

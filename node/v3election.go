@@ -59,7 +59,8 @@ func (v *V3) Campaign(
 	}
 	put := result.Events[0].KV
 	candidate = Candidate{Key: put.Key, Create: put.Create, Lease: lease}
-	// If the key already existed, the candidate may be the leader already, and must not be withdrawn on failure.
+	// If the key already existed, the candidate may be the leader already. It is then withdrawn on failure only
+	// after a predecessor has been seen.
 	waiting := put.Version == 1
 
 	query := positionQuery(candidate, candidates, ownKey)

@@ -55,7 +55,7 @@ func (n *secretNetwork) Dial(ctx context.Context, addr string) (net.Conn, error)
 	return dialAndHandshake(ctx, n.base, addr, func(c net.Conn) error { return proveAsDialer(c, key) })
 }
 
-// proveAsDialer authenticates an outbound connection. It sends a nonce and the channel binding, answers the listener's
+// proveAsDialer authenticates an outbound connection. It sends a nonce and the channel binding, handles the listener's
 // challenge with a proof that it has key, and then verifies the listener's own proof.
 func proveAsDialer(c net.Conn, key []byte) error {
 	channel, err := channelOf(c, c.RemoteAddr())

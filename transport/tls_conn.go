@@ -307,7 +307,7 @@ func (o *tlsOut) writePlain(p []byte, mayWait bool) (int, error) {
 	return o.try.TryWrite(p)
 }
 
-// Write implements net.Conn. After the handshake it never blocks: it buffers what the socket does not accept at once,
+// Write implements net.Conn. After the handshake it never blocks: it buffers what the socket does not accept immediately,
 // and fails if the buffer would exceed maxWaitingBytes.
 func (o *tlsOut) Write(p []byte) (int, error) {
 	if !o.established.Load() {

@@ -53,7 +53,7 @@ func (a *Agent) localHandler(ctx *fasthttp.RequestCtx, r *httpd.Request) httpd.H
 	return nil
 }
 
-// forceLeave asks a member to remove a node. If that succeeds and the request has the "prune" parameter, it also
+// forceLeave requests the removal of a node from a member. If that succeeds and the request has the "prune" parameter, it also
 // removes the node from the agent's own list, where it may already be missing.
 func (a *Agent) forceLeave(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	a.proxy(ctx, r)

@@ -49,7 +49,7 @@ func API(n *node.Node) *httpd.API {
 
 	api := &httpd.API{Deny: sendDenial}
 	for _, prefix := range prefixes {
-		// Any user may ask for the status, even before the node has joined a cluster.
+		// Any user may request the status, even before the node has joined a cluster.
 		statusRoute := httpd.Route{
 			Path:  prefix + "/status",
 			Read:  node.AnyUser,

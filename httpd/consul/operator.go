@@ -12,7 +12,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// leaderAddr returns the peer address of the leader, or "" if the member knows of none.
+// leaderAddr returns the peer address of the leader, or "" if there is no known leader.
 func leaderAddr(m *node.Member) string {
 	leader := m.Status().LeaderID
 	servers, _ := m.Servers()

@@ -121,8 +121,8 @@ func sendManagementError(ctx *fasthttp.RequestCtx, r *httpd.Request, err error) 
 	}
 }
 
-// sendRejection responds to a management operation that the state machine has rejected. The members, auth and keys
-// APIs each have their own error format.
+// sendRejection responds to a management operation that the state machine has rejected. The status and the format of the
+// error depend on the API.
 func sendRejection(ctx *fasthttp.RequestCtx, r *httpd.Request, rejected *kernel.Error) {
 	isMembersAPI := r.Route.Path == membersPrefix
 	isAuthAPI := strings.HasPrefix(r.Route.Path, authPrefix)

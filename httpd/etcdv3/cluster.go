@@ -26,7 +26,7 @@ func (c *call) isOnlyVoter(id uint64) bool {
 	return len(voters) == 1 && voters[0].ID == id
 }
 
-// members returns the members of the cluster, as far as this member knows them.
+// members returns the members of the cluster, according to this member's state.
 func (c *call) members() (list []*pb.Member) {
 	members, _ := c.member.Members()
 	for _, m := range members {

@@ -98,7 +98,7 @@ func (w *watchCall) sendRejection(reason string) error {
 }
 
 // create adds a watch to the stream and confirms it. If its start revision has been compacted, the watch is canceled
-// right after the confirmation. An error ends the whole stream, so an invalid request is answered with a rejection.
+// right after the confirmation. An error ends the whole stream, so an invalid request gets a rejection instead.
 func (w *watchCall) create(r *pb.WatchCreateRequest) error {
 	if r.StartRevision < 0 {
 		return w.sendRejection(rpctypes.ErrCompacted.Error())

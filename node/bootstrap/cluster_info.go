@@ -140,7 +140,7 @@ func rootCause(err error) string {
 // queryTimeout bounds one query to a node.
 const queryTimeout = 3 * time.Second
 
-// query asks the node at addr to describe its cluster, and estimates how far the local clock is ahead of that node's. A
+// query requests a description of its cluster from the node at addr, and estimates how far the local clock is ahead of that node's. A
 // failure that a retry cannot fix is returned as a *Problem.
 func (b *Bootstrap) query(
 	ctx context.Context, addr string, credential cluster.Credential,

@@ -124,8 +124,8 @@ func (m *peerMonitor) onAppendDone(rc *rpcConn, err error) (reusable bool) {
 	return true
 }
 
-// onHeartbeatDone records the result of a heartbeat. A peer is unresponsive from a failed heartbeat until its next
-// response.
+// onHeartbeatDone records the result of a heartbeat. A peer is unresponsive from a failed heartbeat until it responds
+// to a heartbeat or announces its start.
 func (m *peerMonitor) onHeartbeatDone(peer raft.ServerID, now time.Time, err error) {
 	if err == nil {
 		m.onPeerResponse(peer)

@@ -41,7 +41,7 @@ type progressTable struct {
 }
 
 // record updates the progress of the peer at addr after it accepted req, which has the given number and start time.
-// Responses can arrive out of order, so within a term no field moves backward.
+// Responses can arrive out of order, so for the same term and address no field moves backward.
 func (p *progressTable) record(
 	id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, number uint64, began time.Time,
 ) {

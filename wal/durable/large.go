@@ -38,7 +38,7 @@ func (w *LargeWriter) Sync() error {
 	return w.syncErr
 }
 
-// Shrink frees most of a file that is about to be removed, a few megabytes at a time. Removing a large file at once
+// Shrink frees most of a file that is about to be removed, a few megabytes at a time. Removing a large file in one step
 // delays other syncs by about 200 ms per gigabyte. A file that has other hard links is left unchanged.
 func Shrink(path string) (err error) {
 	info, err := os.Lstat(path)

@@ -73,7 +73,7 @@ func (mgr *Manager) requestAdmission(ctx context.Context, addr string, credentia
 	return mgr.requestAdmissionFrom(ctx, member, credential)
 }
 
-// requestAdmissionFrom asks a member to add this idle server to its cluster, and sends the resulting identity to Wait.
+// requestAdmissionFrom requests that a member add this idle server to its cluster, and sends the resulting identity to Wait.
 func (mgr *Manager) requestAdmissionFrom(ctx context.Context, member *status, credential Credential) error {
 	request := joinRequest{Member: mgr.memberID(), PeerAddr: mgr.cfg.peerAddr()}
 	memberID, err := callWithCredential(ctx, admitMethod, mgr.cfg.anonymousClient(), member.dialed, request, credential)

@@ -212,7 +212,7 @@ func (n *Node) isIdentifiedBy(text string) bool {
 }
 
 // isKnownMember reports whether id belongs to a member of the cluster. local is this node's member. If it is nil, the
-// answer comes from the member list that another node has reported.
+// result comes from the member list that another node has reported.
 func (mgr *Manager) isKnownMember(id uint64, local *Member) bool {
 	if local != nil {
 		return local.hasMember(id)

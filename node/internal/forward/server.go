@@ -57,7 +57,7 @@ func NewServer(leader Leader, ln net.Listener, log *logs.Logger) *Server {
 }
 
 // accept serves each inbound connection on its own goroutine, until the listener is closed. Connections beyond
-// maxPeerConns are closed at once.
+// maxPeerConns are closed immediately.
 func (s *Server) accept() {
 	defer s.wg.Done()
 	for {

@@ -71,7 +71,7 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 		return configurationStep{}
 	}
 
-	// Removals and address changes are returned at once. The other steps are collected, and ranked below.
+	// Removals and address changes are returned immediately. The other steps are collected, and ranked below.
 	var transfer, promotion, waiting configurationStep
 	for _, s := range servers {
 		i := slices.IndexFunc(table, func(m kernel.Member) bool { return ServerID(m.ID) == s.ID })

@@ -85,7 +85,7 @@ type guardedMember struct{ r *Replica }
 func (m guardedMember) SaveLineage(l kernel.Lineage) error { return m.r.cfg.SaveLineage(l) }
 func (m guardedMember) SaveHadLog(ids []uint64) error      { return m.r.cfg.SaveHadLog(ids) }
 
-// LastCommitted returns the position of the last entry that this member knows to be committed. If the log cannot be
+// LastCommitted returns the position of the last entry that is known to be committed here. If the log cannot be
 // read, it falls back to the end of the applied snapshot, which is always committed.
 func (m guardedMember) LastCommitted() members.LogPosition {
 	var snapshot members.LogPosition

@@ -147,7 +147,8 @@ func (b *batcher) checkOpen() error {
 func (b *batcher) waiting() int { return len(b.queue) + b.conditions.count() }
 
 // onSynced is called after each sync of this member's log, when raft can accept the next entry. If an entry is still
-// in flight, a small batch first waits for more commands, for as long as that entry took to sync.
+// in flight, a small batch first waits for more commands, for as long as that entry took to sync, but at most for
+// maxOverlapDelay.
 func (b *batcher) onSynced() {
 	b.mu.Lock()
 	b.syncing = false

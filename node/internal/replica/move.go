@@ -104,7 +104,7 @@ func (m *Mover) serveMove(ctx context.Context, from peer.Caller, req moveRequest
 // cannot reach it. This happens if a copy of the data directory was started during a partition. The leader rejects the
 // change while the copy is running.
 func (m *Mover) reclaimAddress(ctx context.Context) {
-	// Ask the other members in turn, and act on the first up-to-date answer from this cluster.
+	// Query the other members in turn, and act on the first up-to-date response from this cluster.
 	for _, addr := range m.addresses.Others() {
 		queryCtx, cancel := context.WithTimeout(ctx, 2*m.roster.ElectionTimeout()) // the peer may query its leader
 		info, err := QueryClusterInfo(queryCtx, m.cfg.Network, addr)

@@ -74,8 +74,8 @@ func (s *snapshotter) threshold() logGrowth {
 
 // isTurn reports whether to take a snapshot now that the log has grown by this much since the one at index last.
 //
-// All members have the same log and state, so a snapshot becomes due for all of them at once, typically after a
-// compaction. Each then lets its log grow by a different fraction, of up to a half.
+// All members have the same log and state, so a snapshot becomes due for all of them at the same entry, typically
+// after a compaction. Each then lets its log grow by a different fraction, of up to a half.
 func (s *snapshotter) isTurn(last uint64, growth logGrowth) bool {
 	threshold := s.threshold()
 	if s.plan == nil || s.plan.last != last {
