@@ -99,9 +99,10 @@ func (a *Agent) Authorize(c node.Caller, need node.Permission) (*access.Access, 
 	return nil, a.checkPermission(c, need)
 }
 
-// checkPermission sends a caller's credentials to a member in a read that requires the given permission. If no member
-// is reachable and the agent has never seen authentication enabled, it accepts requests from its own host, so that an
-// operator can join it to a cluster.
+// checkPermission finds out whether a caller has a permission, by querying a member with the caller's credentials.
+//
+// If no member is reachable and the agent has never seen authentication enabled, it grants node.AnyUser to every
+// caller, and the other permissions to callers on its own host, so that an operator can join it to a cluster.
 func (a *Agent) checkPermission(c node.Caller, need node.Permission) error {
 	var path string
 	switch need {
@@ -118,14 +119,17 @@ func (a *Agent) checkPermission(c node.Caller, need node.Permission) error {
 	}
 	upstream := a.node.Upstream()
 	status, _, err := a.query(c, path)
-	memberResponded := err == nil
 	switch {
 	case status == http.StatusOK:
 		return nil
 	case status == http.StatusUnauthorized || status == http.StatusForbidden:
 		return node.ErrUnauthenticated
-	case memberResponded: // but it cannot check permissions yet
+	case err == nil: // a member responded, but cannot check permissions yet
 		return node.ErrNotCaughtUp
+	}
+
+	// No member is reachable.
+	switch {
 	case !upstream.ClusterRequiresAuth() && (need == node.AnyUser || c.SameHost):
 		return nil
 	case len(upstream.ServerURLs()) == 0:

@@ -48,16 +48,16 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) { return v.(*message).piece
 // Unmarshal implements encoding.CodecV2.
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	in := v.(*incoming)
-	return in.limited(data.Len(), func() error {
+	return in.decodeInTurn(data.Len(), func() error {
 		buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
 		defer buffer.Free()
 		return in.decode(buffer.ReadOnlyData())
 	})
 }
 
-// limited calls decode, but limits how many large requests are decoded at the same time. If the call or its connection
-// ends while the request waits for its turn, limited sets in.rejection instead.
-func (in *incoming) limited(size int, decode func() error) error {
+// decodeInTurn calls decode, but limits how many large requests are decoded at the same time. If the call or its connection
+// ends while the request waits for its turn, it sets in.rejection instead and returns nil.
+func (in *incoming) decodeInTurn(size int, decode func() error) error {
 	if size < largeRequestBytes {
 		return decode()
 	}

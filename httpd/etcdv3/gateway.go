@@ -203,7 +203,7 @@ func (j *jsonCall) RecvMsg(v any) error {
 // decodeJSON converts a request to protobuf, so that all transports decode and limit it in the same way. An empty text
 // is an empty request.
 func (in *incoming) decodeJSON(text []byte) error {
-	return in.limited(len(text), func() error {
+	return in.decodeInTurn(len(text), func() error {
 		encoded, err := in.convertRequest(text)
 		if err != nil {
 			return err

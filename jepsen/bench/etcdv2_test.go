@@ -122,7 +122,7 @@ func TestClientReconnectsAfterConnectionClose(t *testing.T) {
 }
 
 // The response of the bare server equals that of the store, except for the date.
-func TestBaselineServerResponseMatchesStoreResponse(t *testing.T) {
+func TestConstantResponseServerSendsSameResponseAsStore(t *testing.T) {
 	defer http.DefaultClient.CloseIdleConnections()
 	target, _ := startMember(t)
 	url := "http://" + target.Addresses[0] + "/v2/keys/probe"

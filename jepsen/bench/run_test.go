@@ -106,7 +106,7 @@ func TestDaemonExitFailsOnlyItsBenchmark(t *testing.T) {
 }
 
 // MinRatio replaces every threshold for etcd.
-func TestMinRatioReplacesEtcdThresholds(t *testing.T) {
+func TestMinRatioFlagOverridesDefaultThresholds(t *testing.T) {
 	missing := process.Holdfast("no/such/file")
 	config := smallConfig(t, missing, missing, "^load/.*member")
 	config.MinRatio = 0.97

@@ -56,13 +56,14 @@ func (b *Bootstrap) checkLocal(r *Request, stateBytes uint64) error {
 
 // checkAddr checks that the requested address matches the peer address, which cannot change while the node is running.
 func (b *Bootstrap) checkAddr(addr string) error {
-	host, port, _ := net.SplitHostPort(b.manager.Self().PeerAddr)
+	host, port, _ := net.SplitHostPort(b.manager.Self().PeerAddr) // validated at startup
 	if addr == "" || addr == host || addr == net.JoinHostPort(host, port) {
 		return nil
 	}
+	requestedHost := strings.Trim(addr, "[]") // JoinHostPort adds the brackets of an IPv6 address again
 	return FieldProblem("node.identity.addr",
 		"%.80q does not match this node's advertised address %s; start the agent with --initial-advertise-peer-urls http://%s",
-		addr, host, net.JoinHostPort(strings.Trim(addr, "[]"), port))
+		addr, host, net.JoinHostPort(requestedHost, port))
 }
 
 // checkJoin checks that this node can join the cluster, and returns the address of the member that responded.

@@ -45,7 +45,7 @@ func lastLine(text string) string {
 	return lines[len(lines)-1]
 }
 
-func TestSweepVerdictReflectsSeedResults(t *testing.T) {
+func TestSweepExitCodeAndSummaryLine(t *testing.T) {
 	dull := passedRun(0)
 	dull.report.Stats = sim.Stats{}
 	dulls := map[uint64]runResult{}

@@ -80,7 +80,7 @@ func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 // startRaft starts a raft instance on the stores, and the goroutines that track its leader and its
 // own leadership.
 func (r *Replica) startRaft() error {
-	// raft's main loop blocks on sends to notify, so the session manager must receive promptly.
+	// raft reports each change of leadership on notify, and blocks if the buffer is full.
 	notify := make(chan bool, 8)
 	var started atomic.Pointer[raft.Raft] // nil while NewRaft runs, which also writes the term
 	stable := stableStore{
@@ -111,14 +111,15 @@ func (r *Replica) startRaft() error {
 		return errors.Join(fmt.Errorf("start raft: %w", err), created.Shutdown().Error())
 	}
 
-	seen := r.observeRaft(rf)
+	// Make the instance available to the other components, and start the goroutines that follow it.
+	leaderChanges := r.observeRaft(rf)
 	started.Store(rf.Raft)
 	observeRole(rf.Raft, r.cfg.Observer)
 	r.raft.Store(rf)
 	r.gate.noteProgress()
 	rf.updateTimeouts()
 	r.raftTasks.Go(func() { r.sessions.run(rf, notify) })
-	r.raftTasks.Go(func() { r.leader.track(rf, seen, r.forwardClient) })
+	r.raftTasks.Go(func() { r.leader.track(rf, leaderChanges, r.forwardClient) })
 	if r.cfg.Mux.Identity().Lineage != (kernel.Lineage{}) { // peers with a lineage reject a member that has none
 		r.transport.AnnounceStart(r.knownPeers(rf))
 	}

@@ -290,7 +290,7 @@ func TestFullBacklogDoesNotEndWatchWithoutEvents(t *testing.T) {
 	assert.NotContains(t, ended, idle)
 }
 
-func TestWatchOutlastsAnotherThatOverflowsBacklog(t *testing.T) {
+func TestBacklogOverflowCancelsOnlyTheLargestWatch(t *testing.T) {
 	f := newFixture(t)
 	const small = 1
 	f.watch(mvcc.Span{Key: "large"})

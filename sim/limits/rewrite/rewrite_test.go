@@ -17,7 +17,7 @@ import (
 
 // A limit that was renamed or deleted would otherwise be varied without any effect. One that is no longer compared
 // would be reported only by a sweep, as a probe that is never reached.
-func TestEveryLimitIsUsedAndCompared(t *testing.T) {
+func TestEveryListedLimitIsEnforcedInTheSource(t *testing.T) {
 	rewritten := map[string]string{} // keyed by package
 	for _, folder := range Folders() {
 		paths, err := filepath.Glob(filepath.Join("../../..", folder, "*.go"))

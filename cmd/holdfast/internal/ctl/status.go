@@ -110,22 +110,21 @@ func (s *clusterStatus) allReady() bool { return s.Confirmed && s.serves() }
 func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration) (last client.Response, lastErr error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for first := true; ; first = false {
-		response, err := c.Get(ctx, statusPath, url.Values{"fresh": {"true"}})
-		timedOut := ctx.Err() != nil && err != nil
-		if timedOut && !first { // the previous result says more than the timeout
-			return last, lastErr
-		}
-		if isFinalStatus(response, err) {
-			return response, err
-		}
-		last, lastErr = response, err
+	query := url.Values{"fresh": {"true"}}
+	last, lastErr = c.Get(ctx, statusPath, query)
+	for !isFinalStatus(last, lastErr) {
 		select {
 		case <-time.After(waitInterval):
 		case <-ctx.Done():
 			return last, lastErr
 		}
+		response, err := c.Get(ctx, statusPath, query)
+		if err != nil && ctx.Err() != nil {
+			break // report the previous status, which is more useful than a timeout error
+		}
+		last, lastErr = response, err
 	}
+	return last, lastErr
 }
 
 // isFinalStatus reports whether the result of a status request shows that all members are ready, or is a failure that
