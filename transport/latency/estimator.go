@@ -15,6 +15,9 @@ const (
 	// lifetimeFactor is how long an operation counts, in multiples of its duration. Without this limit, a peer that was
 	// slow before it stopped would be considered slow forever.
 	lifetimeFactor = 30
+	// typicalLifetimeFactor replaces lifetimeFactor in Typical, which needs a third of the window. An idle disk is
+	// sampled too rarely to fill that within lifetimeFactor.
+	typicalLifetimeFactor = 2 * lifetimeFactor
 	// minTypicalSamples is the number of operations below which none is typical.
 	minTypicalSamples = 4
 )
@@ -91,7 +94,7 @@ func (e *Estimator) Typical(now time.Time) time.Duration {
 	durations := make([]time.Duration, min(e.count, window))
 	for i := range durations {
 		sample := e.samples[i]
-		if sample.At(now) > 0 { // an expired sample counts as 0
+		if now.Sub(sample.End) <= typicalLifetimeFactor*min(sample.Took, Max) { // an expired sample counts as 0
 			durations[i] = sample.Took
 		}
 	}

@@ -97,6 +97,10 @@ func testRestartOnSlowDisks(t *testing.T, size int, delay time.Duration) {
 	}
 	term := c.live[c.leader()].Status().Term
 	time.Sleep(time.Minute)
+	for range 20 {
+		time.Sleep(delay / 2)
+		require.NotEmpty(t, c.live[0].timing.Warnings(), "the warning of an idle member is steady")
+	}
 	for _, r := range c.live {
 		_, err := r.Propose(context.Background(), Unprivileged(), set("/k", "second"))
 		require.NoError(t, err)
