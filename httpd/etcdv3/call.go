@@ -217,7 +217,7 @@ func receiveAll[R any, P request[R], T any](c *call, capacity int, convert func(
 		// the limit for that long.
 		previousSize := 0
 		releasePrevious := func() { c.conn.Hold(-previousSize) }
-		defer context.AfterFunc(ctx, releasePrevious)
+		defer func() { context.AfterFunc(ctx, releasePrevious) }()
 
 		for ctx.Err() == nil {
 			r, size, err := receive[R, P](c)
