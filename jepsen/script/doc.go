@@ -17,7 +17,7 @@
 //	ready NODE...                wait until /health succeeds; fails if the process exits
 //	terminate [NODE...]          send SIGTERM and expect a clean exit; without NODEs, signal all background commands
 //	crash NODE...                send SIGKILL
-//	signal INT|QUIT NODE         send a signal without waiting
+//	interrupt NODE               send SIGINT without waiting
 //	exited CODE NODE...          wait for an exit with this code (-1: killed by a signal)
 //	on NODE ARG...               run the holdfast CLI against a node
 //

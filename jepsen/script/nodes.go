@@ -131,25 +131,25 @@ func (s *state) crash(names []string) error {
 	return s.eachNode(names, func(_ context.Context, n *node) error { return n.Kill() })
 }
 
-func (s *state) signal(args []string) error {
-	signal, ok := map[string]os.Signal{"INT": syscall.SIGINT, "QUIT": syscall.SIGQUIT}[args[0]]
-	pid := s.node(args[1]).PID()
-	if !ok || pid == 0 {
-		s.ts.Fatalf("usage: signal INT|QUIT NODE, for a running node")
+func (s *state) interrupt(args []string) error {
+	pid := s.node(args[0]).PID()
+	if pid == 0 {
+		s.ts.Fatalf("%s is not running", args[0])
 	}
 	p, err := os.FindProcess(pid)
 	if err != nil {
 		return err
 	}
-	return p.Signal(signal)
+	return p.Signal(os.Interrupt)
 }
 
 func (s *state) exited(args []string) error {
 	want := s.number(args[0])
 	return s.eachNode(args[1:], func(ctx context.Context, n *node) error {
-		code, _, err := n.Wait(ctx)
+		code, signal, err := n.Wait(ctx)
 		if err == nil && code != want {
-			err = fmt.Errorf("%s exited with code %d, want %d", n.Name, code, want)
+			err = fmt.Errorf("%s exited with code %d (signal %d), want %d; its last output:\n%s",
+				n.Name, code, signal, want, n.LogTail())
 		}
 		return err
 	})

@@ -60,7 +60,7 @@ func verbs() map[string]verb {
 		"ready":     {minArgs: 1, run: (*state).ready},
 		"terminate": {minArgs: 0, run: (*state).terminate},
 		"crash":     {minArgs: 1, run: (*state).crash},
-		"signal":    {minArgs: 2, run: (*state).signal},
+		"interrupt": {minArgs: 1, run: (*state).interrupt},
 		"exited":    {minArgs: 2, run: (*state).exited},
 		"on":        {minArgs: 2, run: (*state).on},
 
