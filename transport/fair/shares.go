@@ -3,32 +3,13 @@ package fair
 import (
 	"container/list"
 	"iter"
-	"net"
 )
-
-// Client identifies the holder of a share.
-type Client struct {
-	// Host is the connection's remote address, without the port.
-	Host string
-	// Origin is the client on whose behalf a proxy at Host claims to act, or "". It need not be verified:
-	// it only subdivides the share of Host.
-	Origin string
-}
-
-// ClientAt returns the client at the remote address of a connection.
-func ClientAt(addr net.Addr) Client {
-	host, _, err := net.SplitHostPort(addr.String())
-	if err != nil {
-		host = addr.String()
-	}
-	return Client{Host: host}
-}
 
 // Shares records which client holds which items. The zero value is empty. It is not safe for concurrent use. Results
 // never depend on map iteration order, because the simulator requires determinism.
 type Shares[T any] struct{ root Share[T] }
 
-// Share is a node of the tree in Shares, whose levels are hosts, origins and items.
+// Share is a node of the tree in Shares, whose levels are users, hosts, origins and items.
 type Share[T any] struct {
 	item     T
 	name     string
@@ -41,7 +22,7 @@ type Share[T any] struct {
 
 // Add records that c holds an item of the given weight, and returns a handle to pass to Remove.
 func (s *Shares[T]) Add(c Client, item T, weight int) *Share[T] {
-	leaf := s.root.group(c.Host).group(c.Origin).adopt(&Share[T]{item: item})
+	leaf := s.root.group(c.User).group(c.Host).group(c.Origin).adopt(&Share[T]{item: item})
 	for n := leaf; n != nil; n = n.parent {
 		n.weight += weight
 	}
@@ -86,7 +67,9 @@ func (s *Shares[T]) Remove(leaf *Share[T]) bool {
 func (s *Shares[T]) Total() int { return s.root.weight }
 
 // Held returns the weight of a client's items.
-func (s *Shares[T]) Held(c Client) int { return s.root.child(c.Host).child(c.Origin).total() }
+func (s *Shares[T]) Held(c Client) int {
+	return s.root.child(c.User).child(c.Host).child(c.Origin).total()
+}
 
 func (n *Share[T]) child(name string) *Share[T] {
 	if n == nil {
@@ -103,25 +86,25 @@ func (n *Share[T]) total() int {
 }
 
 // Largest selects the client to preempt in favor of c, and returns its items, oldest first. It picks the largest origin
-// on the largest host, preferring c in a tie. lead is how much more that client holds than c; if their hosts differ,
-// the host totals are compared.
+// on the largest host of the largest user, preferring c in a tie. lead is how much more that client holds than c, at
+// the first of these levels at which they differ.
 func (s *Shares[T]) Largest(c Client) (items iter.Seq[T], lead int) {
-	ownHost := s.root.child(c.Host)
-	host := s.root.largestChild(ownHost)
-	if host == nil {
-		return func(func(T) bool) {}, 0 // there are no items
+	if s.root.children.Len() == 0 {
+		return s.All(), 0
 	}
-
-	var origin *Share[T]
-	if host == ownHost {
-		ownOrigin := host.child(c.Origin)
-		origin = host.largestChild(ownOrigin)
-		lead = origin.weight - ownOrigin.total()
-	} else {
-		origin = host.largestChild(nil)
-		lead = host.weight - ownHost.total()
+	n := &s.root
+	same := true // n is one of c's own nodes
+	for _, name := range [...]string{c.User, c.Host, c.Origin} {
+		if !same {
+			n = n.largestChild(nil)
+			continue
+		}
+		own := n.child(name)
+		n = n.largestChild(own)
+		same = n == own
+		lead = n.weight - own.total()
 	}
-	return func(yield func(T) bool) { origin.walk(yield) }, lead
+	return func(yield func(T) bool) { n.walk(yield) }, lead
 }
 
 // largestChild returns the child with the most weight, or nil if n has no children. A tie goes to preferred, which may
@@ -152,6 +135,15 @@ func (n *Share[T]) walk(yield func(T) bool) bool {
 		}
 	}
 	return true
+}
+
+// peekNext returns the item that popNext would remove. s must not be empty.
+func (s *Shares[T]) peekNext() T {
+	n := &s.root
+	for n.children.Len() > 0 {
+		n = n.children.Front().Value.(*Share[T])
+	}
+	return n.item
 }
 
 // popNext removes and returns the oldest item of the next client in round-robin order. s must not be empty.

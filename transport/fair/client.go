@@ -1,0 +1,33 @@
+package fair
+
+import (
+	"cmp"
+	"net"
+)
+
+// Client identifies the holder of a share.
+type Client struct {
+	// User is the authenticated user or token, Guests for a client without valid credentials, or "" if clients are
+	// known only by their addresses. All addresses of a user have one share together.
+	User string
+	// Host is the connection's remote address, without the port.
+	Host string
+	// Origin is the client on whose behalf a proxy at Host claims to act, or "". It need not be verified:
+	// it only subdivides the share of Host.
+	Origin string
+}
+
+// Guests is the Client.User of all clients without valid credentials while authentication is enabled.
+const Guests = "\x00guests"
+
+// ClientAt returns the client at the remote address of a connection.
+func ClientAt(addr net.Addr) Client {
+	host, _, err := net.SplitHostPort(addr.String())
+	if err != nil {
+		host = addr.String()
+	}
+	return Client{Host: host}
+}
+
+// owner returns the name of the share that the client draws on: its user or, if it has none, its host.
+func (c Client) owner() string { return cmp.Or(c.User, c.Host) }
