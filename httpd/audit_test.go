@@ -3,6 +3,7 @@ package httpd
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -83,6 +84,49 @@ func TestAuditLogRecordsManagementAndDenials(t *testing.T) {
 		assert.Equal(t, r.want, got)
 	}
 	assert.Empty(t, log)
+}
+
+// A request requires the root role if it is denied to a user who may access every key. This finds such requests by
+// trying them, so it would also find a handler that checks for the role itself.
+func TestRoutesThatRequireRootAreAudited(t *testing.T) {
+	f := secured(t)
+	f.setAuth("PUT", "roles/ann", `{"role":"ann","grant":{"kv":{"read":["/*"],"write":["/*"]}}}`)
+	log := make(auditLines, 10)
+	f.server.audit = &audit{to: log}
+	// send returns the response's status, and the entries that the request has added to the log.
+	send := func(user, method, path string) (status int, lines []auditLine) {
+		resp, _ := f.dial().roundTrip(method, path, "", basicAuth(user))
+		for len(log) > 0 {
+			lines = append(lines, <-log)
+		}
+		return resp.StatusCode, lines
+	}
+
+	tested := 0
+	for _, route := range f.server.clientRoutes {
+		if strings.HasPrefix(route.Path, "/v3") { // package etcdv3 tests its methods
+			continue
+		}
+		for _, method := range []string{"GET", "POST", "PUT", "DELETE"} {
+			if route.Path == "/v2/auth/enable" && method == "DELETE" { // this would end the test
+				continue
+			}
+			status, _ := send("ann", method, route.Path)
+			if status != http.StatusUnauthorized && status != http.StatusForbidden {
+				continue
+			}
+			rootStatus, lines := send("root", method, route.Path)
+			if rootStatus == status { // the request is rejected for another reason
+				continue
+			}
+			tested++
+			if assert.Len(t, lines, 1, "%s %s", method, route.Path) {
+				assert.Equal(t, "root", lines[0].User)
+				assert.True(t, lines[0].Allowed)
+			}
+		}
+	}
+	assert.NotZero(t, tested)
 }
 
 // Only missing permissions are denials. A directory that gets a value, and statistics that only the leader has, are not in

@@ -130,12 +130,22 @@ func roleRevokePermission(_ *call, r *pb.AuthRoleRevokePermissionRequest) (auth.
 	return auth.RevokeRange(r.Role, spanOf(r.Key, r.RangeEnd)), nil
 }
 
-// requireRootUnless denies a caller without the root role, unless it is a user for whom own returns true.
+// requireRoot denies a caller without the root role, and audits the call otherwise. It is for methods that any user
+// may call, but with some requests that are only for root.
+func (c *call) requireRoot() error {
+	if err := c.server.node.Check(c.access, c.caller, root); err != nil {
+		return err
+	}
+	c.audit(auditAllowed)
+	return nil
+}
+
+// requireRootUnless is like requireRoot, but also allows a user for whom own returns true.
 func (c *call) requireRootUnless(own func(*access.User) bool) error {
 	if u := c.server.node.UserOf(c.access, c.caller); u != nil && own(u) {
 		return nil
 	}
-	return c.server.node.Check(c.access, c.caller, root)
+	return c.requireRoot()
 }
 
 // serveUserGet responds with the roles of a user. Without the root role, users may look up only themselves.

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"holdfast/httpd"
 	"holdfast/node"
@@ -110,6 +112,78 @@ func TestV3CallsRequirePermissions(t *testing.T) {
 	assert.Contains(t, members[1].audit.String(),
 		`"user":"ann","method":"gRPC","path":"/etcdserverpb.KV/Put","allowed":false`)
 	assert.Contains(t, members[0].audit.String(), `"method":"gRPC","path":"/etcdserverpb.Auth/AuthEnable","allowed":true`)
+}
+
+// requestVariants returns the empty request of a method, and one for each scalar field and enum value, as JSON.
+func requestVariants(m Method) []string {
+	variants := []string{`{}`}
+	request, _ := m.schema()
+	fields := request.ProtoReflect().Descriptor().Fields()
+	for i := range fields.Len() {
+		field := fields.Get(i)
+		var values []string
+		switch kind := field.Kind(); {
+		case field.IsList() || kind == protoreflect.MessageKind:
+			continue
+		case kind == protoreflect.EnumKind:
+			for j := range field.Enum().Values().Len() {
+				values = append(values, fmt.Sprint(field.Enum().Values().Get(j).Number()))
+			}
+		case kind == protoreflect.BoolKind:
+			values = []string{`true`}
+		case kind == protoreflect.StringKind:
+			values = []string{`"none"`}
+		case kind == protoreflect.BytesKind:
+			values = []string{`'key'`}
+		default:
+			values = []string{`600`}
+		}
+		for _, value := range values {
+			variants = append(variants, fmt.Sprintf(`{%q: %s}`, field.Name(), value))
+		}
+	}
+	return variants
+}
+
+// A request requires the root role if it is denied to a user who may access every key. This finds such requests by
+// trying them, so it also covers the handlers that check for the role themselves.
+func TestCallsThatRequireRootAreAudited(t *testing.T) {
+	m := startMember(t, httpd.Limits{})
+	m.secure()
+	m.login("root", m).script(
+		"/auth/role/grant", `{"name": "app", "perm": {"permType": "READWRITE", "key": "AA==", "range_end": "AA=="}}`, ok)
+	annToken := m.login("ann", m).token
+	rootToken := m.login("root", m).token
+
+	var checkedByHandler []string
+	for _, method := range Methods() {
+		// Streams and locks may never respond, and AuthDisable would end the test.
+		mayBlock := method.shape != single && method.Need != root
+		if method.Path == "" || mayBlock || method.Path == "/auth/disable" {
+			continue
+		}
+		statusFor := func(token, body string) int {
+			c := m.connectJSON()
+			defer c.conn.Close()
+			c.token = token
+			c.send("/v3"+method.Path, body)
+			status, _ := c.receive()
+			return status
+		}
+		entry := fmt.Sprintf(`"user":"root","method":"gRPC","path":%q,"allowed":true`, method.Name)
+		for _, body := range requestVariants(method) {
+			if statusFor(annToken, body) != http.StatusForbidden {
+				continue
+			}
+			before := strings.Count(m.audit.String(), entry)
+			statusFor(rootToken, body)
+			assert.Equal(t, before+1, strings.Count(m.audit.String(), entry), "%s %s", method.Name, body)
+			if method.Need != root {
+				checkedByHandler = append(checkedByHandler, method.Path)
+			}
+		}
+	}
+	assert.Subset(t, checkedByHandler, []string{"/maintenance/alarm", "/auth/user/get", "/auth/role/get"})
 }
 
 // The v2 API has the same users and accepts their tokens, but range permissions and the missing guest role grant

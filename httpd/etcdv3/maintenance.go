@@ -76,7 +76,7 @@ func serveAlarm(c *call, r *pb.AlarmRequest) error {
 		})
 		return c.sendProto(&pb.AlarmResponse{Header: c.currentHeader(), Alarms: alarms})
 	}
-	if err := c.server.node.Check(c.access, c.caller, root); err != nil {
+	if err := c.requireRoot(); err != nil {
 		return err
 	}
 	if r.Action == pb.AlarmRequest_ACTIVATE {
