@@ -19,15 +19,18 @@ type BrowserPolicy struct {
 	// accepts all. If Hosts is empty, names without a dot are accepted. IP addresses and localhost always are, because
 	// DNS rebinding needs a name that the attacker controls.
 	Hosts []string
+	// BrowsersOnly limits the check of the Host header to requests from browsers, and accepts names without a dot. It
+	// is for a node that clients may reach under names that it does not know, such as that of a load balancer.
+	BrowsersOnly bool
 }
 
 var (
 	headerOrigin    = []byte("Origin")
 	headerFetchSite = []byte("Sec-Fetch-Site")
+	headerFetchMode = []byte("Sec-Fetch-Mode")
 )
 
-// acceptsHost reports whether the Host header is safe from DNS rebinding. That is the case if it is empty, an IP
-// address, localhost or one of p.Hosts. If p.Hosts is empty, names without a dot are accepted too.
+// acceptsHost reports whether a request is safe from DNS rebinding. See the fields Hosts and BrowsersOnly.
 func (p *BrowserPolicy) acceptsHost(h *fasthttp.RequestHeader) bool {
 	host := UnsafeString(h.Host())
 	// Strip the port. A colon within brackets belongs to an IPv6 address.
@@ -37,14 +40,36 @@ func (p *BrowserPolicy) acceptsHost(h *fasthttp.RequestHeader) bool {
 	if host == "" || host == "-" { // headNormalizer replaces an empty Host with "-"
 		return true
 	}
-	if len(p.Hosts) == 0 && !strings.Contains(host, ".") {
+	if (len(p.Hosts) == 0 || p.BrowsersOnly) && !strings.Contains(host, ".") {
 		return true
 	}
 	if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil {
 		return true
 	}
 	host = strings.TrimSuffix(host, ".")
-	return strings.EqualFold(host, "localhost") || matchesAny(p.Hosts, host)
+	if strings.EqualFold(host, "localhost") || matchesAny(p.Hosts, host) {
+		return true
+	}
+	// A page cannot forge its origin, and an allowed origin does not need DNS rebinding to get access.
+	return p.BrowsersOnly && (!isFromBrowser(h) || p.allowedOrigin(h) != "")
+}
+
+// isFromBrowser reports whether a request may come from a web page, even one that tries to hide it.
+//
+// After DNS rebinding, a GET is a same-origin request without TLS, so it has neither an Origin nor a Sec-Fetch header.
+// Some browsers also let the page replace the User-Agent. A page can replace or empty Accept-Language too, but cannot
+// remove it.
+func isFromBrowser(h *fasthttp.RequestHeader) bool {
+	if len(h.PeekCanonical(headerOrigin)) > 0 || len(h.PeekCanonical(headerFetchSite)) > 0 {
+		return true
+	}
+	if bytes.HasPrefix(h.UserAgent(), []byte("Mozilla/")) {
+		return true
+	}
+	// The fetch function of Node.js sends Accept-Language, and Sec-Fetch-Mode without Sec-Fetch-Site. Browsers send
+	// both or neither, and a page cannot set them.
+	isNodeJS := len(h.PeekCanonical(headerFetchMode)) > 0
+	return !isNodeJS && len(h.PeekAll(fasthttp.HeaderAcceptLanguage)) > 0
 }
 
 func matchesAny(list []string, name string) bool {

@@ -11,6 +11,9 @@ func TestBrowserPolicyChecksOriginAndHost(t *testing.T) {
 	const app, evil = "https://app.example", "Origin: http://evil.example"
 	cors := BrowserPolicy{Origins: []string{app}}
 	hosts := BrowserPolicy{Hosts: []string{"store.example"}}
+	exposed := BrowserPolicy{Origins: []string{app}, Hosts: []string{"store.example"}, BrowsersOnly: true}
+	const firefox = "User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0"
+	const service = "store.default.svc:2379"
 	f := newFixture(t, Limits{})
 	f.put("/k", "v")
 	for _, c := range []struct {
@@ -36,6 +39,20 @@ func TestBrowserPolicyChecksOriginAndHost(t *testing.T) {
 		{policy: hosts, method: "GET", host: "10.0.0.1", status: 200},
 		{policy: hosts, method: "GET", host: "other", status: 421},
 		{policy: BrowserPolicy{Hosts: []string{"*"}}, method: "GET", host: "evil.example", status: 200},
+		{policy: exposed, method: "GET", host: service, status: 200},
+		{policy: exposed, method: "PUT", host: service, header: "User-Agent: Go-http-client/1.1", status: 200},
+		{policy: exposed, method: "PUT", host: service, header: "Accept-Language: *\r\nSec-Fetch-Mode: cors", status: 200},
+		{policy: exposed, method: "PUT", host: service, header: "Origin: " + app, status: 200, allowOrigin: app},
+		{policy: exposed, method: "GET", host: "store.example", header: firefox, status: 200},
+		{policy: exposed, method: "GET", host: "store:2379", header: firefox, status: 200},
+		{policy: exposed, method: "GET", host: "10.0.0.1:2379", header: firefox, status: 200},
+		{policy: exposed, method: "GET", host: "evil.example", header: firefox, status: 421},
+		{policy: exposed, method: "GET", host: "evil.", header: firefox, status: 421},
+		{policy: exposed, method: "PUT", host: "evil.example", header: evil, status: 421},
+		{policy: exposed, method: "PUT", host: "evil.example", header: "Origin: null", status: 421},
+		{policy: exposed, method: "GET", host: "evil.example", header: "Sec-Fetch-Site: same-origin", status: 421},
+		{policy: exposed, method: "GET", host: "evil.example", header: "User-Agent: curl\r\nAccept-Language: en", status: 421},
+		{policy: exposed, method: "GET", host: "evil.example", header: "User-Agent: curl\r\naccept-language:", status: 421},
 		{policy: cors, method: "PUT", host: "h", header: "Origin: " + app, status: 200, allowOrigin: app},
 		{policy: cors, method: "PUT", host: "h", header: "Origin: " + app + ".evil.example", status: 403},
 		{policy: cors, method: "GET", host: "h", status: 200},

@@ -51,7 +51,7 @@ func flags() []cli.Flag {
 				"comma-separated `URLS` to listen on for /healthz, /readyz, /metrics, /debug/kernel"),
 			b.text("cors", "", "comma-separated `ORIGINS` allowed to send cross-origin requests, or * for all"),
 			b.text("host-whitelist", "",
-				"comma-separated host `NAMES` accepted in non-TLS requests, or * for all (default: local names when listening on loopback, otherwise all)"),
+				"comma-separated host `NAMES` accepted in non-TLS requests, or * for all (default: local and advertised names; unless listening on loopback, only browsers are restricted)"),
 		}),
 		cmdline.Category("Client APIs", apiFlags(b), []cli.Flag{
 			b.enabled("enable-grpc-gateway",

@@ -208,14 +208,12 @@ func isOrigin(text string) bool {
 	return strings.EqualFold(text, u.Scheme+"://"+u.Host) && !strings.Contains(text, "*")
 }
 
-// browserPolicy parses --cors and --host-whitelist. Without a whitelist, the Host header is checked only if all client
-// URLs are loopback addresses, because other nodes may be reached under any name.
+// browserPolicy parses --cors and --host-whitelist. Without a whitelist, a node that other machines can reach checks
+// the Host header only for browsers, because its other clients may use any name.
 func (p *optionParser) browserPolicy(o *Options) (policy httpd.BrowserPolicy) {
 	policy.Origins = p.corsOrigins()
 	policy.Hosts = p.whitelistedHosts()
-	if len(policy.Hosts) == 0 && isExposed(o.ListenClientURLs) {
-		policy.Hosts = []string{"*"}
-	}
+	policy.BrowsersOnly = len(policy.Hosts) == 0 && isExposed(o.ListenClientURLs)
 
 	// Clients must be able to use the names that the node advertises.
 	for _, u := range o.AdvertiseClientURLs {

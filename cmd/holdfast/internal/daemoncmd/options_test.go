@@ -110,11 +110,14 @@ func TestDaemonFlagsTakeEffect(t *testing.T) {
 		"--cors", "https://a.example/, http://b:1", "--host-whitelist", "store.example:2379"))
 }
 
-// Only a node on loopback addresses checks the Host header by default.
-func TestHostCheckIsDefaultOnlyOnLoopback(t *testing.T) {
-	assert.Equal(t, []string{"*"},
-		optionsOf(t, "--listen-client-urls", "http://127.0.0.1:1,http://10.0.0.1:1").Browsers.Hosts)
-	assert.Equal(t, []string{"a.example"}, optionsOf(t, "--advertise-client-urls", "http://a.example:1").Browsers.Hosts)
+func TestExposedNodeChecksHostOnlyForBrowsersByDefault(t *testing.T) {
+	const exposed = "--listen-client-urls=http://127.0.0.1:1,http://10.0.0.1:1"
+	const advertised = "--advertise-client-urls=http://a.example:1"
+	assert.Equal(t, httpd.BrowserPolicy{Hosts: []string{"a.example"}, BrowsersOnly: true},
+		optionsOf(t, exposed, advertised).Browsers)
+	assert.Equal(t, httpd.BrowserPolicy{Hosts: []string{"a.example"}}, optionsOf(t, advertised).Browsers)
+	assert.Equal(t, httpd.BrowserPolicy{Hosts: []string{"b.example", "a.example"}},
+		optionsOf(t, exposed, advertised, "--host-whitelist=b.example").Browsers)
 }
 
 // The order of precedence is command line, environment, file, defaults. In the file, a value may be a list.
