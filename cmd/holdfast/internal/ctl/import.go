@@ -171,6 +171,15 @@ func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 			return err
 		}
 	}
+	dir, err := file.ExpiringDirectory(ctx, c)
+	if err != nil {
+		return requestError("import", c, err)
+	}
+	if dir != "" {
+		err := fmt.Errorf("the imported keys would expire with the existing directory %.200q", dir)
+		return commandError("import", name, codedError{error: err, code: exitCondition},
+			`nothing was changed; remove its TTL with "holdfast updatedir --ttl 0", or remove the directory`)
+	}
 	if err := file.Write(ctx, c); err != nil {
 		return commandError("import", name, err,
 			"the preceding keys were written; fix the cause, and run the command again with --yes")

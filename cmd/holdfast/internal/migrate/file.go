@@ -8,6 +8,8 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -147,6 +149,39 @@ func ReadFile(r io.Reader) (*File, error) {
 	return f, nil
 }
 
+// ExpiringDirectory returns the path of a directory that has a TTL in the cluster but not in the file, and that would
+// delete v2 keys of the file when it expires. It returns "" if there is none. It skips directories that the client may
+// not read.
+func (f *File) ExpiringDirectory(ctx context.Context, c *client.Client) (string, error) {
+	skip := map[string]bool{"/": true}
+	for _, n := range f.V2 {
+		dir := string(n.Key)
+		if n.TTL > 0 {
+			skip[dir] = true
+		}
+		if !n.Dir || n.TTL > 0 {
+			dir = path.Dir(dir)
+		}
+		for ; !skip[dir]; dir = path.Dir(dir) {
+			skip[dir] = true
+			existing, err := c.GetKey(ctx, dir+"/", nil)
+			if err != nil && !isMissingOrDenied(err) {
+				return "", err
+			}
+			if existing.Node.Dir && existing.Node.Expiration != "" {
+				return dir, nil
+			}
+		}
+	}
+	return "", nil
+}
+
+func isMissingOrDenied(err error) bool {
+	storeErr, rejected := errors.AsType[*client.StoreError](err)
+	codes := []kernel.Code{kernel.CodeKeyNotFound, kernel.CodeNotDir, kernel.CodeUnauthorized}
+	return rejected && slices.Contains(codes, kernel.Code(storeErr.Code))
+}
+
 // Write stores the keys in a cluster, overwriting existing ones. It is not atomic, but it is safe to retry.
 func (f *File) Write(ctx context.Context, c *client.Client) error {
 	for _, n := range f.V2 {
@@ -159,7 +194,7 @@ func (f *File) Write(ctx context.Context, c *client.Client) error {
 
 // writeV3 stores the v3 keys in batches, and grants each lease before its first use.
 func (f *File) writeV3(ctx context.Context, c *client.Client) error {
-	granted := map[int64]bool{0: true} // 0 means no lease
+	leases := map[int64]*pb.LeaseGrantResponse{} // by ID in the file
 	maxOps := mvcc.DefaultTxnOps
 	for rest := f.V3; len(rest) > 0; {
 		var txn pb.TxnRequest
@@ -169,13 +204,14 @@ func (f *File) writeV3(ctx context.Context, c *client.Client) error {
 			if size > batchBytes && len(txn.Success) > 0 {
 				break
 			}
-			if !granted[kv.Lease] {
-				if err := f.grantLease(ctx, c, kv.Lease); err != nil {
-					return err
+			if kv.Lease != 0 && leases[kv.Lease] == nil {
+				lease, err := f.grantLease(ctx, c, kv.Lease)
+				if err != nil {
+					return fmt.Errorf("lease %d: %w", kv.Lease, err)
 				}
-				granted[kv.Lease] = true
+				leases[kv.Lease] = lease
 			}
-			put := &pb.PutRequest{Key: []byte(kv.Key), Value: []byte(kv.Value), Lease: kv.Lease}
+			put := &pb.PutRequest{Key: []byte(kv.Key), Value: []byte(kv.Value), Lease: leases[kv.Lease].GetID()}
 			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
 		}
 		err := c.WriteV3(ctx, "kv/txn", &txn, new(pb.TxnResponse))
@@ -189,15 +225,34 @@ func (f *File) writeV3(ctx context.Context, c *client.Client) error {
 			return fmt.Errorf("v3 keys from %.200q: %w", txn.Success[0].GetRequestPut().Key, err)
 		}
 	}
+	for id, lease := range leases {
+		if err := checkLease(ctx, c, lease); err != nil {
+			return fmt.Errorf("lease %d: %w", id, err)
+		}
+	}
 	return nil
 }
 
-// grantLease grants one of the file's leases, unless the cluster already has a lease with that ID.
-func (f *File) grantLease(ctx context.Context, c *client.Client, id int64) error {
-	request := &pb.LeaseGrantRequest{ID: id, TTL: f.Leases[id]}
-	err := c.WriteV3(ctx, "lease/grant", request, new(pb.LeaseGrantResponse))
-	if err != nil && !errors.Is(err, rpctypes.ErrLeaseExist) {
-		return fmt.Errorf("lease %d: %w", id, err)
+// grantLease grants one of the file's leases. It keeps the ID unless that is in use. An existing lease is never reused,
+// because any user could have created it, with any TTL.
+func (f *File) grantLease(ctx context.Context, c *client.Client, id int64) (*pb.LeaseGrantResponse, error) {
+	granted := new(pb.LeaseGrantResponse)
+	err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{ID: id, TTL: f.Leases[id]}, granted)
+	if errors.Is(err, rpctypes.ErrLeaseExist) {
+		err = c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{TTL: f.Leases[id]}, granted)
+	}
+	return granted, err
+}
+
+// checkLease fails if a lease was replaced by one with a different TTL, which any user can do until it has keys. A
+// lease that has expired is not an error.
+func checkLease(ctx context.Context, c *client.Client, granted *pb.LeaseGrantResponse) error {
+	var current pb.LeaseTimeToLiveResponse
+	if err := c.ReadV3(ctx, "lease/timetolive", &pb.LeaseTimeToLiveRequest{ID: granted.ID}, &current); err != nil {
+		return err
+	}
+	if exists := current.GrantedTTL != 0; exists && current.GrantedTTL != granted.TTL {
+		return fmt.Errorf("another client has changed its TTL from %d to %d seconds", granted.TTL, current.GrantedTTL)
 	}
 	return nil
 }

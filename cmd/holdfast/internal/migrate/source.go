@@ -157,23 +157,34 @@ func (s *Source) Read(ctx context.Context) (*Copy, error) {
 			return nil, fmt.Errorf("v3 API: %w", err)
 		}
 	}
-	if s.v2 != nil {
-		v3Protected := s.v3 != nil && s.v3.token != ""
-		err := s.v2.readAccess(ctx, &c.access, v3Protected)
-		c.noteAccessError("v2", err)
-	}
-	if s.v3 != nil {
-		err := s.v3.retry(ctx, func(ctx context.Context) error { return s.v3.readAccess(ctx, &c.access) })
-		c.noteAccessError("v3", err)
-	}
+	c.access = s.readAccess(ctx, c)
 	return c, nil
 }
 
-// noteAccessError records a failure to read users and roles, which requires more permissions than reading keys.
-func (c *Copy) noteAccessError(api string, err error) {
-	if err != nil {
-		c.warn("%s users and roles are not imported completely: %v", api, err)
+// errUnprotected is the reason why the users and roles of an API without authentication are not imported.
+var errUnprotected = errors.New("authentication is disabled for that API, so anyone could have created them")
+
+// readAccess returns the users and roles of both APIs. Reading them requires more permissions than reading keys, so a
+// failure only adds a warning to c.
+func (s *Source) readAccess(ctx context.Context, c *Copy) access.Access {
+	v2, v3 := new(access.Access), new(access.Access)
+	if s.v2 != nil {
+		if found, err := s.v2.readAccess(ctx); err != nil {
+			c.warn("v2 users and roles are not imported: %v", err)
+		} else {
+			v2 = found
+		}
 	}
+	if s.v3 != nil {
+		if found, err := s.v3.readAccess(ctx); err != nil {
+			c.warn("v3 users and roles are not imported: %v", err)
+		} else {
+			v3 = found
+		}
+	}
+	combined, warnings := combineAccess(v2, v3)
+	c.Warnings = append(c.Warnings, warnings...)
+	return *combined
 }
 
 func (c *Copy) warn(format string, args ...any) {

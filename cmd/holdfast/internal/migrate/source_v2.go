@@ -190,32 +190,33 @@ func treeNode(n *client.Node) *tree.Node {
 	return node
 }
 
-// readAccess adds the v2 users and roles to a. If authentication is enabled only for v3, it omits the users, because
-// anyone could have created a v2 user to gain the roles of the v3 user with the same name.
-func (s *v2Source) readAccess(ctx context.Context, a *access.Access, v3Protected bool) error {
+// readAccess returns the v2 users and roles. If there are any, it fails unless v2 authentication is enabled.
+func (s *v2Source) readAccess(ctx context.Context) (*access.Access, error) {
 	var list struct {
 		Users   []client.User
 		Roles   []client.Role
 		Enabled bool
 	}
-	for _, kind := range []string{"roles", "users", "enable"} {
+	for _, kind := range []string{"enable", "roles", "users"} {
 		if _, err := s.client.Access(ctx, http.MethodGet, kind, nil, &list); err != nil {
-			return err
+			return nil, err
 		}
 	}
+	a := new(access.Access)
 	for _, r := range list.Roles {
-		*a = *a.WithRole(access.Role{Name: r.Name, Read: r.Permissions.KV.Read, Write: r.Permissions.KV.Write})
-	}
-	onlyV3Protected := v3Protected && !list.Enabled
-	if onlyV3Protected && len(list.Users) > 0 {
-		return errors.New("the users are omitted, because the source requires authentication only for v3")
+		if r.Name != access.RootName { // built in
+			a = a.WithRole(access.Role{Name: r.Name, Read: r.Permissions.KV.Read, Write: r.Permissions.KV.Write})
+		}
 	}
 	for _, u := range list.Users {
 		user := access.User{Name: u.Name}
 		for _, r := range u.Roles {
 			user.Roles = append(user.Roles, r.Name)
 		}
-		*a = *withUserRoles(a, user)
+		a = withUserRoles(a, user)
 	}
-	return nil
+	if !list.Enabled && len(a.Users)+len(a.Roles) > 0 {
+		return nil, errUnprotected
+	}
+	return a, nil
 }

@@ -255,34 +255,68 @@ func (s *v3Source) read(ctx context.Context, c *Copy) error {
 	return group.Wait()
 }
 
-// readAccess adds the v3 users and roles to a, merging them with v2 users and roles of the same name.
-func (s *v3Source) readAccess(ctx context.Context, a *access.Access) error {
+// readAccess returns the v3 users and roles. If there are any, it fails unless v3 authentication is enabled.
+func (s *v3Source) readAccess(ctx context.Context) (a *access.Access, _ error) {
+	var enabled bool
+	err := s.retry(ctx, func(ctx context.Context) (err error) {
+		if enabled, err = s.authEnabled(ctx); err != nil {
+			return err
+		}
+		a, err = s.listAccess(ctx)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if !enabled && len(a.Users)+len(a.Roles) > 0 {
+		return nil, errUnprotected
+	}
+	return a, nil
+}
+
+// authEnabled reports whether the source requires authentication for v3. It attempts a login without a name, because
+// etcd 3.4 has no AuthStatus, and a client with a certificate has no token.
+func (s *v3Source) authEnabled(ctx context.Context) (bool, error) {
+	_, err := call(ctx, s, pb.NewAuthClient(s.conn).Authenticate, new(pb.AuthenticateRequest))
+	switch err := rpctypes.Error(err); {
+	case errors.Is(err, rpctypes.ErrAuthFailed):
+		return true, nil
+	case errors.Is(err, rpctypes.ErrAuthNotEnabled):
+		return false, nil
+	}
+	return false, err
+}
+
+// listAccess returns the users and roles that the source lists.
+func (s *v3Source) listAccess(ctx context.Context) (*access.Access, error) {
+	a := new(access.Access)
 	api := pb.NewAuthClient(s.conn)
 	roles, err := call(ctx, s, api.RoleList, new(pb.AuthRoleListRequest))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, name := range roles.Roles {
+		if name == access.RootName { // built in
+			continue
+		}
 		response, err := call(ctx, s, api.RoleGet, &pb.AuthRoleGetRequest{Role: name})
 		if err != nil {
-			return err
+			return nil, err
 		}
-		role := *cmp.Or(a.Role(name), &access.Role{Name: name})
-		role.Ranges = rangePermissions(response.Perm)
-		*a = *a.WithRole(role)
+		a = a.WithRole(access.Role{Name: name, Ranges: rangePermissions(response.Perm)})
 	}
 	users, err := call(ctx, s, api.UserList, new(pb.AuthUserListRequest))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, name := range users.Users {
 		user, err := call(ctx, s, api.UserGet, &pb.AuthUserGetRequest{Name: name})
 		if err != nil {
-			return err
+			return nil, err
 		}
-		*a = *withUserRoles(a, access.User{Name: name, Roles: user.Roles})
+		a = withUserRoles(a, access.User{Name: name, Roles: user.Roles})
 	}
-	return nil
+	return a, nil
 }
 
 // rangePermissions converts the permissions of an etcd role. It drops empty ranges, which older versions of etcd accept.

@@ -2,19 +2,16 @@ package migrate
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"path"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	"holdfast/httpd/client"
 	"holdfast/kernel"
-	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
@@ -82,80 +79,6 @@ func Load(ctx context.Context, target *client.Client, state *kernel.State) error
 		return err
 	}
 	return target.Restore(ctx, bytes.NewReader(file.Bytes()), int64(file.Len()), nil)
-}
-
-// withUserRoles returns a copy of a in which the user u.Name is granted u's roles. The user is created if necessary.
-func withUserRoles(a *access.Access, u access.User) *access.Access {
-	merged := *cmp.Or(a.User(u.Name), &access.User{Name: u.Name})
-	for _, role := range u.Roles {
-		if !slices.Contains(merged.Roles, role) {
-			merged.Roles = append(slices.Clone(merged.Roles), role)
-			slices.Sort(merged.Roles)
-		}
-	}
-	return a.WithUser(merged)
-}
-
-// mergeAccess adds the source's users and roles to the target's. It returns nil if there is nothing to add.
-func mergeAccess(target, source *access.Access) (merged *access.Access, warnings []string) {
-	merged = target
-	var conflictingRoles, withoutPassword, rootUsers []string
-	for _, role := range source.Roles {
-		if role.Name == access.RootName {
-			continue // built in
-		}
-		existing := target.Role(role.Name)
-		switch {
-		case existing != nil:
-			if fmt.Sprint(*existing) != fmt.Sprint(role) { // nil and empty lists are equivalent
-				conflictingRoles = append(conflictingRoles, role.Name)
-			}
-		case role.Name == access.GuestRole && target.Enabled:
-			warnings = append(warnings,
-				"the guest role is not imported, because it would open the target to unauthenticated clients")
-		default:
-			merged = merged.WithRole(role)
-		}
-	}
-	for _, user := range source.Users {
-		// A root user without a password would let "auth enable" lock everyone out.
-		if user.Name == access.RootName {
-			continue
-		}
-		if slices.Contains(user.Roles, access.RootName) {
-			// In Holdfast, root covers both key spaces, the secrets and the cluster.
-			rootUsers = append(rootUsers, user.Name)
-		}
-		user.Roles = slices.DeleteFunc(slices.Clone(user.Roles), func(name string) bool {
-			return name == access.RootName || merged.Role(name) == nil
-		})
-		merged = withUserRoles(merged, user)
-		if merged.User(user.Name).Password == "" {
-			withoutPassword = append(withoutPassword, user.Name)
-		}
-	}
-	if len(conflictingRoles) > 0 {
-		warnings = append(warnings,
-			"these roles exist on the target with different permissions, and are not changed: "+
-				formatNames(conflictingRoles))
-	}
-	if len(rootUsers) > 0 {
-		warnings = append(warnings,
-			"the root role of these users is not imported: "+formatNames(rootUsers)+`; grant it with "holdfast user grant"`)
-	}
-	if len(withoutPassword) > 0 {
-		warnings = append(warnings, "etcd does not reveal passwords, so these users have none: "+
-			formatNames(withoutPassword)+
-			`; run "holdfast user add" before the cutover, or "holdfast user passwd" after it`)
-	}
-	if len(source.Users) > 0 && !target.Enabled {
-		warnings = append(warnings,
-			`the source has users, but authentication is disabled on the target; run "holdfast user add root" and "holdfast auth enable"`)
-	}
-	if reflect.DeepEqual(merged, target) {
-		return nil, warnings
-	}
-	return merged, warnings
 }
 
 // describeDifferences describes how other differs from the copy, or returns "". Items that may have expired since the

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
@@ -79,20 +78,4 @@ func TestPrepareReportsOversizedKey(t *testing.T) {
 	c.Nodes[0].Value = c.Keys[0].Value
 	_, _, err = c.Prepare(kernel.New())
 	assert.ErrorContains(t, err, `v2 key "/a"`)
-}
-
-func TestMergeAccessDoesNotWeakenTargetPermissions(t *testing.T) {
-	all := []string{"/*"}
-	target := &access.Access{
-		Enabled: true,
-		Users:   []access.User{{Name: "root", Password: "hash"}},
-		Roles:   []access.Role{{Name: "app"}},
-	}
-	source := &access.Access{
-		Users: []access.User{{Name: "root"}},
-		Roles: []access.Role{{Name: "app", Write: all}, {Name: "guest", Write: all}, {Name: "root", Write: all}},
-	}
-	merged, warnings := mergeAccess(target, source)
-	assert.Nil(t, merged)
-	assert.Len(t, warnings, 2)
 }
