@@ -1,5 +1,5 @@
 # Three members on one machine, for development. There is no TLS or authentication, so the client ports are published
-# only on localhost. See docs/containers.md.
+# only on localhost. Any container that you attach to this network has full access. See docs/containers.md.
 name: holdfast
 
 x-member: &member
@@ -11,6 +11,8 @@ x-member: &member
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   stop_grace_period: 30s
+  # A member derives its storage quota and its limits for clients from this value.
+  mem_limit: 1g
   environment:
     HOLDFAST_SERVER: "true"
     HOLDFAST_BOOTSTRAP_EXPECT: "3"

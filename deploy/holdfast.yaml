@@ -23,7 +23,8 @@ listen-peer-urls: https://10.0.0.1:2380
 listen-ops-urls: http://10.0.0.1:4200
 
 # TLS for clients. With trusted-ca-file, every client must present a certificate.
-# With client-cert-auth, the certificate's common name is the user name.
+# With client-cert-auth, the certificate's common name is the user name. Until you run
+# "holdfast auth enable", every client with a certificate has full access.
 cert-file: /etc/holdfast/n1.crt
 key-file: /etc/holdfast/n1.key
 trusted-ca-file: /etc/holdfast/ca.crt

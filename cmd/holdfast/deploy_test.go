@@ -43,7 +43,7 @@ func TestSystemdUnitHasValidFlags(t *testing.T) {
 func TestDockerfileHasValidCommands(t *testing.T) {
 	var args []string
 	require.NoError(t, yaml.Unmarshal([]byte(matchIn(t, "Dockerfile", `^CMD (.*)`)), &args))
-	parseAgent(t, args)
+	assert.NotContains(t, parseAgent(t, args).Browsers.Hosts, "*")
 	assert.NotNil(t, completeApp(t).Command(matchIn(t, "Dockerfile", `^HEALTHCHECK .* \["holdfast", "(.*)"\]`)))
 	assert.Equal(t, matchIn(t, "go.mod", `^go (\d+\.\d+)`), matchIn(t, "Dockerfile", `^ARG GO_IMAGE=golang:(.*)`))
 }
@@ -52,6 +52,7 @@ func TestComposeFileConfiguresThreeServers(t *testing.T) {
 	var file struct {
 		Services map[string]struct {
 			Command     []string
+			Ports       []string
 			Environment map[string]string
 		}
 	}
@@ -65,6 +66,10 @@ func TestComposeFileConfiguresThreeServers(t *testing.T) {
 		assert.Equal(t, []string{"http://" + name + ":2380"}, options.AdvertisePeerURLs)
 		assert.Contains(t, options.RetryJoin, name+":2380")
 		assert.Equal(t, len(file.Services), options.BootstrapExpect)
+		assert.NotContains(t, options.Browsers.Hosts, "*")
+		for _, port := range service.Ports {
+			assert.Regexp(t, `^127\.0\.0\.1:\d+:2379$`, port)
+		}
 	}
 }
 
@@ -98,4 +103,49 @@ func TestKubernetesManifestHasValidFlags(t *testing.T) {
 	assert.Equal(t, []string{"http://holdfast-0." + set.ServiceName + ".default.svc:2380"}, options.AdvertisePeerURLs)
 	assert.Equal(t, []string{set.ServiceName + ".default.svc:2380"}, options.RetryJoin)
 	assert.Equal(t, set.Replicas, options.BootstrapExpect)
+	assert.NotContains(t, options.Browsers.Hosts, "*")
+
+	// A secret with an empty key must not leave the peer port open.
+	t.Setenv("HOLDFAST_ENCRYPT", "")
+	_, err := daemoncmd.ParseOptions(append([]string{"holdfast"}, container.Args...))
+	assert.Error(t, err)
+}
+
+func TestNetworkPolicyAllowsOnlyLabeledPods(t *testing.T) {
+	type selector struct {
+		MatchLabels map[string]string `yaml:"matchLabels"`
+	}
+	var policy struct {
+		Pods    selector `yaml:"podSelector"`
+		Ingress []struct {
+			From  []map[string]selector
+			Ports []struct{ Port, Protocol string }
+		}
+	}
+	spec := matchIn(t, "deploy/kubernetes/holdfast.yaml", `(?s)^kind: NetworkPolicy$.*?^spec:(.*?)^---`)
+	require.NoError(t, yaml.Unmarshal([]byte(spec), &policy))
+	assert.Equal(t, map[string]string{"app.kubernetes.io/name": "holdfast"}, policy.Pods.MatchLabels)
+
+	// An empty list or selector would match everything.
+	allowed := map[string][]string{}
+	for _, rule := range policy.Ingress {
+		require.NotEmpty(t, rule.From)
+		require.NotEmpty(t, rule.Ports)
+		for _, source := range rule.From {
+			for kind, selector := range source {
+				require.Len(t, selector.MatchLabels, 1)
+				for label := range selector.MatchLabels {
+					for _, port := range rule.Ports {
+						allowed[kind+" "+label] = append(allowed[kind+" "+label], port.Port+"/"+port.Protocol)
+					}
+				}
+			}
+		}
+	}
+	assert.Equal(t, map[string][]string{
+		"podSelector app.kubernetes.io/name":    {"2379/TCP", "2380/TCP", "2380/UDP"},
+		"podSelector holdfast-client":           {"2379/TCP"},
+		"podSelector holdfast-monitoring":       {"4200/TCP"},
+		"namespaceSelector holdfast-monitoring": {"4200/TCP"},
+	}, allowed)
 }

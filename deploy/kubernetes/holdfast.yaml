@@ -24,6 +24,38 @@ spec:
     - {name: peer, port: 2380}
     - {name: ops, port: 4200}
 ---
+# The client port has no authentication until you enable it, so only labeled pods may connect. The policy has no effect
+# unless the cluster's network plugin enforces it. The kubelet's probes are always allowed.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: holdfast
+  labels: {app.kubernetes.io/name: holdfast}
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: holdfast}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: holdfast}
+      ports:
+        - {port: 2379, protocol: TCP}
+        - {port: 2380, protocol: TCP}
+        - {port: 2380, protocol: UDP}
+    - from:
+        - podSelector:
+            matchLabels: {holdfast-client: "true"}
+      ports:
+        - {port: 2379, protocol: TCP}
+    - from:
+        - podSelector:
+            matchLabels: {holdfast-monitoring: "true"}
+        - namespaceSelector:
+            matchLabels: {holdfast-monitoring: "true"}
+      ports:
+        - {port: 4200, protocol: TCP}
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
