@@ -96,6 +96,7 @@ var notSent = map[string]string{
 	"X-Holdfast-Upload":    "members set it themselves; a client's is removed",
 	"Origin":               "only browsers send it; package httpd tests that",
 	"Sec-Fetch-Site":       "only browsers send it; package httpd tests that",
+	"Sec-Fetch-Mode":       "only browsers and Node.js send it; package httpd tests that",
 	"X-Holdfast-Forwarded": "only client agents send it",
 	"X-Holdfast-Client":    "only client agents send it",
 }
