@@ -11,8 +11,8 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/access"
+	"holdfast/node/bubble"
 	"holdfast/node/health"
-	"holdfast/node/internal/bubble"
 	"holdfast/node/internal/replica"
 	"holdfast/transport"
 	"holdfast/transport/certs"

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/internal/datadir"
 
 	"github.com/stretchr/testify/require"

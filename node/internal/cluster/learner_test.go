@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 
 	"github.com/stretchr/testify/require"
 )

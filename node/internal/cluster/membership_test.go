@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
 	"holdfast/node/logs"

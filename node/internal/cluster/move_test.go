@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"holdfast/kernel"
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/internal/members"
 
 	"github.com/stretchr/testify/require"

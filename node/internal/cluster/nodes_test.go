@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 
 	"github.com/stretchr/testify/require"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/replica"
 	"holdfast/node/logs"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"holdfast/kernel"
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/replica"
 

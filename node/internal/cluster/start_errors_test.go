@@ -12,7 +12,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
 	"holdfast/node/internal/members"

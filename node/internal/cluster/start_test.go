@@ -12,7 +12,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/internal/replica"
 	"holdfast/node/logs"
 	"holdfast/transport"

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/internal/formation"
 	"holdfast/node/logs"
 	"holdfast/transport/transporttest"

@@ -14,7 +14,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"

@@ -7,7 +7,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/logs"
 	"holdfast/wal"
 

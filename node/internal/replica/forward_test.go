@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/internal/forward"
 	"holdfast/node/internal/members"
 	"holdfast/transport"

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"holdfast/kernel"
+	"holdfast/node/bubble"
 	"holdfast/node/health"
-	"holdfast/node/internal/bubble"
 	"holdfast/node/internal/members"
 
 	"github.com/stretchr/testify/require"

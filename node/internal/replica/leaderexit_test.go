@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/internal/members"
 	"holdfast/node/logs"
 	"holdfast/transport"

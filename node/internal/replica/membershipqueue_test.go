@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/internal/members"
 
 	"github.com/stretchr/testify/assert"

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/internal/forward"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/metric"

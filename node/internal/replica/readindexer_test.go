@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/internal/timing"
 
 	"github.com/hashicorp/raft"

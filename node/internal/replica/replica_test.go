@@ -11,7 +11,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/tree"
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 
 	"github.com/stretchr/testify/require"
 )

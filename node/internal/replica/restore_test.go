@@ -14,8 +14,8 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
+	"holdfast/node/bubble"
 	"holdfast/node/health"
-	"holdfast/node/internal/bubble"
 
 	"github.com/stretchr/testify/require"
 )

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/bubble"
 	"holdfast/node/health"
-	"holdfast/node/internal/bubble"
 	"holdfast/node/internal/wait"
 	"holdfast/transport"
 	"holdfast/wal/durable"

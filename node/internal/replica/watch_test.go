@@ -9,7 +9,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 	"holdfast/node/internal/watch"
 
 	"github.com/stretchr/testify/require"
