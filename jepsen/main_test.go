@@ -3,10 +3,13 @@ package jepsen_test
 import (
 	"testing"
 
+	"github.com/valyala/fasthttp"
 	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) {
+	// The first response header starts fasthttp's Date updater, which must not belong to a synctest bubble.
+	new(fasthttp.ResponseHeader).Header()
 	goleak.VerifyTestMain(m,
 		// The raft library abandons some futures on shutdown, which leaks the goroutines waiting for them.
 		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),

@@ -90,6 +90,7 @@ func RunStalledReaders(ctx context.Context, env Env) error {
 		changed = max(changed, o.ModifiedIndex)
 		if i == 0 { // by now, the member has registered the first stream
 			wg.Go(func() { other.perform(stream) })
+			s.sleep(stalledPause) // let the member register this stream before the remaining writes
 		}
 	}
 	stop()

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen"
+	"holdfast/node/bubble"
 )
 
 // withMember returns an Env for misbehaving clients of a real member, and a function that checks and returns their
@@ -47,32 +48,34 @@ func withMember(t *testing.T) (env jepsen.Env, history func() jepsen.History) {
 
 // Misbehaving clients still observe correct results.
 func TestMisbehavingClientsSeeCorrectResults(t *testing.T) {
-	t.Parallel()
-	env, history := withMember(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-	defer cancel()
-	require.NoError(t, jepsen.RunWorkload(ctx, "mixed", env))
-	h := history()
-	assert.True(t, slices.ContainsFunc(h, func(o jepsen.Operation) bool { return o.Behavior != "" }))
-	assert.True(t, slices.ContainsFunc(h, func(o jepsen.Operation) bool { return o.Process >= jepsen.ProcessStride }))
+	bubble.Test(t, func(t *testing.T) {
+		env, history := withMember(t)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		require.NoError(t, jepsen.RunWorkload(ctx, "mixed", env))
+		h := history()
+		assert.True(t, slices.ContainsFunc(h, func(o jepsen.Operation) bool { return o.Behavior != "" }))
+		assert.True(t, slices.ContainsFunc(h, func(o jepsen.Operation) bool { return o.Process >= jepsen.ProcessStride }))
+	})
 }
 
 // An unread stream does not prevent another stream from receiving all events.
 func TestStalledReaderDoesNotBlockOtherStreams(t *testing.T) {
-	t.Parallel()
-	env, history := withMember(t)
-	env.WatchTimeout = time.Minute
-	env.Longest = true
-	require.NoError(t, jepsen.RunStalledReaders(t.Context(), env))
-	h := history()
-	changes := 0
-	for i := range h {
-		if h[i].Op == jepsen.Write && h[i].Key == "/final/1" && h[i].Outcome == jepsen.OK {
-			changes++
+	bubble.Test(t, func(t *testing.T) {
+		env, history := withMember(t)
+		env.WatchTimeout = time.Minute
+		env.Longest = true
+		require.NoError(t, jepsen.RunStalledReaders(t.Context(), env))
+		h := history()
+		changes := 0
+		for i := range h {
+			if h[i].Op == jepsen.Write && h[i].Key == "/final/1" && h[i].Outcome == jepsen.OK {
+				changes++
+			}
 		}
-	}
-	i := slices.IndexFunc(h, func(o jepsen.Operation) bool { return o.Op == jepsen.Stream && o.Behavior == "" })
-	require.GreaterOrEqual(t, i, 0)
-	assert.GreaterOrEqual(t, len(h[i].Events), changes-1, "it began behind the first")
-	assert.Greater(t, changes, 1)
+		i := slices.IndexFunc(h, func(o jepsen.Operation) bool { return o.Op == jepsen.Stream && o.Behavior == "" })
+		require.GreaterOrEqual(t, i, 0)
+		assert.Len(t, h[i].Events, changes-1, "the stream starts after the first write")
+		assert.Greater(t, changes, 1)
+	})
 }
