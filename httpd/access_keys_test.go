@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"holdfast/node/bubble"
 )
 
 // scopeSetup creates users whose permissions end at /app, begin below it, or include both.
@@ -126,39 +128,41 @@ func TestPublicKeyIsReadableWithTrailingSlash(t *testing.T) {
 
 // A watch of /app/ with "/app/*" never shows a key /app: neither live nor from the history.
 func TestDirectoryWatchIgnoresKeyWithSameName(t *testing.T) {
-	c := newTestCluster(t)
-	for _, change := range scopeSetup() {
-		resp, body := c.roundTrip(1, "PUT", "/v2/auth/"+change[0], change[1], basicAuth("root"))
-		require.Less(t, resp.StatusCode, 300, body)
-	}
-	c.roundTrip(3, "GET", "/v2/keys/?quorum=true", "", basicAuth("root")) // member 3 has applied the changes
-	var watches []io.Reader
-	watch := func(member int, query string) {
-		conn := c.dial(member)
-		conn.send(request("GET", "/v2/keys/app/?wait=true&recursive=true"+query, "", basicAuth("below")))
-		resp := conn.readHeader("GET")
-		require.Equal(t, 200, resp.StatusCode)
-		watches = append(watches, resp.Body)
-	}
-	watch(1, "")
-	watch(3, "")
-	for _, r := range [][2]string{
-		{"PUT", "?value=secret"},
-		{"DELETE", ""},
-		{"PUT", "?value=secret"},
-		{"PUT", "?dir=true"},
-		{"PUT", "/k?value=x"},
-	} {
-		resp, body := c.roundTrip(1, r[0], "/v2/keys/app"+r[1], "", basicAuth("root"))
-		require.Less(t, resp.StatusCode, 300, body)
-	}
-	watch(1, "&waitIndex=1")
-	watch(3, "&waitIndex=1")
-	for i, body := range watches {
-		event, err := io.ReadAll(body)
-		require.NoError(t, err)
-		assert.Contains(t, string(event), `"key":"/app/k"`, "watch %d", i)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		for _, change := range scopeSetup() {
+			resp, body := c.roundTrip(1, "PUT", "/v2/auth/"+change[0], change[1], basicAuth("root"))
+			require.Less(t, resp.StatusCode, 300, body)
+		}
+		c.roundTrip(3, "GET", "/v2/keys/?quorum=true", "", basicAuth("root")) // member 3 has applied the changes
+		var watches []io.Reader
+		watch := func(member int, query string) {
+			conn := c.dial(member)
+			conn.send(request("GET", "/v2/keys/app/?wait=true&recursive=true"+query, "", basicAuth("below")))
+			resp := conn.readHeader("GET")
+			require.Equal(t, 200, resp.StatusCode)
+			watches = append(watches, resp.Body)
+		}
+		watch(1, "")
+		watch(3, "")
+		for _, r := range [][2]string{
+			{"PUT", "?value=secret"},
+			{"DELETE", ""},
+			{"PUT", "?value=secret"},
+			{"PUT", "?dir=true"},
+			{"PUT", "/k?value=x"},
+		} {
+			resp, body := c.roundTrip(1, r[0], "/v2/keys/app"+r[1], "", basicAuth("root"))
+			require.Less(t, resp.StatusCode, 300, body)
+		}
+		watch(1, "&waitIndex=1")
+		watch(3, "&waitIndex=1")
+		for i, body := range watches {
+			event, err := io.ReadAll(body)
+			require.NoError(t, err)
+			assert.Contains(t, string(event), `"key":"/app/k"`, "watch %d", i)
+		}
+	})
 }
 
 // A watch that could show the key /app ends when only "/app/*" remains.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/node"
+	"holdfast/node/bubble"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -132,26 +133,28 @@ func TestRoutesThatRequireRootAreAudited(t *testing.T) {
 // Only missing permissions are denials. A directory that gets a value, and statistics that only the leader has, are not in
 // the log, though their status is 403, too.
 func TestAuditIgnoresOtherForbiddenResponses(t *testing.T) {
-	f := secured(t)
-	log := make(auditLines, 10)
-	f.server.audit = &audit{to: log}
-	f.dial().roundTrip("PUT", "/v2/keys/ann/k?value=x", "", basicAuth("root"))
-	resp, _ := f.dial().roundTrip("PUT", "/v2/keys/ann?value=x", "", basicAuth("root"))
-	require.Equal(t, 403, resp.StatusCode)
-	assert.Empty(t, log)
+	bubble.Test(t, func(t *testing.T) {
+		f := secured(t)
+		log := make(auditLines, 10)
+		f.server.audit = &audit{to: log}
+		f.dial().roundTrip("PUT", "/v2/keys/ann/k?value=x", "", basicAuth("root"))
+		resp, _ := f.dial().roundTrip("PUT", "/v2/keys/ann?value=x", "", basicAuth("root"))
+		require.Equal(t, 403, resp.StatusCode)
+		assert.Empty(t, log)
 
-	c := newTestCluster(t)
-	for _, m := range c.members[1:] {
-		m.server.audit = &audit{to: log}
-	}
-	refused := 0
-	for i := 1; i <= 3; i++ {
-		if resp, _ := c.roundTrip(i, "GET", "/v2/stats/leader", ""); resp.StatusCode == 403 {
-			refused++
+		c := newTestCluster(t)
+		for _, m := range c.members[1:] {
+			m.server.audit = &audit{to: log}
 		}
-	}
-	require.Equal(t, 2, refused)
-	assert.Empty(t, log)
+		refused := 0
+		for i := 1; i <= 3; i++ {
+			if resp, _ := c.roundTrip(i, "GET", "/v2/stats/leader", ""); resp.StatusCode == 403 {
+				refused++
+			}
+		}
+		require.Equal(t, 2, refused)
+		assert.Empty(t, log)
+	})
 }
 
 // An administrator who deletes their own account is still named, and long paths are cut.
@@ -193,24 +196,26 @@ func TestAuditLogLimitsDenialsPerHost(t *testing.T) {
 
 // Nodes without a replica write the audit log, too.
 func TestNonMemberNodesWriteAuditLog(t *testing.T) {
-	c := newTestCluster(t)
-	log := make(auditLines, 1)
-	c.node(func(cfg *node.ClusterConfig) { cfg.Mode = node.ModeServer }).audit = &audit{to: log}
-	c.roundTrip(4, "POST", "/v1/bootstrap/create_cluster", "{}", "Content-Type: "+TypeJSON)
-	assert.Equal(t, "/v1/bootstrap/create_cluster", (<-log).Path)
+	bubble.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		log := make(auditLines, 1)
+		c.node(func(cfg *node.ClusterConfig) { cfg.Mode = node.ModeServer }).audit = &audit{to: log}
+		c.roundTrip(4, "POST", "/v1/bootstrap/create_cluster", "{}", "Content-Type: "+TypeJSON)
+		assert.Equal(t, "/v1/bootstrap/create_cluster", (<-log).Path)
 
-	c = newTestCluster(t)
-	c.secure()
-	c.clientAgent(1)
-	c.agent.audit = &audit{to: log}
-	for _, path := range []string{"/v1/agent/leave", "/v2/keys/k"} {
-		c.roundTrip(4, "PUT", path, "")
-		line := <-log
-		assert.Equal(t, path, line.Path)
-		assert.False(t, line.Allowed)
-	}
-	c.roundTrip(4, "GET", "/v1/agent/self", "", basicAuth("root"))
-	assert.Equal(t, "root", (<-log).User)
-	resp, _ := c.roundTrip(1, "PUT", "/api/v1/secrets/real#logged", "", basicAuth("root"))
-	assert.Equal(t, 400, resp.StatusCode, "the logged path would not be the one that is used")
+		c = newTestCluster(t)
+		c.secure()
+		c.clientAgent(1)
+		c.agent.audit = &audit{to: log}
+		for _, path := range []string{"/v1/agent/leave", "/v2/keys/k"} {
+			c.roundTrip(4, "PUT", path, "")
+			line := <-log
+			assert.Equal(t, path, line.Path)
+			assert.False(t, line.Allowed)
+		}
+		c.roundTrip(4, "GET", "/v1/agent/self", "", basicAuth("root"))
+		assert.Equal(t, "root", (<-log).User)
+		resp, _ := c.roundTrip(1, "PUT", "/api/v1/secrets/real#logged", "", basicAuth("root"))
+		assert.Equal(t, 400, resp.StatusCode, "the logged path would not be the one that is used")
+	})
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"holdfast/node/bubble"
 )
 
 func TestBrowserPolicyChecksOriginAndHost(t *testing.T) {
@@ -75,13 +77,15 @@ func TestBrowserPolicyChecksOriginAndHost(t *testing.T) {
 
 // A client agent applies its own policy, not that of the server to which it proxies.
 func TestClientAgentAppliesItsOwnBrowserPolicy(t *testing.T) {
-	c := newTestCluster(t, withServers(func(s *Server) {
-		s.browsers = BrowserPolicy{Origins: []string{"*"}, Hosts: []string{"store.example"}}
-	}))
-	c.clientAgent(1)
-	resp, _ := c.roundTrip(4, "PUT", "/v2/keys/k", "", "Origin: http://evil.example")
-	assert.Equal(t, 403, resp.StatusCode)
-	resp, _ = c.roundTrip(4, "GET", "/v2/keys/", "", "Origin: http://evil.example")
-	assert.Equal(t, 200, resp.StatusCode)
-	assert.Empty(t, resp.Header.Get("Access-Control-Allow-Origin"))
+	bubble.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, withServers(func(s *Server) {
+			s.browsers = BrowserPolicy{Origins: []string{"*"}, Hosts: []string{"store.example"}}
+		}))
+		c.clientAgent(1)
+		resp, _ := c.roundTrip(4, "PUT", "/v2/keys/k", "", "Origin: http://evil.example")
+		assert.Equal(t, 403, resp.StatusCode)
+		resp, _ = c.roundTrip(4, "GET", "/v2/keys/", "", "Origin: http://evil.example")
+		assert.Equal(t, 200, resp.StatusCode)
+		assert.Empty(t, resp.Header.Get("Access-Control-Allow-Origin"))
+	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node"
+	"holdfast/node/bubble"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
 
@@ -168,85 +169,92 @@ func (c *testCluster) roundTrip(i int, method, target, body string, headers ...s
 
 // Requests to a member that is catching up wait, and are then served from a current state.
 func TestRequestsWaitUntilMemberCatchesUp(t *testing.T) {
-	c := newTestCluster(t)
-	first, _ := c.roundTrip(3, "PUT", "/v2/keys/a", "value=1")
-	c.restartIsolated()
-	require.Eventually(t, func() bool {
-		resp, _ := c.roundTrip(1, "PUT", "/v2/keys/a", "value=2")
-		return resp.StatusCode == 200
-	}, responseTimeout, time.Millisecond)
-	rows := []struct {
-		method, target, want string
-		conn                 *conn
-	}{
-		{method: "GET", target: "/v2/keys/a", want: `"value":"2"`},
-		{method: "GET", target: "/v2/keys/a?wait=true&waitIndex=" + first.Header.Get("X-Etcd-Index"), want: `"value":"1"`},
-		{method: "PUT", target: "/v2/keys/b?value=3", want: `"action":"set"`},
-		{method: "GET", target: "/v2/auth/enable", want: `"enabled":false`},
-		{method: "GET", target: "/v2/auth/roles", want: `"roles"`},
-	}
-	for i := range rows {
-		rows[i].conn = c.dial(3)
-		rows[i].conn.send(request(rows[i].method, rows[i].target, ""))
-	}
-	require.False(t, c.members[3].Ready())
-	c.heal()
-	for _, row := range rows {
-		_, body := row.conn.readResponse(row.method)
-		assert.Contains(t, body, row.want, row.target)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		first, _ := c.roundTrip(3, "PUT", "/v2/keys/a", "value=1")
+		c.restartIsolated()
+		require.Eventually(t, func() bool {
+			resp, _ := c.roundTrip(1, "PUT", "/v2/keys/a", "value=2")
+			return resp.StatusCode == 200
+		}, responseTimeout, time.Millisecond)
+		rows := []struct {
+			method, target, want string
+			conn                 *conn
+		}{
+			{method: "GET", target: "/v2/keys/a", want: `"value":"2"`},
+			{method: "GET", target: "/v2/keys/a?wait=true&waitIndex=" + first.Header.Get("X-Etcd-Index"), want: `"value":"1"`},
+			{method: "PUT", target: "/v2/keys/b?value=3", want: `"action":"set"`},
+			{method: "GET", target: "/v2/auth/enable", want: `"enabled":false`},
+			{method: "GET", target: "/v2/auth/roles", want: `"roles"`},
+		}
+		for i := range rows {
+			rows[i].conn = c.dial(3)
+			rows[i].conn.send(request(rows[i].method, rows[i].target, ""))
+		}
+		require.False(t, c.members[3].Ready())
+		c.heal()
+		for _, row := range rows {
+			_, body := row.conn.readResponse(row.method)
+			assert.Contains(t, body, row.want, row.target)
+		}
+	})
 }
 
 // A member that has not caught up serves the member list from its disk, even if it can
 // reach no other member.
 func TestMemberListIsServedWhileCatchingUp(t *testing.T) {
-	c := newTestCluster(t)
-	machines := "http://h1:2379, http://h2:2379, http://h3:2379"
-	_, members := c.roundTrip(3, "GET", "/v2/members", "")
-	c.restartIsolated()
-	c.stop(1)
-	c.stop(2)
-	for target, want := range map[string]string{
-		"/v2/machines": machines,
-		"/v2/members":  members,
-		"/version":     `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`,
-	} {
-		got, body := c.roundTrip(3, "GET", target, "")
-		assert.Equal(t, 200, got.StatusCode, target)
-		assert.Equal(t, want, body, target)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		machines := "http://h1:2379, http://h2:2379, http://h3:2379"
+		_, members := c.roundTrip(3, "GET", "/v2/members", "")
+		c.restartIsolated()
+		c.stop(1)
+		c.stop(2)
+		for target, want := range map[string]string{
+			"/v2/machines": machines,
+			"/v2/members":  members,
+			"/version":     `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`,
+		} {
+			got, body := c.roundTrip(3, "GET", target, "")
+			assert.Equal(t, 200, got.StatusCode, target)
+			assert.Equal(t, want, body, target)
+		}
+	})
 }
 
 // A member that cannot catch up rejects a client agent's request, and fails other requests after the request timeout.
 func TestRequestsFailIfMemberCannotCatchUp(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.restartIsolated()
-	got, body := c.roundTrip(3, "PUT", "/v2/keys/a?value=1", "", "X-Holdfast-Forwarded: agent")
-	assert.Equal(t, 503, got.StatusCode)
-	assert.Equal(t, "refused", got.Header.Get("X-Holdfast-Forwarded"))
-	assert.Equal(t, "member has not caught up with the leader since startup\n", body)
-	got, body = c.roundTrip(3, "GET", "/v2/keys/a", "")
-	assert.Equal(t, 500, got.StatusCode)
-	assert.Contains(t, body, "member has not caught up with the leader since startup")
+	bubble.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		c.restartIsolated()
+		got, body := c.roundTrip(3, "PUT", "/v2/keys/a?value=1", "", "X-Holdfast-Forwarded: agent")
+		assert.Equal(t, 503, got.StatusCode)
+		assert.Equal(t, "refused", got.Header.Get("X-Holdfast-Forwarded"))
+		assert.Equal(t, "member has not caught up with the leader since startup\n", body)
+		got, body = c.roundTrip(3, "GET", "/v2/keys/a", "")
+		assert.Equal(t, 500, got.StatusCode)
+		assert.Contains(t, body, "member has not caught up with the leader since startup")
+	})
 }
 
 // A follower serves Consul's Raft endpoints with the leader's data, and has the leader transfer its leadership.
 func TestFollowerServesRaftEndpoints(t *testing.T) {
-	c := newTestCluster(t)
-	follower := 1
-	if leader, _ := c.members[1].Leader(); leader == c.members[1].ID() {
-		follower = 2
-	}
-	require.Eventually(t, func() bool {
-		_, body := c.roundTrip(follower, "GET", "/v1/operator/autopilot/health", "")
-		return strings.Contains(body, `"FailureTolerance":1,"Healthy":true`)
-	}, responseTimeout, time.Millisecond)
-	id := c.members[follower].ID()
-	resp, body := c.roundTrip(follower, "POST", fmt.Sprintf("/v1/operator/raft/transfer-leader?id=%x", id), "")
-	require.Equal(t, 200, resp.StatusCode, body)
-	require.Eventually(t, func() bool {
-		leader, _ := c.members[follower].Leader()
-		return leader == id
-	}, responseTimeout, time.Millisecond)
+	bubble.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		follower := 1
+		if leader, _ := c.members[1].Leader(); leader == c.members[1].ID() {
+			follower = 2
+		}
+		require.Eventually(t, func() bool {
+			_, body := c.roundTrip(follower, "GET", "/v1/operator/autopilot/health", "")
+			return strings.Contains(body, `"FailureTolerance":1,"Healthy":true`)
+		}, responseTimeout, time.Millisecond)
+		id := c.members[follower].ID()
+		resp, body := c.roundTrip(follower, "POST", fmt.Sprintf("/v1/operator/raft/transfer-leader?id=%x", id), "")
+		require.Equal(t, 200, resp.StatusCode, body)
+		require.Eventually(t, func() bool {
+			leader, _ := c.members[follower].Leader()
+			return leader == id
+		}, responseTimeout, time.Millisecond)
+	})
 }

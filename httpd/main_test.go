@@ -24,6 +24,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	// The first response header starts fasthttp's Date updater, which must not belong to a synctest bubble.
+	new(fasthttp.ResponseHeader).Header()
 	goleak.VerifyTestMain(m,
 		// When raft stops, it forgets some futures, and what waits for them never ends.
 		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),

@@ -18,6 +18,7 @@ import (
 
 	"holdfast/node"
 	"holdfast/node/auth"
+	"holdfast/node/bubble"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -185,16 +186,17 @@ func TestOnlyPublicRoutesWorkWithoutCredentials(t *testing.T) {
 	t.Run("states", func(t *testing.T) {
 		for i, state := range nodeStates {
 			t.Run(state.name, func(t *testing.T) {
-				t.Parallel()
-				c := newTestCluster(t)
-				s, at := state.enter(c)
-				kinds[i] = s.node.State()
-				cells[i] = make([]string, len(routes))
-				var wg sync.WaitGroup
-				for j := range routes {
-					wg.Go(func() { cells[i][j] = c.tryRoute(s, at, &routes[j], state.open) })
-				}
-				wg.Wait()
+				bubble.Test(t, func(t *testing.T) {
+					c := newTestCluster(t)
+					s, at := state.enter(c)
+					kinds[i] = s.node.State()
+					cells[i] = make([]string, len(routes))
+					var wg sync.WaitGroup
+					for j := range routes {
+						wg.Go(func() { cells[i][j] = c.tryRoute(s, at, &routes[j], state.open) })
+					}
+					wg.Wait()
+				})
 			})
 		}
 	})
@@ -311,50 +313,53 @@ func TestCredentialsWorkWithoutLeader(t *testing.T) {
 			continue
 		}
 		t.Run(state.name, func(t *testing.T) {
-			t.Parallel()
-			c := newTestCluster(t)
-			_, at := state.enter(c)
-			for _, r := range []struct {
-				user, target string
-				status       int
-			}{
-				{"root", "/v1/agent/self", 200},
-				{"ann", "/v1/agent/self", 403},
-				{"ann", "/api/v1/status", 200},
-				{"eve", "/api/v1/status", 401},
-			} {
-				resp, body := c.roundTrip(at, "GET", r.target, "", basicAuth(r.user))
-				assert.Equal(t, r.status, resp.StatusCode, "%s as %s: %s", r.target, r.user, body)
-			}
+			bubble.Test(t, func(t *testing.T) {
+				c := newTestCluster(t)
+				_, at := state.enter(c)
+				for _, r := range []struct {
+					user, target string
+					status       int
+				}{
+					{"root", "/v1/agent/self", 200},
+					{"ann", "/v1/agent/self", 403},
+					{"ann", "/api/v1/status", 200},
+					{"eve", "/api/v1/status", 401},
+				} {
+					resp, body := c.roundTrip(at, "GET", r.target, "", basicAuth(r.user))
+					assert.Equal(t, r.status, resp.StatusCode, "%s as %s: %s", r.target, r.user, body)
+				}
+			})
 		})
 	}
 }
 
 // A server that was told to join cannot be bootstrapped as another cluster while its own is unreachable.
 func TestJoiningServerRejectsBootstrap(t *testing.T) {
-	c := newTestCluster(t)
-	s := c.node(func(cfg *node.ClusterConfig) {
-		cfg.Mode = node.ModeServer
-		cfg.RetryJoin = []string{"down:2380"}
+	bubble.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		s := c.node(func(cfg *node.ClusterConfig) {
+			cfg.Mode = node.ModeServer
+			cfg.RetryJoin = []string{"down:2380"}
+		})
+		for _, r := range []struct {
+			from, method, path string
+			status             int
+		}{
+			{from: "10.0.0.2", method: "PUT", path: "/v1/agent/leave", status: 503},
+			{from: "10.0.0.2", method: "POST", path: "/v1/bootstrap/join_cluster", status: 503},
+			{from: "127.0.0.1", method: "GET", path: "/v1/agent/members", status: 200},
+			{from: "127.0.0.1", method: "POST", path: "/v1/bootstrap/create_cluster", status: 409},
+			{from: "127.0.0.1", method: "POST", path: "/v1/bootstrap/validate/recover_cluster", status: 409},
+		} {
+			var ctx fasthttp.RequestCtx
+			ctx.Init2(addrConn{local: "10.0.0.1", remote: r.from}, nil, false)
+			ctx.Request.Header.SetMethod(r.method)
+			ctx.Request.Header.SetContentType(TypeJSON)
+			ctx.Request.SetRequestURI(r.path)
+			s.handle(&ctx)
+			assert.Equal(t, r.status, ctx.Response.StatusCode(), "%+v: %s", r, ctx.Response.Body())
+		}
 	})
-	for _, r := range []struct {
-		from, method, path string
-		status             int
-	}{
-		{from: "10.0.0.2", method: "PUT", path: "/v1/agent/leave", status: 503},
-		{from: "10.0.0.2", method: "POST", path: "/v1/bootstrap/join_cluster", status: 503},
-		{from: "127.0.0.1", method: "GET", path: "/v1/agent/members", status: 200},
-		{from: "127.0.0.1", method: "POST", path: "/v1/bootstrap/create_cluster", status: 409},
-		{from: "127.0.0.1", method: "POST", path: "/v1/bootstrap/validate/recover_cluster", status: 409},
-	} {
-		var ctx fasthttp.RequestCtx
-		ctx.Init2(addrConn{local: "10.0.0.1", remote: r.from}, nil, false)
-		ctx.Request.Header.SetMethod(r.method)
-		ctx.Request.Header.SetContentType(TypeJSON)
-		ctx.Request.SetRequestURI(r.path)
-		s.handle(&ctx)
-		assert.Equal(t, r.status, ctx.Response.StatusCode(), "%+v: %s", r, ctx.Response.Body())
-	}
 }
 
 // A read is denied if authentication was enabled while its response was produced.
@@ -430,18 +435,20 @@ func TestUploadIsAbortedWhenUnauthorizedOrStalled(t *testing.T) {
 		})
 	}
 	t.Run("a trickle times out", func(t *testing.T) {
-		f := newFixture(t, Limits{BodyTimeout: 200 * time.Millisecond})
-		conn := f.dial()
-		conn.send("PUT " + snapshotPath + " HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000\r\n\r\n")
-		var wg sync.WaitGroup
-		wg.Go(func() {
-			for _, err := conn.Write([]byte{0}); err == nil; _, err = conn.Write([]byte{0}) {
-				time.Sleep(10 * time.Millisecond)
-			}
+		bubble.Test(t, func(t *testing.T) {
+			f := newFixture(t, Limits{BodyTimeout: 200 * time.Millisecond})
+			conn := f.dial()
+			conn.send("PUT " + snapshotPath + " HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000\r\n\r\n")
+			var wg sync.WaitGroup
+			wg.Go(func() {
+				for _, err := conn.Write([]byte{0}); err == nil; _, err = conn.Write([]byte{0}) {
+					time.Sleep(10 * time.Millisecond)
+				}
+			})
+			resp, _ := conn.readResponse("PUT")
+			assert.Equal(t, 408, resp.StatusCode)
+			require.NoError(t, conn.Close())
+			wg.Wait()
 		})
-		resp, _ := conn.readResponse("PUT")
-		assert.Equal(t, 408, resp.StatusCode)
-		require.NoError(t, conn.Close())
-		wg.Wait()
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/kernel/tree"
+	"holdfast/node/bubble"
 	"holdfast/transport"
 )
 
@@ -93,31 +94,35 @@ func TestOversizedRequestErrorIncludesLimit(t *testing.T) {
 }
 
 func TestSlowRequestsTimeOut(t *testing.T) {
-	f := newFixture(t, Limits{HeadTimeout: 50 * time.Millisecond, BodyTimeout: 50 * time.Millisecond})
-	for _, start := range []string{
-		"GET /v2/ke",
-		"PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nval",
-		"PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 100000\r\n\r\nval",
-		"PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nva",
-	} {
-		c := f.dial()
-		c.send(start)
-		resp, body := c.readResponse("GET")
-		require.Equal(t, 408, resp.StatusCode)
-		require.Contains(t, body, "408 request timed out: the limit is 50ms for the headers, plus 50ms for a large body")
-		require.True(t, c.closed())
-	}
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{HeadTimeout: 50 * time.Millisecond, BodyTimeout: 50 * time.Millisecond})
+		for _, start := range []string{
+			"GET /v2/ke",
+			"PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nval",
+			"PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 100000\r\n\r\nval",
+			"PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nva",
+		} {
+			c := f.dial()
+			c.send(start)
+			resp, body := c.readResponse("GET")
+			require.Equal(t, 408, resp.StatusCode)
+			require.Contains(t, body, "408 request timed out: the limit is 50ms for the headers, plus 50ms for a large body")
+			require.True(t, c.closed())
+		}
+	})
 }
 
 func TestIdleConnectionsAreClosed(t *testing.T) {
-	f := newFixture(t, Limits{IdleTimeout: 50 * time.Millisecond})
-	f.put("/k", "v")
-	c := f.dial()
-	c.roundTrip("GET", "/v2/keys/k", "")
-	require.True(t, c.closed())
-	c = f.dial()
-	c.roundTrip("GET", "/v2/keys/k?wait=true&waitIndex=4", "")
-	require.True(t, c.closed(), "also after a long poll")
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{IdleTimeout: 50 * time.Millisecond})
+		f.put("/k", "v")
+		c := f.dial()
+		c.roundTrip("GET", "/v2/keys/k", "")
+		require.True(t, c.closed())
+		c = f.dial()
+		c.roundTrip("GET", "/v2/keys/k?wait=true&waitIndex=4", "")
+		require.True(t, c.closed(), "also after a long poll")
+	})
 }
 
 // fasthttp's own error responses reach the client also on a connection that was idle for longer
@@ -352,13 +357,15 @@ func TestOptionsAsteriskBypassesHandlers(t *testing.T) {
 
 // A write gets its response immediately, although the next request on the connection is incomplete.
 func TestResponseIsFlushedBeforeIncompletePipelinedRequest(t *testing.T) {
-	f := newFixture(t, Limits{HeadTimeout: 3 * time.Second})
-	next := request("PUT", "/v2/keys/b", "value=y")
-	c := f.dial()
-	c.send(request("PUT", "/v2/keys/a", "value=x") + next[:len(next)-3])
-	resp, _ := c.readResponse("PUT")
-	require.Equal(t, 201, resp.StatusCode)
-	c.send(next[len(next)-3:])
-	resp, _ = c.readResponse("PUT")
-	require.Equal(t, 201, resp.StatusCode, "if the first response had waited for it, the second would be 408")
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{HeadTimeout: 3 * time.Second})
+		next := request("PUT", "/v2/keys/b", "value=y")
+		c := f.dial()
+		c.send(request("PUT", "/v2/keys/a", "value=x") + next[:len(next)-3])
+		resp, _ := c.readResponse("PUT")
+		require.Equal(t, 201, resp.StatusCode)
+		c.send(next[len(next)-3:])
+		resp, _ = c.readResponse("PUT")
+		require.Equal(t, 201, resp.StatusCode, "if the first response had waited for it, the second would be 408")
+	})
 }

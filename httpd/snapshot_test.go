@@ -17,6 +17,7 @@ import (
 	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/archive"
+	"holdfast/node/bubble"
 )
 
 // fillLarge writes so much data that no buffer between server and client can contain a whole
@@ -157,32 +158,33 @@ func TestConcurrentSnapshotDownloadsAreLimited(t *testing.T) {
 // A snapshot that ends early, because the member stops or the client does not read, does not look
 // complete.
 func TestClientCanDetectTruncatedSnapshot(t *testing.T) {
-	t.Parallel()
 	for name, cut := range map[string]func(f *fixture){
 		"server stops": func(f *fixture) { _ = f.server.Shutdown(context.Background()) },
 		"member stops": func(f *fixture) { require.NoError(f.t, f.node.Close()) },
 		"too slow":     func(f *fixture) {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			limits := Limits{WriteTimeout: time.Second} // the head must arrive within it
-			if name != "too slow" {
-				limits = Limits{}
-			}
-			f := newFixture(t, limits)
-			f.fillLarge()
-			c := f.dial()
-			c.send(request("GET", "/v1/snapshot", ""))
-			resp := c.readHeader("GET")
-			require.Equal(t, http.StatusOK, resp.StatusCode)
-			cut(f)
-			if name == "too slow" {
-				f.eventually("given up", func() bool { return f.server.Stats().Snapshots.Now == 0 })
-			}
-			whole, err := io.ReadAll(resp.Body)
-			require.ErrorIs(t, err, io.ErrUnexpectedEOF, "chunks without an end")
-			_, _, err = archive.Verify(bytes.NewReader(whole))
-			require.ErrorIs(t, err, archive.ErrDamaged)
-			f.eventually("place given back", func() bool { return f.server.Stats().Snapshots.Now == 0 })
+			bubble.Test(t, func(t *testing.T) {
+				limits := Limits{WriteTimeout: time.Second} // the head must arrive within it
+				if name != "too slow" {
+					limits = Limits{}
+				}
+				f := newFixture(t, limits)
+				f.fillLarge()
+				c := f.dial()
+				c.send(request("GET", "/v1/snapshot", ""))
+				resp := c.readHeader("GET")
+				require.Equal(t, http.StatusOK, resp.StatusCode)
+				cut(f)
+				if name == "too slow" {
+					f.eventually("given up", func() bool { return f.server.Stats().Snapshots.Now == 0 })
+				}
+				whole, err := io.ReadAll(resp.Body)
+				require.ErrorIs(t, err, io.ErrUnexpectedEOF, "chunks without an end")
+				_, _, err = archive.Verify(bytes.NewReader(whole))
+				require.ErrorIs(t, err, archive.ErrDamaged)
+				f.eventually("place given back", func() bool { return f.server.Stats().Snapshots.Now == 0 })
+			})
 		})
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/node"
+	"holdfast/node/bubble"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 	"holdfast/transport/transporttest"
@@ -104,20 +105,22 @@ func (c *testCluster) dialTLS(port int) *conn {
 
 // A client agent whose servers have only http:// URLs proxies nothing that arrived over TLS.
 func TestClientAgentDoesNotDowngradeTLSToPlaintext(t *testing.T) {
-	c := newTestCluster(t)
-	c.clientAgent(1, 2, 3)
-	c.useTLS()
-	c.serveTLS(c.agent, 4)
-	for _, r := range [][2]string{
-		{"PUT", "/v2/keys/a?value=1"}, {"GET", "/v2/keys/a"}, {"GET", "/v2/keys/a?wait=true"}, {"PUT", "/v1/snapshot"},
-		{"GET", "/v1/agent/members"}, {"PUT", "/v1/agent/force-leave/n3"}, {"GET", "/api/v1/backups"},
-	} {
-		resp, body := c.dialTLS(4).roundTrip(r[0], r[1], "")
-		assert.Equal(t, 503, resp.StatusCode, r)
-		assert.Contains(t, body, "cannot be forwarded unencrypted", r)
-	}
-	resp, _ := c.roundTrip(4, "PUT", "/v2/keys/a?prevExist=false", "")
-	assert.Equal(t, 201, resp.StatusCode, "a clear-text request is proxied")
+	bubble.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		c.clientAgent(1, 2, 3)
+		c.useTLS()
+		c.serveTLS(c.agent, 4)
+		for _, r := range [][2]string{
+			{"PUT", "/v2/keys/a?value=1"}, {"GET", "/v2/keys/a"}, {"GET", "/v2/keys/a?wait=true"}, {"PUT", "/v1/snapshot"},
+			{"GET", "/v1/agent/members"}, {"PUT", "/v1/agent/force-leave/n3"}, {"GET", "/api/v1/backups"},
+		} {
+			resp, body := c.dialTLS(4).roundTrip(r[0], r[1], "")
+			assert.Equal(t, 503, resp.StatusCode, r)
+			assert.Contains(t, body, "cannot be forwarded unencrypted", r)
+		}
+		resp, _ := c.roundTrip(4, "PUT", "/v2/keys/a?prevExist=false", "")
+		assert.Equal(t, 201, resp.StatusCode, "a clear-text request is proxied")
+	})
 }
 
 func TestDialMemberRejectsUnusableURLs(t *testing.T) {

@@ -24,6 +24,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"holdfast/node"
+	"holdfast/node/bubble"
 )
 
 // V3Method is an etcdv3.Method.
@@ -131,56 +132,58 @@ func (c *testCluster) tryV3(at int, row *Route) string {
 }
 
 func TestClientAgentProxiesV3(t *testing.T) {
-	c := newTestCluster(t)
-	ctx := t.Context()
-	d := c.clientAgent(1)
-	conn := c.dialGRPC(4)
-	kv := pb.NewKVClient(conn)
-	put := func(ctx context.Context, value string) error {
-		_, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("a"), Value: []byte(value)})
-		return err
-	}
-	watch, err := pb.NewWatchClient(conn).Watch(ctx)
-	require.NoError(t, err)
-	require.NoError(t, watch.Send(&pb.WatchRequest{
-		RequestUnion: &pb.WatchRequest_CreateRequest{
-			CreateRequest: &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: 2},
-		},
-	}))
-	require.NoError(t, watch.CloseSend())
-	large := strings.Repeat("v", 1<<20)
-	require.NoError(t, put(ctx, large))
-	for _, events := range []int{0, 1} {
-		r, err := watch.Recv()
+	bubble.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		ctx := t.Context()
+		d := c.clientAgent(1)
+		conn := c.dialGRPC(4)
+		kv := pb.NewKVClient(conn)
+		put := func(ctx context.Context, value string) error {
+			_, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("a"), Value: []byte(value)})
+			return err
+		}
+		watch, err := pb.NewWatchClient(conn).Watch(ctx)
 		require.NoError(t, err)
-		require.Len(t, r.Events, events)
-	}
-	_, err = kv.Put(ctx, &pb.PutRequest{Key: []byte("a"), Lease: 5})
-	assert.ErrorIs(t, err, rpctypes.ErrGRPCLeaseNotFound)
-	resp, body := c.roundTrip(4, "POST", "/v3/kv/range", `{"key": "YQ==", "count_only": true}`)
-	assert.Equal(t, 200, resp.StatusCode)
-	assert.Contains(t, body, `"count":"1"`)
+		require.NoError(t, watch.Send(&pb.WatchRequest{
+			RequestUnion: &pb.WatchRequest_CreateRequest{
+				CreateRequest: &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: 2},
+			},
+		}))
+		require.NoError(t, watch.CloseSend())
+		large := strings.Repeat("v", 1<<20)
+		require.NoError(t, put(ctx, large))
+		for _, events := range []int{0, 1} {
+			r, err := watch.Recv()
+			require.NoError(t, err)
+			require.Len(t, r.Events, events)
+		}
+		_, err = kv.Put(ctx, &pb.PutRequest{Key: []byte("a"), Lease: 5})
+		assert.ErrorIs(t, err, rpctypes.ErrGRPCLeaseNotFound)
+		resp, body := c.roundTrip(4, "POST", "/v3/kv/range", `{"key": "YQ==", "count_only": true}`)
+		assert.Equal(t, 200, resp.StatusCode)
+		assert.Contains(t, body, `"count":"1"`)
 
-	// The stream ends with the status after which clients reopen it, and other calls move to the next member.
-	d.set(1, 2, 3)
-	c.stop(1)
-	_, err = watch.Recv()
-	assert.Equal(t, codes.Unavailable, status.Code(err))
-	require.Eventually(t, func() bool {
-		r, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("a")})
-		return err == nil && assert.Equal(t, large, string(r.Kvs[0].Value))
-	}, responseTimeout, time.Millisecond)
+		// The stream ends with the status after which clients reopen it, and other calls move to the next member.
+		d.set(1, 2, 3)
+		c.stop(1)
+		_, err = watch.Recv()
+		assert.Equal(t, codes.Unavailable, status.Code(err))
+		require.Eventually(t, func() bool {
+			r, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("a")})
+			return err == nil && assert.Equal(t, large, string(r.Kvs[0].Value))
+		}, responseTimeout, time.Millisecond)
 
-	c.start(1)
-	c.secure()
-	assert.ErrorIs(t, put(ctx, "x"), rpctypes.ErrGRPCUserEmpty)
-	login, err := pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: "root", Password: "root"})
-	require.NoError(t, err)
-	ctx = metadata.AppendToOutgoingContext(ctx, "token", login.Token)
-	assert.NoError(t, put(ctx, "x"))
+		c.start(1)
+		c.secure()
+		assert.ErrorIs(t, put(ctx, "x"), rpctypes.ErrGRPCUserEmpty)
+		login, err := pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: "root", Password: "root"})
+		require.NoError(t, err)
+		ctx = metadata.AppendToOutgoingContext(ctx, "token", login.Token)
+		assert.NoError(t, put(ctx, "x"))
 
-	// A member does not serve the agent of another cluster.
-	kv = pb.NewKVClient(c.dialGRPC(2))
-	assert.ErrorContains(t, put(metadata.AppendToOutgoingContext(ctx, "x-holdfast-cluster", "1/2"), "y"),
-		"different cluster")
+		// A member does not serve the agent of another cluster.
+		kv = pb.NewKVClient(c.dialGRPC(2))
+		assert.ErrorContains(t, put(metadata.AppendToOutgoingContext(ctx, "x-holdfast-cluster", "1/2"), "y"),
+			"different cluster")
+	})
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"holdfast/node/bubble"
 )
 
 // requireGracefulClose reads a connection to its end, and then sends more than any buffer holds. That works only if the server
@@ -21,19 +23,20 @@ func (c *conn) requireGracefulClose() {
 
 // A watch that is the last request of its connection closes it in the same way as any other request.
 func TestWatchAsLastRequestClosesConnectionGracefully(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.clientAgent(1, 2, 3)
-	for _, node := range []int{1, 4} { // a member and the client agent
-		waits := c.dial(node)
-		waits.send(request("GET", "/v2/keys/k?wait=true", "", "Connection: close"))
-		waits.readHeader("GET")
-		written, _ := c.roundTrip(1, "PUT", "/v2/keys/k", "value=v")
-		waits.requireGracefulClose()
+	bubble.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		c.clientAgent(1, 2, 3)
+		for _, node := range []int{1, 4} { // a member and the client agent
+			waits := c.dial(node)
+			waits.send(request("GET", "/v2/keys/k?wait=true", "", "Connection: close"))
+			waits.readHeader("GET")
+			written, _ := c.roundTrip(1, "PUT", "/v2/keys/k", "value=v")
+			waits.requireGracefulClose()
 
-		past := c.dial(node)
-		past.send(request("GET", "/v2/keys/k?wait=true&waitIndex="+written.Header.Get("X-Etcd-Index"), "",
-			"Connection: close"))
-		past.requireGracefulClose()
-	}
+			past := c.dial(node)
+			past.send(request("GET", "/v2/keys/k?wait=true&waitIndex="+written.Header.Get("X-Etcd-Index"), "",
+				"Connection: close"))
+			past.requireGracefulClose()
+		}
+	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node"
+	"holdfast/node/bubble"
 
 	"github.com/stretchr/testify/require"
 )
@@ -175,21 +176,23 @@ func TestLongPollHonorsConnectionCloseHeader(t *testing.T) {
 
 // A client that stops reading is disconnected after the write timeout.
 func TestStalledWatchClientIsDisconnected(t *testing.T) {
-	f := newFixture(t, Limits{WriteTimeout: 100 * time.Millisecond})
-	c := f.dial()
-	c.send(request("GET", "/v2/keys/k?wait=true&stream=true", ""))
-	c.readHeader("GET")
-	value := strings.Repeat("x", 10_000)
-	f.eventually("the watcher is gone", func() bool {
-		f.put("/k", value)
-		return f.watchers() == 0
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{WriteTimeout: 100 * time.Millisecond})
+		c := f.dial()
+		c.send(request("GET", "/v2/keys/k?wait=true&stream=true", ""))
+		c.readHeader("GET")
+		value := strings.Repeat("x", 10_000)
+		f.eventually("the watcher is gone", func() bool {
+			f.put("/k", value)
+			return f.watchers() == 0
+		})
+		f.eventually("its connection is gone", func() bool {
+			f.server.mu.Lock()
+			defer f.server.mu.Unlock()
+			return f.server.clientPort.conns.Total() == 0 && f.server.hijacked == 0
+		})
+		require.Zero(t, f.server.Stats().Streams)
 	})
-	f.eventually("its connection is gone", func() bool {
-		f.server.mu.Lock()
-		defer f.server.mu.Unlock()
-		return f.server.clientPort.conns.Total() == 0 && f.server.hijacked == 0
-	})
-	require.Zero(t, f.server.Stats().Streams)
 }
 
 // watchOn returns a stream on a fake connection.

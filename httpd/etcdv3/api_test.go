@@ -22,6 +22,7 @@ import (
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
+	"holdfast/node/bubble"
 )
 
 func parse[R any, P request[R]](t *testing.T, text string) P {
@@ -122,55 +123,57 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 
 // A follower returns results that are too large for the leader to send to it.
 func TestFollowerReturnsResultsTooLargeToForward(t *testing.T) {
-	const keys = 100
-	members := startCluster(t, 3, httpd.Limits{})
-	m := members[1]
-	value := bytes.Repeat([]byte("v"), 60<<10)
-	for i := range keys {
-		m.put(fmt.Sprintf("%03d", i), value)
-	}
-	check := func(kvs []*mvccpb.KeyValue) {
-		require.Len(t, kvs, keys)
-		for i, kv := range kvs {
-			require.True(t, string(kv.Key) == fmt.Sprintf("%03d", i) && bytes.Equal(kv.Value, value))
+	bubble.Test(t, func(t *testing.T) {
+		const keys = 100
+		members := startCluster(t, 3, httpd.Limits{})
+		m := members[1]
+		value := bytes.Repeat([]byte("v"), 60<<10)
+		for i := range keys {
+			m.put(fmt.Sprintf("%03d", i), value)
 		}
-	}
-	watch := members[2].watch(t.Context(), &pb.WatchCreateRequest{
-		RangeEnd: everything,
-		PrevKv:   true,
-		Fragment: true,
-		Filters:  []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT},
-	})
+		check := func(kvs []*mvccpb.KeyValue) {
+			require.Len(t, kvs, keys)
+			for i, kv := range kvs {
+				require.True(t, string(kv.Key) == fmt.Sprintf("%03d", i) && bytes.Equal(kv.Value, value))
+			}
+		}
+		watch := members[2].watch(t.Context(), &pb.WatchCreateRequest{
+			RangeEnd: everything,
+			PrevKv:   true,
+			Fragment: true,
+			Filters:  []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT},
+		})
 
-	stream, err := m.RangeStream(t.Context(), &pb.RangeRequest{Key: everything, RangeEnd: everything})
-	require.NoError(t, err)
-	var kvs []*mvccpb.KeyValue
-	for last := false; !last; {
-		r := next(t, stream).RangeResponse
-		kvs = append(kvs, r.Kvs...)
-		last = r.Header != nil
-		assert.Equal(t, last, r.Count == keys)
-	}
-	check(kvs)
+		stream, err := m.RangeStream(t.Context(), &pb.RangeRequest{Key: everything, RangeEnd: everything})
+		require.NoError(t, err)
+		var kvs []*mvccpb.KeyValue
+		for last := false; !last; {
+			r := next(t, stream).RangeResponse
+			kvs = append(kvs, r.Kvs...)
+			last = r.Header != nil
+			assert.Equal(t, last, r.Count == keys)
+		}
+		check(kvs)
 
-	r, err := m.Txn(t.Context(), parse[pb.TxnRequest](t, `
+		r, err := m.Txn(t.Context(), parse[pb.TxnRequest](t, `
 		success {request_range {key: "\0" range_end: "\0"}}
 		success {request_txn {success {request_delete_range {key: "\0" range_end: "\0" prev_kv: true}}}}`))
-	require.NoError(t, err)
-	check(r.Responses[0].GetResponseRange().Kvs)
-	check(r.Responses[1].GetResponseTxn().Responses[0].GetResponseDeleteRange().PrevKvs)
+		require.NoError(t, err)
+		check(r.Responses[0].GetResponseRange().Kvs)
+		check(r.Responses[1].GetResponseTxn().Responses[0].GetResponseDeleteRange().PrevKvs)
 
-	kvs = nil
-	for more := true; more; {
-		r := next(t, watch)
-		assert.Less(t, proto.Size(r), mvcc.DefaultRequestBytes+messageSlackBytes)
-		for _, e := range r.Events {
-			kvs = append(kvs, e.PrevKv)
+		kvs = nil
+		for more := true; more; {
+			r := next(t, watch)
+			assert.Less(t, proto.Size(r), mvcc.DefaultRequestBytes+messageSlackBytes)
+			for _, e := range r.Events {
+				kvs = append(kvs, e.PrevKv)
+			}
+			more = r.Fragment
 		}
-		more = r.Fragment
-	}
-	check(kvs)
-	m.await(func(s httpd.Stats) bool { return s.ClientMemory.Now == 0 })
+		check(kvs)
+		m.await(func(s httpd.Stats) bool { return s.ClientMemory.Now == 0 })
+	})
 }
 
 func TestWatchStreamRespondsToEachRequest(t *testing.T) {
@@ -246,22 +249,24 @@ func TestLeaseLifecycle(t *testing.T) {
 }
 
 func TestRequireLeaderCallsFailWithoutLeader(t *testing.T) {
-	members := startCluster(t, 3, httpd.Limits{})
-	m := members[1]
-	ctx := metadata.AppendToOutgoingContext(t.Context(), rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
-	key := &pb.WatchCreateRequest{Key: []byte("a")}
-	strict := m.watch(ctx, key)
-	patient := m.watch(t.Context(), key)
-	m.network.Cut(m.name, members[0].name)
-	m.network.Cut(m.name, members[2].name)
-	assert.ErrorIs(t, errorOf(strict.Recv()), rpctypes.ErrGRPCNoLeader)
-	assert.ErrorIs(t, errorOf(m.Put(ctx, &pb.PutRequest{Key: key.Key})), rpctypes.ErrGRPCNoLeader)
-	assert.NoError(t, errorOf(m.Range(t.Context(), &pb.RangeRequest{Key: key.Key, Serializable: true})))
-	s, err := m.Status(t.Context(), &pb.StatusRequest{})
-	require.NoError(t, err)
-	assert.Equal(t, []string{"etcdserver: no leader"}, s.Errors)
+	bubble.Test(t, func(t *testing.T) {
+		members := startCluster(t, 3, httpd.Limits{})
+		m := members[1]
+		ctx := metadata.AppendToOutgoingContext(t.Context(), rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
+		key := &pb.WatchCreateRequest{Key: []byte("a")}
+		strict := m.watch(ctx, key)
+		patient := m.watch(t.Context(), key)
+		m.network.Cut(m.name, members[0].name)
+		m.network.Cut(m.name, members[2].name)
+		assert.ErrorIs(t, errorOf(strict.Recv()), rpctypes.ErrGRPCNoLeader)
+		assert.ErrorIs(t, errorOf(m.Put(ctx, &pb.PutRequest{Key: key.Key})), rpctypes.ErrGRPCNoLeader)
+		assert.NoError(t, errorOf(m.Range(t.Context(), &pb.RangeRequest{Key: key.Key, Serializable: true})))
+		s, err := m.Status(t.Context(), &pb.StatusRequest{})
+		require.NoError(t, err)
+		assert.Equal(t, []string{"etcdserver: no leader"}, s.Errors)
 
-	members[0].put("a", nil)
-	m.network.HealAll()
-	assert.Len(t, next(t, patient).Events, 1)
+		members[0].put("a", nil)
+		m.network.HealAll()
+		assert.Len(t, next(t, patient).Events, 1)
+	})
 }

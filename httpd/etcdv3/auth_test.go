@@ -17,6 +17,7 @@ import (
 	"holdfast/httpd"
 	"holdfast/node"
 	"holdfast/node/auth"
+	"holdfast/node/bubble"
 )
 
 const ok = "200 ..."
@@ -56,62 +57,64 @@ func (m *member) secure() {
 }
 
 func TestV3CallsRequirePermissions(t *testing.T) {
-	members := startCluster(t, 3, httpd.Limits{})
-	members[0].secure()
-	members[0].connectJSON().script("/cluster/member/list", ``, ok)
-	root := members[0].login("root", members[0])
-	ann := members[0].login("ann", members[1])
-	root.script(
-		"/lease/grant", `{"TTL": 600, "ID": 1}`, ok,
-		"/kv/put", `{"key": 'c', "lease": 1}`, ok,
-		"/kv/put", `{"key": 'z', "lease": 1}`, ok,
-	)
-	ann.script(
-		"/kv/range", `{"key": 'a', "range_end": 'e', "serializable": true}`, ok,
-		"/kv/range", `{"key": 'a', "range_end": 'e0'}`, denied,
-		"/kv/range", `{"key": 'c', "range_end": "AA=="}`, denied,
-		"/kv/put", `{"key": 'b'}`, denied,
-		"/kv/put", `{"key": 'f'}`, ok,
-		"/kv/put", `{"key": 'f', "prev_kv": true}`, denied,
-		"/kv/deleterange", `{"key": 'd', "range_end": 'g', "prev_kv": true}`, denied,
-		"/kv/deleterange", `{"key": 'd', "range_end": 'g'}`, ok,
-		"/kv/txn", `{"compare": [{"key": 'f'}]}`, denied,
-		"/kv/txn", `{"failure": [{"request_txn": {"failure": [{"request_put": {"key": 'b'}}]}}]}`, denied,
-		"/kv/txn", `{"success": [{"request_txn": {"success": [{"request_put": {"key": 'f', "prev_kv": true}}]}}]}`, denied,
-		"/kv/compaction", `{"revision": 2}`, denied,
+	bubble.Test(t, func(t *testing.T) {
+		members := startCluster(t, 3, httpd.Limits{})
+		members[0].secure()
+		members[0].connectJSON().script("/cluster/member/list", ``, ok)
+		root := members[0].login("root", members[0])
+		ann := members[0].login("ann", members[1])
+		root.script(
+			"/lease/grant", `{"TTL": 600, "ID": 1}`, ok,
+			"/kv/put", `{"key": 'c', "lease": 1}`, ok,
+			"/kv/put", `{"key": 'z', "lease": 1}`, ok,
+		)
+		ann.script(
+			"/kv/range", `{"key": 'a', "range_end": 'e', "serializable": true}`, ok,
+			"/kv/range", `{"key": 'a', "range_end": 'e0'}`, denied,
+			"/kv/range", `{"key": 'c', "range_end": "AA=="}`, denied,
+			"/kv/put", `{"key": 'b'}`, denied,
+			"/kv/put", `{"key": 'f'}`, ok,
+			"/kv/put", `{"key": 'f', "prev_kv": true}`, denied,
+			"/kv/deleterange", `{"key": 'd', "range_end": 'g', "prev_kv": true}`, denied,
+			"/kv/deleterange", `{"key": 'd', "range_end": 'g'}`, ok,
+			"/kv/txn", `{"compare": [{"key": 'f'}]}`, denied,
+			"/kv/txn", `{"failure": [{"request_txn": {"failure": [{"request_put": {"key": 'b'}}]}}]}`, denied,
+			"/kv/txn", `{"success": [{"request_txn": {"success": [{"request_put": {"key": 'f', "prev_kv": true}}]}}]}`, denied,
+			"/kv/compaction", `{"revision": 2}`, denied,
 
-		// Lease 1 has a key that ann may not access.
-		"/kv/put", `{"key": 'd', "lease": 1}`, denied,
-		"/kv/txn", `{"failure": [{"request_put": {"key": 'd', "lease": 1}}]}`, denied,
-		"/lease/revoke", `{"ID": 1}`, denied,
-		"/lease/keepalive", `{"ID": 1}`, `403 {"error":{"code":7,...`,
-		"/lease/timetolive", `{"ID": 1}`, ok,
-		"/lease/timetolive", `{"ID": 1, "keys": true}`, denied,
-		"/lease/leases", ``, denied,
-		"/lease/grant", `{"TTL": 600, "ID": 2}`, ok,
-		"/kv/put", `{"key": 'd', "lease": 2}`, ok,
-		"/lease/keepalive", `{"ID": 2}`, ok,
-		"/lease/revoke", `{"ID": 2}`, ok,
+			// Lease 1 has a key that ann may not access.
+			"/kv/put", `{"key": 'd', "lease": 1}`, denied,
+			"/kv/txn", `{"failure": [{"request_put": {"key": 'd', "lease": 1}}]}`, denied,
+			"/lease/revoke", `{"ID": 1}`, denied,
+			"/lease/keepalive", `{"ID": 1}`, `403 {"error":{"code":7,...`,
+			"/lease/timetolive", `{"ID": 1}`, ok,
+			"/lease/timetolive", `{"ID": 1, "keys": true}`, denied,
+			"/lease/leases", ``, denied,
+			"/lease/grant", `{"TTL": 600, "ID": 2}`, ok,
+			"/kv/put", `{"key": 'd', "lease": 2}`, ok,
+			"/lease/keepalive", `{"ID": 2}`, ok,
+			"/lease/revoke", `{"ID": 2}`, ok,
 
-		"/lock/lock", `{"name": 'f'}`, denied,
-		"/lock/lock", `{"name": 'd'}`, ok,
-		"/lock/unlock", `{"key": 'z'}`, denied,
-		"/election/leader", `{"name": 'z'}`, denied,
-		"/auth/user/get", `{"name": "ann"}`, ok,
-		"/auth/user/get", `{"name": "root"}`, denied,
-		"/auth/role/get", `{"role": "app"}`, ok,
-		"/auth/role/get", `{"role": "none"}`, denied,
-		"/maintenance/alarm", ``, ok,
-		"/maintenance/alarm", `{"action": "DEACTIVATE"}`, denied,
-	)
-	for _, m := range Methods() {
-		if m.Need == node.Root && m.shape == single {
-			ann.script(m.Path, ``, denied)
+			"/lock/lock", `{"name": 'f'}`, denied,
+			"/lock/lock", `{"name": 'd'}`, ok,
+			"/lock/unlock", `{"key": 'z'}`, denied,
+			"/election/leader", `{"name": 'z'}`, denied,
+			"/auth/user/get", `{"name": "ann"}`, ok,
+			"/auth/user/get", `{"name": "root"}`, denied,
+			"/auth/role/get", `{"role": "app"}`, ok,
+			"/auth/role/get", `{"role": "none"}`, denied,
+			"/maintenance/alarm", ``, ok,
+			"/maintenance/alarm", `{"action": "DEACTIVATE"}`, denied,
+		)
+		for _, m := range Methods() {
+			if m.Need == node.Root && m.shape == single {
+				ann.script(m.Path, ``, denied)
+			}
 		}
-	}
-	assert.Contains(t, members[1].audit.String(),
-		`"user":"ann","method":"gRPC","path":"/etcdserverpb.KV/Put","allowed":false`)
-	assert.Contains(t, members[0].audit.String(), `"method":"gRPC","path":"/etcdserverpb.Auth/AuthEnable","allowed":true`)
+		assert.Contains(t, members[1].audit.String(),
+			`"user":"ann","method":"gRPC","path":"/etcdserverpb.KV/Put","allowed":false`)
+		assert.Contains(t, members[0].audit.String(), `"method":"gRPC","path":"/etcdserverpb.Auth/AuthEnable","allowed":true`)
+	})
 }
 
 // requestVariants returns the empty request of a method, and one for each scalar field and enum value, as JSON.
@@ -319,15 +322,17 @@ func TestWatchIsCanceledWhenPermissionIsRevoked(t *testing.T) {
 }
 
 func TestUnusedTokenExpires(t *testing.T) {
-	m := startConfigured(t, 1, httpd.Limits{}, func(_ int, cfg *node.Config, _ *Config) {
-		cfg.LoginTimeout = time.Second
-	})[0]
-	m.secure()
-	unused := m.login("root", m)
-	// Polling with the token would renew it, so a lease measures the time.
-	_, _, err := m.node.Member().V3(node.Embedder()).Grant(t.Context(), 1, 2)
-	require.NoError(t, err)
-	require.Eventually(t, func() bool { return m.node.Member().Applied().V3.Leases.Len() == 0 }, time.Minute,
-		10*time.Millisecond)
-	unused.script("/kv/range", `{"key": 'a'}`, invalidToken)
+	bubble.Test(t, func(t *testing.T) {
+		m := startConfigured(t, 1, httpd.Limits{}, func(_ int, cfg *node.Config, _ *Config) {
+			cfg.LoginTimeout = time.Second
+		})[0]
+		m.secure()
+		unused := m.login("root", m)
+		// Polling with the token would renew it, so a lease measures the time.
+		_, _, err := m.node.Member().V3(node.Embedder()).Grant(t.Context(), 1, 2)
+		require.NoError(t, err)
+		require.Eventually(t, func() bool { return m.node.Member().Applied().V3.Leases.Len() == 0 }, time.Minute,
+			10*time.Millisecond)
+		unused.script("/kv/range", `{"key": 'a'}`, invalidToken)
+	})
 }

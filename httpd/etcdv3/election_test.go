@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/httpd"
+	"holdfast/node/bubble"
 )
 
 // awaitKeys waits until a member has applied the given number of keys.
@@ -16,34 +17,36 @@ func (m *member) awaitKeys(n int) {
 }
 
 func TestLockPassesToWaitersInOrder(t *testing.T) {
-	members := startCluster(t, 3, httpd.Limits{})
-	holder := members[0].connectJSON()
-	for _, id := range []string{"10", "11", "12", "13"} {
-		holder.script("/lease/grant", `{"TTL": 600, "ID": `+id+`}`, "200 ...")
-	}
-	holder.script(
-		"/lock/lock", `{"name": 'l', "lease": 10}`, `200 {"header":{"revision":"2"},"key":'l/a'}`,
-		"/lock/lock", `{"name": 'l', "lease": 10}`, `200 {"header":{"revision":"3"},"key":'l/a'}`,
-		"/lock/lock", `{"name": 'l', "lease": 9}`, failure(404, 5, "etcdserver: requested lease not found"),
-	)
-	var waiters []*jsonClient
-	for i, id := range []string{"11", "12", "13"} {
-		waiters = append(waiters, members[i].connectJSON())
-		waiters[i].send("/v3/lock/lock", `{"name": 'l', "lease": `+id+`}`)
-		members[0].awaitKeys(i + 2)
-	}
-	// The first waiter disconnects and the second loses its lease. The third still has to wait for the holder.
-	require.NoError(t, waiters[0].conn.Close())
-	members[0].awaitKeys(3)
-	holder.script("/lease/revoke", `{"ID": 12}`, `200 {"header":{"revision":"8"}}`)
-	status, body := waiters[1].receive()
-	text, _ := io.ReadAll(body)
-	assert.Equal(t, 500, status)
-	assert.Contains(t, string(text), "mutex: session is expired")
-	holder.script("/lock/unlock", `{"key": 'l/a'}`, `200 {"header":{"revision":"9"}}`)
-	_, body = waiters[2].receive()
-	text, _ = io.ReadAll(body)
-	assert.Equal(t, encodeQuoted(`{"header":{"revision":"9"},"key":'l/d'}`), headerIDs.ReplaceAllString(string(text), ""))
+	bubble.Test(t, func(t *testing.T) {
+		members := startCluster(t, 3, httpd.Limits{})
+		holder := members[0].connectJSON()
+		for _, id := range []string{"10", "11", "12", "13"} {
+			holder.script("/lease/grant", `{"TTL": 600, "ID": `+id+`}`, "200 ...")
+		}
+		holder.script(
+			"/lock/lock", `{"name": 'l', "lease": 10}`, `200 {"header":{"revision":"2"},"key":'l/a'}`,
+			"/lock/lock", `{"name": 'l', "lease": 10}`, `200 {"header":{"revision":"3"},"key":'l/a'}`,
+			"/lock/lock", `{"name": 'l', "lease": 9}`, failure(404, 5, "etcdserver: requested lease not found"),
+		)
+		var waiters []*jsonClient
+		for i, id := range []string{"11", "12", "13"} {
+			waiters = append(waiters, members[i].connectJSON())
+			waiters[i].send("/v3/lock/lock", `{"name": 'l', "lease": `+id+`}`)
+			members[0].awaitKeys(i + 2)
+		}
+		// The first waiter disconnects and the second loses its lease. The third still has to wait for the holder.
+		require.NoError(t, waiters[0].conn.Close())
+		members[0].awaitKeys(3)
+		holder.script("/lease/revoke", `{"ID": 12}`, `200 {"header":{"revision":"8"}}`)
+		status, body := waiters[1].receive()
+		text, _ := io.ReadAll(body)
+		assert.Equal(t, 500, status)
+		assert.Contains(t, string(text), "mutex: session is expired")
+		holder.script("/lock/unlock", `{"key": 'l/a'}`, `200 {"header":{"revision":"9"}}`)
+		_, body = waiters[2].receive()
+		text, _ = io.ReadAll(body)
+		assert.Equal(t, encodeQuoted(`{"header":{"revision":"9"},"key":'l/d'}`), headerIDs.ReplaceAllString(string(text), ""))
+	})
 }
 
 func TestElectionObserverSeesEachLeader(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
@@ -26,6 +27,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	// The first response header starts fasthttp's Date updater, which must not belong to a synctest bubble.
+	new(fasthttp.ResponseHeader).Header()
 	goleak.VerifyTestMain(m,
 		// raft drops the futures of entries that are committed but not applied when it stops.
 		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),

@@ -21,6 +21,7 @@ import (
 	"holdfast/httpd"
 	"holdfast/node"
 	"holdfast/node/archive"
+	"holdfast/node/bubble"
 )
 
 // saveSnapshot returns the file that etcdctl would save.
@@ -49,84 +50,88 @@ func TestSnapshotCanBeRestored(t *testing.T) {
 }
 
 func TestMaintenanceCallsWorkAcrossCluster(t *testing.T) {
-	members := startCluster(t, 3, httpd.Limits{})
-	ctx := t.Context()
-	leader, follower := members[0], members[1]
-	leader.put("a", []byte("1"))
-	leader.put("a", []byte("2"))
-	hashes := map[uint32]int{}
-	for _, m := range members {
-		require.NoError(t, errorOf(m.Range(ctx, &pb.RangeRequest{Key: everything}))) // catch up
-		for _, revision := range []int64{0, 2} {
-			r, err := m.HashKV(ctx, &pb.HashKVRequest{Revision: revision})
-			require.NoError(t, err)
-			hashes[r.Hash]++
+	bubble.Test(t, func(t *testing.T) {
+		members := startCluster(t, 3, httpd.Limits{})
+		ctx := t.Context()
+		leader, follower := members[0], members[1]
+		leader.put("a", []byte("1"))
+		leader.put("a", []byte("2"))
+		hashes := map[uint32]int{}
+		for _, m := range members {
+			require.NoError(t, errorOf(m.Range(ctx, &pb.RangeRequest{Key: everything}))) // catch up
+			for _, revision := range []int64{0, 2} {
+				r, err := m.HashKV(ctx, &pb.HashKVRequest{Revision: revision})
+				require.NoError(t, err)
+				hashes[r.Hash]++
+			}
 		}
-	}
-	assert.Len(t, hashes, 2, "one per revision")
+		assert.Len(t, hashes, 2, "one per revision")
 
-	added, err := follower.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"http://n9:2380"}, IsLearner: true})
-	require.NoError(t, err)
-	id := added.Member.ID
-	assert.Len(t, added.Members, 4)
-	assert.ErrorIs(t, errorOf(leader.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"n9"}})),
-		rpctypes.ErrGRPCMemberBadURLs)
-	assert.ErrorContains(t,
-		errorOf(leader.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"unix://n9:2380"}, IsLearner: true})),
-		"Unix domain sockets")
-	assert.ErrorContains(t,
-		errorOf(leader.MemberUpdate(ctx, &pb.MemberUpdateRequest{PeerURLs: []string{"unixs://n9:2380"}})),
-		"Unix domain sockets")
-	assert.ErrorIs(t,
-		errorOf(leader.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: id, PeerURLs: []string{"http://n1:2380"}})),
-		rpctypes.ErrGRPCPeerURLExist)
-	assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: id})), rpctypes.ErrGRPCLearnerNotReady)
-	assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: follower.node.Member().ID()})),
-		rpctypes.ErrGRPCMemberNotLearner)
-	assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: 1})), rpctypes.ErrGRPCMemberNotFound)
-	assert.ErrorIs(t, errorOf(leader.MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: id})),
-		rpctypes.ErrGRPCBadLeaderTransferee)
-	removed, err := leader.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: id})
-	require.NoError(t, err)
-	assert.Len(t, removed.Members, 3)
-	assert.ErrorIs(t, errorOf(leader.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: id})), rpctypes.ErrGRPCMemberNotFound)
+		added, err := follower.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"http://n9:2380"}, IsLearner: true})
+		require.NoError(t, err)
+		id := added.Member.ID
+		assert.Len(t, added.Members, 4)
+		assert.ErrorIs(t, errorOf(leader.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"n9"}})),
+			rpctypes.ErrGRPCMemberBadURLs)
+		assert.ErrorContains(t,
+			errorOf(leader.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"unix://n9:2380"}, IsLearner: true})),
+			"Unix domain sockets")
+		assert.ErrorContains(t,
+			errorOf(leader.MemberUpdate(ctx, &pb.MemberUpdateRequest{PeerURLs: []string{"unixs://n9:2380"}})),
+			"Unix domain sockets")
+		assert.ErrorIs(t,
+			errorOf(leader.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: id, PeerURLs: []string{"http://n1:2380"}})),
+			rpctypes.ErrGRPCPeerURLExist)
+		assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: id})), rpctypes.ErrGRPCLearnerNotReady)
+		assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: follower.node.Member().ID()})),
+			rpctypes.ErrGRPCMemberNotLearner)
+		assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: 1})), rpctypes.ErrGRPCMemberNotFound)
+		assert.ErrorIs(t, errorOf(leader.MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: id})),
+			rpctypes.ErrGRPCBadLeaderTransferee)
+		removed, err := leader.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: id})
+		require.NoError(t, err)
+		assert.Len(t, removed.Members, 3)
+		assert.ErrorIs(t, errorOf(leader.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: id})), rpctypes.ErrGRPCMemberNotFound)
 
-	move := &pb.MoveLeaderRequest{TargetID: follower.node.Member().ID()}
-	assert.ErrorIs(t, errorOf(follower.MoveLeader(ctx, move)), rpctypes.ErrGRPCNotLeader)
-	require.NoError(t, errorOf(leader.MoveLeader(ctx, move)))
-	follower.await(func(httpd.Stats) bool { return follower.node.Member().Status().State == "leader" })
+		move := &pb.MoveLeaderRequest{TargetID: follower.node.Member().ID()}
+		assert.ErrorIs(t, errorOf(follower.MoveLeader(ctx, move)), rpctypes.ErrGRPCNotLeader)
+		require.NoError(t, errorOf(leader.MoveLeader(ctx, move)))
+		follower.await(func(httpd.Stats) bool { return follower.node.Member().Status().State == "leader" })
+	})
 }
 
 // The last member of a cluster serves everything that etcd serves without a quorum, to a client that has logged in
 // before.
 func TestLocalMethodsWorkWithoutQuorum(t *testing.T) {
-	members := startCluster(t, 3, httpd.Limits{})
-	last := members[2]
-	last.put("a", []byte("1"))
-	last.secure()
-	root := last.login("root", last)
-	for _, m := range members[:2] {
-		require.NoError(t, m.node.Close())
-	}
-	require.Eventually(t, func() bool { return last.node.Member().Status().LeaderID == 0 }, time.Minute, time.Millisecond)
+	bubble.Test(t, func(t *testing.T) {
+		members := startCluster(t, 3, httpd.Limits{})
+		last := members[2]
+		last.put("a", []byte("1"))
+		last.secure()
+		root := last.login("root", last)
+		for _, m := range members[:2] {
+			require.NoError(t, m.node.Close())
+		}
+		require.Eventually(t, func() bool { return last.node.Member().Status().LeaderID == 0 }, time.Minute, time.Millisecond)
 
-	root.script(
-		"/kv/range", `{"key": 'a', "serializable": true}`, ok,
-		"/kv/txn", `{"success": [{"request_range": {"key": 'a', "serializable": true}}]}`, ok,
-		"/lease/leases", ``, ok,
-		"/cluster/member/list", ``, ok,
-		"/maintenance/status", ``, ok,
-		"/maintenance/hash", ``, ok,
-		"/maintenance/hashkv", ``, ok,
-		"/maintenance/defragment", ``, ok,
-	)
-	last.connectJSON().script("/maintenance/snapshot", ``, `400 {"error":{"code":3,...`)
-	ctx := metadata.AppendToOutgoingContext(t.Context(), rpctypes.TokenFieldNameGRPC, root.token)
-	assert.Len(t, next(t, last.watch(ctx, &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: 1})).Events, 1)
-	_, info, err := archive.Verify(bytes.NewReader(last.saveSnapshot(ctx)))
-	require.NoError(t, err)
-	assert.EqualValues(t, 1, info.V3Keys.Count)
-	assert.NoError(t, errorOf(healthpb.NewHealthClient(last.conn).Check(t.Context(), new(healthpb.HealthCheckRequest))))
+		root.script(
+			"/kv/range", `{"key": 'a', "serializable": true}`, ok,
+			"/kv/txn", `{"success": [{"request_range": {"key": 'a', "serializable": true}}]}`, ok,
+			"/lease/leases", ``, ok,
+			"/cluster/member/list", ``, ok,
+			"/maintenance/status", ``, ok,
+			"/maintenance/hash", ``, ok,
+			"/maintenance/hashkv", ``, ok,
+			"/maintenance/defragment", ``, ok,
+		)
+		last.connectJSON().script("/maintenance/snapshot", ``, `400 {"error":{"code":3,...`)
+		ctx := metadata.AppendToOutgoingContext(t.Context(), rpctypes.TokenFieldNameGRPC, root.token)
+		assert.Len(t, next(t, last.watch(ctx, &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: 1})).Events, 1)
+		_, info, err := archive.Verify(bytes.NewReader(last.saveSnapshot(ctx)))
+		require.NoError(t, err)
+		assert.EqualValues(t, 1, info.V3Keys.Count)
+		assert.NoError(t, errorOf(healthpb.NewHealthClient(last.conn).Check(t.Context(), new(healthpb.HealthCheckRequest))))
+	})
 }
 
 func TestGRPCHealthServiceReportsStatus(t *testing.T) {
@@ -167,26 +172,29 @@ func TestMemberRemoveWaitsForConfigurationChange(t *testing.T) {
 		"follower removes itself": {through: 1, removed: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			members := startCluster(t, 2, httpd.Limits{})
-			request := &pb.MemberRemoveRequest{ID: members[c.removed].node.Member().ID()}
-			require.NoError(t, errorOf(members[c.through].MemberRemove(t.Context(), request)))
-			servers, _ := members[1-c.removed].node.Member().Servers()
-			assert.Len(t, servers, 1)
+			bubble.Test(t, func(t *testing.T) {
+				members := startCluster(t, 2, httpd.Limits{})
+				request := &pb.MemberRemoveRequest{ID: members[c.removed].node.Member().ID()}
+				require.NoError(t, errorOf(members[c.through].MemberRemove(t.Context(), request)))
+				servers, _ := members[1-c.removed].node.Member().Servers()
+				assert.Len(t, servers, 1)
+			})
 		})
 	}
 }
 
 // Clients compare the errors for unsafe membership changes with etcd's to decide whether to retry.
 func TestUnsafeRemovalReturnsEtcdErrors(t *testing.T) {
-	remove := func(m *member) error {
-		return errorOf(m.MemberRemove(t.Context(), &pb.MemberRemoveRequest{ID: m.node.Member().ID()}))
-	}
-	assert.ErrorIs(t, remove(startMember(t, httpd.Limits{})), rpctypes.ErrGRPCMemberNotEnoughStarted)
+	bubble.Test(t, func(t *testing.T) {
+		remove := func(m *member) error {
+			return errorOf(m.MemberRemove(t.Context(), &pb.MemberRemoveRequest{ID: m.node.Member().ID()}))
+		}
+		assert.ErrorIs(t, remove(startMember(t, httpd.Limits{})), rpctypes.ErrGRPCMemberNotEnoughStarted)
 
-	members := startCluster(t, 3, httpd.Limits{})
-	require.NoError(t, members[2].node.Close())
-	assert.ErrorIs(t, remove(members[0]), rpctypes.ErrGRPCUnhealthy)
+		members := startCluster(t, 3, httpd.Limits{})
+		require.NoError(t, members[2].node.Close())
+		assert.ErrorIs(t, remove(members[0]), rpctypes.ErrGRPCUnhealthy)
+	})
 }
 
 // "etcdctl endpoint status" divides by the size.

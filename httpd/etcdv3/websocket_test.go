@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/httpd"
+	"holdfast/node/bubble"
 )
 
 // openSocket opens a WebSocket to a path below /v3. It returns the HTTP status, and nil if the handshake fails.
@@ -77,29 +78,31 @@ func TestWebSocketRequestsRequireAuthorization(t *testing.T) {
 }
 
 func TestWebSocketTimesOutOnlyIncompleteRequests(t *testing.T) {
-	m := startMember(t, httpd.Limits{BodyTimeout: 500 * time.Millisecond})
-	openWatch := func() *websocket.Conn {
-		socket, _ := m.openSocket("/watch", nil)
-		require.Contains(t, exchange(t, socket, `{"create_request": {"key": 'a'}}`), `"created":true`)
-		return socket
-	}
-	idle := openWatch()
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{BodyTimeout: 500 * time.Millisecond})
+		openWatch := func() *websocket.Conn {
+			socket, _ := m.openSocket("/watch", nil)
+			require.Contains(t, exchange(t, socket, `{"create_request": {"key": 'a'}}`), `"created":true`)
+			return socket
+		}
+		idle := openWatch()
 
-	stalled := map[string]*websocket.Conn{"partial second message": openWatch()}
-	stalled["silent call"], _ = m.openSocket("/kv/range", nil)
-	stalled["silent stream"], _ = m.openSocket("/watch", nil)
-	stalled["partial first message"], _ = m.openSocket("/kv/range", nil)
-	for _, name := range []string{"partial first message", "partial second message"} {
-		_, err := stalled[name].NetConn().Write([]byte("\x81\x82mask{")) // one byte of a two-byte text frame
-		require.NoError(t, err)
-	}
-	for name, socket := range stalled {
-		require.NoError(t, socket.SetReadDeadline(time.Now().Add(time.Minute)))
-		assert.Contains(t, exchange(t, socket, ""), "timed out waiting for a complete request message", name)
-		_, _, err := socket.ReadMessage()
-		assert.True(t, websocket.IsCloseError(err, websocket.CloseNormalClosure), "%s: %v", name, err)
-	}
+		stalled := map[string]*websocket.Conn{"partial second message": openWatch()}
+		stalled["silent call"], _ = m.openSocket("/kv/range", nil)
+		stalled["silent stream"], _ = m.openSocket("/watch", nil)
+		stalled["partial first message"], _ = m.openSocket("/kv/range", nil)
+		for _, name := range []string{"partial first message", "partial second message"} {
+			_, err := stalled[name].NetConn().Write([]byte("\x81\x82mask{")) // one byte of a two-byte text frame
+			require.NoError(t, err)
+		}
+		for name, socket := range stalled {
+			require.NoError(t, socket.SetReadDeadline(time.Now().Add(time.Minute)))
+			assert.Contains(t, exchange(t, socket, ""), "timed out waiting for a complete request message", name)
+			_, _, err := socket.ReadMessage()
+			assert.True(t, websocket.IsCloseError(err, websocket.CloseNormalClosure), "%s: %v", name, err)
+		}
 
-	m.put("a", nil)
-	assert.Contains(t, exchange(t, idle, ""), `"events"`)
+		m.put("a", nil)
+		assert.Contains(t, exchange(t, idle, ""), `"events"`)
+	})
 }
