@@ -2,6 +2,7 @@ package fair
 
 import (
 	"cmp"
+	"fmt"
 	"net"
 )
 
@@ -29,5 +30,16 @@ func ClientAt(addr net.Addr) Client {
 	return Client{Host: host}
 }
 
-// owner returns the name of the share that the client draws on: its user or, if it has none, its host.
-func (c Client) owner() string { return cmp.Or(c.User, c.Host) }
+// Owner returns the name of the share that the client draws on: its user or, if it has none, its host.
+func (c Client) Owner() string { return cmp.Or(c.User, c.Host) }
+
+// String describes the client for a log.
+func (c Client) String() string {
+	switch c.User {
+	case "":
+		return c.Host
+	case Guests:
+		return "clients without credentials, such as " + c.Host
+	}
+	return fmt.Sprintf("user %q at %s", c.User, c.Host)
+}
