@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -135,6 +136,33 @@ func (n *Node) identify(a *access.Access, c Caller) (auth.Identity, error) {
 		err = ErrUnauthenticated
 	}
 	return who, err
+}
+
+// Recognize returns the [fair.Client.User] whose share of the node's resources a caller draws on: "" while authentication
+// is disabled or the node has no users, and otherwise a user, a token or [fair.Guests]. It never waits, so it may take a
+// user for a guest. The result must not be used for authorization.
+func (n *Node) Recognize(c Caller) string {
+	member := n.Member()
+	if member == nil {
+		return ""
+	}
+	a := member.Access()
+	if !a.Enabled {
+		return ""
+	}
+	var who auth.Identity
+	tokenHash, isLogin := auth.LoginIn(c.Authorization)
+	switch {
+	case len(c.Authorization) == 0:
+		who = auth.Certified(a, c.Certified)
+	case !isLogin:
+		who = n.passwords.Recognize(a, c.Authorization, c.Client)
+	default:
+		if login, _ := member.replica.Login(tokenHash); login != nil {
+			who = auth.LoggedIn(login)
+		}
+	}
+	return cmp.Or(who.Name(), fair.Guests)
 }
 
 // UserOf authenticates a caller and returns its user in a. It returns nil if authentication is disabled or the caller

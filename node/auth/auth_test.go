@@ -189,3 +189,22 @@ func TestThrottledClientCannotUsePasswordCache(t *testing.T) {
 	c.queue.Release()
 	require.True(t, <-waited)
 }
+
+// A password is recognized without hashing only from a client that has already proved it, so guessing stays slow.
+func TestRecognizeRequiresEarlierProofFromSameClient(t *testing.T) {
+	c := NewChecker()
+	hash, err := c.Hash("secret", client)
+	require.NoError(t, err)
+	token, text := NewToken("app", time.Time{})
+	a := (&access.Access{}).WithUser(access.User{Name: "ann", Password: hash}).WithToken(token, 0)
+	password := basic("ann", "secret")
+	assert.True(t, c.Recognize(a, password, client).IsGuest())
+	_, err = c.Identify(a, password, client)
+	require.NoError(t, err)
+
+	assert.Equal(t, "ann", c.Recognize(a, password, client).Name())
+	assert.True(t, c.Recognize(a, password, fair.Client{Host: "other"}).IsGuest())
+	assert.True(t, c.Recognize(a, basic("ann", "guess"), client).IsGuest())
+	assert.True(t, c.Recognize(a.WithUser(access.User{Name: "ann"}), password, client).IsGuest())
+	assert.Equal(t, "token "+token.ID, c.Recognize(a, []byte("Bearer "+text), client).Name())
+}

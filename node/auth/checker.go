@@ -35,6 +35,9 @@ const (
 	MaxWaiting = 1024
 	// MaxWaitingPerClient is the maximum number of queued requests per client.
 	MaxWaitingPerClient = 64
+	// maxProofs limits the clients that Recognize remembers, and maxOriginBytes the unverified part of their names.
+	maxProofs      = 4096
+	maxOriginBytes = 64
 )
 
 // Checker verifies credentials. It is safe for concurrent use.
@@ -46,6 +49,13 @@ type Checker struct {
 
 	mu       sync.RWMutex
 	verified map[[sha256.Size]byte]Identity // cache of verified credentials; a password change invalidates the entry
+	proven   map[proof]struct{}             // see Recognize
+}
+
+// proof records that a client has presented valid credentials.
+type proof struct {
+	credentials [sha256.Size]byte
+	client      fair.Client
 }
 
 // NewChecker returns a Checker with an empty cache.
@@ -54,6 +64,7 @@ func NewChecker() *Checker {
 	c := &Checker{
 		queue:    fair.Queue{Running: running, Waiting: MaxWaiting, WaitingPerClient: MaxWaitingPerClient},
 		verified: map[[sha256.Size]byte]Identity{},
+		proven:   map[proof]struct{}{},
 	}
 	_, _ = rand.Read(c.key[:]) // never fails
 	return c
@@ -86,11 +97,56 @@ func (c *Checker) Identify(a *access.Access, authorization []byte, client fair.C
 	if !ok {
 		return Identity{}, ErrWrong
 	}
-	return c.Verify(a, name, password, client)
+	user, err := c.Verify(a, name, password, client)
+	if err == nil {
+		c.remember(proof{credentials: c.hashCredentials(name, password), client: client})
+	}
+	return user, err
+}
+
+// Recognize is like Identify, but never hashes a password or waits. It returns a guest unless the credentials are a valid
+// token, or a password that Identify has accepted from the same client. The cache would otherwise let anyone test
+// guesses quickly.
+func (c *Checker) Recognize(a *access.Access, authorization []byte, client fair.Client) Identity {
+	if token, ok := tokenIn(authorization); ok {
+		who, _ := checkToken(a, token) // on error, who is a guest
+		return who
+	}
+	name, password, _ := parseBasic(authorization)
+	credentials := c.hashCredentials(name, password)
+	if !c.isProven(proof{credentials: credentials, client: client}) {
+		return Identity{}
+	}
+	if user, ok := c.cached(a, credentials); ok {
+		return user
+	}
+	return Identity{}
+}
+
+func (c *Checker) isProven(p proof) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	_, ok := c.proven[p]
+	return ok
+}
+
+func (c *Checker) remember(p proof) {
+	if len(p.client.Origin) > maxOriginBytes || c.isProven(p) {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.proven) >= maxProofs {
+		clear(c.proven) // each client's next request proves it again
+	}
+	c.proven[p] = struct{}{}
 }
 
 // Verify authenticates a user by password. The error is ErrWrong or ErrBusy.
 func (c *Checker) Verify(a *access.Access, name, password string, client fair.Client) (Identity, error) {
+	if len(name)+len(password) > MaxBytes { // no user has such credentials, and they must not occupy the queue
+		return Identity{}, ErrWrong
+	}
 	// Reject before checking the cache. Otherwise a throttled client could test guesses against it without the cost of
 	// hashing.
 	if c.queue.Rejects(client) {
