@@ -63,6 +63,9 @@ type Route struct {
 	Slow func(*fasthttp.RequestCtx) bool
 	// Upload keeps the server from reading the body of a PUT into memory. The handler calls [Request.Receive].
 	Upload bool
+	// SkipsAdmission serves the route's requests without waiting for the client's share. It is for health checks, which
+	// must not depend on the load, and for handlers that call [CallConn.Admit] themselves.
+	SkipsAdmission bool
 	// Polled keeps the route's requests out of the latency metrics, which a polling client would distort.
 	Polled bool
 	// NextFeed starts a feed that follows another one on the same connection, which avoids a round trip through

@@ -9,13 +9,9 @@ import (
 	"holdfast/transport/fair"
 )
 
-// clientMemory limits the memory that slow clients can hold. A large request counts from its first byte until the
-// response is ready, and a large response counts until the client has read it. When the limit is exceeded, connections
-// of the client that uses the most memory are closed, longest idle first, so one client cannot starve the others.
-//
-// A connection stays open while its request is executing: closing it would free nothing and would leave the outcome
-// unknown to the client. If the largest client has only such connections, other clients may exceed the limit by 25%.
-// Beyond that, any connection that needs more memory is closed.
+// clientMemory limits the memory that slow clients can hold. A large request counts from its first byte until it is
+// admitted, and a large response counts until the client has read it. Making such a client wait would free nothing. When
+// the limit is exceeded, connections of the client that uses the most memory are therefore closed, longest idle first.
 type clientMemory struct {
 	limit uint64
 
@@ -34,7 +30,7 @@ type memoryUse struct {
 	share  *fair.Share[*memoryUse]
 	bytes  uint64
 	shared *sharedMemory
-	// protectedUntil is the time before which the connection must not be closed.
+	// protectedUntil is the time before which the connection is closed only as a last resort.
 	protectedUntil time.Time
 }
 
@@ -49,8 +45,8 @@ func newClientMemory(limit uint64) *clientMemory {
 }
 
 // set updates the memory accounted to a connection and reports whether the connection is still open. If it is not, its
-// pending request must not be executed. For shareable memory, shared points to the last byte; otherwise it is nil. The
-// connection is not closed before protectedUntil.
+// pending request must not be executed. For shareable memory, shared points to the last byte; otherwise it is nil. Before
+// protectedUntil, other connections of the same client are closed first.
 func (m *clientMemory) set(c *serverConn, bytes int, shared *byte, protectedUntil time.Time) (open bool) {
 	var closing []*serverConn
 	m.mu.Lock()
@@ -61,17 +57,9 @@ func (m *clientMemory) set(c *serverConn, bytes int, shared *byte, protectedUnti
 		m.add(&memoryUse{conn: c, bytes: uint64(bytes), protectedUntil: protectedUntil}, shared)
 	}
 
-	// Above the limit, close connections of the client that uses the most memory. Above the hard limit, close those of any client.
-	hardLimit := m.limit + m.limit/4
 	for m.total > m.limit {
-		largest, _ := m.uses.Largest(c.client)
+		largest, _ := m.uses.Largest(c.owner())
 		victim := nextToClose(largest)
-		if victim == nil && m.total > hardLimit {
-			victim = nextToClose(m.uses.All())
-		}
-		if victim == nil {
-			break
-		}
 		victim.conn.untracked = true
 		closing = append(closing, victim.conn)
 		m.drop(victim)
@@ -118,7 +106,9 @@ func (m *clientMemory) add(use *memoryUse, shared *byte) {
 		use.shared.users++
 	}
 	m.total += addedBytes
-	use.share = m.uses.Add(use.conn.client, use, int(addedBytes))
+	client := use.conn.client
+	client.User = use.conn.user()
+	use.share = m.uses.Add(client, use, int(addedBytes))
 }
 
 // drop stops counting a connection's memory. Shared memory counts until its last user is dropped. The caller must hold
@@ -138,17 +128,13 @@ func (m *clientMemory) drop(use *memoryUse) {
 }
 
 // nextToClose selects the connection to close among uses, which must list each client's connections longest idle first.
-// It returns nil if all of them are protected.
 //
-// Closing one of many watches that share an event frees no memory, so such a connection is only a fallback.
+// A protected connection is only a fallback. So is one of many watches that share an event, which frees no memory.
 func nextToClose(uses iter.Seq[*memoryUse]) *memoryUse {
 	now := time.Now()
 	var fallback *memoryUse
 	for use := range uses {
-		if use.protectedUntil.After(now) {
-			continue
-		}
-		if !use.isWidelyShared() {
+		if !use.protectedUntil.After(now) && !use.isWidelyShared() {
 			return use
 		}
 		if fallback == nil {

@@ -11,7 +11,14 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holdfast/transport/fair"
 )
+
+// fakeConn returns a connection from a host that only records whether it is closed.
+func (s *connections) fakeConn(host string) *serverConn {
+	return s.newConn(&stoppingConn{countingConn: new(countingConn)}, fair.Client{Host: host}, &s.clientPort)
+}
 
 // Over the limit the connections that have been idle longest are closed, but not the many that
 // share an event, which counts once.
@@ -28,7 +35,7 @@ func TestMemoryLimitClosesLongestIdleConnections(t *testing.T) {
 		return numbers
 	}
 	for i := range conns {
-		conns[i] = &serverConn{Conn: &stoppingConn{countingConn: new(countingConn)}, server: server}
+		conns[i] = server.fakeConn("client")
 	}
 	h := server.clientMemory
 	event := make([]byte, size)
@@ -57,21 +64,21 @@ func TestMemoryLimitClosesLongestIdleConnections(t *testing.T) {
 	require.EqualValues(t, 4, h.load().Rejected)
 }
 
-// A connection with a change that is being carried out stays open. Instead those are closed that send
-// more.
-func TestMemoryLimitDoesNotEvictRunningWrites(t *testing.T) {
+// A client that is reading the response to a write loses its other connections first.
+func TestMemoryLimitClosesConnectionsWithWritesLast(t *testing.T) {
 	server := &connections{clientMemory: newClientMemory(2 * minTrackedBytes), conns: map[*serverConn]struct{}{}}
-	open := func(keep time.Time) bool {
-		c := &serverConn{Conn: &stoppingConn{countingConn: new(countingConn)}, server: server}
-		return server.clientMemory.set(c, minTrackedBytes, nil, keep)
+	open := func(protectedUntil time.Time) *serverConn {
+		c := server.fakeConn("client")
+		server.clientMemory.set(c, minTrackedBytes, nil, protectedUntil)
+		return c
 	}
 	later := time.Now().Add(time.Hour)
-	require.True(t, open(later))
-	require.True(t, open(later))
-	require.False(t, open(time.Time{}))
-	require.True(t, open(later))
-	require.EqualValues(t, 3*minTrackedBytes, server.clientMemory.load().Now)
-	require.EqualValues(t, 1, server.clientMemory.load().Rejected)
+	first := open(later)
+	open(later)
+	require.True(t, open(time.Time{}).untracked)
+	require.False(t, first.untracked)
+	require.False(t, open(later).untracked)
+	require.True(t, first.untracked)
 }
 
 // Clients that stop while they send a large body, or while they read a large response, do not keep

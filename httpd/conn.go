@@ -2,6 +2,7 @@ package httpd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io"
 	"math/bits"
@@ -28,6 +29,14 @@ type serverConn struct {
 	httpOnly bool
 	// client identifies the sender of the most recent request. Only the connection's reading goroutine changes it.
 	client fair.Client
+	// identity is the user whose credentials the connection has carried, or nil.
+	identity atomic.Pointer[identity]
+	// lifetime is canceled when the connection closes.
+	lifetime    context.Context
+	endLifetime context.CancelFunc
+	// recent and unsentBytes, the full size of the responses that wait to be sent, are for [Server.Shed].
+	recent      recentTraffic
+	unsentBytes atomic.Int64
 	// displaced is the client whose watch or running request was evicted for this connection, or nil.
 	displaced *fair.Client
 	// idleSince is the value of connections.lastNumber when the connection became idle, or notIdle. It orders
@@ -55,26 +64,50 @@ type serverConn struct {
 	feed atomic.Pointer[FeedResponse]
 }
 
+// newConn wraps a connection that was accepted on a port.
+func (s *connections) newConn(accepted net.Conn, from fair.Client, p *port) *serverConn {
+	c := &serverConn{Conn: accepted, server: s, port: p, client: from}
+	c.lifetime, c.endLifetime = context.WithCancel(context.Background())
+	return c
+}
+
 // Close implements io.Closer. Only the first call has an effect.
 func (c *serverConn) Close() (err error) {
 	c.closed.Do(func() {
 		c.server.removeConn(c)
 		err = c.Conn.Close()
-		// Notify the gRPC calls of this connection, if it has any.
-		if calls := c.calls.Swap(closedCallConn); calls != nil {
-			close(calls.done)
-		}
+		c.endLifetime()
 	})
 	return err
 }
 
-// Read implements io.Reader.
+// Read implements io.Reader. It returns the data only once it is the client's turn to use the CPU.
 func (c *serverConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	if n > 0 {
+		c.recent.add(n)
+		if !c.awaitTraffic() {
+			n, err = 0, net.ErrClosed
+		}
+	}
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		c.ended.Store(true)
 	}
 	return n, err
+}
+
+// Write implements io.Writer. Long responses are encoded while they are sent, so a large write waits for the client's turn
+// to use the CPU.
+func (c *serverConn) Write(p []byte) (int, error) {
+	if len(p) < ChunkBytes/2 {
+		return c.Conn.Write(p)
+	}
+	if !c.awaitTraffic() {
+		return 0, net.ErrClosed
+	}
+	c.unsentBytes.Add(int64(len(p)))
+	defer c.unsentBytes.Add(-int64(len(p)))
+	return c.Conn.Write(p)
 }
 
 // closeGracefully closes the connection without losing responses. Closing a socket with unread data sends a reset,
@@ -124,8 +157,8 @@ type fasthttpConn struct {
 	readDeadline, writeDeadline deadline
 	// received is the length of the current request so far, and allocated the memory that it occupies.
 	received, allocated int
-	// respondBy is the deadline for the client to read the responses to its writes. Until then, the memory limit does
-	// not close the connection.
+	// respondBy is the deadline for the client to read the responses to its writes. Until then, the memory limit
+	// prefers to close other connections.
 	respondBy time.Time
 	// writeDeadlineStale reports that the write deadline belongs to the previous response, so Write must set a new one.
 	writeDeadlineStale bool
@@ -206,24 +239,27 @@ func (c *fasthttpConn) readRaw(p []byte) (int, error) {
 	return n, err
 }
 
-// Grace periods during which the client memory limit does not close a connection.
-const (
-	executeGrace  = time.Hour   // while a request executes; effectively unlimited
-	responseGrace = time.Second // while the client reads the response to a write
-)
+// responseGrace is the time for a client to read the response to a write; see fasthttpConn.respondBy.
+const responseGrace = time.Second
 
-// beginRequest is called once a request has been read completely. It returns false if the connection was closed in the
+// beginRequest is called once a request has been read completely. It returns false if the connection was evicted in the
 // meantime, in which case the request must not be executed.
 func (c *fasthttpConn) beginRequest() bool {
 	c.idleSince.Store(notIdle)
-	if c.evicted.Load() {
+	return !c.evicted.Load()
+}
+
+// beginExecution is called once a request has been admitted. Its memory then belongs to its [Ticket], because closing
+// the connection would free nothing and would leave the outcome unknown. The result is false if the connection is
+// already closed, in which case the request must not be executed.
+func (c *fasthttpConn) beginExecution() bool {
+	wasCounted := c.allocated >= minTrackedBytes
+	c.received = 0
+	c.allocated = 0
+	if wasCounted && !c.server.clientMemory.set(c.serverConn, 0, nil, time.Time{}) {
 		return false
 	}
-	if c.allocated < minTrackedBytes {
-		return true
-	}
-	// Protect the connection from the memory limit while the request executes.
-	return c.server.clientMemory.set(c.serverConn, c.allocated, nil, time.Now().Add(executeGrace))
+	return !c.evicted.Load()
 }
 
 // shutdownError returns an error once the server has stopped reading from this connection because of a shutdown. The

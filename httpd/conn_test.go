@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"holdfast/transport/fair"
 )
 
 // A deadline is not set again if the one that is set is as late, or earlier by no more than the
@@ -49,7 +51,8 @@ func (c *countingConn) SetDeadline(time.Time) error      { c.both++; return nil 
 // SetDeadline resets what fasthttpConn remembers.
 func TestDeadlineUpdatesAreCoalesced(t *testing.T) {
 	bare := new(countingConn)
-	c := &fasthttpConn{serverConn: &serverConn{Conn: bare, server: &connections{deadlineSlack: time.Second}}}
+	server := &connections{deadlineSlack: time.Second}
+	c := &fasthttpConn{serverConn: server.newConn(bare, fair.Client{}, &server.clientPort)}
 	var b [1]byte
 	now := time.Unix(1000, 0)
 	request := func(idle time.Duration) {

@@ -25,12 +25,14 @@ type connections struct {
 	limits              Limits
 	deadlineSlack       time.Duration // limits.deadlineSlack(), computed once
 	log                 *logs.Logger
+	admission           admission
 	clientMemory        *clientMemory
 	refusedConns        refusedConns
 	grpc                *grpcPort
 	audit               *audit // nil without an audit log
 
 	lastNumber         atomic.Uint64 // the most recently assigned serverConn.number
+	shed               atomic.Uint64 // connections that Shed has closed
 	longPolls, streams atomic.Int64  // watches that wait for an event
 	stage              atomic.Int32  // shutdown stage; written with mu held
 
@@ -56,6 +58,7 @@ func newConnections(n *node.Node, cfg *Config) *connections {
 		limits:           limits,
 		deadlineSlack:    limits.deadlineSlack(),
 		log:              cfg.Log,
+		admission:        admission{memory: fair.NewBudget(int(limits.MaxClientMemory / 2))},
 		clientMemory:     newClientMemory(limits.MaxClientMemory),
 		conns:            map[*serverConn]struct{}{},
 		changed:          make(chan struct{}, 1),
@@ -132,7 +135,10 @@ func (p *port) connToEvict(client fair.Client) (victim *serverConn) {
 const notIdle = math.MaxUint64
 
 // setIdle records that the connection is now waiting for its client to send or read data.
-func (c *serverConn) setIdle() { c.idleSince.Store(c.server.lastNumber.Load()) }
+func (c *serverConn) setIdle() {
+	c.idleSince.Store(c.server.lastNumber.Load())
+	c.recent.bytes.Store(0)
+}
 
 // setOrigin attributes a connection to the client on whose behalf a proxy sends the current request. It returns false
 // if the connection was evicted, or if it displaced another connection although that client already has the most

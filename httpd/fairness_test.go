@@ -201,15 +201,11 @@ func TestScrapesDoNotStarveHealthChecks(t *testing.T) {
 	}
 }
 
-// The client that occupies the most memory gives way, even if it is more active or its requests are running.
+// The client that occupies the most memory gives way, even if it is more active or is reading the responses to writes.
 func TestClientUsingMostMemoryIsEvictedFirst(t *testing.T) {
 	server := &connections{clientMemory: newClientMemory(4 * minTrackedBytes), conns: map[*serverConn]struct{}{}}
 	open := func(host string, keep time.Time) *serverConn {
-		c := &serverConn{
-			Conn:   &stoppingConn{countingConn: new(countingConn)},
-			server: server,
-			client: fair.Client{Host: host},
-		}
+		c := server.fakeConn(host)
 		server.clientMemory.set(c, minTrackedBytes, nil, keep)
 		return c
 	}

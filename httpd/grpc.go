@@ -30,11 +30,10 @@ type grpcPort struct {
 	closing sync.Once
 	running sync.WaitGroup
 
-	mu         sync.Mutex
-	newServer  func(Limits) GRPCServer // nil without a gRPC API, and once a shutdown has begun
-	server     GRPCServer              // nil until the first connection
-	methods    map[GRPCMethod]*GRPCCounters
-	inProgress uint64
+	mu        sync.Mutex
+	newServer func(Limits) GRPCServer // nil without a gRPC API, and once a shutdown has begun
+	server    GRPCServer              // nil until the first connection
+	methods   map[GRPCMethod]*GRPCCounters
 
 	received, sent atomic.Uint64 // bytes
 }
@@ -118,9 +117,8 @@ type GRPCStats struct {
 	ReceivedBytes, SentBytes uint64
 }
 
-// begin counts the start of a call. It returns the counters of its method, and the number of calls in progress,
-// including this one.
-func (p *grpcPort) begin(method GRPCMethod) (_ *GRPCCounters, inProgress uint64) {
+// begin counts the start of a call. It returns the counters of its method.
+func (p *grpcPort) begin(method GRPCMethod) *GRPCCounters {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	counters := p.methods[method]
@@ -129,8 +127,7 @@ func (p *grpcPort) begin(method GRPCMethod) (_ *GRPCCounters, inProgress uint64)
 		p.methods[method] = counters
 	}
 	counters.Started++
-	p.inProgress++
-	return counters, p.inProgress
+	return counters
 }
 
 // end counts the end of a call with the given status code. took is 0 if the duration is not to be recorded.
@@ -141,7 +138,6 @@ func (p *grpcPort) end(counters *GRPCCounters, code string, took time.Duration) 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	counters.Handled[code]++
-	p.inProgress--
 }
 
 // stats returns a copy of the counters, with the methods sorted by name.

@@ -10,41 +10,40 @@ import (
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/transport"
+	"holdfast/transport/fair"
 )
 
-// callBytes is the memory that a call is assumed to occupy without its messages.
-const callBytes = 16 << 10
+// maxReceiving limits the calls of a connection whose only request is being received or waits for admission. HTTP/2's flow
+// control makes the clients of further calls keep all but the beginning of their requests.
+const maxReceiving = 16
 
 // CallConn is a connection that carries gRPC calls, either over HTTP/2 or as a JSON request. It applies the server's
 // limits on connections and memory to them. If the memory limit is exceeded, the connection may be closed at any time.
 // Its methods are safe for concurrent use.
 type CallConn struct {
 	*serverConn
-	done chan struct{}
+	receiving chan struct{} // has an element for each call between BeginReceive and EndReceive
 
-	mu           sync.Mutex
-	open, writes int
-	held         int
-	reported     int // the size that clientMemory has recorded
+	mu          sync.Mutex
+	open, short int // the calls in progress, and those of them that are not long-running
+	writes      int
+	streams     int           // the open HTTP/2 streams, which outlive their calls until the responses are read
+	held        int           // bytes
+	responses   int           // the part of held that unsent responses occupy
+	drained     chan struct{} // if not nil, it is closed when responses falls below its limit
+	reported    int           // the size that clientMemory has recorded
 }
-
-// closedCallConn is the value of serverConn.calls after Close.
-var closedCallConn = new(CallConn)
 
 // callConn returns the connection's CallConn. Only the reading goroutine may call it.
 func (c *serverConn) callConn() *CallConn {
-	if calls := c.calls.Load(); calls != nil && calls != closedCallConn {
-		return calls
+	if c.calls.Load() == nil {
+		c.calls.Store(&CallConn{serverConn: c, receiving: make(chan struct{}, maxReceiving)})
 	}
-	calls := &CallConn{serverConn: c, done: make(chan struct{})}
-	if !c.calls.CompareAndSwap(nil, calls) { // the connection is already closed
-		close(calls.done)
-	}
-	return calls
+	return c.calls.Load()
 }
 
-// Done returns a channel that is closed when the connection closes.
-func (c *CallConn) Done() <-chan struct{} { return c.done }
+// Context returns a context that is canceled when the connection closes.
+func (c *CallConn) Context() context.Context { return c.lifetime }
 
 // CallConn returns the connection of a request that is served as a call. From then on, the call counts the request's
 // memory and writes its audit log entries. It returns nil if the request did not arrive through a listener.
@@ -73,7 +72,7 @@ func (c *CallConn) Caller() node.Caller {
 	return caller
 }
 
-// DialMember opens an HTTP/2 connection on which a client agent proxies the calls of c. Partially received responses
+// DialMember opens an HTTP/2 connection on which a client agent proxies the calls of c. Buffered responses
 // count against c's memory.
 func (c *CallConn) DialMember(ctx context.Context, url string) (net.Conn, error) {
 	conn, err := c.server.DialMember(ctx, url)
@@ -120,63 +119,119 @@ func (c *CallConn) BodyTimeout() time.Duration { return c.server.limits.BodyTime
 // BeginCall records a new call, which must be finished with EndCall. There must be few distinct methods, because each
 // has its own metrics.
 //
-// If ok is false, the call must be rejected. Either the connection is closed, or the call is a stream and the server
-// has too many calls in progress. Calls on closed connections no longer count against the memory limit, but take time
-// to finish.
-func (c *CallConn) BeginCall(method GRPCMethod, stream bool) (_ *GRPCCounters, ok bool) {
-	ok = c.update(func() {
+// If ok is false, the call must be rejected. Either the connection is closed, or the call is short and the connection's
+// backlog uses half of the memory limit. A flood of requests is thus rejected before it causes the connection to be closed.
+func (c *CallConn) BeginCall(method GRPCMethod, longRunning bool) (_ *GRPCCounters, ok bool) {
+	overloaded := false
+	open := c.update(func() {
+		if !longRunning {
+			overloaded = uint64(c.short*requestBytes+c.held) > c.server.limits.MaxClientMemory/2
+			c.short++
+		}
 		c.open++
 		c.idleSince.Store(notIdle)
 	})
-	counters, inProgress := c.server.grpc.begin(method)
-	limit := c.server.limits.MaxClientMemory
-	overloaded := stream && inProgress*callBytes > limit+limit/4
-	return counters, ok && !overloaded
+	return c.server.grpc.begin(method), open && !overloaded
 }
 
-// BeginRequest is called when a call has received its only request, which occupies the given number of bytes until
-// EndRequest. The connection is not evicted while it carries a write.
-//
-// If the result is false, the request must not be executed: either the connection has been evicted, or it uses half of
-// the memory limit. A burst of requests is thus rejected before it can cause the connection to be closed.
-func (c *CallConn) BeginRequest(bytes int, write bool) (ok bool) {
-	open := c.update(func() {
-		holdsNothing := c.held == 0
-		withinLimit := uint64(c.size()+bytes) <= c.server.limits.MaxClientMemory/2
-		ok = holdsNothing || withinLimit
-		if ok {
-			c.countRequest(bytes, write, +1)
+// BeginReceive waits until a call may receive its only request. Unless it returns the error of ctx, the call must call
+// EndReceive once the request has been admitted or rejected.
+func (c *CallConn) BeginReceive(ctx context.Context) error {
+	select {
+	case c.receiving <- struct{}{}: // cheaper than the select below
+		return nil
+	default:
+	}
+	select {
+	case c.receiving <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// EndReceive lets the next call receive its request.
+func (c *CallConn) EndReceive() { <-c.receiving }
+
+// Identify returns the client whose share a call draws on.
+func (c *CallConn) Identify(caller node.Caller) fair.Client { return c.identify(caller) }
+
+// Admit waits until the client may execute a request whose data needs the given number of bytes. The caller must release
+// the ticket. The error is the cause of ctx, or node.ErrBusy if the wait has exceeded the request timeout.
+func (c *CallConn) Admit(ctx context.Context, client fair.Client, bytes int) (Ticket, error) {
+	return c.admit(ctx, client, bytes)
+}
+
+// AwaitScan waits until a call may build a response whose size depends on the stored data. That requires the client's
+// turn to use the CPU, and that the client has read most of its earlier responses. The error is that of ctx.
+func (c *CallConn) AwaitScan(ctx context.Context, client fair.Client) error {
+	for c.server.admission.requests.Pass(client, ctx.Done()) {
+		drained := c.unreadResponses()
+		if drained == nil {
+			return nil
+		}
+		select {
+		case <-drained:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return ctx.Err()
+}
+
+// unreadResponses returns nil if the connection has room for another large response, and otherwise a channel that is closed
+// when it has.
+func (c *CallConn) unreadResponses() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.drained == nil && !c.hasRoomForResponse() {
+		c.drained = make(chan struct{})
+	}
+	return c.drained
+}
+
+func (c *CallConn) hasRoomForResponse() bool {
+	return uint64(c.responses) < c.server.limits.MaxClientMemory/4
+}
+
+// HoldResponse is like Hold for a response that waits to be sent. length is its encoded size, which can be much larger
+// than its memory, because a response shares data with the store. Both numbers are negative once it has been sent.
+func (c *CallConn) HoldResponse(bytes int, length int64) bool {
+	c.unsentBytes.Add(length)
+	return c.update(func() {
+		c.held += bytes
+		c.responses += bytes
+		if c.drained != nil && c.hasRoomForResponse() {
+			close(c.drained)
+			c.drained = nil
 		}
 	})
-	if !ok {
-		return false
-	}
-	if !open || c.evicted.Load() {
-		c.EndRequest(bytes, write)
-		return false
-	}
-	return true
 }
 
-// EndRequest releases what a successful BeginRequest reserved. It must be called with the same arguments.
-func (c *CallConn) EndRequest(bytes int, write bool) {
-	c.update(func() { c.countRequest(bytes, write, -1) })
+// BeginWrite protects the connection from eviction until EndWrite, because an evicted write would still be applied. If it
+// returns false, the connection has already been evicted, and the write must not be executed.
+func (c *CallConn) BeginWrite() bool {
+	c.countWrite(+1)
+	return !c.evicted.Load()
 }
 
-// countRequest adds a request to the connection's totals if change is +1, and removes it if change is -1. The caller
-// must hold c.mu.
-func (c *CallConn) countRequest(bytes int, write bool, change int) {
-	c.held += change * bytes
-	if write {
-		c.writes += change
-		c.writesKey.Store(c.writes > 0)
-	}
+// EndWrite must follow each BeginWrite.
+func (c *CallConn) EndWrite() { c.countWrite(-1) }
+
+func (c *CallConn) countWrite(change int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.writes += change
+	c.writesKey.Store(c.writes > 0)
 }
 
 // EndCall records the end of a call. counters is the result of BeginCall, and code the name of the status code. took is
-// the duration, or 0 for a call that may run indefinitely.
-func (c *CallConn) EndCall(counters *GRPCCounters, code string, took time.Duration) {
+// the duration, or 0 for a long-running call.
+func (c *CallConn) EndCall(counters *GRPCCounters, longRunning bool, code string, took time.Duration) {
 	c.update(func() {
+		if !longRunning {
+			c.short--
+		}
 		c.open--
 		if c.open == 0 {
 			c.setIdle()
@@ -194,7 +249,14 @@ func (c *CallConn) EndCall(counters *GRPCCounters, code string, took time.Durati
 // closed.
 func (c *CallConn) Hold(bytes int) bool { return bytes == 0 || c.update(func() { c.held += bytes }) }
 
-func (c *CallConn) size() int { return c.open*callBytes + c.held }
+func (c *CallConn) size() int { return max(c.open, c.streams)*requestBytes + c.held }
+
+// count returns the number of calls that occupy memory.
+func (c *CallConn) count() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return max(c.open, c.streams)
+}
 
 // update calls change with c.mu held, and reports whether the connection is still open. To keep small calls cheap, it
 // tells clientMemory only about significant changes of the connection's memory.
@@ -206,7 +268,7 @@ func (c *CallConn) update(change func()) (open bool) {
 	difference := max(size-c.reported, c.reported-size)
 	releasedAll := size <= 0 && c.reported != 0
 	if difference < minTrackedBytes && !releasedAll {
-		return c.calls.Load() == c // Close replaces it
+		return c.lifetime.Err() == nil
 	}
 	c.reported = size
 	return c.server.clientMemory.set(c.serverConn, size, nil, time.Time{})
@@ -260,6 +322,9 @@ func (c *CallConn) track(partial *partialMessages, change func()) (open bool) {
 		c.held -= partial.bytes
 		change()
 		c.held += partial.bytes
+		if !partial.isClient {
+			c.streams = len(partial.streams)
+		}
 	})
 }
 

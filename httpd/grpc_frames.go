@@ -8,22 +8,33 @@ const (
 	frameHeaderBytes   = 9
 	messagePrefixBytes = 5
 
-	frameData, frameHeaders, frameReset = 0, 1, 3
-	flagEndStream, flagPadded           = 1, 8
+	frameData, frameHeaders, frameReset, frameWindowUpdate = 0, 1, 3, 8
+	flagEndStream, flagPadded                              = 1, 8
 )
 
 // frameBytes is the memory that grpc-go uses for each DATA frame of a message, in addition to the data.
 const frameBytes = 64
 
-// partialMessages measures the memory of a connection's partially received messages. grpc-go buffers them
-// without a limit on their total size, and does not report that size, so this type tracks the frames on the wire. It
-// validates nothing, because grpc-go closes a connection that violates the protocol.
+// partialMessages measures the memory of the data that a connection has received, but that its calls have not yet read as
+// complete messages. grpc-go buffers it without a limit on the total size, and does not report that size, so this type
+// tracks the frames on the wire. It validates nothing, because grpc-go closes a connection that violates the protocol.
 type partialMessages struct {
-	in, out  frameScanner
-	streams  map[uint32]partialMessage // the streams on which the peer may still send
-	isClient bool                      // this side opens the streams
-	bytes    int                       // the total memory of their messages
+	in, out   frameScanner
+	streams   map[uint32]streamBuffer // the streams that the server has not ended
+	isClient  bool                    // this side opens the streams
+	increment uint32                  // the part of an outgoing WINDOW_UPDATE frame's payload that has been sent
+	bytes     int                     // the total memory of the streams
 }
+
+// streamBuffer describes the buffered data of one stream.
+type streamBuffer struct {
+	// unacknowledged is the received data for which this side has not extended the flow control window. grpc-go extends it as
+	// the call reads, but also in advance for a large message, which can make this number negative.
+	unacknowledged int
+	last           partialMessage
+}
+
+func (s streamBuffer) bytes() int { return max(s.unacknowledged, s.last.bytes) }
 
 type partialMessage struct {
 	prefix  int    // the number of bytes of the length prefix that have arrived
@@ -32,47 +43,59 @@ type partialMessage struct {
 }
 
 func newPartialRequests() *partialMessages {
-	return &partialMessages{in: frameScanner{skip: http2PrefaceBytes}, streams: map[uint32]partialMessage{}}
+	return &partialMessages{in: frameScanner{skip: http2PrefaceBytes}, streams: map[uint32]streamBuffer{}}
 }
 
 func newPartialResponses() *partialMessages {
 	return &partialMessages{
 		out:      frameScanner{skip: http2PrefaceBytes},
-		streams:  map[uint32]partialMessage{},
+		streams:  map[uint32]streamBuffer{},
 		isClient: true,
 	}
 }
 
-// received scans the next bytes from the peer, and updates the memory of the messages that they belong to.
+// received scans the next bytes from the peer, and updates the memory of the streams that they belong to.
 func (r *partialMessages) received(p []byte) {
 	r.in.scan(p, func(frame *frameScanner, data []byte) {
-		message, open := r.streams[frame.stream]
-		mayEndStream := frame.kind == frameData || frame.kind == frameHeaders
-		isLastFrame := mayEndStream && frame.flags&flagEndStream != 0
-		streamEnded := isLastFrame && frame.data == 0
+		stream, open := r.streams[frame.stream]
 		switch {
-		case frame.kind == frameReset || streamEnded:
+		case frame.kind == frameReset || (r.isClient && frame.endsStream()):
 			r.forget(frame.stream)
-		case frame.kind == frameHeaders && !open && !r.isClient:
-			r.streams[frame.stream] = message // the client has opened a stream
-		case open && len(data) > 0:
-			r.bytes -= message.bytes
-			message.add(data)
-			r.bytes += message.bytes
-			r.streams[frame.stream] = message
+		case frame.kind == frameHeaders && !r.isClient:
+			r.set(frame.stream, stream) // the client has opened a stream
+		case frame.kind == frameData && open && data == nil:
+			stream.unacknowledged += frame.length // including the padding, as in flow control
+			r.set(frame.stream, stream)
+		case frame.kind == frameData && open:
+			stream.last.add(data)
+			r.set(frame.stream, stream)
 		}
 	})
 }
 
-// sent scans outgoing bytes. This side resets a stream if its call ends before the peer has finished sending.
+// sent scans outgoing bytes, which end streams and acknowledge their data.
 func (r *partialMessages) sent(p []byte) {
-	r.out.scan(p, func(f *frameScanner, _ []byte) {
-		if f.kind == frameReset {
-			r.forget(f.stream)
-		} else if f.kind == frameHeaders && r.isClient {
-			r.streams[f.stream] = partialMessage{}
+	r.out.scan(p, func(frame *frameScanner, data []byte) {
+		switch {
+		case frame.kind == frameReset || (!r.isClient && frame.endsStream()):
+			r.forget(frame.stream)
+		case frame.kind == frameHeaders && r.isClient:
+			r.set(frame.stream, streamBuffer{})
+		case frame.kind == frameWindowUpdate:
+			for _, b := range data {
+				r.increment = r.increment<<8 | uint32(b)
+			}
+			if stream, open := r.streams[frame.stream]; open && frame.data == 0 {
+				stream.unacknowledged -= int(r.increment)
+				r.set(frame.stream, stream)
+			}
 		}
 	})
+}
+
+func (r *partialMessages) set(id uint32, stream streamBuffer) {
+	r.bytes += stream.bytes() - r.streams[id].bytes()
+	r.streams[id] = stream
 }
 
 func (r *partialMessages) forgetAll() {
@@ -80,9 +103,9 @@ func (r *partialMessages) forgetAll() {
 	r.bytes = 0
 }
 
-func (r *partialMessages) forget(stream uint32) {
-	r.bytes -= r.streams[stream].bytes
-	delete(r.streams, stream)
+func (r *partialMessages) forget(id uint32) {
+	r.bytes -= r.streams[id].bytes()
+	delete(r.streams, id)
 }
 
 // add counts a piece of a DATA frame, which may span several messages. Each message is a length prefix followed by that
@@ -110,14 +133,21 @@ func (m *partialMessage) add(data []byte) {
 // frameScanner splits one direction of a connection into frames.
 type frameScanner struct {
 	header []byte // the part of the next frame's header that has arrived, including the padding length of a DATA frame
-	// These fields describe the current frame. data and skip count the bytes of DATA payload and the other bytes that
-	// remain.
+	// These fields describe the current frame. data counts the remaining payload of a DATA or WINDOW_UPDATE frame, and
+	// skip the other bytes that remain.
 	kind, flags byte
 	stream      uint32
+	length      int
 	data, skip  int
 }
 
-// scan consumes p. It calls visit after each frame header, and with each piece of DATA payload.
+// endsStream reports whether the current frame is the last one of its stream, and has no data left.
+func (f *frameScanner) endsStream() bool {
+	mayEndStream := f.kind == frameData || f.kind == frameHeaders
+	return mayEndStream && f.flags&flagEndStream != 0 && f.data == 0
+}
+
+// scan consumes p. It calls visit after each frame header, and with each piece of the payload that f.data counts.
 func (f *frameScanner) scan(p []byte, visit func(f *frameScanner, data []byte)) {
 	for n := 0; len(p) > 0; p = p[n:] {
 		switch {
@@ -156,11 +186,12 @@ func (f *frameScanner) parseHeader() bool {
 		return false // the padding length is still missing
 	}
 	f.skip = length - len(header[frameHeaderBytes:])
+	f.length = length
 	f.kind = kind
 	f.flags = flags
 	f.stream = binary.BigEndian.Uint32(header[5:]) &^ reservedBit
 	f.header = header[:0]
-	if f.kind == frameData {
+	if f.kind == frameData || f.kind == frameWindowUpdate {
 		f.data = f.skip
 		f.skip = 0
 	}

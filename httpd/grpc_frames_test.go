@@ -10,9 +10,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A stream counts for at least the received part of its current message, and for nothing once that message is complete
-// or the stream has ended. The frames may be padded, interleaved and split anywhere.
-func TestPartialGRPCMessagesCountAsMemory(t *testing.T) {
+// A stream counts for the received part of its current message or for its unacknowledged data, whichever is larger, until
+// the server ends it. The frames may be padded, interleaved and split anywhere.
+func TestBufferedGRPCDataCountsAsMemory(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var wire bytes.Buffer
 		framer := http2.NewFramer(&wire, nil)
@@ -29,11 +29,13 @@ func TestPartialGRPCMessagesCountAsMemory(t *testing.T) {
 		// The rest and the received size of each stream's message.
 		unsent := map[uint32][]byte{}
 		partial := map[uint32]int{}
+		unacknowledged := map[uint32]int{}
 		stream := func() uint32 { return rapid.Uint32Range(1, last+1).Draw(t, "stream") }
 		t.Repeat(map[string]func(*rapid.T){
 			"open": func(*rapid.T) {
 				last++
 				partial[last] = 0
+				unacknowledged[last] = 0
 				deliver(r.received, framer.WriteHeaders(http2.HeadersFrameParam{
 					StreamID:      last,
 					BlockFragment: []byte{0x83},
@@ -59,12 +61,25 @@ func TestPartialGRPCMessagesCountAsMemory(t *testing.T) {
 					}
 				}
 				partial[id] = received
-				if end || !open {
+				if !open {
 					delete(partial, id)
 					delete(unsent, id)
 				}
-				deliver(r.received, framer.WriteDataPadded(id, end, data,
-					rapid.SampledFrom([][]byte{nil, {}, {0, 0, 0}}).Draw(t, "padding")))
+				padding := rapid.SampledFrom([][]byte{nil, {}, {0, 0, 0}}).Draw(t, "padding")
+				err := framer.WriteDataPadded(id, end, data, padding)
+				unacknowledged[id] += wire.Len() - frameHeaderBytes
+				deliver(r.received, err)
+			},
+			"acknowledge": func(t *rapid.T) {
+				id := stream()
+				increment := rapid.SampledFrom([]int{1, 20, 70_000}).Draw(t, "increment")
+				unacknowledged[id] -= increment
+				deliver(r.sent, framer.WriteWindowUpdate(id, uint32(increment)))
+			},
+			"send trailers": func(*rapid.T) {
+				id := stream()
+				delete(partial, id)
+				deliver(r.sent, framer.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: []byte{0x88}, EndStream: true}))
 			},
 			"reset": func(t *rapid.T) {
 				id := stream()
@@ -76,10 +91,10 @@ func TestPartialGRPCMessagesCountAsMemory(t *testing.T) {
 				require.Len(t, r.streams, len(partial))
 				total := 0
 				for id, received := range partial {
-					counted := r.streams[id].bytes
+					counted := r.streams[id].last.bytes
 					require.True(t, counted >= received && counted <= received*(1+frameBytes), "%d for %d bytes",
 						counted, received)
-					total += counted
+					total += max(counted, unacknowledged[id])
 				}
 				require.Equal(t, total, r.bytes)
 			},

@@ -37,13 +37,8 @@ func (ln *listener) Accept() (net.Conn, error) {
 			continue
 		}
 		pause = acceptPauseMin
-		conn := &serverConn{
-			Conn:     c,
-			server:   ln.server,
-			port:     ln.port,
-			httpOnly: ln.httpOnly,
-			client:   fair.ClientAt(c.RemoteAddr()),
-		}
+		conn := ln.server.newConn(c, fair.ClientAt(c.RemoteAddr()), ln.port)
+		conn.httpOnly = ln.httpOnly
 		if ln.server.addConn(conn) {
 			servesGRPC := ln.port == &ln.server.clientPort && !ln.httpOnly
 			return &fasthttpConn{serverConn: conn, mayBeHTTP2: servesGRPC}, nil

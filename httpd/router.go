@@ -137,13 +137,18 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	s.audit.record(ctx, r)
 }
 
-// dispatch authorizes and serves a request, or passes it to the client agent.
+// dispatch admits a request. It then authorizes and serves it, or passes it to the client agent.
 func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 	route := r.Route
 	if route != nil && route.disabled {
 		Error(ctx, fasthttp.StatusNotFound, "404 this API is turned off in the node's configuration")
 		return
 	}
+	ticket, ok := r.admit(ctx)
+	if !ok {
+		return
+	}
+	defer ticket.Release()
 	if r.Member == nil {
 		state := s.node.State()
 		if state == node.ClientAgent && s.agent != nil {

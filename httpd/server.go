@@ -200,15 +200,15 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 			}
 			s.endRequest(ctx, conn)
 			counts.count(ctx)
-			ctx.Request.ReleaseBody(maxKeptBody) // clientMemory stops counting the body when the response is sent
+			ctx.Request.ReleaseBody(maxKeptBody) // its memory is no longer counted
 		}()
-		admitAndServe(ctx, conn, handler)
+		checkAndServe(ctx, conn, handler)
 	}
 }
 
-// admitAndServe calls handler, unless the connection has been evicted or the request has an unsupported Expect header.
+// checkAndServe calls handler, unless the connection has been evicted or the request has an unsupported Expect header.
 // conn may be nil.
-func admitAndServe(ctx *fasthttp.RequestCtx, conn *fasthttpConn, handler fasthttp.RequestHandler) {
+func checkAndServe(ctx *fasthttp.RequestCtx, conn *fasthttpConn, handler fasthttp.RequestHandler) {
 	header := &ctx.Request.Header
 	if conn != nil {
 		admitted := conn.beginRequest() && conn.setOrigin(header.PeekCanonical(headerClient))

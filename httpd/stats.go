@@ -42,6 +42,12 @@ type Stats struct {
 	// ClientMemory is the size in bytes of large requests and responses. Its Rejected field counts connections closed
 	// because of the limit.
 	ClientMemory node.Gauge
+	// Executing is the memory in bytes that the admitted requests are estimated to need, and Waiting the number of
+	// requests that wait because their clients have used up their shares of it.
+	Executing node.Gauge
+	Waiting   int
+	// Shed counts the connections that [Server.Shed] has closed.
+	Shed uint64
 	// Proxied is the number of requests that a client agent is proxying to members.
 	Proxied node.Gauge
 }
@@ -55,6 +61,10 @@ func (s *Server) Stats() Stats {
 		Proxied:      node.Gauge{Limit: uint64(s.limits.MaxConns)},
 		Stats:        s.node.Stats(),
 	}
+	executing, waiting := s.admission.memory.Load()
+	stats.Executing = node.Gauge{Now: uint64(executing), Limit: uint64(s.admission.memory.Capacity())}
+	stats.Waiting = waiting
+	stats.Shed = s.shed.Load()
 	if s.agent != nil {
 		stats.Proxied.Now = uint64(s.agent.Inflight())
 	}

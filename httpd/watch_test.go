@@ -16,6 +16,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/bubble"
+	"holdfast/transport/fair"
 
 	"github.com/stretchr/testify/require"
 )
@@ -204,7 +205,7 @@ func watchOn(bare net.Conn) *FeedResponse {
 		stream:   true,
 		chunked:  true,
 		keepConn: true,
-		conn:     &hijackedConn{serverConn: &serverConn{Conn: bare, server: server.connections}},
+		conn:     &hijackedConn{serverConn: server.newConn(bare, fair.Client{}, &server.clientPort)},
 	}
 }
 
@@ -408,7 +409,7 @@ func TestCanceledHijackLeavesNoWatcher(t *testing.T) {
 	}
 	near := f.dial()
 	far := f.dial()
-	c := &fasthttpConn{serverConn: &serverConn{Conn: near, server: f.server.connections}}
+	c := &fasthttpConn{serverConn: f.server.newConn(near, fair.Client{}, &f.server.clientPort)}
 	c.cancelHijack.Store(&cancel)
 	require.Equal(t, 1, f.watchers())
 	require.NoError(t, c.Close())

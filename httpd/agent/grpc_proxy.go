@@ -105,7 +105,7 @@ func (k connKey) awaitEnd(members node.Upstream) {
 	defer ticker.Stop()
 	for {
 		select {
-		case <-k.client.Done():
+		case <-k.client.Context().Done():
 			return
 		case <-ticker.C:
 			if !members.ServerRuns(k.url) {

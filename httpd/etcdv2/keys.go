@@ -155,6 +155,9 @@ func (x *exchange) read(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		sendKeysError(ctx, r, err)
 		return
 	}
+	if x.request.quorum {
+		r.Yield()
+	}
 	root := found.Node
 	view := &found.View
 	setIndices(&ctx.Response.Header, view.Index, view.AppliedIndex, view.Term)

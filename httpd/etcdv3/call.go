@@ -12,6 +12,7 @@ import (
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/auth"
+	"holdfast/transport/fair"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
@@ -33,6 +34,7 @@ type call struct {
 	ctx    context.Context // canceled when the call ends
 	conn   *httpd.CallConn
 	caller node.Caller
+	client fair.Client // whose share the call draws on
 	// needsLeader is set if the client has sent the require-leader metadata.
 	needsLeader bool
 	// cluster is the cluster for which a client agent has proxied the call, or "".
@@ -76,7 +78,7 @@ func (c *call) run() (err error) {
 	began := time.Now()
 	method := httpd.GRPCMethod{Name: c.method.Name, Type: c.method.shape.grpcType()}
 	longRunning := c.method.shape != single
-	counters, admitted := c.conn.BeginCall(method, longRunning)
+	counters, accepted := c.conn.BeginCall(method, longRunning)
 	defer func() {
 		if recovered := recover(); recovered != nil {
 			c.conn.LogPanic(recovered)
@@ -91,11 +93,12 @@ func (c *call) run() (err error) {
 		}
 		err = c.statusOf(err)
 		c.conn.Hold(-c.held) // releases the memory that the call still holds
-		c.conn.EndCall(counters, status.Code(err).String(), took)
+		c.conn.EndCall(counters, longRunning, status.Code(err).String(), took)
 	}()
 
 	c.member = c.server.node.Member()
-	if !admitted {
+	c.client = c.conn.Identify(c.caller)
+	if !accepted {
 		return node.ErrBusy
 	}
 	return c.dispatch()
@@ -119,17 +122,17 @@ func (c *call) dispatch() error {
 	if c.method.write {
 		c.member.AwaitReady(c.ctx)
 	}
-	if err := c.authorize(); err != nil {
-		return err
-	}
 	return c.method.serve(c)
 }
 
 // authorize checks the permission that the method requires, and audits calls that require the root role. Unlike a read,
-// it succeeds without a quorum. Permissions for keys are checked later, by the operation itself.
+// it succeeds without a quorum. Permissions for keys are checked later, by the operation itself. A client agent leaves all
+// checks to the member.
+//
+// It must be called after the request has arrived, which a client can delay until it has lost its permission.
 func (c *call) authorize() error {
 	need := c.method.Need
-	if need == public || need == perKey {
+	if need == public || need == perKey || c.member == nil {
 		return nil
 	}
 	var err error
@@ -177,30 +180,92 @@ type request[R any] interface {
 	proto.Message
 }
 
-// receive reads the next request of a call and estimates the memory needed to serve it. It returns io.EOF after the
-// last request.
-func receive[R any, P request[R]](c *call) (_ P, bytes int, _ error) {
-	in := incoming{call: c, limits: c.server.limits, message: P(new(R))}
+// admitted is a decoded request that may be executed.
+type admitted[P any] struct {
+	request P
+	memory  int // the estimated bytes needed to serve it
+	ticket  httpd.Ticket
+}
+
+// receive reads the next request of a call, waits for its admission, and decodes it. The caller must release the ticket. The
+// error is io.EOF after the last request.
+func receive[R any, P request[R]](c *call) (r admitted[P], err error) {
+	var in incoming
 	if err := c.stream.RecvMsg(&in); err != nil {
-		return nil, 0, err
+		return r, err
 	}
-	return in.message.(P), in.memory, in.rejection
+	defer in.data.Free()
+	r.request = new(R)
+	r.memory, err = in.measure(c.server.limits, r.request)
+	if err != nil {
+		return r, err
+	}
+	r.ticket, err = c.admit(in.data.Len(), r.memory)
+	if err != nil {
+		return r, err
+	}
+	if err := c.decode(&in, r.request); err != nil {
+		r.ticket.Release()
+		return r, err
+	}
+	return r, nil
+}
+
+// admit waits until the client may execute a request of the given size, which needs the given memory.
+func (c *call) admit(size, memory int) (httpd.Ticket, error) {
+	if c.method.urgent && size <= urgentBytes {
+		return httpd.Ticket{}, nil
+	}
+	if size > urgentBytes { // smaller requests are within the memory that every call counts for
+		c.conn.Hold(size)
+		defer c.conn.Hold(-size)
+	}
+	for {
+		ticket, err := c.conn.Admit(c.ctx, c.client, memory)
+		// An error would end all watches of a stream, so its request keeps waiting.
+		if !errors.Is(err, node.ErrBusy) || c.method.shape != bidiStream {
+			return ticket, err
+		}
+	}
+}
+
+// receiveOnly is like receive for a call that has a single request.
+func receiveOnly[R any, P request[R]](c *call) (r admitted[P], err error) {
+	if !c.method.urgent {
+		if err := c.conn.BeginReceive(c.ctx); err != nil {
+			return r, err
+		}
+		defer c.conn.EndReceive()
+	}
+	r, err = receive[R, P](c)
+	if err == io.EOF { // gRPC never wraps it
+		return r, status.Error(codes.InvalidArgument, "the request message is missing")
+	}
+	return r, err
 }
 
 // unary adapts the handler of a method with a single request.
 func unary[R any, P request[R]](serve func(*call, P) error) handler {
 	return func(c *call) error {
-		r, size, err := receive[R, P](c)
-		if err == io.EOF { // gRPC never wraps it
-			return status.Error(codes.InvalidArgument, "the request message is missing")
-		} else if err != nil {
+		r, err := receiveOnly[R, P](c)
+		if err != nil {
 			return err
 		}
-		if !c.conn.BeginRequest(size, c.method.write) {
-			return node.ErrBusy
+		defer r.ticket.Release()
+		if err := c.authorize(); err != nil {
+			return err
 		}
-		defer c.conn.EndRequest(size, c.method.write)
-		return serve(c, r)
+		if c.method.shape != single { // from here on, the client decides how long the memory is in use
+			c.hold(r.memory)
+			r.ticket.Release()
+		}
+		if c.method.write {
+			defer c.conn.EndWrite()
+			if !c.conn.BeginWrite() {
+				return node.ErrBusy
+			}
+		}
+		return serve(c, r.request)
 	}
 }
 
@@ -220,7 +285,7 @@ func receiveAll[R any, P request[R], T any](c *call, capacity int, convert func(
 		defer func() { context.AfterFunc(ctx, releasePrevious) }()
 
 		for ctx.Err() == nil {
-			r, size, err := receive[R, P](c)
+			r, err := receive[R, P](c)
 			if err == io.EOF { // gRPC never wraps it
 				close(requests)
 				return
@@ -228,13 +293,14 @@ func receiveAll[R any, P request[R], T any](c *call, capacity int, convert func(
 				cancel(err)
 				return
 			}
-			c.conn.Hold(size)
+			c.conn.Hold(r.memory)
+			r.ticket.Release()
 			select {
-			case requests <- convert(r):
+			case requests <- convert(r.request):
 			case <-ctx.Done():
 			}
 			releasePrevious()
-			previousSize = size
+			previousSize = r.memory
 		}
 	}()
 	return requests, ctx

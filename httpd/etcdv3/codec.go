@@ -1,42 +1,36 @@
 package etcdv3
 
 import (
+	"bytes"
 	"iter"
 
+	"holdfast/httpd"
 	"holdfast/kernel/mvcc"
-	"holdfast/node"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-const (
-	// requestCopies is the number of copies of a write's data that exist until it is applied: the message, the command
-	// and the log entry.
-	requestCopies = 3
-	// elementBytes is the memory of a decoded comparison or operation, whose encoding may be as short as two bytes.
-	elementBytes = 512
-)
+// elementBytes is the memory of a decoded comparison or operation, whose encoding may be as short as two bytes.
+const elementBytes = 512
 
 // requestMemory estimates the memory needed to serve a request with the given size and number of comparisons and
 // operations.
-func requestMemory(bytes, elements int) int { return requestCopies*bytes + elementBytes*elements }
+func requestMemory(bytes, elements int) int { return httpd.RequestCopies*bytes + elementBytes*elements }
 
-// codec is gRPC's protobuf codec for [*incoming] requests and for responses that are already encoded.
+// codec is gRPC's codec for [*incoming] requests, which are decoded once they are admitted, and for responses that are
+// already encoded.
 type codec struct{}
 
-// incoming is the destination into which a request is decoded.
+// incoming is a request that has been received, but not decoded.
 type incoming struct {
-	call    *call
-	limits  mvcc.Limits
-	message proto.Message
-	memory  int // estimated bytes needed to serve the request
-	// rejection is set instead of the message if the request is too large to decode. gRPC would report a codec error as
-	// Internal.
-	rejection error
+	data   mem.Buffer // the receiver must free it
+	isJSON bool
 }
 
 // Name implements encoding.CodecV2.
@@ -47,60 +41,65 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) { return v.(*message).piece
 
 // Unmarshal implements encoding.CodecV2.
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
-	in := v.(*incoming)
-	return in.decodeInTurn(data.Len(), func() error {
-		buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
-		defer buffer.Free()
-		return in.decode(buffer.ReadOnlyData())
-	})
+	v.(*incoming).data = data.MaterializeToBuffer(mem.DefaultBufferPool())
+	return nil
 }
 
-// decodeInTurn calls decode, but limits how many large requests are decoded at the same time. If the call or its connection
-// ends while the request waits for its turn, it sets in.rejection instead and returns nil.
-func (in *incoming) decodeInTurn(size int, decode func() error) error {
-	if size < largeRequestBytes {
-		return decode()
-	}
-
-	// A request takes more slots the more memory it may need. An element can be as short as two bytes.
-	maxElements := min(size/2, in.limits.TxnElements())
-	worstCaseBytes := requestMemory(size, maxElements)
-	slots := int64(min(1+worstCaseBytes/decodeSlotBytes, maxDecodes))
-
-	c := in.call
-	connOpen := c.conn.Hold(size)
-	defer c.conn.Hold(-size)
-	if !connOpen || c.server.decodes.Acquire(c.ctx, slots) != nil {
-		in.rejection = node.ErrBusy
-		return nil
-	}
-	defer c.server.decodes.Release(slots)
-
-	select {
-	case <-c.conn.Done():
-		in.rejection = node.ErrBusy
-		return nil
-	default:
-		return decode()
-	}
+// setJSON stores a request that has arrived through the gateway.
+func (in *incoming) setJSON(text []byte) {
+	in.data = mem.SliceBuffer(bytes.TrimSpace(text))
+	in.isJSON = true
 }
 
-// decode checks the request limits and unmarshals b into in.message. It discards unknown fields, which newer clients
-// may send, unless the message is an emptypb.Empty, which carries the raw request in them.
-func (in *incoming) decode(b []byte) error {
-	elements := 0
-	_, raw := in.message.(*emptypb.Empty)
-	if _, ok := in.message.(*pb.TxnRequest); ok {
-		countElements(b, 0, in.limits.TxnElements(), &elements)
+// measure returns the memory needed to decode the request into a message and to serve it. It is much cheaper than
+// decoding, and rejects the requests that would be too expensive to decode.
+func (in *incoming) measure(limits mvcc.Limits, into proto.Message) (memory int, _ error) {
+	data := in.data.ReadOnlyData()
+	if !in.isJSON {
+		elements, err := checkRequest(limits, data, into)
+		return requestMemory(len(data), elements), err
 	}
-	in.memory = requestMemory(len(b), elements)
+	// The request is one object, and each operation adds two.
+	objects := bytes.Count(data, []byte("{"))
+	if objects > 2*limits.TxnElements()+1 {
+		return 0, mvcc.ErrTooManyOps
+	}
+	return requestMemory(len(data), objects), nil
+}
+
+// checkRequest applies the request limits to the protobuf encoding of a message, and returns the number of its comparisons
+// and operations.
+func checkRequest(limits mvcc.Limits, encoded []byte, message proto.Message) (elements int, _ error) {
+	if _, ok := message.(*pb.TxnRequest); ok {
+		countElements(encoded, 0, limits.TxnElements(), &elements)
+	}
 	switch {
-	case elements > in.limits.TxnElements():
-		in.rejection = mvcc.ErrTooManyOps
-	case len(b) > in.limits.RequestBytes:
-		in.rejection = mvcc.ErrTooLarge
-	default:
-		return proto.UnmarshalOptions{DiscardUnknown: !raw}.Unmarshal(b, in.message)
+	case elements > limits.TxnElements():
+		return 0, mvcc.ErrTooManyOps
+	case len(encoded) > limits.RequestBytes:
+		return 0, mvcc.ErrTooLarge
+	}
+	return elements, nil
+}
+
+// decode unmarshals a request that has been measured. It discards unknown fields, which newer clients may send, unless the
+// message is an emptypb.Empty, which carries the raw request in them.
+func (c *call) decode(in *incoming, into proto.Message) error {
+	encoded := in.data.ReadOnlyData()
+	if in.isJSON { // convert it, so that all transports decode and limit a request in the same way
+		var err error
+		encoded, err = c.method.convertRequest(encoded)
+		if err != nil {
+			return err
+		}
+		if _, err := checkRequest(c.server.limits, encoded, into); err != nil {
+			return err
+		}
+	}
+	_, raw := into.(*emptypb.Empty)
+	options := proto.UnmarshalOptions{DiscardUnknown: !raw}
+	if err := options.Unmarshal(encoded, into); err != nil {
+		return status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err) // as in etcd
 	}
 	return nil
 }

@@ -61,6 +61,12 @@ const (
 	fieldEventKV     = 2
 	fieldEventPrevKV = 3
 
+	// LeaseTimeToLiveResponse
+	fieldTimeToLiveID         = 2
+	fieldTimeToLiveTTL        = 3
+	fieldTimeToLiveGrantedTTL = 4
+	fieldTimeToLiveKeys       = 5
+
 	// LockResponse
 	fieldLockKey = 2
 

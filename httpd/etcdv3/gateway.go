@@ -58,13 +58,14 @@ func (s *server) gatewayRoutes() (routes []httpd.Route) {
 			return method == nil || method.shape != single
 		}
 		routes = append(routes, httpd.Route{
-			Path:    prefix,
-			Subtree: true,
-			Read:    perKey,
-			Write:   perKey,
-			Serve:   s.serveJSON,
-			Slow:    mayRunIndefinitely,
-			Error:   sendUnavailable,
+			Path:           prefix,
+			Subtree:        true,
+			Read:           perKey,
+			Write:          perKey,
+			Serve:          s.serveJSON,
+			Slow:           mayRunIndefinitely,
+			Error:          sendUnavailable,
+			SkipsAdmission: true, // each call is admitted once its size and its user are known
 		})
 	}
 	return routes
@@ -126,12 +127,13 @@ type jsonCall struct {
 // must close the result.
 func (s *server) newJSONCall(ctx *fasthttp.RequestCtx, r *httpd.Request, method *Method) *jsonCall {
 	clientCtx, stopMonitoring := r.Context(ctx)
-	callCtx, cancel := context.WithCancel(context.Background())
+	conn := r.CallConn()
+	callCtx, cancel := context.WithCancel(conn.Context())
 	// A child context would inherit the cause of the disconnect, which has no gRPC status.
 	context.AfterFunc(clientCtx, cancel)
 
 	j := &jsonCall{
-		call: call{server: s, method: method, ctx: callCtx, conn: r.CallConn(), caller: r.Caller()},
+		call: call{server: s, method: method, ctx: callCtx, conn: conn, caller: r.Caller()},
 		body: ctx.Request.Body(),
 	}
 	j.stream = j
@@ -186,7 +188,8 @@ var errorPosition = regexp.MustCompile(`\(line \d+:\d+\)`)
 func (j *jsonCall) RecvMsg(v any) error {
 	in := v.(*incoming)
 	if j.requests == nil {
-		return in.decodeJSON(bytes.TrimSpace(j.body))
+		in.setJSON(j.body)
+		return nil
 	}
 
 	var text json.RawMessage
@@ -197,33 +200,16 @@ func (j *jsonCall) RecvMsg(v any) error {
 	if err != nil {
 		return status.Errorf(codes.InvalidArgument, "invalid JSON: %v", err)
 	}
-	return in.decodeJSON(text)
+	in.setJSON(text)
+	return nil
 }
 
-// decodeJSON converts a request to protobuf, so that all transports decode and limit it in the same way. An empty text
-// is an empty request.
-func (in *incoming) decodeJSON(text []byte) error {
-	return in.decodeInTurn(len(text), func() error {
-		encoded, err := in.convertRequest(text)
-		if err != nil {
-			return err
-		}
-		return in.decode(encoded)
-	})
-}
-
-// convertRequest converts a request from JSON to its protobuf encoding.
-func (in *incoming) convertRequest(text []byte) ([]byte, error) {
+// convertRequest converts a request from JSON to its protobuf encoding. An empty text is an empty request.
+func (m *Method) convertRequest(text []byte) ([]byte, error) {
 	if len(text) == 0 {
 		return nil, nil
 	}
-	// Reject an oversized transaction before decoding it. The request is one object, and each operation adds two.
-	maxObjects := 2*in.limits.TxnElements() + 1
-	if bytes.Count(text, []byte("{")) > maxObjects {
-		return nil, mvcc.ErrTooManyOps
-	}
-
-	request, _ := in.call.method.schema()
+	request, _ := m.schema()
 	options := protojson.UnmarshalOptions{DiscardUnknown: true, RecursionLimit: maxDepth}
 	if err := options.Unmarshal(text, request); err != nil {
 		// Report only the position. The rest of the error quotes the request, which may contain a password.

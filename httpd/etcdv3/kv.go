@@ -33,13 +33,12 @@ func (c *call) read(op *mvcc.Range, serializable bool) (revision int64, page mvc
 	return result.Revision, page, err
 }
 
-// page reads the keys that a Range has selected. See maxScans.
+// page reads the keys that a Range has selected.
 func (c *call) page(result *mvcc.Result, singleKey bool) (mvcc.Page, error) {
 	if !singleKey {
-		if err := c.server.scans.Acquire(c.ctx, 1); err != nil {
+		if err := c.conn.AwaitScan(c.ctx, c.client); err != nil {
 			return mvcc.Page{}, err
 		}
-		defer c.server.scans.Release(1)
 	}
 	return result.Page(), nil
 }

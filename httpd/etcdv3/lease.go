@@ -2,6 +2,7 @@ package etcdv3
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -149,22 +150,30 @@ func serveTimeToLive(c *call, r *pb.LeaseTimeToLiveRequest) error {
 	if err != nil {
 		return err
 	}
-	response := &pb.LeaseTimeToLiveResponse{Header: c.header(view.V3.Keys.Revision()), ID: r.ID, TTL: -1}
-	if l, ok := view.V3.Leases.Get(r.ID); ok {
-		response.TTL = l.Remaining(int64(view.Clock.Now))
-		response.GrantedTTL = l.TTL
+	response := c.newResponse(view.V3.Keys.Revision())
+	response.number(fieldTimeToLiveID, r.ID)
+	l, ok := view.V3.Leases.Get(r.ID)
+	if !ok {
+		response.number(fieldTimeToLiveTTL, -1)
+		return c.send(response)
 	}
+	response.number(fieldTimeToLiveTTL, l.Remaining(int64(view.Clock.Now)))
+	response.number(fieldTimeToLiveGrantedTTL, l.TTL)
 	if r.Keys {
-		for kv := range view.V3.Keys.Leased(r.ID) {
-			response.Keys = append(response.Keys, []byte(kv.Key))
+		if err := c.conn.AwaitScan(c.ctx, c.client); err != nil {
+			return err
 		}
+		repeated(response, slices.Collect(view.V3.Keys.Leased(r.ID)), pointerBytes, leasedKeys{})
 	}
-	return c.sendProto(response)
+	return c.send(response)
 }
 
 // serveLeases lists the leases. As in etcd, it needs no quorum.
 func serveLeases(c *call, _ *pb.LeaseLeasesRequest) error {
 	c.member.Sync(c.ctx)
+	if err := c.conn.AwaitScan(c.ctx, c.client); err != nil {
+		return err
+	}
 	// The caller needs permission to read the keys of every lease.
 	allLeaseIDs := func(table *lease.Table) (ids []int64) {
 		for l := range table.All() {

@@ -21,6 +21,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -94,7 +95,10 @@ func TestMemoryLimitClosesOnlyOffendingClient(t *testing.T) {
 		call  func(*rawClient)
 	}{
 		"open calls":          {200, func(c *rawClient) { c.call(pb.KV_Put_FullMethodName, 10, nil) }},
-		"incomplete requests": {40, func(c *rawClient) { c.call(pb.KV_Put_FullMethodName, 1<<20, make([]byte, 60<<10)) }},
+		"incomplete requests": {40, func(c *rawClient) { c.call(pb.Watch_Watch_FullMethodName, 1<<20, make([]byte, 60<<10)) }},
+		"data after the request": {40, func(c *rawClient) {
+			c.call(healthpb.Health_Watch_FullMethodName, 0, make([]byte, 60<<10)) // further empty messages
+		}},
 		"tiny frames": {1, func(c *rawClient) {
 			c.call(pb.KV_Put_FullMethodName, 1<<20, nil)
 			for range 40_000 {
@@ -234,10 +238,8 @@ func TestDeeplyNestedTransactionsAreNotDecoded(t *testing.T) {
 		}
 		return r
 	}
-	in := incoming{limits: m.node.V3Limits(), message: new(pb.TxnRequest)}
-	require.NoError(t, in.decode(encoded(t, nested(mvcc.MaxTxnDepth+2))))
-	assert.Equal(t, mvcc.ErrTooManyOps, in.rejection)
-	assert.Zero(t, proto.Size(in.message))
+	in := incoming{data: mem.SliceBuffer(encoded(t, nested(mvcc.MaxTxnDepth+2)))}
+	assert.Equal(t, mvcc.ErrTooManyOps, errorOf(in.measure(m.node.V3Limits(), new(pb.TxnRequest))))
 	m.connectJSON().script(
 		"/kv/txn", protojson.Format(nested(mvcc.MaxTxnDepth)), ok,
 		"/kv/txn", protojson.Format(nested(2*mvcc.MaxTxnDepth)),

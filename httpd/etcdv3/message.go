@@ -180,6 +180,7 @@ type lastPiece struct {
 	mem.SliceBuffer
 	conn     *httpd.CallConn
 	memory   int
+	length   int64       // of the whole response
 	timeout  *time.Timer // nil for a small response
 	refs     atomic.Int32
 	released atomic.Bool
@@ -200,7 +201,7 @@ func (p *lastPiece) release() {
 	if p.released.Swap(true) {
 		return
 	}
-	p.conn.Hold(-p.memory)
+	p.conn.HoldResponse(-p.memory, -p.length)
 	if p.timeout != nil {
 		p.timeout.Stop()
 	}
@@ -216,14 +217,14 @@ func (c *call) send(m *message) error {
 		return status.Errorf(codes.ResourceExhausted,
 			"the response of %d bytes exceeds gRPC's limit; request fewer keys", m.len())
 	}
-	last := &lastPiece{SliceBuffer: m.tail, conn: c.conn, memory: m.memory + cap(m.tail) + responseBytes}
+	last := &lastPiece{SliceBuffer: m.tail, conn: c.conn, length: m.len(), memory: m.memory + cap(m.tail) + responseBytes}
 	last.refs.Store(1)
 	if len(m.pieces) > 0 {
 		last.memory += pieceBytes
 		last.timeout = time.AfterFunc(httpd.LargeResponseTimeout, func() { _ = last.conn.Close() })
 	}
 	m.pieces = append(m.pieces, last)
-	if !c.conn.Hold(last.memory) {
+	if !c.conn.HoldResponse(last.memory, last.length) {
 		last.release()
 		return node.ErrUnknown // the connection is closed, and the request may have been applied
 	}

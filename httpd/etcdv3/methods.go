@@ -39,6 +39,8 @@ type Method struct {
 	serve handler
 	shape shape
 	write bool // the call may change the store, and ends within the request timeout
+	// urgent is set for keepalives and health checks, which are cheap and must not wait behind bulk work.
+	urgent bool
 }
 
 const (
@@ -66,7 +68,7 @@ func Methods() []Method {
 		service("etcdserverpb.Lease",
 			unaryWrite("LeaseGrant", "/lease/grant", perKey, unary(serveGrant)),
 			unaryWrite("LeaseRevoke", "/lease/revoke", perKey, unary(serveRevoke)),
-			bidiStreaming("LeaseKeepAlive", "/lease/keepalive", perKey, serveKeepAlive),
+			urgent(bidiStreaming("LeaseKeepAlive", "/lease/keepalive", perKey, serveKeepAlive)),
 			unaryRead("LeaseTimeToLive", "/lease/timetolive", perKey, unary(serveTimeToLive)),
 			unaryRead("LeaseLeases", "/lease/leases", perKey, unary(serveLeases)),
 		),
@@ -89,7 +91,7 @@ func Methods() []Method {
 			unaryWrite("MemberPromote", "/cluster/member/promote", root, unary(serveMemberPromote)),
 		),
 		service("etcdserverpb.Maintenance",
-			unaryRead("Status", "/maintenance/status", anyUser, unary(serveStatus)),
+			urgent(unaryRead("Status", "/maintenance/status", anyUser, unary(serveStatus))),
 			unaryRead("Alarm", "/maintenance/alarm", anyUser, unary(serveAlarm)),
 			unaryRead("Defragment", "/maintenance/defragment", root, unary(serveDefragment)),
 			unaryRead("Hash", "/maintenance/hash", root, unary(serveHash)),
@@ -118,9 +120,9 @@ func Methods() []Method {
 			unaryWrite("RoleRevokePermission", "/auth/role/revoke", root, changesAccess(roleRevokePermission)),
 		),
 		service("grpc.health.v1.Health",
-			unaryRead("Check", "", public, unary(serveHealthCheck)),
+			urgent(unaryRead("Check", "", public, unary(serveHealthCheck))),
 			unaryRead("List", "", public, unary(serveHealthList)),
-			serverStreaming("Watch", "", public, unary(serveHealthWatch)),
+			urgent(serverStreaming("Watch", "", public, unary(serveHealthWatch))),
 		),
 	)
 }
@@ -151,4 +153,9 @@ func serverStreaming(name, path string, need node.Permission, serve handler) Met
 
 func bidiStreaming(name, path string, need node.Permission, serve handler) Method {
 	return Method{Name: name, Path: path, Need: need, serve: serve, shape: bidiStream}
+}
+
+func urgent(m Method) Method {
+	m.urgent = true
+	return m
 }

@@ -98,6 +98,12 @@ func (f keyValues) add(m *message, kv *mvcc.KeyValue) {
 	}
 }
 
+// leasedKeys encodes the keys of a LeaseTimeToLiveResponse.
+type leasedKeys struct{}
+
+func (leasedKeys) size(kv *mvcc.KeyValue) int        { return textSize(kv.Key) }
+func (leasedKeys) add(m *message, kv *mvcc.KeyValue) { m.text(fieldTimeToLiveKeys, kv.Key) }
+
 // page adds the fields of a RangeResponse.
 func (m *message) page(p mvcc.Page, r *pb.RangeRequest) {
 	repeated(m, p.KVs, pointerBytes, rangeKeyValues(r))

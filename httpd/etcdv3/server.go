@@ -9,7 +9,6 @@ import (
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
@@ -38,15 +37,8 @@ const (
 	connWindowBytes   = 4 << 20
 	// workers is the number of goroutines that are reused for calls, which saves growing a new stack for each.
 	workers = 128
-	// maxScans limits the ranges that are read concurrently. Their memory counts against the limit only once they are
-	// read.
-	maxScans = 16
-	// maxDecodes limits the requests of at least largeRequestBytes that are decoded concurrently. Decoding can take
-	// many times the memory of the request, and happens before it is authorized. A request counts once more for every
-	// decodeSlotBytes that it may need.
-	maxDecodes        = 4
-	decodeSlotBytes   = 16 << 20
-	largeRequestBytes = 4 << 10
+	// urgentBytes is the size up to which a request to an urgent method is not subject to admission.
+	urgentBytes = 256
 	// leaderlessTimeouts is the number of election timeouts after which a stream that requires a leader ends, as in
 	// etcd.
 	leaderlessTimeouts = 3
@@ -82,14 +74,7 @@ func API(n *node.Node, proxy Proxy, cfg Config) *httpd.API {
 	cfg.ProgressInterval = cmp.Or(cfg.ProgressInterval, DefaultProgressInterval)
 	cfg.MaxStreams = cmp.Or(cfg.MaxStreams, MaxStreams)
 	cfg.MinPingInterval = cmp.Or(cfg.MinPingInterval, DefaultMinPingInterval)
-	s := &server{
-		node:    n,
-		proxy:   proxy,
-		cfg:     cfg,
-		limits:  n.V3Limits(),
-		scans:   semaphore.NewWeighted(maxScans),
-		decodes: semaphore.NewWeighted(maxDecodes),
-	}
+	s := &server{node: n, proxy: proxy, cfg: cfg, limits: n.V3Limits()}
 	return &httpd.API{Routes: s.gatewayRoutes(), Etcd: true, GRPC: s.newGRPCServer}
 }
 
@@ -99,8 +84,6 @@ type server struct {
 	proxy    Proxy // may be nil
 	cfg      Config
 	limits   mvcc.Limits
-	scans    *semaphore.Weighted // see maxScans
-	decodes  *semaphore.Weighted // see maxDecodes
 	renewals renewalPacer
 }
 

@@ -2,7 +2,6 @@ package etcdv3
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -167,7 +166,8 @@ func (c *socketCall) readRequest(message io.Reader) error {
 func (c *socketCall) RecvMsg(v any) error {
 	select {
 	case text := <-c.requests:
-		return v.(*incoming).decodeJSON(bytes.TrimSpace(text))
+		v.(*incoming).setJSON(text)
+		return nil
 	case <-c.ctx.Done():
 		return c.ctx.Err()
 	}

@@ -55,6 +55,9 @@ func API(n *node.Node, agent Reader, cfg Config) *httpd.API {
 	health := publicRoute("/health", h.serveHealth)
 	livez := publicSubtree("/livez", serveChecks(liveness))
 	readyz := publicSubtree("/readyz", serveChecks(h.readiness()))
+	health.SkipsAdmission = true
+	livez.SkipsAdmission = true
+	readyz.SkipsAdmission = true
 	metrics := publicRoute("/metrics", oneAtATime(cfg.Metrics, "GET", "HEAD"))
 	profiles := oneAtATime(cfg.Pprof, "GET", "HEAD", "POST") // "go tool pprof" posts addresses to /debug/pprof/symbol
 

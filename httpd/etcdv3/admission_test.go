@@ -1,0 +1,121 @@
+package etcdv3
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"holdfast/httpd"
+	"holdfast/node/bubble"
+)
+
+// concurrently calls f with the numbers below n, and waits for all calls.
+func concurrently(n int, f func(int)) {
+	var wg sync.WaitGroup
+	for i := range n {
+		wg.Go(func() { f(i) })
+	}
+	wg.Wait()
+}
+
+// A burst that needs several times the memory limit is slowed down, and none of it is rejected.
+func TestBurstsAreDelayedInsteadOfRejected(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const limit, calls = 32 << 20, 100
+		m := startMember(t, httpd.Limits{MaxClientMemory: limit})
+		concurrently(calls, func(int) {
+			assert.NoError(t, errorOf(m.Put(t.Context(), &pb.PutRequest{Key: []byte("large"), Value: make([]byte, limit/64)})))
+		})
+
+		for batch := range 128 {
+			txn := new(pb.TxnRequest)
+			for i := range 128 {
+				put := &pb.PutRequest{Key: fmt.Append(nil, "k", batch, "/", i)}
+				txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+			}
+			require.NoError(t, errorOf(m.Txn(t.Context(), txn)))
+		}
+		list := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}
+		concurrently(3*calls, func(int) {
+			assert.NoError(t, m.conn.Invoke(t.Context(), pb.KV_Range_FullMethodName, list, new(emptypb.Empty)))
+		})
+		assert.Zero(t, m.server.Stats().ClientMemory.Rejected)
+	})
+}
+
+// Calls whose requests never arrive delay the other requests of their connection, but not its keepalives and health checks,
+// and not other connections.
+func TestUrgentCallsDoNotWaitForOtherCalls(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		stalled, resume := context.WithCancel(t.Context())
+		for range 100 {
+			require.NoError(t, errorOf(m.conn.NewStream(stalled, &grpc.StreamDesc{ClientStreams: true}, pb.KV_Put_FullMethodName)))
+		}
+		synctest.Wait()
+		renewals, err := m.LeaseKeepAlive(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, renewals.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
+		next(t, renewals)
+		require.NoError(t, errorOf(healthpb.NewHealthClient(m.conn).Check(t.Context(), new(healthpb.HealthCheckRequest))))
+		require.NoError(t, errorOf(m.connect("client").Put(t.Context(), &pb.PutRequest{Key: []byte("a")})))
+		resume()
+		m.put("a", nil)
+	})
+}
+
+// A call is authorized when its request arrives, not when it was opened.
+func TestCallOpenedBeforeAuthenticationWasEnabledIsDenied(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		calls := map[string]grpc.ClientStream{}
+		for _, method := range Methods() {
+			if method.Need == root || method.Need == anyUser {
+				call, err := m.connect("client").conn.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true}, method.Name)
+				require.NoError(t, err)
+				calls[method.Name] = call
+			}
+		}
+		synctest.Wait()
+		m.secure()
+		for name, call := range calls {
+			require.NoError(t, call.SendMsg(new(emptypb.Empty)))
+			require.NoError(t, call.CloseSend())
+			assert.ErrorIs(t, call.RecvMsg(new(emptypb.Empty)), rpctypes.ErrGRPCUserEmpty, name)
+		}
+	})
+}
+
+// The keys of a lease are not copied into each response that lists them.
+func TestUnreadLeaseKeysAreSharedWithStore(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const keyBytes, calls = 1 << 20, 20
+		m := startMember(t, httpd.Limits{})
+		require.NoError(t, errorOf(m.LeaseGrant(t.Context(), &pb.LeaseGrantRequest{ID: 7, TTL: 3600})))
+		key := []byte(strings.Repeat("k", keyBytes))
+		require.NoError(t, errorOf(m.Put(t.Context(), &pb.PutRequest{Key: key, Lease: 7})))
+		request := &pb.LeaseTimeToLiveRequest{ID: 7, Keys: true}
+		response, err := m.LeaseTimeToLive(t.Context(), request)
+		require.NoError(t, err)
+		assert.Equal(t, [][]byte{key}, response.Keys)
+
+		c := m.connectRaw()
+		go c.discard()
+		for range calls {
+			c.call(pb.Lease_LeaseTimeToLive_FullMethodName, len(encoded(t, request)), encoded(t, request))
+		}
+		synctest.Wait()
+		assert.Less(t, m.server.Stats().ClientMemory.Now, uint64(calls*keyBytes/8))
+	})
+}
