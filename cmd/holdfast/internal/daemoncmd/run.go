@@ -108,6 +108,7 @@ func run(ctx context.Context, o Options) error {
 	})
 	background, stopBackground := context.WithCancel(context.Background())
 	defer stopBackground()
+	go memory.Guard(background, limits.CriticalMemory(process), server.Shed)
 	opsConfig := ops.Config{ClientMetrics: o.ClientMetrics, EtcdMetricsPort: o.EtcdMetricsPort}
 	if opsConfig.Metrics, err = metrics.Handler(n, server, metrics.Sources{Certificates: files.expiries}); err != nil {
 		return fmt.Errorf("agent: %w", err)

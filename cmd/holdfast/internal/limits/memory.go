@@ -19,6 +19,9 @@ const (
 	maxQuotaFraction     = 4
 	// heapPercent is Go's soft memory limit as a percentage of the available memory.
 	heapPercent = 75
+	// The memory is critical at overshootPercent of the soft limit, or at criticalPercent of the process limit.
+	overshootPercent = 110
+	criticalPercent  = 90
 )
 
 // LimitHeap sets Go's soft memory limit, unless GOMEMLIMIT is set. It returns the minimum of the process limit, the
@@ -36,6 +39,14 @@ func LimitHeap(p Process) Memory {
 		debug.SetMemoryLimit(int64(usable / 100 * heapPercent))
 	}
 	return Memory(usable)
+}
+
+// CriticalMemory returns the usage in bytes at which the process is about to run out of memory. The runtime collects garbage
+// continuously to stay within the soft limit, so only live data or very fast allocation can exceed it by much. Call
+// [LimitHeap] first.
+func CriticalMemory(p Process) uint64 {
+	softLimit := uint64(debug.SetMemoryLimit(-1))
+	return min(softLimit/100*overshootPercent, p.Memory/100*criticalPercent)
 }
 
 // DefaultQuota returns the default quota in bytes for a new cluster, rounded down to a multiple of 1 MiB.

@@ -16,5 +16,5 @@
 // The member is idle when the runtime is not collecting garbage on its own and the
 // allocation rate is below 1 MiB per second, or a few hundred requests.
 //
-// This package does not limit memory under load; see package limits.
+// [Guard] is the last resort when the process is about to exceed its memory limit, which package limits determines.
 package memory
