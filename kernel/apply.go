@@ -22,6 +22,8 @@ type EntryResult struct {
 	CompactedEarly bool
 	// Swapped is non-nil if the entry committed a restore, which replaces nodes without emitting an event for each.
 	Swapped *Swapped
+	// Cost is the work that the commands took; see [Cost].
+	Cost int
 }
 
 // Apply applies the entry at a log index. Indices must increase, but may have gaps: Raft writes
@@ -52,7 +54,10 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 		s.events = make([]*tree.Event, 0, len(e.commands))
 		for i := range e.commands {
 			out.Results[i] = s.applyCommand(&e.commands[i])
+			out.Cost += e.commands[i].fixedCost()
 		}
+		out.Cost += s.scanned
+		s.scanned = 0
 		// Every batch ends with the housekeeping that depends on cluster time.
 		s.expireLeasesAndLogins()
 		out.CompactedEarly = s.compactHistory()

@@ -25,14 +25,15 @@ func (h *historyHasher) next(s *State, entry []byte, out *EntryResult) uint64 {
 	for _, event := range out.Events {
 		refresh := uint64(wire.FlagIf(event.Refresh, 1))
 		h.numbers(uint64(event.Action), uint64(event.Index), refresh, uint64(event.Clock.WallOffset))
-		h.node(event.Node)
-		h.node(event.Prev)
+		keptValue := event.Node != nil && event.Prev != nil && event.Node.Value == event.Prev.Value
+		h.node(event.Node, keptValue)
+		h.node(event.Prev, keptValue)
 	}
 	for _, change := range out.Changes {
 		kv := change.KV
 		h.numbers(uint64(kv.Create), uint64(kv.Mod), uint64(kv.Version), uint64(kv.Lease))
 		h.string(kv.Key)
-		h.string(kv.Value)
+		h.value(kv.Value, change.KeptValue())
 	}
 
 	// Compactions and leases change the v3 key space without an event.
@@ -60,14 +61,24 @@ func (h *historyHasher) result(position uint64, r *Result) {
 }
 
 // node hashes a tag (0 for no node, 1 for a key, 2 for a directory), followed by the fields of the node.
-func (h *historyHasher) node(n *tree.Node) {
+func (h *historyHasher) node(n *tree.Node, keptValue bool) {
 	if n == nil {
 		h.numbers(0)
 		return
 	}
 	h.numbers(1+uint64(wire.FlagIf(n.Dir, 1)), uint64(n.Created), uint64(n.Modified), uint64(n.Deadline))
 	h.string(n.Path)
-	h.string(n.Value)
+	h.value(n.Value, keptValue)
+}
+
+// value hashes the value of a changed key. If the change kept the value, it hashes only the length. The value was hashed
+// when it was written, and a command of a few bytes must not take as long as one of a megabyte.
+func (h *historyHasher) value(v string, kept bool) {
+	if kept {
+		h.numbers(uint64(len(v)))
+		return
+	}
+	h.string(v)
 }
 
 // numbers hashes each number as eight big-endian bytes. It collects them in a buffer to make fewer writes to the

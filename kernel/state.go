@@ -40,6 +40,7 @@ type State struct {
 	stats   Stats
 	events  []*tree.Event // events of the entry being applied
 	changes []mvcc.Event  // its v3 events
+	scanned int           // its scan cost so far
 }
 
 // New returns the state of a new cluster: empty, at store index 0.

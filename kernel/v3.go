@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"holdfast/kernel/access"
@@ -31,12 +32,15 @@ func (s *State) V3() V3 { return s.v3 }
 // members. Instead, the member that proposed the command recognizes it by its RequestID.
 type V3Result struct {
 	RequestID uint64
-	// Err is ErrLeaseDenied or an error of package mvcc or lease. If it is not nil, the command had no effect.
+	// Err is ErrLeaseDenied, ErrDeferred or an error of package mvcc or lease. If it is not nil, the command had no
+	// effect.
 	Err error
 	// Result is the result of a V3Write. For the other commands only its Revision is set.
 	mvcc.Result
 	// TTLs holds the TTL in seconds of each granted or renewed lease, or 0 for a lease that does not exist.
 	TTLs []int64
+	// Scanned is the part of V3Write.MaxScan that the command has spent, even if it failed.
+	Scanned int
 }
 
 // v3Env implements mvcc.Env.
@@ -125,6 +129,9 @@ func RequestID(command []byte) (uint64, bool) {
 type V3Write struct {
 	V3Header
 	Op mvcc.Op
+	// MaxScan limits the cost of the comparisons over ranges; see [mvcc.Store.EstimateScan]. The command fails with
+	// ErrDeferred if they need more. It must be 0 if there are none.
+	MaxScan int
 }
 
 func (*V3Write) opcode() opcode { return opV3Write }
@@ -134,6 +141,10 @@ func (*V3Write) opcode() opcode { return opV3Write }
 func (w *V3Write) fields(c *codec) {
 	w.V3Header.fields(c)
 	c.op(&w.Op, 0)
+	if c.Err == nil && mvcc.Scans(w.Op) {
+		number(c, &w.MaxScan)
+		c.require(w.MaxScan >= 0, "negative scan limit")
+	}
 	if !c.decoding || c.Err != nil {
 		return
 	}
@@ -144,7 +155,14 @@ func (w *V3Write) fields(c *codec) {
 
 func (w *V3Write) apply(s *State) Result {
 	return s.applyV3(w, func(r *V3Result) (err error) {
-		r.Result, err = s.v3.Keys.Do(w.Op, (*v3Env)(s))
+		if w.MaxScan > 0 && s.scanned >= maxEntryScan {
+			return ErrDeferred
+		}
+		r.Result, r.Scanned, err = s.v3.Keys.DoWithin(w.Op, (*v3Env)(s), w.MaxScan)
+		s.scanned += r.Scanned
+		if errors.Is(err, mvcc.ErrUnderestimated) {
+			return ErrDeferred
+		}
 		s.changes = append(s.changes, r.Events...)
 		return err
 	})

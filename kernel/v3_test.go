@@ -36,6 +36,7 @@ func someV3Commands() []Command {
 		&GrantLease{V3Header: V3Header{RequestID: 1 << 63}, ID: -7, TTL: 3},
 		put("a", "1", -7), put("b", "2", 0),
 		&V3Write{
+			MaxScan:  200,
 			V3Header: V3Header{RequestID: 2, AccessRevision: 9, Restricted: true, Roles: []string{"app", "web"}},
 			Op: &mvcc.Txn{
 				If: []mvcc.Compare{{Span: span, Field: mvcc.FieldValue, Relation: mvcc.NotEqual, Value: "x", Number: -1}},

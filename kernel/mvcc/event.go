@@ -21,11 +21,11 @@ func (e Event) Size() int64 {
 	switch {
 	case e.Prev == nil:
 		return creationBytes
-	case e.keptValue():
+	case e.KeptValue():
 		return e.Prev.Size() - int64(len(e.Prev.Value))
 	}
 	return e.Prev.Size()
 }
 
-// keptValue reports whether the event left the value of an existing key unchanged. The versions then share its memory.
-func (e Event) keptValue() bool { return e.Prev != nil && e.Prev.Value == e.KV.Value }
+// KeptValue reports whether the event left the value of an existing key unchanged. The versions then share its memory.
+func (e Event) KeptValue() bool { return e.Prev != nil && e.Prev.Value == e.KV.Value }

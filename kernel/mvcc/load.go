@@ -60,7 +60,7 @@ func (h *History) Changes() iter.Seq[Change] {
 					Revision:  e.KV.Mod,
 					Time:      b.revisions[revisionPos].time,
 					Prev:      e.Prev,
-					KeptValue: e.keptValue(),
+					KeptValue: e.KeptValue(),
 				}
 				if change.Revision < h.Compacted || !yield(change) {
 					return
@@ -114,7 +114,7 @@ func (l *HistoryLoader) Add(c Change) error {
 			return err
 		}
 	}
-	if event.keptValue() != c.KeptValue {
+	if event.KeptValue() != c.KeptValue {
 		return errors.New("a value is saved twice")
 	}
 

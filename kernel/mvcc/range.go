@@ -78,8 +78,11 @@ type selection struct {
 	single  *KeyValue // that version, or nil
 }
 
+// needsView reports whether r reads more than the current version of a single key.
+func (r *Range) needsView() bool { return !r.Single() || r.Revision > 0 }
+
 func (s *Store) selectKeys(r *Range) selection {
-	if r.Single() && r.Revision <= 0 {
+	if !r.needsView() {
 		return selection{request: r, single: s.Get(r.Key)}
 	}
 	return selection{request: r, view: s.View()}

@@ -1,6 +1,9 @@
 package mvcc
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // Op is an operation: a [*Range], [*Put], [*Delete] or [*Txn].
 type Op interface{ isOp() }
@@ -104,34 +107,38 @@ type Env interface {
 // On error, the store is unchanged. The error is ErrCompacted or ErrFutureRevision for a Range, and ErrLeaseNotFound,
 // ErrKeyNotFound or ErrNoSpace for a Put. Deletions in a Txn do not offset the space that its Puts need. A Txn
 // fails with ErrTooManyOps if its comparisons would visit the keys of a large store several times.
-func (s *Store) Do(op Op, env Env) (r Result, err error) {
+func (s *Store) Do(op Op, env Env) (Result, error) {
+	r, _, err := s.DoWithin(op, env, math.MaxInt)
+	return r, err
+}
+
+// DoWithin is like [Store.Do], but fails with ErrUnderestimated rather than exceed a scan cost of maxScan; see
+// [Store.EstimateScan]. It returns the scan cost that it has spent, even on error.
+func (s *Store) DoWithin(op Op, env Env, maxScan int) (r Result, scanned int, err error) {
 	// Check everything first, so that an operation that fails changes nothing.
-	p := planner{Store: s, env: env, visits: 2*s.Len() + minVisits}
+	p := planner{Store: s, env: env, maxScan: maxScan}
 	err = p.plan(op, &r)
 	if err == nil && p.growth > 0 && !env.HasSpace(p.growth) {
 		err = ErrNoSpace
 	}
 	if err != nil {
-		return Result{}, err
+		return Result{}, p.scanned, err
 	}
 
 	s.execute(op, s.history.Revision+1, &r)
 	if len(r.Events) > 0 {
 		s.endRevision(env.Now())
 	}
-	return r, nil
+	return r, p.scanned, nil
 }
-
-// minVisits is the number of keys that the comparisons of a request may visit, beyond twice the store's key count. The
-// limit exists because comparisons block all writes on every member.
-const minVisits = 1 << 20
 
 // planner checks an operation before the store changes.
 type planner struct {
 	*Store
 	env    Env
 	growth int64 // the bytes by which the Puts so far grow the store
-	visits int   // the number of keys that comparisons may still visit
+	// scanned is the scan cost of the comparisons so far, and maxScan is its limit.
+	scanned, maxScan int
 }
 
 // plan chooses the branches of op, records them in r, and checks that they can be executed. A Delete cannot fail.
@@ -173,10 +180,11 @@ func (p *planner) planPut(put *Put) error {
 func (p *planner) planTxn(txn *Txn, r *Result) error {
 	r.Succeeded = true
 	for i := 0; i < len(txn.If) && r.Succeeded; i++ {
-		r.Succeeded = p.test(&txn.If[i])
-		if p.visits < 0 {
-			return ErrTooManyOps // the comparisons have visited too many keys
+		holds, err := p.test(&txn.If[i])
+		if err != nil {
+			return err
 		}
+		r.Succeeded = holds
 	}
 
 	branch := txn.Branch(r.Succeeded)
@@ -189,21 +197,34 @@ func (p *planner) planTxn(txn *Txn, r *Result) error {
 	return nil
 }
 
-// test reports whether a comparison holds for every key in its span. It deducts the keys that it visits from p.visits.
-func (p *planner) test(c *Compare) bool {
+// test reports whether a comparison holds for every key in its span. It adds its scan cost to p.scanned.
+func (p *planner) test(c *Compare) (bool, error) {
+	keyCost := c.scanCost()
+	limit := min(p.maxScan, p.scanLimit())
 	empty := true
 	for kv := range p.current(c.Span) {
 		empty = false
-		p.visits--
+		if p.scanned+keyCost > limit {
+			return false, p.scanError()
+		}
+		p.scanned += keyCost
 		if !c.holds(kv) {
-			return false
+			return false, nil
 		}
 	}
 	if empty {
 		// As in etcd, a missing key has no value to compare, and its other fields count as zero.
-		return c.Field != FieldValue && c.holds(new(KeyValue))
+		return c.Field != FieldValue && c.holds(new(KeyValue)), nil
 	}
-	return true
+	return true, nil
+}
+
+// scanError returns the error for comparisons that have reached their limit.
+func (p *planner) scanError() error {
+	if p.maxScan < p.scanLimit() {
+		return ErrUnderestimated
+	}
+	return ErrTooManyOps
 }
 
 // execute performs the operations that plan has chosen. Their changes get the given revision.
