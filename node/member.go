@@ -35,6 +35,7 @@ type Member struct {
 	node          *Node
 	clusterMember *cluster.Member
 	replica       *replica.Replica
+	throttle      *throttle
 	backups       *backup.Creator
 	restores      *backup.Restorer
 	schedule      *schedule.Schedule // nil without scheduled snapshots
@@ -52,6 +53,7 @@ func newMember(n *Node, joined *cluster.Member, tempDir string) *Member {
 		node:          n,
 		clusterMember: joined,
 		replica:       joined.Replica(),
+		throttle:      newThrottle(joined.Replica()),
 		backups: &backup.Creator{
 			Locations: cfg.Backups,
 			Version:   cfg.Build,

@@ -29,6 +29,8 @@ type Stats struct {
 	ReadsSuccess, ReadsFail uint64
 	// Snapshots counts the open snapshots. Passwords counts the callers waiting for a password check.
 	Snapshots, Passwords Gauge
+	// WriteCost is the cost of the expensive writes that are in progress; see [holdfast/kernel.Cost].
+	WriteCost Gauge
 	// LastBackup and LastSnapshot are the times of the cluster's last table backup and scheduled snapshot, or zero.
 	LastBackup, LastSnapshot time.Time
 	// SnapshotInterval is the time between scheduled snapshots, or 0 if this node has no schedule.
@@ -37,11 +39,12 @@ type Stats struct {
 
 // Stats returns the current counters. It may be called in any state.
 func (n *Node) Stats() Stats {
-	s := Stats{Passwords: n.passwords.Waiting(), Snapshots: Gauge{Limit: MaxSnapshots}}
+	s := Stats{Passwords: n.passwords.Waiting(), Snapshots: Gauge{Limit: MaxSnapshots}, WriteCost: Gauge{Limit: maxPendingCost}}
 	if m := n.Member(); m != nil {
 		s.ReadsSuccess = m.readsSuccess.Load()
 		s.ReadsFail = m.readsFail.Load()
 		s.Snapshots = m.downloads.load()
+		s.WriteCost = m.throttle.load()
 		s.LastBackup = m.replica.LastSuccess(replica.TableBackup)
 		s.LastSnapshot = m.replica.LastSuccess(replica.ScheduledSnapshot)
 		if m.schedule != nil {

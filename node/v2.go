@@ -8,8 +8,8 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
-	"holdfast/node/internal/replica"
 	"holdfast/node/internal/watch"
+	"holdfast/transport/fair"
 )
 
 // maxAccessAttempts bounds how often an operation is authorized again because users or roles changed concurrently.
@@ -152,7 +152,9 @@ func (m *Member) Write(ctx context.Context, c Caller, command *kernel.KeyCommand
 			}
 			return Result{}, err
 		}
-		result, err := m.replica.Propose(ctx, replica.Unprivileged(), command)
+		result, err := m.throttle.propose(ctx, command, func() fair.Client {
+			return clientOf(c, a.Enabled, m.node.NameOf(a, c)) // authorizeWrite has verified the name
+		})
 		switch {
 		case err != nil:
 			return Result{}, err

@@ -12,8 +12,8 @@ import (
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/auth"
-	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
+	"holdfast/transport/fair"
 )
 
 // V3 provides the operations of the v3 key space to one caller. It is not safe for concurrent use.
@@ -194,8 +194,9 @@ func (v *V3) read(ctx context.Context, serializable bool, allowed func(*permissi
 	return View{}, ErrBusy
 }
 
-// propose authorizes and applies a command, and retries if users or roles change in between. A denied command is not
-// written to the log, except that permissions for the keys attached to a lease are checked when the command is applied.
+// propose authorizes and applies a command. It retries if users or roles change in between, or if the command was
+// deferred. A denied command is not written to the log, except that permissions for the keys attached to a lease are
+// checked when the command is applied.
 func (v *V3) propose(
 	ctx context.Context, command kernel.V3Command, allowed func(*permissions) bool,
 ) (kernel.V3Result, error) {
@@ -208,12 +209,8 @@ func (v *V3) propose(
 		if err != nil {
 			return kernel.V3Result{}, err
 		}
-		header := command.Header()
-		*header = kernel.V3Header{Restricted: v.permissions.restricted, Roles: v.permissions.roles}
-		if v.permissions.access.Enabled {
-			header.AccessRevision = v.permissions.access.Revision
-		}
-		result, err := v.m.replica.Propose(ctx, replica.Unprivileged(), command)
+		v.prepare(command)
+		result, err := v.m.throttle.propose(ctx, command, v.client)
 		switch {
 		case errors.Is(err, kernel.ErrLimit):
 			return kernel.V3Result{}, request.Reject(mvcc.ErrTooLarge)
@@ -221,6 +218,8 @@ func (v *V3) propose(
 			return kernel.V3Result{}, err
 		case result.Err != nil:
 			continue // the command had no effect, and this member now has the new users and roles
+		case errors.Is(result.V3.Err, kernel.ErrDeferred):
+			continue // the command had no effect, and the next estimate includes the keys that it has found
 		case errors.Is(result.V3.Err, kernel.ErrLeaseDenied):
 			return kernel.V3Result{}, ErrForbidden
 		default:
@@ -228,6 +227,23 @@ func (v *V3) propose(
 		}
 	}
 	return kernel.V3Result{}, ErrBusy
+}
+
+// prepare sets the fields of an authorized command that depend on the caller and on the applied state.
+func (v *V3) prepare(command kernel.V3Command) {
+	header := command.Header()
+	*header = kernel.V3Header{Restricted: v.permissions.restricted, Roles: v.permissions.roles}
+	if v.permissions.access.Enabled {
+		header.AccessRevision = v.permissions.access.Revision
+	}
+	if write, ok := command.(*kernel.V3Write); ok && mvcc.Scans(write.Op) {
+		write.MaxScan = v.m.Applied().V3.Keys.EstimateScan(write.Op)
+	}
+}
+
+// client returns the holder of the share that the authorized caller's commands draw on.
+func (v *V3) client() fair.Client {
+	return clientOf(v.caller, v.permissions.access.Enabled, v.identity.Name())
 }
 
 // AwaitReady waits up to [Node.RequestTimeout] for the member to catch up after startup. If it does not, operations

@@ -149,6 +149,7 @@ func (f *fsm) recordApplied(l *raft.Log, done kernel.EntryResult) *appliedEntry 
 		changed: len(done.Events)+len(done.Changes) > 0,
 	}
 	s.v3Results.applied(done.Results)
+	s.unsavedCost.Add(uint64(done.Cost))
 	if done.Trimmed != nil {
 		s.trimmed = append(s.trimmed, done.Trimmed)
 	}

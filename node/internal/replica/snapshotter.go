@@ -60,6 +60,8 @@ const (
 	overdueFactor = 3
 	// entryDiskBytes is the minimum that a synced entry writes to the disk: one page.
 	entryDiskBytes = 4 << 10
+	// costPerLogByte is the kernel.Cost of replaying one byte of very small writes.
+	costPerLogByte = 4
 )
 
 // threshold returns the log growth at which a snapshot is due. It scales with the state, so that snapshots write about
@@ -111,7 +113,9 @@ func (s *snapshotter) snapshotIfDue(last uint64) {
 	if end <= last || s.stores.state.appliedIndex.Load() <= last {
 		return // nothing was applied since the last snapshot
 	}
-	growth := logGrowth{bytes: s.stores.log.BytesSince(last), entries: end - last}
+	// A restart replays the log, so entries that are expensive to apply count as more than their size.
+	costBytes := s.stores.state.unsavedCost.Load() / costPerLogByte
+	growth := logGrowth{bytes: max(s.stores.log.BytesSince(last), costBytes), entries: end - last}
 	if !s.isTurn(last, growth) {
 		return
 	}
@@ -131,6 +135,7 @@ func (s *snapshotter) takeSnapshot(lastLogIndex uint64) {
 	rf.reconfigure(func(c *raft.Config) { c.TrailingLogs = trailingEntries })
 
 	const problem = "snapshot failed and will be retried"
+	savedCost := s.stores.state.unsavedCost.Load()
 	err := rf.Snapshot().Error()
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) || errors.Is(err, raft.ErrRaftShutdown) {
 		return // neither a success nor a failure
@@ -140,6 +145,7 @@ func (s *snapshotter) takeSnapshot(lastLogIndex uint64) {
 		s.cfg.Log.WarnRecurring(problem, err)
 		return
 	}
+	s.stores.state.unsavedCost.Add(-savedCost)
 	s.counters.snapshotsTaken.Add(1)
 	s.cfg.Log.Recovered(problem, "snapshots are succeeding again")
 }

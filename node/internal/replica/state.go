@@ -44,6 +44,7 @@ type state struct {
 	stop                          <-chan struct{} // closed when the replica stops
 	removed                       chan struct{}   // closed once this member has been removed; see checkMembership
 
+	unsavedCost   atomic.Uint64                         // the cost of the entries applied since this member last took a snapshot
 	hasTTLs       atomic.Bool                           // whether any key has a TTL, or a lease exists
 	configuration atomic.Pointer[members.Configuration] // last applied configuration; nil after a restore
 
