@@ -337,7 +337,12 @@ func TestStoreMatchesModel(t *testing.T) {
 				return
 			}
 			want, wantErr := m.do(op)
-			r, err := s.Do(op, testEnv{})
+			estimate := s.EstimateScan(op)
+			r, scanned, err := s.DoWithin(op, testEnv{}, rapid.IntRange(0, 8).Draw(t, "scan limit"))
+			if err == ErrUnderestimated { // the store must be unchanged, so that a retry has the model's result
+				r, scanned, err = s.DoWithin(op, testEnv{}, estimate)
+			}
+			require.LessOrEqual(t, 2*scanned, estimate)
 			require.Equal(t, wantErr, err)
 			if err == nil {
 				require.Equal(t, want, outcomeOf(op, &r))

@@ -1,9 +1,6 @@
 package mvcc
 
-import (
-	"math"
-	"slices"
-)
+import "slices"
 
 // Op is an operation: a [*Range], [*Put], [*Delete] or [*Txn].
 type Op interface{ isOp() }
@@ -108,7 +105,7 @@ type Env interface {
 // ErrKeyNotFound or ErrNoSpace for a Put. Deletions in a Txn do not offset the space that its Puts need. A Txn
 // fails with ErrTooManyOps if its comparisons would visit the keys of a large store several times.
 func (s *Store) Do(op Op, env Env) (Result, error) {
-	r, _, err := s.DoWithin(op, env, math.MaxInt)
+	r, _, err := s.DoWithin(op, env, s.scanLimit())
 	return r, err
 }
 

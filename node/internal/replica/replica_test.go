@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -222,6 +223,37 @@ func TestLogSizeTriggersSnapshot(t *testing.T) {
 func TestIdleFollowerIsContactedRegularly(t *testing.T) {
 	r := &Replica{cfg: Config{ElectionTimeout: 5 * time.Second, HeartbeatInterval: time.Second}}
 	require.Equal(t, r.cfg.HeartbeatInterval, 2*r.raftConfig(nil).CommitTimeout)
+}
+
+// A log that is short but slow to replay triggers a snapshot.
+func TestExpensiveEntriesTriggerSnapshot(t *testing.T) {
+	const threshold = 64 << 10
+	c := newCluster(t, 1, func(cfg *Config) {
+		cfg.SnapshotBytes = threshold
+		cfg.SnapshotCheck = time.Hour
+	})
+	r := c.live[0]
+	const keys = 100
+	fill := new(mvcc.Txn)
+	for i := range keys {
+		fill.Then = append(fill.Then, &mvcc.Put{Key: strings.Repeat("k", 1+i)})
+	}
+	c.propose(r, &kernel.V3Write{Op: fill})
+	r.snapshotter.snapshotIfDue(0)
+	require.Zero(t, r.stores.newestSnapshotIndex())
+
+	const comparisons = threshold * costPerLogByte / keys
+	exist := mvcc.Compare{Span: mvcc.All, Field: mvcc.FieldVersion, Relation: mvcc.Greater}
+	scan := &mvcc.Txn{If: slices.Repeat([]mvcc.Compare{exist}, comparisons/2+1)}
+	c.propose(r, &kernel.V3Write{Op: scan, MaxScan: keys * comparisons})
+	require.Less(t, r.stores.log.BytesSince(0), uint64(threshold))
+	r.snapshotter.snapshotIfDue(0)
+	first := r.stores.newestSnapshotIndex()
+	require.NotZero(t, first)
+
+	c.propose(r, &kernel.V3Write{Op: &mvcc.Put{Key: "k"}})
+	r.snapshotter.snapshotIfDue(first)
+	require.Equal(t, first, r.stores.newestSnapshotIndex(), "the snapshot covers the expensive entry")
 }
 
 // The thresholds grow with the state without a limit, and shrink with it.
