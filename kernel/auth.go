@@ -10,7 +10,8 @@ import (
 )
 
 // ReplaceAccess replaces all users, roles and tokens. It fails with CodeAccessChanged unless Access.Revision is still
-// the current revision, which it then increments.
+// the current revision, which it then increments. It revokes the leases without keys of the users and tokens that it
+// removes.
 type ReplaceAccess struct{ Access access.Access }
 
 // NewReplaceAccess returns the command that installs a, a modified copy of the current Access.
@@ -38,9 +39,29 @@ func (r *ReplaceAccess) apply(s *State) Result {
 	if r.Access.Revision != s.access.Revision {
 		return Result{Err: s.accessChangedError()}
 	}
+	s.revokeAbandonedLeases(&r.Access)
 	s.access = s.access.Successor(r.Access)
 	s.updateOtherSize()
 	return Result{}
+}
+
+// revokeAbandonedLeases revokes the leases without keys whose owners are missing from next, the new users and roles.
+// They could otherwise occupy the quota for a century. A lease with keys remains, because deleting a user deletes no keys.
+func (s *State) revokeAbandonedLeases(next *access.Access) {
+	removed := map[string]bool{}
+	for owner := range s.v3.Leases.Owners() {
+		if s.access.HasIdentity(owner) && !next.HasIdentity(owner) {
+			removed[owner] = true
+		}
+	}
+	if len(removed) == 0 {
+		return
+	}
+	for l := range s.v3.Leases.Copy().All() {
+		if removed[l.Owner] && !s.v3.Keys.HasLeased(l.ID) {
+			s.v3.Leases.Revoke(l.ID)
+		}
+	}
 }
 
 // Privileged is a command that requires the root role.

@@ -7,6 +7,7 @@ import (
 
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
+	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/tree"
 
@@ -252,4 +253,59 @@ func TestPermissionsOnLeasedKeysAreCheckedAtApplyTime(t *testing.T) {
 	for i, want := range []error{nil, ErrLeaseDenied, nil, ErrLeaseDenied, ErrLeaseDenied, ErrLeaseDenied} {
 		assert.Equal(t, want, results[i].V3.Err, i)
 	}
+}
+
+// grantAs returns a grant of a lease by a user or token without the root role.
+func (l *leader) grantAs(owner string, id int64, roles ...string) *GrantLease {
+	header := V3Header{AccessRevision: l.s.Access().Revision, Restricted: true, Roles: roles}
+	return &GrantLease{V3Header: header, ID: id, TTL: lease.MaxTTL, Owner: owner}
+}
+
+func TestLeasesAreLimitedUnlessOwnerMayWriteRange(t *testing.T) {
+	const limit = 4
+	for name, test := range map[string]struct {
+		permission access.RangePermission
+		want       error
+	}{
+		"reads a prefix":  {permission: access.RangePermission{Span: mvcc.Prefix("a"), Read: true}, want: lease.ErrTooMany},
+		"writes one key":  {permission: access.RangePermission{Span: mvcc.Span{Key: "a"}, Write: true}, want: lease.ErrTooMany},
+		"writes a prefix": {permission: access.RangePermission{Span: mvcc.Prefix("a"), Write: true}},
+	} {
+		l := newLeader(t)
+		l.must(&SetQuota{Bytes: limit * lease.SizeBytes * leaseDivisor})
+		role := access.Role{Name: "app", Ranges: []access.RangePermission{test.permission}}
+		l.must(NewReplaceAccess((&access.Access{Enabled: true}).WithUser(access.User{Name: access.RootName}).WithRole(role)))
+		for id := range int64(limit) {
+			l.v3(l.grantAs("ann", 1+id, "app"))
+		}
+		l.s = restored(t, snapshotBytes(t, l.s))
+		assert.Equal(t, test.want, l.do(l.grantAs("ann", 10, "app")).V3.Err, name)
+		l.v3(l.grantAs("bob", 11))
+		l.v3(&RevokeLease{V3Header: V3Header{AccessRevision: 1}, ID: 1}, l.grantAs("ann", 12, "app"))
+	}
+}
+
+func TestRemovingOwnerRevokesItsLeasesWithoutKeys(t *testing.T) {
+	l := newLeader(t)
+	l.v3(&GrantLease{ID: 1, TTL: 60})
+	a := (&access.Access{Enabled: true}).WithToken(access.Token{ID: "t", Hash: "h", Role: "app"}, 0)
+	for _, name := range []string{access.RootName, "ann", "bob"} {
+		a = a.WithUser(access.User{Name: name})
+	}
+	l.must(NewReplaceAccess(a))
+	l.v3(l.grantAs("ann", 2), l.grantAs("ann", 3), l.grantAs("bob", 4), l.grantAs(access.TokenPrefix+"t", 5))
+	l.v3(&V3Write{V3Header: V3Header{AccessRevision: 1}, Op: &mvcc.Put{Key: "k", Lease: 3}})
+	l.s = restored(t, snapshotBytes(t, l.s))
+	leaseIDs := func() (ids []int64) {
+		for granted := range l.s.V3().Leases.All() {
+			ids = append(ids, granted.ID)
+		}
+		return ids
+	}
+
+	l.must(NewReplaceAccess(l.s.Access().WithoutUser("ann")))
+	assert.Equal(t, []int64{1, 3, 4, 5}, leaseIDs())
+	assert.NotNil(t, l.s.V3().Keys.Get("k"))
+	l.must(NewReplaceAccess(l.s.Access().WithoutToken("t")))
+	assert.Equal(t, []int64{1, 3, 4}, leaseIDs())
 }

@@ -21,7 +21,13 @@ type LogPreview struct {
 func NewLogPreview(s *State) *LogPreview {
 	// Commands add events to the history, but a preview never reads them.
 	minimalHistory := tree.NewHistory(tree.HistoryLimits{Events: 1}, 0)
-	p := &LogPreview{state: State{cluster: s.cluster, version: s.version, access: s.access, history: minimalHistory}}
+	p := &LogPreview{state: State{
+		cluster: s.cluster,
+		version: s.version,
+		access:  s.access,
+		history: minimalHistory,
+		v3:      newV3(), // a change of users looks for their leases
+	}}
 	if s.staging != nil {
 		p.restoreID = s.staging.id
 		p.stagedAccess = s.staging.access

@@ -1,8 +1,10 @@
 package kernel
 
 import (
+	"cmp"
 	"fmt"
 
+	"holdfast/kernel/lease"
 	"holdfast/kernel/tree"
 )
 
@@ -22,6 +24,8 @@ const (
 	v3HistoryDivisor    = 8
 	MinHistoryBytes     = 8 << 20
 	minV3HistoryReserve = 8 << 20
+	// The leases of a user who cannot fill the quota with keys are limited to the quota divided by leaseDivisor.
+	leaseDivisor = 32
 )
 
 // Usage is the size of the store and its quota, in bytes. Quota is 0, meaning unlimited, until the cluster is
@@ -39,6 +43,15 @@ func (u Usage) Check(growth int64) *Error {
 		Code:  CodeQuotaExceeded,
 		Cause: fmt.Sprintf("the store would grow to %d bytes, and its quota is %d bytes", u.Size+growth, u.Quota),
 	}
+}
+
+// mayOwnAnotherLease reports whether the proposer of a grant is within its limit of leases. Any user may grant leases,
+// because even a client that only observes an election needs one. A user who may write a range of keys has no limit, as
+// in etcd: the user could fill the quota with keys anyway.
+func (s *State) mayOwnAnotherLease(g *GrantLease) bool {
+	owned := int64(s.v3.Leases.Owned(g.Owner))
+	limitBytes := cmp.Or(s.settings.QuotaBytes, DefaultQuotaBytes) / leaseDivisor
+	return owned*lease.SizeBytes < limitBytes || s.access.V3Scope(g.Roles).Write.HasRange()
 }
 
 func nodesSize(list []*tree.Node) (size int64) {

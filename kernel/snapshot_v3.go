@@ -39,6 +39,9 @@ func (v V3) records(kind byte) iter.Seq[[]byte] {
 		}
 		for l := range v.Leases.All() {
 			record = appendNumbers(append(record[:0], kind, v3Lease), l.ID, l.TTL, l.Deadline)
+			if l.Owner != "" {
+				record = wire.AppendString(record, l.Owner)
+			}
 			if !yield(record) {
 				return
 			}
@@ -100,6 +103,19 @@ func readChange(r *wire.Reader) mvcc.Change {
 	return c
 }
 
+// readLease decodes the record of a lease, which ends with its owner only if it has one.
+func readLease(r *wire.Reader) lease.Lease {
+	l := lease.Lease{ID: r.Int64(), TTL: r.Int64(), Deadline: r.Int64()}
+	if len(r.Rest) == 0 {
+		return l
+	}
+	l.Owner = r.String(MaxNameBytes)
+	if l.Owner == "" {
+		r.Fail("empty owner of a lease")
+	}
+	return l
+}
+
 func appendNumbers(b []byte, list ...int64) []byte {
 	for _, n := range list {
 		b = binary.AppendUvarint(b, uint64(n))
@@ -156,7 +172,7 @@ func (l *v3Loader) load(r *wire.Reader, keep bool) {
 	case v3Revisions:
 		l.loadRevisions(r)
 	case v3Lease:
-		saved := lease.Lease{ID: r.Int64(), TTL: r.Int64(), Deadline: r.Int64()}
+		saved := readLease(r)
 		if r.Err == nil && keep {
 			err = l.Leases.Load(saved)
 		}

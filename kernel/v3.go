@@ -293,11 +293,13 @@ func (k *Compact) apply(s *State) Result {
 	return s.applyV3(k, func(*V3Result) error { return s.v3.Keys.Compact(k.Revision) })
 }
 
-// GrantLease creates a lease with a nonzero ID and a TTL in seconds. It fails with mvcc.ErrNoSpace or an error of
-// [lease.Table.Grant].
+// GrantLease creates a lease with a nonzero ID and a TTL in seconds. It fails with mvcc.ErrNoSpace, lease.ErrTooMany
+// or an error of [lease.Table.Grant].
 type GrantLease struct {
 	V3Header
 	ID, TTL int64
+	// Owner is the proposer if it is Restricted, and otherwise ""; see [access.Access.HasIdentity].
+	Owner string
 }
 
 func (*GrantLease) opcode() opcode { return opGrantLease }
@@ -306,6 +308,9 @@ func (g *GrantLease) fields(c *codec) {
 	g.V3Header.fields(c)
 	number(c, &g.ID)
 	number(c, &g.TTL)
+	if g.AccessRevision != 0 && g.Restricted {
+		c.text("owner", &g.Owner, MaxNameBytes)
+	}
 	c.require(g.ID != 0, "lease ID 0")
 }
 
@@ -314,7 +319,10 @@ func (g *GrantLease) apply(s *State) Result {
 		if !(*v3Env)(s).HasSpace(lease.SizeBytes) {
 			return mvcc.ErrNoSpace
 		}
-		granted, err := s.v3.Leases.Grant(g.ID, g.TTL, int64(s.clock.now))
+		if !s.mayOwnAnotherLease(g) {
+			return lease.ErrTooMany
+		}
+		granted, err := s.v3.Leases.Grant(g.ID, g.TTL, g.Owner, int64(s.clock.now))
 		r.TTLs = []int64{granted.TTL}
 		return err
 	})

@@ -58,6 +58,7 @@ func someV3Commands() []Command {
 			},
 		},
 		&Compact{Revision: 3},
+		&GrantLease{V3Header: V3Header{AccessRevision: 9, Restricted: true}, ID: 9, TTL: 60, Owner: "ann"},
 		&RenewLeases{IDs: []int64{-7, 8}},
 		&RevokeLease{ID: -7},
 	}

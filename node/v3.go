@@ -126,7 +126,8 @@ func (v *V3) Compact(ctx context.Context, revision int64) (current int64, _ erro
 }
 
 // Grant creates a lease with a TTL in seconds, and returns its ID and actual TTL. If id is 0, the ID is a random
-// positive number, so that it is not reused even after a restore.
+// positive number, so that it is not reused even after a restore. Unless the caller has the root role, it becomes the
+// lease's owner, and the error may be lease.ErrTooMany.
 func (v *V3) Grant(ctx context.Context, id, ttl int64) (_ lease.Lease, revision int64, _ error) {
 	if id == 0 {
 		id = 1 + rand.Int64N(math.MaxInt64)
@@ -238,6 +239,9 @@ func (v *V3) prepare(command kernel.V3Command) {
 	}
 	if write, ok := command.(*kernel.V3Write); ok && mvcc.Scans(write.Op) {
 		write.MaxScan = v.m.Applied().V3.Keys.EstimateScan(write.Op)
+	}
+	if grant, ok := command.(*kernel.GrantLease); ok && header.Restricted {
+		grant.Owner = v.identity.Name()
 	}
 }
 

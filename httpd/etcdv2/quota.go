@@ -54,8 +54,17 @@ type Usage struct {
 	// their number.
 	Omitted         UsageEntry `json:"omitted"`
 	OmittedChildren int64      `json:"omitted_children"`
-	// V3 is the size of all v3 keys and leases, and the number of keys.
+	// V3 is the size and the number of all v3 keys.
 	V3 UsageEntry `json:"v3,omitzero"`
+	// Leases lists the owners with the most leases, the largest first. A last entry without an owner covers the rest.
+	Leases []LeaseUsage `json:"leases,omitempty"`
+}
+
+// LeaseUsage is the total size and count of the leases of a user or token.
+type LeaseUsage struct {
+	Owner string `json:"owner,omitempty"`
+	Bytes int64  `json:"bytes"`
+	Count int    `json:"count"`
 }
 
 // serveQuota serves /v2/quota. A PUT sets the quota from the "bytes" parameter.
@@ -165,20 +174,41 @@ func (u *Usage) keepLargest(limit int) {
 }
 
 // newUsage returns a report without children, in which the store-wide figures are filled in.
-func newUsage(v *kernel.View, total UsageEntry) *Usage {
-	leaseBytes := int64(v.V3.Leases.Len()) * lease.SizeBytes
-	v3 := UsageEntry{Bytes: v.V3.Keys.Size() + leaseBytes, Nodes: int64(v.V3.Keys.Len())}
+func newUsage(v *kernel.View, total UsageEntry, limit int) *Usage {
 	return &Usage{
 		Quota:    Quota{SizeBytes: v.Usage.Size, QuotaBytes: v.Usage.Quota},
 		Total:    total,
 		Children: []UsageEntry{},
-		V3:       v3,
+		V3:       UsageEntry{Bytes: v.V3.Keys.Size(), Nodes: int64(v.V3.Keys.Len())},
+		Leases:   usageOfLeases(v.V3.Leases, limit),
 	}
+}
+
+// usageOfLeases returns the space usage of the limit owners with the most leases, and of all other leases.
+func usageOfLeases(table *lease.Table, limit int) []LeaseUsage {
+	usageOf := func(owner string, count int) LeaseUsage {
+		return LeaseUsage{Owner: owner, Bytes: int64(count) * lease.SizeBytes, Count: count}
+	}
+	var list []LeaseUsage
+	for owner, count := range table.Owners() {
+		list = append(list, usageOf(owner, count))
+	}
+	slices.SortStableFunc(list, func(a, b LeaseUsage) int { return cmp.Compare(b.Count, a.Count) })
+	list = list[:min(limit, len(list))]
+
+	others := table.Len()
+	for _, listed := range list {
+		others -= listed.Count
+	}
+	if others > 0 {
+		list = append(list, usageOf("", others))
+	}
+	return list
 }
 
 // usageOf returns the space usage of a node and of its largest children. It visits each descendant once.
 func usageOf(view *kernel.View, node *tree.Node, limit int) *Usage {
-	usage := newUsage(view, UsageEntry{Key: node.Path, Dir: node.Dir})
+	usage := newUsage(view, UsageEntry{Key: node.Path, Dir: node.Dir}, limit)
 	if node.Path != "/" {
 		usage.Total.add(node.Size(), 1)
 	}
@@ -200,7 +230,7 @@ func usageOf(view *kernel.View, node *tree.Node, limit int) *Usage {
 // usageOfV3 returns the space usage of the v3 keys with a prefix. Keys that are equal up to the next slash count as one
 // directory. A slash that directly follows the prefix is skipped.
 func usageOfV3(view *kernel.View, prefix string, limit int) *Usage {
-	usage := newUsage(view, UsageEntry{Key: prefix})
+	usage := newUsage(view, UsageEntry{Key: prefix}, limit)
 	group := UsageEntry{}
 	for kv := range view.V3.Keys.All() {
 		rest, ok := strings.CutPrefix(kv.Key, prefix)

@@ -45,6 +45,7 @@ var statuses = []struct{ err, status error }{
 	{err: mvcc.ErrDuplicateKey, status: rpctypes.ErrGRPCDuplicateKey},
 	{err: mvcc.ErrInvalidSort, status: rpctypes.ErrGRPCInvalidSortOption},
 	{err: mvcc.ErrInvalidOp, status: rpctypes.ErrGRPCKeyNotFound}, // etcd's response to an empty operation
+	{err: lease.ErrTooMany, status: rpctypes.ErrGRPCRequestTooManyRequests},
 	{err: lease.ErrExists, status: rpctypes.ErrGRPCLeaseExist},
 	{err: lease.ErrTTLTooLarge, status: rpctypes.ErrGRPCLeaseTTLTooLarge},
 	{err: node.ErrCandidateGone, status: errNotLeader},

@@ -1938,6 +1938,16 @@ components:
         omitted: {$ref: "#/components/schemas/UsageEntry"}
         omitted_children: {type: integer, format: int64, description: The number of children that are summed up in omitted.}
         v3: {$ref: "#/components/schemas/UsageEntry"}
+        leases:
+          type: array
+          description: The owners with the most leases, largest first. A last entry without an owner covers all other leases.
+          items:
+            type: object
+            required: [bytes, count]
+            properties:
+              owner: {type: string}
+              bytes: {type: integer, format: int64}
+              count: {type: integer, format: int64}
     UsageEntry:
       type: object
       required: [bytes, nodes]

@@ -20,6 +20,15 @@ type Token struct {
 	Creator string
 }
 
+// TokenPrefix precedes the ID of a token wherever a user name is expected, as in the audit log.
+const TokenPrefix = "token "
+
+// HasIdentity reports whether name is the name of a user, or TokenPrefix followed by the ID of a token.
+func (a *Access) HasIdentity(name string) bool {
+	id, isToken := strings.CutPrefix(name, TokenPrefix)
+	return a.User(name) != nil || isToken && a.Token(id) != nil
+}
+
 func compareToken(t Token, id string) int { return strings.Compare(t.ID, id) }
 
 // Token returns the token with this ID, or nil.

@@ -14,7 +14,7 @@ const (
 	// MaxTTL is the longest TTL of a lease, in seconds. It is the same as in etcd.
 	MaxTTL = 9_000_000_000
 	// SizeBytes is the size charged for a lease against the storage quota.
-	SizeBytes = 64
+	SizeBytes = 128
 	// maxSeconds is about 100 years. Longer TTLs expire after this time, which keeps deadlines within int64.
 	maxSeconds = 3_000_000_000
 	second     = 1_000_000_000
@@ -26,6 +26,9 @@ var (
 	ErrTTLTooLarge = errors.New("the lease's TTL is too large")
 )
 
+// ErrTooMany means that an owner has reached its limit of leases.
+var ErrTooMany = errors.New("the user has too many leases")
+
 // Lease is a lease and its current deadline.
 type Lease struct {
 	// ID identifies the lease. It is never 0.
@@ -34,6 +37,8 @@ type Lease struct {
 	TTL int64
 	// Deadline is the time at which the lease expires unless it is renewed.
 	Deadline int64
+	// Owner is the user or token that the lease is accounted to, or "". It does not restrict who may use the lease.
+	Owner string
 }
 
 // Remaining returns the whole seconds from now until the deadline, or 0 if the deadline has passed.
@@ -43,16 +48,29 @@ func (l Lease) Remaining(now int64) int64 { return max(l.Deadline-now, 0) / seco
 type Table struct {
 	byID      sorted.Map[int64, Lease]
 	deadlines clustertime.Queue[int64]
-	view      *Table // an immutable copy, or nil if the table has changed since the last one
+	owners    sorted.Map[string, owner] // by name, without ""
+	view      *Table                    // an immutable copy, or nil if the table has changed since the last one
+}
+
+// owner counts the leases of one owner, which share the memory of its name.
+type owner struct {
+	name   string
+	leases int
 }
 
 // New returns an empty table.
 func New() *Table {
-	return &Table{byID: sorted.NewMap[int64, Lease](), deadlines: clustertime.NewQueue[int64]()}
+	return &Table{
+		byID:      sorted.NewMap[int64, Lease](),
+		deadlines: clustertime.NewQueue[int64](),
+		owners:    sorted.NewMap[string, owner](),
+	}
 }
 
 // Copy returns an independent copy in O(1). It must not be called on a view.
-func (t *Table) Copy() *Table { return &Table{byID: t.byID.Copy(), deadlines: t.deadlines.Copy()} }
+func (t *Table) Copy() *Table {
+	return &Table{byID: t.byID.Copy(), deadlines: t.deadlines.Copy(), owners: t.owners.Copy()}
+}
 
 // View returns a read-only copy in O(1), which is safe for concurrent use while the table changes. It must not be
 // called on a view.
@@ -74,18 +92,31 @@ func (t *Table) All() iter.Seq[Lease] {
 	return func(yield func(Lease) bool) { t.byID.Scan(func(_ int64, l Lease) bool { return yield(l) }) }
 }
 
+// Owned returns the number of leases of an owner other than "".
+func (t *Table) Owned(name string) int {
+	o, _ := t.owners.Get(name)
+	return o.leases
+}
+
+// Owners returns an iterator over the owners other than "" and their numbers of leases, in name order.
+func (t *Table) Owners() iter.Seq2[string, int] {
+	return func(yield func(string, int) bool) {
+		t.owners.Scan(func(name string, o owner) bool { return yield(name, o.leases) })
+	}
+}
+
 // Deadlines returns the IDs of the leases in the order in which they expire. The caller must not modify the queue.
 func (t *Table) Deadlines() clustertime.Queue[int64] { return t.deadlines }
 
 // Grant creates a lease with a nonzero ID. A TTL below MinTTL is raised to MinTTL.
-func (t *Table) Grant(id, ttl, now int64) (Lease, error) {
+func (t *Table) Grant(id, ttl int64, owner string, now int64) (Lease, error) {
 	if ttl > MaxTTL {
 		return Lease{}, ErrTTLTooLarge
 	}
 	if _, ok := t.Get(id); ok {
 		return Lease{}, ErrExists
 	}
-	return t.start(Lease{ID: id, TTL: max(ttl, MinTTL)}, now), nil
+	return t.start(Lease{ID: id, TTL: max(ttl, MinTTL), Owner: t.count(owner, 1)}, now), nil
 }
 
 // Renew restarts the TTL of a lease. It returns the zero Lease if the lease does not exist.
@@ -110,12 +141,29 @@ func (t *Table) set(l Lease) {
 	t.deadlines.Add(l.ID, clustertime.Time(l.Deadline))
 }
 
+// count records that an owner has gained or lost a lease, and returns the shared copy of its name.
+func (t *Table) count(name string, change int) string {
+	if name == "" {
+		return ""
+	}
+	o, ok := t.owners.Delete(name)
+	if !ok {
+		o.name = name
+	}
+	o.leases += change
+	if o.leases > 0 {
+		t.owners.Set(o.name, o)
+	}
+	return o.name
+}
+
 // Revoke removes a lease, and reports whether it existed.
 func (t *Table) Revoke(id int64) bool {
 	l, ok := t.byID.Delete(id)
 	if ok {
 		t.view = nil
 		t.deadlines.Remove(id, clustertime.Time(l.Deadline))
+		t.count(l.Owner, -1)
 	}
 	return ok
 }
@@ -128,6 +176,7 @@ func (t *Table) Load(l Lease) error {
 	if outOfOrder || l.ID == 0 || !validTTL || l.Deadline < 0 {
 		return errors.New("invalid lease")
 	}
+	l.Owner = t.count(l.Owner, 1)
 	t.set(l)
 	return nil
 }

@@ -14,6 +14,13 @@ func TestLeaseTableMatchesModel(t *testing.T) {
 	check := func(t *rapid.T, table *Table, model map[int64]Lease) {
 		byID := slices.SortedFunc(maps.Values(model), func(a, b Lease) int { return cmp.Compare(a.ID, b.ID) })
 		require.Equal(t, byID, slices.Collect(table.All()))
+		owned := map[string]int{}
+		for _, l := range byID {
+			owned[l.Owner]++
+		}
+		delete(owned, "")
+		require.Equal(t, owned, maps.Collect(table.Owners()))
+		require.Equal(t, owned["ann"], table.Owned("ann"))
 		id, deadline, ok := table.Deadlines().Next()
 		require.Equal(t, len(model) > 0, ok)
 		if ok {
@@ -27,8 +34,8 @@ func TestLeaseTableMatchesModel(t *testing.T) {
 		model := map[int64]Lease{}
 		now := rapid.SampledFrom([]int64{0, 1 << 62}).Draw(t, "start")
 		ids := rapid.SampledFrom([]int64{-1, 1, 2, 3})
-		start := func(id, ttl int64) Lease {
-			model[id] = Lease{ID: id, TTL: ttl, Deadline: now + min(ttl, maxSeconds)*1e9}
+		start := func(id, ttl int64, owner string) Lease {
+			model[id] = Lease{ID: id, TTL: ttl, Deadline: now + min(ttl, maxSeconds)*1e9, Owner: owner}
 			require.Greater(t, model[id].Deadline, now)
 			return model[id]
 		}
@@ -39,17 +46,18 @@ func TestLeaseTableMatchesModel(t *testing.T) {
 			"grant": func(t *rapid.T) {
 				id := ids.Draw(t, "id")
 				ttl := rapid.SampledFrom([]int64{-5, 0, 2, 3, MaxTTL, MaxTTL + 1}).Draw(t, "ttl")
-				granted, err := table.Grant(id, ttl, now)
+				owner := rapid.SampledFrom([]string{"", "ann", "bob"}).Draw(t, "owner")
+				granted, err := table.Grant(id, ttl, owner, now)
 				if _, exists := model[id]; exists || ttl > MaxTTL {
 					require.Error(t, err)
 				} else {
-					require.Equal(t, start(id, max(ttl, 2)), granted)
+					require.Equal(t, start(id, max(ttl, 2), owner), granted)
 				}
 			},
 			"renew": func(t *rapid.T) {
 				id := ids.Draw(t, "id")
 				if l, exists := model[id]; exists {
-					start(id, l.TTL)
+					start(id, l.TTL, l.Owner)
 				}
 				require.Equal(t, model[id], table.Renew(id, now))
 			},

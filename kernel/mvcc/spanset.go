@@ -72,6 +72,11 @@ func (set SpanSet) Covers(s Span) bool {
 	return ok && reaches(found.End, s.end())
 }
 
+// HasRange reports whether the set contains more than a list of single keys.
+func (set SpanSet) HasRange() bool {
+	return slices.ContainsFunc(set.spans, func(s Span) bool { return s.End != Span{Key: s.Key}.end() })
+}
+
 // find returns the span that contains a key.
 func (set SpanSet) find(key string) (Span, bool) {
 	i := sort.Search(len(set.spans), func(i int) bool { return set.spans[i].Key > key })

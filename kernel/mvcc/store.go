@@ -112,6 +112,9 @@ func (s *Store) Leased(lease int64) iter.Seq[*KeyValue] {
 	}
 }
 
+// HasLeased reports whether any key is attached to a lease.
+func (s *Store) HasLeased(lease int64) bool { return s.firstLeased(lease, "") != nil }
+
 // firstLeased returns the first key of a lease that is not less than from, or nil if there is none.
 func (s *Store) firstLeased(lease int64, from string) *KeyValue {
 	var first *KeyValue

@@ -34,7 +34,7 @@ var guestRoles = []string{access.GuestRole}
 // Name returns the user name, or "token" followed by the token ID.
 func (i Identity) Name() string {
 	if i.isToken {
-		return "token " + i.name
+		return access.TokenPrefix + i.name
 	}
 	return i.name
 }

@@ -130,9 +130,16 @@ func describeUsage(usage etcdv2.Usage) string {
 	// For the root, also list the data outside the v2 tree, so that the total equals the store's size.
 	isRoot := usage.Total.Key == "/" && usage.Total.Dir
 	if isRoot && usage.V3.Bytes > 0 {
-		printRow(usage.V3, `(v3 keys and leases; see "holdfast du --v3")`)
+		printRow(usage.V3, `(v3 keys; see "holdfast du --v3")`)
 		usage.Total.Bytes += usage.V3.Bytes
 		usage.Total.Nodes += usage.V3.Nodes
+	}
+	isV3Root := usage.Total.Key == ""
+	if isRoot || isV3Root {
+		for _, leases := range usage.Leases {
+			fmt.Fprintf(table, "%s\t-\t(%s)\n", formatSize(leases.Bytes), describeLeases(leases))
+			usage.Total.Bytes += leases.Bytes
+		}
 	}
 	other := usage.SizeBytes - usage.Total.Bytes
 	if isRoot && other > 0 {
@@ -142,6 +149,14 @@ func describeUsage(usage etcdv2.Usage) string {
 	printRow(usage.Total, "total")
 	_ = table.Flush() // writes to a strings.Builder cannot fail
 	return text.String() + "\n" + describeQuota(usage.Quota)
+}
+
+// describeLeases returns the label of a row of leases in the table of "holdfast du".
+func describeLeases(leases etcdv2.LeaseUsage) string {
+	if leases.Owner == "" {
+		return fmt.Sprintf("leases: %d", leases.Count)
+	}
+	return fmt.Sprintf("leases of %q: %d", leases.Owner, leases.Count)
 }
 
 // requestReport sends a request and prints the response, either as raw JSON or formatted by describe.
