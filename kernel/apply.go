@@ -22,7 +22,7 @@ type EntryResult struct {
 	CompactedEarly bool
 	// Swapped is non-nil if the entry committed a restore, which replaces nodes without emitting an event for each.
 	Swapped *Swapped
-	// Cost is the work that the commands took; see [Cost].
+	// Cost estimates the work of applying the entry again, in the unit of [Cost].
 	Cost int
 }
 
@@ -56,7 +56,7 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 			out.Results[i] = s.applyCommand(&e.commands[i])
 			out.Cost += e.commands[i].fixedCost()
 		}
-		out.Cost += s.scanned
+		out.Cost += uncachedScanFactor * s.scanned
 		s.scanned = 0
 		// Every batch ends with the housekeeping that depends on cluster time.
 		s.expireLeasesAndLogins()

@@ -20,6 +20,10 @@ import (
 // maxEntryScan is the scan cost after which an entry starts no further scan.
 const maxEntryScan = 1 << 20
 
+// uncachedScanFactor weights the scan cost in [EntryResult.Cost], because the keys of a large range are not in the CPU's
+// cache.
+const uncachedScanFactor = 4
+
 // ErrDeferred is the V3Result.Err of a command that was not executed, because it exceeded its V3Write.MaxScan or its
 // entry had already scanned too much. It may be proposed again.
 var ErrDeferred = errors.New("the transaction's comparisons exceed the work that was reserved for them")

@@ -74,7 +74,7 @@ func TestScansStayWithinLimitsOfCommandAndEntry(t *testing.T) {
 				}
 				revision = result.V3.Revision
 			}
-			require.Equal(t, fixed+scanned, out.Cost)
+			require.Equal(t, fixed+uncachedScanFactor*scanned, out.Cost)
 			require.Less(t, scanned, 2*maxEntryScan)
 		}
 	})

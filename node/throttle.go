@@ -21,9 +21,11 @@ const (
 	maxCheapCost = 16 * mvcc.OpCost
 	// maxPendingCost is the total cost of the other commands that may be proposed but not yet applied: about 20 ms of work.
 	maxPendingCost = 1 << 20
-	// scanPeriod is how long the cost of a scan still counts as pending after it was applied. Scans need almost no
-	// network or disk, so they could otherwise keep the leader busy, and leave a slower member further and further behind.
-	scanPeriod = 100 * time.Millisecond
+	// The cost of a scan still counts as pending after it was applied: for scanPauseFactor times as long as its command
+	// took, and for at least minScanPause. Scans need almost no network or disk, so they could otherwise keep the leader
+	// busy, and leave a slower member further and further behind.
+	scanPauseFactor = 4
+	minScanPause    = 100 * time.Millisecond
 )
 
 // errThrottled is returned for a command that has waited for its turn for the whole request timeout.
@@ -61,6 +63,7 @@ func (t *throttle) propose(
 		return replica.ProposeResult{}, err
 	}
 
+	began := time.Now()
 	// Wait for the outcome even if the client disconnects, because that does not take the command out of the log.
 	result, err := t.replica.Propose(context.WithoutCancel(ctx), replica.Unprivileged(), command)
 
@@ -72,8 +75,8 @@ func (t *throttle) propose(
 	}
 	budget.Release(sender, cost-scanned)
 	if scanned > 0 {
-		periods := max(float64(scanned)/maxPendingCost, 1)
-		time.AfterFunc(time.Duration(periods*float64(scanPeriod)), func() { budget.Release(sender, scanned) })
+		pause := min(max(scanPauseFactor*time.Since(began), minScanPause), t.replica.RequestTimeout())
+		time.AfterFunc(pause, func() { budget.Release(sender, scanned) })
 	}
 	return result, err
 }

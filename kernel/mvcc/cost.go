@@ -3,7 +3,7 @@ package mvcc
 import "errors"
 
 // Costs measure the CPU time of an operation, identically on every member. The unit is the time that a comparison takes
-// to test one key of a range, about 20 ns. The cost has two parts: the [FixedCost] of the request itself, and the scan
+// to test one cached key of a range, about 20 ns. The cost has two parts: the [FixedCost] of the request itself, and the scan
 // cost of its comparisons over ranges, which depends on the keys.
 //
 // Nothing else is both repeatable and dependent on the keys. A Range reads its keys after the operation has finished,

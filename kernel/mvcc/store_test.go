@@ -173,6 +173,21 @@ func TestLoadRejectsInconsistentRevisions(t *testing.T) {
 	assert.Error(t, l.Add(Change{Key: "b", Revision: 2}), "compacted")
 }
 
+func TestTxnMayBeLargeOrDeepButNotBoth(t *testing.T) {
+	nest := func(op Op, width, depth int) Op {
+		for range depth {
+			op = &Txn{Then: slices.Repeat([]Op{op}, width)}
+		}
+		return op
+	}
+	limits := Limits{}.OrDefault()
+	read := &Range{Span: Span{Key: "k"}}
+	large := nest(read, 24, 3)
+	assert.NoError(t, limits.Validate(large))
+	assert.NoError(t, limits.Validate(nest(read, 1, DefaultTxnOps)))
+	assert.Equal(t, ErrTooManyOps, limits.Validate(nest(large, 1, 10)))
+}
+
 func TestTxnThatComparesTooManyKeysIsRejected(t *testing.T) {
 	s := NewAt(2, 0)
 	for i := range 10_000 {

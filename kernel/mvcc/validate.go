@@ -50,6 +50,10 @@ func (l Limits) TxnElements() int { return max(3*l.TxnOps, DefaultTxnOps*Default
 // transactions can exceed it. They could otherwise block all writes for minutes.
 func (l Limits) txnSpans() int { return 3 * max(l.TxnOps, DefaultTxnOps) }
 
+// txnNesting returns the limit on the sum of the depths of a request's operations. Each enclosing transaction checks an
+// operation for conflicts again, so a request that is both large and deep could otherwise take a second to validate.
+func (l Limits) txnNesting() int { return 4 * l.TxnElements() }
+
 // Errors returned by [Validate].
 var (
 	ErrEmptyKey      = errors.New("the key is empty")
@@ -91,12 +95,17 @@ func (l Limits) Validate(op Op) error {
 }
 
 type validator struct {
-	limits Limits
-	spans  int
+	limits  Limits
+	spans   int
+	nesting int
 }
 
 // check validates an operation that is nested in depth transactions.
 func (v *validator) check(op Op, maxOps, depth int) error {
+	v.nesting += depth
+	if v.nesting > v.limits.txnNesting() {
+		return ErrTooManyOps
+	}
 	switch op := op.(type) {
 	case *Range:
 		if err := v.span(op.Span, op.Revision > 0); err != nil {
