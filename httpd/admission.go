@@ -18,7 +18,12 @@ type admission struct {
 	memory *fair.Budget // bytes of the requests that are executing
 	// Requests and network I/O have separate gates, so that a connection can deliver a keepalive while its other requests
 	// are waiting.
-	requests, traffic fair.Gate
+	requests, traffic *fair.Gate
+}
+
+// newAdmission returns an admission with a budget of the given number of bytes.
+func newAdmission(bytes uint64) admission {
+	return admission{memory: fair.NewBudget(int(bytes)), requests: fair.NewGate(), traffic: fair.NewGate()}
 }
 
 const (
@@ -51,7 +56,7 @@ func (c *serverConn) admit(ctx context.Context, client fair.Client, bytes int) (
 	a := &c.server.admission
 	ticket := Ticket{budget: a.memory, client: client, bytes: requestBytes + bytes}
 	acquired := a.memory.TryAcquire(client, ticket.bytes)
-	if acquired && a.requests.TryPass() {
+	if acquired && a.requests.IsOpen() {
 		return ticket, nil
 	}
 
@@ -117,8 +122,7 @@ func (c *serverConn) owner() fair.Client { return fair.Client{User: c.user(), Ho
 // awaitTraffic waits for the connection's turn to process data. It returns false if the connection is closed first. The
 // operations port never waits, so that health checks do not depend on the load.
 func (c *serverConn) awaitTraffic() bool {
-	gate := &c.server.admission.traffic
-	return c.port == &c.server.opsPort || gate.TryPass() || gate.Pass(c.owner(), c.lifetime.Done())
+	return c.port == &c.server.opsPort || c.server.admission.traffic.Pass(c.owner(), c.lifetime.Done())
 }
 
 // admit waits until an HTTP/1 request may be executed. If it returns false, it has responded instead.

@@ -58,7 +58,7 @@ func newConnections(n *node.Node, cfg *Config) *connections {
 		limits:           limits,
 		deadlineSlack:    limits.deadlineSlack(),
 		log:              cfg.Log,
-		admission:        admission{memory: fair.NewBudget(int(limits.MaxClientMemory / 2))},
+		admission:        newAdmission(limits.MaxClientMemory / 2),
 		clientMemory:     newClientMemory(limits.MaxClientMemory),
 		conns:            map[*serverConn]struct{}{},
 		changed:          make(chan struct{}, 1),

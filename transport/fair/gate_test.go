@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 )
@@ -15,7 +16,7 @@ func TestGateLetsClientsTakeTurns(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // the order then depends only on the scheduler's queues
 	synctest.Test(t, func(t *testing.T) {
 		const backlog = 1000
-		var g Gate
+		g := NewGate()
 		var mu sync.Mutex
 		var order []string
 		work := func(user string) {
@@ -31,7 +32,7 @@ func TestGateLetsClientsTakeTurns(t *testing.T) {
 		}
 		synctest.Wait()
 		go work("light")
-		synctest.Wait()
+		time.Sleep(2 * maxDelay)
 		assert.Empty(t, order)
 
 		unblockHeavy()
@@ -40,12 +41,15 @@ func TestGateLetsClientsTakeTurns(t *testing.T) {
 		assert.Len(t, order, backlog+1)
 		assert.Less(t, slices.Index(order, "light"), 10)
 		assert.Empty(t, g.lanes)
-		assert.True(t, g.TryPass())
+		assert.False(t, g.IsOpen())
+
+		work("probe")
+		assert.True(t, g.IsOpen(), "the backlog is gone")
 	})
 }
 
 func TestBlockAffectsOnlyOneClient(t *testing.T) {
-	var g Gate
+	g := NewGate()
 	unblock := g.Block(Client{User: "blocked", Host: "a"})
 	defer unblock()
 	done := make(chan struct{})
