@@ -3,6 +3,7 @@ package clients
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -44,7 +45,9 @@ func TestLeaveUnderLoadLosesNoWrites(t *testing.T) {
 		for ; !stop.Load(); n++ {
 			resp, err := http.PostForm(agent.ClientURL+"/v2/keys/queue", url.Values{"value": {fmt.Sprint(n)}})
 			if assert.NoError(t, err) {
-				assert.Equal(t, http.StatusCreated, resp.StatusCode)
+				body, err := io.ReadAll(resp.Body)
+				assert.NoError(t, err)
+				assert.Equal(t, http.StatusCreated, resp.StatusCode, "write %d: %s", n, body)
 				assert.NoError(t, resp.Body.Close())
 			}
 		}
