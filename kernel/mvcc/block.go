@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sort"
+	"strings"
 )
 
 // A block is full once it has maxBlockEvents events, or their size is maxBlockBytes.
@@ -89,4 +90,27 @@ func (b *block) lookup(span Span) []int32 {
 	rest := b.byKey[low:]
 	n := sort.Search(len(rest), func(i int) bool { return !span.Contains(b.events[rest[i]].KV.Key) })
 	return rest[:n]
+}
+
+// firstEventAfter returns the first event of a key after a revision, or false if the block has none.
+func (b *block) firstEventAfter(key string, revision int64) (Event, bool) {
+	if b.byKey == nil {
+		for _, e := range b.events {
+			if e.KV.Mod > revision && e.KV.Key == key {
+				return e, true
+			}
+		}
+		return Event{}, false
+	}
+
+	i := sort.Search(len(b.byKey), func(i int) bool {
+		kv := b.events[b.byKey[i]].KV
+		order := strings.Compare(kv.Key, key)
+		return order > 0 || (order == 0 && kv.Mod > revision)
+	})
+	if i == len(b.byKey) {
+		return Event{}, false
+	}
+	e := b.events[b.byKey[i]]
+	return e, e.KV.Key == key
 }

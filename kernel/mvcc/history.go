@@ -107,15 +107,12 @@ func (h *History) find(matches func(revision) bool) (_ revision, ok bool) {
 // It takes at most one step per block in which the key changed. It returns nil if the history lacks these changes.
 func (h *History) versionAt(kv *KeyValue, revision int64) *KeyValue {
 	for kv != nil && kv.Mod > revision {
-		later := kv
-		kv = nil
 		// Step back to the version that the key's first change in this block, after the revision, replaced.
-		h.block(h.blockOf(later.Mod)).scan(Span{Key: later.Key}, revision+1, func(e Event) bool {
-			if e.Prev != nil && e.Prev.Mod < later.Mod {
-				kv = e.Prev
-			}
-			return false
-		})
+		e, ok := h.block(h.blockOf(kv.Mod)).firstEventAfter(kv.Key, revision)
+		if !ok || e.Prev == nil || e.Prev.Mod >= kv.Mod {
+			return nil
+		}
+		kv = e.Prev
 	}
 	return kv
 }
