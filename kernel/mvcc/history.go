@@ -149,11 +149,17 @@ func (h *History) endBlock() {
 // compact sets the compacted revision.
 func (h *History) compact(to int64) {
 	h.Compacted = to
-	b := h.block(h.blockOf(to))
-	h.compactedBytes = b.start
-	if i := sort.Search(len(b.revisions), func(i int) bool { return b.revisions[i].number >= to }); i > 0 {
-		h.compactedBytes = b.revisions[i-1].end
+	h.compactedBytes = h.bytesBefore(to)
+}
+
+// bytesBefore returns the total size of all events before a revision that is not compacted, including trimmed events.
+func (h *History) bytesBefore(revision int64) int64 {
+	b := h.block(h.blockOf(revision))
+	i := sort.Search(len(b.revisions), func(i int) bool { return b.revisions[i].number >= revision })
+	if i == 0 {
+		return b.start
 	}
+	return b.revisions[i-1].end
 }
 
 // Trimmable reports whether [Store.Trim] would remove any events.

@@ -222,17 +222,39 @@ func (s *Store) lifetimeEventsAfter(span Span, revision int64) iter.Seq[Event] {
 			}
 			return
 		}
-		first := lifetimeEvent{Event: Event{KV: &KeyValue{Key: span.Key}}}
-		s.lifetimes.Ascend(first, func(e lifetimeEvent) bool {
-			if !span.Contains(e.KV.Key) {
-				return false // past the end of the span
+
+		// Each page of a list visits the rest of the span, so compare offsets, which are in the index itself. Reading
+		// the key or the revision of an event is a cache miss.
+		firstLater := s.history.bytesBefore(revision + 1)
+		end := s.lifetimesEnd(span)
+		s.lifetimes.Ascend(lifetimesFrom(span.Key), func(e lifetimeEvent) bool {
+			if e.offset == end {
+				return false
 			}
-			if e.KV.Mod <= revision {
-				return true
-			}
-			return yield(e.Event)
+			return e.offset < firstLater || yield(e.Event)
 		})
 	}
+}
+
+// lifetimesEnd returns the offset of the first event in s.lifetimes that follows a span, or -1 if there is none.
+func (s *Store) lifetimesEnd(span Span) int64 {
+	offset := int64(-1)
+	if span.End == Unbounded {
+		return offset
+	}
+	s.lifetimes.Ascend(lifetimesFrom(max(span.Key, span.End)), func(e lifetimeEvent) bool {
+		if span.Contains(e.KV.Key) {
+			return true // the span is a single key
+		}
+		offset = e.offset
+		return false
+	})
+	return offset
+}
+
+// lifetimesFrom returns the position in Store.lifetimes at which the events of a key begin.
+func lifetimesFrom(key string) lifetimeEvent {
+	return lifetimeEvent{Event: Event{KV: &KeyValue{Key: key}}}
 }
 
 // count returns the number of current keys in a span without visiting them.

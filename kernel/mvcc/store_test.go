@@ -130,12 +130,16 @@ func TestLargeStoreIsReadAtOldRevisions(t *testing.T) {
 			listed[s.Revision()] = slices.Collect(s.All())
 		}
 	}
-	for revision, want := range listed {
-		r, err := s.Do(&Range{Span: All, Revision: revision}, nil)
-		require.NoError(t, err)
-		page := r.Page()
-		require.EqualValues(t, len(want), page.Count)
-		require.True(t, slices.Equal(want, page.KVs), "revision %d", revision)
+	spans := []Span{All, {Key: "2", End: "5"}, {Key: "5", End: "2"}, {Key: "7", End: "a"}, {Key: "35"}, {Key: "a"}}
+	for revision, all := range listed {
+		for _, span := range spans {
+			want := slices.DeleteFunc(slices.Clone(all), func(kv *KeyValue) bool { return !span.Contains(kv.Key) })
+			r, err := s.Do(&Range{Span: span, Revision: revision}, nil)
+			require.NoError(t, err)
+			page := r.Page()
+			require.EqualValues(t, len(want), page.Count, "revision %d, span %v", revision, span)
+			require.True(t, slices.Equal(want, page.KVs), "revision %d, span %v", revision, span)
+		}
 	}
 }
 
