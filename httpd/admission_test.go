@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -71,6 +72,9 @@ func TestShedDisconnectsHeaviestClient(t *testing.T) {
 		f := newFixture(t, Limits{})
 		light := dialFrom(t, f.network, "light", clientAddr)
 		light.roundTrip("PUT", "/v2/keys/large", "value="+strings.Repeat("v", 1<<20))
+		for i := range 2 * minShedBytes / connBytes {
+			dialFrom(t, f.network, fmt.Sprint("idle", i), clientAddr).roundTrip("GET", "/version", "")
+		}
 		f.server.Shed(func() { t.Error("no client is heavy enough") })
 
 		var heavy []*conn

@@ -209,10 +209,10 @@ func (c *CallConn) HoldResponse(bytes int, length int64) bool {
 }
 
 // BeginWrite protects the connection from eviction until EndWrite, because an evicted write would still be applied. If it
-// returns false, the connection has already been evicted, and the write must not be executed.
+// returns false, the connection has already been evicted or closed, and the write must not be executed.
 func (c *CallConn) BeginWrite() bool {
 	c.countWrite(+1)
-	return !c.evicted.Load()
+	return !c.evicted.Load() && c.lifetime.Err() == nil
 }
 
 // EndWrite must follow each BeginWrite.

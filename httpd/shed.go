@@ -70,21 +70,19 @@ func (s *Server) weighClients() []*heavyClient {
 	return clients
 }
 
-// heaviest returns the leading clients that together have half of the weight of all clients.
+// heaviest returns the leading clients that together have half of the weight of all clients, except for those that are
+// too light to matter.
 func heaviest(clients []*heavyClient) []*heavyClient {
 	var total int64
 	for _, c := range clients {
 		total += c.weight
 	}
-	if total < minShedBytes {
-		return nil
-	}
 	var sum int64
 	for i, c := range clients {
-		sum += c.weight
-		if 2*sum >= total {
-			return clients[:i+1]
+		if 2*sum >= total || c.weight < minShedBytes {
+			return clients[:i]
 		}
+		sum += c.weight
 	}
 	return clients
 }

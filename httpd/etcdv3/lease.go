@@ -171,9 +171,6 @@ func serveTimeToLive(c *call, r *pb.LeaseTimeToLiveRequest) error {
 // serveLeases lists the leases. As in etcd, it needs no quorum.
 func serveLeases(c *call, _ *pb.LeaseLeasesRequest) error {
 	c.member.Sync(c.ctx)
-	if err := c.conn.AwaitScan(c.ctx, c.client); err != nil {
-		return err
-	}
 	// The caller needs permission to read the keys of every lease.
 	allLeaseIDs := func(table *lease.Table) (ids []int64) {
 		for l := range table.All() {
@@ -184,6 +181,9 @@ func serveLeases(c *call, _ *pb.LeaseLeasesRequest) error {
 	const serializable = true
 	view, err := c.keys.Leases(c.ctx, serializable, allLeaseIDs)
 	if err != nil {
+		return err
+	}
+	if err := c.conn.AwaitScan(c.ctx, c.client); err != nil {
 		return err
 	}
 	response := &pb.LeaseLeasesResponse{Header: c.header(view.V3.Keys.Revision())}
