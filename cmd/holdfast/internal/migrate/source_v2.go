@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"path"
 	"slices"
@@ -20,7 +21,7 @@ import (
 	"holdfast/kernel/tree"
 )
 
-// Timeouts for a watch to return an event from the history, excluding the round-trip time. readWait is longer because a
+// Timeouts for a watch to return an event from the history once the source has accepted it. readWait is longer because a
 // scan that times out too early is retried while following the source, but not after the final read.
 const (
 	followWait = 200 * time.Millisecond
@@ -73,16 +74,12 @@ func (s *v2Source) currentIndex(ctx context.Context) (uint64, error) {
 
 // scanForHiddenPaths searches the events up to the current index for hidden paths.
 func (s *v2Source) scanForHiddenPaths(ctx context.Context, wait time.Duration) error {
-	began := time.Now()
 	current, err := s.currentIndex(ctx)
 	if err != nil {
 		return err
 	}
-	wait += 2 * time.Since(began) // allow for the round-trip time
 	for s.scanned < current {
-		replaying, cancel := context.WithTimeout(ctx, wait)
-		event, err := s.client.Watch("/", true /* recursive */, s.scanned).Next(replaying)
-		cancel()
+		event, err := s.replayNext(ctx, wait)
 		rejection, _ := errors.AsType[*client.StoreError](err)
 		isLive := err == nil && event.Node.ModifiedIndex > current
 		switch {
@@ -92,7 +89,7 @@ func (s *v2Source) scanForHiddenPaths(ctx context.Context, wait time.Duration) e
 			_, _ = fmt.Sscanf(rejection.Cause, "the requested history has been cleared [%d/", &oldest)
 			s.scanned = max(s.scanned+1, oldest-1)
 			s.missed = true
-		case errors.Is(err, context.DeadlineExceeded) || isLive:
+		case errors.Is(err, errNoEvent) || isLive:
 			// The remaining indices belong to refreshes or members. A live event may have overtaken a hidden one, so it
 			// is left for the next scan.
 			return ctx.Err()
@@ -104,6 +101,24 @@ func (s *v2Source) scanForHiddenPaths(ctx context.Context, wait time.Duration) e
 		}
 	}
 	return nil
+}
+
+// errNoEvent means that the source's history has no further event.
+var errNoEvent = errors.New("no event")
+
+// replayNext returns the first event after s.scanned, or errNoEvent if none arrives within wait. That time starts with the
+// response headers, because a source that is slow to accept the watch, or to check the password, may still have events.
+func (s *v2Source) replayNext(ctx context.Context, wait time.Duration) (client.Result, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	trace := &httptrace.ClientTrace{GotFirstResponseByte: func() {
+		time.AfterFunc(wait, func() { cancel(errNoEvent) })
+	}}
+	event, err := s.client.Watch("/", true /* recursive */, s.scanned).Next(httptrace.WithClientTrace(ctx, trace))
+	if err != nil && ctx.Err() != nil {
+		return event, context.Cause(ctx)
+	}
+	return event, err
 }
 
 // read lists the v2 tree and stores its nodes and index in c.
