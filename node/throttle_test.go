@@ -16,7 +16,7 @@ import (
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/auth"
-	"holdfast/node/internal/bubble"
+	"holdfast/node/bubble"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

@@ -10,11 +10,11 @@ const guestFraction = 16
 
 // Budget divides a resource among the clients that currently use it, in any unit. A client waits only while the budget
 // is exhausted and the client holds at least an equal share of it. It thus never waits for another client, and the
-// budget is exceeded until those that hold more than their share have released it. A client that need not wait gets any
-// amount, so that large requests cannot starve.
+// budget is exceeded until those that hold more than their share have released it. A client that holds nothing gets any
+// amount.
 //
 // A client is a user or, without one, a host. Its requests are granted in the order of their arrival, taking turns
-// among its addresses. All [Guests] are one client, whose share is a sixteenth of the budget.
+// among its addresses. All [Guests] are one client, and get at most a sixteenth of the budget.
 //
 // A Budget is safe for concurrent use. Its decisions never depend on map iteration order.
 type Budget struct {
@@ -49,7 +49,7 @@ func (b *Budget) TryAcquire(c Client, amount int) bool {
 }
 
 func (b *Budget) tryAcquire(owner string, amount int) bool {
-	if b.claims[owner] != nil || !b.allows(owner) {
+	if b.claims[owner] != nil || !b.allows(owner, amount) {
 		return false
 	}
 	b.add(owner, amount)
@@ -114,16 +114,16 @@ func (b *Budget) Load() (held, waiting int) {
 	return b.total, b.waiting
 }
 
-// allows reports whether owner may hold more. The caller must hold b.mu.
-func (b *Budget) allows(owner string) bool {
+// allows reports whether owner may hold an additional amount. The caller must hold b.mu.
+func (b *Budget) allows(owner string, amount int) bool {
 	held := b.held[owner]
 	switch {
 	case held == 0:
 		return true
 	case owner == Guests:
-		return held < b.capacity/guestFraction
+		return held+amount <= b.capacity/guestFraction
 	}
-	return b.total < b.capacity || held < b.capacity/len(b.held)
+	return b.total+amount <= b.capacity || held+amount <= b.capacity/len(b.held)
 }
 
 // add changes what owner holds. The caller must hold b.mu.
@@ -138,14 +138,14 @@ func (b *Budget) add(owner string, amount int) {
 
 // grant admits as many of owner's waiting requests as the budget allows. The caller must hold b.mu.
 //
-// The requests of other clients need no attention: a client with waiting requests holds a whole share, which
-// keeps it busy, and its next release takes into account whatever has become free.
+// The requests of other clients need no attention: a client with waiting requests holds something, and its next release
+// takes into account whatever has become free.
 func (b *Budget) grant(owner string) {
 	queue := b.claims[owner]
 	if queue == nil {
 		return
 	}
-	for queue.Total() > 0 && b.allows(owner) {
+	for queue.Total() > 0 && b.allows(owner, queue.peekNext().amount) {
 		next := queue.popNext()
 		b.waiting--
 		b.add(owner, next.amount)

@@ -25,7 +25,7 @@ func TestBudgetGivesEachClientItsShareImmediately(t *testing.T) {
 	assert.Equal(t, 48, acquireAll(b, Client{User: "second", Host: "a"}))
 	assert.Equal(t, 32, acquireAll(b, Client{Host: "c"}))
 	assert.Zero(t, acquireAll(b, Client{Host: "c", Origin: "forged"}))
-	assert.True(t, b.TryAcquire(Client{Host: "d"}, 1000), "a client that need not wait gets any amount")
+	assert.True(t, b.TryAcquire(Client{Host: "d"}, 1000), "a client that holds nothing gets any amount")
 }
 
 func TestGuestsShareSmallPartOfBudget(t *testing.T) {

@@ -137,6 +137,15 @@ func (n *Share[T]) walk(yield func(T) bool) bool {
 	return true
 }
 
+// peekNext returns the item that popNext would remove. s must not be empty.
+func (s *Shares[T]) peekNext() T {
+	n := &s.root
+	for n.children.Len() > 0 {
+		n = n.children.Front().Value.(*Share[T])
+	}
+	return n.item
+}
+
 // popNext removes and returns the oldest item of the next client in round-robin order. s must not be empty.
 func (s *Shares[T]) popNext() T {
 	// At each level, descend into the first child and move it to the back, so that its siblings come first next time.
