@@ -219,7 +219,7 @@ func TestUnknownOutcomesAreResolvedFromLog(t *testing.T) {
 		})
 		s.do(Operation{Op: Read, Key: "/r"})
 	}
-	res := checkLinearizable(s.end(), Limits{})
+	res := checkLinearizable(s.end(), generousLimits)
 	require.Equal(t, Legal, res.Verdict, res.Findings)
 	require.Equal(t, 180, res.Operations)
 }

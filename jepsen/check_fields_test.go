@@ -142,7 +142,7 @@ func TestCheckersDetectCorruptionOfAnyResponseField(t *testing.T) {
 				tried++
 				found := false
 				for _, c := range Checkers() {
-					found = found || len(c.Check(r, Limits{}).Findings) > 0
+					found = found || len(c.Check(r, generousLimits).Findings) > 0
 				}
 				if !before.IsZero() {
 					assert.True(t, found, "%s of %s is %v and not %v, and no checker minds",

@@ -10,19 +10,21 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen"
+	"holdfast/transport/transporttest"
 )
 
 // newClient returns a client for endpoint, and closes the client when the test ends.
 func newClient(t *testing.T, endpoint string) *jepsen.Client {
 	now := int64(0)
 	c := &jepsen.Client{
-		Process: 3, Endpoint: endpoint, Timeout: 5 * time.Second, Now: func() int64 { now++; return now },
+		Process: 3, Endpoint: endpoint, Timeout: time.Minute, Now: func() int64 { now++; return now },
 	}
 	t.Cleanup(c.Close)
 	return c
@@ -486,11 +488,6 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 
 // An operation fails only if it definitely had no effect.
 func TestOperationIsRecordedAsFailedOnlyIfItHadNoEffect(t *testing.T) {
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	nobody := "http://" + closed.Addr().String()
-	require.NoError(t, closed.Close())
-
 	respond := func(status int, body string) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(status)
@@ -582,45 +579,45 @@ func TestOperationIsRecordedAsFailedOnlyIfItHadNoEffect(t *testing.T) {
 		{name: "no response", h: silence, write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			endpoint := nobody
-			if c.h != nil {
-				srv := httptest.NewServer(c.h)
-				defer srv.Close()
-				endpoint = srv.URL
-			}
-			cl := newClient(t, endpoint)
-			cl.Timeout = time.Minute
-			if c.name == "no response" {
-				cl.Timeout = 300 * time.Millisecond
-			}
-			var h jepsen.History
-			for _, k := range []jepsen.Kind{
-				jepsen.Write, jepsen.Create, jepsen.Update, jepsen.CAS, jepsen.Refresh, jepsen.Delete, jepsen.CAD,
-				jepsen.InOrder, jepsen.MakeDir, jepsen.RemoveDir, jepsen.RemoveAll,
-				jepsen.Read, jepsen.LocalRead, jepsen.List, jepsen.LocalList, jepsen.Watch, jepsen.Stream,
-			} {
-				if slow := c.name == "no response" || c.name == "too long"; slow && k != jepsen.Write &&
-					k != jepsen.Read && k != jepsen.Watch {
-					continue
+			synctest.Test(t, func(t *testing.T) {
+				network := transporttest.NewMemory()
+				if c.h != nil {
+					ln, err := network.Host("m").Listen("m:1")
+					require.NoError(t, err)
+					srv := &http.Server{Handler: c.h}
+					go func() { _ = srv.Serve(ln) }()
+					defer srv.Close()
 				}
-				o := cl.Do(context.Background(), jepsen.Operation{Op: k, Key: "/k", Prev: "u", Arg: "v"})
-				want := c.read
-				if !k.Reads() {
-					want = c.write
-				} else if k == jepsen.Watch || k == jepsen.Stream {
-					want = c.watch
+				cl := newClient(t, "http://m:1")
+				cl.Dial = network.Host("c").Dial
+				var h jepsen.History
+				for _, k := range []jepsen.Kind{
+					jepsen.Write, jepsen.Create, jepsen.Update, jepsen.CAS, jepsen.Refresh, jepsen.Delete, jepsen.CAD,
+					jepsen.InOrder, jepsen.MakeDir, jepsen.RemoveDir, jepsen.RemoveAll,
+					jepsen.Read, jepsen.LocalRead, jepsen.List, jepsen.LocalList, jepsen.Watch, jepsen.Stream,
+				} {
+					if slow := c.name == "no response" || c.name == "too long"; slow && k != jepsen.Write &&
+						k != jepsen.Read && k != jepsen.Watch {
+						continue
+					}
+					o := cl.Do(context.Background(), jepsen.Operation{Op: k, Key: "/k", Prev: "u", Arg: "v"})
+					want := c.read
+					if !k.Reads() {
+						want = c.write
+					} else if k == jepsen.Watch || k == jepsen.Stream {
+						want = c.watch
+					}
+					assert.Equal(t, want, o.Outcome, "%s: %s", k, o.Error)
+					assert.Equal(t, c.code, o.ErrorCode)
+					assert.Equal(t, c.name == "no response", o.GaveUp)
+					if k != jepsen.Watch && k != jepsen.Stream || c.name != "truncated response" {
+						// A watch may end this way normally.
+						assert.Equal(t, c.status, o.Status, k)
+					}
+					h = append(h, o)
 				}
-				assert.Equal(t, want, o.Outcome, "%s: %s", k, o.Error)
-				assert.Equal(t, c.code, o.ErrorCode)
-				assert.Equal(t, c.name == "no response", o.GaveUp)
-				if k != jepsen.Watch && k != jepsen.Stream || c.name != "truncated response" {
-					// A watch may end this way normally.
-					assert.Equal(t, c.status, o.Status, k)
-				}
-				h = append(h, o)
-			}
-			cl.Close() // close first, because the server waits for its clients
-			assert.NoError(t, h.Validate())
+				assert.NoError(t, h.Validate())
+			})
 		})
 	}
 }
@@ -653,6 +650,25 @@ func newScript(t *testing.T, f func(c net.Conn, number int)) *script {
 		<-done
 	})
 	return s
+}
+
+// newPipeClient returns a client for use in a synctest bubble. For each connection, it reads a request, calls serve,
+// and closes the connection.
+func newPipeClient(t *testing.T, serve func(net.Conn)) *jepsen.Client {
+	cl := newClient(t, "http://m:1")
+	cl.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		ours, theirs := net.Pipe()
+		go func() {
+			defer theirs.Close()
+			readRequest(theirs)
+			serve(theirs)
+		}()
+		return ours, nil
+	}
+	return cl
 }
 
 // readRequest reads one request without a body from c.
@@ -831,54 +847,46 @@ func TestEndedWatchKeepsItsEvents(t *testing.T) {
 		}, want: jepsen.OK, events: -1, index: 9},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			s := newScript(t, func(conn net.Conn, _ int) {
-				readRequest(conn)
-				c.serve(conn)
+			synctest.Test(t, func(t *testing.T) {
+				cl := newPipeClient(t, c.serve)
+				cl.WatchTimeout = time.Minute
+				o := cl.Do(context.Background(), jepsen.Operation{Op: jepsen.Stream, Key: "/k"})
+				cl.Close()
+				assert.Equal(t, c.want, o.Outcome, o.Error)
+				assert.Equal(t, c.index, o.EtcdIndex)
+				assert.Equal(t, c.broken, o.Error != "", o.Error)
+				assert.Len(t, o.EventsAt, len(o.Events))
+				if c.events >= 0 {
+					assert.Len(t, o.Events, c.events)
+				} else {
+					assert.Greater(t, len(o.Events), 1000)
+					var line strings.Builder
+					require.NoError(t, jepsen.History{o}.Encode(&line))
+					assert.Less(t, line.Len(), jepsen.MaxLineBytes)
+				}
 			})
-			cl := newClient(t, s.url)
-			cl.WatchTimeout = time.Minute
-			if strings.HasPrefix(c.name, "timeout") {
-				cl.WatchTimeout = time.Second
-			}
-			o := cl.Do(context.Background(), jepsen.Operation{Op: jepsen.Stream, Key: "/k"})
-			cl.Close()
-			assert.Equal(t, c.want, o.Outcome, o.Error)
-			assert.Equal(t, c.index, o.EtcdIndex)
-			assert.Equal(t, c.broken, o.Error != "", o.Error)
-			assert.Len(t, o.EventsAt, len(o.Events))
-			if c.events >= 0 {
-				assert.Len(t, o.Events, c.events)
-			} else {
-				assert.Greater(t, len(o.Events), 1000)
-				var line strings.Builder
-				require.NoError(t, jepsen.History{o}.Encode(&line))
-				assert.Less(t, line.Len(), jepsen.MaxLineBytes)
-			}
 		})
 	}
 }
 
 // Cancellation or a connection timeout aborts any operation immediately.
 func TestCancelAbortsOperation(t *testing.T) {
-	s := newScript(t, func(c net.Conn, _ int) {
-		readRequest(c)
-		_, _ = c.Read(make([]byte, 1))
-	})
-	cl := newClient(t, s.url)
-	cl.Timeout = time.Hour
-	ctx, cancel := context.WithCancel(context.Background())
-	timer := time.AfterFunc(50*time.Millisecond, cancel)
-	defer timer.Stop()
-	assert.Equal(t, jepsen.Unknown, cl.Do(ctx, jepsen.Operation{Op: jepsen.Delete, Key: "/k"}).Outcome)
-	assert.Equal(t, jepsen.Fail, cl.Do(ctx, jepsen.Operation{Op: jepsen.Delete, Key: "/k"}).Outcome,
-		"does not even connect")
+	synctest.Test(t, func(t *testing.T) {
+		cl := newPipeClient(t, func(c net.Conn) { _, _ = c.Read(make([]byte, 1)) })
+		cl.Timeout = time.Hour
+		ctx, cancel := context.WithCancel(context.Background())
+		timer := time.AfterFunc(50*time.Millisecond, cancel)
+		defer timer.Stop()
+		assert.Equal(t, jepsen.Unknown, cl.Do(ctx, jepsen.Operation{Op: jepsen.Delete, Key: "/k"}).Outcome)
+		assert.Equal(t, jepsen.Fail, cl.Do(ctx, jepsen.Operation{Op: jepsen.Delete, Key: "/k"}).Outcome,
+			"does not even connect")
 
-	cl.Timeout = 50 * time.Millisecond
-	cl.Endpoint = "http://127.0.0.1:9"
-	cl.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	assert.Equal(t, jepsen.Fail, cl.Do(context.Background(), jepsen.Operation{Op: jepsen.Delete, Key: "/k"}).Outcome)
+		cl.Timeout = 50 * time.Millisecond
+		cl.Endpoint = "http://127.0.0.1:9"
+		cl.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		assert.Equal(t, jepsen.Fail, cl.Do(context.Background(), jepsen.Operation{Op: jepsen.Delete, Key: "/k"}).Outcome)
+	})
 }

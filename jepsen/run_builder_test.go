@@ -402,11 +402,14 @@ func (s *runBuilder) chat(member string, lasts time.Duration) {
 	}
 }
 
+// generousLimits keep a search from timing out on a busy machine.
+var generousLimits = Limits{PerKey: time.Minute, Total: time.Minute}
+
 // findings returns the findings of one checker about a run.
 func findings(t testing.TB, r *Run, name string) []Finding {
 	for _, c := range Checkers() {
 		if c.Name == name {
-			return c.Check(r, Limits{}).Findings
+			return c.Check(r, generousLimits).Findings
 		}
 	}
 	t.Fatalf("no checker %q", name)
@@ -416,7 +419,7 @@ func findings(t testing.TB, r *Run, name string) []Finding {
 func requireValid(t require.TestingT, r *Run) {
 	require.NoError(t, r.History.Validate())
 	for _, c := range Checkers() {
-		res := c.Check(r, Limits{PerKey: time.Minute, Total: time.Minute})
+		res := c.Check(r, generousLimits)
 		require.Equal(t, Legal, res.Verdict, "%s: %v", c.Name, res.Findings)
 		require.Empty(t, res.Findings, c.Name)
 	}

@@ -92,7 +92,7 @@ func run(t *testing.T, store http.Handler, operations int) jepsen.History {
 	rec := jepsen.NewRecorder(&out)
 	start := time.Now()
 	require.NoError(t, jepsen.RunWorkload(context.Background(), "register", jepsen.Env{
-		Clients: 4, Keys: 3, Operations: operations, Endpoints: []string{srv.URL}, Seed: 7, Timeout: 5 * time.Second,
+		Clients: 4, Keys: 3, Operations: operations, Endpoints: []string{srv.URL}, Seed: 7, Timeout: time.Minute,
 		Now: func() int64 { return int64(time.Since(start)) }, Recorder: rec,
 	}))
 	h, err := jepsen.ReadHistory(&out)
@@ -348,7 +348,7 @@ func TestSkippedOperationsAreNeitherSentNorRecorded(t *testing.T) {
 	var out bytes.Buffer
 	skipped := 0
 	require.NoError(t, jepsen.RunWorkload(t.Context(), "register", jepsen.Env{
-		Clients: 1, Process: 4, Operations: 40, Endpoints: []string{srv.URL}, Seed: 7, Timeout: 5 * time.Second,
+		Clients: 1, Process: 4, Operations: 40, Endpoints: []string{srv.URL}, Seed: 7, Timeout: time.Minute,
 		Now: func() int64 { return 0 }, Recorder: jepsen.NewRecorder(&out),
 		Skip: func(process, n int) bool {
 			assert.Equal(t, 4, process)
