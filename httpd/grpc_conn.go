@@ -17,12 +17,16 @@ import (
 // control makes the clients of further calls keep all but the beginning of their requests.
 const maxReceiving = 16
 
+// maxScans limits the calls of a connection that are building a response whose size is not known yet.
+const maxScans = 16
+
 // CallConn is a connection that carries gRPC calls, either over HTTP/2 or as a JSON request. It applies the server's
 // limits on connections and memory to them. If the memory limit is exceeded, the connection may be closed at any time.
 // Its methods are safe for concurrent use.
 type CallConn struct {
 	*serverConn
 	receiving chan struct{} // has an element for each call between BeginReceive and EndReceive
+	scanning  chan struct{} // the same for BeginScan and EndScan
 
 	mu          sync.Mutex
 	open, short int // the calls in progress, and those of them that are not long-running
@@ -37,7 +41,11 @@ type CallConn struct {
 // callConn returns the connection's CallConn. Only the reading goroutine may call it.
 func (c *serverConn) callConn() *CallConn {
 	if c.calls.Load() == nil {
-		c.calls.Store(&CallConn{serverConn: c, receiving: make(chan struct{}, maxReceiving)})
+		c.calls.Store(&CallConn{
+			serverConn: c,
+			receiving:  make(chan struct{}, maxReceiving),
+			scanning:   make(chan struct{}, maxScans),
+		})
 	}
 	return c.calls.Load()
 }
@@ -136,14 +144,17 @@ func (c *CallConn) BeginCall(method GRPCMethod, longRunning bool) (_ *GRPCCounte
 
 // BeginReceive waits until a call may receive its only request. Unless it returns the error of ctx, the call must call
 // EndReceive once the request has been admitted or rejected.
-func (c *CallConn) BeginReceive(ctx context.Context) error {
+func (c *CallConn) BeginReceive(ctx context.Context) error { return acquireSlot(ctx, c.receiving) }
+
+// acquireSlot adds an element to slots, or returns the error of ctx.
+func acquireSlot(ctx context.Context, slots chan<- struct{}) error {
 	select {
-	case c.receiving <- struct{}{}: // cheaper than the select below
+	case slots <- struct{}{}: // cheaper than the select below
 		return nil
 	default:
 	}
 	select {
-	case c.receiving <- struct{}{}:
+	case slots <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -161,6 +172,13 @@ func (c *CallConn) Identify(caller node.Caller) fair.Client { return c.identify(
 func (c *CallConn) Admit(ctx context.Context, client fair.Client, bytes int) (Ticket, error) {
 	return c.admit(ctx, client, bytes)
 }
+
+// BeginScan waits until few other calls of the connection are building large responses. Unless it returns the error of ctx,
+// the call must call EndScan once its response is counted by HoldResponse.
+func (c *CallConn) BeginScan(ctx context.Context) error { return acquireSlot(ctx, c.scanning) }
+
+// EndScan lets the next call build its response.
+func (c *CallConn) EndScan() { <-c.scanning }
 
 // AwaitScan waits until a call may build a response whose size depends on the stored data. That requires the client's
 // turn to use the CPU, and that the client has read most of its earlier responses. The error is that of ctx.

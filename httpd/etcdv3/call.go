@@ -43,8 +43,9 @@ type call struct {
 	member *node.Member // nil on a client agent
 	keys   *node.V3
 	// access holds the users and roles that the call was authorized against, if it requires node.AnyUser or node.Root.
-	access *access.Access
-	held   int // see hold
+	access   *access.Access
+	held     int  // see hold
+	scanning bool // see awaitScan
 }
 
 // unimplemented returns a method that fails with Unimplemented. All unknown methods share one set of metrics.
@@ -92,6 +93,7 @@ func (c *call) run() (err error) {
 			took = time.Since(began)
 		}
 		err = c.statusOf(err)
+		c.endScan()
 		c.conn.Hold(-c.held) // releases the memory that the call still holds
 		c.conn.EndCall(counters, longRunning, status.Code(err).String(), took)
 	}()
@@ -167,6 +169,25 @@ func (c *call) audit(allowed bool) {
 func (c *call) hold(bytes int) bool {
 	c.held += bytes
 	return c.conn.Hold(bytes)
+}
+
+// awaitScan waits until the call may read a part of its response whose size depends on the stored data.
+func (c *call) awaitScan() error {
+	if !c.scanning {
+		if err := c.conn.BeginScan(c.ctx); err != nil {
+			return err
+		}
+		c.scanning = true
+	}
+	return c.conn.AwaitScan(c.ctx, c.client)
+}
+
+// endScan is called once the response is counted, or will not be sent.
+func (c *call) endScan() {
+	if c.scanning {
+		c.scanning = false
+		c.conn.EndScan()
+	}
 }
 
 func (c *call) hasLeader() bool {

@@ -36,7 +36,7 @@ func (c *call) read(op *mvcc.Range, serializable bool) (revision int64, page mvc
 // page reads the keys that a Range has selected.
 func (c *call) page(result *mvcc.Result, singleKey bool) (mvcc.Page, error) {
 	if !singleKey {
-		if err := c.conn.AwaitScan(c.ctx, c.client); err != nil {
+		if err := c.awaitScan(); err != nil {
 			return mvcc.Page{}, err
 		}
 	}

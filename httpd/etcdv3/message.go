@@ -228,6 +228,7 @@ func (c *call) send(m *message) error {
 		last.release()
 		return node.ErrUnknown // the connection is closed, and the request may have been applied
 	}
+	c.endScan()
 	err := c.stream.SendMsg(m)
 	if err != nil || c.ctx.Err() != nil { // gRPC may discard the response of a canceled call without freeing it
 		last.release()
