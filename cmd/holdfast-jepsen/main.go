@@ -11,7 +11,10 @@ import (
 	"holdfast/cmd/internal/program"
 )
 
-func main() { program.Main(run) }
+func main() {
+	attackIfChild()
+	program.Main(run)
+}
 
 // run executes a command line and returns the exit code.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {

@@ -154,10 +154,10 @@ type conn struct {
 	in *bufio.Reader
 }
 
-// dial connects from a local address, or from any address if local is nil.
-func dial(local net.IP, address string) (*conn, error) {
+// dialer connects from a local address, or from any address if local is nil.
+func dialer(local net.IP) *net.Dialer {
 	// Let connect choose the port, because bind takes seconds to find one when thousands are in use.
-	dialer := net.Dialer{
+	return &net.Dialer{
 		Timeout:   responseTimeout,
 		LocalAddr: &net.TCPAddr{IP: local},
 		Control: func(_, _ string, c syscall.RawConn) error {
@@ -166,7 +166,11 @@ func dial(local net.IP, address string) (*conn, error) {
 			})
 		},
 	}
-	c, err := dialer.Dial("tcp", address)
+}
+
+// dial opens a connection with [dialer].
+func dial(local net.IP, address string) (*conn, error) {
+	c, err := dialer(local).Dial("tcp", address)
 	if err != nil {
 		return nil, err
 	}

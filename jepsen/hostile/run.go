@@ -124,18 +124,17 @@ func (c Case) withDaemon(ctx context.Context, config Config, f func(*harness) er
 	if err != nil {
 		return err
 	}
-	host := func(url string) string { return strings.TrimPrefix(url, "http://") }
 	m := cluster.Members[0]
 	s := &harness{
 		count:   c.count,
 		pid:     m.PID(),
 		logFile: m.LogFile,
-		client:  host(m.ClientURL),
-		peer:    host(m.PeerURL),
-		ops:     host(m.OpsURL),
+		client:  hostPort(m.ClientURL),
+		peer:    hostPort(m.PeerURL),
+		ops:     hostPort(m.OpsURL),
 	}
 	for _, url := range cluster.URLs() {
-		s.members = append(s.members, host(url))
+		s.members = append(s.members, hostPort(url))
 	}
 	err = f(s)
 	s.closeAll()

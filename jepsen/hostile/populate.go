@@ -1,0 +1,183 @@
+//go:build linux
+
+package hostile
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+)
+
+// The users. Each has a role of the same name, and may read and write the keys below its name.
+const (
+	attackerUser  = "low"
+	bystanderUser = "app"
+	password      = "password"
+)
+
+// The leases.
+const (
+	largeLease     = 1 // has keys with long names
+	leaderLease    = 2 // holds the election
+	waitingLease   = 3 // waits for the election
+	revokedLease   = 4 // is granted and revoked by the attacker
+	bystanderLease = 5
+)
+
+// The data. It takes about a third of the default quota of a member with 512 MiB of memory.
+const (
+	smallKeys      = 8000
+	largeKeys      = 8 // of each kind: with a large value, and with a long name
+	largeV2Keys    = 2
+	largeValueSize = 1_000_000
+	listedKeys     = 100 // for the bystander
+
+	election  = "low/election"
+	leaderKey = election + "/2" // ends with leaderLease
+	// leaderRevision is the revision of the first write to a new store.
+	leaderRevision = 2
+)
+
+func largeValueKey(i int) []byte { return fmt.Append(nil, "low/large/", i) }
+
+// connectGRPC returns an ordinary gRPC client that connects from a local address, or from any address if local is nil.
+func connectGRPC(local net.IP, address string) (*grpc.ClientConn, error) {
+	return grpc.NewClient("passthrough:///"+address,
+		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+			return dialer(local).DialContext(ctx, "tcp", address)
+		}))
+}
+
+// populate writes the data and creates the users on a new member, and enables authentication. It returns a token for
+// each user. v2 reports whether the member has the v2 API.
+func populate(ctx context.Context, address string, v2 bool) (tokens map[string]string, err error) {
+	channel, err := connectGRPC(nil, address)
+	if err != nil {
+		return nil, err
+	}
+	defer channel.Close()
+	if err := writeV3Data(ctx, channel); err != nil {
+		return nil, fmt.Errorf("write v3 data: %w", err)
+	}
+	auth := pb.NewAuthClient(channel)
+	for _, name := range []string{"root", attackerUser, bystanderUser} {
+		if err := addUser(ctx, auth, name); err != nil {
+			return nil, fmt.Errorf("add user %s: %w", name, err)
+		}
+	}
+	if v2 {
+		if err := writeV2Data(address); err != nil {
+			return nil, fmt.Errorf("write v2 data: %w", err)
+		}
+	}
+	if _, err := auth.AuthEnable(ctx, &pb.AuthEnableRequest{}); err != nil {
+		return nil, fmt.Errorf("enable authentication: %w", err)
+	}
+	tokens = map[string]string{}
+	for _, name := range []string{attackerUser, bystanderUser} {
+		response, err := auth.Authenticate(ctx, &pb.AuthenticateRequest{Name: name, Password: password})
+		if err != nil {
+			return nil, fmt.Errorf("log in as %s: %w", name, err)
+		}
+		tokens[name] = response.Token
+	}
+	return tokens, nil
+}
+
+func writeV3Data(ctx context.Context, channel *grpc.ClientConn) error {
+	for _, id := range []int64{largeLease, leaderLease, waitingLease, bystanderLease} {
+		if _, err := pb.NewLeaseClient(channel).LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: id, TTL: 86_400}); err != nil {
+			return err
+		}
+	}
+	kv := pb.NewKVClient(channel)
+	large := filler(largeValueSize)
+	if _, err := kv.Put(ctx, &pb.PutRequest{Key: []byte(leaderKey), Value: large, Lease: leaderLease}); err != nil {
+		return err
+	}
+
+	var small []*pb.PutRequest
+	for i := range smallKeys {
+		small = append(small, &pb.PutRequest{Key: fmt.Append(nil, "low/small/", i)})
+	}
+	for i := range listedKeys {
+		small = append(small, &pb.PutRequest{Key: fmt.Append(nil, "app/listed/", i), Value: large[:1000]})
+	}
+	var txns []*pb.TxnRequest
+	add := func(puts ...*pb.PutRequest) {
+		txn := &pb.TxnRequest{}
+		for _, put := range puts {
+			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+		}
+		txns = append(txns, txn)
+	}
+	for start := 0; start < len(small); start += maxTxnOps {
+		add(small[start:min(start+maxTxnOps, len(small))]...)
+	}
+	for i := range largeKeys {
+		add(&pb.PutRequest{Key: largeValueKey(i), Value: large})
+		add(&pb.PutRequest{Key: fmt.Appendf(nil, "low/leased/%d%s", i, large), Lease: largeLease})
+	}
+	return each(ctx, len(txns), senders, func(i int) error {
+		_, err := kv.Txn(ctx, txns[i])
+		return err
+	})
+}
+
+func addUser(ctx context.Context, auth pb.AuthClient, name string) error {
+	if _, err := auth.UserAdd(ctx, &pb.AuthUserAddRequest{Name: name, Password: password}); err != nil {
+		return err
+	}
+	if name != "root" { // the role root is built in
+		if _, err := auth.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: name}); err != nil {
+			return err
+		}
+		prefix := &authpb.Permission{
+			PermType: authpb.Permission_READWRITE,
+			Key:      []byte(name + "/"),
+			RangeEnd: []byte(name + "0"),
+		}
+		if _, err := auth.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{Name: name, Perm: prefix}); err != nil {
+			return err
+		}
+	}
+	_, err := auth.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: name, Role: name})
+	return err
+}
+
+// writeV2Data writes the attacker's v2 keys, and grants its role access to them.
+func writeV2Data(address string) error {
+	c, err := dial(nil, address)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for i := range largeV2Keys {
+		if err := c.put(fmt.Sprint("/low/large/", i), string(filler(largeValueSize))); err != nil {
+			return err
+		}
+	}
+	const grant = `{"role":"low","grant":{"kv":{"read":["/low/*"],"write":["/low/*"]}}}`
+	response, err := c.send(put("/v2/auth/roles/low", grant))
+	if err != nil {
+		return err
+	}
+	if body, err := io.ReadAll(response.Body); err != nil || response.StatusCode != 200 {
+		return errors.Join(fmt.Errorf("grant permissions: %s: %s", response.Status, body), err)
+	}
+	return nil
+}
+
+// basicAuthorization returns the Authorization header for "name:password".
+func basicAuthorization(credentials string) string {
+	return "Basic " + base64.StdEncoding.EncodeToString([]byte(credentials))
+}
