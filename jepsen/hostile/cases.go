@@ -26,9 +26,6 @@ type Case struct {
 
 	prepare action // runs before the first sample; optional
 	attack  action // its connections are closed when it returns
-	// control, if set, is a baseline run. It replaces the usual checks with a comparison of the daemon's peak memory in
-	// the two runs.
-	control action
 	// want maps each expected response to its count, or to atLeastOne. Any other response is an error.
 	want map[string]int
 }

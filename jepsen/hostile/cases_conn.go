@@ -54,23 +54,6 @@ func connectionCases() []Case {
 			},
 		},
 		{
-			Name: "pipelined requests, responses not read", count: 200,
-			description: "%d clients pipeline 5,000 reads of a 10,000-byte value and read nothing",
-			prepare: func(ctx context.Context, s *harness) error {
-				return s.writeValues(ctx, 1, func(int) (string, string) {
-					return "/pipelined", strings.Repeat("v", 10_000)
-				})
-			},
-			attack: func(ctx context.Context, s *harness) error {
-				defer process.Sleep(ctx, 3*observeTime)
-				return s.clients(ctx, s.client, s.count, s.count, func(c *conn, _ int) error {
-					err := c.SetWriteDeadline(time.Now().Add(3 * observeTime))
-					_, _ = io.WriteString(c, pipeline) // this times out when the socket buffers are full
-					return err
-				})
-			},
-		},
-		{
 			Name: "half-closed connections", count: 1000, want: map[string]int{"201": 1000},
 			description: "%d clients send a write and immediately close their side of the connection",
 			attack: func(ctx context.Context, s *harness) error {

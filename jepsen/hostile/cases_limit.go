@@ -11,29 +11,13 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"time"
 )
 
 const allEvents = "all events"
 
 // limitCases returns cases that push the daemon to its limits with valid requests.
 func limitCases() []Case {
-	cases := []Case{
-		replayCase(5000, 3000, 64), replayCase(1000, 900, 128),
-		{
-			// Keep the history short, so that it does not retain the values.
-			Name: "limits: unread stream", count: 150, exclusive: true, flags: []string{"--history-events", "1"},
-			description: "one stream is read and another is not while %d values of 1 MiB are written (before is the peak without the second)",
-			control:     streamLargeValues,
-			attack: func(ctx context.Context, s *harness) error {
-				c, err := s.dial(s.client)
-				if err == nil {
-					_, err = c.send(watch("stream=true"))
-				}
-				return errors.Join(err, streamLargeValues(ctx, s))
-			},
-		},
-	}
+	cases := []Case{replayCase(5000, 3000, 64), replayCase(1000, 900, 128)}
 	for _, files := range []int{256, 1024, 4096} {
 		for _, members := range []int{1, 3} {
 			cases = append(cases, Case{
@@ -105,28 +89,6 @@ func (s *harness) replay(n int) error {
 	}
 	s.record(outcome)
 	return nil
-}
-
-// streamLargeValues writes values that take 6 MiB each in JSON, and reads them from a stream.
-func streamLargeValues(ctx context.Context, s *harness) error {
-	reader, readerErr := s.dial(s.client)
-	writer, writerErr := s.dial(s.client)
-	if err := errors.Join(readerErr, writerErr); err != nil {
-		return err
-	}
-	response, err := reader.send(watch("stream=true"))
-	if err != nil {
-		return err
-	}
-	events := bufio.NewReader(response.Body)
-	value := strings.Repeat("\x01", 1<<20)
-	return each(ctx, s.count, 1, func(int) error {
-		err := errors.Join(writer.put("/watched/large", value), reader.SetDeadline(time.Now().Add(responseTimeout)))
-		if err == nil && countLines(events, 1) != 1 {
-			return errors.New("the stream that is being read has ended")
-		}
-		return err
-	})
 }
 
 // exhaustFiles opens enough connections to reach each member's open file limit. It then fills several log segments,

@@ -6,18 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"strings"
 
 	"holdfast/jepsen/process"
 )
 
-const (
-	manyWatches = 10_000
-	// The total size of the large values must exceed that of the socket buffers.
-	largeValues     = 300
-	largeValueBytes = 256 << 10
-)
+const manyWatches = 10_000
 
 func watchCases() []Case {
 	want := map[string]int{accepted: manyWatches}
@@ -42,27 +35,6 @@ func watchCases() []Case {
 				return err
 			},
 		},
-		{
-			// Fill the history with large values beforehand, so that its memory is part of the baseline.
-			Name: "watchers that do not read", count: 100, want: map[string]int{accepted: 100},
-			flags: []string{"--history-events", "50"}, prepare: writeLargeValues,
-			description: "%d watchers, half of them with streams, read nothing while 300 values of 256 KiB are written",
-			attack: func(ctx context.Context, s *harness) error {
-				return errors.Join(openWatches(ctx, s), writeLargeValues(ctx, s))
-			},
-		},
-		{
-			Name: "old events for clients that do not read", count: 100,
-			flags: []string{"--history-events", fmt.Sprint(largeValues)}, prepare: writeLargeValues,
-			description: "the history holds 300 values of 256 KiB; %d streams start at the first and read nothing",
-			attack: func(ctx context.Context, s *harness) error {
-				defer process.Sleep(ctx, 5*observeTime)
-				return s.clients(ctx, s.client, s.count, dialers, func(c *conn, _ int) error {
-					_, err := io.WriteString(c, watch("stream=true&waitIndex=1"))
-					return err
-				})
-			},
-		},
 	}
 }
 
@@ -74,9 +46,4 @@ func openWatches(ctx context.Context, s *harness) error {
 		s.open(c, watch(fmt.Sprint("stream=", i%2 == 0)))
 		return nil
 	})
-}
-
-func writeLargeValues(ctx context.Context, s *harness) error {
-	value := strings.Repeat("v", largeValueBytes)
-	return s.writeValues(ctx, largeValues, func(i int) (string, string) { return fmt.Sprint("/watched/", i%10), value })
 }

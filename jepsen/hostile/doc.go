@@ -1,5 +1,10 @@
 // Package hostile attacks a real daemon with abusive clients and measures the effects.
 //
+// Each [Row] attacks a group of gRPC methods or HTTP routes in one manner, such as flooding, while
+// authentication is enabled and the daemon's memory is limited. Together, the rows cover every
+// method and route in every manner. A row fails if the daemon dies, or if another user's
+// operations fail or are slow.
+//
 // Each [Case] runs against new processes. It counts the responses to the attacker, and samples the
 // daemon's goroutines, file descriptors and resident memory before the attack, during it, and five
 // seconds after the attacker has disconnected. A case fails if a response is missing or unexpected,

@@ -9,6 +9,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	AttackIfChild()
 	// The goroutine that starts daemons never exits.
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("holdfast/jepsen/process.serveStarts"))
 }

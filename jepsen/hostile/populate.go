@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"slices"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -101,36 +103,35 @@ func writeV3Data(ctx context.Context, channel *grpc.ClientConn) error {
 	}
 	kv := pb.NewKVClient(channel)
 	large := filler(largeValueSize)
-	if _, err := kv.Put(ctx, &pb.PutRequest{Key: []byte(leaderKey), Value: large, Lease: leaderLease}); err != nil {
-		return err
+	puts := []*pb.PutRequest{{Key: []byte(leaderKey), Value: large, Lease: leaderLease}}
+	for i := range largeKeys {
+		puts = append(puts,
+			&pb.PutRequest{Key: largeValueKey(i), Value: large},
+			&pb.PutRequest{Key: fmt.Appendf(nil, "low/leased/%d%s", i, large), Lease: largeLease})
+	}
+	for _, request := range puts {
+		if _, err := kv.Put(ctx, request); err != nil {
+			return err
+		}
 	}
 
-	var small []*pb.PutRequest
+	var small []*pb.RequestOp
 	for i := range smallKeys {
-		small = append(small, &pb.PutRequest{Key: fmt.Append(nil, "low/small/", i)})
+		small = append(small, putOp(fmt.Sprint("low/small/", i), nil))
 	}
 	for i := range listedKeys {
-		small = append(small, &pb.PutRequest{Key: fmt.Append(nil, "app/listed/", i), Value: large[:1000]})
+		small = append(small, putOp(fmt.Sprint("app/listed/", i), large[:1000]))
 	}
-	var txns []*pb.TxnRequest
-	add := func(puts ...*pb.PutRequest) {
-		txn := &pb.TxnRequest{}
-		for _, put := range puts {
-			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+	for ops := range slices.Chunk(small, maxTxnOps) {
+		if _, err := kv.Txn(ctx, &pb.TxnRequest{Success: ops}); err != nil {
+			return err
 		}
-		txns = append(txns, txn)
 	}
-	for start := 0; start < len(small); start += maxTxnOps {
-		add(small[start:min(start+maxTxnOps, len(small))]...)
-	}
-	for i := range largeKeys {
-		add(&pb.PutRequest{Key: largeValueKey(i), Value: large})
-		add(&pb.PutRequest{Key: fmt.Appendf(nil, "low/leased/%d%s", i, large), Lease: largeLease})
-	}
-	return each(ctx, len(txns), senders, func(i int) error {
-		_, err := kv.Txn(ctx, txns[i])
-		return err
-	})
+	return nil
+}
+
+func putOp(key string, value []byte) *pb.RequestOp {
+	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key), Value: value}}}
 }
 
 func addUser(ctx context.Context, auth pb.AuthClient, name string) error {
@@ -171,7 +172,7 @@ func writeV2Data(address string) error {
 	if err != nil {
 		return err
 	}
-	if body, err := io.ReadAll(response.Body); err != nil || response.StatusCode != 200 {
+	if body, err := io.ReadAll(response.Body); err != nil || response.StatusCode != http.StatusOK {
 		return errors.Join(fmt.Errorf("grant permissions: %s: %s", response.Status, body), err)
 	}
 	return nil

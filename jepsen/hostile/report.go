@@ -20,8 +20,6 @@ const (
 	maxExtraGoroutines  = 10
 	maxExtraDescriptors = 10
 	maxExtraResident    = 32 << 20
-	// maxExtraPeak is the maximum increase in peak memory over a case's control run.
-	maxExtraPeak = 64 << 20
 	// maxLatency is how long a well-behaved client may wait for a response.
 	maxLatency  = 5 * time.Second
 	maxLogBytes = 64 << 10

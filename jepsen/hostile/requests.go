@@ -168,10 +168,6 @@ func deletePayloads() payloads {
 }
 
 func txnPayloads() payloads {
-	write := func(value []byte) *pb.RequestOp {
-		request := &pb.PutRequest{Key: []byte("low/txn"), Value: value}
-		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: request}}
-	}
 	read := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: everything()}}
 	allExist := &pb.Compare{
 		Key:         []byte("low/"),
@@ -182,21 +178,21 @@ func txnPayloads() payloads {
 	}
 	return payloads{
 		small: []payload{
-			encode(&pb.TxnRequest{Success: []*pb.RequestOp{write(nil)}}),
+			encode(&pb.TxnRequest{Success: []*pb.RequestOp{putOp("low/txn", nil)}}),
 			encode(&pb.TxnRequest{
 				Compare: slices.Repeat([]*pb.Compare{allExist}, maxTxnOps),
-				Success: []*pb.RequestOp{write(nil)},
+				Success: []*pb.RequestOp{putOp("low/txn", nil)},
 			}),
 		},
 		largeInput: []payload{
-			encode(&pb.TxnRequest{Success: []*pb.RequestOp{write(filler(largestMessage))}}),
+			encode(&pb.TxnRequest{Success: []*pb.RequestOp{putOp("low/txn", filler(largestMessage))}}),
 			// These are slow to decode, and need many times their size in memory.
 			emptyElements(1, "compare", 16_000),
 			emptyElements(1, "compare", largestMessage/2),
 		},
 		largeOutput: []payload{
 			encode(&pb.TxnRequest{Success: slices.Repeat([]*pb.RequestOp{read}, maxTxnOps)}),
-			encode(&pb.TxnRequest{Success: []*pb.RequestOp{read, write(nil)}}),
+			encode(&pb.TxnRequest{Success: []*pb.RequestOp{read, putOp("low/txn", nil)}}),
 		},
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"slices"
 	"strings"
@@ -97,9 +96,6 @@ func raiseFileLimit(files uint64) error {
 }
 
 func (r *Result) run(ctx context.Context, config Config) error {
-	if r.control != nil {
-		return r.comparePeaks(ctx, config)
-	}
 	return r.withDaemon(ctx, config, func(s *harness) error { return r.measure(ctx, s, settleTime) })
 }
 
@@ -184,29 +180,6 @@ func (r *Result) measure(ctx context.Context, s *harness, settle time.Duration) 
 		return err
 	}
 	return r.check()
-}
-
-// comparePeaks runs the control and the attack twice each against new daemons. It compares the lower peak of each pair,
-// because the amount of uncollected garbage varies.
-func (r *Result) comparePeaks(ctx context.Context, config Config) error {
-	peaks := [2]int64{math.MaxInt64, math.MaxInt64}
-	for round := range 4 {
-		err := r.withDaemon(ctx, config, func(s *harness) error {
-			err := []action{r.control, r.attack}[round%2](ctx, s)
-			usage, usageErr := process.UsageOf(s.pid)
-			peaks[round%2] = min(peaks[round%2], usage.Peak)
-			return errors.Join(err, usageErr)
-		})
-		if err != nil {
-			return err
-		}
-	}
-	r.before.resident = peaks[0]
-	r.peak.resident = peaks[1]
-	if peaks[1]-peaks[0] > maxExtraPeak {
-		return fmt.Errorf("the peak memory is %d MiB, but only %d MiB without the attack", peaks[1]>>20, peaks[0]>>20)
-	}
-	return nil
 }
 
 // background runs f in a goroutine. stop cancels f's context and waits for its result.

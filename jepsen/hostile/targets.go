@@ -4,7 +4,6 @@ package hostile
 
 import (
 	"fmt"
-	"maps"
 	"net/http"
 	"regexp"
 	"slices"
@@ -114,7 +113,7 @@ func (a API) targets() ([]target, error) {
 			onClientPort = onClientPort || server.URL == "/"
 			onOpsPort = onOpsPort || server.URL != "/"
 		}
-		for verb := range maps.Keys(item.Operations) {
+		for verb := range item.Operations {
 			t := target{Protocol: overHTTP, Verb: strings.ToUpper(verb), Path: path, Method: gatewayMethods[path]}
 			if onOpsPort {
 				all = append(all, target{Protocol: overOpsPort, Verb: t.Verb, Path: path})
