@@ -74,7 +74,10 @@ func (p plan) run() error {
 			go c.repeat(overwriting, 0)
 		}
 	}
-	for i := range max(m.connections, len(calls)) {
+	// Every call needs a connection. Longer pauses keep the rate of new connections the same.
+	connections := max(m.connections, len(calls))
+	m.pause = m.pause * time.Duration(connections) / time.Duration(m.connections)
+	for i := range connections {
 		// The second term varies the style among the connections of one call.
 		go calls[i%len(calls)].repeat(m, i%len(calls)+i/len(calls))
 	}
@@ -188,7 +191,7 @@ func (c *call) attackOnce(m manner, style int) error {
 	return m.http(newHTTPConn(socket, c, client), style)
 }
 
-// requestsSent is the outcome that counts the requests that were started.
+// requestsSent is the outcome that counts the requests that were started. Pipelined requests count once per batch.
 const requestsSent = "sent"
 
 // A tally counts the outcomes of requests.

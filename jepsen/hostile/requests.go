@@ -271,11 +271,14 @@ var routePayloads = map[string]func() payloads{
 	},
 	"POST " + v2Keys: only(payload{uri: "/v2/keys/low/queue", text: []byte("value=v&ttl=1")}),
 	"GET /v1/browse": func() payloads {
-		return payloads{largeOutput: []payload{
-			{uri: "/v1/browse?space=v3&prefix=low/leased/&limit=250"},
-			{uri: "/v1/browse?space=v3&key=low/large/0"},
-			{uri: "/v1/browse?key=/low/large/0"},
-		}}
+		return payloads{
+			small: []payload{{uri: "/v1/browse?space=v3&prefix=low/small/"}},
+			largeOutput: []payload{
+				{uri: "/v1/browse?space=v3&prefix=low/leased/&limit=250"},
+				{uri: "/v1/browse?space=v3&key=low/large/0"},
+				{uri: "/v1/browse?key=/low/large/0"},
+			},
+		}
 	},
 	"GET " + passwordCheck: func() (p payloads) {
 		for i := range 32 {
