@@ -55,6 +55,10 @@ func (p *Plan) drawSlowdown(d draws) {
 	if d.at(forSlowdown, drawSlowdownAtAll, 0)%slowdownOneIn != 0 {
 		return
 	}
+	end := p.QuietAtNanos + int64(slowRecovery+slowService)
+	if end > int64(MaxDuration) { // the longest runs leave no time for the recovery
+		return
+	}
 	upTo := func(longest time.Duration) int64 {
 		return d.between(forSlowdown, drawSlowdownSize, 0, int64(150*time.Millisecond), int64(longest))
 	}
@@ -67,7 +71,7 @@ func (p *Plan) drawSlowdown(d draws) {
 	default:
 		p.Slowdown.SyncNanos = upTo(time.Second)
 	}
-	p.EndNanos = p.QuietAtNanos + int64(slowRecovery+slowService)
+	p.EndNanos = end
 	p.TimeoutNanos = int64(slowClientTimeout)
 	p.OpsPerSecond = min(p.OpsPerSecond, slowOpsPerSecond)
 
