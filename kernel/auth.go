@@ -10,8 +10,8 @@ import (
 )
 
 // ReplaceAccess replaces all users, roles and tokens. It fails with CodeAccessChanged unless Access.Revision is still
-// the current revision, which it then increments. It revokes the leases without keys of the users and tokens that it
-// removes.
+// the current revision, which it then increments. It revokes the long leases without keys of the users and tokens that
+// it removes.
 type ReplaceAccess struct{ Access access.Access }
 
 // NewReplaceAccess returns the command that installs a, a modified copy of the current Access.
@@ -45,8 +45,12 @@ func (r *ReplaceAccess) apply(s *State) Result {
 	return Result{}
 }
 
-// revokeAbandonedLeases revokes the leases without keys whose owners are missing from next, the new users and roles.
+// maxAbandonedTTL is the longest TTL, in seconds, of a lease without keys that outlives its owner.
+const maxAbandonedTTL = 3600
+
+// revokeAbandonedLeases revokes the long leases without keys whose owners are missing from next, the new users and roles.
 // They could otherwise occupy the quota for a century. A lease with keys remains, because deleting a user deletes no keys.
+// So does a short one: it expires soon, and its client may be about to use it under another name.
 func (s *State) revokeAbandonedLeases(next *access.Access) {
 	removed := map[string]bool{}
 	for owner := range s.v3.Leases.Owners() {
@@ -58,7 +62,7 @@ func (s *State) revokeAbandonedLeases(next *access.Access) {
 		return
 	}
 	for l := range s.v3.Leases.Copy().All() {
-		if removed[l.Owner] && !s.v3.Keys.HasLeased(l.ID) {
+		if removed[l.Owner] && l.TTL > maxAbandonedTTL && !s.v3.Keys.HasLeased(l.ID) {
 			s.v3.Leases.Revoke(l.ID)
 		}
 	}

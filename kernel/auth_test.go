@@ -285,7 +285,7 @@ func TestLeasesAreLimitedUnlessOwnerMayWriteRange(t *testing.T) {
 	}
 }
 
-func TestRemovingOwnerRevokesItsLeasesWithoutKeys(t *testing.T) {
+func TestRemovingOwnerRevokesItsLongLeasesWithoutKeys(t *testing.T) {
 	l := newLeader(t)
 	l.v3(&GrantLease{ID: 1, TTL: 60})
 	a := (&access.Access{Enabled: true}).WithToken(access.Token{ID: "t", Hash: "h", Role: "app"}, 0)
@@ -294,6 +294,9 @@ func TestRemovingOwnerRevokesItsLeasesWithoutKeys(t *testing.T) {
 	}
 	l.must(NewReplaceAccess(a))
 	l.v3(l.grantAs("ann", 2), l.grantAs("ann", 3), l.grantAs("bob", 4), l.grantAs(access.TokenPrefix+"t", 5))
+	short := l.grantAs("ann", 6)
+	short.TTL = maxAbandonedTTL
+	l.v3(short)
 	l.v3(&V3Write{V3Header: V3Header{AccessRevision: 1}, Op: &mvcc.Put{Key: "k", Lease: 3}})
 	l.s = restored(t, snapshotBytes(t, l.s))
 	leaseIDs := func() (ids []int64) {
@@ -304,8 +307,8 @@ func TestRemovingOwnerRevokesItsLeasesWithoutKeys(t *testing.T) {
 	}
 
 	l.must(NewReplaceAccess(l.s.Access().WithoutUser("ann")))
-	assert.Equal(t, []int64{1, 3, 4, 5}, leaseIDs())
+	assert.Equal(t, []int64{1, 3, 4, 5, 6}, leaseIDs())
 	assert.NotNil(t, l.s.V3().Keys.Get("k"))
 	l.must(NewReplaceAccess(l.s.Access().WithoutToken("t")))
-	assert.Equal(t, []int64{1, 3, 4}, leaseIDs())
+	assert.Equal(t, []int64{1, 3, 4, 6}, leaseIDs())
 }
