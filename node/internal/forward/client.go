@@ -22,9 +22,10 @@ var ErrConnectionLost = errors.New("lost the connection to the leader")
 type Follower interface {
 	// LeaderAddr returns the address of the leader, or "" if there is none or it is this member.
 	LeaderAddr() string
-	// Dial opens a forwarding connection to a member's peer port. DialTimeout limits how long that may take.
+	// Dial opens a forwarding connection to a member's peer port.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
-	DialTimeout() time.Duration
+	// ElectionTimeout limits a dial, and the wait for a response from a former leader.
+	ElectionTimeout() time.Duration
 	// AppliedIndex returns the index of the last applied log entry.
 	AppliedIndex() uint64
 }
@@ -39,6 +40,7 @@ type Client struct {
 	mu      sync.Mutex
 	addr    string // leader address used by conn or dialing
 	conn    *leaderConn
+	former  *leaderConn // the most recently retired connection, or nil
 	dialing *pendingDial
 	closed  bool
 	wg      sync.WaitGroup
@@ -69,28 +71,40 @@ func (c *Client) Close() {
 	c.wg.Wait()
 
 	c.mu.Lock()
-	conn := c.conn
+	conns := []*leaderConn{c.conn, c.former}
 	c.conn = nil
+	c.former = nil
 	c.mu.Unlock()
-	if conn != nil {
-		conn.fail(request.ErrStopped)
-		<-conn.readerDone
+	for _, conn := range conns {
+		if conn != nil {
+			conn.fail(request.ErrStopped)
+			<-conn.readerDone
+		}
 	}
 }
 
-// SetLeader closes the connection if addr is a new leader, because the former leader may never respond. If addr is
-// empty, the connection is kept, because the leader may not have changed.
+// SetLeader retires the connection if addr is a new leader. If addr is empty, the connection is kept, because the
+// leader may not have changed.
 func (c *Client) SetLeader(addr string) {
 	c.mu.Lock()
+	defer c.mu.Unlock()
+	if addr != "" && addr != c.addr {
+		c.retireConn()
+	}
+}
+
+// retireConn stops using the current connection, if there is one. The caller must hold mu.
+func (c *Client) retireConn() {
 	conn := c.conn
-	stale := conn != nil && addr != "" && addr != c.addr
-	if stale {
-		c.conn = nil
+	c.conn = nil
+	if conn == nil || !conn.alive() {
+		return
 	}
-	c.mu.Unlock()
-	if stale {
-		conn.fail(errLeaderChanged)
+	if c.former != nil {
+		c.former.fail(errLeaderChanged)
 	}
+	c.former = conn
+	conn.retire(c.follower.ElectionTimeout())
 }
 
 var errLeaderChanged = errors.New("the leader changed")
@@ -125,7 +139,7 @@ func (c *Client) connect(ctx context.Context) (*leaderConn, error) {
 }
 
 // connection returns either the open connection to addr or the pending dial that opens it. If there is neither, it
-// closes any previous connection and starts a dial. It never blocks.
+// retires any previous connection and starts a dial. It never blocks.
 func (c *Client) connection(addr string) (*leaderConn, *pendingDial, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -138,10 +152,7 @@ func (c *Client) connection(addr string) (*leaderConn, *pendingDial, error) {
 	if c.addr == addr && c.dialing != nil {
 		return nil, c.dialing, nil
 	}
-	if c.conn != nil {
-		c.conn.fail(errLeaderChanged)
-		c.conn = nil
-	}
+	c.retireConn()
 	dial := &pendingDial{done: make(chan struct{})}
 	c.addr = addr
 	c.dialing = dial
@@ -154,7 +165,7 @@ func (c *Client) connection(addr string) (*leaderConn, *pendingDial, error) {
 // the client's current one, unless a dial to a new leader has superseded this dial.
 func (c *Client) completeDial(addr string, dial *pendingDial) {
 	defer c.wg.Done()
-	ctx, cancel := context.WithTimeout(context.Background(), c.follower.DialTimeout())
+	ctx, cancel := context.WithTimeout(context.Background(), c.follower.ElectionTimeout())
 	defer cancel()
 	nc, err := c.follower.Dial(ctx, addr)
 	c.mu.Lock()
@@ -272,11 +283,14 @@ type leaderConn struct {
 	notices    *CommitNotices
 	out        *frameWriter
 	readerDone chan struct{}
+	// retired is closed once there is a new leader. retiredTimeout is set before that.
+	retired        chan struct{}
+	retiredTimeout time.Duration
 
 	mu      sync.Mutex
 	lastID  uint64
 	waiting map[uint64]chan frame // keyed by request ID
-	broken  error
+	broken  error                 // why no more requests can be sent
 }
 
 func newLeaderConn(nc net.Conn, counters *clientCounters, notices *CommitNotices) *leaderConn {
@@ -285,6 +299,7 @@ func newLeaderConn(nc net.Conn, counters *clientCounters, notices *CommitNotices
 		counters:   counters,
 		notices:    notices,
 		readerDone: make(chan struct{}),
+		retired:    make(chan struct{}),
 		waiting:    map[uint64]chan frame{},
 	}
 	c.out = newFrameWriter(nc, c.fail)
@@ -296,6 +311,34 @@ func (c *leaderConn) alive() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.broken == nil
+}
+
+// retire rejects new requests, and closes the connection once the outstanding ones have completed. It must be called at
+// most once.
+//
+// A follower can learn of a new leader before it has read the former leader's responses. They are worth waiting for:
+// a leader rejects commands during a leadership transfer, and only a rejected command can be sent again. However, a
+// failed leader never responds, so each command waits only until timeout has passed since it was sent. After a
+// failure, the election has used up most or all of that time.
+func (c *leaderConn) retire(timeout time.Duration) {
+	c.mu.Lock()
+	if c.broken == nil {
+		c.broken = errLeaderChanged
+	}
+	c.mu.Unlock()
+	c.retiredTimeout = timeout
+	close(c.retired)
+	c.closeIfDrained()
+}
+
+// closeIfDrained closes a retired connection that has no outstanding requests.
+func (c *leaderConn) closeIfDrained() {
+	c.mu.Lock()
+	drained := c.broken != nil && len(c.waiting) == 0
+	c.mu.Unlock()
+	if drained {
+		c.fail(errLeaderChanged)
+	}
 }
 
 // fail closes the connection and fails all outstanding requests with ErrUnknown.
@@ -334,6 +377,7 @@ func (c *leaderConn) roundTrip(ctx context.Context, kind byte, body []byte) (fra
 	id := c.lastID
 	c.waiting[id] = ch
 	c.mu.Unlock()
+	defer c.closeIfDrained()
 
 	if !c.out.tryWrite(frame{kind: kind, id: id, body: body}) {
 		// Keep the connection: closing it would fail all outstanding requests with ErrUnknown.
@@ -342,22 +386,41 @@ func (c *leaderConn) roundTrip(ctx context.Context, kind byte, body []byte) (fra
 		return frame{}, request.ErrBusy
 	}
 	c.counters.forwards.Add(1)
-	select {
-	case got, ok := <-ch:
-		if !ok {
-			return frame{}, fmt.Errorf("%w (%w)", request.ErrUnknown, ErrConnectionLost)
+
+	sentAt := time.Now()
+	retired := c.retired
+	var expired <-chan time.Time
+	for {
+		select {
+		case got, ok := <-ch:
+			if !ok {
+				return frame{}, fmt.Errorf("%w (%w)", request.ErrUnknown, ErrConnectionLost)
+			}
+			return got, nil
+		case <-ctx.Done():
+			c.forget(id)
+			return frame{}, fmt.Errorf("%w (%w)", request.ErrUnknown, ctx.Err())
+		case <-retired:
+			retired = nil
+			var timeLeft time.Duration // a read need not wait, because it can be sent again
+			if kind == framePropose {
+				timeLeft = c.retiredTimeout - time.Since(sentAt)
+			}
+			expired = time.After(timeLeft)
+		case <-expired:
+			c.forget(id) // the next iteration receives from ch
 		}
-		return got, nil
-	case <-ctx.Done():
-		c.forget(id)
-		return frame{}, fmt.Errorf("%w (%w)", request.ErrUnknown, ctx.Err())
 	}
 }
 
+// forget closes the response channel of a request, unless the request has already been completed.
 func (c *leaderConn) forget(id uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.waiting, id)
+	if responseCh, ok := c.waiting[id]; ok {
+		delete(c.waiting, id)
+		close(responseCh)
+	}
 }
 
 // read reads frames until the connection fails. It records commit notices, and passes each response to the request that

@@ -36,9 +36,9 @@ func (fakeLeader) Submit(_ []byte, done func(request.Result, error)) error {
 
 type fakeFollower struct{ transport.Network }
 
-func (fakeFollower) LeaderAddr() string         { return leaderAddr }
-func (fakeFollower) DialTimeout() time.Duration { return testTimeout }
-func (fakeFollower) AppliedIndex() uint64       { return 0 }
+func (fakeFollower) LeaderAddr() string             { return leaderAddr }
+func (fakeFollower) ElectionTimeout() time.Duration { return testTimeout }
+func (fakeFollower) AppliedIndex() uint64           { return 0 }
 
 // newTestClient starts a server for leader, and returns a client for it.
 func newTestClient(t *testing.T, leader Leader) *Client {
@@ -66,6 +66,81 @@ func TestProposeReturnsLeaderResult(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 9, result.LogIndex)
 	require.EqualValues(t, 9, client.notices.index)
+}
+
+// slowLeader leaves it to the test to complete each command, and blocks reads until they time out.
+type slowLeader struct {
+	fakeLeader
+	submitted chan func(request.Result, error)
+}
+
+func (l slowLeader) Submit(_ []byte, done func(request.Result, error)) error {
+	l.submitted <- done
+	return nil
+}
+
+func (slowLeader) ReadIndex(ctx context.Context) (kernel.LogIndex, error) {
+	<-ctx.Done()
+	return 0, request.ErrNoLeader
+}
+
+// A command that is outstanding when the leader changes still gets the former leader's response. The connection is
+// closed afterward.
+func TestCommandOutlivesLeaderChange(t *testing.T) {
+	for _, row := range []struct {
+		name     string
+		age      time.Duration // of the command when the leader changes
+		responds bool
+		closes   bool // the client is closed
+		want     error
+		wantWait time.Duration
+	}{
+		{name: "applied", responds: true},
+		{name: "rejected", responds: true, want: request.ErrNoLeader},
+		{name: "no response", age: time.Second, want: request.ErrUnknown, wantWait: testTimeout - time.Second},
+		{name: "no response during a whole election", age: testTimeout, want: request.ErrUnknown},
+		{name: "closed", closes: true, want: request.ErrUnknown},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				leader := slowLeader{submitted: make(chan func(request.Result, error))}
+				client := newTestClient(t, leader)
+				command := encodedSet(t)
+				outcome := make(chan error)
+				go func() {
+					_, err := client.Propose(t.Context(), command)
+					outcome <- err
+				}()
+				done := <-leader.submitted
+				conn := client.conn
+				time.Sleep(row.age)
+
+				changedAt := time.Now()
+				client.SetLeader("n2:2380")
+				synctest.Wait()
+				if row.responds {
+					done(request.Result{LogIndex: 9, Term: 2}, row.want)
+				}
+				if row.closes {
+					client.Close()
+				}
+				require.ErrorIs(t, <-outcome, row.want)
+				<-conn.readerDone
+				require.Equal(t, row.wantWait, time.Since(changedAt))
+			})
+		})
+	}
+}
+
+func TestReadDoesNotWaitForFormerLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := newTestClient(t, slowLeader{})
+		time.AfterFunc(time.Second, func() { client.SetLeader("n2:2380") })
+		began := time.Now()
+		_, err := client.ReadIndex(t.Context())
+		require.ErrorIs(t, err, request.ErrNoLeader)
+		require.Equal(t, time.Second, time.Since(began))
+	})
 }
 
 func TestForwardingFailsWithTooManyOutstandingRequests(t *testing.T) {

@@ -57,8 +57,7 @@ type forwardFollower struct{ r *Replica }
 func (f forwardFollower) LeaderAddr() string   { return f.r.leader.otherLeader() }
 func (f forwardFollower) AppliedIndex() uint64 { return f.r.state.appliedIndex.Load() }
 
-// DialTimeout returns the election timeout, because a new leader may have been elected by then.
-func (f forwardFollower) DialTimeout() time.Duration { return f.r.timing.ElectionTimeout() }
+func (f forwardFollower) ElectionTimeout() time.Duration { return f.r.timing.ElectionTimeout() }
 
 func (f forwardFollower) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return f.r.peers.Dial(ctx, addr, transport.ProtoMember)

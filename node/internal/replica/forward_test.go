@@ -62,9 +62,9 @@ type anonymousFollower struct {
 	leader string
 }
 
-func (f anonymousFollower) LeaderAddr() string         { return f.leader }
-func (f anonymousFollower) DialTimeout() time.Duration { return testTimeout }
-func (f anonymousFollower) AppliedIndex() uint64       { return 0 }
+func (f anonymousFollower) LeaderAddr() string             { return f.leader }
+func (f anonymousFollower) ElectionTimeout() time.Duration { return testTimeout }
+func (f anonymousFollower) AppliedIndex() uint64           { return 0 }
 
 func (f anonymousFollower) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	c, _, err := transport.DialProto(ctx, f.Network, addr, transport.ProtoMember, f.Identity)
