@@ -22,8 +22,8 @@ const (
 	// MaxSnapshotMetaBytes limits a snapshot's metadata, whose size depends only on the number of members.
 	MaxSnapshotMetaBytes = 1 << 20
 
-	// readAheadBytes is the minimum size of a read from a segment. Lagging followers read sequentially.
-	readAheadBytes = 64 << 10
+	// readAheadBytes limits a read of several records from a segment. A restart and lagging followers read sequentially.
+	readAheadBytes = 256 << 10
 	// scratchBytes is the largest encoding buffer that is kept for the next StoreLogs call.
 	scratchBytes = 4 << 20
 )

@@ -133,6 +133,30 @@ func TestLargestEntrySurvivesReopen(t *testing.T) {
 	requireEntry(t, open(t, dir), e[0])
 }
 
+// Reading the log in order reads no byte twice, whether the entries are smaller or larger than the read-ahead.
+func TestReadAheadEndsAtRecordBoundary(t *testing.T) {
+	l := open(t, t.TempDir(), func(o *Options) { o.SegmentBytes = DefaultSegmentBytes })
+	stored := entries(1, 6, 1)
+	third := readAheadBytes / 3
+	for i, size := range []int{third, third, third, 2 * readAheadBytes, 1, 1} {
+		stored[i].Data = make([]byte, size)
+	}
+	store(t, l, stored...)
+	l.cache.clear()
+
+	var readAt []uint64
+	var readBytes int64
+	for _, e := range stored {
+		if _, cached, onDisk, _ := l.locate(e.Index); !cached {
+			readAt = append(readAt, e.Index)
+			readBytes += onDisk.end - onDisk.off
+		}
+		requireEntry(t, l, e)
+	}
+	require.Equal(t, []uint64{1, 3, 4, 5}, readAt)
+	require.EqualValues(t, l.Stats().Bytes, readBytes)
+}
+
 func TestDeleteRangeRejectsInteriorRange(t *testing.T) {
 	l := open(t, t.TempDir())
 	store(t, l, entries(1, 30, 1)...)

@@ -45,13 +45,13 @@ func (l *Log) LastIndex() (uint64, error) {
 	return next - 1, nil
 }
 
-// diskRange is the position of an entry's record on disk. It is valid as long as truncations equals Log.truncations.
+// diskRange is the position on disk of an entry's record, and of the following records that are read along with it. It
+// is valid as long as truncations equals Log.truncations.
 type diskRange struct {
 	truncations uint64
 	segment     uint64
-	off         int64 // where the record begins
-	end         int64 // where the record ends
-	size        int64 // where the segment's last published record ends
+	off         int64 // where the first record begins
+	end         int64 // where the last record ends
 }
 
 // locate returns an entry from the cache, or else its position on disk. found is false if the log does not contain the
@@ -126,8 +126,8 @@ func (l *Log) cacheEntries(entries []raft.Log, truncations uint64) bool {
 	return true
 }
 
-// readEntries reads the entry at index, and any following entries within readAheadBytes. It holds no lock, and opens
-// the file on each call; the read-ahead amortizes that cost.
+// readEntries reads the entries in a range, which begins with the entry at index. It holds no lock, and opens the file
+// on each call; the read-ahead amortizes that cost.
 func readEntries(dir string, key frameKey, index uint64, onDisk diskRange) ([]raft.Log, error) {
 	f, err := os.Open(segmentPath(dir, onDisk.segment))
 	if err != nil {
@@ -135,9 +135,7 @@ func readEntries(dir string, key frameKey, index uint64, onDisk diskRange) ([]ra
 	}
 	defer f.Close()
 
-	// Read at least the requested record, but nothing beyond the segment's last published one.
-	wantBytes := max(onDisk.end-onDisk.off, readAheadBytes)
-	buf := make([]byte, min(wantBytes, onDisk.size-onDisk.off))
+	buf := make([]byte, onDisk.end-onDisk.off)
 	if _, err := f.ReadAt(buf, onDisk.off); err != nil {
 		if err == io.EOF {
 			err = &CorruptionError{File: f.Name(), Offset: onDisk.off, Cause: "the file was truncated"}
@@ -153,7 +151,7 @@ func readEntries(dir string, key frameKey, index uint64, onDisk diskRange) ([]ra
 			if len(entries) == 0 {
 				return nil, &CorruptionError{File: f.Name(), Offset: offset, Cause: cause}
 			}
-			break // a later record is cut off by the end of buf, or corrupt; a read of that entry will report it
+			break // a later record is corrupt; a read of that entry will report it
 		}
 		entries = append(entries, entry)
 		buf = buf[recordLen:]

@@ -249,6 +249,13 @@ func (s *segmentScan) checkTail(dir string, k frameKey) error {
 	return nil
 }
 
+// rangeOf returns the position of the record of entry first+i, and of the following records that end within
+// readAheadBytes of its start. A part of a record would have to be read again.
 func (s *segment) rangeOf(i int, truncations uint64) diskRange {
-	return diskRange{truncations: truncations, segment: s.first, off: int64(s.offsets[i]), end: s.end(i), size: s.size}
+	start := int64(s.offsets[i])
+	last := i
+	for last+1 < len(s.offsets) && s.end(last+1)-start <= readAheadBytes {
+		last++
+	}
+	return diskRange{truncations: truncations, segment: s.first, off: start, end: s.end(last)}
 }
