@@ -5,6 +5,7 @@ package raftrpc
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -185,6 +186,13 @@ func appendAppendRequest(b []byte, to envelope, req *raft.AppendEntriesRequest) 
 	b = binary.AppendUvarint(b, req.PrevLogTerm)
 	b = binary.AppendUvarint(b, req.LeaderCommitIndex)
 	b = binary.AppendUvarint(b, uint64(len(req.Entries)))
+
+	// Grow the buffer once, so that large entries are not copied again for each one that follows.
+	size := 0
+	for _, l := range req.Entries {
+		size += entrySize(l)
+	}
+	b = slices.Grow(b, size)
 	for _, l := range req.Entries {
 		b = appendEntry(b, l)
 	}
