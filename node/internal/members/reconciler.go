@@ -199,7 +199,7 @@ func (r *Reconciler) changeConfiguration(rf Raft, step configurationStep, curren
 		if !ok {
 			return ErrNoSuccessor
 		}
-		return rf.Await(rf.LeadershipTransferToServer(successor.ID, successor.Address))
+		return r.roster.TransferTo(successor)
 	case stepRemove:
 		return rf.Await(rf.RemoveServer(server.ID, current.Index, r.timeout))
 	case stepDemote:

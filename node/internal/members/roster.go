@@ -38,7 +38,6 @@ type Raft interface {
 	AddNonvoter(id raft.ServerID, addr raft.ServerAddress, prevIndex uint64, timeout time.Duration) raft.IndexFuture
 	DemoteVoter(id raft.ServerID, prevIndex uint64, timeout time.Duration) raft.IndexFuture
 	RemoveServer(id raft.ServerID, prevIndex uint64, timeout time.Duration) raft.IndexFuture
-	LeadershipTransferToServer(id raft.ServerID, addr raft.ServerAddress) raft.Future
 
 	// Await waits until a future completes or the instance stops.
 	Await(raft.Future) error
@@ -60,6 +59,8 @@ type Source interface {
 	ElectionTimeout() time.Duration
 	// PeerClient returns the client for RPCs to other members.
 	PeerClient() peer.Client
+	// TransferTo transfers leadership to a voter.
+	TransferTo(successor raft.Server) error
 }
 
 // Roster is one member's view of the cluster: the member table, the raft configuration and, on the leader, follower

@@ -25,6 +25,8 @@ func (s rosterSource) LastCommandTerm() uint64        { return s.r.state.lastCom
 func (s rosterSource) ElectionTimeout() time.Duration { return s.r.timing.ElectionTimeout() }
 func (s rosterSource) PeerClient() peer.Client        { return s.r.cfg.peers() }
 
+func (s rosterSource) TransferTo(successor raft.Server) error { return s.r.transferTo(successor) }
+
 func (s rosterSource) Table() (table []kernel.Member, setUp bool) {
 	table, version, _ := s.r.Cluster()
 	return table, version != ""

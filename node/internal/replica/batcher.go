@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"runtime"
@@ -67,6 +68,7 @@ type batcher struct {
 	syncing    bool             // the last in-flight entry is not yet synced to the local log
 	overlapAt  time.Time        // earliest time to seal a small batch while an entry is in flight
 	expiring   bool             // an expire command is queued or in flight
+	pauses     int              // no batch is sealed while this is positive
 	closed     bool
 	wake       chan struct{}
 	notifier   commitNotifier
@@ -196,6 +198,35 @@ func (b *batcher) hasInflight() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.inflight) > 0
+}
+
+// drainCheckInterval is how often pause checks for entries in flight.
+const drainCheckInterval = time.Millisecond
+
+// pause stops sealing batches until resume is called. Commands are still queued. It waits until no entry is in flight,
+// or ctx is done.
+func (b *batcher) pause(ctx context.Context) (resume func()) {
+	b.mu.Lock()
+	b.pauses++
+	b.mu.Unlock()
+	for !b.isDrained() {
+		if !wait.Sleep(ctx, drainCheckInterval) {
+			break
+		}
+	}
+	return func() {
+		b.mu.Lock()
+		b.pauses--
+		b.mu.Unlock()
+		wait.Signal(b.wake)
+	}
+}
+
+// isDrained reports whether no entry is in flight or about to be submitted.
+func (b *batcher) isDrained() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.inflight) == 0 && !b.syncing
 }
 
 // isLeading reports whether the batcher is acting as the leader.
@@ -356,7 +387,7 @@ func (b *batcher) nextBatch() (l *leadership, batch []proposal, delay time.Durat
 	if delay := b.overlapDelay(); delay > 0 {
 		return nil, nil, delay
 	}
-	if len(b.queue) == 0 || !b.raftIsFree() {
+	if len(b.queue) == 0 || !b.raftIsFree() || b.pauses > 0 {
 		return nil, nil, 0
 	}
 

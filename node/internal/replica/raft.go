@@ -317,10 +317,22 @@ func (r *Replica) TransferLeadership(id uint64) error {
 	if !ok {
 		return members.ErrNoSuccessor
 	}
-	if err := rf.Await(rf.LeadershipTransferToServer(successor.ID, successor.Address)); err != nil {
+	if err := r.transferTo(successor); err != nil {
 		return fmt.Errorf("transfer leadership to %s: %w", successor.ID, err)
 	}
 	return nil
+}
+
+// transferTo transfers leadership to a voter. It first lets the writes in flight complete, for up to an election
+// timeout, because their outcome is unknown once this member has stepped down. Later writes wait in the queue, from
+// where they can be sent to the new leader.
+func (r *Replica) transferTo(successor raft.Server) error {
+	ctx, cancel := context.WithTimeout(r.ctx, r.timing.ElectionTimeout())
+	defer cancel()
+	resume := r.batcher.pause(ctx)
+	defer resume()
+	rf := r.currentRaft()
+	return rf.Await(rf.LeadershipTransferToServer(successor.ID, successor.Address))
 }
 
 // SetSnapshotEntries changes Config.SnapshotEntries at run time. Zero selects the default.

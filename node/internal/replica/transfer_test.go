@@ -1,0 +1,73 @@
+package replica
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+
+	"holdfast/kernel"
+	"holdfast/node/bubble"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// writeDuring calls action while clients write through each of the given members. Every write must succeed at the first
+// attempt. Each creates a new key below dir, so it would be rejected if it were sent again after it was applied.
+func writeDuring(t *testing.T, through []*Replica, dir string, action func()) {
+	const clientsPerMember, writesPerClient = 4, 10
+	var started, clients sync.WaitGroup
+	defer clients.Wait()
+	for client := range clientsPerMember * len(through) {
+		started.Add(1)
+		clients.Go(func() {
+			for i := range writesPerClient {
+				create := &kernel.KeyCommand{Op: kernel.OpCreate, Path: fmt.Sprintf("%s/%d-%d", dir, client, i)}
+				result, err := through[client%len(through)].Propose(t.Context(), Unprivileged(), create)
+				assert.NoError(t, err)
+				assert.Nil(t, result.Err)
+				if i == 0 {
+					started.Done()
+				}
+			}
+		})
+	}
+	started.Wait()
+	action()
+}
+
+func TestLeadershipTransferFailsNoWrites(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 4, nil)
+		for round := range 10 {
+			leader := c.live[c.leader()]
+			writeDuring(t, c.live, fmt.Sprint("/", round), func() { require.NoError(t, leader.TransferLeadership(0)) })
+		}
+	})
+}
+
+// A leader that is removed from the member table transfers its leadership first.
+func TestLeaderRemovalFailsNoWrites(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 5, func(cfg *Config) {
+			cfg.Fatal = func(err error) { assert.ErrorIs(t, err, ErrRemoved) }
+		})
+		for round := range 3 {
+			lead := c.leader()
+			leader := c.live[lead]
+			var others []*Replica
+			for _, r := range c.live {
+				if r != nil && r != leader {
+					others = append(others, r)
+				}
+			}
+			writeDuring(t, others, fmt.Sprint("/", round), func() {
+				result, err := leader.Propose(t.Context(), Internal(), &kernel.RemoveMember{ID: leader.cfg.ID})
+				require.NoError(t, err)
+				require.Nil(t, result.Err)
+				require.NoError(t, others[0].AwaitRemoval(t.Context(), leader.cfg.ID))
+				c.stop(lead)
+			})
+		}
+	})
+}
