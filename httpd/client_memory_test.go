@@ -113,23 +113,6 @@ func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 	f.eventually("no memory is counted", func() bool { return f.server.Stats().ClientMemory.Now == 0 })
 }
 
-// A body counts with the memory that is allocated for it, however little of it has arrived.
-func TestContentLengthCountsAgainstMemoryLimit(t *testing.T) {
-	const chunked = "Transfer-Encoding: chunked\r\n\r\n"
-	for name, rest := range map[string]string{
-		"length":       "Content-Length: 600000\r\n\r\na",
-		"chunk":        chunked + "927c0\r\na",
-		"second chunk": chunked + "1\r\na\r\n927c0\r\n",
-		"small chunks": chunked + strings.Repeat("400\r\n"+strings.Repeat("a", 0x400)+"\r\n", 520),
-	} {
-		t.Run(name, func(t *testing.T) {
-			f := newFixture(t, Limits{})
-			f.dial().send("PUT /version HTTP/1.1\r\nHost: h\r\n" + rest)
-			f.eventually("it is counted", func() bool { return f.server.Stats().ClientMemory.Now >= 1<<20 })
-		})
-	}
-}
-
 // liveHeap returns the bytes that are reachable in this process.
 func liveHeap() int64 {
 	var stats runtime.MemStats

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math/bits"
 	"net"
 	"os"
 	"sync"
@@ -155,8 +154,8 @@ type fasthttpConn struct {
 	cancelHijack atomic.Pointer[func()]
 	// Only fasthttp's goroutine, which reads and writes, sets these deadlines.
 	readDeadline, writeDeadline deadline
-	// received is the length of the current request so far, and allocated the memory that it occupies.
-	received, allocated int
+	// allocated is the memory that the body of the current request occupies.
+	allocated int
 	// respondBy is the deadline for the client to read the responses to its writes. Until then, the memory limit
 	// prefers to close other connections.
 	respondBy time.Time
@@ -185,16 +184,17 @@ func (c *fasthttpConn) Read(p []byte) (int, error) {
 		} else {
 			n, err = c.readRaw(p)
 		}
-		c.readErr = err
 		if n == 0 {
-			return n, err
+			c.readErr = err
+			return 0, err
 		}
+		c.readErr = nil       // an error that accompanies data is reported again by the next read
 		if !c.active.Load() { // these are the first bytes of a request
 			c.head = headNormalizer{inHead: true}
 		}
 		c.normalized = c.head.normalize(p[:n])
 		if c.normalized == nil { // p needs no change
-			return n, err
+			return n, nil
 		}
 	}
 	n := copy(p, c.normalized)
@@ -220,21 +220,9 @@ func (c *fasthttpConn) readRaw(p []byte) (int, error) {
 	if err := c.shutdownError(); err != nil {
 		return 0, err
 	}
-	// fasthttp allocates the full declared length of a body or chunk before reading it. The capacity of p is the only
-	// sign of that allocation, so account for it before the read can block.
-	if cap(p) > MaxHeadBytes {
-		c.allocated = max(c.allocated, c.received+cap(p))
-	}
-	if c.allocated >= minTrackedBytes {
-		c.server.clientMemory.set(c.serverConn, c.allocated, nil, c.respondBy)
-	}
 	n, err := c.serverConn.Read(p)
 	if n == 0 {
 		err = cmp.Or(c.shutdownError(), err)
-	}
-	c.received += n
-	if c.received > c.allocated {
-		c.allocated = 1 << bits.Len(uint(c.received)) // small chunks are copied into a buffer that doubles
 	}
 	return n, err
 }
@@ -254,7 +242,6 @@ func (c *fasthttpConn) beginRequest() bool {
 // already closed, in which case the request must not be executed.
 func (c *fasthttpConn) beginExecution() bool {
 	wasCounted := c.allocated >= minTrackedBytes
-	c.received = 0
 	c.allocated = 0
 	if wasCounted && !c.server.clientMemory.set(c.serverConn, 0, nil, time.Time{}) {
 		return false
@@ -309,7 +296,6 @@ func (c *fasthttpConn) Write(p []byte) (int, error) {
 		c.server.clientMemory.set(c.serverConn, counted, nil, c.respondBy)
 		defer c.server.clientMemory.release(c.serverConn)
 	}
-	c.received = 0
 	c.allocated = 0
 	if c.idleSince.Load() != notIdle {
 		c.setIdle() // reading a long response counts as activity

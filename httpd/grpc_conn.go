@@ -66,7 +66,6 @@ func (r *Request) CallConn() *CallConn {
 	defer calls.mu.Unlock()
 	calls.reported = c.allocated
 	r.isCall = true
-	c.received = 0
 	c.allocated = 0
 	return calls
 }

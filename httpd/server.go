@@ -68,6 +68,7 @@ func New(n *node.Node, cfg Config) *Server {
 		s.latency[i] = node.NewTimeHistogram()
 	}
 	s.http = s.newHTTP(s.handle, &s.requests)
+	s.http.StreamRequestBody = true // see fasthttpConn.receiveBody
 	s.ops = s.newHTTP(s.handleOps, &s.opsRequests)
 	s.ops.HeaderReceived = ignoreBody
 	// By default, fasthttp retains buffers of any size in connections and pools.
@@ -84,12 +85,8 @@ func (s *Server) Serving() context.Context { return s.serving }
 // newHTTP returns the fasthttp server for one port, which records its responses in counts.
 func (s *Server) newHTTP(handler fasthttp.RequestHandler, counts *requestCounts) *fasthttp.Server {
 	return &fasthttp.Server{
-		Handler: s.recoverAndCount(handler, counts),
-		ErrorHandler: func(ctx *fasthttp.RequestCtx, err error) {
-			ctx.Request.ReleaseBody(maxKeptBody)
-			s.badRequest(ctx, err)
-			counts.countMalformed(ctx.Response.StatusCode())
-		},
+		Handler:        s.recoverAndCount(handler, counts),
+		ErrorHandler:   func(ctx *fasthttp.RequestCtx, err error) { s.badRequest(ctx, err, counts) },
 		HeaderReceived: s.headReceived,
 		ConnState:      onConnState,
 		Logger:         discardLogger{},
@@ -189,6 +186,10 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 	return func(ctx *fasthttp.RequestCtx) {
 		conn, _ := ctx.Conn().(*fasthttpConn) // nil if the connection is not from our listener
 		if conn != nil {
+			if err := conn.receiveBody(&ctx.Request); err != nil {
+				s.badRequest(ctx, err, counts)
+				return
+			}
 			conn.writesKey.Store(!ctx.IsGet()) // handle clears this if the request is not for a key
 		}
 		defer func() {
@@ -253,12 +254,11 @@ func (s *connections) logPanic(recovered any) {
 	s.log.Panic("panic while serving a request", recovered)
 }
 
-// badRequest responds to a request that fasthttp could not parse or that timed out.
-func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
+// badRequest responds to a request that could not be parsed or timed out, and closes the connection.
+func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error, counts *requestCounts) {
+	defer func() { counts.countMalformed(ctx.Response.StatusCode()) }()
+	ctx.SetConnectionClose()
 	var tooLong *fasthttp.ErrSmallBuffer
-	if c, ok := ctx.Conn().(*fasthttpConn); ok && errors.As(err, new(fasthttp.ErrBrokenChunk)) {
-		err = errors.Join(err, c.readErr) // ErrBrokenChunk does not unwrap to its cause, which may be a timeout
-	}
 	switch {
 	case errors.Is(err, fasthttp.ErrBodyTooLarge):
 		s.setCORS(ctx)

@@ -1,0 +1,49 @@
+package httpd
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// A body occupies memory in proportion to what has arrived, whatever length it declares.
+func TestBodyIsAllocatedAsItArrives(t *testing.T) {
+	const chunked = "Transfer-Encoding: chunked\r\n\r\n"
+	const sent = 100 << 10
+	data := strings.Repeat("a", sent)
+	for name, rest := range map[string]string{
+		"length":       "Content-Length: 4000000\r\n\r\n" + data,
+		"chunk":        chunked + "3d0900\r\n" + data,
+		"second chunk": chunked + "1\r\na\r\n3d0900\r\n" + data,
+		"small chunks": chunked + strings.Repeat("400\r\n"+data[:0x400]+"\r\n", sent/0x400),
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, Limits{})
+			f.dial().send("PUT /version HTTP/1.1\r\nHost: h\r\n" + rest)
+			f.eventually("it is counted", func() bool { return f.server.Stats().ClientMemory.Now >= sent })
+			require.LessOrEqual(t, f.server.Stats().ClientMemory.Now, uint64(bodyGrowth*sent))
+		})
+	}
+}
+
+func TestTruncatedBodyIsNotExecuted(t *testing.T) {
+	const chunked = "Transfer-Encoding: chunked\r\n\r\n"
+	f := newFixture(t, Limits{})
+	for name, rest := range map[string]string{
+		"short body":        "Content-Length: 20\r\n\r\nvalue=a",
+		"long body":         "Content-Length: 90000\r\n\r\nvalue=" + strings.Repeat("a", 80000),
+		"within a chunk":    chunked + "9\r\nvalue=a",
+		"after a chunk":     chunked + "7\r\nvalue=a\r\n",
+		"before a chunk":    chunked,
+		"before last blank": chunked + "7\r\nvalue=a\r\n0\r\n",
+	} {
+		c := f.dial()
+		c.send("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Type: application/x-www-form-urlencoded\r\n" + rest)
+		require.NoError(t, c.Conn.(interface{ CloseWrite() error }).CloseWrite())
+		require.Equal(t, http.StatusBadRequest, c.readHeader("PUT").StatusCode, name)
+	}
+	resp, _ := f.dial().roundTrip("GET", "/v2/keys/k", "")
+	require.Equal(t, http.StatusNotFound, resp.StatusCode)
+}
