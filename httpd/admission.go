@@ -16,14 +16,14 @@ import (
 // is limited by clientMemory instead, and [Server.Shed] is the backstop for whatever neither has counted.
 type admission struct {
 	memory *fair.Budget // bytes of the requests that are executing
-	// Requests and network I/O have separate gates, so that a connection can deliver a keepalive while its other requests
-	// are waiting.
-	requests, traffic *fair.Gate
+	// requests is separate from the gates for network I/O (see port.traffic), so that a connection can deliver a keepalive
+	// while its other requests are waiting.
+	requests *fair.Gate
 }
 
 // newAdmission returns an admission with a budget of the given number of bytes.
 func newAdmission(bytes uint64) admission {
-	return admission{memory: fair.NewBudget(int(bytes)), requests: fair.NewGate(), traffic: fair.NewGate()}
+	return admission{memory: fair.NewBudget(int(bytes)), requests: fair.NewGate()}
 }
 
 const (
@@ -54,18 +54,19 @@ func (t *Ticket) Release() {
 // executed after an error, which is node.ErrBusy if the wait has exceeded the request timeout.
 func (c *serverConn) admit(ctx context.Context, client fair.Client, bytes int) (Ticket, error) {
 	a := &c.server.admission
-	ticket := Ticket{budget: a.memory, client: client, bytes: requestBytes + bytes}
-	acquired := a.memory.TryAcquire(client, ticket.bytes)
-	if acquired && a.requests.IsOpen() {
-		return ticket, nil
+	if a.requests.IsOpen() && a.memory.TryAcquire(client, requestBytes+bytes) {
+		return Ticket{budget: a.memory, client: client, bytes: requestBytes + bytes}, nil
 	}
-
 	ctx, cancel := context.WithTimeoutCause(ctx, c.server.node.RequestTimeout(), node.ErrBusy)
 	defer cancel()
-	if !acquired {
-		if err := a.memory.Acquire(ctx, client, ticket.bytes); err != nil {
-			return Ticket{}, err
-		}
+	return a.await(ctx, client, bytes)
+}
+
+// await is like [serverConn.admit], but waits until ctx is done.
+func (a *admission) await(ctx context.Context, client fair.Client, bytes int) (Ticket, error) {
+	ticket := Ticket{budget: a.memory, client: client, bytes: requestBytes + bytes}
+	if err := a.memory.Acquire(ctx, client, ticket.bytes); err != nil {
+		return Ticket{}, err
 	}
 	// The gate comes second, because one release can grant many requests.
 	if !a.requests.Pass(client, ctx.Done()) {
@@ -119,32 +120,36 @@ func (c *serverConn) user() string {
 // owner returns the connection's user and host. Unlike c.client, it may be read by any goroutine.
 func (c *serverConn) owner() fair.Client { return fair.Client{User: c.user(), Host: c.client.Host} }
 
-// awaitTraffic waits for the connection's turn to process data. It returns false if the connection is closed first. The
-// operations port never waits, so that health checks do not depend on the load.
-func (c *serverConn) awaitTraffic() bool {
-	return c.port == &c.server.opsPort || c.server.admission.traffic.Pass(c.owner(), c.lifetime.Done())
-}
+// awaitTraffic waits for the connection's turn to process data. It returns false if the connection is closed first.
+func (c *serverConn) awaitTraffic() bool { return c.port.traffic.Pass(c.owner(), c.lifetime.Done()) }
 
 // admit waits until an HTTP/1 request may be executed. If it returns false, it has responded instead.
-func (r *Request) admit(ctx *fasthttp.RequestCtx) (_ Ticket, ok bool) {
+func (r *Request) admit(ctx *fasthttp.RequestCtx) bool {
 	c, ok := r.conn.(*fasthttpConn)
 	if !ok || (r.Route != nil && r.Route.SkipsAdmission) {
-		return Ticket{}, true
+		return true
 	}
 	client := c.identify(r.KeyCaller())
-	ticket, err := c.admit(c.lifetime, client, RequestCopies*len(ctx.Request.Body()))
+	var err error
+	r.ticket, err = c.admit(c.lifetime, client, RequestCopies*len(ctx.Request.Body()))
 	if err == nil && c.beginExecution() {
-		return ticket, true
+		return true
 	}
-	ticket.Release()
 	r.Unavailable(ctx, node.ErrBusy.Error())
-	return Ticket{}, false
+	return false
 }
 
-// Yield waits for the client's turn to use the CPU. A handler calls it before it builds a large response, if it has
-// waited for the cluster since it was admitted: such requests resume in batches.
-func (r *Request) Yield() {
-	if c, ok := r.conn.(*fasthttpConn); ok {
-		c.server.admission.requests.Pass(c.owner(), c.lifetime.Done())
+// AdmitResponse waits until the client may build a response of up to the given number of bytes. A handler calls it
+// before it builds a large response, if it has waited for the cluster since it was admitted: such requests resume in
+// batches. The wait has no timeout, because the request may have been applied. AdmitResponse returns false if the
+// connection is closed first.
+func (r *Request) AdmitResponse(bytes int) bool {
+	c, ok := r.conn.(*fasthttpConn)
+	if !ok {
+		return true
 	}
+	r.ticket.Release() // waiting with a ticket could block the requests that are ahead in the queue
+	var err error
+	r.ticket, err = c.server.admission.await(c.lifetime, r.ticket.client, bytes)
+	return err == nil
 }

@@ -94,7 +94,7 @@ func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 			_, _ = io.WriteString(c,
 				fmt.Sprintf("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", len(value)+1, value))
 		} else {
-			c.send(request("GET", "/v2/keys/large", ""))
+			c.send(request("PUT", "/v2/keys/large", "refresh=true&ttl=3600"))
 		}
 		silent = append(silent, c)
 	}

@@ -51,7 +51,7 @@ func (c *countingConn) SetDeadline(time.Time) error      { c.both++; return nil 
 // SetDeadline resets what fasthttpConn remembers.
 func TestDeadlineUpdatesAreCoalesced(t *testing.T) {
 	bare := new(countingConn)
-	server := &connections{deadlineSlack: time.Second, admission: newAdmission(1)}
+	server := &connections{deadlineSlack: time.Second, clientPort: port{traffic: fair.NewGate()}}
 	c := &fasthttpConn{serverConn: server.newConn(bare, fair.Client{}, &server.clientPort)}
 	var b [1]byte
 	now := time.Unix(1000, 0)

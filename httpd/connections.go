@@ -62,17 +62,22 @@ func newConnections(n *node.Node, cfg *Config) *connections {
 		clientMemory:     newClientMemory(limits.MaxClientMemory),
 		conns:            map[*serverConn]struct{}{},
 		changed:          make(chan struct{}, 1),
-		clientPort:       port{limit: limits.MaxConns},
-		opsPort:          port{limit: MaxOpsConns},
+		clientPort:       port{limit: limits.MaxConns, traffic: fair.NewGate()},
+		opsPort:          port{limit: MaxOpsConns, traffic: fair.NewGate()},
 		grpc:             newGRPCPort(),
 		serving:          serving,
 		stopServing:      stopServing,
 	}
 }
 
-// port holds the open connections of the client port or the ops port. It is guarded by connections.mu.
+// port holds the open connections of the client port or the ops port.
 type port struct {
-	limit   int
+	limit int
+	// traffic divides the CPU time for network I/O. Each port has its own, so that health checks never wait for a turn
+	// behind the other requests of their host.
+	traffic *fair.Gate
+
+	// These fields are guarded by connections.mu.
 	conns   fair.Shares[*serverConn]
 	refused uint64 // connections that were rejected or evicted because of the limit
 }

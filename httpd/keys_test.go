@@ -2,13 +2,11 @@ package httpd
 
 import (
 	"encoding/json"
-	"io"
 	"net/url"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
 
 	"holdfast/kernel"
 )
@@ -347,31 +345,4 @@ func TestReusedBuffersDoNotExposeEarlierRequestData(t *testing.T) {
 	for range 4 {
 		<-done
 	}
-}
-
-// The response to a GET of a key is encoded once, into a buffer of the right size, even for a large
-// value.
-func TestLargeValueIsEncodedOnce(t *testing.T) {
-	f := newFixture(t, Limits{})
-	const size = 1 << 20 // beyond maxBuffered
-	f.put("/large", strings.Repeat("v", size))
-	var ctx fasthttp.RequestCtx
-	ctx.Request.Header.SetHost("h")
-	ctx.Request.SetRequestURI("/v2/keys/large")
-	f.server.handle(&ctx)
-	require.Equal(t, 200, ctx.Response.StatusCode())
-	var pieces recordedWrites
-	_, err := ctx.Response.BodyStream().(io.WriterTo).WriteTo(&pieces)
-	require.NoError(t, err)
-	require.Len(t, pieces, 1, "a listing in pieces would encode it again")
-	require.Less(t, cap(pieces[0]), size+size/16)
-	require.Contains(t, string(pieces[0]), `vv","modifiedIndex":`)
-}
-
-// recordedWrites keeps the slices that are written to it.
-type recordedWrites [][]byte
-
-func (k *recordedWrites) Write(p []byte) (int, error) {
-	*k = append(*k, p)
-	return len(p), nil
 }

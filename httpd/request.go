@@ -29,6 +29,7 @@ type Request struct {
 	server    *Server
 	conn      net.Conn
 	client    fair.Client
+	ticket    Ticket
 	certified string         // the user in the client's certificate, or ""
 	rejection error          // why a proxied request is not served
 	access    *access.Access // the permissions that a management request was checked against; nil if unknown
@@ -50,6 +51,7 @@ func (s *Server) newRequest(h *fasthttp.RequestHeader, c net.Conn, client fair.C
 }
 
 func (r *Request) release() {
+	r.ticket.Release()
 	*r = Request{Path: r.Path[:0]}
 	requests.Put(r)
 }

@@ -144,11 +144,9 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 		Error(ctx, fasthttp.StatusNotFound, "404 this API is turned off in the node's configuration")
 		return
 	}
-	ticket, ok := r.admit(ctx)
-	if !ok {
+	if !r.admit(ctx) {
 		return
 	}
-	defer ticket.Release()
 	if r.Member == nil {
 		state := s.node.State()
 		if state == node.ClientAgent && s.agent != nil {

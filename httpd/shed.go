@@ -37,7 +37,7 @@ func (s *Server) Shed(collect func()) {
 	}
 	s.disconnect(victims)
 	for _, heavy := range victims {
-		unblock := s.admission.traffic.Block(heavy.client)
+		unblock := s.clientPort.traffic.Block(heavy.client)
 		defer unblock()
 	}
 	collect()

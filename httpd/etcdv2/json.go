@@ -11,6 +11,9 @@ import (
 
 const hexDigits = "0123456789abcdef"
 
+// maxEscapeBytes is the most that one byte of a string can occupy in JSON.
+const maxEscapeBytes = len(`\u0000`)
+
 // escapedJSON is 1 for bytes that encoding/json escapes in strings (with HTML escaping) or that are not ASCII, and 0
 // for all others.
 var escapedJSON = func() (other [256]byte) {
@@ -43,6 +46,12 @@ func plainEnd(s string, i int) int {
 // and \f as \u0008 and \u000c.
 func appendString(dst []byte, s string) []byte {
 	dst = append(dst, '"')
+	dst = appendEscaped(dst, s)
+	return append(dst, '"')
+}
+
+// appendEscaped is like appendString, but omits the quotes.
+func appendEscaped(dst []byte, s string) []byte {
 	copied := 0 // s[:copied] has been appended
 	for i := plainEnd(s, 0); i < len(s); i = plainEnd(s, i) {
 		if s[i] < utf8.RuneSelf {
@@ -61,8 +70,7 @@ func appendString(dst []byte, s string) []byte {
 		}
 		i += size
 	}
-	dst = append(dst, s[copied:]...)
-	return append(dst, '"')
+	return append(dst, s[copied:]...)
 }
 
 // nonASCII returns the size of the non-ASCII character at the start of s, and its escape sequence if it needs one.
@@ -111,10 +119,15 @@ func appendNodeOpen(dst []byte, n *tree.Node, clock clustertime.Clock, removed b
 		dst = append(appendComma(dst, fieldsStart), `"value":`...)
 		dst = appendString(dst, n.Value)
 	}
+	return appendExpiration(dst, n, clock)
+}
+
+// appendExpiration appends the fields of a node that has a TTL. The root has none, so they always follow another field.
+func appendExpiration(dst []byte, n *tree.Node, clock clustertime.Clock) []byte {
 	if n.Deadline == 0 {
 		return dst
 	}
-	dst = append(appendComma(dst, fieldsStart), `"expiration":"`...)
+	dst = append(dst, `,"expiration":"`...)
 	dst = time.Unix(0, clock.UnixNano(n.Deadline)).UTC().AppendFormat(dst, time.RFC3339Nano)
 	dst = append(dst, '"')
 	if ttl := clock.TTLSeconds(n.Deadline); ttl > 0 {

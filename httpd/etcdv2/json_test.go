@@ -133,7 +133,7 @@ func naive(v *kernel.View, n *tree.Node, depth int) *jsonNode {
 // A listing has the bytes that encoding/json writes for the same tree, in one piece or in several.
 func TestDirectoryListingJSON(t *testing.T) {
 	keys := []string{"/a", "/b/c", "/b/d/e", "/b/_hidden", "/_all/x", "/b!", "/b-", "/empty/only/_h", "/z/\"q\""}
-	view := viewOf(t, keys, func(key string) string { return "v" + key })
+	view := viewOf(t, keys, func(key string) string { return strings.Repeat("é€😀\x01\x80\x80", 9) + key })
 	for _, path := range []string{"/", "/b", "/b/d", "/a", "/empty", "/_all", "/z"} {
 		for _, recursive := range []bool{false, true} {
 			node, refused := view.Get(path)
@@ -160,6 +160,21 @@ func TestDirectoryListingJSON(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestLargeValueIsEncodedInPieces(t *testing.T) {
+	const size, limit = 1 << 20, 32 << 10
+	view := viewOf(t, []string{"/large"}, func(string) string { return strings.Repeat("\x01", size) })
+	node, failure := view.Get("/large")
+	require.Nil(t, failure)
+	total := 0
+	w := lister{view: view.View, emit: func(piece []byte) error {
+		total += len(piece)
+		require.Less(t, len(piece), 3*limit)
+		return nil
+	}}
+	w.list(node, limit)
+	require.Greater(t, total+len(w.out), maxEscapeBytes*size)
 }
 
 // The memory of a listing does not grow with the store. The listing ends when it cannot be sent.

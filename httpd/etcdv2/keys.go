@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"math"
 	"slices"
 	"sync"
 
@@ -111,7 +110,7 @@ func (x *exchange) write(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	result, err := r.Member.Write(context.Background(), r.KeyCaller(), &request.command, request.trailingSlash)
 	switch {
 	case err == nil:
-		x.sendEvent(ctx, &result)
+		x.sendEvent(ctx, r, &result)
 	case errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed):
 		limitErr := tooLarge(&request.command)
 		sendError(ctx, limitErr)
@@ -125,7 +124,7 @@ func (x *exchange) write(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 }
 
 // sendEvent responds to a successful write with the event that it caused.
-func (x *exchange) sendEvent(ctx *fasthttp.RequestCtx, result *node.Result) {
+func (x *exchange) sendEvent(ctx *fasthttp.RequestCtx, r *httpd.Request, result *node.Result) {
 	event := result.Event
 	setsNewKey := event.Action == tree.ActionSet && !result.Replaced
 	if event.Action == tree.ActionCreate || setsNewKey {
@@ -135,7 +134,11 @@ func (x *exchange) sendEvent(ctx *fasthttp.RequestCtx, result *node.Result) {
 	setIndices(&ctx.Response.Header, event.Index, result.LogIndex, result.Term)
 	x.out = x.out[:0]
 	if !actionOnly {
-		x.out = slices.Grow(x.out, eventBytes(event))
+		size := eventBytes(event)
+		if size > httpd.ChunkBytes && !r.AdmitResponse(maxEscapeBytes*size) {
+			return
+		}
+		x.out = slices.Grow(x.out, size)
 	}
 	x.out = appendEvent(x.out, event, actionOnly)
 	x.send(ctx)
@@ -155,22 +158,17 @@ func (x *exchange) read(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		sendKeysError(ctx, r, err)
 		return
 	}
-	if x.request.quorum {
-		r.Yield()
-	}
 	root := found.Node
+	mayBeLarge := root.Dir || len(root.Value) > httpd.ChunkBytes
+	if x.request.quorum && mayBeLarge && !r.AdmitResponse(maxBuffered) {
+		return
+	}
 	view := &found.View
 	setIndices(&ctx.Response.Header, view.Index, view.AppliedIndex, view.Term)
 
 	// Try to encode the whole response in memory first.
 	buffered := lister{view: view.View, recursive: x.request.recursive, visible: found.Visible, out: x.out[:0]}
-	limit := maxBuffered
-	if !root.Dir {
-		// A key is always sent in one piece, so a limit would only encode a large value twice.
-		limit = math.MaxInt
-		buffered.out = slices.Grow(buffered.out, nodeBytes+len(root.Path)+len(root.Value))
-	}
-	buffered.list(root, limit)
+	buffered.list(root, maxBuffered)
 	x.out = buffered.out
 
 	if buffered.tooLong {

@@ -2,6 +2,7 @@ package etcdv2
 
 import (
 	"io"
+	"unicode/utf8"
 
 	"github.com/valyala/fasthttp"
 
@@ -33,12 +34,47 @@ func (w *lister) list(n *tree.Node, limit int) {
 
 // appendNode encodes n and, if withChildren is set, its children. It returns false if the listing must stop.
 func (w *lister) appendNode(n *tree.Node, withChildren bool) bool {
+	if len(n.Value) > w.limit {
+		return w.appendLargeKey(n)
+	}
 	w.out = appendNodeOpen(w.out, n, w.view.Clock, false /* removed */)
 	if n.Dir && withChildren && !w.appendChildren(n.Path) {
 		return false
 	}
 	w.out = appendNodeClose(w.out, n)
 	return w.flushIfLarge()
+}
+
+// appendLargeKey is appendNode for a value that exceeds the limit by itself. It encodes the value in pieces.
+func (w *lister) appendLargeKey(n *tree.Node) bool {
+	if w.emit == nil {
+		w.tooLong = true
+		return false
+	}
+	w.out = append(w.out, `{"key":`...)
+	w.out = appendString(w.out, n.Path)
+	w.out = append(w.out, `,"value":"`...)
+	for rest := n.Value; rest != ""; {
+		end := pieceEnd(rest, w.limit/4)
+		w.out = appendEscaped(w.out, rest[:end])
+		rest = rest[end:]
+		if !w.flushIfLarge() {
+			return false
+		}
+	}
+	w.out = append(w.out, '"')
+	w.out = appendExpiration(w.out, n, w.view.Clock)
+	w.out = appendNodeClose(w.out, n)
+	return true
+}
+
+// pieceEnd returns the first position after offset at which s can be split without dividing a character.
+func pieceEnd(s string, offset int) int {
+	end := min(offset+1, len(s))
+	for end < min(offset+utf8.UTFMax, len(s)) && !utf8.RuneStart(s[end]) {
+		end++
+	}
+	return end
 }
 
 // appendChildren encodes the "nodes" field of a directory, unless it has no visible children. It returns false if the
