@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime"
 	"strconv"
+	"time"
 
 	"holdfast/httpd"
 	"holdfast/kernel"
@@ -139,13 +140,18 @@ func (h handler) serveHashes(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		history.Hash, applied))
 }
 
+// hashPauseFactor is the pause after hashing the state, as a multiple of the time that the hashing took. The request needs
+// no credentials, so it may use at most a quarter of a CPU.
+const hashPauseFactor = 3
+
 // sendCurrentHashes responds with the history hash and the hash of the whole current state. Hashing the state is
 // expensive, so requests take turns.
 func (h handler) sendCurrentHashes(ctx *fasthttp.RequestCtx, r *httpd.Request, applied kernel.LogIndex) {
 	if !r.AwaitTurn(ctx, h.stateHashes) {
 		return
 	}
-	defer h.stateHashes.Release()
+	began := time.Now()
+	defer func() { time.AfterFunc(hashPauseFactor*time.Since(began), h.stateHashes.Release) }()
 	stateHash, history := r.Member.StateHash()
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
 	ctx.Response.SetBodyString(fmt.Sprintf(`{"index":%d,"history_hash":"%016x","state_hash":%q,"applied":%d}`+"\n",
