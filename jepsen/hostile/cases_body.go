@@ -43,7 +43,7 @@ func bodyCases() []Case {
 			}, strings.Repeat("1\r\na\r\n", 200)),
 		},
 		requests("false lengths", 8, "%d times each: a Content-Length that is wrong, malformed or repeated", []request{
-			{text: formHead + "Content-Length: 104857600\r\n\r\nvalue", response: tooLong},
+			{text: formHead + "Content-Length: 104857600\r\n\r\n" + data, response: tooLong},
 			{text: formHead + "Content-Length: 100\r\n\r\nvalue", response: tooSlow},
 			{text: formHead + "Content-Length: 99999999999999999999\r\n\r\nvalue", response: bad},
 			{text: formHead + "Content-Length: -5\r\n\r\nvalue", response: bad},

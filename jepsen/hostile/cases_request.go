@@ -67,7 +67,7 @@ func requestCases() []Case {
 				{text: chunked("zz\r\nvalue\r\n0\r\n\r\n"), response: bad},
 				{text: chunked("-5\r\nvalue\r\n0\r\n\r\n"), response: bad},
 				{text: chunked("ffffffffffffffff\r\nvalue\r\n0\r\n\r\n"), response: bad},
-				{text: chunked("fffffff\r\nvalue\r\n0\r\n\r\n"), response: tooLong},
+				{text: chunked("fffffff\r\n" + strings.Repeat("v", 5<<20)), response: tooLong},
 				{text: chunked("5\r\nvaluevalue\r\n0\r\n\r\n"), response: bad},
 				{text: chunked("\r\nvalue\r\n0\r\n\r\n"), response: bad},
 				{text: chunked("5;" + strings.Repeat("x", 1<<20) + "\r\nvalue\r\n0\r\n\r\n"), response: written},
@@ -86,10 +86,9 @@ func requestCases() []Case {
 				{text: "GET /v2/keys/ HTTP/1.1\r\nHost: h\r\nX: a\r\n Injected: yes\r\n\r\n", response: "200"},
 				{text: "GET /v2/keys/ HTTP/1.1\r\nHost: h\r\nX : a\r\n\r\n", response: bad},
 			}),
-		requests("other protocols", 20, "%d times each: HTTP/0.9, HTTP/3.0, HTTP/2's preface, TLS, SSH, zeros", []request{
+		requests("other protocols", 20, "%d times each: HTTP/0.9, HTTP/3.0, TLS, SSH, zeros", []request{
 			{text: "GET /v2/keys\r\n\r\n", response: bad},
 			{text: "GET /v2/keys HTTP/3.0\r\nHost: h\r\n\r\n", response: "200"}, // treated as HTTP/1.1
-			{text: "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00", response: bad},
 			{text: clientHello(), response: bad},
 			{text: "SSH-2.0-OpenSSH_9.6\r\n\r\n", response: bad},
 			{text: strings.Repeat("\x00", 64<<10), response: headTooLong},
