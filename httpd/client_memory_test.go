@@ -84,8 +84,9 @@ func TestMemoryLimitClosesConnectionsWithWritesLast(t *testing.T) {
 // Clients that stop while they send a large body, or while they read a large response, do not keep
 // others from being served.
 func TestSlowClientsDoNotBlockOthers(t *testing.T) {
-	f := newFixture(t, Limits{MaxClientMemory: 4 << 20})
-	value := strings.Repeat("v", 1<<20)
+	const size = 250 << 10 // a longer value would be encoded while it is sent
+	f := newFixture(t, Limits{MaxClientMemory: 4 * size})
+	value := strings.Repeat("v", size)
 	f.put("/large", value)
 	var silent []net.Conn
 	for i := range 10 {
@@ -94,7 +95,7 @@ func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 			_, _ = io.WriteString(c,
 				fmt.Sprintf("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", len(value)+1, value))
 		} else {
-			c.send(request("PUT", "/v2/keys/large", "refresh=true&ttl=3600"))
+			c.send(request("GET", "/v2/keys/large", ""))
 		}
 		silent = append(silent, c)
 	}
@@ -106,7 +107,7 @@ func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 		_, body := c.roundTrip("GET", "/v2/keys/mine", "")
 		require.Contains(t, body, value)
 	}
-	require.LessOrEqual(t, f.server.Stats().ClientMemory.Now, uint64(4<<20))
+	require.LessOrEqual(t, f.server.Stats().ClientMemory.Now, uint64(4*size))
 	for _, c := range silent {
 		require.NoError(t, c.Close())
 	}
