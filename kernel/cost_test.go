@@ -132,3 +132,13 @@ func TestKeptValueIsNotHashedAgain(t *testing.T) {
 	assert.Equal(t, hashAfter("a"), hashAfter("b"))
 	assert.NotEqual(t, hashAfter("a"), hashAfter("ab"))
 }
+
+func TestFailedComparisonQuotesOnlyStartOfLargeValue(t *testing.T) {
+	l := newLeader(t)
+	start := strings.Repeat("v", maxCauseValueBytes)
+	swap := &KeyCommand{Op: OpCompareAndSwap, Path: "/k", PrevValue: "w"}
+	l.must(set("/k", start))
+	assert.Equal(t, "[w != "+start+"]", l.do(swap).Err.Cause)
+	l.must(set("/k", start+start))
+	assert.Equal(t, "[w != "+start+"...]", l.do(swap).Err.Cause)
+}

@@ -383,7 +383,7 @@ func (s *State) compare(c *KeyCommand) (*tree.Node, *Error) {
 	// List each condition that failed, in the format of etcd's error.
 	causes := make([]string, 0, 2)
 	if c.PrevValue != "" && c.PrevValue != n.Value {
-		causes = append(causes, "["+c.PrevValue+" != "+n.Value+"]")
+		causes = append(causes, "["+c.PrevValue+" != "+abbreviate(n.Value)+"]")
 	}
 	if c.PrevIndex != 0 && c.PrevIndex != n.Modified {
 		want := strconv.FormatUint(uint64(c.PrevIndex), 10)
@@ -483,6 +483,14 @@ func resolve(t *tree.Tree, path string, index tree.Index) (*tree.Node, *Error) {
 	return nil, &Error{Code: CodeKeyNotFound, Cause: path, Index: index}
 }
 
+// abbreviate returns a stored value for the cause of an error. If the value is too long, it returns its start and "...".
+func abbreviate(value string) string {
+	if len(value) <= maxCauseValueBytes {
+		return value
+	}
+	return value[:maxCauseValueBytes] + "..."
+}
+
 // DecodeConditional decodes a create, compare-and-swap or compare-and-delete command. It returns false for any other or
 // invalid command. The strings of the result point into b.
 //
@@ -516,7 +524,7 @@ func (s *State) ConditionError(c *KeyCommand) *Error {
 }
 
 // ConditionFails reports whether ConditionError would return an error. It avoids formatting the cause, which can
-// contain two large values.
+// contain a large value.
 func (s *State) ConditionFails(c *KeyCommand) bool {
 	isCompare := c.Op == OpCompareAndSwap || c.Op == OpCompareAndDelete
 	if s.checkAccessRevision(c.AccessRevision) != nil || !isCompare {

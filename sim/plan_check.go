@@ -24,7 +24,7 @@ const (
 	minPlanTick        = int64(10 * time.Millisecond) // for periodic tasks and client timeouts
 	maxPlanTick        = int64(time.Minute)
 	maxSnapshotEntries = 1 << 20
-	maxBulkBytes       = 64 << 10
+	maxBulkBytes       = 16 << 10 // a failed v2 comparison must quote the whole value
 	maxWorkloads       = 16
 	maxClients         = 64 // per workload
 	maxBoost           = 100

@@ -93,7 +93,11 @@ func sendKeysError(ctx *fasthttp.RequestCtx, r *httpd.Request, err error) {
 	if errors.Is(err, auth.ErrBusy) {
 		r.MarkDenied()
 	}
-	sendError(ctx, errorOf(err))
+	failure := errorOf(err)
+	if size := len(failure.Cause); size > httpd.ChunkBytes && !r.AdmitResponse(2*maxEscapeBytes*size) {
+		return
+	}
+	sendError(ctx, failure)
 }
 
 // write serves PUT, POST and DELETE.

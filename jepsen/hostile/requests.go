@@ -264,9 +264,12 @@ var routePayloads = map[string]func() payloads{
 	},
 	"PUT " + v2Keys: func() payloads {
 		return payloads{
-			small:       []payload{{text: []byte("value=v")}},
-			largeInput:  []payload{{uri: "/v2/keys/low/large/1", text: largeForm()}},
-			largeOutput: []payload{{uri: "/v2/keys/low/large/1?refresh=true&ttl=3600"}},
+			small:      []payload{{text: []byte("value=v")}},
+			largeInput: []payload{{uri: "/v2/keys/low/large/1", text: largeForm()}},
+			largeOutput: []payload{
+				{uri: "/v2/keys/low/large/1?refresh=true&ttl=3600"},
+				{uri: "/v2/keys/low/large/1?prevValue=other"}, // the error quotes the stored value
+			},
 		}
 	},
 	"POST " + v2Keys: only(payload{uri: "/v2/keys/low/queue", text: []byte("value=v&ttl=1")}),
