@@ -224,7 +224,7 @@ func (w *FeedResponse) encode(chunks []Chunk, ended bool) error {
 // needsSeveralWrites reports whether chunks are too large for one write, so that encodeChunks would
 // wait for the client.
 func (w *FeedResponse) needsSeveralWrites(chunks []Chunk) bool {
-	if !w.stream || w.isOneShared(chunks) {
+	if w.isOneShared(chunks) {
 		return false
 	}
 	size := 0
@@ -276,23 +276,27 @@ func (w *FeedResponse) sendEnd() {
 // after the chunks that were written, and the client continues from there.
 var errFeedEnded = errors.New("feed ended")
 
-// encodeChunks appends chunks to w.out and flushes it whenever it grows large, so each feed buffers little more than
-// one chunk. The whole batch is limited by LargeResponseTimeout.
+// encodeChunks appends chunks to w.out and flushes it whenever it grows large. A large chunk is written without a copy,
+// because many feeds may share it. The whole batch is limited by LargeResponseTimeout.
 func (w *FeedResponse) encodeChunks(chunks []Chunk) error {
 	var batchDeadline time.Time
 	for i, chunk := range chunks {
-		if w.out == nil {
-			w.out = newBuffer()
-		}
-		w.out.bytes = append(w.out.bytes, w.encoded(chunk)...)
+		rest := w.encoded(chunk)
 		chunks[i] = nil // free it, unless other responses share it
-		if len(w.out.bytes) <= MaxPooled || !w.stream {
-			continue
+		if len(rest) <= MaxPooled {
+			if w.out == nil {
+				w.out = newBuffer()
+			}
+			w.out.bytes = append(w.out.bytes, rest...)
+			rest = nil
+			if len(w.out.bytes) <= MaxPooled {
+				continue
+			}
 		}
 		if batchDeadline.IsZero() {
 			batchDeadline = time.Now().Add(LargeResponseTimeout)
 		}
-		if err := w.flushUntil(batchDeadline); err != nil {
+		if err := w.flushUntil(batchDeadline, rest); err != nil {
 			return err
 		}
 		if w.stopping.Load() {
@@ -363,14 +367,20 @@ func (w *FeedResponse) flush(mayWait bool) (done bool, err error) {
 	return true, nil
 }
 
-// flushUntil writes and releases w.out. The write fails at until or after WriteTimeout, whichever comes first.
-func (w *FeedResponse) flushUntil(until time.Time) error {
+// flushUntil writes and releases w.out, and then writes rest. It fails at until or after WriteTimeout, whichever comes
+// first.
+func (w *FeedResponse) flushUntil(until time.Time, rest []byte) (err error) {
 	if next := time.Now().Add(w.server.limits.WriteTimeout); next.Before(until) {
 		until = next
 	}
-	_, err := w.conn.writeUntil(w.out.bytes, until, true /* mayWait */)
-	w.out.release()
-	w.out = nil
+	if w.out != nil {
+		_, err = w.conn.writeUntil(w.out.bytes, until, true /* mayWait */)
+		w.out.release()
+		w.out = nil
+	}
+	if err == nil && len(rest) > 0 {
+		_, err = w.conn.writeUntil(rest, until, true /* mayWait */)
+	}
 	return err
 }
 

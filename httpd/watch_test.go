@@ -262,10 +262,10 @@ func TestEndedWatchStopsAfterCurrentWrite(t *testing.T) {
 	more := func() { w.out = &buffer{bytes: []byte("more")} }
 	until := time.Now().Add(time.Second)
 	more()
-	require.NoError(t, w.flushUntil(until))
+	require.NoError(t, w.flushUntil(until, nil))
 	require.Equal(t, until, bare.deadline, "sooner than the time for a piece")
 	more()
-	require.NoError(t, w.flushUntil(time.Now().Add(time.Hour)))
+	require.NoError(t, w.flushUntil(time.Now().Add(time.Hour), nil))
 	require.WithinRange(t, bare.deadline, until, time.Now().Add(DefaultWriteTimeout))
 }
 
