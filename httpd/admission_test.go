@@ -71,8 +71,7 @@ func TestShedDisconnectsHeaviestClient(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t, Limits{})
 		light := dialFrom(t, f.network, "light", clientAddr)
-		light.roundTrip("PUT", "/v2/keys/large", "value="+strings.Repeat("v", 1<<20))
-		for i := range 2 * minShedBytes / connBytes {
+		for i := range minShedBytes / connBytes {
 			dialFrom(t, f.network, fmt.Sprint("idle", i), clientAddr).roundTrip("GET", "/version", "")
 		}
 		f.server.Shed(func() { t.Error("no client is heavy enough") })
@@ -99,5 +98,17 @@ func TestShedDisconnectsHeaviestClient(t *testing.T) {
 		}
 		require.EqualValues(t, len(heavy), f.server.Stats().Shed)
 		require.Contains(t, <-f.logged, "low memory: closed the connections of heavy (3 connections, about 3 MiB)")
+	})
+}
+
+func TestShedDisconnectsManyLightClients(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const clients = 4 * minShedBytes / connBytes
+		f := newFixture(t, Limits{})
+		for i := range clients {
+			dialFrom(t, f.network, fmt.Sprint("host", i), clientAddr).roundTrip("GET", "/version", "")
+		}
+		f.server.Shed(func() {})
+		require.EqualValues(t, clients/2, f.server.Stats().Shed)
 	})
 }

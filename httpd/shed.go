@@ -14,7 +14,7 @@ import (
 const (
 	// connBytes is the memory that a connection is assumed to occupy without its requests.
 	connBytes = 32 << 10
-	// minShedBytes is the weight below which a client cannot be the cause of a memory shortage.
+	// minShedBytes is the weight below which clients cannot be the cause of a memory shortage.
 	minShedBytes = 1 << 20
 )
 
@@ -27,7 +27,7 @@ type heavyClient struct {
 
 // Shed frees memory when the process is about to run out of it. It closes all connections of the clients that appear to
 // hold the most, and logs who they were. It then calls collect, which should collect the garbage, and reads nothing from
-// these clients until collect returns. If no client is heavy enough to matter, Shed does nothing.
+// these clients until collect returns. If they are too light to matter, Shed does nothing.
 //
 // Shed does not rely on the accounting of memory, because it exists for the allocations that were missed.
 func (s *Server) Shed(collect func()) {
@@ -70,21 +70,23 @@ func (s *Server) weighClients() []*heavyClient {
 	return clients
 }
 
-// heaviest returns the leading clients that together have half of the weight of all clients, except for those that are
-// too light to matter.
+// heaviest returns the leading clients that together have half of the weight of all clients, or nil if they are too light
+// to matter. No single one of them needs to be heavy, because an attacker may use many addresses.
 func heaviest(clients []*heavyClient) []*heavyClient {
 	var total int64
 	for _, c := range clients {
 		total += c.weight
 	}
 	var sum int64
-	for i, c := range clients {
-		if 2*sum >= total || c.weight < minShedBytes {
-			return clients[:i]
-		}
-		sum += c.weight
+	count := 0
+	for 2*sum < total {
+		sum += clients[count].weight
+		count++
 	}
-	return clients
+	if sum < minShedBytes {
+		return nil
+	}
+	return clients[:count]
 }
 
 // disconnect closes the connections of clients, and logs the first few of them.
