@@ -245,11 +245,12 @@ func (r *Request) WhileConnected(ctx *fasthttp.RequestCtx) (work context.Context
 
 	// The only way to notice a disconnect is to keep reading. Whatever arrives is saved for fasthttp.
 	var pipelined []byte
+	room := max(maxPipelined-len(c.buffered), 0) // earlier requests may have saved data already
 	readerDone := make(chan struct{})
 	go func() {
 		defer close(readerDone)
 		defer cancel(errClientGone) // once the buffer is full, a disconnect could not be detected
-		buffer := make([]byte, maxPipelined)
+		buffer := make([]byte, room)
 		for len(pipelined) < len(buffer) {
 			n, err := c.serverConn.Read(buffer[len(pipelined):])
 			pipelined = buffer[:len(pipelined)+n]

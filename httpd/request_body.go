@@ -27,6 +27,10 @@ func (c *fasthttpConn) receiveBody(req *fasthttp.Request) error {
 	chunked := length == chunkedLength
 	if chunked {
 		length = limit + 1
+		// fasthttp adds trailers to the headers, where they could supply credentials that a proxy has not seen.
+		var original fasthttp.RequestHeader
+		req.Header.CopyTo(&original)
+		defer original.CopyTo(&req.Header)
 	}
 
 	body, err := c.readAtMost(req.BodyStream(), length)

@@ -1,11 +1,15 @@
 package httpd
 
 import (
+	"net"
 	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+
+	"holdfast/transport/fair"
 )
 
 // A body occupies memory in proportion to what has arrived, whatever length it declares.
@@ -46,4 +50,28 @@ func TestTruncatedBodyIsNotExecuted(t *testing.T) {
 	}
 	resp, _ := f.dial().roundTrip("GET", "/v2/keys/k", "")
 	require.Equal(t, http.StatusNotFound, resp.StatusCode)
+}
+
+func TestTrailersAreNotHeaders(t *testing.T) {
+	c := newFixture(t, Limits{}).dial()
+	c.send("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Type: application/x-www-form-urlencoded\r\n" +
+		"Transfer-Encoding: chunked\r\n\r\n7\r\nvalue=a\r\n0\r\nOrigin: http://other.example\r\n\r\n")
+	require.Equal(t, http.StatusCreated, c.readHeader("PUT").StatusCode, "the header would deny the request")
+}
+
+// A request that monitors its connection saves what the client sends meanwhile. Later requests must not add to that.
+func TestPipelinedDataIsBounded(t *testing.T) {
+	client, accepted := net.Pipe()
+	defer client.Close()
+	f := newFixture(t, Limits{})
+	c := &fasthttpConn{serverConn: f.server.newConn(accepted, fair.Client{}, &f.server.clientPort)}
+	go func() { _, _ = client.Write(make([]byte, 4*maxPipelined)) }()
+	var ctx fasthttp.RequestCtx
+	ctx.Init2(c, nil, false /* reduceMemoryUsage */)
+	for range 3 {
+		work, stop := new(Request).WhileConnected(&ctx)
+		<-work.Done()
+		stop()
+	}
+	require.Len(t, c.buffered, maxPipelined)
 }
