@@ -92,6 +92,9 @@ func (c *call) run() (err error) {
 		if !longRunning {
 			took = time.Since(began)
 		}
+		if errors.Is(err, node.ErrBusy) && c.conn.Context().Err() != nil {
+			err = context.Canceled // a closed connection has no share, but that is not a sign of overload
+		}
 		err = c.statusOf(err)
 		c.endScan()
 		c.conn.Hold(-c.held) // releases the memory that the call still holds

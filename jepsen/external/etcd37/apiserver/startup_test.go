@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -52,7 +53,7 @@ func TestAPIServerStartsWithManyObjects(t *testing.T) {
 	metrics, err := io.ReadAll(response.Body)
 	require.NoError(t, err)
 	assert.Contains(t, string(metrics), `grpc_code="OK"`)
-	assert.NotContains(t, string(metrics), `grpc_code="ResourceExhausted"`)
+	assert.Empty(t, regexp.MustCompile(`.*grpc_code="ResourceExhausted".*`).FindAllString(string(metrics), -1))
 	assert.Contains(t, string(metrics), "\nholdfast_http_client_memory_refused_total 0\n")
 	assert.Contains(t, string(metrics), "\nholdfast_http_low_memory_disconnects_total 0\n")
 }
