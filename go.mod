@@ -29,6 +29,7 @@ require (
 	github.com/tinylib/msgp v1.6.4
 	github.com/urfave/cli/v3 v3.14.0
 	github.com/valyala/fasthttp v1.77.0
+	go.etcd.io/bbolt v1.5.0
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.uber.org/goleak v1.3.0
 	golang.org/x/crypto v0.58.0

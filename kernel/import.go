@@ -3,6 +3,7 @@ package kernel
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
@@ -23,6 +24,23 @@ type Import struct {
 	Leases []lease.Lease
 	// Access replaces the users and roles. If it is nil, the restore leaves them unchanged.
 	Access *access.Access
+}
+
+// ImportOf returns the keys, leases, users and roles of a state. It shares the v3 keys, users and roles with s.
+func ImportOf(s *State) Import {
+	data := Import{Index: s.index, Revision: s.v3.Keys.Revision(), Keys: slices.Collect(s.v3.Keys.All())}
+	s.tree.Scan(func(_ string, n *tree.Node) bool {
+		data.Nodes = append(data.Nodes, resumeTTL(n, s.clock.now, 0))
+		return true
+	})
+	for l := range s.v3.Leases.All() {
+		l.Deadline = max(l.Deadline-int64(s.clock.now), 0)
+		data.Leases = append(data.Leases, l)
+	}
+	if s.access.Revision != 0 {
+		data.Access = s.access
+	}
+	return data
 }
 
 // Replace builds a state from the imported keys and leases and s's secrets, settings and cluster time. Restoring its

@@ -138,6 +138,17 @@ func (sn *Snapshot) WithoutRestore() {
 	sn.logins = access.NewLoginTable().View()
 }
 
+// WithoutV3Keys returns a copy that has no v3 keys and no v3 history, but still has the revision and the leases.
+func (sn *Snapshot) WithoutV3Keys() *Snapshot {
+	copied := *sn
+	revision := sn.v3.Keys.Revision()
+	copied.v3.Keys = mvcc.NewAt(revision, revision)
+	return &copied
+}
+
+// V3 returns the v3 key space of the snapshot. The caller must not modify it.
+func (sn *Snapshot) V3() V3 { return sn.v3 }
+
 // AppliedIndex returns the log index of the last entry that the snapshot includes.
 func (sn *Snapshot) AppliedIndex() LogIndex { return sn.appliedIndex }
 
@@ -146,6 +157,9 @@ func (sn *Snapshot) Index() tree.Index { return sn.index }
 
 // Access returns the users and roles in the snapshot. The caller must not modify them.
 func (sn *Snapshot) Access() *access.Access { return sn.access }
+
+// LiveBytes returns the size of the keys and leases, as the quota counts it.
+func (sn *Snapshot) LiveBytes() int64 { return sn.tree.Size() + sn.v3.size() }
 
 // Contents counts the data in a snapshot, so that a user can see what a restore would overwrite.
 type Contents struct {

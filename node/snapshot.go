@@ -25,6 +25,10 @@ const (
 	MaxSnapshots = 2
 	// minFreeBytes is the disk space that an upload must leave free, because a member stops if its log cannot grow.
 	minFreeBytes = 512 << 20
+	// scratchFactor is the most disk space that a converted snapshot is assumed to need per byte of data.
+	scratchFactor = 2
+	// scratchMarginBytes is the disk space that it must leave for the log. It is small, because the file is short-lived.
+	scratchMarginBytes = 128 << 20
 	// uploadChunkBytes is how much of an upload is written between two checks of the free disk space.
 	uploadChunkBytes = 16 << 20
 )
@@ -41,6 +45,7 @@ var (
 type Snapshot struct {
 	*replica.ExportedSnapshot
 	meta    archive.Meta
+	dir     string // the data directory
 	stopped <-chan struct{}
 	release func()
 }
@@ -63,6 +68,7 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 	s := &Snapshot{
 		ExportedSnapshot: state,
 		meta:             archive.NewMeta(state.Snapshot, state.Term, m.Status().ClusterID, time.Now()),
+		dir:              filepath.Dir(m.upload.path),
 		stopped:          m.Stopped(),
 		release:          release,
 	}
@@ -73,6 +79,27 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 // WriteArchive writes the state in the format of package archive. It fails if the member stops in the meantime.
 func (s *Snapshot) WriteArchive(w io.Writer) error {
 	return archive.Write(w, s.Snapshot, s.meta, s.stopped)
+}
+
+// CreateScratch returns a file without a name, in which the state can be converted to another format. It is in the data
+// directory or, if that lacks the disk space, in the system's temporary directory. Otherwise the error wraps ErrNoSpace.
+func (s *Snapshot) CreateScratch() (*os.File, error) {
+	needed := scratchMarginBytes + scratchFactor*s.LiveBytes()
+	for _, dir := range []string{s.dir, os.TempDir()} {
+		if free, known := freeBytes(dir); known && free < needed {
+			continue
+		}
+		file, err := os.CreateTemp(dir, "scratch-")
+		if err != nil {
+			return nil, fmt.Errorf("create temporary file: %w", err)
+		}
+		if err := os.Remove(file.Name()); err != nil {
+			return nil, errors.Join(err, file.Close())
+		}
+		return file, nil
+	}
+	return nil, fmt.Errorf(`%w: converting the snapshot needs %d MiB in %s or %s; use "holdfast snapshot save", which needs none`,
+		ErrNoSpace, needed>>20, s.dir, os.TempDir())
 }
 
 // Close releases the state. It may be called more than once.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"sync"
@@ -105,7 +106,10 @@ func startConfigured(t *testing.T, size int, limits httpd.Limits, configure func
 			ClientURLs: []string{"http://" + m.name + ":2379"},
 			Replica:    node.ReplicaConfig{ElectionTimeout: time.Second},
 		}}
-		api := Config{ProgressInterval: MinProgressInterval}
+		api := Config{
+			ProgressInterval: MinProgressInterval,
+			WriteSnapshot:    func(_ context.Context, w io.Writer, s *node.Snapshot) error { return s.WriteArchive(w) },
+		}
 		configure(i, &cfg, &api)
 		m.node = node.New(cfg)
 		require.NoError(t, m.node.Start(t.Context()))

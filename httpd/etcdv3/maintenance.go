@@ -3,9 +3,7 @@ package etcdv3
 import (
 	"bufio"
 	"cmp"
-	"crypto/sha256"
 	"hash/crc32"
-	"io"
 	"slices"
 	"time"
 
@@ -17,7 +15,6 @@ import (
 	"holdfast/httpd"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
-	"holdfast/node/archive"
 )
 
 // fullPercent is the share of the quota at which the NOSPACE alarm begins. A store rarely reaches its quota exactly,
@@ -156,10 +153,12 @@ func serveMoveLeader(c *call, r *pb.MoveLeaderRequest) error {
 	return c.send(new(message))
 }
 
-// serveSnapshot sends an archive with the trailer that etcdctl requires. Its compressed size is not known in advance,
-// so the responses do not report the remaining bytes. It needs no quorum, because etcd's recovery procedure begins with
-// a snapshot of a surviving member.
+// serveSnapshot sends the file that Config.WriteSnapshot writes. The responses do not report the remaining bytes. It needs
+// no quorum, because etcd's recovery procedure begins with a snapshot of a surviving member.
 func serveSnapshot(c *call, _ *pb.SnapshotRequest) error {
+	if c.server.cfg.WriteSnapshot == nil {
+		return status.Error(codes.Unimplemented, "this server cannot write etcd snapshots; use GET /v1/snapshot")
+	}
 	since := c.member.Sync(c.ctx)
 	snapshot, err := c.member.Snapshot(c.caller, since)
 	if err != nil {
@@ -170,25 +169,17 @@ func serveSnapshot(c *call, _ *pb.SnapshotRequest) error {
 	defer timeout.Stop()
 	_, clusterVersion := c.member.Members()
 	blobs := &blobWriter{call: c, version: clusterVersion}
-	hash := sha256.New()
-	out := bufio.NewWriterSize(io.MultiWriter(blobs, hash), pieceBytes)
-	if err := cmp.Or(snapshot.WriteArchive(out), out.Flush()); err != nil {
+	out := bufio.NewWriterSize(blobs, pieceBytes)
+	if err := cmp.Or(c.server.cfg.WriteSnapshot(c.ctx, out, snapshot), out.Flush()); err != nil {
 		return cmp.Or(blobs.err, err) // a failed send has the better status
 	}
-
-	// The trailer pads the archive to a whole block, and ends with the checksum of everything before it.
-	const block = archive.TrailerBlockBytes
-	padding := make([]byte, (block-blobs.size%block)%block)
-	hash.Write(padding)
-	_, err = blobs.Write(hash.Sum(padding))
-	return err
+	return nil
 }
 
 // blobWriter sends each write as a SnapshotResponse.
 type blobWriter struct {
 	call    *call
 	version string
-	size    int64
 	err     error
 }
 
@@ -203,6 +194,5 @@ func (w *blobWriter) Write(p []byte) (int, error) {
 	if w.err != nil {
 		return 0, w.err
 	}
-	w.size += int64(len(p))
 	return len(p), nil
 }

@@ -3,7 +3,6 @@ package etcdv3
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"io"
 	"testing"
@@ -24,7 +23,7 @@ import (
 	"holdfast/node/bubble"
 )
 
-// saveSnapshot returns the file that etcdctl would save.
+// saveSnapshot returns the file that Config.WriteSnapshot writes, which is an archive in these tests.
 func (m *member) saveSnapshot(ctx context.Context) (file []byte) {
 	stream, err := m.Snapshot(ctx, new(pb.SnapshotRequest))
 	require.NoError(m.t, err)
@@ -33,20 +32,6 @@ func (m *member) saveSnapshot(ctx context.Context) (file []byte) {
 		file = append(file, r.Blob...)
 	}
 	return file
-}
-
-func TestSnapshotCanBeRestored(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	m.put("a", []byte("1"))
-	file := m.saveSnapshot(t.Context())
-	require.Equal(t, sha256.Size, len(file)%512, "etcdctl checks this")
-	assert.Equal(t, sha256.Sum256(file[:len(file)-sha256.Size]), [sha256.Size]byte(file[len(file)-sha256.Size:]))
-	_, info, err := archive.Verify(bytes.NewReader(file))
-	require.NoError(t, err)
-	assert.EqualValues(t, 1, info.V3Keys.Count)
-	file[len(file)-1]++
-	_, _, err = archive.Verify(bytes.NewReader(file))
-	assert.ErrorIs(t, err, archive.ErrDamaged)
 }
 
 func TestMaintenanceCallsWorkAcrossCluster(t *testing.T) {

@@ -2,6 +2,8 @@ package etcdv3
 
 import (
 	"cmp"
+	"context"
+	"io"
 	"sync"
 	"time"
 
@@ -56,6 +58,9 @@ type Config struct {
 	// PingInterval is the time after which the server pings a silent client, and PingTimeout is how long it waits for
 	// the response before it closes the connection. The defaults are 2 hours and 20 seconds.
 	PingInterval, PingTimeout time.Duration
+	// WriteSnapshot writes the response to the Snapshot method, which is an etcd database file. If it is nil, the method
+	// is not implemented.
+	WriteSnapshot func(context.Context, io.Writer, *node.Snapshot) error
 }
 
 // ServerLimits returns the minimum limits with which an httpd.Server can serve every request within the given v3

@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 
 	"holdfast/kernel"
@@ -30,6 +29,18 @@ func Read(r io.Reader, restore func(meta Meta, state io.Reader) error) (Meta, er
 		return Meta{}, fmt.Errorf("read archive: %w", in.err)
 	}
 	return Meta{}, fmt.Errorf("read archive: %w", err)
+}
+
+// Load reads the state of an archive into memory. It returns the same errors as Read.
+func Load(r io.Reader) (state *kernel.State, _ Meta, _ error) {
+	meta, err := Read(r, func(_ Meta, from io.Reader) (err error) {
+		state, err = kernel.LoadSnapshot(from)
+		return err
+	})
+	if err != nil {
+		return nil, Meta{}, err
+	}
+	return state, meta, nil
 }
 
 // Verify checks an archive and returns a summary of its state. Unlike a restore, it does not check that each node's
@@ -70,13 +81,15 @@ func (s *errorTrackingReader) Read(p []byte) (int, error) {
 // read reads the files of an archive in order, verifies their checksums, and checks that nothing unexpected follows
 // them.
 func read(in io.Reader, restore func(Meta, io.Reader) error) (meta Meta, err error) {
-	inputSum := &trailerSum{Hash: sha256.New()}
-	raw := bufio.NewReaderSize(io.TeeReader(in, inputSum), bufferBytes)
+	raw := bufio.NewReaderSize(in, bufferBytes)
+	if isEtcdFile(raw) {
+		return meta, fmt.Errorf(`%w: this is an etcd snapshot, which only "holdfast snapshot restore" can convert`, ErrDamaged)
+	}
 	decompressor, err := gzip.NewReader(raw)
 	if err != nil {
 		return meta, damagedError("gzip", err)
 	}
-	decompressor.Multistream(false) // a trailer may follow the gzip stream
+	decompressor.Multistream(false) // anything after the first stream is an error
 
 	files := tar.NewReader(decompressor)
 	metaJSON, err := readFile(files, metaFile, MaxMetaBytes)
@@ -105,10 +118,17 @@ func read(in io.Reader, restore func(Meta, io.Reader) error) (meta Meta, err err
 	if err := expectPadding(decompressor); err != nil {
 		return meta, damagedError("after the last file", err)
 	}
-	if err := expectEOFOrTrailer(raw, inputSum); err != nil {
+	if err := expectEOF(raw); err != nil {
 		return meta, damagedError("after the end of the archive", err)
 	}
 	return meta, nil
+}
+
+// isEtcdFile reports whether the input has the magic number of a bbolt database.
+func isEtcdFile(r *bufio.Reader) bool {
+	const offset, magic = 16, "\xed\xda\x0c\xed"
+	start, err := r.Peek(offset + len(magic))
+	return err == nil && string(start[offset:]) == magic
 }
 
 // damagedError returns an error that wraps ErrDamaged for the named part of the archive. cause may be nil.
@@ -220,44 +240,4 @@ func checkSums(sums []byte, metaSum, stateSum [sha256.Size]byte) error {
 		return fmt.Errorf("%s: %w: checksum does not match %s", metaFile, ErrDamaged, sumsFile)
 	}
 	return fmt.Errorf("%s: %w: checksum does not match %s", stateFile, ErrDamaged, sumsFile)
-}
-
-// TrailerBlockBytes is the block size for etcd's Snapshot RPC. As etcdctl requires, the archive is zero-padded to a
-// multiple of this size and followed by the SHA-256 of the padded data.
-const TrailerBlockBytes = 512
-
-// trailerSum hashes all input except the last sha256.Size bytes, which may be the trailer's checksum.
-type trailerSum struct {
-	hash.Hash
-	last []byte
-}
-
-// Write implements io.Writer.
-func (t *trailerSum) Write(p []byte) (int, error) {
-	t.last = append(t.last, p...)
-	n := max(len(t.last)-sha256.Size, 0)
-	t.Hash.Write(t.last[:n])
-	t.last = append(t.last[:0], t.last[n:]...)
-	return len(p), nil
-}
-
-// expectEOFOrTrailer is like expectEOF, but allows the trailer of etcd's Snapshot call.
-func expectEOFOrTrailer(r io.Reader, sum *trailerSum) error {
-	rest, err := io.ReadAll(io.LimitReader(r, TrailerBlockBytes+sha256.Size))
-	if err != nil {
-		return err
-	}
-	if len(rest) == 0 {
-		return nil
-	}
-	padding := len(rest) - sha256.Size
-	if padding < 0 || padding >= TrailerBlockBytes {
-		return errTrailingData
-	}
-	// The expected trailer is the zero padding with the checksum appended.
-	trailer := sum.Sum(make([]byte, padding))
-	if !bytes.Equal(rest, trailer) {
-		return errTrailingData
-	}
-	return nil
 }

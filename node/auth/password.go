@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"golang.org/x/crypto/argon2"
+	"golang.org/x/crypto/bcrypt"
 )
 
 // MaxBytes is the maximum combined length of a user name and password. Longer credentials could exceed the request
@@ -54,7 +55,28 @@ func parseHash(hash string) (salt, sum []byte, ok bool) {
 	return salt, sum, hasPrefix && decoded && len(sum) == hashBytes
 }
 
+// MaxBcryptCost limits the cost of the bcrypt hashes that come from etcd, whose default is 10. Each step doubles the time
+// of a login, which is about a second at this limit.
+const MaxBcryptCost = 14
+
+// IsBcrypt reports whether hash is a bcrypt hash, which is the only kind that etcd can verify.
+func IsBcrypt(hash string) bool {
+	_, err := bcrypt.Cost([]byte(hash))
+	return err == nil
+}
+
+// IsSupportedHash reports whether any password can match hash.
+func IsSupportedHash(hash string) bool {
+	if cost, err := bcrypt.Cost([]byte(hash)); err == nil {
+		return cost <= MaxBcryptCost
+	}
+	_, _, ok := parseHash(hash)
+	return ok
+}
+
 func passwordMatches(hash, password string) bool {
-	salt, sum, ok := parseHash(hash)
-	return ok && subtle.ConstantTimeCompare(sum, deriveKey(password, salt)) == 1
+	if salt, sum, ok := parseHash(hash); ok {
+		return subtle.ConstantTimeCompare(sum, deriveKey(password, salt)) == 1
+	}
+	return IsSupportedHash(hash) && bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil
 }

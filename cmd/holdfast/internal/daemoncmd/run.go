@@ -139,6 +139,7 @@ func run(ctx context.Context, o Options) error {
 	})
 	defer unregister()
 
+	o.V3.WriteSnapshot = etcdSnapshotWriter(log)
 	listeners := &ports{options: &o, plain: network, secured: securedNetwork, log: log}
 	err = daemon.Run(ctx, daemon.Config{
 		Node:          n,

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/cmd/holdfast/internal/etcdfile"
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 
-	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -108,17 +108,6 @@ func call[Q, R any](
 	return method(ctx, request)
 }
 
-func keyValue(kv *mvccpb.KeyValue) *mvcc.KeyValue {
-	return &mvcc.KeyValue{
-		Key:     string(kv.Key),
-		Value:   string(kv.Value),
-		Create:  kv.CreateRevision,
-		Mod:     kv.ModRevision,
-		Version: kv.Version,
-		Lease:   kv.Lease,
-	}
-}
-
 // copyAllKeys replaces the copy with the keys at the current revision.
 func (s *v3Source) copyAllKeys(ctx context.Context) error {
 	keys := map[string]*mvcc.KeyValue{}
@@ -134,7 +123,7 @@ func (s *v3Source) copyAllKeys(ctx context.Context) error {
 		// Read all pages at the revision of the first.
 		request.Revision = cmp.Or(request.Revision, page.GetHeader().GetRevision())
 		for _, kv := range page.Kvs {
-			keys[string(kv.Key)] = keyValue(kv)
+			keys[string(kv.Key)] = etcdfile.KeyValue(kv)
 			request.Key = append(kv.Key, 0) // the next page starts right after this key
 		}
 		if !page.More {
@@ -203,7 +192,7 @@ func (s *v3Source) applyEventsUntil(ctx context.Context, until int64) error {
 			case e.Type == mvccpb.Event_DELETE:
 				delete(s.keys, string(e.Kv.Key))
 			default:
-				s.keys[string(e.Kv.Key)] = keyValue(e.Kv)
+				s.keys[string(e.Kv.Key)] = etcdfile.KeyValue(e.Kv)
 			}
 			s.revision = e.Kv.ModRevision
 			stall.Reset(s.cfg.Timeout)
@@ -303,7 +292,7 @@ func (s *v3Source) listAccess(ctx context.Context) (*access.Access, error) {
 		if err != nil {
 			return nil, err
 		}
-		a = a.WithRole(access.Role{Name: name, Ranges: rangePermissions(response.Perm)})
+		a = a.WithRole(access.Role{Name: name, Ranges: etcdfile.RangePermissions(response.Perm)})
 	}
 	users, err := call(ctx, s, api.UserList, new(pb.AuthUserListRequest))
 	if err != nil {
@@ -317,25 +306,4 @@ func (s *v3Source) listAccess(ctx context.Context) (*access.Access, error) {
 		a = withUserRoles(a, access.User{Name: name, Roles: user.Roles})
 	}
 	return a, nil
-}
-
-// rangePermissions converts the permissions of an etcd role. It drops empty ranges, which older versions of etcd accept.
-func rangePermissions(permissions []*authpb.Permission) []access.RangePermission {
-	var ranges []access.RangePermission
-	for _, p := range permissions {
-		span := mvcc.Span{Key: string(p.Key), End: string(p.RangeEnd)}
-		if !span.Single() {
-			span.Key = max(span.Key, mvcc.All.Key) // an empty start means the lowest key
-		}
-		isEmpty := span.Key == "" || !span.Contains(span.Key)
-		if isEmpty {
-			continue
-		}
-		ranges = append(ranges, access.RangePermission{
-			Span:  span,
-			Read:  p.PermType != authpb.Permission_WRITE,
-			Write: p.PermType != authpb.Permission_READ,
-		})
-	}
-	return ranges
 }

@@ -1,0 +1,24 @@
+package daemoncmd
+
+import (
+	"context"
+	"io"
+
+	"holdfast/cmd/holdfast/internal/etcdfile"
+	"holdfast/node"
+	"holdfast/node/logs"
+)
+
+// etcdSnapshotWriter returns the function that serves "etcdctl snapshot save".
+func etcdSnapshotWriter(log *logs.Logger) func(context.Context, io.Writer, *node.Snapshot) error {
+	return func(ctx context.Context, w io.Writer, s *node.Snapshot) error {
+		scratch, err := s.CreateScratch()
+		if err != nil {
+			return err
+		}
+		if notice := etcdfile.PasswordNotice(s.Access()); notice != "" {
+			log.InfoRecurring("etcd snapshot", notice)
+		}
+		return etcdfile.Write(ctx, w, scratch, s.Snapshot, s.Term)
+	}
+}

@@ -1,0 +1,189 @@
+package etcdfile
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/lease"
+	"holdfast/kernel/mvcc"
+	"holdfast/kernel/tree"
+
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/bbolt"
+)
+
+// pageBytes is the page size that bbolt chooses.
+var pageBytes = os.Getpagesize()
+
+// sampleState returns a state with both key spaces, a lease, users, and enough keys for several levels of pages.
+func sampleState(t testing.TB, keys int) *kernel.State {
+	role := access.Role{
+		Name:   "app",
+		Read:   []string{"/v2/*"},
+		Ranges: []access.RangePermission{{Span: mvcc.Prefix("key"), Read: true}},
+	}
+	data := kernel.Import{
+		Index:    5,
+		Revision: int64(keys) + 10, // the last revisions only deleted keys
+		Nodes:    []*tree.Node{{Path: "/v2", Value: "old", Created: 4, Modified: 5, Deadline: 9 * clustertime.Second}},
+		Leases:   []lease.Lease{{ID: 7, TTL: 60, Deadline: int64(20 * clustertime.Second), Owner: "ann"}},
+		Access: (&access.Access{Enabled: true}).
+			WithRole(role).
+			WithUser(access.User{Name: access.RootName}).
+			WithUser(access.User{Name: "ann", Roles: []string{"app"}}).
+			WithToken(access.Token{ID: "t", Hash: "h", Role: "app"}, 0),
+	}
+	for i := range keys {
+		data.Keys = append(data.Keys, &mvcc.KeyValue{
+			Key:     fmt.Sprintf("key%06d", i),
+			Value:   strings.Repeat("v", i*i%9000),
+			Create:  2,
+			Mod:     int64(keys-i)/3 + 2,
+			Version: int64(i) + 1,
+			Lease:   int64(i%2) * 7,
+		})
+	}
+	state, err := data.Replace(kernel.New())
+	require.NoError(t, err)
+	return state
+}
+
+func write(t testing.TB, state *kernel.State) []byte {
+	scratch, err := os.Create(filepath.Join(t.TempDir(), "scratch"))
+	require.NoError(t, err)
+	var file bytes.Buffer
+	require.NoError(t, Write(t.Context(), &file, scratch, state.Snapshot(), 3))
+	return file.Bytes()
+}
+
+func read(file []byte) (*Contents, error) { return Read(bytes.NewReader(file), int64(len(file))) }
+
+func withoutChecksum(file []byte) []byte { return file[:len(file)-sha256.Size] }
+
+// edit changes a database with bbolt, as etcd would.
+func edit(t *testing.T, file []byte, change func(*bbolt.Tx) error) []byte {
+	path := filepath.Join(t.TempDir(), "db")
+	require.NoError(t, os.WriteFile(path, withoutChecksum(file), 0o600))
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true})
+	require.NoError(t, err)
+	require.NoError(t, db.Update(change))
+	require.NoError(t, db.Close())
+	edited, err := os.ReadFile(path)
+	require.NoError(t, err)
+	return edited
+}
+
+func TestRoundTripLosesNothing(t *testing.T) {
+	for name, state := range map[string]*kernel.State{
+		"empty":                kernel.New(),
+		"one page":             sampleState(t, 3),
+		"several transactions": sampleState(t, 3000),
+	} {
+		contents, err := read(write(t, state))
+		require.NoError(t, err, name)
+		require.Empty(t, contents.Warnings, name)
+		require.Equal(t, state.Snapshot().StateHash(), contents.State.Snapshot().StateHash(), name)
+		require.Equal(t, state.V3().Keys.Revision(), contents.State.V3().Keys.Revision(), name)
+		require.EqualValues(t, 3, contents.Term, name)
+	}
+}
+
+// A user or a lease that was deleted in etcd must not return with the old copy in bucketHoldfast.
+func TestChangesInEtcdOverrideHoldfastBucket(t *testing.T) {
+	file := edit(t, write(t, sampleState(t, 2)), func(tx *bbolt.Tx) error {
+		require.NoError(t, tx.Bucket([]byte(bucketUsers)).Delete([]byte("ann")))
+		require.NoError(t, tx.Bucket([]byte(bucketLeases)).Delete(encodeNumber(7)))
+		return tx.Bucket([]byte(bucketMembers)).Put([]byte("1"), []byte("{}"))
+	})
+	contents, err := read(file)
+	require.NoError(t, err)
+	state := contents.State
+	require.True(t, state.Access().Enabled)
+	require.Nil(t, state.Access().User("ann"))
+	require.Empty(t, state.Access().Tokens)
+	require.Equal(t, sampleState(t, 0).Access().Role("app").Ranges, state.Access().Role("app").Ranges)
+	require.Zero(t, state.V3().Leases.Len())
+	require.Zero(t, state.V3().Keys.Get("key000001").Lease)
+	require.Equal(t, 1, state.View().Len(), "the v2 key is kept")
+	require.Len(t, contents.Warnings, 3, "no checksum, used by etcd, and a key without its lease")
+}
+
+func TestDamagedFileIsRejected(t *testing.T) {
+	intact := write(t, sampleState(t, 300))
+	// withBranch changes the first child of a branch page, in a file without a checksum.
+	withBranch := func(child func(page uint64) uint64) []byte {
+		file := slices.Clone(withoutChecksum(intact))
+		for page := file; len(page) > 0; page = page[pageBytes:] {
+			header, err := decodeAt[pageHeader](page, 0)
+			require.NoError(t, err)
+			if header.Flags == flagBranchPage {
+				binary.LittleEndian.PutUint64(page[headerBytes+8:], child(header.ID))
+			}
+		}
+		return file
+	}
+	flipped := slices.Clone(intact)
+	flipped[len(flipped)/2]++
+
+	for want, file := range map[string][]byte{
+		"the checksum does not match": flipped,
+		"the file is truncated":       intact[:len(intact)/2/pageBytes*pageBytes],
+		"invalid header":              bytes.Repeat(intact[:20], 100),
+		"is used twice":               withBranch(func(page uint64) uint64 { return page }),
+		"beyond the end":              withBranch(func(uint64) uint64 { return 1 << 60 }),
+		"was not written by etcd":     edit(t, intact, func(tx *bbolt.Tx) error { return tx.DeleteBucket([]byte(bucketKeys)) }),
+		"invalid revision": edit(t, intact, func(tx *bbolt.Tx) error {
+			return tx.Bucket([]byte(bucketKeys)).Put([]byte("short"), nil)
+		}),
+	} {
+		_, err := read(file)
+		require.ErrorIs(t, err, ErrDamaged, want)
+		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestWriteStopsWhenCanceled(t *testing.T) {
+	scratch, err := os.Create(filepath.Join(t.TempDir(), "scratch"))
+	require.NoError(t, err)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	require.ErrorIs(t, Write(ctx, io.Discard, scratch, sampleState(t, 3000).Snapshot(), 1), context.Canceled)
+}
+
+// FuzzRead overwrites parts of a database. Whatever Read accepts must be a valid state.
+func FuzzRead(f *testing.F) {
+	state := sampleState(f, 60)
+	fromHoldfast := withoutChecksum(write(f, state))
+	fromEtcd := bytes.ReplaceAll(fromHoldfast, []byte(bucketHoldfast), []byte("holdfasu"))
+	f.Add(false, uint32(0), []byte{}, uint32(0), []byte{})
+	f.Add(true, uint32(2*pageBytes+10), []byte{0xff, 0xff}, uint32(3*pageBytes+16), []byte{1})
+	f.Fuzz(func(t *testing.T, etcd bool, offset1 uint32, patch1 []byte, offset2 uint32, patch2 []byte) {
+		file := slices.Clone(fromHoldfast)
+		if etcd {
+			copy(file, fromEtcd)
+		}
+		copy(file[int(offset1)%len(file):], patch1)
+		copy(file[int(offset2)%len(file):], patch2)
+		contents, err := read(file)
+		if err != nil {
+			return
+		}
+		var saved bytes.Buffer
+		_, err = contents.State.Snapshot().WriteTo(&saved)
+		require.NoError(t, err)
+		_, err = kernel.LoadSnapshot(&saved)
+		require.NoError(t, err)
+	})
+}
