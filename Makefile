@@ -112,9 +112,10 @@ patroni: ## kill members while Patroni uses them (needs root, patroni and postgr
 etcd35: ## build etcd 3.5 from source, for holdfast-bench
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd35 build -trimpath -o ../../../bin/etcd35 .
 
-etcd37: ## build etcd 3.7 and its etcdctl from source, for holdfast-bench and make etcdv3
+etcd37: ## build etcd 3.7, etcdctl and etcdutl from source, for holdfast-bench and make etcdv3
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcd37 go.etcd.io/etcd/server/v3
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdctl37 go.etcd.io/etcd/etcdctl/v3
+	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdutl37 go.etcd.io/etcd/etcdutl/v3
 
 etcdv3: etcd37 ## test the v3 API with etcd 3.7, Kubernetes and other clients (see docs/testing.md; about 15 minutes)
 	$(BUILD) ./cmd/holdfast

@@ -53,8 +53,10 @@ var examples = map[string][]string{
 	"backup restore":         {"--backup-id monday --location s3://backups/tables"},
 	"recover":                {"--data-dir /var/lib/holdfast"},
 	"import": {
-		"--from http://10.0.0.9:2379",
-		"--from https://10.0.0.9:2379 --from-ca-file etcd-ca.crt --from-username root",
+		"http://10.0.0.9:2379",
+		"store.snap --prefix /service/",
+		"etcd-snapshot.db",
+		"https://10.0.0.9:2379 --from-ca-file etcd-ca.crt --from-username root",
 		"config.json",
 	},
 	"export":             {"/config", "--v3"},

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -28,7 +27,7 @@ const (
 	followInterval = time.Second
 )
 
-// sourceFlags returns the flags that apply only with --from.
+// sourceFlags returns the flags that apply only to a running etcd.
 func sourceFlags() []cli.Flag {
 	file := func(name, usage string) cli.Flag {
 		return &cli.StringFlag{Name: name, Usage: usage, TakesFile: true, Local: true}
@@ -71,34 +70,57 @@ func keySpaces(cmd *cli.Command) (v2, v3 bool) {
 
 func importCommand() *cli.Command {
 	return &cli.Command{
-		Name: "import", Category: cmdline.CategoryBackup, ArgsUsage: "[FILE]",
-		Usage: "migrate from a running etcd, or import an exported subtree",
-		Description: "With --from, the command copies etcd's keys, leases, users and roles, and follows its changes.\n" +
-			"Stop etcd's clients, and press Enter to cut over: the copy atomically replaces all keys of the\n" +
-			"cluster at --endpoints, and both stores are compared. Until then the cluster is unchanged, so\n" +
-			"an interrupted import can simply be run again. etcd is never modified.\n\n" +
-			"With FILE, or - for standard input, the command writes the keys from \"holdfast export\".\n" +
-			"Other keys are kept.\n\n" +
-			"If the target is not empty, the command prompts for confirmation. See docs/migration.md.",
+		Name: "import", Category: cmdline.CategoryBackup, ArgsUsage: "[SOURCE]",
+		Usage: "copy keys from etcd, a snapshot or an export",
+		Description: "SOURCE is the URL of a running etcd, an etcd data directory, a snapshot of etcd or Holdfast, or\n" +
+			"the output of \"holdfast export\". A file may be s3://bucket/key, or - for standard input.\n\n" +
+			"With --prefix, and for an export, the command writes the keys that differ, like any other\n" +
+			"client. Watchers see ordinary events, and all other keys are kept.\n\n" +
+			"Otherwise it atomically replaces all keys of the cluster at --endpoints, keeps their revisions\n" +
+			"and leases, and adds the source's users and roles. It first follows the changes of a running\n" +
+			"etcd: stop etcd's clients, and press Enter to cut over. Until then the cluster is unchanged,\n" +
+			"so an interrupted import can simply be run again. The source is never modified.\n\n" +
+			"The command prompts for confirmation before it overwrites keys. See docs/migration.md.",
 		Flags: slices.Concat([]cli.Flag{
-			&cli.StringFlag{Name: "from", Usage: "client `URL` of an etcd member", Local: true},
+			&cli.StringFlag{Name: "prefix", Usage: "import only the keys that start with `PREFIX`", Local: true},
 			&cli.BoolFlag{Name: "yes", Usage: "overwrite existing keys without confirmation", Local: true},
+			&cli.StringFlag{Name: "from", Usage: "client `URL` of an etcd member, in place of SOURCE", Local: true},
 		}, keySpaceFlags("import"), sourceFlags()),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
-			args, err := program.Arguments(cmd, 0, 1)
-			if err != nil {
+			if err := checkImportArguments(cmd); err != nil {
 				return err
 			}
-			hasFile := len(args) == 1
-			if hasFile == cmd.IsSet("from") { // both or neither
-				return program.Usage(cmd, "specify either --from URL or FILE")
-			}
-			if cmd.IsSet("from") {
+			if sourceURL(cmd) != "" {
 				return withClient(importEtcd)(ctx, cmd)
 			}
 			return withClient(importFile)(ctx, cmd)
 		},
 	}
+}
+
+func checkImportArguments(cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 0, 1)
+	if err != nil {
+		return err
+	}
+	hasSource := len(args) == 1
+	if hasSource == (cmd.String("from") != "") { // both or neither
+		return program.Usage(cmd, "specify either SOURCE or --from URL")
+	}
+	for _, f := range sourceFlags() {
+		if name := f.Names()[0]; cmd.IsSet(name) && sourceURL(cmd) == "" {
+			return program.Usage(cmd, "--%s applies only to a running etcd", name)
+		}
+	}
+	return nil
+}
+
+// sourceURL returns the address of the running etcd to import from, or "" if the source is a file.
+func sourceURL(cmd *cli.Command) string {
+	if source := cmd.Args().First(); strings.HasPrefix(source, "http://") || strings.HasPrefix(source, "https://") {
+		return source
+	}
+	return cmd.String("from")
 }
 
 func exportCommand() *cli.Command {
@@ -144,78 +166,19 @@ func confirmImport(ctx context.Context, cmd *cli.Command, effect string) error {
 	return nil
 }
 
-// importFile implements "import FILE", which writes the output of "holdfast export" to the cluster.
-func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	for _, f := range sourceFlags() {
-		if name := f.Names()[0]; cmd.IsSet(name) {
-			return program.Usage(cmd, "--%s is only used with --from", name)
-		}
-	}
-	name := cmd.Args().First()
-	input := cmd.Root().Reader
-	if name != stdioName {
-		opened, err := os.Open(name)
-		if err != nil {
-			return commandError("import", name, stripPath(err), "specify a readable file")
-		}
-		defer opened.Close()
-		input = opened
-	}
-	file, err := migrate.ReadFile(input)
-	if err != nil {
-		return commandError("import", name, err, `nothing was changed; specify the output of "holdfast export"`)
-	}
-	file.Select(keySpaces(cmd))
-	if !cmd.Bool("yes") {
-		if err := confirmOverwrite(ctx, cmd, c, file); err != nil {
-			return err
-		}
-	}
-	dir, err := file.ExpiringDirectory(ctx, c)
-	if err != nil {
-		return requestError("import", c, err)
-	}
-	if dir != "" {
-		err := fmt.Errorf("the imported keys would expire with the existing directory %.200q", dir)
-		return commandError("import", name, codedError{error: err, code: exitCondition},
-			`nothing was changed; remove its TTL with "holdfast updatedir --ttl 0", or remove the directory`)
-	}
-	if err := file.Write(ctx, c); err != nil {
-		return commandError("import", name, err,
-			"the preceding keys were written; fix the cause, and run the command again with --yes")
-	}
-	return write(cmd.Root().Writer, fmt.Appendf(nil, "Imported %v.\n", file))
-}
-
-// confirmOverwrite asks for confirmation if the cluster has keys under the file's prefix, in a key space that the file
-// writes to.
-func confirmOverwrite(ctx context.Context, cmd *cli.Command, c *client.Client, file *migrate.File) error {
-	state, err := migrate.Download(ctx, c)
-	if err != nil {
-		return requestError("import", c, err)
-	}
-	existing := migrate.Export(state.View(), string(file.Prefix))
-	existing.Select(len(file.V2) > 0, len(file.V3) > 0)
-	if len(existing.V2)+len(existing.V3) == 0 {
-		return nil
-	}
-	effect := fmt.Sprintf("write to the prefix %q, which already has %v", file.Prefix, existing)
-	return confirmImport(ctx, cmd, effect)
-}
-
 // sourceConfig builds the configuration of the source cluster from the flags.
 func sourceConfig(cmd *cli.Command) (cfg migrate.Config, err error) {
 	cfg = migrate.Config{Hidden: cmd.StringSlice("hidden"), Timeout: timeoutOr(cmd, sourceTimeout)}
 	cfg.V2, cfg.V3 = keySpaces(cmd)
 	cfg.Logf = func(format string, args ...any) { fmt.Fprintf(cmd.Root().ErrWriter, format+"\n", args...) }
 
-	// Parse --from like an entry of --endpoints.
-	parsed, err := client.New([]string{cmd.String("from")}, cfg.Timeout)
+	// Parse the URL like an entry of --endpoints.
+	parsed, err := client.New([]string{sourceURL(cmd)}, cfg.Timeout)
 	if err == nil {
 		cfg.URL, err = client.ParseURL(parsed.Endpoints()[0])
 	}
 	if err != nil {
-		return cfg, program.Usage(cmd, "--from must be the URL of one member, such as http://10.0.0.1:2379")
+		return cfg, program.Usage(cmd, "the source must be the URL of one member, such as http://10.0.0.1:2379")
 	}
 	files := certs.Options{
 		CAFile:   cmd.String("from-ca-file"),
@@ -226,7 +189,7 @@ func sourceConfig(cmd *cli.Command) (cfg migrate.Config, err error) {
 	case (files.CertFile == "") != (files.KeyFile == ""):
 		return cfg, program.Usage(cmd, "--from-cert-file and --from-key-file must be specified together")
 	case (files.CAFile != "" || files.CertFile != "") && cfg.URL.Scheme != "https":
-		return cfg, program.Usage(cmd, "certificates are specified for the source, but --from does not use https://")
+		return cfg, program.Usage(cmd, "certificates are specified for the source, but its URL does not use https://")
 	case cmd.IsSet("from-password-file") && cmd.String("from-username") == "":
 		return cfg, program.Usage(cmd, "--from-password-file is only used with --from-username")
 	case len(cfg.Hidden) > 0 && !cfg.V2:
@@ -245,106 +208,91 @@ func sourceConfig(cmd *cli.Command) (cfg migrate.Config, err error) {
 	return cfg, err
 }
 
-// etcdImport is the state of "import --from".
-type etcdImport struct {
-	cmd       *cli.Command
-	cfg       migrate.Config
-	target    *client.Client
-	source    *migrate.Source
-	confirmed bool // overwriting the target's keys has been confirmed
-}
-
-// importEtcd implements "import --from". It copies a running etcd, follows its changes until the user confirms the
-// cutover, loads the copy into target, and compares both stores.
-func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) (err error) {
-	migration := &etcdImport{cmd: cmd, target: target}
-	began := time.Now()
-	if migration.cfg, err = sourceConfig(cmd); err != nil {
-		return err
-	}
-	if _, err := migration.checkTarget(ctx); err != nil {
-		return err
-	}
-	if migration.source, err = migrate.Open(ctx, migration.cfg); err != nil {
-		return migration.sourceError(err)
-	}
-	defer migration.source.Close()
-	// Without --now, this is a dry run that reveals problems while the source's clients are still running.
-	copied, state, warnings, err := migration.prepare(ctx, nil)
+// importEtcd implements "import" for a running etcd.
+func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) error {
+	cfg, err := sourceConfig(cmd)
 	if err != nil {
 		return err
 	}
-	migration.cfg.Logf("Read %v in %.1fs.", copied, time.Since(began).Seconds())
-	if !cmd.Bool("now") {
-		if err := migration.follow(ctx); err != nil {
+	migration := &etcdImport{wholeImport: wholeImport{cmd: cmd, target: target, source: cfg.URL.String()}, cfg: cfg}
+	if !cmd.IsSet("prefix") { // ask before the source is read, which can take minutes
+		if _, err := migration.checkTarget(ctx); err != nil {
+			return err
+		}
+	}
+	if migration.etcd, err = migrate.Open(ctx, cfg); err != nil {
+		return migration.sourceError(err)
+	}
+	defer migration.etcd.Close()
+	if cmd.IsSet("prefix") {
+		return migration.copyPrefix(ctx, cmd.String("prefix"))
+	}
+	return migration.copyAll(ctx)
+}
+
+// etcdImport is an import from a running etcd.
+type etcdImport struct {
+	wholeImport
+	cfg  migrate.Config
+	etcd *migrate.Source
+}
+
+func (m *etcdImport) copyPrefix(ctx context.Context, prefix string) error {
+	copied, err := m.etcd.Read(ctx)
+	if err != nil {
+		return m.sourceError(err)
+	}
+	state, err := copied.Replace(kernel.New())
+	if err != nil {
+		return m.sourceError(err)
+	}
+	m.warn(copied.Warnings)
+	return importKeys(ctx, m.cmd, m.target, m.source, migrate.Export(state.View(), prefix))
+}
+
+// copyAll copies etcd, follows its changes until the user confirms the cutover, loads the copy into the target, and compares
+// both stores.
+func (m *etcdImport) copyAll(ctx context.Context) error {
+	began := time.Now()
+	// Without --now, this is a dry run that reveals problems while the source's clients are still running.
+	copied, state, err := m.read(ctx)
+	if err != nil {
+		return err
+	}
+	m.cfg.Logf("Read %v in %.1fs.", copied, time.Since(began).Seconds())
+	if !m.cmd.Bool("now") {
+		if err := m.follow(ctx); err != nil {
 			return err
 		}
 		began = time.Now()
-		if copied, state, warnings, err = migration.prepare(ctx, warnings); err != nil {
+		if copied, state, err = m.read(ctx); err != nil {
 			return err
 		}
 	}
-	if err := migrate.Load(ctx, target, state); err != nil {
-		return commandError("import", strings.Join(target.Endpoints(), ","), err,
-			`check the cluster with "holdfast status", and run the import again`)
+	if err := m.load(ctx, state); err != nil {
+		return err
 	}
-	migration.cfg.Logf("Loaded the copy into the target; comparing both stores.")
-	if err := migrate.Verify(ctx, migration.source, target, copied); err != nil {
+	m.cfg.Logf("Loaded the copy into the target; comparing both stores.")
+	if err := migrate.Verify(ctx, m.etcd, m.target, copied); err != nil {
 		if errors.Is(err, migrate.ErrDiffers) {
 			err = codedError{error: err, code: exitCondition}
 		}
 		return commandError("import", "verification", err,
 			"stop all clients of both stores, and run the import again with --yes")
 	}
-	result := map[string]any{
-		"v2Nodes":  len(copied.Nodes),
-		"v3Keys":   len(copied.Keys),
-		"leases":   len(copied.Leases),
-		"warnings": append([]string{}, warnings...),
-	}
-	return printTextOrJSON(cmd, result, fmt.Sprintf(
+	return printTextOrJSON(m.cmd, m.result(copied), fmt.Sprintf(
 		"Imported %v. Both stores are equal.\nThe cutover took %.1fs. Start the clients with the endpoints %s.\n",
-		copied, time.Since(began).Seconds(), strings.Join(target.Endpoints(), ",")))
+		copied, time.Since(began).Seconds(), strings.Join(m.target.Endpoints(), ",")))
 }
 
-// checkTarget returns the target's state. The first time that it finds data there, it asks for confirmation to
-// overwrite it.
-func (m *etcdImport) checkTarget(ctx context.Context) (*kernel.State, error) {
-	state, err := migrate.Download(ctx, m.target)
+// read reads etcd and builds the target's new state.
+func (m *etcdImport) read(ctx context.Context) (*migrate.Copy, *kernel.State, error) {
+	copied, err := m.etcd.Read(ctx)
 	if err != nil {
-		return nil, requestError("import", m.target, err)
+		return nil, nil, m.sourceError(err)
 	}
-	view := state.View()
-	keys := view.Len() + view.V3.Keys.Len()
-	leases := view.V3.Leases.Len()
-	if keys+leases > 0 && !m.confirmed {
-		m.confirmed = true
-		err = confirmImport(ctx, m.cmd, fmt.Sprintf("replace the %d keys and directories and the %d leases at %s",
-			keys, leases, strings.Join(m.target.Endpoints(), ",")))
-	}
-	return state, err
-}
-
-// prepare reads the source and builds the target's new state. It prints any warnings that are not in shown.
-func (m *etcdImport) prepare(
-	ctx context.Context, shown []string,
-) (copied *migrate.Copy, state *kernel.State, warnings []string, err error) {
-	if copied, err = m.source.Read(ctx); err != nil {
-		return nil, nil, nil, m.sourceError(err)
-	}
-	if state, err = m.checkTarget(ctx); err != nil {
-		return nil, nil, nil, err
-	}
-	if state, warnings, err = copied.Prepare(state); err != nil {
-		return nil, nil, nil, commandError("import", m.cfg.URL.String(), err,
-			`nothing was changed; reduce the data in the source, or raise an exceeded quota with "holdfast quota set"`)
-	}
-	for _, w := range warnings {
-		if !slices.Contains(shown, w) {
-			cmdline.Warn(m.cmd, "warning: %s", w)
-		}
-	}
-	return copied, state, warnings, nil
+	state, err := m.prepare(ctx, copied)
+	return copied, state, err
 }
 
 // follow replicates changes from the source until the user presses Enter.
@@ -367,7 +315,7 @@ func (m *etcdImport) follow(ctx context.Context) error {
 			return nil
 		case <-time.After(followInterval):
 		}
-		err := m.source.Follow(ctx)
+		err := m.etcd.Follow(ctx)
 		if err != nil && !wasFailing {
 			m.cfg.Logf("Cannot read the source: %v; retrying.", err)
 		} else if err == nil && wasFailing {
@@ -378,6 +326,82 @@ func (m *etcdImport) follow(ctx context.Context) error {
 }
 
 func (m *etcdImport) sourceError(err error) error {
-	return commandError("import", m.cfg.URL.String(), err,
-		"nothing was changed; check --from and the --from-* flags, or select one API with --v2 or --v3")
+	return commandError("import", m.source, err,
+		"nothing was changed; check the URL and the --from-* flags, or select one API with --v2 or --v3")
+}
+
+// wholeImport replaces all keys of a cluster.
+type wholeImport struct {
+	cmd       *cli.Command
+	target    *client.Client
+	source    string   // its name in errors
+	confirmed bool     // overwriting the target's keys has been confirmed
+	warnings  []string // those that were printed
+}
+
+// checkTarget returns the target's state. The first time that it finds data there, it asks for confirmation to
+// overwrite it.
+func (m *wholeImport) checkTarget(ctx context.Context) (*kernel.State, error) {
+	state, err := migrate.Download(ctx, m.target)
+	if err != nil {
+		return nil, requestError("import", m.target, err)
+	}
+	view := state.View()
+	keys := view.Len() + view.V3.Keys.Len()
+	leases := view.V3.Leases.Len()
+	if keys+leases > 0 && !m.confirmed {
+		m.confirmed = true
+		err = confirmImport(ctx, m.cmd, fmt.Sprintf("replace the %d keys and directories and the %d leases at %s",
+			keys, leases, strings.Join(m.target.Endpoints(), ",")))
+	}
+	return state, err
+}
+
+// prepare builds the target's new state.
+func (m *wholeImport) prepare(ctx context.Context, copied *migrate.Copy) (*kernel.State, error) {
+	current, err := m.checkTarget(ctx)
+	if err != nil {
+		return nil, err
+	}
+	state, warnings, err := copied.Prepare(current)
+	if err != nil {
+		return nil, commandError("import", m.source, err,
+			`nothing was changed; reduce the data in the source, or raise an exceeded quota with "holdfast quota set"`)
+	}
+	m.warn(warnings)
+	return state, nil
+}
+
+// warn prints the warnings that are new.
+func (m *wholeImport) warn(warnings []string) {
+	for _, w := range warnings {
+		if !slices.Contains(m.warnings, w) {
+			m.warnings = append(m.warnings, w)
+			cmdline.Warn(m.cmd, "warning: %s", w)
+		}
+	}
+}
+
+// load replaces the target's data with the result of prepare.
+func (m *wholeImport) load(ctx context.Context, state *kernel.State) error {
+	file, err := temporaryArchive(ctx, state, 0, time.Now())
+	if err == nil {
+		defer file.Close()
+		err = uploadArchive(ctx, m.cmd, m.target, file)
+	}
+	if err != nil {
+		return commandError("import", strings.Join(m.target.Endpoints(), ","), err,
+			`check the cluster with "holdfast status", and run the import again`)
+	}
+	return nil
+}
+
+// result returns the JSON output.
+func (m *wholeImport) result(copied *migrate.Copy) map[string]any {
+	return map[string]any{
+		"v2Nodes":  len(copied.Nodes),
+		"v3Keys":   len(copied.Keys),
+		"leases":   len(copied.Leases),
+		"warnings": append([]string{}, m.warnings...),
+	}
 }

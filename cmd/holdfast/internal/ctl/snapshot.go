@@ -51,7 +51,7 @@ func snapshotCommand() *cli.Command {
 			{
 				Name: "inspect", Usage: "verify a snapshot and summarize its contents",
 				ArgsUsage:   "FILE",
-				Description: "FILE may be s3://bucket/key, or - for standard input.",
+				Description: "FILE may be s3://bucket/key, or - for standard input. It may also be an etcd snapshot, which is\ndescribed as it would be restored.",
 				Action:      snapshotInspect,
 			},
 		},
@@ -143,7 +143,7 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	if err := cmdline.RejectFlags(cmd, "endpoints", "timeout"); err != nil {
 		return err
 	}
-	file, err := openArchive(ctx, cmd, args[0])
+	file, err := openSnapshot(ctx, cmd, args[0])
 	if err != nil {
 		return commandError("snapshot inspect", args[0], stripPath(err),
 			fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))

@@ -29,6 +29,7 @@ func snapshotRestoreCommand() *cli.Command {
 			"This replaces all existing keys, but not the cluster membership. Watches are closed, and\n" +
 			"their clients must read the keys again. If the store is not empty, the command prompts for\n" +
 			"confirmation. FILE may be s3://bucket/key, or - for standard input (requires --yes).\n\n" +
+			"FILE may also be a snapshot from \"etcdctl snapshot save\", of Holdfast or of etcd 3.4 to 3.7.\n\n" +
 			"With --data-dir, the command works offline: it creates a new single-member cluster in an\n" +
 			"empty directory, with the snapshot's keys, users and roles. See docs/disaster.md.",
 		Flags: []cli.Flag{
@@ -59,10 +60,10 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	defer c.Close()
-	file, err := openArchive(ctx, cmd, args[0])
+	file, err := openSnapshot(ctx, cmd, args[0])
 	if err != nil {
 		return commandError("snapshot restore", args[0], stripPath(err),
-			fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))
+			"nothing was changed; "+fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))
 	}
 	defer file.Close()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
@@ -77,12 +78,20 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 			return err
 		}
 	}
-	size, err := file.Seek(0, io.SeekEnd)
-	if err != nil {
-		return commandError("snapshot restore", args[0], err, "nothing was changed")
-	}
 	ctx, cancel := withExplicitTimeout(ctx, cmd)
 	defer cancel()
+	if err := uploadArchive(ctx, cmd, c, file); err != nil {
+		return restoreError(c, err)
+	}
+	return printTextOrJSON(cmd, meta, "Restored snapshot\n")
+}
+
+// uploadArchive restores the archive in file, and shows the progress on a terminal.
+func uploadArchive(ctx context.Context, cmd *cli.Command, c *client.Client, file *os.File) error {
+	size, err := file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
 	var sent atomic.Int64
 	stopProgress := showProgress(ctx, cmd, func(context.Context, *client.Client) string {
 		if n := sent.Load(); n < size {
@@ -90,12 +99,8 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 		}
 		return "Upload complete; waiting for the members to apply the snapshot..."
 	})
-	err = c.Restore(ctx, file, size, sent.Store)
-	stopProgress()
-	if err != nil {
-		return restoreError(c, err)
-	}
-	return printTextOrJSON(cmd, meta, "Restored snapshot\n")
+	defer stopProgress()
+	return c.Restore(ctx, file, size, sent.Store)
 }
 
 // restoreOffline creates a single-member cluster from the snapshot in the named file.
@@ -110,13 +115,10 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	}
 	var state *kernel.State
 	var meta archive.Meta
-	file, err := openArchive(ctx, cmd, name)
+	file, err := openSnapshot(ctx, cmd, name)
 	if err == nil {
 		defer file.Close()
-		meta, err = archive.Read(file, func(_ archive.Meta, from io.Reader) (err error) {
-			state, err = kernel.LoadSnapshot(from)
-			return err
-		})
+		state, meta, err = archive.Load(file)
 	}
 	if err != nil {
 		return commandError("snapshot restore", name, stripPath(err),

@@ -72,9 +72,10 @@ func usersWithRole(a *access.Access, role string) (names []string) {
 	return names
 }
 
-// withUserRoles returns a copy of a in which the user u.Name is granted u's roles. The user is created if necessary.
+// withUserRoles returns a copy of a in which the user u.Name is granted u's roles. The user is created if necessary,
+// and only then gets u's password.
 func withUserRoles(a *access.Access, u access.User) *access.Access {
-	merged := *cmp.Or(a.User(u.Name), &access.User{Name: u.Name})
+	merged := *cmp.Or(a.User(u.Name), &access.User{Name: u.Name, Password: u.Password})
 	for _, role := range u.Roles {
 		if !slices.Contains(merged.Roles, role) {
 			merged.Roles = append(slices.Clone(merged.Roles), role)
@@ -133,7 +134,7 @@ func mergeAccess(target, source *access.Access) (merged *access.Access, warnings
 			"the root role of these users is not imported: "+formatNames(rootUsers)+`; grant it with "holdfast user grant"`)
 	}
 	if len(withoutPassword) > 0 {
-		warnings = append(warnings, "etcd does not reveal passwords, so these users have none: "+
+		warnings = append(warnings, "these users have no password, which a running etcd does not reveal: "+
 			formatNames(withoutPassword)+
 			`; run "holdfast user add" before the cutover, or "holdfast user passwd" after it`)
 	}

@@ -1,7 +1,7 @@
 // Package migrate copies data from a running etcd into Holdfast, and between clusters as JSON.
 //
-// A [Source] keeps a copy of etcd's data in this process. At the cutover, [Load] converts the copy to a snapshot and
-// restores it. Ordinary writes could not preserve indices and revisions, on which resource versions, locks and
+// A [Source] keeps a copy of etcd's data in this process. At the cutover, [Copy.Prepare] converts the copy to a state, which
+// is then restored. Ordinary writes could not preserve indices and revisions, on which resource versions, locks and
 // conditional writes depend. The restore is also atomic, so an interrupted import leaves nothing to clean up.
 //
 // A [File] is a subtree without its indices and revisions. It is imported with ordinary writes.

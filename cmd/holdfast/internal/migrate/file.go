@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"unicode/utf8"
 
 	"holdfast/httpd/client"
@@ -113,6 +114,14 @@ func (f *File) Select(v2, v3 bool) {
 	}
 }
 
+// Narrow discards the keys that [Export] would not return for a prefix.
+func (f *File) Narrow(prefix string) {
+	dir := client.CleanKey(prefix)
+	f.Prefix = max(f.Prefix, Text(prefix)) // if any keys remain, this is the longer one
+	f.V2 = slices.DeleteFunc(f.V2, func(n FileNode) bool { return string(n.Key) != dir && !tree.Below(string(n.Key), dir) })
+	f.V3 = slices.DeleteFunc(f.V3, func(kv FileKey) bool { return !strings.HasPrefix(string(kv.Key), prefix) })
+}
+
 // String returns a summary of the number of keys in f.
 func (f *File) String() string {
 	return fmt.Sprintf("%d v2 keys and directories and %d v3 keys", len(f.V2), len(f.V3))
@@ -165,7 +174,7 @@ func (f *File) ExpiringDirectory(ctx context.Context, c *client.Client) (string,
 		for ; !skip[dir]; dir = path.Dir(dir) {
 			skip[dir] = true
 			existing, err := c.GetKey(ctx, dir+"/", nil)
-			if err != nil && !isMissingOrDenied(err) {
+			if err != nil && !isMissing(err) && !hasCode(err, kernel.CodeUnauthorized) {
 				return "", err
 			}
 			if existing.Node.Dir && existing.Node.Expiration != "" {
@@ -176,24 +185,28 @@ func (f *File) ExpiringDirectory(ctx context.Context, c *client.Client) (string,
 	return "", nil
 }
 
-func isMissingOrDenied(err error) bool {
+func isMissing(err error) bool { return hasCode(err, kernel.CodeKeyNotFound, kernel.CodeNotDir) }
+
+// hasCode reports whether err is a v2 error with one of the given codes.
+func hasCode(err error, codes ...kernel.Code) bool {
 	storeErr, rejected := errors.AsType[*client.StoreError](err)
-	codes := []kernel.Code{kernel.CodeKeyNotFound, kernel.CodeNotDir, kernel.CodeUnauthorized}
 	return rejected && slices.Contains(codes, kernel.Code(storeErr.Code))
 }
 
-// Write stores the keys in a cluster, overwriting existing ones. It is not atomic, but it is safe to retry.
-func (f *File) Write(ctx context.Context, c *client.Client) error {
+// Write stores the keys in a cluster, overwriting existing ones. It is not atomic, but it is safe to retry. It counts
+// its progress in written.
+func (f *File) Write(ctx context.Context, c *client.Client, written *atomic.Int64) error {
 	for _, n := range f.V2 {
 		if err := n.write(ctx, c); err != nil {
 			return fmt.Errorf("v2 key %.200q: %w", n.Key, err)
 		}
+		written.Add(1)
 	}
-	return f.writeV3(ctx, c)
+	return f.writeV3(ctx, c, written)
 }
 
 // writeV3 stores the v3 keys in batches, and grants each lease before its first use.
-func (f *File) writeV3(ctx context.Context, c *client.Client) error {
+func (f *File) writeV3(ctx context.Context, c *client.Client, written *atomic.Int64) error {
 	leases := map[int64]*pb.LeaseGrantResponse{} // by ID in the file
 	maxOps := mvcc.DefaultTxnOps
 	for rest := f.V3; len(rest) > 0; {
@@ -219,6 +232,7 @@ func (f *File) writeV3(ctx context.Context, c *client.Client) error {
 		switch {
 		case err == nil:
 			rest = rest[len(txn.Success):]
+			written.Add(int64(len(txn.Success)))
 		case tooLarge && len(txn.Success) > 1:
 			maxOps = len(txn.Success) / 2 // the member's limits are below the defaults
 		default:
@@ -267,9 +281,7 @@ func (n *FileNode) write(ctx context.Context, c *client.Client) error {
 		form.Set("ttl", strconv.FormatInt(n.TTL, 10))
 	}
 	_, err := c.WriteKey(ctx, http.MethodPut, string(n.Key), nil, form)
-	storeErr, rejected := errors.AsType[*client.StoreError](err)
-	isExistingDir := rejected && storeErr.Code == int(kernel.CodeNotFile)
-	if n.Dir && isExistingDir {
+	if n.Dir && hasCode(err, kernel.CodeNotFile) {
 		return nil // keep the existing directory, because its TTL also applies to keys that are not in the file
 	}
 	return err

@@ -140,7 +140,26 @@ type Copy struct {
 	Warnings []string
 
 	read   time.Time     // when the first TTL was requested
-	access access.Access // users without passwords, and roles
+	access access.Access // a running etcd does not reveal passwords
+}
+
+// CopyOf returns the selected key spaces of a snapshot, with its users and roles.
+func CopyOf(state *kernel.State, v2, v3 bool) *Copy {
+	c := &Copy{Import: kernel.ImportOf(state)}
+	if !v2 {
+		c.Nodes = nil
+	}
+	if !v3 {
+		c.Keys = nil
+		c.Leases = nil
+	}
+	a := state.Access()
+	if a.Enabled {
+		c.access = *a
+	} else if len(a.Users)+len(a.Roles) > 0 {
+		c.warn("users and roles are not imported: %v", errUnprotected)
+	}
+	return c
 }
 
 // Read returns the current keys, leases, users and roles. After the first call, it transfers only those v3 keys that

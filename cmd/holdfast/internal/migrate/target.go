@@ -1,10 +1,8 @@
 package migrate
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"path"
 	"slices"
 	"strings"
@@ -27,10 +25,7 @@ func Download(ctx context.Context, c *client.Client) (state *kernel.State, _ err
 		return nil, err
 	}
 	defer snapshot.Close()
-	_, err = archive.Read(snapshot, func(_ archive.Meta, from io.Reader) (err error) {
-		state, err = kernel.LoadSnapshot(from)
-		return err
-	})
+	state, _, err = archive.Load(snapshot)
 	return state, err
 }
 
@@ -68,17 +63,6 @@ func (c *Copy) Prepare(target *kernel.State) (_ *kernel.State, warnings []string
 		return nil, nil, fmt.Errorf("the data needs %d bytes, and the target's quota is %d bytes", u.Size, u.Quota)
 	}
 	return state, slices.Concat(c.Warnings, warnings), nil
-}
-
-// Load atomically replaces a cluster's data with the result of [Copy.Prepare]. It returns the errors of
-// [client.Client.Restore].
-func Load(ctx context.Context, target *client.Client, state *kernel.State) error {
-	var file bytes.Buffer
-	snapshot := state.Snapshot()
-	if err := archive.Write(&file, snapshot, archive.NewMeta(snapshot, 0, 0, time.Now()), ctx.Done()); err != nil {
-		return err
-	}
-	return target.Restore(ctx, bytes.NewReader(file.Bytes()), int64(file.Len()), nil)
 }
 
 // describeDifferences describes how other differs from the copy, or returns "". Items that may have expired since the

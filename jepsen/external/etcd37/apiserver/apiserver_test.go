@@ -173,7 +173,9 @@ func startAPIServer(t *testing.T, cluster *process.Cluster, flags ...string) (*p
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")...)
 	require.NoError(t, server.Start())
 	t.Cleanup(func() {
-		assert.NoError(t, server.Kill())
+		if err := server.Kill(); !errors.Is(err, process.ErrNotRunning) {
+			assert.NoError(t, err)
+		}
 		if t.Failed() {
 			t.Logf("last output of kube-apiserver:\n%s", server.LogTail())
 		}

@@ -26,36 +26,13 @@ func TestAPIServerMigratesWithoutRestart(t *testing.T) {
 	relay := process.TestRelay(t, source.ClientURL)
 	server, api := startAPIServer(t, &process.Cluster{Members: []*process.Node{{ClientURL: relay.URL}}},
 		"--etcd-compaction-interval=5s")
-	// write runs a writer until it has made progress.
-	write := func(w *workload, writer int) {
-		ctx, stop := context.WithCancel(t.Context())
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			w.write(ctx, writer)
-		}()
-		defer func() {
-			stop()
-			<-done
-		}()
-		before, _ := w.counts()
-		require.Eventually(t, func() bool { writes, _ := w.counts(); return writes > before+100 }, timeout, poll)
-	}
-	list := func(w *workload) (l list) {
-		require.EventuallyWithT(t, func(c *assert.CollectT) {
-			var err error
-			l, err = w.list(t.Context())
-			require.NoError(c, err)
-		}, timeout, poll)
-		return l
-	}
 
 	old := newWorkload(t, api, "configmaps")
-	write(old, 0)
+	old.writeSome(t, 0)
 	running, err := process.StartImport(t.Context(), etcd37.Path("holdfast"), source.ClientURL, target.URLs()...)
 	require.NoError(t, err)
 	require.NoError(t, running.Await("press Enter"))
-	write(old, 1)
+	old.writeSome(t, 1)
 	relay.Point("")
 	flush(t, source)
 	before := stored(t, source, "configmaps", 0)
@@ -66,7 +43,7 @@ func TestAPIServerMigratesWithoutRestart(t *testing.T) {
 	relay.Point(target.URLs()[0])
 
 	// Objects keep their resource versions, and an update that is conditional on one succeeds.
-	require.Equal(t, before, list(old).objects)
+	require.Equal(t, before, old.awaitList(t).objects)
 	first := object{
 		Metadata: metadata{Name: "o-0-0", Revision: before["o-0-0"], Labels: map[string]string{"migrated": "true"}},
 	}
@@ -82,7 +59,7 @@ func TestAPIServerMigratesWithoutRestart(t *testing.T) {
 	fresh := newWorkload(t, api, "secrets")
 	watched := make(chan error)
 	go func() { watched <- fresh.watch(ctx) }()
-	write(fresh, 2)
+	fresh.writeSome(t, 2)
 	fresh.verify(t)
 	cancel()
 	require.NoError(t, <-watched)
@@ -91,6 +68,32 @@ func TestAPIServerMigratesWithoutRestart(t *testing.T) {
 		return errors.Is(err, rpctypes.ErrCompacted)
 	}, timeout, poll, "kube-apiserver no longer compacts")
 	require.NoError(t, server.Unexpected())
+}
+
+// writeSome runs a writer until it has made progress.
+func (w *workload) writeSome(t *testing.T, writer int) {
+	ctx, stop := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		w.write(ctx, writer)
+	}()
+	defer func() {
+		stop()
+		<-done
+	}()
+	before, _ := w.counts()
+	require.Eventually(t, func() bool { writes, _ := w.counts(); return writes > before+100 }, timeout, poll)
+}
+
+// awaitList retries a list until it succeeds.
+func (w *workload) awaitList(t *testing.T) (l list) {
+	require.EventuallyWithT(t, func(c *assert.CollectT) {
+		var err error
+		l, err = w.list(t.Context())
+		require.NoError(c, err)
+	}, timeout, poll)
+	return l
 }
 
 // flush commits a write that changes no keys, and so waits for the writes that a member has already proposed.

@@ -1,0 +1,67 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/etcdfile"
+	"holdfast/kernel"
+	"holdfast/node/archive"
+
+	"github.com/urfave/cli/v3"
+)
+
+// openSnapshot is like openArchive, but converts an etcd snapshot to an archive in a temporary file.
+func openSnapshot(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
+	file, err := openArchive(ctx, cmd, name)
+	if err != nil || !etcdfile.IsDatabase(file) {
+		return file, err
+	}
+	defer file.Close()
+	contents, info, err := readEtcdFile(cmd, file)
+	if err != nil {
+		return nil, err
+	}
+	if notice := etcdfile.PasswordNotice(contents.State.Access()); notice != "" && cmd.Name == "inspect" {
+		cmdline.Warn(cmd, "%s", notice)
+	}
+	return temporaryArchive(ctx, contents.State, contents.Term, info.ModTime())
+}
+
+// temporaryArchive writes a state from an unknown cluster to an unlinked file, and returns it positioned at the start.
+func temporaryArchive(ctx context.Context, state *kernel.State, term uint64, savedAt time.Time) (*os.File, error) {
+	file, err := copyToTemporary(strings.NewReader(""))
+	if err != nil {
+		return nil, err
+	}
+	snapshot := state.Snapshot()
+	err = archive.Write(file, snapshot, archive.NewMeta(snapshot, term, 0 /* cluster ID */, savedAt), ctx.Done())
+	if err == nil {
+		_, err = file.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
+}
+
+// readEtcdFile reads an etcd database, and prints its warnings.
+func readEtcdFile(cmd *cli.Command, file *os.File) (*etcdfile.Contents, os.FileInfo, error) {
+	info, err := file.Stat()
+	if err != nil {
+		return nil, nil, err
+	}
+	contents, err := etcdfile.Read(file, info.Size())
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, warning := range contents.Warnings {
+		cmdline.Warn(cmd, "warning: %s", warning)
+	}
+	return contents, info, nil
+}

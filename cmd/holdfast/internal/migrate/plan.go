@@ -1,0 +1,130 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"holdfast/httpd/client"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+)
+
+// comparePageKeys is the number of v3 keys that [File.Compare] requests at a time.
+const comparePageKeys = 200
+
+// Plan describes what importing a [File] would do to a cluster.
+type Plan struct {
+	// Writes is the part of the file that differs from the cluster.
+	Writes *File
+	// Created and Changed list the keys of Writes.
+	Created, Changed []string
+	// Unchanged counts the other keys of the file, and Others the v3 keys under the prefix that only the cluster has.
+	Unchanged, Others int
+}
+
+// Compare reads the keys of f from a cluster, which requires only the permission to read them.
+func (f *File) Compare(ctx context.Context, c *client.Client) (*Plan, error) {
+	p := &Plan{Writes: &File{Version: f.Version, Prefix: f.Prefix, Leases: f.Leases}}
+	for _, n := range f.V2 {
+		if err := p.compareNode(ctx, c, n); err != nil {
+			return nil, err
+		}
+	}
+	if len(f.V3) == 0 {
+		return p, nil
+	}
+
+	wanted := make(map[Text]FileKey, len(f.V3))
+	for _, kv := range f.V3 {
+		wanted[kv.Key] = kv
+	}
+	isEqual := map[Text]bool{} // of the keys that exist
+	err := listV3(ctx, c, string(f.Prefix), func(existing *mvccpb.KeyValue) {
+		kv, ok := wanted[Text(existing.Key)]
+		if !ok {
+			p.Others++
+			return
+		}
+		isEqual[kv.Key] = kv.Value == Text(existing.Value) && kv.Lease == existing.Lease
+	})
+	for _, kv := range f.V3 {
+		equal, exists := isEqual[kv.Key]
+		if p.add(kv.Key, exists, equal) {
+			p.Writes.V3 = append(p.Writes.V3, kv)
+		}
+	}
+	return p, err
+}
+
+func (p *Plan) compareNode(ctx context.Context, c *client.Client, n FileNode) error {
+	key := string(n.Key)
+	if n.Dir {
+		key += "/" // a permission such as "/app/*" covers /app/ but not /app
+	}
+	result, err := c.GetKey(ctx, key, url.Values{"quorum": {"true"}})
+	if err != nil && !isMissing(err) {
+		return err
+	}
+	existing := result.Node
+	sameKey := !existing.Dir && existing.Value == string(n.Value) && n.TTL == 0 && existing.Expiration == ""
+	equal := (n.Dir && existing.Dir) || (!n.Dir && sameKey) // an existing directory is always kept
+	if p.add(n.Key, err == nil, equal) {
+		p.Writes.V2 = append(p.Writes.V2, n)
+	}
+	return nil
+}
+
+// add counts a key, and reports whether it must be written.
+func (p *Plan) add(key Text, exists, equal bool) bool {
+	switch {
+	case !exists:
+		p.Created = append(p.Created, string(key))
+	case !equal:
+		p.Changed = append(p.Changed, string(key))
+	default:
+		p.Unchanged++
+		return false
+	}
+	return true
+}
+
+// listV3 calls visit for the keys that start with prefix. Each page is read at its own revision.
+func listV3(ctx context.Context, c *client.Client, prefix string, visit func(*mvccpb.KeyValue)) error {
+	request := &pb.RangeRequest{Limit: comparePageKeys}
+	request.Key, request.RangeEnd = client.PrefixRange(prefix)
+	for {
+		page := new(pb.RangeResponse)
+		if err := c.ReadV3(ctx, "kv/range", request, page); err != nil {
+			return err
+		}
+		for _, kv := range page.Kvs {
+			visit(kv)
+			request.Key = append(slices.Clip(kv.Key), 0) // the next page starts right after this key
+		}
+		if !page.More {
+			return nil
+		}
+	}
+}
+
+// String describes the plan in a few lines.
+func (p *Plan) String() string {
+	var text strings.Builder
+	fmt.Fprintf(&text, "Keys to create: %d", len(p.Created))
+	if len(p.Created) > 0 {
+		fmt.Fprintf(&text, " (%s)", formatNames(p.Created))
+	}
+	fmt.Fprintf(&text, "\nKeys to overwrite: %d", len(p.Changed))
+	if len(p.Changed) > 0 {
+		fmt.Fprintf(&text, " (%s)", formatNames(p.Changed))
+	}
+	fmt.Fprintf(&text, "\nKeys that are already equal: %d", p.Unchanged)
+	if p.Others > 0 {
+		fmt.Fprintf(&text, "\nOther v3 keys under the prefix, which are kept: %d", p.Others)
+	}
+	return text.String()
+}
