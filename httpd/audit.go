@@ -22,7 +22,7 @@ import (
 const (
 	maxAuditedDenials        = 100 // per second
 	maxAuditedDenialsPerHost = 10  // per second
-	maxAuditedFieldBytes     = 200 // applies to the method and the path
+	maxAuditedFieldBytes     = 200 // applies to the method, the path and the key
 )
 
 // audit writes the audit log: a line of JSON for each management request and for each denied request. It omits
@@ -49,6 +49,7 @@ type auditLine struct {
 	Method  string    `json:"method"`
 	Path    string    `json:"path"`
 	Allowed bool      `json:"allowed"`
+	Key     string    `json:"key,omitempty"`     // the v3 key, or the start of the range, to which access was denied
 	Missing int       `json:"missing,omitempty"` // denials dropped since the previous entry
 }
 

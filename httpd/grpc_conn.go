@@ -2,6 +2,7 @@ package httpd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -292,17 +293,21 @@ func (c *CallConn) update(change func()) (open bool) {
 }
 
 // Audit writes a call that was denied, or that manages the cluster, to the audit log. a holds the users and roles from
-// before the call.
-func (c *CallConn) Audit(method string, a *access.Access, caller node.Caller, allowed bool) {
-	c.server.audit.add(auditLine{
+// before the call. denial is nil if the call is allowed.
+func (c *CallConn) Audit(method string, a *access.Access, caller node.Caller, denial error) {
+	line := auditLine{
 		Time:    time.Now(),
 		From:    c.RemoteAddr().String(),
 		For:     shorten(caller.Client.Origin),
 		User:    auditedUser(c.server.node, a, caller),
 		Method:  "gRPC",
 		Path:    method,
-		Allowed: allowed,
-	})
+		Allowed: denial == nil,
+	}
+	if denied, ok := errors.AsType[*node.KeyDeniedError](denial); ok {
+		line.Key = shorten(denied.Key)
+	}
+	c.server.audit.add(line)
 }
 
 // LogPanic logs the value that was recovered from a panic in a call.

@@ -40,6 +40,40 @@ type permissions struct {
 	restricted bool // authentication is enabled, and the caller lacks the root role
 }
 
+// firstDenied returns the first span of op that the caller may not access, or of shown that it may not read.
+func (p *permissions) firstDenied(op mvcc.Op, shown []mvcc.Span) (_ mvcc.Span, found bool) {
+	if span, denied := p.FirstDenied(op); denied {
+		return span, true
+	}
+	for _, span := range shown {
+		if !p.Read.Covers(span) {
+			return span, true
+		}
+	}
+	return mvcc.Span{}, false
+}
+
+// KeyDeniedError is a denial of access to v3 keys that the caller has specified. It wraps ErrForbidden.
+type KeyDeniedError struct {
+	// Key is the key, or the start of the range, for which a permission is missing.
+	Key string
+	err error
+}
+
+// Error implements error.
+func (e *KeyDeniedError) Error() string { return e.err.Error() }
+
+// Unwrap returns the denial.
+func (e *KeyDeniedError) Unwrap() error { return e.err }
+
+// withDeniedKey adds the key of span to err if err is a denial and span is not empty.
+func withDeniedKey(err error, span mvcc.Span) error {
+	if span.Key == "" || !errors.Is(err, ErrForbidden) {
+		return err
+	}
+	return &KeyDeniedError{Key: span.Key, err: err}
+}
+
 // V3 returns the member's v3 key space for a caller, whose Authorization must not change while the result is in use.
 func (m *Member) V3(c Caller) *V3 { return &V3{m: m, caller: c} }
 
@@ -103,17 +137,19 @@ func (v *V3) Do(ctx context.Context, op mvcc.Op, serializable bool, shown ...mvc
 	if err := v.m.node.V3Limits().Validate(op); err != nil {
 		return mvcc.Result{}, request.Reject(err)
 	}
+	var denied mvcc.Span
 	allowed := func(g *permissions) bool {
-		unreadable := func(s mvcc.Span) bool { return !g.Read.Covers(s) }
-		return g.Allows(op) && !slices.ContainsFunc(shown, unreadable)
+		var found bool
+		denied, found = g.firstDenied(op, shown)
+		return !found
 	}
 	if !mvcc.ReadOnly(op) {
 		result, err := v.propose(ctx, &kernel.V3Write{Op: op}, allowed)
-		return result.Result, err
+		return result.Result, withDeniedKey(err, denied)
 	}
 	view, err := v.read(ctx, serializable, allowed)
 	if err != nil {
-		return mvcc.Result{}, err
+		return mvcc.Result{}, withDeniedKey(err, denied)
 	}
 	result, err := view.V3.Keys.Do(op, nil)
 	return result, request.Reject(err)

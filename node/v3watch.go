@@ -50,7 +50,8 @@ func (v *V3) Watch(ctx context.Context) (*WatchStream, error) {
 
 // check returns an error unless the applied users and roles allow the caller to read a span.
 func (s *WatchStream) check(span mvcc.Span) error {
-	return s.v3.authorize(s.v3.m.Access(), func(g *permissions) bool { return g.Read.Covers(span) })
+	err := s.v3.authorize(s.v3.m.Access(), func(g *permissions) bool { return g.Read.Covers(span) })
+	return withDeniedKey(err, span)
 }
 
 // Add is like [watch.Stream.Add], but first checks that the caller may read the span.

@@ -136,7 +136,7 @@ func (c *call) requireRoot() error {
 	if err := c.server.node.Check(c.access, c.caller, root); err != nil {
 		return err
 	}
-	c.audit(auditAllowed)
+	c.audit(nil)
 	return nil
 }
 

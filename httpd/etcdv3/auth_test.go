@@ -112,7 +112,8 @@ func TestV3CallsRequirePermissions(t *testing.T) {
 			}
 		}
 		assert.Contains(t, members[1].audit.String(),
-			`"user":"ann","method":"gRPC","path":"/etcdserverpb.KV/Put","allowed":false`)
+			`"user":"ann","method":"gRPC","path":"/etcdserverpb.KV/Put","allowed":false,"key":"b"`)
+		assert.Contains(t, members[1].audit.String(), `"path":"/etcdserverpb.KV/Txn","allowed":false,"key":"f"`)
 		assert.Contains(t, members[0].audit.String(), `"method":"gRPC","path":"/etcdserverpb.Auth/AuthEnable","allowed":true`)
 	})
 }

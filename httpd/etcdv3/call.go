@@ -86,7 +86,7 @@ func (c *call) run() (err error) {
 			err = status.Error(codes.Internal, "internal error; see this member's log")
 		}
 		if httpd.IsDenial(err) || errors.Is(err, auth.ErrWrong) {
-			c.audit(auditDenied)
+			c.audit(err)
 		}
 		var took time.Duration
 		if !longRunning {
@@ -146,7 +146,7 @@ func (c *call) authorize() error {
 		return err
 	}
 	if need == root {
-		c.audit(auditAllowed)
+		c.audit(nil)
 	}
 	return nil
 }
@@ -154,18 +154,13 @@ func (c *call) authorize() error {
 // isFromAgent reports whether a client agent has proxied the call to this node.
 func (c *call) isFromAgent() bool { return c.cluster != "" }
 
-// The arguments of call.audit.
-const (
-	auditAllowed = true
-	auditDenied  = false
-)
-
-func (c *call) audit(allowed bool) {
+// audit writes the call to the audit log. denial is nil if the call is allowed.
+func (c *call) audit(denial error) {
 	a := c.access
 	if a == nil {
 		a = c.member.Access()
 	}
-	c.conn.Audit(c.method.Name, a, c.caller, allowed)
+	c.conn.Audit(c.method.Name, a, c.caller, denial)
 }
 
 // hold is like [httpd.CallConn.Hold], but releases the memory when the call ends.

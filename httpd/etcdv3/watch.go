@@ -143,7 +143,7 @@ func (w *watchCall) sendCanceled(response *pb.WatchResponse) error {
 
 // recordDenial records that a watch was denied, and returns the reason for the client.
 func (w *watchCall) recordDenial(err error) string {
-	w.audit(auditDenied)
+	w.audit(err)
 	return w.statusOf(err).Error()
 }
 

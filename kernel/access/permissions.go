@@ -91,8 +91,18 @@ func (a *Access) V3Scope(roles []string) V3Scope {
 // Allows reports whether the scope covers an operation. As in etcd, a comparison is a read, and a transaction needs the
 // permissions for both branches. The keys of leases are checked when a command is applied; see kernel.V3Header.
 func (s V3Scope) Allows(op mvcc.Op) bool {
-	allowed := true
-	require := func(set mvcc.SpanSet, span mvcc.Span) { allowed = allowed && set.Covers(span) }
+	_, denied := s.FirstDenied(op)
+	return !denied
+}
+
+// FirstDenied returns the first span of an operation that the scope does not cover, if there is one.
+func (s V3Scope) FirstDenied(op mvcc.Op) (first mvcc.Span, denied bool) {
+	require := func(set mvcc.SpanSet, span mvcc.Span) {
+		if !denied && !set.Covers(span) {
+			first = span
+			denied = true
+		}
+	}
 	mvcc.Walk(op, func(op mvcc.Op) {
 		switch op := op.(type) {
 		case *mvcc.Range:
@@ -107,5 +117,5 @@ func (s V3Scope) Allows(op mvcc.Op) bool {
 			}
 		}
 	})
-	return allowed
+	return first, denied
 }
