@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
@@ -16,6 +17,9 @@ import (
 
 // helpWidth is the column at which flag descriptions are wrapped.
 const helpWidth = 100
+
+// nameWidth is the width of the first column in a list of commands.
+const nameWidth = 16
 
 // Replace the library's help, which sorts categories alphabetically, does not wrap long lines, and has no section for
 // examples.
@@ -28,8 +32,14 @@ func init() {
 func helpCommand() *cli.Command {
 	return &cli.Command{
 		Name: "help", Category: cmdline.CategoryLocal,
-		Usage: "show help for a command", ArgsUsage: "[COMMAND...]",
+		Usage: "show help for a command or a topic", ArgsUsage: "[COMMAND...]",
 		Action: func(_ context.Context, cmd *cli.Command) error {
+			for _, topic := range helpTopics {
+				if cmd.NArg() == 1 && cmd.Args().First() == topic.name {
+					_, err := io.WriteString(cmd.Root().Writer, topic.text(cmd.Root()))
+					return err
+				}
+			}
 			target := cmd.Root()
 			for _, name := range cmd.Args().Slice() {
 				next := target.Command(name)
@@ -44,56 +54,119 @@ func helpCommand() *cli.Command {
 	}
 }
 
-// helpText returns the help page of a command.
-func helpText(cmd *cli.Command) string {
-	var text strings.Builder
-	section := func(heading string, lines ...string) {
-		if body := strings.Join(lines, "\n"); body != "" {
-			fmt.Fprintf(&text, "\n%s:\n  %s\n", heading, strings.ReplaceAll(body, "\n", "\n  "))
-		}
-	}
-	fmt.Fprintf(&text, "%s - %s\n", cmd.FullName(), cmd.Usage)
-	section("Usage", synopsis(cmd))
-	section("Aliases", strings.Join(cmd.Aliases, ", "))
-	if cmd.Description != "" {
-		fmt.Fprintf(&text, "\n%s\n", strings.TrimSpace(cmd.Description))
-	}
-	section("Examples", examplesOf(cmd)...)
-	// Commands without a category come first.
-	for _, category := range append([]string{""}, cmdline.Categories...) {
-		section(cmp.Or(category, "Commands"), subcommandLines(cmd, category)...)
-	}
+// helpPage is a help text under construction.
+type helpPage struct{ strings.Builder }
 
-	isRoot := cmd == cmd.Root()
-	heading := "Options"
-	if isRoot {
-		heading = "Global options"
+// section adds a heading and its indented lines, unless there are none.
+func (p *helpPage) section(heading string, lines ...string) {
+	if body := strings.Join(lines, "\n"); body != "" {
+		fmt.Fprintf(p, "\n%s:\n  %s\n", heading, strings.ReplaceAll(body, "\n", "\n  "))
 	}
-	for _, group := range flagGroups(cmd) {
-		section(cmp.Or(group[0].topic, heading), flagLines(group)...)
-	}
-	if len(cmd.VisibleCommands()) > 0 {
-		fmt.Fprintf(&text, "\nRun \"%s COMMAND --help\" for details about a command.\n", cmd.FullName())
-	} else if usesGlobalOptions(cmd) {
-		text.WriteString("\nRun \"holdfast --help\" for the global options.\n")
-	}
-	return text.String()
 }
 
-// subcommandLines returns one line of help for each visible subcommand of cmd in the given category.
-func subcommandLines(cmd *cli.Command, category string) []string {
+// helpTopic is a help page for commands or options that the main help omits, so that it fits on one screen.
+type helpTopic struct {
+	name, summary string
+	description   string
+	category      string // of the commands that the page lists, or "" for the global options
+}
+
+var helpTopics = []helpTopic{
+	{name: "options", summary: "global options: --endpoints, --api, --json, TLS and credentials"},
+	{name: "tools", summary: "cert, keygen, wal, version and shell completion", category: cmdline.CategoryLocal},
+	{
+		name:     "v2",
+		summary:  "the v2 key space and its directories",
+		category: cmdline.CategoryV2,
+		description: "v2 and v3 are separate key spaces. Commands use v3 unless you specify --api 2 or set\n" +
+			"HOLDFAST_API=2. With v2, set, get, rm, ls, watch, exec-watch and role have the flags and the\n" +
+			"output of etcdctl's v2 commands, and du shows v2 directories. For example:\n\n" +
+			"  holdfast --api 2 set /config/color blue\n" +
+			"  holdfast --api 2 ls --recursive /config\n\n" +
+			"See docs/etcd-v2.md for a tutorial.",
+	},
+	{
+		name:     "compatibility",
+		summary:  "commands from Consul, Redis Enterprise, Antfly and older etcdctl",
+		category: cmdline.CategoryCompatibility,
+	},
+}
+
+// text returns the help page of a topic.
+func (t helpTopic) text(root *cli.Command) string {
+	var page helpPage
+	fmt.Fprintf(&page, "%s help %s - %s\n", root.Name, t.name, t.summary)
+	if t.description != "" {
+		fmt.Fprintf(&page, "\n%s\n", t.description)
+	}
+	if t.category == "" {
+		page.section("Global options", flagLines(slices.Concat(flagGroups(root)...))...)
+	} else {
+		page.section(t.category, subcommandLines(root, t.category)...)
+	}
+	return page.String()
+}
+
+// mainHelpText returns the help page of the root command.
+func mainHelpText(root *cli.Command) string {
+	var page helpPage
+	fmt.Fprintf(&page, "%s - %s\n\nUsage: %s\n", root.Name, root.Usage, synopsis(root))
+	page.section("Keys (v3)", subcommandLines(root, cmdline.CategoryKeys, cmdline.CategoryWatch)...)
+	page.section(cmdline.CategoryCluster, subcommandLines(root, cmdline.CategoryServer, cmdline.CategoryCluster)...)
+	page.section(cmdline.CategoryBackup, subcommandLines(root, cmdline.CategoryBackup)...)
+	page.section(cmdline.CategoryAccess, subcommandLines(root, cmdline.CategoryAccess)...)
+	var topics []string
+	for _, topic := range helpTopics {
+		topics = append(topics, fmt.Sprintf("%-*s %s", nameWidth, topic.name, topic.summary))
+	}
+	page.section(`Run "holdfast help COMMAND" for options and examples, or "holdfast help TOPIC"`, topics...)
+	return page.String()
+}
+
+// helpText returns the help page of a command.
+func helpText(cmd *cli.Command) string {
+	if cmd == cmd.Root() {
+		return mainHelpText(cmd)
+	}
+	var page helpPage
+	fmt.Fprintf(&page, "%s - %s\n", cmd.FullName(), cmd.Usage)
+	page.section("Usage", synopsis(cmd))
+	page.section("Aliases", strings.Join(cmd.Aliases, ", "))
+	if cmd.Description != "" {
+		fmt.Fprintf(&page, "\n%s\n", strings.TrimSpace(cmd.Description))
+	}
+	page.section("Examples", examplesOf(cmd)...)
+	page.section("Commands", subcommandLines(cmd, "")...)
+	for _, group := range flagGroups(cmd) {
+		page.section(cmp.Or(group[0].topic, "Options"), flagLines(group)...)
+	}
+	if len(cmd.VisibleCommands()) > 0 {
+		fmt.Fprintf(&page, "\nRun \"%s COMMAND --help\" for details about a command.\n", cmd.FullName())
+	} else if usesGlobalOptions(cmd) {
+		page.WriteString("\nRun \"holdfast help options\" for the global options.\n")
+	}
+	return page.String()
+}
+
+// subcommandLines returns one line of help for each visible subcommand of cmd in the given categories.
+func subcommandLines(cmd *cli.Command, categories ...string) []string {
 	var lines []string
 	for _, sub := range cmd.VisibleCommands() {
-		if sub.Category == category {
-			lines = append(lines, fmt.Sprintf("%-16s %s", strings.Join(sub.Names(), ", "), sub.Usage))
+		if !slices.Contains(categories, sub.Category) {
+			continue
 		}
+		names := strings.Join(sub.Names(), ", ")
+		if len(names) > nameWidth {
+			names = sub.Name // the command's own page lists its aliases
+		}
+		lines = append(lines, fmt.Sprintf("%-*s %s", nameWidth, names, sub.Usage))
 	}
 	return lines
 }
 
 // flagLines returns the syntax of each flag, followed by its wrapped description and environment variables.
 func flagLines(flags []flagHelp) []string {
-	const sectionIndent = 2 // added by helpText
+	const sectionIndent = 2 // added by helpPage.section
 	var lines []string
 	for _, f := range flags {
 		description := f.description

@@ -32,6 +32,9 @@ func completeApp(t *testing.T) *cli.Command {
 func TestEveryCommandHasAnExample(t *testing.T) {
 	var names []string
 	require.NoError(t, completeApp(t).Walk(func(cmd *cli.Command) error {
+		if cmd == cmd.Root() {
+			return nil
+		}
 		name := program.CommandName(cmd)
 		names = append(names, name)
 		var help strings.Builder
@@ -45,6 +48,20 @@ func TestEveryCommandHasAnExample(t *testing.T) {
 	}))
 	for name := range examples {
 		assert.Contains(t, names, name)
+	}
+}
+
+// The main help fits on one screen, and every command that it omits is listed in a topic.
+func TestMainHelpAndTopicsListEveryCommand(t *testing.T) {
+	app := completeApp(t)
+	text := helpText(app)
+	assert.LessOrEqual(t, strings.Count(text, "\n"), 40)
+	for _, topic := range helpTopics {
+		assert.Nil(t, app.Command(topic.name), "the topic hides a command")
+		text += topic.text(app)
+	}
+	for _, cmd := range app.VisibleCommands() {
+		assert.Regexp(t, `\n  `+cmd.Name+`[ ,]`, text)
 	}
 }
 
@@ -69,8 +86,8 @@ func TestHelpExamplesParse(t *testing.T) {
 					if !strings.Contains(cmd.ArgsUsage, "...") {
 						assert.LessOrEqual(t, cmd.NArg(), len(operands), args)
 					}
-					required := slices.DeleteFunc(operands, func(operand string) bool { return operand[0] == '[' })
-					assert.GreaterOrEqual(t, cmd.NArg(), len(required), args)
+					required, _, _ := strings.Cut(cmd.ArgsUsage, "[")
+					assert.GreaterOrEqual(t, cmd.NArg(), len(strings.Fields(required)), args)
 					return cmdline.Of(cmd).Check()
 				}
 				return nil
@@ -151,7 +168,8 @@ func listCommand(text *strings.Builder, cmd *cli.Command) {
 
 func listFlags(text *strings.Builder, indent string, flags []flagHelp) {
 	for _, f := range flags {
-		fmt.Fprintf(text, "%s- `%s`: %s\n", indent, f.syntax, strings.ReplaceAll(f.description, "*", `\*`))
+		api := map[string]string{cmdline.OptionsV2: "(v2) ", cmdline.OptionsV3: "(v3) "}[f.topic]
+		fmt.Fprintf(text, "%s- `%s`: %s%s\n", indent, f.syntax, api, strings.ReplaceAll(f.description, "*", `\*`))
 	}
 }
 

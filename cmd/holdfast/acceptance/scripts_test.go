@@ -79,6 +79,7 @@ func runScripts(t *testing.T, dir, endpoint, binDir string) {
 					env.Setenv("ENDPOINT", endpoint)
 					env.Setenv("ETCDCTL_API", "2")
 					env.Setenv("ETCDCTL_ENDPOINTS", endpoint)
+					env.Setenv("HOLDFAST_API", "2")
 					env.Setenv("HOLDFAST_ENDPOINTS", endpoint)
 					return nil
 				},

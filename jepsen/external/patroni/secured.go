@@ -94,7 +94,8 @@ func (r *run) secure(ctx context.Context) (urls []string, _ *credentials, err er
 	line("", client("root:"+rootPassword, "role", "remove", "guest")...)
 	line("", client("root:"+rootPassword, "role", "add", "patroni")...)
 	if !r.V3 {
-		line("", client("root:"+rootPassword, "role", "grant", "patroni", "--path", "/service/*", "--readwrite")...)
+		line("", client("root:"+rootPassword,
+			"--api", "2", "role", "grant", "patroni", "--path", "/service/*", "--readwrite")...)
 	} else if err == nil {
 		err = process.Command(ctx, "etcdctl", dir, "", "--endpoints", urls[0], "--cacert", "ca.crt", "--cert",
 			"patroni.crt", "--key", "patroni.key",

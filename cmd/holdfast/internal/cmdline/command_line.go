@@ -100,6 +100,11 @@ func (s *scanner) scanArgument() (valid bool) {
 	cmd := s.line.Command
 	arg := s.next()
 	if sub := cmd.Command(arg); sub != nil {
+		if i := slices.Index(sub.Aliases, arg); i >= 0 && sub.Category == CategoryKeys {
+			// Messages use the name that was typed, because etcdctl's names differ between v2 and v3.
+			sub.Aliases[i] = sub.Name
+			sub.Name = arg
+		}
 		s.line.Command = sub
 		s.line.path = append(s.line.path, sub.Name)
 		return true
@@ -241,12 +246,15 @@ func (l *Line) Check() error {
 			return err
 		}
 	}
-	isKeyCommand := slices.Contains([]string{CategoryKeys, CategoryConditional, CategoryWatch}, category)
+	isKeyCommand := slices.Contains([]string{CategoryKeys, CategoryV2, CategoryWatch}, category)
 	if l.flags["output"] == FormatExtended && !isKeyCommand {
 		return program.Usage(cmd, "--output extended only applies to key commands; use simple or json")
 	}
 	if category == CategoryLocal || category == CategoryServer {
-		return RejectFlags(cmd, "endpoints", "timeout")
+		return RejectFlags(cmd, "endpoints", "timeout", "api")
+	}
+	if category == CategoryBackup { // --api must not appear to limit these commands to one key space
+		return RejectFlags(cmd, "api")
 	}
 	return nil
 }

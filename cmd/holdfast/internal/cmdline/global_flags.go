@@ -25,6 +25,18 @@ const (
 	FormatJSON     = "json"
 )
 
+// Values of --api.
+const (
+	APIv2 = "2"
+	APIv3 = "3"
+)
+
+// Headings of the flags that apply to only one API.
+const (
+	OptionsV2 = "Options for v2 only (--api 2)"
+	OptionsV3 = "Options for v3 only"
+)
+
 // GlobalFlags returns the flags accepted by every command that sends requests, before or after the command name.
 func GlobalFlags() []cli.Flag {
 	return append([]cli.Flag{
@@ -33,6 +45,18 @@ func GlobalFlags() []cli.Flag {
 			Usage:       "comma-separated client `URLS`, tried in order",
 			DefaultText: DefaultEndpoint,
 			Sources:     cli.EnvVars("HOLDFAST_ENDPOINTS"),
+		},
+		&cli.StringFlag{
+			Name:    "api",
+			Usage:   "`VERSION` of the API, and therefore the key space, that key and role commands use: 2 or 3",
+			Value:   APIv3,
+			Sources: cli.EnvVars(EnvName("api")),
+			Validator: func(version string) error {
+				if version != APIv2 && version != APIv3 {
+					return errors.New("must be 2 or 3")
+				}
+				return nil
+			},
 		},
 		&durationFlag{
 			Name: "timeout", Config: durationIn(time.Second),
@@ -112,18 +136,18 @@ const (
 	CategoryServer        = "Running a node"
 	CategoryKeys          = "Keys"
 	CategoryWatch         = "Watches and locks"
-	CategoryConditional   = "Conditional writes and directories"
 	CategoryCluster       = "Cluster"
 	CategoryBackup        = "Backup and recovery"
 	CategoryAccess        = "Access control and secrets"
 	CategoryLocal         = "Tools"
+	CategoryV2            = "Commands for v2 only"
 	CategoryCompatibility = "Compatibility commands"
 )
 
 // Categories lists the command categories in the order in which they are shown.
 var Categories = []string{
-	CategoryServer, CategoryKeys, CategoryWatch, CategoryConditional, CategoryCluster, CategoryBackup, CategoryAccess,
-	CategoryLocal, CategoryCompatibility,
+	CategoryServer, CategoryKeys, CategoryWatch, CategoryCluster, CategoryBackup, CategoryAccess, CategoryLocal,
+	CategoryV2, CategoryCompatibility,
 }
 
 // Category groups flags under a heading in the help and in docs/configuration.md.

@@ -13,12 +13,12 @@ import (
 // Commands returns the client commands and tools, in the order shown in the help.
 func Commands() []*cli.Command {
 	commands := slices.Concat([]*cli.Command{
-		withV3(setCommand(), setV3),
-		withV3(getCommand(), getV3),
-		withV3Prefix(rmCommand(), rmV3, "remove all keys that start with KEY"),
-		withV3(lsCommand(), lsV3),
+		putCommand(),
+		getCommand(),
+		delCommand(),
+		lsCommand(),
 		duCommand(),
-		withV3Prefix(watchCommand(), watchV3, "watch all keys that start with KEY"),
+		watchCommand(),
 		execWatchCommand(),
 		lockCommand(),
 		mkCommand(),

@@ -34,7 +34,7 @@ func requestError(what string, c *client.Client, err error) error {
 		return invalidUTF8Error(what)
 	case errors.As(err, &unknown):
 		return commandError(what, unknown.Endpoint, err,
-			`check the result with "holdfast get --quorum" or "holdfast ls --quorum" before retrying`)
+			`check the result with "holdfast get" or "holdfast ls" (in v2, with --quorum) before retrying`)
 	case client.IsCertificateRejected(err):
 		return commandError(what, strings.Join(c.Endpoints(), ","), err,
 			"specify a trusted client certificate with --cert-file and --key-file")
@@ -72,11 +72,15 @@ func storeErrorAdvice(rejection *client.StoreError) string {
 	case errors.Is(rejection, rpctypes.ErrNoSpace):
 		code = int(kernel.CodeQuotaExceeded)
 	case errors.Is(rejection, rpctypes.ErrCompacted):
-		code = int(kernel.CodeEventCleared)
+		return "only recent revisions are retained, so read the key again and continue from the current revision"
+	case errors.Is(rejection, rpctypes.ErrFutureRev):
+		return `specify an earlier revision; "holdfast get -o extended" prints the current one`
+	case errors.Is(rejection, rpctypes.ErrLeaseNotFound):
+		return `the lease may have expired; "holdfast put --ttl" creates a new one`
 	}
 	switch kernel.Code(code) {
 	case kernel.CodeKeyNotFound:
-		return `list the existing keys with "holdfast ls"`
+		return `list the existing keys with "holdfast --api 2 ls"`
 	case kernel.CodeTestFailed:
 		return "read the current value and retry"
 	case kernel.CodeNotFile:
@@ -84,11 +88,11 @@ func storeErrorAdvice(rejection *client.StoreError) string {
 	case kernel.CodeNotDir:
 		return "check that each parent in the path is a directory"
 	case kernel.CodeNodeExist:
-		return `use a different key, or overwrite the value with "holdfast set"`
+		return `use a different key, or overwrite the value with "holdfast --api 2 set"`
 	case kernel.CodeRootReadOnly:
 		return "specify a key other than /"
 	case kernel.CodeDirNotEmpty:
-		return `empty the directory first, or use "holdfast rm --recursive"`
+		return `empty the directory first, or use "holdfast --api 2 rm --recursive"`
 	case kernel.CodeUnauthorized:
 		return "use an account that has this permission"
 	case kernel.CodeQuotaExceeded:

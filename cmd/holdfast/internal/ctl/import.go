@@ -144,7 +144,7 @@ func exportCommand() *cli.Command {
 			if len(file.V2)+len(file.V3) == 0 && file.Prefix != "" {
 				return commandError("export", cmd.Args().First(),
 					codedError{error: errors.New("no keys found"), code: exitNotFound},
-					`list the keys with "holdfast ls" and "holdfast ls --v3"`)
+					`list the keys with "holdfast ls" and "holdfast --api 2 ls"`)
 			}
 			text, err := json.MarshalIndent(file, "", "  ")
 			if err != nil {

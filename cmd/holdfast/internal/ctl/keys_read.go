@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -37,51 +38,65 @@ var errIsDir = errors.New("is a directory")
 func getCommand() *cli.Command {
 	return &cli.Command{
 		Name: "get", Category: cmdline.CategoryKeys,
-		Usage: "print the value of a key", ArgsUsage: "KEY",
-		Flags: []cli.Flag{sortFlag(), quorumFlag()},
-		Action: func(ctx context.Context, cmd *cli.Command) error {
-			args, err := program.Arguments(cmd, 1, 1, "KEY")
-			if err != nil {
-				return err
-			}
-			return read(ctx, cmd, args[0], func(result client.Result, format string) error {
-				if result.Node.Dir && format != cmdline.FormatJSON {
-					return commandError("get", client.CleanKey(args[0]), errIsDir, `list it with "holdfast ls"`)
-				}
-				return printResult(cmd.Root().Writer, result, format)
-			})
-		},
+		Usage: "print a key or a range of keys", ArgsUsage: "KEY [RANGE_END]",
+		Description: "Each key is printed on one line, followed by its value. With RANGE_END, the command reads the\n" +
+			"keys from KEY up to, but not including, RANGE_END. \"-o extended\" also prints revisions and\n" +
+			"leases. If a single key does not exist, the exit code is 3.\n\n" +
+			"With --api 2, the command reads one key and prints only its value.",
+		Flags: slices.Concat(v3Flags(
+			prefixFlag("read"),
+			revFlag("read the keys as they were at `REVISION`"),
+			&cmdline.NumberFlag{Name: "limit", Config: cmdline.ParseNumber, Usage: "maximum `NUMBER` of keys", Local: true},
+			&cli.BoolFlag{Name: "keys-only", Usage: "omit the values", Local: true},
+			&cli.BoolFlag{Name: "print-value-only", Usage: "omit the keys", Local: true},
+		), v2Flags(sortFlag(), quorumFlag())),
+		Action: byAPI(getV2, withClient(getV3)),
 	}
+}
+
+func getV2(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "KEY")
+	if err != nil {
+		return err
+	}
+	return read(ctx, cmd, args[0], func(result client.Result, format string) error {
+		if result.Node.Dir && format != cmdline.FormatJSON {
+			return commandError("get", client.CleanKey(args[0]), errIsDir, `list it with "holdfast --api 2 ls"`)
+		}
+		return printResult(cmd.Root().Writer, result, format)
+	})
 }
 
 func lsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "ls", Category: cmdline.CategoryKeys,
-		Usage: "list a directory (default: /)", ArgsUsage: "[KEY]",
-		Description: "With --v3, the command lists all keys that start with KEY, in order.",
-		Flags: []cli.Flag{
+		Usage: "list all keys, or the keys with a prefix", ArgsUsage: "[PREFIX]",
+		Description: "With --api 2, the command lists the directory PREFIX, which defaults to /.",
+		Flags: slices.Concat(v3Flags(revFlag("list the keys that existed at `REVISION`")), v2Flags(
 			sortFlag(),
 			recursiveFlag("list subdirectories recursively"),
 			&cli.BoolFlag{Name: "p", Usage: "append a slash to directories", Local: true},
 			quorumFlag(),
-		},
-		Action: func(ctx context.Context, cmd *cli.Command) error {
-			args, err := program.Arguments(cmd, 0, 1)
-			if err != nil {
-				return err
-			}
-			key := "/"
-			if len(args) == 1 {
-				key = args[0] + "/" // a permission such as "/app/*" covers /app/ but not /app
-			}
-			return read(ctx, cmd, key, func(result client.Result, format string) error {
-				if format != cmdline.FormatSimple {
-					return printResult(cmd.Root().Writer, result, format)
-				}
-				return write(cmd.Root().Writer, formatListing(result.Node, cmd.Bool("p")))
-			})
-		},
+		)),
+		Action: byAPI(lsV2, withClient(lsV3)),
 	}
+}
+
+func lsV2(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 0, 1)
+	if err != nil {
+		return err
+	}
+	key := "/"
+	if len(args) == 1 {
+		key = args[0] + "/" // a permission such as "/app/*" covers /app/ but not /app
+	}
+	return read(ctx, cmd, key, func(result client.Result, format string) error {
+		if format != cmdline.FormatSimple {
+			return printResult(cmd.Root().Writer, result, format)
+		}
+		return write(cmd.Root().Writer, formatListing(result.Node, cmd.Bool("p")))
+	})
 }
 
 // read reads a key and calls print with the response.
@@ -97,7 +112,7 @@ func read(ctx context.Context, cmd *cli.Command, key string, print func(client.R
 	}
 	isEmptyDir := result.Node.Dir && len(result.Node.Nodes) == 0
 	if cmd.Name == "ls" && isEmptyDir { // the user may be looking for v3 keys
-		printHint(cmd, hintV3(ctx, cmd, c, cmd.Args().First()))
+		warnEmpty(cmd, hintV3(ctx, cmd, c, cmd.Args().First()))
 	}
 	return print(result, outputFormat(cmd))
 }

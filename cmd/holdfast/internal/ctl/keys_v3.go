@@ -1,23 +1,19 @@
 package ctl
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
-	"net/url"
-	"os"
-	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
-	"holdfast/kernel"
 
 	"github.com/urfave/cli/v3"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -26,110 +22,55 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// listPageKeys is the number of keys that "ls --v3" requests at a time.
-const listPageKeys = 10_000
+// The number of keys that "get" and "ls" request at a time.
+const (
+	pageKeys           = 10_000
+	pageKeysWithValues = 500
+)
 
-// v3Action is the action of a key command with --v3.
-type v3Action func(context.Context, *cli.Command, *client.Client) error
-
-// withV3 adds a --v3 flag to a command, which runs action instead of the v2 action.
-func withV3(command *cli.Command, action v3Action) *cli.Command {
-	const noPrefixFlag = ""
-	return withV3Prefix(command, action, noPrefixFlag)
+func prefixFlag(verb string) cli.Flag {
+	return &cli.BoolFlag{Name: "prefix", Usage: verb + " all keys that start with KEY", Local: true}
 }
 
-// withV3Prefix is like withV3, but also adds a --prefix flag with the given usage text, unless that is empty.
-func withV3Prefix(command *cli.Command, action v3Action, prefixUsage string) *cli.Command {
-	v2Action := command.Action
-	command.Flags = append(command.Flags, v3Flag())
-	if prefixUsage != "" {
-		prefixFlag := &cli.BoolFlag{Name: "prefix", Usage: "with --v3, " + prefixUsage, Local: true}
-		command.Flags = append(command.Flags, prefixFlag)
-	}
-	command.Action = func(ctx context.Context, cmd *cli.Command) error {
-		hasDirFlag := cmd.Bool("recursive") || cmd.Bool("dir")
-		switch {
-		case !cmd.Bool("v3") && cmd.Bool("prefix"):
-			return program.Usage(cmd, "--prefix requires --v3; for a v2 directory, use --recursive")
-		case !cmd.Bool("v3"):
-			return v2Action(ctx, cmd)
-		case prefixUsage != "" && hasDirFlag:
-			// A prefix can select more keys than a directory.
-			return program.Usage(cmd,
-				"the v3 key space has no directories; use --prefix to select all keys that start with KEY")
-		}
-		return withClient(action)(ctx, cmd)
-	}
-	return command
+func prevKVFlag(usage string) cli.Flag {
+	return &cli.BoolFlag{Name: "prev-kv", Usage: usage, Local: true}
 }
 
-func v3Flag() cli.Flag {
-	return &cli.BoolFlag{Name: "v3", Usage: "use the v3 key space instead of the v2 key space", Local: true}
+func revFlag(usage string) cli.Flag {
+	return &cmdline.NumberFlag{Name: "rev", Config: cmdline.ParseNumber, Usage: usage, Local: true}
 }
 
-// hintV3 returns a hint if a key that was not found in v2 has a match in the v3 key space, and "" otherwise.
-func hintV3(ctx context.Context, cmd *cli.Command, c *client.Client, key string) string {
-	// Try the key as it was typed, and in its v2 form with a leading slash.
-	spellings := slices.Compact([]string{key, client.CleanKey(key)})
-	for _, key := range spellings {
-		request := &pb.RangeRequest{Key: []byte(key), CountOnly: true, Serializable: true}
-		response := new(pb.RangeResponse)
-		if cmd.Name == "ls" || cmd.Name == "du" || cmd.Bool("recursive") {
-			request.Key, request.RangeEnd = client.PrefixRange(key)
-		}
-		if c.ReadV3(ctx, "kv/range", request, response) != nil {
-			break // for example, because the user has no v3 permissions
-		}
-		if response.Count > 0 {
-			return fmt.Sprintf("the separate v3 key space has a match for %q; use --v3", key)
-		}
-	}
-	return ""
-}
-
-// hintV2 is like hintV3, but checks the v2 key space for a key that was not found in v3.
-func hintV2(ctx context.Context, c *client.Client, key string) string {
-	result, err := c.GetKey(ctx, key, url.Values{})
-	if err != nil {
-		return ""
-	}
-	if client.CleanKey(key) == "/" && len(result.Node.Nodes) == 0 { // the root always exists
-		return ""
-	}
-	return fmt.Sprintf("the separate v2 key space has a match for %q; omit --v3", client.CleanKey(key))
-}
-
-// keyError is like requestError for a v2 key command, but also looks for a missing key in the v3 key space.
-func keyError(ctx context.Context, cmd *cli.Command, c *client.Client, what string, err error) error {
-	storeErr, ok := errors.AsType[*client.StoreError](err)
-	notFound := ok && storeErr.Code == int(kernel.CodeKeyNotFound)
-	if notFound && cmd.Category == cmdline.CategoryKeys {
-		if hint := hintV3(ctx, cmd, c, cmd.Args().First()); hint != "" {
-			return commandError(what, storeErr.Endpoint, err, hint)
-		}
-	}
-	return requestError(what, c, err)
+// int64Flag returns the value of a number flag, limited to the range of the v3 API's numbers.
+func int64Flag(cmd *cli.Command, name string) int64 {
+	return int64(min(cmd.Uint64(name), math.MaxInt64))
 }
 
 // describeV3 returns the command and its key, as the prefix of an error message.
 func describeV3(cmd *cli.Command) string {
-	return strings.TrimSpace(program.CommandName(cmd) + " --v3 " + printableKey(cmd.Args().First()))
+	return strings.TrimSpace(program.CommandName(cmd) + " " + printableKey(cmd.Args().First()))
 }
 
 func v3NotFoundError(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	advice := cmp.Or(hintV2(ctx, c, cmd.Args().First()), `list the existing keys with "holdfast ls --v3"`)
+	advice := cmp.Or(hintV2(ctx, c, cmd.Args().First()), `list the existing keys with "holdfast ls"`)
 	return commandError(describeV3(cmd), strings.Join(c.Endpoints(), ","),
 		codedError{error: errors.New("key not found"), code: exitNotFound}, advice)
 }
 
-// v3Range returns the key range selected by the KEY argument and --prefix.
-func v3Range(cmd *cli.Command) (key, end []byte, _ error) {
-	name, err := nameArgument(cmd, "KEY")
-	key = []byte(name)
-	if cmd.Bool("prefix") {
-		key, end = client.PrefixRange(name)
+// v3Range returns the key range selected by a key, an optional end, and --prefix.
+func v3Range(cmd *cli.Command, args []string) (key, end []byte, _ error) {
+	hasEnd := len(args) > 1
+	switch {
+	case cmd.Bool("prefix") && hasEnd:
+		return nil, nil, program.Usage(cmd, "--prefix cannot be combined with RANGE_END")
+	case cmd.Bool("prefix"):
+		key, end = client.PrefixRange(args[0])
+		return key, end, nil
+	case args[0] == "":
+		return nil, nil, program.Usage(cmd, "KEY is empty")
+	case hasEnd:
+		return []byte(args[0]), []byte(args[1]), nil
 	}
-	return key, end, err
+	return []byte(args[0]), nil, nil
 }
 
 // printV3 prints a response in the format of the JSON gateway if --json is set, and text otherwise.
@@ -144,67 +85,104 @@ func printV3(cmd *cli.Command, response proto.Message, text string) error {
 	return printJSON(cmd.Root().Writer, json.RawMessage(encoded)) // removes protojson's random white space
 }
 
-// formatV3 formats kv for output. revision is the store revision at which it was read.
-func formatV3(cmd *cli.Command, kv *mvccpb.KeyValue, revision int64) string {
-	if outputFormat(cmd) != cmdline.FormatExtended {
-		return string(kv.GetValue()) + "\n"
+// formatV3 formats keys for output. The simple format is etcdctl's. revision is the store revision of the response.
+func formatV3(cmd *cli.Command, revision int64, kvs ...*mvccpb.KeyValue) string {
+	var text strings.Builder
+	for _, kv := range kvs {
+		key := printableKey(string(kv.GetKey()))
+		switch {
+		case kv == nil: // the previous version of a new key
+		case cmd.Bool("print-value-only"):
+			fmt.Fprintf(&text, "%s\n", kv.Value)
+		case outputFormat(cmd) == cmdline.FormatExtended:
+			fmt.Fprintf(&text, "Key: %s\nCreate-Revision: %d\nMod-Revision: %d\nVersion: %d\nLease: %x\nRevision: %d\n\n%s\n",
+				key, kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease, revision, kv.Value)
+		default:
+			fmt.Fprintf(&text, "%s\n%s\n", key, kv.Value)
+		}
 	}
-	return fmt.Sprintf("Key: %s\nCreate-Revision: %d\nMod-Revision: %d\nVersion: %d\nLease: %x\nRevision: %d\n\n%s\n",
-		printableKey(string(kv.GetKey())), kv.GetCreateRevision(), kv.GetModRevision(), kv.GetVersion(), kv.GetLease(),
-		revision, kv.GetValue())
+	return text.String()
 }
 
-// getV3 implements "get --v3".
-func getV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	key, _, err := v3Range(cmd)
-	if err != nil {
-		return err
+// readRange reads a range page by page at one revision, and returns the pages as one response.
+func readRange(ctx context.Context, c *client.Client, request *pb.RangeRequest) (*pb.RangeResponse, error) {
+	pageSize := int64(pageKeysWithValues)
+	if request.KeysOnly {
+		pageSize = pageKeys
 	}
-	response := new(pb.RangeResponse)
-	if err := c.ReadV3(ctx, "kv/range", &pb.RangeRequest{Key: key}, response); err != nil {
-		return requestError(describeV3(cmd), c, err)
-	}
-	if len(response.Kvs) == 0 {
-		return v3NotFoundError(ctx, cmd, c)
-	}
-	return printV3(cmd, response, formatV3(cmd, response.Kvs[0], response.GetHeader().GetRevision()))
-}
-
-// lsV3 implements "ls --v3". It reads the keys with the given prefix page by page.
-func lsV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	if _, err := program.Arguments(cmd, 0, 1); err != nil {
-		return err
-	}
-	request := &pb.RangeRequest{KeysOnly: outputFormat(cmd) != cmdline.FormatJSON, Limit: listPageKeys}
+	remaining := cmp.Or(request.Limit, math.MaxInt64)
 	merged := new(pb.RangeResponse)
-	request.Key, request.RangeEnd = client.PrefixRange(cmd.Args().First())
-	var text bytes.Buffer
-	for more := true; more; {
+	for {
+		request.Limit = min(remaining, pageSize)
 		page := new(pb.RangeResponse)
 		if err := c.ReadV3(ctx, "kv/range", request, page); err != nil {
-			return requestError(describeV3(cmd), c, err)
+			return nil, err
 		}
 		merged.Header = cmp.Or(merged.Header, page.Header)
 		merged.Kvs = append(merged.Kvs, page.Kvs...)
 		merged.Count = max(merged.Count, page.Count)
-		request.Revision = merged.GetHeader().GetRevision() // read all pages at the revision of the first
-		more = page.More
-		for _, kv := range page.Kvs {
-			text.WriteString(printableKey(string(kv.Key)) + "\n")
-			request.Key = append(slices.Clip(kv.Key), 0) // the next page starts right after this key
+		merged.More = page.More
+		remaining -= int64(len(page.Kvs))
+		if !page.More || len(page.Kvs) == 0 || remaining <= 0 {
+			return merged, nil
 		}
+		request.Revision = cmp.Or(request.Revision, merged.GetHeader().GetRevision())
+		last := page.Kvs[len(page.Kvs)-1]
+		request.Key = append(slices.Clip(last.Key), 0) // the next page starts right after this key
 	}
-	if len(merged.Kvs) == 0 {
-		printHint(cmd, hintV2(ctx, c, cmd.Args().First()))
-	}
-	return printV3(cmd, merged, text.String())
 }
 
-// printHint prints hint, if any, to explain why a listing is empty.
-func printHint(cmd *cli.Command, hint string) {
-	if hint != "" {
-		cmdline.Warn(cmd, "no keys found, but %s", hint)
+// getV3 implements "get". A missing key is an error, but an empty range is not.
+func getV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	args, err := program.Arguments(cmd, 1, 2, "KEY")
+	if err != nil {
+		return err
 	}
+	key, end, err := v3Range(cmd, args)
+	if err != nil {
+		return err
+	}
+	if cmd.Bool("print-value-only") && (cmd.Bool("keys-only") || outputFormat(cmd) != cmdline.FormatSimple) {
+		return program.Usage(cmd, "--print-value-only cannot be combined with --keys-only, --json or --output")
+	}
+	response, err := readRange(ctx, c, &pb.RangeRequest{
+		Key:      key,
+		RangeEnd: end,
+		Revision: int64Flag(cmd, "rev"),
+		Limit:    int64Flag(cmd, "limit"),
+		KeysOnly: cmd.Bool("keys-only"),
+	})
+	if err != nil {
+		return requestError(describeV3(cmd), c, err)
+	}
+	if len(response.Kvs) == 0 {
+		if end == nil {
+			return v3NotFoundError(ctx, cmd, c)
+		}
+		warnEmpty(cmd, hintV2(ctx, c, args[0]))
+	}
+	return printV3(cmd, response, formatV3(cmd, response.GetHeader().GetRevision(), response.Kvs...))
+}
+
+// lsV3 implements "ls".
+func lsV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	if _, err := program.Arguments(cmd, 0, 1); err != nil {
+		return err
+	}
+	request := &pb.RangeRequest{KeysOnly: outputFormat(cmd) != cmdline.FormatJSON, Revision: int64Flag(cmd, "rev")}
+	request.Key, request.RangeEnd = client.PrefixRange(cmd.Args().First())
+	response, err := readRange(ctx, c, request)
+	if err != nil {
+		return requestError(describeV3(cmd), c, err)
+	}
+	if len(response.Kvs) == 0 {
+		warnEmpty(cmd, hintV2(ctx, c, cmd.Args().First()))
+	}
+	var text strings.Builder
+	for _, kv := range response.Kvs {
+		text.WriteString(printableKey(string(kv.Key)) + "\n")
+	}
+	return printV3(cmd, response, text.String())
 }
 
 // writeV3 executes op if the conditions in the named flags hold.
@@ -226,7 +204,7 @@ func writeV3(
 		txn.Compare = append(txn.Compare, &pb.Compare{
 			Key:         key,
 			Target:      pb.Compare_MOD,
-			TargetUnion: &pb.Compare_ModRevision{ModRevision: int64(cmd.Uint64(indexFlag))},
+			TargetUnion: &pb.Compare_ModRevision{ModRevision: int64Flag(cmd, indexFlag)},
 		})
 	}
 	if len(txn.Compare) > 0 { // an unconditional write must not require read permission
@@ -250,36 +228,77 @@ func writeV3(
 		codedError{error: errors.New("compare failed"), code: exitCondition}, "read the current value and retry")
 }
 
-// setV3 implements "set --v3". With --ttl, the key gets a lease of its own.
-func setV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+// leaseOf returns the lease that --lease specifies, a new lease for --ttl, or 0 if neither flag is set.
+func leaseOf(ctx context.Context, cmd *cli.Command, c *client.Client) (int64, error) {
+	if cmd.IsSet("lease") {
+		if cmd.IsSet("ttl") {
+			return 0, program.Usage(cmd, "--ttl creates a new lease, so it cannot be combined with --lease")
+		}
+		id, err := strconv.ParseInt(cmd.String("lease"), 16, 64)
+		if err != nil {
+			return 0, program.Usage(cmd, "--lease %q is not a hexadecimal lease ID", cmd.String("lease"))
+		}
+		return id, nil
+	}
+	ttl := int64Flag(cmd, "ttl")
+	if ttl == 0 {
+		return 0, nil
+	}
+	granted := new(pb.LeaseGrantResponse)
+	if err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{TTL: ttl}, granted); err != nil {
+		return 0, requestError(describeV3(cmd), c, err)
+	}
+	return granted.ID, nil
+}
+
+// putV3 implements "put".
+func putV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	key, value, err := keyAndValue(cmd)
 	if err != nil {
 		return err
 	}
-	lease := new(pb.LeaseGrantResponse)
-	if ttl := cmd.Uint64("ttl"); ttl > 0 { // if the write fails, the lease expires unused
-		grant := &pb.LeaseGrantRequest{TTL: int64(min(ttl, math.MaxInt64))}
-		if err := c.WriteV3(ctx, "lease/grant", grant, lease); err != nil {
-			return requestError(describeV3(cmd), c, err)
-		}
+	if key == "" {
+		return program.Usage(cmd, "KEY is empty")
 	}
-	put := &pb.PutRequest{Key: []byte(key), Value: []byte(value), Lease: lease.ID}
+	lease, err := leaseOf(ctx, cmd, c) // if the write fails, a new lease expires unused
+	if err != nil {
+		return err
+	}
+	put := &pb.PutRequest{Key: []byte(key), Value: []byte(value), Lease: lease, PrevKv: cmd.Bool("prev-kv")}
 	op := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}}
 	response, err := writeV3(ctx, cmd, c, "swap-with-value", "swap-with-index", op)
 	if err != nil {
 		return err
 	}
-	text := value + "\n"
-	if outputFormat(cmd) == cmdline.FormatExtended {
-		text = fmt.Sprintf("Key: %s\nMod-Revision: %d\nLease: %x\n\n%s",
-			printableKey(key), response.GetHeader().GetRevision(), lease.ID, text)
+	revision := response.GetHeader().GetRevision()
+	if createdAt(ctx, c, key, revision) {
+		warnCreated(cmd, hintV2(ctx, c, key))
 	}
-	return printV3(cmd, &pb.PutResponse{Header: response.Header}, text)
+
+	text := "OK\n"
+	if outputFormat(cmd) == cmdline.FormatExtended {
+		text = fmt.Sprintf("Key: %s\nMod-Revision: %d\nLease: %x\n\n%s\n", printableKey(key), revision, lease, value)
+	}
+	previous := response.Responses[0].GetResponsePut().GetPrevKv()
+	return printV3(cmd, &pb.PutResponse{Header: response.Header, PrevKv: previous}, text+formatV3(cmd, revision, previous))
 }
 
-// rmV3 implements "rm --v3". It fails if no key was deleted.
-func rmV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	key, end, err := v3Range(cmd)
+// createdAt reports whether a key is known to have been created at a revision. This is a separate request, because a
+// write must not require read permission.
+func createdAt(ctx context.Context, c *client.Client, key string, revision int64) bool {
+	request := &pb.RangeRequest{Key: []byte(key), KeysOnly: true, Serializable: true}
+	response := new(pb.RangeResponse)
+	err := c.ReadV3(ctx, "kv/range", request, response)
+	return err == nil && len(response.Kvs) == 1 && response.Kvs[0].CreateRevision == revision
+}
+
+// delV3 implements "del". It fails if no key was deleted.
+func delV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	name, err := nameArgument(cmd, "KEY") // an unset shell variable must not select all keys
+	if err != nil {
+		return err
+	}
+	key, end, err := v3Range(cmd, []string{name})
 	if err != nil {
 		return err
 	}
@@ -287,56 +306,17 @@ func rmV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if end != nil && hasCondition {
 		return program.Usage(cmd, "--prefix cannot be combined with a condition")
 	}
-	op := &pb.RequestOp{
-		Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key, RangeEnd: end}},
-	}
+	request := &pb.DeleteRangeRequest{Key: key, RangeEnd: end, PrevKv: cmd.Bool("prev-kv")}
+	op := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: request}}
 	response, err := writeV3(ctx, cmd, c, "with-value", "with-index", op)
 	if err != nil {
 		return err
 	}
-	deleted := response.Responses[0].GetResponseDeleteRange().GetDeleted()
-	if deleted == 0 {
+	result := response.Responses[0].GetResponseDeleteRange()
+	if result.GetDeleted() == 0 {
 		return v3NotFoundError(ctx, cmd, c)
 	}
-	return printV3(cmd, &pb.DeleteRangeResponse{Header: response.Header, Deleted: deleted},
-		fmt.Sprintf("Deleted: %d\n", deleted))
-}
-
-// watchV3 implements "watch --v3".
-func watchV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	key, end, err := v3Range(cmd)
-	if err != nil {
-		return err
-	}
-	watch := &pb.WatchCreateRequest{Key: key, RangeEnd: end, ProgressNotify: true}
-	if after := cmd.Uint64("after-index"); after > 0 {
-		watch.StartRevision = int64(min(after, math.MaxInt64-1)) + 1
-	}
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
-	defer stop()
-
-	isRange := end != nil
-	var printErr error
-	err = c.WatchV3(ctx, watch, func(response *pb.WatchResponse) bool {
-		for _, event := range response.Events {
-			// Without --forever, stop after a whole revision, so that a script can continue with --after-index.
-			inFirstRevision := event.GetKv().GetModRevision() == response.Events[0].GetKv().GetModRevision()
-			if !cmd.Bool("forever") && !inFirstRevision {
-				break
-			}
-			text := formatV3(cmd, event.Kv, response.GetHeader().GetRevision())
-			if isRange {
-				text = fmt.Sprintf("[%s] %s\n%s",
-					strings.ToLower(event.Type.String()), printableKey(string(event.GetKv().GetKey())), text)
-			}
-			if printErr = printV3(cmd, event, text); printErr != nil {
-				return false
-			}
-		}
-		return cmd.Bool("forever")
-	})
-	if err != nil && !errors.Is(err, context.Canceled) {
-		return requestError(describeV3(cmd), c, err)
-	}
-	return printErr
+	result.Header = response.Header
+	previous := formatV3(cmd, response.GetHeader().GetRevision(), result.PrevKvs...)
+	return printV3(cmd, result, fmt.Sprintf("%d\n%s", result.Deleted, previous))
 }

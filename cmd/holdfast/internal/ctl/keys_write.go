@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
@@ -36,6 +37,9 @@ func (kw keyWrite) send(ctx context.Context, cmd *cli.Command) error {
 	result, err := c.WriteKey(ctx, kw.method, kw.key, kw.query, kw.form)
 	if err != nil {
 		return keyError(ctx, cmd, c, program.CommandName(cmd)+" "+client.CleanKey(kw.key), err)
+	}
+	if cmd.Category == cmdline.CategoryKeys && result.Action == "set" && result.PrevNode == nil {
+		warnCreated(cmd, hintV3(ctx, cmd, c, kw.key))
 	}
 	format := outputFormat(cmd)
 	deletedDir := kw.method == http.MethodDelete && result.Node.Dir
@@ -68,12 +72,13 @@ func keyAndValue(cmd *cli.Command) (key, value string, err error) {
 	if len(args) == 2 {
 		return args[0], args[1], nil
 	}
-	maxBytes := tree.MaxValueBytes // the store rejects larger values
-	if cmd.Bool("v3") {
-		maxBytes = mvcc.MaxRequestBytes
+	maxBytes := mvcc.MaxRequestBytes // the store rejects larger values
+	what := describeV3(cmd)
+	if usesV2(cmd) {
+		maxBytes = tree.MaxValueBytes
+		what = program.CommandName(cmd) + " " + client.CleanKey(args[0])
 	}
 	input, err := io.ReadAll(io.LimitReader(cmd.Root().Reader, int64(maxBytes)+1))
-	what := program.CommandName(cmd) + " " + client.CleanKey(args[0])
 	switch {
 	case err != nil:
 		return "", "", commandError(what, "standard input", err, "pass the value as an argument")
@@ -87,28 +92,35 @@ func keyAndValue(cmd *cli.Command) (key, value string, err error) {
 	return args[0], string(input), nil
 }
 
-func setCommand() *cli.Command {
+func putCommand() *cli.Command {
 	return &cli.Command{
-		Name: "set", Aliases: []string{"put"}, Category: cmdline.CategoryKeys,
+		Name: "put", Aliases: []string{"set"}, Category: cmdline.CategoryKeys,
 		Usage:     "set the value of a key",
 		ArgsUsage: "KEY [VALUE]",
 		Description: "If VALUE is omitted, it is read from standard input. VALUE may begin with a dash; if it\n" +
-			"could be mistaken for a flag, put \"--\" before KEY.",
-		Flags: []cli.Flag{
+			"could be mistaken for a flag, put \"--\" before KEY.\n\n" +
+			"In v3, --ttl attaches the key to a new lease, and \"-o extended\" prints the ID of that lease.\n" +
+			"To renew or revoke a lease, use \"etcdctl lease\".",
+		Flags: slices.Concat([]cli.Flag{
 			ttlFlag(),
 			&cli.StringFlag{Name: "swap-with-value", Usage: "require the current value to be `VALUE`", Local: true},
 			indexFlag("swap-with-index"),
-		},
-		Action: func(ctx context.Context, cmd *cli.Command) error {
-			key, value, err := keyAndValue(cmd)
-			if err != nil {
-				return err
-			}
-			form := valueForm(cmd, value)
-			addConditions(cmd, form, "swap-with-value", "swap-with-index")
-			return keyWrite{method: http.MethodPut, key: key, form: form}.send(ctx, cmd)
-		},
+		}, v3Flags(
+			&cli.StringFlag{Name: "lease", Usage: "attach the key to the lease with this hexadecimal `ID`", Local: true},
+			prevKVFlag("also print the previous key and value"),
+		)),
+		Action: byAPI(putV2, withClient(putV3)),
 	}
+}
+
+func putV2(ctx context.Context, cmd *cli.Command) error {
+	key, value, err := keyAndValue(cmd)
+	if err != nil {
+		return err
+	}
+	form := valueForm(cmd, value)
+	addConditions(cmd, form, "swap-with-value", "swap-with-index")
+	return keyWrite{method: http.MethodPut, key: key, form: form}.send(ctx, cmd)
 }
 
 // indexFlag returns a flag for a condition on a key's modifiedIndex. The flag rejects 0, which may come from an unset
@@ -117,7 +129,7 @@ func indexFlag(name string) cli.Flag {
 	return &cmdline.NumberFlag{
 		Name:   name,
 		Config: cmdline.ParseNumber,
-		Usage:  "require the key's modifiedIndex (v3: mod revision) to be `INDEX`",
+		Usage:  "require the key's mod revision (v2: modifiedIndex) to be `INDEX`",
 		Local:  true,
 		Validator: func(index uint64) error {
 			if index == 0 {
@@ -141,14 +153,14 @@ func addConditions(cmd *cli.Command, to url.Values, valueFlag, indexFlag string)
 
 func mkCommand() *cli.Command {
 	return &cli.Command{
-		Name: "mk", Category: cmdline.CategoryConditional,
+		Name: "mk", Category: cmdline.CategoryV2,
 		Usage:     "create a key if it does not exist",
 		ArgsUsage: "KEY [VALUE]",
 		Flags: []cli.Flag{
 			ttlFlag(),
 			&cli.BoolFlag{Name: "in-order", Usage: "create a sequentially numbered key in the directory KEY", Local: true},
 		},
-		Action: func(ctx context.Context, cmd *cli.Command) error {
+		Action: onlyV2(`to write a v3 key, use "holdfast put"`, func(ctx context.Context, cmd *cli.Command) error {
 			key, value, err := keyAndValue(cmd)
 			if err != nil {
 				return err
@@ -160,17 +172,17 @@ func mkCommand() *cli.Command {
 				kw.form.Set("prevExist", "false")
 			}
 			return kw.send(ctx, cmd)
-		},
+		}),
 	}
 }
 
 func updateCommand() *cli.Command {
 	return &cli.Command{
-		Name: "update", Category: cmdline.CategoryConditional,
+		Name: "update", Category: cmdline.CategoryV2,
 		Usage:     "update an existing key",
 		ArgsUsage: "KEY [VALUE]",
 		Flags:     []cli.Flag{ttlFlag()},
-		Action: func(ctx context.Context, cmd *cli.Command) error {
+		Action: onlyV2(`to write a v3 key, use "holdfast put"`, func(ctx context.Context, cmd *cli.Command) error {
 			key, value, err := keyAndValue(cmd)
 			if err != nil {
 				return err
@@ -178,16 +190,16 @@ func updateCommand() *cli.Command {
 			form := valueForm(cmd, value)
 			form.Set("prevExist", "true")
 			return keyWrite{method: http.MethodPut, key: key, form: form}.send(ctx, cmd)
-		},
+		}),
 	}
 }
 
 // dirCommand returns a command that writes a directory. An empty prevExist makes the write unconditional.
 func dirCommand(name, usage, prevExist string) *cli.Command {
 	return &cli.Command{
-		Name: name, Category: cmdline.CategoryConditional, Usage: usage, ArgsUsage: "KEY",
+		Name: name, Category: cmdline.CategoryV2, Usage: usage, ArgsUsage: "KEY",
 		Flags: []cli.Flag{ttlFlag()},
-		Action: func(ctx context.Context, cmd *cli.Command) error {
+		Action: onlyV2("v3 has no directories", func(ctx context.Context, cmd *cli.Command) error {
 			args, err := program.Arguments(cmd, 1, 1, "KEY")
 			if err != nil {
 				return err
@@ -198,7 +210,7 @@ func dirCommand(name, usage, prevExist string) *cli.Command {
 				form.Set("prevExist", prevExist)
 			}
 			return keyWrite{method: http.MethodPut, key: args[0], form: form, silent: true}.send(ctx, cmd)
-		},
+		}),
 	}
 }
 
@@ -214,44 +226,52 @@ func updatedirCommand() *cli.Command {
 	return dirCommand("updatedir", "update the TTL of a directory", "true")
 }
 
-func rmCommand() *cli.Command {
+func delCommand() *cli.Command {
 	return &cli.Command{
-		Name: "rm", Aliases: []string{"del"}, Category: cmdline.CategoryKeys,
-		Usage: "remove a key or a directory", ArgsUsage: "KEY",
-		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "dir", Usage: "allow removing an empty directory", Local: true},
-			recursiveFlag("remove a directory and its contents"),
+		Name: "del", Aliases: []string{"rm"}, Category: cmdline.CategoryKeys,
+		Usage: "delete a key, or the keys with a prefix", ArgsUsage: "KEY",
+		Description: "The command prints the number of deleted keys. If there are none, the exit code is 3.\n\n" +
+			"With --api 2, it deletes a key or a directory, and prints the key's previous value.",
+		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "with-value", Usage: "require the current value to be `VALUE`", Local: true},
 			indexFlag("with-index"),
-		},
-		Action: func(ctx context.Context, cmd *cli.Command) error {
-			args, err := program.Arguments(cmd, 1, 1, "KEY")
-			if err != nil {
-				return err
-			}
-			query := url.Values{}
-			for _, name := range []string{"dir", "recursive"} {
-				if cmd.Bool(name) {
-					query.Set(name, "true")
-				}
-			}
-			addConditions(cmd, query, "with-value", "with-index")
-			return keyWrite{method: http.MethodDelete, key: args[0], query: query}.send(ctx, cmd)
-		},
+		}, v3Flags(
+			prefixFlag("delete"),
+			prevKVFlag("also print the deleted keys and values"),
+		), v2Flags(
+			&cli.BoolFlag{Name: "dir", Usage: "allow removing an empty directory", Local: true},
+			recursiveFlag("remove a directory and its contents"),
+		)),
+		Action: byAPI(delV2, withClient(delV3)),
 	}
+}
+
+func delV2(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "KEY")
+	if err != nil {
+		return err
+	}
+	query := url.Values{}
+	for _, name := range []string{"dir", "recursive"} {
+		if cmd.Bool(name) {
+			query.Set(name, "true")
+		}
+	}
+	addConditions(cmd, query, "with-value", "with-index")
+	return keyWrite{method: http.MethodDelete, key: args[0], query: query}.send(ctx, cmd)
 }
 
 func rmdirCommand() *cli.Command {
 	return &cli.Command{
-		Name: "rmdir", Category: cmdline.CategoryConditional,
+		Name: "rmdir", Category: cmdline.CategoryV2,
 		Usage: "remove an empty directory or a key", ArgsUsage: "KEY",
-		Action: func(ctx context.Context, cmd *cli.Command) error {
+		Action: onlyV2(`to delete v3 keys, use "holdfast del --prefix"`, func(ctx context.Context, cmd *cli.Command) error {
 			args, err := program.Arguments(cmd, 1, 1, "KEY")
 			if err != nil {
 				return err
 			}
 			query := url.Values{"dir": {"true"}}
 			return keyWrite{method: http.MethodDelete, key: args[0], query: query}.send(ctx, cmd)
-		},
+		}),
 	}
 }

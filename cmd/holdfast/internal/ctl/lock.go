@@ -48,10 +48,11 @@ func lockCommand() *cli.Command {
 	return &cli.Command{
 		Name: "lock", Category: cmdline.CategoryWatch,
 		Usage:     "run a command while holding a lock",
-		ArgsUsage: "NAME [--] COMMAND [ARGUMENT...]",
+		ArgsUsage: "NAME [--] [COMMAND...]",
 		Description: "The lock uses the v3 keys NAME/*, and is compatible with \"etcdctl lock\" and etcd's client\n" +
 			"libraries. The command receives a fencing token, which is higher for each new holder, in\n" +
-			"HOLDFAST_FENCING_TOKEN and ETCD_LOCK_REV, and the lock's key in ETCD_LOCK_KEY.\n\n" +
+			"HOLDFAST_FENCING_TOKEN and ETCD_LOCK_REV, and the lock's key in ETCD_LOCK_KEY. Without\n" +
+			"COMMAND, the lock's key is printed, and the lock is held until the process is interrupted.\n\n" +
 			"If the key is deleted, or no keepalive is confirmed for 70% of the TTL, the command receives\n" +
 			"SIGTERM, followed by SIGKILL after 20% of the TTL, and the exit code is 4. On Linux, this\n" +
 			"includes the command's process group. Otherwise the exit code is that of the command.",
@@ -81,9 +82,14 @@ type lock struct {
 
 // runLocked implements "holdfast lock". It acquires the lock, runs the command, and releases the lock.
 func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	name, command, err := nameAndCommand(cmd, "NAME")
-	if err != nil {
-		return err
+	name := cmd.Args().First()
+	var command []string
+	var err error
+	if cmd.NArg() != 1 {
+		name, command, err = nameAndCommand(cmd, "NAME")
+		if err != nil {
+			return err
+		}
 	}
 	ttl := cmd.Uint64("ttl")
 	if name == "" || ttl < lease.MinTTL || ttl > clustertime.MaxTTLSeconds {
@@ -132,7 +138,23 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return requestError(what, c, err)
 	}
 	go func() { markLost(l.awaitLoss(held)) }()
+	if command == nil {
+		return l.hold(held, cmd, signals)
+	}
 	return l.run(held, cmd, command, signals)
+}
+
+// hold prints the lock's key, and waits until a signal arrives or held is done.
+func (l *lock) hold(held context.Context, cmd *cli.Command, signals <-chan os.Signal) error {
+	if err := write(cmd.Root().Writer, []byte(printableKey(l.key)+"\n")); err != nil {
+		return err
+	}
+	select {
+	case <-signals:
+		return nil
+	case <-held.Done():
+		return commandError("lock "+printableKey(l.name), l.key, context.Cause(held), "stop the work that it protects")
+	}
 }
 
 // notifyTermination returns a channel that receives the signals that ask the process to exit.

@@ -40,8 +40,8 @@ func quotaCommand() *cli.Command {
 
 func duCommand() *cli.Command {
 	return &cli.Command{
-		Name: "du", Category: cmdline.CategoryKeys, ArgsUsage: "[DIR]", Action: du,
-		Usage: "show the largest keys and directories",
+		Name: "du", Category: cmdline.CategoryKeys, ArgsUsage: "[PREFIX]", Action: du,
+		Usage: "show which keys use the most space",
 		Flags: []cli.Flag{
 			&cmdline.NumberFlag{
 				Name:   "limit",
@@ -50,9 +50,8 @@ func duCommand() *cli.Command {
 				Usage:  "`NUMBER` of entries to show, at most 1000",
 				Local:  true,
 			},
-			v3Flag(),
 		},
-		Description: "With --v3, DIR is a prefix, and keys are grouped by the text up to their next slash.",
+		Description: "Keys are grouped by the text up to the next slash after PREFIX. With --api 2, PREFIX is a\ndirectory.",
 	}
 }
 
@@ -98,11 +97,11 @@ func du(ctx context.Context, cmd *cli.Command) error {
 	}
 	return requestReport(ctx, cmd, describeUsage, func(c *client.Client) (client.Response, error) {
 		query := url.Values{"limit": {strconv.FormatUint(limit, 10)}}
-		if cmd.Bool("v3") {
-			query.Set("v3", cmd.Args().First())
-			return c.Get(ctx, "/v2/usage", query)
+		if usesV2(cmd) {
+			return c.Get(ctx, "/v2/usage"+path.Join("/", cmd.Args().First()), query)
 		}
-		return c.Get(ctx, "/v2/usage"+path.Join("/", cmd.Args().First()), query)
+		query.Set("v3", cmd.Args().First())
+		return c.Get(ctx, "/v2/usage", query)
 	})
 }
 
@@ -127,10 +126,10 @@ func describeUsage(usage etcdv2.Usage) string {
 		printRow(usage.Omitted, fmt.Sprintf("(%d more; see --limit)", usage.OmittedChildren))
 	}
 
-	// For the root, also list the data outside the v2 tree, so that the total equals the store's size.
+	// For the root, also list the data outside the key space, so that the total equals the store's size.
 	isRoot := usage.Total.Key == "/" && usage.Total.Dir
 	if isRoot && usage.V3.Bytes > 0 {
-		printRow(usage.V3, `(v3 keys; see "holdfast du --v3")`)
+		printRow(usage.V3, `(v3 keys; see "holdfast --api 3 du")`)
 		usage.Total.Bytes += usage.V3.Bytes
 		usage.Total.Nodes += usage.V3.Nodes
 	}
@@ -142,8 +141,12 @@ func describeUsage(usage etcdv2.Usage) string {
 		}
 	}
 	other := usage.SizeBytes - usage.Total.Bytes
-	if isRoot && other > 0 {
-		fmt.Fprintf(table, "%s\t-\t(users, roles, tokens and secrets)\n", formatSize(other))
+	if (isRoot || isV3Root) && other > 0 {
+		label := "(users, roles, tokens and secrets)"
+		if isV3Root {
+			label = `(v2 keys, users, roles, tokens and secrets; see "holdfast --api 2 du")`
+		}
+		fmt.Fprintf(table, "%s\t-\t%s\n", formatSize(other), label)
 		usage.Total.Bytes += other
 	}
 	printRow(usage.Total, "total")

@@ -21,27 +21,41 @@ import (
 
 func roleCommand() *cli.Command {
 	permissions := func() []cli.Flag {
-		return []cli.Flag{
+		return slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "path", Usage: "`KEY`, or a key prefix followed by *", Local: true},
 			&cli.BoolFlag{Name: "read", Usage: "read permission", Local: true},
 			&cli.BoolFlag{Name: "write", Usage: "write permission", Local: true},
 			&cli.BoolFlag{Name: "readwrite", Aliases: []string{"rw"}, Usage: "read and write permission", Local: true},
-		}
+		}, v3Flags(prefixFlag("select")))
 	}
-	get := &cli.Command{Name: "get", Usage: "show a role's permissions", ArgsUsage: "ROLE", Action: roleGet}
+	const separate = "A role has separate permissions for v3 keys and, with --api 2, for v2 keys."
+	get := &cli.Command{
+		Name:        "get",
+		Usage:       "show a role's permissions",
+		ArgsUsage:   "ROLE",
+		Description: separate,
+		Action:      byAPI(roleGet, withClient(roleGetV3)),
+	}
 	grant := &cli.Command{
 		Name:      "grant",
+		Aliases:   []string{"grant-permission"},
 		Usage:     "grant a permission to a role",
-		ArgsUsage: "ROLE",
-		Flags:     permissions(),
-		Action:    rolePermissions("grant"),
+		ArgsUsage: "ROLE [TYPE KEY [RANGE_END]]",
+		Description: "TYPE is read, write or readwrite. As in etcdctl, it replaces the role's permission for the same\n" +
+			"keys. Alternatively, use --path with --read, --write or --readwrite, which adds to that\n" +
+			"permission. v2 requires --path.\n\n" + separate,
+		Flags:  permissions(),
+		Action: byAPI(rolePermissions("grant"), withClient(rolePermissionsV3("grant"))),
 	}
 	revoke := &cli.Command{
 		Name:      "revoke",
+		Aliases:   []string{"revoke-permission"},
 		Usage:     "revoke a permission from a role",
-		ArgsUsage: "ROLE",
-		Flags:     permissions(),
-		Action:    rolePermissions("revoke"),
+		ArgsUsage: "ROLE [KEY [RANGE_END]]",
+		Description: "With KEY, the command revokes both read and write permission. Alternatively, use --path with\n" +
+			"--read, --write or --readwrite. v2 requires --path.\n\n" + separate,
+		Flags:  permissions(),
+		Action: byAPI(rolePermissions("revoke"), withClient(rolePermissionsV3("revoke"))),
 	}
 	return &cli.Command{
 		Name:     "role",
@@ -49,11 +63,11 @@ func roleCommand() *cli.Command {
 		Usage:    "manage roles and their permissions",
 		Commands: []*cli.Command{
 			{Name: "add", Usage: "add a role", ArgsUsage: "ROLE", Action: roleAdd},
-			withV3(get, roleGetV3),
+			get,
 			{Name: "list", Usage: "list roles", Action: roleList},
 			{Name: "remove", Usage: "remove a role", ArgsUsage: "ROLE", Action: roleRemove},
-			withV3(grant, rolePermissionsV3("grant")),
-			withV3(revoke, rolePermissionsV3("revoke")),
+			grant,
+			revoke,
 		},
 	}
 }
@@ -102,7 +116,7 @@ func permissionFlags(cmd *cli.Command) (pattern string, read, write bool, err er
 	switch {
 	case pattern == "":
 		err = program.Usage(cmd, "No path specified; please use `--path`")
-	case clean != pattern && !cmd.Bool("v3"):
+	case clean != pattern && usesV2(cmd):
 		err = program.Usage(cmd, "Not canonical path; please use `--path=%s`", clean)
 	case selected != 1:
 		err = program.Usage(cmd, "Please specify exactly one of --read, --write or --readwrite")
@@ -167,24 +181,29 @@ func roleList(ctx context.Context, cmd *cli.Command) error {
 	return printResponse(cmd, raw, text)
 }
 
-// getRoleV3 returns the ROLE argument and the v3 permissions of that role.
-func getRoleV3(ctx context.Context, cmd *cli.Command, c *client.Client) (string, *pb.AuthRoleGetResponse, error) {
-	name, err := nameArgument(cmd, "ROLE")
-	if err != nil {
-		return "", nil, err
-	}
+// getRoleV3 returns the v3 permissions of a role.
+func getRoleV3(ctx context.Context, cmd *cli.Command, c *client.Client, name string) (*pb.AuthRoleGetResponse, error) {
 	role := new(pb.AuthRoleGetResponse)
 	if err := c.ReadV3(ctx, "auth/role/get", &pb.AuthRoleGetRequest{Role: name}, role); err != nil {
-		return "", nil, requestError(describeV3(cmd), c, err)
+		return nil, requestError(describeV3(cmd), c, err)
 	}
-	return name, role, nil
+	return role, nil
 }
 
-// roleGetV3 implements "role get --v3".
+// roleGetV3 implements "role get". It also reports whether the role has v2 permissions, so that they are not overlooked.
 func roleGetV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	name, role, err := getRoleV3(ctx, cmd, c)
+	name, err := nameArgument(cmd, "ROLE")
 	if err != nil {
 		return err
+	}
+	role, err := getRoleV3(ctx, cmd, c, name)
+	if err != nil {
+		return err
+	}
+	var v2 client.Role
+	_, err = accessRequest(ctx, cmd, http.MethodGet, "roles/"+name, nil, &v2) // only root may read these
+	if err == nil && len(v2.Permissions.KV.Read)+len(v2.Permissions.KV.Write) > 0 {
+		cmdline.Warn(cmd, "the role also has permissions for v2 keys; show them with --api 2")
 	}
 	var read, write string
 	for _, p := range role.Perm {
@@ -213,22 +232,75 @@ func formatKeyRange(p *authpb.Permission) string {
 	return printableKey(key)
 }
 
-// rolePermissionsV3 grants or revokes access to one range. The API stores a single permission per range, so the command
-// combines it with the existing one, as it does for v2 keys.
-func rolePermissionsV3(change string) v3Action {
+// permissionChange is the permission that the command line of "role grant" or "role revoke" specifies.
+type permissionChange struct {
+	key, end    []byte
+	read, write bool
+	replaces    bool // a grant replaces the existing permission, instead of adding to it
+}
+
+// parsePermissionFlags parses a v3 permission that is specified with --path.
+func parsePermissionFlags(cmd *cli.Command) (permissionChange, error) {
+	pattern, read, write, err := permissionFlags(cmd)
+	if err != nil {
+		return permissionChange{}, err
+	}
+	p := permissionChange{key: []byte(pattern), read: read, write: write}
+	if prefix, ok := strings.CutSuffix(pattern, "*"); ok || cmd.Bool("prefix") {
+		p.key, p.end = client.PrefixRange(prefix)
+	}
+	return p, nil
+}
+
+// parsePermission parses a v3 permission that is specified with --path or, as in etcdctl, with the arguments after ROLE.
+func parsePermission(cmd *cli.Command, change string) (permissionChange, error) {
+	if slices.ContainsFunc([]string{"path", "read", "write", "readwrite"}, cmd.IsSet) {
+		if cmd.NArg() > 1 {
+			return permissionChange{}, program.Usage(cmd,
+				"unexpected argument %q; specify the permission either with arguments or with --path", cmd.Args().Get(1))
+		}
+		if _, err := nameArgument(cmd, "ROLE"); err != nil {
+			return permissionChange{}, err
+		}
+		return parsePermissionFlags(cmd)
+	}
+
+	required := []string{"ROLE", "KEY"}
+	if change == "grant" {
+		required = []string{"ROLE", "TYPE", "KEY"}
+	}
+	args, err := program.Arguments(cmd, len(required), len(required)+1, required...)
+	if err != nil {
+		return permissionChange{}, err
+	}
+	p := permissionChange{read: true, write: true, replaces: true}
+	if change == "grant" {
+		p.read = args[1] == "read" || args[1] == "readwrite"
+		p.write = args[1] == "write" || args[1] == "readwrite"
+		if !p.read && !p.write {
+			return permissionChange{}, program.Usage(cmd, "TYPE must be read, write or readwrite, not %q", args[1])
+		}
+	}
+	p.key, p.end, err = v3Range(cmd, args[len(required)-1:])
+	return p, err
+}
+
+// rolePermissionsV3 grants or revokes access to one range. The API stores a single permission per range, so with --path
+// the command combines it with the existing one, as it does for v2 keys.
+func rolePermissionsV3(change string) func(context.Context, *cli.Command, *client.Client) error {
 	return func(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-		pattern, readable, writable, err := permissionFlags(cmd)
+		requested, err := parsePermission(cmd, change)
 		if err != nil {
 			return err
 		}
-		name, role, err := getRoleV3(ctx, cmd, c)
+		name := cmd.Args().First()
+		role, err := getRoleV3(ctx, cmd, c, name)
 		if err != nil {
 			return err
 		}
-		permission := &authpb.Permission{Key: []byte(pattern)}
-		if prefix, ok := strings.CutSuffix(pattern, "*"); ok {
-			permission.Key, permission.RangeEnd = client.PrefixRange(prefix)
-		}
+		permission := &authpb.Permission{Key: requested.key, RangeEnd: requested.end}
+		readable := requested.read
+		writable := requested.write
 		i := slices.IndexFunc(role.Perm, func(old *authpb.Permission) bool {
 			return bytes.Equal(old.Key, permission.Key) && bytes.Equal(old.RangeEnd, permission.RangeEnd)
 		})
@@ -236,6 +308,7 @@ func rolePermissionsV3(change string) v3Action {
 		hadWrite := i >= 0 && role.Perm[i].PermType != authpb.Permission_READ
 		holdsRequested := (readable && hadRead) || (writable && hadWrite)
 		switch {
+		case change == "grant" && requested.replaces:
 		case change == "grant":
 			readable = readable || hadRead
 			writable = writable || hadWrite
@@ -245,7 +318,7 @@ func rolePermissionsV3(change string) v3Action {
 		default:
 			return commandError(describeV3(cmd), strings.Join(c.Endpoints(), ","),
 				errors.New("the role does not have this permission"),
-				`list its permissions with "holdfast role get --v3"`)
+				`list its permissions with "holdfast role get"; for v2 keys, use --api 2`)
 		}
 		err = setPermissionV3(ctx, c, name, permission, readable, writable)
 		if err != nil {

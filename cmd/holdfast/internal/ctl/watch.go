@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -16,6 +17,8 @@ import (
 	"holdfast/httpd/client"
 
 	"github.com/urfave/cli/v3"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
 func afterIndexFlag() cli.Flag {
@@ -25,28 +28,98 @@ func afterIndexFlag() cli.Flag {
 	}
 }
 
+func startRevisionFlag() cli.Flag {
+	return revFlag("start with the events of `REVISION`; 0 watches only new events")
+}
+
 func watchCommand() *cli.Command {
 	return &cli.Command{
 		Name: "watch", Category: cmdline.CategoryWatch,
-		Usage: "wait for a key to change and print the new value", ArgsUsage: "KEY",
-		Description: "With --recursive or --prefix, each value is preceded by a line \"[ACTION] KEY\".\n" +
-			"Directory events are printed only in JSON output. With --v3, --after-index is a revision.",
-		Flags: []cli.Flag{
+		Usage: "print the changes to a key or a prefix", ArgsUsage: "KEY",
+		Description: "The command runs until it is interrupted. For each event, it prints PUT or DELETE, the key and\n" +
+			"the value, each on its own line. To run a command for each event, use \"holdfast exec-watch\".\n\n" +
+			"With --api 2, it prints the next value and exits. With --recursive, each value is preceded by\n" +
+			"a line \"[ACTION] KEY\". Directory events are printed only in JSON output.",
+		Flags: slices.Concat(v3Flags(
+			prefixFlag("watch"),
+			startRevisionFlag(),
+			prevKVFlag("print the previous key and value before the new ones"),
+			&cli.BoolFlag{Name: "once", Usage: "exit after the events of one revision", Local: true},
+		), v2Flags(
 			&cli.BoolFlag{Name: "forever", Aliases: []string{"f"}, Usage: "keep watching until interrupted", Local: true},
 			afterIndexFlag(),
 			recursiveFlag("also watch all keys under KEY"),
-		},
-		Action: func(ctx context.Context, cmd *cli.Command) error {
-			args, err := program.Arguments(cmd, 1, 1, "KEY")
-			if err != nil {
-				return err
-			}
-			return follow(ctx, cmd, args[0], func(event client.Result) (more bool, err error) {
-				printed, err := printEvent(cmd, event)
-				return !printed || cmd.Bool("forever"), err
-			})
-		},
+		)),
+		Action: byAPI(watchV2, watchV3),
 	}
+}
+
+func watchV3(ctx context.Context, cmd *cli.Command) error {
+	if cmd.NArg() > 1 { // etcdctl accepts a command here
+		return program.Usage(cmd, `unexpected argument %q; to run a command for each event, use "holdfast exec-watch"`,
+			cmd.Args().Get(1))
+	}
+	args, err := program.Arguments(cmd, 1, 1, "KEY")
+	if err != nil {
+		return err
+	}
+	return followV3(ctx, cmd, args[0], func(event *mvccpb.Event, revision int64) error {
+		return printV3(cmd, event, event.Type.String()+"\n"+formatV3(cmd, revision, event.PrevKv, event.Kv))
+	})
+}
+
+// followV3 calls handle with each event of a key and the store revision, until handle returns an error. It returns nil
+// on SIGINT. With --once, it stops after a whole revision, so that a script can continue with the next one.
+func followV3(ctx context.Context, cmd *cli.Command, name string, handle func(*mvccpb.Event, int64) error) error {
+	key, end, err := v3Range(cmd, []string{name})
+	if err != nil {
+		return err
+	}
+	c, err := newClient(cmd)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
+	defer stop()
+
+	watch := &pb.WatchCreateRequest{
+		Key:            key,
+		RangeEnd:       end,
+		StartRevision:  int64Flag(cmd, "rev"),
+		PrevKv:         cmd.Bool("prev-kv"),
+		ProgressNotify: true,
+	}
+	once := cmd.Bool("once")
+	var handleErr error
+	err = c.WatchV3(ctx, watch, func(response *pb.WatchResponse) bool {
+		first := response.Events[0].GetKv().GetModRevision()
+		for _, event := range response.Events {
+			if ctx.Err() != nil || (once && event.GetKv().GetModRevision() != first) {
+				return false
+			}
+			handleErr = handle(event, response.GetHeader().GetRevision())
+			if handleErr != nil {
+				return false
+			}
+		}
+		return !once
+	})
+	if err != nil && !errors.Is(err, context.Canceled) {
+		return requestError(describeV3(cmd), c, err)
+	}
+	return handleErr
+}
+
+func watchV2(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "KEY")
+	if err != nil {
+		return err
+	}
+	return followV2(ctx, cmd, args[0], func(event client.Result) (more bool, err error) {
+		printed, err := printEvent(cmd, event)
+		return !printed || cmd.Bool("forever"), err
+	})
 }
 
 // printEvent prints an event. Directory events are printed only in JSON format.
@@ -67,8 +140,8 @@ func printEvent(cmd *cli.Command, event client.Result) (printed bool, err error)
 	return true, printResult(out, event, format)
 }
 
-// follow calls handle with each event of a key until handle returns false or an error. It returns nil on SIGINT.
-func follow(ctx context.Context, cmd *cli.Command, key string, handle func(client.Result) (more bool, err error)) error {
+// followV2 calls handle with each event of a key until handle returns false or an error. It returns nil on SIGINT.
+func followV2(ctx context.Context, cmd *cli.Command, key string, handle func(client.Result) (more bool, err error)) error {
 	c, err := newClient(cmd)
 	if err != nil {
 		return err
@@ -97,29 +170,43 @@ func execWatchCommand() *cli.Command {
 		Name: "exec-watch", Category: cmdline.CategoryWatch,
 		Usage:     "run a command each time a key changes",
 		ArgsUsage: "KEY [--] COMMAND [ARGUMENT...]",
-		Description: "The event is passed in the environment variables ETCD_WATCH_ACTION, ETCD_WATCH_KEY,\n" +
-			"ETCD_WATCH_VALUE and ETCD_WATCH_MODIFIED_INDEX, which are also set with the prefix\n" +
-			"HOLDFAST_WATCH_. Commands run sequentially, in event order. If a command fails, the\n" +
-			"error is printed and the watch continues.",
+		Description: "The event is passed in the environment variables HOLDFAST_WATCH_EVENT_TYPE (PUT or DELETE),\n" +
+			"HOLDFAST_WATCH_KEY, HOLDFAST_WATCH_VALUE and HOLDFAST_WATCH_REVISION. They are also set with\n" +
+			"the prefix ETCD_WATCH_, where the type, key and value are in double quotes, as in etcdctl.\n" +
+			"Commands run sequentially, in event order. If a command fails, the error is printed and the\n" +
+			"watch continues.\n\n" +
+			"With --api 2, the variables end in ACTION, KEY, VALUE and MODIFIED_INDEX, and are never quoted.",
 		StopOnNthArg: &flagsEndAtKey,
-		Flags: []cli.Flag{
-			afterIndexFlag(),
-			recursiveFlag("also watch all keys under KEY"),
-		},
-		Action: func(ctx context.Context, cmd *cli.Command) error {
-			key, command, err := nameAndCommand(cmd, "KEY")
-			if err != nil {
-				return err
-			}
-			return follow(ctx, cmd, key, func(event client.Result) (bool, error) {
-				if event.Node.Dir {
-					fmt.Fprintf(cmd.Root().ErrWriter, "Ignored dir %s change\n", event.Node.Key)
-					return true, nil
-				}
-				return true, runForEvent(ctx, cmd, command, event)
-			})
-		},
+		Flags: slices.Concat(
+			v3Flags(prefixFlag("watch"), startRevisionFlag()),
+			v2Flags(afterIndexFlag(), recursiveFlag("also watch all keys under KEY")),
+		),
+		Action: byAPI(execWatchV2, execWatchV3),
 	}
+}
+
+func execWatchV3(ctx context.Context, cmd *cli.Command) error {
+	key, command, err := nameAndCommand(cmd, "KEY")
+	if err != nil {
+		return err
+	}
+	return followV3(ctx, cmd, key, func(event *mvccpb.Event, _ int64) error {
+		return runForEvent(ctx, cmd, command, printableKey(string(event.GetKv().GetKey())), eventEnvironmentV3(event))
+	})
+}
+
+func execWatchV2(ctx context.Context, cmd *cli.Command) error {
+	key, command, err := nameAndCommand(cmd, "KEY")
+	if err != nil {
+		return err
+	}
+	return followV2(ctx, cmd, key, func(event client.Result) (bool, error) {
+		if event.Node.Dir {
+			fmt.Fprintf(cmd.Root().ErrWriter, "Ignored dir %s change\n", event.Node.Key)
+			return true, nil
+		}
+		return true, runForEvent(ctx, cmd, command, event.Node.Key, eventEnvironmentV2(event))
+	})
 }
 
 // nameAndCommand returns the first argument and the command line that follows it. what names the first argument in
@@ -146,29 +233,42 @@ func nameAndCommand(cmd *cli.Command, what string) (name string, command []strin
 // runForEvent runs the command and waits for it to exit, so that events are handled in order. It returns an error if
 // the command cannot be started. Errors caused by the key or value are only printed, so that a writer cannot stop the
 // watch.
-func runForEvent(ctx context.Context, cmd *cli.Command, command []string, event client.Result) error {
+func runForEvent(ctx context.Context, cmd *cli.Command, command []string, key string, env []string) error {
 	child := exec.CommandContext(ctx, command[0], command[1:]...)
-	child.Env = append(os.Environ(), eventEnvironment(event)...)
+	child.Env = append(os.Environ(), env...)
 	child.Stdout = cmd.Root().Writer
 	child.Stderr = cmd.Root().ErrWriter
 	err := child.Run()
 	var exit *exec.ExitError
 	// The environment cannot hold very long strings or NUL bytes.
-	badEvent := errors.Is(err, syscall.E2BIG) || strings.Contains(event.Node.Key+event.Node.Value, "\x00")
+	badEvent := errors.Is(err, syscall.E2BIG) || strings.Contains(strings.Join(env, ""), "\x00")
 	switch {
 	case errors.As(err, &exit), badEvent:
 		fmt.Fprintf(cmd.Root().ErrWriter, "holdfast exec-watch %s: %s: %v; continuing to watch\n",
-			event.Node.Key, command[0], err)
+			key, command[0], err)
 		return nil
 	case err != nil:
-		return commandError("exec-watch "+event.Node.Key, command[0], err,
+		return commandError("exec-watch "+key, command[0], err,
 			"check that the command exists and is executable")
 	}
 	return nil
 }
 
-// eventEnvironment returns the environment variables that describe an event, with both etcdctl's prefix and Holdfast's.
-func eventEnvironment(event client.Result) []string {
+// eventEnvironmentV3 returns the environment variables that describe an event. etcdctl quotes the values of its variables.
+func eventEnvironmentV3(event *mvccpb.Event) []string {
+	revision := strconv.FormatInt(event.GetKv().GetModRevision(), 10)
+	env := []string{"ETCD_WATCH_REVISION=" + revision, "HOLDFAST_WATCH_REVISION=" + revision}
+	add := func(name, value string) {
+		env = append(env, "ETCD_WATCH_"+name+"="+strconv.Quote(value), "HOLDFAST_WATCH_"+name+"="+value)
+	}
+	add("EVENT_TYPE", event.Type.String())
+	add("KEY", string(event.GetKv().GetKey()))
+	add("VALUE", string(event.GetKv().GetValue()))
+	return env
+}
+
+// eventEnvironmentV2 returns the environment variables that describe an event, with both etcdctl's prefix and Holdfast's.
+func eventEnvironmentV2(event client.Result) []string {
 	var env []string
 	for _, prefix := range []string{"ETCD_WATCH_", "HOLDFAST_WATCH_"} {
 		env = append(env,
