@@ -3,6 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { callV3, request } from "./api";
 import { display, encode, prefixEnd } from "./bytes";
+import { apiFlags } from "./commands";
 import {
   Badge,
   Card,
@@ -98,7 +99,7 @@ function useGrantCommand(verb: "grant" | "revoke", role: string, { space, path, 
   const target = range && spaces.v3.targetOf({ ...range, read: true, write: true });
   return range && (!target || /[^!-~]|[*\\]/.test(target.key))
     ? etcdctl("v3", "role", "revoke-permission", encode(role), atob(range.key), ...(range.range_end ? [atob(range.range_end)] : []))
-    : holdfast("role", verb, role, ...(space === "v3" ? ["--v3"] : []), "--path", path || "KEY", `--${access}`);
+    : holdfast(...apiFlags(space), "role", verb, role, "--path", path || "KEY", `--${access}`);
 }
 
 export function AccessSection() {

@@ -13,6 +13,9 @@ function quote(bytes: Bytes): string {
 const shell = (words: Bytes[]) =>
   words.some((word) => word.includes("\0")) ? "# This command cannot express a zero byte. Use curl instead." : words.map(quote).join(" ");
 
+/** Returns the global option that selects a key space. */
+export const apiFlags = (space: string) => (space === "v2" ? ["--api", "2"] : []);
+
 /** Builds commands for a caller. The commands prompt for a password, or read a token from HOLDFAST_TOKEN. */
 export function commandsFor(caller: Caller) {
   const usesToken = caller.name.startsWith("token ");

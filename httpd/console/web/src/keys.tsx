@@ -2,6 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { type Bytes, decode, display, encode, isPlainText } from "./bytes";
+import { apiFlags } from "./commands";
 import { Choice, Command, CopyButton, Dialog, DialogButton, type DialogProps, Empty, Failure, Icon, Table, useCommands } from "./controls";
 import { Editor } from "./editor";
 import { EventStream } from "./events";
@@ -115,7 +116,7 @@ function Welcome({ space }: { space: Space }) {
     return (
       <Empty title={`You cannot list any ${space.name} keys`}>
         <p>Ask an administrator to grant a permission to one of your roles:</p>
-        <Command text={`holdfast role grant ROLE ${space === spaces.v3 ? "--v3 " : ""}--path '${space.root}app/*' --read`} />
+        <Command text={["holdfast", ...apiFlags(space.name), `role grant ROLE --path '${space.root}app/*' --read`].join(" ")} />
         {elsewhere}
       </Empty>
     );
@@ -123,7 +124,7 @@ function Welcome({ space }: { space: Space }) {
   return store![`${space.name}_keys`] === 0 ? (
     <Empty title={`There are no ${space.name} keys yet`}>
       <p>Choose New key, or run this command. The key appears here as soon as it is written.</p>
-      <Command text={holdfast("set", ...(space === spaces.v3 ? ["--v3"] : []), `${space.root}message`, "hello")} />
+      <Command text={holdfast(...apiFlags(space.name), "put", `${space.root}message`, "hello")} />
       {elsewhere}
     </Empty>
   ) : (
@@ -306,10 +307,7 @@ const DeleteButton = ({ space, entry }: { space: Space; entry: Entry }) => (
 
 function DeleteDialog({ space, entry: latest, onClose }: DialogProps & { space: Space; entry: Entry }) {
   const [entry] = useState(latest); // the version that the user saw
-  const flags = [
-    ...(space === spaces.v3 ? ["--v3"] : []),
-    ...(!entry.dir ? ["--with-index", entry.modified] : space === spaces.v3 ? ["--prefix"] : ["--recursive"]),
-  ];
+  const flags = !entry.dir ? ["--with-index", entry.modified] : space === spaces.v3 ? ["--prefix"] : ["--recursive"];
   const remove = async () => {
     if (!(await space.remove(entry))) throw new Error("It was changed or deleted in the meantime, so nothing was deleted.");
     location.hash = `#/keys/${space.name}`;
@@ -320,7 +318,7 @@ function DeleteDialog({ space, entry: latest, onClose }: DialogProps & { space: 
       action="Delete"
       destructive
       confirmation={entry.dir ? "delete" : undefined}
-      command={useCommands().holdfastBytes("rm", ...flags, ...(entry.key.startsWith("-") ? ["--"] : []), entry.key)}
+      command={useCommands().holdfastBytes(...apiFlags(space.name), "del", ...flags, ...(entry.key.startsWith("-") ? ["--"] : []), entry.key)}
       onSubmit={remove}
       onClose={onClose}
     >
