@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"syscall"
 	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
@@ -55,6 +56,10 @@ func readEtcdFile(cmd *cli.Command, file *os.File) (*etcdfile.Contents, os.FileI
 	info, err := file.Stat()
 	if err != nil {
 		return nil, nil, err
+	}
+	// etcd locks its database while it runs, and reuses its pages. Other errors mean that the file system has no locks.
+	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_SH|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
+		return nil, nil, errors.New("the database is in use; stop etcd first")
 	}
 	contents, err := etcdfile.Read(file, info.Size())
 	if err != nil {

@@ -76,6 +76,10 @@ func readSource(ctx context.Context, cmd *cli.Command, name string) (*kernel.Sta
 func importWholeState(ctx context.Context, cmd *cli.Command, c *client.Client, name string, source *kernel.State) error {
 	v2, v3 := keySpaces(cmd)
 	copied := migrate.CopyOf(source, v2, v3)
+	if len(copied.Nodes)+len(copied.Keys) == 0 { // the import would only erase the cluster
+		return commandError("import", name, codedError{error: errors.New("no keys found"), code: exitNotFound},
+			"nothing was changed; check the source, and note that etcd's files have no v2 keys")
+	}
 	fmt.Fprintf(cmd.Root().ErrWriter, "Read %v.\n", copied)
 	migration := &wholeImport{cmd: cmd, target: c, source: name}
 	state, err := migration.prepare(ctx, copied)

@@ -229,6 +229,9 @@ func (r *reader) readLeasesAndAccess() error {
 	if r.access.Enabled || len(r.access.Users)+len(r.access.Roles) > 0 {
 		r.access.WasEnabled = r.access.User(access.RootName) != nil // enabling it must not create a guest role
 		r.data.Access = r.access
+		if !r.access.Enabled {
+			r.warn(`the file has users or roles, but authentication is disabled in it. "holdfast snapshot restore" therefore disables authentication`)
+		}
 	}
 	return err
 }

@@ -179,11 +179,29 @@ func (b *builder) putKeys(store *mvcc.Store) {
 		return
 	}
 	if last < revision {
+		position = 0
+	}
+	// A watch may start at the compacted revision, so its deletions must be present.
+	history := store.History()
+	for change := range history.Changes() {
+		if change.Revision < revision {
+			break
+		}
+		if store.Get(change.Key) == nil {
+			b.putTombstone(change.Key, revision, position)
+			position++
+		}
+	}
+	if position == 0 {
 		// etcdutl takes the revision from the last record. No client can see the deletion of the empty key.
-		b.put(bucketKeys, append(encodeRevision(revision, 0), tombstoneMark), nil)
+		b.putTombstone("", revision, position)
 	}
 	b.put(bucketMeta, []byte(keyScheduledCompaction), encodeRevision(revision, 0))
 	b.put(bucketMeta, []byte(keyFinishedCompaction), encodeRevision(revision, 0))
+}
+
+func (b *builder) putTombstone(key string, revision int64, position uint64) {
+	b.putMessage(bucketKeys, append(encodeRevision(revision, position), tombstoneMark), &mvccpb.KeyValue{Key: []byte(key)})
 }
 
 // putLeases saves no remaining times, so etcd starts each lease again with its whole TTL, as after its own snapshots.

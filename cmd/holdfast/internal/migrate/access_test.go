@@ -3,10 +3,12 @@ package migrate
 import (
 	"testing"
 
+	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/mvcc"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestMergeAccessDoesNotWeakenTargetPermissions(t *testing.T) {
@@ -37,6 +39,17 @@ func TestMergeAccessDoesNotGrantConflictingRole(t *testing.T) {
 	merged, warnings := mergeAccess(target, source)
 	assert.Equal(t, []access.User{{Name: "ann", Password: "hash", Roles: []string{"web"}}}, merged.Users)
 	assert.Contains(t, warnings[0], `neither changed nor granted: "app"`)
+}
+
+// A snapshot can grant a role that it does not define. That must not select the target's role of the same name.
+func TestSnapshotCannotGrantRoleOfTarget(t *testing.T) {
+	withRoot := (&access.Access{Enabled: true}).WithUser(access.User{Name: access.RootName})
+	data := kernel.Import{Access: withRoot.WithUser(access.User{Name: "eve", Password: "hash", Roles: []string{"ops"}})}
+	source, err := data.Replace(kernel.New())
+	require.NoError(t, err)
+	merged, _ := mergeAccess(withRoot.WithRole(access.Role{Name: "ops"}), &CopyOf(source, true, true).access)
+	require.Equal(t, "hash", merged.User("eve").Password)
+	require.Empty(t, merged.User("eve").Roles)
 }
 
 func TestCombineAccessAddsNoPermissions(t *testing.T) {

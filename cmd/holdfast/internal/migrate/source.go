@@ -155,7 +155,8 @@ func CopyOf(state *kernel.State, v2, v3 bool) *Copy {
 	}
 	a := state.Access()
 	if a.Enabled {
-		c.access = *a
+		defined, _ := combineAccess(a, new(access.Access)) // drops grants of missing roles; one API causes no warnings
+		c.access = *defined
 	} else if len(a.Users)+len(a.Roles) > 0 {
 		c.warn("users and roles are not imported: %v", errUnprotected)
 	}
