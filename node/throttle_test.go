@@ -146,7 +146,7 @@ func TestLeasesBelongToUsersWithoutRootRole(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := startWithUsers(t)
 		for _, user := range []string{access.RootName, "ann", "ann", "bob"} {
-			_, _, err := as(n, user).Grant(t.Context(), 0, 3600)
+			_, _, err := as(n, user).Grant(t.Context(), 0, 86400)
 			require.NoError(t, err)
 		}
 		assert.Equal(t, map[string]int{"ann": 2, "bob": 1}, maps.Collect(n.Member().Applied().V3.Leases.Owners()))

@@ -173,7 +173,7 @@ test("script in a key and its value is only text", async () => {
   await checkAccessibility();
 
   await button("Delete").click();
-  await see("rm --with-index", dialog());
+  await see("del --with-index", dialog());
   await submit("Delete");
   await row(name).waitFor({ state: "detached" });
 });
