@@ -270,7 +270,7 @@ func (o *Operation) parseCompareCause(cause string) {
 		if i := strings.LastIndex(rest, "] ["+expected+" != "); i >= 0 && o.PrevIndex != 0 {
 			at = i + 1
 		}
-		o.Result = values.Shorten(strings.TrimSuffix(rest[:at], "]"))
+		o.Result = values.ShortenQuoted(strings.TrimSuffix(rest[:at], "]"))
 		cause = strings.TrimPrefix(rest[at:], " ")
 	}
 	if actual, index := strings.CutPrefix(cause, "["+expected+" != "); index && o.PrevIndex != 0 {

@@ -58,5 +58,17 @@ func Shorten(value string) string {
 	return value
 }
 
+// ShortenQuoted is like Shorten for the value in the error of a failed comparison. Holdfast quotes only the start of a
+// very long value, followed by "...".
+func ShortenQuoted(quoted string) string {
+	start, isCut := strings.CutSuffix(quoted, "...")
+	name, rest, _ := strings.Cut(start, "~")
+	size, _, ok := strings.Cut(rest, "~")
+	if short := name + "~" + size; isCut && ok && strings.HasPrefix(Expand(short), start) {
+		return short
+	}
+	return Shorten(quoted)
+}
+
 // MaxForeignBytes is the maximum length of a value that a history stores verbatim.
 const MaxForeignBytes = 64 << 10
