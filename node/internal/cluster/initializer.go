@@ -105,6 +105,9 @@ func (in *initializer) propose(ctx context.Context, command kernel.Command) erro
 // nextCommand returns the next command that this member should propose, or nil if there is none
 // now.
 func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
+	if !in.replica.Replayed() {
+		return nil // the state may be from before the cluster was set up
+	}
 	level := in.replica.FeatureLevel() // read first, so that the table is at least as new
 	table, version, settings := in.replica.Cluster()
 	isLeader := in.replica.Status().LeaderID == in.id
@@ -219,6 +222,10 @@ func (in *initializer) nextFeatureLevel(ctx context.Context, level int) int {
 // isSetUp reports whether the cluster is set up and has this member's name and URLs. If so, it also warns of flags that
 // have no effect.
 func (in *initializer) isSetUp() bool {
+	// While the member replays its log or catches up, an earlier state may happen to match its flags.
+	if !in.replica.Synced() {
+		return false
+	}
 	table, version, settings := in.replica.Cluster()
 	ownIndex := slices.IndexFunc(table, func(k kernel.Member) bool { return k.ID == in.id })
 	if version == "" || ownIndex < 0 {

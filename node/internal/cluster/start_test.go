@@ -110,6 +110,23 @@ func TestRestartedMemberKeepsItsID(t *testing.T) {
 	put(t, m.Member, "/c", "3")
 }
 
+// While a member replays its log, it passes through a state that already has the name in its flags.
+func TestMemberReturnsToEarlierName(t *testing.T) {
+	cfg := config(t, transporttest.NewMemory().Host("n1"), t.TempDir(), "n1:2380")
+	for i, name := range []string{"first", "second", "first"} {
+		cfg.Name = name
+		m := start(t, cfg)
+		put(t, m.Member, "/a", "1")
+		eventually(t, "published", func() bool { return m.Replica().Applied().Members[0].Name == name })
+		if i == 0 {
+			for n := range 300 { // makes the replay slow
+				put(t, m.Member, fmt.Sprint("/", n, strings.Repeat("/d", tree.MaxDepth-1)), "1")
+			}
+		}
+		m.closeOnce(t)
+	}
+}
+
 // A new cluster has the default quota before it serves clients.
 func TestNewClusterHasDefaultQuota(t *testing.T) {
 	cfg, _ := single(t, transporttest.NewMemory().Host("n1"), t.TempDir())

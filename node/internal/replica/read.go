@@ -192,6 +192,12 @@ func (r *Replica) syncOnce() error {
 	return nil
 }
 
+// Replayed reports whether this member has applied the log that it had when it started.
+func (r *Replica) Replayed() bool { return r.gate.caughtUp() }
+
+// Synced reports whether this member has applied every entry that was committed before it started.
+func (r *Replica) Synced() bool { return r.gate.synced.Load() }
+
 // catchUpAtStart prepares this member for local reads eagerly, because there may be no leader when the first request
 // arrives.
 func (r *Replica) catchUpAtStart() {
