@@ -16,7 +16,7 @@ func (p *replay) checkSnapshot(o *Operation) {
 	}
 	for i := range o.Events {
 		index := first + uint64(i)
-		if g := p.log.at(index); g != nil && *g.Event != o.Events[i] {
+		if g := p.log.at(index); g != nil && g.inRing() != o.Events[i] {
 			p.c.add(o.Events[i].Key, o.Return,
 				"%s contains event %d (%s) in its history, but event %d is %s, first applied by %s at %s",
 				p.r.describe(o), o.Events[i].Index, &o.Events[i], index, g.Event, g.Member, sec(g.At))

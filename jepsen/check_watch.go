@@ -44,12 +44,12 @@ func hiddenBelow(path, dir string) bool {
 	return strings.Contains(path[len(strings.TrimSuffix(dir, "/")):], "/_")
 }
 
-// first returns the first event at or after index from that matches the watch, or nil. A restore terminates all earlier
-// watches, so its event is treated as matching every watch, although clients never receive it.
+// first returns the first event at or after index from that matches the watch, or nil. A restore is treated as matching
+// the watches that it terminates, although clients never receive it.
 func (w *watchCheck) first(o *Operation, from uint64) *loggedEvent {
 	for i, _ := w.log.position(from); i < len(w.log.events); i++ {
 		switch g := &w.log.events[i]; {
-		case g.Action == actionRestore:
+		case g.interrupts(o.Key):
 			return g
 		case g.Action == actionInternal || g.Refresh || g.Key == "" || g.Key == "/":
 		case g.Key == o.Key, o.Recursive && below(g.Key, o.Key) && !hiddenBelow(g.Key, o.Key),
@@ -137,7 +137,8 @@ func (w *watchCheck) checkEvent(o *Operation, i int, from uint64) bool {
 	return false
 }
 
-// checkCleared checks that a watch fails with code 401 if and only if its start index is no longer in the event ring.
+// checkCleared checks that a watch fails with code 401 if and only if its start index is no longer in the event ring,
+// or its next event is the restore of its table.
 func (w *watchCheck) checkCleared(o *Operation, t *memberTimes) {
 	cleared := o.ErrorCode == codeEventCleared
 	if cleared && o.WaitIndex == 0 {
@@ -147,7 +148,14 @@ func (w *watchCheck) checkCleared(o *Operation, t *memberTimes) {
 	if w.run.Ring == 0 || o.WaitIndex == 0 || o.GaveUp { // a client that gave up may have read only the headers
 		return
 	}
-	start := func(index uint64) uint64 { return w.log.ringStart(w.run, index) }
+	next := w.first(o, o.WaitIndex)
+	start := func(index uint64) uint64 {
+		oldest := w.log.ringStart(w.run, index)
+		if o.WaitIndex >= oldest && next != nil && next.Action == actionRestore && next.Index <= index {
+			return next.Index + 1
+		}
+		return oldest
+	}
 	if o.EtcdIndex != 0 && cleared != (o.WaitIndex < start(o.EtcdIndex)) {
 		w.c.add(o.Key, o.Return,
 			"%s requested index %d at index %d, where the history of %d events starts at %d; rejected with code 401: %v",

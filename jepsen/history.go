@@ -270,6 +270,8 @@ type Event struct {
 	ArchiveNow int64  `json:"archive_now,omitempty"`
 	Table      string `json:"table,omitempty"`
 	Overwrite  bool   `json:"overwrite,omitempty"`
+	// ReplacesNodes reports whether the table had v2 nodes before or after the restore.
+	ReplacesNodes bool `json:"replaces_nodes,omitempty"`
 }
 
 // visible returns the event without the fields that watchers cannot see.
@@ -282,6 +284,7 @@ func (e Event) visible() Event {
 	e.ArchiveNow = 0
 	e.Table = ""
 	e.Overwrite = false
+	e.ReplacesNodes = false
 	return e
 }
 

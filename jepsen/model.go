@@ -248,8 +248,10 @@ func changeErrorCode(n *treeNode, o *Operation) int {
 // event.
 func (t *modelTree) violation(e *Event, now int64) string {
 	switch {
-	case e.Action == actionRestore && e.Table != "" && !e.Overwrite && t.hasTable(e.Table):
+	case e.Action == actionRestore && e.Table != "" && !e.Overwrite && t.root.hasTable(e.Table):
 		return "the table already existed, and overwriting was not requested"
+	case e.Action == actionRestore && e.Table != "" && !e.ReplacesNodes && t.root.hasTable(e.Table):
+		return "the table had nodes, but its watches were not interrupted"
 	case e.Action == actionInternal, e.Action == actionRestore:
 		return ""
 	}

@@ -74,11 +74,11 @@ func (k *Commit) swapsTime() bool {
 type restores []Event
 
 // ringStart returns the oldest index in the event ring of a member that has applied all events up to index. A restore
-// clears the ring.
+// of the whole store clears the ring.
 func (l restores) ringStart(ring int, index uint64) uint64 {
 	first := max(index, uint64(ring)) - uint64(ring) + 1
 	for i := range l {
-		if l[i].Index <= index {
+		if l[i].Index <= index && l[i].Table == "" {
 			first = max(first, l[i].Index+1)
 		}
 	}

@@ -56,6 +56,7 @@ func allNodes(v *kernel.View, dir string, to []ListedNode) []ListedNode {
 // EventOf converts a kernel event to a history event, shortening long values. The result shares no memory with e.
 func EventOf(e *tree.Event) Event {
 	out := Event{Index: uint64(e.Index), Action: e.Action.String(), Refresh: e.Refresh, Offset: e.Clock.WallOffset}
+	out.ReplacesNodes = e.Table != ""
 	lifetime := func(deadline clustertime.Time) (ttl, expires int64) {
 		if deadline == 0 {
 			return 0, 0

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/jepsen/etcdv3"
 	"holdfast/kernel"
 )
 
@@ -40,6 +41,24 @@ func tableOf(key string, dir bool) string {
 // replaces reports whether the restore event e covers the given key or directory.
 func (e *Event) replaces(key string, dir bool) bool {
 	return e.Table == "" || e.Table == tableOf(key, dir)
+}
+
+// interrupts reports whether e is a restore that a watch of the given path cannot continue past.
+func (e *Event) interrupts(path string) bool {
+	if e.Action != actionRestore {
+		return false
+	}
+	overlaps := path == "/" || e.replaces(path, false) || e.replaces(path, true)
+	return e.Table == "" || e.ReplacesNodes && overlaps
+}
+
+// inRing returns an event as it appears in a member's event ring, which omits the source of a restore.
+func (e Event) inRing() Event {
+	if e.Action == actionRestore {
+		e.describeSwap(new(kernel.Swapped))
+		e.Action = actionInternal
+	}
+	return e
 }
 
 // deadlineFrom returns the new deadline of a node restored at cluster time now, given its deadline in the backup.
@@ -90,10 +109,10 @@ func (t *modelTree) tables() []string {
 	return list
 }
 
-// hasTable reports whether a table contains any nodes.
-func (t *modelTree) hasTable(table string) bool {
-	for name, n := range t.root.children {
-		if tableOf("/"+name, n.dir) == table {
+// hasTable reports whether a table contains any nodes of the tree whose root is n.
+func (n *treeNode) hasTable(table string) bool {
+	for name, child := range n.children {
+		if tableOf("/"+name, child.dir) == table {
 			return true
 		}
 	}
@@ -118,13 +137,14 @@ func (l *eventLog) inconsistentBackup(e *Event, tick time.Duration) string {
 	return ""
 }
 
-// checkTables checks that a backup lists the tables that existed at its index. Their contents are checked when they are
+// checkTables checks that a backup lists the v2 tables that existed at its index. Their contents are checked when they are
 // restored.
 func (p *replay) checkTables(o *Operation) {
 	want := slices.DeleteFunc(p.tree.tables(), func(table string) bool {
 		return len(o.Tables) > 0 && !slices.Contains(o.Tables, table)
 	})
-	if got := slices.Sorted(slices.Values(o.Saved)); !slices.Equal(got, want) {
+	got := slices.DeleteFunc(slices.Sorted(slices.Values(o.Saved)), etcdv3.IsTable)
+	if !slices.Equal(got, want) {
 		p.c.add(o.Key, o.Return, "%s contains the tables %s; at index %d, the tables are %s",
 			p.r.describe(o), strings.Join(got, ", "), o.EtcdIndex, strings.Join(want, ", "))
 	}

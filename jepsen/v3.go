@@ -3,6 +3,7 @@ package jepsen
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -23,7 +24,7 @@ func V3Workloads() []string { return etcdv3.Workloads() }
 func IsV3(name string) bool { return slices.Contains(V3Workloads(), name) }
 
 // v3Env returns the settings for a v3 client that runs in a session. Between its steps, the session still saves and
-// restores snapshots. With Env.Users, every second client is the visitor, and the others change its ranges.
+// restores snapshots and tables. With Env.Users, every second client is the visitor, and the others change its ranges.
 func v3Env(s *session) etcdv3.Env {
 	env := etcdv3.Env{
 		Index:     s.index,
@@ -97,6 +98,7 @@ func CheckV3(r *Run, lim Limits) (results []Result) {
 	}
 	h := etcdv3.History{
 		Restores:       v3Restores(r.History),
+		TableRestores:  v3TableRestores(r.History),
 		AutoCompaction: r.AutoCompaction,
 		SmallBacklog:   r.SmallBacklog,
 		Rho:            r.Rho,
@@ -198,6 +200,27 @@ func v3Restores(h History) (list []etcdv3.Restore) {
 				Interval:     etcdv3.Interval{From: o.Call, To: o.Return},
 				Saved:        saved[o.ArchiveEntry],
 				Acknowledged: o.Outcome == OK,
+			})
+		}
+	}
+	return list
+}
+
+// v3TableRestores pairs each restore of a table with its backup.
+func v3TableRestores(h History) (list []etcdv3.Restore) {
+	saved := map[string]etcdv3.Interval{} // by backup ID
+	for _, o := range h.byCall() {
+		switch {
+		case o.Op == Backup && o.Outcome == OK:
+			saved[o.BackupID] = etcdv3.Interval{From: o.Call, To: o.Return}
+		case o.Op == Backup:
+			saved[o.BackupID] = etcdv3.Interval{From: o.Call, To: math.MaxInt64}
+		case o.Op == RestoreTable && o.Outcome != Fail && etcdv3.IsTable(o.Table):
+			list = append(list, etcdv3.Restore{
+				Interval:     etcdv3.Interval{From: o.Call, To: o.Return},
+				Saved:        saved[o.BackupID],
+				Acknowledged: o.Outcome == OK,
+				Table:        o.Table,
 			})
 		}
 	}

@@ -74,7 +74,7 @@ func (x *machine) RestoreArchive(t *rapid.T) {
 		restored(t, a.snapshot).tree.Scan(func(_ string, n *tree.Node) bool {
 			if tableOf(*n) == table {
 				nodes[n.Path] = *n
-				require.NoError(t, s.Node(n))
+				require.NoError(t, s.Item(&TableItem{Node: n}))
 			}
 			return true
 		})
@@ -128,16 +128,18 @@ func (m *naive) restoreTable(table string, overwrite bool, nodes map[string]tree
 			return false
 		}
 	}
+	before := len(m.nodes)
 	maps.DeleteFunc(m.nodes, func(_ string, n tree.Node) bool { return tableOf(n) == table })
-	highest := m.index
+	event := &tree.Event{Action: tree.ActionInternal}
+	if len(m.nodes) < before || len(nodes) > 0 {
+		event.Table = table
+	}
 	for path, n := range nodes {
-		highest = max(highest, n.Modified)
 		if n.Deadline != 0 {
 			n.Deadline = max(m.now+max(n.Deadline-then, 0), 1)
 		}
 		m.nodes[path] = n
 	}
-	m.index = highest + 1
-	m.recent = nil
+	m.happened(event)
 	return true
 }

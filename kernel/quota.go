@@ -54,18 +54,6 @@ func (s *State) mayOwnAnotherLease(g *GrantLease) bool {
 	return owned*lease.SizeBytes < limitBytes || s.access.V3Scope(g.Roles).Write.HasRange()
 }
 
-func nodesSize(list []*tree.Node) (size int64) {
-	for _, n := range list {
-		size += n.Size()
-	}
-	return size
-}
-
-// TableSize returns how many bytes a table counts against the quota. See [RootTable] for how tables are named.
-func (v *View) TableSize(table string) int64 {
-	return nodesSize(tableNodes(&v.tree, table))
-}
-
 func secretsSize(list []Secret) (size int64) {
 	for _, s := range list {
 		size += tree.ItemSize(s.Name, s.Sealed)

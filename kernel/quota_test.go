@@ -126,8 +126,8 @@ func TestRestoreRespectsQuota(t *testing.T) {
 	}
 	restoreTable := func(to *leader, table string) error {
 		s, _ := stageInto(t, to, table)
-		require.NoError(t, s.Node(&tree.Node{Path: "/" + table, Dir: true, Created: 1, Modified: 1}))
-		require.NoError(t, s.Node(&tree.Node{Path: "/" + table + "/k", Value: value, Created: 1, Modified: 1}))
+		require.NoError(t, s.Item(&TableItem{Node: &tree.Node{Path: "/" + table, Dir: true, Created: 1, Modified: 1}}))
+		require.NoError(t, s.Item(&TableItem{Node: &tree.Node{Path: "/" + table + "/k", Value: value, Created: 1, Modified: 1}}))
 		return s.Swap(Swap{Table: table, Overwrite: true})
 	}
 	l := leaderWithQuota(t, 2500)

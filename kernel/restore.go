@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"strings"
 
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
@@ -122,13 +121,24 @@ func (st *staging) size() int64 {
 // load adds the records of a chunk to the staged data, and the chunk to the running checksum.
 func (st *staging) load(chunk []byte) error {
 	st.sum = nextSum(st.sum, chunk)
+	return splitRecords(chunk, st.loadRecord)
+}
+
+// appendRecord appends a snapshot record to a chunk.
+func appendRecord(chunk, record []byte) []byte {
+	chunk = binary.AppendUvarint(chunk, uint64(len(record)))
+	return append(chunk, record...)
+}
+
+// splitRecords calls visit for each record of a chunk, and returns the first error.
+func splitRecords(chunk []byte, visit func(record []byte) error) error {
 	r := &wire.Reader{Rest: chunk}
 	for len(r.Rest) > 0 {
 		record := r.Bytes(MaxChunkBytes)
 		if r.Err != nil {
 			return r.Err
 		}
-		if err := st.loadRecord(record); err != nil {
+		if err := visit(record); err != nil {
 			return err
 		}
 	}
@@ -181,17 +191,10 @@ func (a *AbortRestore) apply(s *State) Result {
 type Restoring struct {
 	// ID is "" if no restore is in progress.
 	ID string
-	// Chunks and Nodes count the staged data.
+	// Chunks and Nodes count the staged data. Nodes includes v3 keys.
 	Chunks uint64
 	Nodes  int
 }
-
-// RootTable is the table that holds the keys directly under the root. Every other table is a top-level directory, and
-// has that directory's name.
-const RootTable = "_root"
-
-// RootDirTable is the table name of the directory /_root, which would otherwise collide with RootTable.
-const RootDirTable = RootTable + "/"
 
 // Swap specifies what a [CommitRestore] replaces.
 type Swap struct {
@@ -208,7 +211,8 @@ type Swap struct {
 	SavedAt  int64
 	Revision int64
 	// MinIndex and MinRevision are lower bounds for the store index and the v3 revision after the swap: see
-	// SuccessorIndex. MinRevision is ignored for a table.
+	// SuccessorIndex. They are 0 if the source is this cluster. A table ignores MinRevision, and also MinIndex if it has
+	// no v2 nodes.
 	MinIndex    tree.Index
 	MinRevision tree.Index
 	// HistoryEvents is the source's Settings.HistoryEvents. It is ignored for a table.
@@ -218,8 +222,9 @@ type Swap struct {
 	Sum    [sha256.Size]byte
 }
 
-// CommitRestore atomically replaces the store, or one table, with the staged data. Its event increments the store index
-// and clears the event history, so watchers must read the store again.
+// CommitRestore atomically replaces the store, or one table, with the staged data. Its event increments the store index.
+// After a restore of the whole store, all watchers must read the keys again. After a restore of a table, only its v2
+// watchers must (see tree.Event.Table), and the changes to its v3 keys form one ordinary revision.
 //
 // It fails with CodeRestoreEnded if the restore is not in progress. Any other failure aborts the restore:
 // CodeInvalidField if Swap does not match the staged data, CodeNodeExist, or CodeQuotaExceeded.
@@ -270,16 +275,6 @@ func (w *Swap) invalidReason(st *staging) string {
 // wholeStore reports whether the swap replaces the whole store, rather than one table.
 func (w *Swap) wholeStore() bool { return w.Table == "" }
 
-func validTable(name string) bool {
-	if name == RootDirTable {
-		return true
-	}
-	return !strings.Contains(name, "/") && tree.ValidPath("/"+name)
-}
-
-// tableDir returns the directory of a table other than RootTable.
-func tableDir(table string) string { return "/" + strings.TrimSuffix(table, "/") }
-
 // apply swaps the staged data in, and moves the store index past every index of that data.
 func (r *CommitRestore) apply(s *State) Result {
 	if s.swapped.id == r.RestoreID {
@@ -297,17 +292,16 @@ func (r *CommitRestore) apply(s *State) Result {
 		return reject(CodeInvalidField, fmt.Sprintf("swap: %s: %v", problem, ErrMalformed))
 	}
 
-	restoredIndex := swap.Index
+	var result Result
 	if swap.wholeStore() {
-		staged.replaceStore(s, swap)
+		result = staged.replaceStore(s, swap)
 	} else {
-		if failure := staged.replaceTable(s, swap); failure != nil {
-			return Result{Err: failure}
-		}
-		restoredIndex = staged.nodes.Modified
+		result = staged.replaceTable(s, swap)
+	}
+	if result.Err != nil {
+		return result
 	}
 
-	s.index = max(s.index, restoredIndex, swap.MinIndex) + 1
 	s.swapped = swapped{
 		id: staged.id,
 		Swapped: Swapped{
@@ -318,16 +312,12 @@ func (r *CommitRestore) apply(s *State) Result {
 			FromTime:  swap.Now,
 		},
 	}
-
-	// The swap has no event per node, so no watch can resume from before it.
-	result := s.emit(s.event(tree.ActionInternal, s.index, nil, nil))
-	s.clearHistory()
 	return result
 }
 
 // replaceStore replaces all keys, leases and secrets, and adopts the source's cluster time. It replaces users and roles
 // only if the source ever had any; otherwise an old archive would disable authentication.
-func (st *staging) replaceStore(s *State, swap *Swap) {
+func (st *staging) replaceStore(s *State, swap *Swap) Result {
 	// Skip every revision that a client may have seen, and the next one, at which a watch would resume.
 	revision := max(s.v3.Keys.Revision(), st.v3.Keys.Revision()) + indexStep
 	s.v3 = st.v3
@@ -345,94 +335,12 @@ func (st *staging) replaceStore(s *State, swap *Swap) {
 	// Logins are not restored. Move their deadlines along with the clock, so that they keep their remaining time.
 	s.logins.Shift(swap.Now - s.clock.now)
 	s.clock.restart(swap.Now)
-}
 
-// replaceTable replaces one table with the staged nodes. On failure, the state is unchanged.
-func (st *staging) replaceTable(s *State, swap *Swap) *Error {
-	oldNodes := tableNodes(&s.tree, swap.Table)
-	if len(oldNodes) > 0 && !swap.Overwrite {
-		return s.newError(CodeNodeExist, swap.Table)
-	}
-	if failure := st.checkTable(s, swap.Table, oldNodes); failure != nil {
-		return failure
-	}
-	if failure := s.checkGrowth(st.nodes.Tree.Size() - nodesSize(oldNodes)); failure != nil {
-		return failure
-	}
-
-	for _, n := range oldNodes {
-		s.tree.Delete(n.Path)
-	}
-	st.nodes.Tree.Scan(func(_ string, n *tree.Node) bool {
-		s.tree.Put(resumeTTL(n, swap.Now, s.clock.now))
-		return true
-	})
-	return nil
-}
-
-// checkTable returns an error if a staged node is outside the table, or would replace a node other than oldNodes, the
-// current nodes of the table.
-func (st *staging) checkTable(s *State, table string, oldNodes []*tree.Node) *Error {
-	replaced := make(map[string]bool, len(oldNodes))
-	for _, n := range oldNodes {
-		replaced[n.Path] = true
-	}
-
-	var failure *Error
-	st.nodes.Tree.Scan(func(path string, n *tree.Node) bool {
-		if !inTable(n, table) {
-			failure = s.newError(CodeNodeExist, path+" is not in table "+table)
-			return false
-		}
-		// This happens if a top-level key and a top-level directory have the same name.
-		if s.tree.Get(path) != nil && !replaced[path] {
-			failure = s.newError(CodeNodeExist, path+" belongs to another table")
-			return false
-		}
-		return true
-	})
-	return failure
-}
-
-// resumeTTL returns a node that has as much time left at now as n had at savedAt, the time of its backup.
-func resumeTTL(n *tree.Node, savedAt, now clustertime.Time) *tree.Node {
-	if n.Deadline == 0 {
-		return n // it has no TTL
-	}
-	remaining := max(n.Deadline-savedAt, 0)
-	deadline := min(now+remaining, clustertime.MaxDeadline)
-
-	resumed := *n
-	resumed.Deadline = max(deadline, 1) // 0 would mean never
-	return &resumed
-}
-
-func inTable(n *tree.Node, table string) bool {
-	if table == RootTable {
-		return !n.Dir && tree.Parent(n.Path) == "/"
-	}
-	dir := tableDir(table)
-	isTableDir := n.Dir && n.Path == dir
-	return isTableDir || tree.Below(n.Path, dir)
-}
-
-// tableNodes returns the nodes of a table, or nil if it does not exist.
-func tableNodes(t *tree.Tree, table string) (list []*tree.Node) {
-	// The root table has only the top-level keys. Each top-level directory is a table of its own.
-	if table == RootTable {
-		t.Children("/", "", func(n *tree.Node) bool {
-			if !n.Dir {
-				list = append(list, n)
-			}
-			return true
-		})
-		return list
-	}
-	dir := t.Get(tableDir(table))
-	if dir == nil || !dir.Dir {
-		return nil
-	}
-	return append(t.ListDescendants(dir.Path), dir)
+	// The swap has no event per node, so no watch can resume from before it.
+	s.index = max(s.index, swap.Index, swap.MinIndex)
+	result := s.emitInternal()
+	s.clearHistory()
+	return result
 }
 
 // Stager generates the commands of a restore, buffering one chunk at a time.
@@ -450,8 +358,14 @@ func NewStager(id string, propose func(Command) error) *Stager {
 	return &Stager{id: id, propose: propose, chunk: make([]byte, 0, ChunkBytes)}
 }
 
-// Node stages a node. Nodes must be staged in path order, including their parent directories.
-func (s *Stager) Node(n *tree.Node) error { return s.add(tree.AppendNode([]byte{recordNode}, n)) }
+// Revision stages the v3 revision of the source. It must precede all leases and v3 keys.
+func (s *Stager) Revision(revision int64) error {
+	return s.add(appendNumbers([]byte{recordV3, v3Revisions}, revision, revision))
+}
+
+// Item stages an item of a table. Items must be staged in the order of [TableItem.Compare], including the parent
+// directories of nodes and the leases of keys.
+func (s *Stager) Item(item *TableItem) error { return s.add(item.record()) }
 
 // add appends a record to the current chunk. If the record does not fit, it proposes that chunk first.
 func (s *Stager) add(record []byte) error {
@@ -460,7 +374,7 @@ func (s *Stager) add(record []byte) error {
 			return err
 		}
 	}
-	s.chunk = append(binary.AppendUvarint(s.chunk, uint64(len(record))), record...)
+	s.chunk = appendRecord(s.chunk, record)
 	return nil
 }
 

@@ -78,7 +78,7 @@ func TestRestoreIntoAnotherClusterPreservesData(t *testing.T) {
 
 // Whatever ends a restore before its swap leaves the store as it was.
 func TestRestoreRejectsInvalidCommands(t *testing.T) {
-	good := string(appendRecord(nil, tree.Node{Path: "/a", Dir: true, Created: 1, Modified: 1}))
+	good := string(appendNodeRecord(nil, tree.Node{Path: "/a", Dir: true, Created: 1, Modified: 1}))
 	stage := func(id string, number uint64, value string) Command {
 		return &StageChunk{RestoreID: id, Number: number, Records: value}
 	}
@@ -99,7 +99,7 @@ func TestRestoreRejectsInvalidCommands(t *testing.T) {
 		{name: "the same node again", last: stage("r", 2, good), code: CodeInvalidField, cause: "order of nodes"},
 		{
 			name:  "a node without its directory",
-			last:  stage("r", 2, string(appendRecord(nil, tree.Node{Path: "/b/c", Created: 1, Modified: 1}))),
+			last:  stage("r", 2, string(appendNodeRecord(nil, tree.Node{Path: "/b/c", Created: 1, Modified: 1}))),
 			code:  CodeInvalidField,
 			cause: "without its directory",
 		},
@@ -161,10 +161,10 @@ func TestRestoreDistinguishesRootTableFromDirectoryOfSameName(t *testing.T) {
 			s, _ := stageInto(t, l, "r")
 			want := []string{"/_root", "/_root/old", "/new"}
 			if table == RootTable {
-				require.NoError(t, s.Node(&tree.Node{Path: "/new", Created: 1, Modified: 1}))
+				require.NoError(t, s.Item(&TableItem{Node: &tree.Node{Path: "/new", Created: 1, Modified: 1}}))
 			} else {
-				require.NoError(t, s.Node(&tree.Node{Path: "/_root", Dir: true, Created: 1, Modified: 1}))
-				require.NoError(t, s.Node(&tree.Node{Path: "/_root/new", Created: 1, Modified: 1}))
+				require.NoError(t, s.Item(&TableItem{Node: &tree.Node{Path: "/_root", Dir: true, Created: 1, Modified: 1}}))
+				require.NoError(t, s.Item(&TableItem{Node: &tree.Node{Path: "/_root/new", Created: 1, Modified: 1}}))
 				want = []string{"/_root", "/_root/new", "/old"}
 			}
 			require.NoError(t, s.Swap(Swap{Table: table, Overwrite: true}))
@@ -188,6 +188,6 @@ func TestAgeOfPendingRestoreSurvivesLeaderChangeAndSnapshot(t *testing.T) {
 	require.Zero(t, l.s.StagingIdle())
 }
 
-func appendRecord(b []byte, n tree.Node) []byte {
+func appendNodeRecord(b []byte, n tree.Node) []byte {
 	return wire.AppendString(b, string(tree.AppendNode([]byte{recordNode}, &n)))
 }

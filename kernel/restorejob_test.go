@@ -14,7 +14,7 @@ import (
 // A job goes on from step to step, whoever carries it out. What an earlier member still does has no effect.
 func TestRestoreJobIgnoresFormerOwner(t *testing.T) {
 	l := newLeader(t)
-	node := string(appendRecord(nil, tree.Node{Path: "/a", Created: 1, Modified: 1}))
+	node := string(appendNodeRecord(nil, tree.Node{Path: "/a", Created: 1, Modified: 1}))
 	step := func(j *RestoreJob, step RestoreStep) *Error { return l.do(j.Next(step)).Err }
 	stage := func(id string) *Error {
 		return l.do(&StageChunk{RestoreID: id, Number: 1, Records: node}).Err

@@ -38,18 +38,13 @@ func (v V3) records(kind byte) iter.Seq[[]byte] {
 			return
 		}
 		for l := range v.Leases.All() {
-			record = appendNumbers(append(record[:0], kind, v3Lease), l.ID, l.TTL, l.Deadline)
-			if l.Owner != "" {
-				record = wire.AppendString(record, l.Owner)
-			}
+			record = appendLease(append(record[:0], kind, v3Lease), l)
 			if !yield(record) {
 				return
 			}
 		}
 		for kv := range v.Keys.All() {
-			record = append(record[:0], kind, v3Key)
-			record = wire.AppendString(record, kv.Key)
-			record = appendVersion(record, kv)
+			record = appendKey(append(record[:0], kind, v3Key), kv)
 			if !yield(record) {
 				return
 			}
@@ -103,7 +98,16 @@ func readChange(r *wire.Reader) mvcc.Change {
 	return c
 }
 
-// readLease decodes the record of a lease, which ends with its owner only if it has one.
+// appendLease appends the record of a lease, which ends with its owner only if it has one.
+func appendLease(b []byte, l lease.Lease) []byte {
+	b = appendNumbers(b, l.ID, l.TTL, l.Deadline)
+	if l.Owner != "" {
+		b = wire.AppendString(b, l.Owner)
+	}
+	return b
+}
+
+// readLease decodes the output of appendLease. It reports errors through r.
 func readLease(r *wire.Reader) lease.Lease {
 	l := lease.Lease{ID: r.Int64(), TTL: r.Int64(), Deadline: r.Int64()}
 	if len(r.Rest) == 0 {
@@ -121,6 +125,15 @@ func appendNumbers(b []byte, list ...int64) []byte {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
 	return b
+}
+
+func appendKey(b []byte, kv *mvcc.KeyValue) []byte {
+	return appendVersion(wire.AppendString(b, kv.Key), kv)
+}
+
+func readKey(r *wire.Reader) *mvcc.KeyValue {
+	key := r.String(mvcc.MaxRequestBytes)
+	return readVersion(r, key)
 }
 
 // appendVersion appends all fields of kv except its key.
@@ -177,8 +190,7 @@ func (l *v3Loader) load(r *wire.Reader, keep bool) {
 			err = l.Leases.Load(saved)
 		}
 	case v3Key:
-		key := r.String(mvcc.MaxRequestBytes)
-		kv := readVersion(r, key)
+		kv := readKey(r)
 		if r.Err == nil && keep {
 			err = l.addKey(kv)
 		}

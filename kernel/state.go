@@ -125,7 +125,8 @@ func (s *State) Restoring() Restoring {
 	if s.staging == nil {
 		return Restoring{}
 	}
-	return Restoring{ID: s.staging.id, Chunks: s.staging.chunks, Nodes: s.staging.nodes.Tree.Len()}
+	nodes := s.staging.nodes.Tree.Len() + s.staging.v3.Keys.Len()
+	return Restoring{ID: s.staging.id, Chunks: s.staging.chunks, Nodes: nodes}
 }
 
 // StagingIdle returns the cluster time since the restore in progress last staged a chunk, or 0 if there is none.
@@ -157,13 +158,18 @@ func (s *State) History() tree.History { return s.history.Copy() }
 func EventsSince(history *tree.History, since tree.Index) ([]*tree.Event, *Error) {
 	events, ok := history.Since(since)
 	if !ok {
-		return nil, &Error{
-			Code:  CodeEventCleared,
-			Cause: fmt.Sprintf("the requested history has been cleared [%d/%d]", history.First(), since),
-			Index: history.Last(),
-		}
+		return nil, HistoryCleared(since, history.First(), history.Last())
 	}
 	return events, nil
+}
+
+// HistoryCleared returns the error for a watch from the index since, if it can only have the events from first to last.
+func HistoryCleared(since, first, last tree.Index) *Error {
+	return &Error{
+		Code:  CodeEventCleared,
+		Cause: fmt.Sprintf("the requested history has been cleared [%d/%d]", first, since),
+		Index: last,
+	}
 }
 
 // clearHistory discards all events, so that watches can only start after the current store index.

@@ -18,7 +18,7 @@ const restoreRetryPause = time.Second
 func (m *Member) BackupTables(ctx context.Context, c Caller, req backup.Request) (*backup.Result, error) {
 	store := m.tableStore(m.node.proposer(c))
 	result, err := m.backups.Create(ctx, m.backupWriterID(), req, store.View)
-	if err == nil && result.Status == backup.Completed {
+	if err == nil && result.Status == backup.Completed && !result.OmitsKeys {
 		if err := m.replica.RecordSuccess(ctx, replica.TableBackup, time.Now()); err != nil {
 			m.backups.Log.Warnf("backup %q completed, but updating the last-success metric failed: %v",
 				req.BackupID, err)

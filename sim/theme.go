@@ -161,7 +161,12 @@ var themes = [29]theme{
 			doubleClients(p)
 		},
 	},
-	10: {name: "backups", always: "backup-failure restore-kill recover power-cut", some: leaderChanges + " blackout"},
+	10: {
+		name:   "backups",
+		always: "backup-failure restore-kill recover power-cut",
+		some:   leaderChanges + " blackout",
+		extra:  Work{Name: "v3-lease", Clients: 3},
+	},
 	11: {name: "formation", formation: strings.Join(FormationModes(), " ")},
 	12: {
 		name:      "restarts",

@@ -142,7 +142,7 @@ var watchFamilies = slices.Concat(
 		func(s *scrape) node.Gauge { return s.member.V3Watches }),
 	[]family{
 		timestampGauge("holdfast_backup_last_success_timestamp_seconds",
-			"Unix time of the last successful table backup, or 0.",
+			"Unix time of the last successful table backup of all keys, or 0.",
 			func(s *scrape) time.Time { return s.http.LastBackup }),
 		timestampGauge("holdfast_snapshot_last_success_timestamp_seconds",
 			"Unix time of the last successful scheduled snapshot, or 0.",

@@ -848,7 +848,7 @@ paths:
     post:
       operationId: createBackup
       tags: [Backups]
-      summary: Back up tables (top-level directories)
+      summary: Back up tables (top-level prefixes)
       x-permission: root
       requestBody:
         required: true

@@ -36,6 +36,8 @@ type History struct {
 	Ops []*Op
 	// Restores lists the whole-store restores that may have taken effect, or is empty if they were not recorded.
 	Restores []Restore
+	// TableRestores lists the restores of tables that may have taken effect.
+	TableRestores []Restore
 	// AutoCompaction reports whether the history may have been compacted automatically.
 	AutoCompaction bool
 	// SmallBacklog reports whether the compacted events that watches had yet to read may have exceeded a member's limit.
@@ -63,6 +65,8 @@ type Restore struct {
 	Interval
 	Saved        Interval
 	Acknowledged bool
+	// Table is the restored table, or empty for the whole store.
+	Table string
 }
 
 // Result is the conclusion of one checker.
@@ -126,14 +130,15 @@ type jump struct{ lowest, notBefore int64 }
 // checker holds what the checkers derive from a history.
 type checker struct {
 	History
-	revisions   []*revision
-	seen        observations
-	jumps       []jump
-	compactions []*Op         // all that may have taken effect
-	writers     map[int64]*Op // the acknowledged write of each revision; never iterated
-	unknown     []*Op         // writes with an unknown outcome
-	leases      []*lease      // in the order of their grants
-	leaseByID   map[int64]*lease
+	revisions     []*revision
+	seen          observations
+	jumps         []jump
+	compactions   []*Op         // all that may have taken effect
+	writers       map[int64]*Op // the acknowledged write of each revision; never iterated
+	unknown       []*Op         // writes with an unknown outcome
+	tableRestores []tableRestore
+	leases        []*lease // in the order of their grants
+	leaseByID     map[int64]*lease
 }
 
 // Check runs all checkers. A violation reported by one checker may cause findings in later checkers.
@@ -142,6 +147,7 @@ func Check(h History) []Result {
 	slices.SortStableFunc(h.Ops, func(a, b *Op) int { return cmp.Compare(a.Call, b.Call) })
 	c := &checker{History: h, revisions: reconstruct(h.Ops), writers: map[int64]*Op{}, leaseByID: map[int64]*lease{}}
 	c.index()
+	c.indexTableRestores()
 	revisions := c.checkRevisions()
 	leases := c.checkLeases()
 	watches, service := c.checkWatches()

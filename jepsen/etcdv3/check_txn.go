@@ -54,6 +54,7 @@ func (c *checker) checkTxns() Result {
 				rev.number, text(rev.events))
 		}
 	}
+	c.checkTableRestores(&res)
 	return res
 }
 
@@ -62,7 +63,7 @@ func (c *checker) unacknowledged(rev *revision) bool {
 	return rev.previous != nil && c.writers[rev.number] == nil
 }
 
-// possibleWriters returns the requests with an unknown outcome that may have created a revision.
+// possibleWriters returns the requests with an unknown outcome, and the table restores, that may have created a revision.
 func (c *checker) possibleWriters(rev *revision) (list []*Op) {
 	for _, o := range c.unknown {
 		if o.Call > c.seen.first(rev.number) {
@@ -70,6 +71,11 @@ func (c *checker) possibleWriters(rev *revision) (list []*Op) {
 		}
 		if _, events := rev.previous.execute(&o.Request); slices.Equal(events, rev.events) {
 			list = append(list, o)
+		}
+	}
+	for _, r := range c.tableRestores {
+		if r.mayHaveCreated(rev) && r.From <= c.seen.first(rev.number) {
+			list = append(list, r.op)
 		}
 	}
 	return list

@@ -176,7 +176,12 @@ func (t *Table) Load(l Lease) error {
 	if outOfOrder || l.ID == 0 || !validTTL || l.Deadline < 0 {
 		return errors.New("invalid lease")
 	}
+	t.Add(l)
+	return nil
+}
+
+// Add adds a valid lease with its deadline. Its ID must be unused.
+func (t *Table) Add(l Lease) {
 	l.Owner = t.count(l.Owner, 1)
 	t.set(l)
-	return nil
 }

@@ -158,7 +158,7 @@ func (r *Range) page(keys iter.Seq[*KeyValue], count int64) Page {
 func (s *Store) at(span Span, revision int64) (iter.Seq[*KeyValue], int64) {
 	count := s.count(span)
 	if revision <= 0 || revision == s.history.Revision {
-		return s.current(span), count
+		return s.Current(span), count
 	}
 
 	// Undo the later creations and deletions in the count, and collect the last version of each key that existed at the
@@ -189,7 +189,7 @@ func (s *Store) versionsAt(span Span, revision int64, deleted []*KeyValue) iter.
 		}
 
 		pending := deleted
-		for kv := range s.current(span) {
+		for kv := range s.Current(span) {
 			for len(pending) > 0 && pending[0].Key <= kv.Key {
 				if !yieldOldVersion(pending[0]) {
 					return

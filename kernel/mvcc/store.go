@@ -95,11 +95,11 @@ func (s *Store) Get(key string) *KeyValue {
 }
 
 // All returns the current keys in order.
-func (s *Store) All() iter.Seq[*KeyValue] { return s.current(Span{End: Unbounded}) }
+func (s *Store) All() iter.Seq[*KeyValue] { return s.Current(Span{End: Unbounded}) }
 
 // Seek returns the first current key that is not less than key, or nil if there is none.
 func (s *Store) Seek(key string) *KeyValue {
-	for kv := range s.current(Span{Key: key, End: Unbounded}) {
+	for kv := range s.Current(Span{Key: key, End: Unbounded}) {
 		return kv
 	}
 	return nil
@@ -127,8 +127,8 @@ func (s *Store) firstLeased(lease int64, from string) *KeyValue {
 	return first
 }
 
-// current returns the current keys of a span in order.
-func (s *Store) current(span Span) iter.Seq[*KeyValue] {
+// Current returns the current keys of a span in order.
+func (s *Store) Current(span Span) iter.Seq[*KeyValue] {
 	return func(yield func(*KeyValue) bool) {
 		s.keys.Ascend(span.Key, func(key string, kv *KeyValue) bool { return span.Contains(key) && yield(kv) })
 	}
@@ -186,6 +186,20 @@ func (s *Store) ResetHistory(revision int64) {
 func (s *Store) DeleteLeased(lease, now int64) []Event {
 	start := len(s.history.open.events)
 	s.deleteAll(slices.Collect(s.Leased(lease)), s.history.Revision+1)
+	events := s.eventsFrom(start)
+	s.endRevision(now)
+	return events
+}
+
+// Write executes any number of Puts and Deletes of distinct keys in one revision with the given time, and returns the
+// events. Unlike [Store.Do], it leaves the checks of leases and space to the caller.
+func (s *Store) Write(ops []Op, now int64) []Event {
+	start := len(s.history.open.events)
+	revision := s.history.Revision + 1
+	var result Result
+	for _, op := range ops {
+		s.execute(op, revision, &result)
+	}
 	events := s.eventsFrom(start)
 	s.endRevision(now)
 	return events

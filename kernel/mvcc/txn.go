@@ -199,7 +199,7 @@ func (p *planner) test(c *Compare) (bool, error) {
 	keyCost := c.scanCost()
 	limit := min(p.maxScan, p.scanLimit())
 	empty := true
-	for kv := range p.current(c.Span) {
+	for kv := range p.Current(c.Span) {
 		empty = false
 		if p.scanned+keyCost > limit {
 			return false, p.scanError()
@@ -233,7 +233,7 @@ func (s *Store) execute(op Op, revision int64, r *Result) {
 	case *Put:
 		s.put(op, revision)
 	case *Delete:
-		s.deleteAll(slices.Collect(s.current(op.Span)), revision)
+		s.deleteAll(slices.Collect(s.Current(op.Span)), revision)
 	case *Txn:
 		for i, inner := range op.Branch(r.Succeeded) {
 			s.execute(inner, revision, &r.Results[i])

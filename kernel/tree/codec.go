@@ -8,22 +8,6 @@ import (
 	"holdfast/kernel/internal/wire"
 )
 
-// DecodeNodes calls visit for each node in b, a concatenation of AppendNode's output. It returns an error from visit
-// unchanged. Any other error wraps kernel.ErrMalformed.
-func DecodeNodes(b []byte, visit func(*Node) error) error {
-	r := &wire.Reader{Rest: b}
-	for len(r.Rest) > 0 {
-		n := ReadNode(r)
-		if r.Err != nil {
-			return fmt.Errorf("nodes: %w", r.Err)
-		}
-		if err := visit(n); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 const (
 	nodeDir = 1 << iota
 	nodeDeadline
@@ -52,6 +36,7 @@ const (
 	eventNode = 1 << iota
 	eventPrev
 	eventRefresh
+	eventTable
 	eventFlagsEnd
 )
 
@@ -59,7 +44,7 @@ const (
 // use it.
 func AppendEvent(b []byte, e *Event) []byte {
 	flags := wire.FlagIf(e.Node != nil, eventNode) | wire.FlagIf(e.Prev != nil, eventPrev) |
-		wire.FlagIf(e.Refresh, eventRefresh)
+		wire.FlagIf(e.Refresh, eventRefresh) | wire.FlagIf(e.Table != "", eventTable)
 	b = append(b, byte(e.Action), flags)
 	b = binary.AppendUvarint(b, uint64(e.Index))
 	b = binary.AppendUvarint(b, uint64(e.Clock.Now))
@@ -69,6 +54,9 @@ func AppendEvent(b []byte, e *Event) []byte {
 	}
 	if e.Prev != nil {
 		b = AppendNode(b, e.Prev)
+	}
+	if e.Table != "" {
+		b = wire.AppendString(b, e.Table)
 	}
 	return b
 }
@@ -114,6 +102,12 @@ func ReadEvent(r *wire.Reader) *Event {
 	}
 	if flags&eventPrev != 0 {
 		event.Prev = ReadNode(r)
+	}
+	if flags&eventTable != 0 {
+		event.Table = r.String(MaxPathBytes)
+		if event.Table == "" || event.Action != ActionInternal {
+			r.Fail("table of an event")
+		}
 	}
 
 	// An internal event has no nodes. Every other event has at least the new one.

@@ -40,6 +40,8 @@ func (a Action) Removes() bool {
 // to the client share it.
 type Event struct {
 	Action Action
+	// Refresh marks an event that only renewed a TTL. It is in the history, but is not delivered to watchers.
+	Refresh bool
 	// Index is the store index of the change.
 	Index Index
 	// Node is the node after the change. For a removal, only Path, Dir and the indices are set. It is nil in an
@@ -47,8 +49,9 @@ type Event struct {
 	Node *Node
 	// Prev is the node before the change, or nil if it did not exist.
 	Prev *Node
-	// Refresh marks an event that only renewed a TTL. It is in the history, but is not delivered to watchers.
-	Refresh bool
+	// Table is set in the internal event of a restore that replaced the nodes of this table. There are no events for
+	// those nodes, so their watches cannot continue past this event.
+	Table string
 	// Clock is the cluster time of the change, from which responses compute the remaining TTL.
 	Clock clustertime.Clock
 }

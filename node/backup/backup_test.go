@@ -109,8 +109,8 @@ func (f *fixture) read(id string) (nodes []tree.Node, err error) {
 	}
 	defer func() { require.NoError(f.t, s.Close()) }()
 	for _, t := range s.manifest.Tables {
-		if err := s.read(f.t.Context(), t, func(n *tree.Node) error {
-			nodes = append(nodes, *n)
+		if err := s.read(f.t.Context(), t, func(item *kernel.TableItem) error {
+			nodes = append(nodes, *item.Node)
 			return nil
 		}); err != nil {
 			return nil, err
@@ -195,8 +195,9 @@ func TestBackupSavesOnlySelectedTables(t *testing.T) {
 			{Name: "users", Status: Completed, Error: ""},
 			{Name: "none", Status: Failed, Error: "table not found"},
 		},
-		Status:   Partial,
-		Warnings: []string{omittedDataWarning},
+		Status:    Partial,
+		Warnings:  []string{omittedDataWarning, "this backup omits the keys of the tables that were not specified"},
+		OmitsKeys: true,
 	}, result)
 	assert.Len(t, f.files(), 5)
 
@@ -391,7 +392,7 @@ func TestBackupCorruptionIsDetected(t *testing.T) {
 		"a shard less":   func(m *Manifest) { m.Tables[1].Shards = nil },
 		"a shard twice":  func(m *Manifest) { m.Tables[1].Shards = append(m.Tables[1].Shards, m.Tables[1].Shards...) },
 		"more keys":      func(m *Manifest) { m.Tables[1].Shards[0].Keys++ },
-		"fewer nodes":    func(m *Manifest) { m.Tables[1].Shards[0].Nodes-- },
+		"fewer nodes":    func(m *Manifest) { m.Tables[1].Shards[0].Items-- },
 		"another folder": func(m *Manifest) { m.Tables[1].Shards[0].File = "../" + m.Tables[1].Shards[0].File },
 	} {
 		var m Manifest
@@ -483,7 +484,7 @@ func TestListSortsByTime(t *testing.T) {
 	f := newFixture(t)
 	const count = 1100
 	for i := range count {
-		m := Manifest{BackupID: fmt.Sprint(i), Timestamp: time.Unix(int64(i), 0).UTC(), Format: version}
+		m := Manifest{BackupID: fmt.Sprint(i), Timestamp: time.Unix(int64(i), 0).UTC(), Format: version, Revision: 1}
 		var err error
 		m.SHA256, err = m.checksum()
 		require.NoError(t, err)
@@ -509,7 +510,7 @@ func TestListFindsBackupsInSubdirectories(t *testing.T) {
 	for name, content := range map[string]string{
 		"x":    "",
 		"y":    `{"backup_id":"y","format":2}`,
-		"z":    `{"backup_id":"z","format":3}`,
+		"z":    `{"backup_id":"z","format":4}`,
 		"null": "null",
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(f.dir, manifestName(name)), []byte(content), 0o600))
@@ -570,7 +571,7 @@ func TestDecompressionBombCannotExhaustMemory(t *testing.T) {
 		Number:      1,
 		Index:       v.Index,
 		ClusterTime: v.Clock.Now,
-	}, n, func() (*tree.Node, bool) { return nil, false })
+	}, &kernel.TableItem{Node: n}, func() (*kernel.TableItem, bool) { return nil, false })
 	require.NoError(t, err)
 	s.File = "bomb"
 	require.NoError(t, os.WriteFile(filepath.Join(f.dir, "bomb"), b.Bytes(), 0o600))
@@ -578,6 +579,6 @@ func TestDecompressionBombCannotExhaustMemory(t *testing.T) {
 	require.NoError(t, err)
 	defer from.Close()
 	err = from.read(t.Context(), Table{Name: "bomb", Directory: []byte("bomb"), ShardCount: 1, Shards: []Shard{s}},
-		func(*tree.Node) error { return nil })
+		func(*kernel.TableItem) error { return nil })
 	assert.ErrorContains(t, err, "unexpected entry")
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -49,7 +48,8 @@ type Progress struct {
 	Ended      *time.Time `json:"ended,omitempty"`
 	TablesDone int        `json:"tables_done"`
 	Tables     int        `json:"tables"`
-	// Keys and Nodes count the items written so far. NodesTotal is the number of nodes in the store.
+	// Keys counts the keys written so far, and Nodes also directories and leases. NodesTotal is their number in the
+	// store.
 	Keys       uint64 `json:"keys_done"`
 	Nodes      uint64 `json:"nodes_done"`
 	NodesTotal uint64 `json:"nodes"`
@@ -118,6 +118,8 @@ type Result struct {
 	Status string `json:"status"`
 	// Warnings describe the data that the backup omits.
 	Warnings []string `json:"warnings"`
+	// OmitsKeys reports whether the store has keys outside the requested tables.
+	OmitsKeys bool `json:"-"`
 }
 
 // omittedDataWarning is the warning included in every table backup and restore.
@@ -164,16 +166,17 @@ func (b *Creator) create(ctx context.Context, member string, r Request, view Vie
 	if err != nil {
 		return nil, err
 	}
-	tables, missing, err := listTables(v, r.Tables)
+	selected, err := selectTables(v, r.Tables)
 	if err != nil {
 		return nil, err
 	}
+	tables := selected.tables
 	if len(tables) == 0 {
 		return nil, reject("table_names: none of the specified tables exists; omit the list to back up all tables")
 	}
 	b.update(func(p *Progress) {
 		p.Tables = len(tables)
-		p.NodesTotal = uint64(v.Len())
+		p.NodesTotal = uint64(v.Len() + v.V3.Keys.Len() + v.V3.Leases.Len())
 	})
 	w := &backupWriter{
 		storage:  s,
@@ -189,6 +192,7 @@ func (b *Creator) create(ctx context.Context, member string, r Request, view Vie
 			HoldfastVersion: b.Version,
 			Format:          version,
 			Index:           v.Index,
+			Revision:        v.V3.Keys.Revision(),
 			ClusterTime:     v.Clock.Now,
 			AuthEnabled:     v.Access.Enabled,
 			Lineage:         v.Lineage.String(),
@@ -206,26 +210,29 @@ func (b *Creator) create(ctx context.Context, member string, r Request, view Vie
 	if err := w.write(tables, func() { b.update(func(p *Progress) { p.TablesDone++ }) }); err != nil {
 		return nil, w.rollback(err)
 	}
-	result := newResult(&w.manifest, tables, missing)
-	if n := v.V3.Keys.Len(); n > 0 {
-		result.Warnings = append(result.Warnings,
-			fmt.Sprintf(`a table backup covers only v2 directories, so it omits the %d v3 keys; "holdfast snapshot save" includes them`,
-				n))
-	}
-	return result, nil
+	return newResult(&w.manifest, selected), nil
 }
 
-// newResult returns the result of a backup that wrote tables. missing lists the requested tables that do not exist.
-func newResult(m *Manifest, tables []table, missing []string) *Result {
-	result := &Result{BackupID: m.BackupID, Index: m.Index, Status: Completed, Warnings: []string{omittedDataWarning}}
+// newResult returns the result of a backup that wrote the selected tables.
+func newResult(m *Manifest, selected selection) *Result {
+	result := &Result{
+		BackupID:  m.BackupID,
+		Index:     m.Index,
+		Status:    Completed,
+		Warnings:  []string{omittedDataWarning},
+		OmitsKeys: selected.omitsKeys,
+	}
+	if selected.omitsKeys {
+		result.Warnings = append(result.Warnings, "this backup omits the keys of the tables that were not specified")
+	}
 	if m.AuthEnabled {
 		result.Warnings = append(result.Warnings,
 			"authentication is enabled on this cluster, but a new cluster restored from this backup will be open to all clients")
 	}
-	for _, t := range tables {
-		result.Tables = append(result.Tables, TableResult{Name: t.name, Status: Completed})
+	for _, t := range selected.tables {
+		result.Tables = append(result.Tables, TableResult{Name: t.name(), Status: Completed})
 	}
-	for _, name := range missing {
+	for _, name := range selected.missing {
 		result.Status = Partial
 		result.Tables = append(result.Tables, TableResult{Name: name, Status: Failed, Error: "table not found"})
 	}

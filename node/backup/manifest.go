@@ -20,7 +20,7 @@ import (
 
 const (
 	// version is the format version that this build writes.
-	version = 2
+	version = 3
 	// antflyVersion is the Antfly version whose file layout this package follows.
 	antflyVersion = "v1.0.0"
 	// MaxIDBytes is the maximum length of a percent-encoded backup_id.
@@ -45,9 +45,10 @@ type Manifest struct {
 	HoldfastVersion string `json:"holdfast_version"`
 	// Format is the backup format version.
 	Format int `json:"format"`
-	// Index and ClusterTime are the store index and cluster time of the backup. A node's remaining TTL is its deadline
-	// minus ClusterTime.
+	// Index, Revision and ClusterTime are the store index, v3 revision and cluster time of the backup. The remaining
+	// TTL of a node or lease is its deadline minus ClusterTime.
 	Index       tree.Index       `json:"index"`
+	Revision    int64            `json:"revision"`
 	ClusterTime clustertime.Time `json:"cluster_time"`
 	// Lineage identifies the cluster in hexadecimal.
 	Lineage string  `json:"lineage"`
@@ -79,13 +80,13 @@ type Table struct {
 	Shards         []Shard `json:"shards"`
 }
 
-// Shard describes a file that contains a range of a table's nodes.
+// Shard describes a file that contains a range of a table's items.
 type Shard struct {
 	File  string `json:"file"`
 	Bytes int64  `json:"bytes"`
-	// Keys counts the nodes that have a value. Nodes also counts directories.
+	// Keys counts the v2 and v3 keys. Items also counts directories and leases.
 	Keys   uint64 `json:"keys"`
-	Nodes  uint64 `json:"nodes"`
+	Items  uint64 `json:"items"`
 	SHA256 string `json:"sha256"`
 }
 
@@ -165,10 +166,7 @@ func readManifest(ctx context.Context, s Storage, name string) (m *Manifest, err
 	if m != nil && m.Format > version {
 		return nil, fmt.Errorf("format %d: %w", m.Format, kernel.ErrNewerVersion)
 	}
-	if m != nil && m.Format == 1 {
-		return nil, errors.New("format 1 is from a pre-release build and is not supported")
-	}
-	if m == nil || m.Format != version || m.BackupID == "" || m.ClusterTime < 0 {
+	if m == nil || m.Format != version || m.BackupID == "" || m.ClusterTime < 0 || m.Revision < 1 {
 		return nil, fmt.Errorf("%w: a field is missing or invalid", errDamaged)
 	}
 	if sum, err := m.checksum(); err != nil || sum != m.SHA256 {

@@ -247,7 +247,7 @@ func (s step) encodeTruncated(maxBytes int) (string, error) {
 // rejected, depending on the restore mode.
 func (p *RestoreProgress) checkTargets(v *kernel.View, tables []Table) error {
 	for _, t := range tables {
-		exists := t.table().exists(v)
+		exists := t.table().size(v) > 0
 		if exists && p.Mode == FailIfExists {
 			return reject(
 				"table %s already exists; nothing was changed; choose other tables, or set restore_mode to %s or %s",

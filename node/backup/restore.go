@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"strings"
 	"sync"
 	"time"
 
@@ -28,7 +27,7 @@ var ErrNoResult = errors.New("the restore was canceled, but its result could not
 type Restorer struct {
 	// Locations opens backup storage.
 	Locations Locations
-	// MaxBytes is the maximum uncompressed size of one restore. Zero means no limit.
+	// MaxBytes is the maximum size of one restore, as the quota counts it. Zero means no limit.
 	MaxBytes uint64
 	// Log receives warnings for the operator. It may be nil.
 	Log *logs.Logger
@@ -215,19 +214,16 @@ func (r *Restorer) checkFiles(
 			continue
 		}
 		// The table replaces its current contents, so only the difference counts against the quota.
-		growth := -view.TableSize(t.table().swapName())
-		err := src.read(ctx, t, func(n *tree.Node) error {
-			growth += n.Size()
-			totalBytes += uint64(len(n.Path) + len(n.Value))
-			isTopLevel := strings.LastIndexByte(n.Path, '/') <= 0
-			if !isTopLevel {
-				return nil
+		growth := -t.table().size(view)
+		err := src.read(ctx, t, func(item *kernel.TableItem) error {
+			totalBytes += uint64(item.Size())
+			if item.Lease != nil {
+				if _, exists := view.V3.Leases.Get(item.Lease.ID); exists {
+					return nil
+				}
 			}
-			if existing, err := view.Get(n.Path); err == nil && existing.Dir != n.Dir {
-				return reject("table %s: %s is a %s in the store but a %s in the backup; nothing was changed; delete it, or choose other tables",
-					t.Name, n.Path, kindOf(existing), kindOf(n))
-			}
-			return nil
+			growth += item.Size()
+			return checkTopLevelNode(view, t.Name, item.Node)
 		})
 		if errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) {
 			return reject("%v; nothing was changed; choose another backup", err)
@@ -249,6 +245,18 @@ func (r *Restorer) checkFiles(
 			return reject("the tables exceed this member's restore memory limit of %d MiB; nothing was changed; restore fewer tables at a time",
 				r.MaxBytes>>20)
 		}
+	}
+	return nil
+}
+
+// checkTopLevelNode rejects a top-level node that would replace a node of another table. n may be nil.
+func checkTopLevelNode(view *kernel.View, table string, n *tree.Node) error {
+	if n == nil || tree.Parent(n.Path) != "/" {
+		return nil
+	}
+	if existing, err := view.Get(n.Path); err == nil && existing.Dir != n.Dir {
+		return reject("table %s: %s is a %s in the store but a %s in the backup; nothing was changed; delete it, or choose other tables",
+			table, n.Path, kindOf(existing), kindOf(n))
 	}
 	return nil
 }

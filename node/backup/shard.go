@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"time"
 
+	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
 
@@ -24,10 +25,10 @@ import (
 const (
 	// shardBytes is the uncompressed size at which a new shard is started.
 	shardBytes = 64 << 20
-	// chunkBytes is the target size of the files in a shard. A larger node gets its own file.
+	// chunkBytes is the size at which a new file is started in a shard.
 	chunkBytes = 1 << 20
 	// maxChunkBytes is the maximum size of a file in a shard.
-	maxChunkBytes = chunkBytes + tree.MaxPathBytes + tree.MaxValueBytes + 64
+	maxChunkBytes = chunkBytes + kernel.MaxChunkBytes
 	// maxHeaderBytes is the maximum size of shard.json.
 	maxHeaderBytes = 64 << 10
 	// windowBytes is the compression window size, which determines the memory needed to read a shard.
@@ -60,10 +61,10 @@ type shardWriter struct {
 	zstd    *zstd.Encoder
 	chunk   []byte
 	modTime time.Time
-	onChunk func(keys, nodes uint64) // called with each chunk's counts
+	onChunk func(keys, items uint64) // called with each chunk's counts
 }
 
-func newShardWriter(modTime time.Time, counted func(keys, nodes uint64)) (*shardWriter, error) {
+func newShardWriter(modTime time.Time, counted func(keys, items uint64)) (*shardWriter, error) {
 	z, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
 		zstd.WithWindowSize(windowBytes), zstd.WithLowerEncoderMem(true))
 	if err != nil {
@@ -72,11 +73,11 @@ func newShardWriter(modTime time.Time, counted func(keys, nodes uint64)) (*shard
 	return &shardWriter{zstd: z, modTime: modTime, onChunk: counted}, nil
 }
 
-// write writes a shard that begins with node n. It returns the shard's manifest entry and the first node of the next
+// write writes a shard that begins with an item. It returns the shard's manifest entry and the first item of the next
 // shard, which is nil after the last shard.
 func (sw *shardWriter) write(
-	w io.Writer, header shardHeader, n *tree.Node, next func() (*tree.Node, bool),
-) (s Shard, _ *tree.Node, err error) {
+	w io.Writer, header shardHeader, item *kernel.TableItem, next func() (*kernel.TableItem, bool),
+) (s Shard, _ *kernel.TableItem, err error) {
 	out := &hashingStream{w: w, hash: sha256.New()}
 	buffered := bufio.NewWriterSize(out, chunkBytes/4)
 	sw.zstd.Reset(buffered)
@@ -85,23 +86,23 @@ func (sw *shardWriter) write(
 	if err == nil {
 		err = sw.writeFile(t, headerFile, content)
 	}
-	for size, files := 0, 1; err == nil && n != nil && size < shardBytes; files++ {
+	for size, files := 0, 1; err == nil && item != nil && size < shardBytes; files++ {
 		keys := uint64(0)
-		nodes := uint64(0)
+		items := uint64(0)
 		sw.chunk = sw.chunk[:0]
-		for n != nil && (nodes == 0 || len(sw.chunk)+len(n.Path)+len(n.Value) < chunkBytes) {
-			sw.chunk = tree.AppendNode(sw.chunk, n)
-			nodes++
-			if !n.Dir {
+		for item != nil && len(sw.chunk) < chunkBytes {
+			sw.chunk = item.Append(sw.chunk)
+			items++
+			if item.IsKey() {
 				keys++
 			}
-			n, _ = next()
+			item, _ = next()
 		}
-		err = sw.writeFile(t, "nodes-"+strconv.Itoa(files), sw.chunk)
+		err = sw.writeFile(t, "items-"+strconv.Itoa(files), sw.chunk)
 		size += len(sw.chunk)
 		s.Keys += keys
-		s.Nodes += nodes
-		sw.onChunk(keys, nodes)
+		s.Items += items
+		sw.onChunk(keys, items)
 	}
 	if err == nil {
 		err = t.Close()
@@ -114,7 +115,7 @@ func (sw *shardWriter) write(
 	}
 	s.Bytes = out.n
 	s.SHA256 = hex.EncodeToString(out.hash.Sum(nil))
-	return s, n, err
+	return s, item, err
 }
 
 func (sw *shardWriter) writeFile(t *tar.Writer, name string, content []byte) error {
@@ -184,16 +185,15 @@ func openShard(
 	return err
 }
 
-// readShard reads an entire shard and verifies it against the manifest. It calls visit for each node before
+// readShard reads an entire shard and verifies it against the manifest. It calls visit for each item before
 // verification is complete.
 func readShard(
-	ctx context.Context, storage Storage, shard Shard, t table, wantHeader shardHeader, visit func(*tree.Node) error,
+	ctx context.Context, storage Storage, shard Shard, wantHeader shardHeader, visit func(*kernel.TableItem) error,
 ) error {
 	return openShard(ctx, storage, shard.File, func(reader *shardReader, raw *hashingStream) error {
-		reader.table = t
 		reader.want = wantHeader
 		reader.keys = shard.Keys
-		reader.nodes = shard.Nodes
+		reader.items = shard.Items
 		if err := reader.read(ctx, visit); err != nil {
 			return err
 		}
@@ -211,10 +211,8 @@ func readShard(
 // shardReader reads the files in a shard.
 type shardReader struct {
 	tar         *tar.Reader
-	table       table
 	want        shardHeader
-	keys, nodes uint64 // number of keys and nodes still expected
-	path        string // path of the previous node
+	keys, items uint64 // number of keys and items still expected
 	chunk       []byte
 }
 
@@ -230,9 +228,9 @@ func (r *shardReader) readHeader() (header shardHeader, err error) {
 	return header, nil
 }
 
-// read checks the header of the shard, and calls visit for each node. It fails unless the shard holds exactly the
-// expected numbers of nodes and keys.
-func (r *shardReader) read(ctx context.Context, visit func(*tree.Node) error) error {
+// read checks the header of the shard, and calls visit for each item. It fails unless the shard holds exactly the
+// expected numbers of items and keys.
+func (r *shardReader) read(ctx context.Context, visit func(*kernel.TableItem) error) error {
 	header, err := r.readHeader()
 	if err != nil {
 		return err
@@ -242,18 +240,18 @@ func (r *shardReader) read(ctx context.Context, visit func(*tree.Node) error) er
 			"%w: the shard header does not match the manifest (found shard %d of table %.100q, backup %.200q)",
 			errDamaged, header.Number, header.Table, header.BackupID)
 	}
-	for fileNumber := 1; r.nodes > 0; fileNumber++ {
+	for fileNumber := 1; r.items > 0; fileNumber++ {
 		if err := context.Cause(ctx); err != nil {
 			return err
 		}
-		content, err := r.readFile("nodes-"+strconv.Itoa(fileNumber), maxChunkBytes)
+		content, err := r.readFile("items-"+strconv.Itoa(fileNumber), maxChunkBytes)
 		if err != nil {
 			return err
 		}
 		if len(content) == 0 {
 			return fmt.Errorf("%w: the file is empty", errDamaged)
 		}
-		if err := r.visitNodes(content, visit); err != nil {
+		if err := r.visitItems(content, visit); err != nil {
 			return err
 		}
 	}
@@ -263,15 +261,15 @@ func (r *shardReader) read(ctx context.Context, visit func(*tree.Node) error) er
 	return nil
 }
 
-// visitNodes decodes and checks the nodes in one file, and calls visit for each. An error from visit is returned as it
+// visitItems decodes and counts the items in one file, and calls visit for each. An error from visit is returned as it
 // is. Any other error wraps errDamaged.
-func (r *shardReader) visitNodes(content []byte, visit func(*tree.Node) error) error {
+func (r *shardReader) visitItems(content []byte, visit func(*kernel.TableItem) error) error {
 	var visitErr error
-	err := tree.DecodeNodes(content, func(n *tree.Node) error {
-		if err := r.checkNode(n); err != nil {
+	err := kernel.DecodeTableItems(content, func(item *kernel.TableItem) error {
+		if err := r.count(item); err != nil {
 			return err
 		}
-		visitErr = visit(n)
+		visitErr = visit(item)
 		return visitErr
 	})
 	if visitErr != nil {
@@ -283,20 +281,16 @@ func (r *shardReader) visitNodes(content []byte, visit func(*tree.Node) error) e
 	return nil
 }
 
-// checkNode validates a node's order, index and table, and updates the remaining counts.
-func (r *shardReader) checkNode(n *tree.Node) error {
-	exceedsCount := r.nodes == 0 || (!n.Dir && r.keys == 0)
-	outOfOrder := n.Path <= r.path
-	newerThanBackup := n.Modified > r.want.Index
-	if exceedsCount || outOfOrder || newerThanBackup {
-		return errors.New("unexpected or out-of-order node")
+// count subtracts an item from the remaining counts.
+func (r *shardReader) count(item *kernel.TableItem) error {
+	if r.items == 0 || item.IsKey() && r.keys == 0 {
+		return errors.New("more items than the manifest lists")
 	}
-	r.nodes--
-	if !n.Dir {
+	r.items--
+	if item.IsKey() {
 		r.keys--
 	}
-	r.path = n.Path
-	return r.table.checkContains(n)
+	return nil
 }
 
 // readFile reads the next file, which must have the given name and at most limit bytes. The result is valid until the

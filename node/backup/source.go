@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"holdfast/kernel"
-	"holdfast/kernel/tree"
 )
 
 // source is a backup that is open for reading.
@@ -67,16 +66,16 @@ func (s *source) tables(names []string) (tables []Table, err error) {
 	return tables, nil
 }
 
-// read reads and verifies an entire table, calling visit for each node in path order. The error wraps errDamaged if the
+// read reads and verifies an entire table, calling visit for each item in order. The error wraps errDamaged if the
 // files are corrupt.
-func (s *source) read(ctx context.Context, t Table, visit func(*tree.Node) error) error {
+func (s *source) read(ctx context.Context, t Table, visit func(*kernel.TableItem) error) error {
 	if len(t.Shards) == 0 || t.ShardCount != len(t.Shards) {
 		return fmt.Errorf("table %s: %w: shards are missing from the manifest", t.Name, errDamaged)
 	}
 	wantTable := t.table()
-	previousPath := ""
-	if wantTable.name != t.Name {
-		return fmt.Errorf("table %s: %w: the manifest lists the directory of table %s", t.Name, errDamaged, wantTable.name)
+	var previous *kernel.TableItem
+	if wantTable.name() != t.Name {
+		return fmt.Errorf("table %s: %w: the manifest lists the directory of table %s", t.Name, errDamaged, wantTable.name())
 	}
 	for i, shard := range t.Shards {
 		if strings.ContainsAny(shard.File, `/\`) {
@@ -90,16 +89,29 @@ func (s *source) read(ctx context.Context, t Table, visit func(*tree.Node) error
 			Index:       s.manifest.Index,
 			ClusterTime: s.manifest.ClusterTime,
 		}
-		err := readShard(ctx, s, shard, wantTable, wantHeader, func(n *tree.Node) error {
-			if n.Path <= previousPath {
-				return fmt.Errorf("%w: the shard overlaps the previous shard", errDamaged)
+		err := readShard(ctx, s, shard, wantHeader, func(item *kernel.TableItem) error {
+			if err := s.checkItem(wantTable, previous, item); err != nil {
+				return err
 			}
-			previousPath = n.Path
-			return visit(n)
+			previous = item
+			return visit(item)
 		})
 		if err != nil {
 			return fmt.Errorf("%s: %w", shard.File, err)
 		}
+	}
+	return nil
+}
+
+// checkItem returns an error that wraps errDamaged unless item can follow previous, which is nil for the first item.
+func (s *source) checkItem(t table, previous, item *kernel.TableItem) error {
+	switch {
+	case previous != nil && previous.Compare(item) >= 0:
+		return fmt.Errorf("%w: the keys are out of order", errDamaged)
+	case !item.InTable(string(t)):
+		return fmt.Errorf("%w: found a key that belongs to another table", errDamaged)
+	case item.Node != nil && item.Node.Modified > s.manifest.Index, item.Key != nil && item.Key.Mod > s.manifest.Revision:
+		return fmt.Errorf("%w: found a key that is newer than the backup", errDamaged)
 	}
 	return nil
 }
@@ -111,9 +123,12 @@ func (s *source) restore(
 ) (state, reason string, err error) {
 	var readErr error
 	err = store.Restore(ctx, id, func(stager *kernel.Stager) (kernel.Swap, error) {
+		if err := stager.Revision(s.manifest.Revision); err != nil {
+			return kernel.Swap{}, err
+		}
 		var stageErr error
-		readErr = s.read(ctx, t, func(n *tree.Node) error {
-			stageErr = stager.Node(n)
+		readErr = s.read(ctx, t, func(item *kernel.TableItem) error {
+			stageErr = stager.Item(item)
 			return stageErr
 		})
 		if stageErr != nil {
@@ -123,7 +138,7 @@ func (s *source) restore(
 		// Without a lineage, the backup is treated as another cluster's.
 		origin, _ := kernel.ParseLineage(s.manifest.Lineage)
 		return kernel.Swap{
-			Table:     t.table().swapName(),
+			Table:     string(t.table()),
 			Overwrite: mode == Overwrite,
 			Index:     s.manifest.Index,
 			Now:       s.manifest.ClusterTime,
@@ -146,7 +161,7 @@ func (s *source) restore(
 		// These rejections concern the job, not this table.
 		return "", "", err
 	}
-	tableExists := rejection.Code == kernel.CodeNodeExist && rejection.Cause == t.table().swapName()
+	tableExists := rejection.Code == kernel.CodeNodeExist && rejection.Cause == string(t.table())
 	if tableExists && mode == SkipIfExists {
 		return Skipped, "", nil // the table was created after the restore began
 	}

@@ -1,137 +1,94 @@
 package backup
 
 import (
-	"fmt"
-	"iter"
+	"maps"
 	"net/url"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"holdfast/kernel"
-	"holdfast/kernel/tree"
 )
 
 // MaxTables is the maximum number of tables in one backup.
 const MaxTables = 10_000
 
-// table is a subtree that is backed up and restored as a unit.
-type table struct {
-	name string
-	dir  string // the table's directory, or "" for the keys directly under /
+// table is the name of a table in the state machine; see [kernel.RootTable].
+type table string
+
+// name returns the table's name in the API. Names that JSON cannot represent are percent-encoded and given a trailing
+// slash, which cannot occur in a directory name.
+func (t table) name() string {
+	if !utf8.ValidString(string(t)) {
+		return url.PathEscape(string(t)) + "/"
+	}
+	return string(t)
 }
 
-// tableOf returns the table for a top-level directory. Names that JSON cannot represent are percent-encoded and given a
-// trailing slash, which cannot occur in a directory name.
-func tableOf(dir string) table {
-	name := dir[1:]
-	switch {
-	case name == kernel.RootTable:
-		name = kernel.RootDirTable // must not collide with the table of the keys directly under /
-	case !utf8.ValidString(name):
-		name = url.PathEscape(name) + "/"
+// directory returns the value of Table.Directory.
+func (t table) directory() []byte {
+	if t == kernel.RootTable {
+		return nil
 	}
-	return table{name: name, dir: dir}
+	return []byte(strings.TrimSuffix(string(t), "/"))
 }
 
-// listTables returns the named tables in v, or all tables if names is empty. missing lists the names that were not
-// found.
-func listTables(v *kernel.View, names []string) (tables []table, missing []string, err error) {
-	wanted := make(map[string]bool, len(names))
-	for _, name := range names {
-		wanted[name] = true
-	}
-	addIfWanted := func(t table) {
-		if len(names) == 0 || wanted[t.name] {
-			tables = append(tables, t)
-			delete(wanted, t.name)
-		}
-	}
-
-	addIfWanted(table{name: kernel.RootTable})
-	v.Children("/", func(child *tree.Node) bool {
-		if !child.Dir {
-			return true // keys directly under / belong to the root table
-		}
-		addIfWanted(tableOf(child.Path))
-		return len(tables) <= MaxTables
-	})
-	if len(tables) > MaxTables {
-		return nil, nil, reject("cannot back up more than %d tables; specify which tables to include, or save the whole store with: holdfast snapshot save FILE",
-			MaxTables)
-	}
-
-	// The names that are still wanted were not found.
-	for _, name := range names {
-		if wanted[name] && !slices.Contains(missing, name) {
-			missing = append(missing, name)
-		}
-	}
-	return tables, missing, nil
-}
+// size returns the table's size in v, which is 0 if it does not exist.
+func (t table) size(v *kernel.View) int64 { return v.TableSize(string(t)) }
 
 // table returns the table described by this manifest entry.
 func (t *Table) table() table {
 	if len(t.Directory) == 0 {
-		return table{name: kernel.RootTable}
+		return kernel.RootTable
 	}
-	return tableOf("/" + string(t.Directory))
+	return table(kernel.TableOfDir(string(t.Directory)))
 }
 
-// swapName returns the table's name in the state machine.
-func (t table) swapName() string {
-	if t.dir == "" || t.name == kernel.RootDirTable {
-		return t.name
-	}
-	return t.dir[1:]
+// selection is the result of selectTables.
+type selection struct {
+	tables    []table  // kernel.RootTable comes first, and the others are sorted
+	missing   []string // the names that were not found
+	omitsKeys bool     // whether a table that is not empty was left out
 }
 
-// exists reports whether the table exists in v. RootTable exists if it has at least one key.
-func (t table) exists(v *kernel.View) bool {
-	for range t.nodes(v) {
-		return true
+// selectTables finds the named tables in v, or all tables if names is empty.
+func selectTables(v *kernel.View, names []string) (selection, error) {
+	found := make(map[string]bool, len(names))
+	for _, name := range names {
+		found[name] = false
 	}
-	return false
-}
+	isWanted := func(t table) bool {
+		_, named := found[t.name()]
+		return named || len(names) == 0
+	}
 
-// nodes returns the table's nodes in path order, starting with the directory itself.
-func (t table) nodes(v *kernel.View) iter.Seq[*tree.Node] {
-	return func(yield func(*tree.Node) bool) {
-		if t.dir == "" {
-			// The root table consists of the keys directly under /. Each directory there is a table of its own.
-			v.Children("/", func(child *tree.Node) bool {
-				if child.Dir {
-					return true
-				}
-				return yield(child)
-			})
-			return
+	var s selection
+	if root := table(kernel.RootTable); isWanted(root) {
+		s.tables = []table{root}
+	} else {
+		s.omitsKeys = root.size(v) > 0
+	}
+	others := map[table]bool{}
+	for name := range v.Tables() {
+		if !isWanted(table(name)) {
+			s.omitsKeys = true
+			continue
 		}
-		dir, err := v.Get(t.dir)
-		if err != nil || !dir.Dir {
-			return // the table does not exist
-		}
-		if yield(dir) {
-			v.Descendants(t.dir, yield)
+		others[table(name)] = true
+		if len(s.tables)+len(others) > MaxTables {
+			return s, reject("cannot back up more than %d tables; specify which tables to include, or save the whole store with: holdfast snapshot save FILE",
+				MaxTables)
 		}
 	}
-}
+	s.tables = append(s.tables, slices.Sorted(maps.Keys(others))...)
 
-// checkContains returns an error if n does not belong to the table.
-func (t table) checkContains(n *tree.Node) error {
-	// Find the first element of the path, such as "/a" for "/a/b/c".
-	topLevelPath, isNested := n.Path, false
-	for i := 1; i < len(n.Path); i++ {
-		if n.Path[i] == '/' {
-			topLevelPath, isNested = n.Path[:i], true
-			break
+	for _, t := range s.tables {
+		found[t.name()] = true
+	}
+	for _, name := range names {
+		if !found[name] && !slices.Contains(s.missing, name) {
+			s.missing = append(s.missing, name)
 		}
 	}
-	isRootKey := !isNested && !n.Dir
-	if isRootKey && t.dir == "" {
-		return nil
-	}
-	if !isRootKey && t.dir == topLevelPath {
-		return nil
-	}
-	return fmt.Errorf("%w: found a key that belongs to another table", errDamaged)
+	return s, nil
 }

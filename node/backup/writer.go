@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/kernel/tree"
 	"holdfast/node/logs"
 )
 
@@ -67,7 +66,7 @@ func (w *backupWriter) checkNamesFree(tables []table) error {
 	fileID := w.attempt.fileID()
 	var names []string
 	for _, t := range tables {
-		names = append(names, metadataName(t.name, fileID), shardName(1, t.name, fileID))
+		names = append(names, metadataName(t.name(), fileID), shardName(1, t.name(), fileID))
 	}
 	for _, name := range names {
 		taken, err := exists(w.ctx, w.storage, name)
@@ -179,36 +178,34 @@ func (w *backupWriter) createJSON(name string, v any) error {
 
 // writeTable writes a table and adds it to the manifest.
 func (w *backupWriter) writeTable(t table) error {
-	next, stop := iter.Pull(t.nodes(w.view))
+	next, stop := iter.Pull(w.view.TableItems(string(t)))
 	defer stop()
-	nextNode, _ := next() // nil if the table is empty
-	metadataFile := metadataName(t.name, w.attempt.fileID())
+	nextItem, _ := next() // nil if the table is empty
+	metadataFile := metadataName(t.name(), w.attempt.fileID())
 	header := shardHeader{
 		BackupID:    w.attempt.BackupID,
-		Table:       t.name,
+		Table:       t.name(),
+		Directory:   t.directory(),
 		Index:       w.manifest.Index,
 		ClusterTime: w.manifest.ClusterTime,
 		Writer:      w.attempt.Writer,
 	}
-	if t.dir != "" {
-		header.Directory = []byte(t.dir[1:])
-	}
 	entry := Table{
-		Name:           t.name,
+		Name:           t.name(),
 		Directory:      header.Directory,
 		BackupLocation: joinLocation(w.location, metadataFile),
 		Status:         Completed,
 	}
-	metadata := TableMetadata{Name: t.name, Indexes: map[string]any{}, Writer: w.attempt.Writer}
+	metadata := TableMetadata{Name: t.name(), Indexes: map[string]any{}, Writer: w.attempt.Writer}
 
 	// Even an empty table has one shard.
-	for first := true; first || nextNode != nil; first = false {
+	for first := true; first || nextItem != nil; first = false {
 		header.Number++
-		name := shardName(header.Number, t.name, w.attempt.fileID())
-		start := pathOf(nextNode)
+		name := shardName(header.Number, t.name(), w.attempt.fileID())
+		start := nameOf(nextItem)
 		var shard Shard
 		err := w.create(name, func(to io.Writer) (err error) {
-			shard, nextNode, err = w.shards.write(to, header, nextNode, next)
+			shard, nextItem, err = w.shards.write(to, header, nextItem, next)
 			return err
 		})
 		if err != nil {
@@ -216,18 +213,18 @@ func (w *backupWriter) writeTable(t table) error {
 		}
 		shard.File = name
 		entry.Shards = append(entry.Shards, shard)
-		metadata.Shards = append(metadata.Shards, ShardRange{File: name, ByteRange: [2][]byte{start, pathOf(nextNode)}})
+		metadata.Shards = append(metadata.Shards, ShardRange{File: name, ByteRange: [2][]byte{start, nameOf(nextItem)}})
 	}
 	entry.ShardCount = len(entry.Shards)
 	w.manifest.Tables = append(w.manifest.Tables, entry)
 	return w.createJSON(metadataFile, &metadata)
 }
 
-func pathOf(n *tree.Node) []byte {
-	if n == nil {
+func nameOf(item *kernel.TableItem) []byte {
+	if item == nil {
 		return []byte{}
 	}
-	return []byte(n.Path)
+	return []byte(item.Name())
 }
 
 // rollback removes the files written so far and returns err, annotated with any that could not be removed. In that case

@@ -61,7 +61,7 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	var events []*tree.Event
 	var broken error
 	var term uint64
-	var swapped *kernel.Swapped
+	var swapped *kernel.Swapped // a restore of the whole store
 
 	s.mu.Lock()
 	jobBefore := s.kernel.Job()
@@ -100,7 +100,9 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 		} else {
 			events = append(events, done.Events...)
 		}
-		swapped = done.Swapped
+		if done.Swapped != nil && done.Swapped.Table == "" {
+			swapped = done.Swapped
+		}
 		if swapped != nil || s.kernel.Access() != accessBefore {
 			logs = logs[:i+1]
 			break

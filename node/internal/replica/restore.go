@@ -25,8 +25,8 @@ const (
 
 // Restore replaces the whole store, or one table, on all members. id identifies the restore. stage passes the new nodes
 // to the Stager, and returns a Swap that describes what they replace. The change becomes visible atomically after stage
-// returns. Watches are terminated, and their clients must reread the store. If the nodes come from another lineage, the
-// store index and the v3 revision each advance to their [kernel.SuccessorIndex].
+// returns. See [kernel.CommitRestore] for the effect on watches, and [kernel.Swap] for the store index and the v3
+// revision after a restore from another lineage.
 //
 // Cluster membership is unchanged, and the restore continues across leader changes. Restore returns once this member
 // has applied the new state.

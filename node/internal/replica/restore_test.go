@@ -155,8 +155,8 @@ func TestFailedRestoreHasNoEffect(t *testing.T) {
 		broken := errors.New("broken")
 		err := c.live[0].Restore(context.Background(), Unprivileged(), rand.Text(),
 			func(s *kernel.Stager) (kernel.Swap, error) {
-				require.NoError(t, s.Node(large))
-				require.NoError(t, s.Node(&tree.Node{Path: "/b", Created: 1, Modified: 1}), "which stages the first")
+				require.NoError(t, s.Item(&kernel.TableItem{Node: large}))
+				require.NoError(t, s.Item(&kernel.TableItem{Node: &tree.Node{Path: "/b", Created: 1, Modified: 1}}), "which stages the first")
 				var running *kernel.Error
 				require.ErrorAs(t, c.live[1].Restore(context.Background(), Unprivileged(), rand.Text(), whole), &running)
 				require.Equal(t, kernel.CodeRestoreRunning, running.Code)

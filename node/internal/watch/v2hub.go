@@ -231,6 +231,10 @@ func (h *V2Hub) advance(events []*tree.Event, history tree.History) {
 // markWatchers marks the watchers of an event. It removes the long polls that the event completes, so that later events
 // are not matched against them.
 func (h *V2Hub) markWatchers(e *tree.Event) {
+	if e.Table != "" {
+		h.endIf(e.Index, func(w *Watcher) bool { return w.interruptedBy(e) })
+		return
+	}
 	for watchers := range h.candidates(e) {
 		for _, w := range watchers.list {
 			w.mark(e)
@@ -392,7 +396,8 @@ func (h *V2Hub) leaveBacklog() {
 
 // endAll ends all watches after the events that have been matched.
 func (h *V2Hub) endAll() {
-	h.endIf(func(*Watcher) bool { return true })
+	h.endIf(h.history.store.Last(), func(*Watcher) bool { return true })
+	h.startDeliveries()
 }
 
 // endForbidden switches to the users, roles and tokens in a, and ends the watches that they do not allow, after the
@@ -400,20 +405,20 @@ func (h *V2Hub) endAll() {
 func (h *V2Hub) endForbidden(a *access.Access) {
 	h.access = a
 	h.scheduleExpiry()
-	h.endIf(func(w *Watcher) bool { return !w.isAllowed(a) })
+	h.endIf(h.history.store.Last(), func(w *Watcher) bool { return !w.isAllowed(a) })
+	h.startDeliveries()
 }
 
-// endIf ends each running watch for which mustEnd returns true. The watch still receives the events that have been
-// matched, and is then told that it has ended.
-func (h *V2Hub) endIf(mustEnd func(*Watcher) bool) {
+// endIf ends each running watch for which mustEnd returns true. The watch still receives the events up to the
+// index last, and is then notified that it has ended. The caller must start the deliveries.
+func (h *V2Hub) endIf(last tree.Index, mustEnd func(*Watcher) bool) {
 	h.byPath.Scan(func(_ string, watchers *pathWatchers) bool {
 		for _, w := range watchers.list {
 			if !w.ended && mustEnd(w) {
-				w.endAfter(h.history.store.Last())
+				w.endAfter(last)
 				w.wake()
 			}
 		}
 		return true
 	})
-	h.startDeliveries()
 }

@@ -450,3 +450,38 @@ func TestEventCacheSizeIncludesEncodedEvents(t *testing.T) {
 	cache.share(new(tree.Event))
 	require.NotSame(t, first, cache.share(first.Event))
 }
+
+func TestTableRestoreInterruptsOnlyItsWatches(t *testing.T) {
+	runV2(t, 100, func(t *testing.T, s *v2Store) {
+		inside := s.stream("/a/k").resume()
+		everything := s.watch(V2Request{Path: "/", Recursive: true, Stream: true}).resume()
+		outside := s.stream("/b/k").resume()
+		before := s.write("/a/k", 1, 1)
+		poll := s.watch(V2Request{Path: "/a/k"}).resume()
+
+		// The restore is published together with a later write to its table.
+		var events []*tree.Event
+		stager := kernel.NewStager("id", func(c kernel.Command) error {
+			events = append(events, s.apply(c)...)
+			return nil
+		})
+		require.NoError(t, stager.Swap(kernel.Swap{Table: "a", Overwrite: true}))
+		restore := s.state.Index()
+		s.hub.Publish(s.state, append(events, s.apply(s.setKey("/a/k", 1))...))
+		after := s.write("/b/k", 1, 1)
+
+		replayed := s.watch(V2Request{Path: "/a/k", Since: before[0], Stream: true})
+		for _, r := range []*recorder{inside, everything, replayed} {
+			require.True(t, r.ended)
+			require.Equal(t, before, r.indices())
+		}
+		require.True(t, poll.ended)
+		require.Empty(t, poll.events)
+		_, err := s.hub.Watch(V2Request{Path: "/a/k", Since: restore}, 1)
+		require.Equal(t, kernel.HistoryCleared(restore, restore+1, after[0]), err)
+
+		require.False(t, outside.ended)
+		require.Equal(t, after, outside.indices())
+		require.Equal(t, after, s.watch(V2Request{Path: "/b/k", Since: before[0]}).indices())
+	})
+}

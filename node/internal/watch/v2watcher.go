@@ -122,10 +122,13 @@ func (h *V2Hub) Watch(r V2Request, term uint64) (*Watcher, error) {
 	if cleared != nil {
 		return nil, cleared
 	}
+	first := slices.IndexFunc(past, func(e *tree.Event) bool { return w.matches(e) || w.interruptedBy(e) })
+	if first >= 0 && w.interruptedBy(past[first]) {
+		return nil, kernel.HistoryCleared(w.next.index, past[first].Index+1, w.Index)
+	}
 	h.waiting++
-	if i := slices.IndexFunc(past, w.matches); i >= 0 {
-		w.mark(past[i])
-		w.past, w.complete = w.read(nil)
+	if first >= 0 {
+		w.replay(past[first:])
 	}
 	switch {
 	case w.complete:
@@ -140,6 +143,17 @@ func (h *V2Hub) Watch(r V2Request, term uint64) (*Watcher, error) {
 	}
 	h.add(w)
 	return w, nil
+}
+
+// replay starts a watch with events from the history, the first of which matches.
+func (w *Watcher) replay(events []*tree.Event) {
+	w.mark(events[0])
+	if w.stream {
+		if i := slices.IndexFunc(events, w.interruptedBy); i >= 0 {
+			w.endAfter(events[i].Index)
+		}
+	}
+	w.past, w.complete = w.read(nil)
 }
 
 // Take returns the first chunk of the events that precede the start of the watch. ended reports whether they complete
@@ -184,6 +198,11 @@ func (w *Watcher) matches(e *tree.Event) bool {
 	}
 	wasKey := e.Prev != nil && !e.Prev.Dir
 	return e.Node.Dir && !wasKey
+}
+
+// interruptedBy reports whether an event is the restore of a table that the watch covers.
+func (w *Watcher) interruptedBy(e *tree.Event) bool {
+	return e.Table != "" && kernel.TableAffects(e.Table, w.path)
 }
 
 func (w *Watcher) isAllowed(a *access.Access) bool {

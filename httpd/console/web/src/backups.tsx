@@ -1,4 +1,4 @@
-// Snapshots of the whole store, and backups of v2 tables.
+// Snapshots of the whole store, and backups of tables.
 import { useEffect, useState } from "preact/hooks";
 import { APIError, authorization, chunksOf, download, endpoint, noResponse, request, send } from "./api";
 import {
@@ -211,7 +211,7 @@ function TableBackups() {
   return (
     <Card title="Table backups" actions={button}>
       <p class="muted">
-        A table is a top-level v2 directory, and the table _root holds the top-level keys. Table backups do not include v3 keys, users or secrets.
+        A table holds the v2 and v3 keys under a top-level name, and _root holds all other keys. Table backups do not include users or secrets.
       </p>
       {backup?.status && <BackupProgress job={backup} />}
       {restore && <RestoreProgress job={restore} />}
