@@ -28,12 +28,12 @@ var garbage = []string{
 }
 
 func portCases() []Case {
-	const answered = 7 // the payloads that the peer port recognizes well enough to respond
+	const recognized = 7 // the number of payloads that get a response before the peer port closes the connection
 	return []Case{
 		{
 			Name:        "peer port: garbage",
 			count:       20,
-			want:        map[string]int{closed: 20 * (len(garbage) - answered), closedAfterData: 20 * answered},
+			want:        map[string]int{closed: 20 * (len(garbage) - recognized), closedAfterData: 20 * recognized},
 			description: "%d times each: HTTP, TLS, zeros, ones, wrong and right preambles with garbage behind them",
 			attack: func(ctx context.Context, s *harness) error {
 				return s.clients(ctx, s.peer, s.count*len(garbage), dialers, func(c *conn, i int) error {
