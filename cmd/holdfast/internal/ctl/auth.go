@@ -93,23 +93,24 @@ func authLine(enabled bool) string {
 	return "Authentication Disabled\n"
 }
 
-// guestAccess is the server's summary of the guest role: "all", "some" or "none" of the keys.
+// guestAccess is the server's summary of the guest role: "all", "some" or "none" of the v2 keys. Guests never have
+// access to v3 keys.
 type guestAccess struct{ Read, Write string }
 
 // notice returns a warning that describes guest access and how to revoke it, or "" if guests have no access.
 func (g guestAccess) notice() string {
 	var abilities []string
 	if g.Read == "all" || g.Read == "some" {
-		abilities = append(abilities, "read "+g.Read+" keys")
+		abilities = append(abilities, "read "+g.Read+" v2 keys")
 	}
 	if g.Write == "all" || g.Write == "some" {
-		abilities = append(abilities, "write "+g.Write+" keys")
+		abilities = append(abilities, "write "+g.Write+" v2 keys")
 	}
 	if len(abilities) == 0 {
 		return ""
 	}
 	if g.Read == g.Write {
-		abilities = []string{"read and write " + g.Read + " keys"}
+		abilities = []string{"read and write " + g.Read + " v2 keys"}
 	}
 	return fmt.Sprintf("Warning: guests (requests without credentials) can still %s.\n"+
 		"To revoke this access, run the following with root credentials: holdfast role remove guest\n",
