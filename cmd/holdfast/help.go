@@ -206,7 +206,7 @@ var placeholderSyntax = regexp.MustCompile("`(.*?)`")
 
 // flagGroups returns the documentation of a command's own flags, with one group for each topic.
 func flagGroups(cmd *cli.Command) (groups [][]flagHelp) {
-	for _, f := range cmd.Flags {
+	for _, f := range cmd.VisibleFlags() {
 		if f.Names()[0] == "help" {
 			continue
 		}

@@ -49,9 +49,19 @@ func getCommand() *cli.Command {
 			&cmdline.NumberFlag{Name: "limit", Config: cmdline.ParseNumber, Usage: "maximum `NUMBER` of keys", Local: true},
 			&cli.BoolFlag{Name: "keys-only", Usage: "omit the values", Local: true},
 			&cli.BoolFlag{Name: "print-value-only", Usage: "omit the keys", Local: true},
-		), v2Flags(sortFlag(), quorumFlag())),
+		), v2Flags(sortFlag(), quorumFlag()), []cli.Flag{
+			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Hidden: true, Local: true, Action: rejectRecursiveGet},
+		}),
 		Action: byAPI(getV2, withClient(getV3)),
 	}
+}
+
+// rejectRecursiveGet explains what to use instead of "get --recursive", which neither API supports.
+func rejectRecursiveGet(_ context.Context, cmd *cli.Command, _ bool) error {
+	if usesV2(cmd) {
+		return program.Usage(cmd, "--recursive is not supported; %s", flagAdvice["get prefix"])
+	}
+	return program.Usage(cmd, "--recursive is not supported; %s", flagAdvice["recursive"])
 }
 
 func getV2(ctx context.Context, cmd *cli.Command) error {
