@@ -40,6 +40,9 @@ type File struct {
 	V3     []FileKey  `json:"v3,omitempty"`
 	// Leases maps the ID of each lease used in V3 to its granted TTL in seconds.
 	Leases map[int64]int64 `json:"leases,omitempty"`
+
+	// liveLeases is the set of leases that the cluster already has; see [File.findLiveLeases].
+	liveLeases map[int64]bool
 }
 
 // FileNode is a v2 key or directory. A directory precedes its contents.
@@ -247,9 +250,12 @@ func (f *File) writeV3(ctx context.Context, c *client.Client, written *atomic.In
 	return nil
 }
 
-// grantLease grants one of the file's leases. It keeps the ID unless that is in use. An existing lease is never reused,
-// because any user could have created it, with any TTL.
+// grantLease grants one of the file's leases. It keeps the ID unless that is in use. An existing lease is reused only
+// if it is in f.liveLeases, because any user could have created a lease with that ID.
 func (f *File) grantLease(ctx context.Context, c *client.Client, id int64) (*pb.LeaseGrantResponse, error) {
+	if f.liveLeases[id] {
+		return &pb.LeaseGrantResponse{ID: id, TTL: f.Leases[id]}, nil
+	}
 	granted := new(pb.LeaseGrantResponse)
 	err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{ID: id, TTL: f.Leases[id]}, granted)
 	if errors.Is(err, rpctypes.ErrLeaseExist) {

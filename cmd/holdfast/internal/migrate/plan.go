@@ -42,7 +42,8 @@ func (f *File) Compare(ctx context.Context, c *client.Client) (*Plan, error) {
 	for _, kv := range f.V3 {
 		wanted[kv.Key] = kv
 	}
-	isEqual := map[Text]bool{} // of the keys that exist
+	isEqual := map[Text]bool{}   // of the keys that exist
+	attached := map[int64]bool{} // the leases that have one of their keys in the cluster too
 	err := listV3(ctx, c, string(f.Prefix), func(existing *mvccpb.KeyValue) {
 		kv, ok := wanted[Text(existing.Key)]
 		if !ok {
@@ -50,14 +51,39 @@ func (f *File) Compare(ctx context.Context, c *client.Client) (*Plan, error) {
 			return
 		}
 		isEqual[kv.Key] = kv.Value == Text(existing.Value) && kv.Lease == existing.Lease
+		if kv.Lease != 0 && kv.Lease == existing.Lease {
+			attached[kv.Lease] = true
+		}
 	})
+	if err != nil {
+		return nil, err
+	}
+	if p.Writes.liveLeases, err = f.findLiveLeases(ctx, c, attached); err != nil {
+		return nil, err
+	}
 	for _, kv := range f.V3 {
 		equal, exists := isEqual[kv.Key]
-		if p.add(kv.Key, exists, equal) {
+		getsNewLease := kv.Lease != 0 && !p.Writes.liveLeases[kv.Lease]
+		if p.add(kv.Key, exists, equal && !getsNewLease) {
 			p.Writes.V3 = append(p.Writes.V3, kv)
 		}
 	}
-	return p, err
+	return p, nil
+}
+
+// findLiveLeases returns the attached leases that have the same TTL in the cluster as in the file. Such a lease is still
+// in use by its application, or was granted by an interrupted import. Its other keys must join it, or they would no longer
+// be renewed and revoked together.
+func (f *File) findLiveLeases(ctx context.Context, c *client.Client, attached map[int64]bool) (map[int64]bool, error) {
+	live := map[int64]bool{}
+	for id := range attached {
+		var current pb.LeaseTimeToLiveResponse
+		if err := c.ReadV3(ctx, "lease/timetolive", &pb.LeaseTimeToLiveRequest{ID: id}, &current); err != nil {
+			return nil, err
+		}
+		live[id] = current.GrantedTTL == f.Leases[id]
+	}
+	return live, nil
 }
 
 func (p *Plan) compareNode(ctx context.Context, c *client.Client, n FileNode) error {
