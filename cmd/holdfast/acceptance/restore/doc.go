@@ -4,6 +4,7 @@
 //
 //   - A concurrent reader sees each table in its state before or after a restore, never a mix of both.
 //   - A backup whose member was killed is not listed, can be retried immediately, and leaves no files behind.
+//   - Importing one prefix from a snapshot does not disturb the writers and watchers of other keys.
 //   - A full disk causes no data loss and is reported in the error.
 //   - A corrupted archive is rejected without changing the store or using much memory.
 //
