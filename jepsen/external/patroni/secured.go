@@ -14,7 +14,7 @@ import (
 
 // credentials authenticate Patroni to a secured store.
 type credentials struct {
-	dir            string // contains ca.crt, patroni.crt and patroni.key
+	dir            string // contains ca.crt, patroni.crt and patroni.key; empty without TLS
 	user, password string
 }
 
@@ -29,7 +29,11 @@ func (c *credentials) save(dir string) (settings string, err error) {
 	if c == nil {
 		return "", nil
 	}
-	settings = ", protocol: https, username: " + c.user + ", password: '" + c.password + "'"
+	settings = ", username: " + c.user + ", password: '" + c.password + "'"
+	if c.dir == "" {
+		return settings, nil
+	}
+	settings += ", protocol: https"
 	for _, file := range [...]struct{ setting, name string }{
 		{setting: "cacert", name: "ca.crt"},
 		{setting: "cert", name: "patroni.crt"},
