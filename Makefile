@@ -109,7 +109,7 @@ patroni: ## kill members while Patroni uses them (needs root, patroni and postgr
 	$(GO) -C jepsen/external test -tags patroni -count=1 -timeout 0 -v -run TestPrimarySurvivesMemberKills ./patroni $(TESTARGS)
 
 # These are separate modules, to keep etcd's server out of Holdfast's go.mod.
-etcd35: ## build etcd 3.5 from source, for holdfast-bench
+etcd35: ## build etcd 3.5 from source, for holdfast-bench and make etcdv3
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd35 build -trimpath -o ../../../bin/etcd35 .
 
 etcd37: ## build etcd 3.7, etcdctl and etcdutl from source, for holdfast-bench and make etcdv3
@@ -117,7 +117,7 @@ etcd37: ## build etcd 3.7, etcdctl and etcdutl from source, for holdfast-bench a
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdctl37 go.etcd.io/etcd/etcdctl/v3
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdutl37 go.etcd.io/etcd/etcdutl/v3
 
-etcdv3: etcd37 ## test the v3 API with etcd 3.7, Kubernetes and other clients (see docs/testing.md; about 15 minutes)
+etcdv3: etcd35 etcd37 ## test the v3 API with etcd 3.7, Kubernetes and other clients (see docs/testing.md; about 15 minutes)
 	$(BUILD) ./cmd/holdfast
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 vet ./...
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)

@@ -1,6 +1,6 @@
 //go:build linux
 
-// Package migration imports large stores from etcd while they are being written to.
+// Package migration imports large stores from etcd while they are being written to, and restores etcd's snapshots.
 package migration
 
 import (
@@ -19,7 +19,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"golang.org/x/time/rate"
 
 	"holdfast/httpd/client"
@@ -163,13 +162,7 @@ func TestMigrateImportsEtcdV2Data(t *testing.T) {
 // TestMigrateImportsEtcdV3Data imports from etcd 3.7, which is compacted from time to time.
 func TestMigrateImportsEtcdV3Data(t *testing.T) {
 	source := etcd37.StartReference(t)
-	connect := func(url string) *clientv3.Client {
-		c, err := clientv3.New(clientv3.Config{Endpoints: []string{url}, Logger: zap.NewNop()})
-		require.NoError(t, err)
-		t.Cleanup(func() { c.Close() })
-		return c
-	}
-	c := connect(source.ClientURL)
+	c := connectV3(t, source.ClientURL)
 	ctx := t.Context()
 	for i := 0; i < *keys; {
 		var puts []clientv3.Op
@@ -203,7 +196,7 @@ func TestMigrateImportsEtcdV3Data(t *testing.T) {
 		}
 		return err
 	}, func(url string) (all []string) {
-		c := connect(url)
+		c := connectV3(t, url)
 		response, err := c.Get(ctx, "", clientv3.WithPrefix())
 		require.NoError(t, err)
 		for _, kv := range response.Kvs {
