@@ -399,16 +399,15 @@ func (c *Client) start(ctx context.Context, method, url string, content body) (*
 
 // readResponse reads a response. An oversized body results in an error rather than being truncated.
 func readResponse(response *http.Response, endpoint string) (Response, error) {
+	if response.ContentLength > MaxResponseBytes {
+		return Response{}, &ProtocolError{Endpoint: endpoint, Status: response.StatusCode, tooLarge: true}
+	}
 	body, err := io.ReadAll(io.LimitReader(response.Body, MaxResponseBytes+1))
 	if err != nil {
 		return Response{}, fmt.Errorf("truncated response: %w", withoutURL(err))
 	}
 	if len(body) > MaxResponseBytes {
-		return Response{}, &ProtocolError{
-			Endpoint: endpoint,
-			Status:   response.StatusCode,
-			Body:     fmt.Sprintf("more than %d bytes", MaxResponseBytes),
-		}
+		return Response{}, &ProtocolError{Endpoint: endpoint, Status: response.StatusCode, tooLarge: true}
 	}
 	return Response{
 		Status:   response.StatusCode,

@@ -90,6 +90,7 @@ type ProtocolError struct {
 	Endpoint string
 	Status   int
 	Body     string // the first bytes of the response body
+	tooLarge bool   // the body exceeds MaxResponseBytes
 }
 
 // Error returns a message with the status and the start of the body.
@@ -97,7 +98,16 @@ func (e *ProtocolError) Error() string {
 	if e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden {
 		return fmt.Sprintf("access denied (status %d): %s", e.Status, e.Body)
 	}
+	if e.tooLarge {
+		return fmt.Sprintf("the response exceeds %d bytes", MaxResponseBytes)
+	}
 	return fmt.Sprintf("not an etcd v2 response (status %d): %q", e.Status, e.Body)
+}
+
+// isTooLarge reports whether a response exceeded MaxResponseBytes.
+func isTooLarge(err error) bool {
+	failure, ok := errors.AsType[*ProtocolError](err)
+	return ok && failure.tooLarge
 }
 
 // EndpointError describes an invalid endpoint.

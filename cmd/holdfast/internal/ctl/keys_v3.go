@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -20,12 +19,6 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
-)
-
-// The number of keys that "get" and "ls" request at a time.
-const (
-	pageKeys           = 10_000
-	pageKeysWithValues = 500
 )
 
 func prefixFlag(verb string) cli.Flag {
@@ -106,30 +99,15 @@ func formatV3(cmd *cli.Command, revision int64, kvs ...*mvccpb.KeyValue) string 
 
 // readRange reads a range page by page at one revision, and returns the pages as one response.
 func readRange(ctx context.Context, c *client.Client, request *pb.RangeRequest) (*pb.RangeResponse, error) {
-	pageSize := int64(pageKeysWithValues)
-	if request.KeysOnly {
-		pageSize = pageKeys
-	}
-	remaining := cmp.Or(request.Limit, math.MaxInt64)
 	merged := new(pb.RangeResponse)
-	for {
-		request.Limit = min(remaining, pageSize)
-		page := new(pb.RangeResponse)
-		if err := c.ReadV3(ctx, "kv/range", request, page); err != nil {
-			return nil, err
-		}
+	err := c.RangeV3(ctx, request, func(page *pb.RangeResponse) {
 		merged.Header = cmp.Or(merged.Header, page.Header)
 		merged.Kvs = append(merged.Kvs, page.Kvs...)
 		merged.Count = max(merged.Count, page.Count)
 		merged.More = page.More
-		remaining -= int64(len(page.Kvs))
-		if !page.More || len(page.Kvs) == 0 || remaining <= 0 {
-			return merged, nil
-		}
 		request.Revision = cmp.Or(request.Revision, merged.GetHeader().GetRevision())
-		last := page.Kvs[len(page.Kvs)-1]
-		request.Key = append(slices.Clip(last.Key), 0) // the next page starts right after this key
-	}
+	})
+	return merged, err
 }
 
 // getV3 implements "get". A missing key is an error, but an empty range is not.
@@ -169,7 +147,8 @@ func lsV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if _, err := program.Arguments(cmd, 0, 1); err != nil {
 		return err
 	}
-	request := &pb.RangeRequest{KeysOnly: outputFormat(cmd) != cmdline.FormatJSON, Revision: int64Flag(cmd, "rev")}
+	keysOnly := cmd.Bool("keys-only") || outputFormat(cmd) != cmdline.FormatJSON
+	request := &pb.RangeRequest{KeysOnly: keysOnly, Revision: int64Flag(cmd, "rev")}
 	request.Key, request.RangeEnd = client.PrefixRange(cmd.Args().First())
 	response, err := readRange(ctx, c, request)
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"slices"
 	"strings"
 
 	"holdfast/httpd/client"
@@ -12,9 +11,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
-
-// comparePageKeys is the number of v3 keys that [File.Compare] requests at a time.
-const comparePageKeys = 200
 
 // Plan describes what importing a [File] would do to a cluster.
 type Plan struct {
@@ -120,21 +116,13 @@ func (p *Plan) add(key Text, exists, equal bool) bool {
 
 // listV3 calls visit for the keys that start with prefix. Each page is read at its own revision.
 func listV3(ctx context.Context, c *client.Client, prefix string, visit func(*mvccpb.KeyValue)) error {
-	request := &pb.RangeRequest{Limit: comparePageKeys}
+	request := new(pb.RangeRequest)
 	request.Key, request.RangeEnd = client.PrefixRange(prefix)
-	for {
-		page := new(pb.RangeResponse)
-		if err := c.ReadV3(ctx, "kv/range", request, page); err != nil {
-			return err
-		}
+	return c.RangeV3(ctx, request, func(page *pb.RangeResponse) {
 		for _, kv := range page.Kvs {
 			visit(kv)
-			request.Key = append(slices.Clip(kv.Key), 0) // the next page starts right after this key
 		}
-		if !page.More {
-			return nil
-		}
-	}
+	})
 }
 
 // String describes the plan in a few lines.
