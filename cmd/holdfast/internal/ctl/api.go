@@ -120,11 +120,20 @@ func hintV2(ctx context.Context, c *client.Client, key string) string {
 	return fmt.Sprintf("the separate v2 key space has a match for %q; use --api 2", client.CleanKey(key))
 }
 
+// warnIfOnlyV2 prints a hint if a range of v3 keys is empty, and the command's argument exists in the v2 key space.
+func warnIfOnlyV2(ctx context.Context, cmd *cli.Command, c *client.Client, key, end []byte) {
+	request := &pb.RangeRequest{Key: key, RangeEnd: end, CountOnly: true, Serializable: true}
+	response := new(pb.RangeResponse)
+	if c.ReadV3(ctx, "kv/range", request, response) == nil && response.Count == 0 {
+		warnEmpty(cmd, hintV2(ctx, c, cmd.Args().First()))
+	}
+}
+
 // keyError is like requestError for a v2 key command, but also looks for a missing key in the v3 key space.
 func keyError(ctx context.Context, cmd *cli.Command, c *client.Client, what string, err error) error {
 	storeErr, ok := errors.AsType[*client.StoreError](err)
 	notFound := ok && storeErr.Code == int(kernel.CodeKeyNotFound)
-	if notFound && cmd.Category == cmdline.CategoryKeys {
+	if notFound && (cmd.Category == cmdline.CategoryKeys || cmd.Name == "update") {
 		if hint := hintV3(ctx, cmd, c, cmd.Args().First()); hint != "" {
 			return commandError(what, storeErr.Endpoint, err, hint)
 		}

@@ -67,6 +67,11 @@ func recursiveFlag(usage string) cli.Flag {
 	return &cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Usage: usage, Local: true}
 }
 
+// impliedFlag returns a flag of etcdctl that requests what a command does by default. The help omits it.
+func impliedFlag(name string) cli.Flag {
+	return &cli.BoolFlag{Name: name, Hidden: true, Local: true}
+}
+
 func sortFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "sort", Usage: "sort by key", Local: true}
 }

@@ -82,7 +82,11 @@ func lsCommand() *cli.Command {
 		Name: "ls", Category: cmdline.CategoryKeys,
 		Usage: "list all keys, or the keys with a prefix", ArgsUsage: "[PREFIX]",
 		Description: "With --api 2, the command lists the directory PREFIX, which defaults to /.",
-		Flags: slices.Concat(v3Flags(revFlag("list the keys that existed at `REVISION`")), v2Flags(
+		Flags: slices.Concat(v3Flags(
+			revFlag("list the keys that existed at `REVISION`"),
+			impliedFlag("prefix"),
+			impliedFlag("keys-only"),
+		), v2Flags(
 			sortFlag(),
 			recursiveFlag("list subdirectories recursively"),
 			&cli.BoolFlag{Name: "p", Usage: "append a slash to directories", Local: true},

@@ -50,6 +50,7 @@ func duCommand() *cli.Command {
 				Usage:  "`NUMBER` of entries to show, at most 1000",
 				Local:  true,
 			},
+			impliedFlag("prefix"),
 		},
 		Description: "Keys are grouped by the text up to the next slash after PREFIX. With --api 2, PREFIX is a\ndirectory.",
 	}
@@ -101,7 +102,12 @@ func du(ctx context.Context, cmd *cli.Command) error {
 			return c.Get(ctx, "/v2/usage"+path.Join("/", cmd.Args().First()), query)
 		}
 		query.Set("v3", cmd.Args().First())
-		return c.Get(ctx, "/v2/usage", query)
+		response, err := c.Get(ctx, "/v2/usage", query)
+		if err == nil && cmd.Args().Present() { // without a prefix, the table has a row for the v2 keys
+			key, end := client.PrefixRange(cmd.Args().First())
+			warnIfOnlyV2(ctx, cmd, c, key, end)
+		}
+		return response, err
 	})
 }
 

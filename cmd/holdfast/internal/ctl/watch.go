@@ -82,6 +82,7 @@ func followV3(ctx context.Context, cmd *cli.Command, name string, handle func(*m
 	defer c.Close()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
 	defer stop()
+	warnIfOnlyV2(ctx, cmd, c, key, end)
 
 	watch := &pb.WatchCreateRequest{
 		Key:            key,
