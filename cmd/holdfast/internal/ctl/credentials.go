@@ -77,7 +77,7 @@ func findPassword(cmd *cli.Command, name, prefix string) (string, error) {
 	}
 	if in, ok := cmd.Root().Reader.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
 		if forOtherServer {
-			name += " at " + cmd.String(strings.TrimSuffix(prefix, "-"))
+			name += " at " + sourceURL(cmd)
 		}
 		return promptPassword(cmd, in, "Password for "+name+": ")
 	}
