@@ -149,23 +149,39 @@ func longManagementRequest(
 	return body, nil
 }
 
-// showProgress displays a progress line, if standard error is a terminal, until the returned function is called.
+// showProgress is like showStatusLine, but provides a client with which progressLine can query the cluster.
 func showProgress(
 	ctx context.Context, cmd *cli.Command, progressLine func(context.Context, *client.Client) string,
 ) (stop func()) {
-	terminal, isFile := cmd.Root().ErrWriter.(*os.File)
-	if !isFile || !isatty.IsTerminal(terminal.Fd()) {
+	if !isTerminal(cmd.Root().ErrWriter) {
 		return func() {}
 	}
 	c, err := newClient(cmd)
 	if err != nil {
 		return func() {}
 	}
+	stopLine := showStatusLine(ctx, cmd, func(ctx context.Context) string { return progressLine(ctx, c) })
+	return func() {
+		stopLine()
+		c.Close()
+	}
+}
+
+func isTerminal(w io.Writer) bool {
+	file, isFile := w.(*os.File)
+	return isFile && isatty.IsTerminal(file.Fd())
+}
+
+// showStatusLine displays a progress line, if standard error is a terminal, until the returned function is called.
+func showStatusLine(ctx context.Context, cmd *cli.Command, progressLine func(context.Context) string) (stop func()) {
+	terminal := cmd.Root().ErrWriter
+	if !isTerminal(terminal) {
+		return func() {}
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		defer c.Close()
 		tick := time.NewTicker(progressInterval)
 		defer tick.Stop()
 		for {
@@ -174,7 +190,7 @@ func showProgress(
 				_, _ = io.WriteString(terminal, clearLine)
 				return
 			case <-tick.C:
-				if text := progressLine(ctx, c); text != "" {
+				if text := progressLine(ctx); text != "" {
 					_, _ = io.WriteString(terminal, clearLine+text)
 				}
 			}

@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -24,18 +25,22 @@ func openSnapshot(ctx context.Context, cmd *cli.Command, name string) (*os.File,
 		return file, err
 	}
 	defer file.Close()
-	contents, info, err := readEtcdFile(cmd, file)
+	contents, info, err := readEtcdFile(ctx, cmd, file)
 	if err != nil {
 		return nil, err
 	}
 	if notice := etcdfile.PasswordNotice(contents.State.Access()); notice != "" && cmd.Name == "inspect" {
 		cmdline.Warn(cmd, "%s", notice)
 	}
-	return temporaryArchive(ctx, contents.State, contents.Term, info.ModTime())
+	return temporaryArchive(ctx, cmd, contents.State, contents.Term, info.ModTime())
 }
 
 // temporaryArchive writes a state from an unknown cluster to an unlinked file, and returns it positioned at the start.
-func temporaryArchive(ctx context.Context, state *kernel.State, term uint64, savedAt time.Time) (*os.File, error) {
+func temporaryArchive(
+	ctx context.Context, cmd *cli.Command, state *kernel.State, term uint64, savedAt time.Time,
+) (*os.File, error) {
+	stopProgress := showActivity(ctx, cmd, "Converting the data")
+	defer stopProgress()
 	file, err := copyToTemporary(strings.NewReader(""))
 	if err != nil {
 		return nil, err
@@ -51,8 +56,16 @@ func temporaryArchive(ctx context.Context, state *kernel.State, term uint64, sav
 	return file, nil
 }
 
+// showActivity is like showStatusLine for a step whose remaining work is unknown. It shows the elapsed time.
+func showActivity(ctx context.Context, cmd *cli.Command, activity string) (stop func()) {
+	began := time.Now()
+	return showStatusLine(ctx, cmd, func(context.Context) string {
+		return fmt.Sprintf("%s (%v)...", activity, time.Since(began).Round(time.Second))
+	})
+}
+
 // readEtcdFile reads an etcd database, and prints its warnings.
-func readEtcdFile(cmd *cli.Command, file *os.File) (*etcdfile.Contents, os.FileInfo, error) {
+func readEtcdFile(ctx context.Context, cmd *cli.Command, file *os.File) (*etcdfile.Contents, os.FileInfo, error) {
 	info, err := file.Stat()
 	if err != nil {
 		return nil, nil, err
@@ -61,7 +74,9 @@ func readEtcdFile(cmd *cli.Command, file *os.File) (*etcdfile.Contents, os.FileI
 	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_SH|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
 		return nil, nil, errors.New("the database is in use; stop etcd first")
 	}
+	stopProgress := showActivity(ctx, cmd, "Reading the etcd database")
 	contents, err := etcdfile.Read(file, info.Size())
+	stopProgress()
 	if err != nil {
 		return nil, nil, err
 	}

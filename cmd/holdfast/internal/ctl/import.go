@@ -384,7 +384,7 @@ func (m *wholeImport) warn(warnings []string) {
 
 // load replaces the target's data with the result of prepare.
 func (m *wholeImport) load(ctx context.Context, state *kernel.State) error {
-	file, err := temporaryArchive(ctx, state, 0, time.Now())
+	file, err := temporaryArchive(ctx, m.cmd, state, 0, time.Now())
 	if err == nil {
 		defer file.Close()
 		err = uploadArchive(ctx, m.cmd, m.target, file)

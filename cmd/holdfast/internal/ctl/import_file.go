@@ -3,8 +3,10 @@ package ctl
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -55,7 +57,7 @@ func readSource(ctx context.Context, cmd *cli.Command, name string) (*kernel.Sta
 	}
 	defer input.Close()
 	if etcdfile.IsDatabase(input) {
-		contents, _, err := readEtcdFile(cmd, input)
+		contents, _, err := readEtcdFile(ctx, cmd, input)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -66,8 +68,13 @@ func readSource(ctx context.Context, cmd *cli.Command, name string) (*kernel.Sta
 	buffered := bufio.NewReader(input)
 	if start, _ := buffered.Peek(len(gzipMagic)); string(start) != gzipMagic { // ReadFile reports a read error
 		file, err := migrate.ReadFile(buffered)
+		if _, notJSON := errors.AsType[*json.SyntaxError](err); notJSON || errors.Is(err, io.EOF) {
+			err = fmt.Errorf("the file is damaged, or is neither a snapshot nor an export: %w", err)
+		}
 		return nil, file, err
 	}
+	stopProgress := showActivity(ctx, cmd, "Reading the snapshot")
+	defer stopProgress()
 	state, _, err := archive.Load(buffered)
 	return state, nil, err
 }
@@ -115,7 +122,7 @@ func importKeys(ctx context.Context, cmd *cli.Command, c *client.Client, source 
 	}
 
 	var written atomic.Int64
-	stopProgress := showProgress(ctx, cmd, func(context.Context, *client.Client) string {
+	stopProgress := showStatusLine(ctx, cmd, func(context.Context) string {
 		return fmt.Sprintf("%d of %d keys written", written.Load(), len(writes.V2)+len(writes.V3))
 	})
 	err = writes.Write(ctx, c, &written)

@@ -93,7 +93,7 @@ func uploadArchive(ctx context.Context, cmd *cli.Command, c *client.Client, file
 		return err
 	}
 	var sent atomic.Int64
-	stopProgress := showProgress(ctx, cmd, func(context.Context, *client.Client) string {
+	stopProgress := showStatusLine(ctx, cmd, func(context.Context) string {
 		if n := sent.Load(); n < size {
 			return fmt.Sprintf("%3d %% of %d MiB sent", 100*n/size, size>>20)
 		}
