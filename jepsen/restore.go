@@ -52,7 +52,7 @@ func EventsOf(events []*tree.Event, swapped *kernel.Swapped) []Event {
 		case swapped == nil:
 		case e.Index == swapped.Index:
 			one.describeSwap(swapped)
-		case e.Index < swapped.Index:
+		case e.Index < swapped.Index && swapped.Table == "":
 			one.Now = int64(e.Clock.Now)
 		}
 		out = append(out, one)
