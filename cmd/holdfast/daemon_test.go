@@ -68,6 +68,7 @@ func runWithPorts(t *testing.T, dir string, variables ...string) {
 				env.Setenv(name+"_TLS", "https"+strings.TrimPrefix(env.Getenv(name), "http"))
 			}
 			env.Setenv("HOLDFAST_ENDPOINTS", env.Getenv("CLIENT"))
+			env.Setenv("HOLDFAST_TIMEOUT", "1m")
 			for _, variable := range variables {
 				name, value, _ := strings.Cut(variable, "=")
 				env.Setenv(name, os.Expand(value, env.Getenv))

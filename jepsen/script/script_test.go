@@ -56,6 +56,7 @@ func TestClusterScripts(t *testing.T) {
 	testscript.Run(t, WithVerbs(testscript.Params{Files: scripts, Setup: func(env *testscript.Env) error {
 		env.Setenv("PATH", bin+string(os.PathListSeparator)+env.Getenv("PATH"))
 		env.Setenv("LIB", lib)
+		env.Setenv("HOLDFAST_TIMEOUT", "1m")
 		return nil
 	}}))
 }

@@ -81,6 +81,7 @@ func runScripts(t *testing.T, dir, endpoint, binDir string) {
 					env.Setenv("ETCDCTL_ENDPOINTS", endpoint)
 					env.Setenv("HOLDFAST_API", "2")
 					env.Setenv("HOLDFAST_ENDPOINTS", endpoint)
+					env.Setenv("HOLDFAST_TIMEOUT", "1m")
 					return nil
 				},
 			}))
