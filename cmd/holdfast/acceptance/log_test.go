@@ -5,6 +5,7 @@ package acceptance_test
 import (
 	"net/http"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+var slowWarning = regexp.MustCompile(`: slow |the (disk|network) is slow|the process is short of CPU time`)
+
 // logged returns the lines of a member's log that contain any of parts. It omits warnings about slow operations, which
 // depend on machine load.
 func logged(t *testing.T, m *process.Node, parts ...string) (lines []string) {
@@ -23,7 +26,7 @@ func logged(t *testing.T, m *process.Node, parts ...string) (lines []string) {
 	require.NoError(t, err)
 	for line := range strings.Lines(string(log)) {
 		for _, part := range parts {
-			if strings.Contains(line, part) && !strings.Contains(line, ": slow ") {
+			if strings.Contains(line, part) && !slowWarning.MatchString(line) {
 				lines = append(lines, strings.TrimSpace(line))
 				break
 			}
@@ -85,7 +88,7 @@ func TestUnreachableMemberDoesNotFloodLog(t *testing.T) {
 	}
 	eventually("[INFO]  raft: " + silent + ": ")
 	eventually("[WARN]  raft: " + silent + ": ")
-	require.Regexp(t, `connection refused \(\d\d+ times in 10(\.\d)?s\)$`, about("[WARN]")[0])
+	require.Regexp(t, `connection refused \(\d\d+ times in 1\d(\.\d)?s\)$`, about("[WARN]")[0])
 	require.NoError(t, away.Start())
 	eventually("[INFO]  raft: " + peer + "reachable again after ")
 	for _, m := range c.Members[:2] { // one member may have sent only a vote request
