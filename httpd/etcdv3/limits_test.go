@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unsafe"
 
@@ -29,6 +30,7 @@ import (
 	"holdfast/httpd"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
+	"holdfast/node/bubble"
 )
 
 // rawClient speaks HTTP/2 without the good behavior of a gRPC client. It ignores write errors, because the server may
@@ -198,21 +200,24 @@ func TestUnreadRangeResponseUsesLittleMemory(t *testing.T) {
 
 // gRPC and HTTP/1 connections share the port and its limit. An idle connection is evicted before one with a watch.
 func TestGRPCAndHTTPShareConnectionLimit(t *testing.T) {
-	m := startMember(t, httpd.Limits{MaxConns: 2})
-	watch := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
-	require.NoError(t, errorOf(m.connect("client").Status(t.Context(), &pb.StatusRequest{})))
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{MaxConns: 2})
+		watch := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
+		require.NoError(t, errorOf(m.connect("client").Status(t.Context(), &pb.StatusRequest{})))
+		synctest.Wait() // the connection may become idle only after the client has the response
 
-	conn := m.dial("client")
-	for _, part := range []string{"P", "UT /v2/keys/a HTTP/1.1\r\nHost: localhost\r\n\r\n"} {
-		require.NoError(t, errorOf(io.WriteString(conn, part)))
-	}
-	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
-	require.NoError(t, err)
-	assert.Equal(t, http.StatusCreated, response.StatusCode)
-	assert.EqualValues(t, 1, m.server.Stats().Client.ConnsRefused)
+		conn := m.dial("client")
+		for _, part := range []string{"P", "UT /v2/keys/a HTTP/1.1\r\nHost: localhost\r\n\r\n"} {
+			require.NoError(t, errorOf(io.WriteString(conn, part)))
+		}
+		response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		require.NoError(t, err)
+		assert.Equal(t, http.StatusCreated, response.StatusCode)
+		assert.EqualValues(t, 1, m.server.Stats().Client.ConnsRefused)
 
-	m.put("a", nil)
-	assert.EqualValues(t, 2, next(t, watch).Header.Revision, "v2 has its own keys")
+		m.put("a", nil)
+		assert.EqualValues(t, 2, next(t, watch).Header.Revision, "v2 has its own keys")
+	})
 }
 
 // A shutdown ends streams with a status after which clients reconnect.
@@ -297,48 +302,49 @@ func TestRapidStreamResetsLeakNothing(t *testing.T) {
 // Each member applies its own limits to its clients, and applies the commands of other members whatever their limits
 // are.
 func TestEachMemberAppliesItsOwnRequestLimits(t *testing.T) {
-	highest := mvcc.Limits{RequestBytes: mvcc.MaxRequestBytes, TxnOps: mvcc.MaxTxnOps}
-	limits := []mvcc.Limits{{RequestBytes: 1 << 10, TxnOps: 2}, highest, highest}
-	members := startConfigured(t, 3, ServerLimits(highest), func(i int, cfg *node.Config, _ *Config) {
-		cfg.V3Limits = limits[i]
-		cfg.Replica.ElectionTimeout = 3 * time.Second
-	})
-	var strict, generous *member
-	for _, m := range members { // the last one is a follower
-		if m.node.V3Limits() == highest {
-			generous = m
-		} else {
-			strict = m
+	bubble.Test(t, func(t *testing.T) {
+		highest := mvcc.Limits{RequestBytes: mvcc.MaxRequestBytes, TxnOps: mvcc.MaxTxnOps}
+		limits := []mvcc.Limits{{RequestBytes: 1 << 10, TxnOps: 2}, highest, highest}
+		members := startConfigured(t, 3, ServerLimits(highest), func(i int, cfg *node.Config, _ *Config) {
+			cfg.V3Limits = limits[i]
+		})
+		var strict, generous *member
+		for _, m := range members { // the last one is a follower
+			if m.node.V3Limits() == highest {
+				generous = m
+			} else {
+				strict = m
+			}
 		}
-	}
-	ctx := t.Context()
-	watch := strict.watch(ctx, &pb.WatchCreateRequest{Key: []byte("large"), PrevKv: true})
+		ctx := t.Context()
+		watch := strict.watch(ctx, &pb.WatchCreateRequest{Key: []byte("large"), PrevKv: true})
 
-	large := &pb.PutRequest{Key: []byte("large"), Value: make([]byte, mvcc.MaxRequestBytes-12)}
-	require.Equal(t, mvcc.MaxRequestBytes, proto.Size(large))
-	require.NoError(t, errorOf(generous.Put(ctx, large)))
-	generous.connectJSON().script("/kv/put", protojson.Format(large), ok)
-	assert.Len(t, next(t, watch).Events[0].Kv.Value, len(large.Value))
-	assert.Len(t, next(t, watch).Events[0].PrevKv.Value, len(large.Value))
-	large.Value = append(large.Value, 0)
-	assert.ErrorIs(t, errorOf(generous.Put(ctx, large)), rpctypes.ErrGRPCRequestTooLarge)
-	assert.ErrorIs(t, errorOf(strict.Put(ctx, &pb.PutRequest{Key: make([]byte, 1<<10)})), rpctypes.ErrGRPCRequestTooLarge)
+		large := &pb.PutRequest{Key: []byte("large"), Value: make([]byte, mvcc.MaxRequestBytes-12)}
+		require.Equal(t, mvcc.MaxRequestBytes, proto.Size(large))
+		require.NoError(t, errorOf(generous.Put(ctx, large)))
+		generous.connectJSON().script("/kv/put", protojson.Format(large), ok)
+		assert.Len(t, next(t, watch).Events[0].Kv.Value, len(large.Value))
+		assert.Len(t, next(t, watch).Events[0].PrevKv.Value, len(large.Value))
+		large.Value = append(large.Value, 0)
+		assert.ErrorIs(t, errorOf(generous.Put(ctx, large)), rpctypes.ErrGRPCRequestTooLarge)
+		assert.ErrorIs(t, errorOf(strict.Put(ctx, &pb.PutRequest{Key: make([]byte, 1<<10)})), rpctypes.ErrGRPCRequestTooLarge)
 
-	long := new(pb.TxnRequest)
-	for i := range mvcc.MaxTxnOps {
-		put := &pb.PutRequest{Key: fmt.Append(nil, i)}
-		long.Success = append(long.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
-	}
-	require.NoError(t, errorOf(generous.Txn(ctx, long)))
-	assert.ErrorIs(t, errorOf(strict.Txn(ctx, &pb.TxnRequest{Success: long.Success[:3]})), rpctypes.ErrGRPCTooManyOps)
-	long.Success = append(long.Success, long.Success[0])
-	assert.ErrorIs(t, errorOf(generous.Txn(ctx, long)), rpctypes.ErrGRPCTooManyOps)
+		long := new(pb.TxnRequest)
+		for i := range mvcc.MaxTxnOps {
+			put := &pb.PutRequest{Key: fmt.Append(nil, i)}
+			long.Success = append(long.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+		}
+		require.NoError(t, errorOf(generous.Txn(ctx, long)))
+		assert.ErrorIs(t, errorOf(strict.Txn(ctx, &pb.TxnRequest{Success: long.Success[:3]})), rpctypes.ErrGRPCTooManyOps)
+		long.Success = append(long.Success, long.Success[0])
+		assert.ErrorIs(t, errorOf(generous.Txn(ctx, long)), rpctypes.ErrGRPCTooManyOps)
 
-	for _, m := range members {
-		all, err := m.Range(ctx, &pb.RangeRequest{Key: everything, RangeEnd: everything, CountOnly: true})
-		require.NoError(t, err)
-		assert.EqualValues(t, mvcc.MaxTxnOps+1, all.Count)
-	}
+		for _, m := range members {
+			all, err := m.Range(ctx, &pb.RangeRequest{Key: everything, RangeEnd: everything, CountOnly: true})
+			require.NoError(t, err)
+			assert.EqualValues(t, mvcc.MaxTxnOps+1, all.Count)
+		}
+	})
 }
 
 // A client may send pings as often as the configuration allows. Otherwise, the third early ping ends the connection.
@@ -367,26 +373,28 @@ func TestTooFrequentPingsCloseConnection(t *testing.T) {
 
 // The server announces its limit on streams, and pings a silent client and then disconnects it.
 func TestServerAppliesHTTP2ConnectionSettings(t *testing.T) {
-	m := startConfigured(t, 1, httpd.Limits{}, func(_ int, _ *node.Config, api *Config) {
-		api.MaxStreams = 7
-		api.PingInterval = time.Second
-		api.PingTimeout = time.Millisecond
-	})[0]
-	c := m.connectRaw()
-	var streams uint32
-	pinged := false
-	for frame, err := c.ReadFrame(); err == nil; frame, err = c.ReadFrame() {
-		switch frame := frame.(type) {
-		case *http2.SettingsFrame:
-			if value, ok := frame.Value(http2.SettingMaxConcurrentStreams); ok {
-				streams = value
+	bubble.Test(t, func(t *testing.T) {
+		m := startConfigured(t, 1, httpd.Limits{}, func(_ int, _ *node.Config, api *Config) {
+			api.MaxStreams = 7
+			api.PingInterval = time.Second
+			api.PingTimeout = time.Millisecond
+		})[0]
+		c := m.connectRaw()
+		var streams uint32
+		pinged := false
+		for frame, err := c.ReadFrame(); err == nil; frame, err = c.ReadFrame() {
+			switch frame := frame.(type) {
+			case *http2.SettingsFrame:
+				if value, ok := frame.Value(http2.SettingMaxConcurrentStreams); ok {
+					streams = value
+				}
+			case *http2.PingFrame:
+				pinged = true
 			}
-		case *http2.PingFrame:
-			pinged = true
 		}
-	}
-	assert.EqualValues(t, 7, streams)
-	assert.True(t, pinged)
+		assert.EqualValues(t, 7, streams)
+		assert.True(t, pinged)
+	})
 }
 
 func TestLearnerCountIsLimited(t *testing.T) {
