@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holdfast/node/bubble"
 	"holdfast/transport/fair"
 )
 
@@ -124,41 +125,43 @@ func liveHeap() int64 {
 
 // Open connections keep nothing of large requests, responses and events.
 func TestLargeBuffersAreReleased(t *testing.T) {
-	const conns = 40
-	value := strings.Repeat("v", 1<<20)
-	c := newTestCluster(t)
-	c.clientAgent(1)
-	released := func(name string, use func()) {
-		before := liveHeap()
-		use()
-		require.Eventually(t, func() bool {
-			return liveHeap()-before < conns<<20*3/4 &&
-				c.agent.Stats().ClientMemory.Now+c.members[1].server.Stats().ClientMemory.Now == 0
-		}, responseTimeout, 10*time.Millisecond, name)
-	}
-	released("requests", func() {
-		for range conns {
-			c.dial(1).roundTrip("PUT", "/version", value)
+	bubble.Test(t, func(t *testing.T) {
+		const conns = 40
+		value := strings.Repeat("v", 1<<20)
+		c := newTestCluster(t)
+		c.clientAgent(1)
+		released := func(name string, use func()) {
+			before := liveHeap()
+			use()
+			require.Eventually(t, func() bool {
+				return liveHeap()-before < conns<<20*3/4 &&
+					c.agent.Stats().ClientMemory.Now+c.members[1].server.Stats().ClientMemory.Now == 0
+			}, responseTimeout, 10*time.Millisecond, name)
 		}
-	})
-	released("watches with a body", func() {
-		for range conns {
-			client := c.dial(1)
-			client.send(request("GET", "/v2/keys/other?wait=true", value))
-			client.readHeader("GET")
-		}
-	})
-	released("events", func() {
-		var streams []*bufio.Reader
-		for range conns {
-			streams = append(streams, c.dial(4).watch("/v2/keys/k?wait=true&stream=true"))
-		}
-		c.roundTrip(1, "PUT", "/v2/keys/k", "value="+value)
-		for _, stream := range streams {
-			event, err := stream.ReadString('\n')
-			require.NoError(t, err)
-			require.Contains(t, event, value)
-		}
+		released("requests", func() {
+			for range conns {
+				c.dial(1).roundTrip("PUT", "/version", value)
+			}
+		})
+		released("watches with a body", func() {
+			for range conns {
+				client := c.dial(1)
+				client.send(request("GET", "/v2/keys/other?wait=true", value))
+				client.readHeader("GET")
+			}
+		})
+		released("events", func() {
+			var streams []*bufio.Reader
+			for range conns {
+				streams = append(streams, c.dial(4).watch("/v2/keys/k?wait=true&stream=true"))
+			}
+			c.roundTrip(1, "PUT", "/v2/keys/k", "value="+value)
+			for _, stream := range streams {
+				event, err := stream.ReadString('\n')
+				require.NoError(t, err)
+				require.Contains(t, event, value)
+			}
+		})
 	})
 }
 

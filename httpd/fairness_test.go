@@ -14,6 +14,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/node/auth"
+	"holdfast/node/bubble"
 	"holdfast/node/logs"
 	"holdfast/transport/fair"
 	"holdfast/transport/transporttest"
@@ -137,21 +138,23 @@ func TestEvictedConnectionRejectsWrites(t *testing.T) {
 
 // Slow readers at a client agent do not block its other clients, and a server tells the agent's clients apart.
 func TestSlowReadersDoNotBlockClientAgent(t *testing.T) {
-	const slowReaders = 257
-	c := newTestCluster(t)
-	c.clientAgent(1)
-	c.roundTrip(1, "PUT", "/v2/keys/large", "value="+strings.Repeat("v", 400<<10))
-	for range slowReaders {
-		slow := dialFrom(t, c.network, "attacker", "h4:2379")
-		slow.send(request("GET", "/v2/keys/large", "", "X-Holdfast-Client: client"))
-		require.Equal(t, 200, slow.readHeader("GET").StatusCode)
-	}
-	resp, _ := c.roundTrip(4, "PUT", "/v2/keys/a", "value=1")
-	require.Equal(t, 201, resp.StatusCode)
-	s := c.members[1].server
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	require.Equal(t, slowReaders, s.clientPort.conns.Held(fair.Client{Host: "h4", Origin: "attacker"}))
+	bubble.Test(t, func(t *testing.T) {
+		const slowReaders = 257
+		c := newTestCluster(t)
+		c.clientAgent(1)
+		c.roundTrip(1, "PUT", "/v2/keys/large", "value="+strings.Repeat("v", 400<<10))
+		for range slowReaders {
+			slow := dialFrom(t, c.network, "attacker", "h4:2379")
+			slow.send(request("GET", "/v2/keys/large", "", "X-Holdfast-Client: client"))
+			require.Equal(t, 200, slow.readHeader("GET").StatusCode)
+		}
+		resp, _ := c.roundTrip(4, "PUT", "/v2/keys/a", "value=1")
+		require.Equal(t, 201, resp.StatusCode)
+		s := c.members[1].server
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		require.Equal(t, slowReaders, s.clientPort.conns.Held(fair.Client{Host: "h4", Origin: "attacker"}))
+	})
 }
 
 // A client that fills the password queue through a proxy leaves room for the proxy's other clients.
