@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -128,7 +129,7 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 // fasthttp's own error responses reach the client also on a connection that was idle for longer
 // than the write timeout.
 func TestErrorResponseIsSentOnLongIdleConnection(t *testing.T) {
-	const patience = 50 * time.Millisecond
+	const patience = 3 * time.Second
 	f := newFixture(t, Limits{WriteTimeout: patience, HeadTimeout: patience, BodyTimeout: patience})
 	f.put("/k", "v")
 	// An in-memory network ignores the deadline of a write that fits into its buffer.
@@ -136,6 +137,9 @@ func TestErrorResponseIsSentOnLongIdleConnection(t *testing.T) {
 	require.NoError(t, err)
 	served := make(chan error, 1)
 	go func() { served <- f.server.Serve(ln) }()
+	// The cases mostly wait, so all of them run at once, whatever the limit on parallel tests is.
+	var cases sync.WaitGroup
+	start := func(name string, test func(*testing.T)) { cases.Go(func() { t.Run(name, test) }) }
 	for _, c := range []struct {
 		name, request string
 		status        int
@@ -147,7 +151,7 @@ func TestErrorResponseIsSentOnLongIdleConnection(t *testing.T) {
 		{"slow body", "PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nval", 408},
 		{"body to be asked for", "PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 7\r\n\r\n", 100},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		start(c.name, func(t *testing.T) {
 			raw, err := net.Dial("tcp", ln.Addr().String())
 			require.NoError(t, err)
 			defer raw.Close()
@@ -161,7 +165,7 @@ func TestErrorResponseIsSentOnLongIdleConnection(t *testing.T) {
 		if c.status != 100 && c.name != "malformed" {
 			continue // what follows a watch is read completely
 		}
-		t.Run(c.name+", after a watch", func(t *testing.T) {
+		start(c.name+", after a watch", func(t *testing.T) {
 			raw, err := net.Dial("tcp", ln.Addr().String())
 			require.NoError(t, err)
 			defer raw.Close()
@@ -173,6 +177,7 @@ func TestErrorResponseIsSentOnLongIdleConnection(t *testing.T) {
 			require.Equal(t, c.status, conn.readHeader("GET").StatusCode)
 		})
 	}
+	cases.Wait()
 	require.NoError(t, f.server.Shutdown(context.Background()))
 	require.NoError(t, <-served)
 }
