@@ -9,7 +9,7 @@ import (
 	"holdfast/kernel"
 )
 
-// A table is either a top-level directory or the set of top-level keys. Restoring a table produces a single event and
+// In v2, a table is a top-level directory or the set of top-level keys. Restoring a table produces a single event and
 // leaves other tables unchanged. Cluster time is unaffected, and restored nodes keep the TTL that remained at the time
 // of the backup.
 

@@ -113,8 +113,8 @@ func (s *State) emit(ev *tree.Event) Result {
 	return Result{Event: ev}
 }
 
-// emitInternal increments the store index for a change of the members or the cluster version. etcd stores both as
-// hidden keys, so its indices advance in the same way.
+// emitInternal increments the store index for a restore, or for a change of the members or the cluster version. etcd
+// stores the latter two as hidden keys, so its indices advance in the same way.
 func (s *State) emitInternal() Result {
 	return s.emit(s.event(tree.ActionInternal, s.nextIndex(), nil, nil))
 }

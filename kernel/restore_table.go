@@ -71,8 +71,9 @@ func (st *staging) mergeLeases(s *State, swap *Swap) (leases *lease.Table, newID
 
 // restoredLeaseID returns the ID for a saved lease, and whether that lease already exists.
 //
-// The lease keeps its ID unless another lease has taken it, or the lease has ended in this cluster: its holder may have
-// lost a lock in another table, so its keepalives must continue to fail. A new ID is derived from the backup, so that
+// If the backup has this cluster's lineage, a missing lease has expired or was revoked. It gets a new ID, because its
+// holder may have lost a lock in another table, and must not be able to renew it. A lease from another lineage keeps
+// its ID if that is unused, so that its holder can move to this cluster. A new ID is derived from the backup, so that
 // tables that shared a lease still do.
 func restoredLeaseID(leases *lease.Table, saved lease.Lease, swap *Swap) (id int64, exists bool) {
 	fromThisCluster := swap.MinIndex == 0

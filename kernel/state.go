@@ -163,7 +163,7 @@ func EventsSince(history *tree.History, since tree.Index) ([]*tree.Event, *Error
 	return events, nil
 }
 
-// HistoryCleared returns the error for a watch from the index since, if it can only have the events from first to last.
+// HistoryCleared returns the error for a watch from the index since, if only the events from first to last are available.
 func HistoryCleared(since, first, last tree.Index) *Error {
 	return &Error{
 		Code:  CodeEventCleared,

@@ -137,6 +137,14 @@ func TestTableRestoreKeepsLeases(t *testing.T) {
 	}
 }
 
+func TestRestoredKeysAvoidLeaseOfAnotherOwner(t *testing.T) {
+	leases := lease.New()
+	leases.Add(lease.Lease{ID: 7, TTL: 100, Owner: "other"})
+	id, exists := restoredLeaseID(leases, lease.Lease{ID: 7, TTL: 100, Owner: "app"}, new(Swap))
+	assert.NotEqualValues(t, 7, id)
+	assert.False(t, exists)
+}
+
 func TestRejectedTableRestoreChangesNothing(t *testing.T) {
 	source := newLeader(t)
 	source.v3(&GrantLease{ID: 1, TTL: 100}, put("a/k", string(make([]byte, 600)), 1))

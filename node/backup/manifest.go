@@ -99,8 +99,8 @@ type TableMetadata struct {
 	Writer      string         `json:"writer"` // see attempt
 }
 
-// ShardRange holds the first path of a shard and the first path of the next shard. For the last shard, the second path
-// is empty.
+// ShardRange holds the first key of a shard and the first key of the next shard. A bound is empty at a lease and at the
+// end of the table. All v2 keys precede the v3 keys, so the bounds are ordered only within a key space.
 type ShardRange struct {
 	File      string    `json:"file"`
 	ByteRange [2][]byte `json:"byte_range"`

@@ -44,7 +44,7 @@ func backupCommand() *cli.Command {
 			Description: "The first endpoint that responds writes the backup, so a file:// location refers to that\n" +
 				"machine and must be inside its --backup-dirs. All tables are saved from the same point in\n" +
 				"time. Existing backups are never overwritten. The exit code is 0 only if every table is saved.\n\n" +
-				"The table app has the v3 keys under /app/ and app/, their leases, and the v2 directory /app.\n" +
+				"The table app contains the v3 keys under /app/ and app/, their leases, and the v2 directory /app.\n" +
 				"Table backups do not include users, roles, tokens, secrets or the authentication setting.\n" +
 				"For a complete backup, use \"holdfast snapshot save\".",
 			Flags: []cli.Flag{

@@ -24,7 +24,7 @@ func restoreCommand() *cli.Command {
 		Name: "restore", Action: restore,
 		Usage: "restore tables from a table backup",
 		Description: "The whole backup is verified first. Each table is then replaced atomically on all members.\n" +
-			"Watches are closed, and their clients must read the keys again. The exit code is 0 only if\n" +
+			"Its v3 watchers receive ordinary events, and its v2 watches end. The exit code is 0 only if\n" +
 			"every table is restored or skipped. If the restoring member crashes, it resumes when it\n" +
 			"restarts; a restore from S3 is resumed by the leader.\n\n" +
 			"To replace the entire store, use \"holdfast snapshot restore\".",

@@ -106,7 +106,7 @@ function Figures() {
   const certificate = certificates.toSorted((a, b) => Date.parse(a.expires) - Date.parse(b.expires))[0];
   const backups = [
     ["Scheduled snapshot", store.last_snapshot],
-    ["Table backup (v2 keys only)", store.last_backup],
+    ["Table backup", store.last_backup],
   ];
   const [kind, lastBackup] = backups.filter(([, at]) => at).sort(([, a], [, b]) => Date.parse(b!) - Date.parse(a!))[0] ?? [];
   const percent = Math.floor((100 * store.size_bytes) / (store.quota_bytes || Infinity));
