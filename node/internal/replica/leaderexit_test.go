@@ -48,33 +48,34 @@ const (
 // When the leader exits, the voter with the lowest ID campaigns immediately. If that voter is also down, the next voter
 // does.
 func TestLeaderExitTriggersElection(t *testing.T) {
-	t.Parallel()
 	for _, row := range []struct {
 		name    string
 		members int
 		down    int // number of leading successors that are down
 	}{{"of three", 3, 0}, {"of five, the first successor is gone too", 5, 1}} {
 		t.Run(row.name, func(t *testing.T) {
-			all := map[uint64]*logBuffer{}
-			c := newCluster(t, row.members, withLongTimeouts(all))
-			lead := c.leader()
-			successors := c.successors(lead)
-			for _, i := range successors[:row.down] {
-				c.stop(i)
-			}
-			next := successors[row.down]
-			for _, l := range all { // discard the output of the initial election
-				l.mu.Lock()
-				l.b.Reset()
-				l.mu.Unlock()
-			}
-			c.stop(lead)
-			c.eventually("the successor leads", func() bool { return c.live[next].currentRaft().State() == raft.Leader })
-			require.True(t, all[c.peers[next].ID].contains(logStartedElection))
-			for id, l := range all {
-				require.False(t, l.contains(logHeartbeatTimeout), "member %d", id)
-			}
-			c.put(c.live[next], "/k", "v")
+			bubble.Test(t, func(t *testing.T) {
+				all := map[uint64]*logBuffer{}
+				c := newCluster(t, row.members, withLongTimeouts(all))
+				lead := c.leader()
+				successors := c.successors(lead)
+				for _, i := range successors[:row.down] {
+					c.stop(i)
+				}
+				next := successors[row.down]
+				for _, l := range all { // discard the output of the initial election
+					l.mu.Lock()
+					l.b.Reset()
+					l.mu.Unlock()
+				}
+				c.stop(lead)
+				c.eventually("the successor leads", func() bool { return c.live[next].currentRaft().State() == raft.Leader })
+				require.True(t, all[c.peers[next].ID].contains(logStartedElection))
+				for id, l := range all {
+					require.False(t, l.contains(logHeartbeatTimeout), "member %d", id)
+				}
+				c.put(c.live[next], "/k", "v")
+			})
 		})
 	}
 }
@@ -93,6 +94,30 @@ func TestClosedConnectionDoesNotTriggerElection(t *testing.T) {
 		c.put(c.live[(lead+1)%3], "/k", "v")
 		require.Equal(t, lead, c.leader())
 		require.Equal(t, term, c.live[lead].currentRaft().CurrentTerm())
+	})
+}
+
+func TestRestartedClusterDoesNotWaitForElectionTimeout(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, withLongTimeouts(map[uint64]*logBuffer{}))
+		timeout := c.live[0].cfg.ElectionTimeout
+		lead := c.leader()
+		term := c.live[lead].currentRaft().CurrentTerm()
+		followers := c.successors(lead)
+		c.stop(followers[0])
+		c.start(followers[0])
+		time.Sleep(timeout)
+		require.Equal(t, term, c.live[lead].currentRaft().CurrentTerm(), "one restart causes no election")
+
+		for _, i := range append(followers, lead) {
+			c.stop(i)
+		}
+		restarted := time.Now() // virtual time
+		for i := range c.live {
+			c.start(i)
+		}
+		c.leader()
+		require.Less(t, time.Since(restarted), timeout/2)
 	})
 }
 

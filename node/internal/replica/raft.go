@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -171,6 +172,20 @@ func (r *Replica) electSoleVoter(rf *raftInstance) error {
 		return nil
 	}
 	return r.transport.StartElection(func() bool { return rf.State() == raft.Follower })
+}
+
+// campaignAfterRestart shortens the first election timeout of a restarted member, like etcd's
+// --initial-election-tick-advance. A leader contacts a member as soon as it starts, so silence usually means that all
+// members were down. Otherwise the pre-vote fails, and the leader is not disturbed.
+func (r *Replica) campaignAfterRestart() {
+	r.campaigns.Exchange(r.ctx) // may show that this member must not campaign
+	if r.stores.endAtOpen.Index <= 1 {
+		return // a new member, whose log has at most the initial configuration
+	}
+	minDelay := r.timing.FollowerTimeout() / 10
+	if wait.Sleep(r.ctx, minDelay+rand.N(2*minDelay)) && r.Status().LeaderID == 0 {
+		r.currentRaft().expireFollowerTimer()
+	}
 }
 
 func (r *Replica) newFSM() *fsm {

@@ -101,6 +101,13 @@ func (rf *raftInstance) shortenFollowerTimer(timeout time.Duration) error {
 	return rf.ReloadConfig(config)
 }
 
+// expireFollowerTimer makes a follower campaign now, unless a leader or a candidate has contacted it within the timeout.
+// raft checks that whenever the timeout is lowered, so this method raises the timeout and lowers it again.
+func (rf *raftInstance) expireFollowerTimer() {
+	rf.reconfigure(func(c *raft.Config) { c.HeartbeatTimeout++ })
+	rf.updateTimeouts()
+}
+
 // shutDown stops raft. Await then returns ErrRaftShutdown for futures that raft never completes.
 func (rf *raftInstance) shutDown() error {
 	close(rf.stopping)

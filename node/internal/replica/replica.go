@@ -145,7 +145,7 @@ func (r *Replica) startBackgroundWork() {
 	r.wg.Go(func() { rpc.Serve(r.ctx) })
 	r.wg.Go(func() { r.state.v2Hub.Run(r.state.stop) })
 	r.wg.Go(func() { r.state.v3Hub.Run(r.state.stop) })
-	r.wg.Go(func() { r.campaigns.Exchange(r.ctx) })
+	r.wg.Go(r.campaignAfterRestart)
 	r.wg.Go(func() { r.membership.run(r.ctx, r.checkMembership) })
 	r.wg.Go(func() {
 		if err := r.auditor.Run(r.ctx); err != nil {
