@@ -121,7 +121,16 @@ func (c *serverConn) user() string {
 func (c *serverConn) owner() fair.Client { return fair.Client{User: c.user(), Host: c.client.Host} }
 
 // awaitTraffic waits for the connection's turn to process data. It returns false if the connection is closed first.
-func (c *serverConn) awaitTraffic() bool { return c.port.traffic.Pass(c.owner(), c.lifetime.Done()) }
+func (c *serverConn) awaitTraffic() bool {
+	return c.port.traffic.Pass(c.owner(), c.lifetime.Done()) && c.AwaitShed()
+}
+
+// AwaitShed waits while [Server.Shed] is choosing the connections to close, and reports whether this one is still open.
+func (c *serverConn) AwaitShed() bool {
+	c.port.pause.RLock()
+	defer c.port.pause.RUnlock()
+	return c.lifetime.Err() == nil
+}
 
 // admit waits until an HTTP/1 request may be executed. If it returns false, it has responded instead.
 func (r *Request) admit(ctx *fasthttp.RequestCtx) bool {

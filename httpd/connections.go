@@ -76,6 +76,8 @@ type port struct {
 	// traffic divides the CPU time for network I/O. Each port has its own, so that health checks never wait for a turn
 	// behind the other requests of their host.
 	traffic *fair.Gate
+	// pause is locked to stop all traffic briefly; see [Server.Shed].
+	pause sync.RWMutex
 
 	// These fields are guarded by connections.mu.
 	conns   fair.Shares[*serverConn]

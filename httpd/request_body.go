@@ -1,15 +1,16 @@
 package httpd
 
 import (
-	"cmp"
+	"bytes"
 	"io"
 	"net"
 
 	"github.com/valyala/fasthttp"
 )
 
-// bodyGrowth is the factor by which the buffer for a request body grows once it is full.
-const bodyGrowth = 4
+// bodyPieceBytes is how much memory is allocated for a request body before the data has arrived. It is small because all
+// connections may allocate at the same moment, too late for [Server.Shed] to stop them.
+const bodyPieceBytes = 16 << 10
 
 // receiveBody reads the body of a request into memory. fasthttp would allocate the declared length at once, before the
 // memory could be counted, so a few bytes of headers would cost megabytes. Here the buffer grows as the data arrives.
@@ -51,22 +52,25 @@ func (c *fasthttpConn) receiveBody(req *fasthttp.Request) error {
 // readAtMost reads from r until it ends or has delivered limit bytes. It counts the buffer against the limit on client
 // memory, and fails with net.ErrClosed if that closes the connection.
 func (c *fasthttpConn) readAtMost(r io.Reader, limit int) ([]byte, error) {
-	var data []byte
-	for len(data) < limit {
-		c.allocated = cap(data)
-		if len(data) == cap(data) {
-			c.allocated = min(cmp.Or(bodyGrowth*len(data), MaxHeadBytes), limit)
+	var full [][]byte
+	var piece []byte
+	c.allocated = 0
+	for received := 0; received < limit; {
+		if len(piece) == cap(piece) {
+			if piece != nil {
+				full = append(full, piece)
+			}
+			piece = make([]byte, 0, min(bodyPieceBytes, limit-received))
+			c.allocated += cap(piece)
 		}
 		// Count after every read, which shows that the connection is not idle.
 		if c.allocated >= minTrackedBytes && !c.server.clientMemory.set(c.serverConn, c.allocated, nil, c.respondBy) {
 			return nil, net.ErrClosed
 		}
-		if c.allocated > cap(data) {
-			data = append(make([]byte, 0, c.allocated), data...)
-		}
 
-		n, err := r.Read(data[len(data):cap(data)])
-		data = data[:len(data)+n]
+		n, err := r.Read(piece[len(piece):cap(piece)])
+		piece = piece[:len(piece)+n]
+		received += n
 		if err == io.EOF {
 			break
 		}
@@ -74,5 +78,8 @@ func (c *fasthttpConn) readAtMost(r io.Reader, limit int) ([]byte, error) {
 			return nil, err
 		}
 	}
-	return data, nil
+	if full == nil {
+		return piece, nil
+	}
+	return bytes.Join(append(full, piece), nil), nil
 }

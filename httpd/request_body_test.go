@@ -27,7 +27,7 @@ func TestBodyIsAllocatedAsItArrives(t *testing.T) {
 			f := newFixture(t, Limits{})
 			f.dial().send("PUT /version HTTP/1.1\r\nHost: h\r\n" + rest)
 			f.eventually("it is counted", func() bool { return f.server.Stats().ClientMemory.Now >= sent })
-			require.LessOrEqual(t, f.server.Stats().ClientMemory.Now, uint64(bodyGrowth*sent))
+			require.LessOrEqual(t, f.server.Stats().ClientMemory.Now, uint64(sent+bodyPieceBytes))
 		})
 	}
 }

@@ -31,16 +31,24 @@ type heavyClient struct {
 //
 // Shed does not rely on the accounting of memory, because it exists for the allocations that were missed.
 func (s *Server) Shed(collect func()) {
+	// Stop all traffic while the victims are chosen. Among thousands of busy goroutines, that takes long enough for
+	// them to use up the remaining memory.
+	s.clientPort.pause.Lock()
 	victims := heaviest(s.weighClients())
-	if len(victims) == 0 {
-		return
-	}
-	s.disconnect(victims)
 	for _, heavy := range victims {
+		for _, c := range heavy.conns {
+			c.evicted.Store(true)
+			c.endLifetime() // stops its traffic, and is much faster than closing it
+		}
 		unblock := s.clientPort.traffic.Block(heavy.client)
 		defer unblock()
 	}
-	collect()
+	s.clientPort.pause.Unlock()
+
+	if len(victims) > 0 {
+		s.disconnect(victims)
+		collect()
+	}
 }
 
 // weighClients groups the connections of the client port by user or host, the heaviest first. A connection weighs as
@@ -95,7 +103,6 @@ func (s *Server) disconnect(clients []*heavyClient) {
 	var names []string
 	for _, heavy := range clients {
 		for _, c := range heavy.conns {
-			c.evicted.Store(true)
 			_ = c.Close() // the client sees a broken connection in any case
 		}
 		s.shed.Add(uint64(len(heavy.conns)))

@@ -12,9 +12,12 @@ import (
 	"holdfast/node"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
 )
 
 // DefaultProgressInterval is the default of Config.ProgressInterval, and MinProgressInterval its minimum.
@@ -105,6 +108,7 @@ var methodsByName = sync.OnceValue(func() map[string]*Method {
 func (s *server) newGRPCServer(limits httpd.Limits) httpd.GRPCServer {
 	return grpc.NewServer(
 		grpc.UnknownServiceHandler(s.serveGRPC),
+		grpc.InTapHandle(acceptStream),
 		grpc.ForceServerCodecV2(codec{}),
 		grpc.NumStreamWorkers(workers),
 		grpc.MaxRecvMsgSize(s.limits.RequestBytes+messageSlackBytes),
@@ -123,6 +127,18 @@ func (s *server) newGRPCServer(limits httpd.Limits) httpd.GRPCServer {
 			PermitWithoutStream: true,
 		}),
 	)
+}
+
+var errConnClosed = status.Error(codes.Unavailable, "the connection is closed")
+
+// acceptStream is called before gRPC starts a goroutine for a call. One read can deliver hundreds of calls, which gRPC
+// would start even after their connection has been closed to free memory.
+func acceptStream(ctx context.Context, _ *tap.Info) (context.Context, error) {
+	from, _ := peer.FromContext(ctx)
+	if !httpd.CallConnAt(from.LocalAddr).AwaitShed() {
+		return ctx, errConnClosed
+	}
+	return ctx, nil
 }
 
 // serveGRPC serves every call that arrives over HTTP/2.

@@ -19,16 +19,21 @@ const (
 // Guard measures the memory of the process until ctx is canceled, and calls shed whenever it exceeds critical bytes. shed
 // should make some of it unreachable, and then call collect, which returns that part to the operating system.
 func Guard(ctx context.Context, critical uint64, shed func(collect func())) {
+	// The loop must not allocate. When memory is short, a goroutine that does so has to wait for the garbage collector.
+	meter := newMeter()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
 	for {
-		used := residentBytes()
-		if used > critical {
-			shed(collect)
-		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(guardInterval(used, critical)):
+		case <-timer.C:
 		}
+		used := meter.residentBytes()
+		if used > critical {
+			shed(collect)
+		}
+		timer.Reset(guardInterval(used, critical))
 	}
 }
 
@@ -46,9 +51,15 @@ func collect() {
 	debug.FreeOSMemory()
 }
 
+// meter is a reusable buffer for measuring the memory of the process.
+type meter []metrics.Sample
+
+func newMeter() meter {
+	return meter{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+}
+
 // residentBytes returns the memory that the runtime has obtained from the operating system and not returned.
-func residentBytes() uint64 {
-	samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
-	metrics.Read(samples)
-	return samples[0].Value.Uint64() - samples[1].Value.Uint64()
+func (m meter) residentBytes() uint64 {
+	metrics.Read(m)
+	return m[0].Value.Uint64() - m[1].Value.Uint64()
 }

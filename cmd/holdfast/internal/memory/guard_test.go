@@ -14,7 +14,7 @@ import (
 func TestGuardShedsAboveCriticalMemory(t *testing.T) {
 	const size = 256 << 20
 	collect()
-	critical := residentBytes() + size/2
+	critical := newMeter().residentBytes() + size/2
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	held := make([]byte, size)
@@ -24,11 +24,16 @@ func TestGuardShedsAboveCriticalMemory(t *testing.T) {
 		collect()
 		cancel()
 	})
-	assert.Less(t, residentBytes(), critical)
+	assert.Less(t, newMeter().residentBytes(), critical)
 }
 
 func TestGuardChecksMoreOftenNearLimit(t *testing.T) {
 	assert.Equal(t, maxGuardInterval, guardInterval(0, math.MaxUint64))
 	assert.Equal(t, 250*time.Millisecond, guardInterval(512<<20, 1<<30))
 	assert.Equal(t, minGuardInterval, guardInterval(2<<30, 1<<30))
+}
+
+func TestMeasuringDoesNotAllocate(t *testing.T) {
+	m := newMeter()
+	assert.Zero(t, testing.AllocsPerRun(1000, func() { m.residentBytes() }))
 }
