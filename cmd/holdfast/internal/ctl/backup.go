@@ -22,7 +22,6 @@ import (
 	"holdfast/node/backup"
 	"holdfast/node/logs"
 
-	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v3"
 )
 
@@ -165,11 +164,6 @@ func showProgress(
 		stopLine()
 		c.Close()
 	}
-}
-
-func isTerminal(w io.Writer) bool {
-	file, isFile := w.(*os.File)
-	return isFile && isatty.IsTerminal(file.Fd())
 }
 
 // showStatusLine displays a progress line, if standard error is a terminal, until the returned function is called.

@@ -14,11 +14,14 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// isInteractive reports whether standard input is a terminal.
-func isInteractive(cmd *cli.Command) bool {
-	in, isFile := cmd.Root().Reader.(*os.File)
-	return isFile && isatty.IsTerminal(in.Fd())
+// isTerminal reports whether a reader or writer is a terminal.
+func isTerminal(stream any) bool {
+	file, isFile := stream.(*os.File)
+	return isFile && isatty.IsTerminal(file.Fd())
 }
+
+// isInteractive reports whether standard input is a terminal.
+func isInteractive(cmd *cli.Command) bool { return isTerminal(cmd.Root().Reader) }
 
 // confirmRemoval asks before a member is removed, unless --yes is set. Without a terminal it does not ask, so that
 // scripts for etcdctl and Consul keep working.
