@@ -1,6 +1,7 @@
 package cmdline
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"regexp"
@@ -26,6 +27,8 @@ type Line struct {
 	// ForAgent is set if an etcd flag precedes the command, as in an etcd unit file in which only the program name was
 	// changed.
 	ForAgent bool
+	// Undefined is the first command or flag that is not defined, if any. A flag has one leading dash.
+	Undefined string
 }
 
 // UnknownFlag is a flag that the command does not define.
@@ -112,6 +115,7 @@ func (s *scanner) scanArgument() (valid bool) {
 
 	looksLikeFlag := flagSyntax.MatchString(arg)
 	if !looksLikeFlag && len(cmd.Commands) > 0 {
+		s.line.Undefined = strings.Join(append(slices.Clone(s.line.path), arg), " ")
 		return false // an unknown subcommand
 	}
 	if arg == "--" {
@@ -146,6 +150,7 @@ func (s *scanner) scanFlag(arg string) (valid bool) {
 		return s.scanKnownFlag(known[i], value, hasValue)
 	}
 
+	s.line.Undefined = cmp.Or(s.line.Undefined, "-"+name)
 	expectsValue := strings.HasSuffix(cmd.ArgsUsage, "KEY [VALUE]") && len(s.operands) == 1
 	switch {
 	case len(cmd.Commands) > 0:

@@ -65,6 +65,27 @@ func rejectArguments(commands []*cli.Command) {
 	}
 }
 
+const (
+	useEtcdctl = "use etcdctl, which works with Holdfast"
+	useOutput  = "use --json, or select a format with -o"
+)
+
+// etcdctlAdvice describes what replaces the commands and flags of etcdctl that Holdfast does not define.
+var etcdctlAdvice = map[string]string{
+	"alarm":       `"holdfast status" reports problems, and "holdfast quota" manages the size limit`,
+	"check":       useEtcdctl,
+	"compaction":  useEtcdctl,
+	"defrag":      `the store needs no defragmentation, and "holdfast du" shows its size`,
+	"elect":       `run a command on one machine at a time with "holdfast lock", or ` + useEtcdctl,
+	"endpoint":    `"holdfast status" shows the health of the members, and "holdfast du" shows the size of the store`,
+	"lease":       `"holdfast put --ttl" creates a lease, and "holdfast get -o extended" shows its ID and remaining time`,
+	"make-mirror": `copy keys once with "holdfast import", or ` + useEtcdctl,
+	"move-leader": `use "holdfast member transfer-leader"`,
+	"txn":         `write one key conditionally with "holdfast put --swap-with-value", or ` + useEtcdctl,
+	"-w":          useOutput,
+	"-write-out":  useOutput,
+}
+
 // Execute runs a command line with the root command app, reports a failure as text or JSON, and returns the exit code.
 func Execute(ctx context.Context, app *cli.Command, args []string) int {
 	args = cmdline.Scan(app, args)
@@ -88,6 +109,9 @@ func Execute(ctx context.Context, app *cli.Command, args []string) int {
 	}
 	if failure == nil {
 		return program.ExitSuccess
+	}
+	if advice := etcdctlAdvice[line.Undefined]; advice != "" && failure.Code == program.ExitUsage {
+		failure.Text = app.Name + " " + program.Usage(line.Command, "%q is not supported; %s", line.Undefined, advice).Error()
 	}
 	if line.ForAgent {
 		failure.Text += `; to start a node, run "holdfast agent" with these flags`
