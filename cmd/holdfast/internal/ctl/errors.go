@@ -67,6 +67,8 @@ func storeErrorAdvice(rejection *client.StoreError) string {
 	// Translate v3 errors to the equivalent v2 codes, so that both get the same advice.
 	code := rejection.Code
 	switch {
+	case errors.Is(rejection, rpctypes.ErrUserEmpty):
+		return "authentication is enabled, so specify --username or --token"
 	case deniedV3(rejection):
 		code = int(kernel.CodeUnauthorized)
 	case errors.Is(rejection, rpctypes.ErrNoSpace):
