@@ -490,3 +490,11 @@ func TestStartRestoreIsIdempotent(t *testing.T) {
 	assert.Equal(t, LastRestore(s.state.View()).JobID, result.JobID)
 	assert.Equal(t, Completed, LastRestore(s.state.View()).Status)
 }
+
+func TestMissingTableErrorListsOnlyTheFirstTables(t *testing.T) {
+	s := source{manifest: &Manifest{}}
+	for _, name := range "abcdefghijkl" {
+		s.manifest.Tables = append(s.manifest.Tables, Table{Name: string(name)})
+	}
+	assert.Equal(t, `"a", "b", "c", "d", "e", "f", "g", "h", "i", "j" and 2 more`, s.describeTables())
+}

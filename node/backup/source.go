@@ -59,11 +59,24 @@ func (s *source) tables(names []string) (tables []Table, err error) {
 	for _, name := range names {
 		if missing[name] {
 			return nil, reject(
-				"table %.200q not found in backup %q; choose other tables, or omit the list to restore all tables",
-				name, s.manifest.BackupID)
+				"table %.200q not found in backup %q; choose from %s, or omit the list to restore all tables",
+				name, s.manifest.BackupID, s.describeTables())
 		}
 	}
 	return tables, nil
+}
+
+// describeTables lists the first few tables of the backup for an error message.
+func (s *source) describeTables() string {
+	const shown = 10
+	var names []string
+	for i, t := range s.manifest.Tables {
+		if i == shown {
+			return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(s.manifest.Tables)-shown)
+		}
+		names = append(names, fmt.Sprintf("%.200q", t.Name))
+	}
+	return strings.Join(names, ", ")
 }
 
 // read reads and verifies an entire table, calling visit for each item in order. The error wraps errDamaged if the
