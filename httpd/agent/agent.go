@@ -57,7 +57,7 @@ func New(n *node.Node, s *httpd.Server) *Agent {
 	return &Agent{
 		node:   n,
 		server: s,
-		client: newClient(s, limits.WriteTimeout),
+		client: newClient(s, n.RequestTimeout(), limits.WriteTimeout),
 		slots:  make(chan struct{}, limits.MaxConns),
 		ctx:    ctx,
 		close:  cancel,

@@ -139,7 +139,7 @@ func relayRequests(requests <-chan *emptypb.Empty, to grpc.ClientStream) {
 func (a *Agent) ProxyCall(ctx context.Context, c *etcdv3.RawCall) error {
 	if !c.LongRunning {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, responseTimeout, node.ErrTimeout)
+		ctx, cancel = context.WithTimeoutCause(ctx, a.client.responseTimeout, node.ErrTimeout)
 		defer cancel()
 	}
 	members := a.node.Upstream()

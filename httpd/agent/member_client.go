@@ -31,8 +31,10 @@ var (
 
 const (
 	dialTimeout = time.Second
-	// responseTimeout limits the wait for a member's response headers. It allows for the member's request timeout.
-	responseTimeout = proxyTimeout + time.Second
+	// responseMargin is how much longer than a member's request timeout the agent waits for a response.
+	responseMargin = 2 * time.Second
+	// minResponseTimeout allows for members with the default election timeout, even if the agent's is shorter.
+	minResponseTimeout = proxyTimeout + time.Second
 	// minAttempts lets a read fail over from a frozen member, whose timeout alone exceeds proxyTimeout.
 	minAttempts = 2
 	// maxIdleConns limits the idle connections to each member. Each is kept for idleConnTimeout, which is shorter than a
@@ -104,7 +106,8 @@ func (r *request) build(ctx context.Context, member *url.URL) (*http.Request, er
 
 // client sends requests to members, and fails over between them. Its methods are safe for concurrent use.
 type client struct {
-	transport       *http.Transport
+	transport *http.Transport
+	// responseTimeout limits the wait for a member's response headers.
 	responseTimeout time.Duration
 	// stallTimeout limits the time to send a request, and each read of a response body.
 	stallTimeout time.Duration
@@ -114,8 +117,9 @@ type client struct {
 	failed map[string]bool // members that were unreachable or timed out, which are tried last
 }
 
-// newClient returns a client that connects to members through d, which also provides TLS.
-func newClient(d dialer, stallTimeout time.Duration) *client {
+// newClient returns a client that connects to members through d, which also provides TLS. requestTimeout is how
+// long a member is expected to wait for the cluster.
+func newClient(d dialer, requestTimeout, stallTimeout time.Duration) *client {
 	dial := func(ctx context.Context, url string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
@@ -136,7 +140,7 @@ func newClient(d dialer, stallTimeout time.Duration) *client {
 	}
 	return &client{
 		transport:       transport,
-		responseTimeout: responseTimeout,
+		responseTimeout: max(requestTimeout+responseMargin, minResponseTimeout),
 		stallTimeout:    stallTimeout,
 		failed:          map[string]bool{},
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"holdfast/httpd"
+	"holdfast/node"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/assert"
@@ -100,7 +101,7 @@ func (u urls) ServerURLs() []string       { return u }
 func (u urls) ServerRuns(url string) bool { return slices.Contains(u, url) }
 
 func newTestClient(t *testing.T, network *transporttest.Memory) *client {
-	c := newClient(memoryDialer{network: network}, time.Minute)
+	c := newClient(memoryDialer{network: network}, time.Second, time.Minute)
 	t.Cleanup(c.transport.CloseIdleConnections)
 	return c
 }
@@ -219,6 +220,21 @@ func TestUnreachableMemberIsTriedLast(t *testing.T) {
 			require.ErrorIs(t, err, errNoMember)
 			assert.Equal(t, "http://"+row.first+":1", c.sortByPreference([]string{"http://a:1", "http://b:1"})[0])
 		})
+	}
+}
+
+func TestResponseTimeoutFollowsElectionTimeout(t *testing.T) {
+	for election, want := range map[time.Duration]time.Duration{
+		0:                     8 * time.Second, // the default
+		50 * time.Millisecond: 8 * time.Second,
+		30 * time.Second:      67 * time.Second,
+	} {
+		var cfg node.Config
+		cfg.Replica.ElectionTimeout = election
+		n := node.New(cfg)
+		a := New(n, httpd.New(n, httpd.Config{}))
+		assert.Equal(t, want, a.client.responseTimeout, election)
+		a.Close()
 	}
 }
 
