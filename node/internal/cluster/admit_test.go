@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"holdfast/kernel"
 	"holdfast/kernel/access"
@@ -408,5 +409,28 @@ func TestOtherClusterCannotTakeOverNodes(t *testing.T) {
 		require.NoError(t, left.Join(t.Context(), guestCaller, "other", Credential{}),
 			"the operator of a server may still move it")
 		left.waitForVoters(2)
+	})
+}
+
+// slowAuthorizer takes longer than joinTimeout to check a credential.
+type slowAuthorizer struct{ *credentialRecorder }
+
+// AuthorizeJoin implements JoinHandler.
+func (s slowAuthorizer) AuthorizeJoin(
+	a *access.Access, authorization []byte, addr net.Addr,
+) (func(*access.Access) bool, error) {
+	time.Sleep(joinTimeout + time.Second)
+	return s.credentialRecorder.AuthorizeJoin(a, authorization, addr)
+}
+
+func TestJoinWaitsForSlowPasswordCheck(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a := c.first("a")
+		a.HandleJoins(slowAuthorizer{credentialRecorder: a.enableAuth()})
+		b := c.start("b", nil)
+		require.ErrorIs(t, b.Join(t.Context(), guestCaller, "a", Credential{Authorization: "Bearer wrong"}), ErrNoConsent)
+		require.NoError(t, b.Join(t.Context(), guestCaller, "a", rootCredential))
+		b.waitForVoters(2)
 	})
 }

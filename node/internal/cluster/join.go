@@ -28,7 +28,8 @@ const (
 	reconnectInterval = 10 * time.Second
 	// defaultPeerPort is used for join addresses without a port.
 	defaultPeerPort = "2380"
-	// joinTimeout limits how long Join waits until the cluster has added the servers.
+	// joinTimeout limits how long Join waits until the cluster has added the servers. An attempt that is in flight
+	// may take up to callTimeout longer.
 	joinTimeout = 5 * time.Second
 )
 
@@ -65,13 +66,16 @@ func (mgr *Manager) Join(ctx context.Context, caller replica.Caller, addr string
 		return err
 	}
 
+	// Canceling an attempt would discard its result, such as that of a slow password check.
+	attemptCtx, cancelAttempt := context.WithTimeout(ctx, joinTimeout+callTimeout)
+	defer cancelAttempt()
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	var rejection error
 	for ; ctx.Err() == nil; wait.Sleep(ctx, idleInterval/2) {
 		var firstErr error
 		peers = slices.DeleteFunc(peers, func(peer *status) bool {
-			done, err := mgr.tryCompleteJoin(ctx, caller, addr, peer, credential)
+			done, err := mgr.tryCompleteJoin(attemptCtx, caller, addr, peer, credential)
 			firstErr = cmp.Or(firstErr, err)
 			return done
 		})
