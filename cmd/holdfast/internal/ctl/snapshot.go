@@ -49,7 +49,7 @@ func snapshotCommand() *cli.Command {
 			snapshotRestoreCommand(),
 			snapshotListCommand(),
 			{
-				Name: "inspect", Usage: "verify a snapshot and summarize its contents",
+				Name: "inspect", Aliases: []string{"status"}, Usage: "verify a snapshot and summarize its contents",
 				ArgsUsage:   "FILE",
 				Description: "FILE may be s3://bucket/key, or - for standard input. It may also be an etcd snapshot, which is\ndescribed as it would be restored.",
 				Action:      snapshotInspect,
@@ -215,13 +215,13 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 		{name: "Removed members", tally: info.Removed},
 		{name: "Secrets", tally: info.Secrets},
 		{name: "Users and roles", tally: info.Access},
-		{name: "Directories", tally: info.Dirs},
-		{name: "Keys", tally: info.Keys},
-		{name: "  Entries with TTL", tally: info.WithTTL},
-		{name: "Events", tally: info.Events},
 		{name: "v3 keys", tally: info.V3Keys},
 		{name: "v3 events", tally: info.V3Events},
 		{name: "Leases", tally: info.Leases},
+		{name: "v2 directories", tally: info.Dirs},
+		{name: "v2 keys", tally: info.Keys},
+		{name: "  Entries with TTL", tally: info.WithTTL},
+		{name: "v2 events", tally: info.Events},
 	}
 	for _, kind := range kinds {
 		fmt.Fprintf(w, "%s\t%d\t%d\n", kind.name, kind.tally.Count, kind.tally.Bytes)

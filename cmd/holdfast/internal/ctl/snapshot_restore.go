@@ -30,6 +30,7 @@ func snapshotRestoreCommand() *cli.Command {
 			"their clients must read the keys again. If the store is not empty, the command prompts for\n" +
 			"confirmation. FILE may be s3://bucket/key, or - for standard input (requires --yes).\n\n" +
 			"FILE may also be a snapshot from \"etcdctl snapshot save\", of Holdfast or of etcd 3.4 to 3.7.\n\n" +
+			"To restore only some keys, use \"holdfast import FILE --prefix PREFIX\".\n\n" +
 			"With --data-dir, the command works offline: it creates a new single-member cluster in an\n" +
 			"empty directory, with the snapshot's keys, users and roles. See docs/disaster.md.",
 		Flags: []cli.Flag{
