@@ -40,14 +40,15 @@ func getCommand() *cli.Command {
 		Name: "get", Category: cmdline.CategoryKeys,
 		Usage: "print a key or a range of keys", ArgsUsage: "KEY [RANGE_END]",
 		Description: "Each key is printed on one line, followed by its value. With RANGE_END, the command reads the\n" +
-			"keys from KEY up to, but not including, RANGE_END. \"-o extended\" also prints revisions and\n" +
-			"leases. If a single key does not exist, the exit code is 3.\n\n" +
+			"keys from KEY up to, but not including, RANGE_END. \"-o extended\" also prints revisions,\n" +
+			"leases and their remaining seconds (TTL). If a single key does not exist, the exit code is 3.\n\n" +
 			"With --api 2, the command reads one key and prints only its value.",
 		Flags: slices.Concat(v3Flags(
 			prefixFlag("read"),
 			revFlag("read the keys as they were at `REVISION`"),
 			&cmdline.NumberFlag{Name: "limit", Config: cmdline.ParseNumber, Usage: "maximum `NUMBER` of keys", Local: true},
 			&cli.BoolFlag{Name: "keys-only", Usage: "omit the values", Local: true},
+			&cli.BoolFlag{Name: "count-only", Usage: "print only the number of keys, which may be 0", Local: true},
 			&cli.BoolFlag{Name: "print-value-only", Usage: "omit the keys", Local: true},
 		), v2Flags(sortFlag(), quorumFlag()), []cli.Flag{
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Hidden: true, Local: true, Action: rejectRecursiveGet},

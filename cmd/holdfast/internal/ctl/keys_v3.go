@@ -79,7 +79,8 @@ func printV3(cmd *cli.Command, response proto.Message, text string) error {
 }
 
 // formatV3 formats keys for output. The simple format is etcdctl's. revision is the store revision of the response.
-func formatV3(cmd *cli.Command, revision int64, kvs ...*mvccpb.KeyValue) string {
+// ttls holds the remaining seconds of the leases, and may be nil.
+func formatV3(cmd *cli.Command, revision int64, ttls map[int64]int64, kvs ...*mvccpb.KeyValue) string {
 	var text strings.Builder
 	for _, kv := range kvs {
 		key := printableKey(string(kv.GetKey()))
@@ -88,8 +89,12 @@ func formatV3(cmd *cli.Command, revision int64, kvs ...*mvccpb.KeyValue) string 
 		case cmd.Bool("print-value-only"):
 			fmt.Fprintf(&text, "%s\n", kv.Value)
 		case outputFormat(cmd) == cmdline.FormatExtended:
-			fmt.Fprintf(&text, "Key: %s\nCreate-Revision: %d\nMod-Revision: %d\nVersion: %d\nLease: %x\nRevision: %d\n\n%s\n",
-				key, kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease, revision, kv.Value)
+			fmt.Fprintf(&text, "Key: %s\nCreate-Revision: %d\nMod-Revision: %d\nVersion: %d\nLease: %x\n",
+				key, kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease)
+			if ttl, ok := ttls[kv.Lease]; ok {
+				fmt.Fprintf(&text, "TTL: %d\n", ttl)
+			}
+			fmt.Fprintf(&text, "Revision: %d\n\n%s\n", revision, kv.Value)
 		default:
 			fmt.Fprintf(&text, "%s\n%s\n", key, kv.Value)
 		}
@@ -123,6 +128,9 @@ func getV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if cmd.Bool("print-value-only") && (cmd.Bool("keys-only") || outputFormat(cmd) != cmdline.FormatSimple) {
 		return program.Usage(cmd, "--print-value-only cannot be combined with --keys-only, --json or --output")
 	}
+	if cmd.Bool("count-only") {
+		return countV3(ctx, cmd, c, key, end)
+	}
 	response, err := readRange(ctx, c, &pb.RangeRequest{
 		Key:      key,
 		RangeEnd: end,
@@ -139,7 +147,45 @@ func getV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		}
 		warnEmpty(cmd, hintV2(ctx, c, args[0]))
 	}
-	return printV3(cmd, response, formatV3(cmd, response.GetHeader().GetRevision(), response.Kvs...))
+	var ttls map[int64]int64
+	if outputFormat(cmd) == cmdline.FormatExtended {
+		if ttls, err = leaseTTLs(ctx, c, response.Kvs); err != nil {
+			return requestError(describeV3(cmd), c, err)
+		}
+	}
+	return printV3(cmd, response, formatV3(cmd, response.GetHeader().GetRevision(), ttls, response.Kvs...))
+}
+
+// countV3 implements "get --count-only".
+func countV3(ctx context.Context, cmd *cli.Command, c *client.Client, key, end []byte) error {
+	if cmd.Bool("keys-only") || cmd.Bool("print-value-only") || cmd.IsSet("limit") {
+		return program.Usage(cmd, "--count-only cannot be combined with --keys-only, --print-value-only or --limit")
+	}
+	request := &pb.RangeRequest{Key: key, RangeEnd: end, Revision: int64Flag(cmd, "rev"), CountOnly: true}
+	response := new(pb.RangeResponse)
+	if err := c.ReadV3(ctx, "kv/range", request, response); err != nil {
+		return requestError(describeV3(cmd), c, err)
+	}
+	if response.Count == 0 {
+		warnEmpty(cmd, hintV2(ctx, c, cmd.Args().First()))
+	}
+	return printV3(cmd, response, fmt.Sprintln(response.Count))
+}
+
+// leaseTTLs returns the remaining seconds of the keys' leases by ID. As in etcd, the TTL of an expired lease is -1.
+func leaseTTLs(ctx context.Context, c *client.Client, kvs []*mvccpb.KeyValue) (map[int64]int64, error) {
+	ttls := map[int64]int64{}
+	for _, kv := range kvs {
+		if _, known := ttls[kv.Lease]; known || kv.Lease == 0 {
+			continue
+		}
+		response := new(pb.LeaseTimeToLiveResponse)
+		if err := c.ReadV3(ctx, "lease/timetolive", &pb.LeaseTimeToLiveRequest{ID: kv.Lease}, response); err != nil {
+			return nil, err
+		}
+		ttls[kv.Lease] = response.TTL
+	}
+	return ttls, nil
 }
 
 // lsV3 implements "ls".
@@ -259,7 +305,7 @@ func putV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		text = fmt.Sprintf("Key: %s\nMod-Revision: %d\nLease: %x\n\n%s\n", printableKey(key), revision, lease, value)
 	}
 	previous := response.Responses[0].GetResponsePut().GetPrevKv()
-	return printV3(cmd, &pb.PutResponse{Header: response.Header, PrevKv: previous}, text+formatV3(cmd, revision, previous))
+	return printV3(cmd, &pb.PutResponse{Header: response.Header, PrevKv: previous}, text+formatV3(cmd, revision, nil, previous))
 }
 
 // createdAt reports whether a key is known to have been created at a revision. This is a separate request, because a
@@ -296,6 +342,6 @@ func delV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return v3NotFoundError(ctx, cmd, c)
 	}
 	result.Header = response.Header
-	previous := formatV3(cmd, response.GetHeader().GetRevision(), result.PrevKvs...)
+	previous := formatV3(cmd, response.GetHeader().GetRevision(), nil, result.PrevKvs...)
 	return printV3(cmd, result, fmt.Sprintf("%d\n%s", result.Deleted, previous))
 }

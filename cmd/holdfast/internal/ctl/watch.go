@@ -64,7 +64,7 @@ func watchV3(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	return followV3(ctx, cmd, args[0], func(event *mvccpb.Event, revision int64) error {
-		return printV3(cmd, event, event.Type.String()+"\n"+formatV3(cmd, revision, event.PrevKv, event.Kv))
+		return printV3(cmd, event, event.Type.String()+"\n"+formatV3(cmd, revision, nil, event.PrevKv, event.Kv))
 	})
 }
 
