@@ -114,7 +114,7 @@ const PasswordVariable = "PASSWORD"
 func credentialFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{
-			Name: "username", Aliases: []string{"u"},
+			Name: "username", Aliases: []string{"user", "u"},
 			Usage:   "authenticate as `USER`, with the password from --password-file, HOLDFAST_PASSWORD or a prompt",
 			Sources: cli.EnvVars(EnvPrefix + "USERNAME"),
 		},

@@ -33,8 +33,14 @@ func userCommand() *cli.Command {
 			{Name: "get", Usage: "show a user's roles", ArgsUsage: "USER", Action: userGet},
 			{Name: "list", Usage: "list users", Action: userList},
 			{Name: "remove", Usage: "remove a user", ArgsUsage: "USER", Action: userRemove},
-			{Name: "grant", Usage: "grant roles to a user", ArgsUsage: "USER", Flags: roles(), Action: userRoles("grant")},
-			{Name: "revoke", Usage: "revoke roles from a user", ArgsUsage: "USER", Flags: roles(), Action: userRoles("revoke")},
+			{
+				Name: "grant", Aliases: []string{"grant-role"}, Usage: "grant roles to a user",
+				ArgsUsage: "USER [ROLE]", Flags: roles(), Action: userRoles("grant"),
+			},
+			{
+				Name: "revoke", Aliases: []string{"revoke-role"}, Usage: "revoke roles from a user",
+				ArgsUsage: "USER [ROLE]", Flags: roles(), Action: userRoles("revoke"),
+			},
 			{
 				Name: "passwd", Usage: "change a user's password", ArgsUsage: "USER", Action: userPassword,
 				Flags: []cli.Flag{&cli.StringFlag{
@@ -80,14 +86,25 @@ func nameArgument(cmd *cli.Command, what string) (string, error) {
 	return args[0], nil
 }
 
-// userArgument returns the name of an existing user. It rejects USER:PASSWORD, without echoing it, so that the password
-// is not sent as part of the name.
+// userArgument returns the name of an existing user.
 func userArgument(cmd *cli.Command) (string, error) {
 	name, err := nameArgument(cmd, "USER")
-	if err == nil && strings.Contains(name, ":") {
-		err = program.Usage(cmd, "specify only the user name, without a colon or password")
+	if err != nil {
+		return "", err
 	}
-	return name, err
+	return name, checkUserName(cmd, name)
+}
+
+// checkUserName rejects an empty name. It also rejects USER:PASSWORD, without echoing it, so that the password is not
+// sent as part of the name.
+func checkUserName(cmd *cli.Command, name string) error {
+	switch {
+	case name == "":
+		return program.Usage(cmd, "USER is missing")
+	case strings.Contains(name, ":"):
+		return program.Usage(cmd, "specify only the user name, without a colon or password")
+	}
+	return nil
 }
 
 // userAdd implements "user add".
@@ -159,11 +176,15 @@ func userRemove(ctx context.Context, cmd *cli.Command) error {
 // userRoles returns the action that changes a user's roles. change is "grant" or "revoke".
 func userRoles(change string) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
-		name, err := userArgument(cmd)
+		args, err := program.Arguments(cmd, 1, 2, "USER")
 		if err != nil {
 			return err
 		}
-		roles := cmd.StringSlice("roles")
+		name := args[0]
+		if err := checkUserName(cmd, name); err != nil {
+			return err
+		}
+		roles := append(cmd.StringSlice("roles"), args[1:]...)
 		if len(roles) == 0 {
 			return program.Usage(cmd, "No roles specified; please use `--roles`")
 		}
