@@ -125,7 +125,7 @@ func (c *serverConn) awaitTraffic() bool {
 	return c.port.traffic.Pass(c.owner(), c.lifetime.Done()) && c.AwaitShed()
 }
 
-// AwaitShed waits while [Server.Shed] is choosing the connections to close, and reports whether this one is still open.
+// AwaitShed waits while [Server.Shed] is choosing the connections to close, and reports whether c is still open.
 func (c *serverConn) AwaitShed() bool {
 	c.port.pause.RLock()
 	defer c.port.pause.RUnlock()

@@ -101,6 +101,22 @@ func TestShedDisconnectsHeaviestClient(t *testing.T) {
 	})
 }
 
+// A client that is being shed receives no response, even before its socket is closed.
+func TestStoppedConnectionSendsNothing(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		f.dial().send("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 3000000\r\n\r\n" + strings.Repeat("v", 2<<20))
+		synctest.Wait()
+		victims := f.server.stopHeaviest()
+		defer f.server.disconnect(victims)
+
+		stopped := victims[0].conns[0]
+		require.False(t, stopped.AwaitShed())
+		_, err := stopped.Write([]byte("HTTP/1.1 200 OK\r\n\r\n"))
+		require.Error(t, err)
+	})
+}
+
 func TestShedDisconnectsManyLightClients(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const clients = 4 * minShedBytes / connBytes

@@ -30,7 +30,7 @@ type serverConn struct {
 	client fair.Client
 	// identity is the user whose credentials the connection has carried, or nil.
 	identity atomic.Pointer[identity]
-	// lifetime is canceled when the connection closes.
+	// lifetime is canceled when the connection closes, or shortly before if its client is shed.
 	lifetime    context.Context
 	endLifetime context.CancelFunc
 	// recent and unsentBytes, the full size of the responses that wait to be sent, are for [Server.Shed].
@@ -98,6 +98,10 @@ func (c *serverConn) Read(p []byte) (int, error) {
 // Write implements io.Writer. Long responses are encoded while they are sent, so a large write waits for the client's turn
 // to use the CPU.
 func (c *serverConn) Write(p []byte) (int, error) {
+	if c.lifetime.Err() != nil {
+		// The socket may still be open, and fasthttp sends status 200 for a handler that has given up without a response.
+		return 0, net.ErrClosed
+	}
 	if len(p) < ChunkBytes/2 {
 		return c.Conn.Write(p)
 	}

@@ -31,6 +31,9 @@ type connections struct {
 	grpc                *grpcPort
 	audit               *audit // nil without an audit log
 
+	// joiningBody is held while the pieces of a request body are joined, so that only one body exists twice.
+	joiningBody sync.Mutex
+
 	lastNumber         atomic.Uint64 // the most recently assigned serverConn.number
 	shed               atomic.Uint64 // connections that Shed has closed
 	longPolls, streams atomic.Int64  // watches that wait for an event
@@ -76,7 +79,7 @@ type port struct {
 	// traffic divides the CPU time for network I/O. Each port has its own, so that health checks never wait for a turn
 	// behind the other requests of their host.
 	traffic *fair.Gate
-	// pause is locked to stop all traffic briefly; see [Server.Shed].
+	// pause is locked to suspend reads and large writes; see Server.stopHeaviest.
 	pause sync.RWMutex
 
 	// These fields are guarded by connections.mu.

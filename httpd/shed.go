@@ -27,28 +27,36 @@ type heavyClient struct {
 
 // Shed frees memory when the process is about to run out of it. It closes all connections of the clients that appear to
 // hold the most, and logs who they were. It then calls collect, which should collect the garbage, and reads nothing from
-// these clients until collect returns. If they are too light to matter, Shed does nothing.
+// these clients until collect returns. If they are too light to matter, Shed closes nothing.
 //
 // Shed does not rely on the accounting of memory, because it exists for the allocations that were missed.
 func (s *Server) Shed(collect func()) {
-	// Stop all traffic while the victims are chosen. Among thousands of busy goroutines, that takes long enough for
-	// them to use up the remaining memory.
+	victims := s.stopHeaviest()
+	if len(victims) == 0 {
+		return
+	}
+	for _, heavy := range victims {
+		unblock := s.clientPort.traffic.Block(heavy.client)
+		defer unblock()
+	}
+	s.disconnect(victims)
+	collect()
+}
+
+// stopHeaviest ends the lifetime of the heaviest clients' connections, which is much faster than closing them, and
+// returns these clients. No new request starts in the meantime: an overloaded process could otherwise use up its
+// remaining memory before this goroutine has had enough CPU time.
+func (s *Server) stopHeaviest() []*heavyClient {
 	s.clientPort.pause.Lock()
+	defer s.clientPort.pause.Unlock()
 	victims := heaviest(s.weighClients())
 	for _, heavy := range victims {
 		for _, c := range heavy.conns {
 			c.evicted.Store(true)
-			c.endLifetime() // stops its traffic, and is much faster than closing it
+			c.endLifetime()
 		}
-		unblock := s.clientPort.traffic.Block(heavy.client)
-		defer unblock()
 	}
-	s.clientPort.pause.Unlock()
-
-	if len(victims) > 0 {
-		s.disconnect(victims)
-		collect()
-	}
+	return victims
 }
 
 // weighClients groups the connections of the client port by user or host, the heaviest first. A connection weighs as

@@ -132,7 +132,8 @@ func (s *server) newGRPCServer(limits httpd.Limits) httpd.GRPCServer {
 var errConnClosed = status.Error(codes.Unavailable, "the connection is closed")
 
 // acceptStream is called before gRPC starts a goroutine for a call. One read can deliver hundreds of calls, which gRPC
-// would start even after their connection has been closed to free memory.
+// would start even after their connection has been closed to free memory. gRPC holds a lock of the connection,
+// which the shedding never needs.
 func acceptStream(ctx context.Context, _ *tap.Info) (context.Context, error) {
 	from, _ := peer.FromContext(ctx)
 	if !httpd.CallConnAt(from.LocalAddr).AwaitShed() {
