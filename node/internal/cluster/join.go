@@ -66,7 +66,7 @@ func (mgr *Manager) Join(ctx context.Context, caller replica.Caller, addr string
 		return err
 	}
 
-	// Canceling an attempt would discard its result, such as that of a slow password check.
+	// Canceling an attempt would discard its result, for example after a slow password check.
 	attemptCtx, cancelAttempt := context.WithTimeout(ctx, joinTimeout+callTimeout)
 	defer cancelAttempt()
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
@@ -83,9 +83,9 @@ func (mgr *Manager) Join(ctx context.Context, caller replica.Caller, addr string
 			return firstErr
 		}
 		// Do not let a timeout mask the rejection from an earlier attempt. Check the deadline directly, because a
-		// connection can time out before ctx is done.
-		deadline, _ := ctx.Deadline()
-		expired := ctx.Err() != nil || !time.Now().Before(deadline)
+		// connection can time out before its context is done.
+		deadline, _ := attemptCtx.Deadline()
+		expired := attemptCtx.Err() != nil || !time.Now().Before(deadline)
 		timedOut := firstErr != nil && (expired || errors.Is(firstErr, errNoMember))
 		if !timedOut || rejection == nil {
 			rejection = firstErr
