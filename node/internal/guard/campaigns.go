@@ -80,20 +80,24 @@ func (c *Campaigns) report() commitReport {
 }
 
 // Exchange sends the last committed position to all other members, and records their positions. A member without a
-// lineage neither sends nor accepts reports, because it may be about to join another cluster.
-func (c *Campaigns) Exchange(ctx context.Context) {
+// lineage neither sends nor accepts reports, because it may be about to join another cluster. Exchange reports whether
+// all members have responded.
+func (c *Campaigns) Exchange(ctx context.Context) (complete bool) {
 	if !isAssigned(c.cfg.Mux.Identity().Lineage) {
-		return
+		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.RequestTimeout)
 	defer cancel()
 	servers, _ := c.peers.raft.Latest()
 	others := members.Addrs(members.PeersOf(servers), c.cfg.ID)
+	responses := 0
 	for reply := range lastCommittedMethod.CallAll(ctx, c.cfg.peers(), others, c.report()) {
 		if reply.Err == nil { // a member that is down repeats the exchange when it starts
 			c.recordReport(reply.Value)
+			responses++
 		}
 	}
+	return responses == len(others)
 }
 
 func (c *Campaigns) serveLastCommitted(_ context.Context, _ peer.Caller, theirs commitReport) (commitReport, error) {

@@ -176,9 +176,11 @@ func (r *Replica) electSoleVoter(rf *raftInstance) error {
 
 // campaignAfterRestart shortens the first election timeout of a restarted member, like etcd's
 // --initial-election-tick-advance. A leader contacts a member as soon as it starts, so silence usually means that all
-// members were down. Otherwise the pre-vote fails, and the leader is not disturbed.
+// members were down. If a leader exists, the pre-vote fails without disturbing it.
 func (r *Replica) campaignAfterRestart() {
-	r.campaigns.Exchange(r.ctx) // may show that this member must not campaign
+	if !r.campaigns.Exchange(r.ctx) {
+		return // a member that is still starting may report entries that this member has lost
+	}
 	if r.stores.endAtOpen.Index <= 1 {
 		return // a new member, whose log has at most the initial configuration
 	}

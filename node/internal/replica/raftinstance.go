@@ -102,7 +102,8 @@ func (rf *raftInstance) shortenFollowerTimer(timeout time.Duration) error {
 }
 
 // expireFollowerTimer makes a follower campaign now, unless a leader or a candidate has contacted it within the timeout.
-// raft checks that whenever the timeout is lowered, so this method raises the timeout and lowers it again.
+// raft checks the last contact whenever the timeout is lowered, so this method raises the timeout and lowers it again.
+// A concurrent update can cancel the effect, and the normal timeout then applies.
 func (rf *raftInstance) expireFollowerTimer() {
 	rf.reconfigure(func(c *raft.Config) { c.HeartbeatTimeout++ })
 	rf.updateTimeouts()
