@@ -143,7 +143,10 @@ func (p *replay) checkTables(o *Operation) {
 	want := slices.DeleteFunc(p.tree.tables(), func(table string) bool {
 		return len(o.Tables) > 0 && !slices.Contains(o.Tables, table)
 	})
-	got := slices.DeleteFunc(slices.Sorted(slices.Values(o.Saved)), etcdv3.IsTable)
+	got := slices.Sorted(slices.Values(o.Saved))
+	if len(p.r.V3) > 0 {
+		got = slices.DeleteFunc(got, etcdv3.IsTable)
+	}
 	if !slices.Equal(got, want) {
 		p.c.add(o.Key, o.Return, "%s contains the tables %s; at index %d, the tables are %s",
 			p.r.describe(o), strings.Join(got, ", "), o.EtcdIndex, strings.Join(want, ", "))

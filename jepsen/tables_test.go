@@ -58,7 +58,7 @@ func (s *runBuilder) restoreTable(from *kernel.View, table string) {
 	})
 	from.Descendants("/", func(n *tree.Node) bool {
 		if tableOf(n.Path, n.Dir) == table {
-			require.NoError(s.t, stager.Node(n))
+			require.NoError(s.t, stager.Item(&kernel.TableItem{Node: n}))
 		}
 		return true
 	})
