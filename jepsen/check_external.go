@@ -16,8 +16,8 @@ const maxSegmentEvents = 20_000
 // CheckExternal runs every checker that works without the members' internal reports. r needs History, Ring, Addrs,
 // Outages and End. proxies lists the endpoints that have no local state.
 //
-// The committed log is reconstructed from the event histories in the snapshots that clients saved. A restore clears the
-// event history, so the log consists of segments, each of which is checked on its own. An operation between two
+// The committed log is reconstructed from the event histories in the snapshots that clients saved. A restore has no
+// event per node, so the log consists of segments, each of which is checked on its own. An operation between two
 // segments is only compared with other operations. Raft indexes and terms, late expiry, and watches that stay silent
 // are not checked.
 func CheckExternal(r *Run, proxies []string, lim Limits) []Result {
@@ -83,6 +83,15 @@ func (s *segment) end() uint64 { return s.base.EtcdIndex + uint64(len(s.events))
 // historyStart returns the index of the oldest event in a saved snapshot.
 func historyStart(save *Operation) uint64 { return save.EtcdIndex + 1 - uint64(len(save.Events)) }
 
+// lastTableRestore returns the index at which the nodes of a table were last replaced, or 0 if the event history of a
+// saved snapshot shows no such restore.
+func lastTableRestore(save *Operation) uint64 {
+	if e := lastWhere(save.Events, func(e *Event) bool { return e.ReplacesNodes }); e != nil {
+		return e.Index
+	}
+	return 0
+}
+
 func savedSnapshots(h History) (list []*Operation) {
 	for i := range h {
 		if saves(h[i].Op) && h[i].Outcome == OK {
@@ -98,7 +107,7 @@ func segmentsOf(h History) []*segment {
 	for _, save := range savedSnapshots(h) {
 		s := list[len(list)-1]
 		first := historyStart(save)
-		contiguous := first <= s.end()+1
+		contiguous := first <= s.end()+1 && lastTableRestore(save) <= s.end()
 		if contiguous {
 			s.events = append(s.events, save.Events[s.end()+1-first:]...)
 		}
@@ -228,8 +237,8 @@ func (t *modelTree) load(nodes []ListedNode) {
 	}
 }
 
-// checkRestoredWatches checks that no watch continues across a restore. A snapshot whose event history is not full
-// reveals the index of the last restore.
+// checkRestoredWatches checks that no watch continues across a restore of the whole store. A snapshot whose event
+// history is not full reveals the index of the last such restore.
 func checkRestoredWatches(r *Run) Result {
 	c := &collector{checker: "watch"}
 	var restored []uint64
