@@ -63,7 +63,9 @@ func (s *Client) Replay(ctx context.Context, sc *Scenario) (failures []string) {
 
 // step executes a step and returns its response, if any.
 func (r *replay) step(ctx context.Context, st *Step) (*response, error) {
-	time.Sleep(milliseconds(st.SleepMS))
+	if st.SleepMS > 0 {
+		r.sleep(ctx, milliseconds(st.SleepMS))
+	}
 	switch id := cmp.Or(st.Close, st.Await); {
 	case id != "" && r.background[id] == nil:
 		return nil, fmt.Errorf("no background request has the ID %q", id)
@@ -86,6 +88,15 @@ func (r *replay) step(ctx context.Context, st *Step) (*response, error) {
 		return r.send(ctx, st), nil
 	}
 	return nil, nil
+}
+
+// sleep lets time pass on the server. Holdfast computes TTLs from the time in its log, which lags while the disk is
+// slow, so sleep then commits an entry that leaves the v2 store unchanged. The response is unchecked, because a server
+// that uses its own clock need not support the request.
+func (r *replay) sleep(ctx context.Context, d time.Duration) {
+	time.Sleep(d)
+	unusedKey := base64.StdEncoding.EncodeToString([]byte(r.names["root"]))
+	r.send(ctx, &Step{Method: http.MethodPost, Path: "/v3/kv/deleterange", Body: new(`{"key":"` + unusedKey + `"}`)})
 }
 
 // await waits for a stream's expected events or for a complete response. If the request is expected to remain pending,
