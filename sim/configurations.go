@@ -60,7 +60,7 @@ func (lc *logChecker) notedConfiguration(p *process, b []byte) error {
 			all.candidates = append(all.candidates, c)
 		}
 		if own.leads == c.Term {
-			lc.w.membersStep(stepStored, &c)
+			lc.w.onConfiguration(p.m, &c)
 		}
 	case jepsen.Applied:
 		own.identify(&c)
@@ -74,7 +74,7 @@ func (lc *logChecker) notedConfiguration(p *process, b []byte) error {
 				return k.Index <= c.Index
 			})
 			all.candidates = append(all.candidates, c)
-			lc.w.membersStep(stepApplied, &c)
+			lc.w.onConfiguration(p.m, &c)
 		}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/sim/engine"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -21,10 +22,10 @@ type reporting struct {
 }
 
 func newReporting(t *testing.T, n int) *reporting {
-	r := &reporting{world: testWorld(t, Plan{Nodes: n}), t: t}
+	r := &reporting{world: testWorld(t, plan.Plan{Nodes: n}), t: t}
 	for i := range n {
 		r.members = append(r.members, reporter(r.add(&machine{
-			Machine: engine.Machine{Name: memberName(i), IP: memberIP(i)},
+			Machine: engine.Machine{Name: plan.MemberName(i), IP: memberIP(i)},
 		})))
 	}
 	return r
@@ -34,7 +35,7 @@ func newReporting(t *testing.T, n int) *reporting {
 func (r *reporting) configured(i int, stage string, index, term uint64, voters ...int) {
 	c := jepsen.Configuration{Stage: stage, Index: index, Term: term}
 	for _, v := range voters {
-		c.Servers = append(c.Servers, jepsen.MemberInfo{ID: memberName(v), Addr: peerAddr(r.members[v].m), Votes: true})
+		c.Servers = append(c.Servers, jepsen.MemberInfo{ID: plan.MemberName(v), Addr: peerAddr(r.members[v].m), Votes: true})
 	}
 	b, err := json.Marshal(c)
 	require.NoError(r.t, err)

@@ -10,18 +10,21 @@ import (
 	"strconv"
 	"strings"
 
+	"holdfast/sim/fault"
+	"holdfast/sim/plan"
+
 	"github.com/cespare/xxhash/v2"
 )
 
-// Decisions is the decision log of a run: its plan, its faults and their targets. Given the same simulator and module,
+// Decisions is the decision log of a run: its plan and its faults. Given the same simulator and module,
 // the log reproduces the run exactly. An edited log can be replayed too.
 type Decisions struct {
 	Seed   uint64
 	Module string // ModuleHash of the guest that the run used
 	Before string // ModuleHash of the earlier version's guest, if any
 	Commit string // commit of the simulator; empty or "unknown" if not known
-	Plan   Plan
-	Faults []Fault
+	Plan   plan.Plan
+	Faults []fault.Fault
 	// Hash and Verdict are the results of the run. Unmodified is true if the log has not been edited.
 	Hash       uint64
 	Verdict    Verdict
@@ -31,21 +34,21 @@ type Decisions struct {
 // ErrDecisions is wrapped by errors that report an invalid decision log.
 var ErrDecisions = errors.New("invalid decision log")
 
-const decisionsFormat = "holdfast-sim decisions 2"
+const decisionsFormat = "holdfast-sim decisions 3"
 
 // Size limits of a decision log.
 const (
 	maxDecisionLine = 1 << 20
-	maxFaults       = 250_000 // enough for a day at the highest fault rate
+	maxFaults       = 2_000_000 // enough for a day at the highest fault rate
 )
 
 type decisionHead struct {
-	Format string `json:"format"`
-	Seed   string `json:"seed"`
-	Module string `json:"module"`
-	Before string `json:"before,omitempty"`
-	Commit string `json:"commit,omitempty"`
-	Plan   Plan   `json:"plan"`
+	Format string    `json:"format"`
+	Seed   string    `json:"seed"`
+	Module string    `json:"module"`
+	Before string    `json:"before,omitempty"`
+	Commit string    `json:"commit,omitempty"`
+	Plan   plan.Plan `json:"plan"`
 }
 
 type decisionEnd struct {
@@ -123,7 +126,7 @@ func ReadDecisions(r io.Reader) (*Decisions, error) {
 		case len(d.Faults) == maxFaults:
 			err = fmt.Errorf("more than %d faults", maxFaults)
 		default:
-			var f Fault
+			var f fault.Fault
 			if err = strict(text, &f); err == nil {
 				d.Faults = append(d.Faults, f)
 			}
@@ -191,8 +194,8 @@ func (d *Decisions) readEnd(text []byte, before *xxhash.Digest) error {
 
 // check returns an error if the decisions cannot be replayed.
 func (d *Decisions) check() error {
-	if err := d.Plan.check(); err != nil {
-		return err
+	if err := d.Plan.Check(); err != nil {
+		return fmt.Errorf("%w: %w", ErrDecisions, err)
 	}
 	seen := make(map[int]bool, len(d.Faults)) // never iterated
 	for i := range d.Faults {
@@ -201,45 +204,11 @@ func (d *Decisions) check() error {
 			return fmt.Errorf("%w: fault %d: duplicate ID; give each fault a unique ID", ErrDecisions, f.ID)
 		}
 		seen[f.ID] = true
-		if err := f.check(&d.Plan); err != nil {
-			return err
+		if err := d.Plan.CheckFault(f); err != nil {
+			return fmt.Errorf("%w: fault %d: %w", ErrDecisions, f.ID, err)
 		}
 	}
 	return nil
-}
-
-// check returns an error if the fault is invalid for the plan. It does not check the duration against the bounds of the
-// fault's kind.
-func (f *Fault) check(p *Plan) error {
-	k := faultKind(f.Kind)
-	if k == nil {
-		return fmt.Errorf("%w: fault %d: unknown kind %q; see holdfast-sim run --help", ErrDecisions, f.ID, f.Kind)
-	}
-	last := max(k.lo, k.hi-1) // matches the range of draws.between
-	switch {
-	case f.At < 0 || f.At >= p.QuietAtNanos || f.For < 0 || f.For > p.QuietAtNanos-f.At:
-		return fmt.Errorf("%w: fault %d: starts at %d ns and lasts %d ns, but must end by %d ns",
-			ErrDecisions, f.ID, f.At, f.For, p.QuietAtNanos)
-	case !knownMember(f.Member, p.machines()) || f.Other != "" && !knownMember(f.Other, p.machines()):
-		return fmt.Errorf("%w: fault %d: invalid member %q or %q; expected m1 to m%d",
-			ErrDecisions, f.ID, f.Member, f.Other, p.machines())
-	case !k.fits(p.Forms()):
-		return fmt.Errorf("%w: fault %d: %s is not compatible with the plan's formation; remove the fault",
-			ErrDecisions, f.ID, f.Kind)
-	case f.N < k.lo || f.N > last:
-		return fmt.Errorf("%w: fault %d: n=%d is out of range; expected %d to %d for %s",
-			ErrDecisions, f.ID, f.N, k.lo, last, k.name)
-	}
-	return nil
-}
-
-func knownMember(name string, nodes int) bool {
-	for i := range nodes {
-		if memberName(i) == name {
-			return true
-		}
-	}
-	return false
 }
 
 // fromOtherSources reports whether the log may have been written by a different simulator build: the commits differ, or

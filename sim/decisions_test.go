@@ -8,13 +8,16 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/sim/plan"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
 
 func drawn(seed uint64, nodes int) Decisions {
-	return decide(&Options{Seed: seed, Nodes: nodes, Duration: time.Minute})
+	o := Options{Options: plan.Options{Seed: seed, Nodes: nodes, Duration: time.Minute}}
+	return o.Decide()
 }
 
 // A log survives a round trip, and an edited line is detected.
@@ -30,7 +33,7 @@ func TestDecisionLogRoundTrip(t *testing.T) {
 		require.NoError(t, err)
 		d.Unmodified = true
 		assert.Equal(t, &d, got)
-		if len(d.Faults) == 0 {
+		if len(d.Faults) < 2 {
 			return
 		}
 		lines := strings.SplitAfter(b.String(), "\n")
@@ -54,6 +57,8 @@ func TestDecisionLogWithoutEndRecordIsMarkedEdited(t *testing.T) {
 	assert.Empty(t, got.Verdict)
 }
 
+const killLine = `{"id":5000,"action":"kill","trigger":{"at":3},"target":{"role":"all","member":1}}` + "\n"
+
 // The error for an invalid log identifies the line or fault, and the reason.
 func TestInvalidDecisionLogErrorHasLocation(t *testing.T) {
 	d := drawn(1, 3)
@@ -64,45 +69,30 @@ func TestInvalidDecisionLogErrorHasLocation(t *testing.T) {
 	require.NoError(t, d.Write(&b))
 	good := b.String()
 	head, rest, _ := strings.Cut(good, "\n")
+	withFault := func(from, to string) string { return head + "\n" + strings.Replace(killLine, from, to, 1) }
 	for want, text := range map[string]string{
-		"the file is empty":    "",
-		"line 1":               "not json\n",
-		"format is \"x\"":      `{"format":"x","seed":"1","module":"","plan":{}}` + "\n",
-		"seed \"one\"":         strings.Replace(good, `"seed":"0x1"`, `"seed":"one"`, 1),
-		"line 2":               head + "\n{}garbage\n",
-		"unknown field":        head + "\n" + `{"id":1,"kind":"kill","at":3,"member":"m1","what":1}` + "\n",
-		"unknown kind \"hit\"": head + "\n" + `{"id":1,"kind":"hit","at":3,"member":"m1"}` + "\n",
-		"must end by":          head + "\n" + `{"id":1,"kind":"kill","at":99000000000,"member":"m1"}` + "\n",
-		"expected m1 to m3":    head + "\n" + `{"id":1,"kind":"kill","at":3,"member":"m4"}` + "\n",
-		"n=-1":                 head + "\n" + `{"id":1,"kind":"kill","at":3,"member":"m1","n":-1}` + "\n",
-		"n=300 is out of range; expected 0 to 299 for kill": head + "\n" +
-			`{"id":1,"kind":"kill","at":3,"member":"m1","n":300}` + "\n",
-		"n=1 is out of range; expected 0 to 0 for pause": head + "\n" +
-			`{"id":1,"kind":"pause","at":3,"member":"m1","n":1}` + "\n",
-		"fault 7: duplicate ID": head + "\n" +
-			strings.Repeat(`{"id":7,"kind":"kill","at":3,"member":"m1"}`+"\n", 2),
-		"unexpected data after the end": good + "{}\n",
+		"the file is empty":                   "",
+		"line 1":                              "not json\n",
+		"format is \"x\"":                     `{"format":"x","seed":"1","module":"","plan":{}}` + "\n",
+		"seed \"one\"":                        strings.Replace(good, `"seed":"0x1"`, `"seed":"one"`, 1),
+		"line 2":                              head + "\n{}garbage\n",
+		"unknown field":                       withFault(`"id"`, `"what"`),
+		`unknown action "hit"`:                withFault("kill", "hit"),
+		`unknown variant "" of partition`:     withFault("kill", "partition"),
+		`unknown event "dawn"`:                withFault(`"at":3`, `"event":"dawn"`),
+		`unknown role "king"`:                 withFault("all", "king"),
+		"stop applies to one":                 withFault("kill", "stop"),
+		"before the quiet period":             withFault(`"at":3`, `"at":99000000000`),
+		"target.member: 4 is out of range":    withFault(`"member":1`, `"member":4`),
+		"trigger.after: 5000 is out of range": withFault(`"at":3`, `"after":5000`),
+		"fault 5000: duplicate ID":            head + "\n" + killLine + killLine,
+		"unexpected data after the end":       good + "{}\n",
 		"plan: nodes: 9": strings.Replace(head, `"nodes":3`, `"nodes":9`, 1) +
 			"\n" + rest,
 	} {
 		_, err := ReadDecisions(strings.NewReader(text))
 		require.ErrorIs(t, err, ErrDecisions, want)
 		assert.ErrorContains(t, err, want)
-	}
-}
-
-// The minimum and maximum N of every kind are accepted, and values outside them are rejected.
-func TestFaultParametersAreBounded(t *testing.T) {
-	for i := range kinds {
-		k := &kinds[i]
-		d := drawn(1, 3)
-		if !k.fits(false) {
-			d.Plan = Derive(Options{Seed: 1, Nodes: 3, Duration: time.Minute, Formation: formExpect})
-		}
-		for n, ok := range map[int64]bool{k.lo - 1: false, k.lo: true, max(k.lo, k.hi-1): true, max(k.hi, k.lo+1): false} {
-			d.Faults = []Fault{{ID: 1, Kind: k.name, At: 5e9, For: 1e9, Member: "m1", Other: "m2", N: n}}
-			assert.Equal(t, ok, d.check() == nil, "%s %d", k.name, n)
-		}
 	}
 }
 
@@ -124,7 +114,7 @@ func TestEditedDecisionLogIsDetected(t *testing.T) {
 		`"0x0000000000001234"`: `"0x0000000000001235"`,
 		`"verdict":"ok"`:       `"verdict":"safety"`,
 		`"hash":`:              `"hash" :`, // whitespace only
-		"\n" + `{"end"`:        "\n" + `{"id":5000,"kind":"kill","at":3000000000,"member":"m1"}` + "\n" + `{"end"`,
+		"\n" + `{"end"`:        "\n" + killLine + `{"end"`,
 		`,"sum":"0x`:           `,"sum":"0xf`,
 	} {
 		text := strings.Replace(b.String(), from, to, 1)

@@ -81,11 +81,10 @@ func (m *machine) problems() string {
 	add(m.LagNanos > 0, "each turn delayed by %v", time.Duration(m.LagNanos))
 	add(c.syncFactor > 0, "fsync takes %d times longer", c.syncFactor)
 	add(c.hungUntil > now, "disk hung until %s", moment(c.hungUntil))
-	add(c.failing, "disk fails after %d more operations", c.failAfter)
-	add(c.full, "disk full")
-	if a := c.trigger; a != nil {
-		add(true, "crashes %d host calls after accessing %s", a.calls, a.path)
+	if c.failure != nil {
+		add(true, "disk fails after %d more operations", c.failure.after)
 	}
+	add(c.full, "disk full")
 	add(c.exitReason != "" && c.mayExitUntil >= now, "allowed to exit until %s: %s", moment(c.mayExitUntil), c.exitReason)
 	return strings.Join(parts, "; ")
 }

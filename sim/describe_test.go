@@ -9,6 +9,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/sim/engine"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 )
@@ -17,7 +18,7 @@ import (
 func TestDescribePrintsStateOfMachines(t *testing.T) {
 	var out bytes.Buffer
 	rec := &Recording{}
-	w := testWorld(t, Plan{})
+	w := testWorld(t, plan.Plan{})
 	w.timeline.w = &out
 	w.recording = rec
 	m1 := w.add(&machine{Machine: engine.Machine{Name: "m1", IP: "10.0.0.1"}})
@@ -32,7 +33,7 @@ func TestDescribePrintsStateOfMachines(t *testing.T) {
 	m1.StepClock(5_000_000)
 	advance(t, w, 2e9)
 	m1.PausedUntil = 3e9
-	m1.cond = faultState{syncFactor: 7, trigger: &trigger{path: stableFiles, calls: 4}}
+	m1.cond = faultState{syncFactor: 7, failure: &diskFailure{after: 4}}
 	w.net.SetCondition(0, 1, engine.Condition{Cut: true, ExtraNanos: 5})
 	m2.cond = faultState{destroyed: wiped, poweredOff: true, downUntil: 4e9}
 
@@ -49,7 +50,7 @@ func TestDescribePrintsStateOfMachines(t *testing.T) {
 	w.logState()
 	assert.Equal(t, strings.TrimPrefix(`
     2.000000  m1    state       incarnation 2, local time 1.999999000 s, wall clock offset 5ms, 0 sockets: 0 listening, 0 connecting, 0 established, 0 broken; 0 bytes unread
-    2.000000  m1    condition   paused until 3.000000 s; fsync takes 7 times longer; crashes 4 host calls after accessing /stable/
+    2.000000  m1    condition   paused until 3.000000 s; fsync takes 7 times longer; disk fails after 4 more operations
     2.000000  m1    role        leader in term 3 since 1.500000 s
     2.000000  m1    applied     log index 41 in term 2, X-Etcd-Index 30, history hash 000000000000beef, at 1.200000 s, in incarnation 1
     2.000000  m1    log         commit index 40, last index 43, term 3, according to messages up to 1.900000 s

@@ -2,7 +2,8 @@
 //
 // Each member is the production node and HTTP server, compiled to WebAssembly (sim/guest). Another
 // instance runs the clients (sim/client). Package sim/engine provides the machines, clocks, network
-// and disks. This package adds the scenario: the plan, the faults and the verdict.
+// and disks. This package runs a plan of package sim/plan: it starts the processes, injects the
+// faults and determines the verdict.
 //
 // docs/simulator.md is the user guide. It also explains how to add a workload, a checker, a fault
 // or a mutant.
@@ -19,7 +20,7 @@
 //
 // # Phases and verdict
 //
-// A run follows a Plan and a schedule of Faults. Both are derived from the seed before the run
+// A run follows a plan and a schedule of faults. Both are derived from the seed before the run
 // starts, or read from a decision log. In phase one, the nemesis injects faults while clients send
 // requests. Phase two is the quiet period: all faults are healed, except for destroyed disks.
 //

@@ -2,28 +2,21 @@ package sim
 
 import "holdfast/sim/engine"
 
-// draws is the source of a scenario's random decisions. See [engine.Seed].
+// draws is the source of the random decisions that are made during a run. See [engine.Seed].
 type draws engine.Seed
 
 // A purpose identifies an independent stream of random numbers.
 type purpose string
 
 const (
-	forOptions   purpose = "options"    // plan parameters; entity: parameter
-	forFaults    purpose = "faults"     // fault schedule; entity: fault number
-	forFault     purpose = "fault"      // details of a fault; entity: fault ID
+	forFault     purpose = "fault"      // details of a fault; entity: machine and fault ID
 	forClockRate purpose = "clock-rate" // rate error of a machine's clock; entity: machine
 	forWorkload  purpose = "workload"   // seed of the client process; entity: machine
-	forSchedule  purpose = "schedule"   // goroutine scheduling; entity: parameter
 	forLate      purpose = "late"       // frequency of goroutine delays; entity: machine and incarnation
 	forWork      purpose = "work"       // virtual CPU costs; entity: machine and incarnation
-	forLimits    purpose = "limit"      // reduced store limits; the limit's name is appended
-	forUpgrades  purpose = "upgrades"   // when a member is upgraded; entity: machine
+	forUpgrades  purpose = "upgrades"   // downtime during an upgrade; entity: machine
 	forMembers   purpose = "members"    // when a new member starts; entity: machine
-	forLearner   purpose = "learner"    // whether a new member is a learner; entity: fault ID
-	forV3        purpose = "v3"         // use of the v3 API; entity: parameter
 
-	forSlowdown  purpose = "slowdown"   // the slow environment; entity: parameter
 	forTimeSlice purpose = "time-slice" // how long a throttled machine runs; entity: machine
 
 	forFormation  purpose = "formation"  // cluster formation; entity: parameter

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"holdfast/sim/engine"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -38,7 +39,11 @@ func TestMismatchedRuntimeIsRejected(t *testing.T) {
 	runtime, err := engine.NewRuntime(t.Context(), "", []byte(idleGuest))
 	require.NoError(t, err)
 	defer func() { require.NoError(t, runtime.Close(t.Context())) }()
-	o := Options{Seed: 3, Nodes: 3, Duration: MinDuration, Module: []byte("another"), Runtime: runtime}
+	o := Options{
+		Options: plan.Options{Seed: 3, Nodes: 3, Duration: plan.MinDuration},
+		Module:  []byte("another"),
+		Runtime: runtime,
+	}
 	_, err = Run(t.Context(), o)
 	require.ErrorIs(t, err, ErrOptions)
 	o.Runtime = nil

@@ -11,6 +11,7 @@ import (
 	"holdfast/sim/engine"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
+	"holdfast/sim/plan"
 )
 
 // formation holds the state of a run whose nodes discover their cluster by gossip. It also acts as their operator.
@@ -28,6 +29,10 @@ type formation struct {
 	addresses  int           // number of new addresses assigned
 	then       [2]func(bool) // completion callback for each operator's request
 }
+
+// formWithin is the time allowed after the last fault for procedures to finish and clusters to form. It covers two
+// retry intervals for unreachable addresses.
+const formWithin = 22_000_000_000
 
 // nodeSetup is the configuration of a machine in a run with a formation.
 type nodeSetup struct {
@@ -65,43 +70,43 @@ const (
 
 func newFormation(s *scenario) *formation {
 	w := s.w
-	plan := &s.w.plan.Formation
-	f := &formation{s: s, w: w, secured: plan.Mode == formHTTP}
+	setup := &s.w.plan.Formation
+	f := &formation{s: s, w: w, secured: setup.Mode == plan.FormHTTP}
 	for i, m := range s.members {
 		pick := func(which uint64, lo, hi int64) int64 {
 			return w.draws.between(forFormation, 100+uint64(i), which, lo, hi)
 		}
 		n := &nodeSetup{joins: true, flags: note.NodeFlags{
 			Name:           m.Name,
-			Expect:         plan.Expect,
-			GossipInterval: time.Duration(plan.GossipNanos),
-			FailAfter:      time.Duration(plan.FailAfterNanos),
-			DeadAfter:      time.Duration(plan.DeadAfterNanos),
+			Expect:         setup.Expect,
+			GossipInterval: time.Duration(setup.GossipNanos),
+			FailAfter:      time.Duration(setup.FailAfterNanos),
+			DeadAfter:      time.Duration(setup.DeadAfterNanos),
 		}}
 		m.node, m.cond.downUntil = n, pick(0, 0, 600e6)
 		switch {
-		case i >= plan.Servers+plan.Agents:
+		case i >= setup.Servers+setup.Agents:
 			n.held = true
 			n.intendedCluster = "neighbor"
-		case i >= plan.Servers:
+		case i >= setup.Servers:
 			n.flags.Client = true
 			n.flags.Expect = 0
-		case plan.Mode == formBootstrap && i == 0:
+		case setup.Mode == plan.FormBootstrap && i == 0:
 			n.flags.Bootstrap = true
 			n.joins = false
-		case plan.Mode == formBootstrap && pick(1, 0, 2) == 0:
+		case setup.Mode == plan.FormBootstrap && pick(1, 0, 2) == 0:
 			n.flags.Join = []string{peerAddr(s.members[0])}
 			n.joins = false
-		case plan.Mode == formJoin, plan.Mode == formHTTP:
+		case setup.Mode == plan.FormJoin, setup.Mode == plan.FormHTTP:
 			n.joins = false
-		case plan.Mode == formShortfall && i == plan.Servers-1:
-			m.cond.downUntil = pick(1, firstFault, w.plan.QuietAtNanos)
-		case plan.Mode == formGrow && i >= plan.Expect:
-			m.cond.downUntil += w.draws.between(forFormation, 7, 0, firstFault, w.plan.QuietAtNanos/2)
+		case setup.Mode == plan.FormShortfall && i == setup.Servers-1:
+			m.cond.downUntil = pick(1, int64(plan.WarmUp), w.plan.QuietAtNanos)
+		case setup.Mode == plan.FormGrow && i >= setup.Expect:
+			m.cond.downUntil += w.draws.between(forFormation, 7, 0, int64(plan.WarmUp), w.plan.QuietAtNanos/2)
 		}
 		w.At(m.cond.downUntil, func() { s.startIfDown(m) })
 	}
-	if plan.Mode == formJoin || plan.Mode == formHTTP {
+	if setup.Mode == plan.FormJoin || setup.Mode == plan.FormHTTP {
 		w.At(clientStart/2, f.introduce)
 	}
 	return f
@@ -117,24 +122,24 @@ func (f *formation) servers() []*machine {
 // starting sets the arguments of the process that is about to start.
 func (f *formation) starting(m *machine) {
 	n := m.node
-	plan := &f.w.plan.Formation
+	setup := &f.w.plan.Formation
 	flags := n.flags
 	flags.IP = m.IP
 	flags.Advertise = m.IP
 	switch {
 	case n.flags.Advertise != "":
 		flags.Advertise = n.flags.Advertise
-	case plan.AdvertiseNames && n.intendedCluster == "":
+	case setup.AdvertiseNames && n.intendedCluster == "":
 		flags.Advertise = m.Name + domain
 	}
 	switch {
 	case !n.joins:
-	case plan.JoinByName || f.addresses > 0:
+	case setup.JoinByName || f.addresses > 0:
 		flags.RetryJoin = []string{fmt.Sprint(serviceName, ":", peerPort)}
 	default:
 		for _, one := range f.servers() {
 			// The initial servers of a growing cluster do not list the servers that are added later.
-			if plan.Mode != formGrow || one.Index < plan.Expect || one.Incarnation > 0 || m.Index >= plan.Expect {
+			if setup.Mode != plan.FormGrow || one.Index < setup.Expect || one.Incarnation > 0 || m.Index >= setup.Expect {
 				flags.RetryJoin = append(flags.RetryJoin, peerAddr(one))
 			}
 		}
@@ -225,7 +230,7 @@ func (f *formation) introduce() {
 	servers := f.servers()
 	again := func(bool) { f.after(300*time.Millisecond, f.introduce) }
 	first := servers[0]
-	viaHTTP := f.w.plan.Formation.Mode == formHTTP
+	viaHTTP := f.w.plan.Formation.Mode == plan.FormHTTP
 	idle := slices.DeleteFunc(slices.Clone(servers), func(m *machine) bool {
 		return m.node.life != nil && m.node.life.Cluster != ""
 	})

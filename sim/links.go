@@ -46,16 +46,20 @@ func (l *links) cutAll(want func(from, to int) bool) func() {
 	}
 }
 
-// change applies set to a link's condition and returns a function that applies unset.
-func (l *links) change(from, to *machine, set, unset func(c *engine.Condition)) func() {
-	net := l.s.w.net
-	with := func(f func(*engine.Condition)) {
-		c := net.Condition(from.Index, to.Index)
-		f(&c)
-		net.SetCondition(from.Index, to.Index, c)
+// isolate cuts a machine off from the other nodes, but not from the clients, and returns a function that reconnects it.
+func (l *links) isolate(m *machine) func() {
+	return l.cutAll(func(from, to int) bool { return from == m.Index || to == m.Index })
+}
+
+// degrade sets part of a link's condition to amount, and returns a function that sets it to zero.
+func (l *links) degrade(from, to *machine, amount int64, set func(c *engine.Condition, amount int64)) func() {
+	update := func(amount int64) {
+		c := l.s.w.net.Condition(from.Index, to.Index)
+		set(&c, amount)
+		l.s.w.net.SetCondition(from.Index, to.Index, c)
 	}
-	with(set)
-	return func() { with(unset) }
+	update(amount)
+	return func() { update(0) }
 }
 
 // clogged holds back traffic in one direction and returns a function that undoes this. Overlapping calls are

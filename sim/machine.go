@@ -10,6 +10,7 @@ import (
 	"holdfast/sim/internal/note"
 	"holdfast/sim/limits"
 	"holdfast/sim/patch"
+	"holdfast/sim/plan"
 
 	"github.com/tetratelabs/wazero/experimental/sys"
 )
@@ -41,6 +42,7 @@ type process struct {
 	m          *machine
 	earlier    bool   // runs the earlier version
 	tookRole   bool   // has reported a role; set only in mixed-version runs
+	applied    bool   // has applied an entry
 	storing    int64  // when the process last began storing log entries
 	term       uint64 // last reported Raft term
 	logFailure string // describes the failed log write or sync, if any
@@ -59,7 +61,7 @@ func (m *machine) start() {
 
 // environment returns the environment variables that configure package build's instrumentation for the next process.
 func (m *machine) environment() (env []string) {
-	plan := &m.w.plan
+	p := &m.w.plan
 	d := m.w.draws
 	who := life(m.Index, m.Incarnation+1)
 	set := func(applies bool, key, value string) {
@@ -68,16 +70,16 @@ func (m *machine) environment() (env []string) {
 		}
 	}
 	member := !m.mayExit
-	set(member && plan.Priorities != Priorities{}, build.PrioritiesEnv, plan.Priorities.variable())
-	set(member && !plan.NoDelays, build.DelayEnv, d.delays(who))
-	set(member && !plan.NoDelays && plan.Preempts, build.InterruptsEnv, d.interrupts(who, plan.PreemptsOften))
-	set(true, patch.VariantVariable, plan.Mutant)
-	set(member, limits.Variable, limits.Encode(plan.Limits))
+	set(member && p.Priorities != plan.Priorities{}, build.PrioritiesEnv, p.Priorities.Variable())
+	set(member && !p.NoDelays, build.DelayEnv, d.delays(who))
+	set(member && !p.NoDelays && p.Preempts, build.InterruptsEnv, d.interrupts(who, p.PreemptsOften))
+	set(true, patch.VariantVariable, p.Mutant)
+	set(member, limits.Variable, limits.Encode(p.Limits))
 	// The recovery drill needs the members' password hashing limit to verify the passwords on the recovered disk.
 	set(m.Name == drillName, limits.Variable, limits.Encode([]limits.Value{
-		{Limit: passwordMemory, Value: minPasswordMemory},
+		{Limit: plan.PasswordMemory, Value: plan.MinPasswordMemory},
 	}))
-	set(member && plan.WorkTakesTime, build.WorkEnv, d.cpuCosts(who))
+	set(member && p.WorkTakesTime, build.WorkEnv, d.cpuCosts(who))
 	return env
 }
 
@@ -140,8 +142,6 @@ func (p *process) Listening(port int, open bool) {
 		p.m.membership.closed = p.Now()
 	}
 }
-
-func (p *process) BeforeDisk(op disk.Op, path string) { p.m.checkTrigger(op, path) }
 
 func (p *process) DiskFault(op disk.Op, path string) disk.Fault { return p.m.diskFault(op, path) }
 

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"path"
 	"strings"
 	"time"
 
@@ -13,17 +14,10 @@ import (
 // faultState holds the effects of faults on a machine, excluding network and clock faults. The zero value is a healthy
 // machine.
 type faultState struct {
-	syncFactor int64   // fsync slowdown factor; 0 means 1
-	hungUntil  int64   // fsync blocks until this time
-	failAfter  int64   // disk operations remaining before the failure; valid if failing is set
-	failOp     disk.Op // operation type to count, or anyOp
-	failPath   string  // substring of the paths to count
-	failing    bool
-	chance     disk.Chance // determines how much of the failing operation completes
-	failure    *Fault      // fault that causes the disk error
-	full       bool        // writes that extend a file fail
-	// trigger, if set, kills the process when it accesses a matching file.
-	trigger *trigger
+	syncFactor int64        // fsync slowdown factor; 0 means 1
+	hungUntil  int64        // fsync blocks until this time
+	failure    *diskFailure // nil if no disk operation is about to fail
+	full       bool         // writes that extend a file fail
 	// exitReason, if not empty, is the reason why the process is allowed to exit before mayExitUntil.
 	exitReason   string
 	mayExitUntil int64
@@ -33,12 +27,6 @@ type faultState struct {
 	poweredOff bool
 	// stopRequested is when a graceful shutdown was requested, or 0. It allows the process to exit with status 0.
 	stopRequested int64
-	// onChange, if set, is called when a client's write request arrives.
-	onChange func()
-	// onApply, if set, is called when the member applies an entry of its log.
-	onApply func()
-	// onRevoke, if set, is called when the member applies a revocation. See revokeKill.
-	onRevoke func()
 	// downUntil is the earliest time at which a stopped process can be restarted.
 	downUntil int64
 }
@@ -86,117 +74,44 @@ func (p *process) SyncNanos(took int64) int64 {
 	return took
 }
 
+// diskFailure is a disk operation that is about to fail.
+type diskFailure struct {
+	op     disk.Op     // the type of the operation, or zero for any type
+	after  int64       // the number of such operations that succeed first
+	chance disk.Chance // determines how much of the operation completes
+	// cutsPower makes the machine lose power during the operation, instead of reporting an error.
+	cutsPower bool
+}
+
 // diskFault decides whether a disk operation fails.
 func (m *machine) diskFault(op disk.Op, path string) disk.Fault {
-	c := &m.cond
-	if !c.failing || op == disk.OpStat || op == disk.OpSeek || op == disk.OpReadlink ||
-		op == disk.OpOpen && path == rootPath {
+	failure := m.cond.failure
+	infallible := op == disk.OpStat || op == disk.OpSeek || op == disk.OpReadlink || op == disk.OpOpen && path == rootPath
+	if failure == nil || infallible || failure.op != 0 && op != failure.op {
 		return disk.Fault{}
 	}
-	if c.failOp != anyOp && op != c.failOp || !strings.Contains(path, c.failPath) {
+	if failure.after > 0 {
+		failure.after--
 		return disk.Fault{}
 	}
-	c.failAfter--
-	if c.failAfter >= 0 {
+	m.cond.failure = nil
+	if failure.cutsPower {
+		m.KillAfter(0, func() { m.Disk.PowerCut(failure.chance) })
 		return disk.Fault{}
 	}
-	c.failing = false
 	m.allowExit("a disk error", m.w.Now())
 	m.w.counts.DiskErrors++
-	m.w.hit(c.failure)
 	errno, name := sys.EIO, "EIO"
-	if c.failOp == disk.OpWrite {
+	if failure.op == disk.OpWrite {
 		errno, name = disk.NoSpace, "ENOSPC"
 	}
-	m.w.log(m.Name, name, "disk "+op.String())
-	return disk.Fault{Errno: errno, Chance: c.chance}
+	m.w.log(m.Name, name, "disk "+op.String()+" of "+path)
+	return disk.Fault{Errno: errno, Chance: failure.chance}
 }
 
 // rootPath is opened by wazero itself when a process first queries its preopened directories. Errors are not injected
 // there, because wazero would panic before the process saw them.
 const rootPath = "."
-
-// A trigger kills a process a given number of host calls after it accesses a matching file.
-type trigger struct {
-	path  string  // substring of the file's path
-	op    disk.Op // operation to match, or anyOp
-	tears bool    // match only writes that can be torn
-	skip  int64   // number of matches to ignore before firing
-	calls int64
-	down  int64  // downtime after the kill
-	die   func() // optional; called when the process is killed
-	// instead, if set, is called immediately in place of killing the process.
-	instead func()
-	fault   *Fault // fault that set the trigger
-}
-
-const anyOp = disk.Op(0)
-
-// A target is a template for a trigger. skip and calls are upper bounds for the trigger's fields of the same names. For
-// a vote, calls covers either the whole update or the gap between its two records. For a log write, it covers little
-// more than the write, so that a power cut tears the write.
-type target struct {
-	path        string
-	op          disk.Op
-	skip, calls int64
-	tears       bool // match only writes that cross a sector boundary
-}
-
-// Targets of aimed kills and aimed power cuts. A kill preserves all written data, so it mainly targets votes and
-// multi-file updates. A power cut mainly targets log writes, which it can tear.
-var (
-	killTriggers = []target{
-		{path: stableFiles, op: anyOp, calls: 32},
-		{path: stableFiles, op: disk.OpSync, skip: 1, calls: 12},
-		{path: stableFiles, op: disk.OpSync, skip: 1, calls: 12},
-		{path: logFiles, op: disk.OpWrite, calls: 6},
-		{path: snapshotFiles, op: anyOp, calls: 24},
-		{path: stableFiles, op: disk.OpWrite, calls: 4},
-		{path: stableFiles, op: disk.OpWrite, skip: 2, calls: 4},
-	}
-	cutTriggers = []target{
-		{path: logFiles, op: disk.OpWrite, calls: 2, tears: true},
-		{path: logFiles, op: disk.OpWrite, calls: 2, tears: true},
-		{path: logFiles, op: disk.OpWrite, calls: 2, tears: true},
-		{path: logFiles, op: disk.OpWrite, calls: 2, tears: true},
-		{path: logFiles, op: disk.OpWrite, calls: 6},
-		{path: stableFiles, op: anyOp, calls: 32},
-		{path: snapshotFiles, op: anyOp, calls: 24},
-		{path: hintFile, op: disk.OpWrite, calls: 3},
-		{path: hintFile, op: disk.OpWrite, calls: 3},
-	}
-)
-
-// Path substrings that identify a member's stable store (term and vote), log and snapshots.
-const (
-	stableFiles   = "/stable/"
-	logFiles      = "/log/"
-	snapshotFiles = "/snapshots/"
-	// hintFile records how much of the log is durable. It must never overstate that amount.
-	hintFile = logFiles + "hint"
-)
-
-// checkTrigger fires the machine's trigger if the operation matches it.
-func (m *machine) checkTrigger(op disk.Op, path string) {
-	a := m.cond.trigger
-	if a == nil || !strings.Contains(path, a.path) || a.op != anyOp && op != a.op || a.tears && !m.Disk.Tears() {
-		return
-	}
-	a.skip--
-	if a.skip >= 0 {
-		return
-	}
-	m.cond.trigger = nil
-	switch {
-	case m.proc.KillPending():
-	case a.instead != nil:
-		a.instead()
-	default:
-		m.w.hit(a.fault)
-		m.cond.downUntil = m.w.Now() + a.down
-		m.KillAfter(a.calls, a.die)
-	}
-}
 
 // replacedWithin is the time allowed to replace a leader whose disk hangs while storing entries. It spans several of
 // the longest election timeouts.
@@ -215,4 +130,24 @@ func (p *process) watchHang() {
 			w.violate("%s: still the leader although its disk has been unresponsive for %v", m.Name, replacedWithin)
 		}
 	})
+}
+
+// isSegment reports whether file is a log segment. Segments are named after their first index, padded to 20 digits.
+func isSegment(file string) bool {
+	dir, name := path.Split(file)
+	return strings.HasSuffix(dir, "/raft/log/") && strings.Trim(name, "0123456789") == ""
+}
+
+// checkLogFailure checks that a member stops using its log after a failed write or sync. The history checkers would
+// notice a violation only after a well-timed power cut.
+func (p *process) checkLogFailure(op disk.Op, file string, errno sys.Errno) {
+	switch {
+	case op != disk.OpWrite && op != disk.OpSync, errno == 0 && p.logFailure == "", !isSegment(file):
+	case p.m.Name == drillName: // a drill opens the log again for each step
+	case p.logFailure != "":
+		p.m.w.violate("%s: kept using its log after %s failed", p.m.Name, p.logFailure)
+		p.logFailure = ""
+	default:
+		p.logFailure = "disk " + op.String() + " of " + file
+	}
 }

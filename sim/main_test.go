@@ -11,6 +11,7 @@ import (
 
 	"holdfast/sim/build"
 	"holdfast/sim/engine"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -60,11 +61,11 @@ const idleGuest = "\x00asm\x01\x00\x00\x00" +
 	"\x41\x00\x41\x30\x41\x01\x41\xd0\x00\x10\x00\x1a\x0b" // poll_oneoff(0, 48, 1, 80)
 
 // testWorld returns a world whose processes do nothing.
-func testWorld(t *testing.T, plan Plan) *world {
+func testWorld(t *testing.T, p plan.Plan) *world {
 	t.Helper()
 	runtime, err := engine.NewRuntime(t.Context(), "", []byte(idleGuest), []byte(idleGuest))
 	require.NoError(t, err)
-	w := newWorld(t.Context(), &Options{Runtime: runtime}, plan, nil)
+	w := newWorld(t.Context(), &Options{Runtime: runtime}, p, nil)
 	t.Cleanup(func() {
 		w.Close()
 		assert.NoError(t, runtime.Close(t.Context()))

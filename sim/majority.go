@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"holdfast/jepsen"
+	"holdfast/sim/fault"
 )
 
 // logChecker tracks the entries and configurations that members store, and checks Raft's commit rules.
@@ -38,7 +39,7 @@ func (lc *logChecker) notedStoring(p *process, text string) error {
 	lc.checkUndone(p, first)
 	p.storing = p.Now()
 	if p.m == lc.w.leader {
-		lc.w.membersStep(stepProposed, nil)
+		lc.w.onEvent(fault.Append, p.m)
 	}
 	if lc.holders == nil {
 		lc.holders = map[logEntry]uint64{}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"holdfast/sim/engine"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -14,7 +15,7 @@ import (
 // An entry must be stored by a majority before it is applied. An entry with the same index but a different term does
 // not count.
 func TestEntryNeedsMajorityBeforeApply(t *testing.T) {
-	w := testWorld(t, Plan{Nodes: 5})
+	w := testWorld(t, plan.Plan{Nodes: 5})
 	var members []*process
 	for range 5 {
 		members = append(members, reporter(w.add(&machine{Machine: engine.Machine{Name: "m"}})))

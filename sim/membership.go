@@ -12,6 +12,7 @@ import (
 	"holdfast/node"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
+	"holdfast/sim/fault"
 	"holdfast/sim/operator"
 )
 
@@ -52,7 +53,7 @@ func (w *world) notedTable(p *process, b []byte) error {
 	if t.LogIndex > w.table.LogIndex {
 		w.table = t
 		w.onTable()
-		w.membersStep(stepTable, nil)
+		w.onEvent(fault.MemberTable, p.m)
 	}
 	return nil
 }
@@ -60,6 +61,7 @@ func (w *world) notedTable(p *process, b []byte) error {
 // followTable provisions the machines to match the member table, as an operator would. A new member is started with an
 // empty disk. A removed member exits on its own.
 func (s *scenario) followTable() {
+	s.nemesis.tableChanged()
 	for _, m := range s.members {
 		i := slices.IndexFunc(s.w.table.Servers, func(one jepsen.MemberInfo) bool {
 			return one.Addr == fmt.Sprintf("%s:%d", memberIP(m.Index), peerPort)

@@ -5,7 +5,6 @@ package sim
 import (
 	"encoding/json"
 	"testing"
-	"time"
 
 	"holdfast/jepsen"
 	"holdfast/sim/operator"
@@ -19,7 +18,6 @@ func changing(t *testing.T) *nemesis {
 	n := foreignNemesis(t)
 	w := n.s.w
 	w.plan.Spares = 1
-	w.membersStep = n.membersStep
 	w.onTable = n.s.followTable
 	n.s.members[2].membership.outside = true
 	n.s.members[2].proc.Kill()
@@ -85,29 +83,4 @@ func TestAcknowledgedChangesAppearInMemberTable(t *testing.T) {
 	n.table(t, 5, map[int]string{0: "a"})
 	assert.Equal(t, 2, report(operator.Remove, "b"))
 	assert.Equal(t, 2, report(operator.Add, "b"), "it was there until it was removed")
-}
-
-// Only runs with spare machines change the membership, and they destroy a disk only to replace it.
-func TestMembershipChangesNeedSpareMachines(t *testing.T) {
-	with, total := 0, 1200
-	for seed := range uint64(total) {
-		o := Options{Seed: seed, Nodes: 3, Duration: 20 * time.Second}
-		p := Derive(o)
-		if p.Theme != "" {
-			total--
-		} else if p.Spares > 0 {
-			with++
-		}
-		for _, f := range Schedule(o, &p) {
-			k := faultKind(f.Kind)
-			assert.False(t, p.Spares > 0 && k.fixedMembers || p.Spares == 0 && k.changesMembers, "seed %d: %s",
-				seed, f.Kind)
-			require.NoError(t, f.check(&p))
-		}
-	}
-	assert.InDelta(t, total/costlyOneIn, with, float64(total)/20)
-	p := Derive(Options{Seed: 1, Nodes: 3, Duration: 20 * time.Second, Faults: []string{"add-member"}})
-	assert.Positive(t, p.Spares, "the fault needs one")
-	p = Derive(Options{Seed: 1, Nodes: MaxNodes, Duration: 20 * time.Second})
-	assert.Zero(t, p.Spares)
 }

@@ -2,92 +2,20 @@ package sim
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"holdfast/node"
+	"holdfast/sim/plan"
 )
 
 // In a mixed-version run, some members start on an earlier version of the guest and are upgraded in place at different
 // times. Each version must be able to read the other's files and messages.
-
-// Never is the value in Plan.Upgrades for a member that stays on the earlier version.
-const Never = -1
-
-// newShare is the percentage of members that start on the current version. keepShare is the percentage that are never
-// upgraded, in runs that allow this.
-const (
-	newShare  = 15
-	keepShare = 35
-)
 
 // Bounds on a member's downtime during an upgrade.
 const (
 	upgradeShortest = 20_000_000
 	upgradeLongest  = 1_000_000_000
 )
-
-// Draw numbers that distinguish the random choices about upgrades. Cluster-wide choices are keyed by machine 0.
-const (
-	drawUpgradeShare = iota
-	drawUpgradeAt
-	drawUpgradePause
-	drawUpgradeMember
-	drawUpgradeKeeps
-)
-
-// drawUpgrades chooses the upgrade times, all of which precede the closing fault. At least one member is upgraded. In
-// half of the runs, at least one is not, so that both versions must also interoperate during the quiet period.
-func drawUpgrades(d draws, p *Plan) []int64 {
-	who := d.between(forUpgrades, 0, drawUpgradeMember, 0, int64(p.Nodes))
-	keeps := int64(Never)
-	if n := d.between(forUpgrades, 0, drawUpgradeKeeps, 0, 2*int64(p.Nodes-1)); n < int64(p.Nodes-1) {
-		keeps = (who + 1 + n) % int64(p.Nodes)
-	}
-	out := make([]int64, p.Nodes)
-	for i := range out {
-		at := d.between(forUpgrades, uint64(i), drawUpgradeAt, firstFault, p.QuietAtNanos-closingLongest)
-		switch share := d.between(forUpgrades, uint64(i), drawUpgradeShare, 0, 100); {
-		case int64(i) == who:
-			out[i] = at
-		case int64(i) == keeps || keeps >= 0 && share < keepShare:
-			out[i] = Never
-		case share < 100-newShare:
-			out[i] = at
-		}
-	}
-	return out
-}
-
-// checkUpgrades returns an error if the upgrade times are invalid.
-func (p *Plan) checkUpgrades() error {
-	if n := len(p.Upgrades); n != 0 && n != p.Nodes {
-		return fmt.Errorf("%w: plan: got %d upgrades; expected none or one per member (%d)", ErrDecisions, n, p.Nodes)
-	}
-	for i, at := range p.Upgrades {
-		if at < Never || at > int64(MaxDuration) {
-			return fmt.Errorf("%w: plan: upgrades: %d is out of range for %s; expected %d to %d",
-				ErrDecisions, at, memberName(i), Never, int64(MaxDuration))
-		}
-	}
-	return nil
-}
-
-// Upgraded describes when each member is upgraded. It returns "" for a single-version run.
-func (p *Plan) Upgraded() string {
-	parts := make([]string, 0, len(p.Upgrades))
-	for i, at := range p.Upgrades {
-		when := "at " + time.Duration(at).String()
-		switch at {
-		case 0:
-			when = "before"
-		case Never:
-			when = "never"
-		}
-		parts = append(parts, memberName(i)+" "+when)
-	}
-	return strings.Join(parts, ", ")
-}
 
 // Mixed reports whether the plan has members of an earlier version.
 func (d *Decisions) Mixed() bool { return len(d.Plan.Upgrades) > 0 }
@@ -99,7 +27,7 @@ func (m *machine) earlier() bool {
 		return false
 	}
 	at := all[m.Index]
-	return at == Never || m.w.Now() < at
+	return at == plan.Never || m.w.Now() < at
 }
 
 // versionText returns a timeline suffix for the machine's next process, giving its version in a mixed-version run or
@@ -140,8 +68,8 @@ func upgradeMember(n *nemesis, m *machine) {
 	case w.Now() >= w.plan.QuietAtNanos: // no restarts during the quiet period
 	case w.Now() < n.noFaultsUntil:
 		w.At(n.noFaultsUntil, func() { upgradeMember(n, m) })
-	case n.member(&Fault{Member: m.Name}) != nil && m.proc.earlier:
-		down := w.draws.between(forUpgrades, uint64(m.Index), drawUpgradePause, upgradeShortest, upgradeLongest)
+	case m.running() && m.proc.earlier:
+		down := w.draws.between(forUpgrades, uint64(m.Index), 0, upgradeShortest, upgradeLongest)
 		down = min(down, w.plan.QuietAtNanos-w.Now())
 		m.cond.downUntil = w.Now() + down
 		m.KillAfter(0, nil)

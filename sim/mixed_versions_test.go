@@ -7,10 +7,10 @@ import (
 	"math"
 	"slices"
 	"testing"
-	"time"
 
 	"holdfast/jepsen"
 	"holdfast/sim/engine"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -27,54 +27,8 @@ var exitsImmediately = []byte("\x00asm\x01\x00\x00\x00")
 func mixedOptions(before []byte) Options {
 	o := toyOptions(6, "good")
 	o.Before = before
-	o.Decisions.Plan.Upgrades = []int64{5e9, Never, 0}
+	o.Decisions.Plan.Upgrades = []int64{5e9, plan.Never, 0}
 	return o
-}
-
-// Every mixed-version run upgrades a member early enough to matter. In half of the runs, another member is never
-// upgraded, and some members start on the current version. Single-version runs have no upgrades.
-func TestGeneratedUpgradesAreValid(t *testing.T) {
-	kept, fresh := 0, 0
-	for seed := range uint64(400) {
-		o := Options{
-			Seed:     seed,
-			Nodes:    MinNodes + int(seed)%(MaxNodes-MinNodes+1),
-			Duration: []time.Duration{MinDuration, time.Minute}[seed%2],
-		}
-		o.Pace = time.Second // disables themes, as an earlier version does
-		plain := Derive(o)
-		assert.Empty(t, plain.Upgrades)
-		o.Before = exitsImmediately
-		p := Derive(o)
-		require.NoError(t, p.check())
-		require.Len(t, p.Upgrades, o.Nodes)
-		assert.True(t, slices.ContainsFunc(p.Upgrades, func(at int64) bool { return at > 0 }), "seed %d", seed)
-		for _, at := range p.Upgrades {
-			assert.True(t, at <= 0 || at >= firstFault && at < max(p.QuietAtNanos-closingLongest, firstFault+1),
-				"seed %d: %d", seed, at)
-		}
-		if slices.Contains(p.Upgrades, Never) {
-			kept++
-		}
-		if slices.Contains(p.Upgrades, 0) {
-			fresh++
-		}
-		// Mixed-version runs have no reduced limits, quota, membership changes, restores, users or v3 workloads.
-		p.Upgrades = nil
-		plain.Limits = nil
-		plain.Spares = 0
-		plain.Restores = false
-		plain.Backups = false
-		plain.Knobs.QuotaBytes = 0
-		plain.Knobs.RetentionTime = 0
-		plain.Knobs.RetentionRevisions = 0
-		plain.Workloads = slices.DeleteFunc(plain.Workloads, func(w Work) bool {
-			return w.Name == "access" || jepsen.IsV3(w.Name)
-		})
-		assert.Equal(t, plain, p, "all else is drawn as without it")
-	}
-	assert.InDelta(t, 200, kept, 40)
-	assert.Greater(t, fresh, 100)
 }
 
 // A member is upgraded on schedule and keeps its disk. The log records both modules and reproduces the run.
@@ -129,7 +83,7 @@ func TestUpgradedMemberKeepsDiskAndRunReplays(t *testing.T) {
 // Only members on the earlier version run the earlier module.
 func TestOldMembersRunOldModule(t *testing.T) {
 	o := mixedOptions(exitsImmediately)
-	o.Decisions.Plan.Upgrades = []int64{0, 0, Never}
+	o.Decisions.Plan.Upgrades = []int64{0, 0, plan.Never}
 	rep, err := Run(t.Context(), o)
 	require.NoError(t, err)
 	assert.Equal(t, VerdictCrash, rep.Verdict)
@@ -153,13 +107,11 @@ func TestInvalidUpgradesAreRejected(t *testing.T) {
 	for want, upgrades := range map[string][]int64{
 		"got 2 upgrades; expected none or one per member (3)": {0, 0},
 		"upgrades: -2 is out of range for m2":                 {0, -2, 0},
-		"upgrades: 86400000000001 is out of range for m3":     {0, 0, int64(MaxDuration) + 1},
+		"upgrades: 86400000000001 is out of range for m3":     {0, 0, int64(plan.MaxDuration) + 1},
 	} {
 		p := drawn(1, 3).Plan
 		p.Upgrades = upgrades
-		err := p.check()
-		require.ErrorIs(t, err, ErrDecisions)
-		assert.ErrorContains(t, err, want)
+		assert.ErrorContains(t, p.Check(), want)
 	}
 }
 
@@ -167,7 +119,7 @@ func TestInvalidUpgradesAreRejected(t *testing.T) {
 func TestUpgradeIsPostponedAfterWipe(t *testing.T) {
 	n := testNemesis(t)
 	w := n.s.w
-	w.plan.Upgrades = []int64{2e9, 1, Never}
+	w.plan.Upgrades = []int64{2e9, 1, plan.Never}
 	for _, m := range n.s.members[:2] {
 		m.proc.earlier = true
 	}
@@ -200,7 +152,7 @@ func TestMixedVersionCoverageProbesAreCounted(t *testing.T) {
 	}
 	n := testNemesis(t)
 	w, m := n.s.w, n.s.members
-	w.plan.Upgrades = []int64{10, Never, 0}
+	w.plan.Upgrades = []int64{10, plan.Never, 0}
 	m[0].Incarnation = 0
 	m[1].Incarnation = 0
 	old := begin(m[0], 0)

@@ -3,442 +3,338 @@ package sim
 import (
 	"cmp"
 	"fmt"
-	"math/bits"
 	"slices"
-	"strings"
+	"sync"
 	"time"
 
 	"holdfast/jepsen"
 	"holdfast/sim/disk"
+	"holdfast/sim/fault"
 )
 
-// nemesis injects the scheduled faults and records their targets. It is named after Jepsen's fault injector.
+// nemesis waits for the trigger of each fault, selects its targets, and injects and heals it. It is named after Jepsen's
+// fault injector.
 type nemesis struct {
 	links
-	s        *scenario
-	injected []Fault // faults in injection order, with their actual targets
-	// undo maps the ID of each active fault to the function that heals it.
-	undo map[int]func()
-	// healedAt is when all faults were last healed in order to test one fault in isolation.
+	s *scenario
+	// followUps maps the ID of a fault to the faults that wait for it.
+	followUps map[int][]fault.Fault
+	waiters   []*waiter
+	// active holds the faults that have not ended yet, in injection order.
+	active []*injection
+	// healedAt is when the last fault ended that could have prevented an election.
 	healedAt int64
 	// noFaultsUntil suppresses faults while a wiped member queries its peers for its identity.
 	noFaultsUntil int64
-	// lastSetter is the ID of the fault that last changed a setting (see kind.exclusive).
-	lastSetter map[setting]int
 	// destroyed counts the members whose disks were destroyed.
 	destroyed int
 	// strayed is set while the configuration contains a clone's address. See endAcceptedClone.
 	strayed bool
-	changes []*memberChange // membership changes in progress
-	// restoreFault is the ID of the fault that is waiting for a restore, or 0.
-	restoreFault int
 	// inTable holds the IDs in the member table, and voters holds the voter IDs in the last committed configuration.
 	// tableTerm is the term of the last table change; it is reset to 0 when a leader stores the next configuration.
 	inTable, voters []string
 	tableTerm       uint64
 }
 
+// injection is a fault that is being applied to one machine.
+type injection struct {
+	fault.Fault
+	spec         fault.Spec
+	target, peer *machine
+	// ends is the time at which the fault is healed. An action may postpone it.
+	ends int64
+	// chance is the source of the choices that the fault leaves open.
+	chance disk.Chance
+	undo   func() // may be nil
+	record int    // index into Recording.Faults
+}
+
+// An action applies a fault. It returns a sentence that describes the effect, or "" if the fault is not applicable, and
+// optionally a function that heals the fault.
+type action func(n *nemesis, f *injection) (effect string, undo func())
+
+// actionOf returns the implementation of an action.
+func actionOf(name fault.Action) action {
+	return map[fault.Action]action{
+		fault.Partition:        partition,
+		fault.Clog:             clog,
+		fault.SlowLink:         slowLink,
+		fault.LossyLink:        lossyLink,
+		fault.FlakyLink:        flakyLink,
+		fault.Reset:            reset,
+		fault.DNSOutage:        dnsOutage,
+		fault.Kill:             ifRunning(kill),
+		fault.PowerCut:         ifRunning(powerCut),
+		fault.Stop:             ifRunning(stop),
+		fault.Pause:            ifRunning(pause),
+		fault.SlowProcess:      slowProcess,
+		fault.SlowDisk:         slowDisk,
+		fault.HungDisk:         ifRunning(hungDisk),
+		fault.DiskError:        diskError,
+		fault.FullDisk:         ifRunning(fullDisk),
+		fault.DamageDisk:       ifRunning(damageDisk),
+		fault.ClockRate:        clockRate,
+		fault.ClockStall:       clockStall,
+		fault.ClockStep:        clockStep,
+		fault.StaleLeader:      ifRunning(staleLeader),
+		fault.ShortLeaderships: shortLeaderships,
+		fault.Impostor:         ifRunning(impostor),
+		fault.TransferLeader:   transferLeader,
+		fault.ChangeMembers:    changeMembers,
+		fault.Procedure:        procedure,
+		fault.Recover:          recoverCopy,
+	}[name]
+}
+
+// ifRunning makes an action apply only to a target that is running.
+func ifRunning(apply action) action {
+	return func(n *nemesis, f *injection) (string, func()) {
+		if !f.target.running() {
+			return "", nil
+		}
+		return apply(n, f)
+	}
+}
+
 // newNemesis schedules the faults. Simultaneous faults are injected in ID order, so that a replay does not depend on
 // their order in the decision log.
-func newNemesis(s *scenario, faults []Fault) *nemesis {
+func newNemesis(s *scenario, faults []fault.Fault) *nemesis {
 	n := &nemesis{
-		s:          s,
-		undo:       map[int]func(){},
-		links:      links{s: s, cuts: map[[2]int]int{}, clogs: map[[2]int]int{}},
-		lastSetter: map[setting]int{},
+		s:         s,
+		links:     links{s: s, cuts: map[[2]int]int{}, clogs: map[[2]int]int{}},
+		followUps: map[int][]fault.Fault{},
 	}
-	for _, f := range slices.SortedFunc(slices.Values(faults), func(a, b Fault) int { return cmp.Compare(a.ID, b.ID) }) {
-		s.w.At(f.At, func() { n.inject(f) })
+	scheduled := map[int]bool{}
+	for _, f := range slices.SortedFunc(slices.Values(faults), func(a, b fault.Fault) int { return cmp.Compare(a.ID, b.ID) }) {
+		scheduled[f.ID] = true
+		if after := f.Trigger.After; scheduled[after] {
+			n.followUps[after] = append(n.followUps[after], f)
+		} else {
+			s.w.At(int64(f.Trigger.At), func() { n.arm(f, nil) })
+		}
 	}
 	return n
 }
 
-// onlyHung reports whether all members are running and m's hung disk has been the only fault since shortly before the
-// given time.
-func (n *nemesis) onlyHung(m *machine, since int64) bool {
-	for _, c := range slices.Backward(n.s.w.reported) {
-		if c.Member != m.Name {
-			continue
-		}
-		if voters := slices.DeleteFunc(slices.Clone(c.Servers), func(s jepsen.MemberInfo) bool {
-			return !s.Votes
-		}); len(voters) < MinNodes {
-			return false // no election is possible without this member
-		}
-		break
+// arm injects a fault as soon as its time has come and its event has occurred. previous is the target of the fault that
+// it follows, if any.
+func (n *nemesis) arm(f fault.Fault, previous *machine) {
+	w := n.s.w
+	trigger := f.Trigger
+	until := min(cmp.Or(int64(trigger.Until), w.plan.QuietAtNanos), w.plan.QuietAtNanos)
+	inject := func(source *machine) { n.inject(f, source, previous) }
+	switch {
+	case w.Now() < int64(trigger.At):
+		w.At(int64(trigger.At), func() { n.arm(f, previous) })
+	case w.Now() >= until:
+	case trigger.Event == "":
+		inject(nil)
+	case trigger.Event == fault.Healthy && !n.healthy(), trigger.Event == fault.Settled && !n.settled():
+		w.At(w.Now()+statePollInterval, func() { n.arm(f, previous) })
+	case trigger.Event == fault.Healthy, trigger.Event == fault.Settled:
+		inject(nil)
+	default:
+		n.waiters = append(n.waiters, &waiter{event: trigger.Event, skip: trigger.Skip, until: until, notify: inject})
 	}
-	since -= int64(time.Second)
-	return len(n.s.w.plan.Upgrades) == 0 && len(n.changes) == 0 &&
-		!slices.ContainsFunc(n.injected, func(f Fault) bool {
-			hangs := strings.HasPrefix(f.Kind, "hung-") // a blocked fsync outlasts its fault
-			switch {
-			case f.At+f.For < since, f.Kind == "hung-disk" && f.Member == m.Name,
-				f.Kind == "hung-leader" && f.At == n.healedAt:
-				return false
-			default:
-				return hangs || f.At > n.healedAt || since < n.healedAt
-			}
-		}) &&
-		!slices.ContainsFunc(n.s.members, func(other *machine) bool { return other.proc == nil || other.absent() })
 }
 
-// setting identifies a setting that only one fault can override at a time.
-type setting struct{ kind, member, other string }
+// statePollInterval is the interval at which a fault checks for the state that it waits for.
+const statePollInterval = int64(50 * time.Millisecond)
 
-// inject injects a fault, if possible, and schedules its end.
-func (n *nemesis) inject(f Fault) { n.attempt(f, f.At) }
+// A waiter is notified of one occurrence of an event, unless its deadline passes first.
+type waiter struct {
+	event  fault.Event
+	skip   int64 // occurrences to ignore
+	until  int64
+	notify func(source *machine)
+}
 
-// attempt injects a fault that was originally due at time first. A destructive fault is postponed until the cluster can
-// tolerate it. The decision log records the original time, so that a replay repeats the postponement.
-func (n *nemesis) attempt(f Fault, first int64) {
+// occurred passes an event to the oldest waiter only, so that faults that wait for a rare event do not all coincide. It
+// is usually called in the middle of a process's turn.
+func (n *nemesis) occurred(event fault.Event, source *machine) {
+	if len(n.waiters) == 0 || source.mayExit || !source.running() || source.isForeign() {
+		return
+	}
+	now := n.s.w.Now()
+	n.waiters = slices.DeleteFunc(n.waiters, func(w *waiter) bool { return w.until <= now })
+	i := slices.IndexFunc(n.waiters, func(w *waiter) bool { return w.event == event })
+	if i < 0 {
+		return
+	}
+	oldest := n.waiters[i]
+	if oldest.skip > 0 {
+		oldest.skip--
+		return
+	}
+	n.waiters = slices.Delete(n.waiters, i, i+1)
+	oldest.notify(source)
+}
+
+// inject applies a fault to its targets and arms its follow-ups.
+func (n *nemesis) inject(f fault.Fault, source, previous *machine) {
 	w := n.s.w
-	k := faultKind(f.Kind)
-	if f.Leader && w.leader != nil {
-		f.Member = w.leader.Name
-		if f.Other == f.Member {
-			f.Other = memberName((w.leader.Index + 1) % w.plan.machines())
+	applyToTargets := func() {
+		var affected *machine
+		for _, m := range n.s.targets(f.Target, source, previous) {
+			if applied := n.apply(f, m); applied != nil {
+				affected = applied.target
+			}
+		}
+		if affected == nil {
+			return
+		}
+		for _, followUp := range n.followUps[f.ID] {
+			n.arm(followUp, affected)
 		}
 	}
-	if k.destroys && !n.mayDestroy() {
-		if w.plan.QuietAtNanos-f.At < destroyLast {
-			n.s.heal() // heal the cluster, or the fault could not be injected before the quiet period
-		}
-		f.At += destroyRetry
-		if f.At+f.For < w.plan.QuietAtNanos {
-			w.At(f.At, func() { n.attempt(f, first) }) // retry until the cluster can tolerate losing a member
-		} else {
-			n.record(f, first) // abandoned, but recorded because it may have healed other faults
-		}
+	if spec, _ := fault.Lookup(f.Action); spec.Instant {
+		applyToTargets()
 		return
 	}
-	f.Leader = false
-	n.record(f, first)
-	if w.Now() < n.noFaultsUntil {
-		return
+	// Other actions may start and kill processes, which is not possible during a turn.
+	w.At(w.Now(), applyToTargets)
+}
+
+// apply applies a fault to one machine and schedules its end. It returns nil if the fault is not applicable.
+func (n *nemesis) apply(scheduled fault.Fault, target *machine) *injection {
+	w := n.s.w
+	if w.Now() < n.noFaultsUntil || w.Now() >= w.plan.QuietAtNanos {
+		return nil
 	}
-	detail, undo := k.inject(n, &f)
-	w.recording.recordInjection(f, detail)
-	if detail == "" {
-		return // the fault was not applicable
+	spec, _ := fault.Lookup(scheduled.Action)
+	f := &injection{
+		Fault:  scheduled,
+		spec:   spec,
+		target: target,
+		peer:   cmp.Or(n.s.find(scheduled.Target.Peer, isPresent, target), target),
+		ends:   min(w.Now()+int64(scheduled.For), w.plan.QuietAtNanos),
+		chance: func(i uint64) uint64 { return w.draws.at(forFault, life(target.Index, scheduled.ID), i) },
 	}
-	if !k.armed {
-		w.hit(&f)
+	f.For = time.Duration(f.ends - w.Now())
+	if i := slices.IndexFunc(n.active, f.overrides); i >= 0 {
+		n.end(n.active[i])
 	}
-	w.log(f.Member, f.Kind, detail+" "+f.String())
-	if undo == nil {
-		return
+	effect, undo := actionOf(f.Action)(n, f)
+	if effect == "" {
+		return nil
 	}
-	n.undo[f.ID] = undo
-	if k.exclusive != notExclusive {
-		n.undo[f.ID] = n.undoUnlessReplaced(&f, k.exclusive, undo)
+	if f.Trigger.Event != "" {
+		effect += fmt.Sprintf(" (trigger: %s)", f.Trigger.Event)
 	}
-	w.At(f.At+f.For, func() { n.end(&f) })
+	f.undo = undo
+	f.record = w.recording.injected(f, effect, w.Now())
+	n.active = append(n.active, f)
+	w.counts.fault(f.Action)
+	w.log(f.target.Name, string(f.Action), fmt.Sprintf("%s #%d for %v", effect, f.ID, f.For.Round(time.Millisecond)))
+	w.At(f.ends, func() { n.end(f) })
+	return f
+}
+
+// overrides reports whether f replaces an earlier fault.
+func (f *injection) overrides(earlier *injection) bool {
+	return f.spec.Exclusive && f.Action == earlier.Action && f.target == earlier.target
 }
 
 // end heals a fault if it is still active.
-func (n *nemesis) end(f *Fault) {
-	if undo, w := n.undo[f.ID], n.s.w; undo != nil {
-		delete(n.undo, f.ID)
-		w.log(f.Member, "heal", fmt.Sprintf("%s #%d", f.Kind, f.ID))
-		w.recording.healed(f.ID, w.Now())
-		undo()
+func (n *nemesis) end(f *injection) {
+	i := slices.Index(n.active, f)
+	if i < 0 {
+		return
 	}
-}
-
-// record adds a fault to the decision log with its original start time.
-func (n *nemesis) record(f Fault, first int64) {
-	f.At = first
-	f.Leader = false
-	n.injected = append(n.injected, f)
-}
-
-// undoUnlessReplaced returns an undo function that does nothing if a later fault has changed the
-// same setting.
-func (n *nemesis) undoUnlessReplaced(f *Fault, of scope, undo func()) func() {
-	what := setting{kind: f.Kind, member: f.Member}
-	if of == perLink {
-		what.other = f.Other
+	w := n.s.w
+	n.active = slices.Delete(n.active, i, i+1)
+	if f.mayPreventElection() {
+		n.healedAt = w.Now()
 	}
-	n.lastSetter[what] = f.ID
-	return func() {
-		if n.lastSetter[what] == f.ID {
-			undo()
-		}
+	w.recording.healed(f.record, w.Now())
+	if f.undo != nil {
+		w.log(f.target.Name, "heal", fmt.Sprintf("%s #%d", f.Action, f.ID))
+		f.undo()
 	}
 }
 
 // healAll heals all active faults in injection order.
 func (n *nemesis) healAll() {
-	for i := range n.injected {
-		id := n.injected[i].ID
-		if undo := n.undo[id]; undo != nil {
-			delete(n.undo, id)
-			n.s.w.recording.healed(id, n.s.w.Now())
-			undo()
-		}
+	for len(n.active) > 0 {
+		n.end(n.active[0])
 	}
 }
 
-// member returns the fault's target machine, or nil if its process is down or about to be killed, or its disk is
-// destroyed.
-func (n *nemesis) member(f *Fault) *machine {
-	m := n.machine(f.Member)
-	if m == nil || m.proc == nil || m.proc.KillPending() || m.cond.destroyed != "" {
-		return nil
-	}
-	return m
+// until schedules undo for the given time, and returns a function that runs it early. undo runs only once.
+func (n *nemesis) until(at int64, undo func()) func() {
+	once := sync.OnceFunc(undo)
+	n.s.w.At(at, once)
+	return once
 }
 
-func (n *nemesis) machine(name string) *machine {
-	for _, m := range n.s.members {
-		if m.Name == name {
-			return m
-		}
-	}
-	return nil
-}
-
-// chance returns a source of 64-bit random numbers for a fault.
-func (n *nemesis) chance(f *Fault) disk.Chance {
-	d := n.s.w.draws
-	id := uint64(f.ID)
-	return func(n uint64) uint64 { return d.at(forFault, id, n) }
-}
-
-// kill kills a process after f.N more host calls.
-func (n *nemesis) kill(f *Fault) (string, func()) {
-	m := n.member(f)
-	if m == nil {
-		return "", nil
-	}
-	m.cond.downUntil = n.s.w.Now() + f.For
-	m.KillAfter(f.N, nil)
-	return fmt.Sprintf("after %d more host calls", f.N), nil
-}
-
-// powerCut cuts the machine's power, which loses unsynced data.
-func (n *nemesis) powerCut(f *Fault) (string, func()) {
-	m := n.member(f)
-	if m == nil {
-		return "", nil
-	}
-	n.cutPower(m, f, f.For)
-	return fmt.Sprintf("after %d more host calls", f.N), nil
-}
-
-func (n *nemesis) cutPower(m *machine, f *Fault, down int64) {
-	m.cond.downUntil = n.s.w.Now() + down
-	chance := n.chance(f)
-	m.KillAfter(f.N, func() { m.powerCut(chance) })
-}
-
-// triggeredKill kills a process when it accesses a certain kind of file. Randomly timed kills rarely fall between two
-// related writes.
-func (n *nemesis) triggeredKill(f *Fault) (string, func()) { return n.setTrigger(f, killTriggers, nil) }
-
-func (n *nemesis) triggeredPowerCut(f *Fault) (string, func()) {
-	chance := n.chance(f)
-	return n.setTrigger(f, cutTriggers, func(m *machine) { m.powerCut(chance) })
-}
-
-// setTrigger sets one of the given triggers on the fault's target. The trigger stays set beyond the fault's duration,
-// because the most important files are written only during elections, which are rare.
-func (n *nemesis) setTrigger(f *Fault, triggers []target, and func(*machine)) (string, func()) {
-	m := n.member(f)
-	if m == nil {
-		return "", nil
-	}
-	at := triggers[f.N%256%int64(len(triggers))]
-	if at.path == logFiles && m == n.s.w.leader {
-		// Prefer a follower: the other members can still commit its torn entries, which exercises log repair.
-		if other := n.machine(f.Other); other.proc != nil && !other.proc.KillPending() && other.cond.destroyed == "" {
-			m = other
-			f.Member, f.Other = f.Other, f.Member
-		}
-	}
-	a := &trigger{
-		path:  at.path,
-		op:    at.op,
-		tears: at.tears,
-		calls: (f.N >> 8) % at.calls,
-		skip:  (f.N >> 8) / at.calls % (at.skip + 1),
-		down:  f.For,
-		fault: f,
-	}
-	if and != nil {
-		a.die = func() { and(m) }
-	}
-	m.cond.trigger = a
-	return fmt.Sprintf("%d host calls after accessing %s", a.calls, a.path), nil
-}
-
-// voteKill forces an election by isolating the leader, and kills another member shortly after it persists its vote.
-func (n *nemesis) voteKill(f *Fault) (string, func()) {
-	voter := n.member(&Fault{Member: f.Other})
-	if voter == nil {
-		return "", nil
-	}
-	a := &trigger{path: stableFiles, op: disk.OpSync, skip: 1, calls: f.N / 2, down: f.For / 4, fault: f}
-	if f.N%2 == 1 {
-		chance := n.chance(f)
-		a.die = func() { voter.powerCut(chance) }
-	}
-	voter.cond.trigger = a
-	_, heal := n.isolate(f)
-	return fmt.Sprintf("from all other members, and %s crashes %d host calls after voting", voter.Name, a.calls), heal
-}
-
-// blackout cuts the power to all members. They restart at different times.
-func (n *nemesis) blackout(f *Fault) (string, func()) {
-	d := n.s.w.draws
-	for i, m := range n.s.members {
-		if m.proc == nil || m.proc.KillPending() {
-			if m.cond.destroyed == "" { // a member that is down stays down
-				m.cond.downUntil = max(m.cond.downUntil, n.s.w.Now()+1)
-			}
-			continue
-		}
-		one := *f
-		one.ID = blackoutID + f.ID*MaxNodes + i
-		n.cutPower(m, &one, d.between(forFault, uint64(one.ID), ^uint64(0), f.For/2, f.For+1))
-	}
-	return "all members", nil
-}
-
-// blackoutID is the base of the per-member fault IDs that seed a blackout's random choices. It exceeds all other fault
-// IDs, and is smaller on 32-bit platforms.
-const blackoutID = 1 << min(40, bits.UintSize-2)
-
-// pause suspends a process temporarily, like SIGSTOP.
-func (n *nemesis) pause(f *Fault) (string, func()) {
-	m := n.member(f)
-	if m == nil {
-		return "", nil
-	}
-	m.PausedUntil = max(m.PausedUntil, n.s.w.Now()+f.For)
-	return "process paused", nil
-}
-
-func (n *nemesis) slowProcess(f *Fault) (string, func()) {
-	m := n.member(f)
-	if m == nil {
-		return "", nil
-	}
-	m.LagNanos = f.N * 1000
-	n.s.w.starvations = append(n.s.w.starvations, jepsen.Stall{From: n.s.w.Now(), To: n.s.w.Now() + f.For})
-	return fmt.Sprintf("each turn delayed by %v", time.Duration(m.LagNanos)), func() { m.LagNanos = 0 }
-}
-
-// slowStart kills a follower, restarts it before the leader notices, and slows it down as if its caches were cold.
-// Requests and missed entries pile up in the meantime. The leader is never targeted, because an election would make the
-// queued requests obsolete.
-func (n *nemesis) slowStart(f *Fault) (string, func()) {
-	m := n.follower(f)
-	if m == nil {
-		return "", nil
-	}
-	m.cond.downUntil = n.s.w.Now() + slowStartDown
-	m.LagNanos = f.N * 1000
-	m.KillAfter(0, nil)
-	return fmt.Sprintf("killed and restarted immediately, then each turn delayed by %v",
-		time.Duration(m.LagNanos)), func() { m.LagNanos = 0 }
-}
-
-// slowReplay is like slowStart, but slows the follower down only once it replays its log. Requests are held back until
-// then, so that they find a state that is older than the state before the crash.
-func (n *nemesis) slowReplay(f *Fault) (string, func()) {
-	m := n.follower(f)
-	if m == nil || m.cond.onApply != nil {
-		return "", nil
-	}
-	m.cond.downUntil = n.s.w.Now() + slowStartDown
-	m.KillAfter(0, nil)
-	crashed := m.proc
-	release := n.until(f.At+f.For, n.clogged(n.s.client, m))
-	m.cond.onApply = func() {
-		if m.proc != crashed {
-			m.cond.onApply = nil
-			m.LagNanos = f.N * 1000
-			n.s.w.At(n.s.w.Now(), release)
-		}
-	}
-	return fmt.Sprintf("killed and restarted immediately, then each turn of its log replay delayed by %v",
-			time.Duration(f.N)*time.Microsecond), func() {
-			m.cond.onApply = nil
-			m.LagNanos = 0
-			release()
-		}
-}
-
-// follower is like member, but first redirects a fault that targets the leader to another member.
-func (n *nemesis) follower(f *Fault) *machine {
-	if m := n.member(f); m != nil && m == n.s.w.leader {
-		f.Member, f.Other = f.Other, f.Member
-		f.Leader = false
-	}
-	return n.member(f)
-}
-
-// longDowntime keeps a follower down long enough for the leader's retries to back off. The leader is never targeted,
-// because a new leader would reset the backoff.
-func (n *nemesis) longDowntime(f *Fault) (string, func()) {
-	if n.follower(f) == nil {
-		return "", nil
-	}
-	return n.kill(f)
-}
-
-// slowStartDown is the downtime of the process in slowStart.
-const slowStartDown = int64(50 * time.Millisecond)
-
-func (n *nemesis) slowDisk(f *Fault) (string, func()) {
-	m := n.member(f)
-	if m == nil {
-		return "", nil
-	}
-	m.cond.syncFactor = f.N
-	return fmt.Sprintf("fsync takes %d times longer", f.N), func() { m.cond.syncFactor = 0 }
-}
-
-// hungDisk blocks fsync for the duration of the fault. The member must not exit because of it.
-func (n *nemesis) hungDisk(f *Fault) (string, func()) {
-	m := n.member(f)
-	if m == nil {
-		return "", nil
-	}
-	m.cond.hungUntil = n.s.w.Now() + f.For
-	return "fsync blocks", nil
-}
-
-// hungFollowers blocks fsync on one follower or on all of them. Forwarded writes then stay in flight, until they time
-// out or the leader steps down, and most of them are committed afterwards.
-func hungFollowers(n *nemesis, f *Fault) (string, func()) {
-	detail := ""
-	for _, m := range n.s.members {
-		if m != n.s.w.leader && (f.N > 0 || detail == "") && n.member(&Fault{Member: m.Name}) != nil {
-			m.cond.hungUntil = max(m.cond.hungUntil, n.s.w.Now()+f.For)
-			detail = cmp.Or(detail, "fsync blocks on") + " " + m.Name
-		}
-	}
-	return detail, nil
-}
-
-// hungLeader heals all other faults, so that nothing prevents an election, and hangs the leader's disk shortly
-// afterward.
-func (n *nemesis) hungLeader(f *Fault) (string, func()) {
+// healthy reports whether the cluster has a leader, and all of its members are running, undisrupted and in the cluster.
+func (n *nemesis) healthy() bool {
 	w := n.s.w
-	n.s.heal()
-	n.healedAt = w.Now()
-	ends := w.Now() + f.For
-	over := false
-	w.At(w.Now()+healedBefore, func() {
-		if w.leader != nil && !over {
-			w.leader.cond.hungUntil = ends
-			w.log(w.leader.Name, "hung", "fsync blocks")
-		}
-	})
-	return "all other faults are healed, and the leader's disk hangs shortly afterward", func() { over = true }
+	disrupts := func(f *injection) bool { return f.spec.Class == fault.Disruption }
+	unavailable := func(m *machine) bool {
+		starting := w.applied > 0 && w.lastApplied(m) == 0
+		return !m.absent() && (!m.running() || starting || m.cond.stopRequested > 0 || m.ClockStalled() || m.isForeign())
+	}
+	return w.leader != nil && !n.strayed && n.s.idle(len(n.s.operators)) &&
+		!slices.ContainsFunc(n.active, disrupts) && !slices.ContainsFunc(n.s.members, unavailable)
 }
 
-// healedBefore is the time allowed for an election before the leader's disk hangs.
-const healedBefore = int64(1500 * time.Millisecond)
+// settled reports whether a procedure can start.
+func (n *nemesis) settled() bool { return n.s.w.formation != nil && n.s.w.formation.settled() }
+
+func (f *injection) mayPreventElection() bool {
+	return f.Action != fault.ClockStep && f.Action != fault.ClockRate && f.Action != fault.Recover
+}
+
+// onlyHung reports whether all members are running and m's hung disk has been the only fault since shortly before the
+// given time.
+func (n *nemesis) onlyHung(m *machine, since int64) bool {
+	const minVoters = 3 // with fewer, no election is possible without m
+	otherFault := func(f *injection) bool {
+		return f.mayPreventElection() && (f.Action != fault.HungDisk || f.target != m)
+	}
+	down := func(other *machine) bool { return other.proc == nil || other.absent() }
+	return len(n.voters) >= minVoters && len(n.s.w.plan.Upgrades) == 0 && !n.strayed && n.s.idle(len(n.s.operators)) &&
+		n.healedAt <= since-int64(time.Second) &&
+		!slices.ContainsFunc(n.active, otherFault) && !slices.ContainsFunc(n.s.members, down)
+}
+
+// tableChanged is called when a change of the member table is first applied.
+func (n *nemesis) tableChanged() {
+	w := n.s.w
+	if ids := idsOf(w.table.Servers); !slices.Equal(ids, n.inTable) {
+		n.inTable = ids
+		n.tableTerm = w.highestTerm()
+	}
+}
+
+// configurationChanged is called when the leader stores a configuration, and when a configuration is first applied.
+func (n *nemesis) configurationChanged(source *machine, c *jepsen.Configuration) {
+	w := n.s.w
+	if c.Stage != jepsen.Applied {
+		if n.tableTerm > 0 && c.Term > n.tableTerm {
+			w.reached(probeCompletedByNext)
+		}
+		n.tableTerm = 0
+		endAcceptedClone(n, c)
+		n.occurred(fault.ConfigurationStored, source)
+		return
+	}
+	for _, s := range c.Servers {
+		if s.Votes && !slices.Contains(n.voters, s.ID) && len(n.voters) > 0 && n.partitioned() {
+			w.reached(probePromotedCut)
+		}
+	}
+	n.voters = idsOf(slices.DeleteFunc(slices.Clone(c.Servers), func(s jepsen.MemberInfo) bool { return !s.Votes }))
+	n.occurred(fault.ConfigurationCommitted, source)
+}
+
+func (n *nemesis) isVoter(m *machine) bool { return slices.Contains(n.voters, m.membership.id) }
+
+func idsOf(servers []jepsen.MemberInfo) []string {
+	ids := make([]string, len(servers))
+	for i, s := range servers {
+		ids[i] = s.ID
+	}
+	return ids
+}

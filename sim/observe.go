@@ -9,6 +9,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/node"
+	"holdfast/sim/fault"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/limits"
 )
@@ -80,6 +81,7 @@ func (w *world) notedRole(p *process, text string) error {
 		}
 		w.leader = p.m
 		w.counts.Leaders++
+		w.onEvent(fault.Elected, p.m)
 	case w.leader == p.m:
 		w.leader = nil
 	}
@@ -122,20 +124,20 @@ func (w *world) notedCommit(p *process, b []byte) error {
 	}
 	if c.Restored {
 		p.m.configurations.restored(c.LogIndex, c.Life)
+		w.onEvent(fault.Install, p.m)
 	} else {
 		w.configurations.commits(c.Term)
-		if notify := p.m.cond.onApply; notify != nil {
-			notify()
+		if !p.applied && p.m.Incarnation > 1 {
+			w.onEvent(fault.Replay, p.m)
 		}
+		p.applied = true
 	}
 	if c.LogIndex > w.applied {
 		if !c.Restored && w.formation == nil {
 			w.checkMajority(p, logEntry{index: c.LogIndex, term: c.Term})
 		}
 		w.applied = c.LogIndex
-		for _, one := range w.applying {
-			one.notify()
-		}
+		w.onEvent(fault.Commit, p.m)
 	}
 	if c.Restored {
 		w.timeline.line(p.Now(), p.m.Name, "restored",
@@ -154,7 +156,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		}
 		w.timeline.line(p.Now(), p.m.Name, "archive",
 			fmt.Sprintf("%s X-Etcd-Index %d, at index %d", what, a.Swapped.From, a.Swapped.Index))
-		w.onRestore(restoreApplied, p.m)
+		w.onEvent(fault.RestoreApplied, p.m)
 	}
 	w.mixedCommit(p, c.Restored)
 	return nil
@@ -171,10 +173,10 @@ func (w *world) notedAccess(p *process, b []byte) error {
 	if !slices.ContainsFunc(w.access, func(known jepsen.Access) bool { return known.Is.Revision >= a.Is.Revision }) {
 		w.timeline.line(p.Now(), p.m.Name, "auth", a.Summary())
 	}
-	if p.m.cond.onRevoke != nil && slices.ContainsFunc(w.access, func(known jepsen.Access) bool {
+	if slices.ContainsFunc(w.access, func(known jepsen.Access) bool {
 		return known.Is.Revision+1 == a.Is.Revision && revokes(&known.Is, &a.Is)
 	}) {
-		p.m.cond.onRevoke()
+		w.onEvent(fault.Revocation, p.m)
 	}
 	w.access = append(w.access, a)
 	return nil

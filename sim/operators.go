@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/sim/engine"
+	"holdfast/sim/fault"
 	"holdfast/sim/operator"
 )
 
@@ -20,14 +21,14 @@ const (
 const operators = 2
 
 // addOperators adds the operator and drill machines that the plan and faults require.
-func (s *scenario) addOperators(faults []Fault) {
-	has := func(kind string) bool {
-		return slices.ContainsFunc(faults, func(f Fault) bool { return f.Kind == kind })
+func (s *scenario) addOperators(faults []fault.Fault) {
+	has := func(action fault.Action) bool {
+		return slices.ContainsFunc(faults, func(f fault.Fault) bool { return f.Action == action })
 	}
-	if has("recover") {
+	if has(fault.Recover) {
 		s.drill = s.w.add(&machine{Machine: engine.Machine{Name: drillName, IP: "10.0.1.9"}, mayExit: true})
 	}
-	if s.w.plan.Spares == 0 && !s.w.plan.Forms() && !has("transfer-leader") {
+	if s.w.plan.Spares == 0 && !s.w.plan.Forms() && !has(fault.TransferLeader) {
 		return
 	}
 	for i := range operators {
@@ -39,12 +40,12 @@ func (s *scenario) addOperators(faults []Fault) {
 }
 
 // operate starts an idle operator that makes the changes in order. It reports whether an operator was started.
-func (s *scenario) operate(f *Fault, changes ...operator.Change) bool {
+func (s *scenario) operate(f *injection, changes ...operator.Change) bool {
 	return s.operateLater(f, 0, changes...)
 }
 
 // operateLater is like operate, but the operator waits before making the first change.
-func (s *scenario) operateLater(f *Fault, wait time.Duration, changes ...operator.Change) bool {
+func (s *scenario) operateLater(f *injection, wait time.Duration, changes ...operator.Change) bool {
 	w := s.w
 	i := slices.IndexFunc(s.operators, func(m *machine) bool { return m.proc == nil })
 	if i < 0 {

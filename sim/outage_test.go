@@ -8,6 +8,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/sim/engine"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 )
@@ -47,7 +48,7 @@ func TestKilledMemberMayDropResponses(t *testing.T) {
 			want:       []jepsen.Outage{{Member: "m1", From: signaledAt + 1_980_198_019, To: signaledAt + 2_500_000_000}},
 		},
 	} {
-		w := testWorld(t, Plan{})
+		w := testWorld(t, plan.Plan{})
 		advance(t, w, signaledAt+c.took)
 		m := w.add(&machine{Machine: engine.Machine{Name: "m1"}})
 		m.cond.stopRequested = c.signaledAt
@@ -58,7 +59,7 @@ func TestKilledMemberMayDropResponses(t *testing.T) {
 
 // A removed member has an outage only if its shutdown timed out or its disk failed.
 func TestCleanMemberRemovalIsNotAnOutage(t *testing.T) {
-	w := testWorld(t, Plan{})
+	w := testWorld(t, plan.Plan{})
 	advance(t, w, 5e9)
 	m := w.add(&machine{Machine: engine.Machine{Name: "m1"}})
 	m.membership.outside = true

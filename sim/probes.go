@@ -5,6 +5,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/node"
+	"holdfast/sim/limits"
 )
 
 // Probes detected by the host. A probe is a rare state that runs should reach. Members report additional probes.
@@ -72,6 +73,17 @@ func Probes() []string {
 		probeRestoreAcross, probeRestoreBySnapshot, probeTableAcross, probeTableRestoreResumed, probeBackupKept,
 		probeManageJoining, probeManageRestarting, probeManageRestoring, probeHeldUpload, probeV3Overtaken,
 		probeV3Install, probeV3Expiry, probeSlowdown)
+}
+
+// LimitProbes returns the names of the probes for the store's limits. See package limits.
+func LimitProbes() []string {
+	var out []string
+	for _, l := range limits.All() {
+		if l.Unreached == "" {
+			out = append(out, l.Probe())
+		}
+	}
+	return out
 }
 
 // probeCounts counts how often each probe was reached.

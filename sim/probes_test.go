@@ -10,6 +10,7 @@ import (
 	"holdfast/node"
 	"holdfast/sim/engine"
 	"holdfast/sim/internal/note"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -43,7 +44,7 @@ func TestCoverageProbesAreDerivedFromMemberReports(t *testing.T) {
 
 // An unknown probe in a note is an error and is not counted.
 func TestUnknownCoverageProbeIsRejected(t *testing.T) {
-	w := testWorld(t, Plan{})
+	w := testWorld(t, plan.Plan{})
 	p := reporter(w.add(&machine{Machine: engine.Machine{Name: "m1"}}))
 	w.noted(p, note.Probe, []byte(node.Probes()[0]))
 	assert.Equal(t, probeCounts{string(node.Probes()[0]): 1}, w.probeCounts)

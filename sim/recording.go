@@ -1,6 +1,9 @@
 package sim
 
-import "holdfast/jepsen"
+import (
+	"holdfast/jepsen"
+	"holdfast/sim/fault"
+)
 
 // MaxMessages limits the number of messages that a recording keeps. Further messages are only counted.
 const MaxMessages = 1 << 20
@@ -33,14 +36,13 @@ type TimelineEvent struct {
 
 // InjectedFault describes an injected fault and its effect.
 type InjectedFault struct {
-	Fault // with the actual target and time
-	// Detail is the fault's description in the timeline. It is empty if the fault was not applicable.
-	Detail string
-	// Hits holds the times at which the fault took effect. Most faults take effect immediately, but some wait for a
-	// trigger. A fault without hits is not counted.
-	Hits []int64
-	// End is when the fault was healed, or 0 if it has no duration or was never healed.
-	End int64
+	fault.Fault
+	// Member is the name of the affected machine.
+	Member string
+	// Effect is a sentence that describes the fault.
+	Effect string
+	// At and End are the times at which the fault was injected and healed.
+	At, End int64
 }
 
 // Message is a segment of a stream between two members.
@@ -83,37 +85,20 @@ func (r *Recording) addEvent(at int64, who, what, detail string) {
 	}
 }
 
-// recordInjection records an attempt to inject a fault. An empty detail means that the fault was not applicable.
-func (r *Recording) recordInjection(f Fault, detail string) {
-	if r != nil {
-		r.Faults = append(r.Faults, InjectedFault{Fault: f, Detail: detail})
-	}
-}
-
-// hit records that the most recent fault with the given ID took effect.
-func (r *Recording) hit(id int, at int64) {
-	if s := r.fault(id); s != nil {
-		s.Hits = append(s.Hits, at)
-	}
-}
-
-// healed records the time at which a fault was healed.
-func (r *Recording) healed(id int, at int64) {
-	if s := r.fault(id); s != nil {
-		s.End = at
-	}
-}
-
-func (r *Recording) fault(id int) *InjectedFault {
+// injected records a fault and returns its index.
+func (r *Recording) injected(f *injection, effect string, at int64) int {
 	if r == nil {
-		return nil
+		return 0
 	}
-	for i := len(r.Faults) - 1; i >= 0; i-- {
-		if r.Faults[i].ID == id {
-			return &r.Faults[i]
-		}
+	r.Faults = append(r.Faults, InjectedFault{Fault: f.Fault, Member: f.target.Name, Effect: effect, At: at, End: f.ends})
+	return len(r.Faults) - 1
+}
+
+// healed records the time at which the fault with the given index was healed.
+func (r *Recording) healed(index int, at int64) {
+	if r != nil {
+		r.Faults[index].End = at
 	}
-	return nil
 }
 
 func (r *Recording) history(h jepsen.History) {

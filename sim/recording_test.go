@@ -44,10 +44,8 @@ func TestRecordingDoesNotAffectRun(t *testing.T) {
 	require.NotNil(t, rec.Run)
 	require.Len(t, rec.Faults, 2)
 	isolate, kill := rec.Faults[0], rec.Faults[1]
-	assert.Equal(t, "isolate", isolate.Kind)
-	assert.Equal(t, []int64{3e9}, isolate.Hits)
-	assert.Equal(t, int64(4_500_000_000), isolate.End)
-	assert.Equal(t, []int64{6e9}, kill.Hits)
+	assert.Equal(t, "partition/isolate", isolate.Name())
+	assert.Equal(t, []int64{3e9, 4.5e9, 6e9}, []int64{isolate.At, isolate.End, kill.At})
 	killed := 0
 	for _, a := range rec.Events {
 		if a.What == "killed" {
@@ -67,18 +65,6 @@ func TestReusedRecordingIsCleared(t *testing.T) {
 	rec.begin([]*machine{{Machine: engine.Machine{Name: "m1"}}})
 	assert.Equal(t, []string{"m1"}, rec.Members)
 	assert.Zero(t, rec.MessagesOmitted)
-}
-
-// An armed fault has no hits until it fires. Unknown IDs are ignored.
-func TestConditionalFaultAffectsNothingUntilTriggered(t *testing.T) {
-	rec := &Recording{}
-	rec.recordInjection(Fault{ID: 3, Kind: "aimed-kill", At: 10}, "1 host calls after accessing /log/")
-	assert.Empty(t, rec.Faults[0].Hits)
-	rec.hit(3, 25)
-	rec.hit(4, 30)
-	rec.healed(4, 40)
-	assert.Equal(t, []int64{25}, rec.Faults[0].Hits)
-	assert.Zero(t, rec.Faults[0].End)
 }
 
 // caught is a connection that records writes and never responds.

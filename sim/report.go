@@ -6,6 +6,7 @@ import (
 	"holdfast/jepsen"
 	"holdfast/sim/build"
 	"holdfast/sim/engine"
+	"holdfast/sim/plan"
 )
 
 // Verdict is the result of a run.
@@ -51,7 +52,7 @@ type Report struct {
 	Hash    uint64 // hash of all steps
 	Verdict Verdict
 	Detail  string // human-readable reason for the verdict; can span several lines
-	Plan    Plan
+	Plan    plan.Plan
 	Counts  Counts
 	// Fired identifies the source of the verdict: a checker's name, "host", "crash", "progress", "replay" or
 	// FiredLimit. It is empty if no check failed.

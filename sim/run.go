@@ -10,6 +10,7 @@ import (
 
 	"holdfast/sim/engine"
 	"holdfast/sim/patch"
+	"holdfast/sim/plan"
 )
 
 // ErrWallTime is the cause with which callers cancel Run's context when the real-time limit expires. Run then reports
@@ -33,12 +34,12 @@ const (
 )
 
 // finishNanos returns finishWithin, extended for the runs that need more time.
-func (p *Plan) finishNanos() int64 {
+func finishNanos(p *plan.Plan) int64 {
 	switch {
 	case p.Forms():
 		return finishWithin + 3*formWithin // the read-back starts later and waits for each unavailable node
-	case p.Slowdown.step() > 0:
-		return 2 * finishWithin * int64(p.machines()) // each read from each member takes two slow steps
+	case p.Slowdown.Step() > 0:
+		return 2 * finishWithin * int64(p.Machines()) // each read from each member takes two slow steps
 	}
 	return finishWithin
 }
@@ -49,7 +50,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
-	d := decide(&o)
+	d := o.Decide()
 	if d.Plan.Mutant != "" && !bytes.Contains(o.Module, []byte(patch.VariantVariable)) {
 		return nil, fmt.Errorf("%w: it contains no mutants; build it with: holdfast-sim guest --mutants", ErrModule)
 	}
@@ -75,7 +76,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	w.toys = len(o.memberArgs) > 0
 	w.timeline.head()
 	s := newScenario(w, d.Faults, o.memberArgs)
-	limit := d.Plan.EndNanos + d.Plan.finishNanos()
+	limit := d.Plan.EndNanos + finishNanos(&d.Plan)
 	if len(d.Plan.Workloads) == 0 {
 		limit = d.Plan.EndNanos // no clients to wait for
 	}
@@ -123,7 +124,6 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 		rep.checkReplay(d, o.Commit)
 	}
 	if o.Log != nil {
-		d.Faults = s.nemesis.injected
 		d.Module = rep.Module
 		d.Before = rep.Before
 		d.Hash = rep.Hash
@@ -146,14 +146,4 @@ func (rep *Report) checkReplay(d *Decisions, commit string) {
 	rep.Verdict = VerdictNondeterminism
 	rep.Fired = "replay"
 	rep.Detail = fmt.Sprintf("the recorded run had hash 0x%016x, and the log has not been edited", d.Hash)
-}
-
-// decide returns the plan and faults of a run, either from o.Decisions or derived from the seed.
-func decide(o *Options) Decisions {
-	if o.Decisions != nil {
-		return *o.Decisions
-	}
-	d := Decisions{Seed: o.Seed, Plan: Derive(*o)}
-	d.Faults = Schedule(*o, &d.Plan)
-	return d
 }

@@ -7,7 +7,9 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
+
+	"holdfast/sim/fault"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -16,15 +18,35 @@ import (
 
 // toyOptions returns the options of a run in which the first member is isolated and, later, killed.
 func toyOptions(seed uint64, mode string) Options {
-	d := decide(&Options{
-		Seed: seed, Nodes: 3, Duration: 12 * time.Second, Workloads: []string{"register"}, Faults: []string{},
-	})
-	// The toy store supports neither.
-	d.Plan.Restores = false
-	d.Plan.Backups = false
-	d.Faults = []Fault{
-		{ID: 1, Kind: "isolate", At: 3e9, For: 1_500_000_000, Member: "m1"},
-		{ID: 2, Kind: "kill", At: 6e9, For: 1e9, Member: "m1", N: 20},
+	d := Decisions{Seed: seed, Plan: plan.Plan{
+		Nodes:           3,
+		LatencyMinNanos: 1e5,
+		LatencyMaxNanos: 1e6,
+		SyncMinNanos:    1e5,
+		SyncMaxNanos:    1e6,
+		Knobs:           drawn(seed, 3).Plan.Knobs, // valid, but ignored by the toy store
+		Workloads:       []plan.Work{{Name: "register", Clients: 4}},
+		OpsPerSecond:    50,
+		TimeoutNanos:    1e9,
+		QuietAtNanos:    8.4e9,
+		EndNanos:        12e9,
+	}}
+	d.Faults = []fault.Fault{
+		{
+			ID:      1,
+			Action:  fault.Partition,
+			Variant: fault.Isolate,
+			Trigger: fault.Trigger{At: 3e9},
+			Target:  fault.Target{Role: fault.Any, Member: 1},
+			For:     1_500_000_000,
+		},
+		{
+			ID:      2,
+			Action:  fault.Kill,
+			Trigger: fault.Trigger{At: 6e9},
+			Target:  fault.Target{Role: fault.Any, Member: 1},
+			For:     1e9,
+		},
 	}
 	return Options{Module: toy, CacheDir: cacheDir, memberArgs: []string{mode}, Decisions: &d}
 }
@@ -157,11 +179,11 @@ func TestWallTimeLimitLeaksNoRunningProcess(t *testing.T) {
 // Invalid options are rejected with a descriptive error.
 func TestInvalidRunOptionsAreRejected(t *testing.T) {
 	for want, o := range map[string]Options{
-		"nodes: 2":    {Nodes: 2, Duration: MinDuration, Module: toy},
-		"duration: 0": {Nodes: 3, Module: toy},
-		"schedule: ":  {Nodes: 3, Duration: MinDuration, Module: toy, Schedule: "fifo"},
-		"0 bytes":     {Nodes: 3, Duration: MinDuration},
-		"compile":     {Nodes: 3, Duration: MinDuration, Module: []byte("\x00asm, not really")},
+		"nodes: 2":    {Options: plan.Options{Nodes: 2, Duration: plan.MinDuration}, Module: toy},
+		"duration: 0": {Options: plan.Options{Nodes: 3}, Module: toy},
+		"schedule: ":  {Options: plan.Options{Nodes: 3, Duration: plan.MinDuration, Schedule: "fifo"}, Module: toy},
+		"0 bytes":     {Options: plan.Options{Nodes: 3, Duration: plan.MinDuration}},
+		"compile":     {Options: plan.Options{Nodes: 3, Duration: plan.MinDuration}, Module: []byte("\x00asm, not really")},
 	} {
 		_, err := Run(t.Context(), o)
 		require.ErrorContains(t, err, want)

@@ -9,6 +9,8 @@ import (
 	"holdfast/node"
 	"holdfast/sim/client"
 	"holdfast/sim/engine"
+	"holdfast/sim/fault"
+	"holdfast/sim/plan"
 )
 
 // Member ports, matching the production defaults.
@@ -43,13 +45,13 @@ type scenario struct {
 }
 
 // newScenario creates the machines and schedules the run's events. memberArgs holds extra arguments for toy members.
-func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
+func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario {
 	s := &scenario{w: w}
 	w.onEnd = s.ended
 	w.onTable = s.followTable
-	for i := range w.plan.machines() {
+	for i := range w.plan.Machines() {
 		s.members = append(s.members, w.add(&machine{
-			Machine:    engine.Machine{Name: memberName(i), IP: memberIP(i), MaxClockOffsetNanos: w.plan.WallOffsetNanos},
+			Machine:    engine.Machine{Name: plan.MemberName(i), IP: memberIP(i), MaxClockOffsetNanos: w.plan.WallOffsetNanos},
 			membership: membership{outside: i >= w.plan.Nodes},
 		}))
 	}
@@ -84,7 +86,7 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 		Endpoints:     urls,
 		Seed:          w.draws.at(forWorkload, uint64(s.client.Index), 0),
 		FinalRead:     true,
-		PatientUntil:  time.Unix(0, engine.EpochNanos+w.plan.recoveredAt()+retryFor),
+		PatientUntil:  time.Unix(0, engine.EpochNanos+w.plan.RecoveredAt()+retryFor),
 		RecordCluster: w.plan.Forms(),
 		Ring:          w.plan.Knobs.HistoryEvents,
 		Timeout:       time.Duration(w.plan.TimeoutNanos),
@@ -102,7 +104,7 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 	}
 	for _, one := range w.plan.Workloads {
 		work.Workloads = append(work.Workloads, client.Workload{
-			Name: one.Name, Clients: one.Clients, PauseNanos: w.plan.pauseNanos() / int64(max(one.Boost, 1)),
+			Name: one.Name, Clients: one.Clients, PauseNanos: w.plan.PauseNanos() / int64(max(one.Boost, 1)),
 		})
 	}
 	s.client.Args = append([]string{"client"}, work.Args()...)
@@ -110,14 +112,15 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 		w.At(clientStart, func() { s.start(s.client) })
 	}
 	s.nemesis = newNemesis(s, faults)
-	w.membersStep = s.nemesis.membersStep
+	w.onEvent = s.nemesis.occurred
+	w.onConfiguration = s.nemesis.configurationChanged
 	w.onlyHung = s.nemesis.onlyHung
 	planUpgrades(s.nemesis)
 	w.At(w.plan.QuietAtNanos, s.endFaults)
-	if w.plan.Slowdown.step() > 0 {
+	if w.plan.Slowdown.Step() > 0 {
 		w.At(w.plan.Slowdown.AtNanos, s.slowDown)
 	}
-	w.At(w.plan.recoveredAt()+stopWithin, s.checkStopped)
+	w.At(w.plan.RecoveredAt()+stopWithin, s.checkStopped)
 	w.At(w.plan.QuietAtNanos+readBackAfter/2, s.watchCatchUp)
 	return s
 }
@@ -144,6 +147,10 @@ func (s *scenario) start(m *machine) {
 		s.w.formation.starting(m)
 	}
 	m.start()
+	s.w.onEvent(fault.Start, m)
+	if m.Incarnation == 1 && s.w.leader != nil {
+		s.w.onEvent(fault.Join, m)
+	}
 }
 
 // startIfDown starts a member that is down, unless it is meant to stay down.
@@ -262,7 +269,7 @@ func (s *scenario) watchCatchUp() {
 	w := s.w
 	committed := s.w.applied
 	since := time.Duration(s.w.Now())
-	if p := &w.plan; p.Forms() || p.Spares > 0 || len(p.Upgrades) > 0 || !p.requiresFastCatchUp() {
+	if p := &w.plan; p.Forms() || p.Spares > 0 || len(p.Upgrades) > 0 || !p.RequiresFastCatchUp() {
 		return
 	}
 	w.At(w.plan.QuietAtNanos+readBackAfter, func() {
@@ -286,16 +293,4 @@ func (s *scenario) heal() {
 			s.startIfDown(m)
 		}
 	}
-}
-
-// up returns the number of members that are running and not paused, hung or destroyed.
-func (s *scenario) up() int {
-	n := 0
-	for _, m := range s.members {
-		if m.proc != nil && !m.proc.KillPending() && m.cond.destroyed == "" && m.PausedUntil <= s.w.Now() &&
-			m.cond.hungUntil <= s.w.Now() {
-			n++
-		}
-	}
-	return n
 }

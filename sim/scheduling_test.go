@@ -12,20 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Half of the runs have interrupts, which differ for each process.
-func TestHalfOfRunsUsePreemption(t *testing.T) {
-	off := 0
-	drawn := map[string]bool{}
-	for seed := range 100 {
-		if !Derive(Options{Seed: uint64(seed), Nodes: MinNodes, Duration: MinDuration, Faults: []string{}}).Preempts {
-			off++
-		}
-		drawn[draws(seed).interrupts(life(1, 1), false)] = true
-	}
-	assert.InDelta(t, 50, off, 20)
-	require.Len(t, drawn, 100)
-}
-
 // Each process has its own delay rate, and the rates span all orders of magnitude.
 func TestDelayRateVariesPerProcess(t *testing.T) {
 	drawn := map[string]bool{}

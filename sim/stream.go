@@ -54,7 +54,9 @@ func (s *stream) Arrived(tag int, data []byte, unread bool) {
 	if !unread {
 		s.since = w.Now()
 	}
-	s.to.changeArrives(data)
+	if s.from.mayExit {
+		s.to.receivedFromClient(data)
+	}
 }
 
 func (s *stream) Read(at int64) { s.resumed = s.resumed || at-s.since >= longUnread }

@@ -11,6 +11,7 @@ import (
 	"holdfast/jepsen"
 	"holdfast/jepsen/etcdv3"
 	"holdfast/sim/engine"
+	"holdfast/sim/plan"
 )
 
 // progressWithin is the virtual time allowed after the last fault for the cluster to acknowledge a write.
@@ -137,20 +138,20 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		Ring:           w.plan.Knobs.HistoryEvents,
 		Rho:            float64(engine.MaxDriftPPM) / 1e6,
 		Tick:           w.plan.Knobs.Tick,
-		CommitLatency:  stepsPerWrite * w.plan.Slowdown.step(),
-		QuietAt:        w.plan.recoveredAt(),
+		CommitLatency:  stepsPerWrite * w.plan.Slowdown.Step(),
+		QuietAt:        w.plan.RecoveredAt(),
 		End:            w.Now(),
 		Stalls:         w.stalls,
 		Outages:        w.outages,
 		Absent:         absent,
 		Addrs:          map[string]string{},
 		Complete:       finished,
-		MinRingBytes:   w.plan.limit(minHistoryBytes),
-		PasswordKiB:    uint32(w.plan.limit(passwordMemory)),
+		MinRingBytes:   w.plan.Limit(plan.MinHistoryBytes),
+		PasswordKiB:    uint32(w.plan.Limit(plan.PasswordMemory)),
 		SmallLimits:    len(w.plan.Limits) > 0,
-		ShortRequests:  w.plan.shortRequests(),
-		AutoCompaction: w.plan.autoCompaction(),
-		SmallBacklog:   w.plan.limit(v3BacklogBytes) > 0,
+		ShortRequests:  w.plan.ShortRequests(),
+		AutoCompaction: w.plan.AutoCompaction(),
+		SmallBacklog:   w.plan.Limit(plan.V3BacklogBytes) > 0,
 	}
 	run.Starvations = w.starvations
 	run.Configurations = w.reported
@@ -160,7 +161,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 	if !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.ClockStepped() }) {
 		run.Epoch = engine.EpochNanos
 	}
-	if w.plan.requiresFastCatchUp() {
+	if w.plan.RequiresFastCatchUp() {
 		run.Election = w.plan.Knobs.ElectionTimeout
 	}
 	for _, m := range w.machines {
@@ -244,7 +245,7 @@ func checked(list []jepsen.Result) string {
 // acknowledged in time, if any was sent, and the final read-back must succeed on every surviving member.
 func (w *world) progress(history, v3 jepsen.History, finished bool) string {
 	if !finished && len(w.crashes) == 0 {
-		return fmt.Sprintf("clients did not finish within %v after the end of the run", time.Duration(w.plan.finishNanos()))
+		return fmt.Sprintf("clients did not finish within %v after the end of the run", time.Duration(finishNanos(&w.plan)))
 	}
 	if len(w.plan.Workloads) == 0 {
 		return ""
@@ -271,7 +272,7 @@ func (w *world) missingWrites(history jepsen.History) string {
 	if wrote < 0 {
 		return fmt.Sprintf("no write was acknowledged after all faults were healed at %v", quietAt)
 	}
-	within := progressWithin + time.Duration(w.plan.recoveredAt()) - quietAt
+	within := progressWithin + time.Duration(w.plan.RecoveredAt()) - quietAt
 	for _, m := range w.machines {
 		if m.absent() {
 			within += absentTimeout

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/sim/engine"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -18,7 +19,7 @@ func evaluated(t *testing.T, h jepsen.History, finished bool, tweak func(*world)
 	t.Helper()
 	var text bytes.Buffer
 	require.NoError(t, h.Encode(&text))
-	w := testWorld(t, Plan{QuietAtNanos: 100, EndNanos: 200, Workloads: []Work{{Name: "register", Clients: 2}}})
+	w := testWorld(t, plan.Plan{QuietAtNanos: 100, EndNanos: 200, Workloads: []plan.Work{{Name: "register", Clients: 2}}})
 	w.history = text.Bytes()
 	w.toys = true
 	w.add(&machine{Machine: engine.Machine{Name: "m1", IP: "10.0.0.1"}})

@@ -7,28 +7,23 @@ import (
 	"holdfast/jepsen"
 	"holdfast/sim/build"
 	"holdfast/sim/engine"
+	"holdfast/sim/fault"
+	"holdfast/sim/plan"
 )
-
-// An applyWatch is notified the first time any member applies each log entry, for the duration of a fault.
-type applyWatch struct {
-	fault  int
-	notify func()
-}
 
 // world holds the state of a run: the simulated machines and everything they have reported.
 type world struct {
 	*engine.World
 	net       *engine.Network
 	draws     draws
-	plan      Plan
+	plan      plan.Plan
 	machines  []*machine
 	timeline  *timeline
-	history   []byte       // JSON lines reported by the clients
-	logs      io.Writer    // optional; receives the output of all processes
-	recording *Recording   // optional
-	leader    *machine     // most recently elected leader; nil after it steps down or exits
-	applied   uint64       // the highest log index that any member has applied
-	applying  []applyWatch // in registration order
+	history   []byte     // JSON lines reported by the clients
+	logs      io.Writer  // optional; receives the output of all processes
+	recording *Recording // optional
+	leader    *machine   // most recently elected leader; nil after it steps down or exits
+	applied   uint64     // the highest log index that any member has applied
 
 	commits []jepsen.Commit // reported by members, in time order except for small skews within a turn
 	roles   []jepsen.Role
@@ -42,12 +37,12 @@ type world struct {
 	table          jepsen.Table      // most recent member table
 	onTable        func()            // called when table changes
 	joined         []jepsen.Joined
-	// membersStep is called at each step of a membership change.
-	membersStep func(memberStep, *jepsen.Configuration)
+	// onEvent is called at each event that can trigger a fault.
+	onEvent func(event fault.Event, source *machine)
+	// onConfiguration is called when the leader stores a configuration, and when a configuration is first applied.
+	onConfiguration func(source *machine, c *jepsen.Configuration)
 	// onlyHung reports whether a member's hung disk is the only fault. See nemesis.onlyHung.
 	onlyHung func(m *machine, since int64) bool
-	// onRestore is called at each step of a restore.
-	onRestore func(restoreStep, *machine)
 
 	formation *formation // nil if the cluster is static
 
@@ -79,42 +74,42 @@ type Counts struct {
 	DiskErrors     int
 	ExpectedExits  int            // exits explained by an injected fault
 	Blocked        int            // segments delayed by a cut link
-	Faults         map[string]int // injected faults, by kind
+	Faults         map[string]int // injected faults, by action
 }
 
-func (c *Counts) fault(kind string) {
+func (c *Counts) fault(action fault.Action) {
 	if c.Faults == nil {
 		c.Faults = map[string]int{}
 	}
-	c.Faults[kind]++
+	c.Faults[string(action)]++
 }
 
 // newWorld creates a world without machines.
-func newWorld(ctx context.Context, o *Options, plan Plan, t *engine.Tracer) *world {
+func newWorld(ctx context.Context, o *Options, p plan.Plan, t *engine.Tracer) *world {
 	w := &world{
-		draws:       draws(o.Seed),
-		plan:        plan,
-		logs:        o.Logs,
-		timeline:    &timeline{w: o.Timeline, rec: o.Recording},
-		recording:   o.Recording,
-		covered:     build.Coverage{},
-		probeCounts: probeCounts{},
-		onRestore:   ignoreRestore,
-		membersStep: func(memberStep, *jepsen.Configuration) {},
-		onTable:     func() {},
-		onEnd:       func(*machine, engine.Exit) {},
+		draws:           draws(o.Seed),
+		plan:            p,
+		logs:            o.Logs,
+		timeline:        &timeline{w: o.Timeline, rec: o.Recording},
+		recording:       o.Recording,
+		covered:         build.Coverage{},
+		probeCounts:     probeCounts{},
+		onEvent:         func(fault.Event, *machine) {},
+		onConfiguration: func(*machine, *jepsen.Configuration) {},
+		onTable:         func() {},
+		onEnd:           func(*machine, engine.Exit) {},
 	}
 	w.World = engine.NewWorld(ctx, engine.Config{
 		Runtime:         o.Runtime,
 		Seed:            engine.Seed(o.Seed),
 		Tracer:          t,
 		Tap:             w.tap,
-		LatencyMinNanos: plan.LatencyMinNanos,
-		LatencyMaxNanos: plan.LatencyMaxNanos,
-		TailPerMille:    int64(plan.TailPerMille),
-		TailMaxNanos:    plan.TailMaxNanos,
-		SyncMinNanos:    plan.SyncMinNanos,
-		SyncMaxNanos:    plan.SyncMaxNanos,
+		LatencyMinNanos: p.LatencyMinNanos,
+		LatencyMaxNanos: p.LatencyMaxNanos,
+		TailPerMille:    int64(p.TailPerMille),
+		TailMaxNanos:    p.TailMaxNanos,
+		SyncMinNanos:    p.SyncMinNanos,
+		SyncMaxNanos:    p.SyncMaxNanos,
 	})
 	w.net, w.logChecker.w = w.Network(), w
 	return w
@@ -136,10 +131,4 @@ func (w *world) crash(m *machine, text string) {
 	for _, line := range m.Output() {
 		w.timeline.line(w.Now(), m.Name, "output", line)
 	}
-}
-
-// hit records that a fault has taken effect.
-func (w *world) hit(f *Fault) {
-	w.counts.fault(f.Kind)
-	w.recording.hit(f.ID, w.Now())
 }

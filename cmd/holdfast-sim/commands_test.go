@@ -13,6 +13,7 @@ import (
 
 	"holdfast/cmd/internal/program"
 	"holdfast/sim"
+	"holdfast/sim/plan"
 	"holdfast/sim/sweep"
 
 	"github.com/stretchr/testify/assert"
@@ -45,7 +46,7 @@ func TestInvalidUseOfAgainstFlagIsRejected(t *testing.T) {
 // A failed run also writes a report, which contains the error and no successful verdict.
 func TestFailedRunWritesReport(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "report.json")
-	err := writeReport(name, sweep.Scenario{Seed: 7, Nodes: 3}, sim.Options{}, nil, sim.ErrUntested)
+	err := writeReport(name, sweep.Scenario{Options: plan.Options{Seed: 7, Nodes: 3}}, sim.Options{}, nil, sim.ErrUntested)
 	require.ErrorIs(t, err, sim.ErrUntested)
 	text, err := os.ReadFile(name)
 	require.NoError(t, err)
@@ -62,23 +63,25 @@ func TestFailedRunWritesReport(t *testing.T) {
 // The run command parses a scenario's arguments back into the same scenario.
 func TestScenarioArgsRoundTrip(t *testing.T) {
 	for _, want := range []sweep.Scenario{
-		{Seed: 1, Nodes: 3, Duration: time.Minute, Module: sweep.DefaultModule},
+		{Options: plan.Options{Seed: 1, Nodes: 3, Duration: time.Minute}, Module: sweep.DefaultModule},
 		{
-			Seed:         1 << 63,
-			Nodes:        7,
-			Duration:     8 * time.Second,
-			Module:       "m.wasm",
-			Workloads:    []string{"register", "ttl"},
-			Faults:       []string{},
-			OpsPerSecond: 50,
+			Options: plan.Options{Seed: 1 << 63, Nodes: 7, Duration: 8 * time.Second, Workloads: []string{"register", "ttl"}, Faults: []string{}, OpsPerSecond: 50},
+			Module:  "m.wasm",
 		},
-		{Seed: 2, Nodes: 3, Duration: time.Minute, Module: sweep.DefaultModule, Before: "before.wasm"},
-		{Seed: 0, Nodes: 5, Duration: 90 * time.Second, Module: "a b.wasm", Workloads: []string{}, Faults: []string{"kill"}},
+		{
+			Options: plan.Options{Seed: 2, Nodes: 3, Duration: time.Minute},
+			Module:  sweep.DefaultModule,
+			Before:  "before.wasm",
+		},
+		{
+			Options: plan.Options{Seed: 0, Nodes: 5, Duration: 90 * time.Second, Workloads: []string{}, Faults: []string{"kill"}},
+			Module:  "a b.wasm",
+		},
 	} {
 		var got sweep.Scenario
 		c := &cli.Command{
 			Name: "run",
-			Flags: append(append(seedFlags(), scenarioFlags(3, defaultDuration)...),
+			Flags: append(append(seedFlags(), scenarioFlags(defaultDuration)...),
 				append(moduleFlags(), beforeFlags()...)...),
 			Action: func(_ context.Context, c *cli.Command) (err error) {
 				if got, err = readScenario(c); err == nil {

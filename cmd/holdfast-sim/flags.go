@@ -9,8 +9,9 @@ import (
 
 	"holdfast/cmd/internal/program"
 	"holdfast/jepsen"
-	"holdfast/sim"
+	"holdfast/sim/fault"
 	"holdfast/sim/mutant"
+	"holdfast/sim/plan"
 	"holdfast/sim/sweep"
 
 	"github.com/urfave/cli/v3"
@@ -37,13 +38,12 @@ func seedFlags() []cli.Flag {
 	}
 }
 
-func scenarioFlags(nodes int, duration time.Duration) []cli.Flag {
-	members := fmt.Sprintf("number of members, %d to %d", sim.MinNodes, sim.MaxNodes)
-	if nodes == 0 {
-		members += "; 0 lets the seed choose"
-	}
+func scenarioFlags(duration time.Duration) []cli.Flag {
 	return []cli.Flag{
-		&cli.IntFlag{Name: "nodes", Value: nodes, Usage: members},
+		&cli.IntFlag{
+			Name: "nodes", DefaultText: "chosen by the seed",
+			Usage: fmt.Sprintf("number of members of a static cluster, %d to %d", plan.MinNodes, plan.MaxNodes),
+		},
 		&cli.DurationFlag{Name: "duration", Value: duration, Usage: "how long clients run, in virtual time"},
 		&cli.StringSliceFlag{
 			Name: "workload", DefaultText: "chosen by the seed",
@@ -52,15 +52,15 @@ func scenarioFlags(nodes int, duration time.Duration) []cli.Flag {
 		},
 		&cli.StringSliceFlag{
 			Name: "faults", DefaultText: "chosen by the seed",
-			Usage: "`KINDS` of faults to inject: " + strings.Join(sim.FaultKinds(), " ") + ", or " + sweep.None,
+			Usage: "`ACTIONS` of the faults to inject, optionally with a variant as in partition/ring: " + strings.Join(fault.Actions(), " ") + ", or " + sweep.None,
 		},
 		&cli.StringFlag{
 			Name: "formation", DefaultText: "chosen by the seed",
-			Usage: "cluster formation `MODE`: " + strings.Join(sim.FormationModes(), " ") + ", or " + sweep.AnyFormation,
+			Usage: "cluster formation `MODE`: " + strings.Join(plan.FormationModes(), " ") + ", or " + plan.AnyFormation,
 		},
 		&cli.StringFlag{
 			Name: "schedule", DefaultText: "chosen by the seed",
-			Usage: "`KIND` of goroutine scheduling in members: " + sim.ScheduleUniform + " " + sim.SchedulePriority,
+			Usage: "`KIND` of goroutine scheduling in members: " + plan.ScheduleUniform + " " + plan.SchedulePriority,
 		},
 		&cli.StringFlag{Name: "mutant", Usage: "`ID` of the mutant to enable in a module built with guest --mutants"},
 		&cli.Int64Flag{
@@ -124,42 +124,39 @@ func readScenario(c *cli.Command) (sweep.Scenario, error) {
 	s.Duration = c.Duration("duration")
 	s.OpsPerSecond = c.Int64("ops")
 	s.Pace = c.Duration("pace")
-	if s.Nodes != 0 || c.Name == "run" || c.Name == "smoke" {
-		if s.Nodes < sim.MinNodes || s.Nodes > sim.MaxNodes {
-			return s, sweep.Usagef("nodes: invalid value %d; must be between %d and %d",
-				s.Nodes, sim.MinNodes, sim.MaxNodes)
-		}
+	if s.Nodes != 0 && (s.Nodes < plan.MinNodes || s.Nodes > plan.MaxNodes) {
+		return s, sweep.Usagef("nodes: invalid value %d; must be between %d and %d", s.Nodes, plan.MinNodes, plan.MaxNodes)
 	}
-	if s.Duration < sim.MinDuration || s.Duration > sim.MaxDuration {
+	if s.Duration < plan.MinDuration || s.Duration > plan.MaxDuration {
 		return s, sweep.Usagef("duration: invalid value %v; must be between %v and %v",
-			s.Duration, sim.MinDuration, sim.MaxDuration)
+			s.Duration, plan.MinDuration, plan.MaxDuration)
 	}
 	if s.OpsPerSecond < 0 || s.OpsPerSecond > maxOps {
 		return s, sweep.Usagef("ops: invalid value %d; must be between 1 and %d, or 0 to let the seed choose",
 			s.OpsPerSecond, maxOps)
 	}
-	if s.Pace < 0 || s.Pace > sim.MaxPace {
+	if s.Pace < 0 || s.Pace > plan.MaxPace {
 		return s, sweep.Usagef("pace: invalid value %v; must be at most %v, or 0 to let the seed choose",
-			s.Pace, sim.MaxPace)
+			s.Pace, plan.MaxPace)
 	}
 	s.Schedule = c.String("schedule")
-	if c.IsSet("schedule") && s.Schedule != sim.ScheduleUniform && s.Schedule != sim.SchedulePriority {
+	if c.IsSet("schedule") && s.Schedule != plan.ScheduleUniform && s.Schedule != plan.SchedulePriority {
 		return s, sweep.Usagef("schedule: unknown value %q; use %s or %s",
-			s.Schedule, sim.ScheduleUniform, sim.SchedulePriority)
+			s.Schedule, plan.ScheduleUniform, plan.SchedulePriority)
 	}
 	s.Mutant = c.String("mutant")
 	if _, known := mutant.ByID(s.Mutant); c.IsSet("mutant") && !known {
 		return s, sweep.Usagef("mutant: unknown ID %q; valid IDs: %s", s.Mutant, strings.Join(ids(mutant.All()), " "))
 	}
 	s.Formation = c.String("formation")
-	if known := append(sim.FormationModes(), sweep.AnyFormation); c.IsSet("formation") &&
+	if known := append(plan.FormationModes(), plan.AnyFormation); c.IsSet("formation") &&
 		!slices.Contains(known, s.Formation) {
 		return s, sweep.Usagef("formation: unknown value %q; valid values: %s", s.Formation, strings.Join(known, " "))
 	}
 	if s.Workloads, err = names(c, "workload", jepsen.Workloads()); err != nil {
 		return s, err
 	}
-	s.Faults, err = names(c, "faults", sim.FaultKinds())
+	s.Faults, err = names(c, "faults", fault.Names())
 	return s, err
 }
 

@@ -12,6 +12,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/sim"
 	"holdfast/sim/engine"
+	"holdfast/sim/plan"
 	"holdfast/sim/sweep"
 
 	"github.com/stretchr/testify/assert"
@@ -59,7 +60,6 @@ func TestUsageErrorsSuggestFix(t *testing.T) {
 		"module: open":                       {"run", "--module", filepath.Join(dir, "missing.wasm")},
 		"not a WebAssembly module":           {"smoke", "--module", text},
 		"nodes: invalid value 9":             {"run", "--nodes", "9", "--module", wasm},
-		"nodes: invalid value 0":             {"smoke", "--nodes", "0", "--module", wasm},
 		"nodes: invalid value 2":             {"sweep", "--nodes", "2", "--module", wasm},
 		"duration: invalid value 1s":         {"run", "--duration", "1s", "--module", wasm},
 		"ops: invalid value -1":              {"run", "--ops=-1", "--module", wasm},
@@ -140,9 +140,9 @@ func writeRun(t *testing.T, module string) (string, *sim.Decisions) {
 	t.Helper()
 	bytesOf, err := os.ReadFile(module)
 	require.NoError(t, err)
-	o := sim.Options{Seed: 9, Nodes: 5, Duration: 20 * time.Second}
-	d := &sim.Decisions{Seed: o.Seed, Module: engine.ModuleHash(bytesOf), Plan: sim.Derive(o), Verdict: sim.VerdictSafety}
-	d.Faults = sim.Schedule(o, &d.Plan)
+	o := sim.Options{Options: plan.Options{Seed: 9, Nodes: 5, Duration: 20 * time.Second}}
+	d := &sim.Decisions{Seed: o.Seed, Module: engine.ModuleHash(bytesOf), Plan: plan.Draw(o.Options), Verdict: sim.VerdictSafety}
+	d.Faults = plan.Schedule(o.Options, &d.Plan)
 	var b bytes.Buffer
 	require.NoError(t, d.Write(&b))
 	name := filepath.Join(t.TempDir(), "M00.log")

@@ -64,7 +64,7 @@ func loadReplay(s *sweep.Scenario, file string, anyModule bool) (sim.Options, er
 	}
 	s.Seed = d.Seed
 	s.Nodes = d.Plan.Nodes
-	o, err := s.Options()
+	o, err := s.Load()
 	o.Decisions = d
 	switch {
 	case err != nil:

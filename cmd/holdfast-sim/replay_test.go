@@ -11,6 +11,8 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/sim"
 	"holdfast/sim/engine"
+	"holdfast/sim/fault"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -21,9 +23,15 @@ func writeLog(t *testing.T, module string, change func(text string) string) stri
 	t.Helper()
 	bytesOf, err := os.ReadFile(module)
 	require.NoError(t, err)
-	o := sim.Options{Seed: 5, Nodes: 3, Duration: 10 * time.Second}
-	d := sim.Decisions{Seed: o.Seed, Module: engine.ModuleHash(bytesOf), Plan: sim.Derive(o), Verdict: sim.VerdictOK}
-	d.Faults = []sim.Fault{{ID: 1, Kind: "kill", At: int64(3 * time.Second), For: int64(time.Second), Member: "m1", N: 5}}
+	o := sim.Options{Options: plan.Options{Seed: 5, Nodes: 3, Duration: 10 * time.Second}}
+	d := sim.Decisions{Seed: o.Seed, Module: engine.ModuleHash(bytesOf), Plan: plan.Draw(o.Options), Verdict: sim.VerdictOK}
+	d.Faults = []fault.Fault{{
+		ID:      1,
+		Action:  fault.Kill,
+		Trigger: fault.Trigger{At: 3 * time.Second},
+		Target:  fault.Target{Role: fault.Any, Member: 1},
+		For:     time.Second,
+	}}
 	var b bytes.Buffer
 	require.NoError(t, d.Write(&b))
 	name := filepath.Join(t.TempDir(), "run.log")
@@ -38,11 +46,11 @@ func TestReplayRejectsCorruptLogs(t *testing.T) {
 		"the file is empty": func(string) string { return "" },
 		"line 1":            func(s string) string { return "\x00\x01\x02" + s },
 		"format": func(s string) string {
-			return strings.Replace(s, "decisions 2", "decisions 9", 1)
+			return strings.Replace(s, "decisions 3", "decisions 9", 1)
 		},
 		"line 2":                        func(s string) string { return strings.Replace(s, "\n{", "\n{{", 1) },
-		"unknown field":                 func(s string) string { return strings.Replace(s, `"kind"`, `"sort"`, 1) },
-		"unknown kind":                  func(s string) string { return strings.Replace(s, `"kind":"`, `"kind":"un`, 1) },
+		"unknown field":                 func(s string) string { return strings.Replace(s, `"action"`, `"sort"`, 1) },
+		"unknown action":                func(s string) string { return strings.Replace(s, `"action":"`, `"action":"un`, 1) },
 		"unexpected data after the end": func(s string) string { return s + "{}\n" },
 		"plan: nodes: 9":                func(s string) string { return strings.Replace(s, `"nodes":3`, `"nodes":9`, 1) },
 		"token too long":                func(s string) string { return s + strings.Repeat("x", 2<<20) },

@@ -43,7 +43,7 @@ func runOnce(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (int
 	if s.Seed, err = readSeed(c, "seed"); err != nil {
 		return 0, err
 	}
-	o, err := s.Options()
+	o, err := s.Load()
 	if err != nil {
 		return 0, err
 	}

@@ -37,7 +37,7 @@ type data struct {
 	Lives    []span      `json:"lives"`
 	Applied  [][]step    `json:"applied"` // indexed by member
 	Commits  [][]step    `json:"commits"` // indexed by member
-	Faults   []fault     `json:"faults"`
+	Faults   []faultBand `json:"faults"`
 	Kinds    []string    `json:"kinds"` // message type names
 	Messages [][11]int64 `json:"messages"`
 	Ops      []operation `json:"ops"`
@@ -98,13 +98,12 @@ type step struct {
 	Jump  bool   `json:"jump,omitempty"`
 }
 
-type fault struct {
+type faultBand struct {
 	ID      int    `json:"id"`
 	Kind    string `json:"kind"`
 	At      int64  `json:"at"`
 	End     int64  `json:"end"`
 	Members []int  `json:"members"` // affected members; empty means all
-	Struck  int    `json:"struck"`  // number of times the fault was triggered
 	Text    string `json:"text"`
 	Index   int    `json:"index"` // index into Recording.Faults
 }
@@ -176,7 +175,7 @@ func (r *Report) data() *data {
 			OK:            rep.OK,
 			Failed:        rep.Failed,
 			Unknown:       rep.Unknown,
-			Faults:        faultsInjected(rec),
+			Faults:        len(rec.Faults),
 			LeaderChanges: rep.Stats.LeaderChanges,
 			Installs:      rep.Stats.Installs,
 			Messages:      len(rec.Messages) + rec.MessagesOmitted,

@@ -7,6 +7,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/sim"
+	"holdfast/sim/fault"
 )
 
 func hex(n uint64) string { return fmt.Sprintf("0x%x", n) }
@@ -25,65 +26,26 @@ func (r *Report) faults(d *data) {
 		return 0, r.focus.distance(rec.Faults[i].At, rec.Faults[i].At)
 	}) {
 		f := &rec.Faults[i]
-		if f.Detail == "" {
-			continue // the fault could not be injected
-		}
-		text := describeFault(f)
-		if len(f.Hits) == 0 {
-			text += "; never triggered"
-		}
-		d.Faults = append(d.Faults, fault{
+		d.Faults = append(d.Faults, faultBand{
 			ID:      f.ID,
-			Kind:    f.Kind,
+			Kind:    string(f.Action),
 			At:      f.At,
-			End:     max(ends(f, rec), f.At),
+			End:     f.End,
 			Members: d.affectedMembers(f),
-			Struck:  len(f.Hits),
-			Text:    clip(text),
+			Text:    clip(f.Effect),
 			Index:   i,
 		})
 	}
 	d.LeftOut.Faults = max(len(rec.Faults)-MaxPageFaults, 0)
 }
 
-// ends returns the time at which a fault was healed or expired, or at which the killed member restarted.
-func ends(f *sim.InjectedFault, rec *sim.Recording) int64 {
-	switch f.Kind {
-	case "reset", "clock-step":
-		return f.At
-	case "disk-error", "write-error":
-		if len(f.Hits) > 0 {
-			return f.Hits[0]
-		}
-	case "kill", "power-cut", "blackout", "aimed-kill", "aimed-cut", "rot", "wipe":
-		if len(f.Hits) == 0 {
-			return f.At
-		}
-		for _, a := range rec.Events {
-			if a.What == "restart" && a.Who == f.Member && a.At > f.Hits[0] {
-				return a.At
-			}
-		}
-	}
-	if f.End != 0 {
-		return f.End
-	}
-	return f.At + f.For
-}
-
 // affectedMembers returns the members affected by a fault, or nil if it affects all members.
 func (d *data) affectedMembers(f *sim.InjectedFault) []int {
-	if f.Member == "" {
+	switch f.Variant {
+	case fault.Split, fault.Ring, fault.Bridge, fault.Foreign, fault.ForeignForming:
 		return nil
 	}
-	one := []int{d.member(f.Member)}
-	switch f.Kind {
-	case "split", "ring", "bridge", "blackout", "foreign":
-		return nil
-	case "clog", "slow-link", "flaky", "lossy", "reset", "vote-kill", "clone":
-		return append(one, d.member(f.Other))
-	}
-	return one
+	return []int{d.member(f.Member)}
 }
 
 // Message flags. A message is encoded as the array [from, to, sent, latency, type, flags, bytes, term, index, entries,

@@ -13,6 +13,8 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/sim"
+	"holdfast/sim/fault"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -41,21 +43,19 @@ func scene() *Source {
 		},
 		Faults: []sim.InjectedFault{
 			{
-				Fault:  sim.Fault{ID: 1, Kind: "isolate", At: 1204 * ms, For: 2000 * ms, Member: "m1"},
-				Detail: "from all other members",
-				Hits:   []int64{1204 * ms},
+				Fault:  fault.Fault{ID: 1, Action: fault.Partition, Variant: fault.Isolate},
+				Member: "m1",
+				Effect: "m1 is isolated from all other nodes",
+				At:     1204 * ms,
 				End:    3204 * ms,
 			},
 			{
-				Fault:  sim.Fault{ID: 2, Kind: "power-cut", At: 2590 * ms, For: 300 * ms, Member: "m3", N: 9},
-				Detail: "after 9 more host calls",
-				Hits:   []int64{2590 * ms},
+				Fault:  fault.Fault{ID: 2, Action: fault.PowerCut},
+				Member: "m3",
+				Effect: "m3 loses power after 9 more host calls",
+				At:     2590 * ms,
+				End:    2890 * ms,
 			},
-			{
-				Fault:  sim.Fault{ID: 3, Kind: "aimed-kill", At: 3300 * ms, For: 300 * ms, Member: "m2"},
-				Detail: "4 host calls after accessing /log/",
-			},
-			{Fault: sim.Fault{ID: 4, Kind: "kill", At: 3400 * ms, Member: "m2"}},
 		},
 		Messages: []sim.Message{
 			{
@@ -209,11 +209,11 @@ func scene() *Source {
 		OK:           3,
 		Failed:       1,
 		Unknown:      1,
-		Plan: sim.Plan{
+		Plan: plan.Plan{
 			Nodes:        3,
 			EndNanos:     4500 * ms,
 			QuietAtNanos: 4000 * ms,
-			Workloads:    []sim.Work{{Name: "register", Clients: 4}},
+			Workloads:    []plan.Work{{Name: "register", Clients: 4}},
 		},
 		Stats: sim.Stats{LeaderChanges: 1, Installs: 1},
 		Checks: []jepsen.Result{
@@ -334,9 +334,10 @@ func TestLongSummaryIsTruncated(t *testing.T) {
 	src := red(scene(), "order", "", "wrong", 900_000*ms)
 	for i := range 500 {
 		src.Recording.Faults = append(src.Recording.Faults, sim.InjectedFault{
-			Fault:  sim.Fault{ID: 100 + i, Kind: "pause", At: int64(4000+i*100) * ms, Member: "m1"},
-			Detail: "process paused",
-			Hits:   []int64{1},
+			Fault:  fault.Fault{ID: 100 + i, Action: fault.Pause},
+			Member: "m1",
+			Effect: "m1 is paused",
+			At:     int64(4000+i*100) * ms,
 		})
 	}
 	s := Summarize(src)

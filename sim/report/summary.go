@@ -95,7 +95,7 @@ func (t *summarizer) title() string {
 		outcome = "failed: " + string(rep.Verdict)
 	}
 	return fmt.Sprintf("%d members, %s of load, %s — %s.",
-		rep.Plan.Nodes, formatDuration(rep.Plan.EndNanos), count(faultsInjected(t.src.Recording), "fault"), outcome)
+		rep.Plan.Nodes, formatDuration(rep.Plan.EndNanos), count(len(t.src.Recording.Faults), "fault"), outcome)
 }
 
 func (t *summarizer) facts() []string {
@@ -130,14 +130,6 @@ func count(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// faultsInjected counts the faults that took effect, as sim.Report does.
-func faultsInjected(rec *sim.Recording) (n int) {
-	for i := range rec.Faults {
-		n += len(rec.Faults[i].Hits)
-	}
-	return n
-}
-
 func checked(rep *sim.Report) string {
 	parts := make([]string, 0, len(rep.Checks))
 	for _, c := range rep.Checks {
@@ -168,15 +160,9 @@ func (t *summarizer) leaders() {
 func (t *summarizer) faults() {
 	for i := range t.src.Recording.Faults {
 		f := &t.src.Recording.Faults[i]
-		if f.Detail == "" {
-			continue
-		}
-		text := describeFault(f)
-		if f.For > 0 && f.Kind != "clock-step" {
-			text += ", for " + formatDuration(f.For)
-		}
-		if len(f.Hits) == 0 {
-			text += "; never triggered"
+		text := f.Effect
+		if f.End > f.At {
+			text += ", for " + formatDuration(f.End-f.At)
 		}
 		t.add(f.At, "fault", "%s (%s).", text, named(f)).Fault = i
 		if f.End > f.At {

@@ -1,11 +1,12 @@
 package shrink
 
 import (
-	"fmt"
 	"reflect"
 	"slices"
 
 	"holdfast/sim"
+	"holdfast/sim/fault"
+	"holdfast/sim/plan"
 )
 
 // clone copies a log and marks the copy as edited.
@@ -44,14 +45,14 @@ func withLimits(d *sim.Decisions, keep []int) *sim.Decisions {
 // fewerFeatures returns candidates that each disable one optional feature of the plan.
 func fewerFeatures(d *sim.Decisions) []*sim.Decisions {
 	var out []*sim.Decisions
-	for _, change := range []func(*sim.Plan){
-		func(p *sim.Plan) { p.Slowdown = sim.Slowdown{} },
-		func(p *sim.Plan) { p.WorkTakesTime = false },
-		func(p *sim.Plan) { p.LongestValues = false },
-		func(p *sim.Plan) { p.Restores = false },
-		func(p *sim.Plan) { p.Backups = false },
-		func(p *sim.Plan) { p.ClientWindow = 0 },
-		func(p *sim.Plan) { p.RoundNanos = 0 },
+	for _, change := range []func(*plan.Plan){
+		func(p *plan.Plan) { p.Slowdown = plan.Slowdown{} },
+		func(p *plan.Plan) { p.WorkTakesTime = false },
+		func(p *plan.Plan) { p.LongestValues = false },
+		func(p *plan.Plan) { p.Restores = false },
+		func(p *plan.Plan) { p.Backups = false },
+		func(p *plan.Plan) { p.ClientWindow = 0 },
+		func(p *plan.Plan) { p.RoundNanos = 0 },
 	} {
 		c := clone(d)
 		change(&c.Plan)
@@ -73,7 +74,7 @@ func fewerUpgrades(d *sim.Decisions) []*sim.Decisions {
 	one.Before = ""
 	out := []*sim.Decisions{one}
 	for i, at := range d.Plan.Upgrades {
-		for _, instead := range []int64{0, sim.Never} {
+		for _, instead := range []int64{0, plan.Never} {
 			if at > 0 || at < instead {
 				c := clone(d)
 				c.Plan.Upgrades[i] = instead
@@ -87,12 +88,12 @@ func fewerUpgrades(d *sim.Decisions) []*sim.Decisions {
 // simplerSchedule returns candidates without goroutine delays, without priorities, or without both. Removing delays
 // shifts all later events, so the candidate without both is also tried with other seeds.
 func simplerSchedule(d *sim.Decisions) []*sim.Decisions {
-	uniform := d.Plan.Priorities == (sim.Priorities{})
+	uniform := d.Plan.Priorities == (plan.Priorities{})
 	if d.Plan.NoDelays && uniform {
 		return nil
 	}
 	simple := clone(d)
-	simple.Plan.Priorities = sim.Priorities{}
+	simple.Plan.Priorities = plan.Priorities{}
 	simple.Plan.NoDelays = true
 	out := []*sim.Decisions{simple}
 	for n := range uint64(maxReseeds) {
@@ -102,21 +103,16 @@ func simplerSchedule(d *sim.Decisions) []*sim.Decisions {
 		noDelays := clone(d)
 		even := clone(d)
 		noDelays.Plan.NoDelays = true
-		even.Plan.Priorities = sim.Priorities{}
+		even.Plan.Priorities = plan.Priorities{}
 		out = append(out, noDelays, even)
 	}
 	return out
 }
 
-// reseeded returns a copy of d with n added to its seed. Faults that target the leader are retargeted at the leader of
-// the new run.
+// reseeded returns a copy of d with n added to its seed.
 func reseeded(d *sim.Decisions, n uint64) *sim.Decisions {
 	c := clone(d)
 	c.Seed += n
-	for i := range c.Faults {
-		f := &c.Faults[i]
-		f.Leader = f.Leader || f.TargetsLeader()
-	}
 	return c
 }
 
@@ -153,7 +149,7 @@ func withClients(d *sim.Decisions, keep []int) *sim.Decisions {
 	for _, i := range keep {
 		c.Plan.Workloads[all[i]].Clients++
 	}
-	c.Plan.Workloads = slices.DeleteFunc(c.Plan.Workloads, func(w sim.Work) bool { return w.Clients == 0 })
+	c.Plan.Workloads = slices.DeleteFunc(c.Plan.Workloads, func(w plan.Work) bool { return w.Clients == 0 })
 	// Keep the per-client rate unchanged; a separate pass reduces it.
 	c.Plan.OpsPerSecond = max(d.Plan.OpsPerSecond*int64(len(keep))/int64(len(all)), 1)
 	return c
@@ -252,7 +248,7 @@ func operations(d *sim.Decisions, began []int) []operation {
 const maxOperations = 10_000
 
 func omitted(d *sim.Decisions, client, n int) bool {
-	return slices.ContainsFunc(d.Plan.Skips, func(s sim.Skip) bool { return s.Client == client && s.From <= n && n < s.To })
+	return slices.ContainsFunc(d.Plan.Skips, func(s plan.Skip) bool { return s.Client == client && s.From <= n && n < s.To })
 }
 
 // withOperations returns a copy of d that skips all operations in began except those at the indexes in keep.
@@ -284,68 +280,44 @@ func withOperations(d *sim.Decisions, began []operation, keep []int) *sim.Decisi
 				c.Plan.Skips[last].To == n {
 				c.Plan.Skips[last].To++
 			} else {
-				c.Plan.Skips = append(c.Plan.Skips, sim.Skip{Client: client, From: n, To: n + 1})
+				c.Plan.Skips = append(c.Plan.Skips, plan.Skip{Client: client, From: n, To: n + 1})
 			}
 		}
 	}
 	return c
 }
 
-// fewerMembers returns candidates with fewer spare machines, then candidates with fewer members, smallest first. Faults
-// on removed members are dropped or reassigned.
+// fewerMembers returns candidates with fewer spare machines, then candidates with fewer members, smallest first.
 func fewerMembers(d *sim.Decisions) []*sim.Decisions {
 	if d.Plan.Forms() {
 		return nil // the formation mode determines the number of servers
 	}
 	var out []*sim.Decisions
 	for spares := range d.Plan.Spares {
-		c := clone(d)
-		last := d.Plan.Nodes + spares
-		c.Plan.Spares = spares
-		c.Faults = slices.DeleteFunc(c.Faults, func(f sim.Fault) bool {
-			return memberNumber(f.Member) > last || memberNumber(f.Other) > last
-		})
-		out = append(out, c)
+		out = append(out, withMachines(d, d.Plan.Nodes, spares))
 	}
-	for nodes := sim.MinNodes; nodes < d.Plan.Nodes; nodes++ {
-		gone := clone(d)
-		moved := clone(d)
-		gone.Plan.Nodes = nodes
-		moved.Plan.Nodes = nodes
-		if len(d.Plan.Upgrades) > 0 {
-			gone.Plan.Upgrades, moved.Plan.Upgrades = gone.Plan.Upgrades[:nodes], moved.Plan.Upgrades[:nodes]
-		}
-		gone.Faults = slices.DeleteFunc(gone.Faults, func(f sim.Fault) bool {
-			return memberNumber(f.Member) > nodes || memberNumber(f.Other) > nodes
-		})
-		out = append(out, gone)
-		if len(gone.Faults) == len(d.Faults) {
-			continue
-		}
-		for i := range moved.Faults {
-			f := &moved.Faults[i]
-			f.Member = movedTo(f.Member, nodes)
-			f.Other = movedTo(f.Other, nodes)
-		}
-		out = append(out, moved)
+	for nodes := plan.MinNodes; nodes < d.Plan.Nodes; nodes++ {
+		out = append(out, withMachines(d, nodes, d.Plan.Spares))
 	}
 	return out
 }
 
-// memberNumber returns the number in a member name such as "m3", or 0 for other names.
-func memberNumber(name string) (n int) {
-	if _, err := fmt.Sscanf(name, "m%d", &n); err != nil {
-		return 0
+// withMachines returns a copy of d with fewer machines. Faults move to the remaining machines, or are dropped if they can
+// no longer occur.
+func withMachines(d *sim.Decisions, nodes, spares int) *sim.Decisions {
+	c := clone(d)
+	c.Plan.Nodes = nodes
+	c.Plan.Spares = spares
+	if c.Mixed() {
+		c.Plan.Upgrades = c.Plan.Upgrades[:nodes]
 	}
-	return n
-}
-
-func movedTo(name string, nodes int) string {
-	n := memberNumber(name)
-	if n <= nodes {
-		return name
+	for i := range c.Faults {
+		target := &c.Faults[i].Target
+		target.Member = (target.Member-1)%c.Plan.Machines() + 1
+		target.Peer = (target.Peer-1)%c.Plan.Machines() + 1
 	}
-	return fmt.Sprintf("m%d", (n-1)%nodes+1)
+	c.Faults = slices.DeleteFunc(c.Faults, func(f fault.Fault) bool { return c.Plan.CheckFault(&f) != nil })
+	return c
 }
 
 // stepNanos is the smallest reduction in duration that is worth testing.
@@ -354,9 +326,9 @@ const stepNanos = 250_000_000
 // lessTime returns candidates with an earlier or shorter quiet period, and candidates that halve the duration of one
 // fault. The quiet period never starts before the last fault ends.
 func lessTime(d *sim.Decisions) []*sim.Decisions {
-	last := int64(firstQuiet)
+	last := int64(plan.WarmUp)
 	for i := range d.Faults {
-		last = max(last, d.Faults[i].At+d.Faults[i].For+1)
+		last = max(last, int64(d.Faults[i].Trigger.At+d.Faults[i].For)+1)
 	}
 	for _, at := range d.Plan.Upgrades {
 		if at < d.Plan.QuietAtNanos { // later upgrades never happen
@@ -365,7 +337,7 @@ func lessTime(d *sim.Decisions) []*sim.Decisions {
 	}
 	var out []*sim.Decisions
 	add := func(quietAt, end int64) {
-		end = max(end, quietAt, shortestEnd)
+		end = max(end, quietAt, plan.MinEndNanos)
 		if quietAt < last || quietAt > d.Plan.QuietAtNanos || end > d.Plan.EndNanos ||
 			d.Plan.QuietAtNanos-quietAt+d.Plan.EndNanos-end < stepNanos {
 			return
@@ -393,9 +365,3 @@ func lessTime(d *sim.Decisions) []*sim.Decisions {
 	}
 	return out
 }
-
-// Lower bounds on the end of a run and on the start of its quiet period, which must leave time to elect a leader.
-const (
-	shortestEnd = int64(sim.MinDuration) * 7 / 10
-	firstQuiet  = 2_500_000_000
-)

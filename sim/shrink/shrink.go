@@ -19,8 +19,6 @@ type TestResult struct {
 	Fails bool
 	// Operations is the number of operations that each client started, including skipped operations (see sim.Report).
 	Operations []int
-	// Faults lists the faults with their targets resolved. If nil, the log's faults are used unchanged.
-	Faults []sim.Fault
 }
 
 // Shrinker minimizes decision logs.
@@ -198,10 +196,6 @@ func (w *work) first(candidates []*sim.Decisions) int {
 			if o.Fails {
 				w.best = some[i]
 				w.Operations = o.Operations
-				if o.Faults != nil {
-					w.best = clone(some[i])
-					w.best.Faults = o.Faults
-				}
 				return at + i
 			}
 		}

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/sim"
 	"holdfast/sim/limits"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -18,13 +19,17 @@ import (
 
 // drawn returns the decisions of a seed.
 func drawn(seed uint64, nodes int) *sim.Decisions {
-	// Without a theme, so the cluster is static.
-	o := sim.Options{Seed: seed, Nodes: nodes, Duration: 30 * time.Second, Pace: time.Second}
-	d := &sim.Decisions{Seed: seed, Plan: sim.Derive(o), Verdict: sim.VerdictSafety, Unmodified: true}
-	d.Faults = sim.Schedule(o, &d.Plan)
-	for i := range d.Faults {
-		d.Faults[i].Leader = false // as in a recorded log
+	o := plan.Options{
+		Seed:     seed,
+		Nodes:    nodes,
+		Duration: 30 * time.Second,
+		Faults:   []string{"kill", "partition"},
+		Pace:     time.Second,
 	}
+	d := &sim.Decisions{Seed: seed, Plan: plan.Draw(o), Verdict: sim.VerdictSafety, Unmodified: true}
+	d.Plan.NoDelays = false
+	d.Plan.BulkBytes = 1000
+	d.Faults = plan.Schedule(o, &d.Plan)
 	return d
 }
 
@@ -71,12 +76,12 @@ func TestShrinkKeepsOnlyWhatReproducesFailure(t *testing.T) {
 		assert.True(t, res.Minimal)
 		small := res.Decisions
 		assert.ElementsMatch(t, keep, ids(small))
-		assert.Equal(t, []sim.Work{{Name: work.Name, Clients: clients}}, small.Plan.Workloads)
+		assert.Equal(t, []plan.Work{{Name: work.Name, Clients: clients, Boost: work.Boost}}, small.Plan.Workloads)
 		assert.EqualValues(t, 1, small.Plan.OpsPerSecond)
 		assert.Zero(t, small.Plan.BulkBytes)
 		assert.Zero(t, small.Plan.Priorities)
 		assert.True(t, small.Plan.NoDelays)
-		assert.Equal(t, sim.MinNodes, small.Plan.Nodes)
+		assert.Equal(t, plan.MinNodes, small.Plan.Nodes)
 		assert.Empty(t, small.Verdict, "it has not been played")
 		assert.NoError(t, readBack(small))
 		assert.Equal(t, sim.VerdictSafety, d.Verdict, "the log given stays as it is")
@@ -117,7 +122,7 @@ func TestShrinkResultIsMinimal(t *testing.T) {
 func TestShrinkStopsAtBudget(t *testing.T) {
 	d := drawn(7, 3)
 	tests := 0
-	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 1}}
+	d.Plan.Workloads = []plan.Work{{Name: "cas", Clients: 1}}
 	for len(d.Faults) <= maxFaults {
 		f := d.Faults[0]
 		f.ID = 5000 + len(d.Faults)
@@ -202,7 +207,7 @@ func TestShrinkReturnsSmallestLogOnError(t *testing.T) {
 }
 
 // If a log with fewer clients or operations passes, it is retried with other seeds, at both the original and the
-// proportional rate, with faults retargeted at the current leader.
+// proportional rate.
 func TestShrinkRetriesWithOtherSeeds(t *testing.T) {
 	for name, fewer := range map[string]func(*sim.Decisions) []*sim.Decisions{
 		"clients":    fewerClientsReseeded,
@@ -210,16 +215,14 @@ func TestShrinkRetriesWithOtherSeeds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := drawn(3, 3)
-			d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 4}}
+			d.Plan.Workloads = []plan.Work{{Name: "cas", Clients: 4}}
 			d.Plan.OpsPerSecond = 40
 			d.Plan.BulkBytes = 0
-			d.Faults = []sim.Fault{{ID: 1, Kind: "stale-leader", Member: "m2"}, {ID: 2, Kind: "kill", Member: "m2"}}
 			seeds := map[uint64]bool{}
 			rates := map[int64]bool{}
 			for _, c := range fewer(d) {
 				seeds[c.Seed] = true
 				rates[c.Plan.OpsPerSecond/int64(len(clients(c)))] = true
-				assert.Equal(t, []bool{c.Seed != d.Seed, false}, []bool{c.Faults[0].Leader, c.Faults[1].Leader})
 			}
 			assert.Greater(t, len(seeds), 5)
 			assert.Equal(t, map[string]map[int64]bool{
@@ -230,38 +233,11 @@ func TestShrinkRetriesWithOtherSeeds(t *testing.T) {
 	}
 }
 
-// Faults keep the targets that they had in the failing run.
-func TestShrinkKeepsFaultTargets(t *testing.T) {
-	d := drawn(3, 3)
-	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 1}}
-	d.Faults = []sim.Fault{
-		{ID: 1, Kind: "stale-leader", At: 3e9, For: 2e9, Member: "m2", Other: "m1"},
-		{ID: 2, Kind: "kill", At: 4e9, For: 1e9, Member: "m1", Other: "m2"},
-	}
-	tried := false
-	res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (TestResult, error) {
-		o := TestResult{Fails: len(c.Faults) == 2 && c.Plan.NoDelays && c.Seed != d.Seed, Faults: slices.Clone(c.Faults)}
-		for i := range o.Faults {
-			if f := &o.Faults[i]; f.Leader {
-				tried = true
-				f.Leader = false
-				f.Member = "m3"
-			}
-		}
-		return o, nil
-	}}.Run(t.Context(), d)
-	require.NoError(t, err)
-	assert.True(t, tried)
-	assert.Equal(t, []string{"m3", "m1"}, []string{res.Decisions.Faults[0].Member, res.Decisions.Faults[1].Member})
-	assert.False(t, res.Decisions.Faults[0].Leader)
-	assert.Equal(t, "m2", d.Faults[0].Member, "the log given stays as it is")
-}
-
 // Individual operations are removed, and skips follow their client when other clients are removed.
 func TestShrinkRemovesOperations(t *testing.T) {
 	d := drawn(3, 3)
 	d.Faults = nil
-	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 2}, {Name: "watch", Clients: 1}}
+	d.Plan.Workloads = []plan.Work{{Name: "cas", Clients: 2}, {Name: "watch", Clients: 1}}
 	test := func(_ context.Context, c *sim.Decisions) (TestResult, error) {
 		o := TestResult{Operations: []int{40, 40, 40, 9}[4-len(clients(c))-1:]}
 		watcher := len(clients(c)) - 1
@@ -276,18 +252,17 @@ func TestShrinkRemovesOperations(t *testing.T) {
 		o.Fails = true
 		return o, nil
 	}
-	d.Plan.Skips = []sim.Skip{{Client: 0, From: 1, To: 2}, {Client: 2, From: 5, To: 7}}
+	d.Plan.Skips = []plan.Skip{{Client: 0, From: 1, To: 2}, {Client: 2, From: 5, To: 7}}
 	res, err := Shrinker{Test: test, Operations: []int{40, 40, 40, 9}}.Run(t.Context(), d)
 	require.NoError(t, err)
-	assert.Equal(t, []sim.Work{{Name: "watch", Clients: 1}}, res.Decisions.Plan.Workloads)
+	assert.Equal(t, []plan.Work{{Name: "watch", Clients: 1}}, res.Decisions.Plan.Workloads)
 	assert.Equal(t,
-		[]sim.Skip{{Client: 0, From: 0, To: 3}, {Client: 0, From: 4, To: 17}, {Client: 0, From: 19, To: 40}},
+		[]plan.Skip{{Client: 0, From: 0, To: 3}, {Client: 0, From: 4, To: 17}, {Client: 0, From: 19, To: 40}},
 		res.Decisions.Plan.Skips)
 	assert.NoError(t, readBack(res.Decisions))
 }
 
-// Goroutine delays and priorities are kept only if the failure requires them. If the seed changes, faults are
-// retargeted at the current leader.
+// Goroutine delays and priorities are kept only if the failure requires them.
 func TestShrinkSimplifiesSchedule(t *testing.T) {
 	for name, c := range map[string]struct {
 		fails                       func(d *sim.Decisions) bool
@@ -315,12 +290,9 @@ func TestShrinkSimplifiesSchedule(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := drawn(3, 3)
-			d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 1}}
-			d.Plan.Priorities = sim.Priorities{Steps: 100, Points: 3}
-			d.Faults = []sim.Fault{
-				{ID: 1, Kind: "stale-leader", At: 3e9, For: 2e9, Member: "m2", Other: "m1"},
-				{ID: 2, Kind: "pause", At: 3e9, For: 1e9, Member: "m1", Other: "m2"},
-			}
+			d.Plan.Workloads = []plan.Work{{Name: "cas", Clients: 1}}
+			d.Plan.Priorities = plan.Priorities{Steps: 100, Points: 3}
+			d.Faults = d.Faults[:2]
 			test := func(_ context.Context, d *sim.Decisions) (TestResult, error) {
 				return TestResult{Fails: len(d.Faults) == 2 && c.fails(d)}, readBack(d)
 			}
@@ -328,9 +300,8 @@ func TestShrinkSimplifiesSchedule(t *testing.T) {
 			require.NoError(t, err)
 			small := res.Decisions
 			assert.Equal(t, c.delays, !small.Plan.NoDelays)
-			assert.Equal(t, c.priorities, small.Plan.Priorities != sim.Priorities{})
+			assert.Equal(t, c.priorities, small.Plan.Priorities != plan.Priorities{})
 			assert.Equal(t, c.newSeed, small.Seed != d.Seed)
-			assert.Equal(t, []bool{c.newSeed, false}, []bool{small.Faults[0].Leader, small.Faults[1].Leader})
 		})
 	}
 }
@@ -359,7 +330,7 @@ func TestShrinkRemovesLimits(t *testing.T) {
 func TestShrinkRemovesUpgrades(t *testing.T) {
 	d := drawn(3, 5)
 	d.Before = "before"
-	d.Plan.Upgrades = []int64{5e9, sim.Never, 6e9, 0, 7e9}
+	d.Plan.Upgrades = []int64{5e9, plan.Never, 6e9, 0, 7e9}
 	need := func(fails func(c *sim.Decisions) bool) *sim.Decisions {
 		res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (TestResult, error) {
 			require.NoError(t, readBack(c))
@@ -372,12 +343,12 @@ func TestShrinkRemovesUpgrades(t *testing.T) {
 	assert.Empty(t, small.Plan.Upgrades)
 	assert.Empty(t, small.Before)
 	small = need(func(c *sim.Decisions) bool {
-		return c.Mixed() && c.Plan.Upgrades[2] > 0 && c.Plan.Upgrades[1] == sim.Never
+		return c.Mixed() && c.Plan.Upgrades[2] > 0 && c.Plan.Upgrades[1] == plan.Never
 	})
-	assert.Equal(t, []int64{0, sim.Never, 6e9}, small.Plan.Upgrades)
+	assert.Equal(t, []int64{0, plan.Never, 6e9}, small.Plan.Upgrades)
 	assert.Equal(t, "before", small.Before)
 	assert.Greater(t, small.Plan.QuietAtNanos, int64(6e9))
-	assert.Equal(t, []int64{5e9, sim.Never, 6e9, 0, 7e9}, d.Plan.Upgrades, "the log given stays as it is")
+	assert.Equal(t, []int64{5e9, plan.Never, 6e9, 0, 7e9}, d.Plan.Upgrades, "the log given stays as it is")
 }
 
 // Progress is reported. Individual operations are removed last, and then all passes are repeated.
@@ -385,7 +356,7 @@ func TestShrinkReportsProgress(t *testing.T) {
 	var reported []string
 	need := needs(nil, "cas", 1)
 	d := drawn(3, 5)
-	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 2}}
+	d.Plan.Workloads = []plan.Work{{Name: "cas", Clients: 2}}
 	d.Plan.Limits = nil
 	d.Plan.WorkTakesTime = true
 	d.Plan.LongestValues = false

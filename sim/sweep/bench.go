@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/sim"
+	"holdfast/sim/plan"
 )
 
 // Benchmark parameters. The seeds are fixed and run sequentially, after the module is loaded.
@@ -57,7 +58,7 @@ func Bench(ctx context.Context, s Scenario, stdout io.Writer) (int, error) {
 
 // loadNanos returns the virtual duration of a run's workload, excluding the cheaper read-back phase.
 func loadNanos(s Scenario) int64 {
-	plan := sim.Derive(sim.Options{
+	plan := plan.Draw(plan.Options{
 		Seed:         s.Seed,
 		Nodes:        s.Nodes,
 		Duration:     s.Duration,

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/sim"
+	"holdfast/sim/plan"
 )
 
 // corpusText is the corpus: one line per seed (see corpusSeed.String), with # comments. Regenerate it with "make
@@ -51,8 +52,8 @@ func readCorpus(text string) ([]corpusSeed, error) {
 		case err != nil:
 		case !found:
 			err = errors.New("no probe is listed")
-		case k.nodes < sim.MinNodes || k.nodes > sim.MaxNodes || k.duration < sim.MinDuration ||
-			k.duration > sim.MaxDuration:
+		case k.nodes < plan.MinNodes || k.nodes > plan.MaxNodes || k.duration < plan.MinDuration ||
+			k.duration > plan.MaxDuration:
 			err = errors.New("the number of members or the duration is out of range")
 		}
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holdfast/sim"
+	"holdfast/sim/fault"
 )
 
 // Replay is one of the two decision logs that [Diff] compares.
@@ -67,8 +68,8 @@ func decisionChanges(a, b *sim.Decisions) []string {
 		out = append(out, fmt.Sprintf("seed: 0x%x in A, 0x%x in B", a.Seed, b.Seed))
 	}
 	out = append(out, fieldChanges("plan", a.Plan, b.Plan)...)
-	of := func(d *sim.Decisions, id int) *sim.Fault {
-		if i := slices.IndexFunc(d.Faults, func(f sim.Fault) bool { return f.ID == id }); i >= 0 {
+	of := func(d *sim.Decisions, id int) *fault.Fault {
+		if i := slices.IndexFunc(d.Faults, func(f fault.Fault) bool { return f.ID == id }); i >= 0 {
 			return &d.Faults[i]
 		}
 		return nil
@@ -79,7 +80,7 @@ func decisionChanges(a, b *sim.Decisions) []string {
 		case g == nil:
 			out = append(out, "only in A: "+faultLine(f))
 		default:
-			out = append(out, fieldChanges(fmt.Sprintf("fault #%d (%s)", f.ID, f.Kind), f, g)...)
+			out = append(out, fieldChanges(fmt.Sprintf("fault #%d (%s)", f.ID, f.Action), f, g)...)
 		}
 	}
 	for i := range b.Faults {
@@ -90,12 +91,8 @@ func decisionChanges(a, b *sim.Decisions) []string {
 	return out
 }
 
-func faultLine(f *sim.Fault) string {
-	text := fmt.Sprintf("%s %s at %.6f s, %s", f.Kind, f.Member, float64(f.At)/1e9, f)
-	if f.Other != "" {
-		text += ", peer " + f.Other
-	}
-	return text
+func faultLine(f *fault.Fault) string {
+	return fmt.Sprintf("%s #%d at %v", f.Name(), f.ID, f.Trigger.At)
 }
 
 // fieldChanges lists the fields that differ between two values of the same type, by JSON name.

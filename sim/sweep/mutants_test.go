@@ -12,6 +12,7 @@ import (
 
 	"holdfast/sim"
 	"holdfast/sim/mutant"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -25,7 +26,7 @@ func newMutantTest(t *testing.T, redFrom map[string]uint64) (*mutantTest, *bytes
 	t.Helper()
 	var out bytes.Buffer
 	return &mutantTest{
-		MutantOptions: MutantOptions{Scenario: Scenario{Duration: 14 * time.Second, Module: "clean.wasm"},
+		MutantOptions: MutantOptions{Scenario: Scenario{Options: plan.Options{Duration: 14 * time.Second}, Module: "clean.wasm"},
 			Campaign: mutant.Campaign{First: 0x10, Budget: 20 * time.Second}, Campaigns: 1, Jobs: 1, Dir: t.TempDir()},
 		stdout: &out, bar: newProgress(&bytes.Buffer{}),
 		play: func(_ context.Context, s Scenario) runResult {

@@ -9,6 +9,7 @@ import (
 	"holdfast/sim"
 	"holdfast/sim/build"
 	"holdfast/sim/engine"
+	"holdfast/sim/plan"
 )
 
 // verdictFailed is the verdict of a run that the simulator itself could not finish, or that tested
@@ -127,8 +128,8 @@ const maxKeptOutput = 64 << 10
 // warmCache fills the compilation cache, so that compile time is not charged to a measured run.
 func warmCache(ctx context.Context, play runner, s Scenario) error {
 	s.Seed = 0
-	s.Nodes = sim.MinNodes
-	s.Duration = sim.MinDuration
+	s.Nodes = plan.MinNodes
+	s.Duration = plan.MinDuration
 	s.Faults = nil
 	s.Workloads = nil
 	s.UntilStep = 1

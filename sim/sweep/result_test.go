@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/sim"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -135,11 +136,11 @@ func TestSmokeCheckIgnoresCheckerTimeout(t *testing.T) {
 				if o.Log == nil {
 					return &rep, nil
 				}
-				return &rep, (&sim.Decisions{Plan: sim.Derive(o)}).Write(o.Log)
+				return &rep, (&sim.Decisions{Plan: plan.Draw(o.Options)}).Write(o.Log)
 			}
 		}
 		var out bytes.Buffer
-		rep, err := compareWithReplay(sim.Options{Nodes: 3, Duration: 10 * time.Second}, &out, play(c.first),
+		rep, err := compareWithReplay(sim.Options{Options: plan.Options{Nodes: 3, Duration: 10 * time.Second}}, &out, play(c.first),
 			play(c.second))
 		require.NoError(t, err)
 		assert.Equal(t, c.want, rep.Verdict, c.name)
@@ -151,7 +152,7 @@ func TestSmokeCheckIgnoresCheckerTimeout(t *testing.T) {
 func TestBenchFailsBelowMinimumSpeed(t *testing.T) {
 	fast := func(_ context.Context, s Scenario) runResult { return passedRun(s.Seed) } // 12 virtual s per CPU s
 	var out bytes.Buffer
-	long := Scenario{Nodes: 3, Duration: time.Hour} // longer than the simulated run
+	long := Scenario{Options: plan.Options{Nodes: 3, Duration: time.Hour}} // longer than the simulated run
 	code, err := bench(t.Context(), fast, &out, []load{{name: "work", scenario: long, minSpeed: 8}})
 	require.NoError(t, err)
 	assert.Zero(t, code)

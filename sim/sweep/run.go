@@ -12,6 +12,7 @@ import (
 	"holdfast/jepsen"
 	"holdfast/sim"
 	"holdfast/sim/engine"
+	"holdfast/sim/fault"
 )
 
 // RunOnce runs a simulation within a real-time limit, and prints its plan and statistics.
@@ -35,37 +36,27 @@ func Simulate(ctx context.Context, o sim.Options, wall time.Duration) (*sim.Repo
 
 // printHead prints the plan and fault schedule of a run.
 func printHead(w io.Writer, o *sim.Options) {
-	seed := o.Seed
-	plan := sim.Plan{}
-	faults := []sim.Fault(nil)
-	if d := o.Decisions; d != nil {
-		seed = d.Seed
-		plan = d.Plan
-		faults = d.Faults
-	} else {
-		plan = sim.Derive(*o)
-		faults = sim.Schedule(*o, &plan)
-	}
+	d := o.Decide()
 	modules := engine.ModuleHash(o.Module)
-	if len(plan.Upgrades) > 0 {
+	if len(d.Plan.Upgrades) > 0 {
 		modules += " before=" + engine.ModuleHash(o.Before)
 	}
 	fmt.Fprintf(w, "seed=0x%x module=%s commit=%s nodes=%d duration=%v\n",
-		seed, modules, o.Commit, plan.Nodes, time.Duration(plan.EndNanos))
-	for _, line := range plan.Lines() {
+		d.Seed, modules, o.Commit, d.Plan.Nodes, time.Duration(d.Plan.EndNanos))
+	for _, line := range d.Plan.Lines() {
 		fmt.Fprintln(w, line)
 	}
 	scheduled := map[string]int{} // never iterated
-	for i := range faults {
-		scheduled[faults[i].Kind]++
+	for i := range d.Faults {
+		scheduled[string(d.Faults[i].Action)]++
 	}
-	fmt.Fprintf(w, "faults scheduled=%d%s\n", len(faults), perKind(scheduled))
+	fmt.Fprintf(w, "faults scheduled=%d%s\n", len(d.Faults), perKind(scheduled))
 }
 
 // perKind formats the fault counts as " kind=n" pairs in catalog order.
 func perKind(counts map[string]int) string {
 	var b strings.Builder
-	for _, kind := range sim.FaultKinds() {
+	for _, kind := range fault.Actions() {
 		if n := counts[kind]; n > 0 {
 			fmt.Fprintf(&b, " %s=%d", kind, n)
 		}

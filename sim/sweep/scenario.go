@@ -2,7 +2,6 @@ package sweep
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 
 	"holdfast/sim"
 	"holdfast/sim/engine"
+	"holdfast/sim/plan"
 )
 
 // DefaultModule is the path of the module that "make guest" builds.
@@ -20,26 +20,15 @@ const DefaultModule = "bin/guest.wasm"
 // None is the value of --workload and --faults that selects an empty list.
 const None = "none"
 
-// AnyFormation is the value of --formation with which consecutive seeds cycle through all modes.
-const AnyFormation = "any"
-
 // Scenario holds the options that determine a run, in a form that can be sent to a worker or shown to the user.
 type Scenario struct {
-	Seed     uint64
-	Nodes    int // if 0, derived from the seed
-	Duration time.Duration
-	// If nil, these lists are derived from the seed.
-	Workloads, Faults []string
-	Formation         string        // a mode or AnyFormation; if empty, derived from the seed
-	Mutant            string        // mutant ID, or empty for none
-	Schedule          string        // if empty, derived from the seed
-	OpsPerSecond      int64         // operations per virtual second; if 0, derived from the seed
-	Pace              time.Duration // interval between faults; if 0, derived from the seed
-	Module            string
-	Before            string        // module of an earlier version, if any
-	CacheDir          string        // compilation cache; defaults to the user's cache directory
-	Timeout           time.Duration // real-time limit
-	Commit            string        // the simulator's commit
+	plan.Options
+	Mutant   string // mutant ID, or empty for none
+	Module   string
+	Before   string        // module of an earlier version, if any
+	CacheDir string        // compilation cache; defaults to the user's cache directory
+	Timeout  time.Duration // real-time limit
+	Commit   string        // the simulator's commit
 	// Decisions is the text of a decision log to replay. It overrides the fields that determine the plan.
 	Decisions []byte
 	// UntilStep, if nonzero, stops the run at that step. No decision log is written.
@@ -50,20 +39,10 @@ type Scenario struct {
 	probes []string
 }
 
-// with returns a copy of s with the given seed. If Nodes is unset, it is derived from the seed.
+// with returns a copy of s with the given seed.
 func (s Scenario) with(seed uint64) Scenario {
 	s.Seed = seed
-	s.Nodes = cmp.Or(s.Nodes, clusterSizes[seed%uint64(len(clusterSizes))])
 	return s
-}
-
-// clusterSizes is indexed by the seed. Its length is coprime to the number of themes, so each theme occurs with each
-// size.
-var clusterSizes = [...]int{3, 3, 5, 3, 3, 4, 3, 3, 5, 3, 3, 3, 7, 3, 3, 5, 3}
-
-func formationMode(n uint64) string {
-	modes := sim.FormationModes()
-	return modes[n%uint64(len(modes))]
 }
 
 // Args returns the "holdfast-sim run" flags that reproduce the scenario.
@@ -73,7 +52,10 @@ func (s Scenario) Args() []string {
 
 // Flags returns the flags that are the same for every seed.
 func (s Scenario) Flags() []string {
-	args := []string{"--nodes", strconv.Itoa(s.Nodes), "--duration", s.Duration.String()}
+	args := []string{"--duration", s.Duration.String()}
+	if s.Nodes != 0 {
+		args = append(args, "--nodes", strconv.Itoa(s.Nodes))
+	}
 	list := func(flag string, names []string) {
 		switch {
 		case names == nil:
@@ -114,26 +96,10 @@ func (s Scenario) withBefore(args ...string) []string {
 	return args
 }
 
-// Options reads the modules and returns the simulator's options for the scenario.
-func (s Scenario) Options() (o sim.Options, err error) {
-	o = sim.Options{
-		Seed:         s.Seed,
-		Nodes:        s.Nodes,
-		Duration:     s.Duration,
-		Workloads:    s.Workloads,
-		Faults:       s.Faults,
-		OpsPerSecond: s.OpsPerSecond,
-		Formation:    s.Formation,
-		Mutant:       s.Mutant,
-		Schedule:     s.Schedule,
-		Pace:         s.Pace,
-		CacheDir:     s.CacheDir,
-		Commit:       s.Commit,
-		UntilStep:    s.UntilStep,
-	}
-	if s.Formation == AnyFormation {
-		o.Formation = formationMode(s.Seed)
-	}
+// Load reads the modules and returns the simulator's options for the scenario.
+func (s Scenario) Load() (o sim.Options, err error) {
+	o = sim.Options{Options: s.Options, Mutant: s.Mutant, CacheDir: s.CacheDir, Commit: s.Commit, UntilStep: s.UntilStep}
+	o.MixedVersions = s.Before != ""
 	if o.CacheDir == "" {
 		base, err := os.UserCacheDir()
 		if err != nil {
@@ -157,7 +123,7 @@ func (s Scenario) Options() (o sim.Options, err error) {
 
 // hashes returns the module hashes in the format of [sim.Report.Line].
 func (s Scenario) hashes() (string, error) {
-	o, err := s.Options()
+	o, err := s.Load()
 	if o.Before != nil {
 		return engine.ModuleHash(o.Module) + " before=" + engine.ModuleHash(o.Before), err
 	}

@@ -127,11 +127,7 @@ func (sh *shrinking) fails(ctx context.Context, d *sim.Decisions) (shrink.TestRe
 	if err != nil || !sh.sameFailure(&o) {
 		return shrink.TestResult{}, err
 	}
-	played, err := sim.ReadDecisions(bytes.NewReader(o.log))
-	if err != nil {
-		return shrink.TestResult{}, fmt.Errorf("read the log of a failed run: %w", err)
-	}
-	result := shrink.TestResult{Fails: true, Operations: o.report.Operations, Faults: played.Faults}
+	result := shrink.TestResult{Fails: true, Operations: o.report.Operations}
 	if sh.PassingModule != "" || d.Plan.Mutant != "" {
 		o, err = sh.control(ctx, d)
 		result.Fails = err == nil && o.verdict() == sim.VerdictOK

@@ -10,6 +10,8 @@ import (
 
 	"holdfast/sim"
 	"holdfast/sim/engine"
+	"holdfast/sim/fault"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -21,9 +23,9 @@ func writeRun(t *testing.T, module string) (string, *sim.Decisions) {
 	t.Helper()
 	bytesOf, err := os.ReadFile(module)
 	require.NoError(t, err)
-	o := sim.Options{Seed: 9, Nodes: 5, Duration: 20 * time.Second}
-	d := &sim.Decisions{Seed: o.Seed, Module: engine.ModuleHash(bytesOf), Plan: sim.Derive(o), Verdict: sim.VerdictSafety}
-	d.Faults = sim.Schedule(o, &d.Plan)
+	o := sim.Options{Options: plan.Options{Seed: 9, Nodes: 5, Duration: 20 * time.Second}}
+	d := &sim.Decisions{Seed: o.Seed, Module: engine.ModuleHash(bytesOf), Plan: plan.Draw(o.Options), Verdict: sim.VerdictSafety}
+	d.Faults = plan.Schedule(o.Options, &d.Plan)
 	var b bytes.Buffer
 	require.NoError(t, d.Write(&b))
 	name := filepath.Join(t.TempDir(), "M00.log")
@@ -76,7 +78,7 @@ func count(d *sim.Decisions, kinds ...string) int {
 	n := 0
 	for i := range d.Faults {
 		for _, kind := range kinds {
-			if d.Faults[i].Kind == kind {
+			if string(d.Faults[i].Action) == kind {
 				n++
 			}
 		}
@@ -89,15 +91,37 @@ func count(d *sim.Decisions, kinds ...string) int {
 func TestShrinkPreservesFailure(t *testing.T) {
 	module := noGuest(t)
 	log, d := writeRun(t, module)
-	d.Faults = []sim.Fault{
-		{ID: 1, Kind: "kill", At: 3e9, Member: "m1"},
-		{ID: 2, Kind: "pause", At: 4e9, For: 2e8, Member: "m2"},
-		{ID: 3, Kind: "reset", At: 5e9, Member: "m1", Other: "m2"},
-		{ID: 4, Kind: "hiccup", At: 6e9, For: 2e8, Member: "m1"},
+	d.Faults = []fault.Fault{
+		{
+			ID:      1,
+			Action:  fault.Kill,
+			Trigger: fault.Trigger{At: 3e9},
+			Target:  fault.Target{Role: fault.Any, Member: 1},
+		},
+		{
+			ID:      2,
+			Action:  fault.Pause,
+			Trigger: fault.Trigger{At: 4e9},
+			Target:  fault.Target{Role: fault.Any, Member: 2},
+			For:     2e8,
+		},
+		{
+			ID:      3,
+			Action:  fault.Clog,
+			Trigger: fault.Trigger{At: 5e9},
+			Target:  fault.Target{Role: fault.Any, Member: 1},
+		},
+		{
+			ID:      4,
+			Action:  fault.Stop,
+			Trigger: fault.Trigger{At: 6e9},
+			Target:  fault.Target{Role: fault.Any, Member: 1},
+			For:     2e8,
+		},
 	}
 	fails := func(d *sim.Decisions) sim.Verdict {
 		switch {
-		case count(d, "kill") == 1 && count(d, "pause", "reset") > 0:
+		case count(d, "kill") == 1 && count(d, "pause", "clog") > 0:
 			return sim.VerdictSafety
 		case count(d, "kill") == 1:
 			return sim.VerdictLiveness // a different failure
@@ -105,7 +129,7 @@ func TestShrinkPreservesFailure(t *testing.T) {
 		return sim.VerdictOK
 	}
 	clean := func(d *sim.Decisions) sim.Verdict { // without the reset it fails as well
-		if count(d, "reset") == 0 {
+		if count(d, "clog") == 0 {
 			return sim.VerdictCrash
 		}
 		return sim.VerdictOK
@@ -117,7 +141,7 @@ func TestShrinkPreservesFailure(t *testing.T) {
 	left, err := sim.ReadDecisions(bytes.NewReader(small.log))
 	require.NoError(t, err)
 	assert.Equal(t, 1, count(left, "kill"))
-	assert.Equal(t, 1, count(left, "reset"))
+	assert.Equal(t, 1, count(left, "clog"))
 	assert.Len(t, left.Faults, 2)
 
 	p := &verification{}
@@ -128,7 +152,12 @@ func TestShrinkPreservesFailure(t *testing.T) {
 	whole := failedRun(d.Seed, sim.VerdictSafety)
 	var b bytes.Buffer
 	for i := range 7 {
-		d.Faults = append(d.Faults, sim.Fault{ID: 10 + i, Kind: "clock-step", At: 7e9, Member: "m1"})
+		d.Faults = append(d.Faults, fault.Fault{
+			ID:      10 + i,
+			Action:  fault.ClockStep,
+			Trigger: fault.Trigger{At: 7e9},
+			Target:  fault.Target{Role: fault.Any, Member: 1},
+		})
 	}
 	require.NoError(t, d.Write(&b))
 	whole.log = b.Bytes()

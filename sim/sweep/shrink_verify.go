@@ -93,7 +93,7 @@ func (sh *shrinking) prove(ctx context.Context, small *runResult, p *verificatio
 		}
 		if o.verdict() != sim.VerdictOK {
 			lacks("without fault %d (%s), the verdict is %s in %s",
-				d.Faults[i].ID, d.Faults[i].Kind, o.verdict(), o.fired())
+				d.Faults[i].ID, d.Faults[i].Action, o.verdict(), o.fired())
 		}
 	}
 	return nil

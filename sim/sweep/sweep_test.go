@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/sim"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -22,7 +23,7 @@ func played(t *testing.T, seeds uint64, special map[uint64]runResult) (*sweep, *
 	var out bytes.Buffer
 	return &sweep{
 		Options: Options{
-			Range:      Range{Scenario: Scenario{Duration: time.Minute, Module: "m.wasm"}, From: 1, Seeds: seeds, Jobs: 1},
+			Range:      Range{Scenario: Scenario{Options: plan.Options{Duration: time.Minute}, Module: "m.wasm"}, From: 1, Seeds: seeds, Jobs: 1},
 			FailureDir: filepath.Join(t.TempDir(), "kept"),
 		},
 		module: "cafe", stdout: &out, bar: newProgress(&bytes.Buffer{}),
@@ -189,7 +190,7 @@ func TestSweepSavesFailedRuns(t *testing.T) {
 	bad.output = []byte("last words\n")
 	bad.log = []byte("a log\n")
 	sw, out := played(t, 4, map[uint64]runResult{3: bad})
-	sw.Scenario.Faults = []string{"kill", "rot"}
+	sw.Scenario.Faults = []string{"kill", "pause"}
 	code, err := sw.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, 10, code)

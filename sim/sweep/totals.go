@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/sim"
+	"holdfast/sim/fault"
 )
 
 // totals aggregates the results of a sweep.
@@ -172,7 +173,7 @@ func (t *totals) write(w io.Writer) {
 		row(f.name, "%.1f %%", f.have)
 	}
 	row("faults", "%d", sum(t.faults))
-	for _, kind := range sim.FaultKinds() {
+	for _, kind := range fault.Actions() {
 		row("  "+kind, "%d", t.faults[kind])
 	}
 }

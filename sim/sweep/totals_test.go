@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/sim"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 )
@@ -14,12 +15,12 @@ import (
 // passedRun returns a passing outcome in which every rare event occurred.
 func passedRun(seed uint64) runResult {
 	return runResult{
-		scenario: Scenario{Seed: seed, Nodes: 3, Duration: time.Minute, Module: "m.wasm"},
+		scenario: Scenario{Options: plan.Options{Seed: seed, Nodes: 3, Duration: time.Minute}, Module: "m.wasm"},
 		cpu:      5 * time.Second,
 		report: &Result{
 			Seed: Hex(seed), Verdict: sim.VerdictOK, OK: 80, Failed: 15, Unknown: 5, Checks: 9,
 			Stats:        sim.Stats{LeaderChanges: 3, Installs: 2, LossyPowerCuts: 1, WrappedWatches: 4, LateExpiries: 1},
-			Counts:       sim.Counts{Faults: map[string]int{"kill": 2, "rot": 1}},
+			Counts:       sim.Counts{Faults: map[string]int{"kill": 2, "pause": 1}},
 			VirtualNanos: int64(time.Minute),
 		},
 	}
@@ -59,7 +60,7 @@ func TestSweepTotalsAddUpRunResults(t *testing.T) {
 	assert.Equal(t, 16*time.Second, all.cpu)
 	assert.Equal(t, []int{3, 3, 3, 0}, all.leaderChanges)
 	assert.Equal(t, 3, all.installs)
-	assert.Equal(t, map[string]int{"kill": 6, "rot": 3}, all.faults)
+	assert.Equal(t, map[string]int{"kill": 6, "pause": 3}, all.faults)
 	assert.InDelta(t, 180.0/16, all.speed(), 1e-9)
 
 	var b bytes.Buffer

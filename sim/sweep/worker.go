@@ -55,7 +55,7 @@ func Serve(ctx context.Context, stdin io.Reader, stdout io.Writer) (err error) {
 type runtimeCache struct{ runtime *engine.Runtime }
 
 func (c *runtimeCache) run(ctx context.Context, s Scenario) (response, error) {
-	o, err := s.Options()
+	o, err := s.Load()
 	if err == nil && (c.runtime == nil || !c.runtime.Has(o.Modules()...)) {
 		if err = c.clear(ctx); err == nil {
 			c.runtime, err = engine.NewRuntime(ctx, o.CacheDir, o.Modules()...)

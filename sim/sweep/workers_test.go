@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/sim"
+	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -17,9 +18,7 @@ import (
 func TestWorkerIsReused(t *testing.T) {
 	ws := &workerPool{}
 	s := Scenario{
-		Seed:     1,
-		Nodes:    3,
-		Duration: 8 * time.Second,
+		Options:  plan.Options{Seed: 1, Nodes: 3, Duration: 8 * time.Second},
 		Module:   noGuest(t),
 		CacheDir: t.TempDir(),
 		Timeout:  time.Minute,
@@ -55,9 +54,7 @@ func TestWorkerCrashLosesOnlyCurrentRun(t *testing.T) {
 	ws := &workerPool{}
 	defer ws.close()
 	s := Scenario{
-		Seed:     1,
-		Nodes:    3,
-		Duration: 8 * time.Second,
+		Options:  plan.Options{Seed: 1, Nodes: 3, Duration: 8 * time.Second},
 		Module:   noGuest(t),
 		CacheDir: t.TempDir(),
 		Timeout:  time.Minute,
@@ -105,9 +102,7 @@ func TestHungGuestTimesOut(t *testing.T) {
 	ws := &workerPool{}
 	defer ws.close()
 	s := Scenario{
-		Seed:     1,
-		Nodes:    3,
-		Duration: 8 * time.Second,
+		Options:  plan.Options{Seed: 1, Nodes: 3, Duration: 8 * time.Second},
 		Module:   endlessGuest(t),
 		CacheDir: t.TempDir(),
 		Timeout:  time.Second,
@@ -124,9 +119,7 @@ func TestWorkerIsReusedOnlyForSameVersions(t *testing.T) {
 	ws := &workerPool{}
 	defer ws.close()
 	s := Scenario{
-		Seed:     1,
-		Nodes:    3,
-		Duration: 8 * time.Second,
+		Options:  plan.Options{Seed: 1, Nodes: 3, Duration: 8 * time.Second},
 		Module:   noGuest(t),
 		Before:   otherGuest(t),
 		CacheDir: t.TempDir(),

@@ -102,16 +102,16 @@ function drawFaults(c) {
   for (let n = 0; n < lane.faults.length; n++) {
     const f = faults[lane.faults[n].i], b = faultBox(n);
     if (b.x > lane.width || b.x + b.w < lane.gutter) continue;
-    const hit = f.struck > 0, mine = chosen && chosen.what === 'fault' && chosen.i === lane.faults[n].i;
+    const mine = chosen && chosen.what === 'fault' && chosen.i === lane.faults[n].i;
     for (const l of lane.members) {
       if (list(f.members).length && !f.members.includes(l.m)) continue;
-      c.globalAlpha = mine ? .5 : hit ? .2 : .1;
+      c.globalAlpha = mine ? .5 : .2;
       c.fillStyle = hatch(c, colors.fault); c.fillRect(b.x, l.y - 5, b.w, l.end - l.y + 8);
       c.globalAlpha = mine ? .25 : .1; c.fillStyle = colors.fault; c.fillRect(b.x, l.y - 5, b.w, l.end - l.y + 8);
     }
     c.globalAlpha = 1;
-    c.fillStyle = hit ? colors.faultsoft : colors.panel; c.fillRect(b.x, b.y, b.w, b.h);
-    c.strokeStyle = colors.fault; c.lineWidth = mine ? 2.4 : 1; c.setLineDash(hit ? [] : [3, 3]); c.strokeRect(b.x + .5, b.y + .5, b.w - 1, b.h - 1); c.setLineDash([]);
+    c.fillStyle = colors.faultsoft; c.fillRect(b.x, b.y, b.w, b.h);
+    c.strokeStyle = colors.fault; c.lineWidth = mine ? 2.4 : 1; c.strokeRect(b.x + .5, b.y + .5, b.w - 1, b.h - 1);
     const left = Math.max(b.x, lane.gutter) + 5, label = `${f.kind} #${f.id}${list(f.members).length ? ' · ' + f.members.map(m => members[m]).join(' ') : ''}`;
     c.fillStyle = colors.ink; c.textAlign = 'left';
     const text = fits(c, label, b.x + b.w - left - 3);

@@ -6,7 +6,7 @@ function panels() {
   const n = D.count;
   // Counted from what is drawn, and what was left out of it.
   const leaderTerms = new Set(roles.filter(r => r.state === 'leader').map(r => r.term));
-  const counted = [['operations', ops.length + D.left_out.operations, 'operations'], ['faults', faults.reduce((s, f) => s + f.struck, 0), 'faults'],
+  const counted = [['operations', ops.length + D.left_out.operations, 'operations'], ['faults', faults.length + D.left_out.faults, 'faults'],
     ['leader-changes', Math.max(leaderTerms.size - 1, 0), 'leader changes'], ['installs', n.installs, 'snapshots installed'], ['messages', n.messages, 'messages']];
   for (const [id, value, name] of counted) $('counts').append(el('div', {}, el('dt', {}, name), el('dd', { 'data-count': id }, String(value))));
   summaryPanel();

@@ -105,8 +105,7 @@ function faultDetails({ i }) {
   const f = faults[i], lasts = f.end > f.at;
   return [el('p', { class: 'lead' }, `${f.kind} #${f.id}`), el('p', {}, f.text),
     pairs(['from', seconds(f.at)], ['until', lasts ? seconds(f.end) : ''], ['duration', lasts ? took(f.end - f.at) : ''],
-      ['affects', list(f.members).length ? f.members.map(m => members[m]).join(', ') : 'all members'],
-      ['took effect', f.struck === 0 ? 'never' : f.struck === 1 ? 'once' : f.struck + ' times'])];
+      ['affects', list(f.members).length ? f.members.map(m => members[m]).join(', ') : 'all members'])];
 }
 
 function messageDetails({ i }) {

@@ -1,0 +1,330 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/jepsen"
+	"holdfast/sim/disk"
+	"holdfast/sim/fault"
+	"holdfast/sim/internal/note"
+	"holdfast/sim/operator"
+)
+
+// procedure starts a series of operator steps, which can extend into the quiet period. No other procedure follows one
+// that loses a server permanently.
+func procedure(n *nemesis, in *injection) (string, func()) {
+	f := n.s.w.formation
+	if !f.settled() {
+		return "", nil
+	}
+	servers := f.servers()
+	for _, m := range servers { // the initial flags would bootstrap a new cluster on an empty disk
+		m.node.flags.Bootstrap = false
+		m.node.flags.Join = nil
+		m.node.joins = true
+	}
+	m := servers[in.target.Index%len(servers)]
+	f.busy = true
+	done := func() { f.busy = false }
+	switch in.Variant {
+	case fault.Leave, fault.LeaveTwo, fault.LeaveInTurn, fault.LeaveTogether, fault.LeaveWithoutQuorum:
+		f.leave(in, m, done)
+		return fmt.Sprintf("nodes leave and rejoin (%s)", in.Variant), nil
+	case fault.RollingReplace:
+		f.replaceAll(m, done)
+		return "servers get empty disks one at a time, each after the previous server is ready", nil
+	case fault.NewAddress, fault.NewAddresses:
+		f.newAddresses(in, m, done)
+		return "nodes restart with new addresses", nil
+	case fault.UpdateMember:
+		f.updateMember(in, m)
+		return "a server is lost, and " + m.Name + " is given a new peer URL", nil
+	case fault.Usurp:
+		f.takeOverAddress(m)
+		return "another cluster starts at the address of " + m.Name, nil
+	case fault.Neighbor:
+		f.reuseMachine(in, m, done)
+		return m.Name + " is removed, and another cluster starts at its address", nil
+	case fault.Strand:
+		f.isolateFromServers(m)
+		return m.Name + " is permanently cut off from the other servers, but not from the client agents", nil
+	}
+	f.forceLeave(in, m, done)
+	return fmt.Sprintf("%s is forcibly removed and rejoins (%s)", m.Name, in.Variant), nil
+}
+
+// halt kills a machine's process and keeps it down until resume is called.
+func (f *formation) halt(m *machine) {
+	m.node.held = true
+	if m.proc != nil {
+		m.proc.Kill()
+	}
+}
+
+func (f *formation) resume(m *machine) {
+	m.node.held = false
+	m.cond.downUntil = 0
+	f.s.startIfDown(m)
+}
+
+// wipe gives a machine an empty disk and clears --bootstrap-expect, since the cluster already exists.
+func (f *formation) wipe(m *machine) {
+	m.Disk = disk.New()
+	m.node.old = nil
+	m.node.flags.Expect = 0
+}
+
+// readdress gives a machine a new address, which appears in DNS after a delay.
+func (f *formation) readdress(m *machine) {
+	f.addresses++
+	m.IP = fmt.Sprintf("10.0.%d.%d", 3+f.addresses/250, 1+f.addresses%250)
+	m.node.listedAt = 0
+	f.w.log(m.Name, "address", m.IP)
+}
+
+func (f *formation) othersThan(m *machine) []*machine {
+	return slices.DeleteFunc(f.servers(), func(one *machine) bool { return one == m || one.node.lost })
+}
+
+// interrupt makes a node leave, by SIGINT or by an HTTP request, and keeps it down. It calls then after the process
+// exits.
+func (f *formation) interrupt(m *machine, byRequest bool, then func()) {
+	p := m.proc
+	m.node.held = true
+	if p == nil {
+		then()
+		return
+	}
+	m.cond.stopRequested = f.w.Now()
+	wait := func() {
+		f.await(func() bool { return m.proc != p }, func() {
+			if !p.Killed() &&
+				slices.ContainsFunc(m.Output(), func(line string) bool {
+					return strings.Contains(line, "has left its cluster")
+				}) {
+				f.rememberData(m)
+			}
+			then()
+		})
+	}
+	signal := func(bool) {
+		f.await(func() bool { return m.proc != p || m.Signal(note.LeavePort) }, wait)
+	}
+	if byRequest {
+		f.request(0, []*machine{m}, operator.Change{Method: "PUT", Path: "/v1/agent/leave"}, 0, signal)
+	} else {
+		signal(false)
+	}
+}
+
+// leave makes some nodes leave the cluster and rejoin.
+func (f *formation) leave(in *injection, m *machine, done func()) {
+	list := []*machine{m}
+	down := []*machine(nil)
+	switch in.Variant {
+	case fault.LeaveTwo:
+		list = f.othersThan(m)[:2]
+	case fault.Leave:
+		list = []*machine{in.target}
+	case fault.LeaveInTurn: // the last voter must remain a member
+		list = f.servers()
+	case fault.LeaveTogether: // the servers that remain must still have a quorum
+		down = f.othersThan(m)
+		for _, one := range down {
+			f.interrupt(one, false, func() {})
+		}
+	case fault.LeaveWithoutQuorum:
+		down = f.othersThan(m)
+		for _, one := range down {
+			f.halt(one)
+		}
+	}
+	var next func(i int)
+	next = func(i int) {
+		if i < len(list) {
+			f.interrupt(list[i], in.ViaAPI, func() { next(i + 1) })
+			return
+		}
+		exited := func() bool { return !slices.ContainsFunc(down, func(one *machine) bool { return one.proc != nil }) }
+		f.after(in.For, func() {
+			f.await(exited, func() {
+				for _, one := range slices.Concat(list, down) {
+					f.resume(one)
+				}
+				done()
+			})
+		})
+	}
+	next(0)
+}
+
+// evict kills a server and has it removed: by the leader if dead-server removal is enabled, and otherwise by one of the
+// operator's requests.
+func (f *formation) evict(in *injection, m *machine, then func(removed bool)) {
+	f.halt(m)
+	to := f.othersThan(m)
+	change := operator.Change{Method: "PUT", Path: "/v1/agent/force-leave/" + m.node.member}
+	if m.node.flags.DeadAfter > 0 {
+		id := m.node.member
+		lists := func(one *machine) bool {
+			return slices.ContainsFunc(one.node.life.used, func(s jepsen.MemberInfo) bool {
+				return strings.TrimLeft(s.ID, "0") == id
+			})
+		}
+		f.await(func() bool { return !slices.ContainsFunc(to, lists) }, func() { then(true) })
+		return
+	}
+	switch in.chance(0) % 3 {
+	case 1:
+		agent := f.s.members[f.w.plan.Formation.Servers]
+		to = append([]*machine{agent}, to...)
+		change.Path = "/v1/agent/force-leave/" + m.Name + "?prune"
+	case 2:
+		change = operator.Change{Method: "DELETE", Path: "/v1/operator/raft/peer?id=" + m.node.member}
+	}
+	f.request(0, to, change, 4*time.Second, then)
+}
+
+// forceLeave removes a server and restarts it with its old disk or an empty one. With an empty disk, it may initially
+// advertise a wrong address, or change its address right after being admitted.
+func (f *formation) forceLeave(in *injection, m *machine, done func()) {
+	f.evict(in, m, func(removed bool) {
+		if removed && in.Variant != fault.ForceLeave {
+			f.wipe(m)
+		}
+		restart := func() {
+			f.halt(m)
+			m.node.flags.Advertise = ""
+			if in.Variant == fault.ForceLeaveMoved {
+				f.readdress(m)
+			}
+			f.resume(m)
+			done()
+		}
+		switch {
+		case removed && in.Variant == fault.ForceLeaveWrongAddress:
+			m.node.flags.Advertise = "10.0.9.9"
+			f.after(in.For, restart)
+		case removed && in.Variant == fault.ForceLeaveMoved:
+			f.await(func() bool { return m.node.life.To == 0 && m.node.life.Cluster != "" }, restart)
+		default:
+			done()
+		}
+		f.resume(m)
+	})
+}
+
+// replaceAll replaces the disks of three servers in turn, and waits for /readyz in between.
+func (f *formation) replaceAll(m *machine, done func()) {
+	list := append(f.othersThan(m)[:2], m)
+	var next func(ready bool)
+	next = func(ready bool) {
+		if !ready || len(list) == 0 || f.w.Now() >= f.w.plan.QuietAtNanos {
+			done()
+			return
+		}
+		one := list[0]
+		list = list[1:]
+		f.halt(one)
+		f.wipe(one)
+		f.resume(one)
+		f.request(0, []*machine{one}, operator.Change{Method: "GET", Path: "/readyz", Eager: true}, operatorTimeout, next)
+	}
+	next(true)
+}
+
+// updateMember stops one server permanently and then requests a new peer URL for another. If the request succeeds, that
+// server moves to the new address.
+func (f *formation) updateMember(in *injection, m *machine) {
+	lost := f.othersThan(m)[0]
+	f.halt(lost)
+	lost.node.lost = true
+	f.after(in.For, func() {
+		const ip = "10.0.8.1"
+		body := fmt.Sprintf(`{"peerURLs":["http://%s:%d"]}`, ip, peerPort)
+		f.request(0, f.othersThan(nil),
+			operator.Change{Method: "PUT", Path: "/v2/members/" + m.node.member, Body: body}, time.Second,
+			func(accepted bool) {
+				if accepted {
+					f.halt(m)
+					m.IP = ip
+					m.node.flags.Advertise = ip
+					f.resume(m)
+				}
+			})
+	})
+}
+
+// newAddresses restarts one server or all nodes with their disks and new addresses, as Kubernetes does with pods.
+func (f *formation) newAddresses(in *injection, m *machine, done func()) {
+	list := []*machine{m}
+	if in.Variant == fault.NewAddresses {
+		list = slices.DeleteFunc(slices.Clone(f.s.members), func(one *machine) bool { return one.node.intendedCluster != "" })
+	}
+	for _, one := range list {
+		f.halt(one)
+		f.readdress(one)
+	}
+	for i, one := range list {
+		f.after(time.Duration(in.chance(uint64(i))%uint64(in.For+1)), func() { f.resume(one) })
+	}
+	done()
+}
+
+// takeOverAddress starts an unrelated single-node cluster at the address of a current member.
+func (f *formation) takeOverAddress(m *machine) {
+	f.halt(m)
+	f.wipe(m)
+	m.node.intendedCluster = "usurper"
+	m.node.joins = false
+	m.node.flags.Bootstrap = true
+	f.resume(m)
+}
+
+// reuseMachine removes a server, and later starts an unrelated cluster on its machine and the reserved ones.
+func (f *formation) reuseMachine(in *injection, m *machine, done func()) {
+	list := []*machine{m}
+	for _, one := range f.s.members {
+		if one.node.intendedCluster == "neighbor" {
+			list = append(list, one)
+		}
+	}
+	if len(list) == 1 {
+		done()
+		return
+	}
+	f.evict(in, m, func(removed bool) {
+		if !removed {
+			f.resume(m)
+			done()
+			return
+		}
+		f.wipe(m)
+		var addrs []string
+		for _, one := range list {
+			addrs = append(addrs, peerAddr(one))
+		}
+		m.node.lost = true // cleared when the node starts
+		for i, one := range list {
+			n := one.node
+			n.intendedCluster = "neighbor"
+			n.joins = false
+			n.flags.Expect = len(list)
+			n.flags.RetryJoin = addrs
+			wait := in.Delay + time.Duration(min(i, 1))*6*time.Second
+			f.after(wait, func() {
+				n.lost = false
+				f.resume(one)
+			})
+		}
+	})
+}
+
+// isolateFromServers permanently cuts a server off from the other servers, but not from the client agents.
+func (f *formation) isolateFromServers(m *machine) {
+	m.node.lost = true
+	f.s.nemesis.cutFrom(f.othersThan(m), m, true)
+}

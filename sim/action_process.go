@@ -1,0 +1,83 @@
+package sim
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"holdfast/jepsen"
+	"holdfast/sim/internal/note"
+)
+
+func kill(_ *nemesis, f *injection) (string, func()) {
+	m := f.target
+	m.cond.downUntil = f.ends
+	m.KillAfter(f.Calls, nil)
+	return fmt.Sprintf("%s is killed after %d more host calls", m.Name, f.Calls), nil
+}
+
+// powerCut cuts the machine's power, which loses unsynced data.
+func powerCut(_ *nemesis, f *injection) (string, func()) {
+	m := f.target
+	m.cond.downUntil = f.ends
+	if f.Target.Role.IsGroup() { // the machines restart at different times
+		m.cond.downUntil -= int64(f.chance(math.MaxUint64) % uint64(f.For/2+1))
+	}
+	m.KillAfter(f.Calls, func() { m.powerCut(f.chance) })
+	return fmt.Sprintf("%s loses power after %d more host calls", m.Name, f.Calls), nil
+}
+
+func pause(_ *nemesis, f *injection) (string, func()) {
+	f.target.PausedUntil = max(f.target.PausedUntil, f.ends)
+	return f.target.Name + " is paused", nil
+}
+
+func slowProcess(n *nemesis, f *injection) (string, func()) {
+	m := f.target
+	m.LagNanos = int64(f.Delay)
+	n.s.w.starvations = append(n.s.w.starvations, jepsen.Stall{From: n.s.w.Now(), To: f.ends})
+	return fmt.Sprintf("each turn of %s is delayed by %v", m.Name, f.Delay.Round(time.Microsecond)), func() { m.LagNanos = 0 }
+}
+
+// stop signals a member to shut down at the end of the current turn. The member restarts when the fault has ended and
+// the process has exited.
+func stop(n *nemesis, f *injection) (string, func()) {
+	m := f.target
+	w := n.s.w
+	if m.isForeign() || !m.Listens(note.SignalPort) {
+		return "", nil
+	}
+	w.At(w.Now(), func() {
+		if !m.running() || m.cond.stopRequested > 0 || !m.signal() {
+			return
+		}
+		m.cond.stopRequested = w.Now()
+		m.cond.downUntil = f.ends
+		w.stopRequests = append(w.stopRequests, stopRequested{member: m.Name, at: w.Now()})
+		if m == w.leader {
+			w.reached(probeLeaderStops)
+		}
+	})
+	return m.Name + " is signaled to shut down", nil
+}
+
+// signal requests a graceful shutdown. Guests have no signals, so it connects to a dedicated port instead. It returns
+// false if the process is not listening yet or its version does not support the port.
+func (m *machine) signal() bool { return m.Signal(note.SignalPort) }
+
+// stopWithin is the time allowed after the last fault for a requested shutdown to complete.
+const stopWithin = 8_000_000_000
+
+// checkStopped reports a violation for each member that is still running although it was shut down or removed before
+// the quiet period. It runs stopWithin after the quiet period starts.
+func (s *scenario) checkStopped() {
+	for _, m := range s.members {
+		if m.proc != nil && m.cond.stopRequested > 0 && (m.node == nil || !m.node.held) {
+			// A node that is leaving the cluster is allowed more time.
+			s.w.violate("%s: did not exit after the shutdown signal", m.Name)
+		}
+		if m.proc != nil && m.membership.outside && m.membership.left <= s.w.plan.QuietAtNanos && s.knowsMember(m) {
+			s.w.violate("%s: did not exit after being removed from the cluster", m.Name)
+		}
+	}
+}

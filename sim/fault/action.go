@@ -1,0 +1,156 @@
+package fault
+
+// Action is what a fault does to its target.
+type Action string
+
+// Actions on the network.
+const (
+	Partition Action = "partition"
+	Clog      Action = "clog"       // holds back one direction of a link
+	SlowLink  Action = "slow-link"  // adds latency
+	LossyLink Action = "lossy-link" // forces retransmissions
+	FlakyLink Action = "flaky-link" // resets connections at random
+	Reset     Action = "reset"      // resets the target's connections to the other nodes
+	DNSOutage Action = "dns-outage"
+)
+
+// Actions on a process.
+const (
+	Kill        Action = "kill"
+	PowerCut    Action = "power-cut"
+	Stop        Action = "stop"  // like SIGTERM
+	Pause       Action = "pause" // like SIGSTOP
+	SlowProcess Action = "slow-process"
+)
+
+// Actions on a disk.
+const (
+	SlowDisk   Action = "slow-disk"
+	HungDisk   Action = "hung-disk" // blocks fsync
+	DiskError  Action = "disk-error"
+	FullDisk   Action = "full-disk"
+	DamageDisk Action = "damage-disk" // permanently destroys a member's data
+)
+
+// Actions on a clock.
+const (
+	ClockRate  Action = "clock-rate"
+	ClockStall Action = "clock-stall"
+	ClockStep  Action = "clock-step"
+)
+
+// Actions that consist of several steps.
+const (
+	// StaleLeader separates the leader from a majority and stops its clock, so that it does not step down.
+	StaleLeader Action = "stale-leader"
+	// ShortLeaderships isolates successive leaders soon after their elections (figure 8 of the Raft paper).
+	ShortLeaderships Action = "short-leaderships"
+	// Impostor starts processes that could be mistaken for members.
+	Impostor       Action = "impostor"
+	TransferLeader Action = "transfer-leader"
+	// ChangeMembers uses the members API of a static cluster.
+	ChangeMembers Action = "change-members"
+	// Procedure is a series of steps by the operator of a cluster that was formed by gossip.
+	Procedure Action = "procedure"
+	// Recover creates a new cluster from a copy of the target's disk, and checks that cluster.
+	Recover Action = "recover"
+)
+
+// Variant is a form of an action.
+type Variant string
+
+// Variants of Partition. Except with Clients, the clients can still reach every member.
+const (
+	Isolate  Variant = "isolate"  // cuts the target off from all other nodes
+	Inbound  Variant = "inbound"  // drops the traffic to the target
+	Outbound Variant = "outbound" // drops the traffic from the target
+	Split    Variant = "split"    // forms two random groups
+	Ring     Variant = "ring"     // lets each node reach only its neighbors
+	Bridge   Variant = "bridge"   // forms two halves that share the target
+	Clients  Variant = "clients"  // cuts the target off from the clients
+)
+
+// Variants of Reset.
+const (
+	BothEnds Variant = "both-ends"
+	HalfOpen Variant = "half-open" // only one end is notified
+)
+
+// Variants of DiskError, which select the operation that fails.
+const (
+	AnyOperation Variant = "any"   // EIO
+	Write        Variant = "write" // ENOSPC
+	Sync         Variant = "sync"  // EIO
+)
+
+// Variants of DamageDisk.
+const (
+	Rot            Variant = "rot"      // flips bits
+	RotTail        Variant = "rot-tail" // flips bits in entries that only a bare majority has stored
+	Wipe           Variant = "wipe"
+	WipeLog        Variant = "wipe-log"
+	WipeID         Variant = "wipe-id"
+	WipeAndJoin    Variant = "wipe-and-join"    // the member restarts as a new member of an existing cluster
+	WipeAndMislist Variant = "wipe-and-mislist" // the member restarts with an incomplete initial cluster
+)
+
+// Variants of StaleLeader.
+const (
+	Separated      Variant = "separated"       // the clients can reach all members
+	OnlyReachable  Variant = "only-reachable"  // the clients can reach only the stale leader
+	Reconnected    Variant = "reconnected"     // the partition ends while the clock is still stopped
+	SuccessorFirst Variant = "successor-first" // the idle leader is reconnected to its successor, and then to the clients
+	LateResponses  Variant = "late-responses"  // responses from its followers arrive after it was deposed
+	LateClients    Variant = "late-clients"    // like LateResponses, and the clients arrive just before the responses
+)
+
+// Variants of Impostor.
+const (
+	Foreign        Variant = "foreign"         // the target meets another cluster that has the same flags
+	ForeignForming Variant = "foreign-forming" // like Foreign, but before that cluster has a log
+	Clone          Variant = "clone"           // a copy of the target runs at a new address
+)
+
+// Variants of ChangeMembers. The last five use two operators concurrently.
+const (
+	Add           Variant = "add"
+	AddLearner    Variant = "add-learner"
+	AddAndPromote Variant = "add-and-promote"
+	AddStray      Variant = "add-stray" // a member of another cluster first runs at the new address
+	Remove        Variant = "remove"
+	Replace       Variant = "replace"
+	ReplaceDisk   Variant = "replace-disk"   // like Replace, after the target has lost its disk
+	UnsafeRemoval Variant = "unsafe-removal" // like ReplaceDisk, but the operator first tries to remove another member
+	AddAndRemove  Variant = "add-and-remove"
+	AddTwice      Variant = "add-twice"
+	AddTwo        Variant = "add-two"
+	RemoveTwice   Variant = "remove-twice"
+	RemoveTwo     Variant = "remove-two"
+)
+
+// Variants of Procedure. Nodes that leave or are removed rejoin afterward.
+const (
+	Leave                  Variant = "leave" // a server or a client agent leaves
+	LeaveTwo               Variant = "leave-two"
+	LeaveInTurn            Variant = "leave-in-turn"  // all servers try to leave, one at a time
+	LeaveTogether          Variant = "leave-together" // all servers try to leave concurrently
+	LeaveWithoutQuorum     Variant = "leave-without-quorum"
+	ForceLeave             Variant = "force-leave"               // the server returns with its disk
+	ForceLeaveWiped        Variant = "force-leave-wiped"         // the server returns with an empty disk
+	ForceLeaveWrongAddress Variant = "force-leave-wrong-address" // it also advertises a wrong address at first
+	ForceLeaveMoved        Variant = "force-leave-moved"         // it also changes its address when it is admitted
+	RollingReplace         Variant = "rolling-replace"           // three servers get empty disks in turn
+	NewAddress             Variant = "new-address"               // one server restarts at a new address
+	NewAddresses           Variant = "new-addresses"             // all nodes restart at new addresses
+	UpdateMember           Variant = "update-member"             // a peer URL changes while another server is lost
+	Usurp                  Variant = "usurp"                     // another cluster starts at a member's address
+	Neighbor               Variant = "neighbor"                  // another cluster starts at a former member's address
+	Strand                 Variant = "strand"                    // a server can reach only the client agents
+)
+
+// Variants of Recover. An interrupted recovery starts over.
+const (
+	Uninterrupted Variant = "uninterrupted"
+	WithPowerCut  Variant = "with-power-cut"
+	WithDiskError Variant = "with-disk-error"
+)

@@ -1,0 +1,247 @@
+package fault
+
+import (
+	"slices"
+	"time"
+)
+
+// Spec describes how an action can be used.
+type Spec struct {
+	Action   Action
+	Class    Class
+	Variants []Variant
+	// Shortest and Longest bound the durations that seeds draw.
+	Shortest, Longest time.Duration
+	Needs             Requirement
+	// Instant is set if the action is a single step whose effect depends on the exact moment. Seeds aim such actions at
+	// events.
+	Instant bool
+	// AcceptsGroup is set if the action can apply to several machines.
+	AcceptsGroup bool
+	// Exclusive is set if the action overrides a setting, and thus ends an earlier fault that overrides the same one.
+	Exclusive bool
+	// Causes lists the events that tend to follow the action.
+	Causes []Event
+}
+
+// Class groups actions by their effect on the cluster. Each class has its own pace.
+type Class string
+
+// Classes of actions.
+const (
+	Disruption  Class = "disruption"  // makes a member unavailable
+	Degradation Class = "degradation" // leaves the members available
+	Maintenance Class = "maintenance" // is performed by an operator
+)
+
+// Requirement is something that a run must provide for an action or event to occur. The zero value is no requirement.
+type Requirement string
+
+// Requirements of actions and events.
+const (
+	Spares       Requirement = "spare machines"
+	FixedMembers Requirement = "a static cluster without spare machines"
+	Formation    Requirement = "a formation"
+	Restores     Requirement = "restores"
+	Backups      Requirement = "backups"
+	Users        Requirement = "users"
+)
+
+var (
+	afterOutage  = []Event{Vote, Elected, Install}
+	afterRestart = []Event{Vote, Elected, Install, Start, Replay}
+	afterChange  = []Event{Append, MemberTable, ConfigurationStored, ConfigurationCommitted, Join, Install}
+)
+
+var specs = []Spec{
+	{
+		Action:   Partition,
+		Class:    Disruption,
+		Variants: []Variant{Isolate, Inbound, Outbound, Split, Ring, Bridge, Clients},
+		Shortest: 400 * time.Millisecond,
+		Longest:  3 * time.Second,
+		Instant:  true,
+		Causes:   afterOutage,
+	},
+	{
+		Action:       Kill,
+		Class:        Disruption,
+		Shortest:     50 * time.Millisecond,
+		Longest:      2500 * time.Millisecond,
+		Instant:      true,
+		AcceptsGroup: true,
+		Causes:       afterRestart,
+	},
+	{
+		Action:       PowerCut,
+		Class:        Disruption,
+		Shortest:     50 * time.Millisecond,
+		Longest:      2500 * time.Millisecond,
+		Instant:      true,
+		AcceptsGroup: true,
+		Causes:       afterRestart,
+	},
+	{
+		Action:   Stop,
+		Class:    Disruption,
+		Shortest: 50 * time.Millisecond,
+		Longest:  2500 * time.Millisecond,
+		Instant:  true,
+		Causes:   afterRestart,
+	},
+	{
+		Action:       Pause,
+		Class:        Disruption,
+		Shortest:     200 * time.Millisecond,
+		Longest:      2500 * time.Millisecond,
+		Instant:      true,
+		AcceptsGroup: true,
+		Causes:       afterOutage,
+	},
+	{
+		Action:       HungDisk,
+		Class:        Disruption,
+		Shortest:     500 * time.Millisecond,
+		Longest:      3 * time.Second,
+		Instant:      true,
+		AcceptsGroup: true,
+		Causes:       afterOutage,
+	},
+	{
+		Action:    DiskError,
+		Class:     Disruption,
+		Variants:  []Variant{AnyOperation, Write, Sync},
+		Shortest:  500 * time.Millisecond,
+		Longest:   time.Second,
+		Instant:   true,
+		Exclusive: true,
+		Causes:    afterRestart,
+	},
+	{
+		Action:    FullDisk,
+		Class:     Disruption,
+		Shortest:  300 * time.Millisecond,
+		Longest:   2 * time.Second,
+		Instant:   true,
+		Exclusive: true,
+		Causes:    afterRestart,
+	},
+	{
+		Action:   StaleLeader,
+		Class:    Disruption,
+		Variants: []Variant{Separated, OnlyReachable, Reconnected, SuccessorFirst, LateResponses, LateClients},
+		Shortest: 1600 * time.Millisecond,
+		Longest:  3 * time.Second,
+	},
+	{
+		Action:   ShortLeaderships,
+		Class:    Disruption,
+		Shortest: 3 * time.Second,
+		Longest:  6 * time.Second,
+		Causes:   []Event{Vote},
+	},
+	{
+		Action:   DamageDisk,
+		Class:    Disruption,
+		Variants: []Variant{Rot, RotTail, Wipe, WipeLog, WipeID, WipeAndJoin, WipeAndMislist},
+		Shortest: 100 * time.Millisecond,
+		Longest:  time.Second,
+		Needs:    FixedMembers,
+	},
+	{
+		Action:   Impostor,
+		Class:    Disruption,
+		Variants: []Variant{Foreign, ForeignForming, Clone},
+		Shortest: 2 * time.Second,
+		Longest:  3 * time.Second,
+		Needs:    FixedMembers,
+	},
+
+	{Action: Clog, Class: Degradation, Shortest: 100 * time.Millisecond, Longest: 2 * time.Second, Instant: true},
+	{Action: SlowLink, Class: Degradation, Shortest: time.Second, Longest: 5 * time.Second, Exclusive: true},
+	{Action: LossyLink, Class: Degradation, Shortest: time.Second, Longest: 5 * time.Second, Exclusive: true},
+	{Action: FlakyLink, Class: Degradation, Shortest: time.Second, Longest: 5 * time.Second, Exclusive: true},
+	{Action: Reset, Class: Degradation, Variants: []Variant{BothEnds, HalfOpen}, Instant: true, AcceptsGroup: true},
+	{Action: DNSOutage, Class: Degradation, Shortest: 500 * time.Millisecond, Longest: 4 * time.Second, Needs: Formation},
+	{
+		Action:    SlowProcess,
+		Class:     Degradation,
+		Shortest:  500 * time.Millisecond,
+		Longest:   3 * time.Second,
+		Instant:   true,
+		Exclusive: true,
+	},
+	{
+		Action:       SlowDisk,
+		Class:        Degradation,
+		Shortest:     time.Second,
+		Longest:      4 * time.Second,
+		AcceptsGroup: true,
+		Exclusive:    true,
+	},
+	{Action: ClockRate, Class: Degradation, Shortest: time.Second, Longest: 10 * time.Second, Exclusive: true},
+	{Action: ClockStall, Class: Degradation, Shortest: 50 * time.Millisecond, Longest: 2 * time.Second, Instant: true},
+	{Action: ClockStep, Class: Degradation},
+
+	{Action: TransferLeader, Class: Maintenance, Causes: []Event{Vote, Elected}},
+	{
+		Action: ChangeMembers,
+		Class:  Maintenance,
+		Variants: []Variant{
+			Add, AddLearner, AddAndPromote, AddStray, Remove, Replace, ReplaceDisk, UnsafeRemoval,
+			AddAndRemove, AddTwice, AddTwo, RemoveTwice, RemoveTwo,
+		},
+		Shortest: 500 * time.Millisecond,
+		Longest:  1500 * time.Millisecond,
+		Needs:    Spares,
+		Causes:   afterChange,
+	},
+	{
+		Action: Procedure,
+		Class:  Maintenance,
+		Variants: []Variant{
+			Leave, LeaveTwo, LeaveInTurn, LeaveTogether, LeaveWithoutQuorum,
+			ForceLeave, ForceLeaveWiped, ForceLeaveWrongAddress, ForceLeaveMoved,
+			RollingReplace, NewAddress, NewAddresses, UpdateMember, Usurp, Neighbor, Strand,
+		},
+		Shortest: 200 * time.Millisecond,
+		Longest:  2 * time.Second,
+		Needs:    Formation,
+		Causes:   afterRestart,
+	},
+	{Action: Recover, Class: Maintenance, Variants: []Variant{Uninterrupted, WithPowerCut, WithDiskError}},
+}
+
+// Specs returns the descriptions of all actions.
+func Specs() []Spec { return slices.Clone(specs) }
+
+// Lookup returns the description of an action, and whether the action exists.
+func Lookup(action Action) (Spec, bool) {
+	i := slices.IndexFunc(specs, func(spec Spec) bool { return spec.Action == action })
+	if i < 0 {
+		return Spec{}, false
+	}
+	return specs[i], true
+}
+
+// Actions returns the names of all actions.
+func Actions() []string {
+	var names []string
+	for _, spec := range specs {
+		names = append(names, string(spec.Action))
+	}
+	return names
+}
+
+// Names returns the names of all actions, each followed by the names of its variants in the format of [Fault.Name].
+func Names() []string {
+	var names []string
+	for _, spec := range specs {
+		names = append(names, string(spec.Action))
+		for _, variant := range spec.Variants {
+			f := Fault{Action: spec.Action, Variant: variant}
+			names = append(names, f.Name())
+		}
+	}
+	return names
+}

@@ -1,0 +1,112 @@
+package fault
+
+import (
+	"slices"
+	"time"
+)
+
+// Trigger determines when a fault is injected: at a time, after another fault, and at an event, in that order. Times
+// count from the start of the run.
+type Trigger struct {
+	// At is the earliest time.
+	At time.Duration `json:"at"`
+	// After is the ID of a fault that must have been injected first. It is ignored if the run has no such fault, so
+	// that any line can be removed from a decision log.
+	After int `json:"after,omitempty"`
+	// Event, if set, makes the fault wait for that event on any machine, and ignore the first Skip occurrences.
+	Event Event `json:"event,omitempty"`
+	Skip  int64 `json:"skip,omitempty"`
+	// Until is the time at which a waiting fault is abandoned. Zero means the start of the quiet period.
+	Until time.Duration `json:"until,omitempty"`
+}
+
+// Event is a moment in the life of a member or of the cluster.
+type Event string
+
+// Events on a member. Those that concern a file occur just before the disk operation.
+const (
+	Request       Event = "request"        // a client request other than a GET arrives
+	Append        Event = "append"         // the leader begins to store entries
+	Commit        Event = "commit"         // an entry is applied for the first time
+	LogWrite      Event = "log-write"      // a file of the log is written
+	TearableWrite Event = "tearable-write" // like LogWrite, but the write spans disk sectors
+	SnapshotFile  Event = "snapshot-file"  // a file of a Raft snapshot is accessed
+	Install       Event = "install"        // a Raft snapshot has been loaded
+	Vote          Event = "vote"           // the term or the vote is written or synced
+	Elected       Event = "elected"        // the member has become the leader
+	Start         Event = "start"          // a process starts
+	Join          Event = "join"           // a machine's first process starts next to a running cluster
+	Replay        Event = "replay"         // a restarted process applies its first entry
+
+	MemberTable            Event = "member-table"            // a change of the member table is first applied
+	ConfigurationStored    Event = "configuration-stored"    // the leader begins to store a Raft configuration
+	ConfigurationCommitted Event = "configuration-committed" // a Raft configuration is first applied
+
+	RestoreRequest Event = "restore-request" // a request to restore a snapshot or tables arrives
+	RestoreApplied Event = "restore-applied" // the member has applied the last step of a restore
+	BackupFile     Event = "backup-file"     // a file of a table backup is accessed
+	Revocation     Event = "revocation"      // the member has enabled authentication or revoked the root role
+)
+
+// Events that recur for as long as the cluster is in some state.
+const (
+	Healthy Event = "healthy" // there is a leader, all members are running, and no disruption is active
+	Settled Event = "settled" // all servers of a formation are voters, and no procedure is running
+)
+
+// EventSpec describes when an event occurs, and which triggers are worth drawing.
+type EventSpec struct {
+	Event Event
+	// Spontaneous is set if the event occurs without a preceding fault, in any run that provides Needs.
+	Spontaneous bool
+	Needs       Requirement
+	// Burst is the typical number of occurrences in quick succession, across all members.
+	Burst int64
+	// Calls is the typical number of host calls that a member needs to finish what the event begins.
+	Calls int64
+}
+
+var events = []EventSpec{
+	{Event: Request, Spontaneous: true, Burst: 1, Calls: 100},
+	{Event: Append, Spontaneous: true, Burst: 2, Calls: 16},
+	{Event: Commit, Spontaneous: true, Burst: 2, Calls: 16},
+	{Event: LogWrite, Spontaneous: true, Burst: 6, Calls: 6},
+	{Event: TearableWrite, Spontaneous: true, Burst: 3, Calls: 1},
+	{Event: SnapshotFile, Spontaneous: true, Burst: 24, Calls: 8},
+	{Event: Install, Burst: 2, Calls: 100},
+	{Event: Vote, Burst: 10, Calls: 12},
+	{Event: Elected, Burst: 1, Calls: 200},
+	{Event: Start, Burst: 1, Calls: 1000},
+	{Event: Join, Burst: 1, Calls: 1000},
+	{Event: Replay, Burst: 1, Calls: 100},
+	{Event: MemberTable, Burst: 2, Calls: 8},
+	{Event: ConfigurationStored, Burst: 2, Calls: 8},
+	{Event: ConfigurationCommitted, Burst: 2, Calls: 8},
+	{Event: RestoreRequest, Spontaneous: true, Needs: Restores, Burst: 1, Calls: 1000},
+	{Event: RestoreApplied, Spontaneous: true, Needs: Restores, Burst: 2, Calls: 8},
+	{Event: BackupFile, Spontaneous: true, Needs: Backups, Burst: 40, Calls: 60},
+	{Event: Revocation, Spontaneous: true, Needs: Users, Burst: 3, Calls: 60},
+	{Event: Healthy, Burst: 1},
+	{Event: Settled, Needs: Formation, Burst: 1},
+}
+
+// EventSpecs returns the descriptions of all events.
+func EventSpecs() []EventSpec { return slices.Clone(events) }
+
+// Events returns all events.
+func Events() []Event {
+	var all []Event
+	for _, spec := range events {
+		all = append(all, spec.Event)
+	}
+	return all
+}
+
+// LookupEvent returns the description of an event, and whether the event exists.
+func LookupEvent(event Event) (EventSpec, bool) {
+	i := slices.IndexFunc(events, func(spec EventSpec) bool { return spec.Event == event })
+	if i < 0 {
+		return EventSpec{}, false
+	}
+	return events[i], true
+}

@@ -1,0 +1,115 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"holdfast/sim/fault"
+	"holdfast/sim/limits"
+)
+
+// Names of the limits that the checkers depend on.
+const (
+	// PasswordMemory is the memory used to hash a password, in KiB.
+	PasswordMemory = "node/auth.memoryKiB"
+	// MinHistoryBytes is the minimum byte budget of the v2 event history.
+	MinHistoryBytes = "kernel.MinHistoryBytes"
+	// V3BacklogBytes limits the compacted events that running watches can still read.
+	V3BacklogBytes = "node/internal/watch.maxV3BacklogBytes"
+)
+
+// MinPasswordMemory is the lowest value of PasswordMemory. With the default of 19 MiB, hashing would dominate a run.
+const MinPasswordMemory = 8
+
+// Names of other limits that plans refer to.
+const (
+	trackedPeers       = "transport/raftrpc.maxTrackedPeers"
+	appendBytes        = "transport/raftrpc.appendSoftBytes"
+	appendEntries      = "transport/raftrpc.maxEntries"
+	chunkBytes         = "kernel.ChunkBytes"
+	v3HistoryDivisor   = "kernel.v3HistoryDivisor"
+	v3MinReserve       = "kernel.minV3HistoryReserve"
+	v3DefaultRetention = "kernel.DefaultRetention"
+	v3BlockEvents      = "kernel/mvcc.maxBlockEvents"
+	v3BlockBytes       = "kernel/mvcc.maxBlockBytes"
+)
+
+// drawLimits chooses the store's limits to reduce.
+func (p *Plan) drawLimits(s seed) {
+	percent := oneOf(s.stream("limits"), 0, 8, 25, 50)
+	for _, l := range limits.All() {
+		// Only the longest values can reach the large limits.
+		if l.Large && p.LongestValues || !l.Large && s.enables(l.Name(), percent) {
+			p.reduceLimit(s, l.Name())
+		}
+	}
+	// A simulated store is too small to fill a default chunk.
+	if p.provides(fault.Restores) && s.enables("restores in several entries", 70) {
+		p.setLimit(chunkBytes, uniform[int64](s.stream(chunkBytes), 256, 2<<10))
+	}
+}
+
+// reduceLimit overrides the named limit. Half of the seeds choose its minimum, because tight limits expose the most bugs.
+func (p *Plan) reduceLimit(s seed, name string) {
+	l := limits.All()[limits.ByName(name)]
+	r := s.stream(name)
+	p.setLimit(name, oneOf(r, l.Low, logUniform(r, l.Low, l.High)))
+}
+
+// Limit returns the plan's override for the named limit, or 0 if there is none.
+func (p *Plan) Limit(name string) int64 {
+	if i := slices.IndexFunc(p.Limits, func(v limits.Value) bool { return v.Limit == name }); i >= 0 {
+		return p.Limits[i].Value
+	}
+	return 0
+}
+
+// setLimit overrides the named limit, replacing any previous override.
+func (p *Plan) setLimit(name string, value int64) {
+	p.dropLimit(name)
+	p.Limits = append(p.Limits, limits.Value{Limit: name, Value: value})
+}
+
+// dropLimit restores a limit to its production value.
+func (p *Plan) dropLimit(name string) {
+	p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == name })
+	if len(p.Limits) == 0 {
+		p.Limits = nil // as after a decision log is read
+	}
+}
+
+// dropLimits restores the limits that satisfy a condition.
+func (p *Plan) dropLimits(condition func(limits.Limit) bool) {
+	for _, l := range limits.All() {
+		if condition(l) {
+			p.dropLimit(l.Name())
+		}
+	}
+}
+
+// AutoCompaction reports whether the members may compact the v3 history on their own. Unless a retention is set, they
+// keep the reserve, and clients compact long before the history reaches the default reserve.
+func (p *Plan) AutoCompaction() bool {
+	smallReserve := p.Limit(v3MinReserve) > 0 && (p.Limit(v3HistoryDivisor) > 0 || p.Knobs.QuotaBytes > 0)
+	return smallReserve || p.Knobs.Retention() != nil
+}
+
+// checkLimits returns an error if a limit is unknown, out of range or duplicated.
+func (p *Plan) checkLimits() error {
+	for i, v := range p.Limits {
+		at := limits.ByName(v.Limit)
+		if at < 0 {
+			return fmt.Errorf("plan: limits: unknown limit %q", v.Limit)
+		}
+		if l := limits.All()[at]; v.Value < l.Low || v.Value > l.High {
+			return fmt.Errorf("plan: limits: %s: %d is out of range; expected %d to %d",
+				v.Limit, v.Value, l.Low, l.High)
+		}
+		for _, other := range p.Limits[:i] {
+			if other.Limit == v.Limit {
+				return fmt.Errorf("plan: limits: %s is listed twice; remove the duplicate", v.Limit)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,238 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/jepsen"
+	"holdfast/sim/client"
+	"holdfast/sim/fault"
+	"holdfast/sim/internal/note"
+	"holdfast/sim/limits"
+)
+
+// Plan holds all parameters of a run except its faults (see Schedule). All times are virtual. A decision log contains
+// the whole plan, which a replay uses unchanged.
+type Plan struct {
+	Nodes int `json:"nodes"`
+	// Mutant is the ID of the mutant to enable, if any. Draw does not set it.
+	Mutant string `json:"mutant,omitempty"`
+	// Spares is the number of machines that initially have no member. Runs with spares change the cluster's membership.
+	// Mixed-version runs have none.
+	Spares int `json:"spares,omitempty"`
+	// Formation specifies how the nodes discover their cluster. The zero value is a static cluster.
+	Formation Formation `json:"formation,omitzero"`
+	// Segment latency is uniform between Min and Max, scaled by a per-link factor. TailPerMille of the segments are
+	// delayed by up to an additional TailMax.
+	LatencyMinNanos int64 `json:"latency_min"`
+	LatencyMaxNanos int64 `json:"latency_max"`
+	TailPerMille    int64 `json:"tail_per_mille"`
+	TailMaxNanos    int64 `json:"tail_max"`
+	// The duration of an fsync is uniform between Min and Max.
+	SyncMinNanos int64 `json:"sync_min"`
+	SyncMaxNanos int64 `json:"sync_max"`
+	// Wall clocks are offset by up to WallOffsetNanos in either direction. The members' monotonic clocks drift by up to
+	// RatePPM parts per million.
+	WallOffsetNanos int64 `json:"wall_offset"`
+	RatePPM         int64 `json:"rate_ppm"`
+
+	// Slowdown, if set, makes all members slow until the end of the run.
+	Slowdown Slowdown `json:"slowdown,omitzero"`
+
+	Knobs     note.Knobs `json:"knobs"`
+	Workloads []Work     `json:"workloads"`
+	// OpsPerSecond is the target rate across all clients.
+	OpsPerSecond int64 `json:"ops_per_second"`
+	// TimeoutNanos is the clients' request timeout. It is often longer than an election.
+	TimeoutNanos int64 `json:"timeout"`
+	// BulkBytes is the size of the occasional large value. Zero means that all values are small.
+	BulkBytes int64 `json:"bulk"`
+	// LongestValues makes clients write a few values at the store's size limit or one byte over it.
+	LongestValues bool `json:"longest_values,omitempty"`
+
+	// Restores makes clients restore the snapshots they have saved.
+	Restores bool `json:"restores,omitempty"`
+	// RestoreBoost multiplies the rate of restores. Zero means 1.
+	RestoreBoost int `json:"restore_boost,omitempty"`
+
+	// Backups makes clients back up and restore tables.
+	Backups bool `json:"backups,omitempty"`
+
+	// ClientWindow is the clients' receive window in bytes. Zero means engine.DefaultWindow.
+	ClientWindow int64 `json:"client_window,omitempty"`
+
+	// RoundNanos, if nonzero, makes clients start their operations in bursts at this interval.
+	RoundNanos int64 `json:"round,omitempty"`
+
+	// Priorities configures goroutine scheduling in the members.
+	Priorities Priorities `json:"priorities,omitzero"`
+	// Preempts enables the preemption points in the members.
+	Preempts bool `json:"preempts,omitempty"`
+	// PreemptsOften enables all preemption points, and makes goroutines sleep at them more often. It requires Preempts.
+	PreemptsOften bool `json:"preempts_often,omitempty"`
+	// NoDelays disables goroutine delays in the members.
+	NoDelays bool `json:"no_delays,omitempty"`
+
+	// WorkTakesTime makes long computations in the members consume virtual time, at a cost that varies by process.
+	WorkTakesTime bool `json:"work_takes_time,omitempty"`
+
+	// Limits lists the store's limits that are reduced.
+	Limits []limits.Value `json:"limits,omitempty"`
+
+	// Skips lists operations that clients omit. Only package sim/shrink sets it.
+	Skips []Skip `json:"skips,omitempty"`
+
+	// Upgrades holds the time at which each member is killed and restarted on the current version, keeping its disk. A
+	// time of 0 means that it starts on the current version, and Never that it is not upgraded. Upgrades is empty in a
+	// single-version run.
+	Upgrades []int64 `json:"upgrades,omitempty"`
+
+	QuietAtNanos int64 `json:"quiet_at"` // start of the fault-free quiet period (phase two)
+	EndNanos     int64 `json:"end_at"`   // clients start no new operations after this time
+}
+
+// Skip is a range of operations that one client omits.
+type Skip = client.Skip
+
+// RequiresFastCatchUp reports whether a returning member must catch up within a few election timeouts. There is no such
+// bound if WorkTakesTime is set, all members are slow, or if the leader tracks too few peers to notice that the member
+// is reachable again.
+func (p *Plan) RequiresFastCatchUp() bool {
+	return !p.WorkTakesTime && p.Slowdown.Step() == 0 && p.SyncMinNanos < int64(time.Millisecond) &&
+		!slices.ContainsFunc(p.Limits, func(v limits.Value) bool {
+			return v.Limit == trackedPeers && v.Value < int64(p.Machines()-1)
+		})
+}
+
+// ShortRequests reports whether AppendEntries requests are limited so tightly that a lagging member needs a round trip
+// for every few entries.
+func (p *Plan) ShortRequests() bool {
+	return slices.ContainsFunc(p.Limits, func(v limits.Value) bool {
+		return v.Limit == appendBytes || v.Limit == appendEntries
+	})
+}
+
+// provides reports whether the plan meets a requirement of an action or event.
+func (p *Plan) provides(needs fault.Requirement) bool {
+	switch needs {
+	case fault.Spares:
+		return p.Spares > 0
+	case fault.FixedMembers:
+		return p.Spares == 0 && !p.Forms()
+	case fault.Formation:
+		return p.Forms()
+	case fault.Restores:
+		return p.Restores || p.Backups
+	case fault.Backups:
+		return p.Backups
+	case fault.Users:
+		return p.hasUsers()
+	}
+	return true
+}
+
+func (p *Plan) hasUsers() bool {
+	return slices.ContainsFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.AccessWorkload })
+}
+
+// Work specifies a workload and the number of clients that run it concurrently.
+type Work struct {
+	Name    string `json:"name"`
+	Clients int    `json:"clients"`
+	// Boost multiplies the clients' request rate. Zero means 1.
+	Boost int `json:"boost,omitempty"`
+}
+
+// Machines returns the number of machines that can run members.
+func (p *Plan) Machines() int { return p.Nodes + p.Spares }
+
+// PauseNanos returns the maximum pause between a client's operations that yields a total rate of OpsPerSecond. It
+// must be divided by the boost of the client's workload.
+func (p *Plan) PauseNanos() int64 {
+	clients := 0
+	for _, w := range p.Workloads {
+		clients += w.Clients * max(w.Boost, 1)
+	}
+	const responseTime = 8 * time.Millisecond // approximate response time
+	return int64(max(2*(time.Duration(clients)*time.Second/time.Duration(max(p.OpsPerSecond, 1))-responseTime-time.Duration(p.RoundNanos/2)), time.Millisecond))
+}
+
+// Lines describes the plan, one line per group of options.
+func (p *Plan) Lines() []string {
+	d := func(nanos int64) time.Duration { return time.Duration(nanos) }
+	work := make([]string, 0, len(p.Workloads))
+	for _, w := range p.Workloads {
+		work = append(work, fmt.Sprintf("%s×%d", w.Name, w.Clients))
+	}
+	k := p.Knobs
+	lines := []string{
+		fmt.Sprintf("latency=%v..%v tail=%d/1000 +%v",
+			d(p.LatencyMinNanos), d(p.LatencyMaxNanos), p.TailPerMille, d(p.TailMaxNanos)),
+		fmt.Sprintf("fsync=%v..%v wall-offset=±%v rate=±%dppm",
+			d(p.SyncMinNanos), d(p.SyncMaxNanos), d(p.WallOffsetNanos), p.RatePPM),
+		fmt.Sprintf("election=%v tick=%v ring=%d snapshot=%d entries trailing=%d bytes segment=%d bytes",
+			k.ElectionTimeout, k.Tick, k.HistoryEvents, k.SnapshotEntries, k.TrailingBytes, k.SegmentBytes),
+		fmt.Sprintf("workloads=%s at %d operations per second, timeout=%v bulk=%d bytes",
+			strings.Join(work, ","), p.OpsPerSecond, d(p.TimeoutNanos), p.BulkBytes),
+		fmt.Sprintf("quiet=%v end=%v schedule=%v", d(p.QuietAtNanos), d(p.EndNanos), p.scheduled()),
+	}
+	if p.Slowdown.Step() > 0 {
+		lines = append(lines, fmt.Sprintf("from %v on, %v", milliseconds(p.Slowdown.AtNanos), p.Slowdown))
+	}
+	if p.Mutant != "" {
+		lines = append(lines, "mutant="+p.Mutant)
+	}
+	if p.Forms() {
+		lines = append(lines, p.Formation.String())
+	}
+	if p.RoundNanos > 0 {
+		lines = append(lines, fmt.Sprintf("clients start operations in bursts, every %v", d(p.RoundNanos)))
+	}
+	if p.Spares > 0 {
+		lines = append(lines, fmt.Sprintf("spare machines=%d", p.Spares))
+	}
+	if len(p.Limits) > 0 {
+		lines = append(lines, "limits="+limits.Encode(p.Limits))
+	}
+	if k.QuotaBytes > 0 {
+		lines = append(lines, fmt.Sprintf("quota=%d bytes", k.QuotaBytes))
+	}
+	if retention := k.Retention(); retention != nil {
+		lines = append(lines, "retention="+retention.String())
+	}
+	if p.LongestValues {
+		lines = append(lines, "some values are at the size limit or one byte over it")
+	}
+	if p.Restores {
+		lines = append(lines, "clients restore snapshots")
+	}
+	if p.Backups {
+		lines = append(lines, "clients back up and restore tables")
+	}
+	if p.ClientWindow > 0 {
+		lines = append(lines, fmt.Sprintf("client-window=%d bytes", p.ClientWindow))
+	}
+	if len(p.Upgrades) > 0 {
+		lines = append(lines, "upgrades="+p.Upgraded())
+	}
+	return lines
+}
+
+// scheduled describes how the members' goroutines are scheduled.
+func (p *Plan) scheduled() string {
+	text := p.Priorities.String()
+	if p.NoDelays {
+		text += ", no delayed wake-ups"
+	} else if p.Preempts {
+		text += ", with preemption"
+	}
+	if p.WorkTakesTime {
+		text += ", computation takes virtual time"
+	}
+	return text
+}
+
+// MemberName returns the name of the machine with the given index, starting with "m1".
+func MemberName(i int) string { return fmt.Sprintf("m%d", i+1) }

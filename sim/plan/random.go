@@ -1,0 +1,47 @@
+package plan
+
+import (
+	"math/bits"
+	"math/rand/v2"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// seed is the source of all choices. They use only integer arithmetic, which is the same on all platforms.
+type seed uint64
+
+// stream returns the random numbers for the named choice. Adding or changing a choice does not affect the others.
+func (s seed) stream(name string) *rand.Rand {
+	digest := xxhash.NewWithSeed(uint64(s))
+	_, _ = digest.WriteString(name) // never fails
+	return rand.New(rand.NewPCG(digest.Sum64(), uint64(s)))
+}
+
+// enables reports whether the seed switches on the named feature, as the given percentage of all seeds do.
+func (s seed) enables(feature string, percent int) bool {
+	return chance(s.stream("enable "+feature), percent)
+}
+
+func chance(r *rand.Rand, percent int) bool { return r.IntN(100) < percent }
+
+func oneOf[T any](r *rand.Rand, options ...T) T { return options[r.IntN(len(options))] }
+
+type integer interface{ ~int | ~int64 | ~uint64 }
+
+// uniform returns a number from low to high, inclusive, or low if that range is empty.
+func uniform[T integer](r *rand.Rand, low, high T) T {
+	if high <= low {
+		return low
+	}
+	return low + T(r.Int64N(int64(high-low)+1))
+}
+
+// logUniform is like uniform, but each doubling is about equally likely. low must not be negative.
+func logUniform[T integer](r *rand.Rand, low, high T) T {
+	if low == 0 {
+		return logUniform(r, 1, high+1) - 1
+	}
+	doublings := bits.Len64(uint64((high - 1) / low))
+	from := low << uniform(r, 0, doublings-1)
+	return uniform(r, from, min(2*from, high))
+}

@@ -1,0 +1,37 @@
+package sim
+
+import (
+	"slices"
+
+	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv3"
+)
+
+// countV3Probes counts the rare states in the history of the v3 API.
+func (pc probeCounts) countV3Probes(run *jepsen.Run) {
+	granted := map[int64]uint64{} // the term of each lease's grant; never iterated
+	for i := range run.V3 {
+		o := &run.V3[i]
+		if v := o.V3; v.Request.Kind == etcdv3.Grant {
+			granted[v.Response.Lease] = v.Term
+		} else if v.Response.Gone && v.Term > granted[v.Request.Lease] {
+			pc.reached(probeV3Expiry)
+		}
+		delivered := map[int64]int64{} // the time of each watch's latest event; never iterated
+		for _, m := range o.V3.Messages {
+			before := delivered[m.ID]
+			if m.Compacted != 0 && before != 0 {
+				pc.reached(probeV3Overtaken)
+			}
+			if len(m.Events) == 0 {
+				continue
+			}
+			delivered[m.ID] = m.At
+			if before != 0 && m.At-before > int64(run.Tick) && slices.ContainsFunc(run.Commits, func(c jepsen.Commit) bool {
+				return c.Restored && c.Member == run.Addrs[o.Member] && before < c.At && c.At < m.At
+			}) {
+				pc.reached(probeV3Install)
+			}
+		}
+	}
+}
