@@ -1,25 +1,18 @@
-// Package jepsen records client histories and checks them against the store's guarantees.
+// Package jepsen defines the histories, runs and results that all workloads and checkers share.
 //
-// It is shared by the simulator and the tests that use real processes, and provides the history
-// format, blocking clients, workloads and checkers.
+// A [History] records the call time, return time and outcome of each [Operation] of the clients, which an [Env]
+// configures. A [Run] combines the history with the members' own reports, if available: applied entries ([Commit]),
+// role changes ([Role]) and votes ([Vote]). A [Checker] verifies one guarantee and returns a [Result] that lists the
+// violations. The verdict is ok, illegal or timeout; a timeout never counts as success.
 //
-// A [History] records the call time, return time and outcome of each client operation. [Client]
-// performs operations over HTTP and classifies their outcomes. [RunWorkload] runs the clients of
-// one of the [Workloads], and [ReadBack] reads the final state.
-//
-// A [Run] combines the history with the members' own reports, if available: applied entries
-// ([Commit]), role changes ([Role]) and votes ([Vote]). Each of the [Checkers] verifies one
-// guarantee and returns a [Result] that lists the violations. [CheckExternal] needs no member
-// reports. [CheckV3] checks the operations of package etcdv3. The verdict is ok,
-// illegal or timeout; a timeout never counts as success.
+// Packages etcdv2 and etcdv3 contain the client, workloads, model and checkers of each API. Package cluster checks Raft
+// and the membership. Package suite combines the three.
 //
 // An operation is marked as failed only if it definitely had no effect; otherwise its outcome is
 // unknown. The committed log, if available, resolves unknown outcomes. Without the log, such an
-// operation may take effect at any time after its call, or never. Workloads write unique values, so
-// each event identifies its operation. A client's random choices depend only on its seed and
-// process number.
+// operation may take effect at any time after its call, or never.
 //
-// The package does not measure throughput or start servers; see jepsen/process. It builds for
-// wasip1, where the simulator runs its clients. See docs/simulator.md for how to add a workload or
+// These packages do not measure throughput or start servers; see jepsen/process. They build for
+// wasip1, where the simulator runs their clients. See docs/simulator.md for how to add a workload or
 // a checker.
 package jepsen

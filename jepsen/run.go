@@ -2,11 +2,15 @@ package jepsen
 
 import (
 	"cmp"
-	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 )
+
+// SettleTime is the grace period after the last fault, in which members may still elect a leader, restart, catch up and
+// detect dead connections.
+const SettleTime = 10 * time.Second
 
 // Run holds the client history and the member reports of one test run. Times are true (or virtual) nanoseconds on a
 // single clock.
@@ -21,7 +25,7 @@ type Run struct {
 	Configurations []Configuration
 	Tables         []Table
 	Joined         []Joined
-	// MemberRequests holds every membership change request, or is empty if they were not recorded. Silences holds the
+	// MemberRequests holds every membership change request, or is empty if they were not recorded. Unresponsive holds the
 	// intervals in which members definitely could not respond to each other.
 	MemberRequests []MemberRequest
 	Unresponsive   []Unresponsive
@@ -79,16 +83,31 @@ type Run struct {
 	// Complete reports whether all clients finished, so that History contains every operation that was started.
 	Complete bool
 
-	// base is the content of the store before the first non-internal event; see CheckExternal.
-	base []ListedNode
+	// Base is the content of the store before the first non-internal event; see etcdv2.CheckExternal.
+	Base []ListedNode
 }
 
 // Stall is an interval, on the history's clock, in which a member's monotonic clock was stopped or its process was
 // starved.
 type Stall struct{ From, To int64 }
 
-// member returns the name of the member at addr, or addr itself if it is unknown.
-func (r *Run) member(addr string) string {
+// Entries returns the first commit of each log index, in order, excluding snapshot restores.
+func (r *Run) Entries() []*Commit {
+	byLog := make(map[uint64]*Commit, len(r.Commits))
+	for i := range r.Commits {
+		k := &r.Commits[i]
+		if k.Restored {
+			continue
+		}
+		if first := byLog[k.LogIndex]; first == nil || k.At < first.At {
+			byLog[k.LogIndex] = k
+		}
+	}
+	return slices.SortedFunc(maps.Values(byLog), func(a, b *Commit) int { return cmp.Compare(a.LogIndex, b.LogIndex) })
+}
+
+// MemberName returns the name of the member at addr, or addr itself if it is unknown.
+func (r *Run) MemberName(addr string) string {
 	if name, ok := r.Addrs[addr]; ok {
 		return name
 	}
@@ -98,134 +117,66 @@ func (r *Run) member(addr string) string {
 	return addr
 }
 
-// identity distinguishes the successive members on a machine. Each join creates a new member.
-type identity struct {
-	member string
-	joined int // number of times the machine has joined
+// Identity distinguishes the successive members on a machine. Each join creates a new member.
+type Identity struct {
+	Member string
+	Joined int // number of times the machine has joined
 }
 
-// identity returns the member that was running on a machine at the given time.
-func (r *Run) identity(member string, at int64) identity {
-	id := identity{member: member}
+// Identity returns the member that was running on a machine at the given time.
+func (r *Run) Identity(member string, at int64) Identity {
+	id := Identity{Member: member}
 	for i := range r.Joined {
 		if j := &r.Joined[i]; j.Member == member && j.At <= at {
-			id.joined++
+			id.Joined++
 		}
 	}
 	return id
 }
 
-// configuredBy reports whether any member applied a configuration entry with the given index and term.
-func (r *Run) configuredBy(index, term uint64) bool {
-	return slices.ContainsFunc(r.Configurations, func(c Configuration) bool {
-		return c.Stage == Applied && c.Index == index && c.Term == term
-	})
+// Outage is an interval, on the history's clock, in which an external cause may have closed a member's client
+// connections. From must not exceed To.
+type Outage struct {
+	Member   string
+	From, To int64
 }
 
-// configuredAt is like configuredBy but accepts any term. It returns true if no configurations were reported.
-func (r *Run) configuredAt(index uint64) bool {
-	return len(r.Configurations) == 0 ||
-		slices.ContainsFunc(r.Configurations, func(c Configuration) bool { return c.Stage == Applied && c.Index == index })
+// Unresponsive is an interval in which a member could not respond to a peer, or to any peer if Peer is empty.
+type Unresponsive struct {
+	Member, Peer string
+	From, To     int64
 }
 
-// Finding describes a violation found by a checker.
-type Finding struct {
-	Checker string `json:"checker"`
-	// Key is the affected key, if any.
-	Key string `json:"key,omitempty"`
-	// At is the true time, in nanoseconds, at which the violation became observable.
-	At     int64  `json:"at"`
-	Detail string `json:"detail"`
+// MemberRequest is a request to the members API, and its response.
+type MemberRequest struct {
+	// Method is POST to add or promote a member, PUT to update its peer URL, or DELETE to remove it.
+	Method string `json:"method"`
+	// Learner marks a POST that adds a learner, and Promotes one that promotes a learner.
+	Learner  bool `json:"learner,omitempty"`
+	Promotes bool `json:"promotes,omitempty"`
+	// ID is the member ID; for an addition, it comes from the response. Addr is the peer address, such as
+	// "10.0.0.4:2380".
+	ID   string `json:"id,omitempty"`
+	Addr string `json:"addr"`
+	// Call and Return are the times of the request and the response, in nanoseconds on the history's clock.
+	Call   int64  `json:"call"`
+	Return int64  `json:"return"`
+	Status int    `json:"status,omitempty"` // 0 if there was no response
+	Body   string `json:"body,omitempty"`
 }
 
-// Result is the conclusion of one checker about a run.
-type Result struct {
-	Checker string  `json:"checker"`
-	Verdict Verdict `json:"verdict"`
-	// Operations is the number of operations checked, or of member reports if the checker does not use operations.
-	Operations int `json:"operations"`
-	// Findings holds the first few violations. The last finding includes the number of omitted violations, if any.
-	Findings []Finding `json:"findings,omitempty"`
+// Incarnation identifies one process of a member; see Commit.Life.
+type Incarnation struct {
+	Member string
+	Life   int
 }
 
-// Checker verifies one guarantee for a run.
-type Checker struct {
-	Name  string
-	Check func(*Run, Limits) Result
-}
-
-// Limits bounds the linearizability search. Zero fields select the defaults.
-type Limits struct {
-	// PerKey and Total limit the real time spent on one key and on all keys. The defaults are 500 ms and 2 s.
-	PerKey, Total time.Duration
-	// KeyOperations is the maximum number of operations on one key. Longer histories are skipped. The default is 400.
-	KeyOperations int
-}
-
-func (l Limits) orDefaults() Limits {
-	return Limits{
-		PerKey:        cmp.Or(l.PerKey, 500*time.Millisecond),
-		Total:         cmp.Or(l.Total, 2*time.Second),
-		KeyOperations: cmp.Or(l.KeyOperations, 400),
+// LastWhere returns the last element of list that matches, or nil.
+func LastWhere[T any](list []T, matches func(*T) bool) *T {
+	for i := len(list) - 1; i >= 0; i-- {
+		if matches(&list[i]) {
+			return &list[i]
+		}
 	}
-}
-
-const maxFindings = 10
-
-// collector collects the findings of a checker. A nil collector ignores them.
-type collector struct {
-	checker    string
-	operations int
-	findings   []Finding
-	more       int
-}
-
-func (c *collector) add(key string, at int64, format string, args ...any) {
-	if c == nil {
-		return
-	}
-	if len(c.findings) == maxFindings {
-		c.more++
-		return
-	}
-	c.findings = append(c.findings, Finding{Checker: c.checker, Key: key, At: at, Detail: fmt.Sprintf(format, args...)})
-}
-
-func (c *collector) result() Result {
-	res := Result{Checker: c.checker, Verdict: Legal, Operations: c.operations, Findings: c.findings}
-	if len(c.findings) > 0 {
-		res.Verdict = Illegal
-	}
-	if c.more > 0 {
-		res.Findings[len(res.Findings)-1].Detail += fmt.Sprintf(" (and %d more findings)", c.more)
-	}
-	return res
-}
-
-// sec formats nanoseconds as seconds.
-func sec(ns int64) string { return fmt.Sprintf("%.6f s", float64(ns)/1e9) }
-
-// describe returns a one-line description of an operation, including its times and member.
-func (r *Run) describe(o *Operation) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "p%d's %s of %s", o.Process, o.Op, o.Key)
-	switch {
-	case o.PrevIndex != 0 && o.Prev != "":
-		fmt.Fprintf(&b, " (if %q at index %d)", o.Prev, o.PrevIndex)
-	case o.PrevIndex != 0:
-		fmt.Fprintf(&b, " (if at index %d)", o.PrevIndex)
-	case o.Prev != "":
-		fmt.Fprintf(&b, " (if %q)", o.Prev)
-	}
-	if o.Arg != "" {
-		fmt.Fprintf(&b, " = %q", o.Arg)
-	}
-	fmt.Fprintf(&b, " via %s from %s to %s", r.member(o.Member), sec(o.Call), sec(o.Return))
-	switch {
-	case o.Outcome != OK && o.ErrorCode != 0:
-		fmt.Fprintf(&b, " (%s, code %d)", o.Outcome, o.ErrorCode)
-	case o.Outcome != OK:
-		fmt.Fprintf(&b, " (%s)", o.Outcome)
-	}
-	return b.String()
+	return nil
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/cluster"
+	"holdfast/jepsen/suite"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
 )
@@ -120,7 +122,7 @@ func (f *formation) check(run *jepsen.Run) (out []jepsen.Result) {
 	for _, m := range f.s.members {
 		run.Absent[m.Name] = m.node.lost
 	}
-	for _, c := range jepsen.FormationCheckers() {
+	for _, c := range cluster.FormationCheckers() {
 		out = append(out, c.Check(run, jepsen.Limits{}))
 	}
 	first := run.FirstWrite()
@@ -150,7 +152,7 @@ func (f *formation) check(run *jepsen.Run) (out []jepsen.Result) {
 		n := run.NodeOf(&o)
 		return n != nil && n.Agent
 	})
-	for _, c := range jepsen.Checkers() {
+	for _, c := range suite.Checkers() {
 		switch {
 		case c.Name == "local-reads":
 			out = append(out, c.Check(&direct, checkLimits))

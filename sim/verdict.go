@@ -9,7 +9,10 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/cluster"
+	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/etcdv3"
+	"holdfast/jepsen/suite"
 	"holdfast/sim/engine"
 	"holdfast/sim/plan"
 )
@@ -110,13 +113,13 @@ var checkLimits = jepsen.Limits{Total: checkLimit, PerKey: checkLimit / 2, KeyOp
 // need one.
 func check(run *jepsen.Run) []jepsen.Result {
 	var out []jepsen.Result
-	for _, c := range jepsen.Checkers() {
+	for _, c := range suite.Checkers() {
 		if len(run.Commits) == 0 && c.Name != "linearizable" && c.Name != "local-reads" {
 			continue
 		}
 		out = append(out, c.Check(run, checkLimits))
 	}
-	return append(out, jepsen.CheckV3(run, checkLimits)...)
+	return append(out, suite.CheckV3(run, checkLimits)...)
 }
 
 // evidence assembles the input for the checkers.
@@ -322,7 +325,7 @@ func (w *world) missingReads(history jepsen.History) string {
 		if o.Op == jepsen.Watch { // a watch counts once its response header has arrived
 			ok = o.EtcdIndex != 0
 		}
-		if ok || history.LimitReachedByOthers(o) {
+		if ok || etcdv2.LimitReachedByOthers(history, o) {
 			confirmed[read{op: o.Op, key: o.Key, member: o.Member}] = true
 		}
 	}
@@ -409,7 +412,7 @@ func (w *world) stats(run *jepsen.Run) Stats {
 	s.LeaderChanges = max(len(terms)-1, 0)
 	s.countCommits(run)
 	s.countWatches(run)
-	for _, r := range run.Restarts() {
+	for _, r := range cluster.Restarts(run) {
 		s.Restarts++
 		s.MaxCatchUp = max(s.MaxCatchUp, r.CatchUpTime)
 	}

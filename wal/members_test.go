@@ -14,13 +14,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"holdfast/jepsen"
+	"holdfast/jepsen/suite"
 	"holdfast/node"
 	"holdfast/transport/transporttest"
 	"holdfast/wal"
-
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
 var seed = flag.Uint64("seed", 1, "of the faults that three members live through")
@@ -178,7 +179,7 @@ func (w *world) work(faults func()) {
 	for i, name := range workloads {
 		env := w.env
 		env.Process = i * env.Clients
-		clients.Go(func() { assert.NoError(w.t, jepsen.RunWorkload(ctx, name, env)) })
+		clients.Go(func() { assert.NoError(w.t, suite.RunWorkload(ctx, name, env)) })
 	}
 	faults()
 	w.memory.HealAll()
@@ -191,7 +192,7 @@ func (w *world) work(faults func()) {
 	clients.Wait()
 	if w.sound() {
 		w.env.Process = len(workloads) * w.env.Clients
-		require.NoError(w.t, jepsen.ReadBack(w.t.Context(), workloads, w.env))
+		require.NoError(w.t, suite.ReadBack(w.t.Context(), workloads, w.env))
 	}
 	w.run.End = w.now()
 	w.run.Complete = true
@@ -203,7 +204,7 @@ func (w *world) check() *jepsen.Run {
 	history, err := jepsen.ReadHistory(&w.history)
 	require.NoError(w.t, err)
 	w.run.History = history
-	for _, c := range jepsen.Checkers() {
+	for _, c := range suite.Checkers() {
 		r := c.Check(&w.run, jepsen.Limits{Total: 10 * time.Second, PerKey: 5 * time.Second})
 		if r.Verdict != jepsen.Legal {
 			w.fail("%s: %s: %v", r.Checker, r.Verdict, r.Findings)

@@ -22,8 +22,10 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/jepsen"
 	"holdfast/jepsen/campaign"
+	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/etcdv3"
 	"holdfast/jepsen/process"
+	"holdfast/jepsen/suite"
 	"holdfast/sim"
 	"holdfast/sim/mutant"
 	"holdfast/sim/patch"
@@ -32,7 +34,7 @@ import (
 
 func runCommand() *cli.Command {
 	mixed := campaign.Presets()["mixed"]
-	workloads := append(jepsen.KeyWorkloads(), jepsen.V3Workloads()...)
+	workloads := append(etcdv2.KeyWorkloads(), suite.V3Workloads()...)
 	option := func(name, usage string) cli.Flag { return &cli.BoolFlag{Name: name, Usage: usage, Local: true} }
 	return experiment.Experiment{
 		Name:  "run",
@@ -117,7 +119,7 @@ func campaignConfig(r *experiment.Run) (campaign.Config, error) {
 	cfg.Dir = r.Dir
 	cfg.Progress = r.Progress
 	if !r.IsSet("workload") && cfg.SupportsV3() {
-		cfg.Workloads = append(cfg.Workloads, jepsen.V3Workloads()...)
+		cfg.Workloads = append(cfg.Workloads, suite.V3Workloads()...)
 	}
 	if err := cfg.Validate(); err != nil {
 		return cfg, program.Usage(r.Command, "%v", err)

@@ -7,14 +7,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/urfave/cli/v3"
+
 	"holdfast/cmd/internal/program"
-	"holdfast/jepsen"
+	"holdfast/jepsen/suite"
 	"holdfast/sim/fault"
 	"holdfast/sim/mutant"
 	"holdfast/sim/plan"
 	"holdfast/sim/sweep"
-
-	"github.com/urfave/cli/v3"
 )
 
 // Default durations of the client workloads, in virtual time.
@@ -47,7 +47,7 @@ func scenarioFlags(duration time.Duration) []cli.Flag {
 		&cli.DurationFlag{Name: "duration", Value: duration, Usage: "how long clients run, in virtual time"},
 		&cli.StringSliceFlag{
 			Name: "workload", DefaultText: "chosen by the seed",
-			Usage: "`NAMES` of the client workloads to run: " + strings.Join(jepsen.Workloads(), " ") + ", or " +
+			Usage: "`NAMES` of the client workloads to run: " + strings.Join(suite.Workloads(), " ") + ", or " +
 				sweep.None,
 		},
 		&cli.StringSliceFlag{
@@ -153,7 +153,7 @@ func readScenario(c *cli.Command) (sweep.Scenario, error) {
 		!slices.Contains(known, s.Formation) {
 		return s, sweep.Usagef("formation: unknown value %q; valid values: %s", s.Formation, strings.Join(known, " "))
 	}
-	if s.Workloads, err = names(c, "workload", jepsen.Workloads()); err != nil {
+	if s.Workloads, err = names(c, "workload", suite.Workloads()); err != nil {
 		return s, err
 	}
 	s.Faults, err = names(c, "faults", fault.Names())

@@ -17,6 +17,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/etcdv3"
+	"holdfast/jepsen/suite"
 )
 
 // searchLimits bounds the search for a linearization. A search that times out fails the run.
@@ -41,7 +42,7 @@ func (r *runner) checkCluster(ctx context.Context, env jepsen.Env) error {
 		return nil
 	}
 	if r.cfg.holdfast() {
-		if err := jepsen.ReadBack(ctx, r.cfg.Workloads, env); err != nil {
+		if err := suite.ReadBack(ctx, r.cfg.Workloads, env); err != nil {
 			return err
 		}
 		_, err := r.mustDo(ctx, r.nodes[0], jepsen.Operation{Op: jepsen.Save, Key: "/"})
@@ -141,9 +142,9 @@ func (r *runner) checkHistory() error {
 		r.report("availability", len(run.History), checkAvailability(run.History, r.result.Faults, r.stalls, run.QuietAt))
 	}
 	if r.cfg.holdfast() {
-		r.result.Checks = append(r.result.Checks, jepsen.CheckExternal(run, agents, searchLimits)...)
+		r.result.Checks = append(r.result.Checks, suite.CheckExternal(run, agents, searchLimits)...)
 	} else { // the other checkers require snapshots or Holdfast's stronger guarantees
-		all := jepsen.Checkers()
+		all := suite.Checkers()
 		linearizable := all[slices.IndexFunc(all, func(c jepsen.Checker) bool { return c.Name == "linearizable" })]
 		r.result.Checks = append(r.result.Checks, linearizable.Check(run, searchLimits))
 	}

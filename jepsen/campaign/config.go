@@ -9,8 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/process"
+	"holdfast/jepsen/suite"
 	"holdfast/wal/faults"
 )
 
@@ -34,7 +35,7 @@ type Config struct {
 	// Loopback disables network namespaces even if they are available.
 	Loopback bool
 
-	// Workloads lists names from jepsen.KeyWorkloads and jepsen.V3Workloads. Rate is the total number of steps per
+	// Workloads lists names from etcdv2.KeyWorkloads and suite.V3Workloads. Rate is the total number of steps per
 	// second across all clients.
 	Workloads []string
 	Rate      int
@@ -67,7 +68,7 @@ func Presets() map[string]Config {
 	preset := func(nodes int, duration, interval time.Duration, nemeses ...string) Config {
 		return Config{
 			Nodes:     nodes,
-			Workloads: jepsen.KeyWorkloads(),
+			Workloads: etcdv2.KeyWorkloads(),
 			Rate:      60,
 			Nemeses:   nemeses,
 			Overlap:   1,
@@ -97,7 +98,7 @@ func Presets() map[string]Config {
 // holdfast reports whether the program is Holdfast rather than etcd.
 func (cfg *Config) holdfast() bool { return cfg.Program.Ops }
 
-// SupportsV3 reports whether the run can use jepsen.V3Workloads.
+// SupportsV3 reports whether the run can use suite.V3Workloads.
 func (cfg *Config) SupportsV3() bool { return cfg.holdfast() && !cfg.Soak }
 
 // Validate returns an error if the configuration is invalid or not supported by the program.
@@ -108,7 +109,7 @@ func (cfg *Config) Validate() error {
 			cfg.Nodes, cfg.Agents, process.MaxMembers)
 	case len(cfg.Workloads) == 0 || cfg.Rate < 1 || cfg.Overlap < 1 || cfg.Interval <= 0 || cfg.Time <= 0:
 		return errors.New("a workload and a positive rate, overlap, interval and time are required")
-	case !cfg.SupportsV3() && slices.ContainsFunc(cfg.Workloads, jepsen.IsV3):
+	case !cfg.SupportsV3() && slices.ContainsFunc(cfg.Workloads, suite.IsV3):
 		return errors.New("the v3 workloads require a holdfast executable, and do not support soak tests")
 	case cfg.Soak && cfg.Nodes < 3:
 		return errors.New("a soak test requires at least 3 members")

@@ -2,7 +2,7 @@
 // faults.
 //
 // [Run] starts a cluster, runs the workloads and the nemeses for the configured time, waits for the cluster to recover,
-// reads everything back, and checks the history with [jepsen.CheckExternal]. A run also fails if a node exits
+// reads everything back, and checks the history with [suite.CheckExternal]. A run also fails if a node exits
 // unexpectedly, the members' hashes differ, a checker is undecided, or no operation succeeded.
 //
 // Each node has its own network namespace. The namespaces are anonymous and the nodes receive SIGKILL when the runner

@@ -21,7 +21,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/process"
+	"holdfast/jepsen/suite"
 )
 
 // HistoryFile is the name of the history in Config.Dir, in the format of jepsen.ReadHistory.
@@ -153,7 +155,7 @@ func (r *runner) run(ctx context.Context, history io.Writer) error {
 		own := env
 		background.Go(func() error {
 			defer stopWorking() // a workload returns early only on failure
-			return jepsen.RunWorkload(working, name, own)
+			return suite.RunWorkload(working, name, own)
 		})
 		env.Process += env.Clients
 	}
@@ -221,7 +223,7 @@ func (r *runner) enableAuth(ctx context.Context) error {
 	defer cancel()
 	env := r.env()
 	env.Timeout = requestTimeout
-	if err := jepsen.CreateUsers(creating, env); err != nil {
+	if err := etcdv2.CreateUsers(creating, env); err != nil {
 		return err
 	}
 	return each(r.nodes, func(n *node) error {

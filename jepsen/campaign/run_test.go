@@ -16,6 +16,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/process"
+	"holdfast/jepsen/suite"
 	"holdfast/wal/faults"
 )
 
@@ -78,7 +79,7 @@ func testTamperedHistory(t *testing.T, config func(*testing.T, string) Config) {
 				c.tamper(o)
 			}
 		}
-		assert.True(t, slices.ContainsFunc(jepsen.CheckExternal(&run, nil, searchLimits), func(r jepsen.Result) bool {
+		assert.True(t, slices.ContainsFunc(suite.CheckExternal(&run, nil, searchLimits), func(r jepsen.Result) bool {
 			return r.Checker == c.checker && r.Verdict == jepsen.Illegal
 		}), c.checker)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
 )
 
 // requestTimeout bounds the runner's own requests. It is longer than a node's internal timeout.
@@ -20,14 +21,14 @@ const firstSessionProcess = 100
 // account for every change.
 type session struct {
 	runner *runner
-	client jepsen.Client
+	client etcdv2.Client
 }
 
 // session returns a client for n with the lowest unused process number.
 func (r *runner) session(n *node) *session {
 	s := &session{
 		runner: r,
-		client: jepsen.Client{
+		client: etcdv2.Client{
 			Process:  firstSessionProcess,
 			Endpoint: n.endpoint(),
 			Dial:     r.dial,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/process"
 )
 
@@ -25,7 +26,7 @@ type bystander struct {
 func (b *bystander) run(ctx context.Context, address string) {
 	start := time.Now()
 	// The timeout is long enough to distinguish a slow response from none.
-	c := &jepsen.Client{
+	c := &etcdv2.Client{
 		Endpoint: "http://" + address,
 		Timeout:  4 * maxLatency,
 		Now:      func() int64 { return int64(time.Since(start)) },
@@ -40,7 +41,7 @@ func (b *bystander) run(ctx context.Context, address string) {
 	}
 }
 
-func (b *bystander) writeAndRead(c *jepsen.Client, value string) error {
+func (b *bystander) writeAndRead(c *etcdv2.Client, value string) error {
 	const key = "/well-behaved"
 	for _, o := range []jepsen.Operation{{Op: jepsen.Write, Key: key, Arg: value}, {Op: jepsen.Read, Key: key}} {
 		o = c.Do(context.Background(), o)

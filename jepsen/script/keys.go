@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/process"
 )
 
@@ -35,8 +36,8 @@ func (s *state) keySet(name string) *keySet {
 }
 
 // keyClient returns a client that the caller must close.
-func (s *state) keyClient() *jepsen.Client {
-	return &jepsen.Client{
+func (s *state) keyClient() *etcdv2.Client {
+	return &etcdv2.Client{
 		User:         s.ts.Getenv("HOLDFAST_USERNAME"),
 		Timeout:      timeout,
 		WatchTimeout: time.Second,
@@ -45,7 +46,7 @@ func (s *state) keyClient() *jepsen.Client {
 }
 
 // send performs an operation, and returns an error unless it succeeds.
-func send(ctx context.Context, c *jepsen.Client, endpoint string, o jepsen.Operation) (jepsen.Operation, error) {
+func send(ctx context.Context, c *etcdv2.Client, endpoint string, o jepsen.Operation) (jepsen.Operation, error) {
 	c.Endpoint = endpoint
 	o = c.Do(ctx, o)
 	if o.Outcome != jepsen.OK {
@@ -55,7 +56,7 @@ func send(ctx context.Context, c *jepsen.Client, endpoint string, o jepsen.Opera
 }
 
 // put writes a new key and records it if acknowledged. Value lengths vary, to produce log records of different sizes.
-func (k *keySet) put(ctx context.Context, c *jepsen.Client, endpoint string) (key, value string, err error) {
+func (k *keySet) put(ctx context.Context, c *etcdv2.Client, endpoint string) (key, value string, err error) {
 	n := int(k.last.Add(1))
 	key = fmt.Sprintf("%s/%06d", k.dir, n)
 	value = strconv.Itoa(n) + strings.Repeat("v", n%100)
@@ -173,7 +174,7 @@ func (w *workload) fail(format string, args ...any) {
 }
 
 // writeAndRead writes through each node in turn, and reads every acknowledged key from the next node.
-func (w *workload) writeAndRead(ctx context.Context, c *jepsen.Client, first int) {
+func (w *workload) writeAndRead(ctx context.Context, c *etcdv2.Client, first int) {
 	defer c.Close()
 	for i := first; !w.stopping.Load() && process.Sleep(ctx, loadPause); i++ {
 		if key, value, err := w.keys.put(ctx, c, w.endpoint(i)); err == nil {
@@ -186,7 +187,7 @@ func (w *workload) writeAndRead(ctx context.Context, c *jepsen.Client, first int
 }
 
 // watch records all events. Every second, it resumes on the next node.
-func (w *workload) watch(ctx context.Context, c *jepsen.Client) {
+func (w *workload) watch(ctx context.Context, c *etcdv2.Client) {
 	defer c.Close()
 	const unavailable = 300 // the error code of a node that cannot serve requests now
 	for i, next := 0, uint64(1); process.Sleep(ctx, loadPause); i++ {

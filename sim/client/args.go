@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
 )
 
 // Config configures the simulated clients.
@@ -72,7 +72,7 @@ func All() []Workload {
 	return []Workload{
 		{Name: "register", Clients: 3}, {Name: "cas", Clients: 3}, {Name: "queue", Clients: 2}, {Name: "dirs", Clients: 2},
 		{Name: "ttl", Clients: 3}, {Name: "lock", Clients: 3}, {Name: "watch", Clients: 4}, {Name: "mixed", Clients: 2},
-		{Name: jepsen.AccessWorkload, Clients: 3},
+		{Name: etcdv2.AccessWorkload, Clients: 3},
 	}
 }
 

@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
+	"holdfast/jepsen/suite"
 	"holdfast/transport"
 )
 
 // Run runs all workloads until cfg.End. If cfg.FinalRead is set, it then reads back all keys and runs
-// jepsen.RunStalledReaders. It writes one JSON line per operation to history, including failed operations. An error
+// etcdv2.RunStalledReaders. It writes one JSON line per operation to history, including failed operations. An error
 // means that the history is incomplete.
 func Run(network transport.Network, cfg Config, history io.Writer) error {
 	if cfg.Clients() < 1 {
@@ -42,7 +44,7 @@ func Run(network transport.Network, cfg Config, history io.Writer) error {
 	if len(cfg.Skips) > 0 {
 		env.Skip = cfg.skips
 	}
-	env.Users = slices.ContainsFunc(cfg.Workloads, func(w Workload) bool { return w.Name == jepsen.AccessWorkload })
+	env.Users = slices.ContainsFunc(cfg.Workloads, func(w Workload) bool { return w.Name == etcdv2.AccessWorkload })
 	if !cfg.PatientUntil.IsZero() {
 		env.PatientUntil = cfg.PatientUntil.UnixNano() - epoch
 	}
@@ -56,7 +58,7 @@ func Run(network transport.Network, cfg Config, history io.Writer) error {
 		mine := cfg.env(env, w)
 		mine.Unread = unread
 		env.Process += w.Clients
-		wg.Go(func() { errs[i] = jepsen.RunWorkload(ctx, w.Name, mine) })
+		wg.Go(func() { errs[i] = suite.RunWorkload(ctx, w.Name, mine) })
 	}
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil || !cfg.FinalRead {
@@ -67,12 +69,12 @@ func Run(network transport.Network, cfg Config, history io.Writer) error {
 		finished = append(finished, w.Name)
 	}
 	// env.Process is now the first unused process number.
-	if err := jepsen.ReadBack(context.Background(), finished, env); err != nil {
+	if err := suite.ReadBack(context.Background(), finished, env); err != nil {
 		return err
 	}
 	env.Process++
 	env.Unread = unread
-	return jepsen.RunStalledReaders(context.Background(), env)
+	return etcdv2.RunStalledReaders(context.Background(), env)
 }
 
 func (cfg *Config) skips(process, n int) bool {

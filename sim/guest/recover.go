@@ -15,7 +15,7 @@ import (
 	"strconv"
 	"time"
 
-	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node"
@@ -148,10 +148,10 @@ func checkSuccessor(old *kernel.State, dir string) error {
 			old.Members(), s.Members())
 	case s.Lineage() == old.Lineage():
 		return errors.New("the lineage has not changed, so the old members could rejoin")
-	case s.Index() < max(old.Index()+1e8, tree.Index(jepsen.ClockIndex(time.Now().Add(-time.Minute)))):
+	case s.Index() < max(old.Index()+1e8, tree.Index(etcdv2.ClockIndex(time.Now().Add(-time.Minute)))):
 		return fmt.Errorf("the store index went from %d to %d, which the old cluster may have issued",
 			old.Index(), s.Index())
-	case s.Index() > jepsen.MaxIndex || s.V3().Keys.Revision() > jepsen.MaxIndex:
+	case s.Index() > etcdv2.MaxIndex || s.V3().Keys.Revision() > etcdv2.MaxIndex:
 		return errors.New("the store index or the v3 revision has more than 14 digits")
 	case s.V3().Keys.Revision() < old.V3().Keys.Revision()+1e8 || s.V3().Keys.History().Compacted != s.V3().Keys.Revision():
 		return errors.New("the v3 history does not restart beyond the revisions that the old cluster may have issued")

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/jepsen"
+	"holdfast/jepsen/suite"
 	"holdfast/kernel"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
@@ -54,7 +54,7 @@ func (p *Plan) Check() error {
 		return fmt.Errorf("plan: got %d workloads; expected at most %d", len(p.Workloads), maxWorkloads)
 	}
 	for _, w := range p.Workloads {
-		if !slices.Contains(jepsen.Workloads(), w.Name) || w.Clients < 1 || w.Clients > maxClients {
+		if !slices.Contains(suite.Workloads(), w.Name) || w.Clients < 1 || w.Clients > maxClients {
 			return fmt.Errorf("plan: workload %q with %d clients; expected a known workload with 1 to %d clients",
 				w.Name, w.Clients, maxClients)
 		}

@@ -4,7 +4,8 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
+	"holdfast/jepsen/suite"
 	"holdfast/sim/limits"
 	"holdfast/wal"
 )
@@ -75,7 +76,7 @@ func (p *Plan) fitLongestValues() {
 // fitFormation disables the features that runs with a formation do not support yet.
 func (p *Plan) fitFormation() {
 	for i, w := range p.Workloads {
-		if jepsen.IsV3(w.Name) || w.Name == jepsen.AccessWorkload {
+		if suite.IsV3(w.Name) || w.Name == etcdv2.AccessWorkload {
 			p.Workloads = append(p.Workloads[:i], Work{Name: "register", Clients: 3})[:max(i, 1)]
 			break
 		}

@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
+	"holdfast/jepsen/suite"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/sim/engine"
@@ -106,7 +107,7 @@ func (p *Plan) drawWorkloads(s seed, names []string) {
 	for _, name := range names {
 		r := s.stream("clients of " + name)
 		work := Work{Name: name, Clients: oneOf(r, 2, 3, 3, 4, 6), Boost: oneOf(r, 1, 1, 2, 4)}
-		if name == jepsen.AccessWorkload {
+		if name == etcdv2.AccessWorkload {
 			work.Clients = uniform(r, 3, 4) // one for each of its roles
 		}
 		p.Workloads = append(p.Workloads, work)
@@ -123,17 +124,17 @@ func drawWorkloadNames(s seed) []string {
 		}
 	}
 	if s.enables("v2", 80) {
-		include(30, jepsen.KeyWorkloads()...)
+		include(30, etcdv2.KeyWorkloads()...)
 	}
 	if s.enables("v3", 80) {
-		include(55, jepsen.V3Workloads()...)
+		include(55, suite.V3Workloads()...)
 	}
 	if len(names) == 0 {
-		names = append(names, oneOf(s.stream("only workload"), append(jepsen.KeyWorkloads(), jepsen.V3Workloads()...)...))
+		names = append(names, oneOf(s.stream("only workload"), append(etcdv2.KeyWorkloads(), suite.V3Workloads()...)...))
 	}
 	// These workloads accompany the others.
 	include(20, "poll")
-	include(35, jepsen.AccessWorkload)
+	include(35, etcdv2.AccessWorkload)
 	return names
 }
 

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/jepsen"
-	"holdfast/sim/fault"
-	"holdfast/wal"
-
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"holdfast/jepsen/suite"
+	"holdfast/sim/fault"
+	"holdfast/wal"
 )
 
 const testDuration = 20 * time.Second
@@ -28,7 +28,7 @@ func featuresOf(seed uint64) map[string]bool {
 		return slices.ContainsFunc(p.Workloads, func(w Work) bool { return matches(w.Name) })
 	}
 	features := map[string]bool{
-		"v3":                   hasWorkload(jepsen.IsV3),
+		"v3":                   hasWorkload(suite.IsV3),
 		"formation":            p.Forms(),
 		"client agents":        p.Formation.Agents > 0,
 		"spare machines":       p.Spares > 0,
@@ -53,7 +53,7 @@ func featuresOf(seed uint64) map[string]bool {
 		"priorities":           p.Priorities != Priorities{},
 		"preemption":           p.Preempts,
 	}
-	for _, workload := range jepsen.Workloads() {
+	for _, workload := range suite.Workloads() {
 		features["workload "+workload] = hasWorkload(func(name string) bool { return name == workload })
 	}
 	for _, action := range fault.Actions() {
@@ -177,7 +177,7 @@ func TestDrawnPlansAndFaultsAreValid(t *testing.T) {
 			MixedVersions: rapid.Bool().Draw(t, "mixed versions"),
 		}
 		if rapid.Bool().Draw(t, "specify workloads") {
-			o.Workloads = rapid.SliceOfN(rapid.SampledFrom(jepsen.Workloads()), 0, maxWorkloads).Draw(t, "workloads")
+			o.Workloads = rapid.SliceOfN(rapid.SampledFrom(suite.Workloads()), 0, maxWorkloads).Draw(t, "workloads")
 		}
 		require.NoError(t, o.Check())
 		p := Draw(o)

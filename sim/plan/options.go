@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/jepsen"
+	"holdfast/jepsen/suite"
 	"holdfast/sim/fault"
 )
 
@@ -30,7 +30,7 @@ type Options struct {
 	Nodes int
 	// Formation is one of FormationModes, or AnyFormation. Some modes override Nodes.
 	Formation string
-	// Workloads and Faults list names from jepsen.Workloads and fault.Names. An empty, non-nil list selects none.
+	// Workloads and Faults list names from suite.Workloads and fault.Names. An empty, non-nil list selects none.
 	Workloads, Faults []string
 	// Schedule is ScheduleUniform or SchedulePriority.
 	Schedule string
@@ -63,8 +63,8 @@ func (o *Options) Check() error {
 		return fmt.Errorf("formation: %q requires a single version and at least one workload", o.Formation)
 	}
 	for _, name := range o.Workloads {
-		if !slices.Contains(jepsen.Workloads(), name) {
-			return fmt.Errorf("workload: %q; valid values: %s", name, strings.Join(jepsen.Workloads(), " "))
+		if !slices.Contains(suite.Workloads(), name) {
+			return fmt.Errorf("workload: %q; valid values: %s", name, strings.Join(suite.Workloads(), " "))
 		}
 	}
 	p := Draw(*o)

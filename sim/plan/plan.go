@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
 	"holdfast/sim/client"
 	"holdfast/sim/fault"
 	"holdfast/sim/internal/note"
@@ -134,7 +134,7 @@ func (p *Plan) provides(needs fault.Requirement) bool {
 }
 
 func (p *Plan) hasUsers() bool {
-	return slices.ContainsFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.AccessWorkload })
+	return slices.ContainsFunc(p.Workloads, func(w Work) bool { return w.Name == etcdv2.AccessWorkload })
 }
 
 // Work specifies a workload and the number of clients that run it concurrently.

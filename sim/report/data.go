@@ -135,7 +135,7 @@ type subject struct {
 	Checker string `json:"checker"`
 }
 
-// order is the display form of a jepsen.Explanation. An operation with Index -1 appears only in the committed log.
+// order is the display form of a etcdv2.Explanation. An operation with Index -1 appears only in the committed log.
 type order struct {
 	Key    string   `json:"key"`
 	Of     int      `json:"of"`

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
 	"holdfast/sim"
 )
 
@@ -36,7 +36,7 @@ func (t *summarizer) finding() []string {
 }
 
 // unexplained describes why no ordering of the operations is consistent with all responses.
-func (t *summarizer) unexplained(e *jepsen.Explanation) []string {
+func (t *summarizer) unexplained(e *etcdv2.Explanation) []string {
 	h := t.src.Recording.History
 	o := &h[t.focus.main]
 	out := []string{

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
 	"holdfast/sim"
 )
 
@@ -27,7 +28,7 @@ type focus struct {
 	ops  []int
 	main int
 	// explanation is set if the history is not linearizable, even if a different check determined the verdict.
-	explanation *jepsen.Explanation
+	explanation *etcdv2.Explanation
 	from, to    int64 // the time span of the finding
 }
 
@@ -52,7 +53,7 @@ func focusOn(src *Source) *focus {
 			f.finding = c.Findings[0]
 		}
 		if c.Checker == linearizable && c.Verdict == jepsen.Illegal && rec.Run != nil {
-			f.explanation = jepsen.Explain(rec.Run, c.Findings[0].Key, explainLimit)
+			f.explanation = etcdv2.Explain(rec.Run, c.Findings[0].Key, explainLimit)
 		}
 	}
 	switch rep.Fired {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
 	"holdfast/sim"
 	"holdfast/sim/fault"
 )
@@ -146,7 +146,7 @@ func (r *Report) subject(d *data) {
 }
 
 // order converts an explanation to its display form.
-func (r *Report) order(e *jepsen.Explanation) *order {
+func (r *Report) order(e *etcdv2.Explanation) *order {
 	t := &summarizer{src: r.src, focus: r.focus}
 	o := &order{Key: clip(e.Key), Of: len(e.Ops), Before: max(len(e.Order)-maxOrder, 0)}
 	at := int64(0)

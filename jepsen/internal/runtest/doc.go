@@ -1,0 +1,2 @@
+// Package runtest builds valid runs, with the reports of three members, for the tests of checkers.
+package runtest

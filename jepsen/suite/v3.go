@@ -1,0 +1,228 @@
+package suite
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
+	"holdfast/jepsen/etcdv3"
+	"holdfast/jepsen/internal/access"
+)
+
+// v3Stride gives the streams of a v3 client process numbers beyond those of its session's pipeline; see ProcessStride.
+const v3Stride = 20 * jepsen.ProcessStride
+
+// rangeOneIn is the inverse probability that a client changes a range permission before a step.
+const rangeOneIn = 5
+
+// V3Workloads returns the names of the workloads that use etcd's v3 API.
+func V3Workloads() []string { return etcdv3.Workloads() }
+
+// IsV3 reports whether name is one of the V3Workloads.
+func IsV3(name string) bool { return slices.Contains(V3Workloads(), name) }
+
+// v3Env returns the settings for a v3 client that runs in a session. Between its steps, the session still saves and
+// restores snapshots and tables. With Env.Users, every second client is the visitor, and the others change its ranges.
+func v3Env(s *etcdv2.Session, shared *etcdv3.Shared) etcdv3.Env {
+	env := etcdv3.Env{
+		Index:     s.Index(),
+		Process:   s.Client().Process,
+		Stride:    v3Stride,
+		Endpoints: s.Env().Endpoints,
+		Dial:      s.Client().Connect,
+		Now:       s.Env().Now,
+		Seed:      s.Env().Seed,
+		Bulk:      s.Env().Bulk,
+		Timeout:   s.Client().Timeout,
+		Shared:    shared,
+		Skip:      s.SkipsNext,
+		Next:      s.Next,
+		Record: func(v *etcdv3.Op) {
+			o := jepsen.Operation{
+				Process: v.Process,
+				Call:    v.Call,
+				Return:  v.Return,
+				Op:      jepsen.V3Write,
+				Key:     "/",
+				User:    v.User,
+				Member:  v.Member,
+				Outcome: jepsen.Outcome(v.Outcome),
+				Error:   v.Error,
+				V3:      v,
+			}
+			if v.Reads() {
+				o.Op = jepsen.V3Read
+			}
+			_ = s.Env().Recorder.Record(o) // the recorder keeps the error
+		},
+	}
+	if !s.Env().Users {
+		return env
+	}
+	env.User = jepsen.Root
+	env.Authorization = jepsen.Authorization(jepsen.Root)
+	if s.Index()%2 == 1 {
+		env.Logins = []string{jepsen.Visitor, jepsen.Visitor + ":" + jepsen.OtherPassword}
+		return env
+	}
+	env.SecondUser = jepsen.Worker
+	env.Permit = func(permission string) {
+		path, body := access.ChangeRange(jepsen.Worker, "a", "z", permission)
+		s.PutAccess(path, body)
+	}
+	env.Next = func() bool {
+		if s.Rand().IntN(rangeOneIn) == 0 {
+			roles := []string{jepsen.Visitor, jepsen.Visitor, jepsen.Visitor, jepsen.ExtraRole}
+			path, body := access.DrawRange(s.Rand(), roles[s.Rand().IntN(len(roles))])
+			s.PutAccess(path, body)
+		}
+		return s.Next()
+	}
+	return env
+}
+
+// v3Workloads returns the workloads that V3Workloads names. Each can be run once.
+func v3Workloads() (list []etcdv2.Workload) {
+	for _, name := range V3Workloads() {
+		shared := new(etcdv3.Shared)
+		work := func(s *etcdv2.Session) { etcdv3.Run(s.Context(), name, v3Env(s, shared)) }
+		list = append(list, etcdv2.Workload{Name: name, Work: work})
+	}
+	return list
+}
+
+// CheckV3 runs the checkers of the v3 API on r.V3. It returns nil if there are no such operations or the history is
+// incomplete.
+func CheckV3(r *jepsen.Run, lim jepsen.Limits) (results []jepsen.Result) {
+	if len(r.V3) == 0 || !r.Complete {
+		return nil
+	}
+	h := etcdv3.History{
+		Restores:       v3Restores(r.History),
+		TableRestores:  v3TableRestores(r.History),
+		AutoCompaction: r.AutoCompaction,
+		SmallBacklog:   r.SmallBacklog,
+		Rho:            r.Rho,
+		QuietAt:        r.QuietAt,
+		CommitLatency:  int64(r.CommitLatency),
+		SearchTimeout:  lim.OrDefaults().Total,
+	}
+	if len(r.Commits) > 0 {
+		h.Scopes = v3Scopes(r)
+	}
+	for _, s := range r.Stalls {
+		h.Stalls = append(h.Stalls, etcdv3.Interval(s))
+	}
+	loads := snapshotLoads(r.Commits)
+	for i := range r.V3 {
+		o := &r.V3[i]
+		v := *o.V3
+		v.Process = o.Process
+		v.Call = o.Call
+		v.Return = o.Return
+		v.User = o.User
+		v.Member = r.MemberName(o.Member)
+		v.Outcome = string(o.Outcome)
+		v.Error = o.Error
+		v.SnapshotLoads = loads[v.Member]
+		if len(r.Commits) == 0 { // real processes do not report them
+			v.SnapshotLoads = []etcdv3.Interval{{From: o.Call, To: o.Return}}
+		}
+		if joined := r.Identity(v.Member, o.Return).Joined; joined > 0 {
+			v.Member += fmt.Sprintf(" (join %d)", joined)
+		}
+		h.Ops = append(h.Ops, &v)
+	}
+	for _, res := range etcdv3.Check(h) {
+		c := &jepsen.Collector{Checker: res.Checker, Operations: res.Checked}
+		for _, f := range res.Findings {
+			c.Add("", f.At, "%s", f.Detail)
+		}
+		results = append(results, c.Result())
+		if res.TimedOut && len(res.Findings) == 0 {
+			results[len(results)-1].Verdict = jepsen.Timeout
+		}
+	}
+	return results
+}
+
+// snapshotLoads returns the periods in which each member replaced its state with a snapshot. Watches may notice that
+// before the member reports it, but not before its previous report.
+func snapshotLoads(commits []jepsen.Commit) map[string][]etcdv3.Interval {
+	loads := map[string][]etcdv3.Interval{}
+	previous := map[string]*jepsen.Commit{} // never iterated
+	for i := range commits {
+		c := &commits[i]
+		if c.Restored {
+			period := etcdv3.Interval{From: c.At, To: c.At}
+			if p := previous[c.Member]; p != nil && p.Life == c.Life {
+				period.From = p.At
+			}
+			loads[c.Member] = append(loads[c.Member], period)
+		}
+		previous[c.Member] = c
+	}
+	return loads
+}
+
+// v3Scopes returns the value of etcdv3.History.Scopes.
+func v3Scopes(r *jepsen.Run) func(o *etcdv3.Op, local bool, from, to int64) []etcdv3.Scope {
+	permissions := etcdv2.NewPermissions(r)
+	return func(o *etcdv3.Op, local bool, from, to int64) (list []etcdv3.Scope) {
+		member, _, _ := strings.Cut(o.Member, " ")
+		for _, s := range permissions.During(member, local, from, to) {
+			roles, authenticated := s.RolesOf(o.User, 0)
+			list = append(list, func(span etcdv3.Span, write bool) bool {
+				return !s.Enabled ||
+					authenticated &&
+						(span.Key == "" || s.Covers(roles, span.Key, cmp.Or(span.End, span.Key+"\x00"), write))
+			})
+		}
+		return list
+	}
+}
+
+// v3Restores pairs each restore with its client's last saved snapshot.
+func v3Restores(h jepsen.History) (list []etcdv3.Restore) {
+	saved := map[uint64]etcdv3.Interval{} // by log index
+	for _, o := range h.ByCall() {
+		switch {
+		case o.Op == jepsen.Save && o.Outcome == jepsen.OK:
+			saved[o.RaftIndex] = etcdv3.Interval{From: o.Call, To: o.Return}
+		case o.Op == jepsen.StaleSave && o.Outcome == jepsen.OK:
+			saved[o.RaftIndex] = etcdv3.Interval{To: o.Return}
+		case o.Op == jepsen.Restore && o.Outcome != jepsen.Fail:
+			list = append(list, etcdv3.Restore{
+				Interval:     etcdv3.Interval{From: o.Call, To: o.Return},
+				Saved:        saved[o.ArchiveEntry],
+				Acknowledged: o.Outcome == jepsen.OK,
+			})
+		}
+	}
+	return list
+}
+
+// v3TableRestores pairs each restore of a table with its backup.
+func v3TableRestores(h jepsen.History) (list []etcdv3.Restore) {
+	saved := map[string]etcdv3.Interval{} // by backup ID
+	for _, o := range h.ByCall() {
+		switch {
+		case o.Op == jepsen.Backup && o.Outcome == jepsen.OK:
+			saved[o.BackupID] = etcdv3.Interval{From: o.Call, To: o.Return}
+		case o.Op == jepsen.Backup:
+			saved[o.BackupID] = etcdv3.Interval{From: o.Call, To: math.MaxInt64}
+		case o.Op == jepsen.RestoreTable && o.Outcome != jepsen.Fail && etcdv3.IsTable(o.Table):
+			list = append(list, etcdv3.Restore{
+				Interval:     etcdv3.Interval{From: o.Call, To: o.Return},
+				Saved:        saved[o.BackupID],
+				Acknowledged: o.Outcome == jepsen.OK,
+				Table:        o.Table,
+			})
+		}
+	}
+	return list
+}
