@@ -11,7 +11,7 @@ import (
 // memoryPool is a pool of linear memories. A run starts dozens of processes, and reusing pages is cheaper than allocating
 // them.
 type memoryPool struct {
-	image []byte    // initial content, see splitImage
+	image []byte    // initial content, see wasm.SplitImage
 	idle  []*memory // zeroed beyond the length of the image
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"holdfast/sim/engine/internal/wasm"
+
 	"github.com/tetratelabs/wazero"
 )
 
@@ -31,9 +33,9 @@ type readyModule struct {
 
 func (r *readyModule) ready(ctx context.Context, runtime wazero.Runtime, module []byte) (err error) {
 	r.hash = ModuleHash(module)
-	code, image := splitImage(module)
+	code, image := wasm.SplitImage(module)
 	r.memory.image = image
-	r.compiled, err = runtime.CompileModule(ctx, directJumps(code))
+	r.compiled, err = runtime.CompileModule(ctx, wasm.Optimize(code))
 	return err
 }
 

@@ -308,7 +308,7 @@ func exit([]string) error {
 	return nil
 }
 
-// recovered recovers from a panic, which uses a special resume point; see directJumps in package engine.
+// recovered recovers from a panic, which uses a special resume point; see wasm.Optimize.
 func recovered([]string) error {
 	defer func() { _ = recover() }()
 	panic("expected")

@@ -1,17 +1,17 @@
-package engine
+package wasm
 
 import (
 	"errors"
 	"slices"
 )
 
-// splitImage removes the data section from a module and returns it as the initial memory image of a process. Go's
+// SplitImage removes the data section from a module and returns it as the initial memory image of a process. Go's
 // linker emits about 100,000 data segments, and wazero evaluates their offsets on every instantiation, which costs a
 // fifth of a run. An image needs only a single copy. A module with a different layout is returned unchanged, with a nil
 // image.
 //
 // See the WebAssembly core specification 2.0, sections 5.5.14 (data) and 5.5.8 (memories).
-func splitImage(module []byte) (rest, image []byte) {
+func SplitImage(module []byte) (rest, image []byte) {
 	image, from, to, err := readImage(module)
 	if err != nil {
 		return module, nil
@@ -24,13 +24,13 @@ const maxImageBytes = 64 << 20
 
 // readImage returns the memory image and the byte range of the module's data section.
 func readImage(module []byte) (image []byte, from, to int, err error) {
-	r := wasmReader{rest: module}
+	r := reader{rest: module}
 	r.take(moduleHeaderBytes)
 	minSize := uint64(0)
 	for len(r.rest) > 0 && r.err == nil {
 		at := len(module) - len(r.rest)
 		id := r.byte()
-		section := wasmReader{rest: r.take(r.uint())}
+		section := reader{rest: r.take(r.uint())}
 		switch id {
 		case sectionMemory:
 			minSize = section.memoryBytes()
@@ -50,7 +50,7 @@ func readImage(module []byte) (image []byte, from, to int, err error) {
 }
 
 // memoryBytes reads the memory section and returns the minimum size of the single memory.
-func (r *wasmReader) memoryBytes() uint64 {
+func (r *reader) memoryBytes() uint64 {
 	if count, flags := r.uint(), r.byte(); count != 1 || flags > 1 {
 		r.err = errUnexpectedForm
 	}
@@ -59,7 +59,7 @@ func (r *wasmReader) memoryBytes() uint64 {
 
 // data decodes the data section into a memory image. It fails if a segment extends beyond minSize, the initial memory
 // size, or if minSize exceeds maxImageBytes.
-func (r *wasmReader) data(minSize uint64) []byte {
+func (r *reader) data(minSize uint64) []byte {
 	if minSize > maxImageBytes {
 		r.err = errUnexpectedForm
 		return nil

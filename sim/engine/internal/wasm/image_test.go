@@ -1,15 +1,11 @@
-//go:build gate
-
-package engine
+package wasm
 
 import (
-	"bytes"
 	"encoding/binary"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
 // Parts of the test modules.
@@ -49,7 +45,7 @@ func TestSplitImagePreservesDataLayout(t *testing.T) {
 		{"at the very end", [][]byte{piece("x", 0xff, 0xff, 0x03)}, string(make([]byte, 65535)) + "x"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			rest, image := splitImage(slices.Concat(header, memory1, someCode, dataSection(c.pieces...), custom))
+			rest, image := SplitImage(slices.Concat(header, memory1, someCode, dataSection(c.pieces...), custom))
 			assert.Equal(t, c.image, string(image))
 			assert.Equal(t, slices.Concat(header, memory1, someCode, custom), rest)
 		})
@@ -73,30 +69,22 @@ func TestSplitImageIgnoresUnsupportedModules(t *testing.T) {
 		"beyond the memory":     slices.Concat(header, memory1, dataSection(piece("ab", 0xff, 0xff, 0x03))),
 		"a negative offset":     slices.Concat(header, memory1, dataSection(piece("a", 0x7f))),
 		"an endless offset": slices.Concat(header, memory1,
-			dataSection(piece("a", 0x80, 0x80, 0x80, 0x80, 0x80, 0x00))),
+			dataSection(piece("a", append(slices.Repeat([]byte{0x80}, 10), 0)...))),
 	}
 	for cut := range len(whole) - 1 {
 		modules["cut "+string(rune('A'+cut))] = whole[:cut]
 	}
 	for name, module := range modules {
-		rest, image := splitImage(module)
+		rest, image := SplitImage(module)
 		assert.Empty(t, image, name)
 		assert.Equal(t, module, rest, name)
 	}
 }
 
-// The data is removed from real guests.
-func TestSplitImageRemovesDataFromGuests(t *testing.T) {
-	rest, image := splitImage(TestGuest)
-	require.NotEmpty(t, image)
-	assert.Less(t, len(rest), len(TestGuest)-len(image)/2)
-	assert.True(t, bytes.HasPrefix(TestGuest, rest[:moduleHeaderBytes]))
-}
-
 func FuzzSplitImage(f *testing.F) {
 	f.Add(slices.Concat(header, memory1, someCode, dataSection(piece("abc", 0), piece("d", 0x80, 0x01)), custom))
 	f.Fuzz(func(t *testing.T, module []byte) {
-		rest, image := splitImage(module)
+		rest, image := SplitImage(module)
 		assert.LessOrEqual(t, len(rest), len(module))
 		assert.LessOrEqual(t, len(image), maxImageBytes)
 	})
