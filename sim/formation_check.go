@@ -114,7 +114,7 @@ var formationCheckers = []string{
 }
 
 // check runs the formation checkers on the whole run, and the standard checkers on the main cluster only.
-func (f *formation) check(run *jepsen.Run) (out []jepsen.Result) {
+func (f *formation) check(run *jepsen.Run, limits jepsen.Limits) (out []jepsen.Result) {
 	run.Formation = &jepsen.Formation{Expect: f.w.plan.Formation.Expect, Due: f.w.plan.QuietAtNanos + formWithin}
 	for _, l := range f.lives {
 		run.Formation.Nodes = append(run.Formation.Nodes, l.NodeLife)
@@ -155,9 +155,9 @@ func (f *formation) check(run *jepsen.Run) (out []jepsen.Result) {
 	for _, c := range suite.Checkers() {
 		switch {
 		case c.Name == "local-reads":
-			out = append(out, c.Check(&direct, checkLimits))
+			out = append(out, c.Check(&direct, limits))
 		case slices.Contains(formationCheckers, c.Name):
-			out = append(out, c.Check(&own, checkLimits))
+			out = append(out, c.Check(&own, limits))
 		}
 	}
 	return out

@@ -9,7 +9,7 @@ import (
 	"holdfast/sim/engine"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/limits"
-	"holdfast/sim/patch"
+	"holdfast/sim/mutant/site"
 	"holdfast/sim/plan"
 
 	"github.com/tetratelabs/wazero/experimental/sys"
@@ -73,7 +73,6 @@ func (m *machine) environment() (env []string) {
 	set(member && p.Priorities != plan.Priorities{}, build.PrioritiesEnv, p.Priorities.Variable())
 	set(member && !p.NoDelays, build.DelayEnv, d.delays(who))
 	set(member && !p.NoDelays && p.Preempts, build.InterruptsEnv, d.interrupts(who, p.PreemptsOften))
-	set(true, patch.VariantVariable, p.Mutant)
 	set(member, limits.Variable, limits.Encode(p.Limits))
 	// The recovery drill needs the members' password hashing limit to verify the passwords on the recovered disk.
 	set(m.Name == drillName, limits.Variable, limits.Encode([]limits.Value{
@@ -124,6 +123,12 @@ func (p *process) Printed(line []byte) {
 }
 
 func (p *process) Note(kind int32, data []byte) { p.m.w.noted(p, note.Kind(kind), data) }
+
+func (p *process) Mutant(name string, differs bool) bool {
+	w := p.m.w
+	w.mutants[name] = w.mutants[name] || differs
+	return differs && name == site.Name(w.plan.Mutant)
+}
 
 func (p *process) Covered(block []byte) {
 	if !p.m.w.covered[string(block)] {

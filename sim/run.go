@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"holdfast/sim/engine"
-	"holdfast/sim/patch"
+	"holdfast/sim/mutant/site"
 	"holdfast/sim/plan"
 )
 
@@ -51,8 +51,9 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 		return nil, err
 	}
 	d := o.Decide()
-	if d.Plan.Mutant != "" && !bytes.Contains(o.Module, []byte(patch.VariantVariable)) {
-		return nil, fmt.Errorf("%w: it contains no mutants; build it with: holdfast-sim guest --mutants", ErrModule)
+	if d.Plan.Mutant != "" && !bytes.Contains(o.Module, []byte(site.Name(d.Plan.Mutant))) {
+		return nil, fmt.Errorf("%w: it does not contain mutant %q; use the module that holdfast-sim mutants built",
+			ErrModule, d.Plan.Mutant)
 	}
 	rep := &Report{Seed: d.Seed, Module: engine.ModuleHash(o.Module), Plan: d.Plan}
 	if d.Mixed() {
@@ -103,6 +104,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	rep.VirtualNanos = w.Now()
 	rep.Counts.Steps = t.Steps()
 	rep.Covered = w.covered
+	rep.Mutants = w.mutants
 	if errors.Is(err, ErrWallTime) {
 		rep.Verdict = VerdictTimeout
 		rep.Detail = fmt.Sprintf("virtual time had reached %v", time.Duration(w.Now()))

@@ -24,9 +24,6 @@ const progressWithin = 15 * time.Second
 // progressWithin for each such member, because that client's write can be the first one after the last fault.
 const absentTimeout = 7 * time.Second
 
-// checkLimit is the real-time limit for search-based checkers.
-const checkLimit = 4 * time.Second
-
 // evaluate determines the verdict of a run. If several verdicts apply, it picks the most serious.
 func (w *world) evaluate(rep *Report, finished bool) error {
 	history, err := jepsen.ReadHistory(bytes.NewReader(w.history))
@@ -46,9 +43,9 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	w.countProbes(run, &rep.Stats, w.stopRequests)
 	rep.Probes = w.probeCounts
 	if w.formation != nil {
-		rep.Checks = w.formation.check(run)
+		rep.Checks = checkWithinLimit(run, w.formation.check)
 	} else {
-		rep.Checks = check(run)
+		rep.Checks = checkWithinLimit(run, check)
 	}
 	red := jepsen.Result{}
 	late := []string(nil)
@@ -107,19 +104,17 @@ const (
 	formedChecker  = "formed"
 )
 
-var checkLimits = jepsen.Limits{Total: checkLimit, PerKey: checkLimit / 2, KeyOperations: 200}
-
 // check runs the checkers. If there is no committed log, as with the toy members in tests, it skips the checkers that
 // need one.
-func check(run *jepsen.Run) []jepsen.Result {
+func check(run *jepsen.Run, limits jepsen.Limits) []jepsen.Result {
 	var out []jepsen.Result
 	for _, c := range suite.Checkers() {
 		if len(run.Commits) == 0 && c.Name != "linearizable" && c.Name != "local-reads" {
 			continue
 		}
-		out = append(out, c.Check(run, checkLimits))
+		out = append(out, c.Check(run, limits))
 	}
-	return append(out, suite.CheckV3(run, checkLimits)...)
+	return append(out, suite.CheckV3(run, limits)...)
 }
 
 // evidence assembles the input for the checkers.

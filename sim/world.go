@@ -57,6 +57,7 @@ type world struct {
 	toys         bool // the members are test stubs
 	counts       Counts
 	covered      build.Coverage
+	mutants      map[string]bool // see Report.Mutants
 	probeCounts
 	logChecker
 }
@@ -93,6 +94,7 @@ func newWorld(ctx context.Context, o *Options, p plan.Plan, t *engine.Tracer) *w
 		timeline:        &timeline{w: o.Timeline, rec: o.Recording},
 		recording:       o.Recording,
 		covered:         build.Coverage{},
+		mutants:         map[string]bool{},
 		probeCounts:     probeCounts{},
 		onEvent:         func(fault.Event, *machine) {},
 		onConfiguration: func(*machine, *jepsen.Configuration) {},

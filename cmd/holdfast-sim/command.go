@@ -72,7 +72,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 				checkDeterminism,
 				manyFlags(), scenarioFlags(determinismDuration), moduleFlags(), beforeFlags()),
 			sub("mutants",
-				"build a guest with all mutants (injected bugs) and check that the simulator detects each one", testMutants,
+				"inject bugs (mutants) into the guest and report which ones the simulator detects", testMutants,
 				mutantFlags(), scenarioFlags(mutantDuration), mutantModuleFlags()),
 			sub("bench", "measure simulation speed in virtual seconds per CPU second, under load and idle", measure,
 				moduleFlags(), benchFlags()),

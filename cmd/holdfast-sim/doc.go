@@ -11,7 +11,8 @@
 //	holdfast-sim report FILE                 # write a text summary and an HTML report of a run
 //	holdfast-sim diff A B                    # compare two logs and, optionally, their runs
 //	holdfast-sim determinism --seeds 50      # like smoke, for many seeds
-//	holdfast-sim mutants                     # check that injected bugs are detected
+//	holdfast-sim mutants                     # run the regression tests, which are hand-written mutants
+//	holdfast-sim mutants --generate 100      # measure how many random mutants are detected
 //	holdfast-sim bench                       # measure virtual seconds per CPU second
 //
 // The last line of output from run, smoke, replay and report is

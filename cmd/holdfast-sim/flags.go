@@ -12,7 +12,6 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/jepsen/suite"
 	"holdfast/sim/fault"
-	"holdfast/sim/mutant"
 	"holdfast/sim/plan"
 	"holdfast/sim/sweep"
 )
@@ -62,7 +61,7 @@ func scenarioFlags(duration time.Duration) []cli.Flag {
 			Name: "schedule", DefaultText: "chosen by the seed",
 			Usage: "`KIND` of goroutine scheduling in members: " + plan.ScheduleUniform + " " + plan.SchedulePriority,
 		},
-		&cli.StringFlag{Name: "mutant", Usage: "`ID` of the mutant to enable in a module built with guest --mutants"},
+		&cli.StringFlag{Name: "mutant", Usage: "`ID` of the mutant to enable in a module built by mutants or guest --mutants"},
 		&cli.Int64Flag{
 			Name:        "ops",
 			DefaultText: "chosen by the seed",
@@ -145,9 +144,6 @@ func readScenario(c *cli.Command) (sweep.Scenario, error) {
 			s.Schedule, plan.ScheduleUniform, plan.SchedulePriority)
 	}
 	s.Mutant = c.String("mutant")
-	if _, known := mutant.ByID(s.Mutant); c.IsSet("mutant") && !known {
-		return s, sweep.Usagef("mutant: unknown ID %q; valid IDs: %s", s.Mutant, strings.Join(ids(mutant.All()), " "))
-	}
 	s.Formation = c.String("formation")
 	if known := append(plan.FormationModes(), plan.AnyFormation); c.IsSet("formation") &&
 		!slices.Contains(known, s.Formation) {

@@ -20,7 +20,7 @@ func guestFlags() []cli.Flag {
 		&cli.StringFlag{Name: "out", Value: sweep.DefaultModule, Usage: "write the module to `FILE`"},
 		&cli.StringFlag{Name: "overlay", Usage: "overlay `FILE` for go build, to inject a bug into Holdfast's source"},
 		&cli.StringFlag{Name: "modfile", Usage: "alternate go.mod `FILE`, to inject a bug into a dependency"},
-		&cli.BoolFlag{Name: "mutants", Usage: "include all mutants, so that a run can select one with --mutant"},
+		&cli.BoolFlag{Name: "mutants", Usage: "include the mutants of the regression tests, so that a run can select one with --mutant"},
 		&cli.StringFlag{
 			Name:  "cover",
 			Usage: "instrument the module, and write an empty coverage profile to `FILE`, for sweep --cover",
@@ -41,7 +41,7 @@ func buildGuest(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, 
 		return 0, err
 	}
 	if c.Bool("mutants") {
-		b.Mutants = mutant.Edits(mutant.All())
+		b.Mutants = mutant.Edits(mutant.Regressions())
 	}
 	if c.IsSet("cover") {
 		b.Coverage = build.Coverage{}

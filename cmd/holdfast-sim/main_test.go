@@ -90,6 +90,8 @@ func TestUsageErrorsSuggestFix(t *testing.T) {
 		"time: invalid value -1s":                 {"sweep", "--time=-1s", "--module", wasm},
 		"missing.wasm: no such":                   {"determinism", "--module", filepath.Join(dir, "missing.wasm")},
 		"budget: invalid value 0s":                {"mutants", "--budget", "0s", "--module", wasm},
+		"generate: invalid value 0":               {"mutants", "--generate", "0"},
+		"sample: requires --generate":             {"mutants", "--sample", "1"},
 		`patch: main.go: no changes found`:        {"mutants", "--patch", "main.go"},
 		`only: unknown mutant "M00"`:              {"mutants", "--only", "M01,M00", "--module", wasm},
 		`from: "-1"`:                              {"mutants", "--from=-1", "--module", wasm},

@@ -2,11 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	"holdfast/cmd/internal/program"
 	"holdfast/sim/mutant"
@@ -15,36 +16,39 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-const mutantsFrom = "0xca7c4000"
+const (
+	// mutantsFrom is the default first seed for mutants that are not generated.
+	mutantsFrom = 0xca7c4000
+	// sampleStagger is the sweep.MutantOptions.Stagger of a generated sample.
+	sampleStagger = 31
+	// maxRegressionSurvivors is the number of mutants that may survive a run of all regression tests, because some bugs
+	// require states that are too rare to reach within the budget.
+	maxRegressionSurvivors = 2
+)
 
 func mutantFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.DurationFlag{
-			Name:  "budget",
-			Value: mutant.DefaultBudget,
-			Usage: "CPU time after which a campaign stops starting new seeds",
-		},
 		&cli.IntFlag{
-			Name:  "campaigns",
-			Value: 1,
-			Usage: "`NUMBER` of campaigns per mutant, each with different seeds; at least half must catch the mutant",
+			Name:        "generate",
+			HideDefault: true,
+			Usage:       "test a random sample of `NUMBER` generated mutants instead of running the regression tests",
 		},
-		&cli.StringSliceFlag{Name: "only", Usage: "`IDS` of the mutants to test, such as M01,M05 (default: all)"},
+		&cli.StringFlag{Name: "sample", Usage: "`SEED` that selects the sample for --generate (default: random)"},
 		&cli.StringSliceFlag{
 			Name:  "patch",
-			Usage: "test the bug in this patch `FILE`, such as the output of git diff, instead of the built-in mutants",
+			Usage: "test the patch file at `PATH`, or each *.patch file in that directory, instead of running the regression tests",
+		},
+		&cli.StringSliceFlag{Name: "only", Usage: "`IDS` of the mutants to test, such as M01,M05 (default: all)"},
+		&cli.DurationFlag{
+			Name:  "budget",
+			Value: 3 * time.Minute,
+			Usage: "CPU time per mutant after which no new seed is started",
 		},
 		&cli.StringFlag{
 			Name:  "from",
-			Value: mutantsFrom,
-			Usage: "`NUMBER` of the first seed; use a value that has not been used before",
+			Usage: fmt.Sprintf("`NUMBER` of the first seed (default: the seed of the sample, or %#x)", uint64(mutantsFrom)),
 		},
 		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "number of mutants to test in parallel"},
-		&cli.StringFlag{
-			Name:  "out",
-			Value: "bin/mutants.md",
-			Usage: "write the results table to `FILE`; with --only or --patch, the default is standard output",
-		},
 		&cli.StringFlag{
 			Name:  "keep",
 			Usage: "save the decision logs of failed runs in `DIRECTORY` (default: discard them)",
@@ -54,122 +58,122 @@ func mutantFlags() []cli.Flag {
 
 func mutantModuleFlags() []cli.Flag { return moduleFlagsFor("bin/mutants.wasm", "the mutants command") }
 
-const maxCampaigns = 100
-
-// maxMissed is the number of mutants that may survive a full run, because some bugs require states that are too rare to
-// reach within the budget. Mutants selected with --only or --patch must all be caught.
-const maxMissed = 2
-
-func readMutantOptions(c *cli.Command) (*sweep.MutantOptions, []mutant.Mutant, error) {
-	s, err := readScenario(c)
-	if err != nil {
-		return nil, nil, err
-	}
-	h := &sweep.MutantOptions{Scenario: s, Campaigns: c.Int("campaigns"), MaxMissed: maxMissed, Dir: c.String("keep")}
-	if h.Campaigns < 1 || h.Campaigns > maxCampaigns {
-		return nil, nil, sweep.Usagef("campaigns: invalid value %d; must be between 1 and %d", h.Campaigns, maxCampaigns)
-	}
-	h.Campaign.Budget = c.Duration("budget")
-	if h.Campaign.Budget <= 0 {
-		return nil, nil, sweep.Usagef("budget: invalid value %v; must be greater than zero", h.Campaign.Budget)
-	}
-	if h.Campaign.First, err = readSeed(c, "from"); err != nil {
-		return nil, nil, err
-	}
-	if h.Jobs, err = readJobs(c); err != nil {
-		return nil, nil, err
-	}
-	if s.Mutant != "" {
-		return nil, nil, sweep.Usagef("mutant: not supported by this command; use --only")
-	}
-	if isPartial(c) {
-		h.MaxMissed = 0
-	}
-	h.Standalone = c.IsSet("patch")
-	if h.Standalone && !c.IsSet("module") {
-		h.Scenario.Module = sweep.DefaultModule // it contains no mutants
-	}
-	list, err := selectMutants(c)
-	return h, list, err
-}
-
-// isPartial reports whether the command tests something other than all built-in mutants.
-func isPartial(c *cli.Command) bool { return c.IsSet("only") || c.IsSet("patch") }
-
-func selectMutants(c *cli.Command) ([]mutant.Mutant, error) {
-	if !isPartial(c) {
-		return mutant.All(), nil
-	}
-	var list []mutant.Mutant
-	for _, id := range c.StringSlice("only") {
-		m, known := mutant.ByID(id)
-		if !known {
-			return nil, sweep.Usagef("only: unknown mutant %q; valid IDs: %s", id, strings.Join(ids(mutant.All()), " "))
-		}
-		list = append(list, m)
-	}
-	for _, path := range c.StringSlice("patch") {
-		m, err := mutant.Load(path)
-		if err != nil {
-			return nil, sweep.Usagef("patch: %w", err)
-		}
-		if slices.Contains(ids(list), m.ID) {
-			return nil, sweep.Usagef("patch: %s: another mutant is also named %s; rename the file", path, m.ID)
-		}
-		list = append(list, m)
-	}
-	return list, nil
-}
-
-func ids(list []mutant.Mutant) []string {
-	out := make([]string, 0, len(list))
-	for i := range list {
-		out = append(out, list[i].ID)
-	}
-	return out
-}
-
-// writeTable writes the results table. With --only or --patch, it writes to standard output by default, so that partial
-// results do not overwrite the full table.
-func writeTable(c *cli.Command, page *mutant.Report, stdout io.Writer) error {
-	if isPartial(c) && !c.IsSet("out") {
-		return mutant.WriteTable(stdout, page)
-	}
-	return writeTo(c.String("out"), stdout, func(w io.Writer) error { return mutant.WriteTable(w, page) })
-}
-
 func testMutants(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (int, error) {
-	h, list, err := readMutantOptions(c)
+	o, err := readMutantOptions(c)
 	if err != nil {
 		return 0, err
 	}
-	page := &mutant.Report{Budget: h.Campaign.Budget, Campaigns: h.Campaigns}
-	page.Command = fmt.Sprintf("holdfast-sim mutants --from 0x%x --budget %v %s",
-		h.Campaign.First, h.Campaign.Budget, strings.Join(h.Scenario.Flags(), " "))
-	if h.Campaigns > 1 {
-		page.Command += fmt.Sprintf(" --campaigns %d", h.Campaigns)
-	}
-	if c.IsSet("only") {
-		page.Command += " --only " + strings.Join(c.StringSlice("only"), ",")
-	}
-	for _, path := range c.StringSlice("patch") {
-		page.Command += " --patch " + path
-	}
-	ok, err := sweep.Mutants(ctx, *h, list, page, stdout, stderr)
-	if err != nil && len(page.Rows) > 0 { // partial results must not replace a complete file
-		err = errors.Join(err, mutant.WriteTable(stdout, page))
-	}
-	if err == nil {
-		err = writeTable(c, page, stdout)
-	}
+	set, err := readMutantSet(ctx, c)
 	if err != nil {
 		return 0, err
 	}
-	verdict, code := "ok", 0
-	if !ok {
-		verdict, code = "failed", program.ExitFailed
+	o.Mutants = set.mutants
+	o.Stagger = set.stagger
+	if o.From, err = readSeedOr(c, "from", set.from); err != nil {
+		return 0, err
 	}
-	fmt.Fprintf(stdout, "mutants from=0x%x campaigns=%d caught=%d survived=%d clean-seeds=%d verdict=%s\n",
-		h.Campaign.First, h.Campaigns, page.Caught(), page.Missed(), page.Clean.Seeds, verdict)
+	known := mutant.IDs(o.Mutants)
+	for _, id := range o.Only {
+		if !slices.Contains(known, id) {
+			return 0, sweep.Usagef("only: unknown mutant %q; valid IDs: %s", id, strings.Join(known, " "))
+		}
+	}
+
+	fmt.Fprintln(stdout, set.heading)
+	score, err := sweep.Mutants(ctx, o, stdout, stderr)
+	if err != nil {
+		return 0, err
+	}
+	verdict := "ok"
+	code := program.ExitSuccess
+	if score.Survived > set.maxSurvivors || score.CleanFailed > 0 || score.CleanUndecided == score.CleanSeeds {
+		verdict = "failed"
+		code = program.ExitFailed
+	}
+	fmt.Fprintf(stdout, "%s from=%#x budget=%v caught=%d survived=%d clean-seeds=%d clean-failed=%d clean-undecided=%d verdict=%s\n",
+		set.name, o.From, o.Budget, score.Caught, score.Survived, score.CleanSeeds, score.CleanFailed, score.CleanUndecided, verdict)
 	return code, nil
+}
+
+// readMutantOptions reads the options that do not depend on the set of mutants.
+func readMutantOptions(c *cli.Command) (o sweep.MutantOptions, err error) {
+	o = sweep.MutantOptions{Only: c.StringSlice("only"), Budget: c.Duration("budget"), Dir: c.String("keep")}
+	if o.Scenario, err = readScenario(c); err != nil {
+		return o, err
+	}
+	switch {
+	case o.Budget <= 0:
+		return o, sweep.Usagef("budget: invalid value %v; must be greater than zero", o.Budget)
+	case c.IsSet("mutant"):
+		return o, sweep.Usagef("mutant: not supported by this command; use --only")
+	case c.IsSet("generate") && c.IsSet("patch"):
+		return o, sweep.Usagef("generate: cannot be combined with --patch")
+	case c.IsSet("sample") && !c.IsSet("generate"):
+		return o, sweep.Usagef("sample: requires --generate")
+	}
+	o.Jobs, err = readJobs(c)
+	return o, err
+}
+
+// mutantSet is a generated sample, the user's patches, or the regression tests.
+type mutantSet struct {
+	heading       string // the first line of the output
+	name          string // the start of the last line
+	mutants       []mutant.Mutant
+	from, stagger uint64
+	maxSurvivors  int
+}
+
+func readMutantSet(ctx context.Context, c *cli.Command) (mutantSet, error) {
+	if c.IsSet("generate") {
+		return drawSample(ctx, c)
+	}
+	if c.IsSet("patch") {
+		list, err := mutant.Load(ctx, c.StringSlice("patch"))
+		if err != nil {
+			return mutantSet{}, sweep.Usagef("patch: %w", err)
+		}
+		return mutantSet{heading: "testing patches", name: "patches", mutants: list, from: mutantsFrom}, nil
+	}
+	set := mutantSet{
+		heading: "running regression tests; to measure a score, use --generate",
+		name:    "regression-tests",
+		mutants: mutant.Regressions(),
+		from:    mutantsFrom,
+	}
+	if !c.IsSet("only") {
+		set.maxSurvivors = maxRegressionSurvivors
+	}
+	return set, nil
+}
+
+func drawSample(ctx context.Context, c *cli.Command) (mutantSet, error) {
+	n := c.Int("generate")
+	if n < 1 {
+		return mutantSet{}, sweep.Usagef("generate: invalid value %d; must be greater than zero", n)
+	}
+	seed, err := readSeedOr(c, "sample", uint64(rand.Uint32()))
+	if err != nil {
+		return mutantSet{}, err
+	}
+	all, err := mutant.Generate(ctx)
+	if err != nil {
+		return mutantSet{}, err
+	}
+	return mutantSet{
+		heading:      fmt.Sprintf("sampling from %d generated mutants; to repeat, use --generate %d --sample %#x", len(all), n, seed),
+		name:         fmt.Sprintf("generated sample=%#x", seed),
+		mutants:      mutant.Sample(all, n, seed),
+		from:         seed,
+		stagger:      sampleStagger,
+		maxSurvivors: n, // a sample is a measurement, and includes mutants that are not bugs
+	}, nil
+}
+
+// readSeedOr is like readSeed, but returns fallback if the flag is not set.
+func readSeedOr(c *cli.Command, flag string, fallback uint64) (uint64, error) {
+	if !c.IsSet(flag) {
+		return fallback, nil
+	}
+	return readSeed(c, flag)
 }

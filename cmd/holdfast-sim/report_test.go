@@ -69,7 +69,6 @@ func TestReportAndDiffCommandsRejectInvalidArguments(t *testing.T) {
 		"use --other-module to replay":      {"diff", "--module", module, log, other},
 		"no such file":                      {"diff", log, log + "s"},
 		"wall: invalid value -1s":           {"diff", "--wall=-1s", log, log},
-		`mutant: unknown ID "M00"`:          {"run", "--mutant", "M00"},
 	} {
 		code, _, stderr := call(t, args...)
 		assert.Equal(t, program.ExitUsage, code, "%v: %s", args, stderr)

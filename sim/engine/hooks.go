@@ -18,6 +18,9 @@ type Hooks interface {
 	// Covered receives the name of a code block that the guest has executed. The call does not count as a host call, so
 	// coverage does not change the timing of faults.
 	Covered(block []byte)
+	// Mutant is called when the guest executes the site of an injected bug, and returns whether to activate the bug.
+	// differs is set if that would change the guest's behavior. Like Covered, it does not count as a host call.
+	Mutant(name string, differs bool) bool
 	// LookupHost resolves a name for the host function sim.lookup_host.
 	LookupHost(name string) (ips []string)
 	// Listening is called when the process opens or closes a listener.
@@ -47,6 +50,9 @@ func (NopHooks) Note(int32, []byte) {}
 
 // Covered does nothing.
 func (NopHooks) Covered([]byte) {}
+
+// Mutant activates no bug.
+func (NopHooks) Mutant(string, bool) bool { return false }
 
 // LookupHost returns no addresses.
 func (NopHooks) LookupHost(string) []string { return nil }

@@ -55,6 +55,7 @@ func (e *Runtime) exportHostCalls(ctx context.Context) error {
 		}), words(f.args), words(f.results)).Export(f.name)
 	}
 	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(e.covered), words(2), nil).Export("covered")
+	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(e.mutant), words(3), words(1)).Export("mutant")
 	_, err := b.Instantiate(ctx)
 	return err
 }
@@ -226,6 +227,15 @@ func runtimeConfig(cache wazero.CompilationCache) wazero.RuntimeConfig {
 		c = c.WithCompilationCache(cache)
 	}
 	return c
+}
+
+func (e *Runtime) mutant(_ context.Context, mod api.Module, stack []uint64) {
+	name, ok := mod.Memory().Read(uint32(stack[0]), uint32(stack[1]))
+	differs := uint32(stack[2]) != 0
+	stack[0] = 0
+	if ok && e.world.current.hooks.Mutant(string(name), differs) {
+		stack[0] = 1
+	}
 }
 
 func (e *Runtime) covered(_ context.Context, mod api.Module, stack []uint64) {

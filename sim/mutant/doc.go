@@ -1,13 +1,13 @@
-// Package mutant tests the simulator by injecting known bugs into the guest, one at a time. A passing simulation is
-// meaningful only if the simulator detects these bugs.
+// Package mutant tests the simulator by injecting bugs into the guest, one at a time. A passing simulation is
+// meaningful only if the simulator detects such bugs.
 //
-// A mutant is a patch file. Those in [All] reproduce a bug of Holdfast or a similar store, or are the only test of a
-// checker. [Load] reads any other. A patch that no longer applies to the production source fails the build. A
-// [Campaign] runs seeds against one mutant until a run fails or the budget is exhausted. [WriteTable] reports the
-// results, including mutants that survived.
+// [Generate] derives mutants mechanically from the source. The share of a new random sample that the simulator catches
+// estimates how well it finds bugs that it was not tuned for.
 //
-// If production code has several defenses against a bug, the mutant removes all of them. Some Raft bugs require
-// duplicate messages, which the transport never sends, so those mutants also patch the transport.
+// The mutants in [Regressions] are hand-written patch files. Each reproduces a bug of Holdfast or a similar store, or
+// is the only test of a checker. They are regression tests, not a measurement, because the simulator was improved until
+// it caught them. If production code has several defenses against a bug, the patch removes all of them. [Load] reads
+// any other patch file.
 //
-// Environmental faults, such as partitions, are not mutants; the simulator injects those itself.
+// Many mutants share one module; see [BuildOptions]. Package sweep runs them.
 package mutant

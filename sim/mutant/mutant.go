@@ -21,7 +21,8 @@ var patches embed.FS
 
 // Mutant is a bug to inject into a build.
 type Mutant struct {
-	// ID is "M" and two or three digits for the mutants in [All], and otherwise the name of the patch file.
+	// ID is "M" and a number for a regression test, "G" and a hash for a generated mutant, and otherwise the name of
+	// the patch file.
 	ID string
 	// Fault describes the bug in one sentence.
 	Fault string
@@ -29,22 +30,71 @@ type Mutant struct {
 	Known string
 	// Hard, if set, explains why the bug is hard to catch. The report shows it if the mutant survives.
 	Hard string
-	// Edits are the source patches that inject the bug.
+	// Edits are the source patches that inject the bug, unless it is generated.
 	Edits []patch.Edit
+	// Standalone is set if the edits require a module of their own.
+	Standalone bool
+
+	// A generated mutant consists of insertions into one file.
+	file       *sourceFile
+	insertions []patch.Insertion
 }
 
-// Load reads a mutant from a patch file; see [patch.ParseDiff]. Lines before the diff that start with "Bug:", "Origin:"
-// or "Hard:" describe it.
-func Load(path string) (Mutant, error) {
+// Load reads mutants from patch files, and from the *.patch files in directories; see [patch.ParseDiff]. Lines before a
+// diff that start with "Bug:", "Origin:" or "Hard:" describe it. The working directory must be inside the module.
+func Load(ctx context.Context, paths []string) ([]Mutant, error) {
+	var list []Mutant
+	for _, path := range paths {
+		files, err := patchFiles(path)
+		if err != nil {
+			return nil, err
+		}
+		for _, file := range files {
+			m, err := loadFile(ctx, file)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", file, err)
+			}
+			if slices.Contains(IDs(list), m.ID) {
+				return nil, fmt.Errorf("%s: another mutant is also named %s; rename the file", file, m.ID)
+			}
+			list = append(list, m)
+		}
+	}
+	return list, nil
+}
+
+// patchFiles returns the patch files in a directory, or path itself if it is a file.
+func patchFiles(path string) ([]string, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	if !info.IsDir() {
+		return []string{path}, nil
+	}
+	files, err := filepath.Glob(filepath.Join(path, "*.patch"))
+	if err == nil && len(files) == 0 {
+		return nil, fmt.Errorf("%s contains no *.patch files", path)
+	}
+	return files, err
+}
+
+func loadFile(ctx context.Context, path string) (Mutant, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return Mutant{}, err
 	}
 	m, err := parse(text)
 	if err != nil {
-		return Mutant{}, fmt.Errorf("%s: %w", path, err)
+		return Mutant{}, err
+	}
+	onlyBodies, err := patch.ChangesOnlyBodies(ctx, m.Edits)
+	if err != nil {
+		return Mutant{}, err
 	}
 	m.ID = strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
+	m.Fault = cmp.Or(m.Fault, path)
+	m.Standalone = !onlyBodies
 	return m, nil
 }
 
@@ -61,8 +111,8 @@ func parse(text []byte) (Mutant, error) {
 	return Mutant{Fault: fields["Bug"], Known: fields["Origin"], Hard: fields["Hard"], Edits: edits}, nil
 }
 
-// All returns the mutants in the directory patches, ordered by ID.
-func All() []Mutant { return slices.Clone(embedded()) }
+// Regressions returns the hand-written mutants in the directory patches, ordered by ID.
+func Regressions() []Mutant { return slices.Clone(embedded()) }
 
 // embedded panics if a patch is malformed, which this package's tests rule out.
 var embedded = sync.OnceValue(func() []Mutant {
@@ -91,16 +141,16 @@ func loadEmbedded() ([]Mutant, error) {
 		m.ID, _, _ = strings.Cut(f.Name(), "-")
 		all = append(all, m)
 	}
-	slices.SortFunc(all, Compare)
+	slices.SortFunc(all, compare)
 	return all, nil
 }
 
-// Compare orders mutants by the numbers in their IDs.
-func Compare(a, b Mutant) int { return cmp.Or(len(a.ID)-len(b.ID), strings.Compare(a.ID, b.ID)) }
+// compare orders mutants by the numbers in their IDs.
+func compare(a, b Mutant) int { return cmp.Or(len(a.ID)-len(b.ID), strings.Compare(a.ID, b.ID)) }
 
-// ByID returns the mutant with the given ID.
+// ByID returns the regression test with the given ID.
 func ByID(id string) (Mutant, bool) {
-	all := All()
+	all := Regressions()
 	i := slices.IndexFunc(all, func(m Mutant) bool { return m.ID == id })
 	if i < 0 {
 		return Mutant{}, false
@@ -108,17 +158,28 @@ func ByID(id string) (Mutant, bool) {
 	return all[i], true
 }
 
-// Edits returns the edits of the given mutants, keyed by ID, for [build.Options.Mutants] or [patch.Sources.Variants].
+// IDs returns the IDs of the mutants.
+func IDs(list []Mutant) []string {
+	var ids []string
+	for _, m := range list {
+		ids = append(ids, m.ID)
+	}
+	return ids
+}
+
+// BuildOptions returns the options that build a guest with all mutants in list, except for standalone ones, into the
+// file out. The list must not mix generated mutants and patches. sim.Options.Mutant selects a mutant for a run.
+func BuildOptions(list []Mutant, out string) build.Options {
+	return build.Options{Package: build.GuestPackage, Out: out, Edits: instrument(list), Mutants: Edits(list)}
+}
+
+// Edits returns the edits of the mutants that can share a module, keyed by ID, for [build.Options.Mutants].
 func Edits(list []Mutant) map[string][]patch.Edit {
 	edits := map[string][]patch.Edit{}
 	for _, m := range list {
-		edits[m.ID] = m.Edits
+		if !m.Standalone {
+			edits[m.ID] = m.Edits
+		}
 	}
 	return edits
-}
-
-// Build writes a guest that contains the given mutants to the file out. [sim.Options.Mutant] selects one for a run. The
-// working directory must be inside the module.
-func Build(ctx context.Context, list []Mutant, out string) error {
-	return build.Guest(ctx, build.Options{Package: build.GuestPackage, Out: out, Mutants: Edits(list)})
 }

@@ -3,10 +3,12 @@
 package mutant
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
+	"holdfast/sim/build"
 	"holdfast/sim/patch"
 
 	"github.com/stretchr/testify/assert"
@@ -16,7 +18,7 @@ import (
 // Every mutant is described, and has a unique ID by which it can be found.
 func TestEveryMutantHasDescriptionAndUniqueID(t *testing.T) {
 	var ids []string
-	for _, m := range All() {
+	for _, m := range Regressions() {
 		ids = append(ids, m.ID)
 		assert.NotEmpty(t, m.Fault, m.ID)
 		assert.NotEmpty(t, m.Known, m.ID)
@@ -33,7 +35,7 @@ func TestEveryMutantHasDescriptionAndUniqueID(t *testing.T) {
 
 // Every edit applies to the current sources, and the result compiles for the guest.
 func TestMutantsCompile(t *testing.T) {
-	flags, err := patch.Write(t.Context(), t.TempDir(), patch.Sources{Variants: Edits(All())}, nil)
+	flags, err := patch.Write(t.Context(), t.TempDir(), patch.Sources{Variants: Edits(Regressions())}, nil)
 	require.NoError(t, err)
 	cmd := flags.Build(t.Context(), "-trimpath", "holdfast/httpd/daemon") // a library package, because linking is slow
 	cmd.Env = append(cmd.Env, "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=")
@@ -44,9 +46,28 @@ func TestMutantsCompile(t *testing.T) {
 // The build fails if an edit does not apply. Otherwise a mutant could silently lose its bug.
 func TestBuildFailsOnStalePatch(t *testing.T) {
 	m := Mutant{ID: "M99", Edits: []patch.Edit{{File: "wal/append.go", Old: "no such text", New: ""}}}
-	err := Build(t.Context(), []Mutant{m}, filepath.Join(t.TempDir(), "guest.wasm"))
+	err := build.Guest(t.Context(), BuildOptions([]Mutant{m}, filepath.Join(t.TempDir(), "guest.wasm")))
 	require.ErrorIs(t, err, patch.ErrStale)
 	assert.ErrorContains(t, err, "M99")
 	assert.ErrorContains(t, err, "wal/append.go")
 	assert.ErrorContains(t, err, "no such text")
+}
+
+func TestPatchesShareModuleIfTheyChangeOnlyBodies(t *testing.T) {
+	const header = "--- a/" + testGuest + "\n+++ b/" + testGuest + "\n@@ -1 +1 @@\n"
+	dir := t.TempDir()
+	for name, hunk := range map[string]string{
+		"body.patch":      "-\treturn a + b\n+\treturn a - b\n",
+		"signature.patch": "-func clamp(n int) int {\n+func clamp(n uint) uint {\n",
+	} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(header+hunk), 0o600))
+	}
+	list, err := Load(t.Context(), []string{dir})
+	require.NoError(t, err)
+	require.Equal(t, []string{"body", "signature"}, IDs(list))
+	assert.False(t, list[0].Standalone)
+	assert.True(t, list[1].Standalone)
+
+	_, err = Load(t.Context(), []string{dir, filepath.Join(dir, "body.patch")})
+	assert.ErrorContains(t, err, "also named body")
 }

@@ -25,8 +25,8 @@ type Sources struct {
 	Dir     string // a directory in the main module; defaults to the working directory
 	Overlay string // base overlay for go build -overlay, with paths relative to Dir; optional
 	Modfile string // alternative go.mod, with a go.sum next to it; optional
-	// Variants holds alternative sets of edits, keyed by name. All are compiled into the program, and VariantVariable
-	// selects one at startup. They are applied after the other edits, and can only change function bodies and add
+	// Variants holds alternative sets of edits, keyed by name. All are compiled into the program, and the simulator
+	// selects one for a run. They are applied after the other edits, and can only change function bodies and add
 	// declarations.
 	Variants map[string][]Edit
 	// Rewrite, if not nil, is applied after all edits to each non-test Go file in Folders (directories of the main

@@ -183,43 +183,6 @@ func TestCheckRejectsInapplicableEdits(t *testing.T) {
 	assert.ErrorContains(t, Check(t.Context(), Sources{Dir: t.TempDir()}, everywhere), "no go.mod")
 }
 
-// One program contains all variants, and behaves like the original unless one is selected.
-func TestVariantIsActiveOnlyWhenSelected(t *testing.T) {
-	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module m\n"), 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(`package main
-
-const one = 1
-
-func sum(a, b int) (n int) {
-	defer func() { n *= 10 }()
-	return a + b
-}
-
-func main() { print(sum(one, 2)) }
-`), 0o600))
-	edit := func(old, new string) Edit { return Edit{File: "main.go", Old: old, New: new} }
-	program := build(t, dir, Sources{Variants: map[string][]Edit{
-		"result":    {edit("a + b", "a - b")},
-		"no result": {edit("one, 2", "one, 3")},
-		"additions": {
-			edit("const", "import \"strings\"\n\nvar text = strings.ToUpper(\"a\")\n\nconst"),
-			edit("print(", "print(text, "),
-		},
-	}}, nil)
-	for id, want := range map[string]string{"": "30", "result": "-10", "no result": "40", "additions": "A30"} {
-		cmd := exec.Command(program)
-		cmd.Env = []string{VariantVariable + "=" + id}
-		output, err := cmd.CombinedOutput()
-		require.NoError(t, err)
-		assert.Equal(t, want, string(output), id)
-	}
-	for _, e := range []Edit{edit("one = 1", "one = 2"), edit("b int)", "b, c int)")} {
-		assert.ErrorIs(t, Check(t.Context(), Sources{Dir: dir, Variants: map[string][]Edit{"M1": {e}}}, nil),
-			ErrNotSelectable)
-	}
-}
-
 // Edits of GOROOT use the pinned toolchain, whichever one the environment selects. Other edits do not.
 func TestGOROOTEditsUsePinnedToolchain(t *testing.T) {
 	dir := tree(t)
@@ -232,4 +195,12 @@ func TestGOROOTEditsUsePinnedToolchain(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, Toolchain, strings.TrimSpace(string(version)))
 	assert.ErrorContains(t, Check(t.Context(), Sources{Dir: dir}, everywhere[:1]), "GOTOOLCHAIN")
+}
+
+// Package mutant tests how variants behave in a guest.
+func TestVariantCannotChangeDeclarations(t *testing.T) {
+	for _, variant := range []string{"package p; const one = 2; func f() {}", "package p; const one = 1; func f(int) {}"} {
+		_, err := mergeVariants("package p; const one = 1; func f() {}", map[string]string{"M1": variant}, "variant")
+		assert.ErrorIs(t, err, ErrNotSelectable)
+	}
 }

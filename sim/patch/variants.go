@@ -1,18 +1,19 @@
 package patch
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"maps"
+	"os"
 	"slices"
 	"strings"
-)
 
-// VariantVariable is the environment variable that selects one of [Sources.Variants] at run time.
-const VariantVariable = "HOLDFAST_MUTANT"
+	"holdfast/sim/mutant/site"
+)
 
 // ErrNotSelectable is wrapped by the error for a variant that changes a declaration other than a function body.
 var ErrNotSelectable = errors.New("a variant may only change function bodies and add declarations")
@@ -51,18 +52,20 @@ func declarations(source string) (list []declaration, afterPackage int, err erro
 	return list, offset(parsed.Name.End()), nil
 }
 
-// mergeVariants returns a source file that behaves like the variant that VariantVariable selects, and otherwise like
+// mergeVariants returns a source file that behaves like the variant that the simulator selects, and otherwise like
 // the original. Each function that a variant changes begins with a branch to the changed body. The technique is known
-// as mutant schemata (Untch, Offutt and Harrold, 1993). selector must be an identifier that is unused in the package.
-func mergeVariants(original string, variants map[string]string, selector string) (string, error) {
+// as mutant schemata (Untch, Offutt and Harrold, 1993). No identifier in the package may start with prefix.
+func mergeVariants(original string, variants map[string]string, prefix string) (string, error) {
 	before, afterPackage, err := declarations(original)
 	if err != nil {
 		return "", err
 	}
-	insertions := []Insertion{{Offset: afterPackage, Text: `; import variants "os"`}}
+	insertions := []Insertion{{Offset: afterPackage, Text: site.Import}}
 	added := map[string]bool{}
-	tail := fmt.Sprintf("\nvar %s = variants.Getenv(%q)\n", selector, VariantVariable)
-	for _, id := range slices.Sorted(maps.Keys(variants)) {
+	tail := ""
+	for n, id := range slices.Sorted(maps.Keys(variants)) {
+		selector := fmt.Sprint(prefix, n)
+		tail += site.Declaration(selector, id)
 		after, _, err := declarations(variants[id])
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", id, err)
@@ -78,12 +81,12 @@ func mergeVariants(original string, variants map[string]string, selector string)
 			case i >= 0 && strings.TrimSpace(d.results) == "":
 				insertions = append(insertions, Insertion{
 					Offset: before[i].inside,
-					Text:   fmt.Sprintf(" if %s == %q { func() %s(); return };", selector, id, d.body),
+					Text:   fmt.Sprintf(" if %s.Active() { func() %s(); return };", selector, d.body),
 				})
 			case i >= 0:
 				insertions = append(insertions, Insertion{
 					Offset: before[i].inside,
-					Text:   fmt.Sprintf(" if %s == %q { return func()%s%s() };", selector, id, d.results, d.body),
+					Text:   fmt.Sprintf(" if %s.Active() { return func()%s%s() };", selector, d.results, d.body),
 				})
 			case d.isImport:
 				added[d.name] = true
@@ -126,8 +129,47 @@ func (p *patched) addVariants(variants map[string][]Edit, modules map[string]mod
 	}
 	for i, path := range slices.Sorted(maps.Keys(byFile)) {
 		var err error
-		p.changed[path], err = mergeVariants(p.changed[path], byFile[path], fmt.Sprint("selectedVariant", i))
+		p.changed[path], err = mergeVariants(p.changed[path], byFile[path], fmt.Sprintf("file%dVariant", i))
 		errs = errors.Join(errs, err)
 	}
 	return errs
+}
+
+// ChangesOnlyBodies reports whether edits change nothing but function bodies and imports. As one of [Sources.Variants],
+// such edits cannot affect the other variants.
+func ChangesOnlyBodies(ctx context.Context, edits []Edit) (bool, error) {
+	p, err := Sources{}.apply(ctx, edits)
+	if err != nil {
+		return false, err
+	}
+	if slices.ContainsFunc(edits, func(e Edit) bool { return e.Creates || !strings.HasSuffix(e.File, ".go") }) {
+		return false, nil
+	}
+	for path, changed := range p.changed {
+		original, err := os.ReadFile(path)
+		if err != nil {
+			return false, err
+		}
+		before, errBefore := outline(string(original))
+		after, errAfter := outline(changed)
+		if err := errors.Join(errBefore, errAfter); err != nil {
+			return false, fmt.Errorf("%s: %w", path, err)
+		}
+		if !slices.Equal(before, after) {
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+// outline returns the declarations of a source file, without imports and function bodies.
+func outline(source string) ([]string, error) {
+	list, _, err := declarations(source)
+	var names []string
+	for _, d := range list {
+		if !d.isImport {
+			names = append(names, d.name)
+		}
+	}
+	return names, err
 }

@@ -2,88 +2,130 @@ package sweep
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
+	"time"
 
 	"holdfast/sim"
 	"holdfast/sim/build"
 	"holdfast/sim/mutant"
+	"holdfast/sim/mutant/site"
+
+	"github.com/cespare/xxhash/v2"
 )
 
-// MutantOptions configures a test of the simulator with mutants.
+const (
+	// A mutant is considered to spin if its run needs spinFactor times the CPU time of the clean run, plus spinSlack.
+	// The slack allows for loading the module and for checkers that reach their limit.
+	spinFactor = 4
+	spinSlack  = 12 * time.Second
+
+	// minUnusableCost is the minimum charge for a seed that yields no usable result. It bounds the number of seeds if
+	// all runs fail immediately.
+	minUnusableCost = time.Second
+)
+
+// MutantOptions configures a campaign, which tests the simulator with mutants.
 type MutantOptions struct {
-	Scenario  Scenario        // template for every run; Mutants builds its module
-	Campaign  mutant.Campaign // the first seed and the CPU budget
-	Campaigns int             // number of campaigns per mutant
-	MaxMissed int             // number of mutants that may survive
-	// Standalone builds a module for each mutant, next to Scenario.Module. Its patch can then change anything, and not
-	// only function bodies.
-	Standalone bool
-	Jobs       int    // number of worker processes
-	Dir        string // directory for decision logs; if empty, they are discarded
+	Scenario Scenario // template for every run; Mutants builds its module
+	Mutants  []mutant.Mutant
+	// Only, if not empty, lists the IDs to test. The module still contains all Mutants, so that the selection affects
+	// neither the runs nor the compilation cache.
+	Only []string
+	// Each mutant runs consecutive seeds, starting between From and From+Stagger. Different starts keep a score from
+	// depending on the few seeds that fit into one budget.
+	From, Stagger uint64
+	Budget        time.Duration // CPU time per mutant after which no new seed is started
+	Jobs          int           // number of worker processes
+	Dir           string        // directory for decision logs; if empty, they are discarded
 }
 
-// mutantTest holds the state of a mutation test.
-type mutantTest struct {
+// Score is the result of a campaign.
+type Score struct {
+	Caught, Survived int
+	// CleanSeeds is the number of seeds that ran without a mutant. Those that failed or were undecided caught nothing.
+	CleanSeeds, CleanFailed, CleanUndecided int
+}
+
+// campaign holds the state of [Mutants].
+type campaign struct {
 	MutantOptions
 	play   runner
 	stdout io.Writer
 	bar    *progress
-	runs   atomic.Int64 // number of finished runs
+
+	mu    sync.Mutex
+	clean map[uint64]func() runResult // memoized runs without a mutant, by seed
 }
 
-// mutantResult is the result for one mutant.
-type mutantResult struct {
-	row     mutant.Row
-	failure *runResult // the first failed run, nil if there was none
-	err     error
+// trial is the result for one mutant.
+type trial struct {
+	mutant.Mutant
+	seeds     int           // including those that were skipped
+	runs      int           // seeds that ran with the mutant
+	undecided int           // runs that neither passed nor caught the mutant
+	cpu       time.Duration // charged to the budget
+	catch     *runResult    // nil if the mutant survived
 }
 
-// Mutants runs campaigns against each mutant and adds the results to page. It reports whether enough mutants were
-// caught and the same seeds pass without a mutant.
-func Mutants(
-	ctx context.Context, o MutantOptions, list []mutant.Mutant, page *mutant.Report, stdout, stderr io.Writer,
-) (bool, error) {
+// Mutants builds the mutants, and searches for a seed that fails with each one but passes without it.
+//
+// Every seed first runs without a mutant. A mutant that this clean run does not reach would produce the same run, so it
+// skips the seed but is charged for its CPU time.
+func Mutants(ctx context.Context, o MutantOptions, stdout, stderr io.Writer) (Score, error) {
 	if o.Dir != "" {
 		if err := os.MkdirAll(o.Dir, 0o755); err != nil {
-			return false, Usagef("keep: %w; specify a directory that can be created", err)
+			return Score{}, Usagef("keep: %w; specify a directory that can be created", err)
 		}
 	}
-	if err := o.build(ctx, list); err != nil {
-		return false, err
+	workers := &workerPool{}
+	defer workers.close()
+	c := &campaign{MutantOptions: o, play: workers.run, stdout: stdout, bar: newProgress(stderr)}
+	if err := c.buildModules(ctx); err != nil {
+		return Score{}, err
 	}
-	ws := &workerPool{}
-	defer ws.close()
-	h := &mutantTest{MutantOptions: o, play: ws.run, stdout: stdout, bar: newProgress(stderr)}
-	defer h.bar.clear()
-	return h.run(ctx, list, page)
+	return c.run(ctx)
 }
 
-// build writes the modules that the runs need.
-func (o *MutantOptions) build(ctx context.Context, list []mutant.Mutant) error {
-	if !o.Standalone {
-		// Build all mutants into the module, so that the selection affects neither the runs nor the compilation cache.
-		return mutant.Build(ctx, mutant.All(), o.Scenario.Module)
-	}
-	for _, m := range list {
-		options := build.Options{Package: build.GuestPackage, Out: o.scenarioOf(m).Module, Edits: m.Edits}
-		if err := build.Guest(ctx, options); err != nil {
+// selected returns the mutants to test.
+func (c *campaign) selected() []mutant.Mutant {
+	return slices.DeleteFunc(slices.Clone(c.Mutants), func(m mutant.Mutant) bool {
+		return len(c.Only) > 0 && !slices.Contains(c.Only, m.ID)
+	})
+}
+
+func (c *campaign) buildModules(ctx context.Context) error {
+	for _, m := range c.selected() {
+		if !m.Standalone {
+			continue
+		}
+		options := build.Options{Package: build.GuestPackage, Out: c.scenarioOf(m).Module, Edits: m.Edits}
+		if err := c.buildModule(ctx, options); err != nil {
 			return fmt.Errorf("%s: %w", m.ID, err)
 		}
 	}
-	return build.Guest(ctx, build.Options{Package: build.GuestPackage, Out: o.Scenario.Module})
+	return c.buildModule(ctx, mutant.BuildOptions(c.Mutants, c.Scenario.Module))
+}
+
+func (c *campaign) buildModule(ctx context.Context, options build.Options) error {
+	if err := build.Guest(ctx, options); err != nil {
+		return err
+	}
+	s := c.Scenario
+	s.Module = options.Out
+	return warmCache(ctx, c.play, s)
 }
 
 // scenarioOf returns the template for the runs with a mutant.
-func (o *MutantOptions) scenarioOf(m mutant.Mutant) Scenario {
-	s := o.Scenario
-	if o.Standalone {
+func (c *campaign) scenarioOf(m mutant.Mutant) Scenario {
+	s := c.Scenario
+	if m.Standalone {
 		s.Module = strings.TrimSuffix(s.Module, ".wasm") + "-" + m.ID + ".wasm"
 	} else {
 		s.Mutant = m.ID
@@ -91,165 +133,156 @@ func (o *MutantOptions) scenarioOf(m mutant.Mutant) Scenario {
 	return s
 }
 
-// first returns the first seed of a campaign.
-func (h *mutantTest) first(campaign int) uint64 {
-	return h.Campaign.First + uint64(campaign)*mutant.CampaignStride
-}
-
-// run tests every mutant and then reruns the same seeds without a mutant. It stores the results in page and reports
-// whether enough mutants were caught and the clean runs passed.
-func (h *mutantTest) run(ctx context.Context, list []mutant.Mutant, page *mutant.Report) (bool, error) {
-	if err := warmCache(ctx, h.play, h.Scenario); err != nil {
-		return false, err
-	}
-	var failed error
-	each(ctx, h.Jobs, iterate(list),
-		func(m mutant.Mutant) mutantResult { return h.testMutant(ctx, m) },
-		func(q mutantResult) {
-			if q.err != nil {
-				failed = errors.Join(failed, q.err)
+func (c *campaign) run(ctx context.Context) (Score, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	c.clean = map[uint64]func() runResult{}
+	list := c.selected()
+	var trials []trial
+	each(ctx, c.Jobs, iterate(list),
+		func(m mutant.Mutant) trial { return c.try(ctx, m) },
+		func(t trial) {
+			if ctx.Err() != nil { // the trial was interrupted
 				return
 			}
-			page.Rows = append(page.Rows, q.row)
-			failed = errors.Join(failed, h.printResult(&q))
+			trials = append(trials, t)
+			c.printTrial(t)
+			if err := c.keepLog(t); err != nil {
+				cancel(err)
+			}
 		},
-		func() {
-			h.bar.show(fmt.Sprintf("%d of %d mutants tested, %d caught, %d runs",
-				len(page.Rows), len(list), page.Caught(), h.runs.Load()))
-		})
-	slices.SortFunc(page.Rows, func(a, b mutant.Row) int { return mutant.Compare(a.Mutant, b.Mutant) })
-	if err := errors.Join(failed, context.Cause(ctx)); err != nil {
-		return false, err
+		func() { c.bar.show(fmt.Sprintf("%d of %d mutants tested", len(trials), len(list))) })
+	c.bar.clear()
+	if err := context.Cause(ctx); err != nil {
+		return Score{}, err
 	}
-	var err error
-	page.Clean, err = h.clean(ctx, h.spent(page))
-	// As in a sweep, at most 1% of the seeds may be undecided.
-	return err == nil && page.Missed() <= h.MaxMissed && !page.Clean.Caught &&
-		100*page.Clean.Undecided <= page.Clean.Seeds, err
+	return c.conclude(trials), nil
 }
 
-// spent returns the seeds that were run against any mutant.
-func (h *mutantTest) spent(page *mutant.Report) (seeds []uint64) {
-	for i := range h.Campaigns {
-		maxSeeds := 0 // maximum number of seeds used by any mutant
-		for _, row := range page.Rows {
-			maxSeeds = max(maxSeeds, row.Scores[i].Seeds)
-		}
-		for n := range uint64(maxSeeds) {
-			seeds = append(seeds, h.first(i)+n)
+// try runs seeds until one catches the mutant or the budget is exhausted.
+func (c *campaign) try(ctx context.Context, m mutant.Mutant) trial {
+	t := trial{Mutant: m}
+	first := c.From + xxhash.Sum64String(m.ID)%(c.Stagger+1)
+	for seed := first; t.catch == nil && t.cpu < c.Budget && ctx.Err() == nil; seed++ {
+		t.seeds++
+		clean := c.cleanRun(ctx, seed)
+		switch {
+		case clean.verdict() != sim.VerdictOK:
+			t.cpu += max(clean.cpu, minUnusableCost)
+		case !m.Standalone && !clean.report.Mutants[site.Name(m.ID)]:
+			t.cpu += clean.cpu
+		default:
+			s := c.scenarioOf(m).with(seed)
+			s.cpuLimit = spinFactor*clean.cpu + spinSlack
+			t.add(c.play(ctx, s))
 		}
 	}
-	return seeds
+	return t
 }
 
-// testMutant runs all campaigns against one mutant. Each stops when the mutant is caught or the budget is exhausted.
-func (h *mutantTest) testMutant(ctx context.Context, m mutant.Mutant) mutantResult {
-	q := mutantResult{row: mutant.Row{Mutant: m}}
-	s := h.scenarioOf(m)
-	if h.Standalone { // compiling the module must not count against the budget
-		q.err = warmCache(ctx, h.play, s)
-		if q.err != nil {
-			return q
-		}
+// add records a run with the mutant.
+func (t *trial) add(r runResult) {
+	t.runs++
+	switch r.verdict() {
+	case sim.VerdictOK:
+		t.cpu += r.cpu
+	case sim.VerdictSafety, sim.VerdictLiveness, sim.VerdictCrash:
+		t.cpu += r.cpu
+		t.catch = &r
+	default:
+		t.cpu += max(r.cpu, minUnusableCost)
+		t.undecided++
 	}
-	var last runResult
-	campaign := h.Campaign
-	campaign.RunSeed = func(ctx context.Context, _ string, seed uint64) (mutant.RunResult, error) {
-		last = h.play(ctx, s.with(seed))
-		h.runs.Add(1)
-		return outcomeOf(&last)
-	}
-	for i := range h.Campaigns {
-		campaign.First = h.first(i)
-		var score mutant.Score
-		if score, q.err = campaign.Run(ctx, m.ID); q.err != nil {
-			return q
-		}
-		q.row.Scores = append(q.row.Scores, score)
-		if score.Caught && q.failure == nil {
-			red := last
-			q.failure = &red
-		}
-	}
-	return q
 }
 
-// printResult prints the result for a mutant. If Dir is set, it also saves the log of the first run that caught the
-// mutant.
-func (h *mutantTest) printResult(q *mutantResult) error {
-	h.bar.clear()
-	for i := range q.row.Scores {
-		s := &q.row.Scores[i]
-		result := "survived"
-		if s.Caught {
-			result = fmt.Sprintf("caught by seed=0x%x verdict=%s fired=%s", s.Seed, s.Result.Verdict, s.Result.Checker)
-		}
-		fmt.Fprintf(h.stdout, "%s  %d seeds, %d undecided, %.1f CPU s: %s\n",
-			q.row.ID, s.Seeds, s.Undecided, s.CPU.Seconds(), result)
+// cleanRun returns the result of a seed without a mutant. Each seed runs only once.
+func (c *campaign) cleanRun(ctx context.Context, seed uint64) runResult {
+	c.mu.Lock()
+	run, ok := c.clean[seed]
+	if !ok {
+		run = sync.OnceValue(func() runResult { return c.play(ctx, c.Scenario.with(seed)) })
+		c.clean[seed] = run
 	}
-	if q.failure == nil {
+	c.mu.Unlock()
+	return run()
+}
+
+func (c *campaign) printTrial(t trial) {
+	c.bar.clear()
+	result := "survived"
+	if t.catch != nil {
+		result = fmt.Sprintf("caught verdict=%s fired=%s", t.catch.verdict(), t.catch.fired())
+	}
+	fmt.Fprintf(c.stdout, "%s %s seeds=%d runs=%d undecided=%d cpu=%.1fs\n%s\n",
+		t.ID, result, t.seeds, t.runs, t.undecided, t.cpu.Seconds(), indent(t.Fault))
+	if t.catch != nil {
+		fmt.Fprintf(c.stdout, "  holdfast-sim run %s\n", strings.Join(t.catch.scenario.Args(), " "))
+	}
+}
+
+// keepLog saves the decision log of the run that caught a mutant. A run that was killed has no log.
+func (c *campaign) keepLog(t trial) error {
+	if c.Dir == "" || t.catch == nil || len(t.catch.log) == 0 {
 		return nil
 	}
-	if _, err := fmt.Fprintf(h.stdout, "  holdfast-sim run %s\n", strings.Join(q.failure.scenario.Args(), " ")); err != nil || h.Dir == "" {
-		return err
+	name := filepath.Join(c.Dir, t.ID+".log")
+	if err := os.WriteFile(name, t.catch.log, 0o644); err != nil {
+		return fmt.Errorf("save the run that caught %s: %w", t.ID, err)
 	}
-	name := filepath.Join(h.Dir, q.row.ID+".log")
-	if err := os.WriteFile(name, q.failure.log, 0o644); err != nil {
-		return fmt.Errorf("save the run that caught %s: %w", q.row.ID, err)
-	}
-	_, err := fmt.Fprintf(h.stdout, "  %s\n", replayCommand(name, q.failure.scenario))
-	return err
+	fmt.Fprintf(c.stdout, "  %s\n", replayCommand(name, t.catch.scenario))
+	return nil
 }
 
-// outcomeOf converts a worker's outcome to a mutant.RunResult. It returns an error if the run produced no report.
-func outcomeOf(o *runResult) (mutant.RunResult, error) {
-	if o.report == nil {
-		return mutant.RunResult{}, o.err
+// conclude prints the survivors and the clean runs that did not pass.
+func (c *campaign) conclude(trials []trial) Score {
+	score := Score{CleanSeeds: len(c.clean)}
+	slices.SortFunc(trials, func(a, b trial) int { return strings.Compare(a.Fault, b.Fault) })
+	fmt.Fprintln(c.stdout)
+	for _, t := range trials {
+		if t.catch != nil {
+			score.Caught++
+			continue
+		}
+		score.Survived++
+		fmt.Fprintf(c.stdout, "survivor %s: %s\n%s\n", t.ID, c.reach(t), indent(t.Fault+"\n"+t.Hard))
 	}
-	first, _, _ := strings.Cut(o.detail(), "\n")
-	return mutant.RunResult{Verdict: o.verdict(), Checker: o.fired(), Detail: first, CPU: o.cpu}, nil
+	for _, seed := range slices.Sorted(maps.Keys(c.clean)) {
+		r := c.clean[seed]()
+		switch {
+		case r.verdict() == sim.VerdictOK:
+			continue
+		case r.undecided():
+			score.CleanUndecided++
+		default:
+			score.CleanFailed++
+		}
+		fmt.Fprint(c.stdout, "without a mutant: ")
+		r.print(c.stdout)
+	}
+	return score
 }
 
-// clean runs the given seeds with all mutants disabled.
-func (h *mutantTest) clean(ctx context.Context, seeds []uint64) (mutant.Score, error) {
-	var score mutant.Score
-	var failed error
-	next := iterate(seeds)
-	each(ctx, h.Jobs,
-		func() (Scenario, bool) {
-			seed, more := next()
-			return h.Scenario.with(seed), more && failed == nil
-		},
-		func(s Scenario) runResult { return h.play(ctx, s) },
-		func(o runResult) {
-			out, err := outcomeOf(&o)
-			if err != nil {
-				failed = errors.Join(failed, fmt.Errorf("clean module: %w", err))
-				return
-			}
-			score.Seeds++
-			score.CPU += out.CPU
-			switch {
-			case out.Failed():
-				if !score.Caught || o.scenario.Seed < score.Seed {
-					score.Caught = true
-					score.Seed = o.scenario.Seed
-					score.Result = out
-				}
-			case out.Verdict != sim.VerdictOK:
-				score.Undecided++
-			default:
-				return
-			}
-			h.bar.clear()
-			fmt.Fprintf(h.stdout, "clean module: seed=0x%x verdict=%s fired=%s\n%s\n  holdfast-sim run %s\n",
-				o.scenario.Seed, out.Verdict, out.Checker,
-				indent(o.detail()), strings.Join(o.scenario.Args(), " "))
-		},
-		func() { h.bar.show(fmt.Sprintf("clean module: %d of %d seeds", score.Seeds, len(seeds))) })
-	if err := errors.Join(failed, context.Cause(ctx)); err != nil {
-		return score, err
+// reach describes how close the campaign came to catching a survivor.
+func (c *campaign) reach(t trial) string {
+	if t.Standalone {
+		return "execution is not recorded in a separate module"
 	}
-	fmt.Fprintf(h.stdout, "clean module: %d seeds, %.1f CPU s\n", score.Seeds, score.CPU.Seconds())
-	return score, nil
+	if t.runs > 0 {
+		return fmt.Sprintf("took effect in %d of %d seeds", t.runs, t.seeds)
+	}
+	reach := "never executed"
+	for _, run := range c.clean {
+		report := run().report
+		if report == nil {
+			continue
+		}
+		differs, executed := report.Mutants[site.Name(t.ID)]
+		if differs {
+			return "would take effect only in other seeds"
+		}
+		if executed {
+			reach = "executed, but never with a different value"
+		}
+	}
+	return reach
 }

@@ -3,7 +3,9 @@ package sweep
 import (
 	"context"
 	"fmt"
+	"io"
 	"strconv"
+	"strings"
 	"time"
 
 	"holdfast/sim"
@@ -41,6 +43,8 @@ type Result struct {
 	Covered      build.Coverage `json:"covered,omitempty"`
 	Counts       sim.Counts     `json:"counts"`
 	VirtualNanos int64          `json:"virtual_nanos"`
+	// Mutants is a copy of sim.Report.Mutants.
+	Mutants map[string]bool `json:"mutants,omitempty"`
 }
 
 // Hex is a uint64 encoded as a hexadecimal string, because some JSON parsers cannot represent 64-bit integers.
@@ -76,6 +80,7 @@ func NewResult(s Scenario, o sim.Options, rep *sim.Report, failed error) *Result
 		OK: rep.OK, Failed: rep.Failed, Unknown: rep.Unknown, Operations: rep.Operations,
 		Checks: len(rep.Checks), CheckTimeouts: rep.CheckTimeouts,
 		Stats: rep.Stats, Probes: rep.Probes, Covered: rep.Covered, Counts: rep.Counts, VirtualNanos: rep.VirtualNanos,
+		Mutants: rep.Mutants,
 	}
 }
 
@@ -117,6 +122,12 @@ func (o *runResult) detail() string {
 		return o.err.Error()
 	}
 	return "no details"
+}
+
+// print prints the result and the command that reproduces it.
+func (o *runResult) print(w io.Writer) {
+	fmt.Fprintf(w, "seed=0x%x verdict=%s fired=%s\n%s\n", o.scenario.Seed, o.verdict(), o.fired(), indent(o.detail()))
+	fmt.Fprintf(w, "  holdfast-sim run %s\n", strings.Join(o.scenario.Args(), " "))
 }
 
 // runner runs a scenario in another process.

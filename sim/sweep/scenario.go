@@ -35,6 +35,8 @@ type Scenario struct {
 	UntilStep uint64
 	// Twice repeats the run from its decision log and compares the steps.
 	Twice bool
+	// cpuLimit, if nonzero, is the CPU time after which the run is killed and counts as a liveness failure.
+	cpuLimit time.Duration
 	// probes lists the probes that a corpus seed is expected to reach. It is nil for other seeds.
 	probes []string
 }

@@ -143,7 +143,7 @@ func (sw *sweep) collect(ctx context.Context, o *runResult) {
 	switch {
 	case o.undecided():
 		sw.bar.clear()
-		sw.printResult(o)
+		o.print(sw.stdout)
 	case o.verdict() != sim.VerdictOK:
 		sw.fail(o)
 	}
@@ -158,17 +158,10 @@ func (sw *sweep) fail(o *runResult) {
 	kept, err := keepFailure(sw.FailureDir, o)
 	sw.err = errors.Join(sw.err, err)
 	sw.bar.clear()
-	sw.printResult(o)
+	o.print(sw.stdout)
 	if kept != "" {
 		fmt.Fprintf(sw.stdout, "  %s\n", replayCommand(kept, o.scenario))
 	}
-}
-
-// printResult prints the result of a seed and the command that reproduces it.
-func (sw *sweep) printResult(o *runResult) {
-	fmt.Fprintf(sw.stdout, "seed=0x%x verdict=%s fired=%s\n%s\n",
-		o.scenario.Seed, o.verdict(), o.fired(), indent(o.detail()))
-	fmt.Fprintf(sw.stdout, "  holdfast-sim run %s\n", strings.Join(o.scenario.Args(), " "))
 }
 
 func replayCommand(log string, s Scenario) string {

@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"holdfast/sim/engine"
+	"holdfast/sim/internal/cputime"
 )
 
 // response is a worker's result for one scenario.
 type response struct {
 	Report *Result       // nil if the run could not start
 	Error  string        // reason that the run could not start
-	CPU    time.Duration // user and system CPU time
+	CPU    time.Duration // user and system CPU time, excluding the time to load the modules
 	Output []byte
 	Log    []byte // the decision log
 	Last   bool   // the worker exits because a guest cannot be interrupted
@@ -36,12 +37,10 @@ func Serve(ctx context.Context, stdin io.Reader, stdout io.Writer) (err error) {
 		} else if err != nil {
 			return Usagef("task: %w; send one JSON value per line", err)
 		}
-		before := cpuTime()
 		r, err := cache.run(ctx, s)
 		if err != nil {
 			r.Error = err.Error()
 		}
-		r.CPU = cpuTime() - before
 		if err := out.Encode(r); err != nil {
 			return fmt.Errorf("write response: %w", err)
 		}
@@ -64,6 +63,7 @@ func (c *runtimeCache) run(ctx context.Context, s Scenario) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
+	before := cputime.Used()
 	var output, log bytes.Buffer
 	o.Runtime = c.runtime
 	if s.UntilStep == 0 {
@@ -81,6 +81,7 @@ func (c *runtimeCache) run(ctx context.Context, s Scenario) (response, error) {
 	}
 	return response{
 		Report: NewResult(s, o, rep, err),
+		CPU:    cputime.Used() - before,
 		Output: output.Bytes(),
 		Log:    log.Bytes(),
 		Last:   c.runtime.Lost(),

@@ -11,10 +11,11 @@ import (
 	"os"
 	"os/exec"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"holdfast/sim"
+
+	"github.com/shirou/gopsutil/v4/process"
 )
 
 // workerTasks is the number of runs after which a worker is replaced, to contain resource leaks.
@@ -34,7 +35,7 @@ type worker struct {
 	stdin     io.WriteCloser
 	responses *json.Decoder
 	stderr    *tailWriter
-	cpu       time.Duration // total CPU time of completed tasks
+	cpu       time.Duration // last result of cpuTime
 	tasks     int
 }
 
@@ -42,11 +43,14 @@ type worker struct {
 func (ws *workerPool) run(ctx context.Context, s Scenario) runResult {
 	o := runResult{scenario: s}
 	o.err = cmp.Or(ws.do(ctx, &o), context.Cause(ctx))
-	if errors.Is(o.err, errNoResponse) {
+	switch {
+	case errors.Is(o.err, errNoResponse):
 		o.report = &Result{Seed: Hex(s.Seed), Nodes: s.Nodes, Verdict: sim.VerdictTimeout, Detail: o.err.Error()}
 		o.err = nil
-	}
-	if o.err != nil {
+	case errors.Is(o.err, errCPULimit):
+		o.report = &Result{Seed: Hex(s.Seed), Nodes: s.Nodes, Verdict: sim.VerdictLiveness, Fired: "cpu", Detail: o.err.Error()}
+		o.err = nil
+	case o.err != nil:
 		o.err = fmt.Errorf("seed 0x%x: %w", s.Seed, o.err)
 	}
 	return o
@@ -66,24 +70,20 @@ func (ws *workerPool) do(ctx context.Context, o *runResult) error {
 		}
 		var done response
 		if sent == nil {
-			sent = w.await(o.scenario.Timeout+responseGrace, &done)
+			done, sent = w.await(o.scenario)
 		}
+		o.cpu = done.CPU
 		if sent != nil {
 			ended := w.stop()
 			o.output = w.stderr.kept
-			if state := w.cmd.ProcessState; state != nil {
-				o.cpu = state.UserTime() + state.SystemTime() - w.cpu
-			}
 			return fmt.Errorf("the run did not write a report: %w", errors.Join(ended, sent))
 		}
 		o.report = done.Report
-		o.cpu = done.CPU
 		o.output = done.Output
 		o.log = done.Log
 		if done.Report == nil {
 			err = errors.New(done.Error)
 		}
-		w.cpu += done.CPU
 		w.tasks++
 		if done.Last || w.tasks >= workerTasks {
 			return errors.Join(err, w.stop())
@@ -102,19 +102,51 @@ var responseGrace = 30 * time.Second
 // errNoResponse indicates that a worker was killed because it did not respond in time.
 var errNoResponse = errors.New("timed out because a simulated process appears to be in an infinite loop")
 
-// await reads the worker's response and kills the worker if limit expires first.
-func (w *worker) await(limit time.Duration, done *response) error {
-	var late atomic.Bool
-	t := time.AfterFunc(limit, func() {
-		late.Store(true)
-		_ = w.cmd.Process.Kill() // the process may have exited already
-	})
-	defer t.Stop()
-	err := w.responses.Decode(done)
-	if err != nil && late.Load() {
-		err = fmt.Errorf("%w (limit %v)", errNoResponse, limit)
+// errCPULimit indicates that a worker was killed because its run exceeded Scenario.cpuLimit.
+var errCPULimit = errors.New("CPU time limit exceeded")
+
+// superviseEvery is the interval at which the limits of a run are checked.
+const superviseEvery = 250 * time.Millisecond
+
+// await reads the worker's response, and kills the worker if it exceeds a limit of the scenario first. If there is no
+// response, only its CPU time is set.
+func (w *worker) await(s Scenario) (response, error) {
+	var r response
+	decoded := make(chan error)
+	go func() { decoded <- w.responses.Decode(&r) }()
+	ticker := time.NewTicker(superviseEvery)
+	defer ticker.Stop()
+	timeout := time.After(s.Timeout + responseGrace)
+	start := w.cpuTime()
+	var exceeded error
+	for exceeded == nil {
+		select {
+		case err := <-decoded:
+			if err != nil {
+				r.CPU = w.cpuTime() - start
+			}
+			return r, err
+		case <-timeout:
+			exceeded = fmt.Errorf("%w (limit %v)", errNoResponse, s.Timeout+responseGrace)
+		case <-ticker.C:
+			if s.cpuLimit > 0 && w.cpuTime()-start > s.cpuLimit {
+				exceeded = fmt.Errorf("%w (limit %v)", errCPULimit, s.cpuLimit)
+			}
+		}
 	}
-	return err
+	used := w.cpuTime() - start
+	_ = w.cmd.Process.Kill() // the process may have exited already
+	<-decoded
+	return response{CPU: used}, exceeded
+}
+
+// cpuTime returns the CPU time that the worker has used, or the last known value if the worker has exited.
+func (w *worker) cpuTime() time.Duration {
+	p := process.Process{Pid: int32(w.cmd.Process.Pid)}
+	if times, err := p.Times(); err == nil {
+		w.cpu = time.Duration((times.User + times.System) * float64(time.Second))
+	}
+	return w.cpu
 }
 
 // take returns an idle worker that has loaded the given modules. If there is none, it starts a new worker and stops an

@@ -114,6 +114,23 @@ func TestHungGuestTimesOut(t *testing.T) {
 	assert.Empty(t, ws.idle)
 }
 
+func TestSpinningGuestIsKilledAtCPULimit(t *testing.T) {
+	ws := &workerPool{}
+	defer ws.close()
+	s := Scenario{
+		Options:  plan.Options{Nodes: 3, Duration: 8 * time.Second},
+		Module:   endlessGuest(t),
+		CacheDir: t.TempDir(),
+		Timeout:  time.Hour,
+		cpuLimit: 200 * time.Millisecond,
+	}
+	o := ws.run(t.Context(), s)
+	require.NoError(t, o.err)
+	assert.Equal(t, sim.VerdictLiveness, o.verdict())
+	assert.Greater(t, o.cpu, s.cpuLimit)
+	assert.Empty(t, ws.idle)
+}
+
 // A worker keeps both of its modules. Another earlier version needs another worker.
 func TestWorkerIsReusedOnlyForSameVersions(t *testing.T) {
 	ws := &workerPool{}

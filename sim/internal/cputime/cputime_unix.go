@@ -1,14 +1,14 @@
 //go:build unix
 
-package sweep
+package cputime
 
 import (
 	"syscall"
 	"time"
 )
 
-// cpuTime returns the user and system CPU time that this process has used.
-func cpuTime() time.Duration {
+// Used returns the user and system CPU time that this process has used.
+func Used() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		panic(err) // cannot fail with RUSAGE_SELF
