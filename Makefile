@@ -124,7 +124,7 @@ etcdv3: etcd35 etcd37 ## test the v3 API with etcd 3.7, Kubernetes and other cli
 
 release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) check alerts
-	bin/holdfast-sim sweep --preset release --resume bin/release-$$(git rev-parse --short HEAD).ledger
+	bin/holdfast-sim sweep --preset release
 	bin/holdfast-jepsen all
 	bin/holdfast-jepsen run --time 10m --tls --auth --gossip --agents 2
 	for preset in members stops restore backups powercut soak; do bin/holdfast-jepsen run --preset $$preset || exit 1; done

@@ -34,24 +34,16 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return c
 	}
 	worker := sub("worker", "read scenarios from standard input, one JSON value per line, and run them", work)
-	worker.Hidden = true // used by sweep, mutants and bench
+	worker.Hidden = true // started by the commands that run many simulations
 	replay := sub("replay", "replay a decision log, which may have been edited", replayLog, replayFlags(),
 		moduleFlags(), beforeFlags(), outputFlags())
-	shrunk := sub("shrink", "reduce the decision log of a failed run to a minimal reproduction", shrinkLog,
+	shrink := sub("shrink", "reduce the decision log of a failed run to a minimal reproduction", shrinkLog,
 		replayFlags(), shrinkFlags(), moduleFlags(), beforeFlags())
-	prove := sub("shrunk", "shrink the logs saved by mutants --keep and check the size of the results", verifyShrinking,
-		shrunkFlags(), mutantModuleFlags())
 	replay.ArgsUsage = "FILE"
-	shrunk.ArgsUsage = "FILE"
-	prove.ArgsUsage = "DIRECTORY"
+	shrink.ArgsUsage = "FILE"
 	report := sub("report", "replay a decision log and write a text summary and an HTML report", reportLog,
 		reportFlags(), replayFlags(), moduleFlags(), beforeFlags())
 	report.ArgsUsage = "FILE"
-	diff := sub("diff", "compare two decision logs and, optionally, the runs that they produce", diffLogs, diffFlags())
-	diff.ArgsUsage = "A [B]"
-	corpus := sub("corpus", "select a small set of seeds that covers every probe, using ledgers from sweep --resume",
-		writeCorpus, corpusFlags())
-	corpus.ArgsUsage = "LEDGER..."
 	root := &cli.Command{
 		Name: "holdfast-sim", Usage: "run deterministic simulations of Holdfast clusters",
 		Writer: stdout, ErrWriter: stderr,
@@ -62,20 +54,15 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 				seedFlags(), scenarioFlags(defaultDuration), moduleFlags(), beforeFlags(), quietFlags()),
 			sub("sweep", "run many seeds in parallel and print a summary", sweepSeeds,
 				manyFlags(), sweepFlags(), scenarioFlags(sweepDuration), moduleFlags(), beforeFlags()),
-			corpus,
 			replay,
-			shrunk,
-			prove,
+			shrink,
 			report,
-			diff,
 			sub("determinism", "run many seeds twice each in separate processes, and stop at the first mismatch",
 				checkDeterminism,
 				manyFlags(), scenarioFlags(determinismDuration), moduleFlags(), beforeFlags()),
 			sub("mutants",
 				"inject bugs (mutants) into the guest and report which ones the simulator detects", testMutants,
 				mutantFlags(), scenarioFlags(mutantDuration), mutantModuleFlags()),
-			sub("bench", "measure simulation speed in virtual seconds per CPU second, under load and idle", measure,
-				moduleFlags(), benchFlags()),
 			worker,
 			sub("guest", "build the guest module", buildGuest, guestFlags()),
 		},

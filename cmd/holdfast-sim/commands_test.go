@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,28 +19,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/urfave/cli/v3"
 )
-
-func TestInvalidUseOfAgainstFlagIsRejected(t *testing.T) {
-	wasm := noGuest(t)
-	empty := t.TempDir()
-	half := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(half, "holdfast-sim"), nil, 0o600))
-	for want, args := range map[string][]string{
-		"add --against": {"bench", "--module", wasm, "--min-ratio", "2"},
-		"against: " + filepath.Join(empty, "holdfast-sim") + ": no such": {"bench", "--module", wasm, "--against", empty},
-		"against: " + filepath.Join(half, "guest.wasm") + ": no such":    {"bench", "--module", wasm, "--against", half},
-		"idle-min-ratio: invalid ratio -1": {
-			"bench", "--module", wasm, "--against", half, "--idle-min-ratio=-1",
-		},
-		"min-ratio: invalid ratio -1": {
-			"bench", "--module", wasm, "--against", half, "--min-ratio=-1",
-		},
-	} {
-		code, _, stderr := call(t, args...)
-		assert.Equal(t, program.ExitUsage, code, "%v: %s", args, stderr)
-		assert.Contains(t, stderr, want)
-	}
-}
 
 // A failed run also writes a report, which contains the error and no successful verdict.
 func TestFailedRunWritesReport(t *testing.T) {
@@ -129,34 +106,10 @@ func TestShrinkRejectsInvalidArguments(t *testing.T) {
 		"module: open":                {"--passes", "nowhere.wasm", log},
 		"specify the matching module": {"--module", otherGuest(t), log},
 		"log: open nowhere.log":       {"nowhere.log"},
-		"directory: got 0 arguments":  nil,
-		"contains no mutant logs":     nil,
 	} {
 		all := append([]string{"shrink", "--module", module}, args...)
-		switch {
-		case strings.HasPrefix(want, "directory"):
-			all = []string{"shrunk"}
-		case args == nil:
-			all = []string{"shrunk", t.TempDir()}
-		}
 		code, _, stderr := call(t, all...)
 		assert.Equal(t, program.ExitUsage, code, "%s: %s", want, stderr)
-		assert.Contains(t, stderr, want)
-	}
-}
-
-// The shrunk command accepts the same flags as shrink and rejects the same values.
-func TestShrinkCommandsRejectSameInvalidFlags(t *testing.T) {
-	module := noGuest(t)
-	log, _ := writeRun(t, module)
-	for want, args := range map[string][]string{
-		"budget: invalid value 0s": {"--budget", "0s"},
-		"jobs: invalid value 0":    {"--jobs", "0"},
-		"wall: invalid value 0s":   {"--wall", "0s"},
-		"module: open":             {"--module", "nowhere.wasm"},
-	} {
-		code, _, stderr := call(t, append([]string{"shrunk"}, append(args, filepath.Dir(log))...)...)
-		assert.Equal(t, program.ExitUsage, code, stderr)
 		assert.Contains(t, stderr, want)
 	}
 }
@@ -191,64 +144,4 @@ func TestWorkerRejectsInvalidInput(t *testing.T) {
 	require.ErrorAs(t, err, &ended)
 	assert.Equal(t, program.ExitUsage, ended.ExitCode())
 	assert.Contains(t, string(out), "task: ")
-}
-
-// The corpus command reads a sweep's ledger and rejects seeds that require extra flags.
-func TestCorpusCommandReadsSavedSweepResults(t *testing.T) {
-	dir := t.TempDir()
-	ledgerOf := func(name, flags string, probes []string) string {
-		head := fmt.Sprintf(`{"module":"cafe","flags":%q}`, flags)
-		result := sweep.Result{Seed: 0x1f, Nodes: 3, Verdict: sim.VerdictOK, VirtualNanos: 25e9, Probes: map[string]int{}}
-		for _, p := range probes {
-			result.Probes[p] = 1
-		}
-		line, err := json.Marshal(map[string]any{"report": result})
-		require.NoError(t, err)
-		file := filepath.Join(dir, name)
-		require.NoError(t, os.WriteFile(file, []byte(head+"\n"+string(line)+"\n"), 0o600))
-		return file
-	}
-	whole := ledgerOf("whole", "--nodes 0 --duration 30s --module m.wasm", sim.Probes())
-	code, stdout, stderr := call(t, "corpus", whole)
-	assert.Zero(t, code, stderr)
-	assert.Contains(t, stdout, "seeds for module cafe.\n")
-	assert.Equal(t, "seed=0x1f nodes=3 duration=30s: "+strings.Join(sim.Probes(), "; "), lastLine(stdout))
-
-	part := ledgerOf("part", "--nodes 0 --duration 30s", sim.Probes()[1:])
-	out := filepath.Join(dir, "out")
-	code, _, stderr = call(t, "corpus", "--out", out, part)
-	assert.Equal(t, program.ExitFailed, code)
-	assert.Contains(t, stderr, "missing: probe \""+sim.Probes()[0]+"\" was not reached by any of 1 seeds; add ")
-	assert.NoFileExists(t, out)
-
-	for want, args := range map[string][]string{
-		"ledger: missing argument": {},
-		"ledger: open":             {filepath.Join(dir, "none")},
-		"override choices that the seeds must make": {
-			ledgerOf("led", "--nodes 3 --duration 30s --faults kill", sim.Probes()),
-		},
-		"line 1: flags \"hello\"":         {ledgerOf("odd", "hello", sim.Probes())},
-		"line 1: invalid character":       {noLedger(t)},
-		"but the other ledgers with cafe": {whole, otherModule(t)},
-	} {
-		code, _, stderr := call(t, append([]string{"corpus"}, args...)...)
-		assert.Equal(t, program.ExitUsage, code, stderr)
-		assert.Contains(t, stderr, want)
-	}
-	code, _, stderr = call(t, "sweep", "--corpus", "--faults", "kill", "--module", noGuest(t))
-	assert.Equal(t, program.ExitUsage, code)
-	assert.Contains(t, stderr, "corpus: corpus seeds reach")
-}
-
-func noLedger(t *testing.T) string { return textFile(t, "hello\n") }
-
-func otherModule(t *testing.T) string {
-	return textFile(t, `{"module":"beef","flags":"--nodes 0 --duration 20s"}`+"\n")
-}
-
-func textFile(t *testing.T, text string) string {
-	t.Helper()
-	name := filepath.Join(t.TempDir(), "file")
-	require.NoError(t, os.WriteFile(name, []byte(text), 0o600))
-	return name
 }

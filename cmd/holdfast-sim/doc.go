@@ -5,15 +5,12 @@
 //	holdfast-sim smoke --seed 0x1f           # run one seed twice and compare all steps
 //	holdfast-sim sweep --from 1 --seeds 300  # run many seeds in separate processes and print totals
 //	holdfast-sim sweep --preset quick        # run a predefined sweep; --help lists the presets
-//	holdfast-sim corpus LEDGER               # select a few seeds that cover every probe, for sweep --corpus
 //	holdfast-sim replay FILE                 # replay a decision log from run --log, which may be edited
 //	holdfast-sim shrink FILE                 # reduce the log of a failed run to a minimal reproduction
 //	holdfast-sim report FILE                 # write a text summary and an HTML report of a run
-//	holdfast-sim diff A B                    # compare two logs and, optionally, their runs
 //	holdfast-sim determinism --seeds 50      # like smoke, for many seeds
 //	holdfast-sim mutants                     # run the regression tests, which are hand-written mutants
 //	holdfast-sim mutants --generate 100      # measure how many random mutants are detected
-//	holdfast-sim bench                       # measure virtual seconds per CPU second
 //
 // The last line of output from run, smoke, replay and report is
 //
@@ -31,8 +28,7 @@
 // status 1, if the checkers left more than 1% of the seeds undecided, if no seed was decided, or if
 // the seeds produced too little activity, in which case it prints the thresholds that were missed.
 // With --every-probe, it also fails if a probe was never reached. Mutants exits with status 1 if a
-// mutant is not caught, or if one of its seeds also fails without the mutant. Bench exits with
-// status 1 if the simulator is too slow.
+// seed fails without a mutant, or if patches or regression tests are not caught.
 //
 // This package only parses flags. Package sim defines runs, package sim/sweep executes them in bulk,
 // and package jepsen checks them.

@@ -71,7 +71,6 @@ func TestUsageErrorsSuggestFix(t *testing.T) {
 		`faults: unknown value "none"`:       {"run", "--faults", "none,kill", "--module", wasm},
 		`unexpected argument "more"`:         {"run", "--module", wasm, "more"},
 		`unexpected argument "some"`:         {"sweep", "--module", wasm, "some"},
-		`unexpected argument "bench"`:        {"bench", "bench"},
 		`unexpected argument "guest"`:        {"guest", "guest"},
 		"stops at step 5": {
 			"run", "--module", wasm, "--until-step", "5", "--log", filepath.Join(dir, "run.log"),

@@ -36,15 +36,11 @@ func TestMixedVersionReplayNeedsBothModules(t *testing.T) {
 	}{
 		{"before: the log includes members of an earlier version (module " + hashOf(t, before), []string{"replay", mixed}},
 		{"before: the log includes members", []string{"shrink", mixed}},
-		{"before: the log includes members", []string{"diff", "--module", module, mixed, mixed}},
 		{"has hash " + hashOf(t, module), []string{"replay", "--before", module, mixed}},
 		{"before: module: open", []string{"replay", "--before", filepath.Join(t.TempDir(), "missing"), mixed}},
 		{"before: module: open", []string{"sweep", "--before", filepath.Join(t.TempDir(), "missing")}},
 	} {
-		args := c.args
-		if args[0] != "diff" {
-			args = append([]string{args[0], "--module", module}, args[1:]...)
-		}
+		args := append([]string{c.args[0], "--module", module}, c.args[1:]...)
 		code, _, stderr := call(t, args...)
 		assert.Equal(t, program.ExitUsage, code, "%v: %s", args, stderr)
 		assert.Contains(t, stderr, c.want)

@@ -18,14 +18,14 @@ type preset struct {
 var presets = []preset{
 	{
 		name:  "quick",
-		usage: "the corpus and 60 seeds of 20 virtual seconds each",
-		flags: map[string]string{"corpus": "true", "seeds": "60", "duration": "20s"},
+		usage: "60 seeds of 20 virtual seconds each",
+		flags: map[string]string{"seeds": "60", "duration": "20s"},
 	},
 	{
 		name:  "release",
-		usage: "the corpus and 2,000 seeds of one virtual minute each, which must reach every probe",
+		usage: "2,000 seeds of one virtual minute each, which must reach every probe",
 		flags: map[string]string{
-			"corpus": "true", "seeds": "2000", "duration": "1m", "every-probe": "true",
+			"seeds": "2000", "duration": "1m", "every-probe": "true",
 		},
 	},
 	{name: "day", usage: "two seeds of one virtual day each, with infrequent faults", flags: map[string]string{
@@ -38,9 +38,6 @@ var presets = []preset{
 			"seeds": "20", "duration": "20s", "before": "bin/guest-before.wasm",
 		},
 	},
-	{name: "corpus", usage: "600 candidate seeds for the corpus command", flags: map[string]string{
-		"from": "0x12632000", "seeds": "600", "duration": "20s", "resume": "bin/corpus.ledger",
-	}},
 }
 
 func presetFlag() cli.Flag {

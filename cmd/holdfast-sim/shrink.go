@@ -50,19 +50,6 @@ func writable(name string) error {
 	return nil
 }
 
-func shrunkFlags() []cli.Flag {
-	return []cli.Flag{
-		&cli.DurationFlag{
-			Name:  "budget",
-			Value: defaultShrinkBudget,
-			Usage: "CPU time per log after which shrinking stops, apart from a final check that each fault is required",
-		},
-		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "number of parallel runs"},
-		&cli.IntFlag{Name: "least", Value: 8, Usage: "number of logs that must shrink to the target size"},
-	}
-}
-
-// readShrinkOptions reads the flags that shrink and shrunk share.
 func readShrinkOptions(c *cli.Command) (o sweep.ShrinkOptions, err error) {
 	o = sweep.ShrinkOptions{Log: c.Args().First(), PassingModule: c.String("passes"), Budget: c.Duration("budget")}
 	if o.Budget <= 0 {
@@ -87,16 +74,4 @@ func shrinkLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (i
 		return 0, err
 	}
 	return 0, sweep.Shrink(ctx, o, out, stdout, stderr)
-}
-
-func verifyShrinking(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (int, error) {
-	if c.Args().Len() != 1 {
-		return 0, sweep.Usagef("directory: got %d arguments; specify the directory written by mutants --keep",
-			c.Args().Len())
-	}
-	o, err := readShrinkOptions(c)
-	if err != nil {
-		return 0, err
-	}
-	return sweep.VerifyShrinking(ctx, o, c.Args().First(), c.Int("least"), stdout, stderr)
 }

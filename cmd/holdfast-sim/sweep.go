@@ -20,8 +20,6 @@ func sweepFlags() []cli.Flag {
 			Usage: "`DIRECTORY` for the decision logs and final output of failing seeds",
 		},
 		&cli.BoolFlag{Name: "stop-at-first", Usage: "stop starting new seeds after the first failure"},
-		&cli.StringFlag{Name: "resume", Usage: "record passing seeds in `FILE`, and skip seeds that are already recorded"},
-		&cli.BoolFlag{Name: "corpus", Usage: "start with the corpus, a set of seeds known to reach rare states"},
 		&cli.StringFlag{
 			Name:  "cover",
 			Usage: "add the statements that run to the coverage profile in `FILE`, which guest --cover wrote",
@@ -68,8 +66,6 @@ func sweepSeeds(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (
 		FailureDir:  c.String("keep"),
 		StopAtFirst: c.Bool("stop-at-first"),
 		EveryProbe:  c.Bool("every-probe"),
-		Corpus:      c.Bool("corpus"),
-		Ledger:      c.String("resume"),
 		Profile:     c.String("cover"),
 	}, stdout, stderr)
 }
@@ -87,19 +83,4 @@ func work(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, error)
 		return 0, err
 	}
 	return 0, sweep.Serve(ctx, c.Root().Reader, stdout)
-}
-
-func corpusFlags() []cli.Flag {
-	return []cli.Flag{&cli.StringFlag{Name: "out", Value: onStdout, Usage: "output `FILE`, or - for standard output"}}
-}
-
-func writeCorpus(_ context.Context, c *cli.Command, stdout, stderr io.Writer) (int, error) {
-	text, err := sweep.SelectCorpus(c.Args().Slice(), stderr)
-	if text == nil {
-		return program.ExitFailed, err
-	}
-	return 0, writeTo(c.String("out"), stdout, func(w io.Writer) error {
-		_, err := w.Write(text)
-		return err
-	})
 }

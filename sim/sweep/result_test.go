@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -147,34 +146,6 @@ func TestSmokeCheckIgnoresCheckerTimeout(t *testing.T) {
 		assert.Equal(t, c.runs, runs, c.name)
 		assert.Equal(t, c.timeouts, rep.CheckTimeouts, c.name)
 	}
-}
-
-func TestBenchFailsBelowMinimumSpeed(t *testing.T) {
-	fast := func(_ context.Context, s Scenario) runResult { return passedRun(s.Seed) } // 12 virtual s per CPU s
-	var out bytes.Buffer
-	long := Scenario{Options: plan.Options{Nodes: 3, Duration: time.Hour}} // longer than the simulated run
-	code, err := bench(t.Context(), fast, &out, []load{{name: "work", scenario: long, minSpeed: 8}})
-	require.NoError(t, err)
-	assert.Zero(t, code)
-	assert.Contains(t, out.String(), "mean 12.0, min 12.0, median 12.0, max 12.0; expected at least 8: ok\n")
-
-	code, err = bench(t.Context(), fast, &out, []load{
-		{name: "idle", scenario: long, minSpeed: 60},
-		{name: "work", scenario: long, minSpeed: 8},
-	})
-	require.NoError(t, err)
-	assert.Equal(t, exitFailed, code)
-	assert.Contains(t, out.String(), "expected at least 60: too slow\n")
-
-	code, err = bench(t.Context(), func(_ context.Context, s Scenario) runResult { return failedRun(s.Seed, sim.VerdictSafety) },
-		&out, []load{{name: "work", scenario: long, minSpeed: 8}})
-	require.NoError(t, err)
-	assert.Equal(t, exitFailed, code, "fast, but not what was to be measured")
-
-	_, err = bench(t.Context(), func(_ context.Context, s Scenario) runResult {
-		return runResult{err: errors.New("killed")}
-	}, &out, []load{{name: "work", scenario: long, minSpeed: 8}})
-	require.ErrorContains(t, err, "killed")
 }
 
 // Hashes are compared for all complete runs, even if a checker timed out.

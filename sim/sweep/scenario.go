@@ -37,8 +37,6 @@ type Scenario struct {
 	Twice bool
 	// cpuLimit, if nonzero, is the CPU time after which the run is killed and counts as a liveness failure.
 	cpuLimit time.Duration
-	// probes lists the probes that a corpus seed is expected to reach. It is nil for other seeds.
-	probes []string
 }
 
 // with returns a copy of s with the given seed.
@@ -49,12 +47,7 @@ func (s Scenario) with(seed uint64) Scenario {
 
 // Args returns the "holdfast-sim run" flags that reproduce the scenario.
 func (s Scenario) Args() []string {
-	return append([]string{"--seed", fmt.Sprintf("0x%x", s.Seed)}, s.Flags()...)
-}
-
-// Flags returns the flags that are the same for every seed.
-func (s Scenario) Flags() []string {
-	args := []string{"--duration", s.Duration.String()}
+	args := []string{"--seed", fmt.Sprintf("0x%x", s.Seed), "--duration", s.Duration.String()}
 	if s.Nodes != 0 {
 		args = append(args, "--nodes", strconv.Itoa(s.Nodes))
 	}

@@ -42,17 +42,6 @@ type shrinking struct {
 
 // Shrink reduces the decision log of a failed run to a minimal reproduction, and writes it to the file out.
 func Shrink(ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.Writer) error {
-	return shrinkFile(ctx, o, out, stdout, stderr, func(_ *shrinking, small *runResult) error {
-		_, err := fmt.Fprintf(stdout, "%s\nseed=%v module=%s hash=%v verdict=%s fired=%s\n", replayCommand(out, o.Scenario),
-			small.report.Seed, small.report.Module, small.report.Hash, small.verdict(), small.fired())
-		return err
-	})
-}
-
-// shrinkFile shrinks a log and writes it to the file out. It calls done with the final run before stopping the workers.
-func shrinkFile(
-	ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.Writer, done func(*shrinking, *runResult) error,
-) error {
 	d, err := ReadLog(o.Log)
 	if err != nil {
 		return err
@@ -76,7 +65,9 @@ func shrinkFile(
 	if err := os.WriteFile(out, small.log, 0o644); err != nil {
 		return fmt.Errorf("write shrunk log: %w", err)
 	}
-	return done(sh, small)
+	_, err = fmt.Fprintf(stdout, "%s\nseed=%v module=%s hash=%v verdict=%s fired=%s\n", replayCommand(out, o.Scenario),
+		small.report.Seed, small.report.Module, small.report.Hash, small.verdict(), small.fired())
+	return err
 }
 
 // run shrinks the log and returns the outcome of a final replay, including the log that it wrote.
@@ -190,4 +181,12 @@ func sizes(d *sim.Decisions) string {
 	return fmt.Sprintf("%d faults, %d clients (%s), %d operations per second, %d members, %v",
 		len(d.Faults), countClients(d), strings.Join(work, ","),
 		d.Plan.OpsPerSecond, d.Plan.Nodes, time.Duration(d.Plan.EndNanos).Round(time.Millisecond))
+}
+
+func countClients(d *sim.Decisions) int {
+	n := 0
+	for _, w := range d.Plan.Workloads {
+		n += w.Clients
+	}
+	return n
 }

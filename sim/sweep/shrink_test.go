@@ -86,8 +86,7 @@ func count(d *sim.Decisions, kinds ...string) int {
 	return n
 }
 
-// A candidate is rejected if a different checker fails or if the passing build also fails. Verification reports each
-// limit that the result exceeds.
+// A candidate is rejected if a different checker fails or if the passing build also fails.
 func TestShrinkPreservesFailure(t *testing.T) {
 	module := noGuest(t)
 	log, d := writeRun(t, module)
@@ -143,37 +142,6 @@ func TestShrinkPreservesFailure(t *testing.T) {
 	assert.Equal(t, 1, count(left, "kill"))
 	assert.Equal(t, 1, count(left, "clog"))
 	assert.Len(t, left.Faults, 2)
-
-	p := &verification{}
-	require.NoError(t, sh.prove(t.Context(), small, p))
-	assert.Equal(t, []string{"without fault 3 (reset), the verdict is liveness in order"}, p.failures,
-		"without the reset, another checker fails")
-
-	whole := failedRun(d.Seed, sim.VerdictSafety)
-	var b bytes.Buffer
-	for i := range 7 {
-		d.Faults = append(d.Faults, fault.Fault{
-			ID:      10 + i,
-			Action:  fault.ClockStep,
-			Trigger: fault.Trigger{At: 7e9},
-			Target:  fault.Target{Role: fault.Any, Member: 1},
-		})
-	}
-	require.NoError(t, d.Write(&b))
-	whole.log = b.Bytes()
-	whole.report.Hash = 5
-	sh.clean = sh.play
-	p = &verification{}
-	require.NoError(t, sh.prove(t.Context(), &whole, p))
-	require.GreaterOrEqual(t, len(p.failures), 4)
-	for i, want := range []string{
-		"11 faults; expected at most 6",
-		"clients; expected at most 3",
-		"the replay has verdict safety in order with hash",
-		"the clean build has verdict safety",
-	} {
-		assert.Contains(t, p.failures[i], want)
-	}
 }
 
 // A successful run cannot be shrunk, and a failure that does not repeat is reported.

@@ -20,15 +20,13 @@ import (
 type sweep struct {
 	Options
 	module   string         // module hash, followed by the earlier version's hash if any
-	corpus   []corpusSeed   // seeds to run before the range
-	ledger   *ledger        // nil if no ledger is used
 	coverage build.Coverage // nil if coverage is disabled
 	play     runner
 	stdout   io.Writer
 	bar      *progress
 
 	begun  time.Time
-	next   uint64 // index of the next seed; the corpus comes first
+	next   uint64 // index of the next seed
 	totals totals
 	first  *runResult // outcome of the lowest failing seed so far
 	err    error      // internal error, as opposed to a failing seed
@@ -43,29 +41,14 @@ func Run(ctx context.Context, o Options, stdout, stderr io.Writer) (code int, er
 	if sw.module, err = o.Scenario.hashes(); err != nil {
 		return 0, err
 	}
-	if o.Corpus {
-		if s := o.Scenario; s.Workloads != nil || s.Faults != nil || s.OpsPerSecond != 0 || s.Pace != 0 ||
-			s.Nodes != 0 || s.Schedule != "" || s.Before != "" || s.Formation != "" {
-			return 0, Usagef("corpus: corpus seeds reach their probes only with the options that they choose; omit either --corpus or --workload, --faults, --ops, --pace, --nodes, --schedule, --formation, and --before")
-		}
-		if sw.corpus, err = readCorpus(corpusText); err != nil {
-			return 0, err
-		}
-	}
-	if name := o.Ledger; name != "" {
-		if sw.ledger, err = openLedger(name, sw.head(), sw.Scenario.Duration); err != nil {
-			return 0, err
-		}
-		defer func() { err = errors.Join(err, sw.ledger.close()) }()
-	}
 	if name := o.Profile; name != "" {
 		if sw.coverage, err = build.ReadCoverage(name); err != nil {
 			return 0, Usagef("cover: %w; create the profile and the module with guest --cover", err)
 		}
 		defer func() { err = errors.Join(err, sw.coverage.WriteFile(name)) }()
 	}
-	fmt.Fprintf(stdout, "sweep from=0x%x seeds=%d corpus=%d module=%s commit=%s duration=%v\n",
-		sw.From, sw.Seeds, len(sw.corpus), sw.module, sw.Scenario.Commit, sw.Scenario.Duration)
+	fmt.Fprintf(stdout, "sweep from=0x%x seeds=%d module=%s commit=%s duration=%v\n",
+		sw.From, sw.Seeds, sw.module, sw.Scenario.Commit, sw.Scenario.Duration)
 	if err := warmCache(ctx, sw.play, sw.Scenario); err != nil {
 		return 0, err
 	}
@@ -86,8 +69,6 @@ type Options struct {
 	FailureDir  string        // directory for the files of failing seeds
 	StopAtFirst bool          // stop starting seeds after the first failure
 	EveryProbe  bool          // fail unless every probe is reached
-	Corpus      bool          // run the corpus before the range
-	Ledger      string        // optional file that records passing seeds, so that a sweep can resume
 	Profile     string        // optional coverage profile to update
 }
 
@@ -95,14 +76,9 @@ type Options struct {
 func (sw *sweep) run(ctx context.Context) (int, error) {
 	sw.begun = time.Now()
 	each(ctx, sw.Jobs, sw.take,
-		func(s Scenario) runResult {
-			if o, done := sw.ledger.outcome(s); done {
-				return o
-			}
-			return sw.play(ctx, s)
-		},
+		func(s Scenario) runResult { return sw.play(ctx, s) },
 		func(o runResult) { sw.collect(ctx, &o) },
-		func() { sw.bar.show(sw.totals.line(sw.all(), time.Since(sw.begun), sw.first)) })
+		func() { sw.bar.show(sw.totals.line(sw.Seeds, time.Since(sw.begun), sw.first)) })
 	sw.bar.clear()
 	if sw.err != nil {
 		return 0, sw.err
@@ -113,20 +89,13 @@ func (sw *sweep) run(ctx context.Context) (int, error) {
 // take returns the next scenario, if there is one.
 func (sw *sweep) take() (Scenario, bool) {
 	late := sw.TimeLimit > 0 && time.Since(sw.begun) >= sw.TimeLimit
-	if sw.next == sw.all() || late || sw.err != nil || sw.StopAtFirst && sw.first != nil {
+	if sw.next == sw.Seeds || late || sw.err != nil || sw.StopAtFirst && sw.first != nil {
 		return Scenario{}, false
 	}
-	n := sw.next
-	before := uint64(len(sw.corpus))
+	seed := sw.From + sw.next
 	sw.next++
-	if n < before {
-		return sw.corpus[n].scenario(sw.Scenario), true
-	}
-	return sw.Scenario.with(sw.From + n - before), true
+	return sw.Scenario.with(seed), true
 }
-
-// all returns the total number of seeds, including the corpus.
-func (sw *sweep) all() uint64 { return uint64(len(sw.corpus)) + sw.Seeds }
 
 func (sw *sweep) collect(ctx context.Context, o *runResult) {
 	if ctx.Err() != nil { // the run was interrupted
@@ -136,10 +105,6 @@ func (sw *sweep) collect(ctx context.Context, o *runResult) {
 	if sw.coverage != nil && o.report != nil {
 		maps.Copy(sw.coverage, o.report.Covered)
 	}
-	sw.printLost(o)
-	if sw.err == nil { // do not append after a partial write
-		sw.err = sw.ledger.add(o)
-	}
 	switch {
 	case o.undecided():
 		sw.bar.clear()
@@ -147,7 +112,7 @@ func (sw *sweep) collect(ctx context.Context, o *runResult) {
 	case o.verdict() != sim.VerdictOK:
 		sw.fail(o)
 	}
-	sw.bar.show(sw.totals.line(sw.all(), time.Since(sw.begun), sw.first))
+	sw.bar.show(sw.totals.line(sw.Seeds, time.Since(sw.begun), sw.first))
 }
 
 // fail reports a failing seed and saves its output and decision log.
@@ -204,8 +169,8 @@ func (sw *sweep) conclude(interrupted error) int {
 		names = append(names, sim.MixedProbes()...)
 	}
 	t.probes.write(sw.stdout, append(names, sim.LimitProbes()...))
-	if n := uint64(t.played()); n < sw.all() {
-		fmt.Fprintf(sw.stdout, "ran %d of %d seeds\n", n, sw.all())
+	if n := uint64(t.played()); n < sw.Seeds {
+		fmt.Fprintf(sw.stdout, "ran %d of %d seeds\n", n, sw.Seeds)
 	}
 	verdict, code := sim.VerdictOK, 0
 	lacking := sw.unmetRequirements()
