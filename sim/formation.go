@@ -77,11 +77,9 @@ func newFormation(s *scenario) *formation {
 			return w.draws.between(forFormation, 100+uint64(i), which, lo, hi)
 		}
 		n := &nodeSetup{joins: true, flags: note.NodeFlags{
-			Name:           m.Name,
-			Expect:         setup.Expect,
-			GossipInterval: time.Duration(setup.GossipNanos),
-			FailAfter:      time.Duration(setup.FailAfterNanos),
-			DeadAfter:      time.Duration(setup.DeadAfterNanos),
+			Name:      m.Name,
+			Expect:    setup.Expect,
+			DeadAfter: time.Duration(setup.DeadAfterNanos),
 		}}
 		m.node, m.cond.downUntil = n, pick(0, 0, 600e6)
 		switch {

@@ -85,6 +85,14 @@ func (c *Counts) fault(action fault.Action) {
 	c.Faults[string(action)]++
 }
 
+// datagramFaults applies to gossip packets throughout a run.
+var datagramFaults = engine.DatagramFaults{
+	LossPerMille:      20,
+	DuplicatePerMille: 20,
+	ReorderPerMille:   50,
+	ReorderMaxNanos:   500_000_000,
+}
+
 // newWorld creates a world without machines.
 func newWorld(ctx context.Context, o *Options, p plan.Plan, t *engine.Tracer) *world {
 	w := &world{
@@ -110,6 +118,7 @@ func newWorld(ctx context.Context, o *Options, p plan.Plan, t *engine.Tracer) *w
 		LatencyMaxNanos: p.LatencyMaxNanos,
 		TailPerMille:    int64(p.TailPerMille),
 		TailMaxNanos:    p.TailMaxNanos,
+		Datagrams:       datagramFaults,
 		SyncMinNanos:    p.SyncMinNanos,
 		SyncMaxNanos:    p.SyncMaxNanos,
 	})

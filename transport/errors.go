@@ -8,8 +8,6 @@ import (
 )
 
 var (
-	// ErrNoTCP means that this build does not support sockets.
-	ErrNoTCP = errors.New("TCP is not available under wasip1; use the simulated or in-memory network")
 	// ErrPreamble means that a connection did not begin with a valid preamble.
 	ErrPreamble = errors.New("not a holdfast preamble")
 	// ErrForeign means that two members belong to different clusters.

@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package transport
 
 import (
@@ -14,8 +12,6 @@ type tcpNetwork struct{}
 // TCP returns the operating system's TCP as a [Network]. It sends keep-alive probes every 15
 // seconds, so that a dead peer is detected on an idle connection. It sets TCP_NODELAY, because
 // delayed packets would delay commits. Connections are not encrypted; see [TLS].
-//
-// Under wasip1 there are no sockets, and both methods fail with [ErrNoTCP].
 func TCP() Network { return tcpNetwork{} }
 
 func (tcpNetwork) Listen(addr string) (net.Listener, error) {

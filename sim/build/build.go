@@ -76,7 +76,10 @@ func Guest(ctx context.Context, b Options) error {
 	if err := os.MkdirAll(filepath.Dir(out), 0o755); err != nil {
 		return fmt.Errorf("%w: %w", ErrFailed, err)
 	}
-	edits := b.Edits
+	edits := slices.Concat(network, b.Edits)
+	if b.Package == GuestPackage {
+		edits = append(edits, Sockaddr)
+	}
 	sources := patch.Sources{Dir: b.Dir, Overlay: b.Overlay, Modfile: b.Modfile, Variants: b.Mutants}
 	if !b.PlainScheduler {
 		if b.Package == GuestPackage {

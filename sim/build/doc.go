@@ -1,4 +1,5 @@
-// Package build compiles guests for the simulator: Go programs for GOOS=wasip1, with a patched Go runtime.
+// Package build compiles guests for the simulator: Go programs for GOOS=wasip1, with a patched Go runtime and a
+// net package that uses the simulated network.
 //
 // The patches let the seed decide the order of goroutines, delay and interrupt them, and charge virtual time for work.
 // Most are enabled per process by environment variables such as PrioritiesEnv. The production guest also contains the

@@ -1,8 +1,8 @@
 // Package engine runs WebAssembly programs on simulated machines, deterministically. It is independent of the system
 // under test.
 //
-// A guest is a Go program built with GOOS=wasip1 GOARCH=wasm. It uses package time, package os and random numbers as
-// usual, and package simnet for the network. A [Runtime] compiles guests. A [World] holds machines, the network between
+// A guest is an unmodified Go program, compiled for wasip1 by package build. It uses packages net, os and time and
+// random numbers as usual. A [Runtime] loads guests. A [World] holds machines, the network between
 // them and a queue of events in virtual time. The caller adds machines, starts processes, schedules faults with
 // [World.At], and calls [World.Run]. [Hooks] report what a process does.
 //
@@ -20,7 +20,7 @@
 //
 // The network carries reliable, ordered streams with bounded buffers. See [Condition] for the faults of a link. When a
 // process is killed, peers read the data that it sent and then EOF, or get a reset if it left data unread. A machine
-// without power sends nothing.
+// without power sends nothing. Datagrams can be lost, duplicated and reordered; see [DatagramFaults].
 //
 // A disk (package disk) outlives processes and tracks what has been synced. A kill is a panic in the current host call:
 // memory is lost and files remain as written. A power cut also loses a random part of the unsynced data.

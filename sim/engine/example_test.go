@@ -27,7 +27,7 @@ func (s server) Printed(line []byte) {
 }
 
 // A counter replicated with unmodified hashicorp/raft survives a crash of its leader. The guest is
-// testdata/guest/counter.go, built with GOOS=wasip1 GOARCH=wasm go build.
+// testdata/guest/counter.go, built with build.Guest.
 func Example() {
 	ctx := context.Background()
 	guest := engine.TestGuest       // the contents of the .wasm file, as from os.ReadFile

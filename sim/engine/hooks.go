@@ -21,7 +21,7 @@ type Hooks interface {
 	// Mutant is called when the guest executes the site of an injected bug, and returns whether to activate the bug.
 	// differs is set if that would change the guest's behavior. Like Covered, it does not count as a host call.
 	Mutant(name string, differs bool) bool
-	// LookupHost resolves a name for the host function sim.lookup_host.
+	// LookupHost resolves a host name other than localhost and the names of the machines.
 	LookupHost(name string) (ips []string)
 	// Listening is called when the process opens or closes a listener.
 	Listening(port int, open bool)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
 	wasi "github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
@@ -32,6 +33,8 @@ func (e *Runtime) exportHostCalls(ctx context.Context) error {
 		{name: "net_connected", args: 1, results: 1, call: netConnected},
 		{name: "net_addr", args: 4, results: 1, call: netAddr},
 		{name: "net_send", args: 3, results: 1, call: netSend},
+		{name: "net_bind", args: 2, results: 1, call: netBind},
+		{name: "net_send_to", args: 5, results: 1, call: netSendTo},
 		{name: "net_recv", args: 3, results: 1, call: netRecv},
 		{name: "net_close", args: 1, results: 1, call: netClose},
 		{name: "net_shutdown", args: 1, results: 1, call: netShutdown},
@@ -91,6 +94,10 @@ func netListen(p *Process, mem api.Memory, a []uint64) int32 {
 
 func netDial(p *Process, mem api.Memory, a []uint64) int32 {
 	return p.open(opDial, mem, a, p.m.w.net.dial)
+}
+
+func netBind(p *Process, mem api.Memory, a []uint64) int32 {
+	return p.open(opBind, mem, a, p.m.w.net.bind)
 }
 
 // open creates a socket for the address in guest memory and returns its ID.
@@ -154,19 +161,26 @@ func netAddr(p *Process, mem api.Memory, a []uint64) int32 {
 }
 
 func netSend(p *Process, mem api.Memory, a []uint64) int32 {
-	rc, b := onStream(p, mem, a, (*socket).send)
+	rc, b := transfer(p, mem, a, (*socket).send)
 	p.step(opSend, a[0], uint64(rc), 0, b)
 	return rc
 }
 
+func netSendTo(p *Process, mem api.Memory, a []uint64) int32 {
+	addr, _ := mem.Read(uint32(a[3]), uint32(a[4])) // sendTo rejects an empty address
+	rc, b := transfer(p, mem, a, func(s *socket, b []byte, at int64) int32 { return s.sendTo(b, string(addr), at) })
+	p.step(opSendTo, a[0], uint64(rc), xxhash.Sum64(addr), b)
+	return rc
+}
+
 func netRecv(p *Process, mem api.Memory, a []uint64) int32 {
-	rc, b := onStream(p, mem, a, (*socket).recv)
+	rc, b := transfer(p, mem, a, (*socket).recv)
 	p.step(opRecv, a[0], uint64(rc), 0, b[:max(rc, 0)])
 	return rc
 }
 
-// onStream transfers bytes between guest memory and a connected socket.
-func onStream(p *Process, mem api.Memory, a []uint64, move func(*socket, []byte, int64) int32) (int32, []byte) {
+// transfer moves bytes between guest memory and a socket.
+func transfer(p *Process, mem api.Memory, a []uint64, move func(*socket, []byte, int64) int32) (int32, []byte) {
 	s := p.sockets.get(int32(a[0]))
 	b, ok := mem.Read(uint32(a[1]), uint32(a[2]))
 	switch {
@@ -247,7 +261,7 @@ func (e *Runtime) covered(_ context.Context, mod api.Module, stack []uint64) {
 // lookupHost writes the addresses of a name to a buffer, separated by spaces.
 func lookupHost(p *Process, mem api.Memory, a []uint64) int32 {
 	name, _ := mem.Read(uint32(a[0]), uint32(a[1]))
-	text := strings.Join(p.hooks.LookupHost(string(name)), " ")
+	text := strings.Join(p.resolve(string(name)), " ")
 	if len(text) > int(uint32(a[3])) || !mem.WriteString(uint32(a[2]), text) {
 		return -errInvalid
 	}

@@ -13,10 +13,11 @@ type Network struct {
 
 type linkState struct {
 	condition Condition
-	base      int64  // latency without jitter
-	distance  int64  // see SetDistance
-	drawn     uint64 // number of latency samples drawn so far
-	chances   uint64 // number of fault samples drawn so far
+	base      int64      // latency without jitter
+	distance  int64      // see SetDistance
+	drawn     uint64     // number of latency samples drawn so far
+	chances   uint64     // number of fault samples drawn so far
+	held      []datagram // waiting for a clog to clear
 }
 
 // grow adds the links of a new machine.

@@ -3,7 +3,7 @@ package engine
 import "strings"
 
 // Condition describes the faults on one direction of a link. The zero value is a healthy link. Faults can be combined
-// freely.
+// freely. They also apply to datagrams, except that datagrams are never retransmitted and have no connection to reset.
 type Condition struct {
 	// Cut drops all segments. When the link is restored, surviving senders retransmit after a delay. Dropped resets,
 	// and data lost before a reset, are not retransmitted; the peer then stays half-open until its next keep-alive or
@@ -59,6 +59,7 @@ func (c *Condition) slowed(nanos int64, draw uint64) int64 {
 // flight; other changes do not.
 func (n *Network) SetCondition(from, to int, c Condition) {
 	n.links[from][to].condition = c
+	n.releaseDatagrams(&n.links[from][to])
 	for _, s := range n.conns {
 		if s.peer.m.Index == from && s.m.Index == to {
 			n.release(s)

@@ -33,6 +33,15 @@ func (n *Network) dial(p *Process, addr string) (*socket, int32) {
 
 // listen opens a listener. Port 0 selects an ephemeral port.
 func (n *Network) listen(p *Process, addr string) (*socket, int32) {
+	l, errno := n.openPort(p, addr, listening)
+	if errno == 0 {
+		p.hooks.Listening(l.port, true)
+	}
+	return l, errno
+}
+
+// openPort opens a listening or bound socket at a local address.
+func (n *Network) openPort(p *Process, addr string, state socketState) (*socket, int32) {
 	ip, port, ok := splitAddr(addr)
 	if !ok {
 		return nil, errInvalid
@@ -43,25 +52,24 @@ func (n *Network) listen(p *Process, addr string) (*socket, int32) {
 	if port == 0 {
 		port = p.sockets.ephemeral()
 	}
-	if p.sockets.listener(port) != nil {
+	if p.sockets.atPort(port, state) != nil {
 		return nil, errAddrInUse
 	}
-	l := &socket{state: listening, port: port}
+	l := &socket{state: state, port: port}
 	if !p.sockets.add(p, l) {
 		return nil, errTooManyFiles
 	}
 	p.sockets.listeners = append(p.sockets.listeners, l)
-	p.hooks.Listening(port, true)
 	return l, 0
 }
 
-// name returns the local or remote address of the socket.
+// name returns the local or remote address of the socket. For a datagram socket, that is the last sender.
 func (s *socket) name(remote bool) string {
 	if !remote {
 		return net.JoinHostPort(s.m.IP, strconv.Itoa(s.port))
 	}
 	if s.peer == nil {
-		return ""
+		return s.lastSender
 	}
 	return net.JoinHostPort(s.peer.m.IP, strconv.Itoa(s.remotePort))
 }
@@ -77,17 +85,30 @@ func splitAddr(addr string) (ip string, port int, ok bool) {
 
 func anyAddr(ip string) bool { return ip == "" || ip == "0.0.0.0" || ip == "::" }
 
-// machineAt returns the machine with the given address or name. Loopback and wildcard addresses resolve to self.
+// machineAt returns the machine with the given address. Loopback and wildcard addresses resolve to self.
 func (w *World) machineAt(ip string, self *Machine) *Machine {
-	if ip == "127.0.0.1" || ip == "::1" || ip == "localhost" || anyAddr(ip) {
+	if ip == "127.0.0.1" || ip == "::1" || anyAddr(ip) {
 		return self
 	}
 	for _, m := range w.machines {
-		if m.IP == ip || m.Name == ip {
+		if m.IP == ip {
 			return m
 		}
 	}
 	return nil
+}
+
+// resolve returns the addresses of a host name.
+func (p *Process) resolve(name string) []string {
+	if name == "localhost" {
+		return []string{"127.0.0.1"}
+	}
+	for _, m := range p.m.w.machines {
+		if m.Name == name {
+			return []string{m.IP}
+		}
+	}
+	return p.hooks.LookupHost(name)
 }
 
 // Listens reports whether the running process has a listener on the port.

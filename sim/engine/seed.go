@@ -22,6 +22,8 @@ const (
 	forTail        = "tail"
 	forHeavyTail   = "heavy-tail"
 	forLoss        = "loss"
+	forDuplicate   = "duplicate"
+	forReorder     = "reorder"
 	forFlaky       = "flaky"
 	forResend      = "resend"
 	forKeepAlive   = "keep-alive"

@@ -10,6 +10,7 @@ const (
 	errConnReset    = 15
 	errInvalid      = 28
 	errTooManyFiles = 33
+	errMessageSize  = 35
 	errPipe         = 64
 	errTimedOut     = 73
 )
@@ -36,13 +37,14 @@ type socketState uint8
 
 const (
 	listening socketState = iota + 1
+	bound                 // a datagram socket
 	connecting
 	established
 	dead // closed, reset or refused; see socket.errno
 )
 
-// socket is a listener or a connection endpoint. An endpoint outlives its process while the peer can still send to it;
-// p is then nil, and the endpoint responds with resets.
+// socket is a listener, a datagram socket or a connection endpoint. An endpoint outlives its process while the peer can
+// still send to it; p is then nil, and the endpoint responds with resets.
 type socket struct {
 	id     int32
 	m      *Machine
@@ -53,6 +55,10 @@ type socket struct {
 
 	// Fields of a listener.
 	waiting []*socket // established but not yet accepted, in the order of arrival
+
+	// Fields of a datagram socket.
+	datagrams  []datagram // received but not yet read
+	lastSender string     // source of the last datagram that was read
 
 	// Fields of a connection endpoint.
 	peer       *socket
@@ -81,7 +87,7 @@ type sockets struct {
 	byID      []*socket // nil for closed sockets
 	open      int
 	nextPort  int
-	listeners []*socket // in the order in which they were opened
+	listeners []*socket // including datagram sockets, in the order in which they were opened
 }
 
 func (t *sockets) init() {
@@ -108,16 +114,19 @@ func (t *sockets) add(p *Process, s *socket) bool {
 	return true
 }
 
-func (t *sockets) listener(port int) *socket {
+func (t *sockets) listener(port int) *socket { return t.atPort(port, listening) }
+
+// atPort returns the listening or bound socket at a port, or nil.
+func (t *sockets) atPort(port int, state socketState) *socket {
 	for _, l := range t.listeners {
-		if l.port == port {
+		if l.port == port && l.state == state {
 			return l
 		}
 	}
 	return nil
 }
 
-// ephemeral returns a port without a listener. Connections do not occupy ports, because their ends
+// ephemeral returns a free port. Connections do not occupy ports, because their ends
 // refer to each other directly.
 func (t *sockets) ephemeral() int {
 	for {
@@ -126,7 +135,7 @@ func (t *sockets) ephemeral() int {
 		if t.nextPort > 65535 {
 			t.nextPort = firstEphemeral
 		}
-		if t.listener(port) == nil {
+		if t.listener(port) == nil && t.atPort(port, bound) == nil {
 			return port
 		}
 	}
@@ -178,7 +187,7 @@ func (t *sockets) forget() {
 }
 
 // known reports whether the process holds the socket's ID, which is false for a connection not yet accepted.
-func (s *socket) known() bool { return s.state == listening || s.accepted }
+func (s *socket) known() bool { return s.state == listening || s.state == bound || s.accepted }
 
 // abort closes the socket with a reset.
 func (s *socket) abort() {
@@ -292,6 +301,8 @@ func (s *socket) send(b []byte, at int64) int32 {
 // recv reads buffered data into b. It returns 0 at EOF.
 func (s *socket) recv(b []byte, at int64) int32 {
 	switch {
+	case s.state == bound:
+		return s.recvDatagram(b)
 	case s.state == dead && s.errno != 0:
 		return -s.errno
 	case s.state != established:

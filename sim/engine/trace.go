@@ -36,6 +36,8 @@ const (
 	opRecv
 	opClose
 	opShutdown
+	opBind
+	opSendTo
 	opSyncTime
 	opDisk // first disk opcode; each disk operation is opDisk + disk.Op
 )
@@ -62,6 +64,8 @@ var opNames = map[opcode]string{ // never iterated
 	opRecv:          "net_recv",
 	opClose:         "net_close",
 	opShutdown:      "net_shutdown",
+	opBind:          "net_bind",
+	opSendTo:        "net_send_to",
 	opSyncTime:      "sync_micros",
 }
 

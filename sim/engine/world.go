@@ -16,6 +16,8 @@ type Config struct {
 	LatencyMinNanos, LatencyMaxNanos int64
 	// TailPerMille of every 1,000 segments get an additional delay of up to TailMaxNanos.
 	TailPerMille, TailMaxNanos int64
+	// Datagrams sets the rates at which datagrams are lost, duplicated and reordered.
+	Datagrams DatagramFaults
 	// The duration of each fsync is drawn from this range.
 	SyncMinNanos, SyncMaxNanos int64
 	// Tracer receives all steps. If nil, steps are only hashed.

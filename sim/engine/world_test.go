@@ -9,11 +9,12 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"testing"
 	"time"
+
+	"holdfast/sim/build"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -32,12 +33,10 @@ func TestMain(m *testing.M) {
 		log.Fatal(err)
 	}
 	TestCacheDir = filepath.Join(dir, "cache")
-	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", filepath.Join(dir, "guest.wasm"),
-		"./testdata/guest")
-	cmd.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
-	cmd.Stderr = os.Stderr
-	if err = cmd.Run(); err == nil {
-		TestGuest, err = os.ReadFile(filepath.Join(dir, "guest.wasm"))
+	path := filepath.Join(dir, "guest.wasm")
+	err = build.Guest(context.Background(), build.Options{Package: "./testdata/guest", Out: path})
+	if err == nil {
+		TestGuest, err = os.ReadFile(path)
 	}
 	if err != nil {
 		log.Fatal(errors.Join(err, os.RemoveAll(dir)))
@@ -127,6 +126,9 @@ func TestGuestProgramsExitSuccessfully(t *testing.T) {
 		"a peer that never reads":   {{"accept-only", ":7"}, {"silence", "10.0.0.1:7"}},
 		"no listener":               {{"echo", ":7"}, {"refused", "10.0.0.1:8"}},
 		"deadlines and closing":     {{"echo", "10.0.0.1:7"}, {"deadline", "10.0.0.1:7"}},
+		"package net/http":          {{"http-server", ":80"}, {"http-client", "m1"}},
+		"datagrams":                 {{"udp-echo", ":7"}, {"udp-ping", "m1:7"}},
+		"socket descriptors":        {{"echo", ":7"}, {"raw-write", "m1:7"}},
 		"package os":                {{"echo", ":7"}, {"files"}},
 		"timers":                    {{"echo", ":7"}, {"sleepers"}},
 		"source address":            {{"peer", ":80"}, {"source", "10.0.0.1:80", "10.0.0.2"}},

@@ -7,9 +7,9 @@ import (
 	"os"
 
 	"holdfast/sim/client"
-	"holdfast/sim/engine/simnet"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
+	"holdfast/transport"
 )
 
 func main() {
@@ -35,13 +35,13 @@ func run(args []string) error {
 		if err != nil {
 			return err
 		}
-		return client.Run(simnet.Host(), cfg, note.Writer(note.History))
+		return client.Run(transport.TCP(), cfg, note.Writer(note.History))
 	case "operator":
 		task, err := operator.ParseArgs(args[1:])
 		if err != nil {
 			return err
 		}
-		return operator.Run(simnet.Host(), task, func(did operator.Report) { note.Send(note.Operator, did.String()) })
+		return operator.Run(transport.TCP(), task, func(did operator.Report) { note.Send(note.Operator, did.String()) })
 	}
 	return fmt.Errorf("guest: unknown role %q; expected member, node, recover, client, or operator", args[0])
 }

@@ -20,7 +20,6 @@ import (
 	"holdfast/node"
 	"holdfast/node/backup"
 	"holdfast/node/logs"
-	"holdfast/sim/engine/simnet"
 	"holdfast/sim/internal/note"
 	"holdfast/transport"
 
@@ -33,7 +32,7 @@ func member(args []string) error {
 	if len(args) != 4 && !existing {
 		return fmt.Errorf("guest: member: invalid arguments %q; expected NAME IP INITIAL-CLUSTER KNOBS [existing]", args)
 	}
-	run, err := configure(args[0], args[1], args[3], simnet.Host())
+	run, err := configure(args[0], args[1], args[3], transport.TCP())
 	if err != nil {
 		return fmt.Errorf("guest: member: %w", err)
 	}
@@ -126,7 +125,7 @@ func scrape(ctx context.Context, n *node.Node) {
 
 // onSignal returns a context that is canceled by the first connection to port.
 func onSignal(ip string, port int) (context.Context, error) {
-	signals, err := simnet.Host().Listen(fmt.Sprintf("%s:%d", ip, port))
+	signals, err := net.Listen("tcp", fmt.Sprintf("%s:%d", ip, port))
 	if err != nil {
 		return nil, err
 	}

@@ -3,17 +3,13 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"time"
-	"unsafe"
 
 	"holdfast/httpd/daemon"
 	"holdfast/node"
-	"holdfast/sim/engine/simnet"
+	"holdfast/node/gossip"
 	"holdfast/sim/internal/note"
 	"holdfast/transport"
 )
@@ -27,20 +23,22 @@ func gossipNode(args []string) error {
 	if err != nil {
 		return fmt.Errorf("guest: node: %w", err)
 	}
-	cfg, err := configure(flags.Name, flags.IP, args[1], resolvingNetwork{simnet.Host()})
+	cfg, err := configure(flags.Name, flags.IP, args[1], transport.TCP())
 	if err != nil {
 		return fmt.Errorf("guest: node: %w", err)
 	}
 	cfg.Mode = node.ModeServer
 	cfg.PeerURLs = []string{"http://" + flags.Advertise + ":2380"}
-	cfg.LookupHost = lookupHost
+	cfg.LookupHost = net.DefaultResolver.LookupHost
 	cfg.DeadServerAfter = flags.DeadAfter
 	cfg.Bootstrap = flags.Bootstrap
 	cfg.BootstrapExpect = flags.Expect
 	cfg.Join = flags.Join
 	cfg.RetryJoin = flags.RetryJoin
 	cfg.StartGossip = func(c node.GossipConfig) (node.Gossip, error) {
-		return startGossip(c, flags.GossipInterval, flags.FailAfter), nil
+		noteServerIdentity(c.Self)
+		g, err := gossip.Start(c, gossip.Options{Listen: cfg.ListenPeer})
+		return observedGossip{Gossip: g}, err
 	}
 	var run daemon.Config
 	run.OpsPorts = func() ([]net.Listener, error) {
@@ -60,6 +58,21 @@ func gossipNode(args []string) error {
 	return serve(flags.IP, *cfg, run)
 }
 
+// observedGossip reports the identity that a server advertises to the simulator.
+type observedGossip struct{ node.Gossip }
+
+// Update implements node.Gossip.
+func (g observedGossip) Update(self node.Info) {
+	noteServerIdentity(self)
+	g.Gossip.Update(self)
+}
+
+func noteServerIdentity(self node.Info) {
+	if self.Role == node.RoleServer {
+		noteIdentity(self.Cluster, self.Member)
+	}
+}
+
 func noteIdentity(cluster, member uint64) {
 	if cluster != 0 {
 		note.Send(note.Identity, fmt.Sprintf("%x %x", cluster, member))
@@ -72,48 +85,4 @@ func noteServers(a node.Upstream) {
 		time.Sleep(200 * time.Millisecond)
 	}
 	note.Send(note.Connected, "")
-}
-
-//go:wasmimport sim lookup_host
-func hostLookup(name string, p unsafe.Pointer, n int32) int32
-
-// lookupHost queries the simulator's DNS.
-func lookupHost(_ context.Context, host string) ([]string, error) {
-	if net.ParseIP(host) != nil {
-		return []string{host}, nil
-	}
-	var b [256]byte
-	n := hostLookup(host, unsafe.Pointer(&b[0]), int32(len(b)))
-	if n <= 0 {
-		return nil, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
-	}
-	return strings.Fields(string(b[:n])), nil
-}
-
-// eachAddress resolves "host:port" and calls try with each address until a call succeeds.
-func eachAddress(ctx context.Context, addr string, try func(addr string) error) error {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return err
-	}
-	ips, errs := lookupHost(ctx, host)
-	for _, ip := range ips {
-		if err = try(net.JoinHostPort(ip, port)); err == nil {
-			return nil
-		}
-		errs = errors.Join(errs, err)
-	}
-	return errs
-}
-
-// resolvingNetwork wraps a network so that Dial resolves host names.
-type resolvingNetwork struct{ transport.Network }
-
-// Dial implements transport.Network.
-func (r resolvingNetwork) Dial(ctx context.Context, addr string) (c net.Conn, err error) {
-	err = eachAddress(ctx, addr, func(addr string) (err error) {
-		c, err = r.Network.Dial(ctx, addr)
-		return err
-	})
-	return c, err
 }

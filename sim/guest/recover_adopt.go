@@ -11,6 +11,7 @@ import (
 	"holdfast/jepsen"
 	"holdfast/node"
 	"holdfast/node/bootstrap"
+	"holdfast/node/gossip"
 
 	"github.com/valyala/fasthttp"
 )
@@ -27,7 +28,8 @@ func (d *drill) startServer(name, ip string, adjust func(*node.Config)) *server 
 	return d.start(name, ip, func(cfg *node.Config) {
 		cfg.Mode, cfg.QuotaBytes = node.ModeServer, 0
 		cfg.StartGossip = func(c node.GossipConfig) (node.Gossip, error) {
-			return startGossip(c, time.Second/2, drillTimeout), nil
+			// The private network has no UDP. With this option, packets travel over peer connections.
+			return gossip.Start(c, gossip.Options{RequireTLS: true})
 		}
 		if adjust != nil {
 			adjust(cfg)

@@ -38,10 +38,6 @@ type Formation struct {
 	AdvertiseNames bool `json:"advertise_names,omitempty"`
 	// PreferAgents makes clients send most requests through client agents.
 	PreferAgents bool `json:"prefer_agents,omitempty"`
-	// GossipNanos is the gossip interval. FailAfterNanos is the time after which an unresponsive node is reported as
-	// failed.
-	GossipNanos    int64 `json:"gossip"`
-	FailAfterNanos int64 `json:"fail_after"`
 	// DeadAfterNanos is the time after which the leader removes an unreachable server. Zero means never.
 	DeadAfterNanos int64 `json:"dead_after,omitempty"`
 }
@@ -59,8 +55,6 @@ func (p *Plan) drawFormation(s seed, mode string) {
 		JoinByName:     chance(r, 50),
 		AdvertiseNames: chance(r, 25),
 		PreferAgents:   chance(r, 50),
-		GossipNanos:    int64(uniform(r, 300*time.Millisecond, 700*time.Millisecond)),
-		FailAfterNanos: int64(uniform(r, 3*time.Second, 6*time.Second)),
 	}
 	switch mode {
 	case FormExpect, FormShortfall, FormJoin:
@@ -90,8 +84,6 @@ func (p *Plan) formationBounds() []bound {
 		{name: "formation.servers", is: int64(f.Servers), lo: MinNodes, hi: int64(p.Nodes)},
 		{name: "formation.agents", is: int64(f.Agents), hi: int64(p.Nodes - f.Servers)},
 		{name: "formation.expect", is: int64(f.Expect), hi: int64(f.Servers)},
-		{name: "formation.gossip", is: f.GossipNanos, lo: minPlanTick, hi: maxPlanTick},
-		{name: "formation.fail_after", is: f.FailAfterNanos, lo: f.GossipNanos, hi: maxPlanTick},
 		{name: "formation.dead_after", is: f.DeadAfterNanos, hi: maxPlanTick},
 	}
 	if !p.Forms() {
@@ -114,7 +106,6 @@ func (p *Plan) checkFormation() error {
 
 // String describes the formation in one line.
 func (f *Formation) String() string {
-	return fmt.Sprintf("formation=%s servers=%d expect=%d agents=%d join-by-name=%t advertise-names=%t gossip=%v fail-after=%v dead-after=%v",
-		f.Mode, f.Servers, f.Expect, f.Agents, f.JoinByName, f.AdvertiseNames, time.Duration(f.GossipNanos),
-		time.Duration(f.FailAfterNanos), time.Duration(f.DeadAfterNanos))
+	return fmt.Sprintf("formation=%s servers=%d expect=%d agents=%d join-by-name=%t advertise-names=%t dead-after=%v",
+		f.Mode, f.Servers, f.Expect, f.Agents, f.JoinByName, f.AdvertiseNames, time.Duration(f.DeadAfterNanos))
 }

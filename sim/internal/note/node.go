@@ -23,9 +23,6 @@ type NodeFlags struct {
 	Expect    int      `json:"expect,omitempty"`
 	Join      []string `json:"join,omitempty"`
 	RetryJoin []string `json:"retry_join,omitempty"`
-	// GossipInterval is the time between gossip rounds. A node is considered failed after FailAfter without updates.
-	GossipInterval time.Duration `json:"gossip_interval"`
-	FailAfter      time.Duration `json:"fail_after"`
 	// DeadAfter is the value of --dead-server-after. Zero disables the removal of unreachable servers.
 	DeadAfter time.Duration `json:"dead_after,omitempty"`
 }

@@ -17,8 +17,8 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/archive"
 	"holdfast/sim/client"
-	"holdfast/sim/engine/simnet"
 	"holdfast/sim/internal/note"
+	"holdfast/transport"
 
 	"github.com/valyala/fasthttp"
 )
@@ -29,7 +29,7 @@ func clients(args []string) error {
 	if err != nil {
 		return err
 	}
-	return client.Run(simnet.Host(), cfg, note.Writer(note.History))
+	return client.Run(transport.TCP(), cfg, note.Writer(note.History))
 }
 
 // toyMember is a store for testing verdicts. The first member keeps all data in one file, and the others forward
@@ -68,7 +68,7 @@ func member(args []string) error {
 	m.http.Dial = func(addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 		defer cancel()
-		return simnet.Host().Dial(ctx, addr)
+		return transport.TCP().Dial(ctx, addr)
 	}
 	first, _, _ := strings.Cut(args[2], ",")
 	firstName, url, _ := strings.Cut(first, "=")
@@ -92,7 +92,7 @@ func member(args []string) error {
 		})
 	}
 	if mode == "stoppable" {
-		signals, err := simnet.Host().Listen(fmt.Sprintf("%s:%d", ip, note.SignalPort))
+		signals, err := transport.TCP().Listen(fmt.Sprintf("%s:%d", ip, note.SignalPort))
 		if err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func member(args []string) error {
 			}
 		}()
 	}
-	l, err := simnet.Host().Listen(ip + ":2379")
+	l, err := transport.TCP().Listen(ip + ":2379")
 	if err != nil {
 		return err
 	}

@@ -3,16 +3,12 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"sync/atomic"
 	"time"
-
-	"holdfast/sim/engine/simnet"
 
 	"github.com/hashicorp/raft"
 )
@@ -20,7 +16,7 @@ import (
 // counter is one server of a replicated counter on hashicorp/raft. Each new leader adds 5 and prints the value before
 // and after. Arguments: its own address, followed by the addresses of all servers.
 func counter(args []string) error {
-	listener, err := simnet.Host().Listen(args[0])
+	transport, err := raft.NewTCPTransport(args[0], nil, 2, time.Second, os.Stderr)
 	if err != nil {
 		return err
 	}
@@ -28,7 +24,6 @@ func counter(args []string) error {
 	store := raft.NewInmemStore()
 	fsm := &counterFSM{}
 	config.LocalID, config.LogOutput = raft.ServerID(args[0]), io.Discard
-	transport := raft.NewNetworkTransport(streamLayer{listener}, 2, time.Second, os.Stderr)
 	r, err := raft.NewRaft(config, fsm, store, store, raft.NewDiscardSnapshotStore(), transport)
 	if err != nil {
 		return err
@@ -57,12 +52,3 @@ type counterFSM struct{ value atomic.Int64 }
 func (f *counterFSM) Apply(entry *raft.Log) any           { return f.value.Add(int64(entry.Data[0])) }
 func (f *counterFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, errors.ErrUnsupported }
 func (f *counterFSM) Restore(io.ReadCloser) error         { return errors.ErrUnsupported }
-
-// streamLayer connects raft to the simulated network.
-type streamLayer struct{ net.Listener }
-
-func (streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	return simnet.Host().Dial(ctx, string(addr))
-}

@@ -17,8 +17,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-
-	"holdfast/sim/engine/simnet"
 )
 
 func main() {
@@ -39,6 +37,11 @@ func main() {
 		"flood":       flood,
 		"recovered":   recovered,
 		"counter":     counter,
+		"http-server": httpServer,
+		"http-client": httpClient,
+		"udp-echo":    udpEcho,
+		"udp-ping":    udpPing,
+		"raw-write":   rawWrite,
 	}
 	if err := parts[os.Args[1]](os.Args[2:]); err != nil {
 		fmt.Println("FAILED", os.Args[1], err)
@@ -48,7 +51,7 @@ func main() {
 
 // echo runs an echo server. Arguments: address.
 func echo(args []string) error {
-	l, err := simnet.Host().Listen(args[0])
+	l, err := net.Listen("tcp", args[0])
 	if err != nil {
 		return err
 	}
@@ -88,7 +91,7 @@ func ping(args []string) error {
 func pingOnce(addr string, until time.Time, rounds *int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 	defer cancel()
-	c, err := simnet.Host().Dial(ctx, addr)
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return err
 	}
@@ -116,7 +119,7 @@ func pingOnce(addr string, until time.Time, rounds *int) error {
 
 // bulk sends more data through an echo server than fits in the receive window. Arguments: address.
 func bulk(args []string) error {
-	c, err := simnet.Host().Dial(context.Background(), args[0])
+	c, err := net.Dial("tcp", args[0])
 	if err != nil {
 		return err
 	}
@@ -145,7 +148,7 @@ func bulk(args []string) error {
 // silence writes to a peer that never reads. The write must block on a full window and then time out. Arguments:
 // address.
 func silence(args []string) error {
-	c, err := simnet.Host().Dial(context.Background(), args[0])
+	c, err := net.Dial("tcp", args[0])
 	if err != nil {
 		return err
 	}
@@ -162,7 +165,7 @@ func silence(args []string) error {
 
 // acceptOnly accepts connections and never reads from them. Arguments: address.
 func acceptOnly(args []string) error {
-	l, err := simnet.Host().Listen(args[0])
+	l, err := net.Listen("tcp", args[0])
 	if err != nil {
 		return err
 	}
@@ -179,14 +182,14 @@ func acceptOnly(args []string) error {
 // refused dials an address without a listener. Arguments: address.
 func refused(args []string) error {
 	start := time.Now()
-	_, err := simnet.Host().Dial(context.Background(), args[0])
+	_, err := net.Dial("tcp", args[0])
 	if !errors.Is(err, syscall.ECONNREFUSED) {
 		return fmt.Errorf("got %v", err)
 	}
 	if time.Since(start) > time.Second {
 		return errors.New("took long")
 	}
-	_, err = simnet.Host().Dial(context.Background(), "192.0.2.1:80")
+	_, err = net.Dial("tcp", "192.0.2.1:80")
 	if err == nil {
 		return errors.New("dialled a host that does not exist")
 	}
@@ -195,7 +198,7 @@ func refused(args []string) error {
 
 // deadline checks that deadlines and Close interrupt blocked calls. Arguments: address of an echo server.
 func deadline(args []string) error {
-	c, err := simnet.Host().Dial(context.Background(), args[0])
+	c, err := net.Dial("tcp", args[0])
 	if err != nil {
 		return err
 	}
@@ -232,11 +235,11 @@ func deadline(args []string) error {
 }
 
 func closedListener() error {
-	l, err := simnet.Host().Listen(":0")
+	l, err := net.Listen("tcp", ":0")
 	if err != nil {
 		return err
 	}
-	if _, err := simnet.Host().Listen(l.Addr().String()); !errors.Is(err, syscall.EADDRINUSE) {
+	if _, err := net.Listen("tcp", l.Addr().String()); !errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("listened twice: %v", err)
 	}
 	go func() {
@@ -290,7 +293,7 @@ func sleepers([]string) error {
 func flood(args []string) error {
 	for range 5000 {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		_, err := simnet.Host().Dial(ctx, args[0])
+		_, err := new(net.Dialer).DialContext(ctx, "tcp", args[0])
 		cancel()
 		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ECONNREFUSED) {
 			return nil
@@ -316,7 +319,7 @@ func recovered([]string) error {
 
 // peer sends each client its IP address. Arguments: address.
 func peer(args []string) error {
-	l, err := simnet.Host().Listen(args[0])
+	l, err := net.Listen("tcp", args[0])
 	for err == nil {
 		var c net.Conn
 		if c, err = l.Accept(); err == nil {
@@ -329,7 +332,7 @@ func peer(args []string) error {
 
 // source checks the address that a peer sees. Arguments: address, expected IP address.
 func source(args []string) error {
-	c, err := simnet.Host().Dial(context.Background(), args[0])
+	c, err := net.Dial("tcp", args[0])
 	if err != nil {
 		return err
 	}

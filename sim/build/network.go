@@ -1,0 +1,74 @@
+package build
+
+import (
+	_ "embed" // for the files in _net
+
+	"holdfast/sim/patch"
+)
+
+// The files in _net become part of the standard net package. The underscore hides them from the go command.
+var (
+	//go:embed _net/host.go
+	netHost string
+	//go:embed _net/socket.go
+	netSocket string
+	//go:embed _net/datagram.go
+	netDatagram string
+	//go:embed _net/waiter.go
+	netWaiter string
+)
+
+// network connects package net to the simulated network. On wasip1, the standard library implements sockets with an
+// in-process fake. The edits replace that fake and the resolver, and leave the layers above them as they are.
+var network = []patch.Edit{
+	stdFile("net/net_fake.go", netSocket),
+	stdFile("net/sim_host.go", netHost),
+	stdFile("net/sim_datagram.go", netDatagram),
+	stdFile("net/sim_waiter.go", netWaiter),
+
+	stdPrologue("net/lookup_unix.go", "host string) (addrs []string, err error)", "return simLookupHost(host)"),
+	stdPrologue("net/lookup_unix.go", "host string) (addrs []IPAddr, err error)", "return simLookupIP(host)"),
+
+	// The engine always sends keep-alives and never coalesces segments, so these options have no effect.
+	stdPrologue("net/sockopt_fake.go", "setKeepAlive(fd *netFD, keepalive bool) error", "return nil"),
+	stdPrologue("net/tcpsockopt_stub.go", "setNoDelay(fd *netFD, noDelay bool) error", "return nil"),
+	stdPrologue("net/tcpsockopt_stub.go", "setKeepAliveIdle(fd *netFD, d time.Duration) error", "return nil"),
+	stdPrologue("net/tcpsockopt_stub.go", "setKeepAliveInterval(fd *netFD, d time.Duration) error", "return nil"),
+	stdPrologue("net/tcpsockopt_stub.go", "setKeepAliveCount(fd *netFD, n int) error", "return nil"),
+
+	// A syscall.RawConn exposes a descriptor that works with syscall.Read and syscall.Write.
+	{Module: patch.GOROOT, File: "net/rawconn.go", Old: "pfd.RawControl(", New: "rawControl("},
+	{Module: patch.GOROOT, File: "net/rawconn.go", Old: "pfd.RawRead(", New: "rawRead("},
+	{Module: patch.GOROOT, File: "net/rawconn.go", Old: "pfd.RawWrite(", New: "rawWrite("},
+	stdPrologue("syscall/fs_wasip1.go", "func Read(fd int, b []byte) (int, error)",
+		"if fd > SocketBase { return SocketRead(int32(fd-SocketBase), b) }"),
+	stdPrologue("syscall/fs_wasip1.go", "func Write(fd int, b []byte) (int, error)",
+		"if fd > SocketBase { return SocketWrite(int32(fd-SocketBase), b) }"),
+	stdFile("syscall/sim_socket.go", `package syscall
+
+// SocketBase is added to the ID of a simulated socket to form its descriptor.
+const SocketBase = 1 << 30
+
+// Package net sets these functions, so that a program without it needs only WASI.
+var SocketRead, SocketWrite func(id int32, b []byte) (int, error)
+`),
+}
+
+// Sockaddr makes go-sockaddr, and hence memberlist, compile for wasip1. Add it to [Options.Edits] for a guest that
+// imports either. The production guest always includes it.
+var Sockaddr = patch.Edit{
+	Module: "github.com/hashicorp/go-sockaddr",
+	File:   "route_info_default.go",
+	Old:    "//go:build nacl || plan9 || js\n",
+	New:    "//go:build wasip1\n",
+}
+
+// stdFile adds a file to the standard library, or replaces one.
+func stdFile(file, source string) patch.Edit {
+	return patch.Edit{Module: patch.GOROOT, File: file, New: source, Creates: true}
+}
+
+// stdPrologue inserts a statement at the start of a standard library function, given the end of its signature.
+func stdPrologue(file, signature, statement string) patch.Edit {
+	return patch.Edit{Module: patch.GOROOT, File: file, Old: signature + " {", New: signature + " { " + statement}
+}
