@@ -66,7 +66,8 @@ type Env struct {
 	// Unread, if set, makes some clients occasionally misbehave (see Behavior) or pipeline requests, and takes over
 	// the connections that they never read. It also makes some clients use long timeouts and stay with one member.
 	Unread *UnreadConns
-	// PatientUntil is the time, on the Now clock, until which the final reads wait for members that may still be starting.
+	// PatientUntil is the time, on the Now clock, until which members may still be starting. The final reads retry
+	// them beyond that time.
 	PatientUntil int64
 	// Skip, if set, reports whether to skip the n-th operation of a process, counting from 0. A skipped operation fails
 	// without being sent or recorded. Skip must eventually return false.

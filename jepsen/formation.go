@@ -8,7 +8,7 @@ type Formation struct {
 	Nodes []NodeLife
 	// Expect is the value of --bootstrap-expect for the clients' cluster, or 0 if unset.
 	Expect int
-	// Due is the time by which all nodes must be serving requests.
+	// Due is the time after which every node must serve a request.
 	Due int64
 }
 

@@ -70,6 +70,9 @@ type Run struct {
 	// QuietAt is the start of the quiet period, in which no faults are injected. End is the time at which the run
 	// ended.
 	QuietAt, End int64
+	// ReadBackEnd, if not 0, is the time by which all members had served the final reads. They have settled by then, even
+	// if SettleTime has not passed.
+	ReadBackEnd int64
 	// Addrs maps the peer address of a member ("10.0.0.1:2380") and its client URL
 	// ("http://10.0.0.1:2379") to its name.
 	Addrs map[string]string

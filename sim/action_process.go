@@ -76,7 +76,7 @@ func (s *scenario) checkStopped() {
 			// A node that is leaving the cluster is allowed more time.
 			s.w.violate("%s: did not exit after the shutdown signal", m.Name)
 		}
-		if m.proc != nil && m.membership.outside && m.membership.left <= s.w.plan.QuietAtNanos && s.knowsMember(m) {
+		if s.mustExit(m) && m.membership.left <= s.w.plan.QuietAtNanos {
 			s.w.violate("%s: did not exit after being removed from the cluster", m.Name)
 		}
 	}

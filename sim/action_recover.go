@@ -37,6 +37,7 @@ func recoverCopy(n *nemesis, f *injection) (string, func()) {
 		note.Drill{Name: m.Name, IP: m.IP, Applied: applied, Adopt: f.ViaAPI, Interrupted: interrupted}.Arg(),
 		w.plan.Knobs.Arg(),
 	}
+	n.s.drilling = true
 	n.s.start(d)
 	return "a copy of the disk of " + m.Name + " becomes a new cluster", nil
 }

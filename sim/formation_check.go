@@ -115,7 +115,7 @@ var formationCheckers = []string{
 
 // check runs the formation checkers on the whole run, and the standard checkers on the main cluster only.
 func (f *formation) check(run *jepsen.Run, limits jepsen.Limits) (out []jepsen.Result) {
-	run.Formation = &jepsen.Formation{Expect: f.w.plan.Formation.Expect, Due: f.w.plan.QuietAtNanos + formWithin}
+	run.Formation = &jepsen.Formation{Expect: f.w.plan.Formation.Expect, Due: f.w.readBackAt}
 	for _, l := range f.lives {
 		run.Formation.Nodes = append(run.Formation.Nodes, l.NodeLife)
 	}

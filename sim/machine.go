@@ -40,12 +40,13 @@ type machine struct {
 type process struct {
 	*engine.Process
 	m          *machine
-	earlier    bool   // runs the earlier version
-	tookRole   bool   // has reported a role; set only in mixed-version runs
-	applied    bool   // has applied an entry
-	storing    int64  // when the process last began storing log entries
-	term       uint64 // last reported Raft term
-	logFailure string // describes the failed log write or sync, if any
+	earlier    bool     // runs the earlier version
+	tookRole   bool     // has reported a role; set only in mixed-version runs
+	applied    bool     // has applied an entry
+	storing    int64    // when the process last began storing log entries
+	term       uint64   // last reported Raft term
+	last       logEntry // last applied entry
+	logFailure string   // describes the failed log write or sync, if any
 }
 
 // start starts a new process on the machine.

@@ -31,6 +31,8 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 	switch kind {
 	case note.History:
 		w.history = append(w.history, b...)
+	case note.Idle:
+		w.onIdle(p)
 	case note.Role:
 		err = w.notedRole(p, string(b))
 	case note.Commit:
@@ -122,6 +124,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		Member: p.m.Name, Life: p.m.Incarnation, At: p.Now(), LogIndex: a.Index, Term: a.Term, Hash: a.Hash,
 		StoreIndex: a.StoreIndex, Now: int64(a.Now), Session: a.Session, Restored: a.Restored, Quota: int64(a.Quota),
 	}
+	p.last = logEntry{index: c.LogIndex, term: c.Term}
 	if c.Restored {
 		p.m.configurations.restored(c.LogIndex, c.Life)
 		w.onEvent(fault.Install, p.m)

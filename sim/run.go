@@ -26,7 +26,7 @@ const (
 	memberStagger = 30_000_000
 	// clientStart gives the members time to elect their first leader.
 	clientStart = 1_000_000_000
-	// readBackAfter is the time allowed for the cluster to recover between the last fault and the final read-back.
+	// readBackAfter is the longest time for which the final read-back waits for the cluster to settle.
 	readBackAfter = 10_000_000_000
 	// finishWithin is the time allowed after Plan.EndNanos for the clients to finish and read back every key from every
 	// member.
@@ -83,7 +83,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	}
 	err = w.Run(limit, func() bool {
 		w.stopped = o.UntilStep > 0 && t.Steps() >= o.UntilStep
-		return w.stopped || t.Diverged() != nil || len(w.crashes) > 0 || s.client.proc == nil && s.client.Incarnation > 0
+		return w.stopped || t.Diverged() != nil || len(w.crashes) > 0 || s.finished()
 	})
 	if w.stopped {
 		w.logState()

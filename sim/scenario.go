@@ -40,14 +40,19 @@ type scenario struct {
 	// operators are the machines that send administrative requests, such as membership changes.
 	operators []*machine
 	// drill is the machine used by the "recover" fault, or nil if the run has no such fault.
-	drill   *machine
-	nemesis *nemesis
+	drill *machine
+	// drilling is set from the start of the drill until it has succeeded.
+	drilling bool
+	nemesis  *nemesis
+	// catchUpTo is the entry that all members must apply before the read-back; see caughtUp.
+	catchUpTo logEntry
 }
 
 // newScenario creates the machines and schedules the run's events. memberArgs holds extra arguments for toy members.
 func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario {
 	s := &scenario{w: w}
 	w.onEnd = s.ended
+	w.onIdle = s.offerReadBack
 	w.onTable = s.followTable
 	for i := range w.plan.Machines() {
 		s.members = append(s.members, w.add(&machine{
@@ -62,10 +67,8 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 	})
 	s.addOperators(faults)
 
-	retryFor := int64(readBackAfter)
 	if w.plan.Forms() {
 		w.formation = newFormation(s)
-		retryFor = formWithin
 	}
 	var urls []string
 	for i, m := range s.members {
@@ -85,8 +88,7 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 	work := client.Config{
 		Endpoints:     urls,
 		Seed:          w.draws.at(forWorkload, uint64(s.client.Index), 0),
-		FinalRead:     true,
-		PatientUntil:  time.Unix(0, engine.EpochNanos+w.plan.RecoveredAt()+retryFor),
+		PatientUntil:  time.Unix(0, engine.EpochNanos+s.settleDeadline()),
 		RecordCluster: w.plan.Forms(),
 		Ring:          w.plan.Knobs.HistoryEvents,
 		Timeout:       time.Duration(w.plan.TimeoutNanos),
@@ -200,6 +202,8 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 			w.At(w.Now()+restartPause, func() { s.start(m) })
 		case m.Panicked() || e.Code != 0:
 			w.crash(m, e.Text)
+		default:
+			s.drilling = false
 		}
 		return
 	case m.node != nil && w.formation.ended(m, e):
@@ -261,25 +265,6 @@ func (w *world) participated(m *machine) bool {
 func (s *scenario) endFaults() {
 	s.w.log("all", "quiet", "quiet period: no more faults are injected")
 	s.heal()
-}
-
-// watchCatchUp checks, when the read-back starts, that every member has applied the entries that are committed now. The
-// read-back itself may miss a member that is stuck, because its write can trigger a snapshot that unblocks the member.
-func (s *scenario) watchCatchUp() {
-	w := s.w
-	committed := s.w.applied
-	since := time.Duration(s.w.Now())
-	if p := &w.plan; p.Forms() || p.Spares > 0 || len(p.Upgrades) > 0 || !p.RequiresFastCatchUp() {
-		return
-	}
-	w.At(w.plan.QuietAtNanos+readBackAfter, func() {
-		for _, m := range s.members {
-			if applied := w.lastApplied(m); m.proc != nil && !m.absent() && applied < committed {
-				w.violate("%s: has applied the log only up to index %d, although index %d was committed by %v",
-					m.Name, applied, committed, since)
-			}
-		}
-	})
 }
 
 // heal heals all faults and restarts the members that are down.

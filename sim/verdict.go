@@ -20,10 +20,6 @@ import (
 // progressWithin is the virtual time allowed after the last fault for the cluster to acknowledge a write.
 const progressWithin = 15 * time.Second
 
-// absentTimeout is how long the read-back client retries a member that is permanently down. It is added to
-// progressWithin for each such member, because that client's write can be the first one after the last fault.
-const absentTimeout = 7 * time.Second
-
 // evaluate determines the verdict of a run. If several verdicts apply, it picks the most serious.
 func (w *world) evaluate(rep *Report, finished bool) error {
 	history, err := jepsen.ReadHistory(bytes.NewReader(w.history))
@@ -151,6 +147,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		AutoCompaction: w.plan.AutoCompaction(),
 		SmallBacklog:   w.plan.Limit(plan.V3BacklogBytes) > 0,
 	}
+	run.ReadBackEnd = w.readBackEnd(keys)
 	run.Starvations = w.starvations
 	run.Configurations = w.reported
 	run.Tables = w.tables
@@ -271,11 +268,6 @@ func (w *world) missingWrites(history jepsen.History) string {
 		return fmt.Sprintf("no write was acknowledged after all faults were healed at %v", quietAt)
 	}
 	within := progressWithin + time.Duration(w.plan.RecoveredAt()) - quietAt
-	for _, m := range w.machines {
-		if m.absent() {
-			within += absentTimeout
-		}
-	}
 	if took := time.Duration(wrote) - quietAt; took > within {
 		return fmt.Sprintf(
 			"all faults were healed at %v, but the first write was acknowledged %v later; expected at most %v",
@@ -293,12 +285,9 @@ func (w *world) missingReads(history jepsen.History) string {
 		key, member string
 	}
 	// Never iterated.
-	reader := 0
+	reader := w.finalReader()
 	confirmed := map[read]bool{}
 	tried, wrote := "", false
-	for _, work := range w.plan.Workloads {
-		reader += work.Clients
-	}
 	requested := []read{{op: jepsen.Watch, key: "/", member: ""}}
 	for _, work := range w.plan.Workloads {
 		requested = append(requested, read{op: jepsen.List, key: "/" + work.Name, member: ""})

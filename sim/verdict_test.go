@@ -91,11 +91,6 @@ func TestVerdictRequiresProgress(t *testing.T) {
 		require.NoError(t, err, name)
 		assert.Equal(t, VerdictLiveness, rep.Verdict, name)
 	}
-	rep, err = evaluated(t, append(late[:3:3], whole()[3:]...), true, func(w *world) {
-		w.add(&machine{Machine: engine.Machine{Name: "m2"}}).cond.destroyed = corrupted
-	})
-	require.NoError(t, err)
-	assert.Equal(t, VerdictOK, rep.Verdict, "the last client tried a member that is gone")
 	rep, err = evaluated(t, whole(), false, nil)
 	require.NoError(t, err)
 	assert.Equal(t, VerdictLiveness, rep.Verdict, "the clients did not finish")

@@ -53,8 +53,10 @@ type world struct {
 	starvations  []jepsen.Stall              // periods in which a process was slowed down
 	outages      []jepsen.Outage             // periods in which dropped client connections are expected
 	stopRequests []stopRequested
-	stopped      bool // the run was stopped by Options.UntilStep
-	toys         bool // the members are test stubs
+	onIdle       func(*process) // called repeatedly while the clients wait for the read-back
+	readBackAt   int64          // when the read-back started, or 0
+	stopped      bool           // the run was stopped by Options.UntilStep
+	toys         bool           // the members are test stubs
 	counts       Counts
 	covered      build.Coverage
 	mutants      map[string]bool // see Report.Mutants

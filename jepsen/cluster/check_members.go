@@ -107,8 +107,23 @@ func mayLead(r *jepsen.Run, member string, committed *jepsen.Configuration, repo
 // agree. It does nothing if the run ended too soon after the last change.
 func checkSettled(r *jepsen.Run, c *jepsen.Collector) {
 	table := tableAt(r, math.MaxInt64)
+	if r.Complete && table != nil && r.End >= max(r.QuietAt, table.At)+int64(jepsen.SettleTime) {
+		compareMembership(r, c)
+	}
+}
+
+// MembershipAgrees reports whether the latest member table, the committed Raft configuration and each member's
+// configuration agree.
+func MembershipAgrees(r *jepsen.Run) bool {
+	var c jepsen.Collector
+	compareMembership(r, &c)
+	return len(c.Result().Findings) == 0
+}
+
+func compareMembership(r *jepsen.Run, c *jepsen.Collector) {
+	table := tableAt(r, math.MaxInt64)
 	committed := lastCommitted(r.Configurations)
-	if !r.Complete || table == nil || committed == nil || r.End < max(r.QuietAt, table.At)+int64(jepsen.SettleTime) {
+	if table == nil || committed == nil {
 		return
 	}
 	c.Operations++

@@ -196,12 +196,16 @@ func (s *serviceCheck) check() {
 		last[o.Client()] = max(last[o.Client()], o.Call)
 	}
 	slices.SortStableFunc(sorted, func(a, b *jepsen.Operation) int { return cmp.Compare(a.Call, b.Call) })
+	settled := s.run.QuietAt + int64(jepsen.SettleTime)
+	if s.run.ReadBackEnd > 0 {
+		settled = min(settled, s.run.ReadBackEnd)
+	}
 	failed := map[row][]*jepsen.Operation{}
 	reported := map[row]bool{}
 	silent := map[row]int64{} // return time of the last failed request
 	for _, o := range sorted {
 		member := s.run.MemberName(o.Member)
-		if o.Call < s.run.QuietAt+int64(jepsen.SettleTime) || s.run.Absent[member] {
+		if o.Call < settled || s.run.Absent[member] {
 			continue
 		}
 		if !s.run.Complete && last[o.Client()] == o.Call {

@@ -451,7 +451,7 @@ func TestServiceCheckerDetectsUnresponsiveMember(t *testing.T) {
 		s := newRunBuilder(t)
 		s.Run.QuietAt = 1
 		s.Pass(20 * time.Second)
-		for i, begin := 0, s.Now; s.Now-begin < 4*int64(FinalRetryTime); i++ {
+		for i, begin := 0, s.Now; s.Now-begin < 4*int64(finalRetryTime); i++ {
 			s.fail(jepsen.Operation{Op: c.kind[i%len(c.kind)], Key: "/s", Arg: "x"}, c.took, 0)
 			s.Now += c.wait
 			s.do(jepsen.Operation{Op: jepsen.Write, Key: "/s", Arg: "y", Process: 2, Member: at2})

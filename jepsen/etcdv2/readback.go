@@ -9,13 +9,19 @@ import (
 )
 
 // Timing of FinalReader: how long to retry an unresponsive member, the pause between retries, the minimum request timeout,
-// and the timeout of the final watch, which only needs its response headers.
+// and the timeouts of the final watch and its retries. The watch only needs its response headers.
 const (
-	FinalRetryTime = 6 * time.Second
-	finalPause     = 200 * time.Millisecond
-	finalTimeout   = time.Second
-	finalWatch     = 500 * time.Millisecond
+	finalRetryTime  = 6 * time.Second
+	finalPause      = 200 * time.Millisecond
+	finalTimeout    = time.Second
+	finalWatch      = 50 * time.Millisecond
+	finalWatchRetry = 500 * time.Millisecond
 )
+
+// FinalRetryTime returns how long to retry a member that stops responding to the final reads now.
+func FinalRetryTime(env *jepsen.Env) time.Duration {
+	return finalRetryTime + max(0, time.Duration(env.PatientUntil-env.Now()))
+}
 
 // FinalReader reads the final state of workloads from one member at a time, after all other clients have finished.
 type FinalReader struct {
@@ -25,7 +31,7 @@ type FinalReader struct {
 	requests []jepsen.Operation
 }
 
-// NewFinalReader waits until env.PatientUntil and returns a reader that runs as process env.Process. If env.Users is
+// NewFinalReader returns a reader that runs as process env.Process. If env.Users is
 // set, it re-creates the users, which a restore may have removed. The caller must call Close.
 func NewFinalReader(ctx context.Context, workloads []Workload, env jepsen.Env) (*FinalReader, error) {
 	env.Clients = 1
@@ -44,10 +50,8 @@ func NewFinalReader(ctx context.Context, workloads []Workload, env jepsen.Env) (
 	final := &Workload{Name: "final"}
 	s := newSession(ctx, final, &env, 0)
 	s.client.Timeout = max(s.client.Timeout, finalTimeout)
-	s.client.WatchTimeout = finalWatch
-	s.sleep(time.Duration(env.PatientUntil - env.Now()))
 	if env.Users {
-		s.prepareFor(FinalRetryTime)
+		s.prepareFor(FinalRetryTime(&env))
 	}
 	requests := append([]jepsen.Operation{{Op: jepsen.Write, Key: final.root() + "/0", Arg: s.uniqueValue()}}, reads...)
 	return &FinalReader{Session: s, reads: reads, requests: requests}, nil
@@ -57,7 +61,7 @@ func NewFinalReader(ctx context.Context, workloads []Workload, env jepsen.Env) (
 //
 // It first writes "/final/0", unless another member has acknowledged that write. This exposes members that no longer
 // apply entries. It then lists the directory "/NAME" of each workload, reads each shared key ("/NAME/0" and so on),
-// saves a snapshot, and watches "/" recursively for half a second.
+// saves a snapshot, and briefly watches "/" recursively.
 //
 // Requests are retried until they receive a response (for a watch, the response headers). A member that is
 // unresponsive for FinalRetryTime is skipped. If unread snapshot downloads exhaust a member's limit for that long,
@@ -77,6 +81,7 @@ func (r *FinalReader) Close() { r.client.Close() }
 // readBack sends the requests to one member, retrying until FinalRetryTime expires. It reports whether any request
 // succeeded.
 func (s *Session) readBack(reads []jepsen.Operation) bool {
+	s.client.WatchTimeout = finalWatch
 	lastResponse := s.env.Now()
 	for i := 0; i < len(reads) && s.env.Recorder.Err() == nil; {
 		o := s.perform(reads[i])
@@ -89,7 +94,8 @@ func (s *Session) readBack(reads []jepsen.Operation) bool {
 			s.prepare()
 			s.client.Endpoint = o.Member
 		}
-		if s.env.Now()-lastResponse < int64(FinalRetryTime) && s.sleep(finalPause) {
+		s.client.WatchTimeout = finalWatchRetry
+		if s.env.Now()-max(lastResponse, s.env.PatientUntil) < int64(finalRetryTime) && s.sleep(finalPause) {
 			continue
 		}
 		if !strings.Contains(o.Error, tooManySaves) || s.ctx.Err() != nil {

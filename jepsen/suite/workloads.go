@@ -59,7 +59,7 @@ func ReadBack(ctx context.Context, names []string, env jepsen.Env) error {
 		if responded && slices.ContainsFunc(names, IsV3) {
 			v3 := v3Env(reader.Session, nil)
 			v3.Endpoints = []string{endpoint}
-			etcdv3.ReadBack(ctx, v3, etcdv2.FinalRetryTime)
+			etcdv3.ReadBack(ctx, v3, etcdv2.FinalRetryTime(&env))
 		}
 	}
 	return env.Recorder.Err()

@@ -42,8 +42,6 @@ type Config struct {
 	RecordCluster bool `json:"record_cluster,omitempty"`
 	// Skips lists the operations to skip.
 	Skips []Skip `json:"skips,omitempty"`
-	// FinalRead enables a final read of all keys from every member after the workloads finish.
-	FinalRead bool `json:"final_read,omitempty"`
 }
 
 // Skip identifies the operations [From, To) of one client, numbered from 0.

@@ -15,10 +15,10 @@ import (
 	"holdfast/transport"
 )
 
-// Run runs all workloads until cfg.End. If cfg.FinalRead is set, it then reads back all keys and runs
-// etcdv2.RunStalledReaders. It writes one JSON line per operation to history, including failed operations. An error
-// means that the history is incomplete.
-func Run(network transport.Network, cfg Config, history io.Writer) error {
+// Run runs all workloads until cfg.End. It then calls await, reads back all keys from the endpoints that await returns,
+// and runs etcdv2.RunStalledReaders. It writes one JSON line per operation to history, including failed operations. An
+// error means that the history is incomplete.
+func Run(network transport.Network, cfg Config, history io.Writer, await func() ([]string, error)) error {
 	if cfg.Clients() < 1 {
 		return fmt.Errorf("clients: %d workloads but no clients; specify at least one client", len(cfg.Workloads))
 	}
@@ -61,9 +61,14 @@ func Run(network transport.Network, cfg Config, history io.Writer) error {
 		wg.Go(func() { errs[i] = suite.RunWorkload(ctx, w.Name, mine) })
 	}
 	wg.Wait()
-	if err := errors.Join(errs...); err != nil || !cfg.FinalRead {
+	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+	endpoints, err := await()
+	if err != nil {
+		return err
+	}
+	env.Endpoints = endpoints
 	var finished []string
 	for _, w := range cfg.Workloads {
 		finished = append(finished, w.Name)

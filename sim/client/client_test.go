@@ -22,7 +22,6 @@ func TestClientArgsRoundTrip(t *testing.T) {
 		Epoch:     time.Unix(0, 1_700_000_000_000_000_001),
 		End:       time.Unix(1_700_000_060, 5),
 		Workloads: []Workload{{Name: "register", Clients: 4, Keys: 6, PauseNanos: 7}, {Name: "watch", Clients: 2}},
-		FinalRead: true,
 	}
 	args := cfg.Args()
 	require.Len(t, args, 1)
@@ -50,15 +49,15 @@ func TestClientsRunAllWorkloadsAndFinish(t *testing.T) {
 			Epoch:        epoch,
 			End:          epoch.Add(300 * time.Millisecond),
 			PatientUntil: epoch.Add(time.Second),
-			FinalRead:    true,
 		}
 		for _, w := range All() {
 			w.PauseNanos = int64(20 * time.Millisecond)
 			w.Keys = 1
 			cfg.Workloads = append(cfg.Workloads, w)
 		}
+		await := func() ([]string, error) { return cfg.Endpoints[1:], nil }
 		var out bytes.Buffer
-		require.NoError(t, Run(transporttest.NewMemory().Host("c1"), cfg, &out))
+		require.NoError(t, Run(transporttest.NewMemory().Host("c1"), cfg, &out, await))
 		h, err := jepsen.ReadHistory(&out)
 		require.NoError(t, err)
 		members := map[string]bool{}
@@ -70,17 +69,17 @@ func TestClientsRunAllWorkloadsAndFinish(t *testing.T) {
 			}
 		}
 		assert.Len(t, processes, cfg.Clients()+2)
-		assert.Len(t, members, 2)
+		assert.Equal(t, map[string]bool{"http://m2:2379": true}, members)
 	})
 }
 
 func TestClientsRejectInvalidConfig(t *testing.T) {
 	now := time.Now()
 	network := transporttest.NewMemory().Host("c1")
-	require.Error(t, Run(network, Config{Endpoints: []string{"http://m1:2379"}, Epoch: now, End: now}, io.Discard))
+	require.Error(t, Run(network, Config{Endpoints: []string{"http://m1:2379"}, Epoch: now, End: now}, io.Discard, nil))
 	require.ErrorContains(t, Run(network, Config{
 		Endpoints: []string{"http://m1:2379"}, Epoch: now, End: now, Workloads: []Workload{{Name: "leisure", Clients: 1}},
-	}, io.Discard), "leisure")
+	}, io.Discard, nil), "leisure")
 	require.Error(t,
-		Run(network, Config{Epoch: now, End: now, Workloads: []Workload{{Name: "register", Clients: 1}}}, io.Discard))
+		Run(network, Config{Epoch: now, End: now, Workloads: []Workload{{Name: "register", Clients: 1}}}, io.Discard, nil))
 }

@@ -36,6 +36,7 @@ type Process struct {
 	err         error // exit error; valid only if done is set
 	readiness   readinessQueue
 	sockets     sockets
+	stdin       bytes.Buffer
 	subs        []byte // copy of the subscriptions of poll_oneoff
 	readings    uint64 // number of clock readings so far
 	slept       int    // number of upcoming fsyncs for which the guest has already slept; see syncMicros
@@ -49,6 +50,9 @@ func (p *Process) KillPending() bool { return p.killPending }
 
 // Killed reports whether the process has been killed.
 func (p *Process) Killed() bool { return p.killed }
+
+// Input appends text to the standard input of the process. Reading it never blocks: it returns EOF until there is more.
+func (p *Process) Input(text string) { p.stdin.WriteString(text) }
 
 // String describes the clock and the sockets of the process.
 func (p *Process) String() string {
@@ -98,7 +102,7 @@ func (p *Process) config() wazero.ModuleConfig {
 	}
 	return c.WithName("").
 		WithArgs(append([]string{p.m.Name}, p.m.Args...)...).
-		WithStdin(bytes.NewReader(nil)).
+		WithStdin(&p.stdin).
 		WithStdout(stdio{p: p}).WithStderr(stdio{p: p}).
 		WithRandSource(&randomSource{p: p}).
 		WithNanotime(p.monotonic, 1).

@@ -35,7 +35,7 @@ func run(args []string) error {
 		if err != nil {
 			return err
 		}
-		return client.Run(transport.TCP(), cfg, note.Writer(note.History))
+		return client.Run(transport.TCP(), cfg, note.Writer(note.History), note.AwaitReadBack)
 	case "operator":
 		task, err := operator.ParseArgs(args[1:])
 		if err != nil {

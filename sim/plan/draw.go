@@ -49,6 +49,7 @@ func (p *Plan) drawPhases(s seed, duration time.Duration) {
 	if s.enables("silent end", 40) {
 		p.EndNanos = p.QuietAtNanos
 	}
+	p.Lingers = s.enables("linger", 20)
 }
 
 // drawCluster chooses the size of the cluster, how it is formed, and whether its membership changes.

@@ -91,6 +91,9 @@ type Plan struct {
 
 	QuietAtNanos int64 `json:"quiet_at"` // start of the fault-free quiet period (phase two)
 	EndNanos     int64 `json:"end_at"`   // clients start no new operations after this time
+	// Lingers delays the read-back until its deadline, even if the cluster settles earlier. Keys and leases then expire
+	// in an idle cluster, and slow timers fire.
+	Lingers bool `json:"lingers,omitempty"`
 }
 
 // Skip is a range of operations that one client omits.
@@ -180,6 +183,9 @@ func (p *Plan) Lines() []string {
 	}
 	if p.Slowdown.Step() > 0 {
 		lines = append(lines, fmt.Sprintf("from %v on, %v", milliseconds(p.Slowdown.AtNanos), p.Slowdown))
+	}
+	if p.Lingers {
+		lines = append(lines, "the cluster stays idle before the read-back")
 	}
 	if p.Mutant != "" {
 		lines = append(lines, "mutant="+p.Mutant)

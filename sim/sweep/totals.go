@@ -164,6 +164,7 @@ func (t *totals) write(w io.Writer) {
 	changes := 0
 	row("operations", "%d: %d ok (%.1f %%), %d failed (%.1f %%), %d unknown (%.1f %%)", all,
 		t.ok, percent(t.ok, all), t.failed, percent(t.failed, all), t.unknown, percent(t.unknown, all))
+	row("operations per CPU s", "%.0f", ratio(float64(all), t.cpu.Seconds()))
 	row("checks", "%d, %d timed out (%.1f %%)", t.checks, t.checkTimeouts, percent(t.checkTimeouts, t.checks))
 	for _, n := range t.leaderChanges {
 		changes += n

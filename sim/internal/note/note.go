@@ -32,6 +32,9 @@ const (
 	// State reports a summary of the kernel state every StateInterval log entries, as the log index, a space, and
 	// opaque text.
 	State Kind = 20
+	// Idle reports that the clients are waiting for the read-back. If it can start, the host responds on standard input
+	// with a line that lists the endpoints to read from.
+	Idle Kind = 21
 )
 
 // StateInterval is the number of log entries between State notes.

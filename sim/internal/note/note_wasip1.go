@@ -1,6 +1,13 @@
 package note
 
-import "unsafe"
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+	"unsafe"
+)
 
 //go:wasmimport sim note
 func hostNote(kind int32, text string)
@@ -20,4 +27,22 @@ type Writer Kind
 func (w Writer) Write(p []byte) (int, error) {
 	SendBytes(Kind(w), p)
 	return len(p), nil
+}
+
+// idleInterval is the time between Idle notes.
+const idleInterval = 100 * time.Millisecond
+
+// AwaitReadBack blocks until the host starts the read-back, and returns the endpoints to read from.
+func AwaitReadBack() ([]string, error) {
+	for {
+		Send(Idle, "")
+		line, err := io.ReadAll(os.Stdin)
+		if err != nil {
+			return nil, fmt.Errorf("wait for the read-back: %w", err)
+		}
+		if len(line) > 0 {
+			return strings.Fields(string(line)), nil
+		}
+		time.Sleep(idleInterval)
+	}
 }
