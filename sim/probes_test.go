@@ -80,7 +80,14 @@ func TestCoverageProbeDetectsTwoLeaders(t *testing.T) {
 // The probe is reached if the member applies a newer write before the snapshot download completes.
 func TestCoverageProbeDetectsWriteDuringSnapshotDownload(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}}
-	save := jepsen.Operation{Op: jepsen.Save, Outcome: jepsen.OK, Member: "u1", Call: 100, Return: 200, EtcdIndex: 7}
+	save := jepsen.Operation{
+		Op:       jepsen.Save,
+		Outcome:  jepsen.OK,
+		Member:   "u1",
+		Call:     100,
+		Return:   200,
+		Response: jepsen.Response{EtcdIndex: 7},
+	}
 	failed := save
 	short := save
 	list := save
@@ -103,7 +110,11 @@ func TestCoverageProbesCountPipelinedAndTruncatedRequests(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}}
 	w.countClientProbes(jepsen.History{
 		{Process: 1, Outcome: jepsen.OK}, {Process: 1 + jepsen.ProcessStride, Outcome: jepsen.Fail},
-		{Process: 1 + jepsen.ProcessStride, Outcome: jepsen.OK}, {Process: 2, Outcome: jepsen.Fail, Behavior: jepsen.TruncatesRequest},
+		{Process: 1 + jepsen.ProcessStride, Outcome: jepsen.OK}, {
+			Process:  2,
+			Outcome:  jepsen.Fail,
+			Delivery: jepsen.Delivery{Behavior: jepsen.TruncatesRequest},
+		},
 	})
 	assert.Equal(t, probeCounts{probePipeline: 1, probeCutRequest: 1}, w.probeCounts)
 }

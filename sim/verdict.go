@@ -196,13 +196,11 @@ func completePrefix(history jepsen.History, finished bool) jepsen.History {
 				User:      o.User,
 				Key:       o.Key,
 				Arg:       o.Arg,
-				Prev:      o.Prev,
-				PrevIndex: o.PrevIndex,
 				TTL:       o.TTL,
-				Variants:  o.Variants,
 				Outcome:   jepsen.Unknown,
-				GaveUp:    true,
 				Member:    o.Member,
+				Condition: jepsen.Condition{Prev: o.Prev, PrevIndex: o.PrevIndex},
+				Delivery:  jepsen.Delivery{Variants: o.Variants, GaveUp: true},
 			})
 		}
 	}

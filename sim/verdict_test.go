@@ -35,8 +35,14 @@ func op(
 	process int, call, end int64, kind jepsen.Kind, outcome jepsen.Outcome, value string, index uint64,
 ) jepsen.Operation {
 	o := jepsen.Operation{
-		Process: process, Call: call, Return: end, Op: kind, Key: "/k", Outcome: outcome, ModifiedIndex: index,
-		Member: "http://10.0.0.1:2379",
+		Process:    process,
+		Call:       call,
+		Return:     end,
+		Op:         kind,
+		Key:        "/k",
+		Outcome:    outcome,
+		Member:     "http://10.0.0.1:2379",
+		NodeResult: jepsen.NodeResult{ModifiedIndex: index},
 	}
 	if kind == jepsen.Read {
 		o.Result = value
@@ -235,7 +241,7 @@ func TestStatsCountWatchesDuringHistoryOverflow(t *testing.T) {
 		{jepsen.Operation{Op: jepsen.Watch, Member: "a", Call: 10, Return: 30}, 1},
 		{jepsen.Operation{Op: jepsen.Stream, Member: "a", Call: 0, Return: 99}, 1},
 		{jepsen.Operation{Op: jepsen.Watch, Member: "b", Call: 0, Return: 99}, 0},
-		{jepsen.Operation{Op: jepsen.Watch, Member: "b", Call: 5, Return: 6, ErrorCode: 401}, 1},
+		{jepsen.Operation{Op: jepsen.Watch, Member: "b", Call: 5, Return: 6, Response: jepsen.Response{ErrorCode: 401}}, 1},
 		{jepsen.Operation{Op: jepsen.Read, Member: "a", Call: 0, Return: 99}, 0},
 	} {
 		run.History = jepsen.History{c.op}

@@ -65,7 +65,11 @@ func (r *runner) checkNode(ctx context.Context, n *node) error {
 			s := r.session(n)
 			defer s.close()
 			s.client.WatchTimeout = time.Second
-			if o := s.do(ctx, jepsen.Operation{Op: kind, Key: key, WaitIndex: from}); len(o.Events) < events {
+			if o := s.do(ctx, jepsen.Operation{
+				Op:           kind,
+				Key:          key,
+				WatchOptions: jepsen.WatchOptions{WaitIndex: from},
+			}); len(o.Events) < events {
 				return fmt.Errorf("a %s via %s received %d of %d events: %s", kind, n.name, len(o.Events), events, o.Error)
 			}
 			return nil

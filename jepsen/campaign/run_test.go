@@ -194,7 +194,7 @@ func TestPartialRestoreIsDetected(t *testing.T) {
 	version, err := versionOf(&list)
 	require.NoError(t, err)
 	assert.Equal(t, 1, version)
-	_, err = versionOf(&jepsen.Operation{Nodes: list.Nodes[1:]})
+	_, err = versionOf(&jepsen.Operation{Contents: jepsen.Contents{Nodes: list.Nodes[1:]}})
 	assert.Error(t, err)
 	list.Nodes[0].Value = "0/data0/0"
 	_, err = versionOf(&list)

@@ -38,7 +38,9 @@ func checkOneCluster(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 
 // checkAgentCluster checks that all responses through client agents come from the clients' cluster.
 func checkAgentCluster(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
-	return checkCluster(r, &jepsen.Collector{Checker: "agent-cluster"}, func(_ *jepsen.Operation, n *jepsen.NodeLife) bool { return n.Agent })
+	return checkCluster(r, &jepsen.Collector{Checker: "agent-cluster"}, func(_ *jepsen.Operation, n *jepsen.NodeLife) bool {
+		return n.Agent
+	})
 }
 
 // checkCluster checks that the selected responses come from the cluster that acknowledged the first write.

@@ -23,8 +23,24 @@ func formedRun() *jepsen.Run {
 	for i, name := range []string{"m1", "m2", "m3"} {
 		at := int64(10 * (i + 1))
 		r.History = append(r.History,
-			jepsen.Operation{Op: jepsen.Write, Key: "/k", Outcome: jepsen.OK, Member: name, Cluster: "a", Call: at, Return: at + 1},
-			jepsen.Operation{Op: jepsen.List, Key: "/", Outcome: jepsen.OK, Member: name, Cluster: "a", Call: 100 + at, Return: 101 + at})
+			jepsen.Operation{
+				Op:       jepsen.Write,
+				Key:      "/k",
+				Outcome:  jepsen.OK,
+				Member:   name,
+				Call:     at,
+				Return:   at + 1,
+				Response: jepsen.Response{Cluster: "a"},
+			},
+			jepsen.Operation{
+				Op:       jepsen.List,
+				Key:      "/",
+				Outcome:  jepsen.OK,
+				Member:   name,
+				Call:     100 + at,
+				Return:   101 + at,
+				Response: jepsen.Response{Cluster: "a"},
+			})
 	}
 	return r
 }

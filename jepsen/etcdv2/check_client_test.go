@@ -48,8 +48,17 @@ func locking(s *runBuilder) {
 	for i := range 2 {
 		j := s.do(jepsen.Operation{Op: jepsen.Create, Key: "/lock", Arg: fmt.Sprint("owner", i)})
 		token := s.Run.History[j].ModifiedIndex
-		j = s.do(jepsen.Operation{Op: jepsen.CAS, Key: "/lock", PrevIndex: token, Arg: fmt.Sprint("work", i)})
-		s.do(jepsen.Operation{Op: jepsen.CAD, Key: "/lock", PrevIndex: s.Run.History[j].ModifiedIndex})
+		j = s.do(jepsen.Operation{
+			Op:        jepsen.CAS,
+			Key:       "/lock",
+			Arg:       fmt.Sprint("work", i),
+			Condition: jepsen.Condition{PrevIndex: token},
+		})
+		s.do(jepsen.Operation{
+			Op:        jepsen.CAD,
+			Key:       "/lock",
+			Condition: jepsen.Condition{PrevIndex: s.Run.History[j].ModifiedIndex},
+		})
 	}
 }
 
@@ -157,12 +166,12 @@ func TestOrderCheckerDetectsLostWrites(t *testing.T) {
 
 func registers(s *runBuilder) {
 	s.do(jepsen.Operation{Op: jepsen.Create, Key: "/r", Arg: "a"})
-	s.do(jepsen.Operation{Op: jepsen.CAS, Key: "/r", Prev: "a", Arg: "b"})
+	s.do(jepsen.Operation{Op: jepsen.CAS, Key: "/r", Arg: "b", Condition: jepsen.Condition{Prev: "a"}})
 	s.dropResponse(s.do(jepsen.Operation{Op: jepsen.Update, Key: "/r", Arg: "c"}))
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/r"})
 	s.do(jepsen.Operation{Op: jepsen.Create, Key: "/r", Arg: "d"})
-	s.do(jepsen.Operation{Op: jepsen.CAD, Key: "/r", PrevIndex: uint64(s.Kernel.Index())})
-	s.do(jepsen.Operation{Op: jepsen.CAD, Key: "/r", Prev: "x"})
+	s.do(jepsen.Operation{Op: jepsen.CAD, Key: "/r", Condition: jepsen.Condition{PrevIndex: uint64(s.Kernel.Index())}})
+	s.do(jepsen.Operation{Op: jepsen.CAD, Key: "/r", Condition: jepsen.Condition{Prev: "x"}})
 	s.do(jepsen.Operation{Op: jepsen.InOrder, Key: "/q", Arg: "e"})
 	s.do(jepsen.Operation{Op: jepsen.List, Key: "/"})
 }
@@ -172,14 +181,14 @@ func TestLinearizabilityCheckerDetectsViolations(t *testing.T) {
 		{name: "a create fails although the key is absent", describe: func(s *runBuilder) {
 			o := &s.Run.History[4]
 			*o = jepsen.Operation{
-				Process:       1,
-				Call:          o.Call,
-				Return:        o.Return,
-				Op:            jepsen.Create,
-				Key:           "/r",
-				Arg:           "d",
-				Outcome:       jepsen.OK,
-				ModifiedIndex: 7,
+				Process:    1,
+				Call:       o.Call,
+				Return:     o.Return,
+				Op:         jepsen.Create,
+				Key:        "/r",
+				Arg:        "d",
+				Outcome:    jepsen.OK,
+				NodeResult: jepsen.NodeResult{ModifiedIndex: 7},
 			}
 		}, want: "the operations on /r are not linearizable"},
 		{name: "an unknown update is lost", describe: func(s *runBuilder) {
@@ -210,14 +219,14 @@ func TestUnknownOutcomesAreResolvedFromLog(t *testing.T) {
 		}
 		s.dropResponse(s.do(jepsen.Operation{Op: jepsen.Delete, Key: "/r"}))
 		s.Run.History = append(s.Run.History, jepsen.Operation{
-			Process: 1000 + i,
-			Call:    5,
-			Return:  6,
-			Op:      jepsen.CAS,
-			Key:     "/r",
-			Prev:    "never",
-			Arg:     fmt.Sprint("w", i),
-			Outcome: jepsen.Unknown,
+			Process:   1000 + i,
+			Call:      5,
+			Return:    6,
+			Op:        jepsen.CAS,
+			Key:       "/r",
+			Arg:       fmt.Sprint("w", i),
+			Outcome:   jepsen.Unknown,
+			Condition: jepsen.Condition{Prev: "never"},
 		})
 		s.do(jepsen.Operation{Op: jepsen.Read, Key: "/r"})
 	}

@@ -206,15 +206,14 @@ func (s *segment) contains(o *jepsen.Operation) bool {
 func (s *segment) initialWrites() (h jepsen.History) {
 	for _, n := range s.base.Nodes {
 		h = append(h, jepsen.Operation{
-			Process:       -1,
-			Call:          -2,
-			Return:        -1,
-			Op:            jepsen.Write,
-			Key:           n.Key,
-			Arg:           n.Value,
-			Dir:           n.Dir,
-			ModifiedIndex: n.ModifiedIndex,
-			Outcome:       jepsen.OK,
+			Process:    -1,
+			Call:       -2,
+			Return:     -1,
+			Op:         jepsen.Write,
+			Key:        n.Key,
+			Arg:        n.Value,
+			Outcome:    jepsen.OK,
+			NodeResult: jepsen.NodeResult{Dir: n.Dir, ModifiedIndex: n.ModifiedIndex},
 		})
 	}
 	return h

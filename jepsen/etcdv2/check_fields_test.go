@@ -55,11 +55,14 @@ func everyField(s *runBuilder) {
 	do(jepsen.Operation{Op: jepsen.Read, Key: "/f/a"})
 	do(jepsen.Operation{Op: jepsen.Read, Key: "/f/none"})
 	do(jepsen.Operation{Op: jepsen.List, Key: "/f"})
-	do(jepsen.Operation{Op: jepsen.CAS, Key: "/f/a", Arg: "a2", Prev: "other"})
+	do(jepsen.Operation{Op: jepsen.CAS, Key: "/f/a", Arg: "a2", Condition: jepsen.Condition{Prev: "other"}})
 	do(jepsen.Operation{Op: jepsen.Refresh, Key: "/f/a", TTL: 3})
 	from := uint64(s.Kernel.Index())
 	do(jepsen.Operation{Op: jepsen.RemoveAll, Key: "/f/d"})
-	i := s.poll(jepsen.Operation{Key: "/f", Recursive: true, WaitIndex: from}, func() { s.Pass(100 * time.Millisecond) })
+	i := s.poll(jepsen.Operation{
+		Key:          "/f",
+		WatchOptions: jepsen.WatchOptions{Recursive: true, WaitIndex: from},
+	}, func() { s.Pass(100 * time.Millisecond) })
 	for j := range s.Run.Commits {
 		for _, e := range s.Run.Commits[j].Events {
 			if o := &s.Run.History[i]; e.Index > from && len(o.Events) == 0 {
@@ -130,12 +133,11 @@ func TestCheckersDetectCorruptionOfAnyResponseField(t *testing.T) {
 	tried := 0
 	for i := range r.History {
 		whole := reflect.ValueOf(&r.History[i]).Elem()
-		for n := range whole.NumField() {
-			name := whole.Type().Field(n).Name
-			if unchecked[name] != "" {
+		for _, field := range reflect.VisibleFields(whole.Type()) {
+			if field.Anonymous || unchecked[field.Name] != "" {
 				continue
 			}
-			eachValue(whole.Field(n), "."+name, func(path string, v reflect.Value) {
+			eachValue(whole.FieldByIndex(field.Index), "."+field.Name, func(path string, v reflect.Value) {
 				before := reflect.New(v.Type()).Elem()
 				before.Set(v)
 				if same[path] != "" || !other(v) {

@@ -114,8 +114,14 @@ func resolve(r *jepsen.Run, l *eventLog) jepsen.History {
 			continue
 		}
 		o := jepsen.Operation{
-			Process: -1 - i, Return: g.At, Op: kindOf[g.Action], Key: g.Key, Arg: g.Value, PrevIndex: g.PrevIndex,
-			Outcome: jepsen.OK, ModifiedIndex: g.Index, Dir: g.Dir,
+			Process:    -1 - i,
+			Return:     g.At,
+			Op:         kindOf[g.Action],
+			Key:        g.Key,
+			Arg:        g.Value,
+			Outcome:    jepsen.OK,
+			Condition:  jepsen.Condition{PrevIndex: g.PrevIndex},
+			NodeResult: jepsen.NodeResult{ModifiedIndex: g.Index, Dir: g.Dir},
 		}
 		if g.Refresh {
 			o.Op = jepsen.Refresh
@@ -129,7 +135,12 @@ func resolve(r *jepsen.Run, l *eventLog) jepsen.History {
 }
 
 var kindOf = map[string]jepsen.Kind{
-	jepsen.ActionSet: jepsen.Write, jepsen.ActionCreate: jepsen.Create, jepsen.ActionUpdate: jepsen.Update, jepsen.ActionCAS: jepsen.CAS, jepsen.ActionDelete: jepsen.Delete, jepsen.ActionCAD: jepsen.CAD,
+	jepsen.ActionSet:    jepsen.Write,
+	jepsen.ActionCreate: jepsen.Create,
+	jepsen.ActionUpdate: jepsen.Update,
+	jepsen.ActionCAS:    jepsen.CAS,
+	jepsen.ActionDelete: jepsen.Delete,
+	jepsen.ActionCAD:    jepsen.CAD,
 }
 
 // keyDependencies records dependencies between keys. dirs holds directories that may be removed with their children,

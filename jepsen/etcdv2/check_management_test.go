@@ -16,15 +16,15 @@ const selfRequest = "GET /v1/agent/self"
 // manage adds a management request to n1 that returned the given status.
 func (s *runBuilder) manage(request, user string, status int) {
 	o := jepsen.Operation{
-		Process: 4,
-		Op:      jepsen.Manage,
-		Key:     request,
-		User:    user,
-		Member:  at1,
-		Call:    s.Now,
-		Return:  s.Now + ms,
-		Outcome: jepsen.Fail,
-		Status:  status,
+		Process:  4,
+		Op:       jepsen.Manage,
+		Key:      request,
+		User:     user,
+		Member:   at1,
+		Call:     s.Now,
+		Return:   s.Now + ms,
+		Outcome:  jepsen.Fail,
+		Response: jepsen.Response{Status: status},
 	}
 	switch status {
 	case http.StatusOK:
@@ -90,11 +90,11 @@ func TestManagementPermissionsAreChecked(t *testing.T) {
 		}, want: "was served"},
 		{name: "a snapshot that its own permissions forbid", describe: func(s *runBuilder) {
 			s.Run.History = append(s.Run.History, jepsen.Operation{
-				Op:          jepsen.StaleSave,
-				Key:         "/",
-				Member:      at1,
-				Outcome:     jepsen.Fail,
-				SavedAccess: s.Kernel.Access(),
+				Op:       jepsen.StaleSave,
+				Key:      "/",
+				Member:   at1,
+				Outcome:  jepsen.Fail,
+				Contents: jepsen.Contents{SavedAccess: s.Kernel.Access()},
 			})
 		}, want: "whose own users"},
 		{name: "a restore with a revoked token", describe: func(s *runBuilder) {

@@ -24,7 +24,7 @@ func omitsFields(s *runBuilder) {
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/o/d/x"})
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/o/d"})
 	s.do(jepsen.Operation{Op: jepsen.List, Key: "/o"})
-	s.do(jepsen.Operation{Op: jepsen.CAD, Key: "/o/d/x", PrevIndex: 1}) // 101
+	s.do(jepsen.Operation{Op: jepsen.CAD, Key: "/o/d/x", Condition: jepsen.Condition{PrevIndex: 1}}) // 101
 	s.do(jepsen.Operation{Op: jepsen.List, Key: "/"})
 	s.do(jepsen.Operation{Op: jepsen.RemoveAll, Key: "/o"})
 }

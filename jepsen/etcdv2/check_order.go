@@ -106,7 +106,8 @@ func revealsState(o *jepsen.Operation) bool {
 
 func rejectedByState(code int) bool {
 	return slices.Contains([]int{
-		jepsen.CodeKeyNotFound, jepsen.CodeTestFailed, jepsen.CodeNotFile, jepsen.CodeNotDir, jepsen.CodeNodeExist, jepsen.CodeRootReadOnly, jepsen.CodeDirNotEmpty,
+		jepsen.CodeKeyNotFound, jepsen.CodeTestFailed, jepsen.CodeNotFile, jepsen.CodeNotDir,
+		jepsen.CodeNodeExist, jepsen.CodeRootReadOnly, jepsen.CodeDirNotEmpty,
 	}, code)
 }
 

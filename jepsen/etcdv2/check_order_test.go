@@ -24,12 +24,12 @@ func everything(s *runBuilder) {
 	s.do(jepsen.Operation{Op: jepsen.Create, Key: "/a/_hidden/x", Arg: "p1-3"})
 	s.do(jepsen.Operation{Op: jepsen.Update, Key: "/a/k", Arg: "p1-4"})
 	s.do(jepsen.Operation{Op: jepsen.Update, Key: "/a/none", Arg: "p1-5"}) // 100
-	s.do(jepsen.Operation{Op: jepsen.CAS, Key: "/a/k", Prev: "p1-4", Arg: "p1-6"})
-	s.do(jepsen.Operation{Op: jepsen.CAS, Key: "/a/k", Prev: "p1-4", Arg: "p1-7"}) // 101
-	s.do(jepsen.Operation{Op: jepsen.Write, Key: "/a", Arg: "p1-8"})               // 102
-	s.do(jepsen.Operation{Op: jepsen.Write, Key: "/a/k/below", Arg: "p1-9"})       // 104
-	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/a/k/below"})                     // 104
-	s.do(jepsen.Operation{Op: jepsen.Delete, Key: "/", Arg: ""})                   // 107
+	s.do(jepsen.Operation{Op: jepsen.CAS, Key: "/a/k", Arg: "p1-6", Condition: jepsen.Condition{Prev: "p1-4"}})
+	s.do(jepsen.Operation{Op: jepsen.CAS, Key: "/a/k", Arg: "p1-7", Condition: jepsen.Condition{Prev: "p1-4"}}) // 101
+	s.do(jepsen.Operation{Op: jepsen.Write, Key: "/a", Arg: "p1-8"})                                            // 102
+	s.do(jepsen.Operation{Op: jepsen.Write, Key: "/a/k/below", Arg: "p1-9"})                                    // 104
+	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/a/k/below"})                                                  // 104
+	s.do(jepsen.Operation{Op: jepsen.Delete, Key: "/", Arg: ""})                                                // 107
 	s.do(jepsen.Operation{Op: jepsen.MakeDir, Key: "/d"})
 	s.do(jepsen.Operation{Op: jepsen.RemoveDir, Key: "/a"}) // 108
 	s.do(jepsen.Operation{Op: jepsen.RemoveDir, Key: "/d"})
@@ -57,7 +57,7 @@ func everything(s *runBuilder) {
 	s.Pass(4 * time.Second)
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/a/t"})
 	s.do(jepsen.Operation{Op: jepsen.Write, Key: "/a/k", Arg: "p1-14"})
-	s.do(jepsen.Operation{Op: jepsen.CAD, Key: "/a/k", Prev: "p1-14"})
+	s.do(jepsen.Operation{Op: jepsen.CAD, Key: "/a/k", Condition: jepsen.Condition{Prev: "p1-14"}})
 	s.do(jepsen.Operation{Op: jepsen.RemoveAll, Key: "/a"})
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/a/_hidden/x"})
 }
@@ -133,13 +133,12 @@ func TestOrderCheckerDetectsViolations(t *testing.T) {
 		}, want: "has no cause"},
 		{name: "a rejected write took effect", describe: func(s *runBuilder) {
 			*find(s, jepsen.Update, jepsen.OK) = jepsen.Operation{
-				Process:   1,
-				Op:        jepsen.Update,
-				Key:       "/a/k",
-				Arg:       "p1-4",
-				Outcome:   jepsen.Fail,
-				ErrorCode: 100,
-				EtcdIndex: 4,
+				Process:  1,
+				Op:       jepsen.Update,
+				Key:      "/a/k",
+				Arg:      "p1-4",
+				Outcome:  jepsen.Fail,
+				Response: jepsen.Response{ErrorCode: 100, EtcdIndex: 4},
 			}
 		}, want: "was definitely rejected"},
 		{name: "a write is applied twice", describe: func(s *runBuilder) {
@@ -175,11 +174,16 @@ func TestOrderCheckerDetectsViolations(t *testing.T) {
 		}, want: "before any member had applied it"},
 		{name: "a compare with a value and an index reports only one", describe: func(s *runBuilder) {
 			s.do(jepsen.Operation{Op: jepsen.Write, Key: "/w", Arg: "x"})
-			s.Run.History[s.do(jepsen.Operation{Op: jepsen.CAS, Key: "/w", Prev: "y", PrevIndex: 1, Arg: "z"})].PrevModified = 0
+			s.Run.History[s.do(jepsen.Operation{
+				Op:        jepsen.CAS,
+				Key:       "/w",
+				Arg:       "z",
+				Condition: jepsen.Condition{Prev: "y", PrevIndex: 1},
+			})].PrevModified = 0
 		}, want: "reported the current value as"},
 		{name: "a value alone was compared", describe: func(s *runBuilder) {
 			s.do(jepsen.Operation{Op: jepsen.Write, Key: "/w", Arg: "x"})
-			o := &s.Run.History[s.do(jepsen.Operation{Op: jepsen.CAS, Key: "/w", Prev: "x", Arg: "z"})]
+			o := &s.Run.History[s.do(jepsen.Operation{Op: jepsen.CAS, Key: "/w", Arg: "z", Condition: jepsen.Condition{Prev: "x"}})]
 			o.PrevIndex = 1
 		}, want: "it replaces index"},
 		{name: "a swap of an absent value", describe: func(s *runBuilder) {

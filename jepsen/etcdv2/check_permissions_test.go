@@ -95,7 +95,11 @@ func changesPermissions(s *runBuilder) {
 	s.do(jepsen.Operation{Op: jepsen.LocalRead, Key: "/access/a", User: jepsen.Visitor})
 	s.do(jepsen.Operation{Op: jepsen.LocalRead, Key: "/access/a"})
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/access/none", User: jepsen.Worker})
-	s.poll(jepsen.Operation{Key: "/access/a", User: jepsen.Visitor, RaftIndex: uint64(s.LogIndex)}, func() {
+	s.poll(jepsen.Operation{
+		Key:      "/access/a",
+		User:     jepsen.Visitor,
+		Response: jepsen.Response{RaftIndex: uint64(s.LogIndex)},
+	}, func() {
 		s.do(jepsen.Operation{Op: jepsen.Write, Key: "/access/a", Arg: "3", User: jepsen.Worker})
 		s.watched = []jepsen.Event{visible(s.LastEvents[0])}
 	})
@@ -190,7 +194,7 @@ func TestPermissionsCheckerDetectsViolations(t *testing.T) {
 		},
 		{name: "an event after the permission was revoked", describe: func(s *runBuilder) {
 			log := uint64(s.LogIndex)
-			s.poll(jepsen.Operation{Key: "/access/a", User: jepsen.Visitor, RaftIndex: log}, func() {
+			s.poll(jepsen.Operation{Key: "/access/a", User: jepsen.Visitor, Response: jepsen.Response{RaftIndex: log}}, func() {
 				s.allow(false)
 				s.allow(true)
 				s.do(jepsen.Operation{Op: jepsen.Write, Key: "/access/a", Arg: "9", User: jepsen.Worker})
@@ -285,7 +289,11 @@ func TestSlowWatcherMayNoticeRevocationLate(t *testing.T) {
 		s.prepare()
 		s.allow(true)
 		s.chat("", 50*time.Millisecond)
-		i := s.poll(jepsen.Operation{Key: "/access/a", User: user, RaftIndex: uint64(s.LogIndex)}, func() {
+		i := s.poll(jepsen.Operation{
+			Key:      "/access/a",
+			User:     user,
+			Response: jepsen.Response{RaftIndex: uint64(s.LogIndex)},
+		}, func() {
 			s.allow(false)
 			s.do(jepsen.Operation{Op: jepsen.Write, Key: "/access/a", Arg: "1", User: jepsen.Worker})
 			s.chat("", time.Second)

@@ -76,13 +76,13 @@ func served(s *runBuilder) {
 	s.Pass(10 * time.Second)
 	// Idle connections that the member closes just before a request.
 	for range 4 {
-		s.fail(jepsen.Operation{Op: jepsen.Read, Key: "/s", KeptConn: true}, 0, 0)
+		s.fail(jepsen.Operation{Op: jepsen.Read, Key: "/s", Delivery: jepsen.Delivery{KeptConn: true}}, 0, 0)
 		s.Pass(600 * time.Millisecond)
 	}
 	// Clients that abandon the response, and requests pipelined behind another.
 	for _, how := range []jepsen.Behavior{jepsen.NeverReads, jepsen.TruncatesRequest, jepsen.AbandonsResponse} {
 		for range 4 {
-			s.fail(jepsen.Operation{Op: jepsen.Read, Key: "/s", Behavior: how}, time.Second, 0)
+			s.fail(jepsen.Operation{Op: jepsen.Read, Key: "/s", Delivery: jepsen.Delivery{Behavior: how}}, time.Second, 0)
 		}
 	}
 	for range 4 {
@@ -114,11 +114,23 @@ func served(s *runBuilder) {
 		Outcome: jepsen.OK,
 	})
 	// The connection of a client that never reads stays open.
-	s.fail(jepsen.Operation{Op: jepsen.Stream, Key: "/s", Member: at3, Process: 2, Behavior: jepsen.NeverReads}, 0, 0)
+	s.fail(jepsen.Operation{
+		Op:       jepsen.Stream,
+		Key:      "/s",
+		Member:   at3,
+		Process:  2,
+		Delivery: jepsen.Delivery{Behavior: jepsen.NeverReads},
+	}, 0, 0)
 	for range 4 {
 		s.fail(jepsen.Operation{Op: jepsen.Watch, Key: "/s", Member: at3}, time.Second, 300).Error = tooManyWatchers
 	}
-	s.fail(jepsen.Operation{Op: jepsen.StaleSave, Key: "/", Member: at3, Process: 2, Behavior: jepsen.NeverReads}, 0, 0)
+	s.fail(jepsen.Operation{
+		Op:       jepsen.StaleSave,
+		Key:      "/",
+		Member:   at3,
+		Process:  2,
+		Delivery: jepsen.Delivery{Behavior: jepsen.NeverReads},
+	}, 0, 0)
 	for range 4 {
 		s.fail(jepsen.Operation{Op: jepsen.Save, Key: "/", Member: at3}, time.Second, 0).Error = tooManySaves
 	}
@@ -252,13 +264,22 @@ func TestServiceCheckerDetectsUnavailability(t *testing.T) {
 			}
 		}, want: "starting index immediately"},
 		{
-			name:     "a client that pauses, but waits for the response",
-			describe: row(jepsen.Operation{Op: jepsen.Read, Key: "/s", Behavior: jepsen.Pauses}, 4, 600*time.Millisecond),
-			want:     "for quorum reads",
+			name: "a client that pauses, but waits for the response",
+			describe: row(jepsen.Operation{
+				Op:       jepsen.Read,
+				Key:      "/s",
+				Delivery: jepsen.Delivery{Behavior: jepsen.Pauses},
+			}, 4, 600*time.Millisecond),
+			want: "for quorum reads",
 		},
 		{name: "others are not served while a client does not read", describe: func(s *runBuilder) {
 			for range 3 {
-				s.fail(jepsen.Operation{Op: jepsen.Read, Key: "/s", Process: 2, Behavior: jepsen.NeverReads}, 0, 0)
+				s.fail(jepsen.Operation{
+					Op:       jepsen.Read,
+					Key:      "/s",
+					Process:  2,
+					Delivery: jepsen.Delivery{Behavior: jepsen.NeverReads},
+				}, 0, 0)
 				s.fail(jepsen.Operation{Op: jepsen.Read, Key: "/s"}, time.Second, 0)
 			}
 		}, want: "p1 got no response to 3 consecutive requests for quorum reads"},
@@ -276,15 +297,14 @@ func TestResponseCheckerReportsUndefinedResponses(t *testing.T) {
 		return func(s *runBuilder) {
 			o := &s.Run.History[0]
 			*o = jepsen.Operation{
-				Process:   1,
-				Call:      o.Call,
-				Return:    o.Return,
-				Op:        k,
-				Key:       "/a/k",
-				Outcome:   jepsen.Fail,
-				ErrorCode: code,
-				EtcdIndex: 3,
-				Member:    at1,
+				Process:  1,
+				Call:     o.Call,
+				Return:   o.Return,
+				Op:       k,
+				Key:      "/a/k",
+				Outcome:  jepsen.Fail,
+				Member:   at1,
+				Response: jepsen.Response{ErrorCode: code, EtcdIndex: 3},
 			}
 		}
 	}
@@ -332,7 +352,12 @@ func TestResponseCheckerReportsUndefinedResponses(t *testing.T) {
 			s.Run.History[0].Status = 408
 		}, want: "status 408, which does not match the response body (code 100)"},
 		{name: "an unknown outcome with a rejection code", describe: func(s *runBuilder) {
-			s.fail(jepsen.Operation{Op: jepsen.CAS, Key: "/s", Prev: "a", Arg: "b"}, 0, 101).Status = 503
+			s.fail(jepsen.Operation{
+				Op:        jepsen.CAS,
+				Key:       "/s",
+				Arg:       "b",
+				Condition: jepsen.Condition{Prev: "a"},
+			}, 0, 101).Status = 503
 		}, want: "status 503"},
 		{
 			name:     "a read that sets",

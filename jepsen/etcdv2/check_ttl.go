@@ -250,7 +250,8 @@ func (t *ttlCheck) checkEnd(set, end *loggedEvent, at int64) {
 		}
 		t.c.Add(set.Key, at,
 			"expired late: event %d (%s), first applied by %s at %s, set a TTL of %s; the key %s at %s, but should have expired by %s (including %s allowed for stalls and leader changes)",
-			set.Index, set.Event, set.Member, jepsen.Seconds(set.At), jepsen.Seconds(int64(ttl)), how, jepsen.Seconds(at), jepsen.Seconds(due+granted), jepsen.Seconds(granted))
+			set.Index, set.Event, set.Member, jepsen.Seconds(set.At), jepsen.Seconds(int64(ttl)), how,
+			jepsen.Seconds(at), jepsen.Seconds(due+granted), jepsen.Seconds(granted))
 	}
 }
 

@@ -30,20 +30,26 @@ func watches1(s *runBuilder) {
 			}
 		}
 	}
-	see(s.poll(jepsen.Operation{Key: "/w"}, write("/w")), uint64(s.Kernel.Index()))                    // 0
-	s.poll(jepsen.Operation{Key: "/w"}, write("/w/_hidden-or-not"))                                    // rejected, so there is no event
-	see(s.poll(jepsen.Operation{Key: "/d", Recursive: true}, write("/d/x")), uint64(s.Kernel.Index())) // 3
-	s.poll(jepsen.Operation{Key: "/d", Recursive: true}, write("/d/_x"))
+	see(s.poll(jepsen.Operation{Key: "/w"}, write("/w")), uint64(s.Kernel.Index())) // 0
+	s.poll(jepsen.Operation{Key: "/w"}, write("/w/_hidden-or-not"))                 // rejected, so there is no event
+	see(s.poll(jepsen.Operation{
+		Key:          "/d",
+		WatchOptions: jepsen.WatchOptions{Recursive: true},
+	}, write("/d/x")), uint64(s.Kernel.Index())) // 3
+	s.poll(jepsen.Operation{Key: "/d", WatchOptions: jepsen.WatchOptions{Recursive: true}}, write("/d/_x"))
 	s.poll(jepsen.Operation{Key: "/d"}, write("/d/x"))
 	see(s.poll(jepsen.Operation{Key: "/d/x/y"}, func() { s.do(jepsen.Operation{Op: jepsen.RemoveAll, Key: "/d"}) }), uint64(s.Kernel.Index()))
 	from := uint64(s.Kernel.Index()) + 1
-	see(s.poll(jepsen.Operation{Op: jepsen.Stream, Key: "/s", Recursive: true}, func() {
+	see(s.poll(jepsen.Operation{Op: jepsen.Stream, Key: "/s", WatchOptions: jepsen.WatchOptions{Recursive: true}}, func() {
 		for range 3 {
 			write("/s/x")()
 		}
 		s.Pass(time.Second)
 	}), from)
-	old := s.poll(jepsen.Operation{Key: "/w", WaitIndex: uint64(s.Kernel.Index()) - runtest.Ring}, func() {})
+	old := s.poll(jepsen.Operation{
+		Key:          "/w",
+		WatchOptions: jepsen.WatchOptions{WaitIndex: uint64(s.Kernel.Index()) - runtest.Ring},
+	}, func() {})
 	refused := &s.Run.History[old]
 	refused.Outcome = jepsen.Fail
 	refused.ErrorCode = jepsen.CodeEventCleared
@@ -131,9 +137,15 @@ func TestWatchCheckerDetectsWrongEvents(t *testing.T) {
 			want:     "ended without event",
 		},
 		{
-			name:     "a stream stops too soon",
-			describe: func(s *runBuilder) { silence(s, jepsen.Operation{Op: jepsen.Stream, Key: "/w", Recursive: true}) },
-			want:     "ended without event",
+			name: "a stream stops too soon",
+			describe: func(s *runBuilder) {
+				silence(s, jepsen.Operation{
+					Op:           jepsen.Stream,
+					Key:          "/w",
+					WatchOptions: jepsen.WatchOptions{Recursive: true},
+				})
+			},
+			want: "ended without event",
 		},
 		{
 			name:     "a member delivers no events after its client resumes reading",

@@ -116,7 +116,7 @@ func TestMisbehavingClientRecordsCorrectWriteOutcome(t *testing.T) {
 						Op:       jepsen.Write,
 						Key:      "/k",
 						Arg:      strings.Repeat("v", 100),
-						Behavior: c.conduct,
+						Delivery: jepsen.Delivery{Behavior: c.conduct},
 					})
 					synctest.Wait()
 					require.Contains(t, c.want, o.Outcome, o.Error)
@@ -138,7 +138,12 @@ func TestPausedOperationStopsOnTimeout(t *testing.T) {
 			cl := newMisbehavior(t, &testServer{respond: func(int) string { return whole }}, seed)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			defer cancel()
-			o := cl.Do(ctx, jepsen.Operation{Op: jepsen.Write, Key: "/k", Arg: "v", Behavior: jepsen.Pauses})
+			o := cl.Do(ctx, jepsen.Operation{
+				Op:       jepsen.Write,
+				Key:      "/k",
+				Arg:      "v",
+				Delivery: jepsen.Delivery{Behavior: jepsen.Pauses},
+			})
 			require.Equal(t, o.Outcome == jepsen.Unknown, o.GaveUp, o.Error)
 		})
 	}
@@ -150,7 +155,7 @@ func TestClosingClientLeavesStalledConnectionOpen(t *testing.T) {
 		s := &testServer{respond: func(int) string { return whole }}
 		cl := newMisbehavior(t, s, 1)
 		for _, how := range []jepsen.Behavior{jepsen.NeverReads, ""} {
-			cl.Do(t.Context(), jepsen.Operation{Op: jepsen.Read, Key: "/k", Behavior: how})
+			cl.Do(t.Context(), jepsen.Operation{Op: jepsen.Read, Key: "/k", Delivery: jepsen.Delivery{Behavior: how}})
 		}
 		synctest.Wait()
 		assert.EqualValues(t, 2, s.open.Load())
@@ -177,7 +182,7 @@ func TestSlowStreamReaderGetsEachEventOnce(t *testing.T) {
 						i, i)))
 				}
 				cl := newMisbehavior(t, &testServer{respond: func(int) string { return head + all.String() }}, seed)
-				o := cl.Do(t.Context(), jepsen.Operation{Op: jepsen.Stream, Key: "/k", Behavior: how})
+				o := cl.Do(t.Context(), jepsen.Operation{Op: jepsen.Stream, Key: "/k", Delivery: jepsen.Delivery{Behavior: how}})
 				require.Equal(t, jepsen.OK, o.Outcome, o.Error)
 				require.Len(t, o.Events, events)
 				for i := range o.Events {
@@ -227,7 +232,11 @@ func TestTruncatedPipelineFailsIncompleteRequests(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &testServer{respond: func(int) string { return whole }}
 			cl := newMisbehavior(t, s, seed)
-			ops := slices.Repeat([]jepsen.Operation{{Op: jepsen.Delete, Key: "/k", Behavior: jepsen.TruncatesRequest}}, 3)
+			ops := slices.Repeat([]jepsen.Operation{{
+				Op:       jepsen.Delete,
+				Key:      "/k",
+				Delivery: jepsen.Delivery{Behavior: jepsen.TruncatesRequest},
+			}}, 3)
 			cl.Pipeline(t.Context(), ops)
 			synctest.Wait()
 			for i := range ops {

@@ -35,15 +35,14 @@ type tablesRequest struct {
 // backUp backs up the given tables, or all tables if none are given. Without a response, the outcome is unknown.
 func (c *Client) backUp(id string, tables []string, limit time.Duration) jepsen.Operation {
 	o := jepsen.Operation{
-		Process:  c.Process,
-		Member:   c.Endpoint,
-		User:     c.Manager,
-		Op:       jepsen.Backup,
-		Key:      "/",
-		BackupID: id,
-		Tables:   tables,
-		Outcome:  jepsen.Unknown,
-		Call:     c.Now(),
+		Process:     c.Process,
+		Member:      c.Endpoint,
+		User:        c.Manager,
+		Op:          jepsen.Backup,
+		Key:         "/",
+		Outcome:     jepsen.Unknown,
+		Call:        c.Now(),
+		TableBackup: jepsen.TableBackup{BackupID: id, Tables: tables},
 	}
 	var resp struct {
 		Index  uint64 `json:"index"`
@@ -71,17 +70,15 @@ func (c *Client) restoreTables(from *savedTables, tables []string, mode string, 
 	ops := make([]jepsen.Operation, len(tables))
 	for i, table := range tables {
 		ops[i] = jepsen.Operation{
-			Process:  c.Process + i*jepsen.ProcessStride,
-			Member:   c.Endpoint,
-			Op:       jepsen.RestoreTable,
-			Key:      "/",
-			BackupID: from.id,
-			Table:    table,
-			Mode:     mode,
-			User:     c.Manager,
-			Archive:  from.index,
-			Outcome:  jepsen.Unknown,
-			Call:     c.Now(),
+			Process:       c.Process + i*jepsen.ProcessStride,
+			Member:        c.Endpoint,
+			Op:            jepsen.RestoreTable,
+			Key:           "/",
+			User:          c.Manager,
+			Outcome:       jepsen.Unknown,
+			Call:          c.Now(),
+			TableBackup:   jepsen.TableBackup{BackupID: from.id, Table: table, Mode: mode},
+			RestoreSource: jepsen.RestoreSource{Archive: from.index},
 		}
 	}
 	until := time.Now().Add(limit)

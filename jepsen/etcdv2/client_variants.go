@@ -43,7 +43,9 @@ var variants = []struct {
 	}},
 	{name: expectContinue, fits: func(o *jepsen.Operation, _ bool) bool { return hasForm(o.Op) }},
 	{name: connectionClose, fits: func(o *jepsen.Operation, _ bool) bool { return !o.Op.Restores() }},
-	{name: noValueOnSuccess, fits: func(o *jepsen.Operation, _ bool) bool { return writes(o.Op) && o.Op != jepsen.InOrder || deletes(o.Op) }},
+	{name: noValueOnSuccess, fits: func(o *jepsen.Operation, _ bool) bool {
+		return writes(o.Op) && o.Op != jepsen.InOrder || deletes(o.Op)
+	}},
 	{name: sortedRead, fits: func(o *jepsen.Operation, _ bool) bool {
 		return o.Op == jepsen.Read || o.Op == jepsen.LocalRead || o.Op == jepsen.Head
 	}},

@@ -37,15 +37,13 @@ func sent(t *testing.T) (parameters, headers map[string]bool) {
 	} {
 		for _, way := range all {
 			o := jepsen.Operation{
-				Op:        k,
-				Key:       "/k",
-				Arg:       "v",
-				Prev:      "p",
-				PrevIndex: 3,
-				TTL:       1,
-				WaitIndex: 4,
-				Recursive: true,
-				Variants:  way,
+				Op:           k,
+				Key:          "/k",
+				Arg:          "v",
+				TTL:          1,
+				Condition:    jepsen.Condition{Prev: "p", PrevIndex: 3},
+				WatchOptions: jepsen.WatchOptions{WaitIndex: 4, Recursive: true},
+				Delivery:     jepsen.Delivery{Variants: way},
 			}
 			c.out = c.out[:0]
 			require.NoError(t, c.build(&o))

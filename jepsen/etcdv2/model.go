@@ -288,7 +288,8 @@ func changeViolation(old *treeNode, e *jepsen.Event, now int64) string {
 	case e.Action == jepsen.ActionExpire && old.deadline == 0:
 		return "the key had no TTL"
 	case e.Action == jepsen.ActionExpire && old.deadline > now:
-		return fmt.Sprintf("the key's deadline was cluster time %s, but it was removed at %s", jepsen.Seconds(old.deadline), jepsen.Seconds(now))
+		return fmt.Sprintf("the key's deadline was cluster time %s, but it was removed at %s",
+			jepsen.Seconds(old.deadline), jepsen.Seconds(now))
 	case e.Refresh && e.Value != old.value:
 		return fmt.Sprintf("a refresh changed %q to %q", old.value, e.Value)
 	}

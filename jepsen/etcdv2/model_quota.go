@@ -52,7 +52,13 @@ func (p *replay) applyWithinQuota(g *loggedEvent) {
 // quota does not change once set.
 func (p *replay) exceedsQuota(o *jepsen.Operation) bool {
 	quota := p.log.entries[len(p.log.entries)-1].Quota
-	e := jepsen.Event{Index: o.EtcdIndex + 1, Action: expectedAction(o), Key: o.Key, Value: o.Arg, Dir: o.Op == jepsen.MakeDir || o.Op == jepsen.SetDir}
+	e := jepsen.Event{
+		Index:  o.EtcdIndex + 1,
+		Action: expectedAction(o),
+		Key:    o.Key,
+		Value:  o.Arg,
+		Dir:    o.Op == jepsen.MakeDir || o.Op == jepsen.SetDir,
+	}
 	if o.Op == jepsen.InOrder {
 		e.Key += "/" + inOrderName(e.Index)
 	}

@@ -93,7 +93,8 @@ func hidesObservedValue(o *jepsen.Operation) bool {
 		return true
 	case o.Op == jepsen.Delete && o.Outcome == jepsen.Unknown:
 		return true
-	case o.Op == jepsen.Delete && o.Outcome == jepsen.OK, o.Op == jepsen.CAS && o.Outcome == jepsen.Fail && o.ErrorCode == jepsen.CodeTestFailed:
+	case o.Op == jepsen.Delete && o.Outcome == jepsen.OK,
+		o.Op == jepsen.CAS && o.Outcome == jepsen.Fail && o.ErrorCode == jepsen.CodeTestFailed:
 		return o.Result == "" && !o.Missing
 	}
 	return false
@@ -215,7 +216,8 @@ func (r register) change(o jepsen.Operation, exists bool) (bool, register) {
 // covered by linearizing it last.
 func (r register) stepUnknown(o jepsen.Operation) register {
 	switch {
-	case o.Op == jepsen.Write, o.Op == jepsen.Create && !r.exists, o.Op == jepsen.Update && r.exists, o.Op == jepsen.CAS && r.exists && r.mayEqual(&o):
+	case o.Op == jepsen.Write, o.Op == jepsen.Create && !r.exists,
+		o.Op == jepsen.Update && r.exists, o.Op == jepsen.CAS && r.exists && r.mayEqual(&o):
 		return register{exists: true, value: o.Arg, index: r.index}
 	case o.Op == jepsen.Delete && r.exists, o.Op == jepsen.CAD && r.exists && r.mayEqual(&o):
 		return register{index: r.index}

@@ -136,14 +136,13 @@ func (l *eventLog) addRestores(byKey map[string]jepsen.History) {
 				continue
 			}
 			o := jepsen.Operation{
-				Process:       -1 - int(g.Index),
-				Call:          g.At,
-				Return:        g.At,
-				Op:            jepsen.Restore,
-				Key:           key,
-				Outcome:       jepsen.OK,
-				ModifiedIndex: g.Index,
-				Missing:       true,
+				Process:    -1 - int(g.Index),
+				Call:       g.At,
+				Return:     g.At,
+				Op:         jepsen.Restore,
+				Key:        key,
+				Outcome:    jepsen.OK,
+				NodeResult: jepsen.NodeResult{ModifiedIndex: g.Index, Missing: true},
 			}
 			if n := t.get(key); n != nil {
 				o.Arg = n.value

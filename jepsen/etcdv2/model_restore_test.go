@@ -27,15 +27,14 @@ func (s *runBuilder) archive() archived {
 // restore applies a snapshot restore and returns the index of the operation.
 func (s *runBuilder) restore(from archived) int {
 	o := jepsen.Operation{
-		Process:      1000 + len(s.Run.History),
-		Op:           jepsen.Restore,
-		User:         jepsen.Root,
-		Key:          "/",
-		Outcome:      jepsen.OK,
-		Member:       at1,
-		Call:         s.Now,
-		Archive:      from.index,
-		ArchiveEntry: from.entry,
+		Process:       1000 + len(s.Run.History),
+		Op:            jepsen.Restore,
+		User:          jepsen.Root,
+		Key:           "/",
+		Outcome:       jepsen.OK,
+		Member:        at1,
+		Call:          s.Now,
+		RestoreSource: jepsen.RestoreSource{Archive: from.index, ArchiveEntry: from.entry},
 	}
 	stager := kernel.NewStager(fmt.Sprint("restore ", s.LogIndex), func(c kernel.Command) error {
 		s.Now += 10 * ms
@@ -67,11 +66,19 @@ func restores1(s *runBuilder) *jepsen.Operation {
 	s.do(jepsen.Operation{Op: jepsen.Delete, Key: "/lock"})
 	s.Pass(6 * time.Second) // "/t" expires
 	var at int
-	s.poll(jepsen.Operation{Op: jepsen.Stream, Key: "/", Recursive: true}, func() { at = s.restore(old) })
+	s.poll(jepsen.Operation{
+		Op:           jepsen.Stream,
+		Key:          "/",
+		WatchOptions: jepsen.WatchOptions{Recursive: true},
+	}, func() { at = s.restore(old) })
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/k"})
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/new"})
 	s.do(jepsen.Operation{Op: jepsen.Create, Key: "/new", Arg: "new"})
-	s.do(jepsen.Operation{Op: jepsen.CAD, Key: "/lock", PrevIndex: s.Run.History[2].ModifiedIndex})
+	s.do(jepsen.Operation{
+		Op:        jepsen.CAD,
+		Key:       "/lock",
+		Condition: jepsen.Condition{PrevIndex: s.Run.History[2].ModifiedIndex},
+	})
 	s.do(jepsen.Operation{Op: jepsen.Save, Key: "/"})
 	s.Pass(6 * time.Second) // "/t" expires again
 	return &s.Run.History[at]
@@ -136,7 +143,10 @@ func TestIncorrectRestoresAreDetected(t *testing.T) {
 				})
 			}, want: "restore of the store from index"},
 			{name: "events from before the restore", describe: func(s *runBuilder) {
-				s.poll(jepsen.Operation{Key: "/k", WaitIndex: uint64(s.Kernel.Index()) - 1}, func() {})
+				s.poll(jepsen.Operation{
+					Key:          "/k",
+					WatchOptions: jepsen.WatchOptions{WaitIndex: uint64(s.Kernel.Index()) - 1},
+				}, func() {})
 				o := &s.Run.History[len(s.Run.History)-1]
 				s.restore(s.archive())
 				o.Call = s.Now

@@ -23,16 +23,15 @@ func (s *runBuilder) backUp() *kernel.View {
 		return true
 	})
 	s.Run.History = append(s.Run.History, jepsen.Operation{
-		Process:   900 + len(s.Run.History),
-		Op:        jepsen.Backup,
-		Key:       "/",
-		BackupID:  fmt.Sprint("at ", v.Index),
-		Saved:     t.tables(),
-		Outcome:   jepsen.OK,
-		Member:    at1,
-		Call:      s.Now,
-		Return:    s.Now + ms,
-		EtcdIndex: uint64(v.Index),
+		Process:     900 + len(s.Run.History),
+		Op:          jepsen.Backup,
+		Key:         "/",
+		Outcome:     jepsen.OK,
+		Member:      at1,
+		Call:        s.Now,
+		Return:      s.Now + ms,
+		TableBackup: jepsen.TableBackup{BackupID: fmt.Sprint("at ", v.Index), Saved: t.tables()},
+		Response:    jepsen.Response{EtcdIndex: uint64(v.Index)},
 	})
 	s.Now += 2 * ms
 	return v
@@ -41,16 +40,14 @@ func (s *runBuilder) backUp() *kernel.View {
 // restoreTable applies the restore of one table.
 func (s *runBuilder) restoreTable(from *kernel.View, table string) {
 	o := jepsen.Operation{
-		Process:  1000 + len(s.Run.History),
-		Op:       jepsen.RestoreTable,
-		Key:      "/",
-		BackupID: fmt.Sprint("at ", from.Index),
-		Table:    table,
-		Mode:     overwrite,
-		Outcome:  jepsen.OK,
-		Member:   at1,
-		Call:     s.Now,
-		Archive:  uint64(from.Index),
+		Process:       1000 + len(s.Run.History),
+		Op:            jepsen.RestoreTable,
+		Key:           "/",
+		Outcome:       jepsen.OK,
+		Member:        at1,
+		Call:          s.Now,
+		TableBackup:   jepsen.TableBackup{BackupID: fmt.Sprint("at ", from.Index), Table: table, Mode: overwrite},
+		RestoreSource: jepsen.RestoreSource{Archive: uint64(from.Index)},
 	}
 	stager := kernel.NewStager(fmt.Sprint("restore ", s.LogIndex), func(c kernel.Command) error {
 		s.Now += 10 * ms
@@ -83,12 +80,20 @@ func restoresTables(s *runBuilder) {
 	s.do(jepsen.Operation{Op: jepsen.Write, Key: "/b/k", Arg: "b2"})
 	s.do(jepsen.Operation{Op: jepsen.Write, Key: "/k", Arg: "root2"})
 	s.Pass(6 * time.Second) // "/a/t" expires
-	s.poll(jepsen.Operation{Op: jepsen.Stream, Key: "/b", Recursive: true}, func() { s.restoreTable(from, "a") })
+	s.poll(jepsen.Operation{
+		Op:           jepsen.Stream,
+		Key:          "/b",
+		WatchOptions: jepsen.WatchOptions{Recursive: true},
+	}, func() { s.restoreTable(from, "a") })
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/a/k"})
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/a/new"})
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/b/k"})
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/k"})
-	s.do(jepsen.Operation{Op: jepsen.CAD, Key: "/a/lock", PrevIndex: s.Run.History[2].ModifiedIndex})
+	s.do(jepsen.Operation{
+		Op:        jepsen.CAD,
+		Key:       "/a/lock",
+		Condition: jepsen.Condition{PrevIndex: s.Run.History[2].ModifiedIndex},
+	})
 	s.do(jepsen.Operation{Op: jepsen.Save, Key: "/"})
 	s.Pass(6 * time.Second) // "/a/t" expires again
 	s.restoreTable(from, rootTable)
@@ -227,8 +232,13 @@ func TestTableRestorePreservesTTL(t *testing.T) {
 // A restore with an unknown backup index is rematched if it is the only possible cause of a later event.
 func TestCheckRestoreOfUnknownBackup(t *testing.T) {
 	r := &jepsen.Run{History: jepsen.History{
-		{Op: jepsen.RestoreTable, Table: "t", Archive: 25, Outcome: jepsen.Unknown},
-		{Op: jepsen.RestoreTable, Table: "t", Outcome: jepsen.OK, Return: 9},
+		{
+			Op:            jepsen.RestoreTable,
+			Outcome:       jepsen.Unknown,
+			TableBackup:   jepsen.TableBackup{Table: "t"},
+			RestoreSource: jepsen.RestoreSource{Archive: 25},
+		},
+		{Op: jepsen.RestoreTable, Outcome: jepsen.OK, Return: 9, TableBackup: jepsen.TableBackup{Table: "t"}},
 	}}
 	l := &eventLog{}
 	m := &causes{of: map[uint64]int{}, event: make([]uint64, 2)}

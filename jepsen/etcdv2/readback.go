@@ -46,7 +46,11 @@ func NewFinalReader(ctx context.Context, workloads []Workload, env jepsen.Env) (
 			reads = append(reads, jepsen.Operation{Op: jepsen.Read, Key: key})
 		}
 	}
-	reads = append(reads, jepsen.Operation{Op: jepsen.Save, Key: "/"}, jepsen.Operation{Op: jepsen.Watch, Key: "/", Recursive: true})
+	reads = append(reads, jepsen.Operation{Op: jepsen.Save, Key: "/"}, jepsen.Operation{
+		Op:           jepsen.Watch,
+		Key:          "/",
+		WatchOptions: jepsen.WatchOptions{Recursive: true},
+	})
 	final := &Workload{Name: "final"}
 	s := newSession(ctx, final, &env, 0)
 	s.client.Timeout = max(s.client.Timeout, finalTimeout)

@@ -205,13 +205,11 @@ func forget(o *jepsen.Operation) *jepsen.Operation {
 		Op:        o.Op,
 		Key:       o.Key,
 		Arg:       o.Arg,
-		Prev:      o.Prev,
-		PrevIndex: o.PrevIndex,
 		TTL:       o.TTL,
-		Variants:  o.Variants,
 		Outcome:   jepsen.Unknown,
-		GaveUp:    true,
 		Member:    o.Member,
+		Condition: jepsen.Condition{Prev: o.Prev, PrevIndex: o.PrevIndex},
+		Delivery:  jepsen.Delivery{Variants: o.Variants, GaveUp: true},
 	}
 	return o
 }

@@ -44,7 +44,7 @@ func TestOversizedValuesAreRecognized(t *testing.T) {
 	}{
 		{jepsen.Operation{Arg: values.Long("a", tree.MaxValueBytes)}, false},
 		{jepsen.Operation{Arg: values.Long("a", values.MaxBytes)}, true},
-		{jepsen.Operation{Prev: values.Long("a", values.MaxBytes)}, true},
+		{jepsen.Operation{Condition: jepsen.Condition{Prev: values.Long("a", values.MaxBytes)}}, true},
 	} {
 		assert.Equal(t, c.want, tooLong(&c.o))
 	}

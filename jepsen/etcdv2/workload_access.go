@@ -319,11 +319,15 @@ var (
 		{kind: jepsen.List, weight: 4},
 		{kind: jepsen.LocalList, weight: 6},
 	}
-	visitKinds = append([]weightedKind{{kind: jepsen.Watch, weight: 6}, {kind: jepsen.Stream, weight: 6}, {kind: jepsen.Head, weight: 2}},
-		rivalKinds...)
+	visitKinds = append([]weightedKind{
+		{kind: jepsen.Watch, weight: 6},
+		{kind: jepsen.Stream, weight: 6},
+		{kind: jepsen.Head, weight: 2},
+	}, rivalKinds...)
 	// visitors lists the visitors' credentials, repeated by weight. tokenPrefix stands for a recent token.
 	visitors = []string{
-		jepsen.Visitor, jepsen.Visitor, jepsen.Visitor, jepsen.Visitor + ":" + jepsen.OtherPassword, jepsen.Visitor + ":" + jepsen.OtherPassword, tokenPrefix,
+		jepsen.Visitor, jepsen.Visitor, jepsen.Visitor, jepsen.Visitor + ":" + jepsen.OtherPassword,
+		jepsen.Visitor + ":" + jepsen.OtherPassword, tokenPrefix,
 		tokenPrefix, tokenPrefix, jepsen.Worker, "", "", jepsen.UnknownUser,
 	}
 )

@@ -57,10 +57,14 @@ func (c *misbehavior) oneIn(n int) bool { return c.rng.IntN(n) == 0 }
 // Behaviors for ordinary operations and for unread streams. Repeating an entry increases its weight.
 var (
 	misbehaves = []jepsen.Behavior{
-		jepsen.SendsInPieces, jepsen.SendsInPieces, jepsen.SendsInPieces, jepsen.ReadsSlowly, jepsen.ReadsSlowly, jepsen.ReadsSlowly, jepsen.Pauses, jepsen.TruncatesRequest, jepsen.TruncatesRequest,
+		jepsen.SendsInPieces, jepsen.SendsInPieces, jepsen.SendsInPieces, jepsen.ReadsSlowly, jepsen.ReadsSlowly, jepsen.ReadsSlowly,
+		jepsen.Pauses, jepsen.TruncatesRequest, jepsen.TruncatesRequest,
 		jepsen.AbandonsResponse, jepsen.AbandonsResponse, jepsen.NeverReads,
 	}
-	opensUnreadStream = []jepsen.Behavior{jepsen.ReadsSlowly, jepsen.Pauses, jepsen.Pauses, jepsen.Pauses, jepsen.AbandonsResponse, jepsen.NeverReads, jepsen.NeverReads, jepsen.NeverReads}
+	opensUnreadStream = []jepsen.Behavior{
+		jepsen.ReadsSlowly, jepsen.Pauses, jepsen.Pauses, jepsen.Pauses,
+		jepsen.AbandonsResponse, jepsen.NeverReads, jepsen.NeverReads, jepsen.NeverReads,
+	}
 )
 
 func (c *misbehavior) drawBehavior() jepsen.Behavior {
@@ -85,7 +89,12 @@ func (s *Session) openUnreadStream() {
 	if s.latest == 0 || c.rng == nil || !c.oneIn(unreadStreamOneIn) {
 		return
 	}
-	o := jepsen.Operation{Op: jepsen.Stream, Key: "/", Recursive: true, Behavior: c.among(opensUnreadStream)}
+	o := jepsen.Operation{
+		Op:           jepsen.Stream,
+		Key:          "/",
+		WatchOptions: jepsen.WatchOptions{Recursive: true},
+		Delivery:     jepsen.Delivery{Behavior: c.among(opensUnreadStream)},
+	}
 	if c.oneIn(2) {
 		o.WaitIndex = s.latest - min(c.rng.Uint64N(maxPastEvents), s.latest-1)
 	}
@@ -93,7 +102,7 @@ func (s *Session) openUnreadStream() {
 		s.send([]jepsen.Operation{o})
 	}
 	if o.Behavior == jepsen.NeverReads && !s.SkipsNext() {
-		s.send([]jepsen.Operation{{Op: jepsen.Stream, Key: "/", Recursive: true}})
+		s.send([]jepsen.Operation{{Op: jepsen.Stream, Key: "/", WatchOptions: jepsen.WatchOptions{Recursive: true}}})
 	}
 }
 
@@ -132,7 +141,11 @@ func (s *Session) drawPipelinedOperation(key string) jepsen.Operation {
 		return jepsen.Operation{Op: jepsen.Delete, Key: own}
 	case 4: // watch a past event, so that the pipeline rarely blocks
 		if s.latest > 0 {
-			return jepsen.Operation{Op: jepsen.Watch, Key: "/", Recursive: true, WaitIndex: s.latest}
+			return jepsen.Operation{
+				Op:           jepsen.Watch,
+				Key:          "/",
+				WatchOptions: jepsen.WatchOptions{Recursive: true, WaitIndex: s.latest},
+			}
 		}
 	}
 	s.values++

@@ -29,9 +29,17 @@ const (
 func (s *Session) burst() {
 	switch s.rng.IntN(8) {
 	case 0:
-		s.repeat(jepsen.Operation{Op: jepsen.Stream, Key: "/", Recursive: true}, burstReads, burstPause)
+		s.repeat(jepsen.Operation{
+			Op:           jepsen.Stream,
+			Key:          "/",
+			WatchOptions: jepsen.WatchOptions{Recursive: true},
+		}, burstReads, burstPause)
 	case 1, 2, 3:
-		s.repeat(jepsen.Operation{Op: jepsen.Watch, Key: "/", Recursive: true}, pollsPerRead*burstReads, burstPause/pollsPerRead)
+		s.repeat(jepsen.Operation{
+			Op:           jepsen.Watch,
+			Key:          "/",
+			WatchOptions: jepsen.WatchOptions{Recursive: true},
+		}, pollsPerRead*burstReads, burstPause/pollsPerRead)
 	default:
 		s.repeat(jepsen.Operation{Op: jepsen.LocalRead, Key: s.root}, burstReads, burstPause)
 	}

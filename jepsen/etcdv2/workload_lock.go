@@ -72,7 +72,7 @@ func (l *lockHolder) await() {
 		l.sleep(time.Duration(l.rng.Int64N(int64(lockPause))))
 		return
 	}
-	l.do(jepsen.Operation{Op: jepsen.Watch, Key: l.holder, WaitIndex: l.held + 1})
+	l.do(jepsen.Operation{Op: jepsen.Watch, Key: l.holder, WatchOptions: jepsen.WatchOptions{WaitIndex: l.held + 1}})
 }
 
 // useLock performs a few steps under the lock, and then releases the lock if the client still holds it.
@@ -86,7 +86,7 @@ func (l *lockHolder) useLock() {
 			}
 		}
 	}
-	l.do(jepsen.Operation{Op: jepsen.CAD, Key: l.holder, Prev: l.mine})
+	l.do(jepsen.Operation{Op: jepsen.CAD, Key: l.holder, Condition: jepsen.Condition{Prev: l.mine}})
 }
 
 // step renews the lock, stalls, or updates the data. It returns false if the lock may have been lost.
@@ -111,7 +111,7 @@ func (l *lockHolder) renew() bool {
 	if mine == "" && now-l.renewed > l.ttl*int64(time.Second)/2 {
 		return true
 	}
-	o := l.do(jepsen.Operation{Op: jepsen.Refresh, Key: l.holder, TTL: l.ttl, Prev: mine})
+	o := l.do(jepsen.Operation{Op: jepsen.Refresh, Key: l.holder, TTL: l.ttl, Condition: jepsen.Condition{Prev: mine}})
 	if o.Outcome == jepsen.OK {
 		l.renewed = now
 	}
@@ -120,7 +120,7 @@ func (l *lockHolder) renew() bool {
 
 // work updates the data key, provided that it has not changed since this client last observed it.
 func (l *lockHolder) work() bool {
-	o := jepsen.Operation{Op: jepsen.CAS, Key: l.data, PrevIndex: l.at, Arg: l.uniqueValue()}
+	o := jepsen.Operation{Op: jepsen.CAS, Key: l.data, Arg: l.uniqueValue(), Condition: jepsen.Condition{PrevIndex: l.at}}
 	if l.at == 0 {
 		o.Op = jepsen.Create
 	}

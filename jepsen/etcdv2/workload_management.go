@@ -71,7 +71,8 @@ var intrusions = []jepsen.Operation{
 
 // intruderUsers lists the intruders' credentials, repeated by weight. tokenPrefix stands for any recent token.
 var intruderUsers = []string{
-	"", "", "", "", tokenPrefix, jepsen.WrongPasswordUser, jepsen.UnknownUser, jepsen.Worker, jepsen.Worker, jepsen.Worker, jepsen.Manager, jepsen.Manager + ":" + jepsen.OtherPassword, jepsen.Root,
+	"", "", "", "", tokenPrefix, jepsen.WrongPasswordUser, jepsen.UnknownUser, jepsen.Worker, jepsen.Worker, jepsen.Worker,
+	jepsen.Manager, jepsen.Manager + ":" + jepsen.OtherPassword, jepsen.Root,
 }
 
 // intruders are the clients that send management requests, mostly without permission, while admin changes users and
@@ -230,5 +231,5 @@ func (in *intruders) uploadDuring(withdrawal jepsen.Operation, user string) {
 		go withdraw() // the deferred call waits for completion
 		return v.sleep(time.Duration(v.rng.Int64N(int64(rivalDelay))))
 	}
-	v.send([]jepsen.Operation{{Op: jepsen.Restore, Key: "/", Behavior: jepsen.DelaysLastByte}})
+	v.send([]jepsen.Operation{{Op: jepsen.Restore, Key: "/", Delivery: jepsen.Delivery{Behavior: jepsen.DelaysLastByte}}})
 }

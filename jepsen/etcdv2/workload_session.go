@@ -221,9 +221,11 @@ func (s *Session) restore() {
 		}
 	case s.auxiliaryRand.IntN(restoreOneIn) < max(s.env.RestoreBoost, 1):
 		s.perform(jepsen.Operation{
-			Op:       jepsen.Restore,
-			Key:      "/",
-			Variants: pick(s, []string{"", "", "", "", "", foreignArchive, foreignArchive, truncatedArchive}),
+			Op:  jepsen.Restore,
+			Key: "/",
+			Delivery: jepsen.Delivery{
+				Variants: pick(s, []string{"", "", "", "", "", foreignArchive, foreignArchive, truncatedArchive}),
+			},
 		})
 	}
 }

@@ -34,7 +34,7 @@ const (
 // If env.Longest is set, the first process starts by requesting large responses that it never reads. These
 // exceed a low client memory limit, but the member must still serve the other requests.
 //
-// Call RunStalledReaders when the members are expected to be available, such as after ReadBack. The unread
+// Call RunStalledReaders when the members are expected to be available, such as after the final reads. The unread
 // connections are handed over to env.Unread.
 func RunStalledReaders(ctx context.Context, env jepsen.Env) error {
 	unread := env.Unread
@@ -56,10 +56,15 @@ func RunStalledReaders(ctx context.Context, env jepsen.Env) error {
 	s.client.Unread = unread
 	other.client.Endpoint, second.client.Endpoint = s.client.Endpoint, s.client.Endpoint
 	second.client.Timeout = s.client.Timeout
-	stream := jepsen.Operation{Op: jepsen.Stream, Key: final.root(), Recursive: true}
+	stream := jepsen.Operation{Op: jepsen.Stream, Key: final.root(), WatchOptions: jepsen.WatchOptions{Recursive: true}}
 	neglect := func(from uint64) {
 		if !s.SkipsNext() {
-			s.send([]jepsen.Operation{{Op: jepsen.Stream, Key: final.root(), Recursive: true, WaitIndex: from, Behavior: jepsen.NeverReads}})
+			s.send([]jepsen.Operation{{
+				Op:           jepsen.Stream,
+				Key:          final.root(),
+				WatchOptions: jepsen.WatchOptions{Recursive: true, WaitIndex: from},
+				Delivery:     jepsen.Delivery{Behavior: jepsen.NeverReads},
+			}})
 		}
 	}
 	if env.Longest {
@@ -113,7 +118,7 @@ func stallOnLargeResponses(s *Session, key string) {
 	}
 	for range stalledLargeReads {
 		if !s.SkipsNext() {
-			s.send([]jepsen.Operation{{Op: jepsen.LocalRead, Key: key, Behavior: jepsen.NeverReads}})
+			s.send([]jepsen.Operation{{Op: jepsen.LocalRead, Key: key, Delivery: jepsen.Delivery{Behavior: jepsen.NeverReads}}})
 		}
 	}
 }

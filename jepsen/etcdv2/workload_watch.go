@@ -118,7 +118,11 @@ func (w *watcher) begin() bool {
 // follow issues a series of watches, each resuming after the previous one, and occasionally switches members.
 func (w *watcher) follow(k jepsen.Kind, times int) {
 	for range times {
-		o := w.do(jepsen.Operation{Op: k, Key: w.key, Recursive: w.recursive, WaitIndex: w.from})
+		o := w.do(jepsen.Operation{
+			Op:           k,
+			Key:          w.key,
+			WatchOptions: jepsen.WatchOptions{Recursive: w.recursive, WaitIndex: w.from},
+		})
 		switch {
 		case len(o.Events) > 0:
 			w.from = o.Events[len(o.Events)-1].Index + 1

@@ -192,10 +192,9 @@ func (w *workload) watch(ctx context.Context, c *etcdv2.Client) {
 	const unavailable = 300 // the error code of a node that cannot serve requests now
 	for i, next := 0, uint64(1); process.Sleep(ctx, loadPause); i++ {
 		o, err := send(ctx, c, w.endpoint(i), jepsen.Operation{
-			Op:        jepsen.Stream,
-			Key:       w.keys.dir,
-			Recursive: true,
-			WaitIndex: next,
+			Op:           jepsen.Stream,
+			Key:          w.keys.dir,
+			WatchOptions: jepsen.WatchOptions{Recursive: true, WaitIndex: next},
 		})
 		if o.ErrorCode != 0 && o.ErrorCode != unavailable {
 			w.fail("watch from index %d: %w", next, err)
