@@ -27,6 +27,8 @@ import (
 	"holdfast/jepsen/process"
 	"holdfast/jepsen/suite"
 	"holdfast/sim"
+	"holdfast/sim/fault"
+	"holdfast/sim/plan"
 	"holdfast/sim/mutant"
 	"holdfast/sim/patch"
 	"holdfast/sim/report"
@@ -202,7 +204,7 @@ func reportSource(cfg *campaign.Config, result *campaign.Result) *report.Source 
 	rep.Plan.QuietAtNanos = run.QuietAt
 	rep.Plan.EndNanos = run.QuietAt
 	for _, name := range cfg.Workloads {
-		rep.Plan.Workloads = append(rep.Plan.Workloads, sim.Work{Name: name, Clients: campaign.ClientsPerWorkload})
+		rep.Plan.Workloads = append(rep.Plan.Workloads, plan.Work{Name: name, Clients: campaign.ClientsPerWorkload})
 	}
 	outcomes := map[jepsen.Outcome]int{}
 	history := slices.Concat(run.History, run.V3)
@@ -233,10 +235,9 @@ func reportSource(cfg *campaign.Config, result *campaign.Result) *report.Source 
 		recording.Events = append(recording.Events, sim.TimelineEvent{Who: name, What: "start"})
 	}
 	for i, f := range result.Faults {
-		struck := sim.InjectedFault{Detail: f.Detail, Hits: []int64{f.Start}, End: f.End}
+		struck := sim.InjectedFault{Effect: f.Detail, At: f.Start, End: f.End}
 		struck.ID = i + 1
-		struck.Kind = "nemesis " + f.Nemesis
-		struck.At = f.Start
+		struck.Action = fault.Action("nemesis " + f.Nemesis)
 		if len(f.Nodes) == 1 {
 			struck.Member = f.Nodes[0]
 		}
