@@ -39,6 +39,8 @@ type Env struct {
 	Ring int
 	// Seed, together with the process number, determines a client's random choices.
 	Seed uint64
+	// Swarm lets Seed omit some kinds of operations from a v2 workload and heavily favor another kind.
+	Swarm bool
 	// Bulk, if nonzero, pads half of the values by up to this many bytes, so that log records span disk sectors.
 	Bulk int
 	// Longest makes clients occasionally write values that are at the store's size limit or one byte over it.

@@ -53,6 +53,7 @@ type Session struct {
 	// latest is the highest store index in any response.
 	latest  uint64
 	backups backups
+	mix     mix
 	// tokens is shared by the clients of one workload.
 	tokens *access.Pool
 }
@@ -82,6 +83,9 @@ func newSession(ctx context.Context, w *Workload, env *jepsen.Env, index int) *S
 	s.client.Unread = env.Unread
 	if s.misbehavior.patient {
 		s.client.Timeout = patientTimeout
+	}
+	if env.Swarm {
+		s.mix = drawMix(env.Seed, w.Name)
 	}
 	if env.Operations > 0 {
 		s.left = env.Operations
@@ -258,27 +262,6 @@ func (s *Session) uniqueValue() string {
 }
 
 func pick[T any](s *Session, from []T) T { return from[s.rng.IntN(len(from))] }
-
-// weightedKind is an operation kind with a selection weight.
-type weightedKind struct {
-	kind   jepsen.Kind
-	weight int
-}
-
-func (s *Session) choose(among []weightedKind) jepsen.Kind {
-	sum := 0
-	for _, c := range among {
-		sum += c.weight
-	}
-	at := s.rng.IntN(sum)
-	for _, c := range among {
-		at -= c.weight
-		if at < 0 {
-			return c.kind
-		}
-	}
-	return jepsen.Read
-}
 
 // lastSeen is the last state of a key that a client observed. The zero value means that the key does not exist.
 type lastSeen struct {

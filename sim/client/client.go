@@ -37,6 +37,7 @@ func Run(network transport.Network, cfg Config, history io.Writer, await func() 
 		Dial:          network.Dial,
 		Recorder:      rec,
 		RestoreBoost:  cfg.RestoreBoost,
+		Swarm:         true,
 		Monitors:      true,
 		RecordCluster: cfg.RecordCluster,
 		Now:           func() int64 { return time.Now().UnixNano() - epoch },
