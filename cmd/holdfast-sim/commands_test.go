@@ -76,7 +76,6 @@ func TestScenarioArgsRoundTrip(t *testing.T) {
 
 // If the guest always crashes, its log shrinks to an empty one that can still be replayed.
 func TestShrinkReducesUnconditionalCrashToEmptyLog(t *testing.T) {
-	t.Setenv(asCommand, "1")
 	module := noGuest(t)
 	log, _ := writeRun(t, module)
 	out := filepath.Join(t.TempDir(), "small.log")
@@ -116,7 +115,6 @@ func TestShrinkRejectsInvalidArguments(t *testing.T) {
 
 // A sweep reads the reports, logs and exit statuses of real worker processes.
 func TestSweepCollectsResultsFromWorkerProcesses(t *testing.T) {
-	t.Setenv(asCommand, "1")
 	keep := t.TempDir()
 	code, stdout, stderr := call(t, "sweep", "--from", "0x10", "--seeds", "2", "--nodes", "4", "--duration", "8s",
 		"--module", noGuest(t), "--cache", t.TempDir(), "--keep", keep)
@@ -137,7 +135,6 @@ func TestWorkerRejectsInvalidInput(t *testing.T) {
 	self, err := os.Executable()
 	require.NoError(t, err)
 	cmd := exec.Command(self, "worker")
-	cmd.Env = append(os.Environ(), asCommand+"=1")
 	cmd.Stdin = strings.NewReader("run --seed 1\n")
 	out, err := cmd.CombinedOutput()
 	var ended *exec.ExitError

@@ -20,12 +20,9 @@ import (
 	"go.uber.org/goleak"
 )
 
-// If asCommand is set in the environment, the test binary acts as holdfast-sim, so that commands that re-execute the
-// binary can be tested.
-const asCommand = "HOLDFAST_SIM_TEST_AS_COMMAND"
-
+// TestMain makes the test binary act as a worker when a command re-executes it.
 func TestMain(m *testing.M) {
-	if os.Getenv(asCommand) != "" {
+	if len(os.Args) == 2 && os.Args[1] == "worker" {
 		os.Exit(run(context.Background(), os.Args, os.Stdout, os.Stderr))
 	}
 	goleak.VerifyTestMain(m)

@@ -28,7 +28,7 @@ func TestMixedVersionReplayNeedsBothModules(t *testing.T) {
 	one := writeLog(t, module, func(s string) string { return strings.Replace(s, `"id":1`, `"id":2`, 1) })
 	mixed := writeLog(t, module, func(s string) string {
 		s = strings.Replace(s, `,"plan":`, `,"before":"`+hashOf(t, before)+`","plan":`, 1)
-		return strings.Replace(s, `"calm_at"`, `"upgrades":[4000000000,-1,0],"calm_at"`, 1)
+		return strings.Replace(s, `"quiet_at"`, `"upgrades":[4000000000,-1,0],"quiet_at"`, 1)
 	})
 	for _, c := range []struct {
 		want string
