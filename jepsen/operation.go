@@ -94,3 +94,16 @@ func (o *Operation) validate() error {
 	}
 	return nil
 }
+
+// V3Op returns a copy of o.V3 that includes the fields that are stored in o.
+func (o *Operation) V3Op() *etcdv3.Op {
+	v := *o.V3
+	v.Process = o.Process
+	v.Call = o.Call
+	v.Return = o.Return
+	v.User = o.User
+	v.Member = o.Member
+	v.Outcome = string(o.Outcome)
+	v.Error = o.Error
+	return &v
+}

@@ -109,6 +109,18 @@ func (r *Run) Entries() []*Commit {
 	return slices.SortedFunc(maps.Values(byLog), func(a, b *Commit) int { return cmp.Compare(a.LogIndex, b.LogIndex) })
 }
 
+// AccessChanges returns the requests of either API to change users, roles or tokens.
+func (r *Run) AccessChanges() (changes History) {
+	for _, ops := range []History{r.Management, r.V3} {
+		for i := range ops {
+			if o := &ops[i]; o.Op.ChangesAccess() || o.V3 != nil && o.V3.Request.Kind.ChangesAccess() {
+				changes = append(changes, *o)
+			}
+		}
+	}
+	return changes
+}
+
 // MemberName returns the name of the member at addr, or addr itself if it is unknown.
 func (r *Run) MemberName(addr string) string {
 	if name, ok := r.Addrs[addr]; ok {

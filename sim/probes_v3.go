@@ -7,14 +7,21 @@ import (
 	"holdfast/jepsen/etcdv3"
 )
 
-// countV3Probes counts the rare states in the history of the v3 API.
+// RequestProbes returns a probe for each method and request field of the v3 API.
+func RequestProbes() []string { return etcdv3.Features() }
+
+// countV3Probes counts the RequestProbes and the rare states in the history of the v3 API.
 func (pc probeCounts) countV3Probes(run *jepsen.Run) {
 	granted := map[int64]uint64{} // the term of each lease's grant; never iterated
 	for i := range run.V3 {
 		o := &run.V3[i]
+		for _, feature := range o.V3Op().Features() {
+			pc.reached(feature)
+		}
 		if v := o.V3; v.Request.Kind == etcdv3.Grant {
 			granted[v.Response.Lease] = v.Term
-		} else if v.Response.Gone && v.Term > granted[v.Request.Lease] {
+		} else if v.Request.Kind == etcdv3.TimeToLive && v.Response.TTL < 0 && granted[v.Request.Lease] != 0 &&
+			v.Term > granted[v.Request.Lease] {
 			pc.reached(probeV3Expiry)
 		}
 		delivered := map[int64]int64{} // the time of each watch's latest event; never iterated

@@ -11,7 +11,7 @@ import (
 // checkAccess checks that every change to users and roles was requested by an authorized client, that every
 // acknowledged change was applied, and that a restore installs the users and roles of its archive.
 func (k *permissionCheck) checkAccess() {
-	effect := make([]int, len(k.run.Management))
+	effect := make([]int, len(k.changes))
 	unclear := []accessState(nil)
 	for i := 1; i < len(k.states); i++ {
 		before, s := k.states[i-1], k.states[i]
@@ -31,9 +31,9 @@ func (k *permissionCheck) checkAccess() {
 				s.from, s.Member, jepsen.Seconds(s.at), before.Summary(), s.Summary())
 		}
 	}
-	for i := range k.run.Management {
-		o := &k.run.Management[i]
-		if o.Op != jepsen.Manage && o.Outcome == jepsen.OK && effect[i] == 0 &&
+	for i := range k.changes {
+		o := &k.changes[i]
+		if o.Outcome == jepsen.OK && effect[i] == 0 &&
 			!slices.ContainsFunc(unclear, func(s accessState) bool { return o.Call <= s.at && s.at <= o.Return }) {
 			k.c.Add("", o.Return, "%s was acknowledged, but no member applied it during the request", k.run.Describe(o))
 		}
@@ -77,10 +77,10 @@ func (s accessState) isRestoreOf(archive accessState) bool {
 func (k *permissionCheck) assign(i int, effect []int, tried map[int]bool) bool {
 	before := k.states[i-1]
 	s := k.states[i]
-	ops := k.run.Management
+	ops := k.changes
 	candidates := []int(nil)
 	for j := range ops {
-		if o := &ops[j]; !tried[j] && o.Op != jepsen.Manage && o.Call <= s.at &&
+		if o := &ops[j]; !tried[j] && o.Call <= s.at &&
 			(o.Outcome == jepsen.Unknown || o.Outcome == jepsen.OK && o.Return >= s.at) &&
 			before.allows(o) && s.explains(o, before) {
 			candidates = append(candidates, j)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv3"
 	"holdfast/jepsen/internal/access"
 )
 
@@ -69,10 +70,11 @@ func (k *permissionCheck) pending(o *jepsen.Operation) bool {
 		archive := k.states.between(c.ArchiveEntry, c.ArchiveEntry)[0]
 		name, _ := access.SplitUser(o.User)
 		return c.Op == jepsen.DeleteAccess && c.Key == "/enable" ||
+			c.V3 != nil && (c.V3.Request.Kind == etcdv3.AuthDisable || name != "" && c.V3.Request.User == name) ||
 			c.Op == jepsen.PutAccess && c.Key == "/users/"+name && name == jepsen.Manager ||
 			c.Op == jepsen.Restore && !archive.empty() && archive.allows(o)
 	}
-	return slices.ContainsFunc(k.run.Management, func(c jepsen.Operation) bool { return c.Op.ChangesAccess() && opens(c) }) ||
+	return slices.ContainsFunc(k.changes, opens) ||
 		slices.ContainsFunc(k.run.History, func(c jepsen.Operation) bool { return c.Op == jepsen.Restore && opens(c) })
 }
 

@@ -28,7 +28,7 @@ func checkPermissions(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 	if len(r.Commits) == 0 {
 		return c.Result()
 	}
-	k := &permissionCheck{run: r, c: c, states: newPermissionLog(r, c)}
+	k := &permissionCheck{run: r, c: c, states: newPermissionLog(r, c), changes: r.AccessChanges()}
 	k.applied = newProgress(r)
 	for i := range r.Management {
 		k.checkManagement(&r.Management[i])
@@ -64,6 +64,7 @@ type permissionCheck struct {
 	done    map[string]loggedEvent // first event for each value
 	states  permissionLog
 	applied progress
+	changes jepsen.History // the requests to change users, roles or tokens
 }
 
 // allow reports whether an operation is permitted at any log index in [from, to].

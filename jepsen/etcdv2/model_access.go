@@ -32,6 +32,8 @@ func (a accessState) permits(o *jepsen.Operation, now int64, strict bool) bool {
 	switch {
 	case slices.Contains(roles, jepsen.Root):
 		return true
+	case o.V3 != nil: // a change of users or roles
+		return false
 	case o.Op.Manages():
 		return slices.Contains(access.PublicRequests, o.Key) || authenticated && slices.Contains(access.UserRequests, o.Key)
 	}
@@ -65,6 +67,9 @@ func (a accessState) permits(o *jepsen.Operation, now int64, strict bool) bool {
 
 // explains reports whether o is valid in the state before and transforms it into a.
 func (a accessState) explains(o *jepsen.Operation, before accessState) bool {
+	if o.V3 != nil {
+		return o.V3.Request.Transforms(before.model, a.model)
+	}
 	c := access.Change{
 		Method:  strings.ToUpper(strings.TrimSuffix(string(o.Op), "-access")),
 		Path:    o.Key,

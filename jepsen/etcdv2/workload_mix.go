@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/internal/swarm"
 )
 
 // weightedKind is an operation kind with a selection weight.
@@ -72,16 +73,5 @@ func (m *mix) weight(k weightedKind) int {
 
 // choose returns a random kind, according to the weights in the session's mix.
 func (s *Session) choose(among []weightedKind) jepsen.Kind {
-	sum := 0
-	for _, k := range among {
-		sum += s.mix.weight(k)
-	}
-	at := s.rng.IntN(sum)
-	for _, k := range among {
-		at -= s.mix.weight(k)
-		if at < 0 {
-			return k.kind
-		}
-	}
-	return jepsen.Read
+	return swarm.Pick(s.rng, among, s.mix.weight).kind
 }

@@ -6,10 +6,9 @@ import (
 	"math"
 	"slices"
 	"sort"
-	"strings"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"holdfast/jepsen/internal/access"
 )
 
 // Names of the checkers. TxnChecker checks strict serializability, and only ServiceChecker checks liveness.
@@ -19,9 +18,15 @@ const (
 	TxnChecker         = "v3-txn"
 	readChecker        = "v3-reads"
 	leaseChecker       = "v3-leases"
+	errorChecker       = "v3-errors"
+	electionChecker    = "v3-elections"
+	statusChecker      = "v3-status"
 	permissionsChecker = "v3-permissions"
 	ServiceChecker     = "v3-service"
 )
+
+// never is a time after the end of every history.
+const never = math.MaxInt64
 
 // restoreGap is the minimum by which a restore advances the revision.
 const restoreGap = 100_000_000
@@ -50,9 +55,11 @@ type History struct {
 	QuietAt int64
 	// CommitLatency is the additional time that a write may take because all members are slow, in nanoseconds.
 	CommitLatency int64
-	// Scopes, if not nil, returns the scopes that the user of o may have had between two times. If local is set, they
-	// include those that the member may still have used because it was behind.
-	Scopes func(o *Op, local bool, from, to int64) []Scope
+	// Quota is the storage quota in bytes, or 0 if it is unknown.
+	Quota int64
+	// Access, if not nil, returns the users and roles that the member of o may have used in a period, or nil if they are
+	// unknown.
+	Access func(o *Op, source AccessSource, period Interval) []*access.State
 	// SearchTimeout limits the real time of each search for a linearization. Zero means no limit.
 	SearchTimeout time.Duration
 }
@@ -130,22 +137,23 @@ type jump struct{ lowest, notBefore int64 }
 // checker holds what the checkers derive from a history.
 type checker struct {
 	History
-	revisions     []*revision
-	seen          observations
-	jumps         []jump
-	compactions   []*Op         // all that may have taken effect
-	writers       map[int64]*Op // the acknowledged write of each revision; never iterated
-	unknown       []*Op         // writes with an unknown outcome
-	tableRestores []tableRestore
-	leases        []*lease // in the order of their grants
-	leaseByID     map[int64]*lease
+	revisions      []*revision
+	seen           observations
+	jumps          []jump
+	compactions    []*Op         // all that may have taken effect
+	writers        map[int64]*Op // the acknowledged write of each revision; never iterated
+	unknown        []*Op         // writes with an unknown outcome
+	tableRestores  []tableRestore
+	electionWrites []*Op // the requests whose responses do not show which revisions they created
+	leases         map[int64]*lease
+	ordered        []*Op // the linearizable operations
 }
 
 // Check runs all checkers. A violation reported by one checker may cause findings in later checkers.
 func Check(h History) []Result {
-	h.Ops = slices.Clone(h.Ops)
+	h.Ops = slices.Concat(convert(h.Ops, splitRenewals)...)
 	slices.SortStableFunc(h.Ops, func(a, b *Op) int { return cmp.Compare(a.Call, b.Call) })
-	c := &checker{History: h, revisions: reconstruct(h.Ops), writers: map[int64]*Op{}, leaseByID: map[int64]*lease{}}
+	c := &checker{History: h, revisions: reconstruct(h.Ops), writers: map[int64]*Op{}, leases: map[int64]*lease{}}
 	c.index()
 	c.indexTableRestores()
 	revisions := c.checkRevisions()
@@ -155,7 +163,11 @@ func Check(h History) []Result {
 	if len(revisions.Findings)+len(leases.Findings)+len(watches.Findings)+len(txns.Findings) == 0 {
 		c.linearize(&txns) // a search that is bound to fail is slow and explains little
 	}
-	return []Result{revisions, watches, txns, c.checkReads(), leases, c.checkPermissions(), service}
+	c.checkCampaignsEnd(&service)
+	return []Result{
+		revisions, watches, txns, c.checkReads(), c.checkErrors(), leases, c.checkElections(), c.checkStatus(),
+		c.checkPermissions(), service,
+	}
 }
 
 func (c *checker) index() {
@@ -169,10 +181,15 @@ func (c *checker) index() {
 				op:       o,
 			})
 		}
-		switch {
-		case o.Outcome == failed:
-		case o.Request.Kind == Compact:
+		if o.linearizable() {
+			c.ordered = append(c.ordered, o)
+		}
+		switch r := &o.Request; {
+		case o.Outcome == failed || r.defects() != nil:
+		case r.Kind == Compact && r.Revision != distantRevision:
 			c.compactions = append(c.compactions, o)
+		case r.Kind.is(Lock, Campaign), r.Kind.is(Unlock, Resign) && o.Outcome == ok:
+			c.electionWrites = append(c.electionWrites, o)
 		case o.Outcome == unknown:
 			c.unknown = append(c.unknown, o)
 		case createdRevision(&o.Request, &o.Response) && c.writers[o.Revision] == nil:
@@ -209,6 +226,41 @@ func (c *checker) at(number int64) *revision {
 	return nil
 }
 
+// during returns the revisions that may have been current at some time in a period, or nil unless all are known.
+func (c *checker) during(period Interval) []*revision {
+	after := c.firstAfter(period.To)
+	if after == nil {
+		return nil
+	}
+	first := max(1, c.seen.before(period.From).revision)
+	known := c.between(first, after.Revision)
+	if int64(len(known)) <= after.Revision-first {
+		return nil
+	}
+	return known
+}
+
+// mayHaveHeld reports whether a condition may have been true at the revision on which a failed operation was executed.
+func (c *checker) mayHaveHeld(o *Op, condition func(*revision) bool) bool {
+	period := o.interval()
+	if o.Request.readsLocally() {
+		period.From = 0
+	}
+	candidates := c.during(period)
+	return candidates == nil || slices.ContainsFunc(candidates, condition)
+}
+
+// notBefore returns a time at which a revision did not exist yet.
+func (c *checker) notBefore(revision int64) int64 {
+	earlier := c.ordered[:len(c.ordered)-len(c.calledAfter(c.seen.first(revision)))]
+	for _, o := range slices.Backward(earlier) {
+		if o.executedAt() < revision {
+			return o.Call
+		}
+	}
+	return 0
+}
+
 // mayBeCompacted reports whether a revision may have been unavailable at the given time.
 func (c *checker) mayBeCompacted(revision, at int64) bool {
 	return c.AutoCompaction ||
@@ -220,16 +272,16 @@ func (c *checker) mayBeCompacted(revision, at int64) bool {
 // on each member, and for other requests in the whole cluster. It also checks restores.
 func (c *checker) checkRevisions() Result {
 	res := Result{Checker: revisionChecker}
-	local := c.observationsByMember(func(o *Op) bool { return o.Request.Serializable })
+	local := c.observationsByMember(func(o *Op) bool { return o.Request.readsLocally() })
 	for _, o := range c.Ops {
-		if o.Revision == 0 {
+		if o.Revision == 0 || !o.linearizable() && !o.Request.readsLocally() {
 			continue
 		}
 		res.Checked++
 		earlier := c.seen.before(o.Call)
 		writes := createdRevision(&o.Request, &o.Response)
 		if !o.linearizable() {
-			earlier = local[o.Member].before(o.Call)
+			earlier = local[o.server()].before(o.Call)
 		}
 		if o.Revision < earlier.revision || writes && o.Revision == earlier.revision {
 			res.add(o.Return, "%s returned revision %d, but %s had already seen revision %d at %s",
@@ -259,11 +311,11 @@ func (c *checker) checkRevisions() Result {
 }
 
 // observationsByMember returns the revisions that each member reported in the selected operations.
-func (c *checker) observationsByMember(selected func(*Op) bool) map[string]observations {
-	members := map[string]observations{}
+func (c *checker) observationsByMember(selected func(*Op) bool) map[server]observations {
+	members := map[server]observations{}
 	for _, o := range c.Ops {
 		if selected(o) {
-			members[o.Member] = append(members[o.Member], observation{at: o.Return, revision: o.Revision, op: o})
+			members[o.server()] = append(members[o.server()], observation{at: o.Return, revision: o.Revision, op: o})
 		}
 	}
 	for member, all := range members { // iteration order does not matter
@@ -272,16 +324,15 @@ func (c *checker) observationsByMember(selected func(*Op) bool) map[string]obser
 	return members
 }
 
-// calledAfter returns the operations that began after the given time.
+// calledAfter returns the linearizable operations that began after the given time.
 func (c *checker) calledAfter(at int64) []*Op {
-	return c.Ops[sort.Search(len(c.Ops), func(i int) bool { return c.Ops[i].Call > at }):]
+	return c.ordered[sort.Search(len(c.ordered), func(i int) bool { return c.ordered[i].Call > at }):]
 }
 
 // firstAfter returns the first linearizable operation that began after the given time, or nil.
 func (c *checker) firstAfter(at int64) *Op {
-	later := c.calledAfter(at)
-	if i := slices.IndexFunc(later, (*Op).linearizable); i >= 0 {
-		return later[i]
+	if later := c.calledAfter(at); len(later) > 0 {
+		return later[0]
 	}
 	return nil
 }
@@ -297,47 +348,4 @@ func (c *checker) mayContain(r Restore, base *revision) bool {
 	known := c.between(first, last)
 	return int64(len(known)) <= last-first ||
 		slices.ContainsFunc(known, func(rev *revision) bool { return slices.Equal(rev.store, base.store) })
-}
-
-// checkReads checks that serializable reads and reads of old revisions return the store at that revision, and that
-// errors, especially those about compacted and future revisions, are justified.
-func (c *checker) checkReads() Result {
-	res := Result{Checker: readChecker}
-	for _, o := range c.Ops {
-		r := &o.Request
-		needed := cmp.Or(r.Revision, o.Revision)
-		if r.Kind == Compact {
-			needed-- // compacting the same revision again is an error
-		}
-		switch {
-		case o.failedWith(rpctypes.ErrCompacted):
-			res.Checked++
-			if r.Revision == 0 || !c.mayBeCompacted(needed, o.Return) {
-				res.add(o.Return, "%s failed with %q, but the history had not been compacted that far", o, o.Error)
-			}
-		case o.failedWith(rpctypes.ErrFutureRev):
-			res.Checked++
-			if !r.Serializable && r.Revision <= c.seen.before(o.Call).revision {
-				res.add(o.Return, "%s failed with %q, but the revision existed at %s",
-					o, o.Error, sec(c.seen.first(r.Revision)))
-			}
-		case r.Invalid && o.Outcome == ok:
-			res.add(o.Return, "%s succeeded, although it is invalid", o)
-		case strings.HasPrefix(o.Error, "etcdserver: ") && !r.Invalid && !o.failedWith(rejections...) &&
-			!o.failedWith(rpctypes.ErrTimeout, rpctypes.ErrGRPCCanceled, rpctypes.ErrGRPCDeadlineExceeded):
-			res.add(o.Return, "%s failed with the unexpected error %q", o, o.Error)
-		case o.Outcome != ok || r.Revision == 0 && !r.Serializable:
-		case r.Revision > o.Revision || restoredBetween(needed, o.Revision):
-			res.add(o.Return, "%s succeeded at revision %d, at which the requested revision is not available",
-				o, o.Revision)
-		case !r.Serializable &&
-			slices.ContainsFunc(c.compactions, func(k *Op) bool {
-				return k.Outcome == ok && k.Return < o.Call && k.Request.Revision > needed
-			}):
-			res.add(o.Return, "%s succeeded, but the revision had been compacted", o)
-		case r.Kind == Range:
-			c.checkResponse(&res, o, needed)
-		}
-	}
-	return res
 }

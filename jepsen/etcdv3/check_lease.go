@@ -1,8 +1,9 @@
 package etcdv3
 
 import (
+	"cmp"
 	"fmt"
-	"math"
+	"maps"
 	"slices"
 	"time"
 
@@ -12,171 +13,345 @@ import (
 // expiryTolerance is the tolerance for late expiry. It covers a tick and the commit latency.
 const expiryTolerance = int64(time.Second)
 
-// lease collects the evidence about one lease. A restore can revive or remove a lease, so later evidence is ignored.
+// TTLs in seconds.
+const (
+	// candidateTTL is the TTL of the lease that a member grants to a candidate without one.
+	candidateTTL = 60
+	// longTTL is the longest TTL with which a lease without keys outlives the user that granted it.
+	longTTL = 3600
+	// foreverTTL outlasts every run.
+	foreverTTL = 10_000_000
+)
+
+// nanoseconds converts a TTL without overflowing.
+func nanoseconds(ttl int64) int64 { return min(ttl, foreverTTL) * int64(time.Second) }
+
+// moment is an instant at which something happened to a lease, or was observed. It lies within the interval.
+type moment struct {
+	Interval
+	revision int64 // the revision at that instant, or 0 if it is unknown
+	ttl      int64 // the lease's granted TTL, or 0 if it is unknown
+	op       *Op   // nil for a restore, and for the deletion of the lease's keys
+}
+
+func momentOf(o *Op, ttl int64) moment {
+	m := moment{Interval: o.interval(), revision: o.Revision, ttl: ttl, op: o}
+	if o.Outcome == unknown {
+		m.To = never
+	}
+	if o.Request.readsLocally() {
+		m.From = 0
+	}
+	return m
+}
+
+// deletionOfKeys returns the moment at which a revision deleted the keys of a lease.
+func (c *checker) deletionOfKeys(rev *revision) moment {
+	return moment{Interval: Interval{From: c.notBefore(rev.number), To: c.seen.first(rev.number)}, revision: rev.number}
+}
+
+// precedes reports whether m is certainly earlier than other.
+func (m moment) precedes(other moment) bool {
+	return m.To < other.From || m.revision != 0 && m.revision < other.revision
+}
+
+func (m moment) String() string {
+	if m.op == nil {
+		return fmt.Sprintf("revision %d, which deleted its keys", m.revision)
+	}
+	return m.op.String()
+}
+
+// lease collects the evidence about one lease ID, which may be granted several times.
 type lease struct {
-	grant *Op
-	// until is the earliest time at which the next restore may have happened.
-	until int64
-	// renewals holds the grant and the keepalives that may have taken effect.
-	renewals []*Op
-	// revoked is the time of the first revocation that may have taken effect.
-	revoked int64
-	// alive holds the operations that found the lease or its keys.
-	alive []*Op
-	// ended is the first time at which the lease is known to have ended, and proof describes the evidence.
-	ended int64
-	proof string
+	id int64
+	// These lists hold the changes that may have taken effect. A restore counts as a grant and as a revocation.
+	grants, keepAlives, revocations []moment
+	// present and absent hold the observations of the lease.
+	present, absent []moment
 }
 
-// beforeRestore reports whether a response certainly precedes the next restore. revision is 0 if it has none.
-func (l *lease) beforeRestore(at, revision int64) bool {
-	return at < l.until || revision != 0 && !restoredBetween(l.grant.Revision, revision)
-}
-
-func (l *lease) end(at, revision int64, proof string) {
-	if at < l.ended && l.beforeRestore(at, revision) {
-		l.ended = at
-		l.proof = proof
+func (c *checker) lease(id int64) *lease {
+	if c.leases[id] == nil {
+		c.leases[id] = &lease{id: id}
 	}
+	return c.leases[id]
 }
 
-// leasesIn returns the leases that an acknowledged request on the current keys proves to exist.
-func leasesIn(r *Request, resp *Response) (ids []int64) {
-	if r.Revision == 0 {
-		ids = convert(resp.KVs, func(kv KV) int64 { return kv.Lease })
+// splitRenewals returns an operation for each renewal if o is a successful KeepAlive stream, and o itself otherwise.
+func splitRenewals(o *Op) (list []*Op) {
+	if o.Request.Kind != KeepAlive || o.Request.Stream == nil || len(o.Request.Stream) != len(o.Response.Responses) {
+		return []*Op{o}
 	}
-	branch := r.branch(resp.Succeeded)
-	for i := range min(len(branch), len(resp.Responses)) {
-		ids = append(ids, leasesIn(&branch[i], &resp.Responses[i])...)
+	for i, r := range o.Request.Stream {
+		single := *o
+		single.Request = r
+		single.Response = o.Response.Responses[i]
+		single.Header = single.Response.Header
+		list = append(list, &single)
 	}
-	return append(ids, r.Lease)
+	return list
 }
 
-// usedLease returns the lease of a request, or 0. The workloads attach all keys of a transaction to the same lease.
-func (r *Request) usedLease() int64 {
-	if len(r.Then) > 0 {
-		return r.Then[0].Lease
-	}
-	return r.Lease
-}
-
-// collectLeases fills c.leases, and checks grants and the keys of leases.
-func (c *checker) collectLeases(res *Result) {
+// checkLeases checks that a lease lasts for its TTL after each confirmed renewal, ends soon afterward, and stays gone
+// until it is granted again. checkTxns verifies that its keys are deleted in one revision.
+func (c *checker) checkLeases() Result {
+	res := Result{Checker: leaseChecker}
 	for _, o := range c.Ops {
-		r := &o.Request
-		resp := &o.Response
-		if r.Kind == Grant && o.Outcome == ok {
-			if c.leaseByID[resp.Lease] != nil || resp.Lease == 0 || r.Lease != 0 && r.Lease != resp.Lease ||
-				resp.TTL != r.TTL {
-				res.add(o.Return, "%s returned %s; expected a new ID and the requested TTL", o, text(resp))
-			}
-			l := &lease{grant: o, renewals: []*Op{o}, until: math.MaxInt64, revoked: math.MaxInt64, ended: math.MaxInt64}
-			if i := slices.IndexFunc(c.jumps, func(j jump) bool { return j.lowest > o.Revision }); i >= 0 {
-				l.until = c.jumps[i].notBefore
-			}
-			c.leases = append(c.leases, l)
-			c.leaseByID[resp.Lease] = l
-			continue
-		}
-		id := r.usedLease()
-		if l := c.leaseByID[id]; l != nil {
-			if r.Kind == Revoke && o.Outcome != failed {
-				l.revoked = min(l.revoked, o.Call)
-			}
-			if resp.Gone || o.failedWith(rpctypes.ErrLeaseNotFound) || r.Kind == Revoke && o.Outcome == ok {
-				l.end(o.Return, o.Revision, o.String())
-			} else if r.Kind == KeepAlive && o.Outcome != failed {
-				l.renewals = append(l.renewals, o)
-			}
-		}
-		if !o.linearizable() {
-			continue
-		}
-		for _, id := range leasesIn(r, resp) {
-			if l := c.leaseByID[id]; l != nil && !resp.Gone && l.beforeRestore(o.Return, o.Revision) {
-				l.alive = append(l.alive, o)
-			}
-		}
-		if rev := c.at(o.Revision); rev != nil && (r.Kind == TimeToLive || r.Kind == Revoke || resp.Gone) {
-			want := convert(rev.attached(id), func(kv KV) KV { return KV{Key: kv.Key} })
-			if !slices.Equal(slices.SortedFunc(slices.Values(resp.KVs), byKey), want) {
-				res.add(o.Return, "%s returned %s, but at revision %d the lease has the keys %s",
-					o, text(resp), o.Revision, text(want))
-			}
+		c.collectLeaseChanges(o)
+		c.collectLeaseObservations(o)
+		if problem := c.checkLeaseResponse(o); problem != "" {
+			res.add(o.Return, "%s returned %s, but %s", o, text(o.Response), problem)
 		}
 	}
 	for _, rev := range c.revisions {
-		if !c.unacknowledged(rev) {
+		if c.unacknowledged(rev) && rev.endedLease() != 0 && !c.mayBeRequested(rev) {
+			l := c.lease(rev.endedLease())
+			l.absent = append(l.absent, c.deletionOfKeys(rev))
+		}
+	}
+	lists := slices.DeleteFunc(slices.Clone(c.Ops), func(o *Op) bool { return o.Request.Kind != Leases || o.Outcome != ok })
+	for _, id := range slices.Sorted(maps.Keys(c.leases)) {
+		if id == 0 {
 			continue
 		}
-		if l := c.leaseByID[rev.endedLease()]; l != nil && c.possibleWriters(rev) == nil {
-			l.end(c.seen.first(rev.number), rev.number, fmt.Sprintf("revision %d, which deleted its keys", rev.number))
-		}
-	}
-}
-
-// earliestEnd returns the earliest time at which a lease may expire or be revoked, if it ends at the given revision.
-func (c *checker) earliestEnd(id, revision int64) (at int64) {
-	l := c.leaseByID[id]
-	if l == nil || restoredBetween(l.grant.Revision, revision) {
-		return 0
-	}
-	for _, o := range l.renewals {
-		if o.Outcome == ok && !restoredBetween(l.grant.Revision, o.Revision) {
-			at = max(at, o.Call+int64(float64(l.grant.Response.TTL)*1e9/(1+c.Rho)))
-		}
-	}
-	return min(at, l.revoked)
-}
-
-// checkLeases checks that a lease lasts for its TTL after each confirmed renewal, ends soon afterward, and stays gone.
-// checkTxns verifies that its keys are deleted in one revision.
-func (c *checker) checkLeases() Result {
-	res := Result{Checker: leaseChecker}
-	c.collectLeases(&res)
-	for _, l := range c.leases {
 		res.Checked++
-		id, ttl := l.grant.Response.Lease, l.grant.Response.TTL
-		if earliest := c.earliestEnd(id, l.grant.Revision); l.ended < earliest {
-			res.add(l.ended,
-				"lease %d with a TTL of %d s had ended by %s, as shown by %s; expected it to last until %s",
-				id, ttl, sec(l.ended), l.proof, sec(earliest))
-			continue
-		}
-		for _, o := range l.alive {
-			if o.Call > l.ended {
-				res.add(o.Return, "%s found lease %d or its keys, but it had ended by %s, as shown by %s",
-					o, id, sec(l.ended), l.proof)
-				break
-			}
-			renewed := l.renewedBy(o)
-			left := int64(0)
-			if o.Request.Kind == TimeToLive {
-				left = max(0, o.Response.TTL-1) * 1e9 // the TTL is rounded
-			}
-			if passed := c.clusterTime(renewed, o); passed+left > ttl*1e9+expiryTolerance+c.CommitLatency {
-				res.add(o.Return,
-					"%s found lease %d with at least %s left, but its TTL is %d s, and the cluster had a leader for %s since the last renewal at %s",
-					o, id, sec(left), ttl, sec(passed), sec(renewed))
-				break
+		l := c.leases[id]
+		for _, o := range lists {
+			if !slices.Contains(o.Response.Leases, id) {
+				l.absent = append(l.absent, momentOf(o, 0))
 			}
 		}
+		c.addImplicitChanges(l)
+		c.checkLifetime(&res, l)
 	}
 	return res
 }
 
-// renewedBy returns the latest time at which a renewal that o may have observed took effect.
-func (l *lease) renewedBy(o *Op) (at int64) {
-	for _, renewal := range l.renewals {
-		switch {
-		case renewal == o || renewal.Call > o.Return:
-		case renewal.Outcome == unknown:
-			return math.MaxInt64
-		default:
-			at = max(at, renewal.Return)
+// collectLeaseChanges records the effects that an operation may have had. Grants whose ID is unknown go to lease 0.
+func (c *checker) collectLeaseChanges(o *Op) {
+	switch r := &o.Request; {
+	case o.Outcome == failed || o.leaseGone():
+	case r.Kind == Grant:
+		l := c.lease(cmp.Or(r.Lease, o.Response.Lease))
+		l.grants = append(l.grants, momentOf(o, max(r.TTL, minTTL)))
+	case r.Kind.is(Lock, Campaign) && r.Lease == 0:
+		l := c.lease(0)
+		l.grants = append(l.grants, moment{Interval: Interval{From: o.Call, To: never}, ttl: candidateTTL, op: o})
+	case r.Kind == Revoke:
+		l := c.lease(r.Lease)
+		l.revocations = append(l.revocations, momentOf(o, 0))
+	case r.Kind == KeepAlive:
+		for _, id := range r.leases() {
+			l := c.lease(id)
+			l.keepAlives = append(l.keepAlives, momentOf(o, o.Response.TTL))
 		}
 	}
-	return at
+}
+
+// collectLeaseObservations records the leases that an operation shows to exist or to be missing.
+func (c *checker) collectLeaseObservations(o *Op) {
+	r := &o.Request
+	at := momentOf(o, o.Response.GrantedTTL)
+	at.To = o.Return
+	var present, absent []int64
+	switch {
+	case o.leaseGone(), o.failedWith(rpctypes.ErrLeaseNotFound) && len(r.leases()) == 1:
+		absent = r.leases()
+	case o.failedWith(rpctypes.ErrLeaseExist):
+		present = []int64{r.Lease}
+	case o.Outcome != ok:
+	case r.Kind == Grant:
+		absent = []int64{o.Response.Lease}
+	case r.Kind == Revoke:
+		present = r.leases()
+		absent = present
+	case r.Kind == KeepAlive:
+		present = r.leases()
+		at.ttl = o.Response.TTL
+	default:
+		present = leasesShownBy(o)
+	}
+	for _, l := range convert(present, c.lease) {
+		l.present = append(l.present, at)
+	}
+	for _, l := range convert(absent, c.lease) {
+		l.absent = append(l.absent, at)
+	}
+}
+
+// leasesShownBy returns the leases that an acknowledged request has used or returned. They may include 0.
+func leasesShownBy(o *Op) []int64 {
+	ids := slices.Clone(o.Response.Leases)
+	for _, e := range executed(&o.Request, &o.Response) {
+		if e.Kind.is(Put, Proclaim, TimeToLive) {
+			ids = append(ids, e.Lease)
+		}
+		if e.Revision <= 0 {
+			ids = append(ids, convert(e.response.KVs, func(kv KV) int64 { return kv.Lease })...)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// addImplicitChanges adds the changes that may affect a lease without specifying its ID.
+func (c *checker) addImplicitChanges(l *lease) {
+	originKnown := l.id < maxChosenLease || slices.ContainsFunc(l.grants, func(g moment) bool { return g.op.Request.Lease == 0 })
+	if !originKnown {
+		l.grants = append(l.grants, c.lease(0).grants...)
+	}
+	for _, r := range c.TableRestores {
+		if !r.Acknowledged {
+			r.To = never
+		}
+		l.grants = append(l.grants, moment{Interval: r.Interval})
+	}
+	for _, j := range c.jumps {
+		restore := moment{Interval: Interval{From: j.notBefore, To: c.seen.first(j.lowest)}, revision: j.lowest - 1}
+		l.grants = append(l.grants, restore)
+		l.revocations = append(l.revocations, restore)
+	}
+}
+
+// checkLeaseResponse checks the fields of a response of the Lease service. It describes the violation, or returns "".
+func (c *checker) checkLeaseResponse(o *Op) string {
+	r := &o.Request
+	resp := &o.Response
+	switch {
+	case o.Outcome != ok || r.Kind.area() != leaseArea:
+		return ""
+	case r.Stream != nil:
+		return "each renewal needs exactly one response"
+	case r.Kind == Grant && r.Lease == 0 && (resp.Lease <= 0 || len(c.lease(resp.Lease).grants) > 1):
+		return "a new ID must be positive and unused"
+	case r.Kind == Grant && resp.TTL != max(r.TTL, minTTL):
+		return "that is not the requested TTL"
+	case r.Kind != Revoke && r.Lease != 0 && resp.Lease != r.Lease:
+		return "that is not the requested ID"
+	case r.Kind.is(Revoke, KeepAlive, TimeToLive) && r.Lease == 0 && !o.leaseGone():
+		return "no lease has the ID 0"
+	case r.Kind == TimeToLive && (resp.TTL > resp.GrantedTTL || resp.TTL < -1 || o.leaseGone() != (resp.TTL == -1)):
+		return "the remaining TTL is out of range"
+	case resp.Keys != nil && !r.ListKeys:
+		return "the keys were not requested"
+	}
+	return c.checkLeaseKeys(o)
+}
+
+// checkLeaseKeys compares a response of the Lease service with the keys at its revision.
+func (c *checker) checkLeaseKeys(o *Op) string {
+	r := &o.Request
+	rev := c.at(o.Revision)
+	switch {
+	case rev == nil:
+	case r.Kind == Leases:
+		orphans := rev.filter(func(kv KV) bool { return kv.Lease != 0 && !slices.Contains(o.Response.Leases, kv.Lease) })
+		if orphans != nil {
+			return "that omits the leases of the keys " + text(orphans)
+		}
+	case r.ListKeys || r.Kind.is(Grant, Revoke) || o.leaseGone():
+		want := convert(rev.attached(r.Lease), func(kv KV) string { return kv.Key })
+		if !slices.Equal(slices.Sorted(slices.Values(o.Response.Keys)), want) {
+			return fmt.Sprintf("at revision %d the lease has the keys %q", o.Revision, want)
+		}
+	}
+	return ""
+}
+
+// checkLifetime reports the first observation of a lease that its changes cannot explain.
+func (c *checker) checkLifetime(res *Result, l *lease) {
+	for _, absent := range l.absent {
+		if earliest := c.earliestEnd(l, absent); absent.To < earliest {
+			res.add(absent.To, "lease %d had ended by %s, as shown by %s; expected it to last until %s",
+				l.id, sec(absent.To), absent, sec(earliest))
+			return
+		}
+	}
+	for _, present := range l.present {
+		if problem := c.checkPresence(l, present); problem != "" {
+			res.add(present.To, "%s found lease %d or its keys, but %s", present, l.id, problem)
+			return
+		}
+	}
+}
+
+// earliestEnd returns the time until which a lease must last, given the changes that can precede a moment.
+func (c *checker) earliestEnd(l *lease, at moment) (earliest int64) {
+	for _, renewal := range slices.Concat(l.grants, l.keepAlives) {
+		if renewal.op == nil || !renewal.precedes(at) || renewal.ttl > longTTL && at.op != nil && l.mayHaveOwner() {
+			continue
+		}
+		end := renewal.From + int64(float64(nanoseconds(renewal.ttl))/(1+c.Rho))
+		for _, revocation := range l.revocations {
+			if !revocation.precedes(renewal) && !at.precedes(revocation) {
+				end = min(end, revocation.From)
+			}
+		}
+		earliest = max(earliest, end)
+	}
+	return earliest
+}
+
+// mayHaveOwner reports whether the lease may have been granted by a user other than root.
+func (l *lease) mayHaveOwner() bool {
+	return slices.ContainsFunc(l.grants, func(g moment) bool {
+		return g.op == nil || g.op.User != "" && g.op.User != root
+	})
+}
+
+// checkPresence checks that a lease can have existed at a moment. It describes the violation, or returns "".
+func (c *checker) checkPresence(l *lease, at moment) string {
+	problem := "it had not been granted"
+	for _, grant := range l.grants {
+		if at.precedes(grant) {
+			continue
+		}
+		i := slices.IndexFunc(l.absent, func(m moment) bool { return grant.precedes(m) && m.precedes(at) })
+		switch {
+		case i >= 0:
+			problem = fmt.Sprintf("it had ended by %s, as shown by %s", sec(l.absent[i].To), l.absent[i])
+		case grant.ttl != 0 && at.ttl != 0 && grant.ttl != at.ttl:
+			problem = fmt.Sprintf("its TTL was %d s instead of %d s", at.ttl, grant.ttl)
+		default:
+			problem = c.checkRemainingTime(l, grant, at)
+		}
+		if problem == "" {
+			break
+		}
+	}
+	return problem
+}
+
+// checkRemainingTime checks that a lease from a grant was not overdue at a moment, and any remaining TTL that was reported.
+func (c *checker) checkRemainingTime(l *lease, grant, at moment) string {
+	o := at.op
+	ttl := cmp.Or(grant.ttl, at.ttl)
+	if ttl == 0 || o.Request.readsLocally() {
+		return ""
+	}
+	var left int64
+	if o.Request.Kind == TimeToLive {
+		left = nanoseconds(o.Response.TTL) // rounded down
+		if earliest := c.earliestEnd(l, at); o.Return+left+int64(time.Second) < earliest {
+			return fmt.Sprintf("it had only %d s left; expected it to last until %s", o.Response.TTL, sec(earliest))
+		}
+	}
+	renewed := grant.To
+	for _, keepAlive := range l.keepAlives {
+		if keepAlive.op != o && !at.precedes(keepAlive) {
+			renewed = max(renewed, keepAlive.To)
+		}
+	}
+	allowed := nanoseconds(ttl) - left + expiryTolerance + c.CommitLatency
+	if ttl >= foreverTTL || o.Call-renewed <= allowed {
+		return ""
+	}
+	if passed := c.clusterTime(renewed, o); passed > allowed {
+		return fmt.Sprintf("it had at least %s of its %d s left, and the cluster had a leader for %s since the last renewal at %s",
+			sec(left), ttl, sec(passed), sec(renewed))
+	}
+	return ""
 }
 
 // clusterTime returns a lower bound for the cluster time that was committed between the time since and the start of o.
@@ -190,7 +365,7 @@ func (c *checker) clusterTime(since int64, o *Op) (passed int64) {
 			break
 		}
 		committed := createdRevision(&k.Request, &k.Response) && k.Return < o.Call || k.Call > c.QuietAt+expiryTolerance
-		if !k.linearizable() || !committed || k.Term < term {
+		if !committed || k.Term < term {
 			continue
 		}
 		if k.Term > term {

@@ -22,24 +22,10 @@ func (c *checker) indexTableRestores() {
 		c.tableRestores = append(c.tableRestores, tableRestore{
 			Restore: r,
 			op:      &Op{Call: r.From, Return: math.MaxInt64, Outcome: unknown},
-			span:    Span{Key: r.Table + "/", End: r.Table + "0"},
+			span:    directory(r.Table),
 			sources: c.during(r.Saved),
 		})
 	}
-}
-
-// during returns the revisions that may have been current at some time in a period, or nil unless all are known.
-func (c *checker) during(period Interval) []*revision {
-	after := c.firstAfter(period.To)
-	if after == nil {
-		return nil
-	}
-	first := max(1, c.seen.before(period.From).revision)
-	known := c.between(first, after.Revision)
-	if int64(len(known)) <= after.Revision-first {
-		return nil
-	}
-	return known
 }
 
 // matchesBackup reports whether the table may be the same at a revision as in the backup.
@@ -75,8 +61,7 @@ func (r *tableRestore) mayHaveCreated(rev *revision) bool {
 		}
 		writes.Then = append(writes.Then, write)
 	}
-	_, events := rev.previous.execute(&writes)
-	return slices.Equal(events, rev.events) && r.matchesBackup(rev)
+	return rev.resultsFrom(&writes) && r.matchesBackup(rev)
 }
 
 // checkTableRestores checks that the table was equal to its backup at some time during each acknowledged restore.

@@ -9,6 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"holdfast/jepsen/internal/access"
+	kernelaccess "holdfast/kernel/access"
+	"holdfast/kernel/mvcc"
 )
 
 const milli = int64(time.Millisecond)
@@ -25,11 +29,11 @@ func (s *sample) add(name string, at, revision int64, r Request, resp Response) 
 		Call:     at * milli,
 		Return:   (at + 1) * milli,
 		Member:   "m1",
+		User:     access.TokenPrefix + "t",
 		Outcome:  ok,
 		Request:  r,
 		Response: resp,
-		Revision: revision,
-		Term:     1,
+		Header:   Header{ClusterID: 1, MemberID: 1, Revision: revision, Term: 1},
 	}
 	s.Ops = append(s.Ops, o)
 	s.named[name] = o
@@ -60,7 +64,7 @@ func newSample() *sample {
 	s.add("put", 10, 2, Request{Kind: Put, Span: a, Value: "1"}, Response{})
 	s.add("grant", 20, 2, Request{Kind: Grant, TTL: 2}, Response{Lease: 7, TTL: 2})
 	s.add("txn", 30, 3, Request{
-		Kind: Txn, If: []Compare{{Span: a, Target: pb.Compare_MOD, With: KV{Mod: 2}}},
+		Kind: Txn, If: []Compare{{Span: a, Target: pb.Compare_MOD, Mod: 2}},
 		Then: []Request{
 			{Kind: Put, Span: b, Value: "2", Lease: 7},
 			{
@@ -72,7 +76,11 @@ func newSample() *sample {
 		},
 	}, Response{
 		Succeeded: true,
-		Responses: []Response{{}, {Responses: []Response{{}}}, {KVs: []KV{a2, b3}, Count: 3, More: true}},
+		Responses: []Response{
+			{Header: Header{Revision: 3}},
+			{Responses: []Response{{Header: Header{Revision: 3}}}},
+			{Header: Header{Revision: 3}, KVs: []KV{a2, b3}, Count: 3, More: true},
+		},
 	})
 	s.add("unknown put", 40, 0, Request{Kind: Put, Span: a, Value: "4"}, Response{}).fail(unknown, rpctypes.ErrTimeout)
 	s.add("lost put", 45, 0, Request{Kind: Put, Span: a, Value: "5"}, Response{}).fail(unknown, rpctypes.ErrTimeout)
@@ -83,10 +91,11 @@ func newSample() *sample {
 	s.add("compact", 80, 4, Request{Kind: Compact, Revision: 3}, Response{})
 	s.add("compacted read", 90, 0, Request{Kind: Range, Span: a, Revision: 2}, Response{}).fail(failed,
 		rpctypes.ErrCompacted)
-	s.add("keepalive", 1000, 4, Request{Kind: KeepAlive, Lease: 7}, Response{TTL: 2})
+	s.add("keepalive", 1000, 4, Request{Kind: KeepAlive, Lease: 7}, Response{Lease: 7, TTL: 2})
 	s.add("quiet read", 2100, 4, Request{Kind: Range, Span: a}, Response{KVs: []KV{a4}, Count: 1})
-	s.add("ttl", 2900, 4, Request{Kind: TimeToLive, Lease: 7}, Response{KVs: []KV{{Key: "b"}, {Key: "c"}}})
-	s.add("gone", 6000, 5, Request{Kind: TimeToLive, Lease: 7}, Response{TTL: -1, Gone: true})
+	s.add("ttl", 2900, 4, Request{Kind: TimeToLive, Lease: 7, ListKeys: true},
+		Response{Lease: 7, GrantedTTL: 2, Keys: []string{"b", "c"}})
+	s.add("gone", 6000, 5, Request{Kind: TimeToLive, Lease: 7}, Response{Lease: 7, TTL: -1})
 	s.add("unknown delete", 6100, 0, Request{Kind: Delete, Span: a}, Response{}).fail(unknown, rpctypes.ErrTimeout)
 	s.add("last read", 6200, 6, Request{Kind: Range, Span: allKeys}, Response{})
 	s.Restores = []Restore{
@@ -94,11 +103,15 @@ func newSample() *sample {
 	}
 	s.add("restored", 7100, restoreGap+6, Request{Kind: Range, Span: allKeys, Revision: restoreGap + 6},
 		Response{KVs: []KV{a2}, Count: 1}).Mirror = true
+	s.add("hash", 62, 4, Request{Kind: HashKV, Revision: 3}, Response{Hash: 3, HashRevision: 3, Compacted: -1}).Member = "m2"
+	s.add("other hash", 77, 3, Request{Kind: Hash}, Response{Hash: 3})
+	s.add("leases", 200, 4, Request{Kind: Leases}, Response{Leases: []int64{7}})
+	s.add("users", 210, 4, Request{Kind: UserList}, Response{})
 	s.add("catch-up", 7200, 0, Request{Kind: CatchUp}, Response{})
 
-	mirror := s.add("mirror", 0, 0, Request{Kind: Stream}, Response{})
+	mirror := s.add("mirror", 0, 0, Request{Kind: Watch}, Response{})
 	mirror.Mirror = true
-	mirror.Watches = []Watch{{Span: allKeys, Start: 2}}
+	mirror.Request.Stream = []Request{{Kind: CreateWatch, WatchID: 1, Span: allKeys, Start: 2}}
 	mirror.Messages = []Message{
 		{At: 1, ID: 1, Revision: 1, Created: true},
 		{At: 48 * milli, ID: 1, Revision: 4, Events: []Event{{KV: a2}, {KV: b3}, {KV: c3}, {KV: a4}}},
@@ -106,11 +119,12 @@ func newSample() *sample {
 		{At: 6150 * milli, ID: 1, Revision: 6, Events: []Event{deleted("a", 6, KV{})}},
 		{At: 7050 * milli, ID: 1, Canceled: true, Compacted: restoreGap + 6},
 	}
-	watch := s.add("watch", 100, 0, Request{Kind: Stream}, Response{})
-	watch.Watches = []Watch{
-		{Span: Span{Key: "b", End: "d"}, Start: 3, PrevKV: true, Fragment: true},
-		{Span: a, Start: 2},
-		{Span: a, NoDelete: true},
+	watch := s.add("watch", 100, 0, Request{Kind: Watch}, Response{})
+	watch.Request.Stream = []Request{
+		{Kind: CreateWatch, WatchID: 1, Span: Span{Key: "b", End: "d"}, Start: 3, PrevKV: true, Fragment: true},
+		{Kind: CreateWatch, WatchID: 2, Span: a, Start: 2},
+		{Kind: CreateWatch, WatchID: 3, Span: a, Filters: []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NODELETE}},
+		{Kind: RequestProgress},
 	}
 	watch.Messages = []Message{
 		{At: 101 * milli, ID: 1, Revision: 4, Created: true},
@@ -127,8 +141,19 @@ func newSample() *sample {
 
 // forbid lets all operations use all keys, except that the named one may not use key.
 func (s *sample) forbid(name, key string) {
-	s.Scopes = func(o *Op, _ bool, _, _ int64) []Scope {
-		return []Scope{func(span Span, _ bool) bool { return o != s.named[name] || span.Key != key }}
+	restricted := &kernelaccess.Access{
+		Enabled: true,
+		Tokens:  []kernelaccess.Token{{ID: "t", Role: "r"}},
+		Roles: []kernelaccess.Role{{Name: "r", Ranges: []kernelaccess.RangePermission{
+			{Span: mvcc.Span{Key: lowestKey, End: key}, Read: true, Write: true},
+			{Span: mvcc.Span{Key: key + "\x00", End: unbounded}, Read: true, Write: true},
+		}}},
+	}
+	s.Access = func(o *Op, _ AccessSource, _ Interval) []*access.State {
+		if name != "" && o == s.named[name] {
+			return []*access.State{{Access: restricted}}
+		}
+		return []*access.State{{Access: new(kernelaccess.Access)}}
 	}
 }
 
@@ -146,7 +171,7 @@ func (s *sample) moveTo(name string, at int64) {
 func TestCorrectV3HistoryPassesCheckers(t *testing.T) {
 	for _, res := range Check(newSample().History) {
 		assert.Empty(t, res.Findings, res.Checker)
-		assert.Positive(t, res.Checked, res.Checker)
+		assert.Equal(t, res.Checker != electionChecker, res.Checked > 0, res.Checker)
 		assert.False(t, res.TimedOut, res.Checker)
 	}
 }
@@ -191,7 +216,7 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 			name:    "wrong branch",
 			checker: TxnChecker,
 			finding: "expected {}",
-			spoil:   func(s *sample) { s.named["txn"].Request.If[0].With.Mod = 1 },
+			spoil:   func(s *sample) { s.named["txn"].Request.If[0].Mod = 1 },
 		},
 		{
 			name:    "wrong effect",
@@ -236,8 +261,8 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 		},
 		{
 			name:    "false compaction",
-			checker: readChecker,
-			finding: "not been compacted",
+			checker: errorChecker,
+			finding: "unjustified",
 			spoil:   func(s *sample) { s.named["compacted read"].Request.Revision = 3 },
 		},
 		{
@@ -248,26 +273,26 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 		},
 		{
 			name:    "false future",
-			checker: readChecker,
-			finding: "revision existed",
+			checker: errorChecker,
+			finding: "unjustified",
 			spoil:   func(s *sample) { s.named["old read"].fail(failed, rpctypes.ErrFutureRev) },
 		},
 		{
 			name:    "invalid request accepted",
-			checker: readChecker,
+			checker: errorChecker,
 			finding: "it is invalid",
-			spoil:   func(s *sample) { s.named["txn"].Request.Invalid = true },
+			spoil:   func(s *sample) { s.named["txn"].Request.Then[0].Key = "c" },
 		},
 		{
 			name:    "wrong sort order",
 			checker: TxnChecker,
 			finding: "expected",
-			spoil:   func(s *sample) { s.named["txn"].Request.Then[2].NewestFirst = true },
+			spoil:   func(s *sample) { s.named["txn"].Request.Then[2].SortOrder = pb.RangeRequest_DESCEND },
 		},
 		{
 			name:    "unexpected error",
-			checker: readChecker,
-			finding: "unexpected",
+			checker: errorChecker,
+			finding: "unjustified",
 			spoil:   func(s *sample) { s.named["old read"].fail(failed, rpctypes.ErrEmptyKey) },
 		},
 
@@ -323,7 +348,7 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 			name:    "progress below the start",
 			checker: watchChecker,
 			finding: "below its start",
-			spoil:   func(s *sample) { s.named["watch"].Watches[2].Start = 7 },
+			spoil:   func(s *sample) { s.named["watch"].Request.Stream[2].Start = 7 },
 		},
 		{
 			name:    "false compaction of a watch",
@@ -385,7 +410,9 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 			name:    "lease returns",
 			checker: leaseChecker,
 			finding: "had ended by",
-			spoil:   func(s *sample) { s.add("", 6400, 6, Request{Kind: TimeToLive, Lease: 7}, Response{}) },
+			spoil: func(s *sample) {
+				s.add("", 6400, 6, Request{Kind: TimeToLive, Lease: 7}, Response{Lease: 7, GrantedTTL: 2})
+			},
 		},
 		{
 			name:    "keys outlive the lease",
@@ -400,6 +427,105 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 			spoil:   func(s *sample) { s.add("", 6400, 6, Request{Kind: Grant, TTL: 2}, Response{Lease: 7, TTL: 2}) },
 		},
 
+		{
+			name:    "quota exceeded",
+			checker: TxnChecker,
+			finding: "the quota is",
+			spoil:   func(s *sample) { s.Quota = 200 },
+		},
+		{
+			name:    "wrong inner header",
+			checker: TxnChecker,
+			finding: "expected",
+			spoil:   func(s *sample) { s.named["txn"].Response.Responses[0].Header.Revision = 2 },
+		},
+		{
+			name:    "missing key kept",
+			checker: TxnChecker,
+			finding: "is missing",
+			spoil:   func(s *sample) { s.named["put"].Request.IgnoreLease = true },
+		},
+		{
+			name:    "no space for an equal size",
+			checker: errorChecker,
+			finding: "unjustified",
+			spoil:   func(s *sample) { s.named["lost put"].fail(failed, rpctypes.ErrNoSpace) },
+		},
+		{
+			name:    "duplicate watch ID",
+			checker: watchChecker,
+			finding: "duplicate watch ID",
+			spoil:   func(s *sample) { s.named["watch"].Request.Stream[2].WatchID = 1 },
+		},
+		{
+			name:    "wrong automatic watch ID",
+			checker: watchChecker,
+			finding: "of watch 0",
+			spoil:   func(s *sample) { s.named["watch"].Request.Stream[2].WatchID = 0 },
+		},
+		{
+			name:    "unrequested progress",
+			checker: watchChecker,
+			finding: "did not request progress",
+			spoil:   func(s *sample) { s.message(7).ID = 3 },
+		},
+		{
+			name:    "lease not listed",
+			checker: leaseChecker,
+			finding: "omits",
+			spoil:   func(s *sample) { s.named["leases"].Response.Leases = nil },
+		},
+		{
+			name:    "unknown lease listed",
+			checker: leaseChecker,
+			finding: "not been granted",
+			spoil:   func(s *sample) { s.named["leases"].Response.Leases = []int64{7, 8} },
+		},
+		{
+			name:    "remaining TTL too low",
+			checker: leaseChecker,
+			finding: "only 0 s left",
+			spoil:   func(s *sample) { s.moveTo("ttl", 1100) },
+		},
+		{
+			name:    "members hash differently",
+			checker: statusChecker,
+			finding: "for the same keys",
+			spoil:   func(s *sample) { s.named["hash"].Response.Hash++ },
+		},
+		{
+			name:    "hash ignores a change",
+			checker: statusChecker,
+			finding: "for different keys",
+			spoil:   func(s *sample) { s.named["other hash"].Revision = 4 },
+		},
+		{
+			name:    "term decreases",
+			checker: statusChecker,
+			finding: "returned term 1",
+			spoil:   func(s *sample) { s.named["read"].Term = 2 },
+		},
+		{
+			name:    "root role not required",
+			checker: permissionsChecker,
+			finding: "do not allow",
+			spoil:   func(s *sample) { s.forbid("users", "x") },
+		},
+		{
+			name:    "wrong users",
+			checker: permissionsChecker,
+			finding: "does not match",
+			spoil:   func(s *sample) { s.named["users"].Response.Names = []string{"x"} },
+		},
+
+		{name: "progress request ignored", checker: watchChecker, finding: "did not respond", spoil: func(s *sample) {
+			watch := s.named["watch"]
+			requests := watch.Request.Stream
+			requests[2].Progress = true
+			requests[2], requests[3] = requests[3], requests[2]
+			s.message(7).ID = 3
+			watch.Messages = append(watch.Messages, *s.message(7))
+		}},
 		{name: "late event", checker: ServiceChecker, finding: "still not delivered", spoil: func(s *sample) {
 			s.message(6).At = 9000 * milli
 			s.message(7).At = 9001 * milli
@@ -426,8 +552,10 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 func TestCheckerAppliesWriteWithUnknownOutcomeAtMostOnce(t *testing.T) {
 	s := &sample{named: map[string]*Op{}}
 	a := Span{Key: "a"}
-	mirror := s.add("", 0, 0, Request{Kind: Stream}, Response{})
+	mirror := s.add("", 0, 0, Request{Kind: Watch}, Response{})
 	mirror.Mirror = true
+	mirror.Request = watchOf(allKeys, 2).Request
+	mirror.Messages = []Message{{At: 1, Revision: 1, Created: true}}
 	for _, r := range []int64{2, 4} {
 		s.add("", r*10, r, Request{Kind: Put, Span: a}, Response{})
 		events := []Event{

@@ -1,7 +1,6 @@
 package etcdv3
 
 import (
-	"math"
 	"reflect"
 	"slices"
 
@@ -19,21 +18,35 @@ func (o *Op) executedAt() int64 {
 	return o.Revision
 }
 
-// checkResponse compares the response and the effect of o with those of the model at a revision, if it is known.
-func (c *checker) checkResponse(res *Result, o *Op, number int64) {
-	rev := c.at(number)
-	if rev == nil {
+// checkResponse compares the response and the effect of an acknowledged request on keys with those of the model, as far
+// as the revisions are known.
+func (c *checker) checkResponse(res *Result, o *Op) {
+	rev := c.at(o.executedAt())
+	if rev == nil || !o.Request.Kind.is(Range, RangeStream, Put, Delete, Txn) || o.Request.defects() != nil {
 		return
 	}
 	res.Checked++
-	want, events := rev.execute(&o.Request)
-	if !reflect.DeepEqual(want, o.Response) {
+	want := rev.execute(&o.Request)
+	got := executed(&o.Request, &o.Response)
+	for i, e := range executed(&o.Request, &want.response) {
+		if e.Revision > 0 && i < len(got) { // checkReads verifies these results
+			e.response.KVs = got[i].response.KVs
+			e.response.Count = got[i].response.Count
+			e.response.More = got[i].response.More
+		}
+	}
+	switch next := c.at(rev.number + 1); {
+	case want.missesKey:
+		res.add(o.Return, "%s succeeded, but it needs a key that is missing at revision %d", o, rev.number)
+	case !reflect.DeepEqual(want.response, o.Response):
 		res.add(o.Return, "%s returned %s; expected %s, because revision %d has the keys %s",
-			o, text(o.Response), text(want), number, text(rev.store))
-	} else if next := c.at(number + 1); events != nil && next != nil && next.previous != nil &&
-		!slices.Equal(events, next.events) {
+			o, text(o.Response), text(want.response), rev.number, text(rev.store))
+	case want.events != nil && next != nil && next.previous != nil && !slices.Equal(want.events, next.events):
 		res.add(o.Return, "%s created revision %d, whose events are %s; expected %s",
-			o, next.number, text(next.events), text(events))
+			o, next.number, text(next.events), text(want.events))
+	case c.Quota > 0 && want.growth > 0 && rev.size()+want.growth > c.Quota:
+		res.add(o.Return, "%s added %d bytes to %d bytes, although the quota is %d bytes",
+			o, want.growth, rev.size(), c.Quota)
 	}
 }
 
@@ -42,13 +55,12 @@ func (c *checker) checkResponse(res *Result, o *Op, number int64) {
 func (c *checker) checkTxns() Result {
 	res := Result{Checker: TxnChecker}
 	for _, o := range c.Ops {
-		if r := &o.Request; o.linearizable() && r.Revision == 0 &&
-			slices.Contains([]Kind{Range, Put, Delete, Txn}, r.Kind) {
-			c.checkResponse(&res, o, o.executedAt())
+		if o.linearizable() {
+			c.checkResponse(&res, o)
 		}
 	}
 	for _, rev := range c.revisions {
-		if c.unacknowledged(rev) && rev.endedLease() == 0 && c.possibleWriters(rev) == nil {
+		if c.unacknowledged(rev) && rev.endedLease() == 0 && !c.mayBeRequested(rev) {
 			res.add(c.seen.first(rev.number),
 				"neither a request nor the end of a lease explains revision %d, whose events are %s",
 				rev.number, text(rev.events))
@@ -63,13 +75,18 @@ func (c *checker) unacknowledged(rev *revision) bool {
 	return rev.previous != nil && c.writers[rev.number] == nil
 }
 
+// mayBeRequested reports whether an unacknowledged revision can have another cause than the end of a lease.
+func (c *checker) mayBeRequested(rev *revision) bool {
+	return c.possibleWriters(rev) != nil || c.mayBeElectionStep(rev)
+}
+
 // possibleWriters returns the requests with an unknown outcome, and the table restores, that may have created a revision.
 func (c *checker) possibleWriters(rev *revision) (list []*Op) {
 	for _, o := range c.unknown {
 		if o.Call > c.seen.first(rev.number) {
 			break
 		}
-		if _, events := rev.previous.execute(&o.Request); slices.Equal(events, rev.events) {
+		if rev.resultsFrom(o.Request.asKV()) {
 			list = append(list, o)
 		}
 	}
@@ -123,7 +140,6 @@ func (c *checker) linearize(res *Result) {
 
 // search linearizes the operations between two revisions. All revisions between them must be known.
 func (c *checker) search(first, last int64) porcupine.CheckResult {
-	const never = math.MaxInt64
 	ops := []porcupine.Operation{{Input: &step{at: last, last: true}, Call: never - 2, Return: never - 1}}
 	reads := map[int64]int{}
 	for _, o := range c.Ops {
@@ -145,8 +161,12 @@ func (c *checker) search(first, last int64) porcupine.CheckResult {
 		if !c.unacknowledged(rev) {
 			continue
 		}
+		if c.mayBeElectionStep(rev) {
+			ops = append(ops, porcupine.Operation{Input: &step{creates: []int64{rev.number}}, Return: never})
+			continue
+		}
 		if id := rev.endedLease(); id != 0 {
-			if at := c.earliestEnd(id, rev.number); at <= c.seen.first(rev.number) {
+			if at := c.earliestEnd(c.lease(id), c.deletionOfKeys(rev)); at <= c.seen.first(rev.number) {
 				ops = append(ops, porcupine.Operation{Input: &step{creates: []int64{rev.number}}, Call: at, Return: never})
 				continue // requests remain available for other revisions
 			}

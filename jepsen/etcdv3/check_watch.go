@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 // maxDelay is how long a member may take, during the quiet period, to deliver an event that it has applied.
@@ -11,15 +13,14 @@ const maxDelay = int64(2 * time.Second)
 
 // watcher tracks one watch through the messages of its stream.
 type watcher struct {
-	Watch
-	stream            *Op
-	id                int64
-	created, canceled bool
-	late              bool // whether delays are expected or already reported
-	createdAt         int64
-	createdRevision   int64   // the member's revision when it created the watch
-	position          int64   // all events up to this revision have been delivered
-	fragments         []Event // events of an incomplete response
+	*Request
+	stream          *Op
+	id              int64
+	late            bool // whether delays are expected or already reported
+	createdAt       int64
+	createdRevision int64   // the member's revision when it created the watch
+	position        int64   // all events up to this revision have been delivered
+	fragments       []Event // events of an incomplete response
 }
 
 // expected returns the events of a revision that the watch must deliver.
@@ -28,7 +29,11 @@ func (w *watcher) expected(rev *revision) (list []Event) {
 		if !w.PrevKV {
 			e.Prev = KV{}
 		}
-		if w.contains(e.Key) && (e.Deleted && !w.NoDelete || !e.Deleted && !w.NoPut) {
+		filter := pb.WatchCreateRequest_NOPUT
+		if e.Deleted {
+			filter = pb.WatchCreateRequest_NODELETE
+		}
+		if w.contains(e.Key) && !slices.Contains(w.Filters, filter) {
 			list = append(list, e)
 		}
 	}
@@ -49,32 +54,51 @@ func (c *checker) checkWatches() (res, service Result) {
 					o.Member, o.Error)
 			}
 		}
-		for i, spec := range o.Watches {
-			w := &watcher{Watch: spec, stream: o, id: int64(i + 1), late: o.Slow}
-			for _, m := range o.Messages {
-				// Any message proves that the connection still works.
-				if since := m.At - maxDelay - c.CommitLatency; w.created && !w.canceled && !w.late &&
-					since > max(w.createdAt, c.QuietAt+maxDelay/2) {
-					service.Checked++
-					if skipped := c.skipped(w, applied[o.Member].before(since).revision); skipped != "" {
-						service.add(m.At,
-							"watch %s on %s: %s was still not delivered %s after the member had applied it",
-							text(spec), o, skipped, sec(maxDelay))
-						w.late = true
-					}
-				}
-				if active := w.created && !w.canceled; m.ID != w.id && (m.ID != allWatches || m.Created || !active) {
-					continue
-				}
-				res.Checked++
-				if problem := c.receive(w, &m); problem != "" {
-					res.add(m.At, "watch %s on %s: %s; the message was %.600s", text(spec), o, problem, text(m))
-					break
-				}
+		s := newWatchStream(o)
+		for i := range o.Messages {
+			m := &o.Messages[i]
+			res.Checked++
+			for _, w := range s.active {
+				c.checkDelay(&service, w, m.At, applied[o.server()])
+			}
+			if problem := c.checkMessage(s, m, applied[o.server()]); problem != "" {
+				res.add(m.At, "%s: %s; the message was %.600s", o, problem, text(m))
+				break
 			}
 		}
 	}
 	return res, service
+}
+
+// checkDelay checks that a watch has kept up with its member at a time when its connection still worked.
+func (c *checker) checkDelay(service *Result, w *watcher, at int64, applied observations) {
+	since := at - maxDelay - c.CommitLatency
+	if w.late || since <= max(w.createdAt, c.QuietAt+maxDelay/2) {
+		return
+	}
+	service.Checked++
+	if skipped := c.skipped(w, applied.before(since).revision); skipped != "" {
+		service.add(at, "watch %s on %s: %s was still not delivered %s after the member had applied it",
+			text(w.Request), w.stream, skipped, sec(maxDelay))
+		w.late = true
+	}
+}
+
+// checkMessage processes the next message of a stream. It describes the violation, or returns "".
+func (c *checker) checkMessage(s *watchStream, m *Message, applied observations) string {
+	recipients, problem := s.route(m)
+	if problem != "" {
+		return fmt.Sprintf("%s; the requests were %s", problem, text(s.op.Request.Stream))
+	}
+	if served := applied.before(s.op.Call).revision; m.Created && m.Revision < served {
+		return fmt.Sprintf("the member had already served revision %d", served)
+	}
+	for _, w := range recipients {
+		if problem := c.receive(w, m); problem != "" {
+			return fmt.Sprintf("watch %s: %s", text(w.Request), problem)
+		}
+	}
+	return ""
 }
 
 // skipped describes the first change up to a revision that the watch has yet to deliver, or returns "".
@@ -96,14 +120,9 @@ func (c *checker) skipped(w *watcher, upTo int64) string {
 // receive processes a message for a watch. It describes the violation, or returns "".
 func (c *checker) receive(w *watcher, m *Message) string {
 	switch {
-	case w.canceled:
-		return "a message followed the cancellation"
-	case w.created == m.Created:
-		return "exactly the first message must confirm the creation"
 	case w.fragments != nil && len(m.Events) == 0 || m.Fragment && !w.Fragment:
 		return "a fragment was not requested or not completed"
 	case m.Created:
-		w.created = true
 		w.createdAt = m.At
 		w.createdRevision = m.Revision
 		w.position = w.Start - 1
@@ -112,16 +131,11 @@ func (c *checker) receive(w *watcher, m *Message) string {
 		}
 		return ""
 	case m.Compacted != 0:
-		w.canceled = true
-		if m.Compacted <= w.position+1 || !c.mayBeCompacted(m.Compacted-1, m.At) {
+		if !m.Canceled || m.Compacted <= w.position+1 || !c.mayBeCompacted(m.Compacted-1, m.At) {
 			return fmt.Sprintf("it reported a compaction that did not happen or does not affect revision %d", w.position+1)
 		}
 		return c.checkCancellation(w, m)
 	case m.Canceled:
-		w.canceled = true
-		if !w.Cancel && !m.Denied {
-			return "it was canceled without a reason"
-		}
 		return ""
 	case m.Fragment:
 		w.fragments = append(w.fragments, m.Events...)
@@ -199,11 +213,15 @@ func (c *checker) mayChange(span Span) bool {
 // A stream that its client has closed still counts, because the member may not have noticed.
 func (c *checker) hasCompetitor(w *watcher, at int64) bool {
 	for _, o := range c.Ops {
-		if o.Member != w.stream.Member || o.Call > at {
+		sameMember := o.Member == w.stream.Member || o.Proxied || w.stream.Proxied
+		if !sameMember || o.Call > at {
 			continue
 		}
-		for i, other := range o.Watches {
-			if (o != w.stream || int64(i+1) != w.id) && c.mayChange(other.Span) {
+		if o.Request.Kind.is(Lock, Campaign, Observe) { // the member watches on their behalf
+			return true
+		}
+		for _, other := range o.Request.watches() {
+			if other != w.Request && c.mayChange(other.Span) {
 				return true
 			}
 		}

@@ -11,17 +11,19 @@ import (
 // canceled after a compaction to revision 6. Before that, "a" changes twice and "b" changes once.
 func newCanceledWatchSample(key string) *sample {
 	s := &sample{History: History{AutoCompaction: true}, named: map[string]*Op{}}
-	mirror := s.add("mirror", 0, 0, Request{Kind: Stream}, Response{})
+	mirror := s.add("mirror", 0, 0, Request{Kind: Watch}, Response{})
 	mirror.Mirror = true
+	mirror.Request = watchOf(allKeys, 2).Request
+	mirror.Messages = []Message{{At: 1, Revision: 1, Created: true}}
 	for i, written := range []string{"a", "a", "b", "c", "c"} {
 		revision := int64(i + 2)
 		put := s.add("", 10*revision, revision, Request{Kind: Put, Span: Span{Key: written}}, Response{})
 		events := []Event{{KV: KV{Key: written, Mod: revision}}}
 		mirror.Messages = append(mirror.Messages, Message{At: put.Return, Revision: revision, Events: events})
 	}
-	watch := s.add("watch", 5, 0, Request{Kind: Stream}, Response{})
+	watch := s.add("watch", 5, 0, Request{Kind: Watch}, Response{})
 	watch.Member = "m2"
-	watch.Watches = []Watch{{Span: Span{Key: key}}}
+	watch.Request.Stream = []Request{{Kind: CreateWatch, WatchID: 1, Span: Span{Key: key}}}
 	watch.Messages = []Message{
 		{At: 6 * milli, ID: 1, Revision: 1, Created: true},
 		{At: 100 * milli, ID: 1, Canceled: true, Compacted: 6},
@@ -40,15 +42,15 @@ func TestWatchCheckerRequiresCauseForCancellation(t *testing.T) {
 	}
 	startAt := func(start, current int64) func(*sample) {
 		return func(s *sample) {
-			s.named["watch"].Watches[0].Start = start
+			s.named["watch"].Request.Stream[0].Start = start
 			s.message(0).Revision = current
 		}
 	}
 	otherWatch := func(member, key string) func(*sample) {
 		return func(s *sample) {
-			other := s.add("", 7, 0, Request{Kind: Stream}, Response{})
+			other := s.add("", 7, 0, Request{Kind: Watch}, Response{})
 			other.Member = member
-			other.Watches = []Watch{{Span: Span{Key: key}}}
+			other.Request.Stream = []Request{{Kind: CreateWatch, WatchID: 1, Span: Span{Key: key}}}
 		}
 	}
 	restore := func(s *sample) { s.message(1).Compacted += restoreGap }

@@ -7,6 +7,9 @@ import (
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"holdfast/jepsen/internal/values"
+	"holdfast/kernel/mvcc"
 )
 
 // store is a naive model of the keys at one revision, sorted by key. It is immutable.
@@ -25,7 +28,30 @@ func (s store) filter(keep func(KV) bool) (out []KV) {
 func (s store) in(span Span) []KV { return s.filter(func(kv KV) bool { return span.contains(kv.Key) }) }
 
 func (s store) attached(lease int64) []KV {
-	return s.filter(func(kv KV) bool { return kv.Lease == lease })
+	return s.filter(func(kv KV) bool { return lease != 0 && kv.Lease == lease })
+}
+
+// get returns a key's version, which is zero if the key is missing.
+func (s store) get(key string) KV {
+	if i, found := slices.BinarySearchFunc(s, KV{Key: key}, byKey); found {
+		return s[i]
+	}
+	return KV{}
+}
+
+// size returns the bytes that a version counts against the quota.
+func (kv KV) size() int64 {
+	if kv.Version == 0 {
+		return 0
+	}
+	return int64(mvcc.OverheadBytes + len(kv.Key) + values.Len(kv.Value))
+}
+
+func (s store) size() (total int64) {
+	for _, kv := range s {
+		total += kv.size()
+	}
+	return total
 }
 
 func byKey(a, b KV) int { return strings.Compare(a.Key, b.Key) }
@@ -55,11 +81,11 @@ func (s store) holds(c Compare) bool {
 	}
 	return !slices.ContainsFunc(kvs, func(kv KV) bool {
 		order := [...]int{
-			pb.Compare_VERSION: cmp.Compare(kv.Version, c.With.Version),
-			pb.Compare_CREATE:  cmp.Compare(kv.Create, c.With.Create),
-			pb.Compare_MOD:     cmp.Compare(kv.Mod, c.With.Mod),
-			pb.Compare_LEASE:   cmp.Compare(kv.Lease, c.With.Lease),
-			pb.Compare_VALUE:   cmp.Compare(kv.Value, c.With.Value), // short forms sort like the values that they stand for
+			pb.Compare_VERSION: cmp.Compare(kv.Version, c.Version),
+			pb.Compare_CREATE:  cmp.Compare(kv.Create, c.Create),
+			pb.Compare_MOD:     cmp.Compare(kv.Mod, c.Mod),
+			pb.Compare_LEASE:   cmp.Compare(kv.Lease, c.Lease),
+			pb.Compare_VALUE:   cmp.Compare(kv.Value, c.Value), // short forms sort like the values that they stand for
 		}[c.Target]
 		return ![...]bool{
 			pb.Compare_EQUAL:     order == 0,
@@ -68,6 +94,64 @@ func (s store) holds(c Compare) bool {
 			pb.Compare_GREATER:   order > 0,
 		}[c.Result]
 	})
+}
+
+// read returns the response to a range request.
+func (s store) read(r *Request) Response {
+	selected := store(s.in(r.Span))
+	resp := Response{Count: int64(len(selected))}
+	if r.CountOnly {
+		return resp
+	}
+	within := func(n, lowest, highest int64) bool { return n >= lowest && (n <= highest || highest == 0) }
+	resp.KVs = selected.filter(func(kv KV) bool {
+		return within(kv.Mod, r.MinMod, r.MaxMod) && within(kv.Create, r.MinCreate, r.MaxCreate)
+	})
+	slices.SortStableFunc(resp.KVs, r.order)
+	if r.Limit > 0 && int64(len(resp.KVs)) > r.Limit {
+		resp.KVs = resp.KVs[:r.Limit]
+		resp.More = true
+	}
+	for i := 0; r.KeysOnly && i < len(resp.KVs); i++ {
+		resp.KVs[i].Value = ""
+		if r.SortTarget != pb.RangeRequest_VALUE { // as in etcd
+			resp.KVs[i].Lease = 0
+		}
+	}
+	return resp
+}
+
+// order compares two keys in the sort order of a range request.
+func (r *Request) order(a, b KV) int {
+	if r.SortOrder == pb.RangeRequest_DESCEND {
+		a, b = b, a
+	}
+	return [...]int{
+		pb.RangeRequest_KEY:     byKey(a, b),
+		pb.RangeRequest_VERSION: cmp.Compare(a.Version, b.Version),
+		pb.RangeRequest_CREATE:  cmp.Compare(a.Create, b.Create),
+		pb.RangeRequest_MOD:     cmp.Compare(a.Mod, b.Mod),
+		pb.RangeRequest_VALUE:   cmp.Compare(a.Value, b.Value),
+	}[r.SortTarget]
+}
+
+// written returns the version with which a put replaces old.
+func (r *Request) written(old KV, revision int64) KV {
+	kv := KV{
+		Key:     r.Key,
+		Value:   r.Value,
+		Create:  cmp.Or(old.Create, revision),
+		Mod:     revision,
+		Version: old.Version + 1,
+		Lease:   r.Lease,
+	}
+	if r.IgnoreValue {
+		kv.Value = old.Value
+	}
+	if r.IgnoreLease {
+		kv.Lease = old.Lease
+	}
+	return kv
 }
 
 // revision is the state of the store at one revision.
@@ -79,52 +163,78 @@ type revision struct {
 	events   []Event
 }
 
-// execute returns the response to a request at this revision, and the events of the next revision if the request
-// creates one. It assumes that all leases exist.
-func (rev *revision) execute(r *Request) (Response, []Event) {
-	now := rev.store
-	events := []Event(nil)
-	emit := func(e Event) {
-		e.Mod = rev.number + 1
-		now = now.apply(&e)
-		events = append(events, e)
+// execution is the result of a request in the model.
+type execution struct {
+	base *revision
+	now  store
+	// response lacks the results of reads at a specified revision, which do not depend on base.
+	response Response
+	// events holds the events of the next revision, if the request creates one.
+	events []Event
+	// growth is the space that the puts need. Deletions do not offset it.
+	growth int64
+	// missesKey reports whether a put needs a key that does not exist. The request must then fail.
+	missesKey bool
+}
+
+// execute executes a valid request of the KV service at this revision. It assumes that all leases exist.
+func (rev *revision) execute(r *Request) *execution {
+	x := &execution{base: rev, now: rev.store}
+	x.response = x.run(r)
+	if x.missesKey {
+		x.events = nil
 	}
-	var run func(Request) Response
-	run = func(r Request) (resp Response) {
-		kvs := now.in(r.Span)
-		switch r.Kind {
-		case Range:
-			if r.NewestFirst {
-				slices.SortStableFunc(kvs, func(a, b KV) int { return cmp.Compare(b.Mod, a.Mod) })
-			}
-			resp.Count = int64(len(kvs))
-			if !r.CountOnly {
-				resp.KVs = kvs[:min(cmp.Or(r.Limit, resp.Count), resp.Count)]
-				resp.More = len(resp.KVs) < len(kvs)
-			}
-		case Put:
-			kv := KV{Key: r.Key, Value: r.Value, Create: rev.number + 1, Version: 1, Lease: r.Lease}
-			if kvs != nil {
-				kv.Create = kvs[0].Create
-				kv.Version = kvs[0].Version + 1
-			}
-			emit(Event{KV: kv})
-		case Delete:
-			resp.Count = int64(len(kvs))
-			for _, kv := range kvs {
-				emit(Event{KV: KV{Key: kv.Key}, Deleted: true})
-			}
-		case Txn: // nested comparisons also see the store before the first write
-			resp.Succeeded = !slices.ContainsFunc(r.If, func(c Compare) bool { return !rev.holds(c) })
-			resp.Responses = convert(r.branch(resp.Succeeded), run)
-		}
-		if r.PrevKV {
-			resp.KVs = kvs
-		}
-		return resp
+	return x
+}
+
+// resultsFrom reports whether a request would create exactly this revision, whose events must be known.
+func (rev *revision) resultsFrom(r *Request) bool {
+	return slices.Equal(rev.previous.execute(r).events, rev.events)
+}
+
+func (x *execution) run(r *Request) (resp Response) {
+	if r.PrevKV {
+		resp.KVs = x.now.in(r.Span)
 	}
-	resp := run(*r)
-	return resp, events
+	switch r.Kind {
+	case Range, RangeStream:
+		if r.Revision <= 0 {
+			return x.now.read(r)
+		}
+	case Put:
+		old := x.now.get(r.Key)
+		kv := r.written(old, x.base.number+1)
+		x.missesKey = x.missesKey || r.needsKey() && old.Version == 0
+		x.growth += kv.size() - x.base.get(r.Key).size()
+		x.emit(Event{KV: kv})
+	case Delete:
+		for _, kv := range x.now.in(r.Span) {
+			resp.Count++
+			x.emit(Event{KV: KV{Key: kv.Key, Mod: x.base.number + 1}, Deleted: true})
+		}
+	case Txn: // nested comparisons also see the store before the first write
+		resp.Succeeded = !slices.ContainsFunc(r.If, func(c Compare) bool { return !x.base.holds(c) })
+		resp.Responses = convert(r.branch(resp.Succeeded), x.runInTxn)
+	}
+	return resp
+}
+
+// runInTxn is like run, but adds the revision so far. As in etcd, a nested transaction has none.
+func (x *execution) runInTxn(r Request) Response {
+	resp := x.run(&r)
+	switch {
+	case r.Kind == Txn:
+	case x.events == nil:
+		resp.Header.Revision = x.base.number
+	default:
+		resp.Header.Revision = x.base.number + 1
+	}
+	return resp
+}
+
+func (x *execution) emit(e Event) {
+	x.now = x.now.apply(&e)
+	x.events = append(x.events, e)
 }
 
 // endedLease returns the lease whose end would produce exactly this revision's events, or 0.

@@ -1,15 +1,14 @@
 package etcdv3
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 )
 
@@ -37,71 +36,37 @@ func (c *client) duration(limit time.Duration) time.Duration {
 	return time.Duration(c.rng.Int64N(int64(limit)))
 }
 
-// scheduled is a request on a stream, and the pause before it.
-type scheduled struct {
-	pause   time.Duration
-	request *pb.WatchRequest
+// watchOf returns an operation for a stream with one watch.
+func watchOf(span Span, start int64) *Op {
+	return &Op{Request: Request{Kind: Watch, Stream: []Request{{Kind: CreateWatch, Span: span, Start: start}}}}
 }
 
-// script returns the requests for a stream. Except in a mirror, they include progress requests and cancellations.
-func (c *client) script(o *Op, lifetime time.Duration) (list []scheduled) {
-	add := func(r *pb.WatchRequest) {
-		list = append(list, scheduled{pause: pick(c, 0, c.duration(lifetime/4)), request: r})
-	}
-	progress := &pb.WatchRequest{
-		RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}},
-	}
-	for i, w := range o.Watches {
-		create := &pb.WatchCreateRequest{
-			WatchId:        int64(i + 1),
-			Key:            []byte(w.Key),
-			RangeEnd:       []byte(w.End),
-			StartRevision:  w.Start,
-			PrevKv:         w.PrevKV,
-			ProgressNotify: w.Progress,
-			Fragment:       w.Fragment,
+// sendAll sends the requests of a watch stream, each after its pause, and returns those that it may have sent.
+func sendAll(ctx context.Context, stream grpc.ClientStream, requests []Request, pauses []time.Duration) []Request {
+	for i := range requests {
+		if i > 0 && !sleep(ctx, pauses[i]) {
+			return requests[:i]
 		}
-		if w.NoPut {
-			create.Filters = append(create.Filters, pb.WatchCreateRequest_NOPUT)
-		}
-		if w.NoDelete {
-			create.Filters = append(create.Filters, pb.WatchCreateRequest_NODELETE)
-		}
-		add(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}})
-		if !o.Mirror && c.oneIn(2) {
-			add(progress)
+		if stream.SendMsg(encode(Watch, &requests[i])) != nil {
+			return requests[:i+1] // Recv returns the error
 		}
 	}
-	for i, w := range o.Watches {
-		for !o.Mirror && c.oneIn(2) {
-			add(progress)
-		}
-		if w.Cancel {
-			add(&pb.WatchRequest{
-				RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: int64(i + 1)}},
-			})
-		}
-	}
-	list[0].pause = 0
-	return list
+	_ = stream.CloseSend() // never fails
+	return requests
 }
 
-// stream creates o.Watches on a new stream and records the messages, until lifetime has passed or more returns false.
+// stream sends the requests of a watch stream and records the messages, until lifetime has passed or more returns false.
 // It returns false if the stream failed earlier.
 func (c *client) stream(ctx context.Context, o *Op, lifetime time.Duration, more func(*Message) bool) bool {
-	o.Request.Kind = Stream
 	ctx, cancel := c.begin(ctx, o, lifetime)
+	requests := o.Request.Stream
+	pauses := convert(requests, func(Request) time.Duration {
+		return pick(c, 0, c.duration(lifetime/time.Duration(len(requests))))
+	})
 	var sender sync.WaitGroup
 	stream, err := pb.NewWatchClient(c.conn).Watch(ctx)
-	if script := c.script(o, lifetime); err == nil {
-		sender.Go(func() {
-			for _, s := range script {
-				if !sleep(ctx, s.pause) || stream.Send(s.request) != nil {
-					return // Recv returns the error
-				}
-			}
-			_ = stream.CloseSend() // never fails
-		})
+	if err == nil {
+		sender.Go(func() { o.Request.Stream = sendAll(ctx, stream, requests, pauses) })
 	}
 	for events := 0; err == nil && events < maxStreamEvents; {
 		if o.Slow && c.oneIn(10) {
@@ -111,15 +76,18 @@ func (c *client) stream(ctx context.Context, o *Op, lifetime time.Duration, more
 		if r, err = stream.Recv(); err != nil {
 			break
 		}
-		o.Error = cmp.Or(r.CancelReason, o.Error)
-		denied := r.CancelReason != "" && o.failedWith(denials...)
+		if isError(r.CancelReason, denials...) {
+			o.Error = r.CancelReason
+		}
+		o.ClusterID = r.GetHeader().GetClusterId()
+		o.MemberID = r.GetHeader().GetMemberId()
 		m := Message{
 			At:        c.env.Now(),
 			ID:        r.WatchId,
 			Revision:  r.GetHeader().GetRevision(),
 			Created:   r.Created,
 			Canceled:  r.Canceled,
-			Denied:    denied,
+			Reason:    r.CancelReason,
 			Compacted: r.CompactRevision,
 			Fragment:  r.Fragment,
 			Events:    convert(r.Events, decodeEvent),
@@ -149,45 +117,39 @@ func (c *client) stream(ctx context.Context, o *Op, lifetime time.Duration, more
 }
 
 func decodeEvent(e *mvccpb.Event) Event {
-	return Event{KV: decodeKV(e.Kv), Deleted: e.Type == mvccpb.Event_DELETE, Prev: decodeKV(e.PrevKv)}
+	return Event{KV: decode[KV](e.Kv), Deleted: e.Type == mvccpb.Event_DELETE, Prev: decode[KV](e.PrevKv)}
 }
 
-// watch runs streams with random watches. If a stream fails, its watches resume on another member.
-func (c *client) watch(ctx context.Context) {
-	defer c.close()
-	var resumed []Watch
-	for sleep(ctx, c.duration(retryPause)) {
-		c.logIn()
-		o := &Op{Watches: resumed, Slow: c.oneIn(5)}
-		for len(o.Watches) == 0 || len(o.Watches) < 4 && c.oneIn(2) {
-			filter := c.rng.IntN(8)
-			o.Watches = append(o.Watches, Watch{
-				Span:     pick(c, c.span(), c.span(), allKeys, allKeys, idleKey),
-				Start:    pick(c, 0, c.revision(), c.revision()),
-				NoPut:    filter == 0,
-				NoDelete: filter == 1,
-				PrevKV:   c.oneIn(2),
-				Progress: c.oneIn(2),
-				Fragment: c.oneIn(2),
-				Cancel:   c.oneIn(6),
-			})
+// watch runs streams with random requests until ctx is done. After a stream has failed, the next one resumes at the
+// revision that it had reached, on another member.
+func (w *worker) watch(ctx context.Context) {
+	defer w.close()
+	var reached int64
+	for sleep(ctx, w.duration(retryPause)) {
+		w.logIn()
+		o := &Op{Request: Request{Kind: Watch}, Slow: w.oneIn(5)}
+		if reached != 0 {
+			o.Request = watchOf(allKeys, reached+1).Request
+			reached = 0
 		}
-		resumed = slices.Clone(o.Watches)
-		open := len(resumed)
-		intact := c.stream(ctx, o, retryPause+c.duration(pick(c, maxStreamTime, maxStreamTime/8)), func(m *Message) bool {
-			if len(m.Events) > 0 && !m.Fragment && m.ID > 0 && m.ID <= int64(len(resumed)) {
-				resumed[m.ID-1].Start = m.Revision + 1
-			}
+		for len(o.Request.watches()) == 0 || !w.oneIn(3) {
+			o.Request.Stream = append(o.Request.Stream, w.message(Watch))
+		}
+		o.Request.Stream = append(o.Request.Stream, w.generate(Watch).Stream...)
+		open := len(o.Request.watches())
+		lifetime := retryPause + w.duration(pick(w.client, maxStreamTime, maxStreamTime/8))
+		intact := w.stream(ctx, o, lifetime, func(m *Message) bool {
+			reached = max(reached, m.Revision)
 			if m.Canceled {
 				open--
 			}
 			return open > 0
 		})
 		if intact {
-			resumed = nil
+			reached = 0
 		}
-		if !intact && sleep(ctx, retryPause) || c.oneIn(3) {
-			c.move()
+		if !intact && sleep(ctx, retryPause) || w.oneIn(3) {
+			w.move()
 		}
 	}
 }
@@ -210,7 +172,8 @@ func (c *client) follow(ctx context.Context, target int64) *Op {
 	at := &c.env.Shared.mirrored
 	compacted := int64(0)
 	at.CompareAndSwap(0, 1) // an empty store has revision 1
-	o := &Op{Mirror: true, Watches: []Watch{{Span: allKeys, Start: at.Load() + 1}}}
+	o := watchOf(allKeys, at.Load()+1)
+	o.Mirror = true
 	c.stream(ctx, o, mirrorStreamTime, func(m *Message) bool {
 		compacted = m.Compacted
 		if len(m.Events) > 0 {
@@ -231,7 +194,7 @@ func (c *client) follow(ctx context.Context, target int64) *Op {
 // It retries until retryFor has passed, and records the result as a CatchUp operation.
 func ReadBack(ctx context.Context, env Env, retryFor time.Duration) {
 	env.Shared = new(Shared)
-	c := newClient(&env, 0)
+	c := newClient(&env, mainSlot)
 	defer c.close()
 	ctx, cancel := context.WithTimeout(ctx, retryFor)
 	defer cancel()

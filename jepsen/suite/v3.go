@@ -1,7 +1,6 @@
 package suite
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -38,6 +37,8 @@ func v3Env(s *etcdv2.Session, shared *etcdv3.Shared) etcdv3.Env {
 		Seed:      s.Env().Seed,
 		Bulk:      s.Env().Bulk,
 		Timeout:   s.Client().Timeout,
+		Logins:    []string{jepsen.Visitor, jepsen.Visitor + ":" + jepsen.OtherPassword},
+		Roles:     []string{jepsen.Visitor, jepsen.ExtraRole},
 		Shared:    shared,
 		Skip:      s.SkipsNext,
 		Next:      s.Next,
@@ -66,12 +67,12 @@ func v3Env(s *etcdv2.Session, shared *etcdv3.Shared) etcdv3.Env {
 	env.User = jepsen.Root
 	env.Authorization = jepsen.Authorization(jepsen.Root)
 	if s.Index()%2 == 1 {
-		env.Logins = []string{jepsen.Visitor, jepsen.Visitor + ":" + jepsen.OtherPassword}
+		env.Restricted = true
 		return env
 	}
 	env.SecondUser = jepsen.Worker
-	env.Permit = func(permission string) {
-		path, body := access.ChangeRange(jepsen.Worker, "a", "z", permission)
+	env.Permit = func(keys etcdv3.Span, permission string) {
+		path, body := access.ChangeRange(jepsen.Worker, keys.Key, keys.End, permission)
 		s.PutAccess(path, body)
 	}
 	env.Next = func() bool {
@@ -112,30 +113,30 @@ func CheckV3(r *jepsen.Run, lim jepsen.Limits) (results []jepsen.Result) {
 		SearchTimeout:  lim.OrDefaults().Total,
 	}
 	if len(r.Commits) > 0 {
-		h.Scopes = v3Scopes(r)
+		h.Access = v3Access(r)
+		h.Quota = constantQuota(r.Commits)
 	}
 	for _, s := range r.Stalls {
 		h.Stalls = append(h.Stalls, etcdv3.Interval(s))
 	}
 	loads := snapshotLoads(r.Commits)
+	reporting := map[string]bool{} // excludes client agents and real processes
+	for i := range r.Commits {
+		reporting[r.Commits[i].Member] = true
+	}
 	for i := range r.V3 {
 		o := &r.V3[i]
-		v := *o.V3
-		v.Process = o.Process
-		v.Call = o.Call
-		v.Return = o.Return
-		v.User = o.User
+		v := o.V3Op()
 		v.Member = r.MemberName(o.Member)
-		v.Outcome = string(o.Outcome)
-		v.Error = o.Error
 		v.SnapshotLoads = loads[v.Member]
-		if len(r.Commits) == 0 { // real processes do not report them
+		v.Proxied = !reporting[v.Member]
+		if v.Proxied {
 			v.SnapshotLoads = []etcdv3.Interval{{From: o.Call, To: o.Return}}
 		}
 		if joined := r.Identity(v.Member, o.Return).Joined; joined > 0 {
 			v.Member += fmt.Sprintf(" (join %d)", joined)
 		}
-		h.Ops = append(h.Ops, &v)
+		h.Ops = append(h.Ops, v)
 	}
 	for _, res := range etcdv3.Check(h) {
 		c := &jepsen.Collector{Checker: res.Checker, Operations: res.Checked}
@@ -169,21 +170,47 @@ func snapshotLoads(commits []jepsen.Commit) map[string][]etcdv3.Interval {
 	return loads
 }
 
-// v3Scopes returns the value of etcdv3.History.Scopes.
-func v3Scopes(r *jepsen.Run) func(o *etcdv3.Op, local bool, from, to int64) []etcdv3.Scope {
-	permissions := etcdv2.NewPermissions(r)
-	return func(o *etcdv3.Op, local bool, from, to int64) (list []etcdv3.Scope) {
-		member, _, _ := strings.Cut(o.Member, " ")
-		for _, s := range permissions.During(member, local, from, to) {
-			roles, authenticated := s.RolesOf(o.User, 0)
-			list = append(list, func(span etcdv3.Span, write bool) bool {
-				return !s.Enabled ||
-					authenticated &&
-						(span.Key == "" || s.Covers(roles, span.Key, cmp.Or(span.End, span.Key+"\x00"), write))
-			})
+// constantQuota returns the quota, or 0 if it has changed since it was first set.
+func constantQuota(commits []jepsen.Commit) (quota int64) {
+	for i := range commits {
+		if next := commits[i].Quota; quota == 0 {
+			quota = next
+		} else if next != 0 && next != quota {
+			return 0
 		}
-		return list
 	}
+	return quota
+}
+
+// v3Access returns the value of etcdv3.History.Access.
+func v3Access(r *jepsen.Run) func(*etcdv3.Op, etcdv3.AccessSource, etcdv3.Interval) []*access.State {
+	permissions := etcdv2.NewPermissions(r)
+	changes := r.AccessChanges()
+	for i := range r.History {
+		if r.History[i].Op == jepsen.Restore {
+			changes = append(changes, r.History[i])
+		}
+	}
+	return func(o *etcdv3.Op, source etcdv3.AccessSource, period etcdv3.Interval) []*access.State {
+		member, _, _ := strings.Cut(o.Member, " ")
+		if source == etcdv3.Logged && mayHaveRestarted(r, member, period.To) && mayBeUncommitted(changes, period) {
+			return nil
+		}
+		return permissions.During(member, source != etcdv3.Committed, period.From, period.To)
+	}
+}
+
+// mayHaveRestarted reports whether an endpoint is a client agent, or a member that had restarted by the given time.
+func mayHaveRestarted(r *jepsen.Run, member string, at int64) bool {
+	role := jepsen.LastWhere(r.Roles, func(role *jepsen.Role) bool { return role.Member == member && role.At <= at })
+	return role == nil || role.Life > 1
+}
+
+// mayBeUncommitted reports whether a log may have contained one of the operations, uncommitted, during a period.
+func mayBeUncommitted(ops jepsen.History, period etcdv3.Interval) bool {
+	return slices.ContainsFunc(ops, func(o jepsen.Operation) bool {
+		return o.Call <= period.To && (o.Outcome == jepsen.Unknown || o.Return >= period.From)
+	})
 }
 
 // v3Restores pairs each restore with its client's last saved snapshot.

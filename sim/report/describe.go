@@ -129,7 +129,7 @@ func (t *summarizer) describeResult(o *jepsen.Operation) string {
 		return text
 	case o.Outcome == jepsen.Fail:
 		return fmt.Sprintf("failed after %s", took)
-	case o.V3 != nil && o.V3.Watches != nil:
+	case o.V3 != nil && o.V3.Messages != nil:
 		return fmt.Sprintf("in %s, received %s", took, count(len(o.V3.Messages), "message"))
 	case o.V3 != nil:
 		return fmt.Sprintf("acknowledged after %s at revision %d", took, o.V3.Revision)
@@ -180,6 +180,9 @@ var properties = map[string]string{ // never iterated
 	"v3-txn":         "Every transaction must appear to take effect atomically between its call and its return.",
 	"v3-reads":       "A read must return the keys at its revision, unless that revision was compacted or does not exist yet.",
 	"v3-leases":      "A lease must end soon after its TTL has elapsed since its last renewal, and never earlier.",
+	"v3-errors":      "An invalid request must fail, and every error must be justified by the request or by the state of the store.",
+	"v3-elections":   "Only the oldest candidate may hold a lock or lead an election, and observers must see every leader.",
+	"v3-status":      "Headers, hashes, alarms and status reports must be consistent with each other and with the keys.",
 	"v3-permissions": "A request or watch must be allowed or denied according to the range permissions in effect.",
 	"v3-service":     "During the quiet period, every member must serve lists and watches without falling behind.",
 	"one-cluster":    "Servers configured as one cluster must acknowledge writes in only one cluster, and must never join another.",

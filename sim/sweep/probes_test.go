@@ -39,7 +39,7 @@ func TestSweepReportsUnreachedCoverageProbes(t *testing.T) {
 	}
 	sw := &sweep{totals: all, Options: Options{EveryProbe: true}, stdout: &out}
 	lacking := sw.unmetRequirements()
-	assert.Len(t, lacking, len(names)-1+len(sim.LimitProbes()))
+	assert.Len(t, lacking, len(names)-1+len(sim.LimitProbes())+len(sim.RequestProbes()))
 	assert.Contains(t, lacking[0], names[0])
 	sw.EveryProbe = false
 	assert.Empty(t, sw.unmetRequirements())

@@ -169,6 +169,9 @@ func (sw *sweep) conclude(interrupted error) int {
 		names = append(names, sim.MixedProbes()...)
 	}
 	t.probes.write(sw.stdout, append(names, sim.LimitProbes()...))
+	requests := sim.RequestProbes()
+	used := len(requests) - len(t.probes.missing(requests))
+	fmt.Fprintf(sw.stdout, "used %d of %d v3 methods and request fields\n", used, len(requests))
 	if n := uint64(t.played()); n < sw.Seeds {
 		fmt.Fprintf(sw.stdout, "ran %d of %d seeds\n", n, sw.Seeds)
 	}
@@ -207,6 +210,7 @@ func (sw *sweep) unmetRequirements() []string {
 	lacking := append(missing(t.decided()), sw.requirements()...)
 	if sw.EveryProbe {
 		lacking = append(lacking, t.probes.missing(append(sim.Probes(), sim.LimitProbes()...))...)
+		lacking = append(lacking, t.probes.missing(sim.RequestProbes())...)
 	}
 	return lacking
 }

@@ -182,11 +182,7 @@ func (f facts) enable(from *access.Access, on bool) (valid bool) {
 func (f facts) changeRole(from *access.Access, o *Change, name string) (valid bool) {
 	exists := from.Role(name) != nil
 	if o.Method == "DELETE" {
-		f.remove(name, "role", "read", "write", "read range", "write range")
-		f.revoke(from, func(t *access.Token) bool { return t.Role == name })
-		for _, u := range from.Users {
-			f.set(false, "member", u.Name, name)
-		}
+		f.deleteRole(from, name)
 		return exists
 	}
 	var in RoleRequest
@@ -208,8 +204,7 @@ func (a *State) changeUser(f facts, from *access.Access, o *Change, name string)
 		}
 	}()
 	if o.Method == "DELETE" {
-		f.remove(name, "user", "member")
-		f.set(from.WasEnabled && name != access.RootName, "was enabled", "", "")
+		f.deleteUser(from, name)
 		return exists && (name != access.RootName || !from.Enabled)
 	}
 	var in UserRequest
@@ -227,6 +222,19 @@ func (a *State) changeUser(f facts, from *access.Access, o *Change, name string)
 	creates := in.Password != "" && len(in.Grant)+len(in.Revoke) == 0
 	return (exists && len(in.Roles) == 0 || !exists && creates) &&
 		!slices.ContainsFunc(granted, func(role string) bool { return !hasRole(from, role) })
+}
+
+func (f facts) deleteRole(from *access.Access, name string) {
+	f.remove(name, "role", "read", "write", "read range", "write range")
+	f.revoke(from, func(t *access.Token) bool { return t.Role == name })
+	for _, u := range from.Users {
+		f.set(false, "member", u.Name, name)
+	}
+}
+
+func (f facts) deleteUser(from *access.Access, name string) {
+	f.remove(name, "user", "member")
+	f.set(from.WasEnabled && name != access.RootName, "was enabled", "", "")
 }
 
 func hasRole(a *access.Access, name string) bool {

@@ -82,7 +82,10 @@ func Draw(rng *rand.Rand, s Subjects) (method, path string, body any) {
 }
 
 // spans lists the ranges that DrawRange grants and revokes. They touch and overlap within the keys of the v3 workloads.
-var spans = [][2]string{{"k/0", ""}, {"k/0", "k/3"}, {"k/3", "k/6"}, {"k/2", "k/4\x00"}, {"l/", "l0"}, {"a", "z"}}
+var spans = [][2]string{
+	{"k/0", ""}, {"k/0", "k/3"}, {"k/3", "k/6"}, {"k/2", "k/4\x00"}, {"k/", "k0"}, {"k/4", "\x00"}, {"e/", "e0"},
+	{"l/", "l0"}, {"a", "z"},
+}
 
 // DrawRange returns a random result of ChangeRange.
 func DrawRange(rng *rand.Rand, role string) (path string, body RangeRequest) {

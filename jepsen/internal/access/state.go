@@ -50,17 +50,31 @@ func (a *State) Grants(roles []string, path string, write bool) (self, below boo
 	return self, below
 }
 
-// Covers reports whether roles grant read access (or write access, if write is set) to all v3 keys in [key, end).
+// Covers reports whether roles grant read access (or write access, if write is set) to all v3 keys in a range. key and
+// end are as in a request.
 func (a *State) Covers(roles []string, key, end string, write bool) bool {
 	for _, r := range a.Roles {
 		for _, p := range r.Ranges {
-			next := cmp.Or(p.End, p.Key+"\x00")
+			next := upperBound(p.Key, p.End)
 			if slices.Contains(roles, r.Name) && (write && p.Write || !write && p.Read) && p.Key <= key && key < next {
-				return next >= end || a.Covers(roles, next, end, write)
+				return next >= upperBound(key, end) || a.Covers(roles, next, end, write)
 			}
 		}
 	}
 	return slices.Contains(roles, access.RootName)
+}
+
+// upperBound returns the exclusive upper bound of a range of the workloads' keys, which are ASCII.
+func upperBound(key, end string) string {
+	if end == "\x00" {
+		return "\xff"
+	}
+	return cmp.Or(end, key+"\x00")
+}
+
+// HasPassword reports whether a user exists and has this password.
+func (a *State) HasPassword(name, password string) bool {
+	return a.hashes(a.PasswordOf(name), password)
 }
 
 // RolesOf returns the roles that the credentials in user confer at time now, in Unix nanoseconds, and whether the

@@ -1,0 +1,243 @@
+package etcdv3
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"holdfast/jepsen/internal/swarm"
+	"holdfast/jepsen/internal/values"
+	"holdfast/kernel/mvcc"
+)
+
+// scenarios returns the sequences of requests that independent random choices would rarely produce.
+func (w *worker) scenarios() []action {
+	list := []action{
+		{name: "compare and swap", area: keyArea, weight: 5, run: w.compareAndSwap},
+		{name: string(Put), area: keyArea, weight: 3, run: w.fillKeys}, // omitted and favored together with Put
+		{name: "large revisions", area: keyArea, weight: 2, run: w.writeLargeRevisions},
+		{name: "wide transaction", area: keyArea, weight: 1, run: w.sendWideTxn},
+	}
+	if w.env.Permit != nil {
+		list = append(list, action{name: "revoked permission", area: keyArea, weight: 4, run: w.useRevokedPermission})
+	}
+	return list
+}
+
+// followUp sends the requests that reveal the effect of a successful operation, or that undo it.
+func (w *worker) followUp(ctx context.Context, o *Op) {
+	switch r := &o.Request; {
+	case o.Outcome != ok:
+	case r.Kind == Compact: // the events of the compacted revision must still be delivered
+		w.stream(ctx, watchOf(allKeys, r.Revision), retryPause, func(m *Message) bool { return m.Created })
+	case r.Kind == Grant && !w.oneIn(4): // unlike the shared keys, these usually last until the lease ends
+		prefix := fmt.Sprintf("l/%d/%d/", w.process, w.rng.IntN(renewedLeases))
+		id := o.Response.Lease
+		w.send(Request{Kind: Txn, Then: []Request{w.put(prefix+"a", id), w.put(prefix+"b", id)}})
+	case r.Kind == Hash:
+		w.move()
+		w.send(Request{Kind: HashKV, Revision: o.Revision})
+	case r.Kind == HashKV:
+		w.move()
+		w.send(Request{Kind: HashKV, Revision: o.Response.HashRevision})
+	case r.Kind == AuthDisable:
+		w.send(Request{Kind: AuthEnable})
+	}
+}
+
+func (w *worker) put(key string, lease int64) Request {
+	return Request{Kind: Put, Span: Span{Key: key}, Value: w.uniqueValue(), Lease: lease}
+}
+
+// compareAndSwap updates a key as Kubernetes does, with one retry.
+func (w *worker) compareAndSwap(context.Context) {
+	key := Span{Key: w.key()}
+	for range 2 {
+		unchanged := Compare{Span: key, Target: pb.Compare_MOD, Mod: w.known[key.Key].Mod}
+		delete(w.known, key.Key)
+		o := w.send(Request{
+			Kind: Txn,
+			If:   []Compare{unchanged},
+			Then: []Request{w.put(key.Key, 0)},
+			Else: []Request{{Kind: Range, Span: key}},
+		})
+		if o.Outcome != ok || o.Response.Succeeded {
+			return
+		}
+	}
+}
+
+// fillKeys writes many of the shared keys in one revision.
+func (w *worker) fillKeys(context.Context) {
+	txn := Request{Kind: Txn}
+	lease := pick(w.client, 0, 0, w.lease(Put))
+	for _, i := range w.rng.Perm(w.keyCount())[w.rng.IntN(w.keyCount()):] {
+		txn.Then = append(txn.Then, w.put(sharedKey(i), lease))
+	}
+	w.send(txn)
+}
+
+// largeRevisionKeys is the number of keys that writeLargeRevisions writes.
+const largeRevisionKeys = 6
+
+// writeLargeRevisions fills a prefix with large values, and deletes them in one revision. If the quota is small, that
+// revision exceeds the history's reserve. It sometimes overwrites them all first, which frees no quota, so that the
+// revision also exceeds the history's limit. Finally it watches these revisions, which may need fragments.
+func (w *worker) writeLargeRevisions(ctx context.Context) {
+	keys := directory(fmt.Sprint("b/", w.process))
+	put := func(i int) Request {
+		r := w.put(fmt.Sprint(keys.Key, i), 0)
+		r.Value = values.Long(r.Value, swarm.Choose(w.env.Seed, "large value bytes", 700, 700, 700, 3000))
+		return r
+	}
+	overwrite := Request{Kind: Txn}
+	for i := range largeRevisionKeys {
+		if w.send(put(i)).Outcome != ok {
+			break
+		}
+		overwrite.Then = append(overwrite.Then, put(i))
+	}
+	if overwrite.Then != nil && w.oneIn(2) {
+		w.send(overwrite)
+	}
+	w.send(Request{Kind: RangeStream, Span: keys, Limit: w.rng.Int64N(largeRevisionKeys)})
+	deleted := w.send(Request{Kind: Delete, Span: keys})
+	if deleted.Response.Count == 0 {
+		return
+	}
+	watch := watchOf(keys, max(1, deleted.Revision-w.rng.Int64N(2*largeRevisionKeys)))
+	watch.Request.Stream[0].PrevKV = !w.oneIn(4)
+	watch.Request.Stream[0].Fragment = !w.oneIn(4)
+	w.stream(ctx, watch, retryPause, func(m *Message) bool {
+		return !m.Canceled && (m.Created || m.Fragment || m.Revision < deleted.Revision)
+	})
+}
+
+// sendWideTxn sends a transaction that is close to the default limit on operations, possibly through nesting.
+func (w *worker) sendWideTxn(context.Context) {
+	txn := Request{Kind: Txn, Else: []Request{w.put(w.key(), 0)}}
+	for range w.near(mvcc.DefaultTxnOps) {
+		txn.If = append(txn.If, Compare{Span: Span{Key: sharedKey(0)}})
+	}
+	w.send(pick(w.client, txn, Request{Kind: Txn, Then: []Request{txn}}))
+}
+
+// permittedKeys are the keys that useRevokedPermission never revokes.
+var permittedKeys = Span{Key: lowestKey, End: "t"}
+
+// useRevokedPermission lets another user attach a key to a lease and watch it. It then revokes or reduces the permission,
+// and the user tries to continue.
+func (w *worker) useRevokedPermission(ctx context.Context) {
+	other := newWorker(w.env, secondUserSlot)
+	defer other.close()
+	other.skip = w.skip
+	other.rng = w.rng
+	other.known = w.known
+	other.move()
+	if other.logInAs(w.env.SecondUser).Outcome != ok {
+		return
+	}
+	id := other.send(Request{Kind: Grant, TTL: minTTL}).Response.Lease
+	if id == 0 {
+		return
+	}
+	key := fmt.Sprint("t/", w.process)
+	w.env.Permit(permittedKeys, "READWRITE")
+	w.env.Permit(Span{Key: key}, "READWRITE")
+	other.send(w.put(key, id))
+	watch := watchOf(Span{Key: key}, 0)
+	watch.Slow = true
+	other.stream(ctx, watch, time.Second, func(m *Message) bool {
+		if m.Created {
+			w.env.Permit(Span{Key: key}, pick(w.client, "", "READ", "WRITE", "WRITE"))
+			w.send(w.put(key, id))
+		}
+		return m.Created && !m.Canceled
+	})
+	for i := 0; i < trespasses && !other.blocked; i++ {
+		other.send(w.trespass(key, id))
+	}
+}
+
+// trespasses is the number of requests that follow the revocation of a permission.
+const trespasses = 12
+
+// trespass returns a random request that stays within permittedKeys, except that one part uses the given key or lease. A
+// member that fails to authorize that part therefore accepts the request.
+func (w *worker) trespass(key string, lease int64) Request {
+	r := w.generate(pick(w.client, Txn, pick(w.client, Range, RangeStream, Put, Delete, KeepAlive, Revoke, TimeToLive, Leases)))
+	var spans []*Span
+	var leases []*int64
+	for _, part := range r.all() {
+		for i := range part.If {
+			spans = append(spans, &part.If[i].Span)
+		}
+		if part.Key != "" {
+			spans = append(spans, &part.Span)
+		}
+		if part.Kind.is(Put, KeepAlive, Revoke, TimeToLive) && part.Stream == nil && !part.IgnoreLease {
+			leases = append(leases, &part.Lease)
+		}
+	}
+	for _, span := range spans {
+		if span.contains(permittedKeys.End) {
+			span.End = permittedKeys.End
+		}
+	}
+	if leases != nil && (spans == nil || w.oneIn(4)) {
+		*pick(w.client, leases...) = lease
+	} else if spans != nil {
+		*pick(w.client, spans...) = Span{Key: key}
+	}
+	return r
+}
+
+// maxCampaignTime is how long a contender may wait. It outlasts the short leases of its predecessors.
+const maxCampaignTime = 5 * time.Second
+
+// contend takes part in elections and observes them until ctx is done.
+func (w *worker) contend(ctx context.Context) {
+	defer w.close()
+	for sleep(ctx, w.duration(retryPause)) {
+		w.logIn()
+		if w.oneIn(5) {
+			w.sendWithin(ctx, w.generate(Observe), w.duration(maxCampaignTime/2))
+		} else {
+			w.lead(ctx)
+		}
+	}
+}
+
+// lead acquires a lock or wins an election. After a while it releases its key, or lets the lease expire.
+func (w *worker) lead(ctx context.Context) {
+	campaign := w.generate(pick(w.client, Lock, Campaign))
+	campaign.Lease = w.send(Request{Kind: Grant, TTL: minTTL + w.rng.Int64N(3)}).Response.Lease
+	if campaign.Lease == 0 {
+		return
+	}
+	if w.oneIn(3) && w.send(campaign).Outcome != ok { // the retry races with the withdrawal of this attempt
+		w.move()
+	}
+	if campaign.Kind == Campaign {
+		campaign.Value = w.uniqueValue()
+	}
+	won := w.sendWithin(ctx, campaign, maxCampaignTime)
+	if won.Outcome != ok {
+		return
+	}
+	key := Span{Key: won.Response.Key}
+	for sleep(ctx, w.duration(retryPause)) && w.oneIn(2) {
+		w.send(w.generate(pick(w.client, Proclaim, Leader, KeepAlive)))
+	}
+	switch {
+	case ctx.Err() != nil || w.oneIn(12):
+	case w.oneIn(4):
+		w.send(Request{Kind: Revoke, Lease: campaign.Lease})
+	case campaign.Kind == Lock:
+		w.send(Request{Kind: Unlock, Span: key})
+	default:
+		w.send(Request{Kind: Resign, Span: key, Create: won.Response.Create})
+	}
+}

@@ -1,0 +1,136 @@
+package etcdv3
+
+import (
+	"context"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"holdfast/httpd"
+	"holdfast/httpd/daemon"
+	api "holdfast/httpd/etcdv3"
+	"holdfast/httpd/ops"
+	"holdfast/kernel/mvcc"
+	"holdfast/node"
+	"holdfast/node/logs"
+	"holdfast/transport/transporttest"
+)
+
+func newTestEnv(seed uint64) Env {
+	start := time.Now()
+	return Env{
+		Stride:    100,
+		Endpoints: []string{"http://m1:2379"},
+		Now:       func() int64 { return int64(time.Since(start)) },
+		Seed:      seed,
+		Timeout:   time.Minute,
+		Logins:    []string{"user"},
+		Roles:     []string{"role"},
+		Skip:      func() bool { return false },
+		Shared:    new(Shared),
+	}
+}
+
+func TestWorkloadsHaveEveryMethodOfServer(t *testing.T) {
+	served := convert(api.Methods(), func(m api.Method) string { return m.Name })
+	assert.ElementsMatch(t, served, convert(allMethods(), Kind.path))
+	assert.ElementsMatch(t, allMethods(), slices.Collect(maps.Keys(methods)))
+}
+
+func TestGeneratorUsesEveryRequestField(t *testing.T) {
+	features := Features()
+	require.Contains(t, features, "v3 nested KV/Txn with RangeRequest.min_mod_revision")
+	used := featureSet{}
+	for seed := uint64(0); seed < 5000 && len(used) < len(features); seed++ {
+		env := newTestEnv(seed)
+		w := newWorker(&env, mainSlot)
+		w.leases.add(1)
+		w.known[sharedKey(0)] = KV{Value: "v"}
+		for _, kind := range allMethods() {
+			o := Op{Request: w.generate(kind), Outcome: ok}
+			for _, feature := range o.Features() {
+				used[feature] = true
+			}
+		}
+	}
+	assert.Equal(t, features, slices.Sorted(maps.Keys(used)))
+}
+
+func TestFeaturesOmitUnsetFieldsAndUnansweredRequests(t *testing.T) {
+	o := Op{Request: Request{Kind: Range, Limit: 1}, Outcome: ok}
+	assert.Equal(t, []string{"v3 KV/Range", "v3 KV/Range with RangeRequest.limit"}, o.Features())
+	o.Outcome = unknown
+	assert.Empty(t, o.Features())
+}
+
+// startMember starts a real member, and returns a function that connects to it. Its limit on requests is low enough for
+// fragments.
+func startMember(t *testing.T) func(context.Context, string) (net.Conn, error) {
+	network := transporttest.NewMemory()
+	host := network.Host("m1")
+	listener, err := host.Listen("m1:2379")
+	require.NoError(t, err)
+	n := node.New(node.Config{
+		V3Limits: mvcc.Limits{RequestBytes: 2 << 10},
+		Config: node.ClusterConfig{
+			Name:       "m1",
+			DataDir:    t.TempDir(),
+			Network:    host,
+			ListenPeer: []string{"m1:2380"},
+			PeerURLs:   []string{"http://m1:2380"},
+			ClientURLs: []string{"http://m1:2379"},
+			Token:      "t",
+			Fatal:      func(err error) { t.Errorf("fatal: %v", err) },
+		},
+	})
+	require.NoError(t, n.Start(context.Background()))
+	server := httpd.New(n, httpd.Config{Log: logs.New(logs.Options{Output: t.Output()})})
+	daemon.Mount(server, n, ops.Config{}, api.Config{})
+	served := make(chan error, 1)
+	go func() { served <- server.Serve(listener) }()
+	t.Cleanup(func() {
+		assert.NoError(t, server.Shutdown(context.Background()))
+		assert.NoError(t, <-served)
+		assert.NoError(t, n.Close())
+	})
+	require.Eventually(t, func() bool { return n.Member().Status().Ready }, 20*time.Second, time.Millisecond)
+	return network.Host("c").Dial
+}
+
+// runWorkloads runs one client of each workload on a real member.
+func runWorkloads(t *testing.T, seed uint64, steps int) History {
+	h := History{QuietAt: int64(time.Hour), CommitLatency: int64(time.Hour)} // disables the checks of delays
+	var mu sync.Mutex
+	env := newTestEnv(seed)
+	env.Dial = startMember(t)
+	env.Record = func(o *Op) {
+		mu.Lock()
+		defer mu.Unlock()
+		h.Ops = append(h.Ops, o)
+	}
+	var clients sync.WaitGroup
+	for i, name := range Workloads() {
+		own := env
+		own.Process = i
+		own.Shared = new(Shared)
+		left := steps
+		own.Next = func() bool {
+			left--
+			return left >= 0
+		}
+		clients.Go(func() { Run(t.Context(), name, own) })
+	}
+	clients.Wait()
+	ReadBack(t.Context(), env, time.Minute)
+	return h
+}
+
+func TestWorkloadsPassOnRealMember(t *testing.T) {
+	assert.Empty(t, allFindings(runWorkloads(t, 1, 30)))
+}
