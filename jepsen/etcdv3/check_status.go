@@ -64,13 +64,11 @@ func (c *checker) checkHeaders(res *Result) {
 	}
 }
 
-func (o *Op) hashedRevision() int64 { return cmp.Or(max(o.Request.Revision, 0), o.Revision) }
-
 // checkHash checks that a hash equals an earlier one if and only if the keys are equal. It describes the violation, or
 // returns "".
 func (c *checker) checkHash(o *Op, earlier []*Op) string {
 	resp := &o.Response
-	number := o.hashedRevision()
+	number := o.readRevision()
 	switch {
 	case o.Request.Kind == Hash:
 	case resp.HashRevision != number:
@@ -81,9 +79,9 @@ func (c *checker) checkHash(o *Op, earlier []*Op) string {
 	}
 	rev := c.at(number)
 	for _, other := range earlier {
-		otherRev := c.at(other.hashedRevision())
+		otherRev := c.at(other.readRevision())
 		known := rev != nil && otherRev != nil
-		sameKeys := other.hashedRevision() == number || known && slices.Equal(rev.store, otherRev.store)
+		sameKeys := other.readRevision() == number || known && slices.Equal(rev.store, otherRev.store)
 		switch sameHash := resp.Hash == other.Response.Hash; {
 		case sameKeys && !sameHash:
 			return fmt.Sprintf("%s returned the hash %d for the same keys", other, other.Response.Hash)

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -34,6 +36,7 @@ type client struct {
 	conn     *grpc.ClientConn // nil until the next operation
 	// token is sent with every request, and stands for the credentials in user.
 	user, token string
+	received    atomic.Int64 // bytes, on all connections
 }
 
 // newClient returns a client for one slot of a process; see Env.Stride.
@@ -61,6 +64,43 @@ func (c *client) close() {
 	}
 }
 
+// countingConn counts the bytes that it reads.
+type countingConn struct {
+	net.Conn
+	received *atomic.Int64
+}
+
+func (c countingConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.received.Add(int64(n))
+	return n, err
+}
+
+func (c *client) dial(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := c.env.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return countingConn{Conn: conn, received: &c.received}, nil
+}
+
+// withIdleTimeout returns a context that is canceled after an interval in which the client has received almost nothing.
+// A fixed timeout would never let a large response pass through a small receive window.
+func (c *client) withIdleTimeout(ctx context.Context, interval time.Duration) (context.Context, context.CancelFunc) {
+	const idleBytes = 256 // more than the frames that open a connection and a stream
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		for {
+			before := c.received.Load()
+			if !sleep(ctx, interval) || c.received.Load()-before < idleBytes {
+				return
+			}
+		}
+	}()
+	return ctx, cancel
+}
+
 // begin starts an operation. Some operations require the member to have a leader.
 func (c *client) begin(ctx context.Context, o *Op, timeout time.Duration) (context.Context, context.CancelFunc) {
 	o.Process = c.process
@@ -70,7 +110,7 @@ func (c *client) begin(ctx context.Context, o *Op, timeout time.Duration) (conte
 	if c.conn == nil {
 		var err error
 		c.conn, err = grpc.NewClient("passthrough:///"+strings.TrimPrefix(c.endpoint, "http://"),
-			grpc.WithContextDialer(c.env.Dial), grpc.WithTransportCredentials(insecure.NewCredentials()), // Dial adds TLS
+			grpc.WithContextDialer(c.dial), grpc.WithTransportCredentials(insecure.NewCredentials()), // Dial adds TLS
 			grpc.WithReadBufferSize(bufferBytes), grpc.WithWriteBufferSize(bufferBytes),
 			grpc.WithStaticStreamWindowSize(windowBytes), grpc.WithStaticConnWindowSize(windowBytes))
 		if err != nil {
@@ -80,7 +120,11 @@ func (c *client) begin(ctx context.Context, o *Op, timeout time.Duration) (conte
 	if c.oneIn(3) {
 		ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
 	}
-	return context.WithTimeout(metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, c.token), timeout)
+	ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, c.token)
+	if o.Mirror {
+		return c.withIdleTimeout(ctx, timeout)
+	}
+	return context.WithTimeout(ctx, timeout)
 }
 
 // logIn obtains a token if the client is restricted and has none. Some requests are deliberately sent without.

@@ -1,6 +1,7 @@
 package etcdv3
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -53,6 +54,9 @@ func (o *Op) leaseGone() bool {
 }
 
 func (o *Op) interval() Interval { return Interval{From: o.Call, To: o.Return} }
+
+// readRevision returns the revision whose keys an acknowledged read has seen.
+func (o *Op) readRevision() int64 { return cmp.Or(max(o.Request.Revision, 0), o.Revision) }
 
 // linearizable reports whether o.Revision was the latest revision at some time during the operation.
 func (o *Op) linearizable() bool {

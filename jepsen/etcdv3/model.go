@@ -253,8 +253,8 @@ func reconstruct(ops []*Op) (list []*revision) {
 	lists := map[int64]store{1: nil}
 	events := map[int64][]Event{}
 	for _, o := range ops {
-		if _, known := lists[o.Request.Revision]; o.Mirror && o.Request.Kind == Range && o.Outcome == ok && !known {
-			lists[o.Request.Revision] = o.Response.KVs
+		if _, known := lists[o.readRevision()]; o.Mirror && o.Request.Kind == Range && o.Outcome == ok && !known {
+			lists[o.readRevision()] = o.Response.KVs
 		}
 		for i := 0; o.Mirror && i < len(o.Messages); i++ {
 			for _, group := range byRevision(o.Messages[i].Events) {

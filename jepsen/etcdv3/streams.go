@@ -174,7 +174,7 @@ func (c *client) follow(ctx context.Context, target int64) *Op {
 	at.CompareAndSwap(0, 1) // an empty store has revision 1
 	o := watchOf(allKeys, at.Load()+1)
 	o.Mirror = true
-	c.stream(ctx, o, mirrorStreamTime, func(m *Message) bool {
+	c.stream(ctx, o, max(mirrorStreamTime, c.env.Timeout/2), func(m *Message) bool {
 		compacted = m.Compacted
 		if len(m.Events) > 0 {
 			at.Store(m.Events[len(m.Events)-1].Mod)
@@ -191,23 +191,26 @@ func (c *client) follow(ctx context.Context, target int64) *Op {
 }
 
 // ReadBack lists all keys on the only member in env.Endpoints, and watches the remaining history up to that revision.
-// It retries until retryFor has passed, and records the result as a CatchUp operation.
+// It retries until retryFor has passed without progress, and records the result as a CatchUp operation.
 func ReadBack(ctx context.Context, env Env, retryFor time.Duration) {
 	env.Shared = new(Shared)
 	c := newClient(&env, mainSlot)
 	defer c.close()
-	ctx, cancel := context.WithTimeout(ctx, retryFor)
-	defer cancel()
+	deadline := env.Now() + int64(retryFor)
 	result := &Op{Process: c.process, Member: c.endpoint, Request: Request{Kind: CatchUp}, Outcome: failed}
 	target := int64(0)
 	at := &env.Shared.mirrored
-	for result.Outcome != ok && ctx.Err() == nil {
+	for result.Outcome != ok && ctx.Err() == nil && env.Now() < deadline {
+		before := target + at.Load()
 		var o *Op
 		if target == 0 {
-			o = c.do(Op{Request: Request{Kind: Range, Span: allKeys}})
+			o = c.do(Op{Mirror: true, Request: Request{Kind: Range, Span: allKeys}})
 			target = o.Revision
 		} else {
 			o = c.follow(ctx, target)
+		}
+		if target+at.Load() > before {
+			deadline = env.Now() + int64(retryFor)
 		}
 		result.Error = fmt.Sprintf("reached revision %d of %d; last error: %q", at.Load(), target, o.Error)
 		if target > 0 && max(at.Load(), 1) >= target {
