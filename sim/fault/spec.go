@@ -16,6 +16,8 @@ type Spec struct {
 	// Instant is set if the action is a single step whose effect depends on the exact moment. Seeds aim such actions at
 	// events.
 	Instant bool
+	// Critical lists the frequent events at which an instant action does the most harm.
+	Critical []Event
 	// AcceptsGroup is set if the action can apply to several machines.
 	AcceptsGroup bool
 	// Exclusive is set if the action overrides a setting, and thus ends an earlier fault that overrides the same one.
@@ -61,6 +63,7 @@ var specs = []Spec{
 		Shortest: 400 * time.Millisecond,
 		Longest:  3 * time.Second,
 		Instant:  true,
+		Critical: []Event{Append, Commit},
 		Causes:   afterOutage,
 	},
 	{
@@ -79,6 +82,7 @@ var specs = []Spec{
 		Longest:      2500 * time.Millisecond,
 		Instant:      true,
 		AcceptsGroup: true,
+		Critical:     []Event{TearableWrite, Commit},
 		Causes:       afterRestart,
 	},
 	{
@@ -87,6 +91,7 @@ var specs = []Spec{
 		Shortest: 50 * time.Millisecond,
 		Longest:  2500 * time.Millisecond,
 		Instant:  true,
+		Critical: []Event{Request},
 		Causes:   afterRestart,
 	},
 	{
@@ -115,6 +120,7 @@ var specs = []Spec{
 		Longest:   time.Second,
 		Instant:   true,
 		Exclusive: true,
+		Critical:  []Event{LogWrite},
 		Causes:    afterRestart,
 	},
 	{
@@ -161,7 +167,14 @@ var specs = []Spec{
 	{Action: SlowLink, Class: Degradation, Shortest: time.Second, Longest: 5 * time.Second, Exclusive: true},
 	{Action: LossyLink, Class: Degradation, Shortest: time.Second, Longest: 5 * time.Second, Exclusive: true},
 	{Action: FlakyLink, Class: Degradation, Shortest: time.Second, Longest: 5 * time.Second, Exclusive: true},
-	{Action: Reset, Class: Degradation, Variants: []Variant{BothEnds, HalfOpen}, Instant: true, AcceptsGroup: true},
+	{
+		Action:       Reset,
+		Class:        Degradation,
+		Variants:     []Variant{BothEnds, HalfOpen},
+		Instant:      true,
+		AcceptsGroup: true,
+		Critical:     []Event{Commit},
+	},
 	{Action: DNSOutage, Class: Degradation, Shortest: 500 * time.Millisecond, Longest: 4 * time.Second, Needs: Formation},
 	{
 		Action:    SlowProcess,

@@ -145,8 +145,12 @@ const maxFollowUps = 3
 // preceding fault, or while the cluster reacts to it.
 func (sc *scheduler) addIncident(r *rand.Rand, spec fault.Spec, at time.Duration) fault.Fault {
 	trigger := fault.Trigger{At: at}
-	if spec.Instant && len(sc.events) > 0 && chance(r, sc.aimedPercent) {
-		trigger.Event = oneOf(r, sc.events...)
+	events := sc.events
+	if len(spec.Critical) > 0 && chance(r, 50) {
+		events = spec.Critical
+	}
+	if spec.Instant && len(events) > 0 && chance(r, sc.aimedPercent) {
+		trigger.Event = oneOf(r, events...)
 	}
 	first := *sc.add(r, spec, trigger)
 	instant := sc.enabled(func(spec fault.Spec) bool { return spec.Instant })
