@@ -12,7 +12,7 @@ const (
 	// checkLimit is the real-time limit for search-based checkers on an idle machine.
 	checkLimit = 4 * time.Second
 	// maxKeyOperations is the length of the longest history of a key that is checked for linearizability.
-	maxKeyOperations = 200
+	maxKeyOperations = 1000
 )
 
 // checkWithinLimit runs checkers. Their limits are in real time, so if they time out after receiving less than half of

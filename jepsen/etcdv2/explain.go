@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/anishathalye/porcupine"
-
 	"holdfast/jepsen"
+
+	"github.com/anishathalye/porcupine"
 )
 
 // Explanation describes why the operations on a key are not linearizable.
@@ -43,6 +43,9 @@ func Explain(r *jepsen.Run, key string, limit time.Duration) *Explanation {
 // linearize searches for a linearization of the operations on a key, which must be ordered by call time. It returns an
 // explanation if the verdict is Illegal.
 func linearize(key string, ops []porcupine.Operation, limit time.Duration) (jepsen.Verdict, *Explanation) {
+	if porcupine.CheckOperationsTimeout(inIndexOrder(ops), ops, limit) == porcupine.Ok {
+		return jepsen.Legal, nil
+	}
 	res, info := porcupine.CheckOperationsVerbose(registerModel, ops, limit)
 	switch res {
 	case porcupine.Ok:

@@ -9,8 +9,8 @@ import (
 	"holdfast/kernel/tree"
 )
 
-// The quota model follows docs/monitoring.md. It covers only keys and directories, so runs with users must not have a
-// small quota.
+// The quota model follows docs/monitoring.md. It covers only keys and directories, so it is exact only in runs
+// without users and v3 keys.
 
 // mayGrow reports whether the quota applies to the operation. Deletes and refreshes are always allowed.
 func mayGrow(o *jepsen.Operation) bool {
@@ -65,8 +65,8 @@ func (p *replay) exceedsQuota(o *jepsen.Operation) bool {
 	next := &modelTree{root: *p.tree.root.clone()}
 	next.change(&e, 0)
 	after := next.root.bytes("")
-	// The size of v3 keys is unknown.
-	return quota != 0 && (after > quota || len(p.r.V3) > 0) && after > p.tree.root.bytes("")
+	hasOtherData := len(p.r.V3) > 0 || len(p.r.Access) > 0
+	return quota != 0 && (after > quota || hasOtherData) && after > p.tree.root.bytes("")
 }
 
 // ringStart returns the index of the oldest event in the ring of a member that has applied all events up to index.

@@ -3,10 +3,11 @@ package etcdv2
 import (
 	"fmt"
 	"math"
-
-	"github.com/anishathalye/porcupine"
+	"slices"
 
 	"holdfast/jepsen"
+
+	"github.com/anishathalye/porcupine"
 )
 
 // openEnd is the return time of an operation that may take effect at any time after its call.
@@ -115,6 +116,39 @@ type register struct {
 var registerModel = porcupine.Model{
 	Init: func() any { return register{} },
 	Step: func(state, input, _ any) (bool, any) { return state.(register).step(input.(jepsen.Operation)) },
+}
+
+// inIndexOrder returns a stricter form of registerModel, in which the acknowledged writes among ops must be linearized in
+// the order of their indexes. registerModel notices a skipped write only when that write returns, so it tries every subset
+// of the writes that pile up during an outage.
+func inIndexOrder(ops []porcupine.Operation) porcupine.Model {
+	isOrdered := func(o *jepsen.Operation) bool {
+		return o.Outcome == jepsen.OK && o.ModifiedIndex != 0 && o.Op != jepsen.Read && o.Op != jepsen.Restore
+	}
+	var indexes []uint64
+	for _, op := range ops {
+		if o := op.Input.(jepsen.Operation); isOrdered(&o) {
+			indexes = append(indexes, o.ModifiedIndex)
+		}
+	}
+	slices.Sort(indexes)
+	type state struct {
+		register register
+		writes   int
+	}
+	step := func(previous, input, _ any) (bool, any) {
+		s := previous.(state)
+		o := input.(jepsen.Operation)
+		if isOrdered(&o) {
+			if o.ModifiedIndex != indexes[s.writes] {
+				return false, nil
+			}
+			s.writes++
+		}
+		ok, next := s.register.step(o)
+		return ok, state{register: next, writes: s.writes}
+	}
+	return porcupine.Model{Init: func() any { return state{} }, Step: step}
 }
 
 func (r register) step(o jepsen.Operation) (bool, register) {
