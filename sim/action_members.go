@@ -69,10 +69,9 @@ const silentFor = 2 * time.Second
 // replaceDisk destroys a member's disk and replaces the member, if the cluster can tolerate the loss. With
 // fault.UnsafeRemoval, the leader must first reject the removal of another member if that would break the quorum.
 func replaceDisk(n *nemesis, f *injection) string {
-	const minVoters = 3
 	m := f.target
 	changing := !slices.Equal(slices.Sorted(slices.Values(n.voters)), slices.Sorted(slices.Values(n.inTable)))
-	if !isMember(m) || !n.healthy() || len(n.voters) < minVoters || changing || !n.s.mayRemove(1) {
+	if !isMember(m) || !n.healthy() || len(n.voters) < minRedundantVoters || changing || !n.s.mayRemove(1) {
 		return ""
 	}
 	changes := []operator.Change{toRemove(m), toAdd(m)}

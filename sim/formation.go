@@ -147,7 +147,7 @@ func (f *formation) starting(m *machine) {
 	if n.listedAt == 0 {
 		n.listedAt = f.w.Now() + f.w.draws.between(forFormation, 100+uint64(m.Index), 3, 1, 1e9)
 	}
-	m.Args = []string{"node", flags.Arg(), f.w.plan.Knobs.Arg()}
+	m.Args = []string{"node", flags.Arg(), f.w.plan.KnobsOf(m.Index).Arg()}
 	n.life = &nodeLife{
 		number: m.Incarnation + 1, addr: fmt.Sprint(flags.Advertise, ":", peerPort),
 		NodeLife: jepsen.NodeLife{Name: m.Name, IntendedCluster: n.intendedCluster, Agent: flags.Client, From: f.w.Now()},

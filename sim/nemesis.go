@@ -286,15 +286,17 @@ func (f *injection) mayPreventElection() bool {
 	return f.Action != fault.ClockStep && f.Action != fault.ClockRate && f.Action != fault.Recover
 }
 
+// minRedundantVoters is the size of the smallest cluster that tolerates the loss of a voter.
+const minRedundantVoters = 3
+
 // onlyHung reports whether all members are running and m's hung disk has been the only fault since shortly before the
 // given time.
 func (n *nemesis) onlyHung(m *machine, since int64) bool {
-	const minVoters = 3 // with fewer, no election is possible without m
 	otherFault := func(f *injection) bool {
 		return f.mayPreventElection() && (f.Action != fault.HungDisk || f.target != m)
 	}
 	down := func(other *machine) bool { return other.proc == nil || other.absent() }
-	return len(n.voters) >= minVoters && len(n.s.w.plan.Upgrades) == 0 && !n.strayed && n.s.idle(len(n.s.operators)) &&
+	return len(n.voters) >= minRedundantVoters && len(n.s.w.plan.Upgrades) == 0 && !n.strayed && n.s.idle(len(n.s.operators)) &&
 		n.healedAt <= since-int64(time.Second) &&
 		!slices.ContainsFunc(n.active, otherFault) && !slices.ContainsFunc(n.s.members, down)
 }

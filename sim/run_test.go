@@ -179,7 +179,7 @@ func TestWallTimeLimitLeaksNoRunningProcess(t *testing.T) {
 // Invalid options are rejected with a descriptive error.
 func TestInvalidRunOptionsAreRejected(t *testing.T) {
 	for want, o := range map[string]Options{
-		"nodes: 2":    {Options: plan.Options{Nodes: 2, Duration: plan.MinDuration}, Module: toy},
+		"nodes: 8":    {Options: plan.Options{Nodes: 8, Duration: plan.MinDuration}, Module: toy},
 		"duration: 0": {Options: plan.Options{Nodes: 3}, Module: toy},
 		"schedule: ":  {Options: plan.Options{Nodes: 3, Duration: plan.MinDuration, Schedule: "fifo"}, Module: toy},
 		"0 bytes":     {Options: plan.Options{Nodes: 3, Duration: plan.MinDuration}},

@@ -134,7 +134,7 @@ func (s *scenario) memberArgs(m *machine, initial []*machine) []string {
 	for i, one := range initial {
 		peers[i] = fmt.Sprintf("%s=http://%s", one.Name, peerAddr(one))
 	}
-	return []string{"member", m.Name, m.IP, strings.Join(peers, ","), s.w.plan.Knobs.Arg()}
+	return []string{"member", m.Name, m.IP, strings.Join(peers, ","), s.w.plan.KnobsOf(m.Index).Arg()}
 }
 
 func (s *scenario) start(m *machine) {

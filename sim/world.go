@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"io"
+	"time"
 
 	"holdfast/jepsen"
 	"holdfast/sim/build"
@@ -87,14 +88,6 @@ func (c *Counts) fault(action fault.Action) {
 	c.Faults[string(action)]++
 }
 
-// datagramFaults applies to gossip packets throughout a run.
-var datagramFaults = engine.DatagramFaults{
-	LossPerMille:      20,
-	DuplicatePerMille: 20,
-	ReorderPerMille:   50,
-	ReorderMaxNanos:   500_000_000,
-}
-
 // newWorld creates a world without machines.
 func newWorld(ctx context.Context, o *Options, p plan.Plan, t *engine.Tracer) *world {
 	w := &world{
@@ -120,9 +113,14 @@ func newWorld(ctx context.Context, o *Options, p plan.Plan, t *engine.Tracer) *w
 		LatencyMaxNanos: p.LatencyMaxNanos,
 		TailPerMille:    int64(p.TailPerMille),
 		TailMaxNanos:    p.TailMaxNanos,
-		Datagrams:       datagramFaults,
-		SyncMinNanos:    p.SyncMinNanos,
-		SyncMaxNanos:    p.SyncMaxNanos,
+		Datagrams: engine.DatagramFaults{
+			LossPerMille:      p.DatagramPerMille,
+			DuplicatePerMille: p.DatagramPerMille,
+			ReorderPerMille:   p.DatagramPerMille,
+			ReorderMaxNanos:   int64(500 * time.Millisecond),
+		},
+		SyncMinNanos: p.SyncMinNanos,
+		SyncMaxNanos: p.SyncMaxNanos,
 	})
 	w.net, w.logChecker.w = w.Network(), w
 	return w

@@ -122,11 +122,11 @@ func TestSweepCollectsResultsFromWorkerProcesses(t *testing.T) {
 	assert.Contains(t, stdout, "seed=0x10 verdict=crash fired=crash\n")
 	assert.Contains(t, stdout, "seed=0x11 verdict=crash fired=crash\n")
 	assert.Contains(t, lastLine(stdout), "sweep from=0x10 seeds=2 passed=0 failed=2 undecided=0 module=")
-	said, err := os.ReadFile(filepath.Join(keep, "0x11-4n.out"))
+	said, err := os.ReadFile(filepath.Join(keep, "0x11.out"))
 	require.NoError(t, err)
 	assert.Contains(t, string(said), "verdict=crash")
 
-	log := filepath.Join(keep, "0x10-4n.log")
+	log := filepath.Join(keep, "0x10.log")
 	_, err = os.Stat(log)
 	require.NoError(t, err)
 }

@@ -57,7 +57,7 @@ func TestUsageErrorsSuggestFix(t *testing.T) {
 		"module: open":                       {"run", "--module", filepath.Join(dir, "missing.wasm")},
 		"not a WebAssembly module":           {"smoke", "--module", text},
 		"nodes: invalid value 9":             {"run", "--nodes", "9", "--module", wasm},
-		"nodes: invalid value 2":             {"sweep", "--nodes", "2", "--module", wasm},
+		"nodes: invalid value 8":             {"sweep", "--nodes", "8", "--module", wasm},
 		"duration: invalid value 1s":         {"run", "--duration", "1s", "--module", wasm},
 		"ops: invalid value -1":              {"run", "--ops=-1", "--module", wasm},
 		"pace: invalid value 2h0m0s":         {"run", "--pace", "2h", "--module", wasm},

@@ -32,11 +32,13 @@ func member(args []string) error {
 	if len(args) != 4 && !existing {
 		return fmt.Errorf("guest: member: invalid arguments %q; expected NAME IP INITIAL-CLUSTER KNOBS [existing]", args)
 	}
-	run, err := configure(args[0], args[1], args[3], transport.TCP())
+	knobs, err := note.ParseKnobs(args[3])
 	if err != nil {
 		return fmt.Errorf("guest: member: %w", err)
 	}
-	run.Existing, run.Token = existing, "sim"
+	run := configure(args[0], args[1], knobs, transport.TCP())
+	run.Existing = existing
+	run.Token = "sim"
 	for _, one := range strings.Split(args[2], ",") {
 		peer, url, ok := strings.Cut(one, "=")
 		if !ok {
@@ -44,17 +46,13 @@ func member(args []string) error {
 		}
 		run.Initial = append(run.Initial, node.InitialMember{Name: peer, PeerURLs: []string{url}})
 	}
-	return serve(args[1], *run, daemon.Config{})
+	return serve(args[1], *run, daemonConfig(knobs))
 }
 
 func dataDir(name string) string { return "/" + name + ".data" }
 
 // configure returns the settings common to all nodes.
-func configure(name, ip, knobsArg string, network transport.Network) (*node.Config, error) {
-	knobs, err := note.ParseKnobs(knobsArg)
-	if err != nil {
-		return nil, err
-	}
+func configure(name, ip string, knobs note.Knobs, network transport.Network) *node.Config {
 	log := logs.New(logs.Options{Output: os.Stderr, NoTime: true})
 	cfg := node.ClusterConfig{
 		Name:          name,
@@ -71,14 +69,26 @@ func configure(name, ip, knobsArg string, network transport.Network) (*node.Conf
 		Replica: node.ReplicaConfig{
 			ElectionTimeout: knobs.ElectionTimeout, Tick: knobs.Tick, SnapshotEntries: knobs.SnapshotEntries,
 			SnapshotBytes: knobs.SnapshotBytes, TrailingBytes: knobs.TrailingBytes, SnapshotCheck: knobs.SnapshotCheck,
-			SegmentBytes: knobs.SegmentBytes, Observer: &observer{},
+			SegmentBytes: knobs.SegmentBytes, HeartbeatInterval: knobs.HeartbeatInterval, Observer: &observer{},
 		},
 		Fatal: func(err error) {
 			log.Errorf("fatal: %v", err)
 			os.Exit(1)
 		},
 	}
-	return &node.Config{Config: cfg, Backups: backup.Locations{Dirs: []string{"/"}}}, nil // equivalent to --backup-dirs=/
+	return &node.Config{
+		Config:       cfg,
+		Backups:      backup.Locations{Dirs: []string{"/"}}, // equivalent to --backup-dirs=/
+		LoginTimeout: knobs.LoginTimeout,
+	}
+}
+
+// daemonConfig returns the settings of the client APIs.
+func daemonConfig(knobs note.Knobs) daemon.Config {
+	var run daemon.Config
+	run.V3.ProgressInterval = knobs.ProgressInterval
+	run.V3.PingInterval = knobs.PingInterval
+	return run
 }
 
 // serve runs a node until it exits or is signaled to stop. It creates the node unless run.Node is set.
@@ -97,7 +107,6 @@ func serveUntil(ctx context.Context, ip string, cfg node.Config, run daemon.Conf
 		run.Node = node.New(cfg)
 	}
 	run.Server = httpd.New(run.Node, httpd.Config{Network: cfg.Network, Log: cfg.Log.Module("httpd")})
-	run.V3.ProgressInterval = 2 * cfg.Replica.Tick // the default exceeds the lifetime of most streams
 	run.ClientPorts = func() ([]net.Listener, error) {
 		l, err := cfg.Network.Listen(ip + ":2379")
 		return []net.Listener{l}, err

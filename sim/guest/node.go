@@ -7,7 +7,6 @@ import (
 	"net"
 	"time"
 
-	"holdfast/httpd/daemon"
 	"holdfast/node"
 	"holdfast/node/gossip"
 	"holdfast/sim/internal/note"
@@ -23,10 +22,11 @@ func gossipNode(args []string) error {
 	if err != nil {
 		return fmt.Errorf("guest: node: %w", err)
 	}
-	cfg, err := configure(flags.Name, flags.IP, args[1], transport.TCP())
+	knobs, err := note.ParseKnobs(args[1])
 	if err != nil {
 		return fmt.Errorf("guest: node: %w", err)
 	}
+	cfg := configure(flags.Name, flags.IP, knobs, transport.TCP())
 	cfg.Mode = node.ModeServer
 	cfg.PeerURLs = []string{"http://" + flags.Advertise + ":2380"}
 	cfg.LookupHost = net.DefaultResolver.LookupHost
@@ -40,7 +40,7 @@ func gossipNode(args []string) error {
 		g, err := gossip.Start(c, gossip.Options{Listen: cfg.ListenPeer})
 		return observedGossip{Gossip: g}, err
 	}
-	var run daemon.Config
+	run := daemonConfig(knobs)
 	run.OpsPorts = func() ([]net.Listener, error) {
 		l, err := cfg.Network.Listen(fmt.Sprint(flags.IP, ":", note.OpsPort))
 		return []net.Listener{l}, err

@@ -8,12 +8,13 @@ import (
 	"net"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd/daemon"
 	"holdfast/jepsen"
 	"holdfast/node"
+	"holdfast/sim/internal/note"
 	"holdfast/transport"
+
+	"github.com/valyala/fasthttp"
 )
 
 // drillTimeout bounds each step of a drill.
@@ -29,8 +30,9 @@ type server struct {
 
 // configure returns the settings of a node that does not report to the simulator.
 func (d *drill) configure(name, ip string) *node.Config {
-	cfg, err := configure(name, ip, d.knobs, d.memory.Host(ip))
+	knobs, err := note.ParseKnobs(d.knobs)
 	must("configure "+name, err)
+	cfg := configure(name, ip, knobs, d.memory.Host(ip))
 	cfg.Replica.Observer = nil
 	return cfg
 }

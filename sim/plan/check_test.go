@@ -51,7 +51,7 @@ func TestPlanNumbersAreBounded(t *testing.T) {
 // Values that a member or client would reject or ignore are invalid. Merely unusual values are accepted.
 func TestPlanCheckRejectsOnlyInvalidValues(t *testing.T) {
 	for want, spoil := range map[string]func(*Plan){
-		"nodes: 9 is out of range; expected 3 to 7": func(p *Plan) { p.Nodes = 9 },
+		"nodes: 9 is out of range; expected 1 to 7": func(p *Plan) { p.Nodes = 9 },
 		"latency_max: 1000 is out of range; expected 2000 to": func(p *Plan) {
 			p.LatencyMinNanos = 2000
 			p.LatencyMaxNanos = 1000

@@ -10,7 +10,6 @@ import (
 	"holdfast/node"
 	"holdfast/sim/engine"
 	"holdfast/sim/fault"
-	"holdfast/sim/internal/note"
 	"holdfast/wal"
 )
 
@@ -52,9 +51,12 @@ func (p *Plan) drawPhases(s seed, duration time.Duration) {
 	p.Lingers = s.enables("linger", 20)
 }
 
+// clusterSizes lists each size as often as it is to be drawn. Larger clusters cost more, and behave much the same.
+var clusterSizes = []int{1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 5, 7}
+
 // drawCluster chooses the size of the cluster, how it is formed, and whether its membership changes.
 func (p *Plan) drawCluster(s seed, o *Options) {
-	p.Nodes = cmp.Or(o.Nodes, oneOf(s.stream("nodes"), 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 5, 7))
+	p.Nodes = cmp.Or(o.Nodes, oneOf(s.stream("nodes"), clusterSizes...))
 	if o.MixedVersions {
 		return
 	}
@@ -79,6 +81,7 @@ func (p *Plan) drawEnvironment(s seed) {
 	p.LatencyMaxNanos = int64(logUniform(r, 300*time.Microsecond, 6*time.Millisecond))
 	p.TailPerMille = logUniform[int64](r, 0, 100)
 	p.TailMaxNanos = int64(40 * time.Millisecond)
+	p.DatagramPerMille = logUniform(r, 0, 100)
 	p.SyncMinNanos = int64(50 * time.Microsecond)
 	p.SyncMaxNanos = int64(uniform(r, 200*time.Microsecond, 4*time.Millisecond))
 	p.WallOffsetNanos = int64(500 * time.Millisecond)
@@ -172,9 +175,20 @@ var replicaDefaults = node.DefaultReplicaConfig()
 // drawTimers chooses the members' timeouts and intervals.
 func (p *Plan) drawTimers(s seed) {
 	r := s.stream("timers")
-	p.Knobs = note.Knobs{
-		ElectionTimeout: uniform(r, 300*time.Millisecond, 600*time.Millisecond),
-		Tick:            uniform(r, 100*time.Millisecond, 500*time.Millisecond),
+	k := &p.Knobs
+	k.ElectionTimeout = uniform(r, 300*time.Millisecond, 600*time.Millisecond)
+	k.Tick = uniform(r, 100*time.Millisecond, 500*time.Millisecond)
+	// The default interval exceeds the lifetime of most streams.
+	k.ProgressInterval = logUniform(r, 100*time.Millisecond, 2*k.Tick)
+	p.UnequalKnobs = s.enables("unequal settings", 25)
+	if s.enables("frequent heartbeats", 20) {
+		k.HeartbeatInterval = uniform(s.stream("heartbeats"), 30*time.Millisecond, k.ElectionTimeout/5)
+	}
+	if s.enables("short logins", 30) {
+		k.LoginTimeout = uniform(s.stream("logins"), time.Second, 3*time.Second)
+	}
+	if s.enables("gRPC pings", 25) {
+		k.PingInterval = time.Second
 	}
 }
 

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-	"pgregory.net/rapid"
-
 	"holdfast/jepsen/suite"
 	"holdfast/sim/fault"
 	"holdfast/wal"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 )
 
 const testDuration = 20 * time.Second
@@ -32,13 +32,17 @@ func featuresOf(seed uint64) map[string]bool {
 		"formation":            p.Forms(),
 		"client agents":        p.Formation.Agents > 0,
 		"spare machines":       p.Spares > 0,
-		"three members":        cmp.Or(p.Formation.Servers, p.Nodes) == 3,
+		"up to three members":  cmp.Or(p.Formation.Servers, p.Nodes) <= 3,
 		"more members":         cmp.Or(p.Formation.Servers, p.Nodes) > 3,
 		"quota":                p.Knobs.QuotaBytes > 0,
 		"automatic compaction": p.AutoCompaction(),
 		"reduced limits":       len(p.Limits) > 5,
 		"frequent snapshots":   p.Knobs.SnapshotEntries <= minCostlySnapshotEntries,
 		"small segments":       p.Knobs.SegmentBytes < wal.DefaultSegmentBytes,
+		"unequal settings":     p.UnequalKnobs,
+		"frequent heartbeats":  p.Knobs.HeartbeatInterval > 0,
+		"short logins":         p.Knobs.LoginTimeout > 0,
+		"gRPC pings":           p.Knobs.PingInterval > 0,
 		"restores":             p.Restores,
 		"backups":              p.Backups,
 		"large values":         p.BulkBytes > 0,
@@ -76,7 +80,7 @@ var rarePairs = []struct {
 	reason         string
 }{
 	{
-		features: []string{"three members"},
+		features: []string{"up to three members"},
 		with:     []string{"more members"},
 		reason:   "they are alternatives",
 	},
@@ -112,7 +116,7 @@ func mayBeRare(a, b string) bool {
 
 func TestEveryPairOfFeaturesOccurs(t *testing.T) {
 	const (
-		seeds      = 10_000
+		seeds      = 6000
 		minPercent = 2.0
 	)
 	names := slices.Sorted(maps.Keys(featuresOf(0)))

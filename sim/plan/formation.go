@@ -42,6 +42,9 @@ type Formation struct {
 	DeadAfterNanos int64 `json:"dead_after,omitempty"`
 }
 
+// minServers is the number of servers that the procedures need.
+const minServers = 3
+
 // drawFormation chooses how the cluster is formed, unless mode specifies it. It adds the machines for client agents and
 // for a second cluster to p.Nodes.
 func (p *Plan) drawFormation(s seed, mode string) {
@@ -51,7 +54,7 @@ func (p *Plan) drawFormation(s seed, mode string) {
 	r := s.stream("formation")
 	f := Formation{
 		Mode:           mode,
-		Servers:        min(p.Nodes, 5),
+		Servers:        min(max(p.Nodes, minServers), 5),
 		JoinByName:     chance(r, 50),
 		AdvertiseNames: chance(r, 25),
 		PreferAgents:   chance(r, 50),
@@ -81,7 +84,7 @@ func (p *Plan) Forms() bool { return p.Formation.Mode != "" }
 func (p *Plan) formationBounds() []bound {
 	f := &p.Formation
 	list := []bound{
-		{name: "formation.servers", is: int64(f.Servers), lo: MinNodes, hi: int64(p.Nodes)},
+		{name: "formation.servers", is: int64(f.Servers), lo: minServers, hi: int64(p.Nodes)},
 		{name: "formation.agents", is: int64(f.Agents), hi: int64(p.Nodes - f.Servers)},
 		{name: "formation.expect", is: int64(f.Expect), hi: int64(f.Servers)},
 		{name: "formation.dead_after", is: f.DeadAfterNanos, hi: maxPlanTick},

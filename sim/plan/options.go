@@ -12,7 +12,7 @@ import (
 
 // Limits of the options.
 const (
-	MinNodes        = 3
+	MinNodes        = 1
 	MaxNodes        = 7
 	MinDuration     = 8 * time.Second
 	MaxDuration     = 24 * time.Hour

@@ -30,6 +30,8 @@ type Plan struct {
 	LatencyMaxNanos int64 `json:"latency_max"`
 	TailPerMille    int64 `json:"tail_per_mille"`
 	TailMaxNanos    int64 `json:"tail_max"`
+	// DatagramPerMille is the share of the gossip packets that are lost. Equal shares are duplicated and reordered.
+	DatagramPerMille int `json:"datagram_per_mille,omitempty"`
 	// The duration of an fsync is uniform between Min and Max.
 	SyncMinNanos int64 `json:"sync_min"`
 	SyncMaxNanos int64 `json:"sync_max"`
@@ -41,8 +43,11 @@ type Plan struct {
 	// Slowdown, if set, makes all members slow until the end of the run.
 	Slowdown Slowdown `json:"slowdown,omitzero"`
 
-	Knobs     note.Knobs `json:"knobs"`
-	Workloads []Work     `json:"workloads"`
+	Knobs note.Knobs `json:"knobs"`
+	// UnequalKnobs gives the members different settings, as during a rolling change of the flags. See KnobsOf.
+	UnequalKnobs bool `json:"unequal_knobs,omitempty"`
+
+	Workloads []Work `json:"workloads"`
 	// OpsPerSecond is the target rate across all clients.
 	OpsPerSecond int64 `json:"ops_per_second"`
 	// TimeoutNanos is the clients' request timeout. It is often longer than an election.
@@ -148,6 +153,16 @@ type Work struct {
 	Boost int `json:"boost,omitempty"`
 }
 
+// KnobsOf returns the settings of the machine with the given index. No member has a longer election timeout than p.Knobs.
+func (p *Plan) KnobsOf(machine int) note.Knobs {
+	k := p.Knobs
+	if p.UnequalKnobs && machine%2 == 1 {
+		k.ElectionTimeout = k.ElectionTimeout * 2 / 3
+		k.SnapshotEntries *= 16
+	}
+	return k
+}
+
 // Machines returns the number of machines that can run members.
 func (p *Plan) Machines() int { return p.Nodes + p.Spares }
 
@@ -186,6 +201,9 @@ func (p *Plan) Lines() []string {
 	}
 	if p.Lingers {
 		lines = append(lines, "the cluster stays idle before the read-back")
+	}
+	if p.UnequalKnobs {
+		lines = append(lines, "every second member has a shorter election timeout and takes fewer snapshots")
 	}
 	if p.Mutant != "" {
 		lines = append(lines, "mutant="+p.Mutant)

@@ -343,7 +343,7 @@ func TestShrinkRemovesUpgrades(t *testing.T) {
 	assert.Empty(t, small.Plan.Upgrades)
 	assert.Empty(t, small.Before)
 	small = need(func(c *sim.Decisions) bool {
-		return c.Mixed() && c.Plan.Upgrades[2] > 0 && c.Plan.Upgrades[1] == plan.Never
+		return len(c.Plan.Upgrades) > 2 && c.Plan.Upgrades[2] > 0 && c.Plan.Upgrades[1] == plan.Never
 	})
 	assert.Equal(t, []int64{0, plan.Never, 6e9}, small.Plan.Upgrades)
 	assert.Equal(t, "before", small.Before)

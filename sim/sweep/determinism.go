@@ -49,12 +49,12 @@ func checkDeterministic(ctx context.Context, r Range, module string, play runner
 					undecided++
 					note = fmt.Sprintf(", checkers that timed out: %d", n)
 				}
-				fmt.Fprintf(stdout, "seed=0x%x nodes=%d steps=%d hash=0x%016x twice%s\n",
-					o.scenario.Seed, o.scenario.Nodes, o.report.Counts.Steps, uint64(o.report.Hash), note)
+				fmt.Fprintf(stdout, "seed=0x%x steps=%d hash=0x%016x twice%s\n",
+					o.scenario.Seed, o.report.Counts.Steps, uint64(o.report.Hash), note)
 				return
 			}
-			fmt.Fprintf(stdout, "seed=0x%x nodes=%d verdict=%s\n%s\n",
-				o.scenario.Seed, o.scenario.Nodes, o.verdict(), indent(o.detail()))
+			fmt.Fprintf(stdout, "seed=0x%x verdict=%s\n%s\n",
+				o.scenario.Seed, o.verdict(), indent(o.detail()))
 			if bad == nil || o.scenario.Seed < bad.scenario.Seed {
 				bad = &o
 			}

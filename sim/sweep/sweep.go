@@ -146,7 +146,7 @@ func keepFailure(dir string, o *runResult) (string, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", fmt.Errorf("save seed 0x%x: %w", o.scenario.Seed, err)
 	}
-	base := filepath.Join(dir, fmt.Sprintf("0x%x-%dn", o.scenario.Seed, o.scenario.Nodes))
+	base := filepath.Join(dir, fmt.Sprintf("0x%x", o.scenario.Seed))
 	err := os.WriteFile(base+".out", append(bytes.TrimSpace(o.output), '\n'), 0o644)
 	name := ""
 	if len(o.log) > 0 {

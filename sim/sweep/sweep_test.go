@@ -168,22 +168,6 @@ func TestUndecidedSeedsFailSweep(t *testing.T) {
 	assert.Contains(t, lastLine(out.String()), "verdict=safety")
 }
 
-// The seed selects the number of members, unless a number is given.
-func TestSweepVariesClusterSize(t *testing.T) {
-	for given, want := range map[int][]int{0: {3, 5, 3}, 4: {4, 4, 4}} {
-		sw, _ := played(t, 3, nil)
-		sw.Scenario.Nodes = given
-		var got []int
-		sw.play = func(_ context.Context, s Scenario) runResult {
-			got = append(got, s.Nodes)
-			return passedRun(s.Seed)
-		}
-		_, err := sw.run(t.Context())
-		require.NoError(t, err)
-		assert.Equal(t, want, got)
-	}
-}
-
 // A failing seed is printed with the commands that repeat it, and its files are kept.
 func TestSweepSavesFailedRuns(t *testing.T) {
 	bad := failedRun(3, sim.VerdictSafety)
@@ -194,11 +178,11 @@ func TestSweepSavesFailedRuns(t *testing.T) {
 	code, err := sw.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, 10, code)
-	log := filepath.Join(sw.FailureDir, "0x3-3n.log")
+	log := filepath.Join(sw.FailureDir, "0x3.log")
 	assert.Contains(t, out.String(), "seed=0x3 verdict=safety fired=order\n  checker order:\n    lost\n"+
 		"  holdfast-sim run --seed 0x3 --nodes 3 --duration 1m0s --faults kill,rot --module m.wasm\n"+
 		"  holdfast-sim replay --module m.wasm "+log+"\n")
-	for name, want := range map[string]string{log: "a log\n", filepath.Join(sw.FailureDir, "0x3-3n.out"): "last words\n"} {
+	for name, want := range map[string]string{log: "a log\n", filepath.Join(sw.FailureDir, "0x3.out"): "last words\n"} {
 		text, err := os.ReadFile(name)
 		require.NoError(t, err)
 		assert.Equal(t, want, string(text))

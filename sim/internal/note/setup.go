@@ -24,6 +24,11 @@ type Knobs struct {
 	TrailingBytes   uint64        `json:"trailing_bytes"`
 	SnapshotCheck   time.Duration `json:"snapshot_check"`
 	SegmentBytes    int           `json:"segment_bytes"`
+	// For these fields, 0 selects the default.
+	HeartbeatInterval time.Duration `json:"heartbeat_interval,omitempty"`
+	ProgressInterval  time.Duration `json:"progress_interval,omitempty"`
+	PingInterval      time.Duration `json:"ping_interval,omitempty"`
+	LoginTimeout      time.Duration `json:"login_timeout,omitempty"`
 	// The retention of the v3 history. If both fields are 0, the members use the default.
 	RetentionTime      time.Duration `json:"retention_time,omitempty"`
 	RetentionRevisions int64         `json:"retention_revisions,omitempty"`
