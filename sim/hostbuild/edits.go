@@ -12,7 +12,7 @@ const (
 	frontend = "internal/engine/wazevo/frontend/lower.go"
 )
 
-var edits = slices.Concat(guardPages, sharedTable, uncachedGlobals, hugePages)
+var edits = slices.Concat(guardPages, sharedTable, uncachedGlobals, fusedBranches, hugePages)
 
 // cacheKey returns an edit that makes the key of compiled code depend on the edits, so that a build never loads code that
 // was generated with other edits, or with none.
@@ -90,6 +90,14 @@ var uncachedGlobals = []patch.Edit{
 	forceLoad = true
 `),
 	{Module: wazero, File: frontend, Old: "_ = c.getWasmGlobalValue(index, true)", New: "_ = index"},
+}
+
+// fusedBranches lets a branch use the flags of its comparison after its edge has been split. wazero drops the instruction
+// group of such a branch, and then computes the condition in a register.
+var fusedBranches = []patch.Edit{
+	insertAfter("internal/engine/wazevo/ssa/pass_blk_layouts.go", "newBranch.opcode = originalBranch.opcode", `
+	newBranch.gid = originalBranch.gid
+`),
 }
 
 // hugePages uses huge pages for generated code, if available.
