@@ -2,12 +2,14 @@ package build
 
 import "holdfast/sim/patch"
 
-// oneThread removes runtime work that is unnecessary with a single thread. It affects only performance: more than half
-// of a run is spent in the guest's scheduler.
+// oneThread removes runtime work that is unnecessary with a single thread. It affects only performance.
 //
 //   - Atomic operations, which are already plain loads and stores, become inlinable. So do runtime locks, once
 //     their sanity checks are removed.
 //   - There are no other threads to wake or steal work from, and no need to poll twice before blocking.
+//   - An idle thread keeps its processor while it polls.
+//   - Scheduling latencies are not sampled, because that reads the clock.
+//   - Stacks start at 8 KiB, which saves most goroutines two copies of their stack.
 //   - A select does not need to sort or lock its channels; disabling preemption is enough.
 //   - Each goroutine switch reads the clock to check timers, which is a host call. Time advances only in host
 //     calls, so the last reading is reused unless the thread has slept or synced since. It is refreshed
@@ -57,6 +59,28 @@ func oneThread() []patch.Edit {
 			Old: "	if netpollinited() && netpollAnyWaiters() && sched.lastpoll.Load() != 0 && sched.pollingNet.Swap(1) == 0 {\n",
 			New: "	if gomaxprocs > 1 && netpollinited() && netpollAnyWaiters() && sched.lastpoll.Load() != 0 && sched.pollingNet.Swap(1) == 0 {\n",
 		},
+		{
+			Module: patch.GOROOT, File: "runtime/proc.go",
+			Old: "	// Before we drop our P,",
+			New: `	if netpollinited() && (pollUntil != 0 || netpollAnyWaiters()) && sched.runq.empty() && runqempty(pp) {
+		delay := int64(-1)
+		if pollUntil != 0 {
+			delay = max(0, pollUntil-aboutNow())
+		}
+		list, delta := netpoll(delay)
+		recently = 0
+		for !list.empty() {
+			ready(list.pop(), 0, false)
+		}
+		netpollAdjustWaiters(delta)
+		goto top
+	}
+
+	// Before we drop our P,`,
+		},
+		{Module: patch.GOROOT, File: "runtime/proc.go", Old: "\tgp.tracking = true", New: ""},
+		{Module: patch.GOROOT, File: "runtime/proc.go", Old: "\tnewg.tracking = true", New: ""},
+		{Module: patch.GOROOT, File: "runtime/stack.go", Old: "stackMin = 2048", New: "stackMin = 8192"},
 		{
 			Module: patch.GOROOT, File: "runtime/select.go",
 			Old: `	for i := range lockorder {
