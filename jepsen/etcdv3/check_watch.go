@@ -11,6 +11,18 @@ import (
 // maxDelay is how long a member may take, during the quiet period, to deliver an event that it has applied.
 const maxDelay = int64(2 * time.Second)
 
+// minBytesPerSecond is the lowest throughput of a stream, with a small receive window and a slow member.
+const minBytesPerSecond = 8 << 10
+
+// transferTime returns how long a message may occupy its stream.
+func (m *Message) transferTime() int64 {
+	var bytes int64
+	for _, e := range m.Events {
+		bytes += e.size() + e.Prev.size()
+	}
+	return bytes * int64(time.Second) / minBytesPerSecond
+}
+
 // watcher tracks one watch through the messages of its stream.
 type watcher struct {
 	*Request
@@ -55,11 +67,13 @@ func (c *checker) checkWatches() (res, service Result) {
 			}
 		}
 		s := newWatchStream(o)
+		var transferTime int64
 		for i := range o.Messages {
 			m := &o.Messages[i]
 			res.Checked++
+			transferTime += m.transferTime()
 			for _, w := range s.active {
-				c.checkDelay(&service, w, m.At, applied[o.server()])
+				c.checkDelay(&service, w, m.At-transferTime, applied[o.server()])
 			}
 			if problem := c.checkMessage(s, m, applied[o.server()]); problem != "" {
 				res.add(m.At, "%s: %s; the message was %.600s", o, problem, text(m))
