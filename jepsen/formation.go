@@ -10,6 +10,10 @@ type Formation struct {
 	Expect int
 	// Due is the time after which every node must serve a request.
 	Due int64
+	// CreatesRoot is set if the cluster was created with create_cluster, which adds root and enables authentication.
+	CreatesRoot bool
+	// Lost is the set of machines that are permanently down or cut off. Run.Absent also includes other clusters.
+	Lost map[string]bool
 }
 
 // NodeLife describes one process of a server or client agent, from start to exit.
@@ -21,6 +25,10 @@ type NodeLife struct {
 	Agent           bool
 	// From and To are the start and exit times. To is 0 if the process was still running when the run ended.
 	From, To int64
+	// JoinedAt is when the process began to run a member or, as a client agent, found a server. It is 0 if it never did.
+	JoinedAt int64
+	// NewDisk is set if no member had run on the node's disk when the process started.
+	NewDisk bool
 	// Cluster is the hexadecimal ID of the cluster that the node joined, or empty if it joined none.
 	Cluster string
 	// Votes reports whether the node was a voter in its last configuration.
@@ -29,6 +37,9 @@ type NodeLife struct {
 
 // NodeOf returns the last process that started at the endpoint of o before o returned, or nil.
 func (r *Run) NodeOf(o *Operation) *NodeLife {
+	if r.Formation == nil {
+		return nil
+	}
 	name := r.MemberName(o.Member)
 	for i, n := range slices.Backward(r.Formation.Nodes) {
 		if n.Name == name && n.From <= o.Return {
@@ -36,6 +47,12 @@ func (r *Run) NodeOf(o *Operation) *NodeLife {
 		}
 	}
 	return nil
+}
+
+// Proxied reports whether o was sent to a client agent, so that any member may have served it.
+func (r *Run) Proxied(o *Operation) bool {
+	n := r.NodeOf(o)
+	return n != nil && n.Agent
 }
 
 // FirstWrite returns the first write that a node of the clients' cluster acknowledged, or nil. It defines the ID of

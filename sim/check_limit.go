@@ -15,9 +15,9 @@ const (
 	maxKeyOperations = 1000
 )
 
-// checkWithinLimit runs checkers. Their limits are in real time, so if they time out after receiving less than half of
+// checkWithinLimit calls check. Its limits are in real time, so if checkers time out after receiving less than half of
 // a CPU, it repeats them with proportionally longer limits.
-func checkWithinLimit(run *jepsen.Run, check func(*jepsen.Run, jepsen.Limits) []jepsen.Result) []jepsen.Result {
+func checkWithinLimit(run *jepsen.Run) []jepsen.Result {
 	within := func(limit time.Duration) []jepsen.Result {
 		return check(run, jepsen.Limits{Total: limit, PerKey: limit / 2, KeyOperations: maxKeyOperations})
 	}

@@ -194,7 +194,7 @@ func (c *configurations) stored(w *world, holders uint64) (ok bool, text string)
 // machineOfPeer returns the machine with the given peer address, or nil.
 func (lc *logChecker) machineOfPeer(addr string) *machine {
 	for _, m := range lc.w.machines {
-		if peerAddr(m) == addr {
+		if peerAddr(m) == addr || m.node != nil && slices.Contains(m.node.addrs, addr) {
 			return m
 		}
 	}

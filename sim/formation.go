@@ -8,6 +8,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/node"
+	"holdfast/sim/disk"
 	"holdfast/sim/engine"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
@@ -21,8 +22,11 @@ type formation struct {
 	lives []*nodeLife
 	// busy is set while a procedure is running, and stays set if the procedure lost a server permanently.
 	busy bool
-	// secured is set until the operator has disabled the authentication that create_cluster enables.
+	// secured is set until the operator has disabled the authentication that create_cluster enables. Clients
+	// that have credentials leave it enabled.
 	secured bool
+	// accessRequests holds the operator's requests to disable authentication.
+	accessRequests jepsen.History
 	// dnsOutages is the number of active DNS outages.
 	dnsOutages int
 	lookups    uint64
@@ -43,9 +47,11 @@ type nodeSetup struct {
 	// held prevents the node from starting. lost means that it is not expected to serve again.
 	held, lost bool
 	// listedAt is when the node's address appears in DNS, or 0 if it has never started.
-	listedAt int64
-	life     *nodeLife // most recent process
-	member   string    // most recent member ID
+	listedAt   int64
+	life       *nodeLife  // most recent process
+	member     string     // most recent member ID
+	memberDisk *disk.Disk // the disk of that member
+	addrs      []string   // every peer address that the node has advertised
 	// old holds the contents of a data file at the time the node left its cluster, and applied is its applied index at
 	// that time.
 	old     []byte
@@ -55,11 +61,9 @@ type nodeSetup struct {
 // nodeLife tracks one process of a node.
 type nodeLife struct {
 	jepsen.NodeLife
-	number    int
-	addr      string // advertised address
-	member    string
-	used      []jepsen.MemberInfo
-	connected bool // set once a client agent has found a server
+	addr   string // advertised address
+	member string
+	used   []jepsen.MemberInfo
 }
 
 // serviceName resolves to all servers of the main cluster. Each machine also has its own name in the same domain.
@@ -71,7 +75,7 @@ const (
 func newFormation(s *scenario) *formation {
 	w := s.w
 	setup := &s.w.plan.Formation
-	f := &formation{s: s, w: w, secured: setup.Mode == plan.FormHTTP}
+	f := &formation{s: s, w: w, secured: setup.Mode == plan.FormHTTP && !w.plan.HasUsers()}
 	for i, m := range s.members {
 		pick := func(which uint64, lo, hi int64) int64 {
 			return w.draws.between(forFormation, 100+uint64(i), which, lo, hi)
@@ -148,11 +152,28 @@ func (f *formation) starting(m *machine) {
 		n.listedAt = f.w.Now() + f.w.draws.between(forFormation, 100+uint64(m.Index), 3, 1, 1e9)
 	}
 	m.Args = []string{"node", flags.Arg(), f.w.plan.KnobsOf(m.Index).Arg()}
-	n.life = &nodeLife{
-		number: m.Incarnation + 1, addr: fmt.Sprint(flags.Advertise, ":", peerPort),
-		NodeLife: jepsen.NodeLife{Name: m.Name, IntendedCluster: n.intendedCluster, Agent: flags.Client, From: f.w.Now()},
+	f.beginLife(m, fmt.Sprint(flags.Advertise, ":", peerPort))
+}
+
+// beginLife starts tracking a process that advertises the given peer address.
+func (f *formation) beginLife(m *machine, addr string) {
+	n := m.node
+	if n.intendedCluster != "" && n.life != nil && n.life.IntendedCluster == "" {
+		// Clients would carry tokens, revisions and snapshots from one cluster to the other.
+		f.s.nemesis.cutFrom([]*machine{f.s.client}, m, true)
+		f.w.outage(m, f.w.Now())
 	}
+	n.life = &nodeLife{addr: addr, NodeLife: jepsen.NodeLife{
+		Name:            m.Name,
+		IntendedCluster: n.intendedCluster,
+		Agent:           n.flags.Client,
+		NewDisk:         m.Disk != n.memberDisk,
+		From:            f.w.Now(),
+	}}
 	f.lives = append(f.lives, n.life)
+	if !slices.Contains(n.addrs, addr) {
+		n.addrs = append(n.addrs, addr)
+	}
 }
 
 // ended restarts a node that exited because it was removed or failed to join, and reports whether it did so.
@@ -234,11 +255,7 @@ func (f *formation) introduce() {
 	})
 	switch {
 	case len(idle) == 0 && f.secured && f.allVote():
-		f.request(1, servers, operator.Change{Method: "DELETE", Path: "/v2/auth/enable", Also: "already disabled"},
-			time.Second, func(done bool) {
-				f.secured = !done
-				again(done)
-			})
+		f.disableAuth(again)
 	case len(idle) == 0 && f.allVote():
 	case len(idle) == 0:
 		again(false)
@@ -260,6 +277,23 @@ func (f *formation) introduce() {
 		other := servers[(m.Index+1+int(f.w.draws.at(forFormation, 9, f.lookups)%uint64(len(servers)-1)))%len(servers)]
 		f.request(1, []*machine{m}, operator.Change{Method: "PUT", Path: "/v1/agent/join/" + peerAddr(other)}, 0, again)
 	}
+}
+
+// disableAuth tries to open the cluster to clients without credentials.
+func (f *formation) disableAuth(then func(done bool)) {
+	f.accessRequests = append(f.accessRequests, jepsen.Operation{
+		Op:      jepsen.DeleteAccess,
+		Key:     "/enable",
+		User:    jepsen.Root,
+		Call:    f.w.Now(),
+		Return:  f.w.Now(),
+		Outcome: jepsen.Unknown,
+	})
+	change := operator.Change{Method: "DELETE", Path: "/v2/auth/enable", Also: "already disabled"}
+	f.request(1, f.servers(), change, time.Second, func(done bool) {
+		f.secured = !done
+		then(done)
+	})
 }
 
 // bootstrapBody returns a request to m's bootstrap API, given the fields of its "cluster" object. Two in three servers
@@ -298,6 +332,6 @@ func (f *formation) settled() bool {
 	}
 	return !f.busy && !f.secured && f.allVote() && !slices.ContainsFunc(f.servers(), moving) &&
 		!slices.ContainsFunc(f.s.members, func(m *machine) bool {
-			return m.node.flags.Client && (m.proc == nil || !m.node.life.connected)
+			return m.node.flags.Client && (m.proc == nil || m.node.life.JoinedAt == 0)
 		})
 }

@@ -8,59 +8,74 @@ import (
 	"strings"
 
 	"holdfast/jepsen"
-	"holdfast/jepsen/cluster"
-	"holdfast/jepsen/suite"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
+	"holdfast/sim/plan"
 )
 
-// noted handles a note in a run with a formation and reports whether it consumed the note. It consumes the notes for
-// the majority and configuration checks, because those checks assume a single cluster with fixed addresses.
-func (f *formation) noted(p *process, kind note.Kind, b []byte) (handled bool, err error) {
-	n := p.m.node
-	switch kind {
-	case note.Identity:
-		if p.m == f.s.drill {
-			break
-		}
-		known := n.life.Cluster != ""
-		n.life.Cluster, n.life.member, _ = strings.Cut(string(b), " ")
-		if !known {
-			f.w.timeline.line(p.Now(), p.m.Name, "member", fmt.Sprintf("%s of cluster %s", n.life.member, n.life.Cluster))
-		}
-		if n.member != "" && n.member != n.life.member {
-			f.w.joined = append(f.w.joined, jepsen.Joined{Member: p.m.Name, At: n.life.From})
-		}
-		n.member = n.life.member
-		n.life.updateVotes()
-	case note.Connected:
-		n.life.connected = true
-	case note.Configuration:
-		var c jepsen.Configuration
-		err = json.Unmarshal(b, &c)
-		if c.Stage == jepsen.Applied { // a response may refer to this entry's index
-			c.Member = p.m.Name
-			c.Life = p.m.Incarnation
-			c.At = p.Now()
-			f.w.reported = append(f.w.reported, c)
-		} else if err == nil {
-			n.life.used = c.Servers
-			n.life.updateVotes()
-		}
-	case note.Operator:
-		var r operator.Report
-		err = json.Unmarshal(b, &r)
-		f.w.timeline.line(p.Now(), p.m.Name, "operator", fmt.Sprintf("%s %s: %s %s", r.Method, r.Path, r.Outcome, r.Detail))
-		then := f.then[slices.Index(f.s.operators, p.m)]
-		f.w.At(p.Now(), func() { then(r.Outcome == operator.Done) })
-	case note.Role:
-		f.checkOldData(p.m)
-		return false, nil
-	case note.Storing, note.Table, note.Vote:
-	default:
+// noted observes a note in a run with a formation, and reports whether it consumed the note. It consumes the reports of
+// operators and of unrelated clusters, so that the rest of the simulator sees one cluster, as in a static run.
+func (f *formation) noted(p *process, kind note.Kind, b []byte) (consumed bool, err error) {
+	if kind == note.Operator {
+		return true, f.notedOperator(p, b)
+	}
+	if p.m.node == nil {
 		return false, nil
 	}
-	return true, err
+	life := p.m.node.life
+	switch kind {
+	case note.Identity:
+		f.notedIdentity(p, string(b))
+	case note.Connected:
+		life.JoinedAt = p.Now()
+	case note.Configuration:
+		err = life.notedConfiguration(b)
+	case note.Role:
+		f.checkOldData(p.m)
+	}
+	return life.IntendedCluster != "", err
+}
+
+func (f *formation) notedOperator(p *process, b []byte) error {
+	var r operator.Report
+	if err := json.Unmarshal(b, &r); err != nil {
+		return err
+	}
+	f.w.timeline.line(p.Now(), p.m.Name, "operator", fmt.Sprintf("%s %s: %s %s", r.Method, r.Path, r.Outcome, r.Detail))
+	who := slices.Index(f.s.operators, p.m)
+	if then := f.then[who]; then != nil { // faults also use the operators
+		f.then[who] = nil
+		f.w.At(p.Now(), func() { then(r.Outcome == operator.Done) })
+	}
+	return nil
+}
+
+func (f *formation) notedIdentity(p *process, text string) {
+	n := p.m.node
+	n.life.Cluster, n.life.member, _ = strings.Cut(text, " ")
+	if n.life.JoinedAt == 0 {
+		n.life.JoinedAt = p.Now()
+		f.w.timeline.line(p.Now(), p.m.Name, "member", fmt.Sprintf("%s of cluster %s", n.life.member, n.life.Cluster))
+	}
+	if n.member != "" && n.member != n.life.member { // the new member starts with an empty log
+		f.w.joined = append(f.w.joined, jepsen.Joined{Member: p.m.Name, At: n.life.From})
+		p.m.configurations = ownConfigurations{}
+	}
+	n.member = n.life.member
+	n.memberDisk = p.m.Disk
+	n.life.updateVotes()
+}
+
+func (l *nodeLife) notedConfiguration(b []byte) error {
+	var c jepsen.Configuration
+	if err := json.Unmarshal(b, &c); err != nil {
+		return err
+	}
+	if c.Stage != jepsen.Applied {
+		l.used = c.Servers
+		l.updateVotes()
+	}
+	return nil
 }
 
 func (l *nodeLife) updateVotes() {
@@ -108,57 +123,40 @@ func (f *formation) checkOldData(m *machine) {
 	}
 }
 
-// formationCheckers lists the standard checkers that also apply to the main cluster in a run with a formation.
-var formationCheckers = []string{
-	"invariants", "order", "in-order", "watch", "ttl", "local-reads", "linearizable", "responses",
-}
-
-// check runs the formation checkers on the whole run, and the standard checkers on the main cluster only.
-func (f *formation) check(run *jepsen.Run, limits jepsen.Limits) (out []jepsen.Result) {
-	run.Formation = &jepsen.Formation{Expect: f.w.plan.Formation.Expect, Due: f.w.readBackAt}
+// addEvidence adds the nodes and their addresses to the input of the checkers.
+func (f *formation) addEvidence(run *jepsen.Run) {
+	setup := &f.w.plan.Formation
+	run.Formation = &jepsen.Formation{
+		Expect:      setup.Expect,
+		Due:         f.w.readBackAt,
+		CreatesRoot: setup.Mode == plan.FormHTTP,
+		Lost:        map[string]bool{},
+	}
 	for _, l := range f.lives {
 		run.Formation.Nodes = append(run.Formation.Nodes, l.NodeLife)
 	}
 	for _, m := range f.s.members {
-		run.Absent[m.Name] = m.node.lost
-	}
-	for _, c := range cluster.FormationCheckers() {
-		out = append(out, c.Check(run, jepsen.Limits{}))
-	}
-	first := run.FirstWrite()
-	if first == nil {
-		return out
-	}
-	outside := func(member string, life int) bool {
-		return !slices.ContainsFunc(f.lives, func(l *nodeLife) bool {
-			return l.Name == member && l.number == life && l.Cluster == first.Cluster
-		})
-	}
-	own := *run
-	own.Commits = slices.DeleteFunc(slices.Clone(run.Commits), func(c jepsen.Commit) bool {
-		return outside(c.Member, c.Life)
-	})
-	own.Configurations = slices.DeleteFunc(slices.Clone(run.Configurations), func(c jepsen.Configuration) bool {
-		return outside(c.Member, c.Life)
-	})
-	own.Roles = slices.DeleteFunc(slices.Clone(run.Roles), func(r jepsen.Role) bool { return outside(r.Member, r.Life) })
-	own.History = slices.DeleteFunc(slices.Clone(run.History), func(o jepsen.Operation) bool {
-		n := run.NodeOf(&o)
-		return o.Denied() || n != nil && n.IntendedCluster != "" && o.Call >= n.From || o.Cluster != "" && o.Cluster != first.Cluster
-	})
-	// A client agent may switch servers between requests, so per-member read guarantees do not apply to it.
-	direct := own
-	direct.History = slices.DeleteFunc(slices.Clone(own.History), func(o jepsen.Operation) bool {
-		n := run.NodeOf(&o)
-		return n != nil && n.Agent
-	})
-	for _, c := range suite.Checkers() {
-		switch {
-		case c.Name == "local-reads":
-			out = append(out, c.Check(&direct, limits))
-		case slices.Contains(formationCheckers, c.Name):
-			out = append(out, c.Check(&own, limits))
+		run.Formation.Lost[m.Name] = m.node.lost
+		for _, addr := range m.node.addrs {
+			run.Addrs[addr] = m.Name
 		}
 	}
-	return out
+	run.Management = slices.Concat(run.Management, f.accessRequests)
+	run.QuietAt = f.quietAt()
+}
+
+// quietAt returns the start of the quiet period for the checkers. Joins and procedures may continue for formWithin after
+// the last fault, and disturb the cluster as faults do.
+func (f *formation) quietAt() int64 {
+	recovered := f.w.plan.RecoveredAt()
+	last := max(recovered, f.w.table.At)
+	for _, l := range f.lives {
+		switch {
+		case l.Agent:
+			last = max(last, l.To, l.JoinedAt)
+		case l.IntendedCluster == "":
+			last = max(last, l.To, l.From)
+		}
+	}
+	return min(last, recovered+formWithin)
 }

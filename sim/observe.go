@@ -136,7 +136,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		p.applied = true
 	}
 	if c.LogIndex > w.applied {
-		if !c.Restored && w.formation == nil {
+		if !c.Restored {
 			w.checkMajority(p, logEntry{index: c.LogIndex, term: c.Term})
 		}
 		w.applied = c.LogIndex
@@ -197,7 +197,7 @@ func (w *world) notedState(p *process, text string) error {
 	number, text, _ := strings.Cut(strings.ReplaceAll(text, "[]", "null"), " ")
 	index, err := strconv.ParseUint(number, 10, 64)
 	switch first := &w.states[index/note.StateInterval%uint64(len(w.states))]; {
-	case err != nil || w.formation != nil || len(w.plan.Upgrades) > 0: // states can differ across clusters or versions
+	case err != nil || len(w.plan.Upgrades) > 0: // states can differ across versions
 	case index > first.index:
 		*first = reportedState{index: index, member: p.m.Name, text: text}
 	case index == first.index && text != first.text:

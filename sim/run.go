@@ -35,13 +35,14 @@ const (
 
 // finishNanos returns finishWithin, extended for the runs that need more time.
 func finishNanos(p *plan.Plan) int64 {
-	switch {
-	case p.Forms():
-		return finishWithin + 3*formWithin // the read-back starts later and waits for each unavailable node
-	case p.Slowdown.Step() > 0:
-		return 2 * finishWithin * int64(p.Machines()) // each read from each member takes two slow steps
+	nanos := int64(finishWithin)
+	if p.Slowdown.Step() > 0 {
+		nanos *= 2 * int64(p.Machines()) // each read from each member takes two slow steps
 	}
-	return finishWithin
+	if p.Forms() {
+		nanos += 3 * formWithin // the read-back starts later and waits for each unavailable node
+	}
+	return nanos
 }
 
 // Run simulates a cluster and its clients, first with faults and then without. It returns an error only for problems

@@ -53,7 +53,6 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 	s := &scenario{w: w}
 	w.onEnd = s.ended
 	w.onIdle = s.offerReadBack
-	w.onTable = s.followTable
 	for i := range w.plan.Machines() {
 		s.members = append(s.members, w.add(&machine{
 			Machine:    engine.Machine{Name: plan.MemberName(i), IP: memberIP(i), MaxClockOffsetNanos: w.plan.WallOffsetNanos},
@@ -69,6 +68,8 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 
 	if w.plan.Forms() {
 		w.formation = newFormation(s)
+	} else {
+		w.onTable = s.followTable
 	}
 	var urls []string
 	for i, m := range s.members {

@@ -38,11 +38,7 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	rep.Stats = w.stats(run)
 	w.countProbes(run, &rep.Stats, w.stopRequests)
 	rep.Probes = w.probeCounts
-	if w.formation != nil {
-		rep.Checks = checkWithinLimit(run, w.formation.check)
-	} else {
-		rep.Checks = checkWithinLimit(run, check)
-	}
+	rep.Checks = checkWithinLimit(run)
 	red := jepsen.Result{}
 	late := []string(nil)
 	for _, c := range rep.Checks {
@@ -104,6 +100,11 @@ const (
 // need one.
 func check(run *jepsen.Run, limits jepsen.Limits) []jepsen.Result {
 	var out []jepsen.Result
+	if run.Formation != nil {
+		for _, c := range cluster.FormationCheckers() {
+			out = append(out, c.Check(run, limits))
+		}
+	}
 	for _, c := range suite.Checkers() {
 		if len(run.Commits) == 0 && c.Name != "linearizable" && c.Name != "local-reads" {
 			continue
@@ -162,6 +163,9 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 	for _, m := range w.machines {
 		run.Addrs[clientURL(m)] = m.Name
 		run.Addrs[peerAddr(m)] = m.Name
+	}
+	if w.formation != nil {
+		w.formation.addEvidence(run)
 	}
 	return run
 }

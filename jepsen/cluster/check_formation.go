@@ -76,7 +76,7 @@ func checkFormed(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 		}
 	}
 	for _, n := range slices.Backward(r.Formation.Nodes) {
-		if seen[n.Name] || r.Absent[n.Name] {
+		if seen[n.Name] || r.Formation.Lost[n.Name] {
 			continue
 		}
 		seen[n.Name] = true

@@ -14,7 +14,6 @@ func formedRun() *jepsen.Run {
 	r := &jepsen.Run{
 		Complete: true,
 		End:      200,
-		Absent:   map[string]bool{},
 		Formation: &jepsen.Formation{Expect: 2, Due: 100, Nodes: []jepsen.NodeLife{
 			{Name: "m1", Cluster: "a", Votes: true}, {Name: "m2", Cluster: "a", Votes: true}, {Name: "m3", Agent: true},
 			{Name: "m4", IntendedCluster: "neighbor", Cluster: "b", Votes: true},
@@ -90,7 +89,7 @@ func TestFormationCheckersDetectViolations(t *testing.T) {
 		},
 		{name: "lost learner", change: func(r *jepsen.Run, n []jepsen.NodeLife) {
 			n[1].Votes = false
-			r.Absent["m2"] = true
+			r.Formation.Lost = map[string]bool{"m2": true}
 		}},
 		{
 			name:    "silent second cluster",

@@ -13,6 +13,7 @@ import (
 func (k *permissionCheck) checkAccess() {
 	effect := make([]int, len(k.changes))
 	unclear := []accessState(nil)
+	mayCreateRoot := k.run.Formation != nil && k.run.Formation.CreatesRoot
 	for i := 1; i < len(k.states); i++ {
 		before, s := k.states[i-1], k.states[i]
 		if s.Is.Revision != before.Is.Revision+1 { // the entry contains several changes
@@ -25,7 +26,11 @@ func (k *permissionCheck) checkAccess() {
 			}
 			continue
 		}
-		if !k.assign(i, effect, map[int]bool{}) && k.run.Complete {
+		switch {
+		case k.assign(i, effect, map[int]bool{}), !k.run.Complete:
+		case mayCreateRoot && !before.Is.Enabled && s.Is.Enabled:
+			mayCreateRoot = false
+		default:
 			k.c.Add("", s.at,
 				"users and roles changed at log index %d, first applied by %s at %s, from %s to %s; no authorized client requested this change",
 				s.from, s.Member, jepsen.Seconds(s.at), before.Summary(), s.Summary())

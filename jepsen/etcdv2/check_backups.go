@@ -27,6 +27,9 @@ func checkBackups(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 		if o.Op != jepsen.Backup && o.Op != jepsen.RestoreTable {
 			continue
 		}
+		if r.Proxied(o) {
+			continue // a client agent may not choose the member that has the files
+		}
 		c.Operations++
 		b := jepsen.LastWhere(r.History, func(b *jepsen.Operation) bool {
 			return b.Op == jepsen.Backup && b.BackupID == o.BackupID && b.Return <= o.Call

@@ -16,6 +16,9 @@ func checkLocalReads(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 	var members []jepsen.Identity
 	for i := range r.History {
 		o := &r.History[i]
+		if r.Proxied(o) {
+			continue // a client agent may switch members between requests
+		}
 		m := r.Identity(r.MemberName(o.Member), o.Return)
 		if m != r.Identity(m.Member, o.Call) {
 			continue // the member was replaced during the request

@@ -46,8 +46,21 @@ func (k *permissionCheck) checkManagement(o *jepsen.Operation) {
 // restart, and every entry committed before it joined.
 func (p *progress) oldestUsable(r *jepsen.Run, o *jepsen.Operation) (index uint64) {
 	name := r.MemberName(o.Member)
+	joinedBy := o.Call
+	switch n := r.NodeOf(o); {
+	case n == nil:
+	case n.Agent && o.Key == statusRequest:
+		return 0 // without a server, a client agent relies on what it has last heard
+	case n.Agent:
+		return p.slowest(o.Call)
+	case n.JoinedAt != 0 && n.JoinedAt <= o.Call:
+	case n.NewDisk:
+		return 0 // a server has no users until it joins a cluster
+	default:
+		joinedBy = min(o.Call, n.From-1) // a server that has left keeps its users until it joins again
+	}
 	for _, j := range r.Joined {
-		if j.Member == name && j.At <= o.Call {
+		if j.Member == name && j.At <= joinedBy {
 			index = lastUntil(p.highest, j.At).LogIndex
 		}
 	}

@@ -84,6 +84,15 @@ func TestManagementPermissionsAreChecked(t *testing.T) {
 			s.Run.Joined = append(s.Run.Joined, jepsen.Joined{Member: "n1", At: s.Now})
 			s.manage(selfRequest, "", http.StatusOK)
 		}, want: "was served"},
+		{name: "a client agent", describe: func(s *runBuilder) {
+			s.forgetCommits(0)
+			s.Run.Formation = &jepsen.Formation{Nodes: []jepsen.NodeLife{{Name: "n1", Agent: true}}}
+			s.manage(selfRequest, "", http.StatusOK)
+		}, want: "was served"},
+		{name: "a server that has left its cluster", describe: func(s *runBuilder) {
+			s.Run.Formation = &jepsen.Formation{Nodes: []jepsen.NodeLife{{Name: "n1", From: s.Now}}}
+			s.manage(selfRequest, "", http.StatusOK)
+		}, want: "was served"},
 		{name: "a member that restarts from an old snapshot", describe: func(s *runBuilder) {
 			s.Run.Commits = append(s.Run.Commits, jepsen.Commit{Member: "n1", Life: 2, At: s.Now, LogIndex: 1, Restored: true})
 			s.manage(selfRequest, "", http.StatusOK)

@@ -109,6 +109,18 @@ func lastUntil(list []*jepsen.Commit, at int64) *jepsen.Commit {
 	return new(jepsen.Commit)
 }
 
+// slowest returns the lowest applied index of any member at the given time. Members that had not applied any entry do
+// not count, because they catch up before they serve requests.
+func (p *progress) slowest(at int64) uint64 {
+	index := lastUntil(p.highest, at).LogIndex
+	for _, list := range p.members { // computes a minimum, so iteration order does not matter
+		if list[0].At <= at {
+			index = min(index, lastUntil(list, at).LogIndex)
+		}
+	}
+	return index
+}
+
 // span returns the range of log indexes that may have served an operation: from the member's applied index at the call
 // to the highest applied index at the return. The range is wider for a restarted member, whose applied index goes
 // back while it catches up.
@@ -124,6 +136,9 @@ func (p *progress) span(r *jepsen.Run, o *jepsen.Operation) (from, to uint64) {
 	}) || slices.ContainsFunc(r.Roles, func(b jepsen.Role) bool {
 		return b.Member == name && b.Life > before.Life && b.At <= o.Return
 	})
+	if r.Proxied(o) {
+		return p.slowest(o.Call), to
+	}
 	if catchesUp {
 		for other, list := range p.members { // computes a minimum, so iteration order does not matter
 			if other != name {

@@ -9,7 +9,7 @@ import (
 )
 
 // Timing of FinalReader: how long to retry an unresponsive member, the pause between retries, the minimum request timeout,
-// and the timeouts of the final watch and its retries. The watch only needs its response headers.
+// the timeout of the final watch, and its increase with each retry. The watch only needs its response headers.
 const (
 	finalRetryTime  = 6 * time.Second
 	finalPause      = 200 * time.Millisecond
@@ -98,7 +98,9 @@ func (s *Session) readBack(reads []jepsen.Operation) bool {
 			s.prepare()
 			s.client.Endpoint = o.Member
 		}
-		s.client.WatchTimeout = finalWatchRetry
+		if o.Op == jepsen.Watch { // a client agent on a slow network needs two round trips to its member
+			s.client.WatchTimeout = min(s.client.WatchTimeout+finalWatchRetry, watchHeaderTimeout)
+		}
 		if s.env.Now()-max(lastResponse, s.env.PatientUntil) < int64(finalRetryTime) && s.sleep(finalPause) {
 			continue
 		}

@@ -4,8 +4,6 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/jepsen/etcdv2"
-	"holdfast/jepsen/suite"
 	"holdfast/sim/limits"
 	"holdfast/wal"
 )
@@ -13,9 +11,6 @@ import (
 // resolveConflicts adjusts the combinations of choices in which a correct cluster could not make progress, or which
 // would be too expensive to simulate.
 func (p *Plan) resolveConflicts() {
-	if p.Forms() {
-		p.fitFormation()
-	}
 	if p.Slowdown.Step() > 0 {
 		p.fitSlowdown()
 	}
@@ -36,7 +31,7 @@ func (p *Plan) resolveConflicts() {
 		// All members must agree on some limits, and the earlier version may not have them.
 		p.Limits = nil
 	}
-	if p.hasUsers() || p.Formation.Mode == FormHTTP {
+	if p.HasUsers() || p.Formation.Mode == FormHTTP {
 		p.setLimit(PasswordMemory, MinPasswordMemory)
 	}
 }
@@ -71,17 +66,4 @@ func (p *Plan) fitLongestValues() {
 	// Every snapshot includes the history, and the clients that save snapshots share the memory of one process.
 	p.Knobs.HistoryEvents = min(p.Knobs.HistoryEvents, 100)
 	p.dropLimits(func(l limits.Limit) bool { return !l.Large })
-}
-
-// fitFormation disables the features that runs with a formation do not support yet.
-func (p *Plan) fitFormation() {
-	for i, w := range p.Workloads {
-		if suite.IsV3(w.Name) || w.Name == etcdv2.AccessWorkload {
-			p.Workloads = append(p.Workloads[:i], Work{Name: "register", Clients: 3})[:max(i, 1)]
-			break
-		}
-	}
-	p.Restores = false
-	p.Backups = false
-	p.Knobs.QuotaBytes = 0
 }

@@ -136,12 +136,13 @@ func (p *Plan) provides(needs fault.Requirement) bool {
 	case fault.Backups:
 		return p.Backups
 	case fault.Users:
-		return p.hasUsers()
+		return p.HasUsers()
 	}
 	return true
 }
 
-func (p *Plan) hasUsers() bool {
+// HasUsers reports whether the clients create users and authenticate.
+func (p *Plan) HasUsers() bool {
 	return slices.ContainsFunc(p.Workloads, func(w Work) bool { return w.Name == etcdv2.AccessWorkload })
 }
 
