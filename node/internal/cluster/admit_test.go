@@ -196,6 +196,36 @@ func TestForgedGossipDoesNotChangeMembership(t *testing.T) {
 	})
 }
 
+// Gossip keeps reporting a member as alive if a server of another cluster responds to probes at its address.
+func TestClientAgentDropsMemberWhoseAddressIsReused(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a := c.first("a")
+		b := c.start("b", nil)
+		b.mustJoin("a")
+		c.start("d", nil).mustJoin("a")
+		web := c.start("web", func(cfg *Config) { cfg.Mode = Client })
+		web.mustJoin("a")
+		a.waitForVoters(3)
+		eventually(t, "three servers", func() bool { return len(web.ServerURLs()) == 3 })
+
+		stale := b.Self()
+		b.end()
+		c.start("b", func(cfg *Config) {
+			cfg.DataDir += "-other"
+			cfg.Bootstrap = true
+		}).waitForVoters(1)
+		c.memoryGossip.forge("a:2380", stale)
+		for range 3 { // one survey for each member
+			web.tracker.refreshServers(t.Context(), nil)
+		}
+		for range 3 {
+			web.tracker.refreshServers(t.Context(), nil)
+			require.Equal(t, []string{"http://a:2379", "http://d:2379"}, web.ServerURLs())
+		}
+	})
+}
+
 // Forged candidates do not make a server create a cluster.
 func TestBootstrapExpectIgnoresForgedCandidates(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

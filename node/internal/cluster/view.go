@@ -29,6 +29,9 @@ type clusterView struct {
 	// survey.
 	leaderless map[uint64]bool
 	surveys    int
+	// reused holds the addresses at which a server outside the cluster responded in the last survey. Such a server also
+	// responds to gossip probes, so gossip keeps reporting the member that had the address as alive.
+	reused []string
 }
 
 // viewTracker maintains the clusterView of a client agent or an idle server.
@@ -125,6 +128,7 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 		return false // only the join addresses determine the cluster; see chooseCluster
 	}
 	gossipedMembers := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool { return view.excludes(&n) })
+	gossipedMembers = withoutAddrs(gossipedMembers, view.reused)
 
 	// Start with as few queries as possible, and widen the search while members report that they have no leader.
 	survey := &serverSurvey{view: view, running: map[uint64]*status{}, leaderless: map[uint64]bool{}}
@@ -148,10 +152,16 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 
 	updated := survey.view
 	updated.leaderless = survey.leaderless
+	updated.reused = survey.reused
 	updated.surveys++
-	updated.members = withStatuses(updated.members, survey.running, gossipedMembers)
+	updated.members = withStatuses(updated.members, survey.running, withoutAddrs(gossipedMembers, survey.reused))
 	t.view.Store(&updated)
 	return len(survey.running) > 0
+}
+
+// withoutAddrs removes the nodes with the given peer addresses from a list, in place.
+func withoutAddrs(nodes []Node, addrs []string) []Node {
+	return slices.DeleteFunc(nodes, func(n Node) bool { return slices.Contains(addrs, n.PeerAddr) })
 }
 
 // serverSurvey collects the responses during one call of refreshServers.
@@ -159,6 +169,7 @@ type serverSurvey struct {
 	view       clusterView        // updated with each response
 	running    map[uint64]*status // the members that responded, by ID
 	leaderless map[uint64]bool    // those of them that have no leader
+	reused     []string           // see clusterView
 }
 
 func (s *serverSurvey) anyHasLeader() bool { return len(s.running) > len(s.leaderless) }
@@ -167,6 +178,7 @@ func (s *serverSurvey) anyHasLeader() bool { return len(s.running) > len(s.leade
 func (t *viewTracker) extendSurvey(ctx context.Context, survey *serverSurvey, addrs []string) {
 	for _, server := range t.querier.survey(ctx, addrs) {
 		if survey.view.excludes(&server.Node) {
+			survey.reused = append(survey.reused, server.PeerAddr)
 			t.warnIfForeign(server, survey.view.members)
 			continue
 		}
