@@ -153,6 +153,7 @@ type observer struct {
 	buffer []byte
 	table  []kernel.Member // last reported member table
 	access *access.Access  // last reported users and roles; nil before the first report
+	shadow shadowChecker
 }
 
 // Applied implements node.Observer.
@@ -180,6 +181,9 @@ func (o *observer) Applied(a node.AppliedState) {
 		Session: a.Session.Term, Restored: a.Restored, Events: a.Events, Swapped: a.Swapped, Quota: uint64(a.Quota),
 	})
 	note.SendBytes(note.Commit, o.buffer)
+	if err := o.shadow.applied(a); err != nil {
+		panic(fmt.Errorf("log index %d: %w", a.Index, err))
+	}
 	if a.Index%note.StateInterval == 0 {
 		s := a.State
 		deadline, _ := s.NextDeadline()
