@@ -268,7 +268,7 @@ func (c *campaign) reach(t trial) string {
 		return "execution is not recorded in a separate module"
 	}
 	if t.runs > 0 {
-		return fmt.Sprintf("took effect in %d of %d seeds", t.runs, t.seeds)
+		return fmt.Sprintf("reached in %d of %d seeds", t.runs, t.seeds)
 	}
 	reach := "never executed"
 	for _, run := range c.clean {
@@ -278,7 +278,7 @@ func (c *campaign) reach(t trial) string {
 		}
 		differs, executed := report.Mutants[site.Name(t.ID)]
 		if differs {
-			return "would take effect only in other seeds"
+			return "reached only in other seeds"
 		}
 		if executed {
 			reach = "executed, but never with a different value"

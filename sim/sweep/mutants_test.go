@@ -58,7 +58,7 @@ func TestMutantSkipsButPaysForSeedsThatDoNotReachIt(t *testing.T) {
 	score := f.run(t, mutant.Mutant{ID: "A"}, mutant.Mutant{ID: "B"}, mutant.Mutant{ID: "C"})
 	assert.Equal(t, Score{Survived: 3, CleanSeeds: 4}, score)
 	assert.Equal(t, []string{"/1", "/2", "A/2", "/3", "/4", "A/4"}, f.runs)
-	assert.Contains(t, f.output.String(), "survivor A: took effect in 2 of 4 seeds")
+	assert.Contains(t, f.output.String(), "survivor A: reached in 2 of 4 seeds")
 	assert.Contains(t, f.output.String(), "survivor B: executed, but never with a different value")
 	assert.Contains(t, f.output.String(), "survivor C: never executed")
 }
