@@ -62,10 +62,13 @@ func (s *scenario) settled() bool {
 
 // inTransition reports whether a machine's process has yet to start or to exit.
 func (s *scenario) inTransition(m *machine) bool {
+	if m.membership.waits && !m.membership.outside {
+		return true
+	}
 	if m.proc == nil {
 		return !m.absent()
 	}
-	return m.proc.KillPending() || m.cond.stopRequested > 0 || m.membership.waits || s.mustExit(m)
+	return m.proc.KillPending() || m.cond.stopRequested > 0 || s.mustExit(m)
 }
 
 // mustExit reports whether a machine still runs a removed member that can learn of its removal.
