@@ -266,6 +266,7 @@ func (f *formation) introduce() {
 			Body:   f.bootstrapBody(first, `"name":"sim"`),
 		}, 0, again)
 	case viaHTTP:
+		f.correctClocks()
 		f.lookups++
 		m := idle[f.lookups%uint64(len(idle))]
 		body := f.bootstrapBody(m, fmt.Sprintf(`"nodes":[%q]`, first.IP))
@@ -276,6 +277,21 @@ func (f *formation) introduce() {
 		m := idle[f.w.draws.at(forFormation, 8, f.lookups)%uint64(len(idle))]
 		other := servers[(m.Index+1+int(f.w.draws.at(forFormation, 9, f.lookups)%uint64(len(servers)-1)))%len(servers)]
 		f.request(1, []*machine{m}, operator.Change{Method: "PUT", Path: "/v1/agent/join/" + peerAddr(other)}, 0, again)
+	}
+}
+
+// correctClocks resets wall clocks that are still wrong after the last fault, because join_cluster rejects a server whose
+// clock differs from the cluster's.
+func (f *formation) correctClocks() {
+	const tolerance = 2 * time.Second
+	if f.w.Now() < f.w.plan.QuietAtNanos {
+		return
+	}
+	for _, m := range f.servers() {
+		if offset := m.ClockOffset(); time.Duration(offset).Abs() > tolerance {
+			m.StepClock(-offset)
+			f.w.log(m.Name, "clock", "an operator corrects the wall clock")
+		}
 	}
 }
 

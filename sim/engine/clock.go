@@ -152,3 +152,6 @@ func (m *Machine) ClockStalled() bool { return m.clock.stalled && m.clock.limit.
 
 // ClockStepped reports whether [Machine.StepClock] has been called.
 func (m *Machine) ClockStepped() bool { return m.clock.stepped }
+
+// ClockOffset returns how far the machine's wall clock is ahead of the true time, in nanoseconds.
+func (m *Machine) ClockOffset() int64 { return m.clock.wall(m.w.now) - EpochNanos - m.w.now }
