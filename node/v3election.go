@@ -167,7 +167,7 @@ func (v *V3) Leader(ctx context.Context, name string, at int64) (_ *mvcc.KeyValu
 // continues with the current leader.
 func (v *V3) Observe(ctx context.Context, name string, send func(leader *mvcc.KeyValue, revision int64) error) error {
 	var readRevision int64 // the revision at which to read the leader, or 0 for the current revision
-	var sentRevision int64 // the revision that last modified the leader that was sent
+	var sent mvcc.KeyValue // the last leader that was sent
 	for {
 		leader, revision, err := v.Leader(ctx, name, readRevision)
 		if readRevision == 0 {
@@ -179,8 +179,8 @@ func (v *V3) Observe(ctx context.Context, name string, send func(leader *mvcc.Ke
 			continue
 		case errors.Is(err, ErrNoCandidate):
 			err = nil // wait for the first candidate
-		case err == nil && leader.Mod != sentRevision:
-			sentRevision = leader.Mod
+		case err == nil && *leader != sent:
+			sent = *leader
 			err = send(leader, readRevision)
 		}
 		if err == nil {

@@ -82,6 +82,20 @@ func TestElectionObserverSeesEachLeader(t *testing.T) {
 	}
 }
 
+// A transaction or a table restore can write several candidates in one revision.
+func TestElectionObserverSeesSuccessorFromSameRevision(t *testing.T) {
+	m := startMember(t, httpd.Limits{})
+	writer := m.connectJSON()
+	observer := m.connectJSON()
+	const versions = `"create_revision":"2","mod_revision":"2","version":"1"}}}`
+	writer.script("/kv/txn", `{"success": [{"request_put": {"key": 'e/1'}}, {"request_put": {"key": 'e/2'}}]}`, ok)
+	observer.send("/v3/election/observe", `{"name": 'e'}`)
+	_, leaders := observer.receive()
+	observer.expectLine(leaders, `{"result":{"header":{"revision":"2"},"kv":{"key":'e/1',`+versions)
+	writer.script("/kv/deleterange", `{"key": 'e/1'}`, ok, "/kv/put", `{"key": 'e/2'}`, ok)
+	observer.expectLine(leaders, `{"result":{"header":{"revision":"3"},"kv":{"key":'e/2',`+versions)
+}
+
 // Two calls wait with the same lease, as after a retry. The later one could withdraw the key that it wrote, so the
 // earlier one must write it again before it reports that it holds the lock.
 func TestRepeatedLockCallCannotReleaseTheLock(t *testing.T) {
