@@ -18,6 +18,7 @@ func (w *worker) scenarios() []action {
 		{name: "compare and swap", area: keyArea, weight: 5, run: w.compareAndSwap},
 		{name: string(Put), area: keyArea, weight: 3, run: w.fillKeys}, // omitted and favored together with Put
 		{name: "large revisions", area: keyArea, weight: 2, run: w.writeLargeRevisions},
+		{name: "overlapping writes", area: keyArea, weight: 3, run: w.sendOverlappingWrites},
 		{name: "wide transaction", area: keyArea, weight: 1, run: w.sendWideTxn},
 	}
 	if w.env.Permit != nil {
@@ -36,6 +37,8 @@ func (w *worker) followUp(ctx context.Context, o *Op) {
 		prefix := fmt.Sprintf("l/%d/%d/", w.process, w.rng.IntN(renewedLeases))
 		id := o.Response.Lease
 		w.send(Request{Kind: Txn, Then: []Request{w.put(prefix+"a", id), w.put(prefix+"b", id)}})
+	case r.Kind == Revoke && w.oneIn(2): // nothing of the old lease may affect the new one
+		w.followUp(ctx, w.send(Request{Kind: Grant, Lease: r.Lease, TTL: 2 * minTTL}))
 	case r.Kind == Hash:
 		w.move()
 		w.send(Request{Kind: HashKV, Revision: o.Revision})
@@ -115,13 +118,36 @@ func (w *worker) writeLargeRevisions(ctx context.Context) {
 	})
 }
 
+// nest wraps a request in a random number of transactions, which may be zero.
+func (w *worker) nest(r Request) Request {
+	for range w.rng.IntN(maxDepth) {
+		r = pick(w.client, Request{Kind: Txn, Then: []Request{r}}, Request{Kind: Txn, Else: []Request{r}})
+	}
+	return r
+}
+
+// sendOverlappingWrites sends a transaction that writes the same key twice, at any depths. Few such pairs are valid.
+func (w *worker) sendOverlappingWrites(context.Context) {
+	key := w.key()
+	txn := Request{Kind: Txn}
+	for range 2 {
+		write := w.generate(pick(w.client, Put, Delete))
+		write.Key = key
+		if write.Kind == Delete && w.oneIn(3) {
+			write.End = unbounded
+		}
+		txn.Then = append(txn.Then, w.nest(write))
+	}
+	w.send(txn)
+}
+
 // sendWideTxn sends a transaction that is close to the default limit on operations, possibly through nesting.
 func (w *worker) sendWideTxn(context.Context) {
 	txn := Request{Kind: Txn, Else: []Request{w.put(w.key(), 0)}}
 	for range w.near(mvcc.DefaultTxnOps) {
 		txn.If = append(txn.If, Compare{Span: Span{Key: sharedKey(0)}})
 	}
-	w.send(pick(w.client, txn, Request{Kind: Txn, Then: []Request{txn}}))
+	w.send(w.nest(txn))
 }
 
 // permittedKeys are the keys that useRevokedPermission never revokes.
@@ -146,7 +172,7 @@ func (w *worker) useRevokedPermission(ctx context.Context) {
 	key := fmt.Sprint("t/", w.process)
 	w.env.Permit(permittedKeys, "READWRITE")
 	w.env.Permit(Span{Key: key}, "READWRITE")
-	other.send(w.put(key, id))
+	other.send(Request{Kind: Txn, Then: []Request{w.put(key, id), w.put(w.key(), id)}})
 	watch := watchOf(Span{Key: key}, 0)
 	watch.Slow = true
 	other.stream(ctx, watch, time.Second, func(m *Message) bool {
@@ -162,12 +188,16 @@ func (w *worker) useRevokedPermission(ctx context.Context) {
 }
 
 // trespasses is the number of requests that follow the revocation of a permission.
-const trespasses = 12
+const trespasses = 20
 
 // trespass returns a random request that stays within permittedKeys, except that one part uses the given key or lease. A
 // member that fails to authorize that part therefore accepts the request.
 func (w *worker) trespass(key string, lease int64) Request {
-	r := w.generate(pick(w.client, Txn, pick(w.client, Range, RangeStream, Put, Delete, KeepAlive, Revoke, TimeToLive, Leases)))
+	r := w.generate(pick(w.client, Txn, Txn, Put, Delete, pick(w.client, Range, RangeStream),
+		pick(w.client, KeepAlive, KeepAlive, Revoke, TimeToLive, Leases)))
+	if r.Kind.is(Range, Put, Delete) {
+		r = w.nest(r)
+	}
 	var spans []*Span
 	var leases []*int64
 	for _, part := range r.all() {
