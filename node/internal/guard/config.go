@@ -20,7 +20,7 @@ type Config struct {
 	Mux     *transport.Mux
 	// Peers lists the addresses of other members, for use until the log contains a configuration.
 	Peers []string
-	// RequestTimeout limits the exchange of committed positions at startup.
+	// RequestTimeout limits the exchange of committed positions at startup, and removal queries.
 	RequestTimeout time.Duration
 	Log            *logs.Logger
 }

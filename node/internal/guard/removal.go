@@ -3,6 +3,8 @@ package guard
 import (
 	"context"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
@@ -21,6 +23,7 @@ type RemovalDetector struct {
 	cfg       *Config
 	roster    *members.Roster
 	addresses *members.AddressBook
+	confirmed atomic.Bool // set once a peer has reported the removal
 }
 
 // NewRemovalDetector returns a detector for the member that cfg describes.
@@ -54,20 +57,33 @@ func (d *RemovalDetector) Check(ctx context.Context, leaderless int, startedEmpt
 	missingFromConfiguration := len(servers) > 0 && !inConfiguration
 	queryDue := leaderless%LeaderlessTicks == firstQueryTick
 	needsQuery := missingFromTable || missingFromConfiguration || queryDue
-	if !needsQuery {
-		return false
+	if needsQuery && !d.confirmed.Load() {
+		d.query(ctx, addrs, d.roster.ElectionTimeout())
 	}
-	return d.anyConfirmsRemoval(ctx, addrs)
+	return d.confirmed.Load()
 }
 
-// anyConfirmsRemoval queries the members at addrs in turn, and reports whether one of them says that the removal of
-// this member is complete. Unreachable members are skipped.
+// query sets d.confirmed if a member at one of the addresses reports that the removal of this member is complete. It
+// returns after at most wait, but keeps accepting responses in the background. A removed member may exchange no Raft
+// messages, so its election timeout does not adapt to a slow network.
+func (d *RemovalDetector) query(ctx context.Context, addrs []string, wait time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, max(wait, d.cfg.RequestTimeout))
+	go func() {
+		defer cancel()
+		if d.anyConfirmsRemoval(ctx, addrs) {
+			d.confirmed.Store(true)
+		}
+	}()
+	select {
+	case <-ctx.Done():
+	case <-time.After(wait):
+	}
+}
+
+// anyConfirmsRemoval reports whether a member at one of the addresses says that the removal of this member is complete.
 func (d *RemovalDetector) anyConfirmsRemoval(ctx context.Context, addrs []string) bool {
-	ctx, cancel := context.WithTimeout(ctx, d.roster.ElectionTimeout())
-	defer cancel()
-	for _, addr := range addrs {
-		removal, err := QueryRemoval(ctx, d.cfg.peers(), addr, d.cfg.ID)
-		if err == nil && removal == Removed {
+	for reply := range removalMethod.CallAll(ctx, d.cfg.peers(), addrs, d.cfg.ID) {
+		if reply.Err == nil && reply.Value == Removed {
 			return true
 		}
 	}
@@ -120,10 +136,5 @@ func (d *RemovalDetector) IsRemoved(ctx context.Context, id uint64) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.roster.ElectionTimeout())
 	defer cancel()
-	for reply := range removalMethod.CallAll(ctx, d.cfg.peers(), d.addresses.Others(), id) {
-		if reply.Err == nil && reply.Value == Removed {
-			return true
-		}
-	}
-	return false
+	return d.anyConfirmsRemoval(ctx, d.addresses.Others())
 }
