@@ -74,11 +74,11 @@ func (m *machine) environment() (env []string) {
 	set(member && p.Priorities != plan.Priorities{}, build.PrioritiesEnv, p.Priorities.Variable())
 	set(member && !p.NoDelays, build.DelayEnv, d.delays(who))
 	set(member && !p.NoDelays && p.Preempts, build.InterruptsEnv, d.interrupts(who, p.PreemptsOften))
-	set(member, limits.Variable, limits.Encode(p.Limits))
-	// The recovery drill needs the members' password hashing limit to verify the passwords on the recovered disk.
-	set(m.Name == drillName, limits.Variable, limits.Encode([]limits.Value{
-		{Limit: plan.PasswordMemory, Value: plan.MinPasswordMemory},
-	}))
+	// Members hash passwords even in runs without users, to reject generated logins. The recovery drill must hash them
+	// the same way, to verify the passwords on the recovered disk.
+	cheapHashes := []limits.Value{{Limit: plan.PasswordMemory, Value: plan.MinPasswordMemory}}
+	set(member, limits.Variable, limits.Encode(append(cheapHashes, p.Limits...)))
+	set(m.Name == drillName, limits.Variable, limits.Encode(cheapHashes))
 	set(member && p.WorkTakesTime, build.WorkEnv, d.cpuCosts(who))
 	return env
 }

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"sort"
@@ -142,7 +143,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		Addrs:          map[string]string{},
 		Complete:       finished,
 		MinRingBytes:   w.plan.Limit(plan.MinHistoryBytes),
-		PasswordKiB:    uint32(w.plan.Limit(plan.PasswordMemory)),
+		PasswordKiB:    uint32(cmp.Or(w.plan.Limit(plan.PasswordMemory), plan.MinPasswordMemory)),
 		SmallLimits:    len(w.plan.Limits) > 0,
 		ShortRequests:  w.plan.ShortRequests(),
 		AutoCompaction: w.plan.AutoCompaction(),
