@@ -20,10 +20,10 @@ func partition(n *nemesis, f *injection) (string, func()) {
 	case fault.Split:
 		return split(n, f)
 	case fault.Ring:
-		return "each node can reach only its neighbors", n.cutAll(ring(len(n.s.members), target))
+		return "each node can reach only its neighbors", cutTopology(n, f, ring)
 	case fault.Bridge:
 		return "the network is partitioned into two halves, and only " + name + " can reach both",
-			n.cutAll(bridge(len(n.s.members), target))
+			cutTopology(n, f, bridge)
 	case fault.Clients:
 		return name + " is cut off from the clients", n.cutClients(func(m *machine) bool { return m == f.target })
 	}
@@ -42,6 +42,17 @@ func split(n *nemesis, f *injection) (string, func()) {
 	}
 	return "a partition separates " + strings.Join(names, ", ") + " from the other nodes",
 		n.cutAll(func(from, to int) bool { return withTarget[from] != withTarget[to] })
+}
+
+// cutTopology cuts links between the current servers. topology receives their number and the position of the target, and
+// selects the links by the positions of their ends.
+func cutTopology(n *nemesis, f *injection, topology func(nodes, target int) func(from, to int) bool) func() {
+	servers := n.s.servers()
+	position := func(index int) int { return slices.Index(servers, n.s.members[index]) }
+	isCut := topology(len(servers), max(position(f.target.Index), 0))
+	return n.cutAll(func(from, to int) bool {
+		return position(from) >= 0 && position(to) >= 0 && isCut(position(from), position(to))
+	})
 }
 
 // ring returns the links to cut so that each node can reach a different majority. Three nodes form a chain that ends

@@ -292,10 +292,6 @@ func (f *formation) reuseMachine(in *injection, m *machine, done func()) {
 			list = append(list, one)
 		}
 	}
-	if len(list) == 1 {
-		done()
-		return
-	}
 	f.evict(in, m, func(removed bool) {
 		if !removed {
 			f.resume(m)

@@ -71,7 +71,7 @@ func actionOf(name fault.Action) action {
 		fault.SlowDisk:         slowDisk,
 		fault.HungDisk:         ifRunning(hungDisk),
 		fault.DiskError:        diskError,
-		fault.FullDisk:         ifRunning(fullDisk),
+		fault.FullDisk:         fullDisk,
 		fault.DamageDisk:       ifRunning(damageDisk),
 		fault.ClockRate:        clockRate,
 		fault.ClockStall:       clockStall,
@@ -289,14 +289,17 @@ func (f *injection) mayPreventElection() bool {
 // minRedundantVoters is the size of the smallest cluster that tolerates the loss of a voter.
 const minRedundantVoters = 3
 
-// onlyHung reports whether all members are running and m's hung disk has been the only fault since shortly before the
-// given time.
+// onlyHung reports whether all voters of a static cluster are running, and m's hung disk has been the only fault since
+// shortly before the given time.
 func (n *nemesis) onlyHung(m *machine, since int64) bool {
 	otherFault := func(f *injection) bool {
 		return f.mayPreventElection() && (f.Action != fault.HungDisk || f.target != m)
 	}
-	down := func(other *machine) bool { return other.proc == nil || other.absent() }
-	return len(n.voters) >= minRedundantVoters && len(n.s.w.plan.Upgrades) == 0 && !n.strayed && n.s.idle(len(n.s.operators)) &&
+	down := func(other *machine) bool {
+return other.cond.destroyed != "" || n.isVoter(other) && (other.proc == nil || other.absent())
+}
+	return !n.s.w.plan.Forms() && len(n.voters) >= minRedundantVoters &&
+ len(n.s.w.plan.Upgrades) == 0 && !n.strayed && n.s.idle(len(n.s.operators)) &&
 		n.healedAt <= since-int64(time.Second) &&
 		!slices.ContainsFunc(n.active, otherFault) && !slices.ContainsFunc(n.s.members, down)
 }

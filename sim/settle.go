@@ -25,7 +25,7 @@ func (s *scenario) settleDeadline() int64 {
 // therefore stays idle until all checks of the quiet period are due.
 func (s *scenario) offerReadBack(clients *process) {
 	w := s.w
-	early := !w.plan.Lingers && w.Now() >= w.plan.QuietAtNanos+minQuiet && s.settled()
+	early := !w.plan.Lingers && w.Now() >= w.plan.QuietAtNanos+minQuiet && s.readyForReadBack()
 	if !early && w.Now() < s.settleDeadline() {
 		return
 	}
@@ -43,11 +43,11 @@ func (s *scenario) offerReadBack(clients *process) {
 // finished reports whether the run can end. A cluster that became unsettled during an early read-back gets the rest of
 // its time.
 func (s *scenario) finished() bool {
-	return s.client.proc == nil && s.client.Incarnation > 0 && (s.w.Now() >= s.settleDeadline() || s.settled())
+	return s.client.proc == nil && s.client.Incarnation > 0 && (s.w.Now() >= s.settleDeadline() || s.readyForReadBack())
 }
 
-// settled reports whether everything that must happen after the last fault has happened.
-func (s *scenario) settled() bool {
+// readyForReadBack reports whether everything that must happen after the last fault has happened.
+func (s *scenario) readyForReadBack() bool {
 	w := s.w
 	switch {
 	case !s.idle(len(s.operators)), s.drilling:
@@ -79,9 +79,7 @@ func (s *scenario) mustExit(m *machine) bool {
 // caughtUp reports whether the cluster has a leader, and all members have applied an entry of its term. That entry is the
 // leader's latest at the first call in the term, so that slow members do not chase a moving target.
 func (s *scenario) caughtUp() bool {
-	servers := slices.DeleteFunc(slices.Clone(s.members), func(m *machine) bool {
-		return m.absent() || m.node != nil && m.node.flags.Client
-	})
+	servers := s.servers()
 	i := slices.IndexFunc(servers, func(m *machine) bool { return m.configurations.leads > 0 })
 	if i < 0 {
 		return false

@@ -41,6 +41,13 @@ func (s *scenario) find(number int, condition func(*machine) bool, excluded ...*
 	return nil
 }
 
+// servers returns the machines that are expected to run a member.
+func (s *scenario) servers() []*machine {
+	return slices.DeleteFunc(slices.Clone(s.members), func(m *machine) bool {
+		return m.absent() || m.node != nil && m.node.flags.Client
+	})
+}
+
 func (s *scenario) presentExcept(excluded *machine) []*machine {
 	return slices.DeleteFunc(slices.Clone(s.members), func(m *machine) bool { return m == excluded || !isPresent(m) })
 }

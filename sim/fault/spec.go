@@ -107,7 +107,7 @@ var specs = []Spec{
 		Action:       HungDisk,
 		Class:        Disruption,
 		Shortest:     500 * time.Millisecond,
-		Longest:      3 * time.Second,
+		Longest:      5 * time.Second,
 		Instant:      true,
 		AcceptsGroup: true,
 		Causes:       afterOutage,

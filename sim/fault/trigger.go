@@ -25,7 +25,7 @@ type Event string
 
 // Events on a member. Those that concern a file occur just before the disk operation.
 const (
-	Request       Event = "request"        // a client request other than a GET arrives
+	Request       Event = "request"        // a gRPC request, or an HTTP request other than a GET, arrives
 	Append        Event = "append"         // the leader begins to store entries
 	Commit        Event = "commit"         // an entry is applied for the first time
 	LogWrite      Event = "log-write"      // a file of the log is written

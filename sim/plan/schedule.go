@@ -33,6 +33,7 @@ type scheduler struct {
 	aimedPercent, followUpPercent int
 	// until is the time from which no more faults start.
 	until  time.Duration
+	hasFinalOutage bool
 	faults []fault.Fault
 }
 
@@ -184,6 +185,7 @@ func (sc *scheduler) addFinalOutage() {
 		f.Target.Role = fault.Follower // its leader keeps retrying
 	}
 	sc.until = f.Trigger.At - recovery - lastFault
+	sc.hasFinalOutage = true
 }
 
 // addStartupFault interrupts the creation or the growth of the cluster.
@@ -202,6 +204,7 @@ func (sc *scheduler) addStartupFault() {
 	f := sc.add(r, oneOf(r, actions...), trigger)
 	f.Target.Role = role
 	f.For = uniform(r, time.Second, 4*time.Second)
+	f.Trigger.Until = sc.until
 }
 
 // add draws the remaining fields of a fault and adds it to the schedule.
@@ -223,6 +226,9 @@ func (sc *scheduler) add(r *rand.Rand, spec fault.Spec, trigger fault.Trigger) *
 	if aimed || trigger.After != 0 {
 		f.Trigger.Skip = uniform(r, 0, event.Burst-1)
 		f.Trigger.Until = min(trigger.At+longestWait, sc.until)
+	}
+	if sc.hasFinalOutage { // a fault that waits must also end before the outage
+		f.Trigger.Until = min(f.Trigger.Until, sc.until+lastFault-f.For)
 	}
 	f.Parameters = drawParameters(r, &f, event)
 	sc.faults = append(sc.faults, f)

@@ -212,11 +212,6 @@ func fewerOperations(d *sim.Decisions) []*sim.Decisions {
 		c.Plan.BulkBytes = 0
 		out = append(out, c)
 	}
-	if d.Plan.LongestValues {
-		c := clone(d)
-		c.Plan.LongestValues = false
-		out = append(out, c)
-	}
 	if half := d.Plan.OpsPerSecond / 2; half > 0 {
 		c := clone(d)
 		c.Plan.OpsPerSecond = half
@@ -335,6 +330,7 @@ func lessTime(d *sim.Decisions) []*sim.Decisions {
 			last = max(last, at+1)
 		}
 	}
+	last = min(last, d.Plan.QuietAtNanos)
 	var out []*sim.Decisions
 	add := func(quietAt, end int64) {
 		end = max(end, quietAt, plan.MinEndNanos)

@@ -178,7 +178,7 @@ func (s *serverSurvey) anyHasLeader() bool { return len(s.running) > len(s.leade
 func (t *viewTracker) extendSurvey(ctx context.Context, survey *serverSurvey, addrs []string) {
 	for _, server := range t.querier.survey(ctx, addrs) {
 		if survey.view.excludes(&server.Node) {
-			survey.reused = append(survey.reused, server.PeerAddr)
+			survey.reused = append(survey.reused, server.PeerAddr, server.dialed)
 			t.warnIfForeign(server, survey.view.members)
 			continue
 		}
