@@ -13,7 +13,7 @@ var (
 	PublicRequests = []string{
 		"GET /health", "GET /version", "GET /v2/members", "GET /v2/machines", "GET /v2/auth/enable?guest",
 		"GET /v1/status/leader", "GET /v1/status/peers",
-		"GET /v2/stats/self", "GET /v2/stats/store",
+		"GET /v2/stats/self", "GET /v2/stats/store", "GET /v2/stats/leader",
 	}
 	UserRequests = []string{"GET /api/v1/status", "GET /v2/quota"}
 	RootRequests = []string{
