@@ -296,10 +296,10 @@ func (n *nemesis) onlyHung(m *machine, since int64) bool {
 		return f.mayPreventElection() && (f.Action != fault.HungDisk || f.target != m)
 	}
 	down := func(other *machine) bool {
-return other.cond.destroyed != "" || n.isVoter(other) && (other.proc == nil || other.absent())
-}
+		return other.cond.destroyed != "" || n.isVoter(other) && (other.proc == nil || other.absent())
+	}
 	return !n.s.w.plan.Forms() && len(n.voters) >= minRedundantVoters &&
- len(n.s.w.plan.Upgrades) == 0 && !n.strayed && n.s.idle(len(n.s.operators)) &&
+		len(n.s.w.plan.Upgrades) == 0 && !n.strayed && n.s.idle(len(n.s.operators)) &&
 		n.healedAt <= since-int64(time.Second) &&
 		!slices.ContainsFunc(n.active, otherFault) && !slices.ContainsFunc(n.s.members, down)
 }

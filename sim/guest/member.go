@@ -17,6 +17,7 @@ import (
 	"holdfast/jepsen"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
+	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/backup"
 	"holdfast/node/logs"
@@ -80,6 +81,7 @@ func configure(name, ip string, knobs note.Knobs, network transport.Network) *no
 		Config:       cfg,
 		Backups:      backup.Locations{Dirs: []string{"/"}}, // equivalent to --backup-dirs=/
 		LoginTimeout: knobs.LoginTimeout,
+		V3Limits:     mvcc.Limits{RequestBytes: knobs.RequestBytes, TxnOps: knobs.TxnOps},
 	}
 }
 

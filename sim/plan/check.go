@@ -10,6 +10,7 @@ import (
 
 	"holdfast/jepsen/suite"
 	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
 	"holdfast/sim/fault"
@@ -125,6 +126,8 @@ func (p *Plan) bounds() []bound {
 		{name: "knobs.progress_interval", is: int64(k.ProgressInterval), hi: maxPlanTick},
 		{name: "knobs.ping_interval", is: int64(k.PingInterval), hi: maxPlanTick},
 		{name: "knobs.login_timeout", is: int64(k.LoginTimeout), hi: maxPlanTick},
+		{name: "knobs.request_bytes", is: int64(k.RequestBytes), hi: mvcc.MaxRequestBytes},
+		{name: "knobs.txn_ops", is: int64(k.TxnOps), hi: mvcc.MaxTxnOps},
 		{name: "knobs.tick", is: int64(k.Tick), lo: minPlanTick, hi: maxPlanTick},
 		{name: "knobs.snapshot_entries", is: signed(k.SnapshotEntries), lo: 1, hi: maxSnapshotEntries},
 		{name: "knobs.snapshot_bytes", is: signed(k.SnapshotBytes), lo: 1, hi: disk.MaxBytes},

@@ -216,12 +216,19 @@ func (p *Plan) drawLog(s seed) {
 	}
 }
 
-// drawStore chooses the quota, and how much history the store keeps.
+// drawStore chooses the quota, the limits of v3 requests, and how much history the store keeps.
 func (p *Plan) drawStore(s seed) {
 	k := &p.Knobs
 	k.HistoryEvents = logUniform(s.stream("v2 history"), 8, kernel.DefaultHistoryEvents)
 	if s.enables("quota", 25) {
 		k.QuotaBytes = p.BulkBytes + logUniform[int64](s.stream("quota"), 3<<10, 24<<10)
+	}
+	// Large watch responses are then split into fragments.
+	if s.enables("small v3 requests", 30) {
+		k.RequestBytes = logUniform(s.stream("v3 request size"), 2<<10, 8<<10)
+	}
+	if s.enables("short transactions", 20) {
+		k.TxnOps = uniform(s.stream("transaction length"), 4, 16)
 	}
 	// In the other runs, the checkers can tell whether each compaction error is justified.
 	if !s.enables("automatic compaction", 40) {

@@ -32,9 +32,9 @@ type scheduler struct {
 	// faults that another fault follows.
 	aimedPercent, followUpPercent int
 	// until is the time from which no more faults start.
-	until  time.Duration
+	until          time.Duration
 	hasFinalOutage bool
-	faults []fault.Fault
+	faults         []fault.Fault
 }
 
 // Schedule returns the faults for the plan that [Draw] returned for the same options, ordered by time.

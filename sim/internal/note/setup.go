@@ -29,6 +29,8 @@ type Knobs struct {
 	ProgressInterval  time.Duration `json:"progress_interval,omitempty"`
 	PingInterval      time.Duration `json:"ping_interval,omitempty"`
 	LoginTimeout      time.Duration `json:"login_timeout,omitempty"`
+	RequestBytes      int           `json:"request_bytes,omitempty"` // the size limit of a v3 request
+	TxnOps            int           `json:"txn_ops,omitempty"`
 	// The retention of the v3 history. If both fields are 0, the members use the default.
 	RetentionTime      time.Duration `json:"retention_time,omitempty"`
 	RetentionRevisions int64         `json:"retention_revisions,omitempty"`
