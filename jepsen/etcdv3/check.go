@@ -164,6 +164,7 @@ func Check(h History) []Result {
 		c.linearize(&txns) // a search that is bound to fail is slow and explains little
 	}
 	c.checkCampaignsEnd(&service)
+	c.checkMethodsRespond(&service)
 	return []Result{
 		revisions, watches, txns, c.checkReads(), c.checkErrors(), leases, c.checkElections(), c.checkStatus(),
 		c.checkPermissions(), service,

@@ -2,8 +2,10 @@ package etcdv3
 
 import (
 	"slices"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
 )
 
 // checkErrors checks that invalid requests fail, and that the request or the state of the store justifies every
@@ -89,4 +91,38 @@ func (c *checker) mayBeTooWide(o *Op) bool {
 	return o.Proxied || !slices.ContainsFunc(c.Ops, func(other *Op) bool {
 		return other.Outcome == ok && other.Member == o.Member && other.Request.width() >= width
 	})
+}
+
+// A method is considered to hang after minHangs timeouts, each at least hangMargin after a later write had succeeded.
+const (
+	minHangs   = 3
+	hangMargin = int64(500 * time.Millisecond)
+)
+
+// checkMethodsRespond reports the methods that never succeed, and time out on members that are available. The other
+// checkers accept any number of timeouts.
+func (c *checker) checkMethodsRespond(res *Result) {
+	succeeded := map[Kind]bool{}
+	for _, o := range c.Ops {
+		succeeded[o.Request.Kind] = succeeded[o.Request.Kind] || o.Outcome == ok
+	}
+	hangs := map[Kind]int{}
+	for _, o := range c.Ops {
+		kind := o.Request.Kind
+		timedOut := o.Code == codes.DeadlineExceeded || o.failedWith(timeouts...)
+		if succeeded[kind] || !timedOut || o.Proxied || kind.is(Watch, Lock, Campaign, Observe) {
+			continue
+		}
+		overtakes := func(write *Op) bool {
+			return write.Outcome == ok && write.Member == o.Member && write.Call > o.Call &&
+				write.Return < o.Return-hangMargin-c.CommitLatency && !write.Reads()
+		}
+		if !slices.ContainsFunc(c.Ops, overtakes) {
+			continue
+		}
+		hangs[kind]++
+		if hangs[kind] == minHangs {
+			res.add(o.Return, "%s timed out while its member served other requests, and this method never succeeded", o)
+		}
+	}
 }
