@@ -14,6 +14,7 @@ import (
 
 	"holdfast/sim/build"
 	"holdfast/sim/patch"
+	"holdfast/sim/plan"
 )
 
 //go:embed patches/*.patch
@@ -30,6 +31,8 @@ type Mutant struct {
 	Known string
 	// Hard, if set, explains why the bug is hard to catch. The report shows it if the mutant survives.
 	Hard string
+	// Focus restricts the runs of a regression test whose bug needs a rare combination of faults or workloads.
+	Focus Focus
 	// Edits are the source patches that inject the bug, unless it is generated.
 	Edits []patch.Edit
 	// Standalone is set if the edits require a module of their own.
@@ -40,8 +43,33 @@ type Mutant struct {
 	insertions []patch.Insertion
 }
 
+// Focus holds values for the options of the same names in package plan. An empty field leaves the choice to the seed.
+type Focus struct {
+	Faults, Workloads []string
+	Formation         string
+}
+
+// IsZero reports whether the focus restricts nothing.
+func (f Focus) IsZero() bool { return f.Faults == nil && f.Workloads == nil && f.Formation == "" }
+
+// Apply sets the options that are not set yet. Without a formation, a focus selects a static cluster of three members.
+func (f Focus) Apply(o *plan.Options) {
+	if f.IsZero() {
+		return
+	}
+	if o.Faults == nil {
+		o.Faults = f.Faults
+	}
+	if o.Workloads == nil {
+		o.Workloads = f.Workloads
+	}
+	o.Formation = cmp.Or(o.Formation, f.Formation)
+	o.Nodes = cmp.Or(o.Nodes, 3)
+}
+
 // Load reads mutants from patch files, and from the *.patch files in directories; see [patch.ParseDiff]. Lines before a
-// diff that start with "Bug:", "Origin:" or "Hard:" describe it. The working directory must be inside the module.
+// diff that start with "Bug:", "Origin:" or "Hard:" describe it, and "Faults:", "Workloads:" and "Formation:" set its
+// [Focus]. The working directory must be inside the module.
 func Load(ctx context.Context, paths []string) ([]Mutant, error) {
 	var list []Mutant
 	for _, path := range paths {
@@ -108,7 +136,12 @@ func parse(text []byte) (Mutant, error) {
 		name, value, _ := strings.Cut(line, ":")
 		fields[name] = strings.TrimSpace(value)
 	}
-	return Mutant{Fault: fields["Bug"], Known: fields["Origin"], Hard: fields["Hard"], Edits: edits}, nil
+	focus := Focus{
+		Faults:    slices.Collect(strings.FieldsSeq(fields["Faults"])),
+		Workloads: slices.Collect(strings.FieldsSeq(fields["Workloads"])),
+		Formation: fields["Formation"],
+	}
+	return Mutant{Fault: fields["Bug"], Known: fields["Origin"], Hard: fields["Hard"], Focus: focus, Edits: edits}, nil
 }
 
 // Regressions returns the hand-written mutants in the directory patches, ordered by ID.

@@ -72,6 +72,8 @@ type trial struct {
 	undecided int           // runs that neither passed nor caught the mutant
 	cpu       time.Duration // charged to the budget
 	catch     *runResult    // nil if the mutant survived
+	// failedClean holds the runs with the mutant's focus that did not pass without the mutant either.
+	failedClean []runResult
 }
 
 // Mutants builds the mutants, and searches for a seed that fails with each one but passes without it.
@@ -125,6 +127,7 @@ func (c *campaign) buildModule(ctx context.Context, options build.Options) error
 // scenarioOf returns the template for the runs with a mutant.
 func (c *campaign) scenarioOf(m mutant.Mutant) Scenario {
 	s := c.Scenario
+	m.Focus.Apply(&s.Options)
 	if m.Standalone {
 		s.Module = strings.TrimSuffix(s.Module, ".wasm") + "-" + m.ID + ".wasm"
 	} else {
@@ -165,6 +168,10 @@ func (c *campaign) try(ctx context.Context, m mutant.Mutant) trial {
 	first := c.From + xxhash.Sum64String(m.ID)%(c.Stagger+1)
 	for seed := first; t.catch == nil && t.cpu < c.Budget && ctx.Err() == nil; seed++ {
 		t.seeds++
+		if !m.Focus.IsZero() {
+			c.tryFocused(ctx, &t, seed)
+			continue
+		}
 		clean := c.cleanRun(ctx, seed)
 		switch {
 		case clean.verdict() != sim.VerdictOK:
@@ -178,6 +185,23 @@ func (c *campaign) try(ctx context.Context, m mutant.Mutant) trial {
 		}
 	}
 	return t
+}
+
+// tryFocused runs one seed of a mutant that has a focus. No other mutant could share its clean run, so only a failure is
+// repeated without the mutant.
+func (c *campaign) tryFocused(ctx context.Context, t *trial, seed uint64) {
+	s := c.scenarioOf(t.Mutant).with(seed)
+	s.cpuLimit = c.Budget + spinSlack
+	t.add(c.play(ctx, s))
+	if t.catch == nil {
+		return
+	}
+	s.Mutant = ""
+	s.Module = c.Scenario.Module
+	if clean := c.play(ctx, s); clean.verdict() != sim.VerdictOK {
+		t.catch = nil
+		t.failedClean = append(t.failedClean, clean)
+	}
 }
 
 // add records a run with the mutant.
@@ -238,7 +262,9 @@ func (c *campaign) conclude(trials []trial) Score {
 	score := Score{CleanSeeds: len(c.clean)}
 	slices.SortFunc(trials, func(a, b trial) int { return strings.Compare(a.Fault, b.Fault) })
 	fmt.Fprintln(c.stdout)
+	var clean []runResult
 	for _, t := range trials {
+		clean = append(clean, t.failedClean...)
 		if t.catch != nil {
 			score.Caught++
 			continue
@@ -247,7 +273,9 @@ func (c *campaign) conclude(trials []trial) Score {
 		fmt.Fprintf(c.stdout, "survivor %s: %s\n%s\n", t.ID, c.reach(t), indent(t.Fault+"\n"+t.Hard))
 	}
 	for _, seed := range slices.Sorted(maps.Keys(c.clean)) {
-		r := c.clean[seed]()
+		clean = append(clean, c.clean[seed]())
+	}
+	for _, r := range clean {
 		switch {
 		case r.verdict() == sim.VerdictOK:
 			continue
@@ -266,6 +294,9 @@ func (c *campaign) conclude(trials []trial) Score {
 func (c *campaign) reach(t trial) string {
 	if t.Standalone {
 		return "execution is not recorded in a separate module"
+	}
+	if !t.Focus.IsZero() {
+		return fmt.Sprintf("ran with its focus in %d seeds", t.runs)
 	}
 	if t.runs > 0 {
 		return fmt.Sprintf("reached in %d of %d seeds", t.runs, t.seeds)
