@@ -17,7 +17,7 @@ const (
 // never act on the damaged data. A quorum of intact members must remain and be reachable, so that a wiped member can
 // learn that it used to be a member.
 func damageDisk(n *nemesis, f *injection) (string, func()) {
-	if n.destroyed >= (len(n.s.members)-1)/2 || !n.healthy() {
+	if n.destroyed >= (len(n.s.members)-1)/2 || !n.healthy() || !n.allRegistered() {
 		return "", nil
 	}
 	n.healAll()

@@ -137,7 +137,7 @@ const (
 // foreign process may be running.
 func canInjectForeign(n *nemesis, m *machine) bool {
 	w := n.s.w
-	return len(n.s.members) >= minRedundantVoters && n.destroyed == 0 && len(w.plan.Upgrades) == 0 &&
+	return len(n.s.members) >= minRedundantVoters && n.allRegistered() && n.destroyed == 0 && len(w.plan.Upgrades) == 0 &&
 		!slices.ContainsFunc(n.s.members, (*machine).isForeign) &&
 		slices.ContainsFunc(w.commits, func(c jepsen.Commit) bool { return c.Member == m.Name })
 }

@@ -279,6 +279,15 @@ func (n *nemesis) healthy() bool {
 		!slices.ContainsFunc(n.active, disrupts) && !slices.ContainsFunc(n.s.members, unavailable)
 }
 
+// allRegistered reports whether all members have published their URLs, and have applied these entries. Until then, a member
+// that has lost its disk cannot be told from one that is starting for the first time.
+func (n *nemesis) allRegistered() bool {
+	w := n.s.w
+	unpublished := func(s jepsen.MemberInfo) bool { return !s.Votes }
+	lags := func(m *machine) bool { return w.lastApplied(m) < w.table.LogIndex }
+	return !slices.ContainsFunc(w.table.Servers, unpublished) && !slices.ContainsFunc(n.s.servers(), lags)
+}
+
 // settled reports whether a procedure can start.
 func (n *nemesis) settled() bool { return n.s.w.formation != nil && n.s.w.formation.settled() }
 
