@@ -68,6 +68,9 @@ type Config struct {
 	// CurrentTerm, if not nil, returns raft's current term. Entries and snapshots are not sent for earlier terms. It
 	// must be safe for concurrent use and must not block.
 	CurrentTerm func() uint64
+	// GetLog, if not nil, reads an entry of this server's log, like the method of raft.LogStore. It lets a request to a
+	// lagging peer carry more entries than raft's MaxAppendEntries. It must be safe for concurrent use.
+	GetLog func(index uint64, entry *raft.Log) error
 	// OnDisconnect, if not nil, is called when either side closes an inbound connection, with the sender of the
 	// connection's last AppendEntries. It runs on the connection's goroutine and must not block.
 	OnDisconnect func(peer raft.ServerID)
@@ -147,6 +150,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.CurrentTerm == nil {
 		c.CurrentTerm = func() uint64 { return 0 }
+	}
+	if c.GetLog == nil {
+		c.GetLog = func(uint64, *raft.Log) error { return raft.ErrLogNotFound }
 	}
 	if c.OnDisconnect == nil {
 		c.OnDisconnect = func(raft.ServerID) {}

@@ -112,6 +112,7 @@ func (it *instanceTransport) AppendEntries(
 		}
 		return it.append(ClassHeartbeat, id, target, args, resp)
 	}
+	addCommittedEntries(args, it.t.cfg.GetLog)
 	if err := it.checkTerm(id, args.Term); err != nil {
 		return err
 	}
@@ -129,6 +130,28 @@ func (it *instanceTransport) AppendEntries(
 		return fmt.Errorf("raftrpc: append to %s at %s: peer address is being updated to %s", id, target, moving.Address)
 	}
 	return nil
+}
+
+// addCommittedEntries extends a request with the committed entries that follow it. raft limits only the number of entries,
+// so that limit must suit the largest entries. With so few small entries per round trip, a distant peer would fall ever
+// further behind a nearby majority. raft continues after the last entry of the modified request.
+func addCommittedEntries(args *raft.AppendEntriesRequest, getLog func(uint64, *raft.Log) error) {
+	if len(args.Entries) == 0 {
+		return
+	}
+	size := 0
+	for _, entry := range args.Entries {
+		size += entrySize(entry)
+	}
+	next := args.Entries[len(args.Entries)-1].Index + 1
+	for ; next <= args.LeaderCommitIndex && size < catchUpBytes && len(args.Entries) < maxEntries; next++ {
+		entry := new(raft.Log)
+		if err := getLog(next, entry); err != nil {
+			return // raft handles the error when it reads this entry for the next request
+		}
+		args.Entries = append(args.Entries, entry)
+		size += entrySize(entry)
+	}
 }
 
 // checkTerm rejects requests from a deposed leader. raft v1.8.0 does not wait for its replication goroutines to exit,

@@ -16,6 +16,8 @@ const (
 	// count, and entry sizes vary widely, so one request could otherwise occupy its connection for seconds. The first
 	// entry is always sent.
 	appendSoftBytes = 4 << 20
+	// catchUpBytes is the size up to which committed entries are added to an AppendEntries for a lagging peer.
+	catchUpBytes = 1 << 20
 	// maxEntries is the maximum number of entries in one request. It matches raft's limit for MaxAppendEntries.
 	maxEntries = 1024
 	// maxNameBytes is the maximum length of a server ID or address.
