@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-
 	"holdfast/jepsen/internal/swarm"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
 // The workloads. They share their keys and differ in the mix of requests.
@@ -165,7 +165,8 @@ func (w *worker) send(r Request) *Op {
 }
 
 func (w *worker) sendWithin(ctx context.Context, r Request, timeout time.Duration) *Op {
-	if w.skip() {
+	locksOut := r.Kind == AuthEnable && w.env.User == "" // the cluster may have been created with a root user
+	if locksOut || w.skip() {
 		return &Op{Outcome: failed}
 	}
 	o := w.doWithin(ctx, Op{Request: r}, timeout)

@@ -16,7 +16,7 @@ type Spec struct {
 	// Instant is set if the action is a single step whose effect depends on the exact moment. Seeds aim such actions at
 	// events.
 	Instant bool
-	// Critical lists the frequent events at which an instant action does the most harm.
+	// Critical lists the events at which an instant action does the most harm.
 	Critical []Event
 	// AcceptsGroup is set if the action can apply to several machines.
 	AcceptsGroup bool
@@ -73,6 +73,7 @@ var specs = []Spec{
 		Longest:      2500 * time.Millisecond,
 		Instant:      true,
 		AcceptsGroup: true,
+		Critical:     []Event{Vote},
 		Causes:       afterRestart,
 	},
 	{
