@@ -34,9 +34,9 @@ type formation struct {
 	then       [2]func(bool) // completion callback for each operator's request
 }
 
-// formWithin is the time allowed after the last fault for procedures to finish and clusters to form. It covers two
-// retry intervals for unreachable addresses.
-const formWithin = 22_000_000_000
+// formWithin returns the time allowed after the last fault for procedures to finish and clusters to form. It covers two
+// retry intervals for unreachable addresses, and the slow steps of a few restarts and membership changes.
+func formWithin(p *plan.Plan) int64 { return int64(22*time.Second + 100*p.Slowdown.Step()) }
 
 // nodeSetup is the configuration of a machine in a run with a formation.
 type nodeSetup struct {

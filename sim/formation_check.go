@@ -158,5 +158,5 @@ func (f *formation) quietAt() int64 {
 			last = max(last, l.To, l.From)
 		}
 	}
-	return min(last, recovered+formWithin)
+	return min(last, recovered+formWithin(&f.w.plan))
 }

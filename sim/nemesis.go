@@ -285,7 +285,8 @@ func (n *nemesis) allRegistered() bool {
 	w := n.s.w
 	unpublished := func(s jepsen.MemberInfo) bool { return !s.Votes }
 	lags := func(m *machine) bool { return w.lastApplied(m) < w.table.LogIndex }
-	return !slices.ContainsFunc(w.table.Servers, unpublished) && !slices.ContainsFunc(n.s.servers(), lags)
+	return len(w.table.Servers) == len(n.s.members) &&
+		!slices.ContainsFunc(w.table.Servers, unpublished) && !slices.ContainsFunc(n.s.servers(), lags)
 }
 
 // settled reports whether a procedure can start.

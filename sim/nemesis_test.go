@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/jepsen"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
 	"holdfast/sim/fault"
@@ -22,6 +23,7 @@ func testNemesis(t *testing.T, faults ...fault.Fault) *nemesis {
 		m := w.add(&machine{Machine: engine.Machine{Name: plan.MemberName(i)}})
 		m.start()
 		s.members = append(s.members, m)
+		w.table.Servers = append(w.table.Servers, jepsen.MemberInfo{Votes: true})
 	}
 	s.client = w.add(&machine{Machine: engine.Machine{Name: "c1"}, mayExit: true})
 	advance(t, w, 0)

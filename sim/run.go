@@ -40,7 +40,7 @@ func finishNanos(p *plan.Plan) int64 {
 		nanos *= 2 * int64(p.Machines()) // each read from each member takes two slow steps
 	}
 	if p.Forms() {
-		nanos += 3 * formWithin // the read-back starts later and waits for each unavailable node
+		nanos += 3 * formWithin(p) // the read-back starts later and waits for each unavailable node
 	}
 	return nanos
 }

@@ -223,8 +223,7 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		s.checkRemovedExit(m)
 		m.cond.downUntil = 1 << 62
 		return
-	case m.membership.joins > 0 && (!w.participated(m) || m.printed(node.ErrUnverified)) && e.Exited && e.Code == 1:
-		// Joining timed out.
+	case e.Exited && e.Code == 1 && w.failedToJoin(m):
 		fallthrough
 	case m.isForeign() && e.Exited && e.Code == 1: // a peer reported that its log is missing
 		m.cond.downUntil = w.Now() + restartPause
@@ -250,6 +249,11 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 	}
 	m.cond.downUntil = w.Now() + restartPause
 	w.At(m.cond.downUntil, func() { s.startIfDown(m) })
+}
+
+// failedToJoin reports whether a new member may have exited because no peer could confirm its membership in time.
+func (w *world) failedToJoin(m *machine) bool {
+	return m.membership.joins > 0 && !w.participated(m) || m.cond.destroyed == "" && m.printed(node.ErrUnverified)
 }
 
 // participated reports whether the machine's most recent process has reported a Raft role.

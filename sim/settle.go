@@ -16,7 +16,7 @@ const minQuiet = int64(time.Second)
 // settleDeadline returns the time by which the cluster must have settled.
 func (s *scenario) settleDeadline() int64 {
 	if s.w.plan.Forms() {
-		return s.w.plan.RecoveredAt() + formWithin
+		return s.w.plan.RecoveredAt() + formWithin(&s.w.plan)
 	}
 	return s.w.plan.RecoveredAt() + readBackAfter
 }

@@ -131,6 +131,7 @@ var ofTransport = []Limit{
 	{Package: "transport", Const: "MaxPending", Low: 2, High: 8},
 	{Package: "transport", Const: "AcceptQueue", Low: 2, High: 8, Unreached: uncompared},
 	{Package: "transport/raftrpc", Const: "appendSoftBytes", Low: 64, High: 4 << 10},
+	{Package: "transport/raftrpc", Const: "catchUpBytes", Low: 2 << 10, High: 16 << 10},
 	{Package: "transport/raftrpc", Const: "maxEntries", OtherTypes: []string{"entries: uint64"}, Low: 1, High: 8},
 	{
 		Package:    "transport/raftrpc",

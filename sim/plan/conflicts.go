@@ -27,6 +27,10 @@ func (p *Plan) resolveConflicts() {
 		// A leader disconnects a member whose unsent responses exceed this limit, which would break every burst.
 		p.dropLimit("node/internal/forward.maxUnsentBytes")
 	}
+	if inbound := p.Limit("transport/raftrpc.maxInboundBytes"); inbound > 0 {
+		// A member must be able to receive the requests that let it catch up.
+		p.setLimit("transport/raftrpc.catchUpBytes", inbound/16)
+	}
 	if len(p.Upgrades) > 0 {
 		// All members must agree on some limits, and the earlier version may not have them.
 		p.Limits = nil
