@@ -128,7 +128,7 @@ func drawWorkloadNames(s seed) []string {
 		}
 	}
 	if s.enables("v2", 80) {
-		include(30, etcdv2.KeyWorkloads()...)
+		include(40, etcdv2.KeyWorkloads()...)
 	}
 	if s.enables("v3", 80) {
 		include(55, suite.V3Workloads()...)
@@ -138,13 +138,14 @@ func drawWorkloadNames(s seed) []string {
 	}
 	// These workloads accompany the others.
 	include(20, "poll")
-	include(35, etcdv2.AccessWorkload)
+	include(50, etcdv2.AccessWorkload)
 	return names
 }
 
 // drawClients chooses the behavior that is common to all clients.
 func (p *Plan) drawClients(s seed) {
-	p.OpsPerSecond = logUniform[int64](s.stream("rate"), 60, 240)
+	// Every node adds to the cost of an operation.
+	p.OpsPerSecond = logUniform[int64](s.stream("rate"), 150, 600) / int64(p.Nodes)
 	// With long timeouts, clients are still waiting when a paused leader resumes. Short timeouts fill its log with
 	// abandoned requests.
 	p.TimeoutNanos = int64(uniform(s.stream("timeout"), 800*time.Millisecond, 3500*time.Millisecond))
@@ -163,11 +164,11 @@ func (p *Plan) drawClients(s seed) {
 	if s.enables("small receive window", 35) {
 		p.ClientWindow = 2*p.BulkBytes + uniform[int64](s.stream("receive window"), 400, 4<<10)
 	}
-	p.Restores = s.enables("restores", 25)
+	p.Restores = s.enables("restores", 33)
 	if p.Restores {
 		p.RestoreBoost = uniform(s.stream("restore rate"), 1, 3)
 	}
-	p.Backups = s.enables("backups", 22)
+	p.Backups = s.enables("backups", 25)
 }
 
 var replicaDefaults = node.DefaultReplicaConfig()

@@ -17,9 +17,15 @@ func (s seed) stream(name string) *rand.Rand {
 	return rand.New(rand.NewPCG(digest.Sum64(), uint64(s)))
 }
 
-// enables reports whether the seed switches on the named feature, as the given percentage of all seeds do.
+// strata is the size of the blocks of consecutive seeds in which each feature is enabled about equally often.
+const strata = 8
+
+// enables reports whether the seed switches on the named feature, as the given percentage of all seeds do. The seeds of a
+// block draw from different parts of the range, so that a short sweep does not miss a feature by bad luck (Latin hypercube
+// sampling; McKay, Beckman and Conover, 1979).
 func (s seed) enables(feature string, percent int) bool {
-	return chance(s.stream("enable "+feature), percent)
+	stratum := (s / strata).stream("strata of " + feature).Perm(strata)[s%strata]
+	return 100*stratum+s.stream("enable "+feature).IntN(100) < strata*percent
 }
 
 func chance(r *rand.Rand, percent int) bool { return r.IntN(100) < percent }
