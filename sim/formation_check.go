@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -57,13 +58,29 @@ func (f *formation) notedIdentity(p *process, text string) {
 		n.life.JoinedAt = p.Now()
 		f.w.timeline.line(p.Now(), p.m.Name, "member", fmt.Sprintf("%s of cluster %s", n.life.member, n.life.Cluster))
 	}
-	if n.member != "" && n.member != n.life.member { // the new member starts with an empty log
-		f.w.joined = append(f.w.joined, jepsen.Joined{Member: p.m.Name, At: n.life.From})
-		p.m.configurations = ownConfigurations{}
-	}
-	n.member = n.life.member
-	n.memberDisk = p.m.Disk
+	f.setMemberID(p.m, n.life.member)
 	n.life.updateVotes()
+}
+
+// admitted matches the log line with a server's new member ID. It precedes the reports of that member, whereas the process
+// may be killed before it reports its identity.
+var admitted = regexp.MustCompile(`this server is member 0*(\w+) of cluster`)
+
+// printed observes a line of a node's output.
+func (f *formation) printed(m *machine, line []byte) {
+	if match := admitted.FindSubmatch(line); match != nil {
+		f.setMemberID(m, string(match[1]))
+	}
+}
+
+func (f *formation) setMemberID(m *machine, id string) {
+	n := m.node
+	if n.member != "" && n.member != id { // the new member starts with an empty log
+		f.w.joined = append(f.w.joined, jepsen.Joined{Member: m.Name, At: n.life.From})
+		m.configurations = ownConfigurations{}
+	}
+	n.member = id
+	n.memberDisk = m.Disk
 }
 
 func (l *nodeLife) notedConfiguration(b []byte) error {

@@ -118,6 +118,9 @@ func (p *process) Printed(line []byte) {
 	if w := p.m.w.logs; w != nil {
 		fmt.Fprintf(w, "%12.6f  %-4s %s\n", float64(p.Now())/1e9, p.m.Name, line)
 	}
+	if p.m.node != nil {
+		p.m.w.formation.printed(p.m, line)
+	}
 	if bytes.Contains(line, recoveredPanic) { // the member recovered and responded with status 500
 		p.m.w.violate("%s: %s", p.m.Name, line)
 	}
