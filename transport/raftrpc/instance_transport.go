@@ -112,7 +112,10 @@ func (it *instanceTransport) AppendEntries(
 		}
 		return it.append(ClassHeartbeat, id, target, args, resp)
 	}
-	addCommittedEntries(args, it.t.cfg.GetLog)
+	// While raft still searches for the end of the peer's matching entries, most requests are rejected.
+	if progress := it.t.Progress(id); progress.Term == args.Term && progress.Match == args.PrevLogEntry {
+		addCommittedEntries(args, it.t.cfg.GetLog)
+	}
 	if err := it.checkTerm(id, args.Term); err != nil {
 		return err
 	}
