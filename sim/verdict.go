@@ -370,6 +370,9 @@ func (rep *Report) count(history jepsen.History) {
 // isDeliberateRejection reports whether a client deliberately caused the rejection of o. Such operations are left out
 // of the outcome counts.
 func isDeliberateRejection(o *jepsen.Operation) bool {
+	if o.V3 != nil {
+		return o.V3Op().DeniedOrInvalid()
+	}
 	return o.Denied() || o.Op.Manages() && o.Status/100 == 4
 }
 

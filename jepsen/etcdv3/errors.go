@@ -64,6 +64,11 @@ func (o *Op) rejected() bool {
 		o.failedWith(errUnimplemented, errSessionExpired, errNotElected, errNoCandidate, errUnknownService)
 }
 
+// DeniedOrInvalid reports whether the operation was rejected for its credentials or its form, as many are meant to be.
+func (o *Op) DeniedOrInvalid() bool {
+	return o.failedWith(denials...) || o.failedWith(o.Request.defects()...)
+}
+
 // unavailable reports whether the operation failed for a reason that another member might not have.
 func (o *Op) unavailable() bool {
 	return o.Outcome != ok && (!o.rejected() || o.failedWith(memberErrors...))
