@@ -22,7 +22,7 @@ func TestReadBackWaitsForUnsettledMember(t *testing.T) {
 		}
 		s.members[0].configurations.leads = 2
 		change(s.members[1])
-		return s.settled()
+		return s.readyForReadBack()
 	}
 	destroy := func(m *machine) {
 		m.proc = nil

@@ -16,8 +16,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v3"
-
 	"holdfast/cmd/internal/experiment"
 	"holdfast/cmd/internal/program"
 	"holdfast/jepsen"
@@ -28,10 +26,12 @@ import (
 	"holdfast/jepsen/suite"
 	"holdfast/sim"
 	"holdfast/sim/fault"
-	"holdfast/sim/plan"
 	"holdfast/sim/mutant"
 	"holdfast/sim/patch"
+	"holdfast/sim/plan"
 	"holdfast/sim/report"
+
+	"github.com/urfave/cli/v3"
 )
 
 func runCommand() *cli.Command {

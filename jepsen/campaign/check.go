@@ -13,11 +13,11 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"holdfast/jepsen"
 	"holdfast/jepsen/etcdv3"
 	"holdfast/jepsen/suite"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // searchLimits bounds the search for a linearization. A search that times out fails the run.
@@ -129,6 +129,7 @@ func (r *runner) checkHistory() error {
 	run.End = r.now()
 	run.Complete = true
 	run.Rho = 0.01
+	run.CommitLatency = time.Second // real disks and CPUs may be busy
 	run.Addrs = map[string]string{}
 	var agents []string
 	for _, n := range r.nodes {

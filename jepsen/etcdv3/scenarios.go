@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"holdfast/jepsen/internal/swarm"
 	"holdfast/jepsen/internal/values"
 	"holdfast/kernel/mvcc"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 // scenarios returns the sequences of requests that independent random choices would rarely produce.
@@ -30,6 +30,8 @@ func (w *worker) scenarios() []action {
 // followUp sends the requests that reveal the effect of a successful operation, or that undo it.
 func (w *worker) followUp(ctx context.Context, o *Op) {
 	switch r := &o.Request; {
+	case r.Kind == AuthDisable && o.Outcome != failed:
+		w.send(Request{Kind: AuthEnable})
 	case o.Outcome != ok:
 	case r.Kind == Compact: // the events of the compacted revision must still be delivered
 		w.stream(ctx, watchOf(allKeys, r.Revision), retryPause, func(m *Message) bool { return m.Created })
@@ -45,8 +47,6 @@ func (w *worker) followUp(ctx context.Context, o *Op) {
 	case r.Kind == HashKV:
 		w.move()
 		w.send(Request{Kind: HashKV, Revision: o.Response.HashRevision})
-	case r.Kind == AuthDisable:
-		w.send(Request{Kind: AuthEnable})
 	}
 }
 

@@ -9,9 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
 	api "holdfast/httpd/etcdv3"
@@ -20,6 +17,9 @@ import (
 	"holdfast/node"
 	"holdfast/node/logs"
 	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func newTestEnv(seed uint64) Env {
@@ -106,6 +106,7 @@ func startMember(t *testing.T) func(context.Context, string) (net.Conn, error) {
 // runWorkloads runs one client of each workload on a real member.
 func runWorkloads(t *testing.T, seed uint64, steps int) History {
 	h := History{QuietAt: int64(time.Hour), CommitLatency: int64(time.Hour)} // disables the checks of delays
+	h.Rho = 0.01
 	var mu sync.Mutex
 	env := newTestEnv(seed)
 	env.Dial = startMember(t)

@@ -180,7 +180,7 @@ func TestSweepSavesFailedRuns(t *testing.T) {
 	assert.Equal(t, 10, code)
 	log := filepath.Join(sw.FailureDir, "0x3.log")
 	assert.Contains(t, out.String(), "seed=0x3 verdict=safety fired=order\n  checker order:\n    lost\n"+
-		"  holdfast-sim run --seed 0x3 --nodes 3 --duration 1m0s --faults kill,pause --module m.wasm\n"+
+		"  holdfast-sim run --seed 0x3 --duration 1m0s --faults kill,pause --module m.wasm\n"+
 		"  holdfast-sim replay --module m.wasm "+log+"\n")
 	for name, want := range map[string]string{log: "a log\n", filepath.Join(sw.FailureDir, "0x3.out"): "last words\n"} {
 		text, err := os.ReadFile(name)
