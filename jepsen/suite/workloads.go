@@ -56,6 +56,9 @@ func ReadBack(ctx context.Context, names []string, env jepsen.Env) error {
 	defer reader.Close()
 	for _, endpoint := range env.Endpoints {
 		responded := reader.ReadMember(endpoint)
+		if err := env.Recorder.Err(); err != nil {
+			return err
+		}
 		if responded && slices.ContainsFunc(names, IsV3) {
 			v3 := v3Env(reader.Session, nil)
 			v3.Endpoints = []string{endpoint}
