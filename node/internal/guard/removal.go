@@ -3,6 +3,7 @@ package guard
 import (
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,7 @@ type RemovalDetector struct {
 	roster    *members.Roster
 	addresses *members.AddressBook
 	confirmed atomic.Bool // set once a peer has reported the removal
+	queries   sync.WaitGroup
 }
 
 // NewRemovalDetector returns a detector for the member that cfg describes.
@@ -63,17 +65,20 @@ func (d *RemovalDetector) Check(ctx context.Context, leaderless int, startedEmpt
 	return d.confirmed.Load()
 }
 
+// Wait waits for the queries that Check has left running. Cancel their context first.
+func (d *RemovalDetector) Wait() { d.queries.Wait() }
+
 // query sets d.confirmed if a member at one of the addresses reports that the removal of this member is complete. It
 // returns after at most wait, but keeps accepting responses in the background. A removed member may exchange no Raft
 // messages, so its election timeout does not adapt to a slow network.
 func (d *RemovalDetector) query(ctx context.Context, addrs []string, wait time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, max(wait, d.cfg.RequestTimeout))
-	go func() {
+	d.queries.Go(func() {
 		defer cancel()
 		if d.anyConfirmsRemoval(ctx, addrs) {
 			d.confirmed.Store(true)
 		}
-	}()
+	})
 	select {
 	case <-ctx.Done():
 	case <-time.After(wait):

@@ -378,6 +378,7 @@ func (r *Replica) Close() error {
 			r.warnf("stop peer transport: %v", err)
 		}
 		r.wg.Wait()
+		r.removal.Wait()
 		r.raftTasks.Wait()
 		if err := r.stores.log.Close(); err != nil {
 			r.warnf("close log: %v", err)
