@@ -160,5 +160,5 @@ func TestOperationsAreExtractedFromViolationMessage(t *testing.T) {
 	}}
 	f := &jepsen.Finding{Detail: r.Describe(&r.History[2]) + " shows something else than " + r.Describe(&r.History[0])}
 	assert.Equal(t, []int{2, 0}, r.Mentioned(f))
-	assert.Empty(t, r.Mentioned(&jepsen.Finding{Detail: "nobody"}))
+	assert.Empty(t, r.Mentioned(&jepsen.Finding{Detail: "no client"}))
 }

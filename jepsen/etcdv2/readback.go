@@ -96,6 +96,7 @@ func (s *Session) readBack(reads []jepsen.Operation) bool {
 		}
 		if o.ErrorCode == jepsen.CodeUnauthorized { // a late restore removed the users
 			s.prepare()
+			s.client.User = jepsen.Root // the quota may leave no space for other users
 			s.client.Endpoint = o.Member
 		}
 		if o.Op == jepsen.Watch { // a client agent on a slow network needs two round trips to its member
