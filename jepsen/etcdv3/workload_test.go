@@ -133,5 +133,11 @@ func runWorkloads(t *testing.T, seed uint64, steps int) History {
 }
 
 func TestWorkloadsPassOnRealMember(t *testing.T) {
-	assert.Empty(t, allFindings(runWorkloads(t, 1, 30)))
+	checked := map[string]int{}
+	for _, result := range Check(runWorkloads(t, 1, 30)) {
+		assert.Empty(t, result.Findings, result.Checker)
+		checked[result.Checker] = result.Checked
+	}
+	assert.Positive(t, checked[TxnChecker])
+	assert.Positive(t, checked[watchChecker])
 }

@@ -72,14 +72,14 @@ type trial struct {
 	undecided int           // runs that neither passed nor caught the mutant
 	cpu       time.Duration // charged to the budget
 	catch     *runResult    // nil if the mutant survived
-	// failedClean holds the runs with the mutant's focus that did not pass without the mutant either.
-	failedClean []runResult
+	// cleanRuns holds the runs with the mutant's focus that were repeated without the mutant.
+	cleanRuns []runResult
 }
 
 // Mutants builds the mutants, and searches for a seed that fails with each one but passes without it.
 //
 // Every seed first runs without a mutant. A mutant that this clean run does not reach would produce the same run, so it
-// skips the seed but is charged for its CPU time.
+// skips the seed but is charged for its CPU time. A mutant with a focus runs first, and only its failures are repeated.
 func Mutants(ctx context.Context, o MutantOptions, stdout, stderr io.Writer) (Score, error) {
 	if o.Dir != "" {
 		if err := os.MkdirAll(o.Dir, 0o755); err != nil {
@@ -198,9 +198,10 @@ func (c *campaign) tryFocused(ctx context.Context, t *trial, seed uint64) {
 	}
 	s.Mutant = ""
 	s.Module = c.Scenario.Module
-	if clean := c.play(ctx, s); clean.verdict() != sim.VerdictOK {
+	clean := c.play(ctx, s)
+	t.cleanRuns = append(t.cleanRuns, clean)
+	if clean.verdict() != sim.VerdictOK {
 		t.catch = nil
-		t.failedClean = append(t.failedClean, clean)
 	}
 }
 
@@ -259,12 +260,12 @@ func (c *campaign) keepLog(t trial) error {
 
 // conclude prints the survivors and the clean runs that did not pass.
 func (c *campaign) conclude(trials []trial) Score {
-	score := Score{CleanSeeds: len(c.clean)}
+	var score Score
 	slices.SortFunc(trials, func(a, b trial) int { return strings.Compare(a.Fault, b.Fault) })
 	fmt.Fprintln(c.stdout)
 	var clean []runResult
 	for _, t := range trials {
-		clean = append(clean, t.failedClean...)
+		clean = append(clean, t.cleanRuns...)
 		if t.catch != nil {
 			score.Caught++
 			continue
@@ -275,6 +276,7 @@ func (c *campaign) conclude(trials []trial) Score {
 	for _, seed := range slices.Sorted(maps.Keys(c.clean)) {
 		clean = append(clean, c.clean[seed]())
 	}
+	score.CleanSeeds = len(clean)
 	for _, r := range clean {
 		switch {
 		case r.verdict() == sim.VerdictOK:

@@ -87,3 +87,15 @@ func TestStandaloneMutantRunsEverySeed(t *testing.T) {
 	f.run(t, mutant.Mutant{ID: "C", Standalone: true})
 	assert.Equal(t, []string{"/1", "-C.wasm/1", "/2", "-C.wasm/2"}, f.runs)
 }
+
+func TestFocusedMutantRepeatsOnlyFailuresWithoutMutant(t *testing.T) {
+	f := fakeCampaign{verdicts: map[string]sim.Verdict{
+		"A/2": sim.VerdictSafety,
+		"/2":  sim.VerdictSafety,
+		"A/3": sim.VerdictSafety,
+	}}
+	score := f.run(t, mutant.Mutant{ID: "A", Focus: mutant.Focus{Faults: []string{"kill"}}})
+	assert.Equal(t, Score{Caught: 1, CleanSeeds: 2, CleanFailed: 1}, score)
+	assert.Equal(t, []string{"A/1", "A/2", "/2", "A/3", "/3"}, f.runs)
+	assert.Contains(t, f.output.String(), "--nodes 3 --faults kill")
+}
