@@ -71,7 +71,10 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	}
 	isNewConn := rc.lastRequest == 0
 	if isNewConn {
-		begin = time.Now() // exclude the dial time
+		// On a slow network, the dial uses up most of the timeout. If the request then failed, the next one would have to
+		// dial again, and no response would ever show that the timeout must grow.
+		begin = time.Now()
+		deadline = deadline.Add(rc.dialTook)
 	}
 
 	rc.peer = req.target
@@ -212,6 +215,7 @@ func (it *instanceTransport) dial(
 	rc.class = class
 	rc.addr = addr
 	rc.peer = peer
+	rc.dialTook = time.Since(now)
 	return rc, nil
 }
 

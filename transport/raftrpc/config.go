@@ -89,7 +89,7 @@ type Config struct {
 
 	// The next three timeouts are minimums, which grow with Latency.
 
-	// HeartbeatTimeout bounds a heartbeat, including dialing. Default: [DefaultHeartbeatTimeout].
+	// HeartbeatTimeout bounds a heartbeat, and its wait for a connection. Default: [DefaultHeartbeatTimeout].
 	HeartbeatTimeout time.Duration
 	// VoteTimeout bounds TimeoutNow requests, and the delivery of vote and pre-vote requests. Their responses can take
 	// another AppendTimeout. Default: [DefaultVoteTimeout].

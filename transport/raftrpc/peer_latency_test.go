@@ -1,6 +1,7 @@
 package raftrpc
 
 import (
+	"context"
 	"errors"
 	"net"
 	"testing"
@@ -75,4 +76,27 @@ func TestRejectedRPCsUpdateLatencyEstimate(t *testing.T) {
 		}
 		assert.Equal(t, roundTrip, p.caller.SlowestLatency())
 	})
+}
+
+// A leader that adds a distant member has held no election that could have measured the network.
+func TestHeartbeatsAloneMeasureSlowNetwork(t *testing.T) {
+	for _, roundTrip := range []time.Duration{450 * time.Millisecond, 700 * time.Millisecond, 1200 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPair(t, func(c *Config) {
+				dial := c.Dial
+				c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+					time.Sleep(2 * roundTrip)
+					return dial(ctx, addr)
+				}
+				c.Admit = func(net.Conn, Class, raft.RPCHeader) error {
+					time.Sleep(roundTrip)
+					return nil
+				}
+			}, agree)
+			for range 10 {
+				_, _ = p.realHeartbeat(1) // some time out, because this transport's timeouts are fixed
+			}
+			assert.Equal(t, roundTrip, p.caller.SlowestLatency())
+		})
+	}
 }

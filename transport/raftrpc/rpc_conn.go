@@ -24,6 +24,7 @@ type rpcConn struct {
 	class       Class
 	addr        raft.ServerAddress
 	peer        raft.ServerID // the target of the last request
+	dialTook    time.Duration // including the handshake
 	lastRequest uint32        // number of the last request
 	idleSince   time.Time     // when the connection became idle
 	sentAt      time.Time     // when the last request was sent; guarded by the transport's mu
