@@ -51,8 +51,7 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 		}
 	}
 	rep.CheckTimeouts = len(late)
-	keys, _, v3 := history.Split()
-	stuck := w.progress(keys, v3, finished)
+	stuck := w.progress(run, finished)
 	switch {
 	case len(w.violations) > 0:
 		rep.Verdict = VerdictSafety
@@ -241,7 +240,7 @@ func checked(list []jepsen.Result) string {
 
 // progress describes a liveness failure after the last fault, or returns "" if there is none. A write must be
 // acknowledged in time, if any was sent, and the final read-back must succeed on every surviving member.
-func (w *world) progress(history, v3 jepsen.History, finished bool) string {
+func (w *world) progress(run *jepsen.Run, finished bool) string {
 	if !finished && len(w.crashes) == 0 {
 		return fmt.Sprintf("clients did not finish within %v after the end of the run", time.Duration(finishNanos(&w.plan)))
 	}
@@ -249,11 +248,11 @@ func (w *world) progress(history, v3 jepsen.History, finished bool) string {
 		return ""
 	}
 	if w.plan.EndNanos > w.plan.QuietAtNanos && w.formation == nil { // procedures can extend into the quiet period
-		if lack := w.missingWrites(slices.Concat(history, v3)); lack != "" {
+		if lack := w.missingWrites(slices.Concat(run.History, run.V3)); lack != "" {
 			return lack
 		}
 	}
-	return w.missingReads(history)
+	return w.missingReads(run)
 }
 
 // missingWrites returns an error message if no write was acknowledged in time after the last fault, or "" otherwise.
@@ -282,7 +281,7 @@ func (w *world) missingWrites(history jepsen.History) string {
 // missingReads returns an error message if the final read-back failed, or "" otherwise. One client reads every key from
 // each member in turn, retrying until well after the last fault, so a single read that never succeeds is a failure.
 // That client's preceding write must also be acknowledged.
-func (w *world) missingReads(history jepsen.History) string {
+func (w *world) missingReads(run *jepsen.Run) string {
 	type read struct {
 		op          jepsen.Kind
 		key, member string
@@ -295,8 +294,8 @@ func (w *world) missingReads(history jepsen.History) string {
 	for _, work := range w.plan.Workloads {
 		requested = append(requested, read{op: jepsen.List, key: "/" + work.Name, member: ""})
 	}
-	for i := range history {
-		o := &history[i]
+	for i := range run.History {
+		o := &run.History[i]
 		if o.Process != reader {
 			continue
 		}
@@ -312,7 +311,7 @@ func (w *world) missingReads(history jepsen.History) string {
 		if o.Op == jepsen.Watch { // a watch counts once its response header has arrived
 			ok = o.EtcdIndex != 0
 		}
-		if ok || etcdv2.LimitReachedByOthers(history, o) {
+		if ok || etcdv2.LimitReachedByOthers(run, o) {
 			confirmed[read{op: o.Op, key: o.Key, member: o.Member}] = true
 		}
 	}

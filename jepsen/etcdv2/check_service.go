@@ -90,7 +90,7 @@ func (s *serviceCheck) findResponses() {
 // rejectedAsBusy reports whether a request was rejected because the member was busy serving other clients. This is
 // expected, because runs use short queues and synchronized clients.
 func (s *serviceCheck) rejectedAsBusy(o *jepsen.Operation) bool {
-	if LimitReachedByOthers(s.run.History, o) {
+	if LimitReachedByOthers(s.run, o) {
 		return true
 	}
 	if !strings.Contains(o.Error, overloaded) {
@@ -120,7 +120,7 @@ func (s *serviceCheck) respondedBy(member string, o *jepsen.Operation, after tim
 
 // LimitReachedByOthers reports whether a watch or snapshot download was rejected because other clients had exhausted the
 // member's limit. Clients may watch indefinitely, and a client that never reads keeps its connection open.
-func LimitReachedByOthers(h jepsen.History, o *jepsen.Operation) bool {
+func LimitReachedByOthers(r *jepsen.Run, o *jepsen.Operation) bool {
 	same := jepsen.Kind.Watches
 	switch {
 	case strings.Contains(o.Error, tooManySaves):
@@ -128,9 +128,13 @@ func LimitReachedByOthers(h jepsen.History, o *jepsen.Operation) bool {
 	case !strings.Contains(o.Error, tooManyWatchers):
 		return false
 	}
-	return slices.ContainsFunc(h, func(other jepsen.Operation) bool {
-		return same(other.Op) && other.Member == o.Member && other.Call <= o.Return &&
-			(other.Behavior == jepsen.NeverReads || (other.Outcome == jepsen.OK || other.GaveUp) && other.Return >= o.Call)
+	return slices.ContainsFunc(r.History, func(other jepsen.Operation) bool {
+		if !same(other.Op) || other.Call > o.Return {
+			return false
+		}
+		accepted := other.Outcome == jepsen.OK || other.GaveUp
+		stillOpen := other.Behavior == jepsen.NeverReads || accepted && other.Return >= o.Call
+		return stillOpen && (other.Member == o.Member || r.Proxied(o) || r.Proxied(&other))
 	})
 }
 
