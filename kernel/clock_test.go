@@ -19,7 +19,9 @@ func TestClusterTimeAdvancesOnlyWithCurrentLeaderClock(t *testing.T) {
 		_, err := s.Apply(index, entry)
 		require.NoError(t, err)
 	}
-	tick := func(session ClockSession, elapsed clustertime.Time) { apply(AppendBatch(nil, session, elapsed, nil)) }
+	tick := func(session ClockSession, elapsed clustertime.Time) {
+		apply(AppendBatch(nil, session, elapsed, 0, nil))
+	}
 	first := ClockSession{Term: 2}
 	second := ClockSession{Term: 5}
 	third := ClockSession{Term: 5, ArchiveRestores: 1}
@@ -75,9 +77,9 @@ func TestClusterTimeCannotOverflow(t *testing.T) {
 	snapshot := snapshotBytes(t, l.s)
 	assert.Equal(t, snapshot, snapshotBytes(t, restored(t, snapshot)))
 
-	_, err := New().Apply(1, AppendBatch(nil, ClockSession{Term: 1}, clustertime.Max+1, nil))
+	_, err := New().Apply(1, AppendBatch(nil, ClockSession{Term: 1}, clustertime.Max+1, 0, nil))
 	assert.ErrorIs(t, err, ErrMalformed)
-	_, err = New().Apply(1, AppendBatch(nil, ClockSession{Term: 1}, math.MaxInt64, nil))
+	_, err = New().Apply(1, AppendBatch(nil, ClockSession{Term: 1}, math.MaxInt64, 0, nil))
 	assert.ErrorIs(t, err, ErrMalformed)
 }
 

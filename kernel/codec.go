@@ -81,6 +81,15 @@ func (c *codec) text(name string, v *string, limit int) {
 	c.limit(name, len(*v), limit)
 }
 
+// sharedText is like text, but a decoded string points into the entry.
+func (c *codec) sharedText(name string, v *string, limit int) {
+	if c.decoding {
+		*v = c.SharedString(limit)
+	} else {
+		c.text(name, v, limit)
+	}
+}
+
 // list encodes or decodes a slice of at most limit items: its length, and then each item by a call to codeItem. An empty
 // list is decoded as nil.
 func list[T any](c *codec, items *[]T, limit int, codeItem func(*T)) {

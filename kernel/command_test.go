@@ -196,15 +196,15 @@ func TestOversizedEntriesAreRejected(t *testing.T) {
 		}
 		return list
 	}
-	b := AppendBatch(nil, session, clustertime.Max, many(MaxCommandsPerEntry))
+	b := AppendBatch(nil, session, clustertime.Max, 0, many(MaxCommandsPerEntry))
 	assert.LessOrEqual(t, len(b), EntryOverheadBytes+MaxCommandsPerEntry*(len(tiny)+CommandOverheadBytes))
 	_, err = New().Apply(1, b)
 	assert.NoError(t, err)
-	_, err = New().Apply(1, AppendBatch(nil, session, 0, many(MaxCommandsPerEntry+1)))
+	_, err = New().Apply(1, AppendBatch(nil, session, 0, 0, many(MaxCommandsPerEntry+1)))
 	assert.ErrorIs(t, err, ErrMalformed)
 	_, err = New().Apply(1, make([]byte, MaxBatchEntryBytes+1))
 	assert.ErrorIs(t, err, ErrLimit)
-	_, err = New().Apply(1, AppendBatch(nil, session, 0, [][]byte{make([]byte, MaxCommandBytes+2)}))
+	_, err = New().Apply(1, AppendBatch(nil, session, 0, 0, [][]byte{make([]byte, MaxCommandBytes+2)}))
 	assert.ErrorIs(t, err, ErrMalformed)
 }
 
@@ -212,25 +212,25 @@ func TestOversizedEntriesAreRejected(t *testing.T) {
 // canonical encoding gives ErrMalformed.
 func TestInvalidCommandEncodingsAreRejected(t *testing.T) {
 	entry := func(b ...byte) []byte { return b }
-	command := func(b ...byte) []byte { return AppendBatch(nil, ClockSession{Term: 1}, 0, [][]byte{b}) }
+	command := func(b ...byte) []byte { return AppendBatch(nil, ClockSession{Term: 1}, 0, 0, [][]byte{b}) }
 	for _, test := range []struct {
 		name  string
 		entry []byte
 		want  error
 	}{
 		{"empty", nil, ErrMalformed},
-		{"version alone", entry(2), ErrMalformed},
+		{"version alone", entry(3), ErrMalformed},
 		{"version 0", entry(0, 0, 1, 0, 0, 0), ErrMalformed},
 		{"older version", entry(1, 0, 1, 0, 0, 0), ErrMalformed},
-		{"newer version", entry(3, 0), ErrNewerVersion},
-		{"newer kind", entry(2, 2), ErrNewerVersion},
-		{"no session", entry(2, 0), ErrMalformed},
-		{"opening of term 0", entry(2, 1, 0, 0, 0), ErrMalformed},
-		{"opening with bytes left over", entry(2, 1, 1, 0, 0, 0), ErrMalformed},
-		{"a number too long", entry(2, 0, 0x81, 0x00, 0, 0, 0), ErrMalformed},
-		{"a number over 64 bits", entry(2, 0, 255, 255, 255, 255, 255, 255, 255, 255, 255, 2, 0, 0, 0), ErrMalformed},
-		{"more commands than bytes", entry(2, 0, 1, 0, 0, 200, 1), ErrMalformed},
-		{"command longer than the entry", entry(2, 0, 1, 0, 0, 1, 1, 9, 8), ErrMalformed},
+		{"newer version", entry(4, 0), ErrNewerVersion},
+		{"newer kind", entry(3, 2), ErrNewerVersion},
+		{"no session", entry(3, 0), ErrMalformed},
+		{"opening of term 0", entry(3, 1, 0, 0, 0), ErrMalformed},
+		{"opening with bytes left over", entry(3, 1, 1, 0, 0, 0), ErrMalformed},
+		{"a number too long", entry(3, 0, 0x81, 0x00, 0, 0, 0, 0), ErrMalformed},
+		{"a number over 64 bits", entry(3, 0, 255, 255, 255, 255, 255, 255, 255, 255, 255, 2, 0, 0, 0), ErrMalformed},
+		{"more commands than bytes", entry(3, 0, 1, 0, 0, 0, 200, 1), ErrMalformed},
+		{"command longer than the entry", entry(3, 0, 1, 0, 0, 0, 1, 1, 9, 8), ErrMalformed},
 		{"empty payload", command(1), ErrMalformed},
 		{"operation alone", command(1, 1), ErrMalformed},
 		{"family 0", command(0, 1), ErrMalformed},
@@ -267,7 +267,7 @@ func TestApplyRejectsOldLogIndex(t *testing.T) {
 	l.must(set("/a", ""))
 	before := snapshotBytes(t, l.s)
 	for _, index := range []LogIndex{0, 1, 2} {
-		_, err := l.s.Apply(index, AppendBatch(nil, l.session, 0, nil))
+		_, err := l.s.Apply(index, AppendBatch(nil, l.session, 0, 0, nil))
 		assert.ErrorIs(t, err, ErrMalformed)
 	}
 	assert.Equal(t, before, snapshotBytes(t, l.s))

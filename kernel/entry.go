@@ -11,8 +11,8 @@ import (
 // An entry is the unit that Raft replicates. It contains a batch of commands, or opens a clock session. docs/formats.md
 // describes the format.
 
-// entryVersion 1 was used by development builds only.
-const entryVersion = 2
+// Lower values of entryVersion were used by development builds only.
+const entryVersion = 3
 
 const (
 	kindBatch   = 0
@@ -21,18 +21,19 @@ const (
 
 const (
 	// EntryOverheadBytes is the maximum size of an entry without its commands.
-	EntryOverheadBytes = 2 + 4*binary.MaxVarintLen64
+	EntryOverheadBytes = 2 + 5*binary.MaxVarintLen64
 	// CommandOverheadBytes is the maximum per-command overhead in an encoded entry.
 	CommandOverheadBytes = 4
 )
 
 // AppendBatch appends the encoding of an entry with a batch of commands, each encoded by
-// AppendCommand. elapsed is the leader's monotonic time since it opened the session.
-// The caller must read the clock after the last command has joined the batch.
-func AppendBatch(dst []byte, session ClockSession, elapsed clustertime.Time, commands [][]byte) []byte {
+// AppendCommand. elapsed is the leader's monotonic time since it opened the session, and unixMilli is its wall
+// clock. The caller must read the clock after the last command has joined the batch.
+func AppendBatch(dst []byte, session ClockSession, elapsed clustertime.Time, unixMilli int64, commands [][]byte) []byte {
 	dst = append(dst, entryVersion, kindBatch)
 	dst = appendSession(dst, session)
 	dst = binary.AppendUvarint(dst, uint64(max(elapsed, 0)))
+	dst = binary.AppendVarint(dst, unixMilli)
 	dst = binary.AppendUvarint(dst, uint64(len(commands)))
 	for _, c := range commands {
 		family, payload := c[0], c[1:]
@@ -52,11 +53,12 @@ func AppendOpening(dst []byte, session ClockSession, wallUnixNano int64) []byte 
 
 // entry is a decoded entry. Its commands point into the encoded bytes.
 type entry struct {
-	kind     byte
-	session  ClockSession
-	elapsed  clustertime.Time
-	wall     int64
-	commands []decodedCommand
+	kind      byte
+	session   ClockSession
+	elapsed   clustertime.Time
+	wall      int64 // of kindSession
+	unixMilli int64 // of kindBatch
+	commands  []decodedCommand
 }
 
 // EntryCommands decodes the commands of a log entry, for diagnostics. Their strings may point into b.
@@ -97,6 +99,7 @@ func decodeEntry(b []byte, buffer []decodedCommand) (entry, error) {
 		}
 	} else {
 		decoded.elapsed = r.Time(clustertime.Max)
+		decoded.unixMilli = r.Varint()
 		decoded.commands = readCommands(&r, buffer)
 	}
 	if err := r.End(); err != nil {

@@ -27,7 +27,7 @@ func Example() {
 		}
 		commands = append(commands, b)
 	}
-	entry := kernel.AppendBatch(nil, session, 2*clustertime.Second, commands)
+	entry := kernel.AppendBatch(nil, session, 2*clustertime.Second, 0, commands)
 
 	state := kernel.New()
 	for i, e := range [][]byte{opening, entry} {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"holdfast/kernel/access"
+	"holdfast/kernel/author"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
 )
@@ -37,7 +38,9 @@ func (s *State) expireNode(path string) {
 
 // expireLeasesAndLogins runs after all commands of an entry, so that renewals delayed by a stall take effect first.
 func (s *State) expireLeasesAndLogins() {
-	s.v3.Leases.Deadlines().Expire(s.clock.now, MaxExpirePerCommand, func(id int64) { s.revokeLease(id) })
+	s.v3.Leases.Deadlines().Expire(s.clock.now, MaxExpirePerCommand, func(id int64) {
+		s.revokeLease(id, author.Author{Kind: author.LeaseExpiry})
+	})
 	s.logins.Deadlines().Expire(s.clock.now, access.MaxLogins, s.logins.Remove)
 }
 

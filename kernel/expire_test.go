@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"holdfast/kernel/access"
+	"holdfast/kernel/author"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
@@ -145,7 +146,8 @@ func TestExpiredLeaseDeletesItsKeys(t *testing.T) {
 	for _, e := range l.batch(&Expire{}).Changes {
 		deleted = append(deleted, *e.KV)
 	}
-	assert.Equal(t, []mvcc.KeyValue{{Key: "a", Mod: 6}, {Key: "b", Mod: 6}}, deleted)
+	expiry := author.Stamp{Author: &author.Author{Kind: author.LeaseExpiry}}
+	assert.Equal(t, []mvcc.KeyValue{{Key: "a", Mod: 6, Stamp: expiry}, {Key: "b", Mod: 6, Stamp: expiry}}, deleted)
 	assert.Equal(t, mvcc.ErrLeaseNotFound, l.do(put("a", "", 1)).V3.Err)
 	assert.Equal(t, mvcc.ErrLeaseNotFound, l.do(&RevokeLease{ID: 1}).V3.Err)
 }

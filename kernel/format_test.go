@@ -74,11 +74,12 @@ func formatCommand(t *testing.T) string {
 func formatBatch(t *testing.T) string {
 	b := batch(t, exampleSession, 1500, &KeyCommand{Op: OpSet, Path: "/a", Value: "x"}, &Expire{})
 	return example(t, b, []field{
-		{name: "version 2", bytes: "\x02"},
+		{name: "version 3", bytes: "\x03"},
 		{name: "kind 0, batch", bytes: "\x00"},
 		{name: "session: term 3", bytes: "\x03"},
 		{name: "session: restore count 0", bytes: "\x00"},
 		{name: "1,500 ns since its opening", bytes: "\xdc\x0b"},
+		{name: "wall clock 1,000 ms after 1970 began", bytes: "\xd0\x0f"},
 		{name: "2 commands", bytes: "\x02"},
 		{name: "family 1, payload of 11 bytes", bytes: "\x01\x0b"},
 		{name: "set, access revision 0, no flags, path /a, value x", bytes: "\x01\x00\x00\x02/a\x01x"},
@@ -89,7 +90,7 @@ func formatBatch(t *testing.T) string {
 
 func formatOpening(t *testing.T) string {
 	return example(t, AppendOpening(nil, exampleSession, 1000), []field{
-		{name: "version 2", bytes: "\x02"},
+		{name: "version 3", bytes: "\x03"},
 		{name: "kind 1, opening", bytes: "\x01"},
 		{name: "session: term 3", bytes: "\x03"},
 		{name: "session: restore count 0", bytes: "\x00"},
@@ -200,7 +201,7 @@ func formatSnapshot(t *testing.T) string {
 	sum := crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli))
 	return example(t, snapshotBytes(t, l.s), append([]field{
 		{name: "magic", bytes: "HOLDFAST"},
-		{name: "version 3", bytes: "\x03"},
+		{name: "version 4", bytes: "\x04"},
 		{name: fmt.Sprintf("block of %d bytes", len(body)), bytes: string(binary.BigEndian.AppendUint32(nil, uint32(len(body))))},
 		{name: "CRC-32C of them", bytes: string(binary.BigEndian.AppendUint32(nil, sum))},
 	}, records...))

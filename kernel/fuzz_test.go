@@ -21,7 +21,7 @@ func isDecodeError(err error) bool {
 func FuzzApply(f *testing.F) {
 	session := ClockSession{Term: 4, ArchiveRestores: 2}
 	f.Add(AppendOpening(nil, ClockSession{Term: 5}, -1))
-	f.Add(AppendBatch(nil, session, 1<<62, nil))
+	f.Add(AppendBatch(nil, session, 1<<62, 0, nil))
 	all := batch(f, session, 5*clustertime.Second, someCommands()...)
 	f.Add(all)
 	f.Add(all[:len(all)-1])

@@ -88,7 +88,7 @@ func batch(t require.TestingT, session ClockSession, elapsed clustertime.Time, l
 		encoded[i], err = AppendCommand(nil, list[i])
 		require.NoError(t, err)
 	}
-	return AppendBatch(nil, session, elapsed, encoded)
+	return AppendBatch(nil, session, elapsed, 0, encoded)
 }
 
 func snapshotBytes(t require.TestingT, s *State) []byte {

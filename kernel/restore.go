@@ -22,7 +22,7 @@ import (
 // ChunkBytes is the target size of a chunk. MaxChunkBytes is the limit, which leaves room for the largest v3 key and
 // value.
 const (
-	MaxChunkBytes = mvcc.MaxRequestBytes + 64
+	MaxChunkBytes = mvcc.MaxRequestBytes + 1024
 	ChunkBytes    = 1 << 20
 )
 
@@ -323,6 +323,7 @@ func (st *staging) replaceStore(s *State, swap *Swap) Result {
 	s.v3 = st.v3
 	minRevision := int64(min(swap.MinRevision, maxRevision))
 	s.v3.Keys.ResetHistory(max(revision, minRevision))
+	s.v3.ResetUnixMilli = s.unixMilli
 
 	s.tree = st.nodes.Tree
 	s.secrets = st.secrets
@@ -360,7 +361,7 @@ func NewStager(id string, propose func(Command) error) *Stager {
 
 // Revision stages the v3 revision of the source. It must precede all leases and v3 keys.
 func (s *Stager) Revision(revision int64) error {
-	return s.add(appendNumbers([]byte{recordV3, v3Revisions}, revision, revision))
+	return s.add(appendNumbers([]byte{recordV3, v3Revisions}, revision, revision, 0))
 }
 
 // Item stages an item of a table. Items must be staged in the order of [TableItem.Compare], including the parent

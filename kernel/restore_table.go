@@ -3,6 +3,7 @@ package kernel
 import (
 	"slices"
 
+	"holdfast/kernel/author"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
@@ -108,7 +109,8 @@ func (st *staging) replaceKeys(s *State, table string, newLeaseIDs map[int64]int
 			ops = append(ops, &mvcc.Put{Key: saved.Key, Value: saved.Value, Lease: leaseID})
 		}
 	}
-	s.changes = append(s.changes, s.v3.Keys.Write(ops, int64(s.clock.now))...)
+	env := s.envOf(author.Author{Kind: author.TableRestore})
+	s.changes = append(s.changes, s.v3.Keys.Write(ops, env)...)
 }
 
 // replaceNodes replaces the v2 nodes of a table with the staged ones, and emits the event of the restore.

@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"holdfast/kernel/access"
+	"holdfast/kernel/author"
 	"holdfast/kernel/internal/wire"
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/tree"
@@ -20,12 +21,12 @@ import (
 // docs/formats.md describes the format.
 const (
 	snapshotMagic      = "HOLDFAST"
-	snapshotVersion    = 3 // 1 and 2 were used by development builds only
+	snapshotVersion    = 4 // lower versions were used by development builds only
 	snapshotBlockBytes = 64 << 10
 	// firstBlockBytes is the initial capacity of the block buffer, which is enough for a small store.
 	firstBlockBytes = 4 << 10
-	// maxRecordBytes is the longest record: a v3 key with its value.
-	maxRecordBytes = mvcc.MaxRequestBytes + 512
+	// maxRecordBytes is the longest record: a v3 key with its value and two stamps.
+	maxRecordBytes = mvcc.MaxRequestBytes + 2048
 	maxBlockBytes  = maxRecordBytes + binary.MaxVarintLen32
 )
 
@@ -111,13 +112,14 @@ func (s *State) Snapshot() *Snapshot {
 // EstimateSnapshotSize returns roughly how many bytes a snapshot would have, in O(1).
 func (s *State) EstimateSnapshotSize() int64 {
 	// The sizes that the state tracks include a fixed memory overhead per item. In a snapshot, an item takes only about
-	// recordBytes in addition to its key and value.
+	// recordBytes in addition to its key and value, and a v3 version also has a stamp.
 	const recordBytes = 16
+	const v3RecordBytes = recordBytes + 24
 
 	history := s.v3.Keys.History()
 	v3Versions := int64(s.v3.Keys.Len()) + history.Revision - history.Compacted
-	v3Bytes := s.v3.size() + history.Size() - v3Versions*(mvcc.OverheadBytes-recordBytes)
-	v3Bytes = max(v3Bytes, v3Versions*recordBytes)
+	v3Bytes := s.v3.size() + history.Size() - v3Versions*(mvcc.OverheadBytes-v3RecordBytes)
+	v3Bytes = max(v3Bytes, v3Versions*v3RecordBytes)
 	v2Bytes := s.tree.Size() - int64(s.tree.Len())*(tree.ItemOverheadBytes-recordBytes)
 
 	size := v3Bytes + v2Bytes + s.history.Size() + s.otherSize
@@ -381,8 +383,8 @@ func appendEnd(b []byte, end endRecord) []byte {
 }
 
 // StateHash returns a hexadecimal SHA-256 of the data that clients can see: the nodes, the event history capacity, the
-// v3 keys and leases, the secrets, and the users and roles. It excludes the log, the events, the v3 revision and the
-// members, so a cluster that was restored from another one has the same hash.
+// v3 keys and leases, the secrets, and the users and roles. It excludes the log, the events, the v3 revision, the
+// stamps and the members, so a cluster that was restored from another one has the same hash.
 func (sn *Snapshot) StateHash() string {
 	hash := sha256.New()
 	buf := binary.AppendUvarint(nil, uint64(sn.settings.HistoryEvents))
@@ -393,14 +395,16 @@ func (sn *Snapshot) StateHash() string {
 		return true
 	})
 
-	// The v3 records are the revisions, the leases, the keys and then the history. Only leases and keys are hashed.
-	for record := range sn.v3.records(recordV3) {
-		if isV3Change(record) {
-			break
-		}
-		if v3Kind := record[1]; v3Kind != v3Revisions {
-			hash.Write(record)
-		}
+	for l := range sn.v3.Leases.All() {
+		l.Granted = author.Stamp{}
+		buf = appendLease(append(buf[:0], recordV3, v3Lease), l)
+		hash.Write(buf)
+	}
+	for kv := range sn.v3.Keys.All() {
+		unstamped := *kv
+		unstamped.Stamp = author.Stamp{}
+		buf = appendKey(append(buf[:0], recordV3, v3Key), &unstamped)
+		hash.Write(buf)
 	}
 
 	for i := range sn.secrets {

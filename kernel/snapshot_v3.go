@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 
+	"holdfast/kernel/author"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/internal/wire"
 	"holdfast/kernel/lease"
@@ -33,7 +34,7 @@ func (v V3) records(kind byte) iter.Seq[[]byte] {
 			return
 		}
 
-		record := appendNumbers([]byte{kind, v3Revisions}, history.Revision, history.Compacted)
+		record := appendNumbers([]byte{kind, v3Revisions}, history.Revision, history.Compacted, v.ResetUnixMilli)
 		if !yield(record) {
 			return
 		}
@@ -65,9 +66,11 @@ const (
 	replacedMetadata // the value is the same as in the new version, and is omitted
 )
 
-// appendChange appends a change of the v3 history: its key, revision and time, and then the version that it replaced.
+// appendChange appends a change of the v3 history: its key, revision and time, the stamp of a deletion, and then the
+// version that it replaced.
 func appendChange(b []byte, c mvcc.Change) []byte {
 	b = appendNumbers(wire.AppendString(b, c.Key), c.Revision, c.Time)
+	b = appendStamp(b, c.Deletion)
 	switch {
 	case c.Prev == nil:
 		return append(b, replacedNothing)
@@ -78,19 +81,20 @@ func appendChange(b []byte, c mvcc.Change) []byte {
 }
 
 // readChange decodes the output of appendChange. It reports errors through r.
-func readChange(r *wire.Reader) mvcc.Change {
+func readChange(r *wire.Reader, authors *author.Cache) mvcc.Change {
 	c := mvcc.Change{
 		Key:      r.String(mvcc.MaxRequestBytes),
 		Revision: r.Int64(),
 		Time:     int64(r.Time(clustertime.Max)),
+		Deletion: readStamp(r, authors),
 	}
 	switch r.Byte() {
 	case replacedNothing:
 		// The change created the key.
 	case replacedValue:
-		c.Prev = readVersion(r, c.Key)
+		c.Prev = readVersion(r, authors, c.Key)
 	case replacedMetadata:
-		c.Prev = readMetadata(r)
+		c.Prev = readMetadata(r, authors)
 		c.KeptValue = true
 	default:
 		r.Fail("unknown kind of change")
@@ -101,6 +105,7 @@ func readChange(r *wire.Reader) mvcc.Change {
 // appendLease appends the record of a lease, which ends with its owner only if it has one.
 func appendLease(b []byte, l lease.Lease) []byte {
 	b = appendNumbers(b, l.ID, l.TTL, l.Deadline)
+	b = appendStamp(b, l.Granted)
 	if l.Owner != "" {
 		b = wire.AppendString(b, l.Owner)
 	}
@@ -108,8 +113,8 @@ func appendLease(b []byte, l lease.Lease) []byte {
 }
 
 // readLease decodes the output of appendLease. It reports errors through r.
-func readLease(r *wire.Reader) lease.Lease {
-	l := lease.Lease{ID: r.Int64(), TTL: r.Int64(), Deadline: r.Int64()}
+func readLease(r *wire.Reader, authors *author.Cache) lease.Lease {
+	l := lease.Lease{ID: r.Int64(), TTL: r.Int64(), Deadline: r.Int64(), Granted: readStamp(r, authors)}
 	if len(r.Rest) == 0 {
 		return l
 	}
@@ -131,9 +136,9 @@ func appendKey(b []byte, kv *mvcc.KeyValue) []byte {
 	return appendVersion(wire.AppendString(b, kv.Key), kv)
 }
 
-func readKey(r *wire.Reader) *mvcc.KeyValue {
+func readKey(r *wire.Reader, authors *author.Cache) *mvcc.KeyValue {
 	key := r.String(mvcc.MaxRequestBytes)
-	return readVersion(r, key)
+	return readVersion(r, authors, key)
 }
 
 // appendVersion appends all fields of kv except its key.
@@ -141,9 +146,9 @@ func appendVersion(b []byte, kv *mvcc.KeyValue) []byte {
 	return appendMetadata(wire.AppendString(b, kv.Value), kv)
 }
 
-func readVersion(r *wire.Reader, key string) *mvcc.KeyValue {
+func readVersion(r *wire.Reader, authors *author.Cache, key string) *mvcc.KeyValue {
 	value := r.String(mvcc.MaxRequestBytes - len(key))
-	kv := readMetadata(r)
+	kv := readMetadata(r, authors)
 	kv.Key = key
 	kv.Value = value
 	return kv
@@ -151,11 +156,45 @@ func readVersion(r *wire.Reader, key string) *mvcc.KeyValue {
 
 // appendMetadata appends all fields of kv except its key and its value.
 func appendMetadata(b []byte, kv *mvcc.KeyValue) []byte {
-	return appendNumbers(b, kv.Create, kv.Mod, kv.Version, kv.Lease)
+	b = appendNumbers(b, kv.Create, kv.Mod, kv.Version, kv.Lease)
+	return appendStamp(b, kv.Stamp)
 }
 
-func readMetadata(r *wire.Reader) *mvcc.KeyValue {
-	return &mvcc.KeyValue{Create: r.Int64(), Mod: r.Int64(), Version: r.Int64(), Lease: r.Int64()}
+func readMetadata(r *wire.Reader, authors *author.Cache) *mvcc.KeyValue {
+	return &mvcc.KeyValue{
+		Create:  r.Int64(),
+		Mod:     r.Int64(),
+		Version: r.Int64(),
+		Lease:   r.Int64(),
+		Stamp:   readStamp(r, authors),
+	}
+}
+
+// noStamp replaces the kind of author in the encoding of a zero stamp, and nothing follows it.
+const noStamp = 0
+
+// appendStamp appends the kind of a stamp's author, its name and address, and the time.
+func appendStamp(b []byte, stamp author.Stamp) []byte {
+	if stamp.Author == nil {
+		return append(b, noStamp)
+	}
+	b = append(b, byte(stamp.Author.Kind))
+	b = wire.AppendString(b, stamp.Author.Name)
+	b = wire.AppendString(b, stamp.Author.Address)
+	return binary.AppendVarint(b, stamp.UnixMilli)
+}
+
+// readStamp decodes the output of appendStamp. It reports errors through r.
+func readStamp(r *wire.Reader, authors *author.Cache) author.Stamp {
+	kind := author.Kind(r.Byte())
+	if kind == noStamp {
+		return author.Stamp{}
+	}
+	if kind > author.TableRestore {
+		r.Fail("unknown kind of author")
+	}
+	saved := author.Author{Kind: kind, Name: r.SharedString(author.MaxBytes), Address: r.SharedString(author.MaxBytes)}
+	return author.Stamp{Author: authors.Intern(saved), UnixMilli: r.Varint()}
 }
 
 // v3Loader builds a key space from its records.
@@ -185,17 +224,17 @@ func (l *v3Loader) load(r *wire.Reader, keep bool) {
 	case v3Revisions:
 		l.loadRevisions(r)
 	case v3Lease:
-		saved := readLease(r)
+		saved := readLease(r, &l.authors)
 		if r.Err == nil && keep {
 			err = l.Leases.Load(saved)
 		}
 	case v3Key:
-		kv := readKey(r)
+		kv := readKey(r, &l.authors)
 		if r.Err == nil && keep {
 			err = l.addKey(kv)
 		}
 	case v3Change:
-		change := readChange(r)
+		change := readChange(r, &l.authors)
 		if r.Err == nil && keep {
 			err = l.addChange(change)
 		}
@@ -211,6 +250,7 @@ func (l *v3Loader) load(r *wire.Reader, keep bool) {
 func (l *v3Loader) loadRevisions(r *wire.Reader) {
 	revision := r.Int64()
 	compacted := r.Int64()
+	l.ResetUnixMilli = r.Int64()
 
 	// A store that was restored at maxRevision continues beyond it.
 	validRevision := revision >= 1 && revision <= 2*maxRevision

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"holdfast/kernel/access"
+	"holdfast/kernel/author"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/tree"
@@ -37,10 +38,12 @@ type State struct {
 	swapped swapped
 	job     *RestoreJob // replaced as a whole, because views share it
 
-	stats   Stats
-	events  []*tree.Event // events of the entry being applied
-	changes []mvcc.Event  // its v3 events
-	scanned int           // its scan cost so far
+	stats     Stats
+	events    []*tree.Event  // events of the entry being applied
+	changes   []mvcc.Event   // its v3 events
+	scanned   int            // its scan cost so far
+	unixMilli int64          // its wall-clock time
+	author    *author.Author // see envOf
 }
 
 // New returns the state of a new cluster: empty, at store index 0.

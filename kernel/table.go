@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/kernel/author"
 	"holdfast/kernel/internal/wire"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
@@ -273,9 +274,10 @@ func (i *TableItem) Append(b []byte) []byte { return appendRecord(b, i.record())
 // DecodeTableItems calls visit for each item in b, a concatenation of [TableItem.Append]'s output. It returns an error
 // from visit unchanged. Any other error wraps ErrMalformed.
 func DecodeTableItems(b []byte, visit func(*TableItem) error) error {
+	var authors author.Cache
 	return splitRecords(b, func(record []byte) error {
 		r := &wire.Reader{Rest: record}
-		item := readTableItem(r)
+		item := readTableItem(r, &authors)
 		if err := r.End(); err != nil {
 			return fmt.Errorf("table item: %w", err)
 		}
@@ -284,16 +286,16 @@ func DecodeTableItems(b []byte, visit func(*TableItem) error) error {
 }
 
 // readTableItem decodes the output of TableItem.record. It reports errors through r.
-func readTableItem(r *wire.Reader) *TableItem {
+func readTableItem(r *wire.Reader, authors *author.Cache) *TableItem {
 	switch r.Byte() {
 	case recordNode:
 		return &TableItem{Node: tree.ReadNode(r)}
 	case recordV3:
 		switch r.Byte() {
 		case v3Lease:
-			return &TableItem{Lease: new(readLease(r))}
+			return &TableItem{Lease: new(readLease(r, authors))}
 		case v3Key:
-			return &TableItem{Key: readKey(r)}
+			return &TableItem{Key: readKey(r, authors)}
 		}
 	}
 	r.Fail("unknown kind of record")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"holdfast/kernel/access"
+	"holdfast/kernel/author"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 )
@@ -15,12 +16,36 @@ import (
 type V3 struct {
 	Keys   *mvcc.Store
 	Leases *lease.Table
+	// ResetUnixMilli is the leader's wall clock when a restore last discarded the history, or 0.
+	ResetUnixMilli int64
+
+	authors author.Cache // empty in copies
 }
 
 func newV3() V3 { return V3{Keys: mvcc.New(), Leases: lease.New()} }
 
-func (v V3) view() V3 { return V3{Keys: v.Keys.View(), Leases: v.Leases.View()} }
-func (v V3) copy() V3 { return V3{Keys: v.Keys.Copy(), Leases: v.Leases.Copy()} }
+func (v V3) view() V3 {
+	return V3{Keys: v.Keys.View(), Leases: v.Leases.View(), ResetUnixMilli: v.ResetUnixMilli}
+}
+
+func (v V3) copy() V3 {
+	return V3{Keys: v.Keys.Copy(), Leases: v.Leases.Copy(), ResetUnixMilli: v.ResetUnixMilli}
+}
+
+// RevisionAt returns the revision that was current at a wall-clock time, or false if the history does not reach that far.
+func (v V3) RevisionAt(unixMilli int64) (int64, bool) {
+	history := v.Keys.History()
+	if revision, ok := history.LastStampedBy(unixMilli); ok {
+		return revision, true
+	}
+
+	// The time precedes all events. That leaves a revision without events: the start of a new or restored store.
+	first := max(history.Compacted, 1)
+	for range history.Backward(mvcc.All, first) {
+		return 0, false
+	}
+	return first, unixMilli >= v.ResetUnixMilli
+}
 
 // size returns how many bytes the keys and leases count against the quota. The history has its own limit.
 func (v V3) size() int64 { return v.Keys.Size() + int64(v.Leases.Len())*lease.SizeBytes }
@@ -55,6 +80,16 @@ func (s *v3Env) HasSpace(bytes int64) bool { return (*State)(s).Usage().Check(by
 
 func (s *v3Env) Now() int64 { return int64(s.clock.now) }
 
+func (s *v3Env) Stamp() author.Stamp {
+	return author.Stamp{UnixMilli: s.unixMilli, Author: s.author}
+}
+
+// envOf returns the environment for the changes of an author. It is valid until the next call.
+func (s *State) envOf(a author.Author) *v3Env {
+	s.author = s.v3.authors.Intern(a)
+	return (*v3Env)(s)
+}
+
 // applyV3 calls run to execute a v3 command, unless its authorization is outdated or it uses a lease that its proposer
 // may not use. run fills in the parts of the result that are specific to the command.
 func (s *State) applyV3(c V3Command, run func(result *V3Result) error) Result {
@@ -74,11 +109,11 @@ func (s *State) applyV3(c V3Command, run func(result *V3Result) error) Result {
 }
 
 // revokeLease removes a lease and its keys, and reports whether it existed.
-func (s *State) revokeLease(id int64) bool {
+func (s *State) revokeLease(id int64, by author.Author) bool {
 	if !s.v3.Leases.Revoke(id) {
 		return false
 	}
-	s.changes = append(s.changes, s.v3.Keys.DeleteLeased(id, int64(s.clock.now))...)
+	s.changes = append(s.changes, s.v3.Keys.DeleteLeased(id, s.envOf(by))...)
 	return true
 }
 
@@ -99,6 +134,12 @@ type V3Header struct {
 	// may write the keys of its leases. The proposer checks all other permissions, which do not depend on the keys.
 	Restricted bool
 	Roles      []string
+	// ClientName and ClientAddress are recorded as the author of the command's changes; see [author.Author].
+	ClientName, ClientAddress string
+}
+
+func (h *V3Header) author() author.Author {
+	return author.Author{Kind: author.Client, Name: h.ClientName, Address: h.ClientAddress}
 }
 
 // Header implements V3Command.
@@ -111,6 +152,8 @@ func (h *V3Header) fields(c *codec) {
 		c.flags(&h.Restricted)
 		list(c, &h.Roles, access.MaxBytes, func(name *string) { c.text("role", name, MaxNameBytes) })
 	}
+	c.sharedText("client name", &h.ClientName, author.MaxBytes)
+	c.sharedText("client address", &h.ClientAddress, author.MaxBytes)
 }
 
 // RequestID returns the V3Header.RequestID of an encoded command, or false if it is not a [V3Command].
@@ -158,7 +201,7 @@ func (w *V3Write) apply(s *State) Result {
 		if w.MaxScan > 0 && s.scanned >= maxEntryScan {
 			return ErrDeferred
 		}
-		r.Result, r.Scanned, err = s.v3.Keys.DoWithin(w.Op, (*v3Env)(s), w.MaxScan)
+		r.Result, r.Scanned, err = s.v3.Keys.DoWithin(w.Op, s.envOf(w.author()), w.MaxScan)
 		s.scanned += r.Scanned
 		if errors.Is(err, mvcc.ErrUnderestimated) {
 			return ErrDeferred
@@ -169,7 +212,7 @@ func (w *V3Write) apply(s *State) Result {
 }
 
 // v3WriteOverhead is the typical size of an encoded V3Write without its operation.
-const v3WriteOverhead = 16
+const v3WriteOverhead = 64
 
 // opBytes estimates the encoded size of an operation, so that its values are not copied again as the buffer grows.
 func opBytes(op mvcc.Op) int {
@@ -316,13 +359,15 @@ func (g *GrantLease) fields(c *codec) {
 
 func (g *GrantLease) apply(s *State) Result {
 	return s.applyV3(g, func(r *V3Result) error {
-		if !(*v3Env)(s).HasSpace(lease.SizeBytes) {
+		env := s.envOf(g.author())
+		if !env.HasSpace(lease.SizeBytes) {
 			return mvcc.ErrNoSpace
 		}
 		if !s.mayOwnAnotherLease(g) {
 			return lease.ErrTooMany
 		}
-		granted, err := s.v3.Leases.Grant(g.ID, g.TTL, g.Owner, int64(s.clock.now))
+		requested := lease.Lease{ID: g.ID, TTL: g.TTL, Owner: g.Owner, Granted: env.Stamp()}
+		granted, err := s.v3.Leases.Grant(requested, env.Now())
 		r.TTLs = []int64{granted.TTL}
 		return err
 	})
@@ -366,7 +411,7 @@ func (k *RevokeLease) fields(c *codec) {
 
 func (k *RevokeLease) apply(s *State) Result {
 	return s.applyV3(k, func(*V3Result) error {
-		if !s.revokeLease(k.ID) {
+		if !s.revokeLease(k.ID, k.author()) {
 			return mvcc.ErrLeaseNotFound
 		}
 		return nil

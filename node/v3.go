@@ -9,6 +9,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/access"
+	"holdfast/kernel/author"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/auth"
@@ -269,9 +270,15 @@ func (v *V3) propose(
 // prepare sets the fields of an authorized command that depend on the caller and on the applied state.
 func (v *V3) prepare(command kernel.V3Command) {
 	header := command.Header()
-	*header = kernel.V3Header{Restricted: v.permissions.restricted, Roles: v.permissions.roles}
+	*header = kernel.V3Header{
+		Restricted:    v.permissions.restricted,
+		Roles:         v.permissions.roles,
+		ClientName:    clipAuthor(v.caller.Certified),
+		ClientAddress: clipAuthor(v.caller.Client.Address()),
+	}
 	if v.permissions.access.Enabled {
 		header.AccessRevision = v.permissions.access.Revision
+		header.ClientName = clipAuthor(v.identity.Name())
 	}
 	if write, ok := command.(*kernel.V3Write); ok && mvcc.Scans(write.Op) {
 		write.MaxScan = v.m.Applied().V3.Keys.EstimateScan(write.Op)
@@ -280,6 +287,12 @@ func (v *V3) prepare(command kernel.V3Command) {
 		grant.Owner = v.identity.Name()
 	}
 }
+
+// clipAuthor shortens a name or an address, so that a long one does not fail the client's writes.
+func clipAuthor(s string) string { return s[:min(len(s), author.MaxBytes)] }
+
+// IsRoot reports whether the last operation found that the caller has the root role, or that authentication is disabled.
+func (v *V3) IsRoot() bool { return v.permissions.access != nil && !v.permissions.restricted }
 
 // client returns the holder of the share that the authorized caller's commands draw on.
 func (v *V3) client() fair.Client {

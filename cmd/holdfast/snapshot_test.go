@@ -32,7 +32,7 @@ func archiveCommand(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Check(err)
 		wire = append(wire, w)
 	}
-	_, err = state.Apply(2, kernel.AppendBatch(nil, session, 0, wire))
+	_, err = state.Apply(2, kernel.AppendBatch(nil, session, 0, 0, wire))
 	ts.Check(err)
 	var b bytes.Buffer
 	copied := state.Snapshot()

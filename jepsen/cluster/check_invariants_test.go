@@ -64,7 +64,7 @@ func TestRaftInvariantViolationsAreDetected(t *testing.T) {
 				commands = append(commands, command)
 			}
 			for _, m := range runtest.MemberNames {
-				s.LastCommit(m).Entry = kernel.AppendBatch(nil, kernel.ClockSession{Term: 1}, 0, commands)
+				s.LastCommit(m).Entry = kernel.AppendBatch(nil, kernel.ClockSession{Term: 1}, 0, 0, commands)
 				s.LastCommit(m).Results = make([]jepsen.CommandResult, 3)
 			}
 			s.LastCommit("n2").Hash++

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"iter"
 
+	"holdfast/kernel/author"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/sorted"
 )
@@ -39,10 +40,15 @@ type Lease struct {
 	Deadline int64
 	// Owner is the user or token that the lease is accounted to, or "". It does not restrict who may use the lease.
 	Owner string
+	// Granted is the time and the author of the grant.
+	Granted author.Stamp
 }
 
 // Remaining returns the whole seconds from now until the deadline, or 0 if the deadline has passed.
 func (l Lease) Remaining(now int64) int64 { return max(l.Deadline-now, 0) / second }
+
+// RenewedAt returns the time of the last renewal, or of the grant if there was none.
+func (l Lease) RenewedAt() int64 { return l.Deadline - min(l.TTL, maxSeconds)*second }
 
 // Table is a set of leases. It is not safe for concurrent use, except for the result of [Table.View].
 type Table struct {
@@ -108,15 +114,18 @@ func (t *Table) Owners() iter.Seq2[string, int] {
 // Deadlines returns the IDs of the leases in the order in which they expire. The caller must not modify the queue.
 func (t *Table) Deadlines() clustertime.Queue[int64] { return t.deadlines }
 
-// Grant creates a lease with a nonzero ID. A TTL below MinTTL is raised to MinTTL.
-func (t *Table) Grant(id, ttl int64, owner string, now int64) (Lease, error) {
-	if ttl > MaxTTL {
+// Grant creates the lease l, whose ID must not be 0, and returns it with its deadline. A TTL below MinTTL is raised to
+// MinTTL.
+func (t *Table) Grant(l Lease, now int64) (Lease, error) {
+	if l.TTL > MaxTTL {
 		return Lease{}, ErrTTLTooLarge
 	}
-	if _, ok := t.Get(id); ok {
+	if _, ok := t.Get(l.ID); ok {
 		return Lease{}, ErrExists
 	}
-	return t.start(Lease{ID: id, TTL: max(ttl, MinTTL), Owner: t.count(owner, 1)}, now), nil
+	l.TTL = max(l.TTL, MinTTL)
+	l.Owner = t.count(l.Owner, 1)
+	return t.start(l, now), nil
 }
 
 // Renew restarts the TTL of a lease. It returns the zero Lease if the lease does not exist.

@@ -47,7 +47,7 @@ func TestLeaseTableMatchesModel(t *testing.T) {
 				id := ids.Draw(t, "id")
 				ttl := rapid.SampledFrom([]int64{-5, 0, 2, 3, MaxTTL, MaxTTL + 1}).Draw(t, "ttl")
 				owner := rapid.SampledFrom([]string{"", "ann", "bob"}).Draw(t, "owner")
-				granted, err := table.Grant(id, ttl, owner, now)
+				granted, err := table.Grant(Lease{ID: id, TTL: ttl, Owner: owner}, now)
 				if _, exists := model[id]; exists || ttl > MaxTTL {
 					require.Error(t, err)
 				} else {

@@ -2,7 +2,7 @@ package mvcc
 
 // Event is the change of one key.
 type Event struct {
-	// KV is the new version. For a deletion, only its Key and Mod are set.
+	// KV is the new version. For a deletion, only its Key, Mod and Stamp are set.
 	KV *KeyValue
 	// Prev is the version that was replaced, or nil if the key was created.
 	Prev *KeyValue

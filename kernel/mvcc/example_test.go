@@ -3,6 +3,7 @@ package mvcc_test
 import (
 	"fmt"
 
+	"holdfast/kernel/author"
 	"holdfast/kernel/mvcc"
 )
 
@@ -12,6 +13,7 @@ type unlimited struct{}
 func (unlimited) HasLease(int64) bool { return false }
 func (unlimited) HasSpace(int64) bool { return true }
 func (unlimited) Now() int64          { return 0 }
+func (unlimited) Stamp() author.Stamp { return author.Stamp{} }
 
 // Example updates a key only if it is unchanged, and then reads its old value.
 func Example() {

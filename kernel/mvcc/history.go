@@ -43,6 +43,36 @@ func (h *History) Events(span Span, from int64) iter.Seq[Event] {
 	}
 }
 
+// Backward returns the events of a span that are not compacted, from a revision back to the oldest.
+func (h *History) Backward(span Span, from int64) iter.Seq[Event] {
+	return func(yield func(Event) bool) {
+		var events []Event
+		for i := h.blockOf(from); i >= 0; i-- {
+			events = events[:0]
+			h.block(i).scan(span, h.Compacted, func(e Event) bool {
+				events = append(events, e)
+				return true
+			})
+			for _, e := range slices.Backward(events) {
+				if e.KV.Mod <= from && !yield(e) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// LastStampedBy returns the last revision whose stamp is not later than a wall-clock time, or false if the history has
+// none. Clocks can be set back, so stamps are not sorted, and the cost grows with the number of later events.
+func (h *History) LastStampedBy(unixMilli int64) (revision int64, ok bool) {
+	for e := range h.Backward(All, h.Revision) {
+		if e.KV.Stamp.UnixMilli <= unixMilli {
+			return e.KV.Mod, true
+		}
+	}
+	return 0, false
+}
+
 // Select returns a history with the events for which keep returns true, for [History.Events] and [History.Size].
 func (h *History) Select(keep func(Event) bool) *History {
 	selected := &History{oldest: h.oldest}

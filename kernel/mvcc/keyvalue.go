@@ -1,6 +1,10 @@
 package mvcc
 
-import "errors"
+import (
+	"errors"
+
+	"holdfast/kernel/author"
+)
 
 // KeyValue is one version of a key. It is immutable once it is stored.
 type KeyValue struct {
@@ -11,6 +15,8 @@ type KeyValue struct {
 	Version int64
 	// Lease is the ID of the lease that the key is attached to, or 0.
 	Lease int64
+	// Stamp is the time and the author of the revision Mod.
+	Stamp author.Stamp
 }
 
 // OverheadBytes is the size charged for each version in addition to its key and value. It covers the KeyValue and its

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"iter"
 	"slices"
+
+	"holdfast/kernel/author"
 )
 
 // check returns an error unless kv could have been written by the given revision.
@@ -42,6 +44,8 @@ type Change struct {
 	Prev *KeyValue
 	// KeptValue reports whether the new version has the same value as Prev, whose Value is then ignored.
 	KeptValue bool
+	// Deletion is the stamp of a change that deleted its key, and otherwise zero.
+	Deletion author.Stamp
 }
 
 // Changes returns the events that are not compacted, newest first, as [HistoryLoader.Add] expects them.
@@ -61,6 +65,9 @@ func (h *History) Changes() iter.Seq[Change] {
 					Time:      b.revisions[revisionPos].time,
 					Prev:      e.Prev,
 					KeptValue: e.KeptValue(),
+				}
+				if e.Deleted() {
+					change.Deletion = e.KV.Stamp
 				}
 				if change.Revision < h.Compacted || !yield(change) {
 					return
@@ -97,7 +104,9 @@ func (l *HistoryLoader) Add(c Change) error {
 	}
 	if written == nil && c.Prev != nil {
 		// The key existed before the change but not after it, so the change is a deletion.
-		written = &KeyValue{Key: c.Key, Mod: c.Revision}
+		written = &KeyValue{Key: c.Key, Mod: c.Revision, Stamp: c.Deletion}
+	} else if c.Deletion != (author.Stamp{}) {
+		return errors.New("a deleted key still exists")
 	}
 	if written == nil || written.Mod != c.Revision || !l.mayPrecede(c) {
 		return errors.New("the history does not match the keys")

@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"holdfast/kernel/author"
 )
 
 // model is a naive store: it keeps a complete copy of the keys for every revision.
@@ -185,7 +187,8 @@ type testEnv struct {
 	now   int64
 }
 
-func (e testEnv) Now() int64 { return e.now }
+func (e testEnv) Now() int64        { return e.now }
+func (testEnv) Stamp() author.Stamp { return author.Stamp{} }
 
 func (testEnv) HasLease(id int64) bool  { return id != missingLease }
 func (e testEnv) HasSpace(n int64) bool { return e.store == nil || e.store.Size()+n <= e.quota }
@@ -366,7 +369,7 @@ func TestStoreMatchesModel(t *testing.T) {
 				if len(next) < s.Len() {
 					m.states = append(m.states, next)
 				}
-				s.DeleteLeased(id, 0)
+				s.DeleteLeased(id, testEnv{})
 			},
 			"end block": func(*rapid.T) { endBlock(s) },
 			"trim":      func(*rapid.T) { s.Trim() },

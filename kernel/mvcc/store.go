@@ -182,18 +182,18 @@ func (s *Store) ResetHistory(revision int64) {
 	s.lifetimes = newLifetimes()
 }
 
-// DeleteLeased deletes the keys of a lease in one revision with the given time (see [Env]), and returns the events.
-func (s *Store) DeleteLeased(lease, now int64) []Event {
+// DeleteLeased deletes the keys of a lease in one revision, and returns the events.
+func (s *Store) DeleteLeased(lease int64, env Env) []Event {
 	start := len(s.history.open.events)
 	s.deleteAll(slices.Collect(s.Leased(lease)), s.history.Revision+1)
 	events := s.eventsFrom(start)
-	s.endRevision(now)
+	s.commit(events, env)
 	return events
 }
 
-// Write executes any number of Puts and Deletes of distinct keys in one revision with the given time, and returns the
-// events. Unlike [Store.Do], it leaves the checks of leases and space to the caller.
-func (s *Store) Write(ops []Op, now int64) []Event {
+// Write executes any number of Puts and Deletes of distinct keys in one revision, and returns the events.
+// Unlike [Store.Do], it leaves the checks of leases and space to the caller.
+func (s *Store) Write(ops []Op, env Env) []Event {
 	start := len(s.history.open.events)
 	revision := s.history.Revision + 1
 	var result Result
@@ -201,13 +201,22 @@ func (s *Store) Write(ops []Op, now int64) []Event {
 		s.execute(op, revision, &result)
 	}
 	events := s.eventsFrom(start)
-	s.endRevision(now)
+	s.commit(events, env)
 	return events
 }
 
 // eventsFrom returns the events of the revision in progress, from a position in the open block on.
 func (s *Store) eventsFrom(position int) []Event {
 	return slices.Clip(s.history.open.events[position:])
+}
+
+// commit ends the revision in progress, and stamps its events, which no other goroutine can see yet.
+func (s *Store) commit(events []Event, env Env) {
+	stamp := env.Stamp()
+	for _, e := range events {
+		e.KV.Stamp = stamp
+	}
+	s.endRevision(env.Now())
 }
 
 func (s *Store) endRevision(now int64) {

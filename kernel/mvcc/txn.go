@@ -1,6 +1,10 @@
 package mvcc
 
-import "slices"
+import (
+	"slices"
+
+	"holdfast/kernel/author"
+)
 
 // Op is an operation: a [*Range], [*Put], [*Delete] or [*Txn].
 type Op interface{ isOp() }
@@ -96,6 +100,8 @@ type Env interface {
 	HasSpace(bytes int64) bool
 	// Now returns the time to record for a new revision. It must never decrease.
 	Now() int64
+	// Stamp returns the stamp for the versions of a new revision.
+	Stamp() author.Stamp
 }
 
 // Do executes an operation that has passed [Validate], and uses at most one new revision. If the operation is
@@ -124,7 +130,7 @@ func (s *Store) DoWithin(op Op, env Env, maxScan int) (r Result, scanned int, er
 
 	s.execute(op, s.history.Revision+1, &r)
 	if len(r.Events) > 0 {
-		s.endRevision(env.Now())
+		s.commit(r.Events, env)
 	}
 	return r, p.scanned, nil
 }

@@ -41,7 +41,7 @@ func stateOf(t testing.TB, commands ...kernel.Command) *kernel.State {
 			require.NoError(t, err)
 			wire = append(wire, w)
 		}
-		done, err := s.Apply(s.AppliedIndex()+1, kernel.AppendBatch(nil, session, 0, wire))
+		done, err := s.Apply(s.AppliedIndex()+1, kernel.AppendBatch(nil, session, 0, 0, wire))
 		require.NoError(t, err)
 		for _, r := range done.Results {
 			require.Nil(t, r.Err)

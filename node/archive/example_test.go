@@ -21,7 +21,7 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	if _, err := state.Apply(2, kernel.AppendBatch(nil, session, 0, [][]byte{command})); err != nil {
+	if _, err := state.Apply(2, kernel.AppendBatch(nil, session, 0, 0, [][]byte{command})); err != nil {
 		panic(err)
 	}
 

@@ -35,7 +35,7 @@ func viewOf(t testing.TB, commands ...kernel.Command) *kernel.View {
 	for i := range commands {
 		wire, err := kernel.AppendCommand(nil, commands[i])
 		require.NoError(t, err)
-		done, err := s.Apply(s.AppliedIndex()+1, kernel.AppendBatch(nil, session, clustertime.Second, [][]byte{wire}))
+		done, err := s.Apply(s.AppliedIndex()+1, kernel.AppendBatch(nil, session, clustertime.Second, 0, [][]byte{wire}))
 		require.NoError(t, err)
 		require.Nil(t, done.Results[0].Err)
 	}
@@ -510,7 +510,7 @@ func TestListFindsBackupsInSubdirectories(t *testing.T) {
 	for name, content := range map[string]string{
 		"x":    "",
 		"y":    `{"backup_id":"y","format":2}`,
-		"z":    `{"backup_id":"z","format":4}`,
+		"z":    `{"backup_id":"z","format":5}`,
 		"null": "null",
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(f.dir, manifestName(name)), []byte(content), 0o600))

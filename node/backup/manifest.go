@@ -20,7 +20,7 @@ import (
 
 const (
 	// version is the format version that this build writes.
-	version = 3
+	version = 4
 	// antflyVersion is the Antfly version whose file layout this package follows.
 	antflyVersion = "v1.0.0"
 	// MaxIDBytes is the maximum length of a percent-encoded backup_id.

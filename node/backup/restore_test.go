@@ -44,7 +44,7 @@ func (s *singleStore) apply(c kernel.Command) error {
 	if err != nil {
 		return err
 	}
-	out, err := s.state.Apply(s.state.AppliedIndex()+1, kernel.AppendBatch(nil, s.state.ClockSession(), 0, [][]byte{wire}))
+	out, err := s.state.Apply(s.state.AppliedIndex()+1, kernel.AppendBatch(nil, s.state.ClockSession(), 0, 0, [][]byte{wire}))
 	require.NoError(s.t, err)
 	if out.Results[0].Err != nil {
 		return out.Results[0].Err

@@ -30,6 +30,15 @@ func ClientAt(addr net.Addr) Client {
 	return Client{Host: host}
 }
 
+// Address returns the client's address for display: its Host, or "ORIGIN via HOST" if Host claims to be a proxy. Any client
+// can claim that, so the result always includes Host, and Origin only if it is a plain IP address.
+func (c Client) Address() string {
+	if c.Origin == "" || net.ParseIP(c.Origin) == nil {
+		return c.Host
+	}
+	return c.Origin + " via " + c.Host
+}
+
 // Owner returns the name of the share that the client draws on: its user or, if it has none, its host.
 func (c Client) Owner() string { return cmp.Or(c.User, c.Host) }
 

@@ -132,7 +132,7 @@ func (b *Builder) Entry(commands ...kernel.Command) []kernel.Result {
 		require.NoError(b.T, err)
 		wires = append(wires, wire)
 	}
-	return b.Commit(kernel.AppendBatch(nil, b.Session, clustertime.Time(b.Now-b.Opened), wires)).Results
+	return b.Commit(kernel.AppendBatch(nil, b.Session, clustertime.Time(b.Now-b.Opened), 0, wires)).Results
 }
 
 // Pass advances time, with an expiry tick every half second.

@@ -136,7 +136,7 @@ func TestRemovedMemberIsRecoveredWithNewID(t *testing.T) {
 	require.NoError(t, log.StoreLog(&raft.Log{
 		Index: last + 1,
 		Term:  entry.Term,
-		Data:  kernel.AppendBatch(nil, kernel.ClockSession{Term: entry.Term}, 0, [][]byte{remove}),
+		Data:  kernel.AppendBatch(nil, kernel.ClockSession{Term: entry.Term}, 0, 0, [][]byte{remove}),
 	}))
 	require.NoError(t, log.Close())
 

@@ -58,7 +58,7 @@ func TestMemberWithLostLogIsRejected(t *testing.T) {
 	apply := func(cmd kernel.Command) {
 		command, err := kernel.AppendCommand(nil, cmd)
 		require.NoError(t, err)
-		_, err = k.Apply(k.AppliedIndex()+1, kernel.AppendBatch(nil, kernel.ClockSession{}, 0, [][]byte{command}))
+		_, err = k.Apply(k.AppliedIndex()+1, kernel.AppendBatch(nil, kernel.ClockSession{}, 0, 0, [][]byte{command}))
 		require.NoError(t, err)
 		require.NoError(t, peers.noteMembers(k))
 	}

@@ -421,10 +421,11 @@ func (b *batcher) propose(l *leadership, batch []proposal) {
 		commands[i] = p.command
 		size += len(p.command) + kernel.CommandOverheadBytes
 	}
-	elapsed := clustertime.Time(time.Since(l.sealedAt))
+	now := time.Now()
+	elapsed := clustertime.Time(now.Sub(l.sealedAt))
 	e := &inflightEntry{
 		raft:      l.raft,
-		data:      kernel.AppendBatch(make([]byte, 0, size), l.session, elapsed, commands),
+		data:      kernel.AppendBatch(make([]byte, 0, size), l.session, elapsed, now.UnixMilli(), commands),
 		proposals: batch,
 		sealedAt:  l.sealedAt.Add(time.Duration(elapsed)),
 	}

@@ -44,7 +44,7 @@ func TestRaftRestartsAfterSnapshotBelowLastIndex(t *testing.T) {
 		go func() {
 			defer wg.Done()
 			for range 12 {
-				stale.ApplyLog(raft.Log{Data: kernel.AppendBatch(nil, kernel.ClockSession{}, 0, nil)}, 0)
+				stale.ApplyLog(raft.Log{Data: kernel.AppendBatch(nil, kernel.ClockSession{}, 0, 0, nil)}, 0)
 			}
 		}()
 	}
@@ -157,7 +157,7 @@ func (c *testCluster) extend(i int, term, behind, end uint64) {
 	last, err := l.LastIndex()
 	require.NoError(c.t, err)
 	for index := max(last, behind) + 1; index <= end; index++ {
-		entry := kernel.AppendBatch(nil, kernel.ClockSession{}, 0, nil)
+		entry := kernel.AppendBatch(nil, kernel.ClockSession{}, 0, 0, nil)
 		require.NoError(c.t, l.StoreLog(&raft.Log{Index: index, Term: term, Type: raft.LogCommand, Data: entry}))
 	}
 	require.NoError(c.t, l.Close())

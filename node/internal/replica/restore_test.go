@@ -213,8 +213,9 @@ func TestIdleRestoreIsAborted(t *testing.T) {
 		require.NoError(t, err)
 		c.eventually("it is aborted", func() bool {
 			lead = c.live[c.leader()]
-			later := kernel.AppendBatch(nil, lead.state.clockSession(), clustertime.Time(2*restoreIdleTimeout),
+			later := kernel.AppendBatch(nil, lead.state.clockSession(), clustertime.Time(2*restoreIdleTimeout), 0,
 				[][]byte{expire})
+
 			_ = lead.currentRaft().Apply(later, 0).Error() // retried if the leader changes
 			return lead.state.view().Restoring.ID == ""
 		})

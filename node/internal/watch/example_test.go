@@ -3,6 +3,7 @@ package watch_test
 import (
 	"fmt"
 
+	"holdfast/kernel/author"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/internal/watch"
 )
@@ -13,6 +14,7 @@ type unlimited struct{}
 func (unlimited) HasLease(int64) bool { return false }
 func (unlimited) HasSpace(int64) bool { return true }
 func (unlimited) Now() int64          { return 0 }
+func (unlimited) Stamp() author.Stamp { return author.Stamp{} }
 
 // This example watches one key of a store.
 func ExampleV3Hub() {

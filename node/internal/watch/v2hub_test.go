@@ -43,7 +43,7 @@ func (s *v2Store) apply(c kernel.Command) []*tree.Event {
 	command, err := kernel.AppendCommand(nil, c)
 	require.NoError(s.t, err)
 	k := s.state
-	applied, err := k.Apply(k.AppliedIndex()+1, kernel.AppendBatch(nil, k.ClockSession(), 0, [][]byte{command}))
+	applied, err := k.Apply(k.AppliedIndex()+1, kernel.AppendBatch(nil, k.ClockSession(), 0, 0, [][]byte{command}))
 	require.NoError(s.t, err)
 	return applied.Events
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/kernel/author"
 	"holdfast/kernel/mvcc"
 
 	"github.com/stretchr/testify/assert"
@@ -29,6 +30,7 @@ func newFixture(t require.TestingT) *fixture {
 func (*fixture) HasLease(int64) bool { return false }
 func (*fixture) HasSpace(int64) bool { return true }
 func (*fixture) Now() int64          { return 0 }
+func (*fixture) Stamp() author.Stamp { return author.Stamp{} }
 
 func (f *fixture) do(ops ...mvcc.Op) {
 	r, err := f.store.Do(&mvcc.Txn{Then: ops}, f)

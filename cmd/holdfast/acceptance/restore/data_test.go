@@ -57,7 +57,7 @@ func (r *run) makeBackup(dir string) error {
 			if len(batch) < batchKeys && key < r.Keys/tables-1 {
 				continue
 			}
-			if _, err := s.Apply(s.AppliedIndex()+1, kernel.AppendBatch(nil, session, 0, batch)); err != nil {
+			if _, err := s.Apply(s.AppliedIndex()+1, kernel.AppendBatch(nil, session, 0, 0, batch)); err != nil {
 				return err
 			}
 			batch = batch[:0]

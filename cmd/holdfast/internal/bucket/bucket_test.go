@@ -278,7 +278,7 @@ func TestFailedBackupRemovesOrReportsFiles(t *testing.T) {
 	require.NoError(t, err)
 	wire, err := kernel.AppendCommand(nil, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/users/a", Value: "1"})
 	require.NoError(t, err)
-	_, err = state.Apply(2, kernel.AppendBatch(nil, kernel.ClockSession{Term: 1}, 0, [][]byte{wire}))
+	_, err = state.Apply(2, kernel.AppendBatch(nil, kernel.ClockSession{Term: 1}, 0, 0, [][]byte{wire}))
 	require.NoError(t, err)
 	b := &backup.Creator{Locations: backup.Locations{S3: fromEnvironment}}
 	view := func(context.Context) (*kernel.View, error) { return state.View(), nil }
