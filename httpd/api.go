@@ -40,6 +40,9 @@ type Handler func(ctx *fasthttp.RequestCtx, r *Request)
 // AllStates is the value of Route.Local for a route that a server serves in any state.
 const AllStates = node.Starting | node.Idle
 
+// MemberOnly is the value of Route.Local for a route that only a member serves.
+const MemberOnly node.State = 0
+
 // Route is an entry in the router's table. Path, the permissions and Serve are required.
 type Route struct {
 	Path    string

@@ -37,7 +37,7 @@ type entry struct {
 func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	query, err := parseBrowse(ctx.QueryArgs())
 	if err != nil {
-		sendError(ctx, fasthttp.StatusBadRequest, err.Error())
+		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 		return
 	}
 	page, more, err := r.Member.Browse(context.Background(), r.KeyCaller(), query)
@@ -46,7 +46,7 @@ func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	if err != nil {
-		sendError(ctx, fasthttp.StatusServiceUnavailable, err.Error())
+		httpd.SendMessage(ctx, fasthttp.StatusServiceUnavailable, err.Error())
 		return
 	}
 	entries := make([]entry, len(page))

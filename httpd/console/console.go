@@ -31,7 +31,6 @@ type handler struct {
 // API returns the routes of the console for a node and its server. The pages contain no data, so they are public.
 func API(n *node.Node, server *httpd.Server, cfg Config) *httpd.API {
 	h := &handler{cfg: cfg, node: n, server: server}
-	const memberOnly node.State = 0 // the node must be a member to serve the route itself
 	return &httpd.API{
 		Routes: []httpd.Route{
 			{Path: "/", Read: node.Public, Write: node.Public, Local: httpd.AllStates, Serve: h.serveRoot},
@@ -44,42 +43,12 @@ func API(n *node.Node, server *httpd.Server, cfg Config) *httpd.API {
 				Polled:  true,
 				Serve:   serveFile,
 			},
-			dataRoute("/v1/overview", node.AnyUser, node.Idle, h.serveOverview),
-			dataRoute("/v1/overview/nodes", node.AnyUser, node.Idle, h.serveNodes),
-			dataRoute("/v1/browse", node.PerKey, memberOnly, serveBrowse),
+			httpd.DataRoute("/v1/overview", node.AnyUser, node.Idle, h.serveOverview),
+			httpd.DataRoute("/v1/overview/nodes", node.AnyUser, node.Idle, h.serveNodes),
+			httpd.DataRoute("/v1/browse", node.PerKey, httpd.MemberOnly, serveBrowse),
 		},
-		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, status int) {
-			// WWW-Authenticate would open the browser's own prompt.
-			if status == fasthttp.StatusUnauthorized {
-				sendError(ctx, status, "invalid or missing credentials")
-			} else {
-				sendError(ctx, status, "permission denied")
-			}
-		},
+		Deny: httpd.DenyWithMessage,
 	}
-}
-
-// dataRoute returns a read-only route for data that the console polls. Browsers must not cache its responses.
-func dataRoute(path string, need node.Permission, local node.State, serve httpd.Handler) httpd.Route {
-	return httpd.Route{
-		Path:   path,
-		Read:   need,
-		Write:  max(need, node.AnyUser),
-		Local:  local,
-		Polled: true,
-		Error:  sendError,
-		Serve: func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-			if !httpd.Allows(ctx, "GET", "HEAD") {
-				return
-			}
-			ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
-			serve(ctx, r)
-		},
-	}
-}
-
-func sendError(ctx *fasthttp.RequestCtx, status int, message string) {
-	httpd.SendJSON(ctx, status, map[string]string{"message": message})
 }
 
 // serveRoot redirects browsers to the console. For other clients, it treats "/" as an unknown path.

@@ -13,6 +13,7 @@ import (
 	"holdfast/httpd/consul"
 	"holdfast/httpd/etcdv2"
 	"holdfast/httpd/etcdv3"
+	"holdfast/httpd/inspect"
 	"holdfast/httpd/openapi"
 	"holdfast/httpd/ops"
 	"holdfast/httpd/redis"
@@ -31,6 +32,7 @@ func Mount(s *httpd.Server, n *node.Node, cfg ops.Config, v3 etcdv3.Config) {
 		antfly.API(n),
 		redis.API(n),
 		ops.API(n, clientAgent, cfg),
+		inspect.API(n, s),
 		openapi.API(),
 	)
 }
