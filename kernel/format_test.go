@@ -79,7 +79,7 @@ func formatBatch(t *testing.T) string {
 		{name: "session: term 3", bytes: "\x03"},
 		{name: "session: restore count 0", bytes: "\x00"},
 		{name: "1,500 ns since its opening", bytes: "\xdc\x0b"},
-		{name: "wall clock 1,000 ms after 1970 began", bytes: "\xd0\x0f"},
+		{name: "wall clock 0 ms after 1970 began", bytes: "\x00"},
 		{name: "2 commands", bytes: "\x02"},
 		{name: "family 1, payload of 11 bytes", bytes: "\x01\x0b"},
 		{name: "set, access revision 0, no flags, path /a, value x", bytes: "\x01\x00\x00\x02/a\x01x"},

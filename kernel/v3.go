@@ -32,7 +32,7 @@ func (v V3) copy() V3 {
 	return V3{Keys: v.Keys.Copy(), Leases: v.Leases.Copy(), ResetUnixMilli: v.ResetUnixMilli}
 }
 
-// RevisionAt returns the revision that was current at a wall-clock time, or false if the history does not reach that far.
+// RevisionAt returns the revision that was current at a wall-clock time, or 0 and false if the history begins later.
 func (v V3) RevisionAt(unixMilli int64) (int64, bool) {
 	history := v.Keys.History()
 	if revision, ok := history.LastStampedBy(unixMilli); ok {
@@ -44,7 +44,10 @@ func (v V3) RevisionAt(unixMilli int64) (int64, bool) {
 	for range history.Backward(mvcc.All, first) {
 		return 0, false
 	}
-	return first, unixMilli >= v.ResetUnixMilli
+	if unixMilli < v.ResetUnixMilli {
+		return 0, false
+	}
+	return first, true
 }
 
 // size returns how many bytes the keys and leases count against the quota. The history has its own limit.

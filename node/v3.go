@@ -156,6 +156,15 @@ func (v *V3) Do(ctx context.Context, op mvcc.Op, serializable bool, shown ...mvc
 	return result, request.Reject(err)
 }
 
+// ViewFor returns a linearizable view if the caller may execute op, but does not execute it. Only the keys that op reads
+// may be shown to the caller.
+func (v *V3) ViewFor(ctx context.Context, op mvcc.Op) (View, error) {
+	return v.read(ctx, linearizableRead, func(p *permissions) bool {
+		_, denied := p.FirstDenied(op)
+		return !denied
+	})
+}
+
 // Compact discards the history before a revision, and returns the current revision. It requires the root role.
 func (v *V3) Compact(ctx context.Context, revision int64) (current int64, _ error) {
 	result, err := v.propose(ctx, &kernel.Compact{Revision: revision}, rootOnly)

@@ -25,6 +25,8 @@ var examples = map[string][]string{
 	"del":                    {"/config/color", "/config/ --prefix"},
 	"ls":                     {"/config/", "/config --api 2 --recursive"},
 	"du":                     {"", "/registry/"},
+	"history":                {"/config/color", "--prefix /registry/deployments/ --since 10m", "--action delete"},
+	"revert":                 {"--prefix /service/ --to 14:05", "/config/color --to 41", "--prefix /config/ --to 10m --dry-run"},
 	"watch":                  {"/config/ --prefix", "/config/color --rev 42 --once"},
 	"exec-watch":             {"/config/color -- printenv HOLDFAST_WATCH_VALUE", "--prefix /config/ -- ./reload.sh"},
 	"lock":                   {"deploy -- ./deploy.sh", "--no-wait --ttl 1m nightly -- make report"},

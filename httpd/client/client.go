@@ -280,7 +280,16 @@ func jsonBody(request any) (body, error) {
 func (c *Client) write(ctx context.Context, method, path string, query url.Values, content body) (Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	resp, err := c.failover(ctx, method, target(path, query), content, isNotApplied)
+	return c.writeUntilDone(ctx, method, target(path, query), content)
+}
+
+// WriteLong is like [Client.Write] without a form, but waits for the response until ctx is done.
+func (c *Client) WriteLong(ctx context.Context, method, path string, query url.Values) (Response, error) {
+	return c.writeUntilDone(ctx, method, target(path, query), body{})
+}
+
+func (c *Client) writeUntilDone(ctx context.Context, method, target string, content body) (Response, error) {
+	resp, err := c.failover(ctx, method, target, content, isNotApplied)
 	if err != nil {
 		return resp, err
 	}

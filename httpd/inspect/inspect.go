@@ -3,6 +3,7 @@ package inspect
 import (
 	"holdfast/httpd"
 	"holdfast/node"
+	"holdfast/transport/fair"
 
 	"github.com/valyala/fasthttp"
 )
@@ -10,11 +11,13 @@ import (
 type handler struct {
 	node   *node.Node
 	server *httpd.Server
+	// A request can visit the whole history, so these queues run one at a time.
+	historyScans, reverts *fair.Queue
 }
 
 // API returns the routes for a node and its server.
 func API(n *node.Node, server *httpd.Server) *httpd.API {
-	h := &handler{node: n, server: server}
+	h := &handler{node: n, server: server, historyScans: httpd.NewQueue(), reverts: httpd.NewQueue()}
 	return &httpd.API{
 		Routes: h.routes(),
 		Deny:   httpd.DenyWithMessage,
@@ -22,7 +25,10 @@ func API(n *node.Node, server *httpd.Server) *httpd.API {
 }
 
 func (h *handler) routes() []httpd.Route {
-	return []httpd.Route{}
+	return []httpd.Route{
+		httpd.DataRoute("/v1/history", node.AnyUser, httpd.MemberOnly, h.serveHistory),
+		h.revertRoute(),
+	}
 }
 
 // sendFailure responds with an error from package node.

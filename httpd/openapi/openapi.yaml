@@ -40,6 +40,7 @@ tags:
   - {name: Nodes, description: "Nodes and Raft, in Consul's formats."}
   - {name: Bootstrap, description: "Cluster formation, in Redis Enterprise's formats."}
   - {name: Operations, description: "Health checks, metrics and debugging."}
+  - {name: Diagnosis, description: "The history of keys, leases, locks, load and past outages; see docs/diagnosis.md."}
   - {name: Console, description: "Read-only endpoints for the web console. They are not served with `--ui=false`."}
   - name: v3
     description: >-
@@ -218,6 +219,74 @@ paths:
                         role: {type: string, example: server}
                         status: {type: string, example: alive}
                         version: {type: string, description: Empty if the node is unreachable.}
+        default: {$ref: "#/components/responses/V2Error"}
+  /v1/history:
+    get:
+      operationId: getHistory
+      tags: [Diagnosis]
+      summary: List the changes of a v3 key or prefix, newest first
+      description: Requires read permission for the key or the whole prefix.
+      x-permission: user
+      parameters:
+        - {$ref: "#/components/parameters/V3Key"}
+        - {$ref: "#/components/parameters/V3Prefix"}
+        - {$ref: "#/components/parameters/KeysOnly"}
+        - {$ref: "#/components/parameters/Reveal"}
+        - name: since
+          in: query
+          description: List only the changes after this revision, RFC 3339 time, or duration before now, such as `10m`.
+          schema: {type: string}
+        - {name: before, in: query, description: The last revision of the previous page., schema: {type: integer, format: int64}}
+        - {name: limit, in: query, description: The number of revisions., schema: {type: integer, minimum: 1, maximum: 1000, default: 50}}
+        - {name: action, in: query, description: List only this kind of change., schema: {type: string, enum: [create, update, delete]}}
+        - {name: author, in: query, description: A part of the author's name or address., schema: {type: string}}
+      responses:
+        "200":
+          description: One page of revisions.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/History"}}
+        default: {$ref: "#/components/responses/V2Error"}
+  /v1/revert:
+    get:
+      operationId: previewRevert
+      tags: [Diagnosis]
+      summary: Preview the writes that return a v3 key or prefix to an earlier state
+      description: Requires read permission. The status is 410 if the history no longer reaches that state.
+      x-permission: user
+      parameters:
+        - {$ref: "#/components/parameters/V3Key"}
+        - {$ref: "#/components/parameters/V3Prefix"}
+        - {$ref: "#/components/parameters/KeysOnly"}
+        - {$ref: "#/components/parameters/Reveal"}
+        - name: to
+          in: query
+          required: true
+          description: A revision, an RFC 3339 time, or a duration before now, such as `10m`.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The writes.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/RevertPreview"}}
+        default: {$ref: "#/components/responses/V2Error"}
+    post:
+      operationId: revert
+      tags: [Diagnosis]
+      summary: Apply a preview with conditional writes
+      description: >-
+        Requires read and write permission for the key or the whole prefix. It is not atomic. After status 500, some keys may
+        have been reverted, and the request is safe to repeat.
+      x-permission: user
+      parameters:
+        - {$ref: "#/components/parameters/V3Key"}
+        - {$ref: "#/components/parameters/V3Prefix"}
+        - {name: from, in: query, required: true, description: From the preview., schema: {type: integer, format: int64}}
+        - {name: to, in: query, required: true, description: From the preview., schema: {type: integer, format: int64}}
+      responses:
+        "200":
+          description: The keys that were reverted, and those that were not.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/RevertResult"}}
         default: {$ref: "#/components/responses/V2Error"}
   /v1/browse:
     get:
@@ -1673,6 +1742,10 @@ components:
     queryToken: {type: apiKey, in: query, name: token, description: "A token. Prefer a header, because proxies log URLs."}
 
   parameters:
+    V3Key: {name: key, in: query, description: "A v3 key, as percent-encoded bytes.", schema: {type: string}}
+    V3Prefix: {name: prefix, in: query, description: "A prefix of v3 keys, instead of `key`.", schema: {type: string}}
+    KeysOnly: {name: keys_only, in: query, description: Omit the differences., schema: {type: boolean}}
+    Reveal: {name: reveal, in: query, description: Show the contents of Kubernetes Secrets., schema: {type: boolean}}
     MemberID: {name: id, in: path, required: true, description: The ID of the member., schema: {$ref: "#/components/schemas/ID"}}
     Action:
       name: action
@@ -1732,6 +1805,64 @@ components:
         application/json: {schema: {oneOf: [{$ref: "#/components/schemas/V3Error"}, {$ref: "#/components/schemas/V3StreamError"}]}}
 
   schemas:
+    Author:
+      type: object
+      required: [kind]
+      properties:
+        kind: {type: string, enum: [client, lease expiry, table restore, unknown]}
+        name: {type: string, description: "The client's user, token or certificate name."}
+        address: {type: string, description: The client's address. Only the root role receives it.}
+    History:
+      type: object
+      required: [revisions, more, compacted]
+      properties:
+        revisions: {type: array, items: {$ref: "#/components/schemas/Revision"}}
+        more: {type: boolean, description: Whether older revisions follow.}
+        compacted: {type: string, description: "The oldest revision that can be reverted to, or 0 if the history is complete."}
+    Revision:
+      type: object
+      required: [revision, author, prefix, counts, changes]
+      properties:
+        revision: {type: string}
+        time: {type: string, format: date-time, description: The leader's clock. It is absent for data from etcd.}
+        author: {$ref: "#/components/schemas/Author"}
+        prefix: {type: string, description: "The longest common prefix of the keys, in base64."}
+        counts: {$ref: "#/components/schemas/ChangeCounts"}
+        changes: {type: array, maxItems: 1000, items: {$ref: "#/components/schemas/Change"}}
+    ChangeCounts:
+      type: object
+      description: The number of changes with each action, including those that are not listed.
+      additionalProperties: {type: integer}
+    Change:
+      type: object
+      required: [key, action, version, size]
+      properties:
+        key: {type: string, description: In base64.}
+        action: {type: string, enum: [create, update, delete, skip], description: A revert skips keys whose leases have ended.}
+        version: {type: integer, format: int64}
+        lease: {type: string, description: The decimal ID of the key's lease.}
+        size: {type: integer, description: The size of the written or deleted value in bytes.}
+        same_value: {type: boolean, description: Whether an update kept the value.}
+        diff: {type: string, description: The hunks of a unified diff of the readable values. Only the first 20 changes have one.}
+        hidden: {type: boolean, description: Whether the diff omits a secret.}
+        truncated: {type: boolean, description: Whether the diff omits the end of a long value.}
+    RevertPreview:
+      type: object
+      required: [from, to, leased, counts, changes]
+      properties:
+        from: {type: string, description: The current revision.}
+        to: {type: string, description: The revision to return to.}
+        leased: {type: integer, description: The number of keys to write or delete that have a live lease.}
+        counts: {$ref: "#/components/schemas/ChangeCounts"}
+        changes: {type: array, maxItems: 1000, items: {$ref: "#/components/schemas/Change"}}
+    RevertResult:
+      type: object
+      required: [reverted, skipped, conflicts]
+      properties:
+        reverted: {type: integer, description: The number of keys that were written or deleted.}
+        skipped: {type: integer, description: The number of keys whose leases have ended.}
+        conflicts: {type: integer, description: The number of keys that changed after the preview.}
+        conflict_keys: {type: array, maxItems: 1000, items: {type: string}, description: "The first of these keys, in base64."}
     ID: {type: string, pattern: "^[0-9a-f]{1,16}$", description: A hexadecimal member or cluster ID.}
     Strings: {type: array, nullable: true, items: {type: string}}
     StringMap: {type: object, additionalProperties: {type: string}}

@@ -273,6 +273,20 @@ var routePayloads = map[string]func() payloads{
 		}
 	},
 	"POST " + v2Keys: only(payload{uri: "/v2/keys/low/queue", text: []byte("value=v&ttl=1")}),
+	"GET /v1/history": func() payloads {
+		return payloads{
+			small:       []payload{{uri: "/v1/history?prefix=low/small/&limit=1"}, {uri: "/v1/history?prefix=low/&author=absent"}},
+			largeOutput: []payload{{uri: "/v1/history?prefix=low/&limit=1000"}, {uri: "/v1/history?prefix=low/large/"}},
+		}
+	},
+	"GET /v1/revert": func() payloads {
+		return payloads{
+			small:       []payload{{uri: "/v1/revert?prefix=low/small/&to=1s"}},
+			largeOutput: []payload{{uri: "/v1/revert?prefix=low/&to=1"}, {uri: "/v1/revert?prefix=low/leased/&to=1"}},
+		}
+	},
+	// This visits the whole history, but keeps the keys that other rows need.
+	"POST /v1/revert": only(payload{uri: "/v1/revert?prefix=low/&from=1&to=1"}),
 	"GET /v1/browse": func() payloads {
 		return payloads{
 			small: []payload{{uri: "/v1/browse?space=v3&prefix=low/small/"}},

@@ -134,6 +134,29 @@ func (s *Store) Current(span Span) iter.Seq[*KeyValue] {
 	}
 }
 
+// Versions returns the known changes of a span between two exclusive revisions, newest first: the events that are not
+// compacted, and then the older versions that were still current at the compaction. The latter have no Prev.
+func (s *Store) Versions(span Span, after, before int64) iter.Seq[Event] {
+	return func(yield func(Event) bool) {
+		oldest := before
+		for e := range s.history.Backward(span, before-1) {
+			if e.KV.Mod <= after || !yield(e) {
+				return
+			}
+			oldest = e.KV.Mod
+		}
+		if after >= s.history.Compacted || oldest <= 1 {
+			return
+		}
+		survivors := Range{MinMod: after + 1, MaxMod: oldest - 1, SortBy: FieldMod, Descending: true}
+		for _, kv := range survivors.page(s.at(span, s.history.Compacted)).KVs {
+			if !yield(Event{KV: kv}) {
+				return
+			}
+		}
+	}
+}
+
 // Compact makes the history before a revision unavailable; [Store.Trim] frees it. Reads at that revision, and its events,
 // remain available. It returns ErrFutureRevision if the revision does not exist yet, and ErrCompacted if it is at or
 // before the last compaction.

@@ -18,6 +18,8 @@ func Commands() []*cli.Command {
 		delCommand(),
 		lsCommand(),
 		duCommand(),
+		historyCommand(),
+		revertCommand(),
 		watchCommand(),
 		execWatchCommand(),
 		lockCommand(),

@@ -127,6 +127,10 @@ func importKeys(ctx context.Context, cmd *cli.Command, c *client.Client, source 
 	})
 	err = writes.Write(ctx, c, &written)
 	stopProgress()
+	if errors.Is(err, migrate.ErrConflict) {
+		return commandError("import", source, codedError{error: err, code: exitCondition},
+			"all other keys were written; run the command again to overwrite these too")
+	}
 	if err != nil {
 		return commandError("import", source, err,
 			"the preceding keys were written; fix the cause, and run the command again with --yes")

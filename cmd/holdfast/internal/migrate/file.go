@@ -17,19 +17,18 @@ import (
 
 	"holdfast/httpd/client"
 	"holdfast/kernel"
-	"holdfast/kernel/mvcc"
 	"holdfast/kernel/tree"
+	"holdfast/node/bulk"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-const (
-	// fileVersion is the version of the export file format.
-	fileVersion = 1
-	// batchBytes is the maximum total size of the keys and values in a transaction with more than one key.
-	batchBytes = 1 << 20
-)
+// fileVersion is the version of the export file format.
+const fileVersion = 1
+
+// ErrConflict means that an import has left some keys unchanged, because another client wrote them in the meantime.
+var ErrConflict = errors.New("keys that changed during the import were not overwritten")
 
 // File is an exported subtree. docs/migration.md describes its JSON format.
 type File struct {
@@ -43,6 +42,8 @@ type File struct {
 
 	// liveLeases is the set of leases that the cluster already has; see [File.findLiveLeases].
 	liveLeases map[int64]bool
+	// modRevisions holds the revisions of the v3 keys that [File.Compare] has found. It is nil without a comparison.
+	modRevisions map[Text]int64
 }
 
 // FileNode is a v2 key or directory. A directory precedes its contents.
@@ -197,7 +198,8 @@ func hasCode(err error, codes ...kernel.Code) bool {
 }
 
 // Write stores the keys in a cluster, overwriting existing ones. It is not atomic, but it is safe to retry. It counts
-// its progress in written.
+// its progress in written. If f is the result of [File.Compare], v3 keys that have changed since are left as they are,
+// and the error wraps ErrConflict.
 func (f *File) Write(ctx context.Context, c *client.Client, written *atomic.Int64) error {
 	for _, n := range f.V2 {
 		if err := n.write(ctx, c); err != nil {
@@ -210,44 +212,63 @@ func (f *File) Write(ctx context.Context, c *client.Client, written *atomic.Int6
 
 // writeV3 stores the v3 keys in batches, and grants each lease before its first use.
 func (f *File) writeV3(ctx context.Context, c *client.Client, written *atomic.Int64) error {
-	leases := map[int64]*pb.LeaseGrantResponse{} // by ID in the file
-	maxOps := mvcc.DefaultTxnOps
-	for rest := f.V3; len(rest) > 0; {
-		var txn pb.TxnRequest
-		size := 0
-		for _, kv := range rest[:min(len(rest), maxOps)] {
-			size += len(kv.Key) + len(kv.Value)
-			if size > batchBytes && len(txn.Success) > 0 {
-				break
-			}
-			if kv.Lease != 0 && leases[kv.Lease] == nil {
-				lease, err := f.grantLease(ctx, c, kv.Lease)
-				if err != nil {
-					return fmt.Errorf("lease %d: %w", kv.Lease, err)
-				}
-				leases[kv.Lease] = lease
-			}
-			put := &pb.PutRequest{Key: []byte(kv.Key), Value: []byte(kv.Value), Lease: leases[kv.Lease].GetID()}
-			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+	writes := make([]bulk.Write, len(f.V3))
+	for i, kv := range f.V3 {
+		writes[i] = bulk.Write{Key: string(kv.Key), Value: string(kv.Value), Lease: kv.Lease, IfModRevision: f.modRevisions[kv.Key]}
+	}
+	leases := grantedLeases{}
+	conflicts, err := bulk.Apply(writes, func(batch []bulk.Write) error {
+		err := f.commit(ctx, c, batch, leases)
+		if err == nil {
+			written.Add(int64(len(batch)))
 		}
-		err := c.WriteV3(ctx, "kv/txn", &txn, new(pb.TxnResponse))
-		tooLarge := errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge)
-		switch {
-		case err == nil:
-			rest = rest[len(txn.Success):]
-			written.Add(int64(len(txn.Success)))
-		case tooLarge && len(txn.Success) > 1:
-			maxOps = len(txn.Success) / 2 // the member's limits are below the defaults
-		default:
-			return fmt.Errorf("v3 keys from %.200q: %w", txn.Success[0].GetRequestPut().Key, err)
-		}
+		return err
+	})
+	if err != nil {
+		return err
 	}
 	for id, lease := range leases {
 		if err := checkLease(ctx, c, lease); err != nil {
 			return fmt.Errorf("lease %d: %w", id, err)
 		}
 	}
+	if len(conflicts) > 0 {
+		return fmt.Errorf("%w: %s", ErrConflict, formatNames(conflicts))
+	}
 	return nil
+}
+
+// grantedLeases maps the lease IDs of a file to the leases in the cluster.
+type grantedLeases map[int64]*pb.LeaseGrantResponse
+
+// commit implements [bulk.Commit]. It adds the leases that the batch needs to leases.
+func (f *File) commit(ctx context.Context, c *client.Client, batch []bulk.Write, leases grantedLeases) error {
+	var txn pb.TxnRequest
+	for _, w := range batch {
+		if w.Lease != 0 && leases[w.Lease] == nil {
+			lease, err := f.grantLease(ctx, c, w.Lease)
+			if err != nil {
+				return fmt.Errorf("lease %d: %w", w.Lease, err)
+			}
+			leases[w.Lease] = lease
+		}
+		if f.modRevisions != nil {
+			unchanged := &pb.Compare_ModRevision{ModRevision: w.IfModRevision}
+			txn.Compare = append(txn.Compare, &pb.Compare{Key: []byte(w.Key), Target: pb.Compare_MOD, TargetUnion: unchanged})
+		}
+		put := &pb.PutRequest{Key: []byte(w.Key), Value: []byte(w.Value), Lease: leases[w.Lease].GetID()}
+		txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+	}
+
+	var response pb.TxnResponse
+	err := c.WriteV3(ctx, "kv/txn", &txn, &response)
+	switch {
+	case errors.Is(err, rpctypes.ErrTooManyOps), errors.Is(err, rpctypes.ErrRequestTooLarge):
+		return fmt.Errorf("%w: %w", bulk.ErrTooLarge, err)
+	case err == nil && !response.Succeeded:
+		return bulk.ErrConflict
+	}
+	return err
 }
 
 // grantLease grants one of the file's leases. It keeps the ID unless that is in use. An existing lease is reused only

@@ -24,7 +24,7 @@ type Plan struct {
 
 // Compare reads the keys of f from a cluster, which requires only the permission to read them.
 func (f *File) Compare(ctx context.Context, c *client.Client) (*Plan, error) {
-	p := &Plan{Writes: &File{Version: f.Version, Prefix: f.Prefix, Leases: f.Leases}}
+	p := &Plan{Writes: &File{Version: f.Version, Prefix: f.Prefix, Leases: f.Leases, modRevisions: map[Text]int64{}}}
 	for _, n := range f.V2 {
 		if err := p.compareNode(ctx, c, n); err != nil {
 			return nil, err
@@ -46,6 +46,7 @@ func (f *File) Compare(ctx context.Context, c *client.Client) (*Plan, error) {
 			p.Others++
 			return
 		}
+		p.Writes.modRevisions[kv.Key] = existing.ModRevision
 		isEqual[kv.Key] = kv.Value == Text(existing.Value) && kv.Lease == existing.Lease
 		if kv.Lease != 0 && kv.Lease == existing.Lease {
 			attached[kv.Lease] = true

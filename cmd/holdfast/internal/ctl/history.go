@@ -1,0 +1,265 @@
+package ctl
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+	"holdfast/httpd/inspect"
+
+	"github.com/urfave/cli/v3"
+)
+
+const (
+	defaultHistoryLimit = 20
+	// changesPerRevision is the number of keys that the text of one revision names.
+	changesPerRevision = 10
+	// shortDiffLines is the length up to which a list of several keys shows the values of created and deleted keys.
+	shortDiffLines = 4
+)
+
+const momentHelp = "WHEN is a revision, a duration such as 10m, or a local time such as 14:05, 14:05:30 or\n" +
+	"\"2026-03-01 14:05\"."
+
+func historyCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "history",
+		Category:  cmdline.CategoryKeys,
+		Usage:     "show who changed a key or a prefix, when and how",
+		ArgsUsage: "[KEY]",
+		Action:    withClient(history),
+		Flags: []cli.Flag{
+			prefixFlag("show"),
+			&cli.StringFlag{Name: "since", Usage: "show all changes after `WHEN`", Local: true},
+			&cli.StringFlag{Name: "action", Usage: "show only one `ACTION`: create, update or delete", Local: true},
+			&cli.StringFlag{Name: "author", Usage: "show only authors whose name or address contains `TEXT`", Local: true},
+			&cmdline.NumberFlag{
+				Name:   "limit",
+				Config: cmdline.ParseNumber,
+				Value:  defaultHistoryLimit,
+				Usage:  "`NUMBER` of revisions to show; 0 means all, and is the default with --since",
+				Local:  true,
+			},
+			&cli.BoolFlag{Name: "keys-only", Usage: "omit the differences", Local: true},
+			revealFlag(),
+		},
+		Description: "The newest change comes first. Without KEY, the changes of all keys are shown.\n\n" + momentHelp,
+	}
+}
+
+func revealFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "reveal", Usage: "show the contents of Kubernetes Secrets", Local: true}
+}
+
+// history implements "holdfast history".
+func history(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	if _, err := program.Arguments(cmd, 0, 1); err != nil {
+		return err
+	}
+	query, err := changesQuery(cmd, "since")
+	if err != nil {
+		return err
+	}
+	switch action := inspect.Action(cmd.String("action")); action {
+	case "", inspect.Create, inspect.Update, inspect.Delete:
+		query.Set("action", string(action))
+	default:
+		return program.Usage(cmd, "--action must be create, update or delete")
+	}
+	query.Set("author", cmd.String("author"))
+
+	limit := int64Flag(cmd, "limit")
+	if limit == 0 || (cmd.IsSet("since") && !cmd.IsSet("limit")) {
+		limit = math.MaxInt64
+	}
+	found, err := readHistory(ctx, c, query, limit)
+	if err != nil {
+		return requestError(describeV3(cmd), c, err)
+	}
+	return printTextOrJSON(cmd, found, describeHistory(found, query.Has("key")))
+}
+
+// changesQuery returns the parameters that history and revert share. momentFlag is the name of the command's WHEN flag.
+func changesQuery(cmd *cli.Command, momentFlag string) (url.Values, error) {
+	query := url.Values{
+		"keys_only": {strconv.FormatBool(cmd.Bool("keys-only"))},
+		"reveal":    {strconv.FormatBool(cmd.Bool("reveal"))},
+	}
+	key := cmd.Args().First()
+	switch {
+	case usesV2(cmd):
+		return nil, program.Usage(cmd, "only v3 keys have a history; use --api 3")
+	case cmd.Bool("prefix") || !cmd.Args().Present():
+		query.Set("prefix", key)
+	case key == "":
+		return nil, program.Usage(cmd, "KEY is empty")
+	default:
+		query.Set("key", key)
+	}
+	if !cmd.IsSet(momentFlag) {
+		return query, nil
+	}
+	moment, ok := parseMoment(cmd.String(momentFlag), time.Now())
+	if !ok {
+		return nil, program.Usage(cmd, "--%s %q is not a revision, a duration such as 10m, or a time such as 14:05",
+			momentFlag, cmd.String(momentFlag))
+	}
+	query.Set(momentFlag, moment)
+	return query, nil
+}
+
+// parseMoment converts the value of a WHEN flag to the API's format. A time of day stands for its last occurrence.
+func parseMoment(text string, now time.Time) (string, bool) {
+	if revision, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return text, revision > 0
+	}
+	if ago, err := time.ParseDuration(text); err == nil {
+		return text, ago > 0
+	}
+	if at, ok := parseDateTime(text, now.Location()); ok {
+		return at.Format(time.RFC3339Nano), true
+	}
+	at, ok := parseDateTime(now.Format(time.DateOnly)+" "+text, now.Location())
+	if at.After(now) {
+		at = at.AddDate(0, 0, -1)
+	}
+	return at.Format(time.RFC3339Nano), ok
+}
+
+func parseDateTime(text string, local *time.Location) (time.Time, bool) {
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04"} {
+		if at, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), local); err == nil {
+			return at, true
+		}
+	}
+	return time.Time{}, false
+}
+
+// readHistory reads pages until it has limit revisions, and returns them as one page.
+func readHistory(ctx context.Context, c *client.Client, query url.Values, limit int64) (inspect.History, error) {
+	revisions := []inspect.Revision{}
+	for {
+		query.Set("limit", strconv.FormatInt(min(limit, inspect.MaxRevisions), 10))
+		page, err := decodeResponse[inspect.History](c.Get(ctx, "/v1/history", query))
+		if err != nil {
+			return page, err
+		}
+		limit -= int64(len(page.Revisions))
+		revisions = append(revisions, page.Revisions...)
+		if !page.More || limit <= 0 || len(page.Revisions) == 0 {
+			page.Revisions = revisions
+			return page, nil
+		}
+		query.Set("before", strconv.FormatInt(revisions[len(revisions)-1].Revision, 10))
+	}
+}
+
+// decodeResponse decodes the JSON body of a request that has succeeded.
+func decodeResponse[T any](response client.Response, err error) (body T, _ error) {
+	if err != nil {
+		return body, err
+	}
+	if err := json.Unmarshal(response.Body, &body); err != nil {
+		return body, fmt.Errorf("unexpected response: %w", err)
+	}
+	return body, nil
+}
+
+// describeHistory formats the output of "holdfast history" for one key or for a prefix.
+func describeHistory(h inspect.History, oneKey bool) string {
+	var text strings.Builder
+	for _, r := range h.Revisions {
+		when := "unknown time"
+		if !r.Time.IsZero() {
+			when = r.Time.Local().Format(time.DateTime)
+		}
+		fmt.Fprintf(&text, "Revision %d at %s by %s\n", r.Revision, when, printableKey(r.Author.String()))
+		if omitted := printChanges(&text, r.ChangeList, changesPerRevision, oneKey); omitted > 0 {
+			fmt.Fprintf(&text, "  ... and %d more under %q (in total: %s)\n", omitted, r.Prefix, describeCounts(r.Counts))
+		}
+		text.WriteByte('\n')
+	}
+
+	switch {
+	case len(h.Revisions) == 0 && oneKey:
+		text.WriteString("No changes found. To include the keys that start with this text, add --prefix.\n")
+	case len(h.Revisions) == 0:
+		text.WriteString("No changes found.\n")
+	}
+	switch {
+	case h.More:
+		text.WriteString("Older changes exist; select them with --since, --action, --author or --limit.\n")
+	case h.Compacted > 1:
+		fmt.Fprintf(&text, "The history before revision %d is compacted, except for the last version of each key.\n", h.Compacted)
+	}
+	return strings.TrimRight(text.String(), "\n") + "\n"
+}
+
+// printChanges prints up to limit changes with their differences, and returns the number of the others. Unless
+// wholeValues is set, it omits the long values of created and deleted keys.
+func printChanges(text *strings.Builder, list inspect.ChangeList, limit int, wholeValues bool) (omitted int) {
+	shown := list.Changes[:min(len(list.Changes), limit)]
+	for _, change := range shown {
+		fmt.Fprintf(text, "  %-6s %s%s\n", change.Action, printableKey(string(change.Key)), changeRemarks(change))
+		if wholeValues || change.Action == inspect.Update || strings.Count(change.Diff, "\n") <= shortDiffLines {
+			printDiff(text, change.Diff)
+		}
+	}
+	total := 0
+	for _, count := range list.Counts {
+		total += count
+	}
+	return total - len(shown)
+}
+
+func changeRemarks(change inspect.Change) string {
+	var remarks []string
+	if change.Action == inspect.Skip {
+		remarks = append(remarks, "its lease has ended")
+	} else if change.Lease != 0 {
+		remarks = append(remarks, fmt.Sprintf("lease %016x", change.Lease))
+	}
+	if change.SameValue {
+		remarks = append(remarks, "same value")
+	}
+	if change.Hidden {
+		remarks = append(remarks, "secret; see --reveal")
+	}
+	if change.Truncated {
+		remarks = append(remarks, "only the start of the value is compared")
+	}
+	if len(remarks) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(remarks, ", ") + ")"
+}
+
+// printDiff prints the hunks of a unified diff. It omits their line numbers, which refer to no file.
+func printDiff(text *strings.Builder, diff string) {
+	_, hunks, _ := strings.Cut(diff, "\n")
+	for line := range strings.Lines(hunks) {
+		if strings.HasPrefix(line, "@@") {
+			line = " ...\n"
+		}
+		text.WriteString("    " + line)
+	}
+}
+
+// describeCounts returns a text such as "create 2, delete 5".
+func describeCounts(counts map[inspect.Action]int) string {
+	var parts []string
+	for _, action := range []inspect.Action{inspect.Create, inspect.Update, inspect.Delete, inspect.Skip} {
+		if counts[action] > 0 {
+			parts = append(parts, fmt.Sprintf("%s %d", action, counts[action]))
+		}
+	}
+	return strings.Join(parts, ", ")
+}
