@@ -296,6 +296,26 @@ func TestMemberWithEmptyLogLearnsOfRemovalFromPeers(t *testing.T) {
 	})
 }
 
+// An initial member that has never heard from a leader has a configuration, but no member table.
+func TestInitialMemberWithoutEntriesLearnsOfRemoval(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := &growing{staticCluster: newStaticCluster(t), fatal: make(chan error, 1)}
+		cfg := c.staticCluster.config(3)
+		cfg.Fatal = func(err error) { c.fatal <- err }
+		first := c.start(1)
+		c.start(2)
+		third := start(t, cfg)
+		id := third.ID()
+		third.closeOnce(t)
+		waitPublished(t, first, "n1", "n2")
+		require.Nil(t, change(t, first, &kernel.RemoveMember{ID: id}))
+		time.Sleep(time.Minute) // the leader's last requests to the member have failed by now
+
+		start(t, cfg)
+		removed(t, c)
+	})
+}
+
 // A new member stops even if it cannot learn of its removal because its only known peer was also removed.
 func TestNewMemberStopsIfOnlyPeerIsRemoved(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

@@ -46,10 +46,7 @@ func (d *RemovalDetector) Check(ctx context.Context, leaderless int, startedEmpt
 	table, _ := d.roster.Table()
 	servers := d.roster.Servers()
 	addrs := d.addresses.Others()
-	if len(table) == 0 && startedEmpty { // this member is new
-		if len(servers) > 0 {
-			return false // the cluster is still bootstrapping
-		}
+	if len(table) == 0 && len(servers) == 0 && startedEmpty {
 		addrs = d.cfg.Peers // a joining member can be removed before it receives any entry
 	}
 
