@@ -167,8 +167,10 @@ func (f *formation) evict(in *injection, m *machine, then func(removed bool)) {
 	f.halt(m)
 	to := f.othersThan(m)
 	change := operator.Change{Method: "PUT", Path: "/v1/agent/force-leave/" + m.node.member}
-	if m.node.flags.DeadAfter > 0 {
-		id := m.node.member
+	id := m.node.member
+	// The leader does not remove a server that has never published its client URLs.
+	published := slices.ContainsFunc(f.w.table.Servers, func(s jepsen.MemberInfo) bool { return s.ID == id && s.Votes })
+	if m.node.flags.DeadAfter > 0 && published {
 		lists := func(one *machine) bool {
 			return slices.ContainsFunc(one.node.life.used, func(s jepsen.MemberInfo) bool {
 				return strings.TrimLeft(s.ID, "0") == id
