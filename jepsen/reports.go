@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"holdfast/kernel/access"
+	"holdfast/kernel/author"
 )
 
 // Commit is a log entry or snapshot as applied by one member. Commits reveal whether a write that received no response
@@ -34,7 +35,18 @@ type Commit struct {
 	// to findings.
 	Entry   []byte          `json:"-"`
 	Results []CommandResult `json:"-"`
+	// Stamps describes the v3 revisions that the entry created, or that the snapshot contained.
+	Stamps []Stamp `json:"-"`
 }
+
+// Stamp is the time and the author that a member has recorded for a v3 revision.
+type Stamp struct {
+	Revision, UnixMilli int64
+	Author              author.Author
+}
+
+// ClockReading is what a member's wall clock showed at a time on the history's clock.
+type ClockReading struct{ At, UnixMilli int64 }
 
 // CommandResult holds the error code of a command and the store index of its event. Each is 0 if absent.
 type CommandResult struct{ Code, EventIndex uint64 }

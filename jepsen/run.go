@@ -39,6 +39,10 @@ type Run struct {
 	AutoCompaction bool
 	// SmallBacklog reports whether members keep so few compacted events for v3 watches that a run can exceed the limit.
 	SmallBacklog bool
+	// Clocks holds the readings of each member's wall clock, ordered by time: whenever it changed its role or stored
+	// entries, and before and after each step. ClientHost is the clients' IP address. Both are needed for Commit.Stamps.
+	Clocks     map[string][]ClockReading
+	ClientHost string
 	// Formation describes the nodes of a cluster formed through discovery. It is nil for a static cluster.
 	Formation *Formation
 	// Ring is the capacity of the event ring, or 0 if unknown.

@@ -25,7 +25,9 @@ func stallClock(n *nemesis, m *machine, nanos int64) {
 	n.s.w.stalls = append(n.s.w.stalls, jepsen.Stall{From: n.s.w.Now(), To: n.s.w.Now() + nanos})
 }
 
-func clockStep(_ *nemesis, f *injection) (string, func()) {
+func clockStep(n *nemesis, f *injection) (string, func()) {
+	n.s.w.readClock(f.target)
 	f.target.StepClock(int64(f.Step))
+	n.s.w.readClock(f.target)
 	return fmt.Sprintf("the wall clock of %s jumps by %v", f.target.Name, f.Step.Round(time.Millisecond)), nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"holdfast/jepsen"
 	"holdfast/sim/build"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
@@ -34,6 +35,8 @@ type machine struct {
 	basePPM       int64 // clock drift in the absence of faults
 	slowSyncNanos int64 // added to every fsync by the run's slowdown
 	cond          faultState
+
+	clockReadings []jepsen.ClockReading
 }
 
 // process is a simulated process and its reported state. It implements engine.Hooks.

@@ -37,11 +37,14 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 		err = w.notedRole(p, string(b))
 	case note.Commit:
 		err = w.notedCommit(p, b)
+	case note.Stamps:
+		err = w.notedStamps(p, b)
 	case note.Vote:
 		err = w.notedVote(p, string(b))
 	case note.Probe:
 		err = w.notedProbe(p, string(b))
 	case note.Storing:
+		w.readClock(p.m)
 		err = w.notedStoring(p, string(b))
 	case note.Configuration:
 		err = w.notedConfiguration(p, b)
@@ -65,6 +68,7 @@ func (w *world) notedRole(p *process, text string) error {
 		return err
 	}
 	w.roles = append(w.roles, r)
+	w.readClock(p.m)
 	p.term = r.Term
 	p.m.membership.ran = true
 	p.m.configurations.leads = 0
@@ -163,6 +167,16 @@ func (w *world) notedCommit(p *process, b []byte) error {
 	}
 	w.mixedCommit(p, c.Restored)
 	return nil
+}
+
+func (w *world) notedStamps(p *process, b []byte) error {
+	commit := jepsen.LastWhere(w.commits, func(c *jepsen.Commit) bool { return c.Member == p.m.Name })
+	return json.Unmarshal(b, &commit.Stamps)
+}
+
+// readClock records the wall clock of a machine; see jepsen.Run.Clocks.
+func (w *world) readClock(m *machine) {
+	m.clockReadings = append(m.clockReadings, jepsen.ClockReading{At: w.Now(), UnixMilli: m.WallClock().UnixMilli()})
 }
 
 func (w *world) notedAccess(p *process, b []byte) error {

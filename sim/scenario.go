@@ -13,6 +13,9 @@ import (
 	"holdfast/sim/plan"
 )
 
+// clientIP is the address of the machine that runs all clients.
+const clientIP = "10.0.1.1"
+
 // Member ports, matching the production defaults.
 const (
 	clientPort = 2379
@@ -61,7 +64,7 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 	}
 	w.recording.begin(s.members)
 	s.client = w.add(&machine{
-		Machine: engine.Machine{Name: "c1", IP: "10.0.1.1", ReceiveWindow: int(w.plan.ClientWindow)},
+		Machine: engine.Machine{Name: "c1", IP: clientIP, ReceiveWindow: int(w.plan.ClientWindow)},
 		mayExit: true,
 	})
 	s.addOperators(faults)

@@ -139,6 +139,8 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		Stalls:         w.stalls,
 		Outages:        w.outages,
 		Absent:         absent,
+		Clocks:         map[string][]jepsen.ClockReading{},
+		ClientHost:     clientIP,
 		Addrs:          map[string]string{},
 		Complete:       finished,
 		MinRingBytes:   w.plan.Limit(plan.MinHistoryBytes),
@@ -163,6 +165,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 	for _, m := range w.machines {
 		run.Addrs[clientURL(m)] = m.Name
 		run.Addrs[peerAddr(m)] = m.Name
+		run.Clocks[m.Name] = m.clockReadings
 	}
 	if w.formation != nil {
 		w.formation.addEvidence(run)

@@ -193,7 +193,7 @@ func (c *checker) index() {
 			c.electionWrites = append(c.electionWrites, o)
 		case o.Outcome == unknown:
 			c.unknown = append(c.unknown, o)
-		case createdRevision(&o.Request, &o.Response) && c.writers[o.Revision] == nil:
+		case o.CreatedRevision() && c.writers[o.Revision] == nil:
 			c.writers[o.Revision] = o
 		}
 	}
@@ -280,7 +280,7 @@ func (c *checker) checkRevisions() Result {
 		}
 		res.Checked++
 		earlier := c.seen.before(o.Call)
-		writes := createdRevision(&o.Request, &o.Response)
+		writes := o.CreatedRevision()
 		if !o.linearizable() {
 			earlier = local[o.server()].before(o.Call)
 		}

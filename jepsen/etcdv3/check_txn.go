@@ -12,7 +12,7 @@ const maxSearchRevisions = 2000
 
 // executedAt returns the revision on which an acknowledged operation was executed.
 func (o *Op) executedAt() int64 {
-	if createdRevision(&o.Request, &o.Response) {
+	if o.CreatedRevision() {
 		return o.Revision - 1
 	}
 	return o.Revision

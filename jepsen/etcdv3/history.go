@@ -95,6 +95,9 @@ func createdRevision(r *Request, resp *Response) bool {
 	})
 }
 
+// CreatedRevision reports whether the response shows that the operation created the revision in its header.
+func (o *Op) CreatedRevision() bool { return createdRevision(&o.Request, &o.Response) }
+
 // Summary describes the request in one line.
 func (o *Op) Summary() string {
 	if o.Request.Kind == Watch {

@@ -115,6 +115,7 @@ func CheckV3(r *jepsen.Run, lim jepsen.Limits) (results []jepsen.Result) {
 	if len(r.Commits) > 0 {
 		h.Access = v3Access(r)
 		h.Quota = constantQuota(r.Commits)
+		results = append(results, checkStamps(r))
 	}
 	for _, s := range r.Stalls {
 		h.Stalls = append(h.Stalls, etcdv3.Interval(s))

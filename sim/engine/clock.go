@@ -1,6 +1,9 @@
 package engine
 
-import "math/bits"
+import (
+	"math/bits"
+	"time"
+)
 
 // readingNanos is the virtual time consumed by each clock reading, so that a busy-wait loop terminates.
 const readingNanos = 40
@@ -152,6 +155,9 @@ func (m *Machine) ClockStalled() bool { return m.clock.stalled && m.clock.limit.
 
 // ClockStepped reports whether [Machine.StepClock] has been called.
 func (m *Machine) ClockStepped() bool { return m.clock.stepped }
+
+// WallClock returns the time that the machine's wall clock shows.
+func (m *Machine) WallClock() time.Time { return time.Unix(0, m.clock.wall(m.clockChange())) }
 
 // ClockOffset returns how far the machine's wall clock is ahead of the true time, in nanoseconds.
 func (m *Machine) ClockOffset() int64 { return m.clock.wall(m.w.now) - EpochNanos - m.w.now }

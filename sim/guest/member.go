@@ -156,6 +156,7 @@ type observer struct {
 	table  []kernel.Member // last reported member table
 	access *access.Access  // last reported users and roles; nil before the first report
 	shadow shadowChecker
+	stamps stampReporter
 }
 
 // Applied implements node.Observer.
@@ -183,6 +184,7 @@ func (o *observer) Applied(a node.AppliedState) {
 		Session: a.Session.Term, Restored: a.Restored, Events: a.Events, Swapped: a.Swapped, Quota: uint64(a.Quota),
 	})
 	note.SendBytes(note.Commit, o.buffer)
+	o.stamps.applied(a)
 	if err := o.shadow.applied(a); err != nil {
 		panic(fmt.Errorf("log index %d: %w", a.Index, err))
 	}

@@ -184,6 +184,7 @@ var properties = map[string]string{ // never iterated
 	"v3-elections":   "Only the oldest candidate may hold a lock or lead an election, and observers must see every leader.",
 	"v3-status":      "Headers, hashes, alarms and status reports must be consistent with each other and with the keys.",
 	"v3-permissions": "A request or watch must be allowed or denied according to the range permissions in effect.",
+	"v3-stamps":      "Every member must record the client that wrote a revision, and the time on the leader's clock.",
 	"v3-service":     "During the quiet period, every member must serve lists and watches without falling behind.",
 	"one-cluster":    "Servers configured as one cluster must acknowledge writes in only one cluster, and must never join another.",
 	"agent-cluster":  "All responses that a client agent returns must come from the same cluster.",

@@ -35,6 +35,8 @@ const (
 	// Idle reports that the clients are waiting for the read-back. If it can start, the host responds on standard input
 	// with a line that lists the endpoints to read from.
 	Idle Kind = 21
+	// Stamps reports a JSON-encoded list of jepsen.Stamp, which belongs to the process's last Commit.
+	Stamps Kind = 22
 )
 
 // StateInterval is the number of log entries between State notes.
