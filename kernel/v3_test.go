@@ -3,9 +3,11 @@ package kernel
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 
+	"holdfast/kernel/author"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/mvcc"
 
@@ -33,7 +35,7 @@ func (l *leader) v3(list ...Command) (last *V3Result) {
 func someV3Commands() []Command {
 	span := mvcc.Span{Key: "a", End: "z"}
 	return []Command{
-		&GrantLease{V3Header: V3Header{RequestID: 1 << 63}, ID: -7, TTL: 3},
+		&GrantLease{V3Header: V3Header{RequestID: 1 << 63, ClientName: "alice", ClientAddress: "::1"}, ID: -7, TTL: 3},
 		put("a", "1", -7), put("b", "2", 0),
 		&V3Write{
 			MaxScan:  200,
@@ -172,4 +174,54 @@ func TestV3LimitsCannotExceedStateMachineLimits(t *testing.T) {
 	assert.ErrorIs(t, limits.Validate(large), mvcc.ErrTooLarge)
 	long := &mvcc.Txn{If: make([]mvcc.Compare, mvcc.MaxTxnOps+1)}
 	assert.ErrorIs(t, limits.Validate(long), mvcc.ErrTooManyOps)
+}
+
+// doAs applies a client's command in an entry with the given wall-clock time.
+func (l *leader) doAs(name string, unixMilli int64, c V3Command) {
+	c.Header().ClientName = name
+	encoded, err := AppendCommand(nil, c)
+	require.NoError(l.t, err)
+	l.entry(AppendBatch(nil, l.session, l.elapsed, unixMilli, [][]byte{encoded}))
+}
+
+func TestStampsSurviveCompactionsAndSnapshots(t *testing.T) {
+	l := newLeader(t)
+	l.doAs("ann", 10, &GrantLease{ID: 1, TTL: 60})
+	l.doAs("bob", 20, put("a", "compacted", 0))
+	l.doAs("cat", 30, put("a", "current", 0))
+	l.doAs("dan", 40, put("b", "", 1))
+	granted, _ := restored(t, snapshotBytes(t, l.s)).v3.Leases.Get(1)
+	assert.Equal(t, author.Stamp{UnixMilli: 10, Author: &author.Author{Kind: author.Client, Name: "ann"}}, granted.Granted)
+	l.doAs("eve", 50, &RevokeLease{ID: 1})
+	l.v3(&Compact{Revision: 4})
+
+	for _, s := range []*State{l.s, restored(t, snapshotBytes(t, l.s))} {
+		var got []string
+		for e := range s.v3.Keys.Versions(mvcc.All, 0, math.MaxInt64) {
+			got = append(got, fmt.Sprintf("%s by %s at %d", e.KV.Key, e.KV.Stamp.Author.Name, e.KV.Stamp.UnixMilli))
+		}
+		assert.Equal(t, []string{"b by eve at 50", "b by dan at 40", "a by cat at 30"}, got)
+	}
+}
+
+func TestRevisionAtWallClockTime(t *testing.T) {
+	l := newLeader(t)
+	expect := func(want map[int64]int64) {
+		for unixMilli, revision := range want {
+			got, ok := restored(t, snapshotBytes(t, l.s)).v3.RevisionAt(unixMilli)
+			assert.Equal(t, revision, got, "at %d", unixMilli)
+			assert.Equal(t, revision != 0, ok)
+		}
+	}
+	for _, unixMilli := range []int64{10, 9000, 30, 40} { // revision 3 has a leader with a wrong clock
+		l.doAs("", unixMilli, put("a", "", 0))
+	}
+	expect(map[int64]int64{9: 1, 10: 2, 29: 2, 35: 4, 9000: 5})
+	l.v3(&Compact{Revision: 4})
+	expect(map[int64]int64{29: 0, 30: 4})
+
+	l.s.v3.Keys.ResetHistory(100) // as in a restore
+	l.s.v3.ResetUnixMilli = 50
+	l.doAs("", 60, put("a", "", 0))
+	expect(map[int64]int64{49: 0, 50: 100, 60: 101})
 }
