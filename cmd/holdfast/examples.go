@@ -21,6 +21,7 @@ var examples = map[string][]string{
 	},
 	"get": {
 		"/config/color", "/config/color --print-value-only", "/config/ --prefix --keys-only", "/config/color --rev 42",
+		"/registry/deployments/default/web --decode",
 	},
 	"del":                    {"/config/color", "/config/ --prefix"},
 	"ls":                     {"/config/", "/config --api 2 --recursive"},

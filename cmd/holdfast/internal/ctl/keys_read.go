@@ -50,6 +50,8 @@ func getCommand() *cli.Command {
 			&cli.BoolFlag{Name: "keys-only", Usage: "omit the values", Local: true},
 			&cli.BoolFlag{Name: "count-only", Usage: "print only the number of keys, which may be 0", Local: true},
 			&cli.BoolFlag{Name: "print-value-only", Usage: "omit the keys", Local: true},
+			&cli.BoolFlag{Name: "decode", Usage: "print Kubernetes objects, JSON and binary values as readable text", Local: true},
+			&cli.BoolFlag{Name: "reveal", Usage: "with --decode, also print Kubernetes Secrets", Local: true},
 		), v2Flags(sortFlag(), quorumFlag()), []cli.Flag{
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Hidden: true, Local: true, Action: rejectRecursiveGet},
 		}),

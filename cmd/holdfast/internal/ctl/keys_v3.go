@@ -13,6 +13,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
+	"holdfast/httpd/render"
 
 	"github.com/urfave/cli/v3"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -125,8 +126,8 @@ func getV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if cmd.Bool("print-value-only") && (cmd.Bool("keys-only") || outputFormat(cmd) != cmdline.FormatSimple) {
-		return program.Usage(cmd, "--print-value-only cannot be combined with --keys-only, --json or --output")
+	if err := checkGetFlags(cmd); err != nil {
+		return err
 	}
 	if cmd.Bool("count-only") {
 		return countV3(ctx, cmd, c, key, end)
@@ -147,6 +148,7 @@ func getV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		}
 		warnEmpty(cmd, hintV2(ctx, c, args[0]))
 	}
+	decodeValues(cmd, response.Kvs)
 	var ttls map[int64]int64
 	if outputFormat(cmd) == cmdline.FormatExtended {
 		if ttls, err = leaseTTLs(ctx, c, response.Kvs); err != nil {
@@ -154,6 +156,42 @@ func getV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		}
 	}
 	return printV3(cmd, response, formatV3(cmd, response.GetHeader().GetRevision(), ttls, response.Kvs...))
+}
+
+// checkGetFlags rejects contradictory output options.
+func checkGetFlags(cmd *cli.Command) error {
+	switch {
+	case cmd.Bool("print-value-only") && (cmd.Bool("keys-only") || outputFormat(cmd) != cmdline.FormatSimple):
+		return program.Usage(cmd, "--print-value-only cannot be combined with --keys-only, --json or --output")
+	case cmd.Bool("decode") && (cmd.Bool("keys-only") || cmd.Bool("count-only") || outputFormat(cmd) == cmdline.FormatJSON):
+		return program.Usage(cmd, "--decode cannot be combined with --keys-only, --count-only or --json")
+	case cmd.Bool("reveal") && !cmd.Bool("decode"):
+		return program.Usage(cmd, "--reveal requires --decode")
+	}
+	return nil
+}
+
+// decodeValues replaces values with their readable form if --decode is set. On a terminal, that is the default for
+// Kubernetes' binary formats.
+func decodeValues(cmd *cli.Command, kvs []*mvccpb.KeyValue) {
+	automatic := !cmd.IsSet("decode") && isTerminal(cmd.Root().Writer) && outputFormat(cmd) != cmdline.FormatJSON
+	if !cmd.Bool("decode") && !automatic {
+		return
+	}
+	for _, kv := range kvs {
+		text := render.Value(string(kv.Key), string(kv.Value), cmd.Bool("reveal"))
+		switch {
+		case automatic && text.Format != render.FormatKubernetes && text.Format != render.FormatEncrypted:
+			continue
+		case text.Hidden:
+			text.Body = "(this Secret is hidden; show it with --decode --reveal)"
+		case text.Format == render.FormatEncrypted:
+			text.Body = text.Title
+		case text.Truncated:
+			text.Body += "(truncated)"
+		}
+		kv.Value = []byte(strings.TrimSuffix(text.Body, "\n"))
+	}
 }
 
 // countV3 implements "get --count-only".
