@@ -106,5 +106,8 @@ func (v *View) Children(dir string, f func(*tree.Node) bool) { v.ChildrenFrom(di
 // ChildrenFrom is like Children, but skips the children whose paths are less than from.
 func (v *View) ChildrenFrom(dir, from string, f func(*tree.Node) bool) { v.tree.Children(dir, from, f) }
 
+// Ascend calls f for each node whose path is not less than from, in path order, until f returns false.
+func (v *View) Ascend(from string, f func(*tree.Node) bool) { v.tree.Ascend(from, f) }
+
 // Descendants calls f for each node below the directory dir, in path order, until f returns false.
 func (v *View) Descendants(dir string, f func(*tree.Node) bool) { v.tree.Descendants(dir, f) }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/kernel/author"
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/tree"
 )
@@ -25,6 +26,10 @@ type Entry struct {
 	// Expires reports whether the entry has a TTL or a lease, and TTL is then its remaining time.
 	Expires bool
 	TTL     time.Duration
+	// Stamp describes the last write of a v3 key.
+	Stamp author.Stamp
+	// Totals is set for a directory if it is set for the page.
+	Totals *Totals
 }
 
 // BrowseQuery selects entries in key order.
@@ -36,40 +41,90 @@ type BrowseQuery struct {
 	Prefix string
 	// Exact selects only the key that equals Prefix, even if it is hidden.
 	Exact bool
-	// After is the Key of the last entry of the previous page, or "".
+	// Contains, unless it is empty, selects the keys at any depth that contain it, ignoring case.
+	Contains string
+	// Totals requests [BrowsePage.Totals].
+	Totals bool
+	// After is the Next of the previous page, or "".
 	After string
 	// Limit is the maximum number of entries. It must be positive.
 	Limit int
 }
 
-// Browse returns one page of entries from this member's state, which may be stale, and whether more entries follow. It
-// seeks to the page instead of scanning the keys before it. It requires the permissions of the equivalent [Member.Get]
-// or v3 Range. If nothing matches, the page is empty.
-func (m *Member) Browse(ctx context.Context, c Caller, q BrowseQuery) (page []Entry, more bool, err error) {
-	add := func(e Entry) bool {
-		if len(page) == q.Limit {
-			more = true
-			return false
-		}
-		page = append(page, e)
-		return true
-	}
-	if q.V3 {
-		err = m.V3(c).browse(ctx, q, add)
-	} else {
-		err = m.browseV2(c, q, add)
-	}
-	return page, more, err
+// BrowsePage is the result of [Member.Browse].
+type BrowsePage struct {
+	Entries []Entry
+	// Next continues the query, and is "" on the last page. A page of a search can be empty even if it is not the last.
+	Next string
+	// Totals describes the prefix. It is nil unless it was requested and the caller may read all of these keys.
+	Totals *Totals
+	// ShowAddresses reports whether the caller may see the client addresses in the stamps.
+	ShowAddresses bool
 }
 
-// browseV2 passes the v2 entries that q selects and that the caller may read to add, in key order, until add returns
-// false.
-func (m *Member) browseV2(c Caller, q BrowseQuery, add func(Entry) bool) (err error) {
+// browser fills one page from one view.
+type browser struct {
+	query BrowseQuery
+	view  View
+	page  BrowsePage
+	// mayScan reports whether the caller may read all keys with the query's prefix.
+	mayScan bool
+	// visible selects the v2 children that the caller may see. It is nil if the caller may see all of them.
+	visible func(*tree.Node) bool
+}
+
+// Browse returns one page of entries from this member's state, which may be stale. It seeks to the page instead of
+// scanning the keys before it. It requires the permissions of the equivalent [Member.Get] or v3 Range. If nothing
+// matches, the page is empty.
+func (m *Member) Browse(ctx context.Context, c Caller, q BrowseQuery) (_ BrowsePage, err error) {
+	b := browser{query: q}
+	if q.V3 {
+		err = b.openV3(ctx, m.V3(c))
+	} else {
+		err = b.openV2(m, c)
+	}
+	switch {
+	case err != nil:
+		return BrowsePage{}, err
+	case q.Exact:
+		b.addKey(b.query.Prefix)
+	case q.Contains != "" && !b.mayScan:
+		return BrowsePage{}, ErrForbidden
+	case q.Contains != "":
+		b.search()
+	case q.V3:
+		b.listV3()
+	default:
+		b.listV2()
+	}
+	if q.Totals && b.mayScan {
+		b.addTotals()
+	}
+	return b.page, nil
+}
+
+// add adds an entry to the page, or returns false if the page is full.
+func (b *browser) add(e Entry) bool {
+	if n := len(b.page.Entries); n == b.query.Limit {
+		b.page.Next = b.page.Entries[n-1].Key
+		return false
+	}
+	b.page.Entries = append(b.page.Entries, e)
+	return true
+}
+
+// v2Directory returns the directory that contains the keys with a prefix. The root keeps its slash.
+func v2Directory(prefix string) string {
+	return prefix[:max(strings.LastIndexByte(prefix, '/'), 1)]
+}
+
+// openV2 authorizes a v2 query, and sets the view.
+func (b *browser) openV2(m *Member, c Caller) (err error) {
+	q := &b.query
 	q.Prefix = "/" + strings.TrimPrefix(q.Prefix, "/")
 	readQuery := Query{Path: q.Prefix}
 	if !q.Exact {
-		dirEnd := max(strings.LastIndexByte(q.Prefix, '/'), 1) // the root keeps its slash
-		readQuery = Query{Path: q.Prefix[:dirEnd], AsDir: true}
+		readQuery = Query{Path: v2Directory(q.Prefix), AsDir: true}
 	}
 
 	var listing Listing
@@ -86,32 +141,32 @@ func (m *Member) browseV2(c Caller, q BrowseQuery, add func(Entry) bool) (err er
 	if err != nil {
 		return err
 	}
+	b.view = listing.View
+	b.visible = listing.Visible
+	b.mayScan = !q.Exact && mayRead(Query{Path: q.Prefix, Recursive: true})
+	return nil
+}
 
-	if q.Exact {
-		if n, missing := listing.View.Get(q.Prefix); missing == nil {
-			add(v2Entry(n, &listing.View))
-		}
-		return nil
-	}
-
+// listV2 fills the page with the children of a v2 directory that the caller may read.
+func (b *browser) listV2() {
+	q := b.query
 	from := q.Prefix
 	if q.After != "" {
 		// Appending a zero byte yields the smallest key after the previous page.
 		from = max(from, strings.TrimSuffix(q.After, "/")+"\x00")
 	}
-	listing.View.ChildrenFrom(readQuery.Path, from, func(n *tree.Node) bool {
+	b.view.ChildrenFrom(v2Directory(q.Prefix), from, func(n *tree.Node) bool {
 		if !strings.HasPrefix(n.Path, q.Prefix) {
 			return false
 		}
 		if n.Hidden() {
 			return true
 		}
-		if listing.Visible != nil && !listing.Visible(n) {
+		if b.visible != nil && !b.visible(n) {
 			return true
 		}
-		return add(v2Entry(n, &listing.View))
+		return b.add(v2Entry(n, &b.view))
 	})
-	return nil
 }
 
 // v2Entry converts a node of view to an Entry.
@@ -133,19 +188,27 @@ func v2Entry(n *tree.Node, view *View) Entry {
 	return entry
 }
 
-// browse passes the v3 entries that q selects to add, in key order, until add returns false. Keys that share a
-// directory, or that are too long to list, are collapsed into one entry.
-func (v *V3) browse(ctx context.Context, q BrowseQuery, add func(Entry) bool) error {
-	span := mvcc.Prefix(q.Prefix)
-	if q.Exact {
-		span = mvcc.Span{Key: q.Prefix}
+// openV3 authorizes a v3 query, and sets the view.
+func (b *browser) openV3(ctx context.Context, v *V3) (err error) {
+	span := mvcc.Prefix(b.query.Prefix)
+	if b.query.Exact {
+		span = mvcc.Span{Key: b.query.Prefix}
 	}
-	view, err := v.read(ctx, serializableRead, func(p *permissions) bool { return p.Allows(&mvcc.Range{Span: span}) })
+	b.view, err = v.read(ctx, serializableRead, func(p *permissions) bool { return p.Allows(&mvcc.Range{Span: span}) })
 	if err != nil {
 		return err
 	}
+	b.mayScan = !b.query.Exact
+	b.page.ShowAddresses = v.IsRoot()
+	return nil
+}
 
-	keys := view.V3.Keys
+// listV3 fills the page with v3 entries. Keys that share a directory, or that are too long to list, are collapsed into
+// one entry.
+func (b *browser) listV3() {
+	q := b.query
+	span := mvcc.Prefix(q.Prefix)
+	keys := b.view.V3.Keys
 	maxKeyBytes := max(MaxListedKeyBytes, len(q.Prefix)+1)
 	// seekPast returns the first key that follows the entry and all keys that it represents, or nil.
 	seekPast := func(key string) *mvcc.KeyValue {
@@ -160,27 +223,34 @@ func (v *V3) browse(ctx context.Context, q BrowseQuery, add func(Entry) bool) er
 	}
 
 	for kv := seekPast(q.After); kv != nil && span.Contains(kv.Key); {
-		entry := Entry{
-			Key:      kv.Key,
-			Value:    kv.Value,
-			Created:  kv.Create,
-			Modified: kv.Mod,
-			Version:  kv.Version,
-			Lease:    kv.Lease,
-		}
+		entry := v3Entry(kv, &b.view)
 		afterPrefix := kv.Key[len(q.Prefix):min(len(kv.Key), maxKeyBytes)]
 		if slash := strings.IndexByte(afterPrefix, '/'); slash >= 0 {
 			entry = Entry{Key: kv.Key[:len(q.Prefix)+slash+1], Dir: true}
 		} else if len(kv.Key) >= maxKeyBytes {
 			entry = Entry{Key: kv.Key[:maxKeyBytes], Truncated: true}
-		} else if lease, ok := view.V3.Leases.Get(kv.Lease); ok {
-			entry.Expires = true
-			entry.TTL = max(time.Duration(lease.Deadline-int64(view.Clock.Now)), 0)
 		}
 		kv = seekPast(entry.Key)
-		if !add(entry) {
+		if !b.add(entry) {
 			break
 		}
 	}
-	return nil
+}
+
+// v3Entry converts a key of view to an Entry.
+func v3Entry(kv *mvcc.KeyValue, view *View) Entry {
+	entry := Entry{
+		Key:      kv.Key,
+		Value:    kv.Value,
+		Created:  kv.Create,
+		Modified: kv.Mod,
+		Version:  kv.Version,
+		Lease:    kv.Lease,
+		Stamp:    kv.Stamp,
+	}
+	if lease, ok := view.V3.Leases.Get(kv.Lease); ok {
+		entry.Expires = true
+		entry.TTL = max(time.Duration(lease.Deadline-int64(view.Clock.Now)), 0)
+	}
+	return entry
 }

@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -15,7 +16,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// The pages of Browse, joined together, equal a naive grouping of all keys.
+// The pages of Browse, joined together, equal a naive grouping, count or search of all keys.
 func TestBrowsePagesCoverAllKeys(t *testing.T) {
 	m := startNode(t).Member()
 	ctx := context.Background()
@@ -57,24 +58,83 @@ func TestBrowsePagesCoverAllKeys(t *testing.T) {
 				}
 			}
 		}
+		q.Totals = true
 		var got []string
-		for more := true; more; {
-			var page []node.Entry
-			var err error
-			page, more, err = m.Browse(ctx, root, q)
-			require.NoError(t, err)
-			require.True(t, len(page) == q.Limit || !more)
-			for _, e := range page {
+		for _, page := range browseAll(t, m, q) {
+			require.True(t, len(page.Entries) == q.Limit || page.Next == "")
+			require.Equal(t, totalsOf(stored[q.V3], q.Prefix), page.Totals)
+			for _, e := range page.Entries {
 				require.Equal(t, e.Dir || e.Truncated, e.Value == "")
+				if e.Dir {
+					require.Equal(t, totalsOf(stored[q.V3], e.Key), e.Totals)
+				}
 				got = append(got, e.Key)
-				q.After = e.Key
 			}
 		}
 		require.ElementsMatch(t, slices.Collect(maps.Keys(want)), got)
 
-		page, _, err := m.Browse(ctx, root, node.BrowseQuery{V3: q.V3, Prefix: key, Exact: true, Limit: 1})
+		q.Contains = rapid.SampledFrom([]string{"A", "/b", "."}).Draw(t, "text")
+		matches := slices.DeleteFunc(slices.Clone(stored[q.V3]), func(key string) bool {
+			hidden := !q.V3 && strings.Contains(key, "/_") && !strings.HasPrefix(q.Prefix, "/_b/")
+			return hidden || len(key) >= len(long) || !strings.HasPrefix(key, q.Prefix) ||
+				!strings.Contains(key, strings.ToLower(q.Contains))
+		})
+		require.ElementsMatch(t, matches, keysOfPages(browseAll(t, m, q)))
+
+		page, err := m.Browse(ctx, root, node.BrowseQuery{V3: q.V3, Prefix: key, Exact: true, Limit: 1})
 		require.NoError(t, err)
-		require.Len(t, page, 1)
-		require.Equal(t, key, page[0].Value)
+		require.Len(t, page.Entries, 1)
+		require.Equal(t, key, page.Entries[0].Value)
 	})
+}
+
+func TestBrowseLimitsScans(t *testing.T) {
+	m := startNode(t).Member()
+	for first := 0; first <= node.MaxScannedKeys; first += mvcc.DefaultTxnOps {
+		txn := new(mvcc.Txn)
+		for i := range mvcc.DefaultTxnOps {
+			txn.Then = append(txn.Then, &mvcc.Put{Key: fmt.Sprintf("d/%06d", first+i)})
+		}
+		_, err := m.V3(node.Embedder()).Do(t.Context(), txn, false)
+		require.NoError(t, err)
+	}
+
+	last := fmt.Sprint(node.MaxScannedKeys)
+	pages := browseAll(t, m, node.BrowseQuery{V3: true, Contains: last, Totals: true, Limit: 10})
+	require.Empty(t, pages[0].Entries)
+	require.Equal(t, []string{"d/" + last}, keysOfPages(pages))
+	require.Equal(t, &node.Totals{Keys: node.MaxScannedKeys, Partial: true}, pages[0].Totals)
+}
+
+func browseAll(t require.TestingT, m *node.Member, q node.BrowseQuery) (pages []node.BrowsePage) {
+	for {
+		page, err := m.Browse(context.Background(), node.Embedder(), q)
+		require.NoError(t, err)
+		pages = append(pages, page)
+		if page.Next == "" {
+			return pages
+		}
+		q.After = page.Next
+	}
+}
+
+func keysOfPages(pages []node.BrowsePage) (keys []string) {
+	for _, page := range pages {
+		for _, e := range page.Entries {
+			keys = append(keys, e.Key)
+		}
+	}
+	return keys
+}
+
+// totalsOf returns the totals of a prefix if each value equals its key.
+func totalsOf(keys []string, prefix string) *node.Totals {
+	totals := new(node.Totals)
+	for _, key := range keys {
+		if strings.HasPrefix(key, prefix) {
+			totals.Keys++
+			totals.Bytes += int64(len(key))
+		}
+	}
+	return totals
 }

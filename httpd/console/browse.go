@@ -9,6 +9,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd"
+	"holdfast/httpd/inspect"
+	"holdfast/httpd/render"
 	"holdfast/node"
 )
 
@@ -31,6 +33,23 @@ type entry struct {
 	Version   int64  `json:"version,omitempty"`
 	Lease     int64  `json:"lease,omitempty,string"`
 	TTL       *int64 `json:"ttl_ms,omitempty"`
+	inspect.Stamp
+	Totals *totals     `json:"totals,omitempty"`
+	Text   render.Text `json:"text,omitzero"`
+}
+
+// totals is the JSON form of [node.Totals].
+type totals struct {
+	Keys    int   `json:"keys"`
+	Bytes   int64 `json:"bytes"`
+	Partial bool  `json:"partial,omitempty"`
+}
+
+// browseResponse is the JSON form of a [node.BrowsePage].
+type browseResponse struct {
+	Entries []entry `json:"entries"`
+	Next    []byte  `json:"next,omitempty"`
+	Totals  *totals `json:"totals,omitempty"`
 }
 
 // serveBrowse returns a page of the keys with a prefix, without their values, or one key with its value.
@@ -40,7 +59,7 @@ func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 		return
 	}
-	page, more, err := r.Member.Browse(context.Background(), r.KeyCaller(), query)
+	page, err := r.Member.Browse(context.Background(), r.KeyCaller(), query)
 	if httpd.IsDenial(err) {
 		r.Deny(ctx, err)
 		return
@@ -49,8 +68,8 @@ func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		httpd.SendMessage(ctx, fasthttp.StatusServiceUnavailable, err.Error())
 		return
 	}
-	entries := make([]entry, len(page))
-	for i, found := range page {
+	entries := make([]entry, len(page.Entries))
+	for i, found := range page.Entries {
 		entries[i] = entry{
 			Key:       []byte(found.Key),
 			Dir:       found.Dir,
@@ -60,25 +79,32 @@ func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 			Modified:  found.Modified,
 			Version:   found.Version,
 			Lease:     found.Lease,
+			Stamp:     inspect.StampOf(found.Stamp, page.ShowAddresses),
+			Totals:    (*totals)(found.Totals),
 		}
 		if query.Exact {
-			entries[i].Value = []byte(found.Value)
+			entries[i].Text = render.Value(found.Key, found.Value, ctx.QueryArgs().GetBool("reveal"))
+			if !entries[i].Text.Hidden {
+				entries[i].Value = []byte(found.Value)
+			}
 		}
 		if found.Expires {
 			entries[i].TTL = new(found.TTL.Milliseconds())
 		}
 	}
-	httpd.SendJSON(ctx, fasthttp.StatusOK, map[string]any{"entries": entries, "more": more})
+	httpd.SendJSON(ctx, fasthttp.StatusOK, browseResponse{Entries: entries, Next: []byte(page.Next), Totals: (*totals)(page.Totals)})
 }
 
 // parseBrowse parses and validates the query parameters of /v1/browse.
 func parseBrowse(args *fasthttp.Args) (node.BrowseQuery, error) {
 	space := cmp.Or(string(args.Peek("space")), "v2")
 	query := node.BrowseQuery{
-		V3:     space == "v3",
-		Prefix: string(args.Peek("prefix")),
-		After:  string(args.Peek("after")),
-		Limit:  defaultEntries,
+		V3:       space == "v3",
+		Prefix:   string(args.Peek("prefix")),
+		After:    string(args.Peek("after")),
+		Contains: string(args.Peek("contains")),
+		Totals:   args.GetBool("totals"),
+		Limit:    defaultEntries,
 	}
 	if args.Has("key") {
 		// An exact query carries its key in Prefix.
@@ -91,10 +117,26 @@ func parseBrowse(args *fasthttp.Args) (node.BrowseQuery, error) {
 	switch {
 	case space != "v2" && space != "v3":
 		return query, fmt.Errorf(`"space" must be v2 or v3, not %.20q`, space)
-	case query.Exact && (args.Has("prefix") || args.Has("after")):
-		return query, errors.New(`"key" cannot be combined with "prefix" or "after"`)
+	case query.Exact && (args.Has("prefix") || args.Has("after") || args.Has("contains") || query.Totals):
+		return query, errors.New(`"key" cannot be combined with "prefix", "after", "contains" or "totals"`)
 	case query.Limit < 1 || query.Limit > maxEntries:
 		return query, fmt.Errorf(`"limit" must be a number from 1 to %d`, maxEntries)
 	}
-	return query, nil
+	return query, checkParameters(args)
+}
+
+// checkParameters rejects unknown parameters and invalid booleans.
+func checkParameters(args *fasthttp.Args) error {
+	for name, value := range args.All() {
+		switch string(name) {
+		case "space", "key", "prefix", "contains", "after", "limit", "token":
+		case "totals", "reveal":
+			if string(value) != "true" && string(value) != "false" {
+				return fmt.Errorf("%q must be true or false", name)
+			}
+		default:
+			return fmt.Errorf("unknown parameter %.40q", name)
+		}
+	}
+	return nil
 }

@@ -54,3 +54,18 @@ func (a Author) String() string {
 	}
 	return name + " (" + a.Address + ")"
 }
+
+// Stamp is the time and the author of a change.
+type Stamp struct {
+	Time   time.Time `json:"time,omitzero"`
+	Author Author    `json:"author,omitzero"`
+}
+
+// StampOf converts a stamp of the kernel, and includes the address only if the caller has the root role. It returns the
+// zero value if the author is unknown.
+func StampOf(stamp author.Stamp, isRoot bool) Stamp {
+	if stamp.Author == nil {
+		return Stamp{}
+	}
+	return Stamp{Time: timeOf(stamp), Author: authorOf(stamp, isRoot)}
+}

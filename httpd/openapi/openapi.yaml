@@ -301,7 +301,15 @@ paths:
           in: query
           description: List the keys with this prefix. Keys with a further slash are grouped into a directory.
           schema: {type: string}
-        - {name: after, in: query, description: The last key of the previous page., schema: {type: string}}
+        - name: contains
+          in: query
+          description: >-
+            List the keys at any depth below the prefix that contain this text, ignoring case. A request visits at most
+            100,000 keys, so a page can be empty even if another one follows.
+          schema: {type: string}
+        - {name: totals, in: query, description: Count the keys of the prefix and of each directory., schema: {type: boolean}}
+        - {name: reveal, in: query, description: Return the value even if it is a Kubernetes Secret., schema: {type: boolean}}
+        - {name: after, in: query, description: The decoded `next` of the previous page., schema: {type: string}}
         - {name: limit, in: query, description: The page size., schema: {type: integer, minimum: 1, maximum: 250, default: 100}}
         - {name: key, in: query, description: "Return only this key, with its value.", schema: {type: string}}
       responses:
@@ -311,10 +319,11 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [entries, more]
+                required: [entries]
                 properties:
                   entries: {type: array, items: {$ref: "#/components/schemas/BrowseEntry"}}
-                  more: {type: boolean, description: Whether another page follows.}
+                  next: {type: string, format: byte, description: Present if another page follows.}
+                  totals: {$ref: "#/components/schemas/BrowseTotals"}
         default: {$ref: "#/components/responses/V2Error"}
   /v2/quota:
     get:
@@ -1883,6 +1892,27 @@ components:
         version: {type: integer, description: The number of writes to a v3 key since it was created.}
         lease: {type: string, description: The decimal ID of a v3 key's lease.}
         ttl_ms: {type: integer, format: int64, description: The time until the key expires.}
+        time: {type: string, format: date-time, description: The time of a v3 key's last write.}
+        author: {$ref: "#/components/schemas/Author"}
+        totals: {$ref: "#/components/schemas/BrowseTotals"}
+        text:
+          type: object
+          description: The readable form of the value. Returned only for the key parameter.
+          required: [format, body]
+          properties:
+            format: {type: string, enum: [text, json, kubernetes, encrypted, binary]}
+            title: {type: string, description: The kind and the name of a Kubernetes object.}
+            body: {type: string, description: At most 256 KiB.}
+            hidden: {type: boolean, description: The value is a Kubernetes Secret and is omitted.}
+            truncated: {type: boolean}
+    BrowseTotals:
+      type: object
+      description: Returned only if the caller can read all keys with the prefix.
+      required: [keys, bytes]
+      properties:
+        keys: {type: integer}
+        bytes: {type: integer, format: int64, description: The length of all values.}
+        partial: {type: boolean, description: "There were too many keys to count, so the numbers are lower bounds."}
     Overview:
       type: object
       required: [time, name, health, causes, caller, certificates, members, events]

@@ -292,6 +292,8 @@ var routePayloads = map[string]func() payloads{
 			small: []payload{{uri: "/v1/browse?space=v3&prefix=low/small/"}},
 			largeOutput: []payload{
 				{uri: "/v1/browse?space=v3&prefix=low/leased/&limit=250"},
+				{uri: "/v1/browse?space=v3&prefix=low/&totals=true"},
+				{uri: "/v1/browse?space=v3&prefix=low/&contains=none"},
 				{uri: "/v1/browse?space=v3&key=low/large/0"},
 				{uri: "/v1/browse?key=/low/large/0"},
 			},

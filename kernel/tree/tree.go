@@ -143,6 +143,11 @@ func (t *Tree) Descendants(dir string, f func(*Node) bool) {
 	})
 }
 
+// Ascend calls f for every node whose path is not less than from, in path order, until f returns false.
+func (t *Tree) Ascend(from string, f func(*Node) bool) {
+	t.nodes.Ascend(from, func(_ string, n *Node) bool { return f(n) })
+}
+
 // ListDescendants returns the nodes below the directory dir, in path order.
 func (t *Tree) ListDescendants(dir string) []*Node {
 	var list []*Node

@@ -42,8 +42,9 @@ export function Editor({ space, entry, fixedKey, name = "", onClose }: EditorPro
       location.hash = linkTo(space, { key, prefix: false });
       return;
     }
-    const current = await get(space, key);
+    const current = await get(space, key, { reveal: !isNew });
     if (current?.dir) throw new Error("A directory has this name. Choose another name.");
+    if (current?.text?.hidden) throw new Error("A Kubernetes Secret has this name. Choose another name.");
     setBase(current);
     setConflict({ key, mine });
     document.getElementById(id)?.focus(); // pressing Enter again must not overwrite the key

@@ -19,6 +19,10 @@ type Status = "connecting" | "live" | "paused" | "overloaded" | "ended" | Error;
 
 type Received = Change & { id: number; time: number };
 
+/** The first bytes of a Kubernetes object are not informative, and could be part of a Secret. */
+const isKubernetes = (key: string, value?: string) =>
+  !!value && (key.includes("/registry/secrets/") || /^k8s(\0|:enc:)|"(apiVersion"|kind":\s*"Secret")/.test(value));
+
 export function EventStream({ space, target }: { space: Space; target: Target }) {
   const [events, setEvents] = useState<Received[]>([]);
   const [status, setStatus] = useState<Status>("connecting");
@@ -62,7 +66,7 @@ export function EventStream({ space, target }: { space: Space; target: Target })
       revision,
       <Badge tone={/delete|expire/i.test(action) ? "bad" : "good"}>{action}</Badge>,
       key.length < maxKeyBytes ? <a href={linkTo(space, { key, prefix: false })}>{display(key)}</a> : `${display(key.slice(0, previewBytes))}…`,
-      display(value ?? "") + (value?.length === previewBytes ? "…" : ""),
+      isKubernetes(key, value) ? <span class="muted">Kubernetes object</span> : display(value ?? "") + (value?.length === previewBytes ? "…" : ""),
     ],
   }));
   return (

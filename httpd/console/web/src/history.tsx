@@ -1,63 +1,205 @@
-// The earlier versions of a v3 key.
-import { useRef, useState } from "preact/hooks";
-import { APIError, callV3 } from "./api";
-import type { Bytes } from "./bytes";
-import { Failure } from "./controls";
-import { formatSize } from "./format";
-import { useLoad } from "./hooks";
-import type { Entry, KeyValue } from "./spaces";
-import { Diff } from "./value";
+// The changes to a v3 key, a prefix or the whole store, newest first.
+import type { ComponentChildren } from "preact";
+import { useId, useState } from "preact/hooks";
+import { request } from "./api";
+import { type Author, AuthorName } from "./author";
+import { type Bytes, decode, encode, query } from "./bytes";
+import { type ChangeList, Changes, countOf, Counts, KeyName, selectionOf } from "./changes";
+import { Empty, Failure, Field, Icon, Select, Time, useFields } from "./controls";
+import { formatClock, plural } from "./format";
+import { reloadAll, useDebounced, useLoad } from "./hooks";
+import { useOverview } from "./overview";
+import { type Revert, RevertDialog } from "./revert";
+import { linkTo, list, mayWrite, readable, spaces, type Target } from "./spaces";
 
-const pageSize = 10;
-
-/** The gRPC status of a read at a compacted revision. */
-const outOfRange = 11;
-
-type Version = Pick<Entry, "value" | "modified" | "version">;
-
-/** Returns up to count versions of a key, newest first. Each version is found by a read just before the next one. */
-async function versionsOf(key: Bytes, latest: Version, count: number, signal: AbortSignal) {
-  const versions = [latest];
-  try {
-    for (let last = latest; versions.length < count && last.version! > 1; versions.push(last)) {
-      const revision = String(BigInt(last.modified) - 1n);
-      const [kv] = (await callV3<{ kvs: KeyValue[] }>("/kv/range", { key: btoa(key), revision }, signal)).kvs;
-      last = { value: atob(kv.value ?? ""), modified: kv.mod_revision, version: Number(kv.version) };
-    }
-  } catch (error) {
-    if (!(error instanceof APIError && error.code === outOfRange)) throw error;
-  }
-  return versions;
+interface Revision extends ChangeList {
+  revision: string;
+  time?: string;
+  author: Author;
+  /** The common prefix of the changed keys, in base64. */
+  prefix: string;
 }
 
-export function History({ entry }: { entry: Entry }) {
-  const [count, setCount] = useState(pageSize);
-  // One more version is needed for the last difference.
-  const { data, error } = useLoad((signal) => versionsOf(entry.key, entry, count + 1, signal), [entry.modified, count]);
-  const loaded = useRef<Version[]>([]); // stays visible while newer versions are loaded
-  const versions = (loaded.current = data ?? loaded.current);
-  const oldest = versions.at(-1);
+interface Page {
+  revisions: Revision[];
+  more: boolean;
+  compacted: string;
+}
+
+type Filter = Record<string, Bytes | undefined>;
+
+const loadHistory = (filter: Filter, signal: AbortSignal) => request<Page>("GET", `/v1/history?${query(filter)}`, { signal });
+
+/** A key's page includes the differences. A prefix's page is long, so that it reaches past frequent updates. */
+const pageOptions = (target: Target) => (target.prefix ? { limit: "1000", keys_only: "true" } : { limit: "20" });
+
+const maxRows = 100;
+
+/** A key with more updates on one page of a prefix gets a single row, so that heartbeats do not bury other changes. */
+const maxUpdates = 8;
+
+const periods: [string, string][] = [
+  ["", "Any time"],
+  ["5m", "Last 5 minutes"],
+  ["15m", "Last 15 minutes"],
+  ["1h", "Last hour"],
+  ["24h", "Last 24 hours"],
+];
+
+const actions: [string, string][] = [
+  ["", "All changes"],
+  ["delete", "Deletions"],
+  ["update", "Updates"],
+  ["create", "Creations"],
+];
+
+export function HistoryPage() {
+  const allowed = readable(useOverview().caller, spaces.v3).filter((target) => target.prefix);
+  const [text, setText] = useState(decode(allowed.at(0)?.key ?? "") ?? "");
+  const prefix = encode(useDebounced(text));
+  const { data } = useLoad((signal) => list(spaces.v3, prefix, undefined, signal), [prefix]);
+  const id = useId();
+  return (
+    <section class="card">
+      <div>
+        <h1>History</h1>
+        <p class="muted">Recent changes to v3 keys, including deleted keys. Expand a change to see the difference, or revert it.</p>
+      </div>
+      <History target={{ key: prefix, prefix: true }}>
+        <Field label="Key prefix" placeholder="All keys" list={id} value={text} onValue={setText} />
+        <datalist id={id}>
+          {(data?.entries ?? allowed).map(({ key }) => (
+            <option value={decode(key)} />
+          ))}
+        </datalist>
+      </History>
+    </section>
+  );
+}
+
+/** The history of a target, with filters. The children are additional filters. */
+export function History({ target, children }: { target: Target; children?: ComponentChildren }) {
+  const { caller } = useOverview();
+  const [fields, bind] = useFields({ since: "", action: "", author: "" });
+  const [revert, setRevert] = useState<Revert>();
+  const author = encode(useDebounced(fields.author));
+  const filter = { ...selectionOf(target), since: fields.since || undefined, action: fields.action, author };
   return (
     <div class="history">
-      <Failure error={error} />
-      {versions.slice(0, count).map(({ value, modified, version }, i) => (
-        <section key={modified}>
-          <h3>
-            Version {version}{" "}
-            <span class="muted">
-              Revision {modified} · {formatSize(value.length)}
-              {i === 0 && " · Current"}
-              {version === 1 && " · Created"}
-              {value === versions[i + 1]?.value && " · Same value"}
-            </span>
-          </h3>
-          {value !== versions[i + 1]?.value && (
-            <Diff label={`Changes in version ${version}`} before={versions[i + 1]?.value ?? value} after={value} side={versions[i + 1] ? undefined : "after"} />
-          )}
-        </section>
-      ))}
-      {versions.length > count && <button onClick={() => setCount(count + pageSize)}>Show older versions</button>}
-      {data && versions.length <= count && oldest!.version! > 1 && <p class="muted">Older versions have been compacted.</p>}
+      <div class="filters">
+        {children}
+        <Select label="Action" options={actions} {...bind("action")} />
+        <Select label="Period" options={periods} {...bind("since")} />
+        <Field label="Author" placeholder={caller.root ? "Name or address" : "Name"} {...bind("author")} />
+        <button onClick={reloadAll}>Refresh</button>
+        {target.key && mayWrite(caller, spaces.v3, target.key) && <button onClick={() => setRevert({ target, to: "" })}>Revert to a time</button>}
+      </div>
+      <Revisions key={query(filter)} target={target} filter={filter} onRevert={setRevert} />
+      {revert && <RevertDialog {...revert} onClose={() => setRevert(undefined)} />}
     </div>
   );
+}
+
+interface ListProps {
+  target: Target;
+  filter: Filter;
+  onRevert: (revert: Revert) => void;
+}
+
+/** Returns one row for each revision, except that the newest update of a busy key also stands for the earlier ones. */
+function foldUpdates(revisions: Revision[]) {
+  const updatedKey = (r: Revision) => (r.counts.update === 1 && countOf(r) === 1 ? `${r.prefix} ${JSON.stringify(r.author)}` : r.revision);
+  const groups = Map.groupBy(revisions, updatedKey);
+  return revisions.flatMap((revision) => {
+    const group = groups.get(updatedKey(revision))!;
+    if (group.length <= maxUpdates) return { revision, folded: 0 };
+    return group[0] === revision ? { revision, folded: group.length - 1 } : [];
+  });
+}
+
+/** The list changes only on request, so that a row does not move while the user reads it or reaches for its button. */
+function Revisions(props: ListProps) {
+  const { target, filter } = props;
+  const [cursors, setCursors] = useState<string[]>([]);
+  const before = cursors.at(-1);
+  const { data, error } = useLoad((signal) => loadHistory({ ...filter, ...pageOptions(target), before }, signal), [before]);
+  if (!data) return error ? <Failure error={error} /> : <p class="muted">Loading…</p>;
+  const rows = target.prefix ? foldUpdates(data.revisions) : data.revisions.map((revision) => ({ revision, folded: 0 }));
+  const last = rows.length > maxRows ? rows[maxRows - 1].revision : data.more ? data.revisions.at(-1) : undefined;
+  return (
+    <>
+      <Failure error={error} />
+      {rows.length === 0 && (
+        <Empty title="No changes match">{target.prefix && target.key && <p>A prefix must match the beginning of a key, including any leading slash.</p>}</Empty>
+      )}
+      <ol class="revisions" aria-label="Revisions">
+        {rows.slice(0, maxRows).map((row) => (
+          <Row key={row.revision.revision} {...props} {...row} />
+        ))}
+      </ol>
+      {!last && data.compacted !== "0" && <p class="muted">The history before revision {data.compacted} has been compacted.</p>}
+      <div class="actions">
+        {before && <button onClick={() => setCursors(cursors.slice(0, -1))}>Newer changes</button>}
+        {last && <button onClick={() => setCursors([...cursors, last.revision])}>Older changes</button>}
+      </div>
+    </>
+  );
+}
+
+function Row({ revision, folded, target, filter, onRevert }: ListProps & { revision: Revision; folded: number }) {
+  const { caller } = useOverview();
+  const [open, setOpen] = useState(!target.prefix);
+  const { revision: number, time, author } = revision;
+  const changed = { key: atob(revision.prefix), prefix: countOf(revision) > 1 };
+  return (
+    <li>
+      <div class="revision">
+        <button class="quiet" aria-label={`Differences in revision ${number}`} title="Show the differences" aria-expanded={open} onClick={() => setOpen(!open)}>
+          <Icon name="chevron" />
+        </button>
+        <div class="when">
+          {time ? formatClock(Date.parse(time)) : "Unknown time"}
+          <small>{time && <Time at={time} />}</small>
+        </div>
+        <div class="what">
+          <Counts list={revision} />
+          {target.prefix && (
+            <a href={`${linkTo(spaces.v3, changed)}&view=History`}>
+              <KeyName name={changed.key} />
+              {changed.prefix && "*"}
+            </a>
+          )}
+          <small>
+            Revision {number} by <AuthorName author={author} />
+            {folded > 0 && `, and ${plural(folded, "earlier update")}`}
+          </small>
+        </div>
+        {mayWrite(caller, spaces.v3, changed.key) && (
+          <button
+            aria-label={`Revert revision ${number}`}
+            title="Preview a return to the state before this change"
+            onClick={() => onRevert({ target: changed, to: String(BigInt(number) - 1n) })}
+          >
+            Revert
+          </button>
+        )}
+      </div>
+      {open && <Details revision={revision} filter={filter} complete={!target.prefix} />}
+    </li>
+  );
+}
+
+/** Shows the differences in a revision. It loads them unless the revision is complete. */
+function Details({ revision, filter, complete }: { revision: Revision; filter: Filter; complete: boolean }) {
+  const [reveal, setReveal] = useState(false);
+  const load = async (signal: AbortSignal) => {
+    if (complete && !reveal) return revision;
+    const before = String(BigInt(revision.revision) + 1n);
+    const [found] = (await loadHistory({ ...filter, since: undefined, before, limit: "1", reveal: String(reveal) }, signal)).revisions;
+    if (found?.revision !== revision.revision) throw new Error("This revision has been compacted.");
+    return found;
+  };
+  const { data, error } = useLoad(load, [reveal]);
+  if (!data) return <Failure error={error} />;
+  return <Changes list={data} label={`Changes in revision ${data.revision}`} named={countOf(data) > 1} onReveal={() => setReveal(true)} />;
 }

@@ -66,6 +66,16 @@ export function useAction() {
   return { ...state, run };
 }
 
+/** Returns a text once it has stopped changing, so that typing does not send a request for each character. */
+export function useDebounced(text: string) {
+  const [settled, setSettled] = useState(text);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(text), 200);
+    return () => clearTimeout(timer);
+  }, [text]);
+  return settled;
+}
+
 /** Renders the component again at an interval in milliseconds. */
 export function useTicker(interval: number) {
   const [, setTicks] = useState(0);

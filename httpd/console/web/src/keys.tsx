@@ -1,52 +1,39 @@
 // The Keys page: the tree on the left, and the selected key or prefix on the right.
 import type { ComponentChildren } from "preact";
-import { useLayoutEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { AuthorName } from "./author";
 import { type Bytes, decode, display, encode, isPlainText } from "./bytes";
 import { apiFlags } from "./commands";
-import { Choice, Command, CopyButton, Dialog, DialogButton, type DialogProps, Empty, Failure, Icon, Table, useCommands } from "./controls";
+import { Choice, Command, CopyButton, Dialog, DialogButton, type DialogProps, Empty, Failure, Icon, Table, Time, useCommands } from "./controls";
 import { Editor } from "./editor";
 import { EventStream } from "./events";
-import { formatSize } from "./format";
+import { formatCount, formatSize, plural } from "./format";
 import { History } from "./history";
-import { type Route, useLoad, useRoute } from "./hooks";
-import { type Caller, useOverview } from "./overview";
-import { directoryOf, type Entry, get, linkTo, type Space, spaces, type Target } from "./spaces";
+import { type Route, useDebounced, useLoad, useRoute } from "./hooks";
+import { useOverview } from "./overview";
+import { directoryOf, type Entry, get, linkTo, listWithTotals, mayWrite, readable, type Space, spaces, type Target, type Totals } from "./spaces";
 import { Countdown, Tree, usePages } from "./tree";
 import { Value } from "./value";
 
-/** Returns the keys that the caller can list, without those that another target contains. */
-function readable(caller: Caller, space: Space): Target[] {
-  if (caller.root) return [{ key: space.root, prefix: true }];
-  const targets = caller[space.name].flatMap((p) => (p.read && space.targetOf(p)) || []);
-  const contains = (a: Target, b: Target) => (a.prefix ? b.key.startsWith(a.key) : !b.prefix && a.key === b.key);
-  return targets
-    .sort((a, b) => (a.key === b.key ? Number(b.prefix) - Number(a.prefix) : a.key < b.key ? -1 : 1))
-    .filter((target, i) => !targets.slice(0, i).some((earlier) => contains(earlier, target)));
-}
-
-/** Decides whether to offer a change. The server decides whether to allow it. */
-const mayWrite = (caller: Caller, space: Space, key?: Bytes) =>
-  caller.root || caller[space.name].some((p) => p.write && (key === undefined || space.covers(p, key)));
-
 export function KeysPage({ route }: { route: Route }) {
-  const { store } = useOverview();
-  const [preferred] = useState(store!.v3_keys > store!.v2_keys ? spaces.v3 : spaces.v2);
+  const { caller, store } = useOverview();
+  const [v2, v3] = [spaces.v2, spaces.v3].map((space) => (readable(caller, space).length > 0 ? store![`${space.name}_keys`] : -1));
+  // The default does not change merely because one key space outgrows the other.
+  const preferred = useMemo(() => (v2 > v3 ? spaces.v2 : spaces.v3), [v2 > 0, v3 > 0]);
+  const [search, setSearch] = useState("");
   const space = route.path[1] === "v3" ? spaces.v3 : route.path[1] === "v2" ? spaces.v2 : preferred;
   // A v2 location must stay below /v2/keys.
   const clean = (key: Bytes) => (space === spaces.v2 ? `/${key}`.replace(/\/(\.{0,2}\/)+/g, "/").replace(/\/\.\.?$/, "/") : key);
   const { key, prefix } = route.parameters;
   const selected = key ? { key: clean(key), prefix: false } : prefix === undefined ? undefined : { key: clean(prefix), prefix: true };
-  return <Browser key={space.name} space={space} selected={selected} />;
+  return <Browser key={space.name} space={space} selected={selected} search={search} setSearch={setSearch} />;
 }
 
-function Browser({ space, selected }: { space: Space; selected?: Target }) {
+function Browser({ space, selected, search, setSearch }: { space: Space; selected?: Target; search: string; setSearch: (text: string) => void }) {
   const { caller } = useOverview();
-  const [search, setSearch] = useState("");
+  const contains = encode(useDebounced(search));
   const prefix = space === spaces.v2 ? encode(search).replace(/^\/?/, "/") : encode(search);
-  // A search is narrowed to the keys that the caller can list.
-  const allowed = readable(caller, space);
-  const within = allowed.filter((target) => target.key.startsWith(prefix));
-  const targets = !search ? allowed : within.length > 0 ? within : [{ key: prefix, prefix: true }];
+  const targets = readable(caller, space);
   const open = (e: Event) => {
     e.preventDefault();
     location.hash = linkTo(space, { key: prefix, prefix: !search || prefix.endsWith("/") });
@@ -68,8 +55,8 @@ function Browser({ space, selected }: { space: Space; selected?: Target }) {
         <form role="search" onSubmit={open}>
           <input
             type="search"
-            aria-label="Search by prefix"
-            placeholder={`Search by prefix, such as ${space.root}app/`}
+            aria-label="Search keys"
+            placeholder="Search for any part of a key"
             autocapitalize="off"
             spellcheck={false}
             value={search}
@@ -81,7 +68,7 @@ function Browser({ space, selected }: { space: Space; selected?: Target }) {
             Watch this prefix
           </a>
         )}
-        {targets.length > 0 && <Tree space={space} targets={targets} selected={selected} />}
+        {targets.length > 0 && <Tree space={space} targets={targets} contains={contains} selected={selected} />}
       </section>
       <section class="card details" aria-label="Details">
         {!selected ? (
@@ -130,7 +117,13 @@ function Welcome({ space }: { space: Space }) {
   ) : (
     <Empty title="Select a key or a directory">
       <p>
-        You can also <a href={`${linkTo(space, first)}&view=Events`}>watch changes as they happen</a>.
+        You can also <a href={`${linkTo(space, first)}&view=Events`}>watch changes as they happen</a>
+        {space === spaces.v3 && (
+          <>
+            , or <a href="#/history">find changed and deleted keys</a>
+          </>
+        )}
+        .
       </p>
       {elsewhere}
     </Empty>
@@ -183,7 +176,7 @@ function PrefixDetails({ space, target }: DetailsProps) {
   const isDirectory = target.key !== space.root && target.key.endsWith("/");
   // A v2 directory is stored, and can have a TTL. A v3 directory is only a prefix.
   const load = async (signal: AbortSignal): Promise<Entry | null> =>
-    space === spaces.v2 ? get(space, target.key.slice(0, -1), signal) : { key: target.key, dir: true, size: 0, value: "", created: "0", modified: "0" };
+    space === spaces.v2 ? get(space, target.key.slice(0, -1), { signal }) : { key: target.key, dir: true, size: 0, value: "", created: "0", modified: "0" };
   const { data: directory } = useLoad(async (signal) => (isDirectory ? load(signal) : null), [], 2000);
   return (
     <>
@@ -192,22 +185,37 @@ function PrefixDetails({ space, target }: DetailsProps) {
         {directory?.dir && mayWrite(caller, space, target.key) && <DeleteButton space={space} entry={directory} />}
       </Heading>
       <div class="toolbar">
-        <Choice label="View" options={["Keys", "Events"]} value={tab} onChange={setTab} />
+        <Choice label="View" options={tabsOf(space, "Keys")} value={tab} onChange={setTab} />
         <CopyCommands space={space} target={target} />
       </div>
-      {tab === "Events" ? <EventStream space={space} target={target} /> : <Contents space={space} target={target} />}
+      {tab === "Events" ? (
+        <EventStream space={space} target={target} />
+      ) : tab === "History" && space === spaces.v3 ? (
+        <History target={target} />
+      ) : (
+        <Contents space={space} target={target} />
+      )}
     </>
   );
 }
 
+const tabsOf = (space: Space, first: string) => (space === spaces.v3 ? [first, "History", "Events"] : [first, "Events"]);
+
+const describeTotals = ({ keys, bytes, partial }: Totals) => `${partial ? "at least " : ""}${plural(keys, "key")} with ${formatSize(bytes)} of values`;
+
+/** Counting visits the keys, so it is repeated less often than other requests. The unit is milliseconds. */
+const totalsInterval = 10_000;
+
 function Contents({ space, target }: DetailsProps) {
-  const { data, error, previous, next } = usePages(space, target.key);
-  const rows = data?.entries.map(({ key, dir, truncated, size, modified, expires }) => {
+  const { data, error, previous, next } = usePages((after, signal) => listWithTotals(space, target.key, after, signal), totalsInterval);
+  const rows = data?.entries.map(({ key, dir, truncated, size, totals, modified, time, expires }) => {
+    const bound = totals?.partial ? "≥ " : "";
     const name = display(key.slice(directoryOf(target.key).length) || key);
     const cells = [
       truncated ? `${name.slice(0, 40)}…` : <a href={linkTo(space, { key, prefix: dir })}>{name}</a>,
-      dir || truncated ? "–" : formatSize(size),
-      dir || truncated ? "–" : modified,
+      totals ? bound + formatSize(totals.bytes) : dir || truncated ? "–" : formatSize(size),
+      totals ? bound + formatCount(totals.keys) : "–",
+      dir || truncated ? "–" : time ? <Time at={time} /> : `At ${space.revision} ${modified}`,
       expires === undefined ? "–" : <Countdown expires={expires} />,
     ];
     return { key, cells };
@@ -215,11 +223,14 @@ function Contents({ space, target }: DetailsProps) {
   return (
     <div class="contents">
       <Failure error={error} />
+      {!!data?.totals?.keys && <p class="muted">Contains {describeTotals(data.totals)}.</p>}
       {rows &&
         (rows.length > 0 ? (
-          <Table columns={["Name", "Size", `Modified ${space.revision}`, "Expires"]} rows={rows} />
+          <Table columns={["Name", "Size", "Keys", "Modified", "Expires"]} rows={rows} />
         ) : (
-          <Empty title="There are no keys here" />
+          <Empty title="There are no keys here">
+            <HistoryHint space={space} />
+          </Empty>
         ))}
       <div class="actions">
         {previous && <button onClick={previous}>Earlier keys</button>}
@@ -228,6 +239,8 @@ function Contents({ space, target }: DetailsProps) {
     </div>
   );
 }
+
+const HistoryHint = ({ space }: { space: Space }) => (space === spaces.v3 ? <p>The History tab shows recent deletions, and can revert them.</p> : null);
 
 /** Holds the selected tab of the details. A link can choose it with the parameter "view". */
 function useTab(initial: string) {
@@ -239,14 +252,15 @@ function useTab(initial: string) {
 
 function KeyDetails({ space, target }: DetailsProps) {
   const { caller } = useOverview();
-  const { data: entry, error } = useLoad((signal) => get(space, target.key, signal), [space.name, target.key], 1000);
+  const [reveal, setReveal] = useState(false);
+  const { data: entry, error } = useLoad((signal) => get(space, target.key, { signal, reveal }), [space.name, target.key, reveal], 1000);
   const [tab, setTab] = useTab("Value");
   const writable = mayWrite(caller, space, target.key);
   if (entry?.dir) return <PrefixDetails space={space} target={{ key: entry.key, prefix: true }} />;
   return (
     <>
       <Heading space={space} target={target}>
-        {entry !== undefined && writable && (
+        {entry !== undefined && !entry?.text?.hidden && writable && (
           <DialogButton dialog={(props) => <Editor {...props} space={space} fixedKey={target.key} entry={entry} />}>{entry ? "Edit" : "Create"}</DialogButton>
         )}
         {entry && writable && <DeleteButton space={space} entry={entry} />}
@@ -256,20 +270,23 @@ function KeyDetails({ space, target }: DetailsProps) {
       {entry && <Facts space={space} entry={entry} />}
       {entry !== undefined && (
         <div class="toolbar">
-          <Choice label="View" options={space === spaces.v3 ? ["Value", "History", "Events"] : ["Value", "Events"]} value={tab} onChange={setTab} />
+          <Choice label="View" options={tabsOf(space, "Value")} value={tab} onChange={setTab} />
           <CopyCommands space={space} target={target} />
         </div>
       )}
       {tab === "Events" ? (
         <EventStream space={space} target={target} />
+      ) : tab === "History" && space === spaces.v3 ? (
+        <History target={target} />
       ) : entry === null ? (
         <Empty title="This key does not exist">
           <p>
             It may have been deleted, or may have expired. <a href={linkTo(space, { ...target, prefix: true })}>List the keys that start with this name</a>.
           </p>
+          <HistoryHint space={space} />
         </Empty>
       ) : (
-        entry && (tab === "History" ? <History entry={entry} /> : <Value entry={entry} />)
+        entry && <Value entry={entry} onReveal={() => setReveal(true)} />
       )}
     </>
   );
@@ -278,6 +295,8 @@ function KeyDetails({ space, target }: DetailsProps) {
 function Facts({ space, entry }: { space: Space; entry: Entry }) {
   const facts = {
     Size: formatSize(entry.size),
+    Modified: entry.time && <Time at={entry.time} />,
+    "Modified by": entry.author && <AuthorName author={entry.author} />,
     [`Modified ${space.revision}`]: entry.modified,
     [`Created ${space.revision}`]: entry.created,
     Version: entry.version,
@@ -308,6 +327,7 @@ const DeleteButton = ({ space, entry }: { space: Space; entry: Entry }) => (
 function DeleteDialog({ space, entry: latest, onClose }: DialogProps & { space: Space; entry: Entry }) {
   const [entry] = useState(latest); // the version that the user saw
   const flags = !entry.dir ? ["--with-index", entry.modified] : space === spaces.v3 ? ["--prefix"] : ["--recursive"];
+  const { data: totals } = useLoad(async (signal) => (entry.dir ? (await listWithTotals(space, entry.key, undefined, signal)).totals : undefined), []);
   const remove = async () => {
     if (!(await space.remove(entry))) throw new Error("It was changed or deleted in the meantime, so nothing was deleted.");
     location.hash = `#/keys/${space.name}`;
@@ -323,8 +343,14 @@ function DeleteDialog({ space, entry: latest, onClose }: DialogProps & { space: 
       onClose={onClose}
     >
       <p>
-        This permanently deletes {entry.dir && "every key that starts with "}
-        <code>{display(entry.key)}</code>.
+        This {space === spaces.v2 && "permanently "}deletes {entry.dir && "every key that starts with "}
+        <code>{display(entry.key)}</code>
+        {totals && (
+          <>
+            : <strong>{describeTotals(totals)}</strong>
+          </>
+        )}
+        .
       </p>
     </Dialog>
   );

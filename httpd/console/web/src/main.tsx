@@ -6,12 +6,13 @@ import { ClusterPage, healthTones } from "./cluster";
 import { type Sample, withSample } from "./charts";
 import { Badge, Choice, Command, Empty, Field, Notice, useCommands, useFields } from "./controls";
 import { formatClock, sentence } from "./format";
+import { HistoryPage } from "./history";
 import { reloadAll, useAction, useLoad, useRoute } from "./hooks";
 import { KeysPage } from "./keys";
 import { OperationsPage } from "./operations";
 import { nameOf, type Overview, OverviewContext } from "./overview";
 
-const pages = { cluster: "Cluster", keys: "Keys", operations: "Operations" };
+const pages = { cluster: "Cluster", keys: "Keys", history: "History", operations: "Operations" };
 
 const Brand = () => (
   <span class="brand">
@@ -71,6 +72,8 @@ function Console({ onLogout }: { onLogout: () => void }) {
             <Idle />
           ) : page === "keys" ? (
             <KeysPage route={route} />
+          ) : page === "history" ? (
+            <HistoryPage />
           ) : page === "operations" ? (
             <OperationsPage route={route} />
           ) : (

@@ -1,8 +1,9 @@
 // The operations of the two key spaces, behind one interface.
 import { APIError, callV3, objectsOf, request, send } from "./api";
-import { type Bytes, encode, percentEncode, prefixEnd, query } from "./bytes";
+import type { Author } from "./author";
+import { type Bytes, display, encode, percentEncode, prefixEnd, query } from "./bytes";
 import type { Commands } from "./commands";
-import type { Permission } from "./overview";
+import type { Caller, Permission } from "./overview";
 
 export type SpaceName = "v2" | "v3";
 
@@ -14,7 +15,7 @@ export interface Entry {
   /** The key is too long to list or to open. */
   truncated?: boolean;
   size: number;
-  /** Empty in a listing. */
+  /** Empty in a listing, and if the text is hidden. */
   value: Bytes;
   created: string;
   modified: string;
@@ -22,16 +23,31 @@ export interface Entry {
   lease?: string;
   /** The time of expiry, on the clock of performance.now. */
   expires?: number;
+  /** The last write of a v3 key. */
+  time?: string;
+  author?: Author;
+  totals?: Totals;
+  /** The readable form of the value. It is absent in a listing. */
+  text?: { format: "text" | "json" | "kubernetes" | "encrypted" | "binary"; title?: string; body: string; hidden?: boolean; truncated?: boolean };
+}
+
+/** The number of keys with a prefix, and the size of their values. Partial totals are lower bounds. */
+export interface Totals {
+  keys: number;
+  bytes: number;
+  partial?: boolean;
 }
 
 export interface Page {
   entries: Entry[];
-  more: boolean;
+  /** The key after which the next page begins, if there is one. */
+  next?: Bytes;
+  totals?: Totals;
 }
 
 async function browse(parameters: Record<string, Bytes | undefined>, signal?: AbortSignal): Promise<Page> {
   type Encoded = Omit<Entry, "value"> & { value?: string; ttl_ms?: number };
-  const page = await request<{ entries: Encoded[]; more: boolean }>("GET", `/v1/browse?${query(parameters)}`, { signal });
+  const page = await request<Omit<Page, "entries"> & { entries: Encoded[] }>("GET", `/v1/browse?${query(parameters)}`, { signal });
   const entries = page.entries.map(({ ttl_ms, ...entry }) => ({
     ...entry,
     key: atob(entry.key),
@@ -39,14 +55,38 @@ async function browse(parameters: Record<string, Bytes | undefined>, signal?: Ab
     value: atob(entry.value ?? ""),
     expires: ttl_ms === undefined ? undefined : performance.now() + ttl_ms,
   }));
-  return { entries, more: page.more };
+  return { entries, next: page.next && atob(page.next), totals: page.totals };
 }
 
 /** Returns the page of entries with a prefix that follows the key after. */
 export const list = (space: Space, prefix: Bytes, after?: Bytes, signal?: AbortSignal) => browse({ space: space.name, prefix, after }, signal);
 
-/** Returns a key with its value, or null if it does not exist. */
-export const get = async (space: Space, key: Bytes, signal?: AbortSignal) => (await browse({ space: space.name, key }, signal)).entries.at(0) ?? null;
+/** Like list, but also counts the keys of the prefix and of each directory, which is more expensive. */
+export const listWithTotals = (space: Space, prefix: Bytes, after?: Bytes, signal?: AbortSignal) =>
+  browse({ space: space.name, prefix, after, totals: "true" }, signal);
+
+const searchPageSize = 100;
+
+/** Returns a page of the keys that contain a text. The targets must be sorted and must not overlap. */
+export async function search(space: Space, targets: Target[], contains: Bytes, after: Bytes | undefined, signal: AbortSignal): Promise<Page> {
+  const entries: Entry[] = [];
+  for (const { key, prefix } of targets) {
+    if (!prefix && (key <= (after ?? "") || !display(key).toLowerCase().includes(display(contains).toLowerCase()))) continue;
+    // The server limits the work of each request, so a page can take several.
+    let next = after;
+    do {
+      const page = await browse({ space: space.name, ...(prefix ? { prefix: key, contains, after: next } : { key }) }, signal);
+      entries.push(...page.entries);
+      next = page.next;
+      if (next && entries.length >= searchPageSize) return { entries, next };
+    } while (next);
+  }
+  return { entries };
+}
+
+/** Returns a key with its value, or null if it does not exist. The value of a Kubernetes Secret requires reveal. */
+export const get = async (space: Space, key: Bytes, { signal, reveal = false }: { signal?: AbortSignal; reveal?: boolean }) =>
+  (await browse({ space: space.name, key, reveal: String(reveal) }, signal)).entries.at(0) ?? null;
 
 export interface Write {
   key: Bytes;
@@ -214,3 +254,17 @@ export const spaces = { v2, v3 };
 
 /** Returns the location of a key or a prefix on the Keys page. */
 export const linkTo = (space: Space, { key, prefix }: Target) => `#/keys/${space.name}?${query({ [prefix ? "prefix" : "key"]: key })}`;
+
+/** Returns the keys that the caller can list, without those that another target contains. */
+export function readable(caller: Caller, space: Space): Target[] {
+  if (caller.root) return [{ key: space.root, prefix: true }];
+  const targets = caller[space.name].flatMap((p) => (p.read && space.targetOf(p)) || []);
+  const contains = (a: Target, b: Target) => (a.prefix ? b.key.startsWith(a.key) : !b.prefix && a.key === b.key);
+  return targets
+    .sort((a, b) => (a.key === b.key ? Number(b.prefix) - Number(a.prefix) : a.key < b.key ? -1 : 1))
+    .filter((target, i) => !targets.slice(0, i).some((earlier) => contains(earlier, target)));
+}
+
+/** Decides whether to offer a change. The server decides whether to allow it. */
+export const mayWrite = (caller: Caller, space: Space, key?: Bytes) =>
+  caller.root || caller[space.name].some((p) => p.write && (key === undefined || space.covers(p, key)));

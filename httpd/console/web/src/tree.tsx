@@ -6,15 +6,15 @@ import { type Bytes, display } from "./bytes";
 import { Icon } from "./controls";
 import { formatDuration, formatSize, sentence } from "./format";
 import { useLoad, useTicker } from "./hooks";
-import { directoryOf, type Entry, linkTo, list, type Space, type Target } from "./spaces";
+import { directoryOf, type Entry, linkTo, list, type Page, search, type Space, type Target } from "./spaces";
 
 interface Shared {
   space: Space;
   selected?: Target;
 }
 
-/** Shows the keys of several targets. A user whose permissions are restricted starts with one target per permission. */
-export function Tree({ targets, ...shared }: Shared & { targets: Target[] }) {
+/** Shows the keys of several targets. A user whose permissions are restricted starts with one target per permission. With contains, it shows search results. */
+export function Tree({ targets, contains, ...shared }: Shared & { targets: Target[]; contains: Bytes }) {
   // The tree is a single tab stop, which passes the focus on to a row.
   const enter = (e: FocusEvent) => {
     const tree = e.currentTarget as HTMLElement;
@@ -24,7 +24,9 @@ export function Tree({ targets, ...shared }: Shared & { targets: Target[] }) {
   const [only] = targets;
   return (
     <div class="tree" role="tree" aria-label="Keys" tabIndex={0} onFocus={enter} onKeyDown={navigate}>
-      {targets.length === 1 && only.prefix ? (
+      {contains ? (
+        <Matches key={contains} {...shared} targets={targets} contains={contains} />
+      ) : targets.length === 1 && only.prefix ? (
         <Listing key={only.key} {...shared} prefix={only.key} level={1} />
       ) : (
         targets.map(({ key, prefix }) => <Row key={key} {...shared} entry={{ key, dir: prefix }} name={key} level={1} />)
@@ -61,18 +63,19 @@ function navigate(e: TargetedKeyboardEvent<HTMLElement>) {
 
 const rowAttributes = (level: number) => ({ role: "treeitem", "aria-level": level, tabIndex: -1, style: { "--level": level } }) as const;
 
-/** Loads one page of the keys with a prefix. previous and next turn the page, and are undefined at either end. */
-export function usePages(space: Space, prefix: Bytes) {
+/** Loads one page of keys, like useLoad. previous and next turn the page, and are undefined at either end. */
+export function usePages(load: (after: Bytes | undefined, signal: AbortSignal) => Promise<Page>, interval?: number) {
   const [cursors, setCursors] = useState<Bytes[]>([]); // the key that precedes each page after the first
   const after = cursors.at(-1);
-  const { data, error } = useLoad((signal) => list(space, prefix, after, signal), [space.name, prefix, after], 2000);
+  const { data, error } = useLoad((signal) => load(after, signal), [after], interval);
   const skipTo = (key: Bytes) => setCursors([...cursors, key]);
   const previous = after === undefined ? undefined : () => setCursors(cursors.slice(0, -1));
-  return { data, error, skipTo, previous, next: data?.more ? () => skipTo(data.entries.at(-1)!.key) : undefined };
+  return { data, error, skipTo, previous, next: data?.next ? () => skipTo(data.next!) : undefined };
 }
 
 function Listing({ prefix, level, ...shared }: Shared & { prefix: Bytes; level: number }) {
-  const { data, error, skipTo, previous, next } = usePages(shared.space, prefix);
+  const pages = usePages((after, signal) => list(shared.space, prefix, after, signal), 2000);
+  const { data, skipTo, next } = pages;
   // If the selected key is on a later page, skip to it once.
   const selected = shared.selected?.key.startsWith(prefix) ? shared.selected.key : "";
   const revealed = useRef("");
@@ -83,6 +86,17 @@ function Listing({ prefix, level, ...shared }: Shared & { prefix: Bytes; level: 
     if (selected && last && next && selected > last && !selected.startsWith(last)) skipTo(before > last ? before : last);
     revealed.current = selected;
   }, [data, selected]);
+  return <Rows {...shared} pages={pages} parent={directoryOf(prefix)} level={level} empty={level > 1 ? "Empty directory" : "No keys"} />;
+}
+
+/** Search results are not polled, because a search can visit every key. */
+function Matches({ targets, contains, ...shared }: Shared & { targets: Target[]; contains: Bytes }) {
+  const pages = usePages((after, signal) => search(shared.space, targets, contains, after, signal));
+  return <Rows {...shared} pages={pages} parent="" level={1} empty={`No ${shared.space.name} key contains this text.`} />;
+}
+
+function Rows({ pages, parent, level, empty, ...shared }: Shared & { pages: ReturnType<typeof usePages>; parent: Bytes; level: number; empty: string }) {
+  const { data, error, previous, next } = pages;
   const [element, turned] = [useRef<HTMLDivElement>(null), useRef(false)];
   useLayoutEffect(() => {
     if (!data || !turned.current) return;
@@ -102,7 +116,6 @@ function Listing({ prefix, level, ...shared }: Shared & { prefix: Bytes; level: 
   );
   if (denied) return note("You do not have permission to list these keys.");
   if (!data) return error ? note(sentence(error.message)) : null;
-  const parent = directoryOf(prefix);
   return (
     <div role="none" ref={element}>
       {previous && turn("Earlier keys", previous)}
@@ -119,14 +132,7 @@ function Listing({ prefix, level, ...shared }: Shared & { prefix: Bytes; level: 
           />
         ),
       )}
-      {data.entries.length === 0 &&
-        note(
-          level > 1
-            ? "Empty directory"
-            : prefix === shared.space.root
-              ? "No keys"
-              : "No key starts with this text. Search matches the beginning of the full key.",
-        )}
+      {data.entries.length === 0 && note(empty)}
       {next && turn("More keys", next)}
     </div>
   );

@@ -152,10 +152,10 @@ test("creating a key that exists is a conflict, even if Enter is pressed twice",
 
 test("the history of a v3 key shows differences", async () => {
   await button("History").click();
-  const changes = page.getByLabel("Changes in version 5");
+  const changes = page.getByLabel("Changes in revision").first();
   await see("theirs", changes.locator("del"));
   await see("mine", changes.locator("ins"));
-  await see("red", page.getByLabel("Changes in version 1"));
+  await see("red", page.getByLabel("Changes in revision").last());
   await checkAccessibility();
 });
 
@@ -198,16 +198,56 @@ test("a large directory is paged, searched and navigated by keyboard", async () 
   await row("many/1119").waitFor();
   for (const key of ["End", "ArrowUp", "Enter"]) await page.keyboard.press(key);
   await see('"n": 900719925474011893', value());
-  await page.getByRole("searchbox").fill("many/105");
+  await page.getByRole("searchbox").fill("Y/105");
   await row("many/1059").waitFor();
   assert.equal(await page.getByRole("treeitem").count(), 10);
 
   await page.reload(); // the tree opens at the page of the selected key
   await page.getByRole("treeitem", { name: /^1118/, selected: true }).waitFor();
   await row("many/").click();
+  await see(/Contains 120.keys/);
   await button("Delete").click();
+  await see(/120.keys with 2.\d+.KiB/, dialog());
   await submit("Delete", { "Type “delete” to confirm": "delete" });
   await row("many/").waitFor({ state: "detached" });
+});
+
+test("a deleted prefix is found among heartbeats and reverted, except for a concurrent write", async () => {
+  for (let i = 0; i < 11; i++) await putV3("heartbeat", String(i));
+  await page.getByRole("link", { name: "History", exact: true }).click();
+  await see(/9.earlier updates/);
+  await page.getByLabel("Action").selectOption("Deletions");
+  await page.getByText("heartbeat").first().waitFor({ state: "detached" });
+  const deletion = page.getByRole("listitem").filter({ hasText: /delete 120.keys/ });
+  await see("anonymous (127.0.0.1)", deletion);
+  await button(/^Revert revision/, deletion).click();
+  await see(/create 120.keys/, dialog());
+  await putV3("many/1005", "concurrent");
+  await button(/^Revert 120/, dialog()).click();
+  await see(/Reverted 119.keys/, dialog());
+  await see("many/1005", dialog().getByLabel("Conflicts"));
+  await submit("Close");
+  assert.equal(await getV3("many/1005"), "concurrent");
+  assert.equal(await getV3("many/1000"), '{"n":9007199254740093}');
+  await checkAccessibility();
+});
+
+test("a Kubernetes Secret is readable only on request, even after its deletion", async () => {
+  const field = (number, data) => String.fromCharCode(number * 8 + 2, data.length) + data;
+  const object = field(1, field(1, "db")) + field(2, field(1, "color") + field(2, "violet"));
+  await putV3("object", `k8s\0${field(1, field(1, "v1") + field(2, "Secret"))}${field(2, object)}`);
+  await open("keys/v3?key=object");
+  await see("Secret db");
+  await see("anonymous (127.0.0.1)");
+  assert.equal(await page.getByText("violet").or(button("Edit")).count(), 0);
+  await button("Reveal secret").click();
+  await see("color: violet", value());
+
+  await api("POST", "/v3/kv/deleterange", { key: btoa("object") });
+  await see("This key does not exist");
+  await button("History").click();
+  await button("Reveal secret").first().click();
+  await see("color: violet", page.locator("del"));
 });
 
 test("snapshots and table backups restore data", async () => {
@@ -306,6 +346,12 @@ test("a read-only user logs in", async () => {
     await see("Read-only");
     assert.equal(await page.getByRole("button", { name: /Edit|Delete|New key/ }).count(), 0);
   }
+  await see("Modified by");
+  await button("History").click();
+  await see(/Revision \d+ by/);
+  assert.doesNotMatch(await page.getByLabel("Details").textContent(), /127\.0\.0\.1|Revert/);
+  await page.getByRole("searchbox").fill("heartbeat");
+  await see("No v3 key contains this text.");
   await open("keys/v2?key=/private/key");
   await see("Permission denied.");
   assert.deepEqual(await page.context().storageState({ indexedDB: true }), { cookies: [], origins: [] });

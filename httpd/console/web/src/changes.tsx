@@ -1,0 +1,103 @@
+// The lists of changed keys that the history and the preview of a revert share.
+import { display } from "./bytes";
+import { Badge, type Tone } from "./controls";
+import { formatCount, plural } from "./format";
+import type { Target } from "./spaces";
+
+export type Action = "create" | "update" | "delete" | "skip";
+
+export interface ChangeList {
+  /** Includes the changes that the list omits. */
+  counts: Partial<Record<Action, number>>;
+  changes: Change[];
+}
+
+interface Change {
+  /** In base64. */
+  key: string;
+  action: Action;
+  version: number;
+  same_value?: boolean;
+  diff?: string;
+  hidden?: boolean;
+  truncated?: boolean;
+}
+
+const tones: Record<Action, Tone> = { create: "good", update: "neutral", delete: "bad", skip: "warning" };
+
+export const countOf = ({ counts }: ChangeList) => Object.values(counts).reduce((sum, n) => sum + n, 0);
+
+/** Returns the query parameter that selects a target. */
+export const selectionOf = ({ key, prefix }: Target) => ({ [prefix ? "prefix" : "key"]: key });
+
+const maxNameBytes = 300;
+
+export const KeyName = ({ name }: { name: string }) => (
+  <code>
+    <bdi>{display(name.slice(0, maxNameBytes))}</bdi>
+    {name.length > maxNameBytes && "…"}
+  </code>
+);
+
+/** One badge for each action, such as "delete 500 keys". */
+export const Counts = ({ list }: { list: ChangeList }) => (
+  <>
+    {Object.entries(list.counts).map(([action, n]) => (
+      <Badge tone={tones[action as Action]}>{countOf(list) > 1 ? `${action} ${plural(n, "key")}` : action}</Badge>
+    ))}
+  </>
+);
+
+/** Lists changes with their differences. If there are several, the differences are collapsed. */
+export function Changes({ list, label, named, onReveal }: { list: ChangeList; label: string; named: boolean; onReveal: () => void }) {
+  const omitted = countOf(list) - list.changes.length;
+  const item = (change: Change) => {
+    const difference = <Difference change={change} onReveal={onReveal} />;
+    if (!named) return difference;
+    const name = (
+      <>
+        <Badge tone={tones[change.action]}>{change.action}</Badge> <KeyName name={atob(change.key)} />
+      </>
+    );
+    if (!change.diff && !change.hidden) return <div class="plain">{name}</div>;
+    return (
+      <details open={list.changes.length === 1}>
+        <summary>{name}</summary>
+        {difference}
+      </details>
+    );
+  };
+  return (
+    <ul class="changes" tabIndex={0} aria-label={label}>
+      {list.changes.map((change) => (
+        <li key={change.key}>{item(change)}</li>
+      ))}
+      {omitted > 0 && <li class="muted">And {formatCount(omitted)} more.</li>}
+    </ul>
+  );
+}
+
+function Difference({ change: { diff, hidden, truncated, same_value }, onReveal }: { change: Change; onReveal: () => void }) {
+  if (hidden)
+    return (
+      <p class="muted">
+        This Kubernetes Secret is hidden.{" "}
+        <button type="button" onClick={onReveal}>
+          Reveal secret
+        </button>
+      </p>
+    );
+  if (!diff && !truncated) return <p class="muted">{same_value ? "The value did not change." : "There is no difference to show."}</p>;
+  // Consecutive lines of one kind share an element, which keeps a long diff cheap.
+  const runs = diff?.match(/(?:^\+.*\n)+|(?:^-.*\n)+|(?:^ .*\n)+|^@.*\n/gm) ?? [];
+  return (
+    <pre class="value diff">
+      {runs.map((run, i) => {
+        if (run[0] === "@") return i > 0 && <span class="gap" />;
+        const Lines = run[0] === "+" ? "ins" : run[0] === "-" ? "del" : "span";
+        return <Lines>{run.replace(/^./gm, (sign) => (sign === "-" ? "− " : `${sign} `))}</Lines>;
+      })}
+      {truncated && <span class="muted">The value is long, so only its beginning is compared.</span>}
+    </pre>
+  );
+}
