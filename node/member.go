@@ -41,6 +41,7 @@ type Member struct {
 	schedule      *schedule.Schedule // nil without scheduled snapshots
 	downloads     snapshotSlots
 	upload        uploadFile
+	loadCache     loadCache
 
 	readsSuccess, readsFail atomic.Uint64
 	renewingLogin           atomic.Bool

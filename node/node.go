@@ -14,6 +14,7 @@ import (
 	"holdfast/node/internal/cluster"
 	"holdfast/node/internal/replica"
 	"holdfast/node/keystore"
+	"holdfast/node/load"
 )
 
 // EtcdVersion is the etcd release that the APIs report. Clients use it to decide which v3 features are available.
@@ -66,6 +67,7 @@ func New(cfg Config) *Node {
 	}
 	cfg.V3Limits = cfg.V3Limits.OrDefault()
 	cfg.LoginTimeout = cmp.Or(cfg.LoginTimeout, DefaultLoginTimeout)
+	cfg.Replica.Meter = load.NewMeter()
 	n := &Node{cfg: cfg, passwords: auth.NewChecker(), joined: make(chan struct{})}
 	n.done, n.finish = context.WithCancelCause(context.Background())
 	n.ctx, n.cancel = context.WithCancel(context.Background())

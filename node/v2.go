@@ -254,7 +254,14 @@ func (m *Member) Watch(c Caller, q WatchQuery) (w *Watcher, err error) {
 		var dirOnly bool
 		allowed, dirOnly, err = m.authorizeWatch(a, c, q.Query)
 		if err == nil {
-			w, err = m.replica.Watch(q.watchedPath(dirOnly), q.Recursive, q.Stream, q.Since, allowed)
+			w, err = m.replica.Watch(watch.V2Request{
+				Path:      q.watchedPath(dirOnly),
+				Recursive: q.Recursive,
+				Stream:    q.Stream,
+				Since:     q.Since,
+				Allowed:   allowed,
+				Client:    m.node.MeteredClient(c, m.node.Recognize(c)),
+			})
 		}
 		if !errors.Is(err, ErrForbidden) || !m.accessChanged(a) {
 			return w, err

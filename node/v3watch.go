@@ -45,7 +45,8 @@ func (v *V3) Watch(ctx context.Context) (*WatchStream, error) {
 		// Verify the token now, because it may have expired when a watch is added; Add reports errors.
 		_ = v.authorize(a, anyUser)
 	}
-	return &WatchStream{Stream: v.m.replica.V3Hub().NewStream(v.caller.Client.Host), v3: v}, nil
+	client := v.m.node.MeteredClient(v.caller, v.m.node.Recognize(v.caller))
+	return &WatchStream{Stream: v.m.replica.V3Hub().NewStream(client), v3: v}, nil
 }
 
 // check returns an error unless the applied users and roles allow the caller to read a span.

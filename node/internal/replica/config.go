@@ -8,6 +8,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/timing"
+	"holdfast/node/load"
 	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/peer"
@@ -77,6 +78,8 @@ type Config struct {
 	// Warnings returns the problems of this node that need an operator's attention, such as a certificate that expires
 	// soon. Any warning makes the cluster degraded. It is called from many goroutines. Default: none.
 	Warnings func() []string
+	// Meter holds the load that this member reports to the others. Default: an empty meter.
+	Meter *load.Meter
 	// Observer is notified of this member's activity. Default: none.
 	Observer Observer
 	// Log receives the log lines of raft and of this package. Default: discarded.
@@ -108,6 +111,9 @@ func (c Config) complete() (Config, error) {
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, DefaultSnapshotBytes)
 	c.TrailingBytes = cmp.Or(c.TrailingBytes, DefaultTrailingBytes)
 	c.SnapshotCheck = positiveOr(c.SnapshotCheck, DefaultSnapshotCheck)
+	if c.Meter == nil {
+		c.Meter = load.NewMeter()
+	}
 	if c.SaveLineage == nil {
 		c.SaveLineage = func(kernel.Lineage) error { return nil }
 	}

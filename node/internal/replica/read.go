@@ -11,7 +11,6 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
-	"holdfast/kernel/tree"
 	"holdfast/node/health"
 	"holdfast/node/internal/request"
 	"holdfast/node/internal/wait"
@@ -154,17 +153,14 @@ func (r *Replica) awaitLeader(ctx context.Context, changed <-chan struct{}) erro
 	}
 }
 
-// Watch starts a watch: see [watch.V2Request] for the parameters. It returns ErrNotReady, ErrStopped, ErrForbidden,
+// Watch starts a v2 watch. It returns ErrNotReady, ErrStopped, ErrForbidden,
 // watch.ErrTooManyV2Watches, or a *kernel.Error with code 401 if the events are no longer in the event history.
-func (r *Replica) Watch(
-	path string, recursive, stream bool, since tree.Index, allowed func(*access.Access) bool,
-) (*watch.Watcher, error) {
+func (r *Replica) Watch(request watch.V2Request) (*watch.Watcher, error) {
 	if err := r.checkLocalRead(); err != nil {
 		return nil, err
 	}
 	r.state.awaitPublished()
 
-	request := watch.V2Request{Path: path, Recursive: recursive, Stream: stream, Since: since, Allowed: allowed}
 	watcher, err := r.state.v2Hub.Watch(request, r.raft.term())
 	// Translate the hub's errors to those that callers of the replica check for.
 	switch {

@@ -163,6 +163,7 @@ func (r *Replica) newRPCServer() *peer.Server {
 	moveMethod.Handle(s, r.mover.serveMove)
 	replicationMethod.Handle(s, r.serveReplication)
 	transferMethod.Handle(s, r.serveTransfer)
+	loadMethod.Handle(s, r.serveLoad)
 	r.health.Register(s)
 	r.auditor.Register(s)
 	return s

@@ -16,6 +16,7 @@ import (
 	"holdfast/kernel/tree"
 	"holdfast/node/bubble"
 	"holdfast/node/health"
+	"holdfast/node/internal/watch"
 
 	"github.com/stretchr/testify/require"
 )
@@ -69,7 +70,7 @@ func TestRestoreSurvivesLeaderFailure(t *testing.T) {
 		saved := archiveOf(t, follower)
 
 		c.put(follower, "/later", "x")
-		_, err = follower.Watch("/", true, true, 0, nil)
+		_, err = follower.Watch(watch.V2Request{Path: "/", Recursive: true, Stream: true})
 		require.NoError(t, err)
 		half := io.MultiReader(bytes.NewReader(saved[:len(saved)/2]), readerFunc(func([]byte) (int, error) {
 			c.stop(lead)

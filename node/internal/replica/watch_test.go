@@ -20,7 +20,7 @@ import (
 func TestWatchEndsOnEventErrorOrStop(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
-	w, err := r.Watch("/a", false, false, 0, nil)
+	w, err := r.Watch(watch.V2Request{Path: "/a"})
 	require.NoError(t, err)
 	c.put(r, "/a", "1")
 	c.put(r, "/a", "2")
@@ -32,16 +32,16 @@ func TestWatchEndsOnEventErrorOrStop(t *testing.T) {
 		_, err := r.Propose(context.Background(), Unprivileged(), set("/b", fmt.Sprint(i)))
 		require.NoError(t, err)
 	}
-	_, err = r.Watch("/b", false, false, 1, nil)
+	_, err = r.Watch(watch.V2Request{Path: "/b", Since: 1})
 	var rejected *kernel.Error
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, kernel.CodeEventCleared, rejected.Code)
 
-	w, err = r.Watch("/a", false, false, 0, nil)
+	w, err = r.Watch(watch.V2Request{Path: "/a"})
 	require.NoError(t, err)
 	c.stop(0)
 	require.Empty(t, collect(t, w, 1))
-	_, err = r.Watch("/a", false, false, 0, nil)
+	_, err = r.Watch(watch.V2Request{Path: "/a"})
 	require.ErrorIs(t, err, ErrStopped)
 }
 
@@ -62,7 +62,7 @@ func TestStreamingWatchReceivesAllEvents(t *testing.T) {
 		}
 	}()
 	for range 40 {
-		w, err := r.Watch("/d", true, true, first, nil)
+		w, err := r.Watch(watch.V2Request{Path: "/d", Recursive: true, Stream: true, Since: first})
 		require.NoError(t, err)
 		got := collect(t, w, writes/10)
 		w.Close()
@@ -125,11 +125,11 @@ func TestWatchIsAuthorizedAfterRestart(t *testing.T) {
 		}
 		c.start(1)
 		require.False(t, c.live[1].Ready())
-		_, err = c.live[1].Watch("/a", false, false, 0, nil)
+		_, err = c.live[1].Watch(watch.V2Request{Path: "/a"})
 		require.ErrorIs(t, err, ErrNotReady)
 		c.start(0)
 		require.Eventually(t, c.live[1].Ready, testTimeout, time.Millisecond)
-		_, err = c.live[1].Watch("/a", false, false, 0, nil)
+		_, err = c.live[1].Watch(watch.V2Request{Path: "/a"})
 		require.ErrorIs(t, err, ErrForbidden)
 	})
 }

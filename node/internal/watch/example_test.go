@@ -6,6 +6,7 @@ import (
 	"holdfast/kernel/author"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/internal/watch"
+	"holdfast/node/load"
 )
 
 // unlimited is an environment with unlimited space and no leases.
@@ -23,7 +24,7 @@ func ExampleV3Hub() {
 	stop := make(chan struct{})
 	go hub.Run(stop)
 	defer close(stop)
-	stream := hub.NewStream("client")
+	stream := hub.NewStream(load.Client{})
 	defer stream.Close()
 	_, _, _, _ = stream.Add(watch.V3Request{Span: mvcc.Span{Key: "color"}})
 

@@ -9,6 +9,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
+	"holdfast/node/load"
 )
 
 const (
@@ -34,6 +35,8 @@ type V2Request struct {
 	// Allowed authorizes the watch while authentication is enabled. It is called at the start, after each change of
 	// users, roles or tokens, and when a token expires. It must not block. Nil denies access.
 	Allowed func(*access.Access) bool
+	// Client is reported by [V2Hub.Watches].
+	Client load.Client
 }
 
 // Receiver consumes the events of a [Watcher], typically by writing them to a client connection.
@@ -62,6 +65,7 @@ type Watcher struct {
 	Term     uint64
 
 	hub       *V2Hub
+	client    load.Client
 	allowed   func(*access.Access) bool // see V2Request.Allowed
 	past      []*SharedEvent            // the result of Take
 	path      string
@@ -98,6 +102,7 @@ func (h *V2Hub) Watch(r V2Request, term uint64) (*Watcher, error) {
 	w := &Watcher{
 		Term:      term,
 		hub:       h,
+		client:    r.Client,
 		allowed:   r.Allowed,
 		path:      r.Path,
 		recursive: r.Recursive,

@@ -217,15 +217,15 @@ func (h *V3Hub) match() *v3History {
 }
 
 func (h *V3Hub) add(w *v3Watch) {
-	h.byOwner[w.stream.owner]++
+	h.byOwner[w.stream.client.Host]++
 	h.count++
 	h.index.add(w)
 }
 
 func (h *V3Hub) remove(w *v3Watch) {
-	h.byOwner[w.stream.owner]--
-	if h.byOwner[w.stream.owner] == 0 {
-		delete(h.byOwner, w.stream.owner)
+	h.byOwner[w.stream.client.Host]--
+	if h.byOwner[w.stream.client.Host] == 0 {
+		delete(h.byOwner, w.stream.client.Host)
 	}
 	h.count--
 	h.index.remove(w)

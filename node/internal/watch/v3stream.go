@@ -10,6 +10,7 @@ import (
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/sorted"
 	"holdfast/node/internal/wait"
+	"holdfast/node/load"
 )
 
 // Errors returned by [Stream.Add].
@@ -103,7 +104,7 @@ func (w *v3Watch) markFrom(revision int64) {
 // Stream is a set of v3 watches whose responses are delivered in one sequence. Only one goroutine may use it at a time.
 type Stream struct {
 	hub     *V3Hub
-	owner   string
+	client  load.Client
 	ready   chan struct{}
 	watches sorted.Map[int64, *v3Watch]
 	nextID  int64
@@ -119,10 +120,10 @@ type read struct {
 	from int64
 }
 
-// NewStream returns an empty stream, which the caller must close. owner identifies the client, for example by address.
+// NewStream returns an empty stream, which the caller must close. The client's host owns its watches.
 // One owner may use up to 80% of the watch capacity not used by other owners.
-func (h *V3Hub) NewStream(owner string) *Stream {
-	return &Stream{hub: h, owner: owner, watches: sorted.NewMap[int64, *v3Watch](), ready: make(chan struct{}, 1)}
+func (h *V3Hub) NewStream(client load.Client) *Stream {
+	return &Stream{hub: h, client: client, watches: sorted.NewMap[int64, *v3Watch](), ready: make(chan struct{}, 1)}
 }
 
 // Ready returns a channel that receives a value when [Stream.Poll] should be called.
@@ -144,7 +145,7 @@ func (s *Stream) Add(r V3Request) (id, revision, compacted int64, err error) {
 		return 0, history.Revision, 0, ErrDuplicateID
 	}
 	// An owner's limit shrinks with the free capacity, so that one client cannot starve the others.
-	if h.byOwner[s.owner] >= ownerFactor*(MaxV3Watches-h.count) {
+	if h.byOwner[s.client.Host] >= ownerFactor*(MaxV3Watches-h.count) {
 		h.rejected++
 		return 0, history.Revision, 0, ErrTooManyV3Watches
 	}

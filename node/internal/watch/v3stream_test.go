@@ -9,6 +9,8 @@ import (
 
 	"holdfast/kernel/author"
 	"holdfast/kernel/mvcc"
+	"holdfast/node/load"
+	"holdfast/transport/fair"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -24,7 +26,7 @@ type fixture struct {
 }
 
 func newFixture(t require.TestingT) *fixture {
-	return &fixture{Stream: NewV3Hub().NewStream("client"), t: t, store: mvcc.New()}
+	return &fixture{Stream: NewV3Hub().NewStream(load.Client{}), t: t, store: mvcc.New()}
 }
 
 func (*fixture) HasLease(int64) bool { return false }
@@ -248,7 +250,7 @@ func TestUpToDateWatchesReceiveLargeRevision(t *testing.T) {
 		f.do(&mvcc.Put{Key: fmt.Sprint("a", i), Value: large(0)})
 		f.do(&mvcc.Put{Key: fmt.Sprint("a", i), Value: large(1)})
 	}
-	f.Stream = f.hub.NewStream("up to date")
+	f.Stream = f.hub.NewStream(load.Client{})
 	for range watches {
 		f.watch(span)
 	}
@@ -365,9 +367,28 @@ func TestInvalidOrExcessV3WatchesAreRejected(t *testing.T) {
 	}
 	assert.Equal(t, ErrTooManyV3Watches, add(V3Request{Span: key}))
 	for _, owner := range "abcdefgh" { // other clients get the rest
-		for f.Stream = f.hub.NewStream(string(owner)); add(V3Request{Span: key}) == nil; {
+		for f.Stream = f.hub.NewStream(load.NewClient(fair.Client{Host: string(owner)}, "")); add(V3Request{Span: key}) == nil; {
 		}
 	}
 	watches, _ := f.hub.Load()
 	assert.Equal(t, MaxV3Watches, watches)
+}
+
+func TestOnlyWatchesWithUnreadEventsLag(t *testing.T) {
+	f := newFixture(t)
+	f.watch(mvcc.Span{Key: "busy"})
+	f.watch(mvcc.Span{Key: "idle"})
+	lags := func() map[string]int64 {
+		byKey := map[string]int64{}
+		for _, w := range f.hub.Watches() {
+			byKey[w.Key] = w.Lag
+		}
+		return byKey
+	}
+	for range 3 {
+		f.do(&mvcc.Put{Key: "busy"})
+	}
+	require.Equal(t, map[string]int64{"busy": 3, "idle": 0}, lags())
+	require.NoError(t, f.Poll(func(V3Response) error { return nil }))
+	require.Equal(t, map[string]int64{"busy": 0, "idle": 0}, lags())
 }
