@@ -139,6 +139,7 @@ func (r *Request) admit(ctx *fasthttp.RequestCtx) bool {
 		return true
 	}
 	client := c.identify(r.KeyCaller())
+	r.user = client.User
 	var err error
 	r.ticket, err = c.admit(c.lifetime, client, RequestCopies*len(ctx.Request.Body()))
 	if err == nil && c.beginExecution() {

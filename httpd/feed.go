@@ -39,6 +39,7 @@ func (r *Request) newFeedResponse(feed Feed) *FeedResponse {
 	return &FeedResponse{
 		server:   s,
 		feed:     feed,
+		sent:     r.newResponseMeter(),
 		origin:   s.browsers.allowedOrigin(h),
 		stream:   feed.Streams(),
 		chunked:  h.IsHTTP11(),
@@ -54,6 +55,7 @@ func (r *Request) newFeedResponse(feed Feed) *FeedResponse {
 type FeedResponse struct {
 	server   *Server
 	feed     Feed
+	sent     responseMeter
 	conn     *hijackedConn
 	origin   string // see BrowserPolicy.allowedOrigin
 	stream   bool
@@ -108,6 +110,7 @@ func (w *FeedResponse) begin() (ok bool) {
 	w.out = newBuffer()
 	w.out.bytes = w.appendHead(w.out.bytes)
 	chunks, ended := w.feed.Take()
+	w.sent.recordChunks(chunks)
 	if w.encode(chunks, ended) != nil {
 		return false
 	}
@@ -191,6 +194,7 @@ func (w *FeedResponse) send(chunks []Chunk, ended, mayWait bool) (done bool, err
 	if !mayWait && w.needsSeveralWrites(chunks) {
 		return false, nil
 	}
+	w.sent.recordChunks(chunks)
 	if w.isOneShared(chunks) {
 		w.unwritten = chunks[0].framed()
 		if ended {

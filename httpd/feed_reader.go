@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/node"
+	"holdfast/node/load"
 
 	"github.com/valyala/fasthttp"
 )
@@ -115,7 +116,11 @@ func (s *Server) nextFeed(c *hijackedConn) *FeedResponse {
 	remaining := copy(c.buffered, c.buffered[length:])
 	c.buffered = c.buffered[:remaining]
 	s.requests.countFeed()
-	return r.newFeedResponse(feed)
+	r.user = c.identify(r.KeyCaller()).User
+	response := r.newFeedResponse(feed)
+	usage := load.Usage{Requests: 1, ReceivedBytes: float64(len(r.Header.RequestURI()))}
+	s.node.Meter().Record(&response.sent.activity, usage)
+	return response
 }
 
 var feedPrefix = []byte("GET ")

@@ -3,7 +3,6 @@ package httpd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"sync"
 	"time"
@@ -256,12 +255,10 @@ func (c *CallConn) EndCall(counters *GRPCCounters, longRunning bool, code string
 		}
 	})
 	c.server.grpc.end(counters, code, took)
-	if took >= node.SlowThreshold {
-		c.server.log.InfoRecurring("slow request",
-			fmt.Sprintf("%s from %v took %v (status %s); look for slow fsyncs and slow peers in the leader's log",
-				counters.Name, c.client.Host, took.Round(time.Millisecond), code))
-	}
 }
+
+// LogSlow logs a slow call.
+func (c *CallConn) LogSlow(r SlowRequest) { c.server.logSlow(r) }
 
 // Hold counts memory against the limit, or releases it if bytes is negative. It returns false if the connection is
 // closed.

@@ -30,6 +30,9 @@ type Request struct {
 	conn      net.Conn
 	client    fair.Client
 	ticket    Ticket
+	user      string         // the fair.Client.User that admission has charged
+	operation string         // see Describe
+	key       string         // see Describe
 	certified string         // the user in the client's certificate, or ""
 	rejection error          // why a proxied request is not served
 	access    *access.Access // the permissions that a management request was checked against; nil if unknown

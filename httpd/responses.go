@@ -102,6 +102,7 @@ const NoTimeout = 100 * 365 * 24 * time.Hour
 // Stream responds with a body of unknown length. The status and the headers must have been set.
 func (r *Request) Stream(ctx *fasthttp.RequestCtx, body Body) {
 	streamed := &streamedBody{Body: body, conn: ctx.Conn(), pieceTimeout: r.server.limits.WriteTimeout}
+	streamed.sent = r.newResponseMeter()
 	streamed.end = time.Now().Add(cmp.Or(body.Timeout, StreamedResponseTimeout))
 	if ctx.Request.Header.IsHTTP11() {
 		ctx.Response.SetBodyStream(streamed, chunkedLength)
@@ -131,6 +132,7 @@ type streamedBody struct {
 	end          time.Time
 	to           io.Writer
 	written      int64
+	sent         responseMeter
 }
 
 // WriteTo implements io.WriterTo.
@@ -154,6 +156,7 @@ func (b *streamedBody) Write(p []byte) (int, error) {
 	}
 	n, err := b.to.Write(p)
 	b.written += int64(n)
+	b.sent.record(n)
 	return n, err
 }
 

@@ -117,7 +117,9 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	switch result {
 	case routed:
 		s.dispatch(ctx, r)
-		s.observeLatency(ctx, r, time.Since(s.started)-began)
+		took := time.Since(s.started) - began
+		s.observeLatency(ctx, r, took)
+		r.recordLoad(ctx, took)
 	case isOptions:
 		// Keep the default response: etcd responds with 200 to every path.
 	case hostRejected:

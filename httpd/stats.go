@@ -1,7 +1,7 @@
 package httpd
 
 import (
-	"fmt"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -94,9 +94,13 @@ func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, r *Request, took time.
 	method := methodNumber(ctx.Method())
 	s.latency[method].Observe(took)
 	if took >= node.SlowThreshold && r.Route != nil && r.Route.Read == node.PerKey {
-		s.log.InfoRecurring("slow request",
-			fmt.Sprintf("%s %s from %v took %v (status %d); look for slow fsyncs and slow peers in the leader's log",
-				Methods[method], r.Route.Path, ctx.RemoteIP(), took.Round(time.Millisecond), ctx.Response.StatusCode()))
+		s.logSlow(SlowRequest{
+			Client: r.activity().Client,
+			Method: Methods[method] + " " + r.Route.Path,
+			Status: strconv.Itoa(ctx.Response.StatusCode()),
+			Key:    r.key,
+			Took:   took,
+		})
 	}
 }
 

@@ -67,6 +67,7 @@ func (h *handler) serveKeys(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	h.setClusterID(ctx)
+	r.Describe(operationOf(ctx), r.Path[len(keysPrefix):])
 
 	exchange, parseErr := parseKeys(r, ctx.Request.Body())
 	defer exchange.release()
@@ -85,6 +86,20 @@ func (h *handler) serveKeys(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		exchange.read(ctx, r)
 	default:
 		exchange.write(ctx, r)
+	}
+}
+
+// operationOf returns the name under which the load of a key request is recorded, unless it starts a watch.
+func operationOf(ctx *fasthttp.RequestCtx) string {
+	switch {
+	case ctx.IsPut():
+		return "v2 PUT"
+	case ctx.IsPost():
+		return "v2 POST"
+	case ctx.IsDelete():
+		return "v2 DELETE"
+	default:
+		return "v2 GET"
 	}
 }
 

@@ -143,6 +143,9 @@ func (b *chunkedBody) WriteTo(to io.Writer) (int64, error) {
 	return int64(n), err
 }
 
+// Len returns the length of the body, which the server records as load.
+func (b *chunkedBody) Len() int { return len(b.content) }
+
 // SupportsBodyWriteTo implements fasthttp.BodyWriterTo.
 func (b *chunkedBody) SupportsBodyWriteTo() bool { return true }
 

@@ -6,6 +6,7 @@ import (
 	"holdfast/httpd"
 	"holdfast/kernel/tree"
 	"holdfast/node"
+	"holdfast/node/load"
 
 	"github.com/valyala/fasthttp"
 )
@@ -32,6 +33,7 @@ func (h *handler) nextWatch(r *httpd.Request) (httpd.Feed, bool) {
 }
 
 func (h *handler) startWatch(r *httpd.Request, q node.WatchQuery) (httpd.Feed, error) {
+	r.Describe(load.V2Watch, keyOf(r.Path))
 	watcher, err := r.Member.Watch(r.KeyCaller(), q)
 	if err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"holdfast/kernel/access"
+	"holdfast/node"
 	"holdfast/node/auth"
 )
 
@@ -19,9 +20,7 @@ func serveAuthenticate(c *call, r *pb.AuthenticateRequest) error {
 	c.member.AwaitReady(c.ctx)
 	token, err := c.member.Login(c.ctx, c.caller, r.Name, r.Password)
 	if err != nil {
-		// The audit log shows this name if the user exists.
-		c.caller.Authorization = nil
-		c.caller.Certified = r.Name
+		c.failedLogin = &node.Caller{Certified: r.Name, Client: c.caller.Client}
 		return err
 	}
 	return c.sendProto(&pb.AuthenticateResponse{Header: c.currentHeader(), Token: token})

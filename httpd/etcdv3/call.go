@@ -12,6 +12,7 @@ import (
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/auth"
+	"holdfast/node/load"
 	"holdfast/transport/fair"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -35,6 +36,9 @@ type call struct {
 	conn   *httpd.CallConn
 	caller node.Caller
 	client fair.Client // whose share the call draws on
+	// failedLogin replaces caller in the audit log, which shows its name only if the user exists. The name is unverified,
+	// and could be a mistyped password.
+	failedLogin *node.Caller
 	// needsLeader is set if the client has sent the require-leader metadata.
 	needsLeader bool
 	// cluster is the cluster for which a client agent has proxied the call, or "".
@@ -46,6 +50,9 @@ type call struct {
 	access   *access.Access
 	held     int  // see hold
 	scanning bool // see awaitScan
+
+	key   string     // the key that responses and errors are attributed to
+	usage load.Usage // the load of a short call so far
 }
 
 // unimplemented returns a method that fails with Unimplemented. All unknown methods share one set of metrics.
@@ -98,7 +105,9 @@ func (c *call) run() (err error) {
 		err = c.statusOf(err)
 		c.endScan()
 		c.conn.Hold(-c.held) // releases the memory that the call still holds
-		c.conn.EndCall(counters, longRunning, status.Code(err).String(), took)
+		code := status.Code(err)
+		c.countEnd(code, took)
+		c.conn.EndCall(counters, longRunning, code.String(), took)
 	}()
 
 	c.member = c.server.node.Member()
@@ -160,7 +169,7 @@ func (c *call) audit(denial error) {
 	if a == nil {
 		a = c.member.Access()
 	}
-	c.conn.Audit(c.method.Name, a, c.caller, denial)
+	c.conn.Audit(c.method.Name, a, *cmp.Or(c.failedLogin, &c.caller), denial)
 }
 
 // hold is like [httpd.CallConn.Hold], but releases the memory when the call ends.
@@ -227,6 +236,7 @@ func receive[R any, P request[R]](c *call) (r admitted[P], err error) {
 		r.ticket.Release()
 		return r, err
 	}
+	c.countRequest(firstKey(r.request), in.data.Len())
 	return r, nil
 }
 

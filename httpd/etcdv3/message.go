@@ -229,6 +229,7 @@ func (c *call) send(m *message) error {
 		return node.ErrUnknown // the connection is closed, and the request may have been applied
 	}
 	c.endScan()
+	c.countResponse(last.length)
 	err := c.stream.SendMsg(m)
 	if err != nil || c.ctx.Err() != nil { // gRPC may discard the response of a canceled call without freeing it
 		last.release()

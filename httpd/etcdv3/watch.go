@@ -8,6 +8,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/node"
+	"holdfast/node/load"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -58,12 +59,14 @@ func serveWatch(c *call) error {
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		}
+		c.key = "" // its memory is no longer counted if the watch was rejected or canceled
 	}
 	return err
 }
 
 // handle serves a request. As in etcd, it ignores unknown requests and the cancellation of an unknown watch.
 func (w *watchCall) handle(r *pb.WatchRequest) error {
+	w.key = firstKey(r)
 	switch r := r.RequestUnion.(type) {
 	case *pb.WatchRequest_CreateRequest:
 		return w.create(r.CreateRequest)
@@ -88,6 +91,7 @@ var rejections = map[error]string{
 // sendRejection responds to a request for a watch that cannot be created. As in etcd, the response reports the watch as
 // both created and canceled.
 func (w *watchCall) sendRejection(reason string) error {
+	w.record(w.key, load.Usage{Errors: 1})
 	return w.sendProto(&pb.WatchResponse{
 		Header:       w.currentHeader(),
 		WatchId:      node.AllWatches,
@@ -149,6 +153,7 @@ func (w *watchCall) recordDenial(err error) string {
 
 // deliver sends events, a progress notification, or the end of a watch.
 func (w *watchCall) deliver(r node.WatchResponse) error {
+	w.key = r.Watch.Key
 	if r.Denied != nil {
 		return w.sendCanceled(&pb.WatchResponse{
 			Header:       w.header(0),

@@ -28,6 +28,7 @@ func (h *handler) routes() []httpd.Route {
 	return []httpd.Route{
 		httpd.DataRoute("/v1/history", node.AnyUser, httpd.MemberOnly, h.serveHistory),
 		h.revertRoute(),
+		httpd.DataRoute("/v1/top", node.AnyUser, httpd.MemberOnly, serveTop),
 	}
 }
 

@@ -288,6 +288,49 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/RevertResult"}}
         default: {$ref: "#/components/responses/V2Error"}
+  /v1/top:
+    get:
+      operationId: getTop
+      tags: [Diagnosis]
+      summary: List the busiest clients and key prefixes of the cluster
+      description: >-
+        Rates are averages of the last 15 to 30 seconds, and are cached for a second. The request needs no quorum, and waits up to
+        two seconds for other members. Without the root role, the report covers only the caller's own requests, and has no addresses.
+      x-permission: user
+      parameters:
+        - name: sort
+          in: query
+          description: The measure by which the lists are sorted, largest first.
+          schema: {type: string, enum: [requests, bytes, time, errors, watches, lag], default: requests}
+        - {name: limit, in: query, description: The length of each list., schema: {type: integer, minimum: 1, maximum: 200, default: 10}}
+        - {name: client, in: query, description: Include only the clients with this name or address., schema: {type: string}}
+      responses:
+        "200":
+          description: The load of all reachable members.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [total, clients, prefixes, activities, members, unreachable, restricted]
+                properties:
+                  total: {$ref: "#/components/schemas/Load"}
+                  clients: {type: array, items: {$ref: "#/components/schemas/Load"}}
+                  prefixes: {type: array, items: {$ref: "#/components/schemas/Load"}}
+                  activities:
+                    type: array
+                    description: The combinations of client, operation and prefix.
+                    items: {$ref: "#/components/schemas/Load"}
+                  members: {type: integer, description: "The number of members, including unreachable ones."}
+                  unreachable:
+                    type: array
+                    description: The members whose load is missing.
+                    items:
+                      type: object
+                      properties:
+                        name: {type: string}
+                        error: {type: string, description: Only for the root role.}
+                  restricted: {type: boolean, description: Whether the report covers only the caller's own requests.}
+        default: {$ref: "#/components/responses/V2Error"}
   /v1/browse:
     get:
       operationId: browse
@@ -1878,6 +1921,23 @@ components:
 
     # Console
 
+    Load:
+      type: object
+      description: The load of a client, a prefix, an activity or the cluster. Fields that do not apply are absent.
+      required: [requests, errors, received_bytes, sent_bytes, seconds, watches, lag]
+      properties:
+        name: {type: string, description: "The client's user, token or certificate name."}
+        authenticated: {type: boolean, description: Whether the name is a user or a token.}
+        address: {type: string}
+        operation: {type: string, example: Range}
+        prefix: {type: string, format: byte}
+        requests: {type: number, description: Requests per second.}
+        errors: {type: number, description: Failed requests per second.}
+        received_bytes: {type: number, description: Bytes of requests per second.}
+        sent_bytes: {type: number, description: Bytes of responses and events per second.}
+        seconds: {type: number, description: The total duration of the requests of one second.}
+        watches: {type: integer, description: Open watches.}
+        lag: {type: integer, description: The v3 revisions or v2 indexes by which the slowest watch is behind.}
     BrowseEntry:
       type: object
       required: [key, size, created, modified]

@@ -299,6 +299,12 @@ var routePayloads = map[string]func() payloads{
 			},
 		}
 	},
+	"GET /v1/top": func() payloads {
+		return payloads{
+			small:       []payload{{uri: "/v1/top"}},
+			largeOutput: []payload{{uri: "/v1/top?sort=bytes&limit=200"}},
+		}
+	},
 	"GET " + passwordCheck: func() (p payloads) {
 		for i := range 32 {
 			p.small = append(p.small, payload{basic: fmt.Sprint(bystanderUser, ":", i)})
