@@ -2,6 +2,7 @@
 import { render } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { APIError, callV3, request, setToken } from "./api";
+import { ClientsPage } from "./clients";
 import { ClusterPage, healthTones } from "./cluster";
 import { type Sample, withSample } from "./charts";
 import { Badge, Choice, Command, Empty, Field, Notice, useCommands, useFields } from "./controls";
@@ -12,7 +13,7 @@ import { KeysPage } from "./keys";
 import { OperationsPage } from "./operations";
 import { nameOf, type Overview, OverviewContext } from "./overview";
 
-const pages = { cluster: "Cluster", keys: "Keys", history: "History", operations: "Operations" };
+const pages = { cluster: "Cluster", keys: "Keys", history: "History", clients: "Clients", operations: "Operations" };
 
 const Brand = () => (
   <span class="brand">
@@ -74,6 +75,8 @@ function Console({ onLogout }: { onLogout: () => void }) {
             <KeysPage route={route} />
           ) : page === "history" ? (
             <HistoryPage />
+          ) : page === "clients" ? (
+            <ClientsPage route={route} />
           ) : page === "operations" ? (
             <OperationsPage route={route} />
           ) : (

@@ -250,6 +250,19 @@ test("a Kubernetes Secret is readable only on request, even after its deletion",
   await see("color: violet", page.locator("del"));
 });
 
+test("the clients page shows who lists in a loop on another member", async () => {
+  const other = members.find((m) => m !== served);
+  await open("clients?sort=bytes");
+  await page.getByRole("link", { name: "127.0.0.1" }).first().click();
+  await see("Load from 127.0.0.1");
+  await button("Requests").click();
+  const lister = page.getByRole("row", { name: /^127.0.0.1 Range of \/registry\/pods\// });
+  const list = () => api("POST", "/v3/kv/range", { key: btoa("/registry/pods/"), range_end: btoa("/registry/pods0") }, other);
+  const loop = setInterval(list, 100);
+  await lister.waitFor().finally(() => clearInterval(loop));
+  await checkAccessibility();
+});
+
 test("snapshots and table backups restore data", async () => {
   await open("operations/backups");
   const download = page.waitForEvent("download");
