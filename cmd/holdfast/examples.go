@@ -39,6 +39,7 @@ var examples = map[string][]string{
 	"rmdir":                  {"--api 2 /jobs"},
 	"status":                 {"", "--wait --timeout 2m"},
 	"ready":                  {"", "http://10.0.0.1:4200"},
+	"top":                    {"", "--sort bytes", "--client kube-apiserver --limit 50 --once"},
 	"member list":            {""},
 	"member add":             {"n4 http://10.0.0.4:2380"},
 	"member remove":          {"n3"},

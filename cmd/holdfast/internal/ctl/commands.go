@@ -31,6 +31,7 @@ func Commands() []*cli.Command {
 		rmdirCommand(),
 		statusCommand(),
 		readyCommand(),
+		topCommand(),
 		memberCommand(),
 		quotaCommand(),
 		snapshotCommand(),

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
@@ -158,9 +159,10 @@ func writeDescendants(text *bytes.Buffer, dir client.Node, markDirs bool) {
 	}
 }
 
-// printableKey quotes a key that contains control characters, which could forge lines or control the terminal.
+// printableKey quotes a key that contains control characters or invalid UTF-8, which could forge lines or control the
+// terminal.
 func printableKey(key string) string {
-	if strings.ContainsFunc(key, unicode.IsControl) {
+	if strings.ContainsFunc(key, unicode.IsControl) || !utf8.ValidString(key) {
 		return strconv.Quote(key)
 	}
 	return key
