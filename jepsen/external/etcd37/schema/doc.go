@@ -1,5 +1,5 @@
-// Schema prints the table of Kubernetes' protobuf fields that package httpd/render embeds. It reads the struct tags in
-// the source code of k8s.io/api, and covers the stable API versions. After upgrading that module, run:
+// Command schema prints the table of Kubernetes' protobuf fields that package httpd/render embeds. It reads the
+// struct tags in k8s.io/api, and covers the stable API versions. After upgrading that module, run:
 //
 //	go run ./schema > ../../../httpd/render/schema.txt
 package main
