@@ -3,7 +3,6 @@ package suite
 import (
 	"cmp"
 	"math"
-	"slices"
 	"sort"
 	"strings"
 
@@ -86,28 +85,24 @@ func (s *stampCheck) checkAuthor(commit *jepsen.Commit, stamp jepsen.Stamp) {
 		return
 	}
 	user, _, _ := strings.Cut(write.User, ":")
-	names := []string{user, ""}
-	if enabled, known := s.authEnabledDuring(commit.LogIndex); known && enabled {
-		names = []string{user}
-	} else if known {
-		names = []string{""}
-	}
+	rightName := stamp.Author.Name == user || (stamp.Author.Name == "" && !s.requiresAuth(commit.LogIndex))
 	origin, _, _ := strings.Cut(stamp.Author.Address, " via ")
-	if stamp.Author.Kind != author.Client || origin != s.run.ClientHost || !slices.Contains(names, stamp.Author.Name) {
+	if stamp.Author.Kind != author.Client || origin != s.run.ClientHost || !rightName {
 		s.c.Add("", commit.At, "revision %d has the author %+v, but %s wrote it from %s: %s",
-			stamp.Revision, stamp.Author, cmp.Or(names[0], "an anonymous client"), s.run.ClientHost, s.run.Describe(write))
+			stamp.Revision, stamp.Author, cmp.Or(user, "an anonymous client"), s.run.ClientHost, s.run.Describe(write))
 	}
 }
 
-// authEnabledDuring reports whether authentication was enabled for the commands of an entry. That is unknown if the entry
+// requiresAuth reports whether authentication was enabled for all commands of an entry. That is uncertain if the entry
 // itself changed the users or roles.
-func (s *stampCheck) authEnabledDuring(logIndex uint64) (enabled, known bool) {
+func (s *stampCheck) requiresAuth(logIndex uint64) bool {
 	var latest uint64
+	enabled := false
 	for i := range s.run.Access {
 		if a := &s.run.Access[i]; a.LogIndex > latest && a.LogIndex <= logIndex {
 			latest = a.LogIndex
 			enabled = a.Is.Enabled
 		}
 	}
-	return enabled, latest != logIndex
+	return enabled && latest != logIndex
 }
