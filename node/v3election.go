@@ -51,7 +51,7 @@ func (v *V3) Campaign(
 		lease = granted.ID
 	}
 
-	candidates := mvcc.Prefix(name + "/")
+	candidates := queueOf(name)
 	ownKey := mvcc.Span{Key: fmt.Sprintf("%s/%x", name, lease)}
 	result, err := v.Do(ctx, &mvcc.Put{Key: ownKey.Key, Value: value, Lease: lease}, linearizableRead, candidates)
 	if err != nil {
@@ -151,7 +151,7 @@ func (v *V3) Resign(ctx context.Context, c Candidate) (revision int64, _ error) 
 // Leader returns the key of an election's leader as of a revision, and the current revision. If at is 0, it returns the
 // current leader. The error may be ErrNoCandidate.
 func (v *V3) Leader(ctx context.Context, name string, at int64) (_ *mvcc.KeyValue, revision int64, _ error) {
-	oldest := &mvcc.Range{Span: mvcc.Prefix(name + "/"), Revision: at, SortBy: mvcc.FieldCreate, Limit: 1}
+	oldest := &mvcc.Range{Span: queueOf(name), Revision: at, SortBy: mvcc.FieldCreate, Limit: 1}
 	result, err := v.Do(ctx, oldest, linearizableRead)
 	if err != nil {
 		return nil, 0, err
@@ -184,7 +184,7 @@ func (v *V3) Observe(ctx context.Context, name string, send func(leader *mvcc.Ke
 			err = send(leader, readRevision)
 		}
 		if err == nil {
-			readRevision, err = v.awaitChange(ctx, readRevision, mvcc.Prefix(name+"/"))
+			readRevision, err = v.awaitChange(ctx, readRevision, queueOf(name))
 		}
 		if err != nil {
 			return err

@@ -13,11 +13,19 @@ type handler struct {
 	server *httpd.Server
 	// A request can visit the whole history, so these queues run one at a time.
 	historyScans, reverts *fair.Queue
+	// leaseScans does the same for requests that can visit every leased key.
+	leaseScans *fair.Queue
 }
 
 // API returns the routes for a node and its server.
 func API(n *node.Node, server *httpd.Server) *httpd.API {
-	h := &handler{node: n, server: server, historyScans: httpd.NewQueue(), reverts: httpd.NewQueue()}
+	h := &handler{
+		node:         n,
+		server:       server,
+		historyScans: httpd.NewQueue(),
+		reverts:      httpd.NewQueue(),
+		leaseScans:   httpd.NewQueue(),
+	}
 	return &httpd.API{
 		Routes: h.routes(),
 		Deny:   httpd.DenyWithMessage,
@@ -29,6 +37,8 @@ func (h *handler) routes() []httpd.Route {
 		httpd.DataRoute("/v1/history", node.AnyUser, httpd.MemberOnly, h.serveHistory),
 		h.revertRoute(),
 		httpd.DataRoute("/v1/top", node.AnyUser, httpd.MemberOnly, serveTop),
+		httpd.DataRoute("/v1/leases", node.AnyUser, httpd.MemberOnly, h.serveLeases),
+		httpd.DataRoute("/v1/locks", node.AnyUser, httpd.MemberOnly, h.serveLocks),
 	}
 }
 

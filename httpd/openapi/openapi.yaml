@@ -246,6 +246,54 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/History"}}
         default: {$ref: "#/components/responses/V2Error"}
+  /v1/leases:
+    get:
+      operationId: inspectLeases
+      tags: [Diagnosis]
+      summary: List leases with their owners and keys, or get one lease
+      description: >-
+        A caller without the root role receives its own leases, and the leases of the keys that it can read. Other keys
+        are neither listed nor counted. A page has up to 250 leases with 3 keys each.
+      x-permission: user
+      parameters:
+        - {name: prefix, in: query, description: "Select the keys with this prefix, and their leases.", schema: {type: string}}
+        - {name: after, in: query, description: The last ID of the previous page., schema: {type: string}}
+        - {name: id, in: query, description: "Return only the lease with this hexadecimal ID, with up to 1000 keys.", schema: {type: string}}
+      responses:
+        "200":
+          description: The leases in ID order. The list is empty if nothing matches.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [leases, more]
+                properties:
+                  leases: {type: array, items: {$ref: "#/components/schemas/InspectedLease"}}
+                  more: {type: boolean, description: Whether another page follows.}
+        default: {$ref: "#/components/responses/V2Error"}
+  /v1/locks:
+    get:
+      operationId: inspectLocks
+      tags: [Diagnosis]
+      summary: List locks and elections with their holders and waiters, or get one lock
+      description: Returns up to 100 locks whose keys the caller can read, with 5 waiters each.
+      x-permission: user
+      parameters:
+        - {name: prefix, in: query, description: Select the locks with this key prefix., schema: {type: string}}
+        - {name: name, in: query, description: "Return only this lock, with up to 500 waiters.", schema: {type: string}}
+      responses:
+        "200":
+          description: The locks that are held. Locks with waiters come first.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [time, locks, more]
+                properties:
+                  time: {type: string, format: date-time, description: The member's clock.}
+                  locks: {type: array, items: {$ref: "#/components/schemas/InspectedLock"}}
+                  more: {type: boolean, description: Whether locks were omitted.}
+        default: {$ref: "#/components/responses/V2Error"}
   /v1/revert:
     get:
       operationId: previewRevert
@@ -1864,6 +1912,45 @@ components:
         kind: {type: string, enum: [client, lease expiry, table restore, unknown]}
         name: {type: string, description: "The client's user, token or certificate name."}
         address: {type: string, description: The client's address. Only the root role receives it.}
+    Excerpt:
+      type: object
+      required: [bytes]
+      properties:
+        bytes: {type: string, format: byte}
+        truncated: {type: boolean, description: Whether this is only the beginning of the key or value.}
+    InspectedLease:
+      type: object
+      required: [id, ttl, remaining_ms, idle_ms, owner]
+      properties:
+        id: {type: string, description: The ID in hexadecimal.}
+        ttl: {type: integer, format: int64, description: The granted time to live in seconds.}
+        remaining_ms: {type: integer, format: int64}
+        idle_ms: {type: integer, format: int64, description: "The time since the last renewal, or else since the grant."}
+        owner: {$ref: "#/components/schemas/Author"}
+        granted: {type: string, format: date-time}
+        keys: {type: array, description: The first keys. Omitted within a lock., items: {$ref: "#/components/schemas/Excerpt"}}
+        key_count: {type: integer, description: Omitted within a lock.}
+    InspectedLock:
+      type: object
+      required: [name, kind, holder, waiters, waiter_count]
+      properties:
+        name: {type: string, format: byte}
+        kind: {type: string, enum: [queue, key], description: "The keys NAME/*, or the single leased key NAME."}
+        holder: {$ref: "#/components/schemas/Contender"}
+        acquired: {type: string, format: date-time, description: Omitted if the history no longer shows it.}
+        waiters: {type: array, description: The first waiters in order., items: {$ref: "#/components/schemas/Contender"}}
+        waiter_count: {type: integer}
+        incomplete: {type: boolean, description: "The lock has over 10,000 keys, so the actual holder may be missing."}
+    Contender:
+      type: object
+      required: [key, value, revision, client]
+      properties:
+        key: {$ref: "#/components/schemas/Excerpt"}
+        value: {$ref: "#/components/schemas/Excerpt"}
+        revision: {type: string, description: "The revision that created the key, which is the fencing token."}
+        client: {$ref: "#/components/schemas/Author"}
+        requested: {type: string, format: date-time, description: Omitted if the history no longer shows it.}
+        lease: {$ref: "#/components/schemas/InspectedLease"}
     History:
       type: object
       required: [revisions, more, compacted]

@@ -272,6 +272,18 @@ var routePayloads = map[string]func() payloads{
 			},
 		}
 	},
+	"GET /v1/leases": func() payloads {
+		return payloads{
+			small:       []payload{{uri: "/v1/leases?prefix=low/none"}},
+			largeOutput: []payload{{uri: "/v1/leases"}, {uri: fmt.Sprintf("/v1/leases?id=%x", largeLease)}},
+		}
+	},
+	"GET /v1/locks": func() payloads {
+		return payloads{
+			small:       []payload{{uri: "/v1/locks"}},
+			largeOutput: []payload{{uri: "/v1/locks?name=low"}}, // every key of the user counts as a waiter
+		}
+	},
 	"POST " + v2Keys: only(payload{uri: "/v2/keys/low/queue", text: []byte("value=v&ttl=1")}),
 	"GET /v1/history": func() payloads {
 		return payloads{

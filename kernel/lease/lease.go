@@ -3,6 +3,7 @@ package lease
 import (
 	"errors"
 	"iter"
+	"math"
 
 	"holdfast/kernel/author"
 	"holdfast/kernel/clustertime"
@@ -94,8 +95,11 @@ func (t *Table) Len() int { return t.byID.Len() }
 func (t *Table) Get(id int64) (Lease, bool) { return t.byID.Get(id) }
 
 // All returns an iterator over the leases in ID order.
-func (t *Table) All() iter.Seq[Lease] {
-	return func(yield func(Lease) bool) { t.byID.Scan(func(_ int64, l Lease) bool { return yield(l) }) }
+func (t *Table) All() iter.Seq[Lease] { return t.From(math.MinInt64) }
+
+// From is like All, but skips the leases whose IDs are less than id.
+func (t *Table) From(id int64) iter.Seq[Lease] {
+	return func(yield func(Lease) bool) { t.byID.Ascend(id, func(_ int64, l Lease) bool { return yield(l) }) }
 }
 
 // Owned returns the number of leases of an owner other than "".

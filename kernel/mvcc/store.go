@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"iter"
+	"math"
 	"slices"
 	"strings"
 
@@ -110,6 +111,11 @@ func (s *Store) Leased(lease int64) iter.Seq[*KeyValue] {
 	return func(yield func(*KeyValue) bool) {
 		s.leased.Ascend(&KeyValue{Lease: lease}, func(kv *KeyValue) bool { return kv.Lease == lease && yield(kv) })
 	}
+}
+
+// AllLeased returns the keys that are attached to any lease, ordered by lease and key.
+func (s *Store) AllLeased() iter.Seq[*KeyValue] {
+	return func(yield func(*KeyValue) bool) { s.leased.Ascend(&KeyValue{Lease: math.MinInt64}, yield) }
 }
 
 // HasLeased reports whether any key is attached to a lease.

@@ -124,7 +124,8 @@ func (s *scanner) scanArgument() (valid bool) {
 	}
 
 	// A command that runs another program accepts flags only before its first StopOnNthArg operands.
-	flagsEnded := cmd.StopOnNthArg != nil && len(s.operands) >= *cmd.StopOnNthArg
+	runsProgram := cmd.StopOnNthArg != nil && arg != "--status" && !s.line.showsLockStatus()
+	flagsEnded := runsProgram && len(s.operands) >= *cmd.StopOnNthArg
 	if looksLikeFlag && !flagsEnded {
 		return s.scanFlag(arg)
 	}
@@ -220,7 +221,16 @@ func (l *Line) recordUnknown(name, value string) {
 var textCommands = []string{AgentCommand, "exec-watch", "lock", "recover", "wal inspect", "help"}
 
 func (l *Line) printsText() bool {
+	if l.showsLockStatus() {
+		return false
+	}
 	return slices.Contains(textCommands, strings.Join(l.path, " "))
+}
+
+// showsLockStatus reports whether the command is "lock --status", which unlike "lock" runs no other program.
+func (l *Line) showsLockStatus() bool {
+	_, hasFlag := l.flags["status"]
+	return hasFlag && l.Command.Name == "lock"
 }
 
 // WantsJSON reports whether JSON output was requested. It works even if the command line is invalid.

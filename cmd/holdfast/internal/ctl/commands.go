@@ -23,6 +23,7 @@ func Commands() []*cli.Command {
 		watchCommand(),
 		execWatchCommand(),
 		lockCommand(),
+		leaseCommand(),
 		mkCommand(),
 		updateCommand(),
 		mkdirCommand(),
@@ -81,12 +82,16 @@ var etcdctlAdvice = map[string]string{
 	"defrag":      `the store needs no defragmentation, and "holdfast du" shows its size`,
 	"elect":       `run a command on one machine at a time with "holdfast lock", or ` + useEtcdctl,
 	"endpoint":    `"holdfast status" shows the health of the members, and "holdfast du" shows the size of the store`,
-	"lease":       `"holdfast put --ttl" creates a lease, and "holdfast get -o extended" shows its ID and remaining time`,
 	"make-mirror": `copy keys once with "holdfast import", or ` + useEtcdctl,
 	"move-leader": `use "holdfast member transfer-leader"`,
 	"txn":         `write one key conditionally with "holdfast put --swap-with-value", or ` + useEtcdctl,
-	"-w":          useOutput,
-	"-write-out":  useOutput,
+
+	"lease grant":      `"holdfast put --ttl" creates a lease for a key; otherwise, ` + useEtcdctl,
+	"lease keep-alive": useEtcdctl,
+	"lease timetolive": `use "holdfast lease show"`,
+
+	"-w":         useOutput,
+	"-write-out": useOutput,
 }
 
 // Execute runs a command line with the root command app, reports a failure as text or JSON, and returns the exit code.

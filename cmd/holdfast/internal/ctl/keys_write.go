@@ -100,7 +100,7 @@ func putCommand() *cli.Command {
 		Description: "If VALUE is omitted, it is read from standard input. VALUE may begin with a dash; if it\n" +
 			"could be mistaken for a flag, put \"--\" before KEY.\n\n" +
 			"In v3, --ttl attaches the key to a new lease, and \"-o extended\" prints the ID of that lease.\n" +
-			"To renew or revoke a lease, use \"etcdctl lease\".",
+			"See also \"holdfast lease\". To renew a lease, use \"etcdctl lease keep-alive\".",
 		Flags: slices.Concat([]cli.Flag{
 			ttlFlag(),
 			&cli.StringFlag{Name: "swap-with-value", Usage: "require the current value to be `VALUE`", Local: true},

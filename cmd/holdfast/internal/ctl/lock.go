@@ -47,15 +47,17 @@ func lockCommand() *cli.Command {
 	flagsEndAtName := 1
 	return &cli.Command{
 		Name: "lock", Category: cmdline.CategoryWatch,
-		Usage:     "run a command while holding a lock",
-		ArgsUsage: "NAME [--] [COMMAND...]",
+		Usage:     "run a command while holding a lock, or show who holds locks",
+		ArgsUsage: "[NAME [--] [COMMAND...]]",
 		Description: "The lock uses the v3 keys NAME/*, and is compatible with \"etcdctl lock\" and etcd's client\n" +
 			"libraries. The command receives a fencing token, which is higher for each new holder, in\n" +
 			"HOLDFAST_FENCING_TOKEN and ETCD_LOCK_REV, and the lock's key in ETCD_LOCK_KEY. Without\n" +
 			"COMMAND, the lock's key is printed, and the lock is held until the process is interrupted.\n\n" +
 			"If the key is deleted, or no keepalive is confirmed for 70% of the TTL, the command receives\n" +
 			"SIGTERM, followed by SIGKILL after 20% of the TTL, and the exit code is 4. On Linux, this\n" +
-			"includes the command's process group. Otherwise the exit code is that of the command.",
+			"includes the command's process group. Otherwise the exit code is that of the command.\n\n" +
+			"--status also shows the locks and elections of etcd's clients, and leased keys such as\n" +
+			"Patroni's leader key. If the lock NAME is not held, the exit code is 3.",
 		StopOnNthArg: &flagsEndAtName,
 		Flags: []cli.Flag{
 			&cmdline.NumberFlag{
@@ -65,9 +67,19 @@ func lockCommand() *cli.Command {
 				Local:  true,
 				Usage:  "`SECONDS` after which the lock of a failed holder is released",
 			},
-			&cli.BoolFlag{Name: "no-wait", Usage: "exit with code 4 if the lock is held", Local: true},
+			&cli.BoolFlag{Name: "no-wait", Usage: "if the lock is held, print its holder and exit with code 4", Local: true},
+			&cli.BoolFlag{Name: "status", Usage: "show the holder and the waiters; without NAME, list all locks", Local: true},
+			&cli.BoolFlag{Name: "prefix", Usage: "with --status, list the locks that start with NAME", Local: true},
 		},
-		Action: withClient(runLocked),
+		Action: withClient(func(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+			switch {
+			case cmd.Bool("status"):
+				return lockStatus(ctx, cmd, c)
+			case cmd.Bool("prefix"):
+				return program.Usage(cmd, "--prefix requires --status")
+			}
+			return runLocked(ctx, cmd, c)
+		}),
 	}
 }
 
@@ -218,7 +230,8 @@ func (l *lock) keepAlive(ctx context.Context, confirmed time.Time) error {
 // acquire joins the queue, and waits until the keys ahead have been deleted.
 func (l *lock) acquire(ctx context.Context, wait bool) error {
 	put := new(pb.PutResponse)
-	if err := l.client.WriteV3(ctx, "kv/put", &pb.PutRequest{Key: []byte(l.key), Lease: l.lease}, put); err != nil {
+	own := &pb.PutRequest{Key: []byte(l.key), Value: []byte(describeProcess()), Lease: l.lease}
+	if err := l.client.WriteV3(ctx, "kv/put", own, put); err != nil {
 		return err
 	}
 	l.token = put.GetHeader().GetRevision()
@@ -238,11 +251,15 @@ func (l *lock) acquire(ctx context.Context, wait bool) error {
 		case len(queue.Kvs) == 1: // no predecessor
 			return nil
 		case !wait:
-			return codedError{error: errors.New("the lock is held"), code: exitCondition}
+			return codedError{error: errors.New(l.describeHolder(ctx)), code: exitCondition}
 		}
 		l.awaitDeletion(ctx, queue.Kvs[1], queue.GetHeader().GetRevision())
 	}
 }
+
+// describeProcess returns the value of a lock's key, with which an operator can find the process on the client's
+// machine. It omits the host name, because only the root role may see where a client runs.
+func describeProcess() string { return fmt.Sprintf("pid %d", os.Getpid()) }
 
 // awaitLoss waits until ctx is done or the client's key is deleted.
 func (l *lock) awaitLoss(ctx context.Context) error {

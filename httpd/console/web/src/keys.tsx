@@ -10,6 +10,7 @@ import { EventStream } from "./events";
 import { formatCount, formatSize, plural } from "./format";
 import { History } from "./history";
 import { type Route, useDebounced, useLoad, useRoute } from "./hooks";
+import { LeaseLink } from "./leases";
 import { useOverview } from "./overview";
 import { directoryOf, type Entry, get, linkTo, listWithTotals, mayWrite, readable, type Space, spaces, type Target, type Totals } from "./spaces";
 import { Countdown, Tree, usePages } from "./tree";
@@ -301,7 +302,7 @@ function Facts({ space, entry }: { space: Space; entry: Entry }) {
     [`Created ${space.revision}`]: entry.created,
     Version: entry.version,
     Expires: entry.expires === undefined ? "Never" : <Countdown expires={entry.expires} />,
-    Lease: entry.lease && <code>{BigInt(entry.lease).toString(16)}</code>,
+    Lease: entry.lease && <LeaseLink id={BigInt(entry.lease).toString(16)} />,
   };
   return (
     <dl class="facts">

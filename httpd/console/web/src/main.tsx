@@ -10,10 +10,11 @@ import { formatClock, sentence } from "./format";
 import { HistoryPage } from "./history";
 import { reloadAll, useAction, useLoad, useRoute } from "./hooks";
 import { KeysPage } from "./keys";
+import { LocksPage } from "./leases";
 import { OperationsPage } from "./operations";
 import { nameOf, type Overview, OverviewContext } from "./overview";
 
-const pages = { cluster: "Cluster", keys: "Keys", history: "History", clients: "Clients", operations: "Operations" };
+const pages = { cluster: "Cluster", keys: "Keys", history: "History", locks: "Locks", clients: "Clients", operations: "Operations" };
 
 const Brand = () => (
   <span class="brand">
@@ -77,6 +78,8 @@ function Console({ onLogout }: { onLogout: () => void }) {
             <HistoryPage />
           ) : page === "clients" ? (
             <ClientsPage route={route} />
+          ) : page === "locks" ? (
+            <LocksPage route={route} />
           ) : page === "operations" ? (
             <OperationsPage route={route} />
           ) : (

@@ -263,6 +263,30 @@ test("the clients page shows who lists in a loop on another member", async () =>
   await checkAccessibility();
 });
 
+test("revoking a lease passes a lock to its first waiter", async () => {
+  const [holder, waiter] = ["7fffffffffffff02", "7fffffffffffff01"]; // equal as JavaScript numbers
+  for (const id of [holder, waiter]) {
+    const lease = BigInt(`0x${id}`).toString();
+    await api("POST", "/v3/lease/grant", { ID: lease, TTL: 3600 });
+    await api("POST", "/v3/kv/put", { key: btoa(`deploy/${id}`), lease });
+  }
+  await open("locks");
+  await page.getByRole("row", { name: new RegExp(`^Waiter 1 .*127.0.0.1.* ${waiter}`) }).waitFor();
+  await checkAccessibility();
+  await button(`Revoke lease ${holder}`).click();
+  await see(`deploy/${holder}`, dialog());
+  await submit("Revoke lease");
+  await page.getByRole("row", { name: new RegExp(`^Holder .* ${waiter}`) }).waitFor();
+
+  await open("locks/leases");
+  await see(`deploy/${waiter}`);
+  await page.getByRole("link", { name: waiter, exact: true }).click();
+  await see("Granted");
+  await button(`Revoke lease ${waiter}`).click();
+  await submit("Revoke lease");
+  await see("Lease not found");
+});
+
 test("snapshots and table backups restore data", async () => {
   await open("operations/backups");
   const download = page.waitForEvent("download");
