@@ -80,6 +80,7 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	cfg := n.cfg.Config
 	cfg.Log = n.cfg.Log.Module("cluster")
 	cfg.Replica.Warnings = n.Warnings
+	cfg.Replica.SavedSnapshots = n.localSnapshots
 	cfg.Fatal = func(err error) {
 		if n.cfg.Fatal == nil || errors.Is(err, ErrSelfRemoved) { // a removal is not fatal: shut down gracefully
 			n.finish(err)

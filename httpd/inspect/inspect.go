@@ -15,16 +15,19 @@ type handler struct {
 	historyScans, reverts *fair.Queue
 	// leaseScans does the same for requests that can visit every leased key.
 	leaseScans *fair.Queue
+	// snapshotLists does the same for requests that list the snapshots of every member.
+	snapshotLists *fair.Queue
 }
 
 // API returns the routes for a node and its server.
 func API(n *node.Node, server *httpd.Server) *httpd.API {
 	h := &handler{
-		node:         n,
-		server:       server,
-		historyScans: httpd.NewQueue(),
-		reverts:      httpd.NewQueue(),
-		leaseScans:   httpd.NewQueue(),
+		node:          n,
+		server:        server,
+		historyScans:  httpd.NewQueue(),
+		reverts:       httpd.NewQueue(),
+		snapshotLists: httpd.NewQueue(),
+		leaseScans:    httpd.NewQueue(),
 	}
 	return &httpd.API{
 		Routes: h.routes(),
@@ -39,6 +42,7 @@ func (h *handler) routes() []httpd.Route {
 		httpd.DataRoute("/v1/top", node.AnyUser, httpd.MemberOnly, serveTop),
 		httpd.DataRoute("/v1/leases", node.AnyUser, httpd.MemberOnly, h.serveLeases),
 		httpd.DataRoute("/v1/locks", node.AnyUser, httpd.MemberOnly, h.serveLocks),
+		h.snapshotsRoute(),
 	}
 }
 

@@ -112,7 +112,7 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	preview, plan, err := query.plan(view.V3)
 	switch {
 	case errors.Is(err, mvcc.ErrCompacted):
-		httpd.SendMessage(ctx, fasthttp.StatusGone, compactedMessage(query, view.V3))
+		httpd.SendMessage(ctx, fasthttp.StatusGone, compactedMessage(work, r.Member, query, view.V3, v3.IsRoot()))
 	case err != nil:
 		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("%v; the current one is %d", err, view.V3.Keys.Revision()))
 	case ctx.IsPost():
@@ -190,8 +190,12 @@ func sendRevertResult(ctx *fasthttp.RequestCtx, r *httpd.Request, result RevertR
 	}
 }
 
-// compactedMessage explains that the history does not reach the target of a revert.
-func compactedMessage(query revertQuery, space kernel.V3) string {
-	return fmt.Sprintf("the history no longer reaches %v, because it begins at revision %d",
-		query.to, space.Keys.History().Compacted)
+// compactedMessage explains that the history does not reach the target of a revert, and what to do instead.
+func compactedMessage(ctx context.Context, m *node.Member, query revertQuery, space kernel.V3, isRoot bool) string {
+	advice := "a user with the root role may be able to restore the keys from a snapshot"
+	if isRoot {
+		advice = snapshotAdvice(ctx, m, query.span, query.to)
+	}
+	return fmt.Sprintf("the history no longer reaches %v, because it begins at revision %d; %s",
+		query.to, space.Keys.History().Compacted, advice)
 }

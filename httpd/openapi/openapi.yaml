@@ -955,6 +955,47 @@ paths:
             application/json: {schema: {type: object, additionalProperties: {type: integer, format: int64}}}
         default: {$ref: "#/components/responses/V2Error"}
 
+  /v1/snapshots:
+    get:
+      operationId: listScheduledSnapshots
+      tags: [Backups]
+      summary: List the scheduled snapshots of all members
+      x-permission: root
+      responses:
+        "200":
+          description: The newest 500 snapshots of each member, oldest first.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [snapshots]
+                properties:
+                  schedule:
+                    type: object
+                    description: The responding member's schedule. Omitted if it has none.
+                    required: [location, interval_ms, retain]
+                    properties:
+                      location: {type: string}
+                      interval_ms: {type: integer, format: int64}
+                      retain: {type: integer, description: The number of snapshots to keep. 0 keeps all.}
+                  snapshots: {type: array, items: {$ref: "#/components/schemas/SavedSnapshot"}}
+                  warnings: {type: array, description: The members whose snapshots are missing., items: {type: string}}
+        default: {$ref: "#/components/responses/V2Error"}
+    post:
+      operationId: takeSnapshot
+      tags: [Backups]
+      summary: Save a snapshot to the member's location for scheduled snapshots
+      x-permission: root
+      responses:
+        "200":
+          description: The snapshot was saved and verified.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/SavedSnapshot"}}
+        "409":
+          description: The member has no snapshot location.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Message"}}
+        default: {$ref: "#/components/responses/V2Error"}
   /v1/snapshot:
     get:
       operationId: saveSnapshot
@@ -1951,6 +1992,15 @@ components:
         client: {$ref: "#/components/schemas/Author"}
         requested: {type: string, format: date-time, description: Omitted if the history no longer shows it.}
         lease: {$ref: "#/components/schemas/InspectedLease"}
+    SavedSnapshot:
+      type: object
+      required: [file, time, revision, bytes]
+      properties:
+        file: {type: string, description: "A URL in a bucket, or an absolute path."}
+        members: {type: array, description: The members whose machines have the file. Omitted for a bucket., items: {type: string}}
+        time: {type: string, format: date-time}
+        revision: {type: string, description: The v3 revision.}
+        bytes: {type: integer, format: int64}
     History:
       type: object
       required: [revisions, more, compacted]

@@ -1,17 +1,22 @@
 package schedule
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
+	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"holdfast/kernel"
 	"holdfast/node/archive"
 	"holdfast/node/backup"
 	"holdfast/node/internal/replica"
@@ -19,7 +24,7 @@ import (
 )
 
 const (
-	// MinInterval is the shortest allowed interval, because file names have one-second resolution.
+	// MinInterval is the shortest allowed interval.
 	MinInterval = time.Second
 	// maxRetryPause is the pause after a failure, unless the interval is shorter.
 	maxRetryPause = time.Minute
@@ -31,19 +36,25 @@ const (
 
 	// Suffix is the file name extension of snapshots.
 	Suffix     = ".snap"
-	timeLayout = "20060102T150405Z"
+	timeLayout = "20060102T150405.000Z"
+
+	// MaxListed is the maximum number of snapshots that [Schedule.List] returns.
+	MaxListed = 500
 )
 
-// namePattern matches scheduled snapshot names, which contain the UTC time and a prefix of the cluster's lineage.
-// Unlike the cluster ID, the lineage changes when a cluster is re-created, so a new cluster never deletes its
-// predecessor's snapshots.
-var namePattern = regexp.MustCompile(`^holdfast-\d{8}T\d{6}Z-([0-9a-f]{8})\.snap$`)
+// namePattern matches scheduled snapshot names, which contain the UTC time, the v3 revision and a prefix of the
+// cluster's lineage. Unlike the cluster ID, the lineage changes when a cluster is re-created, so a new cluster never
+// deletes its predecessor's snapshots.
+var namePattern = regexp.MustCompile(`^holdfast-(\d{8}T\d{6}\.\d{3}Z)-r(\d+)-[0-9a-f]{8}\.snap$`)
 
 // Config configures a schedule. All fields are required.
 type Config struct {
-	// Location identifies the storage in messages. Open opens it with a writer ID that identifies this member.
+	// Location identifies the storage in messages. Open opens it with a writer ID that identifies this member, or
+	// with "" if no file will be created.
 	Location string
 	Open     func(ctx context.Context, writer string) (backup.Storage, error)
+	// Dir is the absolute path of Location, or "" if it is a bucket.
+	Dir string
 	// Interval is the time between two snapshots, at least MinInterval.
 	Interval time.Duration
 	// Retain is the number of snapshots to keep. 0 keeps all.
@@ -57,13 +68,15 @@ type Schedule struct {
 	replica   *replica.Replica
 	started   time.Time
 	notBefore time.Time // earliest time of the next attempt; used only by Run
+	// saving holds a token while a snapshot is saved, because a writer ID must not be used concurrently.
+	saving chan struct{}
 	// saveErr and pruneErr are the results of this member's last attempt, while it is the leader.
 	saveErr, pruneErr atomic.Pointer[error]
 }
 
 // New returns a schedule. Run starts it.
 func New(cfg Config, r *replica.Replica) *Schedule {
-	return &Schedule{cfg: cfg, replica: r, started: time.Now()}
+	return &Schedule{cfg: cfg, replica: r, started: time.Now(), saving: make(chan struct{}, 1)}
 }
 
 func (s *Schedule) grace() time.Duration { return min(max(s.cfg.Interval, minGrace), maxGrace) }
@@ -160,11 +173,10 @@ func (s *Schedule) postpone(d time.Duration) {
 
 // saveIfDue saves a snapshot if one is still due after a linearizable read, which ensures that a new leader sees its
 // predecessor's last success.
-func (s *Schedule) saveIfDue(ctx context.Context) (err error) {
+func (s *Schedule) saveIfDue(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	member := s.replica
-	view, err := member.Linearizable(ctx)
+	view, err := s.replica.Linearizable(ctx)
 	if err != nil {
 		return err
 	}
@@ -172,71 +184,153 @@ func (s *Schedule) saveIfDue(ctx context.Context) (err error) {
 		return nil
 	}
 
-	storage, err := s.cfg.Open(ctx, fmt.Sprintf("snapshot-%x", member.Status().ID))
+	saved, err := s.save(ctx, view.AppliedIndex)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, storage.Close()) }()
-
-	state, err := member.ExportSnapshot(view.AppliedIndex)
-	if err != nil {
-		return err
-	}
-	meta := archive.NewMeta(state.Snapshot, state.Term, member.Status().ClusterID, time.Now())
-	lineage := member.Identity().Lineage
-	name := fmt.Sprintf("holdfast-%s-%x%s", meta.Time.Format(timeLayout), lineage[:4], Suffix)
-	err = storage.Create(ctx, name, func(w io.Writer) error {
-		return archive.Write(w, state.Snapshot, meta, ctx.Done())
-	})
-	if err != nil {
-		return err
-	}
-	if err := verify(ctx, storage, name); err != nil {
-		return errors.Join(fmt.Errorf("verify %s: %w", name, err), storage.Remove(ctx, name))
-	}
-
 	// Wait a full interval even if RecordSuccess fails, so that rapid retries do not displace the older snapshots.
-	s.postpone(s.cfg.Interval - time.Since(meta.Time))
-	s.cfg.Log.Infof("saved and verified scheduled snapshot %s (index %d) in %s", name, meta.Index, s.cfg.Location)
-	if err := s.prune(ctx, storage, name); err != nil {
+	s.postpone(s.cfg.Interval - time.Since(saved.Time))
+	if err := s.prune(ctx, saved.Time); err != nil {
 		s.pruneErr.Store(&err)
 	} else {
 		s.pruneErr.Store(nil)
 	}
-	return member.RecordSuccess(ctx, replica.ScheduledSnapshot, meta.Time)
+	return s.replica.RecordSuccess(ctx, replica.ScheduledSnapshot, saved.Time)
 }
 
-// verify reads a snapshot back, so that a corrupt snapshot never displaces a good one.
-func verify(ctx context.Context, storage backup.Storage, name string) error {
+// SaveNow saves a snapshot with all acknowledged writes, even if this member is not the leader. It does not postpone
+// the next scheduled snapshot, and leaves the deletion of old snapshots to it.
+func (s *Schedule) SaveNow(ctx context.Context) (replica.SavedSnapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	view, err := s.replica.Linearizable(ctx)
+	if err != nil {
+		return replica.SavedSnapshot{}, err
+	}
+	saved, err := s.save(ctx, view.AppliedIndex)
+	if err != nil {
+		return replica.SavedSnapshot{}, fmt.Errorf("save a snapshot to %s: %w", s.cfg.Location, err)
+	}
+	return saved, nil
+}
+
+// save writes and verifies a snapshot that includes a log index.
+func (s *Schedule) save(ctx context.Context, index kernel.LogIndex) (saved replica.SavedSnapshot, err error) {
+	select {
+	case s.saving <- struct{}{}:
+		defer func() { <-s.saving }()
+	case <-ctx.Done():
+		return saved, context.Cause(ctx)
+	}
+	status := s.replica.Status()
+	storage, err := s.cfg.Open(ctx, fmt.Sprintf("snapshot-%x", status.ID))
+	if err != nil {
+		return saved, err
+	}
+	defer func() { err = errors.Join(err, storage.Close()) }()
+
+	state, err := s.replica.ExportSnapshot(index)
+	if err != nil {
+		return saved, err
+	}
+	meta := archive.NewMeta(state.Snapshot, state.Term, status.ClusterID, time.Now())
+	revision := state.V3().Keys.Revision()
+	name := fmt.Sprintf("holdfast-%s-r%d%s", meta.Time.Format(timeLayout), revision, s.nameSuffix())
+	err = storage.Create(ctx, name, func(w io.Writer) error {
+		return archive.Write(w, state.Snapshot, meta, ctx.Done())
+	})
+	if err != nil {
+		return saved, err
+	}
+	size, err := verify(ctx, storage, name)
+	if err != nil {
+		return saved, errors.Join(fmt.Errorf("verify %s: %w", name, err), storage.Remove(ctx, name))
+	}
+	s.cfg.Log.Infof("saved and verified snapshot %s (index %d) in %s", name, meta.Index, s.cfg.Location)
+	return s.describe(backup.File{Name: name, Size: size})
+}
+
+// verify reads a snapshot back, so that a corrupt snapshot never displaces a good one. It returns the size in bytes.
+func verify(ctx context.Context, storage backup.Storage, name string) (int64, error) {
 	f, err := storage.Open(ctx, name)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	_, _, err = archive.Verify(f)
-	return errors.Join(err, f.Close())
+	counter := &io.LimitedReader{R: f, N: math.MaxInt64}
+	_, _, err = archive.Verify(counter)
+	return math.MaxInt64 - counter.N, errors.Join(err, f.Close())
 }
 
-// prune deletes this cluster's scheduled snapshots beyond the retention count. It only deletes snapshots older than
-// newest.
-func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest string) error {
+// nameSuffix returns the end of the names of this cluster's snapshots.
+func (s *Schedule) nameSuffix() string {
+	lineage := s.replica.Identity().Lineage
+	return fmt.Sprintf("-%x%s", lineage[:4], Suffix)
+}
+
+// describe parses the name of a snapshot, which avoids reading the file.
+func (s *Schedule) describe(f backup.File) (replica.SavedSnapshot, error) {
+	match := namePattern.FindStringSubmatch(f.Name)
+	if match == nil {
+		return replica.SavedSnapshot{}, fmt.Errorf("%s is not a scheduled snapshot", f.Name)
+	}
+	taken, timeErr := time.Parse(timeLayout, match[1])
+	revision, revisionErr := strconv.ParseInt(match[2], 10, 64)
+	return replica.SavedSnapshot{
+		File:     strings.TrimRight(cmp.Or(s.cfg.Dir, s.cfg.Location), "/") + "/" + f.Name,
+		InBucket: s.cfg.Dir == "",
+		Time:     taken,
+		Revision: revision,
+		Bytes:    f.Size,
+	}, errors.Join(timeErr, revisionErr)
+}
+
+// find returns this cluster's snapshots that match a filter, oldest first. It ignores all other files.
+func (s *Schedule) find(
+	ctx context.Context, storage backup.Storage, filter replica.SnapshotFilter,
+) (found []replica.SavedSnapshot, _ error) {
+	files, err := storage.Find(ctx, s.nameSuffix(), false /* recursive */)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range files {
+		if saved, err := s.describe(f); err == nil && filter.Matches(saved) {
+			found = append(found, saved)
+		}
+	}
+	slices.SortFunc(found, func(a, b replica.SavedSnapshot) int { return a.Time.Compare(b.Time) })
+	return found, nil
+}
+
+// List returns the newest MaxListed snapshots of this cluster that match a filter, oldest first.
+func (s *Schedule) List(ctx context.Context, filter replica.SnapshotFilter) ([]replica.SavedSnapshot, error) {
+	storage, err := s.cfg.Open(ctx, "")
+	if s.cfg.Dir != "" && errors.Is(err, fs.ErrNotExist) {
+		return nil, nil // the first snapshot creates the directory
+	}
+	if err != nil {
+		return nil, err
+	}
+	found, err := s.find(ctx, storage, filter)
+	return found[max(0, len(found)-MaxListed):], errors.Join(err, storage.Close())
+}
+
+// prune deletes this cluster's snapshots beyond the retention count. It ignores snapshots that are later than newest.
+func (s *Schedule) prune(ctx context.Context, newest time.Time) (err error) {
 	if s.cfg.Retain == 0 {
 		return nil
 	}
-	lineageSuffix := newest[strings.LastIndexByte(newest, '-'):]
-	files, err := storage.Find(ctx, lineageSuffix, false /* recursive */)
+	storage, err := s.cfg.Open(ctx, "")
 	if err != nil {
 		return err
 	}
-	var older []string
-	for _, f := range files {
-		if namePattern.MatchString(f.Name) && f.Name < newest {
-			older = append(older, f.Name)
-		}
+	defer func() { err = errors.Join(err, storage.Close()) }()
+	found, err := s.find(ctx, storage, replica.SnapshotFilter{MaxTime: newest})
+	if err != nil {
+		return err
 	}
-	slices.Sort(older)
 	var lastErr error
-	excess := max(0, len(older)+1-s.cfg.Retain) // newest also counts toward Retain
-	for _, name := range older[:excess] {
+	for _, saved := range found[:max(0, len(found)-s.cfg.Retain)] {
+		name := path.Base(saved.File)
 		if err := storage.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			lastErr = fmt.Errorf("%s: %w", name, err) // continue, so that one undeletable file does not block pruning
 		}

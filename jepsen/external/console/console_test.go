@@ -79,7 +79,8 @@ func startCluster(t *testing.T) string {
 	backups := t.TempDir()
 	holdfast, err := process.BuildHoldfast(dir)
 	require.NoError(t, err)
-	cluster, err := process.StartCluster(t.Context(), holdfast, dir, 3, "--backup-dirs", backups)
+	cluster, err := process.StartCluster(t.Context(), holdfast, dir, 3,
+		"--backup-dirs", backups, "--snapshot-location", filepath.Join(dir, "snapshots"))
 	require.NoError(t, err)
 	idle, err := process.New(holdfast, dir, "idle")
 	require.NoError(t, err)

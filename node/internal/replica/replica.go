@@ -160,6 +160,7 @@ func (r *Replica) newRPCServer() *peer.Server {
 	clusterInfoMethod.Handle(s, r.serveClusterInfo)
 	r.removal.Register(s)
 	r.campaigns.Register(s)
+	savedSnapshotsMethod.Handle(s, r.serveSavedSnapshots)
 	moveMethod.Handle(s, r.mover.serveMove)
 	replicationMethod.Handle(s, r.serveReplication)
 	transferMethod.Handle(s, r.serveTransfer)

@@ -13,6 +13,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 	"holdfast/httpd/inspect"
+	"holdfast/httpd/render"
 
 	"github.com/urfave/cli/v3"
 )
@@ -78,7 +79,7 @@ func revert(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 
 // revertCommandLine returns the command that reverts the same keys to a revision, without a prompt.
 func revertCommandLine(cmd *cli.Command, revision int64) string {
-	keys := strconv.Quote(cmd.Args().First())
+	keys := render.ShellWord(cmd.Args().First())
 	if cmd.Bool("prefix") {
 		keys = "--prefix " + keys
 	}

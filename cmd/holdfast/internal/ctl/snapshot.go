@@ -2,10 +2,12 @@ package ctl
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"os/signal"
 	"slices"
@@ -17,6 +19,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
+	"holdfast/httpd/inspect"
 	"holdfast/kernel"
 	"holdfast/node/archive"
 	"holdfast/node/backup"
@@ -45,6 +48,12 @@ func snapshotCommand() *cli.Command {
 					},
 				},
 				Action: snapshotSave,
+			},
+			{
+				Name: "take", Usage: "save a snapshot to the location for scheduled snapshots now",
+				Description: "The member at --endpoints writes the snapshot to its --snapshot-location, where it counts\n" +
+					"toward --snapshot-retain. To download a snapshot instead, use \"holdfast snapshot save\".",
+				Action: withClient(snapshotTake),
 			},
 			snapshotRestoreCommand(),
 			snapshotListCommand(),
@@ -232,14 +241,64 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 
 func snapshotListCommand() *cli.Command {
 	return &cli.Command{
-		Name: "list", Usage: "list the snapshots in a directory or bucket, oldest first", ArgsUsage: "LOCATION",
-		Description: "This reads LOCATION directly, so it works without a running cluster.",
-		Action:      snapshotList,
+		Name: "list", Usage: "list the scheduled snapshots, or the snapshots in a directory or bucket", ArgsUsage: "[LOCATION]",
+		Description: "Without LOCATION, this lists the scheduled snapshots of all members, and requires the root role.\n" +
+			"LOCATION is read directly, which works without a running cluster. The oldest snapshot comes first.",
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			if cmd.Args().Present() {
+				return snapshotListLocation(ctx, cmd)
+			}
+			return withClient(snapshotListScheduled)(ctx, cmd)
+		},
 	}
 }
 
-// snapshotList implements "snapshot list".
-func snapshotList(ctx context.Context, cmd *cli.Command) error {
+const scheduleAdvice = `start the members with --snapshot-location, or download a snapshot with "holdfast snapshot save FILE"`
+
+// snapshotTake implements "snapshot take".
+func snapshotTake(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	ctx, cancel := withExplicitTimeout(ctx, cmd)
+	defer cancel()
+	stopProgress := showActivity(ctx, cmd, "Saving a snapshot")
+	saved, err := decodeResponse[inspect.Snapshot](c.WriteLong(ctx, http.MethodPost, "/v1/snapshots", nil))
+	stopProgress()
+	if client.StatusOf(err) == http.StatusConflict {
+		return commandError("snapshot take", strings.Join(c.Endpoints(), ","), err, scheduleAdvice)
+	}
+	if err != nil {
+		return managementError(cmd, c, err)
+	}
+	text := fmt.Sprintf("Saved and verified %s (revision %d, %s)", saved.File, saved.Revision, formatSize(saved.Bytes))
+	if len(saved.Members) > 0 {
+		text += " on member " + printableKey(saved.Members[0])
+	}
+	return printTextOrJSON(cmd, saved, text+"\n")
+}
+
+// snapshotListScheduled implements "snapshot list" without a location.
+func snapshotListScheduled(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	list, err := decodeResponse[inspect.Snapshots](c.Get(ctx, "/v1/snapshots", nil))
+	if err != nil {
+		return requestError("snapshot list", c, err)
+	}
+	printWarnings(cmd, list.Warnings)
+	if list.Schedule == nil {
+		cmdline.Warn(cmd, "this member has no snapshot schedule; %s", scheduleAdvice)
+	}
+	var text strings.Builder
+	table := newTable(&text, listingColumnGap)
+	fmt.Fprintln(table, "TIME\tREVISION\tSIZE\tMEMBERS\tFILE")
+	for _, s := range list.Snapshots {
+		members := cmp.Or(printableKey(strings.Join(s.Members, ",")), "-")
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n",
+			s.Time.Local().Format(time.DateTime), s.Revision, formatSize(s.Bytes), members, printableKey(s.File))
+	}
+	_ = table.Flush() // writes to a strings.Builder cannot fail
+	return printTextOrJSON(cmd, list, text.String())
+}
+
+// snapshotListLocation implements "snapshot list LOCATION".
+func snapshotListLocation(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, 1, "LOCATION")
 	if err != nil {
 		return err

@@ -95,7 +95,11 @@ func (p *optionParser) scheduleOptions(o *Options) schedule.Config {
 		}
 		return config
 	}
-	if _, err := bucket.ParseLocation(config.Location); err != nil && p.err == nil {
+	location, err := bucket.ParseLocation(config.Location)
+	if err == nil && location.Bucket == "" {
+		config.Dir, err = filepath.Abs(location.Path)
+	}
+	if err != nil && p.err == nil {
 		// Omit the value, which may contain credentials.
 		p.err = &program.UsageError{Text: fmt.Sprintf("%s: --%s: %v", program.CommandName(p.cmd), flag, err)}
 	}

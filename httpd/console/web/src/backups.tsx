@@ -4,6 +4,7 @@ import { APIError, authorization, chunksOf, download, endpoint, noResponse, requ
 import {
   Badge,
   Card,
+  CopyButton,
   Dialog,
   DialogButton,
   type DialogProps,
@@ -18,7 +19,7 @@ import {
   useCommands,
   useFields,
 } from "./controls";
-import { formatCount, formatSize, plural, sentence } from "./format";
+import { formatCount, formatDuration, formatSize, formatTime, plural, sentence } from "./format";
 import { reloadAll, useAction, useLoad } from "./hooks";
 import { useOverview } from "./overview";
 
@@ -29,13 +30,14 @@ export function BackupsSection() {
   return (
     <>
       <Snapshots />
+      <ScheduledSnapshots />
       <TableBackups />
     </>
   );
 }
 
 function Snapshots() {
-  const { store, health } = useOverview();
+  const { health } = useOverview();
   const { busy, error, run } = useAction();
   const [received, setReceived] = useState(0);
   const [result, setResult] = useState("");
@@ -64,20 +66,71 @@ function Snapshots() {
   );
   return (
     <Card title="Snapshots" actions={actions}>
-      <p class="muted">
-        A snapshot is a single file with all v2 and v3 keys, users, roles and encrypted secrets.{" "}
-        {store!.last_snapshot ? (
-          <>
-            The last scheduled snapshot was saved <Time at={store!.last_snapshot} />.
-          </>
-        ) : (
-          <>
-            To save snapshots on a schedule, start the members with <code>--snapshot-location</code>.
-          </>
-        )}
-      </p>
+      <p class="muted">A snapshot is a single file with all v2 and v3 keys, users, roles and encrypted secrets.</p>
       {result && <Notice tone="good">{result}</Notice>}
       <Failure error={error} />
+    </Card>
+  );
+}
+
+interface SavedSnapshots {
+  schedule?: { location: string; interval_ms: number; retain: number };
+  snapshots: { file: string; members?: string[]; time: string; revision: string; bytes: number }[];
+  warnings?: string[];
+}
+
+const recentSnapshots = 5;
+
+function ScheduledSnapshots() {
+  const { store } = useOverview();
+  const { holdfast } = useCommands();
+  const [showsAll, setShowsAll] = useState(false);
+  // Every member lists its directory or bucket for this request, so it is repeated only when there is a new snapshot.
+  const { data, error } = useLoad((signal) => request<SavedSnapshots>("GET", "/v1/snapshots", { signal }), [store!.last_snapshot]);
+  const take = useAction();
+  const { schedule, snapshots = [], warnings = [] } = data ?? {};
+  const rows = snapshots
+    .slice(showsAll ? 0 : -recentSnapshots)
+    .reverse()
+    .map(({ file, members, time, revision, bytes }) => ({
+      key: file,
+      cells: [
+        <time class="taken">{formatTime(time)}</time>,
+        revision,
+        formatSize(bytes),
+        members?.join(", ") ?? "Bucket",
+        <code class="file">{file}</code>,
+        <CopyButton label="Copy import command" text={() => holdfast("import", file, "--prefix", "PREFIX")} />,
+      ],
+    }));
+  const actions = schedule && (
+    <button aria-disabled={take.busy} onClick={() => take.busy || take.run(() => request("POST", "/v1/snapshots", { signal: unlimited() }))}>
+      {take.busy ? "Saving…" : "Take snapshot now"}
+    </button>
+  );
+  return (
+    <Card title="Scheduled snapshots" actions={actions}>
+      {schedule && (
+        <p class="muted">
+          The leader saves a snapshot to <code>{schedule.location}</code> every {formatDuration(schedule.interval_ms)}, and keeps{" "}
+          {schedule.retain ? `the newest ${formatCount(schedule.retain)}` : "all of them"}.
+        </p>
+      )}
+      {data && !schedule && (
+        <p class="muted">
+          To save snapshots on a schedule, start the members with <code>--snapshot-location</code>.
+        </p>
+      )}
+      <Failure error={take.error ?? error} />
+      {warnings.map((warning) => (
+        <Notice tone="warning">{sentence(warning)}</Notice>
+      ))}
+      {rows.length > 0 && <Table columns={["Time", "v3 revision", "Size", "Stored on", "File", ""]} rows={rows} />}
+      {rows.length < snapshots.length && (
+        <button class="quiet" onClick={() => setShowsAll(true)}>
+          Show all {plural(snapshots.length, "snapshot")}
+        </button>
+      )}
     </Card>
   );
 }

@@ -287,6 +287,13 @@ test("revoking a lease passes a lock to its first waiter", async () => {
   await see("Lease not found");
 });
 
+test("a snapshot is taken and listed", async () => {
+  const { header } = await putV3("before-snapshot", "");
+  await open("operations/backups");
+  await button("Take snapshot now").click();
+  await see(`-r${header.revision}-`, page.getByRole("row"));
+});
+
 test("snapshots and table backups restore data", async () => {
   await open("operations/backups");
   const download = page.waitForEvent("download");

@@ -1,0 +1,144 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"holdfast/httpd"
+	"holdfast/httpd/render"
+	"holdfast/kernel/mvcc"
+	"holdfast/node"
+
+	"github.com/valyala/fasthttp"
+)
+
+// Snapshots is the response of GET /v1/snapshots.
+type Snapshots struct {
+	// Schedule is the responding member's schedule, or nil if it has none.
+	Schedule *Schedule `json:"schedule,omitempty"`
+	// Snapshots holds the snapshots of all members, oldest first.
+	Snapshots []Snapshot `json:"snapshots"`
+	// Warnings describes the members whose snapshots are missing from the list.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Schedule holds the settings for scheduled snapshots.
+type Schedule struct {
+	Location       string `json:"location"`
+	IntervalMillis int64  `json:"interval_ms"`
+	// Retain is the number of snapshots to keep. 0 keeps all.
+	Retain int `json:"retain"`
+}
+
+// Snapshot is a snapshot in the location for scheduled snapshots, and the response of POST /v1/snapshots.
+type Snapshot struct {
+	// File is a URL in a bucket, or an absolute path on the machines of Members.
+	File    string   `json:"file"`
+	Members []string `json:"members,omitempty"`
+	// Time is when the state was copied, and Revision is its v3 revision.
+	Time     time.Time `json:"time"`
+	Revision int64     `json:"revision,string"`
+	Bytes    int64     `json:"bytes"`
+}
+
+func snapshotOf(saved node.SavedSnapshot) Snapshot {
+	s := Snapshot{File: saved.File, Time: saved.Time, Revision: saved.Revision, Bytes: saved.Bytes}
+	if !saved.InBucket {
+		s.Members = saved.Members
+	}
+	return s
+}
+
+func (h *handler) snapshotsRoute() httpd.Route {
+	return httpd.Route{
+		Path:  "/v1/snapshots",
+		Read:  node.Root,
+		Write: node.Root,
+		Slow:  (*fasthttp.RequestCtx).IsPost,
+		Error: httpd.SendMessage,
+		Serve: h.serveSnapshots,
+	}
+}
+
+func (h *handler) serveSnapshots(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	if !httpd.Allows(ctx, "GET", "HEAD", "POST") {
+		return
+	}
+	ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
+	p := parameters{args: ctx.QueryArgs()}
+	if err := p.end(); err != nil {
+		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
+		return
+	}
+	if ctx.IsPost() {
+		takeSnapshot(ctx, r)
+	} else {
+		h.listSnapshots(ctx, r)
+	}
+}
+
+func (h *handler) listSnapshots(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	if !r.AwaitTurn(ctx, h.snapshotLists) {
+		return
+	}
+	defer h.snapshotLists.Release()
+	response := Snapshots{Snapshots: []Snapshot{}}
+	if cfg := h.node.SnapshotSchedule(); cfg.Location != "" {
+		response.Schedule = &Schedule{Location: cfg.Location, IntervalMillis: cfg.Interval.Milliseconds(), Retain: cfg.Retain}
+	}
+	saved, failures := r.Member.SavedSnapshots(context.Background(), node.SnapshotFilter{})
+	for _, s := range saved {
+		response.Snapshots = append(response.Snapshots, snapshotOf(s))
+	}
+	for _, err := range failures {
+		response.Warnings = append(response.Warnings, err.Error())
+	}
+	httpd.SendJSON(ctx, fasthttp.StatusOK, response)
+}
+
+func takeSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	work, stop := r.Context(ctx)
+	defer stop()
+	saved, err := r.Member.SaveSnapshot(work)
+	switch {
+	case errors.Is(err, node.ErrNoSchedule):
+		httpd.SendMessage(ctx, fasthttp.StatusConflict, err.Error())
+	case err != nil:
+		sendFailure(ctx, r, err)
+	default:
+		httpd.SendJSON(ctx, fasthttp.StatusOK, snapshotOf(saved))
+	}
+}
+
+// snapshotAdvice explains how to restore a key or a prefix from the newest snapshot that is not later than a
+// moment. Only the root role may receive the result.
+func snapshotAdvice(ctx context.Context, m *node.Member, keys mvcc.Span, to moment) string {
+	saved, failures := m.SavedSnapshots(ctx, node.SnapshotFilter{MaxTime: to.time, MaxRevision: to.revision})
+	var text strings.Builder
+	for _, err := range failures {
+		fmt.Fprintf(&text, "%v; ", err)
+	}
+	prefix, _, _ := strings.Cut(keys.Key, "\x00") // an argument cannot contain a zero byte
+	if mvcc.Prefix(prefix) != keys {
+		text.WriteString("note that an import also restores other keys with the same prefix; ")
+	}
+	command := "holdfast import --v3 --prefix " + render.ShellWord(prefix)
+	if len(saved) == 0 {
+		fmt.Fprintf(&text, "no scheduled snapshot from that point or earlier was found; if you have another snapshot, run: %s FILE", command)
+		return text.String()
+	}
+
+	newest := saved[len(saved)-1]
+	where := "on the machine of member " + strings.Join(newest.Members, " or ") + ", as a user who can read the file"
+	if newest.InBucket {
+		where = "with the bucket's credentials and endpoint in your AWS settings"
+	}
+	fmt.Fprintf(&text, "the newest snapshot up to that point has revision %d, from %s; ",
+		newest.Revision, newest.Time.Format(time.RFC3339))
+	fmt.Fprintf(&text, "to preview and restore its keys (keys created later are kept), run this %s: %s %s",
+		where, command, render.ShellWord(newest.File))
+	return text.String()
+}
