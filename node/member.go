@@ -24,7 +24,7 @@ type (
 	View         = replica.View    // an immutable state of the store
 	Peer         = members.Peer    // a member in the Raft configuration
 	Contact      = members.Contact // the leader's last exchange with a member
-	ClusterEvent = members.Event   // an election or a membership change
+	ClusterEvent = members.Event   // an election, a membership change or an outage
 )
 
 // Member is a node's replica of the store. Its methods are safe for concurrent use.
@@ -159,9 +159,13 @@ func (m *Member) CheckLocalRead() error {
 // Metrics returns the counters of the member's log, queues and peers.
 func (m *Member) Metrics() Metrics { return m.replica.Metrics() }
 
-// Events returns the latest elections and membership changes that this member has observed since it started, oldest
-// first.
-func (m *Member) Events() []ClusterEvent { return m.replica.Events() }
+// Events returns the latest elections, membership changes and outages, oldest first. Unless [Member.RecordOutages] is
+// running, it returns only the elections and membership changes since this member started.
+func (m *Member) Events() []ClusterEvent { return m.replica.Health().Events() }
+
+// RecordOutages records outages, and shares events with the other members so that they outlive a restart. It returns
+// when the member stops, and must be called at most once.
+func (m *Member) RecordOutages() { m.replica.Health().RecordOutages() }
 
 // StoreStats returns the counts of key operations applied since startup, and the number of open watches.
 func (m *Member) StoreStats() (_ kernel.Stats, watchers int) {

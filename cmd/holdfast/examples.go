@@ -41,6 +41,7 @@ var examples = map[string][]string{
 	"updatedir":              {"--api 2 /jobs --ttl 1h"},
 	"rmdir":                  {"--api 2 /jobs"},
 	"status":                 {"", "--wait --timeout 2m"},
+	"events":                 {"", "--since 30m"},
 	"ready":                  {"", "http://10.0.0.1:4200"},
 	"top":                    {"", "--sort bytes", "--client kube-apiserver --limit 50 --once"},
 	"member list":            {""},

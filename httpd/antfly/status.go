@@ -19,6 +19,8 @@ type status struct {
 	SwarmMode   bool         `json:"swarm_mode"` // there is exactly one voter
 	Causes      []string     `json:"causes"`     // the parts of the message
 	Members     []member     `json:"members"`
+	// RecentOutages is copied from [health.Report.RecentOutages].
+	RecentOutages []string `json:"recent_outages,omitempty"`
 	// Confirmed is copied from [health.Report.Confirmed].
 	Confirmed bool `json:"confirmed,omitempty"`
 	// Restore is the most recent table restore. It is null if there was none, or if authentication is enabled.
@@ -55,12 +57,13 @@ func serveStatus(ctx *fasthttp.RequestCtx, r *httpd.Request, n *node.Node) {
 // newStatus builds the response to GET /status. view is the member's applied state, or nil.
 func newStatus(report health.Report, view *kernel.View) status {
 	response := status{
-		Health:    report.State,
-		Message:   report.Message(),
-		SwarmMode: report.Voters() == 1,
-		Causes:    report.Causes,
-		Members:   []member{},
-		Confirmed: report.Confirmed,
+		Health:        report.State,
+		Message:       report.Message(),
+		SwarmMode:     report.Voters() == 1,
+		Causes:        report.Causes,
+		Members:       []member{},
+		Confirmed:     report.Confirmed,
+		RecentOutages: report.RecentOutages,
 	}
 	if view != nil {
 		response.GuestAccess = auth.GuestAccessOf(view.Access)

@@ -15,22 +15,23 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// Config supplies data that is not available from the node or the server.
+// Config supplies data that is not available from the node.
 type Config struct {
 	// Certificates returns the expiry of each TLS file in use. It may be nil.
 	Certificates func() []certs.Expiry
+	// Activity supplies the charts; see [Activity.Record]. If it is nil, they are empty.
+	Activity *Activity
 }
 
 type handler struct {
-	cfg    Config
-	node   *node.Node
-	server *httpd.Server
-	nodes  nodeList
+	cfg   Config
+	node  *node.Node
+	nodes nodeList
 }
 
-// API returns the routes of the console for a node and its server. The pages contain no data, so they are public.
-func API(n *node.Node, server *httpd.Server, cfg Config) *httpd.API {
-	h := &handler{cfg: cfg, node: n, server: server}
+// API returns the routes of the console for a node. The pages contain no data, so they are public.
+func API(n *node.Node, cfg Config) *httpd.API {
+	h := &handler{cfg: cfg, node: n}
 	return &httpd.API{
 		Routes: []httpd.Route{
 			{Path: "/", Read: node.Public, Write: node.Public, Local: httpd.AllStates, Serve: h.serveRoot},
@@ -45,6 +46,7 @@ func API(n *node.Node, server *httpd.Server, cfg Config) *httpd.API {
 			},
 			httpd.DataRoute("/v1/overview", node.AnyUser, node.Idle, h.serveOverview),
 			httpd.DataRoute("/v1/overview/nodes", node.AnyUser, node.Idle, h.serveNodes),
+			httpd.DataRoute("/v1/overview/activity", node.AnyUser, httpd.MemberOnly, h.serveActivity),
 			httpd.DataRoute("/v1/browse", node.PerKey, httpd.MemberOnly, serveBrowse),
 		},
 		Deny: httpd.DenyWithMessage,

@@ -11,7 +11,7 @@ import (
 func ExampleAPI() {
 	n := node.New(node.Config{})
 	server := httpd.New(n, httpd.Config{})
-	api := console.API(n, server, console.Config{})
+	api := console.API(n, console.Config{})
 	server.Mount(api)
 	for _, route := range api.Routes {
 		fmt.Println(route.Path)
@@ -21,5 +21,6 @@ func ExampleAPI() {
 	// /ui
 	// /v1/overview
 	// /v1/overview/nodes
+	// /v1/overview/activity
 	// /v1/browse
 }

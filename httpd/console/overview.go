@@ -17,17 +17,17 @@ import (
 
 // overview is the response of /v1/overview. The OpenAPI document describes the fields.
 type overview struct {
-	Time         time.Time     `json:"time"`
-	Name         string        `json:"name"`
-	Health       health.State  `json:"health"`
-	Causes       []string      `json:"causes"`
-	Caller       caller        `json:"caller"`
-	Certificates []certificate `json:"certificates"`
-	Members      []member      `json:"members"`
-	Events       []event       `json:"events"`
-	// Store and Counters are absent if the node has not joined a cluster.
-	Store    *store    `json:"store,omitempty"`
-	Counters *counters `json:"counters,omitempty"`
+	Time          time.Time     `json:"time"`
+	Name          string        `json:"name"`
+	Health        health.State  `json:"health"`
+	Causes        []string      `json:"causes"`
+	Caller        caller        `json:"caller"`
+	Certificates  []certificate `json:"certificates"`
+	Members       []member      `json:"members"`
+	RecentOutages []string      `json:"recent_outages,omitempty"`
+	// Started and Store are absent if the node has not joined a cluster.
+	Started time.Time `json:"started,omitzero"`
+	Store   *store    `json:"store,omitempty"`
 }
 
 // caller describes the permissions of the request. The console starts a restricted user's key browser at the keys that
@@ -71,15 +71,6 @@ type replication struct {
 	LastContact int64  `json:"last_contact_ms"`
 }
 
-type event struct {
-	Time     time.Time `json:"time"`
-	Kind     string    `json:"kind"`
-	ID       string    `json:"id"`
-	Name     string    `json:"name,omitempty"`
-	PeerURLs []string  `json:"peer_urls,omitempty"`
-	Term     uint64    `json:"term,omitempty"`
-}
-
 type store struct {
 	Size         int64     `json:"size_bytes"`
 	Quota        int64     `json:"quota_bytes"`
@@ -92,45 +83,20 @@ type store struct {
 	LastSnapshot time.Time `json:"last_snapshot,omitzero"`
 }
 
-// counters are cumulative since Started, except for Watches.
-type counters struct {
-	Started  time.Time `json:"started"`
-	Watches  uint64    `json:"watches"`
-	Requests histogram `json:"requests"`
-	Fsyncs   histogram `json:"fsyncs"`
-}
-
-// histogram is the JSON form of a [node.Histogram] of durations.
-type histogram struct {
-	Bounds []uint64 `json:"bounds_ns"`
-	Counts []uint64 `json:"counts"`
-}
-
-// add adds the counts of other to h. All histograms that are added must have the same bounds.
-func (h *histogram) add(other node.Histogram) {
-	if h.Counts == nil {
-		h.Bounds = other.Bounds
-		h.Counts = make([]uint64, len(other.Counts))
-	}
-	for i, count := range other.Counts {
-		h.Counts[i] += count
-	}
-}
-
 func formatID(id uint64) string { return strconv.FormatUint(id, 16) }
 
 // serveOverview serves /v1/overview. It responds with 200 even if the cluster is unhealthy.
 func (h *handler) serveOverview(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	report := h.node.Health()
 	response := overview{
-		Name:   h.node.Self().Name,
-		Health: report.State,
-		Causes: report.Causes,
-		Caller: h.describeCaller(r),
+		Name:          h.node.Self().Name,
+		Health:        report.State,
+		Causes:        report.Causes,
+		RecentOutages: report.RecentOutages,
+		Caller:        h.describeCaller(r),
 		// Empty lists must be encoded as [], not as null.
 		Certificates: []certificate{},
 		Members:      []member{},
-		Events:       []event{},
 	}
 	if h.cfg.Certificates != nil {
 		for _, e := range h.cfg.Certificates() {
@@ -142,19 +108,10 @@ func (h *handler) serveOverview(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		for _, memberHealth := range report.Members {
 			response.Members = append(response.Members, describeMember(memberHealth, table))
 		}
-		for _, e := range self.Events() {
-			response.Events = append(response.Events, event{
-				Time:     e.Time,
-				Kind:     string(e.Kind),
-				ID:       formatID(e.Member.ID),
-				Name:     e.Member.Name,
-				PeerURLs: e.Member.PeerURLs,
-				Term:     e.Term,
-			})
-		}
 		metrics := self.Metrics()
-		stats := h.server.Stats()
-		response.Store, response.Counters = describeMetrics(&metrics, &stats)
+		stats := h.node.Stats()
+		response.Started = metrics.Started
+		response.Store = describeStore(&metrics, &stats)
 	}
 	response.Time = time.Now()
 	httpd.SendJSON(ctx, fasthttp.StatusOK, response)
@@ -222,17 +179,8 @@ func describeMember(reported health.Member, table []kernel.Member) member {
 	return described
 }
 
-// describeMetrics converts the metrics of the member and the server to the store and counters sections of the overview.
-// The latencies of all HTTP and gRPC methods are merged into one histogram.
-func describeMetrics(metrics *node.Metrics, httpStats *httpd.Stats) (*store, *counters) {
-	totals := &counters{Started: metrics.Started, Watches: metrics.Watchers.Now + metrics.V3Watches.Now}
-	totals.Fsyncs.add(metrics.SyncTime)
-	for _, latency := range httpStats.Latency {
-		totals.Requests.add(latency)
-	}
-	for _, method := range httpStats.GRPC.Methods {
-		totals.Requests.add(method.Latency.Read())
-	}
+// describeStore converts the metrics of the member and its node to the store section of the overview.
+func describeStore(metrics *node.Metrics, stats *node.Stats) *store {
 	storeMetrics := &metrics.Store
 	return &store{
 		Size:         storeMetrics.Usage.Size,
@@ -242,9 +190,9 @@ func describeMetrics(metrics *node.Metrics, httpStats *httpd.Stats) (*store, *co
 		Leases:       storeMetrics.Leases,
 		Index:        uint64(storeMetrics.Index),
 		Revision:     storeMetrics.Revision,
-		LastBackup:   httpStats.LastBackup,
-		LastSnapshot: httpStats.LastSnapshot,
-	}, totals
+		LastBackup:   stats.LastBackup,
+		LastSnapshot: stats.LastSnapshot,
+	}
 }
 
 // nodeListTTL is how long a nodeList is cached, because computing it may query every member.

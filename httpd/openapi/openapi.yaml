@@ -187,13 +187,48 @@ paths:
     get:
       operationId: getOverview
       tags: [Console]
-      summary: Get the cluster's health, members, recent events and usage
+      summary: Get the cluster's health, members, recent outages and usage
       x-permission: user
       responses:
         "200":
           description: The overview, even if the cluster is unhealthy.
           content:
             application/json: {schema: {$ref: "#/components/schemas/Overview"}}
+        default: {$ref: "#/components/responses/V2Error"}
+  /v1/events:
+    get:
+      operationId: listEvents
+      tags: [Diagnosis]
+      summary: List past outages, elections and membership changes
+      x-permission: user
+      parameters:
+        - {name: since, in: query, schema: {type: string, example: 10m}, description: Omits events that ended before this RFC 3339 time or this long ago.}
+      responses:
+        "200":
+          description: Up to 256 events, oldest first. The request needs no quorum.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  events: {type: array, items: {$ref: "#/components/schemas/ClusterEvent"}}
+        default: {$ref: "#/components/responses/V2Error"}
+  /v1/overview/activity:
+    get:
+      operationId: getOverviewActivity
+      tags: [Console]
+      summary: Get the last hour of this member's chart data
+      x-permission: user
+      responses:
+        "200":
+          description: Up to 720 samples since the member started, oldest first. There are none for a time when it was suspended.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  interval_seconds: {type: number}
+                  samples: {type: array, items: {$ref: "#/components/schemas/ActivitySample"}}
         default: {$ref: "#/components/responses/V2Error"}
   /v1/overview/nodes:
     get:
@@ -2112,7 +2147,7 @@ components:
         partial: {type: boolean, description: "There were too many keys to count, so the numbers are lower bounds."}
     Overview:
       type: object
-      required: [time, name, health, causes, caller, certificates, members, events]
+      required: [time, name, health, causes, caller, certificates, members]
       properties:
         time: {type: string, format: date-time, description: The node's clock.}
         name: {type: string, description: The node that handled the request.}
@@ -2149,18 +2184,8 @@ components:
                   term: {type: integer, format: int64}
                   lag: {type: integer, format: int64, description: The number of committed entries that the member lacks.}
                   last_contact_ms: {type: integer, format: int64}
-        events:
-          type: array
-          description: Up to 50 elections and membership changes since this node started, oldest first.
-          items:
-            type: object
-            properties:
-              time: {type: string, format: date-time}
-              kind: {type: string, enum: [elected, added, started, removed]}
-              id: {$ref: "#/components/schemas/ID"}
-              name: {type: string}
-              peer_urls: {$ref: "#/components/schemas/Strings"}
-              term: {type: integer, format: int64}
+        recent_outages: {$ref: "#/components/schemas/RecentOutages"}
+        started: {type: string, format: date-time, description: When this member started. Absent until the node has joined a cluster.}
         store:
           type: object
           description: Absent until the node has joined a cluster.
@@ -2174,14 +2199,6 @@ components:
             revision: {type: string, description: The v3 revision in decimal.}
             last_backup: {type: string, format: date-time}
             last_snapshot: {type: string, format: date-time}
-        counters:
-          type: object
-          description: This member's activity since it started. Absent until the node has joined a cluster.
-          properties:
-            started: {type: string, format: date-time}
-            watches: {type: integer, description: The number of open watches.}
-            requests: {$ref: "#/components/schemas/Durations"}
-            fsyncs: {$ref: "#/components/schemas/Durations"}
     CallerPermissions:
       type: array
       items:
@@ -2191,12 +2208,38 @@ components:
           range_end: {type: string, format: byte}
           read: {type: boolean}
           write: {type: boolean}
-    Durations:
+    RecentOutages:
+      type: array
+      description: Descriptions of up to four outages that ended in the last hour. Absent if there were none.
+      items: {type: string}
+    ClusterEvent:
       type: object
-      description: A histogram. The last count is for durations above the last bound.
+      required: [kind, time, message]
       properties:
-        bounds_ns: {type: array, items: {type: integer, format: int64}}
-        counts: {type: array, items: {type: integer, format: int64}}
+        kind: {type: string, enum: [elected, added, started, removed, unreachable, no_quorum], description: The last two are outages.}
+        time: {type: string, format: date-time, description: When the event occurred or the outage began.}
+        end: {type: string, format: date-time, description: When the member returned or the quorum was regained.}
+        ongoing: {type: boolean, description: Set for an outage that has not ended.}
+        duration_ms: {type: integer, format: int64, description: How long an outage has lasted.}
+        id: {$ref: "#/components/schemas/ID"}
+        name: {type: string}
+        term: {type: integer, format: int64}
+        message: {type: string, example: member n3 was unreachable for 42s}
+    ActivitySample:
+      type: object
+      properties:
+        time: {type: integer, format: int64, description: The end of the interval in Unix seconds.}
+        requests: {type: number, description: Requests to this member per second.}
+        writes: {type: number, description: Writes in the whole cluster per second.}
+        watches: {type: integer, description: The number of open watches.}
+        latency_ms: {$ref: "#/components/schemas/Quantiles"}
+        fsync_ms: {$ref: "#/components/schemas/Quantiles"}
+    Quantiles:
+      type: object
+      description: Estimates from a histogram. Absent if the interval had no observations.
+      properties:
+        p50: {type: number}
+        p99: {type: number}
 
     # Errors
 
@@ -2414,6 +2457,7 @@ components:
         auth_enabled: {type: boolean}
         guest_access: {$ref: "#/components/schemas/GuestAccess"}
         swarm_mode: {type: boolean, description: Whether the cluster has exactly one voter.}
+        recent_outages: {$ref: "#/components/schemas/RecentOutages"}
         confirmed: {type: boolean, description: "Whether all members have joined, are reachable and have caught up."}
         restore: {$ref: "#/components/schemas/RestoreProgress"}
     SelfStats:

@@ -41,6 +41,7 @@ type Config struct {
 	Local   LocalMember
 	Roster  *members.Roster
 	Auditor *Auditor
+	Journal *members.Journal
 }
 
 // Checker reports the health of a member's cluster. Its methods are safe for concurrent use.
@@ -51,10 +52,12 @@ type Checker struct {
 	local   LocalMember
 	roster  *members.Roster
 	auditor *Auditor
+	journal *members.Journal
 
 	cached, fresh  Cache
 	warnings       warningReports
-	voteReplicated atomic.Bool // see CheckVoter
+	voteReplicated atomic.Bool     // see CheckVoter
+	suspected      members.Journal // see RecordOutages
 }
 
 // NewChecker returns a checker whose queries are canceled when ctx is done.
@@ -66,6 +69,7 @@ func NewChecker(ctx context.Context, cfg Config) *Checker {
 		local:   cfg.Local,
 		roster:  cfg.Roster,
 		auditor: cfg.Auditor,
+		journal: cfg.Journal,
 	}
 }
 
@@ -78,8 +82,9 @@ type healthRequest struct {
 
 var healthMethod = peer.Method[healthRequest, Report]{Service: members.Service, Name: "health"}
 
-// Register registers the health RPC with s. Only the leader responds, so queries never form a cycle.
+// Register registers the RPCs with s. Only the leader responds to health queries, so they never form a cycle.
 func (c *Checker) Register(s *peer.Server) {
+	eventsMethod.Handle(s, c.serveEvents)
 	healthMethod.Handle(s, func(_ context.Context, _ peer.Caller, q healthRequest) (Report, error) {
 		c.recordWarnings(q.Member, q.Warnings)
 		if c.roster.Leader() != c.roster.Self.ID {
@@ -120,6 +125,7 @@ func (c *Checker) buildReport(fresh bool) Report {
 	report.Confirmed = report.Confirmed && ready
 	catchingUp := !ready && leader != 0
 	c.addOwnConditions(&report, catchingUp)
+	report.RecentOutages = describeRecentOutages(c.Events())
 
 	if report.State == "" { // no condition has been added
 		addHealthyCause(&report)

@@ -40,6 +40,8 @@ type Report struct {
 	State State `json:"state"`
 	// Causes explains the state, with one sentence per condition.
 	Causes []string `json:"causes"`
+	// RecentOutages describes up to four outages that ended in the last hour. They do not affect State.
+	RecentOutages []string `json:"recent_outages,omitempty"`
 	// Members lists all members, sorted by UID.
 	Members []Member `json:"members,omitempty"`
 	// Confirmed is set only by FreshReport. It means that every member is a voter or a Learner, has responded to the
@@ -95,6 +97,8 @@ func (m *Member) Label() string {
 }
 
 const (
+	// failureTimeouts is the number of election timeouts without a response after which a member has failed.
+	failureTimeouts = 2
 	// lagThreshold is how far a member may fall behind before it is reported as lagging.
 	lagThreshold = 5 * time.Second
 	// cacheTTL is how long a report is cached. Health requests need no authentication, and each can trigger RPCs
@@ -185,7 +189,7 @@ func (h *Report) jobCause(job *kernel.RestoreJob) string {
 // description of the problem, or "" if the member is healthy.
 func (m *Member) updateState(unresponsive, lag, electionTimeout time.Duration) string {
 	switch {
-	case unresponsive >= 2*electionTimeout:
+	case unresponsive >= failureTimeouts*electionTimeout:
 		m.State = MemberFailed
 		return fmt.Sprintf("%s has not responded for %s", m.Label(), formatDuration(unresponsive))
 	case lag >= lagThreshold:

@@ -232,6 +232,8 @@ func (c apiClient) idleServer(ops string) {
 	c.call(200, "GET /openapi.yaml")
 	c.call(200, "GET /api/v1/status")
 	c.call(200, "GET /v1/overview")
+	c.call(200, "GET /v1/overview/activity")
+	c.call(200, "GET /v1/events")
 	c.call(200, "GET /v1/agent/self")
 	c.call(200, "GET /v1/bootstrap")
 	c.call(400, `POST /v1/bootstrap/{action=create_cluster} []`)

@@ -1,40 +1,25 @@
 package members
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 )
 
-// journalEvents is the number of events that a Journal retains.
-const journalEvents = 50
-
-// EventKind is the type of an [Event].
-type EventKind string
-
-// Kinds of events.
+// Limits of a Journal. They also keep its encoding within the request size of [Service].
 const (
-	Elected EventKind = "elected" // the member became the leader
-	Added   EventKind = "added"   // the member was added to the cluster
-	Started EventKind = "started" // an added member published its name
-	Removed EventKind = "removed" // the member was removed from the cluster
+	journalEvents = 256
+	topicEvents   = 20 // keeps a flapping member from displacing other events
+	maxNameRunes  = 100
 )
 
-// Event is an election or a membership change.
-type Event struct {
-	// Time is when this member observed the event.
-	Time time.Time
-	Kind EventKind
-	// Member is the affected member. For an election, only its ID is set.
-	Member kernel.Member
-	// Term is the Raft term of an election, and otherwise 0.
-	Term uint64
-}
-
-// Journal retains the latest elections and membership changes that a member has observed since it started. It is for
-// display only. The zero value is an empty journal.
+// Journal retains the latest events in memory. It is for display only. The zero value is an empty journal. Except for
+// ObserveTable, its methods are safe for concurrent use.
 type Journal struct {
 	table []kernel.Member // used only by ObserveTable
 
@@ -42,16 +27,16 @@ type Journal struct {
 	events []Event
 }
 
-// Events returns the retained events, oldest first. It is safe for concurrent use.
+// Events returns the retained events, oldest first.
 func (j *Journal) Events() []Event {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return slices.Clone(j.events)
 }
 
-// ObserveLeader records an election. It is safe for concurrent use.
+// ObserveLeader records an election.
 func (j *Journal) ObserveLeader(id, term uint64) {
-	j.add(Event{Kind: Elected, Member: kernel.Member{ID: id}, Term: term})
+	j.Merge([]Event{{Topic: Topic{Kind: Elected, Member: id}, Time: time.Now().UTC(), Term: term}})
 }
 
 // ObserveTable records the differences between the member table and its value in the previous call. If live is false,
@@ -66,15 +51,15 @@ func (j *Journal) ObserveTable(table []kernel.Member, live bool) {
 
 	for _, m := range before {
 		if indexOfMember(table, m.ID) < 0 {
-			j.add(Event{Kind: Removed, Member: m})
+			j.addChange(Removed, m)
 		}
 	}
 	for _, m := range table {
 		i := indexOfMember(before, m.ID)
 		if i < 0 {
-			j.add(Event{Kind: Added, Member: m})
+			j.addChange(Added, m)
 		} else if before[i].Name == "" && m.Name != "" { // a member publishes its name when it first starts
-			j.add(Event{Kind: Started, Member: m})
+			j.addChange(Started, m)
 		}
 	}
 }
@@ -93,13 +78,94 @@ func sameTable(a, b []kernel.Member) bool {
 	return len(a) == 0 || &a[0] == &b[0]
 }
 
-// add records an event with the current time. If the journal is full, it drops the oldest event.
-func (j *Journal) add(e Event) {
+// addChange records a membership change with the current time.
+func (j *Journal) addChange(kind EventKind, m kernel.Member) {
+	name := fmt.Sprintf("%.*s", maxNameRunes, cmp.Or(m.Name, MainURL(m.PeerURLs)))
+	j.Merge([]Event{{Topic: Topic{Kind: kind, Member: m.ID}, Name: name, Time: time.Now().UTC()}})
+}
+
+// Latest returns the last event of a topic, or the zero Event.
+func (j *Journal) Latest(topic Topic) Event {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if len(j.events) == journalEvents {
-		j.events = slices.Delete(j.events, 0, 1)
+	for _, e := range slices.Backward(j.events) {
+		if e.Topic == topic {
+			return e
+		}
 	}
-	e.Time = time.Now()
-	j.events = append(j.events, e)
+	return Event{}
 }
+
+// BeginOutage records the start of an outage, unless one is ongoing.
+func (j *Journal) BeginOutage(topic Topic, start time.Time) {
+	if last := j.Latest(topic); !last.Ongoing() {
+		// The previous outage may have been timed by another member's clock. An overlap would merge the two.
+		start = wait.Later(start, last.End.Add(time.Millisecond))
+		j.Merge([]Event{{Topic: topic, Time: start.UTC()}})
+	}
+}
+
+// EndOutage records the end of an outage, if one is ongoing.
+func (j *Journal) EndOutage(topic Topic, end time.Time) {
+	if last := j.Latest(topic); last.Ongoing() {
+		last.End = wait.Later(end, last.Time).UTC()
+		j.Merge([]Event{last})
+	}
+}
+
+// Clear discards all events.
+func (j *Journal) Clear() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.events = nil
+}
+
+// Merge adds events, which may come from another member's journal; see [MergeEvents].
+func (j *Journal) Merge(events []Event) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.events = MergeEvents(j.events, events)
+}
+
+// MergeEvents returns the union of two lists, oldest first and within the limits of a Journal. Observations of the same
+// event are combined, so members that exchange their journals arrive at the same list.
+func MergeEvents(a, b []Event) []Event {
+	all := slices.Concat(a, b)
+	slices.SortFunc(all, compareEvents)
+	byTopic := map[Topic][]Event{}
+	for _, e := range all {
+		byTopic[e.Topic] = appendEvent(byTopic[e.Topic], e)
+	}
+	var merged []Event
+	for _, series := range byTopic {
+		merged = append(merged, newest(series, topicEvents)...)
+	}
+	slices.SortFunc(merged, compareEvents)
+	return newest(merged, journalEvents)
+}
+
+// appendEvent adds e to the earlier events of its topic, or combines it with another observation of the same event.
+func appendEvent(series []Event, e Event) []Event {
+	if !e.IsOutage() && slices.ContainsFunc(series, func(other Event) bool { return other.Term == e.Term }) {
+		return series
+	}
+	if !e.IsOutage() || len(series) == 0 {
+		return append(series, e)
+	}
+	last := &series[len(series)-1]
+	switch {
+	case last.Ongoing() && !e.Ongoing():
+		*last = e // last is a stale copy, from a member that missed the end
+	case last.Ongoing() || !e.Time.After(last.End):
+		last.End = wait.Later(last.End, e.End)
+	default:
+		return append(series, e)
+	}
+	return series
+}
+
+func compareEvents(a, b Event) int {
+	return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Member, b.Member), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Term, b.Term))
+}
+
+func newest(events []Event, limit int) []Event { return events[max(len(events)-limit, 0):] }

@@ -219,9 +219,6 @@ func (r *Replica) Metrics() Metrics {
 	return out
 }
 
-// Events returns the latest elections and membership changes since Open, oldest first.
-func (r *Replica) Events() []members.Event { return r.leader.journal.Events() }
-
 // queueMetrics fills in the metrics of the queues in which proposals, reads and forwarded requests wait.
 func (r *Replica) queueMetrics(out *Metrics) {
 	b := r.batcher

@@ -252,6 +252,7 @@ func (r *Replica) connectBackgroundWork() {
 		Local:   healthSource{r: r},
 		Roster:  r.roster,
 		Auditor: r.auditor,
+		Journal: &r.leader.journal,
 	})
 }
 

@@ -31,6 +31,7 @@ func Commands() []*cli.Command {
 		updatedirCommand(),
 		rmdirCommand(),
 		statusCommand(),
+		eventsCommand(),
 		readyCommand(),
 		topCommand(),
 		memberCommand(),

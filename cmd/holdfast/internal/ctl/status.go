@@ -12,6 +12,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/httpd/client"
+	"holdfast/node/logs"
 
 	"github.com/urfave/cli/v3"
 )
@@ -50,11 +51,12 @@ const (
 
 // clusterStatus is the response from /api/v1/status.
 type clusterStatus struct {
-	Health      string      `json:"health"`
-	Causes      []string    `json:"causes"`
-	Confirmed   bool        `json:"confirmed"`
-	GuestAccess guestAccess `json:"guest_access"`
-	Members     []struct {
+	Health        string      `json:"health"`
+	Causes        []string    `json:"causes"`
+	RecentOutages []string    `json:"recent_outages"`
+	Confirmed     bool        `json:"confirmed"`
+	GuestAccess   guestAccess `json:"guest_access"`
+	Members       []struct {
 		Name    string `json:"name"`
 		UID     uint64 `json:"uid"`
 		Address string `json:"address"`
@@ -166,6 +168,12 @@ func describeStatus(s *clusterStatus) string {
 			fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", m.UID, m.Name, m.Address, m.State, role)
 		}
 		_ = table.Flush() // writes to a bytes.Buffer cannot fail
+	}
+	if len(s.RecentOutages) > 0 {
+		text.WriteString("\nOutages in the last hour (see \"holdfast events\"):\n")
+		for _, outage := range s.RecentOutages {
+			fmt.Fprintln(&text, "  "+logs.Escape(outage))
+		}
 	}
 	if notice := s.GuestAccess.notice(); notice != "" {
 		text.WriteString("\n" + notice)

@@ -117,8 +117,9 @@ func run(ctx context.Context, o Options) error {
 		opsConfig.Pprof = pprofHandler()
 	}
 	var ui *httpd.API
+	var activity console.Activity
 	if o.UI {
-		ui = console.API(n, server, console.Config{Certificates: files.expiries})
+		ui = console.API(n, console.Config{Certificates: files.expiries, Activity: &activity})
 	}
 
 	started := func(m *node.Member) {
@@ -126,6 +127,10 @@ func run(ctx context.Context, o Options) error {
 		logStarted(&o, m, log)
 		go memory.ReleaseWhenIdle(background)
 		go raiseQuota(background, m, o.QuotaBytes, log)
+		go m.RecordOutages()
+		if o.UI {
+			go activity.Record(background, m, server)
+		}
 	}
 	waiting := func() {
 		svc.listening.Store(true)

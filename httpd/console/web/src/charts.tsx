@@ -1,75 +1,120 @@
-// Live charts, computed from the counters in consecutive overviews.
+// Charts of the last hour of a member's activity, with the cluster's outages.
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
+import { request } from "./api";
+import { Choice } from "./controls";
 import { formatClock, formatCompact, formatLatency } from "./format";
-import type { Counters, Histogram, Overview } from "./overview";
+import { useLoad } from "./hooks";
+import { useOverview } from "./overview";
+import type { ClusterEvent } from "./timeline";
 
-/** The period that the charts show, in seconds. */
-const period = 120;
+/** The periods that the charts can show, in seconds. */
+const periods: Record<string, number> = { "5 min": 300, "15 min": 900, "1 hour": 3600 };
 
-export interface Sample extends Counters {
+/** The response of /v1/overview/activity. */
+interface Activity {
+  interval_seconds: number;
+  samples: Sample[];
+}
+
+interface Sample {
   /** Unix time in seconds. */
   time: number;
-  /** The number of changes to v2 and v3 keys in the whole cluster. */
-  changes: number;
-}
-
-/** Adds an overview to the samples. They start again if the counters belong to another process. */
-export function withSample(samples: Sample[], { time, counters, store }: Overview): Sample[] {
-  const now = Date.parse(time) / 1000;
-  const last = samples.at(-1);
-  // A reload after a change can follow a regular sample immediately, which would give a noisy rate.
-  if (!counters || !store || (last && Math.abs(now - last.time) < 0.5)) return samples;
-  const kept = samples.filter((s) => s.started === counters.started && s.time < now && s.time > now - period - 2);
-  return [...kept, { ...counters, time: now, changes: Number(store.index) + Number(store.revision) }];
-}
-
-const sum = (counts: number[]) => counts.reduce((a, b) => a + b, 0);
-
-/** Estimates a quantile in milliseconds, by linear interpolation within its bucket. It returns null without observations. */
-function quantile(q: number, before: Histogram, after: Histogram): number | null {
-  const counts = after.counts.map((count, i) => count - before.counts[i]);
-  let rank = q * sum(counts);
-  for (const [i, count] of counts.entries()) {
-    if (count > 0 && rank <= count) {
-      const lower = after.bounds_ns[i - 1] ?? 0;
-      return (lower + ((after.bounds_ns[i] ?? lower) - lower) * (rank / count)) / 1e6;
-    }
-    rank -= count;
-  }
-  return null;
+  requests?: number;
+  writes?: number;
+  watches?: number;
+  latency_ms?: { p50: number; p99: number };
+  fsync_ms?: { p50: number; p99: number };
 }
 
 interface Series {
   label: string;
-  value: (before: Sample, after: Sample) => number | null;
+  value: (sample: Sample) => number | undefined;
 }
 
-const rate = (label: string, total: (s: Sample) => number): Series => ({
-  label,
-  value: (before, after) => Math.max(total(after) - total(before), 0) / (after.time - before.time),
-});
+/** The data that all charts share. The range is in Unix seconds. */
+interface View {
+  range: [from: number, to: number];
+  samples: Sample[];
+  outages: ClusterEvent[];
+}
 
-const quantiles = (name: "requests" | "fsyncs"): Series[] =>
-  [50, 99].map((p) => ({ label: `p${p}`, value: (before, after) => quantile(p / 100, before[name], after[name]) }));
+const seconds = (time: string) => Date.parse(time) / 1000;
 
-export const Charts = ({ samples }: { samples: Sample[] }) => (
-  <div class="charts">
-    <Chart
-      title="Requests per second"
-      samples={samples}
-      format={formatCompact}
-      series={[rate("This member", (s) => sum(s.requests.counts)), rate("Cluster writes", (s) => s.changes)]}
-    />
-    <Chart title="Request latency" samples={samples} format={formatLatency} series={quantiles("requests")} />
-    <Chart title="Disk sync time" samples={samples} format={formatLatency} series={quantiles("fsyncs")} />
-    <Chart title="Watches" samples={samples} format={formatCompact} series={[{ label: "Open", value: (_, s) => s.watches }]} integers />
-  </div>
-);
+const quantiles = (name: "latency_ms" | "fsync_ms"): Series[] => (["p50", "p99"] as const).map((label) => ({ label, value: (s) => s[name]?.[label] }));
+
+/** Inserts an empty sample wherever some are missing, which interrupts the lines. */
+const withGaps = ({ samples, interval_seconds }: Activity): Sample[] =>
+  samples.flatMap((s, i) => (i > 0 && s.time - samples[i - 1].time > 2 * interval_seconds ? [{ time: s.time - interval_seconds }, s] : [s]));
+
+export function Charts({ outages }: { outages: ClusterEvent[] }) {
+  const { name, time, started } = useOverview();
+  const { data } = useLoad((signal) => request<Activity>("GET", "/v1/overview/activity", { signal }), [], 5000);
+  const [chosen, setChosen] = useState<string>();
+  const now = seconds(time);
+  // By default, use the shortest period that shows everything.
+  const oldest = Math.min(seconds(started!), ...outages.map((outage) => seconds(outage.time)));
+  const period = chosen ?? Object.keys(periods).find((label) => now - periods[label] <= oldest) ?? "1 hour";
+  const from = now - periods[period];
+  const view: View = {
+    range: [from, now],
+    samples: data ? withGaps(data).filter((s) => s.time >= from) : [],
+    outages: outages.filter((outage) => seconds(outage.end ?? time) > from),
+  };
+  return (
+    <>
+      <div class="section toolbar activity">
+        <h2>
+          Activity on {name} {seconds(started!) > from && <span class="muted">Since it started at {formatClock(Date.parse(started!))}</span>}
+        </h2>
+        <div class="legend">
+          {view.outages.some(({ kind }) => kind === "unreachable") && <span class="unreachable">Member unreachable</span>}
+          {view.outages.some(({ kind }) => kind === "no_quorum") && <span class="no_quorum">No quorum</span>}
+        </div>
+        <Choice label="Period" options={Object.keys(periods)} value={period} onChange={setChosen} />
+      </div>
+      <div class="charts">
+        <Chart
+          title="Requests per second"
+          view={view}
+          format={formatCompact}
+          series={[
+            { label: "This member", value: (s) => s.requests },
+            { label: "Cluster writes", value: (s) => s.writes },
+          ]}
+        />
+        <Chart title="Request latency" view={view} format={formatLatency} series={quantiles("latency_ms")} />
+        <Chart title="Disk sync time" view={view} format={formatLatency} series={quantiles("fsync_ms")} />
+        <Chart title="Watches" view={view} format={formatCompact} series={[{ label: "Open", value: (s) => s.watches }]} integers />
+      </div>
+    </>
+  );
+}
+
+/** Shades the outages, with a loss of quorum on top. The colors match .legend in style.css. */
+function drawOutages(chart: uPlot, { outages, range: [from, to] }: View) {
+  const { ctx, bbox } = chart;
+  const x = (time: number) => bbox.left + (bbox.width * (Math.min(Math.max(time, from), to) - from)) / (to - from);
+  ctx.save();
+  for (const [kind, color] of Object.entries({ unreachable: "#e0a03050", no_quorum: "#e5484d70" })) {
+    ctx.fillStyle = color;
+    for (const { time, end } of outages.filter((outage) => outage.kind === kind)) {
+      const left = x(seconds(time));
+      const width = Math.max(x(end ? seconds(end) : to) - left, 3 * devicePixelRatio); // a short outage stays visible
+      ctx.clearRect(left, bbox.top, width, bbox.height);
+      ctx.fillRect(left, bbox.top, width, bbox.height);
+    }
+  }
+  ctx.restore();
+}
+
+/** Returns the indexes of the values that have no neighbor, and so are not part of a line. */
+const isolatedPoints = ({ data }: uPlot, series: number) =>
+  [...data[series]].flatMap((value, i, all) => (value != null && all[i - 1] == null && all[i + 1] == null ? [i] : []));
 
 interface ChartProps {
   title: string;
-  samples: Sample[];
+  view: View;
   series: Series[];
   format: (value: number) => string;
   integers?: boolean;
@@ -84,12 +129,15 @@ function roundUp(value: number) {
   return magnitude * [1, 2, 4, 6, 8, 10].find((factor) => factor * magnitude >= value)!;
 }
 
-function Chart({ title, samples, series, format, integers }: ChartProps) {
+function Chart({ title, view, series, format, integers }: ChartProps) {
+  const { samples } = view;
+  const latest = useRef(view);
+  latest.current = view;
   const element = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(null);
   const [hovered, setHovered] = useState<number>();
-  const values = series.map(({ value }) => samples.slice(1).map((sample, i) => value(samples[i], sample)));
-  const idle = values.flat().every((value) => value === null);
+  const values = series.map(({ value }) => samples.map((sample) => value(sample) ?? null));
+  const idle = view.outages.length === 0 && values.flat().every((value) => value === null);
   const show = (value?: number | null) => (value == null ? "–" : format(value));
 
   useLayoutEffect(() => {
@@ -100,11 +148,19 @@ function Chart({ title, samples, series, format, integers }: ChartProps) {
       ...size(),
       legend: { show: false },
       cursor: { y: false, drag: { x: false } },
-      hooks: { setCursor: [({ cursor }) => setHovered(cursor.idx ?? undefined)] },
+      hooks: { drawClear: [(chart) => drawOutages(chart, latest.current)], setCursor: [({ cursor }) => setHovered(cursor.idx ?? undefined)] },
       padding: [8, 22, 0, 0],
-      scales: { x: { time: false, range: (_, min, max) => [Math.min(min, max - 20), max] }, y: { range: (_, __, max) => [0, roundUp(max || 1)] } },
+      scales: { x: { time: false, range: () => latest.current.range }, y: { range: (_, __, max) => [0, roundUp(max || 1)] } },
       axes: [
-        { ...axis, size: 26, gap: 10, grid: { show: false }, space: 70, incrs: [10, 30, 60], values: (_, ticks) => ticks.map((t) => formatClock(1000 * t)) },
+        {
+          ...axis,
+          size: 26,
+          gap: 10,
+          grid: { show: false },
+          space: 50,
+          incrs: [60, 120, 300, 600, 900, 1800],
+          values: (_, ticks) => ticks.map((t) => formatClock(1000 * t).slice(0, 5)),
+        },
         {
           ...axis,
           size: (_, labels) => 12 + 6.5 * Math.max(1, ...(labels ?? []).map((label) => label.length)),
@@ -115,7 +171,12 @@ function Chart({ title, samples, series, format, integers }: ChartProps) {
       ],
       series: [
         {},
-        ...series.map((_, i) => ({ stroke: colors[i], width: 1.5, fill: i ? undefined : `${colors[i]}22`, points: { show: false }, spanGaps: true })),
+        ...series.map((_, i) => ({
+          stroke: colors[i],
+          width: 1.5,
+          fill: i ? undefined : `${colors[i]}22`,
+          points: { show: false, size: 3, fill: colors[i], filter: isolatedPoints },
+        })),
       ],
     };
     const chart = (plot.current = new uPlot(options, [[], ...series.map(() => [])], target));
@@ -123,13 +184,13 @@ function Chart({ title, samples, series, format, integers }: ChartProps) {
     observer.observe(target);
     return () => (observer.disconnect(), chart.destroy());
   }, []);
-  useLayoutEffect(() => plot.current!.setData([samples.slice(1).map((s) => s.time), ...values]), [samples]);
+  useLayoutEffect(() => plot.current!.setData([samples.map((s) => s.time), ...values]), [view]);
 
   return (
     <figure class="card chart">
       <figcaption>
         <h3>
-          {title} {hovered !== undefined && samples[hovered + 1] && <span class="muted">{formatClock(1000 * samples[hovered + 1].time)}</span>}
+          {title} {hovered !== undefined && samples[hovered] && <span class="muted">{formatClock(1000 * samples[hovered].time)}</span>}
         </h3>
         <div class="legend">
           {series.map(({ label }, i) => (
@@ -140,7 +201,7 @@ function Chart({ title, samples, series, format, integers }: ChartProps) {
         </div>
       </figcaption>
       <div class={`plot ${idle ? "idle" : ""}`} ref={element} aria-hidden="true" />
-      {idle && <p class="placeholder">{samples.length < 2 ? "Collecting data…" : "No activity"}</p>}
+      {idle && <p class="placeholder">{samples.length === 0 ? "Collecting data…" : "No activity"}</p>}
     </figure>
   );
 }

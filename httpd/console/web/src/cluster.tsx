@@ -1,12 +1,13 @@
 // The Cluster page: health, members, charts and recent events.
 import type { ComponentChildren } from "preact";
 import { request } from "./api";
-import { Charts, type Sample } from "./charts";
+import { Charts } from "./charts";
 import type { Commands } from "./commands";
 import { Badge, Card, Command, Icon, Progress, Table, Time, type Tone, useCommands } from "./controls";
 import { formatCount, formatDuration, formatSize, plural, sentence } from "./format";
 import { useLoad } from "./hooks";
-import { type ClusterEvent, type Member, nameOf, type Overview, useOverview } from "./overview";
+import { type Member, nameOf, type Overview, useOverview } from "./overview";
+import { isOutage, Timeline, useClusterEvents } from "./timeline";
 
 export const healthTones: Record<Overview["health"], Tone> = { healthy: "good", degraded: "warning", unhealthy: "bad", error: "bad", unknown: "neutral" };
 
@@ -53,7 +54,7 @@ const remedies: [cause: RegExp, steps: (match: string[], commands: Commands) => 
 ];
 
 function Health() {
-  const { health, causes, members } = useOverview();
+  const { health, causes, members, recent_outages = [] } = useOverview();
   const commands = useCommands();
   const voters = members.filter((m) => m.voter);
   const spare = voters.filter((m) => m.state !== "failed").length - Math.floor(voters.length / 2) - 1;
@@ -86,6 +87,17 @@ function Health() {
               ))}
             </div>
           ))
+        )}
+        {health === "unknown" && causes.length === 0 && <p class="muted">The other members may still be serving requests.</p>}
+        {recent_outages.length > 0 && (
+          <div class="outages">
+            <Badge tone="warning">In the last hour</Badge>
+            <div>
+              {recent_outages.map((outage) => (
+                <p>{sentence(outage)}</p>
+              ))}
+            </div>
+          </div>
         )}
       </div>
     </section>
@@ -138,10 +150,10 @@ export const MemberName = ({ member }: { member: Member }) => (
 );
 
 export const MemberRole = ({ member }: { member: Member }) =>
-  member.leader ? <Badge tone="accent">Leader</Badge> : <>{member.voter ? "Follower" : "Learner"}</>;
+  member.leader ? <Badge tone="accent">Leader</Badge> : <>{!member.voter ? "Learner" : member.state === "unknown" ? "Voter" : "Follower"}</>;
 
 export function MemberState({ member }: { member: Member }) {
-  const states = { alive: ["good", "Up"], lagging: ["warning", "Lagging"], failed: ["bad", "Unreachable"] } as const;
+  const states = { alive: ["good", "Up"], lagging: ["warning", "Lagging"], failed: ["bad", "Unreachable"], unknown: ["neutral", "Unknown"] } as const;
   const [tone, text] = member.name ? states[member.state] : ["neutral", "Not started"];
   return <span class={`state ${tone}`}>{text}</span>;
 }
@@ -156,7 +168,7 @@ interface Node {
 }
 
 function Members() {
-  const { members } = useOverview();
+  const { members, health } = useOverview();
   const { data } = useLoad((signal) => request<{ nodes: Node[] }>("GET", "/v1/overview/nodes", { signal }), [], 10_000);
   const agents = data?.nodes.filter((node) => node.role !== "server") ?? [];
   const contact = (ms: number) => (ms < 1000 ? `${ms} ms ago` : `${formatDuration(ms)} ago`);
@@ -176,50 +188,22 @@ function Members() {
   return (
     <Card title="Members">
       <Table columns={["Name", "Role", "State", "Term", "Lag", "Last contact", "Version"]} rows={rows} />
-      {agents.length > 0 && <p class="muted">Client agents: {agents.map((node) => `${node.name} (${node.status})`).join(", ")}</p>}
+      {agents.length > 0 && health !== "unknown" && <p class="muted">Client agents: {agents.map((node) => `${node.name} (${node.status})`).join(", ")}</p>}
     </Card>
   );
 }
 
-function Events() {
-  const { events, members, name, counters } = useOverview();
-  const describe = (event: ClusterEvent) => {
-    const known = [...members, ...events].find((m) => m.id === event.id && m.name);
-    const who = known?.name ?? event.peer_urls?.[0] ?? event.id;
-    const what = { elected: `became the leader in term\u00a0${event.term}`, added: "was added", started: "joined", removed: "was removed" };
-    return [<strong>{who}</strong>, " ", what[event.kind]];
-  };
+export function ClusterPage() {
+  const events = useClusterEvents();
   return (
-    <Card title="Elections and membership changes">
-      <ol class="timeline" tabIndex={0} aria-label="Recent events">
-        {events.toReversed().map((event) => (
-          <li class={event.kind}>
-            <span>{describe(event)}</span>
-            <Time at={event.time} />
-          </li>
-        ))}
-        <li class="origin">
-          <span>
-            <strong>{name}</strong> started; earlier events are not retained
-          </span>
-          <Time at={counters!.started} />
-        </li>
-      </ol>
-    </Card>
+    <>
+      <Health />
+      <Figures />
+      <div class="columns">
+        <Members />
+        <Timeline events={events} />
+      </div>
+      <Charts outages={events.filter(isOutage)} />
+    </>
   );
 }
-
-export const ClusterPage = ({ samples }: { samples: Sample[] }) => (
-  <>
-    <Health />
-    <Figures />
-    <div class="columns">
-      <Members />
-      <Events />
-    </div>
-    <h2 class="section">
-      Activity on {useOverview().name} <span class="muted">Up to the last two minutes</span>
-    </h2>
-    <Charts samples={samples} />
-  </>
-);

@@ -4,7 +4,6 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { APIError, callV3, request, setToken } from "./api";
 import { ClientsPage } from "./clients";
 import { ClusterPage, healthTones } from "./cluster";
-import { type Sample, withSample } from "./charts";
 import { Badge, Choice, Command, Empty, Field, Notice, useCommands, useFields } from "./controls";
 import { formatClock, sentence } from "./format";
 import { HistoryPage } from "./history";
@@ -12,7 +11,7 @@ import { reloadAll, useAction, useLoad, useRoute } from "./hooks";
 import { KeysPage } from "./keys";
 import { LocksPage } from "./leases";
 import { OperationsPage } from "./operations";
-import { nameOf, type Overview, OverviewContext } from "./overview";
+import { nameOf, type Overview, OverviewContext, withoutHealth } from "./overview";
 
 const pages = { cluster: "Cluster", keys: "Keys", history: "History", locks: "Locks", clients: "Clients", operations: "Operations" };
 
@@ -27,15 +26,13 @@ function Console({ onLogout }: { onLogout: () => void }) {
   const { data: overview, error } = useLoad((signal) => request<Overview>("GET", "/v1/overview", { signal }), [], 1000);
   const route = useRoute();
   const page = Object.hasOwn(pages, route.path[0]) ? (route.path[0] as keyof typeof pages) : "cluster";
-  const samples = useRef<Sample[]>([]);
-  if (overview) samples.current = withSample(samples.current, overview);
   useEffect(() => void (document.title = [pages[page], overview?.name, "Holdfast"].filter(Boolean).join(" · ")), [page, overview?.name]);
 
   const needsLogin = error instanceof APIError && error.status === 401;
   if (!overview) return needsLogin ? <Login /> : error ? <Unavailable error={error} /> : null;
   // The page stays mounted during a new login, so that an unsaved value is not lost. Its key discards it if the user differs.
   return (
-    <OverviewContext.Provider value={overview}>
+    <OverviewContext.Provider value={error ? withoutHealth(overview) : overview}>
       {needsLogin && <Login again />}
       <div hidden={needsLogin}>
         <header class="top">
@@ -83,7 +80,7 @@ function Console({ onLogout }: { onLogout: () => void }) {
           ) : page === "operations" ? (
             <OperationsPage route={route} />
           ) : (
-            <ClusterPage samples={samples.current} />
+            <ClusterPage />
           )}
         </main>
       </div>
@@ -98,8 +95,8 @@ function Disconnected({ overview, error }: { overview: Overview; error: Error })
   });
   return (
     <Notice tone="bad">
-      <strong>Lost the connection to {overview.name}.</strong> {sentence(error.message)} The page shows the last known state and reconnects automatically. Check
-      that the node is running
+      <strong>Lost the connection to {overview.name}.</strong> {sentence(error.message)} The page may be out of date, and reconnects automatically. Check that
+      the node is running
       {others.length > 0 && <>, or open the console of {others.map((link, i) => [i > 0 && " or ", link])}</>}.
     </Notice>
   );

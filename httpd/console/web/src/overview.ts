@@ -10,9 +10,9 @@ export interface Overview {
   caller: Caller;
   certificates: { name: string; expires: string }[];
   members: Member[];
-  events: ClusterEvent[];
+  recent_outages?: string[];
   store?: Store;
-  counters?: Counters;
+  started?: string;
 }
 
 export interface Caller {
@@ -37,19 +37,11 @@ export interface Member {
   name: string;
   peer_urls: string[];
   client_urls: string[];
-  state: "alive" | "lagging" | "failed";
+  /** The server never reports "unknown"; see withoutHealth. */
+  state: "alive" | "lagging" | "failed" | "unknown";
   leader: boolean;
   voter: boolean;
   replication?: { term: number; lag: number; last_contact_ms: number };
-}
-
-export interface ClusterEvent {
-  time: string;
-  kind: "elected" | "added" | "started" | "removed";
-  id: string;
-  name?: string;
-  peer_urls?: string[];
-  term?: number;
 }
 
 export interface Store {
@@ -64,18 +56,14 @@ export interface Store {
   last_snapshot?: string;
 }
 
-export interface Counters {
-  started: string;
-  watches: number;
-  requests: Histogram;
-  fsyncs: Histogram;
-}
-
-/** counts has one more element than bounds_ns, for the durations above the last bound. */
-export interface Histogram {
-  bounds_ns: number[];
-  counts: number[];
-}
+/** Removes the claims that an outdated overview cannot support. */
+export const withoutHealth = (overview: Overview): Overview => ({
+  ...overview,
+  health: "unknown",
+  causes: [],
+  recent_outages: [],
+  members: overview.members.map((member) => ({ ...member, state: "unknown", leader: false, replication: undefined })),
+});
 
 export const OverviewContext = createContext<Overview>(null!);
 

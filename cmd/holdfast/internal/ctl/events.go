@@ -1,0 +1,65 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+	"holdfast/httpd/inspect"
+	"holdfast/node/logs"
+
+	"github.com/urfave/cli/v3"
+)
+
+func eventsCommand() *cli.Command {
+	return &cli.Command{
+		Name:     "events",
+		Category: cmdline.CategoryCluster,
+		Usage:    "show past outages, elections and membership changes",
+		Action:   withClient(listEvents),
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "since", Usage: "omit events that ended before `WHEN`", Local: true},
+		},
+		Description: "The oldest event comes first. Any member can respond, even without a quorum. The members share events\n" +
+			"in memory, so the list starts over if all of them are stopped at the same time.\n\n" +
+			"WHEN is a duration such as 10m, or a local time such as 14:05 or \"2026-03-01 14:05\".",
+	}
+}
+
+// listEvents implements "holdfast events".
+func listEvents(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	query := url.Values{}
+	if cmd.IsSet("since") {
+		since, ok := parseMoment(cmd.String("since"), time.Now())
+		if _, err := strconv.ParseInt(since, 10, 64); err == nil || !ok { // events have no revisions
+			return program.Usage(cmd, "--since %q is not a duration such as 10m, or a time such as 14:05", cmd.String("since"))
+		}
+		query.Set("since", since)
+	}
+	list, err := decodeResponse[inspect.Events](c.Get(ctx, "/v1/events", query))
+	if err != nil {
+		return requestError("events", c, err)
+	}
+	return printTextOrJSON(cmd, list, describeEvents(list.Events))
+}
+
+func describeEvents(events []inspect.Event) string {
+	if len(events) == 0 {
+		return "No events.\n"
+	}
+	var text strings.Builder
+	for _, e := range events {
+		fmt.Fprintf(&text, "%s  %s", e.Time.Local().Format(time.DateTime), logs.Escape(e.Message))
+		if !e.End.IsZero() {
+			fmt.Fprintf(&text, ", until %s", e.End.Local().Format(time.TimeOnly))
+		}
+		text.WriteString("\n")
+	}
+	return text.String()
+}

@@ -1,0 +1,36 @@
+// The cluster's elections, membership changes and outages.
+import { request } from "./api";
+import { Card, Time } from "./controls";
+import { formatClock, plural, sentence } from "./format";
+import { useLoad } from "./hooks";
+
+/** An element of the response of /v1/events. */
+export interface ClusterEvent {
+  time: string;
+  end?: string;
+  ongoing?: boolean;
+  kind: "elected" | "added" | "started" | "removed" | "unreachable" | "no_quorum";
+  message: string;
+}
+
+export const useClusterEvents = () => useLoad((signal) => request<{ events: ClusterEvent[] }>("GET", "/v1/events", { signal }), [], 2000).data?.events ?? [];
+
+export const isOutage = (event: ClusterEvent) => Boolean(event.end || event.ongoing);
+
+const clock = (time: string) => formatClock(Date.parse(time));
+
+export const Timeline = ({ events }: { events: ClusterEvent[] }) => (
+  <Card title="Events" actions={<small>{plural(events.length, "event")}, newest first</small>}>
+    <ol class="timeline" tabIndex={0} aria-label="Recent events">
+      {events.toReversed().map((event) => (
+        <li class={event.kind}>
+          <span>
+            {sentence(event.message).slice(0, -1)}
+            {isOutage(event) && <small>{event.end ? `From ${clock(event.time)} to ${clock(event.end)}` : `Since ${clock(event.time)}`}</small>}
+          </span>
+          <Time at={event.time} />
+        </li>
+      ))}
+    </ol>
+  </Card>
+);
