@@ -78,9 +78,9 @@ func New(cfg Config) *Node {
 // ctx applies only to startup. After an error the node cannot be used, and need not be closed.
 func (n *Node) Start(ctx context.Context) (err error) {
 	cfg := n.cfg.Config
+	cfg.Replica.SavedSnapshots = n.localSnapshots
 	cfg.Log = n.cfg.Log.Module("cluster")
 	cfg.Replica.Warnings = n.Warnings
-	cfg.Replica.SavedSnapshots = n.localSnapshots
 	cfg.Fatal = func(err error) {
 		if n.cfg.Fatal == nil || errors.Is(err, ErrSelfRemoved) { // a removal is not fatal: shut down gracefully
 			n.finish(err)
