@@ -73,6 +73,7 @@ type helpTopic struct {
 
 var helpTopics = []helpTopic{
 	{name: "options", summary: "global options: --endpoints, --api, --json, TLS and credentials"},
+	{name: "access", summary: "access control: auth, user, role, token and secrets", category: cmdline.CategoryAccess},
 	{name: "tools", summary: "cert, keygen, wal, version and shell completion", category: cmdline.CategoryLocal},
 	{
 		name:     "v2",
@@ -114,7 +115,6 @@ func mainHelpText(root *cli.Command) string {
 	page.section("Keys (v3)", subcommandLines(root, cmdline.CategoryKeys, cmdline.CategoryWatch)...)
 	page.section(cmdline.CategoryCluster, subcommandLines(root, cmdline.CategoryServer, cmdline.CategoryCluster)...)
 	page.section(cmdline.CategoryBackup, subcommandLines(root, cmdline.CategoryBackup)...)
-	page.section(cmdline.CategoryAccess, subcommandLines(root, cmdline.CategoryAccess)...)
 	var topics []string
 	for _, topic := range helpTopics {
 		topics = append(topics, fmt.Sprintf("%-*s %s", nameWidth, topic.name, topic.summary))

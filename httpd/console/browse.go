@@ -3,8 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 
 	"github.com/valyala/fasthttp"
 
@@ -54,8 +52,10 @@ type browseResponse struct {
 
 // serveBrowse returns a page of the keys with a prefix, without their values, or one key with its value.
 func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	query, err := parseBrowse(ctx.QueryArgs())
-	if err != nil {
+	p := httpd.ParametersOf(ctx.QueryArgs())
+	query := parseBrowse(p)
+	reveal := p.Flag("reveal")
+	if err := p.End(); err != nil {
 		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 		return
 	}
@@ -83,7 +83,7 @@ func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 			Totals:    (*totals)(found.Totals),
 		}
 		if query.Exact {
-			entries[i].Text = render.Value(found.Key, found.Value, ctx.QueryArgs().GetBool("reveal"))
+			entries[i].Text = render.Value(found.Key, found.Value, reveal)
 			if !entries[i].Text.Hidden {
 				entries[i].Value = []byte(found.Value)
 			}
@@ -95,48 +95,27 @@ func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	httpd.SendJSON(ctx, fasthttp.StatusOK, browseResponse{Entries: entries, Next: []byte(page.Next), Totals: (*totals)(page.Totals)})
 }
 
-// parseBrowse parses and validates the query parameters of /v1/browse.
-func parseBrowse(args *fasthttp.Args) (node.BrowseQuery, error) {
-	space := cmp.Or(string(args.Peek("space")), "v2")
+// parseBrowse parses the parameters of /v1/browse that select keys.
+func parseBrowse(p *httpd.Parameters) node.BrowseQuery {
+	space := cmp.Or(p.Text("space"), "v2")
 	query := node.BrowseQuery{
 		V3:       space == "v3",
-		Prefix:   string(args.Peek("prefix")),
-		After:    string(args.Peek("after")),
-		Contains: string(args.Peek("contains")),
-		Totals:   args.GetBool("totals"),
-		Limit:    defaultEntries,
+		Prefix:   p.Text("prefix"),
+		After:    p.Text("after"),
+		Contains: p.Text("contains"),
+		Totals:   p.Flag("totals"),
+		Limit:    int(p.Number("limit", defaultEntries, maxEntries)),
 	}
-	if args.Has("key") {
+	if p.Has("key") {
 		// An exact query carries its key in Prefix.
 		query.Exact = true
-		query.Prefix = string(args.Peek("key"))
+		query.Prefix = p.Text("key")
 	}
-	if args.Has("limit") {
-		query.Limit = args.GetUintOrZero("limit")
+	if space != "v2" && space != "v3" {
+		p.Fail(`"space" must be v2 or v3, not %.20q`, space)
 	}
-	switch {
-	case space != "v2" && space != "v3":
-		return query, fmt.Errorf(`"space" must be v2 or v3, not %.20q`, space)
-	case query.Exact && (args.Has("prefix") || args.Has("after") || args.Has("contains") || query.Totals):
-		return query, errors.New(`"key" cannot be combined with "prefix", "after", "contains" or "totals"`)
-	case query.Limit < 1 || query.Limit > maxEntries:
-		return query, fmt.Errorf(`"limit" must be a number from 1 to %d`, maxEntries)
+	if query.Exact && (p.Has("prefix") || p.Has("after") || p.Has("contains") || query.Totals) {
+		p.Fail(`"key" cannot be combined with "prefix", "after", "contains" or "totals"`)
 	}
-	return query, checkParameters(args)
-}
-
-// checkParameters rejects unknown parameters and invalid booleans.
-func checkParameters(args *fasthttp.Args) error {
-	for name, value := range args.All() {
-		switch string(name) {
-		case "space", "key", "prefix", "contains", "after", "limit", "token":
-		case "totals", "reveal":
-			if string(value) != "true" && string(value) != "false" {
-				return fmt.Errorf("%q must be true or false", name)
-			}
-		default:
-			return fmt.Errorf("unknown parameter %.40q", name)
-		}
-	}
-	return nil
+	return query
 }

@@ -39,12 +39,13 @@ type Event struct {
 
 // serveEvents serves GET /v1/events. It needs no quorum.
 func serveEvents(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	p := parameters{args: ctx.QueryArgs()}
-	since := p.moment("since")
-	if since.revision != 0 || p.err != nil {
-		p.err = errInvalidEventTime
+	p := httpd.ParametersOf(ctx.QueryArgs())
+	since := momentParameter(p, "since")
+	if p.Has("since") && since.time.IsZero() { // events have no revisions
+		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, errInvalidEventTime.Error())
+		return
 	}
-	if err := p.end(); err != nil {
+	if err := p.End(); err != nil {
 		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 		return
 	}

@@ -56,19 +56,19 @@ type historyQuery struct {
 }
 
 func parseHistoryQuery(args *fasthttp.Args) (historyQuery, error) {
-	p := parameters{args: args}
+	p := httpd.ParametersOf(args)
 	query := historyQuery{
-		selection: p.selection(),
-		since:     p.moment("since"),
-		before:    p.number("before", math.MaxInt64, math.MaxInt64),
-		limit:     int(p.number("limit", defaultRevisions, MaxRevisions)),
-		action:    Action(p.text("action")),
-		author:    p.text("author"),
+		selection: selectionParameters(p),
+		since:     momentParameter(p, "since"),
+		before:    p.Number("before", math.MaxInt64, math.MaxInt64),
+		limit:     int(p.Number("limit", defaultRevisions, MaxRevisions)),
+		action:    Action(p.Text("action")),
+		author:    p.Text("author"),
 	}
 	if !slices.Contains([]Action{"", Create, Update, Delete}, query.action) {
 		return query, errors.New(`"action" must be create, update or delete`)
 	}
-	return query, p.end()
+	return query, p.End()
 }
 
 func (h *handler) serveHistory(ctx *fasthttp.RequestCtx, r *httpd.Request) {

@@ -130,22 +130,22 @@ func (h *handler) scanLeases(
 }
 
 func parseLeaseQuery(args *fasthttp.Args) (leaseQuery, error) {
-	p := parameters{args: args}
-	query := leaseQuery{id: p.leaseID("id"), after: p.leaseID("after"), prefix: p.text("prefix")}
+	p := httpd.ParametersOf(args)
+	query := leaseQuery{id: leaseIDParameter(p, "id"), after: leaseIDParameter(p, "after"), prefix: p.Text("prefix")}
 	if args.Has("id") && (args.Has("after") || args.Has("prefix")) {
-		p.fail(`"id" cannot be combined with "prefix" or "after"`)
+		p.Fail(`"id" cannot be combined with "prefix" or "after"`)
 	}
-	return query, p.end()
+	return query, p.End()
 }
 
-// leaseID returns a parameter that is a lease ID, or nil if it is absent.
-func (p *parameters) leaseID(name string) *LeaseID {
-	if !p.args.Has(name) {
+// leaseIDParameter returns a parameter that is a lease ID, or nil if it is absent.
+func leaseIDParameter(p *httpd.Parameters, name string) *LeaseID {
+	if !p.Has(name) {
 		return nil
 	}
-	id, err := ParseLeaseID(p.text(name))
+	id, err := ParseLeaseID(p.Text(name))
 	if err != nil {
-		p.fail("%q must be a hexadecimal lease ID", name)
+		p.Fail("%q must be a hexadecimal lease ID", name)
 	}
 	return &id
 }

@@ -58,13 +58,13 @@ type Contender struct {
 }
 
 func (h *handler) serveLocks(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	p := parameters{args: ctx.QueryArgs()}
-	name := p.text("name")
-	prefix := p.text("prefix")
-	if p.args.Has("name") && (name == "" || p.args.Has("prefix")) {
-		p.fail(`"name" must not be empty, or be combined with "prefix"`)
+	p := httpd.ParametersOf(ctx.QueryArgs())
+	name := p.Text("name")
+	prefix := p.Text("prefix")
+	if p.Has("name") && (name == "" || p.Has("prefix")) {
+		p.Fail(`"name" must not be empty, or be combined with "prefix"`)
 	}
-	if err := p.end(); err != nil {
+	if err := p.End(); err != nil {
 		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 		return
 	}

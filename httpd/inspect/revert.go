@@ -49,22 +49,22 @@ type revertQuery struct {
 }
 
 func parseRevertQuery(ctx *fasthttp.RequestCtx) (revertQuery, error) {
-	p := parameters{args: ctx.QueryArgs()}
-	query := revertQuery{selection: p.selection(), to: p.moment("to")}
+	p := httpd.ParametersOf(ctx.QueryArgs())
+	query := revertQuery{selection: selectionParameters(p), to: momentParameter(p, "to")}
 	if ctx.IsPost() {
-		query.from = p.number("from", 0, math.MaxInt64)
+		query.from = p.Number("from", 0, math.MaxInt64)
 	}
 	switch {
-	case !p.args.Has("key") && !p.args.Has("prefix"):
-		p.fail(`"key" or "prefix" is required`)
+	case !p.Has("key") && !p.Has("prefix"):
+		p.Fail(`"key" or "prefix" is required`)
 	case query.to.revision == 0 && query.to.time.IsZero():
-		p.fail(`"to" is required`)
+		p.Fail(`"to" is required`)
 	case time.Until(query.to.time) > maxClockSkew:
-		p.fail("%v is in the future", query.to)
+		p.Fail("%v is in the future", query.to)
 	case ctx.IsPost() && (query.from == 0 || query.to.revision == 0):
-		p.fail(`"from" and "to" must be the revisions of a preview, which a GET request returns`)
+		p.Fail(`"from" and "to" must be the revisions of a preview, which a GET request returns`)
 	}
-	return query, p.end()
+	return query, p.End()
 }
 
 func (h *handler) revertRoute() httpd.Route {

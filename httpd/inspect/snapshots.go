@@ -68,8 +68,8 @@ func (h *handler) serveSnapshots(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
-	p := parameters{args: ctx.QueryArgs()}
-	if err := p.end(); err != nil {
+	p := httpd.ParametersOf(ctx.QueryArgs())
+	if err := p.End(); err != nil {
 		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 		return
 	}

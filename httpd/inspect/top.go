@@ -38,14 +38,14 @@ type UnreachableMember struct {
 
 // serveTop serves /v1/top.
 func serveTop(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	p := parameters{args: ctx.QueryArgs()}
-	client := p.text("client")
-	limit := p.number("limit", DefaultTopRows, load.MaxRows)
-	order := cmp.Or(load.Order(p.text("sort")), load.ByRequests)
+	p := httpd.ParametersOf(ctx.QueryArgs())
+	client := p.Text("client")
+	limit := p.Number("limit", DefaultTopRows, load.MaxRows)
+	order := cmp.Or(load.Order(p.Text("sort")), load.ByRequests)
 	if !slices.Contains(load.Orders(), order) {
-		p.fail(`"sort" must be one of %v`, load.Orders())
+		p.Fail(`"sort" must be one of %v`, load.Orders())
 	}
-	if err := p.end(); err != nil {
+	if err := p.End(); err != nil {
 		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 		return
 	}
