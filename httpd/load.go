@@ -46,7 +46,7 @@ func (r *Request) recordLoad(ctx *fasthttp.RequestCtx, took time.Duration) {
 		ReceivedBytes: float64(len(r.Header.RequestURI()) + len(ctx.Request.Body())),
 		SentBytes:     float64(bodyLength(&ctx.Response)),
 	}
-	if !r.Route.Polled { // a report that waits for a failed member would rank itself first
+	if !r.Route.Polled || r.queued { // a report that waits for a failed member would rank itself first
 		usage.Seconds = took.Seconds()
 	}
 	// As in v3, a missing key and a failed comparison are ordinary results.

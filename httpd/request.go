@@ -36,6 +36,7 @@ type Request struct {
 	certified string         // the user in the client's certificate, or ""
 	rejection error          // why a proxied request is not served
 	access    *access.Access // the permissions that a management request was checked against; nil if unknown
+	queued    bool           // see AwaitTurn
 	denied    bool
 	isCall    bool // see CallConn
 	proxied   bool // a member authorizes and serves the request
@@ -222,10 +223,25 @@ func NewQueue() *fair.Queue {
 	return &fair.Queue{Running: 1, Waiting: maxQueued, WaitingPerClient: maxQueuedPerClient}
 }
 
+// AwaitScan is like AwaitTurn, for an authorized request that searches many keys or renders values. The caller must call
+// end when it is done. All such requests share one queue, and each is followed by a pause of its own length, so together
+// they use at most half a CPU.
+func (r *Request) AwaitScan(ctx *fasthttp.RequestCtx) (end func(), ok bool) {
+	scans := r.server.scans
+	if !r.AwaitTurn(ctx, scans) {
+		return nil, false
+	}
+	began := time.Now()
+	return func() { time.AfterFunc(time.Since(began), scans.Release) }, true
+}
+
 // AwaitTurn acquires a turn in q, which the caller must release. If the queue is full, it responds with 503 and returns
 // false.
 func (r *Request) AwaitTurn(ctx *fasthttp.RequestCtx, q *fair.Queue) bool {
-	ok := q.Acquire(r.client)
+	r.queued = true
+	client := r.client
+	client.User = r.user
+	ok := q.Acquire(client)
 	if !ok {
 		Error(ctx, fasthttp.StatusServiceUnavailable, "too many concurrent requests for this path; try again later")
 	}

@@ -11,6 +11,7 @@ import (
 	"holdfast/node"
 	"holdfast/node/logs"
 	"holdfast/transport"
+	"holdfast/transport/fair"
 
 	"github.com/valyala/fasthttp"
 )
@@ -50,6 +51,7 @@ type Server struct {
 	requests, opsRequests requestCounts
 	latency               [len(Methods)]node.TimeHistogram
 	started               time.Time
+	scans                 *fair.Queue // see Request.AwaitScan
 }
 
 // New returns a server for n, which need not have started yet. Call Mount to add routes, and then Serve.
@@ -57,6 +59,7 @@ func New(n *node.Node, cfg Config) *Server {
 	s := &Server{
 		connections:   newConnections(n, &cfg),
 		browsers:      cfg.Browsers,
+		scans:         NewQueue(),
 		started:       time.Now(),
 		disabledPaths: cfg.DisabledPaths,
 		httpOnlyPaths: cfg.HTTPOnlyPaths,

@@ -69,6 +69,6 @@ func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now
 	s.clearHistory()
 	revision := SuccessorIndex(tree.Index(s.v3.Keys.Revision()), s.clock.unixMicro(), now)
 	s.v3.Keys.ResetHistory(int64(revision))
-	s.v3.ResetUnixMilli = s.clock.unixMicro() / 1000
+	s.v3.ResetUnixMilli = now / 1000
 	s.Skip(index)
 }

@@ -63,6 +63,7 @@ func (st *staging) mergeLeases(s *State, swap *Swap) (leases *lease.Table, newID
 		if !exists {
 			restored := saved
 			restored.ID = id
+			restored.Revision = s.v3.Keys.Revision()
 			restored.Deadline = int64(resumeDeadline(clustertime.Time(saved.Deadline), swap.Now, s.clock.now))
 			leases.Add(restored)
 		}

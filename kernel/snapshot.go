@@ -397,6 +397,7 @@ func (sn *Snapshot) StateHash() string {
 
 	for l := range sn.v3.Leases.All() {
 		l.Granted = author.Stamp{}
+		l.Revision = 0
 		buf = appendLease(append(buf[:0], recordV3, v3Lease), l)
 		hash.Write(buf)
 	}

@@ -104,7 +104,7 @@ func readChange(r *wire.Reader, authors *author.Cache) mvcc.Change {
 
 // appendLease appends the record of a lease, which ends with its owner only if it has one.
 func appendLease(b []byte, l lease.Lease) []byte {
-	b = appendNumbers(b, l.ID, l.TTL, l.Deadline)
+	b = appendNumbers(b, l.ID, l.TTL, l.Deadline, l.Revision)
 	b = appendStamp(b, l.Granted)
 	if l.Owner != "" {
 		b = wire.AppendString(b, l.Owner)
@@ -114,7 +114,7 @@ func appendLease(b []byte, l lease.Lease) []byte {
 
 // readLease decodes the output of appendLease. It reports errors through r.
 func readLease(r *wire.Reader, authors *author.Cache) lease.Lease {
-	l := lease.Lease{ID: r.Int64(), TTL: r.Int64(), Deadline: r.Int64(), Granted: readStamp(r, authors)}
+	l := lease.Lease{ID: r.Int64(), TTL: r.Int64(), Deadline: r.Int64(), Revision: r.Int64(), Granted: readStamp(r, authors)}
 	if len(r.Rest) == 0 {
 		return l
 	}

@@ -369,7 +369,7 @@ func (g *GrantLease) apply(s *State) Result {
 		if !s.mayOwnAnotherLease(g) {
 			return lease.ErrTooMany
 		}
-		requested := lease.Lease{ID: g.ID, TTL: g.TTL, Owner: g.Owner, Granted: env.Stamp()}
+		requested := lease.Lease{ID: g.ID, TTL: g.TTL, Owner: g.Owner, Granted: env.Stamp(), Revision: s.v3.Keys.Revision()}
 		granted, err := s.v3.Leases.Grant(requested, env.Now())
 		r.TTLs = []int64{granted.TTL}
 		return err

@@ -197,7 +197,7 @@ func TestStampsSurviveCompactionsAndSnapshots(t *testing.T) {
 
 	for _, s := range []*State{l.s, restored(t, snapshotBytes(t, l.s))} {
 		var got []string
-		for e := range s.v3.Keys.Versions(mvcc.All, 0, math.MaxInt64) {
+		for e := range s.v3.Keys.Versions(mvcc.All, 0, math.MaxInt64, func(mvcc.Event) bool { return true }) {
 			got = append(got, fmt.Sprintf("%s by %s at %d", e.KV.Key, e.KV.Stamp.Author.Name, e.KV.Stamp.UnixMilli))
 		}
 		assert.Equal(t, []string{"b by eve at 50", "b by dan at 40", "a by cat at 30"}, got)

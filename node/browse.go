@@ -51,7 +51,7 @@ type BrowseQuery struct {
 	Limit int
 }
 
-// BrowsePage is the result of [Member.Browse].
+// BrowsePage is the result of [Browser.Page].
 type BrowsePage struct {
 	Entries []Entry
 	// Next continues the query, and is "" on the last page. A page of a search can be empty even if it is not the last.
@@ -62,8 +62,8 @@ type BrowsePage struct {
 	ShowAddresses bool
 }
 
-// browser fills one page from one view.
-type browser struct {
+// Browser fills one page from one view.
+type Browser struct {
 	query BrowseQuery
 	view  View
 	page  BrowsePage
@@ -73,23 +73,31 @@ type browser struct {
 	visible func(*tree.Node) bool
 }
 
-// Browse returns one page of entries from this member's state, which may be stale. It seeks to the page instead of
-// scanning the keys before it. It requires the permissions of the equivalent [Member.Get] or v3 Range. If nothing
-// matches, the page is empty.
-func (m *Member) Browse(ctx context.Context, c Caller, q BrowseQuery) (_ BrowsePage, err error) {
-	b := browser{query: q}
+// Browse authorizes a query of this member's state, which may be stale. It requires the permissions of the equivalent
+// [Member.Get] or v3 Range.
+func (m *Member) Browse(ctx context.Context, c Caller, q BrowseQuery) (_ *Browser, err error) {
+	b := &Browser{query: q}
 	if q.V3 {
 		err = b.openV3(ctx, m.V3(c))
 	} else {
 		err = b.openV2(m, c)
 	}
+	if err != nil {
+		return nil, err
+	}
+	if q.Contains != "" && !b.mayScan {
+		return nil, ErrForbidden
+	}
+	return b, nil
+}
+
+// Page executes the query, and must be called only once. It seeks to the page instead of scanning the keys before it. If
+// nothing matches, the page is empty.
+func (b *Browser) Page() BrowsePage {
+	q := b.query
 	switch {
-	case err != nil:
-		return BrowsePage{}, err
 	case q.Exact:
-		b.addKey(b.query.Prefix)
-	case q.Contains != "" && !b.mayScan:
-		return BrowsePage{}, ErrForbidden
+		b.addKey(q.Prefix)
 	case q.Contains != "":
 		b.search()
 	case q.V3:
@@ -100,11 +108,11 @@ func (m *Member) Browse(ctx context.Context, c Caller, q BrowseQuery) (_ BrowseP
 	if q.Totals && b.mayScan {
 		b.addTotals()
 	}
-	return b.page, nil
+	return b.page
 }
 
 // add adds an entry to the page, or returns false if the page is full.
-func (b *browser) add(e Entry) bool {
+func (b *Browser) add(e Entry) bool {
 	if n := len(b.page.Entries); n == b.query.Limit {
 		b.page.Next = b.page.Entries[n-1].Key
 		return false
@@ -119,7 +127,7 @@ func v2Directory(prefix string) string {
 }
 
 // openV2 authorizes a v2 query, and sets the view.
-func (b *browser) openV2(m *Member, c Caller) (err error) {
+func (b *Browser) openV2(m *Member, c Caller) (err error) {
 	q := &b.query
 	q.Prefix = "/" + strings.TrimPrefix(q.Prefix, "/")
 	readQuery := Query{Path: q.Prefix}
@@ -143,12 +151,14 @@ func (b *browser) openV2(m *Member, c Caller) (err error) {
 	}
 	b.view = listing.View
 	b.visible = listing.Visible
-	b.mayScan = !q.Exact && mayRead(Query{Path: q.Prefix, Recursive: true})
+	// The permission for the directory /app does not cover /app-billing, which has the same prefix. Only a wildcard does.
+	sibling := q.Prefix + "\x00"
+	b.mayScan = !q.Exact && mayRead(Query{Path: q.Prefix, Recursive: true}) && mayRead(Query{Path: sibling, Recursive: true})
 	return nil
 }
 
 // listV2 fills the page with the children of a v2 directory that the caller may read.
-func (b *browser) listV2() {
+func (b *Browser) listV2() {
 	q := b.query
 	from := q.Prefix
 	if q.After != "" {
@@ -189,7 +199,7 @@ func v2Entry(n *tree.Node, view *View) Entry {
 }
 
 // openV3 authorizes a v3 query, and sets the view.
-func (b *browser) openV3(ctx context.Context, v *V3) (err error) {
+func (b *Browser) openV3(ctx context.Context, v *V3) (err error) {
 	span := mvcc.Prefix(b.query.Prefix)
 	if b.query.Exact {
 		span = mvcc.Span{Key: b.query.Prefix}
@@ -205,7 +215,7 @@ func (b *browser) openV3(ctx context.Context, v *V3) (err error) {
 
 // listV3 fills the page with v3 entries. Keys that share a directory, or that are too long to list, are collapsed into
 // one entry.
-func (b *browser) listV3() {
+func (b *Browser) listV3() {
 	q := b.query
 	span := mvcc.Prefix(q.Prefix)
 	keys := b.view.V3.Keys

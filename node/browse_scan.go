@@ -25,7 +25,7 @@ type Totals struct {
 
 // scan returns the keys with a prefix that are not less than from, in order. In v2, it includes the directories, whose
 // keys have no trailing slash. The caller must have checked the permission for the whole prefix.
-func (b *browser) scan(prefix, from string) iter.Seq[Entry] {
+func (b *Browser) scan(prefix, from string) iter.Seq[Entry] {
 	from = max(from, prefix)
 	return func(yield func(Entry) bool) {
 		if !b.query.V3 {
@@ -43,7 +43,7 @@ func (b *browser) scan(prefix, from string) iter.Seq[Entry] {
 }
 
 // search fills the page with the keys that contain the query's text.
-func (b *browser) search() {
+func (b *Browser) search() {
 	from := b.query.After + "\x00"
 	if len(b.query.After) >= MaxListedKeyBytes {
 		// The cursor was truncated, and stands for all keys that begin with it.
@@ -70,7 +70,7 @@ func (b *browser) search() {
 }
 
 // isSearchable excludes directories, long keys, and the v2 keys that listings of the prefix would hide.
-func (b *browser) isSearchable(e Entry) bool {
+func (b *Browser) isSearchable(e Entry) bool {
 	if e.Dir || len(e.Key) >= MaxListedKeyBytes {
 		return false
 	}
@@ -78,7 +78,7 @@ func (b *browser) isSearchable(e Entry) bool {
 }
 
 // addKey adds a key or a v2 directory to the page, if it exists.
-func (b *browser) addKey(key string) {
+func (b *Browser) addKey(key string) {
 	if b.query.V3 {
 		if kv := b.view.V3.Keys.Get(key); kv != nil {
 			b.add(v3Entry(kv, &b.view))
@@ -90,7 +90,7 @@ func (b *browser) addKey(key string) {
 
 // addTotals counts the keys of the prefix and of each directory on the page. Each of the two visits at most
 // MaxScannedKeys keys.
-func (b *browser) addTotals() {
+func (b *Browser) addTotals() {
 	b.page.Totals = b.count(b.query.Prefix, MaxScannedKeys)
 	limit := MaxScannedKeys
 	if b.page.Totals.Partial {
@@ -103,7 +103,7 @@ func (b *browser) addTotals() {
 	}
 }
 
-func (b *browser) count(prefix string, limit int) *Totals {
+func (b *Browser) count(prefix string, limit int) *Totals {
 	totals := new(Totals)
 	visited := 0
 	for e := range b.scan(prefix, "") {

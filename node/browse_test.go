@@ -81,7 +81,7 @@ func TestBrowsePagesCoverAllKeys(t *testing.T) {
 		})
 		require.ElementsMatch(t, matches, keysOfPages(browseAll(t, m, q)))
 
-		page, err := m.Browse(ctx, root, node.BrowseQuery{V3: q.V3, Prefix: key, Exact: true, Limit: 1})
+		page, err := browse(ctx, m, root, node.BrowseQuery{V3: q.V3, Prefix: key, Exact: true, Limit: 1})
 		require.NoError(t, err)
 		require.Len(t, page.Entries, 1)
 		require.Equal(t, key, page.Entries[0].Value)
@@ -108,7 +108,7 @@ func TestBrowseLimitsScans(t *testing.T) {
 
 func browseAll(t require.TestingT, m *node.Member, q node.BrowseQuery) (pages []node.BrowsePage) {
 	for {
-		page, err := m.Browse(context.Background(), node.Embedder(), q)
+		page, err := browse(context.Background(), m, node.Embedder(), q)
 		require.NoError(t, err)
 		pages = append(pages, page)
 		if page.Next == "" {
@@ -137,4 +137,12 @@ func totalsOf(keys []string, prefix string) *node.Totals {
 		}
 	}
 	return totals
+}
+
+func browse(ctx context.Context, m *node.Member, c node.Caller, q node.BrowseQuery) (node.BrowsePage, error) {
+	browser, err := m.Browse(ctx, c, q)
+	if err != nil {
+		return node.BrowsePage{}, err
+	}
+	return browser.Page(), nil
 }

@@ -20,31 +20,35 @@ type Reversal struct {
 	// LeaseEnded is set if the lease of To has expired or was revoked. Such a key is left as it is, because it stood for a
 	// live client, and nothing would delete it again.
 	LeaseEnded bool
-
-	changedSince bool // the key has a later event than From
 }
 
-// PlanRevert returns what undoes the changes of a span after the revision to, up to the revision from. The result is
-// sorted by key. The error is mvcc.ErrCompacted or mvcc.ErrFutureRevision.
-func PlanRevert(space kernel.V3, span mvcc.Span, from, to int64) ([]Reversal, error) {
+// RevertPlan is the result of [PlanRevert].
+type RevertPlan struct {
+	// Reversals is sorted by key.
+	Reversals []Reversal
+
+	span mvcc.Span
+	from int64
+}
+
+// PlanRevert returns what undoes the changes of a span after the revision to, up to the revision from.
+// The error is mvcc.ErrCompacted or mvcc.ErrFutureRevision.
+func PlanRevert(space kernel.V3, span mvcc.Span, from, to int64) (RevertPlan, error) {
 	history := space.Keys.History()
 	if to < history.Compacted {
-		return nil, mvcc.ErrCompacted
+		return RevertPlan{}, mvcc.ErrCompacted
 	}
 	if to > from || from > history.Revision {
-		return nil, mvcc.ErrFutureRevision
+		return RevertPlan{}, mvcc.ErrFutureRevision
 	}
 
 	var plan []Reversal
 	positions := map[string]int{}
 	for e := range history.Events(span, to+1) {
-		i, planned := positions[e.KV.Key]
 		if e.KV.Mod > from {
-			if planned {
-				plan[i].changedSince = true
-			}
-			continue
+			break
 		}
+		i, planned := positions[e.KV.Key]
 		if !planned {
 			i = len(plan)
 			positions[e.KV.Key] = i
@@ -60,7 +64,7 @@ func PlanRevert(space kernel.V3, span mvcc.Span, from, to int64) ([]Reversal, er
 		return sameContents(r.From, r.To) || sameContents(space.Keys.Get(r.Key), r.To)
 	})
 	slices.SortFunc(plan, func(a, b Reversal) int { return cmp.Compare(a.Key, b.Key) })
-	return plan, nil
+	return RevertPlan{Reversals: plan, span: span, from: from}, nil
 }
 
 // leaseEnded reports whether a version had a lease that no longer exists. Any client can grant a lease with the same ID
@@ -70,7 +74,7 @@ func leaseEnded(space kernel.V3, kv *mvcc.KeyValue) bool {
 		return false
 	}
 	l, exists := space.Leases.Get(kv.Lease)
-	return !exists || l.Granted.UnixMilli > kv.Stamp.UnixMilli
+	return !exists || l.Revision >= kv.Mod
 }
 
 func sameContents(a, b *mvcc.KeyValue) bool {
@@ -95,27 +99,43 @@ func (r Reversal) write() bulk.Write {
 // Revert executes a plan with conditional writes. It is not atomic. It returns the number of keys that it has written,
 // even on error. conflicts lists, in order, the keys that it has left because they or their leases changed after the plan's
 // revision.
-func (v *V3) Revert(ctx context.Context, plan []Reversal) (written int, conflicts []string, _ error) {
+func (v *V3) Revert(ctx context.Context, plan RevertPlan) (written int, conflicts []string, err error) {
 	var writes []bulk.Write
-	for _, r := range plan {
-		switch {
-		case r.LeaseEnded:
-		case r.changedSince: // a comparison would miss a key that was created and deleted again
-			conflicts = append(conflicts, r.Key)
-		default:
+	for _, r := range plan.Reversals {
+		if !r.LeaseEnded {
 			writes = append(writes, r.write())
 		}
 	}
-	concurrent, err := bulk.Apply(writes, func(batch []bulk.Write) error {
+	deleted := deletions{span: plan.span, revision: plan.from, keys: map[string]bool{}}
+	conflicts, err = bulk.Apply(writes, func(batch []bulk.Write) error {
+		deleted.update(v.m.Applied().V3.Keys.History())
+		if slices.ContainsFunc(batch, func(w bulk.Write) bool { return deleted.keys[w.Key] }) {
+			return bulk.ErrConflict
+		}
 		err := v.commit(ctx, batch)
 		if err == nil {
 			written += len(batch)
 		}
 		return err
 	})
-	conflicts = append(conflicts, concurrent...)
-	slices.Sort(conflicts)
 	return written, conflicts, err
+}
+
+// deletions collects the keys of a span that are deleted after a revision. To a transaction, a key that was created and
+// deleted again looks unchanged. With this, that can go unnoticed only if the deletion is concurrent with the transaction.
+type deletions struct {
+	span     mvcc.Span
+	revision int64 // the last one that keys covers
+	keys     map[string]bool
+}
+
+func (d *deletions) update(history mvcc.History) {
+	for e := range history.Events(d.span, d.revision+1) {
+		if e.Deleted() {
+			d.keys[e.KV.Key] = true
+		}
+	}
+	d.revision = history.Revision
 }
 
 // commit implements [bulk.Commit].

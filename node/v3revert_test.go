@@ -5,11 +5,10 @@ import (
 	"maps"
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
+	"holdfast/node/bubble"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -25,7 +24,7 @@ func valuesOf(m *node.Member, span mvcc.Span) map[string]string {
 
 // Other clients write after the preview: before the plan is computed, and between the plan and its transactions.
 func TestRevertNeverOverwritesConcurrentWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := startNode(t).Member()
 		v3 := m.V3(node.Embedder())
 		random := rand.New(rand.NewPCG(1, 2))
@@ -54,6 +53,7 @@ func TestRevertNeverOverwritesConcurrentWrite(t *testing.T) {
 			plan, err := node.PlanRevert(m.Applied().V3, mvcc.All, from, to)
 			require.NoError(t, err)
 			writeSome(concurrent)
+			writeSome(concurrent)
 
 			maps.DeleteFunc(want, func(key, _ string) bool { return concurrent[key] })
 			for key, value := range valuesOf(m, mvcc.All) {
@@ -64,13 +64,13 @@ func TestRevertNeverOverwritesConcurrentWrite(t *testing.T) {
 			written, conflicts, err := v3.Revert(t.Context(), plan)
 			require.NoError(t, err)
 			require.Equal(t, want, valuesOf(m, mvcc.All))
-			require.Len(t, conflicts, len(plan)-written)
+			require.Len(t, conflicts, len(plan.Reversals)-written)
 		}
 	})
 }
 
 func TestRevertRestoresOnlyKeysWithLiveLeases(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := startNode(t).Member()
 		v3 := m.V3(node.Embedder())
 		ctx := t.Context()
@@ -84,7 +84,6 @@ func TestRevertRestoresOnlyKeysWithLiveLeases(t *testing.T) {
 		require.NoError(t, errorOf(v3.Do(ctx, &mvcc.Delete{Span: mvcc.All}, false)))
 		require.NoError(t, errorOf(v3.Revoke(ctx, revoked)))
 		require.NoError(t, errorOf(v3.Revoke(ctx, reused)))
-		time.Sleep(time.Second)
 		_, _, err := v3.Grant(ctx, reused, 60)
 		require.NoError(t, err)
 

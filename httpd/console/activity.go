@@ -83,9 +83,8 @@ func (a *Activity) add(before, after *counters) {
 
 // serveActivity serves /v1/overview/activity.
 func (h *handler) serveActivity(ctx *fasthttp.RequestCtx, _ *httpd.Request) {
-	args := ctx.QueryArgs()
-	if args.Len() > len(args.PeekMulti("token")) { // a token is a credential
-		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, "this endpoint accepts no parameters")
+	if err := httpd.ParametersOf(ctx.QueryArgs()).End(); err != nil {
+		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 		return
 	}
 	samples := []sample{}

@@ -59,7 +59,7 @@ func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 		return
 	}
-	page, err := r.Member.Browse(context.Background(), r.KeyCaller(), query)
+	browser, err := r.Member.Browse(context.Background(), r.KeyCaller(), query)
 	if httpd.IsDenial(err) {
 		r.Deny(ctx, err)
 		return
@@ -68,6 +68,14 @@ func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		httpd.SendMessage(ctx, fasthttp.StatusServiceUnavailable, err.Error())
 		return
 	}
+	if query.Exact || query.Totals || query.Contains != "" {
+		endScan, ok := r.AwaitScan(ctx)
+		if !ok {
+			return
+		}
+		defer endScan()
+	}
+	page := browser.Page()
 	entries := make([]entry, len(page.Entries))
 	for i, found := range page.Entries {
 		entries[i] = entry{

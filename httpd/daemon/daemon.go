@@ -147,6 +147,7 @@ func run(ctx context.Context, cfg *Config, openPorts *ports) error {
 		case err = <-openPorts.failed:
 		case <-joined:
 			joined = nil
+			go n.Member().RecordOutages()
 			if cfg.Started != nil {
 				cfg.Started(n.Member())
 			}

@@ -14,8 +14,8 @@ const (
 	// maxListed is the maximum number of keys that a list names, and maxDiffs how many of them have a difference.
 	maxListed = 1000
 	maxDiffs  = 20
-	// responseBytes is the size of the keys and values after which a response lists no more changes. Each change counts
-	// changeBytes more.
+	// responseBytes is the size of the keys and values after which a response gets no more differences or revisions. Each
+	// change counts changeBytes more. It also limits the keys of one list.
 	responseBytes = 1 << 20
 	changeBytes   = 128
 )
@@ -35,8 +35,10 @@ const (
 type ChangeList struct {
 	// Counts is the number of changes with each action, including those that Changes omits.
 	Counts map[Action]int `json:"counts"`
-	// Changes lists the first changes in key order: at most 1000, and fewer if they are large.
+	// Changes lists the first changes in key order: at most 1000, and fewer if the keys are very long.
 	Changes []Change `json:"changes"`
+
+	keyBytes int
 }
 
 // Change is the change of one key.
@@ -49,7 +51,7 @@ type Change struct {
 	Size    int   `json:"size"`
 	// SameValue is set for an update that kept the value.
 	SameValue bool `json:"same_value,omitempty"`
-	// Diff is a unified diff of the readable forms of the values (see [render.Value]), without a file header. Only the
+	// Diff is a unified diff of the readable forms of the values (see [render.Value]), without a file header. At most the
 	// first 20 changes of a list have one. If the old value is compacted, it shows the whole new value as added.
 	Diff string `json:"diff,omitempty"`
 	// Hidden and Truncated report whether Diff omits a secret, or the end of a long value.
@@ -78,7 +80,7 @@ func (l *changeLister) add(list *ChangeList, action Action, from, to *mvcc.KeyVa
 		list.Counts = map[Action]int{}
 	}
 	list.Counts[action]++
-	if len(list.Changes) == maxListed || l.isFull() {
+	if len(list.Changes) == maxListed || list.keyBytes >= responseBytes {
 		return
 	}
 
@@ -95,7 +97,9 @@ func (l *changeLister) add(list *ChangeList, action Action, from, to *mvcc.KeyVa
 		SameValue: from != nil && to != nil && from.Value == to.Value,
 	}
 	l.bytes += changeBytes + len(change.Key)
-	if !l.keysOnly && !change.SameValue && action != Skip && len(list.Changes) < maxDiffs {
+	list.keyBytes += len(change.Key)
+	hasSpace := len(list.Changes) == 0 || (len(list.Changes) < maxDiffs && !l.isFull())
+	if hasSpace && !l.keysOnly && !change.SameValue && action != Skip {
 		before := l.render(from)
 		after := l.render(to)
 		change.Diff = diff(before.Body, after.Body)

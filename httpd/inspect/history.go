@@ -83,10 +83,11 @@ func (h *handler) serveHistory(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		sendFailure(ctx, r, err)
 		return
 	}
-	if !r.AwaitTurn(ctx, h.historyScans) {
+	endScan, ok := r.AwaitScan(ctx)
+	if !ok {
 		return
 	}
-	defer h.historyScans.Release()
+	defer endScan()
 	httpd.SendJSON(ctx, fasthttp.StatusOK, query.page(view.V3, v3.IsRoot()))
 }
 
@@ -116,15 +117,10 @@ func (q *historyQuery) page(space kernel.V3, isRoot bool) History {
 // events returns the events with the query's keys, revisions and action, newest first.
 func (q *historyQuery) events(space kernel.V3) iter.Seq[mvcc.Event] {
 	after, inHistory := q.since.revisionIn(space)
-	return func(yield func(mvcc.Event) bool) {
-		for e := range space.Keys.Versions(q.span, after, q.before) {
-			tooOld := !inHistory && timeOf(e.KV.Stamp).Before(q.since.time)
-			wanted := q.action == "" || q.action == actionOf(e)
-			if wanted && !tooOld && !yield(e) {
-				return
-			}
-		}
-	}
+	return space.Keys.Versions(q.span, after, q.before, func(e mvcc.Event) bool {
+		tooOld := !inHistory && timeOf(e.KV.Stamp).Before(q.since.time)
+		return !tooOld && (q.action == "" || q.action == actionOf(e))
+	})
 }
 
 // groupByRevision returns the events of each revision, sorted by key. Each slice is valid only until the next one.

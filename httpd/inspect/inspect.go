@@ -11,12 +11,8 @@ import (
 type handler struct {
 	node   *node.Node
 	server *httpd.Server
-	// A request can visit the whole history, so these queues run one at a time.
-	historyScans, reverts *fair.Queue
-	// leaseScans does the same for requests that can visit every leased key.
-	leaseScans *fair.Queue
-	// snapshotLists does the same for requests that list the snapshots of every member.
-	snapshotLists *fair.Queue
+	// These requests wait for other members, so they do not use the server's queue for scans.
+	reverts, snapshotLists *fair.Queue
 }
 
 // API returns the routes for a node and its server.
@@ -24,10 +20,8 @@ func API(n *node.Node, server *httpd.Server) *httpd.API {
 	h := &handler{
 		node:          n,
 		server:        server,
-		historyScans:  httpd.NewQueue(),
 		reverts:       httpd.NewQueue(),
 		snapshotLists: httpd.NewQueue(),
-		leaseScans:    httpd.NewQueue(),
 	}
 	return &httpd.API{
 		Routes: h.routes(),

@@ -117,10 +117,11 @@ func (h *handler) scanLeases(
 		sendFailure(ctx, r, err)
 		return
 	}
-	if !r.AwaitTurn(ctx, h.leaseScans) {
+	endScan, ok := r.AwaitScan(ctx)
+	if !ok {
 		return
 	}
-	defer h.leaseScans.Release()
+	defer endScan()
 	response, err := scan(view, v3.IsRoot())
 	if err != nil {
 		sendFailure(ctx, r, err)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"holdfast/httpd"
+	"holdfast/httpd/render"
 	"holdfast/node"
 
 	"github.com/valyala/fasthttp"
@@ -49,7 +50,7 @@ type Contender struct {
 	Value Excerpt `json:"value"`
 	// Revision created the key, and is the fencing token.
 	Revision int64 `json:"revision,string"`
-	// Client is the owner of the lease or, if that is unknown, the author of the key.
+	// Client is the author of the key or, if that is unknown, the owner of the lease.
 	Client Author `json:"client"`
 	// Requested is when the key was created. It is zero if the history no longer shows that.
 	Requested time.Time `json:"requested,omitzero"`
@@ -112,11 +113,15 @@ func lockOf(status node.LockStatus, isRoot bool) Lock {
 func contenderOf(c node.Contender, isRoot bool) Contender {
 	contender := Contender{
 		Key:       excerptOf(c.Key, keyExcerptBytes),
-		Value:     excerptOf(c.Value, valueExcerptBytes),
 		Revision:  c.Create,
-		Client:    authorOf(cmp.Or(c.LeaseStatus.Granted, c.Stamp), isRoot),
+		Client:    authorOf(cmp.Or(c.Stamp, c.LeaseStatus.Granted), isRoot),
 		Requested: timeOf(c.Requested),
 	}
+	value := c.Value
+	if start := value[:min(len(value), valueExcerptBytes)]; render.Value(c.Key, start, false).Hidden {
+		value = ""
+	}
+	contender.Value = excerptOf(value, valueExcerptBytes)
 	if c.Lease != 0 {
 		contender.Lease = new(leaseStatusOf(c.LeaseStatus, isRoot))
 	}

@@ -91,10 +91,8 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 
 	// Check the permissions for all keys first, so that a revert is not denied halfway.
 	access := &mvcc.Txn{Then: []mvcc.Op{&mvcc.Range{Span: query.span}}}
-	queue := h.historyScans
 	if ctx.IsPost() {
 		access.Then = append(access.Then, &mvcc.Delete{Span: query.span})
-		queue = h.reverts
 	}
 	work, stop := r.Context(ctx)
 	defer stop()
@@ -104,12 +102,19 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		sendFailure(ctx, r, err)
 		return
 	}
-	if !r.AwaitTurn(ctx, queue) {
+	if ctx.IsPost() { // a plan can be large, so only one is kept in memory
+		if !r.AwaitTurn(ctx, h.reverts) {
+			return
+		}
+		defer h.reverts.Release()
+	}
+	endScan, ok := r.AwaitScan(ctx)
+	if !ok {
 		return
 	}
-	defer queue.Release()
-
 	preview, plan, err := query.plan(view.V3)
+	endScan()
+
 	switch {
 	case errors.Is(err, mvcc.ErrCompacted):
 		httpd.SendMessage(ctx, fasthttp.StatusGone, compactedMessage(work, r.Member, query, view.V3, v3.IsRoot()))
@@ -125,10 +130,10 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 }
 
 // plan returns the writes that the query requires, and their description. It fails like [node.PlanRevert].
-func (q *revertQuery) plan(space kernel.V3) (RevertPreview, []node.Reversal, error) {
+func (q *revertQuery) plan(space kernel.V3) (RevertPreview, node.RevertPlan, error) {
 	to, inHistory := q.to.revisionIn(space)
 	if !inHistory {
-		return RevertPreview{}, nil, mvcc.ErrCompacted
+		return RevertPreview{}, node.RevertPlan{}, mvcc.ErrCompacted
 	}
 	preview := RevertPreview{
 		From:       cmp.Or(q.from, space.Keys.Revision()),
@@ -137,7 +142,7 @@ func (q *revertQuery) plan(space kernel.V3) (RevertPreview, []node.Reversal, err
 	}
 	plan, err := node.PlanRevert(space, q.span, preview.From, preview.To)
 	lister := changeLister{selection: q.selection}
-	for _, reversal := range plan {
+	for _, reversal := range plan.Reversals {
 		lister.add(&preview.ChangeList, reversalAction(reversal), reversal.From, reversal.To)
 		if !reversal.LeaseEnded && (hasLease(reversal.From) || hasLease(reversal.To)) {
 			preview.Leased++
@@ -161,7 +166,7 @@ func reversalAction(r node.Reversal) Action {
 }
 
 // revert executes a plan. The result is valid even on error.
-func revert(ctx context.Context, v3 *node.V3, plan []node.Reversal) (RevertResult, error) {
+func revert(ctx context.Context, v3 *node.V3, plan node.RevertPlan) (RevertResult, error) {
 	written, conflicts, err := v3.Revert(ctx, plan)
 	result := RevertResult{Reverted: written, Conflicts: len(conflicts)}
 	size := 0
@@ -182,7 +187,7 @@ func sendRevertResult(ctx *fasthttp.RequestCtx, r *httpd.Request, result RevertR
 		httpd.SendJSON(ctx, fasthttp.StatusOK, result)
 	case result.Reverted > 0 || node.OutcomeOf(err) == node.Unknown:
 		httpd.SendMessage(ctx, fasthttp.StatusInternalServerError,
-			fmt.Sprintf("the revert stopped after %d keys, and is safe to repeat: %v", result.Reverted, err))
+			fmt.Sprintf("the revert stopped after %d keys: %v", result.Reverted, err))
 	case httpd.IsDenial(err) || node.Temporary(err) != nil:
 		sendFailure(ctx, r, err)
 	default:

@@ -124,6 +124,9 @@ func TestSecretLeakSearchCoversAllPaths(t *testing.T) {
 		if filepath.Base(path) == "etcdv3" { // its methods share one handler, and several of them never return
 			return fs.SkipDir
 		}
+		if filepath.Base(path) == "render" { // its paths are keys
+			return fs.SkipDir
+		}
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}

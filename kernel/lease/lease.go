@@ -43,6 +43,8 @@ type Lease struct {
 	Owner string
 	// Granted is the time and the author of the grant.
 	Granted author.Stamp
+	// Revision is the revision of the store at the grant, or 0 if it is unknown. All keys of the lease are newer.
+	Revision int64
 }
 
 // Remaining returns the whole seconds from now until the deadline, or 0 if the deadline has passed.

@@ -141,25 +141,30 @@ func (s *Store) Current(span Span) iter.Seq[*KeyValue] {
 }
 
 // Versions returns the known changes of a span between two exclusive revisions, newest first: the events that are not
-// compacted, and then the older versions that were still current at the compaction. The latter have no Prev.
-func (s *Store) Versions(span Span, after, before int64) iter.Seq[Event] {
+// compacted, and then the older versions that were still current at the compaction. The latter have no Prev. It omits
+// those for which keep returns false.
+func (s *Store) Versions(span Span, after, before int64, keep func(Event) bool) iter.Seq[Event] {
 	return func(yield func(Event) bool) {
 		oldest := before
 		for e := range s.history.Backward(span, before-1) {
-			if e.KV.Mod <= after || !yield(e) {
+			if e.KV.Mod <= after || (keep(e) && !yield(e)) {
 				return
 			}
 			oldest = e.KV.Mod
 		}
-		if after >= s.history.Compacted || oldest <= 1 {
+		if after >= s.history.Compacted {
 			return
 		}
-		survivors := Range{MinMod: after + 1, MaxMod: oldest - 1, SortBy: FieldMod, Descending: true}
-		for _, kv := range survivors.page(s.at(span, s.history.Compacted)).KVs {
-			if !yield(Event{KV: kv}) {
-				return
+
+		var older []Event
+		atCompaction, _ := s.at(span, s.history.Compacted)
+		for kv := range atCompaction {
+			if e := (Event{KV: kv}); kv.Mod > after && kv.Mod < oldest && keep(e) {
+				older = append(older, e)
 			}
 		}
+		slices.SortFunc(older, func(a, b Event) int { return FieldMod.compare(b.KV, a.KV) })
+		slices.Values(older)(yield)
 	}
 }
 

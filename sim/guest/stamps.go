@@ -28,7 +28,7 @@ func (r *stampReporter) applied(a node.AppliedState) {
 		return
 	}
 	var stamps []jepsen.Stamp
-	for e := range keys.Versions(mvcc.All, r.reported, math.MaxInt64) {
+	for e := range keys.Versions(mvcc.All, r.reported, math.MaxInt64, func(mvcc.Event) bool { return true }) {
 		stamp := jepsen.Stamp{Revision: e.KV.Mod, UnixMilli: e.KV.Stamp.UnixMilli}
 		if e.KV.Stamp.Author != nil {
 			stamp.Author = *e.KV.Stamp.Author

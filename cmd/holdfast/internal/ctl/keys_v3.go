@@ -181,10 +181,10 @@ func decodeValues(cmd *cli.Command, kvs []*mvccpb.KeyValue) {
 	for _, kv := range kvs {
 		text := render.Value(string(kv.Key), string(kv.Value), cmd.Bool("reveal"))
 		switch {
-		case automatic && text.Format != render.FormatKubernetes && text.Format != render.FormatEncrypted:
-			continue
 		case text.Hidden:
 			text.Body = "(this Secret is hidden; show it with --decode --reveal)"
+		case automatic && text.Format != render.FormatKubernetes && text.Format != render.FormatEncrypted:
+			continue
 		case text.Format == render.FormatEncrypted:
 			text.Body = text.Title
 		case text.Truncated:

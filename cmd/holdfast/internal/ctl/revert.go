@@ -74,7 +74,7 @@ func revert(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	query.Set("from", strconv.FormatInt(preview.From, 10))
 	query.Set("to", strconv.FormatInt(preview.To, 10))
-	return applyRevert(ctx, cmd, c, query, preview.From)
+	return applyRevert(ctx, cmd, c, query, preview)
 }
 
 // revertCommandLine returns the command that reverts the same keys to a revision, without a prompt.
@@ -86,19 +86,24 @@ func revertCommandLine(cmd *cli.Command, revision int64) string {
 	return fmt.Sprintf("%s %s --to %d --yes", cmd.FullName(), keys, revision)
 }
 
-// applyRevert applies the preview that was taken at a revision, and prints the result. Conflicts are an error.
-func applyRevert(ctx context.Context, cmd *cli.Command, c *client.Client, query url.Values, revision int64) error {
+// applyRevert applies a preview, and prints the result. Conflicts are an error.
+func applyRevert(ctx context.Context, cmd *cli.Command, c *client.Client, query url.Values, preview inspect.RevertPreview) error {
 	ctx, cancel := withExplicitTimeout(ctx, cmd)
 	defer cancel()
 	stopProgress := showActivity(ctx, cmd, "Reverting")
 	result, err := decodeResponse[inspect.RevertResult](c.WriteLong(ctx, http.MethodPost, "/v1/revert", query))
 	stopProgress()
+	// The original command line is not safe to repeat, because a duration would select a later revision.
+	again := revertCommandLine(cmd, preview.To)
+	if unknown, ok := errors.AsType[*client.UnknownOutcomeError](err); ok {
+		return commandError(describeV3(cmd), unknown.Endpoint, err, "to finish the revert, run: "+again)
+	}
 	if err != nil {
 		return revertError(cmd, c, err)
 	}
 
 	var text strings.Builder
-	fmt.Fprintf(&text, "Keys reverted: %d. To undo this, revert to revision %d.\n", result.Reverted, revision)
+	fmt.Fprintf(&text, "Keys reverted: %d. To undo this, revert to revision %d.\n", result.Reverted, preview.From)
 	if result.Skipped > 0 {
 		fmt.Fprintf(&text, "Keys skipped because their leases have ended: %d\n", result.Skipped)
 	}
@@ -110,7 +115,7 @@ func applyRevert(ctx context.Context, cmd *cli.Command, c *client.Client, query 
 	}
 	err = fmt.Errorf("keys that changed since the preview were not reverted (%d in total)", result.Conflicts)
 	return commandError(describeV3(cmd), strings.Join(c.Endpoints(), ","), codedError{error: err, code: exitCondition},
-		`check them with "holdfast history", and run the command again to revert them too`)
+		`check them with "holdfast history"; to revert them too, run: `+again)
 }
 
 // revertError is like requestError, but adds no advice to the response for a compacted revision, which has its own.

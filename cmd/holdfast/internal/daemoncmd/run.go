@@ -127,7 +127,6 @@ func run(ctx context.Context, o Options) error {
 		logStarted(&o, m, log)
 		go memory.ReleaseWhenIdle(background)
 		go raiseQuota(background, m, o.QuotaBytes, log)
-		go m.RecordOutages()
 		if o.UI {
 			go activity.Record(background, m, server)
 		}
