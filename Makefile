@@ -1,4 +1,4 @@
-# Holdfast. "make help" lists the targets; docs/testing.md describes the other commands.
+# Holdfast. "make help" lists the targets; docs/internals/testing.md describes the other commands.
 
 GO       ?= go
 FUZZTIME ?= 10s
@@ -117,7 +117,7 @@ etcd37: ## build etcd 3.7, etcdctl and etcdutl from source, for holdfast-bench a
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdctl37 go.etcd.io/etcd/etcdctl/v3
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdutl37 go.etcd.io/etcd/etcdutl/v3
 
-etcdv3: etcd35 etcd37 ## test the v3 API with etcd 3.7, Kubernetes and other clients (see docs/testing.md; about 15 minutes)
+etcdv3: etcd35 etcd37 ## test the v3 API with etcd 3.7, Kubernetes and other clients (see docs/internals/testing.md; about 15 minutes)
 	$(BUILD) ./cmd/holdfast
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 vet ./...
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)

@@ -25,6 +25,6 @@
 //
 // # Encoding
 //
-// Entries and snapshots are versioned; docs/formats.md describes them. Every released format remains readable. A format
+// Entries and snapshots are versioned; docs/internals/formats.md describes them. Every released format remains readable. A format
 // newer than this build results in [ErrNewerVersion].
 package kernel

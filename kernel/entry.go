@@ -8,7 +8,7 @@ import (
 	"holdfast/kernel/internal/wire"
 )
 
-// An entry is the unit that Raft replicates. It contains a batch of commands, or opens a clock session. docs/formats.md
+// An entry is the unit that Raft replicates. It contains a batch of commands, or opens a clock session. docs/internals/formats.md
 // describes the format.
 
 // Lower values of entryVersion were used by development builds only.

@@ -224,9 +224,9 @@ func TestFormatMatchesGoldenFile(t *testing.T) {
 	assert.Equal(t, string(want), got, "if the change is intended, run the test with -rewrite")
 }
 
-// docs/formats.md states the limits that the decoders enforce.
+// docs/internals/formats.md states the limits that the decoders enforce.
 func TestFormatLimitsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/formats.md")
+	page, err := os.ReadFile("../docs/internals/formats.md")
 	require.NoError(t, err)
 	for _, limit := range []string{
 		"4,096", "12 MiB", "16 KiB", "512 components", "1,024", "65,664", "256 secrets", "256 KiB",

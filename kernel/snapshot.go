@@ -18,7 +18,7 @@ import (
 // as many records as fit into snapshotBlockBytes, or one larger record.
 //
 // The records follow recordOrder, and end with their counts. The bytes depend only on the state.
-// docs/formats.md describes the format.
+// docs/internals/formats.md describes the format.
 const (
 	snapshotMagic      = "HOLDFAST"
 	snapshotVersion    = 4 // lower versions were used by development builds only

@@ -254,7 +254,7 @@ func withChecksums(snapshot []byte) []byte {
 // TestLoadSnapshotRejectsInvalidRecords: records that no state can have give an error, even with a correct
 // checksum.
 func TestLoadSnapshotRejectsInvalidRecords(t *testing.T) {
-	// The flags of an encoded node; see docs/formats.md.
+	// The flags of an encoded node; see docs/internals/formats.md.
 	const nodeHasTTL, nodeUnknownFlag = 1 << 1, 1 << 2
 	s := &State{index: 5, cluster: memberTable{lastUID: 2}, settings: Settings{HistoryEvents: 3}}
 	stateOf := func(change func(*State)) []byte {

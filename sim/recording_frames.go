@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// FrameKind is the type of a message between members. See docs/formats.md and package
+// FrameKind is the type of a message between members. See docs/internals/formats.md and package
 // transport/raftrpc for the format.
 type FrameKind string
 

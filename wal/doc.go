@@ -32,5 +32,5 @@
 //
 // # Compatibility
 //
-// Every file format has a magic number that includes its version. docs/formats.md describes them.
+// Every file format has a magic number that includes its version. docs/internals/formats.md describes them.
 package wal

@@ -17,7 +17,7 @@ import (
 //   - A record is what tidwall/wal writes: the length of a frame (uvarint), then the frame.
 //   - A segment is a file of records.
 //
-// docs/formats.md describes the layout.
+// docs/internals/formats.md describes the layout.
 const (
 	frameMagic       = "HFR\x01" // the last byte is the version
 	frameHeaderBytes = 88

@@ -11,5 +11,5 @@
 // that are corrupt, truncated or in a different format. All three use little memory, regardless of the size of the
 // store or the sizes declared in the archive.
 //
-// docs/formats.md describes the format.
+// docs/internals/formats.md describes the format.
 package archive

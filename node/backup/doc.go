@@ -10,5 +10,5 @@
 // it has a manifest. Files are never overwritten, and a failed backup's files are removed. Keys and values are streamed,
 // not copied in memory.
 //
-// docs/formats.md describes the files.
+// docs/internals/formats.md describes the files.
 package backup

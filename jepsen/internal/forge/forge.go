@@ -25,7 +25,7 @@ func OtherLineage(original []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The header is followed by blocks, each prefixed with its length and checksum; see docs/formats.md.
+	// The header is followed by blocks, each prefixed with its length and checksum; see docs/internals/formats.md.
 	lineage := state.Lineage()
 	for block := raw[len("HOLDFAST")+1:]; len(block) > 0 && lineage != (kernel.Lineage{}); {
 		records := block[8:][:binary.BigEndian.Uint32(block)]

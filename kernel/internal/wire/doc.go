@@ -1,3 +1,3 @@
 // Package wire encodes and decodes the numbers, strings and lists that the kernel's entries and snapshots consist of.
-// docs/formats.md describes the formats.
+// docs/internals/formats.md describes the formats.
 package wire

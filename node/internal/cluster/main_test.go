@@ -158,7 +158,7 @@ func files(t *testing.T, dir string) (list []string) {
 	return list
 }
 
-// Entries of a data directory, as documented in docs/formats.md.
+// Entries of a data directory, as documented in docs/internals/formats.md.
 const (
 	raftDir     = "raft"
 	logDir      = "log"

@@ -1,7 +1,7 @@
 //go:build linux
 
 // Package clients runs scenarios in which other programs use the v3 API; see holdfast/jepsen/script for the verbs.
-// docs/testing.md lists the programs to install.
+// docs/internals/testing.md lists the programs to install.
 package clients
 
 import (
