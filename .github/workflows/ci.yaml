@@ -1,0 +1,29 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  gate:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    # The tests compare Holdfast with Debian 12's etcd 3.4, and create network namespaces and cgroups.
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init
+    env:
+      GOTOOLCHAIN: auto # the simulator pins its Go release
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run
