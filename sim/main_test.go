@@ -33,11 +33,7 @@ func TestMain(m *testing.M) {
 		}
 		defer os.RemoveAll(dir)
 		cacheDir = filepath.Join(dir, "cache")
-		path := filepath.Join(dir, "toy.wasm")
-		err = build.Guest(context.Background(), build.Options{Package: "holdfast/sim/internal/toy", Out: path})
-		if err == nil {
-			toy, err = os.ReadFile(path)
-		}
+		toy, err = build.Program(context.Background(), "./internal/toy")
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1

@@ -20,8 +20,11 @@ import (
 // GuestPackage is the import path of the production guest, which runs members, clients and operators.
 const GuestPackage = "holdfast/sim/guest"
 
-// ErrFailed is wrapped by all errors that Guest returns.
+// ErrFailed is wrapped by all errors that [Guest] and [Program] return.
 var ErrFailed = errors.New("build guest")
+
+// guestEnv selects the platform of a guest, and clears the settings that would make it depend on the environment.
+var guestEnv = []string{"GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=", "GOWASM=", "GOEXPERIMENT=", "GOWORK=off"}
 
 // Options describes how to build a guest module.
 type Options struct {
@@ -76,19 +79,21 @@ func Guest(ctx context.Context, b Options) error {
 	if err := os.MkdirAll(filepath.Dir(out), 0o755); err != nil {
 		return fmt.Errorf("%w: %w", ErrFailed, err)
 	}
-	edits := slices.Concat(network, b.Edits)
+	edits := slices.Concat(network, noSignals, b.Edits)
 	if b.Package == GuestPackage {
-		edits = append(edits, Sockaddr)
+		edits = append(edits, sockaddr)
 	}
 	sources := patch.Sources{Dir: b.Dir, Overlay: b.Overlay, Modfile: b.Modfile, Variants: b.Mutants}
 	if !b.PlainScheduler {
+		// All guests get the same standard library, so that they share it in the build cache.
+		edits = slices.Concat(scheduler, syncEdits, noSpace, edits)
 		if b.Package == GuestPackage {
-			edits = slices.Concat(treeWorkEdits, scheduler, syncEdits, noSpace, edits)
+			edits = slices.Concat(treeWorkEdits, edits)
 			sources.Rewrite = b.rewrite
 			sources.Folders = slices.Concat(rewrite.Folders(), interrupt.Folders())
 			sources.Modules = []string{interrupt.Raft}
 			if b.Coverage != nil {
-				folders, err := storeFolders(ctx, b.Dir)
+				folders, err := b.storeFolders(ctx)
 				if err != nil {
 					return fmt.Errorf("%w: %w", ErrFailed, err)
 				}
@@ -96,8 +101,6 @@ func Guest(ctx context.Context, b Options) error {
 			}
 			slices.Sort(sources.Folders)
 			sources.Folders = slices.Compact(sources.Folders)
-		} else {
-			edits = slices.Concat(scheduler, edits)
 		}
 	}
 	dir, err := os.MkdirTemp("", "holdfast-guest")
@@ -111,12 +114,12 @@ func Guest(ctx context.Context, b Options) error {
 	}
 	cmd := flags.Build(ctx, "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o", out, b.Package)
 	cmd.Dir = b.Dir
-	cmd.Env = append(cmd.Env, "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=", "GOWASM=", "GOEXPERIMENT=")
+	cmd.Env = append(cmd.Env, guestEnv...)
 	var output bytes.Buffer
 	cmd.Stdout = &output
 	cmd.Stderr = &output
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("%w: %s: %w\n%s", ErrFailed, b.Package, err, bytes.TrimSpace(output.Bytes()))
+		return fmt.Errorf("%w: compile %s for wasip1: %w\n%s", ErrFailed, b.Package, err, bytes.TrimSpace(output.Bytes()))
 	}
 	return nil
 }

@@ -41,3 +41,15 @@ func TestFailedGuestBuildReturnsOutput(t *testing.T) {
 	require.ErrorIs(t, err, ErrFailed)
 	assert.ErrorContains(t, err, "nowhere")
 }
+
+func TestProgramRejectsInvalidPackages(t *testing.T) {
+	for pkg, message := range map[string]string{
+		"fmt":       "not a main package",
+		"./nowhere": "no such file or directory",
+		t.TempDir(): "go.mod file not found",
+	} {
+		_, err := Program(t.Context(), pkg)
+		assert.ErrorIs(t, err, ErrFailed)
+		assert.ErrorContains(t, err, message)
+	}
+}

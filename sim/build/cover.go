@@ -30,16 +30,13 @@ var (
 	coverStatements = regexp.MustCompile(`(?m)^\t\t(\d+), // \d+$`)
 )
 
-// storeFolders lists the folders of the production packages in the guest. dir is inside the module.
-func storeFolders(ctx context.Context, dir string) (folders []string, err error) {
-	cmd := exec.CommandContext(ctx, "go", "list", "-deps", GuestPackage)
-	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
-	out, err := cmd.Output()
+// storeFolders lists the folders of the production packages in the guest.
+func (b *Options) storeFolders(ctx context.Context) (folders []string, err error) {
+	imports, err := b.dependencies(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the packages of the guest: %w", err)
 	}
-	for pkg := range strings.FieldsSeq(string(out)) {
+	for _, pkg := range imports {
 		folder, ours := strings.CutPrefix(pkg, "holdfast/")
 		if top, _, _ := strings.Cut(folder, "/"); ours && top != "sim" && top != "jepsen" {
 			folders = append(folders, folder)

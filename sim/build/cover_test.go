@@ -38,7 +38,8 @@ func TestCoverageProfileReportsEachBlock(t *testing.T) {
 
 // Coverage includes every production package of the guest, and none of the test tools.
 func TestCoverageIncludesServerPackages(t *testing.T) {
-	folders, err := storeFolders(t.Context(), "")
+	options := Options{Package: GuestPackage}
+	folders, err := options.storeFolders(t.Context())
 	require.NoError(t, err)
 	assert.Subset(t, folders, []string{"kernel", "node", "node/internal/replica", "httpd", "wal"})
 	assert.NotContains(t, folders, "jepsen")

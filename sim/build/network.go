@@ -54,9 +54,8 @@ var SocketRead, SocketWrite func(id int32, b []byte) (int, error)
 `),
 }
 
-// Sockaddr makes go-sockaddr, and hence memberlist, compile for wasip1. Add it to [Options.Edits] for a guest that
-// imports either. The production guest always includes it.
-var Sockaddr = patch.Edit{
+// sockaddr makes go-sockaddr, and hence memberlist, compile for wasip1.
+var sockaddr = patch.Edit{
 	Module: "github.com/hashicorp/go-sockaddr",
 	File:   "route_info_default.go",
 	Old:    "//go:build nacl || plan9 || js\n",

@@ -99,6 +99,12 @@ var guests = map[bool]wazero.CompiledModule{}
 var testRuntime = sync.OnceValue(func() wazero.Runtime {
 	r := wazero.NewRuntime(context.Background())
 	wasi.MustInstantiate(context.Background(), r)
+	_, err := r.NewHostModuleBuilder("sim").
+		NewFunctionBuilder().WithFunc(func() int32 { return 0 }).Export("sync_micros").
+		Instantiate(context.Background())
+	if err != nil {
+		panic(err)
+	}
 	return r
 })
 
