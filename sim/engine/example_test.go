@@ -12,40 +12,34 @@ import (
 	"holdfast/sim/engine"
 )
 
-// server watches the output of one process, and remembers its machine when it is the leader.
-type server struct {
-	engine.NopHooks
-	machine *engine.Machine
-	leader  **engine.Machine
-}
-
-func (s server) Printed(line []byte) {
-	if strings.HasPrefix(string(line), "leader: ") {
-		*s.leader = s.machine
-		fmt.Println(string(line))
-	}
-}
-
 // A counter replicated with unmodified hashicorp/raft survives a crash of its leader. The guest is
-// testdata/guest/counter.go, built with build.Guest.
+// testdata/guest/counter.go, built with build.Program.
 func Example() {
 	ctx := context.Background()
-	guest := engine.TestGuest       // the contents of the .wasm file, as from os.ReadFile
+	guest := engine.TestGuest       // the result of build.Program
 	cacheDir := engine.TestCacheDir // any directory; it caches the compiled guest
 	runtime, err := engine.NewRuntime(ctx, cacheDir, guest)
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer runtime.Close(ctx)
-	world := engine.NewWorld(ctx, engine.Config{Runtime: runtime, Seed: 1, LatencyMinNanos: 1e6, LatencyMaxNanos: 5e6})
-	defer world.Close()
 
 	var leader *engine.Machine
+	world := engine.NewWorld(ctx, engine.Config{
+		Runtime: runtime,
+		Seed:    1,
+		Output: func(m *engine.Machine, line string) {
+			if strings.HasPrefix(line, "leader: ") {
+				leader = m
+				fmt.Println(line)
+			}
+		},
+	})
+	defer world.Close()
+
 	addrs := []string{"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"}
 	for _, addr := range addrs {
-		ip, _, _ := strings.Cut(addr, ":")
-		m := world.Add(&engine.Machine{Name: ip, IP: ip, Args: append([]string{"counter", addr}, addrs...)})
-		m.Start(server{machine: m, leader: &leader})
+		world.Add(&engine.Machine{Args: append([]string{"counter", addr}, addrs...)}).Start(nil)
 	}
 	world.At(int64(30*time.Second), func() {
 		fmt.Println("the leader crashes")

@@ -90,8 +90,15 @@ type stdio struct{ p *Process }
 func (s stdio) Write(b []byte) (int, error) {
 	s.p.enter()
 	s.p.step(opStdio, 0, 0, 0, b)
-	s.p.m.output.add(b, s.p.hooks.Printed)
+	s.p.m.output.add(b, s.printed)
 	return len(b), nil
+}
+
+func (s stdio) printed(line []byte) {
+	s.p.hooks.Printed(line)
+	if output := s.p.m.w.cfg.Output; output != nil {
+		output(s.p.m, string(line))
+	}
 }
 
 // lines splits output into lines and retains the most recent ones.

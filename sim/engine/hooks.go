@@ -1,6 +1,10 @@
 package engine
 
 import (
+	"fmt"
+	"strings"
+	"time"
+
 	"holdfast/sim/disk"
 
 	"github.com/tetratelabs/wazero/experimental/sys"
@@ -71,6 +75,20 @@ func (NopHooks) DiskFault(disk.Op, string) disk.Fault { return disk.Fault{} }
 
 // AfterDisk does nothing.
 func (NopHooks) AfterDisk(disk.Op, string, sys.Errno) {}
+
+// defaultHooks stops the run when a process fails, so that a crash cannot go unnoticed.
+type defaultHooks struct {
+	NopHooks
+	m *Machine
+}
+
+func (h defaultHooks) Exited(e Exit) {
+	w := h.m.w
+	if e.Code != 0 && w.failed == nil {
+		w.failed = fmt.Errorf("seed %d: the process on %s failed at %v: %s; its last output:\n%s",
+			w.cfg.Seed, h.m.Name, time.Duration(w.now), e.Text, strings.Join(h.m.Output(), "\n"))
+	}
+}
 
 // Tap observes one direction of a connection.
 type Tap interface {

@@ -8,9 +8,9 @@ const EpochNanos = 1_935_817_689_000_000_000
 // Machine is a computer with an address, clocks, a disk and at most one process. It outlives its processes. Changes to
 // Disk, Module, Args and Env apply to the next process.
 type Machine struct {
-	Name string // host name; resolves to this machine
-	IP   string
-	Disk *disk.Disk
+	Name string     // host name; resolves to this machine, and is os.Args[0]; defaults to m1, m2 and so on
+	IP   string     // defaults to 10.0.0.1, 10.0.0.2 and so on
+	Disk *disk.Disk // mounted at /; defaults to an empty disk
 	// Module is the index of the guest among the modules of the [Runtime].
 	Module int
 	Args   []string // without the program name
@@ -35,7 +35,15 @@ type Machine struct {
 }
 
 // Start starts a process on an idle machine. The process begins executing in a later event of [World.Run].
+// If hooks is nil, a panic or a nonzero exit status makes Run return an error with the last lines of output.
+// Start panics if the machine has not been added to a world.
 func (m *Machine) Start(hooks Hooks) *Process {
+	if m.w == nil {
+		panic("engine: Machine.Start called before World.Add")
+	}
+	if hooks == nil {
+		hooks = defaultHooks{m: m}
+	}
 	m.Incarnation++
 	m.output = lines{}
 	p := &Process{m: m, hooks: hooks, module: m.Module, local: m.w.now}
@@ -56,6 +64,13 @@ func (m *Machine) Output() []string { return m.output.last }
 
 // Panicked reports whether the latest process printed a Go panic or fatal error.
 func (m *Machine) Panicked() bool { return m.output.panicked }
+
+// Freeze pauses the process and stops the machine's clocks for nanos nanoseconds, like a suspended virtual machine. No
+// timer expires meanwhile, and incoming data is buffered. See [Machine.StallClock] for how the clocks catch up.
+func (m *Machine) Freeze(nanos int64) {
+	m.PausedUntil = max(m.PausedUntil, m.w.now+nanos)
+	m.StallClock(nanos)
+}
 
 // KillAfter kills the running process after the given number of host calls or 100 ms of virtual time, whichever comes
 // first. If onDeath is not nil, it is called at that moment, possibly in the middle of a write.
@@ -84,8 +99,11 @@ func (m *Machine) ended(p *Process) {
 }
 
 // PowerCut cuts the machine's power. Peers are not notified, and chance determines which unsynced data is lost. Call it
-// from the onDeath function of [Machine.KillAfter], or when no process is running.
+// from the onDeath function of [Machine.KillAfter], or when no process is running. If chance is nil, the seed decides.
 func (m *Machine) PowerCut(chance disk.Chance) disk.Loss {
+	if chance == nil {
+		chance = func(n uint64) uint64 { return m.w.cfg.Seed.Uint64(forPowerCut, link(m.Index, m.Incarnation), n) }
+	}
 	m.w.net.powerOff(m.Index)
 	return m.Disk.PowerCut(chance)
 }

@@ -4,6 +4,7 @@ package engine
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 )
@@ -24,4 +25,39 @@ func TestGuestPanicIsRecorded(t *testing.T) {
 	l = lines{}
 	l.add([]byte("fatal error: all goroutines are asleep - deadlock!\n"), func([]byte) {})
 	assert.True(t, l.panicked)
+}
+
+func TestCrashWithoutHooksStopsRun(t *testing.T) {
+	p := newPlay(t, 7, nil, []string{"echo", "no port"})
+	defer p.end()
+	p.machines[0].Start(nil)
+	err := p.Run(int64(time.Second), nil)
+	assert.ErrorContains(t, err, "seed 7: the process on m1 failed")
+	assert.ErrorContains(t, err, "missing port in address")
+}
+
+func TestStartRequiresModule(t *testing.T) {
+	for _, runtime := range []*Runtime{nil, {}} {
+		w := NewWorld(t.Context(), Config{Runtime: runtime})
+		w.Add(&Machine{}).Start(nil)
+		assert.ErrorIs(t, w.Run(1, nil), ErrModule)
+		w.Close()
+	}
+}
+
+func TestOpenWorldsCannotShareRuntime(t *testing.T) {
+	first := newPlay(t, 1, nil, []string{"signals"})
+	defer first.end()
+	second := newPlay(t, 2, nil)
+	defer second.end()
+	first.start(0)
+	assert.ErrorContains(t, first.Run(1, nil), "one runtime per open world")
+}
+
+func TestSignalHandlerLetsTimeAdvance(t *testing.T) {
+	p := newPlay(t, 1, nil, []string{"signals"})
+	defer p.end()
+	p.machines[0].Start(nil)
+	p.until(time.Hour)
+	assert.Nil(t, p.machines[0].Process())
 }

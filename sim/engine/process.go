@@ -79,6 +79,14 @@ func (p *Process) run() {
 // instantiate runs the guest until it exits.
 func (p *Process) instantiate() error {
 	w := p.m.w
+	if r := w.cfg.Runtime; r == nil || p.module < 0 || p.module >= len(r.modules) {
+		w.failed = fmt.Errorf("start %s: %w: Config.Runtime has no module with index %d", p.m.Name, ErrModule, p.module)
+		return w.failed
+	}
+	if w.cfg.Runtime.world != w {
+		w.failed = fmt.Errorf("start %s: the world is closed or shares its runtime; create one runtime per open world", p.m.Name)
+		return w.failed
+	}
 	module := w.cfg.Runtime.modules[p.module]
 	memory, err := module.memory.take()
 	if err != nil {

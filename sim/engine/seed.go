@@ -17,6 +17,7 @@ const (
 	forWallClock   = "wall-clock"
 	forBootTime    = "boot-time"
 	forSync        = "sync"
+	forPowerCut    = "power-cut"
 	forLink        = "link"
 	forLatency     = "latency"
 	forTail        = "tail"

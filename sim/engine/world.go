@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"holdfast/sim/disk"
@@ -20,6 +21,9 @@ type Config struct {
 	Datagrams DatagramFaults
 	// The duration of each fsync is drawn from this range.
 	SyncMinNanos, SyncMaxNanos int64
+	// Output, if set, receives each line that a process writes to standard output or standard error, without the
+	// newline. It is called while the process runs, so it must use [World.At] to kill a process.
+	Output func(m *Machine, line string)
 	// Tracer receives all steps. If nil, steps are only hashed.
 	Tracer *Tracer
 	// Tap, if set, is called for each new connection. It returns observers for the dialer's outgoing and incoming data.
@@ -41,7 +45,7 @@ type Stats struct {
 type World struct {
 	cfg      Config
 	ctx      context.Context
-	failed   error // a failure of the host, not of a guest
+	failed   error // stops Run: a failure of the host, or of a process without hooks
 	now      int64
 	queue    eventQueue
 	machines []*Machine
@@ -72,6 +76,9 @@ func (w *World) Network() *Network { return w.net }
 // Stats returns the counters of the run so far.
 func (w *World) Stats() Stats { return w.stats }
 
+// Hash returns the hash of all host calls so far. Runs with the same modules, seed and API calls have the same hash.
+func (w *World) Hash() uint64 { return w.tracer.Hash() }
+
 // Close stops all processes without calling their hooks, and releases the runtime for another world.
 func (w *World) Close() {
 	if r := w.cfg.Runtime; r != nil {
@@ -88,10 +95,13 @@ func (w *World) Close() {
 	}
 }
 
-// Add adds a machine and returns it. A machine without a disk gets an empty one.
+// Add adds a machine and returns it. It sets the defaults for Name, IP and Disk.
 func (w *World) Add(m *Machine) *Machine {
 	m.w = w
 	m.Index = len(w.machines)
+	number := m.Index + 1
+	m.Name = cmp.Or(m.Name, fmt.Sprint("m", number))
+	m.IP = cmp.Or(m.IP, fmt.Sprintf("10.0.%d.%d", number/256, number%256))
 	if m.Disk == nil {
 		m.Disk = disk.New()
 	}
@@ -110,8 +120,8 @@ func (w *World) At(nanos int64, do func()) { w.queue.push(nanos, do) }
 const lostAfter = 2 * time.Second
 
 // Run handles events in order up to the virtual time limit, or until stop, which may be nil, returns true. It returns
-// an error if the host fails, or the cause of the context when that is canceled. If the current process then does not
-// yield within two seconds, its goroutine is abandoned; see [Runtime.Lost].
+// an error if the host or a process without hooks fails, or the cause of the context when that is canceled. If the
+// current process then does not yield within two seconds, its goroutine is abandoned; see [Runtime.Lost].
 func (w *World) Run(limit int64, stop func() bool) error {
 	ended := make(chan error, 1)
 	go func() {

@@ -33,11 +33,7 @@ func TestMain(m *testing.M) {
 		log.Fatal(err)
 	}
 	TestCacheDir = filepath.Join(dir, "cache")
-	path := filepath.Join(dir, "guest.wasm")
-	err = build.Guest(context.Background(), build.Options{Package: "./testdata/guest", Out: path})
-	if err == nil {
-		TestGuest, err = os.ReadFile(path)
-	}
+	TestGuest, err = build.Program(context.Background(), "./testdata/guest")
 	if err != nil {
 		log.Fatal(errors.Join(err, os.RemoveAll(dir)))
 	}
@@ -80,8 +76,8 @@ func newPlay(t *testing.T, seed uint64, tr *Tracer, parts ...[]string) *play {
 	cfg.Seed = Seed(seed)
 	cfg.Tracer = tr
 	p := &play{t: t, World: NewWorld(t.Context(), cfg)}
-	for i, args := range parts {
-		p.Add(&Machine{Name: memberName(i), IP: fmt.Sprintf("10.0.0.%d", i+1), Args: args})
+	for _, args := range parts {
+		p.Add(&Machine{Args: args})
 	}
 	return p
 }

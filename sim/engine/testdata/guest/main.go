@@ -14,6 +14,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"os/signal"
 	"sync"
 	"syscall"
 	"time"
@@ -42,11 +43,20 @@ func main() {
 		"udp-echo":    udpEcho,
 		"udp-ping":    udpPing,
 		"raw-write":   rawWrite,
+		"signals":     signals,
 	}
 	if err := parts[os.Args[1]](os.Args[2:]); err != nil {
 		fmt.Println("FAILED", os.Args[1], err)
 		os.Exit(1)
 	}
+}
+
+// signals sleeps for a minute with a signal handler installed.
+func signals([]string) error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	time.Sleep(time.Minute)
+	return ctx.Err()
 }
 
 // echo runs an echo server. Arguments: address.
