@@ -1,0 +1,2 @@
+// Command hello sleeps for an hour and prints the time.
+package main
