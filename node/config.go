@@ -42,8 +42,8 @@ type Config struct {
 
 // The parts of a [Config].
 type (
-	// ClusterConfig identifies a node and determines how it finds its cluster. Name, DataDir, Network, ListenPeer and
-	// PeerURLs are required.
+	// ClusterConfig identifies a node and determines how it finds its cluster. Name, DataDir, ListenPeer and PeerURLs
+	// are required. The default Network is TCP.
 	ClusterConfig = cluster.Config
 	// ReplicaConfig holds Raft's timeouts and sizes. Zero fields select the values of [DefaultReplicaConfig].
 	ReplicaConfig = replica.Config

@@ -15,6 +15,7 @@ import (
 	"holdfast/node/internal/replica"
 	"holdfast/node/keystore"
 	"holdfast/node/load"
+	"holdfast/transport"
 )
 
 // EtcdVersion is the etcd release that the APIs report. Clients use it to decide which v3 features are available.
@@ -65,6 +66,9 @@ func New(cfg Config) *Node {
 	if cfg.Secrets == nil {
 		cfg.Secrets = keystore.New(keystore.KeyFile(cfg.DataDir))
 	}
+	if cfg.Network == nil {
+		cfg.Network = transport.TCP()
+	}
 	cfg.V3Limits = cfg.V3Limits.OrDefault()
 	cfg.LoginTimeout = cmp.Or(cfg.LoginTimeout, DefaultLoginTimeout)
 	cfg.Replica.Meter = load.NewMeter()
@@ -78,6 +82,9 @@ func New(cfg Config) *Node {
 // ctx applies only to startup. After an error the node cannot be used, and need not be closed.
 func (n *Node) Start(ctx context.Context) (err error) {
 	cfg := n.cfg.Config
+	if len(cfg.ListenPeer) == 0 || len(cfg.PeerURLs) == 0 {
+		return errors.New("node: Config.ListenPeer and Config.PeerURLs are required; daemon.Start provides defaults")
+	}
 	cfg.Replica.SavedSnapshots = n.localSnapshots
 	cfg.Log = n.cfg.Log.Module("cluster")
 	cfg.Replica.Warnings = n.Warnings

@@ -1,202 +1,165 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"maps"
 	"net"
-	"sync"
+	"slices"
+	"time"
 
 	"holdfast/httpd"
-	"holdfast/httpd/agent"
-	"holdfast/httpd/antfly"
-	"holdfast/httpd/consul"
-	"holdfast/httpd/etcdv2"
-	"holdfast/httpd/etcdv3"
-	"holdfast/httpd/inspect"
-	"holdfast/httpd/openapi"
-	"holdfast/httpd/ops"
-	"holdfast/httpd/redis"
 	"holdfast/node"
 	"holdfast/node/logs"
+	"holdfast/transport"
 )
 
-// Mount adds Holdfast's APIs, except for the web console, and the client agent to a node's server.
-func Mount(s *httpd.Server, n *node.Node, cfg ops.Config, v3 etcdv3.Config) {
-	clientAgent := agent.New(n, s)
-	s.SetAgent(clientAgent)
-	s.Mount(
-		etcdv2.API(n),
-		etcdv3.API(n, clientAgent, v3),
-		consul.API(n),
-		antfly.API(n),
-		redis.API(n),
-		ops.API(n, clientAgent, cfg),
-		inspect.API(n, s),
-		openapi.API(),
-	)
-}
-
-// Config configures Run. Node, Server and ClientPorts are required.
+// Config configures [Start]. The zero value is a cluster of one member on etcd's ports, which only this host can reach.
+// Connections are not encrypted; for TLS and other settings, use [Run].
 type Config struct {
-	// Node must not have been started, and Server must not have any routes yet.
-	Node   *node.Node
-	Server *httpd.Server
-	Ops    ops.Config
-	V3     etcdv3.Config
-	// Console, if not nil, is mounted after the other APIs. It is the result of console.API.
-	Console *httpd.API
-	// ClientPorts and OpsPorts open the listeners. ClientPorts is called twice: first to detect a port that is in use,
-	// and again when the node can serve requests.
-	ClientPorts, OpsPorts func() ([]net.Listener, error)
-	// HTTPOnlyPorts, if not nil, is like ClientPorts, but opens the listeners for [httpd.Server.ServeHTTPOnly].
-	HTTPOnlyPorts func() ([]net.Listener, error)
-	// Leave is closed to make the node leave its cluster and stop. It has no effect once Run's context is done.
-	Leave <-chan struct{}
-	// Waiting is called once an idle server or a client agent is serving all its ports. Started is called once the node
-	// is a member.
-	Waiting func()
-	Started func(*node.Member)
-	Log     *logs.Logger
+	// Name identifies the member within its cluster. The default is "default".
+	Name string
+	// DataDir is created if it does not exist. The default is "holdfast.data".
+	DataDir string
+	// ClientAddr and PeerAddr are the host:port addresses to listen on. Port 0 selects a free port. The default ClientAddr
+	// is 127.0.0.1:2379. The default PeerAddr is this member's address in InitialCluster, or else 127.0.0.1:2380.
+	ClientAddr, PeerAddr string
+	// InitialCluster maps the name of each member of a new cluster, including this one, to the host:port address at which
+	// its peers reach it. The default is this member alone.
+	InitialCluster map[string]string
+	// ClientListener, if not nil, replaces ClientAddr. It is closed when the daemon stops or fails to start.
+	ClientListener net.Listener
+	// Network connects the member to its peers. The default is TCP.
+	Network transport.Network
+	// Replica holds Raft's timeouts and sizes. Zero fields select the defaults.
+	Replica node.ReplicaConfig
+	// Log receives the member's log. By default, it is discarded.
+	Log io.Writer
 }
 
-// Run runs a node until ctx is done, the node has left its cluster or was removed from it, or a port fails. It then
-// lets running requests finish, for up to [httpd.ShutdownTimeout], and closes the node. If ctx is done, a member stays
-// in its cluster.
-//
-// The operations ports open immediately. The client ports open only after the node has read its disk, which may take
-// seconds. Until then connections are refused, so that clients and load balancers try another member without delay.
-func Run(ctx context.Context, cfg Config) error {
-	Mount(cfg.Server, cfg.Node, cfg.Ops, cfg.V3)
-	if cfg.Console != nil {
-		cfg.Server.Mount(cfg.Console)
-	}
-	openPorts := &ports{failed: make(chan error, 1)}
-	err := start(ctx, &cfg, openPorts)
-	switch {
-	case err == nil:
-		err = run(ctx, &cfg, openPorts)
-	case ctx.Err() != nil && errors.Is(err, ctx.Err()):
-		err = nil // the node was stopped during startup
-	}
-	if shutdownErr := cfg.Server.Shutdown(context.Background()); shutdownErr != nil { // not a failure of the node
-		cfg.Log.Warnf("%v", shutdownErr)
-	}
-	err = errors.Join(err, cfg.Node.Close())
-	openPorts.serving.Wait()
-	return err
+// Daemon is a running member. Its methods are safe for concurrent use.
+type Daemon struct {
+	member   *node.Member
+	endpoint string
+	stop     context.CancelFunc
+	done     chan struct{}
+	err      error // valid once done is closed
 }
 
-// start checks that the client ports are free, opens the operations ports, starts the node and then opens the client
-// ports.
-func start(ctx context.Context, cfg *Config, openPorts *ports) error {
-	if err := checkListen(cfg.ClientPorts); err != nil {
-		return err
+// Start starts a member that serves all APIs except the web console, the metrics and the v3 Snapshot method. It returns
+// once the member has read its data and opened its ports, but does not wait for the other members; see
+// [Daemon.WaitReady]. The caller must call [Daemon.Close].
+func Start(cfg Config) (*Daemon, error) {
+	if cfg.Network == nil {
+		cfg.Network = transport.TCP()
 	}
-	if cfg.HTTPOnlyPorts != nil {
-		if err := checkListen(cfg.HTTPOnlyPorts); err != nil {
-			return err
-		}
-	}
-	if cfg.OpsPorts != nil {
-		if err := openPorts.open(cfg.OpsPorts, cfg.Server.ServeOps); err != nil {
-			return err
-		}
-	}
-	if err := cfg.Node.Start(ctx); err != nil {
-		return err
-	}
-	if err := openPorts.open(cfg.ClientPorts, cfg.Server.Serve); err != nil {
-		return err
-	}
-	if cfg.HTTPOnlyPorts == nil {
-		return nil
-	}
-	return openPorts.open(cfg.HTTPOnlyPorts, cfg.Server.ServeHTTPOnly)
-}
-
-// checkListen returns an error if the listeners cannot be opened.
-func checkListen(listen func() ([]net.Listener, error)) error {
-	listeners, err := listen()
+	clients, peers, err := cfg.listen()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return closeAll(listeners)
+
+	ctx, stop := context.WithCancel(context.Background())
+	d := &Daemon{endpoint: urlOf(clients), stop: stop, done: make(chan struct{})}
+	started := make(chan *node.Member, 1)
+	run := cfg.runConfig(clients, peers)
+	run.Started = func(m *node.Member) { started <- m }
+	go func() {
+		defer close(d.done)
+		d.err = serve(ctx, run)
+		_ = closeAll([]net.Listener{clients, peers}) // they are already closed, unless the start has failed
+	}()
+	select {
+	case d.member = <-started:
+		return d, nil
+	case <-d.done:
+		return nil, fmt.Errorf("start member: %w", cmp.Or(d.Close(), node.ErrStopped))
+	}
 }
 
-// run blocks until the node should stop. It returns the failure that caused the stop, if any.
-func run(ctx context.Context, cfg *Config, openPorts *ports) error {
-	var leaving sync.WaitGroup
-	defer leaving.Wait()
-	leaveCtx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	n := cfg.Node
-	if n.Member() == nil && cfg.Waiting != nil {
-		cfg.Waiting()
-	}
-
-	// Each of these channels is set to nil once it has been handled. All other cases stop the node.
-	leave := cfg.Leave
-	joined := n.Joined()
-	for {
-		var err error
-		select {
-		case <-ctx.Done():
-		case <-n.Done():
-			err = n.Err()
-		case err = <-openPorts.failed:
-		case <-joined:
-			joined = nil
-			go n.Member().RecordOutages()
-			if cfg.Started != nil {
-				cfg.Started(n.Member())
-			}
-			continue
-		case <-leave:
-			if ctx.Err() == nil { // canceling ctx may also close Leave, but the node must then stay in its cluster
-				leave = nil
-				// Leave logs its error and always closes Done.
-				leaving.Go(func() { _ = n.Leave(leaveCtx, node.Embedder()) })
-				continue
-			}
-		}
+// listen opens both ports before the node exists, because the node must know which ones they are.
+func (c *Config) listen() (clients, peers net.Listener, err error) {
+	clients = c.ClientListener
+	if clients == nil {
+		clients, err = transport.TCP().Listen(cmp.Or(c.ClientAddr, "127.0.0.1:2379"))
 		if err != nil {
-			cfg.Log.Warnf("stopping: %v", err)
+			return nil, nil, fmt.Errorf("listen for clients: %w", err)
 		}
-		return err
 	}
-}
-
-// ports tracks the goroutines that serve the listeners.
-type ports struct {
-	failed  chan error // the first failure
-	serving sync.WaitGroup
-}
-
-// open opens listeners and serves each in its own goroutine. The first failure is sent to p.failed, and later ones are
-// dropped.
-func (p *ports) open(listen func() ([]net.Listener, error), serve func(net.Listener) error) error {
-	listeners, err := listen()
+	peers, err = c.Network.Listen(cmp.Or(c.PeerAddr, c.InitialCluster[c.name()], "127.0.0.1:2380"))
 	if err != nil {
-		return err
+		return nil, nil, errors.Join(fmt.Errorf("listen for peers: %w", err), clients.Close())
 	}
-	for _, l := range listeners {
-		p.serving.Go(func() {
-			if err := serve(l); err != nil {
-				select {
-				case p.failed <- fmt.Errorf("serve %s: %w", l.Addr(), err):
-				default:
-				}
-			}
-		})
+	return clients, peers, nil
+}
+
+func (c *Config) name() string { return cmp.Or(c.Name, "default") }
+
+func (c *Config) runConfig(clients, peers net.Listener) RunConfig {
+	cluster := node.ClusterConfig{
+		Name:       c.name(),
+		DataDir:    cmp.Or(c.DataDir, "holdfast.data"),
+		Network:    listeningNetwork{Network: c.Network, listener: peers},
+		ListenPeer: []string{peers.Addr().String()},
+		PeerURLs:   []string{urlOf(peers)},
+		ClientURLs: []string{urlOf(clients)},
+		Token:      node.DefaultToken,
+		Replica:    c.Replica,
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.InitialCluster)) {
+		urls := []string{"http://" + c.InitialCluster[name]}
+		cluster.Initial = append(cluster.Initial, node.InitialMember{Name: name, PeerURLs: urls})
+		if name == cluster.Name {
+			cluster.PeerURLs = urls
+		}
+	}
+	if c.Log != nil {
+		cluster.Log = logs.New(logs.Options{Output: c.Log})
+	}
+	n := node.New(node.Config{Config: cluster})
+	return RunConfig{
+		Node:        n,
+		Server:      httpd.New(n, httpd.Config{Log: cluster.Log.Module("httpd")}),
+		ClientPorts: func() ([]net.Listener, error) { return []net.Listener{clients}, nil },
+		Log:         cluster.Log,
+	}
+}
+
+func urlOf(l net.Listener) string { return "http://" + l.Addr().String() }
+
+// listeningNetwork is a network whose only listener is already open.
+type listeningNetwork struct {
+	transport.Network
+	listener net.Listener
+}
+
+func (n listeningNetwork) Listen(string) (net.Listener, error) { return n.listener, nil }
+
+// Endpoint returns the URL for clients, such as "http://127.0.0.1:2379".
+func (d *Daemon) Endpoint() string { return d.endpoint }
+
+// Member returns the member, through which the program can use the store without a connection.
+func (d *Daemon) Member() *node.Member { return d.member }
+
+// WaitReady waits until the cluster has a leader and the member has caught up with it. It fails with node.ErrNotReady
+// after the timeout, or if the member stops first.
+func (d *Daemon) WaitReady(timeout time.Duration) error {
+	if !d.member.WaitReady(timeout) {
+		return node.ErrNotReady
 	}
 	return nil
 }
 
-func closeAll(list []net.Listener) error {
-	var err error
-	for _, l := range list {
-		err = errors.Join(err, l.Close())
-	}
-	return err
+// Done returns a channel that is closed when the member has stopped. It can stop by itself, for example after a disk
+// error or its removal from the cluster. [Daemon.Close] then returns the cause.
+func (d *Daemon) Done() <-chan struct{} { return d.done }
+
+// Close stops the member gracefully, and waits until it has closed its ports and files. It remains a member of its cluster.
+// Close may be called more than once.
+func (d *Daemon) Close() error {
+	d.stop()
+	<-d.done
+	return d.err
 }

@@ -37,7 +37,7 @@ func TestClientRestoresTables(t *testing.T) {
 		Fatal:      func(err error) { t.Errorf("fatal: %v", err) },
 	}})
 	go func() {
-		ended <- daemon.Run(ctx, daemon.Config{
+		ended <- daemon.Run(ctx, daemon.RunConfig{
 			Node: n, Server: httpd.New(n, httpd.Config{Network: host, Log: log}), Log: log,
 			ClientPorts: func() ([]net.Listener, error) {
 				l, err := host.Listen("m1:2379")

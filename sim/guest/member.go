@@ -86,15 +86,15 @@ func configure(name, ip string, knobs note.Knobs, network transport.Network) *no
 }
 
 // daemonConfig returns the settings of the client APIs.
-func daemonConfig(knobs note.Knobs) daemon.Config {
-	var run daemon.Config
+func daemonConfig(knobs note.Knobs) daemon.RunConfig {
+	var run daemon.RunConfig
 	run.V3.ProgressInterval = knobs.ProgressInterval
 	run.V3.PingInterval = knobs.PingInterval
 	return run
 }
 
 // serve runs a node until it exits or is signaled to stop. It creates the node unless run.Node is set.
-func serve(ip string, cfg node.Config, run daemon.Config) error {
+func serve(ip string, cfg node.Config, run daemon.RunConfig) error {
 	ctx, err := onSignal(ip, note.SignalPort)
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func serve(ip string, cfg node.Config, run daemon.Config) error {
 }
 
 // serveUntil runs a node until it exits or ctx is done.
-func serveUntil(ctx context.Context, ip string, cfg node.Config, run daemon.Config) error {
+func serveUntil(ctx context.Context, ip string, cfg node.Config, run daemon.RunConfig) error {
 	run.Log = cfg.Log.Module("agent")
 	if run.Node == nil {
 		run.Node = node.New(cfg)

@@ -46,7 +46,7 @@ func (d *drill) start(name, ip string, adjust func(*node.Config)) *server {
 	ctx, cancel := context.WithCancel(context.Background())
 	open, stopped := make(chan struct{}, 2), make(chan struct{})
 	s := &server{Node: node.New(*cfg), ip: ip, network: cfg.Network, stop: func() { cancel(); <-stopped }}
-	run := daemon.Config{
+	run := daemon.RunConfig{
 		Node:    s.Node,
 		Waiting: func() { open <- struct{}{} },
 		Started: func(*node.Member) { open <- struct{}{} },

@@ -325,7 +325,7 @@ func purityOf(t *testing.T, body string) []string {
 // topLevel lists the entries allowed in the repository root.
 var topLevel = []string{
 	"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd", "docs", "deploy",
-	".ci", ".gitignore", "go.mod", "go.sum", "Makefile", "Dockerfile", ".dockerignore", "LICENSE",
+	".ci", ".github", ".gitignore", "go.mod", "go.sum", "Makefile", "Dockerfile", ".dockerignore", "LICENSE",
 	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md",
 }
 

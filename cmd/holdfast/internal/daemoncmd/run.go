@@ -145,7 +145,7 @@ func run(ctx context.Context, o Options) error {
 
 	o.V3.WriteSnapshot = etcdSnapshotWriter(log)
 	listeners := &ports{options: &o, plain: network, secured: securedNetwork, log: log}
-	err = daemon.Run(ctx, daemon.Config{
+	err = daemon.Run(ctx, daemon.RunConfig{
 		Node:          n,
 		Server:        server,
 		Ops:           opsConfig,
