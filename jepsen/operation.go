@@ -99,6 +99,7 @@ func (o *Operation) validate() error {
 func (o *Operation) V3Op() *etcdv3.Op {
 	v := *o.V3
 	v.Process = o.Process
+	v.Client = o.Client()
 	v.Call = o.Call
 	v.Return = o.Return
 	v.User = o.User

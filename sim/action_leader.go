@@ -14,7 +14,7 @@ import (
 func staleLeader(n *nemesis, f *injection) (string, func()) {
 	m := f.target
 	halfway := n.s.w.Now() + int64(f.For)*6/10
-	effect := "the clock of " + m.Name + " stops, and it "
+	effect := m.Name + "'s clock stops, and it "
 	switch f.Variant {
 	case fault.LateResponses:
 		return effect + "can only receive delayed responses", delayResponses(n, m, halfway, int64(f.For))

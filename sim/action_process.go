@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/sim/internal/note"
 )
 
@@ -74,10 +75,10 @@ func (s *scenario) checkStopped() {
 	for _, m := range s.members {
 		if m.proc != nil && m.cond.stopRequested > 0 && (m.node == nil || !m.node.held) {
 			// A node that is leaving the cluster is allowed more time.
-			s.w.violate("%s: did not exit after the shutdown signal", m.Name)
+			s.w.violate(anomaly.HungShutdown, m, "%s did not exit after the shutdown signal", m.Name)
 		}
 		if s.mustExit(m) && m.membership.left <= s.w.plan.QuietAtNanos {
-			s.w.violate("%s: did not exit after being removed from the cluster", m.Name)
+			s.w.violate(anomaly.HungShutdown, m, "%s did not exit after being removed from the cluster", m.Name)
 		}
 	}
 }

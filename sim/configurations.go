@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // configurations tracks the cluster's Raft configurations. A configuration takes effect when it is stored and is rolled
@@ -123,12 +124,14 @@ func (lc *logChecker) checkSingleChange(p *process, c *jepsen.Configuration) {
 		return
 	}
 	if !lc.configurations.terms[c.Term] {
-		lc.w.violate("%s: the leader of term %d changed the configuration in entry %d before committing an entry of its own term",
+		lc.w.violate(anomaly.UnsafeReconfiguration, p.m,
+			"%s, the leader of term %d, changed the configuration in entry %d before committing an entry of its own term",
 			p.m.Name, c.Term, c.Index)
 	}
 	if n := len(own.stored); n > 0 && own.stored[n-1].Term > 0 &&
 		!lc.configurations.applied[logEntry{index: own.stored[n-1].Index, term: own.stored[n-1].Term}] {
-		lc.w.violate("%s: the leader of term %d changed the configuration in entry %d while the change in entry %d was uncommitted",
+		lc.w.violate(anomaly.UnsafeReconfiguration, p.m,
+			"%s, the leader of term %d, changed the configuration in entry %d while the change in entry %d was uncommitted",
 			p.m.Name, c.Term, c.Index, own.stored[n-1].Index)
 	}
 }
@@ -148,7 +151,8 @@ func (lc *logChecker) checkUndone(p *process, first uint64) {
 	own.stored = own.stored[:kept]
 	lc.w.reached(probeUndone)
 	if kept > 0 && own.stored[kept-1].Index > 0 && !slices.Equal(own.used, own.stored[kept-1].Servers) {
-		lc.w.violate("%s: deleted configuration entry %d but still uses %s; the previous configuration, in entry %d, is %s",
+		lc.w.violate(anomaly.InconsistentMembership, p.m,
+			"%s deleted configuration entry %d but still uses %s; the previous configuration, in entry %d, is %s",
 			p.m.Name, deleted[0].Index, serversText(own.used), own.stored[kept-1].Index,
 			serversText(own.stored[kept-1].Servers))
 	}

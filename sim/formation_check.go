@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
 	"holdfast/sim/plan"
@@ -135,7 +136,8 @@ func (f *formation) checkOldData(m *machine) {
 		content, _ := m.Disk.ReadFile(path)
 		return bytes.HasPrefix(content, old)
 	}) {
-		f.w.violate("%s: deleted its data up to log index %d in order to rejoin before receiving a new copy",
+		f.w.violate(anomaly.DurabilityViolation, m,
+			"%s deleted its data up to log index %d in order to rejoin before receiving a new copy",
 			m.Name, n.applied)
 	}
 }

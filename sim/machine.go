@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/sim/build"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
@@ -125,7 +126,7 @@ func (p *process) Printed(line []byte) {
 		p.m.w.formation.printed(p.m, line)
 	}
 	if bytes.Contains(line, recoveredPanic) { // the member recovered and responded with status 500
-		p.m.w.violate("%s: %s", p.m.Name, line)
+		p.m.w.violate(anomaly.Panic, p.m, "%s logged: %s", p.m.Name, line)
 	}
 }
 

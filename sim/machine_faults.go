@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/jepsen/anomaly"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
 
@@ -127,7 +128,8 @@ func (p *process) watchHang() {
 	w.At(since+int64(replacedWithin), func() {
 		if w.leader == m && m.proc == p && p.storing == storing && m.cond.hungUntil > w.Now() && !w.slowed() &&
 			w.onlyHung(m, since) {
-			w.violate("%s: still the leader although its disk has been unresponsive for %v", m.Name, replacedWithin)
+			w.violate(anomaly.Unavailability, m, "%s is still the leader although its disk has been unresponsive for %v",
+				m.Name, replacedWithin)
 		}
 	})
 }
@@ -145,7 +147,7 @@ func (p *process) checkLogFailure(op disk.Op, file string, errno sys.Errno) {
 	case op != disk.OpWrite && op != disk.OpSync, errno == 0 && p.logFailure == "", !isSegment(file):
 	case p.m.Name == drillName: // a drill opens the log again for each step
 	case p.logFailure != "":
-		p.m.w.violate("%s: kept using its log after %s failed", p.m.Name, p.logFailure)
+		p.m.w.violate(anomaly.DurabilityViolation, p.m, "%s kept using its log after %s failed", p.m.Name, p.logFailure)
 		p.logFailure = ""
 	default:
 		p.logFailure = "disk " + op.String() + " of " + file

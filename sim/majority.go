@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/sim/fault"
 )
 
@@ -38,6 +39,7 @@ func (lc *logChecker) notedStoring(p *process, text string) error {
 	}
 	lc.checkUndone(p, first)
 	p.storing = p.Now()
+	lc.w.recording.addLogWrite(LogWrite{Member: p.m.Name, At: p.Now(), First: first, Last: last, Term: term})
 	if p.m == lc.w.leader {
 		lc.w.onEvent(fault.Append, p.m)
 	}
@@ -64,9 +66,11 @@ func (lc *logChecker) notedStoring(p *process, text string) error {
 func (lc *logChecker) checkMajority(p *process, e logEntry) {
 	switch ok, had := lc.configurations.stored(lc.w, lc.holders[e]); {
 	case !ok:
-		lc.w.violate("%s: applied entry %d of term %d when only %s had stored it", p.m.Name, e.index, e.term, had)
+		lc.w.violate(anomaly.UnsafeCommit, p.m, "%s applied entry %d of term %d when only %s had stored it",
+			p.m.Name, e.index, e.term, had)
 	case !lc.committedInSomeTerm(e):
-		lc.w.violate("%s: applied entry %d of term %d, which reached a majority only in a later term, before any entry of that term had reached a majority",
+		lc.w.violate(anomaly.UnsafeCommit, p.m,
+			"%s applied entry %d of term %d, which reached a majority only in a later term, before any entry of that term had reached a majority",
 			p.m.Name, e.index, e.term)
 	}
 	delete(lc.holders, e)

@@ -27,7 +27,7 @@ func TestEntryNeedsMajorityBeforeApply(t *testing.T) {
 	assert.Empty(t, w.violations)
 	w.checkMajority(members[0], logEntry{index: 4, term: 2})
 	require.Len(t, w.violations, 1)
-	assert.Contains(t, w.violations[0], "entry 4 of term 2 when only 2 of 5 members")
+	assert.Contains(t, w.violations[0].Detail, "entry 4 of term 2 when only 2 of 5 members")
 	assert.Error(t, w.notedStoring(members[0], "1 x"))
 	w.plan.Upgrades = []int64{0}
 	w.checkMajority(members[0], logEntry{index: 5, term: 2})
@@ -49,7 +49,7 @@ func TestEarlierTermEntryIsNotCommittedByMajority(t *testing.T) {
 	require.Empty(t, r.violations, "it was committed in its own term")
 	r.checkMajority(r.members[0], logEntry{index: 3, term: 2})
 	require.Len(t, r.violations, 1)
-	assert.Contains(t, r.violations[0], "entry 3 of term 2, which reached a majority only in a later term")
+	assert.Contains(t, r.violations[0].Detail, "entry 3 of term 2, which reached a majority only in a later term")
 	store(1, 4, "5 5 4")
 	r.checkMajority(r.members[0], logEntry{index: 4, term: 2})
 	assert.Len(t, r.violations, 1, "entry 5 has committed it")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/node"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
@@ -107,8 +108,8 @@ func (s *scenario) removed(m *machine) {
 // committed configuration.
 func (s *scenario) checkRemovedExit(m *machine) {
 	if m.printed(node.ErrSelfRemoved) && s.w.participated(m) && slices.Contains(s.nemesis.voters, m.membership.formerID) {
-		s.w.violate(
-			"%s: exited after its removal from the member table, but is still a voter in the committed configuration",
+		s.w.violate(anomaly.UnsafeReconfiguration, m,
+			"%s exited after its removal from the member table, but is still a voter in the committed configuration",
 			m.Name)
 	}
 }
@@ -259,10 +260,12 @@ func (w *world) notedOperator(p *process, b []byte) error {
 	switch {
 	case r.Outcome != operator.Done || r.ID == "":
 	case r.Op == operator.Remove && known:
-		w.violate("%s: the cluster acknowledged removing member %s at %s, but the member is still in its table",
+		w.violate(anomaly.InconsistentMembership, p.m,
+			"%s: the cluster acknowledged removing member %s at %s, but the member is still in its table",
 			p.m.Name, r.ID, r.Addr)
 	case r.Op == operator.Add && !ever:
-		w.violate("%s: the cluster acknowledged adding %s as member %s, but the member never appeared in its table",
+		w.violate(anomaly.InconsistentMembership, p.m,
+			"%s: the cluster acknowledged adding %s as member %s, but the member never appeared in its table",
 			p.m.Name, r.Addr, r.ID)
 	}
 	return nil

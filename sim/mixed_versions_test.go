@@ -87,7 +87,7 @@ func TestOldMembersRunOldModule(t *testing.T) {
 	rep, err := Run(t.Context(), o)
 	require.NoError(t, err)
 	assert.Equal(t, VerdictCrash, rep.Verdict)
-	assert.Equal(t, "m3: exit status 0", rep.Detail)
+	assert.Equal(t, "m3 stopped unexpectedly: exit status 0", rep.Detail)
 }
 
 // A plan with upgrades needs the earlier module, and valid times.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/node"
 	"holdfast/sim/fault"
 	"holdfast/sim/internal/note"
@@ -58,7 +59,7 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 		err = w.notedState(p, string(b))
 	}
 	if err != nil {
-		w.violate("%s: cannot parse a note: %v", p.m.Name, err)
+		w.violate(anomaly.Inconclusive, p.m, "%s sent a malformed note: %v", p.m.Name, err)
 	}
 }
 
@@ -78,7 +79,9 @@ func (w *world) notedRole(p *process, text string) error {
 	w.mixedRole(p, r.State)
 	w.timeline.line(p.Now(), p.m.Name, r.State, fmt.Sprintf("term %d", r.Term))
 	if p.m.cond.destroyed == wiped {
-		w.violate("%s: rejoined the cluster as %s in term %d although its disk was wiped", p.m.Name, r.State, r.Term)
+		w.violate(anomaly.DurabilityViolation, p.m,
+			"%s rejoined the cluster as %s in term %d although its disk was wiped",
+			p.m.Name, r.State, r.Term)
 	}
 	switch {
 	case r.State == "leader":
@@ -215,18 +218,30 @@ func (w *world) notedState(p *process, text string) error {
 	case index > first.index:
 		*first = reportedState{index: index, member: p.m.Name, text: text}
 	case index == first.index && text != first.text:
-		w.violate("%s and %s have different states at log index %d:\n%s\n%s",
-			first.member, p.m.Name, index, first.text, text)
+		w.violate(anomaly.Divergence, p.m, "%s and %s have different states at log index %d: %s, but %s",
+			first.member, p.m.Name, index, excerpt(first.text, text), excerpt(text, first.text))
 	}
 	return err
 }
 
-// violate records an invariant violation detected by the host, independently of the client history.
-func (w *world) violate(format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
-	w.timeline.line(w.Now(), "all", "violation", text)
+// excerpt returns the part of a state around its first difference from another state, without JSON punctuation.
+func excerpt(state, other string) string {
+	const margin = 40
+	i := 0
+	for i < min(len(state), len(other)) && state[i] == other[i] {
+		i++
+	}
+	plain := strings.NewReplacer(`"`, "", "{", "", "}", "", ":", " ", ",", ", ")
+	return `"…` + plain.Replace(state[max(i-margin, 0):min(i+margin, len(state))]) + `…"`
+}
+
+// violate records that a machine violated an invariant that the host checks independently of the client history.
+func (w *world) violate(kind anomaly.Kind, m *machine, format string, args ...any) {
+	f := anomaly.New(kind, w.Now(), format, args...)
+	w.timeline.line(w.Now(), "all", "violation", f.Detail)
 	if len(w.violations) < maxViolations {
-		w.violations = append(w.violations, text)
+		f.Cite(w.lastRole(m.Name), w.lastCommit(m.Name))
+		w.violations = append(w.violations, *f)
 	}
 }
 

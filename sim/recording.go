@@ -21,6 +21,8 @@ type Recording struct {
 	// recorded because of MaxMessages.
 	Messages        []Message
 	MessagesOmitted int
+	// LogWrites holds the writes to the members' Raft logs, ordered by time.
+	LogWrites []LogWrite
 	// History holds all operations reported by the clients. Run is the checkers' input, or nil if they did not run.
 	History jepsen.History
 	Run     *jepsen.Run
@@ -43,6 +45,13 @@ type InjectedFault struct {
 	Effect string
 	// At and End are the times at which the fault was injected and healed.
 	At, End int64
+}
+
+// LogWrite records that a member began to store the entries First to Last, inclusive, of a term.
+type LogWrite struct {
+	Member            string
+	At                int64
+	First, Last, Term uint64
 }
 
 // Message is a segment of a stream between two members.
@@ -82,6 +91,12 @@ func (r *Recording) begin(members []*machine) {
 func (r *Recording) addEvent(at int64, who, what, detail string) {
 	if r != nil {
 		r.Events = append(r.Events, TimelineEvent{At: at, Who: who, What: what, Detail: detail})
+	}
+}
+
+func (r *Recording) addLogWrite(w LogWrite) {
+	if r != nil {
+		r.LogWrites = append(r.LogWrites, w)
 	}
 }
 

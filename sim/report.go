@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/sim/build"
 	"holdfast/sim/engine"
 	"holdfast/sim/plan"
@@ -57,6 +58,8 @@ type Report struct {
 	// Fired identifies the source of the verdict: a checker's name, "host", "crash", "progress", "replay" or
 	// FiredLimit. It is empty if no check failed.
 	Fired string
+	// Findings holds the violations if Fired is "host", "crash" or "progress". Those of a checker are in Checks.
+	Findings []anomaly.Finding
 	// Checks holds the results of all checkers. CheckTimeouts is the number of checkers that timed out.
 	Checks        []jepsen.Result
 	CheckTimeouts int

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/jepsen/anomaly"
 	"holdfast/node"
 	"holdfast/sim/client"
 	"holdfast/sim/engine"
@@ -236,8 +237,8 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		w.crash(m, e.Text)
 		return
 	case m.cond.destroyed == corrupted && w.participated(m):
-		w.violate(
-			"%s: participated in the cluster with corrupted data on its disk, and later crashed because of it: %s",
+		w.violate(anomaly.DurabilityViolation, m,
+			"%s participated in the cluster with corrupted data on its disk, and later crashed because of it: %s",
 			m.Name, strings.Join(m.Output(), " | "))
 		return
 	}

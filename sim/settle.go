@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/cluster"
 )
 
@@ -106,7 +107,8 @@ func (s *scenario) watchCatchUp() {
 	w.At(w.plan.QuietAtNanos+readBackAfter, func() {
 		for _, m := range s.members {
 			if applied := w.lastApplied(m); m.proc != nil && !m.absent() && applied < committed {
-				w.violate("%s: has applied the log only up to index %d, although index %d was committed by %v",
+				w.violate(anomaly.StalledReplica, m,
+					"%s has applied the log only up to index %d, although index %d was committed by %v",
 					m.Name, applied, committed, since)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/cluster"
 	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/etcdv3"
@@ -56,7 +57,8 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	case len(w.violations) > 0:
 		rep.Verdict = VerdictSafety
 		rep.Fired = "host"
-		rep.Detail = strings.Join(w.violations, "\n")
+		rep.Findings = w.violations
+		rep.Detail = details(w.violations)
 	case red.Checker != "" && red.Checker != serviceChecker && red.Checker != etcdv3.ServiceChecker &&
 		red.Checker != formedChecker:
 		rep.Verdict = VerdictSafety
@@ -65,7 +67,8 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	case len(w.crashes) > 0:
 		rep.Verdict = VerdictCrash
 		rep.Fired = "crash"
-		rep.Detail = strings.Join(w.crashes, "\n")
+		rep.Findings = w.crashes
+		rep.Detail = details(w.crashes)
 	case red.Checker != "":
 		rep.Verdict = VerdictLiveness
 		rep.Fired = red.Checker
@@ -76,6 +79,7 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	case stuck != "":
 		rep.Verdict = VerdictLiveness
 		rep.Fired = "progress"
+		rep.Findings = []anomaly.Finding{unavailability(run, history, stuck)}
 		rep.Detail = stuck
 	case len(late) > 0:
 		rep.Verdict = VerdictTimeout
@@ -214,6 +218,28 @@ func completePrefix(history jepsen.History, finished bool) jepsen.History {
 	return out
 }
 
+// details returns the details of the findings, one per line.
+func details(list []anomaly.Finding) string {
+	var lines []string
+	for _, f := range list {
+		lines = append(lines, f.Detail)
+	}
+	return strings.Join(lines, "\n")
+}
+
+// unavailability returns the finding for a lack of progress. It cites the last error and the last acknowledged write.
+func unavailability(run *jepsen.Run, history jepsen.History, detail string) anomaly.Finding {
+	f := anomaly.Finding{Kind: anomaly.Unavailability, At: run.End, Detail: detail}
+	failed := jepsen.LastWhere(history, func(o *jepsen.Operation) bool { return o.Outcome != jepsen.OK && !o.Op.Watches() })
+	written := jepsen.LastWhere(history, func(o *jepsen.Operation) bool { return o.Outcome == jepsen.OK && !o.Op.Reads() })
+	for _, o := range []*jepsen.Operation{failed, written} {
+		if o != nil {
+			f.Cite(run.Describe(o))
+		}
+	}
+	return f
+}
+
 const maxShownFindings = 5
 
 func findings(r jepsen.Result) string {
@@ -228,7 +254,7 @@ func findings(r jepsen.Result) string {
 		if f.Key != "" {
 			fmt.Fprintf(&b, " %s", f.Key)
 		}
-		fmt.Fprintf(&b, ": %s", f.Detail)
+		fmt.Fprintf(&b, ": %s", f)
 	}
 	return b.String()
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/sim/engine"
 	"holdfast/sim/plan"
 
@@ -176,7 +177,7 @@ func TestDestroyedMembersMayBeUnavailable(t *testing.T) {
 
 // Violations detected by the host outrank findings in the history. Real members must have reported their commits.
 func TestHostViolationsTakePrecedence(t *testing.T) {
-	rep, err := evaluated(t, whole(), true, func(w *world) { w.violate("m1: it is back from the dead") })
+	rep, err := evaluated(t, whole(), true, func(w *world) { w.violate(anomaly.DurabilityViolation, &machine{}, "m1: it is back from the dead") })
 	require.NoError(t, err)
 	assert.Equal(t, VerdictSafety, rep.Verdict)
 	assert.Equal(t, "host", rep.Fired)
@@ -189,7 +190,7 @@ func TestHostViolationsTakePrecedence(t *testing.T) {
 // The history of a stopped run lacks in-flight operations. Their effects are not violations, but the earlier history is
 // still checked.
 func TestStoppedRunIgnoresPendingOperations(t *testing.T) {
-	crash := func(w *world) { w.crashes = []string{"m1: exit status 1"} }
+	crash := func(w *world) { w.crashes = []anomaly.Finding{{Kind: anomaly.Crash}} }
 	h := jepsen.History{
 		op(0, 10, 20, jepsen.Write, jepsen.OK, "a", 5), op(1, 12, 22, jepsen.Read, jepsen.OK, "a", 5),
 		// Client 0 writes "under way" now, and client 1 reads it.

@@ -3,9 +3,11 @@ package sim
 import (
 	"context"
 	"io"
+	"strings"
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/sim/build"
 	"holdfast/sim/engine"
 	"holdfast/sim/fault"
@@ -48,8 +50,8 @@ type world struct {
 	formation *formation // nil if the cluster is static
 
 	onEnd        func(*machine, engine.Exit) // called when a process exits
-	crashes      []string                    // unexpected process exits
-	violations   []string                    // invariant violations detected by the host
+	crashes      []anomaly.Finding           // unexpected process exits
+	violations   []anomaly.Finding           // invariant violations detected by the host
 	stalls       []jepsen.Stall              // periods in which a clock was stopped
 	starvations  []jepsen.Stall              // periods in which a process was slowed down
 	outages      []jepsen.Outage             // periods in which dropped client connections are expected
@@ -138,8 +140,23 @@ func (w *world) log(who, what, detail string) { w.timeline.line(w.Now(), who, wh
 
 // crash records an unexpected exit and copies the process's last output to the timeline.
 func (w *world) crash(m *machine, text string) {
-	w.crashes = append(w.crashes, m.Name+": "+text)
+	f := anomaly.New(anomaly.Crash, w.Now(), "%s stopped unexpectedly: %s", m.Name, text)
+	f.Cite(w.lastCommit(m.Name))
+	if output := m.Output(); len(output) > 0 {
+		f.Cite(anomaly.Event(m.Name, w.Now(), "%s prints: %s", m.Name, exitMessage(output)))
+	}
+	w.crashes = append(w.crashes, *f)
 	for _, line := range m.Output() {
 		w.timeline.line(w.Now(), m.Name, "output", line)
 	}
+}
+
+// exitMessage returns the line of a process's last output that best explains its exit.
+func exitMessage(output []string) string {
+	for _, line := range output {
+		if strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "fatal error: ") {
+			return line
+		}
+	}
+	return output[len(output)-1]
 }

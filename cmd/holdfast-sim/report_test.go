@@ -22,8 +22,8 @@ func TestReportCommandWritesPageAndSummary(t *testing.T) {
 	log := writeLog(t, module, func(s string) string { return strings.Replace(s, `"seed":"0x5"`, `"seed":"0x6"`, 1) })
 	code, stdout, stderr := call(t, "report", log, "--module", module, "--cache", cache)
 	assert.Equal(t, 12, code, stderr)
-	assert.Contains(t, stdout, "failed: crash, detected by crash.")
-	assert.Contains(t, stdout, "\nFound:\n  m1: ")
+	assert.Contains(t, stdout, "failed: crash.")
+	assert.Contains(t, stdout, "Crash: m1 stopped unexpectedly")
 	page := strings.TrimSuffix(log, ".log") + ".html"
 	assert.Contains(t, stdout, "page: "+page+"\n")
 	assert.Contains(t, lastLine(stdout), " verdict=crash")

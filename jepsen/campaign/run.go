@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/process"
 	"holdfast/jepsen/suite"
@@ -115,12 +116,22 @@ func (r *runner) logf(format string, args ...any) {
 	fmt.Fprintf(r.cfg.Progress, "%7.2fs  %s\n", time.Since(r.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
+// anomalies holds the anomaly that each of the runner's own checks detects.
+var anomalies = map[string]anomaly.Kind{
+	"hashes":       anomaly.Divergence,
+	"growth":       anomaly.ResourceLeak,
+	"exits":        anomaly.Crash,
+	"recovery":     anomaly.Unavailability,
+	"availability": anomaly.Unavailability,
+	"progress":     anomaly.Unavailability,
+}
+
 // report records the result of one of the runner's own checks, which covered count items.
 func (r *runner) report(checker string, count int, err error) {
 	check := jepsen.Result{Checker: checker, Verdict: jepsen.Legal, Operations: count}
 	if err != nil {
 		check.Verdict = jepsen.Illegal
-		check.Findings = []jepsen.Finding{{Checker: checker, At: r.now(), Detail: err.Error()}}
+		check.Findings = []anomaly.Finding{{Kind: cmp.Or(anomalies[checker], anomaly.Inconclusive), At: r.now(), Detail: err.Error()}}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // catchUpTimeouts is the number of election timeouts within which a restarted member must catch up. The leader may not
@@ -21,13 +22,13 @@ func CheckCatchUp(r *jepsen.Run, c *jepsen.Collector) {
 		switch idle := withoutProgress(r, back); {
 		case limit == 0:
 		case idle > limit:
-			c.Add("", back.At+int64(back.CatchUpTime),
+			c.Add(anomaly.StalledReplica, "", back.At+int64(back.CatchUpTime),
 				"%s returned at %s, after all faults were healed, and applied nothing for %v although it was behind; the limit is %v with an election timeout of %v",
-				back.Member, jepsen.Seconds(back.At), idle, limit, r.Election)
+				back.Member, jepsen.Seconds(back.At), idle, limit, r.Election).Cite(back)
 		case back.CatchUpTime > limit && !r.ShortRequests:
-			c.Add("", back.At+int64(back.CatchUpTime),
+			c.Add(anomaly.StalledReplica, "", back.At+int64(back.CatchUpTime),
 				"%s returned at %s, after all faults were healed, and after %v had not caught up with the entries applied before its return; the limit is %v with an election timeout of %v",
-				back.Member, jepsen.Seconds(back.At), back.CatchUpTime, limit, r.Election)
+				back.Member, jepsen.Seconds(back.At), back.CatchUpTime, limit, r.Election).Cite(back)
 		}
 	}
 }
@@ -109,4 +110,9 @@ func restartOf(r *jepsen.Run, first jepsen.Role) Restart {
 		}
 	}
 	return Restart{Member: first.Member, At: at, CatchUpTime: time.Duration(until - at)}
+}
+
+// Evidence implements [anomaly.Witness].
+func (r Restart) Evidence() anomaly.Evidence {
+	return anomaly.Event(r.Member, r.At, "%s returns to the cluster", r.Member)
 }

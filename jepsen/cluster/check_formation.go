@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // checkOneCluster checks that servers configured for the same cluster do not serve clients from different clusters, and
@@ -23,12 +24,14 @@ func checkOneCluster(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 		case !known:
 			members[n.Cluster] = n
 		case other.IntendedCluster != n.IntendedCluster:
-			c.Add("", n.From, "%s and %s were configured for different clusters, and both became members of cluster %s",
+			c.Add(anomaly.SplitBrain, "", n.From,
+				"%s and %s were configured for different clusters, and both became members of cluster %s",
 				other.Name, n.Name, n.Cluster)
 		}
 	}
 	if first != nil && len(started) < r.Formation.Expect {
-		c.Add(first.Key, first.Return, "%s was acknowledged when only %d of %d expected servers had started",
+		c.Add(anomaly.SplitBrain, first.Key, first.Return,
+			"%s was acknowledged when only %d of %d expected servers had started",
 			r.Describe(first), len(started), r.Formation.Expect)
 	}
 	return checkCluster(r, c, func(o *jepsen.Operation, n *jepsen.NodeLife) bool {
@@ -53,7 +56,7 @@ func checkCluster(r *jepsen.Run, c *jepsen.Collector, selected func(*jepsen.Oper
 		}
 		c.Operations++
 		if o.Cluster != first.Cluster {
-			c.Add(o.Key, o.Return, "cluster %s served %s, but cluster %s acknowledged %s",
+			c.Add(anomaly.SplitBrain, o.Key, o.Return, "cluster %s served %s, but cluster %s acknowledged %s",
 				o.Cluster, r.Describe(o), first.Cluster, r.Describe(first))
 		}
 	}
@@ -84,15 +87,16 @@ func checkFormed(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 		other, known := clusters[n.IntendedCluster]
 		switch {
 		case n.To != 0:
-			c.Add("", r.End, "%s exited at %s and is not running at the end; the last fault ended at %s",
+			c.Add(anomaly.Crash, "", r.End, "%s exited at %s and is not running at the end; the last fault ended at %s",
 				n.Name, jepsen.Seconds(n.To), jepsen.Seconds(r.QuietAt))
 		case !n.Agent && !n.Votes:
-			c.Add("", r.End, "server %s is not a voter at the end; the last fault ended at %s", n.Name, jepsen.Seconds(r.QuietAt))
+			c.Add(anomaly.Unavailability, "", r.End, "server %s is not a voter at the end; the last fault ended at %s",
+				n.Name, jepsen.Seconds(r.QuietAt))
 		case !n.Agent && known && other.Cluster != n.Cluster:
-			c.Add("", r.End, "at the end, server %s is in cluster %s, but %s is in cluster %s",
+			c.Add(anomaly.SplitBrain, "", r.End, "at the end, server %s is in cluster %s, but %s is in cluster %s",
 				n.Name, n.Cluster, other.Name, other.Cluster)
 		case n.IntendedCluster == "" && !serves[n.Name]:
-			c.Add("", r.End, "%s served no quorum read after %s; the last fault ended at %s",
+			c.Add(anomaly.Unavailability, "", r.End, "%s served no quorum read after %s; the last fault ended at %s",
 				n.Name, jepsen.Seconds(r.Formation.Due), jepsen.Seconds(r.QuietAt))
 		case !n.Agent:
 			clusters[n.IntendedCluster] = n

@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"bytes"
 	"cmp"
-	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
+	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/kernel"
 )
 
@@ -21,8 +24,8 @@ import (
 func checkInvariants(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 	c := &jepsen.Collector{Checker: "invariants", Operations: len(r.Commits) + len(r.Roles) + len(r.Votes)}
 	entries := r.Entries()
+	checkAgreement(r, entries, c) // first, because a divergence also makes the merged log inconsistent
 	checkLog(entries, c)
-	checkAgreement(r, entries, c)
 	checkProgress(r, c)
 	checkTerms(r, c)
 	checkVotes(r, c)
@@ -37,9 +40,9 @@ func checkLog(entries []*jepsen.Commit, c *jepsen.Collector) {
 		want := k.StoreIndex
 		for j, e := range slices.Backward(k.Events) {
 			if e.Index != want {
-				c.Add(e.Key, k.At,
+				c.Add(anomaly.InvalidTransition, e.Key, k.At,
 					"log index %d, applied by %s at %s, ends at store index %d with %d events; event %d should have index %d but has %d",
-					k.LogIndex, k.Member, jepsen.Seconds(k.At), k.StoreIndex, len(k.Events), j+1, want, e.Index)
+					k.LogIndex, k.Member, jepsen.Seconds(k.At), k.StoreIndex, len(k.Events), j+1, want, e.Index).Cite(k)
 				break
 			}
 			want--
@@ -63,8 +66,10 @@ func checkLog(entries []*jepsen.Commit, c *jepsen.Collector) {
 			{what: "the clock session", was: before.Session, then: k.Session, may: true},
 		} {
 			if v.then < v.was && !(v.may && k.SwapsTime()) {
-				c.Add("", k.At, "%s decreases along the log: %d at log index %d (%s, %s), %d at log index %d (%s, %s)",
-					v.what, v.was, before.LogIndex, before.Member, jepsen.Seconds(before.At), v.then, k.LogIndex, k.Member, jepsen.Seconds(k.At))
+				c.Add(anomaly.InvalidTransition, "", k.At,
+					"%s decreases along the log: %d at log index %d (%s, %s), %d at log index %d (%s, %s)",
+					v.what, v.was, before.LogIndex, before.Member, jepsen.Seconds(before.At), v.then, k.LogIndex,
+					k.Member, jepsen.Seconds(k.At)).Cite(before, k)
 			}
 		}
 	}
@@ -72,6 +77,7 @@ func checkLog(entries []*jepsen.Commit, c *jepsen.Collector) {
 
 // checkAgreement checks that all processes report the same entry, results and state for each log index.
 func checkAgreement(r *jepsen.Run, entries []*jepsen.Commit, c *jepsen.Collector) {
+	diverged := map[string]bool{} // later differences follow from the first
 	for i := range r.Commits {
 		k := &r.Commits[i]
 		at, ok := slices.BinarySearchFunc(entries, k.LogIndex, func(e *jepsen.Commit, index uint64) int {
@@ -88,70 +94,119 @@ func checkAgreement(r *jepsen.Run, entries []*jepsen.Commit, c *jepsen.Collector
 			continue
 		}
 		what := differs(k, e)
-		if what == "" {
+		if what == "" || diverged[k.Member] {
 			continue
 		}
-		how := "applied"
-		if k.Restored {
-			how = "restored"
+		diverged[k.Member] = true
+		if !addSkippedEntry(r, k, e, c) && !addSkippedEntry(r, e, k, c) {
+			other := e.Member
+			if other == k.Member {
+				other = "its earlier process"
+			}
+			c.Add(anomaly.Divergence, "", k.At, "%s and %s disagree at log index %d: %s", k.Member, other, k.LogIndex, what).Cite(k, e)
 		}
-		c.Add("", k.At,
-			"%s differs at log index %d: %s (incarnation %d) %s it at %s with hash %016x, term %d, index %d, cluster time %s, %d events; %s (incarnation %d) applied %d at %s with hash %016x, term %d, index %d, cluster time %s, %d events%s",
-			what, k.LogIndex, k.Member, k.Life, how, jepsen.Seconds(k.At), k.Hash, k.Term, k.StoreIndex, jepsen.Seconds(k.Now), len(k.Events),
-			e.Member, e.Life, e.LogIndex, jepsen.Seconds(e.At), e.Hash, e.Term, e.StoreIndex, jepsen.Seconds(e.Now), len(e.Events),
-			firstDifferentCommand(k, e))
 	}
 }
 
-// firstDifferentCommand describes the first command of an entry that differs between two members in its content, result
-// or event. It returns "" if the entries are unknown.
-func firstDifferentCommand(a, b *jepsen.Commit) string {
-	ours, errA := kernel.EntryCommands(a.Entry)
-	theirs, errB := kernel.EntryCommands(b.Entry)
-	if errA != nil || errB != nil {
-		return ""
-	}
-	for i := range max(len(ours), len(theirs)) {
-		if x, y := describeCommand(a, ours, i), describeCommand(b, theirs, i); x != y {
-			return fmt.Sprintf("; the first difference is in command %d: %.400s on %s, but %.400s on %s",
-				i+1, x, a.Member, y, b.Member)
-		}
-	}
-	return ""
-}
-
-// describeCommand describes command i of the entry, and its effect. Events that are not the result of a command, such
-// as expirations, are attributed to the next command that has an event, or to the last command.
-func describeCommand(k *jepsen.Commit, commands []kernel.Command, i int) string {
-	if i >= len(commands) || i >= len(k.Results) {
-		return "no command"
-	}
-	result := k.Results[i]
-	previous := uint64(0)
-	for _, r := range k.Results[:i] {
-		previous = max(previous, r.EventIndex)
-	}
-	events := slices.DeleteFunc(slices.Clone(k.Events), func(e jepsen.Event) bool {
-		return e.Index <= previous || e.Index > result.EventIndex && i < len(commands)-1
+// addSkippedEntry traces the disagreement between two commits to an earlier entry that only the member of a applied.
+// Members report only commands, so the other log had one of Raft's own entries there. It reports whether there is one.
+func addSkippedEntry(r *jepsen.Run, a, b *jepsen.Commit, c *jepsen.Collector) bool {
+	previous := jepsen.LastWhere(r.Commits, func(k *jepsen.Commit) bool {
+		return k.Member == b.Member && k.Life == b.Life && k.LogIndex < b.LogIndex
 	})
-	fields, _ := json.Marshal(commands[i]) // cannot fail: strings and numbers only
-	return fmt.Sprintf("%T with error code %d, fields %s and events %+v", commands[i], result.Code, fields, events)
+	if previous == nil || b.Restored {
+		return false
+	}
+	for i := range r.Commits {
+		k := &r.Commits[i]
+		if k.Member != a.Member || k.Restored || k.LogIndex <= previous.LogIndex || k.LogIndex >= b.LogIndex {
+			continue
+		}
+		content := "a new leader's no-op"
+		if b.Term == previous.Term || b.LogIndex > previous.LogIndex+2 {
+			content = "internal to Raft"
+		}
+		skip := anomaly.Event(b.Member, b.At, "%s applies nothing for log entry %d, which in its log is %s",
+			b.Member, k.LogIndex, content)
+		c.Add(anomaly.Divergence, "", max(k.At, b.At),
+			"%s and %s committed different entries at log index %d. %s applied %s that %s never applied, so their states differ",
+			k.Member, b.Member, k.LogIndex, k.Member, describeEntry(k), b.Member).Cite(k, skip)
+		return true
+	}
+	return false
 }
 
+// describeEntry returns a noun phrase for the content of an entry.
+func describeEntry(k *jepsen.Commit) string {
+	if len(k.Events) > 0 && k.Events[0].Key != "" {
+		return "a write to " + k.Events[0].Key
+	}
+	return "a command"
+}
+
+// differs describes how two reports of a log index differ, or returns "" if they agree.
 func differs(k, e *jepsen.Commit) string {
+	contrast := func(what string, ours, theirs any) string {
+		text := fmt.Sprintf("%s is %v on %s, but %v on %s", what, ours, k.Member, theirs, e.Member)
+		return text + compareEntries(k, e)
+	}
 	switch {
 	case !k.Restored && k.Term != e.Term:
-		return "the term of the entry"
+		return contrast("the term of the entry", k.Term, e.Term)
+	case len(k.Entry) > 0 && len(e.Entry) > 0 && !bytes.Equal(k.Entry, e.Entry):
+		return fmt.Sprintf("they committed different entries of the same term. %s applied %s, but %s applied %s",
+			k.Member, describeEntry(k), e.Member, describeEntry(e))
 	case !k.Restored && !slices.Equal(k.Events, e.Events):
-		return "the list of events"
+		ours, theirs := firstDifferentEvents(k.Events, e.Events)
+		return contrast("the first change that differs", ours, theirs)
 	case k.StoreIndex != e.StoreIndex:
-		return "X-Etcd-Index"
-	case k.Now != e.Now || k.Session != e.Session:
-		return "the clock"
+		return contrast("the store index", k.StoreIndex, e.StoreIndex)
+	case k.Now != e.Now:
+		return contrast("the cluster time", time.Duration(k.Now), time.Duration(e.Now))
+	case k.Session != e.Session:
+		return contrast("the clock session", k.Session, e.Session)
 	case k.Hash != e.Hash:
-		return "the history hash"
+		return contrast("the history hash", fmt.Sprintf("%016x", k.Hash), fmt.Sprintf("%016x", e.Hash))
 	}
 	return ""
+}
+
+// firstDifferentEvents describes the events at the first position at which two unequal lists differ.
+func firstDifferentEvents(a, b []jepsen.Event) (ours, theirs string) {
+	i := 0
+	for i < min(len(a), len(b)) && a[i] == b[i] {
+		i++
+	}
+	describe := func(events []jepsen.Event) string {
+		if i == len(events) {
+			return "missing"
+		}
+		e := &events[i]
+		if e.Deadline != 0 {
+			return fmt.Sprintf("event %d (%s, expiring at %s)", e.Index, e, jepsen.Seconds(e.Deadline))
+		}
+		return fmt.Sprintf("event %d (%s)", e.Index, e)
+	}
+	return describe(a), describe(b)
+}
+
+// compareEntries returns a further sentence if the logs are known to agree, so that the state machines diverged.
+func compareEntries(a, b *jepsen.Commit) string {
+	if len(a.Entry) == 0 || !bytes.Equal(a.Entry, b.Entry) {
+		return ""
+	}
+	const same = ". They applied the same entry with different results"
+	commands, err := kernel.EntryCommands(a.Entry)
+	if err != nil {
+		return fmt.Sprintf("%s (%v)", same, err)
+	}
+	for i := range min(len(commands), len(a.Results), len(b.Results)) {
+		if ours, theirs := a.Results[i].Code, b.Results[i].Code; ours != theirs {
+			return fmt.Sprintf("%s: command %d (%s) returned the error codes %d and %d",
+				same, i+1, reflect.TypeOf(commands[i]).Elem().Name(), ours, theirs)
+		}
+	}
+	return same
 }
 
 // checkProgress checks that each process applies entries in order, without gaps.
@@ -165,12 +220,12 @@ func checkProgress(r *jepsen.Run, c *jepsen.Collector) {
 		switch {
 		case before == nil:
 		case !k.Restored && k.LogIndex <= before.LogIndex:
-			c.Add("", k.At, "%s (incarnation %d) applied log index %d at %s after it had reached %d at %s",
-				k.Member, k.Life, k.LogIndex, jepsen.Seconds(k.At), before.LogIndex, jepsen.Seconds(before.At))
+			c.Add(anomaly.StateRegression, "", k.At, "%s applied log index %d at %s after it had reached %d at %s",
+				k.Member, k.LogIndex, jepsen.Seconds(k.At), before.LogIndex, jepsen.Seconds(before.At)).Cite(before, k)
 		case k.Restored && k.LogIndex < before.LogIndex && !rebuilt(r, k, before.At):
-			c.Add("", k.At,
-				"%s (incarnation %d) installed a snapshot of log index %d at %s after it had reached %d at %s, so its state regressed",
-				k.Member, k.Life, k.LogIndex, jepsen.Seconds(k.At), before.LogIndex, jepsen.Seconds(before.At))
+			c.Add(anomaly.StateRegression, "", k.At,
+				"%s installed a snapshot of log index %d at %s after it had reached %d at %s, so its state regressed",
+				k.Member, k.LogIndex, jepsen.Seconds(k.At), before.LogIndex, jepsen.Seconds(before.At)).Cite(before, k)
 		}
 	}
 }
@@ -191,9 +246,8 @@ func checkTerms(r *jepsen.Run, c *jepsen.Collector) {
 		o := &r.Roles[i]
 		id := r.Identity(o.Member, o.At)
 		if before := last[id]; before != nil && o.Term < before.Term {
-			c.Add("", o.At,
-				"%s (incarnation %d) was %s in term %d at %s, but had already reached term %d (incarnation %d) at %s",
-				o.Member, o.Life, o.State, o.Term, jepsen.Seconds(o.At), before.Term, before.Life, jepsen.Seconds(before.At))
+			c.Add(anomaly.TermRegression, "", o.At, "%s went back from term %d to term %d",
+				o.Member, before.Term, o.Term).Cite(before, o)
 		}
 		last[id] = o
 		if o.State != "leader" {
@@ -202,8 +256,8 @@ func checkTerms(r *jepsen.Run, c *jepsen.Collector) {
 		if other := leaders[o.Term]; other == nil {
 			leaders[o.Term] = o
 		} else if other.Member != o.Member || other.Life != o.Life {
-			c.Add("", o.At, "two leaders in term %d: %s (incarnation %d) since %s, and %s (incarnation %d) since %s",
-				o.Term, other.Member, other.Life, jepsen.Seconds(other.At), o.Member, o.Life, jepsen.Seconds(o.At))
+			c.Add(anomaly.TwoLeaders, "", o.At, "%s and %s both became leader in term %d",
+				other.Member, o.Member, o.Term).Cite(other, o)
 		}
 	}
 }
@@ -226,23 +280,20 @@ func checkVotes(r *jepsen.Run, c *jepsen.Collector) {
 			how = "recovered a vote"
 		}
 		if before := given[b]; before != nil && before.Candidate != v.Candidate {
-			c.Add("", v.At,
-				"%s (incarnation %d) %s for %s in term %d at %s, but in incarnation %d it voted for %s in the same term at %s",
-				v.Member, v.Life, how, r.MemberName(v.Candidate), v.Term, jepsen.Seconds(v.At), before.Life,
-				r.MemberName(before.Candidate), jepsen.Seconds(before.At))
+			c.Add(anomaly.DoubleVote, "", v.At, "%s voted for both %s and %s in term %d",
+				v.Member, r.MemberName(before.Candidate), r.MemberName(v.Candidate), v.Term).Cite(r.DescribeVote(before), r.DescribeVote(v))
 		} else if before == nil {
 			given[b] = v
 		}
 		if before := last[b.Identity]; before != nil && v.Term < before.Term {
-			c.Add("", v.At,
-				"%s (incarnation %d) %s for %s in term %d at %s, but it had voted for %s in term %d at %s (incarnation %d)",
-				v.Member, v.Life, how, r.MemberName(v.Candidate), v.Term, jepsen.Seconds(v.At), r.MemberName(before.Candidate),
-				before.Term, jepsen.Seconds(before.At), before.Life)
+			c.Add(anomaly.LostVote, "", v.At, "%s %s in term %d, although it had already voted in term %d",
+				v.Member, how, v.Term, before.Term).Cite(r.DescribeVote(before), r.DescribeVote(v))
 		}
 		last[b.Identity] = v
 		if len(r.Roles) > 0 && !stood[jepsen.Incarnation{Member: r.MemberName(v.Candidate), Life: int(v.Term)}] {
-			c.Add("", v.At, "%s (incarnation %d) %s for %s in term %d at %s, but %s was never a candidate in that term",
-				v.Member, v.Life, how, r.MemberName(v.Candidate), v.Term, jepsen.Seconds(v.At), r.MemberName(v.Candidate))
+			c.Add(anomaly.InvalidElection, "", v.At,
+				"%s %s for %s in term %d at %s, but %s was never a candidate in that term",
+				v.Member, how, r.MemberName(v.Candidate), v.Term, jepsen.Seconds(v.At), r.MemberName(v.Candidate)).Cite(r.DescribeVote(v))
 		}
 	}
 }
@@ -253,8 +304,8 @@ func checkVotesPersisted(r *jepsen.Run, c *jepsen.Collector) {
 	for _, o := range r.Roles {
 		v := jepsen.LastWhere(r.Votes, func(v *jepsen.Vote) bool { return v.Member == o.Member && v.At <= o.At })
 		if v != nil && v.Life < o.Life && r.Identity(v.Member, v.At) == r.Identity(o.Member, o.At) {
-			c.Add("", o.At, "%s (incarnation %d) was %s at %s without recovering its vote for %s in term %d",
-				o.Member, o.Life, o.State, jepsen.Seconds(o.At), r.MemberName(v.Candidate), v.Term)
+			c.Add(anomaly.LostVote, "", o.At, "%s restarted without recovering its vote for %s in term %d",
+				o.Member, r.MemberName(v.Candidate), v.Term).Cite(r.DescribeVote(v), &o)
 		}
 	}
 }

@@ -24,33 +24,33 @@ func TestRaftInvariantViolationsAreDetected(t *testing.T) {
 		{
 			name:     "two leaders in a term",
 			describe: func(s *runtest.Builder) { s.Role("n1", "leader", 3) },
-			want:     "two leaders in term 3",
+			want:     "both became leader in term 3",
 		},
 		{
 			name:     "term decreases",
 			describe: func(s *runtest.Builder) { s.Role("n1", "follower", 1) },
-			want:     "had already reached term 2",
+			want:     "term regression: n1 went back from term 2",
 		},
 		{
 			name:     "two votes in a term",
 			describe: func(s *runtest.Builder) { s.Vote("n1", "n3", 3, false) },
-			want:     "in incarnation 1 it voted for n2",
+			want:     "double vote: n1 voted for both n2 and",
 		},
 		{name: "two votes in a term across a restart", describe: func(s *runtest.Builder) {
 			s.Life["n1"]++
 			s.Vote("n1", "n1", 3, false)
-		}, want: "in incarnation 1 it voted for n2"},
+		}, want: "double vote: n1 voted for both n2 and"},
 		{name: "a vote is forgotten", describe: func(s *runtest.Builder) {
 			s.Life["n1"]++
 			s.Vote("n1", "n1", 2, true)
-		}, want: "it had voted for n2 in term 3"},
+		}, want: "it had already voted in term 3"},
 		{name: "a vote for a member that did not campaign", describe: func(s *runtest.Builder) {
 			s.Life["n1"]++
 			s.Vote("n1", "n2", 4, true)
 			s.Role("n2", "leader", 3)
 		}, want: "was never a candidate"},
-		{name: "hashes differ", describe: func(s *runtest.Builder) { s.LastCommit("n2").Hash++ }, want: "the history hash differs"},
-		{name: "clocks differ", describe: func(s *runtest.Builder) { s.LastCommit("n2").Now++ }, want: "the clock differs"},
+		{name: "hashes differ", describe: func(s *runtest.Builder) { s.LastCommit("n2").Hash++ }, want: "the history hash is"},
+		{name: "clocks differ", describe: func(s *runtest.Builder) { s.LastCommit("n2").Now++ }, want: "the cluster time is"},
 		{
 			name:     "terms of an entry differ",
 			describe: func(s *runtest.Builder) { s.LastCommit("n2").Term++ },
@@ -69,12 +69,12 @@ func TestRaftInvariantViolationsAreDetected(t *testing.T) {
 			}
 			s.LastCommit("n2").Hash++
 			s.LastCommit("n2").Results[1].Code = 100
-		}, want: "the first difference is in command 2: *kernel.KeyCommand with error code 100"},
-		{name: "events differ", describe: func(s *runtest.Builder) { s.LastCommit("n2").Events = nil }, want: "the list of events"},
+		}, want: "command 2 (KeyCommand) returned the error codes 100 and 0"},
+		{name: "events differ", describe: func(s *runtest.Builder) { s.LastCommit("n2").Events = nil }, want: "is missing on n2"},
 		{name: "a restored state has another hash", describe: func(s *runtest.Builder) {
 			s.Restart("n1")
 			s.LastCommit("n1").Hash++
-		}, want: ") restored it at"},
+		}, want: "n1 loads a snapshot"},
 		{name: "an entry is applied twice", describe: func(s *runtest.Builder) {
 			k := *s.LastCommit("n1")
 			k.At = s.Now

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // memberHistory records when a member was added to and removed from the member table.
@@ -56,7 +57,7 @@ func (m *memberModel) checkPromotionRequested(h *memberHistory) {
 	if !slices.ContainsFunc(m.MemberRequests, func(q jepsen.MemberRequest) bool {
 		return q.Promotes && q.ID == h.ID && q.Call <= h.mayVote.At
 	}) {
-		m.c.Add("", h.mayVote.At,
+		m.c.Add(anomaly.UnsafeReconfiguration, "", h.mayVote.At,
 			"member %s was added as a learner, but may vote from log index %d, although its promotion was not requested",
 			h.ID, h.mayVote.LogIndex)
 	}
@@ -78,7 +79,7 @@ func (m *memberModel) addTable(t *jepsen.Table) {
 	known := jepsen.LastWhere(m.tables, func(k **jepsen.Table) bool { return (*k).LogIndex <= t.LogIndex })
 	if n := len(m.tables); n > 0 && t.LogIndex <= m.tables[n-1].LogIndex {
 		if known != nil && !slices.Equal((*known).Servers, t.Servers) {
-			m.c.Add("", t.At, "the member table of %s at log index %d is %s, but that of %s is %s",
+			m.c.Add(anomaly.Divergence, "", t.At, "the member table of %s at log index %d is %s, but that of %s is %s",
 				t.Member, t.LogIndex, namesOf(m.Run, t.Servers), (*known).Member, namesOf(m.Run, (*known).Servers))
 		}
 		return
@@ -93,11 +94,13 @@ func (m *memberModel) addTable(t *jepsen.Table) {
 		switch h := m.history(s.ID); {
 		case slices.ContainsFunc(t.Servers[:i], func(other jepsen.MemberInfo) bool { return other.Addr == s.Addr }) &&
 			len(m.MemberRequests) > 0:
-			m.c.Add("", t.At, "two members have the address %s at log index %d", s.Addr, t.LogIndex)
+			m.c.Add(anomaly.InconsistentMembership, "", t.At, "two members have the address %s at log index %d",
+				s.Addr, t.LogIndex)
 		case h == nil:
 			m.members = append(m.members, &memberHistory{MemberInfo: s, added: t})
 		case h.removed != nil || h.Votes && !s.Votes:
-			m.c.Add("", t.At, "member %s returned after its removal, or lost its client URLs, at log index %d",
+			m.c.Add(anomaly.InconsistentMembership, "", t.At,
+				"member %s returned after its removal, or lost its client URLs, at log index %d",
 				s.ID, t.LogIndex)
 		default:
 			h.MemberInfo = s
@@ -142,7 +145,7 @@ func (m *memberModel) checkResponse(q *jepsen.MemberRequest) {
 	}
 	m.c.Operations++
 	if !valid {
-		m.c.Add("", q.Return,
+		m.c.Add(anomaly.InconsistentMembership, "", q.Return,
 			"the response to %s of member %s at %s, sent at %s, contradicts the member table: status %d %s",
 			q.Method, q.ID, q.Addr, jepsen.Seconds(q.Call), q.Status, q.Body)
 	}
@@ -171,7 +174,7 @@ func (m *memberModel) checkRequested(h *memberHistory, method string, t *jepsen.
 		}
 	}
 	if since > t.At {
-		m.c.Add("", t.At,
+		m.c.Add(anomaly.InconsistentMembership, "", t.At,
 			"log index %d applies a %s of member %s at %s, but every such request was reported as not applied",
 			t.LogIndex, method, h.ID, h.Addr)
 		return
@@ -203,7 +206,8 @@ func (m *memberModel) checkQuorum(change string, term uint64, voters []jepsen.Me
 	})
 	m.c.Operations++
 	if len(reachable) <= size/2 {
-		m.c.Add("", to, "%s %s, although only %d of the %d resulting voters could respond since %s: %s",
+		m.c.Add(anomaly.UnsafeReconfiguration, "", to,
+			"%s %s, although only %d of the %d resulting voters could respond since %s: %s",
 			leader.Member, change, len(reachable), size, jepsen.Seconds(from), namesOf(m.Run, reachable))
 	}
 }
@@ -223,7 +227,8 @@ func (m *memberModel) checkConfigurations() {
 			continue
 		}
 		report := func(s jepsen.MemberInfo, problem string) {
-			m.c.Add("", k.At, "%s changed member %s in configuration entry %d: %s", k.Member, s.ID, k.Index, problem)
+			m.c.Add(anomaly.UnsafeReconfiguration, "", k.At, "%s changed member %s in configuration entry %d: %s",
+				k.Member, s.ID, k.Index, problem)
 		}
 		for _, s := range k.Servers {
 			old, existed := findServer(before.Servers, s.ID)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // checkMembers checks elections and membership changes. A leader must be elected by a majority of the voters in its
@@ -56,14 +57,15 @@ func checkElections(r *jepsen.Run, c *jepsen.Collector) {
 			}
 		}
 		if len(votes) <= len(voters)/2 && !unreported {
-			c.Add("", o.At,
-				"%s (incarnation %d) became leader of term %d at %s with votes from %q, but the voters in its configuration are %q",
-				o.Member, o.Life, o.Term, jepsen.Seconds(o.At), votes, voters)
+			c.Add(anomaly.InvalidElection, "", o.At,
+				"%s became leader of term %d at %s with votes from %q, but the voters in its configuration are %q",
+				o.Member, o.Term, jepsen.Seconds(o.At), votes, voters).Cite(o)
 		}
 		if committed != nil && committed.Term < o.Term && !mayLead(r, o.Member, committed, earlier) {
-			c.Add("", o.At,
-				"%s (incarnation %d) became leader of term %d at %s, but has not been a voter since the configuration in entry %d, committed by %s: %s",
-				o.Member, o.Life, o.Term, jepsen.Seconds(o.At), committed.Index, jepsen.Seconds(committed.At), namesOf(r, committed.Servers))
+			c.Add(anomaly.InvalidElection, "", o.At,
+				"%s became leader of term %d at %s, but has not been a voter since the configuration in entry %d, committed by %s: %s",
+				o.Member, o.Term, jepsen.Seconds(o.At), committed.Index, jepsen.Seconds(committed.At),
+				namesOf(r, committed.Servers)).Cite(o)
 		}
 	}
 }
@@ -129,7 +131,7 @@ func compareMembership(r *jepsen.Run, c *jepsen.Collector) {
 	c.Operations++
 	if want, have := namesOf(r, settledServers(r, table.Servers)), namesOf(r,
 		settledServers(r, committed.Servers)); want != have {
-		c.Add("", r.End,
+		c.Add(anomaly.InconsistentMembership, "", r.End,
 			"the member table has contained %s since log index %d, applied at %s, but the Raft configuration in entry %d, committed by %s, is still %s at the end",
 			want, table.LogIndex, jepsen.Seconds(table.At), committed.Index, jepsen.Seconds(committed.At), have)
 	}
@@ -141,7 +143,7 @@ func compareMembership(r *jepsen.Run, c *jepsen.Collector) {
 		}
 		c.Operations++
 		if want, have := namesOf(r, committed.Servers), namesOf(r, k.Servers); want != have {
-			c.Add("", r.End,
+			c.Add(anomaly.InconsistentMembership, "", r.End,
 				"%s uses the configuration %s at the end, but the committed configuration in entry %d is %s",
 				name, have, committed.Index, want)
 		}

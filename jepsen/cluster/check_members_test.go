@@ -41,7 +41,7 @@ func TestMembersCheckerDetectsViolations(t *testing.T) {
 	requireDetects(t, "members", threeVoters, []corruption{
 		{name: "a leader without a majority", describe: func(s *runtest.Builder) {
 			s.Run.Votes = slices.DeleteFunc(s.Run.Votes, func(v jepsen.Vote) bool { return v.Term == 3 && v.Member != "n2" })
-		}, want: `n2 (incarnation 1) became leader of term 3`},
+		}, want: `n2 became leader of term 3`},
 		{name: "a vote by a non-voter", describe: func(s *runtest.Builder) {
 			s.Run.Votes = slices.DeleteFunc(s.Run.Votes, func(v jepsen.Vote) bool { return v.Term == 3 && v.Member == "n1" })
 			for i := range s.Run.Configurations {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/internal/runtest"
 	"holdfast/kernel"
 )
@@ -23,7 +24,7 @@ func write(b *runtest.Builder, value string) {
 }
 
 // findings returns the findings of one checker about a run.
-func findings(t *testing.T, r *jepsen.Run, name string) []jepsen.Finding {
+func findings(t *testing.T, r *jepsen.Run, name string) []anomaly.Finding {
 	i := slices.IndexFunc(Checkers(), func(c jepsen.Checker) bool { return c.Name == name })
 	require.NotEqual(t, -1, i, "no checker %q", name)
 	return Checkers()[i].Check(r, jepsen.Limits{}).Findings

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/internal/access"
 )
 
@@ -31,7 +32,7 @@ func (k *permissionCheck) checkAccess() {
 		case mayCreateRoot && !before.Is.Enabled && s.Is.Enabled:
 			mayCreateRoot = false
 		default:
-			k.c.Add("", s.at,
+			k.c.Add(anomaly.PhantomWrite, "", s.at,
 				"users and roles changed at log index %d, first applied by %s at %s, from %s to %s; no authorized client requested this change",
 				s.from, s.Member, jepsen.Seconds(s.at), before.Summary(), s.Summary())
 		}
@@ -40,7 +41,8 @@ func (k *permissionCheck) checkAccess() {
 		o := &k.changes[i]
 		if o.Outcome == jepsen.OK && effect[i] == 0 &&
 			!slices.ContainsFunc(unclear, func(s accessState) bool { return o.Call <= s.at && s.at <= o.Return }) {
-			k.c.Add("", o.Return, "%s was acknowledged, but no member applied it during the request", k.run.Describe(o))
+			k.c.Add(anomaly.LostWrite, "", o.Return, "%s was acknowledged, but no member applied it during the request",
+				k.run.Describe(o))
 		}
 	}
 	for i := range k.log.restores {
@@ -113,8 +115,8 @@ func (k *permissionCheck) checkRestored(g *loggedEvent) {
 	// checkAccess verifies any change.
 	kept := slices.ContainsFunc(archives, accessState.empty) && now.Is.Revision <= before.Is.Revision+1
 	if len(archives) > 0 && !kept && !slices.ContainsFunc(archives, now.isRestoreOf) {
-		k.c.Add("", g.At,
-			"event %d (%s), first applied by %s at %s, results in %s, which differs from the users and roles in its archive",
-			g.Index, g.Event, g.Member, jepsen.Seconds(g.At), now.Summary())
+		k.c.Add(anomaly.IncorrectRestore, "", g.At,
+			"event %d (%s) results in %s, which differs from the users and roles in its archive",
+			g.Index, g, now.Summary())
 	}
 }

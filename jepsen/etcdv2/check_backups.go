@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // Substrings of the error messages for a rejected backup or restore.
@@ -42,14 +43,15 @@ func checkBackups(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 		switch {
 		case o.Op == jepsen.Backup && rejected && strings.Contains(o.Error, fileExists) && b.Outcome == jepsen.Fail &&
 			!strings.Contains(b.Error, cannotRemove):
-			c.Add(o.Key, o.Return, "%s of backup %s was rejected: %s; %s had failed and should have left no files: %s",
+			c.Add(anomaly.InconsistentBackup, o.Key, o.Return,
+				"%s of backup %s was rejected: %s; %s had failed and should have left no files: %s",
 				r.Describe(o), o.BackupID, o.Error, r.Describe(b), b.Error)
 		case o.Op == jepsen.RestoreTable && rejected && b.Outcome == jepsen.OK && !strings.Contains(o.Error, overQuota) &&
 			!(o.Mode == failIfExists && strings.Contains(o.Error, tableExists)):
-			c.Add(o.Key, o.Return, "%s from backup %s was rejected: %s; %s had been acknowledged",
+			c.Add(anomaly.LostBackup, o.Key, o.Return, "%s from backup %s was rejected: %s; %s had been acknowledged",
 				r.Describe(o), o.BackupID, o.Error, r.Describe(b))
 		case o.Op == jepsen.RestoreTable && o.Outcome == jepsen.OK && b.Outcome == jepsen.Fail:
-			c.Add(o.Key, o.Return, "%s restored backup %s, although %s had failed: %s",
+			c.Add(anomaly.InconsistentBackup, o.Key, o.Return, "%s restored backup %s, although %s had failed: %s",
 				r.Describe(o), o.BackupID, r.Describe(b), b.Error)
 		}
 	}

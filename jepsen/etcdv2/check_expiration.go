@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // wallClock is the offset that members add to cluster time to obtain Unix time. Each clock session has its own offset.
@@ -22,9 +23,9 @@ func (w *wallClock) follow(g *loggedEvent, c *jepsen.Collector) {
 		*w = wallClock{} // the archive's cluster time resumes with a new offset
 		return
 	case w.session != 0 && w.session == g.Session && w.offset != g.Offset && g.Event.Now == 0:
-		c.Add(g.Key, g.At,
+		c.Add(anomaly.WrongTimestamp, g.Key, g.At,
 			"event %d (%s) has a wall clock that is %s ahead of the previous event's, within the same clock session of term %d",
-			g.Index, g.Event, jepsen.Seconds(g.Offset-w.offset), g.Session)
+			g.Index, g, jepsen.Seconds(g.Offset-w.offset), g.Session)
 	}
 	*w = wallClock{session: g.Session, offset: g.Offset}
 }
@@ -51,9 +52,9 @@ func (p *replay) checkSessionOffset(g *loggedEvent) {
 		off += s.To - s.From
 	}
 	if opened := g.Offset + p.log.entries[i].Now - p.r.Epoch; opened < from-off || opened > to+off {
-		p.c.Add(g.Key, g.At,
+		p.c.Add(anomaly.WrongTimestamp, g.Key, g.At,
 			"event %d (%s) has a wall clock that implies a session start of %s, but the session started between %s and %s, in term %d",
-			g.Index, g.Event, jepsen.Seconds(opened), jepsen.Seconds(from), jepsen.Seconds(to), g.Session)
+			g.Index, g, jepsen.Seconds(opened), jepsen.Seconds(from), jepsen.Seconds(to), g.Session)
 	}
 }
 

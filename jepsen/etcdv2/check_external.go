@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // maxSegmentEvents bounds the memory usage of the linearizability search in long runs.
@@ -251,7 +252,7 @@ func checkRestoredWatches(r *jepsen.Run) jepsen.Result {
 		}
 		if next, _ := slices.BinarySearch(restored, cmp.Or(o.WaitIndex, o.EtcdIndex+1)); next < len(restored) &&
 			restored[next] <= reached {
-			c.Add(o.Key, o.Return,
+			c.Add(anomaly.MissedEvent, o.Key, o.Return,
 				"%s (waitIndex %d, started at index %d) reached index %d despite the restore at index %d",
 				r.Describe(o), o.WaitIndex, o.EtcdIndex, reached, restored[next])
 		}

@@ -4,6 +4,7 @@ import (
 	"path"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // checkInOrder checks the in-order keys created by POST. Names must be 20-digit store indexes, so that they sort in
@@ -22,18 +23,20 @@ func checkInOrder(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 		}
 		c.Operations++
 		if path.Base(o.Node) != inOrderName(o.ModifiedIndex) || parent(o.Node) != o.Key {
-			c.Add(o.Node, o.Return, "%s created %q at index %d; expected the name %s",
+			c.Add(anomaly.InvalidResponse, o.Node, o.Return, "%s created %q at index %d; expected the name %s",
 				r.Describe(o), o.Node, o.ModifiedIndex, inOrderName(o.ModifiedIndex))
 		}
 		if other := named[o.Node]; other != nil {
-			c.Add(o.Node, o.Return, "%s was assigned to two requests: %s and %s", o.Node, r.Describe(other), r.Describe(o))
+			c.Add(anomaly.InvalidTransition, o.Node, o.Return, "%s was assigned to two requests: %s and %s",
+				o.Node, r.Describe(other), r.Describe(o))
 		}
 		named[o.Node] = o
 		posts = append(posts, observedIndex{o: o, index: o.ModifiedIndex, at: o.Return})
 	}
 	for next, last := range highestBefore(posts, posts) {
 		if o := next.o; last.o != nil && next.index <= last.index {
-			c.Add(o.Node, o.Return, "%s created %s, which does not sort after %s, created earlier by %s",
+			c.Add(anomaly.ReorderedWrite, o.Node, o.Return,
+				"%s created %s, which does not sort after %s, created earlier by %s",
 				r.Describe(o), o.Node, last.o.Node, r.Describe(last.o))
 		}
 	}
@@ -49,7 +52,8 @@ func checkDuplicates(r *jepsen.Run, o *jepsen.Operation, c *jepsen.Collector) {
 			continue
 		}
 		if before, ok := first[n.Value]; ok {
-			c.Add(n.Key, o.Return, "%s returned value %q twice: in %s and in %s", r.Describe(o), n.Value, before, n.Key)
+			c.Add(anomaly.DuplicateWrite, n.Key, o.Return, "%s returned value %q twice: in %s and in %s",
+				r.Describe(o), n.Value, before, n.Key)
 		}
 		first[n.Value] = n.Key
 	}

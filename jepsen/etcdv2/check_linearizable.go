@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // checkLinearizable searches for a linearization of the operations on each independent key (no TTL, no removed ancestor
@@ -36,7 +37,7 @@ func checkLinearizable(r *jepsen.Run, lim jepsen.Limits) jepsen.Result {
 	}
 	l.addRestores(byKey)
 	apart := newKeyDependencies(h, l)
-	var timedOut []jepsen.Finding
+	var timedOut []anomaly.Finding
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
 		ops := registerOperations(dropUnobserved(byKey[key].ByCall()))
 		if !apart.holds(key, byKey[key]) || len(ops) == 0 || len(ops) > lim.KeyOperations {
@@ -47,7 +48,7 @@ func checkLinearizable(r *jepsen.Run, lim jepsen.Limits) jepsen.Result {
 			detail := fmt.Sprintf(
 				"%s: timed out checking %d operations; use shorter histories, more keys, or a longer timeout",
 				key, len(ops))
-			timedOut = append(timedOut, jepsen.Finding{Checker: c.Checker, Detail: detail})
+			timedOut = append(timedOut, anomaly.Finding{Kind: anomaly.Inconclusive, Detail: detail})
 			continue
 		}
 		c.Operations += len(ops)
@@ -67,15 +68,17 @@ func checkLinearizable(r *jepsen.Run, lim jepsen.Limits) jepsen.Result {
 func addUnordered(c *jepsen.Collector, r *jepsen.Run, e *Explanation) {
 	const shown = 5
 	text := ""
+	var rejected []anomaly.Witness
 	at := int64(0)
 	for _, next := range e.Next[:min(len(e.Next), shown)] {
 		o := &e.Ops[next.Op]
-		text = text + "\n  " + r.Describe(o) + ": " + next.Why
+		text += fmt.Sprintf("\n  %s: %s", r.Describe(o), next.Why)
+		rejected = append(rejected, r.Describe(o))
 		at = max(at, o.Return)
 	}
-	c.Add(e.Key, at,
+	c.Add(anomaly.NotLinearizable, e.Key, at,
 		"the operations on %s are not linearizable: the longest valid ordering covers %d of %d operations; no remaining operation can come next:%s",
-		e.Key, len(e.Order), len(e.Ops), text)
+		e.Key, len(e.Order), len(e.Ops), text).Cite(rejected...)
 }
 
 // resolve returns the history without restores, using the committed log to determine the outcome of unknown writes. It

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // checkLocalReads checks that local reads and watch response headers are monotonic on each member, even across restarts
@@ -36,7 +37,8 @@ func checkLocalReads(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 		for next, greatest := range highestBefore(byMember[m].readsAndWatches, byMember[m].returned) {
 			c.Operations++
 			if next.index < greatest.index {
-				c.Add(next.o.Key, next.at, "%s went back to index %d; the same member had returned index %d at %s to %s",
+				c.Add(anomaly.NonMonotonicRead, next.o.Key, next.at,
+					"%s went back to index %d; the same member had returned index %d at %s to %s",
 					r.Describe(next.o), next.index, greatest.index, jepsen.Seconds(greatest.at), r.Describe(greatest.o))
 			}
 		}

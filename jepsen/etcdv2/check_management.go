@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/etcdv3"
 	"holdfast/jepsen/internal/access"
 )
@@ -22,18 +23,19 @@ func (k *permissionCheck) checkManagement(o *jepsen.Operation) {
 	case o.Denied():
 		enabled := slices.ContainsFunc(k.states, func(s accessState) bool { return s.Is.Enabled })
 		if o.User == jepsen.Root || enabled && !slices.ContainsFunc(k.states, func(s accessState) bool { return s.denies(o) }) {
-			k.c.Add("", o.Return, "%s as %s was denied with status %d, although it was permitted throughout the run",
+			k.c.Add(anomaly.SpuriousDenial, "", o.Return,
+				"%s as %s was denied with status %d, although it was permitted throughout the run",
 				k.run.Describe(o), describeUser(o.User), o.Status)
 		}
 	case o.SavedAccess != nil && !newAccessState(k.run, &jepsen.Access{Is: *o.SavedAccess}).allows(o):
-		k.c.Add("", o.Return,
+		k.c.Add(anomaly.UnauthorizedAccess, "", o.Return,
 			"%s as %s returned a snapshot whose own users and roles (revision %d) do not permit the request",
 			k.run.Describe(o), describeUser(o.User), o.SavedAccess.Revision)
 	case wasServed(o) && o.User != jepsen.Root:
 		from := k.applied.oldestUsable(k.run, o)
 		to := lastUntil(k.applied.highest, o.Return).LogIndex
 		if !k.allow(o, from, to) && !k.pending(o) {
-			k.c.Add("", o.Return,
+			k.c.Add(anomaly.UnauthorizedAccess, "", o.Return,
 				"%s as %s was served (status %d), although the member must have seen log index %d and no permissions between that index and %d allow the request: %s",
 				k.run.Describe(o), describeUser(o.User), max(o.Status, http.StatusOK), from, to,
 				k.states.between(from, from)[0].Summary())
@@ -114,9 +116,9 @@ func (k *permissionCheck) checkRestorer(g *loggedEvent) {
 		}
 	}
 	if denied != nil && k.run.Complete {
-		k.c.Add("", g.At,
+		k.c.Add(anomaly.UnauthorizedAccess, "", g.At,
 			"%s as %s took effect as event %d at log index %d, but the permissions in effect do not allow it: %s",
-			k.run.Describe(denied), describeUser(denied.User), g.Index, g.LogIndex, before.Summary())
+			k.run.Describe(denied), describeUser(denied.User), g.Index, g.LogIndex, before.Summary()).Cite(g)
 	}
 }
 

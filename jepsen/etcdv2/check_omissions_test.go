@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // Tests for responses that omit fields but contain no wrong values.
@@ -246,7 +247,7 @@ func TestTTLCheckerDetectsMissingFields(t *testing.T) {
 
 // Only clock stalls during the lifetime of a key extend it.
 func TestTTLCheckerToleratesClockStalls(t *testing.T) {
-	late := func(stalls func(set int64) []jepsen.Stall) []jepsen.Finding {
+	late := func(stalls func(set int64) []jepsen.Stall) []anomaly.Finding {
 		s := newRunBuilder(t)
 		set := s.Now
 		s.do(jepsen.Operation{Op: jepsen.Write, Key: "/t/c", Arg: "v", TTL: 1})
@@ -354,7 +355,7 @@ func TestOrderCheckerDetectsMissingIndex(t *testing.T) {
 
 func TestTTLCheckerToleratesOnlyStallsAfterDeadline(t *testing.T) {
 	// The key expires about 5 s late.
-	late := func(starvations ...jepsen.Stall) []jepsen.Finding {
+	late := func(starvations ...jepsen.Stall) []anomaly.Finding {
 		s := newRunBuilder(t)
 		for _, starved := range starvations {
 			s.Run.Starvations = append(s.Run.Starvations, jepsen.Stall{From: s.Now + starved.From, To: s.Now + starved.To})

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // checkOrder checks the order defined by X-Etcd-Index against the responses, a simple model of the
@@ -45,9 +46,9 @@ func (l *eventLog) findHole(r *jepsen.Run, c *jepsen.Collector) {
 	}
 	for i := range r.Commits {
 		if k := &r.Commits[i]; k.StoreIndex >= hole {
-			c.Add("", k.At,
+			c.Add(anomaly.InvalidTransition, "", k.At,
 				"store index %d is missing: %s was at index %d at %s (log index %d), but no member reported the event",
-				hole, k.Member, k.StoreIndex, jepsen.Seconds(k.At), k.LogIndex)
+				hole, k.Member, k.StoreIndex, jepsen.Seconds(k.At), k.LogIndex).Cite(k)
 			return
 		}
 	}
@@ -81,12 +82,12 @@ func newReplay(r *jepsen.Run, l *eventLog, m *causes, c *jepsen.Collector) *repl
 			p.queries = append(p.queries, o)
 		case !revealsState(o):
 			if !o.Op.Reads() && o.Outcome == jepsen.OK && o.ModifiedIndex == 0 && !o.Op.Restores() {
-				c.Add(o.Key, o.Return, "%s was acknowledged without an index", r.Describe(o))
+				c.Add(anomaly.InvalidResponse, o.Key, o.Return, "%s was acknowledged without an index", r.Describe(o))
 			}
 		case o.EtcdIndex == 0 && o.Op == jepsen.StaleSave && len(o.Nodes)+len(o.Events) == 0:
 			// The member has not applied any entry yet.
 		case o.EtcdIndex == 0:
-			c.Add(o.Key, o.Return, "%s received a response without an index", r.Describe(o))
+			c.Add(anomaly.InvalidResponse, o.Key, o.Return, "%s received a response without an index", r.Describe(o))
 		default:
 			c.Operations++
 			p.queries = append(p.queries, o)
@@ -133,7 +134,8 @@ func (p *replay) run() {
 		return // the state after the missing event is unknown
 	}
 	for _, o := range p.queries {
-		p.c.Add(o.Key, o.Return, "%s was served at index %d, which no member reached; the last event is %d",
+		p.c.Add(anomaly.DirtyRead, o.Key, o.Return,
+			"%s was served at index %d, which no member reached; the last event is %d",
 			p.r.Describe(o), o.EtcdIndex, p.log.last())
 	}
 }
@@ -141,9 +143,8 @@ func (p *replay) run() {
 // applyEvent checks that an event is valid in the current state of the model.
 func (p *replay) applyEvent(g *loggedEvent) {
 	if why := p.tree.violation(g.Event, g.nowAt()); why != "" {
-		p.c.Add(g.Key, g.At,
-			"event %d (%s), first applied by %s at %s (log index %d), is not valid in the preceding state: %s",
-			g.Index, g.Event, g.Member, jepsen.Seconds(g.At), g.LogIndex, why)
+		p.c.Add(anomaly.InvalidTransition, g.Key, g.At, "event %d (%s) is not valid in the preceding state: %s",
+			g.Index, g, why)
 		return
 	}
 	o := p.causes.cause(p.r, g.Index)
@@ -151,20 +152,22 @@ func (p *replay) applyEvent(g *loggedEvent) {
 		return
 	}
 	if want := inOrderName(g.Index); o.Op == jepsen.InOrder && !strings.HasSuffix(g.Key, "/"+want) {
-		p.c.Add(g.Key, g.At, "%s created %s at index %d; expected the name %s", p.r.Describe(o), g.Key, g.Index, want)
+		p.c.Add(anomaly.InvalidResponse, g.Key, g.At, "%s created %s at index %d; expected the name %s",
+			p.r.Describe(o), g.Key, g.Index, want)
 	}
 	if code := p.tree.expectedCode(o); code != 0 && o.Outcome == jepsen.OK {
-		p.c.Add(g.Key, o.Return,
-			"%s was acknowledged at index %d, but at index %d it should have been rejected with code %d",
-			p.r.Describe(o), g.Index, g.Index-1, code)
+		p.c.Add(anomaly.AtomicityViolation, g.Key, o.Return,
+			"%s was acknowledged at index %d, but at index %d it should have been rejected with %s",
+			p.r.Describe(o), g.Index, g.Index-1, codeName(code)).Cite(p.lastEvent(g.Key, g.Index-1), g)
 	}
 }
 
 // checkResponse compares a response with the model at the response's index.
 func (p *replay) checkResponse(o *jepsen.Operation) {
 	if g := p.log.at(o.EtcdIndex); g != nil && g.At > o.Return {
-		p.c.Add(o.Key, o.Return, "%s returned index %d before any member had applied it; %s applied it first, at %s",
-			p.r.Describe(o), o.EtcdIndex, g.Member, jepsen.Seconds(g.At))
+		p.c.Add(anomaly.DirtyRead, o.Key, o.Return,
+			"%s returned index %d before any member had applied it; %s applied it first, at %s",
+			p.r.Describe(o), o.EtcdIndex, g.Member, jepsen.Seconds(g.At)).Cite(g)
 		return
 	}
 	switch {
@@ -187,8 +190,8 @@ func (p *replay) checkResponse(o *jepsen.Operation) {
 		}
 	}
 	if got != want {
-		p.c.Add(o.Key, o.Return, "%s returned %s at index %d; expected %s%s",
-			p.r.Describe(o), codeName(got), o.EtcdIndex, codeName(want), p.lastEventFor(o))
+		p.c.Add(anomaly.InconsistentRead, o.Key, o.Return, "%s returned %s at index %d; expected %s",
+			p.r.Describe(o), codeName(got), o.EtcdIndex, codeName(want)).Cite(p.lastEvent(o.Key, o.EtcdIndex))
 		return
 	}
 	if o.Outcome == jepsen.OK && !o.Missing {
@@ -201,14 +204,14 @@ func (p *replay) checkResponse(o *jepsen.Operation) {
 		}
 	}
 	if at := cmp.Or(o.Node, o.Key); got != 0 && got != jepsen.CodeTestFailed && o.Op != jepsen.Head && at != p.tree.stop(o.Key) {
-		p.c.Add(o.Key, o.Return, "%s returned %s for %s; at index %d, that result applies to %s",
+		p.c.Add(anomaly.InvalidResponse, o.Key, o.Return, "%s returned %s for %s; at index %d, that result applies to %s",
 			p.r.Describe(o), codeName(got), at, o.EtcdIndex, p.tree.stop(o.Key))
 		return
 	}
 	if n := p.tree.get(o.Key); got == jepsen.CodeTestFailed && !reportsMismatch(o, n) {
-		p.c.Add(o.Key, o.Return,
-			"%s reported the current value as %q at index %d; at index %d, the key held %q from index %d%s",
-			p.r.Describe(o), o.Result, o.PrevModified, o.EtcdIndex, n.value, n.modified, p.lastEventFor(o))
+		p.c.Add(anomaly.InconsistentRead, o.Key, o.Return,
+			"%s reported the current value as %q at index %d; at index %d, the key held %q from index %d",
+			p.r.Describe(o), o.Result, o.PrevModified, o.EtcdIndex, n.value, n.modified).Cite(p.lastEvent(o.Key, o.EtcdIndex))
 	}
 }
 
@@ -216,7 +219,7 @@ func (p *replay) checkResponse(o *jepsen.Operation) {
 func (p *replay) checkEntry(o *jepsen.Operation) {
 	k := p.log.upTo(o.RaftIndex)
 	if k == nil || k.StoreIndex != o.EtcdIndex {
-		p.c.Add(o.Key, o.Return,
+		p.c.Add(anomaly.InvalidResponse, o.Key, o.Return,
 			"%s returned X-Raft-Index %d (0 if missing) with X-Etcd-Index %d, but the store had a different index at that entry",
 			p.r.Describe(o), o.RaftIndex, o.EtcdIndex)
 		return
@@ -225,11 +228,12 @@ func (p *replay) checkEntry(o *jepsen.Operation) {
 		return // see checkSnapshot
 	}
 	if k.LogIndex != o.RaftIndex && !configuredAt(p.r, o.RaftIndex) {
-		p.c.Add(o.Key, o.Return, "%s returned X-Raft-Index %d, but no member applied that entry",
+		p.c.Add(anomaly.InvalidResponse, o.Key, o.Return, "%s returned X-Raft-Index %d, but no member applied that entry",
 			p.r.Describe(o), o.RaftIndex)
 	}
 	if why := p.termViolation(o, k); why != "" {
-		p.c.Add(o.Key, o.Return, "%s returned X-Raft-Term %d, but %s", p.r.Describe(o), o.RaftTerm, why)
+		p.c.Add(anomaly.InvalidResponse, o.Key, o.Return, "%s returned X-Raft-Term %d, but %s",
+			p.r.Describe(o), o.RaftTerm, why)
 	}
 }
 
@@ -251,27 +255,27 @@ func (p *replay) checkContent(o *jepsen.Operation) {
 	n := p.tree.get(o.Key)
 	switch {
 	case o.Node != "":
-		p.c.Add(o.Key, o.Return, "%s returned a different node: %s", p.r.Describe(o), o.Node)
+		p.c.Add(anomaly.InconsistentRead, o.Key, o.Return, "%s returned a different node: %s", p.r.Describe(o), o.Node)
 		return
 	case n.dir != o.Dir:
-		p.c.Add(o.Key, o.Return, "%s returned dir=%v; at index %d, the node had dir=%v",
+		p.c.Add(anomaly.InconsistentRead, o.Key, o.Return, "%s returned dir=%v; at index %d, the node had dir=%v",
 			p.r.Describe(o), o.Dir, o.EtcdIndex, n.dir)
 		return
 	case o.Result != n.value, o.ModifiedIndex != n.modified, o.CreatedIndex != n.created:
-		p.c.Add(o.Key, o.Return,
-			"%s returned %q from index %d (created at %d); at index %d, the key held %q from index %d (created at %d)%s",
-			p.r.Describe(o), o.Result, o.ModifiedIndex, o.CreatedIndex, o.EtcdIndex, n.value, n.modified, n.created,
-			p.lastEventFor(o))
+		p.c.Add(anomaly.InconsistentRead, o.Key, o.Return,
+			"%s returned %q from index %d (created at %d); at index %d, the key held %q from index %d (created at %d)",
+			p.r.Describe(o), o.Result, o.ModifiedIndex, o.CreatedIndex, o.EtcdIndex, n.value, n.modified,
+			n.created).Cite(p.lastEvent(o.Key, o.EtcdIndex))
 		return
 	}
 	k := p.log.upTo(o.RaftIndex)
 	if why := p.wall.violation(k, n, o.Expires); why != "" && !o.Op.Saves() {
-		p.c.Add(o.Key, o.Return, "%s returned %s", p.r.Describe(o), why)
+		p.c.Add(anomaly.WrongTTL, o.Key, o.Return, "%s returned %s", p.r.Describe(o), why)
 		return
 	}
 	if why := p.ttlViolation(o, n, o.TTLLeft); why != "" {
-		p.c.Add(o.Key, o.Return, "%s returned a TTL of %d s (0 if none); %s%s",
-			p.r.Describe(o), o.TTLLeft, why, p.lastEventFor(o))
+		p.c.Add(anomaly.WrongTTL, o.Key, o.Return, "%s returned a TTL of %d s (0 if none); %s",
+			p.r.Describe(o), o.TTLLeft, why).Cite(p.lastEvent(o.Key, o.EtcdIndex))
 		return
 	}
 	if n.dir {
@@ -289,29 +293,31 @@ func (p *replay) checkNodes(o *jepsen.Operation, dir *treeNode) {
 		n := p.tree.get(shown.Key)
 		switch {
 		case n == nil || !below(shown.Key, o.Key) || !all && hiddenBelow(shown.Key, o.Key):
-			p.c.Add(shown.Key, o.Return, "%s returned %s = %q from index %d, which is not visible at index %d%s",
-				p.r.Describe(o), shown.Key, shown.Value, shown.ModifiedIndex, o.EtcdIndex, p.lastEvent(shown.Key, o))
+			p.c.Add(anomaly.InconsistentRead, shown.Key, o.Return,
+				"%s returned %s = %q from index %d, which is not visible at index %d",
+				p.r.Describe(o), shown.Key, shown.Value, shown.ModifiedIndex, o.EtcdIndex).Cite(p.lastEvent(shown.Key, o.EtcdIndex))
 			return
 		case shown.Value != n.value, shown.Dir != n.dir, shown.ModifiedIndex != n.modified, shown.CreatedIndex != n.created:
-			p.c.Add(shown.Key, o.Return,
+			p.c.Add(anomaly.InconsistentRead, shown.Key, o.Return,
 				"%s returned %s = %q from index %d (created at %d, dir=%v); at index %d, the key held %q from index %d (created at %d, dir=%v)",
 				p.r.Describe(o), shown.Key, shown.Value, shown.ModifiedIndex, shown.CreatedIndex, shown.Dir,
 				o.EtcdIndex, n.value, n.modified, n.created, n.dir)
 			return
 		case all && shown.Deadline != n.deadline:
-			p.c.Add(shown.Key, o.Return, "%s returned %s with deadline %s (0 if none); at index %d, the deadline was %s",
+			p.c.Add(anomaly.WrongTTL, shown.Key, o.Return,
+				"%s returned %s with deadline %s (0 if none); at index %d, the deadline was %s",
 				p.r.Describe(o), shown.Key, jepsen.Seconds(shown.Deadline), o.EtcdIndex, jepsen.Seconds(n.deadline))
 			return
 		case !all && p.ttlViolation(o, n, shown.TTLLeft) != "":
-			p.c.Add(shown.Key, o.Return, "%s returned a TTL of %d s (0 if none) for %s; %s%s",
-				p.r.Describe(o), shown.TTLLeft, shown.Key, p.ttlViolation(o, n, shown.TTLLeft), p.lastEvent(shown.Key, o))
+			p.c.Add(anomaly.WrongTTL, shown.Key, o.Return, "%s returned a TTL of %d s (0 if none) for %s; %s",
+				p.r.Describe(o), shown.TTLLeft, shown.Key, p.ttlViolation(o, n, shown.TTLLeft)).Cite(p.lastEvent(shown.Key, o.EtcdIndex))
 			return
 		case !all && p.wall.violation(k, n, shown.Expires) != "":
-			p.c.Add(shown.Key, o.Return, "%s returned %s with %s",
+			p.c.Add(anomaly.WrongTTL, shown.Key, o.Return, "%s returned %s with %s",
 				p.r.Describe(o), shown.Key, p.wall.violation(k, n, shown.Expires))
 			return
 		case shown.Key == last:
-			p.c.Add(shown.Key, o.Return, "%s returned %s twice", p.r.Describe(o), shown.Key)
+			p.c.Add(anomaly.InconsistentRead, shown.Key, o.Return, "%s returned %s twice", p.r.Describe(o), shown.Key)
 			return
 		}
 		last = shown.Key
@@ -322,12 +328,14 @@ func (p *replay) checkNodes(o *jepsen.Operation, dir *treeNode) {
 	}
 	for _, path := range paths {
 		if !slices.ContainsFunc(o.Nodes, func(n jepsen.ListedNode) bool { return n.Key == path }) {
-			p.c.Add(path, o.Return, "%s returned %d nodes and omitted %s, which exists at index %d%s",
-				p.r.Describe(o), len(o.Nodes), path, o.EtcdIndex, p.lastEvent(path, o))
+			p.c.Add(anomaly.InconsistentRead, path, o.Return,
+				"%s returned %d nodes and omitted %s, which exists at index %d",
+				p.r.Describe(o), len(o.Nodes), path, o.EtcdIndex).Cite(p.lastEvent(path, o.EtcdIndex))
 			return
 		}
 	}
-	p.c.Add(o.Key, o.Return, "%s returned %d nodes, including duplicates; at index %d, there are %d",
+	p.c.Add(anomaly.InconsistentRead, o.Key, o.Return,
+		"%s returned %d nodes, including duplicates; at index %d, there are %d",
 		p.r.Describe(o), len(o.Nodes), o.EtcdIndex, len(paths))
 }
 
@@ -354,18 +362,15 @@ func (p *replay) ttlViolation(o *jepsen.Operation, n *treeNode, left int64) stri
 	return fmt.Sprintf("at log index %d, the remaining TTL was %d s, or %d s one tick later", o.RaftIndex, maxTTL, minTTL)
 }
 
-func (p *replay) lastEventFor(o *jepsen.Operation) string { return p.lastEvent(o.Key, o) }
-
-// lastEvent describes the last event for key at or before the index of o.
-func (p *replay) lastEvent(key string, o *jepsen.Operation) string {
-	n, _ := p.log.position(o.EtcdIndex + 1)
+// lastEvent returns the last event for key at or before the index, if any.
+func (p *replay) lastEvent(key string, index uint64) anomaly.Evidence {
+	n, _ := p.log.position(index + 1)
 	for _, g := range slices.Backward(p.log.events[:n]) {
 		if g.Action != jepsen.ActionInternal && (g.Key == key || jepsen.Removes(g.Action) && below(key, g.Key)) {
-			return "; the key's most recent event was " + g.Event.String() + ", at index " + uintString(g.Index) +
-				", first applied by " + g.Member + " at " + jepsen.Seconds(g.At)
+			return g.Evidence()
 		}
 	}
-	return ""
+	return anomaly.Evidence{}
 }
 
 // checkRealTime checks that indexes respect real-time order. An operation that starts after another has returned must
@@ -387,14 +392,29 @@ func checkRealTime(r *jepsen.Run, m *causes, c *jepsen.Collector) {
 			claims = append(claims, observedIndex{o: o, index: o.EtcdIndex, at: o.Return})
 		}
 	}
+	var others [][2]observedIndex // reported last, because a replaced value is clearer than an old index
 	for b, greatest := range highestBefore(claims, claims) {
 		if b.o.Op == jepsen.LocalRead || b.o.Op == jepsen.LocalList || b.o.Op == jepsen.StaleSave || b.index == 0 {
 			continue // local reads may be stale
 		}
-		if b.index < greatest.index || b.o.Outcome == jepsen.OK && !b.o.Op.Reads() && b.index == greatest.index {
-			c.Add(b.o.Key, b.o.Return, "%s got index %d, although %s had already returned index %d",
-				r.Describe(b.o), b.index, r.Describe(greatest.o), greatest.index)
+		if b.index > greatest.index || b.index == greatest.index && !b.wrote() {
+			continue
 		}
+		if write := b.replacedBy(claims); write != nil {
+			c.Add(anomaly.StaleRead, b.o.Key, b.o.Return, "%s returned a value that had been replaced %v earlier",
+				r.Describe(b.o), jepsen.Duration(b.o.Call-write.Return)).Cite(r.Describe(write))
+		} else {
+			others = append(others, [2]observedIndex{b, greatest})
+		}
+	}
+	for _, pair := range others {
+		b, greatest := pair[0], pair[1]
+		kind := anomaly.StaleRead
+		if b.wrote() {
+			kind = anomaly.ReorderedWrite
+		}
+		c.Add(kind, b.o.Key, b.o.Return, "%s got index %d, although %s had already returned index %d",
+			r.Describe(b.o), b.index, r.Describe(greatest.o), greatest.index)
 	}
 }
 
@@ -403,6 +423,18 @@ type observedIndex struct {
 	o     *jepsen.Operation
 	index uint64
 	at    int64
+}
+
+func (b observedIndex) wrote() bool { return b.o.Outcome == jepsen.OK && !b.o.Op.Reads() }
+
+// replacedBy returns a newer write of the key that b read, if one was acknowledged before b was called.
+func (b observedIndex) replacedBy(claims []observedIndex) *jepsen.Operation {
+	for _, write := range claims {
+		if b.o.Op == jepsen.Read && write.wrote() && write.o.Key == b.o.Key && write.index > b.index && write.at < b.o.Call {
+			return write.o
+		}
+	}
+	return nil
 }
 
 // highestBefore yields the requests in the order of their calls, each with the highest index that had been received

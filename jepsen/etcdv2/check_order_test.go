@@ -214,7 +214,7 @@ func TestOrderCheckerDetectsViolations(t *testing.T) {
 			o.Call = s.Now
 			o.Return = s.Now + 5
 			s.Run.History = append(s.Run.History, o)
-		}, want: "had already returned index"},
+		}, want: "had been replaced 10ms earlier"},
 		{name: "a reported TTL does not decrease", describe: func(s *runBuilder) {
 			s.do(jepsen.Operation{Op: jepsen.Write, Key: "/w", Arg: "x", TTL: 4})
 			s.Pass(2 * time.Second)

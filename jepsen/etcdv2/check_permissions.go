@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // checkPermissions checks that each request was authorized by the state that served it. Members report their
@@ -82,9 +83,10 @@ func (k *permissionCheck) checkServed(o *jepsen.Operation) {
 		from--
 	}
 	if !k.allow(o, from, to) {
-		k.c.Add(o.Key, o.Return,
+		k.c.Add(anomaly.UnauthorizedAccess, o.Key, o.Return,
 			"%s as %s was served at index %d, log index %d (0 if not reported), but the permissions in effect do not allow it: %s",
-			k.run.Describe(o), describeUser(o.User), o.EtcdIndex, o.RaftIndex, k.states.between(to, to)[0].Summary())
+			k.run.Describe(o), describeUser(o.User), o.EtcdIndex, o.RaftIndex,
+			k.states.between(to, to)[0].Summary())
 	}
 }
 
@@ -107,9 +109,10 @@ func (k *permissionCheck) checkUnknown(o *jepsen.Operation) {
 	}
 	k.c.Operations++
 	if !k.allow(o, g.LogIndex-1, g.LogIndex) {
-		k.c.Add(o.Key, g.At,
+		k.c.Add(anomaly.UnauthorizedAccess, o.Key, g.At,
 			"%s as %s took effect as event %d at log index %d, but the permissions in effect do not allow it: %s",
-			k.run.Describe(o), describeUser(o.User), g.Index, g.LogIndex, k.states.between(g.LogIndex, g.LogIndex)[0].Summary())
+			k.run.Describe(o), describeUser(o.User), g.Index, g.LogIndex,
+			k.states.between(g.LogIndex, g.LogIndex)[0].Summary()).Cite(g)
 	}
 }
 
@@ -122,8 +125,10 @@ func (k *permissionCheck) checkWatchEvents(o *jepsen.Operation) {
 	}
 	k.c.Operations++
 	if !k.allow(o, o.RaftIndex, o.RaftIndex) {
-		k.c.Add(o.Key, o.Return, "%s as %s started at log index %d, but the permissions in effect do not allow it: %s",
-			k.run.Describe(o), describeUser(o.User), o.RaftIndex, k.states.between(o.RaftIndex, o.RaftIndex)[0].Summary())
+		k.c.Add(anomaly.UnauthorizedAccess, o.Key, o.Return,
+			"%s as %s started at log index %d, but the permissions in effect do not allow it: %s",
+			k.run.Describe(o), describeUser(o.User), o.RaftIndex,
+			k.states.between(o.RaftIndex, o.RaftIndex)[0].Summary())
 		return
 	}
 	for i := range o.Events {
@@ -141,9 +146,9 @@ func (k *permissionCheck) checkWatchEvents(o *jepsen.Operation) {
 		}
 		for _, s := range k.states.between(o.RaftIndex, g.LogIndex-1) {
 			if !s.allows(&later) {
-				k.c.Add(o.Key, o.Return,
+				k.c.Add(anomaly.UnauthorizedAccess, o.Key, o.Return,
 					"%s as %s received event %d (%s) from log index %d, but has not had permission since log index %d: %s",
-					k.run.Describe(o), describeUser(o.User), g.Index, g.Event, g.LogIndex, s.from, s.Summary())
+					k.run.Describe(o), describeUser(o.User), g.Index, g, g.LogIndex, s.from, s.Summary())
 				return
 			}
 		}
@@ -155,7 +160,7 @@ func (k *permissionCheck) checkDenied(o *jepsen.Operation) {
 	from, to := k.applied.span(k.run, o)
 	list := k.states.between(from, to)
 	if !slices.ContainsFunc(list, func(s accessState) bool { return s.denies(o) }) {
-		k.c.Add(o.Key, o.Return,
+		k.c.Add(anomaly.SpuriousDenial, o.Key, o.Return,
 			"%s as %s was denied, although all permissions in effect from log index %d to %d allow it: %s",
 			k.run.Describe(o), describeUser(o.User), from, to, list[0].Summary())
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/internal/values"
 	"holdfast/kernel/tree"
 )
@@ -20,7 +21,7 @@ func checkResponses(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 			c.Operations++
 		}
 		if why := invalidResponse(o); why != "" {
-			c.Add(o.Key, o.Return, "%s %s", r.Describe(o), why)
+			c.Add(anomaly.InvalidResponse, o.Key, o.Return, "%s %s", r.Describe(o), why)
 		}
 	}
 	return c.Result()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/cluster"
 )
 
@@ -280,9 +281,8 @@ func countWithoutHeaders(list []*jepsen.Operation) (n int) {
 
 func (s *serviceCheck) describe(at row, list []*jepsen.Operation, why string) {
 	first, last := list[0], list[len(list)-1]
-	s.c.Add(last.Key, last.Return,
-		"p%d got no response to %d consecutive requests for %s on %s between %s and %s, although all faults were healed at %s; %s. Last request: %s: %s",
-		at.process, len(list), at.service, at.member, jepsen.Seconds(first.Call),
-		jepsen.Seconds(last.Return), jepsen.Seconds(s.run.QuietAt), why,
-		s.run.Describe(last), last.Error)
+	s.c.Add(anomaly.Unavailability, last.Key, last.Return,
+		"client %d got no response to %d consecutive requests for %s on %s between %s and %s, although all faults were healed at %s; %s. Last request: %s: %s",
+		last.Client(), len(list), at.service, at.member, jepsen.Seconds(first.Call),
+		jepsen.Seconds(last.Return), jepsen.Seconds(s.run.QuietAt), why, s.run.Describe(last), last.Error)
 }

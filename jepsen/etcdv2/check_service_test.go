@@ -282,7 +282,7 @@ func TestServiceCheckerDetectsUnavailability(t *testing.T) {
 				}, 0, 0)
 				s.fail(jepsen.Operation{Op: jepsen.Read, Key: "/s"}, time.Second, 0)
 			}
-		}, want: "p1 got no response to 3 consecutive requests for quorum reads"},
+		}, want: "client 1 got no response to 3 consecutive requests for quorum reads"},
 		{
 			name:     "a destroyed member is not marked absent",
 			describe: func(s *runBuilder) { s.Run.Absent = nil },

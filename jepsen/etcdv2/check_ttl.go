@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // expiryTolerance is the fixed tolerance for late expiry. It covers commit latency and batches of keys too large for
@@ -147,9 +148,10 @@ func (t *ttlCheck) checkClock() {
 			from, at = k.Now, k.At
 		}
 		if bound := from + int64(float64(k.At-at)*(1+t.run.Rho)) + int64(time.Millisecond); k.Now > bound {
-			t.c.Add("", k.At,
+			t.c.Add(anomaly.ClockJump, "", k.At,
 				"cluster time was %s when only %s had elapsed since %s (the start or the last restore), which exceeds the allowed clock drift (%g): %s, log index %d, session of term %d",
-				jepsen.Seconds(k.Now), jepsen.Seconds(k.At-at), jepsen.Seconds(from), t.run.Rho, k.Member, k.LogIndex, k.Session)
+				jepsen.Seconds(k.Now), jepsen.Seconds(k.At-at), jepsen.Seconds(from), t.run.Rho, k.Member,
+				k.LogIndex, k.Session).Cite(k)
 			return
 		}
 	}
@@ -211,9 +213,10 @@ func (t *ttlCheck) checkDeadline(g *loggedEvent) {
 		t.c.Operations++
 	}
 	if want := g.deadlineFor(o.TTL); g.Deadline != want {
-		t.c.Add(g.Key, g.At,
+		t.c.Add(anomaly.WrongTTL, g.Key, g.At,
 			"%s requested a TTL of %d s, but event %d, applied by %s at %s and cluster time %s, set its deadline to cluster time %s",
-			t.run.Describe(o), o.TTL, g.Index, g.Member, jepsen.Seconds(g.At), jepsen.Seconds(g.nowAt()), jepsen.Seconds(g.Deadline))
+			t.run.Describe(o), o.TTL, g.Index, g.Member, jepsen.Seconds(g.At), jepsen.Seconds(g.nowAt()),
+			jepsen.Seconds(g.Deadline)).Cite(g)
 	}
 }
 
@@ -225,10 +228,8 @@ func (t *ttlCheck) checkEnd(set, end *loggedEvent, at int64) {
 	if end != nil && end.Action == jepsen.ActionExpire && o != nil {
 		t.c.Operations++
 		if minimum := int64(ttl / (1 + t.run.Rho)); end.At-o.Call < minimum {
-			t.c.Add(set.Key, end.At,
-				"expired early: %s requested a TTL of %s (event %d), and event %d expired the key at %s (%s, log index %d), %s after the call; expected at least %s",
-				t.run.Describe(o), jepsen.Seconds(int64(ttl)), set.Index, end.Index, jepsen.Seconds(end.At), end.Member, end.LogIndex,
-				jepsen.Seconds(end.At-o.Call), jepsen.Seconds(minimum))
+			t.c.Add(anomaly.PrematureExpiry, set.Key, end.At, "%s expired early, %v after %s requested a TTL of %v",
+				set.Key, jepsen.Duration(end.At-o.Call), t.run.Describe(o), jepsen.Duration(int64(ttl))).Cite(end)
 			return
 		}
 	}
@@ -248,10 +249,10 @@ func (t *ttlCheck) checkEnd(set, end *loggedEvent, at int64) {
 		case at != t.end:
 			how = "existed until its directory was removed"
 		}
-		t.c.Add(set.Key, at,
-			"expired late: event %d (%s), first applied by %s at %s, set a TTL of %s; the key %s at %s, but should have expired by %s (including %s allowed for stalls and leader changes)",
-			set.Index, set.Event, set.Member, jepsen.Seconds(set.At), jepsen.Seconds(int64(ttl)), how,
-			jepsen.Seconds(at), jepsen.Seconds(due+granted), jepsen.Seconds(granted))
+		t.c.Add(anomaly.LateExpiry, set.Key, at,
+			"%s expired late: event %d (%s) set a TTL of %v; the key %s at %s, but should have expired by %s (including %v for stalls and leader changes)",
+			set.Key, set.Index, set, jepsen.Duration(int64(ttl)), how, jepsen.Seconds(at),
+			jepsen.Seconds(due+granted), jepsen.Duration(granted))
 	}
 }
 
@@ -284,11 +285,12 @@ func (t *ttlCheck) shown(o *jepsen.Operation, key string, index uint64, left int
 		requested = jepsen.CeilSeconds(g.Deadline - g.nowAt())
 	}
 	if left > requested {
-		t.c.Add(key, o.Return, "%s returned a TTL of %d s for %s, but the last write (event %d) set %d s",
+		t.c.Add(anomaly.WrongTTL, key, o.Return,
+			"%s returned a TTL of %d s for %s, but the last write (event %d) set %d s",
 			t.run.Describe(o), left, key, index, requested)
 	}
 	if minimum := t.minRemaining(o, g); left*int64(time.Second) < minimum {
-		t.c.Add(key, o.Return,
+		t.c.Add(anomaly.WrongTTL, key, o.Return,
 			"%s returned a TTL of %d s for %s (0 if none), but the last write (event %d) set %d s, of which at least %s remain",
 			t.run.Describe(o), left, key, index, requested, jepsen.Seconds(minimum))
 	}

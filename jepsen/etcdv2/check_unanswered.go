@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // checkUnanswered detects writes that a member applied before closing the connection without a
@@ -39,8 +40,8 @@ func checkUnanswered(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 		}
 		c.Operations++
 		if g, ok := done[o.Arg]; ok {
-			c.Add(o.Key, o.Return, "%s got no response (%s), but was applied as event %d (%s), first applied by %s at %s",
-				r.Describe(o), o.Error, g.Index, g.Event, g.Member, jepsen.Seconds(g.At))
+			c.Add(anomaly.LostResponse, o.Key, o.Return, "%s got no response (%s), but was applied as event %d (%s)",
+				r.Describe(o), o.Error, g.Index, g)
 		}
 	}
 	return c.Result()

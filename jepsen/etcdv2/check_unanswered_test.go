@@ -42,7 +42,7 @@ func TestCheckerDetectsAppliedWriteWithoutResponse(t *testing.T) {
 		{
 			name:     "a client with a long timeout gets no response",
 			describe: func(s *runBuilder) { s.Run.History[0].GaveUp = false },
-			want:     `"a" via n1 from 0.`,
+			want:     "via n1 got no response",
 		},
 		{name: "the member died before the request", describe: func(s *runBuilder) {
 			at := s.Run.History[1].Call - ms

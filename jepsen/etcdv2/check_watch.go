@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // watchSlack is the maximum delay in delivering an event over a healthy link. A link is considered unhealthy if no
@@ -72,8 +73,9 @@ func (w *watchCheck) check(o *jepsen.Operation) {
 		return // the start index is unknown
 	}
 	if g := w.log.at(o.EtcdIndex); g != nil && g.At > o.Return {
-		w.c.Add(o.Key, o.Return, "%s started at index %d before any member had applied it; %s applied it first, at %s",
-			w.run.Describe(o), o.EtcdIndex, g.Member, jepsen.Seconds(g.At))
+		w.c.Add(anomaly.DirtyRead, o.Key, o.Return,
+			"%s started at index %d before any member had applied it; %s applied it first, at %s",
+			w.run.Describe(o), o.EtcdIndex, g.Member, jepsen.Seconds(g.At)).Cite(g)
 	}
 	from := o.WaitIndex
 	if from == 0 {
@@ -83,7 +85,8 @@ func (w *watchCheck) check(o *jepsen.Operation) {
 		return
 	}
 	if o.Op == jepsen.Watch && len(o.Events) > 1 {
-		w.c.Add(o.Key, o.Return, "%s is a single long poll, but returned %d events", w.run.Describe(o), len(o.Events))
+		w.c.Add(anomaly.InvalidResponse, o.Key, o.Return, "%s is a single long poll, but returned %d events",
+			w.run.Describe(o), len(o.Events))
 		return
 	}
 	for i := range o.Events {
@@ -104,7 +107,8 @@ func (w *watchCheck) check(o *jepsen.Operation) {
 func (w *watchCheck) checkBreak(o *jepsen.Operation) {
 	if !w.run.SmallLimits && o.Error != "" && o.EtcdIndex != 0 && o.ErrorCode == 0 && !o.GaveUp && !o.KeptConn &&
 		o.Behavior == "" && !outageDuring(w.run, o) {
-		w.c.Add(o.Key, o.Return, "%s was terminated without a reason: %s", w.run.Describe(o), o.Error)
+		w.c.Add(anomaly.CanceledWatch, o.Key, o.Return, "%s was terminated without a reason: %s",
+			w.run.Describe(o), o.Error)
 	}
 }
 
@@ -115,22 +119,26 @@ func (w *watchCheck) checkEvent(o *jepsen.Operation, i int, from uint64) bool {
 	when := eventAt(o, i)
 	want := w.first(o, from)
 	switch {
-	case want == nil:
-		w.c.Add(o.Key, when,
-			"%s (recursive: %v, waitIndex %d, started at index %d) received event %d (%s) at %s, but the log has no matching event at or after index %d",
-			w.run.Describe(o), o.Recursive, o.WaitIndex, o.EtcdIndex, shown.Index, shown, jepsen.Seconds(when), from)
+	case i > 0 && shown.Index < from:
+		w.c.Add(anomaly.DuplicateEvent, o.Key, when, "%s received event %d after it had already received event %d",
+			w.run.Describe(o), shown.Index, o.Events[i-1].Index).Cite(w.delivery(o, i-1), w.delivery(o, i))
+	case shown.Index < from:
+		w.c.Add(anomaly.DuplicateEvent, o.Key, when, "%s received event %d, although it starts at index %d",
+			w.run.Describe(o), shown.Index, from).Cite(w.delivery(o, i))
+	case want == nil || shown.Index < want.Index:
+		w.c.Add(anomaly.WrongEvent, o.Key, when,
+			"%s received event %d (%s) at %s, but the log has no matching event at that index",
+			w.run.Describe(o), shown.Index, shown, jepsen.Seconds(when)).Cite(w.delivery(o, i))
 	case shown.Index != want.Index:
-		w.c.Add(o.Key, when,
-			"%s (recursive: %v, waitIndex %d, started at index %d) received event %d (%s) at %s, but the first matching event at or after index %d is %d (%s), first applied by %s at %s",
-			w.run.Describe(o), o.Recursive, o.WaitIndex, o.EtcdIndex, shown.Index, shown, jepsen.Seconds(when), from, want.Index,
-			want.Event, want.Member, jepsen.Seconds(want.At))
+		w.c.Add(anomaly.MissedEvent, o.Key, when, "%s skipped event %d (%s): the next event that it received was %d",
+			w.run.Describe(o), want.Index, want, shown.Index).Cite(w.delivery(o, i))
 	case *shown != visible(*want.Event):
-		w.c.Add(o.Key, when,
+		w.c.Add(anomaly.WrongEvent, o.Key, when,
 			"%s received event %d as: %s (created at %d, TTL %d s, %+v); the log contains: %s (created at %d, TTL %d s, %+v)",
-			w.run.Describe(o), shown.Index, shown, shown.CreatedIndex, shown.TTLLeft, shown.Details, want.Event,
+			w.run.Describe(o), shown.Index, shown, shown.CreatedIndex, shown.TTLLeft, shown.Details, want,
 			want.CreatedIndex, want.TTLLeft, want.Details)
 	case want.At > when:
-		w.c.Add(o.Key, when,
+		w.c.Add(anomaly.DirtyRead, o.Key, when,
 			"%s received event %d (%s) at %s, before any member had applied it; %s applied it first, at %s",
 			w.run.Describe(o), shown.Index, shown, jepsen.Seconds(when), want.Member, jepsen.Seconds(want.At))
 	default:
@@ -144,7 +152,8 @@ func (w *watchCheck) checkEvent(o *jepsen.Operation, i int, from uint64) bool {
 func (w *watchCheck) checkCleared(o *jepsen.Operation, t *memberTimes) {
 	cleared := o.ErrorCode == jepsen.CodeEventCleared
 	if cleared && o.WaitIndex == 0 {
-		w.c.Add(o.Key, o.Return, "%s did not request past events, but was rejected with code 401", w.run.Describe(o))
+		w.c.Add(anomaly.CanceledWatch, o.Key, o.Return, "%s did not request past events, but was rejected with code 401",
+			w.run.Describe(o))
 		return
 	}
 	if w.run.Ring == 0 || o.WaitIndex == 0 || o.GaveUp { // a client that gave up may have read only the headers
@@ -159,13 +168,14 @@ func (w *watchCheck) checkCleared(o *jepsen.Operation, t *memberTimes) {
 		return oldest
 	}
 	if o.EtcdIndex != 0 && cleared != (o.WaitIndex < start(o.EtcdIndex)) {
-		w.c.Add(o.Key, o.Return,
+		w.c.Add(anomaly.WrongHistory, o.Key, o.Return,
 			"%s requested index %d at index %d, where the history of %d events starts at %d; rejected with code 401: %v",
 			w.run.Describe(o), o.WaitIndex, o.EtcdIndex, w.run.Ring, start(o.EtcdIndex), cleared)
 		return
 	}
 	if cleared && o.EtcdIndex != 0 && o.PrevModified != start(o.EtcdIndex) {
-		w.c.Add(o.Key, o.Return, "%s got an error stating that the history starts at index %d; at index %d, it starts at %d",
+		w.c.Add(anomaly.WrongHistory, o.Key, o.Return,
+			"%s got an error stating that the history starts at index %d; at index %d, it starts at %d",
 			w.run.Describe(o), o.PrevModified, o.EtcdIndex, start(o.EtcdIndex))
 		return
 	}
@@ -181,11 +191,11 @@ func (w *watchCheck) checkCleared(o *jepsen.Operation, t *memberTimes) {
 	}
 	switch {
 	case cleared && o.WaitIndex >= start(maximum):
-		w.c.Add(o.Key, o.Return,
+		w.c.Add(anomaly.CanceledWatch, o.Key, o.Return,
 			"%s requested index %d and was rejected with code 401, but no member had passed index %d, where the history of %d events starts at %d",
 			w.run.Describe(o), o.WaitIndex, maximum, w.run.Ring, start(maximum))
 	case known && !cleared && o.WaitIndex < start(minimum):
-		w.c.Add(o.Key, o.Return,
+		w.c.Add(anomaly.MissedEvent, o.Key, o.Return,
 			"%s requested index %d and was not rejected, although %s had already reached index %d, where the history of %d events starts at %d",
 			w.run.Describe(o), o.WaitIndex, w.run.MemberName(o.Member), minimum, w.run.Ring, start(minimum))
 	}
@@ -212,10 +222,9 @@ func (w *watchCheck) checkSilence(o *jepsen.Operation, t *memberTimes, from uint
 	if witness == nil || !t.reachable(due, witness.Return+watchSlack, o.Return) {
 		return
 	}
-	w.c.Add(o.Key, o.Return,
-		"%s (recursive: %v, waitIndex %d, started at index %d) ended without event %d (%s), which the same member had applied at %s; the member kept running and served %s in the meantime",
-		w.run.Describe(o), o.Recursive, o.WaitIndex, o.EtcdIndex, want.Index, want.Event, jepsen.Seconds(applied),
-		w.run.Describe(witness))
+	w.c.Add(anomaly.MissedEvent, o.Key, o.Return,
+		"%s ended without event %d (%s), which the same member had applied at %s; the member kept running and served %s in the meantime",
+		w.run.Describe(o), want.Index, want, jepsen.Seconds(applied), w.run.Describe(witness))
 }
 
 // lostPermission reports whether a permission change may have terminated a watch before an event. Enabling
@@ -385,4 +394,10 @@ func visible(e jepsen.Event) jepsen.Event {
 	e.Overwrite = false
 	e.ReplacesNodes = false
 	return e
+}
+
+// delivery returns the arrival of event i of a watch as evidence.
+func (w *watchCheck) delivery(o *jepsen.Operation, i int) anomaly.Evidence {
+	e := &o.Events[i]
+	return anomaly.Event(w.run.MemberName(o.Member), eventAt(o, i), "The watch receives event %d: %s", e.Index, e)
 }

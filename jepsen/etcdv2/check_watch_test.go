@@ -93,15 +93,15 @@ func TestWatchCheckerDetectsWrongEvents(t *testing.T) {
 		{name: "an event is skipped", describe: func(s *runBuilder) {
 			o := watchAt(s, 6)
 			o.Events = append(o.Events[:1:1], o.Events[2:]...)
-		}, want: "the first matching event at or after index"},
+		}, want: "skipped event 9"},
 		{name: "an event is delivered twice", describe: func(s *runBuilder) {
 			o := watchAt(s, 6)
 			o.Events = append(o.Events[:1:1], o.Events...)
-		}, want: "the first matching event at or after index"},
+		}, want: "duplicate watch event"},
 		{
 			name:     "a poll skips the first",
 			describe: func(s *runBuilder) { watchAt(s, 0).Events = watchAt(s, 2).Events },
-			want:     "the first matching event",
+			want:     "missed watch event",
 		},
 		{
 			name:     "an event differs from the log",

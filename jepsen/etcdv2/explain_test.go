@@ -150,15 +150,3 @@ func TestLinearizableHistoryHasNoExplanation(t *testing.T) {
 	assert.Nil(t, Explain(&jepsen.Run{History: h}, "/k", time.Second))
 	assert.Nil(t, Explain(&jepsen.Run{History: h}, "/other", time.Second))
 }
-
-// Mentioned returns exactly the operations in the text of a finding, in order of appearance.
-func TestOperationsAreExtractedFromViolationMessage(t *testing.T) {
-	r := &jepsen.Run{History: jepsen.History{
-		{Process: 1, Call: 10_000, Return: 20_000, Op: jepsen.Write, Key: "/k", Arg: "a", Outcome: jepsen.OK, Member: "m"},
-		{Process: 2, Call: 30_000, Return: 40_000, Op: jepsen.Read, Key: "/k", Result: "z", Outcome: jepsen.OK, Member: "m"},
-		{Process: 2, Call: 50_000, Return: 60_000, Op: jepsen.Read, Key: "/k", Result: "z", Outcome: jepsen.OK, Member: "m"},
-	}}
-	f := &jepsen.Finding{Detail: r.Describe(&r.History[2]) + " shows something else than " + r.Describe(&r.History[0])}
-	assert.Equal(t, []int{2, 0}, r.Mentioned(f))
-	assert.Empty(t, r.Mentioned(&jepsen.Finding{Detail: "no client"}))
-}

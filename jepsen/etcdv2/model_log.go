@@ -6,12 +6,18 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // loggedEvent is an event of the committed log, with the commit of the member that applied it first.
 type loggedEvent struct {
 	*jepsen.Event
 	*jepsen.Commit
+}
+
+// Evidence implements [anomaly.Witness].
+func (g loggedEvent) Evidence() anomaly.Evidence {
+	return anomaly.Event(g.Member, g.At, "%s applies event %d: %s", g.Member, g.Index, g.Event)
 }
 
 // eventLog is the committed log, merged from the commits of all members.
@@ -92,7 +98,8 @@ func (l *eventLog) add(e *jepsen.Event, k *jepsen.Commit, c *jepsen.Collector) {
 	i, found := l.position(e.Index)
 	switch {
 	case e.Index == 0:
-		c.Add(e.Key, k.At, "%s applied an event with store index 0 at %s (log index %d)", k.Member, jepsen.Seconds(k.At), k.LogIndex)
+		c.Add(anomaly.InvalidTransition, e.Key, k.At, "%s applied an event with store index 0 at %s (log index %d)",
+			k.Member, jepsen.Seconds(k.At), k.LogIndex).Cite(k)
 		return
 	case !found:
 		l.events = slices.Insert(l.events, i, loggedEvent{Event: e, Commit: k})
@@ -100,10 +107,10 @@ func (l *eventLog) add(e *jepsen.Event, k *jepsen.Commit, c *jepsen.Collector) {
 	}
 	known := &l.events[i]
 	if *known.Event != *e {
-		c.Add(e.Key, k.At,
+		c.Add(anomaly.Divergence, e.Key, k.At,
 			"members disagree on store index %d: %s applied %s at %s (log index %d), %s applied %s at %s (log index %d)",
-			e.Index,
-			known.Member, known.Event, jepsen.Seconds(known.At), known.LogIndex, k.Member, e, jepsen.Seconds(k.At), k.LogIndex)
+			e.Index, known.Member, known.Event, jepsen.Seconds(known.At), known.LogIndex, k.Member, e,
+			jepsen.Seconds(k.At), k.LogIndex).Cite(known, k)
 	}
 	if k.At < known.At {
 		*known = loggedEvent{Event: e, Commit: k}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 var actionOf = map[jepsen.Kind]string{
@@ -190,14 +191,14 @@ func (m *causes) claim(r *jepsen.Run, l *eventLog, c *jepsen.Collector, i int) {
 	g := l.at(o.ModifiedIndex)
 	if g == nil {
 		if len(r.Commits) > 0 {
-			c.Add(o.Key, o.Return,
+			c.Add(anomaly.LostWrite, o.Key, o.Return,
 				"%s was acknowledged at index %d, but no member applied that event; the last event is %d",
 				r.Describe(o), o.ModifiedIndex, l.last())
 		}
 		return
 	}
 	if other, taken := m.of[o.ModifiedIndex]; taken {
-		c.Add(o.Key, o.Return, "%s was acknowledged at index %d, and so was %s",
+		c.Add(anomaly.LostWrite, o.Key, o.Return, "%s was acknowledged at index %d, and so was %s",
 			r.Describe(o), o.ModifiedIndex, r.Describe(&r.History[other]))
 		return
 	}
@@ -208,15 +209,17 @@ func (m *causes) claim(r *jepsen.Run, l *eventLog, c *jepsen.Collector, i int) {
 	}
 	switch {
 	case why != "":
-		c.Add(o.Key, o.Return, "%s was acknowledged at index %d, but the event at that index is: %s; %s",
-			r.Describe(o), o.ModifiedIndex, g.Event, why)
+		c.Add(anomaly.LostWrite, o.Key, o.Return,
+			"%s was acknowledged at index %d, but the event at that index is: %s; %s",
+			r.Describe(o), o.ModifiedIndex, g, why)
 	case g.At < o.Call:
-		c.Add(o.Key, o.Call, "%s was acknowledged at index %d, which %s had applied before the call, at %s",
-			r.Describe(o), o.ModifiedIndex, g.Member, jepsen.Seconds(g.At))
+		c.Add(anomaly.PhantomWrite, o.Key, o.Call,
+			"%s was acknowledged at index %d, which %s had applied before the call, at %s",
+			r.Describe(o), o.ModifiedIndex, g.Member, jepsen.Seconds(g.At)).Cite(g)
 	case g.At > o.Return:
-		c.Add(o.Key, o.Return,
+		c.Add(anomaly.EarlyAcknowledgment, o.Key, o.Return,
 			"%s was acknowledged at index %d before any member had applied it; %s applied it first, at %s",
-			r.Describe(o), o.ModifiedIndex, g.Member, jepsen.Seconds(g.At))
+			r.Describe(o), o.ModifiedIndex, g.Member, jepsen.Seconds(g.At)).Cite(g)
 	}
 }
 
@@ -251,22 +254,26 @@ var generality = map[jepsen.Kind]int{jepsen.RemoveDir: 1, jepsen.RemoveAll: 2}
 // value, or 0.
 func (m *causes) matchValue(r *jepsen.Run, g *loggedEvent, ops []int, earlier uint64, c *jepsen.Collector) {
 	why := ""
+	var request anomaly.Evidence
 	for _, i := range ops {
 		o := &r.History[i]
 		fault := mismatch(o, g.Event)
 		switch {
 		case m.event[i] != 0:
 			earlier = m.event[i]
+			request = r.Describe(o)
 		case o.Outcome == jepsen.Fail:
 			if why == "" {
-				why = r.Describe(o) + " was definitely rejected, but its value was stored"
+				request = r.Describe(o)
+				why = request.Text + " was definitely rejected, but its value was stored"
 			}
 		case fault != "":
-			why = r.Describe(o) + " requested a different change: " + fault
+			request = r.Describe(o)
+			why = request.Text + " requested a different change: " + fault
 		case g.At < o.Call:
 			m.pair(i, g.Index)
-			c.Add(g.Key, g.At, "event %d (%s) was applied by %s at %s, before %s was called",
-				g.Index, g.Event, g.Member, jepsen.Seconds(g.At), r.Describe(o))
+			c.Add(anomaly.PhantomWrite, g.Key, g.At, "event %d (%s) was applied by %s at %s, before %s was called",
+				g.Index, g, g.Member, jepsen.Seconds(g.At), r.Describe(o))
 			return
 		default:
 			m.pair(i, g.Index)
@@ -275,13 +282,12 @@ func (m *causes) matchValue(r *jepsen.Run, g *loggedEvent, ops []int, earlier ui
 	}
 	switch {
 	case earlier != 0:
-		c.Add(g.Key, g.At, "value %q was applied twice: by event %d and again by event %d (%s), first applied by %s at %s",
-			g.Value, earlier, g.Index, g.Event, g.Member, jepsen.Seconds(g.At))
+		c.Add(anomaly.DuplicateWrite, g.Key, g.At, "value %q was applied twice: by event %d and again by event %d (%s)",
+			g.Value, earlier, g.Index, g).Cite(request)
 	case why != "":
-		c.Add(g.Key, g.At, "event %d (%s), first applied by %s at %s: %s", g.Index, g.Event, g.Member, jepsen.Seconds(g.At), why)
+		c.Add(anomaly.PhantomWrite, g.Key, g.At, "event %d (%s): %s", g.Index, g, why).Cite(request)
 	case r.Complete:
-		c.Add(g.Key, g.At, "event %d (%s), first applied by %s at %s, has no cause: no client requested it",
-			g.Index, g.Event, g.Member, jepsen.Seconds(g.At))
+		c.Add(anomaly.PhantomWrite, g.Key, g.At, "event %d (%s) has no cause: no client requested it", g.Index, g)
 	}
 }
 
@@ -301,13 +307,13 @@ func (m *causes) matchSilent(r *jepsen.Run, g *loggedEvent, ops []int, c *jepsen
 	}
 	switch {
 	case late >= 0 && r.Complete:
-		c.Add(g.Key, g.At,
+		c.Add(anomaly.PhantomWrite, g.Key, g.At,
 			"event %d (%s) was applied by %s at %s, before %s was called, and no other request can have caused it",
-			g.Index, g.Event, g.Member, jepsen.Seconds(g.At), r.Describe(&r.History[late]))
+			g.Index, g, g.Member, jepsen.Seconds(g.At), r.Describe(&r.History[late]))
 	case r.Complete:
-		c.Add(g.Key, g.At,
-			"event %d (%s), first applied by %s at %s, has no cause: every matching request produced another event or was rejected",
-			g.Index, g.Event, g.Member, jepsen.Seconds(g.At))
+		c.Add(anomaly.PhantomWrite, g.Key, g.At,
+			"event %d (%s) has no cause: every matching request produced another event or was rejected",
+			g.Index, g)
 	}
 }
 

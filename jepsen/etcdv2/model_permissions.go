@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/internal/access"
 )
 
@@ -54,9 +55,10 @@ func newPermissionLog(r *jepsen.Run, c *jepsen.Collector) permissionLog {
 		a := &r.Access[i]
 		known := first[a.Is.Revision]
 		if known != nil && !reflect.DeepEqual(known.Is, a.Is) {
-			c.Add("", a.At,
+			c.Add(anomaly.Divergence, "", a.At,
 				"members disagree on users and roles: %s had %s at %s (log index %d), %s had %s at %s (log index %d)",
-				known.Member, known.Summary(), jepsen.Seconds(known.At), known.LogIndex, a.Member, a.Summary(), jepsen.Seconds(a.At), a.LogIndex)
+				known.Member, known.Summary(), jepsen.Seconds(known.At), known.LogIndex, a.Member, a.Summary(),
+				jepsen.Seconds(a.At), a.LogIndex)
 		}
 		// Prefer the lowest log index, because a report from a snapshot has a higher index than the original entry.
 		if known == nil || a.LogIndex < known.LogIndex || a.LogIndex == known.LogIndex && a.At < known.At {

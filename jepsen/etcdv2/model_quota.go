@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/internal/values"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
@@ -43,8 +44,9 @@ func (p *replay) applyWithinQuota(g *loggedEvent) {
 	before := p.tree.root.bytes("")
 	p.tree.apply(g.Event, g.nowAt())
 	if after := p.tree.root.bytes(""); after > before && after > previous.Quota {
-		p.c.Add(g.Key, g.At, "event %d (%s) grew the store from %d to %d bytes, beyond its quota of %d",
-			g.Index, g.Event, before, after, previous.Quota)
+		p.c.Add(anomaly.QuotaViolation, g.Key, g.At,
+			"event %d (%s) grew the store from %d to %d bytes, beyond its quota of %d",
+			g.Index, g, before, after, previous.Quota)
 	}
 }
 

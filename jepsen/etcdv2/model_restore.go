@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 )
 
 // A restore resets the store to a saved snapshot and is represented by a single event. The store index keeps
@@ -97,13 +98,13 @@ func (l *eventLog) indexFits(r *jepsen.Run, o *jepsen.Operation, g *loggedEvent)
 // matchRestore checks that a restore event has a cause and that a restored backup is a consistent point-in-time copy.
 func (m *causes) matchRestore(r *jepsen.Run, l *eventLog, g *loggedEvent, c *jepsen.Collector) {
 	if !m.pairRestore(r, l, g, map[int]bool{}) && r.Complete {
-		c.Add("", g.At,
-			"event %d (%s), first applied by %s at %s, at cluster time %s, has no cause: every matching request, if any, produced another event, was rejected, or requires another index",
-			g.Index, g.Event, g.Member, jepsen.Seconds(g.At), jepsen.Seconds(g.Commit.Now))
+		c.Add(anomaly.PhantomWrite, "", g.At,
+			"event %d (%s) at cluster time %s, has no cause: every matching request, if any, produced another event, was rejected, or requires another index",
+			g.Index, g, jepsen.Seconds(g.Commit.Now))
 	}
 	if why := l.inconsistentBackup(g.Event, r.Tick); g.Table != "" && why != "" {
-		c.Add("", g.At, "event %d (%s), first applied by %s at %s, restores a backup from cluster time %s, but %s",
-			g.Index, g.Event, g.Member, jepsen.Seconds(g.At), jepsen.Seconds(g.ArchiveNow), why)
+		c.Add(anomaly.IncorrectRestore, "", g.At, "event %d (%s) restores a backup from cluster time %s, but %s",
+			g.Index, g, jepsen.Seconds(g.ArchiveNow), why)
 	}
 }
 
@@ -111,7 +112,7 @@ func (m *causes) matchRestore(r *jepsen.Run, l *eventLog, g *loggedEvent, c *jep
 func (m *causes) reportMissingRestores(r *jepsen.Run, c *jepsen.Collector) {
 	for i := range r.History {
 		if o := &r.History[i]; o.Op.Restores() && o.Outcome == jepsen.OK && m.event[i] == 0 {
-			c.Add(o.Key, o.Return,
+			c.Add(anomaly.LostWrite, o.Key, o.Return,
 				"%s of the archive from index %d was acknowledged, but no member applied it during the request",
 				r.Describe(o), o.Archive)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/etcdv3"
 	"holdfast/kernel"
 )
@@ -149,7 +150,7 @@ func (p *replay) checkTables(o *jepsen.Operation) {
 		got = slices.DeleteFunc(got, etcdv3.IsTable)
 	}
 	if !slices.Equal(got, want) {
-		p.c.Add(o.Key, o.Return, "%s contains the tables %s; at index %d, the tables are %s",
+		p.c.Add(anomaly.InconsistentBackup, o.Key, o.Return, "%s contains the tables %s; at index %d, the tables are %s",
 			p.r.Describe(o), strings.Join(got, ", "), o.EtcdIndex, strings.Join(want, ", "))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/cluster"
 	"holdfast/jepsen/internal/runtest"
 	"holdfast/jepsen/internal/values"
@@ -249,7 +250,7 @@ func (s *runBuilder) chat(member string, lasts time.Duration) {
 var generousLimits = jepsen.Limits{PerKey: time.Minute, Total: time.Minute}
 
 // findings returns the findings of one checker about a run.
-func findings(t testing.TB, r *jepsen.Run, name string) []jepsen.Finding {
+func findings(t testing.TB, r *jepsen.Run, name string) []anomaly.Finding {
 	for _, c := range Checkers() {
 		if c.Name == name {
 			return c.Check(r, generousLimits).Findings
@@ -291,8 +292,8 @@ func requireDetects(t *testing.T, checker string, good func(s *runBuilder), bend
 			require.NotEmpty(t, found)
 			all := ""
 			for _, f := range found {
-				require.Equal(t, checker, f.Checker)
-				all += f.Detail + "\n"
+				require.NotEmpty(t, f.Kind.Guarantee())
+				all += f.String() + "\n"
 			}
 			require.Contains(t, all, b.want)
 			t.Log(all)

@@ -2,12 +2,12 @@ package etcdv3
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
 	"sort"
 	"time"
 
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/internal/access"
 )
 
@@ -81,18 +81,14 @@ type Result struct {
 	Checker string
 	// Checked is the number of operations, messages or revisions that the checker could verify.
 	Checked  int
-	Findings []Finding
+	Findings []*anomaly.Finding
 	TimedOut bool
 }
 
-// Finding is a violation, and the time at which it became observable.
-type Finding struct {
-	At     int64
-	Detail string
-}
-
-func (r *Result) add(at int64, format string, args ...any) {
-	r.Findings = append(r.Findings, Finding{At: at, Detail: fmt.Sprintf(format, args...)})
+func (r *Result) add(kind anomaly.Kind, at int64, format string, args ...any) *anomaly.Finding {
+	f := anomaly.New(kind, at, format, args...)
+	r.Findings = append(r.Findings, f)
+	return f
 }
 
 // observation is a revision in a response.
@@ -285,16 +281,17 @@ func (c *checker) checkRevisions() Result {
 			earlier = local[o.server()].before(o.Call)
 		}
 		if o.Revision < earlier.revision || writes && o.Revision == earlier.revision {
-			res.add(o.Return, "%s returned revision %d, but %s had already seen revision %d at %s",
+			res.add(o.regression(), o.Return, "%s returned revision %d, but %s had already seen revision %d at %s",
 				o, o.Revision, earlier.op, earlier.revision, sec(earlier.at))
 		} else if writes && c.writers[o.Revision] != o {
-			res.add(o.Return, "%s and %s both created revision %d", c.writers[o.Revision], o, o.Revision)
+			res.add(anomaly.LostWrite, o.Return, "%s and %s both created revision %d",
+				c.writers[o.Revision], o, o.Revision)
 		}
 	}
 	for _, r := range c.Restores {
 		if before, after := c.seen.before(r.From).revision, c.firstAfter(r.To); r.Acknowledged && after != nil &&
 			after.Revision < before+restoreGap {
-			res.add(after.Return,
+			res.add(anomaly.IncorrectRestore, after.Return,
 				"%s returned revision %d, although a restore that began after revision %d had finished at %s",
 				after, after.Revision, before, sec(r.To))
 		}
@@ -304,11 +301,23 @@ func (c *checker) checkRevisions() Result {
 		base := c.at(j.lowest)
 		if base != nil && len(c.Restores) > 0 && !c.AutoCompaction &&
 			!slices.ContainsFunc(c.Restores, func(r Restore) bool { return c.mayContain(r, base) }) {
-			res.add(c.seen.first(j.lowest), "revision %d follows a restore, but no restored archive had the keys %s",
+			res.add(anomaly.IncorrectRestore, c.seen.first(j.lowest),
+				"revision %d follows a restore, but no restored archive had the keys %s",
 				j.lowest, text(base.store))
 		}
 	}
 	return res
+}
+
+// regression returns the anomaly of an operation whose revision is too low.
+func (o *Op) regression() anomaly.Kind {
+	switch {
+	case o.CreatedRevision():
+		return anomaly.ReorderedWrite
+	case o.linearizable():
+		return anomaly.StaleRead
+	}
+	return anomaly.NonMonotonicRead
 }
 
 // observationsByMember returns the revisions that each member reported in the selected operations.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/jepsen/anomaly"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
 )
@@ -94,7 +96,8 @@ func (c *checker) checkElections() Result {
 		}
 		res.Checked++
 		if problem := c.checkElectionResponse(o, rev); problem != "" {
-			res.add(o.Return, "%s returned %s at revision %d, but %s", o, text(o.Response), o.Revision, problem)
+			res.add(anomaly.LockViolation, o.Return, "%s returned %s at revision %d, but %s",
+				o, text(o.Response), o.Revision, problem)
 		}
 	}
 	return res
@@ -181,7 +184,9 @@ func (c *checker) checkCampaignsEnd(service *Result) {
 	for _, o := range c.electionWrites {
 		r := &o.Request
 		if c.missedVictory(o) {
-			service.add(o.Return, "%s failed with %q, although its key had led while its member was available", o, o.Error)
+			service.add(anomaly.SpuriousError, o.Return,
+				"%s failed with %q, although its key had led while its member was available",
+				o, o.Error)
 		}
 		abandoned := o.Code == codes.DeadlineExceeded || o.Code == codes.Canceled
 		if !abandoned || r.Lease == 0 || o.Proxied || o.Call < c.QuietAt+maxDelay/2 {
@@ -201,7 +206,9 @@ func (c *checker) checkCampaignsEnd(service *Result) {
 			// Only a unique value proves that the key was written by this request.
 			queued = queued || r.Value != "" && r.nominates(own)
 			if queued && (own.Version == 0 || own == rev.leader(r.Election)) {
-				service.add(o.Return, "%s kept waiting, although its key led or was deleted at revision %d", o, rev.number)
+				service.add(anomaly.Unavailability, o.Return,
+					"%s kept waiting, although its key led or was deleted at revision %d",
+					o, rev.number)
 				break
 			}
 		}

@@ -3,6 +3,8 @@ package etcdv3
 import (
 	"testing"
 
+	"holdfast/jepsen/anomaly"
+
 	"github.com/stretchr/testify/assert"
 	"google.golang.org/grpc/codes"
 )
@@ -35,7 +37,7 @@ func newElectionSample() *sample {
 	return s
 }
 
-func allFindings(h History) (list []Finding) {
+func allFindings(h History) (list []*anomaly.Finding) {
 	for _, res := range Check(h) {
 		list = append(list, res.Findings...)
 	}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/jepsen/anomaly"
+
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 )
@@ -16,11 +18,12 @@ func (c *checker) checkErrors() Result {
 		res.Checked++
 		switch errs := o.Request.defects(); {
 		case o.failedWith(errPanic):
-			res.add(o.Return, "%s caused a panic", o)
+			res.add(anomaly.Panic, o.Return, "%s caused a panic", o)
 		case o.Outcome == ok && errs != nil:
-			res.add(o.Return, "%s succeeded, although it is invalid; expected the error %q", o, errs[0])
+			res.add(anomaly.InvalidResponse, o.Return, "%s succeeded, although it is invalid; expected the error %q",
+				o, errs[0])
 		case o.rejectedByState() && !c.justifies(o):
-			res.add(o.Return, "%s failed with the unjustified error %q", o, o.Error)
+			res.add(anomaly.SpuriousError, o.Return, "%s failed with the unjustified error %q", o, o.Error)
 		}
 	}
 	return res
@@ -122,7 +125,9 @@ func (c *checker) checkMethodsRespond(res *Result) {
 		}
 		hangs[kind]++
 		if hangs[kind] == minHangs {
-			res.add(o.Return, "%s timed out while its member served other requests, and this method never succeeded", o)
+			res.add(anomaly.Unavailability, o.Return,
+				"%s timed out while its member served other requests, and this method never succeeded",
+				o)
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/jepsen/anomaly"
+
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
@@ -62,6 +64,14 @@ func (m moment) String() string {
 	return m.op.String()
 }
 
+// Evidence implements [anomaly.Witness].
+func (m moment) Evidence() anomaly.Evidence {
+	if m.op == nil {
+		return anomaly.Event("", m.To, "Revision %d has deleted the keys of the lease", m.revision)
+	}
+	return m.op.Evidence()
+}
+
 // lease collects the evidence about one lease ID, which may be granted several times.
 type lease struct {
 	id int64
@@ -101,7 +111,7 @@ func (c *checker) checkLeases() Result {
 		c.collectLeaseChanges(o)
 		c.collectLeaseObservations(o)
 		if problem := c.checkLeaseResponse(o); problem != "" {
-			res.add(o.Return, "%s returned %s, but %s", o, text(o.Response), problem)
+			res.add(anomaly.InvalidResponse, o.Return, "%s returned %s, but %s", o, text(o.Response), problem)
 		}
 	}
 	for _, rev := range c.revisions {
@@ -263,14 +273,15 @@ func (c *checker) checkLeaseKeys(o *Op) string {
 func (c *checker) checkLifetime(res *Result, l *lease) {
 	for _, absent := range l.absent {
 		if earliest := c.earliestEnd(l, absent); absent.To < earliest {
-			res.add(absent.To, "lease %d had ended by %s, as shown by %s; expected it to last until %s",
-				l.id, sec(absent.To), absent, sec(earliest))
+			res.add(anomaly.PrematureExpiry, absent.To,
+				"lease %d had ended by %s, as shown by %s; expected it to last until %s",
+				l.id, sec(absent.To), absent, sec(earliest)).Cite(l.lastRenewal(absent))
 			return
 		}
 	}
 	for _, present := range l.present {
-		if problem := c.checkPresence(l, present); problem != "" {
-			res.add(present.To, "%s found lease %d or its keys, but %s", present, l.id, problem)
+		if kind, problem := c.checkPresence(l, present); problem != "" {
+			res.add(kind, present.To, "%s found lease %d or its keys, but %s", present, l.id, problem).Cite(l.lastRenewal(present))
 			return
 		}
 	}
@@ -301,8 +312,9 @@ func (l *lease) mayHaveOwner() bool {
 }
 
 // checkPresence checks that a lease can have existed at a moment. It describes the violation, or returns "".
-func (c *checker) checkPresence(l *lease, at moment) string {
-	problem := "it had not been granted"
+func (c *checker) checkPresence(l *lease, at moment) (kind anomaly.Kind, problem string) {
+	kind = anomaly.PhantomLease
+	problem = "it had not been granted"
 	for _, grant := range l.grants {
 		if at.precedes(grant) {
 			continue
@@ -310,31 +322,33 @@ func (c *checker) checkPresence(l *lease, at moment) string {
 		i := slices.IndexFunc(l.absent, func(m moment) bool { return grant.precedes(m) && m.precedes(at) })
 		switch {
 		case i >= 0:
+			kind = anomaly.PhantomLease
 			problem = fmt.Sprintf("it had ended by %s, as shown by %s", sec(l.absent[i].To), l.absent[i])
 		case grant.ttl != 0 && at.ttl != 0 && grant.ttl != at.ttl:
+			kind = anomaly.WrongTTL
 			problem = fmt.Sprintf("its TTL was %d s instead of %d s", at.ttl, grant.ttl)
 		default:
-			problem = c.checkRemainingTime(l, grant, at)
+			kind, problem = c.checkRemainingTime(l, grant, at)
 		}
 		if problem == "" {
 			break
 		}
 	}
-	return problem
+	return kind, problem
 }
 
 // checkRemainingTime checks that a lease from a grant was not overdue at a moment, and any remaining TTL that was reported.
-func (c *checker) checkRemainingTime(l *lease, grant, at moment) string {
+func (c *checker) checkRemainingTime(l *lease, grant, at moment) (anomaly.Kind, string) {
 	o := at.op
 	ttl := cmp.Or(grant.ttl, at.ttl)
 	if ttl == 0 || o.Request.readsLocally() {
-		return ""
+		return "", ""
 	}
 	var left int64
 	if o.Request.Kind == TimeToLive {
 		left = nanoseconds(o.Response.TTL) // rounded down
 		if earliest := c.earliestEnd(l, at); o.Return+left+int64(time.Second) < earliest {
-			return fmt.Sprintf("it had only %d s left; expected it to last until %s", o.Response.TTL, sec(earliest))
+			return anomaly.PrematureExpiry, fmt.Sprintf("it had only %d s left; expected it to last until %s", o.Response.TTL, sec(earliest))
 		}
 	}
 	renewed := grant.To
@@ -345,13 +359,13 @@ func (c *checker) checkRemainingTime(l *lease, grant, at moment) string {
 	}
 	allowed := nanoseconds(ttl) - left + expiryTolerance + c.CommitLatency
 	if ttl >= foreverTTL || o.Call-renewed <= allowed {
-		return ""
+		return "", ""
 	}
 	if passed := c.clusterTime(renewed, o); passed > allowed {
-		return fmt.Sprintf("it had at least %s of its %d s left, and the cluster had a leader for %s since the last renewal at %s",
+		return anomaly.LateExpiry, fmt.Sprintf("it had at least %s of its %d s left, and the cluster had a leader for %s since the last renewal at %s",
 			sec(left), ttl, sec(passed), sec(renewed))
 	}
-	return ""
+	return "", ""
 }
 
 // clusterTime returns a lower bound for the cluster time that was committed between the time since and the start of o.
@@ -381,4 +395,14 @@ func (c *checker) clusterTime(since int64, o *Op) (passed int64) {
 		}
 	}
 	return max(0, int64(float64(passed)*(1-c.Rho)))
+}
+
+// lastRenewal returns the last grant or renewal that certainly precedes a moment, or nil.
+func (l *lease) lastRenewal(at moment) (last *Op) {
+	for _, renewal := range slices.Concat(l.grants, l.keepAlives) {
+		if renewal.op != nil && renewal.precedes(at) && (last == nil || renewal.op.Call > last.Call) {
+			last = renewal.op
+		}
+	}
+	return last
 }

@@ -1,12 +1,12 @@
 package etcdv3
 
 import (
-	"cmp"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/internal/access"
 )
 
@@ -110,8 +110,9 @@ func (c *checker) checkPermissions() Result {
 		res.Checked++
 		if o.Request.Kind == Watch {
 			c.checkWatchPermissions(&res, o)
-		} else if problem := c.checkPermission(o); problem != "" {
-			res.add(o.Return, "%s as %q returned %s, but %s", o, o.User, cmp.Or(o.Error, text(o.Response)), problem)
+		} else if kind, problem := c.checkPermission(o); problem != "" {
+			res.add(kind, o.Return, "%s as %q %s, but %s",
+				o, o.User, o.result(), problem)
 		}
 	}
 	return res
@@ -125,7 +126,7 @@ func (c *checker) anyCaller(o *Op, source AccessSource, period Interval, conditi
 }
 
 // checkPermission describes how the result of an operation contradicts the users and roles, or returns "".
-func (c *checker) checkPermission(o *Op) string {
+func (c *checker) checkPermission(o *Op) (anomaly.Kind, string) {
 	r := &o.Request
 	possible := func(condition func(caller) bool) bool {
 		return c.anyCaller(o, o.accessSource(), o.interval(), condition)
@@ -133,17 +134,17 @@ func (c *checker) checkPermission(o *Op) string {
 	switch {
 	case o.failedWith(rpctypes.ErrPermissionDenied, rpctypes.ErrUserEmpty) && !o.failedWith(r.defects()...):
 		if !possible(func(who caller) bool { return c.mayDeny(o, who) }) {
-			return "all permissions in effect allow it"
+			return anomaly.SpuriousDenial, "all permissions in effect allow it"
 		}
 	case !o.passedAuthorization():
 	case !possible(func(who caller) bool { return who.mayCall(r) && who.mayUseLeases(r, c.leasedKeys(o)) }):
-		return "the permissions in effect do not allow it"
+		return anomaly.UnauthorizedAccess, "the permissions in effect do not allow it"
 	case r.Kind.service() == "Auth" && r.defects() == nil && !o.failedWith(rpctypes.ErrNoSpace):
 		if !possible(func(who caller) bool { return o.matchesAccess(who.State) }) {
-			return "that does not match the users and roles"
+			return anomaly.InconsistentRead, "that does not match the users and roles"
 		}
 	}
-	return ""
+	return "", ""
 }
 
 // passedAuthorization reports whether the result of an operation is reserved for callers that have permission.
@@ -210,10 +211,12 @@ func (c *checker) checkWatchPermissions(res *Result, o *Op) {
 		switch {
 		case c.anyCaller(o, source, period, func(who caller) bool { return who.mayRead(span) == allowed }):
 		case allowed:
-			res.add(m.At, "%s as %q received %.300s, but has not been allowed to read %s since %s",
+			res.add(anomaly.UnauthorizedAccess, m.At,
+				"%s as %q received %.300s, but has not been allowed to read %s since %s",
 				o, o.User, text(m), text(span), sec(period.From))
 		default:
-			res.add(m.At, "%s as %q was denied %s, but all permissions in effect allow it", o, o.User, text(span))
+			res.add(anomaly.SpuriousDenial, m.At, "%s as %q was denied %s, but all permissions in effect allow it",
+				o, o.User, text(span))
 		}
 	}
 }

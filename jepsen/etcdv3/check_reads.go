@@ -1,8 +1,11 @@
 package etcdv3
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+
+	"holdfast/jepsen/anomaly"
 )
 
 // checkReads checks that serializable reads and reads of old revisions return the store at that revision, and that
@@ -22,7 +25,8 @@ func (c *checker) checkReads() Result {
 			}
 			res.Checked++
 			if problem := c.checkOldRead(o, e); problem != "" {
-				res.add(o.Return, "%s succeeded at revision %d, but %s", o, o.Revision, problem)
+				res.add(anomaly.InconsistentRead, o.Return, "%s succeeded at revision %d, but %s",
+					o, o.Revision, problem)
 			}
 		}
 	}
@@ -51,8 +55,8 @@ func (c *checker) checkOldRead(o *Op, e exchange) string {
 	}
 	got := e.response
 	if want := rev.read(e.Request); !slices.Equal(got.KVs, want.KVs) || got.Count != want.Count || got.More != want.More {
-		return fmt.Sprintf("%s returned %s; expected %s, because revision %d has the keys %s",
-			text(e.Request), text(got), text(want), rev.number, text(rev.store))
+		return fmt.Sprintf("its read of revision %d is wrong: %s", rev.number, cmp.Or(
+			difference("kvs", got.KVs, want.KVs), difference("count", got.Count, want.Count), difference("more", got.More, want.More)))
 	}
 	return ""
 }

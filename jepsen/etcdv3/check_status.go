@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/jepsen/anomaly"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -37,7 +39,7 @@ func (c *checker) checkStatus() Result {
 			}
 		}
 		if problem != "" {
-			res.add(o.Return, "%s returned %s, but %s", o, text(o.Response), problem)
+			res.add(anomaly.InvalidResponse, o.Return, "%s returned %s, but %s", o, text(o.Response), problem)
 		}
 	}
 	return res
@@ -56,9 +58,11 @@ func (c *checker) checkHeaders(res *Result) {
 		cluster = cmp.Or(cluster, o.ClusterID)
 		switch earlier := latest[o.server()]; {
 		case o.ClusterID == 0 || o.ClusterID != cluster || o.MemberID == 0 || o.Revision == 0 || o.Term == 0:
-			res.add(o.Return, "%s returned the header %s; expected all fields, and cluster %d", o, text(o.Header), cluster)
+			res.add(anomaly.InvalidResponse, o.Return, "%s returned the header %s; expected all fields, and cluster %d",
+				o, text(o.Header), cluster)
 		case earlier != nil && earlier.Return < o.Call && o.Term < earlier.Term:
-			res.add(o.Return, "%s returned term %d, after %s had returned term %d", o, o.Term, earlier, earlier.Term)
+			res.add(anomaly.NonMonotonicRead, o.Return, "%s returned term %d, after %s had returned term %d",
+				o, o.Term, earlier, earlier.Term)
 		}
 		latest[o.server()] = o
 	}

@@ -3,6 +3,8 @@ package etcdv3
 import (
 	"math"
 	"slices"
+
+	"holdfast/jepsen/anomaly"
 )
 
 // IsTable reports whether the workloads have keys in a table. Their keys start with one letter and a slash.
@@ -73,7 +75,8 @@ func (c *checker) checkTableRestores(res *Result) {
 		}
 		res.Checked++
 		if !slices.ContainsFunc(candidates, r.matchesBackup) {
-			res.add(r.To, "table %s was restored from %s to %s, but at no revision from %d to %d did it match its backup, which began with the keys %s",
+			res.add(anomaly.IncorrectRestore, r.To,
+				"table %s was restored from %s to %s, but at no revision from %d to %d did it match its backup, which began with the keys %s",
 				r.Table, sec(r.From), sec(r.To), candidates[0].number, candidates[len(candidates)-1].number,
 				text(r.sources[0].in(r.span)))
 		}

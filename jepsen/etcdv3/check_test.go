@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/internal/access"
 	kernelaccess "holdfast/kernel/access"
 	"holdfast/kernel/mvcc"
@@ -215,13 +216,13 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 		{
 			name:    "wrong branch",
 			checker: TxnChecker,
-			finding: "expected {}",
+			finding: "took the wrong branch",
 			spoil:   func(s *sample) { s.named["txn"].Request.If[0].Mod = 1 },
 		},
 		{
 			name:    "wrong effect",
 			checker: TxnChecker,
-			finding: "whose events are",
+			finding: "made the wrong changes",
 			spoil:   func(s *sample) { s.named["put"].Request.Value = "other" },
 		},
 		{
@@ -250,13 +251,13 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 		{
 			name:    "wrong old read",
 			checker: readChecker,
-			finding: "revision 4 has",
+			finding: `kvs[0].value is "1"; expected "4"`,
 			spoil:   func(s *sample) { s.named["old read"].Request.Revision = 4 },
 		},
 		{
 			name:    "wrong local read",
 			checker: readChecker,
-			finding: "revision 4 has",
+			finding: `kvs[0].value is "1"; expected "4"`,
 			spoil:   func(s *sample) { s.named["next local read"].Revision = 4 },
 		},
 		{
@@ -323,25 +324,25 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 		{
 			name:    "split revision",
 			checker: watchChecker,
-			finding: "for revision 3; expected",
+			finding: "wrong events for revision 3",
 			spoil:   func(s *sample) { s.message(3).Fragment = false },
 		},
 		{
 			name:    "wrong previous value",
 			checker: watchChecker,
-			finding: "for revision 5; expected",
+			finding: "events[0].prev.value",
 			spoil:   func(s *sample) { s.message(6).Events[0].Prev.Value = "x" },
 		},
 		{
 			name:    "filter ignored",
 			checker: watchChecker,
-			finding: "expected null",
+			finding: "expected none",
 			spoil:   func(s *sample) { *s.message(7) = s.named["mirror"].Messages[3]; s.message(7).ID = 3 },
 		},
 		{
 			name:    "progress overtakes",
 			checker: watchChecker,
-			finding: "before it delivered revision 5",
+			finding: "progress up to revision 6, but it skipped revision 5",
 			spoil:   func(s *sample) { s.drop("watch", 6) },
 		},
 		{
@@ -564,7 +565,7 @@ func TestCheckerAppliesWriteWithUnknownOutcomeAtMostOnce(t *testing.T) {
 		}
 		mirror.Messages = append(mirror.Messages, Message{At: (r*10 + 5) * milli, Revision: r + 1, Events: events})
 	}
-	findings := func() []Finding { return Check(s.History)[2].Findings }
+	findings := func() []*anomaly.Finding { return Check(s.History)[2].Findings }
 	s.add("", 1, 0, Request{Kind: Delete, Span: a}, Response{}).fail(unknown, rpctypes.ErrTimeout)
 	require.Len(t, findings(), 1)
 	assert.Contains(t, findings()[0].Detail, "took effect twice")

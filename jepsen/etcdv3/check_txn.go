@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"slices"
 
+	"holdfast/jepsen/anomaly"
+
 	"github.com/anishathalye/porcupine"
 )
 
@@ -37,17 +39,33 @@ func (c *checker) checkResponse(res *Result, o *Op) {
 	}
 	switch next := c.at(rev.number + 1); {
 	case want.missesKey:
-		res.add(o.Return, "%s succeeded, but it needs a key that is missing at revision %d", o, rev.number)
+		res.add(anomaly.AtomicityViolation, o.Return, "%s succeeded, but it needs a key that is missing at revision %d",
+			o, rev.number).Cite(c.origin(rev.number))
+	case want.response.Succeeded != o.Response.Succeeded:
+		compared := rev.filter(func(kv KV) bool {
+			return slices.ContainsFunc(o.Request.If, func(condition Compare) bool { return condition.contains(kv.Key) })
+		})
+		res.add(o.mismatch(), o.Return,
+			"%s took the wrong branch: its condition was %t at revision %d, on which it was executed (compared keys: %s)",
+			o, want.response.Succeeded, rev.number, text(compared)).Cite(c.origin(rev.number))
 	case !reflect.DeepEqual(want.response, o.Response):
-		res.add(o.Return, "%s returned %s; expected %s, because revision %d has the keys %s",
-			o, text(o.Response), text(want.response), rev.number, text(rev.store))
+		res.add(o.mismatch(), o.Return, "%s contradicts the keys at revision %d, on which it was executed: %s",
+			o, rev.number, difference("response", o.Response, want.response)).Cite(c.origin(rev.number))
 	case want.events != nil && next != nil && next.previous != nil && !slices.Equal(want.events, next.events):
-		res.add(o.Return, "%s created revision %d, whose events are %s; expected %s",
-			o, next.number, text(next.events), text(want.events))
+		res.add(anomaly.AtomicityViolation, o.Return, "%s made the wrong changes in revision %d: %s",
+			o, next.number, difference("events", next.events, want.events))
 	case c.Quota > 0 && want.growth > 0 && rev.size()+want.growth > c.Quota:
-		res.add(o.Return, "%s added %d bytes to %d bytes, although the quota is %d bytes",
+		res.add(anomaly.QuotaViolation, o.Return, "%s added %d bytes to %d bytes, although the quota is %d bytes",
 			o, want.growth, rev.size(), c.Quota)
 	}
+}
+
+// mismatch returns the anomaly of an operation whose response differs from the model's.
+func (o *Op) mismatch() anomaly.Kind {
+	if o.Reads() {
+		return anomaly.InconsistentRead
+	}
+	return anomaly.AtomicityViolation
 }
 
 // checkTxns checks that each acknowledged request on the current keys agrees with the model at its revision, and that
@@ -61,9 +79,9 @@ func (c *checker) checkTxns() Result {
 	}
 	for _, rev := range c.revisions {
 		if c.unacknowledged(rev) && rev.endedLease() == 0 && !c.mayBeRequested(rev) {
-			res.add(c.seen.first(rev.number),
+			res.add(anomaly.PhantomWrite, c.seen.first(rev.number),
 				"neither a request nor the end of a lease explains revision %d, whose events are %s",
-				rev.number, text(rev.events))
+				rev.number, text(rev.events)).Cite(c.origin(rev.number))
 		}
 	}
 	c.checkTableRestores(&res)
@@ -125,7 +143,7 @@ func (c *checker) linearize(res *Result) {
 		}
 		switch first, last := rest[0].number, rest[n-1].number; c.search(first, last) {
 		case porcupine.Illegal:
-			res.add(c.seen.first(last),
+			res.add(anomaly.NotLinearizable, c.seen.first(last),
 				"no order of the requests explains revisions %d to %d; a request took effect twice, or before it was sent",
 				first, last)
 		case porcupine.Unknown:

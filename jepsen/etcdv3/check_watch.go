@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/jepsen/anomaly"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -35,6 +37,13 @@ type watcher struct {
 	fragments       []Event // events of an incomplete response
 }
 
+func (w *watcher) String() string {
+	return fmt.Sprintf("client %d's watch of %s via %s", w.stream.Client, text(w.Span), w.stream.Member)
+}
+
+// Evidence implements [anomaly.Witness].
+func (w *watcher) Evidence() anomaly.Evidence { return w.stream.Evidence() }
+
 // expected returns the events of a revision that the watch must deliver.
 func (w *watcher) expected(rev *revision) (list []Event) {
 	for _, e := range rev.events {
@@ -62,7 +71,8 @@ func (c *checker) checkWatches() (res, service Result) {
 		if o.Request.Kind == CatchUp {
 			service.Checked++
 			if o.Outcome != ok {
-				service.add(o.Return, "%s did not serve a list and a watch long after the last fault: %s",
+				service.add(anomaly.Unavailability, o.Return,
+					"%s did not serve a list and a watch long after the last fault: %s",
 					o.Member, o.Error)
 			}
 		}
@@ -75,8 +85,9 @@ func (c *checker) checkWatches() (res, service Result) {
 			for _, w := range s.active {
 				c.checkDelay(&service, w, m.At-transferTime, applied[o.server()])
 			}
-			if problem := c.checkMessage(s, m, applied[o.server()]); problem != "" {
-				res.add(m.At, "%s: %s; the message was %.600s", o, problem, text(m))
+			if f := c.checkMessage(s, m, applied[o.server()]); f != nil {
+				f.Cite(anomaly.Event(o.Member, m.At, "The stream receives %s", m.describe()))
+				res.Findings = append(res.Findings, f)
 				break
 			}
 		}
@@ -91,51 +102,64 @@ func (c *checker) checkDelay(service *Result, w *watcher, at int64, applied obse
 		return
 	}
 	service.Checked++
-	if skipped := c.skipped(w, applied.before(since).revision); skipped != "" {
-		service.add(at, "watch %s on %s: %s was still not delivered %s after the member had applied it",
-			text(w.Request), w.stream, skipped, sec(maxDelay))
+	if skipped := c.skipped(w, applied.before(since).revision); skipped != 0 {
+		service.add(anomaly.StalledWatch, at,
+			"%s had still not delivered revision %d, %s after the member had applied it",
+			w, skipped, sec(maxDelay)).Cite(c.origin(skipped))
 		w.late = true
 	}
 }
 
-// checkMessage processes the next message of a stream. It describes the violation, or returns "".
-func (c *checker) checkMessage(s *watchStream, m *Message, applied observations) string {
+// checkMessage processes the next message of a stream. It returns the violation, or nil.
+func (c *checker) checkMessage(s *watchStream, m *Message, applied observations) *anomaly.Finding {
 	recipients, problem := s.route(m)
 	if problem != "" {
-		return fmt.Sprintf("%s; the requests were %s", problem, text(s.op.Request.Stream))
+		return anomaly.New(anomaly.InvalidResponse, m.At, "%s: %s; the requests were %s", s.op, problem, text(s.op.Request.Stream))
 	}
-	if served := applied.before(s.op.Call).revision; m.Created && m.Revision < served {
-		return fmt.Sprintf("the member had already served revision %d", served)
+	if served := applied.before(s.op.Call); m.Created && m.Revision < served.revision {
+		return anomaly.New(anomaly.NonMonotonicRead, m.At, "%s began at revision %d, but the member had already served revision %d to %s",
+			s.op, m.Revision, served.revision, served.op)
 	}
 	for _, w := range recipients {
-		if problem := c.receive(w, m); problem != "" {
-			return fmt.Sprintf("watch %s: %s", text(w.Request), problem)
+		if f := c.receive(w, m); f != nil {
+			return f
 		}
 	}
-	return ""
+	return nil
 }
 
-// skipped describes the first change up to a revision that the watch has yet to deliver, or returns "".
-func (c *checker) skipped(w *watcher, upTo int64) string {
+// skipped returns the first revision up to upTo that the watch has yet to deliver, or 0.
+func (c *checker) skipped(w *watcher, upTo int64) int64 {
 	for _, rev := range c.between(w.position+1, upTo) {
-		if events := w.expected(rev); events != nil {
-			return fmt.Sprintf("revision %d with the events %s", rev.number, text(events))
+		if w.expected(rev) != nil {
+			return rev.number
 		}
 	}
 	switch {
 	case restoredBetween(w.position, upTo):
-		return "the compaction by a restore"
+		return upTo
 	case w.stream.Mirror && upTo > w.position:
-		return fmt.Sprintf("revision %d", w.position+1)
+		return w.position + 1
 	}
-	return ""
+	return 0
 }
 
-// receive processes a message for a watch. It describes the violation, or returns "".
-func (c *checker) receive(w *watcher, m *Message) string {
+// missed returns the finding for a watch that did something before it delivered a revision.
+func (c *checker) missed(w *watcher, m *Message, action string, number int64) *anomaly.Finding {
+	what := fmt.Sprintf("revision %d", number)
+	if restoredBetween(w.position, number) {
+		what = "the compaction by a restore"
+	}
+	f := anomaly.New(anomaly.MissedEvent, m.At, "%s %s, but it skipped %s", w, action, what)
+	f.Cite(c.origin(number))
+	return f
+}
+
+// receive processes a message for a watch. It returns the violation, or nil.
+func (c *checker) receive(w *watcher, m *Message) *anomaly.Finding {
 	switch {
 	case w.fragments != nil && len(m.Events) == 0 || m.Fragment && !w.Fragment:
-		return "a fragment was not requested or not completed"
+		return anomaly.New(anomaly.InvalidResponse, m.At, "%s: a fragment was not requested or not completed", w)
 	case m.Created:
 		w.createdAt = m.At
 		w.createdRevision = m.Revision
@@ -143,42 +167,53 @@ func (c *checker) receive(w *watcher, m *Message) string {
 		if w.Start == 0 {
 			w.position = m.Revision
 		}
-		return ""
+		return nil
 	case m.Compacted != 0:
 		if !m.Canceled || m.Compacted <= w.position+1 || !c.mayBeCompacted(m.Compacted-1, m.At) {
-			return fmt.Sprintf("it reported a compaction that did not happen or does not affect revision %d", w.position+1)
+			return anomaly.New(anomaly.CanceledWatch, m.At,
+				"%s reported a compaction that did not happen or does not affect revision %d", w, w.position+1)
 		}
-		return c.checkCancellation(w, m)
+		if problem := c.checkCancellation(w, m); problem != "" {
+			return anomaly.New(anomaly.CanceledWatch, m.At, "%s ended early: %s", w, problem)
+		}
+		return nil
 	case m.Canceled:
-		return ""
+		return nil
 	case m.Fragment:
 		w.fragments = append(w.fragments, m.Events...)
-		return ""
+		return nil
 	}
+	return c.advance(w, m)
+}
+
+// advance processes the events and the revision of a complete response. It returns the violation, or nil.
+func (c *checker) advance(w *watcher, m *Message) *anomaly.Finding {
 	for _, events := range byRevision(append(w.fragments, m.Events...)) {
 		number := events[0].Mod
 		if number <= w.position {
-			return fmt.Sprintf("it delivered revision %d after reaching revision %d", number, w.position)
+			return anomaly.New(anomaly.DuplicateEvent, m.At, "%s delivered revision %d after reaching revision %d",
+				w, number, w.position)
 		}
-		if skipped := c.skipped(w, number-1); skipped != "" {
-			return "it skipped " + skipped
+		if skipped := c.skipped(w, number-1); skipped != 0 {
+			return c.missed(w, m, fmt.Sprintf("delivered revision %d", number), skipped)
 		}
 		if rev := c.at(number); rev != nil && rev.previous != nil && !slices.Equal(events, w.expected(rev)) {
-			return fmt.Sprintf("it delivered %s for revision %d; expected %s", text(events), number, text(w.expected(rev)))
+			return anomaly.New(anomaly.WrongEvent, m.At, "%s delivered the wrong events for revision %d: %s",
+				w, number, difference("events", events, w.expected(rev)))
 		}
 		w.position = number
 	}
 	// Clients resume after the revision in the header, whether or not the message has events.
 	if m.Revision < max(w.position, w.Start) {
-		return fmt.Sprintf("it reported progress up to revision %d, below its start or its position %d",
-			m.Revision, w.position)
+		return anomaly.New(anomaly.WrongProgress, m.At, "%s reported progress up to revision %d, below its start or its position %d",
+			w, m.Revision, max(w.position, w.Start))
 	}
-	if skipped := c.skipped(w, m.Revision); skipped != "" {
-		return fmt.Sprintf("it reported progress up to revision %d before it delivered %s", m.Revision, skipped)
+	if skipped := c.skipped(w, m.Revision); skipped != 0 {
+		return c.missed(w, m, fmt.Sprintf("reported progress up to revision %d", m.Revision), skipped)
 	}
 	w.position = m.Revision
 	w.fragments = nil
-	return ""
+	return nil
 }
 
 // checkCancellation checks that a watch which was canceled as compacted could not have continued. A compaction alone is

@@ -2,7 +2,6 @@ package etcdv3
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -19,7 +18,7 @@ const (
 // Op is a request and its response, or a stream and all its messages.
 type Op struct {
 	// These fields are stored in the enclosing jepsen.Operation, which documents them.
-	Process                      int    `json:"-"`
+	Process, Client              int    `json:"-"`
 	Call, Return                 int64  `json:"-"`
 	User, Member, Outcome, Error string `json:"-"`
 	// SnapshotLoads lists the periods in which the member may have replaced its state with a snapshot.
@@ -97,24 +96,6 @@ func createdRevision(r *Request, resp *Response) bool {
 
 // CreatedRevision reports whether the response shows that the operation created the revision in its header.
 func (o *Op) CreatedRevision() bool { return createdRevision(&o.Request, &o.Response) }
-
-// Summary describes the request in one line.
-func (o *Op) Summary() string {
-	if o.Request.Kind == Watch {
-		return "watch stream"
-	}
-	return text(o.Request)
-}
-
-// String describes the request, its client, its member and its times.
-func (o *Op) String() string {
-	return fmt.Sprintf("p%d's %s via %s from %s to %s", o.Process, o.Summary(), o.Member, sec(o.Call), sec(o.Return))
-}
-
-func text(v any) string {
-	b, _ := json.Marshal(v) // cannot fail: strings and numbers only
-	return string(b)
-}
 
 func sec(nanos int64) string { return fmt.Sprintf("%.6f s", float64(nanos)/1e9) }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/kernel/author"
 )
 
@@ -34,7 +35,8 @@ func checkStamps(r *jepsen.Run) jepsen.Result {
 			s.c.Operations++
 			known, isKnown := first[stamp.Revision]
 			if isKnown && stamp != known {
-				s.c.Add("", commit.At, "%s has the stamp %+v, but the first report was %+v", commit.Member, stamp, known)
+				s.c.Add(anomaly.Divergence, "", commit.At, "%s has the stamp %+v, but the first report was %+v",
+					commit.Member, stamp, known).Cite(commit)
 			}
 			if !isKnown && !commit.Restored {
 				first[stamp.Revision] = stamp
@@ -58,8 +60,9 @@ func (s *stampCheck) checkTime(commit *jepsen.Commit, stamp jepsen.Stamp) {
 	}
 	earliest, latest := clockRange(s.run.Clocks[leader.Member], from, commit.At)
 	if stamp.UnixMilli < earliest || stamp.UnixMilli > latest {
-		s.c.Add("", commit.At, "revision %d has the time %d ms, but the clock of leader %s showed %d to %d ms while it was written",
-			stamp.Revision, stamp.UnixMilli, leader.Member, earliest, latest)
+		s.c.Add(anomaly.WrongTimestamp, "", commit.At,
+			"revision %d has the time %d ms, but the clock of leader %s showed %d to %d ms while it was written",
+			stamp.Revision, stamp.UnixMilli, leader.Member, earliest, latest).Cite(commit)
 	}
 }
 
@@ -88,8 +91,9 @@ func (s *stampCheck) checkAuthor(commit *jepsen.Commit, stamp jepsen.Stamp) {
 	rightName := stamp.Author.Name == user || (stamp.Author.Name == "" && !s.requiresAuth(commit.LogIndex))
 	origin, _, _ := strings.Cut(stamp.Author.Address, " via ")
 	if stamp.Author.Kind != author.Client || origin != s.run.ClientHost || !rightName {
-		s.c.Add("", commit.At, "revision %d has the author %+v, but %s wrote it from %s: %s",
-			stamp.Revision, stamp.Author, cmp.Or(user, "an anonymous client"), s.run.ClientHost, s.run.Describe(write))
+		s.c.Add(anomaly.WrongAuthor, "", commit.At, "revision %d has the author %+v, but %s wrote it from %s: %s",
+			stamp.Revision, stamp.Author, cmp.Or(user, "an anonymous client"), s.run.ClientHost,
+			s.run.Describe(write)).Cite(commit)
 	}
 }
 

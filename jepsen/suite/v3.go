@@ -142,7 +142,7 @@ func CheckV3(r *jepsen.Run, lim jepsen.Limits) (results []jepsen.Result) {
 	for _, res := range etcdv3.Check(h) {
 		c := &jepsen.Collector{Checker: res.Checker, Operations: res.Checked}
 		for _, f := range res.Findings {
-			c.Add("", f.At, "%s", f.Detail)
+			c.Record(*f)
 		}
 		results = append(results, c.Result())
 		if res.TimedOut && len(res.Findings) == 0 {

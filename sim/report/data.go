@@ -1,7 +1,6 @@
 package report
 
 import (
-	"fmt"
 	"slices"
 
 	"holdfast/jepsen"
@@ -28,10 +27,9 @@ type data struct {
 	Count   counts   `json:"count"`
 	LeftOut leftOut  `json:"left_out"`
 
-	Lines    []Line   `json:"lines"`
-	Finding  []string `json:"finding"`
-	Property string   `json:"property"` // the violated property; also an element of Finding
-	Checks   []check  `json:"checks"`
+	Lines     []Line     `json:"lines"`
+	Diagnosis *Diagnosis `json:"diagnosis"`
+	Checks    []check    `json:"checks"`
 
 	Roles    []role      `json:"roles"`
 	Lives    []span      `json:"lives"`
@@ -47,6 +45,7 @@ type data struct {
 
 type client struct {
 	Process  int    `json:"p"`
+	Client   int    `json:"client"`
 	Workload string `json:"workload"`
 }
 
@@ -155,21 +154,20 @@ type placed struct {
 func (r *Report) data() *data {
 	rep, rec := r.src.Report, r.src.Recording
 	d := &data{
-		Title:    r.Summary.Title,
-		Facts:    r.Summary.Facts,
-		Log:      r.src.Log,
-		Commit:   r.src.Commit,
-		Seed:     hex(rep.Seed),
-		Module:   rep.Module,
-		Hash:     hex(rep.Hash),
-		Verdict:  string(rep.Verdict),
-		Fired:    rep.Fired,
-		Plan:     rep.Plan.Lines(),
-		Members:  rec.Members,
-		Until:    rep.VirtualNanos,
-		QuietAt:  rep.Plan.QuietAtNanos,
-		Finding:  r.Summary.Finding,
-		Property: properties[rep.Fired],
+		Title:     r.Summary.Title,
+		Facts:     r.Summary.Facts,
+		Log:       r.src.Log,
+		Commit:    r.src.Commit,
+		Seed:      hex(rep.Seed),
+		Module:    rep.Module,
+		Hash:      hex(rep.Hash),
+		Verdict:   string(rep.Verdict),
+		Fired:     rep.Fired,
+		Plan:      rep.Plan.Lines(),
+		Members:   rec.Members,
+		Until:     rep.VirtualNanos,
+		QuietAt:   rep.Plan.QuietAtNanos,
+		Diagnosis: r.Summary.Diagnosis,
 		Count: counts{
 			Operations:    len(rec.History),
 			OK:            rep.OK,
@@ -222,14 +220,14 @@ func (d *data) clients(rep *sim.Report, h jepsen.History) {
 		last = max(last, h[i].Process)
 	}
 	for p := range last + 1 {
-		c := client{Process: p, Workload: "final reads"}
+		c := client{Process: p, Client: p % jepsen.ProcessStride, Workload: "final reads"}
 		switch {
 		case p < len(workloads):
 			c.Workload = workloads[p]
 		case p > len(workloads)+1 && p < jepsen.ProcessStride: // occurs only in runs of real processes
 			c.Workload = "nemesis"
 		case p >= jepsen.ProcessStride:
-			c.Workload = fmt.Sprintf("for p%d", p%jepsen.ProcessStride)
+			c.Workload = "(parallel)"
 		}
 		if seen[p] {
 			d.Clients = append(d.Clients, c)

@@ -3,7 +3,6 @@ package report
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"holdfast/jepsen"
 	"holdfast/sim"
@@ -38,18 +37,6 @@ func abbreviateRuns(s string) string {
 	return strings.ReplaceAll(b.String(), "……", "…")
 }
 
-// formatDuration formats a duration with a precision that suits its magnitude.
-func formatDuration(nanos int64) string {
-	d := time.Duration(nanos)
-	switch {
-	case d >= time.Second:
-		return d.Round(time.Millisecond).String()
-	case d >= time.Millisecond:
-		return d.Round(100 * time.Microsecond).String()
-	}
-	return d.Round(time.Microsecond).String()
-}
-
 // verbs maps each kind of operation to its description.
 var verbs = map[jepsen.Kind]string{ // never iterated
 	jepsen.Read:         "quorum GET of",
@@ -80,16 +67,16 @@ var verbs = map[jepsen.Kind]string{ // never iterated
 	jepsen.Stream:       "watch stream of",
 }
 
-// describeRequest describes an operation's request, for example: p2 PUTs /a = "3" via m1.
+// describeRequest describes an operation's request, for example: client 2 PUTs /a = "3" via m1.
 func (t *summarizer) describeRequest(o *jepsen.Operation) string {
 	if o.V3 != nil {
-		return fmt.Sprintf("p%d's v3 %s via %s", o.Process, o.V3.Summary(), t.member(o.Member))
+		return fmt.Sprintf("client %d's v3 %s via %s", o.Client(), clip(abbreviateRuns(o.V3.Summary())), t.member(o.Member))
 	}
 	var b strings.Builder
 	if o.Op.Reads() {
-		fmt.Fprintf(&b, "p%d's %s %s", o.Process, verbs[o.Op], o.Key)
+		fmt.Fprintf(&b, "client %d's %s %s", o.Client(), verbs[o.Op], o.Key)
 	} else {
-		fmt.Fprintf(&b, "p%d %s %s", o.Process, verbs[o.Op], o.Key)
+		fmt.Fprintf(&b, "client %d %s %s", o.Client(), verbs[o.Op], o.Key)
 	}
 	switch {
 	case o.Op == jepsen.CAS && o.PrevIndex != 0:
@@ -106,6 +93,9 @@ func (t *summarizer) describeRequest(o *jepsen.Operation) string {
 	if o.TTL != 0 {
 		fmt.Fprintf(&b, " with a TTL of %d s", o.TTL)
 	}
+	if o.Recursive && o.Op.Watches() {
+		b.WriteString(" (recursive)")
+	}
 	if o.WaitIndex != 0 {
 		fmt.Fprintf(&b, " starting at index %d", o.WaitIndex)
 	}
@@ -115,8 +105,10 @@ func (t *summarizer) describeRequest(o *jepsen.Operation) string {
 
 // describeResult describes an operation's result.
 func (t *summarizer) describeResult(o *jepsen.Operation) string {
-	took := formatDuration(o.Return - o.Call)
+	took := jepsen.Duration(o.Return - o.Call)
 	switch {
+	case o.V3 != nil && o.V3.Messages != nil:
+		return fmt.Sprintf("in %s, received %s", took, count(len(o.V3.Messages), "message"))
 	case o.Outcome == jepsen.Unknown && o.Op.Reads():
 		return fmt.Sprintf("no response within %s", took)
 	case o.Outcome == jepsen.Unknown:
@@ -128,11 +120,9 @@ func (t *summarizer) describeResult(o *jepsen.Operation) string {
 		}
 		return text
 	case o.Outcome == jepsen.Fail:
-		return fmt.Sprintf("failed after %s", took)
-	case o.V3 != nil && o.V3.Messages != nil:
-		return fmt.Sprintf("in %s, received %s", took, count(len(o.V3.Messages), "message"))
+		return withDetail(fmt.Sprintf("failed after %s", took), o.Error)
 	case o.V3 != nil:
-		return fmt.Sprintf("acknowledged after %s at revision %d", took, o.V3.Revision)
+		return withDetail(fmt.Sprintf("acknowledged after %s at revision %d", took, o.V3.Revision), o.V3.ResponseSummary())
 	case o.Op == jepsen.Watch || o.Op == jepsen.Stream:
 		return fmt.Sprintf("in %s, received %s", took, describeEvents(o.Events))
 	case o.Op == jepsen.List || o.Op == jepsen.LocalList || o.Op == jepsen.Save || o.Op == jepsen.StaleSave:
@@ -143,6 +133,14 @@ func (t *summarizer) describeResult(o *jepsen.Operation) string {
 		return fmt.Sprintf("after %s, returned %s at index %d", took, short(o.Result), o.ModifiedIndex)
 	}
 	return fmt.Sprintf("acknowledged after %s at index %d", took, o.ModifiedIndex)
+}
+
+// withDetail appends a detail to a text, unless the detail is empty.
+func withDetail(text, detail string) string {
+	if detail == "" {
+		return text
+	}
+	return text + ": " + clip(abbreviateRuns(detail))
 }
 
 // describeEvents summarizes the events that a watch received.
@@ -162,38 +160,12 @@ func describeEvents(events []jepsen.Event) string {
 	return strings.Join(parts, ", ")
 }
 
-// properties maps each checker to the property that it verifies.
-var properties = map[string]string{ // never iterated
-	"invariants":     "All members must agree on a single history and on one leader per term.",
-	"members":        "Only voters may vote or lead, and the member table must eventually match the Raft configuration.",
-	"order":          "Indexes define a total order of all writes, and every response must be consistent with that order.",
-	"in-order":       "Each in-order key must be created exactly once, and key names must increase in creation order.",
-	"watch":          "A watch must deliver every event from its starting index, in order and without gaps.",
-	"ttl":            "A key must expire after its TTL has elapsed, and never earlier.",
-	"local-reads":    "A local read may be stale, but it must return a state that existed and must never go backward.",
-	"linearizable":   "Every operation must appear to take effect atomically between its call and its return.",
-	"responses":      "Every response must be valid for its request, as defined by the API.",
-	"unanswered":     "Every applied write must get a response, unless the client or a fault closed the connection.",
-	"service":        "During the quiet period, every request must get a timely response.",
-	"v3-revisions":   "Revisions must never decrease, and a restore must advance the revision and restore the archive's keys.",
-	"v3-watch":       "A watch must deliver each revision once, completely and in order, and report progress and compaction truthfully.",
-	"v3-txn":         "Every transaction must appear to take effect atomically between its call and its return.",
-	"v3-reads":       "A read must return the keys at its revision, unless that revision was compacted or does not exist yet.",
-	"v3-leases":      "A lease must end soon after its TTL has elapsed since its last renewal, and never earlier.",
-	"v3-errors":      "An invalid request must fail, and every error must be justified by the request or by the state of the store.",
-	"v3-elections":   "Only the oldest candidate may hold a lock or lead an election, and observers must see every leader.",
-	"v3-status":      "Headers, hashes, alarms and status reports must be consistent with each other and with the keys.",
-	"v3-permissions": "A request or watch must be allowed or denied according to the range permissions in effect.",
-	"v3-stamps":      "Every member must record the client that wrote a revision, and the time on the leader's clock.",
-	"v3-service":     "During the quiet period, every member must serve lists and watches without falling behind.",
-	"one-cluster":    "Servers configured as one cluster must acknowledge writes in only one cluster, and must never join another.",
-	"agent-cluster":  "All responses that a client agent returns must come from the same cluster.",
-	"formed":         "After the last fault, every server must become a voter and every node must serve requests.",
-	"host":           "The simulator's internal invariants must hold, even if clients cannot observe a violation.",
-	"crash":          "A member must not exit unless an injected fault explains the exit.",
-	"progress":       "During the quiet period, the cluster must make timely progress.",
-	"replay":         "Replaying an unedited log with the same simulator must produce the same run.",
-	sim.FiredLimit:   "A checker timed out, so the result is inconclusive.",
+// effect describes what a fault did, and for how long.
+func effect(f *sim.InjectedFault) string {
+	if f.End > f.At {
+		return fmt.Sprintf("%s, for %v", f.Effect, jepsen.Duration(f.End-f.At))
+	}
+	return f.Effect
 }
 
 // named returns the action and ID of a fault.

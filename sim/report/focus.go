@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/etcdv2"
 	"holdfast/sim"
 )
@@ -22,7 +23,7 @@ type Source struct {
 
 // focus is the finding that the report of a failed run highlights.
 type focus struct {
-	finding jepsen.Finding
+	finding anomaly.Finding
 	// ops holds the history indexes of the operations involved. main is the operation with the invalid result, or -1 if
 	// the finding involves no operation.
 	ops  []int
@@ -32,11 +33,11 @@ type focus struct {
 	from, to    int64 // the time span of the finding
 }
 
-// linearizable is the name of the checker that searches for an order of the operations.
-const linearizable = "linearizable"
-
-// unordered reports whether the finding is a linearizability violation with an explanation.
-func (f *focus) unordered() bool { return f.finding.Checker == linearizable && f.explanation != nil }
+// Names of the checkers that search for an order of the operations, and that compare the members' logs.
+const (
+	linearizable = "linearizable"
+	invariants   = "invariants"
+)
 
 // explainLimit bounds the wall-clock time spent searching for an explanation.
 const explainLimit = 5 * time.Second
@@ -47,20 +48,20 @@ func focusOn(src *Source) *focus {
 	if rep.Verdict == sim.VerdictOK {
 		return nil
 	}
-	f := &focus{main: -1, finding: jepsen.Finding{Checker: rep.Fired, Detail: rep.Detail, At: rep.VirtualNanos}}
+	f := &focus{main: -1, finding: anomaly.Finding{Kind: anomaly.Inconclusive, Detail: rep.Detail, At: rep.VirtualNanos}}
+	if rep.Verdict == sim.VerdictNondeterminism {
+		f.finding.Kind = anomaly.Nondeterminism
+	} else if len(rep.Findings) > 0 {
+		f.finding = rep.Findings[0]
+	}
 	for _, c := range rep.Checks {
-		if c.Checker == rep.Fired && len(c.Findings) > 0 {
+		// The host only samples states, so a checker that found a divergence has located it more precisely.
+		if len(c.Findings) > 0 && (c.Checker == rep.Fired || c.Checker == invariants && bothDiverge(c.Findings[0], f.finding)) {
 			f.finding = c.Findings[0]
 		}
 		if c.Checker == linearizable && c.Verdict == jepsen.Illegal && rec.Run != nil {
 			f.explanation = etcdv2.Explain(rec.Run, c.Findings[0].Key, explainLimit)
 		}
-	}
-	switch rep.Fired {
-	case "host":
-		f.finding.At = lastAct(rec, "violation", f.finding.At)
-	case "crash":
-		f.finding.At = lastAct(rec, "exit", f.finding.At)
 	}
 	f.findOps(rec)
 	f.from = f.finding.At
@@ -68,55 +69,26 @@ func focusOn(src *Source) *focus {
 	if rep.Fired == "progress" {
 		f.from = rep.Plan.QuietAtNanos // progress is required from the start of the quiet period
 	}
+	for _, e := range f.finding.Evidence {
+		f.from = min(f.from, e.At)
+	}
 	for _, i := range f.ops {
-		f.from = min(f.from, rec.History[i].Call)
 		f.to = max(f.to, rec.History[i].Return)
 	}
 	return f
 }
 
-// lastAct returns the time of the last timeline entry of type what. If there is none, it returns otherwise.
-func lastAct(rec *sim.Recording, what string, otherwise int64) int64 {
-	for i := len(rec.Events) - 1; i >= 0; i-- {
-		if rec.Events[i].What == what {
-			return rec.Events[i].At
-		}
-	}
-	return otherwise
-}
+func bothDiverge(a, b anomaly.Finding) bool { return a.Kind == anomaly.Divergence && b.Kind == a.Kind }
 
-// findOps identifies the operations that the finding's explanation rejects or that its text mentions.
+// findOps locates the operations of the evidence in the history.
 func (f *focus) findOps(rec *sim.Recording) {
-	var involved []int
-	switch {
-	case f.unordered():
-		for _, n := range f.explanation.Next {
-			o := &f.explanation.Ops[n.Op]
-			if i := find(rec.History, o.Process, o.Call); i >= 0 {
-				involved = append(involved, i)
-			}
-		}
-	case rec.Run != nil:
-		for _, i := range rec.Run.Mentioned(&f.finding) {
-			o := &rec.Run.History[i]
-			if i := find(rec.History, o.Process, o.Call); i >= 0 {
-				involved = append(involved, i)
-			}
+	for _, e := range f.finding.Evidence {
+		if i := find(rec.History, e.Process, e.At); e.Operation && i >= 0 {
+			f.ops = append(f.ops, i)
 		}
 	}
-	f.ops = involved
-	if len(involved) == 0 {
-		return
-	}
-	f.main = involved[0]
-	if f.unordered() {
-		return
-	}
-	for _, i := range involved { // prefer a read, which shows the violation more clearly than a write
-		if rec.History[i].Op.Reads() {
-			f.main = i
-			break
-		}
+	if len(f.ops) > 0 {
+		f.main = f.ops[0]
 	}
 }
 

@@ -13,11 +13,13 @@ import (
 func hex(n uint64) string { return fmt.Sprintf("0x%x", n) }
 
 // clip truncates s to maxText bytes.
-func clip(s string) string {
-	if len(s) <= maxText {
+func clip(s string) string { return truncate(s, maxText) }
+
+func truncate(s string, limit int) string {
+	if len(s) <= limit {
 		return s
 	}
-	return strings.ToValidUTF8(s[:maxText], "") + "…"
+	return strings.ToValidUTF8(s[:limit], "") + "…"
 }
 
 func (r *Report) faults(d *data) {
@@ -138,7 +140,7 @@ func (r *Report) subject(d *data) {
 		To:      f.to,
 		At:      f.finding.At,
 		Key:     f.finding.Key,
-		Checker: f.finding.Checker,
+		Checker: r.src.Report.Fired,
 	}
 	if f.explanation != nil {
 		d.Order = r.order(f.explanation)

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
+	"holdfast/jepsen/cluster"
 	"holdfast/sim"
 	"holdfast/sim/fault"
 	"holdfast/sim/plan"
@@ -218,8 +220,15 @@ func scene() *Source {
 	return &Source{Log: "run.log", Commit: "abc", Report: rep, Recording: rec}
 }
 
-// red adds a failed checker to the scene.
-func red(src *Source, checker, key, detail string, at int64) *Source {
+// red adds a failed checker to the scene. Its finding cites the operations with the given indexes.
+func red(src *Source, checker, key, detail string, at int64, ops ...int) *Source {
+	finding := anomaly.Finding{Kind: anomaly.StaleRead, Key: key, At: at, Detail: detail}
+	if checker == linearizable {
+		finding.Kind = anomaly.NotLinearizable
+	}
+	for _, i := range ops {
+		finding.Cite(src.Recording.Run.Describe(&src.Recording.History[i]))
+	}
 	rep := src.Report
 	rep.Verdict = sim.VerdictSafety
 	rep.Fired = checker
@@ -228,7 +237,7 @@ func red(src *Source, checker, key, detail string, at int64) *Source {
 		Checker:    checker,
 		Verdict:    jepsen.Illegal,
 		Operations: 4,
-		Findings:   []jepsen.Finding{{Checker: checker, Key: key, At: at, Detail: detail}},
+		Findings:   []anomaly.Finding{finding},
 	}
 	for i := range rep.Checks {
 		if rep.Checks[i].Checker == checker {
@@ -237,6 +246,26 @@ func red(src *Source, checker, key, detail string, at int64) *Source {
 		}
 	}
 	rep.Checks = append(rep.Checks, found)
+	return src
+}
+
+// diverged returns a scene in which the deposed leader m1 writes an entry with its successor's term.
+func diverged() *Source {
+	src := scene()
+	run := src.Recording.Run
+	src.Recording.LogWrites = []sim.LogWrite{{Member: "m1", At: 3270 * ms, First: 6, Last: 6, Term: 3}}
+	shared := run.Commits[0]
+	shared.Member = "m2"
+	own := []jepsen.Event{{Index: 2, Action: "set", Key: "/b", Value: "1"}}
+	run.Commits = []jepsen.Commit{
+		run.Commits[0], shared, run.Commits[1],
+		{Member: "m1", Life: 1, At: 3300 * ms, LogIndex: 6, Term: 3, StoreIndex: 2, Events: own},
+		{Member: "m1", Life: 1, At: 3301 * ms, LogIndex: 7, Term: 3, StoreIndex: 2},
+	}
+	invariants := cluster.Checkers()[0]
+	src.Report.Verdict = sim.VerdictSafety
+	src.Report.Fired = invariants.Name
+	src.Report.Checks = []jepsen.Result{invariants.Check(run, jepsen.Limits{})}
 	return src
 }
 
@@ -256,9 +285,10 @@ func golden(t *testing.T, name, got string) {
 func TestSummaryIncludesMemberTimeAndKey(t *testing.T) {
 	for name, src := range map[string]*Source{
 		"green":        scene(),
-		"linearizable": red(scene(), "linearizable", "/a", "the operations on /a are not linearizable", 2704*ms),
+		"linearizable": red(scene(), "linearizable", "/a", "the operations on /a are not linearizable", 2704*ms, 4),
 		"order": red(scene(), "order", "/a",
-			`p4's read of /a through m1 from 2.700000 s to 2.704000 s shows "2"; p1's write of /a = "3" through m2 from 2.100000 s to 2.110000 s came before`, 2704*ms),
+			"client 4's read of /a via m1 returned a value that had been replaced 590ms earlier", 2704*ms, 4, 1),
+		"divergence": diverged(),
 		"crash": func() *Source {
 			s := scene()
 			s.Recording.Events = append(s.Recording.Events, sim.TimelineEvent{
@@ -269,7 +299,7 @@ func TestSummaryIncludesMemberTimeAndKey(t *testing.T) {
 			})
 			s.Report.Verdict = sim.VerdictCrash
 			s.Report.Fired = "crash"
-			s.Report.Detail = "m2: exit status 2"
+			s.Report.Findings = []anomaly.Finding{{Kind: anomaly.Crash, At: 3500 * ms, Detail: "m2 stopped unexpectedly: exit status 2"}}
 			return s
 		}(),
 	} {
@@ -286,7 +316,7 @@ func TestSummaryIncludesMemberTimeAndKey(t *testing.T) {
 
 // The explanation for a rejected operation gives the actual and the required state.
 func TestExplanationShowsActualAndRequiredState(t *testing.T) {
-	src := red(scene(), "linearizable", "/a", "no order", 2704*ms)
+	src := red(scene(), "linearizable", "/a", "no order", 2704*ms, 4)
 	f := focusOn(src)
 	require.NotNil(t, f.explanation)
 	assert.Len(t, f.explanation.Order, 3, "two writes and the rejected swap")
@@ -310,16 +340,15 @@ func TestLivenessViolationIsReportedFromEndOfFaults(t *testing.T) {
 	src.Report.Detail = "no write was acknowledged after all faults were healed at 4s"
 	f := focusOn(src)
 	assert.Equal(t, []int64{4000 * ms, 5000 * ms}, []int64{f.from, f.to})
-	assert.Equal(t, []string{src.Report.Detail, properties["progress"]}, Summarize(src).Finding)
+	assert.Equal(t, src.Report.Detail+".", Summarize(src).Diagnosis.Statement)
 }
 
 // A linearizability violation is shown even if a more serious finding determined the verdict.
 func TestReportWithMultipleViolations(t *testing.T) {
-	src := red(red(scene(), "linearizable", "/a", "no order", 2704*ms), "order", "/a", "p4's index is too old", 2704*ms)
+	src := red(red(scene(), "linearizable", "/a", "no order", 2704*ms, 4), "order", "/a", "p4's index is too old", 2704*ms)
 	r := Make(src)
 	require.NotNil(t, r.focus.explanation)
-	assert.Equal(t, "p4's index is too old", r.Summary.Finding[0])
-	assert.Equal(t, "The operations on /a are also not linearizable: only 3 of 4 can be ordered.", r.Summary.Finding[2])
+	assert.Equal(t, "Stale read", r.Summary.Diagnosis.Anomaly)
 	assert.Len(t, r.data().Order.Next, 1)
 }
 
@@ -382,7 +411,7 @@ func TestReportPageEscapesValues(t *testing.T) {
 	for i, text := range nasty {
 		assert.Equal(t, "/"+text, d.Ops[5+i].Key)
 	}
-	assert.Contains(t, d.Finding, nasty[0])
+	assert.Contains(t, d.Diagnosis.Statement, nasty[0])
 	assert.NotContains(t, func() string { var b bytes.Buffer; _ = Summarize(src).WriteText(&b); return b.String() }(),
 		"\x1b")
 }
@@ -399,7 +428,7 @@ func TestReportPageIsSelfContained(t *testing.T) {
 
 // Items beyond the limits are left out and counted, and the page stays small.
 func TestReportPageSizeIsBounded(t *testing.T) {
-	src := red(scene(), "linearizable", "/a", "no order", 2704*ms)
+	src := red(scene(), "linearizable", "/a", "no order", 2704*ms, 4)
 	rec := src.Recording
 	for i := range 3 * MaxPageMessages / 2 {
 		f := sim.Frame{Kind: sim.FrameAppend, Term: 1 << 40, Index: 1 << 40, Commit: 1 << 40, Entries: uint64(i % 2)}

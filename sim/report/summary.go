@@ -16,8 +16,8 @@ type Summary struct {
 	Title string   // the run and its result in one sentence
 	Facts []string // reproduction details and totals
 	Lines []Line   // ordered by time
-	// Finding holds the sentences that explain the verdict. It is empty if the run passed.
-	Finding []string
+	// Diagnosis is nil if the run passed.
+	Diagnosis *Diagnosis
 	// Checked lists the checkers that ran.
 	Checked string
 }
@@ -25,11 +25,13 @@ type Summary struct {
 // Line is one event of the run.
 type Line struct {
 	At   int64  `json:"at"`   // virtual nanoseconds
-	Kind string `json:"kind"` // leader, fault, process, snapshot, operation, note
+	Kind string `json:"kind"` // leader, fault, process, snapshot, operation, event, note
 	Text string `json:"text"`
 	// Op is an index into the history, and Fault is an index into Recording.Faults. Each is -1 if not applicable.
 	Op    int `json:"op"`
 	Fault int `json:"fault"`
+
+	member string // the affected member, if any
 }
 
 // Limits for the summary of a failed run.
@@ -58,9 +60,9 @@ func summarize(src *Source, f *focus) *Summary {
 	t.snapshots()
 	t.order()
 	if f != nil {
+		s.Diagnosis = t.diagnose()
 		t.cutToFocus()
 		t.operations()
-		s.Finding = t.finding()
 	}
 	t.order()
 	s.Lines = t.lines
@@ -76,6 +78,11 @@ func (t *summarizer) add(at int64, kind, format string, args ...any) *Line {
 	return &t.lines[len(t.lines)-1]
 }
 
+// addChange adds a line about a member, which is the first operand of the format.
+func (t *summarizer) addChange(at int64, kind, format, member string, args ...any) {
+	t.add(at, kind, format, append([]any{member}, args...)...).member = member
+}
+
 // member returns the name of the member with the given client URL.
 func (t *summarizer) member(url string) string {
 	if r := t.src.Recording.Run; r != nil && r.Addrs[url] != "" {
@@ -87,15 +94,11 @@ func (t *summarizer) member(url string) string {
 func (t *summarizer) title() string {
 	rep := t.src.Report
 	outcome := "passed: no violations found"
-	switch {
-	case rep.Verdict == sim.VerdictOK:
-	case rep.Fired != "":
-		outcome = fmt.Sprintf("failed: %s, detected by %s", rep.Verdict, rep.Fired)
-	default:
-		outcome = "failed: " + string(rep.Verdict)
+	if t.focus != nil {
+		outcome = "failed: " + string(t.focus.finding.Kind)
 	}
 	return fmt.Sprintf("%d members, %s of load, %s — %s.",
-		rep.Plan.Nodes, formatDuration(rep.Plan.EndNanos), count(len(t.src.Recording.Faults), "fault"), outcome)
+		rep.Plan.Nodes, jepsen.Duration(rep.Plan.EndNanos), count(len(t.src.Recording.Faults), "fault"), outcome)
 }
 
 func (t *summarizer) facts() []string {
@@ -147,24 +150,35 @@ func (t *summarizer) leaders() {
 	for _, r := range t.src.Recording.Run.Roles {
 		switch {
 		case r.State == "leader":
-			t.add(r.At, "leader", "%s becomes leader in term %d.", r.Member, r.Term)
+			t.addChange(r.At, "leader", "%s becomes leader in term %d.", r.Member, r.Term)
 			leads[r.Member] = r
 		case leads[r.Member].Life == r.Life: // skip leaders that crashed, because the crash has its own line
-			t.add(r.At, "leader", "%s steps down as leader of term %d and becomes a %s in term %d.",
-				r.Member, leads[r.Member].Term, r.State, r.Term)
+			t.addChange(r.At, "leader", "%s steps down as leader of term %d%s.",
+				r.Member, leads[r.Member].Term, t.deposedBy(r, leads[r.Member].Term))
 			delete(leads, r.Member)
 		}
 	}
 }
 
+// deposedBy returns a phrase about the message that showed a leader of the given term that it had been replaced, if any.
+func (t *summarizer) deposedBy(r jepsen.Role, term uint64) string {
+	m := t.firstReceived(r.Member, r.At, func(f sim.Frame) bool { return f.Term > term && f.Kind != sim.FramePreVote })
+	if m == nil {
+		return ""
+	}
+	kind := string(m.Frame.Kind)
+	if m.Frame.Kind == sim.FrameAppend && m.Frame.Entries == 0 {
+		kind = "heartbeat"
+	}
+	return fmt.Sprintf(" after %s's %s of term %d", t.src.Recording.Members[m.From], kind, m.Frame.Term)
+}
+
 func (t *summarizer) faults() {
 	for i := range t.src.Recording.Faults {
 		f := &t.src.Recording.Faults[i]
-		text := f.Effect
-		if f.End > f.At {
-			text += ", for " + formatDuration(f.End-f.At)
-		}
-		t.add(f.At, "fault", "%s (%s).", text, named(f)).Fault = i
+		line := t.add(f.At, "fault", "%s (%s).", effect(f), named(f))
+		line.Fault = i
+		line.member = f.Member
 		if f.End > f.At {
 			t.add(f.End, "fault", "%s ends.", named(f)).Fault = i
 		}
@@ -184,28 +198,28 @@ func (t *summarizer) acts() {
 					return b.What == "power-off" && b.Who == a.Who && a.At-b.At < int64(time.Millisecond)
 				})
 			if !dark {
-				t.add(a.At, "process", "%s is killed.", a.Who)
+				t.addChange(a.At, "process", "%s is killed.", a.Who)
 			}
 		case "power-off":
-			t.add(a.At, "process", "%s loses power (%s).", a.Who, a.Detail)
+			t.addChange(a.At, "process", "%s loses power (%s).", a.Who, a.Detail)
 		case "upgrade":
-			t.add(a.At, "process", "%s is upgraded: %s.", a.Who, a.Detail)
+			t.addChange(a.At, "process", "%s is upgraded: %s.", a.Who, a.Detail)
 		case "restart":
-			t.add(a.At, "process", "%s restarts (%s).", a.Who, a.Detail)
+			t.addChange(a.At, "process", "%s restarts.", a.Who)
 		case "rot":
 			if strings.HasPrefix(a.Detail, "{") { // skip the entry that announces the fault, which has its own line
-				t.add(a.At, "process", "Bits flip on %s's disk: %s.", a.Who, strings.Trim(a.Detail, "{}"))
+				t.addChange(a.At, "process", "Bits flip on %s's disk: %s.", a.Who, strings.Trim(a.Detail, "{}"))
 			}
 		case "EIO", "ENOSPC":
-			t.add(a.At, "process", "%s's %s fails.", a.Who, a.Detail)
+			t.addChange(a.At, "process", "%s's %s fails.", a.Who, a.Detail)
 		case "exit":
 			if slices.Contains(t.src.Recording.Members, a.Who) {
-				t.add(a.At, "process", "%s exits: %s.", a.Who, a.Detail)
+				t.addChange(a.At, "process", "%s exits: %s.", a.Who, a.Detail)
 			}
 		case "excused":
-			t.add(a.At, "process", "The exit of %s is expected, %s.", a.Who, a.Detail)
+			t.addChange(a.At, "process", "The exit of %s is expected, %s.", a.Who, a.Detail)
 		case "violation":
-			t.add(a.At, "note", "The simulator reports a violation: %s.", a.Detail)
+			t.add(a.At, "note", "The simulator reports a violation: %s.", clip(a.Detail))
 		case "quiet":
 			t.add(a.At, "note", "The quiet period begins, and no more faults are injected.")
 		}
@@ -231,7 +245,7 @@ func (t *summarizer) snapshots() {
 	for i := range run.Commits {
 		c := &run.Commits[i]
 		if at := begun[life{member: c.Member, n: c.Life}]; c.Restored && at > 0 && c.At > at {
-			t.add(c.At, "snapshot", "%s installs a snapshot: log index %d, X-Etcd-Index %d.",
+			t.addChange(c.At, "snapshot", "%s installs a snapshot: log index %d, X-Etcd-Index %d.",
 				c.Member, c.LogIndex, c.StoreIndex)
 		}
 	}
@@ -288,8 +302,14 @@ func (t *summarizer) operations() {
 	slices.SortStableFunc(before, func(a, b int) int { return cmp.Compare(h[a].Call, h[b].Call) })
 	before = before[max(len(before)-maxKeyOps, 0):]
 	for _, i := range append(before, f.ops...) {
-		t.add(h[i].Call, "operation", "%s; %s.", t.describeRequest(&h[i]), t.describeResult(&h[i])).Op = i
+		t.operation(i)
 	}
+}
+
+// operation adds a line for the operation at index i of the history.
+func (t *summarizer) operation(i int) {
+	o := &t.src.Recording.History[i]
+	t.add(o.Call, "operation", "%s; %s.", t.describeRequest(o), t.describeResult(o)).Op = i
 }
 
 // informative reports whether an operation reveals or may have changed the state.

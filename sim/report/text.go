@@ -5,6 +5,8 @@ import (
 	"io"
 	"strings"
 	"unicode/utf8"
+
+	"holdfast/jepsen"
 )
 
 // textWidth is the column at which text output is wrapped.
@@ -13,20 +15,14 @@ const textWidth = 110
 // WriteText writes the summary as plain text, wrapped at 110 columns.
 func (s *Summary) WriteText(w io.Writer) error {
 	var b strings.Builder
+	if s.Diagnosis != nil {
+		b.WriteString(s.Diagnosis.String() + "\n")
+	}
 	wrap(&b, "", s.Title)
 	for _, f := range s.Facts {
 		wrap(&b, "  ", f)
 	}
-	b.WriteString("\n")
-	for _, l := range s.Lines {
-		wrap(&b, fmt.Sprintf("%12.6f  ", float64(l.At)/1e9), l.Text)
-	}
-	if len(s.Finding) > 0 {
-		b.WriteString("\nFound:\n")
-	}
-	for _, f := range s.Finding {
-		wrap(&b, "  ", strings.TrimSpace(f))
-	}
+	section(&b, "Timeline", s.Lines)
 	if s.Checked != "" {
 		b.WriteString("\n")
 		wrap(&b, "", "Checked: "+s.Checked+".")
@@ -35,6 +31,26 @@ func (s *Summary) WriteText(w io.Writer) error {
 		return fmt.Errorf("write summary: %w", err)
 	}
 	return nil
+}
+
+// String returns the diagnosis as lines of plain text, wrapped at 110 columns. It is the opening of a text summary.
+func (d *Diagnosis) String() string {
+	var b strings.Builder
+	wrap(&b, "", d.Anomaly+": "+d.Statement)
+	wrap(&b, "", d.Guarantee)
+	section(&b, "Evidence", d.Evidence)
+	section(&b, "Preceding faults and events", d.LeadUp)
+	return b.String()
+}
+
+// section writes lines under a heading, unless there are none.
+func section(b *strings.Builder, heading string, lines []Line) {
+	if len(lines) > 0 {
+		b.WriteString("\n" + heading + ":\n")
+	}
+	for _, l := range lines {
+		wrap(b, fmt.Sprintf("%13s  ", jepsen.Seconds(l.At)), l.Text)
+	}
 }
 
 // wrap writes text after the prefix mark, wrapping it with a hanging indent. Control characters are replaced.

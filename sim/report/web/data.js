@@ -79,3 +79,6 @@ function stands(m, t) {
   const index = of => { const steps = list(of && of[m]), j = last(steps, t, at); return j < 0 ? null : steps[j]; };
   return { role: r ? r.state : 'starting', term: r ? r.term : null, since: r ? r.at : life.from, applied: index(D.applied), commit: index(D.commits) };
 }
+
+const clientNumbers = new Map(list(D.clients).map(c => [c.p, c.client]));
+const clientName = process => 'client ' + clientNumbers.get(process);

@@ -309,7 +309,7 @@ function gutter(c, h) {
   }
   for (const l of lane.clients) {
     c.fillStyle = l.w === 0 && focus ? colors.bad : l.w < 2 ? colors.ink : colors.mute;
-    c.fillText(fits(c, `p${l.p} ${l.workload}`, lane.gutter - 14), 10, l.y + CLIENT / 2 - 1);
+    c.fillText(fits(c, `${clientName(l.p)} ${l.workload}`, lane.gutter - 14), 10, l.y + CLIENT / 2 - 1);
   }
   if (!clients.length) c.fillText('no operations', 10, lane.split + 14);
   c.strokeStyle = colors.line; c.beginPath(); c.moveTo(0, lane.split + .5); c.lineTo(lane.gutter, lane.split + .5); c.stroke();

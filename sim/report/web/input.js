@@ -103,7 +103,7 @@ function search() {
   const text = $('find').value.trim().toLowerCase();
   hits = []; hit = -1; found = new Set();
   if (text) {
-    ops.forEach((o, i) => { if (matches(text, `p${o.p}`, members[o.m] || '', o.op, o.out) || o.key.toLowerCase().includes(text) || o.request.toLowerCase().includes(text) || o.result.toLowerCase().includes(text)) { hits.push({ what: 'op', i, t: o.call }); found.add(i); } });
+    ops.forEach((o, i) => { if (matches(text, clientName(o.p), members[o.m] || '', o.op, o.out) || o.key.toLowerCase().includes(text) || o.request.toLowerCase().includes(text) || o.result.toLowerCase().includes(text)) { hits.push({ what: 'op', i, t: o.call }); found.add(i); } });
     faults.forEach((f, i) => { if (`${f.kind} #${f.id} ${f.text}`.toLowerCase().includes(text)) hits.push({ what: 'fault', i, t: f.at }); });
     hits.sort((a, b) => a.t - b.t);
   }

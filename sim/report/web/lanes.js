@@ -3,7 +3,7 @@ const view = { from: 0, to: until };
 const hover = { x: -1, t: -1, item: null };
 let chosen = null; // { what: 'op' | 'fault' | 'message' | 'role', i }
 let found = new Set(); // operations that the search matches
-const lane = { gutter: 134, width: 800, height: 400, faults: [], members: [], clients: [], faultRow: 19, faultRows: 0 };
+const lane = { gutter: 160, width: 800, height: 400, faults: [], members: [], clients: [], faultRow: 19, faultRows: 0 };
 const STRIP = 15, CLIENT = 21;
 let SPARK = 24, GAP = 42;
 
@@ -32,7 +32,7 @@ function clientOrder() {
 
 function layout() {
   const narrow = $('stage').clientWidth < 620;
-  lane.gutter = narrow ? 76 : 134;
+  lane.gutter = narrow ? 76 : 160;
   SPARK = narrow ? 20 : 24; GAP = narrow ? 27 : 42;
   lane.width = Math.max($('scroll').clientWidth, 200);
   const rowOf = rows(faults, until / 60);

@@ -1,7 +1,7 @@
 // The words around the picture: verdict, counts, summary, finding, order, facts.
 function panels() {
   document.body.className = D.verdict === 'ok' ? 'green' : 'red';
-  $('badge').textContent = D.verdict === 'ok' ? 'passed' : D.verdict;
+  $('badge').textContent = D.verdict === 'ok' ? 'passed' : 'failed';
   $('title').textContent = D.title;
   const n = D.count;
   // Counted from what is drawn, and what was left out of it.
@@ -17,31 +17,37 @@ function panels() {
   helpPanel();
 }
 
+function lineItem(l) {
+  const main = focus && l.op >= 0 && l.op === focus.main;
+  const go = () => {
+    const it = byIndex.has(l.op) ? { what: 'op', i: byIndex.get(l.op) } : l.fault >= 0 ? { what: 'fault', i: faults.findIndex(f => f.index === l.fault) } : null;
+    if (it && it.i >= 0) choose(it, true);
+    else { chosen = null; details(); const w = Math.min(view.to - view.from, 2e9); show(l.at - w / 2, l.at + w / 2); }
+  };
+  return el('li', { class: l.kind + (main ? ' main' : ''), 'data-op': l.op }, el('button', { onclick: go }, el('time', {}, (l.at / 1e9).toFixed(6)), l.text));
+}
+
 function summaryPanel() {
-  for (const l of lines) {
-    const main = focus && l.op >= 0 && l.op === focus.main;
-    const go = () => {
-      const it = byIndex.has(l.op) ? { what: 'op', i: byIndex.get(l.op) } : l.fault >= 0 ? { what: 'fault', i: faults.findIndex(f => f.index === l.fault) } : null;
-      if (it && it.i >= 0) choose(it, true);
-      else { chosen = null; details(); const w = Math.min(view.to - view.from, 2e9); show(l.at - w / 2, l.at + w / 2); }
-    };
-    $('summary').append(el('li', { class: l.kind + (main ? ' main' : ''), 'data-op': l.op }, el('button', { onclick: go }, el('time', {}, (l.at / 1e9).toFixed(6)), l.text)));
-  }
+  $('summary').append(...lines.map(lineItem));
   if (!lines.length) $('summary').append(el('li', { class: 'empty' }, 'No events.'));
   if (D.left_out.lines) $('summary').append(el('li', { class: 'empty' }, `${D.left_out.lines} more lines are omitted.`));
 }
 
 function markStory() {
-  for (const li of document.querySelectorAll('#summary li')) li.classList.toggle('here', !!chosen && chosen.what === 'op' && Number(li.dataset.op) === ops[chosen.i].i);
+  for (const li of document.querySelectorAll('.lines li')) li.classList.toggle('here', !!chosen && chosen.what === 'op' && Number(li.dataset.op) === ops[chosen.i].i);
 }
 
 function findingPanel() {
-  const box = $('finding'), found = list(D.finding);
-  box.append(el('h2', {}, D.verdict === 'ok' ? 'No violations found' : D.fired ? 'Detected by ' + D.fired : D.verdict));
-  found.forEach((text, i) => {
-    box.append(el('p', { class: text === D.property ? 'property' : i === 0 ? 'first' : /^\s|^-/.test(text) ? 'item' : '' }, text));
-  });
-  if (!found.length) box.append(el('p', {}, 'All checkers passed: ' + list(D.checks).filter(c => c.of > 0).map(c => `${c.name} (${c.of})`).join(', ') + '.'), ...list(D.facts).map(f => el('p', { class: 'promise' }, f)));
+  const box = $('finding'), d = D.diagnosis;
+  if (!d) {
+    const checks = list(D.checks).filter(c => c.of > 0).map(c => `${c.name} (${c.of})`).join(', ');
+    box.append(el('p', { class: 'first' }, el('strong', {}, 'No violations found')), el('p', {}, `All checkers passed: ${checks}.`));
+    return;
+  }
+  box.append(el('p', { class: 'first' }, el('strong', {}, d.anomaly + ': '), d.statement), el('p', { class: 'property' }, d.guarantee));
+  for (const [heading, items] of [['Evidence', d.evidence], ['Preceding faults and events', d.lead_up]]) {
+    if (items) $('told').append(el('div', {}, el('h2', {}, heading), el('ol', { class: 'lines' }, ...items.map(lineItem))));
+  }
 }
 
 function orderPanel() {
@@ -109,7 +115,7 @@ function legendPanel() {
 function helpPanel() {
   const keys = [['← →', 'move earlier or later'], ['+ −', 'zoom in or out (also ↑ ↓ and the mouse wheel)'], ['Home', 'show the entire run'], ['End', 'go to the finding'],
     ['N, shift N', 'next or previous operation (on the key of the finding, if any)'], ['F, shift F', 'next or previous fault'], ['L, shift L', 'next or previous leader change'],
-    ['/', 'search for a key, value, client (p4), member (m2), fault, or operation; Enter goes to the next match'], ['Esc', 'clear the selection'], ['?', 'show this help']];
+    ['/', 'search for a key, value, client (client 4), member (m2), fault, or operation; Enter goes to the next match'], ['Esc', 'clear the selection'], ['?', 'show this help']];
   $('help').append(el('h2', {}, 'Keyboard shortcuts'), el('table', {}, ...keys.map(([k, t]) => el('tr', {}, el('td', {}, ...k.split(', ').flatMap((one, i) => i ? [' ', el('kbd', {}, one)] : [el('kbd', {}, one)])), el('td', {}, t)))),
     el('p', {}, 'Drag to pan, scroll or pinch to zoom, and click for details. Hover over the timeline to see the role of each member at that time on the left.'),
     el('form', { method: 'dialog' }, el('button', {}, 'close')));

@@ -92,12 +92,12 @@ function details() {
 
 function opDetails({ i }) {
   const o = ops[i], out = [el('p', { class: 'lead' }, o.request), el('p', {}, o.result)];
-  if (focus && focus.main === o.i) out.push(el('p', { class: 'badtext' }, unordered ? 'No valid ordering includes this operation.' : `The ${focus.checker} checker flagged this operation.`));
-  else if (told.has(o.i)) out.push(el('p', { class: 'badtext' }, `This operation is also involved in the finding of the ${focus.checker} checker.`));
+  if (focus && focus.main === o.i) out.push(el('p', { class: 'badtext' }, unordered ? 'No valid ordering includes this operation.' : D.diagnosis.anomaly + '.'));
+  else if (told.has(o.i)) out.push(el('p', { class: 'badtext' }, 'This operation is part of the evidence.'));
   if (D.order) for (const n of list(D.order.next)) if (n.i === o.i) out.push(el('p', {}, 'This operation cannot come next: ' + n.state + '.'));
   const place = placedAt.get(o.i);
   out.push(pairs(['called', seconds(o.call)], ['returned', seconds(o.ret)], ['took', took(o.ret - o.call)], ['outcome', o.out], ['key', o.key],
-    ['index', o.at], ['member', o.m >= 0 ? members[o.m] : ''], ['client', 'p' + o.p], ['error', o.error], ['position in the ordering', place ? `${place.n} of ${D.order.of}` : '']));
+    ['index', o.at], ['member', o.m >= 0 ? members[o.m] : ''], ['client', String(clientNumbers.get(o.p))], ['error', o.error], ['position in the ordering', place ? `${place.n} of ${D.order.of}` : '']));
   return out;
 }
 
