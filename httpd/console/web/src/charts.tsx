@@ -71,6 +71,7 @@ export function Charts({ outages }: { outages: ClusterEvent[] }) {
           {view.outages.some(({ kind }) => kind === "unreachable") && <span class="unreachable">Member unreachable</span>}
           {view.outages.some(({ kind }) => kind === "no_quorum") && <span class="no_quorum">No quorum</span>}
         </div>
+        <a href="#/clients">Load on all members</a>
         <Choice label="Period" options={Object.keys(periods)} value={period} onChange={setChosen} />
       </div>
       <div class="charts">

@@ -90,7 +90,7 @@ function Report({ top, order }: { top: Top; order: Order }) {
       <div class="figures">
         <Total title="Requests" value={`${formatRate(total.requests)}/s`} detail={`${formatRate(total.errors)} errors/s`} />
         <Total title="Sent to clients" value={`${formatBytes(total.sent_bytes)}/s`} detail={`${formatBytes(total.received_bytes)}/s received`} />
-        <Total title="Request time" value={`${formatRate(1000 * total.seconds)} ms/s`} detail="Sum of all request durations" />
+        <Total title="Request time" value={`${formatRate(1000 * total.seconds)} ms/s`} detail="Total duration of one second's requests" />
         <Total title="Open watches" value={formatCount(total.watches)} detail={total.lag ? `Up to ${plural(total.lag, "revision")} behind` : "No lag"} />
       </div>
       <Ranking title="Clients" rows={top.clients} subjects={{ Client: client }} total={total} order={order} />
@@ -112,7 +112,7 @@ function Client({ row, order }: { row: Row; order: Order }) {
   const label = encode(row.name ?? row.address ?? "");
   return (
     <>
-      {label ? <a href={linkTo(order, label)}>{display(label)}</a> : "anonymous"} {row.name && <span class="muted">{row.address}</span>}
+      {label ? <a href={linkTo(order, label)}>{row.name ? display(label) : "anonymous"}</a> : "anonymous"} <span class="muted">{row.address}</span>
     </>
   );
 }
@@ -141,7 +141,7 @@ function Ranking({ title, rows, subjects, total, order }: RankingProps) {
     row.lag ? <Badge tone="warning">{formatCount(row.lag)}</Badge> : none,
   ];
   const keyOf = (row: Row) => JSON.stringify([row.name, row.authenticated, row.address, row.operation, row.prefix]);
-  const columns = [...Object.keys(subjects), "Share", "Requests/s", "Received/s", "Sent/s", "Time/s", "Errors/s", "Watches", "Lag"];
+  const columns = [...Object.keys(subjects), "Share", "Requests/s", "Upload/s", "Download/s", "Waiting/s", "Errors/s", "Watches", "Lag"];
   return (
     <Card title={title}>
       <div class="load">

@@ -46,6 +46,8 @@ export function formatRelative(time: string, now: string): string {
 
 export const formatTime = (time: string | number) => new Date(time).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" });
 
+export const timeZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
+
 export const formatClock = (time: number) => new Date(time).toLocaleTimeString("en-GB");
 
 /** Turns one of the server's messages into a sentence. */

@@ -6,7 +6,7 @@ import { type Author, AuthorName } from "./author";
 import { type Bytes, decode, encode, query } from "./bytes";
 import { type ChangeList, Changes, countOf, Counts, KeyName, selectionOf } from "./changes";
 import { Empty, Failure, Field, Icon, Select, Time, useFields } from "./controls";
-import { formatClock, plural } from "./format";
+import { formatClock, plural, timeZone } from "./format";
 import { reloadAll, useDebounced, useLoad } from "./hooks";
 import { useOverview } from "./overview";
 import { type Revert, RevertDialog } from "./revert";
@@ -63,7 +63,10 @@ export function HistoryPage() {
     <section class="card">
       <div>
         <h1>History</h1>
-        <p class="muted">Recent changes to v3 keys, including deleted keys. Expand a change to see the difference, or revert it.</p>
+        <p class="muted">
+          Recent changes to v3 keys, including deleted keys. Expand a change to see the difference, or revert it. Choose Refresh to load new changes. Times are
+          in {timeZone}.
+        </p>
       </div>
       <History target={{ key: prefix, prefix: true }}>
         <Field label="Key prefix" placeholder="All keys" list={id} value={text} onValue={setText} />
@@ -132,12 +135,16 @@ function Revisions(props: ListProps) {
       {rows.length === 0 && (
         <Empty title="No changes match">{target.prefix && target.key && <p>A prefix must match the beginning of a key, including any leading slash.</p>}</Empty>
       )}
+      {data.compacted !== "0" && (
+        <p class="muted">
+          Changes after revision {data.compacted} can be reverted until they are compacted too. Of the earlier ones, only the last change of each key is listed.
+        </p>
+      )}
       <ol class="revisions" aria-label="Revisions">
         {rows.slice(0, maxRows).map((row) => (
-          <Row key={row.revision.revision} {...props} {...row} />
+          <Row key={row.revision.revision} {...props} {...row} revertible={BigInt(row.revision.revision) > BigInt(data.compacted)} />
         ))}
       </ol>
-      {!last && data.compacted !== "0" && <p class="muted">The history before revision {data.compacted} has been compacted.</p>}
       <div class="actions">
         {before && <button onClick={() => setCursors(cursors.slice(0, -1))}>Newer changes</button>}
         {last && <button onClick={() => setCursors([...cursors, last.revision])}>Older changes</button>}
@@ -146,7 +153,7 @@ function Revisions(props: ListProps) {
   );
 }
 
-function Row({ revision, folded, target, filter, onRevert }: ListProps & { revision: Revision; folded: number }) {
+function Row({ revision, folded, revertible, target, filter, onRevert }: ListProps & { revision: Revision; folded: number; revertible: boolean }) {
   const { caller } = useOverview();
   const [open, setOpen] = useState(!target.prefix);
   const { revision: number, time, author } = revision;
@@ -174,7 +181,7 @@ function Row({ revision, folded, target, filter, onRevert }: ListProps & { revis
             {folded > 0 && `, and ${plural(folded, "earlier update")}`}
           </small>
         </div>
-        {mayWrite(caller, spaces.v3, changed.key) && (
+        {revertible && mayWrite(caller, spaces.v3, changed.key) && (
           <button
             aria-label={`Revert revision ${number}`}
             title="Preview a return to the state before this change"

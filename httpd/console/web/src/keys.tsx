@@ -65,7 +65,7 @@ function Browser({ space, selected, search, setSearch }: { space: Space; selecte
           />
         </form>
         {search && (
-          <a class="watch" href={`${linkTo(space, { key: prefix, prefix: true })}&view=Events`}>
+          <a class="watch" href={`${linkTo(space, { key: prefix, prefix: true })}&view=Watch`}>
             Watch this prefix
           </a>
         )}
@@ -118,7 +118,7 @@ function Welcome({ space }: { space: Space }) {
   ) : (
     <Empty title="Select a key or a directory">
       <p>
-        You can also <a href={`${linkTo(space, first)}&view=Events`}>watch changes as they happen</a>
+        You can also <a href={`${linkTo(space, first)}&view=Watch`}>watch changes as they happen</a>
         {space === spaces.v3 && (
           <>
             , or <a href="#/history">find changed and deleted keys</a>
@@ -189,7 +189,7 @@ function PrefixDetails({ space, target }: DetailsProps) {
         <Choice label="View" options={tabsOf(space, "Keys")} value={tab} onChange={setTab} />
         <CopyCommands space={space} target={target} />
       </div>
-      {tab === "Events" ? (
+      {tab === "Watch" ? (
         <EventStream space={space} target={target} />
       ) : tab === "History" && space === spaces.v3 ? (
         <History target={target} />
@@ -200,7 +200,7 @@ function PrefixDetails({ space, target }: DetailsProps) {
   );
 }
 
-const tabsOf = (space: Space, first: string) => (space === spaces.v3 ? [first, "History", "Events"] : [first, "Events"]);
+const tabsOf = (space: Space, first: string) => (space === spaces.v3 ? [first, "History", "Watch"] : [first, "Watch"]);
 
 const describeTotals = ({ keys, bytes, partial }: Totals) => `${partial ? "at least " : ""}${plural(keys, "key")} with ${formatSize(bytes)} of values`;
 
@@ -275,7 +275,7 @@ function KeyDetails({ space, target }: DetailsProps) {
           <CopyCommands space={space} target={target} />
         </div>
       )}
-      {tab === "Events" ? (
+      {tab === "Watch" ? (
         <EventStream space={space} target={target} />
       ) : tab === "History" && space === spaces.v3 ? (
         <History target={target} />

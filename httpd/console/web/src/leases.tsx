@@ -4,7 +4,7 @@ import { callV3, request } from "./api";
 import { type Author, AuthorName } from "./author";
 import { type Bytes, display, encode, query } from "./bytes";
 import { Badge, Card, Dialog, DialogButton, type DialogProps, Empty, Failure, Notice, Table, Time, useCommands } from "./controls";
-import { formatCount, formatDuration, formatTime, plural } from "./format";
+import { formatClock, formatCount, formatDuration, formatTime, plural } from "./format";
 import { type Route, useLoad } from "./hooks";
 import { useOverview } from "./overview";
 
@@ -165,7 +165,7 @@ function LockCard({ lock }: { lock: Lock }) {
     lock.waiter_count > 0 ? (
       <Badge tone="warning">{plural(lock.waiter_count, "waiter")}</Badge>
     ) : (
-      <Badge>{lock.kind === "key" ? "Single key" : "No waiters"}</Badge>
+      <Badge>{lock.kind === "key" ? "Waiters not recorded" : "No waiters"}</Badge>
     );
   return (
     <div class="lock">
@@ -191,7 +191,7 @@ function Elapsed({ since, earliest }: { since?: string; earliest?: string }) {
   return (
     <time dateTime={start} title={`Since ${formatTime(start)}`}>
       {!since && "Up to "}
-      {formatDuration(now - Date.parse(start))}
+      {formatDuration(now - Date.parse(start))} {since && <small>since {formatClock(Date.parse(since))}</small>}
     </time>
   );
 }

@@ -67,7 +67,7 @@ export function RevertDialog({ target, to: initial, onClose }: Revert & DialogPr
     <Dialog
       title={target.prefix ? "Revert these keys?" : "Revert this key?"}
       action={writes > 0 ? `Revert ${plural(writes, "key")}` : undefined}
-      destructive
+      destructive={overwrites > 0}
       wide
       confirmation={overwrites > 1 ? "revert" : undefined}
       command={preview && holdfastBytes("revert", "--to", preview.to, ...selection)}
@@ -76,8 +76,8 @@ export function RevertDialog({ target, to: initial, onClose }: Revert & DialogPr
     >
       <p>
         This returns {target.prefix && (target.key ? "every key that starts with " : "every v3 key")}
-        {target.key && <KeyName name={target.key} />} to an earlier state, and so undoes all later changes. A key that changes after this preview is not
-        overwritten.
+        {target.key && <KeyName name={target.key} />} to {initial && text === initial ? "the state just before the selected change" : "an earlier state"}. The
+        preview lists what that involves. A key that changes after this preview is not overwritten.
       </p>
       <Field
         label="Revert to"

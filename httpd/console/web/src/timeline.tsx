@@ -1,7 +1,7 @@
 // The cluster's elections, membership changes and outages.
 import { request } from "./api";
 import { Card, Time } from "./controls";
-import { formatClock, plural, sentence } from "./format";
+import { formatClock, plural, sentence, timeZone } from "./format";
 import { useLoad } from "./hooks";
 
 /** An element of the response of /v1/events. */
@@ -20,13 +20,20 @@ export const isOutage = (event: ClusterEvent) => Boolean(event.end || event.ongo
 const clock = (time: string) => formatClock(Date.parse(time));
 
 export const Timeline = ({ events }: { events: ClusterEvent[] }) => (
-  <Card title="Events" actions={<small>{plural(events.length, "event")}, newest first</small>}>
+  <Card
+    title="Events"
+    actions={
+      <small>
+        {plural(events.length, "event")}, newest first, in {timeZone}
+      </small>
+    }
+  >
     <ol class="timeline" tabIndex={0} aria-label="Recent events">
       {events.toReversed().map((event) => (
         <li class={event.kind}>
           <span>
             {sentence(event.message).slice(0, -1)}
-            {isOutage(event) && <small>{event.end ? `From ${clock(event.time)} to ${clock(event.end)}` : `Since ${clock(event.time)}`}</small>}
+            <small>{event.end ? `From ${clock(event.time)} to ${clock(event.end)}` : `${event.ongoing ? "Since" : "At"} ${clock(event.time)}`}</small>
           </span>
           <Time at={event.time} />
         </li>

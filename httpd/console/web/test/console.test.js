@@ -113,7 +113,7 @@ for (const [space, key, put, get] of [
 
     await row("app/").click();
     await page.getByRole("row", { name: /^color 5.B/ }).waitFor();
-    await button("Events").click();
+    await button("Watch").click();
     await see("Watching");
     await put(key, "blue");
     await page.getByRole("row", { name: new RegExp(`${key} blue`) }).waitFor();
@@ -253,10 +253,10 @@ test("a Kubernetes Secret is readable only on request, even after its deletion",
 test("the clients page shows who lists in a loop on another member", async () => {
   const other = members.find((m) => m !== served);
   await open("clients?sort=bytes");
-  await page.getByRole("link", { name: "127.0.0.1" }).first().click();
+  await page.getByRole("link", { name: "anonymous" }).first().click();
   await see("Load from 127.0.0.1");
   await button("Requests").click();
-  const lister = page.getByRole("row", { name: /^127.0.0.1 Range of \/registry\/pods\// });
+  const lister = page.getByRole("row", { name: /^anonymous 127.0.0.1 Range of \/registry\/pods\// });
   const list = () => api("POST", "/v3/kv/range", { key: btoa("/registry/pods/"), range_end: btoa("/registry/pods0") }, other);
   const loop = setInterval(list, 100);
   await lister.waitFor().finally(() => clearInterval(loop));
