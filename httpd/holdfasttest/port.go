@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+
+	"holdfast/transport"
 )
 
 // port keeps a TCP port open for a whole test, so that no other process can take it while its member is stopped.
@@ -15,7 +17,7 @@ type port struct {
 }
 
 func openPort() (*port, error) {
-	socket, err := net.Listen("tcp", "127.0.0.1:0")
+	socket, err := transport.TCP().Listen("127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
