@@ -108,12 +108,12 @@ func TestLocalReadsCheckerDetectsStaleReads(t *testing.T) {
 		{
 			name:     "a read lags behind a write through the same member",
 			describe: func(s *runBuilder) { s.Run.History[9].EtcdIndex-- },
-			want:     "p1's write of /r",
+			want:     "client 1's write of /r",
 		},
 		{
 			name:     "a read lags behind a rejection by the same member",
 			describe: func(s *runBuilder) { s.Run.History[7].EtcdIndex += 2 },
-			want:     "p1's create of /r",
+			want:     "client 1's create of /r",
 		},
 		{
 			name:     "a read lags behind an event that the same member delivered",
@@ -123,7 +123,7 @@ func TestLocalReadsCheckerDetectsStaleReads(t *testing.T) {
 		{
 			name:     "a watch begins in the past",
 			describe: func(s *runBuilder) { s.Run.History[11].EtcdIndex-- },
-			want:     "'s watch of /r via n2 from",
+			want:     "'s watch of /r via n2 went back",
 		},
 	})
 	s := newRunBuilder(t)
