@@ -51,6 +51,8 @@ type Change struct {
 	Size    int   `json:"size"`
 	// SameValue is set for an update that kept the value.
 	SameValue bool `json:"same_value,omitempty"`
+	// OldValueUnknown is set for an update whose previous version is compacted.
+	OldValueUnknown bool `json:"old_value_unknown,omitempty"`
 	// Diff is a unified diff of the readable forms of the values (see [render.Value]), without a file header. At most the
 	// first 20 changes of a list have one. If the old value is compacted, it shows the whole new value as added.
 	Diff string `json:"diff,omitempty"`
@@ -89,12 +91,13 @@ func (l *changeLister) add(list *ChangeList, action Action, from, to *mvcc.KeyVa
 	}
 	version := cmp.Or(to, from)
 	change := Change{
-		Key:       []byte(version.Key),
-		Action:    action,
-		Version:   version.Version,
-		Lease:     version.Lease,
-		Size:      len(version.Value),
-		SameValue: from != nil && to != nil && from.Value == to.Value,
+		Key:             []byte(version.Key),
+		Action:          action,
+		Version:         version.Version,
+		Lease:           version.Lease,
+		Size:            len(version.Value),
+		OldValueUnknown: action == Update && from == nil,
+		SameValue:       from != nil && to != nil && from.Value == to.Value,
 	}
 	l.bytes += changeBytes + len(change.Key)
 	list.keyBytes += len(change.Key)

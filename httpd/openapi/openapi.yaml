@@ -2066,6 +2066,7 @@ components:
         version: {type: integer, format: int64}
         lease: {type: string, description: The decimal ID of the key's lease.}
         size: {type: integer, description: The size of the written or deleted value in bytes.}
+        old_value_unknown: {type: boolean, description: Whether the version before an update is compacted.}
         same_value: {type: boolean, description: Whether an update kept the value.}
         diff: {type: string, description: The hunks of a unified diff of the readable values. Only the first 20 changes have one.}
         hidden: {type: boolean, description: Whether the diff omits a secret.}

@@ -14,6 +14,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 	"holdfast/httpd/inspect"
+	"holdfast/httpd/render"
 
 	"github.com/urfave/cli/v3"
 )
@@ -185,6 +186,10 @@ func describeHistory(h inspect.History, oneKey bool) string {
 		if omitted := printChanges(&text, r.ChangeList, changesPerRevision, oneKey); omitted > 0 {
 			fmt.Fprintf(&text, "  ... and %d more under %q (in total: %s)\n", omitted, r.Prefix, describeCounts(r.Counts))
 		}
+		isArgument := len(r.Prefix) > 0 && r.Prefix[0] != '-' // a client could otherwise choose flags for the operator
+		if r.Counts[inspect.Delete] > 1 && r.Revision > h.Compacted && isArgument {
+			fmt.Fprintf(&text, "  To undo: holdfast revert --prefix %s --to %d\n", render.ShellWord(string(r.Prefix)), r.Revision-1)
+		}
 		text.WriteByte('\n')
 	}
 
@@ -209,7 +214,8 @@ func printChanges(text *strings.Builder, list inspect.ChangeList, limit int, who
 	shown := list.Changes[:min(len(list.Changes), limit)]
 	for _, change := range shown {
 		fmt.Fprintf(text, "  %-6s %s%s\n", change.Action, printableKey(string(change.Key)), changeRemarks(change))
-		if wholeValues || change.Action == inspect.Update || strings.Count(change.Diff, "\n") <= shortDiffLines {
+		isComparison := change.Action == inspect.Update && !change.OldValueUnknown
+		if wholeValues || isComparison || strings.Count(change.Diff, "\n") <= shortDiffLines {
 			printDiff(text, change.Diff)
 		}
 	}
@@ -229,6 +235,9 @@ func changeRemarks(change inspect.Change) string {
 	}
 	if change.SameValue {
 		remarks = append(remarks, "same value")
+	}
+	if change.OldValueUnknown {
+		remarks = append(remarks, "the old value is compacted")
 	}
 	if change.Hidden {
 		remarks = append(remarks, "secret; see --reveal")
