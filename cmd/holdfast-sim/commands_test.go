@@ -82,8 +82,8 @@ func TestShrinkReducesUnconditionalCrashToEmptyLog(t *testing.T) {
 	code, stdout, stderr := call(t, "shrink", "--module", module, "--cache", t.TempDir(), "--out", out, log)
 	require.Zero(t, code, stderr)
 	assert.Regexp(t, `5 members, \S+s: verdict=crash fired=crash\n`, stdout) // the seed determines the duration
-	assert.Contains(t, stdout, "0 faults, 1 clients (")
-	assert.Contains(t, stdout, ", 1 operations per second, 1 members, 5.6s\n")
+	assert.Contains(t, stdout, "0 faults, 1 client (")
+	assert.Contains(t, stdout, ", 1 operation per second, 1 member, 5.6s\n")
 	assert.Contains(t, stdout, "the log cannot be reduced further\n")
 	assert.Contains(t, stdout, "holdfast-sim replay --module "+module+" "+out+"\n")
 	code, stdout, _ = call(t, "replay", "--module", module, out)

@@ -12,6 +12,7 @@
 //	holdfast-sim mutants                     # run the regression tests, which are hand-written mutants
 //	holdfast-sim mutants --generate 100      # measure how many random mutants are detected
 //
+// Commands print only failures and a summary, unless --verbose is set, and show progress on standard error.
 // The last line of output from run, smoke, replay and report is
 //
 //	seed=0x… module=… hash=0x… verdict=ok|safety|liveness|crash|nondeterminism|timeout

@@ -82,7 +82,7 @@ func moduleFlagsFor(module, builder string) []cli.Flag {
 			Name:  "cache",
 			Usage: "cache `DIRECTORY` for compiled modules (default: the user's cache directory)",
 		},
-		&cli.DurationFlag{Name: "wall", Value: 10 * time.Minute, Usage: "real-time limit for each run"},
+		&cli.DurationFlag{Name: "wall", Value: 10 * time.Minute, Usage: "real-time limit for each run, excluding compilation"},
 	}
 }
 
@@ -92,6 +92,17 @@ func manyFlags() []cli.Flag {
 		&cli.StringFlag{Name: "from", Value: "0x1", Usage: "`NUMBER` of the first seed; later seeds are consecutive"},
 		&cli.IntFlag{Name: "seeds", Value: 20, Usage: "number of seeds to run"},
 		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "number of processes to run in parallel"},
+		verboseFlag("statistics about the runs"),
+	}
+}
+
+func verboseFlag(details string) cli.Flag {
+	return &cli.BoolFlag{Name: "verbose", Usage: "also print " + details}
+}
+
+func keepFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "keep", Value: "bin/sim-failures", Usage: "`DIRECTORY` for the decision logs of failing seeds"},
 	}
 }
 

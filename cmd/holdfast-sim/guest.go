@@ -32,7 +32,7 @@ func guestFlags() []cli.Flag {
 	}
 }
 
-func buildGuest(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, error) {
+func buildGuest(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (int, error) {
 	b := build.Options{
 		Package: build.GuestPackage, Out: c.String("out"), Overlay: c.String("overlay"), Modfile: c.String("modfile"),
 		PlainScheduler: c.Bool("plain-scheduler"),
@@ -46,7 +46,7 @@ func buildGuest(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, 
 	if c.IsSet("cover") {
 		b.Coverage = build.Coverage{}
 	}
-	err := build.Guest(ctx, b)
+	err := sweep.Build(ctx, b, stderr)
 	if err == nil && b.Coverage != nil {
 		err = b.Coverage.WriteFile(c.String("cover"))
 	}

@@ -107,7 +107,8 @@ func TestUsageErrorsSuggestFix(t *testing.T) {
 // A module that is not a guest exits immediately, which is reported as a crash.
 func TestRunningInvalidWasmModuleReportsCrash(t *testing.T) {
 	report := filepath.Join(t.TempDir(), "report.json")
-	code, stdout, _ := call(t, "run", "--module", noGuest(t), "--cache", t.TempDir(), "--report", report)
+	code, stdout, _ := call(t, "run", "--module", noGuest(t), "--cache", t.TempDir(), "--report", report,
+		"--keep", t.TempDir(), "--verbose")
 	assert.Equal(t, 12, code)
 	assert.Contains(t, stdout, "verdict=crash\n")
 	assert.Contains(t, stdout, " commit=")
@@ -115,6 +116,20 @@ func TestRunningInvalidWasmModuleReportsCrash(t *testing.T) {
 	text, err := os.ReadFile(report)
 	require.NoError(t, err)
 	assert.Contains(t, string(text), `"verdict":"crash"`)
+}
+
+func TestFailedRunSavesLogAndPrintsNextSteps(t *testing.T) {
+	module := noGuest(t)
+	keep := t.TempDir()
+	code, stdout, _ := call(t, "run", "--module", module, "--cache", t.TempDir(), "--keep", keep)
+	assert.Equal(t, sim.VerdictCrash.ExitCode(), code)
+	assert.NotContains(t, stdout, "faults scheduled=")
+	assert.Contains(t, stdout, "holdfast-sim run --seed 0x1 ")
+	log := filepath.Join(keep, "0x1.log")
+	assert.Contains(t, stdout, "holdfast-sim shrink --module "+module+" "+log+"\n")
+	assert.Contains(t, stdout, "holdfast-sim report --module "+module+" "+log+"\n")
+	_, err := sweep.ReadLog(log)
+	assert.NoError(t, err)
 }
 
 // The help lists all values of the flags.

@@ -47,7 +47,7 @@ func TestMixedVersionReplayNeedsBothModules(t *testing.T) {
 	}
 	cache := t.TempDir()
 	for _, log := range []string{mixed, one} {
-		code, stdout, stderr := call(t, "replay", "--module", module, "--before", before, "--cache", cache, "--quiet", log)
+		code, stdout, stderr := call(t, "replay", "--module", module, "--before", before, "--cache", cache, "--verbose", log)
 		assert.Equal(t, 12, code, "members that exit immediately count as crashed: %s", stderr)
 		assert.Equal(t, log == mixed, strings.Contains(lastLine(stdout), " before="+hashOf(t, before)+" "), stdout)
 		assert.Equal(t, log == mixed, strings.Contains(stdout, "upgrades=m1 at 4s, m2 never, m3 before"), stdout)

@@ -53,6 +53,7 @@ func mutantFlags() []cli.Flag {
 			Name:  "keep",
 			Usage: "save the decision logs of failed runs in `DIRECTORY` (default: discard them)",
 		},
+		verboseFlag("each mutant's description and the command that reproduces its failure"),
 	}
 }
 
@@ -111,6 +112,7 @@ func readMutantOptions(c *cli.Command) (o sweep.MutantOptions, err error) {
 	case c.IsSet("sample") && !c.IsSet("generate"):
 		return o, sweep.Usagef("sample: requires --generate")
 	}
+	o.Verbose = c.Bool("verbose")
 	o.Jobs, err = readJobs(c)
 	return o, err
 }

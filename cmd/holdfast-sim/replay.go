@@ -36,6 +36,9 @@ func replayLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (i
 	if err = writeReport(c.String("report"), s, o, rep, err); err != nil {
 		return 0, err
 	}
+	if rep.Verdict != sim.VerdictOK {
+		s.PrintLogCommands(stdout, c.Args().First())
+	}
 	compareHashes(stdout, d, rep, same && c.Uint64("until-step") == 0 && sweep.Complete(rep))
 	fmt.Fprintln(stdout, rep.Line())
 	return rep.Verdict.ExitCode(), nil

@@ -36,7 +36,7 @@ func reportFlags() []cli.Flag {
 }
 
 // reportLog replays a decision log and writes a report of the run.
-func reportLog(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, error) {
+func reportLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (int, error) {
 	s, o, err := readReplay(c)
 	if err != nil {
 		return 0, err
@@ -49,7 +49,7 @@ func reportLog(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, e
 		return 0, sweep.Usagef("out: %s would overwrite the log; specify a different file", page)
 	}
 	o.Recording = &sim.Recording{}
-	rep, err := recorded(ctx, c, o)
+	rep, err := recorded(ctx, c, o, stderr)
 	if err = writeReport(c.String("report"), s, o, rep, err); err != nil {
 		return 0, err
 	}
@@ -67,13 +67,13 @@ func reportLog(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, e
 }
 
 // recorded runs a simulation with recording enabled, and writes the history if --history is set.
-func recorded(ctx context.Context, c *cli.Command, o sim.Options) (*sim.Report, error) {
+func recorded(ctx context.Context, c *cli.Command, o sim.Options, stderr io.Writer) (*sim.Report, error) {
 	history, closeFile, err := create(c.String("history"))
 	if err != nil {
 		return nil, err
 	}
 	o.History = history
-	rep, err := sweep.Simulate(ctx, o, c.Duration("wall"))
+	rep, err := simulate(ctx, c, o, io.Discard, stderr)
 	if err = errors.Join(err, closeFile()); err != nil {
 		return nil, err
 	}

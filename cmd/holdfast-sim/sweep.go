@@ -14,11 +14,6 @@ func sweepFlags() []cli.Flag {
 	return []cli.Flag{
 		presetFlag(),
 		&cli.DurationFlag{Name: "time", Usage: "real time after which no new seeds are started (default: no limit)"},
-		&cli.StringFlag{
-			Name:  "keep",
-			Value: "bin/sim-failures",
-			Usage: "`DIRECTORY` for the decision logs and final output of failing seeds",
-		},
 		&cli.BoolFlag{Name: "stop-at-first", Usage: "stop starting new seeds after the first failure"},
 		&cli.StringFlag{
 			Name:  "cover",
@@ -41,6 +36,7 @@ func readRange(c *cli.Command) (r sweep.Range, err error) {
 	if n := c.Int("seeds"); n < 1 || n > maxSeeds {
 		return r, sweep.Usagef("seeds: invalid value %d; must be between 1 and %d", n, maxSeeds)
 	}
+	r.Verbose = c.Bool("verbose")
 	r.Seeds = uint64(c.Int("seeds"))
 	if r.From+(r.Seeds-1) < r.From {
 		return r, sweep.Usagef("from: starting at 0x%x, %d seeds overflow 64 bits; use a lower first seed", r.From, r.Seeds)
@@ -70,12 +66,12 @@ func sweepSeeds(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (
 	}, stdout, stderr)
 }
 
-func checkDeterminism(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, error) {
+func checkDeterminism(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (int, error) {
 	r, err := readRange(c)
 	if err != nil {
 		return 0, err
 	}
-	return sweep.Determinism(ctx, r, stdout)
+	return sweep.Determinism(ctx, r, stdout, stderr)
 }
 
 func work(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, error) {

@@ -10,21 +10,22 @@ import (
 
 // Determinism runs each seed twice and stops at the first mismatch. It returns the exit status. Steps are compared even
 // if a checker timed out.
-func Determinism(ctx context.Context, r Range, stdout io.Writer) (int, error) {
+func Determinism(ctx context.Context, r Range, stdout, stderr io.Writer) (int, error) {
 	module, err := r.Scenario.hashes()
 	if err != nil {
 		return 0, err
 	}
 	ws := &workerPool{}
 	defer ws.close()
-	if err := warmCache(ctx, ws.run, r.Scenario); err != nil {
+	bar := newProgress(stderr)
+	if err := warmCache(ctx, ws.run, r.Scenario, bar); err != nil {
 		return 0, err
 	}
 	r.Scenario.Twice = true
-	return checkDeterministic(ctx, r, module, ws.run, stdout)
+	return checkDeterministic(ctx, r, module, ws.run, stdout, bar)
 }
 
-func checkDeterministic(ctx context.Context, r Range, module string, play runner, stdout io.Writer) (int, error) {
+func checkDeterministic(ctx context.Context, r Range, module string, play runner, stdout io.Writer, bar *progress) (int, error) {
 	next := uint64(0)
 	equal := 0
 	undecided := 0
@@ -42,6 +43,7 @@ func checkDeterministic(ctx context.Context, r Range, module string, play runner
 			if ctx.Err() != nil { // the run was interrupted
 				return
 			}
+			bar.clear()
 			if o.verdict() == sim.VerdictOK || o.undecided() {
 				equal++
 				note := ""
@@ -49,16 +51,21 @@ func checkDeterministic(ctx context.Context, r Range, module string, play runner
 					undecided++
 					note = fmt.Sprintf(", checkers that timed out: %d", n)
 				}
-				fmt.Fprintf(stdout, "seed=0x%x steps=%d hash=0x%016x twice%s\n",
+				fmt.Fprintf(r.details(stdout), "seed=0x%x steps=%d hash=0x%016x twice%s\n",
 					o.scenario.Seed, o.report.Counts.Steps, uint64(o.report.Hash), note)
 				return
 			}
 			fmt.Fprintf(stdout, "seed=0x%x verdict=%s\n%s\n",
 				o.scenario.Seed, o.verdict(), indent(o.detail()))
+			o.scenario.PrintRunCommand(stdout)
 			if bad == nil || o.scenario.Seed < bad.scenario.Seed {
 				bad = &o
 			}
-		}, func() {})
+		},
+		func() {
+			bar.show(fmt.Sprintf("%s %d/%d seeds", progressBar(float64(equal), float64(r.Seeds)), equal, r.Seeds))
+		})
+	bar.clear()
 	if err := context.Cause(ctx); err != nil {
 		return 0, fmt.Errorf("after %d deterministic seeds: %w", equal, err)
 	}

@@ -44,6 +44,7 @@ type MutantOptions struct {
 	Budget        time.Duration // CPU time per mutant after which no new seed is started
 	Jobs          int           // number of worker processes
 	Dir           string        // directory for decision logs; if empty, they are discarded
+	Verbose       bool          // describe every mutant; by default, a campaign of several mutants prints one line for each
 }
 
 // Score is the result of a campaign.
@@ -116,12 +117,12 @@ func (c *campaign) buildModules(ctx context.Context) error {
 }
 
 func (c *campaign) buildModule(ctx context.Context, options build.Options) error {
-	if err := build.Guest(ctx, options); err != nil {
+	if err := Build(ctx, options, c.bar.w); err != nil {
 		return err
 	}
 	s := c.Scenario
 	s.Module = options.Out
-	return warmCache(ctx, c.play, s)
+	return warmCache(ctx, c.play, s, c.bar)
 }
 
 // scenarioOf returns the template for the runs with a mutant.
@@ -238,10 +239,14 @@ func (c *campaign) printTrial(t trial) {
 	if t.catch != nil {
 		result = fmt.Sprintf("caught verdict=%s fired=%s", t.catch.verdict(), t.catch.fired())
 	}
-	fmt.Fprintf(c.stdout, "%s %s seeds=%d runs=%d undecided=%d cpu=%.1fs\n%s\n",
-		t.ID, result, t.seeds, t.runs, t.undecided, t.cpu.Seconds(), indent(t.Fault))
+	fmt.Fprintf(c.stdout, "%s %s seeds=%d runs=%d undecided=%d cpu=%.1fs\n",
+		t.ID, result, t.seeds, t.runs, t.undecided, t.cpu.Seconds())
+	if !c.Verbose && len(c.selected()) > 1 {
+		return
+	}
+	fmt.Fprintln(c.stdout, indent(t.Fault))
 	if t.catch != nil {
-		fmt.Fprintf(c.stdout, "  holdfast-sim run %s\n", strings.Join(t.catch.scenario.Args(), " "))
+		t.catch.scenario.PrintRunCommand(c.stdout)
 	}
 }
 
@@ -254,7 +259,7 @@ func (c *campaign) keepLog(t trial) error {
 	if err := os.WriteFile(name, t.catch.log, 0o644); err != nil {
 		return fmt.Errorf("save the run that caught %s: %w", t.ID, err)
 	}
-	fmt.Fprintf(c.stdout, "  %s\n", replayCommand(name, t.catch.scenario))
+	t.catch.scenario.PrintLogCommands(c.stdout, name)
 	return nil
 }
 

@@ -6,13 +6,15 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"golang.org/x/term"
 )
 
 // Progress display settings.
 const (
 	barWidth = 20
 	// plainEvery is the time between two lines if the output is not a terminal.
-	plainEvery = 10 * time.Second
+	plainEvery = time.Minute
 	clearLine  = "\r\x1b[K"
 )
 
@@ -20,6 +22,7 @@ const (
 type progress struct {
 	w        io.Writer
 	terminal bool
+	columns  int // width of the terminal, or 0 if unknown
 	shown    time.Time
 	drawn    bool
 }
@@ -27,8 +30,9 @@ type progress struct {
 func newProgress(w io.Writer) *progress {
 	p := &progress{w: w, shown: time.Now()}
 	if f, ok := w.(*os.File); ok {
-		info, err := f.Stat()
-		p.terminal = err == nil && info.Mode()&os.ModeCharDevice != 0
+		columns, _, err := term.GetSize(int(f.Fd()))
+		p.terminal = err == nil
+		p.columns = columns
 	}
 	return p
 }
@@ -37,12 +41,44 @@ func newProgress(w io.Writer) *progress {
 func (p *progress) show(line string) {
 	switch now := time.Now(); {
 	case p.terminal:
+		if p.columns > 0 { // a line that wraps cannot be redrawn
+			line = fmt.Sprintf("%.*s", p.columns-1, line)
+		}
 		fmt.Fprint(p.w, clearLine+line)
 		p.drawn = true
 	case now.Sub(p.shown) >= plainEvery:
 		fmt.Fprintln(p.w, line)
 		p.shown = now
 	}
+}
+
+// start displays an activity and its elapsed time until stop is called. p must not be used in the meantime.
+func (p *progress) start(activity string) (stop func()) {
+	begun := time.Now()
+	done := make(chan struct{})
+	go func() {
+		ticks := time.Tick(tickEvery)
+		for {
+			select {
+			case <-ticks:
+				p.show(fmt.Sprintf("%s: %v", activity, since(begun)))
+			case <-done:
+				return
+			}
+		}
+	}()
+	return func() {
+		done <- struct{}{}
+		p.clear()
+	}
+}
+
+// since returns the time since t, rounded for display.
+func since(t time.Time) time.Duration { return time.Since(t).Round(time.Second) }
+
+// ShowProgress displays an activity and its elapsed time on stderr until stop is called.
+func ShowProgress(stderr io.Writer, activity string) (stop func()) {
+	return newProgress(stderr).start(activity)
 }
 
 // clear erases the status line, so that other output can be printed.
@@ -53,15 +89,14 @@ func (p *progress) clear() {
 	}
 }
 
+// progressBar draws the ratio of done to total.
+func progressBar(done, total float64) string {
+	filled := int(min(ratio(done, total), 1) * barWidth)
+	return "[" + strings.Repeat("#", filled) + strings.Repeat(".", barWidth-filled) + "]"
+}
+
 // line returns the status line of a sweep.
-func (t *totals) line(seeds uint64, elapsed time.Duration, first *runResult) string {
-	done := uint64(t.played())
-	filled := int(done * barWidth / max(seeds, 1))
-	line := fmt.Sprintf("[%s%s] %d/%d seeds %.2f/s, %v virtual, %.1f virtual s/CPU s, %d faults",
-		strings.Repeat("#", filled), strings.Repeat(".", barWidth-filled), done, seeds,
-		ratio(float64(done), elapsed.Seconds()), t.virtual.Round(time.Second), t.speed(), sum(t.faults))
-	if first != nil {
-		line += fmt.Sprintf(", %d failed, first 0x%x %s", t.failing, first.scenario.Seed, first.verdict())
-	}
-	return line
+func (t *totals) line(seeds uint64, elapsed time.Duration) string {
+	return fmt.Sprintf("%s %d/%d seeds, %d failed, %d faults, %v", progressBar(float64(t.played()), float64(seeds)),
+		t.played(), seeds, t.failing, sum(t.faults), elapsed.Round(time.Second))
 }

@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"strings"
 	"time"
 
 	"holdfast/sim"
 	"holdfast/sim/build"
 	"holdfast/sim/engine"
-	"holdfast/sim/plan"
 )
 
 // verdictFailed is the verdict of a run that the simulator itself could not finish, or that tested
@@ -86,12 +84,13 @@ func NewResult(s Scenario, o sim.Options, rep *sim.Report, failed error) *Result
 
 // runResult is the result of running a scenario in a worker process.
 type runResult struct {
-	scenario Scenario
-	report   *Result       // nil if the run produced no report
-	cpu      time.Duration // user and system CPU time
-	output   []byte        // tail of the run's output
-	log      []byte        // decision log, if any
-	err      error         // reason for a missing report
+	scenario  Scenario
+	report    *Result       // nil if the run produced no report
+	cpu       time.Duration // user and system CPU time
+	output    []byte        // tail of the run's output
+	log       []byte        // decision log, if any
+	diagnosis string        // result of Diagnose
+	err       error         // reason for a missing report
 }
 
 // verdict returns the verdict of the run, or verdictFailed if there is no report.
@@ -116,6 +115,8 @@ func (o *runResult) fired() string {
 
 func (o *runResult) detail() string {
 	switch {
+	case o.diagnosis != "":
+		return o.diagnosis
 	case o.report != nil && o.report.Detail != "":
 		return o.report.Detail
 	case o.err != nil:
@@ -127,7 +128,7 @@ func (o *runResult) detail() string {
 // print prints the result and the command that reproduces it.
 func (o *runResult) print(w io.Writer) {
 	fmt.Fprintf(w, "seed=0x%x verdict=%s fired=%s\n%s\n", o.scenario.Seed, o.verdict(), o.fired(), indent(o.detail()))
-	fmt.Fprintf(w, "  holdfast-sim run %s\n", strings.Join(o.scenario.Args(), " "))
+	o.scenario.PrintRunCommand(w)
 }
 
 // runner runs a scenario in another process.
@@ -135,22 +136,6 @@ type runner func(ctx context.Context, s Scenario) runResult
 
 // maxKeptOutput is the number of trailing bytes of a worker's stderr that are retained.
 const maxKeptOutput = 64 << 10
-
-// warmCache fills the compilation cache, so that compile time is not charged to a measured run.
-func warmCache(ctx context.Context, play runner, s Scenario) error {
-	s.Seed = 0
-	s.Nodes = plan.MinNodes
-	s.Duration = plan.MinDuration
-	s.Faults = nil
-	s.Workloads = nil
-	s.UntilStep = 1
-	s.Twice = false
-	o := play(ctx, s)
-	if o.report == nil {
-		return fmt.Errorf("compile %s: %w", s.Module, o.err)
-	}
-	return nil
-}
 
 // tailWriter is an io.Writer that keeps only the last max bytes.
 type tailWriter struct {

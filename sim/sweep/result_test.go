@@ -73,7 +73,7 @@ func TestDeterminismCheckReportsDivergentStep(t *testing.T) {
 				}
 				o.scenario = s
 				return o
-			}, &out)
+			}, &out, newProgress(&bytes.Buffer{}))
 		require.NoError(t, err)
 		assert.Equal(t, want, code)
 		assert.Equal(t, bad != 0, strings.Contains(out.String(), "step 77"))
@@ -84,7 +84,7 @@ func TestDeterminismCheckReportsDivergentStep(t *testing.T) {
 // A seed whose checker timed out is still compared and counted.
 func TestDeterminismCheckIgnoresCheckerTimeout(t *testing.T) {
 	var out bytes.Buffer
-	code, err := checkDeterministic(t.Context(), Range{From: 1, Seeds: 3, Jobs: 1}, "cafe",
+	code, err := checkDeterministic(t.Context(), Range{From: 1, Seeds: 3, Jobs: 1, Verbose: true}, "cafe",
 		func(_ context.Context, s Scenario) runResult {
 			o := passedRun(s.Seed)
 			o.scenario = s
@@ -94,7 +94,7 @@ func TestDeterminismCheckIgnoresCheckerTimeout(t *testing.T) {
 				o.report.Fired = sim.FiredLimit
 			}
 			return o
-		}, &out)
+		}, &out, newProgress(&bytes.Buffer{}))
 	require.NoError(t, err)
 	assert.Zero(t, code)
 	assert.Contains(t, out.String(), " twice, checkers that timed out: 1\n")

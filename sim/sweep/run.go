@@ -129,6 +129,7 @@ func compareWithReplay(
 	o.Record = false
 	o.Against = first.Trace
 	o.Log = nil
+	o.Recording = nil
 	if o.Decisions, err = sim.ReadDecisions(&log); err != nil {
 		return first, fmt.Errorf("read the log of the first run: %w", err)
 	}

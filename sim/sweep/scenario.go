@@ -35,6 +35,8 @@ type Scenario struct {
 	UntilStep uint64
 	// Twice repeats the run from its decision log and compares the steps.
 	Twice bool
+	// Record records the run for a diagnosis or a report, which takes more time and memory.
+	Record bool
 	// cpuLimit, if nonzero, is the CPU time after which the run is killed and counts as a liveness failure.
 	cpuLimit time.Duration
 }
@@ -95,6 +97,9 @@ func (s Scenario) withBefore(args ...string) []string {
 func (s Scenario) Load() (o sim.Options, err error) {
 	o = sim.Options{Options: s.Options, Mutant: s.Mutant, CacheDir: s.CacheDir, Commit: s.Commit, UntilStep: s.UntilStep}
 	o.MixedVersions = s.Before != ""
+	if s.Record {
+		o.Recording = &sim.Recording{}
+	}
 	if o.CacheDir == "" {
 		base, err := os.UserCacheDir()
 		if err != nil {

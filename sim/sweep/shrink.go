@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -58,6 +57,9 @@ func Shrink(ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.
 	defer failing.close()
 	defer passing.close()
 	sh := &shrinking{ShrinkOptions: o, play: failing.run, clean: passing.run, bar: newProgress(stderr)}
+	if err := sh.compile(ctx); err != nil {
+		return err
+	}
 	small, err := sh.run(ctx, d, stdout)
 	if err != nil {
 		return err
@@ -65,9 +67,21 @@ func Shrink(ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.
 	if err := os.WriteFile(out, small.log, 0o644); err != nil {
 		return fmt.Errorf("write shrunk log: %w", err)
 	}
-	_, err = fmt.Fprintf(stdout, "%s\nseed=%v module=%s hash=%v verdict=%s fired=%s\n", replayCommand(out, o.Scenario),
+	printCommand(stdout, "reproduce", o.Scenario.logCommand("replay", out))
+	printCommand(stdout, "report", o.Scenario.logCommand("report", out))
+	_, err = fmt.Fprintf(stdout, "seed=%v module=%s hash=%v verdict=%s fired=%s\n",
 		small.report.Seed, small.report.Module, small.report.Hash, small.verdict(), small.fired())
 	return err
+}
+
+// compile fills the compilation cache for the failing and the passing module.
+func (sh *shrinking) compile(ctx context.Context) error {
+	s := sh.Scenario
+	if err := warmCache(ctx, sh.play, s, sh.bar); err != nil || sh.PassingModule == "" {
+		return err
+	}
+	s.Module = sh.PassingModule
+	return warmCache(ctx, sh.clean, s, sh.bar)
 }
 
 // run shrinks the log and returns the outcome of a final replay, including the log that it wrote.
@@ -77,7 +91,7 @@ func (sh *shrinking) run(ctx context.Context, d *sim.Decisions, stdout io.Writer
 		return nil, err
 	}
 	fmt.Fprintf(stdout, "shrink %s: %s: verdict=%s fired=%s\n", sh.Log, sizes(d), sh.first.verdict(), sh.first.fired())
-	if !sh.reproduces(&sh.first) {
+	if !isViolation(sh.first.verdict()) {
 		return nil, fmt.Errorf(
 			"log: %s has no failure to shrink, because its verdict is %s; specify the log of a failed run",
 			sh.Log, sh.first.verdict())
@@ -158,18 +172,14 @@ func (sh *shrinking) try(ctx context.Context, module string, d *sim.Decisions) (
 
 func (sh *shrinking) spent() time.Duration { return time.Duration(sh.cpu.Load()) }
 
-func (sh *shrinking) reproduces(o *runResult) bool {
-	return slices.Contains([]sim.Verdict{sim.VerdictSafety, sim.VerdictLiveness, sim.VerdictCrash}, o.verdict())
-}
-
 // sameFailure reports whether a run failed with the same verdict and checker as the original log.
 func (sh *shrinking) sameFailure(o *runResult) bool {
-	return sh.reproduces(o) && o.verdict() == sh.first.verdict() && o.fired() == sh.first.fired()
+	return isViolation(o.verdict()) && o.verdict() == sh.first.verdict() && o.fired() == sh.first.fired()
 }
 
 func (sh *shrinking) printResult(p shrink.Progress) {
-	sh.bar.show(fmt.Sprintf("%d runs, %.0f of %.0f CPU s, reducing %s: %s",
-		sh.tried.Load(), sh.spent().Seconds(), sh.Budget.Seconds(), p.What, sizes(p.Smallest)))
+	sh.bar.show(fmt.Sprintf("%s %d runs, reducing %s: %s",
+		progressBar(sh.spent().Seconds(), sh.Budget.Seconds()), sh.tried.Load(), p.What, sizes(p.Smallest)))
 }
 
 // sizes summarizes the size of a decision log.
@@ -178,9 +188,10 @@ func sizes(d *sim.Decisions) string {
 	for _, w := range d.Plan.Workloads {
 		work = append(work, fmt.Sprintf("%s×%d", w.Name, w.Clients))
 	}
-	return fmt.Sprintf("%d faults, %d clients (%s), %d operations per second, %d members, %v",
-		len(d.Faults), countClients(d), strings.Join(work, ","),
-		d.Plan.OpsPerSecond, d.Plan.Nodes, time.Duration(d.Plan.EndNanos).Round(time.Millisecond))
+	return fmt.Sprintf("%s, %s (%s), %s per second, %s, %v",
+		plural(len(d.Faults), "fault"), plural(countClients(d), "client"), strings.Join(work, ","),
+		plural(int(d.Plan.OpsPerSecond), "operation"), plural(d.Plan.Nodes, "member"),
+		time.Duration(d.Plan.EndNanos).Round(time.Millisecond))
 }
 
 func countClients(d *sim.Decisions) int {

@@ -7,9 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"holdfast/sim"
@@ -49,7 +46,7 @@ func Run(ctx context.Context, o Options, stdout, stderr io.Writer) (code int, er
 	}
 	fmt.Fprintf(stdout, "sweep from=0x%x seeds=%d module=%s commit=%s duration=%v\n",
 		sw.From, sw.Seeds, sw.module, sw.Scenario.Commit, sw.Scenario.Duration)
-	if err := warmCache(ctx, sw.play, sw.Scenario); err != nil {
+	if err := warmCache(ctx, sw.play, sw.Scenario, sw.bar); err != nil {
 		return 0, err
 	}
 	return sw.run(ctx)
@@ -59,7 +56,16 @@ func Run(ctx context.Context, o Options, stdout, stderr io.Writer) (code int, er
 type Range struct {
 	Scenario    Scenario // template for every seed
 	From, Seeds uint64
-	Jobs        int // number of worker processes
+	Jobs        int  // number of worker processes
+	Verbose     bool // print details in addition to failures and the verdict
+}
+
+// details returns the writer for output that only Verbose enables.
+func (r Range) details(stdout io.Writer) io.Writer {
+	if r.Verbose {
+		return stdout
+	}
+	return io.Discard
 }
 
 // Options configures a sweep.
@@ -76,14 +82,26 @@ type Options struct {
 func (sw *sweep) run(ctx context.Context) (int, error) {
 	sw.begun = time.Now()
 	each(ctx, sw.Jobs, sw.take,
-		func(s Scenario) runResult { return sw.play(ctx, s) },
+		func(s Scenario) runResult { return sw.playAndDiagnose(ctx, s) },
 		func(o runResult) { sw.collect(ctx, &o) },
-		func() { sw.bar.show(sw.totals.line(sw.Seeds, time.Since(sw.begun), sw.first)) })
+		func() { sw.bar.show(sw.totals.line(sw.Seeds, time.Since(sw.begun))) })
 	sw.bar.clear()
 	if sw.err != nil {
 		return 0, sw.err
 	}
 	return sw.conclude(context.Cause(ctx)), nil
+}
+
+// playAndDiagnose runs a scenario. Most runs pass, so only a failure is repeated with the recording that a diagnosis needs.
+func (sw *sweep) playAndDiagnose(ctx context.Context, s Scenario) runResult {
+	o := sw.play(ctx, s)
+	if isViolation(o.verdict()) {
+		s.Record = true
+		if again := sw.play(ctx, s); again.verdict() == o.verdict() {
+			o.diagnosis = again.diagnosis
+		}
+	}
+	return o
 }
 
 // take returns the next scenario, if there is one.
@@ -112,7 +130,7 @@ func (sw *sweep) collect(ctx context.Context, o *runResult) {
 	case o.verdict() != sim.VerdictOK:
 		sw.fail(o)
 	}
-	sw.bar.show(sw.totals.line(sw.Seeds, time.Since(sw.begun), sw.first))
+	sw.bar.show(sw.totals.line(sw.Seeds, time.Since(sw.begun)))
 }
 
 // fail reports a failing seed and saves its output and decision log.
@@ -125,53 +143,39 @@ func (sw *sweep) fail(o *runResult) {
 	sw.bar.clear()
 	o.print(sw.stdout)
 	if kept != "" {
-		fmt.Fprintf(sw.stdout, "  %s\n", replayCommand(kept, o.scenario))
+		o.scenario.PrintLogCommands(sw.stdout, kept)
 	}
-}
-
-func replayCommand(log string, s Scenario) string {
-	args := []string{"holdfast-sim", "replay"}
-	if s.Module != DefaultModule {
-		args = append(args, "--module", s.Module)
-	}
-	return strings.Join(append(s.withBefore(args...), log), " ")
-}
-
-func indent(text string) string {
-	return "  " + strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n  ")
 }
 
 // keepFailure saves the output and decision log of a failing seed. It returns the path of the log, if any.
 func keepFailure(dir string, o *runResult) (string, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", fmt.Errorf("save seed 0x%x: %w", o.scenario.Seed, err)
+	_, err := saveFile(dir, o.scenario.Seed, ".out", append(bytes.TrimSpace(o.output), '\n'))
+	if err != nil || len(o.log) == 0 {
+		return "", err
 	}
-	base := filepath.Join(dir, fmt.Sprintf("0x%x", o.scenario.Seed))
-	err := os.WriteFile(base+".out", append(bytes.TrimSpace(o.output), '\n'), 0o644)
-	name := ""
-	if len(o.log) > 0 {
-		name = base + ".log"
-		err = errors.Join(err, os.WriteFile(name, o.log, 0o644))
+	return SaveLog(dir, o.scenario.Seed, o.log)
+}
+
+// writeTables prints the totals and the probes.
+func (sw *sweep) writeTables(w io.Writer) {
+	t := &sw.totals
+	t.write(w)
+	names := sim.Probes()
+	if sw.Scenario.Before != "" {
+		names = append(names, sim.MixedProbes()...)
 	}
-	if err != nil {
-		return "", fmt.Errorf("save seed 0x%x: %w", o.scenario.Seed, err)
-	}
-	return name, nil
+	t.probes.write(w, append(names, sim.LimitProbes()...))
+	requests := sim.RequestProbes()
+	used := len(requests) - len(t.probes.missing(requests))
+	fmt.Fprintf(w, "used %d of %d v3 methods and request fields\n", used, len(requests))
 }
 
 // conclude prints the totals and the verdict and returns the exit status.
 func (sw *sweep) conclude(interrupted error) int {
 	t := &sw.totals
-	t.write(sw.stdout)
+	sw.writeTables(sw.details(sw.stdout))
 	sw.coverage.WriteSummary(sw.stdout)
-	names := sim.Probes()
-	if sw.Scenario.Before != "" {
-		names = append(names, sim.MixedProbes()...)
-	}
-	t.probes.write(sw.stdout, append(names, sim.LimitProbes()...))
-	requests := sim.RequestProbes()
-	used := len(requests) - len(t.probes.missing(requests))
-	fmt.Fprintf(sw.stdout, "used %d of %d v3 methods and request fields\n", used, len(requests))
+	fmt.Fprintln(sw.stdout, t.summary())
 	if n := uint64(t.played()); n < sw.Seeds {
 		fmt.Fprintf(sw.stdout, "ran %d of %d seeds\n", n, sw.Seeds)
 	}
@@ -220,9 +224,9 @@ func (sw *sweep) unmetRequirements() []string {
 func (sw *sweep) requirements() []string {
 	switch {
 	case sw.Scenario.Workloads != nil || sw.Scenario.Faults != nil:
-		fmt.Fprintln(sw.stdout, "requirements: not checked, because --workload or --faults overrides the seeds' choices")
+		fmt.Fprintln(sw.details(sw.stdout), "requirements: not checked, because --workload or --faults overrides the seeds' choices")
 	case sw.totals.played() < requiredFrom:
-		fmt.Fprintf(sw.stdout, "requirements: not checked for fewer than %d seeds\n", requiredFrom)
+		fmt.Fprintf(sw.details(sw.stdout), "requirements: not checked for fewer than %d seeds\n", requiredFrom)
 	default:
 		lacking := missing(sw.totals.facts()...)
 		if sw.Scenario.Before != "" {

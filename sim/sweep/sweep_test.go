@@ -139,7 +139,7 @@ func TestUndecidedSeedsFailSweep(t *testing.T) {
 	assert.Contains(t, out.String(),
 		"missing: sweep: seeds from 0x1: all 3 runs were undecided: seeds undecided: 100.0 %; expected at most 1 %; use a shorter ")
 	assert.Contains(t, out.String(),
-		"seed=0x2 verdict=timeout fired=limit\n  no verdict in time by: linearizable\n  holdfast-sim run --seed 0x2 ")
+		"seed=0x2 verdict=timeout fired=limit\n  no verdict in time by: linearizable\n  reproduce: bin/holdfast-sim run --seed 0x2 ")
 
 	sw, out = played(t, 3, map[uint64]runResult{2: undecided(2)})
 	sw.Scenario.Workloads = []string{"register"}
@@ -180,8 +180,9 @@ func TestSweepSavesFailedRuns(t *testing.T) {
 	assert.Equal(t, 10, code)
 	log := filepath.Join(sw.FailureDir, "0x3.log")
 	assert.Contains(t, out.String(), "seed=0x3 verdict=safety fired=order\n  checker order:\n    lost\n"+
-		"  holdfast-sim run --seed 0x3 --duration 1m0s --faults kill,pause --module m.wasm\n"+
-		"  holdfast-sim replay --module m.wasm "+log+"\n")
+		"  reproduce: bin/holdfast-sim run --seed 0x3 --duration 1m0s --faults kill,pause --module m.wasm\n"+
+		"  shrink:    bin/holdfast-sim shrink --module m.wasm "+log+"\n"+
+		"  report:    bin/holdfast-sim report --module m.wasm "+log+"\n")
 	for name, want := range map[string]string{log: "a log\n", filepath.Join(sw.FailureDir, "0x3.out"): "last words\n"} {
 		text, err := os.ReadFile(name)
 		require.NoError(t, err)
@@ -192,6 +193,28 @@ func TestSweepSavesFailedRuns(t *testing.T) {
 	sw.FailureDir = filepath.Join(log, "below a file")
 	_, err = sw.run(t.Context())
 	require.ErrorContains(t, err, "save seed 0x3")
+}
+
+func TestSweepPrintsTablesOnlyIfVerbose(t *testing.T) {
+	sw, out := played(t, 4, nil)
+	_, err := sw.run(t.Context())
+	require.NoError(t, err)
+	assert.Regexp(t, `^simulated 4m0s with \d+ operations and 12 faults\nsweep .* verdict=ok\n$`, out.String())
+
+	sw, out = played(t, 4, nil)
+	sw.Verbose = true
+	_, err = sw.run(t.Context())
+	require.NoError(t, err)
+	assert.Contains(t, out.String(), "operations per CPU s")
+	assert.Contains(t, out.String(), sim.Probes()[0])
+}
+
+func TestCompilationIgnoresTimeoutOfRuns(t *testing.T) {
+	play := func(_ context.Context, s Scenario) runResult {
+		assert.Equal(t, compileTimeout, s.Timeout)
+		return passedRun(s.Seed)
+	}
+	require.NoError(t, warmCache(t.Context(), play, Scenario{Timeout: time.Second}, newProgress(&bytes.Buffer{})))
 }
 
 func TestSweepStopsOnFailureOrTimeLimit(t *testing.T) {
@@ -228,8 +251,8 @@ func TestSweepStopsOnFailureOrTimeLimit(t *testing.T) {
 // The command that a sweep of mixed versions prints repeats the run.
 func TestMixedVersionSweepPrintsWorkingReplayCommand(t *testing.T) {
 	s := Scenario{Module: DefaultModule}
-	assert.Equal(t, "holdfast-sim replay a.log", replayCommand("a.log", s))
+	assert.Equal(t, "bin/holdfast-sim replay a.log", s.logCommand("replay", "a.log"))
 	s.Module = "m.wasm"
 	s.Before = "b.wasm"
-	assert.Equal(t, "holdfast-sim replay --module m.wasm --before b.wasm a.log", replayCommand("a.log", s))
+	assert.Equal(t, "bin/holdfast-sim replay --module m.wasm --before b.wasm a.log", s.logCommand("replay", "a.log"))
 }

@@ -151,6 +151,25 @@ func missing(facts ...fact) []string {
 	return out
 }
 
+// summary describes the totals in one line.
+func (t *totals) summary() string {
+	return Summary(t.ok+t.failed+t.unknown, t.faults, t.virtual)
+}
+
+// Summary describes the extent of one or more runs in one line. faults holds the number of faults of each kind.
+func Summary(operations int, faults map[string]int, virtual time.Duration) string {
+	return fmt.Sprintf("simulated %v with %s and %s",
+		virtual.Round(time.Second), plural(operations, "operation"), plural(sum(faults), "fault"))
+}
+
+// plural formats a count with a regular noun.
+func plural(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}
+
 // write writes the table of totals.
 func (t *totals) write(w io.Writer) {
 	row := func(name, format string, args ...any) {

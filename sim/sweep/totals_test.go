@@ -125,17 +125,17 @@ func TestSweepRequirementsHaveInclusiveBounds(t *testing.T) {
 	}
 }
 
-func TestProgressLineShowsSeedsAndSpeed(t *testing.T) {
+func TestProgressLineShowsSeedsAndFailures(t *testing.T) {
 	var all totals
-	assert.Equal(t, "[....................] 0/8 seeds 0.00/s, 0s virtual, 0.0 virtual s/CPU s, 0 faults",
-		all.line(8, 0, nil))
+	assert.Equal(t, "[....................] 0/8 seeds, 0 failed, 0 faults, 0s",
+		all.line(8, 0))
 	first := failedRun(0x1f, sim.VerdictSafety)
 	for _, o := range []runResult{passedRun(1), passedRun(2), first} {
 		all.add(&o)
 	}
 	assert.Equal(t,
-		"[#######.............] 3/8 seeds 0.30/s, 3m0s virtual, 12.0 virtual s/CPU s, 9 faults, 1 failed, first 0x1f safety",
-		all.line(8, 10*time.Second, &first))
+		"[#######.............] 3/8 seeds, 1 failed, 9 faults, 10s",
+		all.line(8, 10*time.Second))
 }
 
 // On a terminal, the status line is redrawn. Otherwise, new lines are printed at a limited rate.
@@ -152,9 +152,9 @@ func TestProgressIsRedrawnOnlyOnTerminal(t *testing.T) {
 	assert.Equal(t, "later\n", b.String())
 
 	b.Reset()
-	p = &progress{w: &b, terminal: true}
+	p = &progress{w: &b, terminal: true, columns: 4}
 	p.show("one")
-	p.show("two")
+	p.show("two is too long")
 	p.clear()
 	p.clear()
 	assert.Equal(t, clearLine+"one"+clearLine+"two"+clearLine, b.String())

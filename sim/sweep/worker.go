@@ -15,12 +15,13 @@ import (
 
 // response is a worker's result for one scenario.
 type response struct {
-	Report *Result       // nil if the run could not start
-	Error  string        // reason that the run could not start
-	CPU    time.Duration // user and system CPU time, excluding the time to load the modules
-	Output []byte
-	Log    []byte // the decision log
-	Last   bool   // the worker exits because a guest cannot be interrupted
+	Report    *Result       // nil if the run could not start
+	Error     string        // reason that the run could not start
+	CPU       time.Duration // user and system CPU time, excluding the time to load the modules
+	Output    []byte
+	Log       []byte // the decision log
+	Diagnosis string // result of Diagnose
+	Last      bool   // the worker exits because a guest cannot be interrupted
 }
 
 // Serve implements the worker process: it reads scenarios as JSON lines and writes one response for each. It returns at
@@ -74,17 +75,20 @@ func (c *runtimeCache) run(ctx context.Context, s Scenario) (response, error) {
 		simulate = RunTwice
 	}
 	rep, err := simulate(ctx, o, s.Timeout, &output)
+	diagnosis := ""
 	if err != nil {
 		fmt.Fprintln(&output, err)
 	} else {
 		fmt.Fprintln(&output, rep.Line())
+		diagnosis = Diagnose(rep, o.Recording)
 	}
 	return response{
-		Report: NewResult(s, o, rep, err),
-		CPU:    cputime.Used() - before,
-		Output: output.Bytes(),
-		Log:    log.Bytes(),
-		Last:   c.runtime.Lost(),
+		Report:    NewResult(s, o, rep, err),
+		CPU:       cputime.Used() - before,
+		Output:    output.Bytes(),
+		Log:       log.Bytes(),
+		Diagnosis: diagnosis,
+		Last:      c.runtime.Lost(),
 	}, nil
 }
 

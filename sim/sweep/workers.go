@@ -81,6 +81,7 @@ func (ws *workerPool) do(ctx context.Context, o *runResult) error {
 		o.report = done.Report
 		o.output = done.Output
 		o.log = done.Log
+		o.diagnosis = done.Diagnosis
 		if done.Report == nil {
 			err = errors.New(done.Error)
 		}
