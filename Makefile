@@ -16,7 +16,7 @@ SLOW_PKGS = ./node/internal/replica ./node/internal/cluster ./wal
 RACE_PKGS  = ./cmd/holdfast ./httpd/... ./node/... ./wal/... ./transport/... ./jepsen ./jepsen/etcdv2 ./kernel/... ./cmd/holdfast/internal/...
 
 .DEFAULT_GOAL := help
-.PHONY: help build console dist run cluster test check lint race fuzz sim guest bench faults alerts patroni etcd35 etcd37 etcdv3 release clean
+.PHONY: help build simulator demo console dist run cluster test check lint race fuzz sim guest bench faults alerts patroni etcd35 etcd37 etcdv3 release clean
 
 help: ## list the available targets
 	@awk -F ':.*## ' '/^[a-z0-9 ]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -30,10 +30,13 @@ TOOL       = CGO_ENABLED=0 GOGC=400 GOFLAGS="$$($(GO) env GOFLAGS) $(COMPILE)"
 BUILD      = $(TOOL) $(GO) build $(BUILDFLAGS)
 GOTOOL     = $(GO) tool -modfile=.ci/tools/go.mod
 
-build: ## build all executables into bin/
+build: simulator ## build all executables into bin/
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench ./cmd/holdfast-jepsen
-	$(GO) mod download github.com/tetratelabs/wazero
-	$(TOOL) GOOS= GOARCH= $(GO) run -exec 'env GOOS=$(GOOS) GOARCH=$(GOARCH)' ./sim/hostbuild $(BUILDFLAGS) ./cmd/holdfast-sim
+
+simulator:
+	@echo "building bin/holdfast-sim (a few minutes the first time)"
+	@$(GO) mod download github.com/tetratelabs/wazero
+	@$(TOOL) GOOS= GOARCH= $(GO) run -exec 'env GOOS=$(GOOS) GOARCH=$(GOARCH)' ./sim/hostbuild $(BUILDFLAGS) ./cmd/holdfast-sim
 
 # The version is defined in the source. MAINTAINER appears in the packages; use the form "Name <address>".
 VERSION     = $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' cmd/internal/program/version.go)
@@ -88,6 +91,11 @@ fuzz: ## run every fuzz target for FUZZTIME (default 10s)
 	    echo "$$dir $$target"; \
 	    $(GO) test -tags gate -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$$dir" || exit 1; \
 	  done
+
+# go list downloads the dependencies of the guest, which must be present before they can be patched.
+demo: simulator ## watch the simulator find, shrink and explain a real Raft bug (about 5 minutes)
+	@GOOS=wasip1 GOARCH=wasm $(GO) list -deps ./sim/guest >/dev/null
+	@bin/holdfast-sim demo
 
 sim: guest ## run cluster simulations with fault injection (about 2 minutes)
 	bin/holdfast-sim sweep --preset quick

@@ -48,6 +48,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		Name: "holdfast-sim", Usage: "run deterministic simulations of Holdfast clusters",
 		Writer: stdout, ErrWriter: stderr,
 		Commands: []*cli.Command{
+			sub("demo", "find, shrink and explain a real Raft bug", runDemo, demoFlags()),
 			sub("run", "run one seed; the verdict is reported in the last line and the exit status", runOnce,
 				seedFlags(), scenarioFlags(defaultDuration), moduleFlags(), beforeFlags(), outputFlags(), keepFlags()),
 			sub("smoke", "run one seed twice and check that the runs are identical", runOnce,

@@ -1,5 +1,6 @@
 // Command holdfast-sim runs Holdfast clusters in the deterministic simulator of package sim.
 //
+//	holdfast-sim demo                        # find, shrink and explain a real Raft bug
 //	holdfast-sim guest                       # build bin/guest.wasm
 //	holdfast-sim run --seed 0x1f             # run one seed
 //	holdfast-sim smoke --seed 0x1f           # run one seed twice and compare all steps

@@ -75,6 +75,7 @@ func TestUsageErrorsSuggestFix(t *testing.T) {
 		"output file": {
 			"run", "--module", wasm, "--hash-log", filepath.Join(dir, "no", "where"),
 		},
+		`from: "two"`:                  {"demo", "--from", "two"},
 		`from: "one"`:                  {"sweep", "--from", "one", "--module", wasm},
 		`preset: unknown value "slow"`: {"sweep", "--preset", "slow", "--module", wasm},
 		"bin/guest-before.wasm":        {"sweep", "--preset", "mixed", "--module", wasm},

@@ -115,6 +115,7 @@ func Guest(ctx context.Context, b Options) error {
 	cmd := flags.Build(ctx, "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o", out, b.Package)
 	cmd.Dir = b.Dir
 	cmd.Env = append(cmd.Env, guestEnv...)
+	cmd.Env = append(cmd.Env, "GOGC=400") // shortens compilation
 	var output bytes.Buffer
 	cmd.Stdout = &output
 	cmd.Stderr = &output

@@ -14,6 +14,9 @@ import (
 // executable is the simulator's name in the commands that it prints. Like DefaultModule, it is relative to the repository.
 const executable = "bin/holdfast-sim"
 
+// logExtension ends the file name of a decision log.
+const logExtension = ".log"
+
 // isViolation reports whether a verdict indicates a bug in the simulated cluster.
 func isViolation(v sim.Verdict) bool {
 	return v == sim.VerdictSafety || v == sim.VerdictLiveness || v == sim.VerdictCrash
@@ -29,11 +32,15 @@ func Diagnose(rep *sim.Report, recording *sim.Recording) string {
 
 // SaveLog writes the decision log of a seed to dir, which it creates if necessary, and returns the name of the file.
 func SaveLog(dir string, seed uint64, log []byte) (string, error) {
-	return saveFile(dir, seed, ".log", log)
+	return saveFile(dir, seed, logExtension, log)
+}
+
+func seedFile(dir string, seed uint64, extension string) string {
+	return filepath.Join(dir, fmt.Sprintf("0x%x%s", seed, extension))
 }
 
 func saveFile(dir string, seed uint64, extension string, content []byte) (string, error) {
-	name := filepath.Join(dir, fmt.Sprintf("0x%x%s", seed, extension))
+	name := seedFile(dir, seed, extension)
 	err := os.MkdirAll(dir, 0o755)
 	if err == nil {
 		err = os.WriteFile(name, content, 0o644)

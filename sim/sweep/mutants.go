@@ -255,7 +255,7 @@ func (c *campaign) keepLog(t trial) error {
 	if c.Dir == "" || t.catch == nil || len(t.catch.log) == 0 {
 		return nil
 	}
-	name := filepath.Join(c.Dir, t.ID+".log")
+	name := filepath.Join(c.Dir, t.ID+logExtension)
 	if err := os.WriteFile(name, t.catch.log, 0o644); err != nil {
 		return fmt.Errorf("save the run that caught %s: %w", t.ID, err)
 	}
