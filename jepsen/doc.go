@@ -13,6 +13,6 @@
 // operation may take effect at any time after its call, or never.
 //
 // These packages do not measure throughput or start servers; see jepsen/process. They build for
-// wasip1, where the simulator runs their clients. See docs/simulator.md for how to add a workload or
+// wasip1, where the simulator runs their clients. See docs/internals/simulator.md for how to add a workload or
 // a checker.
 package jepsen

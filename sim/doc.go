@@ -5,8 +5,8 @@
 // and disks. This package runs a plan of package sim/plan: it starts the processes, injects the
 // faults and determines the verdict.
 //
-// docs/simulator.md is the user guide. It also explains how to add a workload, a checker, a fault
-// or a mutant.
+// docs/simulator.md is the user guide. docs/internals/simulator.md explains how to add a workload,
+// a checker, a fault or a mutant.
 //
 // # Determinism
 //
@@ -43,7 +43,7 @@
 //
 // Renames are atomic. Disks are destroyed only if the rest of the cluster can recover. A guest that
 // loops without making a host call cannot be interrupted, and is abandoned when the run ends.
-// See docs/simulator.md for the full list.
+// See docs/internals/simulator.md for the full list.
 //
 // Production code must not import this package.
 package sim

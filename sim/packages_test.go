@@ -27,15 +27,15 @@ func imported(t *testing.T, program string, env ...string) []string {
 	return strings.Fields(strings.ReplaceAll("\n"+string(out), "\nholdfast/", "\n"))
 }
 
-// The guide lists exactly the packages of the daemon that the guest does not import.
-func TestGuideListsUnsimulatedPackages(t *testing.T) {
+// The reference lists exactly the packages of the daemon that the guest does not import.
+func TestReferenceListsUnsimulatedPackages(t *testing.T) {
 	guest := imported(t, build.GuestPackage, "GOOS=wasip1", "GOARCH=wasm")
 	missing := slices.DeleteFunc(imported(t, "holdfast/cmd/holdfast"), func(p string) bool {
 		return slices.Contains(guest, p)
 	})
-	guide, err := os.ReadFile("../docs/simulator.md")
+	reference, err := os.ReadFile("../docs/internals/simulator.md")
 	require.NoError(t, err)
-	_, section, _ := strings.Cut(string(guide), "## What it cannot show")
+	_, section, _ := strings.Cut(string(reference), "## What it cannot show")
 	_, item, found := strings.Cut(section, "- **Packages that the guest does not run**")
 	require.True(t, found)
 	item, _, _ = strings.Cut(item, "\n- ")
