@@ -149,8 +149,8 @@ func simulate(ctx context.Context, c *cli.Command, o sim.Options, details, stder
 // printOutcome prints the extent of a run and what went wrong, if anything.
 func printOutcome(w io.Writer, rep *sim.Report, recording *sim.Recording) {
 	fmt.Fprintln(w, sweep.Summary(rep.OK+rep.Failed+rep.Unknown, rep.Counts.Faults, time.Duration(rep.VirtualNanos)))
-	if diagnosis := sweep.Diagnose(rep, recording); diagnosis != "" {
-		fmt.Fprintf(w, "\n%s\n\n", strings.TrimSpace(diagnosis))
+	if rep.Verdict != sim.VerdictOK {
+		fmt.Fprintf(w, "\n%s\n\n", strings.TrimSpace(sweep.Diagnose(rep, recording)))
 	}
 }
 
