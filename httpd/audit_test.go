@@ -108,6 +108,9 @@ func TestRoutesThatRequireRootAreAudited(t *testing.T) {
 		if strings.HasPrefix(route.Path, "/v3") { // package etcdv3 tests its methods
 			continue
 		}
+		if route.Path == "/v1/history" { // ann lacks a permission for the keys, not the root role
+			continue
+		}
 		for _, method := range []string{"GET", "POST", "PUT", "DELETE"} {
 			if route.Path == "/v2/auth/enable" && method == "DELETE" { // this would end the test
 				continue

@@ -158,7 +158,11 @@ func (c *testCluster) statusWithoutCredentials(at int, method string, r *Route) 
 		return 0
 	}
 	defer nc.Close()
-	_, err := io.WriteString(nc, request(method, r.Path+"?stale", ""))
+	target := r.Path
+	if r.Read != node.PerKey { // those routes check their parameters first, to find the keys
+		target += "?stale"
+	}
+	_, err := io.WriteString(nc, request(method, target, ""))
 	assert.NoError(c.t, err)
 	resp, err := http.ReadResponse(bufio.NewReader(nc), nil)
 	if !assert.NoError(c.t, err) {

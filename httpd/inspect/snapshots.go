@@ -15,7 +15,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// Snapshots is the response of GET /v1/snapshots.
+// Snapshots is the response of GET /v1/scheduled-snapshots.
 type Snapshots struct {
 	// Schedule is the responding member's schedule, or nil if it has none.
 	Schedule *Schedule `json:"schedule,omitempty"`
@@ -33,7 +33,7 @@ type Schedule struct {
 	Retain int `json:"retain"`
 }
 
-// Snapshot is a snapshot in the location for scheduled snapshots, and the response of POST /v1/snapshots.
+// Snapshot is a snapshot in the location for scheduled snapshots, and the response of POST /v1/scheduled-snapshots.
 type Snapshot struct {
 	// File is a URL in a bucket, or an absolute path on the machines of Members.
 	File    string   `json:"file"`
@@ -54,7 +54,7 @@ func snapshotOf(saved node.SavedSnapshot) Snapshot {
 
 func (h *handler) snapshotsRoute() httpd.Route {
 	return httpd.Route{
-		Path:  "/v1/snapshots",
+		Path:  "/v1/scheduled-snapshots",
 		Read:  node.Root,
 		Write: node.Root,
 		Slow:  (*fasthttp.RequestCtx).IsPost,

@@ -990,7 +990,7 @@ paths:
             application/json: {schema: {type: object, additionalProperties: {type: integer, format: int64}}}
         default: {$ref: "#/components/responses/V2Error"}
 
-  /v1/snapshots:
+  /v1/scheduled-snapshots:
     get:
       operationId: listScheduledSnapshots
       tags: [Backups]

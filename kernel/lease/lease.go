@@ -3,7 +3,6 @@ package lease
 import (
 	"errors"
 	"iter"
-	"math"
 
 	"holdfast/kernel/author"
 	"holdfast/kernel/clustertime"
@@ -20,6 +19,7 @@ const (
 	// maxSeconds is about 100 years. Longer TTLs expire after this time, which keeps deadlines within int64.
 	maxSeconds = 3_000_000_000
 	second     = 1_000_000_000
+	lowestID   = -1 << 63
 )
 
 // Errors returned by [Table.Grant].
@@ -97,7 +97,7 @@ func (t *Table) Len() int { return t.byID.Len() }
 func (t *Table) Get(id int64) (Lease, bool) { return t.byID.Get(id) }
 
 // All returns an iterator over the leases in ID order.
-func (t *Table) All() iter.Seq[Lease] { return t.From(math.MinInt64) }
+func (t *Table) All() iter.Seq[Lease] { return t.From(lowestID) }
 
 // From is like All, but skips the leases whose IDs are less than id.
 func (t *Table) From(id int64) iter.Seq[Lease] {

@@ -335,7 +335,9 @@ func TestArchiveWriteReturnsWriterErrors(t *testing.T) {
 	sn := s.Snapshot()
 	about := NewMeta(sn, 7, 1, copiedAt)
 	full := errors.New("full")
-	for room := range len(write(t, s)) - 1 {
+	var complete bytes.Buffer
+	require.NoError(t, Write(&complete, sn, about, nil))
+	for room := range complete.Len() - 1 {
 		err := Write(iotest.TruncateWriter(failAfter(room, full), 1<<40), sn, about, nil)
 		require.ErrorIs(t, err, full, "room for %d bytes", room)
 	}

@@ -28,7 +28,7 @@ func Folders() []string {
 		"node/backup", "node/keystore", "wal", "wal/durable",
 		"transport", "transport/certs", "transport/fair", "transport/latency", "transport/peer", "transport/raftrpc",
 		"httpd", "httpd/agent", "httpd/etcdv2",
-		"node", "node/auth", "node/bootstrap", "node/gossip", "node/schedule",
+		"node", "node/auth", "node/bootstrap", "node/gossip", "node/load", "node/schedule",
 	}
 }
 

@@ -260,7 +260,7 @@ func snapshotTake(ctx context.Context, cmd *cli.Command, c *client.Client) error
 	ctx, cancel := withExplicitTimeout(ctx, cmd)
 	defer cancel()
 	stopProgress := showActivity(ctx, cmd, "Saving a snapshot")
-	saved, err := decodeResponse[inspect.Snapshot](c.WriteLong(ctx, http.MethodPost, "/v1/snapshots", nil))
+	saved, err := decodeResponse[inspect.Snapshot](c.WriteLong(ctx, http.MethodPost, "/v1/scheduled-snapshots", nil))
 	stopProgress()
 	if client.StatusOf(err) == http.StatusConflict {
 		return commandError("snapshot take", strings.Join(c.Endpoints(), ","), err, scheduleAdvice)
@@ -277,7 +277,7 @@ func snapshotTake(ctx context.Context, cmd *cli.Command, c *client.Client) error
 
 // snapshotListScheduled implements "snapshot list" without a location.
 func snapshotListScheduled(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	list, err := decodeResponse[inspect.Snapshots](c.Get(ctx, "/v1/snapshots", nil))
+	list, err := decodeResponse[inspect.Snapshots](c.Get(ctx, "/v1/scheduled-snapshots", nil))
 	if err != nil {
 		return requestError("snapshot list", c, err)
 	}

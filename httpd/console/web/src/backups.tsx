@@ -86,7 +86,7 @@ function ScheduledSnapshots() {
   const { holdfast } = useCommands();
   const [showsAll, setShowsAll] = useState(false);
   // Every member lists its directory or bucket for this request, so it is repeated only when there is a new snapshot.
-  const { data, error } = useLoad((signal) => request<SavedSnapshots>("GET", "/v1/snapshots", { signal }), [store!.last_snapshot]);
+  const { data, error } = useLoad((signal) => request<SavedSnapshots>("GET", "/v1/scheduled-snapshots", { signal }), [store!.last_snapshot]);
   const take = useAction();
   const { schedule, snapshots = [], warnings = [] } = data ?? {};
   const rows = snapshots
@@ -104,7 +104,7 @@ function ScheduledSnapshots() {
       ],
     }));
   const actions = schedule && (
-    <button aria-disabled={take.busy} onClick={() => take.busy || take.run(() => request("POST", "/v1/snapshots", { signal: unlimited() }))}>
+    <button aria-disabled={take.busy} onClick={() => take.busy || take.run(() => request("POST", "/v1/scheduled-snapshots", { signal: unlimited() }))}>
       {take.busy ? "Saving…" : "Take snapshot now"}
     </button>
   );
