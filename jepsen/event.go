@@ -88,7 +88,7 @@ func (e *Event) String() string {
 	case !Removes(e.Action):
 		what += fmt.Sprintf(" = %q", e.Value)
 	}
-	if e.PrevIndex != 0 {
+	if e.PrevIndex != 0 && !Removes(e.Action) {
 		what += fmt.Sprintf(" replacing %q from index %d", e.PrevValue, e.PrevIndex)
 	}
 	return what

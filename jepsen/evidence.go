@@ -75,9 +75,10 @@ func (k *Commit) Evidence() anomaly.Evidence {
 	}
 	e := anomaly.Event(k.Member, k.At, "%s applies log entry %d of term %d", k.Member, k.LogIndex, k.Term)
 	e.LogIndex = k.LogIndex
-	if len(k.Events) > 0 {
-		e.Text += ": " + k.Events[0].String()
+	if len(k.Events) == 0 || k.Events[0].Action == ActionInternal {
+		return e
 	}
+	e.Text += ": " + k.Events[0].String()
 	if len(k.Events) > 1 {
 		e.Text += fmt.Sprintf(", and %d more", len(k.Events)-1)
 	}

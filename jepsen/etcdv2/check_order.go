@@ -158,7 +158,7 @@ func (p *replay) applyEvent(g *loggedEvent) {
 	if code := p.tree.expectedCode(o); code != 0 && o.Outcome == jepsen.OK {
 		p.c.Add(anomaly.AtomicityViolation, g.Key, o.Return,
 			"%s was acknowledged at index %d, but at index %d it should have been rejected with %s",
-			p.r.Describe(o), g.Index, g.Index-1, codeName(code)).Cite(p.lastEvent(g.Key, g.Index-1), g)
+			p.r.Describe(o), g.Index, g.Index-1, DescribeCode(code)).Cite(p.lastEvent(g.Key, g.Index-1), g)
 	}
 }
 
@@ -191,7 +191,7 @@ func (p *replay) checkResponse(o *jepsen.Operation) {
 	}
 	if got != want {
 		p.c.Add(anomaly.InconsistentRead, o.Key, o.Return, "%s returned %s at index %d; expected %s",
-			p.r.Describe(o), codeName(got), o.EtcdIndex, codeName(want)).Cite(p.lastEvent(o.Key, o.EtcdIndex))
+			p.r.Describe(o), DescribeCode(got), o.EtcdIndex, DescribeCode(want)).Cite(p.lastEvent(o.Key, o.EtcdIndex))
 		return
 	}
 	if o.Outcome == jepsen.OK && !o.Missing {
@@ -205,7 +205,7 @@ func (p *replay) checkResponse(o *jepsen.Operation) {
 	}
 	if at := cmp.Or(o.Node, o.Key); got != 0 && got != jepsen.CodeTestFailed && o.Op != jepsen.Head && at != p.tree.stop(o.Key) {
 		p.c.Add(anomaly.InvalidResponse, o.Key, o.Return, "%s returned %s for %s; at index %d, that result applies to %s",
-			p.r.Describe(o), codeName(got), at, o.EtcdIndex, p.tree.stop(o.Key))
+			p.r.Describe(o), DescribeCode(got), at, o.EtcdIndex, p.tree.stop(o.Key))
 		return
 	}
 	if n := p.tree.get(o.Key); got == jepsen.CodeTestFailed && !reportsMismatch(o, n) {
@@ -243,9 +243,13 @@ func reportsMismatch(o *jepsen.Operation, n *treeNode) bool {
 	return (!otherValue(o, n.value) || o.Result == n.value) && (!otherIndex(o, n.modified) || o.PrevModified == n.modified)
 }
 
-func codeName(code int) string {
+// DescribeCode returns an error code with its message, or "success" for 0.
+func DescribeCode(code int) string {
 	if code == 0 {
 		return "success"
+	}
+	if errorMessages[code] == "" {
+		return fmt.Sprintf("code %d", code)
 	}
 	return fmt.Sprintf("code %d (%s)", code, errorMessages[code])
 }

@@ -149,9 +149,8 @@ func (t *ttlCheck) checkClock() {
 		}
 		if bound := from + int64(float64(k.At-at)*(1+t.run.Rho)) + int64(time.Millisecond); k.Now > bound {
 			t.c.Add(anomaly.ClockJump, "", k.At,
-				"cluster time was %s when only %s had elapsed since %s (the start or the last restore), which exceeds the allowed clock drift (%g): %s, log index %d, session of term %d",
-				jepsen.Seconds(k.Now), jepsen.Seconds(k.At-at), jepsen.Seconds(from), t.run.Rho, k.Member,
-				k.LogIndex, k.Session).Cite(k)
+				"on %s, cluster time advanced by %v in only %v of real time, which exceeds the allowed clock drift (%g)",
+				k.Member, jepsen.Duration(k.Now-from), jepsen.Duration(k.At-at), t.run.Rho).Cite(k)
 			return
 		}
 	}

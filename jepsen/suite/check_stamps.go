@@ -35,8 +35,10 @@ func checkStamps(r *jepsen.Run) jepsen.Result {
 			s.c.Operations++
 			known, isKnown := first[stamp.Revision]
 			if isKnown && stamp != known {
-				s.c.Add(anomaly.Divergence, "", commit.At, "%s has the stamp %+v, but the first report was %+v",
-					commit.Member, stamp, known).Cite(commit)
+				s.c.Add(anomaly.Divergence, "", commit.At,
+					"%s records revision %d as written by %q from %q at %d ms, but it was first recorded as written by %q from %q at %d ms",
+					commit.Member, stamp.Revision, stamp.Author.Name, stamp.Author.Address, stamp.UnixMilli,
+					known.Author.Name, known.Author.Address, known.UnixMilli).Cite(commit)
 			}
 			if !isKnown && !commit.Restored {
 				first[stamp.Revision] = stamp
@@ -91,8 +93,8 @@ func (s *stampCheck) checkAuthor(commit *jepsen.Commit, stamp jepsen.Stamp) {
 	rightName := stamp.Author.Name == user || (stamp.Author.Name == "" && !s.requiresAuth(commit.LogIndex))
 	origin, _, _ := strings.Cut(stamp.Author.Address, " via ")
 	if stamp.Author.Kind != author.Client || origin != s.run.ClientHost || !rightName {
-		s.c.Add(anomaly.WrongAuthor, "", commit.At, "revision %d has the author %+v, but %s wrote it from %s: %s",
-			stamp.Revision, stamp.Author, cmp.Or(user, "an anonymous client"), s.run.ClientHost,
+		s.c.Add(anomaly.WrongAuthor, "", commit.At, "revision %d has the author %q from %q, but %s wrote it from %s: %s",
+			stamp.Revision, stamp.Author.Name, stamp.Author.Address, cmp.Or(user, "an anonymous client"), s.run.ClientHost,
 			s.run.Describe(write)).Cite(commit)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
 	"holdfast/sim"
 )
 
@@ -114,7 +115,7 @@ func (t *summarizer) describeResult(o *jepsen.Operation) string {
 	case o.Outcome == jepsen.Unknown:
 		return fmt.Sprintf("no response within %s, outcome unknown", took)
 	case o.Outcome == jepsen.Fail && o.ErrorCode != 0:
-		text := fmt.Sprintf("rejected with code %d after %s", o.ErrorCode, took)
+		text := fmt.Sprintf("rejected with %s after %s", etcdv2.DescribeCode(o.ErrorCode), took)
 		if o.Result != "" {
 			text += ", current value " + short(o.Result)
 		}

@@ -8,6 +8,7 @@ import (
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
 	"holdfast/sim"
+	"holdfast/sim/fault"
 )
 
 // Limits that keep a diagnosis short. The timeline has the rest.
@@ -38,7 +39,7 @@ func (t *summarizer) diagnose() *Diagnosis {
 	name := string(f.Kind)
 	return &Diagnosis{
 		Anomaly:   strings.ToUpper(name[:1]) + name[1:],
-		Statement: truncate(abbreviateRuns(f.Detail), maxStatement) + "." + t.deposedLeader(),
+		Statement: sentence(f.Detail, maxStatement) + t.deposedLeader(),
 		Guarantee: f.Kind.Guarantee(),
 		Evidence:  t.evidence(),
 		LeadUp:    t.leadUp(),
@@ -71,7 +72,7 @@ func (t *summarizer) evidence() []Line {
 			list.operation(i)
 			continue
 		}
-		list.add(e.At, "event", "%s.", clip(abbreviateRuns(e.Text)))
+		list.add(e.At, "event", "%s", sentence(e.Text, maxText))
 		if f.Kind == anomaly.Divergence && e.LogIndex != 0 {
 			list.unreplicatedEntry(e)
 		}
@@ -120,13 +121,18 @@ func (t *summarizer) leadUp() []Line {
 		switch {
 		case l.At > t.focus.finding.At || l.Kind == "note":
 		case l.Fault < 0:
-			changes = append(changes, l)
+			if slices.Contains(t.src.Recording.Members, l.member) {
+				changes = append(changes, l)
+			}
 		case l.At == t.src.Recording.Faults[l.Fault].At:
 			l.Text = effect(&t.src.Recording.Faults[l.Fault]) + "."
 			faults = append(faults, l)
 		}
 	}
 	list := &summarizer{lines: slices.Concat(t.closest(faults, maxLeadFaults), t.closest(changes, maxLeadChanges))}
+	if len(faults) == 0 {
+		list.add(t.focus.finding.At, "note", "No fault has been injected so far.")
+	}
 	list.order()
 	return list.lines
 }
@@ -139,17 +145,42 @@ func (t *summarizer) closest(lines []Line, limit int) (kept []Line) {
 	f := t.focus.finding
 	rank := func(i int) (int, int64) {
 		l := lines[i]
+		class := 0
 		if l.Fault >= 0 {
-			l.At = max(l.At, t.src.Recording.Faults[l.Fault].End)
+			injected := &t.src.Recording.Faults[l.Fault]
+			class = suspicion(injected.Action, f.Kind)
+			l.At = max(l.At, injected.End)
 		}
 		distance := max(f.At-l.At, 1)
 		if !slices.ContainsFunc(f.Evidence, func(e anomaly.Evidence) bool { return e.Member == l.member }) {
 			distance *= uninvolvedFactor
 		}
-		return 0, distance
+		return -class, distance
 	}
 	for _, i := range nearest(len(lines), limit, rank) {
 		kept = append(kept, lines[i])
 	}
 	return kept
+}
+
+// suspicion is positive for the typical causes of an anomaly, and negative for faults that merely change the timing.
+func suspicion(action fault.Action, kind anomaly.Kind) int {
+	var typical []anomaly.Kind
+	switch action {
+	case fault.SlowLink, fault.LossyLink, fault.SlowDisk, fault.SlowProcess, fault.ClockRate:
+		return -1
+	case fault.ClockStep:
+		typical = []anomaly.Kind{anomaly.ClockJump, anomaly.PrematureExpiry, anomaly.LateExpiry, anomaly.WrongTimestamp}
+	case fault.DiskError, fault.DamageDisk, fault.PowerCut:
+		typical = []anomaly.Kind{anomaly.DurabilityViolation, anomaly.LostWrite, anomaly.LostVote, anomaly.LostBackup}
+	}
+	if slices.Contains(typical, kind) {
+		return 1
+	}
+	return 0
+}
+
+// sentence abbreviates a text to about limit bytes, and ends it with a period or an ellipsis.
+func sentence(text string, limit int) string {
+	return truncate(strings.TrimRight(abbreviateRuns(text), ":.")+".", limit)
 }

@@ -5,7 +5,7 @@ layout();
 inputs();
 details();
 aim();
-$('failing').textContent = '✕ ' + (focus ? focus.checker : '');
+$('failing').textContent = '✕ ' + (focus ? D.diagnosis.anomaly : '');
 $('failing').setAttribute('aria-label', 'finding');
 if (focus && byIndex.has(focus.main)) {
   chosen = { what: 'op', i: byIndex.get(focus.main) };
