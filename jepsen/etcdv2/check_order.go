@@ -405,8 +405,12 @@ func checkRealTime(r *jepsen.Run, m *causes, c *jepsen.Collector) {
 			continue
 		}
 		if write := b.replacedBy(claims); write != nil {
-			c.Add(anomaly.StaleRead, b.o.Key, b.o.Return, "%s returned a value that had been replaced %v earlier",
-				r.Describe(b.o), jepsen.Duration(b.o.Call-write.Return)).Cite(r.Describe(write))
+			what := "returned a value that had been replaced"
+			if b.o.Missing {
+				what = "missed a write that had been acknowledged"
+			}
+			c.Add(anomaly.StaleRead, b.o.Key, b.o.Return, "%s %s %v earlier",
+				r.Describe(b.o), what, jepsen.Duration(b.o.Call-write.Return)).Cite(r.Describe(write))
 		} else {
 			others = append(others, [2]observedIndex{b, greatest})
 		}

@@ -224,7 +224,7 @@ func (d *data) clients(rep *sim.Report, h jepsen.History) {
 		switch {
 		case p < len(workloads):
 			c.Workload = workloads[p]
-		case p > len(workloads)+1 && p < jepsen.ProcessStride: // occurs only in runs of real processes
+		case p > len(workloads)+1 && p < jepsen.ProcessStride && rep.Module == "": // a run of real processes
 			c.Workload = "nemesis"
 		case p >= jepsen.ProcessStride:
 			c.Workload = "(parallel)"

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -60,7 +61,8 @@ func focusOn(src *Source) *focus {
 			f.finding = c.Findings[0]
 		}
 		if c.Checker == linearizable && c.Verdict == jepsen.Illegal && rec.Run != nil {
-			f.explanation = etcdv2.Explain(rec.Run, c.Findings[0].Key, explainLimit)
+			sameKey := slices.IndexFunc(c.Findings, func(other anomaly.Finding) bool { return other.Key == f.finding.Key })
+			f.explanation = etcdv2.Explain(rec.Run, c.Findings[max(sameKey, 0)].Key, explainLimit)
 		}
 	}
 	f.findOps(rec)

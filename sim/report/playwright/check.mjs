@@ -107,7 +107,7 @@ async function checkHands(tab) {
   assert.match(await tab.textContent('#details'), /Click an operation/, 'Esc lets go of it');
   if (await tab.evaluate(() => (JSON.parse(document.getElementById('data').textContent).faults || []).length > 0)) {
     await tab.keyboard.press('f');
-    assert.match(await tab.textContent('#details'), /took effect/, 'F chooses a fault');
+    assert.match(await tab.textContent('#details'), /affects/, 'F chooses a fault');
   }
   await tab.keyboard.press('/');
   await tab.keyboard.type('ok');

@@ -322,5 +322,6 @@ function placeFailing() {
   const b = byIndex.has(focus.main) ? opBox(ops[byIndex.get(focus.main)]) : { x: X(focus.at), y: lane.split + 5, w: 1 };
   const x = clamp(b.x, lane.gutter - 1e9, lane.width) + Math.min(b.w, lane.width - b.x) / 2;
   mark.hidden = x < lane.gutter || x > lane.width;
-  mark.style.left = clamp(x, lane.gutter + 34, lane.width - 34) + 'px'; mark.style.top = b.y - 6 + 'px';
+  const half = mark.offsetWidth / 2;
+  mark.style.left = clamp(x, lane.gutter + half, lane.width - half) + 'px'; mark.style.top = b.y - 6 + 'px';
 }
