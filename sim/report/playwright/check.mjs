@@ -59,11 +59,10 @@ async function check(context, page, name) {
 
 // The failing operation is in view and marked; the summary names its member, time and key as the history has them.
 async function checkFinding(tab, want) {
-  const about = await tab.evaluate(() => JSON.parse(document.getElementById('data').textContent).focus);
+  const { focus: about, diagnosis } = await tab.evaluate(() => JSON.parse(document.getElementById('data').textContent));
   const said = (await tab.textContent('#told')).replace(/\s+/g, ' ');
   if (about.main < 0) { // it is about no operation: the time and what was said of it have to be there
-    const [head, first] = want.report.detail.split('\n');
-    const text = (first || head).replace(/^\s*[\d.]+ s( \S+)?: [^:]+: /, '').slice(0, 40);
+    const text = `${diagnosis.anomaly}: ${diagnosis.statement}`.slice(0, 60);
     assert.ok(said.includes(text), `the summary says what was found: ${text}`);
     assert.ok(await tab.locator('#failing').isVisible(), 'its time is marked');
     return;
