@@ -36,7 +36,7 @@ func TestTTLCheckerDetectsEarlyAndLateExpiry(t *testing.T) {
 					k.Now += int64(time.Hour)
 				}
 			}
-		}, want: "cluster time was"},
+		}, want: "clock jump"},
 		{name: "a key never expires", describe: func(s *runBuilder) {
 			s.do(jepsen.Operation{Op: jepsen.Write, Key: "/t/c", Arg: "v", TTL: 1})
 			for range 12 {

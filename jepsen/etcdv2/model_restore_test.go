@@ -162,7 +162,7 @@ func TestIncorrectRestoresAreDetected(t *testing.T) {
 						k.Now += 6000 * ms
 					}
 				}
-			}, want: "the last restore"},
+			}, want: "clock jump"},
 			{name: "a key never expires", describe: func(s *runBuilder) {
 				s.do(jepsen.Operation{Op: jepsen.Write, Key: "/u", Arg: "u", TTL: 1})
 				s.restore(s.archive())
