@@ -2,12 +2,14 @@ package mvcc
 
 import (
 	"iter"
-	"math"
 	"slices"
 	"strings"
 
 	"holdfast/kernel/sorted"
 )
+
+// lowestLease is the lowest possible lease ID.
+const lowestLease = -1 << 63
 
 // Store holds the keys and their history. It is not safe for concurrent use, except for the result of [Store.View].
 type Store struct {
@@ -115,7 +117,7 @@ func (s *Store) Leased(lease int64) iter.Seq[*KeyValue] {
 
 // AllLeased returns the keys that are attached to any lease, ordered by lease and key.
 func (s *Store) AllLeased() iter.Seq[*KeyValue] {
-	return func(yield func(*KeyValue) bool) { s.leased.Ascend(&KeyValue{Lease: math.MinInt64}, yield) }
+	return func(yield func(*KeyValue) bool) { s.leased.Ascend(&KeyValue{Lease: lowestLease}, yield) }
 }
 
 // HasLeased reports whether any key is attached to a lease.

@@ -19,7 +19,7 @@ var (
 	linkTarget    = regexp.MustCompile(`(?m)\]\(([^)\s]+)[^)]*\)|^\[[^\]]+\]: +(\S+)`)
 	heading       = regexp.MustCompile(`(?m)^#+ +(.*)$`)
 	notInAnchor   = regexp.MustCompile(`\]\([^)]*\)|[^\pL\pN _-]`)
-	pageReference = regexp.MustCompile(`\bdocs/[\w-]+\.md(#[\w-]+)?`)
+	pageReference = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
 )
 
 // checkLinks finds broken relative links in Markdown files, and references to missing pages in

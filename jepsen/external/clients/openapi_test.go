@@ -36,7 +36,8 @@ func TestEveryOpenAPIOperationIsServed(t *testing.T) {
 	dir := t.TempDir()
 	backups := t.TempDir()
 	const stableLeader = "--election-timeout=2000"
-	a := startNode(t, holdfast, dir, "a", "--server", stableLeader, "--backup-dirs", backups, "--enable-pprof")
+	a := startNode(t, holdfast, dir, "a", "--server", stableLeader, "--backup-dirs", backups, "--enable-pprof",
+		"--snapshot-location", t.TempDir(), "--snapshot-interval", "1h")
 	b := startNode(t, holdfast, dir, "b", "--server", stableLeader)
 	c := apiClient{
 		t:        t,
@@ -56,8 +57,9 @@ func TestEveryOpenAPIOperationIsServed(t *testing.T) {
 	c.backups("file://" + backups)
 	c.v3()
 	c.v3Access()
+	c.diagnosis()
 	for _, path := range []string{
-		"overview", "overview/nodes", "browse?space=v2", "browse?space=v3", "browse?space=v2&key=/",
+		"overview", "overview/nodes", "overview/activity", "browse?space=v2", "browse?space=v3", "browse?space=v2&key=/",
 	} {
 		c.call(200, "GET /v1/"+path)
 	}
@@ -232,8 +234,6 @@ func (c apiClient) idleServer(ops string) {
 	c.call(200, "GET /openapi.yaml")
 	c.call(200, "GET /api/v1/status")
 	c.call(200, "GET /v1/overview")
-	c.call(200, "GET /v1/overview/activity")
-	c.call(200, "GET /v1/events")
 	c.call(200, "GET /v1/agent/self")
 	c.call(200, "GET /v1/bootstrap")
 	c.call(400, `POST /v1/bootstrap/{action=create_cluster} []`)
@@ -386,6 +386,22 @@ func (c apiClient) v3Access() {
 	} {
 		c.call(200, "POST /v3/auth/"+request)
 	}
+}
+
+func (c apiClient) diagnosis() {
+	revision := func(request string) string { return c.field(c.call(200, request), "header", "revision") }
+	c.call(200, `POST /v3/lease/grant {"ID":"8","TTL":"600"}`)
+	to := revision(`POST /v3/lock/lock {"name":"bA==","lease":"8"}`)
+	from := revision(`POST /v3/kv/put {"key":"aw==","value":"Mg=="}`)
+	c.call(200, "POST /v1/scheduled-snapshots")
+	for _, path := range []string{
+		"history", "revert?key=k&to=" + to, "leases", "leases?id=8", "locks", "locks?name=l", "top", "events",
+		"scheduled-snapshots", "browse?space=v3&key=k", "browse?space=v3&totals=true",
+	} {
+		c.call(200, "GET /v1/"+path)
+	}
+	c.call(200, "POST /v1/revert?key=k&from="+from+"&to="+to)
+	c.call(410, "GET /v1/revert?key=k&to=1")
 }
 
 // status calls the operations without arguments on the leader of two members.
