@@ -238,7 +238,7 @@ func (f *formation) replaceAll(m *machine, done func()) {
 	next(true)
 }
 
-// updateMember stops one server permanently and then requests a new peer URL for another. If the request succeeds, that
+// updateMember stops one server permanently and then requests a new peer URL for another. If that takes effect, this
 // server moves to the new address.
 func (f *formation) updateMember(in *injection, m *machine) {
 	lost := f.othersThan(m)[0]
@@ -247,16 +247,20 @@ func (f *formation) updateMember(in *injection, m *machine) {
 	f.after(in.For, func() {
 		const ip = "10.0.8.1"
 		body := fmt.Sprintf(`{"peerURLs":["http://%s:%d"]}`, ip, peerPort)
-		f.request(0, f.othersThan(nil),
-			operator.Change{Method: "PUT", Path: "/v2/members/" + m.node.member, Body: body}, time.Second,
-			func(accepted bool) {
-				if accepted {
-					f.halt(m)
-					m.IP = ip
-					m.node.flags.Advertise = ip
-					f.resume(m)
-				}
-			})
+		change := operator.Change{Method: "PUT", Path: "/v2/members/" + m.node.member, Body: body}
+		usesNewAddress := func(one *machine) bool {
+			return slices.ContainsFunc(one.node.life.used, func(s jepsen.MemberInfo) bool { return strings.HasPrefix(s.Addr, ip) })
+		}
+		move := func() {
+			f.halt(m)
+			m.IP = ip
+			m.node.flags.Advertise = ip
+			f.resume(m)
+		}
+		f.request(0, f.othersThan(nil), change, time.Second, func(accepted bool) {
+			// A request that has timed out can still take effect.
+			f.await(func() bool { return accepted || slices.ContainsFunc(f.othersThan(m), usesNewAddress) }, move)
+		})
 	})
 }
 
