@@ -402,8 +402,7 @@ func (sn *Snapshot) StateHash() string {
 		hash.Write(buf)
 	}
 	for kv := range sn.v3.Keys.All() {
-		unstamped := *kv
-		unstamped.Stamp = author.Stamp{}
+		unstamped := kv.WithoutStamp()
 		buf = appendKey(append(buf[:0], recordV3, v3Key), &unstamped)
 		hash.Write(buf)
 	}

@@ -179,8 +179,8 @@ func (v *V3) Observe(ctx context.Context, name string, send func(leader *mvcc.Ke
 			continue
 		case errors.Is(err, ErrNoCandidate):
 			err = nil // wait for the first candidate
-		case err == nil && *leader != sent:
-			sent = *leader
+		case err == nil && leader.WithoutStamp() != sent:
+			sent = leader.WithoutStamp()
 			err = send(leader, readRevision)
 		}
 		if err == nil {

@@ -96,8 +96,7 @@ func (c *checker) checkElections() Result {
 		}
 		res.Checked++
 		if problem := c.checkElectionResponse(o, rev); problem != "" {
-			res.add(anomaly.LockViolation, o.Return, "%s returned %s at revision %d, but %s",
-				o, text(o.Response), o.Revision, problem)
+			res.add(anomaly.LockViolation, o.Return, "%s succeeded at revision %d, but %s", o, o.Revision, problem)
 		}
 	}
 	return res

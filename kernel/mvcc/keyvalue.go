@@ -19,6 +19,14 @@ type KeyValue struct {
 	Stamp author.Stamp
 }
 
+// WithoutStamp returns the part of the version that etcd's API shows. Use it to compare versions, because equal stamps
+// need not point to the same author.
+func (kv *KeyValue) WithoutStamp() KeyValue {
+	visible := *kv
+	visible.Stamp = author.Stamp{}
+	return visible
+}
+
 // OverheadBytes is the size charged for each version in addition to its key and value. It covers the KeyValue and its
 // slots in the store's trees.
 const OverheadBytes = 160
