@@ -82,7 +82,7 @@ func (c *Copy) describeDifferences(other kernel.Import, withLeases bool) string 
 		return n.Path, compared, expiredNodes[n.Path]
 	}
 	describeKey := func(kv *mvcc.KeyValue) (name string, value mvcc.KeyValue, optional bool) {
-		return kv.Key, *kv, expiredLeases[kv.Lease]
+		return kv.Key, kv.WithoutStamp(), expiredLeases[kv.Lease]
 	}
 	describeLease := func(l lease.Lease) (name string, value int64, optional bool) {
 		return fmt.Sprintf("%x", l.ID), l.TTL, expiredLeases[l.ID]
