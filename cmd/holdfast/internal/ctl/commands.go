@@ -83,6 +83,7 @@ var etcdctlAdvice = map[string]string{
 	"defrag":      `the store needs no defragmentation, and "holdfast du" shows its size`,
 	"elect":       `run a command on one machine at a time with "holdfast lock", or ` + useEtcdctl,
 	"endpoint":    `"holdfast status" shows the health of the members, and "holdfast du" shows the size of the store`,
+	"locks":       `"holdfast lock --status" lists the locks and their holders`,
 	"make-mirror": `copy keys once with "holdfast import", or ` + useEtcdctl,
 	"move-leader": `use "holdfast member transfer-leader"`,
 	"txn":         `write one key conditionally with "holdfast put --swap-with-value", or ` + useEtcdctl,

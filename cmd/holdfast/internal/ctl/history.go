@@ -184,7 +184,7 @@ func describeHistory(h inspect.History, oneKey bool) string {
 		}
 		fmt.Fprintf(&text, "Revision %d at %s by %s\n", r.Revision, when, printableKey(r.Author.String()))
 		if omitted := printChanges(&text, r.ChangeList, changesPerRevision, oneKey); omitted > 0 {
-			fmt.Fprintf(&text, "  ... and %d more under %q (in total: %s)\n", omitted, r.Prefix, describeCounts(r.Counts))
+			fmt.Fprintf(&text, "  ... and %d more under %q (in total: %s; --json lists more)\n", omitted, r.Prefix, describeCounts(r.Counts))
 		}
 		isArgument := len(r.Prefix) > 0 && r.Prefix[0] != '-' // a client could otherwise choose flags for the operator
 		if r.Counts[inspect.Delete] > 1 && r.Revision > h.Compacted && isArgument {
@@ -203,7 +203,7 @@ func describeHistory(h inspect.History, oneKey bool) string {
 	case h.More:
 		text.WriteString("Older changes exist; select them with --since, --action, --author or --limit.\n")
 	case h.Compacted > 1:
-		fmt.Fprintf(&text, "The history before revision %d is compacted, except for the last version of each key.\n", h.Compacted)
+		fmt.Fprintf(&text, "The history before revision %d is compacted, except for the versions that were current then.\n", h.Compacted)
 	}
 	return strings.TrimRight(text.String(), "\n") + "\n"
 }

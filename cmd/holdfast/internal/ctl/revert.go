@@ -38,7 +38,10 @@ func revertCommand() *cli.Command {
 		},
 		Description: momentHelp + " To undo revision 42 in \"holdfast history\", use --to 41.\n\n" +
 			"The keys are changed with ordinary writes, which watchers receive. A key that changes after\n" +
-			"the preview is reported and not overwritten. A key whose lease has ended is not restored.",
+			"the preview is reported and not overwritten. A key whose lease has ended is not restored.\n" +
+			"Keys that were created after WHEN are deleted.\n\n" +
+			"A change can be reverted only until the history is compacted. With Kubernetes' default\n" +
+			"settings, that is five to ten minutes later.",
 	}
 }
 
