@@ -224,7 +224,7 @@ func NewQueue() *fair.Queue {
 }
 
 // AwaitScan is like AwaitTurn, for an authorized request that searches many keys or renders values. The caller must call
-// end when it is done. All such requests share one queue, and each is followed by a pause of its own length, so together
+// end at least once. All such requests share one queue, and each is followed by a pause of its own length, so together
 // they use at most half a CPU.
 func (r *Request) AwaitScan(ctx *fasthttp.RequestCtx) (end func(), ok bool) {
 	scans := r.server.scans
@@ -232,7 +232,7 @@ func (r *Request) AwaitScan(ctx *fasthttp.RequestCtx) (end func(), ok bool) {
 		return nil, false
 	}
 	began := time.Now()
-	return func() { time.AfterFunc(time.Since(began), scans.Release) }, true
+	return sync.OnceFunc(func() { time.AfterFunc(time.Since(began), scans.Release) }), true
 }
 
 // AwaitTurn acquires a turn in q, which the caller must release. If the queue is full, it responds with 503 and returns

@@ -112,8 +112,9 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if !ok {
 		return
 	}
+	defer endScan()
 	preview, plan, err := query.plan(view.V3)
-	endScan()
+	endScan() // the rest waits for other members
 
 	switch {
 	case errors.Is(err, mvcc.ErrCompacted):

@@ -188,7 +188,8 @@ func describeHistory(h inspect.History, oneKey bool) string {
 		}
 		isArgument := len(r.Prefix) > 0 && r.Prefix[0] != '-' // a client could otherwise choose flags for the operator
 		if r.Counts[inspect.Delete] > 1 && r.Revision > h.Compacted && isArgument {
-			fmt.Fprintf(&text, "  To undo: holdfast revert --prefix %s --to %d\n", render.ShellWord(string(r.Prefix)), r.Revision-1)
+			fmt.Fprintf(&text, "  To undo this and later changes: holdfast revert --prefix %s --to %d\n",
+				render.ShellWord(string(r.Prefix)), r.Revision-1)
 		}
 		text.WriteByte('\n')
 	}

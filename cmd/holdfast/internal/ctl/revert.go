@@ -71,7 +71,7 @@ func revert(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return printTextOrJSON(cmd, inspect.RevertResult{Skipped: preview.Counts[inspect.Skip]}, "Nothing was changed.\n")
 	}
 	if !cmd.Bool("yes") {
-		if err := confirm(ctx, cmd, "Apply these changes?", revertCommandLine(cmd, preview.To)); err != nil {
+		if err := confirm(ctx, cmd, "Apply these changes?", revertCommandLine(cmd, preview.To)+" --yes"); err != nil {
 			return fmt.Errorf("%s: %w", describeV3(cmd), err)
 		}
 	}
@@ -80,13 +80,13 @@ func revert(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	return applyRevert(ctx, cmd, c, query, preview)
 }
 
-// revertCommandLine returns the command that reverts the same keys to a revision, without a prompt.
+// revertCommandLine returns the command that reverts the same keys to a revision.
 func revertCommandLine(cmd *cli.Command, revision int64) string {
 	keys := render.ShellWord(cmd.Args().First())
 	if cmd.Bool("prefix") {
 		keys = "--prefix " + keys
 	}
-	return fmt.Sprintf("%s %s --to %d --yes", cmd.FullName(), keys, revision)
+	return fmt.Sprintf("%s %s --to %d", cmd.FullName(), keys, revision)
 }
 
 // applyRevert applies a preview, and prints the result. Conflicts are an error.
