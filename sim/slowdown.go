@@ -41,7 +41,7 @@ func (s *scenario) throttle(m *engine.Machine, n uint64) {
 	w := s.w
 	slice := w.draws.between(forTimeSlice, uint64(m.Index), n, int64(timeSlice)/4, int64(timeSlice))
 	w.At(w.Now()+slice, func() {
-		m.PausedUntil = max(m.PausedUntil, w.Now()+w.plan.Slowdown.PauseNanos)
+		m.Pause(w.plan.Slowdown.PauseNanos)
 		w.At(m.PausedUntil, func() { s.throttle(m, n+1) })
 	})
 }

@@ -34,16 +34,20 @@ type Machine struct {
 	output lines
 }
 
-// Start starts a process on an idle machine. The process begins executing in a later event of [World.Run].
+// Start starts a process on an idle machine, which it powers on. The process begins executing in a later event of [World.Run].
 // If hooks is nil, a panic or a nonzero exit status makes Run return an error with the last lines of output.
-// Start panics if the machine has not been added to a world.
+// Start panics if the machine has not been added to a world, or is already running a process.
 func (m *Machine) Start(hooks Hooks) *Process {
 	if m.w == nil {
 		panic("engine: Machine.Start called before World.Add")
 	}
+	if m.proc != nil {
+		panic("engine: Machine.Start called while a process is running on " + m.Name)
+	}
 	if hooks == nil {
 		hooks = defaultHooks{m: m}
 	}
+	m.PowerOn()
 	m.Incarnation++
 	m.output = lines{}
 	p := &Process{m: m, hooks: hooks, module: m.Module, local: m.w.now}
@@ -65,10 +69,13 @@ func (m *Machine) Output() []string { return m.output.last }
 // Panicked reports whether the latest process printed a Go panic or fatal error.
 func (m *Machine) Panicked() bool { return m.output.panicked }
 
+// Pause suspends the process for nanos nanoseconds, as with SIGSTOP. The machine's clocks keep running.
+func (m *Machine) Pause(nanos int64) { m.PausedUntil = max(m.PausedUntil, m.w.now+nanos) }
+
 // Freeze pauses the process and stops the machine's clocks for nanos nanoseconds, like a suspended virtual machine. No
 // timer expires meanwhile, and incoming data is buffered. See [Machine.StallClock] for how the clocks catch up.
 func (m *Machine) Freeze(nanos int64) {
-	m.PausedUntil = max(m.PausedUntil, m.w.now+nanos)
+	m.Pause(nanos)
 	m.StallClock(nanos)
 }
 
@@ -98,15 +105,20 @@ func (m *Machine) ended(p *Process) {
 	p.hooks.Exited(e)
 }
 
-// PowerCut cuts the machine's power. Peers are not notified, and chance determines which unsynced data is lost. Call it
-// from the onDeath function of [Machine.KillAfter], or when no process is running. If chance is nil, the seed decides.
+// PowerCut cuts the machine's power, which kills its process. Peers are not notified, and chance determines which unsynced
+// data is lost. If chance is nil, the seed decides. To cut the power in the middle of a write, call it from the onDeath
+// function of [Machine.KillAfter]. It must not be called from a hook of a running process.
 func (m *Machine) PowerCut(chance disk.Chance) disk.Loss {
 	if chance == nil {
 		chance = func(n uint64) uint64 { return m.w.cfg.Seed.Uint64(forPowerCut, link(m.Index, m.Incarnation), n) }
 	}
 	m.w.net.powerOff(m.Index)
-	return m.Disk.PowerCut(chance)
+	loss := m.Disk.PowerCut(chance)
+	if m.proc != nil && !m.proc.killed {
+		m.proc.Kill()
+	}
+	return loss
 }
 
-// PowerOn restores power. Call it before the next [Machine.Start].
+// PowerOn restores power without starting a process. The machine then refuses connections instead of ignoring them.
 func (m *Machine) PowerOn() { m.w.net.powerOn(m.Index) }

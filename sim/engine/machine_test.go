@@ -61,3 +61,21 @@ func TestSignalHandlerLetsTimeAdvance(t *testing.T) {
 	p.until(time.Hour)
 	assert.Nil(t, p.machines[0].Process())
 }
+
+func TestMachineServesAgainAfterPowerCut(t *testing.T) {
+	p := newPlay(t, 3, nil, []string{"echo", ":7"}, []string{"bulk", "10.0.0.1:7"})
+	defer p.end()
+	server := p.machines[0]
+	p.start(0)
+	p.until(time.Second)
+	assert.Panics(t, func() { server.Start(nil) })
+
+	server.PowerCut(nil)
+	assert.Nil(t, server.Process())
+	p.start(0)
+	p.until(2 * time.Second)
+	p.start(1)
+	p.until(30 * time.Second)
+	assert.Nil(t, p.machines[1].Process(), "the client has not finished")
+	assert.Empty(t, p.crashes)
+}

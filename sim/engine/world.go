@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"holdfast/sim/disk"
@@ -115,6 +116,31 @@ func (w *World) Add(m *Machine) *Machine {
 // At schedules a function at a virtual time. Functions with the same time run in the order in which they were
 // scheduled.
 func (w *World) At(nanos int64, do func()) { w.queue.push(nanos, do) }
+
+// Partition cuts the given machines off from all others, in both directions and in addition to earlier cuts. Connections
+// stay open, and their data arrives after [World.Heal].
+func (w *World) Partition(machines ...*Machine) {
+	for _, other := range w.machines {
+		if slices.Contains(machines, other) {
+			continue
+		}
+		for _, m := range machines {
+			w.net.SetCut(m.Index, other.Index, true)
+			w.net.SetCut(other.Index, m.Index, true)
+		}
+	}
+}
+
+// Heal restores all links that are cut.
+func (w *World) Heal() {
+	for from := range w.machines {
+		for to := range w.machines {
+			if w.net.Condition(from, to).Cut {
+				w.net.SetCut(from, to, false)
+			}
+		}
+	}
+}
 
 // lostAfter is the wall-clock time that a process has to yield after the run is canceled.
 const lostAfter = 2 * time.Second
