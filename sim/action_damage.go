@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"fmt"
 
 	"holdfast/sim/disk"
 	"holdfast/sim/fault"
@@ -138,7 +137,7 @@ func (m *machine) rot(chance disk.Chance) bool {
 		r, ok := m.Disk.Rot(func(n uint64) uint64 { return chance(first + 1 + n) }, m.Name+".data/raft/"+under)
 		if ok {
 			flipped = true
-			m.w.log(m.Name, "rot", fmt.Sprintf("%+v", r))
+			m.w.log(m.Name, "rot", r.String())
 		}
 	}
 	return flipped
@@ -154,7 +153,7 @@ func (m *machine) rotTail(chance disk.Chance) bool {
 	}
 	r, ok := m.Disk.Rot(chance, last)
 	if ok {
-		m.w.log(m.Name, "rot", fmt.Sprintf("%+v", r))
+		m.w.log(m.Name, "rot", r.String())
 	}
 	return ok
 }

@@ -14,7 +14,7 @@ func kill(_ *nemesis, f *injection) (string, func()) {
 	m := f.target
 	m.cond.downUntil = f.ends
 	m.KillAfter(f.Calls, nil)
-	return fmt.Sprintf("%s is killed after %d more host calls", m.Name, f.Calls), nil
+	return fmt.Sprintf("%s is killed after %d more system calls", m.Name, f.Calls), nil
 }
 
 // powerCut cuts the machine's power, which loses unsynced data.
@@ -25,7 +25,7 @@ func powerCut(_ *nemesis, f *injection) (string, func()) {
 		m.cond.downUntil -= int64(f.chance(math.MaxUint64) % uint64(f.For/2+1))
 	}
 	m.KillAfter(f.Calls, func() { m.powerCut(f.chance) })
-	return fmt.Sprintf("%s loses power after %d more host calls", m.Name, f.Calls), nil
+	return fmt.Sprintf("%s loses power after %d more system calls", m.Name, f.Calls), nil
 }
 
 func pause(_ *nemesis, f *injection) (string, func()) {
@@ -37,7 +37,7 @@ func slowProcess(n *nemesis, f *injection) (string, func()) {
 	m := f.target
 	m.LagNanos = int64(f.Delay)
 	n.s.w.starvations = append(n.s.w.starvations, jepsen.Stall{From: n.s.w.Now(), To: f.ends})
-	return fmt.Sprintf("each turn of %s is delayed by %v", m.Name, f.Delay.Round(time.Microsecond)), func() { m.LagNanos = 0 }
+	return fmt.Sprintf("%s waits %v for the CPU each time that it wakes up", m.Name, f.Delay.Round(time.Microsecond)), func() { m.LagNanos = 0 }
 }
 
 // stop signals a member to shut down at the end of the current turn. The member restarts when the fault has ended and

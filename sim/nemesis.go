@@ -218,8 +218,8 @@ func (n *nemesis) apply(scheduled fault.Fault, target *machine) *injection {
 	if effect == "" {
 		return nil
 	}
-	if f.Trigger.Event != "" {
-		effect += fmt.Sprintf(" (trigger: %s)", f.Trigger.Event)
+	if event, ok := fault.LookupEvent(f.Trigger.Event); ok {
+		effect += fmt.Sprintf(" (triggered %s)", event.When)
 	}
 	f.undo = undo
 	f.record = w.recording.injected(f, effect, w.Now())

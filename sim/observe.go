@@ -240,7 +240,10 @@ func (w *world) violate(kind anomaly.Kind, m *machine, format string, args ...an
 	f := anomaly.New(kind, w.Now(), format, args...)
 	w.timeline.line(w.Now(), "all", "violation", f.Detail)
 	if len(w.violations) < maxViolations {
-		f.Cite(w.lastRole(m.Name), w.lastCommit(m.Name), anomaly.Event(m.Name, f.At, "The simulator detects the violation"))
+		if kind == anomaly.UnsafeCommit || kind == anomaly.Divergence || kind == anomaly.StalledReplica {
+			f.Cite(w.lastCommit(m.Name))
+		}
+		f.Cite(w.lastRole(m.Name), anomaly.Event(m.Name, f.At, "The simulator detects the violation"))
 		w.violations = append(w.violations, *f)
 	}
 }

@@ -149,8 +149,8 @@ func (t *ttlCheck) checkClock() {
 		}
 		if bound := from + int64(float64(k.At-at)*(1+t.run.Rho)) + int64(time.Millisecond); k.Now > bound {
 			t.c.Add(anomaly.ClockJump, "", k.At,
-				"on %s, cluster time advanced by %v in only %v of real time, which exceeds the allowed clock drift (%g)",
-				k.Member, jepsen.Duration(k.Now-from), jepsen.Duration(k.At-at), t.run.Rho).Cite(k)
+				"on %s, cluster time advanced by %v in only %v of real time, which exceeds the allowed clock drift of %.3g%%",
+				k.Member, jepsen.Duration(k.Now-from), jepsen.Duration(k.At-at), 100*t.run.Rho).Cite(k)
 			return
 		}
 	}

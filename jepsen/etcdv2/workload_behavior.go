@@ -148,6 +148,5 @@ func (s *Session) drawPipelinedOperation(key string) jepsen.Operation {
 			}
 		}
 	}
-	s.values++
-	return jepsen.Operation{Op: jepsen.Write, Key: own, Arg: fmt.Sprintf("p%d-%d", s.client.Process, s.values-1)}
+	return jepsen.Operation{Op: jepsen.Write, Key: own, Arg: s.shortValue()}
 }

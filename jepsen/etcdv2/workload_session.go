@@ -248,10 +248,20 @@ func (s *Session) readFromAllMembers(k jepsen.Kind, key string) {
 // values exceed the limit by one byte.
 const longestOneIn = 25
 
-// uniqueValue returns a value that is unique within the run.
-func (s *Session) uniqueValue() string {
+// writerName returns the name with which the values of a process begin.
+func writerName(process int) string {
+	return values.Writer(process%jepsen.ProcessStride, process/jepsen.ProcessStride)
+}
+
+// shortValue returns a value of a few bytes that is unique within the run.
+func (s *Session) shortValue() string {
 	s.values++
-	v := fmt.Sprintf("p%d-%d", s.client.Process, s.values-1)
+	return fmt.Sprintf("%s-%d", writerName(s.client.Process), s.values-1)
+}
+
+// uniqueValue is like shortValue, but the value is sometimes long.
+func (s *Session) uniqueValue() string {
+	v := s.shortValue()
 	switch {
 	case s.env.Longest && s.oneIn(longestOneIn):
 		return values.Long(v, values.MaxBytes-min(1, s.rng.IntN(4)))

@@ -2,7 +2,6 @@ package etcdv2
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -112,7 +111,7 @@ func RunStalledReaders(ctx context.Context, env jepsen.Env) error {
 
 // stallOnLargeResponses writes a maximum-size value and requests it several times without reading the responses.
 func stallOnLargeResponses(s *Session, key string) {
-	value := values.Long(fmt.Sprintf("p%d-long", s.client.Process), tree.MaxValueBytes)
+	value := values.Long(writerName(s.client.Process)+"-long", tree.MaxValueBytes)
 	if o := s.perform(jepsen.Operation{Op: jepsen.Write, Key: key, Arg: value}); o.Outcome != jepsen.OK {
 		return
 	}

@@ -62,7 +62,7 @@ func (s *Session) backUp() {
 	id := b.failed
 	if id == "" {
 		b.n++
-		id = fmt.Sprintf("p%d-%d", s.client.Process, b.n)
+		id = fmt.Sprintf("%s-%d", writerName(s.client.Process), b.n)
 	}
 	var tables []string
 	if s.auxiliaryRand.IntN(3) == 0 {

@@ -293,7 +293,7 @@ func requireEnds(t *testing.T, want *ends, h jepsen.History) {
 		processes[o.Process]++
 		if o.Arg != "" {
 			assert.False(t, values[o.Arg], "%s is written twice", o.Arg)
-			assert.True(t, strings.HasPrefix(o.Arg, fmt.Sprintf("p%d-", o.Process)), o.Arg)
+			assert.True(t, strings.HasPrefix(o.Arg, fmt.Sprintf("c%d", o.Client())), o.Arg)
 		}
 		values[o.Arg] = true
 		if !o.Op.Reads() {

@@ -1,6 +1,7 @@
 package etcdv3
 
 import (
+	"fmt"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -48,6 +49,34 @@ func newCaller(state *access.State, user string) caller {
 	c.name, _ = access.SplitUser(user)
 	c.roles, c.authenticated = state.RolesOf(user, 0)
 	return c
+}
+
+// describe returns a sentence about the caller's permissions.
+func (c caller) describe() string {
+	switch {
+	case !c.Enabled:
+		return "authentication is disabled"
+	case !c.authenticated:
+		return "the client has no valid credentials"
+	case c.unrestricted():
+		return fmt.Sprintf("%q has the root role", c.name)
+	}
+	var readable, writable []Span
+	for _, role := range c.Roles {
+		if !slices.Contains(c.roles, role.Name) {
+			continue
+		}
+		for _, p := range role.Ranges {
+			span := Span{Key: p.Key, End: p.End}
+			if p.Read {
+				readable = append(readable, span)
+			}
+			if p.Write {
+				writable = append(writable, span)
+			}
+		}
+	}
+	return fmt.Sprintf("%q has the roles %q; readable keys: %s; writable keys: %s", c.name, c.roles, text(readable), text(writable))
 }
 
 func (c caller) unrestricted() bool { return !c.Enabled || slices.Contains(c.roles, root) }
@@ -112,10 +141,19 @@ func (c *checker) checkPermissions() Result {
 			c.checkWatchPermissions(&res, o)
 		} else if kind, problem := c.checkPermission(o); problem != "" {
 			res.add(kind, o.Return, "%s as %q %s, but %s",
-				o, o.User, o.result(), problem)
+				o, o.User, o.result(), problem).Cite(c.permissionsOf(o))
 		}
 	}
 	return res
+}
+
+// permissionsOf describes the latest permissions that may have applied to an operation.
+func (c *checker) permissionsOf(o *Op) anomaly.Evidence {
+	states := c.Access(o, o.accessSource(), o.interval())
+	if len(states) == 0 {
+		return anomaly.Evidence{}
+	}
+	return anomaly.Event(o.Member, o.Call, "At this time, %s", newCaller(states[len(states)-1], o.User).describe())
 }
 
 // anyCaller reports whether a condition may have held for the client of o in a period.

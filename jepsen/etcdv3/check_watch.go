@@ -122,6 +122,8 @@ func (c *checker) checkMessage(s *watchStream, m *Message, applied observations)
 	}
 	for _, w := range recipients {
 		if f := c.receive(w, m); f != nil {
+			f.Cite(anomaly.Event(s.op.Member, w.createdAt, "%s creates the watch at revision %d: %s",
+				s.op.Member, w.createdRevision, text(*w.Request)))
 			return f
 		}
 	}

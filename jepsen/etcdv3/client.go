@@ -31,6 +31,7 @@ const (
 type client struct {
 	env      *Env
 	process  int
+	slot     int
 	rng      *rand.Rand
 	endpoint string
 	conn     *grpc.ClientConn // nil until the next operation
@@ -41,7 +42,7 @@ type client struct {
 
 // newClient returns a client for one slot of a process; see Env.Stride.
 func newClient(env *Env, slot int) *client {
-	c := &client{env: env, process: env.Process + slot*env.Stride, user: env.User, token: env.Authorization}
+	c := &client{env: env, process: env.Process + slot*env.Stride, slot: slot, user: env.User, token: env.Authorization}
 	c.rng = rand.New(rand.NewPCG(^env.Seed, uint64(c.process)))
 	c.move()
 	return c

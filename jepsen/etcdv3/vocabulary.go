@@ -189,7 +189,7 @@ func (v *vocabulary) rangeEnd(kind Kind) string {
 // uniqueValue returns a short value that is unique within the run.
 func (v *vocabulary) uniqueValue() string {
 	v.written++
-	return "p" + strconv.Itoa(v.process) + "-" + strconv.Itoa(v.written)
+	return values.Writer(v.env.Process, v.slot) + "-" + strconv.Itoa(v.written)
 }
 
 // value returns a value to write or to compare with. A few writes repeat the key's value.

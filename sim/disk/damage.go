@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -11,6 +12,11 @@ type Corruption struct {
 	Path   string
 	Offset int64 // offset of the first damaged byte
 	Bits   int   // number of flipped bits, all within one sector
+}
+
+// String describes the flipped bits.
+func (c Corruption) String() string {
+	return fmt.Sprintf("%d bits of %s, near offset %d", c.Bits, c.Path, c.Offset)
 }
 
 // Rot simulates bit rot by flipping one to eight bits in one sector of a file at or below the given path. The location

@@ -64,30 +64,32 @@ type EventSpec struct {
 	Burst int64
 	// Calls is the typical number of host calls that a member needs to finish what the event begins.
 	Calls int64
+	// When describes the moment in reports, as an adverbial phrase.
+	When string
 }
 
 var events = []EventSpec{
-	{Event: Request, Spontaneous: true, Burst: 1, Calls: 100},
-	{Event: Append, Spontaneous: true, Burst: 2, Calls: 16},
-	{Event: Commit, Spontaneous: true, Burst: 2, Calls: 16},
-	{Event: LogWrite, Spontaneous: true, Burst: 6, Calls: 6},
-	{Event: TearableWrite, Spontaneous: true, Burst: 3, Calls: 1},
-	{Event: SnapshotFile, Spontaneous: true, Burst: 24, Calls: 8},
-	{Event: Install, Burst: 2, Calls: 100},
-	{Event: Vote, Burst: 10, Calls: 12},
-	{Event: Elected, Burst: 1, Calls: 200},
-	{Event: Start, Burst: 1, Calls: 1000},
-	{Event: Join, Burst: 1, Calls: 1000},
-	{Event: Replay, Burst: 1, Calls: 100},
-	{Event: MemberTable, Burst: 2, Calls: 8},
-	{Event: ConfigurationStored, Burst: 2, Calls: 8},
-	{Event: ConfigurationCommitted, Burst: 2, Calls: 8},
-	{Event: RestoreRequest, Spontaneous: true, Needs: Restores, Burst: 1, Calls: 1000},
-	{Event: RestoreApplied, Spontaneous: true, Needs: Restores, Burst: 2, Calls: 8},
-	{Event: BackupFile, Spontaneous: true, Needs: Backups, Burst: 40, Calls: 60},
-	{Event: Revocation, Spontaneous: true, Needs: Users, Burst: 3, Calls: 60},
-	{Event: Healthy, Burst: 1},
-	{Event: Settled, Needs: Formation, Burst: 1},
+	{Event: Request, Spontaneous: true, Burst: 1, Calls: 100, When: "as a request arrives"},
+	{Event: Append, Spontaneous: true, Burst: 2, Calls: 16, When: "as the leader stores entries"},
+	{Event: Commit, Spontaneous: true, Burst: 2, Calls: 16, When: "as an entry is committed"},
+	{Event: LogWrite, Spontaneous: true, Burst: 6, Calls: 6, When: "during a log write"},
+	{Event: TearableWrite, Spontaneous: true, Burst: 3, Calls: 1, When: "during a log write that spans disk sectors"},
+	{Event: SnapshotFile, Spontaneous: true, Burst: 24, Calls: 8, When: "while a snapshot file is accessed"},
+	{Event: Install, Burst: 2, Calls: 100, When: "after a snapshot is installed"},
+	{Event: Vote, Burst: 10, Calls: 12, When: "while a term or vote is stored"},
+	{Event: Elected, Burst: 1, Calls: 200, When: "right after an election"},
+	{Event: Start, Burst: 1, Calls: 1000, When: "as a process starts"},
+	{Event: Join, Burst: 1, Calls: 1000, When: "as a new member starts"},
+	{Event: Replay, Burst: 1, Calls: 100, When: "as a restarted member replays its log"},
+	{Event: MemberTable, Burst: 2, Calls: 8, When: "as the member list changes"},
+	{Event: ConfigurationStored, Burst: 2, Calls: 8, When: "as the leader stores a configuration"},
+	{Event: ConfigurationCommitted, Burst: 2, Calls: 8, When: "as a configuration is committed"},
+	{Event: RestoreRequest, Spontaneous: true, Needs: Restores, Burst: 1, Calls: 1000, When: "as a restore request arrives"},
+	{Event: RestoreApplied, Spontaneous: true, Needs: Restores, Burst: 2, Calls: 8, When: "right after a restore"},
+	{Event: BackupFile, Spontaneous: true, Needs: Backups, Burst: 40, Calls: 60, When: "while a backup file is accessed"},
+	{Event: Revocation, Spontaneous: true, Needs: Users, Burst: 3, Calls: 60, When: "right after permissions are revoked"},
+	{Event: Healthy, Burst: 1, When: "while the cluster is healthy"},
+	{Event: Settled, Needs: Formation, Burst: 1, When: "after the cluster has formed"},
 }
 
 // EventSpecs returns the descriptions of all events.

@@ -111,11 +111,11 @@ func (t *summarizer) describeResult(o *jepsen.Operation) string {
 	case o.V3 != nil && o.V3.Messages != nil:
 		return fmt.Sprintf("in %s, received %s", took, count(len(o.V3.Messages), "message"))
 	case o.Outcome == jepsen.Unknown && o.Op.Reads():
-		return fmt.Sprintf("no response within %s", took)
+		return withDetail(fmt.Sprintf("no result after %s", took), o.Error)
 	case o.Outcome == jepsen.Unknown:
-		return fmt.Sprintf("no response within %s, outcome unknown", took)
+		return withDetail(fmt.Sprintf("outcome unknown after %s", took), o.Error)
 	case o.Outcome == jepsen.Fail && o.ErrorCode != 0:
-		text := fmt.Sprintf("rejected with %s after %s", etcdv2.DescribeCode(o.ErrorCode), took)
+		text := fmt.Sprintf("rejected with %s after %s", etcdv2.DescribeCode(o.ErrorCode), took) + storeIndex(o)
 		if o.Result != "" {
 			text += ", current value " + short(o.Result)
 		}
@@ -125,15 +125,25 @@ func (t *summarizer) describeResult(o *jepsen.Operation) string {
 	case o.V3 != nil:
 		return withDetail(fmt.Sprintf("acknowledged after %s at revision %d", took, o.V3.Revision), o.V3.ResponseSummary())
 	case o.Op == jepsen.Watch || o.Op == jepsen.Stream:
-		return fmt.Sprintf("in %s, received %s", took, describeEvents(o.Events))
+		return fmt.Sprintf("in %s, received %s%s", took, describeEvents(o.Events), storeIndex(o))
 	case o.Op == jepsen.List || o.Op == jepsen.LocalList || o.Op == jepsen.Save || o.Op == jepsen.StaleSave:
 		return fmt.Sprintf("after %s, returned %s at index %d", took, count(len(o.Nodes), "node"), o.EtcdIndex)
 	case o.Op.Reads() && o.Missing:
-		return fmt.Sprintf("key not found after %s", took)
+		return fmt.Sprintf("key not found after %s%s", took, storeIndex(o))
 	case o.Op.Reads():
-		return fmt.Sprintf("after %s, returned %s at index %d", took, short(o.Result), o.ModifiedIndex)
+		return fmt.Sprintf("after %s, returned %s from index %d%s", took, short(o.Result), o.ModifiedIndex, storeIndex(o))
+	case o.ModifiedIndex == 0:
+		return fmt.Sprintf("acknowledged after %s", took)
 	}
 	return fmt.Sprintf("acknowledged after %s at index %d", took, o.ModifiedIndex)
+}
+
+// storeIndex returns a parenthesis with the X-Etcd-Index header of the response, or "" if there is none.
+func storeIndex(o *jepsen.Operation) string {
+	if o.EtcdIndex == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (the member was at index %d)", o.EtcdIndex)
 }
 
 // withDetail appends a detail to a text, unless the detail is empty.

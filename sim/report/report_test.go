@@ -39,8 +39,7 @@ func scene() *Source {
 			{At: 2600 * ms, Who: "m3", What: "power-off", Detail: "torn: 2 sectors lost, 0 zeroed, 0 directory changes lost"},
 			{At: 2600 * ms, Who: "m3", What: "killed", Detail: "incarnation 1"},
 			{At: 2900 * ms, Who: "m3", What: "restart", Detail: "incarnation 2"},
-			{At: 3450 * ms, Who: "m2", What: "rot", Detail: "a bit in its log flips while it is down #5 for 1s"},
-			{At: 3451 * ms, Who: "m2", What: "rot", Detail: "{Path:log/1 Offset:7 Bits:2}"},
+			{At: 3451 * ms, Who: "m2", What: "rot", Detail: "2 bits of log/1, near offset 7"},
 			{At: 4000 * ms, Who: "all", What: "quiet", Detail: "phase two"},
 		},
 		Faults: []sim.InjectedFault{
@@ -54,7 +53,7 @@ func scene() *Source {
 			{
 				Fault:  fault.Fault{ID: 2, Action: fault.PowerCut},
 				Member: "m3",
-				Effect: "m3 loses power after 9 more host calls",
+				Effect: "m3 loses power after 9 more system calls",
 				At:     2590 * ms,
 				End:    2890 * ms,
 			},

@@ -133,12 +133,28 @@ func count(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
+// checked lists the checkers of the history by result, with the number of operations that each has checked.
 func checked(rep *sim.Report) string {
-	parts := make([]string, 0, len(rep.Checks))
-	for _, c := range rep.Checks {
-		parts = append(parts, fmt.Sprintf("%s %s (%d)", c.Checker, c.Verdict, c.Operations))
+	var groups []string
+	for _, group := range []struct {
+		verdict jepsen.Verdict
+		label   string
+	}{
+		{verdict: jepsen.Illegal, label: "failed"},
+		{verdict: jepsen.Timeout, label: "timed out"},
+		{verdict: jepsen.Legal, label: "passed"},
+	} {
+		var names []string
+		for _, c := range rep.Checks {
+			if c.Verdict == group.verdict && (c.Operations > 0 || c.Verdict != jepsen.Legal) {
+				names = append(names, fmt.Sprintf("%s (%d)", c.Checker, c.Operations))
+			}
+		}
+		if len(names) > 0 {
+			groups = append(groups, strings.Join(names, ", ")+" "+group.label)
+		}
 	}
-	return strings.Join(parts, ", ")
+	return strings.Join(groups, "; ")
 }
 
 // leaders adds a line each time a member gains or loses leadership.
@@ -180,7 +196,7 @@ func (t *summarizer) faults() {
 		line.Fault = i
 		line.member = f.Member
 		if f.End > f.At {
-			t.add(f.End, "fault", "%s ends.", named(f)).Fault = i
+			t.add(f.End, "fault", "%s, which began at %s, ends.", named(f), jepsen.Seconds(f.At)).Fault = i
 		}
 	}
 }
@@ -189,6 +205,7 @@ func (t *summarizer) faults() {
 func (t *summarizer) acts() {
 	acts := t.src.Recording.Events
 	for i, a := range acts {
+		isMember := slices.Contains(t.src.Recording.Members, a.Who)
 		switch a.What {
 		case "killed":
 			dark := slices.ContainsFunc(acts[i:min(i+4, len(acts))], func(b sim.TimelineEvent) bool {
@@ -205,15 +222,15 @@ func (t *summarizer) acts() {
 		case "upgrade":
 			t.addChange(a.At, "process", "%s is upgraded: %s.", a.Who, a.Detail)
 		case "restart":
-			t.addChange(a.At, "process", "%s restarts.", a.Who)
-		case "rot":
-			if strings.HasPrefix(a.Detail, "{") { // skip the entry that announces the fault, which has its own line
-				t.addChange(a.At, "process", "Bits flip on %s's disk: %s.", a.Who, strings.Trim(a.Detail, "{}"))
+			if isMember {
+				t.addChange(a.At, "process", "%s restarts.", a.Who)
 			}
+		case "rot":
+			t.addChange(a.At, "process", "%s's disk corrupts %s.", a.Who, a.Detail)
 		case "EIO", "ENOSPC":
 			t.addChange(a.At, "process", "%s's %s fails.", a.Who, a.Detail)
 		case "exit":
-			if slices.Contains(t.src.Recording.Members, a.Who) {
+			if isMember {
 				t.addChange(a.At, "process", "%s exits: %s.", a.Who, a.Detail)
 			}
 		case "excused":
@@ -254,7 +271,7 @@ func (t *summarizer) snapshots() {
 // cutToFocus removes all lines after the finding and, if there are too many, those long before it.
 func (t *summarizer) cutToFocus() {
 	f := t.focus
-	t.lines = slices.DeleteFunc(t.lines, func(l Line) bool { return l.At > f.to })
+	t.lines = slices.DeleteFunc(t.lines, func(l Line) bool { return l.At > f.finding.At })
 	if len(t.lines) <= maxChanges {
 		return
 	}
@@ -263,7 +280,7 @@ func (t *summarizer) cutToFocus() {
 	for n < len(t.lines) && (t.lines[n].At < from || len(t.lines)-n > 2*maxChanges) {
 		n++
 	}
-	if n == 0 {
+	if n <= 1 {
 		return
 	}
 	var kept []Line
@@ -295,7 +312,7 @@ func (t *summarizer) operations() {
 	f, h := t.focus, t.src.Recording.History
 	var before []int
 	for i := range h {
-		if concerns(&h[i], f.finding.Key) && h[i].Call <= f.to && !slices.Contains(f.ops, i) && informative(&h[i]) {
+		if concerns(&h[i], f.finding.Key) && h[i].Call <= f.finding.At && !slices.Contains(f.ops, i) && informative(&h[i]) {
 			before = append(before, i)
 		}
 	}

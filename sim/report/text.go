@@ -25,7 +25,7 @@ func (s *Summary) WriteText(w io.Writer) error {
 	section(&b, "Timeline", s.Lines)
 	if s.Checked != "" {
 		b.WriteString("\n")
-		wrap(&b, "", "Checked: "+s.Checked+".")
+		wrap(&b, "", "Checks of the history after the run: "+s.Checked+".")
 	}
 	if _, err := io.WriteString(w, b.String()); err != nil {
 		return fmt.Errorf("write summary: %w", err)

@@ -83,6 +83,7 @@ func ShowProgress(stderr io.Writer, activity string) (stop func()) {
 
 // clear erases the status line, so that other output can be printed.
 func (p *progress) clear() {
+	p.shown = time.Now()
 	if p.drawn {
 		fmt.Fprint(p.w, clearLine)
 		p.drawn = false

@@ -12,6 +12,14 @@ import (
 // MaxBytes is the maximum length to which Expand expands a short form. It exceeds the store's limit by one byte.
 const MaxBytes = tree.MaxValueBytes + 1
 
+// Writer returns the name with which a client's values begin: "c3" for client 3, and "c3.1" for slot 1 of its concurrent operations.
+func Writer(client, slot int) string {
+	if slot > 0 {
+		return fmt.Sprintf("c%d.%d", client, slot)
+	}
+	return fmt.Sprintf("c%d", client)
+}
+
 // Long returns the short form of a value with the given unique name and length. If length does not exceed the length of
 // the short form itself, Long returns name.
 func Long(name string, length int) string {
