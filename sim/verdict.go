@@ -45,7 +45,7 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	late := []string(nil)
 	for _, c := range rep.Checks {
 		switch {
-		case c.Verdict == jepsen.Illegal && (red.Checker == "" || red.Checker == formedChecker):
+		case c.Verdict == jepsen.Illegal && severity(c.Checker) > severity(red.Checker):
 			red = c
 		case c.Verdict == jepsen.Timeout:
 			late = append(late, c.Checker)
@@ -59,8 +59,7 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 		rep.Fired = "host"
 		rep.Findings = w.violations
 		rep.Detail = details(w.violations)
-	case red.Checker != "" && red.Checker != serviceChecker && red.Checker != etcdv3.ServiceChecker &&
-		red.Checker != formedChecker:
+	case severity(red.Checker) == safetyFailure:
 		rep.Verdict = VerdictSafety
 		rep.Fired = red.Checker
 		rep.Detail = findings(red)
@@ -498,4 +497,25 @@ func (s *Stats) countWatches(run *jepsen.Run) {
 			s.WrappedWatches++
 		}
 	}
+}
+
+// The severities of failed checks, in increasing order.
+const (
+	noFailure = iota
+	formationFailure
+	serviceFailure
+	safetyFailure
+)
+
+// severity ranks a failure of the named checker. The most severe failure determines the verdict.
+func severity(checker string) int {
+	switch checker {
+	case "":
+		return noFailure
+	case formedChecker:
+		return formationFailure
+	case serviceChecker, etcdv3.ServiceChecker:
+		return serviceFailure
+	}
+	return safetyFailure
 }
