@@ -22,6 +22,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22 # Debian 12's is too old for Playwright
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
