@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strconv"
 	"time"
 
 	"holdfast/httpd"
@@ -26,6 +27,7 @@ type Config struct {
 	DataDir string
 	// ClientAddr and PeerAddr are the host:port addresses to listen on. Port 0 selects a free port. The default ClientAddr
 	// is 127.0.0.1:2379. The default PeerAddr is this member's address in InitialCluster, or else 127.0.0.1:2380.
+	// With a wildcard address, also set InitialCluster, which then provides the host in the member list.
 	ClientAddr, PeerAddr string
 	// InitialCluster maps the name of each member of a new cluster, including this one, to the host:port address at which
 	// its peers reach it. The default is this member alone.
@@ -104,7 +106,7 @@ func (c *Config) runConfig(clients, peers net.Listener) RunConfig {
 		Network:    listeningNetwork{Network: c.Network, listener: peers},
 		ListenPeer: []string{peers.Addr().String()},
 		PeerURLs:   []string{urlOf(peers)},
-		ClientURLs: []string{urlOf(clients)},
+		ClientURLs: []string{c.advertisedURL(clients)},
 		Token:      node.DefaultToken,
 		Replica:    c.Replica,
 	}
@@ -127,6 +129,17 @@ func (c *Config) runConfig(clients, peers net.Listener) RunConfig {
 	}
 }
 
+// advertisedURL returns the client URL for the member list. Remote clients cannot dial a wildcard address, so the host at
+// which the peers reach this member replaces it.
+func (c *Config) advertisedURL(clients net.Listener) string {
+	addr, isTCP := clients.Addr().(*net.TCPAddr)
+	host, _, err := net.SplitHostPort(c.InitialCluster[c.name()])
+	if !isTCP || !addr.IP.IsUnspecified() || err != nil {
+		return urlOf(clients)
+	}
+	return "http://" + net.JoinHostPort(host, strconv.Itoa(addr.Port))
+}
+
 func urlOf(l net.Listener) string { return "http://" + l.Addr().String() }
 
 // listeningNetwork is a network whose only listener is already open.
@@ -144,7 +157,7 @@ func (d *Daemon) Endpoint() string { return d.endpoint }
 func (d *Daemon) Member() *node.Member { return d.member }
 
 // WaitReady waits until the cluster has a leader and the member has caught up with it. It fails with node.ErrNotReady
-// after the timeout, or if the member stops first.
+// after the timeout, or if the member stops first, in which case [Daemon.Close] returns the cause.
 func (d *Daemon) WaitReady(timeout time.Duration) error {
 	if !d.member.WaitReady(timeout) {
 		return node.ErrNotReady
