@@ -2,9 +2,11 @@ package holdfasttest
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"holdfast/transport"
 )
@@ -30,8 +32,12 @@ func openPort() (*port, error) {
 func (p *port) accept() {
 	for {
 		conn, err := p.socket.Accept()
-		if err != nil {
+		if errors.Is(err, net.ErrClosed) {
 			return
+		}
+		if err != nil { // for example, too many open files
+			time.Sleep(pollInterval)
+			continue
 		}
 		if l := p.current.Load(); l == nil || !l.deliver(conn) {
 			_ = conn.Close() // the client reports the failure
