@@ -176,7 +176,7 @@ func (n *node) startPod(name string, command ...string) *process.Node {
 func (n *node) register() {
 	run(n.t, n.kubectl("create", "serviceaccount", "default", "--namespace=kube-system"))
 	create := n.kubectl("create", "--filename=-")
-	create.Stdin = strings.NewReader("{apiVersion: v1, kind: Node, metadata: {name: " + n.name + "}}")
+	create.Stdin = strings.NewReader("apiVersion: v1\nkind: Node\nmetadata: {name: " + n.name + "}")
 	run(n.t, create)
 	run(n.t, n.kubectl("annotate", "node", n.name, "kubeadm.alpha.kubernetes.io/cri-socket="+criSocket))
 	for _, pod := range []string{"etcd", "kube-apiserver"} {
