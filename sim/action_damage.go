@@ -1,7 +1,6 @@
 package sim
 
 import (
-
 	"holdfast/sim/disk"
 	"holdfast/sim/fault"
 )

@@ -53,7 +53,7 @@ func reportLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (i
 	if err = writeReport(c.String("report"), s, o, rep, err); err != nil {
 		return 0, err
 	}
-	src := &report.Source{Log: filepath.Base(c.Args().First()), Commit: o.Commit, Report: rep, Recording: o.Recording}
+	src := &report.Source{Replay: s.ReplayCommand(c.Args().First()), Commit: o.Commit, Report: rep, Recording: o.Recording}
 	made := report.Make(src)
 	err = errors.Join(writeTo(c.String("text"), stdout, made.WriteText), writeTo(page, stdout, made.WritePage))
 	if err != nil {

@@ -122,12 +122,8 @@ func addSkippedEntry(r *jepsen.Run, a, b *jepsen.Commit, c *jepsen.Collector) bo
 		if k.Member != a.Member || k.Restored || k.LogIndex <= previous.LogIndex || k.LogIndex >= b.LogIndex {
 			continue
 		}
-		content := "a new leader's no-op"
-		if b.Term == previous.Term || b.LogIndex > previous.LogIndex+2 {
-			content = "internal to Raft"
-		}
-		skip := anomaly.Event(b.Member, b.At, "%s applies nothing for log entry %d, which in its log is %s",
-			b.Member, k.LogIndex, content)
+		skip := anomaly.Event(b.Member, b.At, "%s applies no command for log entry %d, and continues with entry %d",
+			b.Member, k.LogIndex, b.LogIndex)
 		c.Add(anomaly.Divergence, "", max(k.At, b.At),
 			"%s and %s committed different entries at log index %d. %s applied %s that %s never applied, so their states differ",
 			k.Member, b.Member, k.LogIndex, k.Member, describeEntry(k), b.Member).Cite(k, skip)

@@ -11,7 +11,7 @@ import (
 type data struct {
 	Title   string   `json:"title"`
 	Facts   []string `json:"facts"`
-	Log     string   `json:"log"`
+	Replay  string   `json:"replay"`
 	Commit  string   `json:"commit"`
 	Seed    string   `json:"seed"`
 	Module  string   `json:"module"`
@@ -156,7 +156,7 @@ func (r *Report) data() *data {
 	d := &data{
 		Title:     r.Summary.Title,
 		Facts:     r.Summary.Facts,
-		Log:       r.src.Log,
+		Replay:    r.src.Replay,
 		Commit:    r.src.Commit,
 		Seed:      hex(rep.Seed),
 		Module:    rep.Module,

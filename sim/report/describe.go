@@ -42,6 +42,7 @@ func abbreviateRuns(s string) string {
 var verbs = map[jepsen.Kind]string{ // never iterated
 	jepsen.Read:         "quorum GET of",
 	jepsen.LocalRead:    "local GET of",
+	jepsen.Head:         "quorum HEAD of",
 	jepsen.List:         "quorum list of",
 	jepsen.LocalList:    "local list of",
 	jepsen.Write:        "PUTs",
@@ -53,6 +54,7 @@ var verbs = map[jepsen.Kind]string{ // never iterated
 	jepsen.CAD:          "DELETEs",
 	jepsen.InOrder:      "POSTs to",
 	jepsen.MakeDir:      "creates the directory",
+	jepsen.SetDir:       "PUTs the directory",
 	jepsen.Save:         "snapshot of",
 	jepsen.StaleSave:    "stale snapshot of",
 	jepsen.Restore:      "restores",
@@ -130,10 +132,10 @@ func (t *summarizer) describeResult(o *jepsen.Operation) string {
 		return fmt.Sprintf("after %s, returned %s at index %d", took, count(len(o.Nodes), "node"), o.EtcdIndex)
 	case o.Op.Reads() && o.Missing:
 		return fmt.Sprintf("key not found after %s%s", took, storeIndex(o))
-	case o.Op.Reads():
+	case o.Op == jepsen.Read || o.Op == jepsen.LocalRead:
 		return fmt.Sprintf("after %s, returned %s from index %d%s", took, short(o.Result), o.ModifiedIndex, storeIndex(o))
 	case o.ModifiedIndex == 0:
-		return fmt.Sprintf("acknowledged after %s", took)
+		return fmt.Sprintf("succeeded after %s%s", took, storeIndex(o))
 	}
 	return fmt.Sprintf("acknowledged after %s at index %d", took, o.ModifiedIndex)
 }

@@ -13,7 +13,7 @@ import (
 
 // Source is the input of a report: the results of a finished run and its provenance.
 type Source struct {
-	Log       string // file name of the decision log, if any
+	Replay    string // command line that repeats the run, if any
 	Commit    string // commit of the simulator
 	Report    *sim.Report
 	Recording *sim.Recording
@@ -26,7 +26,7 @@ type Source struct {
 type focus struct {
 	finding anomaly.Finding
 	// ops holds the history indexes of the operations involved. main is the operation with the invalid result, or -1 if
-	// the finding involves no operation.
+	// there is none.
 	ops  []int
 	main int
 	// explanation is set if the history is not linearizable, even if a different check determined the verdict.
@@ -89,7 +89,8 @@ func (f *focus) findOps(rec *sim.Recording) {
 			f.ops = append(f.ops, i)
 		}
 	}
-	if len(f.ops) > 0 {
+	// An operation that returned before the violation, such as the write of a key that expires too early, is valid.
+	if len(f.ops) > 0 && rec.History[f.ops[0]].Return >= f.finding.At {
 		f.main = f.ops[0]
 	}
 }

@@ -216,7 +216,7 @@ func scene() *Source {
 			{Checker: "linearizable", Verdict: jepsen.Legal, Operations: 4},
 		},
 	}
-	return &Source{Log: "run.log", Commit: "abc", Report: rep, Recording: rec}
+	return &Source{Replay: "holdfast-sim replay run.log", Commit: "abc", Report: rep, Recording: rec}
 }
 
 // red adds a failed checker to the scene. Its finding cites the operations with the given indexes.
@@ -364,7 +364,7 @@ func TestLongSummaryIsTruncated(t *testing.T) {
 	}
 	s := Summarize(src)
 	assert.LessOrEqual(t, len(s.Lines), 2*maxChanges+2)
-	assert.Contains(t, s.Lines[0].Text, "m1 steps down")
+	assert.Contains(t, s.Lines[0].Text, "m2 becomes leader")
 	assert.Contains(t, s.Lines[1].Text, "omitted)")
 }
 

@@ -31,7 +31,8 @@ type Line struct {
 	Op    int `json:"op"`
 	Fault int `json:"fault"`
 
-	member string // the affected member, if any
+	member   string // the affected member, if any
+	election bool   // whether the member becomes the leader
 }
 
 // Limits for the summary of a failed run.
@@ -79,8 +80,10 @@ func (t *summarizer) add(at int64, kind, format string, args ...any) *Line {
 }
 
 // addChange adds a line about a member, which is the first operand of the format.
-func (t *summarizer) addChange(at int64, kind, format, member string, args ...any) {
-	t.add(at, kind, format, append([]any{member}, args...)...).member = member
+func (t *summarizer) addChange(at int64, kind, format, member string, args ...any) *Line {
+	line := t.add(at, kind, format, append([]any{member}, args...)...)
+	line.member = member
+	return line
 }
 
 // member returns the name of the member with the given client URL.
@@ -166,7 +169,7 @@ func (t *summarizer) leaders() {
 	for _, r := range t.src.Recording.Run.Roles {
 		switch {
 		case r.State == "leader":
-			t.addChange(r.At, "leader", "%s becomes leader in term %d.", r.Member, r.Term)
+			t.addChange(r.At, "leader", "%s becomes leader in term %d.", r.Member, r.Term).election = true
 			leads[r.Member] = r
 		case leads[r.Member].Life == r.Life: // skip leaders that crashed, because the crash has its own line
 			t.addChange(r.At, "leader", "%s steps down as leader of term %d%s.",
@@ -284,26 +287,16 @@ func (t *summarizer) cutToFocus() {
 		return
 	}
 	var kept []Line
-	lead := -1 // keep the last omitted leader change, to show the initial leader
-	for i, l := range t.lines[:n] {
-		if l.Kind == "leader" {
-			lead = i
-		}
-	}
-	if lead >= 0 {
-		kept = append(kept, t.lines[lead])
-		n--
+	if election := jepsen.LastWhere(t.lines[:n], func(l *Line) bool { return l.election }); election != nil {
+		kept = append(kept, *election) // shows the initial leader
 	}
 	kept = append(kept, Line{
-		At:    max(from, 0),
+		At:    t.lines[n-1].At,
 		Kind:  "note",
 		Op:    -1,
 		Fault: -1,
-		Text:  fmt.Sprintf("(%s omitted)", count(n, "line")),
+		Text:  fmt.Sprintf("(%s omitted)", count(n-len(kept), "line")),
 	})
-	if lead >= 0 {
-		n++
-	}
 	t.lines = append(kept, t.lines[n:]...)
 }
 

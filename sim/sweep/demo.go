@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -36,7 +35,7 @@ type demo struct {
 }
 
 // Demo injects a bug, searches for a failing seed, shrinks and explains the failure, and runs the seed again without the
-// bug. It returns an error if no seed fails, or if the seed also fails without the bug.
+// bug. It returns an error if no seed fails, or if the seed did not pass without the bug.
 func Demo(ctx context.Context, o DemoOptions, stdout, stderr io.Writer) error {
 	workers := &workerPool{}
 	defer workers.close()
@@ -142,7 +141,7 @@ func (d *demo) explain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	source := &report.Source{Log: filepath.Base(d.log), Commit: s.Commit, Report: rep, Recording: o.Recording}
+	source := &report.Source{Replay: s.ReplayCommand(d.log), Commit: s.Commit, Report: rep, Recording: o.Recording}
 	var page bytes.Buffer
 	if err := report.Make(source).WritePage(&page); err != nil {
 		return err
@@ -152,7 +151,7 @@ func (d *demo) explain(ctx context.Context) error {
 		return err
 	}
 	d.printf("%s\n\nOpen %s for the interactive timeline, or replay the run:\n%s",
-		strings.TrimSpace(Diagnose(rep, o.Recording)), name, s.logCommand("replay", d.log))
+		strings.TrimSpace(Diagnose(rep, o.Recording)), name, source.Replay)
 	return nil
 }
 
@@ -164,7 +163,7 @@ func (d *demo) control(ctx context.Context) error {
 	d.printf("Without the bug: seed=0x%x verdict=%s", s.Seed, clean.verdict())
 	if clean.verdict() != sim.VerdictOK {
 		s.PrintRunCommand(d.stdout)
-		return fmt.Errorf("seed 0x%x also fails without the bug: %s", s.Seed, clean.detail())
+		return fmt.Errorf("seed 0x%x did not pass without the bug: %s", s.Seed, clean.detail())
 	}
 	return nil
 }

@@ -36,5 +36,5 @@ func TestDemoRequiresSeedToPassWithoutBug(t *testing.T) {
 	assert.Contains(t, f.output.String(), "Without the bug: seed=0x2 verdict=ok")
 
 	f.verdicts["/2"] = sim.VerdictSafety
-	assert.ErrorContains(t, d.control(t.Context()), "seed 0x2 also fails without the bug")
+	assert.ErrorContains(t, d.control(t.Context()), "seed 0x2 did not pass without the bug")
 }

@@ -75,6 +75,9 @@ func (s Scenario) logCommand(subcommand, log string) string {
 	return strings.Join(append(s.withBefore(args...), log), " ")
 }
 
+// ReplayCommand returns the command line that replays a decision log with the scenario's modules.
+func (s Scenario) ReplayCommand(log string) string { return s.logCommand("replay", log) }
+
 func printCommand(w io.Writer, purpose, command string) {
 	fmt.Fprintf(w, "  %-10s %s\n", purpose+":", command)
 }

@@ -80,7 +80,7 @@ function factsPanel() {
   $('facts').append(el('div', { class: 'cols' },
     el('div', {}, el('h2', {}, 'Checks'), list(D.checks).length ? checks : el('p', { class: 'empty' }, 'No checkers were run.')),
     el('div', {}, el('h2', {}, 'Configuration'), ...list(D.facts).concat(list(D.plan)).map(f => el('p', {}, f))),
-    el('div', {}, el('h2', {}, 'Reproducing this run'), el('p', {}, `holdfast-sim replay ${D.log || 'FILE'}`), el('p', {}, `recorded with module ${D.module} at simulator commit ${D.commit || 'unknown'}`),
+    el('div', {}, el('h2', {}, 'Reproducing this run'), el('p', {}, D.replay || 'This run cannot be replayed.'), el('p', {}, `recorded with module ${D.module} at simulator commit ${D.commit || 'unknown'}`),
       el('h2', { style: 'margin-top:14px' }, 'Omitted data'), el('p', { 'data-left-out': lack.length }, lack.length ? lack.join(', ') + '. Data farthest from the finding is omitted first.' : 'None.'))));
 }
 
