@@ -61,6 +61,9 @@ func TestMemberCommands(t *testing.T) {
 		}, 3*timeout, 100*time.Millisecond)
 		id := regexp.MustCompile(`with ID (\w+)`).FindStringSubmatch(string(added))
 		require.Len(t, id, 2, string(added))
+		// The script explains why a write separates membership changes.
+		require.NoError(t, process.Command(t.Context(), filepath.Join(binDir, "holdfast"), "", "", "--endpoints",
+			endpoint, "--api", "2", "set", "/barrier", "x"))
 		require.NoError(t, process.Command(t.Context(), filepath.Join(binDir, "holdfast"), "", "", "--endpoints",
 			endpoint, "member", "remove", id[1]))
 		runScripts(t, "testdata/members", endpoint, binDir)

@@ -27,9 +27,18 @@ func changeWithGoClient(t *testing.T, endpoint string) {
 		return err == nil
 	}, 3*timeout, 100*time.Millisecond)
 	assert.Equal(t, []string{"http://127.0.0.1:19999"}, added.PeerURLs)
+	// etcd 3.4 responds to a membership change before its leader is ready for the next one, which it would drop
+	// (etcd issue 15528). The leader is ready once a later write has been committed.
+	commitWrite := func() {
+		_, err := client.NewKeysAPI(c).Set(ctx, "/barrier", "", nil)
+		require.NoError(t, err)
+	}
+	commitWrite()
 	_, err = api.Add(ctx, "http://127.0.0.1:19999")
 	assert.Error(t, err)
+	commitWrite()
 	require.NoError(t, api.Update(ctx, added.ID, []string{"http://127.0.0.1:19998"}))
+	commitWrite()
 	// etcd lists members from the local state of the queried member, which can lag.
 	lists := func(count int) {
 		require.Eventually(t, func() bool {
@@ -39,7 +48,9 @@ func changeWithGoClient(t *testing.T, endpoint string) {
 	}
 	lists(4)
 	require.NoError(t, api.Remove(ctx, added.ID))
+	commitWrite()
 	require.NoError(t, api.Remove(ctx, added.ID), "the client takes 410 for success")
+	commitWrite()
 	assert.EqualError(t, api.Update(ctx, "1234", []string{"http://127.0.0.1:19997"}), "No such member: 1234")
 	lists(3)
 }
