@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -20,16 +19,25 @@ import (
 	"holdfast/jepsen/process"
 )
 
-func put(t *testing.T, m *process.Node, key, value string) {
+// request repeats a request for a v2 key after server errors, because etcd drops requests during an election.
+func request(ctx context.Context, t *testing.T, m *process.Node, method, keyAndQuery string) {
 	t.Helper()
-	req, err := http.NewRequest(http.MethodPut, m.ClientURL+"/v2/keys"+key,
-		strings.NewReader(url.Values{"value": {value}}.Encode()))
+	req, err := http.NewRequestWithContext(ctx, method, m.ClientURL+"/v2/keys"+keyAndQuery, nil)
 	require.NoError(t, err)
-	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	resp, err := http.DefaultClient.Do(req)
-	require.NoError(t, err)
-	defer resp.Body.Close()
-	require.Less(t, resp.StatusCode, 300)
+	var status int
+	require.NoError(t, process.Retry(ctx, func() error {
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		status = resp.StatusCode
+		if status >= http.StatusInternalServerError {
+			return fmt.Errorf("status %d", status)
+		}
+		return nil
+	}))
+	require.Less(t, status, 300)
 }
 
 // settled returns the leader and one of its followers. It handles leader changes, because a restarted member may start
@@ -57,7 +65,7 @@ func TestKilledMemberKeepsDataAndAddresses(t *testing.T) {
 	c := process.TestCluster(t, process.TestEtcd(t), 3)
 	leader, err := c.Leader(ctx)
 	require.NoError(t, err)
-	put(t, leader, "/a", "1")
+	request(ctx, t, leader, http.MethodPut, "/a?value=1")
 	assert.DirExists(t, fmt.Sprintf("/proc/%d", leader.PID()))
 	require.NoError(t, leader.Kill())
 	assert.False(t, leader.Running())
@@ -67,7 +75,7 @@ func TestKilledMemberKeepsDataAndAddresses(t *testing.T) {
 	next, err := c.Leader(ctx)
 	require.NoError(t, err)
 	assert.NotSame(t, leader, next)
-	put(t, next, "/b", "2")
+	request(ctx, t, next, http.MethodPut, "/b?value=2")
 
 	require.NoError(t, leader.Start())
 	require.NoError(t, leader.WaitReady(ctx))
@@ -75,10 +83,7 @@ func TestKilledMemberKeepsDataAndAddresses(t *testing.T) {
 	leads, follower := settled(ctx, t, c)
 	assert.NotEqual(t, leads.Name, follower.Name)
 	assert.True(t, follower.Running())
-	resp, err := http.Get(leader.ClientURL + "/v2/keys/b?quorum=true")
-	require.NoError(t, err)
-	require.NoError(t, resp.Body.Close())
-	assert.Equal(t, http.StatusOK, resp.StatusCode)
+	request(ctx, t, leader, http.MethodGet, "/b?quorum=true")
 	require.NoError(t, leader.Stop())
 }
 

@@ -23,7 +23,7 @@ func TestRestartedMemberServesImmediately(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	leader, follower := settled(ctx, t, c)
-	put(t, follower, "/a", "1")
+	request(ctx, t, follower, http.MethodPut, "/a?value=1")
 	for _, m := range []*process.Node{follower, leader} { // a new leader is elected in the meantime
 		require.NoError(t, m.Kill())
 		require.NoError(t, m.Start())
