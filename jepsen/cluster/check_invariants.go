@@ -109,7 +109,8 @@ func checkAgreement(r *jepsen.Run, entries []*jepsen.Commit, c *jepsen.Collector
 }
 
 // addSkippedEntry traces the disagreement between two commits to an earlier entry that only the member of a applied.
-// Members report only commands, so the other log had one of Raft's own entries there. It reports whether there is one.
+// Members report only commands, so the other member either had one of Raft's own entries there or skipped the command.
+// The result reports whether there is such an entry.
 func addSkippedEntry(r *jepsen.Run, a, b *jepsen.Commit, c *jepsen.Collector) bool {
 	previous := jepsen.LastWhere(r.Commits, func(k *jepsen.Commit) bool {
 		return k.Member == b.Member && k.Life == b.Life && k.LogIndex < b.LogIndex
@@ -125,7 +126,7 @@ func addSkippedEntry(r *jepsen.Run, a, b *jepsen.Commit, c *jepsen.Collector) bo
 		skip := anomaly.Event(b.Member, b.At, "%s applies no command for log entry %d, and continues with entry %d",
 			b.Member, k.LogIndex, b.LogIndex)
 		c.Add(anomaly.Divergence, "", max(k.At, b.At),
-			"%s and %s committed different entries at log index %d. %s applied %s that %s never applied, so their states differ",
+			"%s and %s disagree at log index %d. %s applied %s that %s never applied, so their states differ",
 			k.Member, b.Member, k.LogIndex, k.Member, describeEntry(k), b.Member).Cite(k, skip)
 		return true
 	}

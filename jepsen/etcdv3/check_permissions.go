@@ -153,7 +153,8 @@ func (c *checker) permissionsOf(o *Op) anomaly.Evidence {
 	if len(states) == 0 {
 		return anomaly.Evidence{}
 	}
-	return anomaly.Event(o.Member, o.Call, "At this time, %s", newCaller(states[len(states)-1], o.User).describe())
+	return anomaly.Event(o.Member, o.Return, "Under the latest permissions that may have applied, %s",
+		newCaller(states[len(states)-1], o.User).describe())
 }
 
 // anyCaller reports whether a condition may have held for the client of o in a period.

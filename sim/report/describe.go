@@ -140,7 +140,7 @@ func (t *summarizer) describeResult(o *jepsen.Operation) string {
 	return fmt.Sprintf("acknowledged after %s at index %d", took, o.ModifiedIndex)
 }
 
-// storeIndex returns a parenthesis with the X-Etcd-Index header of the response, or "" if there is none.
+// storeIndex returns a parenthesized note with the X-Etcd-Index header of the response, or "" if there is none.
 func storeIndex(o *jepsen.Operation) string {
 	if o.EtcdIndex == 0 {
 		return ""

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
@@ -137,25 +138,29 @@ func (t *summarizer) leadUp() []Line {
 	return list.lines
 }
 
-// uninvolvedFactor is how much more distant a line counts if its member does not appear in the evidence.
-const uninvolvedFactor = 4
+// Weights that rank the lines of the lead-up.
+const (
+	// uninvolvedFactor is how much more distant a line counts if its member does not appear in the evidence.
+	uninvolvedFactor = 4
+	// minDistance is added to every distance, so that the factors also rank the faults that are still active.
+	minDistance = int64(500 * time.Millisecond)
+)
 
 // closest returns the lines that are closest to the finding, up to the limit. A fault counts until it is healed.
 func (t *summarizer) closest(lines []Line, limit int) (kept []Line) {
 	f := t.focus.finding
 	rank := func(i int) (int, int64) {
 		l := lines[i]
-		class := 0
+		factor := int64(1)
 		if l.Fault >= 0 {
 			injected := &t.src.Recording.Faults[l.Fault]
-			class = suspicion(injected.Action, f.Kind)
+			factor = distanceFactor(injected.Action, f.Kind)
 			l.At = max(l.At, injected.End)
 		}
-		distance := max(f.At-l.At, 1)
 		if !slices.ContainsFunc(f.Evidence, func(e anomaly.Evidence) bool { return e.Member == l.member }) {
-			distance *= uninvolvedFactor
+			factor *= uninvolvedFactor
 		}
-		return -class, distance
+		return 0, factor * (minDistance + max(f.At-l.At, 0))
 	}
 	for _, i := range nearest(len(lines), limit, rank) {
 		kept = append(kept, lines[i])
@@ -163,12 +168,13 @@ func (t *summarizer) closest(lines []Line, limit int) (kept []Line) {
 	return kept
 }
 
-// suspicion is positive for the typical causes of an anomaly, and negative for faults that merely change the timing.
-func suspicion(action fault.Action, kind anomaly.Kind) int {
+// distanceFactor returns how much more distant a fault counts than a typical cause of the anomaly. The factor is
+// highest for faults that merely change the timing.
+func distanceFactor(action fault.Action, kind anomaly.Kind) int64 {
 	var typical []anomaly.Kind
 	switch action {
 	case fault.SlowLink, fault.LossyLink, fault.SlowDisk, fault.SlowProcess, fault.ClockRate:
-		return -1
+		return 64
 	case fault.ClockStep:
 		typical = []anomaly.Kind{anomaly.ClockJump, anomaly.PrematureExpiry, anomaly.LateExpiry, anomaly.WrongTimestamp}
 	case fault.DiskError, fault.DamageDisk, fault.PowerCut:
@@ -177,7 +183,7 @@ func suspicion(action fault.Action, kind anomaly.Kind) int {
 	if slices.Contains(typical, kind) {
 		return 1
 	}
-	return 0
+	return 8
 }
 
 // sentence abbreviates a text to about limit bytes, and ends it with a period or an ellipsis.

@@ -90,7 +90,8 @@ func (f *focus) findOps(rec *sim.Recording) {
 		}
 	}
 	// An operation that returned before the violation, such as the write of a key that expires too early, is valid.
-	if len(f.ops) > 0 && rec.History[f.ops[0]].Return >= f.finding.At {
+	// If a history is not linearizable, the time of the finding is that of the last of several invalid operations.
+	if len(f.ops) > 0 && (rec.History[f.ops[0]].Return >= f.finding.At || f.finding.Kind == anomaly.NotLinearizable) {
 		f.main = f.ops[0]
 	}
 }

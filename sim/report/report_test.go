@@ -331,6 +331,30 @@ func TestReportViolationWithoutOperation(t *testing.T) {
 	assert.Equal(t, int64(2100*ms), f.from)
 }
 
+func TestEarlierOperationIsBlamedOnlyIfHistoryIsNotLinearizable(t *testing.T) {
+	assert.Equal(t, 1, focusOn(red(scene(), linearizable, "/a", "no order", 2704*ms, 1, 4)).main)
+	assert.Equal(t, -1, focusOn(red(scene(), "order", "/a", "wrong", 2704*ms, 1, 4)).main)
+}
+
+func TestOldTypicalFaultsDoNotDisplaceActiveFault(t *testing.T) {
+	src := scene()
+	for i := range maxLeadFaults {
+		src.Recording.Faults = append(src.Recording.Faults, sim.InjectedFault{
+			Fault:  fault.Fault{ID: 10 + i, Action: fault.PowerCut},
+			Member: "m2",
+			Effect: "m2 loses power",
+			At:     int64(5000+i) * ms,
+		})
+	}
+	src.Recording.Faults[0].End = 70_000 * ms
+	src.Report.Verdict = sim.VerdictSafety
+	src.Report.Fired = "host"
+	src.Report.Findings = []anomaly.Finding{{Kind: anomaly.LostWrite, At: 60_000 * ms, Detail: "lost"}}
+	diagnosis := Summarize(src).Diagnosis
+	require.Equal(t, "Lost write", diagnosis.Anomaly)
+	assert.Contains(t, fmt.Sprint(diagnosis.LeadUp), "m1 is isolated")
+}
+
 // A finding about missing progress covers the time from the start of the quiet period.
 func TestLivenessViolationIsReportedFromEndOfFaults(t *testing.T) {
 	src := scene()
