@@ -55,6 +55,7 @@ func (p *progress) show(line string) {
 // start displays an activity and its elapsed time until stop is called. p must not be used in the meantime.
 func (p *progress) start(activity string) (stop func()) {
 	begun := time.Now()
+	p.shown = begun
 	done := make(chan struct{})
 	go func() {
 		ticks := time.Tick(tickEvery)
@@ -83,7 +84,6 @@ func ShowProgress(stderr io.Writer, activity string) (stop func()) {
 
 // clear erases the status line, so that other output can be printed.
 func (p *progress) clear() {
-	p.shown = time.Now()
 	if p.drawn {
 		fmt.Fprint(p.w, clearLine)
 		p.drawn = false
