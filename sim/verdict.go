@@ -41,13 +41,10 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	w.countProbes(run, &rep.Stats, w.stopRequests)
 	rep.Probes = w.probeCounts
 	rep.Checks = checkWithinLimit(run)
-	red := jepsen.Result{}
+	failed := mostSevereFailure(rep.Checks)
 	late := []string(nil)
 	for _, c := range rep.Checks {
-		switch {
-		case c.Verdict == jepsen.Illegal && severity(c.Checker) > severity(red.Checker):
-			red = c
-		case c.Verdict == jepsen.Timeout:
+		if c.Verdict == jepsen.Timeout {
 			late = append(late, c.Checker)
 		}
 	}
@@ -59,19 +56,19 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 		rep.Fired = "host"
 		rep.Findings = w.violations
 		rep.Detail = details(w.violations)
-	case severity(red.Checker) == safetyFailure:
+	case severity(failed.Checker) == safetyFailure:
 		rep.Verdict = VerdictSafety
-		rep.Fired = red.Checker
-		rep.Detail = findings(red)
+		rep.Fired = failed.Checker
+		rep.Detail = findings(failed)
 	case len(w.crashes) > 0:
 		rep.Verdict = VerdictCrash
 		rep.Fired = "crash"
 		rep.Findings = w.crashes
 		rep.Detail = details(w.crashes)
-	case red.Checker != "":
+	case failed.Checker != "":
 		rep.Verdict = VerdictLiveness
-		rep.Fired = red.Checker
-		rep.Detail = findings(red)
+		rep.Fired = failed.Checker
+		rep.Detail = findings(failed)
 	case w.stopped:
 		rep.Verdict = VerdictOK
 		rep.Detail = fmt.Sprintf("stopped at step %d; no violations so far", rep.Counts.Steps)
@@ -497,6 +494,16 @@ func (s *Stats) countWatches(run *jepsen.Run) {
 			s.WrappedWatches++
 		}
 	}
+}
+
+// mostSevereFailure returns the first failed check of the highest severity, or the zero Result if none failed.
+func mostSevereFailure(checks []jepsen.Result) (worst jepsen.Result) {
+	for _, c := range checks {
+		if c.Verdict == jepsen.Illegal && severity(c.Checker) > severity(worst.Checker) {
+			worst = c
+		}
+	}
+	return worst
 }
 
 // The severities of failed checks, in increasing order.

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
+	"holdfast/jepsen/etcdv3"
 	"holdfast/sim/engine"
 	"holdfast/sim/plan"
 
@@ -249,5 +250,20 @@ func TestStatsCountWatchesDuringHistoryOverflow(t *testing.T) {
 		var s Stats
 		s.countWatches(run)
 		assert.Equal(t, c.wrapped, s.WrappedWatches, "%+v", c.op)
+	}
+}
+
+func TestLivenessFailureDoesNotHideSafetyViolation(t *testing.T) {
+	checks := []jepsen.Result{{Checker: "slow", Verdict: jepsen.Timeout}}
+	assert.Zero(t, mostSevereFailure(checks))
+	for _, next := range []struct{ checker, want string }{
+		{checker: formedChecker, want: formedChecker},
+		{checker: serviceChecker, want: serviceChecker},
+		{checker: etcdv3.ServiceChecker, want: serviceChecker},
+		{checker: "order", want: "order"},
+		{checker: "invariants", want: "order"},
+	} {
+		checks = append(checks, jepsen.Result{Checker: next.checker, Verdict: jepsen.Illegal})
+		assert.Equal(t, next.want, mostSevereFailure(checks).Checker)
 	}
 }

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"fmt"
 	"net"
 	"testing"
 	"time"
@@ -38,5 +39,16 @@ func TestFailedStartClosesListener(t *testing.T) {
 		_, err = Start(cfg)
 		assert.ErrorContains(t, err, message)
 		assert.ErrorIs(t, listener.Close(), net.ErrClosed)
+	}
+}
+
+func TestWildcardClientAddressIsAdvertisedWithPeerHost(t *testing.T) {
+	cfg := Config{Name: "a", InitialCluster: map[string]string{"a": "a.example:2380", "b": "b.example:2380"}}
+	for address, host := range map[string]string{":0": "a.example", "127.0.0.1:0": "127.0.0.1"} {
+		listener, err := net.Listen("tcp", address)
+		require.NoError(t, err)
+		port := listener.Addr().(*net.TCPAddr).Port
+		assert.Equal(t, fmt.Sprintf("http://%s:%d", host, port), cfg.advertisedURL(listener))
+		require.NoError(t, listener.Close())
 	}
 }
