@@ -29,8 +29,8 @@ var atMostEtcd = Threshold{MaxRatio: 1}
 
 // benchmarks is the table of all benchmarks and their thresholds.
 //
-// The thresholds catch regressions. Each limit on a ratio to etcd allows a result about 20% worse than the one in
-// docs/performance.md. Limits on times of a few milliseconds have a wider margin. The exceptions are design goals:
+// The thresholds catch regressions. Each limit on a ratio to etcd allows a result about 20% worse than the one at
+// its calibration. Limits on times of a few milliseconds have a wider margin. The exceptions are design goals:
 // the efficiency of v3 writes, and the limits of the large/ and capacity benchmarks.
 var benchmarks = slices.Concat(
 	loadBenchmarks([]loadCase{

@@ -27,7 +27,7 @@ const (
 	maxBatchBytes = 1 << 20
 
 	// A batch of at least minOverlapCommands is sealed even while another entry is in flight. The value was tuned with
-	// three members and 8, 16, 64 and 256 writers (docs/performance.md). Smaller batches wait for at most
+	// three members and 8, 16, 64 and 256 writers. Smaller batches wait for at most
 	// maxOverlapDelay.
 	minOverlapCommands = 64
 	maxOverlapDelay    = 5 * time.Millisecond
