@@ -99,11 +99,8 @@ func checkAgreement(r *jepsen.Run, entries []*jepsen.Commit, c *jepsen.Collector
 		}
 		diverged[k.Member] = true
 		if !addSkippedEntry(r, k, e, c) && !addSkippedEntry(r, e, k, c) {
-			other := e.Member
-			if other == k.Member {
-				other = "its earlier process"
-			}
-			c.Add(anomaly.Divergence, "", k.At, "%s and %s disagree at log index %d: %s", k.Member, other, k.LogIndex, what).Cite(k, e)
+			c.Add(anomaly.Divergence, "", k.At, "%s and %s disagree at log index %d: %s",
+				processName(k, e), processName(e, k), k.LogIndex, what).Cite(k, e)
 		}
 	}
 }
@@ -125,12 +122,24 @@ func addSkippedEntry(r *jepsen.Run, a, b *jepsen.Commit, c *jepsen.Collector) bo
 		}
 		skip := anomaly.Event(b.Member, b.At, "%s applies no command for log entry %d, and continues with entry %d",
 			b.Member, k.LogIndex, b.LogIndex)
+		applier, skipper := processName(k, b), processName(b, k)
 		c.Add(anomaly.Divergence, "", max(k.At, b.At),
 			"%s and %s disagree at log index %d. %s applied %s that %s never applied, so their states differ",
-			k.Member, b.Member, k.LogIndex, k.Member, describeEntry(k), b.Member).Cite(k, skip)
+			applier, skipper, k.LogIndex, applier, describeEntry(k), skipper).Cite(k, skip)
 		return true
 	}
 	return false
+}
+
+// processName returns a name for the process that reported k, which distinguishes it from the one that reported other.
+func processName(k, other *jepsen.Commit) string {
+	switch {
+	case k.Member != other.Member || k.Life == other.Life:
+		return k.Member
+	case k.Life < other.Life:
+		return k.Member + " (before its restart)"
+	}
+	return k.Member + " (after its restart)"
 }
 
 // describeEntry returns a noun phrase for the content of an entry.
@@ -144,7 +153,7 @@ func describeEntry(k *jepsen.Commit) string {
 // differs describes how two reports of a log index differ, or returns "" if they agree.
 func differs(k, e *jepsen.Commit) string {
 	contrast := func(what string, ours, theirs any) string {
-		text := fmt.Sprintf("%s is %v on %s, but %v on %s", what, ours, k.Member, theirs, e.Member)
+		text := fmt.Sprintf("%s is %v on %s, but %v on %s", what, ours, processName(k, e), theirs, processName(e, k))
 		return text + compareEntries(k, e)
 	}
 	switch {
@@ -152,7 +161,7 @@ func differs(k, e *jepsen.Commit) string {
 		return contrast("the term of the entry", k.Term, e.Term)
 	case len(k.Entry) > 0 && len(e.Entry) > 0 && !bytes.Equal(k.Entry, e.Entry):
 		return fmt.Sprintf("they committed different entries of the same term. %s applied %s, but %s applied %s",
-			k.Member, describeEntry(k), e.Member, describeEntry(e))
+			processName(k, e), describeEntry(k), processName(e, k), describeEntry(e))
 	case !k.Restored && !slices.Equal(k.Events, e.Events):
 		ours, theirs := firstDifferentEvents(k.Events, e.Events)
 		return contrast("the first change that differs", ours, theirs)

@@ -50,6 +50,13 @@ func TestRaftInvariantViolationsAreDetected(t *testing.T) {
 			s.Role("n2", "leader", 3)
 		}, want: "was never a candidate"},
 		{name: "hashes differ", describe: func(s *runtest.Builder) { s.LastCommit("n2").Hash++ }, want: "the history hash is"},
+		{name: "a member applies another entry after a restart", describe: func(s *runtest.Builder) {
+			again := *s.LastCommit("n1")
+			again.Life++
+			again.At++
+			again.Term++
+			s.Run.Commits = append(s.Run.Commits, again)
+		}, want: "n1 (after its restart) and n1 (before its restart) disagree"},
 		{name: "clocks differ", describe: func(s *runtest.Builder) { s.LastCommit("n2").Now++ }, want: "the cluster time is"},
 		{
 			name:     "terms of an entry differ",

@@ -154,6 +154,9 @@ func (c *checker) missed(w *watcher, m *Message, action string, number int64) *a
 	}
 	f := anomaly.New(anomaly.MissedEvent, m.At, "%s %s, but it skipped %s", w, action, what)
 	f.Cite(c.origin(number))
+	if slices.ContainsFunc(c.compactions, func(o *Op) bool { return o.Request.Revision == number && o.Call <= m.At }) {
+		f.Detail += ". A client had requested a compaction at that revision, which must keep its events"
+	}
 	return f
 }
 
