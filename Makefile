@@ -64,7 +64,7 @@ TESTENV   = CGO_ENABLED=$(if $(filter -race,$(TESTARGS)),1,0) GOFLAGS="$$($(GO) 
 TESTFLAGS = -toolexec 'env GOGC=400' -p $(PACKAGES) -parallel 8 -vet=off -tags '$(TAGS)' $(TESTARGS)
 
 # With the tag "gate", the module jepsen/external is tested concurrently.
-test: ## run the tests (a few minutes)
+test: ## run the tests (up to 10 minutes the first time)
 	$(if $(findstring gate,$(TAGS)),$(TESTENV) $(GO) -C jepsen/external test $(TESTFLAGS) ./...,true) & external=$$!; \
 	  $(TESTENV) $(GO) test $(TESTFLAGS) $(SLOW_PKGS) ./...; status=$$?; wait $$external && exit $$status
 
