@@ -13,7 +13,7 @@ PACKAGES  = $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 SLOW_PKGS = ./node/internal/replica ./node/internal/cluster ./wal
 
 # Packages tested with the race detector: the server and its in-process test clients.
-RACE_PKGS  = ./cmd/holdfast ./httpd/... ./node/... ./wal/... ./transport/... ./jepsen ./jepsen/etcdv2 ./kernel/... ./cmd/holdfast/internal/...
+RACE_PKGS  = ./cmd/holdfast ./httpd/... ./internal/... ./node/... ./wal/... ./transport/... ./jepsen ./jepsen/etcdv2 ./kernel/... ./cmd/holdfast/internal/...
 
 .DEFAULT_GOAL := help
 .PHONY: help build simulator demo console dist run cluster test check lint race fuzz sim guest bench faults alerts patroni etcd35 etcd37 etcdv3 release clean

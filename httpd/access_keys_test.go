@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
 )
 
 // scopeSetup creates users whose permissions end at /app, begin below it, or include both.

@@ -3,8 +3,8 @@ package httpd
 import (
 	"context"
 
+	"holdfast/internal/fair"
 	"holdfast/node"
-	"holdfast/transport/fair"
 
 	"github.com/valyala/fasthttp"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holdfast/node/bubble"
-	"holdfast/transport/fair"
+	"holdfast/internal/bubble"
+	"holdfast/internal/fair"
 )
 
 // A client that has used up its share waits, and is rejected only after the request timeout. Its health checks and other

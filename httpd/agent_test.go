@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/node"
-	"holdfast/node/bubble"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
 

@@ -11,10 +11,10 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/auth"
-	"holdfast/node/logs"
 )
 
 // Rate limits for logging denied requests, so that an unauthenticated client cannot fill the disk or crowd out entries

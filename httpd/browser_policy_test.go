@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
 )
 
 func TestBrowserPolicyChecksOriginAndHost(t *testing.T) {

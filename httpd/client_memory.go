@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/fair"
 	"holdfast/node"
-	"holdfast/transport/fair"
 )
 
 // clientMemory limits the memory that slow clients can hold. A large request counts from its first byte until it is

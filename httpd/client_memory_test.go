@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holdfast/node/bubble"
-	"holdfast/transport/fair"
+	"holdfast/internal/bubble"
+	"holdfast/internal/fair"
 )
 
 // fakeConn returns a connection from a host that only records whether it is closed.

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/node"
-	"holdfast/node/bubble"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
 

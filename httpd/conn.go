@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/transport/fair"
+	"holdfast/internal/fair"
 
 	"github.com/valyala/fasthttp"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"holdfast/transport/fair"
+	"holdfast/internal/fair"
 )
 
 // A deadline is not set again if the one that is set is as late, or earlier by no more than the

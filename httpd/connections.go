@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/fair"
+	"holdfast/internal/logs"
 	"holdfast/node"
-	"holdfast/node/logs"
 	"holdfast/transport"
-	"holdfast/transport/fair"
 
 	"github.com/valyala/fasthttp"
 )

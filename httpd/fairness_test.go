@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
+	"holdfast/internal/bubble"
+	"holdfast/internal/fair"
+	"holdfast/internal/logs"
 	"holdfast/node/auth"
-	"holdfast/node/bubble"
-	"holdfast/node/logs"
-	"holdfast/transport/fair"
 	"holdfast/transport/transporttest"
 )
 

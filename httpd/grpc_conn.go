@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/fair"
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/transport"
-	"holdfast/transport/fair"
 )
 
 // maxReceiving limits the calls of a connection whose only request is being received or waits for admission. HTTP/2's flow

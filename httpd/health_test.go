@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
 )
 
 // etcd's checks work on both ports without credentials, and only those that test the quorum fail without it.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/transport/fair"
+	"holdfast/internal/fair"
 )
 
 // listener accepts connections for fasthttp, up to a limit per port.

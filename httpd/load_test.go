@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
+	"holdfast/internal/fair"
 	"holdfast/node/load"
-	"holdfast/transport/fair"
 )
 
 // top returns the response of /v1/top, and its activities by operation and prefix.

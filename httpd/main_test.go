@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node"
-	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
 

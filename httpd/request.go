@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/fair"
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/transport"
-	"holdfast/transport/fair"
 
 	"github.com/valyala/fasthttp"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
-	"holdfast/transport/fair"
+	"holdfast/internal/fair"
 )
 
 // A body occupies memory in proportion to what has arrived, whatever length it declares.

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel/tree"
-	"holdfast/node/bubble"
 	"holdfast/transport"
 )
 

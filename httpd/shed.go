@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/transport/fair"
+	"holdfast/internal/fair"
 )
 
 const (

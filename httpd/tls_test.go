@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"holdfast/internal/bubble"
 	"holdfast/node"
-	"holdfast/node/bubble"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 	"holdfast/transport/transporttest"

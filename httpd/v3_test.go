@@ -23,8 +23,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"holdfast/internal/bubble"
 	"holdfast/node"
-	"holdfast/node/bubble"
 )
 
 // V3Method is an etcdv3.Method.

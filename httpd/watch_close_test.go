@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
 )
 
 // requireGracefulClose reads a connection to its end, and then sends more than any buffer holds. That works only if the server

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
+	"holdfast/internal/fair"
 	"holdfast/kernel"
 	"holdfast/node"
-	"holdfast/node/bubble"
-	"holdfast/transport/fair"
 
 	"github.com/stretchr/testify/require"
 )

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"slices"
 
+	"holdfast/internal/fair"
 	"holdfast/kernel/access"
 	"holdfast/node/auth"
 	"holdfast/node/internal/replica"
-	"holdfast/transport/fair"
 )
 
 // Caller is the origin of an operation. The zero value is a guest.

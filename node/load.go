@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/fair"
 	"holdfast/node/load"
-	"holdfast/transport/fair"
 )
 
 const (

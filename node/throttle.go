@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/fair"
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
-	"holdfast/transport/fair"
 )
 
 // Limits on the [kernel.Cost] of the commands that a member proposes for its clients.

@@ -11,12 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/auth"
-	"holdfast/node/bubble"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

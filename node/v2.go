@@ -5,11 +5,11 @@ import (
 	"errors"
 	"strings"
 
+	"holdfast/internal/fair"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/watch"
-	"holdfast/transport/fair"
 )
 
 // maxAccessAttempts bounds how often an operation is authorized again because users or roles changed concurrently.

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"holdfast/internal/fair"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/author"
@@ -14,7 +15,6 @@ import (
 	"holdfast/kernel/mvcc"
 	"holdfast/node/auth"
 	"holdfast/node/internal/request"
-	"holdfast/transport/fair"
 )
 
 // V3 provides the operations of the v3 key space to one caller. It is not safe for concurrent use.

@@ -6,9 +6,9 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
-	"holdfast/node/bubble"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

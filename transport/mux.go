@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/transport/fair"
+	"holdfast/internal/fair"
 )
 
 // Mux routes inbound connections to per-protocol listeners based on their preambles. It is safe for concurrent use.

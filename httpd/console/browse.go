@@ -8,7 +8,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/httpd/inspect"
-	"holdfast/httpd/render"
+	"holdfast/internal/render"
 	"holdfast/node"
 )
 

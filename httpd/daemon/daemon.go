@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"holdfast/httpd"
+	"holdfast/internal/logs"
 	"holdfast/node"
-	"holdfast/node/logs"
 	"holdfast/transport"
 )
 

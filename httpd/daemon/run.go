@@ -17,8 +17,8 @@ import (
 	"holdfast/httpd/openapi"
 	"holdfast/httpd/ops"
 	"holdfast/httpd/redis"
+	"holdfast/internal/logs"
 	"holdfast/node"
-	"holdfast/node/logs"
 )
 
 // Mount adds Holdfast's APIs, except for the web console, and the client agent to a node's server.

@@ -12,10 +12,10 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd"
+	"holdfast/internal/fair"
 	"holdfast/kernel"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/tree"
-	"holdfast/transport/fair"
 )
 
 const (

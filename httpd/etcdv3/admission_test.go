@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"holdfast/httpd"
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
 )
 
 // concurrently calls f with the numbers below n, and waits for all calls.

@@ -20,9 +20,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/httpd"
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
-	"holdfast/node/bubble"
 )
 
 func parse[R any, P request[R]](t *testing.T, text string) P {

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"holdfast/httpd"
+	"holdfast/internal/bubble"
 	"holdfast/node"
 	"holdfast/node/auth"
-	"holdfast/node/bubble"
 )
 
 const ok = "200 ..."

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"holdfast/httpd"
+	"holdfast/internal/fair"
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/auth"
 	"holdfast/node/load"
-	"holdfast/transport/fair"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"

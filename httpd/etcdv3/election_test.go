@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/httpd"
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
 )
 
 // awaitKeys waits until a member has applied the given number of keys.

@@ -28,9 +28,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/httpd"
+	"holdfast/internal/bubble"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
-	"holdfast/node/bubble"
 )
 
 // rawClient speaks HTTP/2 without the good behavior of a gRPC client. It ignores write errors, because the server may

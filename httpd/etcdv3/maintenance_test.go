@@ -18,9 +18,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"holdfast/httpd"
+	"holdfast/internal/bubble"
 	"holdfast/node"
 	"holdfast/node/archive"
-	"holdfast/node/bubble"
 )
 
 // saveSnapshot returns the file that Config.WriteSnapshot writes, which is an archive in these tests.

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/httpd"
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
 )
 
 // openSocket opens a WebSocket to a path below /v3. It returns the HTTP status, and nil if the handshake fails.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"holdfast/httpd/render"
+	"holdfast/internal/render"
 	"holdfast/kernel/mvcc"
 
 	"github.com/aymanbagabas/go-udiff"

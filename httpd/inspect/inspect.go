@@ -2,8 +2,8 @@ package inspect
 
 import (
 	"holdfast/httpd"
+	"holdfast/internal/fair"
 	"holdfast/node"
-	"holdfast/transport/fair"
 
 	"github.com/valyala/fasthttp"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"holdfast/httpd"
-	"holdfast/httpd/render"
+	"holdfast/internal/render"
 	"holdfast/node"
 
 	"github.com/valyala/fasthttp"

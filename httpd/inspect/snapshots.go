@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holdfast/httpd"
-	"holdfast/httpd/render"
+	"holdfast/internal/render"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"holdfast/httpd"
+	"holdfast/internal/fair"
 	"holdfast/kernel"
 	"holdfast/node"
-	"holdfast/transport/fair"
 
 	"github.com/valyala/fasthttp"
 )

@@ -11,10 +11,10 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
+	"holdfast/internal/logs"
 	"holdfast/jepsen"
 	"holdfast/node"
 	"holdfast/node/backup"
-	"holdfast/node/logs"
 	"holdfast/transport/transporttest"
 )
 

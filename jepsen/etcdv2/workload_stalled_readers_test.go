@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"holdfast/internal/bubble"
 	"holdfast/jepsen"
 	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/suite"
-	"holdfast/node/bubble"
 )
 
 // runOnMember runs misbehaving clients against a real member in a synctest bubble, and checks and returns their history.

@@ -22,10 +22,10 @@ import (
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
+	"holdfast/internal/logs"
 	"holdfast/jepsen"
 	"holdfast/jepsen/suite"
 	"holdfast/node"
-	"holdfast/node/logs"
 	"holdfast/transport/transporttest"
 )
 

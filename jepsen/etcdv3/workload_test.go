@@ -13,9 +13,9 @@ import (
 	"holdfast/httpd/daemon"
 	api "holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
+	"holdfast/internal/logs"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
-	"holdfast/node/logs"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/assert"

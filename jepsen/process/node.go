@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/fair"
 	"holdfast/kernel/access"
-	"holdfast/transport/fair"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

@@ -15,9 +15,9 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"holdfast/internal/fair"
 	"holdfast/kernel/access"
 	"holdfast/node/internal/metric"
-	"holdfast/transport/fair"
 )
 
 var (

@@ -17,10 +17,10 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
-	"holdfast/node/logs"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

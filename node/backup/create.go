@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
-	"holdfast/node/logs"
 )
 
 // ErrBusy is returned when another backup is running on this member.

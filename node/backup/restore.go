@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/request"
-	"holdfast/node/logs"
 )
 
 // ErrRestoring is returned when a restore is already in progress on any member.

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
-	"holdfast/node/logs"
 )
 
 // cleanupTimeout bounds the removal of files after a backup. A stalled storage request can take 30 seconds.

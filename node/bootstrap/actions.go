@@ -6,11 +6,11 @@ import (
 	"strconv"
 	"time"
 
+	"holdfast/internal/fair"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node/internal/cluster"
 	"holdfast/node/internal/replica"
-	"holdfast/transport/fair"
 )
 
 // create creates a single-node cluster and its administrator. The cluster may already exist from an earlier attempt.

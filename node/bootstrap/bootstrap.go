@@ -10,13 +10,13 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/fair"
+	"holdfast/internal/logs"
 	"holdfast/kernel/access"
 	"holdfast/node/auth"
 	"holdfast/node/health"
 	"holdfast/node/internal/cluster"
 	"holdfast/node/internal/replica"
-	"holdfast/node/logs"
-	"holdfast/transport/fair"
 )
 
 // State is a node's bootstrap state.

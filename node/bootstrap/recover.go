@@ -10,12 +10,12 @@ import (
 	"path/filepath"
 	"slices"
 
+	"holdfast/internal/fair"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node/archive"
 	"holdfast/node/internal/cluster"
 	"holdfast/node/internal/datadir"
-	"holdfast/transport/fair"
 )
 
 // recoverySource is the source of a recovery: an archive or a member's data directory.

@@ -13,9 +13,9 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/fair"
 	"holdfast/node/internal/cluster"
 	"holdfast/transport"
-	"holdfast/transport/fair"
 
 	"github.com/hashicorp/memberlist"
 )

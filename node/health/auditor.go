@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
-	"holdfast/node/logs"
 	"holdfast/transport/peer"
 )
 

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/replica"
-	"holdfast/node/logs"
 )
 
 // Keystore provides access to secrets on one member. It is safe for concurrent use.

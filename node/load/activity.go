@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"holdfast/transport/fair"
+	"holdfast/internal/fair"
 )
 
 // The operations under which watches and their events are counted.

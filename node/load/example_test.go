@@ -3,8 +3,8 @@ package load_test
 import (
 	"fmt"
 
+	"holdfast/internal/fair"
 	"holdfast/node/load"
-	"holdfast/transport/fair"
 )
 
 func Example() {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"holdfast/transport/fair"
+	"holdfast/internal/fair"
 )
 
 func rangeBy(user, key string) *Activity {

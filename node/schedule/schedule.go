@@ -16,11 +16,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/archive"
 	"holdfast/node/backup"
 	"holdfast/node/internal/replica"
-	"holdfast/node/logs"
 )
 
 const (

@@ -14,13 +14,13 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
+	"holdfast/internal/logs"
 	"holdfast/jepsen"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/backup"
-	"holdfast/node/logs"
 	"holdfast/sim/internal/note"
 	"holdfast/transport"
 

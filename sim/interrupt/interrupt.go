@@ -22,11 +22,11 @@ const Raft = "github.com/hashicorp/raft"
 // Folders returns the directories of the server packages that use locks or atomics.
 func Folders() []string {
 	return []string{
-		"node/internal/replica", "node/logs", "node/internal/watch", "httpd/etcdv3", "node/internal/members", "node/health",
+		"node/internal/replica", "internal/logs", "node/internal/watch", "httpd/etcdv3", "node/internal/members", "node/health",
 		"node/internal/forward", "node/internal/guard", "node/internal/metric", "node/internal/timing",
 		"node/internal/cluster", "node/internal/datadir", "node/internal/formation",
 		"node/backup", "node/keystore", "wal", "wal/durable",
-		"transport", "transport/certs", "transport/fair", "transport/latency", "transport/peer", "transport/raftrpc",
+		"transport", "transport/certs", "internal/fair", "transport/latency", "transport/peer", "transport/raftrpc",
 		"httpd", "httpd/agent", "httpd/etcdv2",
 		"node", "node/auth", "node/bootstrap", "node/gossip", "node/load", "node/schedule",
 	}

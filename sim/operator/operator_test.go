@@ -9,8 +9,8 @@ import (
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
+	"holdfast/internal/logs"
 	"holdfast/node"
-	"holdfast/node/logs"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/assert"

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/fair"
 	"holdfast/transport"
-	"holdfast/transport/fair"
 )
 
 // maxCalls limits a server's concurrent calls. At the limit, the oldest call from the host with the most calls is

@@ -75,12 +75,14 @@ var layers = []layer{
 	{path: "kernel", imports: []string{"kernel"}},
 	{path: "wal", imports: []string{"wal"}},
 	{path: "wal/faults", imports: nil},
-	{path: "transport", imports: []string{"transport", "wal/durable"}},
-	{path: "node", imports: []string{"kernel", "wal", "transport", "node"}},
-	{path: "httpd", imports: []string{"kernel", "wal", "transport", "node", "httpd"}},
-	{path: "jepsen", imports: []string{"kernel", "node", "jepsen", "wal/faults", "httpd/client"}},
-	{path: "sim", imports: []string{"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim"}},
-	{path: "cmd", imports: []string{"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd"}},
+	{path: "internal", imports: nil},
+	{path: "transport", imports: []string{"internal", "transport", "wal/durable"}},
+	{path: "internal/client", imports: []string{"kernel", "transport"}},
+	{path: "node", imports: []string{"internal", "kernel", "wal", "transport", "node"}},
+	{path: "httpd", imports: []string{"internal", "kernel", "wal", "transport", "node", "httpd"}},
+	{path: "jepsen", imports: []string{"kernel", "node", "jepsen", "wal/faults", "internal/client"}},
+	{path: "sim", imports: []string{"internal", "kernel", "wal", "transport", "node", "httpd", "jepsen", "sim"}},
+	{path: "cmd", imports: []string{"internal", "internal/client", "kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd"}},
 }
 
 // layerOf returns the most specific layer that contains a package of this module.
@@ -324,7 +326,7 @@ func purityOf(t *testing.T, body string) []string {
 
 // topLevel lists the entries allowed in the repository root.
 var topLevel = []string{
-	"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd", "docs", "deploy",
+	"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd", "internal", "docs", "deploy",
 	".ci", ".github", ".gitignore", "go.mod", "go.sum", "Makefile", "Dockerfile", ".dockerignore", "LICENSE",
 	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md",
 }
@@ -482,7 +484,7 @@ func receiverName(d *ast.FuncDecl) string {
 
 // guestDirs lists the directories compiled into the simulator's guest, whose system calls must also work in the
 // guest.
-var guestDirs = []string{"kernel/", "node/", "wal/", "transport/", "httpd/"}
+var guestDirs = []string{"kernel/", "node/", "wal/", "transport/", "httpd/", "internal/"}
 
 // findSystemAccess reports guest code that bypasses package os and transport.Network, except in platform-specific
 // files.

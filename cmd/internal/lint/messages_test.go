@@ -16,7 +16,7 @@ var (
 	// quotedMessage matches a message fragment in docs/troubleshooting.md, which is formatted as bold code.
 	quotedMessage = regexp.MustCompile("\\*\\*`([^`]+)`\\*\\*")
 	// productSource excludes the test tools, whose string literals repeat the messages that they expect.
-	productSource = regexp.MustCompile(`^(cmd/holdfast|httpd|kernel|node|transport|wal)/.*\.go$`)
+	productSource = regexp.MustCompile(`^(cmd/holdfast|httpd|internal|kernel|node|transport|wal)/.*\.go$`)
 )
 
 // Every message that the troubleshooting guide quotes must occur in a string literal of the product.

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
-	"holdfast/node/bubble"
 	"holdfast/node/health"
 	"holdfast/node/internal/replica"
 	"holdfast/transport"

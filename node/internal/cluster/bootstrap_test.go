@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
 	"holdfast/node/internal/datadir"
 
 	"github.com/stretchr/testify/require"

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
-	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/peer"
 )

@@ -9,8 +9,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
-	"holdfast/node/logs"
 	"holdfast/transport"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
-	"holdfast/node/bubble"
 
 	"github.com/stretchr/testify/require"
 )

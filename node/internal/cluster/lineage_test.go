@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
+	"holdfast/internal/logs"
 	"holdfast/kernel"
-	"holdfast/node/bubble"
 	"holdfast/node/internal/datadir"
-	"holdfast/node/logs"
 
 	"github.com/stretchr/testify/require"
 )

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
-	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
 

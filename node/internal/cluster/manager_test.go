@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
+	"holdfast/internal/logs"
 	"holdfast/kernel"
-	"holdfast/node/bubble"
 	"holdfast/node/internal/replica"
-	"holdfast/node/logs"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/assert"

@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
+	"holdfast/internal/logs"
 	"holdfast/kernel"
-	"holdfast/node/bubble"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
-	"holdfast/node/logs"
 	"holdfast/transport/raftrpc"
 
 	"github.com/stretchr/testify/assert"

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
-	"holdfast/node/bubble"
 	"holdfast/node/internal/members"
 
 	"github.com/stretchr/testify/require"

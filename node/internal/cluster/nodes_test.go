@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
 
 	"github.com/stretchr/testify/require"
 )

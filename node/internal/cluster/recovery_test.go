@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
+	"holdfast/internal/logs"
 	"holdfast/kernel"
-	"holdfast/node/bubble"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/replica"
-	"holdfast/node/logs"
 	"holdfast/wal"
 	"holdfast/wal/durable"
 

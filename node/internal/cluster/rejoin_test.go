@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
-	"holdfast/node/bubble"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/replica"
 

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
-	"holdfast/node/bubble"
 	"holdfast/node/internal/replica"
-	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
 

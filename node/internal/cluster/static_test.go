@@ -5,9 +5,9 @@ import (
 	"os"
 	"testing"
 
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
+	"holdfast/internal/logs"
 	"holdfast/node/internal/formation"
-	"holdfast/node/logs"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/require"

@@ -11,10 +11,10 @@ import (
 	"slices"
 	"sync"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/members"
-	"holdfast/node/logs"
 	"holdfast/wal/durable"
 )
 

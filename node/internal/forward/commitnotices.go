@@ -3,10 +3,10 @@ package forward
 import (
 	"sync"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
-	"holdfast/node/logs"
 
 	"github.com/hashicorp/raft"
 )

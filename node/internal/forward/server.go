@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/request"
-	"holdfast/node/logs"
 )
 
 // Leader is the member for which a [Server] accepts requests. If it is not the leader, Submit and ReadIndex return

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"holdfast/node/logs"
+	"holdfast/internal/logs"
 	"holdfast/transport"
 	"holdfast/transport/peer"
 )

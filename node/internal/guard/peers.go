@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
-	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
 )

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
-	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
 

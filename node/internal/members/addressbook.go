@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"sync"
 
-	"holdfast/node/logs"
+	"holdfast/internal/logs"
 	"holdfast/transport/raftrpc"
 
 	"github.com/hashicorp/raft"

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/wait"
-	"holdfast/node/logs"
 	"holdfast/transport/raftrpc"
 
 	"github.com/hashicorp/raft"

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
-	"holdfast/node/bubble"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"

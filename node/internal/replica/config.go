@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/timing"
 	"holdfast/node/load"
-	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/peer"
 )

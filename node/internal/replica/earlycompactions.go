@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/node/logs"
+	"holdfast/internal/logs"
 )
 
 // earlyCompactionWarningTime is how long a member warns after an early compaction.

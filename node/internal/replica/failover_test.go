@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
-	"holdfast/node/bubble"
-	"holdfast/node/logs"
 	"holdfast/wal"
 
 	"github.com/stretchr/testify/require"

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
-	"holdfast/node/bubble"
 	"holdfast/node/internal/forward"
 	"holdfast/node/internal/members"
 	"holdfast/transport"

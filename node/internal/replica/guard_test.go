@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
 	"holdfast/node/internal/guard"
 	"holdfast/node/internal/members"
 	"holdfast/transport"

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
-	"holdfast/node/bubble"
 	"holdfast/node/health"
 	"holdfast/node/internal/members"
 

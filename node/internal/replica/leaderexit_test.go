@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
+	"holdfast/internal/logs"
 	"holdfast/node/internal/members"
-	"holdfast/node/logs"
 	"holdfast/transport"
 
 	"github.com/hashicorp/go-hclog"

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"sync"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
-	"holdfast/node/logs"
 
 	"github.com/hashicorp/raft"
 )

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
 	"holdfast/node/internal/members"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"

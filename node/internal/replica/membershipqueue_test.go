@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
-	"holdfast/node/bubble"
 	"holdfast/node/internal/members"
 
 	"github.com/stretchr/testify/assert"

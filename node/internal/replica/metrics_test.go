@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
+	"holdfast/internal/logs"
 	"holdfast/node/internal/forward"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/request"
-	"holdfast/node/logs"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"

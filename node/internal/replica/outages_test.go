@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
 	"holdfast/node/internal/members"
 
 	"github.com/stretchr/testify/assert"

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/internal/logs"
 	"holdfast/node/internal/guard"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/timing"
-	"holdfast/node/logs"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"

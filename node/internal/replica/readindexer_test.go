@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/bubble"
+	"holdfast/internal/bubble"
 	"holdfast/node/internal/timing"
 
 	"github.com/hashicorp/raft"

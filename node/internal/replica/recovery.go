@@ -7,9 +7,9 @@ import (
 	"io"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
-	"holdfast/node/logs"
 	"holdfast/wal"
 
 	"github.com/hashicorp/raft"

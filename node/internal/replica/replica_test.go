@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/tree"
-	"holdfast/node/bubble"
 
 	"github.com/stretchr/testify/require"
 )

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
-	"holdfast/node/bubble"
 	"holdfast/node/health"
 	"holdfast/node/internal/watch"
 

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/node/internal/members"
-	"holdfast/node/logs"
 )
 
 // servingGate decides whether this member serves client requests locally.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
-	"holdfast/node/bubble"
 	"holdfast/node/health"
 	"holdfast/node/internal/wait"
 	"holdfast/transport"

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"testing"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
-	"holdfast/node/bubble"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
-	"holdfast/node/bubble"
 	"holdfast/node/internal/watch"
 
 	"github.com/stretchr/testify/require"

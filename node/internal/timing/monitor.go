@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/internal/logs"
 	"holdfast/node/internal/wait"
-	"holdfast/node/logs"
 	"holdfast/transport/latency"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal/durable"

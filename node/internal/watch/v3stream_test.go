@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/fair"
 	"holdfast/kernel/author"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/load"
-	"holdfast/transport/fair"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

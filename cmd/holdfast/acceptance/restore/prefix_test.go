@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 	"holdfast/jepsen/process"
 	"holdfast/kernel/mvcc"
 

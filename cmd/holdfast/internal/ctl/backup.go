@@ -17,10 +17,10 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/backup"
-	"holdfast/node/logs"
 
 	"github.com/urfave/cli/v3"
 )

@@ -9,7 +9,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 	"holdfast/kernel"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"

@@ -10,9 +10,9 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/client"
 	"holdfast/httpd/inspect"
-	"holdfast/node/logs"
+	"holdfast/internal/client"
+	"holdfast/internal/logs"
 
 	"github.com/urfave/cli/v3"
 )

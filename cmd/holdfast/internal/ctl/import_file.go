@@ -15,7 +15,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/etcdfile"
 	"holdfast/cmd/holdfast/internal/migrate"
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 	"holdfast/kernel"
 	"holdfast/node/archive"
 

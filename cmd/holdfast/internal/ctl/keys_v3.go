@@ -12,8 +12,8 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/client"
-	"holdfast/httpd/render"
+	"holdfast/internal/client"
+	"holdfast/internal/render"
 
 	"github.com/urfave/cli/v3"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"

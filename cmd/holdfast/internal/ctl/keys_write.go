@@ -12,7 +12,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/tree"
 

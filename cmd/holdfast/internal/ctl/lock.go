@@ -14,7 +14,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/lease"
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/client"
 	"holdfast/httpd/inspect"
+	"holdfast/internal/client"
 
 	"github.com/urfave/cli/v3"
 )

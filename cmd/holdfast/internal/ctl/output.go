@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 
 	"github.com/urfave/cli/v3"
 )

@@ -14,8 +14,8 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/client"
 	"holdfast/httpd/etcdv2"
+	"holdfast/internal/client"
 
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v3"

@@ -11,9 +11,9 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/client"
 	"holdfast/httpd/inspect"
-	"holdfast/httpd/render"
+	"holdfast/internal/client"
+	"holdfast/internal/render"
 
 	"github.com/urfave/cli/v3"
 )

@@ -12,7 +12,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 
 	"github.com/urfave/cli/v3"
 	"go.etcd.io/etcd/api/v3/authpb"

@@ -13,7 +13,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/archive"

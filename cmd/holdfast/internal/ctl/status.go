@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
-	"holdfast/httpd/client"
-	"holdfast/node/logs"
+	"holdfast/internal/client"
+	"holdfast/internal/logs"
 
 	"github.com/urfave/cli/v3"
 )

@@ -14,8 +14,8 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/client"
 	"holdfast/httpd/inspect"
+	"holdfast/internal/client"
 	"holdfast/node/load"
 
 	"github.com/urfave/cli/v3"

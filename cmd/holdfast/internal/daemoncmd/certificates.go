@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/node/logs"
+	"holdfast/internal/logs"
 	"holdfast/transport/certs"
 )
 

@@ -5,8 +5,8 @@ import (
 	"io"
 
 	"holdfast/cmd/holdfast/internal/etcdfile"
+	"holdfast/internal/logs"
 	"holdfast/node"
-	"holdfast/node/logs"
 )
 
 // etcdSnapshotWriter returns the function that serves "etcdctl snapshot save".

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"holdfast/node/logs"
+	"holdfast/internal/logs"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/urfave/cli/v3"

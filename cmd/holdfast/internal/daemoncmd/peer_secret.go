@@ -8,8 +8,8 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
+	"holdfast/internal/logs"
 	"holdfast/node/gossip"
-	"holdfast/node/logs"
 	"holdfast/transport"
 
 	"github.com/urfave/cli/v3"

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"holdfast/cmd/internal/program"
+	"holdfast/internal/logs"
 	"holdfast/node"
-	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 

@@ -25,6 +25,7 @@ import (
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/metrics"
 	"holdfast/httpd/ops"
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
@@ -32,7 +33,6 @@ import (
 	"holdfast/node/bootstrap"
 	"holdfast/node/gossip"
 	"holdfast/node/keystore"
-	"holdfast/node/logs"
 	"holdfast/transport"
 )
 

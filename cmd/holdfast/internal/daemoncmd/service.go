@@ -14,10 +14,10 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"holdfast/cmd/holdfast/internal/limits"
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/health"
-	"holdfast/node/logs"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/internal/logs"
 	"holdfast/node"
-	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 

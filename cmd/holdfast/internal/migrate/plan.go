@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strings"
 
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"

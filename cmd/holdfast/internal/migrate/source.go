@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 

@@ -14,7 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"

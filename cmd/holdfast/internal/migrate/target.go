@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/lease"

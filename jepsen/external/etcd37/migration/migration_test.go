@@ -21,7 +21,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/time/rate"
 
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 	"holdfast/jepsen/external/etcd37"
 	"holdfast/jepsen/process"
 )

@@ -3,7 +3,7 @@ package render_test
 import (
 	"fmt"
 
-	"holdfast/httpd/render"
+	"holdfast/internal/render"
 )
 
 func ExampleValue() {

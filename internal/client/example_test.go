@@ -9,7 +9,7 @@ import (
 	"net/url"
 	"time"
 
-	"holdfast/httpd/client"
+	"holdfast/internal/client"
 )
 
 // An UnreachableError means that the write was not applied. No server listens on port 1.
