@@ -49,81 +49,87 @@ func (f *fixture) keysAs(user, line string) (status int, body string) {
 
 // A permission on exactly /app reaches nothing below it, and "/app/*" does not reach a key /app.
 func TestKeyAndPrefixPermissionsAreDistinct(t *testing.T) {
-	f := scoped(t)
-	const none, key, dir, expiring = "", "PUT /app?value=secret", "PUT /app/k?value=secret", "PUT /app?dir=true&ttl=999"
-	for _, r := range []struct {
-		state, request    string
-		self, below, both int
-	}{
-		{state: dir, request: "PUT /app?dir=true&prevExist=true&ttl=999", self: 401, below: 401, both: 200},
-		{state: dir, request: "PUT /app/?prevExist=true&ttl=999", self: 401, below: 401, both: 200},
-		{state: dir, request: "PUT /app?prevExist=true&refresh=true&ttl=999", self: 401, below: 401, both: 200},
-		{state: dir, request: "PUT /app?prevExist=true&recursive=true&ttl=999", self: 401, below: 401, both: 200},
-		{state: dir, request: "PUT /app?refresh=true&ttl=999", self: 403, below: 401, both: 403},
-		{state: dir, request: "PUT /app?prevIndex=1&ttl=999", self: 403, below: 401, both: 403},
-		{state: expiring, request: "PUT /app?prevExist=true", self: 401, below: 401, both: 200},
-		{state: none, request: "PUT /app?dir=true&ttl=999", self: 401, below: 401, both: 201},
-		{state: none, request: "PUT /app?dir=true&prevExist=false&ttl=999", self: 401, below: 401, both: 201},
-		{state: key, request: "PUT /app?dir=true&refresh=true&ttl=999", self: 401, below: 401, both: 200},
-		{state: none, request: "PUT /app?dir=true", self: 201, below: 401, both: 201},
-		{state: dir, request: "DELETE /app?dir=true", self: 403, below: 401, both: 403},
-		{state: dir, request: "DELETE /app/?recursive=true", self: 401, below: 401, both: 200},
-		{state: key, request: "DELETE /app/?recursive=true", self: 401, below: 401, both: 200},
-		{state: dir, request: "POST /app", self: 401, below: 401, both: 201},
-		{state: dir, request: "POST /app/", self: 401, below: 201, both: 201},
-		{state: none, request: "POST /app/?dir=true", self: 401, below: 201, both: 201},
+	bubble.Test(t, func(t *testing.T) {
+		f := scoped(t)
+		const none, key, dir, expiring = "", "PUT /app?value=secret", "PUT /app/k?value=secret", "PUT /app?dir=true&ttl=999"
+		for _, r := range []struct {
+			state, request    string
+			self, below, both int
+		}{
+			{state: dir, request: "PUT /app?dir=true&prevExist=true&ttl=999", self: 401, below: 401, both: 200},
+			{state: dir, request: "PUT /app/?prevExist=true&ttl=999", self: 401, below: 401, both: 200},
+			{state: dir, request: "PUT /app?prevExist=true&refresh=true&ttl=999", self: 401, below: 401, both: 200},
+			{state: dir, request: "PUT /app?prevExist=true&recursive=true&ttl=999", self: 401, below: 401, both: 200},
+			{state: dir, request: "PUT /app?refresh=true&ttl=999", self: 403, below: 401, both: 403},
+			{state: dir, request: "PUT /app?prevIndex=1&ttl=999", self: 403, below: 401, both: 403},
+			{state: expiring, request: "PUT /app?prevExist=true", self: 401, below: 401, both: 200},
+			{state: none, request: "PUT /app?dir=true&ttl=999", self: 401, below: 401, both: 201},
+			{state: none, request: "PUT /app?dir=true&prevExist=false&ttl=999", self: 401, below: 401, both: 201},
+			{state: key, request: "PUT /app?dir=true&refresh=true&ttl=999", self: 401, below: 401, both: 200},
+			{state: none, request: "PUT /app?dir=true", self: 201, below: 401, both: 201},
+			{state: dir, request: "DELETE /app?dir=true", self: 403, below: 401, both: 403},
+			{state: dir, request: "DELETE /app/?recursive=true", self: 401, below: 401, both: 200},
+			{state: key, request: "DELETE /app/?recursive=true", self: 401, below: 401, both: 200},
+			{state: dir, request: "POST /app", self: 401, below: 401, both: 201},
+			{state: dir, request: "POST /app/", self: 401, below: 201, both: 201},
+			{state: none, request: "POST /app/?dir=true", self: 401, below: 201, both: 201},
 
-		{state: none, request: "PUT /app?prevExist=false&ttl=999", self: 201, below: 401, both: 201},
-		{state: key, request: "PUT /app?prevExist=true&ttl=999", self: 200, below: 401, both: 200},
-		{state: key, request: "PUT /app?prevExist=true&refresh=true&ttl=999", self: 200, below: 401, both: 200},
-		{state: key, request: "PUT /app?prevValue=secret&refresh=true&ttl=999", self: 200, below: 401, both: 200},
-		{state: key, request: "PUT /app/?value=x", self: 200, below: 401, both: 200},
+			{state: none, request: "PUT /app?prevExist=false&ttl=999", self: 201, below: 401, both: 201},
+			{state: key, request: "PUT /app?prevExist=true&ttl=999", self: 200, below: 401, both: 200},
+			{state: key, request: "PUT /app?prevExist=true&refresh=true&ttl=999", self: 200, below: 401, both: 200},
+			{state: key, request: "PUT /app?prevValue=secret&refresh=true&ttl=999", self: 200, below: 401, both: 200},
+			{state: key, request: "PUT /app/?value=x", self: 200, below: 401, both: 200},
 
-		{state: dir, request: "GET /app", self: 200, below: 401, both: 200},
-		{state: dir, request: "GET /app/", self: 200, below: 200, both: 200},
-		{state: dir, request: "GET /app/?recursive=true&quorum=true", self: 401, below: 200, both: 200},
-		{state: none, request: "GET /app/", self: 404, below: 404, both: 404},
-		{state: key, request: "GET /app/", self: 200, below: 401, both: 200},
-		{state: key, request: "HEAD /app/", self: 200, below: 401, both: 200},
-		{state: key, request: "GET /app/?recursive=true", self: 401, below: 401, both: 200},
-	} {
-		for user, want := range map[string]int{"self": r.self, "below": r.below, "both": r.both} {
-			f.keysAs("root", "DELETE /app?recursive=true")
-			if r.state != none {
-				status, _ := f.keysAs("root", r.state)
-				require.Equal(t, 201, status)
-			}
-			_, before := f.keysAs("root", "GET /?recursive=true")
-			status, body := f.keysAs(user, r.request)
-			assert.Equal(t, want, status, "%s after %q as %s: %s", r.request, r.state, user, body)
-			if r.state == dir && user == "self" {
-				assert.NotContains(t, body, "/app/k", r.request)
-				_, after := f.keysAs("root", "GET /?recursive=true")
-				assert.Equal(t, before, after, r.request)
+			{state: dir, request: "GET /app", self: 200, below: 401, both: 200},
+			{state: dir, request: "GET /app/", self: 200, below: 200, both: 200},
+			{state: dir, request: "GET /app/?recursive=true&quorum=true", self: 401, below: 200, both: 200},
+			{state: none, request: "GET /app/", self: 404, below: 404, both: 404},
+			{state: key, request: "GET /app/", self: 200, below: 401, both: 200},
+			{state: key, request: "HEAD /app/", self: 200, below: 401, both: 200},
+			{state: key, request: "GET /app/?recursive=true", self: 401, below: 401, both: 200},
+		} {
+			for user, want := range map[string]int{"self": r.self, "below": r.below, "both": r.both} {
+				f.keysAs("root", "DELETE /app?recursive=true")
+				if r.state != none {
+					status, _ := f.keysAs("root", r.state)
+					require.Equal(t, 201, status)
+				}
+				_, before := f.keysAs("root", "GET /?recursive=true")
+				status, body := f.keysAs(user, r.request)
+				assert.Equal(t, want, status, "%s after %q as %s: %s", r.request, r.state, user, body)
+				if r.state == dir && user == "self" {
+					assert.NotContains(t, body, "/app/k", r.request)
+					_, after := f.keysAs("root", "GET /?recursive=true")
+					assert.Equal(t, before, after, r.request)
+				}
 			}
 		}
-	}
+	})
 }
 
 // A listing shows only the readable children, also when it is streamed.
 func TestListingOmitsKeysWithoutReadPermission(t *testing.T) {
-	f := scoped(t)
-	f.keysAs("root", "PUT /app/secret?value=x")
-	for _, size := range []int{1, 256 << 10} {
-		f.dial().roundTrip("PUT", "/v2/keys/app/open", "value="+strings.Repeat("x", size), "Content-Type: "+formType, basicAuth("root"))
-		_, body := f.keysAs("self", "GET /app")
-		assert.True(t, strings.Contains(body, "/app/open"))
-		assert.False(t, strings.Contains(body, "/app/secret"))
-	}
+	bubble.Test(t, func(t *testing.T) {
+		f := scoped(t)
+		f.keysAs("root", "PUT /app/secret?value=x")
+		for _, size := range []int{1, 256 << 10} {
+			f.dial().roundTrip("PUT", "/v2/keys/app/open", "value="+strings.Repeat("x", size), "Content-Type: "+formType, basicAuth("root"))
+			_, body := f.keysAs("self", "GET /app")
+			assert.True(t, strings.Contains(body, "/app/open"))
+			assert.False(t, strings.Contains(body, "/app/secret"))
+		}
+	})
 }
 
 // etcd's test for its issue 5182 reads a key /app with "/app/*" while guests may read everything.
 func TestPublicKeyIsReadableWithTrailingSlash(t *testing.T) {
-	f := scoped(t)
-	f.keysAs("root", "PUT /app?value=bar")
-	f.setAuth("PUT", "roles/guest", `{"role":"guest","grant":{"kv":{"read":["/*"]}}}`)
-	_, body := f.keysAs("below", "GET /app/")
-	assert.Contains(t, body, `"value":"bar"`)
+	bubble.Test(t, func(t *testing.T) {
+		f := scoped(t)
+		f.keysAs("root", "PUT /app?value=bar")
+		f.setAuth("PUT", "roles/guest", `{"role":"guest","grant":{"kv":{"read":["/*"]}}}`)
+		_, body := f.keysAs("below", "GET /app/")
+		assert.Contains(t, body, `"value":"bar"`)
+	})
 }
 
 // A watch of /app/ with "/app/*" never shows a key /app: neither live nor from the history.
@@ -167,14 +173,16 @@ func TestDirectoryWatchIgnoresKeyWithSameName(t *testing.T) {
 
 // A watch that could show the key /app ends when only "/app/*" remains.
 func TestWatchEndsWhenKeyPermissionIsRevoked(t *testing.T) {
-	f := scoped(t)
-	c := f.dial()
-	c.send(request("GET", "/v2/keys/app/?wait=true&recursive=true", "", basicAuth("both")))
-	resp := c.readHeader("GET")
-	require.Equal(t, 200, resp.StatusCode)
-	f.setAuth("PUT", "roles/both", `{"role":"both","revoke":{"kv":{"read":["/app"]}}}`)
-	f.keysAs("root", "PUT /app?value=secret")
-	rest, err := io.ReadAll(resp.Body)
-	require.NoError(t, err)
-	assert.Empty(t, rest)
+	bubble.Test(t, func(t *testing.T) {
+		f := scoped(t)
+		c := f.dial()
+		c.send(request("GET", "/v2/keys/app/?wait=true&recursive=true", "", basicAuth("both")))
+		resp := c.readHeader("GET")
+		require.Equal(t, 200, resp.StatusCode)
+		f.setAuth("PUT", "roles/both", `{"role":"both","revoke":{"kv":{"read":["/app"]}}}`)
+		f.keysAs("root", "PUT /app?value=secret")
+		rest, err := io.ReadAll(resp.Body)
+		require.NoError(t, err)
+		assert.Empty(t, rest)
+	})
 }

@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -69,7 +68,7 @@ func (d *fakeGossip) set(servers ...int) {
 	d.changed()
 	var want []string
 	for _, i := range servers {
-		want = append(want, fmt.Sprintf("http://h%d:2379", i))
+		want = append(want, fmt.Sprintf("http://n%d:2379", i))
 	}
 	require.Eventually(d.t, func() bool {
 		return slices.Equal(want, slices.DeleteFunc(d.agent.ServerURLs(), func(u string) bool {
@@ -82,36 +81,22 @@ func (d *fakeGossip) Update(node.Info) {}
 func (d *fakeGossip) Forget(string)    {}
 func (d *fakeGossip) Close() error     { return nil }
 
-// clientAgent starts a client agent at h4, which dial(4) connects to.
+// clientAgent starts a client agent at n4, which dial(4) connects to.
 func (c *testCluster) clientAgent(servers ...int) *fakeGossip {
-	host := c.network.Host("h4")
-	d := &fakeGossip{Network: host, t: c.t}
-	a := node.New(node.Config{Config: node.ClusterConfig{
-		Name:       "agent",
-		Mode:       node.ModeClient,
-		Network:    d,
-		ListenPeer: []string{"h4:2380"},
-		PeerURLs:   []string{"http://h4:2380"},
-		StartGossip: func(cfg node.GossipConfig) (node.Gossip, error) {
-			d.changed = cfg.Delegate.NodesChanged
+	d := &fakeGossip{t: c.t}
+	s := c.addNode(func(cfg *node.ClusterConfig) {
+		d.Network = cfg.Network
+		cfg.Network = d
+		cfg.Mode = node.ModeClient
+		cfg.Name = "agent"
+		cfg.DataDir = ""
+		cfg.StartGossip = func(gossip node.GossipConfig) (node.Gossip, error) {
+			d.changed = gossip.Delegate.NodesChanged
 			return d, nil
-		},
-	}})
-	err := a.Start(context.Background())
-	require.NoError(c.t, err)
-	d.agent = a.Upstream()
-	d.set(servers...)
-	ln, err := host.Listen("h4:2379")
-	require.NoError(c.t, err)
-	s := newServer(a, Config{Network: host})
-	served := make(chan error, 1)
-	c.agent = s
-	go func() { served <- s.Serve(ln) }()
-	c.t.Cleanup(func() {
-		assert.NoError(c.t, s.Shutdown(context.Background()))
-		assert.NoError(c.t, <-served)
-		assert.NoError(c.t, a.Close())
+		}
 	})
+	d.agent = s.node.Upstream()
+	d.set(servers...)
 	return d
 }
 
@@ -163,7 +148,7 @@ func TestClientAgentProxiesRequests(t *testing.T) {
 		// A server may have the address of this client agent. It must not proxy to itself in a loop.
 		resp, _ := c.roundTrip(4, "GET", "/v1/agent/members", "", HeaderProxied+": agent")
 		assert.Equal(t, 503, resp.StatusCode)
-		c.stop(1)
+		c.node(1).Stop()
 		resp, _ = c.roundTrip(4, "PUT", "/v2/keys/b", "value=1")
 		assert.Equal(t, 201, resp.StatusCode, "another server is asked")
 	})
@@ -207,7 +192,7 @@ func TestClientAgentTableMatchesMountedRoutes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newTestCluster(t)
 		c.clientAgent()
-		routes := c.agent.clientRoutes
+		routes := c.server(4).clientRoutes
 		for i := range routes {
 			routes[i].Read = node.Public
 			routes[i].Serve = func(ctx *fasthttp.RequestCtx, _ *Request) { ctx.SetBodyString("local") }
@@ -238,7 +223,7 @@ func TestClientAgentDelegatesAuthorization(t *testing.T) {
 			resp, body := c.roundTrip(4, "PUT", "/v2/auth/"+change[0], change[1], basicAuth("root"))
 			require.Less(t, resp.StatusCode, 300, body)
 		}
-		c.stop(3)
+		c.node(3).Stop()
 		for _, r := range []struct {
 			method, target string
 			status         int // for root
@@ -267,7 +252,7 @@ func TestClientAgentDelegatesAuthorization(t *testing.T) {
 		assert.Equal(t, 403, resp.StatusCode, "a token that is not a valid header value")
 		_, body := c.roundTrip(4, "GET", "/v1/agent/self", "", basicAuth("root"))
 		assert.Contains(t, body, `"NodeName":"agent"`, "the agent describes itself, not the member")
-		members, _ := c.members[1].Members()
+		members, _ := c.node(1).Member().Members()
 		assert.Len(t, members, 2)
 	})
 }
@@ -306,7 +291,7 @@ func TestClientAgentReportsClusterHealth(t *testing.T) {
 				var check fasthttp.RequestCtx
 				check.Init2(addrConn{}, nil, false)
 				check.Request.SetRequestURI("/readyz")
-				c.agent.handleOps(&check)
+				c.server(4).handleOps(&check)
 				reason := strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(string(check.Response.Body())), "ready"),
 					"not ready: ")
 				return strings.HasPrefix(body, `{"health":"`+status+`"`) && reason == ready
@@ -316,7 +301,7 @@ func TestClientAgentReportsClusterHealth(t *testing.T) {
 		shows("unknown", none)
 		d.set(1, 2, 3)
 		shows("healthy", "")
-		c.stop(1)
+		c.node(1).Stop()
 		shows("degraded", "")
 		d.set()
 		shows("unknown", none)
@@ -326,7 +311,7 @@ func TestClientAgentReportsClusterHealth(t *testing.T) {
 // A member may need longer than node.HealthCheckTimeout to respond, for example if it is far from the leader.
 func TestClientAgentStaysReadyWhenServerIsSlow(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, withServers(func(s *Server) {
+		c := newTestCluster(t, func(s *Server) {
 			handle := s.http.Handler
 			s.http.Handler = func(ctx *fasthttp.RequestCtx) {
 				if string(ctx.Path()) == "/health" {
@@ -334,13 +319,13 @@ func TestClientAgentStaysReadyWhenServerIsSlow(t *testing.T) {
 				}
 				handle(ctx)
 			}
-		}))
+		})
 		c.clientAgent(1)
 		require.Eventually(t, func() bool {
 			var check fasthttp.RequestCtx
 			check.Init2(addrConn{}, nil, false)
 			check.Request.SetRequestURI("/readyz")
-			c.agent.handleOps(&check)
+			c.server(4).handleOps(&check)
 			return check.Response.StatusCode() == fasthttp.StatusOK
 		}, responseTimeout, time.Millisecond)
 	})
@@ -362,15 +347,15 @@ func TestProxiedWatchEndsWithClientOrMember(t *testing.T) {
 		require.NoError(t, err)
 		require.Contains(t, line, `"/s/1"`)
 
-		streams := func() int64 { return c.members[1].server.longPolls.Load() }
+		streams := func() int64 { return c.server(1).longPolls.Load() }
 		require.Eventually(t, func() bool { return streams() == 2 }, responseTimeout, time.Millisecond)
 		require.NoError(t, left.Close())
 		require.Eventually(t, func() bool { return streams() == 1 }, responseTimeout, time.Millisecond,
 			"the client's hang-up ends its watch on the server")
 
 		d.set(2, 3)
-		c.stop(1)
-		c.waitReady(2)
+		c.node(1).Stop()
+		c.node(2).WaitReady()
 		for _, key := range []string{"s/2", "p"} {
 			resp, _ := c.roundTrip(4, "PUT", "/v2/keys/"+key, "value=1")
 			require.Equal(t, 201, resp.StatusCode)
@@ -412,7 +397,7 @@ func TestClientAgentStreamsSnapshots(t *testing.T) {
 func TestClientAgentWaitsForBackupToFinish(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		mount, began := longRequests("/api/v1/backup", "/db/v1/restore", "/api/v1/backups")
-		c := newTestCluster(t, withServers(mount))
+		c := newTestCluster(t, mount)
 		c.clientAgent(1)
 		for _, target := range [][]string{{"POST", "/api/v1/backup"}, {"POST", "/db/v1/restore"}, {"GET", "/api/v1/backups"}} {
 			client := c.dial(4)
@@ -434,7 +419,7 @@ func TestClientAgentWaitsForBackupToFinish(t *testing.T) {
 func TestClientAgentAbortsRequestToFailedServer(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		mount, began := longRequests("/api/v1/backup")
-		c := newTestCluster(t, withServers(mount))
+		c := newTestCluster(t, mount)
 		d := c.clientAgent(1)
 		client := c.dial(4)
 		client.send(request("POST", "/api/v1/backup", ""))
@@ -462,18 +447,18 @@ func TestClientAgentSkipsServerOfOtherCluster(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				c := newTestCluster(t)
 				d := c.clientAgent(1, 2, 3)
-				c.stop(1)
+				c.node(1).Stop()
 				if alone {
-					require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "n1")))
-					c.initial = c.initial[:1]
+					require.NoError(t, os.RemoveAll(c.node(1).Config.DataDir))
+					c.node(1).Config.Initial = c.node(1).Config.Initial[:1]
 				} else {
-					r, err := node.OpenRecovery(t.Context(), filepath.Join(c.dir, "n1"),
+					r, err := node.OpenRecovery(t.Context(), c.node(1).Config.DataDir,
 						transporttest.NewMemory().Host("shell"), io.Discard)
 					require.NoError(t, err)
 					require.NoError(t, errors.Join(r.Run(), r.Close()))
 				}
-				c.start(1)
-				c.waitReady(1)
+				c.node(1).Start()
+				c.node(1).WaitReady()
 				resp, _ := c.roundTrip(1, "GET", "/version", "", HeaderProxied+": agent",
 					"X-Holdfast-Cluster: "+FormatIdentity(d.agent.FoundCluster()))
 				require.Equal(t, "refused", resp.Header.Get(HeaderProxied))
@@ -486,7 +471,7 @@ func TestClientAgentSkipsServerOfOtherCluster(t *testing.T) {
 				assert.Equal(t, 404, resp.StatusCode)
 				_, body := c.roundTrip(4, "GET", "/v2/keys/a?wait=true&waitIndex=1", "")
 				assert.Contains(t, body, `"value":"1"`)
-				assert.Len(t, c.agent.node.Health().Members, 3)
+				assert.Len(t, c.server(4).node.Health().Members, 3)
 				d.set(2, 3)
 			})
 		})

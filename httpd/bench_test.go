@@ -9,7 +9,7 @@ import (
 
 // Serving a GET.
 func BenchmarkGet(b *testing.B) {
-	f := newFixture(b, Limits{})
+	f := newRealTimeFixture(b, Limits{})
 	f.put("/some/key", strings.Repeat("v", 256))
 	var ctx fasthttp.RequestCtx
 	ctx.Request.Header.SetHost("h")
@@ -39,7 +39,7 @@ func BenchmarkHeadLines(b *testing.B) {
 
 // A watch that follows another one on its connection, and finds its event in the history.
 func BenchmarkFollowingWatch(b *testing.B) {
-	f := newFixture(b, Limits{})
+	f := newRealTimeFixture(b, Limits{})
 	text := watchFrom("/some/key", f.put("/some/key", strings.Repeat("v", 256)))
 	c := f.dial()
 	b.ReportAllocs()

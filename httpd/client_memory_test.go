@@ -85,34 +85,36 @@ func TestMemoryLimitClosesConnectionsWithWritesLast(t *testing.T) {
 // Clients that stop while they send a large body, or while they read a large response, do not keep
 // others from being served.
 func TestSlowClientsDoNotBlockOthers(t *testing.T) {
-	const size = 250 << 10 // a longer value would be encoded while it is sent
-	f := newFixture(t, Limits{MaxClientMemory: 4 * size})
-	value := strings.Repeat("v", size)
-	f.put("/large", value)
-	var silent []net.Conn
-	for i := range 10 {
-		c := f.dial()
-		if i%2 == 0 {
-			_, _ = io.WriteString(c,
-				fmt.Sprintf("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", len(value)+1, value))
-		} else {
-			c.send(request("GET", "/v2/keys/large", ""))
+	bubble.Test(t, func(t *testing.T) {
+		const size = 250 << 10 // a longer value would be encoded while it is sent
+		f := newFixture(t, Limits{MaxClientMemory: 4 * size})
+		value := strings.Repeat("v", size)
+		f.put("/large", value)
+		var silent []net.Conn
+		for i := range 10 {
+			c := f.dial()
+			if i%2 == 0 {
+				_, _ = io.WriteString(c,
+					fmt.Sprintf("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", len(value)+1, value))
+			} else {
+				c.send(request("GET", "/v2/keys/large", ""))
+			}
+			silent = append(silent, c)
 		}
-		silent = append(silent, c)
-	}
-	f.eventually("some were closed", func() bool { return f.server.Stats().ClientMemory.Rejected >= 4 })
-	c := f.dial()
-	for range 5 {
-		resp, _ := c.roundTrip("PUT", "/v2/keys/mine", "value="+value)
-		require.Equal(t, 2, resp.StatusCode/100)
-		_, body := c.roundTrip("GET", "/v2/keys/mine", "")
-		require.Contains(t, body, value)
-	}
-	require.LessOrEqual(t, f.server.Stats().ClientMemory.Now, uint64(4*size))
-	for _, c := range silent {
-		require.NoError(t, c.Close())
-	}
-	f.eventually("no memory is counted", func() bool { return f.server.Stats().ClientMemory.Now == 0 })
+		f.eventually("some were closed", func() bool { return f.server.Stats().ClientMemory.Rejected >= 4 })
+		c := f.dial()
+		for range 5 {
+			resp, _ := c.roundTrip("PUT", "/v2/keys/mine", "value="+value)
+			require.Equal(t, 2, resp.StatusCode/100)
+			_, body := c.roundTrip("GET", "/v2/keys/mine", "")
+			require.Contains(t, body, value)
+		}
+		require.LessOrEqual(t, f.server.Stats().ClientMemory.Now, uint64(4*size))
+		for _, c := range silent {
+			require.NoError(t, c.Close())
+		}
+		f.eventually("no memory is counted", func() bool { return f.server.Stats().ClientMemory.Now == 0 })
+	})
 }
 
 // liveHeap returns the bytes that are reachable in this process.
@@ -135,7 +137,7 @@ func TestLargeBuffersAreReleased(t *testing.T) {
 			use()
 			require.Eventually(t, func() bool {
 				return liveHeap()-before < conns<<20*3/4 &&
-					c.agent.Stats().ClientMemory.Now+c.members[1].server.Stats().ClientMemory.Now == 0
+					c.server(4).Stats().ClientMemory.Now+c.server(1).Stats().ClientMemory.Now == 0
 			}, responseTimeout, 10*time.Millisecond, name)
 		}
 		released("requests", func() {
@@ -167,19 +169,21 @@ func TestLargeBuffersAreReleased(t *testing.T) {
 
 // The ops port responds without waiting for a body.
 func TestOpsPortDoesNotReadRequestBodies(t *testing.T) {
-	f := newFixture(t, Limits{})
-	ln, err := f.network.Host("server").Listen("server:9")
-	require.NoError(t, err)
-	go func() { _ = f.server.ServeOps(ln) }()
-	for _, framing := range []string{
-		"Content-Length: 4000000", "Transfer-Encoding: chunked", "Content-Length: 1\r\nExpect: 100-continue",
-	} {
-		raw, err := f.clients.Dial(t.Context(), "server:9")
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		ln, err := f.network.Host("server").Listen("server:9")
 		require.NoError(t, err)
-		c := &conn{Conn: raw, t: t, br: bufio.NewReader(raw)}
-		resp, _ := c.roundTrip("POST", "/metrics", "", framing)
-		require.Equal(t, 405, resp.StatusCode, framing)
-		require.True(t, resp.Close, framing)
-		require.NoError(t, c.Close())
-	}
+		go func() { _ = f.server.ServeOps(ln) }()
+		for _, framing := range []string{
+			"Content-Length: 4000000", "Transfer-Encoding: chunked", "Content-Length: 1\r\nExpect: 100-continue",
+		} {
+			raw, err := f.clients.Dial(t.Context(), "server:9")
+			require.NoError(t, err)
+			c := &conn{Conn: raw, t: t, br: bufio.NewReader(raw)}
+			resp, _ := c.roundTrip("POST", "/metrics", "", framing)
+			require.Equal(t, 405, resp.StatusCode, framing)
+			require.True(t, resp.Close, framing)
+			require.NoError(t, c.Close())
+		}
+	})
 }

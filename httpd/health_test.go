@@ -50,7 +50,7 @@ func TestEtcdHealthChecksNeedNoCredentials(t *testing.T) {
 				var ops fasthttp.RequestCtx
 				ops.Init2(addrConn{}, nil, false)
 				ops.Request.SetRequestURI(target)
-				c.members[3].server.handleOps(&ops)
+				c.server(3).handleOps(&ops)
 				assert.Equal(t, status, ops.Response.StatusCode(), target)
 				assert.Equal(t, body, string(ops.Response.Body()), target)
 			}, responseTimeout, time.Millisecond)
@@ -63,8 +63,8 @@ func TestEtcdHealthChecksNeedNoCredentials(t *testing.T) {
 		require.Equal(t, 200, resp.StatusCode)
 		assert.NotContains(t, body, "cmdline")
 
-		c.stop(1)
-		c.stop(2)
+		c.node(1).Stop()
+		c.node(2).Stop()
 		for _, p := range checks {
 			if p.failure == "" {
 				expect(p.target, 200, p.body)
@@ -73,8 +73,8 @@ func TestEtcdHealthChecksNeedNoCredentials(t *testing.T) {
 			}
 		}
 
-		c.stop(3)
-		c.start(3)
+		c.node(3).Stop()
+		c.node(3).Start()
 		for _, target := range []string{"/livez", "/readyz/non_learner"} {
 			expect(target, 200, "ok\n")
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/clustertest"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
@@ -20,22 +21,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
-	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) {
-	// The first response header starts fasthttp's Date updater, which must not belong to a synctest bubble.
-	new(fasthttp.ResponseHeader).Header()
-	goleak.VerifyTestMain(m,
-		// When raft stops, it forgets some futures, and what waits for them never ends.
-		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),
-		// fasthttp's clock for the Date header runs for ever, once started.
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
-		// So do its compression workers, which the console starts.
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp/stackless.funcWorker"),
-		// Its worker pool sleeps up to ten seconds before it sees its end.
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))
-}
+func TestMain(m *testing.M) { clustertest.Main(m) }
 
 // fixture is a server with a real single member, on an in-memory network.
 type fixture struct {
@@ -46,7 +34,6 @@ type fixture struct {
 	node    *node.Node
 	member  *node.Member
 	server  *Server
-	served  chan error
 	logged  logLines
 }
 
@@ -62,7 +49,7 @@ func (l logLines) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-const clientAddr = "server:2379"
+const clientAddr = "n1:2379"
 
 // newFixture starts a fixture. prepare can modify the server before it accepts connections.
 func newFixture(t testing.TB, limits Limits, prepare ...func(*Server)) *fixture {
@@ -71,47 +58,36 @@ func newFixture(t testing.TB, limits Limits, prepare ...func(*Server)) *fixture 
 
 // plain returns the networks of the server and of its clients. Tests with TLS have withTLS in its place.
 func plain(_ testing.TB, m *transporttest.Memory) (server, clients transport.Network) {
-	return m.Host("server"), m.Host("client")
+	return m.Host("n1"), m.Host("client")
 }
 
-func newFixtureOver(
-	t testing.TB,
-	limits Limits,
-	over func(testing.TB, *transporttest.Memory) (server, clients transport.Network),
-	prepare ...func(*Server),
-) *fixture {
-	f := &fixture{t: t, network: transporttest.NewMemory(), served: make(chan error, 1), logged: make(logLines, 100)}
-	log := logs.New(logs.Options{Output: f.logged})
-	f.dir = t.TempDir()
-	f.node = node.New(node.Config{Config: node.ClusterConfig{
-		Name:       "one",
-		DataDir:    f.dir,
-		Network:    f.network.Host("server"),
-		ListenPeer: []string{"server:2380"},
-		PeerURLs:   []string{"http://server:2380"},
-		ClientURLs: []string{"http://" + clientAddr},
-		Build:      "0.0.0-test",
-		Fatal:      func(err error) { panic(err) },
-		Replica:    node.ReplicaConfig{ElectionTimeout: 50 * time.Millisecond, Tick: 100 * time.Millisecond},
-	}})
-	require.NoError(t, f.node.Start(t.Context()))
-	t.Cleanup(func() { require.NoError(t, f.node.Close()) })
-	f.member = f.node.Member()
-	f.eventually("the member is set up", func() bool {
-		members, _ := f.member.Members()
-		return f.member.Status().Ready && len(members) == 1 && len(members[0].ClientURLs) > 0 && f.member.Usage().Quota > 0
-	})
-	f.server = newServer(f.node, Config{Limits: limits, Browsers: BrowserPolicy{Origins: []string{"*"}}, Log: log},
-		prepare...)
-	server, clients := over(t, f.network)
-	f.clients = clients
-	ln, err := server.Listen(clientAddr)
-	require.NoError(t, err)
-	go func() { f.served <- f.server.Serve(ln) }()
-	t.Cleanup(func() {
-		_ = f.server.Shutdown(context.Background()) // a test may have left a request hanging
-		require.NoError(t, <-f.served)
-	})
+func newFixtureOver(t testing.TB, limits Limits, over networks, prepare ...func(*Server)) *fixture {
+	return startFixture(t, clustertest.Config{}, limits, over, prepare...)
+}
+
+// newRealTimeFixture is for benchmarks and for tests with real sockets.
+func newRealTimeFixture(t testing.TB, limits Limits) *fixture {
+	return startFixture(t, clustertest.Config{RealTime: true}, limits, plain)
+}
+
+// networks is the type of plain and withTLS.
+type networks func(testing.TB, *transporttest.Memory) (server, clients transport.Network)
+
+func startFixture(t testing.TB, cfg clustertest.Config, limits Limits, over networks, prepare ...func(*Server)) *fixture {
+	f := &fixture{t: t, logged: make(logLines, 100)}
+	cfg.NewServer = func(n *clustertest.Node) clustertest.Server {
+		log := logs.New(logs.Options{Output: f.logged})
+		f.server = newServer(n.Node, Config{Limits: limits, Browsers: BrowserPolicy{Origins: []string{"*"}}, Log: log}, prepare...)
+		return f.server
+	}
+	c := clustertest.New(t, cfg)
+	n := c.Nodes[0]
+	n.ClientNetwork, f.clients = over(t, c.Network)
+	c.Start()
+	f.network = c.Network
+	f.dir = n.Config.DataDir
+	f.node = n.Node
+	f.member = n.Member()
 	return f
 }
 
@@ -146,12 +122,15 @@ type conn struct {
 	br *bufio.Reader
 }
 
-func (f *fixture) dial() *conn {
-	c, err := f.clients.Dial(context.Background(), clientAddr)
-	require.NoError(f.t, err)
-	f.t.Cleanup(func() { _ = c.Close() })
-	require.NoError(f.t, c.SetDeadline(time.Now().Add(responseTimeout)))
-	return &conn{Conn: c, t: f.t, br: bufio.NewReader(c)}
+func (f *fixture) dial() *conn { return dial(f.t, f.clients, clientAddr) }
+
+// dial opens a connection, and closes it when the test ends.
+func dial(t testing.TB, from transport.Network, addr string) *conn {
+	c, err := from.Dial(context.Background(), addr)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = c.Close() })
+	require.NoError(t, c.SetDeadline(time.Now().Add(responseTimeout)))
+	return &conn{Conn: c, t: t, br: bufio.NewReader(c)}
 }
 
 func (c *conn) send(text string) {

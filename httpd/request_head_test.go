@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/bubble"
+
 	"github.com/stretchr/testify/require"
 )
 
@@ -58,31 +60,32 @@ func TestRequestHeadersAreNormalizedOnlyIfNeeded(t *testing.T) {
 
 // Requests that are typed by hand are served, one after the other.
 func TestRequestsWithBareLineFeedsAreAccepted(t *testing.T) {
-	f := newFixture(t, Limits{})
-	c := f.dial()
-	for _, request := range []string{
-		"PUT /v2/keys/k HTTP/1.1\nHost:\nContent-Type: " + formType + "\nContent-Length: 9\n\nvalue=a\nb",
-		"PUT /v2/keys/k HTTP/1.1\nHost: h\nContent-Type: " + formType + "\nContent-Length: 9\n\nvalue=a\nb",
-		"GET /v2/keys/k HTTP/1.1\r\nHost: h\r\n\n",
-	} {
-		head, rest, _ := strings.Cut(request, "\n")
-		c.send(head + "\n")
-		c.send(rest)
-		_, body := c.readResponse("GET")
-		require.Contains(t, body, `"value":"a\nb"`)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		c := f.dial()
+		for _, request := range []string{
+			"PUT /v2/keys/k HTTP/1.1\nHost:\nContent-Type: " + formType + "\nContent-Length: 9\n\nvalue=a\nb",
+			"PUT /v2/keys/k HTTP/1.1\nHost: h\nContent-Type: " + formType + "\nContent-Length: 9\n\nvalue=a\nb",
+			"GET /v2/keys/k HTTP/1.1\r\nHost: h\r\n\n",
+		} {
+			head, rest, _ := strings.Cut(request, "\n")
+			c.send(head + "\n")
+			c.send(rest)
+			_, body := c.readResponse("GET")
+			require.Contains(t, body, `"value":"a\nb"`)
+		}
+	})
 }
 
 // The Expect header decides whether the client is asked to send the body, and whether the request
 // is refused.
 func TestExpectHeaderIsHonoredOrRejected(t *testing.T) {
-	f := newFixture(t, Limits{})
 	const form = "\r\nHost: h\r\nContent-Type: " + formType + "\r\n"
 	for _, row := range []struct {
 		name, head string
 		want       []int
 	}{
-		{"a body", "PUT /v2/keys/k HTTP/1.1" + form + "Expect: 100-continue\r\nContent-Length: 7\r\n\r\n", []int{100, 201}},
+		{"a body", "PUT /v2/keys/k HTTP/1.1" + form + "Expect: 100-continue\r\nContent-Length: 7\r\n\r\n", []int{100, 200}},
 		{"one of two", "PUT /v2/keys/k HTTP/1.1" + form + "Expect: x, 100-Continue\r\nContent-Length: 7\r\n\r\n", []int{100, 200}},
 		{"no body", "PUT /v2/keys/k HTTP/1.1" + form + "Expect: 100-continue\r\nContent-Length: 0\r\n\r\n", []int{200}},
 		{"a read", "GET /v2/keys/k HTTP/1.1" + form + "Expect: 100-continue\r\n\r\n", []int{200}},
@@ -95,21 +98,25 @@ func TestExpectHeaderIsHonoredOrRejected(t *testing.T) {
 		{"something else over HTTP/1.0", "PUT /v2/keys/other HTTP/1.0" + form + "Expect: 200-ok\r\nContent-Length: 7\r\n\r\n", []int{417}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			c := f.dial()
-			c.send(row.head)
-			for _, status := range row.want {
-				resp := c.readHeader("GET")
-				require.Equal(t, status, resp.StatusCode)
-				if status == http.StatusContinue {
-					c.send("value=x")
+			bubble.Test(t, func(t *testing.T) {
+				f := newFixture(t, Limits{})
+				f.put("/k", "v")
+				c := f.dial()
+				c.send(row.head)
+				for _, status := range row.want {
+					resp := c.readHeader("GET")
+					require.Equal(t, status, resp.StatusCode)
+					if status == http.StatusContinue {
+						c.send("value=x")
+					}
+					_, err := io.ReadAll(resp.Body)
+					require.NoError(t, err)
+					require.Equal(t, status == http.StatusExpectationFailed, resp.Close)
 				}
-				_, err := io.ReadAll(resp.Body)
-				require.NoError(t, err)
-				require.Equal(t, status == http.StatusExpectationFailed, resp.Close)
-			}
+				require.False(t, f.stored("/other"))
+			})
 		})
 	}
-	require.False(t, f.stored("/other"))
 }
 
 // A client that has closed its half of the connection gets the end of its watch, and the responses
@@ -125,17 +132,19 @@ func TestHalfClosedClientGetsResponsesAfterWatch(t *testing.T) {
 		{"a watch and a write", watch + watch + request("PUT", "/v2/keys/after", "value=x"), []int{200, 200, 201}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			f := newFixture(t, Limits{})
-			c := f.dial()
-			c.send(row.text)
-			require.NoError(t, c.Conn.(interface{ CloseWrite() error }).CloseWrite())
-			for _, status := range row.want {
-				resp, _ := c.readResponse("GET")
-				require.Equal(t, status, resp.StatusCode)
-			}
-			require.True(t, c.closed())
-			require.Equal(t, len(row.want) > 1, f.stored("/after"))
-			f.requireNoLeaks()
+			bubble.Test(t, func(t *testing.T) {
+				f := newFixture(t, Limits{})
+				c := f.dial()
+				c.send(row.text)
+				require.NoError(t, c.Conn.(interface{ CloseWrite() error }).CloseWrite())
+				for _, status := range row.want {
+					resp, _ := c.readResponse("GET")
+					require.Equal(t, status, resp.StatusCode)
+				}
+				require.True(t, c.closed())
+				require.Equal(t, len(row.want) > 1, f.stored("/after"))
+				f.requireNoLeaks()
+			})
 		})
 	}
 }

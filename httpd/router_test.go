@@ -38,39 +38,22 @@ func (c *testCluster) secure() {
 		resp, body := c.roundTrip(1, "PUT", "/v2/auth/"+change[0], change[1], basicAuth("root"))
 		require.Less(c.t, resp.StatusCode, 300, body)
 	}
-	for _, m := range c.members {
-		if m != nil {
-			require.Eventually(c.t, func() bool { return m.Access().Enabled }, responseTimeout, time.Millisecond)
-		}
+	for _, n := range c.Nodes[:3] {
+		require.Eventually(c.t, func() bool { return n.Member().Access().Enabled }, responseTimeout, time.Millisecond)
 	}
 }
 
-// node starts a node n4 that is not one of the testCluster's members, and serves it at h4. With a nil configure the node is
-// still starting.
-func (c *testCluster) node(configure func(*node.ClusterConfig)) *Server {
-	host := c.network.Host("h4")
-	cfg := node.ClusterConfig{
-		Name: "n4", DataDir: filepath.Join(c.dir, "n4"), Network: c.network.Host("n4"), ListenPeer: []string{"n4:2380"},
-		PeerURLs: []string{"http://n4:2380"}, ClientURLs: []string{"http://h4:2379"}, Fatal: func(err error) { panic(err) },
+// addNode starts a node n4 that is not one of the testCluster's members. With a nil configure the node is still starting.
+func (c *testCluster) addNode(configure func(*node.ClusterConfig)) *Server {
+	n := c.Add()
+	if configure == nil {
+		n.Node = node.New(n.Config)
+		n.Serve()
+	} else {
+		configure(&n.Config.Config)
+		n.Start()
 	}
-	if configure != nil {
-		configure(&cfg)
-	}
-	n := node.New(node.Config{Config: cfg})
-	if configure != nil {
-		require.NoError(c.t, n.Start(context.Background()))
-	}
-	c.t.Cleanup(func() { assert.NoError(c.t, n.Close()) })
-	s := newServer(n, Config{Network: host})
-	ln, err := host.Listen("h4:2379")
-	require.NoError(c.t, err)
-	served := make(chan error, 1)
-	go func() { served <- s.Serve(ln) }()
-	c.t.Cleanup(func() {
-		assert.NoError(c.t, s.Shutdown(context.Background()))
-		assert.NoError(c.t, <-served)
-	})
-	return s
+	return c.server(4)
 }
 
 // nodeStates are the states of a node whose cluster has authentication on. enter returns the node's server and its
@@ -82,15 +65,15 @@ var nodeStates = []struct {
 }{
 	{"member", false, func(c *testCluster) (*Server, int) {
 		c.secure()
-		return c.members[3].server, 3
+		return c.server(3), 3
 	}},
-	{"starting", false, func(c *testCluster) (*Server, int) { return c.node(nil), 4 }},
+	{"starting", false, func(c *testCluster) (*Server, int) { return c.addNode(nil), 4 }},
 	{"idle", true, func(c *testCluster) (*Server, int) {
-		return c.node(func(cfg *node.ClusterConfig) { cfg.Mode = node.ModeServer }), 4
+		return c.addNode(func(cfg *node.ClusterConfig) { cfg.Mode = node.ModeServer }), 4
 	}},
 	{"awaiting consent", false, func(c *testCluster) (*Server, int) {
 		c.secure()
-		s := c.node(func(cfg *node.ClusterConfig) {
+		s := c.addNode(func(cfg *node.ClusterConfig) {
 			cfg.Mode = node.ModeServer
 			cfg.Join = []string{"n1:2380"}
 			cfg.StartGossip = func(node.GossipConfig) (node.Gossip, error) { return &fakeGossip{}, nil }
@@ -102,48 +85,48 @@ var nodeStates = []struct {
 		resp, body := c.roundTrip(1, "POST", "/v2/members", `{"peerURLs":["http://unreachable:2380"]}`, basicAuth("root"),
 			"Content-Type: "+TypeJSON)
 		require.Equal(c.t, 201, resp.StatusCode, body)
-		return c.node(func(cfg *node.ClusterConfig) { // the leader cannot reach it, so its state stays empty
+		return c.addNode(func(cfg *node.ClusterConfig) { // the leader cannot reach it, so its state stays empty
 			cfg.PeerURLs = []string{"http://unreachable:2380"}
-			cfg.Initial = c.initial
+			cfg.Initial = c.node(1).Config.Initial
 			cfg.Existing = true
 		}), 4
 	}},
 	{"catching up", false, func(c *testCluster) (*Server, int) {
 		c.secure()
 		c.restartIsolated()
-		return c.members[3].server, 3
+		return c.server(3), 3
 	}},
 	{"no leader", false, func(c *testCluster) (*Server, int) {
-		c.snapshotBytes = 1 // the log after the snapshot counts as long
+		c.node(3).Config.Replica.SnapshotBytes = 1 // the log after the snapshot counts as long
 		c.secure()
-		c.stop(1)
-		c.stop(2)
-		c.stop(3)
-		c.start(3)
-		return c.members[3].server, 3
+		c.node(1).Stop()
+		c.node(2).Stop()
+		c.node(3).Stop()
+		c.node(3).Start()
+		return c.server(3), 3
 	}},
 	{"left", false, func(c *testCluster) (*Server, int) {
 		c.secure()
-		require.NoError(c.t, c.members[3].node.Leave(context.Background(), node.Embedder()))
-		c.stop(3)
-		return c.node(func(cfg *node.ClusterConfig) {
+		require.NoError(c.t, c.node(3).Leave(context.Background(), node.Embedder()))
+		c.node(3).Stop()
+		return c.addNode(func(cfg *node.ClusterConfig) {
 			cfg.Mode = node.ModeServer
-			cfg.DataDir = filepath.Join(c.dir, "n3")
+			cfg.DataDir = c.node(3).Config.DataDir
 		}), 4
 	}},
 	{"client agent", false, func(c *testCluster) (*Server, int) {
 		c.secure()
 		c.clientAgent(1, 2, 3)
-		return c.agent, 4
+		return c.server(4), 4
 	}},
 	{"client agent, no server", false, func(c *testCluster) (*Server, int) {
 		c.secure()
 		d := c.clientAgent(1, 2, 3)
-		c.stop(1)
-		c.stop(2)
-		c.stop(3)
+		c.node(1).Stop()
+		c.node(2).Stop()
+		c.node(3).Stop()
 		d.set()
-		return c.agent, 4
+		return c.server(4), 4
 	}},
 }
 
@@ -152,7 +135,7 @@ func (c *testCluster) statusWithoutCredentials(at int, method string, r *Route) 
 	var nc net.Conn
 	if !assert.Eventually(c.t, func() bool { // the listener's backlog may be full
 		var err error
-		nc, err = c.network.Host("client").Dial(context.Background(), fmt.Sprintf("h%d:2379", at))
+		nc, err = c.Dial(context.Background(), fmt.Sprintf("n%d:2379", at))
 		return err == nil
 	}, responseTimeout, time.Millisecond) {
 		return 0
@@ -285,29 +268,31 @@ func (c *testCluster) tryRoute(s *Server, at int, r *Route, mayBeOpen bool) stri
 
 // A route that declares no permission is denied, even with authentication off.
 func TestUndeclaredRouteIsDenied(t *testing.T) {
-	f := newFixture(t, Limits{})
-	serve := func(ctx *fasthttp.RequestCtx, _ *Request) { ctx.Response.SetBodyString("served") }
-	routes := []Route{{Path: "/none", Serve: serve}, {Path: "/read", Read: node.Public, Serve: serve}}
-	f.server.Mount(&API{Routes: routes, OpsRoutes: routes, Deny: f.server.apis[0].Deny})
-	for _, c := range []struct {
-		method, path string
-		served       bool
-	}{
-		{"GET", "/none", false},
-		{"PUT", "/none", false},
-		{"GET", "/read", true},
-		{"HEAD", "/read", true},
-		{"PUT", "/read", false},
-	} {
-		for port, handle := range map[string]fasthttp.RequestHandler{"client": f.server.handle, "ops": f.server.handleOps} {
-			var ctx fasthttp.RequestCtx
-			ctx.Init2(addrConn{}, nil, false)
-			ctx.Request.Header.SetMethod(c.method)
-			ctx.Request.SetRequestURI(c.path)
-			handle(&ctx)
-			assert.Equal(t, c.served, string(ctx.Response.Body()) == "served", "%s: %s %s", port, c.method, c.path)
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		serve := func(ctx *fasthttp.RequestCtx, _ *Request) { ctx.Response.SetBodyString("served") }
+		routes := []Route{{Path: "/none", Serve: serve}, {Path: "/read", Read: node.Public, Serve: serve}}
+		f.server.Mount(&API{Routes: routes, OpsRoutes: routes, Deny: f.server.apis[0].Deny})
+		for _, c := range []struct {
+			method, path string
+			served       bool
+		}{
+			{"GET", "/none", false},
+			{"PUT", "/none", false},
+			{"GET", "/read", true},
+			{"HEAD", "/read", true},
+			{"PUT", "/read", false},
+		} {
+			for port, handle := range map[string]fasthttp.RequestHandler{"client": f.server.handle, "ops": f.server.handleOps} {
+				var ctx fasthttp.RequestCtx
+				ctx.Init2(addrConn{}, nil, false)
+				ctx.Request.Header.SetMethod(c.method)
+				ctx.Request.SetRequestURI(c.path)
+				handle(&ctx)
+				assert.Equal(t, c.served, string(ctx.Response.Body()) == "served", "%s: %s %s", port, c.method, c.path)
+			}
 		}
-	}
+	})
 }
 
 // Where a node knows the users, root can still manage it, and any user can read its status.
@@ -341,7 +326,7 @@ func TestCredentialsWorkWithoutLeader(t *testing.T) {
 func TestJoiningServerRejectsBootstrap(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newTestCluster(t)
-		s := c.node(func(cfg *node.ClusterConfig) {
+		s := c.addNode(func(cfg *node.ClusterConfig) {
 			cfg.Mode = node.ModeServer
 			cfg.RetryJoin = []string{"down:2380"}
 		})
@@ -368,38 +353,42 @@ func TestJoiningServerRejectsBootstrap(t *testing.T) {
 
 // A read is denied if authentication was enabled while its response was produced.
 func TestReadIsDeniedIfAuthIsEnabledWhileItRuns(t *testing.T) {
-	f := secured(t)
-	f.setAuth("DELETE", "enable", "")
-	f.server.Mount(&API{
-		Deny: f.server.apis[0].Deny,
-		Routes: []Route{{Path: "/slow", Read: node.Root, Serve: func(ctx *fasthttp.RequestCtx, r *Request) {
-			_, _, err := r.Member.ChangeAccess(context.Background(), node.Embedder(), auth.SetEnabled(true))
-			assert.NoError(t, err)
-			ctx.Response.SetBodyString("secret")
-		}}},
+	bubble.Test(t, func(t *testing.T) {
+		f := secured(t)
+		f.setAuth("DELETE", "enable", "")
+		f.server.Mount(&API{
+			Deny: f.server.apis[0].Deny,
+			Routes: []Route{{Path: "/slow", Read: node.Root, Serve: func(ctx *fasthttp.RequestCtx, r *Request) {
+				_, _, err := r.Member.ChangeAccess(context.Background(), node.Embedder(), auth.SetEnabled(true))
+				assert.NoError(t, err)
+				ctx.Response.SetBodyString("secret")
+			}}},
+		})
+		resp, body := f.dial().roundTrip("GET", "/slow", "")
+		assert.Equal(t, 401, resp.StatusCode)
+		assert.NotContains(t, body, "secret")
 	})
-	resp, body := f.dial().roundTrip("GET", "/slow", "")
-	assert.Equal(t, 401, resp.StatusCode)
-	assert.NotContains(t, body, "secret")
 }
 
 // A watch that follows another one on a hijacked connection is checked like the first.
 func TestEachWatchOnConnectionIsAuthorizedSeparately(t *testing.T) {
-	f := secured(t)
-	resp, _ := f.dial().roundTrip("PUT", "/v2/keys/ann/k?value=v", "", basicAuth("ann"))
-	watch := "/v2/keys/ann/k?wait=true&waitIndex=" + resp.Header.Get("X-Etcd-Index")
-	for want, second := range map[int]string{
-		200: request("GET", watch, "", basicAuth("ann")),
-		401: request("GET", watch, ""),
-		421: strings.Replace(request("GET", watch, "", basicAuth("ann")), "Host: h", "Host: evil.example", 1),
-	} {
-		c := f.dial()
-		resp, _ := c.roundTrip("GET", watch, "", basicAuth("ann"))
-		require.Equal(t, 200, resp.StatusCode)
-		c.send(second)
-		resp, _ = c.readResponse("GET")
-		assert.Equal(t, want, resp.StatusCode)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		f := secured(t)
+		resp, _ := f.dial().roundTrip("PUT", "/v2/keys/ann/k?value=v", "", basicAuth("ann"))
+		watch := "/v2/keys/ann/k?wait=true&waitIndex=" + resp.Header.Get("X-Etcd-Index")
+		for want, second := range map[int]string{
+			200: request("GET", watch, "", basicAuth("ann")),
+			401: request("GET", watch, ""),
+			421: strings.Replace(request("GET", watch, "", basicAuth("ann")), "Host: h", "Host: evil.example", 1),
+		} {
+			c := f.dial()
+			resp, _ := c.roundTrip("GET", watch, "", basicAuth("ann"))
+			require.Equal(t, 200, resp.StatusCode)
+			c.send(second)
+			resp, _ = c.readResponse("GET")
+			assert.Equal(t, want, resp.StatusCode)
+		}
+	})
 }
 
 // An upload ends without effect as soon as its sender loses the permission, and it cannot be held open.
@@ -421,21 +410,23 @@ func TestUploadIsAbortedWhenUnauthorizedOrStalled(t *testing.T) {
 		}, 200},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := secured(t)
-			_, archive := f.dial().roundTrip("GET", snapshotPath, "", basicAuth("root"))
-			header, interrupt := c.begin(f)
-			upload := request("PUT", snapshotPath, archive, header)
-			conn := f.dial()
-			conn.send(upload[:len(upload)-1])
-			f.eventually("the upload has begun", func() bool {
-				_, err := os.Stat(filepath.Join(f.dir, "tmp", "restore"))
-				return err == nil
+			bubble.Test(t, func(t *testing.T) {
+				f := secured(t)
+				_, archive := f.dial().roundTrip("GET", snapshotPath, "", basicAuth("root"))
+				header, interrupt := c.begin(f)
+				upload := request("PUT", snapshotPath, archive, header)
+				conn := f.dial()
+				conn.send(upload[:len(upload)-1])
+				f.eventually("the upload has begun", func() bool {
+					_, err := os.Stat(filepath.Join(f.dir, "tmp", "restore"))
+					return err == nil
+				})
+				interrupt()
+				conn.send(upload[len(upload)-1:])
+				resp, body := conn.readResponse("PUT")
+				assert.Equal(t, c.status, resp.StatusCode, body)
+				assert.Equal(t, c.status == 200, f.member.Applied().Restored != "")
 			})
-			interrupt()
-			conn.send(upload[len(upload)-1:])
-			resp, body := conn.readResponse("PUT")
-			assert.Equal(t, c.status, resp.StatusCode, body)
-			assert.Equal(t, c.status == 200, f.member.Applied().Restored != "")
 		})
 	}
 	t.Run("a trickle times out", func(t *testing.T) {

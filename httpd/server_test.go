@@ -1,28 +1,24 @@
 package httpd
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
-
 	"holdfast/internal/bubble"
 	"holdfast/kernel/tree"
-	"holdfast/transport"
+
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
 )
 
 // A request over a limit gets a response that names the limit.
 func TestOversizedRequestErrorIncludesLimit(t *testing.T) {
-	f := newFixture(t, Limits{})
 	for _, c := range []struct {
 		name, method, target, body string
 		headers                    []string
@@ -80,18 +76,27 @@ func TestOversizedRequestErrorIncludesLimit(t *testing.T) {
 			want: `{"errorCode":202,"message":"The given TTL in POST form is not a number","cause":"\"ttl\" exceeds the maximum of 3153600000 seconds","index":0}`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			conn := f.dial()
-			go func() { _, _ = io.WriteString(conn, request(c.method, c.target, c.body, c.headers...)) }()
-			resp, body := conn.readResponse(c.method)
-			require.Equal(t, c.status, resp.StatusCode)
-			require.Contains(t, body, c.want)
+			bubble.Test(t, func(t *testing.T) {
+				f := newFixture(t, Limits{})
+				conn := f.dial()
+				go func() { _, _ = io.WriteString(conn, request(c.method, c.target, c.body, c.headers...)) }()
+				resp, body := conn.readResponse(c.method)
+				require.Equal(t, c.status, resp.StatusCode)
+				require.Contains(t, body, c.want)
+			})
 		})
 	}
-	resp, _ := f.dial().roundTrip("PUT", "/v2/keys/k", "value="+strings.Repeat("%61", tree.MaxValueBytes))
-	require.Equal(t, 201, resp.StatusCode, "the largest value, all of it escaped, is within the limits")
-	resp, body := f.dial().roundTrip("GET", "/v2/keys/k", "")
-	require.Equal(t, 200, resp.StatusCode)
-	require.Contains(t, body, `"`+strings.Repeat("a", tree.MaxValueBytes)+`"`)
+}
+
+func TestLargestValueIsAccepted(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		resp, _ := f.dial().roundTrip("PUT", "/v2/keys/k", "value="+strings.Repeat("%61", tree.MaxValueBytes))
+		require.Equal(t, 201, resp.StatusCode, "the largest value, all of it escaped, is within the limits")
+		resp, body := f.dial().roundTrip("GET", "/v2/keys/k", "")
+		require.Equal(t, 200, resp.StatusCode)
+		require.Contains(t, body, `"`+strings.Repeat("a", tree.MaxValueBytes)+`"`)
+	})
 }
 
 func TestSlowRequestsTimeOut(t *testing.T) {
@@ -129,17 +134,6 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 // fasthttp's own error responses reach the client also on a connection that was idle for longer
 // than the write timeout.
 func TestErrorResponseIsSentOnLongIdleConnection(t *testing.T) {
-	const patience = 3 * time.Second
-	f := newFixture(t, Limits{WriteTimeout: patience, HeadTimeout: patience, BodyTimeout: patience})
-	f.put("/k", "v")
-	// An in-memory network ignores the deadline of a write that fits into its buffer.
-	ln, err := transport.TCP().Listen("127.0.0.1:0")
-	require.NoError(t, err)
-	served := make(chan error, 1)
-	go func() { served <- f.server.Serve(ln) }()
-	// The cases mostly wait, so all of them run at once, whatever the limit on parallel tests is.
-	var cases sync.WaitGroup
-	start := func(name string, test func(*testing.T)) { cases.Go(func() { t.Run(name, test) }) }
 	for _, c := range []struct {
 		name, request string
 		status        int
@@ -151,85 +145,80 @@ func TestErrorResponseIsSentOnLongIdleConnection(t *testing.T) {
 		{"slow body", "PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nval", 408},
 		{"body to be asked for", "PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 7\r\n\r\n", 100},
 	} {
-		start(c.name, func(t *testing.T) {
-			raw, err := net.Dial("tcp", ln.Addr().String())
-			require.NoError(t, err)
-			defer raw.Close()
-			conn := &conn{Conn: raw, t: t, br: bufio.NewReader(raw)}
-			resp, _ := conn.roundTrip("GET", "/v2/keys/k", "")
-			require.Equal(t, 200, resp.StatusCode)
-			time.Sleep(2 * patience) // until the deadline of that response has passed
-			go func() { _, _ = io.WriteString(conn, c.request) }()
-			require.Equal(t, c.status, conn.readHeader("GET").StatusCode)
-		})
-		if c.status != 100 && c.name != "malformed" {
-			continue // what follows a watch is read completely
+		previous := map[string]string{"a read": "/v2/keys/k"}
+		if c.status == 100 || c.name == "malformed" { // what follows a watch is read completely
+			previous["a watch"] = "/v2/keys/k?wait=true&waitIndex=1"
 		}
-		start(c.name+", after a watch", func(t *testing.T) {
-			raw, err := net.Dial("tcp", ln.Addr().String())
-			require.NoError(t, err)
-			defer raw.Close()
-			conn := &conn{Conn: raw, t: t, br: bufio.NewReader(raw)}
-			resp, _ := conn.roundTrip("GET", "/v2/keys/k?wait=true&waitIndex=1", "")
-			require.Equal(t, 200, resp.StatusCode)
-			time.Sleep(2 * patience)
-			go func() { _, _ = io.WriteString(conn, c.request) }()
-			require.Equal(t, c.status, conn.readHeader("GET").StatusCode)
-		})
+		for kind, target := range previous {
+			t.Run(c.name+" after "+kind, func(t *testing.T) {
+				bubble.Test(t, func(t *testing.T) {
+					const timeout = 3 * time.Second
+					f := newFixture(t, Limits{WriteTimeout: timeout, HeadTimeout: timeout, BodyTimeout: timeout})
+					f.put("/k", "v")
+					conn := f.dial()
+					resp, _ := conn.roundTrip("GET", target, "")
+					require.Equal(t, 200, resp.StatusCode)
+					time.Sleep(2 * timeout) // until the deadline of that response has passed
+					go func() { _, _ = io.WriteString(conn, c.request) }()
+					require.Equal(t, c.status, conn.readHeader("GET").StatusCode)
+				})
+			})
+		}
 	}
-	cases.Wait()
-	require.NoError(t, f.server.Shutdown(context.Background()))
-	require.NoError(t, <-served)
 }
 
 // Connections over the limit are refused with a response that says so. Connections with a watch
 // count. A closed connection makes room for another.
 func TestConnectionsOverLimitAreRefused(t *testing.T) {
-	f := newFixture(t, Limits{MaxConns: 3})
-	conns := []*conn{f.dial(), f.dial(), f.dial()}
-	for i, c := range conns {
-		c.send(request("GET", fmt.Sprintf("/v2/keys/k?wait=true&stream=%t", i == 0), ""))
-		c.readHeader("GET")
-	}
-	for range 3 {
-		c := f.dial()
-		resp, body := c.readResponse("GET")
-		require.Equal(t, 503, resp.StatusCode)
-		require.Equal(t, "too many connections; try again later\n", body)
-		require.True(t, c.closed())
-	}
-	require.NoError(t, conns[0].Close())
-	f.eventually("a free place", func() bool {
-		c := f.dial()
-		defer c.Close()
-		_, _ = io.WriteString(c, request("GET", "/v2/keys/", "", "Connection: close")) // it may be refused
-		response, _ := io.ReadAll(c)
-		return strings.HasPrefix(string(response), "HTTP/1.1 200 OK")
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{MaxConns: 3})
+		conns := []*conn{f.dial(), f.dial(), f.dial()}
+		for i, c := range conns {
+			c.send(request("GET", fmt.Sprintf("/v2/keys/k?wait=true&stream=%t", i == 0), ""))
+			c.readHeader("GET")
+		}
+		for range 3 {
+			c := f.dial()
+			resp, body := c.readResponse("GET")
+			require.Equal(t, 503, resp.StatusCode)
+			require.Equal(t, "too many connections; try again later\n", body)
+			require.True(t, c.closed())
+		}
+		require.NoError(t, conns[0].Close())
+		f.eventually("a free place", func() bool {
+			c := f.dial()
+			defer c.Close()
+			_, _ = io.WriteString(c, request("GET", "/v2/keys/", "", "Connection: close")) // it may be refused
+			response, _ := io.ReadAll(c)
+			return strings.HasPrefix(string(response), "HTTP/1.1 200 OK")
+		})
 	})
 }
 
 // After a panic only its request fails, and the panic is logged.
 func TestPanicFailsOnlyItsRequest(t *testing.T) {
-	f := newFixture(t, Limits{})
-	broken := newServer(f.node, Config{Log: f.server.log})
-	broken.http.Handler = broken.recoverAndCount(func(*fasthttp.RequestCtx) { panic("planted") }, &broken.requests)
-	ln, err := f.network.Host("server").Listen("server:1")
-	require.NoError(t, err)
-	served := make(chan error, 1)
-	go func() { served <- broken.Serve(ln) }()
-	raw, err := f.network.Host("client").Dial(context.Background(), "server:1")
-	require.NoError(t, err)
-	_, err = io.WriteString(raw, request("GET", "/", ""))
-	require.NoError(t, err)
-	response, err := io.ReadAll(raw)
-	require.NoError(t, err)
-	require.Contains(t, string(response), "500 Internal Server Error")
-	require.Contains(t, <-f.logged, "planted")
-	require.NoError(t, broken.Shutdown(context.Background()))
-	require.NoError(t, <-served)
-	require.False(t, f.server.runHijacked(&hijackedConn{}, func(*hijackedConn) bool { panic("planted too") }))
-	for !strings.Contains(<-f.logged, "planted too") { // skips the first stack trace
-	}
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		broken := newServer(f.node, Config{Log: f.server.log})
+		broken.http.Handler = broken.recoverAndCount(func(*fasthttp.RequestCtx) { panic("planted") }, &broken.requests)
+		ln, err := f.network.Host("server").Listen("server:1")
+		require.NoError(t, err)
+		served := make(chan error, 1)
+		go func() { served <- broken.Serve(ln) }()
+		raw, err := f.network.Host("client").Dial(context.Background(), "server:1")
+		require.NoError(t, err)
+		_, err = io.WriteString(raw, request("GET", "/", ""))
+		require.NoError(t, err)
+		response, err := io.ReadAll(raw)
+		require.NoError(t, err)
+		require.Contains(t, string(response), "500 Internal Server Error")
+		require.Contains(t, <-f.logged, "planted")
+		require.NoError(t, broken.Shutdown(context.Background()))
+		require.NoError(t, <-served)
+		require.False(t, f.server.runHijacked(&hijackedConn{}, func(*hijackedConn) bool { panic("planted too") }))
+		for !strings.Contains(<-f.logged, "planted too") { // skips the first stack trace
+		}
+	})
 }
 
 // flakyListener fails a few times, as accept does when there are no file descriptors.
@@ -247,79 +236,84 @@ func (l *flakyListener) Accept() (net.Conn, error) {
 }
 
 func TestAcceptRetriesTemporaryErrors(t *testing.T) {
-	f := newFixture(t, Limits{})
-	ln, err := f.network.Host("server").Listen("server:1")
-	require.NoError(t, err)
-	served := make(chan error, 1)
-	go func() { served <- f.server.Serve(&flakyListener{Listener: ln, fails: 3}) }()
-	raw, err := f.network.Host("client").Dial(context.Background(), "server:1")
-	require.NoError(t, err)
-	_, err = io.WriteString(raw, request("GET", "/version", "", "Connection: close"))
-	require.NoError(t, err)
-	response, err := io.ReadAll(raw)
-	require.NoError(t, err)
-	require.Contains(t, string(response), `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`)
-	require.Contains(t, string(response), "X-Holdfast-Version: 0.0.0-test")
-	require.NoError(t, f.server.Shutdown(context.Background()))
-	require.NoError(t, <-served)
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		ln, err := f.network.Host("server").Listen("server:1")
+		require.NoError(t, err)
+		served := make(chan error, 1)
+		go func() { served <- f.server.Serve(&flakyListener{Listener: ln, fails: 3}) }()
+		raw, err := f.network.Host("client").Dial(context.Background(), "server:1")
+		require.NoError(t, err)
+		_, err = io.WriteString(raw, request("GET", "/version", "", "Connection: close"))
+		require.NoError(t, err)
+		response, err := io.ReadAll(raw)
+		require.NoError(t, err)
+		require.Contains(t, string(response), `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`)
+		require.Contains(t, string(response), "X-Holdfast-Version: 0.0.0-test")
+		require.NoError(t, f.server.Shutdown(context.Background()))
+		require.NoError(t, <-served)
+	})
 }
 
 func TestServeAfterShutdownClosesListener(t *testing.T) {
-	f := newFixture(t, Limits{})
-	require.NoError(t, f.server.Shutdown(context.Background()))
-	ln, err := f.network.Host("server").Listen("server:1")
-	require.NoError(t, err)
-	require.NoError(t, f.server.Serve(ln))
-	_, err = ln.Accept()
-	require.ErrorIs(t, err, net.ErrClosed)
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		require.NoError(t, f.server.Shutdown(context.Background()))
+		ln, err := f.network.Host("server").Listen("server:1")
+		require.NoError(t, err)
+		require.NoError(t, f.server.Serve(ln))
+		_, err = ln.Accept()
+		require.ErrorIs(t, err, net.ErrClosed)
+	})
 }
 
 // The ops port: health, readiness, and hashes of the state.
 func TestOpsPortServesHealthAndHashes(t *testing.T) {
-	f := newFixture(t, Limits{})
-	call := func(method, target string) (int, string) {
-		var ctx fasthttp.RequestCtx
-		ctx.Request.Header.SetMethod(method)
-		ctx.Request.SetRequestURI(target)
-		f.server.handleOps(&ctx)
-		return ctx.Response.StatusCode(), string(ctx.Response.Body())
-	}
-	status, body := call("GET", "/healthz")
-	require.Equal(t, 200, status)
-	require.Equal(t, "ok\n", body)
-	status, _ = call("GET", "/readyz")
-	require.Equal(t, 200, status)
-	before := f.member.Status().Applied
-	f.put("/k", "v")
-	status, body = call("GET", fmt.Sprintf("/debug/kernel?index=%d", before))
-	require.Equal(t, 200, status)
-	require.Regexp(t, fmt.Sprintf(`^\{"index":%d,"history_hash":"[0-9a-f]{16}","applied":\d+\}\n$`, before), body)
-	status, body = call("GET", "/debug/kernel")
-	require.Equal(t, 200, status)
-	require.Regexp(t, `^\{"index":\d+,"history_hash":"[0-9a-f]{16}","state_hash":"[0-9a-f]+","applied":\d+\}\n$`, body)
-	for target, want := range map[string]int{
-		"/debug/kernel?index=x": 400, "/debug/kernel?index=0": 400, "/debug/kernel?index=": 400,
-		"/debug/kernel?index=999999": 404, "/nowhere": 404, "/livez": 200, "/health": 200, "/health?serializable=true": 200,
-	} {
-		status, _ := call("GET", target)
-		require.Equal(t, want, status, target)
-	}
-	status, _ = call("POST", "/healthz")
-	require.Equal(t, 405, status)
-	require.NoError(t, f.node.Close())
-	status, _ = call("GET", "/healthz")
-	require.Equal(t, 503, status)
-	status, _ = call("GET", "/readyz")
-	require.Equal(t, 503, status)
-	status, _ = call("GET", "/health")
-	require.Equal(t, 503, status)
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		call := func(method, target string) (int, string) {
+			var ctx fasthttp.RequestCtx
+			ctx.Request.Header.SetMethod(method)
+			ctx.Request.SetRequestURI(target)
+			f.server.handleOps(&ctx)
+			return ctx.Response.StatusCode(), string(ctx.Response.Body())
+		}
+		status, body := call("GET", "/healthz")
+		require.Equal(t, 200, status)
+		require.Equal(t, "ok\n", body)
+		status, _ = call("GET", "/readyz")
+		require.Equal(t, 200, status)
+		before := f.member.Status().Applied
+		f.put("/k", "v")
+		status, body = call("GET", fmt.Sprintf("/debug/kernel?index=%d", before))
+		require.Equal(t, 200, status)
+		require.Regexp(t, fmt.Sprintf(`^\{"index":%d,"history_hash":"[0-9a-f]{16}","applied":\d+\}\n$`, before), body)
+		status, body = call("GET", "/debug/kernel")
+		require.Equal(t, 200, status)
+		require.Regexp(t, `^\{"index":\d+,"history_hash":"[0-9a-f]{16}","state_hash":"[0-9a-f]+","applied":\d+\}\n$`, body)
+		for target, want := range map[string]int{
+			"/debug/kernel?index=x": 400, "/debug/kernel?index=0": 400, "/debug/kernel?index=": 400,
+			"/debug/kernel?index=999999": 404, "/nowhere": 404, "/livez": 200, "/health": 200, "/health?serializable=true": 200,
+		} {
+			status, _ := call("GET", target)
+			require.Equal(t, want, status, target)
+		}
+		status, _ = call("POST", "/healthz")
+		require.Equal(t, 405, status)
+		require.NoError(t, f.node.Close())
+		status, _ = call("GET", "/healthz")
+		require.Equal(t, 503, status)
+		status, _ = call("GET", "/readyz")
+		require.Equal(t, 503, status)
+		status, _ = call("GET", "/health")
+		require.Equal(t, 503, status)
+	})
 }
 
 // Malformed requests are served as net/http handles them for etcd: they do not reach etcd's
 // handlers, so their headers are missing. The responses are those of etcd 3.4.23, except where
 // noted.
 func TestMalformedRequestsGetSameResponsesAsInEtcd(t *testing.T) {
-	f := newFixture(t, Limits{})
 	for _, request := range []string{
 		"GET /v2/keys/%zz HTTP/1.1\r\nHost: h\r\n\r\n",
 		"GET /v2/keys/%zz HTTP/1.0\r\n\r\n",
@@ -337,27 +331,32 @@ func TestMalformedRequestsGetSameResponsesAsInEtcd(t *testing.T) {
 		"GET /v2/keys\r\n\r\n",
 	} {
 		t.Run(request, func(t *testing.T) {
-			conn := f.dial()
-			conn.send(request)
-			resp, body := conn.readResponse("GET")
-			require.Equal(t, 400, resp.StatusCode)
-			require.Equal(t, "400 Bad Request", body)
-			require.True(t, resp.Close)
-			require.True(t, conn.closed())
-			resp.Header.Del("Date")
-			resp.Header.Del("Content-Length") // etcd's body ends with the connection
-			require.Equal(t, http.Header{"Content-Type": {typeText}}, resp.Header)
+			bubble.Test(t, func(t *testing.T) {
+				f := newFixture(t, Limits{})
+				conn := f.dial()
+				conn.send(request)
+				resp, body := conn.readResponse("GET")
+				require.Equal(t, 400, resp.StatusCode)
+				require.Equal(t, "400 Bad Request", body)
+				require.True(t, resp.Close)
+				require.True(t, conn.closed())
+				resp.Header.Del("Date")
+				resp.Header.Del("Content-Length") // etcd's body ends with the connection
+				require.Equal(t, http.Header{"Content-Type": {typeText}}, resp.Header)
+			})
 		})
 	}
 }
 
 // OPTIONS of the server as a whole does not reach etcd's handlers either.
 func TestOptionsAsteriskBypassesHandlers(t *testing.T) {
-	f := newFixture(t, Limits{})
-	resp, body := f.dial().roundTrip("OPTIONS", "*", "")
-	require.Equal(t, 200, resp.StatusCode)
-	require.Empty(t, body)
-	require.NotContains(t, resp.Header, "Access-Control-Allow-Origin")
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		resp, body := f.dial().roundTrip("OPTIONS", "*", "")
+		require.Equal(t, 200, resp.StatusCode)
+		require.Empty(t, body)
+		require.NotContains(t, resp.Header, "Access-Control-Allow-Origin")
+	})
 }
 
 // A write gets its response immediately, although the next request on the connection is incomplete.

@@ -6,11 +6,12 @@ import (
 	"slices"
 	"testing"
 
+	"holdfast/internal/bubble"
+	"holdfast/node"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
-
-	"holdfast/node"
 )
 
 // longRequest is a request that runs until end is closed or its context is canceled.
@@ -47,49 +48,54 @@ func longRequests(paths ...string) (mount func(*Server), began <-chan longReques
 
 // A slow request is canceled when its client disconnects.
 func TestDisconnectCancelsSlowRequest(t *testing.T) {
-	mount, began := longRequests("/long")
-	f := newFixture(t, Limits{}, mount)
-	c := f.dial()
-	c.send(request("POST", "/long", ""))
-	work := <-began
-	require.NoError(t, work.Err())
-	require.NoError(t, c.Close())
-	<-work.Done()
-	assert.ErrorIs(t, context.Cause(work), errClientGone)
+	bubble.Test(t, func(t *testing.T) {
+		mount, began := longRequests("/long")
+		f := newFixture(t, Limits{}, mount)
+		c := f.dial()
+		c.send(request("POST", "/long", ""))
+		work := <-began
+		require.NoError(t, work.Err())
+		require.NoError(t, c.Close())
+		<-work.Done()
+		assert.ErrorIs(t, context.Cause(work), errClientGone)
+	})
 }
 
 // A request that is pipelined behind a slow one is served afterward.
 func TestPipelinedRequestIsServedAfterSlowRequest(t *testing.T) {
-	mount, began := longRequests("/long")
-	f := newFixture(t, Limits{}, mount)
-	c := f.dial()
-	c.send(request("POST", "/long", ""))
-	work := <-began
-	next := request("GET", "/version", "")
-	c.send(next[:9])
-	c.send(next[9:])
-	require.NoError(t, work.Err())
-	close(work.end)
-	resp, _ := c.readResponse("POST")
-	assert.Equal(t, fasthttp.StatusOK, resp.StatusCode)
-	resp, body := c.readResponse("GET")
-	assert.Equal(t, fasthttp.StatusOK, resp.StatusCode)
-	assert.Contains(t, body, "etcdserver")
-	resp, _ = c.roundTrip("GET", "/version", "")
-	assert.Equal(t, fasthttp.StatusOK, resp.StatusCode)
+	bubble.Test(t, func(t *testing.T) {
+		mount, began := longRequests("/long")
+		f := newFixture(t, Limits{}, mount)
+		c := f.dial()
+		c.send(request("POST", "/long", ""))
+		work := <-began
+		next := request("GET", "/version", "")
+		c.send(next[:9])
+		c.send(next[9:])
+		require.NoError(t, work.Err())
+		close(work.end)
+		resp, _ := c.readResponse("POST")
+		assert.Equal(t, fasthttp.StatusOK, resp.StatusCode)
+		resp, body := c.readResponse("GET")
+		assert.Equal(t, fasthttp.StatusOK, resp.StatusCode)
+		assert.Contains(t, body, "etcdserver")
+		resp, _ = c.roundTrip("GET", "/version", "")
+		assert.Equal(t, fasthttp.StatusOK, resp.StatusCode)
+	})
 }
 
 // A shutdown cancels a slow request, which still gets a response.
 func TestShutdownCancelsSlowRequest(t *testing.T) {
-	t.Parallel()
-	mount, began := longRequests("/long")
-	f := newFixture(t, Limits{}, mount)
-	c := f.dial()
-	c.send(request("POST", "/long", ""))
-	work := <-began
-	require.NoError(t, f.server.Shutdown(t.Context()))
-	assert.Error(t, work.Err())
-	response, err := io.ReadAll(c)
-	require.NoError(t, err)
-	assert.Contains(t, string(response), "HTTP/1.1 200 OK")
+	bubble.Test(t, func(t *testing.T) {
+		mount, began := longRequests("/long")
+		f := newFixture(t, Limits{}, mount)
+		c := f.dial()
+		c.send(request("POST", "/long", ""))
+		work := <-began
+		require.NoError(t, f.server.Shutdown(t.Context()))
+		assert.Error(t, work.Err())
+		response, err := io.ReadAll(c)
+		require.NoError(t, err)
+		assert.Contains(t, string(response), "HTTP/1.1 200 OK")
+	})
 }

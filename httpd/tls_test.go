@@ -1,21 +1,20 @@
 package httpd
 
 import (
-	"bufio"
 	"bytes"
 	"fmt"
 	"io"
 	"path/filepath"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/internal/bubble"
 	"holdfast/node"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // withTLS is plain with TLS. Both ends have the same certificate, and ask for it.
@@ -27,80 +26,67 @@ func withTLS(t testing.TB, m *transporttest.Memory) (server, clients transport.N
 		CAFile:        filepath.Join(dir, "cert"),
 		VerifyClients: true,
 	}
-	issued, err := certs.SelfSigned([]string{"server"}, certs.CertificateLife)
+	issued, err := certs.SelfSigned([]string{"n1"}, certs.CertificateLife)
 	require.NoError(t, err)
 	require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
 	store, err := certs.Open(o)
 	require.NoError(t, err)
 	cfg := transport.TLSConfig{Server: store.Server, Client: store.Client}
-	return transport.TLS(m.Host("server"), cfg), transport.TLS(m.Host("client"), cfg)
+	return transport.TLS(m.Host("n1"), cfg), transport.TLS(m.Host("client"), cfg)
 }
 
 // The common name of a client's certificate is a user, unless the request has other credentials, or another node has
 // proxied it. Without --client-cert-auth, and for a name that no user has, the client is a guest.
 func TestCertificateCommonNameIdentifiesUser(t *testing.T) {
-	f := newFixtureOver(t, Limits{}, withTLS)
-	f.server.certificateUsers = true
-	var log bytes.Buffer
-	f.server.audit = &audit{to: &log}
-	f.setAuth("PUT", "users/root", `{"user":"root","password":"root"}`)
-	f.setAuth("PUT", "roles/guest", `{"role":"guest"}`)
-	f.setAuth("PUT", "roles/dev", `{"role":"dev","permissions":{"kv":{"read":["/dev"],"write":["/dev"]}}}`)
-	f.setAuth("PUT", "enable", "")
-	status := func(method, target string, headers ...string) int {
-		resp, _ := f.dial().roundTrip(method, target, "", headers...)
-		return resp.StatusCode
-	}
-	assert.Equal(t, 401, status("PUT", "/v2/keys/dev?value=1"), "there is no such user")
-	f.setAuth("PUT", "users/holdfast", `{"user":"holdfast","password":"p"}`)
-	f.setAuth("PUT", "users/holdfast", `{"user":"holdfast","grant":["dev"]}`)
-	for _, r := range []struct {
-		name, method, target, header string
-		status                       int
-	}{
-		{name: "a permitted key", method: "PUT", target: "/v2/keys/dev?value=1", header: "X-None: 1", status: 201},
-		{name: "another key", method: "GET", target: "/v2/keys/other", header: "X-None: 1", status: 401},
-		{name: "management", method: "GET", target: "/v2/auth/users", header: "X-None: 1", status: 401},
-		{name: "another user's password", method: "GET", target: "/v2/auth/users", header: basicAuth("root"), status: 200},
-		{name: "a wrong password", method: "GET", target: "/v2/keys/dev", header: basicAuth("holdfast"), status: 401},
-		{name: "a wrong token", method: "GET", target: "/v2/keys/dev", header: "X-Consul-Token: x", status: 401},
-		{name: "proxied by a client agent", method: "GET", target: "/v2/keys/dev", header: "X-Holdfast-Forwarded: agent", status: 401},
-	} {
-		assert.Equal(t, r.status, status(r.method, r.target, r.header), r.name)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixtureOver(t, Limits{}, withTLS)
+		f.server.certificateUsers = true
+		var log bytes.Buffer
+		f.server.audit = &audit{to: &log}
+		f.setAuth("PUT", "users/root", `{"user":"root","password":"root"}`)
+		f.setAuth("PUT", "roles/guest", `{"role":"guest"}`)
+		f.setAuth("PUT", "roles/dev", `{"role":"dev","permissions":{"kv":{"read":["/dev"],"write":["/dev"]}}}`)
+		f.setAuth("PUT", "enable", "")
+		status := func(method, target string, headers ...string) int {
+			resp, _ := f.dial().roundTrip(method, target, "", headers...)
+			return resp.StatusCode
+		}
+		assert.Equal(t, 401, status("PUT", "/v2/keys/dev?value=1"), "there is no such user")
+		f.setAuth("PUT", "users/holdfast", `{"user":"holdfast","password":"p"}`)
+		f.setAuth("PUT", "users/holdfast", `{"user":"holdfast","grant":["dev"]}`)
+		for _, r := range []struct {
+			name, method, target, header string
+			status                       int
+		}{
+			{name: "a permitted key", method: "PUT", target: "/v2/keys/dev?value=1", header: "X-None: 1", status: 201},
+			{name: "another key", method: "GET", target: "/v2/keys/other", header: "X-None: 1", status: 401},
+			{name: "management", method: "GET", target: "/v2/auth/users", header: "X-None: 1", status: 401},
+			{name: "another user's password", method: "GET", target: "/v2/auth/users", header: basicAuth("root"), status: 200},
+			{name: "a wrong password", method: "GET", target: "/v2/keys/dev", header: basicAuth("holdfast"), status: 401},
+			{name: "a wrong token", method: "GET", target: "/v2/keys/dev", header: "X-Consul-Token: x", status: 401},
+			{name: "proxied by a client agent", method: "GET", target: "/v2/keys/dev", header: "X-Holdfast-Forwarded: agent", status: 401},
+		} {
+			assert.Equal(t, r.status, status(r.method, r.target, r.header), r.name)
+		}
 
-	// A watch needs no password, and the next one on its connection has the same user.
-	c := f.dial()
-	for i := range 3 {
-		c.send(request("GET", "/v2/keys/dev?wait=true", ""))
-		resp := c.readHeader("GET")
-		require.Equal(t, 200, resp.StatusCode)
-		f.setAuth("PUT", "users/holdfast", fmt.Sprintf(`{"user":"holdfast","password":"p%d"}`, i))
-		require.Equal(t, 200, status("PUT", "/v2/keys/dev?value=2"))
-		event, err := io.ReadAll(resp.Body)
-		require.NoError(t, err)
-		assert.Contains(t, string(event), `"value":"2"`)
-	}
-	f.setAuth("PUT", "users/holdfast", `{"user":"holdfast","grant":["root"]}`)
-	assert.Equal(t, 200, status("GET", "/v2/auth/users"))
-	assert.Contains(t, log.String(), `"user":"holdfast","method":"GET","path":"/v2/auth/users","allowed":true}`)
-	f.server.certificateUsers = false
-	assert.Equal(t, 401, status("GET", "/v2/keys/dev"))
-}
-
-func (c *testCluster) useTLS() { c.tlsServer, c.tlsClients = withTLS(c.t, c.network) }
-
-func (c *testCluster) serveTLS(s *Server, port int) {
-	ln, err := c.tlsServer.Listen(fmt.Sprintf("server:%d", port))
-	require.NoError(c.t, err)
-	go func() { _ = s.Serve(ln) }()
-}
-
-func (c *testCluster) dialTLS(port int) *conn {
-	nc, err := c.tlsClients.Dial(c.t.Context(), fmt.Sprintf("server:%d", port))
-	require.NoError(c.t, err)
-	c.t.Cleanup(func() { _ = nc.Close() })
-	return &conn{Conn: nc, t: c.t, br: bufio.NewReader(nc)}
+		// A watch needs no password, and the next one on its connection has the same user.
+		c := f.dial()
+		for i := range 3 {
+			c.send(request("GET", "/v2/keys/dev?wait=true", ""))
+			resp := c.readHeader("GET")
+			require.Equal(t, 200, resp.StatusCode)
+			f.setAuth("PUT", "users/holdfast", fmt.Sprintf(`{"user":"holdfast","password":"p%d"}`, i))
+			require.Equal(t, 200, status("PUT", "/v2/keys/dev?value=2"))
+			event, err := io.ReadAll(resp.Body)
+			require.NoError(t, err)
+			assert.Contains(t, string(event), `"value":"2"`)
+		}
+		f.setAuth("PUT", "users/holdfast", `{"user":"holdfast","grant":["root"]}`)
+		assert.Equal(t, 200, status("GET", "/v2/auth/users"))
+		assert.Contains(t, log.String(), `"user":"holdfast","method":"GET","path":"/v2/auth/users","allowed":true}`)
+		f.server.certificateUsers = false
+		assert.Equal(t, 401, status("GET", "/v2/keys/dev"))
+	})
 }
 
 // A client agent whose servers have only http:// URLs proxies nothing that arrived over TLS.
@@ -108,13 +94,16 @@ func TestClientAgentDoesNotDowngradeTLSToPlaintext(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newTestCluster(t)
 		c.clientAgent(1, 2, 3)
-		c.useTLS()
-		c.serveTLS(c.agent, 4)
+		server, clients := withTLS(t, c.Network)
+		ln, err := server.Listen("n1:443") // the host in the certificate
+		require.NoError(t, err)
+		agent := c.server(4)
+		go func() { _ = agent.Serve(ln) }()
 		for _, r := range [][2]string{
 			{"PUT", "/v2/keys/a?value=1"}, {"GET", "/v2/keys/a"}, {"GET", "/v2/keys/a?wait=true"}, {"PUT", "/v1/snapshot"},
 			{"GET", "/v1/agent/members"}, {"PUT", "/v1/agent/force-leave/n3"}, {"GET", "/api/v1/backups"},
 		} {
-			resp, body := c.dialTLS(4).roundTrip(r[0], r[1], "")
+			resp, body := dial(t, clients, "n1:443").roundTrip(r[0], r[1], "")
 			assert.Equal(t, 503, resp.StatusCode, r)
 			assert.Contains(t, body, "cannot be forwarded unencrypted", r)
 		}

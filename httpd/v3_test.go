@@ -45,14 +45,14 @@ func (m V3Method) row() Route {
 // dialWithRetry retries while the listener's backlog is full.
 func (c *testCluster) dialWithRetry(ctx context.Context, addr string) (nc net.Conn, err error) {
 	assert.Eventually(c.t, func() bool {
-		nc, err = c.network.Host("client").Dial(ctx, addr)
+		nc, err = c.Dial(ctx, addr)
 		return err == nil || ctx.Err() != nil
 	}, responseTimeout, time.Millisecond)
 	return nc, err
 }
 
 func (c *testCluster) dialGRPC(at int) *grpc.ClientConn {
-	conn, err := grpc.NewClient(fmt.Sprintf("passthrough:///h%d:2379", at),
+	conn, err := grpc.NewClient(fmt.Sprintf("passthrough:///n%d:2379", at),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(c.dialWithRetry))
 	assert.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = conn.Close() })
@@ -69,7 +69,7 @@ func (c *testCluster) postJSON(at int, path, body string) (*http.Response, error
 			},
 		},
 	}
-	return client.Post(fmt.Sprintf("http://h%d:2379/v3%s", at, path), TypeJSON, strings.NewReader(body))
+	return client.Post(fmt.Sprintf("http://n%d:2379/v3%s", at, path), TypeJSON, strings.NewReader(body))
 }
 
 // These requests pass the validation of every method, because fields that a method does not have are ignored.
@@ -165,7 +165,7 @@ func TestClientAgentProxiesV3(t *testing.T) {
 
 		// The stream ends with the status after which clients reopen it, and other calls move to the next member.
 		d.set(1, 2, 3)
-		c.stop(1)
+		c.node(1).Stop()
 		_, err = watch.Recv()
 		assert.Equal(t, codes.Unavailable, status.Code(err))
 		require.Eventually(t, func() bool {
@@ -173,7 +173,7 @@ func TestClientAgentProxiesV3(t *testing.T) {
 			return err == nil && assert.Equal(t, large, string(r.Kvs[0].Value))
 		}, responseTimeout, time.Millisecond)
 
-		c.start(1)
+		c.node(1).Start()
 		c.secure()
 		assert.ErrorIs(t, put(ctx, "x"), rpctypes.ErrGRPCUserEmpty)
 		login, err := pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: "root", Password: "root"})

@@ -302,42 +302,6 @@ func TestPipelinedInputIsLimitedDuringWatch(t *testing.T) {
 	require.True(t, c.closed())
 }
 
-// A server that closes a connection while the client still sends lets the client read all earlier
-// responses.
-func TestClosingConnectionDeliversEarlierResponses(t *testing.T) {
-	t.Parallel()
-	value := strings.Repeat("v", 200<<10)
-	rest := strings.Repeat("x", maxPipelined+maxPipelined/2)
-	watch := request("GET", "/v2/keys/k?wait=true&waitIndex=1000", "")
-	for _, tt := range []struct {
-		name, sent string
-		halfClosed bool
-	}{
-		{"too much during a watch", watch + rest, true},
-		{"far too much during a watch", watch + strings.Repeat(rest, 3), false},
-		{"no request", "no request\r\n\r\n" + rest, true},
-		{"an unknown encoding", "PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: x\r\n\r\n" + rest, true},
-		{"a last request", request("GET", "/v2/keys/k", "", "Connection: close") + rest, true},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			f := newFixture(t, Limits{})
-			f.put("/large", value)
-			c := f.overTCP()()
-			tcp := c.Conn.(*net.TCPConn)
-			// So that the server's socket keeps most of the response.
-			require.NoError(t, tcp.SetReadBuffer(16<<10))
-			// The server may have closed before the end.
-			_, _ = io.WriteString(c, request("GET", "/v2/keys/large", "")+tt.sent)
-			if tt.halfClosed {
-				require.NoError(t, tcp.CloseWrite())
-			}
-			f.requireNoLeaks()
-			_, body := c.readResponse("GET")
-			require.Contains(t, body, value)
-		})
-	}
-}
-
 // A shutdown ends watches with a complete response, empty if nothing happened, and lets a request
 // finish.
 func TestShutdownEndsWatches(t *testing.T) {

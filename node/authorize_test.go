@@ -3,6 +3,7 @@ package node_test
 import (
 	"testing"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node"
@@ -15,38 +16,40 @@ import (
 // A privileged command is proposed only for a caller that is permitted, and a permission that is lost between the check
 // and the application of the command does not count.
 func TestPrivilegedCommandIsAuthorizedAtApplyTime(t *testing.T) {
-	m := startNode(t).Member()
-	ctx := t.Context()
-	changeAccess := func(change auth.Change) {
-		_, _, err := m.ChangeAccess(ctx, node.Embedder(), change)
-		require.NoError(t, err)
-	}
-	hash, err := m.HashPassword(node.Embedder(), "secret")
-	require.NoError(t, err)
-	for _, name := range []string{access.RootName, "ann"} {
-		changeAccess(func(a *access.Access) (*access.Access, error) {
-			return a.WithUser(access.User{Name: name, Password: hash, Roles: []string{access.RootName}}), nil
-		})
-	}
-	changeAccess(auth.SetEnabled(true))
-
-	r := node.ReplicaOf(m)
-	secret := &kernel.SetSecret{Name: "s", Sealed: "v"}
-	_, err = r.Propose(ctx, replica.Caller{}, secret)
-	require.ErrorIs(t, err, node.ErrForbidden, "the zero caller")
-
-	deletedAfterCheck := replica.Client(func(a *access.Access) bool {
-		if a.User("ann") == nil {
-			return false
+	bubble.Test(t, func(t *testing.T) {
+		m := startNode(t).Member()
+		ctx := t.Context()
+		changeAccess := func(change auth.Change) {
+			_, _, err := m.ChangeAccess(ctx, node.Embedder(), change)
+			require.NoError(t, err)
 		}
-		changeAccess(auth.DeleteUser("ann"))
-		return true
-	})
-	_, err = r.Propose(ctx, deletedAfterCheck, secret)
-	require.ErrorIs(t, err, node.ErrForbidden)
-	require.Empty(t, m.Applied().Secrets)
+		hash, err := m.HashPassword(node.Embedder(), "secret")
+		require.NoError(t, err)
+		for _, name := range []string{access.RootName, "ann"} {
+			changeAccess(func(a *access.Access) (*access.Access, error) {
+				return a.WithUser(access.User{Name: name, Password: hash, Roles: []string{access.RootName}}), nil
+			})
+		}
+		changeAccess(auth.SetEnabled(true))
 
-	result, err := r.Propose(ctx, replica.Internal(), secret)
-	require.NoError(t, err)
-	require.Nil(t, result.Err)
+		r := node.ReplicaOf(m)
+		secret := &kernel.SetSecret{Name: "s", Sealed: "v"}
+		_, err = r.Propose(ctx, replica.Caller{}, secret)
+		require.ErrorIs(t, err, node.ErrForbidden, "the zero caller")
+
+		deletedAfterCheck := replica.Client(func(a *access.Access) bool {
+			if a.User("ann") == nil {
+				return false
+			}
+			changeAccess(auth.DeleteUser("ann"))
+			return true
+		})
+		_, err = r.Propose(ctx, deletedAfterCheck, secret)
+		require.ErrorIs(t, err, node.ErrForbidden)
+		require.Empty(t, m.Applied().Secrets)
+
+		result, err := r.Propose(ctx, replica.Internal(), secret)
+		require.NoError(t, err)
+		require.Nil(t, result.Err)
+	})
 }

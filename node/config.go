@@ -1,8 +1,10 @@
 package node
 
 import (
+	"io"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/backup"
 	"holdfast/node/bootstrap"
@@ -36,6 +38,9 @@ type Config struct {
 	// LoginTimeout is how long a token from [Member.Login] stays valid after its last use on this member. The default
 	// is DefaultLoginTimeout, and the maximum MaxLoginTimeout.
 	LoginTimeout time.Duration
+	// PasswordHashKiB is the memory cost of a password hash. Zero selects 19 MiB. Only tests should set it: passwords that
+	// were stored with another cost do not match.
+	PasswordHashKiB uint32
 	// MaxLearners, if not nil, is the number of learners at which [Member.AddMember] rejects another one.
 	MaxLearners *int
 }
@@ -81,6 +86,9 @@ func DefaultReplicaConfig() ReplicaConfig {
 		SnapshotCheck:     replica.DefaultSnapshotCheck,
 	}
 }
+
+// NewLogger returns a value for Config.Log that writes lines of text to w.
+func NewLogger(w io.Writer) *logs.Logger { return logs.New(logs.Options{Output: w}) }
 
 // MainPeerURL returns the one of a node's peer URLs to which its peers connect.
 func MainPeerURL(urls []string) string { return members.MainURL(urls) }

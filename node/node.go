@@ -72,7 +72,7 @@ func New(cfg Config) *Node {
 	cfg.V3Limits = cfg.V3Limits.OrDefault()
 	cfg.LoginTimeout = cmp.Or(cfg.LoginTimeout, DefaultLoginTimeout)
 	cfg.Replica.Meter = load.NewMeter()
-	n := &Node{cfg: cfg, passwords: auth.NewChecker(), joined: make(chan struct{})}
+	n := &Node{cfg: cfg, passwords: auth.NewChecker(cfg.PasswordHashKiB), joined: make(chan struct{})}
 	n.done, n.finish = context.WithCancelCause(context.Background())
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
@@ -83,7 +83,7 @@ func New(cfg Config) *Node {
 func (n *Node) Start(ctx context.Context) (err error) {
 	cfg := n.cfg.Config
 	if len(cfg.ListenPeer) == 0 || len(cfg.PeerURLs) == 0 {
-		return errors.New("node: Config.ListenPeer and Config.PeerURLs are required; daemon.Start provides defaults")
+		return errors.New("node: Config.ListenPeer and Config.PeerURLs are required; holdfast.Start provides defaults")
 	}
 	cfg.Replica.SavedSnapshots = n.localSnapshots
 	cfg.Log = n.cfg.Log.Module("cluster")

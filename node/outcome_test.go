@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/mvcc"
@@ -55,48 +56,50 @@ func TestErrorsMapToOutcomes(t *testing.T) {
 }
 
 func TestErrorsWithoutSideEffectsHaveRejectedOutcome(t *testing.T) {
-	n := startNode(t)
-	m := n.Member()
-	ctx := t.Context()
-	root := node.Embedder()
-	v3 := m.V3(root)
-	write := func(command kernel.KeyCommand) error { return errorOf(m.Write(ctx, root, &command, false)) }
-	restore := func(archive io.Reader) error {
-		r, err := m.BeginRestore(root)
-		require.NoError(t, err)
-		defer r.Close()
-		return r.Run(ctx, archive)
-	}
-	_, _, leaseErr := v3.Grant(ctx, 1, 1<<40)
-	_, _, tokenErr := m.CreateToken(ctx, root, "missing", 0)
-	_, _, changeErr := m.ChangeAccess(ctx, root, func(*access.Access) (*access.Access, error) { return nil, io.EOF })
-	missing := backup.Request{BackupID: "b", Location: "file://" + filepath.Join(t.TempDir(), "missing")}
+	bubble.Test(t, func(t *testing.T) {
+		n := startNode(t)
+		m := n.Member()
+		ctx := t.Context()
+		root := node.Embedder()
+		v3 := m.V3(root)
+		write := func(command kernel.KeyCommand) error { return errorOf(m.Write(ctx, root, &command, false)) }
+		restore := func(archive io.Reader) error {
+			r, err := m.BeginRestore(root)
+			require.NoError(t, err)
+			defer r.Close()
+			return r.Run(ctx, archive)
+		}
+		_, _, leaseErr := v3.Grant(ctx, 1, 1<<40)
+		_, _, tokenErr := m.CreateToken(ctx, root, "missing", 0)
+		_, _, changeErr := m.ChangeAccess(ctx, root, func(*access.Access) (*access.Access, error) { return nil, io.EOF })
+		missing := backup.Request{BackupID: "b", Location: "file://" + filepath.Join(t.TempDir(), "missing")}
 
-	for name, err := range map[string]error{
-		"v2 invalid path":          write(kernel.KeyCommand{Op: kernel.OpSet, Path: "relative"}),
-		"v2 missing key":           write(kernel.KeyCommand{Op: kernel.OpDelete, Path: "/missing"}),
-		"v3 empty key":             errorOf(v3.Do(ctx, &mvcc.Put{}, false)),
-		"v3 missing lease":         errorOf(v3.Do(ctx, &mvcc.Put{Key: "k", Lease: 7}, false)),
-		"v3 future read":           errorOf(v3.Do(ctx, &mvcc.Range{Span: mvcc.Span{Key: "k"}, Revision: 99}, false)),
-		"v3 future compaction":     errorOf(v3.Compact(ctx, 99)),
-		"v3 missing candidate":     errorOf(v3.Proclaim(ctx, node.Candidate{Key: "e/1", Create: 9}, "v")),
-		"lease TTL too large":      leaseErr,
-		"token for a missing role": tokenErr,
-		"failed access change":     changeErr,
-		"login without auth":       errorOf(m.Login(ctx, root, "ann", "secret")),
-		"invalid quota":            m.SetQuota(ctx, root, 1),
-		"missing member":           m.RemoveMember(ctx, root, m.ID()+1),
-		"promotion of a voter":     m.PromoteMember(ctx, root, m.ID()),
-		"removal of the last one":  m.RemoveServer(ctx, root, m.ID()),
-		"missing node":             n.ForceLeave(ctx, root, "missing", false),
-		"missing secret":           m.DeleteSecret(ctx, root, "missing"),
-		"damaged archive":          restore(strings.NewReader("not an archive")),
-		"broken upload":            restore(iotest.ErrReader(io.ErrClosedPipe)),
-		"backup location":          errorOf(m.BackupTables(ctx, root, missing)),
-		"restore location":         errorOf(m.RestoreTables(ctx, root, backup.RestoreRequest{Request: missing})),
-	} {
-		assert.Equal(t, node.Rejected, node.OutcomeOf(err), "%s: %v", name, err)
-	}
+		for name, err := range map[string]error{
+			"v2 invalid path":          write(kernel.KeyCommand{Op: kernel.OpSet, Path: "relative"}),
+			"v2 missing key":           write(kernel.KeyCommand{Op: kernel.OpDelete, Path: "/missing"}),
+			"v3 empty key":             errorOf(v3.Do(ctx, &mvcc.Put{}, false)),
+			"v3 missing lease":         errorOf(v3.Do(ctx, &mvcc.Put{Key: "k", Lease: 7}, false)),
+			"v3 future read":           errorOf(v3.Do(ctx, &mvcc.Range{Span: mvcc.Span{Key: "k"}, Revision: 99}, false)),
+			"v3 future compaction":     errorOf(v3.Compact(ctx, 99)),
+			"v3 missing candidate":     errorOf(v3.Proclaim(ctx, node.Candidate{Key: "e/1", Create: 9}, "v")),
+			"lease TTL too large":      leaseErr,
+			"token for a missing role": tokenErr,
+			"failed access change":     changeErr,
+			"login without auth":       errorOf(m.Login(ctx, root, "ann", "secret")),
+			"invalid quota":            m.SetQuota(ctx, root, 1),
+			"missing member":           m.RemoveMember(ctx, root, m.ID()+1),
+			"promotion of a voter":     m.PromoteMember(ctx, root, m.ID()),
+			"removal of the last one":  m.RemoveServer(ctx, root, m.ID()),
+			"missing node":             n.ForceLeave(ctx, root, "missing", false),
+			"missing secret":           m.DeleteSecret(ctx, root, "missing"),
+			"damaged archive":          restore(strings.NewReader("not an archive")),
+			"broken upload":            restore(iotest.ErrReader(io.ErrClosedPipe)),
+			"backup location":          errorOf(m.BackupTables(ctx, root, missing)),
+			"restore location":         errorOf(m.RestoreTables(ctx, root, backup.RestoreRequest{Request: missing})),
+		} {
+			assert.Equal(t, node.Rejected, node.OutcomeOf(err), "%s: %v", name, err)
+		}
+	})
 }
 
 func errorOf[T any](_ T, err error) error { return err }

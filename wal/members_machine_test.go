@@ -1,3 +1,5 @@
+//go:build gate
+
 package wal_test
 
 import (
@@ -15,16 +17,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/httpd"
-	"holdfast/httpd/daemon"
-	"holdfast/httpd/etcdv3"
-	"holdfast/httpd/ops"
+	"holdfast/internal/clustertest"
 	"holdfast/jepsen"
 	"holdfast/node"
 	"holdfast/transport"
 	"holdfast/wal"
-
-	"github.com/stretchr/testify/require"
 )
 
 // machine is a member with its disk and its history.
@@ -35,69 +32,32 @@ type machine struct {
 	disk *disk
 	life int
 
-	member *node.Node // nil while it is stopped
-	server *httpd.Server
-	served chan error
+	node   *clustertest.Node
 	failed chan struct{} // closed when the member has failed and must stop
 }
-
-func (m *machine) url() string { return "http://" + m.name + ":2379" }
 
 func (m *machine) start() error {
 	m.life++
 	failed := make(chan struct{})
-	network := slowNetwork{Network: m.w.memory.Host(m.name), delay: &m.w.delay}
-	listener, err := network.Listen(m.name + ":2379")
-	if err != nil {
-		return err
-	}
-	member := node.New(node.Config{Config: node.ClusterConfig{
-		Name:       m.name,
-		DataDir:    m.dir,
-		Network:    network,
-		ListenPeer: []string{m.name + ":2380"},
-		PeerURLs:   []string{"http://" + m.name + ":2380"},
-		ClientURLs: []string{m.url()},
-		Initial:    m.w.initial,
-		Token:      "t",
-		Replica: node.ReplicaConfig{
-			ElectionTimeout: 200 * time.Millisecond, Tick: 100 * time.Millisecond, SnapshotEntries: 200,
-			SnapshotCheck: 100 * time.Millisecond, TrailingBytes: 4 << 10, SegmentBytes: 16 << 10,
-			Observer: historyObserver{w: m.w, name: m.name, life: m.life},
-		},
-		// In production Fatal ends the process. In this test at least Raft's main goroutine must
-		// end, because it is the only one that appends to the log. It panics when its log fails.
-		Fatal: func(err error) {
-			if !errors.Is(err, errDisk) {
-				m.w.fail("%s: fatal: %v", m.name, err)
-			}
-			close(failed)
-			runtime.Goexit()
-		},
-	}})
-	err = member.Start(m.w.t.Context())
-	if err != nil {
-		return errors.Join(err, listener.Close())
-	}
-	m.member = member
 	m.failed = failed
-	m.served = make(chan error, 1)
-	m.server = httpd.New(member, httpd.Config{})
-	daemon.Mount(m.server, member, ops.Config{}, etcdv3.Config{})
-	go func(s *httpd.Server, served chan error) { served <- s.Serve(listener) }(m.server, m.served)
-	return nil
-}
-
-func (m *machine) stop() {
-	if m.member == nil {
-		return
+	network := slowNetwork{Network: m.w.memory.Host(m.name), delay: &m.w.delay}
+	m.node.ClientNetwork = network
+	m.node.Config.Network = network
+	m.node.Config.Replica = node.ReplicaConfig{
+		ElectionTimeout: 200 * time.Millisecond, Tick: 100 * time.Millisecond, SnapshotEntries: 200,
+		SnapshotCheck: 100 * time.Millisecond, TrailingBytes: 4 << 10, SegmentBytes: 16 << 10,
+		Observer: historyObserver{w: m.w, name: m.name, life: m.life},
 	}
-	now, cancel := context.WithCancel(context.Background())
-	cancel()
-	_ = m.server.Shutdown(now) // returns an error for requests that were cut off
-	require.NoError(m.w.t, <-m.served)
-	_ = m.member.Close() // returns an error if the disk has failed
-	m.member = nil
+	// In production Fatal ends the process. In this test at least Raft's main goroutine must
+	// end, because it is the only one that appends to the log. It panics when its log fails.
+	m.node.Config.Fatal = func(err error) {
+		if !errors.Is(err, errDisk) {
+			m.w.fail("%s: fatal: %v", m.name, err)
+		}
+		close(failed)
+		runtime.Goexit()
+	}
+	return m.node.TryStart()
 }
 
 // historyObserver records in the history what a member reports.
@@ -210,8 +170,6 @@ type disk struct {
 	failSync atomic.Bool  // every sync of the log fails
 	lies     atomic.Bool  // syncs succeed but make nothing durable
 	slow     atomic.Int64 // additional duration of each sync, in nanoseconds
-	hanging  atomic.Bool  // a sync waits for that time
-	waited   atomic.Int64 // how many syncs have waited so
 
 	mu     sync.Mutex
 	synced map[string]int64 // by path, the length of a file's records when it was synced
@@ -231,10 +189,7 @@ func (d *disk) do(op, path string, do func() error) error {
 		return fmt.Errorf("%s %s: %w", op, filepath.Base(path), errDisk)
 	}
 	if sync {
-		d.hanging.Store(true)
 		time.Sleep(time.Duration(d.slow.Load()))
-		d.hanging.Store(false)
-		d.waited.Add(1)
 	}
 	if err := do(); err != nil {
 		return err

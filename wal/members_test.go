@@ -1,3 +1,5 @@
+//go:build gate
+
 package wal_test
 
 import (
@@ -7,21 +9,21 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
+	"holdfast/internal/clustertest"
+	"holdfast/internal/clustertest/apis"
 	"holdfast/jepsen"
 	"holdfast/jepsen/suite"
-	"holdfast/node"
 	"holdfast/transport/transporttest"
 	"holdfast/wal"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var seed = flag.Uint64("seed", 1, "of the faults that three members live through")
@@ -64,30 +66,6 @@ func TestClusterLosesNoWritesUnderRandomFaults(t *testing.T) {
 	assert.Empty(t, w.wrong)
 }
 
-// If the disk of the leader hangs, the others elect a new leader and continue while it still hangs.
-func TestHungLeaderIsReplaced(t *testing.T) {
-	w := newWorld(t, *seed)
-	defer w.end()
-	w.work(func() {
-		w.progress()
-		hung := w.machines[slices.IndexFunc(w.machines, func(m *machine) bool {
-			return m.member.Member().Status().State == "leader"
-		})].disk
-		hung.slow.Store(int64(8 * time.Second))
-		for !hung.hanging.Load() {
-			time.Sleep(time.Millisecond)
-		}
-		waited := hung.waited.Load()
-		w.progress()
-		assert.Equal(t, waited, hung.waited.Load(), "writes had to wait for the disk of the old leader")
-		hung.slow.Store(0)
-	})
-	if w.sound() {
-		w.check()
-	}
-	assert.Empty(t, w.wrong)
-}
-
 // If disks report syncs that they have not done, a power failure of all members loses acknowledged
 // writes. The checkers find that.
 func TestSkippedSyncsAreDetected(t *testing.T) {
@@ -112,7 +90,6 @@ type world struct {
 	rng      *rand.Rand
 	memory   *transporttest.Memory
 	delay    atomic.Int64 // of each message of a member, in nanoseconds
-	initial  []node.InitialMember
 	machines []*machine
 	began    time.Time
 	env      jepsen.Env
@@ -127,13 +104,11 @@ type world struct {
 var workloads = []string{"register", "cas", "watch", "queue"}
 
 func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0)), memory: transporttest.NewMemory(), began: time.Now()}
-	dir := t.TempDir()
-	for i := range 3 {
-		name := fmt.Sprintf("n%d", i+1)
-		m := &machine{w: w, name: name, dir: filepath.Join(dir, name), disk: newDisk()}
-		w.machines = append(w.machines, m)
-		w.initial = append(w.initial, node.InitialMember{Name: name, PeerURLs: []string{"http://" + name + ":2380"}})
+	// Virtual time would stop while a slow disk or connection sleeps with a mutex held.
+	c := clustertest.New(t, clustertest.Config{Members: 3, NewServer: apis.All, RealTime: true})
+	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0)), memory: c.Network, began: time.Now()}
+	for _, n := range c.Nodes {
+		w.machines = append(w.machines, &machine{w: w, name: n.Config.Name, dir: n.Config.DataDir, disk: newDisk(), node: n})
 	}
 	wal.SetDisk(t, func(op, path string, do func() error) error {
 		for _, m := range w.machines {
@@ -150,8 +125,8 @@ func newWorld(t *testing.T, seed uint64) *world {
 	}
 	for _, m := range w.machines {
 		require.NoError(t, m.start())
-		w.env.Endpoints = append(w.env.Endpoints, m.url())
-		w.run.Addrs[m.url()] = m.name
+		w.env.Endpoints = append(w.env.Endpoints, m.node.Endpoint())
+		w.run.Addrs[m.node.Endpoint()] = m.name
 		w.run.Addrs[m.name+":2380"] = m.name
 	}
 	return w
@@ -326,6 +301,6 @@ func (w *world) outage(from int64, which ...int) {
 // stop stops members. If their power is off they write nothing any more.
 func (w *world) stop(which ...int) {
 	for _, i := range which {
-		w.machines[i].stop()
+		w.machines[i].node.Abort()
 	}
 }

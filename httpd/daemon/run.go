@@ -46,8 +46,7 @@ type RunConfig struct {
 	V3     etcdv3.Config
 	// Console, if not nil, is mounted after the other APIs. It is the result of console.API.
 	Console *httpd.API
-	// ClientPorts and OpsPorts open the listeners. ClientPorts is called twice: first to detect a port that is in use,
-	// and again when the node can serve requests.
+	// ClientPorts and OpsPorts open the listeners.
 	ClientPorts, OpsPorts func() ([]net.Listener, error)
 	// HTTPOnlyPorts, if not nil, is like ClientPorts, but opens the listeners for [httpd.Server.ServeHTTPOnly].
 	HTTPOnlyPorts func() ([]net.Listener, error)
@@ -60,6 +59,15 @@ type RunConfig struct {
 	Log     *logs.Logger
 }
 
+// CheckPorts opens and closes the client ports. Call it before Run to detect a port that is in use before the node writes
+// to its disk.
+func (cfg *RunConfig) CheckPorts() error {
+	if err := checkListen(cfg.ClientPorts); err != nil || cfg.HTTPOnlyPorts == nil {
+		return err
+	}
+	return checkListen(cfg.HTTPOnlyPorts)
+}
+
 // Run runs a node until ctx is done, the node has left its cluster or was removed from it, or a port fails. It then
 // lets running requests finish, for up to [httpd.ShutdownTimeout], and closes the node. If ctx is done, a member stays
 // in its cluster.
@@ -67,19 +75,6 @@ type RunConfig struct {
 // The operations ports open immediately. The client ports open only after the node has read its disk, which may take
 // seconds. Until then connections are refused, so that clients and load balancers try another member without delay.
 func Run(ctx context.Context, cfg RunConfig) error {
-	if err := checkListen(cfg.ClientPorts); err != nil {
-		return err
-	}
-	if cfg.HTTPOnlyPorts != nil {
-		if err := checkListen(cfg.HTTPOnlyPorts); err != nil {
-			return err
-		}
-	}
-	return serve(ctx, cfg)
-}
-
-// serve is Run without the check that the client ports are free.
-func serve(ctx context.Context, cfg RunConfig) error {
 	Mount(cfg.Server, cfg.Node, cfg.Ops, cfg.V3)
 	if cfg.Console != nil {
 		cfg.Server.Mount(cfg.Console)

@@ -9,12 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
 	"holdfast/node"
+
+	"github.com/stretchr/testify/require"
 )
 
 // oldJSON returns s as encoding/json of Go 1.19 writes it, with which etcd 3.4.23 is built. Later
@@ -132,77 +133,83 @@ func naive(v *kernel.View, n *tree.Node, depth int) *jsonNode {
 
 // A listing has the bytes that encoding/json writes for the same tree, in one piece or in several.
 func TestDirectoryListingJSON(t *testing.T) {
-	keys := []string{"/a", "/b/c", "/b/d/e", "/b/_hidden", "/_all/x", "/b!", "/b-", "/empty/only/_h", "/z/\"q\""}
-	view := viewOf(t, keys, func(key string) string { return strings.Repeat("é€😀\x01\x80\x80", 9) + key })
-	for _, path := range []string{"/", "/b", "/b/d", "/a", "/empty", "/_all", "/z"} {
-		for _, recursive := range []bool{false, true} {
-			node, refused := view.Get(path)
-			require.Nil(t, refused)
-			depth := 1
-			if recursive {
-				depth = 1000
-			}
-			want, err := json.Marshal(map[string]any{"action": "get", "node": naive(view.View, node, depth)})
-			require.NoError(t, err)
-			w := lister{view: view.View, recursive: recursive}
-			w.list(node, maxBuffered)
-			require.False(t, w.tooLong)
-			require.Equal(t, string(want)+"\n", string(w.out), path)
-			for _, limit := range []int{0, 40, 100} {
-				var pieces bytes.Buffer
-				w := lister{
-					view:      view.View,
-					recursive: recursive,
-					emit:      func(p []byte) error { pieces.Write(p); return nil },
+	bubble.Test(t, func(t *testing.T) {
+		keys := []string{"/a", "/b/c", "/b/d/e", "/b/_hidden", "/_all/x", "/b!", "/b-", "/empty/only/_h", "/z/\"q\""}
+		view := viewOf(t, keys, func(key string) string { return strings.Repeat("é€😀\x01\x80\x80", 9) + key })
+		for _, path := range []string{"/", "/b", "/b/d", "/a", "/empty", "/_all", "/z"} {
+			for _, recursive := range []bool{false, true} {
+				node, refused := view.Get(path)
+				require.Nil(t, refused)
+				depth := 1
+				if recursive {
+					depth = 1000
 				}
-				w.list(node, limit)
-				require.Equal(t, string(want)+"\n", pieces.String()+string(w.out), path)
+				want, err := json.Marshal(map[string]any{"action": "get", "node": naive(view.View, node, depth)})
+				require.NoError(t, err)
+				w := lister{view: view.View, recursive: recursive}
+				w.list(node, maxBuffered)
+				require.False(t, w.tooLong)
+				require.Equal(t, string(want)+"\n", string(w.out), path)
+				for _, limit := range []int{0, 40, 100} {
+					var pieces bytes.Buffer
+					w := lister{
+						view:      view.View,
+						recursive: recursive,
+						emit:      func(p []byte) error { pieces.Write(p); return nil },
+					}
+					w.list(node, limit)
+					require.Equal(t, string(want)+"\n", pieces.String()+string(w.out), path)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestLargeValueIsEncodedInPieces(t *testing.T) {
-	const size, limit = 1 << 20, 32 << 10
-	view := viewOf(t, []string{"/large"}, func(string) string { return strings.Repeat("\x01", size) })
-	node, failure := view.Get("/large")
-	require.Nil(t, failure)
-	total := 0
-	w := lister{view: view.View, emit: func(piece []byte) error {
-		total += len(piece)
-		require.Less(t, len(piece), 3*limit)
-		return nil
-	}}
-	w.list(node, limit)
-	require.Greater(t, total+len(w.out), maxEscapeBytes*size)
+	bubble.Test(t, func(t *testing.T) {
+		const size, limit = 1 << 20, 32 << 10
+		view := viewOf(t, []string{"/large"}, func(string) string { return strings.Repeat("\x01", size) })
+		node, failure := view.Get("/large")
+		require.Nil(t, failure)
+		total := 0
+		w := lister{view: view.View, emit: func(piece []byte) error {
+			total += len(piece)
+			require.Less(t, len(piece), 3*limit)
+			return nil
+		}}
+		w.list(node, limit)
+		require.Greater(t, total+len(w.out), maxEscapeBytes*size)
+	})
 }
 
 // The memory of a listing does not grow with the store. The listing ends when it cannot be sent.
 func TestLongListingsUseLittleMemory(t *testing.T) {
-	var keys []string
-	for i := range 300 {
-		keys = append(keys, fmt.Sprintf("/d/%03d/k", i))
-	}
-	view := viewOf(t, keys, func(string) string { return strings.Repeat("x", 1000) })
-	root, _ := view.Get("/")
-	w := lister{view: view.View, recursive: true}
-	w.list(root, 10_000)
-	require.True(t, w.tooLong)
-	require.Less(t, len(w.out), 12_000)
-	largest, total := 0, 0
-	w = lister{view: view.View, recursive: true, emit: func(p []byte) error {
-		largest = max(largest, len(p))
-		total += len(p)
-		return nil
-	}}
-	w.list(root, 10_000)
-	require.Less(t, largest, 12_000)
-	require.Greater(t, total, 300_000)
-	pieces := 0
-	w = lister{view: view.View, recursive: true, emit: func([]byte) error { pieces++; return errors.New("gone") }}
-	w.list(root, 10_000)
-	require.EqualError(t, w.err, "gone")
-	require.Equal(t, 1, pieces)
+	bubble.Test(t, func(t *testing.T) {
+		var keys []string
+		for i := range 300 {
+			keys = append(keys, fmt.Sprintf("/d/%03d/k", i))
+		}
+		view := viewOf(t, keys, func(string) string { return strings.Repeat("x", 1000) })
+		root, _ := view.Get("/")
+		w := lister{view: view.View, recursive: true}
+		w.list(root, 10_000)
+		require.True(t, w.tooLong)
+		require.Less(t, len(w.out), 12_000)
+		largest, total := 0, 0
+		w = lister{view: view.View, recursive: true, emit: func(p []byte) error {
+			largest = max(largest, len(p))
+			total += len(p)
+			return nil
+		}}
+		w.list(root, 10_000)
+		require.Less(t, largest, 12_000)
+		require.Greater(t, total, 300_000)
+		pieces := 0
+		w = lister{view: view.View, recursive: true, emit: func([]byte) error { pieces++; return errors.New("gone") }}
+		w.list(root, 10_000)
+		require.EqualError(t, w.err, "gone")
+		require.Equal(t, 1, pieces)
+	})
 }
 
 func TestErrorsMapToV2StatusAndBody(t *testing.T) {

@@ -4,12 +4,11 @@ import (
 	"math"
 	"strings"
 	"testing"
-	"time"
 
+	"holdfast/internal/clustertest"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node"
-	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/require"
 )
@@ -97,18 +96,7 @@ func BenchmarkEventEncode(b *testing.B) {
 
 // viewOf returns a store with some keys, whose values value computes.
 func viewOf(t *testing.T, keys []string, value func(key string) string) node.View {
-	n := node.New(node.Config{Config: node.ClusterConfig{
-		Name:       "m",
-		DataDir:    t.TempDir(),
-		Network:    transporttest.NewMemory().Host("m"),
-		ListenPeer: []string{"m:2380"},
-		PeerURLs:   []string{"http://m:2380"},
-		ClientURLs: []string{"http://m:2379"},
-		Replica:    node.ReplicaConfig{ElectionTimeout: 50 * time.Millisecond},
-	}})
-	require.NoError(t, n.Start(t.Context()))
-	defer func() { require.NoError(t, n.Close()) }()
-	require.True(t, n.Member().WaitReady(time.Minute))
+	n := clustertest.Start(t, clustertest.Config{}).Nodes[0]
 	for _, key := range keys {
 		_, err := n.Member().Write(t.Context(), node.Caller{},
 			&kernel.KeyCommand{Op: kernel.OpSet, Path: key, Value: value(key)}, false)

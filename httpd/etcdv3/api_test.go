@@ -46,11 +46,12 @@ func assertResponse[R any, P interface {
 }
 
 func TestTxnReturnsResponseOfEachOperation(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	m.put("a", []byte("1"))
-	m.put("b", nil)
-	require.NoError(t, errorOf(m.LeaseGrant(t.Context(), &pb.LeaseGrantRequest{ID: -5, TTL: 600})))
-	r, err := m.Txn(t.Context(), parse[pb.TxnRequest](t, `
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		m.put("a", []byte("1"))
+		m.put("b", nil)
+		require.NoError(t, errorOf(m.LeaseGrant(t.Context(), &pb.LeaseGrantRequest{ID: -5, TTL: 600})))
+		r, err := m.Txn(t.Context(), parse[pb.TxnRequest](t, `
 		compare {key: "a" target: MOD mod_revision: 2}
 		success {request_range {key: "a" range_end: "z" limit: 1 keys_only: true}}
 		success {request_put {key: "a" value: "2" lease: -5 prev_kv: true}}
@@ -58,67 +59,72 @@ func TestTxnReturnsResponseOfEachOperation(t *testing.T) {
 			compare {key: "a" target: VALUE value: "2"}
 			failure {request_delete_range {key: "b" range_end: "c" prev_kv: true}}
 			failure {request_range {key: "\0" range_end: "\0"}}}}`))
-	require.NoError(t, err)
-	assertResponse(t, `header {revision: 4} succeeded: true
+		require.NoError(t, err)
+		assertResponse(t, `header {revision: 4} succeeded: true
 		responses {response_range {header {revision: 3} kvs {key: "a" create_revision: 2 mod_revision: 2 version: 1} more: true count: 2}}
 		responses {response_put {header {revision: 4} prev_kv {key: "a" create_revision: 2 mod_revision: 2 version: 1 value: "1"}}}
 		responses {response_txn {header {}
 			responses {response_delete_range {header {revision: 4} deleted: 1 prev_kvs {key: "b" create_revision: 3 mod_revision: 3 version: 1}}}
 			responses {response_range {header {revision: 4} kvs {key: "a" create_revision: 2 mod_revision: 4 version: 2 value: "2" lease: -5} count: 1}}}}`, r)
+	})
 }
 
 func TestRangeStreamSortsByTarget(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	m.put("b", nil)
-	m.put("a", nil)
-	stream, err := m.RangeStream(t.Context(), &pb.RangeRequest{
-		Key:        everything,
-		RangeEnd:   everything,
-		SortTarget: pb.RangeRequest_CREATE,
-		Limit:      1,
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		m.put("b", nil)
+		m.put("a", nil)
+		stream, err := m.RangeStream(t.Context(), &pb.RangeRequest{
+			Key:        everything,
+			RangeEnd:   everything,
+			SortTarget: pb.RangeRequest_CREATE,
+			Limit:      1,
+		})
+		require.NoError(t, err)
+		assertResponse(t,
+			`header {revision: 3} kvs {key: "b" create_revision: 2 mod_revision: 2 version: 1} more: true count: 2`,
+			next(t, stream).RangeResponse)
 	})
-	require.NoError(t, err)
-	assertResponse(t,
-		`header {revision: 3} kvs {key: "b" create_revision: 2 mod_revision: 2 version: 1} more: true count: 2`,
-		next(t, stream).RangeResponse)
 }
 
 func TestInvalidRequestsChangeNothing(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	ctx := t.Context()
-	txn := func(text string) error {
-		return errorOf(m.Txn(ctx, parse[pb.TxnRequest](t, `success {request_put {key: "first"}} `+text)))
-	}
-	nested := "{request_txn {" +
-		strings.Repeat("compare {key: 'a'} success {request_range {key: 'a'}} failure {request_range {key: 'a'}} ",
-			48) + "}} "
-	for _, c := range [][2]error{
-		{rpctypes.ErrGRPCEmptyKey, errorOf(m.Range(ctx, &pb.RangeRequest{}))},
-		{rpctypes.ErrGRPCInvalidSortOption, errorOf(m.Range(ctx, &pb.RangeRequest{Key: everything, SortOrder: 3}))},
-		{
-			rpctypes.ErrGRPCRequestTooLarge,
-			errorOf(m.Put(ctx, &pb.PutRequest{Key: everything, Value: make([]byte, mvcc.DefaultRequestBytes)})),
-		},
-		{rpctypes.ErrGRPCTooManyOps, txn(strings.Repeat("success "+nested+"failure "+nested, 60))}, // too many in total
-		{rpctypes.ErrGRPCFutureRev, errorOf(m.Compact(ctx, &pb.CompactionRequest{Revision: 2}))},
-		{rpctypes.ErrGRPCLeaseTTLTooLarge, errorOf(m.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 1 << 40}))},
-		{rpctypes.ErrGRPCLeaseNotFound, txn(`success {request_put {key: "a" lease: 1}}`)},
-		{rpctypes.ErrGRPCKeyNotFound, txn(`success {request_put {key: "a" ignore_value: true}}`)},
-		{rpctypes.ErrGRPCKeyNotFound, txn(`failure {}`)},
-		{rpctypes.ErrGRPCFutureRev, txn(`success {request_range {key: "a" revision: 2}}`)},
-		{rpctypes.ErrGRPCDuplicateKey, txn(`success {request_delete_range {key: "first"}}`)},
-	} {
-		assert.ErrorIs(t, c[1], c[0])
-	}
-	assert.Equal(t, codes.ResourceExhausted, status.Code(errorOf(m.Put(ctx, &pb.PutRequest{
-		Key:   everything,
-		Value: make([]byte, mvcc.DefaultRequestBytes+messageSlackBytes),
-	}))))
-	assert.Equal(t, codes.Unimplemented, status.Code(errorOf(m.Downgrade(ctx, &pb.DowngradeRequest{}))))
-	// The value of a Put is not a valid operation of a Txn.
-	assert.Equal(t, codes.Internal,
-		status.Code(m.conn.Invoke(ctx, pb.KV_Txn_FullMethodName, &pb.PutRequest{Value: []byte{0xff}}, new(pb.TxnResponse))))
-	assert.EqualValues(t, 2, m.put("a", nil))
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		ctx := t.Context()
+		txn := func(text string) error {
+			return errorOf(m.Txn(ctx, parse[pb.TxnRequest](t, `success {request_put {key: "first"}} `+text)))
+		}
+		nested := "{request_txn {" +
+			strings.Repeat("compare {key: 'a'} success {request_range {key: 'a'}} failure {request_range {key: 'a'}} ",
+				48) + "}} "
+		for _, c := range [][2]error{
+			{rpctypes.ErrGRPCEmptyKey, errorOf(m.Range(ctx, &pb.RangeRequest{}))},
+			{rpctypes.ErrGRPCInvalidSortOption, errorOf(m.Range(ctx, &pb.RangeRequest{Key: everything, SortOrder: 3}))},
+			{
+				rpctypes.ErrGRPCRequestTooLarge,
+				errorOf(m.Put(ctx, &pb.PutRequest{Key: everything, Value: make([]byte, mvcc.DefaultRequestBytes)})),
+			},
+			{rpctypes.ErrGRPCTooManyOps, txn(strings.Repeat("success "+nested+"failure "+nested, 60))}, // too many in total
+			{rpctypes.ErrGRPCFutureRev, errorOf(m.Compact(ctx, &pb.CompactionRequest{Revision: 2}))},
+			{rpctypes.ErrGRPCLeaseTTLTooLarge, errorOf(m.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 1 << 40}))},
+			{rpctypes.ErrGRPCLeaseNotFound, txn(`success {request_put {key: "a" lease: 1}}`)},
+			{rpctypes.ErrGRPCKeyNotFound, txn(`success {request_put {key: "a" ignore_value: true}}`)},
+			{rpctypes.ErrGRPCKeyNotFound, txn(`failure {}`)},
+			{rpctypes.ErrGRPCFutureRev, txn(`success {request_range {key: "a" revision: 2}}`)},
+			{rpctypes.ErrGRPCDuplicateKey, txn(`success {request_delete_range {key: "first"}}`)},
+		} {
+			assert.ErrorIs(t, c[1], c[0])
+		}
+		assert.Equal(t, codes.ResourceExhausted, status.Code(errorOf(m.Put(ctx, &pb.PutRequest{
+			Key:   everything,
+			Value: make([]byte, mvcc.DefaultRequestBytes+messageSlackBytes),
+		}))))
+		assert.Equal(t, codes.Unimplemented, status.Code(errorOf(m.Downgrade(ctx, &pb.DowngradeRequest{}))))
+		// The value of a Put is not a valid operation of a Txn.
+		assert.Equal(t, codes.Internal,
+			status.Code(m.conn.Invoke(ctx, pb.KV_Txn_FullMethodName, &pb.PutRequest{Value: []byte{0xff}}, new(pb.TxnResponse))))
+		assert.EqualValues(t, 2, m.put("a", nil))
+	})
 }
 
 // A follower returns results that are too large for the leader to send to it.
@@ -177,75 +183,79 @@ func TestFollowerReturnsResultsTooLargeToForward(t *testing.T) {
 }
 
 func TestWatchStreamRespondsToEachRequest(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	m.put("a", []byte("1"))
-	require.NoError(t, errorOf(m.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte("a")})))
-	require.NoError(t, errorOf(m.Compact(t.Context(), &pb.CompactionRequest{Revision: 3})))
-	stream, err := m.Watch(t.Context())
-	require.NoError(t, err)
-	for _, step := range [][]string{
-		{
-			`create_request {key: "a" start_revision: 3 prev_kv: true}`, `header {revision: 3} created: true`,
-			`header {revision: 3} events {type: DELETE kv {key: "a" mod_revision: 3} prev_kv {key: "a" create_revision: 2 mod_revision: 2 version: 1 value: "1"}}`,
-		},
-		{
-			`create_request {key: "a" start_revision: 2}`,
-			`header {revision: 3} watch_id: 1 created: true`,
-			`header {} watch_id: 1 canceled: true compact_revision: 3`,
-		},
-		{
-			`create_request {key: "b" range_end: "a"}`,
-			`header {revision: 3} watch_id: -1 created: true canceled: true cancel_reason: "mvcc: watcher range is empty"`,
-		},
-		{`progress_request {}`, `header {revision: 3} watch_id: -1`},
-		{`cancel_request {}`, `header {revision: 3} canceled: true`},
-		{`create_request {key: "b" watch_id: 9 progress_notify: true}`, `header {revision: 3} watch_id: 9 created: true`},
-	} {
-		require.NoError(t, stream.Send(parse[pb.WatchRequest](t, step[0])))
-		for _, want := range step[1:] {
-			assertResponse(t, want, next(t, stream))
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		m.put("a", []byte("1"))
+		require.NoError(t, errorOf(m.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte("a")})))
+		require.NoError(t, errorOf(m.Compact(t.Context(), &pb.CompactionRequest{Revision: 3})))
+		stream, err := m.Watch(t.Context())
+		require.NoError(t, err)
+		for _, step := range [][]string{
+			{
+				`create_request {key: "a" start_revision: 3 prev_kv: true}`, `header {revision: 3} created: true`,
+				`header {revision: 3} events {type: DELETE kv {key: "a" mod_revision: 3} prev_kv {key: "a" create_revision: 2 mod_revision: 2 version: 1 value: "1"}}`,
+			},
+			{
+				`create_request {key: "a" start_revision: 2}`,
+				`header {revision: 3} watch_id: 1 created: true`,
+				`header {} watch_id: 1 canceled: true compact_revision: 3`,
+			},
+			{
+				`create_request {key: "b" range_end: "a"}`,
+				`header {revision: 3} watch_id: -1 created: true canceled: true cancel_reason: "mvcc: watcher range is empty"`,
+			},
+			{`progress_request {}`, `header {revision: 3} watch_id: -1`},
+			{`cancel_request {}`, `header {revision: 3} canceled: true`},
+			{`create_request {key: "b" watch_id: 9 progress_notify: true}`, `header {revision: 3} watch_id: 9 created: true`},
+		} {
+			require.NoError(t, stream.Send(parse[pb.WatchRequest](t, step[0])))
+			for _, want := range step[1:] {
+				assertResponse(t, want, next(t, stream))
+			}
 		}
-	}
-	require.NoError(t, stream.CloseSend())
-	assertResponse(t, `header {revision: 3} watch_id: 9`, next(t, stream))
+		require.NoError(t, stream.CloseSend())
+		assertResponse(t, `header {revision: 3} watch_id: 9`, next(t, stream))
+	})
 }
 
 func TestLeaseLifecycle(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	ctx := t.Context()
-	long, err := m.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 600})
-	require.NoError(t, err)
-	require.Positive(t, long.ID)
-	require.NoError(t, errorOf(m.Put(ctx, &pb.PutRequest{Key: []byte("a"), Lease: long.ID})))
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		ctx := t.Context()
+		long, err := m.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 600})
+		require.NoError(t, err)
+		require.Positive(t, long.ID)
+		require.NoError(t, errorOf(m.Put(ctx, &pb.PutRequest{Key: []byte("a"), Lease: long.ID})))
 
-	const renewals = 3 * kernel.MaxRenewals
-	stream, err := m.LeaseKeepAlive(ctx)
-	require.NoError(t, err)
-	for i := range int64(renewals) {
-		require.NoError(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: long.ID + i%2}))
-	}
-	require.NoError(t, stream.CloseSend())
-	for i := range int64(renewals) {
-		r := next(t, stream)
-		require.Equal(t, []int64{long.ID + i%2, 600 * (1 - i%2)}, []int64{r.ID, r.TTL})
-	}
-	assert.Equal(t, io.EOF, errorOf(stream.Recv()))
+		const renewals = 3 * kernel.MaxRenewals
+		stream, err := m.LeaseKeepAlive(ctx)
+		require.NoError(t, err)
+		for i := range int64(renewals) {
+			require.NoError(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: long.ID + i%2}))
+		}
+		require.NoError(t, stream.CloseSend())
+		for i := range int64(renewals) {
+			r := next(t, stream)
+			require.Equal(t, []int64{long.ID + i%2, 600 * (1 - i%2)}, []int64{r.ID, r.TTL})
+		}
+		assert.Equal(t, io.EOF, errorOf(stream.Recv()))
 
-	ttl, err := m.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: long.ID, Keys: true})
-	require.NoError(t, err)
-	assertResponse(t, fmt.Sprintf(`header {revision: 2} ID: %d TTL: %d grantedTTL: 600 keys: "a"`, long.ID, ttl.TTL), ttl)
+		ttl, err := m.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: long.ID, Keys: true})
+		require.NoError(t, err)
+		assertResponse(t, fmt.Sprintf(`header {revision: 2} ID: %d TTL: %d grantedTTL: 600 keys: "a"`, long.ID, ttl.TTL), ttl)
 
-	watch := m.watch(ctx, &pb.WatchCreateRequest{Key: []byte("a")})
-	revoked, err := m.LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: long.ID})
-	require.NoError(t, err)
-	assertResponse(t, `header {revision: 3}`, revoked)
-	assertResponse(t, `header {revision: 3} events {type: DELETE kv {key: "a" mod_revision: 3}}`, next(t, watch))
+		watch := m.watch(ctx, &pb.WatchCreateRequest{Key: []byte("a")})
+		revoked, err := m.LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: long.ID})
+		require.NoError(t, err)
+		assertResponse(t, `header {revision: 3}`, revoked)
+		assertResponse(t, `header {revision: 3} events {type: DELETE kv {key: "a" mod_revision: 3}}`, next(t, watch))
 
-	require.NoError(t, errorOf(m.LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: 1})))
-	require.Eventually(t, func() bool { // the leader expires a lease even if there are no writes
-		r, err := m.LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
-		return err == nil && len(r.Leases) == 0
-	}, time.Minute, 10*time.Millisecond)
+		require.NoError(t, errorOf(m.LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: 1})))
+		require.Eventually(t, func() bool { // the leader expires a lease even if there are no writes
+			r, err := m.LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
+			return err == nil && len(r.Leases) == 0
+		}, time.Minute, 10*time.Millisecond)
+	})
 }
 
 func TestRequireLeaderCallsFailWithoutLeader(t *testing.T) {

@@ -152,174 +152,186 @@ func requestVariants(m Method) []string {
 // A request requires the root role if it is denied to a user who may access every key. This finds such requests by
 // trying them, so it also covers the handlers that check for the role themselves.
 func TestCallsThatRequireRootAreAudited(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	m.secure()
-	m.login("root", m).script(
-		"/auth/role/grant", `{"name": "app", "perm": {"permType": "READWRITE", "key": "AA==", "range_end": "AA=="}}`, ok)
-	annToken := m.login("ann", m).token
-	rootToken := m.login("root", m).token
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		m.secure()
+		m.login("root", m).script(
+			"/auth/role/grant", `{"name": "app", "perm": {"permType": "READWRITE", "key": "AA==", "range_end": "AA=="}}`, ok)
+		annToken := m.login("ann", m).token
+		rootToken := m.login("root", m).token
 
-	var checkedByHandler []string
-	for _, method := range Methods() {
-		// Streams and locks may never respond, and AuthDisable would end the test.
-		mayBlock := method.shape != single && method.Need != root
-		if method.Path == "" || mayBlock || method.Path == "/auth/disable" {
-			continue
-		}
-		statusFor := func(token, body string) int {
-			c := m.connectJSON()
-			defer c.conn.Close()
-			c.token = token
-			c.send("/v3"+method.Path, body)
-			status, _ := c.receive()
-			return status
-		}
-		entry := fmt.Sprintf(`"user":"root","method":"gRPC","path":%q,"allowed":true`, method.Name)
-		for _, body := range requestVariants(method) {
-			if statusFor(annToken, body) != http.StatusForbidden {
+		var checkedByHandler []string
+		for _, method := range Methods() {
+			// Streams and locks may never respond, and AuthDisable would end the test.
+			mayBlock := method.shape != single && method.Need != root
+			if method.Path == "" || mayBlock || method.Path == "/auth/disable" {
 				continue
 			}
-			before := strings.Count(m.audit.String(), entry)
-			statusFor(rootToken, body)
-			assert.Equal(t, before+1, strings.Count(m.audit.String(), entry), "%s %s", method.Name, body)
-			if method.Need != root {
-				checkedByHandler = append(checkedByHandler, method.Path)
+			statusFor := func(token, body string) int {
+				c := m.connectJSON()
+				defer c.conn.Close()
+				c.token = token
+				c.send("/v3"+method.Path, body)
+				status, _ := c.receive()
+				return status
+			}
+			entry := fmt.Sprintf(`"user":"root","method":"gRPC","path":%q,"allowed":true`, method.Name)
+			for _, body := range requestVariants(method) {
+				if statusFor(annToken, body) != http.StatusForbidden {
+					continue
+				}
+				before := strings.Count(m.audit.String(), entry)
+				statusFor(rootToken, body)
+				assert.Equal(t, before+1, strings.Count(m.audit.String(), entry), "%s %s", method.Name, body)
+				if method.Need != root {
+					checkedByHandler = append(checkedByHandler, method.Path)
+				}
 			}
 		}
-	}
-	assert.Subset(t, checkedByHandler, []string{"/maintenance/alarm", "/auth/user/get", "/auth/role/get"})
+		assert.Subset(t, checkedByHandler, []string{"/maintenance/alarm", "/auth/user/get", "/auth/role/get"})
+	})
 }
 
 // The v2 API has the same users and accepts their tokens, but range permissions and the missing guest role grant
 // nothing there.
 func TestUsersAreSharedWithV2(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	m.secure()
-	for token, want := range map[string]int{
-		"":                                   401,
-		"Bearer " + m.login("ann", m).token:  401,
-		"Bearer " + m.login("root", m).token: 200,
-	} {
-		conn := m.dial("client")
-		fmt.Fprintf(conn, "GET /v2/keys/ HTTP/1.1\r\nHost: h\r\nAuthorization: %s\r\n\r\n", token)
-		resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
-		require.NoError(t, err)
-		assert.Equal(t, want, resp.StatusCode)
-		require.NoError(t, resp.Body.Close())
-	}
-	basic := m.connectJSON()
-	basic.token = "Basic YW5uOmFubg=="
-	basic.script("/kv/put", `{"key": 'c'}`, ok, "/kv/put", `{"key": 'z'}`, denied)
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		m.secure()
+		for token, want := range map[string]int{
+			"":                                   401,
+			"Bearer " + m.login("ann", m).token:  401,
+			"Bearer " + m.login("root", m).token: 200,
+		} {
+			conn := m.dial("client")
+			fmt.Fprintf(conn, "GET /v2/keys/ HTTP/1.1\r\nHost: h\r\nAuthorization: %s\r\n\r\n", token)
+			resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+			require.NoError(t, err)
+			assert.Equal(t, want, resp.StatusCode)
+			require.NoError(t, resp.Body.Close())
+		}
+		basic := m.connectJSON()
+		basic.token = "Basic YW5uOmFubg=="
+		basic.script("/kv/put", `{"key": 'c'}`, ok, "/kv/put", `{"key": 'z'}`, denied)
+	})
 }
 
 func TestAuthAPIManagesUsersAndRoles(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	m.secure()
-	root := m.login("root", m)
-	ann := m.login("ann", m)
-	invalid := failure(400, 3, "etcdserver: invalid auth management")
-	failed := failure(400, 3, "etcdserver: authentication failed, invalid user ID or password")
-	root.script(
-		"/auth/enable", ``, ok,
-		"/auth/user/add", `{"name": "ann", "password": "x"}`, precondition("user name already exists"),
-		"/auth/user/add", `{"name": "cert", "password": "x", "options": {"no_password": true}}`, ok,
-		"/auth/authenticate", `{"name": "cert", "password": "x"}`, failed,
-		"/auth/authenticate", `{"name": "cert"}`, failed,
-		"/auth/authenticate", `{"name": "none", "password": "x"}`, failed,
-		"/auth/user/add", `{"name": "b", "hashedPassword": "x"}`, "501 ...",
-		"/auth/user/list", ``, `200 {"header":{"revision":"1"},"users":["ann","cert","root"]}`,
-		"/auth/user/delete", `{"name": "root"}`, invalid,
-		"/auth/user/revoke", `{"name": "root", "role": "root"}`, invalid,
-		"/auth/user/revoke", `{"name": "cert", "role": "app"}`, precondition("role is not granted to the user"),
-		"/auth/user/grant", `{"user": "none", "role": "app"}`, precondition("user name not found"),
-		"/auth/user/grant", `{"user": "ann", "role": "none"}`, precondition("role name not found"),
-		"/auth/role/add", `{"name": "app"}`, precondition("role name already exists"),
-		"/auth/role/grant", `{"name": "app", "perm": {"key": 'b', "range_end": 'a'}}`, invalid,
-		"/auth/role/grant", `{"name": "app", "perm": {"key": 'c', "range_end": 'e'}}`, ok,
-		"/auth/role/revoke", `{"role": "app", "key": 'a'}`, precondition("permission is not granted to the role"),
-		"/auth/role/revoke", `{"role": "app", "key": 'a', "range_end": 'c'}`, ok,
-		"/auth/role/get", `{"role": "app"}`,
-		`200 {"header":{"revision":"1"},"perm":[{"key":'c',"range_end":'e'},{"permType":"WRITE","key":'e',"range_end":'g'}]}`,
-	)
-	ann.script("/kv/range", `{"key": 'c'}`, ok)
-	root.script("/auth/user/changepw", `{"name": "ann", "password": "ann"}`, ok)
-	ann.script("/kv/range", `{"key": 'c'}`, invalidToken, "/maintenance/status", ``, invalidToken)
-	ann.token = "login.guessed"
-	ann.script("/kv/put", `{"key": 'e'}`, invalidToken)
-	root.script("/auth/disable", ``, ok, "/auth/disable", ``, ok)
-	ann.script("/kv/put", `{"key": 'z'}`, ok)
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		m.secure()
+		root := m.login("root", m)
+		ann := m.login("ann", m)
+		invalid := failure(400, 3, "etcdserver: invalid auth management")
+		failed := failure(400, 3, "etcdserver: authentication failed, invalid user ID or password")
+		root.script(
+			"/auth/enable", ``, ok,
+			"/auth/user/add", `{"name": "ann", "password": "x"}`, precondition("user name already exists"),
+			"/auth/user/add", `{"name": "cert", "password": "x", "options": {"no_password": true}}`, ok,
+			"/auth/authenticate", `{"name": "cert", "password": "x"}`, failed,
+			"/auth/authenticate", `{"name": "cert"}`, failed,
+			"/auth/authenticate", `{"name": "none", "password": "x"}`, failed,
+			"/auth/user/add", `{"name": "b", "hashedPassword": "x"}`, "501 ...",
+			"/auth/user/list", ``, `200 {"header":{"revision":"1"},"users":["ann","cert","root"]}`,
+			"/auth/user/delete", `{"name": "root"}`, invalid,
+			"/auth/user/revoke", `{"name": "root", "role": "root"}`, invalid,
+			"/auth/user/revoke", `{"name": "cert", "role": "app"}`, precondition("role is not granted to the user"),
+			"/auth/user/grant", `{"user": "none", "role": "app"}`, precondition("user name not found"),
+			"/auth/user/grant", `{"user": "ann", "role": "none"}`, precondition("role name not found"),
+			"/auth/role/add", `{"name": "app"}`, precondition("role name already exists"),
+			"/auth/role/grant", `{"name": "app", "perm": {"key": 'b', "range_end": 'a'}}`, invalid,
+			"/auth/role/grant", `{"name": "app", "perm": {"key": 'c', "range_end": 'e'}}`, ok,
+			"/auth/role/revoke", `{"role": "app", "key": 'a'}`, precondition("permission is not granted to the role"),
+			"/auth/role/revoke", `{"role": "app", "key": 'a', "range_end": 'c'}`, ok,
+			"/auth/role/get", `{"role": "app"}`,
+			`200 {"header":{"revision":"1"},"perm":[{"key":'c',"range_end":'e'},{"permType":"WRITE","key":'e',"range_end":'g'}]}`,
+		)
+		ann.script("/kv/range", `{"key": 'c'}`, ok)
+		root.script("/auth/user/changepw", `{"name": "ann", "password": "ann"}`, ok)
+		ann.script("/kv/range", `{"key": 'c'}`, invalidToken, "/maintenance/status", ``, invalidToken)
+		ann.token = "login.guessed"
+		ann.script("/kv/put", `{"key": 'e'}`, invalidToken)
+		root.script("/auth/disable", ``, ok, "/auth/disable", ``, ok)
+		ann.script("/kv/put", `{"key": 'z'}`, ok)
+	})
 }
 
 // As in etcd, while authentication is disabled, the root role is listed only after it has been added, and is not
 // protected.
 func TestRootRoleIsUnprotectedWhileAuthIsDisabled(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	const empty = `200 {"header":{"revision":"1"}}`
-	notFound := precondition("role name not found")
-	m.connectJSON().script(
-		"/auth/role/list", ``, empty,
-		"/auth/role/get", `{"role": "root"}`, notFound,
-		"/auth/role/delete", `{"role": "root"}`, notFound,
-		"/auth/user/add", `{"name": "root", "password": "root"}`, ok,
-		"/auth/user/get", `{"name": "root"}`, empty,
-		"/auth/enable", ``, precondition("root user does not have root role"),
-		"/auth/user/grant", `{"user": "root", "role": "root"}`, ok,
-		"/auth/user/revoke", `{"name": "root", "role": "root"}`, ok,
-		"/auth/role/add", `{"name": "root"}`, ok,
-		"/auth/role/add", `{"name": "root"}`, precondition("role name already exists"),
-		"/auth/role/get", `{"role": "root"}`,
-		`200 {"header":{"revision":"1"},"perm":[{"permType":"READWRITE","range_end":"AA=="}]}`,
-		"/auth/user/grant", `{"user": "root", "role": "root"}`, ok,
-		"/auth/enable", ``, ok,
-	)
-	m.login("root", m).script(
-		"/auth/role/list", ``, `200 {"header":{"revision":"1"},"roles":["root"]}`,
-		"/auth/role/delete", `{"role": "root"}`, failure(400, 3, "etcdserver: invalid auth management"),
-		"/auth/disable", ``, ok,
-		"/auth/role/delete", `{"role": "root"}`, ok,
-		"/auth/role/list", ``, empty,
-		"/auth/user/get", `{"name": "root"}`, empty,
-	)
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		const empty = `200 {"header":{"revision":"1"}}`
+		notFound := precondition("role name not found")
+		m.connectJSON().script(
+			"/auth/role/list", ``, empty,
+			"/auth/role/get", `{"role": "root"}`, notFound,
+			"/auth/role/delete", `{"role": "root"}`, notFound,
+			"/auth/user/add", `{"name": "root", "password": "root"}`, ok,
+			"/auth/user/get", `{"name": "root"}`, empty,
+			"/auth/enable", ``, precondition("root user does not have root role"),
+			"/auth/user/grant", `{"user": "root", "role": "root"}`, ok,
+			"/auth/user/revoke", `{"name": "root", "role": "root"}`, ok,
+			"/auth/role/add", `{"name": "root"}`, ok,
+			"/auth/role/add", `{"name": "root"}`, precondition("role name already exists"),
+			"/auth/role/get", `{"role": "root"}`,
+			`200 {"header":{"revision":"1"},"perm":[{"permType":"READWRITE","range_end":"AA=="}]}`,
+			"/auth/user/grant", `{"user": "root", "role": "root"}`, ok,
+			"/auth/enable", ``, ok,
+		)
+		m.login("root", m).script(
+			"/auth/role/list", ``, `200 {"header":{"revision":"1"},"roles":["root"]}`,
+			"/auth/role/delete", `{"role": "root"}`, failure(400, 3, "etcdserver: invalid auth management"),
+			"/auth/disable", ``, ok,
+			"/auth/role/delete", `{"role": "root"}`, ok,
+			"/auth/role/list", ``, empty,
+			"/auth/user/get", `{"name": "root"}`, empty,
+		)
+	})
 }
 
 func TestEnablingAuthThroughV2GrantsRootRoleInV3(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	m.connectJSON().script("/auth/user/add", `{"name": "root", "password": "root"}`, ok)
-	_, _, err := m.node.Member().ChangeAccess(t.Context(), node.Embedder(), auth.SetEnabled(true))
-	require.NoError(t, err)
-	m.login("root", m).script(
-		"/auth/user/get", `{"name": "root"}`, `200 {"header":{"revision":"1"},"roles":["root"]}`,
-		"/auth/role/get", `{"role": "root"}`,
-		`200 {"header":{"revision":"1"},"perm":[{"permType":"READWRITE","range_end":"AA=="}]}`,
-		"/auth/role/list", ``, `200 {"header":{"revision":"1"},"roles":["guest","root"]}`,
-	)
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		m.connectJSON().script("/auth/user/add", `{"name": "root", "password": "root"}`, ok)
+		_, _, err := m.node.Member().ChangeAccess(t.Context(), node.Embedder(), auth.SetEnabled(true))
+		require.NoError(t, err)
+		m.login("root", m).script(
+			"/auth/user/get", `{"name": "root"}`, `200 {"header":{"revision":"1"},"roles":["root"]}`,
+			"/auth/role/get", `{"role": "root"}`,
+			`200 {"header":{"revision":"1"},"perm":[{"permType":"READWRITE","range_end":"AA=="}]}`,
+			"/auth/role/list", ``, `200 {"header":{"revision":"1"},"roles":["guest","root"]}`,
+		)
+	})
 }
 
 // A watch ends when its permission does, without delivering a later event. The other watches of its stream continue.
 func TestWatchIsCanceledWhenPermissionIsRevoked(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	anonymous := m.watch(t.Context(), &pb.WatchCreateRequest{RangeEnd: everything})
-	m.secure()
-	root := m.login("root", m)
-	ann := m.login("ann", m)
-	ann.send("/v3/watch",
-		`{"create_request": {"key": 'a'}} {"create_request": {"key": 'c'}} {"create_request": {"key": 'z'}}`)
-	_, events := ann.receive()
-	reason := fmt.Sprintf(`"canceled":true,"cancel_reason":%q}}`, rpctypes.ErrGRPCPermissionDenied)
-	ann.expectLine(events, `{"result":{"header":{"revision":"1"},"created":true}}`)
-	ann.expectLine(events, `{"result":{"header":{"revision":"1"},"watch_id":"1","created":true}}`)
-	ann.expectLine(events, `{"result":{"header":{"revision":"1"},"watch_id":"-1","created":true,`+reason)
-	root.script(
-		"/auth/role/revoke", `{"role": "app", "key": 'a', "range_end": 'c'}`, ok,
-		"/kv/put", `{"key": 'a'}`, ok,
-	)
-	ann.expectLine(events, `{"result":{"header":{},`+reason)
-	root.script("/kv/put", `{"key": 'c'}`, ok)
-	ann.expectLine(events,
-		`{"result":{"header":{"revision":"3"},"watch_id":"1","events":[{"kv":{"key":'c',"create_revision":"3","mod_revision":"3","version":"1"}}]}}`)
-	r := next(t, anonymous)
-	assert.Empty(t, r.Events)
-	assert.Equal(t, rpctypes.ErrGRPCUserEmpty.Error(), r.CancelReason)
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		anonymous := m.watch(t.Context(), &pb.WatchCreateRequest{RangeEnd: everything})
+		m.secure()
+		root := m.login("root", m)
+		ann := m.login("ann", m)
+		ann.send("/v3/watch",
+			`{"create_request": {"key": 'a'}} {"create_request": {"key": 'c'}} {"create_request": {"key": 'z'}}`)
+		_, events := ann.receive()
+		reason := fmt.Sprintf(`"canceled":true,"cancel_reason":%q}}`, rpctypes.ErrGRPCPermissionDenied)
+		ann.expectLine(events, `{"result":{"header":{"revision":"1"},"created":true}}`)
+		ann.expectLine(events, `{"result":{"header":{"revision":"1"},"watch_id":"1","created":true}}`)
+		ann.expectLine(events, `{"result":{"header":{"revision":"1"},"watch_id":"-1","created":true,`+reason)
+		root.script(
+			"/auth/role/revoke", `{"role": "app", "key": 'a', "range_end": 'c'}`, ok,
+			"/kv/put", `{"key": 'a'}`, ok,
+		)
+		ann.expectLine(events, `{"result":{"header":{},`+reason)
+		root.script("/kv/put", `{"key": 'c'}`, ok)
+		ann.expectLine(events,
+			`{"result":{"header":{"revision":"3"},"watch_id":"1","events":[{"kv":{"key":'c',"create_revision":"3","mod_revision":"3","version":"1"}}]}}`)
+		r := next(t, anonymous)
+		assert.Empty(t, r.Events)
+		assert.Equal(t, rpctypes.ErrGRPCUserEmpty.Error(), r.CancelReason)
+	})
 }
 
 func TestUnusedTokenExpires(t *testing.T) {

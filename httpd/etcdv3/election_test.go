@@ -50,68 +50,74 @@ func TestLockPassesToWaitersInOrder(t *testing.T) {
 }
 
 func TestElectionObserverSeesEachLeader(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	first := m.connectJSON()
-	second := m.connectJSON()
-	observer := m.connectJSON()
-	const leader = `"leader":{"name":'e',"key":'e/1',"rev":"2","lease":"1"}`
-	first.script(
-		"/election/leader", `{"name": 'e'}`, failure(500, 2, "election: no leader"),
-		"/lease/grant", `{"TTL": 600, "ID": 1}`, "200 ...",
-		"/lease/grant", `{"TTL": 600, "ID": 2}`, "200 ...",
-		"/election/campaign", `{"name": 'e', "lease": 1, "value": 'a'}`, `200 {"header":{"revision":"2"},`+leader+`}`,
-	)
-	observer.send("/v3/election/observe", `{"name": 'e'}`)
-	_, leaders := observer.receive()
-	second.send("/v3/election/campaign", `{"name": 'e', "lease": 2, "value": 'c'}`)
-	m.awaitKeys(2)
-	first.script(
-		"/election/proclaim", `{`+leader+`, "value": 'b'}`, `200 {"header":{"revision":"4"}}`,
-		"/election/resign", `{`+leader+`}`, `200 {"header":{"revision":"5"}}`,
-		"/election/proclaim", `{`+leader+`}`, failure(500, 2, "election: not leader"),
-		"/election/resign", `{}`, failure(500, 2, `"leader" field must be provided`),
-	)
-	status, _ := second.receive()
-	assert.Equal(t, 200, status)
-	for _, want := range []string{
-		`"2"},"kv":{"key":'e/1',"create_revision":"2","mod_revision":"2","version":"1","value":'a',"lease":"1"`,
-		`"4"},"kv":{"key":'e/1',"create_revision":"2","mod_revision":"4","version":"2","value":'b',"lease":"1"`,
-		`"5"},"kv":{"key":'e/2',"create_revision":"3","mod_revision":"3","version":"1","value":'c',"lease":"2"`,
-	} {
-		observer.expectLine(leaders, `{"result":{"header":{"revision":`+want+`}}}`)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		first := m.connectJSON()
+		second := m.connectJSON()
+		observer := m.connectJSON()
+		const leader = `"leader":{"name":'e',"key":'e/1',"rev":"2","lease":"1"}`
+		first.script(
+			"/election/leader", `{"name": 'e'}`, failure(500, 2, "election: no leader"),
+			"/lease/grant", `{"TTL": 600, "ID": 1}`, "200 ...",
+			"/lease/grant", `{"TTL": 600, "ID": 2}`, "200 ...",
+			"/election/campaign", `{"name": 'e', "lease": 1, "value": 'a'}`, `200 {"header":{"revision":"2"},`+leader+`}`,
+		)
+		observer.send("/v3/election/observe", `{"name": 'e'}`)
+		_, leaders := observer.receive()
+		second.send("/v3/election/campaign", `{"name": 'e', "lease": 2, "value": 'c'}`)
+		m.awaitKeys(2)
+		first.script(
+			"/election/proclaim", `{`+leader+`, "value": 'b'}`, `200 {"header":{"revision":"4"}}`,
+			"/election/resign", `{`+leader+`}`, `200 {"header":{"revision":"5"}}`,
+			"/election/proclaim", `{`+leader+`}`, failure(500, 2, "election: not leader"),
+			"/election/resign", `{}`, failure(500, 2, `"leader" field must be provided`),
+		)
+		status, _ := second.receive()
+		assert.Equal(t, 200, status)
+		for _, want := range []string{
+			`"2"},"kv":{"key":'e/1',"create_revision":"2","mod_revision":"2","version":"1","value":'a',"lease":"1"`,
+			`"4"},"kv":{"key":'e/1',"create_revision":"2","mod_revision":"4","version":"2","value":'b',"lease":"1"`,
+			`"5"},"kv":{"key":'e/2',"create_revision":"3","mod_revision":"3","version":"1","value":'c',"lease":"2"`,
+		} {
+			observer.expectLine(leaders, `{"result":{"header":{"revision":`+want+`}}}`)
+		}
+	})
 }
 
 // A transaction or a table restore can write several candidates in one revision.
 func TestElectionObserverSeesSuccessorFromSameRevision(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	writer := m.connectJSON()
-	observer := m.connectJSON()
-	const versions = `"create_revision":"2","mod_revision":"2","version":"1"}}}`
-	writer.script("/kv/txn", `{"success": [{"request_put": {"key": 'e/1'}}, {"request_put": {"key": 'e/2'}}]}`, ok)
-	observer.send("/v3/election/observe", `{"name": 'e'}`)
-	_, leaders := observer.receive()
-	observer.expectLine(leaders, `{"result":{"header":{"revision":"2"},"kv":{"key":'e/1',`+versions)
-	writer.script("/kv/deleterange", `{"key": 'e/1'}`, ok, "/kv/put", `{"key": 'e/2'}`, ok)
-	observer.expectLine(leaders, `{"result":{"header":{"revision":"3"},"kv":{"key":'e/2',`+versions)
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		writer := m.connectJSON()
+		observer := m.connectJSON()
+		const versions = `"create_revision":"2","mod_revision":"2","version":"1"}}}`
+		writer.script("/kv/txn", `{"success": [{"request_put": {"key": 'e/1'}}, {"request_put": {"key": 'e/2'}}]}`, ok)
+		observer.send("/v3/election/observe", `{"name": 'e'}`)
+		_, leaders := observer.receive()
+		observer.expectLine(leaders, `{"result":{"header":{"revision":"2"},"kv":{"key":'e/1',`+versions)
+		writer.script("/kv/deleterange", `{"key": 'e/1'}`, ok, "/kv/put", `{"key": 'e/2'}`, ok)
+		observer.expectLine(leaders, `{"result":{"header":{"revision":"3"},"kv":{"key":'e/2',`+versions)
+	})
 }
 
 // Two calls wait with the same lease, as after a retry. The later one could withdraw the key that it wrote, so the
 // earlier one must write it again before it reports that it holds the lock.
 func TestRepeatedLockCallCannotReleaseTheLock(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	holder := m.connectJSON()
-	first := m.connectJSON()
-	second := m.connectJSON()
-	holder.script("/lease/grant", `{"TTL": 600, "ID": 1}`, ok, "/lease/grant", `{"TTL": 600, "ID": 2}`, ok,
-		"/lock/lock", `{"name": 'l', "lease": 1}`, ok)
-	version := func() int64 { return m.node.Member().Applied().V3.Keys.Get("l/2").Version }
-	first.send("/v3/lock/lock", `{"name": 'l', "lease": 2}`)
-	m.awaitKeys(2)
-	second.send("/v3/lock/lock", `{"name": 'l', "lease": 2}`)
-	m.await(func(httpd.Stats) bool { return version() == 2 })
-	holder.script("/lock/unlock", `{"key": 'l/1'}`, ok)
-	status, _ := first.receive()
-	assert.Equal(t, 200, status)
-	assert.Greater(t, version(), int64(2))
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		holder := m.connectJSON()
+		first := m.connectJSON()
+		second := m.connectJSON()
+		holder.script("/lease/grant", `{"TTL": 600, "ID": 1}`, ok, "/lease/grant", `{"TTL": 600, "ID": 2}`, ok,
+			"/lock/lock", `{"name": 'l', "lease": 1}`, ok)
+		version := func() int64 { return m.node.Member().Applied().V3.Keys.Get("l/2").Version }
+		first.send("/v3/lock/lock", `{"name": 'l', "lease": 2}`)
+		m.awaitKeys(2)
+		second.send("/v3/lock/lock", `{"name": 'l', "lease": 2}`)
+		m.await(func(httpd.Stats) bool { return version() == 2 })
+		holder.script("/lock/unlock", `{"key": 'l/1'}`, ok)
+		status, _ := first.receive()
+		assert.Equal(t, 200, status)
+		assert.Greater(t, version(), int64(2))
+	})
 }

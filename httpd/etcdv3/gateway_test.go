@@ -13,14 +13,15 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/httpd"
+	"holdfast/internal/bubble"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/dynamicpb"
-
-	"holdfast/httpd"
 )
 
 // jsonClient sends requests to the gateway on one connection.
@@ -95,95 +96,101 @@ func failure(status, code int, text string) string {
 }
 
 func TestGatewayTranslatesJSONCalls(t *testing.T) {
-	c := startMember(t, httpd.Limits{}).connectJSON()
-	c.script(
-		"/lease/grant", `{"ID": -7, "TTL": "600"}`, `200 {"header":{"revision":"1"},"ID":"-7","TTL":"600"}`,
-		"/kv/put", `{"key": 'a', "value": '1', "lease": "-7", "unknown": [{}]}`, `200 {"header":{"revision":"2"}}`,
-		"/kv/put", `{"key": 'b'}`, `200 {"header":{"revision":"3"}}`,
-		"/kv/range", `{"key": 'a', "rangeEnd": 'z', "sort_order": "DESCEND", "sortTarget": 2}`,
-		`200 {"header":{"revision":"3"},"kvs":[`+
-			`{"key":'b',"create_revision":"3","mod_revision":"3","version":"1"},`+
-			`{"key":'a',"create_revision":"2","mod_revision":"2","version":"1","value":'1',"lease":"-7"}],"count":"2"}`,
-		"/kv/txn",
-		`{"compare": [{"key": 'a', "target": "VALUE", "value": '2'}], "failure": [{"request_txn": {}}, {"requestDeleteRange": {"key": 'b'}}]}`,
-		`200 {"header":{"revision":"4"},"responses":[{"response_txn":{"header":{},"succeeded":true}},{"response_delete_range":{"header":{"revision":"4"},"deleted":"1"}}]}`,
-		"/lease/keepalive", `{"ID": -7} {"ID": 8}`, `200 {"result":{"header":{"revision":"4"},"ID":"-7","TTL":"600"}}`+
-			"\n"+`{"result":{"header":{"revision":"4"},"ID":"8"}}`,
-		"/kv/lease/leases", ``, `200 {"header":{"revision":"4"},"leases":[{"ID":"-7"}]}`,
-		"/maintenance/hashkv", `{"revision": 1}`,
-		`200 {"header":{"revision":"4"},"compact_revision":"-1","hash_revision":"1"}`,
-		"/maintenance/defragment", `{}`, `200 {}`,
+	bubble.Test(t, func(t *testing.T) {
+		c := startMember(t, httpd.Limits{}).connectJSON()
+		c.script(
+			"/lease/grant", `{"ID": -7, "TTL": "600"}`, `200 {"header":{"revision":"1"},"ID":"-7","TTL":"600"}`,
+			"/kv/put", `{"key": 'a', "value": '1', "lease": "-7", "unknown": [{}]}`, `200 {"header":{"revision":"2"}}`,
+			"/kv/put", `{"key": 'b'}`, `200 {"header":{"revision":"3"}}`,
+			"/kv/range", `{"key": 'a', "rangeEnd": 'z', "sort_order": "DESCEND", "sortTarget": 2}`,
+			`200 {"header":{"revision":"3"},"kvs":[`+
+				`{"key":'b',"create_revision":"3","mod_revision":"3","version":"1"},`+
+				`{"key":'a',"create_revision":"2","mod_revision":"2","version":"1","value":'1',"lease":"-7"}],"count":"2"}`,
+			"/kv/txn",
+			`{"compare": [{"key": 'a', "target": "VALUE", "value": '2'}], "failure": [{"request_txn": {}}, {"requestDeleteRange": {"key": 'b'}}]}`,
+			`200 {"header":{"revision":"4"},"responses":[{"response_txn":{"header":{},"succeeded":true}},{"response_delete_range":{"header":{"revision":"4"},"deleted":"1"}}]}`,
+			"/lease/keepalive", `{"ID": -7} {"ID": 8}`, `200 {"result":{"header":{"revision":"4"},"ID":"-7","TTL":"600"}}`+
+				"\n"+`{"result":{"header":{"revision":"4"},"ID":"8"}}`,
+			"/kv/lease/leases", ``, `200 {"header":{"revision":"4"},"leases":[{"ID":"-7"}]}`,
+			"/maintenance/hashkv", `{"revision": 1}`,
+			`200 {"header":{"revision":"4"},"compact_revision":"-1","hash_revision":"1"}`,
+			"/maintenance/defragment", `{}`, `200 {}`,
 
-		"/kv/put", `{}`, failure(400, 3, "etcdserver: key is not provided"),
-		"/lease/revoke", `{"ID": 8}`, failure(404, 5, "etcdserver: requested lease not found"),
-		"/kv/put", `{"key": 'a'} {"key": 'b'}`, `400 {"code":3,...`,
-		"/kv/put", `{"key": "not base64!"}`,
-		failure(400, 3, "the body is not a valid PutRequest (line 1:9); keys and values must be encoded in base64"),
-		"/kv/put", `{"key": 'a', "value": '`+strings.Repeat("v", 1600<<10)+`'}`,
-		failure(400, 3, "etcdserver: request is too large"),
-		"/kv/txn", `{"success": [`+strings.Repeat("{},", 500_000)+`{}]}`,
-		failure(400, 3, "etcdserver: too many operations in txn request"),
-		"/lease/keepalive", `{"ID"`,
-		`400 {"error":{"code":3,"grpc_code":3,"http_code":400,"http_status":"Bad Request","message":"invalid JSON: unexpected EOF"}}`,
-		"/kv/none", `{}`, failure(404, 5, "Not Found"),
-		"/maintenance/downgrade", `{}`, `501 {"code":12,...`,
-	)
-	assert.Equal(t, `200 {"header":{"revision":"4"},"count":"1"}`,
-		c.post("/v3beta/kv/range", `{"key": 'a', "count_only": true}`))
+			"/kv/put", `{}`, failure(400, 3, "etcdserver: key is not provided"),
+			"/lease/revoke", `{"ID": 8}`, failure(404, 5, "etcdserver: requested lease not found"),
+			"/kv/put", `{"key": 'a'} {"key": 'b'}`, `400 {"code":3,...`,
+			"/kv/put", `{"key": "not base64!"}`,
+			failure(400, 3, "the body is not a valid PutRequest (line 1:9); keys and values must be encoded in base64"),
+			"/kv/put", `{"key": 'a', "value": '`+strings.Repeat("v", 1600<<10)+`'}`,
+			failure(400, 3, "etcdserver: request is too large"),
+			"/kv/txn", `{"success": [`+strings.Repeat("{},", 500_000)+`{}]}`,
+			failure(400, 3, "etcdserver: too many operations in txn request"),
+			"/lease/keepalive", `{"ID"`,
+			`400 {"error":{"code":3,"grpc_code":3,"http_code":400,"http_status":"Bad Request","message":"invalid JSON: unexpected EOF"}}`,
+			"/kv/none", `{}`, failure(404, 5, "Not Found"),
+			"/maintenance/downgrade", `{}`, `501 {"code":12,...`,
+		)
+		assert.Equal(t, `200 {"header":{"revision":"4"},"count":"1"}`,
+			c.post("/v3beta/kv/range", `{"key": 'a', "count_only": true}`))
+	})
 }
 
 func TestGatewayStreamsWatchEvents(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	c := m.connectJSON()
-	c.send("/v3/watch", `{"create_request": {"key": 'a', "prev_kv": true}}{"create_request": {"key": 'b'}}`)
-	status, events := c.receive()
-	require.Equal(t, 200, status)
-	c.expectLine(events, `{"result":{"header":{"revision":"1"},"created":true}}`)
-	c.expectLine(events, `{"result":{"header":{"revision":"1"},"watch_id":"1","created":true}}`)
-	m.put("a", nil)
-	const version = `{"key":'a',"create_revision":"2","mod_revision":"2","version":"1"}`
-	c.expectLine(events, `{"result":{"header":{"revision":"2"},"events":[{"kv":`+version+`}]}}`)
-	require.NoError(t, errorOf(m.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte("a")})))
-	c.expectLine(events,
-		`{"result":{"header":{"revision":"3"},"events":[{"type":"DELETE","kv":{"key":'a',"mod_revision":"3"},"prev_kv":`+version+`}]}}`)
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		c := m.connectJSON()
+		c.send("/v3/watch", `{"create_request": {"key": 'a', "prev_kv": true}}{"create_request": {"key": 'b'}}`)
+		status, events := c.receive()
+		require.Equal(t, 200, status)
+		c.expectLine(events, `{"result":{"header":{"revision":"1"},"created":true}}`)
+		c.expectLine(events, `{"result":{"header":{"revision":"1"},"watch_id":"1","created":true}}`)
+		m.put("a", nil)
+		const version = `{"key":'a',"create_revision":"2","mod_revision":"2","version":"1"}`
+		c.expectLine(events, `{"result":{"header":{"revision":"2"},"events":[{"kv":`+version+`}]}}`)
+		require.NoError(t, errorOf(m.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte("a")})))
+		c.expectLine(events,
+			`{"result":{"header":{"revision":"3"},"events":[{"type":"DELETE","kv":{"key":'a',"mod_revision":"3"},"prev_kv":`+version+`}]}}`)
 
-	// A client that disconnects leaves nothing behind.
-	gone := m.connectJSON()
-	gone.send("/v3/watch", `{"create_request": {"key": 'a'}}`)
-	gone.receive()
-	require.NoError(t, gone.conn.Close())
-	m.await(func(s httpd.Stats) bool { return m.node.Member().Metrics().V3Watches.Now == 2 })
+		// A client that disconnects leaves nothing behind.
+		gone := m.connectJSON()
+		gone.send("/v3/watch", `{"create_request": {"key": 'a'}}`)
+		gone.receive()
+		require.NoError(t, gone.conn.Close())
+		m.await(func(s httpd.Stats) bool { return m.node.Member().Metrics().V3Watches.Now == 2 })
 
-	require.NoError(t, m.conn.Close())
-	require.NoError(t, m.server.Shutdown(context.Background()))
-	c.expectLine(events,
-		`{"error":{"code":14,"grpc_code":14,"http_code":503,"http_status":"Service Unavailable","message":"etcdserver: server stopped"}}`)
-	assert.ErrorIs(t, errorOf(events.ReadByte()), io.EOF)
+		require.NoError(t, m.conn.Close())
+		require.NoError(t, m.server.Shutdown(context.Background()))
+		c.expectLine(events,
+			`{"error":{"code":14,"grpc_code":14,"http_code":503,"http_status":"Service Unavailable","message":"etcdserver: server stopped"}}`)
+		assert.ErrorIs(t, errorOf(events.ReadByte()), io.EOF)
+	})
 }
 
 // A large response is the same in both encodings, and the gateway releases its memory.
 func TestGatewayStreamsLargeResponses(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	for i := range 40 {
-		m.put(fmt.Sprint(i), bytes.Repeat([]byte{byte(i)}, i*i*100))
-	}
-	all := &pb.RequestOp{
-		Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: everything, RangeEnd: everything}},
-	}
-	request := &pb.TxnRequest{Success: []*pb.RequestOp{all, all}}
-	want, err := m.Txn(t.Context(), request)
-	require.NoError(t, err)
-	c := m.connectJSON()
-	for range 2 {
-		c.send("/v3/kv/txn", protojson.Format(request))
-		_, in := c.receive()
-		text, err := io.ReadAll(in)
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		for i := range 40 {
+			m.put(fmt.Sprint(i), bytes.Repeat([]byte{byte(i)}, i*i*100))
+		}
+		all := &pb.RequestOp{
+			Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: everything, RangeEnd: everything}},
+		}
+		request := &pb.TxnRequest{Success: []*pb.RequestOp{all, all}}
+		want, err := m.Txn(t.Context(), request)
 		require.NoError(t, err)
-		var got pb.TxnResponse
-		require.NoError(t, protojson.Unmarshal(text, &got))
-		assert.True(t, proto.Equal(want, &got))
-	}
-	m.await(func(s httpd.Stats) bool { return s.ClientMemory.Now == 0 })
+		c := m.connectJSON()
+		for range 2 {
+			c.send("/v3/kv/txn", protojson.Format(request))
+			_, in := c.receive()
+			text, err := io.ReadAll(in)
+			require.NoError(t, err)
+			var got pb.TxnResponse
+			require.NoError(t, protojson.Unmarshal(text, &got))
+			assert.True(t, proto.Equal(want, &got))
+		}
+		m.await(func(s httpd.Stats) bool { return s.ClientMemory.Now == 0 })
+	})
 }
 
 // Whatever a member sends to a client agent, the conversion to JSON does not panic, and its result means the same.

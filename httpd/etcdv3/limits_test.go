@@ -87,65 +87,69 @@ func encoded(t *testing.T, m proto.Message) []byte {
 
 // A client that makes the server hold memory loses its connection, and other clients keep theirs.
 func TestMemoryLimitClosesOnlyOffendingClient(t *testing.T) {
-	m := startMember(t, httpd.Limits{MaxClientMemory: 2 << 20})
-	bystander := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
-	watch := encoded(t, &pb.WatchRequest{
-		RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, 60<<10)}},
-	})
-	for name, attack := range map[string]struct {
-		calls int
-		call  func(*rawClient)
-	}{
-		"open calls":          {200, func(c *rawClient) { c.call(pb.KV_Put_FullMethodName, 10, nil) }},
-		"incomplete requests": {40, func(c *rawClient) { c.call(pb.Watch_Watch_FullMethodName, 1<<20, make([]byte, 60<<10)) }},
-		"data after the request": {40, func(c *rawClient) {
-			c.call(healthpb.Health_Watch_FullMethodName, 0, make([]byte, 60<<10)) // further empty messages
-		}},
-		"tiny frames": {1, func(c *rawClient) {
-			c.call(pb.KV_Put_FullMethodName, 1<<20, nil)
-			for range 40_000 {
-				_ = c.WriteData(1, false, []byte{0})
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{MaxClientMemory: 2 << 20})
+		bystander := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
+		watch := encoded(t, &pb.WatchRequest{
+			RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, 60<<10)}},
+		})
+		for name, attack := range map[string]struct {
+			calls int
+			call  func(*rawClient)
+		}{
+			"open calls":          {200, func(c *rawClient) { c.call(pb.KV_Put_FullMethodName, 10, nil) }},
+			"incomplete requests": {40, func(c *rawClient) { c.call(pb.Watch_Watch_FullMethodName, 1<<20, make([]byte, 60<<10)) }},
+			"data after the request": {40, func(c *rawClient) {
+				c.call(healthpb.Health_Watch_FullMethodName, 0, make([]byte, 60<<10)) // further empty messages
+			}},
+			"tiny frames": {1, func(c *rawClient) {
+				c.call(pb.KV_Put_FullMethodName, 1<<20, nil)
+				for range 40_000 {
+					_ = c.WriteData(1, false, []byte{0})
+				}
+			}},
+			"large watches": {40, func(c *rawClient) { c.call(pb.Watch_Watch_FullMethodName, len(watch), watch) }},
+		} {
+			t.Log(name)
+			c := m.connectRaw()
+			closed := make(chan struct{})
+			go func() { c.discard(); close(closed) }()
+			for range attack.calls {
+				attack.call(c)
 			}
-		}},
-		"large watches": {40, func(c *rawClient) { c.call(pb.Watch_Watch_FullMethodName, len(watch), watch) }},
-	} {
-		t.Log(name)
-		c := m.connectRaw()
-		closed := make(chan struct{})
-		go func() { c.discard(); close(closed) }()
-		for range attack.calls {
-			attack.call(c)
+			<-closed
+			m.put("a", nil)
+			assert.Len(t, next(t, bystander).Events, 1)
+			m.await(func(s httpd.Stats) bool { return s.Client.Conns == 1 && s.ClientMemory.Now < 100<<10 })
 		}
-		<-closed
-		m.put("a", nil)
-		assert.Len(t, next(t, bystander).Events, 1)
-		m.await(func(s httpd.Stats) bool { return s.Client.Conns == 1 && s.ClientMemory.Now < 100<<10 })
-	}
+	})
 }
 
 // Requests fail while their connection has too many unread responses. Rejected requests leave nothing behind.
 func TestRequestsFailWithTooManyUnreadResponses(t *testing.T) {
-	m := startMember(t, httpd.Limits{MaxClientMemory: 2 << 20})
-	m.put("large", make([]byte, 200<<10))
-	c := m.connectRaw()
-	get := encoded(t, &pb.RangeRequest{Key: []byte("large")})
-	go c.discard()
-	for calls, busy := uint64(1), false; !busy; calls++ {
-		c.call(pb.KV_Range_FullMethodName, len(get), get)
-		m.await(func(s httpd.Stats) bool {
-			busy = count(s, pb.KV_Range_FullMethodName, "ResourceExhausted") > 0
-			return busy || count(s, pb.KV_Range_FullMethodName, "OK") == calls
-		})
-	}
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{MaxClientMemory: 2 << 20})
+		m.put("large", make([]byte, 200<<10))
+		c := m.connectRaw()
+		get := encoded(t, &pb.RangeRequest{Key: []byte("large")})
+		go c.discard()
+		for calls, busy := uint64(1), false; !busy; calls++ {
+			c.call(pb.KV_Range_FullMethodName, len(get), get)
+			m.await(func(s httpd.Stats) bool {
+				busy = count(s, pb.KV_Range_FullMethodName, "ResourceExhausted") > 0
+				return busy || count(s, pb.KV_Range_FullMethodName, "OK") == calls
+			})
+		}
 
-	watch := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
-	for range 100 {
-		require.Error(t, m.conn.Invoke(t.Context(), "/unknown/method", &pb.PutRequest{Value: make([]byte, 100<<10)},
-			new(pb.PutResponse)))
-	}
-	m.put("a", nil)
-	assert.Len(t, next(t, watch).Events, 1)
-	assert.Zero(t, m.server.Stats().ClientMemory.Rejected)
+		watch := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
+		for range 100 {
+			require.Error(t, m.conn.Invoke(t.Context(), "/unknown/method", &pb.PutRequest{Value: make([]byte, 100<<10)},
+				new(pb.PutResponse)))
+		}
+		m.put("a", nil)
+		assert.Len(t, next(t, watch).Events, 1)
+		assert.Zero(t, m.server.Stats().ClientMemory.Rejected)
+	})
 }
 
 func count(s httpd.Stats, method, code string) uint64 {
@@ -159,43 +163,47 @@ func count(s httpd.Stats, method, code string) uint64 {
 
 // A write whose request never arrives does not protect its connection from eviction.
 func TestConnectionWithIncompleteWriteCanBeEvicted(t *testing.T) {
-	m := startMember(t, httpd.Limits{MaxConns: 3})
-	for range 3 {
-		c := m.connectRaw()
-		go c.discard()
-		c.call(pb.KV_Put_FullMethodName, 10, nil)
-		c.call(pb.Maintenance_Status_FullMethodName, 0, nil)
-	}
-	m.await(func(s httpd.Stats) bool { return count(s, pb.Maintenance_Status_FullMethodName, "OK") == 3 })
-	m.put("a", nil)
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{MaxConns: 3})
+		for range 3 {
+			c := m.connectRaw()
+			go c.discard()
+			c.call(pb.KV_Put_FullMethodName, 10, nil)
+			c.call(pb.Maintenance_Status_FullMethodName, 0, nil)
+		}
+		m.await(func(s httpd.Stats) bool { return count(s, pb.Maintenance_Status_FullMethodName, "OK") == 3 })
+		m.put("a", nil)
+	})
 }
 
 // A list is encoded while it is sent, so a client that does not read it holds only a small part of it.
 func TestUnreadRangeResponseUsesLittleMemory(t *testing.T) {
-	const keys, valueBytes, lists = 100, 40 << 10, 20
-	m := startMember(t, httpd.Limits{})
-	for i := range keys {
-		m.put(fmt.Sprint(i), make([]byte, valueBytes))
-	}
-	allocated := func() uint64 {
-		var stats runtime.MemStats
-		runtime.ReadMemStats(&stats)
-		return stats.TotalAlloc
-	}
-	c := m.connectRaw()
-	before := allocated()
-	go c.discard()
-	list := encoded(t, &pb.RangeRequest{Key: everything, RangeEnd: everything})
-	for range lists {
-		c.call(pb.KV_Range_FullMethodName, len(list), list)
-	}
-	m.await(func(s httpd.Stats) bool { return count(s, pb.KV_Range_FullMethodName, "OK") == lists })
-	assert.Less(t, allocated()-before, uint64(lists*keys*valueBytes/4))
+	bubble.Test(t, func(t *testing.T) {
+		const keys, valueBytes, lists = 100, 40 << 10, 20
+		m := startMember(t, httpd.Limits{})
+		for i := range keys {
+			m.put(fmt.Sprint(i), make([]byte, valueBytes))
+		}
+		allocated := func() uint64 {
+			var stats runtime.MemStats
+			runtime.ReadMemStats(&stats)
+			return stats.TotalAlloc
+		}
+		c := m.connectRaw()
+		before := allocated()
+		go c.discard()
+		list := encoded(t, &pb.RangeRequest{Key: everything, RangeEnd: everything})
+		for range lists {
+			c.call(pb.KV_Range_FullMethodName, len(list), list)
+		}
+		m.await(func(s httpd.Stats) bool { return count(s, pb.KV_Range_FullMethodName, "OK") == lists })
+		assert.Less(t, allocated()-before, uint64(lists*keys*valueBytes/4))
 
-	for id := uint32(1); id < c.stream; id += 2 {
-		require.NoError(t, c.WriteRSTStream(id, http2.ErrCodeCancel))
-	}
-	m.await(func(s httpd.Stats) bool { return s.ClientMemory.Now == 0 })
+		for id := uint32(1); id < c.stream; id += 2 {
+			require.NoError(t, c.WriteRSTStream(id, http2.ErrCodeCancel))
+		}
+		m.await(func(s httpd.Stats) bool { return s.ClientMemory.Now == 0 })
+	})
 }
 
 // gRPC and HTTP/1 connections share the port and its limit. An idle connection is evicted before one with a watch.
@@ -222,34 +230,38 @@ func TestGRPCAndHTTPShareConnectionLimit(t *testing.T) {
 
 // A shutdown ends streams with a status after which clients reconnect.
 func TestShutdownEndsStreams(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	watch := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
-	renewals, err := m.LeaseKeepAlive(t.Context())
-	require.NoError(t, err)
-	require.NoError(t, renewals.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
-	next(t, renewals)
-	require.NoError(t, m.server.Shutdown(context.Background()))
-	assert.ErrorIs(t, errorOf(watch.Recv()), rpctypes.ErrGRPCStopped)
-	assert.ErrorIs(t, errorOf(renewals.Recv()), rpctypes.ErrGRPCStopped)
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		watch := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
+		renewals, err := m.LeaseKeepAlive(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, renewals.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
+		next(t, renewals)
+		require.NoError(t, m.server.Shutdown(context.Background()))
+		assert.ErrorIs(t, errorOf(watch.Recv()), rpctypes.ErrGRPCStopped)
+		assert.ErrorIs(t, errorOf(renewals.Recv()), rpctypes.ErrGRPCStopped)
+	})
 }
 
 // Decoding is recursive, so a deep transaction would grow the stack to thousands of times its size.
 func TestDeeplyNestedTransactionsAreNotDecoded(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	nested := func(depth int) *pb.TxnRequest {
-		r := new(pb.TxnRequest)
-		for range depth {
-			r = &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestTxn{RequestTxn: r}}}}
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		nested := func(depth int) *pb.TxnRequest {
+			r := new(pb.TxnRequest)
+			for range depth {
+				r = &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestTxn{RequestTxn: r}}}}
+			}
+			return r
 		}
-		return r
-	}
-	in := incoming{data: mem.SliceBuffer(encoded(t, nested(mvcc.MaxTxnDepth+2)))}
-	assert.Equal(t, mvcc.ErrTooManyOps, errorOf(in.measure(m.node.V3Limits(), new(pb.TxnRequest))))
-	m.connectJSON().script(
-		"/kv/txn", protojson.Format(nested(mvcc.MaxTxnDepth)), ok,
-		"/kv/txn", protojson.Format(nested(2*mvcc.MaxTxnDepth)),
-		`400 {"code":3,"error":"the body is not a valid TxnRequest...`,
-	)
+		in := incoming{data: mem.SliceBuffer(encoded(t, nested(mvcc.MaxTxnDepth+2)))}
+		assert.Equal(t, mvcc.ErrTooManyOps, errorOf(in.measure(m.node.V3Limits(), new(pb.TxnRequest))))
+		m.connectJSON().script(
+			"/kv/txn", protojson.Format(nested(mvcc.MaxTxnDepth)), ok,
+			"/kv/txn", protojson.Format(nested(2*mvcc.MaxTxnDepth)),
+			`400 {"code":3,"error":"the body is not a valid TxnRequest...`,
+		)
+	})
 }
 
 // Unread responses with a large value share it with the store.
@@ -265,37 +277,41 @@ func TestUnreadResponsesShareLargeValuesWithStore(t *testing.T) {
 // The server stops reading from a client that sends too much during a stream, so it must end the stream instead of
 // waiting for a disconnect.
 func TestGatewayStreamEndsAfterTooMuchInput(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	c := m.connectJSON()
-	c.send("/v3/watch", `{"create_request": {"key": 'a'}}`)
-	_, events := c.receive()
-	_, err := c.conn.Write(make([]byte, httpd.MaxHeadBytes))
-	require.NoError(t, err)
-	require.NoError(t, errorOf(io.ReadAll(events)))
-	m.await(func(s httpd.Stats) bool { return count(s, pb.Watch_Watch_FullMethodName, "Canceled") == 1 })
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		c := m.connectJSON()
+		c.send("/v3/watch", `{"create_request": {"key": 'a'}}`)
+		_, events := c.receive()
+		_, err := c.conn.Write(make([]byte, httpd.MaxHeadBytes))
+		require.NoError(t, err)
+		require.NoError(t, errorOf(io.ReadAll(events)))
+		m.await(func(s httpd.Stats) bool { return count(s, pb.Watch_Watch_FullMethodName, "Canceled") == 1 })
+	})
 }
 
 // Streams that are reset immediately leave nothing behind.
 func TestRapidStreamResetsLeakNothing(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	c := m.connectRaw()
-	go c.discard()
-	watch := encoded(t, &pb.WatchRequest{
-		RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, 8<<10)}},
-	})
-	const streams = 500
-	for range streams {
-		c.call(pb.Watch_Watch_FullMethodName, len(watch), watch)
-		_ = c.WriteRSTStream(c.stream-2, http2.ErrCodeCancel)
-	}
-	m.await(func(s httpd.Stats) bool {
-		var ended uint64
-		for _, method := range s.GRPC.Methods {
-			for _, n := range method.Handled {
-				ended += n
-			}
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		c := m.connectRaw()
+		go c.discard()
+		watch := encoded(t, &pb.WatchRequest{
+			RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, 8<<10)}},
+		})
+		const streams = 500
+		for range streams {
+			c.call(pb.Watch_Watch_FullMethodName, len(watch), watch)
+			_ = c.WriteRSTStream(c.stream-2, http2.ErrCodeCancel)
 		}
-		return ended == streams && s.ClientMemory.Now == 0 && m.node.Member().Metrics().V3Watches.Now == 0
+		m.await(func(s httpd.Stats) bool {
+			var ended uint64
+			for _, method := range s.GRPC.Methods {
+				for _, n := range method.Handled {
+					ended += n
+				}
+			}
+			return ended == streams && s.ClientMemory.Now == 0 && m.node.Member().Metrics().V3Watches.Now == 0
+		})
 	})
 }
 
@@ -349,26 +365,29 @@ func TestEachMemberAppliesItsOwnRequestLimits(t *testing.T) {
 
 // A client may send pings as often as the configuration allows. Otherwise, the third early ping ends the connection.
 func TestTooFrequentPingsCloseConnection(t *testing.T) {
-	for interval, allowed := range map[time.Duration]bool{time.Nanosecond: true, time.Hour: false} {
-		m := startConfigured(t, 1, httpd.Limits{}, func(_ int, _ *node.Config, api *Config) {
-			api.MinPingInterval = interval
-		})[0]
-		c := m.connectRaw()
-		const pings = 10
-		responses := 0
-		_ = c.WritePing(false, [8]byte{})
-		for responses < pings {
-			frame, err := c.ReadFrame()
-			if err != nil || frame.Header().Type == http2.FrameGoAway {
-				break
+	bubble.Test(t, func(t *testing.T) {
+		for interval, allowed := range map[time.Duration]bool{time.Second: true, time.Hour: false} {
+			m := startConfigured(t, 1, httpd.Limits{}, func(_ int, _ *node.Config, api *Config) {
+				api.MinPingInterval = interval
+			})[0]
+			c := m.connectRaw()
+			const pings = 10
+			responses := 0
+			_ = c.WritePing(false, [8]byte{})
+			for responses < pings {
+				frame, err := c.ReadFrame()
+				if err != nil || frame.Header().Type == http2.FrameGoAway {
+					break
+				}
+				if frame.Header().Type == http2.FramePing {
+					responses++
+					time.Sleep(time.Second)
+					_ = c.WritePing(false, [8]byte{})
+				}
 			}
-			if frame.Header().Type == http2.FramePing {
-				responses++
-				_ = c.WritePing(false, [8]byte{})
-			}
+			assert.Equal(t, allowed, responses == pings, interval)
 		}
-		assert.Equal(t, allowed, responses == pings, interval)
-	}
+	})
 }
 
 // The server announces its limit on streams, and pings a silent client and then disconnects it.
@@ -398,10 +417,12 @@ func TestServerAppliesHTTP2ConnectionSettings(t *testing.T) {
 }
 
 func TestLearnerCountIsLimited(t *testing.T) {
-	m := startConfigured(t, 1, httpd.Limits{}, func(_ int, cfg *node.Config, _ *Config) { cfg.MaxLearners = new(1) })[0]
-	add := func(url string) error {
-		return errorOf(m.MemberAdd(t.Context(), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true}))
-	}
-	require.NoError(t, add("http://first:2380"))
-	assert.ErrorIs(t, add("http://second:2380"), rpctypes.ErrGRPCTooManyLearners)
+	bubble.Test(t, func(t *testing.T) {
+		m := startConfigured(t, 1, httpd.Limits{}, func(_ int, cfg *node.Config, _ *Config) { cfg.MaxLearners = new(1) })[0]
+		add := func(url string) error {
+			return errorOf(m.MemberAdd(t.Context(), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true}))
+		}
+		require.NoError(t, add("http://first:2380"))
+		assert.ErrorIs(t, add("http://second:2380"), rpctypes.ErrGRPCTooManyLearners)
+	})
 }

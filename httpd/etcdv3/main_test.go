@@ -3,8 +3,6 @@ package etcdv3
 import (
 	"bytes"
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -14,29 +12,17 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/httpd/etcdv2"
-	"holdfast/kernel"
+	"holdfast/internal/clustertest"
 	"holdfast/node"
 	"holdfast/transport/transporttest"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.uber.org/goleak"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-func TestMain(m *testing.M) {
-	// The first response header starts fasthttp's Date updater, which must not belong to a synctest bubble.
-	new(fasthttp.ResponseHeader).Header()
-	goleak.VerifyTestMain(m,
-		// raft drops the futures of entries that are committed but not applied when it stops.
-		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),
-		// These goroutines of fasthttp exit later, or never.
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))
-}
+func TestMain(m *testing.M) { clustertest.Main(m) }
 
 // member is a running member and a client of it.
 type member struct {
@@ -46,6 +32,7 @@ type member struct {
 	network *transporttest.Memory
 	node    *node.Node
 	server  *httpd.Server
+	api     Config
 	audit   lockedBuffer
 }
 
@@ -83,58 +70,28 @@ func startCluster(t *testing.T, size int, limits httpd.Limits) []*member {
 
 // startConfigured is like startCluster, but calls configure with the number and the configuration of each member.
 func startConfigured(t *testing.T, size int, limits httpd.Limits, configure func(int, *node.Config, *Config)) []*member {
-	network := transporttest.NewMemory()
 	members := make([]*member, size)
-	var initial []node.InitialMember
-	for i := range members {
-		members[i] = &member{t: t, name: fmt.Sprint("n", i), network: network}
-		initial = append(initial, node.InitialMember{
-			Name:     members[i].name,
-			PeerURLs: []string{"http://" + members[i].name + ":2380"},
-		})
-	}
-	for i, m := range members {
-		host := network.Host(m.name)
-		cfg := node.Config{Config: node.ClusterConfig{
-			Name:       m.name,
-			DataDir:    t.TempDir(),
-			Network:    host,
-			Initial:    initial,
-			Token:      "t",
-			ListenPeer: []string{m.name + ":2380"},
-			PeerURLs:   initial[i].PeerURLs,
-			ClientURLs: []string{"http://" + m.name + ":2379"},
-			Replica:    node.ReplicaConfig{ElectionTimeout: time.Second},
-		}}
-		api := Config{
+	var c *clustertest.Cluster
+	c = clustertest.New(t, clustertest.Config{Members: size, NewServer: func(n *clustertest.Node) clustertest.Server {
+		m := members[slices.Index(c.Nodes, n)]
+		m.node = n.Node
+		m.server = httpd.New(m.node, httpd.Config{Limits: limits, Audit: &m.audit})
+		m.server.Mount(etcdv2.API(m.node), API(m.node, nil, m.api))
+		return m.server
+	}})
+	for i, n := range c.Nodes {
+		m := &member{t: t, name: n.Config.Name, network: c.Network}
+		m.api = Config{
 			ProgressInterval: MinProgressInterval,
 			WriteSnapshot:    func(_ context.Context, w io.Writer, s *node.Snapshot) error { return s.WriteArchive(w) },
 		}
-		configure(i, &cfg, &api)
-		m.node = node.New(cfg)
-		require.NoError(t, m.node.Start(t.Context()))
-		m.server = httpd.New(m.node, httpd.Config{Limits: limits, Audit: &m.audit})
-		m.server.Mount(etcdv2.API(m.node), API(m.node, nil, api))
-		ln, err := host.Listen(m.name + ":2379")
-		require.NoError(t, err)
-		served := make(chan error, 1)
-		go func() { served <- m.server.Serve(ln) }()
-		t.Cleanup(func() {
-			assert.NoError(t, errors.Join(m.server.Shutdown(context.Background()), <-served, m.node.Close()))
-		})
-	}
-	for i, m := range members {
-		require.True(t, m.node.Member().WaitReady(time.Minute))
-		require.Eventually(t, func() bool { // until then, a member without a leader cannot check permissions
-			return !slices.ContainsFunc(m.node.Member().Applied().Members, func(k kernel.Member) bool {
-				return len(k.ClientURLs) == 0
-			})
-		}, time.Minute, time.Millisecond)
+		configure(i, &n.Config, &m.api)
 		m.client = m.connect("client")
-		if m.node.Member().Status().State == "leader" {
-			members[0], members[i] = m, members[0]
-		}
+		members[i] = m
 	}
+	c.Start()
+	leader := slices.Index(c.Nodes, c.Leader())
+	members[0], members[leader] = members[leader], members[0]
 	return members
 }
 

@@ -120,32 +120,36 @@ func TestLocalMethodsWorkWithoutQuorum(t *testing.T) {
 }
 
 func TestGRPCHealthServiceReportsStatus(t *testing.T) {
-	health := healthpb.NewHealthClient(startMember(t, httpd.Limits{}).conn)
-	_, err := health.Check(t.Context(), &healthpb.HealthCheckRequest{Service: "other"})
-	assert.Equal(t, codes.NotFound, status.Code(err))
-	list, err := health.List(t.Context(), new(healthpb.HealthListRequest))
-	require.NoError(t, err)
-	assert.Equal(t, healthpb.HealthCheckResponse_SERVING, list.Statuses[""].GetStatus())
-	for service, want := range map[string]string{"": "SERVING", "other": "SERVICE_UNKNOWN"} {
-		stream, err := health.Watch(t.Context(), &healthpb.HealthCheckRequest{Service: service})
+	bubble.Test(t, func(t *testing.T) {
+		health := healthpb.NewHealthClient(startMember(t, httpd.Limits{}).conn)
+		_, err := health.Check(t.Context(), &healthpb.HealthCheckRequest{Service: "other"})
+		assert.Equal(t, codes.NotFound, status.Code(err))
+		list, err := health.List(t.Context(), new(healthpb.HealthListRequest))
 		require.NoError(t, err)
-		assert.Equal(t, want, next(t, stream).Status.String())
-	}
+		assert.Equal(t, healthpb.HealthCheckResponse_SERVING, list.Statuses[""].GetStatus())
+		for service, want := range map[string]string{"": "SERVING", "other": "SERVICE_UNKNOWN"} {
+			stream, err := health.Watch(t.Context(), &healthpb.HealthCheckRequest{Service: service})
+			require.NoError(t, err)
+			assert.Equal(t, want, next(t, stream).Status.String())
+		}
+	})
 }
 
 func TestNoSpaceAlarmClearsWhenSpaceIsFreed(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	m.put("a", make([]byte, 4096))
-	store := m.node.Member()
-	require.NoError(t, store.SetQuota(t.Context(), node.Embedder(), store.Usage().Size+1))
-	alarms, err := m.Alarm(t.Context(), new(pb.AlarmRequest))
-	require.NoError(t, err)
-	require.Len(t, alarms.Alarms, 1)
-	assert.Equal(t, pb.AlarmType_NOSPACE, alarms.Alarms[0].Alarm)
-	m.connectJSON().script(
-		"/kv/deleterange", `{"key": 'a'}`, ok,
-		"/maintenance/alarm", ``, `200 {"header":{"revision":"3"}}`,
-	)
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		m.put("a", make([]byte, 4096))
+		store := m.node.Member()
+		require.NoError(t, store.SetQuota(t.Context(), node.Embedder(), store.Usage().Size+1))
+		alarms, err := m.Alarm(t.Context(), new(pb.AlarmRequest))
+		require.NoError(t, err)
+		require.Len(t, alarms.Alarms, 1)
+		assert.Equal(t, pb.AlarmType_NOSPACE, alarms.Alarms[0].Alarm)
+		m.connectJSON().script(
+			"/kv/deleterange", `{"key": 'a'}`, ok,
+			"/maintenance/alarm", ``, `200 {"header":{"revision":"3"}}`,
+		)
+	})
 }
 
 // A client may wipe a member as soon as its removal has succeeded, as kubeadm does.
@@ -184,7 +188,9 @@ func TestUnsafeRemovalReturnsEtcdErrors(t *testing.T) {
 
 // "etcdctl endpoint status" divides by the size.
 func TestEmptyStoreHasPositiveSize(t *testing.T) {
-	r, err := startMember(t, httpd.Limits{}).Status(t.Context(), new(pb.StatusRequest))
-	require.NoError(t, err)
-	assert.Positive(t, r.DbSize)
+	bubble.Test(t, func(t *testing.T) {
+		r, err := startMember(t, httpd.Limits{}).Status(t.Context(), new(pb.StatusRequest))
+		require.NoError(t, err)
+		assert.Positive(t, r.DbSize)
+	})
 }

@@ -43,38 +43,42 @@ func exchange(t *testing.T, socket *websocket.Conn, request string) string {
 }
 
 func TestWebSocketSupportsBidirectionalStreaming(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	watch, _ := m.openSocket("/watch", nil)
-	assert.Equal(t, `{"result":{"header":{"revision":"1"},"created":true}}`,
-		exchange(t, watch, `{"create_request": {"key": 'a'}}`))
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		watch, _ := m.openSocket("/watch", nil)
+		assert.Equal(t, `{"result":{"header":{"revision":"1"},"created":true}}`,
+			exchange(t, watch, `{"create_request": {"key": 'a'}}`))
 
-	put, _ := m.openSocket("/kv/put", nil)
-	value := strings.Repeat("v", 300_000)
-	assert.Equal(t, `{"header":{"revision":"2"}}`, exchange(t, put, `{"key": 'a', "value": '`+value+`'}`))
-	_, _, err := put.ReadMessage()
-	assert.True(t, websocket.IsCloseError(err, websocket.CloseNormalClosure), "%v", err)
+		put, _ := m.openSocket("/kv/put", nil)
+		value := strings.Repeat("v", 300_000)
+		assert.Equal(t, `{"header":{"revision":"2"}}`, exchange(t, put, `{"key": 'a', "value": '`+value+`'}`))
+		_, _, err := put.ReadMessage()
+		assert.True(t, websocket.IsCloseError(err, websocket.CloseNormalClosure), "%v", err)
 
-	assert.Contains(t, exchange(t, watch, ""), encodeQuoted(`"value":'`+value+`'`))
-	assert.Equal(t, `{"result":{"header":{"revision":"2"},"canceled":true}}`, exchange(t, watch, `{"cancel_request": {}}`))
-	assert.Contains(t, exchange(t, watch, `[`), `{"error":{"code":3,`)
+		assert.Contains(t, exchange(t, watch, ""), encodeQuoted(`"value":'`+value+`'`))
+		assert.Equal(t, `{"result":{"header":{"revision":"2"},"canceled":true}}`, exchange(t, watch, `{"cancel_request": {}}`))
+		assert.Contains(t, exchange(t, watch, `[`), `{"error":{"code":3,`)
 
-	m.openSocket("/watch", nil) // the shutdown must end an open socket
+		m.openSocket("/watch", nil) // the shutdown must end an open socket
+	})
 }
 
 func TestWebSocketRequestsRequireAuthorization(t *testing.T) {
-	m := startMember(t, httpd.Limits{})
-	m.secure()
-	token := m.login("ann", m).token
-	for _, c := range []struct{ header, value, want string }{
-		{header: "Sec-WebSocket-Protocol", value: "Bearer, " + token, want: `{"header":`},
-		{header: "Authorization", value: token, want: `{"header":`},
-		{header: "Cookie", value: "token=" + token, want: "user name is empty"},
-	} {
-		socket, _ := m.openSocket("/kv/range", http.Header{c.header: {c.value}})
-		assert.Contains(t, exchange(t, socket, `{"key": 'a'}`), c.want, c.header)
-	}
-	_, status := m.openSocket("/kv/range", http.Header{"Origin": {"http://other.example"}})
-	assert.Equal(t, http.StatusForbidden, status)
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		m.secure()
+		token := m.login("ann", m).token
+		for _, c := range []struct{ header, value, want string }{
+			{header: "Sec-WebSocket-Protocol", value: "Bearer, " + token, want: `{"header":`},
+			{header: "Authorization", value: token, want: `{"header":`},
+			{header: "Cookie", value: "token=" + token, want: "user name is empty"},
+		} {
+			socket, _ := m.openSocket("/kv/range", http.Header{c.header: {c.value}})
+			assert.Contains(t, exchange(t, socket, `{"key": 'a'}`), c.want, c.header)
+		}
+		_, status := m.openSocket("/kv/range", http.Header{"Origin": {"http://other.example"}})
+		assert.Equal(t, http.StatusForbidden, status)
+	})
 }
 
 func TestWebSocketTimesOutOnlyIncompleteRequests(t *testing.T) {

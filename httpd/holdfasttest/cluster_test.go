@@ -1,20 +1,18 @@
+//go:build gate
+
 package holdfasttest
 
 import (
 	"net/http"
 	"testing"
 
+	"holdfast/internal/clustertest"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m,
-		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))
-}
+func TestMain(m *testing.M) { clustertest.Main(m) }
 
 // status returns the HTTP status of a request for one v2 key, or 0 if there is no response.
 func status(t *testing.T, method string, m *Member) int {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"holdfast/httpd/daemon"
+	"holdfast"
 	"holdfast/node"
 	"holdfast/transport"
 )
@@ -14,9 +14,9 @@ import (
 // Member is one member of a [Cluster]. It keeps its endpoint and its data while it is stopped.
 type Member struct {
 	t      testing.TB
-	config daemon.Config
+	config holdfast.Config
 	port   *port
-	daemon *daemon.Daemon // nil while the member is stopped
+	daemon *holdfast.Daemon // nil while the member is stopped
 }
 
 // newMember returns a stopped member, and registers its cleanup.
@@ -25,7 +25,7 @@ func newMember(t testing.TB, name string, network transport.Network, peers map[s
 	dir := t.TempDir()
 	m := &Member{
 		t:      t,
-		config: daemon.Config{Name: name, DataDir: filepath.Join(dir, "data"), InitialCluster: peers, Network: network},
+		config: holdfast.Config{Name: name, DataDir: filepath.Join(dir, "data"), InitialCluster: peers, Network: network},
 	}
 
 	log, err := os.Create(filepath.Join(dir, "log"))
@@ -67,7 +67,7 @@ func (m *Member) start() {
 	m.t.Helper()
 	m.config.ClientListener = m.port.listen()
 	var err error
-	m.daemon, err = daemon.Start(m.config)
+	m.daemon, err = holdfast.Start(m.config)
 	m.check(err)
 }
 

@@ -11,11 +11,12 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/httpd"
+	"holdfast/internal/bubble"
+
 	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/httpd"
 )
 
 var update = flag.Bool("update", false, "regenerate the tables in docs/metrics.md")
@@ -31,29 +32,31 @@ var namePattern = regexp.MustCompile(`\b(?:holdfast|etcd|grpc_server|process|go)
 // The tables in docs/metrics.md match the metric descriptions, and the page mentions exactly the
 // metrics that a member exports.
 func TestDocsMatchExportedMetrics(t *testing.T) {
-	content, err := os.ReadFile(docsFile)
-	require.NoError(t, err)
-	before, rest, ok := strings.Cut(string(content), beginTables)
-	require.True(t, ok, "missing %q", beginTables)
-	_, after, ok := strings.Cut(rest, endTables)
-	require.True(t, ok, "missing %q", endTables)
+	bubble.Test(t, func(t *testing.T) {
+		content, err := os.ReadFile(docsFile)
+		require.NoError(t, err)
+		before, rest, ok := strings.Cut(string(content), beginTables)
+		require.True(t, ok, "missing %q", beginTables)
+		_, after, ok := strings.Cut(rest, endTables)
+		require.True(t, ok, "missing %q", endTables)
 
-	exported := newFixture(t, httpd.Limits{}).withFollower().families()
-	page := before + beginTables + tables(exported) + endTables + after
-	if *update {
-		require.NoError(t, os.WriteFile(docsFile, []byte(page), 0o644))
-	} else {
-		assert.Equal(t, page, string(content), "run this test with -update")
-	}
+		exported := newFixture(t, httpd.Limits{}).withFollower().families()
+		page := before + beginTables + tables(exported) + endTables + after
+		if *update {
+			require.NoError(t, os.WriteFile(docsFile, []byte(page), 0o644))
+		} else {
+			assert.Equal(t, page, string(content), "run this test with -update")
+		}
 
-	mentioned := namePattern.FindAllString(page, -1)
-	if runtime.GOOS != "linux" { // other systems export only some of the process metrics
-		mentioned = slices.DeleteFunc(mentioned, func(name string) bool {
-			return strings.HasPrefix(name, "process_") && exported[name] == nil
-		})
-	}
-	slices.Sort(mentioned)
-	assert.Equal(t, slices.Sorted(maps.Keys(exported)), slices.Compact(mentioned))
+		mentioned := namePattern.FindAllString(page, -1)
+		if runtime.GOOS != "linux" { // other systems export only some of the process metrics
+			mentioned = slices.DeleteFunc(mentioned, func(name string) bool {
+				return strings.HasPrefix(name, "process_") && exported[name] == nil
+			})
+		}
+		slices.Sort(mentioned)
+		assert.Equal(t, slices.Sorted(maps.Keys(exported)), slices.Compact(mentioned))
+	})
 }
 
 // tables returns one Markdown section per group of metrics. A limit shares the row of the gauge that it limits.

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +17,7 @@ import (
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
+	"holdfast/internal/clustertest"
 	"holdfast/node"
 	"holdfast/transport/certs"
 	"holdfast/transport/transporttest"
@@ -25,19 +25,11 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m,
-		// When raft stops, it forgets some futures, and what waits for them never ends.
-		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),
-		// fasthttp's clock for the Date header runs for ever, once started, and
-		// its worker pool sleeps up to ten seconds before it sees its end.
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))
-}
+func TestMain(m *testing.M) { clustertest.Main(m) }
 
 const (
 	clientAddr = "n1:2379"
@@ -57,59 +49,28 @@ type fixture struct {
 }
 
 func newFixture(t *testing.T, limits httpd.Limits) *fixture {
-	f := &fixture{t: t, network: transporttest.NewMemory()}
-	host := f.network.Host("n1")
-	m := node.New(node.Config{Revision: "abc", Config: node.ClusterConfig{
-		Name: "one", Build: "0.0.0-test", DataDir: filepath.Join(t.TempDir(), "data"), Network: host, Token: "test",
-		ListenPeer: []string{"n1:2380"}, PeerURLs: []string{"http://n1:2380"}, ClientURLs: []string{"http://" + clientAddr},
-		Replica: node.ReplicaConfig{ElectionTimeout: 50 * time.Millisecond},
-		Fatal:   func(err error) { panic(err) },
+	f := &fixture{t: t}
+	c := clustertest.New(t, clustertest.Config{NewServer: func(n *clustertest.Node) clustertest.Server {
+		f.server = httpd.New(n.Node, httpd.Config{Limits: limits})
+		handler, err := Handler(n.Node, f.server, sources)
+		require.NoError(t, err)
+		daemon.Mount(f.server, n.Node, ops.Config{Metrics: handler}, etcdv3.Config{})
+		return f.server
 	}})
-	err := m.Start(context.Background())
-	require.NoError(t, err)
-	f.member = m.Member()
-	f.server = httpd.New(m, httpd.Config{Limits: limits})
-	shown, err := Handler(m, f.server, sources)
-	require.NoError(t, err)
-	daemon.Mount(f.server, m, ops.Config{Metrics: shown}, etcdv3.Config{})
-	t.Cleanup(func() { require.NoError(t, m.Close()) })
-	f.serve()
-	f.eventually("set up", func() bool {
-		members, _ := f.member.Members()
-		m := f.member.Metrics() // an entry is applied before it is counted
-		return f.member.Status().Ready && len(members) == 1 && members[0].Name == "one" &&
-			observed(m.CommitTime) == observed(m.BatchCommands)
-	})
-	// A member counts its first leader, and reads once, in goroutines of its own.
-	f.eventually("started", func() bool {
-		m := f.member.Metrics()
-		return m.LeaderChanges > 0 && m.ReadRounds > 0
-	})
-	_, err = f.member.Linearizable(t.Context()) // reads again if that read has not returned yet
-	require.NoError(t, err)
+	n := c.Nodes[0]
+	n.Config.Revision = "abc"
+	c.Start()
+	f.network = c.Network
+	f.member = n.Member()
+	f.serve(opsAddr, f.server.ServeOps)
 	return f
 }
 
-// serve opens both ports. They are closed at the end of the test.
-func (f *fixture) serve() {
-	served := make(chan error, 2)
-	for addr, serve := range map[string]func(net.Listener) error{clientAddr: f.server.Serve, opsAddr: f.server.ServeOps} {
-		ln, err := f.network.Host("n1").Listen(addr)
-		require.NoError(f.t, err)
-		go func() { served <- serve(ln) }()
-	}
-	f.t.Cleanup(func() {
-		require.NoError(f.t, f.server.Shutdown(context.Background()))
-		require.NoError(f.t, <-served)
-		require.NoError(f.t, <-served)
-	})
-}
-
-func observed(h node.Histogram) (n uint64) {
-	for _, count := range h.Counts {
-		n += count
-	}
-	return n
+// serve opens a port, which is closed when the server shuts down.
+func (f *fixture) serve(addr string, serve func(net.Listener) error) {
+	ln, err := f.network.Host("n1").Listen(addr)
+	require.NoError(f.t, err)
+	go func() { assert.NoError(f.t, serve(ln)) }()
 }
 
 func (f *fixture) eventually(what string, condition func() bool) {

@@ -11,6 +11,7 @@ import (
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
+	"holdfast/internal/bubble"
 	"holdfast/node"
 	"holdfast/transport/transporttest"
 
@@ -25,61 +26,65 @@ import (
 // The response is in the text format and has its content type. Each metric has a help text, and a
 // name to which Prometheus' own linter has no objection.
 func TestMetricsFollowPrometheusTextFormat(t *testing.T) {
-	f := newFixture(t, httpd.Limits{}).withFollower()
-	response, body := f.roundTrip(opsAddr, "GET", "/metrics", "")
-	require.Equal(t, 200, response.StatusCode)
-	require.Equal(t, "text/plain; version=0.0.4; charset=utf-8", response.Header.Get("Content-Type"))
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, httpd.Limits{}).withFollower()
+		response, body := f.roundTrip(opsAddr, "GET", "/metrics", "")
+		require.Equal(t, 200, response.StatusCode)
+		require.Equal(t, "text/plain; version=0.0.4; charset=utf-8", response.Header.Get("Content-Type"))
 
-	parsed := parse(t, []byte(body))
-	for _, own := range families() {
-		require.Contains(t, parsed, own.name)
-		require.NotEmpty(t, parsed[own.name].GetMetric(), own.name)
-	}
-	for name, one := range parsed {
-		assert.NotEmpty(t, one.GetHelp(), name)
-		assert.Contains(t, body, "\n# TYPE "+name+" "+strings.ToLower(one.GetType().String())+"\n")
-		assert.NotEqual(t, dto.MetricType_UNTYPED, one.GetType(), name)
-		assert.Equal(t, strings.HasSuffix(name, "_total"), one.GetType() == dto.MetricType_COUNTER,
-			"%s: counters end so, and nothing else", name)
-	}
-	problems, err := promlint.New(strings.NewReader(body)).Lint()
-	require.NoError(t, err)
-	for _, p := range problems {
-		assert.True(t, strings.HasPrefix(p.Metric, "go_"), "%s: %s", p.Metric, p.Text)
-	}
-	found, err := promlint.New(strings.NewReader("# HELP bad_total Planted.\n# TYPE bad_total gauge\nbad_total 1\n")).Lint()
-	require.NoError(t, err)
-	require.NotEmpty(t, found)
+		parsed := parse(t, []byte(body))
+		for _, own := range families() {
+			require.Contains(t, parsed, own.name)
+			require.NotEmpty(t, parsed[own.name].GetMetric(), own.name)
+		}
+		for name, one := range parsed {
+			assert.NotEmpty(t, one.GetHelp(), name)
+			assert.Contains(t, body, "\n# TYPE "+name+" "+strings.ToLower(one.GetType().String())+"\n")
+			assert.NotEqual(t, dto.MetricType_UNTYPED, one.GetType(), name)
+			assert.Equal(t, strings.HasSuffix(name, "_total"), one.GetType() == dto.MetricType_COUNTER,
+				"%s: counters end so, and nothing else", name)
+		}
+		problems, err := promlint.New(strings.NewReader(body)).Lint()
+		require.NoError(t, err)
+		for _, p := range problems {
+			assert.True(t, strings.HasPrefix(p.Metric, "go_"), "%s: %s", p.Metric, p.Text)
+		}
+		found, err := promlint.New(strings.NewReader("# HELP bad_total Planted.\n# TYPE bad_total gauge\nbad_total 1\n")).Lint()
+		require.NoError(t, err)
+		require.NotEmpty(t, found)
+	})
 }
 
 // Each limit has a metric for the value that it limits, and the value does not exceed it.
 func TestLimitMetricsHaveMatchingGauges(t *testing.T) {
-	f := newFixture(t, httpd.Limits{})
-	shown := f.figures()
-	limits := 0
-	for name, limit := range shown {
-		base, labels, _ := strings.Cut(name, "{")
-		if !strings.Contains(base, "_limit") {
-			continue
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, httpd.Limits{})
+		shown := f.figures()
+		limits := 0
+		for name, limit := range shown {
+			base, labels, _ := strings.Cut(name, "{")
+			if !strings.Contains(base, "_limit") {
+				continue
+			}
+			limits++
+			assert.Positive(t, limit, name)
+			bounded := strings.Replace(base, "_limit", "", 1)
+			if labels != "" {
+				bounded += "{" + labels
+			}
+			switch base {
+			case "holdfast_watch_backlog_limit_events", "holdfast_peer_accept_queue_limit",
+				"holdfast_v3_request_limit_bytes", "holdfast_v3_txn_limit_operations":
+				continue // limits of each watcher, protocol or request: there is no single value
+			}
+			now, ok := shown[bounded]
+			assert.True(t, ok, "%s: nothing of that name is bounded", bounded)
+			assert.LessOrEqual(t, now, limit, bounded)
 		}
-		limits++
-		assert.Positive(t, limit, name)
-		bounded := strings.Replace(base, "_limit", "", 1)
-		if labels != "" {
-			bounded += "{" + labels
-		}
-		switch base {
-		case "holdfast_watch_backlog_limit_events", "holdfast_peer_accept_queue_limit",
-			"holdfast_v3_request_limit_bytes", "holdfast_v3_txn_limit_operations":
-			continue // limits of each watcher, protocol or request: there is no single value
-		}
-		now, ok := shown[bounded]
-		assert.True(t, ok, "%s: nothing of that name is bounded", bounded)
-		assert.LessOrEqual(t, now, limit, bounded)
-	}
-	require.Greater(t, limits, 15)
-	assert.EqualValues(t, 1536<<10, shown["holdfast_v3_request_limit_bytes"])
-	assert.EqualValues(t, 128, shown["holdfast_v3_txn_limit_operations"])
+		require.Greater(t, limits, 15)
+		assert.EqualValues(t, 1536<<10, shown["holdfast_v3_request_limit_bytes"])
+		assert.EqualValues(t, 128, shown["holdfast_v3_txn_limit_operations"])
+	})
 }
 
 // counted are the prefixes of figures that change only because of clients' requests.
@@ -94,90 +99,92 @@ var counted = []string{
 
 // Counters and gauges change by exactly what was done.
 func TestMetricsCountOperationsExactly(t *testing.T) {
-	f := newFixture(t, httpd.Limits{})
-	before := f.figures()
-	require.EqualValues(t, 1, before["holdfast_raft_leader_changes_total"])
-	require.EqualValues(t, 1, before[`holdfast_raft_state{state="leader"}`])
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, httpd.Limits{})
+		before := f.figures()
+		require.EqualValues(t, 1, before["holdfast_raft_leader_changes_total"])
+		require.EqualValues(t, 1, before[`holdfast_raft_state{state="leader"}`])
 
-	for _, key := range []string{"a", "b", "c"} {
-		response, _ := f.roundTrip(clientAddr, "PUT", "/v2/keys/"+key, "value=1")
-		require.Equal(t, 201, response.StatusCode)
-	}
-	response, _ := f.roundTrip(clientAddr, "PUT", "/v2/keys/a", "value=2&prevValue=wrong")
-	require.Equal(t, 412, response.StatusCode)
-	f.roundTrip(clientAddr, "GET", "/v2/keys/a?quorum=true", "")
-	f.roundTrip(clientAddr, "HEAD", "/v2/keys/a", "")
-	response, _ = f.roundTrip(clientAddr, "GET", "/v2/keys/none", "")
-	require.Equal(t, 404, response.StatusCode)
-	f.roundTrip(clientAddr, "BREW", "/v2/keys/a", "")
-	f.roundTrip(clientAddr, "GET", "//", "")
-	broken := f.connect(clientAddr)
-	_, err := io.WriteString(broken, "no request\r\n\r\n")
-	require.NoError(t, err)
-	_, err = io.ReadAll(broken)
-	require.NoError(t, err)
-	poll := f.watch("/v2/keys/a?wait=true")
-	stream := f.watch("/v2/keys/a?wait=true&stream=true")
+		for _, key := range []string{"a", "b", "c"} {
+			response, _ := f.roundTrip(clientAddr, "PUT", "/v2/keys/"+key, "value=1")
+			require.Equal(t, 201, response.StatusCode)
+		}
+		response, _ := f.roundTrip(clientAddr, "PUT", "/v2/keys/a", "value=2&prevValue=wrong")
+		require.Equal(t, 412, response.StatusCode)
+		f.roundTrip(clientAddr, "GET", "/v2/keys/a?quorum=true", "")
+		f.roundTrip(clientAddr, "HEAD", "/v2/keys/a", "")
+		response, _ = f.roundTrip(clientAddr, "GET", "/v2/keys/none", "")
+		require.Equal(t, 404, response.StatusCode)
+		f.roundTrip(clientAddr, "BREW", "/v2/keys/a", "")
+		f.roundTrip(clientAddr, "GET", "//", "")
+		broken := f.connect(clientAddr)
+		_, err := io.WriteString(broken, "no request\r\n\r\n")
+		require.NoError(t, err)
+		_, err = io.ReadAll(broken)
+		require.NoError(t, err)
+		poll := f.watch("/v2/keys/a?wait=true")
+		stream := f.watch("/v2/keys/a?wait=true&stream=true")
 
-	after := f.figures()
-	want := map[string]float64{
-		request("client", "PUT", "2xx"):                     3,
-		request("client", "PUT", "4xx"):                     1,
-		request("client", "GET", "2xx"):                     3,
-		request("client", "GET", "3xx"):                     1,
-		request("client", "GET", "4xx"):                     1,
-		request("client", "HEAD", "2xx"):                    1,
-		request("client", "other", "4xx"):                   2,
-		request("ops", "GET", "2xx"):                        1,
-		`holdfast_http_reads_total{result="success"}`:       2,
-		`holdfast_http_reads_total{result="fail"}`:          1,
-		`holdfast_http_watches{kind="long_poll"}`:           1,
-		`holdfast_http_watches{kind="stream"}`:              1,
-		"holdfast_watchers":                                 2,
-		`holdfast_proposals_total{outcome="applied"}`:       4,
-		"holdfast_replica_batch_commands_count":             3,
-		"holdfast_replica_batch_commands_sum":               3,
-		`holdfast_read_rounds_total{result="confirmed"}`:    2,
-		"holdfast_replica_failed_conditions_total":          1,
-		"holdfast_kernel_keys":                              3,
-		"holdfast_kernel_store_index":                       3,
-		"holdfast_kernel_ring_events":                       3,
-		"holdfast_kernel_size_bytes":                        3 * 195,
-		"holdfast_kernel_ring_bytes":                        3 * 195,
-		`holdfast_http_request_seconds_count{method="PUT"}`: 4,
-		"holdfast_wal_written_entries_total":                3,
-		"holdfast_raft_commit_index":                        3,
-		"holdfast_raft_applied_index":                       3,
-		"holdfast_raft_last_log_index":                      3,
-		"holdfast_replica_propose_seconds_count":            3,
-		"holdfast_replica_apply_seconds_count":              3,
-		"holdfast_wal_fsync_seconds_count":                  3,
-		"holdfast_replica_batch_bytes_count":                3,
-	}
-	require.Empty(t, moved(before, after, want, counted...))
-	require.Greater(t, after["holdfast_wal_fsync_seconds_sum"], before["holdfast_wal_fsync_seconds_sum"])
+		after := f.figures()
+		want := map[string]float64{
+			request("client", "PUT", "2xx"):                     3,
+			request("client", "PUT", "4xx"):                     1,
+			request("client", "GET", "2xx"):                     3,
+			request("client", "GET", "3xx"):                     1,
+			request("client", "GET", "4xx"):                     1,
+			request("client", "HEAD", "2xx"):                    1,
+			request("client", "other", "4xx"):                   2,
+			request("ops", "GET", "2xx"):                        1,
+			`holdfast_http_reads_total{result="success"}`:       2,
+			`holdfast_http_reads_total{result="fail"}`:          1,
+			`holdfast_http_watches{kind="long_poll"}`:           1,
+			`holdfast_http_watches{kind="stream"}`:              1,
+			"holdfast_watchers":                                 2,
+			`holdfast_proposals_total{outcome="applied"}`:       4,
+			"holdfast_replica_batch_commands_count":             3,
+			"holdfast_replica_batch_commands_sum":               3,
+			`holdfast_read_rounds_total{result="confirmed"}`:    2,
+			"holdfast_replica_failed_conditions_total":          1,
+			"holdfast_kernel_keys":                              3,
+			"holdfast_kernel_store_index":                       3,
+			"holdfast_kernel_ring_events":                       3,
+			"holdfast_kernel_size_bytes":                        3 * 195,
+			"holdfast_kernel_ring_bytes":                        3 * 195,
+			`holdfast_http_request_seconds_count{method="PUT"}`: 4,
+			"holdfast_wal_written_entries_total":                3,
+			"holdfast_raft_commit_index":                        3,
+			"holdfast_raft_applied_index":                       3,
+			"holdfast_raft_last_log_index":                      3,
+			"holdfast_replica_propose_seconds_count":            3,
+			"holdfast_replica_apply_seconds_count":              3,
+			"holdfast_wal_fsync_seconds_count":                  3,
+			"holdfast_replica_batch_bytes_count":                3,
+		}
+		require.Empty(t, moved(before, after, want, counted...))
+		require.Greater(t, after["holdfast_replica_batch_bytes_sum"], before["holdfast_replica_batch_bytes_sum"])
 
-	// A count that is too high, one that is too low and an unexpected one are found.
-	for name, by := range map[string]float64{
-		`holdfast_proposals_total{outcome="applied"}`: 1,
-		"holdfast_watchers":                           -1,
-		"holdfast_kernel_keys_with_ttl":               1,
-	} {
-		after[name] += by
-		require.Len(t, moved(before, after, want, counted...), 1, name)
-		after[name] -= by
-	}
+		// A count that is too high, one that is too low and an unexpected one are found.
+		for name, by := range map[string]float64{
+			`holdfast_proposals_total{outcome="applied"}`: 1,
+			"holdfast_watchers":                           -1,
+			"holdfast_kernel_keys_with_ttl":               1,
+		} {
+			after[name] += by
+			require.Len(t, moved(before, after, want, counted...), 1, name)
+			after[name] -= by
+		}
 
-	require.NoError(t, poll.Close())
-	require.NoError(t, stream.Close())
-	f.eventually("watches gone", func() bool {
-		now := f.server.Stats()
-		return f.member.Metrics().Watchers.Now == 0 && now.LongPolls == 0 && now.Streams == 0
+		require.NoError(t, poll.Close())
+		require.NoError(t, stream.Close())
+		f.eventually("watches gone", func() bool {
+			now := f.server.Stats()
+			return f.member.Metrics().Watchers.Now == 0 && now.LongPolls == 0 && now.Streams == 0
+		})
+		gone := f.figures()
+		require.Zero(t, gone[`holdfast_http_watches{kind="long_poll"}`]+gone[`holdfast_http_watches{kind="stream"}`])
+		f.roundTrip(clientAddr, "PUT", "/v2/keys/t", "value=1&ttl=1000")
+		require.EqualValues(t, 1, f.figures()["holdfast_kernel_keys_with_ttl"])
 	})
-	gone := f.figures()
-	require.Zero(t, gone[`holdfast_http_watches{kind="long_poll"}`]+gone[`holdfast_http_watches{kind="stream"}`])
-	f.roundTrip(clientAddr, "PUT", "/v2/keys/t", "value=1&ttl=1000")
-	require.EqualValues(t, 1, f.figures()["holdfast_kernel_keys_with_ttl"])
 }
 
 func request(port, method, class string) string {
@@ -186,58 +193,66 @@ func request(port, method, class string) string {
 
 // Connections over the limit are counted as refused, and the metric shows the configured limit.
 func TestRefusedConnectionsAreCounted(t *testing.T) {
-	f := newFixture(t, httpd.Limits{MaxConns: 2})
-	f.watch("/v2/keys/a?wait=true")
-	f.watch("/v2/keys/b?wait=true")
-	response, err := io.ReadAll(f.connect(clientAddr))
-	require.NoError(t, err)
-	require.Contains(t, string(response), "too many connections")
-	shown := f.figures()
-	require.EqualValues(t, 2, shown[`holdfast_http_connections{port="client"}`])
-	require.EqualValues(t, 2, shown[`holdfast_http_connections_limit{port="client"}`])
-	require.EqualValues(t, 1, shown[`holdfast_http_connections_refused_total{port="client"}`])
-	require.Zero(t, shown[`holdfast_http_connections_refused_total{port="ops"}`])
-	require.EqualValues(t, 1, shown[`holdfast_http_connections{port="ops"}`], "this very scrape")
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, httpd.Limits{MaxConns: 2})
+		f.watch("/v2/keys/a?wait=true")
+		f.watch("/v2/keys/b?wait=true")
+		response, err := io.ReadAll(f.connect(clientAddr))
+		require.NoError(t, err)
+		require.Contains(t, string(response), "too many connections")
+		shown := f.figures()
+		require.EqualValues(t, 2, shown[`holdfast_http_connections{port="client"}`])
+		require.EqualValues(t, 2, shown[`holdfast_http_connections_limit{port="client"}`])
+		require.EqualValues(t, 1, shown[`holdfast_http_connections_refused_total{port="client"}`])
+		require.Zero(t, shown[`holdfast_http_connections_refused_total{port="ops"}`])
+		require.EqualValues(t, 1, shown[`holdfast_http_connections{port="ops"}`], "this very scrape")
+	})
 }
 
 // HEAD and wrong methods are served as on the other paths of the ops port.
 func TestMetricsEndpointChecksHTTPMethod(t *testing.T) {
-	f := newFixture(t, httpd.Limits{})
-	for _, path := range []string{"/healthz", "/metrics"} {
-		response, body := f.roundTrip(opsAddr, "HEAD", path, "")
-		require.Equal(t, 200, response.StatusCode)
-		require.Empty(t, body)
-		require.Positive(t, response.ContentLength)
-		response, body = f.roundTrip(opsAddr, "POST", path, "x=y")
-		require.Equal(t, 405, response.StatusCode)
-		require.Equal(t, "GET,HEAD", response.Header.Get("Allow"))
-		require.Equal(t, "Method Not Allowed\n", body)
-	}
-	response, _ := f.roundTrip(clientAddr, "GET", "/metrics", "")
-	require.Equal(t, 404, response.StatusCode, "not on the client port")
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, httpd.Limits{})
+		for _, path := range []string{"/healthz", "/metrics"} {
+			response, body := f.roundTrip(opsAddr, "HEAD", path, "")
+			require.Equal(t, 200, response.StatusCode)
+			require.Empty(t, body)
+			require.Positive(t, response.ContentLength)
+			response, body = f.roundTrip(opsAddr, "POST", path, "x=y")
+			require.Equal(t, 405, response.StatusCode)
+			require.Equal(t, "GET,HEAD", response.Header.Get("Allow"))
+			require.Equal(t, "Method Not Allowed\n", body)
+		}
+		response, _ := f.roundTrip(clientAddr, "GET", "/metrics", "")
+		require.Equal(t, 404, response.StatusCode, "not on the client port")
+	})
 }
 
 // A server without a replica shows the metrics of its process, also on the client port if it should.
 func TestNonMemberNodeExportsProcessMetrics(t *testing.T) {
-	n := node.New(node.Config{})
-	server := httpd.New(n, httpd.Config{})
-	shown, err := Handler(n, server, sources)
-	require.NoError(t, err)
-	daemon.Mount(server, n, ops.Config{Metrics: shown, ClientMetrics: true}, etcdv3.Config{})
-	f := &fixture{t: t, network: transporttest.NewMemory(), server: server}
-	f.serve()
-	for _, addr := range []string{clientAddr, opsAddr} {
-		response, body := f.roundTrip(addr, "GET", "/metrics", "")
-		require.Equal(t, 200, response.StatusCode, body)
-		parsed := parse(t, []byte(body))
-		for _, own := range nodeFamilies {
-			assert.Contains(t, parsed, own.name)
+	bubble.Test(t, func(t *testing.T) {
+		n := node.New(node.Config{})
+		server := httpd.New(n, httpd.Config{})
+		shown, err := Handler(n, server, sources)
+		require.NoError(t, err)
+		daemon.Mount(server, n, ops.Config{Metrics: shown, ClientMetrics: true}, etcdv3.Config{})
+		f := &fixture{t: t, network: transporttest.NewMemory(), server: server}
+		f.serve(clientAddr, server.Serve)
+		f.serve(opsAddr, server.ServeOps)
+		defer func() { assert.NoError(t, server.Shutdown(t.Context())) }()
+		for _, addr := range []string{clientAddr, opsAddr} {
+			response, body := f.roundTrip(addr, "GET", "/metrics", "")
+			require.Equal(t, 200, response.StatusCode, body)
+			parsed := parse(t, []byte(body))
+			for _, own := range nodeFamilies {
+				assert.Contains(t, parsed, own.name)
+			}
+			assert.NotContains(t, parsed, "holdfast_member_info")
+			assert.Contains(t, body, "\nholdfast_health{state=\"unknown\"} 1\n")
 		}
-		assert.NotContains(t, parsed, "holdfast_member_info")
-		assert.Contains(t, body, "\nholdfast_health{state=\"unknown\"} 1\n")
-	}
-	response, _ := f.roundTrip(clientAddr, "PUT", "/metrics", "x=y")
-	require.Equal(t, 405, response.StatusCode)
+		response, _ := f.roundTrip(clientAddr, "PUT", "/metrics", "x=y")
+		require.Equal(t, 405, response.StatusCode)
+	})
 }
 
 // Names and versions pass through the text format unchanged.

@@ -6,12 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/httpd"
+	"holdfast/internal/bubble"
+
 	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"gopkg.in/yaml.v3"
-
-	"holdfast/httpd"
 )
 
 func readMonitoringFile(t *testing.T, name string) string {
@@ -22,27 +23,29 @@ func readMonitoringFile(t *testing.T, name string) string {
 
 // A query for a metric or a label that does not exist returns nothing, so its alert would never fire.
 func TestAlertsAndDashboardUseExportedMetrics(t *testing.T) {
-	exported := newFixture(t, httpd.Limits{}).withFollower().families()
-	selector := regexp.MustCompile(`\b((?:holdfast|etcd|grpc_server|process|go)_[a-z0-9_]+)(\{[^}]*\})?`)
-	matcher := regexp.MustCompile(`(\w+)(?:=~|!=|=)\\?"([^"\\]*)`)
-	for _, file := range []string{"alerts.yaml", "dashboard.json"} {
-		selectors := selector.FindAllStringSubmatch(readMonitoringFile(t, file), -1)
-		require.NotEmpty(t, selectors, file)
-		for _, s := range selectors {
-			family := exported[strings.TrimSuffix(s[1], "_bucket")]
-			if !assert.NotNil(t, family, "%s: %s is not exported", file, s[1]) {
-				continue
-			}
-			for _, m := range matcher.FindAllStringSubmatch(s[2], -1) {
-				if m[1] == "job" || m[1] == "namespace" { // added by Prometheus
+	bubble.Test(t, func(t *testing.T) {
+		exported := newFixture(t, httpd.Limits{}).withFollower().families()
+		selector := regexp.MustCompile(`\b((?:holdfast|etcd|grpc_server|process|go)_[a-z0-9_]+)(\{[^}]*\})?`)
+		matcher := regexp.MustCompile(`(\w+)(?:=~|!=|=)\\?"([^"\\]*)`)
+		for _, file := range []string{"alerts.yaml", "dashboard.json"} {
+			selectors := selector.FindAllStringSubmatch(readMonitoringFile(t, file), -1)
+			require.NotEmpty(t, selectors, file)
+			for _, s := range selectors {
+				family := exported[strings.TrimSuffix(s[1], "_bucket")]
+				if !assert.NotNil(t, family, "%s: %s is not exported", file, s[1]) {
 					continue
 				}
-				for value := range strings.SplitSeq(m[2], "|") {
-					assert.True(t, hasLabel(family, m[1], value), "%s: %s has no label %s=%q", file, s[1], m[1], value)
+				for _, m := range matcher.FindAllStringSubmatch(s[2], -1) {
+					if m[1] == "job" || m[1] == "namespace" { // added by Prometheus
+						continue
+					}
+					for value := range strings.SplitSeq(m[2], "|") {
+						assert.True(t, hasLabel(family, m[1], value), "%s: %s has no label %s=%q", file, s[1], m[1], value)
+					}
 				}
 			}
 		}
-	}
+	})
 }
 
 func hasLabel(family *dto.MetricFamily, name, value string) bool {

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // Test is like [synctest.Test], but allows goroutines to remain blocked after f returns, because raft never completes
@@ -21,5 +23,17 @@ func Test(t *testing.T, f func(*testing.T)) {
 			panic(p)
 		}
 	}()
-	synctest.Test(t, f)
+	synctest.Test(t, func(t *testing.T) {
+		// Time stops when the test ends. A goroutine that is still asleep would never exit, and keep its member in memory.
+		t.Cleanup(func() { time.Sleep(time.Minute) })
+		f(t)
+	})
+}
+
+// Clock returns a clock for a history of operations, in nanoseconds since the call. Each reading is later than the previous
+// one. Otherwise, all operations would appear concurrent while virtual time stands still, and any order would be legal.
+func Clock() func() int64 {
+	start := time.Now()
+	var readings atomic.Int64
+	return func() int64 { return int64(time.Since(start)) + readings.Add(1) }
 }

@@ -7,27 +7,29 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
+	"holdfast/internal/bubble"
 	"holdfast/jepsen"
 	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/suite"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // Against a real member, the visitor is both allowed and denied, an unknown user is always denied, and the clients of
 // other workloads are never denied. The final state can be read back.
 func TestAccessWorkloadProducesAllowedAndDeniedRequests(t *testing.T) {
-	// Whether the visitor sends a request while it has a permission depends on how the clients interleave.
-	for seed := uint64(2); runAccessWorkload(t, seed)["visitor"] == 0; seed++ {
-		require.Less(t, seed, uint64(10), "the visitor is never allowed")
-	}
+	bubble.Test(t, func(t *testing.T) {
+		// Whether the visitor sends a request while it has a permission depends on how the clients interleave.
+		for seed := uint64(2); runAccessWorkload(t, seed)["visitor"] == 0; seed++ {
+			require.Less(t, seed, uint64(10), "the visitor is never allowed")
+		}
+	})
 }
 
 // runAccessWorkload runs and checks the workload on a new member, and returns the number of allowed requests by user.
 func runAccessWorkload(t *testing.T, seed uint64) map[string]int {
 	network, endpoint := member(t)
-	start := time.Now()
 	var out bytes.Buffer
 	env := jepsen.Env{
 		Clients:      3,
@@ -40,7 +42,7 @@ func runAccessWorkload(t *testing.T, seed uint64) map[string]int {
 		WatchTimeout: 50 * time.Millisecond,
 		Timeout:      10 * time.Second,
 		Dial:         network.Host("c").Dial,
-		Now:          func() int64 { return int64(time.Since(start)) },
+		Now:          bubble.Clock(),
 		Recorder:     jepsen.NewRecorder(&out),
 	}
 	first := env

@@ -4,17 +4,16 @@ import (
 	"bytes"
 	"context"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"holdfast/internal/bubble"
 	"holdfast/jepsen"
 	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/suite"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // runOnMember runs misbehaving clients against a real member in a synctest bubble, and checks and returns their history.
@@ -22,8 +21,6 @@ func runOnMember(t *testing.T, run func(context.Context, jepsen.Env) error) jeps
 	var out bytes.Buffer
 	bubble.Test(t, func(t *testing.T) {
 		network, endpoint := member(t)
-		start := time.Now()
-		var calls atomic.Int64 // orders the operations that occur while the bubble's clock stands still
 		env := jepsen.Env{
 			Clients:      6,
 			Process:      10,
@@ -35,7 +32,7 @@ func runOnMember(t *testing.T, run func(context.Context, jepsen.Env) error) jeps
 			WatchTimeout: 200 * time.Millisecond,
 			Timeout:      10 * time.Second,
 			Dial:         network.Host("c").Dial,
-			Now:          func() int64 { return int64(time.Since(start)) + calls.Add(1) },
+			Now:          bubble.Clock(),
 			Recorder:     jepsen.NewRecorder(&out),
 		}
 		defer env.Unread.Close()

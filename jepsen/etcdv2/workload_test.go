@@ -15,18 +15,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
-	"holdfast/httpd"
-	"holdfast/httpd/daemon"
-	"holdfast/httpd/etcdv3"
-	"holdfast/httpd/ops"
-	"holdfast/internal/logs"
+	"holdfast/internal/bubble"
+	"holdfast/internal/clustertest"
+	"holdfast/internal/clustertest/apis"
 	"holdfast/jepsen"
 	"holdfast/jepsen/suite"
-	"holdfast/node"
 	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // fakeStore is a minimal, correct register store with indexes.
@@ -86,16 +83,24 @@ func (s *fakeStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// serve runs a store on an in-memory network, and returns a function that connects to it, whatever the address.
+func serve(t *testing.T, store http.Handler) func(context.Context, string) (net.Conn, error) {
+	host := transporttest.NewMemory().Host("a")
+	listener, err := host.Listen("a:1")
+	require.NoError(t, err)
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: store}}
+	server.Start()
+	t.Cleanup(server.Close)
+	return func(ctx context.Context, _ string) (net.Conn, error) { return host.Dial(ctx, "a:1") }
+}
+
 // run runs four clients against a store and returns their history.
 func run(t *testing.T, store http.Handler, operations int) jepsen.History {
-	srv := httptest.NewServer(store)
-	defer srv.Close()
 	var out bytes.Buffer
 	rec := jepsen.NewRecorder(&out)
-	start := time.Now()
 	require.NoError(t, suite.RunWorkload(context.Background(), "register", jepsen.Env{
-		Clients: 4, Keys: 3, Operations: operations, Endpoints: []string{srv.URL}, Seed: 7, Timeout: time.Minute,
-		Now: func() int64 { return int64(time.Since(start)) }, Recorder: rec,
+		Clients: 4, Keys: 3, Operations: operations, Endpoints: []string{"http://a:1"}, Dial: serve(t, store), Seed: 7, Timeout: time.Minute,
+		Now: bubble.Clock(), Recorder: rec,
 	}))
 	h, err := jepsen.ReadHistory(&out)
 	require.NoError(t, err)
@@ -105,13 +110,15 @@ func run(t *testing.T, store http.Handler, operations int) jepsen.History {
 
 // The history of a correct store is legal, and the history of a store that loses acknowledged writes is illegal.
 func TestWorkloadHistoryRevealsLostWrites(t *testing.T) {
-	newStore := func(forget int) *fakeStore {
-		return &fakeStore{values: map[string]string{}, at: map[string]int{}, index: 3, forget: forget}
-	}
-	rep := linearizable(run(t, newStore(0), 150))
-	assert.Equal(t, jepsen.Legal, rep.Verdict, rep.Findings)
-	assert.Positive(t, rep.Operations)
-	assert.Equal(t, jepsen.Illegal, linearizable(run(t, newStore(5), 150)).Verdict)
+	bubble.Test(t, func(t *testing.T) {
+		newStore := func(forget int) *fakeStore {
+			return &fakeStore{values: map[string]string{}, at: map[string]int{}, index: 3, forget: forget}
+		}
+		rep := linearizable(run(t, newStore(0), 150))
+		assert.Equal(t, jepsen.Legal, rep.Verdict, rep.Findings)
+		assert.Positive(t, rep.Operations)
+		assert.Equal(t, jepsen.Illegal, linearizable(run(t, newStore(5), 150)).Verdict)
+	})
 }
 
 // ring is the number of events that the member retains. It is small so that watches reach evicted events.
@@ -119,34 +126,10 @@ const ring = 60
 
 // member starts a real single member.
 func member(t *testing.T) (network *transporttest.Memory, endpoint string) {
-	network = transporttest.NewMemory()
-	host := network.Host("m1")
-	ln, err := host.Listen("m1:2379")
-	require.NoError(t, err)
-	m := node.New(node.Config{Config: node.ClusterConfig{
-		Name:          "m1",
-		DataDir:       t.TempDir(),
-		Network:       host,
-		ListenPeer:    []string{"m1:2380"},
-		PeerURLs:      []string{"http://m1:2380"},
-		ClientURLs:    []string{"http://m1:2379"},
-		Token:         "t",
-		HistoryEvents: ring,
-		Fatal:         func(err error) { t.Errorf("fatal: %v", err) },
-	}})
-	err = m.Start(context.Background())
-	require.NoError(t, err)
-	server := httpd.New(m, httpd.Config{Log: logs.New(logs.Options{Output: t.Output()})})
-	daemon.Mount(server, m, ops.Config{}, etcdv3.Config{})
-	served := make(chan error, 1)
-	go func() { served <- server.Serve(ln) }()
-	t.Cleanup(func() {
-		assert.NoError(t, server.Shutdown(context.Background()))
-		assert.NoError(t, <-served)
-		assert.NoError(t, m.Close())
-	})
-	require.Eventually(t, func() bool { return m.Member().Status().Ready }, 20*time.Second, time.Millisecond)
-	return network, "http://m1:2379"
+	c := clustertest.New(t, clustertest.Config{NewServer: apis.All})
+	c.Nodes[0].Config.HistoryEvents = ring
+	c.Start()
+	return c.Network, c.Nodes[0].Endpoint()
 }
 
 // ends lists the successful operation kinds and the error codes that a workload must produce.
@@ -238,37 +221,37 @@ func TestEveryWorkloadPassesOnRealMember(t *testing.T) {
 		},
 	} {
 		t.Run(want.workload, func(t *testing.T) {
-			t.Parallel()
-			network, endpoint := member(t)
-			start := time.Now()
-			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute) // generous, for slow machines
-			defer cancel()
-			out := &recording{want: &want, seen: map[any]bool{}, until: start.Add(6 * time.Second), enough: cancel}
-			env := jepsen.Env{
-				Clients:      4,
-				Process:      10,
-				Ring:         ring,
-				Operations:   want.steps,
-				Endpoints:    []string{endpoint, endpoint},
-				Seed:         1,
-				Longest:      want.workload == "register",
-				Pause:        5 * time.Millisecond,
-				WatchTimeout: 200 * time.Millisecond,
-				Timeout:      10 * time.Second,
-				Dial:         network.Host("c").Dial,
-				Now:          func() int64 { return int64(time.Since(start)) },
-				Recorder:     jepsen.NewRecorder(out),
-			}
-			require.NoError(t, suite.RunWorkload(ctx, want.workload, env))
-			env.Process = 14
-			require.NoError(t, suite.ReadBack(context.Background(), []string{want.workload}, env))
-			h, err := jepsen.ReadHistory(&out.Buffer)
-			require.NoError(t, err)
-			requireEnds(t, &want, h)
-			for _, c := range suite.Checkers() {
-				res := c.Check(&jepsen.Run{History: h, Complete: true}, jepsen.Limits{})
-				assert.NotEqual(t, jepsen.Illegal, res.Verdict, "%s: %+v", c.Name, res.Findings)
-			}
+			bubble.Test(t, func(t *testing.T) {
+				network, endpoint := member(t)
+				ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+				defer cancel()
+				out := &recording{want: &want, seen: map[any]bool{}, until: time.Now().Add(6 * time.Second), enough: cancel}
+				env := jepsen.Env{
+					Clients:      4,
+					Process:      10,
+					Ring:         ring,
+					Operations:   want.steps,
+					Endpoints:    []string{endpoint, endpoint},
+					Seed:         1,
+					Longest:      want.workload == "register",
+					Pause:        5 * time.Millisecond,
+					WatchTimeout: 200 * time.Millisecond,
+					Timeout:      10 * time.Second,
+					Dial:         network.Host("c").Dial,
+					Now:          bubble.Clock(),
+					Recorder:     jepsen.NewRecorder(out),
+				}
+				require.NoError(t, suite.RunWorkload(ctx, want.workload, env))
+				env.Process = 14
+				require.NoError(t, suite.ReadBack(context.Background(), []string{want.workload}, env))
+				h, err := jepsen.ReadHistory(&out.Buffer)
+				require.NoError(t, err)
+				requireEnds(t, &want, h)
+				for _, c := range suite.Checkers() {
+					res := c.Check(&jepsen.Run{History: h, Complete: true}, jepsen.Limits{})
+					assert.NotEqual(t, jepsen.Illegal, res.Verdict, "%s: %+v", c.Name, res.Findings)
+				}
+			})
 		})
 	}
 }
@@ -315,154 +298,161 @@ func requireEnds(t *testing.T, want *ends, h jepsen.History) {
 
 // The choices of each client depend only on the seed and its process number.
 func TestWorkloadIsDeterministic(t *testing.T) {
-	requests := func(seed uint64) (list []string) {
-		var out bytes.Buffer
-		network := transporttest.NewMemory()
-		now := int64(0)
-		require.NoError(t, suite.RunWorkload(context.Background(), "mixed", jepsen.Env{
-			Clients: 1, Operations: 200, Endpoints: []string{"http://a:1", "http://b:1"}, Seed: seed,
-			Dial: network.Host("c").Dial, Now: func() int64 { now++; return now }, Recorder: jepsen.NewRecorder(&out),
-		}))
-		h, err := jepsen.ReadHistory(&out)
-		require.NoError(t, err)
-		for i := range h {
-			list = append(list, fmt.Sprintf("%s %s %s %s %s", h[i].Op, h[i].Key, h[i].Arg, h[i].Member, h[i].Outcome))
+	bubble.Test(t, func(t *testing.T) {
+		requests := func(seed uint64) (list []string) {
+			var out bytes.Buffer
+			network := transporttest.NewMemory()
+			now := int64(0)
+			require.NoError(t, suite.RunWorkload(context.Background(), "mixed", jepsen.Env{
+				Clients: 1, Operations: 200, Endpoints: []string{"http://a:1", "http://b:1"}, Seed: seed,
+				Dial: network.Host("c").Dial, Now: func() int64 { now++; return now }, Recorder: jepsen.NewRecorder(&out),
+			}))
+			h, err := jepsen.ReadHistory(&out)
+			require.NoError(t, err)
+			for i := range h {
+				list = append(list, fmt.Sprintf("%s %s %s %s %s", h[i].Op, h[i].Key, h[i].Arg, h[i].Member, h[i].Outcome))
+			}
+			return list
 		}
-		return list
-	}
-	first := requests(5)
-	assert.Equal(t, first, requests(5))
-	assert.NotEqual(t, first, requests(6))
+		first := requests(5)
+		assert.Equal(t, first, requests(5))
+		assert.NotEqual(t, first, requests(6))
+	})
 }
 
 // Skipped operations are neither sent nor recorded, and the client continues with the next.
 func TestSkippedOperationsAreNeitherSentNorRecorded(t *testing.T) {
-	requests := 0
-	store := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		requests++ // safe, because there is only one client
-		w.Header().Set("Content-Type", "application/json")
-		w.Header().Set("X-Etcd-Cluster-Id", "1")
-		w.Header().Set("X-Etcd-Index", "1")
-		fmt.Fprint(w, `{"action":"get","node":{"value":"x","modifiedIndex":1}}`)
+	bubble.Test(t, func(t *testing.T) {
+		requests := 0
+		store := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			requests++ // safe, because there is only one client
+			w.Header().Set("Content-Type", "application/json")
+			w.Header().Set("X-Etcd-Cluster-Id", "1")
+			w.Header().Set("X-Etcd-Index", "1")
+			fmt.Fprint(w, `{"action":"get","node":{"value":"x","modifiedIndex":1}}`)
+		})
+		var out bytes.Buffer
+		skipped := 0
+		require.NoError(t, suite.RunWorkload(t.Context(), "register", jepsen.Env{
+			Clients: 1, Process: 4, Operations: 40, Endpoints: []string{"http://a:1"}, Dial: serve(t, store), Seed: 7, Timeout: time.Minute,
+			Now: func() int64 { return 0 }, Recorder: jepsen.NewRecorder(&out),
+			Skip: func(process, n int) bool {
+				assert.Equal(t, 4, process)
+				if n%3 == 0 {
+					skipped++
+				}
+				return n%3 == 0
+			},
+		}))
+		history, err := jepsen.ReadHistory(&out)
+		require.NoError(t, err)
+		assert.Positive(t, skipped)
+		assert.Len(t, history, requests)
+		assert.InDelta(t, 2*skipped, requests, 2)
 	})
-	srv := httptest.NewServer(store)
-	defer srv.Close()
-	var out bytes.Buffer
-	skipped := 0
-	require.NoError(t, suite.RunWorkload(t.Context(), "register", jepsen.Env{
-		Clients: 1, Process: 4, Operations: 40, Endpoints: []string{srv.URL}, Seed: 7, Timeout: time.Minute,
-		Now: func() int64 { return 0 }, Recorder: jepsen.NewRecorder(&out),
-		Skip: func(process, n int) bool {
-			assert.Equal(t, 4, process)
-			if n%3 == 0 {
-				skipped++
-			}
-			return n%3 == 0
-		},
-	}))
-	history, err := jepsen.ReadHistory(&out)
-	require.NoError(t, err)
-	assert.Positive(t, skipped)
-	assert.Len(t, history, requests)
-	assert.InDelta(t, 2*skipped, requests, 2)
 }
 
 // A client that cannot connect to a member switches members immediately.
 func TestWorkloadSwitchesMemberAfterConnectionFailure(t *testing.T) {
-	var out bytes.Buffer
-	now := int64(0)
-	require.NoError(t, suite.RunWorkload(context.Background(), "register", jepsen.Env{
-		Clients:    1,
-		Operations: 100,
-		Endpoints:  []string{"http://a:1", "http://b:1", "http://c:1"},
-		Seed:       5,
-		Dial:       transporttest.NewMemory().Host("c").Dial,
-		Now:        func() int64 { now++; return now },
-		Recorder:   jepsen.NewRecorder(&out),
-	}))
-	h, err := jepsen.ReadHistory(&out)
-	require.NoError(t, err)
-	require.NotEmpty(t, h)
-	stayed := 0 // a random switch may select the same member again
-	for i := 1; i < len(h); i++ {
-		if h[i].Member == h[i-1].Member {
-			stayed++
+	bubble.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		now := int64(0)
+		require.NoError(t, suite.RunWorkload(context.Background(), "register", jepsen.Env{
+			Clients:    1,
+			Operations: 100,
+			Endpoints:  []string{"http://a:1", "http://b:1", "http://c:1"},
+			Seed:       5,
+			Dial:       transporttest.NewMemory().Host("c").Dial,
+			Now:        func() int64 { now++; return now },
+			Recorder:   jepsen.NewRecorder(&out),
+		}))
+		h, err := jepsen.ReadHistory(&out)
+		require.NoError(t, err)
+		require.NotEmpty(t, h)
+		stayed := 0 // a random switch may select the same member again
+		for i := 1; i < len(h); i++ {
+			if h[i].Member == h[i-1].Member {
+				stayed++
+			}
 		}
-	}
-	assert.Less(t, stayed, len(h)/20)
+		assert.Less(t, stayed, len(h)/20)
+	})
 }
 
 // A client stays with one member for a long time, but eventually switches.
 func TestWorkloadRarelySwitchesMembers(t *testing.T) {
-	var out bytes.Buffer
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, `{"action":"get","node":{"key":"/k"}}`)
-	}))
-	defer srv.Close()
-	now := int64(0)
-	require.NoError(t, suite.RunWorkload(context.Background(), "dirs", jepsen.Env{
-		Clients:    1,
-		Operations: 1000,
-		Endpoints:  []string{"http://a:1", "http://b:1", "http://c:1"},
-		Seed:       5,
-		Recorder:   jepsen.NewRecorder(&out),
-		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", strings.TrimPrefix(srv.URL, "http://"))
-		},
-		Now: func() int64 { now++; return now },
-	}))
-	h, err := jepsen.ReadHistory(&out)
-	require.NoError(t, err)
-	moves := 0
-	members := map[string]int{}
-	for i := range h {
-		members[h[i].Member]++
-		if i > 0 && h[i].Member != h[i-1].Member {
-			moves++
+	bubble.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		dial := serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = io.WriteString(w, `{"action":"get","node":{"key":"/k"}}`)
+		}))
+		now := int64(0)
+		require.NoError(t, suite.RunWorkload(context.Background(), "dirs", jepsen.Env{
+			Clients:    1,
+			Operations: 1000,
+			Endpoints:  []string{"http://a:1", "http://b:1", "http://c:1"},
+			Seed:       5,
+			Recorder:   jepsen.NewRecorder(&out),
+			Dial:       dial,
+			Now:        func() int64 { now++; return now },
+		}))
+		h, err := jepsen.ReadHistory(&out)
+		require.NoError(t, err)
+		moves := 0
+		members := map[string]int{}
+		for i := range h {
+			members[h[i].Member]++
+			if i > 0 && h[i].Member != h[i-1].Member {
+				moves++
+			}
 		}
-	}
-	assert.Len(t, members, 3)
-	assert.Greater(t, len(h)/moves, 5)
+		assert.Len(t, members, 3)
+		assert.Greater(t, len(h)/moves, 5)
+	})
 }
 
 // Invalid settings are rejected, and a recorder error stops the workload.
 func TestWorkloadStopsOnConfigOrRecorderError(t *testing.T) {
-	good := jepsen.Env{
-		Clients:   1,
-		Endpoints: []string{"http://a:1"},
-		Now:       func() int64 { return 0 },
-		Recorder:  jepsen.NewRecorder(io.Discard),
-		Dial:      transporttest.NewMemory().Host("c").Dial,
-	}
-	require.ErrorContains(t, suite.RunWorkload(context.Background(), "leisure", good), "leisure")
-	for _, spoil := range []func(*jepsen.Env){
-		func(e *jepsen.Env) { e.Endpoints = nil }, func(e *jepsen.Env) { e.Clients = 0 },
-		func(e *jepsen.Env) { e.Keys = -1 },
-		func(e *jepsen.Env) { e.Now = nil }, func(e *jepsen.Env) { e.Recorder = nil },
-	} {
-		env := good
-		spoil(&env)
-		require.Error(t, suite.RunWorkload(context.Background(), "register", env))
-	}
-	for _, name := range suite.Workloads() {
-		env := good
-		env.Recorder = jepsen.NewRecorder(fullDisk{})
-		require.Error(t, suite.RunWorkload(context.Background(), name, env), name)
-		require.Error(t, suite.ReadBack(context.Background(), []string{name}, env), name)
-	}
-	require.ErrorContains(t, suite.ReadBack(context.Background(), []string{"leisure"}, good), "leisure")
+	bubble.Test(t, func(t *testing.T) {
+		good := jepsen.Env{
+			Clients:   1,
+			Endpoints: []string{"http://a:1"},
+			Now:       func() int64 { return 0 },
+			Recorder:  jepsen.NewRecorder(io.Discard),
+			Dial:      transporttest.NewMemory().Host("c").Dial,
+		}
+		require.ErrorContains(t, suite.RunWorkload(context.Background(), "leisure", good), "leisure")
+		for _, spoil := range []func(*jepsen.Env){
+			func(e *jepsen.Env) { e.Endpoints = nil }, func(e *jepsen.Env) { e.Clients = 0 },
+			func(e *jepsen.Env) { e.Keys = -1 },
+			func(e *jepsen.Env) { e.Now = nil }, func(e *jepsen.Env) { e.Recorder = nil },
+		} {
+			env := good
+			spoil(&env)
+			require.Error(t, suite.RunWorkload(context.Background(), "register", env))
+		}
+		for _, name := range suite.Workloads() {
+			env := good
+			env.Recorder = jepsen.NewRecorder(fullDisk{})
+			require.Error(t, suite.RunWorkload(context.Background(), name, env), name)
+			require.Error(t, suite.ReadBack(context.Background(), []string{name}, env), name)
+		}
+		require.ErrorContains(t, suite.ReadBack(context.Background(), []string{"leisure"}, good), "leisure")
+	})
 }
 
 // No operation starts after the context is done.
 func TestWorkloadStopsWhenContextIsDone(t *testing.T) {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	for _, name := range suite.Workloads() {
-		require.NoError(t, suite.RunWorkload(ctx, name, jepsen.Env{
-			Clients: 3, Endpoints: []string{"http://a:1"}, Recorder: jepsen.NewRecorder(fullDisk{}),
-			Now: func() int64 { return 0 }, Dial: transporttest.NewMemory().Host("c").Dial,
-		}))
-	}
+	bubble.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(context.Background())
+		cancel()
+		for _, name := range suite.Workloads() {
+			require.NoError(t, suite.RunWorkload(ctx, name, jepsen.Env{
+				Clients: 3, Endpoints: []string{"http://a:1"}, Recorder: jepsen.NewRecorder(fullDisk{}),
+				Now: func() int64 { return 0 }, Dial: transporttest.NewMemory().Host("c").Dial,
+			}))
+		}
+	})
 }
 
 // fullDisk fails every write.

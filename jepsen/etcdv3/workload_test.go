@@ -1,33 +1,26 @@
 package etcdv3
 
 import (
-	"context"
 	"maps"
-	"net"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
-	"holdfast/httpd"
-	"holdfast/httpd/daemon"
 	api "holdfast/httpd/etcdv3"
-	"holdfast/httpd/ops"
-	"holdfast/internal/logs"
-	"holdfast/kernel/mvcc"
-	"holdfast/node"
-	"holdfast/transport/transporttest"
+	"holdfast/internal/bubble"
+	"holdfast/internal/clustertest"
+	"holdfast/internal/clustertest/apis"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 func newTestEnv(seed uint64) Env {
-	start := time.Now()
 	return Env{
 		Stride:    100,
-		Endpoints: []string{"http://m1:2379"},
-		Now:       func() int64 { return int64(time.Since(start)) },
+		Endpoints: []string{"http://n1:2379"},
+		Now:       bubble.Clock(),
 		Seed:      seed,
 		Timeout:   time.Minute,
 		Logins:    []string{"user"},
@@ -69,47 +62,16 @@ func TestFeaturesOmitUnsetFieldsAndUnansweredRequests(t *testing.T) {
 	assert.Empty(t, o.Features())
 }
 
-// startMember starts a real member, and returns a function that connects to it. Its limit on requests is low enough for
-// fragments.
-func startMember(t *testing.T) func(context.Context, string) (net.Conn, error) {
-	network := transporttest.NewMemory()
-	host := network.Host("m1")
-	listener, err := host.Listen("m1:2379")
-	require.NoError(t, err)
-	n := node.New(node.Config{
-		V3Limits: mvcc.Limits{RequestBytes: 2 << 10},
-		Config: node.ClusterConfig{
-			Name:       "m1",
-			DataDir:    t.TempDir(),
-			Network:    host,
-			ListenPeer: []string{"m1:2380"},
-			PeerURLs:   []string{"http://m1:2380"},
-			ClientURLs: []string{"http://m1:2379"},
-			Token:      "t",
-			Fatal:      func(err error) { t.Errorf("fatal: %v", err) },
-		},
-	})
-	require.NoError(t, n.Start(context.Background()))
-	server := httpd.New(n, httpd.Config{Log: logs.New(logs.Options{Output: t.Output()})})
-	daemon.Mount(server, n, ops.Config{}, api.Config{})
-	served := make(chan error, 1)
-	go func() { served <- server.Serve(listener) }()
-	t.Cleanup(func() {
-		assert.NoError(t, server.Shutdown(context.Background()))
-		assert.NoError(t, <-served)
-		assert.NoError(t, n.Close())
-	})
-	require.Eventually(t, func() bool { return n.Member().Status().Ready }, 20*time.Second, time.Millisecond)
-	return network.Host("c").Dial
-}
-
 // runWorkloads runs one client of each workload on a real member.
 func runWorkloads(t *testing.T, seed uint64, steps int) History {
 	h := History{QuietAt: int64(time.Hour), CommitLatency: int64(time.Hour)} // disables the checks of delays
 	h.Rho = 0.01
 	var mu sync.Mutex
 	env := newTestEnv(seed)
-	env.Dial = startMember(t)
+	c := clustertest.New(t, clustertest.Config{NewServer: apis.All})
+	c.Nodes[0].Config.V3Limits.RequestBytes = 2 << 10 // low enough for fragments
+	c.Start()
+	env.Dial = c.Dial
 	env.Record = func(o *Op) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -133,11 +95,13 @@ func runWorkloads(t *testing.T, seed uint64, steps int) History {
 }
 
 func TestWorkloadsPassOnRealMember(t *testing.T) {
-	checked := map[string]int{}
-	for _, result := range Check(runWorkloads(t, 1, 30)) {
-		assert.Empty(t, result.Findings, result.Checker)
-		checked[result.Checker] = result.Checked
-	}
-	assert.Positive(t, checked[TxnChecker])
-	assert.Positive(t, checked[watchChecker])
+	bubble.Test(t, func(t *testing.T) {
+		checked := map[string]int{}
+		for _, result := range Check(runWorkloads(t, 1, 30)) {
+			assert.Empty(t, result.Findings, result.Checker)
+			checked[result.Checker] = result.Checked
+		}
+		assert.Positive(t, checked[TxnChecker])
+		assert.Positive(t, checked[watchChecker])
+	})
 }

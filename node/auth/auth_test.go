@@ -25,7 +25,7 @@ var client = fair.Client{Host: "127.0.0.1"}
 // A user authenticates by name and password until the password changes or the user is deleted. The second check uses
 // the cache.
 func TestPasswordAuthenticatesUntilChanged(t *testing.T) {
-	c := NewChecker()
+	c := NewChecker(0)
 	hash, err := c.Hash("a:b", client)
 	require.NoError(t, err)
 	again, err := c.Hash("a:b", client)
@@ -50,7 +50,7 @@ func TestPasswordAuthenticatesUntilChanged(t *testing.T) {
 	}
 	for _, changed := range []*access.Access{
 		a.WithoutUser("ann"),
-		a.WithUser(access.User{Name: "ann", Password: hashPassword("new")}),
+		a.WithUser(access.User{Name: "ann", Password: c.hasher.hash("new")}),
 		a.WithUser(access.User{Name: "ann", Password: "damaged"}),
 	} {
 		_, err := c.Identify(changed, basic("ann", "a:b"), client)
@@ -60,8 +60,8 @@ func TestPasswordAuthenticatesUntilChanged(t *testing.T) {
 
 // Any number of concurrent requests with the same password share one check.
 func TestConcurrentPasswordChecksAreDeduplicated(t *testing.T) {
-	c := NewChecker()
-	a := (&access.Access{}).WithUser(access.User{Name: "ann", Password: hashPassword("secret")})
+	c := NewChecker(0)
+	a := (&access.Access{}).WithUser(access.User{Name: "ann", Password: c.hasher.hash("secret")})
 	c.queue.Running = 0 // nothing can be computed yet
 	failed := make(chan error, 2*MaxWaitingPerClient)
 	for range cap(failed) {
@@ -80,12 +80,12 @@ func TestConcurrentPasswordChecksAreDeduplicated(t *testing.T) {
 
 // A user occupies one entry of the cache, however the header is spelled and however often the password changes.
 func TestPasswordCacheHasOneEntryPerUser(t *testing.T) {
-	c := NewChecker()
-	a := (&access.Access{}).WithUser(access.User{Name: "bob", Password: hashPassword("p")})
+	c := NewChecker(0)
+	a := (&access.Access{}).WithUser(access.User{Name: "bob", Password: c.hasher.hash("p")})
 	_, err := c.Identify(a, basic("bob", "p"), client)
 	require.NoError(t, err)
 	for _, password := range []string{"old", "new"} {
-		a = a.WithUser(access.User{Name: "ann", Password: hashPassword(password)})
+		a = a.WithUser(access.User{Name: "ann", Password: c.hasher.hash(password)})
 		for _, scheme := range []string{"basic", "BASIC", "Basic"} {
 			_, err := c.Identify(a, append([]byte(scheme), basic("ann", password)[len(scheme):]...), client)
 			require.NoError(t, err)
@@ -107,7 +107,7 @@ func FuzzParseBasic(f *testing.F) {
 
 // A token grants its role's permissions until it expires or is revoked. Its text needs no URL escaping.
 func TestTokenAuthenticatesUntilExpiredOrRevoked(t *testing.T) {
-	c := NewChecker()
+	c := NewChecker(0)
 	valid, text := NewToken("dev", time.Now().Add(time.Hour))
 	expired, old := NewToken("dev", time.Now())
 	a := (&access.Access{}).WithToken(expired, 0).WithToken(valid, 0)
@@ -168,9 +168,9 @@ func TestTokenIDAcceptsIDOrCompleteToken(t *testing.T) {
 
 // A client whose queue is full cannot test passwords against the cache.
 func TestThrottledClientCannotUsePasswordCache(t *testing.T) {
-	c := NewChecker()
+	c := NewChecker(0)
 	guesser := fair.Client{Host: "guesser"}
-	a := new(access.Access).WithUser(access.User{Name: "root", Password: hashPassword("right")})
+	a := new(access.Access).WithUser(access.User{Name: "root", Password: c.hasher.hash("right")})
 	_, err := c.Identify(a, basic("root", "right"), fair.Client{})
 	require.NoError(t, err)
 
@@ -192,7 +192,7 @@ func TestThrottledClientCannotUsePasswordCache(t *testing.T) {
 
 // A password is recognized without hashing only from a client that has already proved it, so guessing stays slow.
 func TestRecognizeRequiresEarlierProofFromSameClient(t *testing.T) {
-	c := NewChecker()
+	c := NewChecker(0)
 	hash, err := c.Hash("secret", client)
 	require.NoError(t, err)
 	token, text := NewToken("app", time.Time{})

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -42,8 +43,9 @@ const (
 
 // Checker verifies credentials. It is safe for concurrent use.
 type Checker struct {
-	key   [sha256.Size]byte // random key for hashCredentials, so that no fast unkeyed password hash is kept
-	queue fair.Queue
+	key    [sha256.Size]byte // random key for hashCredentials, so that no fast unkeyed password hash is kept
+	hasher hasher
+	queue  fair.Queue
 	// checks deduplicates concurrent checks of the same credentials.
 	checks singleflight.Group
 
@@ -58,10 +60,12 @@ type proof struct {
 	client      fair.Client
 }
 
-// NewChecker returns a Checker with an empty cache.
-func NewChecker() *Checker {
+// NewChecker returns a Checker with an empty cache. hashKiB is the memory cost of a password hash, at least
+// [MinHashKiB]. Zero selects 19 MiB.
+func NewChecker(hashKiB uint32) *Checker {
 	running := max(1, min(maxRunning, runtime.GOMAXPROCS(0)/2)) // leaves half of the CPUs to other requests
 	c := &Checker{
+		hasher:   hasher{kiB: cmp.Or(hashKiB, memoryKiB)},
 		queue:    fair.Queue{Running: running, Waiting: MaxWaiting, WaitingPerClient: MaxWaitingPerClient},
 		verified: map[[sha256.Size]byte]Identity{},
 		proven:   map[proof]struct{}{},
@@ -82,7 +86,7 @@ func (c *Checker) Hash(password string, client fair.Client) (string, error) {
 		return "", ErrBusy
 	}
 	defer c.queue.Release()
-	return hashPassword(password), nil
+	return c.hasher.hash(password), nil
 }
 
 // Identify authenticates the password or token in an Authorization header. An empty header identifies a guest.
@@ -175,11 +179,12 @@ func (c *Checker) Verify(a *access.Access, name, password string, client fair.Cl
 func (c *Checker) verify(a *access.Access, name, password string, cacheKey [sha256.Size]byte) (Identity, error) {
 	stored := a.User(name)
 	// Hash the password even for an unknown user, so that the response time does not reveal who exists.
-	hash := unknownUserHash
+	unknown := c.hasher.unknownUserHash()
+	hash := unknown
 	if stored != nil && stored.Password != "" {
 		hash = stored.Password
 	}
-	if !passwordMatches(hash, password) || hash == unknownUserHash {
+	if !c.hasher.matches(hash, password) || hash == unknown {
 		return Identity{}, ErrWrong
 	}
 

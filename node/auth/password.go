@@ -24,30 +24,42 @@ const (
 	hashBytes = 32
 )
 
-// hashPrefix is the prefix of a hash in PHC string format. Hashes with other cost parameters are rejected, so that a
+// MinHashKiB is the lowest memory cost that argon2id allows. Such hashes are easy to crack, and suit only tests.
+const MinHashKiB = 8
+
+// hasher creates and verifies hashes with one memory cost. It rejects argon2id hashes with other parameters, so that a
 // restored archive cannot make verification more expensive.
-var hashPrefix = fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$", argon2.Version, memoryKiB, passes, threads)
+type hasher struct{ kiB uint32 }
 
-// unknownUserHash is a hash that matches no password. It is checked for nonexistent users, so that response times do
-// not reveal which users exist.
-var unknownUserHash = hashPrefix + base64.RawStdEncoding.EncodeToString(make([]byte, saltBytes)) + "$" +
-	base64.RawStdEncoding.EncodeToString(make([]byte, hashBytes))
+// prefix returns the start of a hash in PHC string format.
+func (h hasher) prefix() string {
+	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$", argon2.Version, h.kiB, passes, threads)
+}
 
-// hashPassword returns the hash of a password with a new salt.
-func hashPassword(password string) string {
+func (h hasher) format(salt, sum []byte) string {
+	return h.prefix() + base64.RawStdEncoding.EncodeToString(salt) + "$" + base64.RawStdEncoding.EncodeToString(sum)
+}
+
+// unknownUserHash returns a hash that matches no password. It is checked for nonexistent users, so that response times
+// do not reveal which users exist.
+func (h hasher) unknownUserHash() string {
+	return h.format(make([]byte, saltBytes), make([]byte, hashBytes))
+}
+
+// hash returns the hash of a password with a new salt.
+func (h hasher) hash(password string) string {
 	salt := make([]byte, saltBytes)
 	_, _ = rand.Read(salt) // never fails
-	return hashPrefix + base64.RawStdEncoding.EncodeToString(salt) + "$" +
-		base64.RawStdEncoding.EncodeToString(deriveKey(password, salt))
+	return h.format(salt, h.deriveKey(password, salt))
 }
 
-func deriveKey(password string, salt []byte) []byte {
-	return argon2.IDKey([]byte(password), salt, passes, memoryKiB, threads, hashBytes)
+func (h hasher) deriveKey(password string, salt []byte) []byte {
+	return argon2.IDKey([]byte(password), salt, passes, h.kiB, threads, hashBytes)
 }
 
-// parseHash extracts the salt and digest from a hash.
-func parseHash(hash string) (salt, sum []byte, ok bool) {
-	rest, hasPrefix := strings.CutPrefix(hash, hashPrefix)
+// parse extracts the salt and digest from a hash.
+func (h hasher) parse(hash string) (salt, sum []byte, ok bool) {
+	rest, hasPrefix := strings.CutPrefix(hash, h.prefix())
 	saltText, sumText, _ := strings.Cut(rest, "$")
 	salt, saltErr := base64.RawStdEncoding.DecodeString(saltText)
 	sum, sumErr := base64.RawStdEncoding.DecodeString(sumText)
@@ -70,13 +82,13 @@ func IsSupportedHash(hash string) bool {
 	if cost, err := bcrypt.Cost([]byte(hash)); err == nil {
 		return cost <= MaxBcryptCost
 	}
-	_, _, ok := parseHash(hash)
+	_, _, ok := hasher{kiB: memoryKiB}.parse(hash)
 	return ok
 }
 
-func passwordMatches(hash, password string) bool {
-	if salt, sum, ok := parseHash(hash); ok {
-		return subtle.ConstantTimeCompare(sum, deriveKey(password, salt)) == 1
+func (h hasher) matches(hash, password string) bool {
+	if salt, sum, ok := h.parse(hash); ok {
+		return subtle.ConstantTimeCompare(sum, h.deriveKey(password, salt)) == 1
 	}
 	return IsSupportedHash(hash) && bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"holdfast/internal/bubble"
 	"holdfast/node/internal/replica"
 
 	"github.com/stretchr/testify/assert"
@@ -38,57 +39,61 @@ func (c *interrupted) Done() <-chan struct{} {
 // Rotate can be interrupted at each step: all secrets stay readable, and the next one completes it. If the old key were
 // removed before all secrets are encrypted with the new one, this test would fail.
 func TestInterruptedKeyRotationLosesNoSecrets(t *testing.T) {
-	k := start(t, 1)[0]
-	const secrets = 8
-	for i := range secrets {
-		k.set(t, fmt.Sprint("s", i), fmt.Sprint("value ", i))
-	}
-	before, err := readKeys(k.file)
-	require.NoError(t, err)
-	halfway := 0
-	for n, done := 0, false; !done; n++ {
-		ctx := interruptedAfter(n)
-		_, err := k.Rotate(ctx, replica.Unprivileged())
-		ctx.stop()
-		done = err == nil
+	bubble.Test(t, func(t *testing.T) {
+		k := StartCluster(t, 1)[0]
+		const secrets = 8
 		for i := range secrets {
-			k.gives(t, fmt.Sprint("s", i), fmt.Sprint("value ", i))
+			k.set(t, fmt.Sprint("s", i), fmt.Sprint("value ", i))
 		}
-		list, err := readKeys(k.file)
+		before, err := readKeys(k.file)
 		require.NoError(t, err)
-		for _, s := range k.replica.Load().Applied().Secrets {
-			if _, err := k.decrypt(s, list[:1]); err != nil { // the injected bug: only the new key is left
-				halfway++
-				break
+		halfway := 0
+		for n, done := 0, false; !done; n++ {
+			ctx := interruptedAfter(n)
+			_, err := k.Rotate(ctx, replica.Unprivileged())
+			ctx.stop()
+			done = err == nil
+			for i := range secrets {
+				k.gives(t, fmt.Sprint("s", i), fmt.Sprint("value ", i))
+			}
+			list, err := readKeys(k.file)
+			require.NoError(t, err)
+			for _, s := range k.replica.Load().Applied().Secrets {
+				if _, err := k.decrypt(s, list[:1]); err != nil { // the injected bug: only the new key is left
+					halfway++
+					break
+				}
 			}
 		}
-	}
-	assert.Greater(t, halfway, secrets/2, "a rotation that was interrupted needs the old key")
-	after, err := readKeys(k.file)
-	require.NoError(t, err)
-	assert.Len(t, after, 1)
-	assert.NotEqual(t, before[0].id, after[0].id)
-	_, err = k.Rotate(background, replica.Unprivileged())
-	require.NoError(t, err)
-	assert.NoError(t, k.Check())
+		assert.Greater(t, halfway, secrets/2, "a rotation that was interrupted needs the old key")
+		after, err := readKeys(k.file)
+		require.NoError(t, err)
+		assert.Len(t, after, 1)
+		assert.NotEqual(t, before[0].id, after[0].id)
+		_, err = k.Rotate(background, replica.Unprivileged())
+		require.NoError(t, err)
+		assert.NoError(t, k.Check())
+	})
 }
 
 // If the key file is a symlink, its target receives the new key.
 func TestKeyRotationFollowsSymlinkedKeyFile(t *testing.T) {
-	k := start(t, 1)[0]
-	k.set(t, "s", "value")
-	real := filepath.Join(t.TempDir(), "real")
-	require.NoError(t, os.Rename(k.file, real))
-	require.NoError(t, os.Symlink(real, k.file))
-	before, err := readKeys(real)
-	require.NoError(t, err)
-	_, err = k.Rotate(background, replica.Unprivileged())
-	require.NoError(t, err)
-	after, err := readKeys(real)
-	require.NoError(t, err)
-	assert.NotEqual(t, before[0].id, after[0].id)
-	link, err := os.Readlink(k.file)
-	require.NoError(t, err)
-	assert.Equal(t, real, link)
-	k.gives(t, "s", "value")
+	bubble.Test(t, func(t *testing.T) {
+		k := StartCluster(t, 1)[0]
+		k.set(t, "s", "value")
+		real := filepath.Join(t.TempDir(), "real")
+		require.NoError(t, os.Rename(k.file, real))
+		require.NoError(t, os.Symlink(real, k.file))
+		before, err := readKeys(real)
+		require.NoError(t, err)
+		_, err = k.Rotate(background, replica.Unprivileged())
+		require.NoError(t, err)
+		after, err := readKeys(real)
+		require.NoError(t, err)
+		assert.NotEqual(t, before[0].id, after[0].id)
+		link, err := os.Readlink(k.file)
+		require.NoError(t, err)
+		assert.Equal(t, real, link)
+		k.gives(t, "s", "value")
+	})
 }

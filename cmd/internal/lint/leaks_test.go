@@ -10,13 +10,15 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/node"
+
 	"github.com/stretchr/testify/assert"
 )
 
 // checkLeaks reports packages that start goroutines but have no leak check in their tests. It ignores WebAssembly-only
 // files, which these tests do not run.
 func checkLeaks(files map[string]string) (problems []string) {
-	watched := regexp.MustCompile(`\bgoleak\.(VerifyTestMain|Find)\(`)
+	watched := regexp.MustCompile(`\b(goleak\.VerifyTestMain|goleak\.Find|clustertest\.Main)\(`)
 	starts := map[string]string{}
 	watches := map[string]bool{}
 	for name, content := range files {

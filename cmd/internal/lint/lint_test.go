@@ -17,6 +17,8 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/node"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/tools/go/packages"
@@ -80,6 +82,9 @@ var layers = []layer{
 	{path: "internal/client", imports: []string{"kernel", "transport"}},
 	{path: "node", imports: []string{"internal", "kernel", "wal", "transport", "node"}},
 	{path: "httpd", imports: []string{"internal", "kernel", "wal", "transport", "node", "httpd"}},
+	{path: module, imports: []string{"transport", "node", "httpd"}},
+	{path: "httpd/holdfasttest", imports: []string{"transport", "node", module}},
+	{path: "internal/clustertest", imports: []string{"kernel", "transport", "node", "httpd", "internal/clustertest"}},
 	{path: "jepsen", imports: []string{"kernel", "node", "jepsen", "wal/faults", "internal/client"}},
 	{path: "sim", imports: []string{"internal", "kernel", "wal", "transport", "node", "httpd", "jepsen", "sim"}},
 	{path: "cmd", imports: []string{"internal", "internal/client", "kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd"}},
@@ -125,7 +130,7 @@ func checkImports(p goPackage) (problems []string) {
 	}
 	for _, imported := range p.Imports {
 		to, ours := layerOf(imported)
-		if strings.HasPrefix(imported, module+"/") &&
+		if strings.HasPrefix(imported+"/", module+"/") &&
 			(!ours || !slices.Contains(from.imports, to.path) &&
 				!slices.Contains(from.imports, strings.TrimPrefix(imported, module+"/"))) {
 			problems = append(problems,
@@ -328,6 +333,7 @@ func purityOf(t *testing.T, body string) []string {
 var topLevel = []string{
 	"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd", "internal", "docs", "deploy",
 	".ci", ".github", ".gitignore", "go.mod", "go.sum", "Makefile", "Dockerfile", ".dockerignore", "LICENSE",
+	"doc.go", "holdfast.go", "holdfast_test.go", "example_test.go",
 	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md",
 }
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/httpd/daemon"
+	"holdfast"
 	"holdfast/httpd/holdfasttest"
 
 	"github.com/stretchr/testify/require"
@@ -48,7 +48,7 @@ func TestIsolatedClientLosesElection(t *testing.T) {
 }
 
 func TestEmbeddedMember(t *testing.T) {
-	d, err := daemon.Start(daemon.Config{DataDir: t.TempDir(), ClientAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0"})
+	d, err := holdfast.Start(holdfast.Config{DataDir: t.TempDir(), ClientAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0"})
 	require.NoError(t, err)
 	defer d.Close()
 	require.NoError(t, d.WaitReady(time.Minute))

@@ -145,7 +145,7 @@ func run(ctx context.Context, o Options) error {
 
 	o.V3.WriteSnapshot = etcdSnapshotWriter(log)
 	listeners := &ports{options: &o, plain: network, secured: securedNetwork, log: log}
-	err = daemon.Run(ctx, daemon.RunConfig{
+	runConfig := daemon.RunConfig{
 		Node:          n,
 		Server:        server,
 		Ops:           opsConfig,
@@ -158,7 +158,11 @@ func run(ctx context.Context, o Options) error {
 		ClientPorts:   listeners.client,
 		HTTPOnlyPorts: listeners.httpOnly,
 		OpsPorts:      listeners.ops,
-	})
+	}
+	err = runConfig.CheckPorts()
+	if err == nil {
+		err = daemon.Run(ctx, runConfig)
+	}
 	if err != nil {
 		return fmt.Errorf("agent: %w", escapedError{error: err})
 	}

@@ -1,4 +1,6 @@
-package daemon
+//go:build gate
+
+package holdfast
 
 import (
 	"fmt"
@@ -6,12 +8,15 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/clustertest"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
+
+func TestMain(m *testing.M) { clustertest.Main(m) }
 
 func TestMemberRestartsOnOtherFreePorts(t *testing.T) {
 	cfg := Config{DataDir: t.TempDir(), ClientAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0"}

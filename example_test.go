@@ -1,4 +1,4 @@
-package daemon_test
+package holdfast_test
 
 import (
 	"context"
@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"holdfast/httpd/daemon"
+	"holdfast"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 )
@@ -19,7 +19,7 @@ func ExampleStart() {
 	}
 	defer os.RemoveAll(dir)
 
-	d, err := daemon.Start(daemon.Config{DataDir: dir, ClientAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0"})
+	d, err := holdfast.Start(holdfast.Config{DataDir: dir, ClientAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0"})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package daemon
+package holdfast
 
 import (
 	"cmp"
@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"holdfast/httpd"
-	"holdfast/internal/logs"
+	"holdfast/httpd/daemon"
 	"holdfast/node"
 	"holdfast/transport"
 )
 
 // Config configures [Start]. The zero value is a cluster of one member on etcd's ports, which only this host can reach.
-// Connections are not encrypted; for TLS and other settings, use [Run].
+// Connections are not encrypted; for TLS and other settings, use [daemon.Run].
 type Config struct {
 	// Name identifies the member within its cluster. The default is "default".
 	Name string
@@ -70,8 +70,8 @@ func Start(cfg Config) (*Daemon, error) {
 	run.Started = func(m *node.Member) { started <- m }
 	go func() {
 		defer close(d.done)
-		d.err = serve(ctx, run)
-		_ = closeAll([]net.Listener{clients, peers}) // they are already closed, unless the start has failed
+		d.err = daemon.Run(ctx, run)
+		_ = errors.Join(clients.Close(), peers.Close()) // they are already closed, unless the start has failed
 	}()
 	select {
 	case d.member = <-started:
@@ -99,7 +99,7 @@ func (c *Config) listen() (clients, peers net.Listener, err error) {
 
 func (c *Config) name() string { return cmp.Or(c.Name, "default") }
 
-func (c *Config) runConfig(clients, peers net.Listener) RunConfig {
+func (c *Config) runConfig(clients, peers net.Listener) daemon.RunConfig {
 	cluster := node.ClusterConfig{
 		Name:       c.name(),
 		DataDir:    cmp.Or(c.DataDir, "holdfast.data"),
@@ -118,10 +118,10 @@ func (c *Config) runConfig(clients, peers net.Listener) RunConfig {
 		}
 	}
 	if c.Log != nil {
-		cluster.Log = logs.New(logs.Options{Output: c.Log})
+		cluster.Log = node.NewLogger(c.Log)
 	}
 	n := node.New(node.Config{Config: cluster})
-	return RunConfig{
+	return daemon.RunConfig{
 		Node:        n,
 		Server:      httpd.New(n, httpd.Config{Log: cluster.Log.Module("httpd")}),
 		ClientPorts: func() ([]net.Listener, error) { return []net.Listener{clients}, nil },
