@@ -71,9 +71,6 @@ type Route struct {
 	SkipsAdmission bool
 	// Polled keeps the route's requests out of the latency metrics, which a polling client would distort.
 	Polled bool
-	// NextFeed starts a feed that follows another one on the same connection, which avoids a round trip through
-	// fasthttp. If it returns false, the request goes to Serve. It is used only if Read is node.PerKey.
-	NextFeed func(*Request) (Feed, bool)
 	// Redact returns the path of a failed request for the audit log, without names that could be mistyped secrets.
 	Redact func(*Request) string
 

@@ -18,7 +18,7 @@ import (
 
 // fakeConn returns a connection from a host that only records whether it is closed.
 func (s *connections) fakeConn(host string) *serverConn {
-	return s.newConn(&stoppingConn{countingConn: new(countingConn)}, fair.Client{Host: host}, &s.clientPort)
+	return s.newConn(new(countingConn), fair.Client{Host: host}, &s.clientPort)
 }
 
 // Over the limit the connections that have been idle longest are closed, but not the many that
@@ -29,7 +29,7 @@ func TestMemoryLimitClosesLongestIdleConnections(t *testing.T) {
 	conns := make([]*serverConn, 8)
 	closed := func() (numbers []int) {
 		for i, c := range conns {
-			if c.Conn.(*stoppingConn).closed {
+			if c.Conn.(*countingConn).closed {
 				numbers = append(numbers, i)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,8 +60,6 @@ type serverConn struct {
 	ended atomic.Bool
 	// calls is set by the first gRPC call or gateway request.
 	calls atomic.Pointer[CallConn]
-	// feed is the feed that is waiting on this connection, or nil.
-	feed atomic.Pointer[FeedResponse]
 }
 
 // newConn wraps a connection that was accepted on a port.
@@ -113,6 +112,43 @@ func (c *serverConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
+// readMore waits for the client to send more, and appends it to buffered.
+func (c *serverConn) readMore(buffered []byte) ([]byte, error) {
+	if len(buffered) == cap(buffered) {
+		buffered = slices.Grow(buffered, pipelineBuffer)
+	}
+	n, err := c.Read(buffered[len(buffered):cap(buffered)])
+	return buffered[:len(buffered)+n], err
+}
+
+var errTooMuchPipelined = errors.New("the client sent too much data while it was waiting for a response")
+
+// longAgo is a deadline in the past, which interrupts a blocked read.
+var longAgo = time.Unix(1, 0)
+
+// readAhead starts a goroutine that keeps reading during a long request, which is the only way to notice a disconnect.
+// When the goroutine exits, it calls ended with the read error or errTooMuchPipelined.
+//
+// stop sets the read deadline to longAgo, waits for the goroutine, and returns buffered followed by the new data.
+func (c *serverConn) readAhead(buffered []byte, ended func(error)) (stop func() []byte) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		var err error
+		for err == nil && len(buffered) <= maxPipelined {
+			buffered, err = c.readMore(buffered)
+		}
+		ended(cmp.Or(err, errTooMuchPipelined))
+	}()
+	return func() []byte {
+		if c.SetReadDeadline(longAgo) != nil {
+			_ = c.Close() // also interrupts the read
+		}
+		<-done
+		return buffered
+	}
+}
+
 // closeGracefully closes the connection without losing responses. Closing a socket with unread data sends a reset,
 // which can discard data that the client has not read yet, so incoming data is first drained for a limited time.
 func (c *serverConn) closeGracefully() error {
@@ -123,9 +159,6 @@ func (c *serverConn) closeGracefully() error {
 // drain half-closes the connection, and discards incoming data until the client closes its side or a limit is reached.
 // It gives up after any error, because the connection is closed next anyway.
 func (c *serverConn) drain() {
-	if c.ended.Load() {
-		return
-	}
 	timeout := drainTimeout
 	if c.server.stopping() {
 		timeout = stopDrainTimeout
@@ -138,7 +171,7 @@ func (c *serverConn) drain() {
 			return
 		}
 	}
-	if c.SetReadDeadline(time.Now().Add(timeout)) != nil {
+	if c.ended.Load() || c.SetReadDeadline(time.Now().Add(timeout)) != nil {
 		return
 	}
 	_, _ = io.CopyN(io.Discard, c.Conn, drainBytes)

@@ -35,10 +35,11 @@ func TestConnectionSkipsRedundantDeadlineUpdate(t *testing.T) {
 	}
 }
 
-// countingConn counts the calls that set deadlines.
+// countingConn counts the calls that set deadlines, and records whether it was closed.
 type countingConn struct {
 	net.Conn
 	reads, writes, both int
+	closed              bool
 }
 
 func (c *countingConn) Read(p []byte) (int, error)       { return len(p), nil }
@@ -46,6 +47,11 @@ func (c *countingConn) Write(p []byte) (int, error)      { return len(p), nil }
 func (c *countingConn) SetReadDeadline(time.Time) error  { c.reads++; return nil }
 func (c *countingConn) SetWriteDeadline(time.Time) error { c.writes++; return nil }
 func (c *countingConn) SetDeadline(time.Time) error      { c.both++; return nil }
+
+func (c *countingConn) Close() error {
+	c.closed = true
+	return nil
+}
 
 // Requests in quick succession set no deadlines. Each kind of wait gets its own deadline.
 // SetDeadline resets what fasthttpConn remembers.

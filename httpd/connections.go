@@ -203,30 +203,6 @@ func (s *connections) signalChange() {
 	}
 }
 
-// addFeed registers a waiting feed so that Shutdown can end it. If the shutdown has already begun, the feed ends
-// immediately.
-func (s *connections) addFeed(w *FeedResponse) {
-	w.conn.serverConn.feed.Store(w)
-	s.feedCount(w).Add(1)
-	if s.stopping() {
-		w.stop()
-	}
-}
-
-func (s *connections) removeFeed(w *FeedResponse) {
-	if w.conn.serverConn.feed.CompareAndSwap(w, nil) {
-		s.feedCount(w).Add(-1)
-	}
-}
-
-// feedCount returns the counter for w's kind of feed: streams or long polls.
-func (s *connections) feedCount(w *FeedResponse) *atomic.Int64 {
-	if w.stream {
-		return &s.streams
-	}
-	return &s.longPolls
-}
-
 func (s *connections) beginHijack() {
 	s.mu.Lock()
 	s.hijacked++

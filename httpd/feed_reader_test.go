@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 
@@ -229,43 +230,6 @@ func TestShutdownEndsStreamsAfterCompleteEvent(t *testing.T) {
 	f.requireNoLeaks()
 }
 
-// stoppingConn is a connection whose Write calls stop first.
-type stoppingConn struct {
-	*countingConn
-	stop         func()
-	closed, torn bool
-}
-
-func (c *stoppingConn) Write(p []byte) (int, error) {
-	c.stop()
-	c.torn = c.closed
-	return len(p), nil
-}
-
-func (c *stoppingConn) Close() error {
-	c.closed = true
-	return nil
-}
-
-// If a shutdown comes while the end of a watch is written, the write is completed. No further
-// request is served, and the connection is closed.
-func TestShutdownCompletesFinalWatchResponse(t *testing.T) {
-	f := newFixture(t, Limits{})
-	bare := &stoppingConn{countingConn: new(countingConn), stop: f.server.beginStop}
-	w := watchOn(bare)
-	w.server = f.server
-	w.conn.serverConn.server = f.server.connections
-	w.conn.serverConn.port = &f.server.clientPort
-	require.True(t, f.server.addConn(w.conn.serverConn))
-	require.True(t, w.Send(nil, true, true))
-	require.False(t, bare.torn)
-	require.True(t, w.woken, "the reading goroutine is woken")
-	done, again := w.checkRead()
-	require.True(t, done)
-	require.False(t, again)
-	require.NoError(t, w.conn.serverConn.Close())
-}
-
 // A request that follows a watch gets the same response as on a new connection.
 func TestWatchDoesNotAffectLaterRequests(t *testing.T) {
 	f := newFixture(t, Limits{})
@@ -288,7 +252,6 @@ func TestWatchDoesNotAffectLaterRequests(t *testing.T) {
 			again:  true,
 		},
 		{name: "a watch with a long head", method: "GET", text: watchFrom("/old", 1000, long), again: true},
-		{name: "a watch with a head longer than is tried", method: "GET", text: watchFrom("/old", 1000, long, long), again: true},
 		{name: "a watch, the last", method: "GET", text: watchFrom("/old", 1000, "Connection: close")},
 		{name: "a watch over HTTP/1.0", method: "GET", text: strings.Replace(watchFrom("/old", 1000), "HTTP/1.1", "HTTP/1.0", 1)},
 		{
@@ -366,59 +329,45 @@ func TestConsecutiveWatchesAreCounted(t *testing.T) {
 
 // During a watch the idle timeout does not apply. It begins with the end of the watch.
 func TestIdleTimeoutStartsWhenWatchEnds(t *testing.T) {
-	const idle = time.Minute
-	bare := new(countingConn)
-	w := watchOn(bare)
-	w.server.limits.IdleTimeout = idle
-	w.server.deadlineSlack = time.Second
-	mustRead := func() bool {
-		done, again := w.checkRead()
-		require.False(t, again)
-		return !done
-	}
-	require.True(t, mustRead())
-	require.True(t, mustRead())
-	require.Equal(t, 1, bare.reads, "set once")
-	w.conn.readDeadline.current = longAgo // it has passed
-	require.True(t, mustRead())
-	require.Equal(t, 2, bare.reads)
-	w.woken = true // although no read was waiting
-	require.True(t, mustRead())
-	require.Equal(t, 3, bare.reads)
-
-	w.state = feedDone
-	w.endedAt = time.Now().Add(-idle / 2)
-	require.True(t, mustRead())
-	require.Equal(t, 4, bare.reads, "earlier than the one that was set")
-	require.WithinDuration(t, w.endedAt.Add(idle), w.conn.readDeadline.current, 0)
-	w.endedAt = time.Now().Add(-idle)
-	require.False(t, mustRead())
+	bubble.Test(t, func(t *testing.T) {
+		const idle = 2 * time.Second
+		f := newFixture(t, Limits{IdleTimeout: idle, HeadTimeout: idle / 2, WriteTimeout: idle / 2})
+		c := f.dial()
+		c.send(request("GET", "/v2/keys/k?wait=true", ""))
+		time.Sleep(2 * idle)
+		f.put("/k", "v")
+		_, body := c.readResponse("GET")
+		require.Equal(t, "v", parseEvent(t, body).Node.Value)
+		ended := time.Now()
+		require.True(t, c.closed())
+		require.Equal(t, idle, time.Since(ended))
+	})
 }
 
-// After a panic while an event is written only that connection is closed.
+// After a panic in a feed, only its connection is closed.
 func TestPanicDuringDeliveryClosesOneConnection(t *testing.T) {
-	f := newFixture(t, Limits{})
-	c := f.dial()
-	other := f.dial()
-	for _, c := range []*conn{c, other} {
-		c.send(request("GET", "/v2/keys/k?wait=true", ""))
-		c.readHeader("GET")
-	}
-	// A watch is registered after its head is sent.
-	f.eventually("both are registered", func() bool { return f.server.Stats().LongPolls == 2 })
-	var first *FeedResponse
-	f.server.mu.Lock()
-	for _, c := range f.server.sortedConns() {
-		if w := c.feed.Load(); w != nil && first == nil {
-			first = w
+	polled := false
+	feed := busyFeed(func() ([]Chunk, bool) {
+		if polled {
+			panic("injected")
 		}
-	}
-	f.server.mu.Unlock()
-	require.True(t, first.Send([]Chunk{nil}, true, false))
+		polled = true
+		return nil, false
+	})
+	f := newFixture(t, Limits{}, feed.mount)
+	other := f.dial()
+	other.send(request("GET", "/v2/keys/k?wait=true", ""))
+	resp := other.readHeader("GET")
+
+	c := f.dial()
+	c.send(request("GET", "/feed", ""))
+	_, err := io.ReadAll(c.readHeader("GET").Body)
+	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
 	require.Contains(t, <-f.logged, "panic while serving a request")
-	require.True(t, c.closed())
-	require.Equal(t, 1, f.watchers())
+	require.Zero(t, f.server.Stats().Streams)
+
 	f.put("/k", "v")
-	f.eventually("the other has its event", func() bool { return f.watchers() == 0 })
-	require.False(t, other.closed())
+	body, err := io.ReadAll(resp.Body)
+	require.NoError(t, err)
+	require.Equal(t, "v", parseEvent(t, string(body)).Node.Value)
 }

@@ -3,11 +3,8 @@ package httpd
 import (
 	"bytes"
 	"net"
-	"slices"
 	"strconv"
 	"time"
-
-	"holdfast/transport"
 
 	"github.com/valyala/fasthttp"
 )
@@ -16,16 +13,14 @@ import (
 type hijackedConn struct {
 	*serverConn
 	// buffered is what the client has sent after its request.
-	buffered []byte
-	// readDeadline is used only by the reading goroutine. Writers must hold FeedResponse.mu.
-	readDeadline, writeDeadline deadline
-	tryWriter                   *transport.TryWriter
+	buffered      []byte
+	writeDeadline deadline
 }
 
 // hijack takes over the connection from fasthttp after the handler returns. run then writes the response to the raw
 // connection from a separate goroutine, so a waiting watch holds none of fasthttp's buffers. If run returns true,
-// c.buffered contains the client's next request and the connection is handed back to fasthttp. If fasthttp closes the
-// connection first, abandon is called instead of run.
+// the connection is handed back to fasthttp for the client's next request. If fasthttp closes the connection
+// first, abandon is called instead of run.
 func (s *Server) hijack(ctx *fasthttp.RequestCtx, run func(c *hijackedConn) (again bool), abandon func()) {
 	s.beginHijack()
 	cancel := func() {
@@ -64,7 +59,7 @@ func newHijackedConn(wrapped net.Conn) (c *hijackedConn, ok bool) {
 		original.server.clientMemory.release(original.serverConn) // the request's body was released
 	}
 	// fasthttp has cleared the connection's deadlines.
-	c = &hijackedConn{serverConn: original.serverConn, tryWriter: transport.NewTryWriter(original.serverConn.Conn)}
+	c = &hijackedConn{serverConn: original.serverConn}
 
 	// Collect what the client has sent after its request, in order: first from fasthttp's buffer, then from our own.
 	var buffer [1024]byte
@@ -83,18 +78,12 @@ func newHijackedConn(wrapped net.Conn) (c *hijackedConn, ok bool) {
 // true, and closes it otherwise.
 func (s *Server) serveHijacked(c *hijackedConn, run func(*hijackedConn) bool) {
 	defer s.endHijack()
-	if !s.runHijacked(c, run) {
+	if !s.runHijacked(c, run) || !c.awaitRequest() {
 		_ = c.closeGracefully()
 		return
 	}
-	c.setIdle()
 	// Any error concerns the client's connection, which is closed anyway.
-	_ = s.http.ServeConn(&fasthttpConn{
-		serverConn:    c.serverConn,
-		buffered:      c.buffered,
-		readDeadline:  c.readDeadline,
-		writeDeadline: c.writeDeadline,
-	})
+	_ = s.http.ServeConn(&fasthttpConn{serverConn: c.serverConn, buffered: c.buffered, writeDeadline: c.writeDeadline})
 }
 
 // runHijacked calls run and recovers from a panic, so that only this connection is closed.
@@ -108,58 +97,45 @@ func (s *Server) runHijacked(c *hijackedConn, run func(*hijackedConn) bool) (aga
 	return run(c)
 }
 
-// writeUntil writes p with the given deadline. If mayWait is false, it writes only as much as the socket accepts
-// without blocking.
-func (c *hijackedConn) writeUntil(p []byte, until time.Time, mayWait bool) (n int, err error) {
-	c.writeDeadline.wanted = until
-	if c.writeDeadline.needsSyscall(c.server.deadlineSlack) {
-		c.writeDeadline.current = until
-		if err := c.serverConn.SetWriteDeadline(until); err != nil {
-			return 0, err
-		}
+// send writes p. If that fails or takes longer than WriteTimeout, it closes the connection.
+func (c *hijackedConn) send(p []byte) error {
+	if len(p) == 0 {
+		return nil
 	}
-	if !mayWait {
-		return c.tryWriter.TryWrite(p)
-	}
-
 	if len(p) >= minTrackedBytes {
 		// Many watches may be writing the same event. Its last byte identifies it, so that it is counted only once.
 		lastByte := &p[len(p)-1]
 		c.server.clientMemory.set(c.serverConn, len(p), lastByte, time.Time{})
 		defer c.server.clientMemory.release(c.serverConn)
 	}
-	return c.serverConn.Write(p)
-}
-
-// readUntil sets the read deadline for later calls to readMore.
-func (c *hijackedConn) readUntil(until time.Time) error {
-	c.readDeadline.wanted = until
-	if !c.readDeadline.needsSyscall(c.server.deadlineSlack) {
-		return nil
+	var err error
+	c.writeDeadline.wanted = time.Now().Add(c.server.limits.WriteTimeout)
+	if c.writeDeadline.needsSyscall(c.server.deadlineSlack) {
+		c.writeDeadline.current = c.writeDeadline.wanted
+		err = c.SetWriteDeadline(c.writeDeadline.wanted)
 	}
-	c.readDeadline.current = until
-	return c.serverConn.SetReadDeadline(until)
-}
-
-// readMore waits for the client to send more, and appends it to c.buffered.
-func (c *hijackedConn) readMore() error {
-	if len(c.buffered) == cap(c.buffered) {
-		c.buffered = slices.Grow(c.buffered, max(pipelineBuffer, len(c.buffered)))
+	if err == nil {
+		_, err = c.Write(p)
 	}
-	n, err := c.serverConn.Read(c.buffered[len(c.buffered):cap(c.buffered)])
-	c.buffered = c.buffered[:len(c.buffered)+n]
+	if err != nil {
+		_ = c.Close() // the first error takes precedence
+	}
 	return err
 }
 
-// longAgo is a deadline in the past, which interrupts a blocked read.
-var longAgo = time.Unix(1, 0)
-
-// wakeReader interrupts readMore from any goroutine. The reader must then set readDeadline.current to longAgo itself,
-// because only the reader may write that field.
-func (c *hijackedConn) wakeReader() {
-	if c.serverConn.SetReadDeadline(longAgo) != nil {
-		_ = c.serverConn.Close()
+// awaitRequest waits until c.buffered contains the start of the next request. It returns false if the connection is to
+// be closed instead. fasthttp cannot do the waiting, because it would apply the timeout of a new connection.
+func (c *hijackedConn) awaitRequest() bool {
+	c.setIdle()
+	if len(c.buffered) > 0 {
+		return true
 	}
+	err := c.SetReadDeadline(time.Now().Add(c.server.limits.IdleTimeout))
+	if err != nil || c.server.stopping() { // the order matters; see fasthttpConn.readRaw
+		return false
+	}
+	c.buffered, _ = c.readMore(c.buffered) // an error that accompanies data is reported again by the next read
+	return len(c.buffered) > 0
 }
 
 // appendHead appends the status line and ctx's headers for a 200 response that is delimited by closing the connection.

@@ -39,8 +39,7 @@ const (
 	// DefaultWriteTimeout is how long a client may take to read a response, or each piece of a large
 	// one, before its connection is closed.
 	DefaultWriteTimeout = 30 * time.Second
-	// LargeResponseTimeout limits the total time to send a large listing or a watch's backlog, both of which pin memory
-	// until they are sent.
+	// LargeResponseTimeout limits the total time to send a large response, which pins memory until it is sent.
 	LargeResponseTimeout = 5 * time.Minute
 
 	// StreamedResponseTimeout limits the total time to send a snapshot or a proxied response of unknown length.
@@ -83,9 +82,6 @@ const (
 	// pipelineBuffer is the initial size of the buffer for the next request during a watch. It
 	// grows for longer requests, up to maxPipelined.
 	pipelineBuffer = 512
-	// nextHeadBytes is the maximum header size of a watch request that is parsed directly on a hijacked connection.
-	// Longer requests take the slower path through fasthttp.
-	nextHeadBytes = 4096
 )
 
 // Limits holds the configurable limits. A zero field selects its default, such as DefaultMaxConns.

@@ -44,13 +44,13 @@ type Request struct {
 
 var requests = sync.Pool{New: func() any { return new(Request) }}
 
-func (s *Server) newRequest(h *fasthttp.RequestHeader, c net.Conn, client fair.Client) *Request {
+func (s *Server) newRequest(ctx *fasthttp.RequestCtx) *Request {
 	r := requests.Get().(*Request)
-	r.Header = h
+	r.Header = &ctx.Request.Header
 	r.Member = s.node.Member()
 	r.server = s
-	r.conn = c
-	r.client = client
+	r.conn = ctx.Conn()
+	r.client = clientOf(ctx)
 	return r
 }
 
@@ -101,19 +101,13 @@ func (r *Request) overTLS() bool { return transport.IsTLS(acceptedConn(r.conn)) 
 
 // isHTTPOnly reports whether [Server.ServeHTTPOnly] accepted the connection.
 func isHTTPOnly(c net.Conn) bool {
-	if f, ok := c.(*fasthttpConn); ok {
-		c = f.serverConn
-	}
-	conn, ok := c.(*serverConn)
+	conn, ok := c.(*fasthttpConn)
 	return ok && conn.httpOnly
 }
 
 // acceptedConn returns the listener's connection without this package's wrappers.
 func acceptedConn(c net.Conn) net.Conn {
-	if f, ok := c.(*fasthttpConn); ok {
-		c = f.serverConn
-	}
-	if conn, ok := c.(*serverConn); ok {
+	if conn, ok := c.(*fasthttpConn); ok {
 		return conn.Conn
 	}
 	return c
@@ -262,31 +256,9 @@ func (r *Request) WhileConnected(ctx *fasthttp.RequestCtx) (work context.Context
 		cancel(errClientGone)
 	}
 
-	// The only way to notice a disconnect is to keep reading. Whatever arrives is saved for fasthttp.
-	var pipelined []byte
-	room := max(maxPipelined-len(c.buffered), 0) // earlier requests may have saved data already
-	readerDone := make(chan struct{})
-	go func() {
-		defer close(readerDone)
-		defer cancel(errClientGone) // once the buffer is full, a disconnect could not be detected
-		buffer := make([]byte, room)
-		for len(pipelined) < len(buffer) {
-			n, err := c.serverConn.Read(buffer[len(pipelined):])
-			pipelined = buffer[:len(pipelined)+n]
-			if err != nil {
-				return
-			}
-		}
-	}()
-
+	stopReading := c.readAhead(c.buffered, func(error) { cancel(errClientGone) })
 	return work, func() {
-		// Interrupt the read with a deadline in the past.
-		if c.serverConn.SetReadDeadline(longAgo) != nil {
-			_ = c.serverConn.Close()
-		}
-		<-readerDone
-		cancel(nil)
+		c.buffered = stopReading()
 		c.readDeadline.current = longAgo
-		c.buffered = append(c.buffered, pipelined...)
 	}
 }

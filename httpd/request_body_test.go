@@ -81,6 +81,7 @@ func TestPipelinedDataIsBounded(t *testing.T) {
 			<-work.Done()
 			stop()
 		}
-		require.Len(t, c.buffered, maxPipelined)
+		require.Greater(t, len(c.buffered), maxPipelined)
+		require.Less(t, len(c.buffered), 2*maxPipelined)
 	})
 }

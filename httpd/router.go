@@ -38,7 +38,7 @@ const (
 )
 
 // route parses the head of a request and finds its route. Every request on the client port passes through it in every
-// node state. A request that follows a watch may pass twice: see Server.nextFeed.
+// node state.
 func (s *Server) route(r *Request) routeResult {
 	h := r.Header
 	if s.certificateUsers {
@@ -94,7 +94,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 		ctx.SetConnectionClose()
 	}
 	began := time.Since(s.started) // cheaper than time.Now, which also reads the wall clock
-	r := s.newRequest(&ctx.Request.Header, ctx.Conn(), clientOf(ctx))
+	r := s.newRequest(ctx)
 	defer r.release()
 	result := s.route(r)
 	isKeyRoute := r.Route != nil && r.Route.Write == node.PerKey
@@ -180,7 +180,7 @@ func (s *Server) serveUnknownPath(ctx *fasthttp.RequestCtx, r *Request) {
 
 // handleOps is fasthttp's handler for the operations port, which serves only public reads.
 func (s *Server) handleOps(ctx *fasthttp.RequestCtx) {
-	r := s.newRequest(&ctx.Request.Header, ctx.Conn(), clientOf(ctx))
+	r := s.newRequest(ctx)
 	defer r.release()
 	if c, ok := ctx.Conn().(*fasthttpConn); ok {
 		c.writesKey.Store(false) // the request may be evicted, whatever its method

@@ -59,14 +59,8 @@ func (s *connections) beginStop() {
 	if s.stage.CompareAndSwap(stageServing, stageStopping) {
 		s.stopServing()
 	}
-	conns := s.sortedConns()
 	s.mu.Unlock()
 	s.grpc.beginStop()
-	for _, c := range conns {
-		if w := c.feed.Load(); w != nil {
-			w.stop()
-		}
-	}
 }
 
 // waitForConns blocks until all connections are closed, the timeout has passed, or ctx is done.

@@ -110,9 +110,6 @@ func (c *requestCounts) count(ctx *fasthttp.RequestCtx) {
 	c[methodNumber(ctx.Method())][classNumber(ctx.Response.StatusCode())].Add(1)
 }
 
-// countFeed counts a feed that began on a hijacked connection, without fasthttp.
-func (c *requestCounts) countFeed() { c[0][classNumber(fasthttp.StatusOK)].Add(1) }
-
 // countMalformed counts the response to a request that could not be parsed.
 func (c *requestCounts) countMalformed(status int) { c[len(Methods)-1][classNumber(status)].Add(1) }
 

@@ -125,13 +125,7 @@ func (f *fixture) reads(sent string) bool {
 		if !strings.HasPrefix(sent, "GET") {
 			return sent == "" || c.active.Load()
 		}
-		w := c.feed.Load()
-		if w == nil {
-			return false
-		}
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return w.pipelined == (strings.Index(sent, "\r\n\r\n") < len(sent)-4)
+		return f.server.longPolls.Load() == 1 && c.recent.bytes.Load() == int64(len(sent))
 	}
 	return false
 }

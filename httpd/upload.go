@@ -103,7 +103,7 @@ func (r *uploadReader) Read(p []byte) (int, error) {
 			return 0, ErrSlowUpload
 		}
 		intervalEnd := time.Now().Add(min(timeLeft, uploadCheckInterval))
-		if err := r.c.serverConn.SetReadDeadline(intervalEnd); err != nil {
+		if err := r.c.serverConn.SetDeadline(intervalEnd); err != nil { // with TLS, a read may also write
 			return 0, err
 		}
 		n, err := r.c.serverConn.Read(p)
@@ -160,7 +160,5 @@ func (c *hijackedConn) sendFinalText(status int, text string) {
 	response = fmt.Appendf(response, "\r\nContent-Type: %s\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s",
 		typeText, len(text), text)
 
-	const mayWait = true
-	until := time.Now().Add(c.server.limits.WriteTimeout)
-	_, _ = c.writeUntil(response, until, mayWait) // fails only if the client has disconnected
+	_ = c.send(response) // fails only if the client has disconnected
 }

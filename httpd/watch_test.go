@@ -11,14 +11,17 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/internal/bubble"
 	"holdfast/internal/fair"
 	"holdfast/kernel"
 	"holdfast/node"
+	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
 )
 
 type sentEvent struct {
@@ -196,95 +199,78 @@ func TestStalledWatchClientIsDisconnected(t *testing.T) {
 	})
 }
 
-// watchOn returns a stream on a fake connection.
-func watchOn(bare net.Conn) *FeedResponse {
-	server := &Server{connections: newConnections(nil, new(Config))}
-	return &FeedResponse{
-		server:   server,
-		feed:     silentFeed{},
-		stream:   true,
-		chunked:  true,
-		keepConn: true,
-		conn:     &hijackedConn{serverConn: server.newConn(bare, fair.Client{}, &server.clientPort)},
-	}
+// busyFeed is a stream that is always ready. It is the function that Poll calls.
+type busyFeed func() (chunks []Chunk, ended bool)
+
+func (busyFeed) Streams() bool                   { return true }
+func (busyFeed) AppendHeaders(dst []byte) []byte { return dst }
+func (f busyFeed) Poll() ([]Chunk, bool)         { return f() }
+func (busyFeed) Close()                          {}
+
+func (busyFeed) Ready() <-chan struct{} {
+	ready := make(chan struct{})
+	close(ready)
+	return ready
 }
 
-// silentFeed is a stream that produces nothing by itself.
-type silentFeed struct{}
-
-func (silentFeed) Streams() bool                   { return true }
-func (silentFeed) AppendHeaders(dst []byte) []byte { return dst }
-func (silentFeed) Take() ([]Chunk, bool)           { return nil, false }
-func (silentFeed) Deliver(*FeedResponse)           {}
-func (silentFeed) Close()                          {}
+// mount serves the feed at /feed.
+func (f busyFeed) mount(s *Server) {
+	serve := func(ctx *fasthttp.RequestCtx, r *Request) { r.ServeFeed(ctx, f) }
+	s.Mount(&API{Routes: []Route{{Path: "/feed", Read: node.Public, Write: node.Public, Serve: serve}}})
+}
 
 func textChunk(text string) Chunk {
 	return NewChunk(func(dst []byte) []byte { return append(dst, text...) })
 }
 
-func largeChunks(n int) []Chunk {
-	chunks := make([]Chunk, n)
-	for i := range chunks {
-		chunks[i] = textChunk(strings.Repeat("v", 10_000))
+// Stalled streams share the large event that they are writing, and hold none of the events that follow it.
+func TestStalledStreamsHoldOneEvent(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		const valueBytes = 300_000
+		first := f.put("/d/0", strings.Repeat("v", valueBytes))
+		f.put("/d/1", strings.Repeat("v", valueBytes))
+		for range 10 {
+			c := f.dial()
+			c.send(request("GET", fmt.Sprintf("/v2/keys/d?wait=true&stream=true&recursive=true&waitIndex=%d", first), ""))
+			c.readHeader("GET")
+		}
+		synctest.Wait()
+		require.InDelta(t, valueBytes, f.server.clientMemory.load().Now, 1000)
+	})
+}
+
+// A shutdown completes the write in progress, and then ends the response even if the feed has more to send.
+func TestShutdownEndsFeedAfterCurrentWrite(t *testing.T) {
+	for _, ended := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			text := strings.Repeat("v", transporttest.BufferSize)
+			feed := busyFeed(func() ([]Chunk, bool) { return []Chunk{textChunk(text), textChunk("end")}, ended })
+			f := newFixture(t, Limits{}, feed.mount)
+			c := f.dial()
+			c.send(request("GET", "/feed", ""))
+			synctest.Wait()
+			f.server.beginStop()
+			_, body := c.readResponse("GET")
+			require.Equal(t, text+"end", body)
+			require.True(t, c.closed())
+		})
 	}
-	return chunks
 }
 
-// A stream that has many large events to send does not copy all of them.
-func TestStreamUsesLittleMemory(t *testing.T) {
-	bare := &writeSizes{countingConn: new(countingConn)}
-	w := watchOn(bare)
-	events := largeChunks(1000)
-	require.NoError(t, w.encode(events, false))
-	_, err := w.flush(true)
-	require.NoError(t, err)
-	require.Greater(t, bare.total, 10_000_000)
-	require.Greater(t, bare.largest, 10_000, "small ones go together")
-	require.Less(t, bare.largest, MaxPooled+20_000)
-	for _, e := range events {
-		require.Nil(t, e, "what is written is let go of")
-	}
-}
-
-// A watch that ends while many events are being sent stops after the current write. The time limit
-// applies to all of them together, not to each write.
-func TestEndedWatchStopsAfterCurrentWrite(t *testing.T) {
-	bare := &writeSizes{countingConn: new(countingConn)}
-	w := watchOn(bare)
-	events := largeChunks(100)
-	w.stopping.Store(true)
-	done, err := w.send(events, false, true)
-	require.NoError(t, err)
-	require.True(t, done && w.finished())
-	require.Less(t, bare.total, MaxPooled+20_000)
-	require.NotNil(t, events[99])
-
-	more := func() { w.out = &buffer{bytes: []byte("more")} }
-	until := time.Now().Add(time.Second)
-	more()
-	require.NoError(t, w.flushUntil(until, nil))
-	require.Equal(t, until, bare.deadline, "sooner than the time for a piece")
-	more()
-	require.NoError(t, w.flushUntil(time.Now().Add(time.Hour), nil))
-	require.WithinRange(t, bare.deadline, until, time.Now().Add(DefaultWriteTimeout))
-}
-
-// writeSizes records the lengths of writes and the last write deadline.
-type writeSizes struct {
-	*countingConn
-	total, largest int
-	deadline       time.Time
-}
-
-func (c *writeSizes) SetWriteDeadline(t time.Time) error {
-	c.deadline = t
-	return nil
-}
-
-func (c *writeSizes) Write(p []byte) (int, error) {
-	c.total += len(p)
-	c.largest = max(c.largest, len(p))
-	return len(p), nil
+// As in etcd, a client that half-closes its connection ends its watch. Its pipelined requests are still served.
+func TestHalfCloseCompletesWatch(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		c := f.dial()
+		c.send(request("GET", "/v2/keys/k?wait=true", "") + request("PUT", "/v2/keys/k", "value=v"))
+		require.NoError(t, c.Conn.(interface{ CloseWrite() error }).CloseWrite())
+		_, body := c.readResponse("GET")
+		require.Empty(t, body)
+		resp, _ := c.readResponse("PUT")
+		require.Equal(t, 201, resp.StatusCode)
+		f.requireNoLeaks()
+	})
 }
 
 // A client may send only a limited amount of data while its watch has not ended.

@@ -217,14 +217,8 @@ func (m *Member) authorizeWrite(
 	return mayRead, nil
 }
 
-type (
-	// Watcher is a v2 watch; see [Member.Watch].
-	Watcher = watch.Watcher
-	// WatchReceiver consumes the events of a [Watcher].
-	WatchReceiver = watch.Receiver
-	// WatchEvent is a v2 event with an encoding that its watchers share.
-	WatchEvent = watch.SharedEvent
-)
+// Watcher is a v2 watch; see [Member.Watch].
+type Watcher = watch.Watcher
 
 // WatchQuery selects the events of a watch.
 type WatchQuery struct {

@@ -50,14 +50,13 @@ func API(n *node.Node) *httpd.API {
 	return &httpd.API{
 		Routes: []httpd.Route{
 			{
-				Path:     keysPrefix,
-				Subtree:  true,
-				Read:     node.PerKey,
-				Write:    node.PerKey,
-				Serve:    h.serveKeys,
-				Error:    sendKeysFailure,
-				IsWatch:  isWatch,
-				NextFeed: h.nextWatch,
+				Path:    keysPrefix,
+				Subtree: true,
+				Read:    node.PerKey,
+				Write:   node.PerKey,
+				Serve:   h.serveKeys,
+				Error:   sendKeysFailure,
+				IsWatch: isWatch,
 			},
 			{
 				Path:       membersPrefix,

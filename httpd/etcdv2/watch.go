@@ -13,40 +13,20 @@ import (
 
 // serveWatch serves a GET with wait=true.
 func (h *handler) serveWatch(ctx *fasthttp.RequestCtx, r *httpd.Request, q node.WatchQuery) {
-	feed, err := h.startWatch(r, q)
+	r.Describe(load.V2Watch, keyOf(r.Path))
+	watcher, err := r.Member.Watch(r.KeyCaller(), q)
 	if err != nil {
 		sendKeysError(ctx, r, err)
 		return
 	}
-	r.ServeFeed(ctx, feed)
-}
-
-// nextWatch implements httpd.Route.NextFeed.
-func (h *handler) nextWatch(r *httpd.Request) (httpd.Feed, bool) {
-	x, invalid := parseKeys(r, nil)
-	defer x.release()
-	if invalid != nil || !x.request.watches() {
-		return nil, false
-	}
-	feed, err := h.startWatch(r, x.request.watchQuery())
-	return feed, err == nil
-}
-
-func (h *handler) startWatch(r *httpd.Request, q node.WatchQuery) (httpd.Feed, error) {
-	r.Describe(load.V2Watch, keyOf(r.Path))
-	watcher, err := r.Member.Watch(r.KeyCaller(), q)
-	if err != nil {
-		return nil, err
-	}
-	return &watchFeed{handler: h, watcher: watcher, stream: q.Stream}, nil
+	r.ServeFeed(ctx, &watchFeed{handler: h, watcher: watcher, stream: q.Stream})
 }
 
 // watchFeed passes the events of a long poll or a stream to its HTTP response, each as one line of JSON.
 type watchFeed struct {
-	handler  *handler
-	watcher  *node.Watcher
-	response *httpd.FeedResponse // set by Deliver
-	stream   bool
+	handler *handler
+	watcher *node.Watcher
+	stream  bool
 }
 
 // Streams implements httpd.Feed.
@@ -63,41 +43,21 @@ func (f *watchFeed) AppendHeaders(dst []byte) []byte {
 	return httpd.AppendHeader(dst, headerRaftTerm, f.watcher.Term)
 }
 
-// Take implements httpd.Feed.
-func (f *watchFeed) Take() (chunks []httpd.Chunk, ended bool) {
-	events, ended := f.watcher.Take()
-	return appendChunks(nil, events), ended
-}
+// Ready implements httpd.Feed.
+func (f *watchFeed) Ready() <-chan struct{} { return f.watcher.Ready() }
 
-// Deliver implements httpd.Feed.
-func (f *watchFeed) Deliver(to *httpd.FeedResponse) {
-	f.response = to
-	f.watcher.Deliver(f)
+// Poll implements httpd.Feed. Each event is encoded once for all of its watchers.
+func (f *watchFeed) Poll() (chunks []httpd.Chunk, ended bool) {
+	events, ended := f.watcher.Poll()
+	chunks = make([]httpd.Chunk, len(events))
+	for i, e := range events {
+		chunks[i] = e.Encoded(encodeEventChunk)
+	}
+	return chunks, ended
 }
 
 // Close implements httpd.Feed.
 func (f *watchFeed) Close() { f.watcher.Close() }
-
-// Receive implements node.WatchReceiver. A panic closes only this watch's connection.
-func (f *watchFeed) Receive(events []*node.WatchEvent, ended, mayWait bool) (done bool) {
-	defer func() {
-		if recovered := recover(); recovered != nil {
-			f.response.Abort(recovered)
-			done = true
-		}
-	}()
-	var buffer [16]httpd.Chunk // avoids an allocation in most calls
-	return f.response.Send(appendChunks(buffer[:0], events), ended, mayWait)
-}
-
-// appendChunks appends the encoding of each event, which is computed once for all of its watchers.
-func appendChunks(dst []httpd.Chunk, events []*node.WatchEvent) []httpd.Chunk {
-	dst = slices.Grow(dst, len(events))
-	for _, e := range events {
-		dst = append(dst, e.Encoded(encodeEventChunk))
-	}
-	return dst
-}
 
 func encodeEventChunk(e *tree.Event) []byte {
 	const actionOnly = false

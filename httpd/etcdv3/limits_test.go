@@ -282,7 +282,7 @@ func TestGatewayStreamEndsAfterTooMuchInput(t *testing.T) {
 		c := m.connectJSON()
 		c.send("/v3/watch", `{"create_request": {"key": 'a'}}`)
 		_, events := c.receive()
-		_, err := c.conn.Write(make([]byte, httpd.MaxHeadBytes))
+		_, err := c.conn.Write(make([]byte, httpd.MaxHeadBytes+1))
 		require.NoError(t, err)
 		require.NoError(t, errorOf(io.ReadAll(events)))
 		m.await(func(s httpd.Stats) bool { return count(s, pb.Watch_Watch_FullMethodName, "Canceled") == 1 })

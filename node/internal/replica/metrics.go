@@ -114,7 +114,7 @@ type Metrics struct {
 	// Watchers counts the waiting v2 watchers, and V3Watches the watches of the v3 key space.
 	Watchers, V3Watches metric.Gauge
 	// WatchBacklog is the size in bytes of the events that have left the event history, and are kept for slow v2
-	// watchers. WatchBacklogEventLimit limits them for a client that is not reading. WatchersLagged counts how often a
+	// watchers. WatchBacklogEventLimit limits them for each such watcher. WatchersLagged counts how often a
 	// watcher fell that far behind.
 	WatchBacklog           metric.Gauge
 	WatchBacklogEventLimit uint64

@@ -74,35 +74,18 @@ func TestStreamingWatchReceivesAllEvents(t *testing.T) {
 	require.Zero(t, r.Watchers())
 }
 
-// events is a receiver that forwards to a channel, which it closes when the watch ends.
-type events chan *watch.SharedEvent
-
-func (c events) Receive(list []*watch.SharedEvent, ended, _ bool) bool {
-	for _, e := range list {
-		c <- e
-	}
-	if ended {
-		close(c)
-	}
-	return true
-}
-
 // collect reads a watcher until n events have arrived or the watch ends.
 func collect(t *testing.T, w *watch.Watcher, n int) []*watch.SharedEvent {
 	t.Helper()
-	got, ended := w.Take()
-	if ended {
-		return got
-	}
-	c := make(events, kernel.DefaultHistoryEvents)
-	w.Deliver(c)
+	var got []*watch.SharedEvent
 	for len(got) < n {
 		select {
-		case e, ok := <-c:
-			if !ok {
+		case <-w.Ready():
+			events, ended := w.Poll()
+			got = append(got, events...)
+			if ended {
 				return got
 			}
-			got = append(got, e)
 		case <-time.After(testTimeout):
 			require.FailNow(t, "the events did not arrive")
 		}

@@ -17,7 +17,5 @@
 //
 // The store keeps only the most recent v2 events, by default 1,000, and a single log entry can produce more than that.
 // [V2Hub] therefore extends the store's history with the evicted events that a watch has yet to read; see v2History.
-//
-// A long poll lasts for one event, and thousands may wait for the same one. So that they need no goroutine each, the hub
-// reads on behalf of each [Watcher], and calls its [Receiver].
+// The owner of each [Watcher] waits until it is ready, and calls [Watcher.Poll].
 package watch

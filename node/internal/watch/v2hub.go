@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"time"
 
 	"holdfast/kernel"
 	"holdfast/kernel/access"
@@ -29,8 +30,6 @@ const (
 	// maxUnmatchedEvents limits the published events that wait for the hub's goroutine. Beyond it, the apply loop
 	// matches them itself.
 	maxUnmatchedEvents = 8192
-	// deliverGroup is the number of watchers served by one delivery goroutine.
-	deliverGroup = 64
 )
 
 // V2Hub tracks the v2 watches of a member. Its methods are safe for concurrent use, but Publish and Reset must be
@@ -50,7 +49,6 @@ type V2Hub struct {
 	cache    eventCache
 	spare    []*tree.Event // an empty buffer for published.events
 	byPath   sorted.Map[string, *pathWatchers]
-	woken    []*Watcher // watchers whose delivery is about to start
 	expiry   tokenExpiry
 	closed   bool
 	// completed is a reusable buffer for markWatchers.
@@ -144,7 +142,7 @@ func (h *V2Hub) Reset(k *kernel.State, lastEvents []*tree.Event) {
 	h.setPublished(k, nil)
 }
 
-// Run starts the delivery to the watchers that have new events, until stop is closed.
+// Run wakes the watchers that have new events, until stop is closed.
 func (h *V2Hub) Run(stop <-chan struct{}) {
 	for {
 		select {
@@ -225,7 +223,6 @@ func (h *V2Hub) advance(events []*tree.Event, history tree.History) {
 		h.retainUnread(events, history.First())
 	}
 	h.history.store = history
-	h.startDeliveries()
 }
 
 // markWatchers marks the watchers of an event. It removes the long polls that the event completes, so that later events
@@ -253,6 +250,7 @@ func (h *V2Hub) markWatchers(e *tree.Event) {
 
 // retainUnread moves the events before an index to the backlog, if a watcher has yet to read them.
 func (h *V2Hub) retainUnread(events []*tree.Event, before tree.Index) {
+	now := time.Now()
 	for _, e := range events {
 		if e.Index >= before {
 			return
@@ -261,7 +259,7 @@ func (h *V2Hub) retainUnread(events []*tree.Event, before tree.Index) {
 		needed := false
 		for watchers := range h.candidates(e) {
 			for _, w := range watchers.list {
-				if w.claim(evicted) {
+				if w.claim(evicted, now) {
 					needed = true
 				}
 			}
@@ -352,16 +350,6 @@ func (h *V2Hub) descendantWatchers(dir string) []*pathWatchers {
 	return found
 }
 
-// startDeliveries starts one goroutine per group of woken watchers. A goroutine per watcher would cost more than the
-// delivery itself.
-func (h *V2Hub) startDeliveries() {
-	for group := range slices.Chunk(h.woken, deliverGroup) {
-		go deliver(slices.Clone(group))
-	}
-	clear(h.woken)
-	h.woken = h.woken[:0]
-}
-
 // add registers a watcher under its path.
 func (h *V2Hub) add(w *Watcher) {
 	watchers, ok := h.byPath.Get(w.path)
@@ -397,7 +385,6 @@ func (h *V2Hub) leaveBacklog() {
 // endAll ends all watches after the events that have been matched.
 func (h *V2Hub) endAll() {
 	h.endIf(h.history.store.Last(), func(*Watcher) bool { return true })
-	h.startDeliveries()
 }
 
 // endForbidden switches to the users, roles and tokens in a, and ends the watches that they do not allow, after the
@@ -406,17 +393,15 @@ func (h *V2Hub) endForbidden(a *access.Access) {
 	h.access = a
 	h.scheduleExpiry()
 	h.endIf(h.history.store.Last(), func(w *Watcher) bool { return !w.isAllowed(a) })
-	h.startDeliveries()
 }
 
 // endIf ends each running watch for which mustEnd returns true. The watch still receives the events up to the
-// index last, and is then notified that it has ended. The caller must start the deliveries.
+// index last, and is then notified that it has ended.
 func (h *V2Hub) endIf(last tree.Index, mustEnd func(*Watcher) bool) {
 	h.byPath.Scan(func(_ string, watchers *pathWatchers) bool {
 		for _, w := range watchers.list {
 			if !w.ended && mustEnd(w) {
 				w.endAfter(last)
-				w.wake()
 			}
 		}
 		return true

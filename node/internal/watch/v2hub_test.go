@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"holdfast/kernel"
 	"holdfast/kernel/access"
@@ -63,17 +64,19 @@ func (s *v2Store) setKey(path string, valueBytes int) kernel.Command {
 	}
 }
 
-// write sets a key n times, and returns the store indices.
+// write sets a key n times, and returns the store indices. It takes long enough that a stalled watcher counts as slow
+// when it reaches MaxBacklogEvents.
 func (s *v2Store) write(path string, n, valueBytes int) []tree.Index {
 	var indices []tree.Index
 	for range n {
+		time.Sleep(2 * catchUpTimeout / MaxBacklogEvents)
 		s.publish(s.setKey(path, valueBytes))
 		indices = append(indices, s.state.Index())
 	}
 	return indices
 }
 
-// recorder is a receiver whose client does not read until resume is called.
+// recorder is the owner of a watcher. Its client does not read until resume is called.
 type recorder struct {
 	watcher *Watcher
 	reading chan struct{}
@@ -82,22 +85,20 @@ type recorder struct {
 	ended   bool
 }
 
-func (r *recorder) Receive(events []*SharedEvent, ended, mayWait bool) bool {
-	select {
-	case <-r.reading:
-	default:
-		if !mayWait {
-			return false
+func record(w *Watcher) *recorder {
+	r := &recorder{watcher: w, reading: make(chan struct{})}
+	go func() {
+		for !r.ended {
+			<-w.Ready()
+			events, ended := w.Poll()
+			<-r.reading
+			r.events = append(r.events, events...)
+			r.ended = ended
+			r.calls++
 		}
-		<-r.reading
-	}
-	if r.ended {
-		panic("Receive was called after the end")
-	}
-	r.events = append(r.events, events...)
-	r.ended = ended
-	r.calls++
-	return true
+	}()
+	synctest.Wait()
+	return r
 }
 
 func (r *recorder) resume() *recorder {
@@ -117,13 +118,7 @@ func (r *recorder) indices() []tree.Index {
 func (s *v2Store) watch(request V2Request) *recorder {
 	w, err := s.hub.Watch(request, 1)
 	require.NoError(s.t, err)
-	r := &recorder{watcher: w, reading: make(chan struct{})}
-	r.events, r.ended = w.Take()
-	if !r.ended {
-		w.Deliver(r)
-	}
-	synctest.Wait()
-	return r
+	return record(w)
 }
 
 func (s *v2Store) stream(path string) *recorder { return s.watch(V2Request{Path: path, Stream: true}) }
@@ -276,7 +271,7 @@ func TestStalledReplayReceivesEventsThatFitInBacklog(t *testing.T) {
 		written := s.write("/k", 200, 64<<10)
 		slow := s.watch(V2Request{Path: "/k", Stream: true, Since: written[0]})
 		s.write("/other", 200, 1)
-		require.Equal(t, written[:2+111], slow.resume().indices(), "two chunks in flight, and 14 MiB")
+		require.Equal(t, written[:1+111], slow.resume().indices(), "one chunk in flight, and 14 MiB")
 		require.True(t, slow.ended)
 	})
 }
@@ -331,9 +326,7 @@ func TestLongPollIsNotMatchedAfterItsEvent(t *testing.T) {
 		require.Zero(t, s.hub.byPath.Len())
 		require.Zero(t, s.hub.Stats().BacklogBytes)
 
-		poll := &recorder{watcher: w, reading: make(chan struct{})}
-		w.Deliver(poll)
-		require.Equal(t, written[:1], poll.resume().indices())
+		require.Equal(t, written[:1], record(w).resume().indices())
 	})
 }
 
@@ -350,6 +343,29 @@ func TestWatcherReceivesBatchLargerThanHistory(t *testing.T) {
 		require.Len(t, stream.events, len(events))
 		require.False(t, stream.ended)
 		require.Equal(t, []tree.Index{events[0].Index}, poll.indices())
+	})
+}
+
+// A watcher may be in the middle of a write when a large batch arrives, and further writes may follow immediately.
+func TestWatcherHasTimeToCatchUpWithLargeBatch(t *testing.T) {
+	runV2(t, 1, func(t *testing.T, s *v2Store) {
+		fast, slow := s.stream("/k"), s.stream("/k")
+		s.write("/k", 1, 1)
+		var events []*tree.Event
+		for range 2 * MaxBacklogEvents {
+			events = append(events, s.apply(s.setKey("/k", 1))...)
+		}
+		s.hub.Publish(s.state, events)
+		s.write("/k", 1, 1)
+		fast.resume()
+		time.Sleep(catchUpTimeout)
+		s.write("/k", 1, 1)
+		slow.resume()
+
+		require.Len(t, fast.events, 1+len(events)+2)
+		require.False(t, fast.ended)
+		require.Equal(t, fast.indices()[:1+len(events)], slow.indices())
+		require.True(t, slow.ended)
 	})
 }
 
@@ -420,7 +436,7 @@ func TestV2WatchesAreLimited(t *testing.T) {
 		s.hub.waiting = MaxV2Watches
 		_, err := s.hub.Watch(V2Request{Path: "/k"}, 1)
 		require.ErrorIs(t, err, ErrTooManyV2Watches)
-		require.True(t, s.watch(V2Request{Path: "/k", Since: written[0]}).ended, "it does not have to wait")
+		require.True(t, s.watch(V2Request{Path: "/k", Since: written[0]}).resume().ended, "it does not have to wait")
 		stats := s.hub.Stats()
 		require.Equal(t, []uint64{MaxV2Watches, 1}, []uint64{stats.Watchers, stats.Rejected})
 		s.hub.waiting = 0
@@ -470,7 +486,7 @@ func TestTableRestoreInterruptsOnlyItsWatches(t *testing.T) {
 		s.hub.Publish(s.state, append(events, s.apply(s.setKey("/a/k", 1))...))
 		after := s.write("/b/k", 1, 1)
 
-		replayed := s.watch(V2Request{Path: "/a/k", Since: before[0], Stream: true})
+		replayed := s.watch(V2Request{Path: "/a/k", Since: before[0], Stream: true}).resume()
 		for _, r := range []*recorder{inside, everything, replayed} {
 			require.True(t, r.ended)
 			require.Equal(t, before, r.indices())
@@ -482,6 +498,6 @@ func TestTableRestoreInterruptsOnlyItsWatches(t *testing.T) {
 
 		require.False(t, outside.ended)
 		require.Equal(t, after, outside.indices())
-		require.Equal(t, after, s.watch(V2Request{Path: "/b/k", Since: before[0]}).indices())
+		require.Equal(t, after, s.watch(V2Request{Path: "/b/k", Since: before[0]}).resume().indices())
 	})
 }

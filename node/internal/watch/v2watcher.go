@@ -5,21 +5,26 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
+	"holdfast/node/internal/wait"
 	"holdfast/node/load"
 )
 
 const (
-	// MaxBacklogEvents limits the events in the backlog that a watcher may claim while its client is not reading, so
-	// that the watcher of a busy key does not displace the events of the others. The watch ends after these events.
+	// MaxBacklogEvents limits the events in the backlog that a slow watcher may claim, so that the watcher of a busy key
+	// does not displace the events of the others. The watch ends after these events.
 	MaxBacklogEvents = 1024
-	// replayBytes is the size up to which such a watcher may claim more than MaxBacklogEvents, if they precede the
+	// catchUpTimeout is how long a watcher may have events in the backlog before it counts as slow. One log entry can
+	// produce any number of events, however fast the client reads.
+	catchUpTimeout = time.Second
+	// replayBytes is the size up to which a slow watcher may claim more than MaxBacklogEvents, if they precede the
 	// start of its watch.
 	replayBytes = 1 << 20
-	// chunkBytes limits the size of the events passed to one Receive call, unless a single event is larger.
+	// chunkBytes limits the size of the events that one Poll returns, unless a single event is larger.
 	chunkBytes = 64 << 10
 )
 
@@ -39,24 +44,7 @@ type V2Request struct {
 	Client load.Client
 }
 
-// Receiver consumes the events of a [Watcher], typically by writing them to a client connection.
-type Receiver interface {
-	// Receive is called with events in order. ended marks the final call, which happens when:
-	//
-	//   - the watch is a long poll, and events contains its event;
-	//   - the client is so slow that its next event has left the history;
-	//   - the client has lost its permission; or
-	//   - this member has installed a snapshot, has restored an archive, or is stopping.
-	//
-	// Calls for one Watcher are never concurrent. Each delivers at most chunkBytes of events, or a single event. The
-	// receiver must not modify or retain the slice.
-	//
-	// Unless mayWait is set, Receive must not block, because that would delay other watches. It returns false if it
-	// would block, and is then called again with the same events and mayWait set.
-	Receive(events []*SharedEvent, ended, mayWait bool) (done bool)
-}
-
-// Watcher is a v2 watch: a cursor in the hub's history.
+// Watcher is a v2 watch: a cursor in the hub's history. Its owner waits until it is ready, and calls [Watcher.Poll].
 type Watcher struct {
 	// Index, LogIndex and Term are the store index, raft log index and raft term at the start of the watch, for use in
 	// response headers.
@@ -67,19 +55,16 @@ type Watcher struct {
 	hub       *V2Hub
 	client    load.Client
 	allowed   func(*access.Access) bool // see V2Request.Allowed
-	past      []*SharedEvent            // the result of Take
+	ready     chan struct{}
 	path      string
 	recursive bool
 	dirOnly   bool // skip events for a non-directory key at path
 	stream    bool
-	complete  bool // past contains all events of the watch
 
 	// The remaining fields are guarded by V2Hub.mu.
 
 	pending    bool // there is an unread event, and it is at next
 	ended      bool // last is set
-	delivering bool // a goroutine is calling the receiver
-	blocked    bool // the receiver is waiting for its client, or has not been set yet
 	overflowed bool // the unread events did not fit in the backlog; see V2Hub.trimBacklog
 
 	// pollEvent is the one event of a long poll, once it has occurred. A long poll does not read the history.
@@ -89,8 +74,8 @@ type Watcher struct {
 	last tree.Index // no event after it is delivered
 	// claimed and claimedBytes measure the unread events in the backlog. claimedBytes is unused after an overflow.
 	claimed, claimedBytes int
+	behindSince           time.Time // when claimed last became positive
 
-	receiver     Receiver      // nil before Deliver and after the last event
 	registeredIn *pathWatchers // the hub's list for path; nil before V2Hub.add and after V2Hub.remove
 	slot         int           // the position in that list
 }
@@ -107,7 +92,7 @@ func (h *V2Hub) Watch(r V2Request, term uint64) (*Watcher, error) {
 		path:      r.Path,
 		recursive: r.Recursive,
 		stream:    r.Stream,
-		blocked:   true,
+		ready:     make(chan struct{}, 1),
 		last:      math.MaxUint64,
 	}
 	if r.Path != "/" {
@@ -136,7 +121,7 @@ func (h *V2Hub) Watch(r V2Request, term uint64) (*Watcher, error) {
 		w.replay(past[first:])
 	}
 	switch {
-	case w.complete:
+	case w.pollEvent != nil:
 		return w, nil
 	case h.closed:
 		w.release()
@@ -158,32 +143,38 @@ func (w *Watcher) replay(events []*tree.Event) {
 			w.endAfter(events[i].Index)
 		}
 	}
-	w.past, w.complete = w.read(nil)
 }
 
-// Take returns the first chunk of the events that precede the start of the watch. ended reports whether they complete
-// the watch. It must be called once, before Deliver.
-func (w *Watcher) Take() (events []*SharedEvent, ended bool) {
-	events = w.past
-	w.past = nil
-	return events, w.complete
-}
+// Ready returns a channel that receives a value when [Watcher.Poll] should be called.
+func (w *Watcher) Ready() <-chan struct{} { return w.ready }
 
-// Deliver starts delivering the remaining events to a receiver. It must be called at most once, and not after Take has
-// returned ended.
-func (w *Watcher) Deliver(to Receiver) {
+// Poll returns the next events in order, without waiting: at most chunkBytes of them, or a single event. ended reports
+// that no further events follow, because:
+//
+//   - the watch is a long poll, and events contains its event;
+//   - the client is so slow that its next event has left the history;
+//   - the client has lost its permission; or
+//   - this member has installed a snapshot, has restored an archive, or is stopping.
+func (w *Watcher) Poll() (events []*SharedEvent, ended bool) {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
-	w.receiver = to
-	w.blocked = false
-	if w.pending || w.ended {
-		w.wake()
-		w.hub.startDeliveries()
+	switch {
+	case w.pollEvent != nil:
+		events = []*SharedEvent{w.hub.cache.share(w.pollEvent)}
+	case w.pending:
+		events = w.read()
 	}
+	if w.pending {
+		wait.Signal(w.ready)
+		return events, false
+	}
+	if w.ended {
+		w.release()
+	}
+	return events, w.ended
 }
 
-// Close stops the watch. A call to Receive may still be in progress, but no further events are read. Close is
-// idempotent.
+// Close ends the watch and discards its unread events. It is idempotent.
 func (w *Watcher) Close() {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
@@ -231,11 +222,11 @@ func (w *Watcher) mark(e *tree.Event) {
 		w.next.index = e.Index
 		w.pending = true
 		w.hub.pending++
+		wait.Signal(w.ready)
 	} else {
 		w.pollEvent = e
 		w.endAfter(e.Index)
 	}
-	w.wake()
 }
 
 // end returns the position after which no event is delivered.
@@ -251,9 +242,9 @@ func (w *Watcher) needs(e backlogEvent) bool {
 }
 
 // claim reports whether the watcher needs an event that the store is evicting, and if so counts the event toward the
-// watcher's share of the backlog. If the client is not reading and has used up its share, the watch instead ends
-// before the event.
-func (w *Watcher) claim(e backlogEvent) bool {
+// watcher's share of the backlog. If the watcher is slow and has used up its share, the watch instead ends before the
+// event.
+func (w *Watcher) claim(e backlogEvent, now time.Time) bool {
 	h := w.hub
 	if !w.needs(e) {
 		return false
@@ -262,7 +253,7 @@ func (w *Watcher) claim(e backlogEvent) bool {
 
 	// Events from before the start of the watch get extra room, since the client had no chance to read them.
 	isReplay := e.Index <= w.Index && w.claimedBytes+size <= replayBytes
-	if w.blocked && w.claimed >= MaxBacklogEvents && !isReplay {
+	if w.claimed >= MaxBacklogEvents && now.Sub(w.behindSince) >= catchUpTimeout && !isReplay {
 		w.endAfter(e.Index - 1)
 		return false
 	}
@@ -270,27 +261,16 @@ func (w *Watcher) claim(e backlogEvent) bool {
 	if w.claimed == 0 { // this is its first event in the backlog
 		h.behind++
 		h.lagged++
+		w.behindSince = now
 	}
 	w.claimed++
 	w.claimedBytes += size
 	return true
 }
 
-// read appends the next chunk of events to an empty buffer, and advances the cursor. ended reports that it is the last
-// chunk.
-func (w *Watcher) read(buffer []*SharedEvent) (events []*SharedEvent, ended bool) {
+// read returns the next chunk of events of a pending stream, and advances the cursor.
+func (w *Watcher) read() (events []*SharedEvent) {
 	h := w.hub
-	if e := w.pollEvent; e != nil {
-		w.release()
-		return append(buffer, h.cache.share(e)), true
-	}
-	if !w.pending {
-		if w.ended {
-			w.release()
-		}
-		return buffer, w.ended
-	}
-	events = buffer
 	total := 0
 	for e := range h.history.since(w.next) {
 		if e.Index > w.last {
@@ -303,7 +283,7 @@ func (w *Watcher) read(buffer []*SharedEvent) (events []*SharedEvent, ended bool
 		size := eventSize(e)
 		total += size
 		if total > chunkBytes && len(events) > 0 {
-			return events, false
+			return events
 		}
 		events = append(events, h.cache.share(e))
 		if !h.history.inStore(w.next) {
@@ -317,10 +297,7 @@ func (w *Watcher) read(buffer []*SharedEvent) (events []*SharedEvent, ended bool
 	w.next.index++
 	w.pending = false
 	h.pending--
-	if w.ended {
-		w.release()
-	}
-	return events, w.ended
+	return events
 }
 
 // endAfter makes index the last store index that the watch covers.
@@ -329,14 +306,7 @@ func (w *Watcher) endAfter(index tree.Index) {
 	if !w.ended {
 		w.ended = true
 		w.hub.waiting--
-	}
-}
-
-// wake schedules a delivery unless one is running; see V2Hub.startDeliveries.
-func (w *Watcher) wake() {
-	if w.receiver != nil && !w.delivering {
-		w.delivering = true
-		w.hub.woken = append(w.hub.woken, w)
+		wait.Signal(w.ready)
 	}
 }
 
@@ -357,81 +327,6 @@ func (w *Watcher) dropUnread() {
 // release ends the watch immediately, and removes it from the hub.
 func (w *Watcher) release() {
 	w.dropUnread()
-	w.receiver = nil
 	w.pollEvent = nil
 	w.hub.remove(w)
-}
-
-// deliver serves the watchers round-robin, so that one with many events does not delay the others.
-func deliver(watchers []*Watcher) {
-	var buffer []*SharedEvent
-	for len(watchers) > 0 {
-		// Send one chunk to each watcher, and keep those that have more.
-		unfinished := watchers[:0]
-		for _, w := range watchers {
-			clear(buffer)
-			next := w.nextChunk(buffer[:0])
-			buffer = next.events
-			if more := w.send(next); more {
-				unfinished = append(unfinished, w)
-			}
-		}
-		clear(watchers[len(unfinished):])
-		watchers = unfinished
-	}
-}
-
-// chunk holds the arguments for one call to Receive.
-type chunk struct {
-	receiver Receiver // nil if the watcher was closed
-	events   []*SharedEvent
-	ended    bool
-}
-
-func (w *Watcher) nextChunk(buffer []*SharedEvent) chunk {
-	w.hub.mu.Lock()
-	defer w.hub.mu.Unlock()
-	c := chunk{receiver: w.receiver}
-	c.events, c.ended = w.read(buffer)
-	return c
-}
-
-// send passes a chunk to its receiver, and reports whether the caller must deliver another one. If the receiver would
-// block, a new goroutine takes over.
-func (w *Watcher) send(c chunk) (more bool) {
-	if c.receiver == nil {
-		return false // the watcher was closed
-	}
-	received := c.receiver.Receive(c.events, c.ended, false /* mayWait */)
-	if !received {
-		c.events = slices.Clone(c.events) // the caller reuses the buffer
-		go w.sendWaiting(c)
-		return false
-	}
-	return !c.ended && w.continueDelivery()
-}
-
-// sendWaiting delivers a chunk and any later ones to a receiver that waits for its client.
-func (w *Watcher) sendWaiting(c chunk) {
-	w.hub.mu.Lock()
-	w.blocked = true
-	w.hub.mu.Unlock()
-
-	for c.receiver != nil { // nil once the watcher is closed
-		c.receiver.Receive(c.events, c.ended, true /* mayWait */)
-		if c.ended || !w.continueDelivery() {
-			return
-		}
-		clear(c.events)
-		c = w.nextChunk(c.events[:0])
-	}
-}
-
-// continueDelivery reports whether there is more to deliver. If not, it marks the delivery as finished.
-func (w *Watcher) continueDelivery() bool {
-	w.hub.mu.Lock()
-	defer w.hub.mu.Unlock()
-	w.delivering = w.pending || w.ended
-	w.blocked = w.blocked && w.delivering
-	return w.delivering
 }
