@@ -41,7 +41,10 @@ func (ln *listener) Accept() (net.Conn, error) {
 		conn.httpOnly = ln.httpOnly
 		if ln.server.addConn(conn) {
 			servesGRPC := ln.port == &ln.server.clientPort && !ln.httpOnly
-			return &fasthttpConn{serverConn: conn, mayBeHTTP2: servesGRPC}, nil
+			accepted := &fasthttpConn{serverConn: conn, mayBeHTTP2: servesGRPC}
+			// Reading needs a write deadline too, because TLS responds to control messages.
+			_ = accepted.SetDeadline(time.Now().Add(ln.server.limits.HeadTimeout)) // fails only if already closed
+			return accepted, nil
 		}
 		ln.server.refusedConns.add(c)
 	}

@@ -7,7 +7,6 @@
 //   - [TCP]: the operating system's TCP.
 //   - [TLS]: adds TLS to a network. Package certs loads the certificates.
 //   - [Secret]: adds shared-key authentication to a network.
-//   - [TryWriter]: writes to a connection without blocking.
 //   - [Mux] and [DialProto]: multiplex several protocols on one port.
 //   - Package raftrpc: the raft transport on top of a Network.
 //   - Package peer: RPCs between nodes.

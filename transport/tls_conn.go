@@ -8,7 +8,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -20,27 +19,21 @@ var (
 	errPlainMember     = errors.New("the peer does not use TLS; start it with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or with --peer-auto-tls if the other members use it")
 	errNoCertificate   = errors.New("no TLS certificate is configured")
 	errBeforeHandshake = errors.New("cannot write before the TLS handshake is complete")
-	errUnreadResponse  = errors.New("the peer is sending TLS messages without reading the responses")
 )
 
-// maxRecordBytes is the maximum payload of a TLS record, and the amount encrypted at a time.
+// maxRecordBytes is the maximum payload of a TLS record.
 const maxRecordBytes = 16 << 10
 
-// tlsConn is a TLS connection that, unlike tls.Conn, supports nonblocking writes (see TryWriter). Ciphertext that does
-// not fit in the socket buffer is held in out.
+// tlsConn is a connection of a [TLS] network. It records the peer's identity, and may fall back to plaintext.
 type tlsConn struct {
 	*tls.Conn
-	out      *tlsOut
+	raw      *peekingConn
 	optional bool // plaintext connections are allowed
 	onReject func(peer net.Addr, cause error)
 	state    atomic.Int32
 	name     string // the user name in the peer's certificate
 	agent    bool   // the peer has an agent certificate
 	peerPort bool   // see TLSConfig.PeerPort
-
-	mu sync.Mutex // held during writes
-	// encrypted is the number of pending plaintext bytes whose ciphertext is already in out.
-	encrypted int
 }
 
 // The states of a tlsConn.
@@ -50,9 +43,9 @@ const (
 	tlsPlain              // the peer uses plaintext
 )
 
-func newTLSConn(raw net.Conn, wrap func(net.Conn) *tls.Conn) *tlsConn {
-	out := &tlsOut{Conn: raw, try: NewTryWriter(raw)}
-	return &tlsConn{Conn: wrap(out), out: out}
+func newTLSConn(c net.Conn, wrap func(net.Conn) *tls.Conn) *tlsConn {
+	raw := &peekingConn{Conn: c}
+	return &tlsConn{Conn: wrap(raw), raw: raw}
 }
 
 // PeerName returns the common name in the peer's verified certificate. It returns "" if there is no such certificate,
@@ -106,7 +99,6 @@ func (c *tlsConn) doHandshake(ctx context.Context) error {
 			c.name = leaf.Subject.CommonName
 		}
 	}
-	c.out.established.Store(true)
 	c.state.Store(tlsEstablished)
 	return nil
 }
@@ -119,7 +111,7 @@ func (c *tlsConn) Read(p []byte) (int, error) {
 		}
 	}
 	if c.state.Load() == tlsPlain {
-		return c.out.Read(p)
+		return c.raw.Read(p)
 	}
 	return c.Conn.Read(p)
 }
@@ -127,7 +119,7 @@ func (c *tlsConn) Read(p []byte) (int, error) {
 // negotiate detects whether the peer uses TLS and, if so, performs the handshake.
 func (c *tlsConn) negotiate() error {
 	if c.optional {
-		usesTLS, err := c.out.peek()
+		usesTLS, err := c.raw.peek()
 		if err != nil {
 			return err
 		}
@@ -172,7 +164,7 @@ func (c *tlsConn) reject(cause error) {
 		c.onReject(c.RemoteAddr(), cause)
 	}
 	if response != nil {
-		sendFinalResponse(c.out.Conn, response)
+		sendFinalResponse(c.raw.Conn, response)
 	}
 }
 
@@ -195,41 +187,14 @@ func sendFinalResponse(c net.Conn, response []byte) {
 }
 
 // Write implements net.Conn.
-func (c *tlsConn) Write(p []byte) (int, error) { return c.write(p, true /* mayWait */) }
-
-// WriteNonblocking implements nonblockingConn.
-func (c *tlsConn) WriteNonblocking(p []byte) (int, error) { return c.write(p, false /* mayWait */) }
-
-// write encrypts and sends p one record at a time. A record counts as written only when it is fully sent. A partly sent
-// record is completed by the next call without being encrypted again.
-func (c *tlsConn) write(p []byte, mayWait bool) (written int, err error) {
+func (c *tlsConn) Write(p []byte) (int, error) {
 	switch c.state.Load() {
 	case tlsNew:
 		return 0, errBeforeHandshake
 	case tlsPlain:
-		return c.out.writePlain(p, mayWait)
+		return c.raw.Write(p)
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for {
-		// Finish sending the previous record, which may be left over from an earlier call, and count it as written.
-		flushed, err := c.out.flush(mayWait)
-		if err != nil || !flushed {
-			return written, err
-		}
-		written += min(c.encrypted, len(p)-written)
-		c.encrypted = 0
-		if written == len(p) {
-			return written, nil
-		}
-
-		// Encrypt the next record. This never blocks, because c.out buffers what the socket does not accept.
-		record := p[written:min(written+maxRecordBytes, len(p))]
-		if _, err := c.Conn.Write(record); err != nil {
-			return written, err
-		}
-		c.encrypted = len(record)
-	}
+	return c.Conn.Write(p)
 }
 
 // CloseWrite closes the sending direction. This end can still read.
@@ -242,126 +207,41 @@ func (c *tlsConn) CloseWrite() error {
 			return err
 		}
 	}
-	if w, ok := c.out.Conn.(interface{ CloseWrite() error }); ok {
+	if w, ok := c.raw.Conn.(interface{ CloseWrite() error }); ok {
 		return w.CloseWrite()
 	}
 	return nil
 }
 
-// Close implements net.Conn.
-func (c *tlsConn) Close() error {
-	if c.state.Load() != tlsEstablished {
-		return c.out.Close() // skip the TLS alert, which could block on the handshake
-	}
-	// Ignore other errors, which only mean that close_notify was not delivered.
-	if err := c.Conn.Close(); errors.Is(err, net.ErrClosed) {
-		return err
-	}
-	return nil
-}
+// Close implements net.Conn. Unlike tls.Conn, it sends no close_notify alert, with which a peer that does not read could
+// block the caller. If the end of the connection delimits a message, call CloseWrite first.
+func (c *tlsConn) Close() error { return c.raw.Close() }
 
-// tlsOut is the connection underlying a tlsConn. After the handshake its Write never blocks, because the reading
-// goroutine sends TLS control messages while holding a lock that WriteNonblocking needs.
-type tlsOut struct {
+// peekingConn is the connection underlying a tlsConn.
+type peekingConn struct {
 	net.Conn
-	established atomic.Bool
-	first       []byte // the byte read by peek, until Read returns it
-
-	mu       sync.Mutex // guards the fields below; released during blocking writes
-	try      *TryWriter
-	waiting  []byte // unsent ciphertext
-	flushing bool   // flush is blocked in a write, and will also send data added meanwhile
+	first []byte // the byte read by peek, until Read returns it
 }
-
-// maxWaitingBytes limits the unsent ciphertext, which consists of the last record and any TLS control messages.
-const maxWaitingBytes = 4 * maxRecordBytes
 
 // handshakeRecord is the first byte of a TLS connection. No preamble or HTTP request starts with it.
 const handshakeRecord = 0x16
 
 // peek reads the first byte and reports whether it starts a TLS handshake. The next Read returns the same byte.
-func (o *tlsOut) peek() (usesTLS bool, err error) {
+func (c *peekingConn) peek() (usesTLS bool, err error) {
 	first := make([]byte, 1)
-	if _, err := io.ReadFull(o.Conn, first); err != nil {
+	if _, err := io.ReadFull(c.Conn, first); err != nil {
 		return false, err
 	}
-	o.first = first
+	c.first = first
 	return first[0] == handshakeRecord, nil
 }
 
 // Read implements net.Conn.
-func (o *tlsOut) Read(p []byte) (int, error) {
-	if len(o.first) == 0 {
-		return o.Conn.Read(p)
+func (c *peekingConn) Read(p []byte) (int, error) {
+	if len(c.first) == 0 {
+		return c.Conn.Read(p)
 	}
-	n := copy(p, o.first)
-	o.first = o.first[n:]
+	n := copy(p, c.first)
+	c.first = c.first[n:]
 	return n, nil
-}
-
-// writePlain writes without TLS.
-func (o *tlsOut) writePlain(p []byte, mayWait bool) (int, error) {
-	if mayWait {
-		return o.Conn.Write(p)
-	}
-	return o.try.TryWrite(p)
-}
-
-// Write implements net.Conn. After the handshake it never blocks: it buffers what the socket does not accept immediately,
-// and fails if the buffer would exceed maxWaitingBytes.
-func (o *tlsOut) Write(p []byte) (int, error) {
-	if !o.established.Load() {
-		return o.Conn.Write(p)
-	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-
-	// To keep the bytes in order, write directly only if no earlier data is unsent.
-	sent := 0
-	if len(o.waiting) == 0 && !o.flushing {
-		var err error
-		if sent, err = o.try.TryWrite(p); err != nil {
-			return sent, err
-		}
-	}
-	if len(o.waiting)+len(p)-sent > maxWaitingBytes {
-		return sent, errUnreadResponse
-	}
-	o.waiting = append(o.waiting, p[sent:]...)
-	return len(p), nil
-}
-
-// flush sends the buffered ciphertext and reports whether all of it was sent. Unless mayWait is set, it sends only what
-// the socket accepts without blocking.
-func (o *tlsOut) flush(mayWait bool) (sent bool, err error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if !mayWait && len(o.waiting) > 0 {
-		n, err := o.try.TryWrite(o.waiting)
-		o.discard(n)
-		return len(o.waiting) == 0, err
-	}
-	for len(o.waiting) > 0 {
-		// Unlock during the blocking write, so that Write can keep buffering.
-		piece := o.waiting
-		o.waiting = nil
-		o.flushing = true
-		o.mu.Unlock()
-		n, err := o.Conn.Write(piece)
-		o.mu.Lock()
-		o.flushing = false
-		if err != nil {
-			o.waiting = append(piece[n:], o.waiting...) // put the unsent part back in front
-			return false, err
-		}
-	}
-	return true, nil
-}
-
-// discard removes the first n bytes from the buffer.
-func (o *tlsOut) discard(n int) {
-	o.waiting = o.waiting[n:]
-	if len(o.waiting) == 0 {
-		o.waiting = nil
-	}
 }

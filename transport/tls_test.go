@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -11,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/transport/certs"
@@ -68,53 +68,22 @@ func (l handshakingListener) Accept() (net.Conn, error) {
 	return c, err
 }
 
-// TryWrite to a stalled peer writes what fits without blocking, and the next write continues from there.
-func TestTLSTryWriteDoesNotBlockOnSlowReader(t *testing.T) {
-	nw := handshakingNetwork{Network: secured(transporttest.NewMemory().Host("n1"))}
-	l, err := nw.Listen("n1:0")
-	require.NoError(t, err)
-	defer l.Close()
-	a, b := connect(t, nw, l)
-	want := make([]byte, 300<<10)
-	for i := range want {
-		want[i] = byte(i % 251)
-	}
-	try := NewTryWriter(a)
-	n, err := try.TryWrite(want)
-	require.NoError(t, err)
-	require.Less(t, n, transporttest.BufferSize)
-	again, err := try.TryWrite(want[n:])
-	require.NoError(t, err)
-	require.Zero(t, again)
+// A server closes connections from its accept loop, so a peer must not be able to delay Close.
+func TestTLSCloseDoesNotWaitForStalledPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nw, addr := networks["tls"]()
+		l, err := nw.Listen(addr)
+		require.NoError(t, err)
+		defer l.Close()
+		_, accepted := connect(t, nw, l)
+		require.NoError(t, accepted.SetWriteDeadline(time.Now().Add(time.Second)))
+		_, err = accepted.Write(make([]byte, 2*transporttest.BufferSize))
+		requireTimeout(t, err)
 
-	require.NoError(t, a.SetWriteDeadline(time.Now().Add(10*time.Second)))
-	wrote := make(chan error, 1)
-	go func() {
-		_, err := a.Write(want[n:])
-		wrote <- err
-	}()
-	got := make([]byte, len(want))
-	_, err = io.ReadFull(b, got)
-	require.NoError(t, err)
-	require.NoError(t, <-wrote)
-	require.True(t, bytes.Equal(want, got))
-}
-
-// The reading goroutine responds to TLS control messages while holding a lock that TryWrite needs, so it must not
-// block. A peer that sends such messages without reading is disconnected.
-func TestTLSControlResponsesDoNotBlock(t *testing.T) {
-	nw := transporttest.NewMemory().Host("n1")
-	l, err := nw.Listen("n1:0")
-	require.NoError(t, err)
-	defer l.Close()
-	a, _ := connect(t, nw, l)
-	out := newTLSConn(a, func(net.Conn) *tls.Conn { return nil }).out
-	out.established.Store(true)
-	for sent := 0; err == nil; sent++ {
-		require.LessOrEqual(t, sent, (transporttest.BufferSize+maxWaitingBytes)/1024)
-		_, err = out.Write(make([]byte, 1024))
-	}
-	require.ErrorIs(t, err, errUnreadResponse)
+		began := time.Now()
+		require.NoError(t, accepted.Close())
+		require.Zero(t, time.Since(began))
+	})
 }
 
 // PeerName returns the verified certificate's name after the handshake, and "" without TLS.

@@ -101,14 +101,8 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 }
 
-func (c *conn) Write(b []byte) (int, error) { return c.write(b, true) }
-
-// WriteNonblocking writes as much of b as fits into the buffer. transport.TryWriter uses it.
-func (c *conn) WriteNonblocking(b []byte) (int, error) { return c.write(b, false) }
-
-// write copies b into the pipe's buffer. If the buffer is full, it waits for room if wait is set, and otherwise returns
-// a short count.
-func (c *conn) write(b []byte, wait bool) (int, error) {
+// Write copies b into the pipe's buffer, and waits whenever the buffer is full.
+func (c *conn) Write(b []byte) (int, error) {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	p := c.wr
@@ -128,7 +122,7 @@ func (c *conn) write(b []byte, wait bool) (int, error) {
 			written += n
 			p.cond.Broadcast()
 		}
-		if written == len(b) || !wait {
+		if written == len(b) {
 			return written, nil
 		}
 		p.cond.Wait()
