@@ -12,7 +12,7 @@ import (
 // describes the format.
 
 // Lower values of entryVersion were used by development builds only.
-const entryVersion = 3
+const entryVersion = 4
 
 const (
 	kindBatch   = 0

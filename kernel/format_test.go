@@ -74,7 +74,7 @@ func formatCommand(t *testing.T) string {
 func formatBatch(t *testing.T) string {
 	b := batch(t, exampleSession, 1500, &KeyCommand{Op: OpSet, Path: "/a", Value: "x"}, &Expire{})
 	return example(t, b, []field{
-		{name: "version 3", bytes: "\x03"},
+		{name: "version 4", bytes: "\x04"},
 		{name: "kind 0, batch", bytes: "\x00"},
 		{name: "session: term 3", bytes: "\x03"},
 		{name: "session: restore count 0", bytes: "\x00"},
@@ -90,7 +90,7 @@ func formatBatch(t *testing.T) string {
 
 func formatOpening(t *testing.T) string {
 	return example(t, AppendOpening(nil, exampleSession, 1000), []field{
-		{name: "version 3", bytes: "\x03"},
+		{name: "version 4", bytes: "\x04"},
 		{name: "kind 1, opening", bytes: "\x01"},
 		{name: "session: term 3", bytes: "\x03"},
 		{name: "session: restore count 0", bytes: "\x00"},

@@ -113,11 +113,6 @@ func (x *machine) Apply(t *rapid.T) {
 	for i := range list {
 		list[i] = x.command(t)
 		r, e := x.m.apply(list[i])
-		if k, ok := list[i].(*KeyCommand); ok && i == 0 && k.Op.conditional() {
-			// ConditionError and Apply must give the same error.
-			require.Equal(t, r.Err, x.l.s.ConditionError(k), "%+v", list[i])
-			require.Equal(t, r.Err != nil, x.l.s.ConditionFails(k), "%+v", list[i])
-		}
 		results = append(results, r)
 		events = append(events, e...)
 	}

@@ -27,10 +27,6 @@ const (
 
 func (o Op) valid() bool { return o >= OpSet && o <= OpCompareAndDelete }
 
-func (o Op) conditional() bool {
-	return o == OpCreate || o == OpCompareAndSwap || o == OpCompareAndDelete
-}
-
 // KeyCommand writes or deletes a key or directory of the v2 store. An operation ignores the fields that it does not
 // need.
 type KeyCommand struct {
@@ -489,54 +485,4 @@ func abbreviate(value string) string {
 		return value
 	}
 	return value[:maxCauseValueBytes] + "..."
-}
-
-// DecodeConditional decodes a create, compare-and-swap or compare-and-delete command. It returns false for any other or
-// invalid command. The strings of the result point into b.
-//
-// Clients that compete for a key use these three commands, and most attempts fail. Package replica uses
-// [State.ConditionError] to keep those failures out of the log.
-func DecodeConditional(b []byte) (*KeyCommand, bool) {
-	if !opcodeOf(b).keyOp().conditional() {
-		return nil, false
-	}
-	d := new(decodedCommand)
-	return &d.key, d.decode(b[0], b[1:]) == nil
-}
-
-// ConditionError returns the error that Apply would return if c, a result of DecodeConditional, were the next command.
-// It returns nil if c would succeed. It does not check the quota for a compare-and-swap; only Apply does.
-func (s *State) ConditionError(c *KeyCommand) *Error {
-	failure := s.checkAccessRevision(c.AccessRevision)
-	if failure != nil {
-		failure.Index = s.index
-		return failure
-	}
-	switch c.Op {
-	case OpCreate:
-		failure = s.checkCreate(c, c.Path)
-	case OpCompareAndSwap:
-		_, failure = s.compareForSwap(c)
-	case OpCompareAndDelete:
-		_, failure = s.compare(c)
-	}
-	return failure
-}
-
-// ConditionFails reports whether ConditionError would return an error. It avoids formatting the cause, which can
-// contain a large value.
-func (s *State) ConditionFails(c *KeyCommand) bool {
-	isCompare := c.Op == OpCompareAndSwap || c.Op == OpCompareAndDelete
-	if s.checkAccessRevision(c.AccessRevision) != nil || !isCompare {
-		return s.ConditionError(c) != nil
-	}
-	n := s.tree.Get(c.Path)
-	return n == nil || n.Dir || !c.matches(n)
-}
-
-// CountFailed adds a command that ConditionError rejected, and that was therefore never applied, to Stats.
-func (s *State) CountFailed(c *KeyCommand, failure *Error) {
-	if failure.Code != CodeAccessChanged {
-		s.stats.count(c, failure)
-	}
 }

@@ -1,7 +1,6 @@
 package kernel
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 
@@ -56,10 +55,8 @@ func (v V3) size() int64 { return v.Keys.Size() + int64(v.Leases.Len())*lease.Si
 // V3 returns the v3 key space. The caller must not modify it, or use it while the state changes; see [View.V3].
 func (s *State) V3() V3 { return s.v3 }
 
-// V3Result is the result of a [V3Command] that was authorized. It can be arbitrarily large, so it is never sent between
-// members. Instead, the member that proposed the command recognizes it by its RequestID.
+// V3Result is the result of a [V3Command] that was authorized. It can be arbitrarily large.
 type V3Result struct {
-	RequestID uint64
 	// Err is ErrLeaseDenied, ErrDeferred or an error of package mvcc or lease. If it is not nil, the command had no
 	// effect.
 	Err error
@@ -101,7 +98,7 @@ func (s *State) applyV3(c V3Command, run func(result *V3Result) error) Result {
 		return Result{Err: failure}
 	}
 
-	result := &V3Result{RequestID: header.RequestID}
+	result := &V3Result{}
 	if s.mayUseLeases(c) {
 		result.Err = run(result)
 	} else {
@@ -129,8 +126,6 @@ type V3Command interface {
 
 // V3Header is embedded in every [V3Command].
 type V3Header struct {
-	// RequestID is chosen by the proposer, and is returned in the result.
-	RequestID uint64
 	// AccessRevision is as in [KeyCommand].
 	AccessRevision uint64
 	// Restricted is set if the proposer lacks the root role. The command then fails with ErrLeaseDenied unless Roles
@@ -149,7 +144,6 @@ func (h *V3Header) author() author.Author {
 func (h *V3Header) Header() *V3Header { return h }
 
 func (h *V3Header) fields(c *codec) {
-	c.fixed(&h.RequestID)
 	number(c, &h.AccessRevision)
 	if h.AccessRevision != 0 { // at revision 0, the command fails anyway if authentication is on
 		c.flags(&h.Restricted)
@@ -157,15 +151,6 @@ func (h *V3Header) fields(c *codec) {
 	}
 	c.sharedText("client name", &h.ClientName, author.MaxBytes)
 	c.sharedText("client address", &h.ClientAddress, author.MaxBytes)
-}
-
-// RequestID returns the V3Header.RequestID of an encoded command, or false if it is not a [V3Command].
-func RequestID(command []byte) (uint64, bool) {
-	const opcodeBytes, idBytes = 2, 8
-	if opcodeOf(command)&familyMask != familyV3 || len(command) < opcodeBytes+idBytes {
-		return 0, false
-	}
-	return binary.BigEndian.Uint64(command[opcodeBytes:]), true
 }
 
 // V3Write executes an operation on the v3 keys; see [mvcc.Store.Do].

@@ -35,11 +35,11 @@ func (l *leader) v3(list ...Command) (last *V3Result) {
 func someV3Commands() []Command {
 	span := mvcc.Span{Key: "a", End: "z"}
 	return []Command{
-		&GrantLease{V3Header: V3Header{RequestID: 1 << 63, ClientName: "alice", ClientAddress: "::1"}, ID: -7, TTL: 3},
+		&GrantLease{V3Header: V3Header{ClientName: "alice", ClientAddress: "::1"}, ID: -7, TTL: 3},
 		put("a", "1", -7), put("b", "2", 0),
 		&V3Write{
 			MaxScan:  200,
-			V3Header: V3Header{RequestID: 2, AccessRevision: 9, Restricted: true, Roles: []string{"app", "web"}},
+			V3Header: V3Header{AccessRevision: 9, Restricted: true, Roles: []string{"app", "web"}},
 			Op: &mvcc.Txn{
 				If: []mvcc.Compare{{Span: span, Field: mvcc.FieldValue, Relation: mvcc.NotEqual, Value: "x", Number: -1}},
 				Then: []mvcc.Op{&mvcc.Put{Key: "a", IgnoreValue: true, IgnoreLease: true}, &mvcc.Txn{Then: []mvcc.Op{

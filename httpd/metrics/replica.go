@@ -22,9 +22,6 @@ var replicaFamilies = slices.Concat([]family{
 			}
 		},
 	},
-	counter("holdfast_replica_failed_conditions_total",
-		"Number of conditional writes that the leader rejected without writing a log entry.",
-		func(s *scrape) uint64 { return s.member.RejectedUnlogged }),
 	histogram("holdfast_replica_batch_commands", "Number of commands per Raft log entry.", 1,
 		func(s *scrape) node.Histogram { return s.member.BatchCommands }),
 	histogram("holdfast_replica_batch_bytes", "Size of each Raft log entry.", 1,

@@ -68,7 +68,6 @@ var ofReplica = []Limit{
 	{Package: "node/internal/replica", Const: "maxBatchBytes", Low: 64, High: 4 << 10},
 	{Package: "node/internal/replica", Const: "minOverlapCommands", Low: 1, High: 8},
 	{Package: "node/internal/replica", Const: "kernel.MaxCommandsPerEntry", Low: 1, High: 8},
-	{Package: "node/internal/replica", Const: "rejectionsPerLock", Low: 1, High: 3, Unreached: uncompared},
 	{Package: "node/internal/forward", Const: "maxLeaderRequests", Low: 2, High: 32},
 	{Package: "node/internal/forward", Const: "maxUnsentBytes", Low: 256, High: 8 << 10},
 	{Package: "node/internal/watch", Const: "MaxV2Watches", Low: 2, High: 8},

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -79,7 +80,9 @@ func (in *initializer) setUp(ctx context.Context) {
 // retry would not change.
 func (in *initializer) propose(ctx context.Context, command kernel.Command) error {
 	result, err := in.replica.Propose(ctx, replica.Internal(), command)
-	if err != nil {
+	if failedCheck, ok := errors.AsType[*kernel.Error](err); ok {
+		result.Err = failedCheck
+	} else if err != nil {
 		return err
 	}
 	if result.Err == nil {

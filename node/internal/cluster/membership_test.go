@@ -53,6 +53,9 @@ func change(t *testing.T, m *running, command kernel.MemberChange) *kernel.Error
 	unknown := false
 	eventually(t, "a change of members", func() bool {
 		result, err = m.Replica().Propose(context.Background(), guestCaller, command)
+		if errors.As(err, &result.Err) {
+			return true // the change has failed the leader's check
+		}
 		unknown = unknown || errors.Is(err, replica.ErrUnknown)
 		return err == nil
 	})
@@ -196,9 +199,9 @@ func TestReplacementIgnoresStalePeer(t *testing.T) {
 	})
 }
 
-// A removed follower acknowledges the writes that it forwarded, although it never receives their entries. It therefore
-// stops serving reads.
-func TestRemovedMemberAcknowledgesForwardedWrites(t *testing.T) {
+// A removed follower never receives the entries of the writes that it forwarded, so their outcome is unknown. It reports
+// that without waiting for a timeout, and stops serving.
+func TestRemovedMemberCompletesForwardedWrites(t *testing.T) {
 	c, first := newGrowing(t)
 	c.join(first, 2)
 	third := c.join(first, 3)
@@ -213,7 +216,7 @@ func TestRemovedMemberAcknowledgesForwardedWrites(t *testing.T) {
 		default:
 		}
 		_, err := third.Replica().Propose(context.Background(), guestCaller, write)
-		require.NotErrorIs(t, err, replica.ErrUnknown)
+		require.NotErrorIs(t, err, context.DeadlineExceeded)
 	}
 	require.Nil(t, <-rejected)
 	_, err := third.Replica().Local()

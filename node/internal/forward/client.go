@@ -186,34 +186,29 @@ func (c *Client) completeDial(addr string, dial *pendingDial) {
 	close(dial.done)
 }
 
-// Propose sends an encoded command to the leader, and returns the leader's result. The follower may not have applied
-// the command yet, and the result lacks the response to a v3 command. The command may have had an effect only if the
-// error wraps request.ErrUnknown.
-func (c *Client) Propose(ctx context.Context, command []byte) (request.Result, error) {
+// Propose sends an encoded command to the leader, and returns the leader's receipt. The follower may not have applied
+// the command yet. After an error, the command may have had an effect only if the error wraps request.ErrUnknown.
+func (c *Client) Propose(ctx context.Context, id request.ID, command []byte) (request.Receipt, error) {
 	conn, err := c.connect(ctx)
 	if err != nil {
-		return request.Result{}, err
+		return request.Receipt{}, err
 	}
-	response, err := conn.roundTrip(ctx, framePropose, command)
+	response, err := conn.roundTrip(ctx, framePropose, encodeProposal(id, command))
 	if err != nil {
-		return request.Result{}, err
+		return request.Receipt{}, err
 	}
 	if err := response.rejection(); err != nil {
-		return request.Result{}, err
+		return request.Receipt{}, err
 	}
 
-	result, err := decodeResult(response.body)
-	result.Unlogged = response.kind == frameUnlogged
-	isResult := response.kind == frameResult || response.kind == frameUnlogged
-	if err != nil || !isResult {
+	receipt, err := decodeReceipt(response.body)
+	if err != nil || response.kind != frameReceipt {
 		// The leader has violated the protocol, so nothing more on this connection can be trusted.
 		conn.fail(fmt.Errorf("unexpected response type %d: %w", response.kind, errFrame))
-		return request.Result{}, fmt.Errorf("%w (cannot decode the leader's response)", request.ErrUnknown)
+		return request.Receipt{}, fmt.Errorf("%w (cannot decode the leader's response)", request.ErrUnknown)
 	}
-
-	// The leader has applied the entry, so the response also serves as a commit notice.
-	c.notices.add(result.LogIndex, result.Term)
-	return result, nil
+	c.notices.add(receipt.LogIndex, receipt.Term) // a receipt also serves as a commit notice
+	return receipt, nil
 }
 
 // ReadIndex requests a read index from the leader.
@@ -289,7 +284,7 @@ type leaderConn struct {
 
 	mu      sync.Mutex
 	lastID  uint64
-	waiting map[uint64]chan frame // keyed by request ID
+	waiting map[uint64]chan frame // keyed by frame ID
 	broken  error                 // why no more requests can be sent
 }
 

@@ -29,8 +29,8 @@ func (fakeLeader) LastCommandTerm() uint64                            { return 2
 func (fakeLeader) RequestTimeout() time.Duration                      { return testTimeout }
 func (fakeLeader) ReadIndex(context.Context) (kernel.LogIndex, error) { return 9, nil }
 
-func (fakeLeader) Submit(_ []byte, done func(request.Result, error)) error {
-	done(request.Result{LogIndex: 9, Term: 2}, nil)
+func (fakeLeader) Submit(_ request.ID, _ []byte, done func(request.Receipt, error)) error {
+	done(request.Receipt{LogIndex: 9, Term: 2}, nil)
 	return nil
 }
 
@@ -59,22 +59,24 @@ func encodedSet(t testing.TB) []byte {
 	return command
 }
 
-// The leader's result also tells the follower that the entry is committed.
-func TestProposeReturnsLeaderResult(t *testing.T) {
-	client := newTestClient(t, fakeLeader{})
-	result, err := client.Propose(t.Context(), encodedSet(t))
-	require.NoError(t, err)
-	require.EqualValues(t, 9, result.LogIndex)
-	require.EqualValues(t, 9, client.notices.index)
+// The leader's receipt also tells the follower that the entry is committed.
+func TestProposeReturnsReceipt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := newTestClient(t, fakeLeader{})
+		receipt, err := client.Propose(t.Context(), 1, encodedSet(t))
+		require.NoError(t, err)
+		require.EqualValues(t, 9, receipt.LogIndex)
+		require.EqualValues(t, 9, client.notices.index)
+	})
 }
 
 // slowLeader leaves it to the test to complete each command, and blocks reads until they time out.
 type slowLeader struct {
 	fakeLeader
-	submitted chan func(request.Result, error)
+	submitted chan func(request.Receipt, error)
 }
 
-func (l slowLeader) Submit(_ []byte, done func(request.Result, error)) error {
+func (l slowLeader) Submit(_ request.ID, _ []byte, done func(request.Receipt, error)) error {
 	l.submitted <- done
 	return nil
 }
@@ -103,12 +105,12 @@ func TestCommandOutlivesLeaderChange(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				leader := slowLeader{submitted: make(chan func(request.Result, error))}
+				leader := slowLeader{submitted: make(chan func(request.Receipt, error))}
 				client := newTestClient(t, leader)
 				command := encodedSet(t)
 				outcome := make(chan error)
 				go func() {
-					_, err := client.Propose(t.Context(), command)
+					_, err := client.Propose(t.Context(), 1, command)
 					outcome <- err
 				}()
 				done := <-leader.submitted
@@ -119,7 +121,7 @@ func TestCommandOutlivesLeaderChange(t *testing.T) {
 				client.SetLeader("n2:2380")
 				synctest.Wait()
 				if row.responds {
-					done(request.Result{LogIndex: 9, Term: 2}, row.want)
+					done(request.Receipt{LogIndex: 9, Term: 2}, row.want)
 				}
 				if row.closes {
 					client.Close()

@@ -19,7 +19,7 @@ import (
 // request.ErrNoLeader.
 type Leader interface {
 	// Submit queues an encoded command. Unless it returns an error, it arranges for done to be called exactly once.
-	Submit(command []byte, done func(request.Result, error)) error
+	Submit(id request.ID, command []byte, done func(request.Receipt, error)) error
 	// ReadIndex returns a log index that includes every write that was acknowledged before the call.
 	ReadIndex(context.Context) (kernel.LogIndex, error)
 	// LastCommandTerm returns the term of the last applied entry with commands.
@@ -177,25 +177,21 @@ func (s *Server) NotifyCommitted(index kernel.LogIndex, term uint64) {
 // handlePropose submits the command in f without waiting for it. The response is written to w when the command
 // completes.
 func (s *Server) handlePropose(w *frameWriter, f frame) {
-	// Validate the command first: a malformed command in the log would stop every member.
-	if _, err := kernel.DecodeCommand(f.body); err != nil {
+	id, command, err := decodeProposal(f.body)
+	if err != nil {
 		w.write(frame{kind: frameUnreadable, id: f.id, body: []byte(err.Error())})
 		return
 	}
-	done := func(result request.Result, err error) {
+	done := func(receipt request.Receipt, err error) {
 		if err != nil {
 			w.write(errorFrame(f.id, err))
 			return
 		}
-		kind := byte(frameResult)
-		if result.Unlogged {
-			kind = frameUnlogged
-		}
-		w.write(frame{kind: kind, id: f.id, body: appendResult(nil, result)})
+		w.write(frame{kind: frameReceipt, id: f.id, body: appendReceipt(nil, receipt)})
 		// The response shows that the entry is committed, so this follower needs no commit notice for it.
-		w.notified.Store(uint64(result.LogIndex))
+		w.notified.Store(uint64(receipt.LogIndex))
 	}
-	if err := s.leader.Submit(f.body, done); err != nil {
+	if err := s.leader.Submit(id, command, done); err != nil {
 		w.write(errorFrame(f.id, err))
 	}
 }

@@ -7,38 +7,30 @@ import (
 	"io"
 
 	"holdfast/kernel"
-	"holdfast/kernel/tree"
 	"holdfast/node/internal/request"
 )
 
 // A follower forwards requests to the leader in frames, which are much cheaper than the RPCs of package peer. A frame
-// consists of the remaining length (4 bytes), a kind (1 byte), a request ID (8 bytes) and a body. Requests are
+// consists of the remaining length (4 bytes), a kind (1 byte), a frame ID (8 bytes) and a body. Requests are
 // pipelined, and responses may arrive in any order.
 const (
 	lengthBytes    = 4
 	kindAndIDBytes = 1 + 8
 	frameHeadBytes = lengthBytes + kindAndIDBytes
-	maxFrameBytes  = kernel.MaxCommandBytes + 1024 // a result is smaller than the largest command
+	maxFrameBytes  = kernel.MaxCommandBytes + 1024 // the largest frame is a proposal
 )
 
 const (
-	framePropose      = 1 // body: a command
+	framePropose      = 1 // body: a request ID and a command
 	frameReadIndex    = 2 // no body
-	frameResult       = 16
+	frameReceipt      = 16
 	frameRejected     = 17 // body: error message; the request had no effect
 	frameUnknown      = 18 // body: error message; the outcome is unknown
 	frameBusy         = 19 // body: error message; no effect, and an immediate retry would also fail
 	frameIndex        = 20
 	frameUnreadable   = 22 // body: error message; the request had no effect
-	frameUnlogged     = 23 // body: the result of a command rejected without being logged
+	frameFailedCheck  = 23 // body: code and cause of the leader's kernel.Error; the request had no effect
 	frameCommitNotice = 25 // unsolicited; body: index and term of a committed entry
-)
-
-// Tags that follow the log index and the term in a result.
-const (
-	tagError = 'e'
-	tagEvent = 'v'
-	tagEmpty = '-'
 )
 
 // readBufferBytes is the size of the read buffer on each side of a connection.
@@ -86,55 +78,42 @@ func readFrame(r io.Reader) (frame, error) {
 	return f, nil
 }
 
-// appendResult appends a result with its log index and term. The leader has applied the entry, so
-// it is committed.
-func appendResult(dst []byte, result request.Result) []byte {
-	dst = binary.AppendUvarint(dst, uint64(result.LogIndex))
-	dst = binary.AppendUvarint(dst, result.Term)
-	switch {
-	case result.Err != nil:
-		dst = append(dst, tagError)
-		dst = binary.AppendUvarint(dst, uint64(result.Err.Code))
-		dst = binary.AppendUvarint(dst, uint64(result.Err.Index))
-		return append(dst, result.Err.Cause...)
-	case result.Event != nil:
-		return tree.AppendEvent(append(dst, tagEvent), result.Event)
-	}
-	return append(dst, tagEmpty)
+func encodeProposal(id request.ID, command []byte) []byte {
+	b := make([]byte, 0, request.IDBytes+len(command))
+	b = binary.BigEndian.AppendUint64(b, uint64(id))
+	return append(b, command...)
 }
 
-// decodeResult decodes a result that appendResult has encoded: a log index, a term, a tag, and the data that the tag
-// announces.
-func decodeResult(b []byte) (request.Result, error) {
-	var result request.Result
-	index, term, rest, err := decodeUvarintPair(b)
-	if err != nil || len(rest) == 0 {
-		return result, fmt.Errorf("%w: truncated response", errFrame)
+// decodeProposal decodes the result of encodeProposal. It validates the command, because a malformed command in the log
+// would stop every member.
+func decodeProposal(b []byte) (request.ID, []byte, error) {
+	if len(b) < request.IDBytes {
+		return 0, nil, fmt.Errorf("%w: truncated request ID", errFrame)
 	}
-	result.LogIndex = kernel.LogIndex(index)
-	result.Term = term
+	command := b[request.IDBytes:]
+	if _, err := kernel.DecodeCommand(command); err != nil {
+		return 0, nil, err
+	}
+	return request.ID(binary.BigEndian.Uint64(b)), command, nil
+}
 
-	tag, data := rest[0], rest[1:]
-	switch tag {
-	case tagError:
-		code, storeIndex, cause, err := decodeUvarintPair(data)
-		if err != nil {
-			return result, err
-		}
-		result.Err = &kernel.Error{Code: kernel.Code(code), Index: tree.Index(storeIndex), Cause: string(cause)}
-	case tagEvent:
-		result.Event, err = tree.DecodeEvent(data)
-		if err != nil {
-			return result, fmt.Errorf("%w: %w", errFrame, err)
-		}
-	case tagEmpty:
-		if len(data) > 0 {
-			return result, fmt.Errorf("%w: trailing data after an empty response", errFrame)
-		}
-	default:
-		return result, fmt.Errorf("%w: unexpected response type %q", errFrame, tag)
+func appendReceipt(dst []byte, receipt request.Receipt) []byte {
+	dst = appendIndex(dst, receipt.LogIndex, receipt.Term)
+	if receipt.Accepted {
+		return append(dst, 1)
 	}
-	return result, nil
+	return append(dst, 0)
+}
+
+func decodeReceipt(b []byte) (request.Receipt, error) {
+	index, term, rest, err := decodeUvarintPair(b)
+	if err != nil {
+		return request.Receipt{}, err
+	}
+	if index == 0 || len(rest) != 1 || rest[0] > 1 {
+		return request.Receipt{}, fmt.Errorf("%w: invalid receipt", errFrame)
+	}
+	return request.Receipt{LogIndex: kernel.LogIndex(index), Term: term, Accepted: rest[0] == 1}, nil
 }
 
 // decodeUvarintPair decodes two unsigned varints from the start of b, and returns the bytes that follow them.
@@ -173,6 +152,7 @@ func decodeIndex(b []byte) (kernel.LogIndex, uint64, error) {
 // errorFrame encodes the error of a request.
 func errorFrame(id uint64, err error) frame {
 	var kind byte
+	var failedCheck *kernel.Error
 	switch {
 	case errors.Is(err, request.ErrUnknown):
 		// Checked first, because it may wrap an error below, which would make the follower retry.
@@ -181,6 +161,9 @@ func errorFrame(id uint64, err error) frame {
 		kind = frameRejected
 	case errors.Is(err, request.ErrBusy):
 		kind = frameBusy
+	case errors.As(err, &failedCheck):
+		code := binary.AppendUvarint(nil, uint64(failedCheck.Code))
+		return frame{kind: frameFailedCheck, id: id, body: append(code, failedCheck.Cause...)}
 	default: // an unrecognized error does not prove that the request had no effect
 		kind = frameUnknown
 	}
@@ -198,6 +181,12 @@ func (f frame) rejection() error {
 		return fmt.Errorf("%w (%.200s)", request.ErrBusy, f.body)
 	case frameUnreadable:
 		return fmt.Errorf("%w (%.200s)", request.ErrUnreadable, f.body)
+	case frameFailedCheck:
+		code, size := binary.Uvarint(f.body)
+		if size <= 0 {
+			return fmt.Errorf("%w (%w: bad error code)", request.ErrUnknown, errFrame)
+		}
+		return &kernel.Error{Code: kernel.Code(code), Cause: string(f.body[size:])}
 	}
 	return nil
 }

@@ -8,25 +8,31 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
-	"holdfast/kernel/tree"
 	"holdfast/node/internal/request"
 )
 
-func TestResultRoundTrip(t *testing.T) {
-	event := &tree.Event{
-		Action: tree.ActionSet,
-		Index:  9,
-		Node:   &tree.Node{Path: "/a", Value: "v", Created: 9, Modified: 9},
-	}
-	for _, want := range []request.Result{
-		{LogIndex: 3, Term: 2},
-		{LogIndex: 3, Term: 2, Result: kernel.Result{Event: event}},
-		{LogIndex: 3, Term: 2, Result: kernel.Result{Err: &kernel.Error{Code: 101, Cause: "[a != b]", Index: 7}}},
-	} {
-		got, err := decodeResult(appendResult(nil, want))
+func TestReceiptRoundTrip(t *testing.T) {
+	for _, accepted := range []bool{false, true} {
+		want := request.Receipt{LogIndex: 3, Term: 2, Accepted: accepted}
+		got, err := decodeReceipt(appendReceipt(nil, want))
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	}
+}
+
+func TestFailedCheckRoundTrip(t *testing.T) {
+	want := &kernel.Error{Code: kernel.CodeUnsafeChange, Cause: "no quorum"}
+	require.Equal(t, want, errorFrame(7, want).rejection())
+}
+
+func TestMalformedBodiesAreRejected(t *testing.T) {
+	for _, body := range [][]byte{{}, {3}, {3, 2}, {0, 2, 1}, {3, 2, 2}, {3, 2, 1, 0}} {
+		_, err := decodeReceipt(body)
+		require.ErrorIs(t, err, errFrame, "%v", body)
+	}
+	_, _, err := decodeProposal(make([]byte, request.IDBytes-1))
+	require.ErrorIs(t, err, errFrame)
+	require.ErrorIs(t, frame{kind: frameFailedCheck}.rejection(), request.ErrUnknown)
 }
 
 func TestReadFrameRejectsInvalidLength(t *testing.T) {
@@ -42,8 +48,8 @@ func TestReadFrameRejectsInvalidLength(t *testing.T) {
 }
 
 func FuzzFrames(f *testing.F) {
-	f.Add(appendFrame(nil, frame{kind: framePropose, id: 7, body: encodedSet(f)}))
-	f.Add(appendFrame(nil, frame{kind: frameResult, id: 7, body: appendResult(nil, request.Result{LogIndex: 3, Term: 2})}))
+	f.Add(appendFrame(nil, frame{kind: framePropose, id: 7, body: encodeProposal(1, encodedSet(f))}))
+	f.Add(appendFrame(nil, frame{kind: frameReceipt, id: 7, body: appendReceipt(nil, request.Receipt{LogIndex: 3, Term: 2})}))
 	f.Add(appendFrame(nil, frame{kind: frameIndex, id: 7, body: appendIndex(nil, 3, 2)}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		got, err := readFrame(bytes.NewReader(b))
@@ -51,10 +57,13 @@ func FuzzFrames(f *testing.F) {
 			return
 		}
 		require.Equal(t, b[:len(got.body)+frameHeadBytes], appendFrame(nil, got))
-		if result, err := decodeResult(got.body); err == nil {
-			again, err := decodeResult(appendResult(nil, result))
+		if id, command, err := decodeProposal(got.body); err == nil {
+			require.Equal(t, got.body, encodeProposal(id, command))
+		}
+		if receipt, err := decodeReceipt(got.body); err == nil {
+			again, err := decodeReceipt(appendReceipt(nil, receipt))
 			require.NoError(t, err)
-			require.Equal(t, result, again)
+			require.Equal(t, receipt, again)
 		}
 		if index, term, err := decodeIndex(got.body); err == nil {
 			i, tm, err := decodeIndex(appendIndex(nil, index, term))

@@ -7,6 +7,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
+	"holdfast/node/internal/request"
 	"holdfast/transport"
 	"holdfast/transport/peer"
 
@@ -72,8 +73,8 @@ func (l forwardLeader) LastCommandTerm() uint64       { return l.r.state.lastCom
 func (l forwardLeader) RequestTimeout() time.Duration { return l.r.RequestTimeout() }
 func (l forwardLeader) IsMember(c net.Conn) bool      { return l.r.peers.IsMember(c) }
 
-func (l forwardLeader) Submit(command []byte, done func(ProposeResult, error)) error {
-	return l.r.submit(proposal{command: command, done: done})
+func (l forwardLeader) Submit(id request.ID, command []byte, done func(request.Receipt, error)) error {
+	return l.r.submit(proposal{id: id, command: command, done: done})
 }
 
 func (l forwardLeader) ReadIndex(ctx context.Context) (kernel.LogIndex, error) {

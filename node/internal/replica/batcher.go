@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"runtime"
@@ -38,10 +39,10 @@ const _ = uint(kernel.MaxBatchEntryBytes - maxBatchBytes - kernel.MaxCommandByte
 
 // proposal is an encoded command and its completion callback.
 type proposal struct {
+	id      request.ID // 0 if no proposer waits for the result
 	command []byte
-	decoded *kernel.KeyCommand // set only for conditional commands
-	// done receives the result or the error. It is called exactly once and must not block.
-	done func(ProposeResult, error)
+	// done receives the receipt or the error. It is called exactly once and must not block.
+	done func(request.Receipt, error)
 }
 
 // batcher combines waiting commands into raft entries. Sealing a batch encodes its commands as one
@@ -54,15 +55,14 @@ type proposal struct {
 //     by the duration of that entry's sync, or until the entry is applied.
 //   - At most maxInflight entries are in flight.
 type batcher struct {
-	cfg         *Config
-	state       *state
-	counters    *counters
-	readIndexer *readIndexer
-	followers   *forward.Server // receives the commit notices; set before run is called
+	cfg       *Config
+	state     *state
+	counters  *counters
+	followers *forward.Server // receives the commit notices; set before run is called
 
 	mu         sync.Mutex
 	queue      []proposal
-	bytes      int              // total size of waiting commands, including conditional commands
+	bytes      int              // total size of the commands in queue
 	leadership *leadership      // nil while this member is not the leader
 	inflight   []*inflightEntry // submitted to raft but not yet applied, in log order
 	syncing    bool             // the last in-flight entry is not yet synced to the local log
@@ -73,20 +73,16 @@ type batcher struct {
 	wake       chan struct{}
 	notifier   commitNotifier
 
-	conditions conditions
-
 	proposed chan *inflightEntry // entries submitted to raft, in log order
 }
 
-func newBatcher(cfg *Config, s *state, counters *counters, reads *readIndexer) *batcher {
+func newBatcher(cfg *Config, s *state, counters *counters) *batcher {
 	b := &batcher{
-		cfg:         cfg,
-		state:       s,
-		counters:    counters,
-		readIndexer: reads,
-		wake:        make(chan struct{}, 1),
-		proposed:    make(chan *inflightEntry, maxInflight),
-		conditions:  newConditions(),
+		cfg:      cfg,
+		state:    s,
+		counters: counters,
+		wake:     make(chan struct{}, 1),
+		proposed: make(chan *inflightEntry, maxInflight),
 	}
 	b.notifier.timer = time.AfterFunc(time.Hour, b.notifyLate) // the delay is a placeholder until noteApplied resets it
 	return b
@@ -94,7 +90,6 @@ func newBatcher(cfg *Config, s *state, counters *counters, reads *readIndexer) *
 
 // submit queues a proposal. If it returns an error, nothing was queued and done is not called.
 func (b *batcher) submit(p proposal) error {
-	decoded, conditional := kernel.DecodeConditional(p.command)
 	b.mu.Lock()
 	err := b.checkOpen()
 	if err == nil && !b.hasRoom(len(p.command)) {
@@ -108,19 +103,12 @@ func (b *batcher) submit(p proposal) error {
 		return err
 	}
 
-	// Wake the batcher only if it can make progress. Otherwise the event that it is waiting for will wake it.
-	wake := false
-	if conditional {
-		p.decoded = decoded
-		b.conditions.waiting = append(b.conditions.waiting, p)
-		wake = b.conditions.inflight[decoded.Path] == 0
-	} else {
-		b.queue = append(b.queue, p)
-		// The first command of a small batch starts the timer for overlapAt.
-		startsTimer := len(b.queue) == 1 && b.raftIsFree()
-		wake = startsTimer || b.worthSealing()
-	}
+	b.queue = append(b.queue, p)
 	b.bytes += len(p.command)
+	// Wake the batcher only if it can make progress. Otherwise the event that it is waiting for will wake it. The first
+	// command of a small batch starts the timer for overlapAt.
+	startsTimer := len(b.queue) == 1 && b.raftIsFree()
+	wake := startsTimer || b.worthSealing()
 	b.mu.Unlock()
 	if wake {
 		wait.Signal(b.wake)
@@ -130,7 +118,7 @@ func (b *batcher) submit(p proposal) error {
 
 // hasRoom reports whether the queue can take a command of the given size. The caller must hold mu.
 func (b *batcher) hasRoom(size int) bool {
-	full := b.waiting() >= maxQueuedCommands || request.CountedBytes(b.bytes+size, size) > maxQueuedBytes
+	full := len(b.queue) >= maxQueuedCommands || request.CountedBytes(b.bytes+size, size) > maxQueuedBytes
 	return !full
 }
 
@@ -144,9 +132,6 @@ func (b *batcher) checkOpen() error {
 	}
 	return nil
 }
-
-// waiting returns the number of commands not yet sealed into an entry. The caller must hold mu.
-func (b *batcher) waiting() int { return len(b.queue) + b.conditions.count() }
 
 // onSynced is called after each sync of this member's log, when raft can accept the next entry. If an entry is still
 // in flight, a small batch first waits for more commands, for as long as that entry took to sync, but at most for
@@ -259,33 +244,29 @@ func (b *batcher) close() {
 	wait.Signal(b.wake)
 }
 
-// takeAll removes and returns all waiting proposals. Commands whose conditions are being evaluated are not included,
-// and remain counted in b.bytes. The caller must hold mu.
+// takeAll removes and returns all waiting proposals. The caller must hold mu.
 func (b *batcher) takeAll() []proposal {
-	proposals := append(b.queue, b.conditions.takeAll()...)
+	proposals := b.queue
 	b.queue = nil
-	for _, p := range proposals {
-		b.bytes -= len(p.command)
-	}
+	b.bytes = 0
 	return proposals
 }
 
-// failAll fails proposals that were never submitted to raft.
 func failAll(list []proposal, err error) {
 	for _, p := range list {
-		p.done(ProposeResult{}, err)
+		p.done(request.Receipt{}, err)
 	}
 }
 
 // proposeInBackground queues an internal command on the leader, without forwarding. done is always called with the
 // outcome, even if queuing fails, and must not block.
-func (b *batcher) proposeInBackground(c kernel.Command, done func(ProposeResult, error)) {
+func (b *batcher) proposeInBackground(c kernel.Command, done func(request.Receipt, error)) {
 	command, err := kernel.AppendCommand(nil, c)
 	if err == nil {
 		err = b.submit(proposal{command: command, done: done})
 	}
 	if err != nil {
-		done(ProposeResult{}, err)
+		done(request.Receipt{}, err)
 	}
 }
 
@@ -299,7 +280,7 @@ func (b *batcher) expire() {
 	b.expiring = true
 	b.mu.Unlock()
 
-	b.proposeInBackground(&kernel.Expire{}, func(_ ProposeResult, err error) {
+	b.proposeInBackground(&kernel.Expire{}, func(_ request.Receipt, err error) {
 		applied := err == nil
 		b.onExpireDone(applied)
 	})
@@ -319,7 +300,6 @@ func (b *batcher) onExpireDone(applied bool) {
 // inflightEntry is an entry that has been submitted to raft but not yet applied.
 type inflightEntry struct {
 	raft      logAppender
-	data      []byte
 	future    raft.ApplyFuture
 	proposals []proposal
 	sealedAt  time.Time
@@ -330,14 +310,12 @@ func (b *batcher) run() {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(b.awaitOutcomes)
-	wg.Go(b.confirmRejections)
 	defer close(b.proposed)
 
 	// The timer wakes the loop when a delayed batch is due. Its initial duration is a placeholder.
 	overlap := time.NewTimer(time.Hour)
 	defer overlap.Stop()
 	for {
-		b.evaluateConditions()
 		// Yield so that runnable goroutines can add commands to this batch.
 		runtime.Gosched()
 		leading, batch, delay := b.nextBatch()
@@ -416,102 +394,75 @@ func (b *batcher) nextBatch() (l *leadership, batch []proposal, delay time.Durat
 // read after the last command is added, so that a TTL never starts before its command was submitted.
 func (b *batcher) propose(l *leadership, batch []proposal) {
 	commands := make([][]byte, len(batch))
+	ids := make([]byte, 0, len(batch)*request.IDBytes)
 	size := kernel.EntryOverheadBytes
 	for i, p := range batch {
+		ids = binary.BigEndian.AppendUint64(ids, uint64(p.id))
 		commands[i] = p.command
 		size += len(p.command) + kernel.CommandOverheadBytes
 	}
 	now := time.Now()
 	elapsed := clustertime.Time(now.Sub(l.sealedAt))
+	data := kernel.AppendBatch(make([]byte, 0, size), l.session, elapsed, now.UnixMilli(), commands)
 	e := &inflightEntry{
 		raft:      l.raft,
-		data:      kernel.AppendBatch(make([]byte, 0, size), l.session, elapsed, now.UnixMilli(), commands),
 		proposals: batch,
 		sealedAt:  l.sealedAt.Add(time.Duration(elapsed)),
 	}
 	b.counters.batchCommands.Observe(uint64(len(batch)))
-	b.counters.batchBytes.Observe(uint64(len(e.data)))
+	b.counters.batchBytes.Observe(uint64(len(data)))
 	b.mu.Lock()
 	b.inflight = append(b.inflight, e)
-	b.conditions.addInflight(batch)
 	b.mu.Unlock()
 	// raft's main loop accepts the entry as soon as it is idle. The timeout matters only if the loop is blocked on a
 	// hung disk.
-	e.future = l.raft.ApplyLog(raft.Log{Data: e.data}, b.cfg.RequestTimeout())
+	e.future = l.raft.ApplyLog(raft.Log{Data: data, Extensions: ids}, b.cfg.RequestTimeout())
 	b.proposed <- e
 }
 
-// entryApplied completes the proposals of an applied entry, if this member proposed it. This avoids the three goroutine
-// handoffs of raft's future. The entry is identified by its data pointer, because raft does not copy data on the
-// leader.
-func (b *batcher) entryApplied(data []byte, done *appliedEntry) {
-	hasSameData := func(e *inflightEntry) bool { return len(data) > 0 && &e.data[0] == &data[0] }
-	b.mu.Lock()
-	e := b.removeInflight(hasSameData)
-	morePending := len(b.queue)+len(b.inflight) > 0
-	notify := e != nil && b.notifier.noteApplied(e, done, morePending)
-	b.mu.Unlock()
-	if e == nil {
-		return // the entry is not one of this batcher's
+// awaitOutcomes completes the proposals of each entry, in log order.
+func (b *batcher) awaitOutcomes() {
+	for e := range b.proposed {
+		if err := e.raft.Await(e.future); err != nil {
+			b.entryFailed(e, err)
+		} else if done, ok := e.future.Response().(*appliedEntry); ok {
+			b.entryApplied(e, done)
+		} else {
+			b.entryFailed(e, errors.New("the entry is committed, but this member cannot apply it"))
+		}
 	}
+}
+
+// entryApplied issues the receipts for e, which is the oldest entry in flight.
+func (b *batcher) entryApplied(e *inflightEntry, done *appliedEntry) {
+	b.mu.Lock()
+	b.inflight = slices.Delete(b.inflight, 0, 1)
+	morePending := len(b.queue)+len(b.inflight) > 0
+	notify := b.notifier.noteApplied(e, done, morePending)
+	b.mu.Unlock()
 
 	wait.Signal(b.wake)
 	b.counters.commitTime.ObserveDuration(time.Since(e.sealedAt))
 	for i, p := range e.proposals {
-		p.done(ProposeResult{Result: done.results[i], LogIndex: done.index, Term: done.term}, nil)
+		p.done(request.Receipt{LogIndex: done.index, Term: done.term, Accepted: done.results[i].Err == nil}, nil)
 	}
 	if notify {
 		b.followers.NotifyCommitted(done.index, done.term)
 	}
 }
 
-// removeInflight removes and returns the matching entry, or returns nil. The caller must hold mu, and is responsible
-// for completing the entry's proposals.
-func (b *batcher) removeInflight(matches func(*inflightEntry) bool) *inflightEntry {
-	i := slices.IndexFunc(b.inflight, matches)
-	if i < 0 {
-		return nil
-	}
-	e := b.inflight[i]
-	b.inflight = slices.Delete(b.inflight, i, i+1)
-	b.conditions.removeInflight(e.proposals)
-	return e
-}
+// entryFailed fails the proposals of e, which is the oldest entry in flight.
+func (b *batcher) entryFailed(e *inflightEntry, err error) {
+	b.mu.Lock()
+	b.inflight = slices.Delete(b.inflight, 0, 1)
+	b.syncing = false // if raft rejected the entry, the log will never sync it
+	b.mu.Unlock()
 
-// awaitOutcomes waits for the future of each entry in log order, and fails the proposals that entryApplied has not
-// completed.
-func (b *batcher) awaitOutcomes() {
-	for e := range b.proposed {
-		err := e.raft.Await(e.future)
-		b.mu.Lock()
-		failed := b.removeInflight(func(other *inflightEntry) bool { return other == e })
-		if failed != nil {
-			// If raft rejected the entry, the log will never sync it.
-			b.syncing = false
-		}
-		b.mu.Unlock()
-		if failed == nil {
-			continue // entryApplied has completed its proposals
-		}
-
-		wait.Signal(b.wake)
-		err = b.failureOf(err)
-		for _, p := range e.proposals {
-			p.done(ProposeResult{}, err)
-		}
-	}
-}
-
-// failureOf returns the error for the proposals of an entry whose future has completed with raftErr, although the entry
-// produced no results on this member.
-func (b *batcher) failureOf(raftErr error) error {
-	if raftErr == nil {
-		return ErrUnknown // the entry is in the log, but there is no result
-	}
-	if errors.Is(raftErr, raft.ErrLeadershipLost) {
+	wait.Signal(b.wake)
+	if errors.Is(err, raft.ErrLeadershipLost) {
 		b.cfg.notifyReached(ProbeDeposedWithWrites)
 	}
-	return translateRaftError(raftErr)
+	failAll(e.proposals, translateRaftError(err))
 }
 
 // translateRaftError translates the error from a raft proposal. It returns ErrNoLeader if the entry was definitely not

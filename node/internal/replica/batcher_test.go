@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/kernel"
+	"holdfast/node/internal/request"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
@@ -112,46 +112,28 @@ func TestBatcherTranslatesRaftErrors(t *testing.T) {
 		err  error
 		want error
 	}{
-		{raft.ErrNotLeader, ErrNoLeader},
-		{raft.ErrLeadershipLost, ErrUnknown},
+		{err: raft.ErrNotLeader, want: ErrNoLeader},
+		{err: raft.ErrLeadershipLost, want: ErrUnknown},
+		{err: nil, want: ErrUnknown}, // committed, but not applied
 	} {
 		stop := make(chan struct{})
 		b := newTestBatcher(stop)
 		var wg sync.WaitGroup
 		wg.Go(b.run)
-		w := waiters.Get().(*waiter)
-		require.ErrorIs(t, b.submit(proposal{command: encoded(set("/k", "v")), done: w.done}), ErrNoLeader)
+		outcome := make(chan error, 1)
+		done := func(_ request.Receipt, err error) { outcome <- err }
+		require.ErrorIs(t, b.submit(proposal{command: encoded(set("/k", "v")), done: done}), ErrNoLeader)
 		fake := &fakeRaft{entries: make(chan []byte, 1), err: c.err}
 		b.setLeadership(&leadership{raft: fake, sealedAt: time.Now()})
-		require.NoError(t, b.submit(proposal{command: encoded(set("/k", "v")), done: w.done}))
+		require.NoError(t, b.submit(proposal{command: encoded(set("/k", "v")), done: done}))
 		require.NotEmpty(t, <-fake.entries)
-		_, err := w.wait(t.Context(), testTimeout)
-		require.ErrorIs(t, err, c.want)
+		require.ErrorIs(t, <-outcome, c.want)
 		b.close()
 		close(stop)
 		wg.Wait()
 	}
 }
 
-// Each proposal completes exactly once, with either the result for the submitted buffer or raft's error.
-func TestInflightEntryCompletesOnce(t *testing.T) {
-	var got []error
-	done := func(_ ProposeResult, err error) { got = append(got, err) }
-	entry := []byte("entry")
-	b := newTestBatcher(nil)
-	b.inflight = []*inflightEntry{{data: entry, proposals: []proposal{{done: done}}}}
-	applied := &appliedEntry{results: make([]kernel.Result, 1), index: 9, term: 2}
-
-	b.entryApplied([]byte("entry"), applied) // same length, but a different buffer
-	assert.Empty(t, got)
-	b.entryApplied(entry, applied)
-	assert.Equal(t, []error{nil}, got)
-	b.entryApplied(entry, applied)
-	assert.Len(t, got, 1)
-	assert.Empty(t, b.inflight)
-	assert.Nil(t, b.removeInflight(func(*inflightEntry) bool { return true }), "the entry was already removed")
-}
-
 func newTestBatcher(stop <-chan struct{}) *batcher {
-	return newBatcher(&Config{}, newState(stop), newCounters(), nil)
+	return newBatcher(&Config{}, newState(stop), newCounters())
 }

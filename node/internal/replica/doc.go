@@ -13,7 +13,9 @@
 //
 // On the leader, Propose passes a command to the batcher, which combines waiting commands into one raft entry. On a
 // follower, package forward first sends the command to the leader. raft hands each committed entry to the fsm on every
-// member, which completes the proposals and publishes the events to package watch.
+// member, which publishes the events to package watch. The leader then issues a receipt with the entry's log index.
+// The proposer, whether leader or follower, waits until it has applied that index, and takes the result from its own
+// resultTable by request ID.
 //
 // A membership change waits in the leader's membershipQueue until package members has checked it.
 //

@@ -18,7 +18,7 @@ type fakeRaft struct {
 	servers  []raft.Server
 	onVerify func()
 	entries  chan []byte
-	err      error // error for every entry; if nil, entries stay in flight
+	err      error // error for every entry
 }
 
 func (f *fakeRaft) State() raft.RaftState { return raft.Leader }

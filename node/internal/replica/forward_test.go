@@ -22,7 +22,8 @@ func TestUnreadableCommandIsNotProposed(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		lead := c.leader()
 		before := c.live[lead].currentRaft().LastIndex()
-		_, err := c.live[(lead+1)%3].propose(context.Background(), []byte{99, 1, 0, 0})
+		follower := c.live[(lead+1)%3]
+		_, err := follower.propose(context.Background(), []byte{99, 1, 0, 0}, follower.commitOnLeader)
 		require.ErrorIs(t, err, ErrUnreadable)
 		_, err = c.live[lead].Propose(context.Background(), Unprivileged(), set("no slash", ""))
 		require.ErrorIs(t, err, kernel.ErrMalformed)
@@ -50,7 +51,7 @@ func TestUnidentifiedPeerCannotPropose(t *testing.T) {
 	follower := anonymousFollower{Client: outsider, leader: c.peers[0].Addr}
 	client := forward.NewClient(follower, forward.NewCommitNotices(follower, nil, nil))
 	defer client.Close()
-	_, err = client.Propose(t.Context(), nil)
+	_, err = client.Propose(t.Context(), 1, nil)
 	require.ErrorContains(t, err, "only members of this cluster")
 	_, err = client.ReadIndex(t.Context())
 	require.ErrorContains(t, err, "only members of this cluster")

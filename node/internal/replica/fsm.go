@@ -22,7 +22,6 @@ type fsm struct {
 	owner    fatalHandler
 	state    *state
 	gate     *servingGate
-	batcher  *batcher
 	counters *counters
 	journal  *members.Journal
 	peers    *guard.Peers
@@ -72,7 +71,6 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 		}
 		if l.Type != raft.LogCommand {
 			s.kernel.Skip(kernel.LogIndex(l.Index))
-			s.lastEntryTerm = l.Term
 			continue
 		}
 
@@ -92,7 +90,6 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 			f.cfg.notifyReached(ProbeFeatureLevel)
 		}
 		term = l.Term
-		s.lastEntryTerm = l.Term
 		out[i] = f.recordApplied(l, done)
 
 		if events == nil {
@@ -127,11 +124,6 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	if swapped != nil {
 		f.sessions.reopen() // an archive restore ends the clock session
 	}
-	for i, l := range logs {
-		if done, ok := out[i].(*appliedEntry); ok {
-			f.batcher.entryApplied(l.Data, done)
-		}
-	}
 	if broken != nil {
 		f.owner.fatal(broken)
 		<-s.stop // keep raft from applying any later entry
@@ -150,7 +142,7 @@ func (f *fsm) recordApplied(l *raft.Log, done kernel.EntryResult) *appliedEntry 
 		term:    l.Term,
 		changed: len(done.Events)+len(done.Changes) > 0,
 	}
-	s.v3Results.applied(done.Results)
+	s.results.record(l.Extensions, entry)
 	s.unsavedCost.Add(uint64(done.Cost))
 	if done.Trimmed != nil {
 		s.trimmed = append(s.trimmed, done.Trimmed)
@@ -245,7 +237,6 @@ func (f *fsm) replace(k *kernel.State) error {
 	s := f.state
 	s.mu.Lock()
 	s.kernel = k
-	s.lastEntryTerm = 0
 	s.configuration.Store(nil) // loaded lazily from the snapshot
 	// The snapshot does not record the term of its last entry. The clock session's term is a lower bound.
 	s.publishApplied(k.ClockSession().Term)

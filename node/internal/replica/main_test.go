@@ -85,6 +85,15 @@ func (c *testCluster) stop(i int) {
 	}
 }
 
+// isolate cuts member i off from all others.
+func (c *testCluster) isolate(i int) {
+	for other := range c.live {
+		if other != i {
+			c.memory.Cut(fmt.Sprint("n", i), fmt.Sprint("n", other))
+		}
+	}
+}
+
 // setUp sets up the cluster, and waits until all members serve clients.
 func (c *testCluster) setUp() {
 	c.t.Helper()

@@ -9,13 +9,13 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
+	"holdfast/node/internal/request"
 
 	"github.com/hashicorp/raft"
 )
 
 // membershipQueue serializes membership changes on the leader, and checks each of them before it is proposed.
 type membershipQueue struct {
-	state      *state
 	raft       *raftHandle
 	batcher    *batcher
 	reconciler *members.Reconciler
@@ -53,7 +53,7 @@ func (q *membershipQueue) close() {
 	q.mu.Unlock()
 	for len(q.waiting) > 0 {
 		p := <-q.waiting
-		p.done(ProposeResult{}, ErrStopped)
+		p.done(request.Receipt{}, ErrStopped)
 	}
 }
 
@@ -97,7 +97,7 @@ func (q *membershipQueue) execute(p proposal) {
 	decoded, err := kernel.DecodeCommand(p.command)
 	change, ok := decoded.(kernel.MemberChange)
 	if !ok {
-		p.done(ProposeResult{}, errors.Join(ErrUnreadable, err))
+		p.done(request.Receipt{}, errors.Join(ErrUnreadable, err))
 		return
 	}
 
@@ -107,11 +107,11 @@ func (q *membershipQueue) execute(p proposal) {
 	case err == nil:
 		q.propose(p, change)
 	case errors.As(err, &rejection):
-		p.done(q.state.reject(rejection))
+		p.done(request.Receipt{}, rejection)
 	case errors.Is(err, members.ErrNotLeader):
-		p.done(ProposeResult{}, fmt.Errorf("%w (%w)", ErrNoLeader, err))
+		p.done(request.Receipt{}, fmt.Errorf("%w (%w)", ErrNoLeader, err))
 	default: // the reconciler's context is done
-		p.done(ProposeResult{}, ErrStopped)
+		p.done(request.Receipt{}, ErrStopped)
 	}
 }
 
@@ -125,14 +125,14 @@ func (q *membershipQueue) propose(p proposal, change kernel.MemberChange) {
 	delayResponse := isUpdate || isPromotion
 
 	applied := make(chan proposalOutcome, 1)
-	onOutcome := func(result ProposeResult, err error) {
+	onOutcome := func(receipt request.Receipt, err error) {
 		if !delayResponse {
-			p.done(result, err)
+			p.done(receipt, err)
 		}
-		applied <- proposalOutcome{result: result, err: err}
+		applied <- proposalOutcome{receipt: receipt, err: err}
 	}
-	if err := q.batcher.submit(proposal{command: p.command, done: onOutcome}); err != nil {
-		p.done(ProposeResult{}, err)
+	if err := q.batcher.submit(proposal{id: p.id, command: p.command, done: onOutcome}); err != nil {
+		p.done(request.Receipt{}, err)
 		return
 	}
 	outcome := <-applied
@@ -141,12 +141,12 @@ func (q *membershipQueue) propose(p proposal, change kernel.MemberChange) {
 		return
 	}
 
-	if outcome.err == nil && outcome.result.Err == nil {
+	if outcome.err == nil && outcome.receipt.Accepted {
 		if err := q.awaitConfiguration(change); err != nil {
 			outcome = proposalOutcome{err: err}
 		}
 	}
-	p.done(outcome.result, outcome.err)
+	p.done(outcome.receipt, outcome.err)
 }
 
 // awaitConfiguration waits until raft's configuration reflects an applied update or promotion. If that takes too long,

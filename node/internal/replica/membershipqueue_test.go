@@ -10,6 +10,7 @@ import (
 	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
+	"holdfast/node/internal/request"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -72,7 +73,7 @@ func TestRemovedMemberVotesWhileNeededForQuorum(t *testing.T) {
 	// Bypass the quorum check, which would reject the change.
 	require.NoError(t, r.batcher.submit(proposal{
 		command: command,
-		done:    func(_ ProposeResult, err error) { inTable <- err },
+		done:    func(_ request.Receipt, err error) { inTable <- err },
 	}))
 	require.NoError(t, <-inTable)
 	for i, began := 0, time.Now(); time.Since(began) < 3*r.cfg.ElectionTimeout; i++ { // allow several reconcile rounds
@@ -106,7 +107,7 @@ func TestNewLeaderCompletesRemoval(t *testing.T) {
 	release := make(chan struct{})
 	require.NoError(t, r.submit(proposal{
 		command: encoded(&kernel.RemoveMember{ID: 1})[:2],
-		done: func(_ ProposeResult, err error) {
+		done: func(_ request.Receipt, err error) {
 			assert.ErrorIs(t, err, ErrUnreadable)
 			close(held)
 			<-release
@@ -118,7 +119,7 @@ func TestNewLeaderCompletesRemoval(t *testing.T) {
 	inTable := make(chan error, 1)
 	require.NoError(t, r.batcher.submit(proposal{
 		command: command,
-		done:    func(_ ProposeResult, err error) { inTable <- err },
+		done:    func(_ request.Receipt, err error) { inTable <- err },
 	}))
 	require.NoError(t, <-inTable)
 	require.True(t, has(r))
@@ -154,10 +155,10 @@ func TestMembershipChangeRequiresRecentHeartbeats(t *testing.T) {
 					if name == "update" {
 						change = &kernel.UpdateMember{ID: c.peers[i].ID, PeerURLs: []string{"http://elsewhere:2380"}}
 					}
-					result, err := r.Propose(t.Context(), Unprivileged(), change)
-					require.NoError(t, err)
-					require.NotNil(t, result.Err)
-					require.Contains(t, result.Err.Cause, "only 1 of 2 voters would be reachable")
+					_, err := c.live[i].Propose(t.Context(), Unprivileged(), change)
+					var rejection *kernel.Error
+					require.ErrorAs(t, err, &rejection)
+					require.Contains(t, rejection.Cause, "only 1 of 2 voters would be reachable")
 				}
 				require.ElementsMatch(t, c.peers, r.Voters())
 				c.put(r, "/k", "v")

@@ -24,7 +24,8 @@ type ProposalKind int
 
 // Kinds of proposals. Only ProposalApplied and ProposalUnknown can have changed the state.
 const (
-	// ProposalApplied means that the state machine returned a result, which may be a rejection.
+	// ProposalApplied means that the state machine returned a result, which may be a rejection. It also counts the
+	// membership changes that fail the leader's check.
 	ProposalApplied ProposalKind = iota
 	// ProposalUnknown corresponds to ErrUnknown.
 	ProposalUnknown
@@ -47,8 +48,9 @@ func (k ProposalKind) String() string {
 
 // proposalKindOf classifies the error of a proposal. ErrUnknown is checked first, since it may wrap one of the others.
 func proposalKindOf(err error) ProposalKind {
+	_, failedCheck := errors.AsType[*kernel.Error](err)
 	switch {
-	case err == nil:
+	case err == nil, failedCheck:
 		return ProposalApplied
 	case errors.Is(err, ErrUnknown):
 		return ProposalUnknown
@@ -85,8 +87,6 @@ type Metrics struct {
 	// QueuedCommands and QueuedBytes measure the leader's proposal queue. Rejections due to either limit are counted in
 	// QueuedCommands.
 	QueuedCommands, QueuedBytes metric.Gauge
-	// RejectedUnlogged counts the conditional commands that this member, as the leader, rejected without logging them.
-	RejectedUnlogged uint64
 	// InflightEntries counts the entries submitted to raft but not yet applied.
 	InflightEntries metric.Gauge
 	// BatchCommands and BatchBytes are the sizes of the entries that this member proposed as a
@@ -141,9 +141,8 @@ type Metrics struct {
 
 // counters holds the metrics that no other component tracks.
 type counters struct {
-	proposals        [ProposalKinds]atomic.Uint64
-	queueRejected    atomic.Uint64
-	rejectedUnlogged atomic.Uint64
+	proposals     [ProposalKinds]atomic.Uint64
+	queueRejected atomic.Uint64
 
 	readRounds       atomic.Uint64
 	readRoundsFailed atomic.Uint64
@@ -193,7 +192,6 @@ func (r *Replica) Metrics() Metrics {
 		SyncTime:           counters.syncTime.Read(),
 		ReadRounds:         counters.readRounds.Load(),
 		ReadRoundsFailed:   counters.readRoundsFailed.Load(),
-		RejectedUnlogged:   counters.rejectedUnlogged.Load(),
 		Log:                r.stores.log.Stats(),
 		Transport:          r.TransportStats(),
 		Peers:              r.cfg.Mux.Stats(),
@@ -224,7 +222,7 @@ func (r *Replica) queueMetrics(out *Metrics) {
 	b := r.batcher
 	b.mu.Lock()
 	out.QueuedCommands = metric.Gauge{
-		Now:      uint64(b.waiting()),
+		Now:      uint64(len(b.queue)),
 		Limit:    maxQueuedCommands,
 		Rejected: r.counters.queueRejected.Load(),
 	}

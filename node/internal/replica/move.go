@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"time"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
@@ -32,7 +31,7 @@ type Mover struct {
 // proposer proposes commands. See [Replica.Propose].
 type proposer interface {
 	Propose(context.Context, Caller, kernel.Command) (ProposeResult, error)
-	proposeLocally(ctx context.Context, command []byte, timeout time.Duration) (ProposeResult, error)
+	proposeLocally(ctx context.Context, command []byte) (ProposeResult, error)
 }
 
 type moveRequest struct {
@@ -97,7 +96,7 @@ func (m *Mover) serveMove(ctx context.Context, from peer.Caller, req moveRequest
 	if stillResponds && !slices.Contains(newAddrs, currentAddr) {
 		return none, ErrOldAddressInUse
 	}
-	return none, proposalError(m.proposer.proposeLocally(ctx, command, m.cfg.RequestTimeout()))
+	return none, proposalError(m.proposer.proposeLocally(ctx, command))
 }
 
 // reclaimAddress announces this member's address if the cluster has registered a different address, where the leader

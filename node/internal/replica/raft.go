@@ -196,7 +196,6 @@ func (r *Replica) newFSM() *fsm {
 		owner:            r,
 		state:            r.state,
 		gate:             r.gate,
-		batcher:          r.batcher,
 		counters:         r.counters,
 		journal:          &r.leader.journal,
 		peers:            r.peers,

@@ -316,9 +316,8 @@ func (r *Replica) connectRequestPaths() {
 		transport: r.transport,
 		wake:      make(chan struct{}, 1),
 	}
-	r.batcher = newBatcher(cfg, r.state, r.counters, r.readIndexer)
+	r.batcher = newBatcher(cfg, r.state, r.counters)
 	r.membership = &membershipQueue{
-		state:      r.state,
 		raft:       &r.raft,
 		batcher:    r.batcher,
 		reconciler: members.NewReconciler(r.ctx, r.roster, r.addresses, cfg.RequestTimeout(), cfg.ElectionTimeout, cfg.Log),

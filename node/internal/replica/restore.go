@@ -190,10 +190,10 @@ func (s *restoreSupervisor) takeOverJob(job *kernel.RestoreJob, isMember bool) {
 
 	step := job.Next(kernel.RestoreStep{Member: s.cfg.ID, Anywhere: job.Anywhere})
 	step.Authorize(kernel.InternalRevision)
-	s.batcher.proposeInBackground(step, func(result ProposeResult, err error) {
+	s.batcher.proposeInBackground(step, func(receipt request.Receipt, err error) {
 		if err != nil {
 			s.cfg.Log.Warnf("restore: %v; will retry", err)
-		} else if result.Err == nil {
+		} else if receipt.Accepted {
 			s.cfg.Log.Warnf("restore: member %s is unreachable; resuming the restore on this member",
 				members.ServerID(job.Member))
 		}
@@ -222,10 +222,10 @@ func (s *restoreSupervisor) supervise() {
 		s.batcher.expire() // propose an entry to advance cluster time, which measures the idle time
 		return
 	}
-	s.batcher.proposeInBackground(&kernel.AbortRestore{RestoreID: staged.ID}, func(result ProposeResult, err error) {
+	s.batcher.proposeInBackground(&kernel.AbortRestore{RestoreID: staged.ID}, func(receipt request.Receipt, err error) {
 		if err != nil {
 			s.cfg.Log.Warnf("restore: %v; will retry", err)
-		} else if result.Err == nil {
+		} else if receipt.Accepted {
 			s.cfg.Log.Warnf("restore: aborted after %v without progress; nothing was changed", restoreIdleTimeout)
 		}
 	})

@@ -57,7 +57,7 @@ func (g *servingGate) checkServing() error {
 	default:
 	}
 	select {
-	case <-g.state.removed: // acknowledged writes may be unapplied; see Replica.forward
+	case <-g.state.removed: // acknowledged changes may be unapplied; see Replica.awaitResult
 		return errStoppedByRemoval
 	default:
 	}

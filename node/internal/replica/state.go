@@ -3,7 +3,6 @@ package replica
 import (
 	"container/heap"
 	"context"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,7 +17,7 @@ import (
 )
 
 // state guards the kernel. Only raft's apply goroutine applies entries. Other goroutines either use an immutable view
-// without locking, or hold mu to read the kernel or count a rejected command.
+// without locking, or hold mu to read the kernel.
 type state struct {
 	mu         sync.Mutex
 	kernel     *kernel.State
@@ -28,9 +27,6 @@ type state struct {
 	now        atomic.Int64                  // the kernel's cluster time
 	hashes     hashRing
 	broken     error // set by an entry that cannot be applied; nothing is applied after it
-	// lastEntryTerm is the term of the last applied entry of any type. It is 0 after a snapshot restore, until the next
-	// entry is applied.
-	lastEntryTerm uint64
 	// trimmed holds the parts of the v3 history that the kernel has released since the last call of publishApplied.
 	trimmed []*mvcc.History
 
@@ -38,7 +34,7 @@ type state struct {
 	// with commands. Both may be read without the lock.
 	appliedIndex, lastCommandTerm atomic.Uint64
 	waiters                       applyWaiters
-	v3Results                     *v3Results
+	results                       *resultTable
 	v2Hub                         *watch.V2Hub
 	v3Hub                         *watch.V3Hub
 	stop                          <-chan struct{} // closed when the replica stops
@@ -54,12 +50,12 @@ type state struct {
 
 func newState(stop <-chan struct{}) *state {
 	s := &state{
-		kernel:    kernel.New(),
-		stop:      stop,
-		removed:   make(chan struct{}),
-		start:     time.Now(),
-		v3Results: newV3Results(),
-		v3Hub:     watch.NewV3Hub(),
+		kernel:  kernel.New(),
+		stop:    stop,
+		removed: make(chan struct{}),
+		start:   time.Now(),
+		results: newResultTable(),
+		v3Hub:   watch.NewV3Hub(),
 	}
 	s.v2Hub = watch.NewV2Hub(s.kernel)
 	s.access.Store(s.kernel.Access())
@@ -174,34 +170,6 @@ func (s *state) idleTime() time.Duration {
 	return time.Since(s.start) - time.Duration(s.changedAt.Load())
 }
 
-// reject returns the result for a command that the leader rejects without logging it.
-func (s *state) reject(rejection *kernel.Error) (ProposeResult, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.lastEntryTerm == 0 { // a snapshot was installed, so this member is no longer the leader
-		return ProposeResult{}, ErrNoLeader
-	}
-	rejection.Index = s.kernel.Index()
-	return ProposeResult{
-		Result:   kernel.Result{Err: rejection},
-		LogIndex: s.kernel.AppliedIndex(),
-		Term:     s.lastEntryTerm,
-		Unlogged: true,
-	}, nil
-}
-
-// countRejection counts a forwarded command that the leader rejected without logging it. Clients expect the failure to
-// appear in the statistics of the member that they contacted.
-func (s *state) countRejection(command []byte, rejected *kernel.Error) {
-	c, ok := kernel.DecodeConditional(command)
-	if !ok {
-		return
-	}
-	s.mu.Lock()
-	s.kernel.CountFailed(c, rejected)
-	s.mu.Unlock()
-}
-
 // keptHashes is the number of recent history hashes retained.
 const keptHashes = 4096
 
@@ -296,55 +264,4 @@ func (w *applyWaiters) len() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return uint64(len(w.waiting))
-}
-
-// v3Results passes the results of forwarded v3 commands from the apply loop to their proposers. These results can be
-// too large for the leader to send, and this member computes them anyway.
-type v3Results struct {
-	lastID atomic.Uint64
-
-	mu      sync.Mutex
-	awaited map[uint64]*kernel.V3Result // by request ID; nil until the command is applied
-}
-
-// newV3Results returns an empty v3Results. Request IDs start at a random number to avoid collisions with other members
-// and earlier processes.
-func newV3Results() *v3Results {
-	r := &v3Results{awaited: map[uint64]*kernel.V3Result{}}
-	r.lastID.Store(rand.Uint64())
-	return r
-}
-
-// register records a request ID, so that its result is retained until take is called. It does not block.
-func (r *v3Results) register(id uint64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.awaited[id] = nil
-}
-
-// take stops waiting for a result and returns it, or nil if this member has not applied the command.
-func (r *v3Results) take(id uint64) *kernel.V3Result {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	result := r.awaited[id]
-	delete(r.awaited, id)
-	return result
-}
-
-// applied records the awaited results of an entry. It must be called before the entry's index is published.
-func (r *v3Results) applied(results []kernel.Result) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.awaited) == 0 {
-		return
-	}
-	for i := range results {
-		result := results[i].V3
-		if result == nil {
-			continue // not a v3 command
-		}
-		if _, isAwaited := r.awaited[result.RequestID]; isAwaited {
-			r.awaited[result.RequestID] = result
-		}
-	}
 }
