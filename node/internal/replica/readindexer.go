@@ -94,13 +94,6 @@ func (ri *readIndexer) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 	return ri.joinRound(ctx, requestTimeout(ri.timing.ElectionTimeout()))
 }
 
-// timers pools stopped timers to avoid an allocation per read.
-var timers = sync.Pool{New: func() any {
-	t := time.NewTimer(time.Hour)
-	t.Stop()
-	return t
-}}
-
 // joinRound waits for the next round and returns its read index.
 func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (kernel.LogIndex, error) {
 	ri.mu.Lock()
@@ -118,12 +111,8 @@ func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (ke
 	ri.mu.Unlock()
 	wait.Signal(ri.wake)
 
-	timer := timers.Get().(*time.Timer)
-	timer.Reset(timeout)
-	defer func() {
-		timer.Stop()
-		timers.Put(timer)
-	}()
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
 	select {
 	case <-round.done:
 		if round.err != nil {
