@@ -311,6 +311,33 @@ func TestMembersTakeSnapshotsInTurn(t *testing.T) {
 	})
 }
 
+// Every member takes a snapshot that is due, even if the log then grows slowly or not at all.
+func TestDueSnapshotNeedsNoFurtherWrites(t *testing.T) {
+	for _, laterWrites := range []int{0, 2} {
+		bubble.Test(t, func(t *testing.T) {
+			const threshold = 30
+			c := newCluster(t, 3, func(cfg *Config) {
+				cfg.SnapshotEntries = threshold
+				cfg.SnapshotCheck = 10 * time.Millisecond
+			})
+			leader := c.live[c.leader()]
+			for leader.appliedIndex() < threshold {
+				c.put(leader, "/k", "v")
+			}
+			for range laterWrites {
+				time.Sleep(2 * leader.cfg.SnapshotCheck)
+				c.put(leader, "/k", "v")
+			}
+			for i, r := range c.live {
+				c.eventually("a snapshot", func() bool { return r.stores.newestSnapshotIndex() >= threshold })
+				for _, later := range c.live[i+1:] {
+					require.Zero(t, later.stores.newestSnapshotIndex(), "the members still take turns")
+				}
+			}
+		})
+	}
+}
+
 func TestSupportedFeatureLevelIsMinimumAcrossMembers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)

@@ -31,10 +31,12 @@ func (g logGrowth) reaches(threshold logGrowth) bool {
 	return g.bytes >= threshold.bytes || g.entries >= threshold.entries
 }
 
-// snapshotPlan specifies when to take the snapshot that follows the one at index last.
+// snapshotPlan specifies when to take the snapshot that follows the one at index last: when the log reaches growth, or
+// at the deadline if that comes first.
 type snapshotPlan struct {
-	last   uint64
-	growth logGrowth
+	last     uint64
+	growth   logGrowth
+	deadline time.Time
 }
 
 // run takes a snapshot whenever the log has grown by enough bytes or entries. raft's own threshold is not used because
@@ -58,6 +60,8 @@ const (
 	maxLogFactor = 4
 	// overdueFactor is the multiple of the threshold at which a member no longer waits for its turn.
 	overdueFactor = 3
+	// checksPerTurn limits how long a member waits for each member before it, in units of Config.SnapshotCheck.
+	checksPerTurn = 30
 	// entryDiskBytes is the minimum that a synced entry writes to the disk: one page.
 	entryDiskBytes = 4 << 10
 	// costPerLogByte is the kernel.Cost of replaying one byte of very small writes.
@@ -77,30 +81,35 @@ func (s *snapshotter) threshold() logGrowth {
 // isTurn reports whether to take a snapshot now that the log has grown by this much since the one at index last.
 //
 // All members have the same log and state, so a snapshot becomes due for all of them at the same entry, typically
-// after a compaction. Each then lets its log grow by a different fraction, of up to a half.
+// after a compaction. Each then lets its log grow by a different fraction, of up to a half. The writes may stop, so
+// each also has a different deadline.
 func (s *snapshotter) isTurn(last uint64, growth logGrowth) bool {
 	threshold := s.threshold()
 	if s.plan == nil || s.plan.last != last {
 		if !growth.reaches(threshold) {
 			return false
 		}
-		s.plan = &snapshotPlan{last: last, growth: s.staggered(growth)}
+		s.plan = s.newPlan(last, growth)
 	}
 	// Every restart makes a new plan, so a member that restarts often would otherwise keep waiting.
 	share := logGrowth{bytes: growth.bytes / overdueFactor, entries: growth.entries / overdueFactor}
-	return growth.reaches(s.plan.growth) || share.reaches(threshold)
+	return growth.reaches(s.plan.growth) || time.Now().After(s.plan.deadline) || share.reaches(threshold)
 }
 
-// staggered increases growth by a fraction of less than a half, which depends on this member's position in the member
-// table and therefore differs between members.
-func (s *snapshotter) staggered(growth logGrowth) logGrowth {
+// newPlan returns the plan for a snapshot that has become due at the given growth. The delay depends on this member's
+// position in the member table, and therefore differs between members.
+func (s *snapshotter) newPlan(last uint64, growth logGrowth) *snapshotPlan {
 	table := s.stores.state.view().Members
 	position := slices.IndexFunc(table, func(m kernel.Member) bool { return m.ID == s.cfg.ID })
 	rank := uint64(max(position, 0)) // a member that is not in the table goes first
 	divisor := uint64(2 * max(len(table), 1))
-	return logGrowth{
-		bytes:   growth.bytes + growth.bytes*rank/divisor,
-		entries: growth.entries + growth.entries*rank/divisor,
+	return &snapshotPlan{
+		last: last,
+		growth: logGrowth{
+			bytes:   growth.bytes + growth.bytes*rank/divisor,
+			entries: growth.entries + growth.entries*rank/divisor,
+		},
+		deadline: time.Now().Add(time.Duration(rank) * checksPerTurn * s.cfg.SnapshotCheck),
 	}
 }
 
