@@ -41,22 +41,24 @@ func TestKeysExpireAfterFailover(t *testing.T) {
 // A new leader opens its session with a stale restore count, so the state machine rejects the session. The leader must
 // open another, or no key would expire until the next election.
 func TestRejectedClockSessionIsReopened(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	r := c.live[c.leader()]
-	opened := r.batcher.session()
-	require.NotZero(t, opened.Term)
-	b := r.batcher
-	b.mu.Lock()
-	rejected := *b.leadership
-	b.mu.Unlock()
-	rejected.session.ArchiveRestores++ // entries from a different session do not advance cluster time either
-	b.setLeadership(&rejected)
-	r.sessions.reopen()
-	c.eventually("the session matches the state again", func() bool { return b.session() == opened })
-	before := r.state.view().Clock.Now
-	c.eventually("cluster time advances", func() bool {
-		c.put(r, "/k", "v")
-		return r.state.view().Clock.Now > before
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		r := c.live[c.leader()]
+		opened := r.batcher.session()
+		require.NotZero(t, opened.Term)
+		b := r.batcher
+		b.mu.Lock()
+		rejected := *b.leadership
+		b.mu.Unlock()
+		rejected.session.ArchiveRestores++ // entries from a different session do not advance cluster time either
+		b.setLeadership(&rejected)
+		r.sessions.reopen()
+		c.eventually("the session matches the state again", func() bool { return b.session() == opened })
+		before := r.state.view().Clock.Now
+		c.eventually("cluster time advances", func() bool {
+			c.put(r, "/k", "v")
+			return r.state.view().Clock.Now > before
+		})
 	})
 }
 
@@ -119,37 +121,39 @@ func TestFirstLocalReadAfterRestartIsCurrent(t *testing.T) {
 // Close returns although raft never completes the future of an entry that is committed and not yet
 // applied when raft stops.
 func TestCloseDoesNotHangOnUnappliedEntries(t *testing.T) {
-	for range 6 {
-		c := newCluster(t, 1, nil)
-		r := c.live[0]
-		r.state.mu.Lock() // block the apply goroutine
-		requested := make(chan error, 2)
-		for range 2 {
-			before := r.currentRaft().CommitIndex()
+	bubble.Test(t, func(t *testing.T) {
+		for range 6 {
+			c := newCluster(t, 1, nil)
+			r := c.live[0]
+			r.state.mu.Lock() // block the apply goroutine
+			requested := make(chan error, 2)
+			for range 2 {
+				before := r.currentRaft().CommitIndex()
+				go func() {
+					_, err := r.Propose(context.Background(), Internal(), set("/k", "v"))
+					requested <- err
+				}()
+				spinUntil(func() bool { return r.currentRaft().CommitIndex() > before })
+			}
+			done := make(chan struct{})
 			go func() {
-				_, err := r.Propose(context.Background(), Internal(), set("/k", "v"))
-				requested <- err
+				defer close(done)
+				c.stop(0)
 			}()
-			c.eventually("committed", func() bool { return r.currentRaft().CommitIndex() > before })
-		}
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			c.stop(0)
-		}()
-		c.eventually("stopping", func() bool { return r.currentRaft().isStopped() })
-		r.state.mu.Unlock()
-		select {
-		case <-done:
-		case <-time.After(testTimeout):
-			t.Fatal("Close hangs")
-		}
-		for range 2 {
-			if err := <-requested; err != nil {
-				require.ErrorIs(t, err, ErrUnknown, "what was committed may be applied")
+			spinUntil(r.currentRaft().isStopped)
+			r.state.mu.Unlock()
+			select {
+			case <-done:
+			case <-time.After(testTimeout):
+				t.Fatal("Close hangs")
+			}
+			for range 2 {
+				if err := <-requested; err != nil {
+					require.ErrorIs(t, err, ErrUnknown, "what was committed may be applied")
+				}
 			}
 		}
-	}
+	})
 }
 
 // A leader whose opening entry failed opens another clock session.

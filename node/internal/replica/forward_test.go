@@ -33,28 +33,30 @@ func TestUnreadableCommandIsNotProposed(t *testing.T) {
 
 // A peer that has not identified itself as a member may only query the members.
 func TestUnidentifiedPeerCannotPropose(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	r := c.live[c.leader()]
-	self := r.cfg.Mux.Identity()
-	self.Lineage = kernel.Lineage{1}
-	r.cfg.Mux.SetIdentity(self)
-	outsider := peer.Client{Network: c.memory.Host("other"), Identity: transport.ClusterIdentity{FeatureLevel: 1}}
-	for _, name := range []string{"hash", "last-committed", "move", "health", "replication", "transfer-leadership"} {
-		_, err := rawMethod(name).Call(t.Context(), outsider, c.peers[0].Addr, nil)
-		require.ErrorContains(t, err, "only members of this cluster", name)
-	}
-	info, err := QueryClusterInfo(t.Context(), outsider.Network, c.peers[0].Addr)
-	require.NoError(t, err)
-	require.Equal(t,
-		ClusterInfo{ClusterID: 99, Lineage: self.Lineage, Freshness: UpToDate, Members: r.Applied().Members}, info)
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		r := c.live[c.leader()]
+		self := r.cfg.Mux.Identity()
+		self.Lineage = kernel.Lineage{1}
+		r.cfg.Mux.SetIdentity(self)
+		outsider := peer.Client{Network: c.memory.Host("other"), Identity: transport.ClusterIdentity{FeatureLevel: 1}}
+		for _, name := range []string{"hash", "last-committed", "move", "health", "replication", "transfer-leadership"} {
+			_, err := rawMethod(name).Call(t.Context(), outsider, c.peers[0].Addr, nil)
+			require.ErrorContains(t, err, "only members of this cluster", name)
+		}
+		info, err := QueryClusterInfo(t.Context(), outsider.Network, c.peers[0].Addr)
+		require.NoError(t, err)
+		require.Equal(t,
+			ClusterInfo{ClusterID: 99, Lineage: self.Lineage, Freshness: UpToDate, Members: r.Applied().Members}, info)
 
-	follower := anonymousFollower{Client: outsider, leader: c.peers[0].Addr}
-	client := forward.NewClient(follower, forward.NewCommitNotices(follower, nil, nil))
-	defer client.Close()
-	_, err = client.Propose(t.Context(), 1, nil)
-	require.ErrorContains(t, err, "only members of this cluster")
-	_, err = client.ReadIndex(t.Context())
-	require.ErrorContains(t, err, "only members of this cluster")
+		follower := anonymousFollower{Client: outsider, leader: c.peers[0].Addr}
+		client := forward.NewClient(follower, forward.NewCommitNotices(follower, nil, nil))
+		defer client.Close()
+		_, err = client.Propose(t.Context(), 1, nil)
+		require.ErrorContains(t, err, "only members of this cluster")
+		_, err = client.ReadIndex(t.Context())
+		require.ErrorContains(t, err, "only members of this cluster")
+	})
 }
 
 // anonymousFollower forwards requests without belonging to the cluster.

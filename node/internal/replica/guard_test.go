@@ -115,9 +115,11 @@ func TestVoteIsNotRegrantedToReusedAddress(t *testing.T) {
 }
 
 func TestLastCommittedEntryAdvancesWithWrites(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	r := c.live[0]
-	result := c.put(r, "/a", "1")
-	want := members.LogPosition{Index: uint64(result.LogIndex), Term: result.Term}
-	require.Equal(t, want, guardedMember{r: r}.LastCommitted())
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		r := c.live[0]
+		result := c.put(r, "/a", "1")
+		want := members.LogPosition{Index: uint64(result.LogIndex), Term: result.Term}
+		require.Equal(t, want, guardedMember{r: r}.LastCommitted())
+	})
 }

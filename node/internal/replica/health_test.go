@@ -166,7 +166,6 @@ func TestLearnerIsNotReady(t *testing.T) {
 // A member has diverged if its hash differs from the majority's. Without a majority, the faulty member cannot be
 // identified.
 func TestAuditorDetectsDivergence(t *testing.T) {
-	t.Parallel()
 	for _, tt := range []struct {
 		name      string
 		tampered  []int // members whose hash is corrupted
@@ -180,30 +179,32 @@ func TestAuditorDetectsDivergence(t *testing.T) {
 		{name: "all differ", tampered: []int{0, 1}, auditor: 2, undecided: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			c := newCluster(t, 3, nil)
-			index := c.put(c.live[0], "/a", "1").LogIndex
-			for i, r := range c.live {
-				c.eventually("applied", func() bool { return r.state.appliedIndex.Load() >= uint64(index) })
-				for _, wrong := range tt.tampered {
-					if i == wrong {
-						r.state.mu.Lock()
-						h, _ := r.state.hashes.get(index)
-						h.Hash += uint64(i) + 1
-						r.state.hashes.put(h)
-						r.state.mu.Unlock()
+			bubble.Test(t, func(t *testing.T) {
+				c := newCluster(t, 3, nil)
+				index := c.put(c.live[0], "/a", "1").LogIndex
+				for i, r := range c.live {
+					c.eventually("applied", func() bool { return r.state.appliedIndex.Load() >= uint64(index) })
+					for _, wrong := range tt.tampered {
+						if i == wrong {
+							r.state.mu.Lock()
+							h, _ := r.state.hashes.get(index)
+							h.Hash += uint64(i) + 1
+							r.state.hashes.put(h)
+							r.state.mu.Unlock()
+						}
 					}
 				}
-			}
-			auditor := c.live[tt.auditor]
-			mine, known := auditor.HistoryHashAt(index)
-			require.True(t, known)
-			err := auditor.auditor.Compare(mine)
-			if tt.wrong {
-				require.ErrorIs(t, err, health.ErrDiverged)
-				return
-			}
-			require.NoError(t, err)
-			require.Equal(t, tt.undecided, auditor.Status().Diverged)
+				auditor := c.live[tt.auditor]
+				mine, known := auditor.HistoryHashAt(index)
+				require.True(t, known)
+				err := auditor.auditor.Compare(mine)
+				if tt.wrong {
+					require.ErrorIs(t, err, health.ErrDiverged)
+					return
+				}
+				require.NoError(t, err)
+				require.Equal(t, tt.undecided, auditor.Status().Diverged)
+			})
 		})
 	}
 }

@@ -90,30 +90,32 @@ func TestUncommittedEntriesAfterSnapshotAreReplaced(t *testing.T) {
 // The log store returns a placeholder for the newest snapshot's compacted last entry, but not for index 1 or any other
 // index.
 func TestLogStoreReturnsSnapshotTerm(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	r := c.live[0]
-	last, err := r.stores.log.LastIndex()
-	require.NoError(t, err)
-	for end, want := range map[uint64]error{
-		0:        raft.ErrLogNotFound,
-		1:        raft.ErrLogNotFound,
-		last + 7: nil,
-		last + 8: raft.ErrLogNotFound,
-	} {
-		s := r.newLogStore(noRaft())
-		s.owner = &fakeOwner{snapshot: members.LogPosition{Index: end, Term: 4}}
-		e := raft.Log{}
-		require.ErrorIs(t, s.GetLog(last+7, &e), want, end)
-		if want == nil {
-			assert.Equal(t, raft.Log{Index: end, Term: 4, Type: raftrpc.TermOnly}, e)
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		r := c.live[0]
+		last, err := r.stores.log.LastIndex()
+		require.NoError(t, err)
+		for end, want := range map[uint64]error{
+			0:        raft.ErrLogNotFound,
+			1:        raft.ErrLogNotFound,
+			last + 7: nil,
+			last + 8: raft.ErrLogNotFound,
+		} {
+			s := r.newLogStore(noRaft())
+			s.owner = &fakeOwner{snapshot: members.LogPosition{Index: end, Term: 4}}
+			e := raft.Log{}
+			require.ErrorIs(t, s.GetLog(last+7, &e), want, end)
+			if want == nil {
+				assert.Equal(t, raft.Log{Index: end, Term: 4, Type: raftrpc.TermOnly}, e)
+			}
+			require.NoError(t, s.GetLog(1, &e))
+			assert.Equal(t, raft.LogConfiguration, e.Type, "an existing entry is read from the log")
 		}
-		require.NoError(t, s.GetLog(1, &e))
-		assert.Equal(t, raft.LogConfiguration, e.Type, "an existing entry is read from the log")
-	}
-	s := r.newLogStore(noRaft())
-	s.owner = &fakeOwner{snapshot: members.LogPosition{Index: 1, Term: 1}}
-	require.NoError(t, r.stores.log.DeleteRange(1, last))
-	require.ErrorIs(t, s.GetLog(1, new(raft.Log)), raft.ErrLogNotFound)
+		s := r.newLogStore(noRaft())
+		s.owner = &fakeOwner{snapshot: members.LogPosition{Index: 1, Term: 1}}
+		require.NoError(t, r.stores.log.DeleteRange(1, last))
+		require.ErrorIs(t, s.GetLog(1, new(raft.Log)), raft.ErrLogNotFound)
+	})
 }
 
 // raft may delete all entries except committed ones that are in no snapshot.
@@ -133,40 +135,44 @@ func TestLogStoreKeepsCommittedEntries(t *testing.T) {
 		{name: "a prefix behind a snapshot", covered: 5, committed: 8, from: 1, end: 5, kept: 10},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			c := newCluster(t, 1, nil)
-			r := c.live[0]
-			require.NoError(t, r.stores.log.Reset(1))
-			for i := range uint64(10) {
-				require.NoError(t, r.stores.log.StoreLog(&raft.Log{Index: i + 1, Term: 1}))
-			}
-			s := r.newLogStore(noRaft())
-			owner := &fakeOwner{snapshot: members.LogPosition{Index: tt.covered, Term: 1}, committed: tt.committed}
-			s.owner = owner
-			err := s.DeleteRange(tt.from, tt.end)
-			last, lastErr := r.stores.log.LastIndex()
-			require.NoError(t, lastErr)
-			require.Equal(t, tt.kept, last)
-			if tt.rejected {
-				require.ErrorIs(t, err, ErrCommitted)
-				require.Equal(t, err, owner.conflict)
-				return
-			}
-			require.NoError(t, err)
-			require.NoError(t, owner.conflict)
+			bubble.Test(t, func(t *testing.T) {
+				c := newCluster(t, 1, nil)
+				r := c.live[0]
+				require.NoError(t, r.stores.log.Reset(1))
+				for i := range uint64(10) {
+					require.NoError(t, r.stores.log.StoreLog(&raft.Log{Index: i + 1, Term: 1}))
+				}
+				s := r.newLogStore(noRaft())
+				owner := &fakeOwner{snapshot: members.LogPosition{Index: tt.covered, Term: 1}, committed: tt.committed}
+				s.owner = owner
+				err := s.DeleteRange(tt.from, tt.end)
+				last, lastErr := r.stores.log.LastIndex()
+				require.NoError(t, lastErr)
+				require.Equal(t, tt.kept, last)
+				if tt.rejected {
+					require.ErrorIs(t, err, ErrCommitted)
+					require.Equal(t, err, owner.conflict)
+					return
+				}
+				require.NoError(t, err)
+				require.NoError(t, owner.conflict)
+			})
 		})
 	}
 }
 
 // If a leader tries to delete committed entries, the member stops serving clients but keeps running.
 func TestConflictWithCommittedEntriesStopsServing(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	r := c.live[0]
-	require.NoError(t, r.gate.checkServing())
-	require.ErrorIs(t, r.newLogStore(noRaft()).DeleteRange(1, 1<<60), ErrCommitted)
-	require.ErrorIs(t, r.gate.checkServing(), ErrNotReady)
-	require.ErrorIs(t, r.gate.checkServing(), ErrCommitted)
-	_, err := r.Local()
-	require.ErrorIs(t, err, ErrNotReady)
-	r.noteConflict(nil) // the legitimate leader resumes replication
-	require.NoError(t, r.gate.checkServing())
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		r := c.live[0]
+		require.NoError(t, r.gate.checkServing())
+		require.ErrorIs(t, r.newLogStore(noRaft()).DeleteRange(1, 1<<60), ErrCommitted)
+		require.ErrorIs(t, r.gate.checkServing(), ErrNotReady)
+		require.ErrorIs(t, r.gate.checkServing(), ErrCommitted)
+		_, err := r.Local()
+		require.ErrorIs(t, err, ErrNotReady)
+		r.noteConflict(nil) // the legitimate leader resumes replication
+		require.NoError(t, r.gate.checkServing())
+	})
 }

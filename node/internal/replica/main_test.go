@@ -6,13 +6,17 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
+	"holdfast/wal/durable"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
@@ -34,7 +38,19 @@ type testCluster struct {
 	muxes     []*transport.Mux
 }
 
+// newCluster starts n members, and waits until they serve clients. It must be called within bubble.Test.
 func newCluster(t *testing.T, n int, configure func(*Config)) *testCluster {
+	c := newStoppedCluster(t, n, configure)
+	for i := range n {
+		c.start(i)
+	}
+	c.setUp()
+	return c
+}
+
+// newStoppedCluster is like newCluster, but starts no member.
+func newStoppedCluster(t *testing.T, n int, configure func(*Config)) *testCluster {
+	synctest.Wait() // panics if the test uses the real clock
 	c := &testCluster{
 		t:         t,
 		memory:    transporttest.NewMemory(),
@@ -46,15 +62,11 @@ func newCluster(t *testing.T, n int, configure func(*Config)) *testCluster {
 	for i := range n {
 		c.peers = append(c.peers, members.Peer{ID: uint64(i + 1), Addr: fmt.Sprintf("n%d:2380", i)})
 	}
-	for i := range n {
-		c.start(i)
-	}
 	t.Cleanup(func() {
 		for i := range n {
 			c.stop(i)
 		}
 	})
-	c.setUp()
 	return c
 }
 
@@ -123,6 +135,14 @@ func (c *testCluster) eventually(what string, f func() bool) {
 	}
 }
 
+// spinUntil waits for a condition without sleeping. Use it while the test holds a lock of a member, because virtual time
+// stands still as long as a goroutine waits for a mutex.
+func spinUntil(f func() bool) {
+	for !f() {
+		runtime.Gosched()
+	}
+}
+
 // leader returns the index of the running member that is the leader.
 func (c *testCluster) leader() int {
 	c.t.Helper()
@@ -136,6 +156,17 @@ func (c *testCluster) leader() int {
 		return found >= 0
 	})
 	return found
+}
+
+// compactedThrough returns the highest index that member i has only in a snapshot.
+func (c *testCluster) compactedThrough(i int) uint64 {
+	c.t.Helper()
+	first, err := c.live[i].stores.log.FirstIndex()
+	require.NoError(c.t, err)
+	if first == 0 { // a snapshot of the last entry can empty the log
+		return c.live[i].stores.newestSnapshotIndex()
+	}
+	return first - 1
 }
 
 func set(path, value string) kernel.Command {
@@ -157,7 +188,7 @@ func (c *testCluster) put(r *Replica, path, value string) ProposeResult {
 	return c.propose(r, set(path, value))
 }
 
-// propose retries a command until it succeeds, because a busy machine can cause unexpected elections.
+// propose retries a command until it succeeds, because an election may be in progress.
 func (c *testCluster) propose(r *Replica, command kernel.Command) ProposeResult {
 	c.t.Helper()
 	var result ProposeResult
@@ -184,5 +215,12 @@ func value(v View, path string) string {
 // raft never completes the futures of entries that are committed and not yet applied when it stops.
 // Each of them leaves a goroutine that waits for it, see Await.
 func TestMain(m *testing.M) {
+	// Only a power failure can reveal whether a file was synced. Package wal and the simulator test that.
+	durable.Do = func(op, _ string, do func() error) error {
+		if strings.HasPrefix(op, "sync") {
+			return nil
+		}
+		return do()
+	}
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"))
 }

@@ -57,87 +57,91 @@ func TestDiskFailureAfterMemberRemovalIsFatal(t *testing.T) {
 // A member is removed from the table, and another fails before the configuration changes. The removed member keeps its
 // vote until the failed member returns.
 func TestRemovedMemberVotesWhileNeededForQuorum(t *testing.T) {
-	t.Parallel()
-	c, stopped := newRemovableCluster(t, 3)
-	leader := c.leader()
-	r := c.live[leader]
-	removed := c.peers[(leader+1)%3]
-	failed := (leader + 2) % 3
-	c.stop(failed)
-	c.eventually("the leader notices the failed member", func() bool {
-		return !r.roster.Responsive(c.peers[failed].ID)
-	})
-	command, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: removed.ID})
-	require.NoError(t, err)
-	inTable := make(chan error, 1)
-	// Bypass the quorum check, which would reject the change.
-	require.NoError(t, r.batcher.submit(proposal{
-		command: command,
-		done:    func(_ request.Receipt, err error) { inTable <- err },
-	}))
-	require.NoError(t, <-inTable)
-	for i, began := 0, time.Now(); time.Since(began) < 3*r.cfg.ElectionTimeout; i++ { // allow several reconcile rounds
-		c.put(r, fmt.Sprintf("/k%d", i%10), "1")
-	}
-	require.True(t, slices.ContainsFunc(r.Servers(), func(s members.Peer) bool { return s.ID == removed.ID }),
-		"the removed member is still a voter")
+	bubble.Test(t, func(t *testing.T) {
+		c, stopped := newRemovableCluster(t, 3)
+		leader := c.leader()
+		r := c.live[leader]
+		removed := c.peers[(leader+1)%3]
+		failed := (leader + 2) % 3
+		c.stop(failed)
+		c.eventually("the leader notices the failed member", func() bool {
+			return !r.roster.Responsive(c.peers[failed].ID)
+		})
+		command, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: removed.ID})
+		require.NoError(t, err)
+		inTable := make(chan error, 1)
+		// Bypass the quorum check, which would reject the change.
+		require.NoError(t, r.batcher.submit(proposal{
+			command: command,
+			done:    func(_ request.Receipt, err error) { inTable <- err },
+		}))
+		require.NoError(t, <-inTable)
+		for range 6 { // allow several reconcile rounds
+			time.Sleep(r.cfg.ElectionTimeout / 2)
+			c.put(r, "/k", "1")
+		}
+		require.True(t, slices.ContainsFunc(r.Servers(), func(s members.Peer) bool { return s.ID == removed.ID }),
+			"the removed member is still a voter")
 
-	c.start(failed)
-	select {
-	case id := <-stopped:
-		require.Equal(t, removed.ID, id)
-	case <-time.After(testTimeout):
-		t.Fatal("the removed member does not stop")
-	}
-	c.put(c.live[c.leader()], "/after", "1")
+		c.start(failed)
+		select {
+		case id := <-stopped:
+			require.Equal(t, removed.ID, id)
+		case <-time.After(testTimeout):
+			t.Fatal("the removed member does not stop")
+		}
+		c.put(c.live[c.leader()], "/after", "1")
+	})
 }
 
 // The leader is killed when a removal is in the table and not yet in the configuration. The next
 // leader completes it. The removed member votes until then, and stops afterwards.
 func TestNewLeaderCompletesRemoval(t *testing.T) {
-	c, stopped := newRemovableCluster(t, 4)
-	leader := c.leader()
-	r, removed := c.live[leader], c.peers[(leader+1)%4]
-	has := func(r *Replica) bool {
-		return slices.ContainsFunc(r.Servers(), func(s members.Peer) bool { return s.ID == removed.ID })
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c, stopped := newRemovableCluster(t, 4)
+		leader := c.leader()
+		r, removed := c.live[leader], c.peers[(leader+1)%4]
+		has := func(r *Replica) bool {
+			return slices.ContainsFunc(r.Servers(), func(s members.Peer) bool { return s.ID == removed.ID })
+		}
 
-	// A malformed change is rejected by the goroutine that changes the configuration.
-	held := make(chan struct{})
-	release := make(chan struct{})
-	require.NoError(t, r.submit(proposal{
-		command: encoded(&kernel.RemoveMember{ID: 1})[:2],
-		done: func(_ request.Receipt, err error) {
-			assert.ErrorIs(t, err, ErrUnreadable)
-			close(held)
-			<-release
-		},
-	}))
-	<-held
-	command, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: removed.ID})
-	require.NoError(t, err)
-	inTable := make(chan error, 1)
-	require.NoError(t, r.batcher.submit(proposal{
-		command: command,
-		done:    func(_ request.Receipt, err error) { inTable <- err },
-	}))
-	require.NoError(t, <-inTable)
-	require.True(t, has(r))
-	go func() {
-		<-r.currentRaft().stopped
-		close(release)
-	}()
-	c.stop(leader)
+		// A malformed change is rejected by the goroutine that changes the configuration.
+		held := make(chan struct{})
+		release := make(chan struct{})
+		require.NoError(t, r.submit(proposal{
+			command: encoded(&kernel.RemoveMember{ID: 1})[:2],
+			done: func(_ request.Receipt, err error) {
+				assert.ErrorIs(t, err, ErrUnreadable)
+				close(held)
+				<-release
+			},
+		}))
+		<-held
+		command, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: removed.ID})
+		require.NoError(t, err)
+		inTable := make(chan error, 1)
+		require.NoError(t, r.batcher.submit(proposal{
+			command: command,
+			done:    func(_ request.Receipt, err error) { inTable <- err },
+		}))
+		require.NoError(t, <-inTable)
+		require.True(t, has(r))
+		go func() {
+			<-r.currentRaft().stopped
+			close(release)
+		}()
+		c.stop(leader)
 
-	other := c.live[(leader+2)%4]
-	c.eventually("the next leader removes it from the configuration", func() bool { return !has(other) })
-	select {
-	case id := <-stopped:
-		require.Equal(t, removed.ID, id)
-	case <-time.After(testTimeout):
-		t.Fatal("the removed member does not stop")
-	}
-	c.put(other, "/after", "1")
+		other := c.live[(leader+2)%4]
+		c.eventually("the next leader removes it from the configuration", func() bool { return !has(other) })
+		select {
+		case id := <-stopped:
+			require.Equal(t, removed.ID, id)
+		case <-time.After(testTimeout):
+			t.Fatal("the removed member does not stop")
+		}
+		c.put(other, "/after", "1")
+	})
 }
 
 // A change that removes a vote is rejected even if another voter has only just failed.

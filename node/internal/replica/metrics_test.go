@@ -102,11 +102,7 @@ func TestLeaderChangesAreCounted(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		old := c.leader()
 		before := c.live[old].Metrics()
-		for i := range c.live {
-			if i != old {
-				c.memory.Cut(fmt.Sprintf("n%d", old), fmt.Sprintf("n%d", i))
-			}
-		}
+		c.isolate(old)
 		ctx, cancel := context.WithTimeout(context.Background(), 400*time.Millisecond)
 		defer cancel()
 		_, err := c.live[old].Propose(ctx, Unprivileged(), set("/k", "lost"))
@@ -177,28 +173,30 @@ func TestDecreasingCountersAreDetected(t *testing.T) {
 
 // A snapshot that a member takes itself, or starts from, does not count as installed by a leader.
 func TestSnapshotsAreCounted(t *testing.T) {
-	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.SnapshotEntries = 10
-		cfg.SnapshotBytes = 1 << 20
-		cfg.TrailingBytes = 1
-		cfg.SnapshotCheck = 10 * time.Millisecond
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) {
+			cfg.SnapshotEntries = 10
+			cfg.SnapshotBytes = 1 << 20
+			cfg.TrailingBytes = 1
+			cfg.SnapshotCheck = 10 * time.Millisecond
+		})
+		for i := range 12 {
+			c.put(c.live[0], "/k", fmt.Sprint(i))
+		}
+		c.eventually("a snapshot", func() bool { return c.live[0].Metrics().SnapshotsTaken > 0 })
+		m := c.live[0].Metrics()
+		require.Equal(t, c.live[0].stores.newestSnapshotIndex(), m.SnapshotIndex)
+		require.GreaterOrEqual(t, m.LastLogIndex, m.SnapshotIndex)
+		require.Zero(t, m.SnapshotsInstalled)
+		require.Equal(t, 1, m.Store.Nodes)
+		c.stop(0)
+		c.start(0)
+		require.Zero(t, c.live[0].Metrics().SnapshotsInstalled)
+		c.eventually("ready", func() bool { return c.live[0].gate.checkServing() == nil })
+		m = c.live[0].Metrics()
+		require.Equal(t, 1, m.Store.Nodes)
+		require.Zero(t, m.SnapshotsTaken+m.RaftRestarts)
 	})
-	for i := range 12 {
-		c.put(c.live[0], "/k", fmt.Sprint(i))
-	}
-	c.eventually("a snapshot", func() bool { return c.live[0].Metrics().SnapshotsTaken > 0 })
-	m := c.live[0].Metrics()
-	require.Equal(t, c.live[0].stores.newestSnapshotIndex(), m.SnapshotIndex)
-	require.GreaterOrEqual(t, m.LastLogIndex, m.SnapshotIndex)
-	require.Zero(t, m.SnapshotsInstalled)
-	require.Equal(t, 1, m.Store.Nodes)
-	c.stop(0)
-	c.start(0)
-	require.Zero(t, c.live[0].Metrics().SnapshotsInstalled)
-	c.eventually("ready", func() bool { return c.live[0].gate.checkServing() == nil })
-	m = c.live[0].Metrics()
-	require.Equal(t, 1, m.Store.Nodes)
-	require.Zero(t, m.SnapshotsTaken+m.RaftRestarts)
 }
 
 func TestSlowOperationsAreLoggedOnce(t *testing.T) {

@@ -4,12 +4,15 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
@@ -22,126 +25,122 @@ import (
 // If a deposed leader's log extends beyond an installed snapshot, raft rejects every entry until it is restarted
 // (hashicorp/raft#697). The replica restarts it in process, and local reads stay monotonic.
 func TestRaftRestartsAfterSnapshotBelowLastIndex(t *testing.T) {
-	c := newCluster(t, 3, func(cfg *Config) {
-		cfg.SnapshotEntries = 10
-		cfg.SnapshotBytes = 1 << 20
-		cfg.TrailingBytes = 1
-		cfg.SnapshotCheck = 10 * time.Millisecond
-		cfg.SegmentBytes = 4096
-	})
-	old := c.leader()
-	c.put(c.live[old], "/k", "before")
-	for i := range c.live {
-		if i != old {
-			c.memory.Cut(fmt.Sprintf("n%d", old), fmt.Sprintf("n%d", i))
-		}
-	}
-	// Append more uncommitted entries than the other members will write.
-	stale := c.live[old].currentRaft()
-	var wg sync.WaitGroup
-	for range 32 {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
-			for range 12 {
-				stale.ApplyLog(raft.Log{Data: kernel.AppendBatch(nil, kernel.ClockSession{}, 0, 0, nil)}, 0)
-			}
-		}()
-	}
-	wg.Wait()
-	staleEnd := stale.LastIndex()
-	// Stop the member, so that no delayed request from before the partition repairs its log.
-	c.stop(old)
-	c.memory.HealAll()
-	next := c.live[(old+1)%3]
-	// Use large values to fill segments, because only whole segments are compacted.
-	const writes = 30
-	nth := func(i int) string { return fmt.Sprint(i) + strings.Repeat("x", 1500) }
-	for i := range writes {
-		c.put(next, "/k", nth(i))
-	}
-	// Ensure that whichever member becomes the leader can only send a snapshot.
-	for i := range c.live {
-		if i == old {
-			continue
-		}
-		c.eventually("the log is compacted", func() bool {
-			first, err := c.live[i].stores.log.FirstIndex()
-			return err == nil && first > 10
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) {
+			cfg.SnapshotEntries = 10
+			cfg.SnapshotBytes = 1 << 20
+			cfg.TrailingBytes = 1
+			cfg.SnapshotCheck = 10 * time.Millisecond
+			cfg.SegmentBytes = 4096
 		})
-		require.Less(t, c.live[i].currentRaft().LastIndex(), staleEnd,
-			"the snapshot must end before the old leader's last index")
-	}
-	term := next.currentRaft().CurrentTerm()
-	c.start(old)
-	first := c.live[old].currentRaft()
-	var seen Metrics
-	c.eventually("restarted and caught up", func() bool {
-		// Counters must not decrease during the restart.
-		now := c.live[old].Metrics()
-		requireMonotonic(t, seen, now)
-		seen = now
-		v, err := c.live[old].Local()
-		return err == nil && value(v, "/k") == nth(writes-1)
-	})
-	c.eventually("raft is restarted", func() bool { return c.live[old].currentRaft() != first })
-	c.put(c.live[old], "/k", "after")
-	c.eventually("counted", func() bool { return c.live[old].Metrics().RaftRestarts > 0 })
-	m := c.live[old].Metrics()
-	leads := c.live[c.leader()].Metrics()
-	requireMonotonic(t, seen, m)
-	require.NotZero(t, m.SnapshotsInstalled)
-	require.LessOrEqual(t, m.SnapshotsInstalled, m.Transport.Traffic[raftrpc.ClassInstall].ReceivedRequests,
-		"what the new raft restores was not sent again")
-	require.NotZero(t, m.LeaderChanges)
-	require.LessOrEqual(t, m.LeaderChanges, 1+m.Term-term,
-		"each term has one at most: the new raft finds the old leader again")
-	require.LessOrEqual(t, m.LastLogIndex, leads.LastLogIndex, "the stale last index is discarded")
-	c.eventually("the same store", func() bool {
-		return c.live[old].Metrics().Store.Index == c.live[c.leader()].Metrics().Store.Index
+		old := c.leader()
+		c.put(c.live[old], "/k", "before")
+		c.isolate(old)
+		// Append more uncommitted entries than the other members will write.
+		stale := c.live[old].currentRaft()
+		var wg sync.WaitGroup
+		for range 32 {
+			wg.Add(1)
+			go func() {
+				defer wg.Done()
+				for range 12 {
+					stale.ApplyLog(raft.Log{Data: kernel.AppendBatch(nil, kernel.ClockSession{}, 0, 0, nil)}, 0)
+				}
+			}()
+		}
+		wg.Wait()
+		staleEnd := stale.LastIndex()
+		// Stop the member, so that no delayed request from before the partition repairs its log.
+		c.stop(old)
+		c.memory.HealAll()
+		next := c.live[(old+1)%3]
+		// Use large values to fill segments, because only whole segments are compacted.
+		const writes = 30
+		nth := func(i int) string { return fmt.Sprint(i) + strings.Repeat("x", 1500) }
+		for i := range writes {
+			c.put(next, "/k", nth(i))
+		}
+		// Ensure that whichever member becomes the leader can only send a snapshot.
+		for i := range c.live {
+			if i == old {
+				continue
+			}
+			c.eventually("the log is compacted", func() bool { return c.compactedThrough(i) >= 10 })
+			require.Less(t, c.live[i].currentRaft().LastIndex(), staleEnd,
+				"the snapshot must end before the old leader's last index")
+		}
+		term := next.currentRaft().CurrentTerm()
+		c.start(old)
+		first := c.live[old].currentRaft()
+		var seen Metrics
+		c.eventually("restarted and caught up", func() bool {
+			// Counters must not decrease during the restart.
+			now := c.live[old].Metrics()
+			requireMonotonic(t, seen, now)
+			seen = now
+			v, err := c.live[old].Local()
+			return err == nil && value(v, "/k") == nth(writes-1)
+		})
+		c.eventually("raft is restarted", func() bool { return c.live[old].currentRaft() != first })
+		c.put(c.live[old], "/k", "after")
+		c.eventually("counted", func() bool { return c.live[old].Metrics().RaftRestarts > 0 })
+		m := c.live[old].Metrics()
+		leads := c.live[c.leader()].Metrics()
+		requireMonotonic(t, seen, m)
+		require.NotZero(t, m.SnapshotsInstalled)
+		require.LessOrEqual(t, m.SnapshotsInstalled, m.Transport.Traffic[raftrpc.ClassInstall].ReceivedRequests,
+			"what the new raft restores was not sent again")
+		require.NotZero(t, m.LeaderChanges)
+		require.LessOrEqual(t, m.LeaderChanges, 1+m.Term-term,
+			"each term has one at most: the new raft finds the old leader again")
+		require.LessOrEqual(t, m.LastLogIndex, leads.LastLogIndex, "the stale last index is discarded")
+		c.eventually("the same store", func() bool {
+			return c.live[old].Metrics().Store.Index == c.live[c.leader()].Metrics().Store.Index
+		})
 	})
 }
 
 // The same happens if its log ends with the snapshot's last index, in an older term. The simulator
 // found this with seed 0xd047002a.
 func TestRaftRestartsAfterSnapshotAtLastIndex(t *testing.T) {
-	c := newCluster(t, 3, func(cfg *Config) {
-		cfg.SnapshotEntries = 10
-		cfg.SnapshotBytes = 1 << 20
-		cfg.TrailingBytes = 1
-		cfg.SnapshotCheck = 10 * time.Millisecond
-		cfg.SegmentBytes = 4096
-	})
-	old := c.leader()
-	c.put(c.live[old], "/k", "before")
-	term := c.live[old].currentRaft().CurrentTerm()
-	c.stop(old)
-	lead := c.leader()
-	require.Greater(t, c.live[lead].currentRaft().CurrentTerm(), term)
-	value0 := strings.Repeat("x", 1500) // only whole segments are compacted
-	var end uint64
-	c.eventually("the log is compacted", func() bool {
-		c.put(c.live[lead], "/k", value0)
-		first, err := c.live[lead].stores.log.FirstIndex()
-		end = c.live[lead].stores.newestSnapshotIndex()
-		return err == nil && first > 20 && end >= first-1
-	})
-	// Wait until the log is too short to trigger another snapshot.
-	c.eventually("no snapshot is due", func() bool {
-		last, err := c.live[lead].stores.log.LastIndex()
-		end = c.live[lead].stores.newestSnapshotIndex()
-		return err == nil && last < end+10
-	})
-	c.extend(old, term, 0, end)
-	c.start(old)
-	c.eventually("caught up", func() bool {
-		v, err := c.live[old].Local()
-		return err == nil && value(v, "/k") == value0
-	})
-	c.put(c.live[lead], "/k", "after")
-	c.eventually("replication continues", func() bool {
-		v, err := c.live[old].Local()
-		return err == nil && value(v, "/k") == "after"
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) {
+			cfg.SnapshotEntries = 10
+			cfg.SnapshotBytes = 1 << 20
+			cfg.TrailingBytes = 1
+			cfg.SnapshotCheck = 10 * time.Millisecond
+			cfg.SegmentBytes = 4096
+		})
+		old := c.leader()
+		c.put(c.live[old], "/k", "before")
+		term := c.live[old].currentRaft().CurrentTerm()
+		c.stop(old)
+		lead := c.leader()
+		require.Greater(t, c.live[lead].currentRaft().CurrentTerm(), term)
+		value0 := strings.Repeat("x", 1500) // only whole segments are compacted
+		var end uint64
+		c.eventually("the log is compacted", func() bool {
+			c.put(c.live[lead], "/k", value0)
+			return c.compactedThrough(lead) >= 20
+		})
+		// Wait until the log is too short to trigger another snapshot.
+		c.eventually("no snapshot is due", func() bool {
+			last, err := c.live[lead].stores.log.LastIndex()
+			end = c.live[lead].stores.newestSnapshotIndex()
+			return err == nil && last < end+10
+		})
+		c.extend(old, term, 0, end)
+		c.start(old)
+		c.eventually("caught up", func() bool {
+			v, err := c.live[old].Local()
+			return err == nil && value(v, "/k") == value0
+		})
+		c.put(c.live[lead], "/k", "after")
+		c.eventually("raft is restarted", func() bool { return c.live[old].Metrics().RaftRestarts > 0 })
+		c.eventually("replication continues", func() bool {
+			v, err := c.live[old].Local()
+			return err == nil && value(v, "/k") == "after"
+		})
 	})
 }
 
@@ -184,29 +183,31 @@ func TestRaftLogBeyondSnapshotIsDetected(t *testing.T) {
 
 // raft is not restarted when a member's own snapshot has emptied the log.
 func TestCompactionDoesNotRestartRaft(t *testing.T) {
-	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.SnapshotEntries = 1
-		cfg.SnapshotBytes = 1 << 20
-		cfg.TrailingBytes = 1
-		cfg.SnapshotCheck = 5 * time.Millisecond
-		cfg.SegmentBytes = 256
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) {
+			cfg.SnapshotEntries = 1
+			cfg.SnapshotBytes = 1 << 20
+			cfg.TrailingBytes = 1
+			cfg.SnapshotCheck = 5 * time.Millisecond
+			cfg.SegmentBytes = 256
+		})
+		r := c.live[0]
+		before := r.currentRaft()
+		emptied := func() bool {
+			last, err := r.stores.log.LastIndex()
+			return err == nil && last == 0 && r.stores.newestSnapshotIndex() > 0
+		}
+		for i := range 5 {
+			c.put(r, "/k", fmt.Sprint(i))
+			c.eventually("the log is emptied", emptied)
+			require.NoError(t, r.restartRaftIfStuck())
+		}
+		require.Same(t, before, r.currentRaft())
+		stats := before.Stats()
+		for _, key := range []string{"last_log_index", "last_log_term"} {
+			require.NotEmpty(t, stats[key], "raft must report its last entry")
+		}
 	})
-	r := c.live[0]
-	before := r.currentRaft()
-	emptied := func() bool {
-		last, err := r.stores.log.LastIndex()
-		return err == nil && last == 0 && r.stores.newestSnapshotIndex() > 0
-	}
-	for i := range 5 {
-		c.put(r, "/k", fmt.Sprint(i))
-		c.eventually("the log is emptied", emptied)
-		require.NoError(t, r.restartRaftIfStuck())
-	}
-	require.Same(t, before, r.currentRaft())
-	stats := before.Stats()
-	for _, key := range []string{"last_log_index", "last_log_term"} {
-		require.NotEmpty(t, stats[key], "raft must report its last entry")
-	}
 }
 
 // slowLog keeps raft's main loop waiting when it stores an entry.
@@ -230,39 +231,50 @@ func (s *slowLog) Voted(uint64, string, bool)    {}
 
 // AwaitProgress returns on a healthy member, and blocks while a component hangs.
 func TestAwaitProgressBlocksWhileComponentHangs(t *testing.T) {
-	log := &slowLog{waits: make(chan struct{})}
-	c := newCluster(t, 1, func(cfg *Config) { cfg.Observer = log })
-	r := c.live[0]
-	r.AwaitProgress()
-	awaits := func(hang string, release func()) {
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
+	bubble.Test(t, func(t *testing.T) {
+		log := &slowLog{waits: make(chan struct{})}
+		c := newCluster(t, 1, func(cfg *Config) { cfg.Observer = log })
+		r := c.live[0]
+		r.AwaitProgress()
+		returned := make(chan struct{}, 1)
+		await := func() {
 			r.AwaitProgress()
-		}()
-		select {
-		case <-done:
-			t.Errorf("it does not wait for %s", hang)
-		case <-time.After(50 * time.Millisecond): // expected: AwaitProgress is still blocked
+			returned <- struct{}{}
 		}
-		release()
-		<-done
-	}
-	r.state.mu.Lock()
-	awaits("the state", r.state.mu.Unlock)
+		r.state.mu.Lock()
+		go await()
+		spinUntil(func() bool { return len(returned) > 0 || isBlockedOnMutex("(*Replica).AwaitProgress(") })
+		assert.Empty(t, returned, "it must wait for the state")
+		r.state.mu.Unlock()
+		<-returned
 
-	hang := make(chan struct{})
-	log.release.Store(&hang)
-	command := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/a", Value: "1"}
-	done := make(chan error)
-	go func() {
-		_, err := r.Propose(context.Background(), Unprivileged(), command)
-		done <- err
-	}()
-	<-log.waits
-	awaits("raft", func() {
+		hang := make(chan struct{})
+		log.release.Store(&hang)
+		command := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/a", Value: "1"}
+		done := make(chan error)
+		go func() {
+			_, err := r.Propose(context.Background(), Unprivileged(), command)
+			done <- err
+		}()
+		<-log.waits
+		go await()
+		synctest.Wait()
+		assert.Empty(t, returned, "it must wait for raft")
 		log.release.Store(nil)
 		close(hang)
+		<-returned
+		require.NoError(t, <-done)
 	})
-	require.NoError(t, <-done)
+}
+
+// isBlockedOnMutex reports whether a goroutine waits for a mutex within a function. synctest.Wait cannot detect that.
+func isBlockedOnMutex(function string) bool {
+	buffer := make([]byte, 1<<20)
+	stacks := string(buffer[:runtime.Stack(buffer, true)])
+	for stack := range strings.SplitSeq(stacks, "\n\n") {
+		if strings.Contains(stack, "[sync.Mutex.Lock") && strings.Contains(stack, function) {
+			return true
+		}
+	}
+	return false
 }

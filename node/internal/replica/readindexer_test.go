@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -94,44 +93,44 @@ func TestReadIndexRequiresMajorityOfVoters(t *testing.T) {
 
 // A leader that is the only voter reads without a round.
 func TestSoleVoterServesReadIndexWithoutHeartbeats(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	r := c.live[0]
-	c.put(r, "/k", "1")
-	r.readIndexer.mu.Lock() // prevent reads from joining a round
-	defer r.readIndexer.mu.Unlock()
-	v, err := r.Linearizable(t.Context())
-	require.NoError(t, err)
-	require.Equal(t, "1", value(v, "/k"))
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		r := c.live[0]
+		c.put(r, "/k", "1")
+		r.readIndexer.mu.Lock() // prevent reads from joining a round
+		defer r.readIndexer.mu.Unlock()
+		v, err := r.Linearizable(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, "1", value(v, "/k"))
+	})
 }
 
 // A read includes everything that was committed when it began, whether or not it was applied by
 // then.
 func TestReadWaitsForCommittedEntries(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	r := c.live[0]
-	c.put(r, "/k", "1")
-	_, err := r.Local() // populate the cached view
-	require.NoError(t, err)
-	r.state.mu.Lock() // block the apply goroutine
-	before := r.currentRaft().CommitIndex()
-	go func() { _, _ = r.Propose(context.Background(), Unprivileged(), set("/k", "2")) }()
-	c.eventually("committed", func() bool { return r.currentRaft().CommitIndex() > before })
-	got := make(chan string, 1)
-	go func() {
-		v, err := r.Linearizable(context.Background())
-		if err != nil {
-			got <- err.Error()
-			return
-		}
-		got <- value(v, "/k")
-	}()
-	select { // give the read a chance to return too early
-	case early := <-got:
-		got <- early
-	case <-time.After(50 * time.Millisecond):
-	}
-	r.state.mu.Unlock()
-	require.Equal(t, "2", <-got)
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		r := c.live[0]
+		c.put(r, "/k", "1")
+		_, err := r.Local() // populate the cached view
+		require.NoError(t, err)
+		r.state.mu.Lock() // block the apply goroutine
+		before := r.currentRaft().CommitIndex()
+		go func() { _, _ = r.Propose(context.Background(), Unprivileged(), set("/k", "2")) }()
+		spinUntil(func() bool { return r.currentRaft().CommitIndex() > before })
+		got := make(chan string, 1)
+		go func() {
+			v, err := r.Linearizable(context.Background())
+			if err != nil {
+				got <- err.Error()
+				return
+			}
+			got <- value(v, "/k")
+		}()
+		spinUntil(func() bool { return r.state.waiters.len() > 0 || len(got) > 0 })
+		r.state.mu.Unlock()
+		require.Equal(t, "2", <-got)
+	})
 }
 
 // A deposed leader whose main loop hangs, so that it does not notice, serves no linearizable read
@@ -153,9 +152,7 @@ func TestHungDeposedLeaderServesNoStaleRead(t *testing.T) {
 		}))
 		go r.currentRaft().AddNonvoter("77", "n9:2380", 0, 0)
 		<-hangs
-		for _, i := range c.successors(old) {
-			c.memory.Cut(fmt.Sprintf("n%d", old), fmt.Sprintf("n%d", i))
-		}
+		c.isolate(old)
 		c.put(c.live[(old+1)%3], "/k", "2")
 		require.Equal(t, raft.Leader, r.currentRaft().State())
 		ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
@@ -168,33 +165,35 @@ func TestHungDeposedLeaderServesNoStaleRead(t *testing.T) {
 
 // A response to a request started after the read confirms the round, unless the term has changed.
 func TestReadIndexFailsAfterTermChange(t *testing.T) {
-	stop := make(chan struct{})
-	fake := &fakeRaft{term: 5, commit: 42, servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}}}
-	ri := &readIndexer{
-		self:      "a",
-		cfg:       &Config{},
-		state:     newState(stop),
-		counters:  newCounters(),
-		timing:    timing.NewMonitor(timing.Config{ElectionTimeout: testTimeout}, nil),
-		raft:      fake,
-		transport: fake,
-		wake:      make(chan struct{}, 1),
-	}
-	ri.state.lastCommandTerm.Store(5)
-	var wg sync.WaitGroup
-	wg.Go(ri.run)
-	defer wg.Wait()
-	defer close(stop)
-	fake.onVerify = func() { go ri.onAppendResponse("b", 5, 8) }
-	index, err := ri.readIndex(t.Context())
-	require.NoError(t, err)
-	require.EqualValues(t, 42, index)
-	fake.onVerify = func() {
-		fake.mu.Lock()
-		fake.term++
-		fake.mu.Unlock()
-		go ri.onAppendResponse("c", 5, 9)
-	}
-	_, err = ri.readIndex(t.Context())
-	require.ErrorIs(t, err, ErrNoLeader)
+	bubble.Test(t, func(t *testing.T) {
+		stop := make(chan struct{})
+		fake := &fakeRaft{term: 5, commit: 42, servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}}}
+		ri := &readIndexer{
+			self:      "a",
+			cfg:       &Config{},
+			state:     newState(stop),
+			counters:  newCounters(),
+			timing:    timing.NewMonitor(timing.Config{ElectionTimeout: testTimeout}, nil),
+			raft:      fake,
+			transport: fake,
+			wake:      make(chan struct{}, 1),
+		}
+		ri.state.lastCommandTerm.Store(5)
+		var wg sync.WaitGroup
+		wg.Go(ri.run)
+		defer wg.Wait()
+		defer close(stop)
+		fake.onVerify = func() { go ri.onAppendResponse("b", 5, 8) }
+		index, err := ri.readIndex(t.Context())
+		require.NoError(t, err)
+		require.EqualValues(t, 42, index)
+		fake.onVerify = func() {
+			fake.mu.Lock()
+			fake.term++
+			fake.mu.Unlock()
+			go ri.onAppendResponse("c", 5, 9)
+		}
+		_, err = ri.readIndex(t.Context())
+		require.ErrorIs(t, err, ErrNoLeader)
+	})
 }

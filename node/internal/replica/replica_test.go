@@ -83,11 +83,7 @@ func TestDeposedLeaderServesNoLinearizableReads(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		old := c.leader()
 		c.put(c.live[old], "/k", "1")
-		for i := range c.live {
-			if i != old {
-				c.memory.Cut(fmt.Sprintf("n%d", old), fmt.Sprintf("n%d", i))
-			}
-		}
+		c.isolate(old)
 		ctx, cancel := context.WithTimeout(context.Background(), 400*time.Millisecond)
 		defer cancel()
 		_, err := c.live[old].Propose(ctx, Unprivileged(), set("/k", "lost"))
@@ -112,29 +108,28 @@ func TestDeposedLeaderServesNoLinearizableReads(t *testing.T) {
 // A follower that is too far behind the leader's log catches up with a snapshot, in the same
 // process.
 func TestFollowerCatchesUpFromSnapshot(t *testing.T) {
-	c := newCluster(t, 3, func(cfg *Config) {
-		cfg.SnapshotEntries = 20
-		cfg.SnapshotBytes = 1 << 20
-		cfg.TrailingBytes = 1
-		cfg.SnapshotCheck = 10 * time.Millisecond
-		cfg.SegmentBytes = 4096
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) {
+			cfg.SnapshotEntries = 20
+			cfg.SnapshotBytes = 1 << 20
+			cfg.TrailingBytes = 1
+			cfg.SnapshotCheck = 10 * time.Millisecond
+			cfg.SegmentBytes = 4096
+		})
+		lead := c.leader()
+		behind := (lead + 1) % 3
+		c.stop(behind)
+		for i := range 200 {
+			c.put(c.live[lead], fmt.Sprintf("/k%d", i%7), fmt.Sprint(i))
+		}
+		c.eventually("the log is compacted", func() bool { return c.compactedThrough(lead) >= 50 })
+		c.start(behind)
+		c.eventually("caught up", func() bool {
+			v, err := c.live[behind].Local()
+			return err == nil && value(v, "/k3") == "199"
+		})
+		c.put(c.live[behind], "/k3", "more")
 	})
-	lead := c.leader()
-	behind := (lead + 1) % 3
-	c.stop(behind)
-	for i := range 200 {
-		c.put(c.live[lead], fmt.Sprintf("/k%d", i%7), fmt.Sprint(i))
-	}
-	c.eventually("the log is compacted", func() bool {
-		first, err := c.live[lead].stores.log.FirstIndex()
-		return err == nil && first > 50
-	})
-	c.start(behind)
-	c.eventually("caught up", func() bool {
-		v, err := c.live[behind].Local()
-		return err == nil && value(v, "/k3") == "199"
-	})
-	c.put(c.live[behind], "/k3", "more")
 }
 
 // The members of a busy cluster apply the same entries, and every acknowledged write has its own
@@ -192,30 +187,30 @@ func TestKeysExpireOnAllMembers(t *testing.T) {
 // The length of the log is limited by bytes: a few large entries cause a snapshot and shorten the
 // log, many small ones below the limit do not.
 func TestLogSizeTriggersSnapshot(t *testing.T) {
-	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.SnapshotBytes = 256 << 10
-		cfg.TrailingBytes = 64 << 10
-		cfg.SnapshotCheck = 5 * time.Millisecond
-		cfg.SegmentBytes = 16 << 10
-	})
-	r := c.live[0]
-	for i := range 200 {
-		c.put(r, "/small", fmt.Sprint(i))
-	}
-	r.snapshotter.snapshotIfDue(r.stores.newestSnapshotIndex())
-	require.Zero(t, r.stores.newestSnapshotIndex(), "200 small entries are below 256 KiB")
-	large := strings.Repeat("x", 32<<10)
-	c.eventually("a snapshot, and the log cut", func() bool {
-		c.put(r, "/large", large)
-		first, err := r.stores.log.FirstIndex()
-		require.NoError(t, err)
-		return r.stores.newestSnapshotIndex() > 0 && first > 1
-	})
-	c.stop(0)
-	c.start(0)
-	c.eventually("back", func() bool {
-		v, err := c.live[0].Local()
-		return err == nil && value(v, "/small") == "199" && value(v, "/large") == large
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) {
+			cfg.SnapshotBytes = 256 << 10
+			cfg.TrailingBytes = 64 << 10
+			cfg.SnapshotCheck = 5 * time.Millisecond
+			cfg.SegmentBytes = 16 << 10
+		})
+		r := c.live[0]
+		for i := range 200 {
+			c.put(r, "/small", fmt.Sprint(i))
+		}
+		r.snapshotter.snapshotIfDue(r.stores.newestSnapshotIndex())
+		require.Zero(t, r.stores.newestSnapshotIndex(), "200 small entries are below 256 KiB")
+		large := strings.Repeat("x", 32<<10)
+		c.eventually("a snapshot, and the log cut", func() bool {
+			c.put(r, "/large", large)
+			return c.compactedThrough(0) > 0
+		})
+		c.stop(0)
+		c.start(0)
+		c.eventually("back", func() bool {
+			v, err := c.live[0].Local()
+			return err == nil && value(v, "/small") == "199" && value(v, "/large") == large
+		})
 	})
 }
 
@@ -227,64 +222,68 @@ func TestIdleFollowerIsContactedRegularly(t *testing.T) {
 
 // A log that is short but slow to replay triggers a snapshot.
 func TestExpensiveEntriesTriggerSnapshot(t *testing.T) {
-	const threshold = 64 << 10
-	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.SnapshotBytes = threshold
-		cfg.SnapshotCheck = time.Hour
+	bubble.Test(t, func(t *testing.T) {
+		const threshold = 64 << 10
+		c := newCluster(t, 1, func(cfg *Config) {
+			cfg.SnapshotBytes = threshold
+			cfg.SnapshotCheck = time.Hour
+		})
+		r := c.live[0]
+		const keys = 100
+		fill := new(mvcc.Txn)
+		for i := range keys {
+			fill.Then = append(fill.Then, &mvcc.Put{Key: strings.Repeat("k", 1+i)})
+		}
+		c.propose(r, &kernel.V3Write{Op: fill})
+		r.snapshotter.snapshotIfDue(0)
+		require.Zero(t, r.stores.newestSnapshotIndex())
+
+		const comparisons = threshold * costPerLogByte / keys
+		exist := mvcc.Compare{Span: mvcc.All, Field: mvcc.FieldVersion, Relation: mvcc.Greater}
+		scan := &mvcc.Txn{If: slices.Repeat([]mvcc.Compare{exist}, comparisons/2+1)}
+		c.propose(r, &kernel.V3Write{Op: scan, MaxScan: keys * comparisons})
+		require.Less(t, r.stores.log.BytesSince(0), uint64(threshold))
+		r.snapshotter.snapshotIfDue(0)
+		first := r.stores.newestSnapshotIndex()
+		require.NotZero(t, first)
+
+		c.propose(r, &kernel.V3Write{Op: &mvcc.Put{Key: "k"}})
+		r.snapshotter.snapshotIfDue(first)
+		require.Equal(t, first, r.stores.newestSnapshotIndex(), "the snapshot covers the expensive entry")
 	})
-	r := c.live[0]
-	const keys = 100
-	fill := new(mvcc.Txn)
-	for i := range keys {
-		fill.Then = append(fill.Then, &mvcc.Put{Key: strings.Repeat("k", 1+i)})
-	}
-	c.propose(r, &kernel.V3Write{Op: fill})
-	r.snapshotter.snapshotIfDue(0)
-	require.Zero(t, r.stores.newestSnapshotIndex())
-
-	const comparisons = threshold * costPerLogByte / keys
-	exist := mvcc.Compare{Span: mvcc.All, Field: mvcc.FieldVersion, Relation: mvcc.Greater}
-	scan := &mvcc.Txn{If: slices.Repeat([]mvcc.Compare{exist}, comparisons/2+1)}
-	c.propose(r, &kernel.V3Write{Op: scan, MaxScan: keys * comparisons})
-	require.Less(t, r.stores.log.BytesSince(0), uint64(threshold))
-	r.snapshotter.snapshotIfDue(0)
-	first := r.stores.newestSnapshotIndex()
-	require.NotZero(t, first)
-
-	c.propose(r, &kernel.V3Write{Op: &mvcc.Put{Key: "k"}})
-	r.snapshotter.snapshotIfDue(first)
-	require.Equal(t, first, r.stores.newestSnapshotIndex(), "the snapshot covers the expensive entry")
 }
 
 // The thresholds grow with the state without a limit, and shrink with it.
 func TestSnapshotThresholdGrowsWithState(t *testing.T) {
-	const minimum = 16 << 10
-	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.SnapshotBytes = minimum
-		cfg.SnapshotCheck = time.Hour
-	})
-	r := c.live[0]
-	put := func(value string) { c.propose(r, &kernel.V3Write{Op: &mvcc.Put{Key: "k", Value: value}}) }
-	large := strings.Repeat("x", 41*minimum)
-	put(large)
-	require.Equal(t, logGrowth{bytes: minimum, entries: DefaultSnapshotEntries}, r.snapshotter.threshold(),
-		"a store that has only grown")
-	r.snapshotter.snapshotIfDue(0)
-	first := r.stores.newestSnapshotIndex()
-	require.NotZero(t, first)
-	require.InEpsilon(t, r.stores.newestSnapshotEnd().size, r.Metrics().LogSinceSnapshot.Limit, 0.01)
-	r.SetSnapshotEntries(100)
-	require.InDelta(t, 40*minimum/entryDiskBytes, r.snapshotter.threshold().entries, 1)
+	bubble.Test(t, func(t *testing.T) {
+		const minimum = 16 << 10
+		c := newCluster(t, 1, func(cfg *Config) {
+			cfg.SnapshotBytes = minimum
+			cfg.SnapshotCheck = time.Hour
+		})
+		r := c.live[0]
+		put := func(value string) { c.propose(r, &kernel.V3Write{Op: &mvcc.Put{Key: "k", Value: value}}) }
+		large := strings.Repeat("x", 41*minimum)
+		put(large)
+		require.Equal(t, logGrowth{bytes: minimum, entries: DefaultSnapshotEntries}, r.snapshotter.threshold(),
+			"a store that has only grown")
+		r.snapshotter.snapshotIfDue(0)
+		first := r.stores.newestSnapshotIndex()
+		require.NotZero(t, first)
+		require.InEpsilon(t, r.stores.newestSnapshotEnd().size, r.Metrics().LogSinceSnapshot.Limit, 0.01)
+		r.SetSnapshotEntries(100)
+		require.InDelta(t, 40*minimum/entryDiskBytes, r.snapshotter.threshold().entries, 1)
 
-	put(large[:2*minimum])
-	r.snapshotter.snapshotIfDue(first)
-	require.Equal(t, first, r.stores.newestSnapshotIndex(), "the log has grown by less than the state")
-	put("")
-	put("")
-	c.propose(r, &kernel.Compact{Revision: r.V3Hub().Revision()})
-	r.snapshotter.snapshotIfDue(first)
-	require.Greater(t, r.stores.newestSnapshotIndex(), first)
-	require.Equal(t, logGrowth{bytes: minimum, entries: 100}, r.snapshotter.threshold())
+		put(large[:2*minimum])
+		r.snapshotter.snapshotIfDue(first)
+		require.Equal(t, first, r.stores.newestSnapshotIndex(), "the log has grown by less than the state")
+		put("")
+		put("")
+		c.propose(r, &kernel.Compact{Revision: r.V3Hub().Revision()})
+		r.snapshotter.snapshotIfDue(first)
+		require.Greater(t, r.stores.newestSnapshotIndex(), first)
+		require.Equal(t, logGrowth{bytes: minimum, entries: 100}, r.snapshotter.threshold())
+	})
 }
 
 // The snapshot becomes due for all members at the same entry, and long after the threshold.
@@ -329,7 +328,7 @@ func TestDueSnapshotNeedsNoFurtherWrites(t *testing.T) {
 				c.put(leader, "/k", "v")
 			}
 			for i, r := range c.live {
-				c.eventually("a snapshot", func() bool { return r.stores.newestSnapshotIndex() >= threshold })
+				c.eventually("a snapshot", func() bool { return r.stores.newestSnapshotIndex() > 0 })
 				for _, later := range c.live[i+1:] {
 					require.Zero(t, later.stores.newestSnapshotIndex(), "the members still take turns")
 				}

@@ -18,60 +18,64 @@ import (
 // A long poll completes with its event, a rejected watch returns its error, and all watches terminate when the member
 // stops.
 func TestWatchEndsOnEventErrorOrStop(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	r := c.live[0]
-	w, err := r.Watch(watch.V2Request{Path: "/a"})
-	require.NoError(t, err)
-	c.put(r, "/a", "1")
-	c.put(r, "/a", "2")
-	got := collect(t, w, 1)
-	require.Len(t, got, 1)
-	require.Equal(t, "1", got[0].Node.Value)
-
-	for i := range kernel.DefaultHistoryEvents + 10 {
-		_, err := r.Propose(context.Background(), Unprivileged(), set("/b", fmt.Sprint(i)))
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		r := c.live[0]
+		w, err := r.Watch(watch.V2Request{Path: "/a"})
 		require.NoError(t, err)
-	}
-	_, err = r.Watch(watch.V2Request{Path: "/b", Since: 1})
-	var rejected *kernel.Error
-	require.ErrorAs(t, err, &rejected)
-	require.Equal(t, kernel.CodeEventCleared, rejected.Code)
+		c.put(r, "/a", "1")
+		c.put(r, "/a", "2")
+		got := collect(t, w, 1)
+		require.Len(t, got, 1)
+		require.Equal(t, "1", got[0].Node.Value)
 
-	w, err = r.Watch(watch.V2Request{Path: "/a"})
-	require.NoError(t, err)
-	c.stop(0)
-	require.Empty(t, collect(t, w, 1))
-	_, err = r.Watch(watch.V2Request{Path: "/a"})
-	require.ErrorIs(t, err, ErrStopped)
+		for i := range kernel.DefaultHistoryEvents + 10 {
+			_, err := r.Propose(context.Background(), Unprivileged(), set("/b", fmt.Sprint(i)))
+			require.NoError(t, err)
+		}
+		_, err = r.Watch(watch.V2Request{Path: "/b", Since: 1})
+		var rejected *kernel.Error
+		require.ErrorAs(t, err, &rejected)
+		require.Equal(t, kernel.CodeEventCleared, rejected.Code)
+
+		w, err = r.Watch(watch.V2Request{Path: "/a"})
+		require.NoError(t, err)
+		c.stop(0)
+		require.Empty(t, collect(t, w, 1))
+		_, err = r.Watch(watch.V2Request{Path: "/a"})
+		require.ErrorIs(t, err, ErrStopped)
+	})
 }
 
 // Streams that begin anywhere in the event history, during writes, get every later event of their
 // path in order, once.
 func TestStreamingWatchReceivesAllEvents(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	r := c.live[0]
-	first := c.put(r, "/d/a", "0").Event.Index
-	const writes = 600
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for i := range writes {
-			if _, err := r.Propose(context.Background(), Unprivileged(), set("/d/a", fmt.Sprint(i))); err != nil {
-				t.Errorf("write: %v", err)
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		r := c.live[0]
+		first := c.put(r, "/d/a", "0").Event.Index
+		const writes = 600
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			for i := range writes {
+				if _, err := r.Propose(context.Background(), Unprivileged(), set("/d/a", fmt.Sprint(i))); err != nil {
+					t.Errorf("write: %v", err)
+				}
+			}
+		}()
+		for range 40 {
+			w, err := r.Watch(watch.V2Request{Path: "/d", Recursive: true, Stream: true, Since: first})
+			require.NoError(t, err)
+			got := collect(t, w, writes/10)
+			w.Close()
+			for i, shared := range got {
+				require.Equal(t, first+tree.Index(i), shared.Index)
 			}
 		}
-	}()
-	for range 40 {
-		w, err := r.Watch(watch.V2Request{Path: "/d", Recursive: true, Stream: true, Since: first})
-		require.NoError(t, err)
-		got := collect(t, w, writes/10)
-		w.Close()
-		for i, shared := range got {
-			require.Equal(t, first+tree.Index(i), shared.Index)
-		}
-	}
-	<-done
-	require.Zero(t, r.Watchers())
+		<-done
+		require.Zero(t, r.Watchers())
+	})
 }
 
 // collect reads a watcher until n events have arrived or the watch ends.
