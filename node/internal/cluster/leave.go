@@ -39,13 +39,14 @@ const (
 // this member is the last voter, the remaining members would have no quorum, or there is no leader. If the removal was
 // proposed but not confirmed, the error wraps replica.ErrUnknown.
 func (mgr *Manager) Leave(ctx context.Context, caller replica.Caller) error {
-	mgr.leaving.Do(func() {
+	if mgr.leaving.CompareAndSwap(false, true) {
 		mgr.leaveErr = mgr.leave(ctx, caller)
 		if mgr.leaveErr != nil {
 			mgr.warnf("%v", mgr.leaveErr)
 		}
 		close(mgr.done)
-	})
+	}
+	<-mgr.done
 	return mgr.leaveErr
 }
 

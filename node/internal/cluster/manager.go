@@ -44,7 +44,7 @@ type Manager struct {
 	changed  chan struct{}         // signaled when the node list changes
 	admitted chan datadir.Identity // passes an idle server's new identity to Wait; buffered, sent on at most once
 	done     chan struct{}         // closed when the process should exit
-	leaving  sync.Once
+	leaving  atomic.Bool
 	leaveErr error // set before done is closed
 	stop     context.CancelFunc
 	wg       sync.WaitGroup
