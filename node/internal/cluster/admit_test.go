@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node/health"
@@ -58,7 +57,7 @@ func (p *credentialRecorder) DescribeCluster(*replica.Replica) ([]byte, error) {
 
 // enableAuth turns authentication on. Only rootCredential is valid.
 func (r *runningServer) enableAuth() *credentialRecorder {
-	t := r.servers.t
+	t := r.t
 	p := new(credentialRecorder)
 	r.HandleJoins(p)
 	m := r.Member().replica
@@ -83,19 +82,18 @@ func joining(addr string, credential Credential) func(*Config) {
 }
 
 func (r *runningServer) awaitsConsent() {
-	r.servers.t.Helper()
-	eventually(r.servers.t, "the advice", func() bool {
+	r.t.Helper()
+	eventually(r.t, "the advice", func() bool {
 		return r.log.contains("requires root credentials; run 'holdfast --username root join " + r.cfg.peerAddr())
 	})
-	require.Nil(r.servers.t, r.Member())
-	require.True(r.servers.t, r.ClusterRequiresAuth())
+	require.Nil(r.t, r.Member())
+	require.True(r.t, r.ClusterRequiresAuth())
 }
 
 // With authentication enabled, each form of root approval admits exactly one server, and no server is admitted without
 // it.
 func TestAdmissionRequiresRootApproval(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		received := a.enableAuth()
 		b := c.start("b", joining("a:2380", Credential{}))
@@ -137,8 +135,7 @@ func TestAdmissionRequiresRootApproval(t *testing.T) {
 
 // Forged gossip does not change the members, the target of force-leave, or the servers of a client agent.
 func TestForgedGossipDoesNotChangeMembership(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
@@ -198,8 +195,7 @@ func TestForgedGossipDoesNotChangeMembership(t *testing.T) {
 
 // Gossip keeps reporting a member as alive if a server of another cluster responds to probes at its address.
 func TestClientAgentDropsMemberWhoseAddressIsReused(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		b.mustJoin("a")
@@ -228,8 +224,7 @@ func TestClientAgentDropsMemberWhoseAddressIsReused(t *testing.T) {
 
 // Forged candidates do not make a server create a cluster.
 func TestBootstrapExpectIgnoresForgedCandidates(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.start("a", func(cfg *Config) { cfg.BootstrapExpect = 2 })
 		c.memoryGossip.forge("a:2380", Node{
 			Role:     RoleServer,
@@ -247,8 +242,7 @@ func TestBootstrapExpectIgnoresForgedCandidates(t *testing.T) {
 
 // A cluster reported only by gossip blocks the bootstrap, and the reason is logged.
 func TestBootstrapExpectWaitsIfGossipReportsExistingCluster(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		expect := func(cfg *Config) { cfg.BootstrapExpect = 2 }
 		a := c.start("a", expect)
 		b := c.start("b", expect)
@@ -269,8 +263,7 @@ func TestBootstrapExpectWaitsIfGossipReportsExistingCluster(t *testing.T) {
 
 // Invented nodes with the name, address or ID of a dead member do not make force-leave ambiguous.
 func TestForceLeaveIgnoresNodesImpersonatingMember(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
@@ -297,8 +290,7 @@ func TestForceLeaveIgnoresNodesImpersonatingMember(t *testing.T) {
 
 // Nodes join a static cluster without gossip from their side, and its members report each other's status.
 func TestNodesCanJoinStaticClusterWithoutGossip(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.start("a", func(cfg *Config) {
 			cfg.Mode = Static
 			cfg.StartGossip = nil
@@ -328,8 +320,7 @@ func TestNodesCanJoinStaticClusterWithoutGossip(t *testing.T) {
 
 // An agent certificate permits gossip, status and health, and nothing else in either direction.
 func TestAgentCertificateGrantsLimitedAccess(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		path := func(name string) string { return filepath.Join(c.dir, name) }
 		ca, err := certs.NewAuthority("test", certs.AuthorityLife)
 		require.NoError(t, err)
@@ -405,8 +396,7 @@ func TestAgentCertificateGrantsLimitedAccess(t *testing.T) {
 
 // Another cluster cannot capture nodes that belong elsewhere by joining their gossip.
 func TestOtherClusterCannotTakeOverNodes(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		left := c.start("left", nil)
 		other := c.first("other")
@@ -454,8 +444,7 @@ func (s slowAuthorizer) AuthorizeJoin(
 }
 
 func TestJoinWaitsForSlowPasswordCheck(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		a.HandleJoins(slowAuthorizer{credentialRecorder: a.enableAuth()})
 		b := c.start("b", nil)

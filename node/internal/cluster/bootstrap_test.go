@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"holdfast/internal/bubble"
 	"holdfast/node/internal/datadir"
 
 	"github.com/stretchr/testify/require"
@@ -21,14 +20,13 @@ func expecting(count int, join ...string) func(*Config) {
 }
 
 func (r *runningServer) waitForLog(text string) {
-	r.servers.t.Helper()
-	eventually(r.servers.t, text, func() bool { return r.log.contains(text) })
+	r.t.Helper()
+	eventually(r.t, text, func() bool { return r.log.contains(text) })
 }
 
 // Twice as many servers as expected create one cluster.
 func TestBootstrapExpectWithExtraServersCreatesOneCluster(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		list := []string{"a:2380", "b:2380", "d:2380", "e:2380"}
 		all := []*runningServer{c.start("a", expecting(2, list...)), c.start("b", expecting(2, list...))}
 		all[0].waitForLog("2 known servers are down")
@@ -41,8 +39,7 @@ func TestBootstrapExpectWithExtraServersCreatesOneCluster(t *testing.T) {
 
 // Servers with different --bootstrap-expect values do not create a cluster.
 func TestBootstrapExpectMismatchCreatesNoCluster(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		c.start("d", expecting(3))
 		a := c.start("a", expecting(2, "b:2380", "d:2380"))
 		b := c.start("b", expecting(2, "a:2380"))
@@ -55,8 +52,7 @@ func TestBootstrapExpectMismatchCreatesNoCluster(t *testing.T) {
 // An initial member cannot serve alone, even after a restart. A server that has accepted the configuration keeps its
 // ID.
 func TestInitialMemberWaitsForMajority(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		cfg := c.config("b")
 		expecting(2, "a:2380")(&cfg)
 		stalled, err := StartManager(t.Context(), cfg) // without Wait, it never starts its member
@@ -80,8 +76,7 @@ func TestInitialMemberWaitsForMajority(t *testing.T) {
 
 // New servers do not create a cluster while an address in their join list may belong to one, wherever DNS lists it.
 func TestBootstrapExpectContactsEveryAddress(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		slow, err := c.memory.Host("old").Listen("old:2380") // accepts connections but never responds
 		require.NoError(t, err)
 		byName := func(cfg *Config) {
@@ -106,8 +101,7 @@ func TestBootstrapExpectContactsEveryAddress(t *testing.T) {
 
 // A cluster does not absorb a new server at the address of a lost member, even if their gossip meets.
 func TestNewServerAtReusedAddressIsNotAdded(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
@@ -133,8 +127,7 @@ func TestNewServerAtReusedAddressIsNotAdded(t *testing.T) {
 
 // Nodes of different datacenters do not join, from either side.
 func TestJoinRejectsOtherDatacenter(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		west := func(cfg *Config) { cfg.Datacenter = "west" }
 		a := c.first("a")
 		b := c.start("b", west)
@@ -151,8 +144,7 @@ func TestJoinRejectsOtherDatacenter(t *testing.T) {
 
 // A join list that leads to two clusters is an error.
 func TestJoinListWithTwoClustersIsRejected(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		c.first("a")
 		c.first("x")
 		b := c.start("b", expecting(0, "a:2380", "x:2380"))
@@ -165,8 +157,7 @@ func TestJoinListWithTwoClustersIsRejected(t *testing.T) {
 
 // Servers with --bootstrap-expect create one cluster, regardless of the join direction.
 func TestBootstrapExpectCreatesOneCluster(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		expect := func(cfg *Config) { cfg.BootstrapExpect = 3 }
 		a := c.start("a", expect)
 		b := c.start("b", expect)
@@ -181,8 +172,8 @@ func TestBootstrapExpectCreatesOneCluster(t *testing.T) {
 
 // An unresolvable name blocks the bootstrap, because it may refer to an existing cluster.
 func TestBootstrapExpectWaitsForDNS(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		a := newServers(t).start("a", func(cfg *Config) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		a := c.start("a", func(cfg *Config) {
 			expecting(1, "old:2380")(cfg)
 			cfg.LookupHost = func(context.Context, string) ([]string, error) { return nil, &net.DNSError{IsNotFound: true} }
 		})
@@ -193,8 +184,7 @@ func TestBootstrapExpectWaitsForDNS(t *testing.T) {
 
 // A server that has lost its disk and still has --bootstrap joins the cluster in its join list.
 func TestWipedBootstrapServerJoinsExistingCluster(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		flags := func(cfg *Config) {
 			cfg.Bootstrap = true
 			cfg.RetryJoin = []string{"a:2380", "b:2380"}
@@ -208,8 +198,7 @@ func TestWipedBootstrapServerJoinsExistingCluster(t *testing.T) {
 
 // New servers do not create a cluster next to a server that has left one, whose last member may only be down.
 func TestBootstrapIsBlockedByFormerClusterMember(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		a.mustJoin("b")
@@ -228,8 +217,7 @@ func TestBootstrapIsBlockedByFormerClusterMember(t *testing.T) {
 
 // A server with a join list does not follow a server that lists it, and that later enters an unrelated cluster.
 func TestServerWithJoinListDoesNotJoinUnlistedCluster(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		d := c.start("d", expecting(2, "d:2380"))
 		b := c.start("b", nil)
 		_, err := b.contact(t.Context(), false, "d:2380")
@@ -242,8 +230,7 @@ func TestServerWithJoinListDoesNotJoinUnlistedCluster(t *testing.T) {
 
 // A client agent with a join list takes its cluster neither from gossip nor from a tie.
 func TestClientAgentUsesJoinList(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		c.first("x")
 		c.start("idle", nil)
@@ -262,8 +249,8 @@ func TestClientAgentUsesJoinList(t *testing.T) {
 
 // A name with an IPv4 and an IPv6 address is one server.
 func TestDualStackHostCountsAsOneServer(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		a := newServers(t).start("a", func(cfg *Config) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		a := c.start("a", func(cfg *Config) {
 			cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"fd00::1", "10.0.0.1"}, nil }
 		})
 		r := a.querier.query(t.Context(), []string{"down:2380"})

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/bubble"
 	"holdfast/kernel"
 
 	"github.com/stretchr/testify/require"
@@ -16,14 +15,14 @@ import (
 const promotionTime = 10 * time.Second
 
 func TestLearnerVotesOnlyAfterPromotion(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, first := newGrowing(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
 		waitPublished(t, first, "n1")
 		second := c.join(first, 2)
 		require.Nil(t, change(t, first, &kernel.AddMember{
 			Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}, Learner: true},
 		}))
-		learner := start(t, c.config(3))
+		learner := start(t, c.growingConfig(3))
 		remainsLearner := func(when string) {
 			time.Sleep(promotionTime)
 			require.True(t, first.isStartedLearner(3), when)
@@ -42,9 +41,9 @@ func TestLearnerVotesOnlyAfterPromotion(t *testing.T) {
 
 		first.closeOnce(t)
 		second.closeOnce(t)
-		first = start(t, c.config(1))
-		second = start(t, c.config(2))
-		start(t, c.config(3))
+		first = start(t, c.growingConfig(1))
+		second = start(t, c.growingConfig(2))
+		start(t, c.growingConfig(3))
 		remainsLearner("after a restart of all members")
 
 		require.Nil(t, change(t, first, &kernel.PromoteMember{ID: 3}))
@@ -53,8 +52,7 @@ func TestLearnerVotesOnlyAfterPromotion(t *testing.T) {
 }
 
 func TestLearnerRejoinsAsLearner(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		a.waitForVoters(1)
 		added := &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: []string{"http://b:2380"}, Learner: true}}
@@ -86,8 +84,7 @@ func TestLearnerRejoinsAsLearner(t *testing.T) {
 
 // A learner that was removed while it was down would rejoin as a voter.
 func TestDeadLearnerIsNotRemoved(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		a.waitForVoters(1)
 		added := &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: []string{"http://b:2380"}, Learner: true}}

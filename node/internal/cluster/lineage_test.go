@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/bubble"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
@@ -19,9 +18,8 @@ import (
 // second cluster with the same IDs. The third member keeps its log despite their higher term, and logs the conflict.
 // Once an old disk is restored, all acknowledged writes are present.
 func TestMemberKeepsLogWhenMajorityIsRecreated(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newStaticCluster(t)
-		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+	runTest(t, func(t *testing.T, c *fixture) {
+		members := []*running{nil, c.startStatic(1), c.startStatic(2), c.startStatic(3)}
 		for _, m := range members[1:] {
 			waitPublished(t, m, "n1", "n2", "n3")
 		}
@@ -38,20 +36,20 @@ func TestMemberKeepsLogWhenMajorityIsRecreated(t *testing.T) {
 		require.NoError(t, os.Rename(c.data(2), saved))
 		require.NoError(t, os.RemoveAll(c.data(3)))
 
-		second := c.start(2)
-		third := c.start(3)
+		second := c.startStatic(2)
+		third := c.startStatic(3)
 		waitPublished(t, third, "n2", "n3")
 		for range 3 { // each start has a higher term
 			second.closeOnce(t)
 			third.closeOnce(t)
-			second = c.start(2)
-			third = c.start(3)
+			second = c.startStatic(2)
+			third = c.startStatic(3)
 			put(t, third.Member, "/b", "of the new cluster")
 		}
 		require.NotEqual(t, lineage, second.identity.Get().Lineage)
 
 		logged := &logBuffer{}
-		cfg := c.config(1)
+		cfg := c.staticConfig(1)
 		cfg.Log = logs.New(logs.Options{Output: logged})
 		first := start(t, cfg)
 		eventually(t, "the survivor refuses them", func() bool {
@@ -66,7 +64,7 @@ func TestMemberKeepsLogWhenMajorityIsRecreated(t *testing.T) {
 		third.closeOnce(t)
 		require.NoError(t, os.RemoveAll(c.data(2)))
 		require.NoError(t, os.Rename(saved, c.data(2)))
-		second = c.start(2)
+		second = c.startStatic(2)
 		put(t, first.Member, "/d", "after")
 		eventually(t, "the second has caught up", func() bool { return second.Replica().Status().Ready })
 		v, err := second.Replica().Linearizable(context.Background())
@@ -82,16 +80,15 @@ func TestMemberKeepsLogWhenMajorityIsRecreated(t *testing.T) {
 // A member starts from an old copy of its directory, missing entries that the third member also missed. These two must
 // not elect a leader, because the first member is running and has those entries.
 func TestStaleDataDirectoryCannotWinElection(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newStaticCluster(t)
-		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+	runTest(t, func(t *testing.T, c *fixture) {
+		members := []*running{nil, c.startStatic(1), c.startStatic(2), c.startStatic(3)}
 		for _, m := range members[1:] {
 			waitPublished(t, m, "n1", "n2", "n3")
 		}
 		members[2].closeOnce(t)
 		saved := filepath.Join(c.dir, "saved")
 		require.NoError(t, os.CopyFS(saved, os.DirFS(c.data(2))))
-		members[2] = c.start(2)
+		members[2] = c.startStatic(2)
 		members[3].closeOnce(t)
 		for _, key := range []string{"/a", "/b", "/c"} {
 			put(t, members[1].Member, key, "acknowledged")
@@ -101,12 +98,12 @@ func TestStaleDataDirectoryCannotWinElection(t *testing.T) {
 		require.NoError(t, os.RemoveAll(c.data(2)))
 		require.NoError(t, os.Rename(saved, c.data(2)))
 
-		patient := c.config(1) // keep this member from campaigning
+		patient := c.staticConfig(1) // keep this member from campaigning
 		patient.Replica.ElectionTimeout = time.Hour
 		first := start(t, patient)
 		logged := []*logBuffer{2: {}, 3: {}}
 		for i := 2; i <= 3; i++ {
-			cfg := c.config(i)
+			cfg := c.staticConfig(i)
 			cfg.Log = logs.New(logs.Options{Output: logged[i]})
 			members[i] = start(t, cfg)
 		}
@@ -117,7 +114,7 @@ func TestStaleDataDirectoryCannotWinElection(t *testing.T) {
 			})
 		}
 		first.closeOnce(t)
-		c.start(1)
+		c.startStatic(1)
 		put(t, members[3].Member, "/d", "after")
 		v, err := members[3].Replica().Linearizable(context.Background())
 		require.NoError(t, err)
@@ -129,12 +126,11 @@ func TestStaleDataDirectoryCannotWinElection(t *testing.T) {
 // A member whose peers already belong to another cluster does not start. With a different
 // --initial-cluster it would create its own cluster.
 func TestInitialClusterMismatchPreventsStart(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newStaticCluster(t)
-		alone := c.config(1)
+	runTest(t, func(t *testing.T, c *fixture) {
+		alone := c.staticConfig(1)
 		alone.Initial = nil
 		put(t, start(t, alone).Member, "/a", "1")
-		err := startError(t, c.config(2))
+		err := startError(t, c.staticConfig(2))
 		require.ErrorIs(t, err, ErrOtherCluster)
 		require.ErrorContains(t, err, "n1:2380")
 		require.ErrorContains(t, err, "--initial-cluster-state existing")
@@ -144,9 +140,8 @@ func TestInitialClusterMismatchPreventsStart(t *testing.T) {
 
 // If raft/id and the log come from different clusters, the member stops as soon as it detects the mismatch.
 func TestMemberStopsIfIdentityAndLogAreFromDifferentClusters(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newStaticCluster(t)
-		cfg := c.config(1)
+	runTest(t, func(t *testing.T, c *fixture) {
+		cfg := c.staticConfig(1)
 		cfg.Initial = nil
 		m := start(t, cfg)
 		put(t, m.Member, "/a", "1")

@@ -7,17 +7,19 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
-	"holdfast/transport"
 	"holdfast/transport/transporttest"
+	"holdfast/wal/durable"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
@@ -25,8 +27,100 @@ import (
 
 // Close must stop all goroutines of a member.
 func TestMain(m *testing.M) {
+	// No test simulates a power failure, so syncs would have no effect other than to wait for the disk.
+	durable.Do = func(op, _ string, do func() error) error {
+		if op == "sync" || op == "syncdir" {
+			return nil
+		}
+		return do()
+	}
 	// raft never completes some futures at shutdown, which leaks the goroutines waiting for them.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"))
+}
+
+// fixture is the network and the disks of the nodes in one test.
+type fixture struct {
+	t            *testing.T
+	memory       *transporttest.Memory
+	memoryGossip *memoryGossip
+	dir          string
+	initial      []InitialMember // the initial cluster of static members: n1 to n3, unless a test changes it
+	fatal        chan error      // fatal errors of the members that use growingConfig
+}
+
+// runTest runs a test in virtual time.
+func runTest(t *testing.T, test func(*testing.T, *fixture)) {
+	bubble.Test(t, func(t *testing.T) { test(t, newFixture(t)) })
+}
+
+func newFixture(t *testing.T) *fixture {
+	c := &fixture{
+		t:            t,
+		memory:       transporttest.NewMemory(),
+		memoryGossip: &memoryGossip{nodes: map[string]*gossipNode{}},
+		dir:          t.TempDir(),
+		fatal:        make(chan error, 8),
+	}
+	for _, name := range []string{"n1", "n2", "n3"} {
+		c.initial = append(c.initial, InitialMember{Name: name, PeerURLs: []string{"http://" + name + ":2380"}})
+	}
+	return c
+}
+
+// singleConfig returns the configuration of a single-member cluster. The other configurations are based on it.
+func (c *fixture) singleConfig(host, dir string) Config {
+	cfg := Config{
+		Name:       "default",
+		DataDir:    dir,
+		Network:    c.memory.Host(host),
+		ListenPeer: []string{host + ":2380"},
+		PeerURLs:   []string{"http://" + host + ":2380"},
+		ClientURLs: []string{"http://" + host + ":2379"},
+		Token:      "t",
+		Fatal:      func(err error) { c.t.Errorf("fatal: %v", err) },
+		Log:        logs.New(logs.Options{Output: os.Stderr}),
+	}
+	cfg.Replica.ElectionTimeout = 250 * time.Millisecond
+	return cfg
+}
+
+// config returns the configuration of a server that discovers the others through gossip.
+func (c *fixture) config(name string) Config {
+	cfg := c.singleConfig(name, filepath.Join(c.dir, name))
+	cfg.Name = name
+	cfg.Mode = Server
+	cfg.StartGossip = c.memoryGossip.start
+	return cfg
+}
+
+// staticConfig returns the configuration of static member i, from 1.
+func (c *fixture) staticConfig(i int) Config {
+	name := fmt.Sprintf("n%d", i)
+	cfg := c.singleConfig(name, c.data(i))
+	cfg.Name = name
+	cfg.Initial = c.initial
+	return cfg
+}
+
+// growingConfig is like staticConfig, but all members other than the first join an existing cluster.
+func (c *fixture) growingConfig(i int) Config {
+	cfg := c.staticConfig(i)
+	if i > 1 {
+		cfg.Existing = true
+		cfg.Initial = append(slices.Clone(c.initial), InitialMember{Name: cfg.Name, PeerURLs: cfg.PeerURLs})
+	}
+	cfg.Fatal = func(err error) { c.fatal <- err }
+	return cfg
+}
+
+func (c *fixture) data(i int) string { return filepath.Join(c.dir, fmt.Sprint(i)) }
+
+func (c *fixture) startStatic(i int) *running { return start(c.t, c.staticConfig(i)) }
+
+// startGrowing starts n1 as the only initial member.
+func (c *fixture) startGrowing() *running {
+	c.initial = c.initial[:1]
+	return start(c.t, c.growingConfig(1))
 }
 
 // waitTimeout is how long tests wait for a condition.
@@ -59,9 +153,8 @@ func (r *running) closeOnce(t *testing.T) {
 	r.once.Do(func() { require.NoError(t, r.Close()) })
 }
 
-// single returns the configuration of a single member and its log output.
-func single(t *testing.T, nw transport.Network, dir string) (Config, *logBuffer) {
-	cfg := config(t, nw, dir, "n1:2380")
+// withLog returns a configuration whose log is also written to a buffer.
+func withLog(cfg Config) (Config, *logBuffer) {
 	kept := &logBuffer{}
 	cfg.Log = logs.New(logs.Options{Output: io.MultiWriter(os.Stderr, kept)})
 	return cfg, kept
@@ -85,40 +178,6 @@ func (l *logBuffer) contains(part string) bool {
 	defer l.mu.Unlock()
 	return strings.Contains(l.text.String(), part)
 }
-
-// staticCluster is the configuration of a static cluster of three members in one process.
-type staticCluster struct {
-	t       *testing.T
-	memory  *transporttest.Memory
-	dir     string
-	initial []InitialMember
-}
-
-func newStaticCluster(t *testing.T) *staticCluster {
-	c := &staticCluster{t: t, memory: transporttest.NewMemory(), dir: t.TempDir()}
-	for i := 1; i <= 3; i++ {
-		c.initial = append(c.initial, InitialMember{
-			Name:     fmt.Sprintf("n%d", i),
-			PeerURLs: []string{fmt.Sprintf("http://n%d:2380", i)},
-		})
-	}
-	return c
-}
-
-// config returns the configuration of member i, from 1.
-func (c *staticCluster) config(i int) Config {
-	name := fmt.Sprintf("n%d", i)
-	cfg := config(c.t, c.memory.Host(name), c.data(i), name+":2380")
-	cfg.Name = name
-	cfg.Initial = c.initial
-	cfg.ClientURLs = []string{"http://" + name + ":2379"}
-	cfg.Replica.ElectionTimeout = 250 * time.Millisecond
-	return cfg
-}
-
-func (c *staticCluster) data(i int) string { return filepath.Join(c.dir, fmt.Sprint(i)) }
-
-func (c *staticCluster) start(i int) *running { return start(c.t, c.config(i)) }
 
 // waitPublished waits until m has applied the attributes of the named members.
 func waitPublished(t *testing.T, m *running, names ...string) {
@@ -145,6 +204,17 @@ func waitPublished(t *testing.T, m *running, names ...string) {
 		require.Equal(t, []string{"http://" + name + ":2380"}, k.PeerURLs, name)
 		require.Equal(t, []string{"http://" + name + ":2379"}, k.ClientURLs, name)
 	}
+}
+
+// writeUntilSnapshot writes until a snapshot includes everything that m had applied. Waiting is not enough, because the
+// threshold for the next snapshot grows with the state.
+func writeUntilSnapshot(t *testing.T, m *running) {
+	t.Helper()
+	applied := uint64(m.Replica().Metrics().Applied)
+	eventually(t, "a snapshot", func() bool {
+		put(t, m.Member, "/filler", "1")
+		return m.Replica().Metrics().SnapshotIndex >= applied
+	})
 }
 
 // files returns the paths of all files below a directory.

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/bubble"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/replica"
@@ -20,44 +19,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// servers is a set of test servers that discover each other through gossip.
-type servers struct {
-	t            *testing.T
-	memory       *transporttest.Memory
-	memoryGossip *memoryGossip
-	dir          string
-}
-
-func newServers(t *testing.T) *servers {
-	return &servers{
-		t:            t,
-		memory:       transporttest.NewMemory(),
-		memoryGossip: &memoryGossip{nodes: map[string]*gossipNode{}},
-		dir:          t.TempDir(),
-	}
-}
-
 type runningServer struct {
 	*Manager
-	servers *servers
-	log     *logBuffer
-	stop    context.CancelFunc
-	done    chan struct{}
-	once    sync.Once
-}
-
-func (c *servers) config(name string) Config {
-	cfg := config(c.t, c.memory.Host(name), filepath.Join(c.dir, name), name+":2380")
-	cfg.Name = name
-	cfg.Mode = Server
-	cfg.StartGossip = c.memoryGossip.start
-	cfg.ClientURLs = []string{"http://" + name + ":2379"}
-	cfg.Replica.ElectionTimeout = 250 * time.Millisecond
-	return cfg
+	t    *testing.T
+	log  *logBuffer
+	stop context.CancelFunc
+	done chan struct{}
+	once sync.Once
 }
 
 // start starts a server, which becomes a member once a cluster adds it.
-func (c *servers) start(name string, change func(*Config)) *runningServer {
+func (c *fixture) start(name string, change func(*Config)) *runningServer {
 	c.t.Helper()
 	cfg := c.config(name)
 	log := &logBuffer{}
@@ -68,7 +40,7 @@ func (c *servers) start(name string, change func(*Config)) *runningServer {
 	a, err := StartManager(context.Background(), cfg)
 	require.NoError(c.t, err)
 	ctx, cancel := context.WithCancel(context.Background())
-	r := &runningServer{Manager: a, servers: c, log: log, stop: cancel, done: make(chan struct{})}
+	r := &runningServer{Manager: a, t: c.t, log: log, stop: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(r.done)
 		_, err := a.Wait(ctx)
@@ -82,42 +54,41 @@ func (r *runningServer) end() {
 	r.once.Do(func() {
 		r.stop()
 		<-r.done
-		assert.NoError(r.servers.t, r.Close())
+		assert.NoError(r.t, r.Close())
 	})
 }
 
 // first starts a server with --bootstrap.
-func (c *servers) first(name string) *runningServer {
+func (c *fixture) first(name string) *runningServer {
 	return c.start(name, func(cfg *Config) { cfg.Bootstrap = true })
 }
 
 func (r *runningServer) mustJoin(other string) {
-	r.servers.t.Helper()
-	require.NoError(r.servers.t, r.Join(context.Background(), guestCaller, other, Credential{}))
+	r.t.Helper()
+	require.NoError(r.t, r.Join(context.Background(), guestCaller, other, Credential{}))
 }
 
 // waitForVoters waits until the cluster has count voters.
 func (r *runningServer) waitForVoters(count int) {
-	r.servers.t.Helper()
-	eventually(r.servers.t, fmt.Sprintf("%d voters", count), func() bool {
+	r.t.Helper()
+	eventually(r.t, fmt.Sprintf("%d voters", count), func() bool {
 		m := r.Member()
 		return m != nil && len(m.replica.Voters()) == count && m.replica.Ready()
 	})
 }
 
 func (r *runningServer) read(path string) string {
-	r.servers.t.Helper()
+	r.t.Helper()
 	v, err := r.Member().replica.Linearizable(context.Background())
-	require.NoError(r.servers.t, err)
+	require.NoError(r.t, err)
 	n, failure := v.Get(path)
-	require.Nil(r.servers.t, failure, path)
+	require.Nil(r.t, failure, path)
 	return n.Value
 }
 
 // A join works in either direction, and the new server is a voter when Join returns.
 func TestJoinCanBeInitiatedByNewOrExistingServer(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
@@ -141,8 +112,7 @@ func TestJoinCanBeInitiatedByNewOrExistingServer(t *testing.T) {
 
 // Idle servers that are connected to each other are all added when one of them joins a cluster.
 func TestConnectedIdleServersJoinTogether(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		b := c.start("b", nil)
 		d := c.start("d", nil)
 		b.mustJoin("d")
@@ -157,8 +127,7 @@ func TestConnectedIdleServersJoinTogether(t *testing.T) {
 // The cluster keeps running after its leader leaves. The restarted server keeps its old data, and rejoins as a new
 // member.
 func TestLeaderLeavesAndRejoinsAsNewMember(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
@@ -192,8 +161,7 @@ func TestLeaderLeavesAndRejoinsAsNewMember(t *testing.T) {
 // Servers that have left do not bootstrap over their old data. If they join another cluster, the old data remains
 // recoverable.
 func TestLeavePreservesData(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		a.mustJoin("b")
@@ -236,8 +204,7 @@ func TestLeavePreservesData(t *testing.T) {
 
 // A leave that would lose quorum is rejected. The server stops but remains a member, and restarts without a join.
 func TestLeaveIsRejectedIfQuorumWouldBeLost(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		a.mustJoin("b")
@@ -267,8 +234,7 @@ func TestLeaveIsRejectedIfQuorumWouldBeLost(t *testing.T) {
 
 // Two clusters never merge, in either direction. The server can join once its raft/ is deleted.
 func TestClustersDoNotMerge(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		x := c.first("x")
@@ -296,8 +262,7 @@ func TestClustersDoNotMerge(t *testing.T) {
 
 // A server that has lost its disk replaces its old member, but cannot replace a member that is still responding.
 func TestWipedServerIsReplaced(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
@@ -322,8 +287,7 @@ func tableOf(r *runningServer) []kernel.Member {
 
 // ForceLeave removes only unresponsive nodes.
 func TestForceLeaveRemovesOnlyUnresponsiveNodes(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
@@ -346,8 +310,7 @@ func TestForceLeaveRemovesOnlyUnresponsiveNodes(t *testing.T) {
 
 // A member that has moved is listed once, and cannot be removed by its old address.
 func TestForceLeaveRejectsOldAddressOfMovedMember(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
@@ -373,8 +336,7 @@ func TestForceLeaveRejectsOldAddressOfMovedMember(t *testing.T) {
 
 // A member that was removed while it was down reports the removal, and then waits for a join.
 func TestRemovedServerRestartsWithoutCluster(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
@@ -399,8 +361,7 @@ func TestRemovedServerRestartsWithoutCluster(t *testing.T) {
 
 // A failed start unlocks the data directory.
 func TestFailedStartUnlocksDataDir(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		cfg := c.config("a")
 		cfg.StartGossip = func(GossipConfig) (Gossip, error) {
 			var none *gossipNode // typed nil
@@ -416,22 +377,22 @@ func TestFailedStartUnlocksDataDir(t *testing.T) {
 
 // Two calls to Leave perform one removal and return the same result.
 func TestLeaveIsIdempotent(t *testing.T) {
-	c := newServers(t)
-	a := c.first("a")
-	b := c.start("b", nil)
-	a.mustJoin("b")
-	var wg sync.WaitGroup
-	for range 2 {
-		wg.Go(func() { assert.NoError(t, a.Leave(context.Background(), guestCaller)) })
-	}
-	wg.Wait()
-	b.waitForVoters(1)
+	runTest(t, func(t *testing.T, c *fixture) {
+		a := c.first("a")
+		b := c.start("b", nil)
+		a.mustJoin("b")
+		var wg sync.WaitGroup
+		for range 2 {
+			wg.Go(func() { assert.NoError(t, a.Leave(context.Background(), guestCaller)) })
+		}
+		wg.Wait()
+		b.waitForVoters(1)
+	})
 }
 
 // A server with --join fails to start if no address responds. Otherwise startup completes before the server is added.
 func TestStartFailsIfNoJoinAddressResponds(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		cfg := c.config("b")
 		cfg.Join = []string{"nobody:2380", "a:2380"}
 		_, err := StartManager(context.Background(), cfg)
@@ -446,8 +407,7 @@ func TestStartFailsIfNoJoinAddressResponds(t *testing.T) {
 
 // The leader removes a server that stays unreachable, unless the removal would lose quorum.
 func TestDeadServerIsRemoved(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		impatient := func(cfg *Config) { cfg.DeadServerAfter = 300 * time.Millisecond }
 		a := c.start("a", func(cfg *Config) { cfg.Bootstrap = true; impatient(cfg) })
 		b := c.start("b", impatient)
@@ -458,15 +418,16 @@ func TestDeadServerIsRemoved(t *testing.T) {
 		for _, r := range []*runningServer{a, b} {
 			eventually(t, "the dead server is removed", func() bool { return len(r.Member().replica.Servers()) == 2 })
 		}
-		require.True(t, a.log.contains("removed d (member") || b.log.contains("removed d (member"))
+		eventually(t, "the removal is logged", func() bool {
+			return a.log.contains("removed d (member") || b.log.contains("removed d (member")
+		})
 		put(t, a.Member(), "/x", "1")
 	})
 }
 
 // A restarted member without a leader does not falsely report a successful removal.
 func TestForceLeaveFailsWithoutLeader(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		a.mustJoin("b")
@@ -497,8 +458,7 @@ func (*partitioner) Reached(replica.Probe)                 {}
 
 // A removal that was proposed may commit later, so it must not be reported as rejected.
 func TestUnconfirmedLeaveReportsUnknownOutcome(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		partition := &partitioner{memory: c.memory}
 		a := c.start("a", func(cfg *Config) {
 			cfg.Bootstrap = true
@@ -517,8 +477,7 @@ func TestUnconfirmedLeaveReportsUnknownOutcome(t *testing.T) {
 
 // A server that has lost its data is removed and then added again. The members are not confirmed in between.
 func TestHealthIsUnconfirmedWhileMemberIsReplaced(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)

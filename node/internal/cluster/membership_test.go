@@ -4,15 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"holdfast/internal/bubble"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
@@ -22,28 +21,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-// growing is a cluster that begins with one member. Its members are numbered from 1.
-type growing struct {
-	*staticCluster
-	fatal chan error // fatal errors from all members
-}
-
-func newGrowing(t *testing.T) (*growing, *running) {
-	c := &growing{staticCluster: newStaticCluster(t), fatal: make(chan error, 8)}
-	c.initial = c.initial[:1]
-	return c, start(t, c.config(1))
-}
-
-func (c *growing) config(i int) Config {
-	cfg := c.staticCluster.config(i)
-	cfg.Existing = i > 1
-	if i > 1 {
-		cfg.Initial = append(slices.Clone(c.initial), InitialMember{Name: cfg.Name, PeerURLs: cfg.PeerURLs})
-	}
-	cfg.Fatal = func(err error) { c.fatal <- err }
-	return cfg
-}
 
 // change proposes a membership change on m, and returns the rejection, if any.
 func change(t *testing.T, m *running, command kernel.MemberChange) *kernel.Error {
@@ -68,16 +45,16 @@ func change(t *testing.T, m *running, command kernel.MemberChange) *kernel.Error
 }
 
 // join adds member i through m, starts it, and waits until it votes.
-func (c *growing) join(m *running, i int) *running {
+func (c *fixture) join(m *running, i int) *running {
 	c.t.Helper()
 	return c.joinAs(m, i, uint64(i))
 }
 
-func (c *growing) joinAs(m *running, i int, id uint64) *running {
+func (c *fixture) joinAs(m *running, i int, id uint64) *running {
 	c.t.Helper()
 	url := fmt.Sprintf("http://n%d:2380", i)
 	require.Nil(c.t, change(c.t, m, &kernel.AddMember{Member: kernel.Member{ID: id, PeerURLs: []string{url}}}))
-	joined := start(c.t, c.config(i))
+	joined := start(c.t, c.growingConfig(i))
 	require.Equal(c.t, id, joined.ID())
 	voters(c.t, m, func(ids []uint64) bool { return slices.Contains(ids, id) })
 	eventually(c.t, "the new member serves clients", func() bool { return joined.Replica().Ready() })
@@ -98,7 +75,7 @@ func voters(t *testing.T, m *running, condition func([]uint64) bool) {
 
 func leads(m *running) bool { return m.Replica().Status().State == "leader" }
 
-func removed(t *testing.T, c *growing) {
+func removed(t *testing.T, c *fixture) {
 	t.Helper()
 	select {
 	case err := <-c.fatal:
@@ -112,8 +89,8 @@ func removed(t *testing.T, c *growing) {
 // A cluster grows from one member to three. Its leader is then removed through a follower, transfers leadership, and
 // stops. It cannot restart, with or without its log.
 func TestAddMembersAndRemoveLeader(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, first := newGrowing(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
 		put(t, first.Member, "/a", "1")
 		second := c.join(first, 2)
 		third := c.join(second, 3)
@@ -129,12 +106,12 @@ func TestAddMembersAndRemoveLeader(t *testing.T) {
 			change(t, second, &kernel.AddMember{Member: kernel.Member{ID: first.ID()}}).Code)
 
 		c.initial = append(c.initial, InitialMember{Name: "n2", PeerURLs: []string{"http://n2:2380"}})
-		cfg := c.config(1)
+		cfg := c.growingConfig(1)
 		cfg.Network = c.memory.Host("nowhere") // the removal is detected without contacting a peer
 		_, err := Start(t.Context(), cfg)
 		require.ErrorIs(t, err, replica.ErrRemoved)
 		require.NoError(t, os.RemoveAll(c.data(1)))
-		cfg = c.config(1)
+		cfg = c.growingConfig(1)
 		cfg.Existing = true
 		cfg.Initial = c.initial
 		require.ErrorIs(t, startError(t, cfg), ErrNotMember)
@@ -145,8 +122,8 @@ func TestAddMembersAndRemoveLeader(t *testing.T) {
 // A removed follower rejoins with an empty disk and a new ID. If it loses its disk again, that ID is rejected, even by
 // a peer without a leader.
 func TestRemovedFollowerRejoinsWithNewID(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, first := newGrowing(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
 		second := c.join(first, 2)
 		third := c.join(first, 3)
 		require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
@@ -155,7 +132,7 @@ func TestRemovedFollowerRejoinsWithNewID(t *testing.T) {
 		put(t, second.Member, "/a", "1")
 
 		require.NoError(t, os.RemoveAll(c.data(3)))
-		require.ErrorIs(t, startError(t, c.config(3)), ErrNotMember)
+		require.ErrorIs(t, startError(t, c.growingConfig(3)), ErrNotMember)
 		third = c.joinAs(second, 3, 33)
 		put(t, third.Member, "/b", "2")
 
@@ -163,21 +140,21 @@ func TestRemovedFollowerRejoinsWithNewID(t *testing.T) {
 			m.closeOnce(t)
 		}
 		require.NoError(t, os.RemoveAll(c.data(3)))
-		first = start(t, c.config(1))
-		cfg := c.config(3)
+		first = start(t, c.growingConfig(1))
+		cfg := c.growingConfig(3)
 		cfg.BootstrapTimeout = 100 * time.Millisecond
 		require.ErrorIs(t, startError(t, cfg), ErrUnverified)
-		start(t, c.config(2))
+		start(t, c.growingConfig(2))
 		put(t, first.Member, "/c", "3")
-		require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
+		require.ErrorIs(t, startError(t, c.growingConfig(3)), ErrBootstrapped)
 	})
 }
 
 // A partitioned follower still lists a removed member. That must not keep a new member with the same peer URL from
 // starting.
 func TestReplacementIgnoresStalePeer(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, first := newGrowing(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
 		stale := c.join(first, 2)
 		c.join(first, 3)
 		c.join(first, 4)
@@ -202,33 +179,39 @@ func TestReplacementIgnoresStalePeer(t *testing.T) {
 // A removed follower never receives the entries of the writes that it forwarded, so their outcome is unknown. It reports
 // that without waiting for a timeout, and stops serving.
 func TestRemovedMemberCompletesForwardedWrites(t *testing.T) {
-	c, first := newGrowing(t)
-	c.join(first, 2)
-	third := c.join(first, 3)
-	write := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/a", Value: "1"}
-	rejected := make(chan *kernel.Error, 1)
-	go func() { rejected <- change(t, first, &kernel.RemoveMember{ID: 3}) }()
-	for noticed := false; !noticed; {
-		select {
-		case err := <-c.fatal:
-			require.ErrorIs(t, err, replica.ErrRemoved)
-			noticed = true
-		default:
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
+		c.join(first, 2)
+		third := c.join(first, 3)
+		write := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/a", Value: "1"}
+		rejected := make(chan *kernel.Error, 1)
+		go func() { rejected <- change(t, first, &kernel.RemoveMember{ID: 3}) }()
+		for noticed := false; !noticed; {
+			select {
+			case err := <-c.fatal:
+				require.ErrorIs(t, err, replica.ErrRemoved)
+				noticed = true
+			default:
+			}
+			// Virtual time advances only between the bursts. The steps of the removal take no time, so each overlaps with one.
+			time.Sleep(time.Millisecond)
+			for range 20 {
+				_, err := third.Replica().Propose(context.Background(), guestCaller, write)
+				require.NotErrorIs(t, err, context.DeadlineExceeded)
+			}
 		}
-		_, err := third.Replica().Propose(context.Background(), guestCaller, write)
-		require.NotErrorIs(t, err, context.DeadlineExceeded)
-	}
-	require.Nil(t, <-rejected)
-	_, err := third.Replica().Local()
-	require.ErrorIs(t, err, replica.ErrStopped)
-	require.False(t, third.Replica().CatchingUp(), "requests must not wait for a removed member")
+		require.Nil(t, <-rejected)
+		_, err := third.Replica().Local()
+		require.ErrorIs(t, err, replica.ErrStopped)
+		require.False(t, third.Replica().CatchingUp(), "requests must not wait for a removed member")
+	})
 }
 
 // A newly partitioned follower still has a leader, but may be missing membership changes, so a new member must not get
 // its ID from that follower.
 func TestPartitionedMemberIsNotUpToDate(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, first := newGrowing(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
 		c.join(first, 2)
 		c.join(first, 3)
 		freshness := func() replica.Freshness {
@@ -245,9 +228,8 @@ func TestPartitionedMemberIsNotUpToDate(t *testing.T) {
 
 // A static member that was removed and has lost its disk does not reuse its old ID.
 func TestRemovedMemberWithLostDiskDoesNotReuseItsID(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newStaticCluster(t)
-		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+	runTest(t, func(t *testing.T, c *fixture) {
+		members := []*running{nil, c.startStatic(1), c.startStatic(2), c.startStatic(3)}
 		for _, m := range members[1:] {
 			waitPublished(t, m, "n1", "n2", "n3")
 		}
@@ -258,38 +240,38 @@ func TestRemovedMemberWithLostDiskDoesNotReuseItsID(t *testing.T) {
 		})
 		voters(t, members[1], func(ids []uint64) bool { return len(ids) == 2 })
 		require.NoError(t, os.RemoveAll(c.data(3)))
-		require.ErrorIs(t, startError(t, c.config(3)), replica.ErrRemoved)
+		require.ErrorIs(t, startError(t, c.staticConfig(3)), replica.ErrRemoved)
 	})
 }
 
 // A member that was removed while it was down detects the removal at startup.
 func TestMemberRemovedWhileDownDetectsRemovalAtStartup(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, first := newGrowing(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
 		second := c.join(first, 2)
 		third := c.join(first, 3)
 		third.closeOnce(t)
 		require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
 		voters(t, first, func(ids []uint64) bool { return len(ids) == 2 })
 		term := first.Replica().Status().Term
-		third = start(t, c.config(3))
+		third = start(t, c.growingConfig(3))
 		removed(t, c)
 		require.Equal(t, term, first.Replica().Status().Term, "it disturbs nobody")
 		third.closeOnce(t)
-		require.ErrorIs(t, startError(t, c.config(3)), replica.ErrRemoved)
+		require.ErrorIs(t, startError(t, c.growingConfig(3)), replica.ErrRemoved)
 	})
 }
 
 // A new member that is removed before it receives any entry learns of the removal from its peers.
 func TestMemberWithEmptyLogLearnsOfRemovalFromPeers(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, first := newGrowing(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
 		c.join(first, 2)
 		require.Nil(t, change(t, first, &kernel.AddMember{
 			Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}},
 		}))
 		c.memory.Cut("n1", "n3")
-		cfg := c.config(3)
+		cfg := c.growingConfig(3)
 		for i := range cfg.Initial {
 			cfg.Initial[i].PeerURLs = []string{strings.Replace(cfg.Initial[i].PeerURLs[0], "n1", "n2", 1)}
 		}
@@ -301,15 +283,14 @@ func TestMemberWithEmptyLogLearnsOfRemovalFromPeers(t *testing.T) {
 
 // An initial member that has never heard from a leader has a configuration, but no member table.
 func TestInitialMemberWithoutEntriesLearnsOfRemoval(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := &growing{staticCluster: newStaticCluster(t), fatal: make(chan error, 1)}
-		cfg := c.staticCluster.config(3)
+	runTest(t, func(t *testing.T, c *fixture) {
+		cfg := c.staticConfig(3)
 		cfg.Fatal = func(err error) { c.fatal <- err }
-		first := c.start(1)
-		c.start(2)
 		third := start(t, cfg)
 		id := third.ID()
-		third.closeOnce(t)
+		third.closeOnce(t) // before there can be a leader
+		first := c.startStatic(1)
+		c.startStatic(2)
 		waitPublished(t, first, "n1", "n2")
 		require.Nil(t, change(t, first, &kernel.RemoveMember{ID: id}))
 		time.Sleep(time.Minute) // the leader's last requests to the member have failed by now
@@ -321,14 +302,14 @@ func TestInitialMemberWithoutEntriesLearnsOfRemoval(t *testing.T) {
 
 // A new member stops even if it cannot learn of its removal because its only known peer was also removed.
 func TestNewMemberStopsIfOnlyPeerIsRemoved(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, first := newGrowing(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
 		second := c.join(first, 2)
 		require.Nil(t, change(t, first, &kernel.AddMember{
 			Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}},
 		}))
 		c.memory.Cut("n1", "n3")
-		cfg := c.config(3)
+		cfg := c.growingConfig(3)
 		cfg.Initial[0] = InitialMember{Name: "n2", PeerURLs: []string{"http://n2:2380"}}
 		start(t, cfg).closeOnce(t)
 		require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 3}))
@@ -346,8 +327,8 @@ func TestNewMemberStopsIfOnlyPeerIsRemoved(t *testing.T) {
 // A new member announces its start even before it has a configuration, so that it need not wait for the leader's
 // pending connection attempt to time out.
 func TestNewMemberAnnouncesItsStart(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, first := newGrowing(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
 		// A member that joins before the cluster has a lineage does not announce its start.
 		eventually(t, "the lineage", func() bool { return first.Replica().Identity().Lineage != kernel.Lineage{} })
 		c.join(first, 2)
@@ -360,8 +341,8 @@ func TestNewMemberAnnouncesItsStart(t *testing.T) {
 
 // Changes that would lose quorum are rejected with a reason.
 func TestUnsafeMembershipChangesAreRejected(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, first := newGrowing(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
 		put(t, first.Member, "/a", "1")
 		rejected := change(t, first, &kernel.RemoveMember{ID: first.ID()})
 		require.Equal(t, kernel.CodeUnsafeChange, rejected.Code)
@@ -402,8 +383,8 @@ func TestUnsafeMembershipChangesAreRejected(t *testing.T) {
 
 // Of two concurrent additions, only one succeeds if they share a URL, and both succeed otherwise.
 func TestConcurrentAdditionsConflictOnlyOnSameURL(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, first := newGrowing(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
 		second := c.join(first, 2)
 		var wg sync.WaitGroup
 		results := make([]*kernel.Error, 4)
@@ -427,12 +408,12 @@ func TestConcurrentAdditionsConflictOnlyOnSameURL(t *testing.T) {
 // Members, including the leader, restart with new peer URLs, which the cluster learns automatically. A copy of a
 // running member's directory at another address is rejected.
 func TestClusterLearnsNewPeerURLOfRestartedMember(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, first := newGrowing(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
 		second := c.join(first, 2)
 		third := c.join(first, 3)
 		moved := func(i int) (Config, *logBuffer) {
-			cfg := c.config(i)
+			cfg := c.growingConfig(i)
 			logged := &logBuffer{}
 			cfg.PeerURLs = []string{fmt.Sprintf("http://n%d:3380", i)}
 			cfg.ListenPeer = []string{fmt.Sprintf("n%d:3380", i)}
@@ -447,7 +428,8 @@ func TestClusterLearnsNewPeerURLOfRestartedMember(t *testing.T) {
 		}
 		copied, logged := moved(3)
 		copied.DataDir = c.data(33)
-		require.NoError(t, os.CopyFS(copied.DataDir, runningDir{FS: os.DirFS(c.data(3))}))
+		synctest.Wait() // the member must not write during the copy
+		require.NoError(t, os.CopyFS(copied.DataDir, os.DirFS(c.data(3))))
 		imposter := start(t, copied)
 		eventually(t, "refused", func() bool { return logged.contains(replica.ErrOldAddressInUse.Error()) })
 		imposter.closeOnce(t)
@@ -478,19 +460,20 @@ func TestClusterLearnsNewPeerURLOfRestartedMember(t *testing.T) {
 // A copy of a partitioned member's directory starts elsewhere. The leader treats it as a move and promotes the copy.
 // After the copy exits, the original member reclaims its address.
 func TestClonedMemberReplacesOriginal(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, first := newGrowing(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
 		second := c.join(first, 2)
 		third := c.join(first, 3)
 		for _, host := range []string{"n1", "n2"} {
 			c.memory.Cut("n3", host)
 		}
-		cfg := c.config(3)
+		cfg := c.growingConfig(3)
 		cfg.DataDir = c.data(33)
 		cfg.Network = c.memory.Host("n4")
 		cfg.PeerURLs = []string{"http://n4:2380"}
 		cfg.ListenPeer = []string{"n4:2380"}
-		require.NoError(t, os.CopyFS(cfg.DataDir, runningDir{FS: os.DirFS(c.data(3))}))
+		synctest.Wait() // the member must not write during the copy
+		require.NoError(t, os.CopyFS(cfg.DataDir, os.DirFS(c.data(3))))
 		imposter := start(t, cfg)
 		votesAt := func(addr string) {
 			t.Helper()
@@ -511,11 +494,11 @@ func TestClonedMemberReplacesOriginal(t *testing.T) {
 
 // A single-member cluster can also move.
 func TestSingleMemberChangesPeerURL(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, m := newGrowing(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		m := c.startGrowing()
 		put(t, m.Member, "/a", "1")
 		m.closeOnce(t)
-		cfg := c.config(1)
+		cfg := c.growingConfig(1)
 		cfg.PeerURLs = []string{"http://n1:3380"}
 		cfg.ListenPeer = []string{"n1:3380"}
 		m = start(t, cfg)
@@ -523,12 +506,4 @@ func TestSingleMemberChangesPeerURL(t *testing.T) {
 			return slices.Contains(m.Replica().Servers(), members.Peer{ID: m.ID(), Addr: "n1:3380"})
 		})
 	})
-}
-
-// runningDir is the data directory of a running member without its temporary files, which can vanish during a copy.
-type runningDir struct{ fs.FS }
-
-func (d runningDir) ReadDir(name string) ([]fs.DirEntry, error) {
-	entries, err := fs.ReadDir(d.FS, name)
-	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), ".tmp") }), err
 }

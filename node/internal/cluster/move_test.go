@@ -6,7 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 
@@ -15,7 +14,6 @@ import (
 
 // Servers restart with their disks at new addresses, elect a leader, and update the configuration.
 func TestClusterRecoversAfterServersRestartAtNewAddresses(t *testing.T) {
-	t.Parallel()
 	names := []string{"a", "b", "d"}
 	for name, test := range map[string]struct {
 		hosts  []string // host of each server after the restart; empty if it stays down
@@ -30,43 +28,43 @@ func TestClusterRecoversAfterServersRestartAtNewAddresses(t *testing.T) {
 		"a majority, without hints":   {[]string{"x", "y", "d"}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := newServers(t)
-			old := []*runningServer{c.first("a"), c.start("b", nil), c.start("d", nil)}
-			old[0].mustJoin("b")
-			old[0].mustJoin("d")
-			for _, r := range old {
-				r.waitForVoters(3)
-			}
-			put(t, old[0].Member(), "/x", "1")
-			for _, r := range old {
-				r.end()
-			}
-			var running []*runningServer
-			var want []members.Peer
-			for i, host := range test.hosts {
-				if host == "" {
-					continue
+			runTest(t, func(t *testing.T, c *fixture) {
+				old := []*runningServer{c.first("a"), c.start("b", nil), c.start("d", nil)}
+				old[0].mustJoin("b")
+				old[0].mustJoin("d")
+				for _, r := range old {
+					r.waitForVoters(3)
 				}
-				running = append(running, c.start(host, func(cfg *Config) {
-					cfg.Name = names[i]
-					cfg.DataDir = filepath.Join(c.dir, names[i])
-					cfg.RetryJoin = []string{test.hosts[0] + ":2380", test.hosts[1] + ":2380"}
-					if test.static {
-						cfg.RetryJoin = nil
-						cfg.StartGossip = nil
+				put(t, old[0].Member(), "/x", "1")
+				for _, r := range old {
+					r.end()
+				}
+				var running []*runningServer
+				var want []members.Peer
+				for i, host := range test.hosts {
+					if host == "" {
+						continue
 					}
-				}))
-				want = append(want, members.Peer{ID: old[i].Member().ID(), Addr: host + ":2380"})
-			}
-			for _, r := range running {
-				eventually(t, "all vote at their new addresses", func() bool {
-					voters := r.Member().replica.Voters()
-					return r.Member().replica.Ready() &&
-						!slices.ContainsFunc(want, func(s members.Peer) bool { return !slices.Contains(voters, s) })
-				})
-				require.Equal(t, "1", r.read("/x"))
-			}
+					running = append(running, c.start(host, func(cfg *Config) {
+						cfg.Name = names[i]
+						cfg.DataDir = filepath.Join(c.dir, names[i])
+						cfg.RetryJoin = []string{test.hosts[0] + ":2380", test.hosts[1] + ":2380"}
+						if test.static {
+							cfg.RetryJoin = nil
+							cfg.StartGossip = nil
+						}
+					}))
+					want = append(want, members.Peer{ID: old[i].Member().ID(), Addr: host + ":2380"})
+				}
+				for _, r := range running {
+					eventually(t, "all vote at their new addresses", func() bool {
+						voters := r.Member().replica.Voters()
+						return r.Member().replica.Ready() &&
+							!slices.ContainsFunc(want, func(s members.Peer) bool { return !slices.Contains(voters, s) })
+					})
+					require.Equal(t, "1", r.read("/x"))
+				}
+			})
 		})
 	}
 }
@@ -74,8 +72,7 @@ func TestClusterRecoversAfterServersRestartAtNewAddresses(t *testing.T) {
 // One member moves away from an address that is now silent, and another loses its disk. The remaining two elect a
 // leader.
 func TestLeaderIsElectedAfterAddressChangeAndDiskLoss(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
@@ -100,8 +97,7 @@ func TestLeaderIsElectedAfterAddressChangeAndDiskLoss(t *testing.T) {
 
 // An initial member that moves before it has received any entry catches up at its new address.
 func TestInitialMemberChangesAddress(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		cfg := c.config("d")
 		expecting(3, "a:2380", "b:2380")(&cfg)
 		stalled, err := StartManager(t.Context(), cfg) // without Wait, it never starts its member
@@ -122,8 +118,7 @@ func TestInitialMemberChangesAddress(t *testing.T) {
 
 // A client agent avoids a server that is cut off from the others, unless no server has a leader.
 func TestClientAgentAvoidsLeaderlessServer(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		for _, name := range []string{"b", "d"} {
 			c.start(name, nil).mustJoin("a")
@@ -146,8 +141,7 @@ func TestClientAgentAvoidsLeaderlessServer(t *testing.T) {
 
 // An update succeeds only when the member's vote is no longer needed at its old address.
 func TestAddressUpdateWaitsForRaftConfigurationChange(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)

@@ -4,20 +4,17 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/bubble"
-
 	"github.com/stretchr/testify/require"
 )
 
 // A member without a leader reads the member table from its snapshot and log, or from the snapshot alone if the log is
 // long.
 func TestMembersAreReadFromDiskWithoutLeader(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newStaticCluster(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		var members [4]*running
 		run := func(change func(cfg *Config), which ...int) {
 			for _, i := range which {
-				cfg := c.config(i)
+				cfg := c.staticConfig(i)
 				change(&cfg)
 				members[i] = start(t, cfg)
 			}
@@ -42,10 +39,7 @@ func TestMembersAreReadFromDiskWithoutLeader(t *testing.T) {
 			cfg.Replica.SnapshotCheck = 10 * time.Millisecond
 		}, 1, 2, 3)
 		waitPublished(t, members[1], "n1", "n2", "n3")
-		eventually(t, "a snapshot with all members", func() bool {
-			m := members[1].Replica().Metrics()
-			return m.SnapshotIndex == uint64(m.Applied)
-		})
+		writeUntilSnapshot(t, members[1])
 		end(1, 2, 3)
 		run(func(cfg *Config) { cfg.ClientURLs = []string{second} }, 1)
 		run(func(*Config) {}, 2, 3)

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/bubble"
 	"holdfast/kernel"
 
 	"github.com/stretchr/testify/require"
@@ -23,12 +22,11 @@ func requirePeerURLs(t *testing.T, m *Member, name string, urls ...string) {
 }
 
 func TestPeerURLsArePreserved(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newStaticCluster(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		c.initial[0].PeerURLs = []string{"https://n1:2380"}
 		c.initial[1].PeerURLs = []string{"https://[::1]:2380", "https://n2:2380"}
 		startWith := func(i int, urls ...string) *running {
-			cfg := c.config(i)
+			cfg := c.staticConfig(i)
 			cfg.PeerURLs = urls
 			return start(t, cfg)
 		}
@@ -61,8 +59,7 @@ func TestPeerURLsArePreserved(t *testing.T) {
 
 // Servers that form or join a cluster are first known only by their addresses.
 func TestServersRegisterTheirPeerURLs(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		urls := map[string][]string{
 			"a": {"https://a:2380"},
 			"b": {"http://b:2380"},
@@ -86,9 +83,8 @@ func TestServersRegisterTheirPeerURLs(t *testing.T) {
 // A restored member has a placeholder URL until it starts.
 func TestRestoredMemberRegistersItsPeerURLs(t *testing.T) {
 	for _, host := range []string{"127.0.0.1", "n1"} {
-		bubble.Test(t, func(t *testing.T) {
-			c := newStaticCluster(t)
-			original := start(t, config(t, c.memory.Host("old"), t.TempDir(), "old:2380"))
+		runTest(t, func(t *testing.T, c *fixture) {
+			original := start(t, c.singleConfig("old", t.TempDir()))
 			put(t, original.Member, "/a", "1")
 			requirePeerURLs(t, original.Member, "default", "http://old:2380")
 			original.closeOnce(t)
@@ -98,7 +94,7 @@ func TestRestoredMemberRegistersItsPeerURLs(t *testing.T) {
 			require.NoError(t, Restore(dir, recovery.member.State))
 			require.NoError(t, recovery.Close())
 
-			cfg := config(t, c.memory.Host(host), dir, host+":2380")
+			cfg := c.singleConfig(host, dir)
 			cfg.PeerURLs = []string{"https://" + host + ":2380"}
 			requirePeerURLs(t, start(t, cfg).Member, "default", cfg.PeerURLs...)
 		})

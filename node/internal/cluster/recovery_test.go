@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/bubble"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
@@ -23,7 +22,7 @@ import (
 )
 
 // recoverFrom recovers a single-member cluster from member i's directory.
-func recoverFrom(t *testing.T, c *staticCluster, i int) *Recovery {
+func recoverFrom(t *testing.T, c *fixture, i int) *Recovery {
 	t.Helper()
 	r, err := OpenRecovery(context.Background(), c.data(i), c.memory.Host("shell"), os.Stderr)
 	require.NoError(t, err)
@@ -44,12 +43,12 @@ func requireKeys(t *testing.T, m *running, keys ...string) {
 	}
 }
 
-// newLost returns a stopped three-member cluster that contains some keys.
-func newLost(t *testing.T, tune func(*Config)) (c *staticCluster, keys []string) {
-	c = newStaticCluster(t)
+// populate starts the three static members, writes some keys, and stops the members.
+func (c *fixture) populate(tune func(*Config)) (keys []string) {
+	t := c.t
 	var members []*running
 	for i := 1; i <= 3; i++ {
-		cfg := c.config(i)
+		cfg := c.staticConfig(i)
 		tune(&cfg)
 		members = append(members, start(t, cfg))
 	}
@@ -67,7 +66,7 @@ func newLost(t *testing.T, tune func(*Config)) (c *staticCluster, keys []string)
 	for _, m := range members {
 		m.closeOnce(t)
 	}
-	return c, keys
+	return keys
 }
 
 // Two of three disks are lost. The recovered third member keeps its IDs, flags and all acknowledged writes. Members
@@ -81,157 +80,165 @@ func TestRecoveryFromQuorumLossKeepsWrites(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, keys := newLost(t, tune)
-			before, err := readIdentity(c.data(1))
-			require.NoError(t, err)
-			found := recoverFrom(t, c, 1)
-			require.Equal(t, len(keys), found.Keys)
-			require.Equal(t, "n1", found.Member.Name)
-			require.Len(t, found.Others, 2)
-			require.LessOrEqual(t, found.Committed, found.Last)
+			runTest(t, func(t *testing.T, c *fixture) {
+				keys := c.populate(tune)
+				before, err := readIdentity(c.data(1))
+				require.NoError(t, err)
+				found := recoverFrom(t, c, 1)
+				require.Equal(t, len(keys), found.Keys)
+				require.Equal(t, "n1", found.Member.Name)
+				require.Len(t, found.Others, 2)
+				require.LessOrEqual(t, found.Committed, found.Last)
 
-			first := c.start(1)
-			requireKeys(t, first, keys...)
-			require.Equal(t, before.Member, first.ID())
-			require.Equal(t, before.Cluster, first.Replica().Status().ClusterID)
-			require.NotEqual(t, before.Lineage, first.identity.Get().Lineage)
-			require.Greater(t, put(t, first.Member, "/new", "1").Event.Index, found.Index+1e8)
+				first := c.startStatic(1)
+				requireKeys(t, first, keys...)
+				require.Equal(t, before.Member, first.ID())
+				require.Equal(t, before.Cluster, first.Replica().Status().ClusterID)
+				require.NotEqual(t, before.Lineage, first.identity.Get().Lineage)
+				require.Greater(t, put(t, first.Member, "/new", "1").Event.Index, found.Index+1e8)
 
-			empty := c.config(3)
-			empty.DataDir = filepath.Join(c.dir, "empty")
-			empty.BootstrapTimeout = 50 * time.Millisecond
-			err = startError(t, empty)
-			require.ErrorIs(t, err, replica.ErrRemoved)
-			require.ErrorContains(t, err, "--initial-cluster-state existing")
+				empty := c.staticConfig(3)
+				empty.DataDir = filepath.Join(c.dir, "empty")
+				empty.BootstrapTimeout = 50 * time.Millisecond
+				err = startError(t, empty)
+				require.ErrorIs(t, err, replica.ErrRemoved)
+				require.ErrorContains(t, err, "--initial-cluster-state existing")
 
-			logged := &logBuffer{}
-			cfg := c.config(2)
-			cfg.Log = logs.New(logs.Options{Output: logged})
-			start(t, cfg)
-			eventually(t, "the old member is refused", func() bool { return logged.contains("different clusters") })
-			c.start(3)
-			requireKeys(t, first, append(keys, "/new")...)
-			members, _, _ := first.Replica().Cluster()
-			require.Len(t, members, 1)
+				logged := &logBuffer{}
+				cfg := c.staticConfig(2)
+				cfg.Log = logs.New(logs.Options{Output: logged})
+				start(t, cfg)
+				eventually(t, "the old member is refused", func() bool { return logged.contains("different clusters") })
+				c.startStatic(3)
+				requireKeys(t, first, append(keys, "/new")...)
+				members, _, _ := first.Replica().Cluster()
+				require.Len(t, members, 1)
 
-			first.closeOnce(t)
-			requireKeys(t, c.start(1), append(keys, "/new")...)
+				first.closeOnce(t)
+				requireKeys(t, c.startStatic(1), append(keys, "/new")...)
+			})
 		})
 	}
 }
 
 // A log that ends with the member's own removal is recovered under a new member ID.
 func TestRemovedMemberIsRecoveredWithNewID(t *testing.T) {
-	c, keys := newLost(t, func(*Config) {})
-	before, err := readIdentity(c.data(1))
-	require.NoError(t, err)
-	remove, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: before.Member})
-	require.NoError(t, err)
-	log, err := wal.Open(filepath.Join(c.data(1), raftDir, logDir), wal.Options{})
-	require.NoError(t, err)
-	last, err := log.LastIndex()
-	require.NoError(t, err)
-	var entry raft.Log
-	require.NoError(t, log.GetLog(last, &entry))
-	require.NoError(t, log.StoreLog(&raft.Log{
-		Index: last + 1,
-		Term:  entry.Term,
-		Data:  kernel.AppendBatch(nil, kernel.ClockSession{Term: entry.Term}, 0, 0, [][]byte{remove}),
-	}))
-	require.NoError(t, log.Close())
+	runTest(t, func(t *testing.T, c *fixture) {
+		keys := c.populate(func(*Config) {})
+		before, err := readIdentity(c.data(1))
+		require.NoError(t, err)
+		remove, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: before.Member})
+		require.NoError(t, err)
+		log, err := wal.Open(filepath.Join(c.data(1), raftDir, logDir), wal.Options{})
+		require.NoError(t, err)
+		last, err := log.LastIndex()
+		require.NoError(t, err)
+		var entry raft.Log
+		require.NoError(t, log.GetLog(last, &entry))
+		require.NoError(t, log.StoreLog(&raft.Log{
+			Index: last + 1,
+			Term:  entry.Term,
+			Data:  kernel.AppendBatch(nil, kernel.ClockSession{Term: entry.Term}, 0, 0, [][]byte{remove}),
+		}))
+		require.NoError(t, log.Close())
 
-	require.True(t, recoverFrom(t, c, 1).Left)
-	m := c.start(1)
-	requireKeys(t, m, keys...)
-	require.NotEqual(t, before.Member, m.ID())
-	members, _, _ := m.Replica().Cluster()
-	require.Len(t, members, 1)
-	require.Equal(t, m.ID(), members[0].ID)
+		require.True(t, recoverFrom(t, c, 1).Left)
+		m := c.startStatic(1)
+		requireKeys(t, m, keys...)
+		require.NotEqual(t, before.Member, m.ID())
+		members, _, _ := m.Replica().Cluster()
+		require.Len(t, members, 1)
+		require.Equal(t, m.ID(), members[0].ID)
+	})
 }
 
 // An offline restore that is interrupted at any step can be repeated, and a complete one is never overwritten.
 func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
-	c, keys := newLost(t, func(*Config) {})
-	old, err := OpenRecovery(context.Background(), c.data(2), c.memory.Host("shell"), io.Discard)
-	require.NoError(t, err)
-	require.NoError(t, old.Close())
-	require.NoError(t, os.RemoveAll(c.data(1)))
-	do := durable.Do
-	t.Cleanup(func() { durable.Do = do })
-	injected := errors.New("the process exits here")
-	for step := 0; !datadir.HasMember(c.data(1)); step++ {
-		left := step
-		durable.Do = func(op, path string, f func() error) error {
-			left--
-			if left < 0 {
-				return injected
+	runTest(t, func(t *testing.T, c *fixture) {
+		keys := c.populate(func(*Config) {})
+		old, err := OpenRecovery(context.Background(), c.data(2), c.memory.Host("shell"), io.Discard)
+		require.NoError(t, err)
+		require.NoError(t, old.Close())
+		require.NoError(t, os.RemoveAll(c.data(1)))
+		do := durable.Do
+		t.Cleanup(func() { durable.Do = do })
+		injected := errors.New("the process exits here")
+		for step := 0; !datadir.HasMember(c.data(1)); step++ {
+			left := step
+			durable.Do = func(op, path string, f func() error) error {
+				left--
+				if left < 0 {
+					return injected
+				}
+				return do(op, path, f)
 			}
-			return do(op, path, f)
+			require.ErrorIs(t, Restore(c.data(1), old.member.State.Copy()), injected)
 		}
-		require.ErrorIs(t, Restore(c.data(1), old.member.State.Copy()), injected)
-	}
-	durable.Do = do
-	for _, dir := range []string{c.data(1), c.data(3)} {
-		before := files(t, filepath.Join(dir, raftDir))
-		require.ErrorIs(t, Restore(dir, kernel.New()), datadir.ErrHasData)
-		require.Equal(t, before, files(t, filepath.Join(dir, raftDir)))
-	}
-	m := c.start(1)
-	requireKeys(t, m, keys...)
-	require.ErrorIs(t, Restore(c.data(1), kernel.New()), datadir.ErrInUse)
+		durable.Do = do
+		for _, dir := range []string{c.data(1), c.data(3)} {
+			before := files(t, filepath.Join(dir, raftDir))
+			require.ErrorIs(t, Restore(dir, kernel.New()), datadir.ErrHasData)
+			require.Equal(t, before, files(t, filepath.Join(dir, raftDir)))
+		}
+		m := c.startStatic(1)
+		requireKeys(t, m, keys...)
+		require.ErrorIs(t, Restore(c.data(1), kernel.New()), datadir.ErrInUse)
+	})
 }
 
 // A recovery is interrupted at each step. The member then either starts as before, or reports that the recovery must be
 // repeated. No data is lost.
 func TestInterruptedRecoveryLosesNoData(t *testing.T) {
-	c, keys := newLost(t, func(*Config) {})
-	before, err := readIdentity(c.data(1))
-	require.NoError(t, err)
-	saved := filepath.Join(c.dir, "saved")
-	require.NoError(t, os.CopyFS(saved, os.DirFS(c.data(1))))
-	do := durable.Do
-	t.Cleanup(func() { durable.Do = do })
-	planted := errors.New("the process ends here")
-	repeated := 0
-	for step, done := 0, false; !done; step++ {
-		require.NoError(t, os.RemoveAll(c.data(1)))
-		require.NoError(t, os.CopyFS(c.data(1), os.DirFS(saved)))
-		r, err := OpenRecovery(context.Background(), c.data(1), c.memory.Host("shell"), io.Discard)
+	runTest(t, func(t *testing.T, c *fixture) {
+		keys := c.populate(func(*Config) {})
+		before, err := readIdentity(c.data(1))
 		require.NoError(t, err)
-		left := step
-		durable.Do = func(op, path string, f func() error) error {
-			left--
-			if left < 0 {
-				return planted
-			}
-			return do(op, path, f)
-		}
-		err = r.Run()
-		durable.Do = do
-		require.NoError(t, r.Close())
-		if done = err == nil; !done {
-			require.ErrorIs(t, err, planted)
-			id, err := readIdentity(c.data(1))
+		saved := filepath.Join(c.dir, "saved")
+		require.NoError(t, os.CopyFS(saved, os.DirFS(c.data(1))))
+		do := durable.Do
+		t.Cleanup(func() { durable.Do = do })
+		planted := errors.New("the process ends here")
+		repeated := 0
+		for step, done := 0, false; !done; step++ {
+			require.NoError(t, os.RemoveAll(c.data(1)))
+			require.NoError(t, os.CopyFS(c.data(1), os.DirFS(saved)))
+			r, err := OpenRecovery(context.Background(), c.data(1), c.memory.Host("shell"), io.Discard)
 			require.NoError(t, err)
-			if id.Recovering {
-				require.ErrorIs(t, startError(t, c.config(1)), ErrRecovering)
-				repeated++
+			left := step
+			durable.Do = func(op, path string, f func() error) error {
+				left--
+				if left < 0 {
+					return planted
+				}
+				return do(op, path, f)
 			}
-			if id.Recovering || id.Lineage == before.Lineage { // otherwise only the last sync is missing
-				recoverFrom(t, c, 1)
+			err = r.Run()
+			durable.Do = do
+			require.NoError(t, r.Close())
+			if done = err == nil; !done {
+				require.ErrorIs(t, err, planted)
+				id, err := readIdentity(c.data(1))
+				require.NoError(t, err)
+				if id.Recovering {
+					require.ErrorIs(t, startError(t, c.staticConfig(1)), ErrRecovering)
+					repeated++
+				}
+				if id.Recovering || id.Lineage == before.Lineage { // otherwise only the last sync is missing
+					recoverFrom(t, c, 1)
+				}
 			}
+			m := c.startStatic(1)
+			requireKeys(t, m, keys...)
+			m.closeOnce(t)
 		}
-		m := c.start(1)
-		requireKeys(t, m, keys...)
-		m.closeOnce(t)
-	}
-	require.Greater(t, repeated, 3, "before the snapshot is written, and after it")
+		require.Greater(t, repeated, 3, "before the snapshot is written, and after it")
+	})
 }
 
 // An impossible or unnecessary recovery is rejected with advice, and leaves the directory unchanged.
 func TestImpossibleOrNeedlessRecoveryIsRejected(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, _ := newLost(t, func(*Config) {})
+	runTest(t, func(t *testing.T, c *fixture) {
+		c.populate(func(*Config) {})
 		rejected := func(dir string, cause error, advice string) {
 			t.Helper()
 			before := files(t, dir)
@@ -243,19 +250,19 @@ func TestImpossibleOrNeedlessRecoveryIsRejected(t *testing.T) {
 		}
 		rejected(t.TempDir(), ErrNoData, "set --data-dir to the data directory of an existing member")
 
-		second := c.start(2)
+		second := c.startStatic(2)
 		rejected(c.data(2), datadir.ErrInUse, "stop that process")
 		rejected(c.data(1), ErrMajority, "start this member normally")
 		second.closeOnce(t)
 
-		fresh := newStaticCluster(t)
-		m := fresh.start(1)
+		fresh := newFixture(t)
+		m := fresh.startStatic(1)
 		eventually(t, "a log", func() bool { return m.identity.Get().LogCreated })
 		m.closeOnce(t)
 		rejected(fresh.data(1), ErrNoData, "recover a different member")
 
 		recoverFrom(t, c, 1)
-		first := c.start(1)
+		first := c.startStatic(1)
 		rejected(c.data(2), ErrOtherCluster, "stop that cluster first")
 		first.closeOnce(t)
 		rejected(c.data(1), ErrAlone, "holdfast agent --data-dir "+c.data(1))

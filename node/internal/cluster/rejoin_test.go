@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/replica"
@@ -14,7 +13,7 @@ import (
 )
 
 // interruptJoin lets the cluster of a admit a server, which starts its member and stops before it receives anything.
-func (c *servers) interruptJoin(name string, a *runningServer) (id uint64) {
+func (c *fixture) interruptJoin(name string, a *runningServer) (id uint64) {
 	t := c.t
 	idle, err := StartManager(t.Context(), c.config(name))
 	require.NoError(t, err)
@@ -32,9 +31,8 @@ func (c *servers) interruptJoin(name string, a *runningServer) (id uint64) {
 
 // A server that rejoins keeps its old data until it has a new copy, and recover finds that data.
 func TestRejoinKeepsOldData(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		for _, clusterLost := range []bool{false, true} {
-			c := newServers(t)
+	for _, clusterLost := range []bool{false, true} {
+		runTest(t, func(t *testing.T, c *fixture) {
 			a := c.first("a")
 			b := c.start("b", nil)
 			a.mustJoin("b")
@@ -61,14 +59,13 @@ func TestRejoinKeepsOldData(t *testing.T) {
 			b.waitForVoters(voters)
 			require.Equal(t, "1", b.read("/x"))
 			require.NoDirExists(t, kept[0])
-		}
-	})
+		})
+	}
 }
 
 // A server that moves before receiving any entry can join again without leaving a stale member behind.
 func TestJoiningServerChangesAddress(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		c.interruptJoin("b", c.first("a"))
 		a := c.start("a", nil)
 		b := c.start("b2", func(cfg *Config) {
@@ -82,8 +79,7 @@ func TestJoiningServerChangesAddress(t *testing.T) {
 
 // A server that was removed before receiving any entry detects the removal, and the join fails.
 func TestJoinFailsIfServerIsRemovedWhileJoining(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		id := c.interruptJoin("b", c.first("a"))
 		a := c.start("a", nil)
 		a.waitForVoters(1)
@@ -101,8 +97,7 @@ func TestJoinFailsIfServerIsRemovedWhileJoining(t *testing.T) {
 
 // Join fails if the cluster cannot reach the new server at its advertised address.
 func TestJoinFailsIfAdvertisedAddressIsUnreachable(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newServers(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		c.first("a").waitForVoters(1)
 		b := c.start("b", func(cfg *Config) { cfg.PeerURLs = []string{"http://typo:2380"} })
 		require.ErrorContains(t, b.Join(t.Context(), guestCaller, "a", Credential{}), "--initial-advertise-peer-urls")

@@ -10,14 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
-	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/require"
 )
@@ -37,44 +35,50 @@ func startError(t *testing.T, cfg Config) error {
 
 // A directory with other files is not changed.
 func TestStartRejectsUnrelatedDirectory(t *testing.T) {
-	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "letters.txt"), nil, 0o600))
-	err := startError(t, config(t, transporttest.NewMemory().Host("n1"), dir, "n1:2380"))
-	require.ErrorIs(t, err, datadir.ErrNotDataDirectory)
-	require.ErrorContains(t, err, dir)
-	require.ErrorContains(t, err, `"letters.txt"`)
-	require.Equal(t, []string{"letters.txt"}, files(t, dir))
+	runTest(t, func(t *testing.T, c *fixture) {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "letters.txt"), nil, 0o600))
+		err := startError(t, c.singleConfig("n1", dir))
+		require.ErrorIs(t, err, datadir.ErrNotDataDirectory)
+		require.ErrorContains(t, err, dir)
+		require.ErrorContains(t, err, `"letters.txt"`)
+		require.Equal(t, []string{"letters.txt"}, files(t, dir))
+	})
 }
 
 // Files found on a fresh volume do not block the first start, and stray files never block a restart.
 func TestStartIgnoresIncidentalFiles(t *testing.T) {
-	dir := t.TempDir()
-	for _, strays := range [][]string{
-		{"lost+found/", ".snapshot/", ".gitkeep", "nohup.out", "agent.log"},
-		{
-			"letters.txt", "saved/", "member/snap/", "raft/notes", "raft/log/notes",
-			"raft/log/00000000000000000001.bak", "raft/snapshots/notes",
-		},
-	} {
-		for _, name := range strays {
-			if path := filepath.Join(dir, name); name[len(name)-1] == '/' {
-				require.NoError(t, os.MkdirAll(path, 0o700))
-			} else {
-				require.NoError(t, os.WriteFile(path, []byte("stray"), 0o600))
+	runTest(t, func(t *testing.T, c *fixture) {
+		dir := t.TempDir()
+		for _, strays := range [][]string{
+			{"lost+found/", ".snapshot/", ".gitkeep", "nohup.out", "agent.log"},
+			{
+				"letters.txt", "saved/", "member/snap/", "raft/notes", "raft/log/notes",
+				"raft/log/00000000000000000001.bak", "raft/snapshots/notes",
+			},
+		} {
+			for _, name := range strays {
+				if path := filepath.Join(dir, name); name[len(name)-1] == '/' {
+					require.NoError(t, os.MkdirAll(path, 0o700))
+				} else {
+					require.NoError(t, os.WriteFile(path, []byte("stray"), 0o600))
+				}
 			}
+			m, err := Start(context.Background(), c.singleConfig("n1", dir))
+			require.NoError(t, err)
+			require.NoError(t, m.Close())
 		}
-		m, err := Start(context.Background(), config(t, transporttest.NewMemory().Host("n1"), dir, "n1:2380"))
-		require.NoError(t, err)
-		require.NoError(t, m.Close())
-	}
+	})
 }
 
 func TestStartFailsIfDataDirIsAFile(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "data")
-	require.NoError(t, os.WriteFile(file, nil, 0o600))
-	err := startError(t, config(t, transporttest.NewMemory().Host("n1"), file, "n1:2380"))
-	require.ErrorContains(t, err, file)
-	require.ErrorContains(t, err, "set --data-dir to a directory")
+	runTest(t, func(t *testing.T, c *fixture) {
+		file := filepath.Join(t.TempDir(), "data")
+		require.NoError(t, os.WriteFile(file, nil, 0o600))
+		err := startError(t, c.singleConfig("n1", file))
+		require.ErrorContains(t, err, file)
+		require.ErrorContains(t, err, "set --data-dir to a directory")
+	})
 }
 
 // Files owned by another user, for example after running as root, are not reported as a disk failure.
@@ -90,88 +94,88 @@ func TestPermissionErrorIsNotReportedAsDiskFailure(t *testing.T) {
 
 // Missing parents of the data directory are created.
 func TestDataDirIsCreated(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "a", "b", "data")
-	m := start(t, config(t, transporttest.NewMemory().Host("n1"), dir, "n1:2380"))
-	require.Equal(t, tree.Index(4), put(t, m.Member, "/a", "1").Event.Index)
-	info, err := os.Stat(dir)
-	require.NoError(t, err)
-	require.Equal(t, os.FileMode(0o700), info.Mode().Perm(), "the store is its user's alone")
+	runTest(t, func(t *testing.T, c *fixture) {
+		dir := filepath.Join(t.TempDir(), "a", "b", "data")
+		m := start(t, c.singleConfig("n1", dir))
+		require.Equal(t, tree.Index(4), put(t, m.Member, "/a", "1").Event.Index)
+		info, err := os.Stat(dir)
+		require.NoError(t, err)
+		require.Equal(t, os.FileMode(0o700), info.Mode().Perm(), "the store is its user's alone")
+	})
 }
 
 // A known member that has lost its log cannot start, because it may have voted in the current term. Failed attempts
 // must not leave files that let a later attempt succeed.
 func TestWipedMemberCannotStart(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newStaticCluster(t)
-		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+	runTest(t, func(t *testing.T, c *fixture) {
+		members := []*running{nil, c.startStatic(1), c.startStatic(2), c.startStatic(3)}
 		waitPublished(t, members[1], "n1", "n2", "n3")
 		waitPublished(t, members[2], "n1", "n2", "n3")
 		members[3].closeOnce(t)
 		require.NoError(t, os.RemoveAll(filepath.Join(c.data(3), raftDir)))
 		for range 2 {
-			err := startError(t, c.config(3))
+			err := startError(t, c.staticConfig(3))
 			require.ErrorIs(t, err, ErrBootstrapped)
 			require.ErrorContains(t, err, "run 'holdfast member remove "+formatID(members[3].ID())+"', then add it again")
 			require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
 		}
 		// --initial-cluster-state existing does not help either.
-		cfg := c.config(3)
+		cfg := c.staticConfig(3)
 		cfg.Existing = true
 		require.ErrorIs(t, startError(t, cfg), ErrBootstrapped)
 		require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
 
 		// A single peer that has a record of the member is enough.
 		members[1].closeOnce(t)
-		require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
+		require.ErrorIs(t, startError(t, c.staticConfig(3)), ErrBootstrapped)
 	})
 }
 
 // All members restart after a power failure, and one has lost its disk. The first peer to start cannot yet determine
 // which entries are committed. The wiped member must not conclude from this that it is new.
 func TestWipedMemberCannotStartAfterFullRestart(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newStaticCluster(t)
-		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+	runTest(t, func(t *testing.T, c *fixture) {
+		members := []*running{nil, c.startStatic(1), c.startStatic(2), c.startStatic(3)}
 		waitPublished(t, members[1], "n1", "n2", "n3")
 		for _, m := range members[1:] {
 			m.closeOnce(t)
 		}
 		require.NoError(t, os.RemoveAll(filepath.Join(c.data(3), raftDir)))
-		first := c.start(1)
-		cfg := c.config(3)
+		first := c.startStatic(1)
+		cfg := c.staticConfig(3)
 		cfg.BootstrapTimeout = 100 * time.Millisecond
 		require.ErrorIs(t, startError(t, cfg), ErrUnverified)
-		second := c.start(2)
+		second := c.startStatic(2)
 		waitPublished(t, first, "n1", "n2", "n3")
-		require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
+		require.ErrorIs(t, startError(t, c.staticConfig(3)), ErrBootstrapped)
 		second.closeOnce(t)
 	})
 }
 
 // If either the log or raft/id is lost, the member must not start as a new one.
 func TestStartFailsWithoutLogOrIdentity(t *testing.T) {
-	for _, c := range []struct{ lost, message string }{
-		{logDir, "the log directory raft/log is missing"},
-		{idFile, "the file is missing, but a log exists"},
-	} {
-		nw := transporttest.NewMemory().Host("n1")
-		dir := t.TempDir()
-		start(t, config(t, nw, dir, "n1:2380")).closeOnce(t)
-		require.NoError(t, os.RemoveAll(filepath.Join(dir, raftDir, c.lost)))
-		for range 2 {
-			err := startError(t, config(t, nw, dir, "n1:2380"))
-			require.ErrorIs(t, err, datadir.ErrDamaged, c.lost)
-			require.ErrorContains(t, err, c.message)
-			require.NoFileExists(t, filepath.Join(dir, raftDir, c.lost))
+	runTest(t, func(t *testing.T, c *fixture) {
+		for _, row := range []struct{ lost, message string }{
+			{logDir, "the log directory raft/log is missing"},
+			{idFile, "the file is missing, but a log exists"},
+		} {
+			dir := t.TempDir()
+			start(t, c.singleConfig("n1", dir)).closeOnce(t)
+			require.NoError(t, os.RemoveAll(filepath.Join(dir, raftDir, row.lost)))
+			for range 2 {
+				err := startError(t, c.singleConfig("n1", dir))
+				require.ErrorIs(t, err, datadir.ErrDamaged, row.lost)
+				require.ErrorContains(t, err, row.message)
+				require.NoFileExists(t, filepath.Join(dir, raftDir, row.lost))
+			}
 		}
-	}
+	})
 }
 
 // Unreachable peers are no evidence that a member was not added.
 func TestJoinFailsIfPeersAreUnreachable(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newStaticCluster(t)
-		cfg := c.config(3)
+	runTest(t, func(t *testing.T, c *fixture) {
+		cfg := c.staticConfig(3)
 		cfg.Existing = true
 		cfg.BootstrapTimeout = 50 * time.Millisecond
 		err := startError(t, cfg)
@@ -190,169 +194,175 @@ func TestJoinFailsIfPeersAreUnreachable(t *testing.T) {
 // Peers reject a member that was not added. An added member keeps its assigned ID, even if it restarts before it has a
 // leader.
 func TestOnlyAddedMemberJoinsExistingCluster(t *testing.T) {
-	memory := transporttest.NewMemory()
-	first := start(t, config(t, memory.Host("n1"), t.TempDir(), "n1:2380"))
-	put(t, first.Member, "/a", "1")
-	cfg := config(t, memory.Host("n2"), t.TempDir(), "n2:2380")
-	cfg.Name = "n2"
-	cfg.Existing = true
-	cfg.Initial = []InitialMember{
-		{Name: "default", PeerURLs: []string{"http://n1:2380"}},
-		{Name: "n2", PeerURLs: []string{"http://n2:2380"}},
-	}
-	err := startError(t, cfg)
-	require.ErrorIs(t, err, ErrNotMember)
-	require.ErrorContains(t, err, "n1:2380 has no member with peer URL http://n2:2380; add this member first")
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := start(t, c.singleConfig("n1", t.TempDir()))
+		put(t, first.Member, "/a", "1")
+		cfg := c.singleConfig("n2", t.TempDir())
+		cfg.Name = "n2"
+		cfg.Existing = true
+		cfg.Initial = []InitialMember{
+			{Name: "default", PeerURLs: []string{"http://n1:2380"}},
+			{Name: "n2", PeerURLs: []string{"http://n2:2380"}},
+		}
+		err := startError(t, cfg)
+		require.ErrorIs(t, err, ErrNotMember)
+		require.ErrorContains(t, err, "n1:2380 has no member with peer URL http://n2:2380; add this member first")
 
-	added := &kernel.AddMember{Member: kernel.Member{ID: 0xabc, PeerURLs: []string{"http://other:2380", "http://n2:2380"}}}
-	require.NoError(t, first.initializer().propose(context.Background(), added))
-	second := start(t, cfg)
-	require.Equal(t, uint64(0xabc), second.ID())
-	require.Equal(t, first.Replica().Status().ClusterID, second.Replica().Status().ClusterID)
-	require.Empty(t, second.Replica().Voters(), "it begins no cluster of its own")
-	second.closeOnce(t)
-	first.closeOnce(t)
-	second = start(t, cfg)
-	require.Equal(t, uint64(0xabc), second.ID(), "nobody was there to be asked")
+		added := &kernel.AddMember{Member: kernel.Member{ID: 0xabc, PeerURLs: []string{"http://other:2380", "http://n2:2380"}}}
+		require.NoError(t, first.initializer().propose(context.Background(), added))
+		// The leader cannot reach this port, so any voters could only come from the member itself.
+		cfg.ListenPeer = []string{"n2:2381"}
+		second := start(t, cfg)
+		require.Equal(t, uint64(0xabc), second.ID())
+		require.Equal(t, first.Replica().Status().ClusterID, second.Replica().Status().ClusterID)
+		require.Empty(t, second.Replica().Voters(), "it begins no cluster of its own")
+		second.closeOnce(t)
+		first.closeOnce(t)
+		second = start(t, cfg)
+		require.Equal(t, uint64(0xabc), second.ID(), "nobody was there to be asked")
+	})
 }
 
 func TestDamagedIdentityFilePreventsStart(t *testing.T) {
-	nw := transporttest.NewMemory().Host("n1")
-	dir := t.TempDir()
-	m := start(t, config(t, nw, dir, "n1:2380"))
-	m.closeOnce(t)
-	path := filepath.Join(dir, raftDir, idFile)
-	good, err := os.ReadFile(path)
-	require.NoError(t, err)
-	for _, c := range []struct {
-		name, content, message string
-		other                  bool // expect an error other than datadir.ErrDamaged
-	}{
-		{name: "empty", content: "", message: "unexpected end of JSON input"},
-		{name: "half", content: string(good[:len(good)/2]), message: "unexpected end of JSON input"},
-		{name: "no JSON", content: "id", message: "invalid character"},
-		{name: "other JSON", content: `{"version":2,"member_id":7}`, message: "member_id"},
-		{name: "no version", content: `{}`, message: "unsupported version 0; run the version of holdfast that wrote the file", other: true},
-		{
-			name:    "pre-release",
-			content: `{"version":1}`,
-			message: "unsupported version 1; run the version of holdfast that wrote the file",
-			other:   true,
-		},
-		{
-			name:    "newer",
-			content: `{"version":3,"member_id":7}`,
-			message: "unsupported version 3; run the version of holdfast that wrote the file",
-			other:   true,
-		},
-		{name: "no ids", content: `{"version":2}`, message: `member_id: invalid ID ""`},
-		{
-			name:    "zero",
-			content: `{"version":2,"member_id":"0000000000000000","cluster_id":"1"}`,
-			message: `member_id: invalid ID "0000000000000000"`,
-		},
-		{name: "zero cluster", content: `{"version":2,"member_id":"1","cluster_id":"0"}`, message: `cluster_id: invalid ID "0"`},
-		{name: "half an id", content: `{"version":2,"member_id":"12xyz","cluster_id":"1"}`, message: `member_id: invalid ID "12xyz"`},
-		{
-			name:    "zero voter",
-			content: `{"version":2,"member_id":"1","cluster_id":"1","voters":[{"member_id":"0","addr":"a:1"}]}`,
-			message: `voters: invalid ID "0"`,
-		},
-		{name: "large", content: string(make([]byte, 64<<10+1)), message: "file size 65537 exceeds the limit of 65536 bytes"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			require.NoError(t, os.WriteFile(path, []byte(c.content), 0o600))
-			err := startError(t, config(t, nw, dir, "n1:2380"))
+	runTest(t, func(t *testing.T, c *fixture) {
+		dir := t.TempDir()
+		m := start(t, c.singleConfig("n1", dir))
+		m.closeOnce(t)
+		path := filepath.Join(dir, raftDir, idFile)
+		good, err := os.ReadFile(path)
+		require.NoError(t, err)
+		for _, row := range []struct {
+			name, content, message string
+			other                  bool // expect an error other than datadir.ErrDamaged
+		}{
+			{name: "empty", content: "", message: "unexpected end of JSON input"},
+			{name: "half", content: string(good[:len(good)/2]), message: "unexpected end of JSON input"},
+			{name: "no JSON", content: "id", message: "invalid character"},
+			{name: "other JSON", content: `{"version":2,"member_id":7}`, message: "member_id"},
+			{name: "no version", content: `{}`, message: "unsupported version 0; run the version of holdfast that wrote the file", other: true},
+			{
+				name:    "pre-release",
+				content: `{"version":1}`,
+				message: "unsupported version 1; run the version of holdfast that wrote the file",
+				other:   true,
+			},
+			{
+				name:    "newer",
+				content: `{"version":3,"member_id":7}`,
+				message: "unsupported version 3; run the version of holdfast that wrote the file",
+				other:   true,
+			},
+			{name: "no ids", content: `{"version":2}`, message: `member_id: invalid ID ""`},
+			{
+				name:    "zero",
+				content: `{"version":2,"member_id":"0000000000000000","cluster_id":"1"}`,
+				message: `member_id: invalid ID "0000000000000000"`,
+			},
+			{name: "zero cluster", content: `{"version":2,"member_id":"1","cluster_id":"0"}`, message: `cluster_id: invalid ID "0"`},
+			{name: "half an id", content: `{"version":2,"member_id":"12xyz","cluster_id":"1"}`, message: `member_id: invalid ID "12xyz"`},
+			{
+				name:    "zero voter",
+				content: `{"version":2,"member_id":"1","cluster_id":"1","voters":[{"member_id":"0","addr":"a:1"}]}`,
+				message: `voters: invalid ID "0"`,
+			},
+			{name: "large", content: string(make([]byte, 64<<10+1)), message: "file size 65537 exceeds the limit of 65536 bytes"},
+		} {
+			t.Log(row.name)
+			require.NoError(t, os.WriteFile(path, []byte(row.content), 0o600))
+			err := startError(t, c.singleConfig("n1", dir))
 			require.ErrorContains(t, err, path)
-			require.ErrorContains(t, err, c.message)
-			if !c.other {
+			require.ErrorContains(t, err, row.message)
+			if !row.other {
 				require.ErrorIs(t, err, datadir.ErrDamaged)
 				require.ErrorContains(t, err, "restore the file from a copy, or re-create it; see docs/troubleshooting.md")
 			}
 			kept, err := os.ReadFile(path)
 			require.NoError(t, err)
-			require.Equal(t, c.content, string(kept), "it is left for people to look at")
-		})
-	}
-	require.NoError(t, os.WriteFile(path, good, 0o600))
-	require.Equal(t, m.ID(), start(t, config(t, nw, dir, "n1:2380")).ID())
+			require.Equal(t, row.content, string(kept), "it is left for people to look at")
+		}
+		require.NoError(t, os.WriteFile(path, good, 0o600))
+		require.Equal(t, m.ID(), start(t, c.singleConfig("n1", dir)).ID())
+	})
 }
 
 // A peer port that is in use is reported. Once it is free, a start in the same directory succeeds, even with different
 // flags, and the member listens on all its ports.
 func TestStartFailsIfPeerPortIsInUse(t *testing.T) {
-	nw := transporttest.NewMemory().Host("n1")
-	dir := t.TempDir()
-	other, err := nw.Listen("n1:2381")
-	require.NoError(t, err)
-	cfg := config(t, nw, dir, "n1:2380")
-	cfg.ListenPeer = append(cfg.ListenPeer, "n1:2381")
-	err = startError(t, cfg)
-	require.ErrorIs(t, err, syscall.EADDRINUSE)
-	require.ErrorContains(t, err, "peer port: ")
-	require.ErrorContains(t, err, "choose another port with --listen-peer-urls")
-	require.NoError(t, other.Close())
-	m := start(t, cfg)
-	require.Equal(t, tree.Index(4), put(t, m.Member, "/a", "1").Event.Index)
-	for _, addr := range cfg.ListenPeer {
-		info, err := replica.QueryClusterInfo(t.Context(), nw, addr)
+	runTest(t, func(t *testing.T, c *fixture) {
+		nw := c.memory.Host("n1")
+		dir := t.TempDir()
+		other, err := nw.Listen("n1:2381")
 		require.NoError(t, err)
-		require.Len(t, info.Members, 1)
-	}
+		cfg := c.singleConfig("n1", dir)
+		cfg.ListenPeer = append(cfg.ListenPeer, "n1:2381")
+		err = startError(t, cfg)
+		require.ErrorIs(t, err, syscall.EADDRINUSE)
+		require.ErrorContains(t, err, "peer port: ")
+		require.ErrorContains(t, err, "choose another port with --listen-peer-urls")
+		require.NoError(t, other.Close())
+		m := start(t, cfg)
+		require.Equal(t, tree.Index(4), put(t, m.Member, "/a", "1").Event.Index)
+		for _, addr := range cfg.ListenPeer {
+			info, err := replica.QueryClusterInfo(t.Context(), nw, addr)
+			require.NoError(t, err)
+			require.Len(t, info.Members, 1)
+		}
+	})
 }
 
 func TestStartRejectsInvalidConfig(t *testing.T) {
-	nw := transporttest.NewMemory().Host("n1")
-	dir := filepath.Join(t.TempDir(), "data")
-	long := string(make([]byte, kernel.MaxURLBytes+1))
-	for message, change := range map[string]func(*Config){
-		"missing host or port; use the form http://host:2380": func(c *Config) { c.PeerURLs = []string{"n1"} },
-		"does not include this member's peer URL http://n1:2380": func(c *Config) {
-			c.Initial = []InitialMember{{Name: "n2", PeerURLs: []string{"http://n2:2380"}}}
-		},
-		`peer URL: "n2": missing host or port`: func(c *Config) {
-			c.Initial = append(c.Initial, InitialMember{Name: "n2", PeerURLs: []string{"n2"}})
-		},
-		"shorten the name or the URLs": func(c *Config) { c.ClientURLs = []string{long} },
-	} {
-		cfg := config(t, nw, dir, "n1:2380")
-		cfg.Initial = []InitialMember{{Name: "default", PeerURLs: []string{"http://n1:2380"}}}
-		change(&cfg)
-		require.ErrorContains(t, startError(t, cfg), message)
-		require.NoFileExists(t, filepath.Join(dir, raftDir, idFile))
-	}
+	runTest(t, func(t *testing.T, c *fixture) {
+		dir := filepath.Join(t.TempDir(), "data")
+		long := string(make([]byte, kernel.MaxURLBytes+1))
+		for message, change := range map[string]func(*Config){
+			"missing host or port; use the form http://host:2380": func(c *Config) { c.PeerURLs = []string{"n1"} },
+			"does not include this member's peer URL http://n1:2380": func(c *Config) {
+				c.Initial = []InitialMember{{Name: "n2", PeerURLs: []string{"http://n2:2380"}}}
+			},
+			`peer URL: "n2": missing host or port`: func(c *Config) {
+				c.Initial = append(c.Initial, InitialMember{Name: "n2", PeerURLs: []string{"n2"}})
+			},
+			"shorten the name or the URLs": func(c *Config) { c.ClientURLs = []string{long} },
+		} {
+			cfg := c.singleConfig("n1", dir)
+			cfg.Initial = []InitialMember{{Name: "default", PeerURLs: []string{"http://n1:2380"}}}
+			change(&cfg)
+			require.ErrorContains(t, startError(t, cfg), message)
+			require.NoFileExists(t, filepath.Join(dir, raftDir, idFile))
+		}
+	})
 }
 
 // An interrupted first start is repeated. It uses the new flags if there is no log yet, and the saved initial
 // configuration otherwise.
 func TestInterruptedFirstStartIsRepeated(t *testing.T) {
-	nw := transporttest.NewMemory().Host("n1")
-	old := formation.StaticMemberID("http://old:2380", "t")
-	cut := datadir.Identity{Member: old, Cluster: formation.ClusterID([]uint64{old})}
-	for _, log := range []bool{false, true} {
-		dir := t.TempDir()
-		require.NoError(t, openAndClose(dir))
-		id := cut
-		if log {
-			id.Voters = append(id.Voters, members.Peer{ID: old, Addr: "n1:2380"})
-			require.NoError(t, os.Mkdir(filepath.Join(dir, raftDir, logDir), 0o700))
+	runTest(t, func(t *testing.T, c *fixture) {
+		old := formation.StaticMemberID("http://old:2380", "t")
+		cut := datadir.Identity{Member: old, Cluster: formation.ClusterID([]uint64{old})}
+		for _, log := range []bool{false, true} {
+			dir := t.TempDir()
+			require.NoError(t, openAndClose(dir))
+			id := cut
+			if log {
+				id.Voters = append(id.Voters, members.Peer{ID: old, Addr: "n1:2380"})
+				require.NoError(t, os.Mkdir(filepath.Join(dir, raftDir, logDir), 0o700))
+			}
+			require.NoError(t, datadir.SaveIdentity(dir, id))
+			m := start(t, c.singleConfig("n1", dir))
+			require.Equal(t, log, m.ID() == old)
+			require.Equal(t, tree.Index(4), put(t, m.Member, "/a", "1").Event.Index)
+			m.closeOnce(t)
+			id, known, err := datadir.LoadIdentity(dir)
+			require.NoError(t, err)
+			require.True(t, known && id.LogCreated)
+			require.Equal(t, m.ID(), id.Member)
 		}
-		require.NoError(t, datadir.SaveIdentity(dir, id))
-		m := start(t, config(t, nw, dir, "n1:2380"))
-		require.Equal(t, log, m.ID() == old)
-		require.Equal(t, tree.Index(4), put(t, m.Member, "/a", "1").Event.Index)
-		m.closeOnce(t)
-		id, known, err := datadir.LoadIdentity(dir)
-		require.NoError(t, err)
-		require.True(t, known && id.LogCreated)
-		require.Equal(t, m.ID(), id.Member)
-	}
+	})
 }
 
 // A request to a peer that accepts the connection but never responds is canceled with its context.
 func TestPeerQueryStopsWhenContextIsCanceled(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newStaticCluster(t)
+	runTest(t, func(t *testing.T, c *fixture) {
 		unresponsive, err := c.memory.Host("n2").Listen("n2:2380")
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)

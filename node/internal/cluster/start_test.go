@@ -4,30 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"holdfast/internal/bubble"
-	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/replica"
-	"holdfast/transport"
-	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/require"
 )
-
-func config(t *testing.T, nw transport.Network, dir, addr string) Config {
-	return Config{
-		Name: "default", DataDir: dir, Network: nw, ListenPeer: []string{addr}, PeerURLs: []string{"http://" + addr},
-		ClientURLs: []string{"http://127.0.0.1:2379"}, Token: "t",
-		Fatal: func(err error) { t.Errorf("fatal: %v", err) }, Log: logs.New(logs.Options{Output: os.Stderr}),
-	}
-}
 
 func put(t *testing.T, m *Member, path, value string) replica.ProposeResult {
 	t.Helper()
@@ -50,158 +38,168 @@ func put(t *testing.T, m *Member, path, value string) replica.ProposeResult {
 // The first write to a new single member gets index 4, as in etcd. After a restart, all
 // acknowledged writes are there.
 func TestSingleMemberKeepsWritesAcrossRestart(t *testing.T) {
-	nw := transporttest.NewMemory().Host("n1")
-	dir := filepath.Join(t.TempDir(), "data")
-	m, err := Start(context.Background(), config(t, nw, dir, "n1:2380"))
-	require.NoError(t, err)
-	begin := time.Now()
-	require.Equal(t, tree.Index(4), put(t, m, "/a", "1").Event.Index)
-	t.Logf("start to first write: %v", time.Since(begin))
-	begin = time.Now()
-	for range 200 {
-		put(t, m, "/a", "2")
-	}
-	t.Logf("a write: %v", time.Since(begin)/200)
-	require.NoError(t, m.Close())
+	runTest(t, func(t *testing.T, c *fixture) {
+		dir := filepath.Join(t.TempDir(), "data")
+		m, err := Start(context.Background(), c.singleConfig("n1", dir))
+		require.NoError(t, err)
+		require.Equal(t, tree.Index(4), put(t, m, "/a", "1").Event.Index)
+		for range 200 {
+			put(t, m, "/a", "2")
+		}
+		require.NoError(t, m.Close())
 
-	m, err = Start(context.Background(), config(t, nw, dir, "n1:2380"))
-	require.NoError(t, err)
-	a := put(t, m, "/b", "3")
-	require.Equal(t, tree.Index(205), a.Event.Index)
-	v, err := m.Replica().Linearizable(context.Background())
-	require.NoError(t, err)
-	n, failure := v.Get("/a")
-	require.Nil(t, failure)
-	require.Equal(t, "2", n.Value)
-	require.NoError(t, m.Close())
+		m, err = Start(context.Background(), c.singleConfig("n1", dir))
+		require.NoError(t, err)
+		a := put(t, m, "/b", "3")
+		require.Equal(t, tree.Index(205), a.Event.Index)
+		v, err := m.Replica().Linearizable(context.Background())
+		require.NoError(t, err)
+		n, failure := v.Get("/a")
+		require.Nil(t, failure)
+		require.Equal(t, "2", n.Value)
+		require.NoError(t, m.Close())
+	})
 }
 
 // A restarted member keeps its ID regardless of its flags, and publishes its new name and addresses.
 func TestRestartedMemberKeepsItsID(t *testing.T) {
-	nw := transporttest.NewMemory().Host("n1")
-	dir := t.TempDir()
-	m := start(t, config(t, nw, dir, "n1:2380"))
-	put(t, m.Member, "/a", "1")
-	status := m.Replica().Status()
-	m.closeOnce(t)
+	runTest(t, func(t *testing.T, c *fixture) {
+		dir := t.TempDir()
+		m := start(t, c.singleConfig("n1", dir))
+		put(t, m.Member, "/a", "1")
+		status := m.Replica().Status()
+		m.closeOnce(t)
 
-	cfg := config(t, nw, dir, "n1:2380")
-	cfg.Name = "renamed"
-	cfg.Token = "another"
-	cfg.ClientURLs = []string{"http://127.0.0.1:9999"}
-	cfg.Initial = []InitialMember{
-		{Name: "renamed", PeerURLs: []string{"http://n1:2380"}},
-		{Name: "n2", PeerURLs: []string{"http://n2:2380"}},
-	}
-	m = start(t, cfg)
-	require.Equal(t, status.ID, m.ID())
-	require.Equal(t, status.ClusterID, m.Replica().Status().ClusterID)
-	put(t, m.Member, "/b", "2")
-	eventually(t, "published again", func() bool {
-		members, _, _ := m.Replica().Cluster()
-		return len(members) == 1 && members[0].ID == status.ID && members[0].Name == "renamed" &&
-			members[0].ClientURLs[0] == "http://127.0.0.1:9999"
+		cfg := c.singleConfig("n1", dir)
+		cfg.Name = "renamed"
+		cfg.Token = "another"
+		cfg.ClientURLs = []string{"http://127.0.0.1:9999"}
+		cfg.Initial = []InitialMember{
+			{Name: "renamed", PeerURLs: []string{"http://n1:2380"}},
+			{Name: "n2", PeerURLs: []string{"http://n2:2380"}},
+		}
+		m = start(t, cfg)
+		require.Equal(t, status.ID, m.ID())
+		require.Equal(t, status.ClusterID, m.Replica().Status().ClusterID)
+		put(t, m.Member, "/b", "2")
+		eventually(t, "published again", func() bool {
+			members, _, _ := m.Replica().Cluster()
+			return len(members) == 1 && members[0].ID == status.ID && members[0].Name == "renamed" &&
+				members[0].ClientURLs[0] == "http://127.0.0.1:9999"
+		})
+		m.closeOnce(t)
+
+		cfg.Existing = true
+		m = start(t, cfg)
+		require.Equal(t, status.ID, m.ID(), "nobody is asked")
+		put(t, m.Member, "/c", "3")
 	})
-	m.closeOnce(t)
-
-	cfg.Existing = true
-	m = start(t, cfg)
-	require.Equal(t, status.ID, m.ID(), "nobody is asked")
-	put(t, m.Member, "/c", "3")
 }
 
 // While a member replays its log, it passes through a state that already has the name in its flags.
 func TestMemberReturnsToEarlierName(t *testing.T) {
-	cfg := config(t, transporttest.NewMemory().Host("n1"), t.TempDir(), "n1:2380")
-	for i, name := range []string{"first", "second", "first"} {
-		cfg.Name = name
-		m := start(t, cfg)
-		put(t, m.Member, "/a", "1")
-		eventually(t, "published", func() bool { return m.Replica().Applied().Members[0].Name == name })
-		if i == 0 {
-			for n := range 300 { // makes the replay slow
-				put(t, m.Member, fmt.Sprint("/", n, strings.Repeat("/d", tree.MaxDepth-1)), "1")
+	runTest(t, func(t *testing.T, c *fixture) {
+		c.initial = c.initial[:2]
+		for i, name := range []string{"n1", "renamed", "n1"} {
+			cfg := c.staticConfig(1)
+			cfg.Name = name
+			if i == 0 { // only the first name is in a snapshot
+				cfg.Replica.SnapshotBytes = 1
+				cfg.Replica.SnapshotCheck = 10 * time.Millisecond
 			}
+			m := start(t, cfg)
+			time.Sleep(time.Second) // without a quorum, the member stays at its snapshot
+			other := c.startStatic(2)
+			put(t, m.Member, "/a", "1")
+			eventually(t, "published", func() bool {
+				return slices.ContainsFunc(m.Replica().Applied().Members, func(k kernel.Member) bool { return k.Name == name })
+			})
+			if i == 0 {
+				writeUntilSnapshot(t, m)
+			}
+			m.closeOnce(t)
+			other.closeOnce(t)
 		}
-		m.closeOnce(t)
-	}
+	})
 }
 
 // A new cluster has the default quota before it serves clients.
 func TestNewClusterHasDefaultQuota(t *testing.T) {
-	cfg, _ := single(t, transporttest.NewMemory().Host("n1"), t.TempDir())
-	m := start(t, cfg)
-	put(t, m.Member, "/a", strings.Repeat("v", 4000-tree.ItemOverheadBytes-len("/a")))
-	require.Equal(t, kernel.Usage{Size: 4000, Quota: kernel.DefaultQuotaBytes}, m.Replica().Usage())
+	runTest(t, func(t *testing.T, c *fixture) {
+		cfg := c.singleConfig("n1", t.TempDir())
+		m := start(t, cfg)
+		put(t, m.Member, "/a", strings.Repeat("v", 4000-tree.ItemOverheadBytes-len("/a")))
+		require.Equal(t, kernel.Usage{Size: 4000, Quota: kernel.DefaultQuotaBytes}, m.Replica().Usage())
+	})
 }
 
 // --history-events sets the capacity of the event history when the cluster is created. Later it
 // is ignored, and the member logs that.
 func TestHistoryCapacityIsSetOnlyAtCreation(t *testing.T) {
-	nw := transporttest.NewMemory().Host("n1")
-	dir := t.TempDir()
-	cfg, logged := single(t, nw, dir)
-	cfg.HistoryEvents = 7
-	m := start(t, cfg)
-	put(t, m.Member, "/a", "1")
-	_, _, settings := m.Replica().Cluster()
-	require.Equal(t, 7, settings.HistoryEvents)
-	m.closeOnce(t)
-	require.False(t, logged.contains("history-events"), "the flag has its effect")
+	runTest(t, func(t *testing.T, c *fixture) {
+		dir := t.TempDir()
+		cfg, logged := withLog(c.singleConfig("n1", dir))
+		cfg.HistoryEvents = 7
+		m := start(t, cfg)
+		put(t, m.Member, "/a", "1")
+		_, _, settings := m.Replica().Cluster()
+		require.Equal(t, 7, settings.HistoryEvents)
+		m.closeOnce(t)
+		require.False(t, logged.contains("history-events"), "the flag has its effect")
 
-	cfg, logged = single(t, nw, dir)
-	cfg.HistoryEvents = 9
-	m = start(t, cfg)
-	eventually(t, "logged", func() bool {
-		return logged.contains("settings: --history-events 9 is ignored: the cluster's value is 7; the flag applies only when the cluster is created")
+		cfg, logged = withLog(c.singleConfig("n1", dir))
+		cfg.HistoryEvents = 9
+		m = start(t, cfg)
+		eventually(t, "logged", func() bool {
+			return logged.contains("settings: --history-events 9 is ignored: the cluster's value is 7; the flag applies only when the cluster is created")
+		})
+		_, _, settings = m.Replica().Cluster()
+		require.Equal(t, 7, settings.HistoryEvents)
+		m.closeOnce(t)
+
+		cfg, logged = withLog(c.singleConfig("n1", dir))
+		m = start(t, cfg)
+		put(t, m.Member, "/a", "2")
+		m.closeOnce(t)
+		require.False(t, logged.contains("history-events"), "no flag, nothing to log")
 	})
-	_, _, settings = m.Replica().Cluster()
-	require.Equal(t, 7, settings.HistoryEvents)
-	m.closeOnce(t)
-
-	cfg, logged = single(t, nw, dir)
-	m = start(t, cfg)
-	put(t, m.Member, "/a", "2")
-	m.closeOnce(t)
-	require.False(t, logged.contains("history-events"), "no flag, nothing to log")
 }
 
 // Three members, started in any order, elect a leader and publish themselves. Then they serve
 // clients. Seven commands precede the first write, as in etcd.
 func TestThreeMembersStartInAnyOrder(t *testing.T) {
-	t.Parallel()
 	for _, order := range [][]int{{1, 2, 3}, {3, 2, 1}, {2, 3, 1}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
-			c := newStaticCluster(t)
-			members := map[int]*running{}
-			for n, i := range order {
-				if n == 2 {
-					// Two members form a quorum. The third is already in the member table, and must be accepted.
-					eventually(t, "a leader of two", func() bool {
-						return members[order[0]].Replica().Status().LeaderID != 0
-					})
-					eventually(t, "the third in the table", func() bool {
-						known, _, _ := members[order[0]].Replica().Cluster()
-						return len(known) == 3
-					})
+			runTest(t, func(t *testing.T, c *fixture) {
+				members := map[int]*running{}
+				for n, i := range order {
+					if n == 2 {
+						// Two members form a quorum. The third is already in the member table, and must be accepted.
+						eventually(t, "a leader of two", func() bool {
+							return members[order[0]].Replica().Status().LeaderID != 0
+						})
+						eventually(t, "the third in the table", func() bool {
+							known, _, _ := members[order[0]].Replica().Cluster()
+							return len(known) == 3
+						})
+					}
+					members[i] = c.startStatic(i)
 				}
-				members[i] = c.start(i)
-			}
-			for i := 1; i <= 3; i++ {
-				waitPublished(t, members[i], "n1", "n2", "n3")
-			}
-			require.Equal(t, tree.Index(8), put(t, members[1].Member, "/a", "1").Event.Index)
-			require.Equal(t, tree.Index(9), put(t, members[2].Member, "/a", "2").Event.Index)
-			require.Equal(t, tree.Index(10), put(t, members[3].Member, "/a", "3").Event.Index)
+				for i := 1; i <= 3; i++ {
+					waitPublished(t, members[i], "n1", "n2", "n3")
+				}
+				require.Equal(t, tree.Index(8), put(t, members[1].Member, "/a", "1").Event.Index)
+				require.Equal(t, tree.Index(9), put(t, members[2].Member, "/a", "2").Event.Index)
+				require.Equal(t, tree.Index(10), put(t, members[3].Member, "/a", "3").Event.Index)
+			})
 		})
 	}
 }
 
 // A member can be closed while it waits for a leader.
 func TestMemberClosesWhileWaitingForLeader(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newStaticCluster(t)
-		m := c.start(1)
+	runTest(t, func(t *testing.T, c *fixture) {
+		m := c.startStatic(1)
 		require.Zero(t, m.Replica().Status().LeaderID)
 		m.closeOnce(t)
 	})
