@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// partBytes is the part size for multipart uploads. One part at a time is buffered in memory.
-	partBytes = 8 << 20
+	// defaultPartBytes is the part size for multipart uploads. One part at a time is buffered in memory.
+	defaultPartBytes = 8 << 20
 	// maxAttempts is the maximum number of attempts per request.
 	maxAttempts = 5
 	// stallTimeout is how long a connection may go without making progress.
@@ -42,6 +42,7 @@ type storage struct {
 	transport *http.Transport
 	bucket    string
 	prefix    string // empty, or ends with a slash
+	partBytes int64
 	// buffer holds the part that is being uploaded.
 	buffer bytes.Buffer
 	// unconditional is set once the service has rejected a conditional request as unsupported.
@@ -51,7 +52,7 @@ type storage struct {
 // Open returns the storage for a path in a bucket, without contacting the bucket. Credentials and settings are reread
 // on each call.
 func (secret Secret) Open(ctx context.Context, bucket, path string) (backup.Storage, error) {
-	s, err := secret.open(ctx, bucket, path, stallTimeout)
+	s, err := secret.open(ctx, bucket, path, dialer.DialContext)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +61,7 @@ func (secret Secret) Open(ctx context.Context, bucket, path string) (backup.Stor
 
 // Put uploads the contents of r to key, atomically replacing any existing object.
 func (secret Secret) Put(ctx context.Context, bucket, key string, r io.Reader) error {
-	s, err := secret.open(ctx, bucket, "", stallTimeout)
+	s, err := secret.open(ctx, bucket, "", dialer.DialContext)
 	if err != nil {
 		return err
 	}
@@ -79,8 +80,8 @@ func (secret Secret) Put(ctx context.Context, bucket, key string, r io.Reader) e
 	return err
 }
 
-// open returns the storage for a path in a bucket. Connections that make no progress for stall are aborted.
-func (secret Secret) open(ctx context.Context, bucket, path string, stall time.Duration) (*storage, error) {
+// open returns the storage for a path in a bucket. It connects to the service with dial.
+func (secret Secret) open(ctx context.Context, bucket, path string, dial dialFunc) (*storage, error) {
 	settings, err := readSettings()
 	if err != nil {
 		return nil, err
@@ -89,7 +90,7 @@ func (secret Secret) open(ctx context.Context, bucket, path string, stall time.D
 	if err != nil {
 		return nil, err
 	}
-	s := &storage{redactor: secretValues, transport: newTransport(stall), bucket: bucket}
+	s := &storage{redactor: secretValues, transport: newTransport(dial), bucket: bucket, partBytes: defaultPartBytes}
 	s.transport.TLSClientConfig = &tls.Config{RootCAs: settings.rootCAs}
 	s.client.Client, err = minio.New(settings.endpoint.Host, &minio.Options{
 		Creds:        creds,
@@ -223,7 +224,7 @@ func (s *storage) upload(ctx context.Context, name, writer string, replace bool,
 	if err != nil {
 		return err
 	}
-	if first.Size() < partBytes {
+	if first.Size() < s.partBytes {
 		return s.sendIfAbsent(options, replace, func(o minio.PutObjectOptions) error {
 			body := io.NewSectionReader(first, 0, first.Size()) // unread, in case this is a retry
 			_, err := s.client.PutObject(ctx, s.bucket, key, body, first.Size(), first.md5, first.sha256, o)
@@ -308,7 +309,7 @@ type part struct {
 // readPart reads up to partBytes. The result is valid until the next call.
 func (s *storage) readPart(r io.Reader) (part, error) {
 	s.buffer.Reset()
-	if _, err := io.CopyN(&s.buffer, r, partBytes); err != nil && !errors.Is(err, io.EOF) {
+	if _, err := io.CopyN(&s.buffer, r, s.partBytes); err != nil && !errors.Is(err, io.EOF) {
 		return part{}, err
 	}
 	md5Sum := md5.Sum(s.buffer.Bytes())

@@ -8,15 +8,17 @@ import (
 	"io"
 	"io/fs"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"holdfast/kernel"
 	"holdfast/node/backup"
+	"holdfast/transport/transporttest"
 
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
@@ -31,6 +33,8 @@ var fromEnvironment = Secret(Environment)
 
 // service is an S3 service behind a fault-injecting proxy.
 type service struct {
+	host    transporttest.Host
+	secret  Secret // provides the credentials for Open
 	backend *s3mem.Backend
 	next    http.Handler
 	// fault intercepts a request, and returns true if it handled it. number counts the requests with the same method
@@ -72,15 +76,12 @@ func (s *service) names(t *testing.T) (names []string) {
 }
 
 func newService(t *testing.T) *service {
-	s := &service{backend: s3mem.New()}
+	s := &service{host: transporttest.NewMemory().Host("127.0.0.1"), secret: fromEnvironment, backend: s3mem.New()}
 	s.setFault(nil)
 	require.NoError(t, s.backend.CreateBucket(testBucket))
 	s.next = gofakes3.New(s.backend).Server()
-	server := httptest.NewServer(s)
-	t.Cleanup(func() {
-		server.CloseClientConnections() // abort stalled requests
-		server.Close()
-	})
+	server := s.newServer(t)
+	server.Start()
 	for name, value := range map[string]string{
 		"AWS_ENDPOINT_URL":      server.URL,
 		"AWS_ENDPOINT_URL_S3":   "",
@@ -93,13 +94,36 @@ func newService(t *testing.T) *service {
 	return s
 }
 
+// newServer returns an unstarted server on the in-memory network.
+func (s *service) newServer(t *testing.T) *httptest.Server {
+	listener, err := s.host.Listen(":0")
+	require.NoError(t, err)
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: s}}
+	t.Cleanup(func() {
+		server.CloseClientConnections() // abort stalled requests
+		server.Close()
+	})
+	return server
+}
+
+// partBytes keeps multipart uploads cheap. A part still exceeds the network's buffer.
+const partBytes = 4 * transporttest.BufferSize
+
+// Open is like [Secret.Open], but uses the in-memory network and small parts.
+func (s *service) Open(ctx context.Context, bucket, path string) (backup.Storage, error) {
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return s.host.Dial(ctx, addr) }
+	st, err := s.secret.open(ctx, bucket, path, dial)
+	if err != nil {
+		return nil, err
+	}
+	st.partBytes = partBytes
+	return st, nil
+}
+
 const testBucket = "backups"
 
-// shortStall is the stall timeout for tests in which the service stalls.
-const shortStall = 4 * time.Second
-
-func openTest(t *testing.T, path string, stall time.Duration) backup.Storage {
-	st, err := fromEnvironment.open(t.Context(), testBucket, path, stall)
+func (s *service) mustOpen(t *testing.T, path string) backup.Storage {
+	st, err := s.Open(t.Context(), testBucket, path)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, st.Close()) })
 	return st
@@ -127,30 +151,32 @@ func (s *service) dropResponse(w http.ResponseWriter, r *http.Request) {
 // Bucket credentials can be stored secrets, and changes take effect on the next use. A secret that the member cannot
 // read produces a clear error.
 func TestBucketCredentialsCanBeStoredSecrets(t *testing.T) {
-	s := newService(t)
-	id := "first"
-	var sent string
-	s.setFault(func(_ http.ResponseWriter, r *http.Request, _ int) bool {
-		sent = r.Header.Get("Authorization")
-		return false
-	})
-	secret := Secret(func(name string) (string, error) {
-		if id == "" {
-			return "", errors.New("no key")
+	synctest.Test(t, func(t *testing.T) {
+		s := newService(t)
+		id := "first"
+		var sent string
+		s.setFault(func(_ http.ResponseWriter, r *http.Request, _ int) bool {
+			sent = r.Header.Get("Authorization")
+			return false
+		})
+		s.secret = Secret(func(name string) (string, error) {
+			if id == "" {
+				return "", errors.New("no key")
+			}
+			return map[string]string{accessKeyID: id, secretAccessKey: "s"}[name], nil
+		})
+		for _, id = range []string{"first", "second"} {
+			st, err := s.Open(t.Context(), testBucket, "")
+			require.NoError(t, err)
+			_, err = st.Find(t.Context(), "", true)
+			require.NoError(t, err)
+			require.Contains(t, sent, "Credential="+id+"/")
+			require.NoError(t, st.Close())
 		}
-		return map[string]string{accessKeyID: id, secretAccessKey: "s"}[name], nil
+		id = ""
+		_, err := s.secret.Open(t.Context(), testBucket, "")
+		require.ErrorContains(t, err, "credentials: no key")
 	})
-	for _, id = range []string{"first", "second"} {
-		st, err := secret.Open(t.Context(), testBucket, "")
-		require.NoError(t, err)
-		_, err = st.Find(t.Context(), "", true)
-		require.NoError(t, err)
-		require.Contains(t, sent, "Credential="+id+"/")
-		require.NoError(t, st.Close())
-	}
-	id = ""
-	_, err := secret.Open(t.Context(), testBucket, "")
-	require.ErrorContains(t, err, "credentials: no key")
 }
 
 // cutWriter closes the connection after some bytes.
@@ -170,7 +196,7 @@ func (w *cutWriter) Write(p []byte) (int, error) {
 
 // A file is either complete or absent, no matter how often the service fails.
 func TestUploadIsAtomicUnderFaults(t *testing.T) {
-	s := newService(t)
+	var s *service // each subtest has its own
 	large := make([]byte, partBytes*2+5)
 	random := rand.NewChaCha8([32]byte{1})
 	_, _ = random.Read(large) // never fails
@@ -222,139 +248,146 @@ func TestUploadIsAtomicUnderFaults(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			stall := stallTimeout
-			if name == "stalls" {
-				stall = shortStall
-			}
-			st := openTest(t, "path/"+name, stall)
-			for file, content := range map[string][]byte{"empty": {}, "small": []byte("x"), "large": large} {
-				s.setFault(fault)
-				require.NoError(t, st.Create(t.Context(), file, writing(content)))
-				r, err := st.Open(t.Context(), file)
-				require.NoError(t, err)
-				got, err := io.ReadAll(r)
-				require.NoError(t, err)
-				require.NoError(t, r.Close())
-				assert.True(t, bytes.Equal(content, got), file)
+			synctest.Test(t, func(t *testing.T) {
+				s = newService(t)
+				st := s.mustOpen(t, "path/"+name)
+				for file, content := range map[string][]byte{"empty": {}, "small": []byte("x"), "large": large} {
+					s.setFault(fault)
+					require.NoError(t, st.Create(t.Context(), file, writing(content)))
+					r, err := st.Open(t.Context(), file)
+					require.NoError(t, err)
+					got, err := io.ReadAll(r)
+					require.NoError(t, err)
+					require.NoError(t, r.Close())
+					assert.True(t, bytes.Equal(content, got), file)
 
-				s.setFault(nil)
-				err = st.Create(t.Context(), file, writing([]byte("another")))
-				assert.ErrorIs(t, err, fs.ErrExist, file)
-				require.NoError(t, st.Remove(t.Context(), file))
-				_, err = st.Open(t.Context(), file)
-				assert.ErrorIs(t, err, fs.ErrNotExist)
-			}
+					s.setFault(nil)
+					err = st.Create(t.Context(), file, writing([]byte("another")))
+					assert.ErrorIs(t, err, fs.ErrExist, file)
+					require.NoError(t, st.Remove(t.Context(), file))
+					_, err = st.Open(t.Context(), file)
+					assert.ErrorIs(t, err, fs.ErrNotExist)
+				}
+			})
 		})
 	}
 }
 
 // If the writer fails or the client disconnects, no object is left behind and the error is returned.
 func TestAbortedUploadLeavesNoObject(t *testing.T) {
-	s := newService(t)
-	st := openTest(t, "", stallTimeout)
-	for _, size := range []int{0, 10, partBytes + 10} {
-		err := st.Create(t.Context(), "f", func(w io.Writer) error {
-			if _, err := w.Write(make([]byte, size)); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		s := newService(t)
+		st := s.mustOpen(t, "")
+		for _, size := range []int{0, 10, partBytes + 10} {
+			err := st.Create(t.Context(), "f", func(w io.Writer) error {
+				if _, err := w.Write(make([]byte, size)); err != nil {
+					return err
+				}
+				return io.ErrNoProgress
+			})
+			assert.ErrorIs(t, err, io.ErrNoProgress)
+			ctx, cancel := context.WithCancel(t.Context())
+			assert.Error(t, st.Create(ctx, "f", func(w io.Writer) error {
+				cancel()
+				_, err := w.Write(make([]byte, size))
 				return err
-			}
-			return io.ErrNoProgress
-		})
-		assert.ErrorIs(t, err, io.ErrNoProgress)
-		ctx, cancel := context.WithCancel(t.Context())
-		assert.Error(t, st.Create(ctx, "f", func(w io.Writer) error {
-			cancel()
-			_, err := w.Write(make([]byte, size))
-			return err
-		}))
-		assert.Empty(t, s.names(t))
-	}
+			}))
+			assert.Empty(t, s.names(t))
+		}
+	})
 }
 
 // If the service fails permanently, a backup either leaves no files or reports the leftover files.
 func TestFailedBackupRemovesOrReportsFiles(t *testing.T) {
-	s := newService(t)
-	state := kernel.New()
-	_, err := state.Apply(1, kernel.AppendOpening(nil, kernel.ClockSession{Term: 1}, 0))
-	require.NoError(t, err)
-	wire, err := kernel.AppendCommand(nil, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/users/a", Value: "1"})
-	require.NoError(t, err)
-	_, err = state.Apply(2, kernel.AppendBatch(nil, kernel.ClockSession{Term: 1}, 0, 0, [][]byte{wire}))
-	require.NoError(t, err)
-	b := &backup.Creator{Locations: backup.Locations{S3: fromEnvironment}}
-	view := func(context.Context) (*kernel.View, error) { return state.View(), nil }
-	create := func(id string) error {
-		_, err := b.Create(t.Context(), "", backup.Request{BackupID: id, Location: "s3://backups/x/y"}, view)
-		return err
-	}
-	// Fail on the first, a middle, and the last file.
-	for _, failing := range []string{"shard-1-_root-n.tar.zst", "users-n-metadata.json", "n-cluster-metadata.json"} {
+	synctest.Test(t, func(t *testing.T) {
+		s := newService(t)
+		state := kernel.New()
+		_, err := state.Apply(1, kernel.AppendOpening(nil, kernel.ClockSession{Term: 1}, 0))
+		require.NoError(t, err)
+		wire, err := kernel.AppendCommand(nil, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/users/a", Value: "1"})
+		require.NoError(t, err)
+		_, err = state.Apply(2, kernel.AppendBatch(nil, kernel.ClockSession{Term: 1}, 0, 0, [][]byte{wire}))
+		require.NoError(t, err)
+		b := &backup.Creator{Locations: backup.Locations{S3: s}}
+		view := func(context.Context) (*kernel.View, error) { return state.View(), nil }
+		create := func(id string) error {
+			_, err := b.Create(t.Context(), "", backup.Request{BackupID: id, Location: "s3://backups/x/y"}, view)
+			return err
+		}
+		// Fail on the first, a middle, and the last file.
+		for _, failing := range []string{"shard-1-_root-n.tar.zst", "users-n-metadata.json", "n-cluster-metadata.json"} {
+			s.setFault(func(w http.ResponseWriter, r *http.Request, _ int) bool {
+				fails := r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, failing)
+				if fails {
+					internalError(w)
+				}
+				return fails
+			})
+			require.ErrorContains(t, create("n"), failing)
+			assert.Empty(t, s.names(t))
+		}
 		s.setFault(func(w http.ResponseWriter, r *http.Request, _ int) bool {
-			fails := r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, failing)
+			fails := r.Method == http.MethodDelete ||
+				strings.HasSuffix(r.URL.Path, "n-cluster-metadata.json") && r.Method == http.MethodPut
 			if fails {
-				internalError(w)
+				w.WriteHeader(http.StatusForbidden)
 			}
 			return fails
 		})
-		require.ErrorContains(t, create("n"), failing)
-		assert.Empty(t, s.names(t))
-	}
-	s.setFault(func(w http.ResponseWriter, r *http.Request, _ int) bool {
-		fails := r.Method == http.MethodDelete ||
-			strings.HasSuffix(r.URL.Path, "n-cluster-metadata.json") && r.Method == http.MethodPut
-		if fails {
-			w.WriteHeader(http.StatusForbidden)
-		}
-		return fails
+		require.ErrorContains(t, create("n"), "shard-1-_root-n.tar.zst was written and cannot be removed")
+		s.setFault(nil)
+		require.NoError(t, create("m"))
+		listing, err := b.List(t.Context(), "s3://backups/")
+		require.NoError(t, err)
+		list := listing.Backups
+		require.Len(t, list, 1)
+		assert.Equal(t, "s3://backups/x/y m [_root users]",
+			fmt.Sprint(list[0].Location, " ", list[0].BackupID, " ", list[0].Tables))
 	})
-	require.ErrorContains(t, create("n"), "shard-1-_root-n.tar.zst was written and cannot be removed")
-	s.setFault(nil)
-	require.NoError(t, create("m"))
-	listing, err := b.List(t.Context(), "s3://backups/")
-	require.NoError(t, err)
-	list := listing.Backups
-	require.Len(t, list, 1)
-	assert.Equal(t, "s3://backups/x/y m [_root users]",
-		fmt.Sprint(list[0].Location, " ", list[0].BackupID, " ", list[0].Tables))
 }
 
 // Errors never contain the credentials, regardless of the service's response.
 func TestErrorsHideCredentials(t *testing.T) {
-	s := newService(t)
-	values := []string{"ACCESSKEY1", "secret/secret+1", "session==token"}
-	for i, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"} {
-		t.Setenv(name, values[i])
-	}
-	st := openTest(t, "", shortStall)
-	s.setFault(func(w http.ResponseWriter, _ *http.Request, _ int) bool {
-		w.WriteHeader(http.StatusForbidden)
-		_, _ = fmt.Fprintf(w, "<Error><Code>AccessDenied</Code><Message>wrong: %s</Message></Error>",
-			strings.Join(values, " "))
-		return true
-	})
-	_, openErr := st.Open(t.Context(), "n")
-	_, findErr := st.Find(t.Context(), "n", true)
-	for what, err := range map[string]error{
-		"open":   openErr,
-		"find":   findErr,
-		"remove": st.Remove(t.Context(), "n"),
-		"create": st.Create(t.Context(), "n", writing([]byte("x"))),
-	} {
-		require.ErrorContains(t, err, "wrong: (hidden) (hidden) (hidden)", what)
-		for _, value := range values {
-			assert.NotContains(t, err.Error(), value, what)
+	synctest.Test(t, func(t *testing.T) {
+		s := newService(t)
+		values := []string{"ACCESSKEY1", "secret/secret+1", "session==token"}
+		for i, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"} {
+			t.Setenv(name, values[i])
 		}
-	}
+		st := s.mustOpen(t, "")
+		s.setFault(func(w http.ResponseWriter, _ *http.Request, _ int) bool {
+			w.WriteHeader(http.StatusForbidden)
+			_, _ = fmt.Fprintf(w, "<Error><Code>AccessDenied</Code><Message>wrong: %s</Message></Error>",
+				strings.Join(values, " "))
+			return true
+		})
+		_, openErr := st.Open(t.Context(), "n")
+		_, findErr := st.Find(t.Context(), "n", true)
+		for what, err := range map[string]error{
+			"open":   openErr,
+			"find":   findErr,
+			"remove": st.Remove(t.Context(), "n"),
+			"create": st.Create(t.Context(), "n", writing([]byte("x"))),
+		} {
+			require.ErrorContains(t, err, "wrong: (hidden) (hidden) (hidden)", what)
+			for _, value := range values {
+				assert.NotContains(t, err.Error(), value, what)
+			}
+		}
+	})
 }
 
 // If one of the two credentials is missing, the error identifies it and no request is sent.
 func TestIncompleteCredentialsSendNoRequest(t *testing.T) {
-	newService(t)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
-	_, err := fromEnvironment.Open(t.Context(), testBucket, "")
-	assert.EqualError(t, err, "credentials: secret aws.access_key_id is set, but aws.secret_access_key is missing; "+
-		"run 'holdfast secrets set aws.secret_access_key', or set AWS_SECRET_ACCESS_KEY in the node's environment")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
-	t.Setenv("AWS_ACCESS_KEY_ID", "")
-	_, err = fromEnvironment.Open(t.Context(), testBucket, "")
-	assert.ErrorContains(t, err, "but aws.access_key_id is missing; ")
+	synctest.Test(t, func(t *testing.T) {
+		newService(t)
+		t.Setenv("AWS_SECRET_ACCESS_KEY", "")
+		_, err := fromEnvironment.Open(t.Context(), testBucket, "")
+		assert.EqualError(t, err, "credentials: secret aws.access_key_id is set, but aws.secret_access_key is missing; "+
+			"run 'holdfast secrets set aws.secret_access_key', or set AWS_SECRET_ACCESS_KEY in the node's environment")
+		t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+		t.Setenv("AWS_ACCESS_KEY_ID", "")
+		_, err = fromEnvironment.Open(t.Context(), testBucket, "")
+		assert.ErrorContains(t, err, "but aws.access_key_id is missing; ")
+	})
 }

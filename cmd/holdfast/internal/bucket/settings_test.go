@@ -4,11 +4,11 @@ import (
 	"encoding/pem"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"holdfast/node/backup"
 
@@ -56,35 +56,40 @@ s3 =
 
 // A service with a private CA is reachable with AWS_CA_BUNDLE.
 func TestAWSCABundleTrustsPrivateCA(t *testing.T) {
-	server := httptest.NewTLSServer(newService(t))
-	defer server.Close()
-	bundle := filepath.Join(t.TempDir(), "ca.pem")
-	require.NoError(t, os.WriteFile(bundle,
-		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
-	t.Setenv("AWS_ENDPOINT_URL", server.URL)
-	t.Setenv("AWS_CA_BUNDLE", bundle)
-	require.NoError(t, openTest(t, "", stallTimeout).Create(t.Context(), "f", writing([]byte("x"))))
+	synctest.Test(t, func(t *testing.T) {
+		s := newService(t)
+		server := s.newServer(t)
+		server.StartTLS()
+		bundle := filepath.Join(t.TempDir(), "ca.pem")
+		require.NoError(t, os.WriteFile(bundle,
+			pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+		t.Setenv("AWS_ENDPOINT_URL", server.URL)
+		t.Setenv("AWS_CA_BUNDLE", bundle)
+		require.NoError(t, s.mustOpen(t, "").Create(t.Context(), "f", writing([]byte("x"))))
+	})
 }
 
 // A listing reads manifests concurrently: this service responds only when eight reads are waiting.
 func TestListReadsConcurrently(t *testing.T) {
-	s := newService(t)
-	st := openTest(t, "", stallTimeout)
-	const count = 8
-	for i := range count {
-		require.NoError(t, st.Create(t.Context(), fmt.Sprint(i, "-cluster-metadata.json"), writing([]byte("{"))))
-	}
-	var waiting sync.WaitGroup
-	waiting.Add(count)
-	s.setFault(func(_ http.ResponseWriter, r *http.Request, number int) bool {
-		if number == 1 && !r.URL.Query().Has("list-type") {
-			waiting.Done()
-			waiting.Wait()
+	synctest.Test(t, func(t *testing.T) {
+		s := newService(t)
+		st := s.mustOpen(t, "")
+		const count = 8
+		for i := range count {
+			require.NoError(t, st.Create(t.Context(), fmt.Sprint(i, "-cluster-metadata.json"), writing([]byte("{"))))
 		}
-		return false
+		var waiting sync.WaitGroup
+		waiting.Add(count)
+		s.setFault(func(_ http.ResponseWriter, r *http.Request, number int) bool {
+			if number == 1 && !r.URL.Query().Has("list-type") {
+				waiting.Done()
+				waiting.Wait()
+			}
+			return false
+		})
+		b := backup.Creator{Locations: backup.Locations{S3: s}}
+		listing, err := b.List(t.Context(), "s3://"+testBucket)
+		require.NoError(t, err)
+		require.Len(t, listing.Warnings, count)
 	})
-	b := backup.Creator{Locations: backup.Locations{S3: fromEnvironment}}
-	listing, err := b.List(t.Context(), "s3://"+testBucket)
-	require.NoError(t, err)
-	require.Len(t, listing.Warnings, count)
 }

@@ -11,33 +11,38 @@ import (
 	"time"
 )
 
+// dialer connects through the operating system's network.
+var dialer = net.Dialer{Timeout: stallTimeout}
+
+// dialFunc opens a connection, like [net.Dialer.DialContext].
+type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
+
 // newTransport returns a transport that aborts stalled connections.
-func newTransport(stall time.Duration) *http.Transport {
-	dialer := &net.Dialer{Timeout: stall}
+func newTransport(dial dialFunc) *http.Transport {
 	return &http.Transport{
-		Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: stall, ResponseHeaderTimeout: stall, IdleConnTimeout: stall,
-		MaxIdleConnsPerHost: 32, // for the concurrent reads of a listing
+		Proxy:                 http.ProxyFromEnvironment,
+		TLSHandshakeTimeout:   stallTimeout,
+		ResponseHeaderTimeout: stallTimeout,
+		IdleConnTimeout:       stallTimeout,
+		MaxIdleConnsPerHost:   32, // for the concurrent reads of a listing
 		// Leave compression to the minio library.
 		DisableCompression: true,
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			c, err := dialer.DialContext(ctx, network, addr)
+			c, err := dial(ctx, network, addr)
 			if err != nil {
 				return nil, err
 			}
-			return stallConn{Conn: c, stall: stall}, nil
+			return stallConn{Conn: c}, nil
 		},
 	}
 }
 
 // stallConn sets a new deadline before each read and write.
-type stallConn struct {
-	net.Conn
-	stall time.Duration
-}
+type stallConn struct{ net.Conn }
 
 // Read implements io.Reader.
 func (c stallConn) Read(p []byte) (int, error) {
-	if err := c.SetReadDeadline(time.Now().Add(c.stall)); err != nil {
+	if err := c.SetReadDeadline(time.Now().Add(stallTimeout)); err != nil {
 		return 0, err
 	}
 	return c.Conn.Read(p)
@@ -45,7 +50,7 @@ func (c stallConn) Read(p []byte) (int, error) {
 
 // Write implements io.Writer.
 func (c stallConn) Write(p []byte) (int, error) {
-	if err := c.SetWriteDeadline(time.Now().Add(c.stall)); err != nil {
+	if err := c.SetWriteDeadline(time.Now().Add(stallTimeout)); err != nil {
 		return 0, err
 	}
 	return c.Conn.Write(p)
