@@ -6,8 +6,6 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
-
-	"github.com/hashicorp/raft"
 )
 
 // ErrLearner is returned by [Checker.CheckVoter] on a learner.
@@ -41,7 +39,7 @@ func (c *Checker) confirmMembers() (missing []string) {
 	responded := c.roster.Poll()
 	c.roster.Await(c.ctx, func() bool {
 		configuration, err := c.roster.Committed()
-		if err != nil || raftNode.State() != raft.Leader || c.roster.LastCommandTerm() != term {
+		if err != nil || !c.roster.IsLeader() || c.roster.LastCommandTerm() != term {
 			missing = []string{"a leader change is in progress"}
 			return false
 		}

@@ -83,6 +83,9 @@ func (r *Roster) Leader() uint64 {
 	return MemberID(id)
 }
 
+// IsLeader reports whether this member is the leader.
+func (r *Roster) IsLeader() bool { return r.Raft().State() == raft.Leader }
+
 // IsVoter reports whether this member has applied a configuration in which it votes.
 func (r *Roster) IsVoter() bool {
 	current, err := r.Committed()

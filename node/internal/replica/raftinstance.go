@@ -163,12 +163,18 @@ func (h *raftHandle) commitIndex() uint64 {
 	return 0
 }
 
-// Latest implements [guard.Raft] and [timing.Raft].
+// Latest implements [guard.Raft].
 func (h *raftHandle) Latest() (servers []raft.Server, started bool) {
 	if rf := h.Load(); rf != nil {
 		return members.Latest(rf), true
 	}
 	return nil, false
+}
+
+// Voters implements [timing.Raft].
+func (h *raftHandle) Voters() []members.Peer {
+	servers, _ := h.Latest()
+	return members.PeersOf(members.Voters(servers))
 }
 
 // UpdateTimeouts implements [timing.Raft].

@@ -7,9 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/internal/logs"
+	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
 	"holdfast/transport/latency"
 	"holdfast/transport/raftrpc"
@@ -50,8 +49,8 @@ type Config struct {
 
 // Raft is the member's current raft instance.
 type Raft interface {
-	// Latest returns the servers of the latest configuration. started is false while raft is starting.
-	Latest() (servers []raft.Server, started bool)
+	// Voters returns the voters of the latest configuration, or nil while raft is starting.
+	Voters() []members.Peer
 	// UpdateTimeouts passes the monitor's current timeouts to raft, unless raft is still starting.
 	UpdateTimeouts()
 }

@@ -5,9 +5,6 @@ import (
 	"time"
 
 	"holdfast/node/internal/members"
-	"holdfast/transport/raftrpc"
-
-	"github.com/hashicorp/raft"
 )
 
 // A problem is a condition that slows down or stops this member.
@@ -77,7 +74,7 @@ func (m *Monitor) slowNetwork() problem {
 	// exceed its pauses.
 	if m.isSlow(took) && took > 2*m.cpu.Estimate(time.Now()) {
 		p.present = true
-		p.detail = m.describe("a round trip to "+string(peer)+" takes", took, "check the network")
+		p.detail = m.describe("a round trip to "+peer+" takes", took, "check the network")
 	}
 	return p
 }
@@ -91,14 +88,10 @@ func (m *Monitor) describe(what string, took time.Duration, advice string) strin
 }
 
 // slowestRoundTrip returns the voter with the highest network latency.
-func (m *Monitor) slowestRoundTrip() (peer raft.ServerAddress, took time.Duration) {
-	servers, started := m.raft.Latest()
-	if !started {
-		return "", 0
-	}
-	for _, voter := range members.Voters(servers) {
-		if roundTrip := m.transport.Load().NetworkLatency(voter.ID); roundTrip > took {
-			peer = raftrpc.HostPort(voter.Address)
+func (m *Monitor) slowestRoundTrip() (peer string, took time.Duration) {
+	for _, voter := range m.raft.Voters() {
+		if roundTrip := m.transport.Load().NetworkLatency(members.ServerID(voter.ID)); roundTrip > took {
+			peer = voter.Addr
 			took = roundTrip
 		}
 	}

@@ -4,7 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
+	"holdfast/node/internal/members"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -25,5 +26,5 @@ func TestRepeatedPausesAreReported(t *testing.T) {
 // startingRaft is a raft instance that has not started yet.
 type startingRaft struct{}
 
-func (startingRaft) Latest() ([]raft.Server, bool) { return nil, false }
-func (startingRaft) UpdateTimeouts()               {}
+func (startingRaft) Voters() []members.Peer { return nil }
+func (startingRaft) UpdateTimeouts()        {}
