@@ -1,3 +1,5 @@
+//go:build lint
+
 package lint
 
 import (
@@ -25,15 +27,6 @@ import (
 )
 
 const module = "holdfast"
-
-// TestMain runs the tests in the root of the repository, to which all paths are relative.
-func TestMain(m *testing.M) {
-	if err := os.Chdir("../../.."); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	m.Run()
-}
 
 // TestRepositoryPassesLint applies every rule to this repository.
 func TestRepositoryPassesLint(t *testing.T) {
