@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -206,59 +207,61 @@ func listOf(t testing.TB, dir string) (names []string) {
 // hashicorp/raft runs on the three stores: it restarts, compacts its log, and starts from a
 // snapshot beyond the end of the log after Reconcile.
 func TestRaftRestartsFromLogAndSnapshots(t *testing.T) {
-	root := fastDir(t)
-	fsm := &raft.MockFSM{}
-	run := func(work func(*raft.Raft)) {
-		l, err := Open(filepath.Join(root, "log"), Options{SegmentBytes: 4000})
-		require.NoError(t, err)
-		st, err := OpenStable(filepath.Join(root, "stable"))
-		require.NoError(t, err)
-		sn, err := OpenSnapshots(filepath.Join(root, "snapshots"), 2)
-		require.NoError(t, err)
-		require.NoError(t, Reconcile(l, sn, ignoreState))
-		conf := raft.DefaultConfig()
-		conf.LocalID = "1"
-		conf.LogLevel = "ERROR"
-		conf.TrailingLogs = 10
-		conf.HeartbeatTimeout = 50 * time.Millisecond
-		conf.ElectionTimeout = 50 * time.Millisecond
-		conf.LeaderLeaseTimeout = 50 * time.Millisecond
-		addr, tr := raft.NewInmemTransport("1")
-		has, err := raft.HasExistingState(l, st, sn)
-		require.NoError(t, err)
-		if !has {
-			require.NoError(t, raft.BootstrapCluster(conf, l, st, sn, tr, raft.Configuration{
-				Servers: []raft.Server{{ID: "1", Address: addr}},
-			}))
+	synctest.Test(t, func(t *testing.T) {
+		root := fastDir(t)
+		fsm := &raft.MockFSM{}
+		run := func(work func(*raft.Raft)) {
+			l, err := Open(filepath.Join(root, "log"), Options{SegmentBytes: 4000})
+			require.NoError(t, err)
+			st, err := OpenStable(filepath.Join(root, "stable"))
+			require.NoError(t, err)
+			sn, err := OpenSnapshots(filepath.Join(root, "snapshots"), 2)
+			require.NoError(t, err)
+			require.NoError(t, Reconcile(l, sn, ignoreState))
+			conf := raft.DefaultConfig()
+			conf.LocalID = "1"
+			conf.LogLevel = "ERROR"
+			conf.TrailingLogs = 10
+			conf.HeartbeatTimeout = 50 * time.Millisecond
+			conf.ElectionTimeout = 50 * time.Millisecond
+			conf.LeaderLeaseTimeout = 50 * time.Millisecond
+			addr, tr := raft.NewInmemTransport("1")
+			has, err := raft.HasExistingState(l, st, sn)
+			require.NoError(t, err)
+			if !has {
+				require.NoError(t, raft.BootstrapCluster(conf, l, st, sn, tr, raft.Configuration{
+					Servers: []raft.Server{{ID: "1", Address: addr}},
+				}))
+			}
+			r, err := raft.NewRaft(conf, fsm, l, st, sn, tr)
+			require.NoError(t, err)
+			<-r.LeaderCh()
+			work(r)
+			require.NoError(t, r.Shutdown().Error())
+			require.NoError(t, l.Close())
 		}
-		r, err := raft.NewRaft(conf, fsm, l, st, sn, tr)
-		require.NoError(t, err)
-		<-r.LeaderCh()
-		work(r)
-		require.NoError(t, r.Shutdown().Error())
-		require.NoError(t, l.Close())
-	}
-	apply := func(r *raft.Raft) {
-		for range 50 {
-			require.NoError(t, r.Apply(make([]byte, 100), 0).Error())
+		apply := func(r *raft.Raft) {
+			for range 50 {
+				require.NoError(t, r.Apply(make([]byte, 100), 0).Error())
+			}
 		}
-	}
-	run(func(r *raft.Raft) {
-		apply(r)
-		require.NoError(t, r.Snapshot().Error())
-		apply(r)
-	})
-	var last uint64
-	run(func(r *raft.Raft) {
-		apply(r)
-		require.Len(t, fsm.Logs(), 150)
-		require.NoError(t, r.Snapshot().Error())
-		last = r.LastIndex()
-	})
-	require.NoError(t, os.RemoveAll(filepath.Join(root, "log")))
-	run(func(r *raft.Raft) {
-		apply(r)
-		require.Equal(t, last+51, r.LastIndex(), "50 entries and the new leader's")
-		require.Len(t, fsm.Logs(), 200)
+		run(func(r *raft.Raft) {
+			apply(r)
+			require.NoError(t, r.Snapshot().Error())
+			apply(r)
+		})
+		var last uint64
+		run(func(r *raft.Raft) {
+			apply(r)
+			require.Len(t, fsm.Logs(), 150)
+			require.NoError(t, r.Snapshot().Error())
+			last = r.LastIndex()
+		})
+		require.NoError(t, os.RemoveAll(filepath.Join(root, "log")))
+		run(func(r *raft.Raft) {
+			apply(r)
+			require.Equal(t, last+51, r.LastIndex(), "50 entries and the new leader's")
+			require.Len(t, fsm.Logs(), 200)
+		})
 	})
 }

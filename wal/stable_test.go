@@ -6,7 +6,9 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 )
 
@@ -193,10 +195,44 @@ func TestStableStoreEnforcesSizeLimits(t *testing.T) {
 	s := openStable(t, dir)
 	require.ErrorIs(t, s.Set(make([]byte, MaxStableKeyBytes+1), nil), ErrTooLarge)
 	require.ErrorIs(t, s.Set([]byte("k"), make([]byte, MaxStableValueBytes+1)), ErrTooLarge)
-	for i := range MaxStableKeys {
-		key := fmt.Appendf(nil, "%0*d", MaxStableKeyBytes, i)
-		require.NoError(t, s.Set(key, make([]byte, MaxStableValueBytes)))
+	// Each Set rewrites the whole file, so only the last key is stored that way.
+	for i := range MaxStableKeys - 1 {
+		s.values[fmt.Sprintf("%0*d", MaxStableKeyBytes, i)] = make([]byte, MaxStableValueBytes)
 	}
+	require.NoError(t, s.Set(make([]byte, MaxStableKeyBytes), make([]byte, MaxStableValueBytes)))
 	require.ErrorIs(t, s.Set([]byte("one more"), nil), ErrTooLarge)
 	require.Len(t, openStable(t, dir).values, MaxStableKeys)
+}
+
+// keyRecorder records the keys that raft writes.
+type keyRecorder struct {
+	*Stable
+	keys []string
+}
+
+func (r *keyRecorder) Set(key, value []byte) error {
+	r.keys = append(r.keys, string(key))
+	return r.Stable.Set(key, value)
+}
+
+func (r *keyRecorder) SetUint64(key []byte, value uint64) error {
+	r.keys = append(r.keys, string(key))
+	return r.Stable.SetUint64(key, value)
+}
+
+// Stable makes a vote atomic only if raft writes these keys in this order.
+func TestRaftWritesVoteTermBeforeCandidate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stable := &keyRecorder{Stable: openStable(t, t.TempDir())}
+		config := raft.DefaultConfig()
+		config.LocalID = "1"
+		config.LogLevel = "ERROR"
+		addr, transport := raft.NewInmemTransport("1")
+		r, err := raft.NewRaft(config, &raft.MockFSM{}, raft.NewInmemStore(), stable, raft.NewInmemSnapshotStore(), transport)
+		require.NoError(t, err)
+		require.NoError(t, r.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: "1", Address: addr}}}).Error())
+		<-r.LeaderCh()
+		require.NoError(t, r.Shutdown().Error())
+		require.Equal(t, []string{string(curTerm), keyLastVoteTerm, keyLastVoteCand}, slices.Compact(stable.keys))
+	})
 }

@@ -425,3 +425,56 @@ func TestHandleLocallyAdvancesCommitIndex(t *testing.T) {
 		eventually(t, "b to be applied", func() bool { return follower.machine.applied() == index })
 	})
 }
+
+// entryDropper removes all entries from the requests that raft sends.
+type entryDropper struct{ raft.Transport }
+
+func (d entryDropper) AppendEntries(
+	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
+	time.Sleep(50 * time.Millisecond) // raft sends the rest without a pause, which would stop virtual time
+	args.Entries = nil
+	return d.Transport.AppendEntries(id, target, args, resp)
+}
+
+// The transport may shorten a request only because raft does not count the removed entries as replicated.
+func TestRaftCommitsOnlyEntriesLeftInRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, nil)
+		c.leader(t, nil).apply(t, "a")
+		c.agrees(t, "a")
+		for _, m := range c.members {
+			m.stop()
+		}
+		for _, m := range c.members {
+			var err error
+			m.raft, err = raft.NewRaft(m.config(), m.machine, m.store, m.store, m.snaps, entryDropper{Transport: m.t.Raft()})
+			require.NoError(t, err)
+			m.running.Store(m.raft)
+		}
+		leader := c.leader(t, nil)
+		time.Sleep(time.Second)
+		for _, follower := range c.followers(leader) {
+			require.NotZero(t, leader.t.Progress(raft.ServerID(follower.id)).Match, "the requests succeed")
+		}
+		require.Less(t, leader.raft.CommitIndex(), leader.raft.LastIndex())
+	})
+}
+
+// Linearizable reads call VerifyLeader so that they do not wait for the next periodic heartbeat.
+func TestVerifyLeaderSendsHeartbeatsImmediately(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, nil)
+		leader := c.leader(t, nil)
+		leader.apply(t, "a")
+		c.agrees(t, "a")
+		synctest.Wait()
+		before := leader.t.LastRequestNumber()
+		leader.t.ForceHeartbeats(before)
+		leader.raft.VerifyLeader()
+		synctest.Wait()
+		for _, follower := range c.followers(leader) {
+			require.Greater(t, leader.t.Progress(raft.ServerID(follower.id)).Number, before)
+		}
+	})
+}
