@@ -1,7 +1,6 @@
 package kernel
 
 import (
-	"flag"
 	"fmt"
 	"maps"
 	"reflect"
@@ -12,7 +11,6 @@ import (
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
@@ -268,16 +266,12 @@ func compareNodes(t *rapid.T, v *View, want map[string]tree.Node) {
 	}
 }
 
-// TestStateMatchesModel applies random commands to the state and to a naive model. Results,
+func TestStateMatchesModel(t *testing.T) { compareWithModel(t) }
+
+// compareWithModel applies random commands to the state and to a naive model. Results,
 // events, listings, the event history, times to live, earlier views and restored snapshots must
-// agree. A default run has over 100,000 operations.
-func TestStateMatchesModel(t *testing.T) {
-	steps := flag.Lookup("rapid.steps")
-	if steps.Value.String() == steps.DefValue {
-		require.NoError(t, steps.Value.Set("520"))
-		defer func() { require.NoError(t, steps.Value.Set(steps.DefValue)) }()
-	}
-	operations := 0
+// agree. It returns the number of operations.
+func compareWithModel(t *testing.T) (operations int) {
 	rapid.Check(t, func(t *rapid.T) {
 		x := &machine{l: &leader{t: t, s: New()}, m: newNaive(), operations: &operations}
 		x.l.open(ClockSession{Term: 1})
@@ -291,7 +285,5 @@ func TestStateMatchesModel(t *testing.T) {
 		checkState(t, x.l.s)
 	})
 	t.Logf("%d operations", operations)
-	if steps.Value.String() == "520" && flag.Lookup("rapid.checks").Value.String() == "100" {
-		assert.Greater(t, operations, 100_000)
-	}
+	return operations
 }

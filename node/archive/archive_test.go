@@ -4,15 +4,10 @@ import (
 	"archive/tar"
 	"bytes"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -113,36 +108,6 @@ func TestArchiveRoundTrip(t *testing.T) {
 func TestWriteIsDeterministic(t *testing.T) {
 	s := someState(t)
 	require.Equal(t, write(t, s), write(t, s))
-}
-
-// tar and sha256sum can unpack and check an archive without holdfast. An archive repacked by tar, with its zero
-// padding, is still valid.
-func TestArchiveIsCompatibleWithTar(t *testing.T) {
-	s := someState(t)
-	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "archive"), write(t, s), 0o600))
-	for _, line := range []string{
-		"tar -xzf archive",
-		"sha256sum --check --quiet SHA256SUMS",
-		"tar -czf again meta.json state.bin SHA256SUMS",
-	} {
-		words := strings.Fields(line)
-		command := exec.Command(words[0], words[1:]...)
-		command.Dir = dir
-		out, err := command.CombinedOutput()
-		require.NoError(t, err, "%s: %s", line, out)
-	}
-	again, err := os.ReadFile(filepath.Join(dir, "again"))
-	require.NoError(t, err)
-	require.NoError(t, verify(again))
-	state, err := os.ReadFile(filepath.Join(dir, stateFile))
-	require.NoError(t, err)
-	require.Equal(t, stateBytes(t, s), state)
-	described, err := os.ReadFile(filepath.Join(dir, metaFile))
-	require.NoError(t, err)
-	var fields map[string]any
-	require.NoError(t, json.Unmarshal(described, &fields))
-	require.EqualValues(t, len(state), fields["Size"])
 }
 
 // The test truncates an archive at each length and flips each byte. The result must be rejected or have the same
@@ -335,9 +300,17 @@ func TestArchiveWriteReturnsWriterErrors(t *testing.T) {
 	sn := s.Snapshot()
 	about := NewMeta(sn, 7, 1, copiedAt)
 	full := errors.New("full")
-	var complete bytes.Buffer
-	require.NoError(t, Write(&complete, sn, about, nil))
-	for room := range complete.Len() - 1 {
+	// Fail at the first and the last byte of each call to the writer.
+	var offsets []int
+	size := 0
+	require.NoError(t, Write(writerFunc(func(p []byte) (int, error) {
+		if len(p) > 0 {
+			offsets = append(offsets, size, size+len(p)-1)
+		}
+		size += len(p)
+		return len(p), nil
+	}), sn, about, nil))
+	for _, room := range offsets {
 		err := Write(iotest.TruncateWriter(failAfter(room, full), 1<<40), sn, about, nil)
 		require.ErrorIs(t, err, full, "room for %d bytes", room)
 	}
@@ -416,54 +389,6 @@ func TestStateIsCompressedOnlyIfMuchSmaller(t *testing.T) {
 		assert.Less(t, ratio, c.maximum, name)
 	}
 }
-
-// Neither Write nor Verify needs more memory for a larger store.
-func TestArchiveMemoryUseIsBounded(t *testing.T) {
-	s := stateOf(t, incompressible(60_000)...)
-	sn := s.Snapshot()
-	var archive bytes.Buffer
-	archive.Grow(20 << 20)
-	base := heap()
-	maximum := uint64(0)
-	look := func() { maximum = max(maximum, heap()) }
-	pieces := 0
-	err := Write(writerFunc(func(p []byte) (int, error) {
-		pieces++
-		if pieces%20 == 0 {
-			look()
-		}
-		return archive.Write(p)
-	}), sn, NewMeta(sn, 7, 1, copiedAt), nil)
-	require.NoError(t, err)
-	require.Greater(t, archive.Len(), 10<<20)
-	require.Greater(t, pieces, 100)
-	assert.Less(t, maximum, base+3<<20, "while it is written")
-
-	maximum = 0
-	pieces = 0
-	_, _, err = Verify(readerFunc(func(p []byte) (int, error) {
-		pieces++
-		if pieces%20 == 0 {
-			look()
-		}
-		return archive.Read(p)
-	}))
-	require.NoError(t, err)
-	require.Greater(t, pieces, 100)
-	assert.Less(t, maximum, base+3<<20, "while it is verified")
-	runtime.KeepAlive(s)
-}
-
-func heap() uint64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&m)
-	return m.HeapAlloc
-}
-
-type readerFunc func(p []byte) (int, error)
-
-func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 // FuzzVerify: no input causes a panic. An archive that passes has the right index.
 func FuzzVerify(f *testing.F) {

@@ -342,6 +342,15 @@ func TestConcurrentBackupIsRejected(t *testing.T) {
 	assert.Equal(t, "one", f.Progress().BackupID)
 }
 
+// overwrite replaces the contents of a file. Unlike os.WriteFile, it does not empty the file first, which would make
+// ext4 flush it to disk.
+func overwrite(t *testing.T, path, content string) {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	require.NoError(t, err)
+	_, err = f.WriteString(content)
+	require.NoError(t, errors.Join(err, f.Truncate(int64(len(content))), f.Close()))
+}
+
 // Any flipped bit in a shard or manifest is detected, as are misplaced files and files from another backup.
 func TestBackupCorruptionIsDetected(t *testing.T) {
 	f := newFixture(t)
@@ -356,7 +365,7 @@ func TestBackupCorruptionIsDetected(t *testing.T) {
 	damaged := func(name, content string) {
 		t.Helper()
 		path := filepath.Join(f.dir, name)
-		require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
+		overwrite(t, path, content)
 		nodes, err := f.read("n")
 		if err == nil {
 			// JSON field names are case-insensitive, and whitespace is ignored.
@@ -367,7 +376,7 @@ func TestBackupCorruptionIsDetected(t *testing.T) {
 			assert.True(t, errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) || errors.As(err, &rejection),
 				"%s: %v", name, err)
 		}
-		require.NoError(t, os.WriteFile(path, []byte(files[name]), 0o600))
+		overwrite(t, path, files[name])
 	}
 	for _, name := range []string{"shard-1-users-n.tar.zst", "shard-1-_root-n.tar.zst", manifestName("n")} {
 		content := files[name]

@@ -30,7 +30,12 @@ func TestEveryListedLimitIsEnforcedInTheSource(t *testing.T) {
 			require.NoError(t, err)
 			text, err := File(folder, string(source))
 			require.NoError(t, err)
-			rewritten[folder] += text
+			// Keep only the instrumented lines, because they are searched once for each limit.
+			for line := range strings.Lines(text) {
+				if strings.Contains(line, "drawn.") {
+					rewritten[folder] += line
+				}
+			}
 		}
 	}
 	for i, l := range limits.All() {
