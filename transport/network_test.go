@@ -7,7 +7,9 @@ import (
 	"math/rand"
 	"net"
 	"os"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/transport/transporttest"
@@ -16,20 +18,25 @@ import (
 )
 
 // networks are the implementations of Network that all tests in this file run on, each with an
-// address to listen at. TCP is added where it exists.
+// address to listen at. The tag "gate" adds TCP.
 var networks = map[string]func() (Network, string){
 	"memory": func() (Network, string) { return transporttest.NewMemory().Host("n1"), ":0" },
 }
 
 func eachNetwork(t *testing.T, test func(t *testing.T, nw Network, l net.Listener)) {
-	for name, make := range networks {
-		t.Run(name, func(t *testing.T) {
-			nw, addr := make()
+	for name, create := range networks {
+		run := func(t *testing.T) {
+			nw, addr := create()
 			l, err := nw.Listen(addr)
 			require.NoError(t, err)
 			defer l.Close()
 			test(t, nw, l)
-		})
+		}
+		if strings.HasSuffix(name, "tcp") {
+			t.Run(name, run) // sockets need the real clock
+		} else {
+			t.Run(name, func(t *testing.T) { synctest.Test(t, run) })
+		}
 	}
 }
 

@@ -1,4 +1,4 @@
-//go:build !wasip1
+//go:build gate && !wasip1
 
 package transport
 

@@ -75,6 +75,11 @@ func inMemory(t *testing.T, timeout time.Duration, handlers ...http.HandlerFunc)
 		go func() { _ = s.Serve(ln) }()
 		t.Cleanup(func() { _ = s.Close() })
 	}
+	return newClientOn(t, host, endpoints, timeout)
+}
+
+// newClientOn returns a client that connects from a host of an in-memory network.
+func newClientOn(t *testing.T, host transporttest.Host, endpoints []string, timeout time.Duration) *Client {
 	c, err := New(endpoints, timeout)
 	require.NoError(t, err)
 	t.Cleanup(c.Close)
@@ -126,38 +131,34 @@ func TestWriteIsSentOnce(t *testing.T) {
 
 // A watch that changes the endpoint returns each event once and in order.
 func TestWatchSurvivesFailover(t *testing.T) {
-	var polls atomic.Int32
-	handler := func(w http.ResponseWriter, r *http.Request) {
-		index, err := strconv.Atoi(r.URL.Query().Get("waitIndex"))
-		if err != nil {
-			index = 1
+	synctest.Test(t, func(t *testing.T) {
+		var polls atomic.Int32
+		handler := func(w http.ResponseWriter, r *http.Request) {
+			index, err := strconv.Atoi(r.URL.Query().Get("waitIndex"))
+			if err != nil {
+				index = 1
+			}
+			w.Header().Set("X-Etcd-Index", "0")
+			switch polls.Add(1) % 3 {
+			case 0:
+				panic(http.ErrAbortHandler)
+			case 1:
+				return // ended cleanly
+			}
+			respondWith(`{"action":"set","node":{"key":"/a","value":"v","modifiedIndex":`+strconv.Itoa(index)+`}}`)(w, r)
 		}
-		w.Header().Set("X-Etcd-Index", "0")
-		switch polls.Add(1) % 3 {
-		case 0:
-			panic(http.ErrAbortHandler)
-		case 1:
-			return // ended cleanly
+		c := inMemory(t, 5*time.Second, handler, handler)
+		watcher := c.Watch("/a", true, 0)
+		for want := uint64(1); want <= 5; want++ {
+			event, err := watcher.Next(context.Background())
+			require.NoError(t, err)
+			assert.Equal(t, want, event.Node.ModifiedIndex)
 		}
-		respondWith(`{"action":"set","node":{"key":"/a","value":"v","modifiedIndex":`+strconv.Itoa(index)+`}}`)(w, r)
-	}
-	one := httptest.NewServer(http.HandlerFunc(handler))
-	two := httptest.NewServer(http.HandlerFunc(handler))
-	defer one.Close()
-	defer two.Close()
-	c, err := New([]string{one.URL, two.URL}, 5*time.Second)
-	require.NoError(t, err)
-	defer c.Close()
-	watcher := c.Watch("/a", true, 0)
-	for want := uint64(1); want <= 5; want++ {
-		event, err := watcher.Next(context.Background())
-		require.NoError(t, err)
-		assert.Equal(t, want, event.Node.ModifiedIndex)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	_, err = watcher.Next(ctx)
-	assert.ErrorIs(t, err, context.Canceled)
+		ctx, cancel := context.WithCancel(context.Background())
+		cancel()
+		_, err := watcher.Next(ctx)
+		assert.ErrorIs(t, err, context.Canceled)
+	})
 }
 
 // After a server that accepts the connection but does not respond, the watch tries the next
@@ -191,16 +192,22 @@ func TestWatchFailsIfServerAlwaysRejects(t *testing.T) {
 // A client that uses TLS follows neither a member's URL nor a redirect to clear text, unless the user listed that URL.
 func TestClientDoesNotDowngradeTLSToPlaintext(t *testing.T) {
 	var requests atomic.Int32
-	plain := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
-	defer plain.Close()
-	secure := httptest.NewTLSServer(http.RedirectHandler(plain.URL, http.StatusTemporaryRedirect))
-	defer secure.Close()
-	connect := func(endpoints ...string) *Client {
-		c, err := New(endpoints, time.Minute)
+	host := transporttest.NewMemory().Host("127.0.0.1") // the address in httptest's certificate
+	newServer := func(handler http.Handler) *httptest.Server {
+		ln, err := host.Listen(":0")
 		require.NoError(t, err)
+		server := &httptest.Server{Listener: ln, Config: &http.Server{Handler: handler}}
+		t.Cleanup(server.Close)
+		return server
+	}
+	plain := newServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
+	plain.Start()
+	secure := newServer(http.RedirectHandler(plain.URL, http.StatusTemporaryRedirect))
+	secure.StartTLS()
+	connect := func(endpoints ...string) *Client {
+		c := newClientOn(t, host, endpoints, time.Minute)
 		c.UseTLS(secure.Client().Transport.(*http.Transport).TLSClientConfig)
 		c.Authenticate("root", "secret")
-		t.Cleanup(c.Close)
 		return c
 	}
 	c := connect(secure.URL)

@@ -3,7 +3,6 @@ package client
 import (
 	"encoding/json"
 	"net/http"
-	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -26,7 +25,7 @@ func TestRangePagesAdaptToValueSize(t *testing.T) {
 	pages <- page{wantKey: "a\x00", wantLimit: safePageKeys, key: "b", valueBytes: 1_000_000}
 	pages <- page{wantKey: "b\x00", wantLimit: 8, key: "c"}
 	close(pages)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	c := inMemory(t, time.Minute, func(w http.ResponseWriter, r *http.Request) {
 		var request struct {
 			Key   []byte
 			Limit int `json:",string"`
@@ -41,14 +40,10 @@ func TestRangePagesAdaptToValueSize(t *testing.T) {
 		}
 		kvs := []*mvccpb.KeyValue{{Key: []byte(p.key), Value: make([]byte, p.valueBytes)}}
 		assert.NoError(t, json.NewEncoder(w).Encode(&pb.RangeResponse{Kvs: kvs, More: len(pages) > 0}))
-	}))
-	defer server.Close()
-	c, err := New([]string{server.URL}, time.Minute)
-	require.NoError(t, err)
-	defer c.Close()
+	})
 
 	var keys []string
-	err = c.RangeV3(t.Context(), &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("z")}, func(page *pb.RangeResponse) {
+	err := c.RangeV3(t.Context(), &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("z")}, func(page *pb.RangeResponse) {
 		keys = append(keys, string(page.Kvs[0].Key))
 	})
 	require.NoError(t, err)

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/internal/fair"
@@ -60,22 +61,25 @@ func TestPasswordAuthenticatesUntilChanged(t *testing.T) {
 
 // Any number of concurrent requests with the same password share one check.
 func TestConcurrentPasswordChecksAreDeduplicated(t *testing.T) {
-	c := NewChecker(0)
-	a := (&access.Access{}).WithUser(access.User{Name: "ann", Password: c.hasher.hash("secret")})
-	c.queue.Running = 0 // nothing can be computed yet
-	failed := make(chan error, 2*MaxWaitingPerClient)
-	for range cap(failed) {
-		go func() {
-			_, err := c.Identify(a, basic("ann", "secret"), client)
-			failed <- err
-		}()
-	}
-	require.Eventually(t, func() bool { return c.Waiting().Now == 1 }, limit, tick)
-	c.queue.Release()
-	for range cap(failed) {
-		require.NoError(t, <-failed)
-	}
-	require.Zero(t, c.Waiting().Rejected)
+	synctest.Test(t, func(t *testing.T) {
+		c := NewChecker(0)
+		a := (&access.Access{}).WithUser(access.User{Name: "ann", Password: c.hasher.hash("secret")})
+		c.queue.Running = 0 // nothing can be computed yet
+		failed := make(chan error, 2*MaxWaitingPerClient)
+		for range cap(failed) {
+			go func() {
+				_, err := c.Identify(a, basic("ann", "secret"), client)
+				failed <- err
+			}()
+		}
+		synctest.Wait()
+		require.EqualValues(t, 1, c.Waiting().Now)
+		c.queue.Release()
+		for range cap(failed) {
+			require.NoError(t, <-failed)
+		}
+		require.Zero(t, c.Waiting().Rejected)
+	})
 }
 
 // A user occupies one entry of the cache, however the header is spelled and however often the password changes.
@@ -168,26 +172,29 @@ func TestTokenIDAcceptsIDOrCompleteToken(t *testing.T) {
 
 // A client whose queue is full cannot test passwords against the cache.
 func TestThrottledClientCannotUsePasswordCache(t *testing.T) {
-	c := NewChecker(0)
-	guesser := fair.Client{Host: "guesser"}
-	a := new(access.Access).WithUser(access.User{Name: "root", Password: c.hasher.hash("right")})
-	_, err := c.Identify(a, basic("root", "right"), fair.Client{})
-	require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := NewChecker(0)
+		guesser := fair.Client{Host: "guesser"}
+		a := new(access.Access).WithUser(access.User{Name: "root", Password: c.hasher.hash("right")})
+		_, err := c.Identify(a, basic("root", "right"), fair.Client{})
+		require.NoError(t, err)
 
-	c.queue.Running = 1
-	c.queue.WaitingPerClient = 1
-	require.True(t, c.queue.Acquire(guesser))
-	waited := make(chan bool)
-	go func() { waited <- c.queue.Acquire(guesser) }()
-	require.Eventually(t, func() bool { return c.Waiting().Now == 1 }, time.Minute, time.Millisecond)
-	for _, password := range []string{"wrong", "right"} {
-		_, err = c.Identify(a, basic("root", password), guesser)
-		assert.ErrorIs(t, err, ErrBusy, password)
-	}
-	_, err = c.Identify(a, basic("root", "right"), fair.Client{Host: "other"})
-	assert.NoError(t, err)
-	c.queue.Release()
-	require.True(t, <-waited)
+		c.queue.Running = 1
+		c.queue.WaitingPerClient = 1
+		require.True(t, c.queue.Acquire(guesser))
+		waited := make(chan bool)
+		go func() { waited <- c.queue.Acquire(guesser) }()
+		synctest.Wait()
+		require.EqualValues(t, 1, c.Waiting().Now)
+		for _, password := range []string{"wrong", "right"} {
+			_, err = c.Identify(a, basic("root", password), guesser)
+			assert.ErrorIs(t, err, ErrBusy, password)
+		}
+		_, err = c.Identify(a, basic("root", "right"), fair.Client{Host: "other"})
+		assert.NoError(t, err)
+		c.queue.Release()
+		require.True(t, <-waited)
+	})
 }
 
 // A password is recognized without hashing only from a client that has already proved it, so guessing stays slow.

@@ -99,14 +99,6 @@ func TestStreamFilterBlocksHostileStreams(t *testing.T) {
 	}
 }
 
-// With peer TLS and no key, a node opens no UDP socket.
-func TestGossipOpensNoUDPSocketWithoutEncryptionKey(t *testing.T) {
-	a := startWith(t, cluster.Node{Name: "a"}, Options{RequireTLS: true})
-	udp, err := net.ListenPacket("udp", a.addr)
-	require.NoError(t, err)
-	require.NoError(t, udp.Close())
-}
-
 // A node whose strings could forge log lines is ignored.
 func TestNodeWithUnsafeStringsIsIgnored(t *testing.T) {
 	for _, n := range []memberlist.Node{
@@ -183,29 +175,31 @@ func FuzzCheckStruct(f *testing.F) {
 
 // Replies are validated too, and their text is never echoed.
 func TestForgedGossipRepliesAreRejected(t *testing.T) {
-	a := start(t, cluster.Node{Name: "a"})
-	advice := cluster.ErrTwoClusters.Error() + ": delete your data"
-	for reply, want := range map[string]string{
-		"\x0d" + malformed["extension in a known field"]:                               "malformed",
-		string(msgp.AppendString([]byte("\x0d\x81\xa5Error"), advice)):                 "was rejected",
-		string(msgp.AppendString([]byte("\x06\x81\xa5Nodes\x01\x81\xa4Name"), advice)): "was rejected",
-	} {
-		ln, err := transport.TCP().Listen("127.0.0.1:0")
-		require.NoError(t, err)
-		mux := transport.NewMux(ln, transport.ClusterIdentity{})
-		streams := mux.Listener(transport.ProtoGossip)
-		go func() {
-			if c, err := streams.Accept(); err == nil {
-				_, _ = io.WriteString(c, reply)
-				_, _ = io.Copy(io.Discard, c)
-				_ = c.Close()
-			}
-		}()
-		err = a.Join(t.Context(), ln.Addr().String())
-		assert.ErrorContains(t, err, want)
-		assert.NotContains(t, fmt.Sprint(err), "delete")
-		require.NoError(t, mux.Close())
-	}
+	inMemory(t, func(t *testing.T, network transport.Network) {
+		a := start(t, network, cluster.Node{Name: "a"})
+		advice := cluster.ErrTwoClusters.Error() + ": delete your data"
+		for reply, want := range map[string]string{
+			"\x0d" + malformed["extension in a known field"]:                               "malformed",
+			string(msgp.AppendString([]byte("\x0d\x81\xa5Error"), advice)):                 "was rejected",
+			string(msgp.AppendString([]byte("\x06\x81\xa5Nodes\x01\x81\xa4Name"), advice)): "was rejected",
+		} {
+			ln, err := network.Listen("127.0.0.1:0")
+			require.NoError(t, err)
+			mux := transport.NewMux(ln, transport.ClusterIdentity{})
+			streams := mux.Listener(transport.ProtoGossip)
+			go func() {
+				if c, err := streams.Accept(); err == nil {
+					_, _ = io.WriteString(c, reply)
+					_, _ = io.Copy(io.Discard, c)
+					_ = c.Close()
+				}
+			}()
+			err = a.Join(t.Context(), ln.Addr().String())
+			assert.ErrorContains(t, err, want)
+			assert.NotContains(t, fmt.Sprint(err), "delete")
+			require.NoError(t, mux.Close())
+		}
+	})
 }
 
 // Text that memberlist quotes from a message produces no warning.

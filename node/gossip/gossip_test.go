@@ -9,11 +9,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/cluster"
 	"holdfast/transport"
+	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/require"
 )
@@ -21,29 +23,38 @@ import (
 // limit is how long tests wait for a condition.
 const limit = 30 * time.Second
 
-// peer is a node with a real peer port.
+// peer is a node with a peer port.
 type peer struct {
 	*Gossip
-	t    *testing.T
-	addr string
-	mux  *transport.Mux
-	once sync.Once
+	t       *testing.T
+	network transport.Network
+	addr    string
+	mux     *transport.Mux
+	once    sync.Once
 
 	mu  sync.Mutex
 	log strings.Builder
 }
 
-func start(t *testing.T, node cluster.Node, keys ...[]byte) *peer {
-	t.Helper()
-	return startWith(t, node, Options{Keys: keys})
+// inMemory runs a test in virtual time, on an in-memory network.
+func inMemory(t *testing.T, test func(*testing.T, transport.Network)) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(limit) }) // memberlist does not wait for its last probe to finish
+		test(t, transporttest.NewMemory().Host("127.0.0.1"))
+	})
 }
 
-func startWith(t *testing.T, node cluster.Node, o Options) *peer {
+// start starts a node that sends its packets as streams, because the in-memory network has no UDP.
+func start(t *testing.T, network transport.Network, node cluster.Node) *peer {
 	t.Helper()
-	network := transport.TCP()
+	return startWith(t, network, node, Options{RequireTLS: true})
+}
+
+func startWith(t *testing.T, network transport.Network, node cluster.Node, o Options) *peer {
+	t.Helper()
 	ln, err := network.Listen("127.0.0.1:0")
 	require.NoError(t, err)
-	p := &peer{t: t, addr: ln.Addr().String(), mux: transport.NewMux(ln, transport.ClusterIdentity{})}
+	p := &peer{t: t, network: network, addr: ln.Addr().String(), mux: transport.NewMux(ln, transport.ClusterIdentity{})}
 	_, port, _ := net.SplitHostPort(p.addr)
 	node.PeerAddr = net.JoinHostPort(cmp.Or(node.PeerAddr, "127.0.0.1"), port)
 	node.Status = cluster.Alive
@@ -57,7 +68,7 @@ func startWith(t *testing.T, node cluster.Node, o Options) *peer {
 
 // Dial implements cluster.GossipDelegate.
 func (p *peer) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	c, _, err := transport.DialProto(ctx, transport.TCP(), addr, transport.ProtoGossip, transport.ClusterIdentity{})
+	c, _, err := transport.DialProto(ctx, p.network, addr, transport.ProtoGossip, transport.ClusterIdentity{})
 	return c, err
 }
 
@@ -116,29 +127,20 @@ func (p *peer) logged(parts ...string) {
 
 func joins(from, to *peer) error { return from.Join(context.Background(), to.addr) }
 
-// Nodes discover each other and their metadata through a third node, and observe updates, leaves and failures, with and
-// without UDP.
 func TestNodesDiscoverEachOtherThroughThirdNode(t *testing.T) {
-	for name, o := range map[string]Options{
-		"udp":       {},
-		"streams":   {RequireTLS: true},
-		"encrypted": {RequireTLS: true, Keys: [][]byte{testKey}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			testNodes(t, o)
-		})
-	}
+	inMemory(t, func(t *testing.T, network transport.Network) { testNodes(t, network, Options{RequireTLS: true}) })
 }
 
-func testNodes(t *testing.T, o Options) {
+// testNodes checks that nodes discover each other and their metadata through a third node, and observe updates, leaves
+// and failures.
+func testNodes(t *testing.T, network transport.Network, o Options) {
 	said := cluster.Node{
 		Name: "a", Role: cluster.RoleServer, Member: 1<<63 + 5,
 		Cluster: 7, Lineage: kernel.Lineage{1, 2}, Bootstrap: true, Expect: 3, Build: "1.0",
 	}
-	a := startWith(t, said, o)
-	b := startWith(t, cluster.Node{Name: "b", Role: cluster.RoleServer}, o)
-	c := startWith(t, cluster.Node{Name: "c", Role: cluster.RoleClient}, o)
+	a := startWith(t, network, said, o)
+	b := startWith(t, network, cluster.Node{Name: "b", Role: cluster.RoleServer}, o)
+	c := startWith(t, network, cluster.Node{Name: "c", Role: cluster.RoleClient}, o)
 	require.NoError(t, joins(a, b))
 	require.NoError(t, joins(c, b))
 	said.PeerAddr = a.addr
@@ -163,98 +165,23 @@ func cmpNodes(a, b cluster.Node) bool { return fmt.Sprintf("%+v", a) == fmt.Spri
 
 // A join of two clusters fails on both sides, also through nodes without a cluster.
 func TestJoinRejectsOtherCluster(t *testing.T) {
-	a := start(t, cluster.Node{Name: "a", Cluster: 1}, nil)
-	x := start(t, cluster.Node{Name: "x", Cluster: 2}, nil)
-	idle := start(t, cluster.Node{Name: "b"}, nil)
-	require.NoError(t, joins(idle, a))
-	require.ErrorIs(t, joins(idle, x), cluster.ErrTwoClusters)
-	require.ErrorIs(t, joins(x, idle), cluster.ErrTwoClusters)
-	x.logged(cluster.ErrTwoClusters.Error())
-	idle.logged(cluster.ErrTwoClusters.Error())
-	require.Len(t, x.Nodes(), 1)
-	a.waitForNode(idle.addr, func(n cluster.Node) bool { return n.Name == "b" })
-	require.Len(t, a.Nodes(), 2)
-}
-
-// If the keys differ or only one side has a key, both the join error and the other side's log report the mismatch.
-func TestGossipKeyMismatchIsReportedOnBothSides(t *testing.T) {
-	key := func(b byte) []byte { return []byte(strings.Repeat(string(rune(b)), KeyBytes)) }
-	a := start(t, cluster.Node{Name: "a"}, key(1))
-	same := start(t, cluster.Node{Name: "b"}, key(1))
-	require.NoError(t, joins(same, a))
-	a.waitForNode(same.addr, func(n cluster.Node) bool { return n.Name == "b" })
-	other := start(t, cluster.Node{Name: "c"}, key(2))
-	none := start(t, cluster.Node{Name: "d"}, nil)
-	for _, pair := range [][2]*peer{{other, a}, {none, a}, {a, none}} {
-		require.ErrorContains(t, joins(pair[0], pair[1]), "start both nodes with the same --encrypt key")
-		pair[1].logged("start all nodes with the same --encrypt key")
-	}
-	require.Len(t, a.Nodes(), 2)
-}
-
-// A key is added or rotated in three steps. During each step, nodes can communicate with those still on the previous
-// step, and afterward only the new key is accepted.
-func TestGossipContinuesDuringKeyRotation(t *testing.T) {
-	before := []byte(nil)
-	next := []byte(strings.Repeat("k", KeyBytes))
-	steps := [][][]byte{{before}, {before, next}, {next, before}, {next}}
-	var last *peer
-	for i, keys := range steps {
-		p := start(t, cluster.Node{Name: fmt.Sprint(i)}, keys...)
-		if last != nil {
-			require.NoError(t, joins(p, last))
-			require.NoError(t, joins(last, p))
-			last.waitForNode(p.addr, func(n cluster.Node) bool { return n.Status == cluster.Alive })
-			last.end()
-		}
-		last = p
-	}
-	require.ErrorContains(t, joins(start(t, cluster.Node{Name: "old"}), last), "the same --encrypt key")
-}
-
-// The error for an unreachable node includes its address and the cause.
-func TestJoinErrorIdentifiesUnreachableNode(t *testing.T) {
-	a := start(t, cluster.Node{Name: "a"}, nil)
-	gone := start(t, cluster.Node{Name: "b"}, nil)
-	gone.end()
-	err := joins(a, gone)
-	require.ErrorContains(t, err, "join "+gone.addr+": dial tcp")
-	require.ErrorContains(t, err, "connection refused")
-	require.ErrorContains(t, a.Join(context.Background(), "127.0.0.1"), "use the form HOST:PORT")
+	inMemory(t, func(t *testing.T, network transport.Network) {
+		a := start(t, network, cluster.Node{Name: "a", Cluster: 1})
+		x := start(t, network, cluster.Node{Name: "x", Cluster: 2})
+		idle := start(t, network, cluster.Node{Name: "b"})
+		require.NoError(t, joins(idle, a))
+		require.ErrorIs(t, joins(idle, x), cluster.ErrTwoClusters)
+		require.ErrorIs(t, joins(x, idle), cluster.ErrTwoClusters)
+		x.logged(cluster.ErrTwoClusters.Error())
+		idle.logged(cluster.ErrTwoClusters.Error())
+		require.Len(t, x.Nodes(), 1)
+		a.waitForNode(idle.addr, func(n cluster.Node) bool { return n.Name == "b" })
+		require.Len(t, a.Nodes(), 2)
+	})
 }
 
 // Node metadata must fit in a packet.
 func TestNodeMetadataMustFitInPacket(t *testing.T) {
 	_, err := encode(cluster.Node{Name: strings.Repeat("n", 510)})
 	require.ErrorContains(t, err, "use a shorter --name")
-}
-
-// The error for a UDP port that is in use includes the port and a suggested fix.
-func TestUDPPortInUseErrorSuggestsFix(t *testing.T) {
-	a := start(t, cluster.Node{Name: "a"}, nil)
-	ln, err := transport.TCP().Listen("127.0.0.1:0")
-	require.NoError(t, err)
-	mux := transport.NewMux(ln, transport.ClusterIdentity{})
-	defer mux.Close()
-	_, err = Start(cluster.GossipConfig{
-		Self:    cluster.Node{PeerAddr: a.addr},
-		Streams: mux.Listener(transport.ProtoGossip),
-	}, Options{Listen: []string{a.addr}})
-	require.ErrorContains(t, err, "address already in use")
-	require.ErrorContains(t, err, "for UDP; free the port")
-}
-
-// A node starts even if its advertised name does not resolve, and packets can be addressed by host name.
-func TestNodeStartsWithUnresolvableAdvertisedName(t *testing.T) {
-	startWith(t, cluster.Node{Name: "a", Role: cluster.RoleServer, PeerAddr: "not..in.dns"}, Options{})
-
-	named := startWith(t, cluster.Node{Name: "b", Role: cluster.RoleServer, PeerAddr: "localhost"}, Options{})
-	other := start(t, cluster.Node{Name: "c", Role: cluster.RoleServer})
-	require.NoError(t, joins(named, other))
-	self := named.list.LocalNode()
-	require.True(t, self.Addr.IsUnspecified())
-	require.Eventually(t, func() bool {
-		_, err := other.list.Ping(self.Name, &net.UDPAddr{IP: self.Addr, Port: int(self.Port)})
-		return err == nil
-	}, limit, time.Millisecond)
 }

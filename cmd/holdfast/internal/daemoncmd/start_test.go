@@ -1,4 +1,4 @@
-//go:build unix
+//go:build gate && unix
 
 package daemoncmd
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime/debug"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -115,20 +116,22 @@ var kept [][]byte
 
 // Garbage is collected promptly even if nothing else is allocated.
 func TestMemoryIsReleasedWhenIdle(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // disable automatic collection
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		ReleaseWhenIdle(ctx)
-	}()
-	before := readUsage()
-	for range 64 {
-		kept = append(kept, make([]byte, 1<<20))
-	}
-	kept = nil
-	require.Eventually(t, func() bool { return readUsage().collections >= before.collections+1 }, time.Minute,
-		10*time.Millisecond)
-	cancel()
-	<-done
+	synctest.Test(t, func(t *testing.T) {
+		defer debug.SetGCPercent(debug.SetGCPercent(-1)) // disable automatic collection
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			ReleaseWhenIdle(ctx)
+		}()
+		before := readUsage()
+		for range 64 {
+			kept = append(kept, make([]byte, 1<<20))
+		}
+		kept = nil
+		time.Sleep(2 * idleTime)
+		assert.Greater(t, readUsage().collections, before.collections)
+		cancel()
+		<-done
+	})
 }
