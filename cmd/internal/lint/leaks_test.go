@@ -12,8 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/node"
-
 	"github.com/stretchr/testify/assert"
 )
 

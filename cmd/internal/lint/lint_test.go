@@ -19,14 +19,10 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/node"
-
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/tools/go/packages"
 )
-
-const module = "holdfast"
 
 // TestRepositoryPassesLint applies every rule to this repository.
 func TestRepositoryPassesLint(t *testing.T) {

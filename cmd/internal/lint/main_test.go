@@ -8,6 +8,8 @@ import (
 	"testing"
 )
 
+const module = "holdfast"
+
 // TestMain runs the tests in the root of the repository, to which all paths are relative.
 func TestMain(m *testing.M) {
 	if err := os.Chdir("../../.."); err != nil {
