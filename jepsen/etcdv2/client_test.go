@@ -25,10 +25,22 @@ import (
 func newClient(t *testing.T, endpoint string) *etcdv2.Client {
 	now := int64(0)
 	c := &etcdv2.Client{
-		Process: 3, Endpoint: endpoint, Timeout: time.Minute, Now: func() int64 { now++; return now },
+		Process: 3, Dial: loopback.Dial, Endpoint: endpoint, Timeout: time.Minute, Now: func() int64 { now++; return now },
 	}
 	t.Cleanup(c.Close)
 	return c
+}
+
+// loopback connects the clients and servers of tests that wait for no timeout. It must not be used in a bubble.
+var loopback = transporttest.NewMemory().Host("127.0.0.1")
+
+// newServer starts an HTTP server on loopback.
+func newServer(t *testing.T, handler http.Handler) *httptest.Server {
+	ln, err := loopback.Listen(":0")
+	require.NoError(t, err)
+	server := &httptest.Server{Listener: ln, Config: &http.Server{Handler: handler}}
+	server.Start()
+	return server
 }
 
 // Each kind of operation sends its documented request, for any key and value.
@@ -73,7 +85,7 @@ func TestOperationsSendDocumentedRequests(t *testing.T) {
 		{jepsen.Operation{Op: jepsen.Read, Key: "/é x?y"}, "GET /v2/keys/%C3%A9%20x%3Fy?quorum=true", ""},
 	} {
 		var line, body, host string
-		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		srv := newServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			b, _ := io.ReadAll(r.Body)
 			line = r.Method + " " + r.RequestURI
 			body = string(b)
@@ -555,7 +567,7 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 	} {
 		for _, header := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s %t", c.name, header), func(t *testing.T) {
-				srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				srv := newServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 					w.Header().Set("X-Raft-Index", "30")
 					w.Header().Set("X-Raft-Term", "2")
 					if header {
@@ -742,7 +754,7 @@ type script struct {
 
 // newScript calls f for each connection and then closes it.
 func newScript(t *testing.T, f func(c net.Conn, number int)) *script {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := loopback.Listen(":0")
 	require.NoError(t, err)
 	s := &script{url: "http://" + ln.Addr().String()}
 	done := make(chan struct{})

@@ -1,14 +1,16 @@
 package certs
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"net"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/require"
 )
@@ -50,7 +52,8 @@ func open(t *testing.T, o Options) *Store {
 
 // handshake performs a handshake and returns each side's error.
 func handshake(server, client *tls.Config) (atServer, atClient error) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	host := transporttest.NewMemory().Host("127.0.0.1")
+	ln, err := host.Listen(":0")
 	if err != nil {
 		return err, err
 	}
@@ -69,8 +72,13 @@ func handshake(server, client *tls.Config) (atServer, atClient error) {
 	}()
 	client = client.Clone()
 	client.ServerName = "127.0.0.1"
-	c, atClient := tls.Dial("tcp", ln.Addr().String(), client)
-	if atClient == nil {
+	raw, err := host.Dial(context.Background(), ln.Addr().String())
+	if err != nil {
+		return err, err
+	}
+	defer raw.Close()
+	c := tls.Client(raw, client)
+	if atClient = c.Handshake(); atClient == nil {
 		_, atClient = c.Read(make([]byte, 1)) // with TLS 1.3, a rejection arrives after the handshake
 		_ = c.Close()
 	}
