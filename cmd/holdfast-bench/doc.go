@@ -1,8 +1,4 @@
-// Command holdfast-bench measures Holdfast and compares it with other stores.
-//
-//	holdfast-bench --workload put,get --target http://127.0.0.1:2379 --against etcd=http://127.0.0.1:23790
-//
-// applies load to stores that are already running, and
+// Command holdfast-bench measures Holdfast and compares it with etcd or another build.
 //
 //	holdfast-bench run --against etcd --only '^load/'
 //

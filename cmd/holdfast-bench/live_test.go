@@ -14,32 +14,21 @@ import (
 	"holdfast/jepsen/process"
 )
 
-func TestLoadCommandMeasuresLiveStore(t *testing.T) {
-	store := process.TestCluster(t, process.TestProgram(t), 1).Members[0].ClientURL
+func TestRunCommandComparesTwoBuilds(t *testing.T) {
+	daemon := process.TestProgram(t).Path
 	report := filepath.Join(t.TempDir(), "report.json")
 	short := []string{
-		"--keys", "100", "--slices", "2", "--slice", "50ms", "--warmup", "0s", "--timeout", "1m", "--target", "a=" + store,
+		"run", "--bin", daemon, "--against", daemon, "--only", "load/ttl", "--slices", "1", "--slice", "100ms",
 	}
-	code, stdout, stderr := call(t,
-		append(short, "--workload", "put,get", "--connections", "1,2", "--rate", "400", "--json", report)...)
+	code, stdout, stderr := call(t, append(short, "--dir", t.TempDir(), "--json", report)...)
 	require.Equal(t, program.ExitSuccess, code, stderr)
-	assert.Contains(t, stdout, "put/1-client/400-per-second")
+	assert.Contains(t, stdout, "load/ttl/1-member/32-clients")
 	text, err := os.ReadFile(report)
 	require.NoError(t, err)
-	assert.Contains(t, string(text), `"benchmark": "get/2-clients/400-per-second"`)
+	assert.Contains(t, string(text), `"benchmark": "load/ttl/1-member/32-clients"`)
 
-	twice := append(short, "--against", "b="+store, "--workload", "get", "--json", "-", "--min-ratio")
-	code, stdout, stderr = call(t, append(twice, "0.000001")...)
-	assert.Equal(t, program.ExitSuccess, code, stderr)
-	assert.Contains(t, stdout, `"against": "b"`)
-	code, _, stderr = call(t, append(twice, "999")...)
+	code, stdout, stderr = call(t, append(short, "--dir", t.TempDir(), "--json", "-", "--min-ratio", "999")...)
 	assert.Equal(t, program.ExitFailed, code)
-	assert.Contains(t, stderr, "get/64-clients: throughput: threshold missed")
-
-	code, _, stderr = call(t, append(short, "--pid", "a=1073741824")...)
-	assert.Equal(t, program.ExitFailed, code)
-	assert.Contains(t, stderr, "usage of process 1073741824")
-	code, _, stderr = call(t, append(short, "--json", "no/report.json")...)
-	assert.Equal(t, program.ExitFailed, code)
-	assert.Contains(t, stderr, "no/report.json: no such file or directory; specify a writable file")
+	assert.Contains(t, stdout, `"min_ratio": 999`)
+	assert.Contains(t, stderr, "threshold missed")
 }

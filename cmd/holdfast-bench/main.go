@@ -24,32 +24,10 @@ func main() { program.Main(run) }
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return program.Run(ctx, &cli.Command{
 		Name:   "holdfast-bench",
-		Usage:  "benchmark a store and compare it with another",
+		Usage:  "benchmark Holdfast and compare it with etcd or another build",
 		Writer: stdout, ErrWriter: stderr,
-		Description: loadDescription,
-		// The values of --pid contain commas.
-		DisableSliceFlagSeparator: true,
-		Flags:                     loadFlags(),
-		Action:                    measure,
-		Commands: []*cli.Command{runCommand(), {
-			Name: "helper", Hidden: true, Usage: "run a helper process for the run command",
-			Action: func(ctx context.Context, cmd *cli.Command) error { return bench.Helper(ctx, cmd.Args().Slice()) },
-		}},
+		Commands: []*cli.Command{runCommand()},
 	}, args)
-}
-
-// commonFlags returns the flags that the root command and the run command share.
-func commonFlags(slices int, slice time.Duration) []cli.Flag {
-	return []cli.Flag{
-		program.Int("slices", slices, 1, 1000, "`COUNT` of time slices per store and load"),
-		program.Duration("slice", slice, 10*time.Millisecond, 10*time.Minute, "`DURATION` of each time slice"),
-		&cli.FloatFlag{
-			Name: "min-ratio", Local: true, HideDefault: true,
-			Usage:     "fail if throughput, per second or per CPU second, is below `RATIO` times that of the --against store",
-			Validator: func(r float64) error { return program.InBounds(r, 0, 1000) },
-		},
-		program.Text("json", "", "write all samples as JSON to `FILE`, or - for standard output"),
-	}
 }
 
 func runCommand() *cli.Command {
@@ -61,28 +39,30 @@ func runCommand() *cli.Command {
 apply to etcd; to compare two Holdfast builds, use --min-ratio. Benchmarks:
 
   ` + strings.Join(bench.Names(), "\n  "),
-		Flags: append(commonFlags(9, 2*time.Second),
+		Flags: []cli.Flag{
+			program.Int("slices", 9, 1, 1000, "`COUNT` of time slices per store and load"),
+			program.Duration("slice", 2*time.Second, 10*time.Millisecond, 10*time.Minute, "`DURATION` of each time slice"),
+			&cli.FloatFlag{
+				Name: "min-ratio", HideDefault: true,
+				Usage:     "fail if throughput, per second or per CPU second, is below `RATIO` times that of the --against store",
+				Validator: func(r float64) error { return program.InBounds(r, 0, 1000) },
+			},
+			program.Text("json", "", "write all samples as JSON to `FILE`, or - for standard output"),
 			program.Text("against", "etcd",
-				"executable `FILE` to compare with: etcd, etcd35, etcd37, consul, or another holdfast; empty for none"),
+				"executable `FILE` to compare with: etcd, etcd35, etcd37, or another holdfast; empty for none"),
 			program.Text("only", "^load/", "run the benchmarks whose names match `REGEXP`"),
-			&cli.BoolFlag{Name: "tls", Usage: "use TLS for the client connections of the load benchmarks"},
-			&cli.BoolFlag{Name: "auth", Usage: "authenticate Holdfast's clients in the load benchmarks with a password"},
 			program.Int("rounds", sizes.Rounds, 1, 1000, "`COUNT` of leader failures and of empty starts per store"),
 			&cli.FloatFlag{
 				Name: "size", Value: 1,
-				Usage:     "multiply the sizes of the large/ and capacity benchmarks by `FACTOR`",
+				Usage:     "multiply the sizes of the large/ benchmarks by `FACTOR`",
 				Validator: func(factor float64) error { return program.InBounds(factor, 0.001, 10) },
 			},
-		),
+		},
 		Others: []string{"against"},
 		Do: func(ctx context.Context, r *experiment.Run) error {
 			only, err := regexp.Compile(r.String("only"))
 			if err != nil {
 				return program.Usage(r.Command, "--only: %v", err)
-			}
-			self, err := os.Executable()
-			if err != nil {
-				return err
 			}
 			sizes.Rounds = r.Int("rounds")
 			config := bench.Config{
@@ -91,12 +71,9 @@ apply to etcd; to compare two Holdfast builds, use --min-ratio. Benchmarks:
 				Dir:      r.Dir,
 				Only:     only,
 				MinRatio: r.Float("min-ratio"),
-				TLS:      r.Bool("tls"),
-				Auth:     r.Bool("auth"),
 				Slices:   r.Int("slices"),
 				Slice:    r.Duration("slice"),
 				Sizes:    sizes.Scale(r.Float("size")),
-				Helper:   []string{self, "helper"},
 				Progress: r.Progress,
 			}
 			if err := config.Validate(); err != nil {

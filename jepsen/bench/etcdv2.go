@@ -15,19 +15,10 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// dialect holds the differences between etcd's v2 API and Consul's key-value API.
-type dialect struct {
-	root                     string // path prefix of all keys
-	valuePrefix              string // precedes the value in the body of a PUT
-	local, quorum, recursive string // query strings
-}
-
-var dialects = map[Protocol]*dialect{
-	EtcdV2: {root: "/v2/keys/", valuePrefix: "value=", quorum: "?quorum=true", recursive: "?recursive=true"},
-	Consul: {root: "/v1/kv/", local: "?stale=true", quorum: "?consistent=true", recursive: "?recurse=true"},
-}
-
 const (
+	keysPath      = "/v2/keys/"
+	valuePrefix   = "value="
+	quorumQuery   = "?quorum=true"
 	modifiedIndex = `"modifiedIndex":`
 	// bufferBytes is the size of a connection's read buffer, which limits the length of a response header.
 	bufferBytes = 16 << 10
@@ -35,33 +26,27 @@ const (
 	sampleBytes = 160
 )
 
-// httpSession is a session with etcd's v2 API or with Consul. It reuses its buffers, because the generator usually
+// httpSession is a session with etcd's v2 API. It reuses its buffers, because the generator usually
 // shares its CPUs with the servers that it measures.
 type httpSession struct {
 	*socket
-	*dialect
 	headers  string // rest of the request line, and the headers common to all requests
 	request  []byte
 	in       *bufio.Reader
 	response fasthttp.Response
 }
 
-func newHTTPSession(s *socket, t Target) *httpSession {
-	headers := " HTTP/1.1\r\nHost: " + s.address
-	if t.Authorization != "" {
-		headers += "\r\nAuthorization: " + t.Authorization
-	}
+func newHTTPSession(s *socket) *httpSession {
 	return &httpSession{
 		socket:  s,
 		in:      bufio.NewReaderSize(nil, bufferBytes),
-		dialect: dialects[t.Protocol],
-		headers: headers,
+		headers: " HTTP/1.1\r\nHost: " + s.address,
 	}
 }
 
 // begin starts a request. A nonzero number is appended to the query.
 func (s *httpSession) begin(method string, key []byte, query string, number uint64) {
-	s.request = append(append(append(append(append(s.request[:0], method...), ' '), s.root...), key...), query...)
+	s.request = append(append(append(append(append(s.request[:0], method...), ' '), keysPath...), key...), query...)
 	if number > 0 {
 		s.request = strconv.AppendUint(s.request, number, 10)
 	}
@@ -77,8 +62,8 @@ func (s *httpSession) end() []byte {
 // endWithValue completes a PUT request.
 func (s *httpSession) endWithValue(value []byte) []byte {
 	s.request = append(s.request, "\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: "...)
-	s.request = strconv.AppendInt(s.request, int64(len(s.valuePrefix)+len(value)), 10)
-	s.request = append(append(s.end(), s.valuePrefix...), value...)
+	s.request = strconv.AppendInt(s.request, int64(len(valuePrefix)+len(value)), 10)
+	s.request = append(append(s.end(), valuePrefix...), value...)
 	return s.request
 }
 
@@ -147,31 +132,17 @@ func (s *httpSession) put(key, value []byte, ttl int) error {
 }
 
 func (s *httpSession) get(key []byte, quorum bool) error {
-	query := s.local
+	query := ""
 	if quorum {
-		query = s.quorum
+		query = quorumQuery
 	}
 	s.begin(http.MethodGet, key, query, 0)
 	_, err := s.exchange(s.end())
 	return err
 }
 
-func (s *httpSession) list(dir []byte) error {
-	s.begin(http.MethodGet, dir, s.recursive, 0)
-	_, err := s.exchange(s.end())
-	return err
-}
-
-func (s *httpSession) removeAll(dir []byte) error {
-	s.begin(http.MethodDelete, dir, s.recursive, 0)
-	if _, err := s.exchange(s.end()); !errors.Is(err, errNotFound) {
-		return err
-	}
-	return nil
-}
-
 func (s *httpSession) index(key []byte) (uint64, error) {
-	s.begin(http.MethodGet, key, s.quorum, 0)
+	s.begin(http.MethodGet, key, quorumQuery, 0)
 	body, err := s.exchange(s.end())
 	return numberAfter(body, modifiedIndex), err
 }
@@ -227,30 +198,6 @@ func (s *httpSession) watch(key []byte, after uint64, stream bool, registered, e
 			s.drop()
 		}
 	}
-}
-
-// snapshot downloads /v1/snapshot to w. Holdfast and Consul serve this endpoint, but etcd does not.
-func (s *httpSession) snapshot(w io.Writer) error {
-	defer s.drop()
-	if err := s.connect(); err != nil {
-		return err
-	}
-	if _, err := io.WriteString(s.raw, "GET /v1/snapshot"+s.headers+"\r\n\r\n"); err != nil {
-		return err
-	}
-	response, err := http.ReadResponse(s.in, nil)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("status %d", response.StatusCode)
-	}
-	n, err := io.Copy(w, response.Body)
-	if err == nil && n == 0 {
-		return io.ErrUnexpectedEOF
-	}
-	return err
 }
 
 // numberAfter returns the number that follows prefix in text, or 0 if there is none.

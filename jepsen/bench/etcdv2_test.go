@@ -1,11 +1,10 @@
+//go:build gate
+
 package bench
 
 import (
 	"net"
 	"net/http"
-	"net/http/httputil"
-	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -29,28 +28,21 @@ func testClient(t *testing.T, target Target, w Workload) *client {
 func TestEachLoadTypeSendsExpectedV2Request(t *testing.T) {
 	target, requests := serveText(t, "HTTP/1.1 200 OK\r\nContent-Length: 21\r\n\r\n"+`{"modifiedIndex":412}`)
 	for _, c := range []struct {
-		protocol Protocol
 		workload Workload
 		want     []string
 	}{
-		{EtcdV2, Put, []string{"PUT /v2/keys/dir/d000000/k00000000\nvalue=12 bytes\n"}},
-		{EtcdV2, Get, []string{"GET /v2/keys/dir/d000000/k00000000\n"}},
-		{EtcdV2, QuorumGet, []string{"GET /v2/keys/dir/d000000/k00000000?quorum=true\n"}},
-		{EtcdV2, TTL, []string{"PUT /v2/keys/dir/ttl/k00000000?ttl=7\nvalue=12 bytes\n"}},
-		{EtcdV2, List, []string{"GET /v2/keys/dir/d000000?recursive=true\n"}},
+		{Put, []string{"PUT /v2/keys/dir/d000000/k00000000\nvalue=12 bytes\n"}},
+		{Get, []string{"GET /v2/keys/dir/d000000/k00000000\n"}},
+		{QuorumGet, []string{"GET /v2/keys/dir/d000000/k00000000?quorum=true\n"}},
+		{TTL, []string{"PUT /v2/keys/dir/ttl/k00000000?ttl=7\nvalue=12 bytes\n"}},
 		{
-			EtcdV2,
 			CAS,
 			[]string{
 				"GET /v2/keys/dir/d000000/k00000000?quorum=true\n",
 				"PUT /v2/keys/dir/d000000/k00000000?prevIndex=412\nvalue=12 bytes\n",
 			},
 		},
-		{Consul, Put, []string{"PUT /v1/kv/dir/d000000/k00000000\n"}},
-		{Consul, Get, []string{"GET /v1/kv/dir/d000000/k00000000?stale=true\n"}},
-		{Consul, QuorumGet, []string{"GET /v1/kv/dir/d000000/k00000000?consistent=true\n"}},
 	} {
-		target.Protocol = c.protocol
 		_, err := testClient(t, target, c.workload).request()
 		require.NoError(t, err, c)
 		for _, want := range c.want {
@@ -58,25 +50,6 @@ func TestEachLoadTypeSendsExpectedV2Request(t *testing.T) {
 		}
 	}
 	assert.Equal(t, "dir/d099999/k09999999", string(testClient(t, target, Get).key(9_999_999)))
-}
-
-func TestSnapshotDownloadChecksResponse(t *testing.T) {
-	for response, want := range map[string]string{
-		"200 OK\r\nContent-Length: 5\r\n\r\nstate": "",
-		"200 OK\r\nContent-Length: 0\r\n\r\n":      "unexpected EOF",
-		"404 No\r\nContent-Length: 0\r\n\r\n":      "status 404",
-	} {
-		target, requests := serveText(t, "HTTP/1.1 "+response)
-		var out strings.Builder
-		err := testClient(t, target, Get).snapshot(&out)
-		assert.Equal(t, "GET /v1/snapshot\n", <-requests)
-		if want == "" {
-			assert.NoError(t, err)
-			assert.Equal(t, "state", out.String())
-		} else {
-			assert.ErrorContains(t, err, want)
-		}
-	}
 }
 
 // The client takes the current index from a swap's response, whether or not the swap succeeded.
@@ -119,34 +92,4 @@ func TestClientReconnectsAfterConnectionClose(t *testing.T) {
 	c.close()
 	_, err := c.request()
 	assert.ErrorIs(t, err, net.ErrClosed)
-}
-
-// The response of the bare server equals that of the store, except for the date.
-func TestConstantResponseServerSendsSameResponseAsStore(t *testing.T) {
-	defer http.DefaultClient.CloseIdleConnections()
-	target, _ := startMember(t)
-	url := "http://" + target.Addresses[0] + "/v2/keys/probe"
-	_, err := replay(url)
-	require.ErrorIs(t, err, errNotFound)
-	require.NoError(t, target.tryWrite(t.Context(), 0))
-	r := &runner{Config: Config{Dir: t.TempDir(), Helper: []string{os.Args[0], "helper"}}}
-	defer func() { assert.NoError(t, r.stop()) }()
-	bare, err := r.startBareServer(t.Context(), url)
-	require.NoError(t, err)
-	assert.Equal(t, dumpHead(t, url), dumpHead(t, "http://"+bare.Addresses[0]))
-}
-
-// dumpHead returns the response header for a GET, with digits removed.
-func dumpHead(t *testing.T, url string) string {
-	response, err := http.Get(url)
-	require.NoError(t, err)
-	defer response.Body.Close()
-	text, err := httputil.DumpResponse(response, false)
-	require.NoError(t, err)
-	return strings.Map(func(r rune) rune {
-		if '0' <= r && r <= '9' {
-			return -1
-		}
-		return r
-	}, string(text))
 }

@@ -110,11 +110,6 @@ func (s *grpcSession) index(key []byte) (uint64, error) {
 	return modRevision(s.kv.Range(context.Background(), &pb.RangeRequest{Key: key}))
 }
 
-func (s *grpcSession) list(dir []byte) error {
-	_, err := modRevision(s.kv.Range(context.Background(), rangeBelow(dir)))
-	return err
-}
-
 func (s *grpcSession) removeAll(dir []byte) error {
 	r := rangeBelow(dir)
 	_, err := s.kv.DeleteRange(context.Background(), &pb.DeleteRangeRequest{Key: r.Key, RangeEnd: r.RangeEnd})

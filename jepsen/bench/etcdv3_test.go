@@ -13,44 +13,43 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// The counts agree with the store's revision, which counts changes.
-func TestReportedV3WriteCountsMatchStoreRevision(t *testing.T) {
-	for _, p := range []process.Program{holdfast(t), process.TestEtcd(t)} {
-		t.Run(p.Title, func(t *testing.T) {
-			t.Parallel()
-			s := &store{Cluster: process.TestCluster(t, p, 1), Program: p, v3: true}
-			g := newGenerator(s.target(s.Members...))
-			c := g.clients(1, smallLoad(Get))[0]
-			defer c.close()
-			revision := func() int64 {
-				require.NoError(t, c.put(readinessKey, nil, 0))
-				index, err := c.index(readinessKey)
-				require.NoError(t, err)
-				return int64(index)
-			}
-			require.NoError(t, g.fill(t.Context(), smallLoad(Get)))
-			for _, w := range []Workload{Put, Get, QuorumGet, List, CAS, Update, Watch, WatchStream} {
-				l := smallLoad(w)
-				before := revision()
-				l.Clients = 2 * grpcConnections
-				_, sum, err := measureOne(t, l, g)
-				require.NoError(t, err, w)
-				assert.Positive(t, sum.count, w)
-				watched := sum.count/int64(l.Watchers) + 1 // the first write creates the key
-				want := map[Workload]int64{
-					Put:         sum.count,
-					CAS:         sum.count,
-					Update:      sum.requests,
-					Watch:       watched,
-					WatchStream: watched,
-				}
-				assert.Equal(t, want[w], revision()-before-1, w)
-			}
-			assert.ErrorContains(t, checkRange(t.Context(), c.session, rangeBelow(readinessKey), 1, 1), "returned 0 of 0 keys")
-			require.NoError(t, g.removeKeys())
-			assert.ErrorIs(t, c.get(c.key(0), true), errNotFound)
-		})
+func TestReportedV3WriteCountsMatchStoreRevision(t *testing.T) { checkV3Counts(t, holdfast(t)) }
+
+// checkV3Counts checks that the counts agree with the store's revision, which counts changes.
+func checkV3Counts(t *testing.T, p process.Program) {
+	s := &store{Cluster: process.TestCluster(t, p, 1), Program: p, v3: true}
+	g := newGenerator(s.target(s.Members...))
+	c := g.clients(1, smallLoad(Get))[0]
+	defer c.close()
+	revision := func() int64 {
+		require.NoError(t, c.put(readinessKey, nil, 0))
+		index, err := c.index(readinessKey)
+		require.NoError(t, err)
+		return int64(index)
 	}
+	for _, w := range []Workload{Put, Get, QuorumGet, CAS, Update, Watch, WatchStream} {
+		l := smallLoad(w)
+		before := revision()
+		l.Clients = 2 * grpcConnections
+		_, sum, err := measureOne(t, l, g)
+		require.NoError(t, err, w)
+		assert.Positive(t, sum.count, w)
+		watched := sum.count/int64(l.Watchers) + 1 // the first write creates the key
+		want := map[Workload]int64{
+			Put:         sum.count,
+			CAS:         sum.count,
+			Update:      sum.requests,
+			Watch:       watched,
+			WatchStream: watched,
+		}
+		if w.needsKeys() {
+			want[w] += int64(l.Keys)
+		}
+		assert.Equal(t, want[w], revision()-before-1, w)
+	}
+	assert.ErrorContains(t, checkRange(t.Context(), c.session, rangeBelow(readinessKey), 1, 1), "returned 0 of 0 keys")
+	require.NoError(t, c.session.(*grpcSession).removeAll([]byte(g.dir)))
+	assert.ErrorIs(t, c.get(c.key(0), true), errNotFound)
 }
 
 // A compaction that the dataset did not request fails its next compaction, and the watches that need the history.

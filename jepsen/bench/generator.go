@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -31,31 +30,27 @@ const (
 	maxLatencyMicros = 100_000_000
 )
 
-// A generator owns a directory of keys in one store, which successive loads reuse.
+// A generator owns a directory of keys in one store.
 type generator struct {
 	Target
-	dir    string
-	filled int  // the number of keys that exist
-	dirty  bool // the directory may exist
+	dir string
 }
 
 func newGenerator(t Target) *generator { return &generator{Target: t, dir: randomDir()} }
 
-// fill creates the keys of l that do not exist yet.
+// fill creates the keys of l.
 func (g *generator) fill(ctx context.Context, l Load) error {
-	missing := max(0, l.Keys-g.filled)
-	clients := g.clients(min(fillClients, missing), l)
+	clients := g.clients(min(fillClients, l.Keys), l)
 	for _, c := range clients {
 		defer c.close()
 	}
-	err := forEach(ctx, clients, missing, 0, func(c *client, n int) error {
+	err := forEach(ctx, clients, l.Keys, 0, func(c *client, n int) error {
 		c.setDeadline(time.Now().Add(l.Timeout))
-		return c.put(c.key(g.filled+n), c.nextValue(), 0)
+		return c.put(c.key(n), c.nextValue(), 0)
 	})
 	if err != nil {
 		return fmt.Errorf("create keys: %w", err)
 	}
-	g.filled = max(g.filled, l.Keys)
 	return nil
 }
 
@@ -88,28 +83,14 @@ func forEach[C any](ctx context.Context, callers []C, count, rate int, f func(ca
 	return group.Wait()
 }
 
-// removeKeys removes the generator's directory. It takes no context, because it must also run after cancellation.
-func (g *generator) removeKeys() error {
-	if !g.dirty {
-		return nil
-	}
-	if err := g.call(context.Background(), 0, recoveryTimeout, func(s session) error {
-		return s.removeAll([]byte(g.dir))
-	}); err != nil {
-		return fmt.Errorf("%s: remove /%s: %w", g.Name, g.dir, err)
-	}
-	return nil
-}
-
-// usage returns the total resource usage of the store's processes.
-func (t Target) usage() (sum process.Usage, err error) {
+// cpuTime returns the total CPU time of the store's processes.
+func (t Target) cpuTime() (sum time.Duration, err error) {
 	for _, pid := range t.PIDs {
 		u, err := process.UsageOf(pid)
 		if err != nil {
 			return sum, err
 		}
-		sum.CPU += u.CPU
-		sum.Resident += u.Resident
+		sum += u.CPU
 	}
 	return sum, nil
 }
@@ -186,9 +167,7 @@ func (c *client) request() (counts bool, err error) {
 		return c.swapKey((c.number*ownKeys + n%ownKeys) * c.load.Keys / (c.load.Clients * ownKeys))
 	case w == TTL:
 		return true, c.put(c.path("/ttl/k", n, 8), c.nextValue(), c.load.TTLSeconds)
-	case w == List:
-		return true, c.list(c.path("/d", n/keysPerDir, 6))
-	case w == Put, w == Mixed && c.random.IntN(100) >= c.load.ReadPercent:
+	case w == Put:
 		return true, c.put(c.key(n), c.nextValue(), 0)
 	default:
 		return true, c.get(c.key(n), w == QuorumGet)
@@ -231,9 +210,8 @@ func (t *tally) fail(err error) {
 // A slice is the result of one time slice.
 type slice struct {
 	tally
-	elapsed, cpu            time.Duration // cpu is 0 if the processes are unknown
-	resident                int64         // resident memory in bytes at the end of the slice
-	p50, p99, p999, slowest float64       // latencies in milliseconds
+	elapsed, cpu time.Duration // cpu is 0 if the processes are unknown
+	p99          float64       // latency in milliseconds
 }
 
 func (s slice) rate() float64 { return float64(s.count) / s.elapsed.Seconds() }
@@ -248,13 +226,8 @@ type pool struct {
 	lastUsed  time.Time
 }
 
-// prepare checks that the store is reachable, creates the keys and warms up.
+// prepare creates the keys and warms up.
 func (p *pool) prepare(ctx context.Context) error {
-	err := p.call(ctx, 0, p.load.Timeout, func(s session) error { return s.get([]byte(p.dir), false) })
-	if err != nil && !errors.Is(err, errNotFound) {
-		return fmt.Errorf("%w; check that the store is running at this address", err)
-	}
-	p.dirty = true
 	if p.load.Workload.needsKeys() {
 		if err := p.fill(ctx, p.load); err != nil {
 			return err
@@ -263,7 +236,7 @@ func (p *pool) prepare(ctx context.Context) error {
 	if p.load.Warmup == 0 {
 		return nil
 	}
-	_, err = p.run(ctx, p.load.Warmup)
+	_, err := p.run(ctx, p.load.Warmup)
 	return err
 }
 
@@ -299,7 +272,7 @@ func (p *pool) run(ctx context.Context, length time.Duration) (s slice, err erro
 		p.close()
 		p.open()
 	}
-	before, err := p.usage()
+	before, err := p.cpuTime()
 	if err != nil {
 		return s, err
 	}
@@ -311,36 +284,24 @@ func (p *pool) run(ctx context.Context, length time.Duration) (s slice, err erro
 	}
 	p.lastUsed = time.Now()
 	s.elapsed = time.Since(start)
-	after, err := p.usage()
+	after, err := p.cpuTime()
 	if err != nil {
 		return slice{}, err
 	}
-	s.cpu = after.CPU - before.CPU
-	s.resident = after.Resident
+	s.cpu = after - before
 	all := newHistogram()
 	for _, h := range p.latencies {
 		all.Merge(h)
 		h.Reset()
 	}
-	at := func(percentile float64) float64 { return float64(all.ValueAtPercentile(percentile)) / 1000 }
-	s.p50 = at(50)
-	s.p99 = at(99)
-	s.p999 = at(99.9)
-	s.slowest = at(100)
+	s.p99 = float64(all.ValueAtPercentile(99)) / 1000
 	return s, ctx.Err()
 }
 
-// runClients runs the clients for the length of a slice. At a fixed rate, they get up to Load.Timeout longer to send
-// overdue requests.
+// runClients runs the clients for the length of a slice.
 func (p *pool) runClients(ctx context.Context, length time.Duration) (sum tally) {
-	var schedule chan time.Time
-	limit := length
-	if p.load.Rate > 0 {
-		schedule = make(chan time.Time, len(p.clients))
-		limit = length + p.load.Timeout
-	}
 	p.setDeadline(time.Time{})
-	running, cancel := context.WithTimeout(ctx, limit)
+	running, cancel := context.WithTimeout(ctx, length)
 	var watchdog, group sync.WaitGroup
 	defer watchdog.Wait()
 	defer cancel()
@@ -350,15 +311,7 @@ func (p *pool) runClients(ctx context.Context, length time.Duration) (sum tally)
 	})
 	tallies := make([]tally, len(p.clients))
 	for i, c := range p.clients {
-		group.Go(func() { tallies[i] = c.run(running, schedule, p.latencies[i]) })
-	}
-	if schedule != nil {
-		if unsent := pace(running, schedule, p.load.Rate, length); unsent > 0 && ctx.Err() == nil {
-			sum = tally{
-				failures:  unsent,
-				lastError: fmt.Errorf("the store cannot sustain %d requests per second", p.load.Rate),
-			}
-		}
+		group.Go(func() { tallies[i] = c.run(running, p.latencies[i]) })
 	}
 	group.Wait()
 	for _, t := range tallies {
@@ -367,16 +320,10 @@ func (p *pool) runClients(ctx context.Context, length time.Duration) (sum tally)
 	return sum
 }
 
-// run sends a request for each time in schedule. If schedule is nil, it sends requests back to back until ctx is done,
-// and always at least one.
-func (c *client) run(ctx context.Context, schedule <-chan time.Time, latency *hdrhistogram.Histogram) (t tally) {
-	for more := true; more; more = schedule != nil || ctx.Err() == nil {
+// run sends requests back to back until ctx is done, and always at least one.
+func (c *client) run(ctx context.Context, latency *hdrhistogram.Histogram) (t tally) {
+	for more := true; more; more = ctx.Err() == nil {
 		start := time.Now()
-		if schedule != nil {
-			if start, more = <-schedule; !more {
-				break
-			}
-		}
 		counts, err := c.request()
 		if err != nil {
 			t.fail(err)
@@ -389,31 +336,6 @@ func (c *client) run(ctx context.Context, schedule <-chan time.Time, latency *hd
 		}
 	}
 	return t
-}
-
-// pace sends the scheduled time of each request when it is due, and closes schedule at the end of
-// the slice. It returns the number of requests that were left when ctx was done.
-func pace(ctx context.Context, schedule chan<- time.Time, rate int, length time.Duration) (unsent int64) {
-	defer close(schedule)
-	start := time.Now()
-	total := int64(float64(rate) * length.Seconds())
-	for i := range total {
-		due := start.Add(time.Duration(float64(i) / float64(rate) * float64(time.Second)))
-		// The runtime's timers can fire a millisecond late, which would count as latency.
-		for wait := time.Until(due); wait > 0 && ctx.Err() == nil; wait = time.Until(due) {
-			preciseSleep(min(wait, pollInterval))
-		}
-		if ctx.Err() != nil {
-			return total - i
-		}
-		select {
-		case schedule <- due:
-		case <-ctx.Done():
-			return total - i
-		}
-	}
-	_ = sleep(ctx, time.Until(start.Add(length))) // the caller checks ctx
-	return 0
 }
 
 func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, maxLatencyMicros, 3) }

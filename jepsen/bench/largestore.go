@@ -22,25 +22,21 @@ const (
 	sampleInterval = 10 * time.Millisecond
 )
 
-// largeStoreLimits holds the thresholds for peak memory, for disk writes, for how much longer than the slowest fsync a
-// write may take, and for the remaining costs.
-type largeStoreLimits struct{ memory, disk, stall, other Threshold }
-
 // largeStore overwrites a large store on one member twice, restarts the member and downloads a snapshot.
-func largeStore(limits largeStoreLimits) func(context.Context, *runner) error {
+func largeStore(limit Threshold) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
 		const memoryUnit = "bytes/retained byte" // of live data and history
 		var (
-			cpu         = r.row("overwriting an object", "CPU ms", limits.other)
-			disk        = r.row("disk writes", diskUnit, limits.disk)
-			peak        = r.row("peak memory while overwriting", memoryUnit, limits.memory)
-			restart     = r.row("restart to first write", "s", limits.other)
-			snapshot    = r.row("downloading a snapshot", "s", limits.other)
-			restartPeak = r.row("peak memory after the restart", memoryUnit, limits.memory)
+			cpu         = r.row("overwriting an object", "CPU ms", limit)
+			disk        = r.row("disk writes", diskUnit, limit)
+			peak        = r.row("peak memory while overwriting", memoryUnit, limit)
+			restart     = r.row("restart to first write", "s", limit)
+			snapshot    = r.row("downloading a snapshot", "s", limit)
+			restartPeak = r.row("peak memory after the restart", memoryUnit, limit)
 			stalls      = stallRows{
 				write:  r.row("slowest write", "ms", Threshold{}),
 				fsync:  r.row("slowest fsync", "ms", Threshold{}),
-				excess: r.row("slowest write beyond slowest fsync", "ms", limits.stall),
+				excess: r.row("slowest write beyond slowest fsync", "ms", Threshold{}),
 			}
 		)
 		objects := r.Sizes.LargeObjects
@@ -89,7 +85,9 @@ func largeStore(limits largeStoreLimits) func(context.Context, *runner) error {
 // with the store for the disk.
 func (s *store) timeSnapshot(ctx context.Context, row *Row) error {
 	start := time.Now()
-	err := s.target(s.Members...).call(ctx, 0, snapshotTimeout, func(c session) error { return c.snapshot(io.Discard) })
+	err := s.target(s.Members...).call(ctx, 0, snapshotTimeout, func(c session) error {
+		return c.(*grpcSession).snapshot(io.Discard)
+	})
 	if err != nil {
 		return fmt.Errorf("download a snapshot: %w", err)
 	}

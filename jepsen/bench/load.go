@@ -16,17 +16,12 @@ const (
 	Put         Workload = "put"          // replace the value of a random key
 	Get         Workload = "get"          // read a random key without a quorum
 	QuorumGet   Workload = "quorum-get"   // read a random key with a quorum
-	Mixed       Workload = "mixed"        // Get or Put, according to Load.ReadPercent
 	CAS         Workload = "cas"          // compare-and-swap one of Load.HotKeys keys; counts successful swaps
 	Update      Workload = "update"       // like CAS, but each client has its own keys
 	Watch       Workload = "watch"        // write one key that Load.Watchers clients watch; counts delivered events
 	WatchStream Workload = "watch-stream" // like Watch, with one stream per watcher
 	TTL         Workload = "ttl"          // put a random key that expires
-	List        Workload = "list"         // list a directory of 100 keys
 )
-
-// Workloads lists all workloads.
-var Workloads = []Workload{Put, Get, QuorumGet, Mixed, CAS, Update, Watch, WatchStream, TTL, List}
 
 // Watches reports whether w has a single writer and many watchers.
 func (w Workload) Watches() bool { return w == Watch || w == WatchStream }
@@ -49,8 +44,6 @@ func (w Workload) unit() string {
 type Load struct {
 	Workload Workload
 	Clients  int // number of clients, each with one request in flight; ignored by the watch workloads
-	// Rate is the total number of requests per second, or 0 for a closed loop.
-	Rate int
 
 	Slices int // number of time slices per store
 	Slice  time.Duration
@@ -62,40 +55,22 @@ type Load struct {
 	HotKeys          int // for CAS; at most Keys
 	Watchers         int // for Watch and WatchStream
 	TTLSeconds       int // for TTL
-	ReadPercent      int // for Mixed
 }
 
 // DefaultLoad returns a load of 64 clients that put 256-byte values for five slices of one second.
 func DefaultLoad() Load {
 	return Load{
 		Workload: Put, Clients: 64, Slices: 5, Slice: time.Second, Warmup: time.Second, Timeout: 5 * time.Second,
-		Keys: 10_000, ValueBytes: 256, HotKeys: 1, Watchers: 1000, TTLSeconds: 2, ReadPercent: 90,
+		Keys: 10_000, ValueBytes: 256, HotKeys: 1, Watchers: 1000, TTLSeconds: 2,
 	}
-}
-
-// Validate returns an error if fields of l contradict each other.
-func (l Load) Validate() error {
-	switch {
-	case l.HotKeys > l.Keys:
-		return fmt.Errorf("the number of hot keys (%d) exceeds the number of keys (%d)", l.HotKeys, l.Keys)
-	case l.Rate > 0 && (l.Workload == CAS || l.Workload == Update || l.Workload.Watches()):
-		return fmt.Errorf("the %s workload does not support a fixed rate", l.Workload)
-	case l.Rate > 0 && float64(l.Rate)*l.Slice.Seconds() < 1:
-		return fmt.Errorf("at %d requests per second, a slice of %v contains no requests", l.Rate, l.Slice)
-	}
-	return nil
 }
 
 // name returns a name such as "put/64-clients".
 func (l Load) name() string {
-	name := fmt.Sprintf("%s/%s", l.Workload, plural(l.Clients, "client"))
 	if l.Workload.Watches() {
-		name = fmt.Sprintf("%s/%s", l.Workload, plural(l.Watchers, "watcher"))
+		return fmt.Sprintf("%s/%s", l.Workload, plural(l.Watchers, "watcher"))
 	}
-	if l.Rate > 0 {
-		name += fmt.Sprintf("/%d-per-second", l.Rate)
-	}
-	return name
+	return fmt.Sprintf("%s/%s", l.Workload, plural(l.Clients, "client"))
 }
 
 func plural(n int, noun string) string {
@@ -105,60 +80,14 @@ func plural(n int, noun string) string {
 	return fmt.Sprintf("%d-%ss", n, noun)
 }
 
-// Measure applies each load to one running store, or alternately to two. It writes to a new
-// directory in each store and removes that directory afterward. If minRatio is not 0, the first
-// store's throughput must be at least that multiple of the second's, both per second and, if their
-// processes are known, per CPU second.
-//
-// Measure stops at the first load with a failed request, or when ctx is done, and returns the
-// results up to that point along with the error. For missed thresholds, see [Report.Err].
-func Measure(ctx context.Context, loads []Load, minRatio float64, targets ...Target) (report *Report, err error) {
-	report = newReport()
-	var generators []*generator
-	for _, t := range targets {
-		generators = append(generators, newGenerator(t))
-	}
-	defer func() {
-		for _, g := range generators {
-			err = errors.Join(err, g.removeKeys())
-		}
-	}()
-	for _, l := range loads {
-		results, err := measure(ctx, l, generators...)
-		rows := loadRows(l.Workload)
-		rows.rate.MinRatio = minRatio
-		if len(targets) > 1 && len(targets[0].PIDs) > 0 && len(targets[1].PIDs) > 0 {
-			rows.perCPU.MinRatio = minRatio
-		}
-		rows.record(results)
-		for _, row := range []*Row{rows.rate, rows.perCPU, rows.p50, rows.p99, rows.p999, rows.slowest, rows.memory} {
-			row.Benchmark = l.name()
-			if len(targets) > 1 {
-				row.Against = targets[1].Name
-			}
-			if len(row.Samples[ours]) > 0 || row.MinRatio > 0 {
-				report.Rows = append(report.Rows, row)
-			}
-		}
-		if err != nil {
-			return report, fmt.Errorf("%s: %w", l.name(), err)
-		}
-	}
-	return report, nil
-}
-
 // sliceRows holds a row for each quantity that is measured in a slice.
-type sliceRows struct{ rate, perCPU, p50, p99, p999, slowest, memory *Row }
+type sliceRows struct{ rate, perCPU, p99 *Row }
 
 func loadRows(w Workload) sliceRows {
 	return sliceRows{
-		rate:    &Row{Name: "throughput", Unit: w.unit() + "/s"},
-		perCPU:  &Row{Name: "efficiency", Unit: w.unit() + "/CPU s"},
-		p50:     &Row{Name: "p50 latency", Unit: "ms"},
-		p99:     &Row{Name: "p99 latency", Unit: "ms"},
-		p999:    &Row{Name: "p99.9 latency", Unit: "ms"},
-		slowest: &Row{Name: "maximum latency", Unit: "ms"},
-		memory:  &Row{Name: "resident memory", Unit: "MB"},
+		rate:   &Row{Name: "throughput", Unit: w.unit() + "/s"},
+		perCPU: &Row{Name: "efficiency", Unit: w.unit() + "/CPU s"},
+		p99:    &Row{Name: "p99 latency", Unit: "ms"},
 	}
 }
 
@@ -167,13 +96,9 @@ func (r sliceRows) record(results [][]slice) {
 	for side, slices := range results {
 		for _, s := range slices {
 			r.rate.add(side, s.rate())
-			r.p50.add(side, s.p50)
 			r.p99.add(side, s.p99)
-			r.p999.add(side, s.p999)
-			r.slowest.add(side, s.slowest)
 			if s.cpu > 0 {
 				r.perCPU.add(side, float64(s.count)/s.cpu.Seconds())
-				r.memory.add(side, megabytes(s.resident))
 			}
 		}
 	}
@@ -184,9 +109,6 @@ func megabytes(bytes int64) float64 { return float64(bytes) / 1e6 }
 // measure applies a load to the stores alternately and returns the slices of each. Failed requests
 // do not end the measurement, but are reported in the error.
 func measure(ctx context.Context, l Load, generators ...*generator) (results [][]slice, err error) {
-	if err := l.Validate(); err != nil {
-		return nil, err
-	}
 	var pools []*pool
 	for _, g := range generators {
 		p := &pool{generator: g, load: l}

@@ -1,8 +1,9 @@
+//go:build gate
+
 package bench
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"log"
 	"net"
@@ -21,9 +22,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && os.Args[1] == "helper" {
-		log.Fatal(Helper(context.Background(), os.Args[2:]))
-	}
 	var err error
 	if buildDir, err = os.MkdirTemp("", "holdfast-bench-"); err != nil {
 		log.Fatal(err)
@@ -34,11 +32,7 @@ func TestMain(m *testing.M) {
 			os.Exit(code)
 		}),
 		// The goroutine that starts daemons never exits.
-		goleak.IgnoreTopFunction("holdfast/jepsen/process.serveStarts"),
-		// fasthttp's clock for the Date header never stops.
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
-		// Its worker pool stops up to ten seconds later.
-		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))
+		goleak.IgnoreTopFunction("holdfast/jepsen/process.serveStarts"))
 }
 
 // buildDir holds the daemon, which is built once for all tests.
@@ -122,7 +116,7 @@ func serveText(t *testing.T, response string) (target Target, requests chan stri
 func smallLoad(w Workload) Load {
 	return Load{
 		Workload: w, Clients: 4, Slices: 2, Slice: 30 * time.Millisecond,
-		Timeout: time.Minute, ValueBytes: 20, Keys: 150, HotKeys: 2, Watchers: 5, TTLSeconds: 1000, ReadPercent: 50,
+		Timeout: time.Minute, ValueBytes: 20, Keys: 150, HotKeys: 2, Watchers: 5, TTLSeconds: 1000,
 	}
 }
 

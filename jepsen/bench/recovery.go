@@ -6,10 +6,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
-	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"holdfast/jepsen/process"
 )
@@ -122,139 +119,57 @@ func emptyStart(limit Threshold) func(context.Context, *runner) error {
 	}
 }
 
-// rejoinRows holds the measurements of a follower that restarts.
-type rejoinRows struct{ read, commit, stall *Row }
-
-func newRejoinRows(r *runner, prefix string, delay, stall Threshold) rejoinRows {
-	return rejoinRows{
-		read:   r.row(prefix+": start to first read", "s", delay),
-		commit: r.row(prefix+": start to first commit", "s", delay),
-		stall:  r.row(prefix+": time without progress", "s", stall),
-	}
-}
-
-// rejoin restarts followers after each of the downtimes. To save time, all clusters wait
-// concurrently, and each begins with a different downtime so that few restarts coincide.
-func rejoin(delay, stall Threshold) func(context.Context, *runner) error {
-	return func(ctx context.Context, r *runner) error {
-		var rows []rejoinRows
-		for _, d := range r.Sizes.Downtimes {
-			rows = append(rows, newRejoinRows(r, "down for "+d.String(), delay, stall))
-		}
-		var measuring sync.Mutex
-		group, ctx := errgroup.WithContext(ctx)
-		for n := range 2 * r.Sizes.Rejoins {
-			group.Go(func() error {
-				s, err := r.start(ctx, n%2, 3)
-				for i := 0; i < len(rows) && err == nil; i++ {
-					at := (i + n/2) % len(rows)
-					err = s.rejoin(ctx, rows[at], &measuring, func(*process.Node) error {
-						return sleep(ctx, r.Sizes.Downtimes[at])
-					})
-				}
-				return err
-			})
-		}
-		return group.Wait()
-	}
-}
-
 // catchUp restarts followers that have missed many writes.
-func catchUp(delay, stall Threshold) func(context.Context, *runner) error {
+func catchUp(limit Threshold) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
 		l := r.load()
 		dir := randomDir()
 		l.Keys = r.Sizes.MissedKeys
-		rows := newRejoinRows(r, fmt.Sprintf("%d keys behind", l.Keys), delay, stall)
+		row := r.row(fmt.Sprintf("%d keys behind: start to first commit", l.Keys), "s", limit)
 		stores, err := r.startAll(ctx, 3)
 		if err != nil {
 			return err
 		}
 		return alternate(stores, r.Sizes.Rejoins, func(s *store, _ int) error {
-			return s.rejoin(ctx, rows, new(sync.Mutex), func(leader *process.Node) error {
-				return (&generator{Target: s.target(leader), dir: dir}).fill(ctx, l)
-			})
+			leader, followers, err := s.roles(ctx)
+			if err != nil {
+				return err
+			}
+			m := followers[0]
+			if err := errors.Join(s.target(m).tryWrite(ctx, 0), m.Kill()); err != nil {
+				return err
+			}
+			if err := (&generator{Target: s.target(leader), dir: dir}).fill(ctx, l); err != nil {
+				return err
+			}
+			if err := s.timeRejoin(ctx, row, m); err != nil {
+				return err
+			}
+			return s.restore(ctx)
 		})
 	}
 }
 
-// rejoin kills a follower, calls meanwhile, and restarts the follower at the worst moment: just after the leader has
-// failed to reach it. The other follower is killed first, so that every commit depends on the restarted member.
-// measuring is held during the measurement.
-func (s *store) rejoin(
-	ctx context.Context, rows rejoinRows, measuring *sync.Mutex, meanwhile func(leader *process.Node) error,
-) error {
+// timeRejoin restarts m at the worst moment, just after the leader has failed to reach it, and adds the time until a
+// write commits to row. The other follower is killed first, so that every commit depends on m.
+func (s *store) timeRejoin(ctx context.Context, row *Row, m *process.Node) error {
+	if err := s.AfterRetry(ctx); err != nil {
+		return err
+	}
 	leader, followers, err := s.roles(ctx)
 	if err != nil {
-		return err
-	}
-	m := followers[0]
-	if err := errors.Join(s.target(m).tryWrite(ctx, 0), m.Kill()); err != nil {
-		return err
-	}
-	if err := meanwhile(leader); err != nil {
-		return err
-	}
-	for locked := false; !locked; locked = measuring.TryLock() {
-		if err := s.AfterRetry(ctx); err != nil {
-			return err
-		}
-	}
-	defer measuring.Unlock()
-	if leader, followers, err = s.roles(ctx); err != nil {
 		return err
 	}
 	if err := followers[0].Kill(); err != nil {
 		return err
 	}
-	if err := s.timeRejoin(ctx, rows, m, leader); err != nil {
-		return fmt.Errorf("%s: %w", s.Title, err)
-	}
-	return s.restore(ctx)
-}
-
-// timeRejoin starts m and measures the time until it serves a local read and until a write commits.
-func (s *store) timeRejoin(ctx context.Context, rows rejoinRows, m, leader *process.Node) error {
 	start := time.Now()
 	if err := m.Start(); err != nil {
 		return err
 	}
-	var monitor sync.WaitGroup
-	defer monitor.Wait()
-	group, ctx := errgroup.WithContext(ctx)
-	if isHoldfast(s.Program) {
-		monitor.Go(func() { rows.stall.add(s.side, stallTime(ctx, m).Seconds()) })
+	at, err := firstSuccess(ctx, failoverInterval, s.target(leader, m).tryWrite)
+	if err == nil {
+		row.add(s.side, at.Sub(start).Seconds())
 	}
-	follower := s.target(m)
-	read := func(ctx context.Context, n int) error {
-		return follower.call(ctx, n, attemptTimeout, func(s session) error { return s.get(readinessKey, false) })
-	}
-	for row, attempt := range map[*Row]func(context.Context, int) error{
-		rows.read:   read,
-		rows.commit: s.target(leader, m).tryWrite,
-	} {
-		group.Go(func() error {
-			at, err := firstSuccess(ctx, failoverInterval, attempt)
-			if err == nil {
-				row.add(s.side, at.Sub(start).Seconds())
-			}
-			return err
-		})
-	}
-	return group.Wait()
-}
-
-// stallTime monitors a member until ctx is done. It returns the total time in which the member, having loaded its log,
-// neither received nor applied entries.
-func stallTime(ctx context.Context, m *process.Node) (stalled time.Duration) {
-	var before float64
-	for last := time.Now(); sleep(ctx, pollInterval) == nil; last = time.Now() {
-		progress, err := metric(ctx, m, "holdfast_raft_last_log_index", "holdfast_raft_applied_index",
-			`holdfast_raft_rpc_bytes_total{class="install"`)
-		if err == nil && progress == before && progress > 0 {
-			stalled += time.Since(last)
-		}
-		before = progress
-	}
-	return stalled
+	return err
 }

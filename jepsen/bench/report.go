@@ -52,8 +52,6 @@ type Threshold struct {
 	MaxRatio float64 `json:"max_ratio,omitempty"`
 	// MaxExcess limits how far the measured median may exceed the baseline median, in the row's unit.
 	MaxExcess float64 `json:"max_excess,omitempty"`
-	// Max limits every sample of the measured store, in the row's unit.
-	Max float64 `json:"max,omitempty"`
 }
 
 // String describes the limits that are set.
@@ -67,7 +65,6 @@ func (t Threshold) String() string {
 	add("ratio >= %g", t.MinRatio)
 	add("ratio <= %g", t.MaxRatio)
 	add("excess <= %g", t.MaxExcess)
-	add("value <= %g", t.Max)
 	return strings.Join(limits, ", ")
 }
 
@@ -82,7 +79,7 @@ type Row struct {
 	Benchmark string `json:"benchmark"`
 	Name      string `json:"name"`
 	Unit      string `json:"unit"`
-	// Against names the baseline: another store or, when scaling, a smaller size. It may be empty.
+	// Against names the baseline store. It may be empty.
 	Against string `json:"against,omitempty"`
 	// Samples holds the values of the measured store and of the baseline, in the order of measurement.
 	Samples   [2][]float64 `json:"samples"`
@@ -115,14 +112,12 @@ func (r *Row) Err() error {
 	switch {
 	case r.Threshold == Threshold{}:
 		return nil
-	case own == nil, r.Threshold != Threshold{Max: r.Max} && (ratio == nil || ratio.Max == 0):
+	case ratio == nil, ratio.Max == 0:
 		got = "not measured"
 	case r.MinRatio > 0 && ratio.Median < r.MinRatio, r.MaxRatio > 0 && ratio.Median > r.MaxRatio:
 		got = fmt.Sprintf("the ratio is %.3f", ratio.Median)
 	case r.MaxExcess > 0 && own.Median-base.Median > r.MaxExcess:
 		got = fmt.Sprintf("the excess is %.3f %s", own.Median-base.Median, r.Unit)
-	case r.Max > 0 && own.Max > r.Max:
-		got = fmt.Sprintf("the maximum is %.3f %s", own.Max, r.Unit)
 	default:
 		return nil
 	}

@@ -54,10 +54,8 @@ func TestReportRowsCheckThresholds(t *testing.T) {
 			threshold: Threshold{MaxExcess: 0.5},
 			want:      "the excess is 0.600 s",
 		},
-		"within the limit": {ours: values{0, 0.5}, threshold: Threshold{Max: 0.5}, want: ""},
-		"one sample over":  {ours: values{0, 0, 0.6}, threshold: Threshold{Max: 0.5}, want: "the maximum is 0.600 s"},
-		"no samples":       {ours: nil, threshold: Threshold{Max: 1}, want: "not measured"},
-		"no baseline":      {ours: values{1}, threshold: Threshold{MaxExcess: 1}, want: "not measured"},
+		"no samples":  {ours: nil, threshold: Threshold{MaxRatio: 1}, want: "not measured"},
+		"no baseline": {ours: values{1}, threshold: Threshold{MaxExcess: 1}, want: "not measured"},
 		"zero baseline": {
 			ours:      values{1},
 			theirs:    values{0},
@@ -82,22 +80,6 @@ func TestReportRowsCheckThresholds(t *testing.T) {
 			assert.ErrorContains(t, report.Err(), c.want, name)
 		}
 	}
-}
-
-func TestSeriesDetectsGrowth(t *testing.T) {
-	check := func(g growth, costs ...float64) error {
-		r := &runner{report: newReport()}
-		s := r.cpuSeries("put", "key", g)
-		for i, x := range []int{1, 10, 100} {
-			s.add(x, costs[i])
-		}
-		return r.report.Err()
-	}
-	assert.NoError(t, check(growth{max: 2}, 5, 7, 10))
-	assert.ErrorContains(t, check(growth{max: 2}, 5, 11, 5), "put, 10 keys")
-	assert.NoError(t, check(growth{from: 10, max: 2}, 1, 10, 20), "points before the baseline are ignored")
-	assert.NoError(t, check(growth{max: 1.5, perUnit: true}, 1, 10, 100))
-	assert.ErrorContains(t, check(growth{max: 1.5, perUnit: true}, 1, 10, 200), "put, 100 keys")
 }
 
 func ExampleReport_WriteText() {

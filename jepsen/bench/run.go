@@ -2,19 +2,14 @@ package bench
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"holdfast/jepsen/process"
@@ -29,29 +24,21 @@ type Config struct {
 	Dir string
 	// Only selects benchmarks by name. Benchmarks that do not support Against are skipped.
 	Only *regexp.Regexp
-	// MinRatio, if not 0, replaces the thresholds of the load benchmarks that compare two stores:
+	// MinRatio, if not 0, replaces the thresholds of the load benchmarks:
 	// throughput, per second and per CPU second, must be at least this multiple of the other store's.
 	// It is meant for comparing two builds, since the table's ratios apply only to etcd.
 	MinRatio float64
-	// TLS encrypts the client connections of the load benchmarks that compare two stores. Auth makes
-	// their clients authenticate to Program with a password.
-	TLS, Auth bool
 	// Slices is the number of time slices per store and load, and Slice is their length.
 	Slices int
 	Slice  time.Duration
 	Sizes  Sizes
-	// Helper is a command line that calls [Helper] with the arguments that are appended to it.
-	Helper []string
 	// Progress receives a line for each benchmark.
 	Progress io.Writer
 }
 
 func protocolOf(p process.Program) Protocol {
-	switch {
-	case p.V3:
+	if p.V3 {
 		return EtcdV3
-	case p.Consul:
-		return Consul
 	}
 	return EtcdV2
 }
@@ -59,11 +46,11 @@ func protocolOf(p process.Program) Protocol {
 // isHoldfast reports whether p is Holdfast, the only store with an operations port.
 func isHoldfast(p process.Program) bool { return p.Ops }
 
-func (c Config) againstEtcd() bool { return !isHoldfast(c.Against) && !c.Against.Consul }
+func (c Config) againstEtcd() bool { return !isHoldfast(c.Against) }
 
 func (c Config) selected() []benchmark {
 	return slices.DeleteFunc(slices.Clone(benchmarks), func(b benchmark) bool {
-		supported := b.against == nil || isHoldfast(c.Against) || b.optional && c.Against.Path == "" ||
+		supported := isHoldfast(c.Against) || b.optional && c.Against.Path == "" ||
 			c.Against.Path != "" && slices.Contains(b.against, protocolOf(c.Against))
 		return !supported || !c.Only.MatchString(b.name)
 	})
@@ -77,13 +64,10 @@ func Names() (names []string) {
 	return names
 }
 
-// Validate returns an error if c selects no benchmark or combines unsupported options.
+// Validate returns an error if c selects no benchmark.
 func (c Config) Validate() error {
-	switch {
-	case len(c.selected()) == 0:
+	if len(c.selected()) == 0 {
 		return fmt.Errorf("no benchmark matches %q and supports the store to compare with", c.Only)
-	case c.TLS && protocolOf(c.Against) != EtcdV2:
-		return fmt.Errorf("TLS is not supported with %s", c.Against.Title)
 	}
 	return nil
 }
@@ -99,7 +83,7 @@ func Run(ctx context.Context, c Config) (*Report, error) {
 	for _, b := range c.selected() {
 		fmt.Fprintf(c.Progress, "%6.0fs  %s\n", time.Since(report.Started).Seconds(), b.name)
 		r := &runner{Config: c, name: b.name, report: report, programs: []process.Program{c.Program}}
-		if b.against != nil && c.Against.Path != "" {
+		if c.Against.Path != "" {
 			r.programs = append(r.programs, c.Against)
 		}
 		if failure := errors.Join(b.run(ctx, r), r.stop()); failure != nil {
@@ -122,7 +106,6 @@ type runner struct {
 	// liveBytes is the expected size of the data. If it is not 0, stores are started with a quota that fits it.
 	liveBytes int64
 
-	mu        sync.Mutex
 	processes []*process.Node
 }
 
@@ -158,15 +141,13 @@ func (r *runner) load() Load {
 	return l
 }
 
-// newDir creates a directory for one cluster or helper process.
+// newDir creates a directory for one cluster.
 func (r *runner) newDir(title string) (string, error) {
 	return os.MkdirTemp(r.Dir, strings.NewReplacer("/", "-", " ", "-").Replace(r.name+"-"+title+"-"))
 }
 
 // own registers processes to be killed by stop.
 func (r *runner) own(members ...*process.Node) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	r.processes = append(r.processes, members...)
 }
 
@@ -197,15 +178,14 @@ type store struct {
 	v3   bool // see runner.v3
 }
 
-func (r *runner) start(ctx context.Context, side, members int, flags ...string) (s *store, err error) {
+func (r *runner) start(ctx context.Context, side, members int) (s *store, err error) {
 	s = &store{Program: r.programs[side], side: side, v3: r.v3}
 	if s.dir, err = r.newDir(s.Title); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	flags = append(r.quotaFlags(s.Program), flags...)
-	if s.Cluster, err = process.StartCluster(ctx, s.Program, s.dir, members, flags...); err != nil {
+	if s.Cluster, err = process.StartCluster(ctx, s.Program, s.dir, members, r.quotaFlags(s.Program)...); err != nil {
 		return nil, err
 	}
 	r.own(s.Members...)
@@ -290,81 +270,4 @@ func (s *store) roles(ctx context.Context) (leader *process.Node, followers []*p
 		return nil, nil, errors.New("no follower is running")
 	}
 	return leader, followers, nil
-}
-
-const rootPassword = "only-for-this-test"
-
-// clientTarget applies Config.TLS and Config.Auth to a store, and returns a target for its leader
-// or for a follower.
-func (r *runner) clientTarget(ctx context.Context, s *store, follower bool) (t Target, err error) {
-	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
-	defer cancel()
-	command := func(args ...string) error { return process.Command(ctx, r.Program.Path, s.dir, rootPassword, args...) }
-	var httpsURLs []string
-	if r.TLS {
-		if err := errors.Join(command("cert", "init"), command("cert", "issue", "server", "127.0.0.1")); err != nil {
-			return t, err
-		}
-		httpsURLs, err = s.ServeTLS(ctx, "--cert-file", filepath.Join(s.dir, "server.crt"), "--key-file",
-			filepath.Join(s.dir, "server.key"))
-		if err != nil {
-			return t, err
-		}
-	}
-	m, followers, err := s.roles(ctx)
-	if err != nil {
-		return t, err
-	}
-	if follower {
-		m = followers[0]
-	}
-	t = s.target(m)
-	if r.TLS {
-		ca, err := os.ReadFile(filepath.Join(s.dir, "ca.crt"))
-		if err != nil {
-			return t, err
-		}
-		t.Addresses[0] = strings.TrimPrefix(httpsURLs[slices.Index(s.Members, m)], "https://")
-		t.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
-		t.TLS.RootCAs.AppendCertsFromPEM(ca)
-	}
-	if !r.Auth || s.side != ours {
-		return t, nil
-	}
-	t.Authorization = basicAuth("root:" + rootPassword)
-	client := []string{"--endpoints", m.ClientURL, "--timeout", recoveryTimeout.String()}
-	if err := command(append(client, "user", "add", "root")...); err != nil {
-		return t, err
-	}
-	return t, command(append(client, "auth", "enable")...)
-}
-
-func basicAuth(credentials string) string {
-	return "Basic " + base64.StdEncoding.EncodeToString([]byte(credentials))
-}
-
-// metric returns the sum of the given metrics of a member. A name that does not match a series
-// exactly matches all series that start with it.
-func metric(ctx context.Context, m *process.Node, names ...string) (sum float64, err error) {
-	metrics, err := m.Metrics(ctx)
-	for i := 0; i < len(names) && err == nil; i++ {
-		value, exact := metrics[names[i]]
-		if !exact {
-			value, err = metrics.Sum(names[i])
-		}
-		sum += value
-	}
-	return sum, err
-}
-
-// clusterMetric returns the sum of the named metrics over all members.
-func (s *store) clusterMetric(ctx context.Context, names ...string) (sum float64, err error) {
-	for _, m := range s.Members {
-		value, err := metric(ctx, m, names...)
-		if err != nil {
-			return 0, err
-		}
-		sum += value
-	}
-	return sum, nil
 }

@@ -1,14 +1,9 @@
 package bench
 
 import (
-	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
-	"net/url"
-	"strings"
 	"sync"
 	"time"
 
@@ -21,8 +16,7 @@ type Protocol int
 // Supported protocols.
 const (
 	EtcdV2 Protocol = iota
-	EtcdV3          // gRPC without TLS or authentication; no TTLs
-	Consul          // only puts and gets
+	EtcdV3          // gRPC; no TTLs
 )
 
 // Target is a running store.
@@ -31,11 +25,7 @@ type Target struct {
 	Protocol Protocol
 	// Addresses holds the host:port of each member to use. Connections are distributed over them.
 	Addresses []string
-	// TLS configures HTTPS. If it is nil, requests are not encrypted.
-	TLS *tls.Config
-	// Authorization is the value of the Authorization header, if any.
-	Authorization string
-	// PIDs are the store's local processes. Without them, CPU time and memory are not measured.
+	// PIDs are the store's local processes. Without them, CPU time is not measured.
 	PIDs []int
 }
 
@@ -48,8 +38,6 @@ type session interface {
 	// put sets a key, which expires after ttl seconds unless ttl is 0.
 	put(key, value []byte, ttl int) error
 	get(key []byte, quorum bool) error
-	list(dir []byte) error
-	removeAll(dir []byte) error
 	// index returns the index of a key's last change.
 	index(key []byte) (uint64, error)
 	// swap sets a key if its last change has the given index. Whether or not the comparison
@@ -58,7 +46,6 @@ type session interface {
 	// watch calls registered once, and then event for each change after the given index, or for
 	// each future change if the index is 0. It runs until it fails or the session is closed.
 	watch(key []byte, after uint64, stream bool, registered, event func()) error
-	snapshot(w io.Writer) error
 
 	// setDeadline and close may be called during a request. The zero time means no deadline.
 	setDeadline(time.Time)
@@ -67,11 +54,11 @@ type session interface {
 
 // session returns a new session with the n-th address of t, wrapping around. timeout limits each attempt to connect.
 func (t Target) session(n int, timeout time.Duration) session {
-	s := &socket{address: t.Addresses[n%len(t.Addresses)], tls: t.TLS, timeout: timeout}
+	s := &socket{address: t.Addresses[n%len(t.Addresses)], timeout: timeout}
 	if t.Protocol == EtcdV3 {
 		return newGRPCSession(s)
 	}
-	return newHTTPSession(s, t)
+	return newHTTPSession(s)
 }
 
 // sessions returns a session for each of count callers that send one request at a time. Callers of the v3 API share
@@ -174,37 +161,3 @@ func poll(ctx context.Context, done func() (bool, error)) error {
 }
 
 const pollInterval = 20 * time.Millisecond
-
-// ParseTarget parses a list of client URLs of the form [NAME=]URL[,URL...]. The default scheme is
-// http, and the default name is the first address. The first URL may contain USER:PASSWORD@.
-// loadTLS is called if the scheme is https.
-func ParseTarget(text string, loadTLS func() (*tls.Config, error)) (t Target, err error) {
-	if name, urls, ok := strings.Cut(text, "="); ok && !strings.Contains(name, "://") {
-		t.Name = name
-		text = urls
-	}
-	scheme := ""
-	for i, address := range strings.Split(text, ",") {
-		if !strings.Contains(address, "://") {
-			address = "http://" + address
-		}
-		u, err := url.Parse(address)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Port() == "" ||
-			strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
-			return t, fmt.Errorf("address %d is not valid; use the form http://HOST:PORT", i+1)
-		}
-		scheme = cmp.Or(scheme, u.Scheme)
-		if scheme != u.Scheme {
-			return t, errors.New("the addresses have different schemes; use the same scheme for all of them")
-		}
-		if password, _ := u.User.Password(); i == 0 && u.User != nil {
-			t.Authorization = basicAuth(u.User.Username() + ":" + password)
-		}
-		t.Name = cmp.Or(t.Name, u.Host)
-		t.Addresses = append(t.Addresses, u.Host)
-	}
-	if scheme == "https" {
-		t.TLS, err = loadTLS()
-	}
-	return t, err
-}

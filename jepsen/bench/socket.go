@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"crypto/tls"
 	"errors"
 	"net"
 	"sync"
@@ -12,7 +11,6 @@ import (
 // called concurrently with other methods.
 type socket struct {
 	address string
-	tls     *tls.Config   // nil for plain TCP
 	timeout time.Duration // dial timeout
 
 	mu       sync.Mutex // guards the fields below
@@ -24,12 +22,7 @@ type socket struct {
 // dial opens a new connection, which replaces the previous one.
 func (s *socket) dial() (raw net.Conn, err error) {
 	s.drop()
-	dialer := &net.Dialer{Timeout: s.timeout}
-	if s.tls != nil {
-		raw, err = tls.DialWithDialer(dialer, "tcp", s.address, s.tls)
-	} else {
-		raw, err = dialer.Dial("tcp", s.address)
-	}
+	raw, err = net.DialTimeout("tcp", s.address, s.timeout)
 	if err != nil {
 		return nil, err
 	}

@@ -11,12 +11,12 @@ const diskUnit = "bytes/user byte"
 // cpuDuring returns the CPU time that all members use while f runs.
 func (s *store) cpuDuring(f func() error) (time.Duration, error) {
 	t := s.target()
-	before, err := t.usage()
+	before, err := t.cpuTime()
 	if err := errors.Join(err, f()); err != nil {
 		return 0, err
 	}
-	after, err := t.usage()
-	return after.CPU - before.CPU, err
+	after, err := t.cpuTime()
+	return after - before, err
 }
 
 // recordCPU adds the CPU time of all members while f runs to row, in milliseconds per operation.

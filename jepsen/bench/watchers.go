@@ -20,10 +20,10 @@ type watchers struct {
 	group    sync.WaitGroup
 }
 
-// startWatchers starts n watches, the i-th on key(i), and waits until the store has registered them. The caller must
+// startWatchers starts n watches on key, and waits until the store has registered them. The caller must
 // stop the returned watchers even on error.
 func startWatchers(
-	ctx context.Context, t Target, n int, key func(i int) []byte, after uint64, stream bool, timeout time.Duration,
+	ctx context.Context, t Target, n int, key []byte, after uint64, stream bool, timeout time.Duration,
 ) (*watchers, error) {
 	w := &watchers{
 		base:     time.Now(),
@@ -38,7 +38,6 @@ func startWatchers(
 		if i%batch == 0 {
 			w.pending.Store(int64(min(batch, n-i)))
 		}
-		key := key(i)
 		w.group.Go(func() {
 			err := s.watch(key, after, stream, w.countDown, func() {
 				w.received[i].Store(int64(time.Since(w.base)))
@@ -142,8 +141,7 @@ func (p *pool) watchRound(ctx context.Context, t *tally) error {
 		if err != nil {
 			return err
 		}
-		p.watchers, err = startWatchers(ctx, p.Target, l.Watchers, func(int) []byte { return key }, index,
-			l.Workload == WatchStream, l.Timeout)
+		p.watchers, err = startWatchers(ctx, p.Target, l.Watchers, key, index, l.Workload == WatchStream, l.Timeout)
 		if err != nil {
 			return err
 		}

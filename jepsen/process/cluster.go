@@ -39,9 +39,6 @@ func StartCluster(ctx context.Context, p Program, dir string, n int, extra ...st
 	for _, m := range c.Members {
 		m.Extra = append([]string{"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-state", "new"},
 			extra...)
-		if p.Consul {
-			m.Extra = append(c.consulPeers(), extra...)
-		}
 	}
 	if err := c.startAll(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("start cluster of %s: %w", p.Title, err), c.KillAll())
@@ -61,7 +58,7 @@ func (c *Cluster) startAll(ctx context.Context) error {
 		}
 	}
 	for _, m := range c.Members {
-		if m.program.V3 || m.program.Consul {
+		if m.program.V3 {
 			continue // the member list is not available over HTTP
 		}
 		if err := c.waitPublished(ctx, m); err != nil {
@@ -159,10 +156,6 @@ func (c *Cluster) PIDs() []int {
 
 // IsLeader reports whether the member considers itself the leader.
 func (m *Node) IsLeader(ctx context.Context) (bool, error) {
-	if m.program.Consul {
-		leader, err := m.consulLeader(ctx)
-		return port(leader) == port(m.PeerURL), err
-	}
 	if m.program.V3 {
 		metrics, err := m.Metrics(ctx)
 		return metrics["etcd_server_is_leader"] == 1, err

@@ -1,4 +1,4 @@
-// Package process runs real daemons for tests: Holdfast and, for comparison, etcd and Consul. They
+// Package process runs real daemons for tests: Holdfast and, for comparison, etcd. They
 // run alone or as a static cluster on free loopback ports. The package also runs client programs.
 //
 // A [Program] describes a daemon's command line. A [Node] is one daemon with its data directory.

@@ -40,8 +40,7 @@ type Node struct {
 	// Extra lists additional command-line arguments for the next start.
 	Extra []string
 
-	program   Program
-	gossipURL string // used only by Consul
+	program Program
 
 	mu       sync.Mutex
 	cmd      *exec.Cmd
@@ -62,9 +61,6 @@ func New(p Program, dir, name string) (*Node, error) {
 	urls := []*string{&m.ClientURL, &m.PeerURL}
 	if p.Ops {
 		urls = append(urls, &m.OpsURL)
-	}
-	if p.Consul {
-		urls = append(urls, &m.gossipURL)
 	}
 	for _, u := range urls {
 		var err error
@@ -118,9 +114,6 @@ func Other(dir, name, path string, args ...string) *Node {
 func (m *Node) Args() []string {
 	if m.program.Other {
 		return m.Extra
-	}
-	if m.program.Consul {
-		return m.consulArgs()
 	}
 	a := append([]string(nil), m.program.Lead...)
 	a = append(a, "--name", m.Name, "--data-dir", m.DataDir,
@@ -241,7 +234,7 @@ func (m *Node) Stop() error {
 	return nil
 }
 
-// WaitReady waits until /health reports that the member is healthy (for Consul, until it has a leader). If the process
+// WaitReady waits until /health reports that the member is healthy. If the process
 // exits or ctx is canceled first, the error includes the end of the log.
 func (m *Node) WaitReady(ctx context.Context) error {
 	err := Retry(ctx, func() error {
@@ -259,12 +252,8 @@ func (m *Node) WaitReady(ctx context.Context) error {
 	return nil
 }
 
-// healthy returns an error unless /health reports success or, for Consul, there is a leader.
+// healthy returns an error unless /health reports success.
 func (m *Node) healthy(ctx context.Context) error {
-	if m.program.Consul {
-		_, err := m.consulLeader(ctx)
-		return err
-	}
 	var report struct{ Health string }
 	if err := m.query(ctx, "/health", &report); err != nil || report.Health == "true" {
 		return err

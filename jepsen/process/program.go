@@ -19,8 +19,6 @@ type Program struct {
 	Ops bool
 	// V3 is set if the program supports only etcd's v3 API.
 	V3 bool
-	// Consul is set if the program is Consul.
-	Consul bool
 	// Other is set if the program is not a store. No address or directory flags are passed to it.
 	Other bool
 	// Env is the initial value of Node.Env.
@@ -44,7 +42,7 @@ func BuildHoldfast(dir string, tags ...string) (Program, error) {
 	return Holdfast(path), nil
 }
 
-// FromPath returns the Program for the executable at path. The file names "etcd", "etcd35", "etcd37" and "consul"
+// FromPath returns the Program for the executable at path. The file names "etcd", "etcd35" and "etcd37"
 // select those programs, and any other name selects Holdfast.
 func FromPath(path string) (Program, error) {
 	full, err := exec.LookPath(path)
@@ -59,8 +57,6 @@ func FromPath(path string) (Program, error) {
 		return Program{Title: "etcd", Path: full, Lead: []string{"--enable-v2=true"}}, nil
 	case "etcd35":
 		return Program{Title: "etcd 3.5", Path: full, Lead: []string{"--enable-v2=true"}}, nil
-	case "consul":
-		return Program{Title: "consul", Path: full, Consul: true}, nil
 	case "etcd37":
 		return Program{Title: "etcd 3.7", Path: full, V3: true}, nil
 	}
@@ -72,8 +68,6 @@ func installHint(name string) string {
 	switch name {
 	case "etcd":
 		return "install it with: apt-get install etcd-server"
-	case "consul":
-		return "install it from developer.hashicorp.com/consul/install"
 	case "etcd35", "etcd37":
 		return "build it with: make " + name
 	case "holdfast-faults":
