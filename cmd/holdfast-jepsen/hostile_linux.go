@@ -23,20 +23,15 @@ func attackIfChild() { hostile.AttackIfChild() }
 func hostileCommand() *cli.Command {
 	return experiment.Experiment{
 		Name:  "hostile",
-		Usage: "attack a member with hostile clients and print tables of the results",
-		Description: `The rows of the first table attack every gRPC method and HTTP route in six manners, without
+		Usage: "attack a member with hostile clients and print a table of the results",
+		Description: `The rows of the table attack every gRPC method and HTTP route in six manners, without
 credentials and as a user with one prefix. A row passes if the member survives in its cgroup,
 and another user's operations succeed with a p99 below one second. Rows have names such as
-anonymous/flooding/KV. They also run against etcd 3.7, if the executable is named etcd37.
-
-The cases of the second table send malformed requests and other protocols, or exhaust
-connections and open files. They check the responses, and the goroutines, file descriptors,
-and memory still in use five seconds later.`,
+anonymous/flooding/KV. They also run against etcd 3.7, if the executable is named etcd37.`,
 		Flags: []cli.Flag{
-			program.Text("only", "", "run only the rows and cases whose names match `REGEXP`; / selects all rows"),
+			program.Text("only", "", "run only the rows whose names match `REGEXP`"),
 			program.Duration("time", 2*time.Second, 100*time.Millisecond, time.Hour, "`DURATION` of the attack in each row"),
 			program.Int("memory", 512, 0, 1<<20, "memory limit of the member in each row, in `MIB`; requires root unless 0"),
-			program.Int("parallel", 6, 1, 100, "`NUMBER` of cases to run in parallel"),
 		},
 		Do: runHostile,
 	}.Command()
@@ -52,14 +47,11 @@ func runHostile(ctx context.Context, r *experiment.Run) error {
 		return err
 	}
 	rows = slices.DeleteFunc(rows, func(row hostile.Row) bool { return !only.MatchString(row.Name()) })
-	cases := slices.DeleteFunc(hostile.Cases(), func(c hostile.Case) bool {
-		return r.Program.V3 || !only.MatchString(c.Name) // the cases use the v2 API
-	})
-	if len(rows)+len(cases) == 0 {
+	if len(rows) == 0 {
 		return program.Usage(r.Command,
-			"--only %q does not match the name of any row or case; run without --only to list them", only)
+			"--only %q does not match the name of any row; run without --only to list them", only)
 	}
-	return errors.Join(runRows(ctx, r, rows), runCases(ctx, r, cases))
+	return runRows(ctx, r, rows)
 }
 
 // serverAPI returns the tables from which the server itself is built.
@@ -72,9 +64,6 @@ func serverAPI() hostile.API {
 }
 
 func runRows(ctx context.Context, r *experiment.Run, rows []hostile.Row) error {
-	if len(rows) == 0 {
-		return nil
-	}
 	results, err := hostile.RunTable(ctx, hostile.TableConfig{
 		Program:  r.Program,
 		Dir:      r.Dir,
@@ -93,19 +82,4 @@ func runRows(ctx context.Context, r *experiment.Run, rows []hostile.Row) error {
 		err = errors.Join(err, fmt.Errorf("%d of %d rows failed", failed, len(results)))
 	}
 	return errors.Join(err, hostile.WriteRows(r.Out, results))
-}
-
-func runCases(ctx context.Context, r *experiment.Run, cases []hostile.Case) error {
-	if len(cases) == 0 {
-		return nil
-	}
-	results, err := hostile.Run(ctx, hostile.Config{
-		Program:  r.Program,
-		Dir:      r.Dir,
-		Cases:    cases,
-		Parallel: r.Int("parallel"),
-		Progress: r.Progress,
-	})
-	fmt.Fprintln(r.Out) // separates the tables
-	return errors.Join(err, hostile.WriteTable(r.Out, results))
 }

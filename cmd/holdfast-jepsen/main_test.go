@@ -33,7 +33,7 @@ func TestUsageAndSetupErrorsSuggestFix(t *testing.T) {
 		{[]string{"run", "--time", "1ms"}, program.ExitUsage, "must be between 1s"},
 		{[]string{"run", "--bin", daemon, "--nemesis", "flood"}, program.ExitUsage, `unknown nemesis "flood"`},
 		{[]string{"run", "--preset", "soak", "--bin", daemon}, program.ExitUsage, "not supported with etcd; specify a holdfast"},
-		{[]string{"hostile", "--bin", daemon, "--only", "kindness"}, program.ExitUsage, "does not match the name of any row or case"},
+		{[]string{"hostile", "--bin", daemon, "--only", "kindness"}, program.ExitUsage, "does not match the name of any row"},
 		{[]string{"run", "--bin", daemon, "--preset", "gentle"}, program.ExitUsage, `unknown preset "gentle"`},
 		{[]string{"all", "of"}, program.ExitUsage, `"of"`},
 	} {

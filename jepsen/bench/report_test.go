@@ -96,15 +96,15 @@ func ExampleReport_WriteText() {
 func ExampleTable() {
 	t := Table{Heads: []string{"store", "per second", "response"}}
 	t.Add("new", 1200, "a|b")
-	t.Add("previous build", 90, Code("a`b\nc"))
+	t.Add("previous build", 90, "c")
 	_ = t.WriteText(os.Stdout)
 	_ = t.WriteMarkdown(os.Stdout)
 	// Output:
 	// store           per second  response
 	// new                   1200  a|b
-	// previous build          90  `a'b c`
+	// previous build          90  c
 	// | store | per second | response |
 	// | --- | ---: | --- |
 	// | new | 1200 | a\|b |
-	// | previous build | 90 | `a'b c` |
+	// | previous build | 90 | c |
 }

@@ -23,11 +23,6 @@ func (t *Table) Add(cells ...any) {
 	t.rows = append(t.rows, row)
 }
 
-// Code returns text as a single-line Markdown code span.
-func Code(text string) string {
-	return "`" + strings.NewReplacer("`", "'", "\n", " ").Replace(text) + "`"
-}
-
 // WriteText writes the table with aligned columns.
 func (t *Table) WriteText(w io.Writer) error {
 	widths := make([]int, len(t.Heads))

@@ -12,9 +12,11 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"syscall"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -25,6 +27,8 @@ const (
 	specificWeight = 8
 	// coverageTimeout limits how long an attack is extended to reach all of its targets.
 	coverageTimeout = 30 * time.Second
+	// dialTimeout is longer than any of the daemon's request timeouts.
+	dialTimeout = 50 * time.Second
 	// socketBufferBytes keeps the attacker's sockets from exhausting the TCP memory of the machine.
 	socketBufferBytes = 128 << 10
 )
@@ -226,4 +230,18 @@ func (ts tallies) of(name string) *tally {
 		ts[name] = &tally{counts: map[string]int{}}
 	}
 	return ts[name]
+}
+
+// dialer connects from a local address, or from any address if local is nil.
+func dialer(local net.IP) *net.Dialer {
+	// Let connect choose the port, because bind takes seconds to find one when thousands are in use.
+	return &net.Dialer{
+		Timeout:   dialTimeout,
+		LocalAddr: &net.TCPAddr{IP: local},
+		Control: func(_, _ string, c syscall.RawConn) error {
+			return c.Control(func(fd uintptr) {
+				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1)
+			})
+		},
+	}
 }

@@ -1,4 +1,4 @@
-//go:build linux && gate
+//go:build linux
 
 package hostile
 

@@ -3,6 +3,7 @@
 package hostile
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -77,7 +78,7 @@ func populate(ctx context.Context, address string, v2 bool) (tokens map[string]s
 		}
 	}
 	if v2 {
-		if err := writeV2Data(address); err != nil {
+		if err := writeV2Data(ctx, address); err != nil {
 			return nil, fmt.Errorf("write v2 data: %w", err)
 		}
 	}
@@ -156,26 +157,34 @@ func addUser(ctx context.Context, auth pb.AuthClient, name string) error {
 }
 
 // writeV2Data writes the attacker's v2 keys, and grants its role access to them.
-func writeV2Data(address string) error {
-	c, err := dial(nil, address)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func writeV2Data(ctx context.Context, address string) error {
 	for i := range largeV2Keys {
-		if err := c.put(fmt.Sprint("/low/large/", i), string(filler(largeValueSize))); err != nil {
+		url := fmt.Sprintf("http://%s/v2/keys/low/large/%d?noValueOnSuccess=true", address, i)
+		if err := putForm(ctx, url, append([]byte("value="), filler(largeValueSize)...)); err != nil {
 			return err
 		}
 	}
 	const grant = `{"role":"low","grant":{"kv":{"read":["/low/*"],"write":["/low/*"]}}}`
-	response, err := c.send(put("/v2/auth/roles/low", grant))
+	return putForm(ctx, "http://"+address+"/v2/auth/roles/low", []byte(grant))
+}
+
+func putForm(ctx context.Context, url string, form []byte) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPut, url, bytes.NewReader(form))
 	if err != nil {
 		return err
 	}
-	if body, err := io.ReadAll(response.Body); err != nil || response.StatusCode != http.StatusOK {
-		return errors.Join(fmt.Errorf("grant permissions: %s: %s", response.Status, body), err)
+	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	request.Close = true
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
 	}
-	return nil
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if response.StatusCode != http.StatusOK && response.StatusCode != http.StatusCreated {
+		return errors.Join(fmt.Errorf("PUT %s: %s: %s", url, response.Status, body), err)
+	}
+	return err
 }
 
 // basicAuthorization returns the Authorization header for "name:password".

@@ -15,11 +15,15 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"holdfast/jepsen/bench"
 	"holdfast/jepsen/process"
 )
 
 const (
+	// startTimeout limits the time to start and populate a member.
+	startTimeout = time.Minute
 	// maxP99 is the limit on the 99th percentile of each of the bystander's operations.
 	maxP99 = time.Second
 	// attackerNiceness lowers the attacker's priority, so that it does not delay the member or the bystander by
@@ -250,6 +254,17 @@ func attack(ctx context.Context, member, attacker *process.Node) error {
 		return attacker.Unexpected()
 	}
 	return err
+}
+
+// background runs f in a goroutine. stop cancels f's context and waits for its result.
+func background(ctx context.Context, f func(context.Context) error) (stop func() error) {
+	ctx, cancel := context.WithCancel(ctx)
+	var group errgroup.Group
+	group.Go(func() error { return f(ctx) })
+	return func() error {
+		cancel()
+		return group.Wait()
+	}
 }
 
 func hostPort(url string) string { return strings.TrimPrefix(url, "http://") }

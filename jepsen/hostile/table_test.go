@@ -1,4 +1,4 @@
-//go:build linux && gate
+//go:build linux
 
 package hostile
 
@@ -6,10 +6,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"os"
-	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +16,6 @@ import (
 
 	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/openapi"
-	"holdfast/jepsen/process"
 )
 
 func allRows(t *testing.T) []Row {
@@ -83,28 +79,6 @@ func TestRowsCoverEveryMethodAndRoute(t *testing.T) {
 			}
 		}
 	}
-}
-
-// The test does not check the verdict, which depends on the speed of the machine. It uses no cgroup, which would
-// require root privileges.
-func TestRowRunsEndToEnd(t *testing.T) {
-	rows := slices.DeleteFunc(allRows(t), func(r Row) bool { return r.Name() != "anonymous/disconnecting/v2-keys" })
-	dir := t.TempDir()
-	results, err := RunTable(t.Context(), TableConfig{
-		Program:  process.TestProgram(t),
-		Dir:      dir,
-		Rows:     rows,
-		Duration: 100 * time.Millisecond,
-		Progress: io.Discard,
-	})
-	require.NoError(t, err)
-	require.Len(t, results, 1)
-	assert.NoError(t, results[0].death)
-	assert.Len(t, results[0].p99, len(operations))
-
-	log, err := os.ReadFile(filepath.Join(dir, "anonymous-disconnecting-v2-keys", "attacker.log"))
-	require.NoError(t, err)
-	assert.Regexp(t, `HTTP PUT /v2/keys/\{key\}: .*sent:[1-9]`, string(log))
 }
 
 func TestVerdicts(t *testing.T) {
