@@ -7,22 +7,31 @@ import (
 	"fmt"
 	"log"
 	"strings"
+	"sync"
 	"time"
 
+	"holdfast/sim/build"
 	"holdfast/sim/engine"
 )
 
+// compileGuest builds and compiles the guest once. Consecutive worlds can share the runtime.
+var compileGuest = sync.OnceValues(func() (*engine.Runtime, error) {
+	ctx := context.Background()
+	guest, err := build.Program(ctx, "./testdata/libraries")
+	if err != nil {
+		return nil, err
+	}
+	return engine.NewRuntime(ctx, "", guest)
+})
+
 // A counter replicated with unmodified hashicorp/raft survives a crash of its leader. The guest is
-// testdata/guest/counter.go, built with build.Program.
+// testdata/libraries/counter.go.
 func Example() {
 	ctx := context.Background()
-	guest := engine.TestGuest       // the result of build.Program
-	cacheDir := engine.TestCacheDir // any directory; it caches the compiled guest
-	runtime, err := engine.NewRuntime(ctx, cacheDir, guest)
+	runtime, err := compileGuest()
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer runtime.Close(ctx)
 
 	var leader *engine.Machine
 	world := engine.NewWorld(ctx, engine.Config{

@@ -14,7 +14,9 @@ import (
 
 // The optimized guest executes the same steps as the original, even when it recovers from a panic.
 func TestOptimizedGuestPreservesTrace(t *testing.T) {
-	code, image := wasm.SplitImage(TestGuest)
+	guest, err := testGuest()
+	require.NoError(t, err)
+	code, image := wasm.SplitImage(guest)
 	require.NotEmpty(t, image, "Go writes data in another form now")
 	require.Less(t, len(wasm.Optimize(code)), len(code), "Go writes functions in another form now")
 	got := playMixed(t, 11, nil, nil, nil)

@@ -1,15 +1,9 @@
-//go:build gate
-
 package engine
 
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"log"
-	"os"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -21,27 +15,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// TestGuest is the module built from testdata/guest. TestCacheDir caches its compiled code.
-var (
-	TestGuest    []byte
-	TestCacheDir string
-)
-
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "engine-test")
-	if err != nil {
-		log.Fatal(err)
-	}
-	TestCacheDir = filepath.Join(dir, "cache")
-	TestGuest, err = build.Program(context.Background(), "./testdata/guest")
-	if err != nil {
-		log.Fatal(errors.Join(err, os.RemoveAll(dir)))
-	}
-	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
-		_ = os.RemoveAll(dir) // a leftover directory does not fail the tests
-		os.Exit(code)
-	}))
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var testConfig = Config{
 	Seed:            5,
@@ -53,9 +27,18 @@ var testConfig = Config{
 
 func memberName(i int) string { return fmt.Sprint("m", i+1) }
 
+// testGuest returns the module built from testdata/guest.
+var testGuest = sync.OnceValues(func() ([]byte, error) {
+	return build.Program(context.Background(), "./testdata/guest")
+})
+
 // sharedRuntime saves loading the guest for each test. It lives until the tests end.
 var sharedRuntime = sync.OnceValues(func() (*Runtime, error) {
-	return NewRuntime(context.Background(), TestCacheDir, TestGuest)
+	guest, err := testGuest()
+	if err != nil {
+		return nil, err
+	}
+	return NewRuntime(context.Background(), "", guest)
 })
 
 // play is a world whose machines run parts of the test guest.
@@ -122,7 +105,6 @@ func TestGuestProgramsExitSuccessfully(t *testing.T) {
 		"a peer that never reads":   {{"accept-only", ":7"}, {"silence", "10.0.0.1:7"}},
 		"no listener":               {{"echo", ":7"}, {"refused", "10.0.0.1:8"}},
 		"deadlines and closing":     {{"echo", "10.0.0.1:7"}, {"deadline", "10.0.0.1:7"}},
-		"package net/http":          {{"http-server", ":80"}, {"http-client", "m1"}},
 		"datagrams":                 {{"udp-echo", ":7"}, {"udp-ping", "m1:7"}},
 		"socket descriptors":        {{"echo", ":7"}, {"raw-write", "m1:7"}},
 		"package os":                {{"echo", ":7"}, {"files"}},

@@ -1,7 +1,7 @@
 //go:build wasip1
 
 // Command guest is the test guest for package engine. Its first argument selects a test. A failing test prints FAILED
-// and exits with status 1.
+// and exits with status 1. It imports few packages, so that it builds quickly.
 package main
 
 import (
@@ -37,9 +37,6 @@ func main() {
 		"exit":        exit,
 		"flood":       flood,
 		"recovered":   recovered,
-		"counter":     counter,
-		"http-server": httpServer,
-		"http-client": httpClient,
 		"udp-echo":    udpEcho,
 		"udp-ping":    udpPing,
 		"raw-write":   rawWrite,

@@ -7,32 +7,10 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"syscall"
 	"time"
 )
-
-// httpServer responds to each request with its path. Arguments: address.
-func httpServer(args []string) error {
-	return http.ListenAndServe(args[0], http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprint(w, r.URL.Path)
-	}))
-}
-
-// httpClient sends a request to httpServer, and one to a host that does not exist. Arguments: host name.
-func httpClient(args []string) error {
-	var dnsErr *net.DNSError
-	if _, err := http.Get("http://missing/"); !errors.As(err, &dnsErr) || !dnsErr.IsNotFound {
-		return fmt.Errorf("request to an unknown host: %v", err)
-	}
-	response, err := http.Get("http://" + args[0] + "/path")
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	return expectRead(response.Body, "/path")
-}
 
 // udpEcho returns each datagram to its sender. Arguments: address.
 func udpEcho(args []string) error {
