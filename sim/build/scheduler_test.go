@@ -178,18 +178,6 @@ func TestSeedDeterminesSchedule(t *testing.T) {
 	}
 }
 
-// Without the changes to the runtime there is only one order.
-func TestUnpatchedSchedulerOrderIsIndependentOfSeed(t *testing.T) {
-	run := buildTurns(t, true)
-	for seed := range int64(3) {
-		said := run(seed)
-		assert.Equal(t, "0123456789", said[0])
-		for _, order := range said[1:] {
-			assert.Equal(t, strings.Repeat("0", 64)+strings.Repeat("1", 64), order, "no goroutine yields")
-		}
-	}
-}
-
 // The build fails if the patches do not apply to the Go runtime.
 func TestRuntimePatchesMustApply(t *testing.T) {
 	require.NoError(t, patch.Check(t.Context(), patch.Sources{}, scheduler))

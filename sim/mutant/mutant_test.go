@@ -35,12 +35,9 @@ func TestEveryMutantHasDescriptionAndUniqueID(t *testing.T) {
 
 // Every edit applies to the current sources, and the result compiles for the guest.
 func TestMutantsCompile(t *testing.T) {
-	flags, err := patch.Write(t.Context(), t.TempDir(), patch.Sources{Variants: Edits(Regressions())}, nil)
-	require.NoError(t, err)
-	cmd := flags.Build(t.Context(), "-trimpath", "holdfast/httpd/daemon") // a library package, because linking is slow
-	cmd.Env = append(cmd.Env, "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=")
-	output, err := cmd.CombinedOutput()
-	require.NoError(t, err, string(output))
+	options := BuildOptions(Regressions(), filepath.Join(t.TempDir(), "daemon.a"))
+	options.Package = "holdfast/httpd/daemon" // a library package, because linking is slow
+	require.NoError(t, build.Guest(t.Context(), options))
 }
 
 // The build fails if an edit does not apply. Otherwise a mutant could silently lose its bug.

@@ -66,7 +66,6 @@ func build(t *testing.T, dir string, s Sources, edits []Edit) string {
 	out := filepath.Join(t.TempDir(), "program")
 	cmd := flags.Build(t.Context(), "-trimpath", "-buildvcs=false", "-ldflags=-buildid=", "-tags=purego", "-o", out, ".")
 	cmd.Dir = dir
-	cmd.Env = append(cmd.Env, "GOFLAGS=")
 	said, err := cmd.CombinedOutput()
 	require.NoError(t, err, string(said))
 	return out
