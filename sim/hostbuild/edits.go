@@ -12,7 +12,7 @@ const (
 	frontend = "internal/engine/wazevo/frontend/lower.go"
 )
 
-var edits = slices.Concat(guardPages, sharedTable, uncachedGlobals, fusedBranches, hugePages)
+var edits = slices.Concat(guardPages, sharedTable)
 
 // cacheKey returns an edit that makes the key of compiled code depend on the edits, so that a build never loads code that
 // was generated with other edits, or with none.
@@ -30,7 +30,7 @@ func insertAfter(file, anchor, code string) patch.Edit {
 	return patch.Edit{Module: wazero, File: file, Old: anchor + "\n", New: anchor + code}
 }
 
-// guardPages omits the bounds checks of loads and stores.
+// guardPages omits the bounds checks of loads and stores. Without it, a run takes about twice the CPU time.
 var guardPages = []patch.Edit{
 	insertAfter(frontend, "memOpSetup(baseAddr ssa.Value, constOffset, operationSizeInBytes uint64) (address ssa.Value) {", `
 	if b := c.ssaBuilder; runtime.GOOS == "linux" {
@@ -43,7 +43,8 @@ var guardPages = []patch.Edit{
 
 // sharedTable turns the function table into an array of code addresses that all instances of a module share. wazero
 // allocates a descriptor for every function of every instance, and follows and checks it on each indirect call. A Go
-// module has one constant table that contains only its own functions, and checks for nil functions itself.
+// module has one constant table that contains only its own functions, and checks for nil functions itself. Without
+// this patch, a run takes about 20% more CPU time.
 var sharedTable = []patch.Edit{
 	insertAfter("internal/wasm/module.go", "type Module struct {", `
 	sharedTable []Reference
@@ -81,30 +82,4 @@ var sharedTable = []patch.Edit{
 		return code, typ, args
 	}
 `),
-}
-
-// uncachedGlobals loads a global where it is used. wazero loads all globals after every call, and then spends compilation
-// time on removing the unused loads.
-var uncachedGlobals = []patch.Edit{
-	insertAfter(frontend, "getWasmGlobalValue(index wasm.Index, forceLoad bool) ssa.Value {", `
-	forceLoad = true
-`),
-	{Module: wazero, File: frontend, Old: "_ = c.getWasmGlobalValue(index, true)", New: "_ = index"},
-}
-
-// fusedBranches lets a branch use the flags of its comparison after its edge has been split. wazero drops the instruction
-// group of such a branch, and then computes the condition in a register.
-var fusedBranches = []patch.Edit{
-	insertAfter("internal/engine/wazevo/ssa/pass_blk_layouts.go", "newBranch.opcode = originalBranch.opcode", `
-	newBranch.gid = originalBranch.gid
-`),
-}
-
-// hugePages uses huge pages for generated code, if available.
-var hugePages = []patch.Edit{
-	{
-		Module: wazero, File: "internal/platform/mmap_linux.go",
-		Old: "	return unix.Mmap(-1, 0, size, prot, flag)\n",
-		New: "	b, err := unix.Mmap(-1, 0, size, prot, flag)\n	_ = unix.Madvise(b, unix.MADV_HUGEPAGE)\n	return b, err\n",
-	},
 }

@@ -19,6 +19,9 @@ import (
 // loops, moves the failure paths of nil checks and stack checks to the end of the function, and replaces some
 // instruction sequences that wazero compiles poorly. Functions with a different structure, and modules that cannot be
 // parsed, are left unchanged.
+//
+// Without Optimize, a simulation of Holdfast takes about twice the CPU time. Without only the replacements in
+// peephole.go, it takes about 15% more.
 func Optimize(module []byte) []byte {
 	r := reader{rest: module}
 	r.take(moduleHeaderBytes)
