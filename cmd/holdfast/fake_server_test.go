@@ -1,3 +1,5 @@
+//go:build gate
+
 package main
 
 import (
@@ -8,9 +10,31 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"testing"
+
+	"holdfast/jepsen/script"
 
 	"github.com/rogpeppe/go-internal/testscript"
 )
+
+// TestCommandScripts runs commands and compares their output and the requests that they send. The
+// server is a fake that each script defines.
+func TestCommandScripts(t *testing.T) {
+	testscript.Run(t, script.WithVerbs(testscript.Params{
+		Dir: "testdata/scripts",
+		Setup: func(env *testscript.Env) error {
+			env.Setenv("HOLDFAST_TIMEOUT", "30s")
+			return nil
+		},
+		Cmds: script.Cmds{
+			"certificate": certificateCommand,
+			"serve":       serveCommand,
+			"served":      servedCommand,
+			"archive":     archiveCommand,
+		},
+		RequireUniqueNames: true,
+	}))
+}
 
 // fakeServer expects requests in a given order and sends a prepared response to each. Its text
 // is a list of exchanges:

@@ -3,15 +3,17 @@ package main
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"testing"
 
-	"holdfast/jepsen/script"
+	"holdfast/jepsen/process"
 
 	"github.com/rogpeppe/go-internal/testscript"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 )
 
-// TestMain lets scripts run this test binary as the program "holdfast".
+// TestMain puts this test binary first in the PATH, as the program "holdfast".
 func TestMain(m *testing.M) {
 	testscript.Main(withoutLeaks{tests: m}, map[string]func(){"holdfast": main})
 }
@@ -24,6 +26,8 @@ type withoutLeaks struct{ tests testscript.TestingM }
 func (w withoutLeaks) Run() int {
 	code := w.tests.Run()
 	err := goleak.Find(
+		// The goroutine that starts daemons runs until the process exits.
+		goleak.IgnoreTopFunction("holdfast/jepsen/process.serveStarts"),
 		// When raft stops, it abandons some futures, so goroutines that wait for them never exit.
 		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),
 		// fasthttp's clock never stops, and its worker pool stops up to ten seconds later.
@@ -36,21 +40,19 @@ func (w withoutLeaks) Run() int {
 	return code
 }
 
-// TestCommandScripts runs commands and compares their output and the requests that they send. The
-// server is a fake that each script defines; see fake_server_test.go.
-func TestCommandScripts(t *testing.T) {
-	testscript.Run(t, script.WithVerbs(testscript.Params{
-		Dir: "testdata/scripts",
-		Setup: func(env *testscript.Env) error {
-			env.Setenv("HOLDFAST_TIMEOUT", "30s")
-			return nil
-		},
-		Cmds: script.Cmds{
-			"certificate": certificateCommand,
-			"serve":       serveCommand,
-			"served":      servedCommand,
-			"archive":     archiveCommand,
-		},
-		RequireUniqueNames: true,
-	}))
+// TestBinaryServesBothAPIs is the smoke test. The other tests that run the program need the build tag "gate".
+func TestBinaryServesBothAPIs(t *testing.T) {
+	program, err := process.FromPath("holdfast")
+	require.NoError(t, err)
+	member := process.TestCluster(t, program, 1).Members[0]
+	run := func(args ...string) string {
+		args = append(args, "--endpoints", member.ClientURL, "--timeout", "1m")
+		out, err := exec.CommandContext(t.Context(), program.Path, args...).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		return string(out)
+	}
+	run("--api", "2", "set", "/color", "red")
+	run("--api", "3", "put", "/color", "blue")
+	require.Equal(t, "red\n", run("--api", "2", "get", "/color"))
+	require.Equal(t, "/color\nblue\n", run("--api", "3", "get", "/color"))
 }

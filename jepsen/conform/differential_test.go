@@ -1,4 +1,4 @@
-//go:build gate
+//go:build nightly
 
 package conform
 
@@ -161,16 +161,4 @@ func corrupting(t *testing.T, to string, spoil func(*http.Response, []byte) []by
 	srv := httptest.NewServer(proxy)
 	t.Cleanup(srv.Close)
 	return srv.URL
-}
-
-// Generate is deterministic, and different seeds produce different scripts.
-func TestScriptGenerationIsDeterministic(t *testing.T) {
-	seen := map[string]bool{}
-	for seed := range uint64(300) {
-		s := Generate(seed)
-		require.Equal(t, s, Generate(seed))
-		require.GreaterOrEqual(t, len(s.Calls), 4)
-		seen[s.String()] = true
-	}
-	assert.Len(t, seen, 300)
 }

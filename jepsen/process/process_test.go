@@ -19,7 +19,7 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// request repeats a request for a v2 key after server errors, because etcd drops requests during an election.
+// request repeats a request for a v2 key after server errors, which can occur during an election.
 func request(ctx context.Context, t *testing.T, m *process.Node, method, keyAndQuery string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(ctx, method, m.ClientURL+"/v2/keys"+keyAndQuery, nil)
@@ -60,9 +60,9 @@ func settled(ctx context.Context, t *testing.T, c *process.Cluster) (leader, fol
 // A member keeps its data and its addresses after a kill and a restart. A cluster of three elects
 // another leader when the first one is killed.
 func TestKilledMemberKeepsDataAndAddresses(t *testing.T) {
+	c := process.TestCluster(t, process.TestProgram(t), 3)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	c := process.TestCluster(t, process.TestEtcd(t), 3)
 	leader, err := c.Leader(ctx)
 	require.NoError(t, err)
 	request(ctx, t, leader, http.MethodPut, "/a?value=1")
@@ -136,7 +136,10 @@ func TestProgramIsIdentifiedByFileName(t *testing.T) {
 	_, err := process.FromPath("no/such/daemon")
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), "make build")
-	p, err := process.FromPath(process.TestEtcd(t).Path)
+
+	older := filepath.Join(t.TempDir(), "etcd")
+	require.NoError(t, os.WriteFile(older, []byte("#!/bin/sh\n"), 0o755))
+	p, err := process.FromPath(older)
 	require.NoError(t, err)
 	assert.Equal(t, "etcd", p.Title)
 	assert.False(t, p.V3)

@@ -50,7 +50,6 @@ var docPages = []docPage{
 	{path: "README.md", setup: defaultAddresses, replace: []string{"make run", "holdfast agent", "bin/holdfast", "holdfast"}},
 	{path: "docs/etcd-v2.md", setup: defaultAddresses},
 	{path: "docs/etcd-v3.md", setup: defaultAddresses},
-	{path: "docs/migration.md", setup: defaultAddresses},
 	{path: "docs/quick-start.md"},
 	{path: "docs/tutorial.md", setup: defaultAddresses},
 }

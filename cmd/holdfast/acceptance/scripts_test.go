@@ -20,13 +20,20 @@ import (
 // timeout limits how long a test waits for a condition.
 const timeout = 10 * time.Second
 
-// eachServer runs a test against a new etcd cluster and a new Holdfast cluster. binDir contains the holdfast
-// executable.
+// alsoOnEtcd is set by the build tag "nightly". A test that passes on etcd shows that its expectations are correct.
+var alsoOnEtcd bool
+
+// eachServer runs a test against a new cluster of Holdfast and, with alsoOnEtcd, of etcd. binDir contains the
+// holdfast executable.
 func eachServer(t *testing.T, members int, test func(t *testing.T, endpoint, binDir string)) {
 	binDir := t.TempDir()
 	holdfast, err := process.BuildHoldfast(binDir)
 	require.NoError(t, err)
-	for _, program := range []process.Program{process.TestEtcd(t), holdfast} {
+	programs := []process.Program{holdfast}
+	if alsoOnEtcd {
+		programs = append(programs, process.TestEtcd(t))
+	}
+	for _, program := range programs {
 		t.Run("on "+program.Title, func(t *testing.T) {
 			member := process.TestCluster(t, program, members).Members[0]
 			test(t, member.ClientURL, binDir)

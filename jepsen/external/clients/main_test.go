@@ -1,3 +1,5 @@
+//go:build gate
+
 package clients
 
 import (
@@ -31,9 +33,16 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// eachServer runs a test against a new cluster of etcd and then of Holdfast.
+// alsoOnEtcd is set by the build tag "nightly". A test that passes on etcd shows that its expectations are correct.
+var alsoOnEtcd bool
+
+// eachServer runs a test against a new cluster of Holdfast and, with alsoOnEtcd, of etcd.
 func eachServer(t *testing.T, members int, test func(t *testing.T, endpoint string)) {
-	for _, program := range []process.Program{process.TestEtcd(t), holdfast} {
+	programs := []process.Program{holdfast}
+	if alsoOnEtcd {
+		programs = append(programs, process.TestEtcd(t))
+	}
+	for _, program := range programs {
 		t.Run("on "+program.Title, func(t *testing.T) {
 			test(t, process.TestCluster(t, program, members).Members[0].ClientURL)
 		})

@@ -1,3 +1,5 @@
+//go:build gate
+
 package console
 
 import (
@@ -15,6 +17,11 @@ import (
 
 	"holdfast/jepsen/process"
 )
+
+// allBrowserTests is set by the build tag "nightly". Otherwise, only gateBrowserTest runs.
+var allBrowserTests bool
+
+const gateBrowserTest = "v3: create a key and see it change live"
 
 func TestWebConsoleBuildsAndWorks(t *testing.T) {
 	t.Chdir("../../..") // the daemon is built in its own module
@@ -46,6 +53,12 @@ func TestWebConsoleBuildsAndWorks(t *testing.T) {
 
 	t.Run("browser", func(t *testing.T) {
 		t.Setenv("CLUSTER", startCluster(t))
+		if !allBrowserTests {
+			out := run(t, "node", "--test-reporter=tap", "--test-name-pattern="+gateBrowserTest, "test/console.test.js")
+			assert.Contains(t, out, "# pass 1\n")
+			assert.Regexp(t, `(?m)^ok \d+ - `+gateBrowserTest+`$`, out)
+			return
+		}
 		out := run(t, "node", "--test-reporter=tap", "test/console.test.js")
 		assert.Contains(t, out, "# skipped 0\n")
 		for line := range strings.Lines(out) {

@@ -1,0 +1,5 @@
+//go:build nightly
+
+package clients
+
+func init() { alsoOnEtcd = true }

@@ -1,0 +1,5 @@
+//go:build nightly
+
+package console
+
+func init() { allBrowserTests = true }
