@@ -34,8 +34,10 @@ func Holdfast(path string) Program {
 // as it is in tests.
 func BuildHoldfast(dir string, tags ...string) (Program, error) {
 	path := filepath.Join(dir, "holdfast")
-	out, err := exec.Command("go", "build", "-tags", strings.Join(tags, ","), "-o", path,
-		"holdfast/cmd/holdfast").CombinedOutput()
+	// Unlike "go build", "go run" keeps the executable in the build cache, so the linker does not compete with the
+	// daemons of other tests. With -exec, it runs "cp EXECUTABLE path".
+	out, err := exec.Command("go", "run", "-tags", strings.Join(tags, ","), "-exec", "cp",
+		"holdfast/cmd/holdfast", path).CombinedOutput()
 	if err != nil {
 		return Program{}, fmt.Errorf("build holdfast: %w; see:\n%s", err, out)
 	}
