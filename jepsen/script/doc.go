@@ -39,6 +39,7 @@
 //	-from IP           connect from this address
 //
 // The following verbs track the acknowledged writes of a named key set. They authenticate as $HOLDFAST_USERNAME.
+// Each key is written and verified with both APIs, so it takes two log entries. "load" reads and watches only with v2.
 //
 //	write SET COUNT NODE...      write new keys through the first NODE that is running
 //	verify SET NODE...           check that each node returns every acknowledged key

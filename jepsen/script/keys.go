@@ -11,6 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	storeclient "holdfast/internal/client"
 	"holdfast/jepsen"
 	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/process"
@@ -19,18 +22,45 @@ import (
 // errLost indicates that a node's response lacked an acknowledged write. This error is never retried.
 var errLost = errors.New("acknowledged writes are lost")
 
-// keySet tracks the acknowledged writes below one directory. Each key is written only once, because the outcome of
-// a failed write is unknown.
+// keySet tracks the writes below one directory, which is also a v3 prefix. Each key is written only once in each key
+// space, because the outcome of a failed write is unknown.
 type keySet struct {
-	dir   string
-	last  atomic.Int64
-	mu    sync.Mutex
-	acked map[string]string
+	dir    string
+	last   atomic.Int64
+	v2, v3 ackedKeys
+}
+
+// ackedKeys records the acknowledged writes of one key space.
+type ackedKeys struct {
+	mu     sync.Mutex
+	values map[string]string
+}
+
+func (a *ackedKeys) add(key, value string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.values == nil {
+		a.values = map[string]string{}
+	}
+	a.values[key] = value
+}
+
+// missing returns the acknowledged keys that are absent from found or have a different value.
+func (a *ackedKeys) missing(found map[string]string) (keys []string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for key, value := range a.values {
+		if found[key] != value {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	return keys
 }
 
 func (s *state) keySet(name string) *keySet {
 	if s.keySets[name] == nil {
-		s.keySets[name] = &keySet{dir: "/" + name, acked: map[string]string{}}
+		s.keySets[name] = &keySet{dir: "/" + name}
 	}
 	return s.keySets[name]
 }
@@ -55,7 +85,20 @@ func send(ctx context.Context, c *etcdv2.Client, endpoint string, o jepsen.Opera
 	return o, nil
 }
 
-// put writes a new key and records it if acknowledged. Value lengths vary, to produce log records of different sizes.
+// v3Client returns a client that the caller must close. user is USER:PASSWORD, or empty.
+func v3Client(endpoint, user string) (*storeclient.Client, error) {
+	c, err := storeclient.New([]string{endpoint}, timeout)
+	if err != nil {
+		return nil, err
+	}
+	if name, password, ok := strings.Cut(user, ":"); ok {
+		c.Authenticate(name, password)
+	}
+	return c, nil
+}
+
+// put writes a new key with both APIs, and records each write that is acknowledged. Value lengths vary, to produce log
+// records of different sizes.
 func (k *keySet) put(ctx context.Context, c *etcdv2.Client, endpoint string) (key, value string, err error) {
 	n := int(k.last.Add(1))
 	key = fmt.Sprintf("%s/%06d", k.dir, n)
@@ -63,23 +106,19 @@ func (k *keySet) put(ctx context.Context, c *etcdv2.Client, endpoint string) (ke
 	if _, err := send(ctx, c, endpoint, jepsen.Operation{Op: jepsen.Write, Key: key, Arg: value}); err != nil {
 		return "", "", err
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.acked[key] = value
-	return key, value, nil
-}
+	k.v2.add(key, value)
 
-// missing returns the acknowledged keys that are absent from found or have a different value.
-func (k *keySet) missing(found map[string]string) (keys []string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for key, value := range k.acked {
-		if found[key] != value {
-			keys = append(keys, key)
-		}
+	v3, err := v3Client(endpoint, c.User)
+	if err != nil {
+		return "", "", err
 	}
-	slices.Sort(keys)
-	return keys
+	defer v3.Close()
+	request := &pb.PutRequest{Key: []byte(key), Value: []byte(value)}
+	if err := v3.WriteV3(ctx, "kv/put", request, new(pb.PutResponse)); err != nil {
+		return "", "", fmt.Errorf("v3 put of %s via %s: %w", key, endpoint, err)
+	}
+	k.v3.add(key, value)
+	return key, value, nil
 }
 
 func (s *state) write(args []string) error {
@@ -108,19 +147,46 @@ func (s *state) verify(args []string) error {
 	c := s.keyClient()
 	defer c.Close()
 	return s.eachNode(args[1:], func(ctx context.Context, n *node) error {
-		dir, err := send(ctx, c, n.ClientURL, jepsen.Operation{Op: jepsen.List, Key: k.dir})
-		if err != nil {
-			return err
-		}
-		found := map[string]string{}
-		for _, child := range dir.Nodes {
-			found[child.Key] = child.Value
-		}
-		if lost := k.missing(found); len(lost) > 0 {
-			return fmt.Errorf("%w: %s is missing %d keys, starting with %s", errLost, n.Name, len(lost), lost[0])
-		}
-		return nil
+		return errors.Join(k.verifyV2(ctx, c, n), k.verifyV3(ctx, c.User, n))
 	})
+}
+
+func (k *keySet) verifyV2(ctx context.Context, c *etcdv2.Client, n *node) error {
+	dir, err := send(ctx, c, n.ClientURL, jepsen.Operation{Op: jepsen.List, Key: k.dir})
+	if err != nil {
+		return err
+	}
+	found := map[string]string{}
+	for _, child := range dir.Nodes {
+		found[child.Key] = child.Value
+	}
+	return reportLost(n, "v2", k.v2.missing(found))
+}
+
+func (k *keySet) verifyV3(ctx context.Context, user string, n *node) error {
+	c, err := v3Client(n.ClientURL, user)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	key, end := storeclient.PrefixRange(k.dir + "/")
+	response := new(pb.RangeResponse)
+	if err := c.ReadV3(ctx, "kv/range", &pb.RangeRequest{Key: key, RangeEnd: end}, response); err != nil {
+		return fmt.Errorf("v3 range of %s via %s: %w", key, n.ClientURL, err)
+	}
+	found := map[string]string{}
+	for _, kv := range response.Kvs {
+		found[string(kv.Key)] = string(kv.Value)
+	}
+	return reportLost(n, "v3", k.v3.missing(found))
+}
+
+// reportLost returns an error that wraps errLost, unless lost is empty.
+func reportLost(n *node, api string, lost []string) error {
+	if len(lost) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: %s is missing %d %s keys, starting with %s", errLost, n.Name, len(lost), api, lost[0])
 }
 
 // loadPause is the pause between the requests of a background client.
@@ -173,7 +239,7 @@ func (w *workload) fail(format string, args ...any) {
 	w.err = errors.Join(w.err, fmt.Errorf(format, args...))
 }
 
-// writeAndRead writes through each node in turn, and reads every acknowledged key from the next node.
+// writeAndRead writes through each node in turn, and reads every acknowledged v2 key from the next node.
 func (w *workload) writeAndRead(ctx context.Context, c *etcdv2.Client, first int) {
 	defer c.Close()
 	for i := first; !w.stopping.Load() && process.Sleep(ctx, loadPause); i++ {
@@ -186,7 +252,7 @@ func (w *workload) writeAndRead(ctx context.Context, c *etcdv2.Client, first int
 	}
 }
 
-// watch records all events. Every second, it resumes on the next node.
+// watch records all v2 events. Every second, it resumes on the next node.
 func (w *workload) watch(ctx context.Context, c *etcdv2.Client) {
 	defer c.Close()
 	const unavailable = 300 // the error code of a node that cannot serve requests now
@@ -209,11 +275,11 @@ func (w *workload) watch(ctx context.Context, c *etcdv2.Client) {
 	}
 }
 
-// awaitWatch waits until the watch has seen every acknowledged write, and returns all violations.
+// awaitWatch waits until the watch has seen every acknowledged v2 write, and returns all violations.
 func (w *workload) awaitWatch() error {
 	for deadline := time.Now().Add(timeout); ; time.Sleep(loadPause) {
 		w.mu.Lock()
-		missed := w.keys.missing(w.watched)
+		missed := w.keys.v2.missing(w.watched)
 		err := w.err
 		w.mu.Unlock()
 		if err != nil || len(missed) == 0 {
