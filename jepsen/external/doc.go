@@ -4,6 +4,4 @@
 // Package clients runs the Go clients of etcd, Consul and Antfly, and an OpenAPI validator. Package patroni runs a
 // PostgreSQL cluster, and package console a browser. The directories etcd35 and etcd37 build etcd for comparisons, and
 // etcd37 also tests the v3 API. Each is a module too, because one module cannot require two versions of etcd.
-//
-// Package tutorial runs hashicorp/raft in the simulation engine.
 package external

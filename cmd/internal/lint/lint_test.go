@@ -66,6 +66,7 @@ var layers = []layer{
 	{path: "kernel", imports: []string{"kernel"}},
 	{path: "wal", imports: []string{"wal"}},
 	{path: "wal/faults", imports: nil},
+	{path: "docs/examples", imports: nil},
 	{path: "internal", imports: nil},
 	{path: "transport", imports: []string{"internal", "transport", "wal/durable"}},
 	{path: "internal/client", imports: []string{"kernel", "transport"}},

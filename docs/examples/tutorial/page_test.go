@@ -17,9 +17,9 @@ func TestPageQuotesTestedCode(t *testing.T) {
 	}
 	for page, sources := range map[string]string{
 		"engine.md": read("hello/main.go") + read("hello_test.go") + read("server/main.go") + read("raft_test.go"),
-		"go.md":     read("../embedding/embedding_test.go"),
+		"go.md":     read("../../../jepsen/external/embedding/embedding_test.go"),
 	} {
-		blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read("../../../docs/"+page), -1)
+		blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read("../../"+page), -1)
 		require.NotEmpty(t, blocks, page)
 		for _, block := range blocks {
 			assert.Contains(t, sources, block[1], page)

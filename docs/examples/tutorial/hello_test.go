@@ -1,3 +1,5 @@
+//go:build gate
+
 package tutorial
 
 import (
