@@ -136,7 +136,6 @@ release: guest faults ## run all checks required for a release (many hours)
 	bin/holdfast-jepsen all
 	bin/holdfast-jepsen run --time 10m --tls --auth --gossip --agents 2
 	for preset in members stops restore backups powercut soak; do bin/holdfast-jepsen run --preset $$preset || exit 1; done
-	$(GO) test -tags gate -timeout 2h ./cmd/holdfast/acceptance/restore -full
 	$(GO) test -tags gate -count=3 -parallel 8 -timeout 1h ./jepsen/script -slow
 	$(MAKE) etcdv3
 	$(MAKE) patroni

@@ -5,6 +5,7 @@ package script
 import (
 	"flag"
 	"io/fs"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/rogpeppe/go-internal/txtar"
 	"github.com/stretchr/testify/assert"
@@ -32,7 +35,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("holdfast/jepsen/process.serveStarts"))
 }
 
-// TestClusterScripts runs the scenarios. In a script, $LIB is the directory of the shared procedures.
+// TestClusterScripts runs the scenarios. In a script, $LIB is the directory of the shared procedures, and $S3 is
+// the URL of an S3 service with the empty bucket "backups".
 func TestClusterScripts(t *testing.T) {
 	bin := *binDir
 	if bin == "" {
@@ -57,7 +61,11 @@ func TestClusterScripts(t *testing.T) {
 		env.Setenv("PATH", bin+string(os.PathListSeparator)+env.Getenv("PATH"))
 		env.Setenv("LIB", lib)
 		env.Setenv("HOLDFAST_TIMEOUT", "1m")
-		return nil
+		backend := s3mem.New()
+		s3 := httptest.NewServer(gofakes3.New(backend).Server())
+		env.Defer(s3.Close)
+		env.Setenv("S3", s3.URL)
+		return backend.CreateBucket("backups")
 	}}))
 }
 

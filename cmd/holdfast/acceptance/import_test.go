@@ -1,6 +1,6 @@
 //go:build gate
 
-package restore
+package acceptance_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"holdfast/internal/client"
 	"holdfast/jepsen/process"
@@ -34,7 +35,7 @@ func TestPrefixImportDoesNotDisturbOtherClients(t *testing.T) {
 	conn, err := grpc.NewClient(member.Host, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*readyTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	put := func(key, value string) (revision int64) {
 		response, err := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte(key), Value: []byte(value)})
