@@ -239,7 +239,7 @@ func TestUploadIsAtomicUnderFaults(t *testing.T) {
 			return false
 		},
 		"stalls": func(_ http.ResponseWriter, r *http.Request, number int) bool {
-			if number != 1 || r.Method != http.MethodPut || r.URL.Query().Get("partNumber") > "1" {
+			if number != 1 || r.URL.Query().Get("partNumber") > "1" {
 				return false
 			}
 			_, _ = io.Copy(io.Discard, r.Body) // the server detects a disconnect only after reading the body
