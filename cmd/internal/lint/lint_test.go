@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -519,7 +520,7 @@ func checkPackageDocs(files map[string]string) (problems []string) {
 	}
 	opening := regexp.MustCompile(`(?m)^// (Package|Command) \w+`)
 	for dir := range dirs {
-		if !opening.MatchString(files[dir+"/doc.go"]) {
+		if !opening.MatchString(files[path.Join(dir, "doc.go")]) {
 			problems = append(problems, dir+": missing doc.go; describe the package's guarantees and limitations")
 		}
 	}
