@@ -61,7 +61,6 @@ const (
 	opAbortRestore  opcode = 0x0403
 	opAdvanceJob    opcode = 0x0404
 
-	familyV3      opcode = 0x0500
 	opV3Write     opcode = 0x0501
 	opCompact     opcode = 0x0502
 	opGrantLease  opcode = 0x0503

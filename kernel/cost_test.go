@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unsafe"
 
 	"holdfast/kernel/mvcc"
 
@@ -138,7 +139,16 @@ func TestFailedComparisonQuotesOnlyStartOfLargeValue(t *testing.T) {
 	start := strings.Repeat("v", maxCauseValueBytes)
 	swap := &KeyCommand{Op: OpCompareAndSwap, Path: "/k", PrevValue: "w"}
 	l.must(set("/k", start))
-	assert.Equal(t, "[w != "+start+"]", l.do(swap).Err.Cause)
+	assert.Equal(t, "[w != "+start+"]", l.do(swap).Err.FullCause())
 	l.must(set("/k", start+start))
-	assert.Equal(t, "[w != "+start+"...]", l.do(swap).Err.Cause)
+	assert.Equal(t, "[w != "+start+"...]", l.do(swap).Err.FullCause())
+}
+
+// Every member applies failed comparisons, and holds the results of thousands of them at a time.
+func TestFailedComparisonDoesNotCopyStoredValue(t *testing.T) {
+	l := newLeader(t)
+	l.must(set("/k", strings.Repeat("v", maxCauseValueBytes)))
+	failure := l.do(&KeyCommand{Op: OpCompareAndSwap, Path: "/k", PrevValue: "w"}).Err
+	assert.Empty(t, failure.Cause)
+	assert.Same(t, unsafe.StringData(l.s.tree.Get("/k").Value), unsafe.StringData(failure.GotValue))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"holdfast/kernel/internal/wire"
 	"holdfast/kernel/tree"
@@ -71,13 +72,29 @@ func (c Code) Message() string { return cmp.Or(messages[c], "Unknown error") }
 type Error struct {
 	Code  Code
 	Cause string
+	// WantValue and GotValue are set if a comparison of values failed. They are not part of Cause, because every member
+	// would then copy a large stored value for each small command. See [Error.FullCause].
+	WantValue, GotValue string
 	// Index is the store index at the time of the error.
 	Index tree.Index
 }
 
 // Error implements error.
 func (e *Error) Error() string {
-	return strconv.Itoa(int(e.Code)) + ": " + e.Code.Message() + " (" + e.Cause + ")"
+	return strconv.Itoa(int(e.Code)) + ": " + e.Code.Message() + " (" + e.FullCause() + ")"
+}
+
+// FullCause returns the cause in the format of etcd's v2 errors: "[WantValue != GotValue]" if the values differed,
+// followed by Cause. It quotes at most 32 KiB of GotValue.
+func (e *Error) FullCause() string {
+	if e.WantValue == "" {
+		return e.Cause
+	}
+	got := e.GotValue
+	if len(got) > maxCauseValueBytes {
+		got = got[:maxCauseValueBytes] + "..."
+	}
+	return strings.TrimSuffix("["+e.WantValue+" != "+got+"] "+e.Cause, " ")
 }
 
 var (

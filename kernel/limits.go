@@ -13,8 +13,7 @@ const (
 	// megabytes.
 	parentBytes  = 8 << 10
 	parentFactor = 4
-	// maxCauseValueBytes limits the part of a stored value that the error of a failed comparison quotes. Otherwise an
-	// entry of small commands could make every member copy gigabytes.
+	// maxCauseValueBytes limits the part of a stored value that the error of a failed comparison quotes.
 	maxCauseValueBytes = 32 << 10
 	// MaxCommandBytes is the maximum size of an encoded command, which is reached by a v3 transaction. The margin is
 	// for the caller's roles, and for operations whose encoding is a few bytes longer than in the request.

@@ -116,7 +116,7 @@ func (x *machine) Apply(t *rapid.T) {
 	}
 	out := x.l.entry(batch(t, session, x.l.elapsed, list...))
 	for i := range results {
-		if !reflect.DeepEqual(results[i], out.Results[i]) {
+		if !reflect.DeepEqual(results[i], withFullCause(out.Results[i])) {
 			t.Fatalf("%+v: got %s, want %s", list[i], describe(out.Results[i]), describe(results[i]))
 		}
 	}

@@ -247,22 +247,18 @@ func (s *State) newNode(c *KeyCommand, path string, old *tree.Node) *tree.Node {
 }
 
 func (s *State) create(c *KeyCommand, path string) (*tree.Event, *Error) {
-	if failure := s.checkCreate(c, path); failure != nil {
+	if path == "/" {
+		return nil, s.newError(CodeRootReadOnly, "/")
+	}
+	if s.tree.Get(path) != nil {
+		return nil, s.newError(CodeNodeExist, path)
+	}
+	if failure := s.checkNew(c, path); failure != nil {
 		return nil, failure
 	}
 	n := s.newNode(c, path, nil)
 	s.tree.Put(n)
 	return s.event(tree.ActionCreate, n.Modified, n, nil), nil
-}
-
-func (s *State) checkCreate(c *KeyCommand, path string) *Error {
-	if path == "/" {
-		return s.newError(CodeRootReadOnly, "/")
-	}
-	if s.tree.Get(path) != nil {
-		return s.newError(CodeNodeExist, path)
-	}
-	return s.checkNew(c, path)
 }
 
 // checkParents returns the size of the missing parent directories of a new node, or an error if they cannot be created.
@@ -332,7 +328,10 @@ func (s *State) update(c *KeyCommand) (*tree.Event, *Error) {
 
 // compareAndSwap updates a key if it meets the command's conditions. A refresh renews only the TTL.
 func (s *State) compareAndSwap(c *KeyCommand) (*tree.Event, *Error) {
-	old, failure := s.compareForSwap(c)
+	if c.Path == "/" {
+		return nil, s.newError(CodeRootReadOnly, "/")
+	}
+	old, failure := s.compare(c)
 	if failure != nil {
 		return nil, failure
 	}
@@ -352,14 +351,6 @@ func (s *State) compareAndSwap(c *KeyCommand) (*tree.Event, *Error) {
 	return ev, nil
 }
 
-// compareForSwap is like compare, but rejects the root with the code that etcd uses for a compare-and-swap.
-func (s *State) compareForSwap(c *KeyCommand) (*tree.Node, *Error) {
-	if c.Path == "/" {
-		return nil, s.newError(CodeRootReadOnly, "/")
-	}
-	return s.compare(c)
-}
-
 // compare returns the key at c.Path if it meets the command's conditions.
 func (s *State) compare(c *KeyCommand) (*tree.Node, *Error) {
 	if c.Path == "/" {
@@ -376,17 +367,17 @@ func (s *State) compare(c *KeyCommand) (*tree.Node, *Error) {
 		return n, nil
 	}
 
-	// List each condition that failed, in the format of etcd's error.
-	causes := make([]string, 0, 2)
+	failure = s.newError(CodeTestFailed, "")
 	if c.PrevValue != "" && c.PrevValue != n.Value {
-		causes = append(causes, "["+c.PrevValue+" != "+abbreviate(n.Value)+"]")
+		failure.WantValue = strings.Clone(c.PrevValue) // the result must not retain the entry
+		failure.GotValue = n.Value
 	}
 	if c.PrevIndex != 0 && c.PrevIndex != n.Modified {
 		want := strconv.FormatUint(uint64(c.PrevIndex), 10)
 		got := strconv.FormatUint(uint64(n.Modified), 10)
-		causes = append(causes, "["+want+" != "+got+"]")
+		failure.Cause = "[" + want + " != " + got + "]"
 	}
-	return nil, s.newError(CodeTestFailed, strings.Join(causes, " "))
+	return nil, failure
 }
 
 func (c *KeyCommand) matches(n *tree.Node) bool {
@@ -477,12 +468,4 @@ func resolve(t *tree.Tree, path string, index tree.Index) (*tree.Node, *Error) {
 		}
 	}
 	return nil, &Error{Code: CodeKeyNotFound, Cause: path, Index: index}
-}
-
-// abbreviate returns a stored value for the cause of an error. If the value is too long, it returns its start and "...".
-func abbreviate(value string) string {
-	if len(value) <= maxCauseValueBytes {
-		return value
-	}
-	return value[:maxCauseValueBytes] + "..."
 }

@@ -402,7 +402,8 @@ func TestFailedV2CommandsChangeNothing(t *testing.T) {
 			before := l.s.Snapshot().StateHash()
 			history := l.s.HistoryHash()
 			out := l.batch(test.command)
-			assert.Equal(t, []Result{{Err: &Error{Code: test.code, Cause: test.cause, Index: 5}}}, out.Results)
+			require.Len(t, out.Results, 1)
+			assert.Equal(t, Result{Err: &Error{Code: test.code, Cause: test.cause, Index: 5}}, withFullCause(out.Results[0]))
 			assert.Empty(t, out.Events)
 			assert.Equal(t, tree.Index(5), l.s.Index())
 			assert.Equal(t, before, l.s.Snapshot().StateHash())
@@ -568,4 +569,12 @@ func nodesSize(list []*tree.Node) (size int64) {
 		size += n.Size()
 	}
 	return size
+}
+
+// withFullCause returns r with the error that a client receives.
+func withFullCause(r Result) Result {
+	if r.Err != nil {
+		r.Err = &Error{Code: r.Err.Code, Cause: r.Err.FullCause(), Index: r.Err.Index}
+	}
+	return r
 }

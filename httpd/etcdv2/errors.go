@@ -194,9 +194,9 @@ func appendError(dst []byte, e *kernel.Error) []byte {
 	dst = appendString(dst, message(e.Code))
 	// etcd omits the cause of a "Not a file" error for the root.
 	rootNotFile := e.Code == kernel.CodeNotFile && e.Cause == "/"
-	if e.Cause != "" && !rootNotFile {
+	if cause := e.FullCause(); cause != "" && !rootNotFile {
 		dst = append(dst, `,"cause":`...)
-		dst = appendString(dst, e.Cause)
+		dst = appendString(dst, cause)
 	}
 	dst = append(dst, `,"index":`...)
 	dst = strconv.AppendUint(dst, uint64(e.Index), 10)

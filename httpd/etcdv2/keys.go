@@ -109,7 +109,7 @@ func sendKeysError(ctx *fasthttp.RequestCtx, r *httpd.Request, err error) {
 		r.MarkDenied()
 	}
 	failure := errorOf(err)
-	if size := len(failure.Cause); size > httpd.ChunkBytes && !r.AdmitResponse(2*maxEscapeBytes*size) {
+	if size := len(failure.FullCause()); size > httpd.ChunkBytes && !r.AdmitResponse(2*maxEscapeBytes*size) {
 		return
 	}
 	sendError(ctx, failure)

@@ -82,7 +82,7 @@ func (s *runBuilder) effect(o *jepsen.Operation) {
 		o.Outcome = jepsen.Fail
 		o.ErrorCode = int(res.Err.Code)
 		o.EtcdIndex = uint64(res.Err.Index)
-		parseRejection(o, &reply{ErrorCode: o.ErrorCode, Cause: res.Err.Cause})
+		parseRejection(o, &reply{ErrorCode: o.ErrorCode, Cause: res.Err.FullCause()})
 		return
 	}
 	e := s.LastEvents[0]
