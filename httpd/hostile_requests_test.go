@@ -123,7 +123,7 @@ func TestOpsPortRejectsOtherProtocols(t *testing.T) {
 			tlsRecord:                              400,
 			"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n":     400,
 			request("GET", "/v2/keys/", ""):        404,
-			"HFST\x01\x04":                         408,
+			"HFST\x01\x05":                         408,
 			strings.Repeat("\xff", 2*MaxHeadBytes): 431,
 		} {
 			c := dialFrom(t, f.network, "attacker", opsAddr)

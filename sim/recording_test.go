@@ -219,10 +219,10 @@ func TestDecodeNonRaftFrames(t *testing.T) {
 // Decoding arbitrary fragments terminates and buffers at most one frame header.
 func FuzzFrames(f *testing.F) {
 	f.Add([]byte(
-		"HFST\x01\x04\x01\x00012345670123456789abcdef\x01\x01\x00\x00\x00\x00\x00\x00\x05\x00\x00\x00abcdefghi"), 3)
-	f.Add([]byte("HFST\x01\x04\x00\x03012345670123456789abcdef\x01\x01"), 9)
-	f.Add([]byte("HFST\x02\x04\x01\x00012345670123456789abcdef\x00\x00\x00\x09\x01abcdefgh"), 1)
-	f.Add([]byte("HFST\x01\x04\x01\x00012345670123456789abcdef\x01\x84\x00\x00\x00\x00\x00\x00\xff\xff\xff\xff"), 100)
+		"HFST\x01\x05\x01\x00012345670123456789abcdef\x01\x01\x00\x00\x00\x00\x00\x00\x05\x00\x00\x00abcdefghi"), 3)
+	f.Add([]byte("HFST\x01\x05\x00\x03012345670123456789abcdef\x01\x01"), 9)
+	f.Add([]byte("HFST\x02\x05\x01\x00012345670123456789abcdef\x00\x00\x00\x09\x01abcdefgh"), 1)
+	f.Add([]byte("HFST\x01\x05\x01\x00012345670123456789abcdef\x01\x84\x00\x00\x00\x00\x00\x00\xff\xff\xff\xff"), 100)
 	f.Fuzz(func(t *testing.T, b []byte, size int) {
 		_, s := readAll(b, max(size, 1))
 		if s != nil {

@@ -50,9 +50,9 @@ const (
 	protoOffset        = 4
 	versionOffset      = 5
 	featureLevelOffset = 6
-	// preambleVersion covers the preamble and the formats of all protocols. Versions 1 and 2 were used by development
-	// builds only, and 3 is preambleSecret.
-	preambleVersion = 4
+	// preambleVersion covers the preamble and the formats of all protocols. Version 3 is preambleSecret, and the other
+	// lower versions were used only by development builds.
+	preambleVersion = 5
 
 	// Status codes, which replace the protocol in a response.
 	statusAccepted      = 0
