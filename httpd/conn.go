@@ -167,6 +167,9 @@ func (c *serverConn) drain() {
 	c.setIdle()
 
 	if halfCloser, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		// TLS writes an alert, for which it ignores our deadline.
+		giveUp := time.AfterFunc(timeout, func() { _ = c.Conn.Close() })
+		defer giveUp.Stop()
 		if err := halfCloser.CloseWrite(); err != nil {
 			return
 		}

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"net"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"holdfast/internal/bubble"
 	"holdfast/node"
@@ -118,4 +120,42 @@ func TestDialMemberRejectsUnusableURLs(t *testing.T) {
 	assert.ErrorContains(t, err, "this node has no TLS certificates")
 	_, err = s.DialMember(t.Context(), "unix://a:1")
 	assert.ErrorContains(t, err, "not proxied to sockets")
+}
+
+// alertingConn blocks like a TLS connection that owes an alert to a client that does not read.
+type alertingConn struct{ net.Conn }
+
+// Read responds to a control message.
+func (c alertingConn) Read([]byte) (int, error) { return c.Write([]byte("alert")) }
+
+// CloseWrite replaces the write deadline, like that of tls.Conn.
+func (c alertingConn) CloseWrite() error {
+	_ = c.SetWriteDeadline(time.Time{})
+	_, err := c.Write([]byte("alert"))
+	return err
+}
+
+// connListener returns the same connection from every Accept.
+type connListener struct {
+	net.Listener
+	conn net.Conn
+}
+
+func (l connListener) Accept() (net.Conn, error) { return l.conn, nil }
+
+func TestUnreadTLSAlertsDoNotHoldConnectionOpen(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := newFixture(t, Limits{}).server.connections
+		local, remote := net.Pipe()
+		time.AfterFunc(s.limits.HeadTimeout+2*drainTimeout, func() { _ = remote.Close() })
+		ln := &listener{Listener: connListener{conn: alertingConn{Conn: local}}, server: s, port: &s.clientPort}
+		c, err := ln.Accept()
+		require.NoError(t, err)
+
+		began := time.Now()
+		_, err = c.Read(make([]byte, 1))
+		require.Error(t, err)
+		require.NoError(t, c.Close())
+		assert.Equal(t, s.limits.HeadTimeout+drainTimeout, time.Since(began))
+	})
 }
