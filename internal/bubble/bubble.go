@@ -2,22 +2,18 @@ package bubble
 
 import (
 	"fmt"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"holdfast/wal/durable"
 )
 
 // Test is like [synctest.Test], but allows goroutines to remain blocked after f returns, because raft never completes
 // some futures at shutdown. The calling package must check for other leaks with goleak. The test must not be parallel.
 func Test(t *testing.T, f func(*testing.T)) {
-	// Two collections empty every sync.Pool. A pooled timer must not enter or leave a bubble.
-	for range 2 {
-		runtime.GC()
-		defer runtime.GC()
-	}
 	defer func() {
 		if p := recover(); p != nil && !strings.Contains(fmt.Sprint(p), "main bubble goroutine has exited") {
 			panic(p)
@@ -28,6 +24,17 @@ func Test(t *testing.T, f func(*testing.T)) {
 		t.Cleanup(func() { time.Sleep(time.Minute) })
 		f(t)
 	})
+}
+
+// SkipSyncs makes syncs return immediately, so that tests do not wait for the real disk either. Only a power failure can
+// reveal whether a file was synced, and package wal and the simulator test that. Call it from TestMain.
+func SkipSyncs() {
+	durable.Do = func(op, _ string, do func() error) error {
+		if op == "sync" || op == "syncdir" {
+			return nil
+		}
+		return do()
+	}
 }
 
 // Clock returns a clock for a history of operations, in nanoseconds since the call. Each reading is later than the previous

@@ -3,12 +3,15 @@ package clustertest
 import (
 	"testing"
 
+	"holdfast/internal/bubble"
+
 	"github.com/valyala/fasthttp"
 	"go.uber.org/goleak"
 )
 
 // Main runs the tests of a package that starts members, and fails if they leak goroutines. Call it from TestMain.
 func Main(m *testing.M) {
+	bubble.SkipSyncs()
 	// The first response header starts fasthttp's Date updater, which must not belong to a bubble.
 	new(fasthttp.ResponseHeader).Header()
 	goleak.VerifyTestMain(m,

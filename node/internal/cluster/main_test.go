@@ -19,7 +19,6 @@ import (
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
 	"holdfast/transport/transporttest"
-	"holdfast/wal/durable"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
@@ -27,13 +26,7 @@ import (
 
 // Close must stop all goroutines of a member.
 func TestMain(m *testing.M) {
-	// No test simulates a power failure, so syncs would have no effect other than to wait for the disk.
-	durable.Do = func(op, _ string, do func() error) error {
-		if op == "sync" || op == "syncdir" {
-			return nil
-		}
-		return do()
-	}
+	bubble.SkipSyncs()
 	// raft never completes some futures at shutdown, which leaks the goroutines waiting for them.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"))
 }

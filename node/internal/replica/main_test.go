@@ -7,16 +7,15 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
-	"holdfast/wal/durable"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
@@ -215,12 +214,6 @@ func value(v View, path string) string {
 // raft never completes the futures of entries that are committed and not yet applied when it stops.
 // Each of them leaves a goroutine that waits for it, see Await.
 func TestMain(m *testing.M) {
-	// Only a power failure can reveal whether a file was synced. Package wal and the simulator test that.
-	durable.Do = func(op, _ string, do func() error) error {
-		if strings.HasPrefix(op, "sync") {
-			return nil
-		}
-		return do()
-	}
+	bubble.SkipSyncs()
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"))
 }
