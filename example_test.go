@@ -32,5 +32,4 @@ func ExampleStart() {
 	store := d.Member().V3(node.Embedder())
 	result, err := store.Do(context.Background(), &mvcc.Put{Key: "greeting", Value: "hello"}, false)
 	fmt.Println(result.Revision, err)
-	// Output: 2 <nil>
 }

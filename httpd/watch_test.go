@@ -215,7 +215,7 @@ func TestStalledWatchClientIsDisconnected(t *testing.T) {
 	})
 }
 
-// busyFeed is a stream that is always ready. It is the function that Poll calls.
+// busyFeed is a stream that is always ready. Poll calls the function.
 type busyFeed func() (chunks []Chunk, ended bool)
 
 func (busyFeed) Streams() bool                   { return true }

@@ -193,32 +193,34 @@ func TestRejectedWriteIsSafeToRetry(t *testing.T) {
 
 // Only a member that is unreachable or times out is tried last afterward.
 func TestUnreachableMemberIsTriedLast(t *testing.T) {
-	canceled, cancel := context.WithCancel(t.Context())
-	cancel()
 	for _, row := range []struct {
 		name, behavior string
-		ctx            context.Context
+		canceled       bool
 		unreachable    bool
 		first          string
 	}{
-		{name: "canceled", behavior: disconnects, ctx: canceled, first: "a"},
-		{name: "rejected", behavior: rejects, ctx: t.Context(), first: "a"},
-		{name: "closed", behavior: disconnects, ctx: t.Context(), first: "a"},
-		{name: "timed out", behavior: stalls, ctx: t.Context(), first: "b"},
-		{name: "unreachable", unreachable: true, ctx: t.Context(), first: "b"},
+		{name: "canceled", behavior: disconnects, canceled: true, first: "a"},
+		{name: "rejected", behavior: rejects, first: "a"},
+		{name: "closed", behavior: disconnects, first: "a"},
+		{name: "timed out", behavior: stalls, first: "b"},
+		{name: "unreachable", unreachable: true, first: "b"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			network := transporttest.NewMemory()
-			if !row.unreachable {
-				newMember(t, network, "a", row.behavior)
-			}
-			c := newTestClient(t, network)
-			if row.behavior == stalls {
-				c.responseTimeout = time.Millisecond
-			}
-			_, err := fetch(row.ctx, c, newTestRequest("GET"), "http://a:1")
-			require.ErrorIs(t, err, errNoMember)
-			assert.Equal(t, "http://"+row.first+":1", c.sortByPreference([]string{"http://a:1", "http://b:1"})[0])
+			synctest.Test(t, func(t *testing.T) {
+				network := transporttest.NewMemory()
+				if !row.unreachable {
+					newMember(t, network, "a", row.behavior)
+				}
+				c := newTestClient(t, network)
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				if row.canceled {
+					cancel()
+				}
+				_, err := fetch(ctx, c, newTestRequest("GET"), "http://a:1")
+				require.ErrorIs(t, err, errNoMember)
+				assert.Equal(t, "http://"+row.first+":1", c.sortByPreference([]string{"http://a:1", "http://b:1"})[0])
+			})
 		})
 	}
 }

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
@@ -14,6 +16,7 @@ import (
 	"holdfast/internal/bubble"
 	"holdfast/node"
 	"holdfast/transport/transporttest"
+	"holdfast/wal/durable"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
@@ -99,8 +102,18 @@ var counted = []string{
 
 // Counters and gauges change by exactly what was done.
 func TestMetricsCountOperationsExactly(t *testing.T) {
+	var syncTime atomic.Int64
+	original := durable.Do
+	t.Cleanup(func() { durable.Do = original })
+	durable.Do = func(op, path string, do func() error) error {
+		if op == "sync" {
+			time.Sleep(time.Duration(syncTime.Load()))
+		}
+		return original(op, path, do)
+	}
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t, httpd.Limits{})
+		syncTime.Store(int64(time.Millisecond))
 		before := f.figures()
 		require.EqualValues(t, 1, before["holdfast_raft_leader_changes_total"])
 		require.EqualValues(t, 1, before[`holdfast_raft_state{state="leader"}`])
@@ -111,6 +124,7 @@ func TestMetricsCountOperationsExactly(t *testing.T) {
 		}
 		response, _ := f.roundTrip(clientAddr, "PUT", "/v2/keys/a", "value=2&prevValue=wrong")
 		require.Equal(t, 412, response.StatusCode)
+		syncTime.Store(0)
 		f.roundTrip(clientAddr, "GET", "/v2/keys/a?quorum=true", "")
 		f.roundTrip(clientAddr, "HEAD", "/v2/keys/a", "")
 		response, _ = f.roundTrip(clientAddr, "GET", "/v2/keys/none", "")
@@ -160,7 +174,7 @@ func TestMetricsCountOperationsExactly(t *testing.T) {
 			"holdfast_replica_batch_bytes_count":                4,
 		}
 		require.Empty(t, moved(before, after, want, counted...))
-		require.Greater(t, after["holdfast_replica_batch_bytes_sum"], before["holdfast_replica_batch_bytes_sum"])
+		require.InDelta(t, 0.004, after["holdfast_wal_fsync_seconds_sum"]-before["holdfast_wal_fsync_seconds_sum"], 1e-9)
 
 		// A count that is too high, one that is too low and an unexpected one are found.
 		for name, by := range map[string]float64{

@@ -193,12 +193,11 @@ func TestRemovedMemberCompletesForwardedWrites(t *testing.T) {
 				noticed = true
 			default:
 			}
-			// Virtual time advances only between the bursts. The steps of the removal take no time, so each overlaps with one.
-			time.Sleep(time.Millisecond)
 			for range 20 {
 				_, err := third.Replica().Propose(context.Background(), guestCaller, write)
 				require.NotErrorIs(t, err, context.DeadlineExceeded)
 			}
+			time.Sleep(time.Millisecond) // virtual time does not advance during the writes
 		}
 		require.Nil(t, <-rejected)
 		_, err := third.Replica().Local()
