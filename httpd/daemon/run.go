@@ -59,8 +59,8 @@ type RunConfig struct {
 	Log     *logs.Logger
 }
 
-// CheckPorts opens and closes the client ports. Call it before Run to detect a port that is in use before the node writes
-// to its disk.
+// CheckPorts opens and closes the client ports. Call it before Run, so that a port conflict is reported while the disk is
+// still unchanged.
 func (cfg *RunConfig) CheckPorts() error {
 	if err := checkListen(cfg.ClientPorts); err != nil || cfg.HTTPOnlyPorts == nil {
 		return err

@@ -24,7 +24,8 @@ type ProposeResult struct {
 const maxAccessRetries = 16
 
 // Propose validates a command, replicates it through the leader, and returns its result once this member has applied
-// it. A rejection by the state machine is a result, not an error. Propose does not retain c.
+// it. The leader confirms a membership change that this member cannot apply, such as its own removal. A rejection by
+// the state machine is a result, not an error. Propose does not retain c.
 //
 // A [kernel.Privileged] command is authorized for the caller (see [Caller.Permitted]), which overwrites its access
 // revision. It takes effect only if the caller is still permitted when it is applied. Privileged commands and

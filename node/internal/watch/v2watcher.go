@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// MaxBacklogEvents limits the events in the backlog that a slow watcher may claim, so that the watcher of a busy key
-	// does not displace the events of the others. The watch ends after these events.
+	// MaxBacklogEvents limits the events in the backlog that a watcher may claim once it has been behind for a
+	// second, so that the watcher of a busy key does not keep displacing the others. The watch ends after these events.
 	MaxBacklogEvents = 1024
 	// catchUpTimeout is how long a watcher may have events in the backlog before it counts as slow. One log entry can
 	// produce any number of events, however fast the client reads.
