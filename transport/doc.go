@@ -24,7 +24,7 @@
 //	4       1     protocol: 1 raft, 2 member, 3 control, 4 gossip, 5 node;
 //	              in a response: 0 accepted, 1 rejected because the peer is in
 //	              another cluster; see docs/internals/formats.md for other values
-//	5       1     version of the preamble, 4
+//	5       1     version of the preamble, 5
 //	6       2     feature level of the member's build, little-endian
 //	8       8     cluster ID, little-endian
 //	16      16    lineage ID; zero if none is committed
