@@ -4,19 +4,17 @@ GO       ?= go
 FUZZTIME ?= 10s
 OUT      ?= bin/guest.wasm
 TESTARGS ?=
-# "gate" adds the slow tests and the comparisons with a real etcd.
+# Additional build tags for tests, such as "nightly".
 TAGS     ?=
-# Number of packages to test concurrently. Most tests wait for timers and elections instead of using the CPU, so
-# eight tests per package also run in parallel.
-PACKAGES  = $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
-# The slowest packages start first, so that the others compile in the meantime.
-SLOW_PKGS = ./node/internal/replica ./node/internal/cluster ./wal
 
-# Packages tested with the race detector: the server and its in-process test clients.
-RACE_PKGS  = ./cmd/holdfast ./httpd/... ./internal/... ./node/... ./wal/... ./transport/... ./jepsen ./jepsen/etcdv2 ./kernel/... ./cmd/holdfast/internal/...
+# "make race" tests the server. "make integration" tests all other packages that have tests with the tag "gate" or "nightly".
+RACE_PKGS    = . ./httpd/... ./internal/... ./node/... ./wal/... ./transport/... ./jepsen ./jepsen/etcdv2 ./kernel/... ./cmd/holdfast/internal/...
+TAGGED_PKGS  = $(sort $(shell grep -rlE --include='*_test.go' --exclude-dir='.?*' '^//go:build.*(gate|nightly)' . | sed 's|/[^/]*$$||'))
+SIM_PKGS     = $(filter ./sim% ./cmd/holdfast-sim ./cmd/internal/lint ./docs/%,$(TAGGED_PKGS))
+PROCESS_PKGS = $(filter-out $(RACE_PKGS:/...=%) $(SIM_PKGS) ./cmd/holdfast ./jepsen/external/%,$(TAGGED_PKGS))
 
 .DEFAULT_GOAL := help
-.PHONY: help build simulator demo console dist run cluster test check lint race fuzz sim guest bench faults alerts patroni etcd35 etcd37 etcdv3 release clean
+.PHONY: help build simulator demo console dist run cluster test check nightly lint race integration fuzz sim guest bench faults alerts patroni etcd35 etcd37 etcdv3 release clean
 
 help: ## list the available targets
 	@awk -F ':.*## ' '/^[a-z0-9 ]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -61,28 +59,47 @@ cluster: ## run a local three-node cluster (stop it with Ctrl-C)
 
 # Like TOOL, but the tests themselves run with the default GOGC.
 TESTENV   = CGO_ENABLED=$(if $(filter -race,$(TESTARGS)),1,0) GOFLAGS="$$($(GO) env GOFLAGS) $(COMPILE)"
-TESTFLAGS = -toolexec 'env GOGC=400' -p $(PACKAGES) -parallel 8 -vet=off -tags '$(TAGS)' $(TESTARGS)
+TESTFLAGS = -toolexec 'env GOGC=400' -vet=off $(TESTARGS)
+# By default, every process that a test starts would sleep for a second when it exits.
+RACE      = $(TESTENV) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race
 
-# With the tag "gate", the module jepsen/external is tested concurrently.
-test: ## run the tests (up to 10 minutes the first time)
-	$(if $(findstring gate,$(TAGS)),$(TESTENV) $(GO) -C jepsen/external test $(TESTFLAGS) ./...,true) & external=$$!; \
-	  $(TESTENV) $(GO) test $(TESTFLAGS) $(SLOW_PKGS) ./...; status=$$?; wait $$external && exit $$status
+test: ## run the tests that need only Go (about 5 minutes the first time)
+	$(TESTENV) $(GO) test -tags '$(TAGS)' $(TESTFLAGS) ./...
 
-check: lint race sim ## run all checks required for a change (about 30 minutes)
-	$(MAKE) test TAGS=gate
+check: test lint race sim ## run all checks required for a change (about 15 minutes)
+	$(MAKE) integration
+
+nightly: test lint sim ## run make check and the tests that need etcd 3.4, rclone or a second simulator build
+	$(MAKE) race TAGS=nightly
+	$(MAKE) integration TAGS=nightly
+	.ci/reproducible
 
 lint: ## run gofmt, vet, staticcheck and the repository rules
 	@unformatted=$$(gofmt -l $$(find . -name '*.go' -not -path './.*')); \
 	  test -z "$$unformatted" || { echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; }
-	$(TOOL) $(GO) vet -tags gate,faults ./...
-	$(TOOL) $(GOTOOL) staticcheck -tags gate,faults ./...
-	$(TOOL) $(GO) -C jepsen/external vet -tags gate,patroni ./...
-	staticcheck=$$($(TOOL) $(GOTOOL) -n staticcheck) && cd jepsen/external && $(TOOL) $$staticcheck -tags gate,patroni ./...
-	$(TOOL) $(GO) test -tags lint -count=1 ./cmd/internal/lint
+	$(TOOL) $(GO) vet -tags gate,nightly,lint,faults ./...
+	$(TOOL) $(GOTOOL) staticcheck -tags gate,nightly,lint,faults ./...
+	$(TOOL) $(GO) -C jepsen/external vet -tags gate,nightly,patroni ./...
+	staticcheck=$$($(TOOL) $(GOTOOL) -n staticcheck) && cd jepsen/external && $(TOOL) $$staticcheck -tags gate,nightly,patroni ./...
+	$(TOOL) $(GO) test -tags lint -vet=off -count=1 ./cmd/internal/lint
 
-# By default, every process that a test starts would sleep for a second when it exits.
-race: ## run the tests with the race detector
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -gcflags=all=-dwarf=false -toolexec 'env GOGC=400' -parallel 4 -vet=off -tags '$(TAGS)' $(TESTARGS) $(RACE_PKGS)
+race: ## test the server with the race detector
+	$(RACE) -tags gate,$(TAGS) $(TESTFLAGS) $(RACE_PKGS)
+
+# Real processes have real timeouts, so no compiler may compete with them. Everything is built first: "go run" caches the
+# daemons, and "go test -o" reuses the binaries of "go test -c". The console's test runs alone, because it builds the console.
+# The other tests mostly wait, so several of them share a CPU.
+PROCESS_TESTFLAGS = -tags gate,$(TAGS) -o '$(CURDIR)/bin/tests/' -ldflags=-w -parallel 8 $(TESTFLAGS)
+
+integration: ## test the simulator, and then real processes (see docs/internals/testing.md)
+	$(TESTENV) $(GO) test -tags gate,$(TAGS) $(TESTFLAGS) $(SIM_PKGS)
+	$(TOOL) $(GO) run -exec true ./cmd/holdfast
+	$(TOOL) $(GO) run -exec true -tags faults ./cmd/holdfast
+	$(TESTENV) $(GO) test -c $(PROCESS_TESTFLAGS) $(PROCESS_PKGS)
+	$(TESTENV) $(GO) test -p 3 $(PROCESS_TESTFLAGS) $(PROCESS_PKGS)
+	$(TESTENV) $(GO) -C jepsen/external test -c $(PROCESS_TESTFLAGS) ./...
+	$(TESTENV) $(GO) -C jepsen/external test -p 1 $(PROCESS_TESTFLAGS) ./...
+	$(RACE) $(PROCESS_TESTFLAGS) -parallel 4 ./cmd/holdfast
 
 fuzz: ## run every fuzz target for FUZZTIME (default 10s)
 	@grep -rn --include='*_test.go' -o '^func Fuzz[A-Za-z0-9_]*' . | \
@@ -131,7 +148,7 @@ etcdv3: etcd35 etcd37 ## test the v3 API with etcd 3.7, Kubernetes and other cli
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)
 
 release: guest faults ## run all checks required for a release (many hours)
-	$(MAKE) check alerts
+	$(MAKE) nightly alerts
 	bin/holdfast-sim sweep --preset release
 	bin/holdfast-jepsen all
 	bin/holdfast-jepsen run --time 10m --tls --auth --gossip --agents 2

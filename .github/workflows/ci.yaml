@@ -12,7 +12,7 @@ jobs:
   gate:
     runs-on: ubuntu-latest
     timeout-minutes: 45
-    # The tests compare Holdfast with Debian 12's etcd 3.4, and create network namespaces and cgroups.
+    # The tests use Debian 12's etcdctl 3.4, and create network namespaces and cgroups.
     container:
       image: golang:1.26-bookworm
       options: --privileged --init
@@ -25,8 +25,5 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 22 # Debian 12's is too old for Playwright
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
