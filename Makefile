@@ -66,7 +66,7 @@ RACE      = $(TESTENV) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race
 test: ## run the tests that need only Go (about 5 minutes the first time)
 	$(TESTENV) $(GO) test -tags '$(TAGS)' $(TESTFLAGS) ./...
 
-check: test lint race sim ## run all checks required for a change (about 15 minutes)
+check: test lint race sim ## run all checks required for a change (about 20 minutes)
 	$(MAKE) integration
 
 nightly: test lint sim ## run make check and the tests that need etcd 3.4, rclone or a second simulator build
