@@ -344,7 +344,7 @@ func TestShutdownEndsWatches(t *testing.T) {
 		}
 		require.Equal(t, 0, f.watchers())
 		_, err = f.network.Host("client").Dial(context.Background(), clientAddr)
-		require.Error(t, err, "nobody listens any more")
+		require.Error(t, err, "the listener is closed")
 	})
 }
 

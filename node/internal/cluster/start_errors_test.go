@@ -219,7 +219,7 @@ func TestOnlyAddedMemberJoinsExistingCluster(t *testing.T) {
 		second.closeOnce(t)
 		first.closeOnce(t)
 		second = start(t, cfg)
-		require.Equal(t, uint64(0xabc), second.ID(), "nobody was there to be asked")
+		require.Equal(t, uint64(0xabc), second.ID(), "no peer was reachable")
 	})
 }
 

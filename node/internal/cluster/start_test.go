@@ -91,7 +91,7 @@ func TestRestartedMemberKeepsItsID(t *testing.T) {
 
 		cfg.Existing = true
 		m = start(t, cfg)
-		require.Equal(t, status.ID, m.ID(), "nobody is asked")
+		require.Equal(t, status.ID, m.ID(), "no peer is queried")
 		put(t, m.Member, "/c", "3")
 	})
 }
