@@ -60,7 +60,7 @@ func (h History) Encode(w io.Writer) error {
 // [ErrHistory].
 func ReadHistory(r io.Reader) (History, error) {
 	sc := bufio.NewScanner(r)
-	sc.Buffer(make([]byte, 0, 64<<10), MaxLineBytes)
+	sc.Buffer(nil, MaxLineBytes)
 	var h History
 	for line := 1; sc.Scan(); line++ {
 		b := sc.Bytes()

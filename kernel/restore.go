@@ -356,7 +356,7 @@ type Stager struct {
 // NewStager returns a Stager for the restore with the given ID, which must be unique and at most MaxNameBytes. Its
 // methods call propose for each command, and return its errors.
 func NewStager(id string, propose func(Command) error) *Stager {
-	return &Stager{id: id, propose: propose, chunk: make([]byte, 0, ChunkBytes)}
+	return &Stager{id: id, propose: propose}
 }
 
 // Revision stages the v3 revision of the source. It must precede all leases and v3 keys.

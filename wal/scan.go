@@ -192,8 +192,7 @@ func findSyncProof(dir string, key frameKey, first uint64, from int64) (at int64
 	}
 	defer f.Close()
 
-	const windowBytes = 1 << 20
-	window := make([]byte, windowBytes)
+	window := make([]byte, fileBufferBytes)
 	windowStart := from
 	for {
 		n, err := f.ReadAt(window, windowStart)

@@ -226,8 +226,8 @@ var specs = []Spec{
 	{Action: Recover, Class: Maintenance, Variants: []Variant{Uninterrupted, WithPowerCut, WithDiskError}},
 }
 
-// Specs returns the descriptions of all actions.
-func Specs() []Spec { return slices.Clone(specs) }
+// Specs returns the descriptions of all actions. The caller must not modify the result.
+func Specs() []Spec { return specs }
 
 // Lookup returns the description of an action, and whether the action exists.
 func Lookup(action Action) (Spec, bool) {

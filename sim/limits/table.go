@@ -13,8 +13,8 @@ const (
 	uncompared = "the size of a buffer, of a group, or a time"
 )
 
-// All returns the limits that runs vary, grouped by package.
-func All() []Limit { return slices.Clone(all) }
+// All returns the limits that runs vary, grouped by package. The caller must not modify the result.
+func All() []Limit { return all }
 
 var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofV3, ofLog, ofTransport)
 
