@@ -4,7 +4,7 @@ GO       ?= go
 FUZZTIME ?= 10s
 OUT      ?= bin/guest.wasm
 TESTARGS ?=
-# Additional build tags for tests, such as "nightly".
+# Additional build tags for tests, such as "gate,nightly".
 TAGS     ?=
 
 # "make race" tests the server. "make integration" tests all other packages that have tests with the tag "gate" or "nightly".
@@ -14,6 +14,8 @@ SIM_PKGS     = $(filter ./sim% ./cmd/holdfast-sim ./cmd/internal/lint ./docs/%,$
 PROCESS_PKGS = $(filter-out $(RACE_PKGS:/...=%) $(SIM_PKGS) ./cmd/holdfast ./jepsen/external/%,$(TAGGED_PKGS))
 
 .DEFAULT_GOAL := help
+# Each target uses all CPUs, and tests with real timeouts must not compete with a build.
+.NOTPARALLEL:
 .PHONY: help build simulator demo console dist run cluster test check nightly lint race integration fuzz sim guest bench faults alerts patroni etcd35 etcd37 etcdv3 release clean
 
 help: ## list the available targets
@@ -57,14 +59,15 @@ cluster: ## run a local three-node cluster (stop it with Ctrl-C)
 	$(BUILD) ./cmd/holdfast
 	exec .ci/cluster
 
-# Like TOOL, but the tests themselves run with the default GOGC.
+# Like TOOL, but without GOGC, so that the daemons under test pace the garbage collector as in production.
 TESTENV   = CGO_ENABLED=$(if $(filter -race,$(TESTARGS)),1,0) GOFLAGS="$$($(GO) env GOFLAGS) $(COMPILE)"
 TESTFLAGS = -toolexec 'env GOGC=400' -vet=off $(TESTARGS)
 # By default, every process that a test starts would sleep for a second when it exits.
 RACE      = $(TESTENV) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race
 
+# wal is slow and sorts last, so it would otherwise run alone at the end.
 test: ## run the tests that need only Go (about 5 minutes the first time)
-	$(TESTENV) $(GO) test -tags '$(TAGS)' $(TESTFLAGS) ./...
+	$(TESTENV) GOGC=400 $(GO) test -tags '$(TAGS)' $(TESTFLAGS) ./wal ./...
 
 check: test lint race sim ## run all checks required for a change (about 20 minutes)
 	$(MAKE) integration
