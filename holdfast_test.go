@@ -5,6 +5,7 @@ package holdfast
 import (
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,6 +31,22 @@ func TestMemberRestartsOnOtherFreePorts(t *testing.T) {
 		require.NoError(t, d.Close())
 		require.NoError(t, d.Close())
 	}
+}
+
+func TestMemberWithoutQuorumListensButIsNotReady(t *testing.T) {
+	d, err := Start(Config{
+		Name:           "a",
+		DataDir:        t.TempDir(),
+		ClientAddr:     "127.0.0.1:0",
+		PeerAddr:       "127.0.0.1:0",
+		InitialCluster: map[string]string{"a": "127.0.0.1:1", "b": "127.0.0.1:2"},
+	})
+	require.NoError(t, err)
+	assert.ErrorIs(t, d.WaitReady(time.Millisecond), node.ErrNotReady)
+	_, err = Start(Config{DataDir: t.TempDir(), ClientAddr: strings.TrimPrefix(d.Endpoint(), "http://")})
+	assert.ErrorContains(t, err, "listen for clients")
+	require.NoError(t, d.Close())
+	<-d.Done()
 }
 
 func TestFailedStartClosesListener(t *testing.T) {

@@ -187,6 +187,30 @@ func TestRestoreDoesNotBeginWithoutQuorum(t *testing.T) {
 	})
 }
 
+// A step is retried until restoreStepTimeout. The isolated leader has logged the first attempt, so if the retries fail,
+// the outcome is unknown.
+func TestRestoreRetriesStepDuringPartition(t *testing.T) {
+	for outage, want := range map[time.Duration]error{restoreStepTimeout / 2: nil, 2 * restoreStepTimeout: ErrUnknown} {
+		bubble.Test(t, func(t *testing.T) {
+			c := newCluster(t, 3, nil)
+			c.raiseLevel()
+			lead := c.leader()
+			r := c.live[lead]
+			c.put(r, "/k", "saved")
+			saved := archiveOf(t, r)
+			c.put(r, "/k", "later")
+
+			err := r.Restore(t.Context(), Unprivileged(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
+				c.isolate(lead)
+				time.AfterFunc(outage, c.memory.HealAll)
+				return s.Snapshot(bytes.NewReader(saved))
+			})
+			require.ErrorIs(t, err, want)
+			require.Equal(t, want == nil, value(View{View: r.state.view()}, "/k") == "saved")
+		})
+	}
+}
+
 // The outcome is unknown if the swap may have been applied and another restore may have followed it.
 func TestUnconfirmedFinalRestoreStepHasUnknownOutcome(t *testing.T) {
 	ended := &kernel.Error{Code: kernel.CodeRestoreEnded}
