@@ -71,9 +71,9 @@ type Config struct {
 	// GetLog, if not nil, reads an entry of this server's log, like the method of raft.LogStore. It lets a request to a
 	// lagging peer carry more entries than raft's MaxAppendEntries. It must be safe for concurrent use.
 	GetLog func(index uint64, entry *raft.Log) error
-	// OnDisconnect, if not nil, is called when either side closes an inbound connection, with the sender of the
-	// connection's last AppendEntries. It runs on the connection's goroutine and must not block.
-	OnDisconnect func(peer raft.ServerID)
+	// OnDisconnect, if not nil, is called when either side closes an inbound connection, with the ID and the host:port
+	// of the sender of the connection's last AppendEntries. It runs on the connection's goroutine and must not block.
+	OnDisconnect func(peer raft.Server)
 	// Replicates reports whether this server is the leader of term and the peer at addr is in its configuration.
 	// Requests to an unresponsive peer are delayed while it returns true; see [Transport.Recheck]. By default it
 	// returns false. It must be safe for concurrent use and must not block.
@@ -155,7 +155,7 @@ func (c *Config) setDefaults() {
 		c.GetLog = func(uint64, *raft.Log) error { return raft.ErrLogNotFound }
 	}
 	if c.OnDisconnect == nil {
-		c.OnDisconnect = func(raft.ServerID) {}
+		c.OnDisconnect = func(raft.Server) {}
 	}
 	if c.Replicates == nil {
 		c.Replicates = func(uint64, raft.ServerID, raft.ServerAddress) bool { return false }

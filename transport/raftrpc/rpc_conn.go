@@ -18,7 +18,7 @@ type rpcConn struct {
 	br   *bufio.Reader
 
 	// For inbound connections: the sender of the last AppendEntries.
-	leader raft.ServerID
+	leader raft.Server
 
 	// For outbound connections:
 	class       Class

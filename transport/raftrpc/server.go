@@ -56,7 +56,7 @@ func (t *Transport) serve(c net.Conn) {
 		if !errors.Is(err, io.EOF) && t.ctx.Err() == nil {
 			t.cfg.OnConnError(c.RemoteAddr(), err)
 		}
-		usedByLeader := rc.leader != ""
+		usedByLeader := rc.leader.ID != ""
 		if usedByLeader && t.ctx.Err() == nil {
 			t.cfg.OnDisconnect(rc.leader)
 		}
@@ -137,8 +137,8 @@ func (t *Transport) prepareAppend(rc *rpcConn, r *raft.AppendEntriesRequest) {
 	if r.Term >= t.cfg.CurrentTerm() {
 		t.latencies.forgetPeers()
 	}
-	if string(r.ID) != string(rc.leader) { // convert the ID only if it has changed, because that allocates
-		rc.leader = raft.ServerID(r.ID)
+	if string(r.ID) != string(rc.leader.ID) { // convert the sender only if it has changed, because that allocates
+		rc.leader = raft.Server{ID: raft.ServerID(r.ID), Address: HostPort(raft.ServerAddress(r.Addr))}
 	}
 	if r.PrevLogEntry < t.cfg.AppliedIndex() {
 		skipSnapshotted(r, t.cfg.LastSnapshot)

@@ -41,12 +41,13 @@ type exitDetector struct {
 //
 // A false positive only costs an election, since the voting rules are unchanged. A hung or partitioned
 // leader keeps its connections open, so the normal timeout applies.
-func (d *exitDetector) onPeerDisconnect(peer raft.ServerID) {
+func (d *exitDetector) onPeerDisconnect(peer raft.Server) {
 	rf := d.raft.Load()
 	if rf == nil { // raft is still starting
 		return
 	}
-	if _, leader := rf.LeaderWithID(); leader != peer {
+	// raft forgets the leader when a vote request arrives, which can happen before the connection closes.
+	if _, leader := rf.LeaderWithID(); leader != peer.ID && leader != "" {
 		return
 	}
 	if !d.checking.CompareAndSwap(false, true) {
@@ -58,35 +59,36 @@ func (d *exitDetector) onPeerDisconnect(peer raft.ServerID) {
 // replaceExitedLeader checks whether the leader's process has exited. If so, it waits for this member's turn and starts
 // an election, unless there is a new leader by then. The remaining voters campaign in ID order until one wins; an
 // earlier voter can lose because its log is behind.
-func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.ServerID) {
+func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.Server) {
 	defer d.checking.Store(false)
-	// Do not disrupt a candidate that this member votes for in the meantime.
-	voteTermBefore := d.stores.lastVoteTerm()
-	noNewLeader := func() bool {
-		_, id := rf.LeaderWithID()
-		if id != leader && id != "" {
-			return false
-		}
-		return rf.State() == raft.Follower && d.stores.lastVoteTerm() == voteTermBefore
-	}
-
-	rank, isVoter := d.successorRank(rf, leader)
-	addr, id := rf.LeaderWithID()
-	if !isVoter || id != leader {
-		return
-	}
-	if !d.hasExited(string(addr)) {
+	rank, isVoter := d.successorRank(rf, leader.ID)
+	if !isVoter || !d.hasExited(string(leader.Address)) {
 		return
 	}
 
 	untilTurn := time.Duration(rank) * d.timing.CandidateDelay()
-	if !wait.Sleep(d.ctx, untilTurn) || !noNewLeader() {
+	if !wait.Sleep(d.ctx, untilTurn) {
 		return
 	}
-	d.cfg.Log.Infof("election: leader %s at %s has exited; starting an election", leader, addr)
-	if err := d.roster.Transport.StartElection(noNewLeader); err != nil {
+	err := d.roster.Transport.StartElection(func() bool {
+		if d.hasSuccessor(rf, leader.ID) {
+			return false
+		}
+		d.cfg.Log.Infof("election: leader %s at %s has exited; starting an election", leader.ID, leader.Address)
+		return true
+	})
+	if err != nil {
 		d.cfg.Log.Warnf("election: %v; waiting for the election timeout instead", err)
 	}
+}
+
+// hasSuccessor reports whether there is a new leader, or a candidate that has this member's vote and must not be
+// disrupted. The result is valid only between RPCs, because raft forgets the leader before it stores the new term.
+func (d *exitDetector) hasSuccessor(rf *raftInstance, exited raft.ServerID) bool {
+	if _, leader := rf.LeaderWithID(); leader != "" {
+		return leader != exited
+	}
+	return rf.State() != raft.Follower || d.stores.lastVoteTerm() == rf.CurrentTerm()
 }
 
 // successorRank returns this member's zero-based position among the voters other than the leader, sorted by ID.

@@ -87,8 +87,8 @@ func TestClosedConnectionDoesNotTriggerElection(t *testing.T) {
 		lead := c.leader()
 		term := c.live[lead].currentRaft().CurrentTerm()
 		for i, r := range c.live {
-			r.exits.onPeerDisconnect(members.ServerID(c.peers[lead].ID))
-			r.exits.onPeerDisconnect(members.ServerID(c.peers[(i+1)%3].ID))
+			r.exits.onPeerDisconnect(c.server(lead))
+			r.exits.onPeerDisconnect(c.server((i + 1) % 3))
 			c.eventually("the check is complete", func() bool { return !r.exits.checking.Load() })
 		}
 		c.put(c.live[(lead+1)%3], "/k", "v")
@@ -119,6 +119,11 @@ func TestRestartedClusterDoesNotWaitForElectionTimeout(t *testing.T) {
 		c.leader()
 		require.Less(t, time.Since(restarted), timeout/2)
 	})
+}
+
+// server returns the ID and the address of member i.
+func (c *testCluster) server(i int) raft.Server {
+	return raft.Server{ID: members.ServerID(c.peers[i].ID), Address: raft.ServerAddress(c.peers[i].Addr)}
 }
 
 // successors returns the members other than the leader, sorted by ID.
@@ -194,6 +199,29 @@ func TestLaggingVoterDoesNotDelayElectionAfterLeaderExit(t *testing.T) {
 	})
 }
 
+// A vote request from a lagging successor makes raft forget the leader. A voter that notices the exit only afterwards
+// still campaigns.
+func TestVoterCampaignsIfVoteRequestPrecedesDisconnect(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		all := map[uint64]*logBuffer{}
+		c := newCluster(t, 3, withLongTimeouts(all))
+		lead := c.leader()
+		term := c.live[lead].currentRaft().CurrentTerm()
+		successors := c.successors(lead)
+		lagging, upToDate := successors[0], successors[1]
+		c.memory.Cut(fmt.Sprint("n", lead), fmt.Sprint("n", lagging))
+		c.put(c.live[lead], "/k", "v")
+		c.isolate(lead)
+		c.stop(lead)
+
+		require.NoError(t, c.live[lagging].roster.Transport.StartElection(func() bool { return true }))
+		c.eventually("the vote request arrives", func() bool { return c.live[upToDate].currentRaft().CurrentTerm() > term })
+		c.memory.HealAll()
+		require.Equal(t, upToDate, c.leader())
+		require.True(t, all[c.peers[upToDate].ID].contains(logStartedElection))
+	})
+}
+
 // unreachable is a network on which connections to one address time out.
 type unreachable struct {
 	transport.Network
@@ -219,7 +247,7 @@ func TestDialTimeoutDoesNotTriggerElection(t *testing.T) {
 		term := c.live[lead].currentRaft().CurrentTerm()
 		addr.Store(&c.peers[lead].Addr)
 		for _, i := range c.successors(lead) {
-			c.live[i].exits.onPeerDisconnect(members.ServerID(c.peers[lead].ID))
+			c.live[i].exits.onPeerDisconnect(c.server(lead))
 			c.eventually("the check is complete", func() bool { return !c.live[i].exits.checking.Load() })
 		}
 		addr.Store(nil)
