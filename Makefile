@@ -59,7 +59,7 @@ cluster: ## run a local three-node cluster (stop it with Ctrl-C)
 	$(BUILD) ./cmd/holdfast
 	exec .ci/cluster
 
-# Like TOOL, but without GOGC, so that the daemons under test pace the garbage collector as in production.
+# Like TOOL, but without GOGC, so that the daemons in the gate pace the garbage collector as in production.
 TESTENV   = CGO_ENABLED=$(if $(filter -race,$(TESTARGS)),1,0) GOFLAGS="$$($(GO) env GOFLAGS) $(COMPILE)"
 TESTFLAGS = -toolexec 'env GOGC=400' -vet=off $(TESTARGS)
 # By default, every process that a test starts would sleep for a second when it exits.

@@ -46,8 +46,11 @@ func (d *exitDetector) onPeerDisconnect(peer raft.Server) {
 	if rf == nil { // raft is still starting
 		return
 	}
-	// raft forgets the leader when a vote request arrives, which can happen before the connection closes.
-	if _, leader := rf.LeaderWithID(); leader != peer.ID && leader != "" {
+	// A successor's vote request can arrive before the connection closes, and makes raft forget the leader. Without
+	// recent contact, however, this member may have been partitioned, and the peer may have been replaced long ago.
+	_, leader := rf.LeaderWithID()
+	justLostLeader := leader == "" && time.Since(rf.LastContact()) < d.timing.FollowerTimeout()
+	if leader != peer.ID && !justLostLeader {
 		return
 	}
 	if !d.checking.CompareAndSwap(false, true) {
@@ -66,12 +69,15 @@ func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.Server)
 		return
 	}
 
+	if _, id := rf.LeaderWithID(); id == "" {
+		rank = max(rank, 1) // an election is in progress, and may succeed without this member's vote
+	}
 	untilTurn := time.Duration(rank) * d.timing.CandidateDelay()
 	if !wait.Sleep(d.ctx, untilTurn) {
 		return
 	}
 	err := d.roster.Transport.StartElection(func() bool {
-		if d.hasSuccessor(rf, leader.ID) {
+		if !d.shouldCampaign(rf, leader.ID) {
 			return false
 		}
 		d.cfg.Log.Infof("election: leader %s at %s has exited; starting an election", leader.ID, leader.Address)
@@ -82,13 +88,16 @@ func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.Server)
 	}
 }
 
-// hasSuccessor reports whether there is a new leader, or a candidate that has this member's vote and must not be
-// disrupted. The result is valid only between RPCs, because raft forgets the leader before it stores the new term.
-func (d *exitDetector) hasSuccessor(rf *raftInstance, exited raft.ServerID) bool {
-	if _, leader := rf.LeaderWithID(); leader != "" {
-		return leader != exited
+// shouldCampaign reports whether this member is a follower that has neither a new leader nor a candidate that it voted
+// for. The result is valid only between RPCs, because raft forgets the leader before it stores the new term.
+func (d *exitDetector) shouldCampaign(rf *raftInstance, exited raft.ServerID) bool {
+	if rf.State() != raft.Follower {
+		return false
 	}
-	return rf.State() != raft.Follower || d.stores.lastVoteTerm() == rf.CurrentTerm()
+	if _, leader := rf.LeaderWithID(); leader != "" {
+		return leader == exited
+	}
+	return d.stores.lastVoteTerm() < rf.CurrentTerm()
 }
 
 // successorRank returns this member's zero-based position among the voters other than the leader, sorted by ID.

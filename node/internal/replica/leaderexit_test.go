@@ -222,6 +222,20 @@ func TestVoterCampaignsIfVoteRequestPrecedesDisconnect(t *testing.T) {
 	})
 }
 
+// A partitioned voter may have missed an election. If it campaigned without a pre-vote, it would depose the new leader.
+func TestPartitionedVoterIgnoresDisconnect(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		lead := c.leader()
+		partitioned := c.successors(lead)[0]
+		r := c.live[partitioned]
+		c.isolate(partitioned)
+		c.eventually("the voter times out", func() bool { return r.currentRaft().State() == raft.Candidate })
+		r.exits.onPeerDisconnect(c.server(lead))
+		require.False(t, r.exits.checking.Load())
+	})
+}
+
 // unreachable is a network on which connections to one address time out.
 type unreachable struct {
 	transport.Network
