@@ -19,7 +19,7 @@ var ports = struct {
 	given map[int]bool
 }{given: map[int]bool{}}
 
-// FreeURL returns a loopback URL with a free port. The port is never returned again, by this or any other process,
+// FreeURL returns a loopback URL with a free port. The port is never returned again, by any process of this user,
 // until this process exits. FreeURL fails if too many ports are in use.
 func FreeURL() (string, error) {
 	ports.Lock()

@@ -9,14 +9,15 @@ import (
 	"syscall"
 )
 
-// reserve locks a port until this process exits, so that other users of this package, such as concurrent tests, do not
+// reserve locks a port until this process exits, so that the user's other processes, such as concurrent tests, do not
 // take it while its member is down.
 func reserve(port int) (ours bool, err error) {
-	dir := filepath.Join(os.TempDir(), "holdfast-ports")
-	if err := os.MkdirAll(dir, 0o777); err != nil {
+	// The directory outlives the process, and only the user who created it can write to it.
+	dir := filepath.Join(os.TempDir(), "holdfast-ports-"+strconv.Itoa(os.Geteuid()))
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return false, err
 	}
-	f, err := os.OpenFile(filepath.Join(dir, strconv.Itoa(port)), os.O_CREATE|os.O_RDWR, 0o666)
+	f, err := os.OpenFile(filepath.Join(dir, strconv.Itoa(port)), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return false, err
 	}
