@@ -21,14 +21,14 @@ const initialDialDelay = 5 * time.Millisecond
 
 // exitDetector starts an election early when the leader's process has exited.
 type exitDetector struct {
-	ctx      context.Context // done when the replica stops
-	cfg      *Config
-	raft     *raftHandle
-	timing   *timing.Monitor
-	roster   *members.Roster
-	stores   *stores
-	wg       *sync.WaitGroup
-	checking atomic.Bool
+	ctx         context.Context // done when the replica stops
+	cfg         *Config
+	raft        *raftHandle
+	timing      *timing.Monitor
+	roster      *members.Roster
+	stores      *stores
+	wg          *sync.WaitGroup
+	disconnects atomic.Int64 // the number that the check in progress covers; 0 if there is no check
 }
 
 // onPeerDisconnect is called when either side closes a connection on which peer sent AppendEntries
@@ -53,8 +53,8 @@ func (d *exitDetector) onPeerDisconnect(peer raft.Server) {
 	if leader != peer.ID && !justLostLeader {
 		return
 	}
-	if !d.checking.CompareAndSwap(false, true) {
-		return // another check is in progress
+	if d.disconnects.Add(1) > 1 {
+		return // the check that is in progress covers this disconnect too
 	}
 	d.wg.Go(func() { d.replaceExitedLeader(rf, peer) }) // safe: Close waits for the transport before it waits for wg
 }
@@ -63,11 +63,18 @@ func (d *exitDetector) onPeerDisconnect(peer raft.Server) {
 // an election, unless there is a new leader by then. The remaining voters campaign in ID order until one wins; an
 // earlier voter can lose because its log is behind.
 func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.Server) {
-	defer d.checking.Store(false)
 	rank, isVoter := d.successorRank(rf, leader.ID)
-	if !isVoter || !d.hasExited(string(leader.Address)) {
-		return
+	for {
+		checked := d.disconnects.Load()
+		if isVoter && d.hasExited(string(leader.Address)) {
+			break
+		}
+		// If another connection has closed in the meantime, the leader may have exited after the last dial.
+		if d.disconnects.CompareAndSwap(checked, 0) {
+			return
+		}
 	}
+	defer d.disconnects.Store(0)
 
 	if _, id := rf.LeaderWithID(); id == "" {
 		rank = max(rank, 1) // an election is in progress, and may succeed without this member's vote

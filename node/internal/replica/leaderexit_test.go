@@ -89,7 +89,7 @@ func TestClosedConnectionDoesNotTriggerElection(t *testing.T) {
 		for i, r := range c.live {
 			r.exits.onPeerDisconnect(c.server(lead))
 			r.exits.onPeerDisconnect(c.server((i + 1) % 3))
-			c.eventually("the check is complete", func() bool { return !r.exits.checking.Load() })
+			c.eventually("the check is complete", func() bool { return r.exits.disconnects.Load() == 0 })
 		}
 		c.put(c.live[(lead+1)%3], "/k", "v")
 		require.Equal(t, lead, c.leader())
@@ -168,7 +168,7 @@ func TestSlowVoterDoesNotDeposeNewLeader(t *testing.T) {
 		<-requested
 		c.eventually("elected", func() bool { return first.currentRaft().State() == raft.Leader })
 		term := first.currentRaft().CurrentTerm()
-		c.eventually("the second successor is done", func() bool { return !second.exits.checking.Load() })
+		c.eventually("the second successor is done", func() bool { return second.exits.disconnects.Load() == 0 })
 		c.put(second, "/k", "v")
 		require.Equal(t, raft.Leader, first.currentRaft().State())
 		require.Equal(t, term, first.currentRaft().CurrentTerm())
@@ -232,7 +232,22 @@ func TestPartitionedVoterIgnoresDisconnect(t *testing.T) {
 		c.isolate(partitioned)
 		c.eventually("the voter times out", func() bool { return r.currentRaft().State() == raft.Candidate })
 		r.exits.onPeerDisconnect(c.server(lead))
-		require.False(t, r.exits.checking.Load())
+		require.Zero(t, r.exits.disconnects.Load())
+	})
+}
+
+// The leader closes a connection, and exits after the resulting check has dialed it for the last time.
+func TestLeaderExitIsDetectedDuringEarlierCheck(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		all := map[uint64]*logBuffer{}
+		c := newCluster(t, 3, withLongTimeouts(all))
+		lead := c.leader()
+		for _, i := range c.successors(lead) {
+			c.live[i].exits.onPeerDisconnect(c.server(lead))
+		}
+		time.Sleep(c.live[lead].timing.CandidateDelay())
+		c.stop(lead)
+		require.True(t, all[c.peers[c.leader()].ID].contains(logStartedElection))
 	})
 }
 
@@ -262,7 +277,7 @@ func TestDialTimeoutDoesNotTriggerElection(t *testing.T) {
 		addr.Store(&c.peers[lead].Addr)
 		for _, i := range c.successors(lead) {
 			c.live[i].exits.onPeerDisconnect(c.server(lead))
-			c.eventually("the check is complete", func() bool { return !c.live[i].exits.checking.Load() })
+			c.eventually("the check is complete", func() bool { return c.live[i].exits.disconnects.Load() == 0 })
 		}
 		addr.Store(nil)
 		c.put(c.live[lead], "/k", "v")
