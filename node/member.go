@@ -202,5 +202,10 @@ func (m *Member) Ready() bool { return m.replica.Ready() }
 // Leader returns the ID of the leader, or 0 if it is unknown, and the current Raft term.
 func (m *Member) Leader() (id, term uint64) { return m.replica.Leader() }
 
+// Leaderless reports whether the member knows no leader, and has had no contact with one for an election timeout. That
+// is how long a follower in etcd keeps a leader that has exited. Here the election starts immediately, while the old
+// leader's clients are reconnecting, so an unknown leader alone is no reason to reject them.
+func (m *Member) Leaderless() bool { return m.replica.Leaderless() }
+
 // ElectionTimeout returns the current election timeout, which grows while members are slow.
 func (m *Member) ElectionTimeout() time.Duration { return m.replica.Roster().ElectionTimeout() }

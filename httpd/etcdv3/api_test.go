@@ -258,6 +258,27 @@ func TestLeaseLifecycle(t *testing.T) {
 	})
 }
 
+// The clients of a leader that exits reconnect during the election. Kubernetes lists all objects again if its watch is
+// rejected.
+func TestRequireLeaderWatchOpensDuringElection(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		members := startCluster(t, 3, httpd.Limits{})
+		m := members[1]
+		m.network.Cut(m.name, members[2].name) // prolongs the election
+		members[0].abort()
+		require.Eventually(t, func() bool {
+			leader, _ := m.node.Member().Leader()
+			return leader == 0
+		}, time.Minute, time.Millisecond)
+
+		ctx := metadata.AppendToOutgoingContext(t.Context(), rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
+		stream := m.watch(ctx, &pb.WatchCreateRequest{Key: []byte("a")})
+		m.network.HealAll()
+		m.put("a", nil)
+		assert.Len(t, next(t, stream).Events, 1)
+	})
+}
+
 func TestRequireLeaderCallsFailWithoutLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		members := startCluster(t, 3, httpd.Limits{})

@@ -129,7 +129,7 @@ func (c *call) dispatch() error {
 		return status.Error(codes.Unavailable, n.UnavailableReason())
 	case c.isFromAgent() && c.cluster != httpd.FormatIdentity(c.member.Identity()):
 		return status.Error(codes.Unavailable, "this server belongs to a different cluster than the client agent")
-	case c.needsLeader && !c.hasLeader():
+	case c.needsLeader && c.member.Leaderless():
 		return node.ErrNoLeader
 	}
 	c.keys = c.member.V3(c.caller)
@@ -195,11 +195,6 @@ func (c *call) endScan() {
 		c.scanning = false
 		c.conn.EndScan()
 	}
-}
-
-func (c *call) hasLeader() bool {
-	id, _ := c.member.Leader()
-	return id != 0
 }
 
 // request is a pointer to a request message of type R.
@@ -363,7 +358,7 @@ func (c *call) awaitEnd(ctx context.Context) error {
 		select {
 		case <-ticks:
 			leaderless++
-			if c.hasLeader() {
+			if !c.member.Leaderless() {
 				leaderless = 0
 			}
 		case <-ctx.Done():

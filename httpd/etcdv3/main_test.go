@@ -34,6 +34,7 @@ type member struct {
 	server  *httpd.Server
 	api     Config
 	audit   lockedBuffer
+	abort   func() // see [clustertest.Node.Abort]
 }
 
 type client struct {
@@ -80,7 +81,7 @@ func startConfigured(t *testing.T, size int, limits httpd.Limits, configure func
 		return m.server
 	}})
 	for i, n := range c.Nodes {
-		m := &member{t: t, name: n.Config.Name, network: c.Network}
+		m := &member{t: t, name: n.Config.Name, network: c.Network, abort: n.Abort}
 		m.api = Config{
 			ProgressInterval: MinProgressInterval,
 			WriteSnapshot:    func(_ context.Context, w io.Writer, s *node.Snapshot) error { return s.WriteArchive(w) },

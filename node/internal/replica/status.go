@@ -69,6 +69,13 @@ func (r *Replica) Leader() (id, term uint64) {
 	return members.MemberID(leader), rf.CurrentTerm()
 }
 
+// Leaderless reports whether this member knows no leader, and has had no contact with one for an election timeout.
+// raft also counts granting a vote and stepping down as contact.
+func (r *Replica) Leaderless() bool {
+	leader, _ := r.Leader()
+	return leader == 0 && time.Since(r.currentRaft().LastContact()) >= r.timing.ElectionTimeout()
+}
+
 // Servers returns the voters and learners in the latest configuration.
 func (r *Replica) Servers() []members.Peer {
 	return members.PeersOf(members.Latest(r.currentRaft()))
