@@ -358,7 +358,7 @@ func (c *call) awaitEnd(ctx context.Context) error {
 		select {
 		case <-ticks:
 			leaderless++
-			if !c.member.Leaderless() {
+			if leader, _ := c.member.Leader(); leader != 0 {
 				leaderless = 0
 			}
 		case <-ctx.Done():

@@ -28,7 +28,7 @@ type exitDetector struct {
 	roster      *members.Roster
 	stores      *stores
 	wg          *sync.WaitGroup
-	disconnects atomic.Int64 // the number that the check in progress covers; 0 if there is no check
+	disconnects atomic.Int64 // counted from the start of the check in progress; 0 if there is none
 }
 
 // onPeerDisconnect is called when either side closes a connection on which peer sent AppendEntries
@@ -54,7 +54,7 @@ func (d *exitDetector) onPeerDisconnect(peer raft.Server) {
 		return
 	}
 	if d.disconnects.Add(1) > 1 {
-		return // the check that is in progress covers this disconnect too
+		return // a check is in progress; if it is for an earlier leader, the election timeout applies
 	}
 	d.wg.Go(func() { d.replaceExitedLeader(rf, peer) }) // safe: Close waits for the transport before it waits for wg
 }

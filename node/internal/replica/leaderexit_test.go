@@ -246,6 +246,9 @@ func TestLeaderExitIsDetectedDuringEarlierCheck(t *testing.T) {
 			c.live[i].exits.onPeerDisconnect(c.server(lead))
 		}
 		time.Sleep(c.live[lead].timing.CandidateDelay())
+		for _, i := range c.successors(lead) {
+			require.NotZero(t, c.live[i].exits.disconnects.Load(), "the check is still in progress")
+		}
 		c.stop(lead)
 		require.True(t, all[c.peers[c.leader()].ID].contains(logStartedElection))
 	})
