@@ -112,6 +112,8 @@ func (it *instanceTransport) AppendEntries(
 		}
 		return it.append(ClassHeartbeat, id, target, args, resp)
 	}
+	it.t.addressGuard.endRead(id, args.Term)
+
 	// While raft still searches for the end of the peer's matching entries, most requests are rejected.
 	if progress := it.t.Progress(id); progress.Term == args.Term && progress.Match == args.PrevLogEntry {
 		addCommittedEntries(args, it.t.cfg.GetLog)
@@ -127,10 +129,9 @@ func (it *instanceTransport) AppendEntries(
 		return err
 	}
 
-	// A success at a peer's previous address would race with the update of that address in raft; see ChangingAddress.
-	moving := it.t.moving.Load()
-	if moving != nil && moving.ID == id && moving.Address != target {
-		return fmt.Errorf("raftrpc: append to %s at %s: peer address is being updated to %s", id, target, moving.Address)
+	acknowledged := resp.Success && len(args.Entries) > 0
+	if acknowledged || resp.Term > args.Term {
+		return it.t.addressGuard.beginRead(id, target, args.Term)
 	}
 	return nil
 }
@@ -291,10 +292,17 @@ func (it *instanceTransport) InstallSnapshot(
 	resp *raft.InstallSnapshotResponse,
 	data io.Reader,
 ) error {
+	it.t.addressGuard.endRead(id, args.Term)
 	if err := it.checkTerm(id, args.Term); err != nil {
 		return err
 	}
-	return it.install(id, target, args, resp, data)
+	if err := it.install(id, target, args, resp, data); err != nil {
+		return err
+	}
+	if resp.Term > args.Term {
+		return it.t.addressGuard.beginRead(id, target, args.Term)
+	}
+	return nil
 }
 
 // EncodePeer encodes an address for DecodePeer.

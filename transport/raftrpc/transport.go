@@ -25,16 +25,16 @@ type Transport struct {
 	current     atomic.Pointer[instanceTransport] // the raft instance that gets inbound RPCs; nil if there is none
 	attachMu    sync.Mutex                        // held while current changes
 
-	suppressor heartbeatSuppressor
-	progress   progressTable
-	latencies  latencyTable
-	monitor    peerMonitor
+	suppressor   heartbeatSuppressor
+	progress     progressTable
+	latencies    latencyTable
+	monitor      peerMonitor
+	addressGuard addressGuard
 
 	counters     counters
 	peerStats    peerTable
-	inboundBytes atomic.Int64                // total size of inbound request payloads in memory
-	installing   atomic.Int32                // number of snapshots being installed
-	moving       atomic.Pointer[raft.Server] // see ChangingAddress
+	inboundBytes atomic.Int64 // total size of inbound request payloads in memory
+	installing   atomic.Int32 // number of snapshots being installed
 
 	mu      sync.Mutex
 	closed  bool
@@ -228,12 +228,17 @@ func (t *Transport) AnnounceStart(peers []raft.Server) {
 // state or configuration.
 func (t *Transport) Recheck() { t.monitor.retryAll() }
 
-// ChangingAddress makes appends to a peer's previous address report failure until done is called. Use it around a
-// configuration change that updates the address. This avoids a data race in raft v1.8.0, which reads the peer's record
-// without a lock after a successful append. Calls must not overlap.
-func (t *Transport) ChangingAddress(peer raft.Server) (done func()) {
-	t.moving.Store(&peer)
-	return func() { t.moving.Store(nil) }
+// ChangeAddress calls change, which must set a peer's address in raft's configuration to peer.Address and wait for the
+// result. This avoids a data race in raft (see [addressGuard]). Calls must not overlap.
+//
+// It may first wait for raft's next request to the peer, which normally follows within twice raft's CommitTimeout. If ctx
+// is done before that, it returns an error without calling change.
+func (t *Transport) ChangeAddress(ctx context.Context, peer raft.Server, change func() error) error {
+	defer t.addressGuard.endChange()
+	if err := t.addressGuard.beginChange(ctx, peer, t.cfg.CurrentTerm()); err != nil {
+		return err
+	}
+	return change()
 }
 
 // HandleLocally passes a copy of req to the local raft instance as if the leader had sent it, and returns nil on

@@ -205,12 +205,17 @@ func (r *Reconciler) changeConfiguration(rf Raft, step configurationStep, curren
 	case stepDemote:
 		return rf.Await(rf.DemoteVoter(server.ID, current.Index, r.timeout))
 	case stepAddress:
-		done := r.roster.Transport.ChangingAddress(server)
-		defer done()
+		ctx, cancel := context.WithTimeout(r.ctx, r.roster.ElectionTimeout())
+		defer cancel()
+		return r.roster.Transport.ChangeAddress(ctx, server, func() error { return r.addOrUpdate(rf, step, current) })
 	}
+	return r.addOrUpdate(rf, step, current)
+}
 
-	// The remaining steps add, promote or readdress a server. raft does all three through its Add methods, which
-	// update a server that already exists.
+// addOrUpdate adds, promotes or readdresses a server. raft does all three through its Add methods, which update a server
+// that already exists.
+func (r *Reconciler) addOrUpdate(rf Raft, step configurationStep, current *Configuration) error {
+	server := step.server
 	if step.kind == stepPromote || server.Suffrage == raft.Voter {
 		return rf.Await(rf.AddVoter(server.ID, server.Address, current.Index, r.timeout))
 	}
