@@ -43,27 +43,23 @@ func (p *pair) replicate(req any) error {
 func TestAddressChangeWaitsUntilRaftHasHandledResponse(t *testing.T) {
 	for name, test := range map[string]struct {
 		requests []any
-		term     uint64 // the leader's term during the change
 		waits    bool
 	}{
-		"no requests":                  {term: 2},
-		"entries":                      {requests: []any{entries(2, 0, "a")}, term: 2, waits: true},
-		"entries, then a heartbeat":    {requests: []any{entries(2, 0, "a"), heartbeat(2)}, term: 2, waits: true},
-		"entries, then a late request": {requests: []any{entries(2, 0, "a"), entries(1, 1)}, term: 2, waits: true},
-		"entries, then no entries":     {requests: []any{entries(2, 0, "a"), entries(2, 1)}, term: 2},
-		"entries, then a snapshot":     {requests: []any{entries(2, 0, "a"), install(2, 100, 2)}, term: 2},
-		"entries in an earlier term":   {requests: []any{entries(2, 0, "a")}, term: 3},
-		"append with a stale term":     {requests: []any{entries(1, 1)}, term: 1, waits: true},
-		"snapshot with a stale term":   {requests: []any{install(1, 100, 2)}, term: 1, waits: true},
+		"no requests":                  {},
+		"entries":                      {requests: []any{entries(2, 0, "a")}, waits: true},
+		"entries, then a heartbeat":    {requests: []any{entries(2, 0, "a"), heartbeat(2)}, waits: true},
+		"entries, then a late request": {requests: []any{entries(2, 0, "a"), entries(1, 1)}, waits: true},
+		"entries, then no entries":     {requests: []any{entries(2, 0, "a"), entries(2, 1)}},
+		"entries, then a snapshot":     {requests: []any{entries(2, 0, "a"), install(2, 100, 2)}},
+		"append with a stale term":     {requests: []any{entries(1, 1)}, waits: true},
+		"snapshot with a stale term":   {requests: []any{install(1, 100, 2)}, waits: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var term uint64
-				p := newPair(t, func(c *Config) { c.CurrentTerm = func() uint64 { return term } }, agreeInTerm2)
+				p := newPair(t, nil, agreeInTerm2)
 				for _, req := range test.requests {
 					require.NoError(t, p.replicate(req))
 				}
-				term = test.term
 
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
@@ -74,8 +70,35 @@ func TestAddressChangeWaitsUntilRaftHasHandledResponse(t *testing.T) {
 				})
 				require.Equal(t, !test.waits, changed)
 				require.ErrorIs(t, err, ctx.Err())
-				require.NoError(t, p.replicate(entries(term, 1, "b")))
+				require.NoError(t, p.replicate(entries(2, 1, "b")))
 			})
+		})
+	}
+}
+
+func TestWaitingAddressChangeProceedsAfterNextRequest(t *testing.T) {
+	for name, test := range map[string]struct {
+		peer     raft.ServerID
+		term     uint64
+		proceeds bool
+	}{
+		"same peer":    {peer: "s2", term: 2, proceeds: true},
+		"another peer": {peer: "s3", term: 2},
+		"earlier term": {peer: "s2", term: 1},
+		"later term":   {peer: "s3", term: 3, proceeds: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var g addressGuard
+			g.onRequest("s2", 2)
+			require.NoError(t, g.beginRead("s2", "s2:2380", 2))
+			ready := g.beginChange(movedS2)
+			g.onRequest(test.peer, test.term)
+			select {
+			case <-ready:
+				require.True(t, test.proceeds)
+			default:
+				require.False(t, test.proceeds)
+			}
 		})
 	}
 }
@@ -123,12 +146,14 @@ func TestAddressChangeDoesNotRaceWithReplication(t *testing.T) {
 		c := &cluster{network: network, members: []*member{m, learner}}
 		c.leader(t, nil)
 
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
 		for i := range 10 {
 			value := strconv.Itoa(i)
 			m.apply(t, value)
 			time.Sleep(time.Millisecond)
 			moved := raft.Server{ID: "s2", Address: Qualify("s2:2380", raft.ServerID(value))}
-			require.NoError(t, m.t.ChangeAddress(t.Context(), moved, func() error {
+			require.NoError(t, m.t.ChangeAddress(ctx, moved, func() error {
 				return m.raft.AddNonvoter(moved.ID, moved.Address, 0, 0).Error()
 			}))
 			c.agrees(t, value)

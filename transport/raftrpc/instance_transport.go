@@ -112,7 +112,7 @@ func (it *instanceTransport) AppendEntries(
 		}
 		return it.append(ClassHeartbeat, id, target, args, resp)
 	}
-	it.t.addressGuard.endRead(id, args.Term)
+	it.t.addressGuard.onRequest(id, args.Term)
 
 	// While raft still searches for the end of the peer's matching entries, most requests are rejected.
 	if progress := it.t.Progress(id); progress.Term == args.Term && progress.Match == args.PrevLogEntry {
@@ -292,7 +292,7 @@ func (it *instanceTransport) InstallSnapshot(
 	resp *raft.InstallSnapshotResponse,
 	data io.Reader,
 ) error {
-	it.t.addressGuard.endRead(id, args.Term)
+	it.t.addressGuard.onRequest(id, args.Term)
 	if err := it.checkTerm(id, args.Term); err != nil {
 		return err
 	}

@@ -229,16 +229,20 @@ func (t *Transport) AnnounceStart(peers []raft.Server) {
 func (t *Transport) Recheck() { t.monitor.retryAll() }
 
 // ChangeAddress calls change, which must set a peer's address in raft's configuration to peer.Address and wait for the
-// result. This avoids a data race in raft (see [addressGuard]). Calls must not overlap.
+// result. Meanwhile, appends to the old address fail, to avoid a data race in raft (see [addressGuard]). Calls must not
+// overlap.
 //
-// It may first wait for raft's next request to the peer, which normally follows within twice raft's CommitTimeout. If ctx
-// is done before that, it returns an error without calling change.
+// It may first wait for raft's next request to the peer, which follows within twice raft's CommitTimeout unless the leader
+// steps down. If ctx is done before that, it returns an error without calling change.
 func (t *Transport) ChangeAddress(ctx context.Context, peer raft.Server, change func() error) error {
+	ready := t.addressGuard.beginChange(peer)
 	defer t.addressGuard.endChange()
-	if err := t.addressGuard.beginChange(ctx, peer, t.cfg.CurrentTerm()); err != nil {
-		return err
+	select {
+	case <-ready:
+		return change()
+	case <-ctx.Done():
+		return fmt.Errorf("raftrpc: wait for raft to handle a response from %s: %w", peer.ID, ctx.Err())
 	}
-	return change()
 }
 
 // HandleLocally passes a copy of req to the local raft instance as if the leader had sent it, and returns nil on
