@@ -62,6 +62,9 @@ type Env struct {
 	Pause time.Duration
 	// Round, if nonzero, aligns the clients' steps to multiples of this duration on the Now clock, like cron jobs.
 	Round time.Duration
+	// Aim, if set, delivers endpoints that a fault has just affected. A pausing client that receives one switches to it, and
+	// takes its next few steps in quick succession.
+	Aim <-chan string
 	// Timeout bounds an operation, and WatchTimeout a long poll or stream. They default to DefaultTimeout and
 	// DefaultWatchTimeout.
 	Timeout, WatchTimeout time.Duration

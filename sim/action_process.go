@@ -62,7 +62,7 @@ func stop(n *nemesis, f *injection) (string, func()) {
 	return m.Name + " is signaled to shut down", nil
 }
 
-// signal requests a graceful shutdown. Guests have no signals, so it connects to a dedicated port instead. It returns
+// signal requests a shutdown, or wakes the clients. Guests have no signals, so it connects to a dedicated port instead. It returns
 // false if the process is not listening yet or its version does not support the port.
 func (m *machine) signal() bool { return m.Signal(note.SignalPort) }
 

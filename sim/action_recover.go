@@ -15,7 +15,7 @@ func recoverCopy(n *nemesis, f *injection) (string, func()) {
 	w := n.s.w
 	m := f.target
 	d := n.s.drill
-	if d == nil || w.toys || d.Incarnation > 0 || m.Incarnation == 0 || m.cond.destroyed != "" || m.isForeign() ||
+	if w.toys || d.Incarnation > 0 || m.Incarnation == 0 || m.cond.destroyed != "" || m.isForeign() ||
 		len(w.plan.Upgrades) > 0 {
 		return "", nil
 	}

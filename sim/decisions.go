@@ -34,7 +34,7 @@ type Decisions struct {
 // ErrDecisions is wrapped by errors that report an invalid decision log.
 var ErrDecisions = errors.New("invalid decision log")
 
-const decisionsFormat = "holdfast-sim decisions 3"
+const decisionsFormat = "holdfast-sim decisions 4"
 
 // Size limits of a decision log.
 const (

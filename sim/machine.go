@@ -151,6 +151,7 @@ func (p *process) Listening(port int, open bool) {
 	case port != clientPort:
 	case open:
 		p.m.membership.closed = 0
+		p.m.w.onTransition(p.m)
 	default:
 		p.m.membership.closed = p.Now()
 	}

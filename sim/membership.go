@@ -94,6 +94,7 @@ func (s *scenario) joinArgs(m *machine) []string {
 
 func (s *scenario) removed(m *machine) {
 	s.w.log(m.Name, "removed", "from the member table, ID "+m.membership.id)
+	s.aimClients(m)
 	if m == s.w.leader {
 		s.w.reached(probeLeaderRemoved)
 	}

@@ -16,7 +16,8 @@ import (
 // fault injector.
 type nemesis struct {
 	links
-	s *scenario
+	s        *scenario
+	episodes episodeQueue
 	// followUps maps the ID of a fault to the faults that wait for it.
 	followUps map[int][]fault.Fault
 	waiters   []*waiter
@@ -50,7 +51,7 @@ type injection struct {
 }
 
 // An action applies a fault. It returns a sentence that describes the effect, or "" if the fault is not applicable, and
-// optionally a function that heals the fault.
+// optionally a function that heals the fault. An action that is not applicable must have no side effects.
 type action func(n *nemesis, f *injection) (effect string, undo func())
 
 // actionOf returns the implementation of an action.
@@ -104,15 +105,20 @@ func newNemesis(s *scenario, faults []fault.Fault) *nemesis {
 		links:     links{s: s, cuts: map[[2]int]int{}, clogs: map[[2]int]int{}},
 		followUps: map[int][]fault.Fault{},
 	}
+	n.episodes = episodeQueue{n: n, startedAt: map[int]time.Duration{}}
 	scheduled := map[int]bool{}
-	for _, f := range slices.SortedFunc(slices.Values(faults), func(a, b fault.Fault) int { return cmp.Compare(a.ID, b.ID) }) {
+	for _, f := range sortedByID(faults) {
 		scheduled[f.ID] = true
-		if after := f.Trigger.After; scheduled[after] {
+		switch after := f.Trigger.After; {
+		case f.Trigger.Gap > 0:
+			n.episodes.waiting = append(n.episodes.waiting, &episode{Fault: f})
+		case scheduled[after]:
 			n.followUps[after] = append(n.followUps[after], f)
-		} else {
+		default:
 			s.w.At(int64(f.Trigger.At), func() { n.arm(f, nil) })
 		}
 	}
+	s.w.At(0, n.episodes.poll)
 	return n
 }
 
@@ -120,26 +126,26 @@ func newNemesis(s *scenario, faults []fault.Fault) *nemesis {
 // it follows, if any.
 func (n *nemesis) arm(f fault.Fault, previous *machine) {
 	w := n.s.w
-	trigger := f.Trigger
-	until := min(cmp.Or(int64(trigger.Until), w.plan.QuietAtNanos), w.plan.QuietAtNanos)
-	inject := func(source *machine) { n.inject(f, source, previous) }
 	switch {
-	case w.Now() < int64(trigger.At):
-		w.At(int64(trigger.At), func() { n.arm(f, previous) })
-	case w.Now() >= until:
-	case trigger.Event == "":
-		inject(nil)
-	case trigger.Event == fault.Healthy && !n.healthy(), trigger.Event == fault.Settled && !n.settled():
-		w.At(w.Now()+statePollInterval, func() { n.arm(f, previous) })
-	case trigger.Event == fault.Healthy, trigger.Event == fault.Settled:
-		inject(nil)
+	case w.Now() < int64(f.Trigger.At):
+		w.At(int64(f.Trigger.At), func() { n.arm(f, previous) })
+	case f.Trigger.Event == "":
+		n.inject(f, nil, previous)
 	default:
-		n.waiters = append(n.waiters, &waiter{event: trigger.Event, skip: trigger.Skip, until: until, notify: inject})
+		n.await(f.Trigger, func(source *machine) { n.inject(f, source, previous) })
 	}
 }
 
-// statePollInterval is the interval at which a fault checks for the state that it waits for.
-const statePollInterval = int64(50 * time.Millisecond)
+// await calls notify if the event of a trigger occurs before the returned deadline.
+func (n *nemesis) await(trigger fault.Trigger, notify func(source *machine)) (deadline int64) {
+	w := n.s.w
+	deadline = w.plan.QuietAtNanos
+	if trigger.Timeout > 0 {
+		deadline = min(deadline, w.Now()+int64(trigger.Timeout))
+	}
+	n.waiters = append(n.waiters, &waiter{event: trigger.Event, skip: trigger.Skip, until: deadline, notify: notify})
+	return deadline
+}
 
 // A waiter is notified of one occurrence of an event, unless its deadline passes first.
 type waiter struct {
@@ -170,29 +176,31 @@ func (n *nemesis) occurred(event fault.Event, source *machine) {
 	oldest.notify(source)
 }
 
-// inject applies a fault to its targets and arms its follow-ups.
+// inject is like applyToTargets, but can be called during a process's turn.
 func (n *nemesis) inject(f fault.Fault, source, previous *machine) {
-	w := n.s.w
-	applyToTargets := func() {
-		var affected *machine
-		for _, m := range n.s.targets(f.Target, source, previous) {
-			if applied := n.apply(f, m); applied != nil {
-				affected = applied.target
-			}
-		}
-		if affected == nil {
-			return
-		}
-		for _, followUp := range n.followUps[f.ID] {
-			n.arm(followUp, affected)
-		}
-	}
 	if spec, _ := fault.Lookup(f.Action); spec.Instant {
-		applyToTargets()
+		n.applyToTargets(f, source, previous)
 		return
 	}
 	// Other actions may start and kill processes, which is not possible during a turn.
-	w.At(w.Now(), applyToTargets)
+	n.s.w.At(n.s.w.Now(), func() { n.applyToTargets(f, source, previous) })
+}
+
+// applyToTargets applies a fault and arms its follow-ups. It returns false if the fault is not applicable to any target.
+func (n *nemesis) applyToTargets(f fault.Fault, source, previous *machine) bool {
+	var affected *machine
+	for _, m := range n.s.targets(f.Target, source, previous) {
+		if applied := n.apply(f, m); applied != nil {
+			affected = applied.target
+		}
+	}
+	if affected == nil {
+		return false
+	}
+	for _, followUp := range n.followUps[f.ID] {
+		n.arm(followUp, affected)
+	}
+	return true
 }
 
 // apply applies a fault to one machine and schedules its end. It returns nil if the fault is not applicable.
@@ -224,7 +232,8 @@ func (n *nemesis) apply(scheduled fault.Fault, target *machine) *injection {
 	f.undo = undo
 	f.record = w.recording.injected(f, effect, w.Now())
 	n.active = append(n.active, f)
-	w.counts.fault(f.Action)
+	w.counts.fault(f.Name())
+	n.s.aimClients(f.target)
 	w.log(f.target.Name, string(f.Action), fmt.Sprintf("%s #%d for %v", effect, f.ID, f.For.Round(time.Millisecond)))
 	w.At(f.ends, func() { n.end(f) })
 	return f
@@ -247,6 +256,9 @@ func (n *nemesis) end(f *injection) {
 		n.healedAt = w.Now()
 	}
 	w.recording.healed(f.record, w.Now())
+	if f.spec.Class == fault.Disruption {
+		n.s.aimClients(f.target)
+	}
 	if f.undo != nil {
 		w.log(f.target.Name, "heal", fmt.Sprintf("%s #%d", f.Action, f.ID))
 		f.undo()
@@ -267,16 +279,20 @@ func (n *nemesis) until(at int64, undo func()) func() {
 	return once
 }
 
-// healthy reports whether the cluster has a leader, and all of its members are running, undisrupted and in the cluster.
+// healthy reports whether the cluster has a leader, all of its members are running, undisrupted and in the cluster, and no
+// operator is at work.
 func (n *nemesis) healthy() bool {
 	w := n.s.w
-	disrupts := func(f *injection) bool { return f.spec.Class == fault.Disruption }
 	unavailable := func(m *machine) bool {
-		starting := w.applied > 0 && w.lastApplied(m) == 0
-		return !m.absent() && (!m.running() || starting || m.cond.stopRequested > 0 || m.ClockStalled() || m.isForeign())
+		return !m.running() || w.applied > 0 && m.proc.last.index == 0 ||
+			m.cond.stopRequested > 0 || m.ClockStalled() || m.isForeign()
 	}
-	return w.leader != nil && !n.strayed && n.s.idle(len(n.s.operators)) &&
-		!slices.ContainsFunc(n.active, disrupts) && !slices.ContainsFunc(n.s.members, unavailable)
+	return w.leader != nil && !n.strayed && n.s.idle(len(n.s.operators)) && !n.disrupted() &&
+		!slices.ContainsFunc(n.s.servers(), unavailable) && (w.formation == nil || w.formation.settled())
+}
+
+func (n *nemesis) disrupted() bool {
+	return slices.ContainsFunc(n.active, func(f *injection) bool { return f.spec.Class == fault.Disruption })
 }
 
 // allRegistered reports whether all members have published their URLs, and have applied these entries. Until then, a member
@@ -288,9 +304,6 @@ func (n *nemesis) allRegistered() bool {
 	return len(w.table.Servers) == len(n.s.members) &&
 		!slices.ContainsFunc(w.table.Servers, unpublished) && !slices.ContainsFunc(n.s.servers(), lags)
 }
-
-// settled reports whether a procedure can start.
-func (n *nemesis) settled() bool { return n.s.w.formation != nil && n.s.w.formation.settled() }
 
 func (f *injection) mayPreventElection() bool {
 	return f.Action != fault.ClockStep && f.Action != fault.ClockRate && f.Action != fault.Recover

@@ -74,7 +74,7 @@ func TestEachEventTriggersAtMostOneFault(t *testing.T) {
 	n := testNemesis(t,
 		fault.Fault{ID: 1, Action: fault.Pause, Trigger: fault.Trigger{Event: fault.Vote, Skip: 1}, Target: theSource},
 		fault.Fault{ID: 2, Action: fault.Kill, Trigger: fault.Trigger{Event: fault.Vote}, Target: theSource},
-		fault.Fault{ID: 3, Action: fault.HungDisk, Trigger: fault.Trigger{Event: fault.Vote, Until: 100}, Target: theSource},
+		fault.Fault{ID: 3, Action: fault.HungDisk, Trigger: fault.Trigger{Event: fault.Vote, Timeout: 100}, Target: theSource},
 	)
 	w := n.s.w
 	vote := func(member int) { n.s.members[member].proc.BeforeDisk(disk.OpSync, "/m.data/raft/stable/stable.0") }
@@ -141,7 +141,7 @@ func damage(id int, variant fault.Variant) fault.Fault {
 		ID:      id,
 		Action:  fault.DamageDisk,
 		Variant: variant,
-		Trigger: fault.Trigger{Event: fault.Healthy},
+		Trigger: fault.Trigger{},
 		Target:  machineNumber(id),
 	}
 }

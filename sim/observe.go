@@ -87,11 +87,14 @@ func (w *world) notedRole(p *process, text string) error {
 	case r.State == "leader":
 		if w.leader != nil && w.leader != p.m {
 			w.reached(probeTwoLeaders)
+			w.onTransition(w.leader)
 		}
 		w.leader = p.m
 		w.counts.Leaders++
+		w.onTransition(p.m)
 		w.onEvent(fault.Elected, p.m)
 	case w.leader == p.m:
+		w.onTransition(p.m)
 		w.leader = nil
 	}
 	return nil
@@ -134,6 +137,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 	p.last = logEntry{index: c.LogIndex, term: c.Term}
 	if c.Restored {
 		p.m.configurations.restored(c.LogIndex, c.Life)
+		w.onTransition(p.m)
 		w.onEvent(fault.Install, p.m)
 	} else {
 		w.configurations.commits(c.Term)

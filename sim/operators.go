@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"holdfast/sim/engine"
-	"holdfast/sim/fault"
 	"holdfast/sim/operator"
 )
 
@@ -17,20 +16,12 @@ const (
 	lastOperations  = 3 * time.Second
 )
 
-// operators is the number of operator machines in runs that need them.
+// operators is the number of operator machines.
 const operators = 2
 
-// addOperators adds the operator and drill machines that the plan and faults require.
-func (s *scenario) addOperators(faults []fault.Fault) {
-	has := func(action fault.Action) bool {
-		return slices.ContainsFunc(faults, func(f fault.Fault) bool { return f.Action == action })
-	}
-	if has(fault.Recover) {
-		s.drill = s.w.add(&machine{Machine: engine.Machine{Name: drillName, IP: "10.0.1.9"}, mayExit: true})
-	}
-	if s.w.plan.Spares == 0 && !s.w.plan.Forms() && !has(fault.TransferLeader) {
-		return
-	}
+// addOperators adds the operator and drill machines.
+func (s *scenario) addOperators() {
+	s.drill = s.w.add(&machine{Machine: engine.Machine{Name: drillName, IP: "10.0.1.9"}, mayExit: true})
 	for i := range operators {
 		s.operators = append(s.operators, s.w.add(&machine{
 			Machine: engine.Machine{Name: fmt.Sprintf("o%d", i+1), IP: fmt.Sprintf("10.0.1.%d", i+2)},

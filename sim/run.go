@@ -127,6 +127,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 		rep.checkReplay(d, o.Commit)
 	}
 	if o.Log != nil {
+		d.Faults = s.nemesis.episodes.played(d.Faults)
 		d.Module = rep.Module
 		d.Before = rep.Before
 		d.Hash = rep.Hash

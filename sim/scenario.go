@@ -43,7 +43,7 @@ type scenario struct {
 	client  *machine
 	// operators are the machines that send administrative requests, such as membership changes.
 	operators []*machine
-	// drill is the machine used by the "recover" fault, or nil if the run has no such fault.
+	// drill is the machine used by the "recover" fault.
 	drill *machine
 	// drilling is set from the start of the drill until it has succeeded.
 	drilling bool
@@ -68,7 +68,7 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 		Machine: engine.Machine{Name: "c1", IP: clientIP, ReceiveWindow: int(w.plan.ClientWindow)},
 		mayExit: true,
 	})
-	s.addOperators(faults)
+	s.addOperators()
 
 	if w.plan.Forms() {
 		w.formation = newFormation(s)
@@ -121,6 +121,7 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 	s.nemesis = newNemesis(s, faults)
 	w.onEvent = s.nemesis.occurred
 	w.onConfiguration = s.nemesis.configurationChanged
+	w.onTransition = s.aimClients
 	w.onlyHung = s.nemesis.onlyHung
 	planUpgrades(s.nemesis)
 	w.At(w.plan.QuietAtNanos, s.endFaults)
@@ -130,6 +131,19 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 	w.At(w.plan.RecoveredAt()+stopWithin, s.checkStopped)
 	w.At(w.plan.QuietAtNanos+readBackAfter/2, s.watchCatchUp)
 	return s
+}
+
+// aimClients makes some clients send their next requests to m immediately, if the plan enables that.
+func (s *scenario) aimClients(m *machine) {
+	w := s.w
+	if !w.plan.AimedRequests {
+		return
+	}
+	w.At(w.Now(), func() {
+		if w.Now() < w.plan.QuietAtNanos && m.proc != nil && s.client.proc != nil && s.client.signal() {
+			s.client.proc.Input(clientURL(m) + "\n")
+		}
+	})
 }
 
 // memberArgs returns the arguments for a member's process: its name, its address, the initial cluster in flag syntax,

@@ -42,6 +42,8 @@ type world struct {
 	joined         []jepsen.Joined
 	// onEvent is called at each event that can trigger a fault.
 	onEvent func(event fault.Event, source *machine)
+	// onTransition is called when a node starts to serve clients, or its role or state changes abruptly.
+	onTransition func(*machine)
 	// onConfiguration is called when the leader stores a configuration, and when a configuration is first applied.
 	onConfiguration func(source *machine, c *jepsen.Configuration)
 	// onlyHung reports whether a member's hung disk is the only fault. See nemesis.onlyHung.
@@ -80,14 +82,14 @@ type Counts struct {
 	DiskErrors     int
 	ExpectedExits  int            // exits explained by an injected fault
 	Blocked        int            // segments delayed by a cut link
-	Faults         map[string]int // injected faults, by action
+	Faults         map[string]int // injected faults, by fault.Fault.Name
 }
 
-func (c *Counts) fault(action fault.Action) {
+func (c *Counts) fault(name string) {
 	if c.Faults == nil {
 		c.Faults = map[string]int{}
 	}
-	c.Faults[string(action)]++
+	c.Faults[name]++
 }
 
 // newWorld creates a world without machines.
@@ -103,6 +105,7 @@ func newWorld(ctx context.Context, o *Options, p plan.Plan, t *engine.Tracer) *w
 		probeCounts:     probeCounts{},
 		onEvent:         func(fault.Event, *machine) {},
 		onConfiguration: func(*machine, *jepsen.Configuration) {},
+		onTransition:    func(*machine) {},
 		onTable:         func() {},
 		onEnd:           func(*machine, engine.Exit) {},
 	}

@@ -19,9 +19,9 @@ import (
 // Default durations of the client workloads, in virtual time.
 const (
 	defaultDuration     = 10 * time.Second
-	sweepDuration       = time.Minute
+	sweepDuration       = 14 * time.Second
 	determinismDuration = 20 * time.Second
-	mutantDuration      = 14 * time.Second
+	mutantDuration      = sweepDuration
 )
 
 // Maximum flag values.
@@ -43,7 +43,7 @@ func scenarioFlags(duration time.Duration) []cli.Flag {
 			Name: "nodes", DefaultText: "chosen by the seed",
 			Usage: fmt.Sprintf("number of members of a static cluster, %d to %d", plan.MinNodes, plan.MaxNodes),
 		},
-		&cli.DurationFlag{Name: "duration", Value: duration, Usage: "how long clients run, in virtual time"},
+		&cli.DurationFlag{Name: "duration", Value: duration, Usage: "how long clients run, in virtual time; runs with little traffic take twice as long"},
 		&cli.StringSliceFlag{
 			Name: "workload", DefaultText: "chosen by the seed",
 			Usage: "`NAMES` of the client workloads to run: " + strings.Join(suite.Workloads(), " ") + ", or " +

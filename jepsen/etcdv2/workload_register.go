@@ -90,7 +90,9 @@ func (s *Session) runRoamingClient() bool {
 	}
 	s.client.Timeout = min(s.client.Timeout, roamingTimeout)
 	for s.Next() {
-		s.move()
+		if !s.Aimed() {
+			s.move()
+		}
 		s.perform(jepsen.Operation{Op: s.choose(readKinds), Key: pick(s, s.names)})
 	}
 	return true

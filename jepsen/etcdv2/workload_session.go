@@ -50,6 +50,7 @@ type Session struct {
 	left          int // remaining steps, or negative for no limit
 	values        int // number of values generated so far
 	began         int // number of operations started so far
+	aimedSteps    int // remaining steps, including the current one, that are aimed at the endpoint; see Env.Aim
 	// latest is the highest store index in any response.
 	latest  uint64
 	backups backups
@@ -122,11 +123,38 @@ func (s *Session) Next() bool {
 	s.restore()
 	s.monitor()
 	s.useBackups()
+	s.aimedSteps = max(s.aimedSteps-1, 0)
+	if s.Aimed() {
+		return s.sleep(maxAimedPause >> s.rng.IntN(8))
+	}
+	return s.pause()
+}
+
+// Bounds on the steps that follow the receipt of an endpoint from Env.Aim.
+const (
+	maxAimedSteps = 4
+	maxAimedPause = 128 * time.Millisecond
+)
+
+// Aimed reports whether the current step should go to the endpoint of the session's client; see [jepsen.Env.Aim].
+func (s *Session) Aimed() bool { return s.aimedSteps > 0 }
+
+// pause waits for a random time, or until the client is aimed at an endpoint. It returns false if the session's context is done.
+func (s *Session) pause() bool {
 	pause := time.Duration(s.rng.Int64N(int64(s.env.Pause) + 1))
 	if round := s.env.Round; round > 0 {
 		pause += round - (time.Duration(s.env.Now())+pause)%round
 	}
-	return s.sleep(pause)
+	if s.misbehavior.patient {
+		return s.sleep(pause)
+	}
+	select {
+	case s.client.Endpoint = <-s.env.Aim:
+		s.aimedSteps = 1 + s.rng.IntN(maxAimedSteps)
+	case <-time.After(pause):
+	case <-s.ctx.Done():
+	}
+	return s.ctx.Err() == nil
 }
 
 // sleep waits for d. It returns false if the session's context is done.

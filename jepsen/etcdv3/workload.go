@@ -57,6 +57,8 @@ type Env struct {
 	SecondUser string
 	// Next waits for the next step and reports whether to continue. Skip reports whether to skip the next request.
 	Next, Skip func() bool
+	// Aim, if not nil, returns the endpoint that the current step should use, if there is one.
+	Aim func() (endpoint string, ok bool)
 	// Record stores a completed operation. It must be safe for concurrent use.
 	Record func(*Op)
 	Shared *Shared
@@ -117,9 +119,7 @@ func Run(ctx context.Context, name string, env Env) {
 	defer w.close()
 	actions := w.actions(name)
 	for env.Next() {
-		if w.oneIn(moveOneIn) {
-			w.move()
-		}
+		w.selectEndpoint()
 		w.logIn()
 		for range 1 + w.rng.IntN(swarm.Choose(env.Seed, "actions per step", 1, 4, 8, 8)) {
 			swarm.Pick(w.rng, actions, func(a action) int { return a.weight }).run(ctx)
@@ -127,6 +127,20 @@ func Run(ctx context.Context, name string, env Env) {
 				break
 			}
 		}
+	}
+}
+
+// selectEndpoint switches members before a step, either at random or as Env.Aim directs.
+func (w *worker) selectEndpoint() {
+	if w.oneIn(moveOneIn) {
+		w.move()
+	}
+	if w.env.Aim == nil {
+		return
+	}
+	if endpoint, ok := w.env.Aim(); ok && endpoint != w.endpoint {
+		w.close()
+		w.endpoint = endpoint
 	}
 }
 

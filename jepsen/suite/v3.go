@@ -42,6 +42,7 @@ func v3Env(s *etcdv2.Session, shared *etcdv3.Shared) etcdv3.Env {
 		Shared:    shared,
 		Skip:      s.SkipsNext,
 		Next:      s.Next,
+		Aim:       func() (string, bool) { return s.Client().Endpoint, s.Aimed() },
 		Record: func(v *etcdv3.Op) {
 			o := jepsen.Operation{
 				Process: v.Process,

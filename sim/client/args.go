@@ -42,6 +42,8 @@ type Config struct {
 	RecordCluster bool `json:"record_cluster,omitempty"`
 	// Skips lists the operations to skip.
 	Skips []Skip `json:"skips,omitempty"`
+	// Aim is described at jepsen.Env. It is not encoded.
+	Aim <-chan string `json:"-"`
 }
 
 // Skip identifies the operations [From, To) of one client, numbered from 0.

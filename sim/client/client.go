@@ -58,6 +58,7 @@ func Run(network transport.Network, cfg Config, history io.Writer, await func() 
 	for i, w := range cfg.Workloads {
 		mine := cfg.env(env, w)
 		mine.Unread = unread
+		mine.Aim = cfg.Aim
 		env.Process += w.Clients
 		wg.Go(func() { errs[i] = suite.RunWorkload(ctx, w.Name, mine) })
 	}

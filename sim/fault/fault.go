@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -67,6 +68,9 @@ func (f *Fault) Check(machines int) error {
 	if _, ok := LookupEvent(f.Trigger.Event); !ok && f.Trigger.Event != "" {
 		return fmt.Errorf("unknown event %q; valid values: %v", f.Trigger.Event, Events())
 	}
+	if f.Trigger.Gap > 0 && f.Trigger.After != 0 {
+		return errors.New("an episode cannot be a follow-up; remove trigger.gap or trigger.after")
+	}
 	if !slices.Contains(roles, f.Target.Role) {
 		return fmt.Errorf("unknown role %q; valid values: %v", f.Target.Role, roles)
 	}
@@ -87,7 +91,8 @@ func (f *Fault) checkRanges(machines int) error {
 	}{
 		{name: "id", value: int64(f.ID), low: 1, high: maxCount},
 		{name: "trigger.at", value: int64(f.Trigger.At), high: maxTime},
-		{name: "trigger.until", value: int64(f.Trigger.Until), high: maxTime},
+		{name: "trigger.gap", value: int64(f.Trigger.Gap), high: maxTime},
+		{name: "trigger.timeout", value: int64(f.Trigger.Timeout), high: maxTime},
 		{name: "trigger.after", value: int64(f.Trigger.After), high: int64(f.ID - 1)},
 		{name: "trigger.skip", value: f.Trigger.Skip, high: maxCount},
 		{name: "target.member", value: int64(f.Target.Member), low: 1, high: int64(machines)},

@@ -10,6 +10,8 @@ type Spec struct {
 	Action   Action
 	Class    Class
 	Variants []Variant
+	// Permanent lists the variants from which a cluster never fully recovers.
+	Permanent []Variant
 	// Shortest and Longest bound the durations that seeds draw.
 	Shortest, Longest time.Duration
 	Needs             Requirement
@@ -26,7 +28,26 @@ type Spec struct {
 	Causes []Event
 }
 
-// Class groups actions by their effect on the cluster. Each class has its own pace.
+// ByOperator reports whether the action models the work of an operator, or the loss or mix-up of machines.
+func (s Spec) ByOperator() bool {
+	return s.Class == Maintenance || s.Needs == FixedMembers
+}
+
+// Names returns the names that faults with this action can have, in the format of [Fault.Name].
+func (s Spec) Names() []string {
+	if len(s.Variants) == 0 {
+		return []string{string(s.Action)}
+	}
+	var names []string
+	for _, variant := range s.Variants {
+		f := Fault{Action: s.Action, Variant: variant}
+		names = append(names, f.Name())
+	}
+	return names
+}
+
+// Class groups actions by their effect on the cluster. Degradations occur in the background, and the other classes
+// as episodes.
 type Class string
 
 // Classes of actions.
@@ -54,6 +75,8 @@ var (
 	afterRestart = []Event{Vote, Elected, Install, Start, Replay}
 	afterChange  = []Event{Append, MemberTable, ConfigurationStored, ConfigurationCommitted, Join, Install}
 )
+
+var diskDamage = []Variant{Rot, RotTail, Wipe, WipeLog, WipeID, WipeAndJoin, WipeAndMislist}
 
 var specs = []Spec{
 	{
@@ -148,12 +171,13 @@ var specs = []Spec{
 		Causes:   []Event{Vote},
 	},
 	{
-		Action:   DamageDisk,
-		Class:    Disruption,
-		Variants: []Variant{Rot, RotTail, Wipe, WipeLog, WipeID, WipeAndJoin, WipeAndMislist},
-		Shortest: 100 * time.Millisecond,
-		Longest:  time.Second,
-		Needs:    FixedMembers,
+		Action:    DamageDisk,
+		Class:     Disruption,
+		Variants:  diskDamage,
+		Permanent: diskDamage,
+		Shortest:  100 * time.Millisecond,
+		Longest:   time.Second,
+		Needs:     FixedMembers,
 	},
 	{
 		Action:   Impostor,
@@ -218,10 +242,11 @@ var specs = []Spec{
 			ForceLeave, ForceLeaveWiped, ForceLeaveWrongAddress, ForceLeaveMoved,
 			RollingReplace, NewAddress, NewAddresses, UpdateMember, Usurp, Neighbor, Strand,
 		},
-		Shortest: 200 * time.Millisecond,
-		Longest:  2 * time.Second,
-		Needs:    Formation,
-		Causes:   afterRestart,
+		Permanent: []Variant{UpdateMember, Usurp, Neighbor, Strand},
+		Shortest:  200 * time.Millisecond,
+		Longest:   2 * time.Second,
+		Needs:     Formation,
+		Causes:    slices.Concat(afterRestart, []Event{MemberTable, ConfigurationStored, ConfigurationCommitted}),
 	},
 	{Action: Recover, Class: Maintenance, Variants: []Variant{Uninterrupted, WithPowerCut, WithDiskError}},
 }
@@ -252,10 +277,7 @@ func Names() []string {
 	var names []string
 	for _, spec := range specs {
 		names = append(names, string(spec.Action))
-		for _, variant := range spec.Variants {
-			f := Fault{Action: spec.Action, Variant: variant}
-			names = append(names, f.Name())
-		}
+		names = append(names, spec.Names()...)
 	}
-	return names
+	return slices.Compact(names)
 }

@@ -5,19 +5,25 @@ import (
 	"time"
 )
 
-// Trigger determines when a fault is injected: at a time, after another fault, and at an event, in that order. Times
-// count from the start of the run.
+// Trigger determines when a fault is injected: at a time, then in its turn as an episode or after another fault, and
+// then at an event.
 type Trigger struct {
-	// At is the earliest time.
+	// At is the earliest time, from the start of the run.
 	At time.Duration `json:"at"`
+	// Gap, if positive, makes the fault and its follow-ups an episode. Episodes start in ID order, each one this long after
+	// the cluster has recovered from the preceding episode. Later episodes overtake one whose time has not come, or
+	// whose action is not applicable yet.
+	Gap time.Duration `json:"gap,omitempty"`
+	// Overlaps makes Gap count from the start of the preceding episode instead.
+	Overlaps bool `json:"overlaps,omitempty"`
 	// After is the ID of a fault that must have been injected first. It is ignored if the run has no such fault, so
 	// that any line can be removed from a decision log.
 	After int `json:"after,omitempty"`
 	// Event, if set, makes the fault wait for that event on any machine, and ignore the first Skip occurrences.
 	Event Event `json:"event,omitempty"`
 	Skip  int64 `json:"skip,omitempty"`
-	// Until is the time at which a waiting fault is abandoned. Zero means the start of the quiet period.
-	Until time.Duration `json:"until,omitempty"`
+	// Timeout, if positive, limits the wait for the event. An episode then starts anyway, and any other fault is abandoned.
+	Timeout time.Duration `json:"timeout,omitempty"`
 }
 
 // Event is a moment in the life of a member or of the cluster.
@@ -46,12 +52,6 @@ const (
 	RestoreApplied Event = "restore-applied" // the member has applied the last step of a restore
 	BackupFile     Event = "backup-file"     // a file of a table backup is accessed
 	Revocation     Event = "revocation"      // the member has enabled authentication or revoked the root role
-)
-
-// Events that recur for as long as the cluster is in some state.
-const (
-	Healthy Event = "healthy" // there is a leader, all members are running, and no disruption is active
-	Settled Event = "settled" // all servers of a formation are voters, and no procedure is running
 )
 
 // EventSpec describes when an event occurs, and which triggers are worth drawing.
@@ -88,8 +88,6 @@ var events = []EventSpec{
 	{Event: RestoreApplied, Spontaneous: true, Needs: Restores, Burst: 2, Calls: 8, When: "right after a restore"},
 	{Event: BackupFile, Spontaneous: true, Needs: Backups, Burst: 40, Calls: 60, When: "while a backup file is accessed"},
 	{Event: Revocation, Spontaneous: true, Needs: Users, Burst: 3, Calls: 60, When: "right after permissions are revoked"},
-	{Event: Healthy, Burst: 1, When: "while the cluster is healthy"},
-	{Event: Settled, Needs: Formation, Burst: 1, When: "after the cluster has formed"},
 }
 
 // EventSpecs returns the descriptions of all events.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 
-	"holdfast/sim/client"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
 	"holdfast/transport"
@@ -31,11 +30,7 @@ func run(args []string) error {
 	case "recover":
 		return recoverCopy(args[1:])
 	case "client":
-		cfg, err := client.ParseArgs(args[1:])
-		if err != nil {
-			return err
-		}
-		return client.Run(transport.TCP(), cfg, note.Writer(note.History), note.AwaitReadBack)
+		return clients(args[1:])
 	case "operator":
 		task, err := operator.ParseArgs(args[1:])
 		if err != nil {

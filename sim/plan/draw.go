@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"holdfast/jepsen/etcdv2"
@@ -17,12 +18,13 @@ import (
 func Draw(o Options) Plan {
 	s := seed(o.Seed)
 	var p Plan
-	p.drawPhases(s, o.Duration)
+	kind := o.kind()
+	p.drawPhases(s, min(kind.durationFactor*o.Duration, MaxDuration), min(o.Duration/6, longestQuiet))
 	p.drawCluster(s, &o)
 	p.drawEnvironment(s)
 	p.drawScheduling(s, o.Schedule)
-	p.drawWorkloads(s, o.Workloads)
-	p.drawClients(s)
+	p.drawWorkloads(s, kind, o.Workloads)
+	p.drawClients(s, kind)
 	p.drawTimers(s)
 	p.drawLog(s)
 	p.drawLimits(s)
@@ -41,8 +43,8 @@ func Draw(o Options) Plan {
 // longestQuiet caps the time for which the clients continue after the last fault.
 const longestQuiet = time.Minute
 
-func (p *Plan) drawPhases(s seed, duration time.Duration) {
-	p.QuietAtNanos = int64(duration - min(duration/6, longestQuiet))
+func (p *Plan) drawPhases(s seed, duration, quiet time.Duration) {
+	p.QuietAtNanos = int64(duration - quiet)
 	p.EndNanos = int64(duration)
 	// A lagging member must then catch up without the help of new writes or the snapshots that they trigger.
 	if s.enables("silent end", 40) {
@@ -56,17 +58,17 @@ var clusterSizes = []int{1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3
 
 // drawCluster chooses the size of the cluster, how it is formed, and whether its membership changes.
 func (p *Plan) drawCluster(s seed, o *Options) {
-	p.Nodes = cmp.Or(o.Nodes, oneOf(s.stream("nodes"), clusterSizes...))
+	p.Nodes = cmp.Or(o.Nodes, max(oneOf(s.stream("nodes"), clusterSizes...), o.kind().minNodes))
 	if o.MixedVersions {
 		return
 	}
 	mayForm := o.Nodes == 0 && !o.requires(fault.Spares) && !o.requires(fault.FixedMembers)
-	forms := o.Formation != "" || o.requires(fault.Formation) || mayForm && s.enables("formation", 22)
+	forms := o.Formation != "" || o.requires(fault.Formation) || mayForm && s.enables("formation", o.kind().formationPercent)
 	if forms && !o.idle() {
 		p.drawFormation(s, o.Formation)
 		return
 	}
-	if o.requires(fault.Spares) || o.Faults == nil && s.enables("membership changes", 36) {
+	if o.requires(fault.Spares) || o.Faults == nil && s.enables("membership changes", 45) {
 		if o.Nodes == 0 {
 			p.Nodes = min(p.Nodes, MaxNodes-2)
 		}
@@ -103,9 +105,9 @@ func (p *Plan) drawScheduling(s seed, schedule string) {
 }
 
 // drawWorkloads chooses the workloads, unless names specifies them, and the number and speed of their clients.
-func (p *Plan) drawWorkloads(s seed, names []string) {
+func (p *Plan) drawWorkloads(s seed, kind runKind, names []string) {
 	if names == nil {
-		names = drawWorkloadNames(s)
+		names = drawWorkloadNames(s, kind)
 	}
 	p.Workloads = make([]Work, 0, len(names))
 	for _, name := range names {
@@ -118,7 +120,7 @@ func (p *Plan) drawWorkloads(s seed, names []string) {
 	}
 }
 
-func drawWorkloadNames(s seed) []string {
+func drawWorkloadNames(s seed, kind runKind) []string {
 	var names []string
 	include := func(percent int, candidates ...string) {
 		for _, name := range candidates {
@@ -136,16 +138,21 @@ func drawWorkloadNames(s seed) []string {
 	if len(names) == 0 {
 		names = append(names, oneOf(s.stream("only workload"), append(etcdv2.KeyWorkloads(), suite.V3Workloads()...)...))
 	}
+	for r := s.stream("fewer workloads"); len(names) > kind.maxWorkloads; {
+		i := r.IntN(len(names))
+		names = slices.Delete(names, i, i+1)
+	}
 	// These workloads accompany the others.
 	include(20, "poll")
-	include(50, etcdv2.AccessWorkload)
+	include(kind.usersPercent, etcdv2.AccessWorkload)
 	return names
 }
 
 // drawClients chooses the behavior that is common to all clients.
-func (p *Plan) drawClients(s seed) {
+func (p *Plan) drawClients(s seed, kind runKind) {
 	// Every node adds to the cost of an operation.
-	p.OpsPerSecond = logUniform[int64](s.stream("rate"), 150, 600) / int64(p.Nodes)
+	p.OpsPerSecond = logUniform(s.stream("rate"), kind.highestRate/4, kind.highestRate) / int64(p.Nodes)
+	p.AimedRequests = s.enables("aimed requests", 75)
 	// With long timeouts, clients are still waiting when a paused leader resumes. Short timeouts fill its log with
 	// abandoned requests.
 	p.TimeoutNanos = int64(uniform(s.stream("timeout"), 800*time.Millisecond, 3500*time.Millisecond))

@@ -24,7 +24,8 @@ const (
 // seed.
 type Options struct {
 	Seed uint64
-	// Duration is the virtual time during which clients send requests, from MinDuration to MaxDuration.
+	// Duration is the virtual time during which clients send requests, from MinDuration to MaxDuration. Fault runs
+	// take twice as long; see IsFaultRun.
 	Duration time.Duration
 	// Nodes is the number of members, from MinNodes to MaxNodes. It selects a static cluster, unless Formation is set.
 	Nodes int
@@ -36,7 +37,7 @@ type Options struct {
 	Schedule string
 	// OpsPerSecond is the target rate across all clients.
 	OpsPerSecond int64
-	// Pace is the mean interval between the faults of each class, up to MaxPace.
+	// Pace is the mean gap between episodes, and the mean interval between degradations, up to MaxPace.
 	Pace time.Duration
 	// MixedVersions makes some members start on an earlier version.
 	MixedVersions bool

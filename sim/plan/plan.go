@@ -50,6 +50,8 @@ type Plan struct {
 	Workloads []Work `json:"workloads"`
 	// OpsPerSecond is the target rate across all clients.
 	OpsPerSecond int64 `json:"ops_per_second"`
+	// AimedRequests makes clients also send requests to a node as soon as a fault has affected it, or its role has changed.
+	AimedRequests bool `json:"aimed_requests,omitempty"`
 	// TimeoutNanos is the clients' request timeout. It is often longer than an election.
 	TimeoutNanos int64 `json:"timeout"`
 	// BulkBytes is the size of the occasional large value. Zero means that all values are small.
@@ -211,6 +213,9 @@ func (p *Plan) Lines() []string {
 	}
 	if p.Forms() {
 		lines = append(lines, p.Formation.String())
+	}
+	if p.AimedRequests {
+		lines = append(lines, "clients aim requests at the nodes that faults affect")
 	}
 	if p.RoundNanos > 0 {
 		lines = append(lines, fmt.Sprintf("clients start operations in bursts, every %v", d(p.RoundNanos)))

@@ -32,6 +32,21 @@ func chance(r *rand.Rand, percent int) bool { return r.IntN(100) < percent }
 
 func oneOf[T any](r *rand.Rand, options ...T) T { return options[r.IntN(len(options))] }
 
+// deck deals its cards in random order without replacement, and starts over when none is left.
+type deck[T any] struct {
+	cards     []T
+	remaining []int
+}
+
+func (d *deck[T]) deal(r *rand.Rand) T {
+	if len(d.remaining) == 0 {
+		d.remaining = r.Perm(len(d.cards))
+	}
+	card := d.cards[d.remaining[0]]
+	d.remaining = d.remaining[1:]
+	return card
+}
+
 type integer interface{ ~int | ~int64 | ~uint64 }
 
 // uniform returns a number from low to high, inclusive, or low if that range is empty.

@@ -14,86 +14,110 @@ import (
 const (
 	// WarmUp leaves time for the members to elect a leader and for the clients to start.
 	WarmUp = 2 * time.Second
-	// lastFault is the interval before the quiet period in which no fault starts.
-	lastFault = 500 * time.Millisecond
 	// recovery is the time that a cluster typically needs to elect a leader.
 	recovery = time.Second
-	// longestWait is how long a fault waits for its trigger.
-	longestWait = 6 * time.Second
+	// shortestEpisode is a low estimate of an episode's mean duration. It determines how many episodes a run needs.
+	shortestEpisode = 300 * time.Millisecond
+	// episodeTimeout is how long the first fault of an episode waits for its event. Other faults wait for eventTimeout.
+	episodeTimeout = 1500 * time.Millisecond
+	eventTimeout   = 4 * time.Second
 )
 
 // scheduler holds the choices that all faults of a run share, and the faults drawn so far.
 type scheduler struct {
-	seed    seed
-	plan    *Plan
-	actions []fault.Spec  // the enabled actions, each repeated according to its intensity
-	events  []fault.Event // the enabled spontaneous events
+	seed     seed
+	plan     *Plan
+	actions  []fault.Spec  // the enabled actions, each repeated according to its intensity
+	events   []fault.Event // the enabled spontaneous events
+	variants map[fault.Action]*deck[fault.Variant]
 	// aimedPercent is the share of the instant actions that wait for an event. followUpPercent is the share of the
 	// faults that another fault follows.
 	aimedPercent, followUpPercent int
-	// until is the time from which no more faults start.
-	until          time.Duration
-	hasFinalOutage bool
-	faults         []fault.Fault
+	faults                        []fault.Fault
 }
 
-// Schedule returns the faults for the plan that [Draw] returned for the same options, ordered by time.
+// Schedule returns the faults for the plan that [Draw] returned for the same options. There are more episodes than fit into
+// most runs, because their duration depends on the cluster.
 func Schedule(o Options, p *Plan) []fault.Fault {
 	s := seed(o.Seed)
+	kind := o.kind()
 	sc := &scheduler{
 		seed:            s,
 		plan:            p,
-		actions:         drawActions(s, p, o.Faults),
+		actions:         drawActions(s, p, &o),
 		events:          drawEvents(s, p),
+		variants:        map[fault.Action]*deck[fault.Variant]{},
 		aimedPercent:    oneOf(s.stream("aimed faults"), 30, 60, 90),
 		followUpPercent: oneOf(s.stream("follow-up faults"), 0, 30, 50, 60),
-		until:           time.Duration(p.QuietAtNanos) - lastFault,
 	}
-	if s.enables("final outage", 30) {
-		sc.addFinalOutage()
+	degradeUntil := time.Duration(p.QuietAtNanos)
+	if s.enables("final outage", 25) && sc.addFinalOutage() {
+		degradeUntil -= finalOutage
+	} else if o.Faults != nil || !p.Forms() || s.enables("permanent procedure", 75) {
+		sc.addPermanentFaults()
 	}
-	if s.enables("faults at startup", 30) {
+	if s.enables("faults at startup", kind.startupFaultPercent) {
 		sc.addStartupFault()
 	}
-	sc.addSeries(fault.Disruption, cmp.Or(o.Pace, logUniform(s.stream("disruptions"), 600*time.Millisecond, 2*time.Second)))
-	sc.addSeries(fault.Degradation, cmp.Or(o.Pace, logUniform(s.stream("degradations"), 600*time.Millisecond, 3*time.Second)))
-	sc.addSeries(fault.Maintenance, cmp.Or(o.Pace, logUniform(s.stream("maintenance"), 600*time.Millisecond, 2*time.Second)))
-	slices.SortStableFunc(sc.faults, func(a, b fault.Fault) int { return cmp.Compare(a.Trigger.At, b.Trigger.At) })
+	sc.addEpisodes(cmp.Or(o.Pace, logUniform(s.stream("gaps"), kind.longestGap/4, kind.longestGap)))
+	sc.addDegradations(cmp.Or(o.Pace, logUniform(s.stream("degradations"), 600*time.Millisecond, 3*time.Second)), degradeUntil)
 	return sc.faults
 }
 
-// drawActions chooses the actions and their intensities, unless names specifies them.
-func drawActions(s seed, p *Plan, names []string) []fault.Spec {
+// drawActions chooses the actions and their intensities, unless the options specify them. Each variant of an operator's
+// action is listed separately, because the variants have little in common.
+func drawActions(s seed, p *Plan, o *Options) []fault.Spec {
+	names := o.Faults
+	if names == nil {
+		names = drawActionNames(s, p, o.kind())
+	}
 	var actions []fault.Spec
 	for _, name := range names {
-		actions = append(actions, specOf(name))
-	}
-	if names != nil {
-		return actions
-	}
-	for _, spec := range fault.Specs() {
-		name := "action " + string(spec.Action)
-		if p.provides(spec.Needs) && s.enables(name, enabledPercent(spec)) {
-			actions = append(actions, slices.Repeat([]fault.Spec{spec}, oneOf(s.stream(name), 1, 2, 4))...)
+		spec := specOf(name)
+		if !spec.ByOperator() {
+			actions = append(actions, spec)
+			continue
+		}
+		for _, variant := range spec.Names() {
+			actions = append(actions, specOf(variant))
 		}
 	}
 	return actions
 }
 
+func drawActionNames(s seed, p *Plan, kind runKind) []string {
+	// Every run has at least one action that can depose a leader.
+	names := []string{string(oneOf(s.stream("outage"), fault.Partition, fault.Partition, fault.Kill, fault.PowerCut))}
+	for _, spec := range fault.Specs() {
+		name := string(spec.Action)
+		switch {
+		case !p.provides(spec.Needs) || !s.enables("action "+name, enabledPercent(spec, kind)):
+		case spec.ByOperator() && len(spec.Variants) > 0:
+			names = append(names, name)
+		default:
+			names = append(names, slices.Repeat([]string{name}, oneOf(s.stream("action "+name), 1, 1, 3))...)
+		}
+	}
+	return names
+}
+
 // enabledPercent returns the share of the runs that enable an action, among the runs that meet its requirement.
-func enabledPercent(spec fault.Spec) int {
+func enabledPercent(spec fault.Spec, kind runKind) int {
 	switch spec.Action {
 	case fault.ChangeMembers, fault.Procedure, fault.DNSOutage:
 		return 100 // the seed has already chosen the spare machines or the formation
-	case fault.Partition, fault.Kill, fault.PowerCut, fault.StaleLeader, fault.DamageDisk, fault.Impostor:
+	case fault.Partition, fault.Kill, fault.PowerCut, fault.StaleLeader, fault.Stop:
 		return 50
 	case fault.Recover:
 		return 20
 	}
+	if spec.ByOperator() {
+		return kind.operatorPercent
+	}
 	return 30
 }
 
-// drawEvents chooses the events at which the first fault of an incident can be aimed.
+// drawEvents chooses the events at which the first fault of an episode can be aimed.
 func drawEvents(s seed, p *Plan) []fault.Event {
 	var events []fault.Event
 	for _, spec := range fault.EventSpecs() {
@@ -118,34 +142,50 @@ func (sc *scheduler) among(actions ...fault.Action) []fault.Spec {
 	return sc.enabled(func(spec fault.Spec) bool { return slices.Contains(actions, spec.Action) })
 }
 
-// addSeries adds incidents of one class throughout the run, at the given mean interval.
-func (sc *scheduler) addSeries(class fault.Class, pace time.Duration) {
-	r := sc.seed.stream("faults of class " + string(class))
-	actions := sc.enabled(func(spec fault.Spec) bool { return spec.Class == class })
-	overlap := class != fault.Disruption || sc.seed.enables("overlapping disruptions", 50)
-	var remaining []fault.Spec
-	for at := WarmUp + uniform(r, 0, pace); at < sc.until && len(actions) > 0; {
-		if len(remaining) == 0 { // drawing without replacement lets a short run use most of its actions
-			remaining = slices.Clone(actions)
+// isPermanent reports whether a cluster never fully recovers from an action that drawActions has returned.
+func isPermanent(spec fault.Spec) bool {
+	return len(spec.Permanent) > 0 && slices.Contains(spec.Permanent, spec.Variants[0])
+}
+
+// addEpisodes adds enough episodes to fill the run, with the given mean gap. A third of them overlap their predecessor.
+func (sc *scheduler) addEpisodes(gap time.Duration) {
+	r := sc.seed.stream("episodes")
+	actions := deck[fault.Spec]{cards: sc.enabled(func(spec fault.Spec) bool {
+		return spec.Class != fault.Degradation && !isPermanent(spec)
+	})}
+	if len(actions.cards) == 0 {
+		return
+	}
+	for range 1 + time.Duration(sc.plan.QuietAtNanos)/(gap+shortestEpisode) {
+		trigger := fault.Trigger{At: WarmUp, Gap: around(r, gap), Overlaps: chance(r, 33)}
+		if trigger.Overlaps {
+			trigger.Gap += uniform(r, 0, recovery)
 		}
-		i := r.IntN(len(remaining))
-		first := sc.addIncident(r, remaining[i], at)
-		remaining = slices.Delete(remaining, i, i+1)
-		interval := uniform(r, pace/4, pace*7/4) + time.Millisecond
-		if !overlap {
-			interval = max(interval, first.For+recovery/2)
-		}
-		at += interval
+		sc.addWithFollowUps(r, actions.deal(r), trigger)
 	}
 }
 
-// maxFollowUps limits the length of an incident.
+// addDegradations adds degradations at the given mean interval. They end by the given time, unless an event delays them.
+func (sc *scheduler) addDegradations(pace, until time.Duration) {
+	r := sc.seed.stream("degradation times")
+	actions := deck[fault.Spec]{cards: sc.enabled(func(spec fault.Spec) bool { return spec.Class == fault.Degradation })}
+	for at := WarmUp + uniform(r, 0, pace); at < until && len(actions.cards) > 0; at += around(r, pace) {
+		f := sc.addWithFollowUps(r, actions.deal(r), fault.Trigger{At: at})
+		f.For = min(f.For, until-at)
+	}
+}
+
+// around returns a positive duration with approximately the given mean.
+func around(r *rand.Rand, mean time.Duration) time.Duration {
+	return uniform(r, mean/4, mean*7/4) + time.Millisecond
+}
+
+// maxFollowUps limits the length of an episode.
 const maxFollowUps = 3
 
-// addIncident adds a fault and its follow-ups, and returns the fault. A follow-up is injected together with the
+// addWithFollowUps adds a fault, which may be aimed at an event, and returns it. Each follow-up is injected together with the
 // preceding fault, or while the cluster reacts to it.
-func (sc *scheduler) addIncident(r *rand.Rand, spec fault.Spec, at time.Duration) fault.Fault {
-	trigger := fault.Trigger{At: at}
+func (sc *scheduler) addWithFollowUps(r *rand.Rand, spec fault.Spec, trigger fault.Trigger) *fault.Fault {
 	events := sc.events
 	if len(spec.Critical) > 0 && chance(r, 50) {
 		events = spec.Critical
@@ -153,108 +193,122 @@ func (sc *scheduler) addIncident(r *rand.Rand, spec fault.Spec, at time.Duration
 	if spec.Instant && len(events) > 0 && chance(r, sc.aimedPercent) {
 		trigger.Event = oneOf(r, events...)
 	}
-	first := *sc.add(r, spec, trigger)
-	instant := sc.enabled(func(spec fault.Spec) bool { return spec.Instant })
+	first := len(sc.faults)
+	sc.add(r, spec, trigger)
+	followUps := sc.enabled(func(spec fault.Spec) bool { return spec.Instant || spec.Action == fault.TransferLeader })
 	for range maxFollowUps {
-		if len(instant) == 0 || len(spec.Causes) == 0 || !chance(r, sc.followUpPercent) {
+		if len(followUps) == 0 || len(spec.Causes) == 0 || !chance(r, sc.followUpPercent) {
 			break
 		}
-		trigger = fault.Trigger{At: at, After: len(sc.faults)}
+		trigger = fault.Trigger{At: trigger.At, After: len(sc.faults)}
 		if chance(r, 80) {
 			trigger.Event = oneOf(r, spec.Causes...)
 		}
-		spec = oneOf(r, instant...)
+		spec = oneOf(r, followUps...)
 		sc.add(r, spec, trigger)
 	}
-	return first
+	return &sc.faults[first]
 }
 
-// addFinalOutage reserves the time before the quiet period for one long fault. The checkers can attribute what happens
-// to that fault alone, so they apply stricter deadlines to the failover and to the member's return.
-func (sc *scheduler) addFinalOutage() {
-	actions := sc.among(fault.Partition, fault.Kill, fault.HungDisk, fault.StaleLeader)
-	if len(actions) == 0 {
+// beforeQuiet returns the time that precedes the quiet period by d, but not the warm-up.
+func (sc *scheduler) beforeQuiet(d time.Duration) time.Duration {
+	return max(time.Duration(sc.plan.QuietAtNanos)-d, WarmUp)
+}
+
+// addPermanentFaults adds as many permanent faults as the cluster can tolerate. They become the next episodes shortly before
+// the quiet period, because they rule out most other work of an operator.
+func (sc *scheduler) addPermanentFaults() {
+	r := sc.seed.stream("permanent faults")
+	actions := deck[fault.Spec]{cards: sc.enabled(isPermanent)}
+	if len(actions.cards) == 0 {
 		return
 	}
+	for range max((sc.plan.Nodes-1)/2, 1) {
+		at := sc.beforeQuiet(uniform(r, 6*time.Second, 9*time.Second))
+		sc.addWithFollowUps(r, actions.deal(r), fault.Trigger{At: at, Gap: time.Millisecond})
+	}
+}
+
+// finalOutage is the time that addFinalOutage reserves.
+const finalOutage = 6 * time.Second
+
+// addFinalOutage adds an episode that lasts until the quiet period, and reports whether a suitable action is enabled. If the
+// checkers can attribute what happens to that fault alone, they apply stricter deadlines to the failover and to the member's
+// return.
+func (sc *scheduler) addFinalOutage() bool {
+	actions := sc.among(fault.Partition, fault.Kill, fault.HungDisk, fault.StaleLeader)
+	if len(actions) == 0 {
+		return false
+	}
 	r := sc.seed.stream("final outage")
-	duration := uniform(r, 3*time.Second, 4*time.Second)
-	f := sc.add(r, oneOf(r, actions...), fault.Trigger{At: time.Duration(sc.plan.QuietAtNanos) - duration})
-	f.For = duration
+	f := sc.add(r, oneOf(r, actions...), fault.Trigger{At: sc.beforeQuiet(finalOutage), Gap: recovery * 5 / 4})
+	f.For = finalOutage
 	f.Target.Role = fault.Leader
 	if f.Action == fault.Kill {
 		f.Target.Role = fault.Follower // its leader keeps retrying
 	}
-	sc.until = f.Trigger.At - recovery - lastFault
-	sc.hasFinalOutage = true
+	return true
 }
 
 // addStartupFault interrupts the creation or the growth of the cluster.
 func (sc *scheduler) addStartupFault() {
-	actions := sc.among(fault.Kill, fault.PowerCut, fault.Pause)
+	actions := sc.among(fault.Kill, fault.PowerCut, fault.Pause, fault.Partition)
 	if len(actions) == 0 {
 		return
 	}
 	r := sc.seed.stream("startup fault")
-	trigger := fault.Trigger{Event: oneOf(r, fault.LogWrite, fault.Vote, fault.Elected)}
+	spec := oneOf(r, actions...)
+	trigger := fault.Trigger{Event: oneOf(r, fault.Start, fault.LogWrite, fault.Vote, fault.Elected, fault.MemberTable)}
 	role := fault.Source
-	if sc.plan.Formation.Mode == FormGrow {
+	if sc.plan.Formation.Mode == FormGrow && spec.AcceptsGroup {
 		trigger.Event = fault.Join
 		role = fault.Others
 	}
-	f := sc.add(r, oneOf(r, actions...), trigger)
+	f := sc.add(r, spec, trigger)
 	f.Target.Role = role
-	f.For = uniform(r, time.Second, 4*time.Second)
-	f.Trigger.Until = sc.until
+	f.For = logUniform(r, 250*time.Millisecond, 4*time.Second)
+	f.Trigger.Timeout = 0
 }
 
 // add draws the remaining fields of a fault and adds it to the schedule.
 func (sc *scheduler) add(r *rand.Rand, spec fault.Spec, trigger fault.Trigger) *fault.Fault {
+	event, aimed := fault.LookupEvent(trigger.Event)
+	if aimed {
+		trigger.Skip = uniform(r, 0, event.Burst-1)
+		trigger.Timeout = eventTimeout
+		if trigger.Gap > 0 {
+			trigger.Timeout = episodeTimeout
+		}
+	}
 	f := fault.Fault{
 		ID:      len(sc.faults) + 1,
 		Action:  spec.Action,
-		Variant: drawVariant(r, spec.Variants),
+		Variant: sc.dealVariant(r, spec),
 		Trigger: trigger,
-		For:     min(logUniform(r, spec.Shortest, spec.Longest), sc.until+lastFault-trigger.At),
-	}
-	f.Target = fault.Target{
-		Role:   drawRole(r, spec, trigger),
-		Member: uniform(r, 1, sc.plan.Machines()),
-		Peer:   uniform(r, 1, sc.plan.Machines()),
-	}
-	f.Trigger.Event = cmp.Or(precondition(&f), trigger.Event)
-	event, aimed := fault.LookupEvent(f.Trigger.Event)
-	if aimed || trigger.After != 0 {
-		f.Trigger.Skip = uniform(r, 0, event.Burst-1)
-		f.Trigger.Until = min(trigger.At+longestWait, sc.until)
-	}
-	if sc.hasFinalOutage { // a fault that waits must also end before the outage
-		f.Trigger.Until = min(f.Trigger.Until, sc.until+lastFault-f.For)
+		For:     logUniform(r, spec.Shortest, spec.Longest),
+		Target: fault.Target{
+			Role:   drawRole(r, spec, trigger),
+			Member: uniform(r, 1, sc.plan.Machines()),
+			Peer:   uniform(r, 1, sc.plan.Machines()),
+		},
 	}
 	f.Parameters = drawParameters(r, &f, event)
 	sc.faults = append(sc.faults, f)
 	return &sc.faults[len(sc.faults)-1]
 }
 
-// precondition returns the state for which a fault must wait, or "" if it can start at any time.
-func precondition(f *fault.Fault) fault.Event {
+// dealVariant returns the next variant of an action. It favors isolation, which is the only partition that always deposes a
+// leader.
+func (sc *scheduler) dealVariant(r *rand.Rand, spec fault.Spec) fault.Variant {
 	switch {
-	case f.Action == fault.Procedure:
-		return fault.Settled
-	case f.Action == fault.DamageDisk, f.Variant == fault.ReplaceDisk, f.Variant == fault.UnsafeRemoval:
-		return fault.Healthy
-	}
-	return ""
-}
-
-// drawVariant chooses a variant. It favors isolation, which is the only partition that always deposes a leader.
-func drawVariant(r *rand.Rand, variants []fault.Variant) fault.Variant {
-	if len(variants) == 0 {
+	case len(spec.Variants) == 0:
 		return ""
+	case len(spec.Variants) == 1, spec.Variants[0] == fault.Isolate && chance(r, 40):
+		return spec.Variants[0]
+	case sc.variants[spec.Action] == nil:
+		sc.variants[spec.Action] = &deck[fault.Variant]{cards: spec.Variants}
 	}
-	if variants[0] == fault.Isolate && chance(r, 40) {
-		return fault.Isolate
-	}
-	return oneOf(r, variants...)
+	return sc.variants[spec.Action].deal(r)
 }
 
 func drawRole(r *rand.Rand, spec fault.Spec, trigger fault.Trigger) fault.Role {

@@ -53,6 +53,7 @@ func fewerFeatures(d *sim.Decisions) []*sim.Decisions {
 		func(p *plan.Plan) { p.Backups = false },
 		func(p *plan.Plan) { p.ClientWindow = 0 },
 		func(p *plan.Plan) { p.RoundNanos = 0 },
+		func(p *plan.Plan) { p.AimedRequests = false },
 	} {
 		c := clone(d)
 		change(&c.Plan)

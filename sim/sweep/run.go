@@ -34,7 +34,7 @@ func Simulate(ctx context.Context, o sim.Options, wall time.Duration) (*sim.Repo
 	return sim.Run(ctx, o)
 }
 
-// printHead prints the plan and fault schedule of a run.
+// printHead prints the plan of a run.
 func printHead(w io.Writer, o *sim.Options) {
 	d := o.Decide()
 	modules := engine.ModuleHash(o.Module)
@@ -46,17 +46,12 @@ func printHead(w io.Writer, o *sim.Options) {
 	for _, line := range d.Plan.Lines() {
 		fmt.Fprintln(w, line)
 	}
-	scheduled := map[string]int{} // never iterated
-	for i := range d.Faults {
-		scheduled[string(d.Faults[i].Action)]++
-	}
-	fmt.Fprintf(w, "faults scheduled=%d%s\n", len(d.Faults), perKind(scheduled))
 }
 
 // perKind formats the fault counts as " kind=n" pairs in catalog order.
 func perKind(counts map[string]int) string {
 	var b strings.Builder
-	for _, kind := range fault.Actions() {
+	for _, kind := range fault.Names() {
 		if n := counts[kind]; n > 0 {
 			fmt.Fprintf(&b, " %s=%d", kind, n)
 		}

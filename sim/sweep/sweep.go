@@ -74,7 +74,7 @@ type Options struct {
 	TimeLimit   time.Duration // if nonzero, real time after which no new seed is started
 	FailureDir  string        // directory for the files of failing seeds
 	StopAtFirst bool          // stop starting seeds after the first failure
-	EveryProbe  bool          // fail unless every probe is reached
+	EveryProbe  bool          // fail unless every probe is reached and every variant of a fault happens
 	Profile     string        // optional coverage profile to update
 }
 
@@ -176,6 +176,7 @@ func (sw *sweep) conclude(interrupted error) int {
 	sw.writeTables(sw.details(sw.stdout))
 	sw.coverage.WriteSummary(sw.stdout)
 	fmt.Fprintln(sw.stdout, t.summary())
+	fmt.Fprintln(sw.stdout, t.variantSummary())
 	if n := uint64(t.played()); n < sw.Seeds {
 		fmt.Fprintf(sw.stdout, "ran %d of %d seeds\n", n, sw.Seeds)
 	}
@@ -215,6 +216,7 @@ func (sw *sweep) unmetRequirements() []string {
 	if sw.EveryProbe {
 		lacking = append(lacking, t.probes.missing(append(sim.Probes(), sim.LimitProbes()...))...)
 		lacking = append(lacking, t.probes.missing(sim.RequestProbes())...)
+		lacking = append(lacking, t.missingVariants()...)
 	}
 	return lacking
 }

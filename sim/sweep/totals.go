@@ -14,13 +14,14 @@ import (
 type totals struct {
 	passed, failing int
 	// undecided counts seeds for which a checker timed out and no violation was found. They do not count as passed.
-	undecided int
-	virtual   time.Duration
-	cpu       time.Duration
+	undecided   int
+	virtual     time.Duration
+	cpu         time.Duration
+	faultRunCPU time.Duration // the part of cpu that fault runs used
 
 	ok, failed, unknown   int
 	checks, checkTimeouts int
-	faults                map[string]int // number of injected faults, by kind
+	faults                map[string]int // number of faults that happened, by fault.Fault.Name
 	leaderChanges         []int          // one entry per seed that produced a report
 	// Number of seeds in which each event occurred at least once.
 	installs, lossyPowerCuts, wrappedWatches, lateExpiries int
@@ -30,6 +31,9 @@ type totals struct {
 // add records the outcome of one seed. A seed without a report counts as failed.
 func (t *totals) add(o *runResult) {
 	t.cpu += o.cpu
+	if o.scenario.IsFaultRun() {
+		t.faultRunCPU += o.cpu
+	}
 	switch {
 	case o.verdict() == sim.VerdictOK:
 		t.passed++
@@ -177,7 +181,7 @@ func (t *totals) write(w io.Writer) {
 	}
 	row("seeds", "%d run, %d passed, %d failed, %d undecided", t.played(), t.passed, t.failing, t.undecided)
 	row("virtual time", "%v", t.virtual.Round(time.Second))
-	row("CPU time", "%v", t.cpu.Round(100*time.Millisecond))
+	row("CPU time", "%v, %.0f %% in fault runs", t.cpu.Round(100*time.Millisecond), 100*ratio(t.faultRunCPU.Seconds(), t.cpu.Seconds()))
 	row("virtual s per CPU s", "%.1f", t.speed())
 	all := t.ok + t.failed + t.unknown
 	changes := 0
@@ -192,8 +196,36 @@ func (t *totals) write(w io.Writer) {
 	for _, f := range t.facts()[1:5] {
 		row(f.name, "%.1f %%", f.have)
 	}
-	row("faults", "%d", sum(t.faults))
-	for _, kind := range fault.Actions() {
-		row("  "+kind, "%d", t.faults[kind])
+	row("faults that happened", "%d", sum(t.faults))
+	for _, name := range variants() {
+		row("  "+name, "%d", t.faults[name])
 	}
+}
+
+// variants returns every name that a fault can have.
+func variants() (names []string) {
+	for _, spec := range fault.Specs() {
+		names = append(names, spec.Names()...)
+	}
+	return names
+}
+
+// missingVariants returns an error message for each variant that never happened.
+func (t *totals) missingVariants() (messages []string) {
+	for _, name := range variants() {
+		if t.faults[name] == 0 {
+			messages = append(messages, fmt.Sprintf("fault %s never happened; run more seeds", name))
+		}
+	}
+	return messages
+}
+
+// variantSummary describes in one line how many variants happened.
+func (t *totals) variantSummary() string {
+	all := variants()
+	if missing := len(t.missingVariants()); missing > 0 {
+		return fmt.Sprintf("%d of %d fault variants happened", len(all)-missing, len(all))
+	}
+	rarest := slices.MinFunc(all, func(a, b string) int { return t.faults[a] - t.faults[b] })
+	return fmt.Sprintf("all %d fault variants happened; the rarest, %s, happened %s", len(all), rarest, plural(t.faults[rarest], "time"))
 }

@@ -36,13 +36,18 @@ const idleInterval = 100 * time.Millisecond
 func AwaitReadBack() ([]string, error) {
 	for {
 		Send(Idle, "")
-		line, err := io.ReadAll(os.Stdin)
-		if err != nil {
-			return nil, fmt.Errorf("wait for the read-back: %w", err)
-		}
-		if len(line) > 0 {
-			return strings.Fields(string(line)), nil
+		if endpoints, err := ReadEndpoints(); err != nil || len(endpoints) > 0 {
+			return endpoints, err
 		}
 		time.Sleep(idleInterval)
 	}
+}
+
+// ReadEndpoints returns the endpoints that the host has written to standard input since the last call. It does not block.
+func ReadEndpoints() ([]string, error) {
+	text, err := io.ReadAll(os.Stdin)
+	if err != nil {
+		return nil, fmt.Errorf("read endpoints from the host: %w", err)
+	}
+	return strings.Fields(string(text)), nil
 }

@@ -1,0 +1,132 @@
+package sim
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"holdfast/sim/fault"
+)
+
+const (
+	// episodeInterval is the interval at which the queue checks whether the next episode can start.
+	episodeInterval = int64(50 * time.Millisecond)
+	// recoveryTimeout is how long the queue waits for a cluster to recover after its last disruption. Some clusters take
+	// long to form, and some faults are permanent.
+	recoveryTimeout = int64(4 * time.Second)
+	// lastEpisode is the interval before the quiet period in which no episode starts.
+	lastEpisode = int64(500 * time.Millisecond)
+)
+
+// episodeQueue starts episodes in order, each when the cluster is ready for it. See [fault.Trigger.Gap].
+type episodeQueue struct {
+	n       *nemesis
+	waiting []*episode
+	// startedAt maps the ID of each started episode to its start time.
+	startedAt map[int]time.Duration
+	// armed is set while the last episode waits for its event.
+	armed bool
+	// lastStart, lastDisrupted and lastUnready are the last times at which an episode started, a disruption was active,
+	// and the cluster was not ready.
+	lastStart, lastDisrupted, lastUnready int64
+}
+
+// episode is the first fault of an episode that has not started yet.
+type episode struct {
+	fault.Fault
+	// postponed is set if the action was not applicable in its turn. It is then retried, but later episodes can overtake it.
+	postponed bool
+}
+
+// poll starts at most one episode, and schedules the next call. It does so even if the queue is empty, so that simultaneous
+// events have the same order in a replay.
+func (q *episodeQueue) poll() {
+	w := q.n.s.w
+	now := w.Now()
+	if now >= w.plan.QuietAtNanos-lastEpisode {
+		return
+	}
+	if q.n.disrupted() {
+		q.lastDisrupted = now
+	}
+	if !q.n.healthy() && now < max(q.lastStart, q.lastDisrupted)+recoveryTimeout {
+		q.lastUnready = now
+	}
+	if !q.armed && now >= q.n.noFaultsUntil {
+		q.startNext(now)
+	}
+	w.At(now+episodeInterval, q.poll)
+}
+
+func (q *episodeQueue) startNext(now int64) {
+	for i, e := range q.waiting {
+		switch {
+		case now < int64(e.Trigger.At):
+		case now < q.dueAt(e):
+			if !e.postponed {
+				return
+			}
+		case q.start(e.Fault):
+			q.startedAt[e.ID] = time.Duration(now)
+			q.lastStart = now
+			q.waiting = slices.Delete(q.waiting, i, i+1)
+			return
+		default:
+			e.postponed = true
+		}
+	}
+}
+
+func (q *episodeQueue) dueAt(e *episode) int64 {
+	if e.Trigger.Overlaps {
+		return q.lastStart + int64(e.Trigger.Gap)
+	}
+	return max(q.lastStart, q.lastUnready) + int64(e.Trigger.Gap)
+}
+
+// start injects a fault or makes it wait for its event. It returns false if the fault is not applicable.
+func (q *episodeQueue) start(f fault.Fault) bool {
+	if f.Trigger.Event == "" {
+		return q.n.applyToTargets(f, nil, nil)
+	}
+	w := q.n.s.w
+	injected := false
+	inject := func(source *machine) {
+		injected = true
+		q.armed = false
+		q.lastStart = w.Now()
+		q.n.inject(f, source, nil)
+	}
+	q.armed = true
+	deadline := q.n.await(f.Trigger, inject)
+	w.At(deadline, func() {
+		if !injected {
+			f.Trigger.Event = ""
+			inject(nil)
+		}
+	})
+	return true
+}
+
+// played returns the faults for the decision log, ordered by time. It omits the episodes that did not start, and sets the
+// earliest time of the others to their actual start. Removing an episode from the log then does not move the later ones.
+func (q *episodeQueue) played(faults []fault.Fault) []fault.Fault {
+	var played []fault.Fault
+	episodeOf := map[int]int{}
+	for _, f := range sortedByID(faults) {
+		episodeOf[f.ID] = episodeOf[f.Trigger.After]
+		if f.Trigger.Gap > 0 {
+			episodeOf[f.ID] = f.ID
+		}
+		if at, started := q.startedAt[episodeOf[f.ID]]; started || episodeOf[f.ID] == 0 {
+			f.Trigger.At = max(f.Trigger.At, at)
+			played = append(played, f)
+		}
+	}
+	slices.SortStableFunc(played, func(a, b fault.Fault) int { return cmp.Compare(a.Trigger.At, b.Trigger.At) })
+	return played
+}
+
+func sortedByID(faults []fault.Fault) []fault.Fault {
+	return slices.SortedFunc(slices.Values(faults), func(a, b fault.Fault) int { return cmp.Compare(a.ID, b.ID) })
+}

@@ -1,0 +1,62 @@
+package plan
+
+import "time"
+
+// runKind holds the numbers in which traffic runs and fault runs differ.
+type runKind struct {
+	// durationFactor multiplies Options.Duration.
+	durationFactor time.Duration
+	minNodes       int
+	// maxWorkloads limits the workloads that modify keys. usersPercent is the share of the runs with the access workload.
+	maxWorkloads, usersPercent int
+	// highestRate bounds the product of the operations per second and the nodes. longestGap bounds the mean gap between
+	// episodes. Seeds draw at least a quarter of each.
+	highestRate int64
+	longestGap  time.Duration
+	// The shares of the runs that have a formation, a fault at startup, and each optional action of an operator.
+	formationPercent, startupFaultPercent, operatorPercent int
+}
+
+var (
+	// trafficRun spends its CPU time on client requests.
+	trafficRun = runKind{
+		durationFactor:      1,
+		minNodes:            MinNodes,
+		maxWorkloads:        maxWorkloads,
+		usersPercent:        50,
+		highestRate:         600,
+		longestGap:          1200 * time.Millisecond,
+		formationPercent:    22,
+		startupFaultPercent: 30,
+		operatorPercent:     50,
+	}
+	// faultRun spends its CPU time on elections, restarts and membership changes.
+	faultRun = runKind{
+		durationFactor:      2,
+		minNodes:            3,
+		maxWorkloads:        1,
+		usersPercent:        15,
+		highestRate:         80,
+		longestGap:          200 * time.Millisecond,
+		formationPercent:    33,
+		startupFaultPercent: 50,
+		operatorPercent:     85,
+	}
+)
+
+// faultRunPercent is the share of the fault runs that gives both kinds about the same CPU time.
+const faultRunPercent = 62
+
+// IsFaultRun reports whether the seed selects a run with little traffic and many faults. It never does if the options specify
+// the traffic or the faults.
+func (o *Options) IsFaultRun() bool {
+	specified := o.Workloads != nil || o.OpsPerSecond != 0 || o.Faults != nil || o.Pace != 0
+	return !specified && seed(o.Seed).enables("fault run", faultRunPercent)
+}
+
+func (o *Options) kind() runKind {
+	if o.IsFaultRun() {
+		return faultRun
+	}
+	return trafficRun
+}
