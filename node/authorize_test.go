@@ -2,8 +2,10 @@ package node_test
 
 import (
 	"testing"
+	"time"
 
 	"holdfast/internal/bubble"
+	"holdfast/internal/clustertest"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node"
@@ -51,5 +53,37 @@ func TestPrivilegedCommandIsAuthorizedAtApplyTime(t *testing.T) {
 		result, err := r.Propose(ctx, replica.Internal(), secret)
 		require.NoError(t, err)
 		require.Nil(t, result.Err)
+	})
+}
+
+func TestMemberThatHasNotCaughtUpDeniesNothing(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := clustertest.New(t, clustertest.Config{Members: 3})
+		lagging := c.Nodes[2]
+		lagging.Config.Replica.SnapshotEntries = 1
+		c.Start()
+		changeAccess := func(change auth.Change) {
+			_, _, err := c.Leader().Member().ChangeAccess(t.Context(), node.Embedder(), change)
+			require.NoError(t, err)
+		}
+		hash, err := lagging.Member().HashPassword(node.Embedder(), "secret")
+		require.NoError(t, err)
+		changeAccess(func(a *access.Access) (*access.Access, error) {
+			return a.WithUser(access.User{Name: access.RootName, Password: hash, Roles: []string{access.RootName}}), nil
+		})
+		changeAccess(auth.SetEnabled(true))
+		time.Sleep(time.Minute) // the member takes a snapshot
+		lagging.Stop()
+		changeAccess(auth.SetEnabled(false))
+		c.Isolate(lagging)
+		lagging.Start()
+
+		m := lagging.Member()
+		require.True(t, m.Access().Enabled)
+		caller := node.Caller{Authorization: []byte("Basic invalid")}
+		_, err = m.Watch(caller, node.WatchQuery{Query: node.Query{Path: "/a"}})
+		require.ErrorIs(t, err, node.ErrNotReady)
+		_, err = m.Write(t.Context(), caller, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/a"}, false)
+		require.ErrorIs(t, err, node.ErrNotReady)
 	})
 }

@@ -134,7 +134,7 @@ func (m *Member) identifyLogin(a *access.Access, tokenHash string) (auth.Identit
 	}
 	login, remaining := m.replica.Login(tokenHash)
 	if login == nil { // the client may have just logged in at another member
-		m.accessChanged(a) // called only to catch up with the leader
+		m.catchUp()
 		login, remaining = m.replica.Login(tokenHash)
 	}
 

@@ -58,7 +58,7 @@ func (m *Member) Get(ctx context.Context, c Caller, q Query, quorum bool) (listi
 	if listing.View.Access.Enabled {
 		err = m.authorizeRead(&listing, c, q)
 		// If the read is denied, this member may be lagging. Try once more if it has newer permissions.
-		if err != nil && m.accessChanged(listing.View.Access) {
+		if err != nil && m.confirmDenial(listing.View.Access, err) == nil {
 			if newer, readErr := m.replica.Local(); readErr == nil {
 				listing.View = newer
 				err = m.authorizeRead(&listing, c, q)
@@ -112,13 +112,25 @@ func (m *Member) authorizeRead(listing *Listing, c Caller, q Query) error {
 	return nil
 }
 
-// accessChanged catches up with the leader and reports whether the users and roles are newer than a. This keeps a
-// lagging member from denying a permission that was just granted.
-func (m *Member) accessChanged(a *access.Access) bool {
+// catchUp tries to apply all committed entries, and reports whether it has succeeded.
+func (m *Member) catchUp() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), m.quorumReadTimeout())
 	defer cancel()
 	_, err := m.replica.Linearizable(ctx)
-	return err == nil && m.replica.Access().Revision != a.Revision
+	return err == nil
+}
+
+// confirmDenial keeps a lagging member from denying a permission that was granted after a. It returns nil if the caller must
+// be authorized again, ErrNotReady if a may be arbitrarily old, and otherwise the denial.
+func (m *Member) confirmDenial(a *access.Access, denial error) error {
+	servesReads := m.catchUp() || m.replica.Ready() && m.replica.Synced()
+	switch {
+	case m.replica.Access().Revision != a.Revision:
+		return nil
+	case !servesReads:
+		return ErrNotReady
+	}
+	return denial
 }
 
 // Result describes an applied write.
@@ -144,13 +156,10 @@ func (m *Member) Write(ctx context.Context, c Caller, command *kernel.KeyCommand
 		command.Recursive = recursive
 		mayRead, err := m.authorizeWrite(a, c, command, asDir)
 		if err != nil {
-			if m.accessChanged(a) {
-				continue
+			if err := m.confirmDenial(a, err); err != nil {
+				return Result{}, err
 			}
-			if !m.replica.Ready() { // the caller's permission may not have been applied yet
-				return Result{}, ErrNotReady
-			}
-			return Result{}, err
+			continue
 		}
 		result, err := m.throttle.propose(ctx, command, func() fair.Client {
 			return clientOf(c, a.Enabled, m.node.NameOf(a, c)) // authorizeWrite has verified the name
@@ -257,8 +266,11 @@ func (m *Member) Watch(c Caller, q WatchQuery) (w *Watcher, err error) {
 				Client:    m.node.MeteredClient(c, m.node.Recognize(c)),
 			})
 		}
-		if !errors.Is(err, ErrForbidden) || !m.accessChanged(a) {
+		if !errors.Is(err, ErrForbidden) {
 			return w, err
+		}
+		if err := m.confirmDenial(a, err); err != nil {
+			return nil, err
 		}
 	}
 	return nil, ErrBusy

@@ -234,7 +234,7 @@ func (v *V3) read(ctx context.Context, serializable bool, allowed func(*permissi
 			return view, nil
 		}
 		mayBeStale := serializable && errors.Is(err, ErrForbidden)
-		if !mayBeStale || !v.m.accessChanged(view.Access) {
+		if !mayBeStale || v.m.confirmDenial(view.Access, err) != nil {
 			return View{}, err
 		}
 	}

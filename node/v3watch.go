@@ -59,8 +59,10 @@ func (s *WatchStream) check(span mvcc.Span) error {
 func (s *WatchStream) Add(r WatchRequest) (id, revision, compacted int64, err error) {
 	a := s.v3.m.Access()
 	err = s.check(r.Span)
-	if errors.Is(err, ErrForbidden) && s.v3.m.accessChanged(a) {
-		err = s.check(r.Span)
+	if errors.Is(err, ErrForbidden) {
+		if err = s.v3.m.confirmDenial(a, err); err == nil {
+			err = s.check(r.Span)
+		}
 	}
 	if err != nil {
 		return 0, 0, 0, err
