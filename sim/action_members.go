@@ -70,8 +70,7 @@ const silentFor = 2 * time.Second
 // fault.UnsafeRemoval, the leader must first reject the removal of another member if that would break the quorum.
 func replaceDisk(n *nemesis, f *injection) string {
 	m := f.target
-	changing := !slices.Equal(slices.Sorted(slices.Values(n.voters)), slices.Sorted(slices.Values(n.inTable)))
-	if !isMember(m) || !n.healthy() || len(n.voters) < minRedundantVoters || changing || !n.s.mayRemove(1) {
+	if !isMember(m) || !n.healthy() || len(n.voters) < minRedundantVoters || !n.s.mayRemove(1) {
 		return ""
 	}
 	changes := []operator.Change{toRemove(m), toAdd(m)}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/cluster"
 	"holdfast/sim/disk"
 	"holdfast/sim/fault"
 )
@@ -288,7 +289,16 @@ func (n *nemesis) healthy() bool {
 			m.cond.stopRequested > 0 || m.ClockStalled() || m.isForeign()
 	}
 	return w.leader != nil && !n.strayed && n.s.idle(len(n.s.operators)) && !n.disrupted() &&
-		!slices.ContainsFunc(n.s.servers(), unavailable) && (w.formation == nil || w.formation.settled())
+		!slices.ContainsFunc(n.s.servers(), unavailable) && n.reconciled()
+}
+
+// reconciled reports whether the last membership change is complete.
+func (n *nemesis) reconciled() bool {
+	w := n.s.w
+	if w.formation != nil {
+		return w.formation.settled()
+	}
+	return cluster.MembershipAgrees(w.evidence(nil, true))
 }
 
 func (n *nemesis) disrupted() bool {

@@ -30,7 +30,7 @@ func Draw(o Options) Plan {
 	p.drawLimits(s)
 	p.drawStore(s)
 	if o.Faults == nil && !o.idle() {
-		p.drawSlowdown(s)
+		p.drawSlowdown(s, kind.slowdownPercent)
 	}
 	if o.MixedVersions {
 		p.drawUpgrades(s)
@@ -53,12 +53,9 @@ func (p *Plan) drawPhases(s seed, duration, quiet time.Duration) {
 	p.Lingers = s.enables("linger", 20)
 }
 
-// clusterSizes lists each size as often as it is to be drawn. Larger clusters cost more, and behave much the same.
-var clusterSizes = []int{1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 5, 7}
-
 // drawCluster chooses the size of the cluster, how it is formed, and whether its membership changes.
 func (p *Plan) drawCluster(s seed, o *Options) {
-	p.Nodes = cmp.Or(o.Nodes, max(oneOf(s.stream("nodes"), clusterSizes...), o.kind().minNodes))
+	p.Nodes = cmp.Or(o.Nodes, oneOf(s.stream("nodes"), o.kind().clusterSizes...))
 	if o.MixedVersions {
 		return
 	}

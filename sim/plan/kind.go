@@ -6,41 +6,46 @@ import "time"
 type runKind struct {
 	// durationFactor multiplies Options.Duration.
 	durationFactor time.Duration
-	minNodes       int
+	// clusterSizes lists each size as often as it is to be drawn. Larger clusters cost more, and behave much the same.
+	clusterSizes []int
 	// maxWorkloads limits the workloads that modify keys. usersPercent is the share of the runs with the access workload.
 	maxWorkloads, usersPercent int
 	// highestRate bounds the product of the operations per second and the nodes. longestGap bounds the mean gap between
 	// episodes. Seeds draw at least a quarter of each.
 	highestRate int64
 	longestGap  time.Duration
-	// The shares of the runs that have a formation, a fault at startup, and each optional action of an operator.
-	formationPercent, startupFaultPercent, operatorPercent int
+	// The shares of the runs that have a formation, a fault at startup, and a slowdown.
+	formationPercent, startupFaultPercent, slowdownPercent int
+	// membershipPercent is the share of the episodes that change the membership, in runs that allow that.
+	membershipPercent int
 }
 
 var (
 	// trafficRun spends its CPU time on client requests.
 	trafficRun = runKind{
 		durationFactor:      1,
-		minNodes:            MinNodes,
+		clusterSizes:        []int{1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 5, 7},
 		maxWorkloads:        maxWorkloads,
 		usersPercent:        50,
 		highestRate:         600,
 		longestGap:          1200 * time.Millisecond,
 		formationPercent:    22,
 		startupFaultPercent: 30,
-		operatorPercent:     50,
+		slowdownPercent:     20,
+		membershipPercent:   55,
 	}
 	// faultRun spends its CPU time on elections, restarts and membership changes.
 	faultRun = runKind{
 		durationFactor:      2,
-		minNodes:            3,
+		clusterSizes:        []int{3, 3, 3, 3, 3, 3, 3, 3, 4, 5},
 		maxWorkloads:        1,
 		usersPercent:        15,
 		highestRate:         80,
 		longestGap:          200 * time.Millisecond,
-		formationPercent:    33,
+		formationPercent:    38,
 		startupFaultPercent: 50,
-		operatorPercent:     85,
+		slowdownPercent:     10,
+		membershipPercent:   75,
 	}
 )
 

@@ -38,6 +38,16 @@ type deck[T any] struct {
 	remaining []int
 }
 
+// startWith shuffles the deck, and moves the card with the given index, modulo the size of the deck, to the top.
+func (d *deck[T]) startWith(r *rand.Rand, index int) {
+	d.remaining = r.Perm(len(d.cards))
+	for i, card := range d.remaining {
+		if card == index%len(d.cards) {
+			d.remaining[0], d.remaining[i] = card, d.remaining[0]
+		}
+	}
+}
+
 func (d *deck[T]) deal(r *rand.Rand) T {
 	if len(d.remaining) == 0 {
 		d.remaining = r.Perm(len(d.cards))

@@ -26,6 +26,7 @@ const (
 // scheduler holds the choices that all faults of a run share, and the faults drawn so far.
 type scheduler struct {
 	seed     seed
+	turn     int // see Options.turn
 	plan     *Plan
 	actions  []fault.Spec  // the enabled actions, each repeated according to its intensity
 	events   []fault.Event // the enabled spontaneous events
@@ -43,33 +44,59 @@ func Schedule(o Options, p *Plan) []fault.Fault {
 	kind := o.kind()
 	sc := &scheduler{
 		seed:            s,
+		turn:            o.turn(),
 		plan:            p,
-		actions:         drawActions(s, p, &o),
+		actions:         drawActions(s, p, o.Faults),
 		events:          drawEvents(s, p),
 		variants:        map[fault.Action]*deck[fault.Variant]{},
 		aimedPercent:    oneOf(s.stream("aimed faults"), 30, 60, 90),
 		followUpPercent: oneOf(s.stream("follow-up faults"), 0, 30, 50, 60),
 	}
 	degradeUntil := time.Duration(p.QuietAtNanos)
-	if s.enables("final outage", 25) && sc.addFinalOutage() {
-		degradeUntil -= finalOutage
-	} else if o.Faults != nil || !p.Forms() || s.enables("permanent procedure", 75) {
+	if !o.hasFinalOutage() {
 		sc.addPermanentFaults()
+	} else if sc.addFinalOutage() {
+		degradeUntil -= finalOutage
 	}
 	if s.enables("faults at startup", kind.startupFaultPercent) {
 		sc.addStartupFault()
 	}
-	sc.addEpisodes(cmp.Or(o.Pace, logUniform(s.stream("gaps"), kind.longestGap/4, kind.longestGap)))
+	sc.addEpisodes(cmp.Or(o.Pace, logUniform(s.stream("gaps"), kind.longestGap/4, kind.longestGap)), kind.membershipPercent)
 	sc.addDegradations(cmp.Or(o.Pace, logUniform(s.stream("degradations"), 600*time.Millisecond, 3*time.Second)), degradeUntil)
 	return sc.faults
 }
 
-// drawActions chooses the actions and their intensities, unless the options specify them. Each variant of an operator's
+// hasFinalOutage reports whether the faults end with a long outage instead of a permanent fault.
+func (o *Options) hasFinalOutage() bool {
+	specifiesPermanent := slices.ContainsFunc(o.Faults, func(name string) bool { return isPermanent(specOf(name)) })
+	return !specifiesPermanent && seed(o.Seed).enables("final outage", 20)
+}
+
+// turn returns a number that increases by one from each seed to the next seed with the same type of cluster and ending. It
+// lets a sweep deal the variants of which a run has room for only a few.
+func (o *Options) turn() int {
+	const block = 128
+	typeOf := func(other Options) [3]bool {
+		var p Plan
+		p.drawCluster(seed(other.Seed), &other)
+		return [3]bool{p.Forms(), p.Spares > 0, other.hasFinalOutage() || p.Nodes < minServers}
+	}
+	own := typeOf(*o)
+	turn := seed(o.Seed / block).stream("first turn").IntN(1 << 16)
+	earlier := *o
+	for earlier.Seed -= o.Seed % block; earlier.Seed < o.Seed; earlier.Seed++ {
+		if typeOf(earlier) == own {
+			turn++
+		}
+	}
+	return turn
+}
+
+// drawActions chooses the actions and their intensities, unless names specifies them. Each variant of an operator's
 // action is listed separately, because the variants have little in common.
-func drawActions(s seed, p *Plan, o *Options) []fault.Spec {
-	names := o.Faults
+func drawActions(s seed, p *Plan, names []string) []fault.Spec {
 	if names == nil {
-		names = drawActionNames(s, p, o.kind())
+		names = drawActionNames(s, p)
 	}
 	var actions []fault.Spec
 	for _, name := range names {
@@ -85,13 +112,13 @@ func drawActions(s seed, p *Plan, o *Options) []fault.Spec {
 	return actions
 }
 
-func drawActionNames(s seed, p *Plan, kind runKind) []string {
+func drawActionNames(s seed, p *Plan) []string {
 	// Every run has at least one action that can depose a leader.
 	names := []string{string(oneOf(s.stream("outage"), fault.Partition, fault.Partition, fault.Kill, fault.PowerCut))}
 	for _, spec := range fault.Specs() {
 		name := string(spec.Action)
 		switch {
-		case !p.provides(spec.Needs) || !s.enables("action "+name, enabledPercent(spec, kind)):
+		case !p.provides(spec.Needs) || !s.enables("action "+name, enabledPercent(spec)):
 		case spec.ByOperator() && len(spec.Variants) > 0:
 			names = append(names, name)
 		default:
@@ -102,17 +129,17 @@ func drawActionNames(s seed, p *Plan, kind runKind) []string {
 }
 
 // enabledPercent returns the share of the runs that enable an action, among the runs that meet its requirement.
-func enabledPercent(spec fault.Spec, kind runKind) int {
+func enabledPercent(spec fault.Spec) int {
 	switch spec.Action {
-	case fault.ChangeMembers, fault.Procedure, fault.DNSOutage:
-		return 100 // the seed has already chosen the spare machines or the formation
-	case fault.Partition, fault.Kill, fault.PowerCut, fault.StaleLeader, fault.Stop:
+	case fault.ChangeMembers, fault.Procedure, fault.DamageDisk:
+		return 100 // the seed has already chosen the type of cluster
+	case fault.Partition, fault.Kill, fault.PowerCut, fault.StaleLeader, fault.Stop, fault.DNSOutage:
 		return 50
 	case fault.Recover:
-		return 20
+		return 30
 	}
 	if spec.ByOperator() {
-		return kind.operatorPercent
+		return 65
 	}
 	return 30
 }
@@ -148,20 +175,30 @@ func isPermanent(spec fault.Spec) bool {
 }
 
 // addEpisodes adds enough episodes to fill the run, with the given mean gap. A third of them overlap their predecessor.
-func (sc *scheduler) addEpisodes(gap time.Duration) {
+func (sc *scheduler) addEpisodes(gap time.Duration, membershipPercent int) {
 	r := sc.seed.stream("episodes")
-	actions := deck[fault.Spec]{cards: sc.enabled(func(spec fault.Spec) bool {
-		return spec.Class != fault.Degradation && !isPermanent(spec)
-	})}
-	if len(actions.cards) == 0 {
-		return
+	var changes, others deck[fault.Spec]
+	for _, spec := range sc.actions {
+		switch {
+		case spec.Class == fault.Degradation || isPermanent(spec):
+		case spec.Action == fault.ChangeMembers || spec.Action == fault.Procedure:
+			changes.cards = append(changes.cards, spec)
+		default:
+			others.cards = append(others.cards, spec)
+		}
 	}
+	changes.startWith(r, sc.turn)
 	for range 1 + time.Duration(sc.plan.QuietAtNanos)/(gap+shortestEpisode) {
 		trigger := fault.Trigger{At: WarmUp, Gap: around(r, gap), Overlaps: chance(r, 33)}
 		if trigger.Overlaps {
 			trigger.Gap += uniform(r, 0, recovery)
 		}
-		sc.addWithFollowUps(r, actions.deal(r), trigger)
+		switch {
+		case len(changes.cards) > 0 && (len(others.cards) == 0 || chance(r, membershipPercent)):
+			sc.addWithFollowUps(r, changes.deal(r), trigger)
+		case len(others.cards) > 0:
+			sc.addWithFollowUps(r, others.deal(r), trigger)
+		}
 	}
 }
 
@@ -223,9 +260,10 @@ func (sc *scheduler) addPermanentFaults() {
 	if len(actions.cards) == 0 {
 		return
 	}
+	actions.startWith(r, sc.turn)
+	at := sc.beforeQuiet(uniform(r, 6*time.Second, 9*time.Second))
 	for range max((sc.plan.Nodes-1)/2, 1) {
-		at := sc.beforeQuiet(uniform(r, 6*time.Second, 9*time.Second))
-		sc.addWithFollowUps(r, actions.deal(r), fault.Trigger{At: at, Gap: time.Millisecond})
+		sc.addWithFollowUps(r, actions.deal(r), fault.Trigger{At: at, Gap: time.Millisecond, Overlaps: true})
 	}
 }
 

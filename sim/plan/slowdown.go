@@ -29,9 +29,9 @@ const (
 )
 
 // drawSlowdown decides whether the run has a slowdown, and gives such a run more time.
-func (p *Plan) drawSlowdown(s seed) {
+func (p *Plan) drawSlowdown(s seed, percent int) {
 	end := p.QuietAtNanos + int64(slowRecovery+slowService)
-	if !s.enables("slowdown", 15) || end > int64(MaxDuration) {
+	if !s.enables("slowdown", percent) || end > int64(MaxDuration) {
 		return
 	}
 	const shortest = 150 * time.Millisecond
