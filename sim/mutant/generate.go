@@ -26,6 +26,13 @@ var targets = []string{
 	"node/internal/replica/*.go",
 	"node/internal/cluster/*.go",
 
+	// Membership and communication between members.
+	"node/internal/members/*.go",
+	"node/internal/guard/*.go",
+	"node/internal/forward/*.go",
+	"node/internal/formation/*.go",
+	"transport/raftrpc/*.go",
+
 	// Watches.
 	"node/internal/watch/*.go",
 	"node/v3watch.go",
@@ -37,8 +44,8 @@ var targets = []string{
 	"httpd/authorize.go",
 }
 
-// Generate returns every mutant that the operators yield in the kernel, the replica, the cluster, the watches and the
-// authorization. The working directory must be inside the module.
+// Generate returns every mutant that the operators yield in the kernel, the replica, the cluster, membership, the Raft
+// transport, the watches and the authorization. The working directory must be inside the module.
 func Generate(ctx context.Context) ([]Mutant, error) {
 	out, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
 	if err != nil {

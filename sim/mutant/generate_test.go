@@ -95,6 +95,9 @@ func TestGeneratedMutantChangesOnlyRunsThatReachIt(t *testing.T) {
 		"drop statement: n = 0":                    {executed: true, result: "1 3 failed 30"},
 		"drop error check: if err != nil":          {executed: true, result: "1 0 ok 30"},
 		"move boundary to >=: len(os.Args) > 1000": {executed: true},
+		"drop operand of &&: a > b":                {executed: true, result: "1 0 failed 0"},
+		"drop operand of ||: a == 1":               {executed: true, result: "1 0 failed 10"},
+		"drop operand of ||: b == 0":               {executed: true},
 		"drop statement: unused()":                 {},
 	})
 }

@@ -27,6 +27,9 @@ var boundaries = map[token.Token]struct {
 	token.GEQ: {moved: token.GTR, tie: -1},
 }
 
+// neutralOperands lists, for each logical operator, the call that keeps an operand from affecting the result.
+var neutralOperands = map[token.Token]string{token.LAND: "%s.Assume(", token.LOR: "%s.Ignore("}
+
 var (
 	// errorCheck matches a condition that only tests for an error.
 	errorCheck = regexp.MustCompile(`^[\w.]*[eE]rr(\(\))? != nil$`)
@@ -91,6 +94,7 @@ func (m *mutator) visit(n ast.Node) bool {
 		m.negateCases(n)
 	case *ast.BinaryExpr:
 		m.moveBoundary(n)
+		m.dropOperands(n)
 	case *ast.BlockStmt:
 		m.dropStatements(n.List)
 	case *ast.CaseClause:
@@ -140,6 +144,20 @@ func (m *mutator) moveBoundary(n *ast.BinaryExpr) {
 	m.add(n, change, "mutants.Compare(&%s, ", fmt.Sprintf(", %d) %s 0", boundary.tie, n.Op),
 		patch.Insertion{Offset: operator, Text: ", /*"},
 		patch.Insertion{Offset: operator + len(n.Op.String()), Text: "*/"})
+}
+
+// dropOperands replaces each operand of && with true, and each operand of || with false. The operand is still evaluated.
+func (m *mutator) dropOperands(n *ast.BinaryExpr) {
+	prefix, ok := neutralOperands[n.Op]
+	if !ok {
+		return
+	}
+	for _, operand := range []ast.Expr{n.X, n.Y} {
+		if chain, ok := operand.(*ast.BinaryExpr); ok && chain.Op == n.Op {
+			continue // its operands are dropped one at a time
+		}
+		m.add(operand, fmt.Sprintf("drop operand of %s: %s", n.Op, m.text(operand.Pos(), operand.End())), prefix, ")")
+	}
 }
 
 func (m *mutator) dropStatements(statements []ast.Stmt) {
