@@ -62,7 +62,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 				checkDeterminism,
 				manyFlags(), scenarioFlags(determinismDuration), moduleFlags(), beforeFlags()),
 			sub("mutants",
-				"inject bugs (mutants) into the guest and report which ones the simulator detects", testMutants,
+				"inject bugs (mutants) and report which ones the simulator or the Go tests detect", testMutants,
 				mutantFlags(), scenarioFlags(mutantDuration), mutantModuleFlags()),
 			worker,
 			sub("guest", "build the guest module", buildGuest, guestFlags()),

@@ -88,6 +88,7 @@ func TestUsageErrorsSuggestFix(t *testing.T) {
 		"missing.wasm: no such":                   {"determinism", "--module", filepath.Join(dir, "missing.wasm")},
 		"budget: invalid value 0s":                {"mutants", "--budget", "0s", "--module", wasm},
 		"generate: invalid value 0":               {"mutants", "--generate", "0"},
+		`stages: unknown stage "lint"`:            {"mutants", "--stages", "tests,lint"},
 		"sample: requires --generate":             {"mutants", "--sample", "1"},
 		`patch: main.go: no changes found`:        {"mutants", "--patch", "main.go"},
 		`only: unknown mutant "M00"`:              {"mutants", "--only", "M01,M00", "--module", wasm},

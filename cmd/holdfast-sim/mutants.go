@@ -26,6 +26,12 @@ const (
 	maxRegressionSurvivors = 2
 )
 
+// The values of --stages.
+const (
+	stageTests      = "tests"
+	stageSimulation = "simulation"
+)
+
 func mutantFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.IntFlag{
@@ -39,10 +45,14 @@ func mutantFlags() []cli.Flag {
 			Usage: "test the patch file at `PATH`, or each *.patch file in that directory, instead of running the regression tests",
 		},
 		&cli.StringSliceFlag{Name: "only", Usage: "`IDS` of the mutants to test, such as M01,M05 (default: all)"},
+		&cli.StringSliceFlag{
+			Name:  "stages",
+			Usage: "`STAGES` to run: tests, simulation or tests,simulation (default: both with --generate, otherwise simulation)",
+		},
 		&cli.DurationFlag{
 			Name:  "budget",
 			Value: 3 * time.Minute,
-			Usage: "CPU time per mutant after which no new seed is started",
+			Usage: "CPU time per mutant after which no new seed is started; also limits the tests of other packages",
 		},
 		&cli.StringFlag{
 			Name:  "from",
@@ -64,6 +74,10 @@ func testMutants(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) 
 	if err != nil {
 		return 0, err
 	}
+	stages, err := readStages(c)
+	if err != nil {
+		return 0, err
+	}
 	set, err := readMutantSet(ctx, c)
 	if err != nil {
 		return 0, err
@@ -81,19 +95,67 @@ func testMutants(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) 
 	}
 
 	fmt.Fprintln(stdout, set.heading)
-	score, err := sweep.Mutants(ctx, o, stdout, stderr)
+	counts, ok, err := set.run(ctx, o, stages, stdout, stderr)
 	if err != nil {
 		return 0, err
 	}
 	verdict := "ok"
 	code := program.ExitSuccess
-	if score.Survived > set.maxSurvivors || score.CleanFailed > 0 || score.CleanUndecided == score.CleanSeeds {
+	if !ok {
 		verdict = "failed"
 		code = program.ExitFailed
 	}
-	fmt.Fprintf(stdout, "%s from=%#x budget=%v caught=%d survived=%d clean-seeds=%d clean-failed=%d clean-undecided=%d verdict=%s\n",
-		set.name, o.From, o.Budget, score.Caught, score.Survived, score.CleanSeeds, score.CleanFailed, score.CleanUndecided, verdict)
+	fmt.Fprintf(stdout, "%s from=%#x budget=%v %s verdict=%s\n", set.name, o.From, o.Budget, counts, verdict)
 	return code, nil
+}
+
+// run runs the stages, and returns the counts for the last line of the output. Only the survivors of the last stage count.
+func (set mutantSet) run(
+	ctx context.Context, o sweep.MutantOptions, stages []string, stdout, stderr io.Writer,
+) (counts string, ok bool, err error) {
+	ok = true
+	caught := "caught"
+	if slices.Contains(stages, stageTests) {
+		tests, err := sweep.MutantTests(ctx, o, stdout, stderr)
+		if err != nil {
+			return "", false, err
+		}
+		ok = tests.CleanFailed == 0
+		counts = fmt.Sprintf("clean-tests-failed=%d killed-by-tests=%d ", tests.CleanFailed, tests.Killed)
+		survived := len(tests.Survivors)
+		if !slices.Contains(stages, stageSimulation) || set.skipKilled && survived == 0 {
+			return counts + fmt.Sprintf("survived=%d", survived), ok && survived <= set.maxSurvivors, nil
+		}
+		if set.skipKilled {
+			o.Only = tests.Survivors
+			caught = "killed-only-by-simulation"
+		}
+	}
+	score, err := sweep.Mutants(ctx, o, stdout, stderr)
+	if err != nil {
+		return "", false, err
+	}
+	counts += fmt.Sprintf("%s=%d survived=%d clean-seeds=%d clean-failed=%d clean-undecided=%d",
+		caught, score.Caught, score.Survived, score.CleanSeeds, score.CleanFailed, score.CleanUndecided)
+	ok = ok && score.Survived <= set.maxSurvivors && score.CleanFailed == 0 && score.CleanUndecided < score.CleanSeeds
+	return counts, ok, nil
+}
+
+func readStages(c *cli.Command) ([]string, error) {
+	all := []string{stageTests, stageSimulation}
+	stages := c.StringSlice("stages")
+	for _, stage := range stages {
+		if !slices.Contains(all, stage) {
+			return nil, sweep.Usagef("stages: unknown stage %q; valid stages: %s", stage, strings.Join(all, " "))
+		}
+	}
+	switch {
+	case len(stages) > 0:
+		return stages, nil
+	case c.IsSet("generate"):
+		return all, nil
+	}
+	return []string{stageSimulation}, nil
 }
 
 // readMutantOptions reads the options that do not depend on the set of mutants.
@@ -124,6 +186,7 @@ type mutantSet struct {
 	mutants       []mutant.Mutant
 	from, stagger uint64
 	maxSurvivors  int
+	skipKilled    bool // do not simulate the mutants that a test kills
 }
 
 func readMutantSet(ctx context.Context, c *cli.Command) (mutantSet, error) {
@@ -168,6 +231,7 @@ func drawSample(ctx context.Context, c *cli.Command) (mutantSet, error) {
 		mutants:      mutant.Sample(all, n, seed),
 		from:         seed,
 		stagger:      sampleStagger,
+		skipKilled:   true,
 		maxSurvivors: n, // a sample is a measurement, and includes mutants that are not bugs
 	}, nil
 }

@@ -52,6 +52,11 @@ type Flags struct {
 
 // Build returns a go build command with these flags, followed by args. Callers may append to its Env.
 func (f Flags) Build(ctx context.Context, args ...string) *exec.Cmd {
+	return f.Command(ctx, "build", args...)
+}
+
+// Command is like [Flags.Build] for any subcommand of go that accepts build flags.
+func (f Flags) Command(ctx context.Context, subcommand string, args ...string) *exec.Cmd {
 	// -modfile cannot be used in workspace mode.
 	name := "go"
 	env := append(os.Environ(), "GOWORK=off")
@@ -63,7 +68,7 @@ func (f Flags) Build(ctx context.Context, args ...string) *exec.Cmd {
 		env = append(env, "GOROOT="+f.goroot, "GOTOOLCHAIN=local")
 	}
 	cmd := exec.CommandContext(ctx, name,
-		append([]string{"build", "-overlay=" + f.Overlay, "-modfile=" + f.Modfile}, args...)...)
+		append([]string{subcommand, "-overlay=" + f.Overlay, "-modfile=" + f.Modfile}, args...)...)
 	cmd.Env = env
 	return cmd
 }

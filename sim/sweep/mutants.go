@@ -31,7 +31,7 @@ const (
 	minUnusableCost = time.Second
 )
 
-// MutantOptions configures a campaign, which tests the simulator with mutants.
+// MutantOptions configures [Mutants] and [MutantTests].
 type MutantOptions struct {
 	Scenario Scenario // template for every run; Mutants builds its module
 	Mutants  []mutant.Mutant
@@ -41,7 +41,7 @@ type MutantOptions struct {
 	// Each mutant runs consecutive seeds, starting between From and From+Stagger. Different starts keep a score from
 	// depending on the few seeds that fit into one budget.
 	From, Stagger uint64
-	Budget        time.Duration // CPU time per mutant after which no new seed is started
+	Budget        time.Duration // per mutant: CPU time for seeds, or elapsed time for Go tests
 	Jobs          int           // number of worker processes
 	Dir           string        // directory for decision logs; if empty, they are discarded
 	Verbose       bool          // describe every mutant; by default, a campaign of several mutants prints one line for each
@@ -97,9 +97,9 @@ func Mutants(ctx context.Context, o MutantOptions, stdout, stderr io.Writer) (Sc
 }
 
 // selected returns the mutants to test.
-func (c *campaign) selected() []mutant.Mutant {
-	return slices.DeleteFunc(slices.Clone(c.Mutants), func(m mutant.Mutant) bool {
-		return len(c.Only) > 0 && !slices.Contains(c.Only, m.ID)
+func (o MutantOptions) selected() []mutant.Mutant {
+	return slices.DeleteFunc(slices.Clone(o.Mutants), func(m mutant.Mutant) bool {
+		return len(o.Only) > 0 && !slices.Contains(o.Only, m.ID)
 	})
 }
 
