@@ -3,6 +3,7 @@ package etcdv3
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -121,6 +122,9 @@ func (w *watchCall) create(r *pb.WatchCreateRequest) error {
 	})
 	if httpd.IsDenial(err) {
 		return w.sendRejection(w.recordDenial(err))
+	}
+	if errors.Is(err, node.ErrNotReady) {
+		return err // clients retry a stream that is unavailable, but not a rejected watch
 	}
 	if err != nil {
 		return w.sendRejection(cmp.Or(rejections[err], err.Error()))
