@@ -141,14 +141,13 @@ func damage(id int, variant fault.Variant) fault.Fault {
 		ID:      id,
 		Action:  fault.DamageDisk,
 		Variant: variant,
-		Trigger: fault.Trigger{},
 		Target:  machineNumber(id),
 	}
 }
 
 func TestDiskDamageRequiresHealthyQuorum(t *testing.T) {
 	stall := fault.Fault{ID: 1, Action: fault.ClockStall, Target: machineNumber(1), For: time.Second}
-	n := testNemesis(t, stall, damage(2, fault.Wipe), damage(3, fault.Wipe))
+	n := testNemesis(t, stall, asEpisode(damage(2, fault.Wipe)), asEpisode(damage(3, fault.Wipe)))
 	advance(t, n.s.w, 9e8)
 	assert.Zero(t, n.destroyed)
 	advance(t, n.s.w, 9e9)

@@ -90,3 +90,29 @@ func TestLogUniformCoversExactlyItsRange(t *testing.T) {
 		}
 	}
 }
+
+func TestRunDealsVariantsWithoutReplacement(t *testing.T) {
+	for _, action := range []fault.Action{fault.ChangeMembers, fault.StaleLeader} {
+		o := Options{Duration: time.Minute, Faults: []string{string(action)}}
+		p := Draw(o)
+		var dealt []fault.Variant
+		for _, f := range Schedule(o, &p) {
+			dealt = append(dealt, f.Variant)
+		}
+		want := specOf(string(action)).Variants
+		assert.ElementsMatch(t, want, dealt[:len(want)])
+	}
+}
+
+func TestSweepDealsPermanentFaultsWithoutReplacement(t *testing.T) {
+	want := specOf(string(fault.DamageDisk)).Permanent
+	var dealt []fault.Variant
+	for seed := uint64(0); len(dealt) < len(want); seed++ {
+		o := Options{Seed: seed, Duration: testDuration, Nodes: 3}
+		p := Draw(o)
+		if f := Schedule(o, &p)[0]; f.Action == fault.DamageDisk {
+			dealt = append(dealt, f.Variant)
+		}
+	}
+	assert.ElementsMatch(t, want, dealt)
+}

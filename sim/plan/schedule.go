@@ -133,12 +133,12 @@ func enabledPercent(spec fault.Spec) int {
 	switch spec.Action {
 	case fault.ChangeMembers, fault.Procedure, fault.DamageDisk:
 		return 100 // the seed has already chosen the type of cluster
-	case fault.Partition, fault.Kill, fault.PowerCut, fault.StaleLeader, fault.Stop, fault.DNSOutage:
+	case fault.Partition, fault.Kill, fault.PowerCut, fault.StaleLeader, fault.Stop:
 		return 50
 	case fault.Recover:
 		return 30
 	}
-	if spec.ByOperator() {
+	if spec.ByOperator() || spec.Needs != "" {
 		return 65
 	}
 	return 30
