@@ -303,6 +303,35 @@ func TestSlowWatcherMayNoticeRevocationLate(t *testing.T) {
 	}
 }
 
+// A revocation can prevent the delivery of an earlier event, but does not excuse one that was already overdue.
+func TestRevocationMayOvertakeEvent(t *testing.T) {
+	for name, tc := range map[string]struct {
+		user     string
+		behavior jepsen.Behavior
+		delay    time.Duration
+		found    int
+	}{
+		"immediate revocation": {user: jepsen.Visitor, behavior: jepsen.Pauses},
+		"late revocation":      {user: jepsen.Visitor, behavior: jepsen.Pauses, delay: time.Second, found: 1},
+		"unaffected user":      {user: jepsen.Worker, behavior: jepsen.Pauses, found: 1},
+		"watch stays open":     {user: jepsen.Visitor, found: 1},
+	} {
+		s := newRunBuilder(t)
+		s.prepare()
+		s.allow(true)
+		s.chat("", 50*time.Millisecond)
+		watch := jepsen.Operation{Key: "/access/a", User: tc.user, Response: jepsen.Response{RaftIndex: uint64(s.LogIndex)}}
+		i := s.poll(watch, func() {
+			s.do(jepsen.Operation{Op: jepsen.Write, Key: "/access/a", Arg: "1", User: jepsen.Worker})
+			s.chat("", tc.delay)
+			s.allow(false)
+			s.chat("", time.Second)
+		})
+		s.Run.History[i].Behavior = tc.behavior
+		assert.Len(t, findings(t, s.End(), "watch"), tc.found, name)
+	}
+}
+
 // If several requests with an unknown outcome can explain a change, a later change may need the first of them.
 func TestAmbiguousPermissionChangeIsAccepted(t *testing.T) {
 	s := newRunBuilder(t)

@@ -210,9 +210,8 @@ func (w *watchCheck) checkSilence(o *jepsen.Operation, t *memberTimes, from uint
 		return
 	}
 	applied, ok := t.reached(want.Index, o.Call, o.Return)
-	if !ok || w.fellBehind(o, t, from) ||
-		(readsLate(o) || o.Behavior == jepsen.SendsInPieces) && (want.Action == jepsen.ActionRestore || w.lostPermission(o, want)) {
-		return // a slow client may not yet have noticed that its watch was terminated
+	if !ok || w.fellBehind(o, t, from) {
+		return
 	}
 	due := applied
 	if n := len(o.EventsAt); n > 0 { // the client may have been slow to read the previous event
@@ -222,15 +221,21 @@ func (w *watchCheck) checkSilence(o *jepsen.Operation, t *memberTimes, from uint
 	if witness == nil || !t.reachable(due, witness.Return+watchSlack, o.Return) {
 		return
 	}
+	// A member applies entries in batches, so a permission change that closely follows the event can prevent its delivery.
+	lastEntry := max(want.LogIndex, lastUntil(t.commits, applied+watchSlack).LogIndex)
+	slow := readsLate(o) || o.Behavior == jepsen.SendsInPieces
+	if slow && (want.Action == jepsen.ActionRestore || w.lostPermission(o, lastEntry)) {
+		return // a slow client may not yet have noticed that its watch was terminated
+	}
 	w.c.Add(anomaly.MissedEvent, o.Key, o.Return,
 		"%s ended without event %d (%s), which the same member had applied at %s; the member kept running and served %s in the meantime",
 		w.run.Describe(o), want.Index, want, jepsen.Seconds(applied), w.run.Describe(witness))
 }
 
-// lostPermission reports whether a permission change may have terminated a watch before an event. Enabling
+// lostPermission reports whether a permission change up to a log index may have terminated a watch. Enabling
 // authentication terminates earlier watches, because their passwords were never verified.
-func (w *watchCheck) lostPermission(o *jepsen.Operation, before *loggedEvent) bool {
-	list := newPermissionLog(w.run, nil).between(o.RaftIndex, before.LogIndex)
+func (w *watchCheck) lostPermission(o *jepsen.Operation, logIndex uint64) bool {
+	list := newPermissionLog(w.run, nil).between(o.RaftIndex, logIndex)
 	return slices.ContainsFunc(list, func(s accessState) bool {
 		// A watch with a trailing slash is also terminated if it retains access only to the directory's contents.
 		return s.denies(o) ||
