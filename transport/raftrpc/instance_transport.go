@@ -197,7 +197,7 @@ func (it *instanceTransport) append(
 		t.suppressor.forget(id)
 		return fmt.Errorf("raftrpc: append to %s at %s: %w", id, target, err)
 	}
-	t.latencies.setSenderLatency(0) // a leader measures its peers itself
+	t.latencies.forgetSender() // a leader measures its peers itself
 	took, err := it.call(req)
 	if req.class == ClassAppend {
 		t.peerStats.record(id, took, err == nil)

@@ -10,8 +10,8 @@ import (
 )
 
 // timeoutLatencies is the minimum timeout of a request, in multiples of Config.Latency. It allows for a
-// new connection with a TLS handshake, which takes four round trips.
-const timeoutLatencies = 6
+// new connection with TLS and a cluster secret, which takes up to six round trips.
+const timeoutLatencies = 7
 
 // latencyTable tracks how slowly each peer responds.
 //
@@ -22,6 +22,9 @@ type latencyTable struct {
 	mu     sync.Mutex
 	peers  map[raft.ServerID]*peerLatency
 	sender time.Duration // see SenderLatency
+	// inherited is the latency in the last request from any peer. A follower measures nothing, so it starts with this figure
+	// when it campaigns. Its requests would otherwise reset the timeouts of all voters to their minimum.
+	inherited latency.Sample
 }
 
 type peerLatency struct {
@@ -29,8 +32,10 @@ type peerLatency struct {
 	reported   latency.Sample // from the last response
 }
 
-func (p *peerLatency) estimate(now time.Time) time.Duration {
-	return max(p.roundTrips.Estimate(now), p.reported.At(now))
+// estimate returns a peer's latency. One slow round trip is enough if it confirms the inherited latency. The caller holds mu.
+func (l *latencyTable) estimate(p *peerLatency, now time.Time) time.Duration {
+	confirmed := min(p.roundTrips.Last().At(now), l.inherited.At(now))
+	return max(p.roundTrips.Estimate(now), p.reported.At(now), confirmed)
 }
 
 // recordResponse updates the latency of the peer that responded to req. The request lasted from begin to end, and
@@ -82,17 +87,25 @@ func (l *latencyTable) setSenderLatency(reported time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sender = min(reported, latency.Max)
+	l.inherited = latency.Sample{End: time.Now(), Took: reported}
 }
 
-// latencyOf returns a peer's latency, or 0 if it is unknown.
+// forgetSender resets the result of SenderLatency.
+func (l *latencyTable) forgetSender() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sender = 0
+}
+
+// latencyOf returns a peer's latency, or the inherited latency until the peer has responded.
 func (l *latencyTable) latencyOf(id raft.ServerID, now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := l.peers[id]
 	if p == nil {
-		return 0
+		return l.inherited.At(now)
 	}
-	return p.estimate(now)
+	return l.estimate(p, now)
 }
 
 // slowest returns the highest latency of any peer, or 0 if none has responded recently.
@@ -102,7 +115,7 @@ func (l *latencyTable) slowest() time.Duration {
 	defer l.mu.Unlock()
 	var slowest time.Duration
 	for _, p := range l.peers {
-		slowest = max(slowest, p.estimate(now))
+		slowest = max(slowest, l.estimate(p, now))
 	}
 	return slowest
 }

@@ -329,8 +329,8 @@ func (t *Transport) Stats() Stats {
 func (t *Transport) PeerStats() []PeerStats { return t.peerStats.read() }
 
 // reportedLatency returns the latency that a request to a peer reports: that of this server or of its round trips to
-// the peer. It never includes what other servers have reported in their requests, because the figure could then
-// circulate forever.
+// the peer. What other servers have reported in their requests counts only until the peer has responded, because the
+// figure could otherwise circulate forever.
 func (t *Transport) reportedLatency(peer raft.ServerID, now time.Time) time.Duration {
 	return max(t.latencies.latencyOf(peer, now), t.cfg.LocalLatency())
 }
