@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"holdfast/node/internal/cluster"
 	"holdfast/node/internal/replica"
@@ -81,6 +82,8 @@ type Upstream interface {
 	ServerURLs() []string
 	// ServerRuns reports whether the member with the given client URL is still alive.
 	ServerRuns(url string) bool
+	// Latency returns the latency of the members, or of the network that leads to them if that is higher.
+	Latency() time.Duration
 	// FoundCluster returns the identity of the upstream cluster.
 	FoundCluster() transport.ClusterIdentity
 	// ClusterRequiresAuth reports whether authentication may be enabled, according to the last response from a member.

@@ -1,12 +1,12 @@
 package node
 
 import (
-	"context"
 	"sync"
 	"time"
 
 	"holdfast/internal/fair"
 	"holdfast/node/load"
+	"holdfast/transport/latency"
 )
 
 const (
@@ -46,7 +46,7 @@ type loadCache struct {
 }
 
 // Load returns the load of all reachable members, which it caches for a second. It works without a quorum, and waits at
-// most two seconds for other members. The errors are the same as for [Node.Authorize].
+// most two seconds for other members, or longer on a slow network. The errors are the same as for [Node.Authorize].
 func (m *Member) Load(c Caller) (ClusterLoad, error) {
 	if _, err := m.node.Authorize(c, AnyUser); err != nil {
 		return ClusterLoad{}, err
@@ -70,7 +70,7 @@ func (m *Member) collectLoad() ClusterLoad {
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	if time.Since(cache.updated) >= loadTTL {
-		ctx, cancel := context.WithTimeout(m.node.ctx, loadTimeout)
+		ctx, cancel := latency.WithTimeout(m.node.ctx, loadTimeout)
 		defer cancel()
 		cache.load.Report, cache.load.Unreachable = m.replica.ClusterLoad(ctx)
 		cache.updated = time.Now()

@@ -201,5 +201,11 @@ func (n *Node) Bootstrap() *bootstrap.Bootstrap {
 // Build returns the version of the program and the commit from which it was built. It may be called in any state.
 func (n *Node) Build() (version, revision string) { return n.cfg.Build, n.cfg.Revision }
 
-// RequestTimeout returns how long an operation waits for the leader. It may be called in any state.
-func (n *Node) RequestTimeout() time.Duration { return n.cfg.Replica.RequestTimeout() }
+// RequestTimeout returns how long an operation waits for the leader, which grows while members are slow. It may be
+// called in any state.
+func (n *Node) RequestTimeout() time.Duration {
+	if m := n.Member(); m != nil {
+		return m.replica.RequestTimeout()
+	}
+	return n.cfg.Replica.RequestTimeout()
+}

@@ -11,6 +11,7 @@ import (
 
 	"holdfast/node/internal/replica"
 	"holdfast/node/schedule"
+	"holdfast/transport/latency"
 )
 
 // snapshotListTimeout bounds the wait for a member or a bucket, so that the other members' snapshots are still listed.
@@ -48,7 +49,7 @@ func (n *Node) localSnapshots(ctx context.Context, f SnapshotFilter) ([]replica.
 // It queries every member for its newest [schedule.MaxListed] snapshots, because a directory need not be shared. It
 // needs no leader, and checks no permissions.
 func (m *Member) SavedSnapshots(ctx context.Context, f SnapshotFilter) (saved []SavedSnapshot, failures []error) {
-	ctx, cancel := context.WithTimeout(ctx, snapshotListTimeout)
+	ctx, cancel := latency.WithTimeout(ctx, snapshotListTimeout)
 	defer cancel()
 	peers := make(chan []replica.MemberSnapshots, 1)
 	go func() { peers <- m.replica.PeerSnapshots(ctx, f) }()

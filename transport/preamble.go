@@ -9,6 +9,8 @@ import (
 	"net"
 	"os"
 	"time"
+
+	"holdfast/transport/latency"
 )
 
 // Proto is a protocol of the peer port.
@@ -158,10 +160,12 @@ func DialProto(
 
 // dialAndHandshake opens a connection and runs handshake within PreambleTimeout.
 func dialAndHandshake(ctx context.Context, nw Network, addr string, handshake func(net.Conn) error) (net.Conn, error) {
+	began := time.Now()
 	c, err := nw.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
+	latency.ObserveDial(ctx, time.Since(began))
 	// Close the connection to interrupt the handshake if ctx is canceled.
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	deadline := time.Now().Add(PreambleTimeout)
@@ -183,6 +187,7 @@ func dialAndHandshake(ctx context.Context, nw Network, addr string, handshake fu
 		c.Close()
 		return nil, err
 	}
+	latency.ObserveDial(ctx, time.Since(began))
 	return c, nil
 }
 

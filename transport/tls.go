@@ -9,6 +9,8 @@ import (
 	"net"
 	"strings"
 	"time"
+
+	"holdfast/transport/latency"
 )
 
 // TLSConfig configures [TLS]. Its functions are called for each connection, so certificates can change without a
@@ -66,10 +68,12 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if n.cfg.Client == nil {
 		return nil, fmt.Errorf("transport: dial %s: %w", addr, errNoCertificate)
 	}
+	began := time.Now()
 	c, err := n.base.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
+	latency.ObserveDial(ctx, time.Since(began))
 
 	cfg := n.clientConfig(ctx, addr)
 	secured := newTLSConn(c, func(raw net.Conn) *tls.Conn { return tls.Client(raw, cfg) })

@@ -14,6 +14,7 @@ import (
 	"holdfast/httpd"
 	"holdfast/httpd/etcdv3"
 	"holdfast/node"
+	"holdfast/transport/latency"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
@@ -62,7 +63,7 @@ func (g *grpcConns) get(key connKey, members node.Upstream) (*grpc.ClientConn, e
 		return conn, nil
 	}
 
-	conn, err := key.newConn()
+	conn, err := key.newConn(members)
 	if err != nil {
 		return nil, err
 	}
@@ -82,11 +83,11 @@ func (g *grpcConns) get(key connKey, members node.Upstream) (*grpc.ClientConn, e
 
 // newConn creates the gRPC connection to the member. It dials through the client's connection, which provides TLS and
 // applies the memory limit, so gRPC does neither.
-func (k connKey) newConn() (*grpc.ClientConn, error) {
+func (k connKey) newConn(members node.Upstream) (*grpc.ClientConn, error) {
 	dial := func(ctx context.Context, _ string) (net.Conn, error) { return k.client.DialMember(ctx, k.url) }
 	connectParams := grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: redialPause, MaxDelay: redialPause},
-		MinConnectTimeout: connectTimeout,
+		MinConnectTimeout: latency.Extend(connectTimeout, members.Latency()),
 	}
 	return grpc.NewClient("passthrough:///member",
 		grpc.WithContextDialer(dial),
@@ -137,12 +138,12 @@ func relayRequests(requests <-chan *emptypb.Empty, to grpc.ClientStream) {
 // ProxyCall implements etcdv3.Proxy. It opens the call on the first reachable member. A read is retried on another
 // member if its connection breaks.
 func (a *Agent) ProxyCall(ctx context.Context, c *etcdv3.RawCall) error {
+	members := a.node.Upstream()
 	if !c.LongRunning {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, a.client.responseTimeout, node.ErrTimeout)
+		ctx, cancel = context.WithTimeoutCause(ctx, latency.Extend(a.client.responseTimeout, members.Latency()), node.ErrTimeout)
 		defer cancel()
 	}
-	members := a.node.Upstream()
 	md, err := outgoingMetadata(c, members)
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"holdfast/httpd"
+	"holdfast/transport/latency"
 )
 
 var (
@@ -60,6 +61,7 @@ type dialer interface {
 type memberList interface {
 	ServerURLs() []string
 	ServerRuns(url string) bool
+	Latency() time.Duration
 }
 
 // requestKind determines a request's timeouts.
@@ -117,11 +119,15 @@ type client struct {
 	failed map[string]bool // members that were unreachable or timed out, which are tried last
 }
 
+// latencyKey is the context key under which a request passes the members' latency to its dial.
+type latencyKey struct{}
+
 // newClient returns a client that connects to members through d, which also provides TLS. requestTimeout is how
 // long a member is expected to wait for the cluster.
 func newClient(d dialer, requestTimeout, stallTimeout time.Duration) *client {
 	dial := func(ctx context.Context, url string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		expected, _ := ctx.Value(latencyKey{}).(time.Duration)
+		ctx, cancel := context.WithTimeout(ctx, latency.Extend(dialTimeout, expected))
 		defer cancel()
 		conn, err := d.DialMember(ctx, url)
 		if err != nil {
@@ -181,7 +187,8 @@ func (c *client) send(ctx context.Context, members memberList, member string, r 
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
+	expected := members.Latency()
+	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, latencyKey{}, expected))
 	kind := r.kind // the closures below outlive the call, and must not retain the request's body
 	timer := time.AfterFunc(c.stallTimeout, func() { cancel(errTimeout) })
 	if kind == slowRequest {
@@ -199,7 +206,7 @@ func (c *client) send(ctx context.Context, members memberList, member string, r 
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
 		WroteRequest: func(httptrace.WroteRequestInfo) {
 			if kind != slowRequest {
-				timer.Reset(c.responseTimeout)
+				timer.Reset(latency.Extend(c.responseTimeout, expected))
 			}
 		},
 	}

@@ -98,6 +98,7 @@ func (d memoryDialer) DialMember(ctx context.Context, url string) (net.Conn, err
 type urls []string
 
 func (u urls) ServerURLs() []string       { return u }
+func (u urls) Latency() time.Duration     { return 0 }
 func (u urls) ServerRuns(url string) bool { return slices.Contains(u, url) }
 
 func newTestClient(t *testing.T, network *transporttest.Memory) *client {

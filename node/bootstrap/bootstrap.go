@@ -17,6 +17,7 @@ import (
 	"holdfast/node/health"
 	"holdfast/node/internal/cluster"
 	"holdfast/node/internal/replica"
+	"holdfast/transport/latency"
 )
 
 // State is a node's bootstrap state.
@@ -266,7 +267,7 @@ func (b *Bootstrap) Validate(action string, parse Parser) (Status, error) {
 		return Status{}, ErrValidating
 	}
 	defer b.validating.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), validateTimeout)
+	ctx, cancel := latency.WithTimeout(context.Background(), validateTimeout)
 	defer cancel()
 	request, warnings, problem := parse()
 	result := Status{State: Idle, StartTime: timestamp(), Warnings: warnings}

@@ -137,16 +137,11 @@ func rootCause(err error) string {
 	return err.Error()
 }
 
-// queryTimeout bounds one query to a node.
-const queryTimeout = 3 * time.Second
-
 // query requests a description of its cluster from the node at addr, and estimates how far the local clock is ahead of that node's. A
 // failure that a retry cannot fix is returned as a *Problem.
 func (b *Bootstrap) query(
 	ctx context.Context, addr string, credential cluster.Credential,
 ) (info *clusterInfo, offset time.Duration, err error) {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-	defer cancel()
 	sent := b.now()
 	description, err := b.manager.DescribeCluster(ctx, addr, credential)
 	switch {
@@ -171,12 +166,15 @@ func (b *Bootstrap) query(
 	return info, offset, nil
 }
 
+// lookupTimeout bounds the DNS lookup of a cluster's name.
+const lookupTimeout = 3 * time.Second
+
 // addresses returns the peer addresses to query, without this node's own. If the request lists no nodes, it looks up
 // the cluster's name in DNS.
 func (b *Bootstrap) addresses(ctx context.Context, r *Request) (addrs []string, err error) {
 	names := slices.DeleteFunc(slices.Clone(r.Cluster.Nodes), func(s string) bool { return s == "" })
 	if len(names) == 0 {
-		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
 		if names, err = net.DefaultResolver.LookupHost(ctx, r.Cluster.Name); err != nil {
 			return nil, err

@@ -16,6 +16,7 @@ import (
 	"holdfast/internal/fair"
 	"holdfast/node/internal/cluster"
 	"holdfast/transport"
+	"holdfast/transport/latency"
 
 	"github.com/hashicorp/memberlist"
 )
@@ -272,7 +273,7 @@ func (t *packetTransport) PacketCh() <-chan *memberlist.Packet { return t.packet
 
 // DialTimeout implements memberlist.Transport.
 func (t *packetTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := latency.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	c, err := t.cfg.Delegate.Dial(ctx, addr)
 	if err != nil {

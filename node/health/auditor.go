@@ -11,6 +11,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
+	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 )
 
@@ -95,7 +96,7 @@ func (a *Auditor) Run(ctx context.Context) error {
 // hash. If the hashes differ and none has a majority, the correct state is unknown, and [Auditor.Diverged] returns
 // true.
 func (a *Auditor) Compare(mine HistoryHash) error {
-	ctx, cancel := context.WithTimeout(context.Background(), a.roster.ElectionTimeout())
+	ctx, cancel := latency.WithTimeout(context.Background(), a.roster.ElectionTimeout())
 	defer cancel()
 	voters := a.roster.Voters()
 	votes := map[uint64]int{} // number of voters per hash

@@ -13,6 +13,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
+	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 )
 
@@ -267,7 +268,7 @@ func (c *Checker) reportFromLeader(leader uint64, fresh bool) Report {
 	if fresh {
 		timeout *= 2 // allow for the leader's own wait
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, timeout)
+	ctx, cancel := latency.WithTimeout(c.ctx, timeout)
 	defer cancel()
 	leaderEntry := &report.Members[i]
 	query := healthRequest{Member: c.roster.Self.ID, Warnings: c.local.Warnings(), Fresh: fresh}
@@ -296,7 +297,7 @@ func (c *Checker) reportFromLeader(leader uint64, fresh bool) Report {
 // reportWithoutLeader builds a report by contacting the other members directly.
 func (c *Checker) reportWithoutLeader() Report {
 	report := Report{Members: c.Members()}
-	ctx, cancel := context.WithTimeout(c.ctx, c.roster.ElectionTimeout())
+	ctx, cancel := latency.WithTimeout(c.ctx, c.roster.ElectionTimeout())
 	defer cancel()
 	var others []*Member
 	var addrs []string

@@ -9,6 +9,7 @@ import (
 
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
+	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 )
 
@@ -222,7 +223,7 @@ func (r *outageRecorder) others() []members.Peer {
 // exchange sends the journal to the other members and merges theirs. It returns the responses by member ID, and ends
 // the suspected outages of the members that responded.
 func (r *outageRecorder) exchange() map[uint64]eventsResponse {
-	ctx, cancel := context.WithTimeout(r.ctx, r.roster.ElectionTimeout())
+	ctx, cancel := latency.WithTimeout(r.ctx, r.roster.ElectionTimeout())
 	defer cancel()
 	r.shared = r.journal.Events()
 	r.retryAt = time.Time{}

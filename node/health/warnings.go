@@ -1,7 +1,6 @@
 package health
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
+	"holdfast/transport/latency"
 )
 
 const (
@@ -90,7 +90,7 @@ func (c *Checker) SendWarnings() {
 }
 
 func (c *Checker) sendToOthers(warnings []string) {
-	ctx, cancel := context.WithTimeout(c.ctx, c.roster.ElectionTimeout())
+	ctx, cancel := latency.WithTimeout(c.ctx, c.roster.ElectionTimeout())
 	defer cancel()
 	self := c.roster.Self.ID
 	others := members.Addrs(c.roster.Servers(), self)

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/transport/latency"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -192,11 +194,11 @@ func (t *Transport) replaceIdle(rc *rpcConn) {
 	t.putIdle(rc, time.Now())
 }
 
-// dial opens and registers a connection. It takes at most dialTimeout.
+// dial opens and registers a connection. It gives up on an unresponsive peer after dialTimeout.
 func (it *instanceTransport) dial(
 	class Class, peer raft.ServerID, addr raft.ServerAddress, now time.Time,
 ) (*rpcConn, error) {
-	ctx, cancel := context.WithDeadline(it.ctx, now.Add(dialTimeout))
+	ctx, cancel := latency.WithTimeout(it.ctx, dialTimeout)
 	defer cancel()
 	if class == ClassAppend || class == ClassInstall {
 		// Let the monitor cancel the dial if the peer restarts, instead of waiting for TCP to retransmit.

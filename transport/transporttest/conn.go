@@ -28,6 +28,8 @@ type pipe struct {
 	ended  bool // the writing end is closed: readers get io.EOF when buf is empty
 	broken bool // the reading end is closed: writers get an error
 
+	inFlight int // the number of bytes at the end of buf that cannot be read yet
+
 	readDeadline, writeDeadline deadline
 }
 
@@ -39,6 +41,21 @@ func newPipe(m *Memory, from, to string) *pipe {
 
 // linkUp reports whether the pipe's link is up. The caller holds the lock.
 func (p *pipe) linkUp() bool { return !p.m.cut[p.link] }
+
+// delay withholds the last n bytes from the reader for half a round trip. The caller holds the lock.
+func (p *pipe) delay(n int) {
+	roundTrip := time.Duration(p.m.roundTrip.Load())
+	if roundTrip == 0 {
+		return
+	}
+	p.inFlight += n
+	time.AfterFunc(roundTrip/2, func() {
+		p.m.mu.Lock()
+		defer p.m.mu.Unlock()
+		p.inFlight -= n
+		p.cond.Broadcast()
+	})
+}
 
 // deadline is a read or write deadline. When it expires, a timer sets passed and wakes the waiting goroutines.
 // generation detects a timer that fires after it was stopped.
@@ -89,12 +106,12 @@ func (c *conn) Read(b []byte) (int, error) {
 			return 0, c.opError("read", os.ErrDeadlineExceeded)
 		case len(b) == 0:
 			return 0, nil
-		case p.linkUp() && len(p.buf) > 0:
-			n := copy(b, p.buf)
+		case p.linkUp() && len(p.buf) > p.inFlight:
+			n := copy(b, p.buf[:len(p.buf)-p.inFlight])
 			p.buf = append(p.buf[:0], p.buf[n:]...)
 			p.cond.Broadcast()
 			return n, nil
-		case p.linkUp() && p.ended:
+		case p.linkUp() && p.ended && p.inFlight == 0:
 			return 0, io.EOF
 		}
 		p.cond.Wait()
@@ -119,6 +136,7 @@ func (c *conn) Write(b []byte) (int, error) {
 		if room := BufferSize - len(p.buf); room > 0 {
 			n := min(room, len(b)-written)
 			p.buf = append(p.buf, b[written:written+n]...)
+			p.delay(n)
 			written += n
 			p.cond.Broadcast()
 		}

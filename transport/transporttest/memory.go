@@ -6,11 +6,13 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
+	"time"
 )
 
 // Memory is an in-process network for multi-member tests. It supports hosts, ports, buffers and deadlines, and never
-// delays, drops or reorders bytes. While a link is cut, sent bytes are held until it is healed, as with TCP
+// drops or reorders bytes. While a link is cut, sent bytes are held until it is healed, as with TCP
 // retransmission, and dials block. It is safe for concurrent use.
 type Memory struct {
 	// mu guards all fields and all connections' pipes, so that a cut affects every connection atomically.
@@ -20,6 +22,7 @@ type Memory struct {
 	conns     []*conn              // open connections, woken when a link changes
 	changed   chan struct{}        // closed and replaced when a link changes
 	nextPort  int
+	roundTrip atomic.Int64 // a time.Duration
 }
 
 // link is one direction between two hosts.
@@ -48,6 +51,9 @@ func NewMemory() *Memory {
 
 // Host returns the network as seen by the named host, whose addresses are "name:port". Hosts exist implicitly.
 func (m *Memory) Host(name string) Host { return Host{m: m, name: name} }
+
+// SetRoundTrip delays each later dial by d, and data by half of d. The default is no delay.
+func (m *Memory) SetRoundTrip(d time.Duration) { m.roundTrip.Store(int64(d)) }
 
 // Cut blocks traffic between a and b in both directions. Connections stay open and buffer the data sent.
 func (m *Memory) Cut(a, b string) { m.setCut(true, link{from: a, to: b}, link{from: b, to: a}) }
@@ -144,6 +150,12 @@ func (h Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	host, _, err := splitAddr(addr)
 	if err != nil {
 		return nil, fmt.Errorf("transporttest: dial %s: %w", addr, err)
+	}
+	if roundTrip := time.Duration(h.m.roundTrip.Load()); roundTrip > 0 {
+		select {
+		case <-time.After(roundTrip):
+		case <-ctx.Done():
+		}
 	}
 	for {
 		if err := ctx.Err(); err != nil {

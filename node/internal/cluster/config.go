@@ -124,8 +124,7 @@ const DefaultDatacenter = "dc1"
 // DefaultBootstrapTimeout is the default of Config.BootstrapTimeout.
 const DefaultBootstrapTimeout = 10 * time.Second
 
-// queryTimeout limits a single query to a peer. A query opens a connection, and the peer may have to contact its
-// leader, so it can take six round trips.
+// queryTimeout limits a single query to a peer on fast machines. The peer may have to contact its leader.
 const queryTimeout = 4 * time.Second
 
 // hostPort returns the host:port of a URL.

@@ -18,6 +18,7 @@ import (
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/wait"
 	"holdfast/transport"
+	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 )
 
@@ -67,7 +68,7 @@ func (mgr *Manager) Join(ctx context.Context, caller replica.Caller, addr string
 	}
 
 	// Canceling an attempt would discard its result, for example after a slow password check.
-	attemptCtx, cancelAttempt := context.WithTimeout(ctx, joinTimeout+callTimeout)
+	attemptCtx, cancelAttempt := latency.WithTimeout(ctx, latency.Extend(joinTimeout+callTimeout, mgr.Latency()))
 	defer cancelAttempt()
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
@@ -84,8 +85,8 @@ func (mgr *Manager) Join(ctx context.Context, caller replica.Caller, addr string
 		}
 		// Do not let a timeout mask the rejection from an earlier attempt. Check the deadline directly, because a
 		// connection can time out before its context is done.
-		deadline, _ := attemptCtx.Deadline()
-		expired := attemptCtx.Err() != nil || !time.Now().Before(deadline)
+		deadline, hasDeadline := attemptCtx.Deadline()
+		expired := attemptCtx.Err() != nil || hasDeadline && !time.Now().Before(deadline)
 		timedOut := firstErr != nil && (expired || errors.Is(firstErr, errNoMember))
 		if !timedOut || rejection == nil {
 			rejection = firstErr
@@ -220,7 +221,7 @@ func (mgr *Manager) connect(ctx context.Context, remote *status, introduce, dire
 
 	if introduce && remote.idle() {
 		intro := introduction{PeerAddr: self.PeerAddr, Cluster: self.Found, Lineage: self.FoundLineage, Direct: direct}
-		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		ctx, cancel := latency.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		_, err := introduceMethod.Call(ctx, mgr.cfg.anonymousClient(), remote.dialed, intro)
 		if err != nil && self.Cluster != 0 {
@@ -306,7 +307,7 @@ func (m *Member) checkRemoved(ctx context.Context, addr string) error {
 	if addr == "" || m.hasMember(m.id) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := latency.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	client := peer.Client{Network: m.cfg.Network, Identity: m.mux.Identity()}
 	removed, err := guard.QueryRemoval(ctx, client, addr, m.id)

@@ -14,6 +14,7 @@ import (
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
 	"holdfast/transport"
+	"holdfast/transport/latency"
 )
 
 // Errors returned by Leave and ForceLeave.
@@ -29,6 +30,9 @@ var (
 const (
 	// leaveTimeout limits the wait for a member's removal to complete. It is extended for long election timeouts.
 	leaveTimeout = 10 * time.Second
+	// leaveLatencies replaces leaveTimeout on slow machines, in multiples of the latency. The departure of a leader can
+	// take several elections over new connections.
+	leaveLatencies = 80
 	// aloneTimeout is the minimum time that a leaving member waits for a leader or another voter.
 	aloneTimeout = 4 * time.Second
 	// readyTimeout limits how long a newly started member waits to catch up before it leaves.
@@ -76,11 +80,11 @@ func (mgr *Manager) leave(ctx context.Context, caller replica.Caller) error {
 // leave removes this member from the member table, which makes a leader transfer leadership. It then waits for the
 // removal from raft's configuration, because the member's vote may be needed until then.
 func (m *Member) leave(ctx context.Context, caller replica.Caller) error {
-	timeout := max(leaveTimeout, 4*m.replica.Roster().ElectionTimeout())
+	timeout := max(leaveTimeout, 4*m.replica.Roster().ElectionTimeout(), leaveLatencies*m.replica.Latency())
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	m.leaving.Store(true)
-	readyCtx, cancelReady := context.WithTimeout(context.Background(), readyTimeout)
+	readyCtx, cancelReady := context.WithTimeout(context.Background(), latency.Extend(readyTimeout, m.replica.Latency()))
 	m.replica.WaitReady(readyCtx) // after a timeout, changeMembers reports the error
 	cancelReady()
 	m.replica.StopServing() // a removed member cannot learn the outcome of writes
@@ -113,7 +117,7 @@ func (m *Member) leave(ctx context.Context, caller replica.Caller) error {
 // there has been no leader or no other voter for some time, as when all members leave concurrently.
 func (m *Member) awaitRemoval(ctx context.Context) bool {
 	const checksPerTimeout = 4
-	timeout := max(aloneTimeout, 2*m.replica.Roster().ElectionTimeout())
+	timeout := max(aloneTimeout, 2*m.replica.Roster().ElectionTimeout(), leaveLatencies*m.replica.Latency()/2)
 	ticker := time.NewTicker(timeout / checksPerTimeout)
 	defer ticker.Stop()
 	for ticksAlone := 0; ticksAlone < checksPerTimeout; {
@@ -243,7 +247,7 @@ func (mgr *Manager) isResponding(ctx context.Context, target *Node, nodes []Node
 
 // isReachable reports whether a node responds on its peer port. Gossip takes several seconds to detect a failure.
 func (mgr *Manager) isReachable(ctx context.Context, peerAddr string) bool {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := latency.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	c, _, err := transport.DialProto(ctx, mgr.cfg.Network, peerAddr, transport.ProtoGossip, mgr.mux.Identity())
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
 	"holdfast/transport"
+	"holdfast/transport/latency"
 	"holdfast/wal"
 )
 
@@ -330,7 +331,7 @@ func (m *Member) hasMember(id uint64) bool {
 // catchUp waits until this member has applied all committed entries, so that its member table and permissions are
 // current.
 func (m *Member) catchUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, latency.Extend(queryTimeout, m.replica.Latency()))
 	defer cancel()
 	if _, err := m.replica.Linearizable(ctx); err != nil {
 		return fmt.Errorf("%w: %w", errNotReady, err)

@@ -10,6 +10,7 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
 	"holdfast/transport"
+	"holdfast/transport/latency"
 )
 
 // moveRetryInterval is the delay between announcements of a new address.
@@ -37,7 +38,7 @@ func (m *Member) announceMove(ctx context.Context) {
 	self := members.Peer{ID: m.id, Addr: m.cfg.peerAddr()}
 	lastWarning := ""
 	for tries := 1; !slices.Contains(m.replica.Servers(), self) && ctx.Err() == nil; tries++ {
-		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
+		queryCtx, cancel := latency.WithTimeout(ctx, latency.Extend(queryTimeout, m.replica.Latency()))
 		err := m.replica.Mover().Announce(queryCtx, m.cfg.PeerURLs)
 		cancel()
 		failed := err != nil && ctx.Err() == nil
@@ -89,7 +90,7 @@ func (q *querier) queryMembers(
 	}
 
 	// Abandoned addresses often drop packets, which delays every round by this timeout.
-	ctx, cancel := context.WithTimeout(ctx, max(queryTimeout/2, 2*q.cfg.Replica.ElectionTimeout))
+	ctx, cancel := latency.WithTimeout(ctx, max(queryTimeout/2, 2*q.cfg.Replica.ElectionTimeout))
 	defer cancel()
 	seenAt := map[uint64]string{}
 	registered := map[uint64]members.LogPosition{}

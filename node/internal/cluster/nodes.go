@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"slices"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/health"
 	"holdfast/node/internal/members"
+	"holdfast/transport/latency"
 )
 
 // Nodes returns all nodes, sorted by name. Member names, IDs and addresses come from the log; statuses and non-members
@@ -130,7 +130,7 @@ func (mgr *Manager) FreshHealth() health.Report {
 	}
 
 	addrs := unlistedServerAddrs(mgr.gossip.Nodes(), report.Members)
-	ctx, cancel := context.WithTimeout(mgr.background, joiningTimeout)
+	ctx, cancel := latency.WithTimeout(mgr.background, joiningTimeout)
 	defer cancel()
 	responses := mgr.querier.survey(ctx, addrs)
 	for _, addr := range slices.Sorted(maps.Keys(responses)) {

@@ -13,9 +13,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"holdfast/kernel"
 	"holdfast/transport"
+	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 )
 
@@ -25,12 +27,15 @@ type querier struct {
 	network  hostnameNetwork // wraps the network of the caller's Config
 	contacts contacts
 	gossip   Gossip // nil if gossip is disabled or not yet started
+
+	durations latency.Estimator // of successful status queries
 }
 
 // statusOf requests the status of the node at a peer address.
 func (q *querier) statusOf(ctx context.Context, addr string) (*status, error) {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := latency.WithTimeout(ctx, queryTimeout)
 	defer cancel()
+	began := time.Now()
 	s, err := statusMethod.Call(ctx, q.cfg.anonymousClient(), addr, struct{}{})
 	if err == nil {
 		err = cmp.Or(s.Validate(), q.checkDatacenter(&s.Node))
@@ -38,6 +43,7 @@ func (q *querier) statusOf(ctx context.Context, addr string) (*status, error) {
 	if err != nil {
 		return nil, err
 	}
+	q.durations.Observe(began, time.Now())
 	s.dialed = addr
 	return &s, nil
 }

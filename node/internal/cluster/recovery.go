@@ -18,6 +18,7 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
 	"holdfast/transport"
+	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 	"holdfast/wal"
 	"holdfast/wal/durable"
@@ -244,7 +245,7 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 func (r *Recovery) queryServers(
 	ctx context.Context, network transport.Network, servers []members.Peer,
 ) (running, foreign []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := latency.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	infos := make([]replica.ClusterInfo, len(servers))
 	failures := make([]error, len(servers))

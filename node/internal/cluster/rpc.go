@@ -12,10 +12,11 @@ import (
 	"holdfast/node/internal/formation"
 	"holdfast/node/internal/members"
 	"holdfast/transport"
+	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 )
 
-// callTimeout bounds one RPC, including a membership change.
+// callTimeout bounds one RPC, including a membership change, on fast machines.
 const callTimeout = 10 * time.Second
 
 // Nodes use these RPCs to verify information from gossip. Responses can be trusted, because a call fails unless the
@@ -82,6 +83,7 @@ type status struct {
 	Applied             uint64
 	NoLeader            bool                // the member has no known leader
 	Registered          members.LogPosition `json:",omitzero"` // set only if NoLeader is true
+	Latency             time.Duration       `json:",omitzero"` // see [replica.Replica.Latency]
 
 	dialed string // the address at which the node responded
 }
@@ -104,17 +106,19 @@ var (
 // DescribeCluster returns the result of [JoinHandler.DescribeCluster] on the member at a peer address. The error wraps
 // ErrNoConsent if authentication is on and the credential is not root's.
 func (mgr *Manager) DescribeCluster(ctx context.Context, addr string, c Credential) (json.RawMessage, error) {
-	return callWithCredential(ctx, describeMethod, mgr.cfg.anonymousClient(), addr, joinRequest{}, c)
+	return callWithCredential(ctx, describeMethod, mgr, addr, joinRequest{}, c)
 }
 
 // callWithCredential sends a joining server's request without credentials, and retries with the credential only if the
 // cluster requires one.
 func callWithCredential[R any](
-	ctx context.Context, method peer.Method[joinRequest, R], client peer.Client, addr string,
+	ctx context.Context, method peer.Method[joinRequest, R], mgr *Manager, addr string,
 	req joinRequest, credential Credential,
 ) (R, error) {
+	client := mgr.cfg.anonymousClient()
+	client.DialTimeout = queryTimeout
 	call := func(client peer.Client, req joinRequest) (R, error) {
-		callCtx, cancel := context.WithTimeout(ctx, callTimeout)
+		callCtx, cancel := latency.WithTimeout(ctx, latency.Extend(callTimeout, mgr.Latency()))
 		defer cancel()
 		return method.Call(callCtx, client, addr, req)
 	}
@@ -142,7 +146,7 @@ var (
 
 // newRPCServer returns the server that handles RPCs from other nodes.
 func (mgr *Manager) newRPCServer() *peer.Server {
-	server := peer.NewServer(nodeService, mgr.mux, callTimeout)
+	server := peer.NewServer(nodeService, mgr.mux, latency.Extend(callTimeout, latency.Max))
 	statusMethod.Handle(server, func(context.Context, peer.Caller, struct{}) (status, error) { return *mgr.status(), nil })
 	healthMethod.Handle(server, func(context.Context, peer.Caller, struct{}) (health.Report, error) {
 		if m := mgr.Member(); m != nil {
@@ -221,6 +225,7 @@ func (m *Member) fillStatus(s *status) {
 	s.Ready = m.replica.Ready()
 	s.Applied = uint64(m.replica.Status().Applied)
 	s.Members = m.nodes()
+	s.Latency = m.replica.Latency()
 	s.Leader = m.replica.Status().LeaderID == m.id
 	s.Auth = m.replica.Access().Enabled
 	s.NoLeader = m.replica.Status().LeaderID == 0

@@ -15,6 +15,7 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/wait"
+	"holdfast/transport/latency"
 )
 
 // identifyInitial returns the identity and initial configuration of a new member of a static cluster. It fails if a
@@ -111,14 +112,14 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, 
 
 // queryClusterInfo asks the peer at addr about its cluster.
 func (c *Config) queryClusterInfo(ctx context.Context, addr string) (replica.ClusterInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := latency.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	return replica.QueryClusterInfo(ctx, c.Network, addr)
 }
 
 // wasRemoved reports whether the peer at addr confirms that a member was removed.
 func (c *Config) wasRemoved(ctx context.Context, addr string, id uint64) bool {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := latency.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	removal, err := guard.QueryRemoval(ctx, c.anonymousClient(), addr, id)
 	return err == nil && removal != guard.NotRemoved

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"holdfast/kernel"
 	"holdfast/node/health"
 	"holdfast/transport"
+	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 )
 
@@ -22,7 +24,8 @@ var errForeignServer = errors.New(
 type clusterView struct {
 	cluster uint64 // 0 before the first response
 	lineage kernel.Lineage
-	applied uint64 // applied index of the reporting member
+	applied uint64        // applied index of the reporting member
+	latency time.Duration // as measured by the reporting member
 	auth    bool
 	members []Node
 	// The remaining fields are used by client agents. leaderless holds the members that had no leader in the last
@@ -52,6 +55,16 @@ func (mgr *Manager) ClusterRequiresAuth() bool { return mgr.tracker.view.Load().
 // there is none.
 func (mgr *Manager) FoundCluster() transport.ClusterIdentity {
 	return mgr.tracker.view.Load().identity()
+}
+
+// Latency returns the latency that timeouts must allow for. A node that is not a member combines the members'
+// measurement with its own distance from them.
+func (mgr *Manager) Latency() time.Duration {
+	if m := mgr.Member(); m != nil {
+		return m.replica.Latency()
+	}
+	const minRoundTripsPerQuery = 3
+	return max(mgr.tracker.view.Load().latency, mgr.querier.durations.Estimate(time.Now())/minRoundTripsPerQuery)
 }
 
 func (v *clusterView) identity() transport.ClusterIdentity {
@@ -89,6 +102,7 @@ func (v clusterView) updatedWith(response *status) clusterView {
 	v.cluster = response.Cluster
 	v.lineage = response.Lineage
 	v.applied = response.Applied
+	v.latency = response.Latency
 	v.auth = auth
 	v.members = slices.Clone(response.Members)
 	return v
@@ -291,7 +305,7 @@ func (t *viewTracker) healthOfServers() health.Report {
 		return health.UnknownReport(noServers)
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
+	ctx, cancel := latency.WithTimeout(context.Background(), queryTimeout)
 	defer cancel()
 	var lastReport health.Report
 	var lastErr error

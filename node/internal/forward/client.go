@@ -13,6 +13,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/request"
+	"holdfast/transport/latency"
 )
 
 // ErrConnectionLost is wrapped, together with request.ErrUnknown, if the connection breaks after a command was sent.
@@ -165,7 +166,7 @@ func (c *Client) connection(addr string) (*leaderConn, *pendingDial, error) {
 // the client's current one, unless a dial to a new leader has superseded this dial.
 func (c *Client) completeDial(addr string, dial *pendingDial) {
 	defer c.wg.Done()
-	ctx, cancel := context.WithTimeout(context.Background(), c.follower.ElectionTimeout())
+	ctx, cancel := latency.WithTimeout(context.Background(), c.follower.ElectionTimeout())
 	defer cancel()
 	nc, err := c.follower.Dial(ctx, addr)
 	c.mu.Lock()

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
+	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 
 	"github.com/hashicorp/raft"
@@ -86,7 +87,7 @@ func (c *Campaigns) Exchange(ctx context.Context) (complete bool) {
 	if !isAssigned(c.cfg.Mux.Identity().Lineage) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.RequestTimeout)
+	ctx, cancel := latency.WithTimeout(ctx, c.cfg.RequestTimeout)
 	defer cancel()
 	servers, _ := c.peers.raft.Latest()
 	others := members.Addrs(members.PeersOf(servers), c.cfg.ID)

@@ -9,6 +9,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
+	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 )
 
@@ -69,7 +70,7 @@ func (d *RemovalDetector) Wait() { d.queries.Wait() }
 // returns after at most wait, but keeps accepting responses in the background. A removed member may exchange no Raft
 // messages, so its election timeout does not adapt to a slow network.
 func (d *RemovalDetector) query(ctx context.Context, addrs []string, wait time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, max(wait, d.cfg.RequestTimeout))
+	ctx, cancel := latency.WithTimeout(ctx, max(wait, d.cfg.RequestTimeout))
 	d.queries.Go(func() {
 		defer cancel()
 		if d.anyConfirmsRemoval(ctx, addrs) {
@@ -136,7 +137,7 @@ func (d *RemovalDetector) IsRemoved(ctx context.Context, id uint64) bool {
 	if id != d.cfg.ID {
 		return d.removalOf(id) == Removed
 	}
-	ctx, cancel := context.WithTimeout(ctx, d.roster.ElectionTimeout())
+	ctx, cancel := latency.WithTimeout(ctx, d.roster.ElectionTimeout())
 	defer cancel()
 	return d.anyConfirmsRemoval(ctx, d.addresses.Others())
 }

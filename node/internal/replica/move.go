@@ -10,6 +10,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/transport"
+	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 
 	"github.com/hashicorp/raft"
@@ -105,7 +106,7 @@ func (m *Mover) serveMove(ctx context.Context, from peer.Caller, req moveRequest
 func (m *Mover) reclaimAddress(ctx context.Context) {
 	// Query the other members in turn, and act on the first up-to-date response from this cluster.
 	for _, addr := range m.addresses.Others() {
-		queryCtx, cancel := context.WithTimeout(ctx, 2*m.roster.ElectionTimeout()) // the peer may query its leader
+		queryCtx, cancel := latency.WithTimeout(ctx, 2*m.roster.ElectionTimeout()) // the peer may query its leader
 		info, err := QueryClusterInfo(queryCtx, m.cfg.Network, addr)
 		cancel()
 		if err != nil {
@@ -141,7 +142,7 @@ func (m *Mover) correctRegistration(ctx context.Context, registered *kernel.Memb
 		return // a loopback address usually means that a flag is missing, not that the member has moved
 	}
 
-	announceCtx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout())
+	announceCtx, cancel := latency.WithTimeout(ctx, m.cfg.RequestTimeout())
 	err = m.Announce(announceCtx, []string{ownURL.String()})
 	cancel()
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
+	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 
 	"github.com/hashicorp/raft"
@@ -398,7 +399,7 @@ func (r *Replica) LeaderReplication(ctx context.Context) (Replication, error) {
 	if addr == "" {
 		return Replication{}, ErrNoLeader
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.RequestTimeout())
+	ctx, cancel := latency.WithTimeout(ctx, r.RequestTimeout())
 	defer cancel()
 	view, err := replicationMethod.Call(ctx, r.cfg.peers(), addr, struct{}{})
 	if err != nil {
@@ -423,7 +424,7 @@ func (r *Replica) RequestTransfer(ctx context.Context, id uint64) error {
 	if addr == "" {
 		return ErrNoLeader
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.RequestTimeout())
+	ctx, cancel := latency.WithTimeout(ctx, r.RequestTimeout())
 	defer cancel()
 	_, err := transferMethod.Call(ctx, r.cfg.peers(), addr, id)
 	failure, isPeerError := errors.AsType[*peer.Error](err)

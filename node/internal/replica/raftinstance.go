@@ -71,6 +71,7 @@ func (rf *raftInstance) updateTimeouts() {
 			// The lease is longer than the followers' timeout, so that the leader survives the first writes on disks
 			// that have just become slow.
 			c.LeaderLeaseTimeout = max(2*minTimeout, c.ElectionTimeout)
+			c.ElectionTimeout = rf.timing.TransferTimeout() // a leader uses it for nothing else
 		}
 	})
 }

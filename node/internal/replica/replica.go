@@ -15,6 +15,7 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/timing"
 	"holdfast/transport"
+	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
@@ -156,7 +157,7 @@ func (r *Replica) startBackgroundWork() {
 
 // newRPCServer returns the server for all RPCs between members.
 func (r *Replica) newRPCServer() *peer.Server {
-	s := peer.NewServer(members.Service, r.cfg.Mux, 2*r.cfg.RequestTimeout())
+	s := peer.NewServer(members.Service, r.cfg.Mux, latency.Extend(2*r.cfg.RequestTimeout(), latency.Max))
 	clusterInfoMethod.Handle(s, r.serveClusterInfo)
 	r.removal.Register(s)
 	r.campaigns.Register(s)

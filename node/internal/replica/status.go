@@ -10,6 +10,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/transport"
+	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 )
 
@@ -91,6 +92,10 @@ func (r *Replica) Identity() transport.ClusterIdentity { return r.cfg.Mux.Identi
 
 // RequestTimeout returns the maximum time that a request waits for the cluster.
 func (r *Replica) RequestTimeout() time.Duration { return requestTimeout(r.timing.ElectionTimeout()) }
+
+// Latency returns the duration of the slowest kind of step on this member or its peers: a disk write, a round trip, or
+// a wait for the CPU.
+func (r *Replica) Latency() time.Duration { return r.timing.Latency() }
 
 // Members returns the member table and the cluster version, even if this member is not ready. Until it has caught up
 // they are read from the snapshot and log on disk, because raft applies nothing without a leader. Both results are
@@ -180,7 +185,7 @@ func (r *Replica) appliedAll() bool {
 // SupportedFeatureLevel returns the highest feature level that the builds of all members support, or 0 if a member does
 // not respond within an election timeout.
 func (r *Replica) SupportedFeatureLevel(ctx context.Context) int {
-	ctx, cancel := context.WithTimeout(ctx, r.timing.ElectionTimeout())
+	ctx, cancel := latency.WithTimeout(ctx, r.timing.ElectionTimeout())
 	defer cancel()
 	level := kernel.BuildFeatureLevel
 	others := members.Addrs(r.Servers(), r.cfg.ID)

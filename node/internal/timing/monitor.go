@@ -23,6 +23,9 @@ const (
 	// followerLatencies covers the longest silence of a working candidate or leader: the candidate's two writes between
 	// its pre-vote and its vote request, and a round trip.
 	followerLatencies = 3
+	// transferLatencies covers either phase of a leadership transfer: a request on a new connection, and the
+	// successor's writes.
+	transferLatencies = 10
 )
 
 const (
@@ -100,6 +103,11 @@ func (m *Monitor) Latency() time.Duration { return time.Duration(m.overall.Load(
 // ElectionTimeout returns the current election timeout. It also bounds most calls to other members.
 func (m *Monitor) ElectionTimeout() time.Duration {
 	return max(m.cfg.ElectionTimeout, electionLatencies*m.Latency())
+}
+
+// TransferTimeout returns how long a leader waits for its successor to accept a transfer, and then to campaign.
+func (m *Monitor) TransferTimeout() time.Duration {
+	return max(m.cfg.ElectionTimeout, transferLatencies*m.Latency())
 }
 
 // raisesTimeout reports whether a latency raises the election timeout.
