@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"holdfast/internal/bubble"
+	"holdfast/internal/invariant"
 
 	"github.com/valyala/fasthttp"
 	"go.uber.org/goleak"
@@ -11,6 +12,7 @@ import (
 
 // Main runs the tests of a package that starts members, and fails if they leak goroutines. Call it from TestMain.
 func Main(m *testing.M) {
+	invariant.Enable()
 	bubble.SkipSyncs()
 	// The first response header starts fasthttp's Date updater, which must not belong to a bubble.
 	new(fasthttp.ResponseHeader).Header()

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"os"
 
+	"holdfast/internal/invariant"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
 	"holdfast/transport"
 )
 
 func main() {
+	invariant.Enable()
 	if err := run(os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

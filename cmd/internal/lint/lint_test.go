@@ -65,10 +65,10 @@ type layer struct {
 // imports wal/faults, are not checked.
 var layers = []layer{
 	{path: "kernel", imports: []string{"kernel"}},
-	{path: "wal", imports: []string{"wal"}},
+	{path: "wal", imports: []string{"wal", "internal/invariant"}},
 	{path: "wal/faults", imports: nil},
 	{path: "docs/examples", imports: nil},
-	{path: "internal", imports: nil},
+	{path: "internal", imports: []string{"internal/invariant"}},
 	{path: "transport", imports: []string{"internal", "transport", "wal/durable"}},
 	{path: "internal/client", imports: []string{"kernel", "transport"}},
 	{path: "node", imports: []string{"internal", "kernel", "wal", "transport", "node"}},
@@ -76,7 +76,9 @@ var layers = []layer{
 	{path: module, imports: []string{"transport", "node", "httpd"}},
 	{path: "httpd/holdfasttest", imports: []string{"transport", "node", module}},
 	{path: "internal/bubble", imports: []string{"wal"}},
-	{path: "internal/clustertest", imports: []string{"kernel", "transport", "node", "httpd", "internal/bubble", "internal/clustertest"}},
+	{path: "internal/clustertest", imports: []string{
+		"kernel", "transport", "node", "httpd", "internal/bubble", "internal/clustertest", "internal/invariant",
+	}},
 	{path: "jepsen", imports: []string{"kernel", "node", "jepsen", "wal/faults", "internal/client"}},
 	{path: "sim", imports: []string{"internal", "kernel", "wal", "transport", "node", "httpd", "jepsen", "sim"}},
 	{path: "cmd", imports: []string{"internal", "internal/client", "kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd"}},
