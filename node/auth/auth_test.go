@@ -64,7 +64,8 @@ func TestConcurrentPasswordChecksAreDeduplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewChecker(0)
 		a := (&access.Access{}).WithUser(access.User{Name: "ann", Password: c.hasher.hash("secret")})
-		c.queue.Running = 0 // nothing can be computed yet
+		c.queue.Running = 1
+		require.True(t, c.queue.Acquire(client)) // nothing can be computed yet
 		failed := make(chan error, 2*MaxWaitingPerClient)
 		for range cap(failed) {
 			go func() {

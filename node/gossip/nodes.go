@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel"
 	"holdfast/node/internal/cluster"
 
@@ -57,6 +58,23 @@ func newNodeTable(cfg cluster.GossipConfig) *nodeTable {
 	}
 }
 
+// verify rebuilds the index of live nodes. The caller must hold n.mu.
+func (n *nodeTable) verify() error {
+	if len(n.known) > invariant.MaxItems {
+		return nil
+	}
+	rebuilt := nodeTable{alive: map[clusterKey]map[string]bool{}}
+	for addr, node := range n.known {
+		if node.Status == cluster.Alive && node.Cluster != 0 {
+			rebuilt.addToAliveLocked(addr, &node)
+		}
+	}
+	if !maps.EqualFunc(n.alive, rebuilt.alive, maps.Equal) {
+		return fmt.Errorf("gossip: the index of live nodes is %v, want %v", n.alive, rebuilt.alive)
+	}
+	return nil
+}
+
 func (n *nodeTable) setSelf(self cluster.Node) error {
 	meta, err := encode(self)
 	if err != nil {
@@ -87,6 +105,7 @@ func (n *nodeTable) forget(peerAddr string) {
 	if n.known[peerAddr].Status >= cluster.Left {
 		delete(n.known, peerAddr)
 	}
+	invariant.Check(n.verify)
 }
 
 // set applies a change reported by memberlist to the node at peerAddr, and notifies the delegate. Changes to this
@@ -102,6 +121,7 @@ func (n *nodeTable) set(peerAddr string, change func(*cluster.Node)) {
 			n.addToAliveLocked(peerAddr, &node)
 		}
 	}
+	invariant.Check(n.verify)
 	n.mu.Unlock()
 
 	n.cfg.Delegate.NodesChanged()

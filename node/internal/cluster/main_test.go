@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holdfast/internal/bubble"
+	"holdfast/internal/invariant"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
@@ -26,6 +27,7 @@ import (
 
 // Close must stop all goroutines of a member.
 func TestMain(m *testing.M) {
+	invariant.Enable()
 	bubble.SkipSyncs()
 	// raft never completes some futures at shutdown, which leaks the goroutines waiting for them.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"))

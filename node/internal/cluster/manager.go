@@ -92,6 +92,23 @@ func StartManager(ctx context.Context, cfg Config) (*Manager, error) {
 	return mgr, nil
 }
 
+// verify checks that a server is assigned at most one identity, and only under a claim.
+func (mgr *Manager) verify() error {
+	// Each value is read before the values that are set earlier, because the server may be joining concurrently.
+	isMember := mgr.Member() != nil
+	isAdmitted := len(mgr.admitted) > 0
+	cluster := mgr.mux.Identity().Cluster
+	switch {
+	case isMember && isAdmitted:
+		return errors.New("cluster: a member was assigned another identity")
+	case isMember && cluster == 0:
+		return errors.New("cluster: a member sends no cluster ID to its peers")
+	case !isMember && (isAdmitted || cluster != 0) && !mgr.claimed.Load():
+		return errors.New("cluster: an identity was assigned without a claim")
+	}
+	return nil
+}
+
 // start opens the node, and starts its RPC server, gossip and background tasks. After an error, the caller must call
 // Close.
 func (mgr *Manager) start(ctx context.Context) error {

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/members"
@@ -262,7 +263,21 @@ func (m *Member) Close() error {
 	m.stop()
 	err := m.replica.Close()
 	m.wg.Wait()
+	invariant.Check(m.verify)
 	return errors.Join(err, m.dir.Close())
+}
+
+// verify checks that raft/id contains what a stopped member needs at its next start, before it replays its log.
+func (m *Member) verify() error {
+	sent := m.mux.Identity()
+	saved := m.identity.Get()
+	if saved.Member != m.id || saved.Cluster != sent.Cluster || !saved.LogCreated {
+		return fmt.Errorf("member %x of cluster %x: raft/id contains %+v", m.id, sent.Cluster, saved)
+	}
+	if sent.Lineage != (kernel.Lineage{}) && sent.Lineage != saved.Lineage {
+		return fmt.Errorf("member %x: peers received lineage %x, but raft/id contains %v", m.id, sent.Lineage, saved.Lineage)
+	}
+	return nil
 }
 
 func (m *Member) logf(format string, args ...any) { m.cfg.Log.Infof(format, args...) }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel"
 	"holdfast/node/internal/replica"
 )
@@ -70,6 +71,7 @@ func (r *reconciler) run(ctx context.Context) {
 			r.survey(ctx)
 		}
 		r.mgr.publish()
+		invariant.Check(r.mgr.verify)
 	}
 }
 

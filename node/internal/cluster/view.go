@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel"
 	"holdfast/node/health"
 	"holdfast/transport"
@@ -108,6 +109,20 @@ func (v clusterView) updatedWith(response *status) clusterView {
 	return v
 }
 
+// verify checks that a survey has neither switched to another cluster nor returned to an older member list.
+func (v *clusterView) verify(previous *clusterView) error {
+	sameLineage := v.lineage == previous.lineage
+	switch {
+	case previous.cluster == 0:
+		return nil
+	case v.cluster != previous.cluster || (!sameLineage && previous.lineage != kernel.Lineage{}):
+		return fmt.Errorf("cluster view: switched from %+v to %+v", previous.identity(), v.identity())
+	case sameLineage && v.applied < previous.applied:
+		return fmt.Errorf("cluster view: the applied index decreased from %d to %d", previous.applied, v.applied)
+	}
+	return nil
+}
+
 // lock acquires the lock that serializes surveys, unless ctx is canceled first.
 func (t *viewTracker) lock(ctx context.Context) error {
 	select {
@@ -169,6 +184,7 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 	updated.reused = survey.reused
 	updated.surveys++
 	updated.members = withStatuses(updated.members, survey.running, withoutAddrs(gossipedMembers, survey.reused))
+	invariant.Check(func() error { return updated.verify(&view) })
 	t.view.Store(&updated)
 	return len(survey.running) > 0
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 
+	"holdfast/internal/invariant"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
@@ -174,6 +175,7 @@ func (b *Bootstrapper) Step(survey *Survey, expect int) (hasQuorum, chosen bool)
 			return true, false
 		}
 	}
+	invariant.Check(func() error { return b.Acceptor().verify(own, others, chosen) })
 	return true, chosen
 }
 

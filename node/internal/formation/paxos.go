@@ -2,6 +2,8 @@ package formation
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
@@ -67,6 +69,31 @@ func (p Acceptor) step(others []Acceptor) (next Acceptor, chosen bool) {
 	}
 	allAccepted := all(others, func(other Acceptor) bool { return other.Accepted == p.Accepted })
 	return p, p.Voters != nil && allAccepted
+}
+
+// verify checks the rules of Paxos for the state that a server has saved after a step from the state previous.
+func (p Acceptor) verify(previous Acceptor, others []Acceptor, chosen bool) error {
+	quorum := append(slices.Clone(others), previous)
+	latest := slices.MaxFunc(quorum, func(a, b Acceptor) int { return a.Accepted.compare(b.Accepted) })
+	accepted := p.Accepted != previous.Accepted
+	proposed := accepted && p.Accepted != latest.Accepted
+	agrees := func(a Acceptor) bool { return a.Accepted == p.Accepted && slices.Equal(a.Voters, p.Voters) }
+	var problem string
+	switch {
+	case !all(quorum, func(a Acceptor) bool { return a.Promised.compare(p.Promised) <= 0 }):
+		problem = "the highest promise was not saved"
+	case accepted && p.Accepted != p.Promised:
+		problem = "the accepted ballot is not the promised ballot"
+	case accepted && latest.Voters != nil && !slices.Equal(p.Voters, latest.Voters):
+		problem = "the most recently accepted configuration was replaced"
+	case proposed && !all(others, func(a Acceptor) bool { return a.Promised == p.Accepted }):
+		problem = "a configuration was proposed without the quorum's promise"
+	case chosen && (p.Voters == nil || !all(others, agrees)):
+		problem = "the quorum has not accepted the chosen configuration"
+	default:
+		return nil
+	}
+	return fmt.Errorf("bootstrap: %s: state %+v, quorum %+v", problem, p, quorum)
 }
 
 // all reports whether a condition holds for every acceptor.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/request"
@@ -62,6 +63,17 @@ func NewClient(follower Follower, notices *CommitNotices) *Client {
 	return &Client{follower: follower, notices: notices}
 }
 
+// verify checks that requests cannot be sent to a former leader. The caller must hold mu.
+func (c *Client) verify() error {
+	switch {
+	case c.conn != nil && c.dialing != nil:
+		return fmt.Errorf("forward: another connection is in use during the dial to %s", c.addr)
+	case c.former != nil && (c.former == c.conn || c.former.alive()):
+		return errors.New("forward: the connection to a former leader is still in use")
+	}
+	return nil
+}
+
 // Close closes the connection. Outstanding commands fail with request.ErrUnknown.
 func (c *Client) Close() {
 	c.mu.Lock()
@@ -92,6 +104,7 @@ func (c *Client) SetLeader(addr string) {
 	if addr != "" && addr != c.addr {
 		c.retireConn()
 	}
+	invariant.Check(c.verify)
 }
 
 // retireConn stops using the current connection, if there is one. The caller must hold mu.
@@ -159,6 +172,7 @@ func (c *Client) connection(addr string) (*leaderConn, *pendingDial, error) {
 	c.dialing = dial
 	c.wg.Add(1)
 	go c.completeDial(addr, dial)
+	invariant.Check(c.verify)
 	return nil, dial, nil
 }
 
@@ -183,6 +197,7 @@ func (c *Client) completeDial(addr string, dial *pendingDial) {
 	if c.dialing == dial {
 		c.dialing = nil
 	}
+	invariant.Check(c.verify)
 	c.mu.Unlock()
 	close(dial.done)
 }
@@ -374,6 +389,7 @@ func (c *leaderConn) roundTrip(ctx context.Context, kind byte, body []byte) (fra
 	c.waiting[id] = ch
 	c.mu.Unlock()
 	defer c.closeIfDrained()
+	defer invariant.Check(func() error { return c.verifyReleased(id) })
 
 	if !c.out.tryWrite(frame{kind: kind, id: id, body: body}) {
 		// Keep the connection: closing it would fail all outstanding requests with ErrUnknown.
@@ -417,6 +433,16 @@ func (c *leaderConn) forget(id uint64) {
 		delete(c.waiting, id)
 		close(responseCh)
 	}
+}
+
+// verifyReleased checks that a completed request no longer counts as outstanding.
+func (c *leaderConn) verifyReleased(id uint64) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.waiting[id] != nil {
+		return fmt.Errorf("forward: request %d is still registered after it has completed", id)
+	}
+	return nil
 }
 
 // read reads frames until the connection fails. It records commit notices, and passes each response to the request that

@@ -4,11 +4,13 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/metric"
@@ -121,6 +123,15 @@ func (s *Server) Close() {
 	}
 	s.mu.Unlock()
 	s.wg.Wait()
+	invariant.Check(s.verifyClosed)
+}
+
+// verifyClosed checks that no connection has leaked.
+func (s *Server) verifyClosed() error {
+	if conns := s.Stats().Conns.Now; conns != 0 {
+		return fmt.Errorf("forward: %d connections are still registered after Close", conns)
+	}
+	return nil
 }
 
 // serve reads the requests on one connection, and responds through w. Requests are handled concurrently. It closes the

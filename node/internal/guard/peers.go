@@ -5,13 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 
-	"github.com/hashicorp/raft"
-
+	"holdfast/internal/invariant"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
+
+	"github.com/hashicorp/raft"
 )
 
 // Locator returns the address that raft dials for a server. See [members.AddressBook.Locate].
@@ -54,7 +56,28 @@ func (g *Peers) AdoptCluster(k *kernel.State) error {
 	if err := g.AdoptLineage(k.Lineage()); err != nil {
 		return err
 	}
-	return g.noteMembers(k)
+	if err := g.noteMembers(k); err != nil {
+		return err
+	}
+	invariant.Check(func() error { return g.verify(k) })
+	return nil
+}
+
+// verify compares the lineage and the list of members that have had a log with the state that they were adopted from.
+func (g *Peers) verify(k *kernel.State) error {
+	if sent := g.cfg.Mux.Identity().Lineage; isAssigned(k.Lineage()) && sent != k.Lineage() {
+		return fmt.Errorf("guard: peers receive lineage %x, want %v", sent, k.Lineage())
+	}
+	ids := *g.hadLog.members.Load()
+	for _, member := range k.Members() {
+		if len(member.ClientURLs) > 0 && !slices.Contains(ids, member.ID) {
+			return fmt.Errorf("guard: member %x is missing from the initialized members %x", member.ID, ids)
+		}
+	}
+	if slices.ContainsFunc(ids, k.MemberRemoved) {
+		return fmt.Errorf("guard: the initialized members %x include a removed member", ids)
+	}
+	return nil
 }
 
 // AdoptLineage saves a committed lineage in raft/id and uses it for new connections. The replica calls it before it

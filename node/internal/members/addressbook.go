@@ -1,11 +1,13 @@
 package members
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"sync"
 
+	"holdfast/internal/invariant"
 	"holdfast/internal/logs"
 	"holdfast/transport/raftrpc"
 
@@ -91,6 +93,8 @@ func (b *AddressBook) NoteSightings(seen []Sighting, displaced []uint64, leaderl
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	previous := b.moved
+	defer invariant.Check(func() error { return b.verify(previous, configured, leaderless) })
 	moved := b.updateMoved(seen, configured)
 
 	// A moved member could be a copy of one that is still running. Its new address is safe for elections only if
@@ -112,6 +116,22 @@ func (b *AddressBook) NoteSightings(seen []Sighting, displaced []uint64, leaderl
 			b.log.Infof("member %s has moved from %s to %s; using the new address for leader election", id, a.from, a.to)
 		}
 	}
+}
+
+// verify checks that no move is obsolete, and that a new address gains a vote only while there is no leader. The caller
+// must hold mu.
+func (b *AddressBook) verify(
+	previous map[raft.ServerID]newAddress, configured map[raft.ServerID]raft.ServerAddress, leaderless bool,
+) error {
+	for id, move := range b.moved {
+		if move.from != configured[id] || move.to == move.from {
+			return fmt.Errorf("address book: %s is configured at %q, but its move is %+v", id, configured[id], move)
+		}
+		if move.votes && move != previous[id] && !leaderless {
+			return fmt.Errorf("address book: %s gained a vote at %s although there is a leader", id, move.to)
+		}
+	}
+	return nil
 }
 
 // updateMoved rebuilds b.moved from the latest sightings and this member's own address, and returns it. configured

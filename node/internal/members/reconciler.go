@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/wait"
@@ -168,6 +169,7 @@ func (r *Reconciler) Reconcile() (possible, settled bool) {
 			return false, false
 		}
 
+		invariant.Check(func() error { return r.verify(rf, term) })
 		r.pruneRounds(current.Servers)
 		self := ServerID(r.roster.Self.ID)
 		inRack := rackSizes(current.Servers, r.roster.Applied().Labels)
@@ -188,6 +190,28 @@ func (r *Reconciler) Reconcile() (possible, settled bool) {
 			return false, false
 		}
 	}
+}
+
+// verify compares the applied configuration and the followers' progress with the state of raft, which led in term.
+func (r *Reconciler) verify(rf Raft, term uint64) error {
+	applied := uint64(r.roster.Applied().AppliedIndex)
+	current, err := r.roster.Committed()
+	if err != nil || current.Index == 0 {
+		return nil // the configuration is in a snapshot that cannot be read
+	}
+	latest := Latest(rf)
+	if rf.LastIndex() == applied && !slices.Equal(current.Servers, latest) {
+		err = fmt.Errorf("members: the applied configuration is %v, but raft uses %v", current.Servers, latest)
+	}
+	for _, s := range current.Servers {
+		if progress := r.roster.Transport.Progress(s.ID); progress.Term == term && progress.Match > rf.LastIndex() {
+			err = fmt.Errorf("members: %s acknowledged index %d, which is beyond the leader's log", s.ID, progress.Match)
+		}
+	}
+	if rf.State() != raft.Leader || rf.CurrentTerm() != term {
+		return nil // another leader may have changed the log in the meantime
+	}
+	return err
 }
 
 // changeConfiguration performs one step and waits until it is committed. raft rejects it if current is out of date.

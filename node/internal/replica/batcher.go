@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/node/internal/forward"
@@ -86,6 +87,28 @@ func newBatcher(cfg *Config, s *state, counters *counters) *batcher {
 	}
 	b.notifier.timer = time.AfterFunc(time.Hour, b.notifyLate) // the delay is a placeholder until noteApplied resets it
 	return b
+}
+
+// verify checks the accounting of the queue, and that no proposal outlives the leadership. The caller must hold mu.
+func (b *batcher) verify() error {
+	switch {
+	case len(b.queue) > 0 && (b.closed || b.leadership == nil):
+		return fmt.Errorf("batcher: %d proposals are queued without a leadership", len(b.queue))
+	case len(b.inflight) > cap(b.proposed):
+		return fmt.Errorf("batcher: %d entries are in flight", len(b.inflight))
+	case b.pauses < 0:
+		return errors.New("batcher: resumed more often than paused")
+	case len(b.queue) > invariant.MaxItems:
+		return nil
+	}
+	bytes := 0
+	for _, p := range b.queue {
+		bytes += len(p.command)
+	}
+	if bytes != b.bytes {
+		return fmt.Errorf("batcher: counted %d queued bytes, want %d", b.bytes, bytes)
+	}
+	return nil
 }
 
 // submit queues a proposal. If it returns an error, nothing was queued and done is not called.
@@ -176,6 +199,7 @@ func (b *batcher) replaceLeadership(l *leadership) (rejected []proposal) {
 	if l == nil {
 		rejected = b.takeAll()
 	}
+	invariant.Check(b.verify)
 	return rejected
 }
 
@@ -239,6 +263,7 @@ func (b *batcher) close() {
 	b.notifier.timer.Stop()
 	b.leadership = nil
 	rejected := b.takeAll()
+	invariant.Check(b.verify)
 	b.mu.Unlock()
 	failAll(rejected, ErrStopped)
 	wait.Signal(b.wake)
@@ -362,6 +387,7 @@ func (b *batcher) overlapDelay() time.Duration {
 func (b *batcher) nextBatch() (l *leadership, batch []proposal, delay time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	invariant.Check(b.verify)
 	if delay := b.overlapDelay(); delay > 0 {
 		return nil, nil, delay
 	}

@@ -45,6 +45,9 @@ func TestSmallBatchWaitsOnlyForInflightEntry(t *testing.T) {
 			b.syncing = c.syncing
 			b.overlapAt = c.follow
 			b.queue = make([]proposal, c.queued)
+			for i := range b.queue {
+				b.queue[i].command = make([]byte, c.bytes/c.queued)
+			}
 			b.bytes = c.bytes
 			for range c.inflight {
 				b.inflight = append(b.inflight, &inflightEntry{})

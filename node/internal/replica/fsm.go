@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node/health"
@@ -121,6 +122,7 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 
 	s.hasTTLs.Store(deadlines)
 	f.gate.noteProgress()
+	invariant.Check(s.verify)
 	if swapped != nil {
 		f.sessions.reopen() // an archive restore ends the clock session
 	}
@@ -251,6 +253,7 @@ func (f *fsm) replace(k *kernel.State) error {
 	s.mu.Unlock()
 	s.hasTTLs.Store(deadlines)
 	f.gate.noteProgress()
+	invariant.Check(s.verify)
 	return nil
 }
 

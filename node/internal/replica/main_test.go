@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holdfast/internal/bubble"
+	"holdfast/internal/invariant"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/transport"
@@ -214,6 +215,7 @@ func value(v View, path string) string {
 // raft never completes the futures of entries that are committed and not yet applied when it stops.
 // Each of them leaves a goroutine that waits for it, see Await.
 func TestMain(m *testing.M) {
+	invariant.Enable()
 	bubble.SkipSyncs()
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"))
 }

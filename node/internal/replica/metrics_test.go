@@ -56,7 +56,7 @@ func TestQueueRejectionsAreCounted(t *testing.T) {
 		"large commands leave room for small ones")
 	require.EqualValues(t, 2, counts.queueRejected.Load())
 
-	reads := &readIndexer{counters: counts}
+	reads := &readIndexer{counters: counts, state: b.state}
 	reads.next = &readRound{reads: maxWaitingReads}
 	require.EqualValues(t, maxWaitingReads, reads.waitingReads())
 	_, err := reads.joinRound(context.Background(), testTimeout)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel"
 	"holdfast/node/internal/forward"
 	"holdfast/node/internal/request"
@@ -73,6 +74,7 @@ func (r *Replica) propose(ctx context.Context, command []byte, commit commitFunc
 	defer r.state.results.forget(id)
 
 	receipt, err := commit(ctx, id, command)
+	defer invariant.Check(func() error { return r.state.results.verifyOutcome(id, receipt, err) })
 	if err != nil {
 		return ProposeResult{}, err
 	}

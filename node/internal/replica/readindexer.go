@@ -3,11 +3,13 @@ package replica
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel"
 	"holdfast/node/internal/timing"
 	"holdfast/node/internal/wait"
@@ -96,6 +98,7 @@ func (ri *readIndexer) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 
 // joinRound waits for the next round and returns its read index.
 func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (kernel.LogIndex, error) {
+	arrivedAt := kernel.LogIndex(ri.state.appliedIndex.Load())
 	ri.mu.Lock()
 	round := ri.next
 	if round == nil {
@@ -118,6 +121,7 @@ func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (ke
 		if round.err != nil {
 			return 0, round.err
 		}
+		invariant.Check(func() error { return round.verify(arrivedAt) })
 		return round.index, nil
 	case <-ri.state.stop:
 		return 0, ErrStopped
@@ -126,6 +130,23 @@ func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (ke
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
+}
+
+// verify checks that a round that has succeeded may serve a read that arrived at the given applied index.
+func (round *readRound) verify(arrivedAt kernel.LogIndex) error {
+	if round.index < arrivedAt {
+		return fmt.Errorf("read index: %d precedes index %d, which was applied before the read", round.index, arrivedAt)
+	}
+	confirmed := 0
+	for _, voter := range round.voters {
+		if round.responses[voter] {
+			confirmed++
+		}
+	}
+	if 2*confirmed < len(round.voters) { // no majority, even with the leader's own vote
+		return fmt.Errorf("read index: only %d of %d other voters confirmed term %d", confirmed, len(round.voters), round.term)
+	}
+	return nil
 }
 
 // waitingReads returns the number of reads that wait for the next round.

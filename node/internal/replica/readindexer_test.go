@@ -197,3 +197,14 @@ func TestReadIndexFailsAfterTermChange(t *testing.T) {
 		require.ErrorIs(t, err, ErrNoLeader)
 	})
 }
+
+func TestReadRoundAssertionDetectsStaleReads(t *testing.T) {
+	round := newTestRound(7, "b", "c", "d")
+	round.index = 10
+	round.responses["b"] = true
+	round.responses["learner"] = true
+	require.ErrorContains(t, round.verify(10), "only 1 of 3")
+	round.responses["c"] = true
+	require.NoError(t, round.verify(10))
+	require.ErrorContains(t, round.verify(11), "applied before the read")
+}

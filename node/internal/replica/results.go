@@ -2,6 +2,8 @@ package replica
 
 import (
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 
@@ -55,4 +57,17 @@ func (t *resultTable) record(ids []byte, entry *appliedEntry) {
 			t.awaited[id] = ProposeResult{Result: entry.results[i], LogIndex: entry.index, Term: entry.term}
 		}
 	}
+}
+
+// verifyOutcome compares the leader's receipt or error with the local result, if the request has been applied.
+func (t *resultTable) verifyOutcome(id request.ID, receipt request.Receipt, err error) error {
+	result := t.get(id)
+	if result.LogIndex == 0 || errors.Is(err, ErrUnknown) {
+		return nil
+	}
+	local := request.Receipt{LogIndex: result.LogIndex, Term: result.Term, Accepted: result.Err == nil}
+	if err != nil || receipt != local {
+		return fmt.Errorf("results: request %x was applied as %+v, but the leader reported %+v, %v", id, local, receipt, err)
+	}
+	return nil
 }

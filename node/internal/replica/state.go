@@ -3,6 +3,7 @@ package replica
 import (
 	"container/heap"
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -61,6 +62,36 @@ func newState(stop <-chan struct{}) *state {
 	s.access.Store(s.kernel.Access())
 	s.logins.Store(s.kernel.Logins())
 	return s
+}
+
+// verify compares the published values with the kernel. Only the apply goroutine may call it, without holding mu.
+func (s *state) verify() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	k := s.kernel
+	view := s.cachedView.Load()
+	var stale string
+	switch {
+	case s.appliedIndex.Load() != uint64(k.AppliedIndex()):
+		stale = "applied index"
+	case s.broken == nil && s.lastCommandTerm.Load() < k.ClockSession().Term:
+		stale = "term"
+	case view != nil && view.AppliedIndex != k.AppliedIndex():
+		stale = "view"
+	case s.access.Load() != k.Access():
+		stale = "users and roles"
+	case s.logins.Load() != k.Logins():
+		stale = "logins"
+	case s.now.Load() != int64(k.Now()):
+		stale = "cluster time"
+	case s.hasTTLs.Load() != hasDeadlines(k):
+		stale = "TTL flag"
+	case len(s.trimmed) > 0 || s.v3Hub.Revision() < k.V3().Keys.Revision(): // the hub can be ahead after a raft restart
+		stale = "v3 history"
+	default:
+		return nil
+	}
+	return fmt.Errorf("state: stale %s at index %d", stale, k.AppliedIndex())
 }
 
 // view returns the current state. The view is created lazily, so that a write-only workload never triggers

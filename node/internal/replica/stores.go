@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"sync"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/wal"
@@ -195,9 +196,9 @@ type newestSnapshot struct {
 	end     snapshotEnd
 }
 
-// snapshotEnd is a snapshot's last log index, the term of that entry, and the snapshot's size in
-// bytes.
-type snapshotEnd struct{ index, term, size uint64 }
+// snapshotEnd is a snapshot's last log index, the term of that entry, the snapshot's size in bytes, and the log index of
+// its configuration.
+type snapshotEnd struct{ index, term, size, configurationIndex uint64 }
 
 // newestSnapshotEnd returns the end of the newest intact snapshot, or zeros if there is none.
 func (st *stores) newestSnapshotEnd() snapshotEnd {
@@ -213,9 +214,15 @@ func (st *stores) newestSnapshotEnd() snapshotEnd {
 		cache.end = snapshotEnd{}
 		if err == nil && len(snapshots) > 0 {
 			newest := snapshots[0]
-			cache.end = snapshotEnd{index: newest.Index, term: newest.Term, size: uint64(newest.Size)}
+			cache.end = snapshotEnd{
+				index:              newest.Index,
+				term:               newest.Term,
+				size:               uint64(newest.Size),
+				configurationIndex: newest.ConfigurationIndex,
+			}
 		}
 	}
+	invariant.Check(func() error { return st.verify(cache.end) })
 	return cache.end
 }
 
@@ -251,4 +258,16 @@ func (st *stores) committedConfiguration() (*members.Configuration, error) {
 	// Cache the result, unless a newer configuration was applied in the meantime.
 	st.state.configuration.CompareAndSwap(nil, configuration)
 	return configuration, nil
+}
+
+// verify checks that the cached configuration is not older than the configuration of a snapshot that has been applied.
+func (st *stores) verify(snapshot snapshotEnd) error {
+	if snapshot.index > st.state.appliedIndex.Load() {
+		return nil
+	}
+	if cached := st.state.configuration.Load(); cached != nil && cached.Index < snapshot.configurationIndex {
+		return fmt.Errorf("stores: configuration %d is cached, but the snapshot contains configuration %d",
+			cached.Index, snapshot.configurationIndex)
+	}
+	return nil
 }

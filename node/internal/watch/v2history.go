@@ -2,9 +2,11 @@ package watch
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"slices"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel/tree"
 )
 
@@ -89,4 +91,19 @@ func (h *v2History) keepOnly(kept []bool) {
 func (h *v2History) clearBacklog() {
 	h.backlog = nil
 	h.backlogBytes = 0
+}
+
+// verify recomputes the size of the backlog.
+func (h *v2History) verify() error {
+	if len(h.backlog) > invariant.MaxItems {
+		return nil
+	}
+	bytes := 0
+	for _, e := range h.backlog {
+		bytes += eventSize(e.Event)
+	}
+	if bytes != h.backlogBytes {
+		return fmt.Errorf("v2 history: counted %d bytes in the backlog, want %d", h.backlogBytes, bytes)
+	}
+	return nil
 }

@@ -2,11 +2,13 @@ package watch
 
 import (
 	"errors"
+	"fmt"
 	"iter"
 	"slices"
 	"sync"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/sorted"
@@ -140,6 +142,7 @@ func (h *V2Hub) Reset(k *kernel.State, lastEvents []*tree.Event) {
 	h.history.epoch++
 	h.history.store = k.History()
 	h.setPublished(k, nil)
+	invariant.Check(h.verify)
 }
 
 // Run wakes the watchers that have new events, until stop is closed.
@@ -203,11 +206,53 @@ func (h *V2Hub) match() {
 	h.publishedMu.Unlock()
 
 	h.logIndex = latest.logIndex
+	invariant.Check(func() error { return latest.verify(h.history.store.Last()) })
 	h.advance(latest.events, latest.history)
 
 	// The two event buffers take turns, so that publishing does not allocate.
 	clear(latest.events)
 	h.spare = latest.events[:0]
+}
+
+// verify checks that an update includes every event that its history has gained since the index matched.
+func (u *update) verify(matched tree.Index) error {
+	added, _ := u.history.Since(max(matched+1, u.history.First()))
+	if len(u.events) < len(added) {
+		return fmt.Errorf("v2 hub: only %d of %d events after index %d were published", len(u.events), len(added), matched)
+	}
+	return nil
+}
+
+// verify recomputes the hub's counters from its watchers.
+func (h *V2Hub) verify() (err error) {
+	if h.waiting > invariant.MaxItems {
+		return nil
+	}
+	var visited, waiting, pending, behind int
+	h.byPath.Scan(func(_ string, watchers *pathWatchers) bool {
+		visited += len(watchers.list)
+		if visited > invariant.MaxItems {
+			return false
+		}
+		for slot, w := range watchers.list {
+			err = errors.Join(err, w.verify(watchers, slot))
+			if !w.ended {
+				waiting++
+			}
+			if w.pending {
+				pending++
+			}
+			if w.claimed > 0 {
+				behind++
+			}
+		}
+		return true
+	})
+	if visited <= invariant.MaxItems && (h.waiting != waiting || h.pending != pending || h.behind != behind) {
+		return fmt.Errorf("v2 hub: counted %d waiting, %d pending and %d lagging watchers, want %d, %d and %d",
+			h.waiting, h.pending, h.behind, waiting, pending, behind)
+	}
+	return errors.Join(err, h.history.verify())
 }
 
 // advance marks the watchers of new events as pending, and switches to the store's history after these events.

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
@@ -15,7 +16,10 @@ import (
 	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	invariant.Enable()
+	goleak.VerifyTestMain(m)
+}
 
 // v2Store applies commands to a kernel and publishes their events, like a replica.
 type v2Store struct {
@@ -500,4 +504,12 @@ func TestTableRestoreInterruptsOnlyItsWatches(t *testing.T) {
 		require.Equal(t, after, outside.indices())
 		require.Equal(t, after, s.watch(V2Request{Path: "/b/k", Since: before[0]}).resume().indices())
 	})
+}
+
+func TestHubAssertionDetectsLeakedWatcher(t *testing.T) {
+	h := NewV2Hub(kernel.New())
+	w, err := h.Watch(V2Request{Path: "/k"}, 1)
+	require.NoError(t, err)
+	h.waiting++
+	require.Panics(t, w.Close)
 }

@@ -2,11 +2,13 @@ package watch
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
@@ -158,6 +160,7 @@ func (w *Watcher) Ready() <-chan struct{} { return w.ready }
 func (w *Watcher) Poll() (events []*SharedEvent, ended bool) {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
+	defer invariant.Check(w.hub.verify)
 	switch {
 	case w.pollEvent != nil:
 		events = []*SharedEvent{w.hub.cache.share(w.pollEvent)}
@@ -179,6 +182,7 @@ func (w *Watcher) Close() {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
 	w.release()
+	invariant.Check(w.hub.verify)
 }
 
 func (w *Watcher) listSlot() *int { return &w.slot }
@@ -329,4 +333,27 @@ func (w *Watcher) release() {
 	w.dropUnread()
 	w.pollEvent = nil
 	w.hub.remove(w)
+}
+
+// verify checks a watcher that was found at a slot of a list, and recomputes its claim on the backlog.
+func (w *Watcher) verify(watchers *pathWatchers, slot int) error {
+	history := &w.hub.history
+	switch {
+	case w.registeredIn != watchers || w.slot != slot:
+		return fmt.Errorf("v2 watcher of %q: wrong position in the hub", w.path)
+	case !w.ended && w.next.epoch != history.epoch:
+		return fmt.Errorf("v2 watcher of %q: still running after the store was replaced", w.path)
+	case len(history.backlog) > invariant.MaxItems:
+		return nil
+	}
+	unread := 0
+	for _, e := range history.backlog {
+		if w.needs(e) {
+			unread++
+		}
+	}
+	if unread != w.claimed {
+		return fmt.Errorf("v2 watcher of %q: counted %d events in the backlog, want %d", w.path, w.claimed, unread)
+	}
+	return nil
 }

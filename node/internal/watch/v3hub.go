@@ -2,11 +2,15 @@ package watch
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/wait"
@@ -210,10 +214,41 @@ func (h *V3Hub) match() *v3History {
 		changedKeys = append(changedKeys, e.KV.Key)
 	}
 	slices.Sort(changedKeys)
-	for w := range h.index.matching(slices.Compact(changedKeys)) {
+	changedKeys = slices.Compact(changedKeys)
+	for w := range h.index.matching(changedKeys) {
 		w.markFrom(firstNew)
 	}
+	invariant.Check(func() error { return h.verify(changedKeys) })
 	return history
+}
+
+// verify recomputes the hub's counters and index from its watches. changedKeys are the keys that have just been matched.
+// The caller must hold mu.
+func (h *V3Hub) verify(changedKeys []string) error {
+	if h.count > invariant.MaxItems {
+		return nil
+	}
+	changedKeys = changedKeys[:min(len(changedKeys), invariant.MaxItems)]
+	count := 0
+	byOwner := map[string]int{}
+	var groupsByLength [maxPrefixBytes + 1]int32
+	for prefix, group := range h.index.groups {
+		groupsByLength[len(prefix)]++
+		for slot, w := range group.watches {
+			if err := w.verify(slot, changedKeys); err != nil {
+				return err
+			}
+			count++
+			byOwner[w.stream.client.Host]++
+		}
+	}
+	if count != h.count || !maps.Equal(byOwner, h.byOwner) {
+		return fmt.Errorf("v3 hub: counted %d watches with owners %v, but the index has %d", h.count, h.byOwner, count)
+	}
+	if groupsByLength != h.index.groupsByLength {
+		return errors.New("v3 hub: the groups are miscounted")
+	}
+	return nil
 }
 
 func (h *V3Hub) add(w *v3Watch) {

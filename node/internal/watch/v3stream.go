@@ -3,10 +3,12 @@ package watch
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"sync/atomic"
 
+	"holdfast/internal/invariant"
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/sorted"
 	"holdfast/node/internal/wait"
@@ -99,6 +101,20 @@ func (w *v3Watch) markFrom(revision int64) {
 	w.pending = true
 	w.stream.pending = append(w.stream.pending, w)
 	wait.Signal(w.stream.ready)
+}
+
+// verify checks a watch that was found at a slot of the index, and matches changedKeys against it without the index. The
+// caller must hold V3Hub.mu.
+func (w *v3Watch) verify(slot int, changedKeys []string) error {
+	switch {
+	case w.slot != slot:
+		return fmt.Errorf("v3 watch of %q: recorded slot %d, want %d", w.Key, w.slot, slot)
+	case w.pending != slices.Contains(w.stream.pending, w):
+		return fmt.Errorf("v3 watch of %q: pending is %t, which contradicts its stream", w.Key, w.pending)
+	case !w.pending && w.next <= w.stream.hub.revision && slices.ContainsFunc(changedKeys, w.Contains):
+		return fmt.Errorf("v3 watch of %q: missed an event at or before revision %d", w.Key, w.stream.hub.revision)
+	}
+	return nil
 }
 
 // Stream is a set of v3 watches whose responses are delivered in one sequence. Only one goroutine may use it at a time.
@@ -211,6 +227,7 @@ func (s *Stream) Close() {
 	}
 	s.watches.Clear()
 	s.pending = nil
+	invariant.Check(func() error { return s.hub.verify(nil) })
 }
 
 // RequestProgress requests one progress notification for all watches. It is delivered once they have all caught up, and
