@@ -1,11 +1,13 @@
 package httpd
 
 import (
+	"fmt"
 	"iter"
 	"sync"
 	"time"
 
 	"holdfast/internal/fair"
+	"holdfast/internal/invariant"
 	"holdfast/node"
 )
 
@@ -44,6 +46,35 @@ func newClientMemory(limit uint64) *clientMemory {
 	return &clientMemory{limit: limit, byConn: map[*serverConn]*memoryUse{}, shared: map[*byte]*sharedMemory{}}
 }
 
+// verify recomputes the total and the reference counts from the connections. The caller must hold m.mu.
+func (m *clientMemory) verify() error {
+	if len(m.byConn) > invariant.MaxItems {
+		return nil
+	}
+	var total uint64
+	users := map[*sharedMemory]uint64{}
+	for c, use := range m.byConn {
+		switch {
+		case c.untracked:
+			return fmt.Errorf("client memory: a closed connection holds %d bytes", use.bytes)
+		case use.shared == nil:
+			total += use.bytes
+		default:
+			users[use.shared]++
+		}
+	}
+	for _, shared := range m.shared {
+		if shared.users == 0 || shared.users != users[shared] {
+			return fmt.Errorf("client memory: a shared buffer counts %d users and has %d", shared.users, users[shared])
+		}
+		total += shared.bytes
+	}
+	if total != m.total {
+		return fmt.Errorf("client memory: counted %d bytes, want %d", m.total, total)
+	}
+	return nil
+}
+
 // set updates the memory accounted to a connection and reports whether the connection is still open. If it is not, its
 // pending request must not be executed. For shareable memory, shared points to the last byte; otherwise it is nil. Before
 // protectedUntil, other connections of the same client are closed first.
@@ -66,6 +97,7 @@ func (m *clientMemory) set(c *serverConn, bytes int, shared *byte, protectedUnti
 		m.closed++
 	}
 	open = !c.untracked
+	invariant.Check(m.verify)
 	m.mu.Unlock()
 
 	// Closing a connection acquires m.mu again.
@@ -88,6 +120,7 @@ func (m *clientMemory) forget(c *serverConn) {
 	if use := m.byConn[c]; use != nil {
 		m.drop(use)
 	}
+	invariant.Check(m.verify)
 }
 
 // add starts to count a connection's memory. If shared is not nil, it identifies memory that other connections may use

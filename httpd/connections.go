@@ -2,6 +2,7 @@ package httpd
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"net"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/internal/fair"
+	"holdfast/internal/invariant"
 	"holdfast/internal/logs"
 	"holdfast/node"
 	"holdfast/transport"
@@ -71,6 +73,26 @@ func newConnections(n *node.Node, cfg *Config) *connections {
 		serving:          serving,
 		stopServing:      stopServing,
 	}
+}
+
+// verify checks that the ports count the open connections, except possibly the evicted ones. The caller must hold mu.
+func (s *connections) verify() error {
+	if s.hijacked < 0 {
+		return fmt.Errorf("connections: counted %d hijacked connections", s.hijacked)
+	}
+	if len(s.conns) > invariant.MaxItems {
+		return nil
+	}
+	open := 0
+	for c := range s.conns {
+		if !c.evicted.Load() {
+			open++
+		}
+	}
+	if counted := s.clientPort.conns.Total() + s.opsPort.conns.Total(); counted < open || counted > len(s.conns) {
+		return fmt.Errorf("connections: the ports count %d connections, want %d to %d", counted, open, len(s.conns))
+	}
+	return nil
 }
 
 // port holds the open connections of the client port or the ops port.
@@ -191,6 +213,7 @@ func (s *connections) removeConn(c *serverConn) {
 		c.port.conns.Remove(c.share)
 		delete(s.conns, c)
 	}
+	invariant.Check(s.verify)
 	s.mu.Unlock()
 	s.signalChange()
 }
@@ -212,6 +235,7 @@ func (s *connections) beginHijack() {
 func (s *connections) endHijack() {
 	s.mu.Lock()
 	s.hijacked--
+	invariant.Check(s.verify)
 	s.mu.Unlock()
 	s.signalChange()
 }

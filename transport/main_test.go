@@ -3,7 +3,12 @@ package transport
 import (
 	"testing"
 
+	"holdfast/internal/invariant"
+
 	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	invariant.Enable()
+	goleak.VerifyTestMain(m)
+}

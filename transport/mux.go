@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/internal/fair"
+	"holdfast/internal/invariant"
 )
 
 // Mux routes inbound connections to per-protocol listeners based on their preambles. It is safe for concurrent use.
@@ -140,7 +141,16 @@ func (m *Mux) Close() error {
 	}
 	m.closeAll()
 	m.wg.Wait()
+	invariant.Check(m.verifyClosed)
 	return errs
+}
+
+// verifyClosed checks that no pending connection has leaked.
+func (m *Mux) verifyClosed() error {
+	if pending := m.Stats().Pending; pending != 0 {
+		return fmt.Errorf("transport: %d connections are still pending after Close", pending)
+	}
+	return nil
 }
 
 // closeAll closes everything but the underlying listeners. It may be called more than once.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/wal/durable"
 
 	"github.com/hashicorp/raft"
@@ -74,6 +75,7 @@ func (l *Log) store(entries []*raft.Log) error {
 		return err
 	}
 	l.publish(entries, written)
+	invariant.Check(l.verify)
 	return nil
 }
 

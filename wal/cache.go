@@ -1,8 +1,11 @@
 package wal
 
 import (
+	"fmt"
 	"sync"
 	"time"
+
+	"holdfast/internal/invariant"
 
 	"github.com/hashicorp/raft"
 )
@@ -70,6 +73,29 @@ func (c *cache) clear() {
 	c.order = nil
 	c.head = 0
 	c.bytes = 0
+}
+
+// verify recomputes the size of the cache, and checks that it has no entry at next, the index after the end of the log.
+func (c *cache) verify(next uint64) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, cached := c.entries[next]; cached {
+		return fmt.Errorf("log cache: entry %d is not in the log", next)
+	}
+	if queued := len(c.order) - c.head; queued != len(c.entries) {
+		return fmt.Errorf("log cache: the eviction queue has %d entries, want %d", queued, len(c.entries))
+	}
+	if len(c.entries) > invariant.MaxItems {
+		return nil
+	}
+	bytes := 0
+	for _, e := range c.entries {
+		bytes += entryBytes(&e)
+	}
+	if bytes != c.bytes {
+		return fmt.Errorf("log cache: counted %d bytes, want %d", c.bytes, bytes)
+	}
+	return nil
 }
 
 // normalized returns an entry exactly as it would be read from disk, so that the cache is transparent: a UTC time

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/wal/durable"
 
 	"github.com/hashicorp/raft"
@@ -17,6 +18,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	invariant.Enable()
 	goleak.VerifyTestMain(m,
 		// When Raft stops, it forgets the futures of entries that are committed and not yet
 		// applied, and what waits for them never ends.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/wal/durable"
 
 	"github.com/hashicorp/raft"
@@ -260,7 +261,29 @@ func (l *Log) openFiles() error {
 	if err := l.watermarkFile.put(l.durable, l.storeCall); err != nil {
 		return errors.Join(err, l.closeFiles())
 	}
+	invariant.Check(l.verify)
 	return nil
+}
+
+// verify compares the index of the segments with the watermark and the cache. The caller holds writeMu, but not mu.
+func (l *Log) verify() error {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	recent := l.segments[max(0, len(l.segments)-invariant.MaxItems):]
+	next := recent[0].first
+	for _, seg := range recent {
+		if seg.first != next {
+			return fmt.Errorf("log: a segment starts at index %d, want %d", seg.first, next)
+		}
+		next = seg.next()
+	}
+	// If the last segment is empty, the watermark may still point to the end of the previous segment.
+	tail := recent[len(recent)-1]
+	end := watermark{index: next - 1, segment: tail.first, offset: tail.size}
+	if l.durable.index != end.index || (tail.size > 0 && l.durable != end) {
+		return fmt.Errorf("log: the watermark is %+v, want %+v", l.durable, end)
+	}
+	return l.cache.verify(next)
 }
 
 func (l *Log) closeFiles() error {

@@ -2,7 +2,10 @@ package fair
 
 import (
 	"context"
+	"fmt"
 	"sync"
+
+	"holdfast/internal/invariant"
 )
 
 // guestFraction is the part of a Budget that all [Guests] may hold together.
@@ -36,6 +39,27 @@ type claim struct {
 // NewBudget returns a budget with the given capacity, which must be positive.
 func NewBudget(capacity int) *Budget {
 	return &Budget{capacity: capacity, held: map[string]int{}, claims: map[string]*Shares[*claim]{}}
+}
+
+// verify recomputes the totals, which also detects a release of more than a client holds. The caller must hold b.mu.
+func (b *Budget) verify() error {
+	if len(b.held) > invariant.MaxItems {
+		return nil
+	}
+	var total, waiting int
+	for _, held := range b.held {
+		total += held
+	}
+	for owner, queue := range b.claims {
+		if queue.Total() == 0 || b.held[owner] == 0 {
+			return fmt.Errorf("budget: %q holds %d and has a queue of %d requests", owner, b.held[owner], queue.Total())
+		}
+		waiting += queue.Total()
+	}
+	if total != b.total || waiting != b.waiting {
+		return fmt.Errorf("budget: counted %d held and %d waiting, want %d and %d", b.total, b.waiting, total, waiting)
+	}
+	return nil
 }
 
 // Capacity returns the argument of NewBudget.
@@ -88,6 +112,7 @@ func (b *Budget) Acquire(ctx context.Context, c Client, amount int) error {
 		b.add(owner, -amount) // it was granted in the meantime
 	}
 	b.grant(owner)
+	invariant.Check(b.verify)
 	return context.Cause(ctx)
 }
 
@@ -105,6 +130,7 @@ func (b *Budget) Release(c Client, amount int) {
 	defer b.mu.Unlock()
 	b.add(owner, -amount)
 	b.grant(owner)
+	invariant.Check(b.verify)
 }
 
 // Load returns the amount that all clients hold, and the number of requests that are waiting.

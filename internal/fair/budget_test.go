@@ -90,3 +90,9 @@ func TestBudgetServesEveryRequest(t *testing.T) {
 		})
 	})
 }
+
+func TestBudgetAssertionDetectsReleaseByAnotherClient(t *testing.T) {
+	b := NewBudget(10)
+	b.Charge(Client{User: "alice"}, 1)
+	require.Panics(t, func() { b.Release(Client{User: "bob"}, 1) })
+}

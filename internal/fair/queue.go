@@ -1,6 +1,11 @@
 package fair
 
-import "sync"
+import (
+	"fmt"
+	"sync"
+
+	"holdfast/internal/invariant"
+)
 
 // Queue limits how many callers run concurrently. Waiting callers are admitted round-robin by client, so a client that
 // sends many requests delays only itself. The limits must be set before first use. A Queue is safe for concurrent use.
@@ -38,6 +43,7 @@ func (q *Queue) Acquire(c Client) bool {
 		}
 		w.share = q.waiters.Add(c, w, 1)
 	}
+	invariant.Check(q.verify)
 	q.mu.Unlock()
 	return <-w.admitted
 }
@@ -82,6 +88,7 @@ func (q *Queue) evict(c Client) {
 func (q *Queue) Release() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	defer invariant.Check(q.verify)
 	if q.waiters.Total() == 0 {
 		q.running--
 		return
@@ -89,6 +96,14 @@ func (q *Queue) Release() {
 	// The slot passes directly to the next waiter, so the number of running callers is unchanged.
 	next := q.waiters.popNext()
 	next.admitted <- true
+}
+
+// verify checks that each slot is released once, and that callers wait only while no slot is free. The caller must hold q.mu.
+func (q *Queue) verify() error {
+	if q.running < 0 || q.running > q.Running || (q.waiters.Total() > 0 && q.running < q.Running) {
+		return fmt.Errorf("queue: %d of %d slots are in use, and %d callers are waiting", q.running, q.Running, q.waiters.Total())
+	}
+	return nil
 }
 
 // Load returns how many callers are waiting, and how many have been rejected so far.

@@ -2,7 +2,10 @@ package fair
 
 import (
 	"container/list"
+	"fmt"
 	"iter"
+
+	"holdfast/internal/invariant"
 )
 
 // Shares records which client holds which items. The zero value is empty. It is not safe for concurrent use. Results
@@ -59,8 +62,29 @@ func (s *Shares[T]) Remove(leaf *Share[T]) bool {
 			delete(n.parent.byName, n.name)
 		}
 	}
+	invariant.Check(leaf.verify)
 	leaf.parent = nil
 	return true
+}
+
+// verify recomputes the weights and the name indexes of a node's ancestors.
+func (n *Share[T]) verify() error {
+	for group := n.parent; group != nil; group = group.parent {
+		if group.byName != nil && len(group.byName) != group.children.Len() {
+			return fmt.Errorf("shares: %q has %d names for %d children", group.name, len(group.byName), group.children.Len())
+		}
+		if group.children.Len() > invariant.MaxItems {
+			continue
+		}
+		weight := 0
+		for e := group.children.Front(); e != nil; e = e.Next() {
+			weight += e.Value.(*Share[T]).weight
+		}
+		if weight != group.weight {
+			return fmt.Errorf("shares: %q has weight %d, want %d", group.name, group.weight, weight)
+		}
+	}
+	return nil
 }
 
 // Total returns the weight of all items.

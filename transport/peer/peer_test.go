@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
 
@@ -29,7 +30,10 @@ var (
 	cluster  = transport.ClusterIdentity{Cluster: 1}
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	invariant.Enable()
+	goleak.VerifyTestMain(m)
+}
 
 // serve starts a server at n1:2380.
 func serve(t testing.TB) (*Server, *transporttest.Memory) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holdfast/internal/fair"
+	"holdfast/internal/invariant"
 	"holdfast/transport"
 )
 
@@ -103,6 +104,7 @@ func (s *Server) Serve(ctx context.Context) {
 		callCtx, cancel := context.WithTimeout(ctx, s.timeout)
 		newCall := &call{cancel: cancel}
 		calls.add(clientOf(conn), newCall)
+		invariant.Check(func() error { return calls.verify(int(running.Load())) })
 		wg.Go(func() {
 			defer running.Add(-1)
 			defer cancel()
@@ -147,6 +149,16 @@ func (t *callTable) remove(c *call) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.shares.Remove(c.share)
+}
+
+// verify checks that no call outlives its handler. No call may have been added since the handlers were counted.
+func (t *callTable) verify(handlers int) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if calls := t.shares.Total(); calls > min(handlers, maxCalls) {
+		return fmt.Errorf("peer: %d calls are registered for %d handlers", calls, handlers)
+	}
+	return nil
 }
 
 func (s *Server) serveConn(ctx context.Context, c net.Conn) {

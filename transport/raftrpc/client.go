@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/transport/latency"
 
 	"github.com/hashicorp/raft"
@@ -98,6 +99,7 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	}
 
 	active := it.removeInflight(rc)
+	invariant.Check(func() error { return it.verifyReleased(rc) })
 	// The peer closes the connection after some errors. Reusing a closed connection costs an append only a retry, but
 	// a lost vote can cost an election round, so a vote connection is not reused after an error.
 	harmlessErr := errors.Is(err, ErrRemote) && req.class != ClassVote

@@ -72,6 +72,22 @@ func (it *instanceTransport) removeInflight(rc *rpcConn) (active bool) {
 	return it.ctx.Err() == nil
 }
 
+// verifyReleased checks that the connection of a finished request is no longer registered as in flight. Otherwise it could
+// be closed during a later request.
+func (it *instanceTransport) verifyReleased(rc *rpcConn) error {
+	it.mu.Lock()
+	inflight := slices.Contains(it.inflight, rc)
+	it.mu.Unlock()
+
+	monitor := &it.t.monitor
+	monitor.mu.Lock()
+	defer monitor.mu.Unlock()
+	if inflight || slices.Contains(monitor.appends, rc) {
+		return fmt.Errorf("raftrpc: a finished request to %s is still registered", rc.peer)
+	}
+	return nil
+}
+
 // Consumer returns the channel from which raft receives inbound RPCs.
 func (it *instanceTransport) Consumer() <-chan raft.RPC { return it.consumer }
 

@@ -10,6 +10,7 @@ import (
 	"net"
 	"testing"
 
+	"holdfast/internal/invariant"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
 
@@ -18,7 +19,10 @@ import (
 	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	invariant.Enable()
+	goleak.VerifyTestMain(m)
+}
 
 // newMux opens port 2380 of the host called id.
 func newMux(t *testing.T, m *transporttest.Memory, id string) *transport.Mux {

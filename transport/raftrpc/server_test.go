@@ -152,6 +152,8 @@ func TestInboundConnectionsAreBounded(t *testing.T) {
 func TestInboundBytesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, agree)
+		busy, _ := net.Pipe() // the connection whose request holds the memory
+		require.True(t, p.called.trackConn(busy, inboundConn))
 		p.called.inboundBytes.Store(maxInboundBytes - 1000)
 		_, err := p.append(entries(1, 0, strings.Repeat("x", 2000)))
 		require.Error(t, err)

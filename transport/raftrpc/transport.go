@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/invariant"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -54,6 +56,26 @@ func New(cfg Config) (*Transport, error) {
 	t.wg.Add(1)
 	go t.acceptLoop()
 	return t, nil
+}
+
+// verify checks the accounting of connections and inbound requests. The caller holds mu.
+func (t *Transport) verify() error {
+	if t.inbound < 0 || (!t.closed && t.inbound+len(t.idle) > len(t.conns)) {
+		return fmt.Errorf("raftrpc: counted %d inbound and %d idle connections of %d", t.inbound, len(t.idle), len(t.conns))
+	}
+	if t.inbound == 0 && (t.inboundBytes.Load() != 0 || t.installing.Load() != 0) {
+		return fmt.Errorf("raftrpc: counted %d inbound bytes and %d installs without an inbound connection",
+			t.inboundBytes.Load(), t.installing.Load())
+	}
+	if len(t.conns) > invariant.MaxItems {
+		return nil
+	}
+	for i, rc := range t.idle {
+		if !slices.Contains(t.conns, rc.conn) || slices.Contains(t.idle[:i], rc) {
+			return fmt.Errorf("raftrpc: an idle connection to %s is closed or listed twice", rc.addr)
+		}
+	}
+	return nil
 }
 
 // Raft returns the transport for a new raft instance. Pass it to raft.NewRaft once. The new instance receives all
@@ -199,6 +221,7 @@ func (t *Transport) closeConn(c net.Conn, dir direction) {
 	if dir == inboundConn {
 		t.inbound--
 	}
+	invariant.Check(t.verify)
 }
 
 // AnnounceStart notifies peers that this server has started. The leader then sends its delayed requests (see
