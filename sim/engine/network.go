@@ -63,7 +63,8 @@ const (
 
 type segment struct {
 	kind segmentKind
-	lost bool // dropped; arrives only if the sender survives to retransmit it
+	lost bool   // dropped; arrives only if the sender survives to retransmit it
+	ip   string // destination address of a SYN
 	data []byte
 	size int
 	at   int64 // arrival time
@@ -178,7 +179,9 @@ const minTracked = 64
 // deliver processes a segment as the receiving kernel would.
 func (n *Network) deliver(to *socket, seg segment) {
 	if seg.kind == segSyn {
-		n.accept(to)
+		if seg.ip == to.m.IP { // otherwise the address has changed while the SYN was in flight
+			n.accept(to)
+		}
 		return
 	}
 	if to.state == dead {

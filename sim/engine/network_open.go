@@ -27,7 +27,7 @@ func (n *Network) dial(p *Process, addr string) (*socket, int32) {
 		end.in.tap, near.in.tap = tap(p.m, far)
 	}
 	n.track(near, end)
-	n.transmit(end, segment{kind: segSyn}, p.local)
+	n.transmit(end, segment{kind: segSyn, ip: far.IP}, p.local)
 	return near, 0
 }
 

@@ -460,3 +460,13 @@ func TestPowerCutLeavesConnectionsOpen(t *testing.T) {
 	require.Nil(t, m.Process())
 	assert.Empty(t, w.read(a))
 }
+
+func TestDialDoesNotFollowMachineToNewAddress(t *testing.T) {
+	w := newWires(t, 2)
+	l := w.listen(1)
+	near := w.dial(0, 1)
+	w.machines[1].IP = "10.0.0.9"
+	w.pass(time.Second)
+	assert.Equal(t, connecting, near.state)
+	assert.Empty(t, l.waiting)
+}
