@@ -246,6 +246,7 @@ func (st *stores) committedConfiguration() (*members.Configuration, error) {
 	if configuration := st.state.configuration.Load(); configuration != nil {
 		return configuration, nil
 	}
+	changes := st.snapshots.Changes()
 	snapshots, err := st.snapshots.List()
 	if err != nil {
 		return nil, fmt.Errorf("read snapshot configuration: %w", err)
@@ -255,8 +256,12 @@ func (st *stores) committedConfiguration() (*members.Configuration, error) {
 	}
 	newest := snapshots[0]
 	configuration := &members.Configuration{Index: newest.ConfigurationIndex, Servers: newest.Configuration.Servers}
-	// Cache the result, unless a newer configuration was applied in the meantime.
-	st.state.configuration.CompareAndSwap(nil, configuration)
+	// Cache the result, unless a newer configuration or snapshot has arrived in the meantime.
+	st.state.mu.Lock()
+	defer st.state.mu.Unlock()
+	if st.snapshots.Changes() == changes {
+		st.state.configuration.CompareAndSwap(nil, configuration)
+	}
 	return configuration, nil
 }
 
