@@ -112,7 +112,7 @@ func (l *loader) load(record []byte) error {
 	case recordStagedV3:
 		l.loadStagedV3(r)
 	case recordEnd:
-		l.verifyEnd(r)
+		l.checkEnd(r)
 	}
 	if err := r.End(); err != nil {
 		return fmt.Errorf("record %q: %w", kind, err)
@@ -269,8 +269,8 @@ func (l *loader) loadEvent(r *wire.Reader) {
 	history.Add(event)
 }
 
-// verifyEnd checks that the counts in the final record match what was loaded, and that nothing is missing.
-func (l *loader) verifyEnd(r *wire.Reader) {
+// checkEnd checks that the counts in the final record match what was loaded, and that nothing is missing.
+func (l *loader) checkEnd(r *wire.Reader) {
 	s := l.s
 	wantRecord := appendEnd(nil, endRecord{
 		members:        len(s.cluster.members),

@@ -170,13 +170,13 @@ func (c *Checker) Verify(a *access.Access, name, password string, client fair.Cl
 		if user, ok := c.cached(a, cacheKey); ok { // another check completed while this one was queued
 			return user, nil
 		}
-		return c.verify(a, name, password, cacheKey)
+		return c.checkPassword(a, name, password, cacheKey)
 	})
 	return user.(Identity), err
 }
 
-// verify checks a user's password and, if it is correct, caches the identity under cacheKey.
-func (c *Checker) verify(a *access.Access, name, password string, cacheKey [sha256.Size]byte) (Identity, error) {
+// checkPassword checks a user's password and, if it is correct, caches the identity under cacheKey.
+func (c *Checker) checkPassword(a *access.Access, name, password string, cacheKey [sha256.Size]byte) (Identity, error) {
 	stored := a.User(name)
 	// Hash the password even for an unknown user, so that the response time does not reveal who exists.
 	unknown := c.hasher.unknownUserHash()

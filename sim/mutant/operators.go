@@ -34,9 +34,12 @@ var (
 	// errorCheck matches a condition that only tests for an error.
 	errorCheck = regexp.MustCompile(`^[\w.]*[eE]rr(\(\))? != nil$`)
 	// keptCall matches the functions whose calls are never dropped. A function may not compile without its panic, and
-	// any test detects an unbalanced mutex.
-	keptCall = regexp.MustCompile(`^panic$|\.(R?Lock|R?Unlock)$`)
+	// any test detects an unbalanced mutex. Assertions have no effect on correct code.
+	keptCall = regexp.MustCompile(`^panic$|^invariant\.Check$|\.(R?Lock|R?Unlock)$`)
 )
+
+// assertionPrefix begins the names of the methods that only invariant.Check calls. They are not mutated.
+const assertionPrefix = "verify"
 
 // sourceFile is a file from which mutants were generated.
 type sourceFile struct {
@@ -69,7 +72,7 @@ func mutate(path, source string) ([]Mutant, error) {
 		occurrences: map[string]int{},
 	}
 	for _, d := range parsed.Decls {
-		if f, ok := d.(*ast.FuncDecl); ok && f.Body != nil {
+		if f, ok := d.(*ast.FuncDecl); ok && f.Body != nil && !strings.HasPrefix(f.Name.Name, assertionPrefix) {
 			m.function = functionName(f)
 			ast.Inspect(f.Body, m.visit)
 		}
