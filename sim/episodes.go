@@ -11,9 +11,6 @@ import (
 const (
 	// episodeInterval is the interval at which the queue checks whether the next episode can start.
 	episodeInterval = int64(50 * time.Millisecond)
-	// recoveryTimeout is how long the queue waits for a cluster to recover after its last disruption. Some clusters take
-	// long to form, and some faults are permanent.
-	recoveryTimeout = int64(4 * time.Second)
 	// lastEpisode is the interval before the quiet period in which no episode starts.
 	lastEpisode = int64(500 * time.Millisecond)
 )
@@ -29,6 +26,8 @@ type episodeQueue struct {
 	// lastStart, lastDisrupted and lastUnready are the last times at which an episode started, a disruption was active,
 	// and the cluster was not ready.
 	lastStart, lastDisrupted, lastUnready int64
+	// catchUpTo is the highest index that any member had applied at lastDisrupted.
+	catchUpTo uint64
 }
 
 // episode is the first fault of an episode that has not started yet.
@@ -48,14 +47,24 @@ func (q *episodeQueue) poll() {
 	}
 	if q.n.disrupted() {
 		q.lastDisrupted = now
+		q.catchUpTo = w.applied
 	}
-	if !q.n.healthy() && now < max(q.lastStart, q.lastDisrupted)+recoveryTimeout {
+	timeout := w.plan.RecoveryTimeoutNanos
+	timedOut := timeout > 0 && now >= max(q.lastStart, q.lastDisrupted)+timeout
+	if !timedOut && !q.recovered() {
 		q.lastUnready = now
 	}
 	if !q.armed && now >= q.n.noFaultsUntil {
 		q.startNext(now)
 	}
 	w.At(now+episodeInterval, q.poll)
+}
+
+// recovered reports whether the cluster is healthy, and all members follow its leader and have caught up.
+func (q *episodeQueue) recovered() bool {
+	s := q.n.s
+	lags := func(m *machine) bool { return m.proc.last.index < q.catchUpTo || m.proc.term != s.w.leader.proc.term }
+	return q.n.healthy() && s.w.leader.proc.last.term == s.w.leader.proc.term && !slices.ContainsFunc(s.servers(), lags)
 }
 
 func (q *episodeQueue) startNext(now int64) {

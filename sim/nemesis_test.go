@@ -17,7 +17,7 @@ import (
 
 // testNemesis returns the nemesis of three members with idle processes, of which m1 is the leader.
 func testNemesis(t *testing.T, faults ...fault.Fault) *nemesis {
-	w := testWorld(t, plan.Plan{Nodes: 3, QuietAtNanos: 1e10})
+	w := testWorld(t, plan.Plan{Nodes: 3, QuietAtNanos: 1e10, RecoveryTimeoutNanos: 4e9})
 	s := &scenario{w: w}
 	for i := range 3 {
 		m := w.add(&machine{Machine: engine.Machine{Name: plan.MemberName(i)}})

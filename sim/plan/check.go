@@ -98,6 +98,7 @@ func (p *Plan) bounds() []bound {
 		{name: "spares", is: int64(p.Spares), hi: int64(MaxNodes - p.Nodes)},
 		{name: "end_at", is: p.EndNanos, lo: MinEndNanos, hi: int64(MaxDuration)},
 		{name: "quiet_at", is: p.QuietAtNanos, hi: p.EndNanos},
+		{name: "recovery_timeout", is: p.RecoveryTimeoutNanos, hi: int64(MaxDuration)},
 		{name: "latency_min", is: p.LatencyMinNanos, lo: minPlanNanos, hi: maxPlanNanos},
 		{name: "latency_max", is: p.LatencyMaxNanos, lo: p.LatencyMinNanos, hi: maxPlanNanos},
 		{name: "tail_per_mille", is: p.TailPerMille, hi: 1000},

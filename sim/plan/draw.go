@@ -51,6 +51,9 @@ func (p *Plan) drawPhases(s seed, duration, quiet time.Duration) {
 		p.EndNanos = p.QuietAtNanos
 	}
 	p.Lingers = s.enables("linger", 20)
+	if s.enables("recovery timeout", 33) {
+		p.RecoveryTimeoutNanos = int64(uniform(s.stream("recovery timeout"), recovery, 4*recovery))
+	}
 }
 
 // drawCluster chooses the size of the cluster, how it is formed, and whether its membership changes.

@@ -50,7 +50,7 @@ var (
 )
 
 // faultRunPercent is the share of the fault runs that gives both kinds about the same CPU time.
-const faultRunPercent = 62
+const faultRunPercent = 60
 
 // IsFaultRun reports whether the seed selects a run with little traffic and many faults. It never does if the options specify
 // the traffic or the faults.

@@ -96,6 +96,11 @@ type Plan struct {
 	// single-version run.
 	Upgrades []int64 `json:"upgrades,omitempty"`
 
+	// RecoveryTimeoutNanos, if nonzero, limits how long an episode waits for the cluster to recover after the last disruption.
+	// Without a limit, no later fault can hide that the cluster is stuck. With one, faults continue in a cluster that forms
+	// late or has lost a server.
+	RecoveryTimeoutNanos int64 `json:"recovery_timeout,omitempty"`
+
 	QuietAtNanos int64 `json:"quiet_at"` // start of the fault-free quiet period (phase two)
 	EndNanos     int64 `json:"end_at"`   // clients start no new operations after this time
 	// Lingers delays the read-back until its deadline, even if the cluster settles earlier. Keys and leases then expire

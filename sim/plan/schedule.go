@@ -59,7 +59,7 @@ func Schedule(o Options, p *Plan) []fault.Fault {
 		degradeUntil -= finalOutage
 	}
 	if s.enables("faults at startup", kind.startupFaultPercent) {
-		sc.addStartupFault()
+		sc.addStartupFaults()
 	}
 	sc.addEpisodes(cmp.Or(o.Pace, logUniform(s.stream("gaps"), kind.longestGap/4, kind.longestGap)), kind.membershipPercent)
 	sc.addDegradations(cmp.Or(o.Pace, logUniform(s.stream("degradations"), 600*time.Millisecond, 3*time.Second)), degradeUntil)
@@ -288,24 +288,31 @@ func (sc *scheduler) addFinalOutage() bool {
 	return true
 }
 
-// addStartupFault interrupts the creation or the growth of the cluster.
-func (sc *scheduler) addStartupFault() {
-	actions := sc.among(fault.Kill, fault.PowerCut, fault.Pause, fault.Partition)
+// addStartupFaults interrupts the creation or the growth of the cluster up to three times.
+func (sc *scheduler) addStartupFaults() {
+	actions := sc.among(fault.Kill, fault.PowerCut, fault.Pause, fault.Partition, fault.DiskError)
 	if len(actions) == 0 {
 		return
 	}
-	r := sc.seed.stream("startup fault")
-	spec := oneOf(r, actions...)
-	trigger := fault.Trigger{Event: oneOf(r, fault.Start, fault.LogWrite, fault.Vote, fault.Elected, fault.MemberTable)}
-	role := fault.Source
-	if sc.plan.Formation.Mode == FormGrow && spec.AcceptsGroup {
-		trigger.Event = fault.Join
-		role = fault.Others
+	r := sc.seed.stream("startup faults")
+	for i := range uniform(r, 1, 3) {
+		spec := oneOf(r, actions...)
+		trigger := fault.Trigger{Event: oneOf(r, fault.Start, fault.LogWrite, fault.Vote, fault.Elected, fault.MemberTable)}
+		hidesCluster := i == 0 && sc.plan.Formation.Mode == FormGrow && spec.AcceptsGroup
+		switch {
+		case hidesCluster:
+			trigger.Event = fault.Join
+		case chance(r, 25):
+			trigger = fault.Trigger{At: uniform(r, 0, WarmUp)}
+		}
+		f := sc.add(r, spec, trigger)
+		f.For = logUniform(r, 100*time.Millisecond, 4*time.Second)
+		f.Trigger.Timeout = 0
+		if hidesCluster {
+			f.Target.Role = fault.Others
+			f.For = uniform(r, time.Second, 4*time.Second)
+		}
 	}
-	f := sc.add(r, spec, trigger)
-	f.Target.Role = role
-	f.For = logUniform(r, 250*time.Millisecond, 4*time.Second)
-	f.Trigger.Timeout = 0
 }
 
 // add draws the remaining fields of a fault and adds it to the schedule.
