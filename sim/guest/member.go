@@ -47,7 +47,10 @@ func member(args []string) error {
 		}
 		run.Initial = append(run.Initial, node.InitialMember{Name: peer, PeerURLs: []string{url}})
 	}
-	return serve(args[1], *run, daemonConfig(knobs))
+	note.ApplyOverrides(run)
+	apis := daemonConfig(knobs)
+	apis.Started = noteStarted
+	return serve(args[1], *run, apis)
 }
 
 func dataDir(name string) string { return "/" + name + ".data" }

@@ -46,7 +46,7 @@ func gossipNode(args []string) error {
 		l, err := cfg.Network.Listen(fmt.Sprint(flags.IP, ":", note.OpsPort))
 		return []net.Listener{l}, err
 	}
-	run.Started = func(m *node.Member) { noteIdentity(m.Status().ClusterID, m.ID()) }
+	run.Started = noteStarted
 	if flags.Client {
 		cfg.Mode = node.ModeClient
 		run.Waiting = func() { go noteServers(run.Node.Upstream()) }
@@ -55,6 +55,7 @@ func gossipNode(args []string) error {
 	if err != nil {
 		return err
 	}
+	note.ApplyOverrides(cfg)
 	run.Node, run.Leave = node.New(*cfg), interrupted.Done()
 	return serve(flags.IP, *cfg, run)
 }
@@ -73,6 +74,8 @@ func noteServerIdentity(self node.Info) {
 		noteIdentity(self.Cluster, self.Member)
 	}
 }
+
+func noteStarted(m *node.Member) { noteIdentity(m.Status().ClusterID, m.ID()) }
 
 func noteIdentity(cluster, member uint64) {
 	if cluster != 0 {

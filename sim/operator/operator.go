@@ -2,11 +2,11 @@ package operator
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -30,8 +30,12 @@ const (
 // Run applies the task's changes in order and reports the result of each. It stops at the first failed change, unless
 // that change has Once set.
 func Run(network transport.Network, t Task, report func(Report)) error {
+	began := time.Now()
 	time.Sleep(t.Wait)
 	for i, c := range t.Changes {
+		if t.StopAfter > 0 && time.Since(began) > t.StopAfter {
+			break
+		}
 		o := &operator{network: network, task: &t, last: i == len(t.Changes)-1, report: Report{Change: c, Outcome: Unknown}}
 		o.make(time.Now().Add(t.RetryFor))
 		report(o.report)
@@ -87,7 +91,8 @@ func (o *operator) try(endpoint string) (done bool, err error) {
 		return o.add(endpoint)
 	}
 	if c := &o.report.Change; c.Op == Request {
-		status, body, err := o.request(endpoint, c.Method, c.Path, c.Body)
+		status, body, err := o.request(cmp.Or(c.Endpoint, endpoint), c.Method, c.Path, c.Body)
+		o.report.Status = status
 		if err != nil || status < fasthttp.StatusMultipleChoices || c.Also != "" && strings.Contains(body, c.Also) {
 			return err == nil, err
 		}
@@ -169,32 +174,20 @@ func (o *operator) verify(endpoint string) {
 
 // change sends a request to the members API and records it. A POST with an ID promotes that member.
 func (o *operator) change(endpoint, method, id string) (status int, response string, err error) {
-	body := ""
-	call := time.Now().UnixNano()
-	target := path.Join("/v2/members", id)
-	promotes := method == "POST" && id != ""
-	addsLearner := method == "POST" && o.report.Learner
-	switch {
-	case promotes:
-		target += "/promote"
-	case addsLearner:
-		body = fmt.Sprintf(`{"peerURLs":["http://%s"],"isLearner":true}`, o.report.Addr)
-	case method != "DELETE":
-		body = fmt.Sprintf(`{"peerURLs":["http://%s"]}`, o.report.Addr)
+	q := jepsen.MemberRequest{
+		Method:   method,
+		ID:       id,
+		Addr:     o.report.Addr,
+		Call:     time.Now().UnixNano(),
+		Learner:  method == "POST" && o.report.Learner,
+		Promotes: method == "POST" && id != "",
 	}
-	status, response, err = o.request(endpoint, method, target, body)
+	status, response, err = o.send(endpoint, &q)
 	if !errors.Is(err, errNotSent) {
-		o.report.Requests = append(o.report.Requests, jepsen.MemberRequest{
-			Method:   method,
-			ID:       id,
-			Addr:     o.report.Addr,
-			Call:     call,
-			Return:   time.Now().UnixNano(),
-			Status:   status,
-			Body:     strings.TrimSpace(response),
-			Learner:  addsLearner,
-			Promotes: promotes,
-		})
+		q.Return = time.Now().UnixNano()
+		q.Status = status
+		q.Body = strings.TrimSpace(response)
+		o.report.Requests = append(o.report.Requests, q)
 	}
 	return status, response, err
 }
@@ -244,7 +237,7 @@ func (o *operator) request(endpoint, method, path, body string) (status int, res
 		return 0, "", fmt.Errorf("%w to %s: %w", errNotSent, endpoint, err)
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(responseTimeout)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(cmp.Or(o.task.ResponseTimeout, responseTimeout))); err != nil {
 		return 0, "", fmt.Errorf("request to %s: %w", endpoint, err)
 	}
 	var req fasthttp.Request

@@ -18,6 +18,12 @@ type Task struct {
 	RetryFor time.Duration `json:"retry_for"`
 	// Wait is the delay before the first change.
 	Wait time.Duration `json:"wait,omitempty"`
+	// StopAfter, if set, is the time after which the remaining changes are skipped.
+	StopAfter time.Duration `json:"stop_after,omitempty"`
+	// ResponseTimeout bounds the wait for one response. The default is two seconds.
+	ResponseTimeout time.Duration `json:"response_timeout,omitempty"`
+	// API is used for the first attempt of each Add, Promote and Remove.
+	API API `json:"api,omitempty"`
 }
 
 // Change is a membership change or another administrative request.
@@ -33,6 +39,8 @@ type Change struct {
 	Path   string `json:"path,omitempty"`
 	Body   string `json:"body,omitempty"`
 	Also   string `json:"also,omitempty"`
+	// Endpoint, if set, receives the Request instead of the task's endpoints.
+	Endpoint string `json:"endpoint,omitempty"`
 	// Eager shortens the delay between retries.
 	Eager bool `json:"eager,omitempty"`
 }
@@ -60,6 +68,8 @@ type Report struct {
 	Change
 	Outcome Outcome `json:"outcome"`
 	ID      string  `json:"id,omitempty"` // member ID, if the cluster confirmed the change
+	// Status is the status of the last response to a Request, or 0 if there was no response.
+	Status int `json:"status,omitempty"`
 	// Conflicts is the number of 409 Conflict responses. Detail is the last error message.
 	Conflicts int    `json:"conflicts,omitempty"`
 	Detail    string `json:"detail,omitempty"`
