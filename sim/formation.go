@@ -151,6 +151,7 @@ func (f *formation) starting(m *machine) {
 	if n.listedAt == 0 {
 		n.listedAt = f.w.Now() + f.w.draws.between(forFormation, 100+uint64(m.Index), 3, 1, 1e9)
 	}
+	f.drawWrongFlags(m)
 	m.Args = []string{"node", flags.Arg(), f.w.plan.KnobsOf(m.Index).Arg()}
 	f.beginLife(m, fmt.Sprint(flags.Advertise, ":", peerPort))
 }

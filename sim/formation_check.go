@@ -28,6 +28,7 @@ func (f *formation) noted(p *process, kind note.Kind, b []byte) (consumed bool, 
 	switch kind {
 	case note.Identity:
 		f.notedIdentity(p, string(b))
+		p.m.checkMayJoin()
 	case note.Connected:
 		life.JoinedAt = p.Now()
 	case note.Configuration:

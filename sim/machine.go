@@ -29,6 +29,8 @@ type machine struct {
 	configurations ownConfigurations
 	membership     membership
 	node           *nodeSetup // nil in a run without a formation
+	wrong          wrongFlags
+	renamed        bool // the member has had another name
 	// earlierIncarnations is the number of incarnations that ran the earlier version.
 	earlierIncarnations int
 	// earlierOver, if set, ends the outage that is recorded while the earlier version runs.
@@ -51,6 +53,8 @@ type process struct {
 	term       uint64   // last reported Raft term
 	last       logEntry // last applied entry
 	logFailure string   // describes the failed log write or sync, if any
+	// onNote, if set, receives the notes of the process, which the checkers then do not see.
+	onNote func(kind note.Kind, data []byte)
 }
 
 // start starts a new process on the machine.
@@ -82,8 +86,9 @@ func (m *machine) environment() (env []string) {
 	// the same way, to verify the passwords on the recovered disk.
 	cheapHashes := []limits.Value{{Limit: plan.PasswordMemory, Value: plan.MinPasswordMemory}}
 	set(member, limits.Variable, limits.Encode(append(cheapHashes, p.Limits...)))
-	set(m.Name == drillName, limits.Variable, limits.Encode(cheapHashes))
+	set(m.Name == drillName || m.Name == outsiderName, limits.Variable, limits.Encode(cheapHashes))
 	set(member && p.WorkTakesTime, build.WorkEnv, d.cpuCosts(who))
+	set(m.hasWrongFlags(), note.OverridesEnv, m.wrong.settings.String())
 	return env
 }
 

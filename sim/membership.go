@@ -53,6 +53,7 @@ func (w *world) notedTable(p *process, b []byte) error {
 	w.tables = append(w.tables, t)
 	if t.LogIndex > w.table.LogIndex {
 		w.table = t
+		w.checkAddresses(p.m)
 		w.onTable()
 		w.onEvent(fault.MemberTable, p.m)
 	}

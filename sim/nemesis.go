@@ -84,6 +84,7 @@ func actionOf(name fault.Action) action {
 		fault.TransferLeader:   transferLeader,
 		fault.ChangeMembers:    changeMembers,
 		fault.Procedure:        procedure,
+		fault.Mistake:          mistake,
 		fault.Recover:          recoverCopy,
 	}[name]
 }
@@ -302,7 +303,7 @@ func (n *nemesis) reconciled() bool {
 }
 
 func (n *nemesis) disrupted() bool {
-	return slices.ContainsFunc(n.active, func(f *injection) bool { return f.spec.Class == fault.Disruption })
+	return slices.ContainsFunc(n.active, func(f *injection) bool { return f.spec.Class == fault.Disruption || isMistake(f) })
 }
 
 // allRegistered reports whether all members have published their URLs, and have applied these entries. Until then, a member

@@ -17,6 +17,10 @@ import (
 
 // noted dispatches a note, which is a report from a process to the host.
 func (w *world) noted(p *process, kind note.Kind, b []byte) {
+	if p.onNote != nil {
+		p.onNote(kind, b)
+		return
+	}
 	if p.m.isForeign() {
 		p.notedByForeign(kind, string(b))
 		return

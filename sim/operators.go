@@ -60,9 +60,10 @@ func (s *scenario) operateLater(f *injection, wait time.Duration, changes ...ope
 		}
 	}
 	retryFor := min(operatorTimeout, time.Duration(w.plan.QuietAtNanos-w.Now())+lastOperations)
+	api := []operator.API{operator.V2, operator.V3, operator.Consul}[f.chance(uint64(i))%3]
 	free.Args = []string{
 		"operator",
-		operator.Task{Endpoints: endpoints, Changes: changes, RetryFor: retryFor, Wait: wait}.Arg(),
+		operator.Task{Endpoints: endpoints, Changes: changes, RetryFor: retryFor, Wait: wait, API: api}.Arg(),
 	}
 	s.start(free)
 	return true

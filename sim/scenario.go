@@ -48,6 +48,8 @@ type scenario struct {
 	// drilling is set from the start of the drill until it has succeeded.
 	drilling bool
 	nemesis  *nemesis
+	// outsider is the machine on which the "mistake" fault starts additional nodes.
+	outsider *machine
 	// catchUpTo is the entry that all members must apply before the read-back; see caughtUp.
 	catchUpTo logEntry
 }
@@ -69,6 +71,7 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 		mayExit: true,
 	})
 	s.addOperators()
+	s.outsider = w.add(&machine{Machine: engine.Machine{Name: outsiderName, IP: outsiderNetwork + "1"}, mayExit: true})
 
 	if w.plan.Forms() {
 		w.formation = newFormation(s)
@@ -213,6 +216,8 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		if e.Killed || e.Code != 0 {
 			w.crash(m, e.Text)
 		}
+		return
+	case m == s.outsider && !m.Panicked():
 		return
 	case m == s.drill:
 		switch {

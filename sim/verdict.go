@@ -165,6 +165,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 	for _, m := range w.machines {
 		run.Addrs[clientURL(m)] = m.Name
 		run.Addrs[peerAddr(m)] = m.Name
+		run.Addrs[loopbackAddr(m)] = m.Name
 		run.Clocks[m.Name] = m.clockReadings
 	}
 	if w.formation != nil {

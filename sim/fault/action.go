@@ -52,6 +52,8 @@ const (
 	ChangeMembers Action = "change-members"
 	// Procedure is a series of steps by the operator of a cluster that was formed by gossip.
 	Procedure Action = "procedure"
+	// Mistake generates requests or flags that the cluster must reject or ignore.
+	Mistake Action = "mistake"
 	// Recover creates a new cluster from a copy of the target's disk, and checks that cluster.
 	Recover Action = "recover"
 )
@@ -146,6 +148,13 @@ const (
 	Usurp                  Variant = "usurp"                     // another cluster starts at a member's address
 	Neighbor               Variant = "neighbor"                  // another cluster starts at a former member's address
 	Strand                 Variant = "strand"                    // a server can reach only the client agents
+)
+
+// Variants of Mistake.
+const (
+	WrongRequests Variant = "requests" // a batch of administrative requests
+	WrongFlags    Variant = "flags"    // a member restarts with other flags
+	Outsider      Variant = "outsider" // an additional node starts with flags that must keep it out of the cluster
 )
 
 // Variants of Recover. An interrupted recovery starts over.

@@ -223,6 +223,14 @@ var specs = []Spec{
 
 	{Action: TransferLeader, Class: Maintenance, Causes: []Event{Vote, Elected}},
 	{
+		Action:   Mistake,
+		Class:    Maintenance,
+		Variants: []Variant{WrongRequests, WrongFlags, Outsider},
+		Shortest: 500 * time.Millisecond,
+		Longest:  1500 * time.Millisecond,
+		Causes:   []Event{Append, Vote, Elected},
+	},
+	{
 		Action: ChangeMembers,
 		Class:  Maintenance,
 		Variants: []Variant{
