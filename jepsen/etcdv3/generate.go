@@ -83,10 +83,11 @@ func (g *generator) fill(message protoreflect.MessageDescriptor, record reflect.
 			assign(field, g.scalar(b, r.Kind))
 		}
 	}
-	if r.IgnoreValue && !g.injectsDefect() {
+	// These flags are infrequent, so injectsDefect would almost never let them conflict with another field.
+	if r.IgnoreValue && !g.unvalidated {
 		r.Value = ""
 	}
-	if r.IgnoreLease && !g.injectsDefect() {
+	if r.IgnoreLease && !g.unvalidated {
 		r.Lease = 0
 	}
 }
