@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/cluster"
 	"holdfast/sim/fault"
@@ -59,7 +61,12 @@ func mistake(n *nemesis, f *injection) (string, func()) {
 func (s *scenario) membershipIsStable() bool {
 	w := s.w
 	lags := func(m *machine) bool { return m.memberID() == "" || w.lastApplied(m) < w.table.LogIndex }
-	return len(w.table.Servers) == len(s.servers()) && !slices.ContainsFunc(s.servers(), lags) &&
+	pending := func(q jepsen.MemberRequest) bool {
+		unknown := q.Status == 0 || q.Status == http.StatusInternalServerError
+		return unknown && w.Now() < q.Call+int64(operatorTimeout)
+	}
+	return !slices.ContainsFunc(w.memberRequests, pending) &&
+		len(w.table.Servers) == len(s.servers()) && !slices.ContainsFunc(s.servers(), lags) &&
 		!slices.ContainsFunc(s.members, s.inTransition) && cluster.MembershipAgrees(w.evidence(nil, true))
 }
 
@@ -80,6 +87,12 @@ func (n *nemesis) watchDisturbances(f *injection) func() bool {
 	return func() bool {
 		return calm && !w.slowed() && len(w.silences) == exits && maps.Equal(before, otherFaults())
 	}
+}
+
+// mistakeInProgress reports whether the membership must stay as it is, because a change could make a mistake valid.
+func (n *nemesis) mistakeInProgress() bool {
+	sendsMistakes := func(m *machine) bool { return m.proc != nil && m.proc.onNote != nil }
+	return slices.ContainsFunc(n.active, isMistake) || slices.ContainsFunc(n.s.operators, sendsMistakes)
 }
 
 func isMistake(f *injection) bool { return f.Action == fault.Mistake }
@@ -158,7 +171,7 @@ func (g *mistakes) send(attempts []attempt) {
 func (g *mistakes) check(a attempt, r operator.Report) {
 	w := g.s.w
 	request := fmt.Sprintf("%s %s %.300s", a.method, a.path, a.body)
-	w.log(a.to.Name, "operator", fmt.Sprintf("%s: %s %.200s", request, r.Outcome, r.Detail))
+	w.log(a.to.Name, "operator", fmt.Sprintf("%s: %.200s", request, cmp.Or(r.Detail, "accepted")))
 	accepted := r.Outcome == operator.Done
 	switch {
 	case accepted && a.invalid && (!a.ifUndisturbed || g.undisturbed()):

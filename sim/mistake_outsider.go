@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -88,10 +87,6 @@ func (g *mistakes) wrongAddress(x *machine, flags *note.NodeFlags) (string, []at
 	flags.RetryJoin = g.joinList()
 	x.wrong.settings = g.bootstrapFlag()
 	x.wrong.settings["PeerURLs"] = peerURLs(addr)
-	if g.mayLoseMembers() {
-		x.wrong.settings["Bootstrap"] = false
-		x.wrong.settings["BootstrapExpect"] = 0
-	}
 	// The flags take effect if all members are down.
 	p := witness.proc
 	x.wrong.excludes = func() bool { return witness.proc == p && witness.cond.stopRequested == 0 }
@@ -155,7 +150,7 @@ func (g *mistakes) hasPublished(m *machine) bool {
 func (g *mistakes) swappedDisk(x *machine, flags *note.NodeFlags) (string, []attempt) {
 	owner := g.s.find(g.f.Target.Peer, g.hasPublished, g.f.target, g.s.w.leader)
 	m := g.f.target
-	searched := cmp.Or(2*int64(g.s.w.plan.Knobs.SnapshotBytes), 1<<20) // a member does not search a longer log for its peers
+	searched := 2 * int64(g.s.w.plan.Knobs.SnapshotBytes) // a member does not search a longer log for its peers
 	if owner == nil || m.renamed || owner.Disk.Used() > searched {
 		return g.unlistedMember(x, flags)
 	}

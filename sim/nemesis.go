@@ -212,6 +212,9 @@ func (n *nemesis) apply(scheduled fault.Fault, target *machine) *injection {
 		return nil
 	}
 	spec, _ := fault.Lookup(scheduled.Action)
+	if spec.ByOperator() && spec.Action != fault.TransferLeader && n.mistakeInProgress() {
+		return nil
+	}
 	f := &injection{
 		Fault:  scheduled,
 		spec:   spec,

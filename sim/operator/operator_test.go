@@ -57,3 +57,27 @@ func TestOperatorRejectsMalformedArgs(t *testing.T) {
 		assert.Error(t, err, bad)
 	}
 }
+
+// The checkers know only the v2 API's statuses, so the other APIs must be reported in the same terms.
+func TestEveryAPIIsReportedAsV2(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		network := clustertest.Start(t, clustertest.Config{NewServer: apis.All}).Network
+		add := Change{Op: Add, Addr: "n2:2380"}
+		for _, api := range []API{V2, V3, Consul} {
+			task := Task{
+				Endpoints: []string{"http://n1:2379"},
+				Changes:   []Change{add, add, {Op: Remove, Addr: add.Addr}},
+				RetryFor:  time.Second,
+				API:       api,
+			}
+			var statuses []int
+			var ids []string
+			require.NoError(t, Run(network.Host("o1"), task, func(r Report) {
+				statuses = append(statuses, r.Requests[0].Status)
+				ids = append(ids, r.ID)
+			}))
+			require.Equal(t, []int{201, 409, 204}, statuses, api)
+			assert.Equal(t, ids[0], ids[2], api)
+		}
+	})
+}
