@@ -39,7 +39,7 @@ func (m *machine) correctFlags() {
 // checkMayJoin is called when a node reports that it is part of a cluster.
 func (m *machine) checkMayJoin() {
 	if m.hasWrongFlags() && m.wrong.excludes != nil && m.wrong.excludes() {
-		m.w.violate(anomaly.UnsafeReconfiguration, m, "%s became part of a cluster despite its mistaken settings: %v",
+		m.w.violate(anomaly.UnsafeReconfiguration, m, "%s joined or created a cluster with these mistaken settings: %v",
 			m.Name, m.wrong.settings)
 	}
 }
@@ -70,7 +70,7 @@ func initialCluster(machines []*machine) (list []node.InitialMember) {
 }
 
 // restartWithIgnoredFlags restarts a member with flags that apply only to its first start, or that must not affect its
-// identity. The usual checkers verify that it remains the same member.
+// identity.
 func (g *mistakes) restartWithIgnoredFlags() (string, func()) {
 	m := g.f.target
 	choices := []note.Overrides{
@@ -96,7 +96,9 @@ func (g *mistakes) restartWithIgnoredFlags() (string, func()) {
 		maps.Copy(settings, oneOf(g.Rand, choices...))
 	}
 	m.renamed = m.renamed || settings["Name"] != nil
-	m.wrong = wrongFlags{settings: settings, disk: m.Disk}
+	id := m.memberID()
+	isNewMember := func() bool { return m.memberID() != id && !g.mayLoseMembers() }
+	m.wrong = wrongFlags{settings: settings, disk: m.Disk, excludes: isNewMember}
 	m.proc.Kill()
 	g.s.w.log(m.Name, "flags", settings.String())
 	return m.Name + " restarts with wrong flags", m.correctFlags
@@ -117,7 +119,7 @@ func (f *formation) drawWrongFlags(m *machine) {
 	}
 	m.wrong = wrongFlags{disk: m.Disk}
 	r := rand.New(rand.NewPCG(w.draws.at(forFormation, 10, life(m.Index, m.Incarnation)), 0))
-	until := w.Now() + int64(300*time.Millisecond) + r.Int64N(int64(1500*time.Millisecond))
+	until := w.Now() + int64(time.Second) + r.Int64N(int64(1500*time.Millisecond))
 	// At most one of the initial servers is affected, because several could agree on the wrong values.
 	spared := m.Incarnation == 0 && m.Index != 1 || r.IntN(3) > 0
 	if spared || !n.joins || n.flags.Client || n.intendedCluster != "" || until >= w.plan.QuietAtNanos {
