@@ -120,12 +120,12 @@ func (m *Member) catchUp() bool {
 	return err == nil
 }
 
-// confirmDenial keeps a lagging member from denying a permission that was granted after a. It returns nil if the caller must
-// be authorized again, ErrNotReady if a may be arbitrarily old, and otherwise the denial.
-func (m *Member) confirmDenial(a *access.Access, denial error) error {
+// confirmDenial keeps a lagging member from denying a permission that was just granted. It returns nil if the caller must be
+// authorized again, ErrNotReady if the checked permissions may be arbitrarily old, and otherwise the denial.
+func (m *Member) confirmDenial(checked *access.Access, denial error) error {
 	servesReads := m.catchUp() || m.replica.Ready() && m.replica.Synced()
 	switch {
-	case m.replica.Access().Revision != a.Revision:
+	case m.replica.Access().Revision != checked.Revision:
 		return nil
 	case !servesReads:
 		return ErrNotReady

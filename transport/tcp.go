@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net"
+
+	"holdfast/transport/latency"
 )
 
 // tcpNetwork is the operating system's TCP.
@@ -25,7 +27,8 @@ func (tcpNetwork) Listen(addr string) (net.Listener, error) {
 
 // Dial implements Network. Go enables TCP_NODELAY on all connections by default; a test verifies this.
 func (tcpNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	d := net.Dialer{KeepAlive: keepAlive}
+	// Without a deadline, the dialer would spend all of its time on the first address of a host.
+	d := net.Dialer{KeepAlive: keepAlive, Deadline: latency.Expiry(ctx)}
 	c, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("transport: dial %s: %w", addr, err)

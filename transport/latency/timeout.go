@@ -37,6 +37,18 @@ func ObserveDial(ctx context.Context, took time.Duration) {
 	}
 }
 
+// Expiry returns the time at which the innermost timeout of [WithTimeout] expires unless it is extended further. It returns
+// the zero time if ctx has no such timeout.
+func Expiry(ctx context.Context) time.Time {
+	c, ok := ctx.Value(timeoutKey{}).(*timeoutContext)
+	if !ok {
+		return time.Time{}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.began.Add(Extend(c.timeout, c.slowest))
+}
+
 type timeoutKey struct{}
 
 // timeoutContext embeds its parent rather than inner, from which derived contexts would inherit context.Canceled.

@@ -44,3 +44,14 @@ func TestCanceledTimeoutIsNotExceeded(t *testing.T) {
 	cancel()
 	assert.Equal(t, context.Canceled, ctx.Err())
 }
+
+func TestExpiryFollowsExtensions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		assert.Zero(t, Expiry(t.Context()))
+		ctx, cancel := WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		ObserveDial(ctx, time.Millisecond)
+		<-ctx.Done()
+		assert.Zero(t, time.Until(Expiry(ctx)))
+	})
+}

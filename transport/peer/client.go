@@ -7,12 +7,9 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"net"
 	"sync"
-	"time"
 
 	"holdfast/transport"
-	"holdfast/transport/latency"
 )
 
 // ErrNoTLS means that a request was not sent because of [Client.RequireTLS].
@@ -25,18 +22,6 @@ type Client struct {
 	Identity transport.ClusterIdentity
 	// RequireTLS forbids sending a request over an unencrypted connection.
 	RequireTLS bool
-	// DialTimeout, if positive, detects an unresponsive peer early in a call that may take long. It is extended as
-	// described at [latency.WithTimeout].
-	DialTimeout time.Duration
-}
-
-func (c Client) dial(ctx context.Context, addr string, proto transport.Proto) (net.Conn, transport.ClusterIdentity, error) {
-	if c.DialTimeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = latency.WithTimeout(ctx, c.DialTimeout)
-		defer cancel()
-	}
-	return transport.DialProto(ctx, c.Network, addr, proto, c.Identity)
 }
 
 // Error describes a failed RPC.
@@ -58,18 +43,18 @@ func (e *Error) Unwrap() error { return e.cause }
 
 // Handshake connects to the peer port at addr without sending a request, and returns the peer's identity.
 func (c Client) Handshake(ctx context.Context, addr string) (transport.ClusterIdentity, error) {
-	conn, peer, err := c.dial(ctx, addr, transport.ProtoControl)
+	conn, peer, err := transport.DialProto(ctx, c.Network, addr, transport.ProtoControl, c.Identity)
 	if err == nil {
 		_ = conn.Close() // nothing was sent
 	}
 	return peer, err
 }
 
-// Call calls the method on the node at addr. Only ctx bounds the response. The error is an *[Error]; if its Remote field is
+// Call calls the method on the node at addr. Only ctx bounds the call. The error is an *[Error]; if its Remote field is
 // false, the node may have executed the request.
 func (m Method[P, R]) Call(ctx context.Context, c Client, addr string, params P) (R, error) {
 	var result, zero R
-	conn, peer, err := c.dial(ctx, addr, m.Service.Proto)
+	conn, peer, err := transport.DialProto(ctx, c.Network, addr, m.Service.Proto, c.Identity)
 	if err != nil {
 		return zero, &Error{Peer: peer, message: err.Error(), cause: err}
 	}

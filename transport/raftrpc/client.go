@@ -60,7 +60,6 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	encoded := startFrame((*pooled)[:0], req.kind, 0)
 	encoded = req.encode(encoded, envelope{target: req.target, timeout: timeout})
 	defer func() { releaseBuffer(pooled, encoded) }()
-	setLatency(encoded, it.t.reportedLatency(req.target, begin))
 
 	transferTime := time.Duration(len(encoded)) * time.Second / bytesPerSecond
 	deadline := begin.Add(timeout + transferTime)
@@ -80,6 +79,7 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 		deadline = deadline.Add(rc.dialTook)
 	}
 
+	setLatency(encoded, it.t.reportedLatency(req.target, begin, rc.dialTook))
 	rc.peer = req.target
 	it.addInflight(rc)
 	it.t.monitor.onRequest(rc, begin)

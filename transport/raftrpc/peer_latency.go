@@ -97,13 +97,14 @@ func (l *latencyTable) forgetSender() {
 	l.sender = 0
 }
 
-// latencyOf returns a peer's latency, or the inherited latency until the peer has responded.
-func (l *latencyTable) latencyOf(id raft.ServerID, now time.Time) time.Duration {
+// latencyOf returns a peer's latency. Until the peer has responded, that is the inherited latency, as far as the duration of
+// a dial confirms it: the former leader may have been the only slow server.
+func (l *latencyTable) latencyOf(id raft.ServerID, now time.Time, dialTook time.Duration) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := l.peers[id]
 	if p == nil {
-		return l.inherited.At(now)
+		return min(l.inherited.At(now), dialTook)
 	}
 	return l.estimate(p, now)
 }

@@ -37,17 +37,15 @@ func TestFollowerLearnsRoundTripTime(t *testing.T) {
 
 // A candidate has no measurements yet. It must neither reset its voters' timeouts nor keep an outdated latency alive.
 func TestCandidateInheritsLatency(t *testing.T) {
-	const inherited = 600 * time.Millisecond
+	const inherited = 200 * time.Millisecond
 	for _, roundTrip := range []time.Duration{inherited, 0} {
 		synctest.Test(t, func(t *testing.T) {
-			p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
-				time.Sleep(roundTrip)
-				return agree(rpc)
-			})
+			p := newPair(t, nil, agree)
+			p.network.SetRoundTrip(roundTrip)
 			p.caller.latencies.setSenderLatency(inherited)
 			require.NoError(t, p.h.RequestVote("s2", "s2:2380",
 				&raft.RequestVoteRequest{RPCHeader: headerOf("s1"), Term: 1}, &raft.RequestVoteResponse{}))
-			assert.Equal(t, inherited, p.called.SenderLatency())
+			assert.Equal(t, roundTrip, p.called.SenderLatency())
 			assert.Equal(t, roundTrip, p.caller.SlowestLatency())
 
 			_, err := p.realHeartbeat(1)

@@ -354,8 +354,8 @@ func (t *Transport) PeerStats() []PeerStats { return t.peerStats.read() }
 // reportedLatency returns the latency that a request to a peer reports: that of this server or of its round trips to
 // the peer. What other servers have reported in their requests counts only until the peer has responded, because the
 // figure could otherwise circulate forever.
-func (t *Transport) reportedLatency(peer raft.ServerID, now time.Time) time.Duration {
-	return max(t.latencies.latencyOf(peer, now), t.cfg.LocalLatency())
+func (t *Transport) reportedLatency(peer raft.ServerID, now time.Time, dialTook time.Duration) time.Duration {
+	return max(t.latencies.latencyOf(peer, now, dialTook), t.cfg.LocalLatency())
 }
 
 // extendTimeout returns a timeout that is at least minimum, and allows for the current latency.

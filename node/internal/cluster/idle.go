@@ -76,7 +76,7 @@ func (mgr *Manager) requestAdmission(ctx context.Context, addr string, credentia
 // requestAdmissionFrom requests that a member add this idle server to its cluster, and sends the resulting identity to Wait.
 func (mgr *Manager) requestAdmissionFrom(ctx context.Context, member *status, credential Credential) error {
 	request := joinRequest{Member: mgr.memberID(), PeerAddr: mgr.cfg.peerAddr()}
-	memberID, err := callWithCredential(ctx, admitMethod, mgr, member.dialed, request, credential)
+	memberID, err := callWithCredential(ctx, admitMethod, mgr, member.dialed, request, credential, callTimeout)
 	switch {
 	case errors.Is(err, ErrNoConsent):
 		return withConsentAdvice(err, mgr.cfg.peerAddr())

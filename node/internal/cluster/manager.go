@@ -94,7 +94,7 @@ func StartManager(ctx context.Context, cfg Config) (*Manager, error) {
 
 // verify checks that a server is assigned at most one identity, and only under a claim.
 func (mgr *Manager) verify() error {
-	// Each value is read before the values that are set earlier, because the server may be joining concurrently.
+	// Read these values in the reverse order of their writes, because the server may be joining concurrently.
 	isMember := mgr.Member() != nil
 	isAdmitted := len(mgr.admitted) > 0
 	cluster := mgr.mux.Identity().Cluster

@@ -106,19 +106,18 @@ var (
 // DescribeCluster returns the result of [JoinHandler.DescribeCluster] on the member at a peer address. The error wraps
 // ErrNoConsent if authentication is on and the credential is not root's.
 func (mgr *Manager) DescribeCluster(ctx context.Context, addr string, c Credential) (json.RawMessage, error) {
-	return callWithCredential(ctx, describeMethod, mgr, addr, joinRequest{}, c)
+	return callWithCredential(ctx, describeMethod, mgr, addr, joinRequest{}, c, queryTimeout)
 }
 
 // callWithCredential sends a joining server's request without credentials, and retries with the credential only if the
-// cluster requires one.
+// cluster requires one. The timeout applies to each call on fast machines.
 func callWithCredential[R any](
 	ctx context.Context, method peer.Method[joinRequest, R], mgr *Manager, addr string,
-	req joinRequest, credential Credential,
+	req joinRequest, credential Credential, timeout time.Duration,
 ) (R, error) {
 	client := mgr.cfg.anonymousClient()
-	client.DialTimeout = queryTimeout
 	call := func(client peer.Client, req joinRequest) (R, error) {
-		callCtx, cancel := latency.WithTimeout(ctx, latency.Extend(callTimeout, mgr.Latency()))
+		callCtx, cancel := latency.WithTimeout(ctx, latency.Extend(timeout, mgr.Latency()))
 		defer cancel()
 		return method.Call(callCtx, client, addr, req)
 	}

@@ -93,7 +93,7 @@ func newBatcher(cfg *Config, s *state, counters *counters) *batcher {
 func (b *batcher) verify() error {
 	switch {
 	case len(b.queue) > 0 && (b.closed || b.leadership == nil):
-		return fmt.Errorf("batcher: %d proposals are queued without a leadership", len(b.queue))
+		return fmt.Errorf("batcher: %d proposals are queued on a follower", len(b.queue))
 	case len(b.inflight) > cap(b.proposed):
 		return fmt.Errorf("batcher: %d entries are in flight", len(b.inflight))
 	case b.pauses < 0:

@@ -214,7 +214,7 @@ func (h *V2Hub) match() {
 	h.spare = latest.events[:0]
 }
 
-// verify checks that an update includes every event that its history has gained since the index matched.
+// verify checks that an update includes every event that its history has gained after the last matched index.
 func (u *update) verify(matched tree.Index) error {
 	added, _ := u.history.Since(max(matched+1, u.history.First()))
 	if len(u.events) < len(added) {
