@@ -52,7 +52,7 @@ func TestForeignClusterFaultSwapsAndRestoresDisks(t *testing.T) {
 	w.noted(reporter(m[2]), note.Commit, []byte("an entry"))
 	advance(t, n.s.w, 6e8)
 	assert.NotNil(t, m[0].proc)
-	assert.Equal(t, map[string]int{"impostor": 1}, w.counts.Faults)
+	assert.Equal(t, map[string]int{"impostor/foreign": 1}, w.counts.Faults)
 	assert.Equal(t, probeCounts{probeForeign: 1}, w.probeCounts)
 	assert.Empty(t, w.roles)
 	assert.Len(t, w.commits, 3)

@@ -76,7 +76,9 @@ func (n *nemesis) watchDisturbances(f *injection) func() bool {
 	dropsConnections := slices.ContainsFunc(w.plan.Limits, func(v limits.Value) bool {
 		return v.Limit == "transport.MaxPending" || v.Limit == "transport.AcceptQueue"
 	})
-	calm := !dropsConnections && !slices.ContainsFunc(n.active, (*injection).mayPreventElection)
+	unlisted := func(m *machine) bool { return m.node != nil && m.node.listedAt > w.Now() }
+	calm := !dropsConnections && !slices.ContainsFunc(n.active, (*injection).mayPreventElection) &&
+		!slices.ContainsFunc(n.s.members, unlisted)
 	otherFaults := func() map[string]int {
 		counts := maps.Clone(w.counts.Faults)
 		delete(counts, f.Name())
@@ -139,7 +141,7 @@ func (g *mistakes) send(attempts []attempt) {
 	if i < 0 || remaining <= 0 || len(attempts) == 0 {
 		return
 	}
-	// The operator outwaits the servers, so that a request is not executed after a later change has made it valid.
+	// The operator has a longer timeout than the servers, so that no request is executed after a later change has made it valid.
 	task := operator.Task{Endpoints: []string{clientURL(g.f.target)}, StopAfter: remaining, ResponseTimeout: operatorTimeout}
 	for _, a := range attempts {
 		task.Changes = append(task.Changes, operator.Change{

@@ -82,7 +82,7 @@ func TestInvalidDecisionLogErrorHasLocation(t *testing.T) {
 		`unknown event "dawn"`:                withFault(`"at":3`, `"event":"dawn"`),
 		`unknown role "king"`:                 withFault("all", "king"),
 		"stop applies to one":                 withFault("kill", "stop"),
-		"before the quiet period":             withFault(`"at":3`, `"at":99000000000`),
+		"before the quiet period":             withFault(`"at":3`, `"at":999000000000`),
 		"target.member: 4 is out of range":    withFault(`"member":1`, `"member":4`),
 		"trigger.after: 5000 is out of range": withFault(`"at":3`, `"after":5000`),
 		"fault 5000: duplicate ID":            head + "\n" + killLine + killLine,

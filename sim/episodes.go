@@ -6,14 +6,11 @@ import (
 	"time"
 
 	"holdfast/sim/fault"
+	"holdfast/sim/plan"
 )
 
-const (
-	// episodeInterval is the interval at which the queue checks whether the next episode can start.
-	episodeInterval = int64(50 * time.Millisecond)
-	// lastEpisode is the interval before the quiet period in which no episode starts.
-	lastEpisode = int64(500 * time.Millisecond)
-)
+// episodeInterval is the interval at which the queue checks whether the next episode can start.
+const episodeInterval = int64(50 * time.Millisecond)
 
 // episodeQueue starts episodes in order, each when the cluster is ready for it. See [fault.Trigger.Gap].
 type episodeQueue struct {
@@ -23,9 +20,9 @@ type episodeQueue struct {
 	startedAt map[int]time.Duration
 	// armed is set while the last episode waits for its event.
 	armed bool
-	// lastStart, lastDisrupted and lastUnready are the last times at which an episode started, a disruption was active,
-	// and the cluster was not ready.
-	lastStart, lastDisrupted, lastUnready int64
+	// lastStart and lastDisrupted are the last times at which an episode started and a disruption was active. readyAt is the
+	// first time after lastStart at which the cluster was ready, if it has been.
+	lastStart, lastDisrupted, readyAt int64
 	// catchUpTo is the highest index that any member had applied at lastDisrupted.
 	catchUpTo uint64
 }
@@ -42,7 +39,9 @@ type episode struct {
 func (q *episodeQueue) poll() {
 	w := q.n.s.w
 	now := w.Now()
-	if now >= w.plan.QuietAtNanos-lastEpisode {
+	// Some checks apply only to an outage that nothing else disturbs.
+	isFinalOutage := func(f *injection) bool { return f.spec.Class == fault.Disruption && f.ends == w.plan.QuietAtNanos }
+	if now >= w.plan.QuietAtNanos-int64(plan.QuietMargin) || slices.ContainsFunc(q.n.active, isFinalOutage) {
 		return
 	}
 	if q.n.disrupted() {
@@ -51,11 +50,12 @@ func (q *episodeQueue) poll() {
 	}
 	timeout := w.plan.RecoveryTimeoutNanos
 	timedOut := timeout > 0 && now >= max(q.lastStart, q.lastDisrupted)+timeout
-	if !timedOut && !q.recovered() {
-		q.lastUnready = now
+	ready := timedOut || q.recovered()
+	if ready && q.readyAt <= q.lastStart {
+		q.readyAt = now
 	}
 	if !q.armed && now >= q.n.noFaultsUntil {
-		q.startNext(now)
+		q.startNext(now, ready)
 	}
 	w.At(now+episodeInterval, q.poll)
 }
@@ -67,11 +67,11 @@ func (q *episodeQueue) recovered() bool {
 	return q.n.healthy() && s.w.leader.proc.last.term == s.w.leader.proc.term && !slices.ContainsFunc(s.servers(), lags)
 }
 
-func (q *episodeQueue) startNext(now int64) {
+func (q *episodeQueue) startNext(now int64, ready bool) {
 	for i, e := range q.waiting {
 		switch {
 		case now < int64(e.Trigger.At):
-		case now < q.dueAt(e):
+		case !q.isDue(e.Trigger, now, ready):
 			if !e.postponed {
 				return
 			}
@@ -86,11 +86,11 @@ func (q *episodeQueue) startNext(now int64) {
 	}
 }
 
-func (q *episodeQueue) dueAt(e *episode) int64 {
-	if e.Trigger.Overlaps {
-		return q.lastStart + int64(e.Trigger.Gap)
+func (q *episodeQueue) isDue(t fault.Trigger, now int64, ready bool) bool {
+	if t.Overlaps {
+		return now >= q.lastStart+int64(t.Gap)
 	}
-	return max(q.lastStart, q.lastUnready) + int64(e.Trigger.Gap)
+	return ready && now >= q.readyAt-episodeInterval+int64(t.Gap) // the cluster became ready between two polls
 }
 
 // start injects a fault or makes it wait for its event. It returns false if the fault is not applicable.
@@ -101,10 +101,9 @@ func (q *episodeQueue) start(f fault.Fault) bool {
 	w := q.n.s.w
 	injected := false
 	inject := func(source *machine) {
-		injected = true
-		q.armed = false
+		injected = q.n.inject(f, source, nil)
+		q.armed = !injected && source != nil // if the target is down, try again at the deadline
 		q.lastStart = w.Now()
-		q.n.inject(f, source, nil)
 	}
 	q.armed = true
 	deadline := q.n.await(f.Trigger, inject)

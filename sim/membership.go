@@ -148,6 +148,7 @@ func (s *scenario) added(m *machine, id string) {
 	own.waits = true
 	own.joins++
 	after := s.w.draws.between(forMembers, uint64(m.Index), uint64(own.joins), joinShortest, joinLongest)
+	after = max(after*after/joinLongest, joinShortest) // favor a start while the change is still being replicated
 	s.w.log(m.Name, "added",
 		fmt.Sprintf("to the member table, ID %s; starts in %v", id, time.Duration(after).Round(time.Microsecond)))
 	at := s.w.Now()

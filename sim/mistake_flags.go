@@ -44,6 +44,14 @@ func (m *machine) checkMayJoin() {
 	}
 }
 
+// checkStaticID is called with the Identity note of a static member, which must keep its ID in spite of wrong flags.
+func (m *machine) checkStaticID(identity string) {
+	if _, id, _ := strings.Cut(identity, " "); m.hasWrongFlags() && isMember(m) && id != m.membership.id {
+		m.w.violate(anomaly.UnsafeReconfiguration, m, "%s changed its ID from %s to %s with these mistaken settings: %v",
+			m.Name, m.membership.id, id, m.wrong.settings)
+	}
+}
+
 // checkAddresses checks that the member table has no address that occurs only in mistakes.
 func (w *world) checkAddresses(reporter *machine) {
 	for _, s := range w.table.Servers {
@@ -114,14 +122,14 @@ func (g *mistakes) bootstrapFlag() note.Overrides {
 func (f *formation) drawWrongFlags(m *machine) {
 	w := f.w
 	n := m.node
-	if m.wrong.disk == m.Disk {
+	if !w.plan.Formation.WrongFlags || m.wrong.disk == m.Disk {
 		return
 	}
 	m.wrong = wrongFlags{disk: m.Disk}
 	r := rand.New(rand.NewPCG(w.draws.at(forFormation, 10, life(m.Index, m.Incarnation)), 0))
 	until := w.Now() + int64(time.Second) + r.Int64N(int64(1500*time.Millisecond))
 	// At most one of the initial servers is affected, because several could agree on the wrong values.
-	spared := m.Incarnation == 0 && m.Index != 1 || r.IntN(3) > 0
+	spared := m.Incarnation == 0 && m.Index != 1 || r.IntN(3) == 0
 	if spared || !n.joins || n.flags.Client || n.intendedCluster != "" || until >= w.plan.QuietAtNanos {
 		return
 	}

@@ -178,14 +178,14 @@ func (n *nemesis) occurred(event fault.Event, source *machine) {
 	oldest.notify(source)
 }
 
-// inject is like applyToTargets, but can be called during a process's turn.
-func (n *nemesis) inject(f fault.Fault, source, previous *machine) {
+// inject is like applyToTargets, but can be called during a process's turn. It returns true if it has deferred the fault.
+func (n *nemesis) inject(f fault.Fault, source, previous *machine) bool {
 	if spec, _ := fault.Lookup(f.Action); spec.Instant {
-		n.applyToTargets(f, source, previous)
-		return
+		return n.applyToTargets(f, source, previous)
 	}
 	// Other actions may start and kill processes, which is not possible during a turn.
 	n.s.w.At(n.s.w.Now(), func() { n.applyToTargets(f, source, previous) })
+	return true
 }
 
 // applyToTargets applies a fault and arms its follow-ups. It returns false if the fault is not applicable to any target.
@@ -285,7 +285,7 @@ func (n *nemesis) until(at int64, undo func()) func() {
 }
 
 // healthy reports whether the cluster has a leader, all of its members are running, undisrupted and in the cluster, and no
-// operator is at work.
+// operator is running.
 func (n *nemesis) healthy() bool {
 	w := n.s.w
 	unavailable := func(m *machine) bool {
@@ -310,7 +310,7 @@ func (n *nemesis) disrupted() bool {
 }
 
 // allRegistered reports whether all members have published their URLs, and have applied these entries. Until then, a member
-// that has lost its disk cannot be told from one that is starting for the first time.
+// that has lost its disk cannot be distinguished from a member that is starting for the first time.
 func (n *nemesis) allRegistered() bool {
 	w := n.s.w
 	unpublished := func(s jepsen.MemberInfo) bool { return !s.Votes }

@@ -38,6 +38,8 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 		w.history = append(w.history, b...)
 	case note.Idle:
 		w.onIdle(p)
+	case note.Identity:
+		p.m.checkStaticID(string(b))
 	case note.Role:
 		err = w.notedRole(p, string(b))
 	case note.Commit:

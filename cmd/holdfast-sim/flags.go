@@ -43,7 +43,7 @@ func scenarioFlags(duration time.Duration) []cli.Flag {
 			Name: "nodes", DefaultText: "chosen by the seed",
 			Usage: fmt.Sprintf("number of members of a static cluster, %d to %d", plan.MinNodes, plan.MaxNodes),
 		},
-		&cli.DurationFlag{Name: "duration", Value: duration, Usage: "how long clients run, in virtual time; runs with little traffic take twice as long"},
+		&cli.DurationFlag{Name: "duration", Value: duration, Usage: "how long clients run, in virtual time; doubled if the seed selects a fault run"},
 		&cli.StringSliceFlag{
 			Name: "workload", DefaultText: "chosen by the seed",
 			Usage: "`NAMES` of the client workloads to run: " + strings.Join(suite.Workloads(), " ") + ", or " +

@@ -18,12 +18,12 @@ type preset struct {
 var presets = []preset{
 	{
 		name:  "quick",
-		usage: "60 seeds of 20 virtual seconds each",
-		flags: map[string]string{"seeds": "60", "duration": "20s"},
+		usage: "72 seeds with the default duration",
+		flags: map[string]string{"seeds": "72"},
 	},
 	{
 		name:  "release",
-		usage: "2,000 seeds of one virtual minute each, which must reach every probe",
+		usage: "2,000 seeds with a duration of one minute, which must reach every probe",
 		flags: map[string]string{
 			"seeds": "2000", "duration": "1m", "every-probe": "true",
 		},

@@ -46,7 +46,7 @@ func TestReplayRejectsCorruptLogs(t *testing.T) {
 		"the file is empty": func(string) string { return "" },
 		"line 1":            func(s string) string { return "\x00\x01\x02" + s },
 		"format": func(s string) string {
-			return strings.Replace(s, "decisions 3", "decisions 9", 1)
+			return strings.Replace(s, "decisions ", "decisions 9", 1)
 		},
 		"line 2":                        func(s string) string { return strings.Replace(s, "\n{", "\n{{", 1) },
 		"unknown field":                 func(s string) string { return strings.Replace(s, `"action"`, `"sort"`, 1) },

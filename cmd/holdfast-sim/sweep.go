@@ -19,7 +19,7 @@ func sweepFlags() []cli.Flag {
 			Name:  "cover",
 			Usage: "add the statements that run to the coverage profile in `FILE`, which guest --cover wrote",
 		},
-		&cli.BoolFlag{Name: "every-probe", Usage: "fail unless every probe (a rare state) is reached by at least one seed"},
+		&cli.BoolFlag{Name: "every-probe", Usage: "fail unless every probe (a rare state) is reached and every fault variant happens"},
 	}
 }
 

@@ -66,9 +66,10 @@ func (p *Plan) drawCluster(s seed, o *Options) {
 	forms := o.Formation != "" || o.requires(fault.Formation) || mayForm && s.enables("formation", o.kind().formationPercent)
 	if forms && !o.idle() {
 		p.drawFormation(s, o.Formation)
+		p.Formation.WrongFlags = o.Faults == nil && s.enables("wrong flags", 40)
 		return
 	}
-	if o.requires(fault.Spares) || o.Faults == nil && s.enables("membership changes", 45) {
+	if o.requires(fault.Spares) || o.Faults == nil && s.enables("membership changes", 52) {
 		if o.Nodes == 0 {
 			p.Nodes = min(p.Nodes, MaxNodes-2)
 		}
@@ -132,18 +133,18 @@ func drawWorkloadNames(s seed, kind runKind) []string {
 	if s.enables("v2", 80) {
 		include(40, etcdv2.KeyWorkloads()...)
 	}
-	if s.enables("v3", 80) {
+	if s.enables("v3", kind.v3Percent) {
 		include(55, suite.V3Workloads()...)
 	}
 	if len(names) == 0 {
-		names = append(names, oneOf(s.stream("only workload"), append(etcdv2.KeyWorkloads(), suite.V3Workloads()...)...))
+		names = append(names, oneOf(s.stream("only workload"), "register", "cas", "v3-kv"))
 	}
 	for r := s.stream("fewer workloads"); len(names) > kind.maxWorkloads; {
 		i := r.IntN(len(names))
 		names = slices.Delete(names, i, i+1)
 	}
 	// These workloads accompany the others.
-	include(20, "poll")
+	include(kind.pollPercent, "poll")
 	include(kind.usersPercent, etcdv2.AccessWorkload)
 	return names
 }

@@ -38,6 +38,8 @@ type Formation struct {
 	AdvertiseNames bool `json:"advertise_names,omitempty"`
 	// PreferAgents makes clients send most requests through client agents.
 	PreferAgents bool `json:"prefer_agents,omitempty"`
+	// WrongFlags makes some servers start with flags that keep them from joining, until an operator corrects them.
+	WrongFlags bool `json:"wrong_flags,omitempty"`
 	// DeadAfterNanos is the time after which the leader removes an unreachable server. Zero means never.
 	DeadAfterNanos int64 `json:"dead_after,omitempty"`
 }
@@ -72,7 +74,7 @@ func (p *Plan) drawFormation(s seed, mode string) {
 	if (mode == FormBootstrap || mode == FormExpect) && chance(r, 33) {
 		f.DeadAfterNanos = int64(uniform(r, time.Second, 3*time.Second))
 	}
-	f.Agents = min(oneOf(r, 1, 1, 2), MaxNodes-f.Servers)
+	f.Agents = min(oneOf(r, 1, 1, 1, 2), MaxNodes-f.Servers)
 	p.Formation = f
 	p.Nodes = min(f.Servers+f.Agents+2, MaxNodes)
 }

@@ -8,8 +8,10 @@ type runKind struct {
 	durationFactor time.Duration
 	// clusterSizes lists each size as often as it is to be drawn. Larger clusters cost more, and behave much the same.
 	clusterSizes []int
-	// maxWorkloads limits the workloads that modify keys. usersPercent is the share of the runs with the access workload.
-	maxWorkloads, usersPercent int
+	// maxWorkloads limits the workloads that modify keys.
+	maxWorkloads int
+	// The shares of the runs that may have the most expensive workloads.
+	v3Percent, usersPercent, pollPercent int
 	// highestRate bounds the product of the operations per second and the nodes. longestGap bounds the mean gap between
 	// episodes. Seeds draw at least a quarter of each.
 	highestRate int64
@@ -26,31 +28,35 @@ var (
 		durationFactor:      1,
 		clusterSizes:        []int{1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 5, 7},
 		maxWorkloads:        maxWorkloads,
+		v3Percent:           80,
 		usersPercent:        50,
+		pollPercent:         20,
 		highestRate:         600,
-		longestGap:          1200 * time.Millisecond,
+		longestGap:          700 * time.Millisecond,
 		formationPercent:    22,
 		startupFaultPercent: 30,
 		slowdownPercent:     20,
-		membershipPercent:   55,
+		membershipPercent:   65,
 	}
 	// faultRun spends its CPU time on elections, restarts and membership changes.
 	faultRun = runKind{
 		durationFactor:      2,
 		clusterSizes:        []int{3, 3, 3, 3, 3, 3, 3, 3, 4, 5},
 		maxWorkloads:        1,
+		v3Percent:           55,
 		usersPercent:        15,
-		highestRate:         80,
+		pollPercent:         8,
+		highestRate:         64,
 		longestGap:          200 * time.Millisecond,
-		formationPercent:    38,
-		startupFaultPercent: 50,
+		formationPercent:    35,
+		startupFaultPercent: 65,
 		slowdownPercent:     10,
 		membershipPercent:   75,
 	}
 )
 
 // faultRunPercent is the share of the fault runs that gives both kinds about the same CPU time.
-const faultRunPercent = 60
+const faultRunPercent = 63
 
 // IsFaultRun reports whether the seed selects a run with little traffic and many faults. It never does if the options specify
 // the traffic or the faults.

@@ -14,6 +14,8 @@ import (
 const (
 	// WarmUp leaves time for the members to elect a leader and for the clients to start.
 	WarmUp = 2 * time.Second
+	// QuietMargin is the interval before the quiet period in which no episode starts.
+	QuietMargin = 500 * time.Millisecond
 	// recovery is the time that a cluster typically needs to elect a leader.
 	recovery = time.Second
 	// shortestEpisode is a low estimate of an episode's mean duration. It determines how many episodes a run needs.
@@ -50,7 +52,7 @@ func Schedule(o Options, p *Plan) []fault.Fault {
 		events:          drawEvents(s, p),
 		variants:        map[fault.Action]*deck[fault.Variant]{},
 		aimedPercent:    oneOf(s.stream("aimed faults"), 30, 60, 90),
-		followUpPercent: oneOf(s.stream("follow-up faults"), 0, 30, 50, 60),
+		followUpPercent: oneOf(s.stream("follow-up faults"), 10, 30, 50, 60),
 	}
 	degradeUntil := time.Duration(p.QuietAtNanos)
 	if !o.hasFinalOutage() {
@@ -73,7 +75,7 @@ func (o *Options) hasFinalOutage() bool {
 }
 
 // turn returns a number that increases by one from each seed to the next seed with the same type of cluster and ending. It
-// lets a sweep deal the variants of which a run has room for only a few.
+// lets a sweep deal the variants that rarely fit in one run.
 func (o *Options) turn() int {
 	const block = 128
 	typeOf := func(other Options) [3]bool {
@@ -119,7 +121,10 @@ func drawActionNames(s seed, p *Plan) []string {
 		name := string(spec.Action)
 		switch {
 		case !p.provides(spec.Needs) || !s.enables("action "+name, enabledPercent(spec)):
-		case spec.ByOperator() && len(spec.Variants) > 0:
+		case spec.Action == fault.TransferLeader:
+			// A transfer is quick, and a member that leads again exposes the state that it has kept from its earlier term.
+			names = append(names, slices.Repeat([]string{name}, oneOf(s.stream("action "+name), 2, 5))...)
+		case spec.ByOperator():
 			names = append(names, name)
 		default:
 			names = append(names, slices.Repeat([]string{name}, oneOf(s.stream("action "+name), 1, 1, 3))...)
@@ -133,7 +138,7 @@ func enabledPercent(spec fault.Spec) int {
 	switch spec.Action {
 	case fault.ChangeMembers, fault.Procedure, fault.DamageDisk:
 		return 100 // the seed has already chosen the type of cluster
-	case fault.Partition, fault.Kill, fault.PowerCut, fault.StaleLeader, fault.Stop:
+	case fault.Partition, fault.Kill, fault.PowerCut, fault.StaleLeader, fault.Stop, fault.HungDisk:
 		return 50
 	case fault.Recover:
 		return 30

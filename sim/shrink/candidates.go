@@ -54,6 +54,7 @@ func fewerFeatures(d *sim.Decisions) []*sim.Decisions {
 		func(p *plan.Plan) { p.ClientWindow = 0 },
 		func(p *plan.Plan) { p.RoundNanos = 0 },
 		func(p *plan.Plan) { p.AimedRequests = false },
+		func(p *plan.Plan) { p.Formation.WrongFlags = false },
 	} {
 		c := clone(d)
 		change(&c.Plan)
@@ -324,7 +325,7 @@ const stepNanos = 250_000_000
 func lessTime(d *sim.Decisions) []*sim.Decisions {
 	last := int64(plan.WarmUp)
 	for i := range d.Faults {
-		last = max(last, int64(d.Faults[i].Trigger.At+d.Faults[i].For)+1)
+		last = max(last, int64(d.Faults[i].Trigger.At+max(d.Faults[i].For, plan.QuietMargin))+1)
 	}
 	for _, at := range d.Plan.Upgrades {
 		if at < d.Plan.QuietAtNanos { // later upgrades never happen

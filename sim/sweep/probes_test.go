@@ -39,7 +39,8 @@ func TestSweepReportsUnreachedCoverageProbes(t *testing.T) {
 	}
 	sw := &sweep{totals: all, Options: Options{EveryProbe: true}, stdout: &out}
 	lacking := sw.unmetRequirements()
-	assert.Len(t, lacking, len(names)-1+len(sim.LimitProbes())+len(sim.RequestProbes()))
+	assert.Len(t, lacking, len(names)-1+len(sim.LimitProbes())+len(sim.RequestProbes())+len(variants())-len(all.faults))
+	assert.Contains(t, lacking, "fault partition/ring never happened; run more seeds")
 	assert.Contains(t, lacking[0], names[0])
 	sw.EveryProbe = false
 	assert.Empty(t, sw.unmetRequirements())

@@ -193,7 +193,7 @@ func (m *toyMember) apply(ctx *fasthttp.RequestCtx) (int, any) {
 		return map[string]any{"errorCode": code, "message": message, "cause": cause, "index": m.Last}
 	}
 	const notFound, failed = "Key not found", "Compare failed"
-	if query := ctx.QueryArgs(); string(query.Peek("wait")) == "true" && string(query.Peek("quorum")) != "true" {
+	if query := ctx.QueryArgs(); string(query.Peek("wait")) == "true" && !query.Has("quorum") {
 		// Every watch immediately returns the last change.
 		return 200, map[string]any{"action": "set", "node": map[string]any{"key": "/", "modifiedIndex": m.Last}}
 	}
