@@ -272,13 +272,13 @@ func TestCheckerAllowsStalePermissionsWhileMemberCatchesUp(t *testing.T) {
 	p := newProgress(r)
 	o := &jepsen.Operation{Member: at1, Call: s.Now, Return: s.Now}
 	from, to := p.span(r, o)
-	assert.Equal(t, []uint64{uint64(s.LogIndex), uint64(s.LogIndex)}, []uint64{from, to})
+	assert.Equal(t, []uint64{uint64(s.LogIndex) - 1, uint64(s.LogIndex)}, []uint64{from, to}, "the last entry may not be visible yet")
 	p.members["n3"] = p.members["n3"][:1]
 	from, _ = p.span(r, o)
-	assert.Equal(t, uint64(s.LogIndex), from)
+	assert.Equal(t, uint64(s.LogIndex)-1, from)
 	r.Roles = append(r.Roles, jepsen.Role{Member: "n1", Life: 2, At: s.Now})
 	from, _ = p.span(r, o)
-	assert.Equal(t, r.Commits[0].LogIndex, from)
+	assert.Equal(t, r.Commits[0].LogIndex-1, from)
 }
 
 // A paused client may be slow to notice that a revoked permission terminated its watch. A client that keeps the

@@ -123,7 +123,7 @@ func (p *progress) slowest(at int64) uint64 {
 	return index
 }
 
-// span returns the range of log indexes that may have served an operation: from the member's applied index at the call
+// span returns the range of log indexes that may have served an operation: from the index before the member's last entry at the call
 // to the highest applied index at the return. The range is wider for a restarted member, whose applied index goes
 // back while it catches up.
 func (p *progress) span(r *jepsen.Run, o *jepsen.Operation) (from, to uint64) {
@@ -139,14 +139,14 @@ func (p *progress) span(r *jepsen.Run, o *jepsen.Operation) (from, to uint64) {
 		return b.Member == name && b.Life > before.Life && b.At <= o.Return
 	})
 	if r.Proxied(o) {
-		return p.slowest(o.Call), to
-	}
-	if catchesUp {
+		from = p.slowest(o.Call)
+	} else if catchesUp {
 		for other, list := range p.members { // computes a minimum, so iteration order does not matter
 			if other != name {
 				from = min(from, lastUntil(list, o.Call).LogIndex)
 			}
 		}
 	}
-	return min(from, to), to
+	// A member reports an entry before local reads can see it, and may be delayed in between.
+	return max(min(from, to), 1) - 1, to
 }
