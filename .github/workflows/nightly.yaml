@@ -47,7 +47,7 @@ jobs:
         env:
           GOTOOLCHAIN: auto # the simulator pins its Go release
       - name: Run seeds that no earlier sweep has run
-        run: bin/holdfast-sim sweep --from "$((GITHUB_RUN_NUMBER * SEEDS))" --seeds "$SEEDS" --duration 20s --time 2h
+        run: bin/holdfast-sim sweep --from "$((GITHUB_RUN_NUMBER * SEEDS))" --seeds "$SEEDS" --time 2h
       - name: Keep the failing runs
         if: failure()
         uses: actions/upload-artifact@v5
