@@ -42,6 +42,9 @@ const _ = uint(kernel.MaxBatchEntryBytes - maxBatchBytes - kernel.MaxCommandByte
 type proposal struct {
 	id      request.ID // 0 if no proposer waits for the result
 	command []byte
+	// background exempts the command from the limits of the queue, so that clients cannot starve the leader's own work.
+	// Each kind of work has at most one command pending.
+	background bool
 	// done receives the receipt or the error. It is called exactly once and must not block.
 	done func(request.Receipt, error)
 }
@@ -115,7 +118,7 @@ func (b *batcher) verify() error {
 func (b *batcher) submit(p proposal) error {
 	b.mu.Lock()
 	err := b.checkOpen()
-	if err == nil && !b.hasRoom(len(p.command)) {
+	if err == nil && !p.background && !b.hasRoom(len(p.command)) {
 		err = ErrBusy
 	}
 	if err != nil {
@@ -288,7 +291,7 @@ func failAll(list []proposal, err error) {
 func (b *batcher) proposeInBackground(c kernel.Command, done func(request.Receipt, error)) {
 	command, err := kernel.AppendCommand(nil, c)
 	if err == nil {
-		err = b.submit(proposal{command: command, done: done})
+		err = b.submit(proposal{command: command, background: true, done: done})
 	}
 	if err != nil {
 		done(request.Receipt{}, err)

@@ -9,6 +9,7 @@ import (
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
+	"holdfast/node/internal/request"
 	"holdfast/wal"
 
 	"github.com/stretchr/testify/require"
@@ -256,4 +257,19 @@ func TestWaitReadyReturnsOnceCaughtUp(t *testing.T) {
 		r.StopServing()
 		require.False(t, r.WaitReady(t.Context()))
 	})
+}
+
+// Clients that keep the queue full must not keep locks from expiring.
+func TestFullQueueAcceptsExpireCommand(t *testing.T) {
+	b := newBatcher(&Config{}, nil, &counters{})
+	defer b.close()
+	b.setLeadership(&leadership{})
+	write := proposal{command: []byte{0}, done: func(request.Receipt, error) {}}
+	for range maxQueuedCommands {
+		require.NoError(t, b.submit(write))
+	}
+	require.ErrorIs(t, b.submit(write), ErrBusy)
+	b.expire()
+	b.expire()
+	require.Equal(t, maxQueuedCommands+1, len(b.queue))
 }
