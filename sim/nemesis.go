@@ -26,6 +26,10 @@ type nemesis struct {
 	active []*injection
 	// healedAt is when the last fault ended that could have prevented an election.
 	healedAt int64
+	// slowedAt is when the last fault ended that could have raised the members' timeouts, and slowedIndex is the highest
+	// applied index at that time.
+	slowedAt    int64
+	slowedIndex uint64
 	// noFaultsUntil suppresses faults while a wiped member queries its peers for its identity.
 	noFaultsUntil int64
 	// destroyed counts the members whose disks were destroyed.
@@ -260,6 +264,10 @@ func (n *nemesis) end(f *injection) {
 	if f.mayPreventElection() {
 		n.healedAt = w.Now()
 	}
+	if f.mayRaiseTimeouts() {
+		n.slowedAt = w.Now()
+		n.slowedIndex = w.applied
+	}
 	w.recording.healed(f.record, w.Now())
 	if f.spec.Class == fault.Disruption {
 		n.s.aimClients(f.target)
@@ -323,6 +331,21 @@ func (f *injection) mayPreventElection() bool {
 	return f.Action != fault.ClockStep && f.Action != fault.ClockRate && f.Action != fault.Recover
 }
 
+func (f *injection) mayRaiseTimeouts() bool {
+	return slices.Contains([]fault.Action{
+		fault.HungDisk, fault.SlowDisk, fault.Pause, fault.SlowProcess, fault.ClockStall, fault.StaleLeader,
+		fault.Clog, fault.SlowLink, fault.LossyLink,
+	}, f.Action)
+}
+
+// hasMinimumTimeouts reports whether the members had replaced all slow measurements by the given time. They adapt their
+// timeouts to the last 16 writes and wake-ups, of which there are two per election timeout.
+func (n *nemesis) hasMinimumTimeouts(at int64) bool {
+	const samples = 16
+	w := n.s.w
+	return n.slowedAt == 0 || at >= n.slowedAt+samples*int64(w.plan.Knobs.ElectionTimeout)/2 && w.applied >= n.slowedIndex+samples
+}
+
 // minRedundantVoters is the size of the smallest cluster that tolerates the loss of a voter.
 const minRedundantVoters = 3
 
@@ -337,7 +360,7 @@ func (n *nemesis) onlyHung(m *machine, since int64) bool {
 	}
 	return !n.s.w.plan.Forms() && len(n.voters) >= minRedundantVoters &&
 		len(n.s.w.plan.Upgrades) == 0 && !n.strayed && n.s.idle(len(n.s.operators)) &&
-		n.healedAt <= since-int64(time.Second) &&
+		n.healedAt <= since-int64(time.Second) && n.hasMinimumTimeouts(since) &&
 		!slices.ContainsFunc(n.active, otherFault) && !slices.ContainsFunc(n.s.members, down)
 }
 

@@ -23,6 +23,11 @@ func (p *Plan) resolveConflicts() {
 		// Without its cache, a leader rereads entries for every request and cannot keep up with the clients.
 		p.dropLimit("wal.DefaultCacheBytes")
 	}
+	if p.PreemptsOften || p.WorkTakesTime || p.SyncMinNanos > int64(time.Millisecond) {
+		// Slow members depend on batching. Without it, every command would wait in the queue for seconds.
+		p.dropLimit("node/internal/replica.maxBatchBytes")
+		p.dropLimit("node/internal/replica.kernel.MaxCommandsPerEntry")
+	}
 	if p.RoundNanos > 0 {
 		// A leader disconnects a member whose unsent responses exceed this limit, which would break every burst.
 		p.dropLimit("node/internal/forward.maxUnsentBytes")
