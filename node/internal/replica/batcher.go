@@ -43,7 +43,7 @@ type proposal struct {
 	id      request.ID // 0 if no proposer waits for the result
 	command []byte
 	// background exempts the command from the limits of the queue, so that clients cannot starve the leader's own work.
-	// Each kind of work has at most one command pending.
+	// That work adds only a few commands per tick.
 	background bool
 	// done receives the receipt or the error. It is called exactly once and must not block.
 	done func(request.Receipt, error)
