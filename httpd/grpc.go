@@ -2,6 +2,7 @@ package httpd
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"maps"
 	"net"
@@ -81,7 +82,7 @@ func (p *grpcPort) serve(c *grpcConn) {
 	_ = c.Close()
 }
 
-// beginStop starts a graceful stop. Wait on p.running for its completion.
+// beginStop starts a graceful stop.
 func (p *grpcPort) beginStop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -89,6 +90,17 @@ func (p *grpcPort) beginStop() {
 	if p.server != nil {
 		p.running.Go(p.server.GracefulStop)
 	}
+}
+
+// awaitStop waits until the graceful stop is complete, or ctx is done. Some calls continue to wait for the cluster after their
+// connection is closed. They end when the node is closed.
+func (p *grpcPort) awaitStop(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		p.running.Wait()
+	}()
+	<-ctx.Done()
 }
 
 // GRPCMethod identifies a method in the metrics.

@@ -41,7 +41,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	if s.agent != nil {
 		defer s.agent.Close()
 	}
-	defer s.grpc.running.Wait()
+	defer s.grpc.awaitStop(ctx)
 	if unanswered := s.closeRemaining(); unanswered > 0 {
 		return fmt.Errorf("stop serving: %d connections were closed forcibly", unanswered)
 	}

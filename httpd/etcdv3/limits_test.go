@@ -243,6 +243,29 @@ func TestShutdownEndsStreams(t *testing.T) {
 	})
 }
 
+// An expensive write waits for its outcome even after its connection is closed.
+func TestShutdownDoesNotWaitForBlockedCall(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		members := startCluster(t, 3, httpd.Limits{})
+		m := members[1]
+		m.network.Cut(m.name, members[0].name)
+		m.network.Cut(m.name, members[2].name)
+		time.Sleep(time.Minute) // the member loses its leader
+		txn := new(pb.TxnRequest)
+		for key := range byte(100) {
+			put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte{key}}}
+			txn.Success = append(txn.Success, &pb.RequestOp{Request: put})
+		}
+		failed := make(chan error)
+		go func() { failed <- errorOf(m.Txn(t.Context(), txn)) }()
+		time.Sleep(time.Millisecond)
+		began := time.Now()
+		require.ErrorContains(t, m.server.Shutdown(context.Background()), "closed forcibly")
+		assert.Equal(t, httpd.ShutdownTimeout, time.Since(began))
+		assert.Error(t, <-failed)
+	})
+}
+
 // Decoding is recursive, so a deep transaction would grow the stack to thousands of times its size.
 func TestDeeplyNestedTransactionsAreNotDecoded(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
