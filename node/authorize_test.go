@@ -1,17 +1,21 @@
 package node_test
 
 import (
+	"cmp"
+	"encoding/base64"
 	"testing"
 	"time"
 
 	"holdfast/internal/bubble"
 	"holdfast/internal/clustertest"
+	"holdfast/internal/fair"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/auth"
 	"holdfast/node/internal/replica"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -85,5 +89,53 @@ func TestMemberThatHasNotCaughtUpDeniesNothing(t *testing.T) {
 		require.ErrorIs(t, err, node.ErrNotReady)
 		_, err = m.Write(t.Context(), caller, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/a"}, false)
 		require.ErrorIs(t, err, node.ErrNotReady)
+	})
+}
+
+// Authorization, resource accounting and the audit log agree on the caller for every kind of credential.
+func TestCredentialsIdentifyCaller(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := startNode(t)
+		m := n.Member()
+		hash, err := m.HashPassword(node.Embedder(), "secret")
+		require.NoError(t, err)
+		token, tokenText := auth.NewToken(access.RootName, time.Time{})
+		_, unknownToken := auth.NewToken(access.RootName, time.Time{})
+		_, _, err = m.ChangeAccess(t.Context(), node.Embedder(), func(a *access.Access) (*access.Access, error) {
+			a = a.WithUser(access.User{Name: access.RootName, Password: hash, Roles: []string{access.RootName}})
+			a = a.WithUser(access.User{Name: "ann", Password: hash})
+			return auth.SetEnabled(true)(a.WithToken(token, 0))
+		})
+		require.NoError(t, err)
+		login, err := m.Login(t.Context(), node.Caller{}, "ann", "secret")
+		require.NoError(t, err)
+		basic := func(pair string) string { return "Basic " + base64.StdEncoding.EncodeToString([]byte(pair)) }
+
+		for name, test := range map[string]struct {
+			header, certified string
+			want              string // empty if the caller is unauthenticated
+			root              bool
+		}{
+			"none":                        {},
+			"password":                    {header: basic("ann:secret"), want: "ann"},
+			"password of root":            {header: basic("root:secret"), want: "root", root: true},
+			"password of unknown user":    {header: basic("bob:secret")},
+			"token":                       {header: "Bearer " + tokenText, want: access.TokenPrefix + token.ID, root: true},
+			"unknown token":               {header: "Bearer " + unknownToken},
+			"login":                       {header: "Bearer " + login, want: "ann"},
+			"unknown login":               {header: "Bearer " + login + "0"},
+			"certificate":                 {certified: "ann", want: "ann"},
+			"certificate of root":         {certified: "root", want: "root", root: true},
+			"certificate of unknown user": {certified: "bob"},
+			"certificate and password":    {certified: "root", header: basic("ann:secret"), want: "ann"},
+			"certificate and bad header":  {certified: "root", header: "Basic invalid"},
+		} {
+			caller := node.Caller{Authorization: []byte(test.header), Certified: test.certified, Client: fair.Client{Host: name}}
+			a := m.Access()
+			assert.Equal(t, test.want != "", n.Check(a, caller, node.AnyUser) == nil, name)
+			assert.Equal(t, test.root, n.Check(a, caller, node.Root) == nil, name)
+			assert.Equal(t, cmp.Or(test.want, fair.Guests), n.Recognize(caller), name)
+			assert.Equal(t, test.want, n.NameOf(a, caller), name)
+		}
 	})
 }
