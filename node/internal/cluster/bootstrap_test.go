@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"holdfast/node/internal/datadir"
 
@@ -144,15 +145,27 @@ func TestJoinRejectsOtherDatacenter(t *testing.T) {
 
 // A join list that leads to two clusters is an error.
 func TestJoinListWithTwoClustersIsRejected(t *testing.T) {
-	runTest(t, func(t *testing.T, c *fixture) {
-		c.first("a")
-		c.first("x")
-		b := c.start("b", expecting(0, "a:2380", "x:2380"))
-		b.waitForLog("specify addresses from only one cluster")
-		require.Nil(t, b.Member())
-		b.mustJoin("x")
-		b.waitForVoters(2)
-	})
+	for name, flags := range map[string]func(*Config){
+		"join only":        func(*Config) {},
+		"bootstrap":        func(cfg *Config) { cfg.Bootstrap = true },
+		"bootstrap-expect": func(cfg *Config) { cfg.BootstrapExpect = 3 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTest(t, func(t *testing.T, c *fixture) {
+				c.first("a")
+				c.first("x")
+				b := c.start("b", func(cfg *Config) {
+					cfg.RetryJoin = []string{"a:2380", "x:2380"}
+					flags(cfg)
+				})
+				b.waitForLog("specify addresses from only one cluster")
+				time.Sleep(time.Minute) // the periodic retries must reject the list too
+				require.Nil(t, b.Member())
+				b.mustJoin("x")
+				b.waitForVoters(2)
+			})
+		})
+	}
 }
 
 // Servers with --bootstrap-expect create one cluster, regardless of the join direction.

@@ -4,9 +4,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
 	"holdfast/node/internal/members"
 
 	"github.com/stretchr/testify/require"
@@ -136,6 +138,37 @@ func TestClientAgentAvoidsLeaderlessServer(t *testing.T) {
 		require.True(t, web.ServerRuns("http://a:2379"))
 		c.memory.Cut("b", "d")
 		uses("http://a:2379", "http://b:2379", "http://d:2379")
+	})
+}
+
+// A client agent relays the servers' report in every state, and explains why if it has none.
+func TestClientAgentReportsClusterHealth(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		a := c.first("a")
+		for _, name := range []string{"b", "d"} {
+			c.start(name, nil).mustJoin("a")
+		}
+		a.waitForVoters(3)
+		web := c.start("web", func(cfg *Config) { cfg.Mode = Client })
+		reports := func(state health.State, cause string) {
+			t.Helper()
+			eventually(t, string(state), func() bool {
+				report := web.Health()
+				return report.State == state && strings.Contains(report.Message(), cause)
+			})
+		}
+		reports(health.Unknown, noServers)
+		web.mustJoin("a")
+		reports(health.Healthy, "")
+		c.memory.Cut("a", "b")
+		c.memory.Cut("a", "d")
+		reports(health.Degraded, "")
+		c.memory.Cut("b", "d")
+		reports(health.Unhealthy, "leader")
+		for _, name := range []string{"a", "b", "d"} {
+			c.memory.Cut("web", name)
+		}
+		reports(health.Unknown, "is reachable from client agent web")
 	})
 }
 

@@ -189,6 +189,13 @@ func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
 // A recovery is interrupted at each step. The member then either starts as before, or reports that the recovery must be
 // repeated. No data is lost.
 func TestInterruptedRecoveryLosesNoData(t *testing.T) {
+	t.Run("crash", func(t *testing.T) { testInterruptedRecovery(t, func(op, step int) bool { return op >= step }) })
+	// After a crash, the next operation fails too, which would hide an ignored error.
+	t.Run("transient error", func(t *testing.T) { testInterruptedRecovery(t, func(op, step int) bool { return op == step }) })
+}
+
+// testInterruptedRecovery runs one recovery per step. fails selects the disk operations that fail, numbered from 0.
+func testInterruptedRecovery(t *testing.T, fails func(op, step int) bool) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		keys := c.populate(func(*Config) {})
 		before, err := readIdentity(c.data(1))
@@ -197,17 +204,17 @@ func TestInterruptedRecoveryLosesNoData(t *testing.T) {
 		require.NoError(t, os.CopyFS(saved, os.DirFS(c.data(1))))
 		do := durable.Do
 		t.Cleanup(func() { durable.Do = do })
-		planted := errors.New("the process ends here")
+		planted := errors.New("injected disk error")
 		repeated := 0
 		for step, done := 0, false; !done; step++ {
 			require.NoError(t, os.RemoveAll(c.data(1)))
 			require.NoError(t, os.CopyFS(c.data(1), os.DirFS(saved)))
 			r, err := OpenRecovery(context.Background(), c.data(1), c.memory.Host("shell"), io.Discard)
 			require.NoError(t, err)
-			left := step
+			count := 0
 			durable.Do = func(op, path string, f func() error) error {
-				left--
-				if left < 0 {
+				count++
+				if fails(count-1, step) {
 					return planted
 				}
 				return do(op, path, f)
@@ -215,7 +222,8 @@ func TestInterruptedRecoveryLosesNoData(t *testing.T) {
 			err = r.Run()
 			durable.Do = do
 			require.NoError(t, r.Close())
-			if done = err == nil; !done {
+			done = count <= step
+			if err != nil {
 				require.ErrorIs(t, err, planted)
 				id, err := readIdentity(c.data(1))
 				require.NoError(t, err)

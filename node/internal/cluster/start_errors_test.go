@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -16,7 +17,9 @@ import (
 	"holdfast/node/internal/formation"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
+	"holdfast/wal/durable"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -358,6 +361,42 @@ func TestInterruptedFirstStartIsRepeated(t *testing.T) {
 			require.Equal(t, m.ID(), id.Member)
 		}
 	})
+}
+
+// A member that is killed at any step of its first start can be started again.
+func TestFirstStartSurvivesCrashAtEveryStep(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		startAndWrite := func(dir string) {
+			cfg := c.singleConfig("n1", dir)
+			cfg.Replica.SegmentBytes = 64 << 10 // keeps the copies small
+			m := start(t, cfg)
+			put(t, m.Member, "/a", "1")
+			m.closeOnce(t)
+		}
+		images := crashImages(t, startAndWrite)
+		require.NotEmpty(t, images)
+		for _, dir := range images {
+			startAndWrite(dir)
+		}
+	})
+}
+
+// crashImages calls run with an empty directory, and returns a copy of the directory from before each disk operation.
+func crashImages(t *testing.T, run func(dir string)) (images []string) {
+	dir := t.TempDir()
+	do := durable.Do
+	defer func() { durable.Do = do }()
+	var mu sync.Mutex
+	durable.Do = func(op, path string, f func() error) error {
+		mu.Lock()
+		defer mu.Unlock()
+		image := t.TempDir()
+		assert.NoError(t, os.CopyFS(image, os.DirFS(dir)))
+		images = append(images, image)
+		return do(op, path, f)
+	}
+	run(dir)
+	return images
 }
 
 // A request to a peer that accepts the connection but never responds is canceled with its context.
