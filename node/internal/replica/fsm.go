@@ -82,10 +82,9 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 			s.broken = broken
 			break
 		}
-		if err := f.adoptCluster(s.kernel); err != nil {
-			broken = err
-			s.broken = err
-			break
+		// Even after an error, the entry is part of the state, so its events must be published with it.
+		if broken = f.adoptCluster(s.kernel); broken != nil {
+			s.broken = broken
 		}
 		if levelBefore < s.kernel.ClusterFeatureLevel() && s.kernel.ClusterVersion() != "" {
 			f.cfg.notifyReached(ProbeFeatureLevel)
@@ -100,6 +99,9 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 		}
 		if done.Swapped != nil && done.Swapped.Table == "" {
 			swapped = done.Swapped
+		}
+		if broken != nil {
+			break
 		}
 		if swapped != nil || s.kernel.Access() != accessBefore {
 			logs = logs[:i+1]
