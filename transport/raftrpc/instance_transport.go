@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/invariant"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -145,6 +147,7 @@ func (it *instanceTransport) AppendEntries(
 		return err
 	}
 
+	invariant.Check(func() error { return it.t.progress.verify(id, args, resp) })
 	acknowledged := resp.Success && len(args.Entries) > 0
 	if acknowledged || resp.Term > args.Term {
 		return it.t.addressGuard.beginRead(id, target, args.Term)

@@ -1,6 +1,7 @@
 package raftrpc
 
 import (
+	"fmt"
 	"sync"
 	"time"
 
@@ -75,6 +76,17 @@ func (p *progressTable) record(
 	if caughtUp && began.After(progress.CaughtUp) {
 		progress.CaughtUp = began
 	}
+}
+
+// verify checks that raft, which keeps its own match index, cannot conclude more from a response than the peer has
+// acknowledged.
+func (p *progressTable) verify(id raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	progress := p.get(id)
+	wasReset := progress.Term != req.Term || progress.Match == 0
+	if resp.Success && resp.Term <= req.Term && !wasReset && progress.Match < matchIndex(req) {
+		return fmt.Errorf("raftrpc: raft would count index %d for %s, which acknowledged %d", matchIndex(req), id, progress.Match)
+	}
+	return nil
 }
 
 // add starts tracking a peer. The caller holds mu.

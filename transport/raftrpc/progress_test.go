@@ -3,6 +3,7 @@ package raftrpc
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -52,4 +53,24 @@ func TestProgressResetsOnAddressChange(t *testing.T) {
 		*table.peers["f"])
 	table.record("f", "f:1", entries(2, 7, "a"), 1, time.Unix(1, 0)) // a delayed response
 	require.Equal(t, raft.ServerAddress("f:1"), table.peers["f"].Addr)
+}
+
+// Membership changes rely on the progress, so it includes only what the peer has accepted in the latest term.
+func TestProgressCountsOnlyAcceptedRequestsOfLatestTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t, nil, acceptSome)
+		p.mustAppend(entries(2, 20, "a"))
+		p.mustAppend(entries(3, 7, "a"))
+		want := Progress{Term: 3, Addr: "s2:2380", Match: 8, Responded: time.Now(), Number: 2, Heard: time.Now()}
+		time.Sleep(time.Millisecond)
+		p.mustAppend(entries(2, 21, "a"))
+		p.mustAppend(entries(3, rejectedPrev, "a"))
+		p.mustAppend(entries(3, higherTermPrev, "a"))
+		require.Equal(t, want, p.caller.Progress("s2"))
+
+		p.called.Retire()
+		_, err := p.realHeartbeat(3)
+		require.Error(t, err)
+		require.Equal(t, Progress{Term: 3, Addr: want.Addr, Match: 8, Heard: want.Heard}, p.caller.Progress("s2"))
+	})
 }

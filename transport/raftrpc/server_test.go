@@ -306,3 +306,15 @@ func FuzzServe(f *testing.F) {
 		})
 	})
 }
+
+func TestPeerThatIsNotAdmittedCannotReplicate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t, func(c *Config) {
+			c.Admit = func(net.Conn, Class, raft.RPCHeader) error { return net.ErrClosed }
+		}, agree)
+		for _, req := range []any{entries(2, 0, "a"), install(2, 100, 2), heartbeat(2)} {
+			require.Error(t, p.replicate(req))
+		}
+		require.EqualValues(t, 3, p.called.Stats().RejectedNotAdmitted)
+	})
+}

@@ -178,3 +178,19 @@ func TestFullQueueKeepsConnectionOpen(t *testing.T) {
 		require.Empty(t, c.waiting)
 	})
 }
+
+func TestClientReconnectsToSameLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := newTestClient(t, fakeLeader{})
+		reachable := client.follower
+		client.follower = fakeFollower{Network: transporttest.NewMemory().Host("n0")}
+		_, err := client.Propose(t.Context(), 1, encodedSet(t))
+		require.ErrorIs(t, err, request.ErrNoLeader)
+		client.follower = reachable
+		for _, after := range []string{"a failed dial", "a broken connection"} {
+			_, err = client.Propose(t.Context(), 1, encodedSet(t))
+			require.NoError(t, err, after)
+			client.conn.fail(net.ErrClosed)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"testing"
 
@@ -71,4 +72,17 @@ func FuzzFrames(f *testing.F) {
 			require.Equal(t, []uint64{uint64(index), term}, []uint64{uint64(i), tm})
 		}
 	})
+}
+
+// A follower sends a command again after ErrNoLeader, so no error with an unknown outcome may arrive as ErrNoLeader.
+func TestErrorFramePreservesOutcome(t *testing.T) {
+	for sent, want := range map[error]error{
+		request.ErrNoLeader: request.ErrNoLeader,
+		request.ErrStopped:  request.ErrNoLeader,
+		request.ErrBusy:     request.ErrBusy,
+		io.EOF:              request.ErrUnknown,
+	} {
+		require.ErrorIs(t, errorFrame(7, sent).rejection(), want)
+		require.ErrorIs(t, errorFrame(7, errors.Join(sent, request.ErrUnknown)).rejection(), request.ErrUnknown)
+	}
 }

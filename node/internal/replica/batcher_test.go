@@ -121,6 +121,9 @@ func TestBatcherTranslatesRaftErrors(t *testing.T) {
 		}{
 			{err: raft.ErrNotLeader, want: ErrNoLeader},
 			{err: raft.ErrLeadershipLost, want: ErrUnknown},
+			{err: raft.ErrRaftShutdown, want: ErrUnknown},
+			{err: raft.ErrEnqueueTimeout, want: ErrNoLeader},
+			{err: raft.ErrLeadershipTransferInProgress, want: ErrNoLeader},
 			{err: nil, want: ErrUnknown}, // committed, but not applied
 		} {
 			stop := make(chan struct{})
@@ -135,6 +138,7 @@ func TestBatcherTranslatesRaftErrors(t *testing.T) {
 			require.NoError(t, b.submit(proposal{command: encoded(set("/k", "v")), done: done}))
 			require.NotEmpty(t, <-fake.entries)
 			require.ErrorIs(t, <-outcome, c.want)
+			require.True(t, b.isDrained(), "a failed entry does not block the next batch")
 			b.close()
 			close(stop)
 			wg.Wait()

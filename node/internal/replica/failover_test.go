@@ -3,15 +3,19 @@ package replica
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/internal/bubble"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
+	"holdfast/node/internal/members"
 	"holdfast/node/internal/request"
+	"holdfast/transport/peer"
 	"holdfast/wal"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -181,6 +185,12 @@ func TestInterruptedBootstrapIsDetected(t *testing.T) {
 	require.True(t, st.bootstrapInterrupted())
 	require.NoError(t, st.stable.SetUint64([]byte("CurrentTerm"), 2))
 	require.False(t, st.bootstrapInterrupted(), "a member that has seen an election is not new")
+	require.NoError(t, st.stable.SetUint64(keyTerm, 1))
+	r := &Replica{cfg: Config{Voters: []members.Peer{{ID: 1, Addr: "n0:2380"}}}, stores: st}
+	require.NoError(t, r.bootstrap())
+	require.NoError(t, st.findEnd(""))
+	require.Equal(t, members.LogPosition{Index: 1, Term: 1}, st.endAtOpen)
+	require.False(t, st.bootstrapInterrupted())
 	require.NoError(t, st.log.Close())
 }
 
@@ -272,4 +282,74 @@ func TestFullQueueAcceptsExpireCommand(t *testing.T) {
 	b.expire()
 	b.expire()
 	require.Equal(t, maxQueuedCommands+1, len(b.queue))
+}
+
+// A follower that has missed a write claims nothing about its state, whether or not it can obtain a read index.
+func TestLaggingFollowerIsNotCurrent(t *testing.T) {
+	for _, isolated := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			c, logs := newClusterWithSlowLogs(t)
+			lead := c.leader()
+			i := (lead + 1) % 3
+			r := c.live[i]
+			defer logs[i].block()()
+			c.put(c.live[lead], "/k", "v")
+			<-logs[i].waits
+			if isolated {
+				c.isolate(i)
+			}
+			info, err := r.serveClusterInfo(t.Context(), peer.Caller{}, struct{}{})
+			require.NoError(t, err)
+			assert.Equal(t, Behind, info.Freshness)
+
+			r.gate.synced.Store(false) // as before the first read
+			_, err = r.Local()
+			assert.ErrorIs(t, err, ErrTimeout)
+			assert.False(t, r.Synced())
+			assert.Nil(t, r.CurrentAccess())
+		})
+	}
+}
+
+func TestEachConditionKeepsGateClosed(t *testing.T) {
+	for name, violate := range map[string]func(*Replica){
+		"unapplied entry of the same term": func(r *Replica) {
+			r.gate.catchUpTo.Store(&members.LogPosition{Term: r.raft.term(), Index: r.appliedIndex() + 1})
+		},
+		"no entry of the current term": func(r *Replica) { r.state.lastCommandTerm.Store(r.raft.term() - 1) },
+		"not initialized":              func(r *Replica) { r.state.cachedView.Store(kernel.New().View()) },
+		"removed":                      func(r *Replica) { close(r.state.removed) },
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			r := newCluster(t, 1, nil).live[0]
+			synctest.Wait()
+			violate(r)
+			r.gate.serving.Store(false)
+			assert.False(t, r.Ready(), name)
+		})
+	}
+}
+
+func TestFailedOpeningEndsOnlyItsOwnLeadership(t *testing.T) {
+	for name, row := range map[string]struct {
+		err                        error
+		term                       uint64 // of the opening entry
+		superseded, leads, reopens bool
+	}{
+		"failed":                         {err: ErrUnknown, term: 2},
+		"failed after the next election": {err: ErrUnknown, term: 2, superseded: true, leads: true},
+		"appended in a later term":       {term: 3},
+		"rejected by the state machine":  {term: 2, leads: true, reopens: true},
+	} {
+		b := newTestBatcher(nil)
+		m := &sessionManager{state: b.state, batcher: b, ended: make(chan struct{}, 1)}
+		l := &leadership{raft: &fakeRaft{err: row.err}, session: kernel.ClockSession{Term: 2}}
+		b.setLeadership(l)
+		if row.superseded {
+			b.setLeadership(&leadership{})
+		}
+		m.awaitOpening(l, fakeFuture{response: &appliedEntry{term: row.term}})
+		assert.Equal(t, row.leads, b.isLeading(), name)
+		assert.Equal(t, row.reopens, len(m.ended) > 0, name)
+	}
 }

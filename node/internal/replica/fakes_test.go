@@ -49,11 +49,14 @@ func (f *fakeRaft) current() leaderRaft       { return f }
 func (f *fakeRaft) LastRequestNumber() uint64 { return 7 }
 func (f *fakeRaft) ForceHeartbeats(uint64)    {}
 
-type fakeFuture struct{ servers []raft.Server }
+type fakeFuture struct {
+	servers  []raft.Server
+	response any
+}
 
 func (f fakeFuture) Error() error                      { return nil }
 func (f fakeFuture) Index() uint64                     { return 0 }
-func (f fakeFuture) Response() any                     { return nil }
+func (f fakeFuture) Response() any                     { return f.response }
 func (f fakeFuture) Configuration() raft.Configuration { return raft.Configuration{Servers: f.servers} }
 
 // fakeOwner is a logOwner with fixed positions. It records the errors that it receives.

@@ -3,15 +3,19 @@ package replica
 import (
 	"context"
 	"net"
+	"slices"
 	"testing"
+	"time"
 
 	"holdfast/internal/bubble"
 	"holdfast/node/internal/guard"
 	"holdfast/node/internal/members"
 	"holdfast/transport"
+	"holdfast/transport/peer"
 	"holdfast/transport/raftrpc"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -121,5 +125,48 @@ func TestLastCommittedEntryAdvancesWithWrites(t *testing.T) {
 		result := c.put(r, "/a", "1")
 		want := members.LogPosition{Index: uint64(result.LogIndex), Term: result.Term}
 		require.Equal(t, want, guardedMember{r: r}.LastCommitted())
+	})
+}
+
+// A restarted member protects its committed entries before any leader has told raft the commit index.
+func TestCommitIndexSurvivesRestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 2, nil)
+		lead := c.leader()
+		first := c.put(c.live[lead], "/k", "1")
+		index := uint64(first.LogIndex)
+		c.put(c.live[lead], "/k", "2")
+		c.stop(lead)
+		c.stop(1 - lead)
+		c.start(lead)
+		r := c.live[lead]
+		assert.Equal(t, members.LogPosition{Index: index, Term: first.Term}, guardedMember{r: r}.LastCommitted())
+		assert.Equal(t, &members.LogPosition{Index: index + 1, Term: first.Term}, r.gate.catchUpTo.Load())
+		assert.ErrorIs(t, r.newLogStore(noRaft()).DeleteRange(index, index+1), ErrCommitted)
+		c.start(1 - lead)
+		c.eventually("a new entry ends the conflict", r.Ready)
+	})
+}
+
+// A copy of a member's directory cannot take over while the member responds. The member reclaims its address later.
+func TestMoveRequiresSilentOldAddress(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		lead := c.leader()
+		i := (lead + 1) % 3
+		leader, r := c.live[lead], c.live[i]
+		move := moveRequest{Member: r.cfg.ID, PeerURLs: []string{"http://copy:2380"}}
+		require.ErrorContains(t, r.mover.Announce(t.Context(), move.PeerURLs), ErrOldAddressInUse.Error())
+		require.NoError(t, r.mover.Announce(t.Context(), []string{"http://" + r.cfg.Addr}))
+
+		c.stop(i)
+		time.Sleep(time.Second)
+		_, err := leader.mover.serveMove(t.Context(), peer.Caller{}, move)
+		require.ErrorIs(t, err, transport.ErrForeign)
+		_, err = leader.mover.serveMove(t.Context(), peer.Caller{Identity: r.Identity()}, move)
+		require.NoError(t, err)
+		require.NotContains(t, leader.Voters(), c.peers[i])
+		c.start(i)
+		c.eventually("reclaimed", func() bool { return slices.Contains(leader.Voters(), c.peers[i]) })
 	})
 }

@@ -82,6 +82,7 @@ func TestRemovedMemberVotesWhileNeededForQuorum(t *testing.T) {
 		}
 		require.True(t, slices.ContainsFunc(r.Servers(), func(s members.Peer) bool { return s.ID == removed.ID }),
 			"the removed member is still a voter")
+		require.ErrorIs(t, r.AwaitRemoval(t.Context(), removed.ID), ErrUnknown)
 
 		c.start(failed)
 		select {

@@ -14,6 +14,7 @@ import (
 
 	"holdfast/internal/bubble"
 	"holdfast/kernel"
+	"holdfast/node/internal/members"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
 
@@ -229,6 +230,24 @@ func (s *slowLog) Configured(ConfigurationState) {}
 func (s *slowLog) Reached(Probe)                 {}
 func (s *slowLog) Voted(uint64, string, bool)    {}
 
+// block makes the next write to the log wait until release is called.
+func (s *slowLog) block() (release func()) {
+	released := make(chan struct{})
+	s.release.Store(&released)
+	return func() {
+		s.release.Store(nil)
+		close(released)
+	}
+}
+
+func newClusterWithSlowLogs(t *testing.T) (*testCluster, []*slowLog) {
+	logs := make([]*slowLog, 3)
+	return newCluster(t, len(logs), func(cfg *Config) {
+		logs[cfg.ID-1] = &slowLog{waits: make(chan struct{}, 1)}
+		cfg.Observer = logs[cfg.ID-1]
+	}), logs
+}
+
 // AwaitProgress returns on a healthy member, and blocks while a component hangs.
 func TestAwaitProgressBlocksWhileComponentHangs(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
@@ -248,8 +267,7 @@ func TestAwaitProgressBlocksWhileComponentHangs(t *testing.T) {
 		r.state.mu.Unlock()
 		<-returned
 
-		hang := make(chan struct{})
-		log.release.Store(&hang)
+		release := log.block()
 		command := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/a", Value: "1"}
 		done := make(chan error)
 		go func() {
@@ -260,8 +278,7 @@ func TestAwaitProgressBlocksWhileComponentHangs(t *testing.T) {
 		go await()
 		synctest.Wait()
 		assert.Empty(t, returned, "it must wait for raft")
-		log.release.Store(nil)
-		close(hang)
+		release()
 		<-returned
 		require.NoError(t, <-done)
 	})
@@ -277,4 +294,54 @@ func isBlockedOnMutex(function string) bool {
 		}
 	}
 	return false
+}
+
+func TestSnapshotInstallReplacesConfiguration(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, _ := newRemovableCluster(t, 4)
+		lead := c.leader()
+		leader, behind, removed := c.live[lead], c.live[(lead+1)%4], c.peers[(lead+2)%4].ID
+		c.isolate((lead + 1) % 4)
+		time.Sleep(time.Second) // let requests in flight time out
+		c.propose(leader, &kernel.RemoveMember{ID: removed})
+		require.NoError(t, leader.AwaitRemoval(t.Context(), removed))
+		last := c.put(leader, "/k", "v")
+		leader.currentRaft().reconfigure(func(c *raft.Config) { c.TrailingLogs = 0 })
+		require.NoError(t, leader.currentRaft().Snapshot().Error())
+		c.memory.HealAll()
+		c.eventually("installed", func() bool { return behind.counters.snapshotsInstalled.Load() > 0 })
+
+		got, err := behind.stores.committedConfiguration()
+		require.NoError(t, err)
+		require.Equal(t, leader.state.configuration.Load(), got)
+		end := members.LogPosition{Index: uint64(last.LogIndex), Term: last.Term}
+		require.Equal(t, end, guardedMember{r: behind}.LastCommitted())
+
+		// The same files, before the snapshot is applied.
+		st := &stores{log: behind.stores.log, stable: behind.stores.stable, snapshots: behind.stores.snapshots, state: newState(nil)}
+		require.NoError(t, st.findEnd(""))
+		require.Equal(t, end, st.endAtOpen)
+		index, _ := st.appliedSnapshotEnd()
+		require.Zero(t, index)
+		got, err = st.committedConfiguration()
+		require.NoError(t, err)
+		require.Empty(t, got.Servers)
+		st.stable, err = wal.OpenStable(filepath.Join(t.TempDir(), "stable"))
+		require.NoError(t, err)
+		require.ErrorContains(t, st.findEnd(""), "term and vote are missing")
+	})
+}
+
+// The transport delays a request to an unresponsive peer for as long as replicates returns true.
+func TestOnlyLeaderReplicatesToCurrentPeers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 2, nil)
+		for i, r := range c.live {
+			term, peer := r.raft.term(), c.server(1-i)
+			assert.Equal(t, i == c.leader(), r.raft.replicates(term, peer.ID, peer.Address))
+			assert.False(t, r.raft.replicates(term-1, peer.ID, peer.Address))
+			assert.False(t, r.raft.replicates(term, "77", peer.Address))
+			assert.False(t, r.raft.replicates(term, peer.ID, "old:2380"))
+		}
+	})
 }

@@ -187,6 +187,14 @@ func TestReadIndexFailsAfterTermChange(t *testing.T) {
 		index, err := ri.readIndex(t.Context())
 		require.NoError(t, err)
 		require.EqualValues(t, 42, index)
+		ri.state.lastCommandTerm.Store(4)
+		_, err = ri.readIndex(t.Context())
+		require.ErrorIs(t, err, ErrNoLeader, "no entry of this term is applied")
+		ri.state.lastCommandTerm.Store(5)
+		fake.onVerify = func() { go ri.onAppendResponse("b", 5, fake.LastRequestNumber()) }
+		ri.hasOthers.Store(false) // as if the other voters had just been added
+		_, err = ri.readIndex(t.Context())
+		require.ErrorIs(t, err, ErrNoLeader, "the request was started before the read")
 		fake.onVerify = func() {
 			fake.mu.Lock()
 			fake.term++

@@ -164,7 +164,9 @@ func TestStallDoesNotExpireKeys(t *testing.T) {
 		c.put(r, "/k", "1")
 		assert.Equal(t, DefaultElectionTimeout, r.timing.ElectionTimeout())
 		assert.Equal(t, "held", value(r.localView(), "/lock"))
+		term := r.Status().Term
 		c.eventually("expiry", func() bool { return value(r.localView(), "/lock") != "held" })
+		assert.Equal(t, term, r.Status().Term, "the leader resigns only once")
 	})
 }
 
@@ -261,5 +263,26 @@ func TestPartitionDoesNotIncreaseElectionTimeout(t *testing.T) {
 		c.memory.HealAll()
 		c.put(c.live[0], "/k", "1")
 		c.requireMinimumTimeouts()
+	})
+}
+
+// A leader that was replaced during a stall does not resign again when it is reelected.
+func TestStallDoesNotEndLaterTerm(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disks := newSlowDisks(t)
+		c := newCluster(t, 3, defaultTiming)
+		r := c.live[c.leader()]
+		disks.set(r.cfg.Dir, 10*time.Second)
+		r.batcher.expire()
+		c.eventually("a stall", r.timing.Stalled)
+		disks.set("", 0)
+		time.Sleep(15 * time.Second)
+		c.eventually("reelected", func() bool {
+			_ = r.RequestTransfer(t.Context(), r.cfg.ID) // retried
+			return r.batcher.isLeading()
+		})
+		term := r.Status().Term
+		time.Sleep(3 * r.cfg.Tick)
+		require.Equal(t, term, r.Status().Term)
 	})
 }

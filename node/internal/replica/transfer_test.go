@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	"holdfast/internal/bubble"
 	"holdfast/kernel"
+	"holdfast/node/internal/members"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -69,5 +71,41 @@ func TestLeaderRemovalFailsNoWrites(t *testing.T) {
 				c.stop(lead)
 			})
 		}
+	})
+}
+
+// The transfer starts although a write is still in flight, and fails. The leader must then accept writes again.
+func TestWritesResumeAfterFailedTransfer(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, logs := newClusterWithSlowLogs(t)
+		lead := c.leader()
+		r, down := c.live[lead], (lead+1)%3
+		c.stop(down)
+		time.AfterFunc(r.timing.ElectionTimeout()+time.Millisecond, logs[lead].block())
+		r.batcher.expire()
+		<-logs[lead].waits
+		require.Error(t, r.TransferLeadership(c.peers[down].ID))
+		require.Zero(t, r.batcher.pauses)
+		c.put(r, "/k", "v")
+	})
+}
+
+func TestLearnerIsNeverSuccessor(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 2, nil)
+		lead := c.leader()
+		r, learner := c.live[lead], c.live[1-lead]
+		c.propose(r, &kernel.PublishMember{ID: learner.cfg.ID}) // a member without client URLs is not promoted
+		require.NoError(t, r.currentRaft().DemoteVoter(c.server(1-lead).ID, 0, 0).Error())
+		c.eventually("demoted", func() bool { return !learner.Roster().IsVoter() })
+		require.ErrorIs(t, r.TransferLeadership(0), members.ErrNoSuccessor)
+		require.ErrorIs(t, r.TransferLeadership(learner.cfg.ID), members.ErrNoSuccessor)
+		require.ErrorIs(t, r.membership.awaitConfiguration(&kernel.PromoteMember{ID: learner.cfg.ID}), ErrUnknown)
+
+		term := r.Status().Term
+		c.stop(lead)
+		require.NoError(t, learner.electSoleVoter(learner.currentRaft()))
+		time.Sleep(time.Second)
+		require.Equal(t, term, learner.Status().Term, "the learner must not campaign")
 	})
 }
