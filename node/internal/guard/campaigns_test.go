@@ -2,6 +2,7 @@ package guard
 
 import (
 	"testing"
+	"time"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
@@ -18,6 +19,8 @@ func TestMemberMissingCommitsDoesNotCampaign(t *testing.T) {
 	require.NoError(t, c.Check(1, 1), "no member has reported a position")
 	lineage := kernel.Lineage{1}
 	c.cfg.Mux.SetIdentity(transport.ClusterIdentity{Cluster: 99, Lineage: lineage})
+	c.cfg.RequestTimeout = time.Millisecond
+	require.False(t, c.Exchange(t.Context()), "the other members are down")
 	c.recordReport(commitReport{Lineage: lineage, Last: members.LogPosition{Index: 100, Term: 5}})
 	c.recordReport(commitReport{Lineage: lineage, Last: members.LogPosition{Index: 900, Term: 4}})
 	for _, tt := range []struct {

@@ -1,7 +1,9 @@
 package guard
 
 import (
+	"cmp"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
@@ -15,30 +17,33 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// fakeMember logStartedElection in for member 1 of a cluster of three.
+// fakeMember stands in for member 1 of a cluster of three.
 type fakeMember struct {
 	committed members.LogPosition
 	hadLog    []uint64
+	moved     map[raft.ServerID]raft.ServerAddress
+	starting  bool
+	saveErr   error
 }
 
 func addrOf(id uint64) string { return fmt.Sprintf("n%d:2380", id) }
 
-func (*fakeMember) Latest() (servers []raft.Server, started bool) {
+func (m *fakeMember) Latest() (servers []raft.Server, started bool) {
 	for id := uint64(1); id <= 3; id++ {
 		servers = append(servers, raft.Server{ID: members.ServerID(id), Address: raft.ServerAddress(addrOf(id))})
 	}
-	return servers, true
+	return servers, !m.starting
 }
 
-func (*fakeMember) Locate(_ raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
-	return configured
+func (m *fakeMember) Locate(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
+	return cmp.Or(m.moved[id], configured)
 }
 func (m *fakeMember) LastCommitted() members.LogPosition { return m.committed }
-func (*fakeMember) SaveLineage(kernel.Lineage) error     { return nil }
+func (m *fakeMember) SaveLineage(kernel.Lineage) error   { return m.saveErr }
 
 func (m *fakeMember) SaveHadLog(ids []uint64) error {
 	m.hadLog = ids
-	return nil
+	return m.saveErr
 }
 
 func newTestPeers(t *testing.T, m *fakeMember) *Peers {
@@ -50,16 +55,20 @@ func newTestPeers(t *testing.T, m *fakeMember) *Peers {
 	return NewPeers(&Config{ID: 1, Addr: addrOf(1), Network: network, Mux: mux}, m, m, m, m.hadLog)
 }
 
+func applyCommand(t *testing.T, k *kernel.State, cmd kernel.Command) {
+	command, err := kernel.AppendCommand(nil, cmd)
+	require.NoError(t, err)
+	_, err = k.Apply(k.AppliedIndex()+1, kernel.AppendBatch(nil, kernel.ClockSession{}, 0, 0, [][]byte{command}))
+	require.NoError(t, err)
+}
+
 // A member that has lost its log is excluded from raft. New members and members with their log are not.
 func TestMemberWithLostLogIsRejected(t *testing.T) {
 	member := &fakeMember{}
 	peers := newTestPeers(t, member)
 	k := kernel.New()
 	apply := func(cmd kernel.Command) {
-		command, err := kernel.AppendCommand(nil, cmd)
-		require.NoError(t, err)
-		_, err = k.Apply(k.AppliedIndex()+1, kernel.AppendBatch(nil, kernel.ClockSession{}, 0, 0, [][]byte{command}))
-		require.NoError(t, err)
+		applyCommand(t, k, cmd)
 		require.NoError(t, peers.noteMembers(k))
 	}
 	lineage := kernel.Lineage{1}
@@ -71,6 +80,7 @@ func TestMemberWithLostLogIsRejected(t *testing.T) {
 		}
 	}
 	require.Equal(t, []uint64{1, 2}, member.hadLog)
+	require.ErrorIs(t, newTestPeers(t, &fakeMember{saveErr: io.ErrShortWrite}).noteMembers(k), io.ErrShortWrite)
 	k = kernel.New()
 	apply(&kernel.RaiseFeatureLevel{Level: 1, Lineage: lineage}) // simulate log replay
 	require.Len(t, member.hadLog, 2)
@@ -80,6 +90,12 @@ func TestMemberWithLostLogIsRejected(t *testing.T) {
 	require.ErrorIs(t, restarted.checkPeerLog(addrOf(2), empty), errLostLog)
 	require.NoError(t, restarted.checkPeerLog(addrOf(3), empty))
 	require.NoError(t, restarted.checkPeerLog(addrOf(2), transport.ClusterIdentity{Lineage: lineage}))
+
+	member.moved = map[raft.ServerID]raft.ServerAddress{"2": "new:1"}
+	require.ErrorIs(t, restarted.checkPeerLog("new:1", empty), errLostLog)
+	require.ErrorIs(t, restarted.CheckAddress("2", "n2:2380"), ErrOtherAddress, "only the new address may vote")
+	member.starting = true
+	require.ErrorIs(t, restarted.checkPeerLog(addrOf(3), empty), errRaftStarting)
 }
 
 // Rejecting a member of another cluster is logged, unless that member has no lineage yet.
@@ -100,4 +116,12 @@ func TestForeignPeerIsLoggedOnce(t *testing.T) {
 		}
 		require.Equal(t, tt.logged, strings.Count(logged.String(), "\n"), "%v", tt.peer)
 	}
+}
+
+func TestUnsavedOrConflictingLineageIsNotAdopted(t *testing.T) {
+	require.Error(t, newTestPeers(t, &fakeMember{}).AdoptLineage(kernel.Lineage{2}))
+	peers := newTestPeers(t, &fakeMember{saveErr: io.ErrShortWrite})
+	peers.cfg.Mux.SetIdentity(transport.ClusterIdentity{Cluster: 99})
+	require.ErrorIs(t, peers.AdoptLineage(kernel.Lineage{2}), io.ErrShortWrite)
+	require.Zero(t, peers.cfg.Mux.Identity().Lineage)
 }
