@@ -3,6 +3,7 @@ package datadir
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -33,10 +34,12 @@ func IsFormerDirOf(path string, l kernel.Lineage) bool {
 func RemoveFormerDirs(dir string, lineage kernel.Lineage) error {
 	copies, err := formerDirs(dir, formerName(lineage))
 	for _, path := range copies {
-		// An unreadable identity indicates an interrupted deletion. Keep copies that were recovered into a new lineage.
-		old, _, loadErr := LoadIdentity(path)
-		partlyDeleted := loadErr != nil || old.Member == 0
-		if partlyDeleted || old.Lineage == lineage {
+		// A missing identity indicates an interrupted deletion. Keep copies that were recovered into a new lineage.
+		old, readErr := readIdentity(filepath.Join(RaftPath(path), idFile))
+		partlyDeleted := errors.Is(readErr, fs.ErrNotExist)
+		if readErr != nil && !partlyDeleted {
+			err = errors.Join(err, readErr)
+		} else if partlyDeleted || old.Lineage == lineage {
 			data := linkTarget(RaftPath(path)) // may be on another disk
 			err = errors.Join(err, removeAll(data))
 			err = errors.Join(err, removeAll(path))
@@ -79,15 +82,19 @@ func SetAside(dir string) (former string, err error) {
 		return "", err
 	}
 	destination := filepath.Join(former, raftDir)
-	err = durable.Do("rename", former, func() error {
-		if current == link {
-			return os.Rename(current, destination)
-		}
-		// raft/ links to another file system. Rename the data there, and link to its new name.
+	if current != link {
+		// raft/ links to another file system, so the data is renamed there. Link to its new name first, so that a crash
+		// cannot leave it unreferenced.
 		sibling := current + strings.TrimPrefix(filepath.Base(former), "left")
-		return errors.Join(os.Rename(current, sibling), os.Symlink(sibling, destination))
-	})
-	if err != nil {
+		if err := os.Symlink(sibling, destination); err != nil && linkTarget(destination) != sibling {
+			return "", err
+		}
+		if err := durable.SyncDir(former); err != nil {
+			return "", err
+		}
+		destination = sibling
+	}
+	if err := durable.Rename(current, destination); err != nil {
 		return "", err
 	}
 	return former, errors.Join(durable.SyncDir(former), durable.MkdirAll(current))
