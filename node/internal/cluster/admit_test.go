@@ -13,6 +13,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node/health"
+	"holdfast/node/internal/formation"
 	"holdfast/node/internal/replica"
 	"holdfast/transport"
 	"holdfast/transport/certs"
@@ -451,5 +452,70 @@ func TestJoinWaitsForSlowPasswordCheck(t *testing.T) {
 		require.ErrorIs(t, b.Join(t.Context(), guestCaller, "a", Credential{Authorization: "Bearer wrong"}), ErrNoConsent)
 		require.NoError(t, b.Join(t.Context(), guestCaller, "a", rootCredential))
 		b.waitForVoters(2)
+	})
+}
+
+// An initial member may have voted without publishing its URLs, so an empty server with its ID could vote twice.
+func TestEmptyServerDoesNotGetIDOfUnpublishedVoter(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startStatic(1)
+		c.startStatic(2)
+		waitPublished(t, first, "n1", "n2")
+		empty := c.start("n3", nil)
+		id, err := first.admit(t.Context(), guestCaller, empty.querier, "n3:2380", empty.memberID())
+		require.NoError(t, err)
+		require.Equal(t, empty.memberID(), id)
+		require.True(t, first.expects(id, "n3:2380"))
+		require.False(t, first.expects(id, "n2:2380"))
+
+		// The replaced member also gets a new ID if it appears at another address.
+		old := formation.StaticMemberID("http://n3:2380", "t")
+		require.True(t, first.replica.MemberRemoved(old))
+		fakePeer(c, "x", statusMethod, status{Node: Node{Role: RoleServer, Status: Alive, PeerAddr: "x:2380", Member: old}})
+		id, err = first.admit(t.Context(), guestCaller, empty.querier, "x:2380", old)
+		require.NoError(t, err)
+		require.NotEqual(t, old, id)
+	})
+}
+
+func TestOnlyRequestedIdleServerIsAdmitted(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		a := c.first("a")
+		a.waitForVoters(1)
+		for host, change := range map[string]func(*status){
+			"idle":       func(*status) {},
+			"other-id":   func(s *status) { s.Member++ },
+			"other-addr": func(s *status) { s.PeerAddr = "x:2380" },
+			"member":     func(s *status) { s.Cluster = 1 },
+			"client":     func(s *status) { s.Role = RoleClient },
+			"starting":   func(s *status) { s.Starting = true },
+			"waiting":    func(s *status) { s.Waits = true },
+		} {
+			id := NewMemberID()
+			server := status{Node: Node{Role: RoleServer, Status: Alive, PeerAddr: host + ":2380", Member: id}}
+			change(&server)
+			fakePeer(c, host, statusMethod, server)
+			_, err := a.Member().admit(t.Context(), guestCaller, a.querier, host+":2380", id)
+			assert.Equal(t, host == "idle", err == nil, "%s: %v", host, err)
+		}
+		require.Len(t, tableOf(a), 2)
+	})
+}
+
+// The member must respond before the query times out, so that the joining server learns the cause.
+func TestDescribeClusterWithoutQuorumReturnsNotReady(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		a := c.first("a")
+		a.HandleJoins(new(credentialRecorder))
+		b := c.start("b", nil)
+		a.mustJoin("b")
+		joiner := c.start("d", nil)
+		_, err := joiner.DescribeCluster(t.Context(), "a:2380", Credential{})
+		require.NoError(t, err)
+
+		b.end()
+		eventually(t, "no leader", func() bool { return a.status().NoLeader })
+		_, err = joiner.DescribeCluster(t.Context(), "a:2380", Credential{})
+		require.ErrorIs(t, err, errNotReady)
 	})
 }

@@ -271,3 +271,37 @@ func TestDualStackHostCountsAsOneServer(t *testing.T) {
 		require.Equal(t, 1, r.down)
 	})
 }
+
+// A cluster that was reported once may only be down, so it still blocks the bootstrap.
+func TestBootstrapExpectRemembersReportedCluster(t *testing.T) {
+	for source, report := range map[string]func(*runningServer){
+		"none":    func(*runningServer) {},
+		"view":    func(r *runningServer) { r.tracker.view.Store(&clusterView{cluster: 7}) },
+		"contact": func(r *runningServer) { r.querier.contacts.add("b:2380", 7) },
+	} {
+		runTest(t, func(t *testing.T, c *fixture) {
+			a := c.start("a", expecting(2))
+			report(a)
+			c.start("b", expecting(2)).mustJoin("a")
+			time.Sleep(promotionTime)
+			require.Equal(t, source == "none", a.Member() != nil, source)
+		})
+	}
+}
+
+// --bootstrap waits while a join address that may belong to a cluster is unreachable.
+func TestBootstrapWaitsForSilentJoinAddress(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		c.memory.Cut("a", "old")
+		cfg := c.config("a")
+		cfg.Bootstrap = true
+		cfg.RetryJoin = []string{"old:2380"}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		mgr, err := StartManager(ctx, cfg)
+		if err == nil {
+			require.NoError(t, mgr.Close())
+		}
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+	})
+}

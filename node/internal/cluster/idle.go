@@ -332,7 +332,7 @@ func (mgr *Manager) openIdleServer(ctx context.Context, id datadir.Identity, has
 		}
 	}
 	mgr.hasData = hasLog || len(oldDataDirs) > 0
-	mgr.wasLearner = id.LeftAsLearner
+	mgr.wasLearner = id.Learner
 	if mgr.cfg.Bootstrap && !mgr.hasData {
 		mgr.cfg.Bootstrap, err = mgr.mayBootstrap(ctx)
 		if err != nil {

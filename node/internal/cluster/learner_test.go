@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/replica"
 
 	"github.com/stretchr/testify/require"
 )
@@ -98,4 +99,49 @@ func TestDeadLearnerIsNotRemoved(t *testing.T) {
 		time.Sleep(time.Minute)
 		require.True(t, a.Member().isStartedLearner(2))
 	})
+}
+
+// The removal commits, but the response is lost.
+func TestLearnerWithUnconfirmedLeaveRecordsItsRole(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		partition := &partitioner{memory: c.memory}
+		a := c.start("a", func(cfg *Config) {
+			cfg.Bootstrap = true
+			cfg.Replica.Observer = partition
+		})
+		added := &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: []string{"http://b:2380"}, Learner: true}}
+		eventually(t, "added", func() bool { return a.Member().changeMembers(t.Context(), guestCaller, added) == nil })
+		b := c.start("b", nil)
+		b.mustJoin("a")
+		time.Sleep(promotionTime) // afterward, the removal is the only entry left to write
+		partition.armed.Store(true)
+		require.ErrorIs(t, b.Leave(t.Context(), guestCaller), replica.ErrUnknown)
+		require.True(t, a.Member().replica.MemberRemoved(2))
+		id, err := readIdentity(b.cfg.DataDir)
+		require.NoError(t, err)
+		require.True(t, id.Learner)
+	})
+}
+
+func TestSavedRoleFollowsPromotion(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		a := c.first("a")
+		added := &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: []string{"http://b:2380"}, Learner: true}}
+		eventually(t, "added", func() bool { return a.Member().changeMembers(t.Context(), guestCaller, added) == nil })
+		b := c.start("b", nil)
+		b.mustJoin("a")
+		eventually(t, "saved as a learner", func() bool { return b.Member().identity.Get().Learner })
+		require.NoError(t, a.Member().changeMembers(t.Context(), guestCaller, &kernel.PromoteMember{ID: 2}))
+		eventually(t, "saved as a voter", func() bool { return !b.Member().identity.Get().Learner })
+	})
+}
+
+func TestReplacementInheritsLearnerRole(t *testing.T) {
+	for _, learner := range []bool{false, true} {
+		table := []kernel.Member{{ID: 1, UID: 2, PeerURLs: []string{"http://old:2380"}, Learner: learner}}
+		require.Equal(t, learner, replacesLearner(table, &status{}, "https://old:2380"))
+		require.Equal(t, learner, replacesLearner(table, &status{Former: 1}, "http://new:2380"))
+		require.Equal(t, learner, replacesLearner(table, &status{Replaces: 2}, "http://new:2380"))
+		require.False(t, replacesLearner(table, &status{Former: 2, Replaces: 1}, "http://new:2380"))
+	}
 }

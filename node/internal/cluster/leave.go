@@ -88,16 +88,9 @@ func (m *Member) leave(ctx context.Context, caller replica.Caller) error {
 	m.replica.WaitReady(readyCtx) // after a timeout, changeMembers reports the error
 	cancelReady()
 	m.replica.StopServing() // a removed member cannot learn the outcome of writes
-	wasLearner := m.isStartedLearner(m.id)
+	m.saveRole()
 	err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: m.id})
-	mayBeRemoved := err == nil || errors.Is(err, replica.ErrUnknown)
-	if wasLearner && mayBeRemoved {
-		if err := m.identity.Update(func(id *datadir.Identity) { id.LeftAsLearner = true }); err != nil {
-			m.warnf("%v; to rejoin as a learner, run 'holdfast member add --learner' first", err)
-		}
-	}
-
-	if mayBeRemoved {
+	if err == nil || errors.Is(err, replica.ErrUnknown) {
 		if m.awaitRemoval(ctx) {
 			return nil
 		}
@@ -111,6 +104,23 @@ func (m *Member) leave(ctx context.Context, caller replica.Caller) error {
 		return fmt.Errorf("the removal was not confirmed by a quorum (%s): %w", report.Message(), reasonOf(err))
 	}
 	return reasonOf(err)
+}
+
+// saveRole records in raft/id whether this member is a learner, so that it rejoins with the same role. After the removal,
+// the member table no longer shows the role.
+func (m *Member) saveRole() {
+	if !m.replica.Replayed() {
+		return
+	}
+	table, _, _ := m.replica.Cluster()
+	for _, k := range table {
+		if k.ID != m.id || k.Learner == m.identity.Get().Learner {
+			continue
+		}
+		if err := m.identity.Update(func(id *datadir.Identity) { id.Learner = k.Learner }); err != nil {
+			m.warnf("%v; if this server rejoins its cluster, check its role with 'holdfast member list'", err)
+		}
+	}
 }
 
 // awaitRemoval waits until this member is removed from raft's configuration. It returns false if ctx is done, or if
@@ -167,6 +177,8 @@ func (mgr *Manager) ForceLeave(ctx context.Context, caller replica.Caller, name 
 			len(matches), name, matches[0].PeerAddr, matches[1].PeerAddr))
 	case mgr.isResponding(ctx, &matches[0], nodes, local):
 		return fmt.Errorf("%w: %s is still responding; run 'holdfast leave' on that node", ErrAlive, matches[0].label())
+	case ctx.Err() != nil: // a canceled query does not show that the node is down
+		return fmt.Errorf("remove %s: %w (%w)", matches[0].label(), replica.ErrTimeout, ctx.Err())
 	}
 
 	target := matches[0]

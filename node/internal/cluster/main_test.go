@@ -19,6 +19,10 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/replica"
+	"holdfast/transport"
+	"holdfast/transport/peer"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/require"
@@ -244,4 +248,21 @@ func readIdentity(dir string) (datadir.Identity, error) {
 func openAndClose(path string) error {
 	dir := datadir.New(path)
 	return errors.Join(dir.Open(), dir.Close())
+}
+
+// fakePeer serves a fixed response to one RPC on the peer port of host, until the test ends.
+func fakePeer[R any](c *fixture, host string, method peer.Method[struct{}, R], response R) {
+	mux, err := listenPeer(c.config(host), transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel})
+	require.NoError(c.t, err)
+	server := peer.NewServer(method.Service, mux, callTimeout)
+	method.Handle(server, func(context.Context, peer.Caller, struct{}) (R, error) { return response, nil })
+	go server.Serve(c.t.Context())
+	c.t.Cleanup(func() { require.NoError(c.t, mux.Close()) })
+}
+
+// clusterInfoMethod is the RPC that replica.QueryClusterInfo calls.
+var clusterInfoMethod = peer.Method[struct{}, replica.ClusterInfo]{
+	Service: members.Service,
+	Name:    "cluster-info",
+	Access:  peer.Servers,
 }

@@ -425,6 +425,30 @@ func TestDeadServerIsRemoved(t *testing.T) {
 	})
 }
 
+// A leader cannot know whether a server responded to another leader, however briefly that one led.
+func TestDeadServerTimeoutRestartsInEachTerm(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		const limit = 10 * time.Second
+		a := c.first("a")
+		b := c.start("b", nil)
+		d := c.start("d", nil)
+		a.mustJoin("b")
+		a.mustJoin("d")
+		a.Member().SetDeadServerAfter(limit)
+		d.end()
+		time.Sleep(limit * 3 / 4)
+		for _, next := range []*Member{b.Member(), a.Member()} {
+			require.NoError(t, next.replica.RequestTransfer(t.Context(), next.id))
+			eventually(t, "the transfer completes", next.replica.Roster().IsLeader)
+			put(t, next, "/x", "1")
+		}
+		time.Sleep(limit * 3 / 4)
+		require.Len(t, a.Member().replica.Servers(), 3)
+		time.Sleep(limit / 2)
+		require.Len(t, a.Member().replica.Servers(), 2)
+	})
+}
+
 // A restarted member without a leader does not falsely report a successful removal.
 func TestForceLeaveFailsWithoutLeader(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
@@ -501,4 +525,38 @@ func TestHealthIsUnconfirmedWhileMemberIsReplaced(t *testing.T) {
 		eventually(t, "the replacement", func() bool { return b.FreshHealth().Confirmed })
 		require.Len(t, b.Member().replica.Voters(), 3)
 	})
+}
+
+// Separate outages do not add up, and a member that has never started is not dead.
+func TestDeadServerTimeoutCountsOnlyCurrentOutage(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		const limit = 8 * time.Second
+		a := c.first("a")
+		b := c.start("b", nil)
+		a.mustJoin("b")
+		c.start("d", nil).mustJoin("a")
+		added := &kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: []string{"http://e:2380"}}}
+		require.NoError(t, a.Member().changeMembers(t.Context(), guestCaller, added))
+		a.Member().SetDeadServerAfter(limit)
+		for range 2 {
+			b.end()
+			time.Sleep(limit * 3 / 4)
+			require.Len(t, tableOf(a), 4)
+			b = c.start("b", nil)
+			b.waitForVoters(3)
+			time.Sleep(2 * memberInterval)
+		}
+	})
+}
+
+// A recovered cluster has the same ID but a new lineage. A new member has no lineage yet.
+func TestClustersWithDifferentLineagesDoNotMerge(t *testing.T) {
+	original := []Node{{}, {Cluster: 1, Lineage: kernel.Lineage{1}}}
+	recovered := Node{Cluster: 1, Lineage: kernel.Lineage{2}}
+	require.ErrorIs(t, checkMerge(original, []Node{{}, recovered}), ErrTwoClusters)
+	require.ErrorIs(t, checkMerge(original, []Node{{Cluster: 2}}), ErrTwoClusters)
+	require.NoError(t, checkMerge(original, []Node{{Cluster: 1}}))
+	require.NoError(t, checkMerge([]Node{{Cluster: 1}}, original))
+	require.True(t, (&clusterView{cluster: 1, lineage: kernel.Lineage{1}}).excludes(&recovered))
+	require.False(t, (&clusterView{cluster: 1}).excludes(&recovered))
 }

@@ -277,6 +277,13 @@ func (m *Member) verify() error {
 	if sent.Lineage != (kernel.Lineage{}) && sent.Lineage != saved.Lineage {
 		return fmt.Errorf("member %x: peers received lineage %x, but raft/id contains %v", m.id, sent.Lineage, saved.Lineage)
 	}
+	table, _, _ := m.replica.Cluster()
+	for _, k := range table {
+		// A member that has not synced may have stopped because it could not save the file.
+		if m.replica.Synced() && len(k.ClientURLs) > 0 && !slices.Contains(saved.HadLog, k.ID) {
+			return fmt.Errorf("member %x: raft/id does not record that member %x has had a log", m.id, k.ID)
+		}
+	}
 	return nil
 }
 
@@ -343,10 +350,13 @@ func (m *Member) hasMember(id uint64) bool {
 	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id })
 }
 
+// catchUpTimeout is shorter than queryTimeout, so that the sender of a query learns that the cluster is not ready.
+const catchUpTimeout = queryTimeout - time.Second
+
 // catchUp waits until this member has applied all committed entries, so that its member table and permissions are
 // current.
 func (m *Member) catchUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, latency.Extend(queryTimeout, m.replica.Latency()))
+	ctx, cancel := context.WithTimeout(ctx, latency.Extend(catchUpTimeout, m.replica.Latency()))
 	defer cancel()
 	if _, err := m.replica.Linearizable(ctx); err != nil {
 		return fmt.Errorf("%w: %w", errNotReady, err)

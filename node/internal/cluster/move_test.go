@@ -9,6 +9,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/health"
+	"holdfast/node/internal/formation"
 	"holdfast/node/internal/members"
 
 	"github.com/stretchr/testify/require"
@@ -192,4 +193,60 @@ func TestAddressUpdateWaitsForRaftConfigurationChange(t *testing.T) {
 		})
 		require.NotContains(t, a.Member().replica.Voters(), old)
 	})
+}
+
+// The search for moved members trusts only the same lineage, and distinguishes a silent address from a vacated one.
+func TestSearchForMovedMembers(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		c.initial = append(c.initial, InitialMember{Name: "n4", PeerURLs: []string{"http://n4:2380"}})
+		m := c.startStatic(1)
+		cluster := m.mux.Identity().Cluster
+		idOf := func(name string) uint64 { return formation.StaticMemberID("http://"+name+":2380", "t") }
+		runsAt := func(name, host string, vacated bool) members.Sighting {
+			node := Node{Member: idOf(name), PeerAddr: host + ":2380", Cluster: cluster}
+			fakePeer(c, host, statusMethod, status{Node: node, NoLeader: true})
+			return members.Sighting{Peer: members.Peer{ID: node.Member, Addr: node.PeerAddr}, Vacated: vacated}
+		}
+		// The old address of n2 is closed, n3's is silent, and n4's is used by a recovered cluster that has a leader.
+		c.memory.Cut("n1", "n3")
+		recovered := Node{Member: 9, PeerAddr: "n4:2380", Cluster: cluster, Lineage: kernel.Lineage{1}}
+		fakePeer(c, "n4", statusMethod, status{Node: recovered})
+		want := []members.Sighting{runsAt("n2", "x", true), runsAt("n3", "y", false), runsAt("n4", "z", true)}
+		q := &querier{cfg: &m.cfg}
+		seen, displaced, _, anyLeader := q.queryMembers(t.Context(), m.Member, []string{"x:2380", "y:2380", "z:2380"})
+		require.ElementsMatch(t, want, seen)
+		require.Equal(t, []uint64{idOf("n4")}, displaced)
+		require.False(t, anyLeader)
+
+		original := status{Node: Node{Member: idOf("n2"), PeerAddr: "n2:2380", Cluster: cluster}}
+		fakePeer(c, "n2", statusMethod, original)
+		seen, _, _, anyLeader = q.queryMembers(t.Context(), m.Member, []string{"x:2380"})
+		require.Len(t, seen, 1)
+		require.Equal(t, original.PeerAddr, seen[0].Addr, "the configured address takes precedence")
+		require.True(t, anyLeader)
+	})
+}
+
+// A member that may have lost its log must not obtain the lineage, with which its peers would accept it.
+func TestOnlyNewMovedServerLearnsLineage(t *testing.T) {
+	for name, change := range map[string]func(*Member, *status){
+		"new":           func(*Member, *status) {},
+		"static":        func(m *Member, _ *status) { m.cfg.Mode = Static },
+		"not moved":     func(m *Member, _ *status) { m.moved = false },
+		"other cluster": func(_ *Member, s *status) { s.Cluster++ },
+		"not listed":    func(_ *Member, s *status) { s.Members[0].Member++ },
+		"published":     func(_ *Member, s *status) { s.Members[0].ClientURLs = []string{"http://n1:2379"} },
+	} {
+		runTest(t, func(t *testing.T, c *fixture) {
+			started := c.startStatic(1)
+			m := &Member{cfg: c.config("n1"), id: started.id, mux: started.mux, replica: started.replica, moved: true}
+			from := &status{
+				Node:    Node{Cluster: m.mux.Identity().Cluster, Lineage: kernel.Lineage{1}},
+				Members: []Node{{Member: m.id}},
+			}
+			change(m, from)
+			m.learnLineage(from)
+			require.Equal(t, name == "new", started.identity.Get().Lineage == from.Lineage, name)
+		})
+	}
 }

@@ -42,6 +42,7 @@ type reconciler struct {
 
 	// Used once the node is a member.
 	leader            uint64               // last logged leader
+	term              uint64               // term to which the following fields apply, or 0
 	unresponsiveSince map[uint64]time.Time // when this leader first saw each member unresponsive
 	removalErrors     map[uint64]string    // last logged reason why a removal failed
 }
@@ -66,6 +67,7 @@ func (r *reconciler) run(ctx context.Context) {
 				ticker.Reset(memberInterval)
 			}
 			r.logLeader(m)
+			m.saveRole()
 			r.removeDeadServers(ctx, m)
 		} else if r.ticks >= r.nextSurvey && r.mgr.gossip != nil {
 			r.survey(ctx)
@@ -157,15 +159,15 @@ func (r *reconciler) logLeader(m *Member) {
 // voter. It does nothing on a follower. The replica rejects any removal that would lose quorum.
 func (r *reconciler) removeDeadServers(ctx context.Context, m *Member) {
 	limit := time.Duration(m.deadServerAfter.Load())
-	if limit <= 0 {
-		return
-	}
-	if m.replica.Status().LeaderID != m.id {
-		r.unresponsiveSince = nil // only the leader tracks member liveness
+	status := m.replica.Status()
+	if limit <= 0 || status.LeaderID != m.id {
+		r.term = 0
 		return
 	}
 
-	if r.unresponsiveSince == nil {
+	// Another leader may have heard from the members since the last call.
+	if status.Term != r.term {
+		r.term = status.Term
 		r.unresponsiveSince = map[uint64]time.Time{}
 		r.removalErrors = map[uint64]string{}
 	}

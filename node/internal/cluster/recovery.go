@@ -219,6 +219,9 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	if err != nil {
 		return fmt.Errorf("%s: another member is running but cannot be queried: %w", r.dir, err)
 	}
+	if err := ctx.Err(); err != nil { // canceled queries do not show that the members are down
+		return fmt.Errorf("%s: query the other members: %w", r.dir, err)
+	}
 
 	if len(foreign) > 0 {
 		return fmt.Errorf("%s: %s %w with the same ID, which was recovered or re-created without this member; add this member to that cluster with an empty data directory, or stop that cluster first to recover from this directory",
@@ -284,7 +287,7 @@ func (r *Recovery) Run() error {
 	r.id.HadLog = nil
 	r.id.Recovering = true
 	r.id.Removed = false
-	r.id.LeftAsLearner = false
+	r.id.Learner = false
 	if err := datadir.SaveIdentity(r.dir, r.id); err != nil {
 		return err
 	}

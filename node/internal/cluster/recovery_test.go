@@ -13,6 +13,7 @@ import (
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
 	"holdfast/wal"
 	"holdfast/wal/durable"
@@ -223,6 +224,7 @@ func testInterruptedRecovery(t *testing.T, fails func(op, step int) bool) {
 			durable.Do = do
 			require.NoError(t, r.Close())
 			done = count <= step
+			require.Equal(t, done, err == nil, "step %d: %v", step, err)
 			if err != nil {
 				require.ErrorIs(t, err, planted)
 				id, err := readIdentity(c.data(1))
@@ -282,5 +284,36 @@ func TestImpossibleOrNeedlessRecoveryIsRejected(t *testing.T) {
 		rejected(c.data(3), ErrNotMember, "recover a different member")
 		require.NoError(t, os.WriteFile(filepath.Join(c.data(3), raftDir, logDir, "header"), []byte("?"), 0o600))
 		rejected(c.data(3), wal.ErrCorrupt, "recover a different member if possible")
+	})
+}
+
+func TestRecoveryIsRejectedOnlyIfQuorumIsPossible(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		const self, running, otherCluster, down, alsoDown = 1, 2, 3, 4, 5
+		id := datadir.Identity{Member: self, Cluster: 7, Lineage: kernel.Lineage{1}}
+		fakePeer(c, "n2", clusterInfoMethod, replica.ClusterInfo{ClusterID: 7, Lineage: id.Lineage, Freshness: replica.Behind})
+		other := replica.ClusterInfo{ClusterID: 8, Lineage: kernel.Lineage{2}, Freshness: replica.Behind}
+		fakePeer(c, "n3", clusterInfoMethod, other)
+		for _, row := range []struct {
+			voters []uint64
+			left   bool
+			want   error
+		}{
+			{voters: []uint64{self, running, down}, want: ErrMajority},
+			{voters: []uint64{self, running, down, alsoDown}},
+			{voters: []uint64{self, otherCluster, down}},
+			{voters: []uint64{down}},
+			{voters: []uint64{running}, want: ErrMajority},
+			{voters: []uint64{running, down, alsoDown}},
+			{voters: []uint64{running, down, alsoDown}, left: true, want: ErrMajority},
+			{voters: []uint64{self}, left: true},
+		} {
+			r := &Recovery{Left: row.left, id: id, member: &replica.StoppedMember{}, alone: true}
+			for _, voter := range row.voters {
+				r.member.Voters = append(r.member.Voters, members.Peer{ID: voter, Addr: fmt.Sprintf("n%d:2380", voter)})
+			}
+			require.ErrorIs(t, r.checkNeeded(t.Context(), c.memory.Host("shell")), row.want, "%+v", row)
+			require.False(t, r.alone, "%+v", row)
+		}
 	})
 }

@@ -92,6 +92,9 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, 
 				staleAt = other.Addr
 			}
 		}
+		if err := ctx.Err(); err != nil { // canceled queries do not show that the peers are down
+			return fmt.Errorf("start: query peers: %w", err)
+		}
 		if staleAt == "" && unlistedAt == "" {
 			return nil
 		}
@@ -104,9 +107,6 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, 
 				cfg.DataDir, id, staleAt, ErrUnverified)
 		}
 		wait.Sleep(ctx, retryPause)
-		if err := ctx.Err(); err != nil {
-			return fmt.Errorf("start: query peers: %w", err)
-		}
 	}
 }
 

@@ -1,12 +1,17 @@
 package cluster
 
 import (
+	"context"
 	"io"
 	"os"
 	"testing"
 
 	"holdfast/internal/logs"
+	"holdfast/kernel"
+	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/replica"
 
 	"github.com/stretchr/testify/require"
 )
@@ -101,5 +106,65 @@ func TestStartRejectsOtherMembersDataDir(t *testing.T) {
 			return logged.contains("name: member " + formatID(members[2].ID()) +
 				` is also named "n2"; set a unique --name on each member`)
 		})
+	})
+}
+
+// A member without a log decides from the responses of its two peers whether it may start. Their order is irrelevant.
+func TestFirstStartDependsOnPeerResponses(t *testing.T) {
+	var ids []uint64
+	for _, host := range []string{"n1", "n2", "n3"} {
+		ids = append(ids, formation.StaticMemberID("http://"+host+":2380", "t"))
+	}
+	listed := kernel.Member{ID: ids[2], PeerURLs: []string{"http://n3:2380"}}
+	published := kernel.Member{ID: listed.ID, PeerURLs: listed.PeerURLs, ClientURLs: []string{"http://n3:2379"}}
+	info := func(freshness replica.Freshness, table ...kernel.Member) *replica.ClusterInfo {
+		return &replica.ClusterInfo{ClusterID: formation.ClusterID(ids), Freshness: freshness, Members: table}
+	}
+	for i, row := range []struct {
+		a, b              *replica.ClusterInfo // nil if the peer is down
+		initial, existing error                // by --initial-cluster-state
+	}{
+		{a: info(replica.Empty), existing: ErrUnverified},
+		{a: info(replica.Behind, listed), b: info(replica.Empty), initial: ErrUnverified, existing: ErrUnverified},
+		{a: info(replica.Behind, published), initial: ErrBootstrapped, existing: ErrUnverified},
+		{a: info(replica.UpToDate), initial: ErrNotMember, existing: ErrNotMember},
+		{a: info(replica.UpToDate, listed), b: info(replica.Behind)},
+		{a: info(replica.UpToDate, published), b: info(replica.Behind, listed), initial: ErrBootstrapped, existing: ErrBootstrapped},
+	} {
+		for _, peers := range []map[string]*replica.ClusterInfo{{"n1": row.a, "n2": row.b}, {"n1": row.b, "n2": row.a}} {
+			runTest(t, func(t *testing.T, c *fixture) {
+				for host, response := range peers {
+					if response != nil {
+						fakePeer(c, host, clusterInfoMethod, *response)
+					}
+				}
+				cfg := c.staticConfig(3)
+				_, err := identifyInitial(t.Context(), &cfg)
+				require.ErrorIs(t, err, row.initial, "row %d", i)
+				_, err = identifyExisting(t.Context(), &cfg)
+				require.ErrorIs(t, err, row.existing, "row %d", i)
+			})
+		}
+	}
+}
+
+// A signal during the queries must not be mistaken for peers that are down.
+func TestCanceledQueriesDecideNothing(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		cfg := c.staticConfig(3)
+		_, err := identifyInitial(ctx, &cfg)
+		require.ErrorIs(t, err, context.Canceled)
+
+		r := &Recovery{id: datadir.Identity{Member: 1, Cluster: 7}, member: &replica.StoppedMember{}}
+		r.member.Voters = []members.Peer{{ID: 2, Addr: "n2:2380"}}
+		require.ErrorIs(t, r.checkNeeded(ctx, c.memory.Host("shell")), context.Canceled)
+
+		a := c.first("a")
+		c.start("b", nil).mustJoin("a")
+		require.ErrorIs(t, a.ForceLeave(ctx, guestCaller, "b:2380", false), context.Canceled)
+		put(t, a.Member(), "/x", "1")
+		require.Len(t, a.Member().replica.Voters(), 2)
 	})
 }

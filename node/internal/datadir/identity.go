@@ -32,8 +32,8 @@ type Identity struct {
 	LogCreated bool
 	// Removed is set once the cluster has removed this member.
 	Removed bool
-	// LeftAsLearner is set if this member left its cluster as a learner. It then rejoins as a learner.
-	LeftAsLearner bool
+	// Learner is set if this member was added as a learner and has not been promoted. It then rejoins as a learner.
+	Learner bool
 	// Recovering is set while a recovery is in progress. Lineage may then differ from the lineage in the log.
 	Recovering bool
 	// JoinAddr is the peer address at which a server was admitted. It is cleared when the server has a copy of the
@@ -49,20 +49,20 @@ type Identity struct {
 
 // identityJSON is the JSON form of raft/id. IDs are hexadecimal.
 type identityJSON struct {
-	Version       int         `json:"version"`
-	Member        string      `json:"member_id"`
-	Cluster       string      `json:"cluster_id"`
-	Lineage       string      `json:"lineage_id,omitempty"`
-	HadLog        []string    `json:"had_log,omitempty"`
-	Voters        []voterJSON `json:"voters,omitempty"`
-	LogCreated    bool        `json:"started"`
-	Removed       bool        `json:"removed,omitempty"`
-	LeftAsLearner bool        `json:"left_as_learner,omitempty"`
-	Recovering    bool        `json:"recovering,omitempty"`
-	JoinAddr      string      `json:"join_addr,omitempty"`
-	PeerURLs      []string    `json:"peer_urls,omitempty"`
-	Labels        []labelJSON `json:"labels,omitempty"`
-	UID           uint64      `json:"uid,omitempty"`
+	Version    int         `json:"version"`
+	Member     string      `json:"member_id"`
+	Cluster    string      `json:"cluster_id"`
+	Lineage    string      `json:"lineage_id,omitempty"`
+	HadLog     []string    `json:"had_log,omitempty"`
+	Voters     []voterJSON `json:"voters,omitempty"`
+	LogCreated bool        `json:"started"`
+	Removed    bool        `json:"removed,omitempty"`
+	Learner    bool        `json:"learner,omitempty"`
+	Recovering bool        `json:"recovering,omitempty"`
+	JoinAddr   string      `json:"join_addr,omitempty"`
+	PeerURLs   []string    `json:"peer_urls,omitempty"`
+	Labels     []labelJSON `json:"labels,omitempty"`
+	UID        uint64      `json:"uid,omitempty"`
 }
 
 // labelJSON is the JSON form of a member or cluster label.
@@ -157,7 +157,7 @@ func decodeIdentity(path string, data []byte) (id Identity, err error) {
 	id.LogCreated = file.LogCreated
 	id.Removed = file.Removed
 	id.Recovering = file.Recovering
-	id.LeftAsLearner = file.LeftAsLearner
+	id.Learner = file.Learner
 	if id.Member, err = parseID(file.Member); err != nil {
 		return id, damaged(path, "member_id: "+err.Error())
 	}
@@ -214,16 +214,16 @@ func damaged(path, cause string) error {
 // SaveIdentity writes raft/id atomically and syncs it.
 func SaveIdentity(dir string, id Identity) error {
 	file := identityJSON{
-		Version:       identityVersion,
-		Member:        formatID(id.Member),
-		Cluster:       formatID(id.Cluster),
-		LogCreated:    id.LogCreated,
-		Removed:       id.Removed,
-		LeftAsLearner: id.LeftAsLearner,
-		Recovering:    id.Recovering,
-		JoinAddr:      id.JoinAddr,
-		PeerURLs:      id.PeerURLs,
-		UID:           id.UID,
+		Version:    identityVersion,
+		Member:     formatID(id.Member),
+		Cluster:    formatID(id.Cluster),
+		LogCreated: id.LogCreated,
+		Removed:    id.Removed,
+		Learner:    id.Learner,
+		Recovering: id.Recovering,
+		JoinAddr:   id.JoinAddr,
+		PeerURLs:   id.PeerURLs,
+		UID:        id.UID,
 	}
 
 	if id.Lineage != (kernel.Lineage{}) {

@@ -27,3 +27,13 @@ func FuzzIdentity(f *testing.F) {
 		require.Equal(t, id, again)
 	})
 }
+
+func TestIdentitySurvivesRestart(t *testing.T) {
+	for _, id := range []Identity{{LogCreated: true}, {Removed: true}, {Learner: true}, {Recovering: true}, {HadLog: []uint64{1, 31}}} {
+		dir := t.TempDir()
+		want := createMember(t, dir, id)
+		got, _, err := LoadIdentity(dir)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+}
