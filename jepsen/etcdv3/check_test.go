@@ -549,6 +549,15 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 	}
 }
 
+func TestMatchingReassignsEarlierRevisions(t *testing.T) {
+	a, b := new(Op), new(Op)
+	m := matching{candidates: map[int64][]*Op{1: {a, b}, 2: {a}, 3: {a, b}}, created: map[*Op]int64{}}
+	require.True(t, m.assign(1, map[*Op]bool{}))
+	require.True(t, m.assign(2, map[*Op]bool{}))
+	assert.False(t, m.assign(3, map[*Op]bool{}))
+	assert.Equal(t, map[*Op]int64{a: 2, b: 1}, m.created)
+}
+
 // A request with an unknown outcome can explain either of two revisions, but not both.
 func TestCheckerAppliesWriteWithUnknownOutcomeAtMostOnce(t *testing.T) {
 	s := &sample{named: map[string]*Op{}}

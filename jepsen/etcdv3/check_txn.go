@@ -116,20 +116,39 @@ func (c *checker) possibleWriters(rev *revision) (list []*Op) {
 	return list
 }
 
-// step is an input of the search. It is a read at revision at, or a write that may create any one of some revisions.
+// step is an input of the search: a read at a revision, or the write that creates that revision.
 type step struct {
-	at      int64
-	creates []int64
-	// optional marks a write that may never have taken effect. last marks the read that ends the search.
-	optional, last bool
+	revision int64
+	creates  bool
 }
 
-// position is the state of the search: a revision and the number of reads so far at that revision. Once finished, the
-// search discards the remaining optional writes.
+// position is the state of the search: a revision and the number of reads so far at that revision.
 type position struct {
 	revision int64
 	reads    int
-	finished bool
+}
+
+// matching assigns a different request to each revision that only requests with unknown outcomes can have created. Leaving
+// this choice to the search could take exponential time.
+type matching struct {
+	candidates map[int64][]*Op
+	created    map[*Op]int64
+}
+
+// assign finds a request for a revision, and reassigns other revisions if necessary (Kuhn's algorithm). It reports
+// whether that is possible without the requests in tried.
+func (m *matching) assign(revision int64, tried map[*Op]bool) bool {
+	for _, o := range m.candidates[revision] {
+		if tried[o] {
+			continue
+		}
+		tried[o] = true
+		if other, taken := m.created[o]; !taken || m.assign(other, tried) {
+			m.created[o] = revision
+			return true
+		}
+	}
+	return false
 }
 
 // linearize checks strict serializability. It searches for an order of all requests and lease expirations that respects
@@ -158,58 +177,53 @@ func (c *checker) linearize(res *Result) {
 
 // search linearizes the operations between two revisions. All revisions between them must be known.
 func (c *checker) search(first, last int64) porcupine.CheckResult {
-	ops := []porcupine.Operation{{Input: &step{at: last, last: true}, Call: never - 2, Return: never - 1}}
+	var ops []porcupine.Operation
+	addWrite := func(revision, call, ret int64) {
+		ops = append(ops, porcupine.Operation{Input: step{revision: revision, creates: true}, Call: call, Return: ret})
+	}
 	reads := map[int64]int{}
 	for _, o := range c.Ops {
 		switch at := o.executedAt(); {
 		case !o.linearizable() || at < first || o.Revision > last:
 		case at < o.Revision:
-			ops = append(ops, porcupine.Operation{
-				Input:  &step{creates: []int64{o.Revision}},
-				Call:   o.Call,
-				Return: o.Return,
-			})
+			addWrite(o.Revision, o.Call, o.Return)
 		default:
 			reads[at]++
-			ops = append(ops, porcupine.Operation{Input: &step{at: at}, Call: o.Call, Return: o.Return})
+			ops = append(ops, porcupine.Operation{Input: step{revision: at}, Call: o.Call, Return: o.Return})
 		}
 	}
-	optional := map[*Op]*step{}
+	writers := matching{candidates: map[int64][]*Op{}, created: map[*Op]int64{}}
 	for _, rev := range c.between(first+1, last) {
 		if !c.unacknowledged(rev) {
 			continue
 		}
 		if c.mayBeElectionStep(rev) {
-			ops = append(ops, porcupine.Operation{Input: &step{creates: []int64{rev.number}}, Return: never})
+			addWrite(rev.number, 0, never)
 			continue
 		}
 		if id := rev.endedLease(); id != 0 {
 			if at := c.earliestEnd(c.lease(id), c.deletionOfKeys(rev)); at <= c.seen.first(rev.number) {
-				ops = append(ops, porcupine.Operation{Input: &step{creates: []int64{rev.number}}, Call: at, Return: never})
+				addWrite(rev.number, at, never)
 				continue // requests remain available for other revisions
 			}
 		}
-		for _, o := range c.possibleWriters(rev) {
-			if optional[o] == nil {
-				optional[o] = &step{optional: true}
-				ops = append(ops, porcupine.Operation{Input: optional[o], Call: o.Call, Return: never})
-			}
-			optional[o].creates = append(optional[o].creates, rev.number)
+		// Every candidate was sent before any client saw the revision, so the choice does not affect the order.
+		writers.candidates[rev.number] = c.possibleWriters(rev)
+		if !writers.assign(rev.number, map[*Op]bool{}) {
+			return porcupine.Illegal
 		}
+	}
+	for o, revision := range writers.created { // iteration order does not matter
+		addWrite(revision, o.Call, never)
 	}
 	return porcupine.CheckOperationsTimeout(porcupine.Model{
 		Init: func() any { return position{revision: first} },
 		Step: func(state, input, _ any) (bool, any) {
-			switch p, s := state.(position), input.(*step); {
-			case p.finished:
-				return s.optional, p
-			case s.creates == nil:
-				return s.at == p.revision, position{revision: p.revision, reads: p.reads + 1, finished: s.last}
-			default: // waiting for all reads avoids most backtracking
-				return p.reads == reads[p.revision] && slices.Contains(s.creates, p.revision+1), position{
-					revision: p.revision + 1,
-				}
+			p, s := state.(position), input.(step)
+			if s.creates { // waiting for all reads avoids backtracking
+				return s.revision == p.revision+1 && p.reads == reads[p.revision], position{revision: s.revision}
 			}
+			return s.revision == p.revision, position{revision: p.revision, reads: p.reads + 1}
 		},
 	}, ops, c.SearchTimeout)
 }
