@@ -273,6 +273,13 @@ func TestCheckerAllowsStalePermissionsWhileMemberCatchesUp(t *testing.T) {
 	o := &jepsen.Operation{Member: at1, Call: s.Now, Return: s.Now}
 	from, to := p.span(r, o)
 	assert.Equal(t, []uint64{uint64(s.LogIndex) - 1, uint64(s.LogIndex)}, []uint64{from, to}, "the last entry may not be visible yet")
+	r.History = append(r.History, jepsen.Operation{
+		Op: jepsen.Read, Member: at1, Call: s.Now, Return: s.Now, Outcome: jepsen.OK,
+	})
+	r.History[len(r.History)-1].RaftIndex = uint64(s.LogIndex)
+	afterRead := newProgress(r)
+	from, _ = afterRead.span(r, &jepsen.Operation{Member: at1, Call: s.Now + 1, Return: s.Now + 1})
+	assert.Equal(t, uint64(s.LogIndex), from, "a read has seen the last entry")
 	p.members["n3"] = p.members["n3"][:1]
 	from, _ = p.span(r, o)
 	assert.Equal(t, uint64(s.LogIndex)-1, from)

@@ -85,10 +85,12 @@ func (l permissionLog) between(from, to uint64) permissionLog {
 type progress struct {
 	members map[string][]*jepsen.Commit // commits of each member, sorted by time
 	highest []*jepsen.Commit            // commits that raised the highest applied log index
+	// visibleAt holds a time at which the member had served a read from the state after a commit, if it did.
+	visibleAt map[*jepsen.Commit]int64
 }
 
 func newProgress(r *jepsen.Run) progress {
-	p := progress{members: map[string][]*jepsen.Commit{}}
+	p := progress{members: map[string][]*jepsen.Commit{}, visibleAt: map[*jepsen.Commit]int64{}}
 	all := make([]*jepsen.Commit, len(r.Commits))
 	for i := range r.Commits {
 		all[i] = &r.Commits[i]
@@ -98,6 +100,13 @@ func newProgress(r *jepsen.Run) progress {
 		p.members[k.Member] = append(p.members[k.Member], k)
 		if n := len(p.highest); n == 0 || k.LogIndex > p.highest[n-1].LogIndex {
 			p.highest = append(p.highest, k)
+		}
+	}
+	for i := range r.History {
+		o := &r.History[i]
+		last := lastUntil(p.members[r.MemberName(o.Member)], o.Call)
+		if o.Op.Reads() && !o.Op.Watches() && o.Outcome == jepsen.OK && o.RaftIndex >= last.LogIndex && p.visibleAt[last] == 0 {
+			p.visibleAt[last] = o.Return
 		}
 	}
 	return p
@@ -123,7 +132,7 @@ func (p *progress) slowest(at int64) uint64 {
 	return index
 }
 
-// span returns the range of log indexes that may have served an operation: from the index before the member's last entry at the call
+// span returns the range of log indexes that may have served an operation: from the member's last visible entry at the call
 // to the highest applied index at the return. The range is wider for a restarted member, whose applied index goes
 // back while it catches up.
 func (p *progress) span(r *jepsen.Run, o *jepsen.Operation) (from, to uint64) {
@@ -148,5 +157,8 @@ func (p *progress) span(r *jepsen.Run, o *jepsen.Operation) (from, to uint64) {
 		}
 	}
 	// A member reports an entry before local reads can see it, and may be delayed in between.
+	if !r.Proxied(o) && !catchesUp && p.visibleAt[before] != 0 && p.visibleAt[before] < o.Call {
+		return min(from, to), to
+	}
 	return max(min(from, to), 1) - 1, to
 }
