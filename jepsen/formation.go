@@ -14,6 +14,8 @@ type Formation struct {
 	CreatesRoot bool
 	// Lost is the set of machines that are permanently down or cut off. Run.Absent also includes other clusters.
 	Lost map[string]bool
+	// Learners is the set of servers that are not meant to vote.
+	Learners map[string]bool
 }
 
 // NodeLife describes one process of a server or client agent, from start to exit.

@@ -79,6 +79,8 @@ type MemberInfo struct {
 	// Votes reports whether the member is a voter. In the member table, it means that the member has started and should
 	// become a voter.
 	Votes bool `json:"votes,omitempty"`
+	// Learner is set in the member table if the member has started, but may not vote until it is promoted.
+	Learner bool `json:"learner,omitempty"`
 }
 
 // The stages of a Configuration.

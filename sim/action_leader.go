@@ -73,7 +73,7 @@ func minorityPartition(n *nemesis, f *injection) func(from, to int) bool {
 	spare := int(f.chance(0)%2) * ((len(n.voters)-1)/2 - 1)
 	for _, m := range n.s.members {
 		switch {
-		case m == leader || !isMember(m) || len(n.voters) == 0:
+		case m == leader || m.memberID() == "" || len(n.voters) == 0:
 		case !n.isVoter(m):
 			side[m.Index] = true
 		case spare > 0:

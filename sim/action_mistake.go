@@ -160,11 +160,7 @@ func (g *mistakes) send(attempts []attempt) {
 		if kind != note.Operator {
 			return
 		}
-		var r operator.Report
-		if err := json.Unmarshal(data, &r); err != nil {
-			g.s.w.violate(anomaly.Inconclusive, o, "%s sent a malformed note: %v", o.Name, err)
-		}
-		g.check(attempts[0], r)
+		g.check(attempts[0], g.s.w.decodeReport(o, data))
 		attempts = attempts[1:]
 	}
 }

@@ -52,6 +52,9 @@ func procedure(n *nemesis, in *injection) (string, func()) {
 		f.isolateFromServers(m)
 		return m.Name + " is permanently cut off from the other servers, but not from the client agents", nil
 	}
+	if in.target.node.learner {
+		m = in.target
+	}
 	f.forceLeave(in, m, done)
 	return fmt.Sprintf("%s is forcibly removed and rejoins (%s)", m.Name, in.Variant), nil
 }
@@ -72,6 +75,7 @@ func (f *formation) resume(m *machine) {
 
 // wipe gives a machine an empty disk and clears --bootstrap-expect, since the cluster already exists.
 func (f *formation) wipe(m *machine) {
+	f.allowRemoval(m) // the new member replaces the old one
 	m.Disk = disk.New()
 	m.node.old = nil
 	m.node.flags.Expect = 0
@@ -99,19 +103,22 @@ func (f *formation) interrupt(m *machine, byRequest bool, then func()) {
 		return
 	}
 	m.cond.stopRequested = f.w.Now()
+	mayVote := m.node.mayRejoinAsVoter
+	f.allowRemoval(m)
 	wait := func() {
-		f.await(func() bool { return m.proc != p }, func() {
+		f.w.await(func() bool { return m.proc != p }, func() {
 			if !p.Killed() &&
 				slices.ContainsFunc(m.Output(), func(line string) bool {
 					return strings.Contains(line, "has left its cluster")
 				}) {
 				f.rememberData(m)
+				m.node.mayRejoinAsVoter = mayVote || m.cond.exitReason != "" // a disk fault can lose the role
 			}
 			then()
 		})
 	}
 	signal := func(bool) {
-		f.await(func() bool { return m.proc != p || m.Signal(note.LeavePort) }, wait)
+		f.w.await(func() bool { return m.proc != p || m.Signal(note.LeavePort) }, wait)
 	}
 	if byRequest {
 		f.request(0, []*machine{m}, operator.Change{Method: "PUT", Path: "/v1/agent/leave"}, 0, signal)
@@ -126,18 +133,21 @@ func (f *formation) leave(in *injection, m *machine, done func()) {
 	down := []*machine(nil)
 	switch in.Variant {
 	case fault.LeaveTwo:
-		list = f.othersThan(m)[:2]
+		list = slices.Concat(f.learners(), f.othersThan(m))[:2]
 	case fault.Leave:
 		list = []*machine{in.target}
 	case fault.LeaveInTurn: // the last voter must remain a member
-		list = f.servers()
+		list = append(f.learners(), f.servers()...)
 	case fault.LeaveTogether: // the servers that remain must still have a quorum
-		down = f.othersThan(m)
+		down = append(f.othersThan(m), f.learners()...)
 		for _, one := range down {
 			f.interrupt(one, false, func() {})
 		}
-	case fault.LeaveWithoutQuorum:
+	case fault.LeaveWithoutQuorum: // in half of the cases, the quorum would be lost only by leaving
 		down = f.othersThan(m)
+		if in.chance(0)%2 == 0 {
+			down = down[len(down)/2:]
+		}
 		for _, one := range down {
 			f.halt(one)
 		}
@@ -149,8 +159,8 @@ func (f *formation) leave(in *injection, m *machine, done func()) {
 			return
 		}
 		exited := func() bool { return !slices.ContainsFunc(down, func(one *machine) bool { return one.proc != nil }) }
-		f.after(in.For, func() {
-			f.await(exited, func() {
+		f.w.after(in.For, func() {
+			f.w.await(exited, func() {
 				for _, one := range slices.Concat(list, down) {
 					f.resume(one)
 				}
@@ -165,18 +175,18 @@ func (f *formation) leave(in *injection, m *machine, done func()) {
 // operator's requests.
 func (f *formation) evict(in *injection, m *machine, then func(removed bool)) {
 	f.halt(m)
+	f.allowRemoval(m)
 	to := f.othersThan(m)
 	change := operator.Change{Method: "PUT", Path: "/v1/agent/force-leave/" + m.node.member}
 	id := m.node.member
-	// The leader does not remove a server that has never published its client URLs.
-	published := slices.ContainsFunc(f.w.table.Servers, func(s jepsen.MemberInfo) bool { return s.ID == id && s.Votes })
-	if m.node.flags.DeadAfter > 0 && published {
+	// The leader does not remove a learner, or a server that has never published its client URLs.
+	if m.node.flags.DeadAfter > 0 && f.w.tableEntry(id).Votes {
 		lists := func(one *machine) bool {
 			return slices.ContainsFunc(one.node.life.used, func(s jepsen.MemberInfo) bool {
 				return strings.TrimLeft(s.ID, "0") == id
 			})
 		}
-		f.await(func() bool { return !slices.ContainsFunc(to, lists) }, func() { then(true) })
+		f.w.await(func() bool { return !slices.ContainsFunc(to, lists) }, func() { then(true) })
 		return
 	}
 	switch in.chance(0) % 3 {
@@ -184,6 +194,7 @@ func (f *formation) evict(in *injection, m *machine, then func(removed bool)) {
 		agent := f.s.members[f.w.plan.Formation.Servers]
 		to = append([]*machine{agent}, to...)
 		change.Path = "/v1/agent/force-leave/" + m.Name + "?prune"
+		f.removable[m.Name] = true // a delayed request can remove the next member with this name
 	case 2:
 		change = operator.Change{Method: "DELETE", Path: "/v1/operator/raft/peer?id=" + m.node.member}
 	}
@@ -209,9 +220,9 @@ func (f *formation) forceLeave(in *injection, m *machine, done func()) {
 		switch {
 		case removed && in.Variant == fault.ForceLeaveWrongAddress:
 			m.node.flags.Advertise = "10.0.9.9"
-			f.after(in.For, restart)
+			f.w.after(in.For, restart)
 		case removed && in.Variant == fault.ForceLeaveMoved:
-			f.await(func() bool { return m.node.life.To == 0 && m.node.life.Cluster != "" }, restart)
+			f.w.await(func() bool { return m.node.life.To == 0 && m.node.life.Cluster != "" }, restart)
 		default:
 			done()
 		}
@@ -244,7 +255,7 @@ func (f *formation) updateMember(in *injection, m *machine) {
 	lost := f.othersThan(m)[0]
 	f.halt(lost)
 	lost.node.lost = true
-	f.after(in.For, func() {
+	f.w.after(in.For, func() {
 		const ip = "10.0.8.1"
 		body := fmt.Sprintf(`{"peerURLs":["http://%s:%d"]}`, ip, peerPort)
 		change := operator.Change{Method: "PUT", Path: "/v2/members/" + m.node.member, Body: body}
@@ -259,23 +270,26 @@ func (f *formation) updateMember(in *injection, m *machine) {
 		}
 		f.request(0, f.othersThan(nil), change, time.Second, func(accepted bool) {
 			// A request that has timed out can still take effect.
-			f.await(func() bool { return accepted || slices.ContainsFunc(f.othersThan(m), usesNewAddress) }, move)
+			f.w.await(func() bool { return accepted || slices.ContainsFunc(f.othersThan(m), usesNewAddress) }, move)
 		})
 	})
 }
 
-// newAddresses restarts one server or all nodes with their disks and new addresses, as Kubernetes does with pods.
+// newAddresses restarts one server, or most or all nodes, with their disks and new addresses, as Kubernetes does with pods.
 func (f *formation) newAddresses(in *injection, m *machine, done func()) {
 	list := []*machine{m}
 	if in.Variant == fault.NewAddresses {
 		list = slices.DeleteFunc(slices.Clone(f.s.members), func(one *machine) bool { return one.node.intendedCluster != "" })
+		if in.chance(uint64(len(list)))%2 == 0 {
+			list = slices.DeleteFunc(list, func(one *machine) bool { return one == m || one.node.learner })
+		}
 	}
 	for _, one := range list {
 		f.halt(one)
 		f.readdress(one)
 	}
 	for i, one := range list {
-		f.after(time.Duration(in.chance(uint64(i))%uint64(in.For+1)), func() { f.resume(one) })
+		f.w.after(time.Duration(in.chance(uint64(i))%uint64(in.For+1)), func() { f.resume(one) })
 	}
 	done()
 }
@@ -317,7 +331,7 @@ func (f *formation) reuseMachine(in *injection, m *machine, done func()) {
 			n.flags.Expect = len(list)
 			n.flags.RetryJoin = addrs
 			wait := in.Delay + time.Duration(min(i, 1))*6*time.Second
-			f.after(wait, func() {
+			f.w.after(wait, func() {
 				n.lost = false
 				f.resume(one)
 			})

@@ -21,7 +21,7 @@ type episodeQueue struct {
 	// armed is set while the last episode waits for its event.
 	armed bool
 	// lastStart and lastDisrupted are the last times at which an episode started and a disruption was active. readyAt is the
-	// first time after lastStart at which the cluster was ready, if it has been.
+	// first time after lastStart at which the cluster was ready.
 	lastStart, lastDisrupted, readyAt int64
 	// catchUpTo is the highest index that any member had applied at lastDisrupted.
 	catchUpTo uint64

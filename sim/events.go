@@ -33,6 +33,8 @@ func (p *process) BeforeDisk(op disk.Op, path string) {
 		m.w.onEvent(fault.SnapshotFile, m)
 	case strings.Contains(path, backupFiles):
 		m.w.onEvent(fault.BackupFile, m)
+	case op == disk.OpRename && !strings.Contains(path, logFiles) && !strings.Contains(path, stableFiles):
+		m.w.onEvent(fault.StateFile, m)
 	}
 }
 

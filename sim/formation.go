@@ -27,6 +27,10 @@ type formation struct {
 	secured bool
 	// accessRequests holds the operator's requests to disable authentication.
 	accessRequests jepsen.History
+	// removable holds the member IDs and machine names whose removal an operator has requested or caused.
+	removable map[string]bool
+	// previousTable holds the members before the last change of the member table.
+	previousTable []jepsen.MemberInfo
 	// dnsOutages is the number of active DNS outages.
 	dnsOutages int
 	lookups    uint64
@@ -46,6 +50,8 @@ type nodeSetup struct {
 	joins bool
 	// held prevents the node from starting. lost means that it is not expected to serve again.
 	held, lost bool
+	// learner is set for a server that is added as a learner, until it becomes a voter. mayRejoinAsVoter allows that.
+	learner, mayRejoinAsVoter bool
 	// listedAt is when the node's address appears in DNS, or 0 if it has never started.
 	listedAt   int64
 	life       *nodeLife  // most recent process
@@ -72,10 +78,13 @@ const (
 	serviceName = "servers" + domain
 )
 
+// lateDivisor makes late servers start in the first quarter of the run, because episodes wait for them.
+const lateDivisor = 4
+
 func newFormation(s *scenario) *formation {
 	w := s.w
 	setup := &s.w.plan.Formation
-	f := &formation{s: s, w: w, secured: setup.Mode == plan.FormHTTP && !w.plan.HasUsers()}
+	f := &formation{s: s, w: w, removable: map[string]bool{}, secured: setup.Mode == plan.FormHTTP && !w.plan.HasUsers()}
 	for i, m := range s.members {
 		pick := func(which uint64, lo, hi int64) int64 {
 			return w.draws.between(forFormation, 100+uint64(i), which, lo, hi)
@@ -87,6 +96,11 @@ func newFormation(s *scenario) *formation {
 		}}
 		m.node, m.cond.downUntil = n, pick(0, 0, 600e6)
 		switch {
+		case i == setup.Servers+setup.Agents && setup.Learner:
+			n.held = true
+			n.learner = true
+			n.flags.Expect = 0
+			w.At(0, func() { f.addLearner(m) })
 		case i >= setup.Servers+setup.Agents:
 			n.held = true
 			n.intendedCluster = "neighbor"
@@ -102,9 +116,9 @@ func newFormation(s *scenario) *formation {
 		case setup.Mode == plan.FormJoin, setup.Mode == plan.FormHTTP:
 			n.joins = false
 		case setup.Mode == plan.FormShortfall && i == setup.Servers-1:
-			m.cond.downUntil = pick(1, int64(plan.WarmUp), w.plan.QuietAtNanos)
+			m.cond.downUntil = pick(1, int64(plan.WarmUp), w.plan.QuietAtNanos/lateDivisor)
 		case setup.Mode == plan.FormGrow && i >= setup.Expect:
-			m.cond.downUntil += w.draws.between(forFormation, 7, 0, int64(plan.WarmUp), w.plan.QuietAtNanos/2)
+			m.cond.downUntil += w.draws.between(forFormation, 7, 0, int64(plan.WarmUp), w.plan.QuietAtNanos/lateDivisor)
 		}
 		w.At(m.cond.downUntil, func() { s.startIfDown(m) })
 	}
@@ -114,10 +128,10 @@ func newFormation(s *scenario) *formation {
 	return f
 }
 
-// servers returns the servers of the main cluster, which the clients use.
+// servers returns the servers of the main cluster, which the clients use, except for its learners.
 func (f *formation) servers() []*machine {
 	return slices.DeleteFunc(slices.Clone(f.s.members), func(m *machine) bool {
-		return m.node.flags.Client || m.node.intendedCluster != ""
+		return m.node.flags.Client || m.node.learner || m.node.intendedCluster != ""
 	})
 }
 
@@ -127,13 +141,7 @@ func (f *formation) starting(m *machine) {
 	setup := &f.w.plan.Formation
 	flags := n.flags
 	flags.IP = m.IP
-	flags.Advertise = m.IP
-	switch {
-	case n.flags.Advertise != "":
-		flags.Advertise = n.flags.Advertise
-	case setup.AdvertiseNames && n.intendedCluster == "":
-		flags.Advertise = m.Name + domain
-	}
+	flags.Advertise = f.advertisedHost(m)
 	switch {
 	case !n.joins:
 	case setup.JoinByName || f.addresses > 0:
@@ -154,6 +162,17 @@ func (f *formation) starting(m *machine) {
 	f.drawWrongFlags(m)
 	m.Args = []string{"node", flags.Arg(), f.w.plan.KnobsOf(m.Index).Arg()}
 	f.beginLife(m, fmt.Sprint(flags.Advertise, ":", peerPort))
+}
+
+// advertisedHost returns the host in the peer URL of the machine's next process.
+func (f *formation) advertisedHost(m *machine) string {
+	switch {
+	case m.node.flags.Advertise != "":
+		return m.node.flags.Advertise
+	case f.w.plan.Formation.AdvertiseNames && m.node.intendedCluster == "":
+		return m.Name + domain
+	}
+	return m.IP
 }
 
 // beginLife starts tracking a process that advertises the given peer address.
@@ -188,6 +207,7 @@ func (f *formation) ended(m *machine, e engine.Exit) bool {
 		!strings.Contains(last, node.ErrSelfRemoved.Error()) && !strings.HasPrefix(last, "--join:") {
 		return false
 	}
+	f.s.checkRemovedExit(m, m.node.life.member)
 	if n := m.node; n.flags.DeadAfter > 0 && n.intendedCluster == "" { // the leader may have removed a server without a join list
 		n.flags.Join = nil
 		n.joins = true
@@ -226,29 +246,18 @@ func (f *formation) request(who int, to []*machine, c operator.Change, retryFor 
 		task.Endpoints = append(task.Endpoints, url)
 	}
 	o := f.s.operators[who]
-	f.await(func() bool { return o.proc == nil }, func() {
+	f.w.await(func() bool { return o.proc == nil }, func() {
 		f.then[who] = then
 		o.Args = []string{"operator", task.Arg()}
 		f.s.start(o)
 	})
 }
 
-// await polls holds until it returns true, and then calls then.
-func (f *formation) await(holds func() bool, then func()) {
-	if holds() {
-		then()
-		return
-	}
-	f.after(10*time.Millisecond, func() { f.await(holds, then) })
-}
-
-func (f *formation) after(d time.Duration, do func()) { f.w.At(f.w.Now()+int64(d), do) }
-
 // introduce joins servers that have no join list by sending them operator requests. It repeats until all servers are
 // voters.
 func (f *formation) introduce() {
 	servers := f.servers()
-	again := func(bool) { f.after(300*time.Millisecond, f.introduce) }
+	again := func(bool) { f.w.after(300*time.Millisecond, f.introduce) }
 	first := servers[0]
 	viaHTTP := f.w.plan.Formation.Mode == plan.FormHTTP
 	idle := slices.DeleteFunc(slices.Clone(servers), func(m *machine) bool {
@@ -324,31 +333,28 @@ func (f *formation) bootstrapBody(m *machine, cluster string) string {
 		cluster, node, jepsen.Root)
 }
 
-// allVote reports whether all servers are running and use a configuration in which they are the only members and all
-// vote.
+// isUp reports whether a machine runs a process that is not about to exit.
+func isUp(m *machine) bool { return m.running() && m.cond.stopRequested == 0 }
+
+// allVote reports whether all servers are running and use a configuration in which they are the only voters.
 func (f *formation) allVote() bool {
 	servers := f.servers()
 	return !slices.ContainsFunc(servers, func(m *machine) bool {
-		if m.proc == nil || m.proc.KillPending() || m.cond.stopRequested > 0 {
-			return true
-		}
-		l := m.node.life
-		return !l.Votes || len(l.used) != len(servers) ||
-			slices.ContainsFunc(l.used, func(s jepsen.MemberInfo) bool { return !s.Votes })
+		return !isUp(m) || !m.node.life.Votes || len(votersOf(m.node.life.used)) != len(servers)
 	})
 }
 
-// settled reports whether a procedure can start: all servers are voters with up-to-date addresses, and all client
+// settled reports whether a procedure can start: all servers have their roles and up-to-date addresses, and all client
 // agents are connected.
 func (f *formation) settled() bool {
-	moving := func(m *machine) bool {
+	members := slices.Concat(f.servers(), f.learners())
+	joining := func(m *machine) bool { return !isUp(m) || !f.w.tableEntry(m.node.life.member).Learner }
+	outdated := func(m *machine) bool {
 		l := m.node.life
-		return !slices.ContainsFunc(l.used, func(s jepsen.MemberInfo) bool {
-			return s.Addr == l.addr && strings.TrimLeft(s.ID, "0") == l.member
-		})
+		isSelf := func(s jepsen.MemberInfo) bool { return s.Addr == l.addr && strings.TrimLeft(s.ID, "0") == l.member }
+		return len(l.used) != len(members) || !slices.ContainsFunc(l.used, isSelf)
 	}
-	return !f.busy && !f.secured && f.allVote() && !slices.ContainsFunc(f.servers(), moving) &&
-		!slices.ContainsFunc(f.s.members, func(m *machine) bool {
-			return m.node.flags.Client && (m.proc == nil || m.node.life.JoinedAt == 0)
-		})
+	disconnected := func(m *machine) bool { return m.node.flags.Client && (m.proc == nil || m.node.life.JoinedAt == 0) }
+	return !f.busy && !f.secured && f.allVote() && !slices.ContainsFunc(f.learners(), joining) &&
+		!slices.ContainsFunc(members, outdated) && !slices.ContainsFunc(f.s.members, disconnected)
 }

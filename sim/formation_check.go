@@ -103,6 +103,28 @@ func (l *nodeLife) updateVotes() {
 	})
 }
 
+// allowRemoval records that an operator's next step can remove the machine's current member.
+func (f *formation) allowRemoval(m *machine) {
+	f.removable[m.node.member] = true
+	m.node.mayRejoinAsVoter = true
+}
+
+// checkTable checks a change of the member table. A server that is removed by mistake would otherwise rejoin unnoticed.
+func (f *formation) checkTable() {
+	w := f.w
+	for _, s := range f.previousTable {
+		m := w.machineOfPeer(s.Addr)
+		// The entry of a server that has not started can be replaced, and a voter can be removed as dead.
+		protected := s.Learner || s.Votes && w.plan.Formation.DeadAfterNanos == 0
+		if protected && m != nil && w.tableEntry(s.ID).ID == "" && !f.removable[s.ID] && !f.removable[m.Name] {
+			w.violate(anomaly.UnsafeReconfiguration, m, "%s was removed at log index %d, although its removal was not requested",
+				m.Name, w.table.LogIndex)
+		}
+	}
+	f.previousTable = w.table.Servers
+	f.checkLearners()
+}
+
 // rememberData saves the largest data file of a server that has just left its cluster.
 func (f *formation) rememberData(m *machine) {
 	n := m.node
@@ -151,12 +173,14 @@ func (f *formation) addEvidence(run *jepsen.Run) {
 		Due:         f.w.readBackAt,
 		CreatesRoot: setup.Mode == plan.FormHTTP,
 		Lost:        map[string]bool{},
+		Learners:    map[string]bool{},
 	}
 	for _, l := range f.lives {
 		run.Formation.Nodes = append(run.Formation.Nodes, l.NodeLife)
 	}
 	for _, m := range f.s.members {
 		run.Formation.Lost[m.Name] = m.node.lost
+		run.Formation.Learners[m.Name] = m.node.learner
 		for _, addr := range m.node.addrs {
 			run.Addrs[addr] = m.Name
 		}

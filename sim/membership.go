@@ -108,8 +108,8 @@ func (s *scenario) removed(m *machine) {
 
 // checkRemovedExit reports a violation if a member exited because of its removal while it was still a voter in the
 // committed configuration.
-func (s *scenario) checkRemovedExit(m *machine) {
-	if m.printed(node.ErrSelfRemoved) && s.w.participated(m) && slices.Contains(s.nemesis.voters, m.membership.formerID) {
+func (s *scenario) checkRemovedExit(m *machine, id string) {
+	if m.printed(node.ErrSelfRemoved) && s.w.participated(m) && slices.Contains(s.nemesis.voters, id) {
 		s.w.violate(anomaly.UnsafeReconfiguration, m,
 			"%s exited after its removal from the member table, but is still a voter in the committed configuration",
 			m.Name)

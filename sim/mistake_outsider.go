@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/jepsen"
 	"holdfast/sim/disk"
 	"holdfast/sim/internal/note"
 )
@@ -143,7 +142,8 @@ func (g *mistakes) unlistedMember(x *machine, _ *note.NodeFlags) (string, []atte
 
 // hasPublished reports whether the member table shows that a machine's member has started.
 func (g *mistakes) hasPublished(m *machine) bool {
-	return slices.ContainsFunc(g.s.w.table.Servers, func(s jepsen.MemberInfo) bool { return s.ID == m.memberID() && s.Votes })
+	entry := g.s.w.tableEntry(m.memberID())
+	return entry.Votes || entry.Learner
 }
 
 // swappedDisk configures a node with the flags of one member and a copy of the data of another.

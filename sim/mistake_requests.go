@@ -36,6 +36,8 @@ func (g *mistakes) administrativeRequests() []attempt {
 		last.path = "/v1/agent/force-leave/" + g.pick(m.Name, m.memberID(), m.advertisedAddr()) + g.pick("", "?prune")
 		last.invalid = !g.mayLoseMembers()
 		last.ifUndisturbed = true
+		g.s.w.formation.allowRemoval(m)
+		g.s.w.formation.removable[m.Name] = true
 	}
 	return append(attempts, last)
 }
@@ -156,6 +158,9 @@ func (g *mistakes) transferTo(id string) attempt {
 
 // isLearner reports whether a member was added as a learner, and its promotion was never requested.
 func (g *mistakes) isLearner(m *machine) bool {
+	if m.node != nil {
+		return m.node.learner
+	}
 	added := func(q jepsen.MemberRequest) bool { return q.ID == m.memberID() && q.Learner && !q.Promotes }
 	promoted := func(q jepsen.MemberRequest) bool { return q.ID == m.memberID() && q.Promotes }
 	return slices.ContainsFunc(g.s.w.memberRequests, added) && !slices.ContainsFunc(g.s.w.memberRequests, promoted)

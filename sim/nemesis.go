@@ -182,7 +182,7 @@ func (n *nemesis) occurred(event fault.Event, source *machine) {
 	oldest.notify(source)
 }
 
-// inject is like applyToTargets, but can be called during a process's turn. It returns true if it has deferred the fault.
+// inject is like applyToTargets, but can be called during a process's turn. It also returns true if it defers the fault.
 func (n *nemesis) inject(f fault.Fault, source, previous *machine) bool {
 	if spec, _ := fault.Lookup(f.Action); spec.Instant {
 		return n.applyToTargets(f, source, previous)
@@ -390,11 +390,15 @@ func (n *nemesis) configurationChanged(source *machine, c *jepsen.Configuration)
 			w.reached(probePromotedCut)
 		}
 	}
-	n.voters = idsOf(slices.DeleteFunc(slices.Clone(c.Servers), func(s jepsen.MemberInfo) bool { return !s.Votes }))
+	n.voters = idsOf(votersOf(c.Servers))
 	n.occurred(fault.ConfigurationCommitted, source)
 }
 
-func (n *nemesis) isVoter(m *machine) bool { return slices.Contains(n.voters, m.membership.id) }
+func (n *nemesis) isVoter(m *machine) bool { return slices.Contains(n.voters, m.memberID()) }
+
+func votersOf(servers []jepsen.MemberInfo) []jepsen.MemberInfo {
+	return slices.DeleteFunc(slices.Clone(servers), func(s jepsen.MemberInfo) bool { return !s.Votes })
+}
 
 func idsOf(servers []jepsen.MemberInfo) []string {
 	ids := make([]string, len(servers))

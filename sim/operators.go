@@ -1,10 +1,12 @@
 package sim
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
 
+	"holdfast/jepsen/anomaly"
 	"holdfast/sim/engine"
 	"holdfast/sim/operator"
 )
@@ -78,6 +80,14 @@ func (s *scenario) idle(count int) bool {
 		}
 	}
 	return free >= count
+}
+
+// decodeReport decodes a note of an operator.
+func (w *world) decodeReport(o *machine, data []byte) (r operator.Report) {
+	if err := json.Unmarshal(data, &r); err != nil {
+		w.violate(anomaly.Inconclusive, o, "%s sent a malformed note: %v", o.Name, err)
+	}
+	return r
 }
 
 func toAdd(m *machine) operator.Change { return operator.Change{Op: operator.Add, Addr: peerAddr(m)} }

@@ -39,6 +39,9 @@ func finishNanos(p *plan.Plan) int64 {
 	if p.Slowdown.Step() > 0 {
 		nanos *= 2 * int64(p.Machines()) // each read from each member takes two slow steps
 	}
+	if p.RotatesLeader {
+		nanos += int64(rotateWithin)
+	}
 	if p.Forms() {
 		nanos += 3 * formWithin(p) // the read-back starts later and waits for each unavailable node
 	}
@@ -84,13 +87,13 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	}
 	err = w.Run(limit, func() bool {
 		w.stopped = o.UntilStep > 0 && t.Steps() >= o.UntilStep
-		return w.stopped || t.Diverged() != nil || len(w.crashes) > 0 || s.finished()
+		return w.stopped || t.Diverged() != nil || len(w.crashes) > 0 || s.finish()
 	})
 	if w.stopped {
 		w.logState()
 	}
 	finished := s.client.proc == nil && (s.client.Incarnation > 0 || len(d.Plan.Workloads) == 0)
-	if !s.idle(len(s.operators)) {
+	if !s.idle(len(s.operators)) && s.rotation == nil {
 		w.memberRequests = nil // incomplete, because an operator is still running
 	}
 	w.Close()

@@ -52,6 +52,7 @@ type scenario struct {
 	outsider *machine
 	// catchUpTo is the entry that all members must apply before the read-back; see caughtUp.
 	catchUpTo logEntry
+	rotation  *rotation // nil until it starts
 }
 
 // newScenario creates the machines and schedules the run's events. memberArgs holds extra arguments for toy members.
@@ -75,6 +76,7 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 
 	if w.plan.Forms() {
 		w.formation = newFormation(s)
+		w.onTable = w.formation.checkTable
 	} else {
 		w.onTable = s.followTable
 	}
@@ -243,7 +245,7 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		return
 	case (m.membership.outside || m.membership.waits) && e.Exited && e.Code == 1:
 		w.log(m.Name, "left", "the member was removed from the cluster")
-		s.checkRemovedExit(m)
+		s.checkRemovedExit(m, m.membership.formerID)
 		m.cond.downUntil = 1 << 62
 		return
 	case e.Exited && e.Code == 1 && w.failedToJoin(m):

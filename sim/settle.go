@@ -41,10 +41,21 @@ func (s *scenario) offerReadBack(clients *process) {
 	clients.Input(strings.Join(endpoints, " ") + "\n")
 }
 
-// finished reports whether the run can end. A cluster that became unsettled during an early read-back gets the rest of
-// its time.
-func (s *scenario) finished() bool {
-	return s.client.proc == nil && s.client.Incarnation > 0 && (s.w.Now() >= s.settleDeadline() || s.readyForReadBack())
+// finish starts the rotation when it is due, and reports whether the run can end. A cluster that became unsettled during
+// an early read-back gets the rest of its time.
+func (s *scenario) finish() bool {
+	switch {
+	case s.client.proc != nil || s.client.Incarnation == 0:
+		return false
+	case s.rotation != nil:
+		return len(s.rotation.remaining) == 0
+	case !s.readyForReadBack():
+		return s.w.Now() >= s.settleDeadline()
+	case s.w.plan.RotatesLeader && !s.w.toys:
+		s.rotation = startRotation(s)
+		return false
+	}
+	return true
 }
 
 // readyForReadBack reports whether everything that must happen after the last fault has happened.

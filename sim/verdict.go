@@ -420,7 +420,7 @@ func (w *world) stats(run *jepsen.Run) Stats {
 	s := Stats{LossyPowerCuts: w.counts.LossyPowerCuts}
 	terms := map[uint64]bool{} // never iterated
 	for _, r := range run.Roles {
-		if r.State == "leader" {
+		if r.State == "leader" && (run.ReadBackEnd == 0 || r.At < run.ReadBackEnd) { // the rotation does not count
 			terms[r.Term] = true
 		}
 	}

@@ -138,6 +138,27 @@ func (w *world) add(m *machine) *machine {
 	return m
 }
 
+// await polls holds until it returns true, and then calls then.
+func (w *world) await(holds func() bool, then func()) {
+	if holds() {
+		then()
+		return
+	}
+	w.after(10*time.Millisecond, func() { w.await(holds, then) })
+}
+
+func (w *world) after(d time.Duration, do func()) { w.At(w.Now()+int64(d), do) }
+
+// tableEntry returns a member's entry in the most recent member table, or the zero value.
+func (w *world) tableEntry(id string) jepsen.MemberInfo {
+	for _, s := range w.table.Servers {
+		if s.ID == id {
+			return s
+		}
+	}
+	return jepsen.MemberInfo{}
+}
+
 // log adds a line to the timeline at the current time.
 func (w *world) log(who, what, detail string) { w.timeline.line(w.Now(), who, what, detail) }
 

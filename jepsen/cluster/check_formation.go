@@ -63,8 +63,8 @@ func checkCluster(r *jepsen.Run, c *jepsen.Collector, selected func(*jepsen.Oper
 	return c.Result()
 }
 
-// checkFormed checks that, after the last fault, every server becomes a voter in its intended cluster, and every server
-// and client agent of the clients' cluster serves a quorum read.
+// checkFormed checks that, after the last fault, every server joins its intended cluster, and votes unless it was added as
+// a learner. It also checks that every server and client agent of the clients' cluster serves a quorum read.
 func checkFormed(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 	c := &jepsen.Collector{Checker: "formed"}
 	if !r.Complete {
@@ -89,7 +89,7 @@ func checkFormed(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 		case n.To != 0:
 			c.Add(anomaly.Crash, "", r.End, "%s exited at %s and is not running at the end; the last fault ended at %s",
 				n.Name, jepsen.Seconds(n.To), jepsen.Seconds(r.QuietAt))
-		case !n.Agent && !n.Votes:
+		case !n.Agent && !n.Votes && !r.Formation.Learners[n.Name]:
 			c.Add(anomaly.Unavailability, "", r.End, "server %s is not a voter at the end; the last fault ended at %s",
 				n.Name, jepsen.Seconds(r.QuietAt))
 		case !n.Agent && known && other.Cluster != n.Cluster:

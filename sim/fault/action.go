@@ -143,7 +143,7 @@ const (
 	ForceLeaveMoved        Variant = "force-leave-moved"         // it also changes its address when it is admitted
 	RollingReplace         Variant = "rolling-replace"           // three servers get empty disks in turn
 	NewAddress             Variant = "new-address"               // one server restarts at a new address
-	NewAddresses           Variant = "new-addresses"             // all nodes restart at new addresses
+	NewAddresses           Variant = "new-addresses"             // most or all nodes restart at new addresses
 	UpdateMember           Variant = "update-member"             // a peer URL changes while another server is lost
 	Usurp                  Variant = "usurp"                     // another cluster starts at a member's address
 	Neighbor               Variant = "neighbor"                  // another cluster starts at a former member's address

@@ -73,7 +73,7 @@ const (
 var (
 	afterOutage  = []Event{Vote, Elected, Install}
 	afterRestart = []Event{Vote, Elected, Install, Start, Replay}
-	afterChange  = []Event{Append, MemberTable, ConfigurationStored, ConfigurationCommitted, Join, Install}
+	afterChange  = []Event{Append, MemberTable, ConfigurationStored, ConfigurationCommitted, Join, Install, StateFile}
 )
 
 var diskDamage = []Variant{Rot, RotTail, Wipe, WipeLog, WipeID, WipeAndJoin, WipeAndMislist}
@@ -254,7 +254,7 @@ var specs = []Spec{
 		Shortest:  200 * time.Millisecond,
 		Longest:   2 * time.Second,
 		Needs:     Formation,
-		Causes:    slices.Concat(afterRestart, []Event{MemberTable, ConfigurationStored, ConfigurationCommitted}),
+		Causes:    slices.Concat(afterRestart, []Event{MemberTable, ConfigurationStored, ConfigurationCommitted, StateFile}),
 	},
 	{Action: Recover, Class: Maintenance, Variants: []Variant{Uninterrupted, WithPowerCut, WithDiskError}},
 }

@@ -37,6 +37,7 @@ const (
 	LogWrite      Event = "log-write"      // a file of the log is written
 	TearableWrite Event = "tearable-write" // like LogWrite, but the write spans disk sectors
 	SnapshotFile  Event = "snapshot-file"  // a file of a Raft snapshot is accessed
+	StateFile     Event = "state-file"     // another file, such as the member's identity, is renamed into place
 	Install       Event = "install"        // a Raft snapshot has been loaded
 	Vote          Event = "vote"           // the term or the vote is written or synced
 	Elected       Event = "elected"        // the member has become the leader
@@ -75,6 +76,7 @@ var events = []EventSpec{
 	{Event: LogWrite, Spontaneous: true, Burst: 6, Calls: 6, When: "during a log write"},
 	{Event: TearableWrite, Spontaneous: true, Burst: 3, Calls: 1, When: "during a log write that spans disk sectors"},
 	{Event: SnapshotFile, Spontaneous: true, Burst: 24, Calls: 8, When: "while a snapshot file is accessed"},
+	{Event: StateFile, Burst: 6, Calls: 40, When: "while a state file is replaced"},
 	{Event: Install, Burst: 2, Calls: 100, When: "after a snapshot is installed"},
 	{Event: Vote, Burst: 10, Calls: 12, When: "while a term or vote is stored"},
 	{Event: Elected, Burst: 1, Calls: 200, When: "right after an election"},

@@ -170,9 +170,10 @@ func (o *observer) Applied(a node.AppliedState) {
 		for i := range a.Members {
 			m := &a.Members[i]
 			t.Servers = append(t.Servers, jepsen.MemberInfo{
-				ID:    strconv.FormatUint(m.ID, 16),
-				Addr:  strings.TrimPrefix(m.PeerURLs[0], "http://"),
-				Votes: len(m.ClientURLs) > 0 && !m.Learner,
+				ID:      strconv.FormatUint(m.ID, 16),
+				Addr:    strings.TrimPrefix(m.PeerURLs[0], "http://"),
+				Votes:   len(m.ClientURLs) > 0 && !m.Learner,
+				Learner: len(m.ClientURLs) > 0 && m.Learner,
 			})
 		}
 		sendJSON(note.Table, t)

@@ -54,6 +54,7 @@ func (p *Plan) fitSlowdown() {
 	p.TimeoutNanos = int64(8 * time.Second)
 	p.OpsPerSecond = min(p.OpsPerSecond, 30)
 	p.LongestValues = false
+	p.RotatesLeader = false // its requests have short timeouts
 	p.Knobs.SegmentBytes = wal.DefaultSegmentBytes
 	p.Knobs.TrailingBytes = replicaDefaults.TrailingBytes
 	p.Knobs.SnapshotEntries = max(p.Knobs.SnapshotEntries, minCostlySnapshotEntries)

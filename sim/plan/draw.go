@@ -51,6 +51,7 @@ func (p *Plan) drawPhases(s seed, duration, quiet time.Duration) {
 		p.EndNanos = p.QuietAtNanos
 	}
 	p.Lingers = s.enables("linger", 20)
+	p.RotatesLeader = s.enables("leader rotation", 60)
 	if s.enables("recovery timeout", 33) {
 		p.RecoveryTimeoutNanos = int64(uniform(s.stream("recovery timeout"), recovery, 4*recovery))
 	}

@@ -26,12 +26,14 @@ func FormationModes() []string {
 }
 
 // Formation is the plan for a run whose nodes discover their cluster by gossip. Servers occupy the first machines,
-// followed by client agents. Any remaining machines are reserved for a second cluster.
+// followed by client agents and the learner. Any remaining machines are reserved for a second cluster.
 type Formation struct {
 	Mode    string `json:"mode"`
 	Servers int    `json:"servers"`
 	Agents  int    `json:"agents"`
 	Expect  int    `json:"expect,omitempty"`
+	// Learner makes an operator add another server as a learner, once the cluster has formed.
+	Learner bool `json:"learner,omitempty"`
 	// JoinByName replaces the join lists with a single DNS name for all servers. AdvertiseNames uses DNS names in peer
 	// URLs.
 	JoinByName     bool `json:"join_by_name,omitempty"`
@@ -75,6 +77,7 @@ func (p *Plan) drawFormation(s seed, mode string) {
 		f.DeadAfterNanos = int64(uniform(r, time.Second, 3*time.Second))
 	}
 	f.Agents = min(oneOf(r, 1, 1, 1, 2), MaxNodes-f.Servers)
+	f.Learner = f.Servers+f.Agents < MaxNodes && s.enables("learner", 40)
 	p.Formation = f
 	p.Nodes = min(f.Servers+f.Agents+2, MaxNodes)
 }
@@ -111,6 +114,6 @@ func (p *Plan) checkFormation() error {
 
 // String describes the formation in one line.
 func (f *Formation) String() string {
-	return fmt.Sprintf("formation=%s servers=%d expect=%d agents=%d join-by-name=%t advertise-names=%t dead-after=%v",
-		f.Mode, f.Servers, f.Expect, f.Agents, f.JoinByName, f.AdvertiseNames, time.Duration(f.DeadAfterNanos))
+	return fmt.Sprintf("formation=%s servers=%d expect=%d agents=%d learner=%t join-by-name=%t advertise-names=%t dead-after=%v",
+		f.Mode, f.Servers, f.Expect, f.Agents, f.Learner, f.JoinByName, f.AdvertiseNames, time.Duration(f.DeadAfterNanos))
 }

@@ -16,6 +16,8 @@ type runKind struct {
 	// episodes. Seeds draw at least a quarter of each.
 	highestRate int64
 	longestGap  time.Duration
+	// longestDegradationGap bounds the mean interval between degradations, which prolong every recovery.
+	longestDegradationGap time.Duration
 	// The shares of the runs that have a formation, a fault at startup, and a slowdown.
 	formationPercent, startupFaultPercent, slowdownPercent int
 	// membershipPercent is the share of the episodes that change the membership, in runs that allow that.
@@ -25,33 +27,35 @@ type runKind struct {
 var (
 	// trafficRun spends its CPU time on client requests.
 	trafficRun = runKind{
-		durationFactor:      1,
-		clusterSizes:        []int{1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 5, 7},
-		maxWorkloads:        maxWorkloads,
-		v3Percent:           80,
-		usersPercent:        50,
-		pollPercent:         20,
-		highestRate:         600,
-		longestGap:          700 * time.Millisecond,
-		formationPercent:    22,
-		startupFaultPercent: 30,
-		slowdownPercent:     20,
-		membershipPercent:   65,
+		durationFactor:        1,
+		clusterSizes:          []int{1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 5, 7},
+		maxWorkloads:          maxWorkloads,
+		v3Percent:             80,
+		usersPercent:          50,
+		pollPercent:           20,
+		highestRate:           600,
+		longestGap:            700 * time.Millisecond,
+		longestDegradationGap: 3 * time.Second,
+		formationPercent:      22,
+		startupFaultPercent:   30,
+		slowdownPercent:       20,
+		membershipPercent:     65,
 	}
 	// faultRun spends its CPU time on elections, restarts and membership changes.
 	faultRun = runKind{
-		durationFactor:      2,
-		clusterSizes:        []int{3, 3, 3, 3, 3, 3, 3, 3, 4, 5},
-		maxWorkloads:        1,
-		v3Percent:           55,
-		usersPercent:        15,
-		pollPercent:         8,
-		highestRate:         64,
-		longestGap:          200 * time.Millisecond,
-		formationPercent:    35,
-		startupFaultPercent: 65,
-		slowdownPercent:     10,
-		membershipPercent:   75,
+		durationFactor:        2,
+		clusterSizes:          []int{3, 3, 3, 3, 3, 3, 3, 3, 4, 5},
+		maxWorkloads:          1,
+		v3Percent:             55,
+		usersPercent:          15,
+		pollPercent:           8,
+		highestRate:           64,
+		longestGap:            200 * time.Millisecond,
+		longestDegradationGap: 8 * time.Second,
+		formationPercent:      35,
+		startupFaultPercent:   65,
+		slowdownPercent:       10,
+		membershipPercent:     75,
 	}
 )
 

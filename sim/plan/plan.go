@@ -106,6 +106,8 @@ type Plan struct {
 	// Lingers delays the read-back until its deadline, even if the cluster settles earlier. Keys and leases then expire
 	// in an idle cluster, and slow timers fire.
 	Lingers bool `json:"lingers,omitempty"`
+	// RotatesLeader makes each voter the leader in turn after the read-back.
+	RotatesLeader bool `json:"rotates_leader,omitempty"`
 }
 
 // Skip is a range of operations that one client omits.
@@ -209,6 +211,9 @@ func (p *Plan) Lines() []string {
 	}
 	if p.Lingers {
 		lines = append(lines, "the cluster stays idle before the read-back")
+	}
+	if p.RotatesLeader {
+		lines = append(lines, "each voter leads in turn after the read-back")
 	}
 	if p.UnequalKnobs {
 		lines = append(lines, "every second member has a shorter election timeout and takes fewer snapshots")

@@ -60,11 +60,15 @@ func Schedule(o Options, p *Plan) []fault.Fault {
 	} else if sc.addFinalOutage() {
 		degradeUntil -= finalOutage
 	}
+	if p.Formation.Mode == FormGrow {
+		sc.hideCluster()
+	}
 	if s.enables("faults at startup", kind.startupFaultPercent) {
 		sc.addStartupFaults()
 	}
 	sc.addEpisodes(cmp.Or(o.Pace, logUniform(s.stream("gaps"), kind.longestGap/4, kind.longestGap)), kind.membershipPercent)
-	sc.addDegradations(cmp.Or(o.Pace, logUniform(s.stream("degradations"), 600*time.Millisecond, 3*time.Second)), degradeUntil)
+	pace := logUniform(s.stream("degradations"), kind.longestDegradationGap/5, kind.longestDegradationGap)
+	sc.addDegradations(cmp.Or(o.Pace, pace), degradeUntil)
 	return sc.faults
 }
 
@@ -140,6 +144,8 @@ func enabledPercent(spec fault.Spec) int {
 		return 100 // the seed has already chosen the type of cluster
 	case fault.Partition, fault.Kill, fault.PowerCut, fault.StaleLeader, fault.Stop, fault.HungDisk:
 		return 50
+	case fault.DNSOutage:
+		return 75
 	case fault.Recover:
 		return 30
 	}
@@ -293,31 +299,42 @@ func (sc *scheduler) addFinalOutage() bool {
 	return true
 }
 
-// addStartupFaults interrupts the creation or the growth of the cluster up to three times.
+// startupEvents lists the steps in which a cluster is created. Many of them replace a state file.
+var startupEvents = []fault.Event{
+	fault.Start, fault.StateFile, fault.StateFile, fault.LogWrite, fault.Vote, fault.Elected, fault.MemberTable,
+}
+
+// addStartupFaults interrupts the creation of the cluster up to three times.
 func (sc *scheduler) addStartupFaults() {
 	actions := sc.among(fault.Kill, fault.PowerCut, fault.Pause, fault.Partition, fault.DiskError)
 	if len(actions) == 0 {
 		return
 	}
 	r := sc.seed.stream("startup faults")
-	for i := range uniform(r, 1, 3) {
+	for range uniform(r, 1, 3) {
 		spec := oneOf(r, actions...)
-		trigger := fault.Trigger{Event: oneOf(r, fault.Start, fault.LogWrite, fault.Vote, fault.Elected, fault.MemberTable)}
-		hidesCluster := i == 0 && sc.plan.Formation.Mode == FormGrow && spec.AcceptsGroup
-		switch {
-		case hidesCluster:
-			trigger.Event = fault.Join
-		case chance(r, 25):
+		trigger := fault.Trigger{Event: oneOf(r, startupEvents...)}
+		if chance(r, 25) {
 			trigger = fault.Trigger{At: uniform(r, 0, WarmUp)}
 		}
 		f := sc.add(r, spec, trigger)
 		f.For = logUniform(r, 100*time.Millisecond, 4*time.Second)
 		f.Trigger.Timeout = 0
-		if hidesCluster {
-			f.Target.Role = fault.Others
-			f.For = uniform(r, time.Second, 4*time.Second)
-		}
 	}
+}
+
+// hideCluster makes a running cluster unreachable just as new servers start, which could then form a second cluster.
+func (sc *scheduler) hideCluster() {
+	actions := sc.among(fault.Kill, fault.PowerCut, fault.Pause)
+	if len(actions) == 0 {
+		return
+	}
+	r := sc.seed.stream("hidden cluster")
+	f := sc.add(r, oneOf(r, actions...), fault.Trigger{Event: fault.Join})
+	f.Trigger.Timeout = 0
+	f.Target.Role = fault.Others
+	f.For = uniform(r, time.Second, 4*time.Second)
+	f.Calls = 0
 }
 
 // add draws the remaining fields of a fault and adds it to the schedule.
