@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -123,7 +124,11 @@ func (r *Replica) startRaft() error {
 	r.raftTasks.Go(func() { r.sessions.run(rf, notify) })
 	r.raftTasks.Go(func() { r.leader.track(rf, leaderChanges, r.forwardClient) })
 	if r.cfg.Mux.Identity().Lineage != (kernel.Lineage{}) { // peers with a lineage reject a member that has none
-		r.transport.AnnounceStart(r.knownPeers(rf))
+		known := r.knownPeers(rf)
+		r.transport.AnnounceStart(known)
+		if rf.CurrentTerm() > 0 { // no request can be pending for a member that no leader has contacted
+			r.raftTasks.Go(func() { r.announceStartToLeader(rf, known) })
+		}
 	}
 	if err := r.electSoleVoter(rf); err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), rf.shutDown())
@@ -164,6 +169,26 @@ func (r *Replica) knownPeers(rf *raftInstance) []raft.Server {
 		}
 	}
 	return servers
+}
+
+// announceStartToLeader announces this member's start to its first leader, unless that is one of the notified peers. The
+// leader may have joined or moved after the last configuration in this member's log.
+func (r *Replica) announceStartToLeader(rf *raftInstance, notified []raft.Server) {
+	for {
+		changed := r.leader.nextChange()
+		if addr, id := rf.LeaderWithID(); id != "" {
+			isLeader := func(s raft.Server) bool { return s.Address == addr && (s.ID == id || s.ID == "") }
+			if !slices.ContainsFunc(notified, isLeader) {
+				r.transport.AnnounceStart([]raft.Server{{ID: id, Address: addr}})
+			}
+			return
+		}
+		select {
+		case <-changed:
+		case <-rf.stopping:
+			return
+		}
+	}
 }
 
 // electSoleVoter makes a sole voter campaign immediately, since there can be no other leader.
