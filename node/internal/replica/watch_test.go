@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"os"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
+	"holdfast/node/internal/request"
 	"holdfast/node/internal/watch"
 
 	"github.com/stretchr/testify/require"
@@ -118,5 +120,35 @@ func TestWatchIsAuthorizedAfterRestart(t *testing.T) {
 		require.Eventually(t, c.live[1].Ready, testTimeout, time.Millisecond)
 		_, err = c.live[1].Watch(watch.V2Request{Path: "/a"})
 		require.ErrorIs(t, err, ErrForbidden)
+	})
+}
+
+// The write shares its entry with a change of the member table that cannot be saved.
+func TestEventsOfLastEntryBeforeFatalErrorArePublished(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		failed := make(chan error, 1)
+		r := newCluster(t, 1, func(cfg *Config) {
+			cfg.Fatal = func(err error) { failed <- err }
+			cfg.SaveHadLog = func(ids []uint64) error {
+				if len(ids) > 1 {
+					return os.ErrPermission
+				}
+				return nil
+			}
+		}).live[0]
+		watcher, err := r.Watch(watch.V2Request{Path: "/k"})
+		require.NoError(t, err)
+		defer watcher.Close()
+
+		urls := []string{"http://n1:2380"}
+		resume := r.batcher.pause(t.Context())
+		for _, c := range []kernel.Command{set("/k", "v"), &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: urls, ClientURLs: urls}}} {
+			require.NoError(t, r.batcher.submit(proposal{command: encoded(c), done: func(request.Receipt, error) {}}))
+		}
+		resume()
+		require.ErrorIs(t, <-failed, os.ErrPermission)
+		<-watcher.Ready()
+		events, _ := watcher.Poll()
+		require.Len(t, events, 1)
 	})
 }
