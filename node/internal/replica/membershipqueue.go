@@ -21,15 +21,22 @@ type membershipQueue struct {
 	reconciler *members.Reconciler
 
 	mu      sync.Mutex
-	waiting chan proposal
+	waiting chan queuedChange
 	closed  bool
+}
+
+// queuedChange is a membership change that fails with ErrBusy unless its turn comes before the deadline. It would
+// otherwise take effect long after its client has given up.
+type queuedChange struct {
+	proposal
+	deadline time.Time
 }
 
 // maxMemberChanges limits the queued membership changes.
 const maxMemberChanges = 16
 
 // submit queues a membership change. If it returns an error, nothing was queued and done is not called.
-func (q *membershipQueue) submit(p proposal) error {
+func (q *membershipQueue) submit(p proposal, timeout time.Duration) error {
 	if !q.batcher.isLeading() {
 		return ErrNoLeader
 	}
@@ -39,7 +46,7 @@ func (q *membershipQueue) submit(p proposal) error {
 		return ErrStopped
 	}
 	select {
-	case q.waiting <- p:
+	case q.waiting <- queuedChange{proposal: p, deadline: time.Now().Add(timeout)}:
 		return nil
 	default:
 		return ErrBusy
@@ -69,7 +76,11 @@ func (q *membershipQueue) run(ctx context.Context, onFollower func(leaderlessTic
 		tick.Reset(q.reconciler.Interval(settled))
 		select {
 		case p := <-q.waiting:
-			q.execute(p)
+			if time.Now().After(p.deadline) {
+				p.done(request.Receipt{}, ErrBusy)
+				continue
+			}
+			q.execute(p.proposal)
 			settled = false
 		case <-tick.C:
 			if q.raft.Load().State() == raft.Leader {

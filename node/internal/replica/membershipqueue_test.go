@@ -171,3 +171,22 @@ func TestMembershipChangeRequiresRecentHeartbeats(t *testing.T) {
 		})
 	}
 }
+
+// Each unsafe change occupies the queue for two election timeouts.
+func TestQueuedMembershipChangeExpires(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.leader()
+		c.stop((leader + 1) % 3)
+		results := make(chan error, 2)
+		for _, removed := range []int{leader + 2, leader + 1} {
+			p := proposal{
+				command: encoded(&kernel.RemoveMember{ID: c.peers[removed%3].ID}),
+				done:    func(_ request.Receipt, err error) { results <- err },
+			}
+			require.NoError(t, c.live[leader].membership.submit(p, c.live[leader].cfg.ElectionTimeout))
+		}
+		require.ErrorContains(t, <-results, "not a quorum")
+		require.ErrorIs(t, <-results, ErrBusy)
+	})
+}

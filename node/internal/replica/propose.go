@@ -37,6 +37,7 @@ const maxAccessRetries = 16
 // for a membership change that fails the leader's check.
 func (r *Replica) Propose(ctx context.Context, caller Caller, c kernel.Command) (ProposeResult, error) {
 	_, privileged := c.(kernel.Privileged)
+	began := time.Now()
 	for range maxAccessRetries {
 		command, err := r.state.encodeAs(caller, c)
 		if err != nil {
@@ -53,6 +54,9 @@ func (r *Replica) Propose(ctx context.Context, caller Caller, c kernel.Command) 
 		accessChanged := result.Err != nil && result.Err.Code == kernel.CodeAccessChanged
 		if !privileged || !accessChanged {
 			return result, err
+		}
+		if time.Since(began) > r.RequestTimeout() {
+			break // the command must not take effect long after its client has given up
 		}
 	}
 	return ProposeResult{}, ErrBusy
@@ -146,7 +150,7 @@ func (r *Replica) commitLocally(ctx context.Context, id request.ID, command []by
 func (r *Replica) submit(p proposal) error {
 	needsCheck := kernel.ChangesMembers(p.command) && r.state.view().ClusterVersion != ""
 	if needsCheck {
-		return r.membership.submit(p)
+		return r.membership.submit(p, r.RequestTimeout())
 	}
 	return r.batcher.submit(p)
 }

@@ -11,6 +11,7 @@ import (
 
 	"holdfast/internal/bubble"
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/request"
 
@@ -159,4 +160,27 @@ func TestProposerMissesEntry(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The permissions change during every attempt.
+func TestAuthorizationIsNotRetriedAfterRequestTimeout(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := newCluster(t, 1, nil).live[0]
+		changeAccess := func() {
+			enabled := r.Access().WithUser(access.User{Name: access.RootName, Password: "hash"})
+			enabled.Enabled = true
+			require.NoError(t, proposalError(r.Propose(t.Context(), Internal(), kernel.NewReplaceAccess(enabled))))
+		}
+		changeAccess()
+		attempts := 0
+		slow := Client(func(*access.Access) bool {
+			attempts++
+			changeAccess()
+			time.Sleep(2 * r.RequestTimeout())
+			return true
+		})
+		_, err := r.Propose(t.Context(), slow, &kernel.UpdateMember{ID: 1, PeerURLs: []string{"http://n0:2380"}})
+		require.ErrorIs(t, err, ErrBusy)
+		require.Equal(t, 1, attempts)
+	})
 }

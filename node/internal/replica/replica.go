@@ -322,7 +322,7 @@ func (r *Replica) connectRequestPaths() {
 		raft:       &r.raft,
 		batcher:    r.batcher,
 		reconciler: members.NewReconciler(r.ctx, r.roster, r.addresses, cfg.RequestTimeout(), cfg.ElectionTimeout, cfg.Log),
-		waiting:    make(chan proposal, maxMemberChanges),
+		waiting:    make(chan queuedChange, maxMemberChanges),
 	}
 	r.notices = forward.NewCommitNotices(forwardFollower{r: r}, r.roster, cfg.Log)
 	r.forwardClient = forward.NewClient(forwardFollower{r: r}, r.notices)
