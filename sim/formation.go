@@ -352,7 +352,7 @@ func (f *formation) settled() bool {
 	outdated := func(m *machine) bool {
 		l := m.node.life
 		isSelf := func(s jepsen.MemberInfo) bool { return s.Addr == l.addr && strings.TrimLeft(s.ID, "0") == l.member }
-		return len(l.used) != len(members) || !slices.ContainsFunc(l.used, isSelf)
+		return len(l.used) != len(members) || !slices.ContainsFunc(l.used, isSelf) || !isSelf(f.w.tableEntry(l.member))
 	}
 	disconnected := func(m *machine) bool { return m.node.flags.Client && (m.proc == nil || m.node.life.JoinedAt == 0) }
 	return !f.busy && !f.secured && f.allVote() && !slices.ContainsFunc(f.learners(), joining) &&
