@@ -7,10 +7,11 @@ TESTARGS ?=
 # Additional build tags for tests, such as "gate,nightly".
 TAGS     ?=
 
-# "make race" tests the server. "make integration" tests all other packages that have tests with the tag "gate" or "nightly".
+# "make race" tests the server. "make integration" tests all other packages that have tests with the tag "gate" or "nightly",
+# and the kernel, whose longest tests do not run with the race detector.
 RACE_PKGS    = . ./httpd/... ./internal/... ./node/... ./wal/... ./transport/... ./jepsen ./jepsen/etcdv2 ./kernel/... ./cmd/holdfast/internal/...
 TAGGED_PKGS  = $(sort $(shell grep -rlE --include='*_test.go' --exclude-dir='.?*' '^//go:build.*(gate|nightly)' . | sed 's|/[^/]*$$||'))
-SIM_PKGS     = $(filter ./sim% ./cmd/holdfast-sim ./cmd/internal/lint ./docs/%,$(TAGGED_PKGS))
+SIM_PKGS     = $(filter ./kernel ./sim% ./cmd/holdfast-sim ./cmd/internal/lint ./docs/%,$(TAGGED_PKGS))
 PROCESS_PKGS = $(filter-out $(RACE_PKGS:/...=%) $(SIM_PKGS) ./cmd/holdfast ./jepsen/external/%,$(TAGGED_PKGS))
 
 .DEFAULT_GOAL := help
