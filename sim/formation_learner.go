@@ -18,11 +18,11 @@ func (f *formation) addLearner(m *machine) {
 		Method: "POST",
 		Path:   "/v2/members",
 		Body:   jsonOf(map[string]any{"peerURLs": peerURLs(addr), "isLearner": true}),
-		Also:   "peerURL exists",
 	}
 	f.w.await(func() bool { return !f.secured && f.allVote() }, func() {
-		f.request(0, f.servers(), change, time.Second, func(added bool) {
-			if added {
+		f.request(0, f.servers(), change, time.Second, func(bool) {
+			// In a slow cluster, every response can be too late.
+			if slices.ContainsFunc(f.w.table.Servers, func(s jepsen.MemberInfo) bool { return s.Addr == addr }) {
 				f.resume(m)
 			} else {
 				f.addLearner(m)
