@@ -207,3 +207,11 @@ func TestShortLeadershipsIsolatesEachLeader(t *testing.T) {
 	elect(0)
 	assert.False(t, n.partitioned())
 }
+
+func TestLateWinnerOfEarlierTermIsNotTheLeader(t *testing.T) {
+	s := testNemesis(t).s
+	require.NoError(t, s.w.notedRole(s.members[1].proc, "leader 5"))
+	require.NoError(t, s.w.notedRole(s.members[2].proc, "leader 4"))
+	require.NoError(t, s.w.notedRole(s.members[2].proc, "follower 5"))
+	assert.Same(t, s.members[1], s.w.leader)
+}

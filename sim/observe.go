@@ -95,7 +95,10 @@ func (w *world) notedRole(p *process, text string) error {
 			w.reached(probeTwoLeaders)
 			w.onTransition(w.leader)
 		}
-		w.leader = p.m
+		// A delayed candidate can win its term after a later term has begun.
+		if w.leader == nil || w.leader.configurations.leads < r.Term {
+			w.leader = p.m
+		}
 		w.counts.Leaders++
 		w.onTransition(p.m)
 		w.onEvent(fault.Elected, p.m)

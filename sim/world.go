@@ -25,7 +25,7 @@ type world struct {
 	history   []byte     // JSON lines reported by the clients
 	logs      io.Writer  // optional; receives the output of all processes
 	recording *Recording // optional
-	leader    *machine   // most recently elected leader; nil after it steps down or exits
+	leader    *machine   // leader of the highest term; nil after it steps down or exits
 	applied   uint64     // the highest log index that any member has applied
 
 	commits []jepsen.Commit // reported by members, in time order except for small skews within a turn
