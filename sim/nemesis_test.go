@@ -13,6 +13,7 @@ import (
 	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // testNemesis returns the nemesis of three members with idle processes, of which m1 is the leader.
