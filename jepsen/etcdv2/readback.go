@@ -87,6 +87,7 @@ func (r *FinalReader) Close() { r.client.Close() }
 func (s *Session) readBack(reads []jepsen.Operation) bool {
 	s.client.WatchTimeout = finalWatch
 	lastResponse := s.env.Now()
+	recreatedUsers := false
 	for i := 0; i < len(reads) && s.env.Recorder.Err() == nil; {
 		o := s.perform(reads[i])
 		if o.Outcome == jepsen.OK && (o.Op != jepsen.Watch || o.EtcdIndex != 0) || o.OverQuota() {
@@ -96,6 +97,10 @@ func (s *Session) readBack(reads []jepsen.Operation) bool {
 		}
 		if o.ErrorCode == jepsen.CodeUnauthorized { // a late restore removed the users
 			s.prepare()
+			if !recreatedUsers { // in a slow cluster, these writes would use up the time for retries
+				recreatedUsers = true
+				lastResponse = s.env.Now()
+			}
 			s.client.User = jepsen.Root // the quota may leave no space for other users
 			s.client.Endpoint = o.Member
 		}
