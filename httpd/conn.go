@@ -47,7 +47,9 @@ type serverConn struct {
 	// writesKey is set if the most recent request is a key write. Such a request always completes within the request
 	// timeout.
 	writesKey atomic.Bool
-	closed    sync.Once
+	// flushBy is fasthttpConn.respondBy in Unix nanoseconds while the response to a key write is being sent, or else 0.
+	flushBy atomic.Int64
+	closed  sync.Once
 	// untracked is set when clientMemory no longer counts this connection. Guarded by clientMemory.mu.
 	untracked bool
 	// active is set while fasthttp reads or serves a request.
@@ -310,6 +312,7 @@ func onConnState(c net.Conn, state fasthttp.ConnState) {
 	}
 	if state == fasthttp.StateActive || state == fasthttp.StateIdle {
 		conn.active.Store(state == fasthttp.StateActive)
+		conn.flushBy.Store(0)
 	}
 }
 

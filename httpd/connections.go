@@ -117,11 +117,10 @@ func (s *connections) addConn(c *serverConn) bool {
 	if p.conns.Total() >= p.limit {
 		p.refused++
 		evicted = p.connToEvict(c.client)
-		if evicted == nil {
+		if evicted == nil || !evicted.markEvicted() {
 			s.mu.Unlock()
 			return false
 		}
-		evicted.evicted.Store(true)
 		p.conns.Remove(evicted.share)
 		evictedClient := evicted.client
 		wasBusy := evicted.idleSince.Load() == notIdle
@@ -151,8 +150,8 @@ func (p *port) connToEvict(client fair.Client) (victim *serverConn) {
 		idleSince := c.idleSince.Load()
 		noneIdle := idleSince == notIdle && oldestIdleSince == notIdle
 		// With a lead of one, an eviction would only swap the positions of the two clients.
-		mayInterrupt := noneIdle && lead > 1 && !c.writesKey.Load()
-		if idleSince < oldestIdleSince || mayInterrupt {
+		mayInterrupt := noneIdle && lead > 1
+		if (idleSince < oldestIdleSince || mayInterrupt) && !c.isWriting() {
 			victim = c
 			oldestIdleSince = idleSince
 		}
@@ -161,6 +160,26 @@ func (p *port) connToEvict(client fair.Client) (victim *serverConn) {
 		}
 	}
 	return victim
+}
+
+// isWriting reports whether a key write is running, or its response is being sent to a client that still has time to read it.
+func (c *serverConn) isWriting() bool {
+	if c.idleSince.Load() == notIdle && c.writesKey.Load() {
+		return true
+	}
+	flushBy := c.flushBy.Load()
+	return flushBy != 0 && time.Now().UnixNano() < flushBy
+}
+
+// markEvicted keeps further requests from being executed. It returns false if a write has begun since the connection was
+// chosen for eviction.
+func (c *serverConn) markEvicted() bool {
+	c.evicted.Store(true)
+	if c.isWriting() {
+		c.evicted.Store(false)
+		return false
+	}
+	return true
 }
 
 // notIdle is serverConn.idleSince during a request or a watch.

@@ -85,6 +85,30 @@ func TestWatchesAreEvictedFairly(t *testing.T) {
 	}
 }
 
+func TestWriteKeepsConnectionUntilResponseIsSent(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		c := &fasthttpConn{serverConn: f.server.fakeConn("client")}
+		var ctx fasthttp.RequestCtx
+		ctx.Init2(c, nil, false)
+		ctx.Request.Header.SetMethod("PUT")
+		for name, finish := range map[string]func(){
+			"sent":     func() { onConnState(c, fasthttp.StateIdle) },
+			"not read": func() { time.Sleep(responseGrace) },
+		} {
+			c.evicted.Store(false)
+			c.writesKey.Store(true)
+			require.True(t, c.beginRequest())
+			require.False(t, c.markEvicted(), "the write began after the connection was chosen")
+			require.True(t, c.beginExecution())
+			f.server.endRequest(&ctx, c)
+			require.False(t, c.markEvicted(), "the response is still in the buffer")
+			finish()
+			require.True(t, c.markEvicted(), name)
+		}
+	})
+}
+
 // A running write keeps its connection at the connection limit. Otherwise it would be applied without a response.
 func TestRunningWritesKeepTheirConnections(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

@@ -244,6 +244,9 @@ func (s *Server) endRequest(ctx *fasthttp.RequestCtx, conn *fasthttpConn) {
 	if isWrite {
 		now := time.Now()
 		conn.respondBy = now.Add(responseGrace)
+		if conn.writesKey.Load() {
+			conn.flushBy.Store(conn.respondBy.UnixNano())
+		}
 		// fasthttp buffers the response to a pipelined request while the next request is incomplete, unless the handler
 		// sets a deadline. The response to a write must not depend on a request that may never arrive.
 		_ = ctx.SetWriteDeadline(now.Add(s.limits.WriteTimeout)) // fasthttpConn.SetWriteDeadline never fails
