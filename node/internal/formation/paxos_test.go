@@ -1,6 +1,7 @@
 package formation
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -21,7 +22,9 @@ func TestPaxosChoosesExactlyOneConfiguration(t *testing.T) {
 		}
 		var decided []members.Peer
 		step := func(i int, others []Acceptor) bool {
-			next, chosen := history[i][len(history[i])-1].step(others)
+			previous := history[i][len(history[i])-1]
+			next, chosen := previous.step(others)
+			require.NoError(t, next.verify(previous, others, chosen))
 			history[i] = append(history[i], next)
 			if chosen && decided == nil {
 				decided = next.Voters
@@ -35,9 +38,11 @@ func TestPaxosChoosesExactlyOneConfiguration(t *testing.T) {
 		for i := range all {
 			all[i] = i
 		}
-		for range rapid.IntRange(0, 12).Draw(t, "partitions") {
-			quorum := rapid.Permutation(all).Draw(t, "order")[:rapid.IntRange(expect, len(all)).Draw(t, "size")]
-			for n := range rapid.IntRange(1, 5*len(quorum)).Draw(t, "steps") {
+		// rapid favors short runs and the first servers, which rarely leads to competing proposers.
+		r := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
+		for range r.IntN(13) {
+			quorum := r.Perm(len(all))[:rapid.IntRange(expect, len(all)).Draw(t, "size")]
+			for n := range 1 + r.IntN(5*len(quorum)) {
 				i := quorum[n%len(quorum)]
 				var others []Acceptor
 				for _, j := range quorum {
@@ -59,4 +64,24 @@ func TestPaxosChoosesExactlyOneConfiguration(t *testing.T) {
 			require.True(t, chosen || n < 6*len(all), "nothing is chosen")
 		}
 	})
+}
+
+func TestProposerAdoptsMostRecentlyAcceptedConfiguration(t *testing.T) {
+	for latest := range 3 {
+		var quorum []Acceptor
+		for id := range uint64(3) {
+			self := members.Peer{ID: id + 1}
+			quorum = append(quorum, Acceptor{
+				Peer:     self,
+				Promised: ballot{Round: 3, Server: 1},
+				Accepted: ballot{Round: 1, Server: self.ID},
+				Voters:   []members.Peer{self},
+			})
+		}
+		quorum[latest].Accepted.Round = 2
+		next, chosen := quorum[0].step(quorum[1:])
+		require.False(t, chosen)
+		require.Equal(t, next.Promised, next.Accepted)
+		require.Equal(t, quorum[latest].Voters, next.Voters)
+	}
 }
