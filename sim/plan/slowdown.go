@@ -21,22 +21,23 @@ type Slowdown struct {
 
 // Timing of a run with a slowdown.
 const (
-	// slowRecovery is the additional time for the cluster to recover from the last fault. A restart, an election and a
-	// snapshot install take about ten fsyncs each.
-	slowRecovery = 30 * time.Second
+	// slowRecovery is the additional time for the cluster to recover from the last fault. It is extended to
+	// recoverySyncs slow fsyncs, because a restart and an election take about 20, and initializing a cluster another 25.
+	slowRecovery  = 30 * time.Second
+	recoverySyncs = 45
+	longestSync   = time.Second
 	// slowService is how long the clients continue afterward, so that the checkers see a settled cluster.
 	slowService = 20 * time.Second
 )
 
 // drawSlowdown decides whether the run has a slowdown, and gives such a run more time.
 func (p *Plan) drawSlowdown(s seed, percent int) {
-	end := p.QuietAtNanos + int64(slowRecovery+slowService)
-	if !s.enables("slowdown", percent) || end > int64(MaxDuration) {
+	latestEnd := p.QuietAtNanos + int64(recoverySyncs*longestSync+slowService)
+	if !s.enables("slowdown", percent) || latestEnd > int64(MaxDuration) {
 		return
 	}
 	const shortest = 150 * time.Millisecond
 	r := s.stream("slowdown")
-	p.EndNanos = end
 	p.Slowdown.AtNanos = uniform(r, int64(WarmUp), p.QuietAtNanos)
 	switch r.IntN(4) {
 	case 0:
@@ -44,8 +45,9 @@ func (p *Plan) drawSlowdown(s seed, percent int) {
 	case 1:
 		p.Slowdown.PauseNanos = int64(uniform(r, shortest, 800*time.Millisecond))
 	default:
-		p.Slowdown.SyncNanos = int64(uniform(r, shortest, time.Second))
+		p.Slowdown.SyncNanos = int64(uniform(r, shortest, longestSync))
 	}
+	p.EndNanos = p.RecoveredAt() + int64(slowService)
 }
 
 // Step returns the duration of the slowest step, or 0 if there is no slowdown.
@@ -74,7 +76,7 @@ func milliseconds(nanos int64) time.Duration { return time.Duration(nanos).Round
 // later if the run has a slowdown.
 func (p *Plan) RecoveredAt() int64 {
 	if p.Slowdown.Step() > 0 {
-		return p.QuietAtNanos + int64(slowRecovery)
+		return p.QuietAtNanos + max(int64(slowRecovery), recoverySyncs*p.Slowdown.SyncNanos)
 	}
 	return p.QuietAtNanos
 }
