@@ -3,6 +3,7 @@ package node_test
 import (
 	"cmp"
 	"encoding/base64"
+	"fmt"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 )
 
 // A privileged command is proposed only for a caller that is permitted, and a permission that is lost between the check
@@ -57,6 +59,45 @@ func TestPrivilegedCommandIsAuthorizedAtApplyTime(t *testing.T) {
 		result, err := r.Propose(ctx, replica.Internal(), secret)
 		require.NoError(t, err)
 		require.Nil(t, result.Err)
+	})
+}
+
+// Provisioning tools create many roles concurrently, through all members.
+func TestConcurrentAccessChangesAllSucceed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const changesPerMember = 40
+		c := clustertest.Start(t, clustertest.Config{Members: 3})
+		c.Network.SetRoundTrip(2 * time.Millisecond)
+		var group errgroup.Group
+		for _, n := range c.Nodes {
+			for i := range changesPerMember {
+				group.Go(func() error {
+					change := auth.AddRole(fmt.Sprint(n.Config.Name, "-", i))
+					_, _, err := n.Member().ChangeAccess(t.Context(), node.Embedder(), change)
+					return err
+				})
+			}
+		}
+		require.NoError(t, group.Wait())
+		view, err := c.Leader().Member().Linearizable(t.Context())
+		require.NoError(t, err)
+		require.Len(t, view.Access.Roles, len(c.Nodes)*changesPerMember)
+	})
+}
+
+// The permissions change during every attempt.
+func TestAccessChangeIsNotRetriedAfterRequestTimeout(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := clustertest.Start(t, clustertest.Config{Members: 3})
+		attempts := 0
+		_, _, err := c.Nodes[0].Member().ChangeAccess(t.Context(), node.Embedder(), func(a *access.Access) (*access.Access, error) {
+			attempts++
+			_, _, err := c.Nodes[1].Member().ChangeAccess(t.Context(), node.Embedder(), auth.AddRole(fmt.Sprint(attempts)))
+			time.Sleep(time.Minute)
+			return a, err
+		})
+		require.ErrorIs(t, err, node.ErrBusy)
+		require.Equal(t, 1, attempts)
 	})
 }
 

@@ -42,6 +42,8 @@ type Member struct {
 	downloads     snapshotSlots
 	upload        uploadFile
 	loadCache     loadCache
+	// changingAccess is full while ChangeAccess proposes a change.
+	changingAccess chan struct{}
 
 	readsSuccess, readsFail atomic.Uint64
 	renewingLogin           atomic.Bool
@@ -65,6 +67,7 @@ func newMember(n *Node, joined *cluster.Member, tempDir string) *Member {
 			MaxBytes:  cfg.MaxRestoreBytes,
 			Log:       cfg.Log.Module("backup"),
 		},
+		changingAccess: make(chan struct{}, 1),
 	}
 
 	m.upload.open(tempDir)

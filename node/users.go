@@ -24,9 +24,25 @@ func (m *Member) CurrentAccess() (*access.Access, error) {
 
 // ChangeAccess applies a change of users, roles or tokens, and returns the state before and after it. The caller must
 // have the root role before the change. If the change is invalid in that state, the error is an *auth.Error.
+//
+// A change is computed from the current state, so only one of several concurrent changes can commit. A member therefore
+// proposes its changes one at a time, in the order of arrival, and repeats one that loses to another member's. It returns
+// ErrBusy if a change keeps waiting or losing for the request timeout.
 func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change) (before, after *access.Access, err error) {
-	for range maxAccessAttempts {
-		view, err := m.Linearizable(ctx)
+	if _, err := m.Linearizable(ctx); err != nil {
+		return nil, nil, err
+	}
+	select {
+	case m.changingAccess <- struct{}{}:
+		defer func() { <-m.changingAccess }()
+	case <-time.After(m.replica.RequestTimeout()):
+		return nil, nil, ErrBusy
+	case <-ctx.Done():
+		return nil, nil, request.Reject(ctx.Err())
+	}
+
+	for range m.replica.Attempts {
+		view, err := m.replica.Local() // includes the change that the previous attempt lost to
 		if err != nil {
 			return nil, nil, err
 		}
@@ -50,7 +66,6 @@ func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change)
 		case result.Err.Code != kernel.CodeAccessChanged:
 			return nil, nil, result.Err
 		}
-		// The users or roles were changed concurrently, so apply the change to the new state.
 	}
 	return nil, nil, ErrBusy
 }

@@ -12,9 +12,6 @@ import (
 	"holdfast/node/internal/watch"
 )
 
-// maxAccessAttempts bounds how often an operation is authorized again because users or roles changed concurrently.
-const maxAccessAttempts = 16
-
 // Query selects a key or directory of the v2 key space.
 type Query struct {
 	// Path is a clean absolute path, such as "/app/config". It has no trailing slash unless it is the root.
@@ -150,7 +147,7 @@ type Result struct {
 // read it cannot use conditions on its value, and does not receive the previous node.
 func (m *Member) Write(ctx context.Context, c Caller, command *kernel.KeyCommand, asDir bool) (Result, error) {
 	recursive := command.Recursive
-	for range maxAccessAttempts {
+	for range m.replica.Attempts {
 		a := m.replica.Access()
 		command.AccessRevision = 0
 		command.Recursive = recursive
@@ -251,7 +248,7 @@ func (q *WatchQuery) watchedPath(dirOnly bool) string {
 //
 // If the events from q.Since are no longer retained, the error is a *kernel.Error with code 401.
 func (m *Member) Watch(c Caller, q WatchQuery) (w *Watcher, err error) {
-	for range maxAccessAttempts {
+	for range m.replica.Attempts {
 		a := m.replica.Access()
 		var allowed func(*access.Access) bool
 		var dirOnly bool

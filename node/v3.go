@@ -220,7 +220,7 @@ func (v *V3) Leases(ctx context.Context, serializable bool, shown func(*lease.Ta
 // read returns a view of the store, after authorizing the caller against the users and roles in that view.
 func (v *V3) read(ctx context.Context, serializable bool, allowed func(*permissions) bool) (view View, err error) {
 	v.m.AwaitReady(ctx)
-	for range maxAccessAttempts {
+	for range v.m.replica.Attempts {
 		if serializable {
 			view, err = v.m.replica.Local()
 		} else {
@@ -248,7 +248,7 @@ func (v *V3) propose(
 	ctx context.Context, command kernel.V3Command, allowed func(*permissions) bool,
 ) (kernel.V3Result, error) {
 	v.m.AwaitReady(ctx)
-	for range maxAccessAttempts {
+	for range v.m.replica.Attempts {
 		err := v.authorize(v.m.Access(), allowed)
 		if errors.Is(err, ErrForbidden) { // this member may not have applied the permission yet
 			_, err = v.read(ctx, linearizableRead, allowed)

@@ -21,8 +21,16 @@ type ProposeResult struct {
 	Term     uint64
 }
 
-// maxAccessRetries bounds how often a command is authorized again because users or roles changed concurrently.
-const maxAccessRetries = 16
+// Attempts is an iterator for an operation that must start over if users or roles change concurrently. It yields once,
+// and then until the request timeout has elapsed, so that no attempt starts after the client has given up.
+func (r *Replica) Attempts(yield func() bool) {
+	began := time.Now()
+	for yield() {
+		if time.Since(began) > r.RequestTimeout() {
+			return
+		}
+	}
+}
 
 // Propose validates a command, replicates it through the leader, and returns its result once this member has applied
 // it. The leader confirms a membership change that this member cannot apply, such as its own removal. A rejection by
@@ -37,8 +45,7 @@ const maxAccessRetries = 16
 // for a membership change that fails the leader's check.
 func (r *Replica) Propose(ctx context.Context, caller Caller, c kernel.Command) (ProposeResult, error) {
 	_, privileged := c.(kernel.Privileged)
-	began := time.Now()
-	for range maxAccessRetries {
+	for range r.Attempts {
 		command, err := r.state.encodeAs(caller, c)
 		if err != nil {
 			return ProposeResult{}, err
@@ -54,9 +61,6 @@ func (r *Replica) Propose(ctx context.Context, caller Caller, c kernel.Command) 
 		accessChanged := result.Err != nil && result.Err.Code == kernel.CodeAccessChanged
 		if !privileged || !accessChanged {
 			return result, err
-		}
-		if time.Since(began) > r.RequestTimeout() {
-			break // the command must not take effect long after its client has given up
 		}
 	}
 	return ProposeResult{}, ErrBusy
