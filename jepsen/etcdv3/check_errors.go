@@ -120,7 +120,7 @@ func (c *checker) checkMethodsRespond(res *Result) {
 			return write.Outcome == ok && write.Member == o.Member && write.Call > o.Call &&
 				write.Return < o.Return-hangMargin-c.CommitLatency && !write.Reads()
 		}
-		if !slices.ContainsFunc(c.Ops, overtakes) {
+		if !slices.ContainsFunc(c.Ops, overtakes) || c.waitedForAccessChanges(o) {
 			continue
 		}
 		hangs[kind]++
@@ -130,4 +130,14 @@ func (c *checker) checkMethodsRespond(res *Result) {
 				o)
 		}
 	}
+}
+
+// waitedForAccessChanges reports whether o changes users or roles, and another such change was applied during the call.
+// These changes take turns, so each one can take much longer than a write.
+func (c *checker) waitedForAccessChanges(o *Op) bool {
+	if !o.Request.Kind.ChangesAccess() || c.Access == nil {
+		return false
+	}
+	changes := len(c.Access(o, Committed, Interval{From: o.Call, To: o.Return})) - 1
+	return changes > 1 // one of them may be o itself
 }
