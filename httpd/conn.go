@@ -81,6 +81,9 @@ func (c *serverConn) Close() (err error) {
 	return err
 }
 
+// mayExecute reports whether a request may start: the connection has not been evicted, shed or closed.
+func (c *serverConn) mayExecute() bool { return !c.evicted.Load() && c.lifetime.Err() == nil }
+
 // Read implements io.Reader. It returns the data only once it is the client's turn to use the CPU.
 func (c *serverConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
@@ -276,7 +279,7 @@ const responseGrace = time.Second
 // meantime, in which case the request must not be executed.
 func (c *fasthttpConn) beginRequest() bool {
 	c.idleSince.Store(notIdle)
-	return !c.evicted.Load()
+	return c.mayExecute()
 }
 
 // beginExecution is called once a request has been admitted. Its memory then belongs to its [Ticket], because closing
@@ -288,7 +291,7 @@ func (c *fasthttpConn) beginExecution() bool {
 	if wasCounted && !c.server.clientMemory.set(c.serverConn, 0, nil, time.Time{}) {
 		return false
 	}
-	return !c.evicted.Load()
+	return c.mayExecute()
 }
 
 // shutdownError returns an error once the server has stopped reading from this connection because of a shutdown. The

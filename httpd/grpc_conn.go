@@ -229,7 +229,7 @@ func (c *CallConn) HoldResponse(bytes int, length int64) bool {
 // returns false, the connection has already been evicted or closed, and the write must not be executed.
 func (c *CallConn) BeginWrite() bool {
 	c.countWrite(+1)
-	return !c.evicted.Load() && c.lifetime.Err() == nil
+	return c.mayExecute()
 }
 
 // EndWrite must follow each BeginWrite.

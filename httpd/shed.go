@@ -52,7 +52,6 @@ func (s *Server) stopHeaviest() []*heavyClient {
 	victims := heaviest(s.weighClients())
 	for _, heavy := range victims {
 		for _, c := range heavy.conns {
-			c.evicted.Store(true)
 			c.endLifetime()
 		}
 	}
