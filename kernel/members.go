@@ -88,6 +88,22 @@ func (t *memberTable) remove(id uint64) *Error {
 	return nil
 }
 
+// replaceLearner removes a learner and adds m. If it fails, the table is unchanged.
+func (t *memberTable) replaceLearner(id uint64, m Member) *Error {
+	if i, ok := t.find(id); !ok || !t.members[i].Learner {
+		return memberNotFound(id)
+	}
+	next := *t
+	if err := next.remove(id); err != nil {
+		return err
+	}
+	if err := next.add(m); err != nil {
+		return err
+	}
+	*t = next
+	return nil
+}
+
 func memberNotFound(id uint64) *Error {
 	return &Error{Code: CodeKeyNotFound, Cause: "member " + strconv.FormatUint(id, 16)}
 }
@@ -122,6 +138,9 @@ func ChangesMembers(b []byte) bool {
 type AddMember struct {
 	Authorization
 	Member Member
+	// Replaces is the ID of a learner that is removed in the same step, or 0. Member must then be a learner too. The
+	// command fails with CodeKeyNotFound if there is no such learner.
+	Replaces uint64
 }
 
 // Target implements [MemberChange].
@@ -134,7 +153,12 @@ func (a *AddMember) opcode() opcode {
 	return opAddMember
 }
 
-func (a *AddMember) apply(s *State) Result { return memberResult(s, s.cluster.add(a.Member)) }
+func (a *AddMember) apply(s *State) Result {
+	if a.Replaces != 0 {
+		return memberResult(s, s.cluster.replaceLearner(a.Replaces, a.Member))
+	}
+	return memberResult(s, s.cluster.add(a.Member))
+}
 
 func (a *AddMember) fields(c *codec) {
 	number(c, &a.AccessRevision)
@@ -144,6 +168,10 @@ func (a *AddMember) fields(c *codec) {
 	c.text("member: name", &a.Member.Name, MaxNameBytes)
 	c.urls(&a.Member.PeerURLs)
 	c.urls(&a.Member.ClientURLs)
+	if a.Member.Learner {
+		c.fixed(&a.Replaces)
+	}
+	c.require(a.Member.Learner || a.Replaces == 0, "member: a voter cannot replace a learner")
 }
 
 // PublishMember sets the name and client URLs of a member. It fails with CodeKeyNotFound for an unknown ID.

@@ -117,3 +117,25 @@ func TestLearnerStaysLearnerUntilPromoted(t *testing.T) {
 	l.must(&PromoteMember{ID: 77})
 	require.False(t, isLearner(l.s))
 }
+
+func TestLearnerIsReplacedAtomically(t *testing.T) {
+	l := newLeader(t)
+	l.must(&AddMember{Member: Member{ID: 1}})
+	l.must(&AddMember{Member: Member{ID: 2, Learner: true}})
+	before := l.s.Members()
+	replace := func(old, id uint64) *Error {
+		return l.do(&AddMember{Member: Member{ID: id, UID: 2, Learner: true}, Replaces: old}).Err
+	}
+	assert.Equal(t, CodeKeyNotFound, replace(1, 3).Code, "a voter")
+	assert.Equal(t, CodeKeyNotFound, replace(9, 3).Code, "an unknown member")
+	assert.Equal(t, CodeMemberExists, replace(2, 1).Code)
+	assert.Equal(t, before, l.s.Members())
+	assert.False(t, l.s.MemberRemoved(2))
+
+	require.Nil(t, replace(2, 3))
+	assert.Equal(t, []Member{{ID: 1, UID: 1}, {ID: 3, UID: 2, Learner: true}}, l.s.Members())
+	assert.True(t, l.s.MemberRemoved(2))
+
+	_, err := AppendCommand(nil, &AddMember{Member: Member{ID: 4}, Replaces: 3})
+	assert.ErrorContains(t, err, "a voter cannot replace a learner")
+}

@@ -230,8 +230,19 @@ func (f *formation) forceLeave(in *injection, m *machine, done func()) {
 	})
 }
 
-// replaceAll replaces the disks of three servers in turn, and waits for /readyz in between.
+// replaceAll replaces the disks of three servers in turn, and waits for /readyz in between. Learners lose their disks
+// together with the first server.
 func (f *formation) replaceAll(m *machine, done func()) {
+	for _, one := range f.learners() {
+		if !f.w.tableEntry(one.node.member).Learner {
+			continue // its disk is the only record of its role
+		}
+		f.halt(one)
+		mayVote := one.node.mayRejoinAsVoter
+		f.wipe(one)
+		one.node.mayRejoinAsVoter = mayVote
+		f.resume(one)
+	}
 	list := append(f.othersThan(m)[:2], m)
 	var next func(ready bool)
 	next = func(ready bool) {

@@ -57,15 +57,18 @@ func (m *Member) admit(ctx context.Context, caller replica.Caller, q *querier, a
 		id = NewMemberID()
 	}
 
-	member := kernel.Member{
-		ID:       id,
-		UID:      server.Replaces,
-		PeerURLs: []string{url},
-		Learner:  server.WasLearner || replacesLearner(table, server, url),
-	}
-	err = m.removeReplaced(ctx, caller, table, server)
+	// Leaving, moving or losing its data must not make a learner a voter.
+	wasLearner := server.WasLearner ||
+		slices.ContainsFunc(table, func(k kernel.Member) bool { return k.Learner && k.ID == server.Former })
+	learnerID, err := m.removeReplaced(ctx, caller, table, server)
 	if err == nil {
-		err = m.changeMembers(ctx, caller, &kernel.AddMember{Member: member})
+		member := kernel.Member{
+			ID:       id,
+			UID:      server.Replaces,
+			PeerURLs: []string{url},
+			Learner:  wasLearner || learnerID != 0,
+		}
+		err = m.changeMembers(ctx, caller, &kernel.AddMember{Member: member, Replaces: learnerID})
 	}
 	if err != nil {
 		if m.hasMember(id) {
@@ -75,15 +78,6 @@ func (m *Member) admit(ctx context.Context, caller replica.Caller, q *querier, a
 	}
 	m.logf("added peer %s (%s, member %016x), starting replication", addr, server.Name, id)
 	return id, nil
-}
-
-// replacesLearner reports whether the joining server, whose peer URL is url, takes the place of a learner in table. A
-// learner must not become a voter by leaving or by losing its data.
-func replacesLearner(table []kernel.Member, server *status, url string) bool {
-	return slices.ContainsFunc(table, func(k kernel.Member) bool {
-		superseded := hasPeerURL(&k, url) || k.UID == server.Replaces || k.ID == server.Former
-		return k.Learner && superseded
-	})
 }
 
 // statusOfJoiner returns the status of the server at addr. It fails unless that server is idle, has the given ID and is
@@ -109,7 +103,12 @@ func (q *querier) statusOfJoiner(ctx context.Context, addr string, id uint64) (*
 
 // removeReplaced removes the members that an idle server supersedes: the member that it explicitly replaces, any member
 // at its address, and its own unused entry at an earlier address.
-func (m *Member) removeReplaced(ctx context.Context, caller replica.Caller, table []kernel.Member, server *status) error {
+//
+// If one of them is a learner, it returns that member's ID instead of removing it. The table may be the only record of the
+// role, which would be lost if the server could not be added afterward.
+func (m *Member) removeReplaced(
+	ctx context.Context, caller replica.Caller, table []kernel.Member, server *status,
+) (learnerID uint64, err error) {
 	for _, member := range table {
 		ownEntry := member.ID == server.Member || member.ID == server.Former
 		unused := ownEntry && len(member.ClientURLs) == 0
@@ -119,14 +118,18 @@ func (m *Member) removeReplaced(ctx context.Context, caller replica.Caller, tabl
 			continue
 		}
 		if !obsolete && m.isRunning(member.ID) {
-			return fmt.Errorf("member %016x with uid %d is still running; only a failed member can be replaced",
+			return 0, fmt.Errorf("member %016x with uid %d is still running; only a failed member can be replaced",
 				member.ID, member.UID)
 		}
+		if member.Learner && learnerID == 0 {
+			learnerID = member.ID
+			continue
+		}
 		if err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: member.ID}); err != nil {
-			return err
+			return 0, err
 		}
 	}
-	return nil
+	return learnerID, nil
 }
 
 // isRunning reports whether the health report lists a member in any state other than failed.

@@ -136,12 +136,31 @@ func TestSavedRoleFollowsPromotion(t *testing.T) {
 	})
 }
 
-func TestReplacementInheritsLearnerRole(t *testing.T) {
-	for _, learner := range []bool{false, true} {
-		table := []kernel.Member{{ID: 1, UID: 2, PeerURLs: []string{"http://old:2380"}, Learner: learner}}
-		require.Equal(t, learner, replacesLearner(table, &status{}, "https://old:2380"))
-		require.Equal(t, learner, replacesLearner(table, &status{Former: 1}, "http://new:2380"))
-		require.Equal(t, learner, replacesLearner(table, &status{Replaces: 2}, "http://new:2380"))
-		require.False(t, replacesLearner(table, &status{Former: 2, Replaces: 1}, "http://new:2380"))
-	}
+// No member can be added while one of three voters is down, so the learner's first attempts to rejoin are rejected.
+func TestWipedLearnerKeepsRoleIfRejoinIsDelayed(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		a := c.first("a")
+		c.start("b", nil).mustJoin("a")
+		voter := c.start("c", nil)
+		voter.mustJoin("a")
+		a.waitForVoters(3)
+		added := &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: []string{"http://d:2380"}, Learner: true}}
+		eventually(t, "added", func() bool { return a.Member().changeMembers(t.Context(), guestCaller, added) == nil })
+		joins := func(cfg *Config) { cfg.RetryJoin = []string{"a:2380"} }
+		learner := c.start("d", joins)
+		eventually(t, "started", func() bool { return a.Member().isStartedLearner(2) })
+
+		voter.end()
+		learner.end()
+		require.NoError(t, os.RemoveAll(c.config("d").DataDir))
+		learner = c.start("d", joins)
+		time.Sleep(promotionTime)
+		require.Nil(t, learner.Member())
+
+		c.start("c", nil)
+		eventually(t, "rejoined", func() bool { return learner.Member() != nil })
+		time.Sleep(promotionTime)
+		require.True(t, a.Member().isStartedLearner(learner.Member().ID()))
+		require.Len(t, a.Member().replica.Servers(), 4)
+	})
 }

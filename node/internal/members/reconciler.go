@@ -106,6 +106,9 @@ func (r *Reconciler) reasonToWait(
 	// Allow a URL that is registered to another member if this member has been seen running at that address.
 	member := change.Target()
 	table, _ := r.roster.Table()
+	if add, ok := change.(*kernel.AddMember); ok {
+		table = slices.DeleteFunc(slices.Clone(table), func(m kernel.Member) bool { return m.ID == add.Replaces })
+	}
 	seenAt := r.addresses.get(ServerID(member.ID)).to
 	takenURL := urlInUse(&member, table)
 	if takenURL != "" && PeerAddr(takenURL) != seenAt {
