@@ -12,7 +12,7 @@ import (
 var ErrLearner = errors.New("this member is not a voter yet")
 
 // CheckVoter returns nil if this member's promotion to voter is committed and replicated to all responding voters. A
-// voter that lacks the promotion would reject this member as a candidate. report comes from Report.
+// voter that has not heard of this member would reject it as a candidate. report comes from Report.
 func (c *Checker) CheckVoter(report *Report) error {
 	configuration, err := c.roster.Committed()
 	switch {

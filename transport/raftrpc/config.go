@@ -68,6 +68,9 @@ type Config struct {
 	// CurrentTerm, if not nil, returns raft's current term. Entries and snapshots are not sent for earlier terms. It
 	// must be safe for concurrent use and must not block.
 	CurrentTerm func() uint64
+	// Servers, if not nil, returns the servers of raft's latest configuration. It lets this server vote for a candidate
+	// whose promotion it has missed. It must be safe for concurrent use and must not block.
+	Servers func() []raft.Server
 	// GetLog, if not nil, reads an entry of this server's log, like the method of raft.LogStore. It lets a request to a
 	// lagging peer carry more entries than raft's MaxAppendEntries. It must be safe for concurrent use.
 	GetLog func(index uint64, entry *raft.Log) error
@@ -150,6 +153,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.CurrentTerm == nil {
 		c.CurrentTerm = func() uint64 { return 0 }
+	}
+	if c.Servers == nil {
+		c.Servers = func() []raft.Server { return nil }
 	}
 	if c.GetLog == nil {
 		c.GetLog = func(uint64, *raft.Log) error { return raft.ErrLogNotFound }

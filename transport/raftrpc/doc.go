@@ -13,6 +13,7 @@
 //   - A deposed leader never sends data from a later term under its old term (checkTerm).
 //   - Every request identifies its target server, and any other server rejects it.
 //   - A vote is tied to the candidate's ID, not to its address ([Qualify]).
+//   - A server that has missed a learner's promotion can still vote for it (eligibleID).
 //   - Only raft retries failed requests, with one exception: an AppendEntries to an unresponsive
 //     peer is delayed until the peer recovers and is then resent without entries
 //     ([delayedRequest]). Every response that raft sees comes from the peer; a suppressed

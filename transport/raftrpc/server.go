@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -124,11 +125,31 @@ func (t *Transport) handleRequest(rc *rpcConn, f frame, rpc inboundRequest) erro
 		// raft records votes by address, and would otherwise grant the same vote to another server that reuses the
 		// address.
 		r.Addr = []byte(Qualify(raft.ServerAddress(r.Addr), raft.ServerID(r.ID)))
+		r.ID = t.eligibleID(r.ID)
+	case *raft.RequestPreVoteRequest:
+		r.ID = t.eligibleID(r.ID)
 	case *raft.AppendEntriesRequest:
 		t.prepareAppend(rc, r)
 	}
 	resp, err := it.dispatch(raft.RPC{Command: rpc.command}, rpc.to.timeout)
 	return t.respond(rc, f, resp, err)
+}
+
+// eligibleID returns the ID under which raft receives a candidate's request: the ID of any voter if the configuration lists
+// the candidate as a learner, and otherwise the candidate's own.
+//
+// raft v1.8.0 denies its vote to a learner, and uses the ID for nothing else. But this server may have missed the
+// promotion, and the candidate may be the only one whose log can win (Raft dissertation, section 4.1). A candidate that has
+// missed its own demotion is still denied, because its log is behind. So is one that the configuration does not list at
+// all, because Config.Admit cannot verify its address.
+func (t *Transport) eligibleID(candidate []byte) []byte {
+	servers := t.cfg.Servers()
+	isLearner := func(s raft.Server) bool { return s.ID == raft.ServerID(candidate) && s.Suffrage != raft.Voter }
+	voter := slices.IndexFunc(servers, func(s raft.Server) bool { return s.Suffrage == raft.Voter })
+	if voter < 0 || !slices.ContainsFunc(servers, isLearner) {
+		return candidate
+	}
+	return []byte(servers[voter].ID)
 }
 
 // prepareAppend records the sender of r as the connection's leader, and trims the entries that a snapshot covers.

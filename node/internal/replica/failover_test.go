@@ -43,6 +43,26 @@ func TestKeysExpireAfterFailover(t *testing.T) {
 	})
 }
 
+// The new voter has the longer log, so it is the only one of the two survivors that can win.
+func TestVoterThatMissedPromotionElectsNewVoter(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		lead := c.leader()
+		promoted, lagging := (lead+1)%3, (lead+2)%3
+		leader := c.live[lead]
+		server := c.server(promoted)
+		c.propose(leader, &kernel.PublishMember{ID: c.live[promoted].cfg.ID}) // a member without client URLs is not promoted
+		require.NoError(t, leader.currentRaft().DemoteVoter(server.ID, 0, 0).Error())
+
+		c.stop(lagging)
+		require.NoError(t, leader.currentRaft().AddVoter(server.ID, server.Address, 0, 0).Error())
+		c.stop(lead)
+		c.start(lagging)
+		require.Len(t, c.live[lagging].Voters(), 2)
+		require.Equal(t, promoted, c.leader())
+	})
+}
+
 // A new leader opens its session with a stale restore count, so the state machine rejects the session. The leader must
 // open another, or no key would expire until the next election.
 func TestRejectedClockSessionIsReopened(t *testing.T) {

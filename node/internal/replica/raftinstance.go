@@ -172,11 +172,14 @@ func (h *raftHandle) Latest() (servers []raft.Server, started bool) {
 	return nil, false
 }
 
-// Voters implements [timing.Raft].
-func (h *raftHandle) Voters() []members.Peer {
+// servers returns the servers of the latest configuration, or nil while raft is starting.
+func (h *raftHandle) servers() []raft.Server {
 	servers, _ := h.Latest()
-	return members.PeersOf(members.Voters(servers))
+	return servers
 }
+
+// Voters implements [timing.Raft].
+func (h *raftHandle) Voters() []members.Peer { return members.PeersOf(members.Voters(h.servers())) }
 
 // UpdateTimeouts implements [timing.Raft].
 func (h *raftHandle) UpdateTimeouts() {

@@ -282,6 +282,7 @@ func (r *Replica) startTransport() (err error) {
 		LocalLatency:     r.timing.LocalLatency,
 		Latency:          r.timing.Latency,
 		CurrentTerm:      r.raft.term,
+		Servers:          r.raft.servers,
 		GetLog:           r.stores.log.GetLog,
 		AppliedIndex:     r.state.appliedIndex.Load,
 		LastSnapshot:     r.appliedSnapshotEnd,
