@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/base64"
 	"fmt"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -83,6 +85,43 @@ func TestConcurrentAccessChangesAllSucceed(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, view.Access.Roles, len(c.Nodes)*changesPerMember)
 	})
+}
+
+// Each change on the leader invalidates the commands that are in flight, and a follower is slower to propose them again.
+func TestSeriesOfAccessChangesDoesNotStarveFollower(t *testing.T) {
+	for _, roundTrip := range []time.Duration{2 * time.Millisecond, 40 * time.Millisecond} {
+		bubble.Test(t, func(t *testing.T) {
+			c := clustertest.Start(t, clustertest.Config{Members: 3})
+			c.Network.SetRoundTrip(roundTrip)
+			leader := c.Leader().Member()
+			follower := c.Nodes[slices.IndexFunc(c.Nodes, func(n *clustertest.Node) bool { return n.Member() != leader })].Member()
+			changeAccess := func(m *node.Member, change auth.Change) error {
+				_, _, err := m.ChangeAccess(t.Context(), node.Embedder(), change)
+				return err
+			}
+			require.NoError(t, changeAccess(leader, auth.AddUser(access.RootName, "hash")))
+			require.NoError(t, changeAccess(leader, auth.SetEnabled(true)))
+
+			var done atomic.Bool
+			var group errgroup.Group
+			for range 3 {
+				group.Go(func() (err error) {
+					for err == nil && !done.Load() {
+						err = changeAccess(leader, auth.SetPassword(access.RootName, "hash"))
+					}
+					return err
+				})
+			}
+			time.Sleep(20 * roundTrip)
+			for i := range 10 {
+				_, err := follower.Write(t.Context(), node.Embedder(), &kernel.KeyCommand{Op: kernel.OpSet, Path: "/a"}, false)
+				assert.NoError(t, err)
+				assert.NoError(t, changeAccess(follower, auth.AddRole(fmt.Sprint(i))))
+			}
+			done.Store(true)
+			require.NoError(t, group.Wait())
+		})
+	}
 }
 
 // The permissions change during every attempt.

@@ -42,7 +42,7 @@ type Member struct {
 	downloads     snapshotSlots
 	upload        uploadFile
 	loadCache     loadCache
-	// changingAccess is full while ChangeAccess proposes a change.
+	// changingAccess is a semaphore that serializes ChangeAccess.
 	changingAccess chan struct{}
 
 	readsSuccess, readsFail atomic.Uint64

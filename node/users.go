@@ -26,23 +26,23 @@ func (m *Member) CurrentAccess() (*access.Access, error) {
 // have the root role before the change. If the change is invalid in that state, the error is an *auth.Error.
 //
 // A change is computed from the current state, so only one of several concurrent changes can commit. A member therefore
-// proposes its changes one at a time, in the order of arrival, and repeats one that loses to another member's. It returns
-// ErrBusy if a change keeps waiting or losing for the request timeout.
+// proposes its changes in the order of arrival, and retries a change that conflicts with one from another member. It
+// starts no attempt after the request timeout, and returns ErrBusy instead.
 func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change) (before, after *access.Access, err error) {
+	waitCtx, cancel := context.WithTimeoutCause(ctx, m.replica.RequestTimeout(), ErrBusy)
+	defer cancel()
 	if _, err := m.Linearizable(ctx); err != nil {
 		return nil, nil, err
 	}
 	select {
 	case m.changingAccess <- struct{}{}:
 		defer func() { <-m.changingAccess }()
-	case <-time.After(m.replica.RequestTimeout()):
-		return nil, nil, ErrBusy
-	case <-ctx.Done():
-		return nil, nil, request.Reject(ctx.Err())
+		m.replica.AwaitRetries(waitCtx)
+	case <-waitCtx.Done():
 	}
 
-	for range m.replica.Attempts {
-		view, err := m.replica.Local() // includes the change that the previous attempt lost to
+	for waitCtx.Err() == nil {
+		view, err := m.replica.Local() // after a conflict, this includes the conflicting change
 		if err != nil {
 			return nil, nil, err
 		}
@@ -67,7 +67,7 @@ func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change)
 			return nil, nil, result.Err
 		}
 	}
-	return nil, nil, ErrBusy
+	return nil, nil, request.Reject(context.Cause(waitCtx))
 }
 
 // HashPassword returns the hash of a password for [auth.UserUpdate]. Hashing is slow by design, so calls are queued. It

@@ -133,7 +133,7 @@ func (c *checker) checkMethodsRespond(res *Result) {
 }
 
 // waitedForAccessChanges reports whether o changes users or roles, and another such change was applied during the call.
-// These changes take turns, so each one can take much longer than a write.
+// These changes are serialized, so each one can take much longer than a write.
 func (c *checker) waitedForAccessChanges(o *Op) bool {
 	if !o.Request.Kind.ChangesAccess() || c.Access == nil {
 		return false

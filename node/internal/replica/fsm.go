@@ -146,6 +146,9 @@ func (f *fsm) recordApplied(l *raft.Log, done kernel.EntryResult) *appliedEntry 
 		term:    l.Term,
 		changed: len(done.Events)+len(done.Changes) > 0,
 	}
+	if slices.ContainsFunc(done.Results, isAccessConflict) {
+		s.accessConflictAt.Store(new(time.Now()))
+	}
 	s.results.record(l.Extensions, entry)
 	s.unsavedCost.Add(uint64(done.Cost))
 	if done.Trimmed != nil {

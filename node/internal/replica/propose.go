@@ -32,6 +32,31 @@ func (r *Replica) Attempts(yield func() bool) {
 	}
 }
 
+// isAccessConflict reports whether a command failed because users or roles changed after it was authorized.
+func isAccessConflict(result kernel.Result) bool {
+	return result.Err != nil && result.Err.Code == kernel.CodeAccessChanged
+}
+
+// minRetryWindow allows for the delays that Latency does not measure, such as a late commit notice.
+const minRetryWindow = 10 * time.Millisecond
+
+// AwaitRetries waits until the commands that were invalidated by a change of users or roles have had time to reach the
+// leader again, or until ctx is done. Call it before the next change. A follower needs longer to retry a command than the
+// leader needs to propose a change, so a series of changes would otherwise invalidate every attempt.
+func (r *Replica) AwaitRetries(ctx context.Context) {
+	for {
+		conflictAt := r.state.accessConflictAt.Load()
+		if conflictAt == nil {
+			return
+		}
+		window := minRetryWindow + 2*r.Latency() // a sync on the follower, and a round trip
+		remaining := window - time.Since(*conflictAt)
+		if remaining <= 0 || !wait.Sleep(ctx, remaining) {
+			return
+		}
+	}
+}
+
 // Propose validates a command, replicates it through the leader, and returns its result once this member has applied
 // it. The leader confirms a membership change that this member cannot apply, such as its own removal. A rejection by
 // the state machine is a result, not an error. Propose does not retain c.
@@ -58,8 +83,7 @@ func (r *Replica) Propose(ctx context.Context, caller Caller, c kernel.Command) 
 			result, err = r.propose(ctx, command, r.commitOnLeader)
 		}
 		r.counters.proposals[proposalKindOf(err)].Add(1)
-		accessChanged := result.Err != nil && result.Err.Code == kernel.CodeAccessChanged
-		if !privileged || !accessChanged {
+		if !privileged || !isAccessConflict(result.Result) {
 			return result, err
 		}
 	}

@@ -47,6 +47,8 @@ type state struct {
 
 	start     time.Time
 	changedAt atomic.Int64 // when an entry was last applied, in nanoseconds since start
+	// accessConflictAt is when a command of any member last failed because users or roles had changed, or nil.
+	accessConflictAt atomic.Pointer[time.Time]
 }
 
 func newState(stop <-chan struct{}) *state {
