@@ -234,9 +234,6 @@ func (f *formation) forceLeave(in *injection, m *machine, done func()) {
 // together with the first server.
 func (f *formation) replaceAll(m *machine, done func()) {
 	for _, one := range f.learners() {
-		if !f.w.tableEntry(one.node.member).Learner {
-			continue // its disk is the only record of its role
-		}
 		f.halt(one)
 		mayVote := one.node.mayRejoinAsVoter
 		f.wipe(one)
