@@ -36,6 +36,11 @@ func (p *Plan) resolveConflicts() {
 		// A member must be able to receive the requests that let it catch up.
 		p.setLimit("transport/raftrpc.catchUpBytes", inbound/16)
 	}
+	if p.Limit("transport/raftrpc.maxIdleConns") > 0 {
+		// The leader keeps closing connections, and each time a follower opens several to check whether it has exited. These
+		// would occupy a short queue permanently, and evict other connections.
+		p.dropLimit("transport.MaxPending")
+	}
 	if len(p.Upgrades) > 0 {
 		// All members must agree on some limits, and the earlier version may not have them.
 		p.Limits = nil
