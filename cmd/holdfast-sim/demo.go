@@ -54,7 +54,7 @@ func readDemoOptions(c *cli.Command) (o sweep.DemoOptions, err error) {
 	if o.Scenario, err = readModules(c); err != nil {
 		return o, err
 	}
-	o.Scenario.Duration = mutantDuration
+	o.Scenario.Duration = defaultDuration
 	o.Scenario.OpsPerSecond = demoOpsPerSecond
 	o.Seeds = demoSeeds
 	if o.From, err = readSeedOr(c, "from", uint64(rand.Uint32())); err != nil {

@@ -18,10 +18,8 @@ import (
 
 // Default durations of the client workloads, in virtual time.
 const (
-	defaultDuration     = 10 * time.Second
-	sweepDuration       = 14 * time.Second
+	defaultDuration     = 14 * time.Second
 	determinismDuration = 20 * time.Second
-	mutantDuration      = sweepDuration
 )
 
 // Maximum flag values.
