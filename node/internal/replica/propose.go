@@ -37,14 +37,18 @@ func isAccessConflict(result kernel.Result) bool {
 	return result.Err != nil && result.Err.Code == kernel.CodeAccessChanged
 }
 
-// minRetryWindow allows for the delays that Latency does not measure, such as a late commit notice.
-const minRetryWindow = 10 * time.Millisecond
+const (
+	// minRetryWindow allows for the delays that Latency does not measure, such as a late commit notice.
+	minRetryWindow = 10 * time.Millisecond
+	// maxRetryWindows keeps a client with a backlog of invalidated commands from delaying its own revocation.
+	maxRetryWindows = 4
+)
 
 // AwaitRetries waits until the commands that were invalidated by a change of users or roles have had time to reach the
 // leader again, or until ctx is done. Call it before the next change. A follower needs longer to retry a command than the
 // leader needs to propose a change, so a series of changes would otherwise invalidate every attempt.
 func (r *Replica) AwaitRetries(ctx context.Context) {
-	for {
+	for range maxRetryWindows {
 		conflictAt := r.state.accessConflictAt.Load()
 		if conflictAt == nil {
 			return

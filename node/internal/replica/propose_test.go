@@ -162,6 +162,31 @@ func TestProposerMissesEntry(t *testing.T) {
 	}
 }
 
+func TestContinuousConflictsDoNotBlockAccessChanges(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := newCluster(t, 1, nil).live[0]
+		outdated := kernel.NewReplaceAccess(r.Access())
+		require.NoError(t, proposalError(r.Propose(t.Context(), Internal(), outdated)))
+		conflict := func() {
+			result, err := r.Propose(t.Context(), Internal(), outdated)
+			require.NoError(t, err)
+			require.True(t, isAccessConflict(result.Result))
+		}
+		conflict()
+
+		returned := make(chan struct{}, 1)
+		go func() {
+			r.AwaitRetries(t.Context())
+			returned <- struct{}{}
+		}()
+		for range 100 {
+			time.Sleep(minRetryWindow / 2)
+			conflict()
+		}
+		require.Len(t, returned, 1)
+	})
+}
+
 // The permissions change during every attempt.
 func TestAuthorizationIsNotRetriedAfterRequestTimeout(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
