@@ -59,6 +59,14 @@ func unsafeChange(
 	return ""
 }
 
+// isPartOfSetup reports whether a change only copies a server of the initial configuration to the member table.
+func isPartOfSetup(change kernel.MemberChange, initial []raft.Server) bool {
+	member := change.Target()
+	i := slices.IndexFunc(initial, func(s raft.Server) bool { return s.ID == ServerID(member.ID) })
+	_, isAddition := change.(*kernel.AddMember)
+	return i >= 0 && (isAddition || slices.Contains(PeerAddrs(&member), initial[i].Address))
+}
+
 // whyNeeded returns the reason why a server's vote is needed for quorum, or "" if it is not.
 func whyNeeded(id raft.ServerID, servers []raft.Server, responded func(raft.ServerID) bool) string {
 	others := slices.DeleteFunc(Voters(servers), func(s raft.Server) bool { return s.ID == id })

@@ -20,6 +20,9 @@ import (
 // ErrNotLeader means that a change was not checked because this member is not the leader.
 var ErrNotLeader = errors.New("this member is not the leader")
 
+// errSettingUp wraps ErrNotLeader, so that the proposer retries the change.
+var errSettingUp = fmt.Errorf("%w of a cluster that has been set up", ErrNotLeader)
+
 // Reconciler checks membership changes, and updates raft's configuration to match the member table. It has no
 // effect on a follower. Only one goroutine may use it, which serializes the changes.
 type Reconciler struct {
@@ -67,9 +70,9 @@ func (r *Reconciler) Interval(settled bool) time.Duration {
 func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
 	deadline := time.Now().Add(2 * r.roster.ElectionTimeout())
 	responded := r.roster.Poll()
-	commitIndex := r.roster.Raft().CommitIndex()
+	lastIndex := r.roster.Raft().LastIndex() // a new leader does not know the commit index yet
 	for {
-		reason, err := r.reasonToWait(c, responded, commitIndex)
+		reason, err := r.reasonToWait(c, responded, lastIndex)
 		if err != nil {
 			return err
 		}
@@ -91,10 +94,16 @@ func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
 
 // reasonToWait reconciles the configuration, and returns why a membership change cannot be proposed yet, or "" if it
 // can. An error means that waiting would not help. responded reports which servers are reachable, and a learner must
-// have reached commitIndex to be promoted.
+// have reached lastIndex to be promoted.
 func (r *Reconciler) reasonToWait(
-	change kernel.MemberChange, responded func(raft.ServerID) bool, commitIndex uint64,
+	change kernel.MemberChange, responded func(raft.ServerID) bool, lastIndex uint64,
 ) (string, error) {
+	if r.isSettingUp() {
+		if !isPartOfSetup(change, Latest(r.roster.Raft())) {
+			return "", errSettingUp // waiting here would hold up the setup
+		}
+		return "", nil
+	}
 	if possible, _ := r.Reconcile(); !possible {
 		return "a previous membership change is still in progress; try again when the affected member is reachable", nil
 	}
@@ -117,12 +126,20 @@ func (r *Reconciler) reasonToWait(
 
 	reason := unsafeChange(change, current.Servers, r.addresses.currentAddress, responded)
 	if _, isPromotion := change.(*kernel.PromoteMember); isPromotion {
-		caughtUp := responded(ServerID(member.ID)) && r.roster.Progress(member.ID).Match >= commitIndex
+		caughtUp := responded(ServerID(member.ID)) && r.roster.Progress(member.ID).Match >= lastIndex
 		if !caughtUp {
 			reason = "the learner has not caught up with the leader"
 		}
 	}
 	return reason, nil
+}
+
+// isSettingUp reports whether the cluster is known not to be set up yet. An empty state is no proof of that until an
+// entry of this term is applied, because a leader that has just started has not replayed its log.
+func (r *Reconciler) isSettingUp() bool {
+	isCurrent := r.roster.LastCommandTerm() == r.roster.Raft().CurrentTerm() // read first, so that the table is at least as new
+	_, setUp := r.roster.Table()
+	return isCurrent && !setUp
 }
 
 // AwaitMove reconciles until m is no longer a voter at its old address. It returns false after two election timeouts.

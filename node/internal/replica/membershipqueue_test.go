@@ -190,3 +190,53 @@ func TestQueuedMembershipChangeExpires(t *testing.T) {
 		require.ErrorIs(t, <-results, ErrBusy)
 	})
 }
+
+// A leader that has just started has an empty state, like the leader of a cluster that is not set up yet.
+func TestMembershipChangeIsCheckedBeforeLogIsReplayed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		first := c.leader() // has the longest log
+		second := (first + 1) % 3
+		c.stop((first + 2) % 3)
+		c.stop(second)
+		c.stop(first)
+		followerLog := &slowLog{waits: make(chan struct{}, 1)}
+		release := followerLog.block()
+		c.start(first)
+		c.configure = func(cfg *Config) {
+			cfg.Observer = followerLog
+			cfg.ElectionTimeout = time.Minute // so that the first member becomes the leader
+		}
+		c.start(second)
+		leader := c.live[first]
+		c.eventually("the first member leads", leader.batcher.isLeading)
+		require.Empty(t, leader.state.view().ClusterVersion)
+
+		result := make(chan error, 1)
+		require.NoError(t, leader.submit(proposal{
+			command: encoded(&kernel.RemoveMember{ID: c.peers[second].ID}),
+			done:    func(_ request.Receipt, err error) { result <- err },
+		}))
+		release()
+		require.ErrorContains(t, <-result, "only 1 of 2 voters would be reachable")
+	})
+}
+
+func TestOnlyInitialMembersAreAddedDuringSetup(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newStoppedCluster(t, 3, nil)
+		for i := range c.live {
+			c.start(i)
+		}
+		leader := c.live[c.leader()]
+		for _, change := range []kernel.Command{
+			&kernel.AddMember{Member: kernel.Member{ID: 9, PeerURLs: []string{"http://n9:2380"}}},
+			&kernel.UpdateMember{ID: 1, PeerURLs: []string{"http://elsewhere:2380"}},
+			&kernel.RemoveMember{ID: 1},
+		} {
+			_, err := leader.proposeLocally(t.Context(), encoded(change))
+			require.ErrorIs(t, err, ErrNoLeader, "%T", change)
+		}
+		c.setUp()
+	})
+}

@@ -178,10 +178,9 @@ func (r *Replica) commitLocally(ctx context.Context, id request.ID, command []by
 	}
 }
 
-// submit passes a proposal to the batcher. Once the cluster is set up, a membership change must be checked first.
+// submit passes a proposal to the batcher. A membership change must be checked first.
 func (r *Replica) submit(p proposal) error {
-	needsCheck := kernel.ChangesMembers(p.command) && r.state.view().ClusterVersion != ""
-	if needsCheck {
+	if kernel.ChangesMembers(p.command) {
 		return r.membership.submit(p, r.RequestTimeout())
 	}
 	return r.batcher.submit(p)
