@@ -146,29 +146,37 @@ func TestMemberThatHasNotCaughtUpDeniesNothing(t *testing.T) {
 		lagging := c.Nodes[2]
 		lagging.Config.Replica.SnapshotEntries = 1
 		c.Start()
-		changeAccess := func(change auth.Change) {
-			_, _, err := c.Leader().Member().ChangeAccess(t.Context(), node.Embedder(), change)
-			require.NoError(t, err)
-		}
-		hash, err := lagging.Member().HashPassword(node.Embedder(), "secret")
-		require.NoError(t, err)
-		changeAccess(func(a *access.Access) (*access.Access, error) {
-			return a.WithUser(access.User{Name: access.RootName, Password: hash, Roles: []string{access.RootName}}), nil
-		})
-		changeAccess(auth.SetEnabled(true))
+		enableAuth(t, c)
 		time.Sleep(time.Minute) // the member takes a snapshot
 		lagging.Stop()
-		changeAccess(auth.SetEnabled(false))
+		changeAccess(t, c, auth.SetEnabled(false))
 		c.Isolate(lagging)
 		lagging.Start()
 
 		m := lagging.Member()
 		require.True(t, m.Access().Enabled)
 		caller := node.Caller{Authorization: []byte("Basic invalid")}
-		_, err = m.Watch(caller, node.WatchQuery{Query: node.Query{Path: "/a"}})
+		_, err := m.Watch(caller, node.WatchQuery{Query: node.Query{Path: "/a"}})
 		require.ErrorIs(t, err, node.ErrNotReady)
 		_, err = m.Write(t.Context(), caller, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/a"}, false)
 		require.ErrorIs(t, err, node.ErrNotReady)
+	})
+}
+
+func TestLoadIsRestrictedBeforeLogIsReplayed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := clustertest.Start(t, clustertest.Config{Members: 3})
+		enableAuth(t, c)
+		time.Sleep(time.Second) // all members store the change
+		restarted := c.Nodes[2]
+		restarted.Stop()
+		c.Isolate(restarted)
+		restarted.Start()
+
+		require.False(t, restarted.Member().Access().Enabled)
+		load, err := restarted.Member().Load(node.Caller{Certified: "ann"})
+		require.NoError(t, err)
+		require.True(t, load.Restricted)
 	})
 }
 

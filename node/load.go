@@ -48,11 +48,15 @@ type loadCache struct {
 // Load returns the load of all reachable members, which it caches for a second. It works without a quorum, and waits at
 // most two seconds for other members, or longer on a slow network. The errors are the same as for [Node.Authorize].
 func (m *Member) Load(c Caller) (ClusterLoad, error) {
-	if _, err := m.node.Authorize(c, AnyUser); err != nil {
+	a, err := m.node.Authorize(c, AnyUser)
+	if err != nil {
 		return ClusterLoad{}, err
 	}
 	result := m.collectLoad()
-	a := m.Access() // the caller may have lost a role during the wait
+	// The caller may have lost a role during the wait. Until the log is replayed, however, the applied state is older.
+	if applied := m.Access(); a != nil && applied.Revision > a.Revision {
+		a = applied
+	}
 	if m.node.Check(a, c, Root) == nil {
 		return result, nil
 	}
