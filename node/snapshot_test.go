@@ -2,14 +2,19 @@ package node_test
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"holdfast/internal/bubble"
 	"holdfast/internal/clustertest"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
+	"holdfast/node/bootstrap"
+	"holdfast/node/internal/datadir"
 
 	"github.com/stretchr/testify/require"
 )
@@ -39,5 +44,37 @@ func TestRestoreLimitCountsKeysButNotHistory(t *testing.T) {
 		}
 		require.NoError(t, putAndRestore("a", "a", "a", "a"))
 		require.ErrorIs(t, putAndRestore("b", "c"), node.ErrTooLarge)
+	})
+}
+
+// The process crashed after it had restored the archive, but before it had recorded that the recovery was finished.
+func TestFinishedRecoveryIsNotRepeatedBeforeLogIsReplayed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := clustertest.Start(t, clustertest.Config{Members: 3})
+		enableAuth(t, c)
+		n := c.Leader()
+		snapshot, err := n.Member().Snapshot(node.Embedder(), 0)
+		require.NoError(t, err)
+		var archive bytes.Buffer
+		require.NoError(t, snapshot.WriteArchive(&archive))
+		require.NoError(t, snapshot.Close())
+		path := filepath.Join(t.TempDir(), "saved.snap")
+		require.NoError(t, os.WriteFile(path, archive.Bytes(), 0o600))
+		_, err = n.Member().V3(node.Embedder()).Do(t.Context(), &mvcc.Put{Key: "later"}, false /* serializable */)
+		require.NoError(t, err)
+		usage := n.Member().Usage()
+		n.Stop()
+		require.NoError(t, datadir.New(n.Config.DataDir).SetUnfinished(bootstrap.RecoverCluster+" "+path))
+
+		c.Isolate(n)
+		n.Start()
+		parse := func() (*bootstrap.Request, []bootstrap.Warning, *bootstrap.Problem) {
+			return &bootstrap.Request{RecoveryFilename: path}, nil, nil
+		}
+		require.NoError(t, n.Bootstrap().Start(bootstrap.RecoverCluster, parse))
+		c.Network.HealAll()
+		time.Sleep(time.Minute)
+		require.Equal(t, bootstrap.Completed, n.Bootstrap().Status().State)
+		require.Equal(t, usage, n.Member().Usage())
 	})
 }

@@ -48,7 +48,15 @@ func (s *recoverySource) labelsFor(r *Request) []kernel.Label {
 func (b *Bootstrap) recoverCluster(ctx context.Context, r *Request) error {
 	path, isDataDir, err := b.recoveryPath(r) // err is checked below, because a recovery in progress takes precedence
 	if member := b.manager.Member(); member != nil {
-		if _, startedFrom := b.unfinishedAction(member.Replica()); startedFrom != path {
+		// Until the log is replayed, a finished recovery may look unfinished, and repeating it would undo later writes.
+		if err := b.waitReady(ctx); err != nil {
+			return err
+		}
+		action, startedFrom := b.unfinishedAction(member.Replica())
+		if action == "" {
+			return nil
+		}
+		if startedFrom != path {
 			return FieldProblem("recovery_filename",
 				"this node has already started recovering from %s; specify the same path again", startedFrom)
 		}
