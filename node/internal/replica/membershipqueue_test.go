@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/internal/bubble"
@@ -217,6 +218,7 @@ func TestMembershipChangeIsCheckedBeforeLogIsReplayed(t *testing.T) {
 			command: encoded(&kernel.RemoveMember{ID: c.peers[second].ID}),
 			done:    func(_ request.Receipt, err error) { result <- err },
 		}))
+		synctest.Wait() // the check has seen the empty state
 		release()
 		require.ErrorContains(t, <-result, "only 1 of 2 voters would be reachable")
 	})

@@ -45,8 +45,8 @@ const (
 )
 
 // AwaitRetries waits until the commands that were invalidated by a change of users or roles have had time to reach the
-// leader again, or until ctx is done. Call it before the next change. A follower needs longer to retry a command than the
-// leader needs to propose a change, so a series of changes would otherwise invalidate every attempt.
+// leader again, but at most maxRetryWindows times that long, or until ctx is done. Call it before the next change. A
+// follower retries more slowly than the leader proposes, so a series of changes would otherwise invalidate every attempt.
 func (r *Replica) AwaitRetries(ctx context.Context) {
 	for range maxRetryWindows {
 		conflictAt := r.state.accessConflictAt.Load()
