@@ -373,3 +373,20 @@ func TestTTLCheckerToleratesOnlyStallsAfterDeadline(t *testing.T) {
 	brief := jepsen.Stall{From: 1000 * ms, To: 3000 * ms}
 	require.NotEmpty(t, late(brief, brief, brief), "concurrent starvation counts once")
 }
+
+// The old leader appended the entry that expires the key, but only the next leader could commit it.
+func TestTTLCheckerToleratesElectionBeforeExpiryIsCommitted(t *testing.T) {
+	for _, elected := range []bool{false, true} {
+		s := newRunBuilder(t)
+		s.Run.QuietAt = s.Now
+		s.Pass(jepsen.SettleTime)
+		s.do(jepsen.Operation{Op: jepsen.Write, Key: "/t/c", Arg: "v", TTL: 1})
+		s.Now += 6000 * ms
+		if elected {
+			s.Role("n1", "leader", s.Session.Term+1)
+		}
+		s.Pass(time.Second)
+		s.do(jepsen.Operation{Op: jepsen.Read, Key: "/w"})
+		require.Equal(t, elected, len(findings(t, s.End(), "ttl")) == 0)
+	}
+}

@@ -53,7 +53,7 @@ type ttlCheck struct {
 
 type grant struct{ from, to, worth int64 }
 
-// stalls collects the intervals without commits and the changes of clock session.
+// stalls collects the intervals without commits, and the changes of leader or clock session.
 func (t *ttlCheck) stalls() {
 	entries := slices.Clone(t.log.entries)
 	slices.SortStableFunc(entries, func(a, b *jepsen.Commit) int { return cmp.Compare(a.At, b.At) })
@@ -61,7 +61,7 @@ func (t *ttlCheck) stalls() {
 	for i := 1; i < len(entries); i++ {
 		a, b := entries[i-1], entries[i]
 		switch {
-		case a.Session != b.Session:
+		case a.Session != b.Session || t.electedBetween(a.At, b.At): // a new leader may commit entries of the old session
 			t.grants = append(t.grants, grant{from: a.At, to: b.At, worth: b.At - a.At + tick})
 		default:
 			t.silence(a.At, b.At)
@@ -75,6 +75,11 @@ func (t *ttlCheck) stalls() {
 		}
 		t.silence(last, t.end)
 	}
+}
+
+// electedBetween reports whether a member became the leader between from and to.
+func (t *ttlCheck) electedBetween(from, to int64) bool {
+	return slices.ContainsFunc(t.run.Roles, func(r jepsen.Role) bool { return r.State == "leader" && from < r.At && r.At < to })
 }
 
 // silence adds an allowance for late expiry for the interval between from and to, in which nothing was committed.
