@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 
 	"holdfast/jepsen"
@@ -51,11 +52,17 @@ func (c *Client) appendAuthorization(user string) {
 	c.out = append(append(c.out, "\r\nAuthorization: "...), header...)
 }
 
+// bootstrapStateOnly matches what a bootstrapping node sends instead of status 503 if it cannot check permissions.
+var bootstrapStateOnly = regexp.MustCompile(`^\{"bootstrap_status":\{"state":"\w+"\}\}\s*$`)
+
 // parseManageResponse fills in o from the response to an auth API or Manage request. It returns an error if the request
 // was not acknowledged.
 func (c *Client) parseManageResponse(o *jepsen.Operation) error {
 	resp := &c.resp
 	switch status := resp.StatusCode(); {
+	case status == http.StatusOK && bootstrapStateOnly.Match(resp.Body()):
+		o.Status = http.StatusServiceUnavailable
+		return denied(o.Status, 0, string(resp.Body()))
 	case status >= http.StatusOK && status <= http.StatusAccepted:
 		o.Outcome = jepsen.OK
 		if o.Op == jepsen.PostAccess {

@@ -873,6 +873,18 @@ func TestStaleConnectionFailsWithoutRetry(t *testing.T) {
 	}
 }
 
+func TestBootstrapStateAloneIsNotRecordedAsServed(t *testing.T) {
+	for body, want := range map[string]jepsen.Outcome{
+		`{"bootstrap_status":{"state":"joining_cluster"}}`:                      jepsen.Fail,
+		`{"bootstrap_status":{"state":"joining_cluster"},"local_node_info":{}}`: jepsen.OK,
+	} {
+		server := newServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, body+"\n") }))
+		t.Cleanup(server.Close)
+		o := newClient(t, server.URL).Do(t.Context(), jepsen.Operation{Op: jepsen.Manage, Key: "GET /v1/bootstrap"})
+		assert.Equal(t, want, o.Outcome, body)
+	}
+}
+
 // A connection is not reused after "Connection: close".
 func TestConnectionCloseHeaderPreventsReuse(t *testing.T) {
 	s := newScript(t, func(c net.Conn, _ int) {
