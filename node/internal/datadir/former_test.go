@@ -71,6 +71,7 @@ func TestInterruptedSetAsideOfLinkedDataCanBeRepeated(t *testing.T) {
 		_, err := SetAside(dir)
 		done = err == nil
 		durable.Do = do
+		require.NoError(t, checkLinks(dir), "step %d", step)
 		_, err = SetAside(dir)
 		require.NoError(t, err, "step %d", step)
 		got, _, err := LoadIdentity(CompleteCopy(dir))

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"holdfast/wal/durable"
 )
@@ -199,8 +200,8 @@ func checkLinks(dir string) error {
 	link := filepath.Join(dir, raftDir)
 	target := linkTarget(link)
 	_, err := os.Stat(target)
-	// SetAside renames the target by appending a suffix. Glob fails only for an invalid pattern.
-	setAside, _ := filepath.Glob(target + "[.-]*")
+	// SetAside renames the target by appending a suffix. If the parent cannot be read, the link is reported as dangling.
+	setAside, _ := formerDirs(filepath.Dir(target), filepath.Base(target)+strings.TrimPrefix(leftPrefix, "left"))
 	dangling := target != link && err != nil
 	if dangling && len(setAside) == 0 {
 		return fmt.Errorf("data directory: %s links to %s: %w; mount the disk, or restore the directory", link, target, err)
