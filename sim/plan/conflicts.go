@@ -35,6 +35,7 @@ func (p *Plan) resolveConflicts() {
 	if inbound := p.Limit("transport/raftrpc.maxInboundBytes"); inbound > 0 {
 		// A member must be able to receive the requests that let it catch up.
 		p.setLimit("transport/raftrpc.catchUpBytes", inbound/16)
+		p.setLimit("transport/raftrpc.appendSoftBytes", inbound/64)
 	}
 	if p.Limit("transport/raftrpc.maxIdleConns") > 0 {
 		// The leader keeps closing connections, and each time a follower opens several to check whether it has exited. These
