@@ -59,8 +59,11 @@ func (m *machine) allowExit(why string, at int64) {
 
 // explainsExit reports whether an injected fault explains the exit.
 func (c *faultState) explainsExit(e engine.Exit, at int64) bool {
-	return e.Exited && e.Code == 1 && (c.destroyed != "" || c.exitReason != "" && at <= c.mayExitUntil)
+	return e.Exited && e.Code == 1 && (c.destroyed != "" || c.hadDiskFault(at))
 }
+
+// hadDiskFault reports whether a disk operation has failed recently enough to explain an exit at the given time.
+func (c *faultState) hadDiskFault(at int64) bool { return c.exitReason != "" && at <= c.mayExitUntil }
 
 // SyncNanos returns the duration of an fsync, given its duration took on a healthy disk.
 func (p *process) SyncNanos(took int64) int64 {
