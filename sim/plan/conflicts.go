@@ -37,6 +37,10 @@ func (p *Plan) resolveConflicts() {
 		p.setLimit("transport/raftrpc.catchUpBytes", inbound/16)
 		p.setLimit("transport/raftrpc.appendSoftBytes", inbound/64)
 	}
+	if p.ShortRequests() {
+		// Over a slow link, a member that needs a round trip for each entry would not catch up before the run ends.
+		p.LatencyMaxNanos = min(p.LatencyMaxNanos, int64(time.Millisecond))
+	}
 	if p.Limit("transport/raftrpc.maxIdleConns") > 0 {
 		// The leader keeps closing connections, and each time a follower opens several to check whether it has exited. These
 		// would occupy a short queue permanently, and evict other connections.
