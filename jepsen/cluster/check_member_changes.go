@@ -200,8 +200,10 @@ func (m *memberModel) checkQuorum(change string, term uint64, voters []jepsen.Me
 		return // a leader with a stalled clock cannot distinguish stale responses from recent ones
 	}
 	reachable := slices.DeleteFunc(slices.Clone(voters), func(v jepsen.MemberInfo) bool {
-		return slices.ContainsFunc(m.Unresponsive, func(s jepsen.Unresponsive) bool {
-			return s.Member == m.MemberName(v.Addr) && (s.Peer == "" || s.Peer == leader.Member) && s.From <= from && to <= s.To
+		name := m.MemberName(v.Addr)
+		// The leader made the change, even if it failed at the same instant.
+		return name != leader.Member && slices.ContainsFunc(m.Unresponsive, func(s jepsen.Unresponsive) bool {
+			return s.Member == name && (s.Peer == "" || s.Peer == leader.Member) && s.From <= from && to <= s.To
 		})
 	})
 	m.c.Operations++
