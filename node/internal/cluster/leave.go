@@ -91,7 +91,8 @@ func (m *Member) leave(ctx context.Context, caller replica.Caller) error {
 	m.saveRole()
 	err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: m.id})
 	if err == nil || errors.Is(err, replica.ErrUnknown) {
-		if m.awaitRemoval(ctx) {
+		underway := err == nil || m.repeatRemoval(ctx, caller)
+		if underway && m.awaitRemoval(ctx) {
 			return nil
 		}
 		err = fmt.Errorf("%w: the removal may still complete once the other members are running; check with 'holdfast member list' on one of them",
@@ -104,6 +105,17 @@ func (m *Member) leave(ctx context.Context, caller replica.Caller) error {
 		return fmt.Errorf("the removal was not confirmed by a quorum (%s): %w", report.Message(), reasonOf(err))
 	}
 	return reasonOf(err)
+}
+
+// repeatRemoval proposes this member's removal again, because the first proposal may have been lost with its leader. It
+// returns false if waiting is pointless: the leader has rejected the removal, and this member is still in the table.
+func (m *Member) repeatRemoval(ctx context.Context, caller replica.Caller) bool {
+	err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: m.id})
+	if rejection, ok := errors.AsType[*kernel.Error](err); !ok || rejection.Code != kernel.CodeUnsafeChange {
+		return true
+	}
+	table, _, _ := m.replica.Cluster()
+	return !slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == m.id })
 }
 
 // saveRole records in raft/id whether this member is a learner, so that it rejoins with the same role. After the removal,

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/internal/logs"
@@ -497,6 +498,36 @@ func TestUnconfirmedLeaveReportsUnknownOutcome(t *testing.T) {
 		require.ErrorIs(t, err, replica.ErrUnknown)
 		require.NotErrorIs(t, err, ErrStillMember)
 	})
+}
+
+func TestLeaveIsRepeatedIfRequestIsLost(t *testing.T) {
+	for _, others := range [][]string{{"b", "c"}, {"b"}} {
+		runTest(t, func(t *testing.T, c *fixture) {
+			a := c.first("a")
+			for _, name := range others {
+				c.start(name, nil)
+				a.mustJoin(name)
+			}
+			d := c.start("d", nil)
+			a.mustJoin("d")
+			d.waitForVoters(len(others) + 2)
+			put(t, d.Member(), "/x", "1") // opens the connection to the leader
+			c.memory.CutOneWay("d", "a")
+			began := time.Now()
+			left := make(chan error)
+			go func() { left <- d.Leave(t.Context(), guestCaller) }()
+			synctest.Wait()
+			a.end()
+			c.memory.HealAll()
+
+			if keepsQuorum := len(others) > 1; keepsQuorum {
+				require.NoError(t, <-left)
+				return
+			}
+			require.ErrorIs(t, <-left, replica.ErrUnknown)
+			require.Less(t, time.Since(began), leaveTimeout, "the new leader has rejected the removal")
+		})
+	}
 }
 
 // A server that has lost its data is removed and then added again. The members are not confirmed in between.
