@@ -80,6 +80,14 @@ func TestInterruptedSetAsideOfLinkedDataCanBeRepeated(t *testing.T) {
 	}
 }
 
+func TestDataMovedByOperatorIsNotTakenForSetAside(t *testing.T) {
+	dir, disk := t.TempDir(), t.TempDir()
+	createMember(t, disk, Identity{Lineage: kernel.Lineage{1}})
+	require.NoError(t, os.Symlink(RaftPath(disk), RaftPath(dir)))
+	require.NoError(t, os.Rename(RaftPath(disk), RaftPath(disk)+"-backup"))
+	require.ErrorContains(t, checkLinks(dir), "restore the directory")
+}
+
 func TestSetAsideKeepsPaxosState(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.Mkdir(RaftPath(dir), 0o700))

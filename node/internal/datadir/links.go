@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"holdfast/wal/durable"
@@ -200,10 +201,8 @@ func checkLinks(dir string) error {
 	link := filepath.Join(dir, raftDir)
 	target := linkTarget(link)
 	_, err := os.Stat(target)
-	// SetAside renames the target by appending a suffix. If the parent cannot be read, the link is reported as dangling.
-	setAside, _ := formerDirs(filepath.Dir(target), filepath.Base(target)+strings.TrimPrefix(leftPrefix, "left"))
 	dangling := target != link && err != nil
-	if dangling && len(setAside) == 0 {
+	if dangling && !wasSetAside(dir, target) {
 		return fmt.Errorf("data directory: %s links to %s: %w; mount the disk, or restore the directory", link, target, err)
 	}
 
@@ -217,6 +216,15 @@ func checkLinks(dir string) error {
 		}
 	}
 	return nil
+}
+
+// wasSetAside reports whether a former member's data is next to target, where [SetAside] would have moved it.
+func wasSetAside(dir, target string) bool {
+	former, _ := FormerDirs(dir) // on error, the caller reports a dangling link
+	return slices.ContainsFunc(former, func(path string) bool {
+		moved := linkTarget(RaftPath(path))
+		return strings.HasPrefix(moved, target+"-") && !isEmpty(moved)
+	})
 }
 
 // Adopt links the data of the stopped member in from into this directory, and takes over the lock of from. On failure,
