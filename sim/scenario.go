@@ -190,6 +190,7 @@ func (s *scenario) startIfDown(m *machine) {
 	}
 	s.powerOn(m)
 	m.cond.exitReason = m.cond.destroyed
+	m.cond.mayExitUntil = 0 // a disk fault excuses only the process that it hit
 	if m.cond.destroyed == wiped {
 		s.w.reached(probeWipedStart)
 	}

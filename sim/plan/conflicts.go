@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -35,7 +36,7 @@ func (p *Plan) resolveConflicts() {
 	if inbound := p.Limit("transport/raftrpc.maxInboundBytes"); inbound > 0 {
 		// A member must be able to receive the requests that let it catch up.
 		p.setLimit("transport/raftrpc.catchUpBytes", inbound/16)
-		p.setLimit("transport/raftrpc.appendSoftBytes", inbound/64)
+		p.setLimit(appendBytes, cmp.Or(p.Limit(appendBytes), inbound/64))
 	}
 	if p.ShortRequests() {
 		// Over a slow link, a member that needs a round trip for each entry would not catch up before the run ends.
