@@ -1,12 +1,17 @@
 package sim
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/binary"
 	"slices"
+
+	"holdfast/transport"
+	"holdfast/transport/link"
 )
 
-// FrameKind is the type of a message between members. See docs/internals/formats.md and package
-// transport/raftrpc for the format.
+// FrameKind is the type of a message between members. See docs/internals/formats.md and packages
+// transport/link and transport/raftrpc for the format.
 type FrameKind string
 
 // The types of messages that a recording distinguishes.
@@ -26,7 +31,9 @@ const (
 	FramePropose     FrameKind = "forwarded write"
 	FrameReadIndex   FrameKind = "read index"
 	FrameForwarded   FrameKind = "forwarding response"
-	FrameHello       FrameKind = "preamble"
+	FrameHello       FrameKind = "handshake or ping"
+	FrameCall        FrameKind = "peer call"
+	FrameCalled      FrameKind = "peer call response"
 	FrameUnknown     FrameKind = "unknown"
 )
 
@@ -44,138 +51,108 @@ type Frame struct {
 
 // Wire format constants. Unrecognized data is decoded as FrameUnknown, which affects only reports.
 const (
-	helloBytes        = 8
-	identityBytes     = 24 // follows the preamble, in both directions
-	helloMagic        = "HFST"
-	protoRaft         = 1
-	protoForward      = 2
-	raftHeadBytes     = 16
-	forwardHead       = 13
-	maxFrameBytes     = 64 << 20
-	responseBit       = 0x80
-	firstResponseKind = 16 // in the forwarding protocol
+	preambleBytes = 36
+	preambleMagic = "HFST"
+	lengthOffset  = 5
+	responseBit   = 0x80
+	// These kinds are internal to package link.
+	kindHello = 12
+	kindPing  = 13
+	kindEcho  = 14
 )
+
+// frameKinds maps the first byte of a frame to its type.
+var frameKinds = map[link.Kind]FrameKind{ // never iterated
+	link.KindAppend:                   FrameAppend,
+	link.KindAppend | responseBit:     FrameAppended,
+	link.KindHeartbeat:                FrameAppend,
+	link.KindHeartbeat | responseBit:  FrameAppended,
+	link.KindVote:                     FrameVote,
+	link.KindVote | responseBit:       FrameVoted,
+	link.KindPreVote:                  FramePreVote,
+	link.KindPreVote | responseBit:    FramePreVoted,
+	link.KindInstall:                  FrameInstall,
+	link.KindInstall | responseBit:    FrameInstalled,
+	link.KindTimeoutNow:               FrameTimeoutNow,
+	link.KindTimeoutNow | responseBit: FrameTimeoutSeen,
+	link.KindChunk:                    FrameChunk,
+	link.KindChunk | responseBit:      FrameChunk,
+	link.KindPropose:                  FramePropose,
+	link.KindPropose | responseBit:    FrameForwarded,
+	link.KindReadIndex:                FrameReadIndex,
+	link.KindReadIndex | responseBit:  FrameForwarded,
+	link.KindCommitNotice:             FrameForwarded,
+	link.KindCall:                     FrameCall,
+	link.KindCall | responseBit:       FrameCalled,
+	responseBit:                       FrameRejected,
+	kindHello:                         FrameHello,
+	kindPing:                          FrameHello,
+	kindEcho:                          FrameCall,
+	kindEcho | responseBit:            FrameCalled,
+}
 
 // frameReader decodes one direction of a connection between members.
 type frameReader struct {
-	proto byte   // protocol, or 0 if not yet known
-	begun bool   // set once the preamble has been read or found missing
+	begun bool   // set once the preamble has been read
 	skip  int    // remaining bytes of the current frame
 	head  []byte // partial frame header
 	lost  bool   // the stream could not be decoded
 }
 
-// read decodes data and returns the first frame that starts in it. back is the reader for the opposite direction.
+// read decodes data and returns the first frame that starts in it. It returns [FrameHello] only if there is nothing
+// else. back is the reader for the opposite direction.
 func (s *frameReader) read(back *frameReader, data []byte) (first Frame) {
-	if s.proto == 0 {
-		s.proto = back.proto
-	}
 	b := append(slices.Clip(s.head), data...)
 	s.head = nil
-	for len(b) > 0 && !s.lost {
+	for !s.lost && !back.lost {
 		n := min(s.skip, len(b))
-		s.skip = s.skip - n
+		s.skip -= n
 		b = b[n:]
-		if len(b) == 0 {
-			break
-		}
-		f, size, ok := s.frame(b)
-		if !ok {
+		if len(b) < link.HeaderBytes {
 			s.head = slices.Clone(b)
 			break
 		}
-		s.skip = size
-		if first.Kind == "" || first.Kind == FrameHello {
+		switch f := s.begin(b); {
+		case first.Kind == "" || first.Kind == FrameHello:
 			first = f
-		} else {
+		case f.Kind != FrameHello:
 			first.More++
 		}
 	}
 	return first
 }
 
-// frame decodes the possibly truncated frame at the start of b. It returns the frame and its full size, or false if the
-// header is incomplete.
-func (s *frameReader) frame(b []byte) (f Frame, size int, ok bool) {
+// begin decodes the possibly truncated preamble or frame at the start of b, and sets skip to its full size.
+func (s *frameReader) begin(b []byte) Frame {
 	if !s.begun {
-		if len(b) < helloBytes {
-			return f, 0, false
-		}
 		s.begun = true
-		if string(b[:4]) == helloMagic {
-			return s.hello(b)
+		s.skip = preambleBytes
+		rest, ok := bytes.CutPrefix(b, []byte(preambleMagic))
+		s.lost = !ok || transport.Proto(rest[0]) == transport.ProtoGossip
+		if s.lost {
+			return Frame{Kind: FrameUnknown}
 		}
+		return Frame{Kind: FrameHello}
 	}
-	need := map[byte]int{protoRaft: raftHeadBytes, protoForward: forwardHead}[s.proto]
-	if len(b) < need {
-		return f, 0, false
-	}
-	switch s.proto {
-	case 0:
-		s.lost = true
-		return Frame{Kind: FrameUnknown}, 0, true
-	case protoRaft:
-		size = int(binary.LittleEndian.Uint32(b[8:])) + raftHeadBytes
-		f = raftFrame(b[1], b[raftHeadBytes:min(size, len(b))])
-	default:
-		size = int(binary.BigEndian.Uint32(b)) + 4
-		f.Kind = forwardKind(b[4])
-	}
-	s.lost = size > maxFrameBytes
-	return f, size, true
-}
-
-// hello decodes a preamble. The listener's preamble does not specify a protocol.
-func (s *frameReader) hello(b []byte) (f Frame, size int, ok bool) {
-	if s.proto == 0 {
-		s.proto = b[4]
-	}
-	if s.lost = s.proto != protoRaft && s.proto != protoForward; s.lost {
-		return Frame{Kind: FrameUnknown}, 0, true
-	}
-	return Frame{Kind: FrameHello}, helloBytes + identityBytes, true
-}
-
-func forwardKind(k byte) FrameKind {
-	switch {
-	case k == 1:
-		return FramePropose
-	case k == 2:
-		return FrameReadIndex
-	case k >= firstResponseKind:
-		return FrameForwarded
-	}
-	return FrameUnknown
-}
-
-var raftKinds = map[byte]FrameKind{ // never iterated
-	1:               FrameAppend,
-	2:               FrameVote,
-	3:               FramePreVote,
-	4:               FrameInstall,
-	5:               FrameTimeoutNow,
-	6:               FrameChunk,
-	responseBit:     FrameRejected,
-	responseBit | 1: FrameAppended,
-	responseBit | 2: FrameVoted,
-	responseBit | 3: FramePreVoted,
-	responseBit | 4: FrameInstalled,
-	responseBit | 5: FrameTimeoutSeen,
-}
-
-// raftFrame decodes the fields of a possibly truncated Raft payload.
-func raftFrame(k byte, payload []byte) Frame {
-	f := Frame{Kind: raftKinds[k]}
-	p := payloadReader{b: payload}
-	switch {
-	case f.Kind == "":
+	length := binary.LittleEndian.Uint32(b[lengthOffset:])
+	if s.lost = length > link.MaxPayloadBytes; s.lost {
 		return Frame{Kind: FrameUnknown}
-	case k == 6 || k == responseBit:
-		return f
-	case k&responseBit == 0:
-		p.text() // destination member
-		p.number()
 	}
+	s.skip = link.HeaderBytes + int(length)
+	return decodeFrame(link.Kind(b[0]), b[link.HeaderBytes:min(s.skip, len(b))])
+}
+
+// decodeFrame decodes a frame's type and, for Raft's messages, the fields of its possibly truncated payload.
+func decodeFrame(kind link.Kind, payload []byte) Frame {
+	f := Frame{Kind: cmp.Or(frameKinds[kind], FrameUnknown)}
+	p := payloadReader{b: payload}
+	if kind == link.KindInstall {
+		p.number() // transfer
+	}
+	if kind&responseBit == 0 {
+		p.number() // timeout
+	}
+	p.number() // latency
 	p.number() // Raft RPC header
 	p.text()
 	p.text()

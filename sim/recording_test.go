@@ -3,17 +3,21 @@
 package sim
 
 import (
+	"bytes"
 	"context"
-	"encoding/binary"
-	"errors"
+	"io"
 	"net"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/jepsen"
 	"holdfast/sim/engine"
 	"holdfast/transport"
+	"holdfast/transport/link"
 	"holdfast/transport/raftrpc"
 	"holdfast/transport/transporttest"
 
@@ -67,81 +71,73 @@ func TestReusedRecordingIsCleared(t *testing.T) {
 	assert.Zero(t, rec.MessagesOmitted)
 }
 
-// caught is a connection that records writes and never responds.
-type caught struct {
+// tap is a host that records the traffic of the connections that it dials.
+type tap struct {
+	transport.Network
+	mu             sync.Mutex
+	sent, received []*bytes.Buffer
+}
+
+func (t *tap) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := t.Network.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	c := &tappedConn{Conn: conn}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.sent = append(t.sent, &c.sent)
+	t.received = append(t.received, &c.received)
+	return c, nil
+}
+
+type tappedConn struct {
 	net.Conn
-	wrote []byte
+	sent, received bytes.Buffer
 }
 
-func (c *caught) Write(b []byte) (int, error)      { c.wrote = append(c.wrote, b...); return len(b), nil }
-func (c *caught) Read([]byte) (int, error)         { return 0, errors.New("nobody there") }
-func (c *caught) Close() error                     { return nil }
-func (c *caught) SetDeadline(time.Time) error      { return nil }
-func (c *caught) SetReadDeadline(time.Time) error  { return nil }
-func (c *caught) SetWriteDeadline(time.Time) error { return nil }
-func (c *caught) LocalAddr() net.Addr              { return &net.TCPAddr{} }
-func (c *caught) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
+func (c *tappedConn) Read(b []byte) (int, error)  { return io.TeeReader(c.Conn, &c.received).Read(b) }
+func (c *tappedConn) Write(b []byte) (int, error) { return io.MultiWriter(&c.sent, c.Conn).Write(b) }
 
-// encodedRequest returns the bytes that the real transport writes for one call, excluding the preamble.
-func encodedRequest(t *testing.T, call func(raft.Transport) error) []byte {
-	t.Helper()
-	l, err := transporttest.NewMemory().Host("a").Listen("a:1")
-	require.NoError(t, err)
-	c := &caught{}
-	tr, err := raftrpc.New(raftrpc.Config{
-		LocalID: "s1", LocalAddr: "a:1", Listener: l, AppliedIndex: func() uint64 { return 0 },
-		Dial: func(context.Context, string) (net.Conn, error) { return c, nil },
-	})
-	require.NoError(t, err)
-	require.Error(t, call(tr.Raft()))
-	require.NoError(t, tr.Close())
-	require.NotEmpty(t, c.wrote)
-	hello, _ := preambles(t, transport.ProtoRaft)
-	return append(hello, c.wrote...)
-}
-
-// preambles returns the preambles of both ends of a peer connection.
-func preambles(t *testing.T, proto transport.Proto) (dialled, accepted []byte) {
-	t.Helper()
-	self := transport.ClusterIdentity{Cluster: 1, Lineage: [16]byte{2}, FeatureLevel: 3}
-	memory := transporttest.NewMemory()
-	l, err := memory.Host("b").Listen("b:1")
-	require.NoError(t, err)
-	heard := make(chan []byte)
+// recordCall returns the streams of a real link that carries one call to s2, and then some pings.
+func recordCall(t *testing.T, call func(raft.Transport) error, response any) (sent, received []*bytes.Buffer) {
+	network := transporttest.NewMemory()
+	caller := &tap{Network: network.Host("s1")}
+	var instances []raft.Transport
+	for _, id := range []string{"s1", "s2"} {
+		port, err := network.Host(id).Listen(":1")
+		require.NoError(t, err)
+		mux := transport.NewMux(port, transport.ClusterIdentity{})
+		defer mux.Close()
+		links := link.NewManager(link.Config{
+			MemberID: id,
+			Mux:      mux,
+			Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+				conn, _, err := transport.DialProto(ctx, caller, addr, transport.ProtoLink, mux.Identity())
+				return conn, err
+			},
+		})
+		defer links.Close()
+		tr, err := raftrpc.New(raftrpc.Config{
+			LocalID:      raft.ServerID(id),
+			LocalAddr:    raft.ServerAddress(id + ":1"),
+			Links:        links,
+			AppliedIndex: func() uint64 { return 0 },
+		})
+		require.NoError(t, err)
+		links.Start()
+		instances = append(instances, tr.Raft())
+	}
 	go func() {
-		c, err := l.Accept()
-		b := make([]byte, 1000)
-		n := 0
-		if err == nil {
-			n, err = c.Read(b)
-		}
-		if err == nil {
-			err = c.Close()
-		}
-		assert.NoError(t, err)
-		heard <- b[:n]
+		rpc := <-instances[1].Consumer()
+		rpc.Respond(response, nil)
 	}()
-	_, _, err = transport.DialProto(t.Context(), memory.Host("a"), "b:1", proto, self)
-	require.Error(t, err)
-	dialled = <-heard
-	require.NoError(t, l.Close())
-
-	l, err = memory.Host("c").Listen("c:1")
-	require.NoError(t, err)
-	mux := transport.NewMux(l, self)
-	defer func() { require.NoError(t, mux.Close()) }()
-	c, err := memory.Host("a").Dial(t.Context(), "c:1")
-	require.NoError(t, err)
-	_, err = c.Write(dialled)
-	require.NoError(t, err)
-	accepted = make([]byte, 1000)
-	n, err := c.Read(accepted)
-	require.NoError(t, err)
-	require.NoError(t, c.Close())
-	return dialled, accepted[:n]
+	require.NoError(t, call(instances[0]))
+	time.Sleep(2 * time.Second)
+	return caller.sent, caller.received
 }
 
-// readAll decodes a stream in pieces of the given size and returns all frames except the preamble.
+// readAll decodes a stream in pieces of the given size and returns all frames except handshakes and pings.
 func readAll(b []byte, size int) (frames []Frame, s *frameReader) {
 	s = &frameReader{}
 	for len(b) > 0 {
@@ -155,78 +151,125 @@ func readAll(b []byte, size int) (frames []Frame, s *frameReader) {
 	return frames, s
 }
 
-// Messages from the real transport are decoded correctly, however they are fragmented.
-func TestDecodeRaftFrames(t *testing.T) {
-	head := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("s1"), Addr: []byte("a:1")}
-	for want, call := range map[Frame]func(raft.Transport) error{
-		{Kind: FrameAppend, Term: 7, Index: 300, Entries: 2, Commit: 299}: func(r raft.Transport) error {
-			return r.AppendEntries("s2", "b:1", &raft.AppendEntriesRequest{
-				RPCHeader: head, Term: 7, PrevLogEntry: 300, PrevLogTerm: 6, LeaderCommitIndex: 299,
-				Entries: []*raft.Log{{Index: 301, Term: 7, Data: make([]byte, 500)}, {Index: 302, Term: 7}},
-			}, &raft.AppendEntriesResponse{})
-		},
-		{Kind: FrameVote, Term: 9, Index: 12}: func(r raft.Transport) error {
-			return r.RequestVote("s2", "b:1",
-				&raft.RequestVoteRequest{RPCHeader: head, Term: 9, LastLogIndex: 12, LastLogTerm: 8},
-				&raft.RequestVoteResponse{})
-		},
-		{Kind: FramePreVote, Term: 9, Index: 12}: func(r raft.Transport) error {
-			return r.(raft.WithPreVote).RequestPreVote("s2", "b:1",
-				&raft.RequestPreVoteRequest{RPCHeader: head, Term: 9, LastLogIndex: 12, LastLogTerm: 8},
-				&raft.RequestPreVoteResponse{})
-		},
-		{Kind: FrameTimeoutNow}: func(r raft.Transport) error {
-			return r.TimeoutNow("s2", "b:1", &raft.TimeoutNowRequest{RPCHeader: head}, &raft.TimeoutNowResponse{})
-		},
-	} {
-		b := encodedRequest(t, call)
-		frames, s := readAll(b, len(b))
-		if assert.Len(t, frames, 1) {
-			assert.Equal(t, want, frames[0])
+// requireOnlyFrame checks that the streams contain one frame, however they are fragmented.
+func requireOnlyFrame(t *testing.T, want Frame, streams []*bytes.Buffer) {
+	t.Helper()
+	for _, size := range []int{1, 7, 17, 33, 1 << 20} {
+		var all []Frame
+		for _, stream := range streams {
+			frames, s := readAll(stream.Bytes(), size)
+			require.Equal(t, &frameReader{begun: true, head: []byte{}}, s)
+			all = append(all, frames...)
 		}
-		assert.False(t, s.lost)
-		for _, size := range []int{1, 7, 16, 33} {
-			frames, s = readAll(b, size)
-			if assert.Len(t, frames, 1, "%s in pieces of %d", want.Kind, size) {
-				assert.Equal(t, want.Kind, frames[0].Kind)
-			}
-			assert.Zero(t, s.skip)
-			assert.Empty(t, s.head)
+		require.Len(t, all, 1)
+		require.Equal(t, want.Kind, all[0].Kind)
+		if size == 1<<20 {
+			require.Equal(t, want, all[0])
 		}
 	}
 }
 
-// Responses are decoded with their connection's protocol. Forwarded requests are classified and counted. Unknown
-// protocols are not decoded.
-func TestDecodeNonRaftFrames(t *testing.T) {
-	dialled := &frameReader{}
-	back := &frameReader{}
-	hello, response := preambles(t, transport.ProtoMember)
-	assert.Equal(t, FrameHello, dialled.read(back, hello).Kind)
-	assert.Equal(t, FrameHello, back.read(dialled, response).Kind)
-	one := func(kind byte, body int) []byte {
-		return append(append(binary.BigEndian.AppendUint32(nil, uint32(9+body)), kind), make([]byte, 8+body)...)
+// Messages from the real transport are decoded correctly.
+func TestDecodeRaftFrames(t *testing.T) {
+	head := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("s1"), Addr: []byte("s1:1")}
+	appendEntries := func(req raft.AppendEntriesRequest) func(raft.Transport) error {
+		req.RPCHeader = head
+		return func(r raft.Transport) error {
+			return r.AppendEntries("s2", "s2:1", &req, &raft.AppendEntriesResponse{})
+		}
 	}
-	assert.Equal(t, Frame{Kind: FramePropose, More: 1}, dialled.read(back, append(one(1, 30), one(2, 0)...)))
-	assert.Equal(t, FrameForwarded, back.read(dialled, one(16, 3)).Kind)
+	for _, tt := range []struct {
+		call           func(raft.Transport) error
+		response       any
+		sent, received Frame
+	}{
+		{
+			call: appendEntries(raft.AppendEntriesRequest{
+				Term: 7, PrevLogEntry: 300, PrevLogTerm: 6, LeaderCommitIndex: 299,
+				Entries: []*raft.Log{{Index: 301, Term: 7, Data: make([]byte, 500)}, {Index: 302, Term: 7}},
+			}),
+			response: &raft.AppendEntriesResponse{Term: 7, LastLog: 302, Success: true},
+			sent:     Frame{Kind: FrameAppend, Term: 7, Index: 300, Entries: 2, Commit: 299},
+			received: Frame{Kind: FrameAppended, Term: 7, Index: 302, OK: true},
+		},
+		{
+			call:     appendEntries(raft.AppendEntriesRequest{Term: 7}),
+			response: &raft.AppendEntriesResponse{Term: 8, LastLog: 5},
+			sent:     Frame{Kind: FrameAppend, Term: 7},
+			received: Frame{Kind: FrameAppended, Term: 8, Index: 5},
+		},
+		{
+			call: func(r raft.Transport) error {
+				req := &raft.RequestVoteRequest{RPCHeader: head, Term: 9, LastLogIndex: 12, LastLogTerm: 8}
+				return r.RequestVote("s2", "s2:1", req, &raft.RequestVoteResponse{})
+			},
+			response: &raft.RequestVoteResponse{Term: 9, Granted: true},
+			sent:     Frame{Kind: FrameVote, Term: 9, Index: 12},
+			received: Frame{Kind: FrameVoted, Term: 9, OK: true},
+		},
+		{
+			call: func(r raft.Transport) error {
+				req := &raft.RequestPreVoteRequest{RPCHeader: head, Term: 9, LastLogIndex: 12, LastLogTerm: 8}
+				return r.(raft.WithPreVote).RequestPreVote("s2", "s2:1", req, &raft.RequestPreVoteResponse{})
+			},
+			response: &raft.RequestPreVoteResponse{Term: 9, Granted: true},
+			sent:     Frame{Kind: FramePreVote, Term: 9, Index: 12},
+			received: Frame{Kind: FramePreVoted, Term: 9, OK: true},
+		},
+		{
+			call: func(r raft.Transport) error {
+				req := &raft.InstallSnapshotRequest{RPCHeader: head, SnapshotVersion: 1, Term: 9, LastLogIndex: 12}
+				req.Configuration = raft.EncodeConfiguration(raft.Configuration{})
+				return r.InstallSnapshot("s2", "s2:1", req, &raft.InstallSnapshotResponse{}, &bytes.Buffer{})
+			},
+			response: &raft.InstallSnapshotResponse{Term: 9, Success: true},
+			sent:     Frame{Kind: FrameInstall, Term: 9, Index: 12},
+			received: Frame{Kind: FrameInstalled, Term: 9, OK: true},
+		},
+		{
+			call: func(r raft.Transport) error {
+				return r.TimeoutNow("s2", "s2:1", &raft.TimeoutNowRequest{RPCHeader: head}, &raft.TimeoutNowResponse{})
+			},
+			response: &raft.TimeoutNowResponse{},
+			sent:     Frame{Kind: FrameTimeoutNow},
+			received: Frame{Kind: FrameTimeoutSeen},
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			sent, received := recordCall(t, tt.call, tt.response)
+			requireOnlyFrame(t, tt.sent, sent)
+			requireOnlyFrame(t, tt.received, received)
+		})
+	}
+}
+
+// Other frames are classified and counted. Unknown protocols are not decoded.
+func TestDecodeNonRaftFrames(t *testing.T) {
+	read := func(kinds ...link.Kind) Frame {
+		var b bytes.Buffer
+		for _, kind := range kinds {
+			require.NoError(t, link.WriteMessage(&b, kind, []byte("payload")))
+		}
+		return (&frameReader{begun: true}).read(&frameReader{}, b.Bytes())
+	}
+	assert.Equal(t, Frame{Kind: FramePropose, More: 1}, read(kindPing, link.KindPropose, kindPing, link.KindReadIndex))
+	assert.Equal(t, Frame{Kind: FrameForwarded}, read(link.KindPropose|responseBit))
+	assert.Equal(t, Frame{Kind: FrameUnknown}, read(99))
 
 	frames, s := readAll([]byte("GET / HTTP/1.1\r\n\r\n"), 5)
 	assert.Equal(t, []Frame{{Kind: FrameUnknown}}, frames)
 	assert.True(t, s.lost)
-	assert.Equal(t, Frame{Kind: FrameUnknown}, raftFrame(99, nil))
 }
 
 // Decoding arbitrary fragments terminates and buffers at most one frame header.
 func FuzzFrames(f *testing.F) {
-	f.Add([]byte(
-		"HFST\x01\x05\x01\x00012345670123456789abcdef\x01\x01\x00\x00\x00\x00\x00\x00\x05\x00\x00\x00abcdefghi"), 3)
-	f.Add([]byte("HFST\x01\x05\x00\x03012345670123456789abcdef\x01\x01"), 9)
-	f.Add([]byte("HFST\x02\x05\x01\x00012345670123456789abcdef\x00\x00\x00\x09\x01abcdefgh"), 1)
-	f.Add([]byte("HFST\x01\x05\x01\x00012345670123456789abcdef\x01\x84\x00\x00\x00\x00\x00\x00\xff\xff\xff\xff"), 100)
+	preamble := preambleMagic + strings.Repeat("\x01", preambleBytes-len(preambleMagic))
+	f.Add([]byte(preamble+"\x01\x01\x00\x00\x00\x05\x00\x00\x0001234567abcdefghi"), 3)
+	f.Add([]byte(preamble+"\x84\x01\x00\x00\x00\xff\xff\xff\xff01234567"), 100)
 	f.Fuzz(func(t *testing.T, b []byte, size int) {
 		_, s := readAll(b, max(size, 1))
 		if s != nil {
-			assert.Less(t, len(s.head), raftHeadBytes)
+			assert.Less(t, len(s.head), link.HeaderBytes)
 			assert.GreaterOrEqual(t, s.skip, 0)
 		}
 	})

@@ -8,7 +8,8 @@
 //   - [TLS]: adds TLS to a network. Package certs loads the certificates.
 //   - [Secret]: adds shared-key authentication to a network.
 //   - [Mux] and [DialProto]: multiplex several protocols on one port.
-//   - Package raftrpc: the raft transport on top of a Network.
+//   - Package link: the standing link between two members.
+//   - Package raftrpc: the raft transport on top of links.
 //   - Package peer: RPCs between nodes.
 //   - Package latency: estimates the duration of operations, for timeouts.
 //   - Package fair: divides a limited resource among clients.
@@ -21,13 +22,14 @@
 //
 //	offset  size  field
 //	0       4     magic, "HFST"
-//	4       1     protocol: 1 raft, 2 member, 3 control, 4 gossip, 5 node;
+//	4       1     protocol: 1 link, 3 control, 4 gossip, 5 node;
 //	              in a response: 0 accepted, 1 rejected because the peer is in
 //	              another cluster; see docs/internals/formats.md for other values
-//	5       1     version of the preamble, 5
+//	5       1     version of the preamble, 6
 //	6       2     feature level of the member's build, little-endian
 //	8       8     cluster ID, little-endian
 //	16      16    lineage ID; zero if none is committed
+//	32      4     CRC-32C of bytes 0..31, little-endian
 //
 // A connection is closed, and counted in [MuxStats], if its preamble is invalid, times out, or specifies a protocol
 // without a listener. Each protocol defines the data that follows the preamble.

@@ -22,10 +22,10 @@ func Example() {
 	}
 	mux := transport.NewMux(l, transport.ClusterIdentity{Cluster: 1})
 	defer mux.Close()
-	forward := mux.Listener(transport.ProtoMember)
+	forward := mux.Listener(transport.ProtoNode)
 
 	go func() {
-		c, _, err := transport.DialProto(context.Background(), n2, "n1:2380", transport.ProtoMember,
+		c, _, err := transport.DialProto(context.Background(), n2, "n1:2380", transport.ProtoNode,
 			transport.ClusterIdentity{Cluster: 1})
 		if err != nil {
 			fmt.Println(err)

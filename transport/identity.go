@@ -21,7 +21,7 @@ type ClusterIdentity struct {
 // String returns the cluster and lineage IDs in hexadecimal.
 func (id ClusterIdentity) String() string {
 	lineage := "none"
-	if id.Lineage != ([16]byte{}) {
+	if id.HasLineage() {
 		lineage = fmt.Sprintf("%x", id.Lineage)
 	}
 	return fmt.Sprintf("cluster ID %x, lineage ID %s", id.Cluster, lineage)
@@ -30,31 +30,30 @@ func (id ClusterIdentity) String() string {
 // Check returns an error that wraps [ErrForeign] if the member with identity id must not serve a proto connection from
 // peer.
 //
-// A member without a lineage is new and serves all peers with the same cluster ID, which allows the first election. A
-// member with a lineage accepts raft connections only from the same lineage. For other protocols it also serves peers
-// without a lineage, which fetch the member list or forward requests to the leader.
+// A member without a lineage is new, so it serves, and is served by, all peers with the same cluster ID. This allows the
+// first election, and lets a new member fetch the member list. Raft's requests are checked more strictly when they arrive.
 //
 // Gossip is always allowed, because servers use it to discover their cluster; the gossip layer itself keeps clusters
 // from merging. A server without a cluster accepts all peers.
 func (id ClusterIdentity) Check(peer ClusterIdentity, proto Proto) error {
-	var none [16]byte
 	if proto == ProtoGossip || id.Cluster == 0 {
 		return nil
 	}
 	sameCluster := peer.Cluster == id.Cluster || peer.Cluster == 0
-	lacksLineage := id.Lineage == none
-	mayOmitLineage := peer.Lineage == none && proto != ProtoRaft
-	sameLineage := peer.Lineage == id.Lineage || lacksLineage || mayOmitLineage
+	sameLineage := peer.Lineage == id.Lineage || !id.HasLineage() || !peer.HasLineage()
 	if sameCluster && sameLineage {
 		return nil
 	}
-	return id.foreignError(peer)
+	return id.ForeignError(peer)
 }
 
-// foreignError returns the error for a peer from another cluster, including both identities.
-func (id ClusterIdentity) foreignError(peer ClusterIdentity) error {
-	var none [16]byte
-	if peer.Cluster == id.Cluster && (peer.Lineage == none || id.Lineage == none) {
+// HasLineage reports whether a lineage has been committed on the member.
+func (id ClusterIdentity) HasLineage() bool { return id.Lineage != [16]byte{} }
+
+// ForeignError returns an error that wraps [ErrForeign] and includes both identities. It also wraps [ErrNoLineage] if
+// they differ only in that one has no lineage.
+func (id ClusterIdentity) ForeignError(peer ClusterIdentity) error {
+	if peer.Cluster == id.Cluster && (!peer.HasLineage() || !id.HasLineage()) {
 		// The text of ErrForeign is omitted (%.0w), because the members probably belong to the same cluster.
 		return fmt.Errorf("%.0w%w (expected during initialization): the peer has %v, this member has %v",
 			ErrForeign, ErrNoLineage, peer, id)

@@ -102,15 +102,6 @@ func (m *Mux) Peer(c net.Conn) ClusterIdentity {
 	return ClusterIdentity{}
 }
 
-// Check returns an error that wraps [ErrForeign] if the previously accepted connection c would now be rejected. This
-// can happen after the member is assigned a lineage.
-func (m *Mux) Check(c net.Conn) error {
-	if pc, ok := c.(peerConn); ok {
-		return m.Identity().Check(pc.peer, pc.proto)
-	}
-	return nil
-}
-
 // peerConn is an accepted connection with its protocol and its peer's identity.
 type peerConn struct {
 	net.Conn

@@ -42,12 +42,12 @@ func TestMuxRoutesByProtocol(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
 		listeners := map[Proto]net.Listener{}
-		for _, p := range []Proto{ProtoRaft, ProtoMember, ProtoControl} {
+		for _, p := range []Proto{ProtoLink, ProtoNode, ProtoControl} {
 			listeners[p] = mux.Listener(p)
 			require.Equal(t, "n1:2380", listeners[p].Addr().String())
 			require.Same(t, listeners[p], mux.Listener(p))
 		}
-		for _, p := range []Proto{ProtoControl, ProtoRaft, ProtoMember, ProtoRaft} {
+		for _, p := range []Proto{ProtoControl, ProtoLink, ProtoNode, ProtoLink} {
 			c, _, err := DialProto(t.Context(), m.Host("n2"), "n1:2380", p, ClusterIdentity{})
 			require.NoError(t, err)
 			_, err = c.Write([]byte(p.String()))
@@ -69,11 +69,11 @@ func TestMuxClearsPreambleDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
-		raft := mux.Listener(ProtoRaft)
-		c, _, err := DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoRaft, ClusterIdentity{})
+		links := mux.Listener(ProtoLink)
+		c, _, err := DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoLink, ClusterIdentity{})
 		require.NoError(t, err)
 		defer c.Close()
-		got, err := raft.Accept()
+		got, err := links.Accept()
 		require.NoError(t, err)
 		defer got.Close()
 		time.AfterFunc(2*PreambleTimeout, func() { c.Write([]byte{1}) })
@@ -88,7 +88,8 @@ func TestMuxClearsPreambleDeadline(t *testing.T) {
 }
 
 func TestMuxClosesUnroutableConnections(t *testing.T) {
-	good := appendPreamble(nil, ProtoRaft, ClusterIdentity{})
+	good := appendPreamble(nil, ProtoLink, ClusterIdentity{})
+	of := func(p Proto) []byte { return appendPreamble(nil, p, ClusterIdentity{}) }
 	with := func(i int, b byte) []byte {
 		p := append([]byte(nil), good...)
 		p[i] = b
@@ -101,11 +102,11 @@ func TestMuxClosesUnroutableConnections(t *testing.T) {
 	}{
 		{"http", []byte("GET / HTTP/1.1\r\n\r\n"), MuxStats{Accepted: 1, ClosedBadPreamble: 1}},
 		{"magic", with(0, 'h'), MuxStats{Accepted: 1, ClosedBadPreamble: 1}},
-		{"protocol 0", with(4, 0), MuxStats{Accepted: 1, ClosedNoListener: 1}},
-		{"unknown protocol", with(4, byte(protoEnd)), MuxStats{Accepted: 1, ClosedNoListener: 1}},
-		{"largest protocol", with(4, 255), MuxStats{Accepted: 1, ClosedNoListener: 1}},
-		{"no listener for the protocol", with(4, byte(ProtoControl)), MuxStats{Accepted: 1, ClosedNoListener: 1}},
-		{"its listener is closed", with(4, byte(ProtoMember)), MuxStats{Accepted: 1, ClosedNoListener: 1}},
+		{"protocol 0", of(0), MuxStats{Accepted: 1, ClosedNoListener: 1}},
+		{"unknown protocol", of(protoEnd), MuxStats{Accepted: 1, ClosedNoListener: 1}},
+		{"largest protocol", of(255), MuxStats{Accepted: 1, ClosedNoListener: 1}},
+		{"no listener for the protocol", of(ProtoControl), MuxStats{Accepted: 1, ClosedNoListener: 1}},
+		{"its listener is closed", of(ProtoNode), MuxStats{Accepted: 1, ClosedNoListener: 1}},
 		{"silent", nil, MuxStats{Accepted: 1, ClosedTimeout: 1}},
 		{"truncated preamble", good[:3], MuxStats{Accepted: 1, ClosedTimeout: 1}},
 		{"without its identity", good[:headBytes], MuxStats{Accepted: 1, ClosedTimeout: 1}},
@@ -115,8 +116,8 @@ func TestMuxClosesUnroutableConnections(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m, mux := newMux(t)
 				defer mux.Close()
-				mux.Listener(ProtoRaft)
-				mux.Listener(ProtoMember).Close()
+				mux.Listener(ProtoLink)
+				mux.Listener(ProtoNode).Close()
 				c := dialRaw(t, m, tt.first...)
 				defer c.Close()
 				begin := time.Now()
@@ -164,7 +165,7 @@ func TestMuxEvictsOldestPendingConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
-		raft := mux.Listener(ProtoRaft)
+		links := mux.Listener(ProtoLink)
 		const surplus = 5
 		var silent []net.Conn
 		for range MaxPending + surplus {
@@ -173,10 +174,10 @@ func TestMuxEvictsOldestPendingConnection(t *testing.T) {
 			silent = append(silent, c)
 			synctest.Wait()
 		}
-		c, _, err := DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoRaft, ClusterIdentity{})
+		c, _, err := DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoLink, ClusterIdentity{})
 		require.NoError(t, err)
 		defer c.Close()
-		got, err := raft.Accept()
+		got, err := links.Accept()
 		require.NoError(t, err)
 		got.Close()
 		require.Equal(t,
@@ -193,18 +194,18 @@ func TestMuxQueueIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
-		raft := mux.Listener(ProtoRaft)
+		links := mux.Listener(ProtoLink)
 		for range AcceptQueue + 3 {
-			c, _, err := DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoRaft, ClusterIdentity{})
+			c, _, err := DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoLink, ClusterIdentity{})
 			require.NoError(t, err)
 			defer c.Close()
 			synctest.Wait()
 		}
 		require.Equal(t, MuxStats{Accepted: AcceptQueue + 3, ClosedQueueFull: 3}, mux.Stats())
-		require.NoError(t, raft.Close())
-		_, err := raft.Accept()
+		require.NoError(t, links.Close())
+		_, err := links.Accept()
 		require.ErrorIs(t, err, net.ErrClosed)
-		require.NotSame(t, raft, mux.Listener(ProtoRaft), "a closed listener is replaced")
+		require.NotSame(t, links, mux.Listener(ProtoLink), "a closed listener is replaced")
 	})
 }
 
@@ -212,11 +213,11 @@ func TestMuxQueueIsBounded(t *testing.T) {
 func TestMuxCloseUnblocksAccept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
-		raft := mux.Listener(ProtoRaft)
+		links := mux.Listener(ProtoLink)
 		reserved := mux.Listener(ProtoControl)
 		silent := dialRaw(t, m)
 		defer silent.Close()
-		queued := dialRaw(t, m, appendPreamble(nil, ProtoRaft, ClusterIdentity{})...)
+		queued := dialRaw(t, m, appendPreamble(nil, ProtoLink, ClusterIdentity{})...)
 		defer queued.Close()
 		_, err := readPreamble(queued)
 		require.NoError(t, err)
@@ -233,9 +234,9 @@ func TestMuxCloseUnblocksAccept(t *testing.T) {
 			_, err := c.Read(make([]byte, 1))
 			require.ErrorIs(t, err, io.EOF)
 		}
-		_, err = raft.Accept()
+		_, err = links.Accept()
 		require.ErrorIs(t, err, net.ErrClosed)
-		_, err = mux.Listener(ProtoMember).Accept()
+		_, err = mux.Listener(ProtoNode).Accept()
 		require.ErrorIs(t, err, net.ErrClosed)
 	})
 }
@@ -248,11 +249,11 @@ func TestMuxSurvivesAcceptErrors(t *testing.T) {
 		require.NoError(t, err)
 		mux := NewMux(&flakyListener{Listener: l, failures: 8}, ClusterIdentity{})
 		defer mux.Close()
-		raft := mux.Listener(ProtoRaft)
-		c, _, err := DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoRaft, ClusterIdentity{})
+		links := mux.Listener(ProtoLink)
+		c, _, err := DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoLink, ClusterIdentity{})
 		require.NoError(t, err)
 		defer c.Close()
-		got, err := raft.Accept()
+		got, err := links.Accept()
 		require.NoError(t, err)
 		got.Close()
 	})
@@ -284,17 +285,17 @@ func TestDialProtoReportsRefusalAndTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
-		_, _, err := DialProto(t.Context(), m.Host("n2"), "n1:1", ProtoRaft, ClusterIdentity{})
+		_, _, err := DialProto(t.Context(), m.Host("n2"), "n1:1", ProtoLink, ClusterIdentity{})
 		require.ErrorIs(t, err, syscall.ECONNREFUSED)
 
 		ctx, cancel := context.WithCancel(t.Context())
 		nw := stuckNetwork{Network: m.Host("n2")}
 		time.AfterFunc(time.Second, cancel)
-		_, _, err = DialProto(ctx, nw, "n1:2380", ProtoRaft, ClusterIdentity{})
-		require.ErrorContains(t, err, "dial n1:2380 for raft")
+		_, _, err = DialProto(ctx, nw, "n1:2380", ProtoLink, ClusterIdentity{})
+		require.ErrorContains(t, err, "dial n1:2380 for link")
 
 		// Without a deadline on the context, PreambleTimeout ends the write.
-		_, _, err = DialProto(context.Background(), nw, "n1:2381", ProtoRaft, ClusterIdentity{})
+		_, _, err = DialProto(context.Background(), nw, "n1:2381", ProtoLink, ClusterIdentity{})
 		requireTimeout(t, err)
 	})
 }
@@ -307,8 +308,17 @@ func (stuckNetwork) Dial(context.Context, string) (net.Conn, error) {
 	return c, nil
 }
 
+func TestAnyChangedByteInvalidatesPreamble(t *testing.T) {
+	for i := range preambleBytes {
+		b := appendPreamble(nil, ProtoLink, ClusterIdentity{Cluster: 1})
+		b[i] ^= 1
+		_, err := readPreamble(bytes.NewReader(b))
+		require.ErrorIs(t, err, ErrPreamble, i)
+	}
+}
+
 func FuzzReadPreamble(f *testing.F) {
-	f.Add(appendPreamble(nil, ProtoMember, ClusterIdentity{Cluster: 1, Lineage: [16]byte{2}, FeatureLevel: 3}))
+	f.Add(appendPreamble(nil, ProtoNode, ClusterIdentity{Cluster: 1, Lineage: [16]byte{2}, FeatureLevel: 3}))
 	f.Add([]byte("GET / HT"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := bytes.NewReader(b)

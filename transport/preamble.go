@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"net"
 	"os"
@@ -18,9 +19,8 @@ type Proto byte
 
 // The protocols of the peer port. The numbers are part of the wire format: never reuse one.
 const (
-	ProtoRaft    Proto = 1 // raft RPCs; see package raftrpc
-	ProtoMember  Proto = 2 // client requests that a follower forwards: see node/internal/forward/wire.go
-	ProtoControl Proto = 3 // RPCs between members: see package peer
+	ProtoLink    Proto = 1 // one of the two connections of a link between members: see package link
+	ProtoControl Proto = 3 // RPCs to a member from a node that has no link to it: see package peer
 	ProtoGossip  Proto = 4 // gossip streams; gossip packets use UDP
 	ProtoNode    Proto = 5 // RPCs that also serve nodes without a cluster: see package peer
 
@@ -30,10 +30,8 @@ const (
 // String returns the name of the protocol.
 func (p Proto) String() string {
 	switch p {
-	case ProtoRaft:
-		return "raft"
-	case ProtoMember:
-		return "member"
+	case ProtoLink:
+		return "link"
 	case ProtoControl:
 		return "control"
 	case ProtoGossip:
@@ -52,9 +50,11 @@ const (
 	protoOffset        = 4
 	versionOffset      = 5
 	featureLevelOffset = 6
+	checksumOffset     = headBytes + identityBytes
+	preambleBytes      = checksumOffset + crc32.Size
 	// preambleVersion covers the preamble and the formats of all protocols. Version 3 is preambleSecret, and the other
 	// lower versions were used only by development builds.
-	preambleVersion = 5
+	preambleVersion = 6
 
 	// Status codes, which replace the protocol in a response.
 	statusAccepted      = 0
@@ -91,11 +91,15 @@ func rejectionOf(head []byte) error {
 
 // appendPreamble appends the preamble for protocol p. If p is a status code, the result is a response.
 func appendPreamble(b []byte, p Proto, self ClusterIdentity) []byte {
+	start := len(b)
 	b = append(b, preambleMagic...)
 	b = append(b, byte(p), preambleVersion)
 	b = binary.LittleEndian.AppendUint16(b, self.FeatureLevel)
-	return self.append(b)
+	b = self.append(b)
+	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[start:], castagnoli))
 }
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 var errPeerVersion = errors.New("incompatible version")
 
@@ -108,7 +112,7 @@ type preamble struct {
 // readPreamble reads exactly the preamble, so that the connection can be handed off without buffering. The error wraps
 // [ErrPreamble] if the preamble is invalid. It does not validate the protocol.
 func readPreamble(r io.Reader) (preamble, error) {
-	var b [headBytes + identityBytes]byte
+	var b [preambleBytes]byte
 	head, rest := b[:headBytes], b[headBytes:]
 	if _, err := io.ReadFull(r, head); err != nil {
 		return preamble{}, err
@@ -126,6 +130,9 @@ func readPreamble(r io.Reader) (preamble, error) {
 	}
 	if _, err := io.ReadFull(r, rest); err != nil {
 		return p, err
+	}
+	if crc32.Checksum(b[:checksumOffset], castagnoli) != binary.LittleEndian.Uint32(b[checksumOffset:]) {
+		return p, fmt.Errorf("preamble: checksum mismatch: %w", ErrPreamble)
 	}
 	p.peer = parseIdentity(binary.LittleEndian.Uint16(head[featureLevelOffset:]), rest)
 	return p, nil
@@ -218,7 +225,7 @@ func readPreambleResponse(c net.Conn, self ClusterIdentity) (ClusterIdentity, er
 	case statusAccepted:
 		return response.peer, nil
 	case statusForeign:
-		return response.peer, self.foreignError(response.peer)
+		return response.peer, self.ForeignError(response.peer)
 	default:
 		return ClusterIdentity{}, fmt.Errorf("unexpected response %d: %w", status, ErrPreamble)
 	}

@@ -49,7 +49,7 @@ func listenWithKeys(t *testing.T, nw Network, keys ...[]byte) keyedPort {
 	}).Listen("n1:2380")
 	require.NoError(t, err)
 	p.Mux = NewMux(l, ClusterIdentity{Cluster: 1})
-	p.Listener(ProtoRaft)
+	p.Listener(ProtoLink)
 	t.Cleanup(func() { require.NoError(t, p.Close()) })
 	return p
 }
@@ -82,7 +82,7 @@ func TestPeersConnectOnlyWithAcceptedKey(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			m := transporttest.NewMemory()
 			port := listenWithKeys(t, m.Host("n1"), row.listener...)
-			c, _, err := DialProto(t.Context(), withKeys(m.Host("n2"), row.dialer...), "n1:2380", ProtoRaft,
+			c, _, err := DialProto(t.Context(), withKeys(m.Host("n2"), row.dialer...), "n1:2380", ProtoLink,
 				ClusterIdentity{Cluster: 1})
 			require.ErrorIs(t, err, row.dialled)
 			require.Equal(t, row.dialled != nil, IsSettingsError(err))
@@ -103,7 +103,7 @@ func TestHandshakeRejectsReplayAttack(t *testing.T) {
 	m := transporttest.NewMemory()
 	port := listenWithKeys(t, m.Host("n1"), keyA)
 	recorder := &recordingNetwork{Network: m.Host("n2")}
-	c, _, err := DialProto(t.Context(), withKeys(recorder, keyA), "n1:2380", ProtoRaft, ClusterIdentity{Cluster: 1})
+	c, _, err := DialProto(t.Context(), withKeys(recorder, keyA), "n1:2380", ProtoLink, ClusterIdentity{Cluster: 1})
 	require.NoError(t, err)
 	require.NoError(t, c.Close())
 	require.Greater(t, recorder.sent.Len(), headBytes+3*secretBytes)
@@ -245,7 +245,7 @@ func TestTLSClientGetsClearErrorFromPlaintextPeer(t *testing.T) {
 // No input admits an unauthenticated peer, and only the authentication messages are read.
 func FuzzForeignPeer(f *testing.F) {
 	f.Add(appendSecretMessage(nil, make([]byte, 3*secretBytes)))
-	f.Add(appendPreamble(nil, ProtoMember, ClusterIdentity{Cluster: 1}))
+	f.Add(appendPreamble(nil, ProtoNode, ClusterIdentity{Cluster: 1}))
 	f.Add([]byte("GET / HT"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		peer := &scripted{in: bytes.NewReader(b)}
@@ -277,7 +277,7 @@ func TestListenerWaitsForRejectedPeerToClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := transporttest.NewMemory()
 		port := listenWithKeys(t, m.Host("n1"), keyA, nil)
-		old := appendPreamble(nil, ProtoRaft, ClusterIdentity{})
+		old := appendPreamble(nil, ProtoLink, ClusterIdentity{})
 		old[5] = 2
 		c := dialRaw(t, m, old...)
 		response, err := readPreamble(c)

@@ -188,7 +188,7 @@ func TestPlaintextMemberIsRejectedByTLSPort(t *testing.T) {
 	require.NoError(t, err)
 	mux := NewMux(l, ClusterIdentity{})
 	defer mux.Close()
-	_, _, err = DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoMember, ClusterIdentity{})
+	_, _, err = DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoNode, ClusterIdentity{})
 	require.ErrorIs(t, err, ErrNeedsTLS)
 	require.ErrorIs(t, <-refused, errPlainMember)
 }
@@ -213,8 +213,8 @@ func TestOptionalTLSAcceptsPlaintextMembers(t *testing.T) {
 		l, err := over("n1", row.listener).Listen("n1:2380")
 		require.NoError(t, err)
 		mux := NewMux(l, ClusterIdentity{Cluster: 1, Lineage: [16]byte{1}})
-		raft := mux.Listener(ProtoRaft)
-		c, _, err := DialProto(t.Context(), over("n2", row.dialer), "n1:2380", ProtoRaft, ClusterIdentity{
+		raft := mux.Listener(ProtoLink)
+		c, _, err := DialProto(t.Context(), over("n2", row.dialer), "n1:2380", ProtoLink, ClusterIdentity{
 			Cluster: 1,
 			Lineage: [16]byte{1},
 		})

@@ -9,6 +9,7 @@ import (
 	"holdfast/node"
 	"holdfast/node/health"
 	"holdfast/transport"
+	"holdfast/transport/link"
 	"holdfast/transport/raftrpc"
 )
 
@@ -72,27 +73,37 @@ var peerFamilies = slices.Concat([]family{
 		},
 	},
 	{
-		name: "holdfast_raft_rpc_faults_total", help: "Number of errors on incoming Raft connections.",
+		name: "holdfast_raft_rpc_faults_total", help: "Number of incoming Raft requests that were rejected or stale.",
 		kind: prometheus.CounterValue, labels: []string{"fault"},
 		collect: func(s *scrape, emit emit) {
 			f := &s.member.Transport.Faults
-			emit(float64(f.ClosedBadFrame), "bad_frame")
-			emit(float64(f.ClosedTruncated), "truncated")
-			emit(float64(f.ClosedTimeout), "timed_out")
-			emit(float64(f.RejectedWrongServer), "misdirected")
+			emit(float64(f.RejectedMalformed), "malformed")
 			emit(float64(f.StaleInstalls), "stale_install")
 			emit(float64(f.RejectedNotAdmitted), "not_admitted")
 		},
 	},
+	{
+		name: "holdfast_peer_link_failures_total", help: "Number of links to other members that this member had to close.",
+		kind: prometheus.CounterValue, labels: []string{"reason"},
+		collect: func(s *scrape, emit emit) {
+			emit(float64(s.member.Links.Corrupted), "corrupted")
+			emit(float64(s.member.Links.Stalled), "stalled")
+		},
+	},
 },
-	boundedWithRejections("holdfast_raft_rpc_connections", "", "Number of incoming Raft connections.",
+	boundedWithRejections("holdfast_peer_link_connections", "", "Number of incoming connections from other members.",
 		func(s *scrape) node.Gauge {
-			t := &s.member.Transport
-			return node.Gauge{Now: uint64(t.Connections), Limit: t.ConnectionsLimit, Rejected: t.ClosedTooMany}
+			links := &s.member.Links
+			return node.Gauge{Now: links.InboundConns, Limit: link.MaxInboundConns, Rejected: links.RejectedConns}
 		}),
-	bounded("holdfast_raft_rpc_inbound", "bytes", "Memory used to receive Raft requests.", func(s *scrape) node.Gauge {
-		return node.Gauge{Now: s.member.Transport.InboundBytes, Limit: s.member.Transport.InboundBytesLimit}
-	}),
+	bounded("holdfast_peer_link_inbound", "bytes", "Memory used by requests from other members.",
+		func(s *scrape) node.Gauge {
+			return node.Gauge{Now: s.member.Links.InboundBytes, Limit: link.MaxInboundBytes}
+		}),
+	bounded("holdfast_peer_link_backlog", "bytes", "Size of the largest backlog of unsent messages to another member.",
+		func(s *scrape) node.Gauge {
+			return node.Gauge{Now: s.member.Links.UnsentBytes, Limit: link.MaxUnsentBytes}
+		}),
 	bounded("holdfast_peer_pending_connections", "", "Number of peer connections waiting for the protocol handshake.",
 		func(s *scrape) node.Gauge {
 			return node.Gauge{Now: uint64(s.member.Peers.Pending), Limit: transport.MaxPending}

@@ -61,10 +61,4 @@ var replicaFamilies = slices.Concat([]family{
 	boundedWithRejections("holdfast_forward_backlog", "bytes",
 		"Size of the requests waiting to be forwarded to the leader.",
 		func(s *scrape) node.Gauge { return s.member.ForwardUnsent }),
-	boundedWithRejections("holdfast_forward_server_connections", "",
-		"Number of incoming connections for forwarded requests.",
-		func(s *scrape) node.Gauge { return s.member.ForwardConns }),
-	boundedWithRejections("holdfast_forward_server_backlog", "bytes",
-		"Size of the largest backlog of unsent responses on a forwarding connection.",
-		func(s *scrape) node.Gauge { return s.member.ResponseUnsent }),
 )

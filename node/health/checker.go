@@ -23,6 +23,11 @@ type LocalMember interface {
 	Ready() bool
 	// Stalled reports whether the member's disk has stopped responding.
 	Stalled() bool
+	// StuckFor returns how long the member has been a leader that cannot commit, or 0 if no request has failed yet
+	// because of that.
+	StuckFor() time.Duration
+	// LinkProblem returns why there is no working link to another member, or nil.
+	LinkProblem(members.Peer) error
 	// Conflict returns the start time and cause of a conflict between the local log and the leader's. The error is nil
 	// if there is no conflict.
 	Conflict() (since time.Time, err error)
@@ -77,7 +82,7 @@ func NewChecker(ctx context.Context, cfg Config) *Checker {
 // healthRequest is a query to the leader. It also delivers the sender's warnings, which any member accepts.
 type healthRequest struct {
 	Member   uint64   `json:"member"`
-	Warnings []string `json:"warnings"`
+	Warnings warnings `json:"warnings"`
 	Fresh    bool     `json:"fresh,omitempty"` // see FreshReport
 }
 
@@ -198,6 +203,9 @@ func (c *Checker) reportAsLeader(fresh bool) Report {
 	for _, cause := range unconfirmed {
 		report.add(Degraded, "%s", cause)
 	}
+	if stuck := c.local.StuckFor(); stuck > 0 {
+		report.add(Unhealthy, "the leader (%s) has not been able to commit a write for %s", c.name, formatDuration(stuck))
+	}
 	leaderSince := c.local.LeaderChanged()
 	committed := report.Replicated
 	for i := range report.Members {
@@ -271,7 +279,7 @@ func (c *Checker) reportFromLeader(leader uint64, fresh bool) Report {
 	ctx, cancel := latency.WithTimeout(c.ctx, timeout)
 	defer cancel()
 	leaderEntry := &report.Members[i]
-	query := healthRequest{Member: c.roster.Self.ID, Warnings: c.local.Warnings(), Fresh: fresh}
+	query := healthRequest{Member: c.roster.Self.ID, Warnings: c.ownWarnings(), Fresh: fresh}
 	leaderReport, err := healthMethod.Call(ctx, c.roster.PeerClient(), leaderEntry.Addr, query)
 
 	// The state is empty if the leader has found no condition to report.

@@ -128,6 +128,11 @@ func (h *Report) Voters() (n int) {
 	return n
 }
 
+// responds reports whether the report lists the given member, and not as failed.
+func (h *Report) responds(id uint64) bool {
+	return slices.ContainsFunc(h.Members, func(m Member) bool { return m.ID == id && m.State != MemberFailed })
+}
+
 // add records a condition, keeping the most severe cause first.
 func (h *Report) add(state State, format string, args ...any) {
 	cause := fmt.Sprintf(format, args...)

@@ -1,7 +1,10 @@
 package health
 
 import (
+	"errors"
+	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -10,20 +13,32 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
 	"holdfast/transport/latency"
+	"holdfast/transport/link"
 )
 
 const (
 	// warningInterval is how often a member that has warnings sends them to the others.
-	warningInterval = 3 * time.Second
+	warningInterval = time.Second
 	// warningTTL is how long a member keeps warnings that are not repeated.
-	warningTTL = 5 * warningInterval
+	warningTTL = 15 * time.Second
 	// maxWarningBytes limits the warnings that are kept for one member.
 	maxWarningBytes = 64 << 10
+	// linkGrace is how long a link may be down before it is reported. It covers a restart of the peer.
+	linkGrace = 3 * time.Second
 )
+
+// warning is a problem of one member.
+type warning struct {
+	Text string `json:"text"`
+	// Peer, if not 0, is the ID of a member whose failure would explain the problem. The warning is then omitted.
+	Peer uint64 `json:"peer,omitempty"`
+}
+
+type warnings []warning
 
 // warningReport is the last list of warnings that a member has sent.
 type warningReport struct {
-	Warnings []string
+	warnings warnings
 	received time.Time
 }
 
@@ -31,12 +46,51 @@ type warningReport struct {
 type warningReports struct {
 	mu       sync.Mutex
 	byMember map[uint64]warningReport
+	// linkDownSince holds the time since which this member has had no link to another, keyed by member ID.
+	linkDownSince map[uint64]time.Time
+}
+
+// ownWarnings returns the problems of this member, including the links that it has lacked for some time.
+func (c *Checker) ownWarnings() (list warnings) {
+	for _, text := range c.local.Warnings() {
+		list = append(list, warning{Text: text})
+	}
+
+	all := c.Members()
+	downSince := map[uint64]time.Time{}
+	c.warnings.mu.Lock()
+	defer c.warnings.mu.Unlock()
+	for _, m := range all {
+		problem := c.local.LinkProblem(members.Peer{ID: m.ID, Addr: m.Addr})
+		if problem == nil || m.ID == c.roster.Self.ID {
+			continue
+		}
+		since, known := c.warnings.linkDownSince[m.ID]
+		if !known {
+			since = time.Now()
+		}
+		downSince[m.ID] = since
+		if time.Since(since) < linkGrace {
+			continue
+		}
+		w := warning{Text: fmt.Sprintf("no connection to %s: %.500v", m.Label(), problem), Peer: m.ID}
+		if _, failedLookup := errors.AsType[*net.DNSError](problem); failedLookup || errors.Is(problem, link.ErrLargePackets) {
+			w.Peer = 0 // this is why the member seems to have failed
+		}
+		list = append(list, w)
+	}
+	c.warnings.linkDownSince = downSince
+	return list
 }
 
 // recordWarnings stores the warnings that a member has sent, unless they are too large. It rebuilds the table from the
 // current members, which drops the reports of removed and unknown members.
-func (c *Checker) recordWarnings(from uint64, warnings []string) {
-	if len(strings.Join(warnings, ",")) > maxWarningBytes {
+func (c *Checker) recordWarnings(from uint64, list warnings) {
+	size := 0
+	for _, w := range list {
+		size += len(w.Text) + 1
+	}
+	if size > maxWarningBytes {
 		return
 	}
 	reports := map[uint64]warningReport{}
@@ -46,7 +100,7 @@ func (c *Checker) recordWarnings(from uint64, warnings []string) {
 	for _, m := range currentMembers {
 		reports[m.ID] = c.warnings.byMember[m.ID]
 		if m.ID == from {
-			reports[m.ID] = warningReport{Warnings: warnings, received: time.Now()}
+			reports[m.ID] = warningReport{warnings: list, received: time.Now()}
 		}
 	}
 	c.warnings.byMember = reports
@@ -55,7 +109,7 @@ func (c *Checker) recordWarnings(from uint64, warnings []string) {
 // addWarnings adds this member's warnings and those that the others have reported. A warning that
 // several members share is added once.
 func (c *Checker) addWarnings(report *Report) {
-	ownWarnings := c.local.Warnings()
+	own := c.ownWarnings()
 	c.warnings.mu.Lock()
 	defer c.warnings.mu.Unlock()
 	labels := map[string][]string{} // member labels, keyed by warning
@@ -63,16 +117,18 @@ func (c *Checker) addWarnings(report *Report) {
 		m := &report.Members[i]
 		sent := c.warnings.byMember[m.ID]
 		if m.ID == c.roster.Self.ID {
-			sent.Warnings = ownWarnings
+			sent.warnings = own
 		} else if time.Since(sent.received) >= warningTTL {
 			continue
 		}
-		for _, warning := range sent.Warnings {
-			labels[warning] = append(labels[warning], m.Label())
+		for _, w := range sent.warnings {
+			if w.Peer == 0 || report.responds(w.Peer) && m.State != MemberFailed {
+				labels[w.Text] = append(labels[w.Text], m.Label())
+			}
 		}
 	}
-	for _, warning := range slices.Sorted(maps.Keys(labels)) {
-		report.Warn(strings.Join(labels[warning], ", "), warning)
+	for _, text := range slices.Sorted(maps.Keys(labels)) {
+		report.Warn(strings.Join(labels[text], ", "), text)
 	}
 }
 
@@ -81,20 +137,20 @@ func (c *Checker) addWarnings(report *Report) {
 func (c *Checker) SendWarnings() {
 	hadWarnings := false
 	for wait.Sleep(c.ctx, warningInterval) {
-		warnings := c.local.Warnings()
-		if len(warnings) > 0 || hadWarnings {
-			c.sendToOthers(warnings)
+		list := c.ownWarnings()
+		if len(list) > 0 || hadWarnings {
+			c.sendToOthers(list)
 		}
-		hadWarnings = len(warnings) > 0
+		hadWarnings = len(list) > 0
 	}
 }
 
-func (c *Checker) sendToOthers(warnings []string) {
+func (c *Checker) sendToOthers(list warnings) {
 	ctx, cancel := latency.WithTimeout(c.ctx, c.roster.ElectionTimeout())
 	defer cancel()
 	self := c.roster.Self.ID
 	others := members.Addrs(c.roster.Servers(), self)
-	for range healthMethod.CallAll(ctx, c.roster.PeerClient(), others, healthRequest{Member: self, Warnings: warnings}) {
+	for range healthMethod.CallAll(ctx, c.roster.PeerClient(), others, healthRequest{Member: self, Warnings: list}) {
 		// Failures need no handling, because warnings are repeated and expire.
 	}
 }

@@ -111,16 +111,13 @@ func TestCatchUpDeadline(t *testing.T) {
 		{Plan{Nodes: 5}, true},
 		{Plan{Nodes: 5, WorkTakesTime: true}, false},
 		{Plan{Nodes: 5, Limits: []limits.Value{{Limit: appendBytes, Value: 64}}}, true},
-		{Plan{Nodes: 5, Limits: []limits.Value{{Limit: trackedPeers, Value: 3}}}, false},
-		{Plan{Nodes: 3, Limits: []limits.Value{{Limit: trackedPeers, Value: 2}}}, true},
-		{Plan{Nodes: 3, Spares: 1, Limits: []limits.Value{{Limit: trackedPeers, Value: 2}}}, false},
 		{Plan{Nodes: 5, Limits: []limits.Value{{Limit: "node.MaxSnapshots", Value: 1}}}, true},
 	} {
 		assert.Equal(t, c.want, c.plan.RequiresFastCatchUp(), "%+v", c.plan)
 	}
 	assert.True(t, (&Plan{Limits: []limits.Value{{Limit: appendBytes, Value: 64}}}).ShortRequests())
 	assert.False(t, new(Plan).ShortRequests())
-	for _, name := range []string{trackedPeers, appendBytes, appendEntries} {
+	for _, name := range []string{appendBytes, appendEntries} {
 		assert.GreaterOrEqual(t, limits.ByName(name), 0, "the limit still exists")
 	}
 }

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"cmp"
 	"strings"
 	"time"
 
@@ -29,23 +28,9 @@ func (p *Plan) resolveConflicts() {
 		p.dropLimit("node/internal/replica.maxBatchBytes")
 		p.dropLimit("node/internal/replica.kernel.MaxCommandsPerEntry")
 	}
-	if p.RoundNanos > 0 {
-		// A leader disconnects a member whose unsent responses exceed this limit, which would break every burst.
-		p.dropLimit("node/internal/forward.maxUnsentBytes")
-	}
-	if inbound := p.Limit("transport/raftrpc.maxInboundBytes"); inbound > 0 {
-		// A member must be able to receive the requests that let it catch up.
-		p.setLimit("transport/raftrpc.catchUpBytes", inbound/16)
-		p.setLimit(appendBytes, cmp.Or(p.Limit(appendBytes), inbound/64))
-	}
 	if p.ShortRequests() {
 		// Over a slow link, a member that needs a round trip for each entry would not catch up before the run ends.
 		p.LatencyMaxNanos = min(p.LatencyMaxNanos, int64(time.Millisecond))
-	}
-	if p.Limit("transport/raftrpc.maxIdleConns") > 0 {
-		// The leader keeps closing connections, and each time a follower opens several to check whether it has exited. These
-		// would occupy a short queue permanently, and evict other connections.
-		p.dropLimit("transport.MaxPending")
 	}
 	if len(p.Upgrades) > 0 {
 		// All members must agree on some limits, and the earlier version may not have them.

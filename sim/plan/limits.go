@@ -23,7 +23,6 @@ const MinPasswordMemory = 8
 
 // Names of other limits that plans refer to.
 const (
-	trackedPeers       = "transport/raftrpc.maxTrackedPeers"
 	appendBytes        = "transport/raftrpc.appendSoftBytes"
 	appendEntries      = "transport/raftrpc.maxEntries"
 	chunkBytes         = "kernel.ChunkBytes"

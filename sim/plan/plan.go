@@ -114,13 +114,9 @@ type Plan struct {
 type Skip = client.Skip
 
 // RequiresFastCatchUp reports whether a returning member must catch up within a few election timeouts. There is no such
-// bound if WorkTakesTime is set, all members are slow, or if the leader tracks too few peers to notice that the member
-// is reachable again.
+// bound if WorkTakesTime is set or all members are slow.
 func (p *Plan) RequiresFastCatchUp() bool {
-	return !p.WorkTakesTime && p.Slowdown.Step() == 0 && p.SyncMinNanos < int64(time.Millisecond) &&
-		!slices.ContainsFunc(p.Limits, func(v limits.Value) bool {
-			return v.Limit == trackedPeers && v.Value < int64(p.Machines()-1)
-		})
+	return !p.WorkTakesTime && p.Slowdown.Step() == 0 && p.SyncMinNanos < int64(time.Millisecond)
 }
 
 // ShortRequests reports whether AppendEntries requests are limited so tightly that a lagging member needs a round trip

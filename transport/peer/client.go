@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"sync"
 
 	"holdfast/transport"
+	"holdfast/transport/link"
 )
 
 // ErrNoTLS means that a request was not sent because of [Client.RequireTLS].
@@ -22,6 +22,17 @@ type Client struct {
 	Identity transport.ClusterIdentity
 	// RequireTLS forbids sending a request over an unencrypted connection.
 	RequireTLS bool
+	// Links, if not nil, carries the calls to members that have a working link. They must serve the method's service with
+	// [Server.ServeLinks]. It is ignored if RequireTLS is set.
+	Links *link.Manager
+}
+
+// linkTo returns the link to addr, or nil if a call needs its own connection.
+func (c Client) linkTo(addr string) *link.Link {
+	if c.Links == nil || c.RequireTLS {
+		return nil
+	}
+	return c.Links.Established(addr)
 }
 
 // Error describes a failed RPC.
@@ -41,8 +52,11 @@ func (e *Error) Error() string { return e.message }
 // Unwrap returns the underlying error. For a remote error, it returns the matching entry of [Method.Errors], if any.
 func (e *Error) Unwrap() error { return e.cause }
 
-// Handshake connects to the peer port at addr without sending a request, and returns the peer's identity.
+// Handshake checks that the node at addr responds, and returns its identity.
 func (c Client) Handshake(ctx context.Context, addr string) (transport.ClusterIdentity, error) {
+	if l := c.linkTo(addr); l != nil {
+		return l.Identity(), l.Echo(ctx)
+	}
 	conn, peer, err := transport.DialProto(ctx, c.Network, addr, transport.ProtoControl, c.Identity)
 	if err == nil {
 		_ = conn.Close() // nothing was sent
@@ -54,24 +68,19 @@ func (c Client) Handshake(ctx context.Context, addr string) (transport.ClusterId
 // false, the node may have executed the request.
 func (m Method[P, R]) Call(ctx context.Context, c Client, addr string, params P) (R, error) {
 	var result, zero R
-	conn, peer, err := transport.DialProto(ctx, c.Network, addr, m.Service.Proto, c.Identity)
+	var peer transport.ClusterIdentity
+	var encoded []byte
+	message, err := m.encodeRequest(params)
+	if err == nil {
+		peer, encoded, err = c.exchange(ctx, m.Service, addr, message)
+	}
 	if err != nil {
 		return zero, &Error{Peer: peer, message: err.Error(), cause: err}
 	}
-	defer conn.Close()
-	stopCloseOnCancel := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	defer stopCloseOnCancel()
-	if c.RequireTLS && !transport.IsTLS(conn) {
-		return zero, &Error{Peer: peer, message: ErrNoTLS.Error(), cause: ErrNoTLS}
-	}
 
-	resp, err := m.roundTrip(conn, params, &result)
+	resp, err := decodeResponse(encoded, &result)
 	if err != nil {
-		if ctx.Err() != nil {
-			err = fmt.Errorf("no response from %s: %w", addr, ctx.Err())
-		} else {
-			err = fmt.Errorf("no valid response from %s: %w", addr, err)
-		}
+		err = fmt.Errorf("no valid response from %s: %w", addr, err)
 		return zero, &Error{Peer: peer, message: err.Error(), cause: err}
 	}
 	if resp.Error != "" {
@@ -81,25 +90,58 @@ func (m Method[P, R]) Call(ctx context.Context, c Client, addr string, params P)
 	return result, nil
 }
 
-// roundTrip sends one request and reads its response. Unless the response carries an error from the peer, it also
-// decodes the result into result.
-func (m Method[P, R]) roundTrip(conn io.ReadWriter, params P, result *R) (response, error) {
-	encodedParams, err := json.Marshal(params)
+func (m Method[P, R]) encodeRequest(params P) ([]byte, error) {
+	encoded, err := json.Marshal(params)
 	if err != nil {
-		return response{}, err
+		return nil, err
 	}
-	if err := json.NewEncoder(conn).Encode(request{Method: m.Name, Params: encodedParams}); err != nil {
-		return response{}, err
-	}
+	return json.Marshal(request{Method: m.Name, Params: encoded})
+}
 
-	var resp response
-	if err := decode(conn, m.Service.MaxResponseBytes, &resp); err != nil {
+// decodeResponse decodes a response and, unless it carries an error from the peer, its result.
+func decodeResponse(encoded []byte, result any) (resp response, err error) {
+	if err := json.Unmarshal(encoded, &resp); err != nil || resp.Error != "" {
 		return resp, err
 	}
-	if resp.Error != "" {
-		return resp, nil
-	}
 	return resp, json.Unmarshal(resp.Result, result)
+}
+
+// exchange sends an encoded request to addr, and returns the peer's identity and its encoded response.
+func (c Client) exchange(
+	ctx context.Context, service Service, addr string, message []byte,
+) (peer transport.ClusterIdentity, response []byte, err error) {
+	if l := c.linkTo(addr); l != nil {
+		response, err = l.Call(ctx, link.KindCall, message)
+		if err != nil { // the identity would suggest that the peer has responded
+			return peer, nil, noResponse(ctx, addr, err)
+		}
+		return l.Identity(), response, nil
+	}
+
+	conn, peer, err := transport.DialProto(ctx, c.Network, addr, service.Proto, c.Identity)
+	if err != nil {
+		return peer, nil, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	if c.RequireTLS && !transport.IsTLS(conn) {
+		return peer, nil, ErrNoTLS
+	}
+	if err = link.WriteMessage(conn, link.KindCall, message); err == nil {
+		response, err = link.ReadMessage(conn, link.KindCall, service.MaxResponseBytes)
+	}
+	if err != nil {
+		return peer, nil, noResponse(ctx, addr, err)
+	}
+	return peer, response, nil
+}
+
+// noResponse returns the error of a call that was interrupted by err.
+func noResponse(ctx context.Context, addr string, err error) error {
+	if ctx.Err() != nil {
+		return fmt.Errorf("no response from %s: %w", addr, ctx.Err())
+	}
+	return fmt.Errorf("no valid response from %s: %w", addr, err)
 }
 
 // Reply is the outcome of one of several concurrent calls.

@@ -1,7 +1,7 @@
 // Package peer is the RPC mechanism between nodes, for everything except raft, gossip and forwarded client requests.
 //
-// A [Method] declares an RPC once, for both sides. Each call opens a connection to the peer port, sends one JSON
-// request and reads one JSON response:
+// A [Method] declares an RPC once, for both sides. A call uses the link between two members if there is one. Otherwise
+// it opens a connection to the peer port, and exchanges two frames of package link. The messages are JSON:
 //
 //	{"method": "status", "params": {...}}
 //	{"result": {...}}  or  {"error": "message", "code": "not_ready"}

@@ -2,7 +2,6 @@ package peer
 
 import (
 	"encoding/json"
-	"io"
 
 	"holdfast/transport"
 )
@@ -11,7 +10,7 @@ import (
 type Service struct {
 	Proto transport.Proto
 	// MaxRequestBytes and MaxResponseBytes limit the encoded messages.
-	MaxRequestBytes, MaxResponseBytes int64
+	MaxRequestBytes, MaxResponseBytes int
 }
 
 // Access restricts the callers of a method.
@@ -45,9 +44,4 @@ type response struct {
 	Result json.RawMessage `json:"result,omitempty"`
 	Error  string          `json:"error,omitempty"`
 	Code   string          `json:"code,omitempty"`
-}
-
-// decode reads one message of at most maxBytes.
-func decode(r io.Reader, maxBytes int64, message any) error {
-	return json.NewDecoder(io.LimitReader(r, maxBytes)).Decode(message)
 }

@@ -1,12 +1,10 @@
 package peer
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"sync"
 	"testing"
@@ -15,6 +13,8 @@ import (
 
 	"holdfast/internal/invariant"
 	"holdfast/transport"
+	"holdfast/transport/link"
+	"holdfast/transport/link/linktest"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/assert"
@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// serve starts a server at n1:2380.
+// serve starts a server at n1:2380, which also serves links.
 func serve(t testing.TB) (*Server, *transporttest.Memory) {
 	network := transporttest.NewMemory()
 	port, err := network.Host("n1").Listen("n1:2380")
@@ -54,9 +54,13 @@ func serve(t testing.TB) (*Server, *transporttest.Memory) {
 	})
 	var wg sync.WaitGroup
 	ctx := t.Context()
+	links := link.NewManager(link.Config{MemberID: "n1", Addr: "n1:2380", Mux: mux})
+	s.ServeLinks(ctx, links)
+	links.Start()
 	wg.Go(func() { s.Serve(ctx) })
 	t.Cleanup(func() {
 		wg.Wait()
+		links.Close()
 		require.NoError(t, mux.Close())
 	})
 	return s, network
@@ -98,7 +102,7 @@ func TestFailedPeerCallReportsItsCause(t *testing.T) {
 			method: triple,
 			client: member,
 			params: strings.Repeat("a", 200),
-			is:     io.ErrUnexpectedEOF,
+			is:     link.ErrFrame,
 			text:   "no valid response",
 		},
 		"unknown method": {
@@ -126,6 +130,81 @@ func TestFailedPeerCallReportsItsCause(t *testing.T) {
 			require.ErrorIs(t, err, tt.is, name)
 		}
 	}
+}
+
+// linkedClient returns a client that has a link to n1, and cannot open connections.
+func linkedClient(t *testing.T, network *transporttest.Memory) Client {
+	links, _ := linktest.NewManager(t, network, "n2", "n2", cluster)
+	links.Start()
+	_, err := links.Get(t.Context(), "n1:2380")
+	require.NoError(t, err)
+	return Client{Network: transporttest.NewMemory().Host("n2"), Identity: cluster, Links: links}
+}
+
+func TestCallUsesLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, network := serve(t)
+		client := linkedClient(t, network)
+		result, err := triple.Call(t.Context(), client, "n1:2380", "a")
+		require.NoError(t, err)
+		require.Equal(t, "aaa", result)
+		identity, err := client.Handshake(t.Context(), "n1:2380")
+		require.NoError(t, err)
+		require.Equal(t, cluster, identity)
+
+		var failed *Error
+		_, err = triple.Call(t.Context(), client, "n1:2380", "")
+		require.ErrorIs(t, err, errEmpty)
+		require.ErrorAs(t, err, &failed)
+		require.True(t, failed.Remote)
+		require.Equal(t, cluster, failed.Peer)
+		_, err = triple.Call(t.Context(), client, "n1:2380", strings.Repeat("a", 300))
+		require.ErrorContains(t, err, link.ErrTooLarge.Error())
+		_, err = hang.Call(t.Context(), client, "n1:2380", struct{}{})
+		require.ErrorContains(t, err, context.DeadlineExceeded.Error(), "the server's timeout applies")
+
+		network.Cut("n1", "n2")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err = triple.Call(ctx, client, "n1:2380", "a")
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorAs(t, err, &failed)
+		require.False(t, failed.Remote)
+		require.Zero(t, failed.Peer)
+	})
+}
+
+func TestCallWithoutSuitableLinkOpensConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, network := serve(t)
+		client := linkedClient(t, network)
+		client.Network = network.Host("n2")
+		secure := client
+		secure.RequireTLS = true
+		_, err := triple.Call(t.Context(), secure, "n1:2380", "a")
+		require.ErrorIs(t, err, ErrNoTLS)
+
+		client.Links.Close()
+		_, err = triple.Call(t.Context(), client, "n1:2380", "a")
+		require.NoError(t, err)
+	})
+}
+
+func TestConcurrentCallsOverLinkAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, network := serve(t)
+		client := linkedClient(t, network)
+		failed := make(chan error, maxCalls+1)
+		for range maxCalls + 1 {
+			go func() {
+				_, err := hang.Call(t.Context(), client, "n1:2380", struct{}{})
+				failed <- err
+			}()
+		}
+		require.ErrorContains(t, <-failed, context.Canceled.Error())
+		synctest.Wait()
+		require.EqualValues(t, maxCalls, s.running.Load())
+	})
 }
 
 // If a host opens too many calls, its oldest is closed, and the rest time out.
@@ -165,21 +244,12 @@ func FuzzMessages(f *testing.F) {
 	done, cancel := context.WithCancel(f.Context())
 	cancel()
 	f.Fuzz(func(t *testing.T, input []byte) {
-		type conn struct {
-			io.Reader
-			io.Writer
-		}
-		_, _ = triple.roundTrip(conn{Reader: bytes.NewReader(input), Writer: io.Discard}, "a", new(string))
+		_, _ = decodeResponse(input, new(string))
 		for _, agent := range []bool{false, true} {
-			var out bytes.Buffer
-			s.serveRequest(done, Caller{Identity: cluster, agent: agent}, conn{
-				Reader: bytes.NewReader(input),
-				Writer: &out,
-			})
-			if out.Len() > 0 {
-				var r response
-				require.NoError(t, json.Unmarshal(out.Bytes(), &r))
-				require.True(t, !agent || r.Error == transport.ErrAgentCertificate.Error(), r.Error)
+			var r response
+			require.NoError(t, json.Unmarshal(s.serveRequest(done, Caller{Identity: cluster, agent: agent}, input), &r))
+			if agent && json.Unmarshal(input, new(request)) == nil {
+				require.Equal(t, transport.ErrAgentCertificate.Error(), r.Error)
 			}
 		}
 	})

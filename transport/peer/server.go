@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"slices"
@@ -16,14 +15,18 @@ import (
 	"holdfast/internal/fair"
 	"holdfast/internal/invariant"
 	"holdfast/transport"
+	"holdfast/transport/link"
 )
 
 // maxCalls limits a server's concurrent calls. At the limit, the oldest call from the host with the most calls is
-// canceled. Canceled handlers may be slow to return, so new connections are closed while 2*maxCalls handlers are
+// canceled. Canceled handlers may be slow to return, so new calls are rejected while 2*maxCalls handlers are
 // running.
 const maxCalls = 256
 
-var errNotMember = errors.New("only members of this cluster may send this request")
+var (
+	errNotMember = errors.New("only members of this cluster may send this request")
+	errBusy      = errors.New("too many calls are in progress")
+)
 
 // Caller identifies the peer that sent a request.
 type Caller struct {
@@ -39,6 +42,9 @@ type Server struct {
 	listener net.Listener
 	timeout  time.Duration
 	methods  map[string]method
+
+	calls   callTable
+	running atomic.Int64 // unlike calls, includes canceled handlers that have not returned yet
 }
 
 // method is a registered Method with its type parameters erased.
@@ -88,30 +94,59 @@ func (s *Server) Serve(ctx context.Context) {
 	stopCloseOnCancel := context.AfterFunc(ctx, func() { _ = s.listener.Close() })
 	defer stopCloseOnCancel()
 
-	var calls callTable
-	var running atomic.Int64 // unlike calls, includes canceled handlers that have not returned yet
 	for {
 		conn, err := s.listener.Accept()
 		if err != nil {
 			return
 		}
-		if running.Load() >= 2*maxCalls {
+		callCtx, end, ok := s.begin(ctx, clientOf(conn))
+		if !ok {
 			_ = conn.Close() // the caller reports a missing response
 			continue
 		}
-
-		running.Add(1)
-		callCtx, cancel := context.WithTimeout(ctx, s.timeout)
-		newCall := &call{cancel: cancel}
-		calls.add(clientOf(conn), newCall)
-		invariant.Check(func() error { return calls.verify(int(running.Load())) })
 		wg.Go(func() {
-			defer running.Add(-1)
-			defer cancel()
+			defer end()
 			s.serveConn(callCtx, conn)
-			calls.remove(newCall)
 		})
 	}
+}
+
+// ServeLinks also handles the requests that arrive over links, until ctx is done. It must be called before the links are
+// started, and does not block.
+func (s *Server) ServeLinks(ctx context.Context, links *link.Manager) {
+	links.Handle(link.KindCall, func(req *link.Request) {
+		if len(req.Payload) > s.service.MaxRequestBytes {
+			req.Fail(fmt.Errorf("a request of %d bytes %w", len(req.Payload), link.ErrTooLarge))
+			return
+		}
+		from := Caller{Addr: req.Link.RemoteAddr(), Identity: req.Link.Identity()}
+		callCtx, end, ok := s.begin(ctx, fair.ClientAt(from.Addr))
+		if !ok {
+			req.Fail(errBusy)
+			return
+		}
+		req.Go(func() {
+			defer end()
+			req.Respond(s.serveRequest(callCtx, from, req.Payload))
+		})
+	})
+}
+
+// begin admits a call unless too many are running. It returns the call's context, and a function that ends the call.
+func (s *Server) begin(ctx context.Context, from fair.Client) (_ context.Context, end func(), ok bool) {
+	if s.running.Add(1) > 2*maxCalls {
+		s.running.Add(-1)
+		return nil, nil, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	c := &call{cancel: cancel}
+	s.calls.add(from, c)
+	invariant.Check(func() error { return s.calls.verify(&s.running) })
+	return ctx, func() {
+		s.calls.remove(c)
+		cancel()
+		s.running.Add(-1)
+	}, true
 }
 
 // clientOf returns the client whose share of the calls conn uses. All client agents count as a single host.
@@ -151,10 +186,11 @@ func (t *callTable) remove(c *call) {
 	t.shares.Remove(c.share)
 }
 
-// verify checks that no call outlives its handler. No call may have been added since the handlers were counted.
-func (t *callTable) verify(handlers int) error {
+// verify checks that no call outlives its handler.
+func (t *callTable) verify(running *atomic.Int64) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	handlers := int(running.Load())
 	if calls := t.shares.Total(); calls > min(handlers, maxCalls) {
 		return fmt.Errorf("peer: %d calls are registered for %d handlers", calls, handlers)
 	}
@@ -164,18 +200,24 @@ func (t *callTable) verify(handlers int) error {
 func (s *Server) serveConn(ctx context.Context, c net.Conn) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	s.serveRequest(ctx, Caller{Addr: c.RemoteAddr(), Identity: s.mux.Peer(c), agent: transport.IsAgent(c)}, c)
-}
-
-// serveRequest reads one request from conn, runs its handler and writes the response. An error that the method declares
-// is sent with its code, so that the caller can test for it.
-func (s *Server) serveRequest(ctx context.Context, from Caller, conn io.ReadWriter) {
-	var req request
-	if decode(conn, s.service.MaxRequestBytes, &req) != nil {
+	encoded, err := link.ReadMessage(c, link.KindCall, s.service.MaxRequestBytes)
+	if err != nil {
 		return // the caller reports a missing response
 	}
+	from := Caller{Addr: c.RemoteAddr(), Identity: s.mux.Peer(c), agent: transport.IsAgent(c)}
+	_ = link.WriteMessage(c, link.KindCall, s.serveRequest(ctx, from, encoded)) // as above
+}
+
+// serveRequest runs the handler of an encoded request, and returns the encoded response. An error that the method
+// declares is sent with its code, so that the caller can test for it.
+func (s *Server) serveRequest(ctx context.Context, from Caller, encoded []byte) []byte {
+	var req request
 	var resp response
-	result, err := s.dispatch(ctx, from, &req)
+	var result any
+	err := json.Unmarshal(encoded, &req)
+	if err == nil {
+		result, err = s.dispatch(ctx, from, &req)
+	}
 	if err == nil {
 		resp.Result, err = json.Marshal(result)
 	}
@@ -188,7 +230,8 @@ func (s *Server) serveRequest(ctx context.Context, from Caller, conn io.ReadWrit
 			}
 		}
 	}
-	_ = json.NewEncoder(conn).Encode(resp) // the caller reports a missing response
+	encoded, _ = json.Marshal(resp) // cannot fail: the result is valid JSON
+	return encoded
 }
 
 // dispatch checks that the requested method exists and that the caller may use it, and then runs its handler.

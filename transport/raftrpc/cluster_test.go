@@ -3,11 +3,9 @@
 package raftrpc
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -101,6 +99,7 @@ type member struct {
 	snaps   *raft.InmemSnapshotStore
 	raft    *raft.Raft
 	running atomic.Pointer[raft.Raft] // the instance, for access from the transport's goroutines
+	polls   atomic.Int64              // calls of replicates, which only a delayed request makes
 }
 
 // newMember prepares a member; change may alter its transport's configuration.
@@ -139,13 +138,10 @@ func (m *member) start(t *testing.T) {
 	require.NoError(t, err)
 	m.raft = r
 	m.running.Store(r)
-	r.RegisterObserver(raft.NewObserver(nil, false, func(*raft.Observation) bool {
-		m.t.Recheck()
-		return false
-	}))
 }
 
 func (m *member) replicates(term uint64, peer raft.ServerID, _ raft.ServerAddress) bool {
+	m.polls.Add(1)
 	r := m.running.Load()
 	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term &&
 		slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == peer })
@@ -236,23 +232,14 @@ func (c *cluster) agrees(t *testing.T, last string) {
 	})
 }
 
-// A cluster recovers even if every handshake takes longer than an election round, a heartbeat and the leader's lease.
-func TestClusterRecoversDespiteSlowHandshakes(t *testing.T) {
+// An election, and the recovery from a partition, need no new connection.
+func TestClusterRecoversWhileDialsFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, func(cfg *Config) {
-			dial := cfg.Dial
-			cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-				select {
-				case <-time.After(dialTimeout * 5 / 6):
-					return dial(ctx, addr)
-				case <-ctx.Done():
-					return nil, ctx.Err()
-				}
-			}
-		})
+		c := newCluster(t, nil)
 		first := c.leader(t, nil)
 		first.apply(t, "a")
 		c.agrees(t, "a")
+		c.network.RefuseDials()
 		for _, f := range c.followers(first) {
 			c.network.Cut(first.id, f.id)
 		}
@@ -293,8 +280,7 @@ func TestClusterElectsAndReplicates(t *testing.T) {
 			require.NotZero(t, p.Success)
 		}
 		for _, m := range c.members {
-			f := m.t.Stats().Faults
-			require.Zero(t, f.ClosedBadFrame+f.RejectedWrongServer+f.StaleInstalls+f.ClosedTooMany, m.id)
+			require.Zero(t, m.t.Stats().Faults, m.id)
 		}
 	})
 }

@@ -34,7 +34,7 @@ type decoder struct {
 
 func (d *decoder) fail(what string, args ...any) {
 	if d.err == nil {
-		d.err = fmt.Errorf("%s: %w", fmt.Sprintf(what, args...), ErrFrame)
+		d.err = fmt.Errorf("%s: %w", fmt.Sprintf(what, args...), ErrMalformed)
 		d.b = nil
 	}
 }
@@ -128,29 +128,36 @@ func (d *decoder) header() raft.RPCHeader {
 
 // envelope is the common prefix of every request.
 type envelope struct {
-	target  raft.ServerID // any other server rejects the request
-	timeout time.Duration // the sender's timeout, truncated to milliseconds
+	timeout time.Duration // the sender's timeout
+	latency time.Duration // see [Transport.SenderLatency]
 }
 
 func (e envelope) append(b []byte) []byte {
-	b = appendBytes(b, []byte(e.target))
-	return binary.AppendUvarint(b, uint64(e.timeout.Milliseconds()))
+	return appendDuration(appendDuration(b, e.timeout), e.latency)
 }
 
 func (d *decoder) envelope() envelope {
-	target := raft.ServerID(d.bytes("target", maxNameBytes))
-	millis := min(d.uvarint("timeout"), uint64(maxRaftWait.Milliseconds()))
-	return envelope{target: target, timeout: time.Duration(millis) * time.Millisecond}
+	return envelope{timeout: d.duration("timeout"), latency: d.duration("latency")}
+}
+
+// appendDuration appends a duration in whole milliseconds.
+func appendDuration(b []byte, d time.Duration) []byte {
+	return binary.AppendUvarint(b, uint64(d.Milliseconds()))
+}
+
+// duration reads a duration, and limits it to maxRaftWait.
+func (d *decoder) duration(field string) time.Duration {
+	return time.Duration(min(d.uvarint(field), uint64(maxRaftWait.Milliseconds()))) * time.Millisecond
 }
 
 // checkConfiguration returns an error if b is not a valid configuration, because raft would panic when decoding it.
 func checkConfiguration(b []byte) (err error) {
 	if len(b) > maxConfigurationBytes {
-		return fmt.Errorf("configuration is too large (%d bytes, limit %d): %w", len(b), maxConfigurationBytes, ErrFrame)
+		return fmt.Errorf("configuration is too large (%d bytes, limit %d): %w", len(b), maxConfigurationBytes, ErrMalformed)
 	}
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("configuration: %v: %w", p, ErrFrame)
+			err = fmt.Errorf("configuration: %v: %w", p, ErrMalformed)
 		}
 	}()
 	raft.DecodeConfiguration(b)

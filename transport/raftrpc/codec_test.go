@@ -39,7 +39,7 @@ func drawHeader(t *rapid.T) raft.RPCHeader {
 
 func drawEnvelope(t *rapid.T) envelope {
 	return envelope{
-		target:  raft.ServerID(rapid.String().Draw(t, "target")),
+		latency: time.Duration(rapid.IntRange(0, 60000).Draw(t, "latency")) * time.Millisecond,
 		timeout: time.Duration(rapid.IntRange(0, 60000).Draw(t, "ms")) * time.Millisecond,
 	}
 }
@@ -225,7 +225,7 @@ func TestInvalidAppendRequestsAreRejected(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			_, _, err := decodeAppendRequest(tt.payload)
-			require.ErrorIs(t, err, ErrFrame)
+			require.ErrorIs(t, err, ErrMalformed)
 			require.ErrorContains(t, err, tt.want)
 		})
 	}
@@ -266,7 +266,7 @@ func TestInvalidInstallRequestsAreRejected(t *testing.T) {
 			r := good
 			tt.change(&r)
 			_, _, err := decodeInstallRequest(appendInstallRequest(nil, toS2, &r))
-			require.ErrorIs(t, err, ErrFrame)
+			require.ErrorIs(t, err, ErrMalformed)
 			require.ErrorContains(t, err, tt.want)
 		})
 	}
@@ -278,11 +278,11 @@ func TestInvalidInstallRequestsAreRejected(t *testing.T) {
 func TestDecodeChecksFieldRanges(t *testing.T) {
 	b := appendPreVoteResponse(nil, &raft.RequestPreVoteResponse{})
 	b[len(b)-1] = 2
-	require.ErrorIs(t, decodePreVoteResponse(b, new(raft.RequestPreVoteResponse)), ErrFrame)
+	require.ErrorIs(t, decodePreVoteResponse(b, new(raft.RequestPreVoteResponse)), ErrMalformed)
 
-	b = binary.AppendUvarint(appendBytes(nil, []byte("s2")), math.MaxUint64)
+	b = binary.AppendUvarint(binary.AppendUvarint(nil, math.MaxUint64), math.MaxUint64)
 	e := (&decoder{b: b}).envelope()
-	require.Equal(t, envelope{target: "s2", timeout: maxRaftWait}, e)
+	require.Equal(t, envelope{timeout: maxRaftWait, latency: maxRaftWait}, e)
 }
 
 // A response that cannot be decoded does not change the caller's value.
@@ -328,7 +328,7 @@ func fuzzDecoder[T any](
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, v, err := decode(b)
 		if err != nil {
-			require.ErrorIs(t, err, ErrFrame)
+			require.ErrorIs(t, err, ErrMalformed)
 			return
 		}
 		again, w, err := decode(encode(nil, e, v))
@@ -429,33 +429,15 @@ func BenchmarkEncodeAppend64KiB(b *testing.B) {
 	b.SetBytes(64 << 10)
 	b.ReportAllocs()
 	for b.Loop() {
-		buf = appendAppendRequest(startFrame(buf[:0], kindAppend, 1), toS2, r)
-		if err := finishFrame(buf, 0); err != nil {
-			b.Fatal(err)
-		}
+		buf = appendAppendRequest(buf[:0], toS2, r)
 	}
 }
 
 func BenchmarkDecodeAppend64KiB(b *testing.B) {
-	raw := rawFrame(kindAppend, 1, appendAppendRequest(nil, toS2, benchmarkRequest()))
-	r := bytes.NewReader(nil)
+	payload := appendAppendRequest(nil, toS2, benchmarkRequest())
 	b.SetBytes(64 << 10)
 	b.ReportAllocs()
 	for b.Loop() {
-		r.Reset(raw)
-		var head [headerBytes]byte
-		_, _ = r.Read(head[:])
-		h, err := parseHeader(&head)
-		if err != nil {
-			b.Fatal(err)
-		}
-		payload, err := readPayload(r, h.length, func(int) error { return nil })
-		if err != nil {
-			b.Fatal(err)
-		}
-		if err := verifyChecksum(&head, h, payload); err != nil {
-			b.Fatal(err)
-		}
 		if _, _, err := decodeAppendRequest(payload); err != nil {
 			b.Fatal(err)
 		}

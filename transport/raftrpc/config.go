@@ -3,8 +3,9 @@ package raftrpc
 import (
 	"context"
 	"errors"
-	"net"
 	"time"
+
+	"holdfast/transport/link"
 
 	"github.com/hashicorp/raft"
 )
@@ -21,8 +22,6 @@ const (
 	DefaultInstallProgressTimeout = 10 * time.Second
 	// DefaultInstallResponseTimeout gives the receiver time to restore the snapshot.
 	DefaultInstallResponseTimeout = time.Minute
-	// DefaultIdleTimeout is much longer than any gap between requests on an active connection.
-	DefaultIdleTimeout = time.Minute
 )
 
 // TermOnly is the raft.LogType of a placeholder that has only an index and a term. The log store returns it for the
@@ -35,12 +34,10 @@ type Config struct {
 	// LocalID and LocalAddr identify this server, as in raft's configuration.
 	LocalID   raft.ServerID
 	LocalAddr raft.ServerAddress
-	// Listener accepts peer connections whose preamble has already been read. The transport closes it.
-	Listener net.Listener
-	// Dial opens a connection to a peer and sends the preamble. It must return when ctx is done.
-	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// Locate returns the address to dial for a peer whose configured address is addr. A wrong result is harmless,
-	// because every request identifies its target. The default is [HostPort]. It must be safe for concurrent use and
+	// Links carries the requests. [New] registers its handlers, so it must not have been started.
+	Links *link.Manager
+	// Locate returns the current address of a peer whose configured address is addr. A wrong result is harmless,
+	// because a link identifies its peer. The default is [HostPort]. It must be safe for concurrent use and
 	// must not block.
 	Locate func(peer raft.ServerID, addr raft.ServerAddress) raft.ServerAddress
 	// AppliedIndex returns the last log index that the state machine has applied; raft's own applied index can run
@@ -51,11 +48,17 @@ type Config struct {
 	// called concurrently for requests that start below the applied index.
 	LastSnapshot func() (index, term uint64)
 	// Admit is called before each inbound request is handled. An error rejects the request and is sent to the peer. By
-	// default all requests are admitted. It must be safe for concurrent use.
-	Admit func(c net.Conn, class Class, sender raft.RPCHeader) error
+	// default all requests are admitted. It must be safe for concurrent use. It may block only for [ClassVote], and must
+	// then return when ctx is done.
+	Admit func(ctx context.Context, from *link.Link, class Class, sender raft.RPCHeader) error
+	// CheckPeer, if not nil, is called before each outbound request. If it returns an error, nothing is sent. It must be
+	// safe for concurrent use and must not block.
+	CheckPeer func(to *link.Link) error
 	// CheckCampaign, if not nil, is called with this server's last log index and term before each vote or pre-vote
 	// request. An error aborts the request.
 	CheckCampaign func(index, term uint64) error
+	// CheckPreVote, if not nil, is also called before each pre-vote request. An error aborts the request.
+	CheckPreVote func() error
 	// CheckAppend, if not nil, is called before each AppendEntries, including heartbeats. If it returns an error,
 	// nothing is sent. It must be safe for concurrent use and must not block.
 	CheckAppend func() error
@@ -74,12 +77,9 @@ type Config struct {
 	// GetLog, if not nil, reads an entry of this server's log, like the method of raft.LogStore. It lets a request to a
 	// lagging peer carry more entries than raft's MaxAppendEntries. It must be safe for concurrent use.
 	GetLog func(index uint64, entry *raft.Log) error
-	// OnDisconnect, if not nil, is called when either side closes an inbound connection, with the ID and the host:port
-	// of the sender of the connection's last AppendEntries. It runs on the connection's goroutine and must not block.
-	OnDisconnect func(peer raft.Server)
 	// Replicates reports whether this server is the leader of term and the peer at addr is in its configuration.
-	// Requests to an unresponsive peer are delayed while it returns true; see [Transport.Recheck]. By default it
-	// returns false. It must be safe for concurrent use and must not block.
+	// A failed AppendEntries is sent again while it returns true. By default it returns false. It must be safe for
+	// concurrent use and must not block.
 	Replicates func(term uint64, peer raft.ServerID, addr raft.ServerAddress) bool
 	// OnAppend, if not nil, is called with the round-trip time of each completed AppendEntries, except heartbeats. It
 	// must be safe for concurrent use and must not block.
@@ -87,26 +87,21 @@ type Config struct {
 	// OnRoundTrip, if not nil, is called after every AppendEntries, including heartbeats and failed requests. It must
 	// be safe for concurrent use and must not block.
 	OnRoundTrip func(peer raft.ServerID, took time.Duration, ok bool)
-	// OnConnError, if not nil, is called when an inbound connection is closed because of an error. It must not block.
-	OnConnError func(peer net.Addr, cause error)
 
 	// The next three timeouts are minimums, which grow with Latency.
 
-	// HeartbeatTimeout bounds a heartbeat, and its wait for a connection. Default: [DefaultHeartbeatTimeout].
+	// HeartbeatTimeout bounds a heartbeat, and the wait of any request for a link. Default: [DefaultHeartbeatTimeout].
 	HeartbeatTimeout time.Duration
 	// VoteTimeout bounds TimeoutNow requests, and the delivery of vote and pre-vote requests. Their responses can take
 	// another AppendTimeout. Default: [DefaultVoteTimeout].
 	VoteTimeout time.Duration
-	// AppendTimeout bounds a non-heartbeat AppendEntries, plus one second per MiB. Default: [DefaultAppendTimeout].
+	// AppendTimeout bounds a non-heartbeat AppendEntries, plus one second per 32 KiB. Default: [DefaultAppendTimeout].
 	AppendTimeout time.Duration
 	// InstallProgressTimeout bounds sending or receiving one snapshot chunk. Default: [DefaultInstallProgressTimeout].
 	InstallProgressTimeout time.Duration
 	// InstallResponseTimeout bounds the wait for a response after the last chunk, plus one second per MiB. Default:
 	// [DefaultInstallResponseTimeout].
 	InstallResponseTimeout time.Duration
-	// IdleTimeout is how long an inbound connection can be idle before it is closed. Outbound connections are reused
-	// for half as long. Default: [DefaultIdleTimeout].
-	IdleTimeout time.Duration
 }
 
 // validate returns an error if a required field is missing.
@@ -117,10 +112,8 @@ func (c *Config) validate() error {
 	case c.LocalAddr == "" || len(c.LocalAddr) > maxNameBytes:
 		return errors.New(
 			"raftrpc: config: LocalAddr is empty or too long; set it to the address that peers dial, at most 512 bytes")
-	case c.Listener == nil:
-		return errors.New("raftrpc: config: Listener is missing; set it to the Raft listener returned by Mux.Listener")
-	case c.Dial == nil:
-		return errors.New("raftrpc: config: Dial is missing; set it to a function that opens a Raft connection")
+	case c.Links == nil:
+		return errors.New("raftrpc: config: Links is missing; set it to the member's link manager")
 	case c.AppliedIndex == nil:
 		return errors.New(
 			"raftrpc: config: AppliedIndex is missing; set it to a function that returns the applied index")
@@ -137,10 +130,16 @@ func (c *Config) setDefaults() {
 		c.Locate = func(_ raft.ServerID, addr raft.ServerAddress) raft.ServerAddress { return HostPort(addr) }
 	}
 	if c.Admit == nil {
-		c.Admit = func(net.Conn, Class, raft.RPCHeader) error { return nil }
+		c.Admit = func(context.Context, *link.Link, Class, raft.RPCHeader) error { return nil }
+	}
+	if c.CheckPeer == nil {
+		c.CheckPeer = func(*link.Link) error { return nil }
 	}
 	if c.CheckCampaign == nil {
 		c.CheckCampaign = func(index, term uint64) error { return nil }
+	}
+	if c.CheckPreVote == nil {
+		c.CheckPreVote = func() error { return nil }
 	}
 	if c.CheckAppend == nil {
 		c.CheckAppend = func() error { return nil }
@@ -160,21 +159,14 @@ func (c *Config) setDefaults() {
 	if c.GetLog == nil {
 		c.GetLog = func(uint64, *raft.Log) error { return raft.ErrLogNotFound }
 	}
-	if c.OnDisconnect == nil {
-		c.OnDisconnect = func(raft.Server) {}
-	}
 	if c.Replicates == nil {
 		c.Replicates = func(uint64, raft.ServerID, raft.ServerAddress) bool { return false }
-	}
-	if c.OnConnError == nil {
-		c.OnConnError = func(net.Addr, error) {}
 	}
 	defaultTimeout(&c.HeartbeatTimeout, DefaultHeartbeatTimeout)
 	defaultTimeout(&c.VoteTimeout, DefaultVoteTimeout)
 	defaultTimeout(&c.AppendTimeout, DefaultAppendTimeout)
 	defaultTimeout(&c.InstallProgressTimeout, DefaultInstallProgressTimeout)
 	defaultTimeout(&c.InstallResponseTimeout, DefaultInstallResponseTimeout)
-	defaultTimeout(&c.IdleTimeout, DefaultIdleTimeout)
 }
 
 func defaultTimeout(timeout *time.Duration, fallback time.Duration) {

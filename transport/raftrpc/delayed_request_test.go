@@ -1,7 +1,6 @@
 package raftrpc
 
 import (
-	"errors"
 	"io"
 	"strings"
 	"sync/atomic"
@@ -41,54 +40,38 @@ func newUnresponsivePair(t *testing.T) *unresponsivePair {
 	p.network.Cut("s1", "s2")
 	_, err = p.realHeartbeat(4)
 	require.Error(t, err)
+	time.Sleep(5 * time.Second) // until the link has stalled
 	p.caller.OnConfirmed(func(raft.ServerID, uint64, uint64) {
 		require.NotNil(t, p.received.Load(), "no peer confirmed the request")
 	})
 	p.received.Store(nil)
 	go func() { p.result <- p.h.AppendEntries("s2", "s2:2380", p.request, &p.response) }()
-	time.Sleep(time.Hour)
+	time.Sleep(time.Minute)
 	require.Empty(t, p.result, "raft would back off after an error")
 	return p
 }
 
-// ended waits for the request's result, for at most the time that the peer needs to respond.
+// ended waits for the request's result, which must arrive within one pause between attempts.
 func (p *unresponsivePair) ended(t *testing.T) error {
-	began := time.Now()
-	err := <-p.result
-	require.Less(t, time.Since(began), time.Millisecond)
-	return err
+	time.Sleep(resendInterval)
+	synctest.Wait()
+	require.Len(t, p.result, 1)
+	return <-p.result
 }
 
 // An AppendEntries to an unresponsive peer is sent when the peer is back, and without its entries:
 // raft reads them again.
 func TestAppendToUnresponsivePeerIsDelayed(t *testing.T) {
-	for name, reappear := range map[string]func(*testing.T, *unresponsivePair){
-		"responds to a heartbeat": func(t *testing.T, p *unresponsivePair) {
-			_, err := p.realHeartbeat(4)
-			require.NoError(t, err)
-		},
-		"announces its start": func(_ *testing.T, p *unresponsivePair) {
-			p.called.AnnounceStart([]raft.Server{{ID: "s1", Address: "s1:2380"}, {ID: "s2", Address: "s2:2380"}})
-		},
-		"announces its start to an address": func(_ *testing.T, p *unresponsivePair) {
-			p.called.AnnounceStart([]raft.Server{{Address: "s1:2380"}})
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				p := newUnresponsivePair(t)
-				p.network.HealAll()
-				reappear(t, p)
-				require.NoError(t, p.ended(t))
-				require.True(t, p.response.Success)
-				require.EqualValues(t, 7, p.received.Load().PrevLogEntry)
-				require.Empty(t, p.received.Load().Entries)
-				require.Empty(t, p.request.Entries, "raft uses it to update the follower's progress")
-				require.Nil(t, p.request.Entries[:1][0], "a delayed request must not keep entries in memory")
-				require.Empty(t, p.caller.monitor.delayed)
-			})
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		p := newUnresponsivePair(t)
+		p.network.HealAll()
+		require.NoError(t, p.ended(t))
+		require.True(t, p.response.Success)
+		require.EqualValues(t, 7, p.received.Load().PrevLogEntry)
+		require.Empty(t, p.received.Load().Entries)
+		require.Empty(t, p.request.Entries, "raft uses it to update the follower's progress")
+		require.Nil(t, p.request.Entries[:1][0], "a delayed request must not keep entries in memory")
+	})
 }
 
 // An obsolete delayed request fails without a fabricated response.
@@ -96,10 +79,9 @@ func TestObsoleteDelayedRequestFails(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *unresponsivePair){
 		"the term is over, or the peer removed": func(_ *testing.T, p *unresponsivePair) {
 			p.needed.Store(false)
-			p.caller.Recheck()
 		},
 		"raft is retired":         func(_ *testing.T, p *unresponsivePair) { p.caller.Retire() },
-		"the transport is closed": func(t *testing.T, p *unresponsivePair) { require.NoError(t, p.caller.Close()) },
+		"the transport is closed": func(_ *testing.T, p *unresponsivePair) { p.caller.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -107,11 +89,10 @@ func TestObsoleteDelayedRequestFails(t *testing.T) {
 				end(t, p)
 				require.Error(t, p.ended(t))
 				require.Zero(t, p.response)
-				require.Empty(t, p.caller.monitor.delayed)
 
 				began := time.Now()
 				require.Error(t, p.h.AppendEntries("s2", "s2:2380", entries(4, 7, "a"), new(raft.AppendEntriesResponse)))
-				require.LessOrEqual(t, time.Since(began), dialTimeout,
+				require.LessOrEqual(t, time.Since(began), DefaultHeartbeatTimeout,
 					"raft may try once more, and that request is not delayed")
 			})
 		})
@@ -122,13 +103,17 @@ func TestObsoleteDelayedRequestFails(t *testing.T) {
 func TestDelayedRequestSurvivesFlappingPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newUnresponsivePair(t)
-		for range 20 {
-			p.caller.onPeerStarted("s2") // the peer goes down again
-			time.Sleep(10 * time.Second)
+		p.called.Retire()
+		for range 5 {
+			p.network.HealAll()
+			time.Sleep(time.Second)
+			p.network.Cut("s1", "s2")
+			time.Sleep(2 * DefaultAppendTimeout)
 			require.Empty(t, p.result)
 		}
+		attachFake(t, p.called, agree)
+		p.caller.OnConfirmed(nil)
 		p.network.HealAll()
-		p.caller.onPeerStarted("s2")
 		require.NoError(t, p.ended(t))
 	})
 }
@@ -154,58 +139,13 @@ func TestInstallSnapshotToUnresponsivePeerIsDelayed(t *testing.T) {
 		go func() {
 			result <- p.h.InstallSnapshot("s2", "s2:2380", install(4, 9, 3), new(raft.InstallSnapshotResponse), snapshot)
 		}()
-		time.Sleep(time.Hour)
+		time.Sleep(time.Minute)
 		require.Empty(t, result)
 		require.True(t, snapshot.closed.Load())
 		p.network.HealAll()
-		p.caller.onPeerStarted("s2")
 		require.ErrorIs(t, <-result, ErrUnresponsive)
 		require.NoError(t, p.h.InstallSnapshot("s2", "s2:2380", install(4, 9, 3), new(raft.InstallSnapshotResponse),
 			strings.NewReader("abc")))
-	})
-}
-
-// A start announcement aborts earlier requests, including installs. A heartbeat response does not abort an install,
-// because the peer may have been busy restoring the snapshot.
-func TestStartAnnouncementAbortsInflightRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		blocked := make(chan struct{})
-		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
-			<-blocked
-			return agree(rpc)
-		})
-		installed := make(chan error, 1)
-		go func() {
-			installed <- p.h.InstallSnapshot("s2", "s2:2380", install(4, 9, 3), new(raft.InstallSnapshotResponse),
-				strings.NewReader("abc"))
-		}()
-		time.Sleep(time.Second)
-		p.caller.monitor.onHeartbeatDone("s2", time.Now(), errors.New("no response"))
-		p.caller.monitor.onHeartbeatDone("s2", time.Now(), nil)
-		synctest.Wait()
-		require.Empty(t, installed)
-		p.caller.onPeerStarted("s2")
-		synctest.Wait()
-		require.Len(t, installed, 1)
-		close(blocked)
-	})
-}
-
-// An announced start has no effect if it reaches Raft.
-func TestEmptyPreVoteDoesNotDisruptLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, nil)
-		leader := c.leader(t, nil)
-		term := leader.raft.CurrentTerm()
-		for _, m := range c.members {
-			announcement := &raft.RequestPreVoteRequest{RPCHeader: c.followers(m)[0].t.header()}
-			response, err := m.t.current.Load().dispatch(raft.RPC{Command: announcement}, time.Second)
-			require.NoError(t, err)
-			require.False(t, response.(*raft.RequestPreVoteResponse).Granted)
-		}
-		time.Sleep(time.Minute)
-		require.Equal(t, raft.Leader, leader.raft.State())
-		require.Equal(t, term, leader.raft.CurrentTerm())
 	})
 }
 
@@ -227,19 +167,15 @@ func TestDelayedRequestsFailOnRemovalOrStepDown(t *testing.T) {
 				c := newCluster(t, nil)
 				leader := c.leader(t, nil)
 				unresponsive := c.followers(leader)[0]
-				delayed := func() int {
-					leader.t.monitor.mu.Lock()
-					defer leader.t.monitor.mu.Unlock()
-					return len(leader.t.monitor.delayed)
-				}
 				c.network.Cut(leader.id, unresponsive.id)
-				eventually(t, "a request to be delayed", func() bool { return delayed() == 1 })
 				leader.apply(t, "a")
 				time.Sleep(time.Minute)
-				require.Equal(t, 1, delayed())
+				require.NotZero(t, leader.polls.Swap(0))
 				end(t, c, leader, unresponsive)
 				time.Sleep(time.Minute)
-				require.Zero(t, delayed())
+				leader.polls.Store(0)
+				time.Sleep(time.Minute)
+				require.Zero(t, leader.polls.Load())
 			})
 		})
 	}

@@ -179,7 +179,7 @@ func TestHandleLocallyFailsIfRaftIsNotRunning(t *testing.T) {
 		failed := make(chan error)
 		go func() { failed <- p.called.HandleLocally(heartbeat(1)) }()
 		synctest.Wait()
-		require.NoError(t, p.called.Close())
+		p.called.Close()
 		require.ErrorIs(t, <-failed, ErrClosed)
 	})
 }
@@ -198,8 +198,8 @@ func TestCloseDoesNotWaitForRaft(t *testing.T) {
 			failed <- err
 		}()
 		synctest.Wait()
-		require.NoError(t, p.called.Close())
-		require.NoError(t, p.called.Close())
+		p.called.Close()
+		p.called.Close()
 		require.Error(t, <-failed)
 		close(free)
 		_, err := p.append(heartbeat(1))

@@ -18,9 +18,6 @@ import (
 // As a result, raft's last contact time can be too recent by up to [Config.HeartbeatTimeout]/suppressDivisor. A leader
 // without a quorum steps down that much later, and a follower can go that much longer without contact. The election
 // timeout is several times longer. Reads never rely on a suppressed heartbeat; see [Transport.ForceHeartbeats].
-//
-// Some heartbeats are still sent to keep their connection open. A new connection would not reveal that the peer has
-// restarted and lost earlier requests (see [peerMonitor]).
 type heartbeatSuppressor struct {
 	forcedAfter atomic.Uint64 // set by ForceHeartbeats; requests up to this number do not suppress heartbeats
 
@@ -28,23 +25,18 @@ type heartbeatSuppressor struct {
 	contacts map[raft.ServerID]lastContact
 }
 
-// lastContact describes the latest replication request and heartbeat that a peer acknowledged.
+// lastContact describes the latest replication request that a peer acknowledged.
 type lastContact struct {
-	term, number  uint64    // the replication request's term and number
-	appendBegin   time.Time // when that request began
-	heartbeatTime time.Time // when the heartbeat began
+	term, number uint64
+	begin        time.Time
 }
 
 // An acknowledged replication request suppresses heartbeats for Config.HeartbeatTimeout/suppressDivisor. In the daemon
 // this is 100 ms, the longest interval between raft's heartbeats.
 const suppressDivisor = 10
 
-// A heartbeat is sent at least every Config.IdleTimeout/keepOpenDivisor to keep its connection in use. A connection
-// that is idle for half of IdleTimeout is not reused.
-const keepOpenDivisor = 4
-
-// recordSuccess records that a peer acknowledged a request that started at begin.
-func (s *heartbeatSuppressor) recordSuccess(id raft.ServerID, heartbeat bool, term, number uint64, begin time.Time) {
+// recordSuccess records that a peer acknowledged a replication request that started at begin.
+func (s *heartbeatSuppressor) recordSuccess(id raft.ServerID, term, number uint64, begin time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	last, known := s.contacts[id]
@@ -52,17 +44,13 @@ func (s *heartbeatSuppressor) recordSuccess(id raft.ServerID, heartbeat bool, te
 		return // an untracked peer simply receives all of its heartbeats
 	}
 
-	if heartbeat {
-		last.heartbeatTime = begin
-	} else if number > last.number { // ignore a response that was overtaken by a later one
-		last.term = term
-		last.number = number
-		last.appendBegin = begin
+	if number <= last.number {
+		return // the response was overtaken by a later one
 	}
 	if s.contacts == nil {
 		s.contacts = map[raft.ServerID]lastContact{}
 	}
-	s.contacts[id] = last
+	s.contacts[id] = lastContact{term: term, number: number, begin: begin}
 }
 
 // forget clears a peer's last contact after a failed request.
@@ -81,9 +69,7 @@ func (s *heartbeatSuppressor) isRedundant(id raft.ServerID, term uint64, now tim
 	if !known || last.term != term || last.number <= s.forcedAfter.Load() {
 		return false
 	}
-	recentAppend := now.Sub(last.appendBegin) < cfg.HeartbeatTimeout/suppressDivisor
-	connInUse := now.Sub(last.heartbeatTime) < cfg.IdleTimeout/keepOpenDivisor
-	return recentAppend && connInUse
+	return now.Sub(last.begin) < cfg.HeartbeatTimeout/suppressDivisor
 }
 
 // force stops the requests numbered up to n from suppressing heartbeats. It never lowers that threshold.

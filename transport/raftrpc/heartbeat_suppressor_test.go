@@ -41,13 +41,9 @@ func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 			p.mustAppend(entries(4, 3, "a"))
 			time.Sleep(window)
 		}, term: 4},
-		{name: "no heartbeat since a request failed", before: func(p *pair) {
+		{name: "a request failed since", before: func(p *pair) {
+			p.mustAppend(entries(4, 3, "a"))
 			p.caller.suppressor.forget("s2")
-			p.mustAppend(entries(4, 3, "a"))
-		}, term: 4},
-		{name: "no heartbeat for so long that its connection would close", before: func(p *pair) {
-			time.Sleep(DefaultIdleTimeout / keepOpenDivisor)
-			p.mustAppend(entries(4, 3, "a"))
 		}, term: 4},
 		{name: "accepted entries in an earlier term", before: func(p *pair) { p.mustAppend(entries(3, 2, "a")) }, term: 4},
 		{name: "rejected the entries", before: func(p *pair) { p.mustAppend(entries(4, rejectedPrev, "a")) }, term: 4},
@@ -138,16 +134,15 @@ func (p *pair) mustAppend(req *raft.AppendEntriesRequest) {
 // The suppressor keeps a bounded number of peers, and an older request does not replace a newer one.
 func TestHeartbeatSuppressorKeepsLatestContactPerPeer(t *testing.T) {
 	var s heartbeatSuppressor
-	cfg := Config{HeartbeatTimeout: suppressDivisor, IdleTimeout: time.Hour}
+	cfg := Config{HeartbeatTimeout: suppressDivisor}
 	began := time.Unix(9, 0)
 	for i := range maxTrackedPeers + 1 {
-		s.recordSuccess(raft.ServerID(rune('A'+i)), false, 4, 1, began)
+		s.recordSuccess(raft.ServerID(rune('A'+i)), 4, 1, began)
 	}
 	require.Len(t, s.contacts, maxTrackedPeers)
 	now := began.Add(time.Second)
-	s.recordSuccess("A", true, 4, 5, now)
-	s.recordSuccess("A", false, 4, 7, now)
-	s.recordSuccess("A", false, 4, 6, began)
+	s.recordSuccess("A", 4, 7, now)
+	s.recordSuccess("A", 4, 6, began)
 	require.True(t, s.isRedundant("A", 4, now, &cfg))
 	require.False(t, s.isRedundant("B", 4, now, &cfg))
 	s.forget("A")

@@ -3,15 +3,21 @@
 package raftrpc
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"slices"
+	"sync"
 	"time"
+
+	"holdfast/transport/link"
 
 	"github.com/hashicorp/raft"
 )
 
-// install sends a snapshot over a dedicated connection. It never retries, so the peer sees each install at most once.
+// install sends a snapshot. It never retries, so the peer sees each install at most once.
 func (it *instanceTransport) install(
 	id raft.ServerID,
 	target raft.ServerAddress,
@@ -19,17 +25,24 @@ func (it *instanceTransport) install(
 	resp *raft.InstallSnapshotResponse,
 	data io.Reader,
 ) error {
-	if it.waitInsteadOfInstall(id, target, args.Term, data) {
-		return fmt.Errorf("raftrpc: install snapshot %d on %s at %s: %w", args.LastLogIndex, id, target, ErrUnresponsive)
+	var err error
+	if it.t.linkTo(id, target) == nil && it.t.cfg.Replicates(args.Term, id, target) {
+		// Wait here, as resendAppend does. An open file would keep using disk space after raft replaces the snapshot.
+		if c, ok := data.(io.Closer); ok {
+			_ = c.Close() // read-only; raft closes it again later
+		}
+		it.awaitLink(args.Term, id, target)
+		err = ErrUnresponsive
+	} else {
+		err = it.sendInstall(id, target, args, resp, data)
 	}
-	err := it.closeCause(it.sendInstall(id, target, args, resp, data))
 	if err != nil {
-		return fmt.Errorf("raftrpc: install snapshot %d on %s at %s: %w", args.LastLogIndex, id, target, err)
+		return fmt.Errorf("raftrpc: install snapshot %d on %s at %s: %w", args.LastLogIndex, id, target, it.closeCause(err))
 	}
 	return nil
 }
 
-// sendInstall opens a connection, sends the request and the snapshot data, and decodes the response into resp.
+// sendInstall sends the request and the snapshot data over one link, and decodes the response into resp.
 func (it *instanceTransport) sendInstall(
 	id raft.ServerID,
 	target raft.ServerAddress,
@@ -37,86 +50,86 @@ func (it *instanceTransport) sendInstall(
 	resp *raft.InstallSnapshotResponse,
 	data io.Reader,
 ) error {
+	t := it.t
 	if args.Size < 0 || args.Size > MaxSnapshotBytes {
-		return fmt.Errorf("snapshot size %d %w of %d bytes", args.Size, ErrTooLarge, int64(MaxSnapshotBytes))
+		return fmt.Errorf("snapshot size %d %w of %d bytes", args.Size, link.ErrTooLarge, int64(MaxSnapshotBytes))
 	}
-	stepTimeout := it.t.cfg.InstallProgressTimeout
-	now := time.Now()
-	rc, err := it.connect(ClassInstall, id, target, now, now.Add(stepTimeout))
+	l, err := it.connect(id, target)
 	if err != nil {
 		return err
 	}
-	defer it.t.closeConn(rc.conn, outboundConn)
-	it.addInflight(rc)
-	defer it.removeInflight(rc)
 
-	request := startFrame(nil, kindInstall, 0)
-	request = appendInstallRequest(request, envelope{target: id, timeout: stepTimeout}, args)
-	if err := rc.finishRequest(request); err != nil {
+	transfer := binary.AppendUvarint(nil, t.lastTransfer.Add(1))
+	to := envelope{timeout: t.cfg.InstallProgressTimeout, latency: t.reportedLatency(id, l, time.Now())}
+	request := appendInstallRequest(slices.Clone(transfer), to, args)
+	call, err := l.Start(link.KindInstall, request)
+	if err != nil {
 		return err
 	}
-	if err := it.t.sendInstallFrame(rc, request); err != nil {
-		return fmt.Errorf("send the request: %w", err)
-	}
-	if err := it.t.sendBody(rc, data, args.Size); err != nil {
+	defer call.Cancel()
+	t.counters.sent(ClassInstall, link.HeaderBytes+len(request), time.Now())
+
+	// The peer rejects the chunks that it does not need, and its response to the request says why.
+	if err := it.sendBody(l, transfer, data, args.Size); err != nil && !errors.Is(err, link.ErrRemote) {
+		l.Notify(link.KindChunk, transfer) // an empty chunk aborts the install
 		return err
 	}
 
 	// The peer responds after it has restored the snapshot, which takes longer for a large one.
-	responseWait := it.t.cfg.InstallResponseTimeout + time.Duration(args.Size/bytesPerSecond)*time.Second
-	if err := rc.conn.SetReadDeadline(time.Now().Add(responseWait)); err != nil {
-		return err
-	}
-	response, err := rc.readResponse(kindInstall)
+	response, err := it.await(call, t.cfg.InstallResponseTimeout+time.Duration(args.Size/restoreBytesPerSecond)*time.Second)
 	if err != nil {
 		return err
 	}
-	return decodeInstallResponse(response.payload, resp)
+	d := &decoder{b: response}
+	d.duration("latency")
+	return decodeInstallResponse(d.b, resp) // empty after an error
 }
 
-// sendInstallFrame writes one frame of an install, within InstallProgressTimeout.
-func (t *Transport) sendInstallFrame(rc *rpcConn, b []byte) error {
-	now := time.Now()
-	if err := rc.conn.SetWriteDeadline(now.Add(t.cfg.InstallProgressTimeout)); err != nil {
-		return err
-	}
-
-	// The first frame counts as a request. The chunks that follow only add to its bytes.
-	if kind(b[kindOffset]) == kindInstall {
-		t.counters.sent(ClassInstall, len(b), now)
-	} else {
-		t.counters.sentMore(ClassInstall, len(b))
-	}
-	_, err := rc.conn.Write(b)
-	return err
-}
-
-// sendBody sends exactly size bytes of data in chunks. If data is shorter or longer, it withholds the last chunk so
-// that the receiver detects the error.
-func (t *Transport) sendBody(rc *rpcConn, data io.Reader, size int64) error {
-	buf := make([]byte, 0, headerBytes+min(size, chunkBytes))
-	for sent := int64(0); sent < size; {
-		chunkSize := int(min(size-sent, chunkBytes))
-		buf = startFrame(buf[:0], kindChunk, rc.lastRequest)
-		buf = buf[:headerBytes+chunkSize] // make room for the chunk after the header
-		bytesRead, err := io.ReadFull(data, buf[headerBytes:])
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return fmt.Errorf("expected %d bytes, got %d: %w", size, sent+int64(bytesRead), ErrSnapshotBody)
+// sendBody sends exactly size bytes of data in chunks that start with the encoded number of the transfer, and waits until
+// the peer has consumed them. If data is shorter or longer, it withholds the last chunk.
+func (it *instanceTransport) sendBody(l *link.Link, transfer []byte, data io.Reader, size int64) error {
+	var window []*link.Call
+	defer func() {
+		for _, call := range window {
+			call.Cancel()
 		}
-		if err != nil {
-			return fmt.Errorf("read snapshot at offset %d: %w", sent, err)
-		}
-		sent += int64(chunkSize)
-		if sent == size && hasMoreData(data) {
-			return fmt.Errorf("snapshot exceeds its declared size of %d bytes: %w", size, ErrSnapshotBody)
+	}()
+	buf := append(slices.Clone(transfer), make([]byte, min(size, chunkBytes))...)
+	for sent := int64(0); sent < size || len(window) > 0; {
+		if sent == size || len(window) == chunkWindow {
+			if _, err := it.await(window[0], it.t.cfg.InstallProgressTimeout); err != nil {
+				return fmt.Errorf("send snapshot chunk (%d of %d bytes): %w", sent, size, err)
+			}
+			window = window[1:]
+			continue
 		}
 
-		if err := finishFrame(buf, 0); err != nil {
+		chunk := buf[len(transfer):][:min(size-sent, chunkBytes)]
+		if err := readChunk(data, chunk, sent, size); err != nil {
 			return err
 		}
-		if err := t.sendInstallFrame(rc, buf); err != nil {
-			return fmt.Errorf("send snapshot chunk (%d of %d bytes): %w", sent, size, err)
+		payload := buf[:len(transfer)+len(chunk)]
+		call, err := l.Start(link.KindChunk, payload)
+		if err != nil {
+			return err
 		}
+		it.t.counters.sentMore(ClassInstall, link.HeaderBytes+len(payload))
+		window = append(window, call)
+		sent += int64(len(chunk))
+	}
+	return nil
+}
+
+// readChunk fills chunk with the data at offset, and checks that the data has the given size.
+func readChunk(data io.Reader, chunk []byte, offset, size int64) error {
+	n, err := io.ReadFull(data, chunk)
+	switch {
+	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
+		return fmt.Errorf("expected %d bytes, got %d: %w", size, offset+int64(n), ErrSnapshotBody)
+	case err != nil:
+		return fmt.Errorf("read snapshot at offset %d: %w", offset, err)
+	case offset+int64(n) == size && hasMoreData(data):
+		return fmt.Errorf("snapshot exceeds its declared size of %d bytes: %w", size, ErrSnapshotBody)
 	}
 	return nil
 }
@@ -126,53 +139,6 @@ func hasMoreData(r io.Reader) bool {
 	var extra [1]byte
 	n, _ := io.ReadFull(r, extra[:]) // expected to fail with io.EOF
 	return n > 0
-}
-
-// isInstallRejection reports whether err means that the transport, and not raft, has failed an inbound install.
-func isInstallRejection(err error) bool {
-	return errors.Is(err, ErrWrongServer) || errors.Is(err, ErrNoRaft) ||
-		errors.Is(err, ErrBusy) || errors.Is(err, ErrClosed)
-}
-
-// serveInstall handles an InstallSnapshot. It always returns an error, so that the caller closes the connection.
-func (t *Transport) serveInstall(rc *rpcConn, f frame) error {
-	to, req, err := decodeInstallRequest(f.payload)
-	if err != nil {
-		t.counters.add(&t.counters.ClosedBadFrame)
-		return fmt.Errorf("install request: %w", err)
-	}
-	t.counters.received(ClassInstall, f.bytes())
-	if err := t.cfg.Admit(rc.conn, ClassInstall, req.RPCHeader); err != nil {
-		return t.reject(rc, f, err) // the body is left unread
-	}
-
-	body := &bodyReader{t: t, rc: rc, request: f.request, left: req.Size}
-	var resp any
-	it := t.current.Load()
-	switch {
-	case to.target != t.cfg.LocalID:
-		err = t.wrongServer(to)
-	case it == nil:
-		err = ErrNoRaft
-	default:
-		resp, err = it.receiveInstall(req, body, to.timeout)
-	}
-	if isInstallRejection(err) {
-		// Either the body is not needed, or raft is still reading it and must be interrupted. Closing the
-		// connection handles both cases, so do not drain the body.
-		return errors.Join(err, t.respondError(rc, f, err))
-	}
-
-	// Drain the body, because the sender reads the response only after sending all of it. Normally raft has already
-	// consumed it.
-	if _, discardErr := io.Copy(io.Discard, body); discardErr != nil {
-		t.countReadError(discardErr)
-		return discardErr
-	}
-	if err := t.respond(rc, f, resp, err); err != nil {
-		return err
-	}
-	return errCloseConn
 }
 
 // receiveInstall passes an InstallSnapshot to raft unless the snapshot has already been applied. raft v1.8.0 installs
@@ -198,19 +164,14 @@ func (it *instanceTransport) receiveInstall(
 		defer it.t.installing.Add(-1)
 		return it.callRaft(raft.RPC{Command: req, Reader: body}, &timer)
 	}
-	it.releaseTurn() // reading the body can be slow, and the applied index never decreases
-	return it.respondToStale(req, body, timeout)
+	it.releaseTurn() // the applied index never decreases
+	return it.respondToStale(req, timeout)
 }
 
 // respondToStale handles an InstallSnapshot for a stale snapshot. It passes raft an empty AppendEntries from the
 // same term and leader, because reporting success unconditionally could confirm a deposed leader.
-func (it *instanceTransport) respondToStale(
-	req *raft.InstallSnapshotRequest, body *bodyReader, timeout time.Duration,
-) (any, error) {
+func (it *instanceTransport) respondToStale(req *raft.InstallSnapshotRequest, timeout time.Duration) (any, error) {
 	it.t.counters.add(&it.t.counters.StaleInstalls)
-	if _, err := io.Copy(io.Discard, body); err != nil {
-		return nil, err
-	}
 	// The heartbeat verifies no entry, so its previous index and commit index must be zero. clampCommit is not applied
 	// here, so a commit index would make raft commit its entire log.
 	heartbeat := &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term, Leader: req.Leader}
@@ -225,16 +186,84 @@ func (it *instanceTransport) respondToStale(
 	return &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: r.Success}, nil
 }
 
+var (
+	errUnexpectedChunk = errors.New("no install is waiting for this snapshot chunk")
+	errInstallEnded    = errors.New("the install has ended")
+)
+
+// bodyTable holds the snapshots that are being received.
+type bodyTable struct {
+	mu      sync.Mutex
+	readers []*bodyReader
+}
+
+// openBody returns a reader for the chunks of a transfer. The caller must close it.
+func (t *Transport) openBody(from *link.Link, transfer uint64, size int64) *bodyReader {
+	r := &bodyReader{
+		t:        t,
+		from:     from,
+		transfer: transfer,
+		left:     size,
+		chunks:   make(chan *link.Request, chunkWindow+1), // an empty chunk can follow a full window
+		closed:   make(chan struct{}),
+	}
+	t.bodies.mu.Lock()
+	defer t.bodies.mu.Unlock()
+	t.bodies.readers = append(t.bodies.readers, r)
+	return r
+}
+
+// receiveChunk queues a chunk for the reader of its transfer, which responds when it takes the chunk.
+func (t *Transport) receiveChunk(req *link.Request) {
+	t.counters.receivedMore(ClassInstall, link.HeaderBytes+len(req.Payload))
+	d := &decoder{b: req.Payload}
+	transfer := d.uvarint("transfer")
+	req.Payload = d.b
+
+	t.bodies.mu.Lock()
+	defer t.bodies.mu.Unlock()
+	i := slices.IndexFunc(t.bodies.readers, func(r *bodyReader) bool { return r.from == req.Link && r.transfer == transfer })
+	if i < 0 {
+		req.Fail(errUnexpectedChunk)
+		return
+	}
+	select {
+	case t.bodies.readers[i].chunks <- req:
+	default:
+		req.Fail(errUnexpectedChunk)
+		t.bodies.readers = slices.Delete(t.bodies.readers, i, i+1) // no later chunk may fill the gap
+	}
+}
+
 // bodyReader reads the snapshot chunks that follow an install request. It returns io.EOF only after the declared size,
 // so that a truncated snapshot is never mistaken for a complete one.
 type bodyReader struct {
-	t       *Transport
-	rc      *rpcConn
-	request uint32
-	left    int64  // bytes not yet received
-	chunk   []byte // unread part of the current chunk
-	buf     []byte
-	err     error
+	t        *Transport
+	from     *link.Link
+	transfer uint64
+	chunks   chan *link.Request
+	closed   chan struct{}
+
+	left  int64  // bytes not yet received
+	chunk []byte // unread part of the current chunk
+	err   error
+}
+
+// close rejects the remaining chunks, and interrupts Read, which a retired raft instance may still be calling.
+func (r *bodyReader) close() {
+	table := &r.t.bodies
+	table.mu.Lock()
+	table.readers = slices.DeleteFunc(table.readers, func(other *bodyReader) bool { return other == r })
+	table.mu.Unlock()
+	close(r.closed)
+	for {
+		select {
+		case req := <-r.chunks:
+			req.Fail(errInstallEnded)
+		default:
+			return
+		}
+	}
 }
 
 // Read reads from the current chunk, waiting for the next chunk if necessary.
@@ -247,7 +276,7 @@ func (r *bodyReader) Read(p []byte) (int, error) {
 			return 0, io.EOF
 		}
 		if err := r.nextChunk(); err != nil {
-			r.err = fmt.Errorf("read snapshot body (%d bytes remaining): %w: %w", r.left, ErrSnapshotBody, unexpected(err))
+			r.err = fmt.Errorf("read snapshot body (%d bytes remaining): %w: %w", r.left, ErrSnapshotBody, err)
 		}
 	}
 	n := copy(p, r.chunk)
@@ -255,35 +284,26 @@ func (r *bodyReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// nextChunk reads one chunk within InstallProgressTimeout. All chunks but the last must be full size, so a very slow
-// sender times out.
+// nextChunk waits for one chunk, for up to InstallProgressTimeout. All chunks but the last must be full size, so a very
+// slow sender times out.
 func (r *bodyReader) nextChunk() error {
-	if err := r.rc.conn.SetReadDeadline(time.Now().Add(r.t.cfg.InstallProgressTimeout)); err != nil {
-		return err
+	timer := time.NewTimer(r.t.cfg.InstallProgressTimeout)
+	defer timer.Stop()
+	select {
+	case req := <-r.chunks:
+		if size := min(r.left, chunkBytes); int64(len(req.Payload)) != size {
+			req.Fail(ErrSnapshotBody)
+			return fmt.Errorf("received a chunk of %d bytes, expected %d", len(req.Payload), size)
+		}
+		r.chunk = req.Payload
+		r.left -= int64(len(r.chunk))
+		req.Respond(nil)
+		return nil
+	case <-r.closed:
+		return errInstallEnded
+	case <-r.from.Done():
+		return link.ErrClosed
+	case <-timer.C:
+		return os.ErrDeadlineExceeded
 	}
-	var raw [headerBytes]byte
-	h, err := r.rc.readHeader(&raw)
-	if err != nil {
-		return err
-	}
-	chunkSize := int(min(r.left, chunkBytes))
-	if h.kind != kindChunk || h.request != r.request || h.length != chunkSize {
-		return fmt.Errorf(
-			"unexpected frame (kind %d, %d bytes, request %d), expected a snapshot chunk (%d bytes, request %d): %w",
-			h.kind, h.length, h.request, chunkSize, r.request, ErrFrame)
-	}
-	if r.buf == nil {
-		r.buf = make([]byte, chunkSize) // no later chunk is larger than the first
-	}
-	chunk := r.buf[:chunkSize]
-	if _, err := io.ReadFull(r.rc.br, chunk); err != nil {
-		return err
-	}
-	if err := verifyChecksum(&raw, h, chunk); err != nil {
-		return err
-	}
-	r.t.counters.receivedMore(ClassInstall, headerBytes+chunkSize)
-	r.chunk = chunk
-	r.left -= int64(chunkSize)
-	return nil
 }

@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/transport/link"
+
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 )
@@ -32,7 +34,7 @@ func (p *pair) install(req *raft.InstallSnapshotRequest, data io.Reader) (raft.I
 
 // Snapshots of all sizes arrive complete.
 func TestInstallSnapshotDeliversSnapshotsOfAllSizes(t *testing.T) {
-	for _, size := range []int{0, 1, 1000, chunkBytes - 1, chunkBytes, chunkBytes + 1, 3*chunkBytes + 7} {
+	for _, size := range []int{0, 1, 1000, chunkBytes - 1, chunkBytes, chunkBytes + 1, (chunkWindow+3)*chunkBytes + 7} {
 		synctest.Test(t, func(t *testing.T) {
 			want := make([]byte, size)
 			rand.New(rand.NewSource(int64(size))).Read(want)
@@ -54,8 +56,7 @@ func TestInstallSnapshotDeliversSnapshotsOfAllSizes(t *testing.T) {
 			require.True(t, bytes.Equal(want, got), "%d bytes", size)
 			synctest.Wait()
 			require.False(t, p.called.Installing())
-			require.Zero(t, p.called.Stats().Connections, "its connection is not kept")
-			require.Empty(t, p.caller.conns)
+			require.Empty(t, p.called.bodies.readers)
 			sent, received := p.caller.Stats().Traffic[ClassInstall], p.called.Stats().Traffic[ClassInstall]
 			require.EqualValues(t, 1, received.ReceivedRequests)
 			require.Equal(t, sent.SentBytes, received.ReceivedBytes)
@@ -170,8 +171,8 @@ func TestInstallSnapshotFailsOnSizeMismatch(t *testing.T) {
 		},
 		{name: "long", size: 1000, data: zeros{}, want: ErrSnapshotBody},
 		{name: "unreadable", size: 1000, data: iotest.ErrReader(broken), want: broken},
-		{name: "negative", size: -1, data: zeros{}, want: ErrTooLarge},
-		{name: "too large", size: MaxSnapshotBytes + 1, data: zeros{}, want: ErrTooLarge},
+		{name: "negative", size: -1, data: zeros{}, want: link.ErrTooLarge},
+		{name: "too large", size: MaxSnapshotBytes + 1, data: zeros{}, want: link.ErrTooLarge},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -190,53 +191,66 @@ func TestInstallSnapshotFailsOnSizeMismatch(t *testing.T) {
 	}
 }
 
-// If the next frame is not the body's next chunk, raft's reader gets an error within a limited
-// time.
+// If the next chunk of the body does not arrive, raft's reader gets an error within a limited time.
 func TestInstallSnapshotFailsOnMalformedBody(t *testing.T) {
-	full := make([]byte, chunkBytes)
-	tests := []struct {
-		name   string
-		frames [][]byte
-		want   Faults
+	chunk := func(transfer byte, size int) []byte { return append([]byte{transfer}, make([]byte, size)...) }
+	full := chunk(1, chunkBytes)
+	for name, tt := range map[string]struct {
+		chunks [][]byte
+		closes bool
 	}{
-		{"silence", nil, Faults{ClosedTimeout: 1}},
-		{"another request", [][]byte{rawFrame(kindChunk, 2, full)}, Faults{ClosedBadFrame: 1}},
-		{"no chunk", [][]byte{rawFrame(kindAppend, 1, full)}, Faults{ClosedBadFrame: 1}},
-		{"a small chunk that is not the last", [][]byte{rawFrame(kindChunk, 1, full[:10])}, Faults{ClosedBadFrame: 1}},
-		{"an empty chunk", [][]byte{rawFrame(kindChunk, 1, nil)}, Faults{ClosedBadFrame: 1}},
-		{"a chunk beyond the limit", [][]byte{claim(kindChunk, chunkBytes+1)}, Faults{ClosedBadFrame: 1}},
-		{"a flipped bit", [][]byte{flip(rawFrame(kindChunk, 1, full), 5000)}, Faults{ClosedBadFrame: 1}},
-		{"the last chunk too large", [][]byte{rawFrame(kindChunk, 1, full), rawFrame(kindChunk, 1, full)}, Faults{ClosedBadFrame: 1}},
-		{"an end", [][]byte{rawFrame(kindChunk, 1, full), {}}, Faults{ClosedTruncated: 1}},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
+		"silence":                            {},
+		"another transfer":                   {chunks: [][]byte{chunk(2, chunkBytes), chunk(2, 10)}},
+		"a small chunk that is not the last": {chunks: [][]byte{chunk(1, 10), full}},
+		"an empty chunk":                     {chunks: [][]byte{chunk(1, 0), full, chunk(1, 10)}},
+		"a chunk beyond the limit":           {chunks: [][]byte{chunk(1, chunkBytes+10)}},
+		"the last chunk too large":           {chunks: [][]byte{full, full}},
+		"an end":                             {chunks: [][]byte{full}, closes: true},
+	} {
+		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var read error
+				read := make(chan error, 1)
 				p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
-					_, read = io.Copy(io.Discard, rpc.Reader)
-					return nil, read
+					_, err := io.Copy(io.Discard, rpc.Reader)
+					read <- err
+					return nil, err
 				})
 				begin := time.Now()
-				c := p.rawConn(t)
-				_, err := c.Write(rawFrame(kindInstall, 1, appendInstallRequest(nil, toS2, install(1, 9, chunkBytes+10))))
-				require.NoError(t, err)
-				for _, f := range tt.frames {
-					if len(f) == 0 {
-						c.Close()
-						break
-					}
-					_, _ = c.Write(f) // fails when the server has closed the connection
+				p.link().Notify(link.KindInstall, appendInstallRequest([]byte{1}, toS2, install(1, 9, chunkBytes+10)))
+				for _, payload := range tt.chunks {
+					p.link().Notify(link.KindChunk, payload)
 				}
-				_, _ = io.Copy(io.Discard, c)
 				synctest.Wait()
-				require.ErrorIs(t, read, ErrSnapshotBody)
-				require.LessOrEqual(t, time.Since(begin), 2*DefaultInstallProgressTimeout)
-				require.Equal(t, tt.want, p.called.Stats().Faults)
-				require.Zero(t, p.called.Stats().Connections)
+				if tt.closes {
+					p.caller.cfg.Links.Close()
+				}
+				require.ErrorIs(t, <-read, ErrSnapshotBody)
+				require.LessOrEqual(t, time.Since(begin), DefaultInstallProgressTimeout)
 			})
 		})
 	}
+}
+
+// A chunk beyond the window is dropped, and no later chunk may take its place.
+func TestInstallSnapshotFailsIfWindowIsExceeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const chunks = chunkWindow + 2
+		p := newPair(t, nil, nil)
+		consumer := p.called.Raft().Consumer()
+		full := append([]byte{1}, make([]byte, chunkBytes)...)
+		p.link().Notify(link.KindInstall, appendInstallRequest([]byte{1}, toS2, install(1, 9, chunks*chunkBytes)))
+		for range chunks {
+			p.link().Notify(link.KindChunk, full)
+		}
+		synctest.Wait()
+		rpc := <-consumer
+		defer rpc.Respond(nil, ErrSnapshotBody)
+		_, err := io.CopyN(io.Discard, rpc.Reader, chunkBytes)
+		require.NoError(t, err)
+		p.link().Notify(link.KindChunk, full)
+		_, err = io.Copy(io.Discard, rpc.Reader)
+		require.ErrorIs(t, err, ErrSnapshotBody)
+	})
 }
 
 // The sender times out if the receiver stops reading or never responds.
@@ -255,7 +269,7 @@ func TestInstallSnapshotTimesOutOnStalledReceiver(t *testing.T) {
 
 		begin = time.Now()
 		_, err = p.install(install(1, 9, 3), zerosOf(3))
-		require.ErrorContains(t, err, ErrBusy.Error(), "the first is still with raft")
+		require.Error(t, err, "the first is still with raft")
 		require.Equal(t, DefaultInstallProgressTimeout, time.Since(begin))
 	})
 	synctest.Test(t, func(t *testing.T) {
@@ -280,7 +294,7 @@ func TestInstallSnapshotCanBeRejectedBeforeBodyIsRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, func(raft.RPC) (any, error) { return nil, raft.ErrUnsupportedProtocol })
 		_, err := p.install(install(1, 9, 1<<20), zerosOf(1<<20))
-		require.ErrorIs(t, err, ErrRemote)
+		require.ErrorIs(t, err, link.ErrRemote)
 		require.ErrorContains(t, err, raft.ErrUnsupportedProtocol.Error())
 	})
 }

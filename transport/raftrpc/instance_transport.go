@@ -1,15 +1,15 @@
 package raftrpc
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"holdfast/internal/invariant"
+	"holdfast/transport/link"
 
 	"github.com/hashicorp/raft"
 )
@@ -25,9 +25,6 @@ type instanceTransport struct {
 	ctx    context.Context // canceled when the instance is retired or the Transport is closed
 	cancel context.CancelFunc
 
-	mu       sync.Mutex
-	inflight []*rpcConn // requests awaiting a response; closed when the instance is retired
-
 	// consumer is unbuffered, so an RPC is always owned either by this package, which can fail it, or by raft, which
 	// will respond to it.
 	consumer chan raft.RPC
@@ -41,53 +38,6 @@ func newInstanceTransport(t *Transport) *instanceTransport {
 	it := &instanceTransport{t: t, consumer: make(chan raft.RPC), turn: make(chan struct{}, 1)}
 	it.ctx, it.cancel = context.WithCancel(t.ctx)
 	return it
-}
-
-// retire aborts the instance's in-flight requests and causes later calls to fail.
-func (it *instanceTransport) retire() {
-	it.cancel()
-	it.mu.Lock()
-	defer it.mu.Unlock()
-	for _, rc := range it.inflight {
-		rc.conn.Close()
-	}
-}
-
-// addInflight registers the connection of a request, so that retire closes it.
-func (it *instanceTransport) addInflight(rc *rpcConn) {
-	it.mu.Lock()
-	defer it.mu.Unlock()
-	it.inflight = append(it.inflight, rc)
-	if it.ctx.Err() != nil { // retire has run already, and has missed this connection
-		rc.conn.Close()
-	}
-}
-
-// removeInflight unregisters the connection of a finished request and reports whether the instance is still active. If
-// not, the connection has been closed.
-func (it *instanceTransport) removeInflight(rc *rpcConn) (active bool) {
-	it.mu.Lock()
-	defer it.mu.Unlock()
-	if i := slices.Index(it.inflight, rc); i >= 0 {
-		it.inflight = slices.Delete(it.inflight, i, i+1)
-	}
-	return it.ctx.Err() == nil
-}
-
-// verifyReleased checks that the connection of a finished request is no longer registered as in flight. Otherwise it could
-// be closed during a later request.
-func (it *instanceTransport) verifyReleased(rc *rpcConn) error {
-	it.mu.Lock()
-	inflight := slices.Contains(it.inflight, rc)
-	it.mu.Unlock()
-
-	monitor := &it.t.monitor
-	monitor.mu.Lock()
-	defer monitor.mu.Unlock()
-	if inflight || slices.Contains(monitor.appends, rc) {
-		return fmt.Errorf("raftrpc: a finished request to %s is still registered", rc.peer)
-	}
-	return nil
 }
 
 // Consumer returns the channel from which raft receives inbound RPCs.
@@ -118,8 +68,8 @@ func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 // which builds new args for each call, reads args.Entries afterward to update the follower's progress, and then sends
 // the rest.
 //
-// Redundant heartbeats are skipped (see [heartbeatSuppressor]). Other requests to an unresponsive peer are delayed (see
-// [delayedRequest]).
+// Redundant heartbeats are skipped (see [heartbeatSuppressor]). Other requests are sent again if they fail (see
+// resendAppend).
 func (it *instanceTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
@@ -139,9 +89,15 @@ func (it *instanceTransport) AppendEntries(
 	if err := it.checkTerm(id, args.Term); err != nil {
 		return err
 	}
+	args.Entries = args.Entries[:fitEntries(args.Entries)]
+	for _, e := range args.Entries {
+		if e.Type == TermOnly {
+			return fmt.Errorf("raftrpc: append to %s at %s: entry %d: %w", id, target, e.Index, ErrTermOnly)
+		}
+	}
 	err := it.append(ClassAppend, id, target, args, resp)
 	if err != nil {
-		err = it.delayAppend(id, target, args, resp, err)
+		err = it.resendAppend(id, target, args, resp, err)
 	}
 	if err != nil {
 		return err
@@ -198,16 +154,11 @@ func (it *instanceTransport) append(
 	t := it.t
 	began := time.Now()
 	number := t.lastNumber.Add(1) // assigned before sending, as linearizable reads require
-	req := outboundRequest{class: class, kind: kindAppend, target: id, addr: target, timeout: t.cfg.HeartbeatTimeout}
+	req := outboundRequest{class: class, kind: link.KindHeartbeat, target: id, addr: target, timeout: t.cfg.HeartbeatTimeout}
 	if class == ClassAppend {
+		req.kind = link.KindAppend
 		req.timeout = t.cfg.AppendTimeout
 		req.hasEntries = len(args.Entries) > 0
-		args.Entries = args.Entries[:fitEntries(args.Entries)]
-		for _, e := range args.Entries {
-			if e.Type == TermOnly {
-				return fmt.Errorf("raftrpc: append to %s at %s: entry %d: %w", id, target, e.Index, ErrTermOnly)
-			}
-		}
 	}
 	req.encode = func(b []byte, e envelope) []byte { return appendAppendRequest(b, e, args) }
 	req.decode = func(payload []byte) error { return decodeAppendResponse(payload, resp) }
@@ -237,7 +188,9 @@ func (it *instanceTransport) append(
 	}
 
 	t.progress.record(id, target, args, number, began)
-	t.suppressor.recordSuccess(id, req.class == ClassHeartbeat, args.Term, number, began)
+	if class == ClassAppend {
+		t.suppressor.recordSuccess(id, args.Term, number, began)
+	}
 	if onConfirmed := t.onConfirmed.Load(); onConfirmed != nil {
 		(*onConfirmed)(id, args.Term, number)
 	}
@@ -254,7 +207,7 @@ func (it *instanceTransport) RequestVote(
 	}
 	_, err := it.call(outboundRequest{
 		class:    ClassVote,
-		kind:     kindVote,
+		kind:     link.KindVote,
 		target:   id,
 		addr:     target,
 		timeout:  it.t.cfg.VoteTimeout,
@@ -269,14 +222,12 @@ func (it *instanceTransport) RequestVote(
 func (it *instanceTransport) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
-	if args.Term > 0 { // term 0 is a start announcement (see AnnounceStart)
-		if err := it.t.cfg.CheckCampaign(args.LastLogIndex, args.LastLogTerm); err != nil {
-			return err
-		}
+	if err := cmp.Or(it.t.cfg.CheckCampaign(args.LastLogIndex, args.LastLogTerm), it.t.cfg.CheckPreVote()); err != nil {
+		return err
 	}
 	_, err := it.call(outboundRequest{
 		class:    ClassVote,
-		kind:     kindPreVote,
+		kind:     link.KindPreVote,
 		target:   id,
 		addr:     target,
 		timeout:  it.t.cfg.VoteTimeout,
@@ -293,7 +244,7 @@ func (it *instanceTransport) TimeoutNow(
 ) error {
 	_, err := it.call(outboundRequest{
 		class:   ClassVote,
-		kind:    kindTimeoutNow,
+		kind:    link.KindTimeoutNow,
 		target:  id,
 		addr:    target,
 		timeout: it.t.cfg.VoteTimeout,
@@ -344,17 +295,4 @@ func Qualify(addr raft.ServerAddress, id raft.ServerID) raft.ServerAddress {
 func HostPort(addr raft.ServerAddress) raft.ServerAddress {
 	hostPort, _, _ := strings.Cut(string(addr), "/")
 	return raft.ServerAddress(hostPort)
-}
-
-// abandonRequests closes the connections of in-flight AppendEntries and InstallSnapshot requests to a peer, except for
-// heartbeats.
-func (it *instanceTransport) abandonRequests(peer raft.ServerID) {
-	it.mu.Lock()
-	defer it.mu.Unlock()
-	for _, rc := range it.inflight {
-		replicates := rc.class == ClassAppend || rc.class == ClassInstall
-		if rc.peer == peer && replicates {
-			rc.conn.Close()
-		}
-	}
 }

@@ -5,14 +5,13 @@ package raftrpc
 import (
 	"context"
 	"errors"
-	"net"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"holdfast/transport/link"
 	"holdfast/transport/transporttest"
 
 	"github.com/hashicorp/raft"
@@ -105,74 +104,30 @@ func TestRemoteErrorTextIsPreserved(t *testing.T) {
 			return nil, context.DeadlineExceeded
 		})
 		_, err := p.append(heartbeat(1))
-		require.ErrorIs(t, err, ErrRemote)
+		require.ErrorIs(t, err, link.ErrRemote)
 		require.ErrorContains(t, err, context.DeadlineExceeded.Error())
 		require.ErrorContains(t, err, "heartbeat to s2 at s2:2380")
 	})
 }
 
-// Heartbeats get through while a large AppendEntries blocks its own connection.
-func TestHeartbeatsUseSeparateConnection(t *testing.T) {
+// Heartbeats get through while a large AppendEntries is still on its way.
+func TestHeartbeatsOvertakeLargeAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := transporttest.NewMemory()
-		called := newTransport(t, network, "s2", nil)
-		attachFake(t, called, agree)
-		slow := &slowConns{}
-		caller := newTransport(t, network, "s1", func(c *Config) { c.Dial = slow.wrap(c.Dial) })
-		it := attachFake(t, caller, agree)
-
+		p := newPair(t, nil, agree)
+		p.network.SetRoundTrip(10 * time.Millisecond) // a connection carries one buffer per delay
 		appended := make(chan error, 1)
 		go func() {
-			appended <- it.AppendEntries("s2", "s2:2380", entries(1, 0, strings.Repeat("x", 1<<20)),
-				new(raft.AppendEntriesResponse))
+			_, err := p.append(entries(1, 0, strings.Repeat("x", 20*transporttest.BufferSize)))
+			appended <- err
 		}()
-		synctest.Wait() // the AppendEntries is blocked in its write
+		synctest.Wait()
 		for range 5 {
-			require.NoError(t, it.AppendEntries("s2", "s2:2380", heartbeat(1), new(raft.AppendEntriesResponse)))
+			_, err := p.append(heartbeat(1))
+			require.NoError(t, err)
 		}
 		require.Empty(t, appended)
-		slow.release()
 		require.NoError(t, <-appended)
-		require.Len(t, slow.all, 2)
 	})
-}
-
-// slowConns blocks writes of more than one packet until release.
-type slowConns struct {
-	mu   sync.Mutex
-	all  []*slowConn
-	free chan struct{}
-}
-
-type slowConn struct {
-	net.Conn
-	free chan struct{}
-}
-
-func (s *slowConns) wrap(
-	dial func(context.Context, string) (net.Conn, error),
-) func(context.Context, string) (net.Conn, error) {
-	s.free = make(chan struct{})
-	return func(ctx context.Context, addr string) (net.Conn, error) {
-		c, err := dial(ctx, addr)
-		if err != nil {
-			return nil, err
-		}
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		sc := &slowConn{Conn: c, free: s.free}
-		s.all = append(s.all, sc)
-		return sc, nil
-	}
-}
-
-func (s *slowConns) release() { close(s.free) }
-
-func (c *slowConn) Write(b []byte) (int, error) {
-	if len(b) > 1500 {
-		<-c.free
-	}
-	return c.Conn.Write(b)
 }
 
 // Heartbeats and other AppendEntries each fail after their own timeout.
@@ -188,34 +143,34 @@ func TestHeartbeatsAndAppendsHaveSeparateTimeouts(t *testing.T) {
 		begin := time.Now()
 		_, err = p.realHeartbeat(1)
 		require.Error(t, err)
-		require.InDelta(t, DefaultHeartbeatTimeout, time.Since(begin), float64(time.Millisecond))
-
-		begin = time.Now()
-		_, err = p.append(heartbeat(1)) // dials a new connection: the old one is closed
-		require.Error(t, err)
-		require.InDelta(t, DefaultHeartbeatTimeout, time.Since(begin), float64(time.Millisecond))
+		require.InDelta(t, DefaultHeartbeatTimeout, time.Since(begin), float64(10*time.Millisecond))
 
 		begin = time.Now()
 		_, err = p.append(entries(1, 1, "b"))
 		require.Error(t, err)
-		require.InDelta(t, dialTimeout, time.Since(begin), float64(time.Millisecond), "dials time out too")
+		require.InDelta(t, DefaultAppendTimeout, time.Since(begin), float64(10*time.Millisecond))
+
+		begin = time.Now()
+		_, err = p.append(entries(1, 1, "b"))
+		require.Error(t, err)
+		require.Equal(t, DefaultHeartbeatTimeout, time.Since(begin), "the wait for a link is short")
 	})
 }
 
 func TestAppendTimeoutScalesWithSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
-			time.Sleep(time.Hour)
+			time.Sleep(2 * time.Minute)
 			return agree(rpc)
 		})
 		begin := time.Now()
 		_, err := p.append(entries(1, 0, strings.Repeat("x", 2<<20)))
 		require.Error(t, err)
-		require.InDelta(t, DefaultAppendTimeout+2*time.Second, time.Since(begin), float64(100*time.Millisecond))
+		require.InDelta(t, DefaultAppendTimeout+64*time.Second, time.Since(begin), float64(100*time.Millisecond))
 	})
 }
 
-// A request gets its number before its connection is opened and before any byte is written.
+// A request gets its number before it is sent.
 // Confirmations are reported only for success in the request's term.
 func TestRequestIsNumberedBeforeItIsSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -227,13 +182,11 @@ func TestRequestIsNumberedBeforeItIsSent(t *testing.T) {
 			return &a, nil
 		})
 		var caller *Transport
-		var startedAtDial, startedAtWrite uint64
+		var startedAtSend uint64
 		caller = newTransport(t, network, "s1", func(c *Config) {
-			dial := c.Dial
-			c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-				startedAtDial = caller.LastRequestNumber()
-				conn, err := dial(ctx, addr)
-				return &writeHook{Conn: conn, hook: func() { startedAtWrite = caller.LastRequestNumber() }}, err
+			c.CheckPeer = func(*link.Link) error {
+				startedAtSend = caller.LastRequestNumber()
+				return nil
 			}
 		})
 		it := attachFake(t, caller, agree)
@@ -252,10 +205,9 @@ func TestRequestIsNumberedBeforeItIsSent(t *testing.T) {
 		require.Zero(t, caller.LastRequestNumber())
 		response.Term = 5
 		require.NoError(t, send(heartbeat(5)))
-		require.EqualValues(t, 1, startedAtDial)
-		require.EqualValues(t, 1, startedAtWrite)
+		require.EqualValues(t, 1, startedAtSend)
 		require.NoError(t, send(entries(5, 0, "a")))
-		require.EqualValues(t, 2, startedAtWrite)
+		require.EqualValues(t, 2, startedAtSend)
 		require.Equal(t, []confirmation{{peer: "s2", term: 5, number: 1}, {peer: "s2", term: 5, number: 2}}, got)
 
 		got = nil
@@ -275,16 +227,6 @@ func TestRequestIsNumberedBeforeItIsSent(t *testing.T) {
 		require.Empty(t, got)
 		require.Zero(t, called.LastRequestNumber())
 	})
-}
-
-type writeHook struct {
-	net.Conn
-	hook func()
-}
-
-func (w *writeHook) Write(b []byte) (int, error) {
-	w.hook()
-	return w.Conn.Write(b)
 }
 
 // If not all entries fit into one request, some are sent, and args.Entries afterwards contains only
@@ -310,8 +252,8 @@ func TestLargeAppendIsTruncated(t *testing.T) {
 		require.Len(t, req.Entries, 1)
 		require.Len(t, got.Entries[0].Data, MaxReplicatedEntryBytes)
 
-		_, err = p.append(entries(1, 10, strings.Repeat("y", MaxFrameBytes)))
-		require.ErrorIs(t, err, ErrTooLarge)
+		_, err = p.append(entries(1, 10, strings.Repeat("y", link.MaxPayloadBytes)))
+		require.ErrorIs(t, err, link.ErrTooLarge)
 	})
 }
 
@@ -325,14 +267,14 @@ func TestRPCForWrongMemberIsRejected(t *testing.T) {
 		})
 		var a raft.AppendEntriesResponse
 		err := p.h.AppendEntries("s3", "s2:2380", heartbeat(1), &a)
-		require.ErrorContains(t, err, ErrWrongServer.Error())
+		require.ErrorIs(t, err, ErrWrongServer)
 		var v raft.RequestVoteResponse
-		err = p.h.RequestVote("s3", "s2:2380", &raft.RequestVoteRequest{Term: 1}, &v)
-		require.ErrorContains(t, err, "target ID is s3, local ID is s2")
+		err = p.h.RequestVote("s3", "s2:2380", &raft.RequestVoteRequest{RPCHeader: headerOf("s1"), Term: 1}, &v)
+		require.ErrorContains(t, err, "its ID is s2")
 		var i raft.InstallSnapshotResponse
 		err = p.h.InstallSnapshot("s3", "s2:2380", install(1, 9, 3), &i, strings.NewReader("abc"))
-		require.Error(t, err, "which one depends on how much of the body was out")
-		require.EqualValues(t, 3, p.called.Stats().RejectedWrongServer)
+		require.ErrorIs(t, err, ErrWrongServer)
+		require.Zero(t, p.called.Stats().Traffic)
 	})
 }
 
@@ -368,8 +310,5 @@ func TestRejectedCampaignRequestsNoVotes(t *testing.T) {
 			}, &preVote), tt.want)
 			require.Equal(t, tt.want == nil, vote.Granted && preVote.Granted)
 		}
-		announcement := &raft.RequestPreVoteRequest{RPCHeader: headerOf("s1")}
-		require.NoError(t, p.h.RequestPreVote("s2", "s2:2380", announcement, new(raft.RequestPreVoteResponse)),
-			"a start announcement is not a campaign")
 	})
 }

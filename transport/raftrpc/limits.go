@@ -1,19 +1,21 @@
 package raftrpc
 
-import "time"
+import (
+	"time"
 
-// Limits on the memory, connections and time that a faulty or malicious peer can consume.
+	"holdfast/transport/link"
+)
+
+// Limits on the memory and time that a faulty or malicious peer can consume.
 const (
-	// MaxFrameBytes is the maximum payload size of a frame.
-	MaxFrameBytes = 32 << 20
 	// MaxReplicatedEntryBytes is the maximum size of a raft entry's data and extensions. Proposals must stay below it,
 	// because the leader could append a larger entry but never replicate it.
-	MaxReplicatedEntryBytes = MaxFrameBytes - 64<<10
+	MaxReplicatedEntryBytes = link.MaxPayloadBytes - 64<<10
 	// MaxSnapshotBytes is the largest snapshot that can be installed.
 	MaxSnapshotBytes = 16 << 30
 
 	// appendSoftBytes is the size at which no more entries are added to an AppendEntries. raft limits only the entry
-	// count, and entry sizes vary widely, so one request could otherwise occupy its connection for seconds. The first
+	// count, and entry sizes vary widely, so one request could otherwise occupy its link for seconds. The first
 	// entry is always sent.
 	appendSoftBytes = 4 << 20
 	// catchUpBytes is the size up to which committed entries are added to an AppendEntries for a lagging peer.
@@ -26,44 +28,29 @@ const (
 	maxPeersBytes = 4 << 10
 	// maxConfigurationBytes is the maximum size of an encoded raft configuration.
 	maxConfigurationBytes = 256 << 10
-	// maxSmallBytes is the maximum size of a payload without entries or snapshot data.
-	maxSmallBytes = 8 << 10
-	// maxErrorBytes is the length to which error text is truncated before it is sent.
-	maxErrorBytes = 1 << 10
 	// chunkBytes is the size of every snapshot chunk but the last. Together with InstallProgressTimeout, it sets the
 	// minimum transfer rate.
 	chunkBytes = 256 << 10
-	// firstReadBytes is the initial buffer size for a frame. The buffer doubles as data arrives, so a header that
-	// declares a large length costs little memory.
-	firstReadBytes = 256 << 10
-	// maxInboundBytes is the maximum total size of the inbound request payloads in memory.
-	maxInboundBytes = 256 << 20
+	// chunkWindow is the number of snapshot chunks that can be in flight.
+	chunkWindow = 16
 	// maxPooledBufferBytes is the largest outbound buffer that is kept for reuse.
 	maxPooledBufferBytes = 1 << 20
 
-	// maxInboundConns is the maximum number of inbound connections. Additional connections are closed immediately. A
-	// healthy peer uses three.
-	maxInboundConns = 128
-	// maxIdleConns is the maximum number of idle outbound connections.
-	maxIdleConns = 64
-	// maxTrackedPeers is the maximum number of peers for which statistics, last contact and responsiveness are tracked.
+	// maxInboundRequests is the maximum number of requests that wait for raft.
+	maxInboundRequests = 256
+	// maxTrackedPeers is the maximum number of peers for which statistics and last contact are tracked.
 	maxTrackedPeers = 256
 	// MaxProgress is the maximum number of followers whose Progress is tracked. A cluster must have fewer members, or
 	// the leader could reject a safe membership change as unsafe.
 	MaxProgress = 256
 
-	// responseTimeout bounds writing a response.
-	responseTimeout = 10 * time.Second
-	// dialTimeout bounds dialing, including the TLS handshake. A dial can outlive the RPC that started it.
-	dialTimeout = 5 * time.Second
-	// voteIdleTimeouts is how long an idle vote connection is kept, in units of Config.VoteTimeout. It covers the next
-	// election round. An older connection may be dead, and a lost vote can cost an election.
-	voteIdleTimeouts = 2
 	// maxRaftWait is the longest time that an RPC waits for raft to receive it.
 	maxRaftWait = time.Minute
-	// bytesPerSecond is the minimum network throughput that the timeouts allow for.
-	bytesPerSecond = 1 << 20
-	// acceptBackoffMin and acceptBackoffMax bound the backoff after a failed Accept.
-	acceptBackoffMin = 5 * time.Millisecond
-	acceptBackoffMax = time.Second
+	// minBytesPerSecond is the network throughput that the timeout of a request allows for. It can be this low because a
+	// link that stops making progress is replaced much sooner.
+	minBytesPerSecond = 32 << 10
+	// restoreBytesPerSecond is the speed of a snapshot restore that the timeout of an install allows for.
+	restoreBytesPerSecond = 1 << 20
+	// resendInterval is the longest pause before a failed AppendEntries is sent again.
+	resendInterval = 100 * time.Millisecond
 )

@@ -8,10 +8,14 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"holdfast/internal/invariant"
 	"holdfast/transport"
+	"holdfast/transport/link"
 	"holdfast/transport/transporttest"
 
 	"github.com/hashicorp/raft"
@@ -24,46 +28,52 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// newMux opens port 2380 of the host called id.
-func newMux(t *testing.T, m *transporttest.Memory, id string) *transport.Mux {
-	t.Helper()
-	l, err := m.Host(id).Listen(":2380")
-	require.NoError(t, err)
-	mux := transport.NewMux(l, transport.ClusterIdentity{})
-	t.Cleanup(func() { mux.Close() })
-	return mux
-}
-
-// testConfig is the configuration of server id behind mux, on the host of the
-// same name.
-func testConfig(m *transporttest.Memory, mux *transport.Mux, id string) Config {
-	return Config{
-		LocalID:      raft.ServerID(id),
-		LocalAddr:    raft.ServerAddress(id + ":2380"),
-		Listener:     mux.Listener(transport.ProtoRaft),
-		AppliedIndex: func() uint64 { return 0 },
+// newLinks returns the links of server id, which listens on port and keeps links to peers.
+func newLinks(t testing.TB, network transport.Network, port net.Listener, id string, peers ...string) *link.Manager {
+	mux := transport.NewMux(port, transport.ClusterIdentity{})
+	links := link.NewManager(link.Config{
+		MemberID: id,
+		Addr:     port.Addr().String(),
+		Mux:      mux,
+		Peers:    func() []string { return peers },
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			c, _, err := transport.DialProto(ctx, m.Host(id), addr, transport.ProtoRaft, transport.ClusterIdentity{})
+			c, _, err := transport.DialProto(ctx, network, addr, transport.ProtoLink, transport.ClusterIdentity{})
 			return c, err
 		},
-	}
+	})
+	t.Cleanup(func() {
+		links.Close()
+		require.NoError(t, mux.Close())
+		require.Zero(t, links.Stats().InboundBytes, "every request gets a response")
+	})
+	return links
 }
 
-// newTransport starts server id; change may alter its configuration.
+// newTransport starts server id, one of s1 to s3, on the host of the same name; change may alter its configuration.
 func newTransport(t *testing.T, m *transporttest.Memory, id string, change func(*Config)) *Transport {
 	t.Helper()
-	cfg := testConfig(m, newMux(t, m, id), id)
+	addr := id + ":2380"
+	port, err := m.Host(id).Listen(addr)
+	require.NoError(t, err)
+	peers := slices.DeleteFunc([]string{"s1:2380", "s2:2380", "s3:2380"}, func(peer string) bool { return peer == addr })
+	return startTransport(t, newLinks(t, m.Host(id), port, id, peers...), id, addr, change)
+}
+
+func startTransport(t testing.TB, links *link.Manager, id, addr string, change func(*Config)) *Transport {
+	t.Helper()
+	cfg := Config{
+		LocalID:      raft.ServerID(id),
+		LocalAddr:    raft.ServerAddress(addr),
+		Links:        links,
+		AppliedIndex: func() uint64 { return 0 },
+	}
 	if change != nil {
 		change(&cfg)
 	}
-	return startTransport(t, cfg)
-}
-
-func startTransport(t *testing.T, cfg Config) *Transport {
-	t.Helper()
 	tr, err := New(cfg)
 	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, tr.Close()) })
+	t.Cleanup(tr.Close)
+	links.Start()
 	return tr
 }
 
@@ -111,6 +121,7 @@ func newPair(t *testing.T, change func(*Config), f handlerFunc) *pair {
 	}
 	p.caller = newTransport(t, p.network, "s1", change)
 	p.h = attachFake(t, p.caller, func(raft.RPC) (any, error) { return nil, errors.New("s1 must not receive RPCs") })
+	synctest.Wait() // until the link is established
 	return p
 }
 
@@ -175,23 +186,7 @@ func entries(term, prev uint64, data ...string) *raft.AppendEntriesRequest {
 	return r
 }
 
-// rawConn opens a connection to s2 on which a test sends any bytes.
-func (p *pair) rawConn(t *testing.T) net.Conn {
-	t.Helper()
-	c, _, err := transport.DialProto(t.Context(), p.network.Host("s1"), "s2:2380", transport.ProtoRaft,
-		transport.ClusterIdentity{})
-	require.NoError(t, err)
-	t.Cleanup(func() { c.Close() })
-	return c
-}
+// link returns s1's link to s2, over which a test can send any payload.
+func (p *pair) link() *link.Link { return p.caller.linkTo("s2", "s2:2380") }
 
-// rawFrame is a complete frame.
-func rawFrame(k kind, request uint32, payload []byte) []byte {
-	b := append(startFrame(nil, k, request), payload...)
-	if err := finishFrame(b, 0); err != nil {
-		panic(err)
-	}
-	return b
-}
-
-var toS2 = envelope{target: "s2", timeout: 1e9}
+var toS2 = envelope{timeout: time.Second}

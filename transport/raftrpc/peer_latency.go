@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// timeoutLatencies is the minimum timeout of a request, in multiples of Config.Latency. It allows for a
-// new connection with TLS and a cluster secret, which takes up to six round trips.
+// timeoutLatencies is the minimum timeout of a request, in multiples of Config.Latency. It allows for a round trip,
+// and for the writes of this request and of the ones that raft handles before it.
 const timeoutLatencies = 7
 
 // latencyTable tracks how slowly each peer responds.
@@ -97,14 +97,14 @@ func (l *latencyTable) forgetSender() {
 	l.sender = 0
 }
 
-// latencyOf returns a peer's latency. Until the peer has responded, that is the inherited latency, as far as the duration of
-// a dial confirms it: the former leader may have been the only slow server.
-func (l *latencyTable) latencyOf(id raft.ServerID, now time.Time, dialTook time.Duration) time.Duration {
+// latencyOf returns a peer's latency. Until the peer has responded, that is the inherited latency, as far as the link's
+// round-trip time confirms it: the former leader may have been the only slow server.
+func (l *latencyTable) latencyOf(id raft.ServerID, now time.Time, roundTrip func() time.Duration) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := l.peers[id]
 	if p == nil {
-		return min(l.inherited.At(now), dialTook)
+		return min(l.inherited.At(now), 2*roundTrip())
 	}
 	return l.estimate(p, now)
 }

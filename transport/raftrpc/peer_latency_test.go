@@ -3,10 +3,11 @@ package raftrpc
 import (
 	"context"
 	"errors"
-	"net"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"holdfast/transport/link"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
@@ -42,6 +43,7 @@ func TestCandidateInheritsLatency(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPair(t, nil, agree)
 			p.network.SetRoundTrip(roundTrip)
+			time.Sleep(5 * time.Second) // until the link has measured it
 			p.caller.latencies.setSenderLatency(inherited)
 			require.NoError(t, p.h.RequestVote("s2", "s2:2380",
 				&raft.RequestVoteRequest{RPCHeader: headerOf("s1"), Term: 1}, &raft.RequestVoteResponse{}))
@@ -84,7 +86,7 @@ func TestRejectedRPCsUpdateLatencyEstimate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = 600 * time.Millisecond
 		p := newPair(t, func(c *Config) {
-			c.Admit = func(net.Conn, Class, raft.RPCHeader) error {
+			c.Admit = func(context.Context, *link.Link, Class, raft.RPCHeader) error {
 				time.Sleep(roundTrip)
 				return errors.New("not a member")
 			}
@@ -92,7 +94,7 @@ func TestRejectedRPCsUpdateLatencyEstimate(t *testing.T) {
 		for range 2 {
 			err := p.h.RequestPreVote("s2", "s2:2380", &raft.RequestPreVoteRequest{RPCHeader: headerOf("s1"), Term: 1},
 				&raft.RequestPreVoteResponse{})
-			require.ErrorIs(t, err, ErrRemote)
+			require.ErrorIs(t, err, link.ErrRemote)
 		}
 		assert.Equal(t, roundTrip, p.caller.SlowestLatency())
 	})
@@ -102,17 +104,8 @@ func TestRejectedRPCsUpdateLatencyEstimate(t *testing.T) {
 func TestHeartbeatsAloneMeasureSlowNetwork(t *testing.T) {
 	for _, roundTrip := range []time.Duration{450 * time.Millisecond, 700 * time.Millisecond, 1200 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
-			p := newPair(t, func(c *Config) {
-				dial := c.Dial
-				c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-					time.Sleep(2 * roundTrip)
-					return dial(ctx, addr)
-				}
-				c.Admit = func(net.Conn, Class, raft.RPCHeader) error {
-					time.Sleep(roundTrip)
-					return nil
-				}
-			}, agree)
+			p := newPair(t, nil, agree)
+			p.network.SetRoundTrip(roundTrip)
 			for range 10 {
 				_, _ = p.realHeartbeat(1) // some time out, because this transport's timeouts are fixed
 			}

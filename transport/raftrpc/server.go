@@ -1,124 +1,53 @@
 package raftrpc
 
 import (
-	"errors"
+	"context"
 	"fmt"
-	"io"
-	"net"
 	"slices"
-	"time"
+
+	"holdfast/transport/link"
 
 	"github.com/hashicorp/raft"
 )
 
-// acceptLoop serves inbound connections until the listener is closed.
-func (t *Transport) acceptLoop() {
-	defer t.wg.Done()
-	backoff := acceptBackoffMin
-	for {
-		c, err := t.cfg.Listener.Accept()
-		if err != nil {
-			if errors.Is(err, net.ErrClosed) {
-				return
-			}
-			// Retry after other errors, such as running out of file descriptors.
-			timer := time.NewTimer(backoff)
-			select {
-			case <-timer.C:
-				backoff = min(2*backoff, acceptBackoffMax)
-				continue
-			case <-t.ctx.Done():
-				timer.Stop()
-				return
-			}
-		}
-		backoff = acceptBackoffMin
-		if !t.trackConn(c, inboundConn) {
-			t.counters.add(&t.counters.ClosedTooMany)
-			c.Close()
-			continue
-		}
-		t.wg.Add(1)
-		go t.serve(c)
-	}
-}
-
-// serve handles the requests on an inbound connection one at a time until an error occurs. It then reports the error
-// and the disconnect, unless the transport is closing.
-func (t *Transport) serve(c net.Conn) {
-	defer t.wg.Done()
-	defer t.closeConn(c, inboundConn)
-	rc := newRPCConn(c)
-	for {
-		err := t.serveRequest(rc)
-		if err == nil {
-			continue
-		}
-		if !errors.Is(err, io.EOF) && t.ctx.Err() == nil {
-			t.cfg.OnConnError(c.RemoteAddr(), err)
-		}
-		usedByLeader := rc.leader.ID != ""
-		if usedByLeader && t.ctx.Err() == nil {
-			t.cfg.OnDisconnect(rc.leader)
-		}
+// receive decodes a request, and handles it on a new goroutine.
+func (t *Transport) receive(req *link.Request) {
+	rpc, err := decodeRequest(req.Kind, req.Payload)
+	if err != nil {
+		t.counters.add(&t.counters.RejectedMalformed)
+		req.Fail(err)
 		return
 	}
-}
+	t.counters.received(rpc.class, link.HeaderBytes+len(req.Payload))
+	if t.inbound.Add(1) > maxInboundRequests {
+		t.inbound.Add(-1)
+		req.Fail(ErrBusy)
+		return
+	}
 
-// errCloseConn closes a connection after its last response. It wraps io.EOF so that it is not reported as a peer error.
-var errCloseConn = fmt.Errorf("the connection will be closed after this response: %w", io.EOF)
-
-// serveRequest reads one request, handles it and responds. After an error the connection is closed. io.EOF indicates a
-// clean close.
-func (t *Transport) serveRequest(rc *rpcConn) error {
-	// The payload counts toward the memory limit of all inbound requests until this one has been handled.
-	reserved := 0
-	defer func() { t.inboundBytes.Add(-int64(reserved)) }()
-	reserve := func(n int) error {
-		if t.inboundBytes.Add(int64(n)) > maxInboundBytes {
-			t.inboundBytes.Add(-int64(n))
-			return fmt.Errorf("pending inbound requests are using %d bytes: %w", maxInboundBytes, ErrTooLarge)
+	if install, ok := rpc.command.(*raft.InstallSnapshotRequest); ok {
+		rpc.body = t.openBody(req.Link, rpc.transfer, install.Size) // before the first chunk is received
+	}
+	req.Go(func() {
+		defer t.inbound.Add(-1)
+		if rpc.body != nil {
+			defer rpc.body.close()
 		}
-		reserved += n
-		return nil
-	}
-
-	f, err := t.readRequest(rc, reserve)
-	if err != nil {
-		t.countReadError(err)
-		return err
-	}
-	if f.kind == kindInstall {
-		return t.serveInstall(rc, f)
-	}
-	rpc, err := decodeRequest(f)
-	if err != nil {
-		t.counters.add(&t.counters.ClosedBadFrame)
-		return err
-	}
-	t.counters.received(rpc.class, f.bytes())
-	return t.handleRequest(rc, f, rpc)
+		resp, err := t.handle(req.Link, rpc)
+		t.respond(req, resp, err)
+	})
 }
 
-// handleRequest checks the target and the sender of a decoded request, passes it to raft and responds.
-func (t *Transport) handleRequest(rc *rpcConn, f frame, rpc inboundRequest) error {
-	peer, started := startedPeer(rpc.command)
-	anyTarget := started && rpc.to.target == "" // the sender of an announcement may not have this server's ID
-	if !anyTarget && rpc.to.target != t.cfg.LocalID {
-		return t.respondError(rc, f, t.wrongServer(rpc.to))
+// handle checks the sender of a request, and passes the request to raft.
+func (t *Transport) handle(from *link.Link, rpc inboundRequest) (any, error) {
+	if err := t.admit(from, rpc); err != nil {
+		t.counters.add(&t.counters.RejectedNotAdmitted)
+		return nil, err
 	}
-	sender := rpc.command.(raft.WithRPCHeader).GetRPCHeader()
-	if err := t.cfg.Admit(rc.conn, rpc.class, sender); err != nil {
-		return t.reject(rc, f, err)
-	}
-	if started {
-		t.onPeerStarted(peer)
-		return t.respond(rc, f, &raft.RequestPreVoteResponse{RPCHeader: t.header()}, nil)
-	}
-	t.latencies.setSenderLatency(f.latency)
+	t.latencies.setSenderLatency(rpc.to.latency)
 	it := t.current.Load()
 	if it == nil {
-		return t.respondError(rc, f, ErrNoRaft)
+		return nil, ErrNoRaft
 	}
 	switch r := rpc.command.(type) {
 	case *raft.RequestVoteRequest:
@@ -128,11 +57,27 @@ func (t *Transport) handleRequest(rc *rpcConn, f frame, rpc inboundRequest) erro
 		r.ID = t.eligibleID(r.ID)
 	case *raft.RequestPreVoteRequest:
 		r.ID = t.eligibleID(r.ID)
+	case *raft.InstallSnapshotRequest:
+		return it.receiveInstall(r, rpc.body, rpc.to.timeout)
 	case *raft.AppendEntriesRequest:
-		t.prepareAppend(rc, r)
+		return it.receiveAppend(from, r, rpc.to)
 	}
-	resp, err := it.dispatch(raft.RPC{Command: rpc.command}, rpc.to.timeout)
-	return t.respond(rc, f, resp, err)
+	return it.dispatch(raft.RPC{Command: rpc.command}, rpc.to.timeout)
+}
+
+// admit returns an error if a request must not reach raft.
+func (t *Transport) admit(from *link.Link, rpc inboundRequest) error {
+	sender := rpc.command.(raft.WithRPCHeader).GetRPCHeader()
+	if string(sender.ID) != from.MemberID() {
+		return fmt.Errorf("%w: a request from %.64s arrived over the link to %s", ErrWrongServer, sender.ID, from.MemberID())
+	}
+	ctx := t.ctx
+	if rpc.class == ClassVote { // other requests are too frequent to afford a timer, and Admit does not wait for them
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, rpc.to.timeout)
+		defer cancel()
+	}
+	return t.cfg.Admit(ctx, from, rpc.class, sender)
 }
 
 // eligibleID returns the ID under which raft receives a candidate's request: the ID of any voter if the configuration lists
@@ -152,61 +97,21 @@ func (t *Transport) eligibleID(candidate []byte) []byte {
 	return []byte(servers[voter].ID)
 }
 
-// prepareAppend records the sender of r as the connection's leader, and trims the entries that a snapshot covers.
-func (t *Transport) prepareAppend(rc *rpcConn, r *raft.AppendEntriesRequest) {
+// receiveAppend passes an AppendEntries to raft, without the entries that a snapshot covers.
+func (it *instanceTransport) receiveAppend(from *link.Link, r *raft.AppendEntriesRequest, to envelope) (any, error) {
+	t := it.t
 	// A request from a current leader means that this server is a follower, which does not measure its peers.
 	if r.Term >= t.cfg.CurrentTerm() {
 		t.latencies.forgetPeers()
-	}
-	if string(r.ID) != string(rc.leader.ID) { // convert the sender only if it has changed, because that allocates
-		rc.leader = raft.Server{ID: raft.ServerID(r.ID), Address: HostPort(raft.ServerAddress(r.Addr))}
+		from.Trust()
+		if last := t.LastLeader(); string(last.ID) != string(r.ID) || string(last.Address) != string(r.Addr) {
+			t.lastLeader.Store(&raft.Server{ID: raft.ServerID(r.ID), Address: HostPort(raft.ServerAddress(r.Addr))})
+		}
 	}
 	if r.PrevLogEntry < t.cfg.AppliedIndex() {
 		skipSnapshotted(r, t.cfg.LastSnapshot)
 	}
-}
-
-// readRequest reads one frame. The header must arrive within IdleTimeout; the payload's deadline depends on its length.
-// It returns io.EOF if the connection is closed or times out between frames.
-func (t *Transport) readRequest(rc *rpcConn, reserve func(int) error) (frame, error) {
-	if err := rc.conn.SetReadDeadline(time.Now().Add(t.cfg.IdleTimeout)); err != nil {
-		return frame{}, err
-	}
-	if _, err := rc.br.Peek(1); err != nil {
-		if isTimeout(err) {
-			t.counters.add(&t.counters.ClosedTimeout)
-		}
-		return frame{}, io.EOF
-	}
-	var raw [headerBytes]byte
-	h, err := rc.readHeader(&raw)
-	if err != nil {
-		return frame{}, err
-	}
-	if rc.br.Buffered() < int(h.length) { // no deadline is needed if the payload is already buffered
-		limit := t.cfg.AppendTimeout + time.Duration(h.length)*time.Second/bytesPerSecond
-		if err := rc.conn.SetReadDeadline(time.Now().Add(limit)); err != nil {
-			return frame{}, err
-		}
-	}
-	return rc.readRest(&raw, h, reserve)
-}
-
-// countReadError counts a connection that is closed because of err, by cause. A clean close is not counted.
-func (t *Transport) countReadError(err error) {
-	switch {
-	case errors.Is(err, ErrFrame), errors.Is(err, ErrTooLarge):
-		t.counters.add(&t.counters.ClosedBadFrame)
-	case errors.Is(err, io.ErrUnexpectedEOF):
-		t.counters.add(&t.counters.ClosedTruncated)
-	case isTimeout(err):
-		t.counters.add(&t.counters.ClosedTimeout)
-	}
-}
-
-func isTimeout(err error) bool {
-	var ne net.Error
-	return errors.As(err, &ne) && ne.Timeout()
+	return it.dispatch(raft.RPC{Command: r}, to.timeout)
 }
 
 // inboundRequest is a decoded request.
@@ -214,33 +119,40 @@ type inboundRequest struct {
 	to      envelope
 	class   Class
 	command any
+	// These fields are set only for an InstallSnapshot.
+	transfer uint64
+	body     *bodyReader
 }
 
-// decodeRequest decodes all requests but InstallSnapshot, which has a body.
-func decodeRequest(f frame) (inboundRequest, error) {
-	switch f.kind {
-	case kindAppend:
-		to, r, err := decodeAppendRequest(f.payload)
-		if err != nil {
-			return inboundRequest{}, fmt.Errorf("append request: %w", err)
-		}
-		class := ClassAppend
-		if isHeartbeat(r) {
-			class = ClassHeartbeat
-		}
-		clampCommit(r)
-		return inboundRequest{to: to, class: class, command: r}, nil
-	case kindVote:
-		to, r, err := decodeVoteRequest(f.payload)
+// decodeRequest decodes the payload of a request.
+func decodeRequest(kind link.Kind, payload []byte) (inboundRequest, error) {
+	switch kind {
+	case link.KindVote:
+		to, r, err := decodeVoteRequest(payload)
 		return inboundRequest{to: to, class: ClassVote, command: r}, wrapDecode("vote request", err)
-	case kindPreVote:
-		to, r, err := decodePreVoteRequest(f.payload)
+	case link.KindPreVote:
+		to, r, err := decodePreVoteRequest(payload)
 		return inboundRequest{to: to, class: ClassVote, command: r}, wrapDecode("pre-vote request", err)
-	case kindTimeoutNow:
-		to, r, err := decodeTimeoutNowRequest(f.payload)
+	case link.KindTimeoutNow:
+		to, r, err := decodeTimeoutNowRequest(payload)
 		return inboundRequest{to: to, class: ClassVote, command: r}, wrapDecode("leadership transfer", err)
+	case link.KindInstall:
+		d := &decoder{b: payload}
+		transfer := d.uvarint("transfer")
+		to, r, err := decodeInstallRequest(d.b) // empty after an error
+		return inboundRequest{to: to, class: ClassInstall, command: r, transfer: transfer}, wrapDecode("install request", err)
 	}
-	return inboundRequest{}, fmt.Errorf("frame kind %d is not a valid request type: %w", f.kind, ErrFrame)
+
+	to, r, err := decodeAppendRequest(payload)
+	if err != nil {
+		return inboundRequest{}, fmt.Errorf("append request: %w", err)
+	}
+	class := ClassAppend
+	if isHeartbeat(r) {
+		class = ClassHeartbeat
+	}
+	clampCommit(r)
+	return inboundRequest{to: to, class: class, command: r}, nil
 }
 
 func wrapDecode(what string, err error) error {
@@ -290,82 +202,26 @@ func skipSnapshotted(r *raft.AppendEntriesRequest, lastSnapshot func() (snapshot
 	r.PrevLogTerm = snapshotTerm
 }
 
-// reject responds with cause to a request that was not admitted, and closes the connection. The peer may be admitted on
-// a new connection.
-func (t *Transport) reject(rc *rpcConn, f frame, cause error) error {
-	t.counters.add(&t.counters.RejectedNotAdmitted)
-	if err := t.respondError(rc, f, cause); err != nil {
-		return err
-	}
-	return errCloseConn
-}
-
-func (t *Transport) wrongServer(to envelope) error {
-	t.counters.add(&t.counters.RejectedWrongServer)
-	return fmt.Errorf("%w: target ID is %s, local ID is %s", ErrWrongServer, to.target, t.cfg.LocalID)
-}
-
-// respond responds to the request in f with resp, one of the response types of raft, or with err if it is not nil.
-func (t *Transport) respond(rc *rpcConn, f frame, resp any, err error) error {
+// respond responds to a request with this server's latency and resp, one of the response types of raft, or with err if
+// it is not nil.
+func (t *Transport) respond(req *link.Request, resp any, err error) {
 	if err != nil {
-		return t.respondError(rc, f, err)
+		req.Fail(err)
+		return
 	}
-	b := startFrame(nil, f.kind|responseBit, f.request)
+	b := appendDuration(make([]byte, 0, 128), t.cfg.LocalLatency())
 	switch r := resp.(type) {
 	case *raft.AppendEntriesResponse:
-		b = appendAppendResponse(b, r)
+		req.Respond(appendAppendResponse(b, r))
 	case *raft.RequestVoteResponse:
-		b = appendVoteResponse(b, r)
+		req.Respond(appendVoteResponse(b, r))
 	case *raft.RequestPreVoteResponse:
-		b = appendPreVoteResponse(b, r)
+		req.Respond(appendPreVoteResponse(b, r))
 	case *raft.InstallSnapshotResponse:
-		b = appendInstallResponse(b, r)
+		req.Respond(appendInstallResponse(b, r))
 	case *raft.TimeoutNowResponse:
-		b = appendTimeoutNowResponse(b, r)
+		req.Respond(appendTimeoutNowResponse(b, r))
 	default:
-		return t.respondError(rc, f, fmt.Errorf("unexpected response type %T from raft", resp))
+		req.Fail(fmt.Errorf("unexpected response type %T from raft", resp))
 	}
-	return t.send(rc, b)
-}
-
-func (t *Transport) respondError(rc *rpcConn, f frame, err error) error {
-	text := err.Error()
-	text = text[:min(len(text), maxErrorBytes)]
-	return t.send(rc, append(startFrame(nil, kindError, f.request), text...))
-}
-
-// send completes the header of the response frame in b, including this server's latency, and writes the frame.
-func (t *Transport) send(rc *rpcConn, b []byte) error {
-	setLatency(b, t.cfg.LocalLatency())
-	if err := finishFrame(b, 0); err != nil {
-		return err
-	}
-	if err := rc.conn.SetWriteDeadline(time.Now().Add(responseTimeout)); err != nil {
-		return err
-	}
-	if _, err := rc.conn.Write(b); err != nil {
-		return fmt.Errorf("send response: %w", err)
-	}
-	return nil
-}
-
-// startedPeer reports whether command is a start announcement and, if so, returns its sender.
-func startedPeer(command any) (raft.ServerID, bool) {
-	r, ok := command.(*raft.RequestPreVoteRequest)
-	if !ok || r.Term != 0 {
-		return "", false
-	}
-	return raft.ServerID(r.ID), true
-}
-
-// onPeerStarted abandons all earlier requests to a peer that has announced its start, including InstallSnapshot. A peer
-// that loses power does not close its connections, so those requests would otherwise wait until they time out. It also
-// closes idle vote connections, because raft does not retry a vote.
-func (t *Transport) onPeerStarted(peer raft.ServerID) {
-	if it := t.current.Load(); it != nil {
-		it.abandonRequests(peer)
-	}
-	t.monitor.onPeerStarted(peer, time.Now())
-	t.dropIdleIf(func(rc *rpcConn) bool { return rc.class == ClassVote && rc.peer == peer })
-	t.monitor.onPeerResponse(peer)
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // Class groups RPCs by their demands on the network. Heartbeats and other AppendEntries use
-// separate connections, so that a large request does not delay a heartbeat.
+// separate lanes, so that a large request does not delay a heartbeat.
 type Class int
 
 // The classes of RPCs.
@@ -53,26 +53,17 @@ type Rate struct {
 	BytesPerSecond    float64
 }
 
-// Stats holds the transport's cumulative counters and current gauges.
+// Stats holds the transport's counters.
 type Stats struct {
-	Traffic     [classes]Traffic // indexed by Class
-	SendAppend  Rate             // outbound ClassAppend requests
-	RecvAppend  Rate             // inbound ClassAppend requests
-	Connections int              // open inbound connections, at most ConnectionsLimit
-	// InboundBytes is the current size of all request payloads in memory.
-	InboundBytes uint64
-	// ConnectionsLimit and InboundBytesLimit are the limits on Connections and InboundBytes.
-	ConnectionsLimit, InboundBytesLimit uint64
+	Traffic    [classes]Traffic // indexed by Class
+	SendAppend Rate             // outbound ClassAppend requests
+	RecvAppend Rate             // inbound ClassAppend requests
 	Faults
 }
 
-// Faults counts connections closed because of errors, and requests that were rejected or stale.
+// Faults counts inbound requests that were rejected or stale.
 type Faults struct {
-	ClosedBadFrame      uint64 // connections closed because of an invalid or oversized frame
-	ClosedTruncated     uint64 // connections closed in the middle of a frame
-	ClosedTimeout       uint64 // connections closed after an idle or read timeout
-	ClosedTooMany       uint64 // connections rejected at the connection limit or during shutdown
-	RejectedWrongServer uint64 // requests for another server
+	RejectedMalformed   uint64 // requests that could not be decoded
 	RejectedNotAdmitted uint64 // requests that Config.Admit rejected
 	StaleInstalls       uint64 // installs of snapshots that were applied already
 }

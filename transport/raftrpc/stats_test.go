@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/transport/link"
+
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -23,10 +25,9 @@ func TestStatsCountRPCTraffic(t *testing.T) {
 			require.NoError(t, err)
 			time.Sleep(100 * time.Millisecond)
 		}
-		require.NoError(t,
-			p.h.RequestVote("s2", "s2:2380", &raft.RequestVoteRequest{Term: 1}, new(raft.RequestVoteResponse)))
+		vote := &raft.RequestVoteRequest{RPCHeader: headerOf("s1"), Term: 1}
+		require.NoError(t, p.h.RequestVote("s2", "s2:2380", vote, new(raft.RequestVoteResponse)))
 
-		synctest.Wait() // the vote's connection is closed
 		sent := p.caller.Stats()
 		received := p.called.Stats()
 		for class, n := range map[Class]uint64{ClassHeartbeat: 3, ClassAppend: 3, ClassVote: 1, ClassInstall: 0} {
@@ -35,15 +36,13 @@ func TestStatsCountRPCTraffic(t *testing.T) {
 			require.Equal(t, sent.Traffic[class].SentBytes, received.Traffic[class].ReceivedBytes, class)
 			require.Zero(t, sent.Traffic[class].ReceivedRequests, class)
 		}
-		frame := rawFrame(kindAppend, 1, appendAppendRequest(nil, envelope{target: "s2", timeout: DefaultAppendTimeout},
-			entries(1, 0, "0123456789")))
-		require.InDelta(t, 3*len(frame), sent.Traffic[ClassAppend].SentBytes, 4)
+		payload := appendAppendRequest(nil, envelope{timeout: DefaultAppendTimeout}, entries(1, 0, "0123456789"))
+		require.InDelta(t, 3*(link.HeaderBytes+len(payload)), sent.Traffic[ClassAppend].SentBytes, 4)
 		// As etcd counts: three requests, and 200 ms from the first to the last.
 		require.InDelta(t, 15, sent.SendAppend.RequestsPerSecond, 0.001)
 		require.InDelta(t, float64(sent.Traffic[ClassAppend].SentBytes)/0.2, sent.SendAppend.BytesPerSecond, 0.001)
 		require.Equal(t, sent.SendAppend, received.RecvAppend)
 		require.Zero(t, sent.RecvAppend)
-		require.Equal(t, 3, received.Connections)
 
 		time.Sleep(2 * time.Second)
 		require.Zero(t, p.caller.Stats().SendAppend)

@@ -7,8 +7,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
-	"os"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -23,23 +21,7 @@ func tcpPair(t testing.TB, f handlerFunc) (caller *instanceTransport, called *Tr
 	start := func(id string) *Transport {
 		l, err := transport.TCP().Listen("127.0.0.1:0")
 		require.NoError(t, err)
-		mux := transport.NewMux(l, transport.ClusterIdentity{})
-		tr, err := New(Config{
-			LocalID: raft.ServerID(id), LocalAddr: raft.ServerAddress(l.Addr().String()),
-			Listener:     mux.Listener(transport.ProtoRaft),
-			AppliedIndex: func() uint64 { return 0 },
-			Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-				c, _, err := transport.DialProto(ctx, transport.TCP(), addr, transport.ProtoRaft,
-					transport.ClusterIdentity{})
-				return c, err
-			},
-		})
-		require.NoError(t, err)
-		t.Cleanup(func() {
-			require.NoError(t, tr.Close())
-			require.NoError(t, mux.Close())
-		})
-		return tr
+		return startTransport(t, newLinks(t, transport.TCP(), l, id), id, l.Addr().String(), nil)
 	}
 	called = start("s2")
 	attachFake(t, called, f)
@@ -68,7 +50,7 @@ func TestAllRPCsWorkOverTCP(t *testing.T) {
 	require.NoError(t, it.AppendEntries("s2", addr, entries(1, 0, string(snapshot)), &a))
 	require.True(t, a.Success)
 	var v raft.RequestVoteResponse
-	require.NoError(t, it.RequestVote("s2", addr, &raft.RequestVoteRequest{Term: 2}, &v))
+	require.NoError(t, it.RequestVote("s2", addr, &raft.RequestVoteRequest{RPCHeader: headerOf("s1"), Term: 2}, &v))
 	require.True(t, v.Granted)
 	var i raft.InstallSnapshotResponse
 	require.NoError(t, it.InstallSnapshot("s2", addr, install(2, 9, int64(len(snapshot))), &i, bytes.NewReader(snapshot)))
@@ -78,11 +60,12 @@ func TestAllRPCsWorkOverTCP(t *testing.T) {
 	require.ErrorContains(t, err, "not from you")
 	require.Zero(t, called.Stats().Faults)
 
-	require.NoError(t, called.Close())
+	called.Close()
+	called.cfg.Links.Close()
 	require.Error(t, it.AppendEntries("s2", addr, entries(1, 1), &a), "and the next heartbeat is not suppressed")
 	err = it.AppendEntries("s2", addr, heartbeat(1), &a)
 	require.Error(t, err)
-	require.NotErrorIs(t, err, os.ErrDeadlineExceeded, "the dial fails immediately without a listener")
+	require.NotErrorIs(t, err, context.DeadlineExceeded, "the dial fails immediately without a listener")
 }
 
 func BenchmarkAppend64KiBOverTCP(b *testing.B) {

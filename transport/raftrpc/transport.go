@@ -3,13 +3,11 @@ package raftrpc
 import (
 	"context"
 	"fmt"
-	"net"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"holdfast/internal/invariant"
+	"holdfast/transport/link"
 
 	"github.com/hashicorp/raft"
 )
@@ -20,7 +18,6 @@ type Transport struct {
 	cfg    Config
 	ctx    context.Context // canceled when the transport is closed
 	cancel context.CancelFunc
-	wg     sync.WaitGroup // tracks the accept loop, inbound connections, and goroutines started by run
 
 	lastNumber  atomic.Uint64
 	onConfirmed atomic.Pointer[func(peer raft.ServerID, term, number uint64)]
@@ -30,22 +27,19 @@ type Transport struct {
 	suppressor   heartbeatSuppressor
 	progress     progressTable
 	latencies    latencyTable
-	monitor      peerMonitor
 	addressGuard addressGuard
 
-	counters     counters
-	peerStats    peerTable
-	inboundBytes atomic.Int64 // total size of inbound request payloads in memory
-	installing   atomic.Int32 // number of snapshots being installed
+	counters   counters
+	peerStats  peerTable
+	inbound    atomic.Int32                // number of requests that wait for raft
+	installing atomic.Int32                // number of snapshots being installed
+	lastLeader atomic.Pointer[raft.Server] // see LastLeader
 
-	mu      sync.Mutex
-	closed  bool
-	conns   []net.Conn // all connections, in both directions; a slice, so that Close closes them in a fixed order
-	inbound int        // number of inbound connections
-	idle    []*rpcConn // idle outbound connections, oldest first
+	lastTransfer atomic.Uint64 // number of the last snapshot that was sent
+	bodies       bodyTable
 }
 
-// New starts a transport. Inbound RPCs fail until [Transport.Raft] is first called.
+// New returns a transport. Inbound RPCs fail until [Transport.Raft] is first called.
 func New(cfg Config) (*Transport, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -53,29 +47,14 @@ func New(cfg Config) (*Transport, error) {
 	cfg.setDefaults()
 	t := &Transport{cfg: cfg}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	t.wg.Add(1)
-	go t.acceptLoop()
+	t.lastLeader.Store(&raft.Server{})
+	for _, kind := range []link.Kind{
+		link.KindHeartbeat, link.KindAppend, link.KindVote, link.KindPreVote, link.KindTimeoutNow, link.KindInstall,
+	} {
+		cfg.Links.Handle(kind, t.receive)
+	}
+	cfg.Links.Handle(link.KindChunk, t.receiveChunk)
 	return t, nil
-}
-
-// verify checks the accounting of connections and inbound requests. The caller holds mu.
-func (t *Transport) verify() error {
-	if t.inbound < 0 || (!t.closed && t.inbound+len(t.idle) > len(t.conns)) {
-		return fmt.Errorf("raftrpc: counted %d inbound and %d idle connections of %d", t.inbound, len(t.idle), len(t.conns))
-	}
-	if t.inbound == 0 && (t.inboundBytes.Load() != 0 || t.installing.Load() != 0) {
-		return fmt.Errorf("raftrpc: counted %d inbound bytes and %d installs without an inbound connection",
-			t.inboundBytes.Load(), t.installing.Load())
-	}
-	if len(t.conns) > invariant.MaxItems {
-		return nil
-	}
-	for i, rc := range t.idle {
-		if !slices.Contains(t.conns, rc.conn) || slices.Contains(t.idle[:i], rc) {
-			return fmt.Errorf("raftrpc: an idle connection to %s is closed or listed twice", rc.addr)
-		}
-	}
-	return nil
 }
 
 // Raft returns the transport for a new raft instance. Pass it to raft.NewRaft once. The new instance receives all
@@ -98,7 +77,7 @@ func (t *Transport) attach(it *instanceTransport) {
 	t.attachMu.Lock()
 	defer t.attachMu.Unlock()
 	if old := t.current.Swap(it); old != nil {
-		old.retire()
+		old.cancel()
 	}
 }
 
@@ -152,104 +131,15 @@ func (t *Transport) NetworkLatency(id raft.ServerID) time.Duration {
 	return t.latencies.networkLatency(id)
 }
 
-// Close closes the listener and all connections, failing all RPCs, and waits for the transport's goroutines to exit. It
-// does not shut down raft.
-func (t *Transport) Close() error {
-	t.mu.Lock()
-	if t.closed {
-		t.mu.Unlock()
-		return nil
-	}
-	t.closed = true
+// LastLeader returns the ID and the host:port of the sender of the last AppendEntries of a current term, or zero values.
+// Unlike raft, the transport does not forget a leader during an election.
+func (t *Transport) LastLeader() raft.Server { return *t.lastLeader.Load() }
+
+// Close fails all current and later RPCs. It neither shuts down raft nor closes the links.
+func (t *Transport) Close() {
 	t.cancel()
-	for _, c := range t.conns {
-		c.Close()
-	}
-	t.conns = nil
-	t.idle = nil
-	t.mu.Unlock()
-
 	t.Retire()
-	err := t.cfg.Listener.Close()
-	t.wg.Wait()
-	return err
 }
-
-// goTracked calls f on a goroutine that Close waits for, unless the transport is closed.
-func (t *Transport) goTracked(f func()) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !t.closed {
-		t.wg.Go(f)
-	}
-}
-
-// direction tells which side opened a connection.
-type direction int
-
-const (
-	outboundConn direction = iota
-	inboundConn
-)
-
-// trackConn registers a connection so that Close closes it. It returns false, and registers
-// nothing, if the transport is closed or has too many inbound connections.
-func (t *Transport) trackConn(c net.Conn, dir direction) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.closed {
-		return false
-	}
-	if dir == inboundConn && t.inbound >= maxInboundConns {
-		return false
-	}
-	t.conns = append(t.conns, c)
-	if dir == inboundConn {
-		t.inbound++
-	}
-	return true
-}
-
-// closeConn closes a registered connection and removes it.
-func (t *Transport) closeConn(c net.Conn, dir direction) {
-	c.Close()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if i := slices.Index(t.conns, c); i >= 0 {
-		t.conns = slices.Delete(t.conns, i, i+1)
-	}
-	if dir == inboundConn {
-		t.inbound--
-	}
-	invariant.Check(t.verify)
-}
-
-// AnnounceStart notifies peers that this server has started. The leader then sends its delayed requests (see
-// [delayedRequest]) before this server can start an election. Call it as soon as raft is handling requests. It does not
-// block. A leader that misses the announcement still sends heartbeats. A peer's ID can be empty if it is unknown.
-//
-// The announcement is a RequestPreVote for term 0, which every version of raft rejects without side effects. This
-// package responds to it without involving raft.
-func (t *Transport) AnnounceStart(peers []raft.Server) {
-	it := t.current.Load()
-	if it == nil {
-		return
-	}
-	for _, p := range peers {
-		if p.ID == t.cfg.LocalID {
-			continue
-		}
-		t.goTracked(func() {
-			// Ignore errors: an unreachable peer has no delayed requests to send.
-			_ = it.RequestPreVote(p.ID, p.Address, &raft.RequestPreVoteRequest{RPCHeader: t.header()},
-				new(raft.RequestPreVoteResponse))
-		})
-	}
-}
-
-// Recheck wakes all delayed requests so that they check [Config.Replicates] again. Call it after each change to raft's
-// state or configuration.
-func (t *Transport) Recheck() { t.monitor.retryAll() }
 
 // ChangeAddress calls change, which must set a peer's address in raft's configuration to peer.Address and wait for the
 // result. Meanwhile, appends to the old address fail, to avoid a data race in raft (see [addressGuard]). Calls must not
@@ -337,16 +227,7 @@ func (t *Transport) header() raft.RPCHeader {
 func (t *Transport) Installing() bool { return t.installing.Load() > 0 }
 
 // Stats returns the current statistics.
-func (t *Transport) Stats() Stats {
-	s := t.counters.read(time.Now())
-	t.mu.Lock()
-	s.Connections = t.inbound
-	s.InboundBytes = uint64(max(t.inboundBytes.Load(), 0))
-	s.ConnectionsLimit = maxInboundConns
-	s.InboundBytesLimit = maxInboundBytes
-	t.mu.Unlock()
-	return s
-}
+func (t *Transport) Stats() Stats { return t.counters.read(time.Now()) }
 
 // PeerStats returns statistics for each server that has been sent a non-heartbeat AppendEntries, sorted by ID.
 func (t *Transport) PeerStats() []PeerStats { return t.peerStats.read() }
@@ -354,88 +235,11 @@ func (t *Transport) PeerStats() []PeerStats { return t.peerStats.read() }
 // reportedLatency returns the latency that a request to a peer reports: that of this server or of its round trips to
 // the peer. What other servers have reported in their requests counts only until the peer has responded, because the
 // figure could otherwise circulate forever.
-func (t *Transport) reportedLatency(peer raft.ServerID, now time.Time, dialTook time.Duration) time.Duration {
-	return max(t.latencies.latencyOf(peer, now, dialTook), t.cfg.LocalLatency())
+func (t *Transport) reportedLatency(peer raft.ServerID, l *link.Link, now time.Time) time.Duration {
+	return max(t.latencies.latencyOf(peer, now, l.RoundTrip), t.cfg.LocalLatency())
 }
 
 // extendTimeout returns a timeout that is at least minimum, and allows for the current latency.
 func (t *Transport) extendTimeout(minimum time.Duration) time.Duration {
 	return max(minimum, timeoutLatencies*t.cfg.Latency())
-}
-
-// takeIdle returns the most recently used idle connection to addr for the given class, or nil. Any class can reuse a
-// vote connection, so that a new leader reaches its voters before its lease expires.
-//
-// It first closes connections that are nearing the peer's idle timeout, and vote connections from earlier elections.
-func (t *Transport) takeIdle(class Class, addr raft.ServerAddress, now time.Time) *rpcConn {
-	cutoff := now.Add(-t.cfg.IdleTimeout / 2)
-	voteCutoff := now.Add(-voteIdleTimeouts * t.extendTimeout(t.cfg.VoteTimeout))
-	t.dropIdleIf(func(rc *rpcConn) bool {
-		staleVote := rc.class == ClassVote && rc.idleSince.Before(voteCutoff)
-		return staleVote || rc.idleSince.Before(cutoff)
-	})
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for i := len(t.idle) - 1; i >= 0; i-- {
-		rc := t.idle[i]
-		usable := rc.class == class || rc.class == ClassVote
-		if usable && rc.addr == addr {
-			t.idle = slices.Delete(t.idle, i, i+1)
-			rc.class = class
-			return rc
-		}
-	}
-	return nil
-}
-
-// putIdle keeps a connection for reuse, unless it was opened for a snapshot. If there are too many idle connections,
-// the oldest is closed.
-func (t *Transport) putIdle(rc *rpcConn, now time.Time) {
-	if rc.class == ClassInstall {
-		t.closeConn(rc.conn, outboundConn)
-		return
-	}
-	rc.idleSince = now
-	t.mu.Lock()
-	var surplus *rpcConn
-	if !t.closed {
-		t.idle = append(t.idle, rc)
-		if len(t.idle) > maxIdleConns {
-			surplus = t.idle[0]
-			t.idle = slices.Delete(t.idle, 0, 1)
-		}
-	}
-	t.mu.Unlock()
-	if surplus != nil {
-		t.closeConn(surplus.conn, outboundConn)
-	}
-}
-
-// dropIdle closes the idle connections to addr.
-func (t *Transport) dropIdle(addr raft.ServerAddress) {
-	t.dropIdleIf(func(rc *rpcConn) bool { return rc.addr == addr })
-}
-
-// DropIdle closes all idle connections. Call it when the identity that [Config.Dial] sends has changed.
-func (t *Transport) DropIdle() {
-	t.dropIdleIf(func(*rpcConn) bool { return true })
-}
-
-// dropIdleIf closes the idle connections for which match returns true. match is called with mu held.
-func (t *Transport) dropIdleIf(match func(*rpcConn) bool) {
-	var dropped []*rpcConn
-	t.mu.Lock()
-	t.idle = slices.DeleteFunc(t.idle, func(rc *rpcConn) bool {
-		if match(rc) {
-			dropped = append(dropped, rc)
-			return true
-		}
-		return false
-	})
-	t.mu.Unlock()
-
-	// closeConn takes the lock itself.
-	for _, rc := range dropped {
-		t.closeConn(rc.conn, outboundConn)
-	}
 }

@@ -22,6 +22,7 @@ type Memory struct {
 	conns     []*conn              // open connections, woken when a link changes
 	changed   chan struct{}        // closed and replaced when a link changes
 	nextPort  int
+	refusing  bool
 	roundTrip atomic.Int64 // a time.Duration
 }
 
@@ -54,6 +55,13 @@ func (m *Memory) Host(name string) Host { return Host{m: m, name: name} }
 
 // SetRoundTrip delays each later dial by d, and data by half of d. The default is no delay.
 func (m *Memory) SetRoundTrip(d time.Duration) { m.roundTrip.Store(int64(d)) }
+
+// RefuseDials makes all later dials fail. Open connections keep working.
+func (m *Memory) RefuseDials() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.refusing = true
+}
 
 // Cut blocks traffic between a and b in both directions. Connections stay open and buffer the data sent.
 func (m *Memory) Cut(a, b string) { m.setCut(true, link{from: a, to: b}, link{from: b, to: a}) }
@@ -185,7 +193,7 @@ func (h Host) tryDial(host, addr string) (net.Conn, <-chan struct{}, error) {
 		return nil, m.changed, nil
 	}
 	l := m.listeners[addr]
-	if l == nil || len(l.queue) >= backlog {
+	if l == nil || m.refusing || len(l.queue) >= backlog {
 		return nil, nil, syscall.ECONNREFUSED
 	}
 	outbound := newPipe(m, h.name, host)

@@ -360,11 +360,11 @@ func TestAgentCertificateGrantsLimitedAccess(t *testing.T) {
 		require.Equal(t, []string{"http://a:2379"}, web.ServerURLs())
 		require.Equal(t, health.Healthy, web.Health().State)
 
-		for _, proto := range []transport.Proto{transport.ProtoRaft, transport.ProtoMember} {
+		for _, proto := range []transport.Proto{transport.ProtoLink, transport.ProtoControl} {
 			_, _, err := transport.DialProto(t.Context(), web.cfg.Network, "a:2380", proto, a.mux.Identity())
 			assert.ErrorIs(t, err, transport.ErrAgentCertificate, "from the agent: %v", proto)
 		}
-		for _, proto := range []transport.Proto{transport.ProtoRaft, transport.ProtoMember, transport.ProtoNode} {
+		for _, proto := range []transport.Proto{transport.ProtoLink, transport.ProtoControl, transport.ProtoNode} {
 			_, _, err := transport.DialProto(t.Context(), a.cfg.Network, "rogue:2380", proto, a.mux.Identity())
 			assert.ErrorIs(t, err, transport.ErrAgentCertificate, "to the agent: %v", proto)
 		}

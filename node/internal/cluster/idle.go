@@ -365,7 +365,7 @@ func (mgr *Manager) openIdleServer(ctx context.Context, id datadir.Identity, has
 	if err != nil {
 		return err
 	}
-	mgr.mux.Listener(transport.ProtoRaft) // queue connections from a new leader until the replica has started
+	mgr.mux.Listener(transport.ProtoLink) // queue connections from a new leader until the replica has started
 	return nil
 }
 

@@ -16,7 +16,6 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
-	"holdfast/transport/raftrpc"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -320,21 +319,6 @@ func TestNewMemberStopsIfOnlyPeerIsRemoved(t *testing.T) {
 		start(t, cfg)
 		eventually(t, "the new member stops", func() bool { return len(c.fatal) > 0 })
 		require.ErrorIs(t, <-c.fatal, ErrUnverified)
-	})
-}
-
-// A new member announces its start even before it has a configuration, so that it need not wait for the leader's
-// pending connection attempt to time out.
-func TestNewMemberAnnouncesItsStart(t *testing.T) {
-	runTest(t, func(t *testing.T, c *fixture) {
-		first := c.startGrowing()
-		// A member that joins before the cluster has a lineage does not announce its start.
-		eventually(t, "the lineage", func() bool { return first.Replica().Identity().Lineage != kernel.Lineage{} })
-		c.join(first, 2)
-		eventually(t, "the announcement", func() bool {
-			return first.Replica().TransportStats().Traffic[raftrpc.ClassVote].ReceivedRequests > 0
-		})
-		require.Zero(t, first.Replica().TransportStats().RejectedWrongServer)
 	})
 }
 

@@ -2,7 +2,7 @@ package forward
 
 import (
 	"context"
-	"net"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +13,8 @@ import (
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/request"
 	"holdfast/transport"
+	"holdfast/transport/link"
+	"holdfast/transport/link/linktest"
 	"holdfast/transport/transporttest"
 )
 
@@ -24,7 +26,6 @@ const (
 // fakeLeader reports every command as applied at index 9.
 type fakeLeader struct{}
 
-func (fakeLeader) IsMember(net.Conn) bool                             { return true }
 func (fakeLeader) LastCommandTerm() uint64                            { return 2 }
 func (fakeLeader) RequestTimeout() time.Duration                      { return testTimeout }
 func (fakeLeader) ReadIndex(context.Context) (kernel.LogIndex, error) { return 9, nil }
@@ -34,23 +35,62 @@ func (fakeLeader) Submit(_ request.ID, _ []byte, done func(request.Receipt, erro
 	return nil
 }
 
-type fakeFollower struct{ transport.Network }
+// fakeFollower follows the leader at leaderAddr, until setLeader is called.
+type fakeFollower struct {
+	mu      sync.Mutex
+	leader  string
+	changed chan struct{}
+}
 
-func (fakeFollower) LeaderAddr() string             { return leaderAddr }
-func (fakeFollower) ElectionTimeout() time.Duration { return testTimeout }
-func (fakeFollower) AppliedIndex() uint64           { return 0 }
+func (*fakeFollower) ElectionTimeout() time.Duration { return testTimeout }
+func (*fakeFollower) AppliedIndex() uint64           { return 0 }
 
-// newTestClient starts a server for leader, and returns a client for it.
-func newTestClient(t *testing.T, leader Leader) *Client {
-	network := transporttest.NewMemory()
-	ln, err := network.Host("n1").Listen(leaderAddr)
+func (f *fakeFollower) LeaderAddr() (string, bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.leader, false
+}
+
+func (f *fakeFollower) NextLeaderChange() <-chan struct{} {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.changed
+}
+
+func (f *fakeFollower) setLeader(addr string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.leader = addr
+	close(f.changed)
+	f.changed = make(chan struct{})
+}
+
+// testClient is a client on host n0 that has a link to a server on host n1.
+type testClient struct {
+	*Client
+	*fakeFollower
+	network *transporttest.Memory
+	server  *Server
+	link    *link.Link
+}
+
+func newTestClient(t *testing.T, leader Leader) *testClient {
+	c := &testClient{
+		fakeFollower: &fakeFollower{leader: leaderAddr, changed: make(chan struct{})},
+		network:      transporttest.NewMemory(),
+	}
+	leaderLinks, _ := linktest.NewManager(t, c.network, "n1", "n1", transport.ClusterIdentity{})
+	c.server = NewServer(leader, leaderLinks)
+	leaderLinks.Start()
+	links, _ := linktest.NewManager(t, c.network, "n0", "n0", transport.ClusterIdentity{})
+	c.Client = NewClient(c.fakeFollower, links, NewCommitNotices(c.fakeFollower, nil, nil))
+	links.Start()
+
+	var err error
+	c.link, err = links.Get(t.Context(), leaderAddr)
 	require.NoError(t, err)
-	server := NewServer(leader, ln, nil)
-	t.Cleanup(server.Close)
-	follower := fakeFollower{Network: network.Host("n0")}
-	client := NewClient(follower, NewCommitNotices(follower, nil, nil))
-	t.Cleanup(client.Close)
-	return client
+	synctest.Wait()
+	return c
 }
 
 func encodedSet(t testing.TB) []byte {
@@ -86,14 +126,13 @@ func (slowLeader) ReadIndex(ctx context.Context) (kernel.LogIndex, error) {
 	return 0, request.ErrNoLeader
 }
 
-// A command that is outstanding when the leader changes still gets the former leader's response. The connection is
-// closed afterward.
+// A command that is outstanding when the leader changes still gets the former leader's response.
 func TestCommandOutlivesLeaderChange(t *testing.T) {
 	for _, row := range []struct {
 		name     string
 		age      time.Duration // of the command when the leader changes
 		responds bool
-		closes   bool // the client is closed
+		closes   bool // the link is closed
 		want     error
 		wantWait time.Duration
 	}{
@@ -114,20 +153,18 @@ func TestCommandOutlivesLeaderChange(t *testing.T) {
 					outcome <- err
 				}()
 				done := <-leader.submitted
-				conn := client.conn
 				time.Sleep(row.age)
 
 				changedAt := time.Now()
-				client.SetLeader("n2:2380")
+				client.setLeader("n2:2380")
 				synctest.Wait()
 				if row.responds {
 					done(request.Receipt{LogIndex: 9, Term: 2}, row.want)
 				}
 				if row.closes {
-					client.Close()
+					client.links.Close()
 				}
 				require.ErrorIs(t, <-outcome, row.want)
-				<-conn.readerDone
 				require.Equal(t, row.wantWait, time.Since(changedAt))
 			})
 		})
@@ -137,7 +174,7 @@ func TestCommandOutlivesLeaderChange(t *testing.T) {
 func TestReadDoesNotWaitForFormerLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := newTestClient(t, slowLeader{})
-		time.AfterFunc(time.Second, func() { client.SetLeader("n2:2380") })
+		time.AfterFunc(time.Second, func() { client.setLeader("n2:2380") })
 		began := time.Now()
 		_, err := client.ReadIndex(t.Context())
 		require.ErrorIs(t, err, request.ErrNoLeader)
@@ -146,51 +183,55 @@ func TestReadDoesNotWaitForFormerLeader(t *testing.T) {
 }
 
 func TestForwardingFailsWithTooManyOutstandingRequests(t *testing.T) {
-	var counts clientCounters
-	c := &leaderConn{counters: &counts, waiting: map[uint64]chan frame{}}
-	for i := range uint64(maxLeaderRequests) {
-		c.waiting[i] = nil
-	}
-	_, err := c.roundTrip(t.Context(), framePropose, nil)
-	require.ErrorIs(t, err, request.ErrBusy)
-	require.EqualValues(t, 1, counts.forwardsRejected.Load())
-	require.Zero(t, counts.forwards.Load(), "the request was not sent")
-}
-
-func TestIdleClientStatsIncludeRequestLimit(t *testing.T) {
-	require.Equal(t, metric.Gauge{Limit: maxLeaderRequests}, NewClient(nil, nil).Stats().Waiting)
-}
-
-// When the forwarding queue is full, only the new request is rejected, and the connection stays open.
-func TestFullQueueKeepsConnectionOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ours, leader := net.Pipe()
-		defer leader.Close()
-		c := newLeaderConn(ours, &clientCounters{}, nil)
-		c.out.write(frame{kind: framePropose, id: 1, body: nil})
-		synctest.Wait() // the leader does not read it yet
-		c.out.write(frame{kind: framePropose, id: 2, body: make([]byte, maxUnsentBytes)})
-
-		_, err := c.roundTrip(t.Context(), framePropose, make([]byte, request.SmallBytes+1))
-		require.Equal(t, request.ErrBusy, err)
-		require.True(t, c.out.tryWrite(frame{kind: frameReadIndex, id: 3, body: nil}), "small requests still fit")
-		require.True(t, c.alive())
-		require.Empty(t, c.waiting)
+		client := newTestClient(t, fakeLeader{})
+		require.Equal(t, metric.Gauge{Limit: maxLeaderRequests}, client.Stats().Waiting)
+		client.waiting.Store(maxLeaderRequests)
+		_, err := client.Propose(t.Context(), 1, encodedSet(t))
+		require.ErrorIs(t, err, request.ErrBusy)
+		full := metric.Gauge{Now: maxLeaderRequests, Limit: maxLeaderRequests, Rejected: 1}
+		require.Equal(t, full, client.Stats().Waiting)
+		require.Zero(t, client.Stats().Sent)
 	})
 }
 
-func TestClientReconnectsToSameLeader(t *testing.T) {
+// When the forwarding queue is full, only a large request is rejected, and the link stays open.
+func TestFullQueueKeepsLinkOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := newTestClient(t, fakeLeader{})
-		reachable := client.follower
-		client.follower = fakeFollower{Network: transporttest.NewMemory().Host("n0")}
-		_, err := client.Propose(t.Context(), 1, encodedSet(t))
-		require.ErrorIs(t, err, request.ErrNoLeader)
-		client.follower = reachable
-		for _, after := range []string{"a failed dial", "a broken connection"} {
-			_, err = client.Propose(t.Context(), 1, encodedSet(t))
-			require.NoError(t, err, after)
-			client.conn.fail(net.ErrClosed)
+		client.network.Cut("n0", "n1")
+		filler := make([]byte, link.MaxPayloadBytes)
+		client.link.Notify(link.KindChunk, filler[:2*transporttest.BufferSize])
+		synctest.Wait() // the write blocks
+		for client.link.UnsentBytes() < maxUnsentBytes {
+			client.link.Notify(link.KindChunk, filler)
 		}
+
+		_, err := client.Propose(t.Context(), 1, filler[:request.SmallBytes+1])
+		require.Equal(t, request.ErrBusy, err)
+		require.EqualValues(t, 1, client.Stats().Unsent.Rejected)
+		time.AfterFunc(time.Millisecond, client.network.HealAll)
+		_, err = client.ReadIndex(t.Context())
+		require.NoError(t, err, "small requests still fit")
+	})
+}
+
+// A command that was sent has an unknown outcome if the link fails. One that was not sent can be sent again.
+func TestOutcomeOfCommandWithoutLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := newTestClient(t, fakeLeader{})
+		client.network.CutOneWay("n1", "n0")
+		_, err := client.Propose(t.Context(), 1, encodedSet(t))
+		require.ErrorIs(t, err, request.ErrUnknown)
+		require.ErrorIs(t, err, ErrConnectionLost)
+		require.NotErrorIs(t, err, request.ErrNoLeader)
+		_, err = client.Propose(t.Context(), 2, encodedSet(t))
+		require.Equal(t, request.ErrNoLeader, err)
+
+		client.network.HealAll()
+		_, err = client.links.Get(t.Context(), leaderAddr)
+		require.NoError(t, err)
+		_, err = client.Propose(t.Context(), 3, encodedSet(t))
+		require.NoError(t, err)
 	})
 }

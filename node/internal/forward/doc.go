@@ -1,10 +1,10 @@
-// Package forward carries a follower's commands and read-index requests to the leader.
+// Package forward carries a follower's commands and read-index requests to the leader, over the link between the two.
 //
-// Every member runs a [Client], which keeps one pipelined connection to the current leader, and a [Server], which
-// accepts those connections. A command is sent at most once. If the connection breaks afterward, its outcome is unknown.
+// Every member runs a [Client] and a [Server]. A command is sent at most once. If the link breaks afterward, its outcome
+// is unknown.
 //
-// The leader uses the same connection to announce committed entries. [CommitNotices] passes these announcements to the
-// follower's raft instance, so that the follower need not wait for the next AppendEntries request.
+// The leader also announces committed entries. [CommitNotices] passes these announcements to the follower's raft
+// instance, so that the follower need not wait for the next AppendEntries request.
 //
 // wire.go defines the format of the messages.
 package forward

@@ -4,79 +4,26 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/request"
 )
 
-// A follower forwards requests to the leader in frames, which are much cheaper than the RPCs of package peer. A frame
-// consists of the remaining length (4 bytes), a kind (1 byte), a frame ID (8 bytes) and a body. Requests are
-// pipelined, and responses may arrive in any order.
+// A proposal consists of a request ID (8 bytes) and a command, a read-index request is empty, and a commit notice holds
+// an index and a term. A response consists of one of these status codes and a body.
 const (
-	lengthBytes    = 4
-	kindAndIDBytes = 1 + 8
-	frameHeadBytes = lengthBytes + kindAndIDBytes
-	maxFrameBytes  = kernel.MaxCommandBytes + 1024 // the largest frame is a proposal
+	statusOK          = 0 // body: a receipt, or an index and a term
+	statusRejected    = 1 // body: error message; the request had no effect
+	statusUnknown     = 2 // body: error message; the outcome is unknown
+	statusBusy        = 3 // body: error message; no effect, and an immediate retry would also fail
+	statusUnreadable  = 4 // body: error message; the request had no effect
+	statusFailedCheck = 5 // body: code and cause of the leader's kernel.Error; the request had no effect
 )
 
-const (
-	framePropose      = 1 // body: a request ID and a command
-	frameReadIndex    = 2 // no body
-	frameReceipt      = 16
-	frameRejected     = 17 // body: error message; the request had no effect
-	frameUnknown      = 18 // body: error message; the outcome is unknown
-	frameBusy         = 19 // body: error message; no effect, and an immediate retry would also fail
-	frameIndex        = 20
-	frameUnreadable   = 22 // body: error message; the request had no effect
-	frameFailedCheck  = 23 // body: code and cause of the leader's kernel.Error; the request had no effect
-	frameCommitNotice = 25 // unsolicited; body: index and term of a committed entry
-)
+var errMalformed = errors.New("malformed message")
 
-// readBufferBytes is the size of the read buffer on each side of a connection.
-const readBufferBytes = 64 << 10
-
-var errFrame = errors.New("bad frame")
-
-type frame struct {
-	kind byte
-	id   uint64
-	body []byte
-}
-
-func appendFrame(dst []byte, f frame) []byte {
-	dst = binary.BigEndian.AppendUint32(dst, uint32(kindAndIDBytes+len(f.body)))
-	dst = append(dst, f.kind)
-	dst = binary.BigEndian.AppendUint64(dst, f.id)
-	return append(dst, f.body...)
-}
-
-// readFrame reads a frame into a new buffer. The buffer grows as data arrives, so a bogus length cannot force a large
-// allocation.
-func readFrame(r io.Reader) (frame, error) {
-	var head [frameHeadBytes]byte
-	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return frame{}, err
-	}
-	length := binary.BigEndian.Uint32(head[:])
-	if length < kindAndIDBytes || length > maxFrameBytes {
-		return frame{}, fmt.Errorf("%w: length %d", errFrame, length)
-	}
-	f := frame{kind: head[lengthBytes], id: binary.BigEndian.Uint64(head[lengthBytes+1:])}
-	const growBytes = 64 << 10
-	remaining := int(length) - kindAndIDBytes
-	f.body = make([]byte, 0, min(remaining, growBytes))
-	for remaining > 0 {
-		size := min(remaining, growBytes)
-		offset := len(f.body)
-		f.body = append(f.body, make([]byte, size)...)
-		if _, err := io.ReadFull(r, f.body[offset:]); err != nil {
-			return frame{}, fmt.Errorf("truncated frame: %w", err)
-		}
-		remaining -= size
-	}
-	return f, nil
-}
+// newResponse returns the start of a successful response, with capacity for its body.
+func newResponse() []byte { return append(make([]byte, 0, 2+2*binary.MaxVarintLen64), statusOK) }
 
 func encodeProposal(id request.ID, command []byte) []byte {
 	b := make([]byte, 0, request.IDBytes+len(command))
@@ -88,7 +35,7 @@ func encodeProposal(id request.ID, command []byte) []byte {
 // would stop every member.
 func decodeProposal(b []byte) (request.ID, []byte, error) {
 	if len(b) < request.IDBytes {
-		return 0, nil, fmt.Errorf("%w: truncated request ID", errFrame)
+		return 0, nil, fmt.Errorf("%w: truncated request ID", errMalformed)
 	}
 	command := b[request.IDBytes:]
 	if _, err := kernel.DecodeCommand(command); err != nil {
@@ -111,7 +58,7 @@ func decodeReceipt(b []byte) (request.Receipt, error) {
 		return request.Receipt{}, err
 	}
 	if index == 0 || len(rest) != 1 || rest[0] > 1 {
-		return request.Receipt{}, fmt.Errorf("%w: invalid receipt", errFrame)
+		return request.Receipt{}, fmt.Errorf("%w: invalid receipt", errMalformed)
 	}
 	return request.Receipt{LogIndex: kernel.LogIndex(index), Term: term, Accepted: rest[0] == 1}, nil
 }
@@ -120,12 +67,12 @@ func decodeReceipt(b []byte) (request.Receipt, error) {
 func decodeUvarintPair(b []byte) (first, second uint64, rest []byte, err error) {
 	first, size := binary.Uvarint(b)
 	if size <= 0 {
-		return 0, 0, nil, fmt.Errorf("%w: bad number", errFrame)
+		return 0, 0, nil, fmt.Errorf("%w: bad number", errMalformed)
 	}
 	b = b[size:]
 	second, size = binary.Uvarint(b)
 	if size <= 0 {
-		return 0, 0, nil, fmt.Errorf("%w: bad number", errFrame)
+		return 0, 0, nil, fmt.Errorf("%w: bad number", errMalformed)
 	}
 	return first, second, b[size:], nil
 }
@@ -144,49 +91,53 @@ func decodeIndex(b []byte) (kernel.LogIndex, uint64, error) {
 		return 0, 0, err
 	}
 	if len(rest) > 0 {
-		return 0, 0, fmt.Errorf("%w: unexpected trailing data after the log index", errFrame)
+		return 0, 0, fmt.Errorf("%w: unexpected trailing data after the log index", errMalformed)
 	}
 	return kernel.LogIndex(index), term, nil
 }
 
-// errorFrame encodes the error of a request.
-func errorFrame(id uint64, err error) frame {
-	var kind byte
+// encodeError returns the response for a request that failed.
+func encodeError(err error) []byte {
+	var status byte
 	var failedCheck *kernel.Error
 	switch {
 	case errors.Is(err, request.ErrUnknown):
 		// Checked first, because it may wrap an error below, which would make the follower retry.
-		kind = frameUnknown
+		status = statusUnknown
 	case errors.Is(err, request.ErrNoLeader), errors.Is(err, request.ErrStopped):
-		kind = frameRejected
+		status = statusRejected
 	case errors.Is(err, request.ErrBusy):
-		kind = frameBusy
+		status = statusBusy
 	case errors.As(err, &failedCheck):
-		code := binary.AppendUvarint(nil, uint64(failedCheck.Code))
-		return frame{kind: frameFailedCheck, id: id, body: append(code, failedCheck.Cause...)}
+		code := binary.AppendUvarint([]byte{statusFailedCheck}, uint64(failedCheck.Code))
+		return append(code, failedCheck.Cause...)
 	default: // an unrecognized error does not prove that the request had no effect
-		kind = frameUnknown
+		status = statusUnknown
 	}
-	return frame{kind: kind, id: id, body: []byte(err.Error())}
+	return append([]byte{status}, err.Error()...)
 }
 
-// rejection returns the error encoded in the frame, or nil if it is not an error frame.
-func (f frame) rejection() error {
-	switch f.kind {
-	case frameRejected:
-		return fmt.Errorf("%w (%.200s)", request.ErrNoLeader, f.body)
-	case frameUnknown:
-		return fmt.Errorf("%w (%.200s)", request.ErrUnknown, f.body)
-	case frameBusy:
-		return fmt.Errorf("%w (%.200s)", request.ErrBusy, f.body)
-	case frameUnreadable:
-		return fmt.Errorf("%w (%.200s)", request.ErrUnreadable, f.body)
-	case frameFailedCheck:
-		code, size := binary.Uvarint(f.body)
-		if size <= 0 {
-			return fmt.Errorf("%w (%w: bad error code)", request.ErrUnknown, errFrame)
-		}
-		return &kernel.Error{Code: kernel.Code(code), Cause: string(f.body[size:])}
+// decodeResponse returns the body of a successful response, or the error that the response encodes.
+func decodeResponse(response []byte) ([]byte, error) {
+	if len(response) == 0 {
+		return nil, fmt.Errorf("%w (%w: empty response)", request.ErrUnknown, errMalformed)
 	}
-	return nil
+	body := response[1:]
+	switch response[0] {
+	case statusOK:
+		return body, nil
+	case statusRejected:
+		return nil, fmt.Errorf("%w (%.200s)", request.ErrNoLeader, body)
+	case statusBusy:
+		return nil, fmt.Errorf("%w (%.200s)", request.ErrBusy, body)
+	case statusUnreadable:
+		return nil, fmt.Errorf("%w (%.200s)", request.ErrUnreadable, body)
+	case statusFailedCheck:
+		code, size := binary.Uvarint(body)
+		if size <= 0 {
+			return nil, fmt.Errorf("%w (%w: bad error code)", request.ErrUnknown, errMalformed)
+		}
+		return nil, &kernel.Error{Code: kernel.Code(code), Cause: string(body[size:])}
+	}
+	return nil, fmt.Errorf("%w (%.200s)", request.ErrUnknown, body)
 }

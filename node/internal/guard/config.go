@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/logs"
 	"holdfast/transport"
+	"holdfast/transport/link"
 	"holdfast/transport/peer"
 )
 
@@ -18,6 +19,8 @@ type Config struct {
 	// Network is used to dial peers. Mux is the member's peer port, and carries its cluster identity.
 	Network transport.Network
 	Mux     *transport.Mux
+	// Links holds the links to the other members.
+	Links *link.Manager
 	// Peers lists the addresses of other members, for use until the log contains a configuration.
 	Peers []string
 	// RequestTimeout limits the exchange of committed positions at startup, and removal queries.
@@ -27,7 +30,7 @@ type Config struct {
 
 // peers returns the client for RPCs to other members.
 func (c *Config) peers() peer.Client {
-	return peer.Client{Network: c.Network, Identity: c.Mux.Identity()}
+	return peer.Client{Network: c.Network, Identity: c.Mux.Identity(), Links: c.Links}
 }
 
 // Raft is the member's current raft instance.

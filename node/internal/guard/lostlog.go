@@ -8,7 +8,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
-	"holdfast/transport"
+	"holdfast/transport/link"
 
 	"github.com/hashicorp/raft"
 )
@@ -62,27 +62,16 @@ func (g *Peers) noteMembers(k *kernel.State) error {
 	return nil
 }
 
-// checkPeerLog returns an error if the member at addr has lost its log. That is the case if it is known to have had a
-// log, but its identity lacks the lineage that this cluster has committed.
-func (g *Peers) checkPeerLog(addr string, peer transport.ClusterIdentity) error {
-	none := kernel.Lineage{}
-	if g.cfg.Mux.Identity().Lineage == none || peer.Lineage != none {
+// CheckPeer checks the peer of each raft request that this member sends, whichever member dialed the link. It returns an
+// error if the peer has lost its log, because its votes and acknowledgments must not count. That is the case if it is
+// known to have had a log, but lacks the lineage that this cluster has committed.
+func (g *Peers) CheckPeer(to *link.Link) error {
+	if to.Identity().HasLineage() || !g.cfg.Mux.Identity().HasLineage() || !g.hadLog.contains(raft.ServerID(to.MemberID())) {
 		return nil
 	}
-	servers, started := g.raft.Latest()
-	if !started {
-		return errRaftStarting
-	}
-	for _, s := range servers {
-		located := g.addresses.Locate(s.ID, s.Address)
-		if located == raft.ServerAddress(addr) && g.hadLog.contains(s.ID) {
-			return fmt.Errorf("member %s at %s: %w", s.ID, addr, errLostLog)
-		}
-	}
-	return nil
+	err := fmt.Errorf("member %s: %w", to.MemberID(), errLostLog)
+	logForeign(g.cfg.Log, "not replicating to peer "+hostOf(to.RemoteAddr()), err)
+	return err
 }
 
-var (
-	errLostLog      = errors.New("the member was already initialized, but its log is empty; start it with its original --data-dir, or remove it and add it again; see docs/troubleshooting.md")
-	errRaftStarting = errors.New("raft is starting")
-)
+var errLostLog = errors.New("the member was already initialized, but its log is empty; start it with its original --data-dir, or remove it and add it again; see docs/troubleshooting.md")

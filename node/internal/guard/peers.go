@@ -11,6 +11,7 @@ import (
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/transport"
+	"holdfast/transport/link"
 	"holdfast/transport/raftrpc"
 
 	"github.com/hashicorp/raft"
@@ -36,7 +37,6 @@ type Peers struct {
 	raft      Raft
 	addresses Locator
 	store     IdentityStore
-	transport *raftrpc.Transport
 	hadLog    hadLog
 }
 
@@ -46,9 +46,6 @@ func NewPeers(cfg *Config, raft Raft, addresses Locator, store IdentityStore, ha
 	g.hadLog.members.Store(&hadLog)
 	return g
 }
-
-// SetTransport sets the transport whose connections carry the lineage. It must be called before raft starts.
-func (g *Peers) SetTransport(transport *raftrpc.Transport) { g.transport = transport }
 
 // AdoptCluster persists the lineage and the list of members that have had a log. After a restart, both are needed
 // before the log is replayed.
@@ -80,7 +77,7 @@ func (g *Peers) verify(k *kernel.State) error {
 	return nil
 }
 
-// AdoptLineage saves a committed lineage in raft/id and uses it for new connections. The replica calls it before it
+// AdoptLineage saves a committed lineage in raft/id and sends it to the peers. The replica calls it before it
 // applies any later entry. From then on this member rejects peers of other lineages, even after a restart. A zero
 // lineage is ignored, and a lineage that differs from the saved value is an error.
 func (g *Peers) AdoptLineage(lineage kernel.Lineage) error {
@@ -98,35 +95,20 @@ func (g *Peers) AdoptLineage(lineage kernel.Lineage) error {
 	}
 	self.Lineage = lineage
 	g.cfg.Mux.SetIdentity(self)
-	g.transport.DropIdle() // idle connections were opened without a lineage
+	g.cfg.Links.IdentityChanged()
 	return nil
 }
 
 // isAssigned reports whether a lineage is set. It is zero until the cluster has committed one.
 func isAssigned(lineage kernel.Lineage) bool { return lineage != kernel.Lineage{} }
 
-// Dial opens a connection to a peer and sends it this member's identity. A raft connection fails if the peer has lost
-// its log, because its votes and acknowledgments must not count.
-func (g *Peers) Dial(ctx context.Context, addr string, proto transport.Proto) (net.Conn, error) {
-	c, peer, err := transport.DialProto(ctx, g.cfg.Network, addr, proto, g.cfg.Mux.Identity())
+// Dial opens one connection of a link, and logs a rejection by a member of another cluster.
+func (g *Peers) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	c, _, err := transport.DialProto(ctx, g.cfg.Network, addr, transport.ProtoLink, g.cfg.Mux.Identity())
 	if errors.Is(err, transport.ErrForeign) {
-		logForeign(g.cfg.Log, fmt.Sprintf("peer %s rejected this member's %v connection", addr, proto), err)
+		logForeign(g.cfg.Log, fmt.Sprintf("peer %s rejected this member's connection", addr), err)
 	}
-	if err != nil || proto != transport.ProtoRaft {
-		return c, err
-	}
-	if err := g.checkPeerLog(addr, peer); err != nil {
-		if errors.Is(err, errLostLog) {
-			logForeign(g.cfg.Log, "not replicating to peer "+addr, err)
-		}
-		return nil, errors.Join(err, c.Close())
-	}
-	return c, nil
-}
-
-// IsMember reports whether the peer of an accepted connection has sent this cluster's ID.
-func (g *Peers) IsMember(c net.Conn) bool {
-	return g.cfg.Mux.Peer(c).Cluster == g.cfg.Mux.Identity().Cluster
+	return c, err
 }
 
 // LogRejectedPeer logs that a connection from peer was rejected.
@@ -134,21 +116,35 @@ func (g *Peers) LogRejectedPeer(peer net.Addr, cause error) {
 	logForeign(g.cfg.Log, fmt.Sprintf("rejected peer %s; no data was accepted", hostOf(peer)), cause)
 }
 
-// Admit rejects raft requests from members of other clusters. It also rejects vote requests from a copy of a member's
-// data directory at another address, because the copy and the original could both vote in the same term.
-func (g *Peers) Admit(c net.Conn, class raftrpc.Class, sender raft.RPCHeader) error {
-	if err := g.cfg.Mux.Check(c); err != nil {
-		g.LogRejectedPeer(c.RemoteAddr(), err)
+// Admit checks each raft request that arrives, whichever member dialed the link. Once this member has a lineage, it
+// rejects peers without the same lineage. It also rejects vote requests from a copy of a member's data directory,
+// because the copy and the original could both vote in the same term.
+func (g *Peers) Admit(ctx context.Context, from *link.Link, class raftrpc.Class, sender raft.RPCHeader) error {
+	if self := g.cfg.Mux.Identity(); self.HasLineage() && from.Identity().Lineage != self.Lineage {
+		err := self.ForeignError(from.Identity())
+		g.LogRejectedPeer(from.RemoteAddr(), err)
 		return err
 	}
 	if class != raftrpc.ClassVote {
 		return nil
 	}
-	err := g.CheckAddress(raft.ServerID(sender.ID), raft.ServerAddress(sender.Addr))
+	err := g.checkCandidate(ctx, from, sender)
 	if err != nil {
-		logForeign(g.cfg.Log, fmt.Sprintf("rejected vote request from %s", hostOf(c.RemoteAddr())), err)
+		logForeign(g.cfg.Log, fmt.Sprintf("rejected vote request from %s", hostOf(from.RemoteAddr())), err)
 	}
 	return err
+}
+
+// checkCandidate returns an error unless a candidate advertises its registered address, and is the process there.
+func (g *Peers) checkCandidate(ctx context.Context, from *link.Link, sender raft.RPCHeader) error {
+	if err := g.CheckAddress(raft.ServerID(sender.ID), raft.ServerAddress(sender.Addr)); err != nil {
+		return err
+	}
+	if err := from.Verify(ctx, string(sender.Addr)); err != nil {
+		return fmt.Errorf("cannot verify that the candidate is member %s at %s: %w; if it is running from a copy of that member's data directory, stop it; otherwise, check that its peer port is reachable",
+			sender.ID, sender.Addr, err)
+	}
+	return nil
 }
 
 // CheckAddress returns an error if addr is not the address that raft uses for the member.
@@ -181,9 +177,13 @@ func logForeign(log *logs.Logger, what string, cause error) {
 	log.Warnf("%s: %v%s", what, cause, advice)
 }
 
-// LogClosedConn logs that the transport has closed a connection from peer.
-func (g *Peers) LogClosedConn(peer net.Addr, cause error) {
-	g.cfg.Log.InfoRecurring("connection from "+hostOf(peer)+" closed", cause)
+// LogFailedLink logs that a link to peer has failed.
+func (g *Peers) LogFailedLink(peer net.Addr, cause error) {
+	if errors.Is(cause, transport.ErrForeign) {
+		g.LogRejectedPeer(peer, cause)
+		return
+	}
+	g.cfg.Log.InfoRecurring("the link to "+hostOf(peer)+" was closed", cause)
 }
 
 // hostOf returns a peer's address without the ephemeral port.

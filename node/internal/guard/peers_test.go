@@ -11,6 +11,9 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/transport"
+	"holdfast/transport/link"
+	"holdfast/transport/link/linktest"
+	"holdfast/transport/raftrpc"
 	"holdfast/transport/transporttest"
 
 	"github.com/hashicorp/raft"
@@ -86,16 +89,35 @@ func TestMemberWithLostLogIsRejected(t *testing.T) {
 	require.Len(t, member.hadLog, 2)
 
 	restarted := newTestPeers(t, member)
-	empty := transport.ClusterIdentity{}
-	require.ErrorIs(t, restarted.checkPeerLog(addrOf(2), empty), errLostLog)
-	require.NoError(t, restarted.checkPeerLog(addrOf(3), empty))
-	require.NoError(t, restarted.checkPeerLog(addrOf(2), transport.ClusterIdentity{Lineage: lineage}))
+	require.ErrorIs(t, restarted.CheckPeer(linkTo(t, "2", kernel.Lineage{})), errLostLog)
+	require.NoError(t, restarted.CheckPeer(linkTo(t, "3", kernel.Lineage{})))
+	require.NoError(t, restarted.CheckPeer(linkTo(t, "2", lineage)))
 
 	member.moved = map[raft.ServerID]raft.ServerAddress{"2": "new:1"}
-	require.ErrorIs(t, restarted.checkPeerLog("new:1", empty), errLostLog)
 	require.ErrorIs(t, restarted.CheckAddress("2", "n2:2380"), ErrOtherAddress, "only the new address may vote")
-	member.starting = true
-	require.ErrorIs(t, restarted.checkPeerLog(addrOf(3), empty), errRaftStarting)
+}
+
+// linkTo returns a link to a member of cluster 99.
+func linkTo(t *testing.T, id string, lineage kernel.Lineage) *link.Link {
+	network := transporttest.NewMemory()
+	self, _ := linktest.NewManager(t, network, "self", "1", transport.ClusterIdentity{Cluster: 99})
+	other, _ := linktest.NewManager(t, network, "other", id, transport.ClusterIdentity{Cluster: 99, Lineage: lineage})
+	self.Start()
+	other.Start()
+	l, err := self.Get(t.Context(), "other:2380")
+	require.NoError(t, err)
+	return l
+}
+
+// A link that was opened before this member had a lineage does not let its peer into raft afterward.
+func TestRaftRequestNeedsSameLineage(t *testing.T) {
+	peers := newTestPeers(t, &fakeMember{})
+	admit := func(lineage kernel.Lineage) error {
+		return peers.Admit(t.Context(), linkTo(t, "2", lineage), raftrpc.ClassAppend, raft.RPCHeader{Addr: []byte("any:1")})
+	}
+	require.NoError(t, admit(kernel.Lineage{1}))
+	require.ErrorIs(t, admit(kernel.Lineage{}), transport.ErrNoLineage)
+	require.ErrorIs(t, admit(kernel.Lineage{2}), transport.ErrForeign)
 }
 
 // Rejecting a member of another cluster is logged, unless that member has no lineage yet.
@@ -112,7 +134,7 @@ func TestForeignPeerIsLoggedOnce(t *testing.T) {
 		var logged strings.Builder
 		log := logs.New(logs.Options{Output: &logged})
 		for range 3 {
-			logForeign(log, "peer refused", self.Check(tt.peer, transport.ProtoRaft))
+			logForeign(log, "peer refused", self.ForeignError(tt.peer))
 		}
 		require.Equal(t, tt.logged, strings.Count(logged.String(), "\n"), "%v", tt.peer)
 	}

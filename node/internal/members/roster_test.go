@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/transport"
+	"holdfast/transport/link/linktest"
 	"holdfast/transport/raftrpc"
 	"holdfast/transport/transporttest"
 
@@ -58,20 +60,17 @@ func newRoster(rf *fakeRaft) *Roster {
 }
 
 func newTransport(t *testing.T, network *transporttest.Memory, id raft.ServerID) *raftrpc.Transport {
-	host := network.Host(string(id))
-	addr := string(id) + ":2380"
-	listener, err := host.Listen(addr)
-	require.NoError(t, err)
-	transport, err := raftrpc.New(raftrpc.Config{
+	links, _ := linktest.NewManager(t, network, string(id), string(id), transport.ClusterIdentity{})
+	rpc, err := raftrpc.New(raftrpc.Config{
 		LocalID:      id,
-		LocalAddr:    raft.ServerAddress(addr),
-		Listener:     listener,
+		LocalAddr:    raft.ServerAddress(id + ":2380"),
+		Links:        links,
 		AppliedIndex: func() uint64 { return 0 },
-		Dial:         host.Dial,
 	})
 	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, transport.Close()) })
-	return transport
+	links.Start()
+	t.Cleanup(rpc.Close)
+	return rpc
 }
 
 // newLeader returns the roster of member 1, and a function that makes a follower acknowledge an index in term 1.

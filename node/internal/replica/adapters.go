@@ -2,13 +2,11 @@ package replica
 
 import (
 	"context"
-	"net"
 	"time"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/request"
-	"holdfast/transport"
 	"holdfast/transport/peer"
 
 	"github.com/hashicorp/raft"
@@ -44,7 +42,12 @@ func (s healthSource) Ready() bool                  { return s.r.gate.checkServi
 func (s healthSource) Stalled() bool                { return s.r.timing.Stalled() }
 func (s healthSource) Conflict() (time.Time, error) { return s.r.gate.currentConflict() }
 func (s healthSource) LeaderChanged() time.Time     { return s.r.leader.lastChange() }
+func (s healthSource) StuckFor() time.Duration      { return s.r.handover.stuckFor() }
 func (s healthSource) Usage() kernel.Usage          { return s.r.Usage() }
+
+func (s healthSource) LinkProblem(member members.Peer) error {
+	return s.r.cfg.links.Problem(s.r.handover.locate(member))
+}
 
 func (s healthSource) Warnings() []string {
 	list := append(s.r.timing.Warnings(), s.r.earlyCompactions.warnings()...)
@@ -57,21 +60,16 @@ func (s healthSource) Warnings() []string {
 // forwardFollower implements [forward.Follower].
 type forwardFollower struct{ r *Replica }
 
-func (f forwardFollower) LeaderAddr() string   { return f.r.leader.otherLeader() }
-func (f forwardFollower) AppliedIndex() uint64 { return f.r.state.appliedIndex.Load() }
-
-func (f forwardFollower) ElectionTimeout() time.Duration { return f.r.timing.ElectionTimeout() }
-
-func (f forwardFollower) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	return f.r.peers.Dial(ctx, addr, transport.ProtoMember)
-}
+func (f forwardFollower) LeaderAddr() (string, bool)        { return f.r.leader.addr() }
+func (f forwardFollower) NextLeaderChange() <-chan struct{} { return f.r.leader.nextChange() }
+func (f forwardFollower) AppliedIndex() uint64              { return f.r.state.appliedIndex.Load() }
+func (f forwardFollower) ElectionTimeout() time.Duration    { return f.r.timing.ElectionTimeout() }
 
 // forwardLeader implements [forward.Leader].
 type forwardLeader struct{ r *Replica }
 
 func (l forwardLeader) LastCommandTerm() uint64       { return l.r.state.lastCommandTerm.Load() }
 func (l forwardLeader) RequestTimeout() time.Duration { return l.r.RequestTimeout() }
-func (l forwardLeader) IsMember(c net.Conn) bool      { return l.r.peers.IsMember(c) }
 
 func (l forwardLeader) Submit(id request.ID, command []byte, done func(request.Receipt, error)) error {
 	return l.r.submit(proposal{id: id, command: command, done: done})

@@ -12,6 +12,7 @@ import (
 	"holdfast/node/internal/timing"
 	"holdfast/node/load"
 	"holdfast/transport"
+	"holdfast/transport/link"
 	"holdfast/transport/peer"
 )
 
@@ -87,6 +88,8 @@ type Config struct {
 	Observer Observer
 	// Log receives the log lines of raft and of this package. Default: discarded.
 	Log *logs.Logger
+
+	links *link.Manager // set by Open
 }
 
 // complete returns a copy of c with defaults in place of the unset fields, or an error if a required field is missing.
@@ -148,5 +151,5 @@ func requestTimeout(electionTimeout time.Duration) time.Duration {
 
 // peers returns the client for RPCs to other members.
 func (c *Config) peers() peer.Client {
-	return peer.Client{Network: c.Network, Identity: c.Mux.Identity()}
+	return peer.Client{Network: c.Network, Identity: c.Mux.Identity(), Links: c.links}
 }

@@ -2,15 +2,14 @@ package replica
 
 import (
 	"context"
-	"net"
 	"testing"
 	"time"
 
 	"holdfast/internal/bubble"
 	"holdfast/kernel"
-	"holdfast/node/internal/forward"
 	"holdfast/node/internal/members"
 	"holdfast/transport"
+	"holdfast/transport/link/linktest"
 	"holdfast/transport/peer"
 
 	"github.com/stretchr/testify/require"
@@ -49,29 +48,12 @@ func TestUnidentifiedPeerCannotPropose(t *testing.T) {
 		require.Equal(t,
 			ClusterInfo{ClusterID: 99, Lineage: self.Lineage, Freshness: UpToDate, Members: r.Applied().Members}, info)
 
-		follower := anonymousFollower{Client: outsider, leader: c.peers[0].Addr}
-		client := forward.NewClient(follower, forward.NewCommitNotices(follower, nil, nil))
-		defer client.Close()
-		_, err = client.Propose(t.Context(), 1, nil)
-		require.ErrorContains(t, err, "only members of this cluster")
-		_, err = client.ReadIndex(t.Context())
-		require.ErrorContains(t, err, "only members of this cluster")
+		links, _ := linktest.NewManager(t, c.memory, "other", "2", outsider.Identity)
+		links.Start()
+		_, err = links.Get(t.Context(), c.peers[0].Addr)
+		require.Error(t, err)
+		require.Empty(t, r.cfg.links.All())
 	})
-}
-
-// anonymousFollower forwards requests without belonging to the cluster.
-type anonymousFollower struct {
-	peer.Client
-	leader string
-}
-
-func (f anonymousFollower) LeaderAddr() string             { return f.leader }
-func (f anonymousFollower) ElectionTimeout() time.Duration { return testTimeout }
-func (f anonymousFollower) AppliedIndex() uint64           { return 0 }
-
-func (f anonymousFollower) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	c, _, err := transport.DialProto(ctx, f.Network, addr, transport.ProtoMember, f.Identity)
-	return c, err
 }
 
 // rawMethod returns an untyped RPC method between members.

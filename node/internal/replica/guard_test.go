@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"context"
-	"net"
 	"slices"
 	"testing"
 	"time"
@@ -11,6 +9,8 @@ import (
 	"holdfast/node/internal/guard"
 	"holdfast/node/internal/members"
 	"holdfast/transport"
+	"holdfast/transport/link"
+	"holdfast/transport/link/linktest"
 	"holdfast/transport/peer"
 	"holdfast/transport/raftrpc"
 
@@ -19,19 +19,50 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A copy of a member's directory that runs at another address gets no votes.
-func TestVoteRequestFromOtherAddressIsRejected(t *testing.T) {
+// requestVote starts a process on the given host that claims to be a member at addr, and requests the vote of the first
+// member with a log that would win.
+func (c *testCluster) requestVote(host string, id uint64, addr string) (granted bool, err error) {
+	links, stop := linktest.NewManager(c.t, c.memory, host, string(members.ServerID(id)), c.live[0].Identity())
+	defer stop()
+	candidate, err := raftrpc.New(raftrpc.Config{
+		LocalID:      members.ServerID(id),
+		LocalAddr:    raft.ServerAddress(addr),
+		Links:        links,
+		AppliedIndex: func() uint64 { return 0 },
+		VoteTimeout:  testTimeout,
+	})
+	require.NoError(c.t, err)
+	links.Start()
+	var resp raft.RequestVoteResponse
+	err = candidate.Raft().RequestVote("1", raft.ServerAddress(c.peers[0].Addr), &raft.RequestVoteRequest{
+		RPCHeader:          raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(members.ServerID(id)), Addr: []byte(addr)},
+		Term:               1000,
+		LastLogIndex:       1000,
+		LastLogTerm:        999,
+		LeadershipTransfer: true,
+	}, &resp)
+	return resp.Granted, err
+}
+
+// A copy of a member's directory gets no votes, whichever address it advertises, and whether or not the original runs.
+func TestCopyGetsNoVote(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		conn, other := net.Pipe()
-		defer conn.Close()
-		defer other.Close()
-		r := c.live[0]
-		member := raft.RPCHeader{ID: []byte(members.ServerID(c.peers[1].ID)), Addr: []byte(c.peers[1].Addr)}
-		moved := raft.RPCHeader{ID: member.ID, Addr: []byte("elsewhere:2380")}
-		require.NoError(t, r.peers.Admit(conn, raftrpc.ClassVote, member))
-		require.ErrorIs(t, r.peers.Admit(conn, raftrpc.ClassVote, moved), guard.ErrOtherAddress)
-		require.NoError(t, r.peers.Admit(conn, raftrpc.ClassAppend, moved), "a leader is accepted at any address")
+		original := c.peers[1]
+		_, err := c.requestVote("copy1", original.ID, "copy1:2380")
+		require.ErrorContains(t, err, guard.ErrOtherAddress.Error())
+		_, err = c.requestVote("copy2", original.ID, original.Addr)
+		require.ErrorContains(t, err, link.ErrOtherProcess.Error())
+
+		c.isolate(1)
+		time.Sleep(10 * time.Second)
+		_, err = c.requestVote("copy3", original.ID, original.Addr)
+		require.ErrorContains(t, err, "cannot verify")
+
+		c.memory.HealAll()
+		c.stop(1)
+		_, err = c.requestVote("copy4", original.ID, original.Addr)
+		require.ErrorContains(t, err, "cannot verify")
 	})
 }
 
@@ -87,31 +118,9 @@ func TestVoteIsNotRegrantedToReusedAddress(t *testing.T) {
 		granted := func(id uint64) bool {
 			const addr = "reused:2380"
 			r.Addresses().NoteSightings([]members.Sighting{{Peer: members.Peer{ID: id, Addr: addr}, Vacated: true}}, nil, true)
-			ln, err := c.memory.Host("reused").Listen(addr)
+			granted, err := c.requestVote("reused", id, addr)
 			require.NoError(t, err)
-			candidate, err := raftrpc.New(raftrpc.Config{
-				LocalID:      members.ServerID(id),
-				LocalAddr:    addr,
-				Listener:     ln,
-				AppliedIndex: func() uint64 { return 0 },
-				VoteTimeout:  testTimeout,
-				Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-					return r.peers.Dial(ctx, addr, transport.ProtoRaft)
-				},
-			})
-			require.NoError(t, err)
-			defer candidate.Close()
-			var resp raft.RequestVoteResponse
-			require.NoError(t,
-				candidate.Raft().RequestVote("1", raft.ServerAddress(c.peers[0].Addr), &raft.RequestVoteRequest{
-					RPCHeader: raft.RPCHeader{
-						ProtocolVersion: raft.ProtocolVersionMax,
-						ID:              []byte(members.ServerID(id)),
-						Addr:            []byte(addr),
-					},
-					Term: 1000, LastLogIndex: 1000, LastLogTerm: 999, LeadershipTransfer: true,
-				}, &resp))
-			return resp.Granted
+			return granted
 		}
 		require.True(t, granted(2))
 		require.False(t, granted(3))

@@ -31,8 +31,7 @@ type exitDetector struct {
 	disconnects atomic.Int64 // counted from the start of the check in progress; 0 if there is none
 }
 
-// onPeerDisconnect is called when either side closes a connection on which peer sent AppendEntries
-// requests. If the leader's process has exited, the voters need not wait for the election timeout.
+// onDisconnect is called when the last link to a member is closed. If the leader's process has exited, the voters need not wait for the election timeout.
 //
 // raft would wait for one election timeout, and then for a second voter to time out, because a voter
 // denies votes while it has a leader. When a process exits, however, the operating system closes its
@@ -41,9 +40,10 @@ type exitDetector struct {
 //
 // A false positive only costs an election, since the voting rules are unchanged. A hung or partitioned
 // leader keeps its connections open, so the normal timeout applies.
-func (d *exitDetector) onPeerDisconnect(peer raft.Server) {
+func (d *exitDetector) onDisconnect(id raft.ServerID) {
 	rf := d.raft.Load()
-	if rf == nil { // raft is still starting
+	peer := d.roster.Transport.LastLeader()
+	if peer.ID != id {
 		return
 	}
 	// A successor's vote request can arrive before the connection closes, and makes raft forget the leader. Without
@@ -56,7 +56,7 @@ func (d *exitDetector) onPeerDisconnect(peer raft.Server) {
 	if d.disconnects.Add(1) > 1 {
 		return // a check is in progress; if it is for an earlier leader, the election timeout applies
 	}
-	d.wg.Go(func() { d.replaceExitedLeader(rf, peer) }) // safe: Close waits for the transport before it waits for wg
+	d.wg.Go(func() { d.replaceExitedLeader(rf, peer) }) // safe: Close waits for the links before it waits for wg
 }
 
 // replaceExitedLeader checks whether the leader's process has exited. If so, it waits for this member's turn and starts

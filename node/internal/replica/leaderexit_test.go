@@ -87,8 +87,8 @@ func TestClosedConnectionDoesNotTriggerElection(t *testing.T) {
 		lead := c.leader()
 		term := c.live[lead].currentRaft().CurrentTerm()
 		for i, r := range c.live {
-			r.exits.onPeerDisconnect(c.server(lead))
-			r.exits.onPeerDisconnect(c.server((i + 1) % 3))
+			r.exits.onDisconnect(c.server(lead).ID)
+			r.exits.onDisconnect(c.server((i + 1) % 3).ID)
 			c.eventually("the check is complete", func() bool { return r.exits.disconnects.Load() == 0 })
 		}
 		c.put(c.live[(lead+1)%3], "/k", "v")
@@ -231,7 +231,7 @@ func TestPartitionedVoterIgnoresDisconnect(t *testing.T) {
 		r := c.live[partitioned]
 		c.isolate(partitioned)
 		c.eventually("the voter times out", func() bool { return r.currentRaft().State() == raft.Candidate })
-		r.exits.onPeerDisconnect(c.server(lead))
+		r.exits.onDisconnect(c.server(lead).ID)
 		require.Zero(t, r.exits.disconnects.Load())
 	})
 }
@@ -243,7 +243,7 @@ func TestLeaderExitIsDetectedDuringEarlierCheck(t *testing.T) {
 		c := newCluster(t, 3, withLongTimeouts(all))
 		lead := c.leader()
 		for _, i := range c.successors(lead) {
-			c.live[i].exits.onPeerDisconnect(c.server(lead))
+			c.live[i].exits.onDisconnect(c.server(lead).ID)
 		}
 		time.Sleep(c.live[lead].timing.CandidateDelay())
 		for _, i := range c.successors(lead) {
@@ -279,7 +279,7 @@ func TestDialTimeoutDoesNotTriggerElection(t *testing.T) {
 		term := c.live[lead].currentRaft().CurrentTerm()
 		addr.Store(&c.peers[lead].Addr)
 		for _, i := range c.successors(lead) {
-			c.live[i].exits.onPeerDisconnect(c.server(lead))
+			c.live[i].exits.onDisconnect(c.server(lead).ID)
 			c.eventually("the check is complete", func() bool { return c.live[i].exits.disconnects.Load() == 0 })
 		}
 		addr.Store(nil)

@@ -4,7 +4,6 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/node/internal/forward"
 	"holdfast/node/internal/members"
 
 	"github.com/hashicorp/raft"
@@ -64,17 +63,14 @@ func (l *leaderTracker) noteChange() {
 	l.changed = make(chan struct{})
 }
 
-// otherLeader returns the address of the leader, or "" if there is none or it is this member.
-func (l *leaderTracker) otherLeader() string {
-	addr, id := l.raft.Load().LeaderWithID()
-	if members.MemberID(id) == l.self {
-		return ""
-	}
-	return string(addr)
+// addr returns the address of the leader, or "" if there is none, and whether that is this member.
+func (l *leaderTracker) addr() (addr string, isSelf bool) {
+	leaderAddr, id := l.raft.Load().LeaderWithID()
+	return string(leaderAddr), members.MemberID(id) == l.self
 }
 
-// track records leader changes and maintains the connection to the leader.
-func (l *leaderTracker) track(rf *raftInstance, observations <-chan raft.Observation, client *forward.Client) {
+// track records leader changes.
+func (l *leaderTracker) track(rf *raftInstance, observations <-chan raft.Observation) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	for {
@@ -82,7 +78,6 @@ func (l *leaderTracker) track(rf *raftInstance, observations <-chan raft.Observa
 		case <-ticker.C:
 			// No leader is reported while the disk is stalled, and raft sends no observation when the stall ends.
 			l.gate.noteProgress()
-			client.KeepConnected()
 		case observation := <-observations:
 			leader := observation.Data.(raft.LeaderObservation)
 			current := leaderTerm{id: leader.LeaderID, term: rf.CurrentTerm()}
@@ -92,8 +87,6 @@ func (l *leaderTracker) track(rf *raftInstance, observations <-chan raft.Observa
 			}
 			l.noteChange()
 			l.gate.noteProgress()
-			client.SetLeader(string(leader.LeaderAddr))
-			client.KeepConnected()
 		case <-rf.stopping:
 			return
 		}

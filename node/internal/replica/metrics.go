@@ -13,6 +13,7 @@ import (
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/watch"
 	"holdfast/transport"
+	"holdfast/transport/link"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
 
@@ -107,9 +108,6 @@ type Metrics struct {
 	// ForwardsSent is the total number of forwarded requests.
 	Forwards, ForwardUnsent metric.Gauge
 	ForwardsSent            uint64
-	// ForwardConns counts the connections from other members. ResponseUnsent is the largest per-connection response
-	// backlog, in bytes.
-	ForwardConns, ResponseUnsent metric.Gauge
 
 	// Watchers counts the waiting v2 watchers, and V3Watches the watches of the v3 key space.
 	Watchers, V3Watches metric.Gauge
@@ -134,6 +132,7 @@ type Metrics struct {
 	// LogSinceSnapshot is the size of the log after the newest snapshot, in bytes. Reaching Limit triggers a snapshot.
 	LogSinceSnapshot metric.Gauge
 	Transport        raftrpc.Stats
+	Links            link.Stats
 	Peers            transport.MuxStats
 	// Followers describes replication to each other member. It is set only on the leader.
 	Followers []FollowerMetrics
@@ -194,6 +193,7 @@ func (r *Replica) Metrics() Metrics {
 		ReadRoundsFailed:   counters.readRoundsFailed.Load(),
 		Log:                r.stores.log.Stats(),
 		Transport:          r.TransportStats(),
+		Links:              r.cfg.links.Stats(),
 		Peers:              r.cfg.Mux.Stats(),
 	}
 	for i := range out.Proposals {
@@ -241,9 +241,6 @@ func (r *Replica) queueMetrics(out *Metrics) {
 	out.Forwards = client.Waiting
 	out.ForwardUnsent = client.Unsent
 	out.ForwardsSent = client.Sent
-	server := r.forwardServer.Stats()
-	out.ForwardConns = server.Conns
-	out.ResponseUnsent = server.Unsent
 }
 
 // watchMetrics fills in the metrics of the v2 and v3 watches.

@@ -10,7 +10,6 @@ import (
 
 	"holdfast/internal/bubble"
 	"holdfast/internal/logs"
-	"holdfast/node/internal/forward"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/request"
@@ -86,8 +85,8 @@ func TestForwardedRequestsAreCounted(t *testing.T) {
 		require.EqualValues(t, 3, leader.BatchCommands.Sum-leaderBefore.BatchCommands.Sum)
 		require.Equal(t, leaderBefore.Proposals, leader.Proposals, "forwarded proposals are counted on the follower")
 		require.EqualValues(t, 1, leader.ReadRounds-leaderBefore.ReadRounds)
-		require.Equal(t, forward.NewClient(nil, nil).Stats().Waiting, m.Forwards, "as on an idle client")
-		require.Positive(t, leader.ForwardConns.Now)
+		require.Zero(t, m.Forwards.Now)
+		require.Positive(t, leader.Links.InboundConns+m.Links.InboundConns)
 		require.Equal(t, "leader", leader.State)
 		require.Zero(t, leader.LastContact)
 		require.Equal(t, "follower", m.State)
@@ -145,9 +144,8 @@ func checkMonotonic(before, after Metrics) (err error) {
 			m.LeaderChanges, m.SnapshotsTaken, m.SnapshotsInstalled, m.RaftRestarts, m.ReadRounds, m.ReadRoundsFailed,
 			m.ForwardsSent,
 			m.QueuedCommands.Rejected, m.WaitingReads.Rejected, m.Forwards.Rejected, m.ForwardUnsent.Rejected,
-			m.ForwardConns.Rejected,
-			m.ResponseUnsent.Rejected, m.Watchers.Rejected, m.WatchersLagged, m.Log.EntriesWritten, m.Log.BytesWritten,
-			m.Transport.ClosedTooMany, m.Peers.Accepted,
+			m.Watchers.Rejected, m.WatchersLagged, m.Log.EntriesWritten, m.Log.BytesWritten,
+			m.Links.RejectedConns, m.Peers.Accepted,
 		}, m.Proposals[:]...)
 		for _, h := range []metric.Histogram{m.BatchCommands, m.BatchBytes, m.CommitTime, m.ApplyTime, m.SyncTime} {
 			list = append(append(list, h.Sum), h.Counts...)

@@ -140,6 +140,8 @@ const (
 	ProbeSnapshotDuringBatch Probe = "snapshot due while a batch is in flight"
 	// ProbeSnapshotDuringRestore fires when a snapshot is taken while a restore has staged data.
 	ProbeSnapshotDuringRestore Probe = "snapshot in the middle of a restore"
+	// ProbeHandover fires when a leader hands over because another voter would lead better.
+	ProbeHandover Probe = "leader handed over to a better one"
 	// ProbeFeatureLevel fires when upgrading the last member raises the cluster's feature level. Probes omits it,
 	// because it cannot fire if all members run the same build.
 	ProbeFeatureLevel Probe = "feature level raised by an upgrade"
@@ -157,6 +159,7 @@ func Probes() []Probe {
 		ProbeUncommittedTail,
 		ProbeSnapshotDuringBatch,
 		ProbeSnapshotDuringRestore,
+		ProbeHandover,
 	}
 }
 

@@ -140,13 +140,13 @@ func TestProposerMissesEntry(t *testing.T) {
 				c, _ := newRemovableCluster(t, 3)
 				follower := c.live[self-1]
 				c.isolate(self - 1)
-				time.Sleep(time.Second) // let requests in flight time out, and the follower step down if it leads
+				time.Sleep(3 * time.Second) // let the links stall, and the follower step down if it leads
 				leader := c.live[c.leader()]
 				c.put(leader, "/k", "before")
 				commit := func(ctx context.Context, id request.ID, command []byte) (request.Receipt, error) {
 					receipt, err := leader.commitLocally(ctx, id, command)
 					require.NoError(t, err)
-					time.Sleep(time.Second) // let the configuration follow the member table
+					time.Sleep(2 * time.Second) // let the configuration follow the member table, and replication end
 					leader.currentRaft().reconfigure(func(c *raft.Config) { c.TrailingLogs = 0 })
 					require.NoError(t, leader.currentRaft().Snapshot().Error())
 					c.memory.HealAll()

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
 	"holdfast/transport/latency"
@@ -122,21 +121,14 @@ func (r *Replica) startRaft() error {
 	r.gate.noteProgress()
 	rf.updateTimeouts()
 	r.raftTasks.Go(func() { r.sessions.run(rf, notify) })
-	r.raftTasks.Go(func() { r.leader.track(rf, leaderChanges, r.forwardClient) })
-	if r.cfg.Mux.Identity().Lineage != (kernel.Lineage{}) { // peers with a lineage reject a member that has none
-		known := r.knownPeers(rf)
-		r.transport.AnnounceStart(known)
-		if rf.CurrentTerm() > 0 { // no request can be pending for a member that no leader has contacted
-			r.raftTasks.Go(func() { r.announceStartToLeader(rf, known) })
-		}
-	}
+	r.raftTasks.Go(func() { r.leader.track(rf, leaderChanges) })
 	if err := r.electSoleVoter(rf); err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), rf.shutDown())
 	}
 	return nil
 }
 
-// observeRaft keeps the timeouts, the transport and the logger informed of changes in a raft instance. It returns a
+// observeRaft keeps the timeouts and the logger informed of changes in a raft instance. It returns a
 // channel that receives the changes of leader.
 func (r *Replica) observeRaft(rf *raftInstance) <-chan raft.Observation {
 	// raft calls the filter on its own goroutines, so it misses no change. The channel drops observations when full.
@@ -146,9 +138,6 @@ func (r *Replica) observeRaft(rf *raftInstance) <-chan raft.Observation {
 			return true
 		case raft.RaftState:
 			rf.updateTimeouts()
-			r.transport.Recheck()
-		case raft.PeerObservation:
-			r.transport.Recheck()
 		case raft.ResumedHeartbeatObservation:
 			r.raftLogger.peerRecovered(observation.Raft, data.PeerID)
 		}
@@ -159,36 +148,22 @@ func (r *Replica) observeRaft(rf *raftInstance) <-chan raft.Observation {
 	return leaderChanges
 }
 
-// knownPeers returns the servers in the configuration, or the configured peer addresses if a new member has no
-// configuration yet.
-func (r *Replica) knownPeers(rf *raftInstance) []raft.Server {
-	servers := members.Latest(rf)
+// linkedPeers returns the addresses to which this member keeps a link: those of the other members, or the configured
+// peers if it has no configuration yet. The leader may have joined or moved since the last configuration in the log.
+func (r *Replica) linkedPeers() (addrs []string) {
+	servers := r.raft.servers()
+	for _, s := range servers {
+		if members.MemberID(s.ID) != r.cfg.ID {
+			addrs = append(addrs, string(r.addresses.Locate(s.ID, s.Address)))
+		}
+	}
 	if len(servers) == 0 {
-		for _, addr := range r.cfg.Peers {
-			servers = append(servers, raft.Server{Address: raft.ServerAddress(addr)})
-		}
+		addrs = slices.DeleteFunc(slices.Clone(r.cfg.Peers), func(addr string) bool { return addr == r.cfg.Addr })
 	}
-	return servers
-}
-
-// announceStartToLeader announces this member's start to its first leader, unless that is one of the notified peers. The
-// leader may have joined or moved after the last configuration in this member's log.
-func (r *Replica) announceStartToLeader(rf *raftInstance, notified []raft.Server) {
-	for {
-		changed := r.leader.nextChange()
-		if addr, id := rf.LeaderWithID(); id != "" {
-			isLeader := func(s raft.Server) bool { return s.Address == addr && (s.ID == id || s.ID == "") }
-			if !slices.ContainsFunc(notified, isLeader) {
-				r.transport.AnnounceStart([]raft.Server{{ID: id, Address: addr}})
-			}
-			return
-		}
-		select {
-		case <-changed:
-		case <-rf.stopping:
-			return
-		}
+	if leader, isSelf := r.leader.addr(); leader != "" && !isSelf {
+		addrs = append(addrs, leader)
 	}
+	return addrs
 }
 
 // electSoleVoter makes a sole voter campaign immediately, since there can be no other leader.

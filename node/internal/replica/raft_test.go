@@ -345,19 +345,3 @@ func TestOnlyLeaderReplicatesToCurrentPeers(t *testing.T) {
 		}
 	})
 }
-
-func TestStartIsAnnouncedToLeaderThatWasNotNotified(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, nil)
-		r := c.live[(c.leader()+1)%3]
-		announces := func(notified []raft.Server) bool {
-			before := r.transport.Stats().Traffic[raftrpc.ClassVote]
-			r.announceStartToLeader(r.currentRaft(), notified)
-			synctest.Wait()
-			return r.transport.Stats().Traffic[raftrpc.ClassVote] != before
-		}
-		synctest.Wait()
-		require.False(t, announces(r.knownPeers(r.currentRaft())))
-		require.True(t, announces([]raft.Server{{ID: "former", Address: "former:2380"}}))
-	})
-}

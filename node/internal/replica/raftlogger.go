@@ -75,6 +75,7 @@ func (l raftLogger) Error(text string, args ...any) {
 func neverSent(err error) bool {
 	return errors.Is(err, guard.ErrMissingCommitted) ||
 		errors.Is(err, timing.ErrStalled) ||
+		errors.Is(err, errHandedOver) ||
 		errors.Is(err, raft.ErrNotLeader)
 }
 

@@ -14,8 +14,8 @@ import (
 	"holdfast/node/internal/guard"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/timing"
-	"holdfast/transport"
 	"holdfast/transport/latency"
+	"holdfast/transport/link"
 	"holdfast/transport/peer"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
@@ -40,7 +40,6 @@ type Replica struct {
 	batcher       *batcher
 	readIndexer   *readIndexer
 	forwardClient *forward.Client
-	forwardServer *forward.Server
 	notices       *forward.CommitNotices
 	// preview backs Members, which must be fast and therefore skips a long log. fullPreview backs CurrentAccess.
 	preview, fullPreview *logPreview
@@ -61,6 +60,7 @@ type Replica struct {
 	// Background work.
 	leader      *leaderTracker
 	exits       *exitDetector
+	handover    *handover
 	sessions    *sessionManager
 	restores    *restoreSupervisor
 	snapshotter *snapshotter
@@ -113,21 +113,22 @@ func Open(cfg Config) (*Replica, error) {
 // start creates the components in the order of their dependencies, and starts the transport, raft and the background
 // work.
 func (r *Replica) start() error {
+	r.connectLinks()
 	r.connectMembership()
-	if err := r.startTransport(); err != nil {
+	err := r.connectTransport()
+	if err == nil {
+		r.connectRequestPaths()
+		r.connectBackgroundWork()
+		err = r.bootstrap()
+	}
+	if err == nil {
+		err = r.startRaft()
+	}
+	if err != nil {
+		r.cfg.links.Close()
 		return err
 	}
-	r.connectRequestPaths()
-	r.connectBackgroundWork()
-	if err := r.bootstrap(); err != nil {
-		return errors.Join(err, r.transport.Close())
-	}
-	if err := r.startRaft(); err != nil {
-		return errors.Join(err, r.transport.Close())
-	}
 	r.opened = time.Now()
-	r.forwardServer = forward.NewServer(forwardLeader{r: r}, r.cfg.Mux.Listener(transport.ProtoMember), r.cfg.Log)
-	r.batcher.followers = r.forwardServer
 	r.startBackgroundWork()
 	return nil
 }
@@ -135,6 +136,8 @@ func (r *Replica) start() error {
 // startBackgroundWork starts the goroutines that run until the replica stops.
 func (r *Replica) startBackgroundWork() {
 	rpc := r.newRPCServer()
+	rpc.ServeLinks(r.ctx, r.cfg.links)
+	r.cfg.links.Start()
 	r.wg.Go(r.batcher.run)
 	r.wg.Go(r.readIndexer.run)
 	r.wg.Go(r.snapshotter.run)
@@ -147,6 +150,7 @@ func (r *Replica) startBackgroundWork() {
 	r.wg.Go(func() { r.state.v2Hub.Run(r.state.stop) })
 	r.wg.Go(func() { r.state.v3Hub.Run(r.state.stop) })
 	r.wg.Go(r.campaignAfterRestart)
+	r.wg.Go(func() { r.handover.run(r.ctx) })
 	r.wg.Go(func() { r.membership.run(r.ctx, r.checkMembership) })
 	r.wg.Go(func() {
 		if err := r.auditor.Run(r.ctx); err != nil {
@@ -165,6 +169,7 @@ func (r *Replica) newRPCServer() *peer.Server {
 	moveMethod.Handle(s, r.mover.serveMove)
 	replicationMethod.Handle(s, r.serveReplication)
 	transferMethod.Handle(s, r.serveTransfer)
+	conditionMethod.Handle(s, r.handover.serveCondition)
 	loadMethod.Handle(s, r.serveLoad)
 	r.health.Register(s)
 	r.auditor.Register(s)
@@ -190,6 +195,19 @@ func (r *Replica) checkMembership(leaderless int) bool {
 	return true
 }
 
+// connectLinks creates the manager of the links. It calls back into the other components only after it has been started.
+func (r *Replica) connectLinks() {
+	r.cfg.links = link.NewManager(link.Config{
+		MemberID:     string(members.ServerID(r.cfg.ID)),
+		Addr:         r.cfg.Addr,
+		Mux:          r.cfg.Mux,
+		Dial:         func(ctx context.Context, addr string) (net.Conn, error) { return r.peers.Dial(ctx, addr) },
+		Peers:        r.linkedPeers,
+		OnDisconnect: func(id string) { r.exits.onDisconnect(raft.ServerID(id)) },
+		OnError:      func(peer net.Addr, cause error) { r.peers.LogFailedLink(peer, cause) },
+	})
+}
+
 // connectMembership creates the components that the transport depends on.
 func (r *Replica) connectMembership() {
 	cfg := &r.cfg
@@ -201,6 +219,7 @@ func (r *Replica) connectMembership() {
 		Addr:           cfg.Addr,
 		Network:        cfg.Network,
 		Mux:            cfg.Mux,
+		Links:          cfg.links,
 		Peers:          cfg.Peers,
 		RequestTimeout: cfg.RequestTimeout(),
 		Log:            cfg.Log,
@@ -208,6 +227,7 @@ func (r *Replica) connectMembership() {
 	r.peers = guard.NewPeers(guardConfig, &r.raft, r.addresses, guardedMember{r: r}, cfg.HadLog)
 	r.campaigns = guard.NewCampaigns(guardConfig, guardedMember{r: r}, r.peers)
 	r.removal = guard.NewRemovalDetector(guardConfig, r.roster, r.addresses)
+	r.handover = &handover{cfg: cfg, raft: &r.raft, timing: r.timing, roster: r.roster, addresses: r.addresses}
 	r.leader = &leaderTracker{
 		gate:     r.gate,
 		self:     cfg.ID,
@@ -257,8 +277,8 @@ func (r *Replica) connectBackgroundWork() {
 	})
 }
 
-// startTransport creates the raft transport, and hands it to the components that were created before it.
-func (r *Replica) startTransport() (err error) {
+// connectTransport creates the raft transport, and hands it to the components that were created before it.
+func (r *Replica) connectTransport() (err error) {
 	r.exits = &exitDetector{
 		ctx:    r.ctx,
 		cfg:    &r.cfg,
@@ -269,16 +289,15 @@ func (r *Replica) startTransport() (err error) {
 		wg:     &r.wg,
 	}
 	r.transport, err = raftrpc.New(raftrpc.Config{
-		LocalID:   members.ServerID(r.cfg.ID),
-		LocalAddr: raft.ServerAddress(r.cfg.Addr),
-		Listener:  r.cfg.Mux.Listener(transport.ProtoRaft),
-		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			return r.peers.Dial(ctx, addr, transport.ProtoRaft)
-		},
+		LocalID:          members.ServerID(r.cfg.ID),
+		LocalAddr:        raft.ServerAddress(r.cfg.Addr),
+		Links:            r.cfg.links,
 		Locate:           r.addresses.Locate,
 		Admit:            r.peers.Admit,
+		CheckPeer:        r.peers.CheckPeer,
 		CheckCampaign:    r.campaigns.Check,
-		CheckAppend:      r.timing.CheckAppend,
+		CheckAppend:      r.handover.checkAppend,
+		CheckPreVote:     r.handover.checkPreVote,
 		LocalLatency:     r.timing.LocalLatency,
 		Latency:          r.timing.Latency,
 		CurrentTerm:      r.raft.term,
@@ -288,17 +307,14 @@ func (r *Replica) startTransport() (err error) {
 		LastSnapshot:     r.appliedSnapshotEnd,
 		OnAppend:         r.observeAppend,
 		OnRoundTrip:      r.counters.roundTrips.observe,
-		OnDisconnect:     r.exits.onPeerDisconnect,
 		Replicates:       r.raft.replicates,
 		HeartbeatTimeout: 2 * r.cfg.ElectionTimeout,
 		VoteTimeout:      max(2*r.cfg.ElectionTimeout, raftrpc.DefaultVoteTimeout),
-		OnConnError:      r.peers.LogClosedConn,
 	})
 	if err != nil {
 		return fmt.Errorf("start peer transport: %w", err)
 	}
 	r.roster.Transport = r.transport
-	r.peers.SetTransport(r.transport)
 	r.timing.SetTransport(r.transport)
 	return nil
 }
@@ -326,7 +342,8 @@ func (r *Replica) connectRequestPaths() {
 		waiting:    make(chan queuedChange, maxMemberChanges),
 	}
 	r.notices = forward.NewCommitNotices(forwardFollower{r: r}, r.roster, cfg.Log)
-	r.forwardClient = forward.NewClient(forwardFollower{r: r}, r.notices)
+	r.forwardClient = forward.NewClient(forwardFollower{r: r}, cfg.links, r.notices)
+	r.batcher.followers = forward.NewServer(forwardLeader{r: r}, cfg.links)
 	r.transport.OnConfirmed(r.readIndexer.onAppendResponse)
 	r.cfg.Mux.OnReject(r.peers.LogRejectedPeer)
 	r.stores.log.OnSync(func(last uint64) {
@@ -376,11 +393,8 @@ func (r *Replica) Close() error {
 				r.warnf("stop raft: %v", err)
 			}
 		}
-		r.forwardClient.Close()
-		r.forwardServer.Close()
-		if err := r.transport.Close(); err != nil {
-			r.warnf("stop peer transport: %v", err)
-		}
+		r.transport.Close()
+		r.cfg.links.Close()
 		r.wg.Wait()
 		r.removal.Wait()
 		r.raftTasks.Wait()

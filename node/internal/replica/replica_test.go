@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/internal/bubble"
@@ -344,6 +345,8 @@ func TestSupportedFeatureLevelIsMinimumAcrossMembers(t *testing.T) {
 			id := r.Identity()
 			id.FeatureLevel = level
 			r.cfg.Mux.SetIdentity(id)
+			r.cfg.links.IdentityChanged()
+			synctest.Wait()
 		}
 		report(c.live[1], kernel.BuildFeatureLevel+1)
 		report(c.live[2], kernel.BuildFeatureLevel-1)

@@ -23,8 +23,8 @@ const (
 	// followerLatencies covers the longest silence of a working candidate or leader: the candidate's two writes between
 	// its pre-vote and its vote request, and a round trip.
 	followerLatencies = 3
-	// transferLatencies covers either phase of a leadership transfer: a request on a new connection, and the
-	// successor's writes.
+	// transferLatencies covers either phase of a leadership transfer: the requests that bring the successor up
+	// to date, and its writes.
 	transferLatencies = 10
 )
 
@@ -97,6 +97,12 @@ func (m *Monitor) CandidateDelay() time.Duration {
 // LocalLatency returns the latency of this member's disk and CPU.
 func (m *Monitor) LocalLatency() time.Duration { return time.Duration(m.local.Load()) }
 
+// TypicalLocalLatency is like LocalLatency, but ignores occasional slow operations, and has no upper limit.
+func (m *Monitor) TypicalLocalLatency() time.Duration {
+	now := time.Now()
+	return max(m.disk.writes.Typical(now), m.cpu.Typical(now))
+}
+
 // Latency returns the highest latency of this member and its peers.
 func (m *Monitor) Latency() time.Duration { return time.Duration(m.overall.Load()) }
 
@@ -115,8 +121,8 @@ func (m *Monitor) raisesTimeout(d time.Duration) bool {
 	return electionLatencies*d > m.cfg.ElectionTimeout
 }
 
-// isSlow reports whether a latency needs an operator's attention. A very short election timeout is raised much sooner.
-func (m *Monitor) isSlow(d time.Duration) bool {
+// IsSlow reports whether a latency needs an operator's attention. A very short election timeout is raised much sooner.
+func (m *Monitor) IsSlow(d time.Duration) bool {
 	return m.raisesTimeout(d) && electionLatencies*d > DefaultElectionTimeout
 }
 

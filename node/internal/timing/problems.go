@@ -39,10 +39,10 @@ func (m *Monitor) slowDisk() problem {
 	p := problem{
 		summary:  "the disk is slow",
 		recovery: "the disk is fast again",
-		over:     !m.isSlow(m.disk.writes.Estimate(now)),
+		over:     !m.IsSlow(m.disk.writes.Estimate(now)),
 	}
 	took := m.disk.writes.Typical(now)
-	if m.isSlow(took) {
+	if m.IsSlow(took) {
 		p.present = true
 		p.detail = m.describe("a write to "+m.cfg.Dir+" takes", took, "use a faster disk")
 	}
@@ -56,10 +56,10 @@ func (m *Monitor) slowCPU() problem {
 	p := problem{
 		summary:  "the process is short of CPU time",
 		recovery: "the process has enough CPU time again",
-		over:     !m.isSlow(m.cpu.Estimate(now)),
+		over:     !m.IsSlow(m.cpu.Estimate(now)),
 	}
 	late := m.cpu.Typical(now)
-	if m.isSlow(late) {
+	if m.IsSlow(late) {
 		p.present = true
 		p.detail = m.describe("it is repeatedly paused for", late, "raise its CPU limit or reduce the machine's load")
 	}
@@ -68,11 +68,11 @@ func (m *Monitor) slowCPU() problem {
 
 // slowNetwork returns the state of the slow-network problem, based on the voter with the longest round trips.
 func (m *Monitor) slowNetwork() problem {
-	p := problem{summary: "the network is slow", recovery: "the network is fast again", over: !m.isSlow(m.Latency())}
+	p := problem{summary: "the network is slow", recovery: "the network is fast again", over: !m.IsSlow(m.Latency())}
 	peer, took := m.slowestRoundTrip()
 	// A process that is short of CPU time also measures long round trips, so blame the network only if they clearly
 	// exceed its pauses.
-	if m.isSlow(took) && took > 2*m.cpu.Estimate(time.Now()) {
+	if m.IsSlow(took) && took > 2*m.cpu.Estimate(time.Now()) {
 		p.present = true
 		p.detail = m.describe("a round trip to "+peer+" takes", took, "check the network")
 	}

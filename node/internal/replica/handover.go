@@ -1,0 +1,269 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/timing"
+	"holdfast/node/internal/wait"
+	"holdfast/transport/link"
+	"holdfast/transport/peer"
+
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// handoverChecks is the number of consecutive checks, one per election timeout, that must find a better leader.
+	handoverChecks = 6
+	// slowerFactor is how many times longer a slow leader must take for a commit than its successor would.
+	slowerFactor = 4
+	// holdOff is how long a member that has handed over lets the others campaign first, and holdOffTimeouts is their head
+	// start in election timeouts.
+	holdOff         = time.Minute
+	holdOffTimeouts = 6
+	// noQuorum is the commit time of a voter that has no quorum.
+	noQuorum = time.Duration(math.MaxInt64)
+)
+
+var errHandedOver = errors.New("this member has handed over leadership")
+
+// condition describes how well a voter could lead.
+type condition struct {
+	// Local is the latency of the voter's disk and CPU.
+	Local time.Duration
+	// RoundTrips holds the round-trip time to each other voter to which it has a working link, keyed by member ID.
+	RoundTrips map[uint64]time.Duration
+}
+
+var conditionMethod = peer.Method[struct{}, condition]{Service: members.Service, Name: "condition"}
+
+// comparison holds the conditions of the voters that have responded to the leader.
+type comparison struct {
+	leader     uint64
+	voters     []members.Peer
+	conditions map[uint64]condition
+}
+
+// commitTime estimates how long a commit would take if the given voter led, without the help of the excluded voter.
+func (c *comparison) commitTime(leader, excluded uint64) time.Duration {
+	own := c.conditions[leader]
+	acknowledgments := []time.Duration{0} // the leader's own
+	for _, voter := range c.voters {
+		if roundTrip, linked := own.RoundTrips[voter.ID]; linked && voter.ID != excluded {
+			acknowledgments = append(acknowledgments, roundTrip+c.conditions[voter.ID].Local)
+		}
+	}
+	quorum := len(c.voters)/2 + 1
+	if len(acknowledgments) < quorum {
+		return noQuorum
+	}
+	slices.Sort(acknowledgments)
+	return own.Local + acknowledgments[quorum-1]
+}
+
+// verdict is the decision to hand over.
+type verdict struct {
+	successor uint64 // 0 if the leader should stay
+	reason    string
+	// unfit is set if the others are better off without the leader, which must then step down even if a transfer fails.
+	unfit bool
+}
+
+// choose returns the fastest voter that would lead better. stuck reports whether the leader cannot commit, and isSlow
+// whether a commit time is long enough to matter.
+func (c *comparison) choose(stuck bool, isSlow func(time.Duration) bool) (best verdict) {
+	own := c.commitTime(c.leader, 0)
+	ownReach := len(c.conditions[c.leader].RoundTrips)
+	fastest := noQuorum
+	for _, voter := range c.voters {
+		theirs, responded := c.conditions[voter.ID]
+		with, without := c.commitTime(voter.ID, 0), c.commitTime(voter.ID, c.leader)
+		if !responded || voter.ID == c.leader || with >= fastest {
+			continue
+		}
+
+		v := verdict{successor: voter.ID, unfit: true}
+		switch {
+		case stuck && without != noQuorum:
+			v.reason = "this member cannot commit entries"
+		case own != noQuorum && isSlow(own) && without < own/slowerFactor:
+			v.reason = fmt.Sprintf("a commit takes %v on this member, and would take %v there",
+				own.Round(time.Millisecond), without.Round(time.Millisecond))
+		case len(theirs.RoundTrips) > ownReach && (!isSlow(with) || with/2 <= own): // or it would hand back
+			v.reason = fmt.Sprintf("it is connected to %d voters, and this member to %d", len(theirs.RoundTrips), ownReach)
+			v.unfit = false
+		default:
+			continue
+		}
+		best = v
+		fastest = with
+	}
+	return best
+}
+
+// handover makes a leader yield to a voter that would persistently serve the cluster better. Raft keeps any leader whose
+// heartbeats reach a quorum, even if it commits nothing, is very slow, or is cut off from a voter that the others reach.
+type handover struct {
+	cfg       *Config
+	raft      *raftHandle
+	timing    *timing.Monitor
+	roster    *members.Roster
+	addresses *members.AddressBook
+
+	// waitingSince is when the leader's commit index last advanced, or nil if no entry is waiting to be committed.
+	waitingSince atomic.Pointer[time.Time]
+	lastCommit   uint64 // used only by run
+	// resignedTerm is the last term in which this member was an unfit leader, and resignedAt is when it found that out.
+	resignedTerm atomic.Uint64
+	resignedAt   atomic.Pointer[time.Time]
+}
+
+// run checks the leader periodically until ctx is done.
+func (h *handover) run(ctx context.Context) {
+	agreed := 0
+	for wait.Sleep(ctx, h.cfg.ElectionTimeout) {
+		rf := h.raft.Load()
+		term := rf.CurrentTerm()
+		h.trackCommits(rf)
+		v := h.check(ctx)
+		agreed++
+		if v.successor == 0 || rf.CurrentTerm() != term {
+			agreed = 0
+		}
+		if agreed == handoverChecks {
+			agreed = 0
+			h.handOver(term, v)
+		}
+	}
+}
+
+// trackCommits updates waitingSince.
+func (h *handover) trackCommits(rf *raftInstance) {
+	commit := rf.CommitIndex()
+	switch {
+	case rf.State() != raft.Leader || rf.LastIndex() <= commit:
+		h.waitingSince.Store(nil)
+	case commit != h.lastCommit || h.waitingSince.Load() == nil:
+		h.waitingSince.Store(new(time.Now()))
+	}
+	h.lastCommit = commit
+}
+
+// stuckFor returns how long this leader has been unable to commit, or 0 if that is less than a request may take.
+func (h *handover) stuckFor() time.Duration {
+	since := h.waitingSince.Load()
+	if since == nil || time.Since(*since) < requestTimeout(h.timing.ElectionTimeout()) {
+		return 0
+	}
+	return time.Since(*since)
+}
+
+// check returns the verdict on this member. It queries the other voters only if this member leads and has a problem.
+func (h *handover) check(ctx context.Context) verdict {
+	if !h.roster.IsLeader() {
+		return verdict{}
+	}
+	own := h.ownCondition(h.timing.TypicalLocalLatency())
+	c := comparison{leader: h.cfg.ID, voters: h.roster.Voters(), conditions: map[uint64]condition{h.cfg.ID: own}}
+	stuck := h.stuckFor() > 0
+	reachesAll := len(own.RoundTrips) >= len(c.voters)-1
+	if !stuck && reachesAll && !h.timing.IsSlow(c.commitTime(c.leader, 0)) {
+		return verdict{}
+	}
+
+	var ids []uint64
+	var addrs []string
+	for _, voter := range c.voters {
+		if _, linked := own.RoundTrips[voter.ID]; linked {
+			ids = append(ids, voter.ID)
+			addrs = append(addrs, h.locate(voter))
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.timing.ElectionTimeout())
+	defer cancel()
+	for reply := range conditionMethod.CallAll(ctx, h.cfg.peers(), addrs, struct{}{}) {
+		if reply.Err == nil { // a voter that does not respond is no successor
+			c.conditions[ids[reply.Index]] = reply.Value
+		}
+	}
+	return c.choose(stuck, h.timing.IsSlow)
+}
+
+// serveCondition reports this member's condition to the leader. It is pessimistic, so that a slowdown of all members shows
+// here before it shows on the leader.
+func (h *handover) serveCondition(context.Context, peer.Caller, struct{}) (condition, error) {
+	if h.timing.Stalled() {
+		return condition{}, timing.ErrStalled
+	}
+	return h.ownCondition(max(h.timing.LocalLatency(), h.timing.TypicalLocalLatency())), nil
+}
+
+func (h *handover) ownCondition(local time.Duration) condition {
+	own := condition{Local: local, RoundTrips: map[uint64]time.Duration{}}
+	for _, voter := range h.roster.Voters() {
+		if l := h.linkTo(voter); l != nil {
+			own.RoundTrips[voter.ID] = l.RoundTrip()
+		}
+	}
+	return own
+}
+
+// linkTo returns the working link to another member, or nil.
+func (h *handover) linkTo(member members.Peer) *link.Link {
+	l := h.cfg.links.Established(h.locate(member))
+	if l == nil || l.MemberID() != string(members.ServerID(member.ID)) || l.Identity().Lineage != h.cfg.Mux.Identity().Lineage {
+		return nil
+	}
+	return l
+}
+
+func (h *handover) locate(member members.Peer) string {
+	return string(h.addresses.Locate(members.ServerID(member.ID), raft.ServerAddress(member.Addr)))
+}
+
+// handOver transfers the leadership of a term to the successor in a verdict.
+func (h *handover) handOver(term uint64, v verdict) {
+	current := members.Configuration{Servers: h.raft.servers()}
+	if !current.IsVoter(v.successor) {
+		return
+	}
+	successor := current.Servers[current.Find(v.successor)]
+	h.cfg.Log.Warnf("handing over leadership to member %s at %s: %s", successor.ID, successor.Address, v.reason)
+	h.cfg.notifyReached(ProbeHandover)
+	err := h.roster.TransferTo(successor)
+	if err != nil {
+		h.cfg.Log.Warnf("transfer leadership to %s: %v", successor.ID, err)
+	}
+	if v.unfit {
+		h.resignedAt.Store(new(time.Now()))
+		h.resignedTerm.Store(term)
+	}
+}
+
+// checkAppend makes an unfit leader stop sending heartbeats if its transfer has failed, so that the others hold an
+// election. A transfer needs a successor that has received all entries, which may be the very problem.
+func (h *handover) checkAppend() error {
+	if resigned := h.resignedTerm.Load(); resigned != 0 && resigned == h.raft.term() {
+		return errHandedOver
+	}
+	return h.timing.CheckAppend()
+}
+
+// checkPreVote gives the other voters a head start after this member was an unfit leader. It campaigns if they elect no
+// leader, or if a leader transfers to it, which skips the pre-vote.
+func (h *handover) checkPreVote() error {
+	resignedAt := h.resignedAt.Load()
+	if resignedAt == nil || time.Since(*resignedAt) > holdOff {
+		return nil
+	}
+	if time.Since(h.raft.Load().LastContact()) < holdOffTimeouts*h.timing.ElectionTimeout() {
+		return errHandedOver
+	}
+	return nil
+}

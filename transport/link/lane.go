@@ -1,0 +1,114 @@
+package link
+
+import (
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+)
+
+// The positions of the lanes in a link.
+const (
+	controlLane = 0
+	bulkLane    = 1
+)
+
+var errUnsent = errors.New("the peer is not reading, and too much data is queued")
+
+// lane is one connection of a link.
+type lane struct {
+	conn net.Conn
+	// onResume is called when data arrives on a stalled lane.
+	onResume func()
+
+	// received is set by each read, and sent by each request or response. Both are cleared at each tick.
+	received, sent atomic.Bool
+	stalled        atomic.Bool
+	// These fields are used only by Link.probe.
+	silentTicks int
+	owesPing    bool
+
+	mu      sync.Mutex
+	wake    sync.Cond
+	queue   []byte // frames that have not been passed to conn yet
+	closing bool   // the connection is closed once the queue is empty
+}
+
+func newLane(conn net.Conn, onResume func()) *lane {
+	ln := &lane{conn: conn, onResume: onResume}
+	ln.wake.L = &ln.mu
+	return ln
+}
+
+// Read implements io.Reader. Any data counts as a sign of life, even if its frame is not complete yet.
+func (ln *lane) Read(p []byte) (int, error) {
+	n, err := ln.conn.Read(p)
+	if n > 0 {
+		ln.received.Store(true)
+		if ln.stalled.CompareAndSwap(true, false) {
+			ln.onResume()
+		}
+	}
+	return n, err
+}
+
+// enqueue queues a frame without blocking. It returns an error if the frame will never be sent.
+func (ln *lane) enqueue(f frame) error {
+	ln.mu.Lock()
+	defer ln.mu.Unlock()
+	switch {
+	case ln.closing:
+		return ErrClosed
+	case len(ln.queue) > MaxUnsentBytes:
+		return errUnsent
+	}
+	ln.queue = f.append(ln.queue)
+	ln.wake.Signal()
+	return nil
+}
+
+func (ln *lane) unsentBytes() int {
+	ln.mu.Lock()
+	defer ln.mu.Unlock()
+	return len(ln.queue)
+}
+
+// write sends the queued frames until the lane is finished, and then closes the connection. Frames that are queued
+// during one write are combined in the next.
+func (ln *lane) write() {
+	var batch []byte
+	for {
+		if cap(batch) > maxSpareBytes {
+			batch = nil
+		}
+		ln.mu.Lock()
+		for len(ln.queue) == 0 && !ln.closing {
+			ln.wake.Wait()
+		}
+		batch, ln.queue = ln.queue, batch[:0]
+		ln.mu.Unlock()
+
+		if len(batch) == 0 {
+			ln.close()
+			return
+		}
+		if _, err := ln.conn.Write(batch); err != nil {
+			ln.finish() // the reader receives the last responses, and then fails too
+			return
+		}
+	}
+}
+
+// finish makes write close the connection after the queued frames.
+func (ln *lane) finish() {
+	ln.mu.Lock()
+	defer ln.mu.Unlock()
+	ln.closing = true
+	ln.wake.Signal()
+}
+
+// close closes the connection immediately.
+func (ln *lane) close() {
+	ln.finish()
+	_ = ln.conn.Close() // fails only if it is closed already
+}

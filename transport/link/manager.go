@@ -1,0 +1,557 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast/internal/invariant"
+	"holdfast/transport"
+)
+
+// ErrOtherProcess means that a peer is not the process that responds at the address that it claims.
+var ErrOtherProcess = errors.New("another process responds at the address")
+
+// errUnused closes a link that is no longer needed.
+var errUnused = fmt.Errorf("%w because it was not in use", ErrClosed)
+
+// Config configures a [Manager]. The functions must be safe for concurrent use, and only Dial may block.
+type Config struct {
+	// MemberID and Addr are this member's ID and advertised host:port, at most 512 bytes each.
+	MemberID, Addr string
+	// Mux is this member's peer port, and holds its cluster identity.
+	Mux *transport.Mux
+	// Dial opens a [transport.ProtoLink] connection. It must return when ctx is done.
+	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// Peers, if not nil, returns the addresses to which links are kept even while they are idle.
+	Peers func() []string
+	// OnDisconnect, if not nil, is called when the last working link to a process is closed.
+	OnDisconnect func(memberID string)
+	// OnError, if not nil, is called when a link or an inbound handshake fails, unless the peer simply closed it.
+	OnError func(peer net.Addr, cause error)
+}
+
+// Manager dials, accepts, probes and replaces the links of one member. Its methods are safe for concurrent use, except
+// for Handle.
+type Manager struct {
+	cfg      Config
+	process  uint64
+	created  time.Time
+	listener net.Listener
+	handlers [kindEnd]func(*Request)
+
+	started chan struct{}
+	// ctx is done when Close begins, and closed when the links have had time to send their last frames.
+	ctx, closed      context.Context
+	cancel, closeNow context.CancelFunc
+	wg               sync.WaitGroup
+
+	inboundConns, inboundBytes        atomic.Int64
+	rejectedConns, corrupted, stalled atomic.Uint64
+
+	mu         sync.Mutex
+	links      []*Link // the links that accept calls or are stalled, oldest first
+	addresses  map[string]*address
+	halves     map[linkKey]*halfLink
+	lastNumber uint64        // the highest link number so far
+	changed    chan struct{} // closed and replaced when a link becomes available
+}
+
+// address is what a manager has found out about a host:port.
+type address struct {
+	process uint64 // the process that last responded there, or 0
+	dial    *dial  // the latest dial, or nil
+	err     error  // the error of the last completed dial
+}
+
+// dial is an attempt to open a link.
+type dial struct {
+	next time.Time // when the next dial may start; guarded by the manager's mu
+	done chan struct{}
+	err  error // set before done is closed
+}
+
+// NewManager returns a manager that opens no links until [Manager.Start] is called.
+func NewManager(cfg Config) *Manager {
+	if cfg.Peers == nil {
+		cfg.Peers = func() []string { return nil }
+	}
+	if cfg.OnDisconnect == nil {
+		cfg.OnDisconnect = func(string) {}
+	}
+	if cfg.OnError == nil {
+		cfg.OnError = func(net.Addr, error) {}
+	}
+	m := &Manager{
+		cfg:       cfg,
+		process:   1 + rand.Uint64N(math.MaxUint64),
+		created:   time.Now(),
+		listener:  cfg.Mux.Listener(transport.ProtoLink),
+		started:   make(chan struct{}),
+		addresses: map[string]*address{},
+		halves:    map[linkKey]*halfLink{},
+		changed:   make(chan struct{}),
+	}
+	m.closed, m.closeNow = context.WithCancel(context.Background())
+	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.Handle(kindEcho, func(r *Request) { r.Respond(nil) })
+	return m
+}
+
+// Handle sets the handler for a kind of request. It must be called before [Manager.Start]. The handler runs on the
+// goroutine that reads the lane, so it must not block; see [Request.Go].
+func (m *Manager) Handle(kind Kind, handler func(*Request)) { m.handlers[kind] = handler }
+
+// Start begins to accept and to dial links.
+func (m *Manager) Start() {
+	close(m.started)
+	m.wg.Go(m.accept)
+	m.wg.Go(func() {
+		ticker := time.NewTicker(tick)
+		defer ticker.Stop()
+		for {
+			m.maintain()
+			select {
+			case <-ticker.C:
+			case <-m.ctx.Done():
+				return
+			}
+		}
+	})
+}
+
+// Close sends the frames that are queued, closes all links, and waits for the manager's goroutines.
+func (m *Manager) Close() {
+	m.mu.Lock()
+	m.cancel()
+	links := slices.Clone(m.links)
+	m.mu.Unlock()
+	_ = m.listener.Close() // never fails
+
+	for _, l := range links {
+		l.stop(ErrClosed)
+		for _, ln := range l.lanes {
+			ln.finish()
+		}
+	}
+	for _, l := range links {
+		<-l.ended
+	}
+	m.closeNow()
+	m.wg.Wait()
+	invariant.Check(m.verifyClosed)
+}
+
+// verifyClosed checks that no link or connection has leaked.
+func (m *Manager) verifyClosed() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.links) > 0 || len(m.halves) > 0 || m.inboundConns.Load() != 0 {
+		return fmt.Errorf("link: %d links, %d unpaired lanes and %d inbound connections remain after Close",
+			len(m.links), len(m.halves), m.inboundConns.Load())
+	}
+	return nil
+}
+
+// clock returns the positive number of nanoseconds that pings use as the time.
+func (m *Manager) clock() int64 { return int64(time.Since(m.created)) + 1 }
+
+// Established returns a working link to the process at addr, or nil if there is none.
+func (m *Manager) Established(addr string) *Link {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.linkAt(addr)
+}
+
+// linkAt implements Established. The caller holds mu.
+func (m *Manager) linkAt(addr string) *Link {
+	if a := m.addresses[addr]; a != nil {
+		return m.linkTo(a.process)
+	}
+	return nil
+}
+
+// linkTo returns the newest working link to a process, or nil. The caller holds mu.
+func (m *Manager) linkTo(process uint64) (newest *Link) {
+	for _, l := range m.links {
+		if l.peer.Process == process && l.isUp() && (newest == nil || l.isNewer(newest)) {
+			newest = l
+		}
+	}
+	return newest
+}
+
+// All returns one working link to each connected process.
+func (m *Manager) All() (links []*Link) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, l := range m.links {
+		if m.linkTo(l.peer.Process) == l {
+			links = append(links, l)
+		}
+	}
+	return links
+}
+
+// Changed returns a channel that is closed when the next link becomes available.
+func (m *Manager) Changed() <-chan struct{} {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.changed
+}
+
+// notify closes the channel of Changed. The caller holds mu.
+func (m *Manager) notify() {
+	close(m.changed)
+	m.changed = make(chan struct{})
+}
+
+// Get returns a working link to the process at addr. If there is none, it dials, and waits until there is one, the dial
+// fails or ctx is done.
+func (m *Manager) Get(ctx context.Context, addr string) (*Link, error) {
+	var l *Link
+	found, err := m.await(ctx, addr, func() bool {
+		l = m.linkAt(addr)
+		return l != nil
+	})
+	if !found {
+		return nil, cmp.Or(err, ErrClosed)
+	}
+	return l, nil
+}
+
+// await dials addr unless condition holds, and waits for the condition or the end of the dial. It reports whether the
+// condition holds, and otherwise any error of the dial. condition is called with mu held.
+func (m *Manager) await(ctx context.Context, addr string, condition func() bool) (bool, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if condition() {
+		return true, nil
+	}
+	d := m.startDial(addr)
+	for {
+		changed := m.changed
+		m.mu.Unlock()
+		var err error
+		waiting := false
+		select {
+		case <-changed:
+			waiting = true
+		case <-d.done:
+			err = d.err
+		case <-ctx.Done():
+			err = fmt.Errorf("connect to %s: %w", addr, context.Cause(ctx))
+		}
+		m.mu.Lock()
+
+		if condition() {
+			return true, nil
+		}
+		if !waiting {
+			return false, err
+		}
+	}
+}
+
+// Problem returns why there is no working link to addr. It returns nil if there is one, or if the first dial is pending.
+func (m *Manager) Problem(addr string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	a := m.addresses[addr]
+	if a == nil || m.linkTo(a.process) != nil {
+		return nil
+	}
+	if a.err == nil && slices.ContainsFunc(m.links, func(l *Link) bool { return m.isAt(l, addr) && l.isStalled() }) {
+		return ErrStalled
+	}
+	return a.err
+}
+
+// IsAt reports whether the peer is known to be the process at addr.
+func (l *Link) IsAt(addr string) bool {
+	l.m.mu.Lock()
+	defer l.m.mu.Unlock()
+	return l.m.isAt(l, addr)
+}
+
+// isAt implements IsAt. The caller holds mu.
+func (m *Manager) isAt(l *Link, addr string) bool {
+	a := m.addresses[addr]
+	return a != nil && a.process == l.peer.Process
+}
+
+// Verify returns nil if the peer is the process at addr. Unless that is known, it dials addr. The error is
+// [ErrOtherProcess], or says why the dial failed.
+func (l *Link) Verify(ctx context.Context, addr string) error {
+	verified, err := l.m.await(ctx, addr, func() bool { return l.m.isAt(l, addr) })
+	if !verified {
+		return cmp.Or(err, ErrOtherProcess)
+	}
+	return nil
+}
+
+// Trust records without a dial that the peer is the process at its advertised address, unless there is a working link
+// to another process there. It is meant for an elected leader, which a majority of the voters has verified.
+func (l *Link) Trust() {
+	m := l.m
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if l.isUp() && m.linkAt(l.peer.Addr) == nil {
+		m.addressOf(l.peer.Addr).process = l.peer.Process
+		m.notify()
+	}
+}
+
+// addressOf returns the record of an address, and creates it if necessary. The caller holds mu.
+func (m *Manager) addressOf(addr string) *address {
+	if m.addresses[addr] == nil {
+		m.addresses[addr] = &address{}
+	}
+	return m.addresses[addr]
+}
+
+// startDial returns the latest dial to addr, after starting a new one unless it is recent. The caller holds mu.
+func (m *Manager) startDial(addr string) *dial {
+	a := m.addressOf(addr)
+	if a.dial != nil && time.Now().Before(a.dial.next) {
+		return a.dial
+	}
+	d := &dial{next: time.Now().Add(redialInterval), done: make(chan struct{})}
+	if m.ctx.Err() != nil {
+		d.err = ErrClosed
+		close(d.done)
+		return d
+	}
+	a.dial = d
+	m.lastNumber++
+	number := m.lastNumber
+	m.wg.Go(func() {
+		l, err := m.open(addr, number)
+		m.mu.Lock()
+		a.err = err
+		d.err = err
+		d.next = time.Now().Add(retryInterval)
+		m.mu.Unlock()
+		close(d.done)
+		if l != nil {
+			l.run()
+		}
+	})
+	return d
+}
+
+// open dials a link and adds it.
+func (m *Manager) open(addr string, number uint64) (*Link, error) {
+	select {
+	case <-m.started:
+	case <-m.ctx.Done():
+		return nil, ErrClosed
+	}
+	lanes, err := m.dialLanes(addr, number)
+	if err != nil {
+		return nil, err
+	}
+	l := m.add(lanes, addr)
+	if l == nil {
+		closeAll(lanes)
+		return nil, ErrClosed
+	}
+	return l, nil
+}
+
+// add makes a link available, which the caller must then serve. dialed is the address that this process dialed, or ""
+// for an inbound link. add returns nil if the manager is closed.
+func (m *Manager) add(lanes [2]handshake, dialed string) *Link {
+	l := &Link{
+		m:      m,
+		peer:   lanes[controlLane].peer,
+		dialed: dialed != "",
+		ended:  make(chan struct{}),
+		calls:  map[uint32]*Call{},
+	}
+	l.ctx, l.cancel = context.WithCancelCause(context.Background())
+	l.identity.Store(&l.peer.Identity)
+	l.roundTrips.Observe(time.Now().Add(-lanes[controlLane].took), time.Now())
+	for i, h := range lanes {
+		l.lanes[i] = newLane(h.conn, m.resumed)
+	}
+
+	m.mu.Lock()
+	if m.ctx.Err() != nil {
+		m.mu.Unlock()
+		return nil
+	}
+	// These pings precede all requests, and carry a lineage that was assigned during the handshake.
+	for _, ln := range l.lanes {
+		l.sendPing(ln)
+	}
+	m.links = append(m.links, l)
+	m.lastNumber = max(m.lastNumber, min(l.peer.Link, maxLinkNumber/2)) // leaves room for later links
+	var obsolete []*Link
+	if l.dialed {
+		obsolete = m.setProcess(dialed, l.peer.Process)
+	} else if a := m.addresses[l.peer.Addr]; a != nil && a.process != l.peer.Process {
+		// The peer has probably restarted, so earlier dials say nothing about it.
+		a.dial = nil
+		m.startDial(l.peer.Addr)
+	}
+	m.notify()
+	m.mu.Unlock()
+
+	for _, old := range obsolete {
+		old.close(fmt.Errorf("%w because the peer has restarted", ErrClosed))
+	}
+	return l
+}
+
+// setProcess records the process that responded at addr, and returns the links to its predecessor. If that lost power,
+// they would look alive for a while, and their calls would wait. The caller holds mu.
+func (m *Manager) setProcess(addr string, process uint64) (obsolete []*Link) {
+	a := m.addressOf(addr)
+	for _, l := range m.links {
+		if a.process != process && l.peer.Process == a.process {
+			obsolete = append(obsolete, l)
+		}
+	}
+	a.process = process
+	return obsolete
+}
+
+// resumed is called when a stalled lane receives data.
+func (m *Manager) resumed() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.notify()
+}
+
+// stopped is called once for each link, when it stops accepting calls.
+func (m *Manager) stopped(l *Link, cause error) {
+	m.mu.Lock()
+	m.links = slices.DeleteFunc(m.links, func(other *Link) bool { return other == l })
+	wasLast := m.linkTo(l.peer.Process) == nil
+	m.mu.Unlock()
+	if m.ctx.Err() != nil {
+		return
+	}
+
+	m.count(cause)
+	if !errors.Is(cause, ErrClosed) && !errors.Is(cause, io.EOF) {
+		m.cfg.OnError(l.RemoteAddr(), cause)
+	}
+	if wasLast {
+		m.cfg.OnDisconnect(l.peer.Member)
+	}
+}
+
+// IdentityChanged must be called after the identity of Config.Mux has changed. It closes the links to members of other
+// clusters, and sends the identity to the others ahead of any later request.
+func (m *Manager) IdentityChanged() {
+	m.mu.Lock()
+	links := slices.Clone(m.links)
+	m.mu.Unlock()
+	for _, l := range links {
+		for _, ln := range l.lanes {
+			l.sendPing(ln)
+		}
+		if err := m.checkIdentity(l.Identity()); err != nil {
+			l.close(err)
+		}
+	}
+}
+
+// maintain is called at each tick. It probes the links, closes those that are obsolete, and dials the missing ones.
+func (m *Manager) maintain() {
+	peers := m.cfg.Peers()
+	m.mu.Lock()
+	links := slices.Clone(m.links)
+	m.mu.Unlock()
+	for _, l := range links {
+		l.probe()
+	}
+	for _, l := range links {
+		if cause := cmp.Or(l.recheck(), m.obsolete(l, peers)); cause != nil {
+			l.close(cause)
+		}
+	}
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, addr := range peers {
+		if m.linkAt(addr) == nil {
+			m.startDial(addr)
+		}
+	}
+	maps.DeleteFunc(m.addresses, func(addr string, a *address) bool {
+		dialing := a.dial != nil && time.Now().Before(a.dial.next)
+		return !dialing && !slices.Contains(peers, addr) && m.linkTo(a.process) == nil
+	})
+}
+
+// recheck returns an error if the peer would no longer be admitted.
+func (l *Link) recheck() error {
+	return l.m.checkIdentity(l.Identity())
+}
+
+// obsolete returns why a link should be closed, or nil.
+func (m *Manager) obsolete(l *Link, peers []string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	preferred := m.linkTo(l.peer.Process)
+	needed := slices.ContainsFunc(peers, func(addr string) bool { return m.isAt(l, addr) })
+	switch {
+	case l.isStalled() && (preferred != nil || !needed):
+		return ErrStalled
+	case l.isStalled() || !l.dialed: // the dialer decides whether a link is still useful
+		return nil
+	case preferred != l && l.unusedTicks >= redundantTicks, !needed && l.unusedTicks >= idleTicks:
+		return errUnused
+	}
+	return nil
+}
+
+// Stats describes the links of a [Manager].
+type Stats struct {
+	// InboundConns counts the accepted connections, and RejectedConns those that exceeded [MaxInboundConns].
+	InboundConns, RejectedConns uint64
+	// InboundBytes is the use of [MaxInboundBytes], and UnsentBytes the highest use of [MaxUnsentBytes].
+	InboundBytes, UnsentBytes uint64
+	// Corrupted and Stalled count the links that were closed because of [ErrFrame] and [ErrStalled].
+	Corrupted, Stalled uint64
+}
+
+// Stats returns the current statistics.
+func (m *Manager) Stats() Stats {
+	s := Stats{
+		InboundConns:  uint64(m.inboundConns.Load()),
+		RejectedConns: m.rejectedConns.Load(),
+		InboundBytes:  uint64(m.inboundBytes.Load()),
+		Corrupted:     m.corrupted.Load(),
+		Stalled:       m.stalled.Load(),
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, l := range m.links {
+		s.UnsentBytes = max(s.UnsentBytes, uint64(l.UnsentBytes()))
+	}
+	return s
+}
+
+// count counts a link or a handshake that failed.
+func (m *Manager) count(cause error) {
+	switch {
+	case errors.Is(cause, ErrFrame):
+		m.corrupted.Add(1)
+	case errors.Is(cause, ErrStalled):
+		m.stalled.Add(1)
+	}
+}
