@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -20,6 +21,9 @@ type TLSConfig struct {
 	Server func() *tls.Config
 	// Client returns the configuration for outbound connections. If it is nil, Dial fails.
 	Client func() *tls.Config
+	// Monitor, if not nil, is called with the peer's certificates after each handshake in which the peer presented any.
+	// [Recheck] calls the function that it returns. See certs.Store.Monitor.
+	Monitor func(chain []*x509.Certificate) (recheck func() error)
 	// PeerPort enables detection of agent certificates; see [IsAgent].
 	PeerPort bool
 	// Optional accepts plaintext connections, and makes Dial fall back to plaintext if the TLS handshake fails. It
@@ -76,8 +80,7 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	latency.ObserveDial(ctx, time.Since(began))
 
 	cfg := n.clientConfig(ctx, addr)
-	secured := newTLSConn(c, func(raw net.Conn) *tls.Conn { return tls.Client(raw, cfg) })
-	secured.peerPort = n.cfg.PeerPort
+	secured := newTLSConn(c, &n.cfg, func(raw net.Conn) *tls.Conn { return tls.Client(raw, cfg) })
 	err = secured.doHandshake(ctx)
 	if err == nil {
 		return secured, nil
@@ -125,11 +128,7 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	secured := newTLSConn(c, func(raw net.Conn) *tls.Conn { return tls.Server(raw, l.cfg.Server()) })
-	secured.optional = l.cfg.Optional
-	secured.onReject = l.cfg.OnReject
-	secured.peerPort = l.cfg.PeerPort
-	return secured, nil
+	return newTLSConn(c, &l.cfg, func(raw net.Conn) *tls.Conn { return tls.Server(raw, l.cfg.Server()) }), nil
 }
 
 // HandshakeTimeout bounds the handshake of an accepted connection. The read deadline also applies.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -27,13 +28,12 @@ const maxRecordBytes = 16 << 10
 // tlsConn is a connection of a [TLS] network. It records the peer's identity, and may fall back to plaintext.
 type tlsConn struct {
 	*tls.Conn
-	raw      *peekingConn
-	optional bool // plaintext connections are allowed
-	onReject func(peer net.Addr, cause error)
-	state    atomic.Int32
-	name     string // the user name in the peer's certificate
-	agent    bool   // the peer has an agent certificate
-	peerPort bool   // see TLSConfig.PeerPort
+	raw     *peekingConn
+	cfg     *TLSConfig
+	state   atomic.Int32
+	name    string       // the user name in the peer's certificate
+	agent   bool         // the peer has an agent certificate
+	recheck func() error // from TLSConfig.Monitor; may be nil
 }
 
 // The states of a tlsConn.
@@ -43,9 +43,9 @@ const (
 	tlsPlain              // the peer uses plaintext
 )
 
-func newTLSConn(c net.Conn, wrap func(net.Conn) *tls.Conn) *tlsConn {
+func newTLSConn(c net.Conn, cfg *TLSConfig, wrap func(net.Conn) *tls.Conn) *tlsConn {
 	raw := &peekingConn{Conn: c}
-	return &tlsConn{Conn: wrap(raw), raw: raw}
+	return &tlsConn{Conn: wrap(raw), raw: raw, cfg: cfg}
 }
 
 // PeerName returns the common name in the peer's verified certificate. It returns "" if there is no such certificate,
@@ -63,14 +63,31 @@ func IsTLS(c net.Conn) bool {
 	return ok && t.state.Load() == tlsEstablished
 }
 
-// agentAddr is the remote address of a peer with an agent certificate. Marking the address instead of the connection
-// ensures that wrapping the connection cannot make an agent look like a member.
-type agentAddr struct{ net.Addr }
+// Recheck returns an error if the peer's certificate is no longer acceptable, for example because it has been revoked
+// or its CA is no longer trusted. It ignores expiry, and returns nil if the peer has no certificate. It is cheap enough
+// to call periodically on every long-lived connection, and c may be wrapped.
+func Recheck(c net.Conn) error {
+	addr, ok := c.RemoteAddr().(certifiedAddr)
+	if !ok || addr.conn.recheck == nil {
+		return nil
+	}
+	if err := addr.conn.recheck(); err != nil {
+		return fmt.Errorf("transport: the certificate of %v is no longer accepted: %w", addr, err)
+	}
+	return nil
+}
+
+// certifiedAddr is the remote address of a peer whose certificate matters after the handshake. Marking the address
+// instead of the connection ensures that wrapping the connection cannot hide an agent or a revoked certificate.
+type certifiedAddr struct {
+	net.Addr
+	conn *tlsConn
+}
 
 // RemoteAddr implements net.Conn.
 func (c *tlsConn) RemoteAddr() net.Addr {
-	if c.state.Load() == tlsEstablished && c.agent {
-		return agentAddr{Addr: c.Conn.RemoteAddr()}
+	if c.state.Load() == tlsEstablished && (c.agent || c.recheck != nil) {
+		return certifiedAddr{Addr: c.Conn.RemoteAddr(), conn: c}
 	}
 	return c.Conn.RemoteAddr()
 }
@@ -78,8 +95,8 @@ func (c *tlsConn) RemoteAddr() net.Addr {
 // IsAgent reports whether the other end of a peer connection has presented an agent certificate. On an accepted
 // connection the result is valid after the first Read.
 func IsAgent(c net.Conn) bool {
-	_, ok := c.RemoteAddr().(agentAddr)
-	return ok
+	addr, ok := c.RemoteAddr().(certifiedAddr)
+	return ok && addr.conn.agent
 }
 
 // doHandshake performs the TLS handshake and records the peer's identity.
@@ -94,10 +111,13 @@ func (c *tlsConn) doHandshake(ctx context.Context) error {
 		leaf := state.PeerCertificates[0]
 		switch certs.KindOf(leaf) {
 		case certs.Agent:
-			c.agent = c.peerPort // agents are told apart only on the peer port
+			c.agent = c.cfg.PeerPort // agents are told apart only on the peer port
 		case certs.User:
 			c.name = leaf.Subject.CommonName
 		}
+	}
+	if c.cfg.Monitor != nil && len(state.PeerCertificates) > 0 {
+		c.recheck = c.cfg.Monitor(state.PeerCertificates)
 	}
 	c.state.Store(tlsEstablished)
 	return nil
@@ -118,7 +138,7 @@ func (c *tlsConn) Read(p []byte) (int, error) {
 
 // negotiate detects whether the peer uses TLS and, if so, performs the handshake.
 func (c *tlsConn) negotiate() error {
-	if c.optional {
+	if c.cfg.Optional {
 		usesTLS, err := c.raw.peek()
 		if err != nil {
 			return err
@@ -160,8 +180,8 @@ func (c *tlsConn) reject(cause error) {
 		}
 	}
 	peerClosed := errors.Is(cause, io.EOF) || errors.Is(cause, net.ErrClosed) // typical of TCP health checks
-	if c.onReject != nil && !peerClosed {
-		c.onReject(c.RemoteAddr(), cause)
+	if c.cfg.OnReject != nil && !peerClosed {
+		c.cfg.OnReject(c.RemoteAddr(), cause)
 	}
 	if response != nil {
 		sendFinalResponse(c.raw.Conn, response)

@@ -7,7 +7,7 @@
 //
 //   - The minimum version is TLS 1.2.
 //   - Sessions are never resumed, so a revoked or untrusted certificate cannot open
-//     new connections. Existing connections stay open.
+//     new connections. [Store.Monitor] checks existing connections.
 //   - If changed files are invalid, the previous certificates stay in use, the error is
 //     logged, and the reload is retried every second.
 package certs

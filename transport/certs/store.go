@@ -30,7 +30,8 @@ type Options struct {
 	AllowedNames []string
 	// AllowedHosts, if set, lists host names and addresses. A client's certificate must be valid for one of them.
 	AllowedHosts []string
-	// Members rejects client-only certificates, so that a user cannot impersonate a member.
+	// Members applies the same checks to servers as to clients, because a connection between members serves both
+	// directions. It also requires both extended key usages, so that a user cannot impersonate a member.
 	Members bool
 	// Hosts lists this port's advertised names and addresses. Dials is set if the certificate is also used as a client
 	// certificate. [Store.Check] verifies both, and a reload never replaces files that pass these checks with files
@@ -60,6 +61,7 @@ type Store struct {
 
 	mu      sync.Mutex
 	stamps  stamps    // file metadata at the last load
+	polled  time.Time // when the files were last compared with stamps
 	retry   time.Time // when to retry a failed load; zero if the last load succeeded
 	failure string    // error from the last load
 	current *loaded
@@ -93,6 +95,7 @@ func sameFileVersion(a, b os.FileInfo) bool {
 type loaded struct {
 	certificate    *tls.Certificate    // may be nil
 	authorities    *x509.CertPool      // nil means the system roots
+	trusted        []*x509.Certificate // parsed from CAFile
 	chain          []*x509.Certificate // parsed from CertFile
 	lastAuthority  *x509.Certificate   // see Expiries; nil without a CAFile
 	revoked        revocationList
@@ -134,6 +137,7 @@ func (s *Store) Reload() {
 func (s *Store) refresh() *loaded {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.polled = time.Now()
 	stamps := s.options.stamps()
 	retryDue := !s.retry.IsZero() && !time.Now().Before(s.retry)
 	if stamps.equal(s.stamps) && !retryDue {
@@ -190,19 +194,15 @@ func (o *Options) load() (*loaded, error) {
 		return nil, err
 	}
 
-	var trusted []*x509.Certificate
 	if o.CAFile != "" {
-		if trusted, err = readAuthorities(o.CAFile); err != nil {
+		if result.trusted, err = readAuthorities(o.CAFile); err != nil {
 			return nil, err
 		}
-		result.authorities = x509.NewCertPool()
-		result.lastAuthority = lastToExpire(trusted, result.chain)
-		for _, authority := range trusted {
-			result.authorities.AddCert(authority)
-		}
+		result.authorities = poolOf(result.trusted)
+		result.lastAuthority = lastToExpire(result.trusted, result.chain)
 	}
 	if o.CRLFile != "" {
-		if result.revoked, err = readRevocations(o.CRLFile, trusted); err != nil {
+		if result.revoked, err = readRevocations(o.CRLFile, result.trusted); err != nil {
 			return nil, err
 		}
 	}
@@ -248,11 +248,7 @@ func (l *loaded) serverConfig(o *Options) *tls.Config {
 	// crypto/tls would abort the handshake of a client that fails verification, so verify it here and only report.
 	cfg.ClientAuth = tls.RequestClientCert
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
-		err := l.verifyClient(state.PeerCertificates)
-		if err == nil {
-			err = l.checkClient(o, state)
-		}
-		if err != nil {
+		if err := l.verifyClient(o, state.PeerCertificates); err != nil {
 			o.Tolerate(err)
 		}
 		return nil
@@ -271,6 +267,9 @@ func (l *loaded) clientConfig(o *Options) *tls.Config {
 			return fmt.Errorf("the certificate for %q was issued to a client agent, not a member",
 				server.Subject.CommonName)
 		}
+		if o.Members {
+			return l.checkClient(o, state)
+		}
 		return l.checkPeer(o, state)
 	}
 
@@ -284,7 +283,7 @@ func (l *loaded) clientConfig(o *Options) *tls.Config {
 	return cfg
 }
 
-// checkClient is like checkPeer, but adds the checks that apply only to clients.
+// checkClient is like checkPeer, but adds the checks that apply only to clients and members.
 func (l *loaded) checkClient(o *Options, state tls.ConnectionState) error {
 	client := state.PeerCertificates[0]
 	isValidFor := func(host string) bool { return client.VerifyHostname(host) == nil }
@@ -303,28 +302,51 @@ func (l *loaded) checkPeer(o *Options, state tls.ConnectionState) error {
 	case len(o.AllowedNames) > 0 && !slices.Contains(o.AllowedNames, name):
 		return fmt.Errorf("the certificate was issued to %q, but only %q is allowed",
 			name, strings.Join(o.AllowedNames, ","))
-	case o.Members && !allowsUsage(peer, x509.ExtKeyUsageServerAuth):
+	case o.Members && !chainAllowsUsage(state, x509.ExtKeyUsageServerAuth):
 		return fmt.Errorf("the certificate for %q is valid only for client authentication, but members also need server authentication",
+			name)
+	case o.Members && !chainAllowsUsage(state, x509.ExtKeyUsageClientAuth):
+		return fmt.Errorf("the certificate for %q is valid only for server authentication, but members also need client authentication",
 			name)
 	}
 	return l.revoked.check(state)
 }
 
-// verifyClient verifies a chain as crypto/tls does for tls.RequireAndVerifyClientCert.
-func (l *loaded) verifyClient(chain []*x509.Certificate) error {
+// chainAllowsUsage reports whether the peer's certificate and the CAs of one of its verified chains permit usage.
+func chainAllowsUsage(state tls.ConnectionState, usage x509.ExtKeyUsage) bool {
+	forbids := func(c *x509.Certificate) bool { return !allowsUsage(c, usage) }
+	allows := func(chain []*x509.Certificate) bool { return !slices.ContainsFunc(chain, forbids) }
+	return slices.ContainsFunc(state.VerifiedChains, allows)
+}
+
+// verifyClient performs all checks of a handshake that requires a client certificate.
+func (l *loaded) verifyClient(o *Options, chain []*x509.Certificate) error {
 	if len(chain) == 0 {
 		return errors.New("the client did not provide a certificate")
 	}
-	options := x509.VerifyOptions{
-		Roots:         l.authorities,
-		Intermediates: x509.NewCertPool(),
-		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	state, err := verifyChain(chain, l.authorities, x509.ExtKeyUsageClientAuth)
+	if err != nil {
+		return err
 	}
-	for _, c := range chain[1:] {
-		options.Intermediates.AddCert(c)
+	return l.checkClient(o, state)
+}
+
+// verifyChain verifies a peer's chain as crypto/tls does.
+func verifyChain(chain []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage) (tls.ConnectionState, error) {
+	verified, err := chain[0].Verify(x509.VerifyOptions{
+		Roots:         roots,
+		Intermediates: poolOf(chain[1:]),
+		KeyUsages:     []x509.ExtKeyUsage{usage},
+	})
+	return tls.ConnectionState{PeerCertificates: chain, VerifiedChains: verified}, err
+}
+
+func poolOf(list []*x509.Certificate) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, c := range list {
+		pool.AddCert(c)
 	}
-	_, err := chain[0].Verify(options)
-	return err
+	return pool
 }
 
 // makeCertificate returns a new self-signed certificate.
@@ -464,11 +486,7 @@ func (s *Store) Check() error {
 	}
 
 	// Members connect to each other, so this certificate must pass the checks that this port applies to its clients.
-	err := current.verifyClient(current.chain)
-	if err == nil {
-		err = current.checkClient(options, tls.ConnectionState{PeerCertificates: current.chain})
-	}
-	if err != nil {
+	if err := current.verifyClient(options, current.chain); err != nil {
 		return fmt.Errorf(
 			"%s: certificate verification against the CA in %s failed: %w; use a valid certificate from that CA",
 			options.CertFile, options.CAFile, err)

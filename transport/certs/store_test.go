@@ -286,3 +286,76 @@ func TestChangedCertificatesAreReloaded(t *testing.T) {
 	require.Len(t, changes, 2)
 	require.NoError(t, changes[1])
 }
+
+// A connection between members serves both directions, so a certificate must not gain access by changing its role.
+func TestMembersCheckServersAndClientsAlike(t *testing.T) {
+	dir := t.TempDir()
+	ca := authority(t, dir, "ca")
+	member := ca.issueFiles(t, dir, "n1")
+	member.CAFile = filepath.Join(dir, "ca.crt")
+	member.CRLFile = filepath.Join(dir, "ca.crl")
+	member.VerifyClients = true
+	member.Members = true
+	member.AllowedNames = []string{"member"}
+	member.AllowedHosts = []string{"localhost"}
+
+	client := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+	server := []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	require.NoError(t, ca.Revoke(member.CRLFile, ca.issueFiles(t, dir, "former").CertFile))
+	for _, row := range []struct {
+		name     string
+		change   func(leaf, intermediate *template)
+		revoked  bool
+		accepted bool
+	}{
+		{name: "valid", change: func(_, _ *template) {}, accepted: true},
+		{name: "revoked CA", change: func(_, _ *template) {}, revoked: true},
+		{name: "another name", change: func(leaf, _ *template) { leaf.Subject.CommonName = "other" }},
+		{name: "another host", change: func(leaf, _ *template) { leaf.DNSNames = nil }},
+		{name: "only a client", change: func(leaf, _ *template) { leaf.ExtKeyUsage = client }},
+		{name: "only a server", change: func(leaf, _ *template) { leaf.ExtKeyUsage = server }},
+		{name: "CA for clients", change: func(_, intermediate *template) { intermediate.ExtKeyUsage = client }},
+		{name: "CA for servers", change: func(_, intermediate *template) { intermediate.ExtKeyUsage = server }},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			leaf := newTemplate("member", time.Hour)
+			leaf.addHosts([]string{"127.0.0.1", "localhost"})
+			intermediate := newTemplate("intermediate", time.Hour)
+			intermediate.IsCA = true
+			intermediate.BasicConstraintsValid = true
+			intermediate.KeyUsage = x509.KeyUsageCertSign
+			intermediate.ExtKeyUsage = nil
+			row.change(leaf, intermediate)
+
+			peer, intermediateFile := ca.issueChain(t, leaf, intermediate)
+			peer.TrustAnyServer = true
+			if row.revoked {
+				require.NoError(t, ca.Revoke(member.CRLFile, intermediateFile))
+			}
+			asClient, _ := handshake(open(t, member).Server(), open(t, peer).Client())
+			_, asServer := handshake(open(t, peer).Server(), open(t, member).Client())
+			require.Equal(t, row.accepted, asClient == nil, "as a client: %v", asClient)
+			require.Equal(t, row.accepted, asServer == nil, "as a server: %v", asServer)
+		})
+	}
+}
+
+// issueChain issues an intermediate CA, which then issues leaf. It returns the options that name the files of leaf.
+func (a *Authority) issueChain(t *testing.T, leaf, intermediate *template) (o Options, intermediateFile string) {
+	t.Helper()
+	dir := t.TempDir()
+	intermediateFile = filepath.Join(dir, "intermediate.crt")
+	intermediateKey := filepath.Join(dir, "intermediate.key")
+	parent, err := issue(intermediate, a.certificate, a.key)
+	require.NoError(t, err)
+	require.NoError(t, parent.Save(intermediateFile, intermediateKey))
+	issuer, err := OpenAuthority(intermediateFile, intermediateKey)
+	require.NoError(t, err)
+
+	issued, err := issue(leaf, issuer.certificate, issuer.key)
+	require.NoError(t, err)
+	issued.Certificate = append(issued.Certificate, parent.Certificate...)
+	o = Options{CertFile: filepath.Join(dir, "leaf.crt"), KeyFile: filepath.Join(dir, "leaf.key")}
+	require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
+	return o, intermediateFile
+}

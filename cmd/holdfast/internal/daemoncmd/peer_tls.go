@@ -167,7 +167,7 @@ func (c *certificates) peerNetwork(o *Options, network transport.Network, log *l
 			"replace it with a certificate from \"holdfast cert issue --agent\"", options.KeyFile)
 	}
 	network = transport.TLS(network, transport.TLSConfig{
-		Server: store.Server, Client: store.Client, PeerPort: true, Optional: optional,
+		Server: store.Server, Client: store.Client, Monitor: store.Monitor, PeerPort: true, Optional: optional,
 		OnPlaintext: func(addr string, cause error) {
 			log.InfoRecurring(fmt.Sprintf("TLS: using an unencrypted connection to the member at %s", addr), cause)
 		},
