@@ -6,7 +6,7 @@
 //   - [Network]: the interface for listening and dialing.
 //   - [TCP]: the operating system's TCP.
 //   - [TLS]: adds TLS to a network. Package certs loads the certificates.
-//   - [Secret]: adds shared-key authentication to a network.
+//   - [Secret]: authenticates and encrypts a network with a shared key.
 //   - [Mux] and [DialProto]: multiplex several protocols on one port.
 //   - Package link: the standing link between two members.
 //   - Package raftrpc: the raft transport on top of links.

@@ -25,8 +25,6 @@ var (
 		"this node has an --encrypt key, but the peer has none; start the peer with the same --encrypt KEY")
 	// ErrOtherSecret means that the two ends of a connection have different secrets.
 	ErrOtherSecret = errors.New("the peer uses a different --encrypt key; start both nodes with the same --encrypt KEY")
-	// ErrRelayed means that both ends have the secret, but the connection passes through an intermediary.
-	ErrRelayed = errors.New("the connection between the two nodes is being relayed or intercepted; if the network uses NAT, start all nodes with --peer-auto-tls")
 	// ErrAgentCertificate means that a client agent's certificate was used for a member-only operation.
 	ErrAgentCertificate = errors.New(
 		"a client agent certificate cannot be used by a member; issue server certificates without --agent")

@@ -52,7 +52,7 @@ const (
 	featureLevelOffset = 6
 	checksumOffset     = headBytes + identityBytes
 	preambleBytes      = checksumOffset + crc32.Size
-	// preambleVersion covers the preamble and the formats of all protocols. Version 3 is preambleSecret, and the other
+	// preambleVersion covers the preamble and the formats of all protocols. Version 3 is secretHead, and the other
 	// lower versions were used only by development builds.
 	preambleVersion = 6
 
@@ -63,7 +63,6 @@ const (
 	statusNeedsSecret   = 3
 	statusWithoutSecret = 4
 	statusOtherSecret   = 5
-	statusRelayed       = 6
 	statusWithoutTLS    = 7
 	statusMembersOnly   = 8
 )
@@ -76,7 +75,6 @@ var rejections = map[Proto]error{
 	statusNeedsSecret:   ErrNeedsSecret,
 	statusWithoutSecret: ErrWithoutSecret,
 	statusOtherSecret:   ErrOtherSecret,
-	statusRelayed:       ErrRelayed,
 	statusMembersOnly:   ErrAgentCertificate,
 }
 

@@ -147,7 +147,7 @@ func TestRecheckAppliesChangedFiles(t *testing.T) {
 func requireRecheck(t *testing.T, c net.Conn, wantErr string) {
 	t.Helper()
 	c = struct{ net.Conn }{Conn: c} // the daemon wraps connections to count them
-	for range 2 { // the second result is cached
+	for range 2 {                   // the second result is cached
 		if wantErr == "" {
 			require.NoError(t, Recheck(c))
 		} else {

@@ -1,22 +1,27 @@
 package transport
 
 import (
+	"bytes"
 	"context"
-	"crypto/hmac"
+	"crypto/ed25519"
+	"crypto/hkdf"
 	"crypto/rand"
 	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
+	"math/big"
 	"net"
 	"slices"
-	"strconv"
 	"sync/atomic"
 )
 
 // SecretConfig configures [Secret].
 type SecretConfig struct {
 	// Keys lists the secrets accepted from dialers. This node uses the first key when it dials. An empty key or list
-	// means no authentication. Multiple keys allow a rolling key change in a running cluster.
+	// means no authentication. Multiple keys allow a rolling key change in a running cluster. Keys must be random: an
+	// eavesdropper can test guesses offline.
 	Keys [][]byte
 	// OnReject, if not nil, is called for each inbound connection that fails authentication.
 	OnReject func(peer net.Addr, cause error)
@@ -25,154 +30,124 @@ type SecretConfig struct {
 	OnSecondaryKey func(peer net.Addr)
 }
 
-// Secret returns a [Network] that wraps nw and requires both ends to prove possession of the same secret. No other data
-// from an unauthenticated peer is decoded.
-//
-// A proof is valid for one connection. If nw was returned by [TLS], the proof is bound to the TLS session, which
-// prevents man-in-the-middle attacks regardless of the certificates. Without TLS, it is bound to the dialed address. An
-// attacker then cannot relay it to another node, but can hijack the connection by tampering with traffic.
+// Secret returns a [Network] that authenticates and encrypts the connections of nw with a shared secret. Both ends
+// derive the same key pair from the secret, and prove possession of it in a TLS 1.3 handshake. If nw was returned by
+// [TLS], this session runs inside the other, so it does not depend on the certificates.
 //
 // Dial returns after authentication. An accepted connection authenticates during the first Read, and Write fails until
 // then.
 func Secret(nw Network, cfg SecretConfig) Network {
-	if len(cfg.Keys) == 0 {
-		cfg.Keys = [][]byte{nil}
+	n := &secretNetwork{base: nw, cfg: cfg, keys: make([]*sharedKey, max(len(cfg.Keys), 1))}
+	for i, secret := range cfg.Keys {
+		if len(secret) > 0 && n.err == nil {
+			n.keys[i], n.err = deriveKey(secret)
+		}
 	}
-	return &secretNetwork{base: nw, cfg: cfg}
+	return n
 }
 
 type secretNetwork struct {
 	base Network
 	cfg  SecretConfig
+	keys []*sharedKey // nil represents an empty key
+	err  error        // from deriving the keys; returned by Dial and Listen
 }
 
-// Dial implements Network.
-func (n *secretNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	key := n.cfg.Keys[0]
-	if len(key) == 0 {
-		return n.base.Dial(ctx, addr)
-	}
-	return dialAndHandshake(ctx, n.base, addr, func(c net.Conn) error { return proveAsDialer(c, key) })
+// sharedKey is the key pair that is derived from a secret.
+type sharedKey struct {
+	public ed25519.PublicKey
+	config *tls.Config // for both ends
 }
 
-// proveAsDialer authenticates an outbound connection. It sends a nonce and the channel binding, handles the listener's
-// challenge with a proof that it has key, and then verifies the listener's own proof.
-func proveAsDialer(c net.Conn, key []byte) error {
-	channel, err := channelOf(c, c.RemoteAddr())
+// keyPairLabel separates the key pair from other uses of the secret. It is part of the wire format.
+const keyPairLabel = "holdfast peer port: Ed25519 seed"
+
+// deriveKey derives a key pair from secret, and builds a TLS configuration that accepts only peers with the same pair.
+func deriveKey(secret []byte) (*sharedKey, error) {
+	seed, err := hkdf.Key(sha256.New, secret, nil /* salt */, keyPairLabel, ed25519.SeedSize)
 	if err != nil {
-		return err
+		return nil, fmt.Errorf("transport: derive a key pair from the shared key: %w", err)
 	}
-	hello := appendSecretMessage(nil, append(newNonce(), channel...))
-	if _, err := c.Write(hello); err != nil {
-		return err
-	}
-	challenge, err := readSecretResponse(c)
+	private := ed25519.NewKeyFromSeed(seed)
+	key := &sharedKey{public: ed25519.PublicKey(private[ed25519.SeedSize:])}
+
+	// The certificate only carries the public key. It has no names or validity period, so clocks do not matter.
+	template := &x509.Certificate{SerialNumber: big.NewInt(1)}
+	certificate, err := x509.CreateCertificate(rand.Reader, template, template, key.public, private)
 	if err != nil {
-		return err
+		return nil, fmt.Errorf("transport: create a certificate for the shared key: %w", err)
 	}
-	if _, err := c.Write(proof(key, byDialer, hello, challenge)); err != nil {
-		return err
+	key.config = &tls.Config{
+		MinVersion:                  tls.VersionTLS13,
+		Certificates:                []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: private}},
+		ClientAuth:                  tls.RequireAnyClientCert,
+		InsecureSkipVerify:          true, // replaced by VerifyConnection
+		VerifyConnection:            key.verify,
+		SessionTicketsDisabled:      true, // every connection proves possession of the key
+		DynamicRecordSizingDisabled: true, // reduces the system calls per message
 	}
-	response, err := readSecretResponse(c)
-	if err != nil {
-		return err
-	}
-	if !hmac.Equal(response, proof(key, byListener, hello, challenge)) {
+	return key, nil
+}
+
+// verify checks that the peer's certificate holds k's public key. crypto/tls checks that the peer has the private key.
+func (k *sharedKey) verify(state tls.ConnectionState) error {
+	if len(state.PeerCertificates) == 0 || !k.public.Equal(state.PeerCertificates[0].PublicKey) {
 		return ErrOtherSecret
 	}
 	return nil
 }
 
-// preambleSecret is the preamble version that marks authentication messages, which the dialer sends before its
-// preamble.
-const preambleSecret = 3
+// secretHead starts a connection that uses a secret, and distinguishes it from one that uses only [TLS]. It has the
+// form of a preamble with the reserved version 3. The dialer's public key follows, so that the listener can select one
+// of its keys, and then the TLS handshake.
+const secretHead = preambleMagic + "\x00\x03\x00\x00"
 
-// secretBytes is the length of a nonce, proof or channel binding in an authentication message.
-const secretBytes = sha256.Size
+// Dial implements Network.
+func (n *secretNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if n.err != nil {
+		return nil, n.err
+	}
+	key := n.keys[0]
+	if key == nil {
+		return n.base.Dial(ctx, addr)
+	}
 
-// appendSecretMessage appends an authentication message with the given body.
-func appendSecretMessage(b, body []byte) []byte {
-	b = append(b, preambleMagic...)
-	b = append(b, statusAccepted, preambleSecret)
-	b = append(b, 0, 0) // in place of the feature level
-	return append(b, body...)
-}
-
-// isSecretMessage reports whether head is the header of an authentication message.
-func isSecretMessage(head []byte) bool {
-	return string(head) == string(appendSecretMessage(nil, nil))
-}
-
-// readSecretResponse reads the body of an authentication response. It returns an error if the listener rejected the
-// connection.
-func readSecretResponse(r io.Reader) ([]byte, error) {
-	response := make([]byte, headBytes+secretBytes)
-	head, body := response[:headBytes], response[headBytes:]
-	if _, err := io.ReadFull(r, head); err != nil {
+	var session *tlsConn
+	_, err := dialAndHandshake(ctx, n.base, addr, func(c net.Conn) error {
+		if _, err := c.Write(append([]byte(secretHead), key.public...)); err != nil {
+			return err
+		}
+		var err error
+		session, err = key.handshake(c, tls.Client)
+		return explainRejection(err)
+	})
+	if err != nil {
 		return nil, err
 	}
-	if err := rejectionOf(head); err != nil {
-		return nil, err
-	}
-	if !isSecretMessage(head) {
-		return nil, fmt.Errorf("unexpected response % x: %w", head, ErrPreamble)
-	}
-	_, err := io.ReadFull(r, body)
-	return body, err
+	return session, nil
 }
 
-func newNonce() []byte {
-	nonce := make([]byte, secretBytes)
-	_, _ = rand.Read(nonce) // never fails
-	return nonce
-}
-
-// Labels for proof. Each end uses a different label to prevent reflection attacks.
-const (
-	byDialer   = "holdfast peer port: dialer"
-	byListener = "holdfast peer port: listener"
-)
-
-// proof returns an HMAC that proves possession of key. hello and nonce contain the two ends' random values for this
-// connection.
-func proof(key []byte, by string, hello, nonce []byte) []byte {
-	return digest(digest(key, []byte(by)), hello, nonce)
-}
-
-func digest(key []byte, parts ...[]byte) []byte {
-	h := hmac.New(sha256.New, key)
-	for _, p := range parts {
-		h.Write(p)
-	}
-	return h.Sum(nil)
-}
-
-// channelOf returns a channel binding, which differs between the two ends if the connection is relayed. With TLS it is
-// the RFC 9266 exporter value; otherwise it is a hash of the listener's address.
-func channelOf(c net.Conn, listener net.Addr) ([]byte, error) {
-	if t, ok := c.(*tlsConn); ok && t.state.Load() == tlsEstablished {
-		state := t.ConnectionState()
-		return state.ExportKeyingMaterial("EXPORTER-Channel-Binding", []byte{}, secretBytes)
-	}
-	address := listener.String()
-	if tcp, ok := listener.(*net.TCPAddr); ok { // omit the IPv6 zone, which can differ between the ends
-		address = net.JoinHostPort(tcp.IP.String(), strconv.Itoa(tcp.Port))
-	}
-	return digest(nil, []byte(address)), nil
+// handshake establishes a TLS session on c, within c's deadline. end is tls.Client or tls.Server.
+func (k *sharedKey) handshake(c net.Conn, end func(net.Conn, *tls.Config) *tls.Conn) (*tlsConn, error) {
+	session := newTLSConn(c, &TLSConfig{}, func(raw net.Conn) *tls.Conn { return end(raw, k.config) })
+	return session, session.doHandshake(context.Background())
 }
 
 // Listen implements Network.
 func (n *secretNetwork) Listen(addr string) (net.Listener, error) {
+	if n.err != nil {
+		return nil, n.err
+	}
 	l, err := n.base.Listen(addr)
 	if err != nil {
 		return nil, err
 	}
-	return &secretListener{Listener: l, cfg: &n.cfg}, nil
+	return &secretListener{Listener: l, network: n}, nil
 }
 
 type secretListener struct {
 	net.Listener
-	cfg *SecretConfig
+	network *secretNetwork
 }
 
 // Accept implements net.Listener.
@@ -181,16 +156,15 @@ func (l *secretListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &secretConn{Conn: c, cfg: l.cfg}, nil
+	return &secretConn{Conn: c, network: l.network}, nil
 }
 
 // secretConn is an inbound connection that authenticates its peer on the first Read.
 type secretConn struct {
 	net.Conn
-	cfg      *SecretConfig
+	network  *secretNetwork
 	admitted atomic.Bool
-	// first holds the bytes read from a peer that skipped authentication. Read replays them.
-	first []byte
+	session  net.Conn // carries the data once the peer is admitted
 }
 
 // Read implements net.Conn. The first Read authenticates the peer.
@@ -201,12 +175,7 @@ func (c *secretConn) Read(p []byte) (int, error) {
 		}
 		c.admitted.Store(true)
 	}
-	if len(c.first) > 0 {
-		n := copy(p, c.first)
-		c.first = c.first[n:]
-		return n, nil
-	}
-	return c.Conn.Read(p)
+	return c.session.Read(p)
 }
 
 // Write implements net.Conn.
@@ -214,96 +183,75 @@ func (c *secretConn) Write(p []byte) (int, error) {
 	if !c.admitted.Load() {
 		return 0, errBeforeHandshake
 	}
-	return c.Conn.Write(p)
+	return c.session.Write(p)
 }
 
-func isNone(key []byte) bool { return len(key) == 0 }
-
-// admit authenticates the peer. A peer that skips authentication is accepted only if Keys includes an empty key.
+// admit authenticates the peer and sets c.session.
 func (c *secretConn) admit() error {
-	head := make([]byte, headBytes)
+	head := make([]byte, len(secretHead))
 	if _, err := io.ReadFull(c.Conn, head); err != nil {
 		return err
 	}
-	if head[0] == handshakeRecord {
+
+	var keyIndex int
+	var err error
+	switch {
+	case head[0] == handshakeRecord:
 		sendFinalResponse(c.Conn, appendPreamble(nil, statusWithoutTLS, ClusterIdentity{}))
 		return ErrPreamble // the peer reports the error or retries without TLS
+	case string(head) == secretHead:
+		keyIndex, err = c.admitWithKey()
+	default:
+		keyIndex, err = c.admitWithoutKey(head)
 	}
-
-	keyIndex, err := c.matchKey(head)
-	if err != nil {
-		return err
+	if report := c.network.cfg.OnSecondaryKey; err == nil && keyIndex > 0 && report != nil {
+		report(c.RemoteAddr())
 	}
-	if keyIndex > 0 && c.cfg.OnSecondaryKey != nil {
-		c.cfg.OnSecondaryKey(c.RemoteAddr())
-	}
-	return nil
+	return err
 }
 
-// matchKey returns the index of the configured key that the peer uses, or rejects the peer if there is none. head is
-// the start of the peer's first message. A rejection describes this node to the peer, and its error describes the peer.
-func (c *secretConn) matchKey(head []byte) (keyIndex int, err error) {
-	if !isSecretMessage(head) { // the peer skips authentication
-		emptyKeyIndex := slices.IndexFunc(c.cfg.Keys, isNone)
-		if emptyKeyIndex < 0 {
-			return 0, c.reject(statusNeedsSecret, ErrWithoutSecret)
-		}
-		c.first = head // it belongs to the next protocol layer, so Read must return it
-		return emptyKeyIndex, nil
+// admitWithoutKey admits a peer that skips authentication if there is an empty key, and returns the index of that key.
+// head holds the bytes that have already been read.
+func (c *secretConn) admitWithoutKey(head []byte) (keyIndex int, err error) {
+	keyIndex = slices.Index(c.network.keys, nil)
+	if keyIndex < 0 {
+		return 0, c.reject(statusNeedsSecret, ErrWithoutSecret)
 	}
+	c.session = &peekingConn{Conn: c.Conn, first: head}
+	return keyIndex, nil
+}
 
-	hasSecret := slices.ContainsFunc(c.cfg.Keys, func(key []byte) bool { return !isNone(key) })
-	if !hasSecret {
+// admitWithKey performs the handshake with the key that the peer has selected, and returns the index of that key.
+func (c *secretConn) admitWithKey() (keyIndex int, err error) {
+	keys := c.network.keys
+	if !slices.ContainsFunc(keys, func(k *sharedKey) bool { return k != nil }) {
 		return 0, c.reject(statusWithoutSecret, ErrNeedsSecret)
 	}
-	return c.verify(head)
-}
-
-// verify exchanges proofs with the peer, whose first message begins with head. It returns the index of the matching
-// key.
-func (c *secretConn) verify(head []byte) (keyIndex int, err error) {
-	// The rest of the peer's first message is its nonce and its channel binding.
-	hello := append(head, make([]byte, 2*secretBytes)...)
-	if _, err := io.ReadFull(c.Conn, hello[headBytes:]); err != nil {
+	public := make([]byte, ed25519.PublicKeySize)
+	if _, err := io.ReadFull(c.Conn, public); err != nil {
 		return 0, err
 	}
-
-	// Challenge the peer, and find the key that its proof was made with.
-	nonce := newNonce()
-	if _, err := c.Conn.Write(appendSecretMessage(nil, nonce)); err != nil {
-		return 0, err
-	}
-	peerProof := make([]byte, secretBytes)
-	if _, err := io.ReadFull(c.Conn, peerProof); err != nil {
-		return 0, err
-	}
-	keyIndex = slices.IndexFunc(c.cfg.Keys, func(k []byte) bool {
-		return !isNone(k) && hmac.Equal(peerProof, proof(k, byDialer, hello, nonce))
-	})
+	keyIndex = slices.IndexFunc(keys, func(k *sharedKey) bool { return k != nil && bytes.Equal(k.public, public) })
 	if keyIndex < 0 {
 		return 0, c.reject(statusOtherSecret, ErrOtherSecret)
 	}
 
-	// The channel bindings of the two ends differ if the connection is relayed.
-	channel, err := channelOf(c.Conn, c.LocalAddr())
-	if err != nil {
-		return 0, err
+	c.session, err = keys[keyIndex].handshake(c.Conn, tls.Server)
+	if err != nil && !isClosed(err) {
+		c.report(fmt.Errorf("the handshake with the --encrypt key failed: %w", err))
 	}
-	if !hmac.Equal(channel, hello[headBytes+secretBytes:]) {
-		return 0, c.reject(statusRelayed, ErrRelayed)
-	}
-
-	// Prove to the peer that this end has the key too.
-	response := proof(c.cfg.Keys[keyIndex], byListener, hello, nonce)
-	_, err = c.Conn.Write(appendSecretMessage(nil, response))
 	return keyIndex, err
 }
 
-// reject sends a rejection to the peer and returns cause.
+// reject sends a rejection to the peer and returns cause. response describes this node, and cause describes the peer.
 func (c *secretConn) reject(response Proto, cause error) error {
-	if c.cfg.OnReject != nil {
-		c.cfg.OnReject(c.RemoteAddr(), cause)
-	}
+	c.report(cause)
 	sendFinalResponse(c.Conn, appendPreamble(nil, response, ClusterIdentity{}))
 	return cause
+}
+
+func (c *secretConn) report(cause error) {
+	if onReject := c.network.cfg.OnReject; onReject != nil {
+		onReject(c.RemoteAddr(), cause)
+	}
 }

@@ -3,9 +3,11 @@ package transport
 import (
 	"bytes"
 	"context"
-	"errors"
+	"crypto/tls"
+	"encoding/hex"
 	"io"
 	"net"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"holdfast/transport/certs"
 	"holdfast/transport/transporttest"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -31,6 +34,12 @@ func init() {
 }
 
 func withKeys(nw Network, keys ...[]byte) Network { return Secret(nw, SecretConfig{Keys: keys}) }
+
+// baseNetworks lists the layers on which a secret is used.
+var baseNetworks = map[string]func(Network) Network{
+	"TCP": func(nw Network) Network { return nw },
+	"TLS": selfSigned,
+}
 
 // keyedPort is a peer port that requires shared-key authentication.
 type keyedPort struct {
@@ -79,66 +88,191 @@ func TestPeersConnectOnlyWithAcceptedKey(t *testing.T) {
 			accepted: ErrWithoutSecret,
 		},
 	} {
-		t.Run(row.name, func(t *testing.T) {
-			m := transporttest.NewMemory()
-			port := listenWithKeys(t, m.Host("n1"), row.listener...)
-			c, _, err := DialProto(t.Context(), withKeys(m.Host("n2"), row.dialer...), "n1:2380", ProtoLink,
-				ClusterIdentity{Cluster: 1})
-			require.ErrorIs(t, err, row.dialled)
-			require.Equal(t, row.dialled != nil, IsSettingsError(err))
-			if row.accepted != nil {
-				require.ErrorIs(t, <-port.refused, row.accepted)
-				return
-			}
-			require.NoError(t, err)
-			require.NoError(t, c.Close())
-			require.Len(t, port.refused, 0)
-			require.Equal(t, row.behind, len(port.behind) > 0)
-		})
+		for name, over := range baseNetworks {
+			t.Run(row.name+" over "+name, func(t *testing.T) {
+				m := transporttest.NewMemory()
+				port := listenWithKeys(t, over(m.Host("n1")), row.listener...)
+				c, _, err := DialProto(t.Context(), withKeys(over(m.Host("n2")), row.dialer...), "n1:2380", ProtoLink,
+					ClusterIdentity{Cluster: 1})
+				require.ErrorIs(t, err, row.dialled)
+				require.Equal(t, row.dialled != nil, IsSettingsError(err))
+				if row.accepted != nil {
+					require.ErrorIs(t, <-port.refused, row.accepted)
+					return
+				}
+				require.NoError(t, err)
+				require.NoError(t, c.Close())
+				require.Len(t, port.refused, 0)
+				require.Equal(t, row.behind, len(port.behind) > 0)
+			})
+		}
 	}
 }
 
-// Authentication messages cannot be replayed or reflected.
-func TestHandshakeRejectsReplayAttack(t *testing.T) {
+// A recorded connection reveals no data, and cannot be replayed.
+func TestSecretResistsEavesdroppingAndReplay(t *testing.T) {
 	m := transporttest.NewMemory()
 	port := listenWithKeys(t, m.Host("n1"), keyA)
 	recorder := &recordingNetwork{Network: m.Host("n2")}
 	c, _, err := DialProto(t.Context(), withKeys(recorder, keyA), "n1:2380", ProtoLink, ClusterIdentity{Cluster: 1})
 	require.NoError(t, err)
+	_, err = c.Write([]byte("amount=100"))
+	require.NoError(t, err)
 	require.NoError(t, c.Close())
-	require.Greater(t, recorder.sent.Len(), headBytes+3*secretBytes)
+	require.NotContains(t, recorder.sent.String(), "amount")
 
 	again := dialRaw(t, m, recorder.sent.Bytes()...)
 	defer again.Close()
-	_, err = readSecretResponse(again)
-	require.NoError(t, err, "the new nonce")
-	_, err = readSecretResponse(again)
-	require.ErrorIs(t, err, ErrOtherSecret)
-	require.ErrorIs(t, <-port.refused, ErrOtherSecret)
+	require.ErrorContains(t, <-port.refused, "bad record MAC")
+}
 
-	l, err := m.Host("n3").Listen("n3:2380")
+// The public key and the certificate are not secret. Neither end accepts a peer that lacks the private key.
+func TestSecretRejectsImpostors(t *testing.T) {
+	for name, forge := range map[string]func(genuine, own tls.Certificate) []tls.Certificate{
+		"no certificate":      func(_, _ tls.Certificate) []tls.Certificate { return nil },
+		"another certificate": func(_, own tls.Certificate) []tls.Certificate { return []tls.Certificate{own} },
+		"a copied certificate": func(genuine, own tls.Certificate) []tls.Certificate {
+			own.Certificate = genuine.Certificate
+			return []tls.Certificate{own}
+		},
+		"a copied certificate later in the chain": func(genuine, own tls.Certificate) []tls.Certificate {
+			own.Certificate = append(own.Certificate, genuine.Certificate...)
+			return []tls.Certificate{own}
+		},
+	} {
+		impostor := func(nw Network) Network {
+			n := withKeys(nw, keyA).(*secretNetwork)
+			own, err := deriveKey(keyB)
+			require.NoError(t, err)
+			config := n.keys[0].config
+			config.Certificates = forge(config.Certificates[0], own.config.Certificates[0])
+			return n
+		}
+		t.Run(name+" at the dialer", func(t *testing.T) {
+			m := transporttest.NewMemory()
+			port := listenWithKeys(t, m.Host("n1"), keyA, nil)
+			_, _, err := DialProto(t.Context(), impostor(m.Host("n2")), "n1:2380", ProtoLink, ClusterIdentity{})
+			require.Error(t, err)
+			require.Error(t, <-port.refused)
+		})
+		t.Run(name+" at the listener", func(t *testing.T) {
+			m := transporttest.NewMemory()
+			l, err := impostor(m.Host("n1")).Listen("n1:2380")
+			require.NoError(t, err)
+			mux := NewMux(l, ClusterIdentity{})
+			defer mux.Close()
+			_, err = withKeys(m.Host("n2"), keyA, nil).Dial(t.Context(), "n1:2380")
+			require.Error(t, err)
+		})
+	}
+}
+
+// Both ends detect a changed byte, even if it is changed by a relay that terminates the peer TLS.
+func TestSecretDetectsTampering(t *testing.T) {
+	for name, over := range baseNetworks {
+		t.Run(name, func(t *testing.T) {
+			m := transporttest.NewMemory()
+			tamperer := &tamperingNetwork{Network: over(m.Host("n2"))}
+			dialed, accepted := connectThroughMux(t, withKeys(over(m.Host("n1")), keyA), withKeys(tamperer, keyA))
+			tamperer.active = true
+			_, err := accepted.Write([]byte("amount=100"))
+			require.NoError(t, err)
+			_, err = dialed.Write([]byte("amount=100"))
+			require.NoError(t, err)
+			for _, c := range []net.Conn{accepted, dialed} {
+				_, err = c.Read(make([]byte, 1))
+				require.ErrorContains(t, err, "bad record MAC")
+			}
+		})
+	}
+}
+
+// tamperingNetwork changes a byte of each read and write on its outbound connections while it is active.
+type tamperingNetwork struct {
+	Network
+	active bool
+}
+
+type tamperingConn struct {
+	net.Conn
+	active *bool
+}
+
+func (n *tamperingNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	c, err := n.Network.Dial(ctx, addr)
+	return tamperingConn{Conn: c, active: &n.active}, err
+}
+
+func (c tamperingConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.tamper(p[:n])
+	return n, err
+}
+
+func (c tamperingConn) Write(p []byte) (int, error) {
+	p = bytes.Clone(p)
+	c.tamper(p)
+	return c.Conn.Write(p)
+}
+
+func (c tamperingConn) tamper(p []byte) {
+	const afterHeader = 5
+	if *c.active && len(p) > afterHeader {
+		p[afterHeader] ^= 1
+	}
+}
+
+// A connection counts as encrypted if either layer encrypts it, and the secret does not hide an agent certificate.
+func TestSecretKeepsPropertiesOfConnection(t *testing.T) {
+	for _, row := range []struct {
+		name  string
+		key   []byte
+		agent bool // both ends use peer TLS with an agent certificate
+	}{
+		{name: "plaintext"},
+		{name: "key", key: keyA},
+		{name: "TLS", agent: true},
+		{name: "key and TLS", key: keyA, agent: true},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			ca := newTestCA(t, certs.AuthorityLife)
+			var nw Network = transporttest.NewMemory().Host("n1")
+			if row.agent {
+				nw = withCertificate(t, nw, ca.issue(t, certs.Agent, "n1"))
+			}
+			nw = withKeys(nw, row.key)
+			l, err := nw.Listen("n1:2380")
+			require.NoError(t, err)
+			defer l.Close()
+			go func() {
+				c, err := l.Accept()
+				if assert.NoError(t, err) {
+					defer c.Close()
+					_, err = c.Read(make([]byte, 1))
+					assert.NoError(t, err)
+					assert.Equal(t, row.key != nil || row.agent, IsTLS(c))
+					assert.Equal(t, row.agent, IsAgent(c))
+				}
+			}()
+
+			c, err := nw.Dial(t.Context(), "n1:2380")
+			require.NoError(t, err)
+			defer c.Close()
+			require.Equal(t, row.key != nil || row.agent, IsTLS(c))
+			require.Equal(t, row.agent, IsAgent(c))
+			_, err = c.Write(appendPreamble(nil, ProtoGossip, ClusterIdentity{}))
+			require.NoError(t, err)
+			_, err = c.Read(make([]byte, 1))
+			require.Error(t, err, "the listener closes the connection after its checks")
+		})
+	}
+}
+
+// The derivation is part of the wire format. The expected key was computed with OpenSSL.
+func TestKeyDerivationIsStable(t *testing.T) {
+	key, err := deriveKey(keyA)
 	require.NoError(t, err)
-	defer l.Close()
-	go func() {
-		mirror, err := l.Accept()
-		if err != nil {
-			return
-		}
-		defer mirror.Close()
-		// The dialer expects 40 bytes and has sent 72: its nonce comes back as the challenge.
-		hello := make([]byte, headBytes+2*secretBytes)
-		if _, err := io.ReadFull(mirror, hello); err != nil {
-			return
-		}
-		_, _ = mirror.Write(hello[:headBytes+secretBytes])
-		claim := make([]byte, secretBytes)
-		if _, err := io.ReadFull(mirror, claim); err != nil {
-			return
-		}
-		_, _ = mirror.Write(appendSecretMessage(nil, claim))
-	}()
-	_, err = withKeys(m.Host("n2"), keyA).Dial(t.Context(), "n3:2380")
-	require.ErrorIs(t, err, ErrOtherSecret)
+	require.Equal(t, "28ade5045cee00fd9536f082db0158b674385b3cb4d218bf90e4789ea76bf7ce", hex.EncodeToString(key.public))
 }
 
 // recordingNetwork records the data sent on its outbound connections.
@@ -162,44 +296,19 @@ func (c recordingConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// An attacker that a node dials, for example at a former member's address, cannot relay the proof to another node. If
-// the attacker intercepts the traffic, only TLS prevents this, regardless of the attacker's certificates.
-func TestHandshakeRejectsRelayAttack(t *testing.T) {
-	for _, row := range []struct {
-		name    string
-		address string // the attacker's address
-		over    func(Network) Network
-		want    error
-	}{
-		{name: "another address", address: "n3:2380", over: func(nw Network) Network { return nw }, want: ErrRelayed},
-		{name: "another address, TLS", address: "n3:2380", over: selfSigned, want: ErrRelayed},
-		{name: "the same address, TLS", address: "n1:2380", over: selfSigned, want: ErrRelayed},
-		{name: "the same address", address: "n1:2380", over: func(nw Network) Network { return nw }, want: nil},
-	} {
-		t.Run(row.name, func(t *testing.T) {
-			theirs := transporttest.NewMemory()
-			ours := transporttest.NewMemory()
-			port := listenWithKeys(t, row.over(theirs.Host("n1")), keyA)
-			host, _, err := net.SplitHostPort(row.address)
-			require.NoError(t, err)
-			l, err := row.over(ours.Host(host)).Listen(row.address)
-			require.NoError(t, err)
-			defer l.Close()
-			passed := make(chan struct{})
-			go func() {
-				defer close(passed)
-				relay(t.Context(), l, row.over(theirs.Host("n3")))
-			}()
-			c, err := withKeys(row.over(ours.Host("n2")), keyA).Dial(t.Context(), row.address)
-			require.ErrorIs(t, err, row.want)
-			if row.want != nil {
-				require.ErrorIs(t, <-port.refused, row.want)
-			} else {
-				require.NoError(t, c.Close())
-			}
-			<-passed
-		})
-	}
+// A NAT device or a proxy can be between two nodes.
+func TestSecretWorksThroughRelay(t *testing.T) {
+	m := transporttest.NewMemory()
+	listenWithKeys(t, m.Host("n1"), keyA)
+	l, err := m.Host("n3").Listen("n3:2380")
+	require.NoError(t, err)
+	defer l.Close()
+	var relaying sync.WaitGroup
+	relaying.Go(func() { relay(t.Context(), l, m.Host("n3")) })
+	c, _, err := DialProto(t.Context(), withKeys(m.Host("n2"), keyA), "n3:2380", ProtoLink, ClusterIdentity{Cluster: 1})
+	require.NoError(t, err)
+	require.NoError(t, c.Close())
+	relaying.Wait()
 }
 
 // selfSigned adds TLS that trusts any certificate.
@@ -233,29 +342,36 @@ func relay(ctx context.Context, l net.Listener, to Network) {
 	<-back
 }
 
-// A node that uses TLS gets a clear error from a plaintext peer.
-func TestTLSClientGetsClearErrorFromPlaintextPeer(t *testing.T) {
-	m := transporttest.NewMemory()
-	listenWithKeys(t, m.Host("n1"))
-	_, err := secured(m.Host("n2")).Dial(t.Context(), "n1:2380")
-	require.ErrorIs(t, err, ErrWithoutTLS)
-	require.True(t, IsSettingsError(err))
+// A mismatch of the TLS settings has a clear error, with or without a key.
+func TestTLSMismatchHasClearError(t *testing.T) {
+	for _, key := range [][]byte{nil, keyA} {
+		m := transporttest.NewMemory()
+		listenWithKeys(t, m.Host("n1"), key)
+		_, err := withKeys(secured(m.Host("n2")), key).Dial(t.Context(), "n1:2380")
+		require.ErrorIs(t, err, ErrWithoutTLS)
+		require.True(t, IsSettingsError(err))
+
+		m = transporttest.NewMemory()
+		listenWithKeys(t, secured(m.Host("n1")), key)
+		_, _, err = DialProto(t.Context(), withKeys(m.Host("n2"), key), "n1:2380", ProtoLink, ClusterIdentity{})
+		require.ErrorIs(t, err, ErrNeedsTLS)
+	}
 }
 
-// No input admits an unauthenticated peer, and only the authentication messages are read.
+// No input admits an unauthenticated peer.
 func FuzzForeignPeer(f *testing.F) {
-	f.Add(appendSecretMessage(nil, make([]byte, 3*secretBytes)))
+	network := withKeys(nil, keyA).(*secretNetwork)
+	f.Add(append([]byte(secretHead), make([]byte, 64)...))
+	f.Add(append(append([]byte(secretHead), network.keys[0].public...), "\x16\x03\x01\x00\x04\x01\x00\x00\x00"...))
 	f.Add(appendPreamble(nil, ProtoNode, ClusterIdentity{Cluster: 1}))
 	f.Add([]byte("GET / HT"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		peer := &scripted{in: bytes.NewReader(b)}
-		c := &secretConn{Conn: peer, cfg: &SecretConfig{Keys: [][]byte{keyA}}}
+		c := &secretConn{Conn: &scripted{in: bytes.NewReader(b)}, network: network}
 		_, err := c.Read(make([]byte, 1))
 		require.Error(t, err)
-		require.LessOrEqual(t, len(b)-peer.in.Len(), headBytes+3*secretBytes)
-		require.True(t, IsSettingsError(err) || errors.Is(err, ErrPreamble) || errors.Is(err, io.EOF) ||
-			errors.Is(err, io.ErrUnexpectedEOF), "%v", err)
-		require.Error(t, proveAsDialer(&scripted{in: bytes.NewReader(b)}, keyA))
+		require.False(t, c.admitted.Load())
+		_, err = network.keys[0].handshake(&scripted{in: bytes.NewReader(b)}, tls.Client)
+		require.Error(t, explainRejection(err))
 	})
 }
 

@@ -87,11 +87,7 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	_ = c.Close() // the handshake error takes precedence
 
-	// A peer without TLS responds with a plaintext rejection, which explains more than the TLS error does.
-	var header tls.RecordHeaderError
-	if errors.As(err, &header) {
-		err = cmp.Or(rejectionOf(header.RecordHeader[:]), err)
-	}
+	err = explainRejection(err)
 	if !n.cfg.Optional || ctx.Err() != nil {
 		return nil, fmt.Errorf("transport: dial %s: TLS: %w", addr, err)
 	}
@@ -99,6 +95,16 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		n.cfg.OnPlaintext(addr, err)
 	}
 	return n.base.Dial(ctx, addr)
+}
+
+// explainRejection returns the reason for a failed handshake. A peer with other settings responds with a plaintext
+// rejection, which explains more than the TLS error does.
+func explainRejection(err error) error {
+	var header tls.RecordHeaderError
+	if errors.As(err, &header) {
+		return cmp.Or(rejectionOf(header.RecordHeader[:]), err)
+	}
+	return err
 }
 
 // clientConfig returns the TLS configuration for dialing addr. The name to verify comes from [WithServerName], from the

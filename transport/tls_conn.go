@@ -25,7 +25,7 @@ var (
 // maxRecordBytes is the maximum payload of a TLS record.
 const maxRecordBytes = 16 << 10
 
-// tlsConn is a connection of a [TLS] network. It records the peer's identity, and may fall back to plaintext.
+// tlsConn is a connection of a [TLS] or [Secret] network. It records the peer's identity, and may fall back to plaintext.
 type tlsConn struct {
 	*tls.Conn
 	raw     *peekingConn
@@ -57,8 +57,12 @@ func PeerName(c net.Conn) string {
 	return ""
 }
 
-// IsTLS reports whether c belongs to a [TLS] network and has completed its handshake.
+// IsTLS reports whether c is encrypted: whether it has completed a handshake of a [TLS] or [Secret] network. It returns
+// false if c is wrapped.
 func IsTLS(c net.Conn) bool {
+	if s, ok := c.(*secretConn); ok {
+		return s.admitted.Load() && IsTLS(s.session) || IsTLS(s.Conn)
+	}
 	t, ok := c.(*tlsConn)
 	return ok && t.state.Load() == tlsEstablished
 }
@@ -179,14 +183,16 @@ func (c *tlsConn) reject(cause error) {
 			response = appendPreamble(nil, statusNeedsTLS, ClusterIdentity{})
 		}
 	}
-	peerClosed := errors.Is(cause, io.EOF) || errors.Is(cause, net.ErrClosed) // typical of TCP health checks
-	if c.cfg.OnReject != nil && !peerClosed {
+	if c.cfg.OnReject != nil && !isClosed(cause) {
 		c.cfg.OnReject(c.RemoteAddr(), cause)
 	}
 	if response != nil {
 		sendFinalResponse(c.raw.Conn, response)
 	}
 }
+
+// isClosed reports whether a handshake failed only because the connection was closed, as after a TCP health check.
+func isClosed(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) }
 
 // finalResponseTimeout bounds sending a rejection to a peer.
 const finalResponseTimeout = time.Second
@@ -237,10 +243,10 @@ func (c *tlsConn) CloseWrite() error {
 // block the caller. If the end of the connection delimits a message, call CloseWrite first.
 func (c *tlsConn) Close() error { return c.raw.Close() }
 
-// peekingConn is the connection underlying a tlsConn.
+// peekingConn is a connection whose first bytes may have been read to detect the protocol.
 type peekingConn struct {
 	net.Conn
-	first []byte // the byte read by peek, until Read returns it
+	first []byte // the bytes that were read ahead, until Read returns them
 }
 
 // handshakeRecord is the first byte of a TLS connection. No preamble or HTTP request starts with it.

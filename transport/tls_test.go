@@ -70,20 +70,24 @@ func (l handshakingListener) Accept() (net.Conn, error) {
 
 // A server closes connections from its accept loop, so a peer must not be able to delay Close.
 func TestTLSCloseDoesNotWaitForStalledPeer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nw, addr := networks["tls"]()
-		l, err := nw.Listen(addr)
-		require.NoError(t, err)
-		defer l.Close()
-		_, accepted := connect(t, nw, l)
-		require.NoError(t, accepted.SetWriteDeadline(time.Now().Add(time.Second)))
-		_, err = accepted.Write(make([]byte, 2*transporttest.BufferSize))
-		requireTimeout(t, err)
+	for _, name := range []string{"tls", "secret", "secret over tls"} {
+		synctest.Test(t, func(t *testing.T) {
+			nw, addr := networks[name]()
+			l, err := nw.Listen(addr)
+			require.NoError(t, err)
+			defer l.Close()
+			dialed, accepted := connect(t, nw, l)
+			for _, c := range []net.Conn{dialed, accepted} {
+				require.NoError(t, c.SetWriteDeadline(time.Now().Add(time.Second)))
+				_, err = c.Write(make([]byte, 2*transporttest.BufferSize))
+				requireTimeout(t, err)
+			}
 
-		began := time.Now()
-		require.NoError(t, accepted.Close())
-		require.Zero(t, time.Since(began))
-	})
+			began := time.Now()
+			require.NoError(t, errors.Join(dialed.Close(), accepted.Close()), name)
+			require.Zero(t, time.Since(began), name)
+		})
+	}
 }
 
 // PeerName returns the verified certificate's name after the handshake, and "" without TLS.

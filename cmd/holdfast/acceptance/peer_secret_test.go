@@ -7,9 +7,7 @@ import (
 	"context"
 	"encoding/base64"
 	"io"
-	"net"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -90,99 +88,34 @@ func TestUnauthenticatedPeerIsRejected(t *testing.T) {
 	store, err := certs.Open(certs.Options{SelfSigned: true, TrustAnyServer: true})
 	require.NoError(t, err)
 
-	recorded := new(bytes.Buffer)
-	friend := transport.Secret(recorder{Network: transport.TCP(), sent: recorded},
-		transport.SecretConfig{Keys: [][]byte{key}})
+	friend := transport.Secret(transport.TCP(), transport.SecretConfig{Keys: [][]byte{key}})
 	err = node.CheckPeer(t.Context(), friend, at)
 	require.NoError(t, err)
 	for _, row := range []struct {
-		who, at          string
+		who              string
 		network          transport.Network
 		reported, logged string
 	}{
 		{
 			who:      "no key",
-			at:       at,
 			network:  transport.TCP(),
 			reported: "the peer requires an --encrypt key, but this node has none",
 			logged:   "this node has an --encrypt key, but the peer has none",
 		},
 		{
 			who:      "another key",
-			at:       at,
 			network:  transport.Secret(transport.TCP(), transport.SecretConfig{Keys: [][]byte{other}}),
 			reported: "the peer uses a different --encrypt key",
 			logged:   "the peer uses a different --encrypt key",
 		},
 		{
 			who:      "TLS",
-			at:       at,
 			network:  transport.TLS(transport.TCP(), transport.TLSConfig{Client: store.Client}),
 			reported: "this node uses TLS, but the peer does not",
 		},
-		{
-			who:      "man in the middle",
-			at:       relay(t, at),
-			network:  friend,
-			reported: "the connection between the two nodes is being relayed or intercepted",
-			logged:   "the connection between the two nodes is being relayed or intercepted",
-		},
 	} {
-		err := node.CheckPeer(t.Context(), row.network, row.at)
+		err := node.CheckPeer(t.Context(), row.network, at)
 		require.ErrorContains(t, err, row.reported, row.who)
 		require.Contains(t, m.LogTail(), row.logged, row.who)
 	}
-	again, err := transport.TCP().Dial(t.Context(), at)
-	require.NoError(t, err)
-	defer again.Close()
-	_, err = again.Write(recorded.Bytes())
-	require.NoError(t, err)
-	response, err := io.ReadAll(again)
-	require.NoError(t, err)
-	require.Len(t, response, 72)
-	require.Equal(t, "HFST\x05", string(response[40:45]), "after a new nonce: another key")
-}
-
-// recorder records what its connections send.
-type recorder struct {
-	transport.Network
-	sent *bytes.Buffer
-}
-
-func (r recorder) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	c, err := r.Network.Dial(ctx, addr)
-	return recordedConn{Conn: c, sent: r.sent}, err
-}
-
-type recordedConn struct {
-	net.Conn
-	sent *bytes.Buffer
-}
-
-func (c recordedConn) Write(p []byte) (int, error) {
-	c.sent.Write(p)
-	return c.Conn.Write(p)
-}
-
-// relay forwards one connection to the given address, and returns its listen address.
-func relay(t *testing.T, to string) string {
-	l, err := transport.TCP().Listen("127.0.0.1:0")
-	require.NoError(t, err)
-	var done sync.WaitGroup
-	t.Cleanup(func() { _ = l.Close(); done.Wait() })
-	done.Go(func() {
-		from, err := l.Accept()
-		if err != nil {
-			return
-		}
-		defer from.Close()
-		onward, err := transport.TCP().Dial(t.Context(), to)
-		if err != nil {
-			return
-		}
-		done.Go(func() { _, _ = io.Copy(from, onward); _ = from.Close() })
-		_, _ = io.Copy(onward, from)
-		_ = onward.Close()
-	})
-	return l.Addr().String()
 }
