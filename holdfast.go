@@ -110,6 +110,9 @@ func (c *Config) runConfig(clients, peers net.Listener) daemon.RunConfig {
 		Token:      node.DefaultToken,
 		Replica:    c.Replica,
 	}
+	if c.Network == transport.TCP() { // another network may have its own names
+		cluster.LookupHost = net.DefaultResolver.LookupHost
+	}
 	for _, name := range slices.Sorted(maps.Keys(c.InitialCluster)) {
 		urls := []string{"http://" + c.InitialCluster[name]}
 		cluster.Initial = append(cluster.Initial, node.InitialMember{Name: name, PeerURLs: urls})

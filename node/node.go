@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -68,6 +69,9 @@ func New(cfg Config) *Node {
 	}
 	if cfg.Network == nil {
 		cfg.Network = transport.TCP()
+	}
+	if cfg.LookupHost == nil && cfg.Network == transport.TCP() {
+		cfg.LookupHost = net.DefaultResolver.LookupHost
 	}
 	cfg.V3Limits = cfg.V3Limits.OrDefault()
 	cfg.LoginTimeout = cmp.Or(cfg.LoginTimeout, DefaultLoginTimeout)

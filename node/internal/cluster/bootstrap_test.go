@@ -82,7 +82,7 @@ func TestBootstrapExpectContactsEveryAddress(t *testing.T) {
 		require.NoError(t, err)
 		byName := func(cfg *Config) {
 			expecting(2, "servers:2380")(cfg)
-			cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"a", "b", "old"}, nil }
+			cfg.LookupHost = resolving("servers", "a", "b", "old")
 		}
 		a := c.start("a", byName)
 		b := c.start("b", byName)

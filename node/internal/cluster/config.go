@@ -104,7 +104,8 @@ type Config struct {
 	Join, RetryJoin []string
 	// JoinCredential is presented to the members at the join addresses if their cluster requires authentication.
 	JoinCredential Credential
-	// LookupHost resolves the host of a join address. If it is nil, resolution is left to Network.
+	// LookupHost resolves the hosts of peer and join addresses. While it fails, peers are dialed at their last known
+	// addresses. If it is nil, resolution is left to Network; package node sets it if that is plain TCP.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// StartGossip starts the gossip protocol. If it is nil, gossip is disabled and this node cannot join other nodes.
 	StartGossip func(GossipConfig) (Gossip, error)

@@ -11,7 +11,8 @@
 // [Restore] create a single-member cluster offline.
 //
 // The [Manager] is the entry point. Its methods are in one file per operation: bootstrap.go, enter.go, join.go and
-// idle.go on the joining side, admit.go on the member's side, and leave.go.
+// idle.go on the joining side, admit.go on the member's side, and leave.go. Every dial goes through resolver.go, which
+// falls back to the last known address of a host name.
 //
 // # Terms
 //

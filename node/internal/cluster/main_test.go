@@ -172,10 +172,12 @@ func (l *logBuffer) Write(p []byte) (int, error) {
 	return l.text.Write(p)
 }
 
-func (l *logBuffer) contains(part string) bool {
+func (l *logBuffer) contains(part string) bool { return l.count(part) > 0 }
+
+func (l *logBuffer) count(part string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return strings.Contains(l.text.String(), part)
+	return strings.Count(l.text.String(), part)
 }
 
 // waitPublished waits until m has applied the attributes of the named members.
@@ -265,4 +267,15 @@ var clusterInfoMethod = peer.Method[struct{}, replica.ClusterInfo]{
 	Service: members.Service,
 	Name:    "cluster-info",
 	Access:  peer.Servers,
+}
+
+// resolving returns a Config.LookupHost that resolves name to hosts. The other names of the in-memory network resolve to
+// themselves.
+func resolving(name string, hosts ...string) func(context.Context, string) ([]string, error) {
+	return func(_ context.Context, host string) ([]string, error) {
+		if host == name {
+			return hosts, nil
+		}
+		return []string{host}, nil
+	}
 }

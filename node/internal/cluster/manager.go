@@ -23,6 +23,7 @@ type Manager struct {
 	cfg          Config
 	dir          *datadir.Dir
 	querier      *querier
+	names        *nameMonitor
 	tracker      *viewTracker
 	bootstrapper *formation.Bootstrapper
 	mux          *transport.Mux
@@ -71,12 +72,16 @@ func StartManager(ctx context.Context, cfg Config) (*Manager, error) {
 		done:     make(chan struct{}),
 	}
 
+	mgr.background, mgr.stop = context.WithCancel(context.Background())
+	network := newResolver(mgr.background, &cfg)
+	mgr.cfg.Network = network
+	mgr.names = &nameMonitor{mgr: mgr, resolver: network}
+	mgr.cfg.Replica.Warnings = mgr.names.addWarnings(cfg.Replica.Warnings)
 	mgr.querier = &querier{
 		cfg:      &mgr.cfg,
-		network:  hostnameNetwork{Network: cfg.Network},
+		resolver: network,
 		contacts: contacts{clusters: map[string]uint64{}},
 	}
-	mgr.cfg.Network = &mgr.querier.network
 	mgr.tracker = &viewTracker{cfg: &mgr.cfg, querier: mgr.querier, surveying: make(chan struct{}, 1)}
 	mgr.bootstrapper = formation.NewBootstrapper(formation.Config{
 		Name:    cfg.Name,
@@ -85,7 +90,6 @@ func StartManager(ctx context.Context, cfg Config) (*Manager, error) {
 		Log:     cfg.Log,
 	})
 	mgr.tracker.view.Store(&clusterView{})
-	mgr.background, mgr.stop = context.WithCancel(context.Background())
 	if err := mgr.start(ctx); err != nil {
 		return nil, errors.Join(err, mgr.Close())
 	}
@@ -112,9 +116,13 @@ func (mgr *Manager) verify() error {
 // start opens the node, and starts its RPC server, gossip and background tasks. After an error, the caller must call
 // Close.
 func (mgr *Manager) start(ctx context.Context) error {
+	if mgr.cfg.Mode != Client {
+		mgr.names.load() // before the member starts, because it queries its peers
+	}
 	if err := mgr.open(ctx); err != nil {
 		return err
 	}
+	mgr.wg.Go(func() { mgr.names.run(mgr.background) })
 	rpc := mgr.newRPCServer()
 	mgr.wg.Go(func() { rpc.Serve(mgr.background) })
 	if err := mgr.startGossip(); err != nil {

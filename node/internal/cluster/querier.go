@@ -3,13 +3,11 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"iter"
 	"maps"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -24,7 +22,7 @@ import (
 // querier queries other nodes for their status.
 type querier struct {
 	cfg      *Config
-	network  hostnameNetwork // wraps the network of the caller's Config
+	resolver *resolver // also the Network of cfg
 	contacts contacts
 	gossip   Gossip // nil if gossip is disabled or not yet started
 
@@ -61,20 +59,9 @@ func sortedDistinct(addrs []string) []string {
 
 // lookup resolves a host:port entry to all of its addresses.
 func (q *querier) lookup(ctx context.Context, entry string) (addrs []string, err error) {
-	if q.cfg.LookupHost == nil {
-		return []string{entry}, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	host, port, _ := net.SplitHostPort(entry) // if entry is invalid, the lookup fails
-	ips, err := q.cfg.LookupHost(ctx, host)
-	for _, ip := range ips {
-		addrs = append(addrs, net.JoinHostPort(ip, port))
-		if ip != host {
-			q.network.recordName(net.JoinHostPort(ip, port), host)
-		}
-	}
-	return addrs, err
+	return q.resolver.resolve(ctx, entry)
 }
 
 // queryResult holds the results of querying every address of a join list.
@@ -319,58 +306,6 @@ func (c *contacts) addAgent() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.viaAgent = true
-}
-
-// hostnameNetwork records the host name from which each join address was resolved. Nodes dial the IP address, but the
-// peer's certificate may list either the name or the address.
-type hostnameNetwork struct {
-	transport.Network
-	mu    sync.Mutex
-	hosts map[string]resolvedHost // keyed by IP address and port
-}
-
-type resolvedHost struct {
-	name   string
-	byName bool // verify certificates against the name first
-}
-
-// recordName records that addr was resolved from the host name.
-func (n *hostnameNetwork) recordName(addr, name string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-
-	// Names can resolve to ever new addresses, so start over when the table is full. Each lookup records its name again.
-	if n.hosts == nil || len(n.hosts) >= maxContacts {
-		n.hosts = map[string]resolvedHost{}
-	}
-	host := n.hosts[addr]
-	host.name = name
-	n.hosts[addr] = host
-}
-
-// Dial implements transport.Network.
-func (n *hostnameNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	n.mu.Lock()
-	host := n.hosts[addr]
-	n.mu.Unlock()
-	conn, err := n.dialHost(ctx, addr, host)
-	if host.name == "" || !errors.As(err, &x509.HostnameError{}) {
-		return conn, err
-	}
-	// The certificate does not list what was verified, so switch between the name and the address.
-	host.byName = !host.byName
-	n.mu.Lock()
-	n.hosts[addr] = host
-	n.mu.Unlock()
-	return n.dialHost(ctx, addr, host)
-}
-
-// dialHost connects to addr, and verifies the certificate against either the host name or the address.
-func (n *hostnameNetwork) dialHost(ctx context.Context, addr string, host resolvedHost) (net.Conn, error) {
-	if host.byName {
-		ctx = transport.WithServerName(ctx, host.name)
-	}
-	return n.Network.Dial(ctx, addr)
 }
 
 // anyReportsCluster returns true if any responding node belongs to the given cluster or has found it.

@@ -31,6 +31,8 @@ const (
 	lockFile  = "LOCK"
 	// unfinishedFile describes the pending setup of a cluster that this server created.
 	unfinishedFile = "unfinished"
+	// addressesFile holds the last known IP addresses of the other members' host names. It may be deleted.
+	addressesFile = "peer-addresses"
 )
 
 // Errors about a data directory, which are returned wrapped with advice for the operator.
@@ -149,6 +151,9 @@ func RaftPath(dir string) string { return filepath.Join(dir, raftDir) }
 // BootstrapPath returns the file in which a server with --bootstrap-expect stores its state until it has a log.
 func BootstrapPath(dir string) string { return filepath.Join(dir, raftDir, bootstrapFile) }
 
+// AddressesPath returns the file in which a member stores the IP addresses of its peers' host names.
+func AddressesPath(dir string) string { return filepath.Join(dir, addressesFile) }
+
 // RemoveBootstrapFile durably removes the file at [BootstrapPath], if it exists.
 func RemoveBootstrapFile(dir string) error { return removeAll(BootstrapPath(dir)) }
 
@@ -178,7 +183,7 @@ func checkEntries(dir string) error {
 		return fmt.Errorf("data directory: %s: %w: it contains etcd data, which holdfast cannot read; set --data-dir to a new directory, and copy the keys with a client",
 			dir, ErrNotDataDirectory)
 	}
-	known := []string{raftDir, unfinishedFile, tmpDir, lockFile, keystoreDir, TLSDir}
+	known := []string{raftDir, unfinishedFile, addressesFile, tmpDir, lockFile, keystoreDir, TLSDir}
 	for _, e := range entries {
 		ours := slices.Contains(known, e.Name()) || strings.HasPrefix(e.Name(), leftPrefix)
 		if !ours && !isIncidental(e) {
