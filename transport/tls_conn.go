@@ -25,7 +25,8 @@ var (
 // maxRecordBytes is the maximum payload of a TLS record.
 const maxRecordBytes = 16 << 10
 
-// tlsConn is a connection of a [TLS] or [Secret] network. It records the peer's identity, and may fall back to plaintext.
+// tlsConn is a connection of a [TLS] or [Secret] network. It records the peer's identity, and may fall back to
+// plaintext.
 type tlsConn struct {
 	*tls.Conn
 	raw     *peekingConn

@@ -269,8 +269,8 @@ var clusterInfoMethod = peer.Method[struct{}, replica.ClusterInfo]{
 	Access:  peer.Servers,
 }
 
-// resolving returns a Config.LookupHost that resolves name to hosts. The other names of the in-memory network resolve to
-// themselves.
+// resolving returns a Config.LookupHost that resolves name to hosts. The other names of the in-memory network resolve
+// to themselves.
 func resolving(name string, hosts ...string) func(context.Context, string) ([]string, error) {
 	return func(_ context.Context, host string) ([]string, error) {
 		if host == name {

@@ -29,8 +29,8 @@ const (
 var errSlowLookup = fmt.Errorf("the name server did not respond within %v", slowLookup)
 
 // nameMonitor periodically looks up the host names of the other members. Connections last long and may be dialed by
-// either end, so dials alone would neither notice an outage nor leave an address to fall back on. It reports the lookups
-// that fail, and saves the addresses for the next start.
+// either end, so dials alone would neither notice an outage nor leave an address to fall back on. It reports the
+// lookups that fail, and saves the addresses for the next start.
 type nameMonitor struct {
 	mgr      *Manager
 	resolver *resolver
@@ -99,7 +99,7 @@ func (m *nameMonitor) report(statuses []nameStatus) {
 		case s.problem == nil && wasFailing:
 			m.mgr.logf("DNS: lookups of %s succeed again after %v", s.name, time.Since(since).Round(time.Second))
 		case s.problem != nil && !wasFailing:
-			m.mgr.warnf("%s: %v", s.warning(), s.problem)
+			m.mgr.warnf("%s (%v)", s.warning(), s.problem)
 			since = time.Now()
 		}
 		if s.problem != nil {
@@ -141,7 +141,7 @@ func (m *nameMonitor) save(statuses []nameStatus) {
 	m.saved = addresses
 }
 
-// addWarnings returns a function that returns the warnings of others, which may be nil, and those about failing lookups.
+// addWarnings extends others, which may be nil, with the warnings about failing lookups.
 func (m *nameMonitor) addWarnings(others func() []string) func() []string {
 	return func() (list []string) {
 		if others != nil {
