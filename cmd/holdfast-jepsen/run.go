@@ -43,7 +43,7 @@ func runCommand() *cli.Command {
 		Usage: "run the simulator's workloads and checkers against real processes with injected faults",
 		Description: `Starts a cluster, runs the workloads while the nemeses inject faults, and checks the history.
 Also fails if a node exits unexpectedly, the cluster does not recover, or the members' hashes
-differ. Writes history.jsonl and report.html to --dir. Partitions require root privileges,
+differ. Writes history.jsonl and report.html to --dir. Network faults require root privileges,
 nsenter, ip and nft. Other flags override the preset; the defaults shown are those of "mixed".
 
 Workloads: ` + strings.Join(workloads, ", ") + `

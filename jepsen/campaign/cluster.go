@@ -44,6 +44,7 @@ type node struct {
 	agent                               bool
 	namespace                           *process.Namespace
 	host, clientAddr, peerAddr, opsAddr string
+	peerName                            string                       // the name in the peer URL, if the run uses DNS
 	process                             atomic.Pointer[process.Node] // the current or most recent process
 
 	// The following fields may only be used by the nemesis that has claimed the node.
@@ -55,7 +56,15 @@ type node struct {
 func (n *node) endpoint() string { return "http://" + n.clientAddr }
 
 // peerURL returns the node's peer URL. The scheme is http even with TLS, which the certificate flags enable.
-func (n *node) peerURL() string { return "http://" + n.peerAddr }
+func (n *node) peerURL() string { return "http://" + n.advertisedAddr() }
+
+// advertisedAddr returns the address at which other nodes reach peerAddr.
+func (n *node) advertisedAddr() string {
+	if n.peerName != "" {
+		return n.peerName + ":" + peerPort
+	}
+	return n.peerAddr
+}
 
 // kill sends SIGKILL and waits for the exit. It fails if the process had already exited on its own.
 func (n *node) kill() error {
@@ -100,6 +109,7 @@ type cluster struct {
 	network network
 	nodes   []*node     // members, followed by client agents
 	tls     *tls.Config // nil without TLS
+	useDNS  bool        // peers are addressed by name
 }
 
 func (c *cluster) members() []*node { return c.nodes[:c.cfg.Nodes] }
@@ -127,6 +137,11 @@ func (c *cluster) form(ctx context.Context) error {
 		}
 		c.nodes = append(c.nodes, n)
 	}
+	if c.useDNS {
+		if err := c.startNameServer(); err != nil {
+			return fmt.Errorf("start the name server: %w", err)
+		}
+	}
 	if err := errors.Join(c.issueCertificates(ctx), os.Mkdir(c.file("backups"), 0o700),
 		os.WriteFile(c.file("credential"), []byte(jepsen.Root+":"+jepsen.Root), 0o600)); err != nil {
 		return err
@@ -151,7 +166,11 @@ func (c *cluster) issueCertificates(ctx context.Context) error {
 	}
 	commands := [][]string{{"cert", "init"}, {"cert", "issue", "client"}}
 	for _, n := range c.nodes {
-		commands = append(commands, []string{"cert", "issue", fmt.Sprint("--agent=", n.agent), n.name, n.host})
+		issue := []string{"cert", "issue", fmt.Sprint("--agent=", n.agent), n.name, n.host}
+		if c.useDNS {
+			issue = append(issue, n.peerName)
+		}
+		commands = append(commands, issue)
 	}
 	for _, args := range commands {
 		if err := process.Command(ctx, c.cfg.Program.Path, c.cfg.Dir, "", args...); err != nil {
@@ -176,7 +195,7 @@ func (c *cluster) issueCertificates(ctx context.Context) error {
 func (c *cluster) formationFlags(n *node, members []*node, state string) []string {
 	var addrs, pairs []string
 	for _, m := range members {
-		addrs = append(addrs, m.peerAddr)
+		addrs = append(addrs, m.advertisedAddr())
 		pairs = append(pairs, m.name+"="+m.peerURL())
 	}
 	join := []string{"--retry-join", strings.Join(addrs, ",")}
@@ -195,7 +214,7 @@ func (c *cluster) flags(n *node) []string {
 	flags := slices.Concat(c.cfg.Program.Lead, n.formation, []string{
 		"--name", n.name, "--data-dir", n.dataDir,
 		"--listen-client-urls", c.clientURL(n), "--advertise-client-urls", c.clientURL(n),
-		"--listen-peer-urls", n.peerURL(), "--initial-advertise-peer-urls", n.peerURL(),
+		"--listen-peer-urls", "http://" + n.peerAddr, "--initial-advertise-peer-urls", n.peerURL(),
 	})
 	if c.cfg.holdfast() {
 		flags = append(flags, "--listen-ops-urls", "http://"+n.opsAddr)
@@ -229,6 +248,9 @@ func (c *cluster) launch(n *node, plan *faults.Plan) error {
 		env = append(slices.Clone(env), faults.Environment+"="+string(text))
 	}
 	args := n.namespace.Command(append([]string{path}, c.flags(n)...)...)
+	if c.useDNS {
+		args = withResolver(c.file(resolverFile), args...)
+	}
 	p := process.Other(c.cfg.Dir, n.name, args[0], args[1:]...)
 	p.Env = env
 	n.process.Store(p)

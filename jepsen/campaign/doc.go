@@ -7,7 +7,7 @@
 //
 // Each node has its own network namespace. The namespaces are anonymous and the nodes receive SIGKILL when the runner
 // exits, so only files remain even if the runner is killed. Without root privileges, nodes use loopback ports and the
-// partition nemesis is omitted.
+// network nemeses are omitted.
 //
 // The seed determines the choices of clients and nemeses, but not their timing, so a run is not reproducible.
 //

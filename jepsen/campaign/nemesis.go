@@ -32,8 +32,15 @@ type nemesis struct {
 // requirement returns an error if a nemesis cannot be used in a run.
 type requirement func(*runner) error
 
+var needsNetwork = []requirement{needsPeers, needsNamespaces}
+
 var nemeses = []nemesis{
-	{name: "partition", inject: partition, needs: []requirement{needsPeers, needsNamespaces}},
+	{name: "partition", inject: partition, needs: needsNetwork},
+	{name: "silence", inject: silence, needs: needsNetwork},
+	{name: "no-connect", inject: noConnect, needs: needsNetwork},
+	{name: "mtu", inject: loseLargePackets, needs: needsNetwork},
+	{name: "corrupt", inject: corrupt, needs: needsNetwork},
+	{name: "dns", inject: dnsOutage, needs: []requirement{needsHoldfast, needsPeers, needsNamespaces, needsResolver}},
 	{name: "kill", inject: kill},
 	{name: "pause", inject: pause},
 	{name: "stop", inject: stop, graceful: true},

@@ -87,7 +87,7 @@ func (in *injection) removeMember(ctx context.Context, n *node, current []*node)
 		var peers []string
 		_, err := in.request(ctx, 2*time.Second, http.MethodGet,
 			strings.TrimSuffix(url, "/v2/members")+"/v1/status/peers", nil, &peers)
-		if err == nil && slices.Contains(peers, n.peerAddr) {
+		if err == nil && slices.Contains(peers, n.advertisedAddr()) {
 			return fmt.Errorf("%s is still in the Raft configuration", n.name)
 		}
 		return err

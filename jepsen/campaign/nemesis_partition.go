@@ -4,7 +4,6 @@ package campaign
 
 import (
 	"context"
-	"slices"
 
 	"holdfast/jepsen/process"
 )
@@ -35,18 +34,16 @@ func partition(ctx context.Context, in *injection) error {
 		in.describe("members reach only their neighbors in the ring %v", names(order))
 		drops = func(from, to int) bool { return (from+1)%size != to && (to+1)%size != from }
 	}
-	err := each(order, func(n *node) error {
-		rules := "add table ip partition\nadd chain ip partition input { type filter hook input priority 0; }\n"
+	rules := map[*node][]string{}
+	for to, n := range order {
 		for from, sender := range order {
-			if sender != n && drops(from, slices.Index(order, n)) {
-				rules += "add rule ip partition input ip saddr " + sender.host + " drop\n"
+			if from != to && drops(from, to) {
+				rules[n] = append(rules[n], "input ip saddr "+sender.host+" drop")
 			}
 		}
-		return n.namespace.Run(ctx, rules, "nft", "-f", "-")
-	})
-	if err != nil {
-		return err
 	}
-	process.Sleep(ctx, in.cfg.Interval/2+in.duration())
-	return each(order, func(n *node) error { return n.namespace.Run(ctx, "delete table ip partition", "nft", "-f", "-") })
+	return in.filter(ctx, rules, func() error {
+		process.Sleep(ctx, in.cfg.Interval/2+in.duration())
+		return nil
+	})
 }

@@ -16,6 +16,14 @@ func pause(ctx context.Context, in *injection) error {
 	if err != nil {
 		return err
 	}
+	return in.suspend(victims, func() error {
+		process.Sleep(ctx, in.duration())
+		return nil
+	})
+}
+
+// suspend suspends the victims, which must be claimed, while it calls during.
+func (in *injection) suspend(victims []*node, during func() error) error {
 	send := func(signal syscall.Signal) error {
 		return each(victims, func(n *node) error {
 			p := n.process.Load()
@@ -26,7 +34,5 @@ func pause(ctx context.Context, in *injection) error {
 		})
 	}
 	in.describe("SIGSTOP to %v", names(victims))
-	err = send(syscall.SIGSTOP)
-	process.Sleep(ctx, in.duration())
-	return errors.Join(err, send(syscall.SIGCONT))
+	return errors.Join(send(syscall.SIGSTOP), during(), send(syscall.SIGCONT))
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 
 	"holdfast/jepsen/process"
@@ -15,7 +16,13 @@ import (
 type network struct {
 	hub        *process.Namespace // nil if the nodes use loopback ports
 	namespaces []*process.Namespace
+	nameServer net.PacketConn // nil unless peers are addressed by name
 }
+
+const (
+	hubHost  = "10.0.0.254"
+	peerPort = "2380"
+)
 
 // isolate creates the hub. If it fails, nodes use loopback ports.
 func (w *network) isolate(ctx context.Context) error {
@@ -24,8 +31,8 @@ func (w *network) isolate(ctx context.Context) error {
 		return err
 	}
 	w.namespaces = append(w.namespaces, hub)
-	if err := hub.Run(ctx, "link add br0 type bridge\naddr add 10.0.0.254/24 dev br0\nlink set br0 up", "ip", "-batch",
-		"-"); err != nil {
+	if err := hub.Run(ctx, "link add br0 type bridge\naddr add "+hubHost+"/24 dev br0\nlink set br0 up",
+		"ip", "-batch", "-"); err != nil {
 		return err
 	}
 	if err := hub.Run(ctx, "add table ip probe", "nft", "-f", "-"); err != nil {
@@ -50,7 +57,7 @@ func (w *network) attach(ctx context.Context, n *node) (err error) {
 	}
 	n.host = fmt.Sprint("10.0.0.", len(w.namespaces))
 	n.clientAddr = n.host + ":2379"
-	n.peerAddr = n.host + ":2380"
+	n.peerAddr = n.host + ":" + peerPort
 	n.opsAddr = n.host + ":4200"
 	if n.namespace, err = process.NewNamespace(); err != nil {
 		return err
@@ -65,6 +72,9 @@ func (w *network) attach(ctx context.Context, n *node) (err error) {
 }
 
 func (w *network) close() (err error) {
+	if w.nameServer != nil {
+		err = w.nameServer.Close()
+	}
 	for _, ns := range w.namespaces {
 		err = errors.Join(err, ns.Close())
 	}

@@ -213,6 +213,7 @@ func (r *runner) setUp(ctx context.Context) (enabled []nemesis, err error) {
 	if len(enabled) == 0 && len(r.cfg.Nemeses) > 0 {
 		return nil, fmt.Errorf("none of the nemeses is available: %s", strings.Join(r.result.Omitted, "; "))
 	}
+	r.useDNS = slices.ContainsFunc(enabled, func(n nemesis) bool { return n.name == "dns" })
 	if err := r.form(ctx); err != nil {
 		return nil, err
 	}

@@ -59,14 +59,30 @@ func (ns *Namespace) Run(ctx context.Context, input string, args ...string) erro
 // Dial opens a TCP connection from within the namespace. addr must contain a literal IP address, so that the socket is
 // created on the thread that entered the namespace.
 func (ns *Namespace) Dial(ctx context.Context, addr string) (conn net.Conn, err error) {
-	err = onOwnThread(func() (err error) {
+	err = ns.enter(func() (err error) {
+		conn, err = new(net.Dialer).DialContext(ctx, "tcp", addr)
+		return err
+	})
+	return conn, err
+}
+
+// ListenUDP opens a UDP socket in the namespace. addr must contain a literal IP address.
+func (ns *Namespace) ListenUDP(addr string) (conn net.PacketConn, err error) {
+	err = ns.enter(func() (err error) {
+		conn, err = net.ListenPacket("udp", addr)
+		return err
+	})
+	return conn, err
+}
+
+// enter calls f on a thread in the namespace.
+func (ns *Namespace) enter(f func() error) error {
+	return onOwnThread(func() error {
 		if ns != nil {
 			if err := unix.Setns(int(ns.file.Fd()), unix.CLONE_NEWNET); err != nil {
 				return fmt.Errorf("enter the network namespace: %w", err)
 			}
 		}
-		conn, err = new(net.Dialer).DialContext(ctx, "tcp", addr)
-		return err
+		return f()
 	})
-	return conn, err
 }
