@@ -2,6 +2,7 @@ package etcd37
 
 import (
 	"flag"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -42,4 +43,24 @@ func ServerCommand() []string {
 		return []string{Path(*server), "agent"}
 	}
 	return []string{Path(*server)}
+}
+
+// BinDir returns a directory in which etcd's test framework finds etcdctl, and the server under test as "etcd". The
+// suffix selects a build of Holdfast, such as "-faults".
+func BinDir(t *testing.T, suffix string) string {
+	dir := t.TempDir()
+	links := map[string]string{
+		"etcd":     "../testdata/etcd",
+		"etcdctl":  Path("etcdctl37"),
+		"holdfast": Path(*server + suffix),
+	}
+	if !TestsHoldfast() {
+		links["etcd"] = Path("etcd37")
+	}
+	for name, target := range links {
+		target, err := filepath.Abs(target)
+		require.NoError(t, err)
+		require.NoError(t, os.Symlink(target, filepath.Join(dir, name)))
+	}
+	return dir
 }

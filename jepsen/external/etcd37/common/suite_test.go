@@ -41,20 +41,7 @@ var differences = map[string]string{
 var failedSubtest = regexp.MustCompile(`(?m)^ +--- FAIL: .*`)
 
 func TestEtcdCommonSuite(t *testing.T) {
-	bin := t.TempDir()
-	links := map[string]string{
-		"etcd":     "testdata/etcd",
-		"etcdctl":  etcd37.Path("etcdctl37"),
-		"holdfast": etcd37.Path("holdfast"),
-	}
-	if !etcd37.TestsHoldfast() {
-		links["etcd"] = etcd37.Path("etcd37")
-	}
-	for name, target := range links {
-		target, err := filepath.Abs(target)
-		require.NoError(t, err)
-		require.NoError(t, os.Symlink(target, filepath.Join(bin, name)))
-	}
+	bin := etcd37.BinDir(t, "")
 	output := func(name string, args ...string) string {
 		cmd := exec.CommandContext(t.Context(), name, args...)
 		cmd.Stderr = t.Output()
