@@ -146,17 +146,18 @@ etcd37: ## build etcd 3.7, etcdctl and etcdutl from source, for holdfast-bench a
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdctl37 go.etcd.io/etcd/etcdctl/v3
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdutl37 go.etcd.io/etcd/etcdutl/v3
 
-etcdv3: etcd35 etcd37 ## test the v3 API with etcd 3.7, Kubernetes and other clients (see docs/internals/testing.md; about 15 minutes)
+# The packages run one at a time, because the robustness suite uses fixed ports and requires a minimum request rate.
+etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and other clients (see docs/internals/testing.md; about 20 minutes)
 	$(BUILD) ./cmd/holdfast
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 vet ./...
-	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)
+	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -p 1 -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)
 
 release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) nightly alerts
 	bin/holdfast-sim sweep --preset release
 	bin/holdfast-jepsen all
 	bin/holdfast-jepsen run --time 10m --tls --auth --gossip --agents 2
-	for preset in members stops restore backups powercut soak; do bin/holdfast-jepsen run --preset $$preset || exit 1; done
+	for preset in network members stops restore backups powercut soak; do bin/holdfast-jepsen run --preset $$preset || exit 1; done
 	$(GO) test -tags gate -count=3 -parallel 8 -timeout 1h ./jepsen/script -slow
 	$(MAKE) etcdv3
 	$(MAKE) patroni
