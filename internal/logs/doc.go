@@ -4,4 +4,6 @@
 // with a count and a duration, and again when it is resolved.
 //
 // Each entry is one line: control characters are escaped, so callers may log untrusted input.
+//
+// A [Logger] writes synchronously. With a [Queue] as its output, a blocked reader cannot block its callers.
 package logs

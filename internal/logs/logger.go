@@ -22,11 +22,14 @@ type Options struct {
 type Logger struct {
 	out     hclog.Logger
 	limiter *rateLimiter // shared by all modules
+	queue   *Queue       // nil unless the output is a Queue
 }
 
 // New returns a root logger that writes to o.Output.
 func New(o Options) *Logger {
+	queue, _ := o.Output.(*Queue)
 	return &Logger{
+		queue: queue,
 		out: hclog.New(&hclog.LoggerOptions{
 			Level:              o.Level,
 			Output:             lineWriter{to: o.Output},
@@ -43,7 +46,14 @@ func (l *Logger) Module(name string) *Logger {
 	if l == nil {
 		return nil
 	}
-	return &Logger{out: l.out.ResetNamed(name), limiter: l.limiter}
+	return &Logger{out: l.out.ResetNamed(name), limiter: l.limiter, queue: l.queue}
+}
+
+// Flush calls [Queue.Flush] if the output is a Queue.
+func (l *Logger) Flush() {
+	if l != nil && l.queue != nil {
+		l.queue.Flush()
+	}
 }
 
 // Raw returns the underlying hclog.Logger. Messages written to it are not deduplicated.

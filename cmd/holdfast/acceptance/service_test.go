@@ -4,6 +4,7 @@ package acceptance_test
 
 import (
 	"bytes"
+	"context"
 	"net"
 	"net/http"
 	"os"
@@ -190,4 +191,42 @@ func TestConfigCheckAllowsOwnPorts(t *testing.T) {
 	said, err = check(t.TempDir())
 	require.Error(t, err)
 	require.Contains(t, said, "address already in use; stop the process that is using the port, or choose another port")
+}
+
+// A member serves requests and stops in order, whatever happens to the reader of its log and its audit log.
+func TestMemberOutlivesLogReader(t *testing.T) {
+	for name, breakPipe := range map[string]func(reader, writer *os.File) error{
+		"closed": func(reader, _ *os.File) error { return reader.Close() },
+		"full": func(_, writer *os.File) error {
+			err := writer.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
+			_, _ = writer.Write(make([]byte, 4<<20)) // times out once the pipe is full
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			program := process.TestProgram(t)
+			m, err := process.Place(program, t.TempDir())
+			require.NoError(t, err)
+			s := manage(t, m, "--audit-log", "-")
+			reader, writer, err := os.Pipe()
+			require.NoError(t, err)
+			defer reader.Close()
+			defer writer.Close()
+			require.NoError(t, breakPipe(reader, writer))
+
+			ctx, cancel := context.WithTimeout(t.Context(), serviceTime)
+			defer cancel()
+			command := exec.CommandContext(ctx, program.Path, m.Args()...)
+			command.Env = m.Env
+			command.Stdout = writer
+			command.Stderr = writer
+			require.NoError(t, command.Start())
+			s.hears("READY=1")
+			resp, err := http.Get(m.ClientURL + "/v2/auth/users") // is audited
+			require.NoError(t, err)
+			require.NoError(t, resp.Body.Close())
+			require.NoError(t, command.Process.Signal(syscall.SIGTERM))
+			require.NoError(t, command.Wait())
+		})
+	}
 }

@@ -30,8 +30,10 @@ func TestAuditLogReopenLosesNoLines(t *testing.T) {
 		require.NoError(t, a.reopen())
 	}
 	writing.Wait()
+	a.queue.Flush()
 	_, err = fmt.Fprintln(a.writer(), "last")
 	require.NoError(t, err)
+	a.queue.Flush()
 	last, err := os.ReadFile(path)
 	require.NoError(t, err)
 	assert.True(t, bytes.HasSuffix(last, []byte("last\n")))

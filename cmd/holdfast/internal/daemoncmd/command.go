@@ -3,6 +3,7 @@ package daemoncmd
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
@@ -45,6 +46,10 @@ func Command() *cli.Command {
 				return program.PrintVersion(cmd.Root().Writer, "holdfast")
 			}
 			options, ignored, err := readSettings(cmd)
+			var stderr io.Writer
+			if !cmd.Bool(checkConfig) {
+				stderr = queueStderr(cmd.Root(), &options)
+			}
 			for _, line := range ignored {
 				cmdline.Warn(cmd, "%s", line)
 			}
@@ -54,7 +59,7 @@ func Command() *cli.Command {
 			if cmd.Bool(checkConfig) {
 				return checkStart(cmd, options)
 			}
-			return run(ctx, options)
+			return run(ctx, options, stderr)
 		},
 	}
 }

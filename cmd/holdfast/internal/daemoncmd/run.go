@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/url"
 	"os"
@@ -45,14 +46,16 @@ var now = time.Now
 
 // run runs a node until it receives SIGTERM or SIGINT, or a listener fails. On SIGINT, a node started with --server or
 // --client also leaves the cluster.
-func run(ctx context.Context, o Options) error {
+func run(ctx context.Context, o Options, stderr io.Writer) error {
 	ctx, leave, stop := notifySignals(ctx, o.Mode)
 	defer stop()
-	log := newLog(&o, os.Stderr)
+	log := newLog(&o, stderr)
+	defer log.Flush()
 	audit, err := openAuditLog(o.AuditLog)
 	if err != nil {
 		return err
 	}
+	defer audit.queue.Flush()
 
 	// Adapt the garbage collector to the resources of the process.
 	process := limits.ReadProcess()
@@ -347,6 +350,7 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) node.C
 			// The Raft log cannot be written or read. The member must stop responding to its peers immediately,
 			// without draining.
 			log.Errorf("fatal: %v; exiting (see docs/troubleshooting.md)", err)
+			log.Flush()
 			os.Exit(1)
 		},
 	}

@@ -50,7 +50,7 @@ type service struct {
 // startService runs s in the background until ctx is canceled, which happens when the node begins to shut down.
 func startService(ctx context.Context, s *service) {
 	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP) // by default, SIGHUP terminates the process
+	signal.Notify(hangups, syscall.SIGHUP)
 	go s.run(ctx, hangups)
 
 	timeout, err := daemon.SdWatchdogEnabled(false /* unsetEnvironment */)

@@ -53,7 +53,7 @@ func TestLoadingMemberIsAliveButNotReady(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	ended := make(chan error, 1)
-	go func() { ended <- run(ctx, o) }()
+	go func() { ended <- run(ctx, o, os.Stderr) }()
 
 	get := func(url string) (status int, body string, err error) {
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
@@ -83,7 +83,7 @@ func TestLoadingMemberIsAliveButNotReady(t *testing.T) {
 
 	second := o
 	second.ListenClientURLs = []string{ops}
-	assert.ErrorContains(t, run(t.Context(), second),
+	assert.ErrorContains(t, run(t.Context(), second, os.Stderr),
 		"address already in use; stop the process that is using the port, or choose another port")
 
 	require.NoError(t, os.WriteFile(id, []byte(`{"version":2,"member_id":"1","cluster_id":"2","started":false}`), 0o600))
@@ -107,7 +107,7 @@ func TestServesOnUnixSockets(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	ended := make(chan error, 1)
-	go func() { ended <- run(ctx, o) }()
+	go func() { ended <- run(ctx, o, os.Stderr) }()
 
 	for socket, scheme := range map[string]string{"localhost:2379": "http", "tls.sock": "https", "ops.sock": "http"} {
 		client := http.Client{Transport: &http.Transport{
@@ -124,7 +124,7 @@ func TestServesOnUnixSockets(t *testing.T) {
 			assert.Equal(t, "ok\n", string(body))
 		}, time.Minute, 10*time.Millisecond, socket)
 	}
-	assert.ErrorContains(t, run(t.Context(), o), "address already in use")
+	assert.ErrorContains(t, run(t.Context(), o, os.Stderr), "address already in use")
 	stop()
 	require.NoError(t, <-ended)
 	assert.NoFileExists(t, "tls.sock")
@@ -148,7 +148,7 @@ func TestHTTPAndMetricsPortsServeOnlyTheirEndpoints(t *testing.T) {
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
 			ended := make(chan error, 1)
-			go func() { ended <- run(ctx, o) }()
+			go func() { ended <- run(ctx, o, os.Stderr) }()
 
 			// status returns 0 if there is no response.
 			status := func(socket, method, path string, http2 bool) int {
