@@ -69,8 +69,8 @@ func (cfg *RunConfig) CheckPorts() error {
 }
 
 // Run runs a node until ctx is done, the node has left its cluster or was removed from it, or a port fails. It then
-// lets running requests finish, for up to [httpd.ShutdownTimeout], and closes the node. If ctx is done, a member stays
-// in its cluster.
+// lets running requests finish, for up to [httpd.ShutdownTimeout], transfers leadership if the node is the leader, and
+// closes the node. If ctx is done, a member stays in its cluster.
 //
 // The operations ports open immediately. The client ports open only after the node has read its disk, which may take
 // seconds. Until then connections are refused, so that clients and load balancers try another member without delay.
@@ -89,6 +89,11 @@ func Run(ctx context.Context, cfg RunConfig) error {
 	}
 	if shutdownErr := cfg.Server.Shutdown(context.Background()); shutdownErr != nil { // not a failure of the node
 		cfg.Log.Warnf("%v", shutdownErr)
+	}
+	if m := cfg.Node.Member(); m != nil {
+		if stepDownErr := m.StepDown(); stepDownErr != nil {
+			cfg.Log.Warnf("stopping without a complete leadership transfer: %v", stepDownErr)
+		}
 	}
 	err = errors.Join(err, cfg.Node.Close())
 	openPorts.serving.Wait()

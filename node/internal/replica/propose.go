@@ -143,7 +143,7 @@ func (r *Replica) commitOnLeader(ctx context.Context, id request.ID, command []b
 		changed := r.leader.nextChange()
 		receipt, err := r.commitLocally(ctx, id, command)
 		if errors.Is(err, ErrNoLeader) {
-			receipt, err = r.forwardClient.Propose(ctx, id, command)
+			receipt, err = r.commitRemotely(ctx, id, command)
 		}
 		if errors.Is(err, forward.ErrConnectionLost) && ctx.Err() == nil {
 			r.cfg.notifyReached(ProbeForwardBroken)
@@ -155,6 +155,14 @@ func (r *Replica) commitOnLeader(ctx context.Context, id request.ID, command []b
 			return request.Receipt{}, err
 		}
 	}
+}
+
+// commitRemotely forwards a command to the leader, and waits for the receipt.
+func (r *Replica) commitRemotely(ctx context.Context, id request.ID, command []byte) (request.Receipt, error) {
+	term := r.raft.term()
+	r.forwards.add(term, 1)
+	defer r.forwards.add(term, -1)
+	return r.forwardClient.Propose(ctx, id, command)
 }
 
 // proposalOutcome holds the arguments of a proposal's callback.

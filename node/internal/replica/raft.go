@@ -138,6 +138,11 @@ func (r *Replica) observeRaft(rf *raftInstance) <-chan raft.Observation {
 			return true
 		case raft.RaftState:
 			rf.updateTimeouts()
+			if data != raft.Leader {
+				// raft notifies the session manager only after it has stored the new term. On a slow disk, the followers
+				// would stop waiting for the rejections that let them send their commands to the new leader.
+				r.batcher.setLeadership(nil)
+			}
 		case raft.ResumedHeartbeatObservation:
 			r.raftLogger.peerRecovered(observation.Raft, data.PeerID)
 		}

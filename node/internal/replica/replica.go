@@ -40,6 +40,7 @@ type Replica struct {
 	batcher       *batcher
 	readIndexer   *readIndexer
 	forwardClient *forward.Client
+	forwards      pendingForwards
 	notices       *forward.CommitNotices
 	// preview backs Members, which must be fast and therefore skips a long log. fullPreview backs CurrentAccess.
 	preview, fullPreview *logPreview
@@ -170,6 +171,7 @@ func (r *Replica) newRPCServer() *peer.Server {
 	replicationMethod.Handle(s, r.serveReplication)
 	transferMethod.Handle(s, r.serveTransfer)
 	conditionMethod.Handle(s, r.handover.serveCondition)
+	releaseMethod.Handle(s, r.serveRelease)
 	loadMethod.Handle(s, r.serveLoad)
 	r.health.Register(s)
 	r.auditor.Register(s)

@@ -9,6 +9,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
+	"holdfast/node/internal/wait"
 	"holdfast/transport"
 	"holdfast/transport/latency"
 	"holdfast/transport/peer"
@@ -71,10 +72,10 @@ func (r *Replica) Leader() (id, term uint64) {
 }
 
 // Leaderless reports whether this member knows no leader, and has had no contact with one for an election timeout.
-// raft also counts granting a vote and stepping down as contact.
+// raft also counts granting a vote and stepping down as contact. A member that has just started is not leaderless yet.
 func (r *Replica) Leaderless() bool {
 	leader, _ := r.Leader()
-	return leader == 0 && time.Since(r.currentRaft().LastContact()) >= r.timing.ElectionTimeout()
+	return leader == 0 && time.Since(wait.Later(r.opened, r.currentRaft().LastContact())) >= r.timing.ElectionTimeout()
 }
 
 // Servers returns the voters and learners in the latest configuration.
