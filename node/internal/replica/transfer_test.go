@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -107,5 +108,29 @@ func TestLearnerIsNeverSuccessor(t *testing.T) {
 		require.NoError(t, learner.electSoleVoter(learner.currentRaft()))
 		time.Sleep(time.Second)
 		require.Equal(t, term, learner.Status().Term, "the learner must not campaign")
+	})
+}
+
+// slowVoter delays raft's main loop when it has stored a vote.
+type slowVoter struct {
+	slowLog
+	delay atomic.Int64
+}
+
+func (s *slowVoter) Voted(uint64, string, bool) { time.Sleep(time.Duration(s.delay.Load())) }
+
+// A leader is often restarted because its disk is slow. The followers must not give up on its responses meanwhile.
+func TestStepDownWithSlowDiskFailsNoWrites(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var voters [3]slowVoter
+		c := newCluster(t, len(voters), func(cfg *Config) { cfg.Observer = &voters[cfg.ID-1] })
+		c.memory.SetRoundTrip(4 * time.Millisecond)
+		lead := c.leader()
+		leader := c.live[lead]
+		voters[lead].delay.Store(int64(2 * leader.timing.ElectionTimeout()))
+		writeDuring(t, []*Replica{c.live[(lead+1)%3], c.live[(lead+2)%3]}, "/dir", func() {
+			require.NoError(t, leader.StepDown())
+			c.stop(lead)
+		})
 	})
 }
