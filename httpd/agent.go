@@ -67,6 +67,26 @@ func (s *connections) DialMember(ctx context.Context, clientURL string) (net.Con
 	return s.tlsNetwork.Dial(ctx, u.Host)
 }
 
+// Affinity records the member to which a client agent sends the requests of a client connection. The agent synchronizes
+// access to it.
+type Affinity struct {
+	// Member is the member's client URL, or "" before the first request.
+	Member string
+	// Requests counts the requests since that member was chosen.
+	Requests uint64
+}
+
+// Affinity returns the affinity of the request's connection, or nil if the request did not arrive through a listener.
+func (r *Request) Affinity() *Affinity {
+	if c, ok := r.conn.(*fasthttpConn); ok {
+		return &c.affinity
+	}
+	return nil
+}
+
+// Affinity returns the affinity of the connection.
+func (c *CallConn) Affinity() *Affinity { return &c.affinity }
+
 // MarkProxied tells the audit log that a member decides the outcome of the request.
 func (r *Request) MarkProxied() { r.proxied = true }
 

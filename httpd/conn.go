@@ -31,6 +31,7 @@ type serverConn struct {
 	client fair.Client
 	// identity is the user whose credentials the connection has carried, or nil.
 	identity atomic.Pointer[identity]
+	affinity Affinity
 	// lifetime is canceled when the connection closes, or shortly before if its client is shed.
 	lifetime    context.Context
 	endLifetime context.CancelFunc

@@ -82,6 +82,9 @@ func New(n *node.Node, cfg Config) *Server {
 // Limits returns the server's limits, with defaults filled in.
 func (s *Server) Limits() Limits { return s.limits }
 
+// Log returns Config.Log.
+func (s *Server) Log() *logs.Logger { return s.log }
+
 // Serving returns a context that is canceled when the server begins to shut down.
 func (s *Server) Serving() context.Context { return s.serving }
 

@@ -78,10 +78,8 @@ func (n *Node) ForceLeave(ctx context.Context, c Caller, name string, prune bool
 
 // Upstream describes the members to which a client agent proxies requests. Its methods are safe for concurrent use.
 type Upstream interface {
-	// ServerURLs returns the client URLs of the reachable members, preferring members that have a leader.
+	// ServerURLs returns the client URLs of the running members.
 	ServerURLs() []string
-	// ServerRuns reports whether the member with the given client URL is still alive.
-	ServerRuns(url string) bool
 	// Latency returns the latency of the members, or of the network that leads to them if that is higher.
 	Latency() time.Duration
 	// FoundCluster returns the identity of the upstream cluster.

@@ -5,14 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"holdfast/httpd"
 	"holdfast/kernel/access"
 	"holdfast/node"
+	"holdfast/transport/latency"
 
 	"golang.org/x/net/http/httpguts"
 )
@@ -37,16 +40,19 @@ var errClearText = errors.New("no member is available: the request was not proce
 // Agent serves the requests and calls of a client agent. Serve, Authorize and ProxyCall may be called only while the
 // node is in the state [node.ClientAgent]. All methods are safe for concurrent use.
 type Agent struct {
-	node   *node.Node
-	server *httpd.Server
-	client *client
+	node     *node.Node
+	server   *httpd.Server
+	client   *client
+	balancer *balancer
 	// slots has an element for each request in flight. There is one slot per client connection, because a lower limit
 	// would let one client's slow requests block all others.
 	slots     chan struct{}
 	grpcConns grpcConns
 
-	ctx   context.Context // canceled by Close
-	close context.CancelFunc
+	ctx          context.Context // canceled by Close
+	close        context.CancelFunc
+	startProbing sync.Once
+	probing      sync.WaitGroup
 }
 
 // New returns the agent for a node, which need not have started yet, and its server. It does nothing unless the node is
@@ -54,13 +60,16 @@ type Agent struct {
 func New(n *node.Node, s *httpd.Server) *Agent {
 	limits := s.Limits()
 	ctx, cancel := context.WithCancel(context.Background())
+	// The first turn is random, so that the agents of a cluster do not all begin with the same member.
+	b := &balancer{log: s.Log(), members: map[string]*upstream{}, turn: rand.Uint()}
 	return &Agent{
-		node:   n,
-		server: s,
-		client: newClient(s, n.RequestTimeout(), limits.WriteTimeout),
-		slots:  make(chan struct{}, limits.MaxConns),
-		ctx:    ctx,
-		close:  cancel,
+		balancer: b,
+		node:     n,
+		server:   s,
+		client:   newClient(s, b, n.RequestTimeout(), limits.WriteTimeout),
+		slots:    make(chan struct{}, limits.MaxConns),
+		ctx:      ctx,
+		close:    cancel,
 	}
 }
 
@@ -70,7 +79,40 @@ func (a *Agent) Inflight() int { return len(a.slots) }
 // Close implements httpd.Agent.
 func (a *Agent) Close() {
 	a.close()
+	a.startProbing.Do(func() {}) // prevents a later start
+	a.probing.Wait()
 	a.client.transport.CloseIdleConnections()
+}
+
+// members returns the members to which requests are proxied. The first call starts probing them.
+func (a *Agent) members() node.Upstream {
+	members := a.node.Upstream()
+	a.startProbing.Do(func() {
+		a.probing.Go(func() { a.balancer.run(a.ctx, members, a.probe) })
+	})
+	return members
+}
+
+// probe is the agent's probeFunc.
+func (a *Agent) probe(member *upstream) error {
+	members := a.node.Upstream()
+	ctx, cancel := context.WithTimeout(a.ctx, latency.Extend(a.client.responseTimeout, members.Latency()))
+	defer cancel()
+	out := a.newRequest(node.Caller{}, http.MethodGet, healthPath)
+	out.kind = slowRequest // unlike other reads, it must stay with a sick member
+	resp, err := a.client.send(ctx, members, member, out)
+	if errors.Is(err, context.DeadlineExceeded) && errors.Is(err, errNoResponse) {
+		a.client.transport.CloseIdleConnections() // a firewall may have forgotten them too
+	}
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	_, _ = io.Copy(io.Discard, resp.Body) // only so that the connection can be reused
+	if resp.StatusCode != http.StatusOK {
+		return errCannotRead
+	}
+	return nil
 }
 
 // CheckLocalRead returns nil if the node is a client agent that can reach a member.
@@ -140,14 +182,14 @@ func (a *Agent) checkPermission(c node.Caller, need node.Permission) error {
 }
 
 // query sends a GET with a caller's credentials to any member. It returns the response's status and that member.
-func (a *Agent) query(c node.Caller, path string) (status int, member string, err error) {
+func (a *Agent) query(c node.Caller, path string) (status int, member *upstream, err error) {
 	out := a.newRequest(c, http.MethodGet, path)
 	if len(c.Authorization) > 0 {
 		out.header.Set("Authorization", string(c.Authorization))
 	}
-	resp, member, err := a.client.do(a.ctx, a.node.Upstream(), out)
+	resp, member, err := a.client.do(a.ctx, a.members(), out)
 	if err != nil {
-		return 0, "", err
+		return 0, nil, err
 	}
 	defer resp.Body.Close()
 	_, _ = io.Copy(io.Discard, resp.Body) // only so that the connection can be reused
@@ -164,7 +206,7 @@ func (a *Agent) newRequest(c node.Caller, method, uri string) *request {
 	if c.Client.Host != "" {
 		header.Set(httpd.HeaderClient, c.Client.Host)
 	}
-	return &request{method: method, uri: uri, header: header, overTLS: c.OverTLS}
+	return &request{method: method, uri: uri, header: header, placement: placement{overTLS: c.OverTLS}}
 }
 
 // proxyTargets returns the client URLs to which a request may be proxied. A request that arrived over TLS is never sent

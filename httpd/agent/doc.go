@@ -13,5 +13,7 @@
 //   - A request that arrived over TLS is sent only to https:// URLs.
 //   - Large responses and uploads are streamed.
 //
-// A v2 watch ends when its member fails. The client resumes it with waitIndex, as it would after a member's restart.
+// Both paths choose their members with one balancer. It spreads the requests over the healthy members, and ends the
+// watches and other streams of a member that is sick or has failed. Clients resume them, as they would after a member's
+// restart.
 package agent

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -33,8 +34,12 @@ const (
 	redialPause    = 500 * time.Millisecond
 	// retryPause is the pause before a call that no member has accepted is tried again.
 	retryPause = 50 * time.Millisecond
-	// aliveInterval is how often a connection checks that its member is still alive.
-	aliveInterval = 2 * time.Second
+	// pingInterval is how long a connection with calls may be silent before it is checked, and pingTimeout limits the
+	// check. A firewall may drop a single connection, which probes do not reveal. gRPC allows no shorter interval.
+	pingInterval = 10 * time.Second
+	pingTimeout  = 5 * time.Second
+	// unusedTimeout is the time after which a connection without calls is closed.
+	unusedTimeout = 10 * time.Second
 	// streamWindowBytes and connWindowBytes are HTTP/2's flow control windows. They are fixed, like those of a member.
 	streamWindowBytes = 64 << 10
 	connWindowBytes   = 4 << 20
@@ -51,7 +56,7 @@ type grpcConns struct {
 // connKey identifies a client's connection to a member.
 type connKey struct {
 	client *httpd.CallConn
-	url    string
+	member *upstream
 }
 
 // get returns a client's connection to a member, which it creates if necessary. The connection is closed when the
@@ -72,7 +77,10 @@ func (g *grpcConns) get(key connKey, members node.Upstream) (*grpc.ClientConn, e
 	}
 	g.conns[key] = conn
 	go func() {
-		key.awaitEnd(members)
+		select {
+		case <-key.client.Context().Done():
+		case <-key.member.running.Done():
+		}
 		g.mu.Lock()
 		delete(g.conns, key)
 		g.mu.Unlock()
@@ -84,36 +92,22 @@ func (g *grpcConns) get(key connKey, members node.Upstream) (*grpc.ClientConn, e
 // newConn creates the gRPC connection to the member. It dials through the client's connection, which provides TLS and
 // applies the memory limit, so gRPC does neither.
 func (k connKey) newConn(members node.Upstream) (*grpc.ClientConn, error) {
-	dial := func(ctx context.Context, _ string) (net.Conn, error) { return k.client.DialMember(ctx, k.url) }
+	dial := func(ctx context.Context, _ string) (net.Conn, error) { return k.client.DialMember(ctx, k.member.url) }
 	connectParams := grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: redialPause, MaxDelay: redialPause},
 		MinConnectTimeout: latency.Extend(connectTimeout, members.Latency()),
 	}
+	pings := keepalive.ClientParameters{Time: pingInterval, Timeout: latency.Extend(pingTimeout, members.Latency())}
 	return grpc.NewClient("passthrough:///member",
 		grpc.WithContextDialer(dial),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithConnectParams(connectParams),
+		grpc.WithKeepaliveParams(pings),
+		grpc.WithIdleTimeout(unusedTimeout),
 		grpc.WithStaticStreamWindowSize(streamWindowBytes),
 		grpc.WithStaticConnWindowSize(connWindowBytes),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
 	)
-}
-
-// awaitEnd blocks until the client has disconnected, or the member is no longer alive. A connection to a frozen member
-// would otherwise stay open.
-func (k connKey) awaitEnd(members node.Upstream) {
-	ticker := time.NewTicker(aliveInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-k.client.Context().Done():
-			return
-		case <-ticker.C:
-			if !members.ServerRuns(k.url) {
-				return
-			}
-		}
-	}
 }
 
 // relayRequests sends the requests of a streaming call to the member, until either side ends the call.
@@ -135,10 +129,10 @@ func relayRequests(requests <-chan *emptypb.Empty, to grpc.ClientStream) {
 	}
 }
 
-// ProxyCall implements etcdv3.Proxy. It opens the call on the first reachable member. A read is retried on another
-// member if its connection breaks.
+// ProxyCall implements etcdv3.Proxy. A read is retried on another member if its connection breaks or its member
+// becomes sick. A stream then ends with the status Unavailable, after which clients reopen it.
 func (a *Agent) ProxyCall(ctx context.Context, c *etcdv3.RawCall) error {
-	members := a.node.Upstream()
+	members := a.members()
 	if !c.LongRunning {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, latency.Extend(a.client.responseTimeout, members.Latency()), node.ErrTimeout)
@@ -152,17 +146,17 @@ func (a *Agent) ProxyCall(ctx context.Context, c *etcdv3.RawCall) error {
 
 	began := time.Now()
 	for ctx.Err() == nil {
-		urls, err := proxyTargets(members.ServerURLs(), c.Caller.OverTLS)
+		candidates, err := a.balancer.order(members, placement{affinity: c.Conn.Affinity(), overTLS: c.Caller.OverTLS})
 		switch {
 		case err != nil:
 			return status.Error(codes.Unavailable, err.Error())
-		case len(urls) == 0:
+		case len(candidates) == 0:
 			return status.Error(codes.Unavailable, a.node.UnavailableReason())
 		case time.Since(began) > proxyTimeout:
 			return node.ErrNoLeader
 		}
-		for _, url := range urls {
-			if done, err := a.proxyCallOnce(ctx, c, url); done {
+		for _, member := range candidates {
+			if done, err := a.proxyCallOnce(ctx, c, member); done {
 				return err
 			}
 		}
@@ -195,15 +189,17 @@ func outgoingMetadata(c *etcdv3.RawCall, members node.Upstream) (metadata.MD, er
 // transportCodes are the status codes with which gRPC itself reports a broken call.
 var transportCodes = []codes.Code{codes.Unavailable, codes.Canceled, codes.DeadlineExceeded, codes.Internal}
 
-// proxyCallOnce proxies the call to the member at url. done is false if the call may be retried on another member.
-func (a *Agent) proxyCallOnce(ctx context.Context, c *etcdv3.RawCall, url string) (done bool, _ error) {
-	conn, err := a.grpcConns.get(connKey{client: c.Conn, url: url}, a.node.Upstream())
+// proxyCallOnce proxies the call to a member. done is false if the call may be retried on another member.
+func (a *Agent) proxyCallOnce(ctx context.Context, c *etcdv3.RawCall, member *upstream) (done bool, _ error) {
+	conn, err := a.grpcConns.get(connKey{client: c.Conn, member: member}, a.node.Upstream())
 	if err != nil {
 		return true, err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, c.Method)
+	attempt, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	movable := !c.Write && !c.Download
+	defer a.balancer.attach(member, movable, cancel)()
+	stream, err := conn.NewStream(attempt, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, c.Method)
 	if err != nil {
 		return false, nil // nothing was sent, so the next member can be tried
 	}
@@ -216,7 +212,13 @@ func (a *Agent) proxyCallOnce(ctx context.Context, c *etcdv3.RawCall, url string
 
 	for {
 		var response emptypb.Empty
-		if err := stream.RecvMsg(&response); err != nil {
+		err := stream.RecvMsg(&response)
+		// Clients abandon a watch after "no leader", which is not warranted if only this member has none.
+		lostLeader := c.LongRunning && errors.Is(err, rpctypes.ErrGRPCNoLeader) && a.balancer.hasAlternative(member)
+		if lostLeader || (err != nil && errors.Is(context.Cause(attempt), errMemberSick)) {
+			err = status.Error(codes.Unavailable, errMemberSick.Error())
+		}
+		if err != nil {
 			return callOutcome(ctx, c, err)
 		}
 		if err := c.Send(&response); err != nil {

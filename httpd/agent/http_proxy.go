@@ -31,6 +31,8 @@ func (a *Agent) proxy(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	r.MarkProxied()
 	out := a.newRequest(r.Caller(), string(ctx.Method()), string(r.Header.RequestURI()))
 	copyRequestHeader(out.header, r.Header)
+	out.affinity = r.Affinity()
+	out.localRead = out.isRead() && !ctx.QueryArgs().GetBool("quorum")
 	switch {
 	case r.IsUpload():
 		a.proxyUpload(ctx, r, out)
@@ -134,7 +136,7 @@ func (x *exchange) Close() error {
 // relay tries each member once, and copies the response to the client. If it succeeds, it takes over the exchange.
 // Otherwise the client has received nothing.
 func (a *Agent) relay(ctx *fasthttp.RequestCtx, r *httpd.Request, out *request, exch *exchange) error {
-	resp, _, err := a.client.do(exch.ctx, a.node.Upstream(), out)
+	resp, _, err := a.client.do(exch.ctx, a.members(), out)
 	if err != nil {
 		return err
 	}

@@ -10,8 +10,6 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
-	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,7 +25,6 @@ var (
 
 	errUnreachable = errors.New("the member is unreachable")
 	errTimeout     = errors.New("the member timed out")
-	errMemberGone  = errors.New("the member has failed")
 )
 
 const (
@@ -42,10 +39,6 @@ const (
 	// member's idle timeout.
 	maxIdleConns    = 64
 	idleConnTimeout = 30 * time.Second
-	// slowCheckInterval and watchCheckInterval are how often a long-running request checks that its member is alive.
-	// Connections to a frozen member stay open, so only the member list reveals the failure.
-	slowCheckInterval  = 250 * time.Millisecond
-	watchCheckInterval = 5 * time.Second
 	// maxReasonBytes limits how much of a rejection's body is read.
 	maxReasonBytes = 256
 	// largeBodyBytes is the size from which a body is not kept in memory any longer than necessary.
@@ -55,13 +48,6 @@ const (
 // dialer connects to a member's client URL.
 type dialer interface {
 	DialMember(ctx context.Context, url string) (net.Conn, error)
-}
-
-// memberList reports the state of members, which are identified by their client URLs. See [node.Upstream].
-type memberList interface {
-	ServerURLs() []string
-	ServerRuns(url string) bool
-	Latency() time.Duration
 }
 
 // requestKind determines a request's timeouts.
@@ -80,7 +66,7 @@ type request struct {
 	header      http.Header
 	body        []byte    // not retained
 	upload      io.Reader // replaces body; such a request can be sent only once
-	overTLS     bool      // the request must not be sent in clear text
+	placement
 }
 
 func (r *request) isRead() bool { return r.method == http.MethodGet || r.method == http.MethodHead }
@@ -109,14 +95,11 @@ func (r *request) build(ctx context.Context, member *url.URL) (*http.Request, er
 // client sends requests to members, and fails over between them. Its methods are safe for concurrent use.
 type client struct {
 	transport *http.Transport
+	balancer  *balancer
 	// responseTimeout limits the wait for a member's response headers.
 	responseTimeout time.Duration
 	// stallTimeout limits the time to send a request, and each read of a response body.
 	stallTimeout time.Duration
-
-	mu     sync.Mutex
-	last   string          // the member that responded most recently, which is tried first
-	failed map[string]bool // members that were unreachable or timed out, which are tried last
 }
 
 // latencyKey is the context key under which a request passes the members' latency to its dial.
@@ -124,7 +107,7 @@ type latencyKey struct{}
 
 // newClient returns a client that connects to members through d, which also provides TLS. requestTimeout is how
 // long a member is expected to wait for the cluster.
-func newClient(d dialer, requestTimeout, stallTimeout time.Duration) *client {
+func newClient(d dialer, b *balancer, requestTimeout, stallTimeout time.Duration) *client {
 	dial := func(ctx context.Context, url string) (net.Conn, error) {
 		expected, _ := ctx.Value(latencyKey{}).(time.Duration)
 		ctx, cancel := context.WithTimeout(ctx, latency.Extend(dialTimeout, expected))
@@ -148,21 +131,21 @@ func newClient(d dialer, requestTimeout, stallTimeout time.Duration) *client {
 		transport:       transport,
 		responseTimeout: max(requestTimeout+responseMargin, minResponseTimeout),
 		stallTimeout:    stallTimeout,
-		failed:          map[string]bool{},
+		balancer:        b,
 	}
 }
 
 // do sends a request to each member in turn until one accepts it, and returns the response and that member. It starts
 // no attempt after proxyTimeout, other than the first minAttempts. The caller must close the response body. The
 // error is errClearText, or wraps errNoMember or, for a write, errNoResponse.
-func (c *client) do(ctx context.Context, members memberList, r *request) (_ *http.Response, member string, _ error) {
-	urls, err := proxyTargets(members.ServerURLs(), r.overTLS)
+func (c *client) do(ctx context.Context, members memberList, r *request) (*http.Response, *upstream, error) {
+	candidates, err := c.balancer.order(members, r.placement)
 	if err != nil {
-		return nil, "", err
+		return nil, nil, err
 	}
 	lastErr := errors.New("no members are known")
 	began := time.Now()
-	for attempt, member := range c.sortByPreference(urls) {
+	for attempt, member := range candidates {
 		if attempt >= minAttempts && time.Since(began) >= proxyTimeout {
 			break
 		}
@@ -171,16 +154,16 @@ func (c *client) do(ctx context.Context, members memberList, r *request) (_ *htt
 			return resp, member, nil
 		}
 		if errors.Is(err, errNoResponse) && !r.isRead() {
-			return nil, "", err
+			return nil, nil, err
 		}
 		lastErr = err
 	}
-	return nil, "", fmt.Errorf("%w (%w)", errNoMember, lastErr)
+	return nil, nil, fmt.Errorf("%w (%w)", errNoMember, lastErr)
 }
 
 // send sends a request to one member. Unless the error wraps errNoResponse, the request was not executed.
-func (c *client) send(ctx context.Context, members memberList, member string, r *request) (*http.Response, error) {
-	target, err := url.Parse(member)
+func (c *client) send(ctx context.Context, members memberList, member *upstream, r *request) (*http.Response, error) {
+	target, err := url.Parse(member.url)
 	if err != nil {
 		return nil, fmt.Errorf("client URL: %w", err)
 	}
@@ -194,8 +177,11 @@ func (c *client) send(ctx context.Context, members memberList, member string, r 
 	if kind == slowRequest {
 		timer.Stop() // only the reads of its response body have a timeout
 	}
-	if kind != ordinaryRequest {
-		go func() { cancel(awaitFailure(ctx, members, member, kind)) }()
+	switch {
+	case kind != ordinaryRequest:
+		context.AfterFunc(ctx, c.balancer.attach(member, kind == watchRequest, cancel))
+	case r.isRead(): // it can move only until its response begins
+		defer c.balancer.attach(member, true /* movable */, cancel)()
 	}
 
 	// Once the request has a connection, the member may receive it. Once it is written, the timer limits the wait for the
@@ -217,14 +203,11 @@ func (c *client) send(ctx context.Context, members memberList, member string, r 
 	}
 	timer.Stop()
 	if err != nil {
-		if errors.Is(err, errUnreachable) || errors.Is(context.Cause(ctx), errTimeout) {
-			c.markFailed(member)
-		}
 		cancel(nil)
 		if connected.Load() {
 			err = fmt.Errorf("%w (%w)", errNoResponse, err)
 		}
-		return nil, fmt.Errorf("proxy to %s: %w", member, err)
+		return nil, fmt.Errorf("proxy to %s: %w", member.url, err)
 	}
 
 	body := &responseBody{body: resp.Body, cancel: cancel, timer: timer, timeout: c.stallTimeout}
@@ -236,68 +219,9 @@ func (c *client) send(ctx context.Context, members memberList, member string, r 
 	if rejectedByMember {
 		defer body.Close()
 		reason, _ := io.ReadAll(io.LimitReader(body, maxReasonBytes)) // a partial reason is good enough
-		return nil, fmt.Errorf("proxy to %s: %s", member, bytes.TrimSpace(reason))
+		return nil, fmt.Errorf("proxy to %s: %s", member.url, bytes.TrimSpace(reason))
 	}
-	c.markResponsive(member)
 	return resp, nil
-}
-
-// awaitFailure blocks until ctx is done or a long-running request should give up on its member. A watch also leaves a
-// member that is running but no longer preferred, for example because it is partitioned from the leader.
-func awaitFailure(ctx context.Context, members memberList, member string, kind requestKind) error {
-	interval := slowCheckInterval
-	if kind == watchRequest {
-		interval = watchCheckInterval
-	}
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-ticker.C:
-		}
-		if !members.ServerRuns(member) {
-			return errMemberGone
-		}
-		if kind == watchRequest && !slices.Contains(members.ServerURLs(), member) {
-			return errMemberGone
-		}
-	}
-}
-
-// sortByPreference sorts failed members last. Within each group, the member that responded most recently comes first.
-func (c *client) sortByPreference(members []string) []string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	const failedPenalty, notLastPenalty = 2, 1
-	rank := func(member string) (penalty int) {
-		if c.failed[member] {
-			penalty += failedPenalty
-		}
-		if member != c.last {
-			penalty += notLastPenalty
-		}
-		return penalty
-	}
-	members = slices.Clone(members)
-	slices.SortStableFunc(members, func(a, b string) int { return rank(a) - rank(b) })
-	return members
-}
-
-// markFailed makes later requests try a member last. It is not called for rejections and closed connections, which a
-// single bad request can cause.
-func (c *client) markFailed(member string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.failed[member] = true
-}
-
-func (c *client) markResponsive(member string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.last = member
-	delete(c.failed, member)
 }
 
 // responseBody aborts its request if a read takes longer than timeout.

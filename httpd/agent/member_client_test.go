@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -97,12 +96,11 @@ func (d memoryDialer) DialMember(ctx context.Context, url string) (net.Conn, err
 // urls is a fixed memberList.
 type urls []string
 
-func (u urls) ServerURLs() []string       { return u }
-func (u urls) Latency() time.Duration     { return 0 }
-func (u urls) ServerRuns(url string) bool { return slices.Contains(u, url) }
+func (u urls) ServerURLs() []string   { return u }
+func (u urls) Latency() time.Duration { return 0 }
 
 func newTestClient(t *testing.T, network *transporttest.Memory) *client {
-	c := newClient(memoryDialer{network: network}, time.Second, time.Minute)
+	c := newClient(memoryDialer{network: network}, newTestBalancer(), time.Second, time.Minute)
 	t.Cleanup(c.transport.CloseIdleConnections)
 	return c
 }
@@ -192,40 +190,6 @@ func TestRejectedWriteIsSafeToRetry(t *testing.T) {
 	require.ErrorIs(t, err, errNoMember)
 }
 
-// Only a member that is unreachable or times out is tried last afterward.
-func TestUnreachableMemberIsTriedLast(t *testing.T) {
-	for _, row := range []struct {
-		name, behavior string
-		canceled       bool
-		unreachable    bool
-		first          string
-	}{
-		{name: "canceled", behavior: disconnects, canceled: true, first: "a"},
-		{name: "rejected", behavior: rejects, first: "a"},
-		{name: "closed", behavior: disconnects, first: "a"},
-		{name: "timed out", behavior: stalls, first: "b"},
-		{name: "unreachable", unreachable: true, first: "b"},
-	} {
-		t.Run(row.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				network := transporttest.NewMemory()
-				if !row.unreachable {
-					newMember(t, network, "a", row.behavior)
-				}
-				c := newTestClient(t, network)
-				ctx, cancel := context.WithCancel(t.Context())
-				defer cancel()
-				if row.canceled {
-					cancel()
-				}
-				_, err := fetch(ctx, c, newTestRequest("GET"), "http://a:1")
-				require.ErrorIs(t, err, errNoMember)
-				assert.Equal(t, "http://"+row.first+":1", c.sortByPreference([]string{"http://a:1", "http://b:1"})[0])
-			})
-		})
-	}
-}
-
 func TestResponseTimeoutFollowsElectionTimeout(t *testing.T) {
 	for election, want := range map[time.Duration]time.Duration{
 		0:                     8 * time.Second, // the default
@@ -248,7 +212,12 @@ func TestSlowRequestHasNoResponseTimeout(t *testing.T) {
 	c.responseTimeout = -time.Second
 	r := newTestRequest("POST")
 	r.kind = slowRequest
-	_, err := c.send(t.Context(), urls{}, a.url, r)
+	target := c.balancer.refresh([]string{a.url})[0]
+	go func() {
+		<-a.requests
+		c.balancer.refresh(nil)
+	}()
+	_, err := c.send(t.Context(), urls{}, target, r)
 	require.ErrorIs(t, err, errNoResponse)
 	require.ErrorIs(t, err, errMemberGone)
 }

@@ -27,7 +27,7 @@ func (a *Agent) proxyUpload(ctx *fasthttp.RequestCtx, r *httpd.Request, out *req
 // upload is an upload on its way to a member. It implements [httpd.Upload].
 type upload struct {
 	agent   *Agent
-	member  string
+	member  *upstream
 	request *request
 	ended   atomic.Bool // the member has responded or failed
 }

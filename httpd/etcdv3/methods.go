@@ -41,6 +41,8 @@ type Method struct {
 	write bool // the call may change the store, and ends within the request timeout
 	// urgent is set for keepalives and health checks, which are cheap and must not wait behind bulk work.
 	urgent bool
+	// download is set if the responses are one large result, which a client cannot resume on another member.
+	download bool
 }
 
 const (
@@ -56,7 +58,7 @@ func Methods() []Method {
 	return slices.Concat(
 		service("etcdserverpb.KV",
 			unaryRead("Range", "/kv/range", perKey, unary(serveRange)),
-			serverStreaming("RangeStream", "", perKey, unary(serveRangeStream)),
+			download(serverStreaming("RangeStream", "", perKey, unary(serveRangeStream))),
 			unaryWrite("Put", "/kv/put", perKey, unary(servePut)),
 			unaryWrite("DeleteRange", "/kv/deleterange", perKey, unary(serveDeleteRange)),
 			unaryWrite("Txn", "/kv/txn", perKey, unary(serveTxn)),
@@ -96,7 +98,7 @@ func Methods() []Method {
 			unaryRead("Defragment", "/maintenance/defragment", root, unary(serveDefragment)),
 			unaryRead("Hash", "/maintenance/hash", root, unary(serveHash)),
 			unaryRead("HashKV", "/maintenance/hashkv", root, unary(serveHashKV)),
-			serverStreaming("Snapshot", "/maintenance/snapshot", root, unary(serveSnapshot)),
+			download(serverStreaming("Snapshot", "/maintenance/snapshot", root, unary(serveSnapshot))),
 			unaryWrite("MoveLeader", "/maintenance/transfer-leadership", root, unary(serveMoveLeader)),
 			unaryRead("Downgrade", "/maintenance/downgrade", root, unary(serveDowngrade)),
 		),
@@ -157,5 +159,10 @@ func bidiStreaming(name, path string, need node.Permission, serve handler) Metho
 
 func urgent(m Method) Method {
 	m.urgent = true
+	return m
+}
+
+func download(m Method) Method {
+	m.download = true
 	return m
 }

@@ -30,6 +30,8 @@ type RawCall struct {
 	// Write is set if the call may change the store, LongRunning if it may run indefinitely, and StreamsResponses if it
 	// may have more than one response.
 	Write, LongRunning, StreamsResponses bool
+	// Download is set if the responses are one large result, which a client cannot resume on another member.
+	Download bool
 
 	Conn   *httpd.CallConn
 	Caller node.Caller
@@ -59,6 +61,7 @@ func (c *call) serveRaw(proxy Proxy) error {
 		Write:            c.method.write,
 		LongRunning:      c.method.shape != single,
 		StreamsResponses: c.method.shape.streamsResponses(),
+		Download:         c.method.download,
 		Conn:             c.conn,
 		Caller:           c.caller,
 		NeedsLeader:      c.needsLeader,

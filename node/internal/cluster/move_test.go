@@ -119,29 +119,6 @@ func TestInitialMemberChangesAddress(t *testing.T) {
 	})
 }
 
-// A client agent avoids a server that is cut off from the others, unless no server has a leader.
-func TestClientAgentAvoidsLeaderlessServer(t *testing.T) {
-	runTest(t, func(t *testing.T, c *fixture) {
-		a := c.first("a")
-		for _, name := range []string{"b", "d"} {
-			c.start(name, nil).mustJoin("a")
-		}
-		a.waitForVoters(3)
-		web := c.start("web", func(cfg *Config) { cfg.Mode = Client })
-		web.mustJoin("a")
-		uses := func(urls ...string) {
-			t.Helper()
-			eventually(t, "the agent's servers", func() bool { return slices.Equal(web.ServerURLs(), urls) })
-		}
-		c.memory.Cut("a", "b")
-		c.memory.Cut("a", "d")
-		uses("http://b:2379", "http://d:2379")
-		require.True(t, web.ServerRuns("http://a:2379"))
-		c.memory.Cut("b", "d")
-		uses("http://a:2379", "http://b:2379", "http://d:2379")
-	})
-}
-
 // A client agent relays the servers' report in every state, and explains why if it has none.
 func TestClientAgentReportsClusterHealth(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {

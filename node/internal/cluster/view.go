@@ -266,27 +266,12 @@ func membersToQuery(members, gossiped []Node, turn int) (addrs []string) {
 	return addrs
 }
 
-// ServerURLs returns the client URLs to which a client agent proxies requests. It prefers servers that have a leader,
-// and falls back to all running servers. The result is empty on other nodes.
-func (mgr *Manager) ServerURLs() []string {
-	var allURLs, urlsWithLeader []string
-	leaderless := mgr.tracker.view.Load().leaderless
+// ServerURLs returns the client URLs of the running servers known to a client agent. The result is empty on other nodes.
+func (mgr *Manager) ServerURLs() (urls []string) {
 	for _, n := range mgr.tracker.servers() {
-		allURLs = append(allURLs, n.ClientURLs...)
-		if !leaderless[n.Member] {
-			urlsWithLeader = append(urlsWithLeader, n.ClientURLs...)
-		}
+		urls = append(urls, n.ClientURLs...)
 	}
-	if len(urlsWithLeader) == 0 {
-		return allURLs
-	}
-	return urlsWithLeader
-}
-
-// ServerRuns reports whether url is the client URL of a running server known to this client agent, even one with no
-// leader.
-func (mgr *Manager) ServerRuns(url string) bool {
-	return slices.ContainsFunc(mgr.tracker.servers(), func(n Node) bool { return slices.Contains(n.ClientURLs, url) })
+	return urls
 }
 
 // servers returns the running servers known to a client agent, sorted by address.

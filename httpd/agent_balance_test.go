@@ -1,0 +1,140 @@
+package httpd
+
+import (
+	"context"
+	"io"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"holdfast/internal/bubble"
+	"holdfast/internal/clustertest"
+	"holdfast/wal/durable"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+)
+
+// slowDisks delays the syncs of the files below the directory that is stored in the result.
+func slowDisks(t *testing.T, delay time.Duration) *atomic.Value {
+	var dir atomic.Value
+	dir.Store("none")
+	original := durable.Do
+	durable.Do = func(op, path string, do func() error) error {
+		if strings.Contains(op, "sync") && strings.HasPrefix(path, dir.Load().(string)) {
+			time.Sleep(delay)
+		}
+		return original(op, path, do)
+	}
+	t.Cleanup(func() { durable.Do = original })
+	return &dir
+}
+
+// writeFor writes through conn for the given time, and returns the IDs of the members that responded.
+func writeFor(t *testing.T, conn *grpc.ClientConn, d time.Duration) map[uint64]bool {
+	members := map[uint64]bool{}
+	for began := time.Now(); time.Since(began) < d; time.Sleep(100 * time.Millisecond) {
+		response, err := pb.NewKVClient(conn).Put(t.Context(), &pb.PutRequest{Key: []byte("k")})
+		require.NoError(t, err)
+		members[response.Header.MemberId] = true
+	}
+	return members
+}
+
+// openStreams opens a v2 watch, a v3 watch that requires a leader, and a keepalive stream through the agent. The result
+// waits until all have ended in a way that makes clients reopen them.
+func (c *testCluster) openStreams(ctx context.Context) (awaitEnd func()) {
+	ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
+	v2 := c.dial(4).watch("/v2/keys/quiet?wait=true&stream=true")
+	conn := c.dialGRPC(4)
+	watch, err := pb.NewWatchClient(conn).Watch(ctx)
+	require.NoError(c.t, err)
+	renewals, err := pb.NewLeaseClient(conn).LeaseKeepAlive(ctx)
+	require.NoError(c.t, err)
+	require.NoError(c.t, renewals.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
+	_, err = renewals.Recv()
+	require.NoError(c.t, err)
+	return func() {
+		_, err := io.ReadAll(v2)
+		assert.NoError(c.t, err)
+		for _, err := range []error{watch.RecvMsg(&pb.WatchResponse{}), renewals.RecvMsg(&pb.LeaseKeepAliveResponse{})} {
+			assert.Equal(c.t, codes.Unavailable, status.Code(err), err)
+			assert.NotErrorIs(c.t, err, rpctypes.ErrGRPCNoLeader)
+		}
+	}
+}
+
+// A client agent moves its requests and streams away from a sick follower, and uses it again once it has recovered.
+func TestClientAgentLeavesSickMember(t *testing.T) {
+	for name, sicken := range map[string]func(c *testCluster, sick *clustertest.Node, slowDir *atomic.Value){
+		"slow disk":   func(_ *testCluster, sick *clustertest.Node, dir *atomic.Value) { dir.Store(sick.Config.DataDir) },
+		"no leader":   func(c *testCluster, sick *clustertest.Node, _ *atomic.Value) { c.cutFromMembers(sick) },
+		"unreachable": func(c *testCluster, sick *clustertest.Node, _ *atomic.Value) { c.Network.Cut(sick.Config.Name, "n4") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				slowDir := slowDisks(t, 2*time.Second)
+				c := newTestCluster(t)
+				leader := c.Leader()
+				follower := 1
+				if c.node(follower) == leader {
+					follower++
+				}
+				sick := c.node(follower)
+				gossip := c.clientAgent(follower)
+				ctx, cancel := context.WithTimeout(t.Context(), responseTimeout)
+				defer cancel()
+				awaitEnd := c.openStreams(ctx)
+				gossip.set(1, 2, 3)
+				agent := c.dialGRPC(4)
+				assert.Len(t, writeFor(t, agent, 5*time.Second), 3)
+
+				sicken(c, sick, slowDir)
+				writeFor(t, c.dialGRPC(slices.Index(c.Nodes, leader)+1), 5*time.Second)
+				awaitEnd()
+				used := writeFor(t, agent, 10*time.Second)
+				assert.Len(t, used, 2)
+				assert.NotContains(t, used, sick.Member().ID())
+
+				slowDir.Store("none")
+				c.Network.HealAll()
+				assert.Contains(t, writeFor(t, agent, 30*time.Second), sick.Member().ID())
+			})
+		})
+	}
+}
+
+// cutFromMembers isolates a member from the other members, but not from the client agent.
+func (c *testCluster) cutFromMembers(n *clustertest.Node) {
+	c.Isolate(n)
+	c.Network.Heal(n.Config.Name, "n4")
+}
+
+func TestClientAgentKeepsStreamsIfAllDisksAreSlow(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		slowDir := slowDisks(t, time.Second)
+		c := newTestCluster(t)
+		c.clientAgent(1, 2, 3)
+		var ended atomic.Int32
+		for range 3 {
+			watch, err := pb.NewWatchClient(c.dialGRPC(4)).Watch(t.Context())
+			require.NoError(t, err)
+			go func() {
+				_, _ = watch.Recv()
+				ended.Add(1)
+			}()
+		}
+		slowDir.Store("") // a prefix of every path
+		assert.Len(t, writeFor(t, c.dialGRPC(4), 2*time.Minute), 3)
+		assert.Zero(t, ended.Load())
+		slowDir.Store("none")
+	})
+}
