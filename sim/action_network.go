@@ -115,8 +115,101 @@ func reset(n *nemesis, f *injection) (string, func()) {
 	return "the connections between " + f.target.Name + " and the other nodes are reset", nil
 }
 
-func dnsOutage(n *nemesis, _ *injection) (string, func()) {
-	f := n.s.w.formation
-	f.dnsOutages++
-	return "DNS lookups fail", func() { f.dnsOutages-- }
+func dnsOutage(n *nemesis, f *injection) (string, func()) {
+	outages := n.s.w.dnsOutages
+	outages[f.Variant]++
+	f.beganHealthy = n.healthy()
+	effect := "DNS lookups fail"
+	if f.Variant == fault.NoResponse {
+		effect = "DNS lookups time out"
+	}
+	return effect, func() { outages[f.Variant]-- }
+}
+
+// peerConn is a connection to a peer port, as seen from one of its ends.
+type peerConn struct {
+	engine.Conn
+	other    *machine
+	accepted bool
+}
+
+// peerConns returns the established peer connections of a machine.
+func (n *nemesis) peerConns(m *machine) (conns []peerConn) {
+	net := n.s.w.net
+	for _, other := range n.s.presentExcept(m) {
+		for _, c := range net.Conns(other.Index, m.Index, peerPort) {
+			conns = append(conns, peerConn{Conn: c, other: other, accepted: true})
+		}
+		for _, c := range net.Conns(m.Index, other.Index, peerPort) {
+			conns = append(conns, peerConn{Conn: c, other: other})
+		}
+	}
+	return conns
+}
+
+// silence makes connections drop the data to the target, from it, or both. There is nothing to heal.
+func silence(n *nemesis, f *injection) (string, func()) {
+	m := f.target
+	conns := slices.DeleteFunc(n.peerConns(m), func(c peerConn) bool {
+		return f.Variant == fault.AcceptedConns && !c.accepted || f.Variant == fault.DialedConns && c.accepted
+	})
+	if len(conns) == 0 {
+		return "", nil
+	}
+	which := fmt.Sprintf("%d peer connections of %s (%s) permanently drop", len(conns), m.Name, f.Variant)
+	if f.Variant == fault.OneConn {
+		conns = conns[f.chance(0)%uint64(len(conns)):][:1]
+		which = fmt.Sprintf("a connection between %s and %s permanently drops", m.Name, conns[0].other.Name)
+	}
+	direction := []string{"to", "from", "to and from", "to and from"}[f.chance(1)%4]
+	for _, c := range conns {
+		if direction != "from" {
+			c.Silence(m.Index)
+		}
+		if direction != "to" {
+			c.Silence(c.other.Index)
+		}
+	}
+	return fmt.Sprintf("%s the data %s %s", which, direction, m.Name), nil
+}
+
+// firewall makes connection requests to a peer port fail.
+func firewall(n *nemesis, f *injection) (string, func()) {
+	m := f.target
+	how := "dropped"
+	set := func(c *engine.Condition, port int64) { c.DroppedPort = int(port) }
+	if f.Variant == fault.Refuse || f.Variant == fault.OneWay && f.chance(0)%2 == 0 {
+		how = "refused"
+		set = func(c *engine.Condition, port int64) { c.RefusedPort = int(port) }
+	}
+	if f.Variant == fault.OneWay {
+		return "new peer connections " + f.link() + " are " + how, n.degrade(m, f.peer, peerPort, set)
+	}
+	effect := "new connections to the peer port of " + m.Name + " are " + how
+	if f.Variant == fault.ClosedPort {
+		effect += ", and the established connections go silent"
+		for _, c := range n.peerConns(m) {
+			if c.accepted {
+				c.Silence(m.Index)
+				c.Silence(c.other.Index)
+			}
+		}
+	}
+	return effect, n.withEachPeer(m, func(other *machine) func() { return n.degrade(other, m, peerPort, set) })
+}
+
+// pathMTU is the size of the largest segment that passes a black hole.
+const pathMTU = 1400
+
+func blackHole(n *nemesis, f *injection) (string, func()) {
+	set := func(c *engine.Condition, size int64) { c.MaxSegmentBytes = int(size) }
+	undo := n.withEachPeer(f.target, func(other *machine) func() { return n.degrade(f.target, other, pathMTU, set) })
+	return fmt.Sprintf("segments of more than %d bytes from %s to the other nodes are lost", pathMTU, f.target.Name), undo
+}
+
+func corruption(_ *nemesis, f *injection) (string, func()) {
+	m := f.target
+	m.cond.corruptPerMille = f.PerMille
+	return fmt.Sprintf("a bit flips in %d of 1000 segments on the peer connections of %s", f.PerMille, m.Name),
+		func() { m.cond.corruptPerMille = 0 }
 }

@@ -17,7 +17,9 @@ const (
 	forUpgrades  purpose = "upgrades"   // downtime during an upgrade; entity: machine
 	forMembers   purpose = "members"    // when a new member starts; entity: machine
 
-	forTimeSlice purpose = "time-slice" // how long a throttled machine runs; entity: machine
+	forCore       purpose = "core"       // choice of the core in liveness mode; entity: machine
+	forCorruption purpose = "corruption" // which bit of a segment flips, if any; entity: sender
+	forTimeSlice  purpose = "time-slice" // how long a throttled machine runs; entity: machine
 
 	forFormation  purpose = "formation"  // cluster formation; entity: parameter
 	forInterrupts purpose = "interrupts" // goroutine interrupt points; entity: machine and incarnation

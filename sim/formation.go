@@ -31,11 +31,9 @@ type formation struct {
 	removable map[string]bool
 	// previousTable holds the members before the last change of the member table.
 	previousTable []jepsen.MemberInfo
-	// dnsOutages is the number of active DNS outages.
-	dnsOutages int
-	lookups    uint64
-	addresses  int           // number of new addresses assigned
-	then       [2]func(bool) // completion callback for each operator's request
+	lookups       uint64
+	addresses     int           // number of new addresses assigned
+	then          [2]func(bool) // completion callback for each operator's request
 }
 
 // formWithin returns the time allowed after the last fault for procedures to finish and clusters to form. It covers two
@@ -73,10 +71,7 @@ type nodeLife struct {
 }
 
 // serviceName resolves to all servers of the main cluster. Each machine also has its own name in the same domain.
-const (
-	domain      = ".test"
-	serviceName = "servers" + domain
-)
+const serviceName = "servers" + plan.Domain
 
 // lateDivisor makes late servers start in the first quarter of the run, because episodes wait for them.
 const lateDivisor = 4
@@ -170,7 +165,7 @@ func (f *formation) advertisedHost(m *machine) string {
 	case m.node.flags.Advertise != "":
 		return m.node.flags.Advertise
 	case f.w.plan.Formation.AdvertiseNames && m.node.intendedCluster == "":
-		return m.Name + domain
+		return m.Name + plan.Domain
 	}
 	return m.IP
 }
@@ -217,15 +212,12 @@ func (f *formation) ended(m *machine, e engine.Exit) bool {
 	return true
 }
 
-// lookupHost simulates DNS. It shuffles the addresses on each lookup.
+// lookupHost returns the addresses that DNS lists for a name. It shuffles them on each lookup.
 func (f *formation) lookupHost(name string) (ips []string) {
-	if f == nil || f.dnsOutages > 0 {
-		return nil
-	}
 	for _, m := range f.s.members {
 		n := m.node
 		if n.listedAt != 0 && n.listedAt <= f.w.Now() &&
-			(name == m.Name+domain || name == serviceName && !n.flags.Client && n.intendedCluster == "") {
+			(name == m.Name+plan.Domain || name == serviceName && !n.flags.Client && n.intendedCluster == "") {
 			f.lookups++
 			ips = slices.Insert(ips, int(f.w.draws.at(forFormation, 8, f.lookups)%uint64(len(ips)+1)), m.IP)
 		}

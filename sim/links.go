@@ -11,19 +11,17 @@ type links struct {
 // cut cuts or restores one direction of a link. The link stays cut while any other fault holds it.
 func (l *links) cut(from, to *machine, on bool) {
 	key := [2]int{from.Index, to.Index}
-	net := l.s.w.net
 	if on {
 		l.cuts[key]++
 		if l.cuts[key] == 1 {
 			l.s.w.silence(from.Name, to.Name)
-			net.SetCut(from.Index, to.Index, true)
+			l.s.w.net.SetCut(from.Index, to.Index, true)
 		}
 		return
 	}
 	l.cuts[key]--
 	if l.cuts[key] == 0 {
-		l.s.w.endSilence(from.Name, to.Name)
-		net.SetCut(from.Index, to.Index, false)
+		l.restore(from, to)
 	}
 }
 
@@ -60,6 +58,23 @@ func (l *links) degrade(from, to *machine, amount int64, set func(c *engine.Cond
 	}
 	update(amount)
 	return func() { update(0) }
+}
+
+// withEachPeer applies a fault to every member other than m, and returns a function that heals all of these faults.
+func (l *links) withEachPeer(m *machine, apply func(other *machine) (undo func())) func() {
+	undo := func() {}
+	for _, other := range l.s.members {
+		if other != m {
+			undo = both(undo, apply(other))
+		}
+	}
+	return undo
+}
+
+// restore restores one direction of a link, even if faults still hold it.
+func (l *links) restore(from, to *machine) {
+	l.s.w.endSilence(from.Name, to.Name)
+	l.s.w.net.SetCut(from.Index, to.Index, false)
 }
 
 // clogged holds back traffic in one direction and returns a function that undoes this. Overlapping calls are

@@ -9,6 +9,7 @@ import (
 	"holdfast/sim/build"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
+	"holdfast/sim/fault"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/limits"
 	"holdfast/sim/mutant/site"
@@ -38,6 +39,8 @@ type machine struct {
 	basePPM       int64 // clock drift in the absence of faults
 	slowSyncNanos int64 // added to every fsync by the run's slowdown
 	cond          faultState
+	// corruptionDraws counts the segments that the machine has sent while they could be corrupted.
+	corruptionDraws uint64
 
 	clockReadings []jepsen.ClockReading
 }
@@ -46,6 +49,7 @@ type machine struct {
 type process struct {
 	*engine.Process
 	m          *machine
+	started    int64    // when the process started
 	earlier    bool     // runs the earlier version
 	tookRole   bool     // has reported a role; set only in mixed-version runs
 	applied    bool     // has applied an entry
@@ -59,7 +63,7 @@ type process struct {
 
 // start starts a new process on the machine.
 func (m *machine) start() {
-	p := &process{m: m, earlier: m.earlier()}
+	p := &process{m: m, started: m.w.Now(), earlier: m.earlier()}
 	m.Module, m.Env = 0, m.environment()
 	if p.earlier {
 		m.Module = 1
@@ -149,7 +153,23 @@ func (p *process) Covered(block []byte) {
 	}
 }
 
-func (p *process) LookupHost(name string) []string { return p.m.w.formation.lookupHost(name) }
+func (p *process) LookupHost(name string) (ips []string, responds bool) {
+	w := p.m.w
+	switch {
+	case w.dnsOutages[fault.NoResponse] > 0:
+		return nil, false
+	case w.dnsOutages[fault.NotFound] > 0:
+		return nil, true
+	case w.formation != nil:
+		return w.formation.lookupHost(name), true
+	}
+	for i := range w.plan.Machines() {
+		if name == plan.MemberName(i)+plan.Domain {
+			return []string{memberIP(i)}, true
+		}
+	}
+	return nil, true
+}
 
 func (p *process) Listening(port int, open bool) {
 	switch {

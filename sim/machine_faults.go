@@ -12,13 +12,15 @@ import (
 	"github.com/tetratelabs/wazero/experimental/sys"
 )
 
-// faultState holds the effects of faults on a machine, excluding network and clock faults. The zero value is a healthy
+// faultState holds the effects of faults on a machine, excluding link and clock faults. The zero value is a healthy
 // machine.
 type faultState struct {
-	syncFactor int64        // fsync slowdown factor; 0 means 1
-	hungUntil  int64        // fsync blocks until this time
-	failure    *diskFailure // nil if no disk operation is about to fail
-	full       bool         // writes that extend a file fail
+	syncFactor      int64        // fsync slowdown factor; 0 means 1
+	syncDelay       int64        // added to every fsync
+	corruptPerMille int64        // share of the segments on the peer connections that have a flipped bit
+	hungUntil       int64        // fsync blocks until this time
+	failure         *diskFailure // nil if no disk operation is about to fail
+	full            bool         // writes that extend a file fail
 	// exitReason, if not empty, is the reason why the process is allowed to exit before mayExitUntil.
 	exitReason   string
 	mayExitUntil int64
@@ -71,7 +73,7 @@ func (p *process) SyncNanos(took int64) int64 {
 	if c.hungUntil > p.Now() && p.Now()-p.storing < int64(time.Millisecond) {
 		p.watchHang()
 	}
-	took = took*max(c.syncFactor, 1) + p.m.slowSyncNanos
+	took = took*max(c.syncFactor, 1) + c.syncDelay + p.m.slowSyncNanos
 	if hung := c.hungUntil - p.Now(); hung > took {
 		return hung
 	}

@@ -66,7 +66,7 @@ func (s *scenario) followTable() {
 	s.nemesis.tableChanged()
 	for _, m := range s.members {
 		i := slices.IndexFunc(s.w.table.Servers, func(one jepsen.MemberInfo) bool {
-			return one.Addr == fmt.Sprintf("%s:%d", memberIP(m.Index), peerPort)
+			return one.Addr == peerAddrAt(m, memberIP(m.Index))
 		})
 		own := &m.membership
 		switch {

@@ -181,7 +181,7 @@ func (g *mistakes) misuse() attempt {
 		g.pick("GET ", "POST ")+g.pick("/v1/agent/leave", peer+"?id="+m.memberID()),
 		"PUT /v1/agent/leave?dc=other",
 		"PUT /v1/agent/force-leave/"+g.pick(g.unknownID(), m.Name+"x", m.IP, "m"),
-		"PUT /v1/agent/join/"+g.pick(m.IP+":1", "absent"+domain),
+		"PUT /v1/agent/join/"+g.pick(m.IP+":1", "absent"+plan.Domain),
 		g.pick("PUT", "DELETE", "POST")+" /v2/members"+g.pick("", "/leader", "/"+m.Name),
 		g.pick("PUT", "PATCH")+" /v2/members/"+m.memberID(),
 		"POST /v3/cluster/member/"+g.pick("add", "remove", "update", "promote"),
@@ -235,7 +235,7 @@ func (g *mistakes) bootstrapRequest() attempt {
 	case "join_cluster":
 		fields["max_retries"] = 0
 		fields["credentials"] = map[string]string{"username": jepsen.Root, "password": jepsen.Root}
-		setField(fields, "cluster.nodes", g.pick("", g.s.outsider.IP, g.server().IP+":1", "absent"+domain))
+		setField(fields, "cluster.nodes", g.pick("", g.s.outsider.IP, g.server().IP+":1", "absent"+plan.Domain))
 		if g.oneIn(2) { // the result depends on the clocks and on the health of the members
 			setField(fields, "cluster.nodes", g.server().IP)
 			setField(fields, "node.identity.uid", g.IntN(len(g.servers)+2))

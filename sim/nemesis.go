@@ -47,8 +47,10 @@ type injection struct {
 	fault.Fault
 	spec         fault.Spec
 	target, peer *machine
-	// ends is the time at which the fault is healed. An action may postpone it.
-	ends int64
+	// ends is the time at which the fault is healed. An action or liveness mode may postpone it.
+	began, ends int64
+	// beganHealthy is set for a DNS outage that began in a healthy cluster.
+	beganHealthy bool
 	// chance is the source of the choices that the fault leaves open.
 	chance disk.Chance
 	undo   func() // may be nil
@@ -69,6 +71,11 @@ func actionOf(name fault.Action) action {
 		fault.FlakyLink:        flakyLink,
 		fault.Reset:            reset,
 		fault.DNSOutage:        dnsOutage,
+		fault.Silence:          silence,
+		fault.Firewall:         firewall,
+		fault.BlackHole:        blackHole,
+		fault.Corruption:       corruption,
+		fault.GradualSlowdown:  gradualSlowdown,
 		fault.Kill:             ifRunning(kill),
 		fault.PowerCut:         ifRunning(powerCut),
 		fault.Stop:             ifRunning(stop),
@@ -224,6 +231,7 @@ func (n *nemesis) apply(scheduled fault.Fault, target *machine) *injection {
 		spec:   spec,
 		target: target,
 		peer:   cmp.Or(n.s.find(scheduled.Target.Peer, isPresent, target), target),
+		began:  w.Now(),
 		ends:   min(w.Now()+int64(scheduled.For), w.plan.QuietAtNanos),
 		chance: func(i uint64) uint64 { return w.draws.at(forFault, life(target.Index, scheduled.ID), i) },
 	}
@@ -244,7 +252,11 @@ func (n *nemesis) apply(scheduled fault.Fault, target *machine) *injection {
 	w.counts.fault(f.Name())
 	n.s.aimClients(f.target)
 	w.log(f.target.Name, string(f.Action), fmt.Sprintf("%s #%d for %v", effect, f.ID, f.For.Round(time.Millisecond)))
-	w.At(f.ends, func() { n.end(f) })
+	w.At(f.ends, func() {
+		if f.ends <= w.Now() {
+			n.end(f)
+		}
+	})
 	return f
 }
 
@@ -280,8 +292,15 @@ func (n *nemesis) end(f *injection) {
 
 // healAll heals all active faults in injection order.
 func (n *nemesis) healAll() {
-	for len(n.active) > 0 {
-		n.end(n.active[0])
+	n.endIf(func(*injection) bool { return true })
+}
+
+// endIf heals the active faults that satisfy a condition, in injection order.
+func (n *nemesis) endIf(condition func(*injection) bool) {
+	for _, f := range slices.Clone(n.active) {
+		if condition(f) {
+			n.end(f)
+		}
 	}
 }
 
@@ -334,7 +353,7 @@ func (f *injection) mayPreventElection() bool {
 func (f *injection) mayRaiseTimeouts() bool {
 	return slices.Contains([]fault.Action{
 		fault.HungDisk, fault.SlowDisk, fault.Pause, fault.SlowProcess, fault.ClockStall, fault.StaleLeader,
-		fault.Clog, fault.SlowLink, fault.LossyLink,
+		fault.Clog, fault.SlowLink, fault.LossyLink, fault.GradualSlowdown, fault.BlackHole,
 	}, f.Action)
 }
 

@@ -52,6 +52,9 @@ const (
 	probeV3Overtaken         = "v3 watch overtaken by a compaction"
 	probeV3Install           = "v3 watch continued across a snapshot install"
 	probeSlowdown            = "all members slow until the end"
+	probeCorrupted           = "bit flipped on a peer connection"
+	probeCore                = "majority checked while faults persist"
+	probeLeaderOutside       = "leader outside the healed majority"
 	probeV3Expiry            = "v3 lease ended in a later term"
 )
 
@@ -72,7 +75,7 @@ func Probes() []string {
 		probePromotedCut, probeRemovedStart, probeReplaced, probeStray,
 		probeRestoreAcross, probeRestoreBySnapshot, probeTableAcross, probeTableRestoreResumed, probeBackupKept,
 		probeManageJoining, probeManageRestarting, probeManageRestoring, probeHeldUpload, probeV3Overtaken,
-		probeV3Install, probeV3Expiry, probeSlowdown)
+		probeV3Install, probeV3Expiry, probeSlowdown, probeCorrupted, probeCore, probeLeaderOutside)
 }
 
 // LimitProbes returns the names of the probes for the store's limits. See package limits.

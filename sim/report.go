@@ -55,10 +55,10 @@ type Report struct {
 	Detail  string // human-readable reason for the verdict; can span several lines
 	Plan    plan.Plan
 	Counts  Counts
-	// Fired identifies the source of the verdict: a checker's name, "host", "crash", "progress", "replay" or
-	// FiredLimit. It is empty if no check failed.
+	// Fired identifies the source of the verdict: a checker's name, "host", "crash", "core", "health", "progress",
+	// "replay" or FiredLimit. It is empty if no check failed.
 	Fired string
-	// Findings holds the violations if Fired is "host", "crash" or "progress". Those of a checker are in Checks.
+	// Findings holds the violations that the simulator itself has found. Those of a checker are in Checks.
 	Findings []anomaly.Finding
 	// Checks holds the results of all checkers. CheckTimeouts is the number of checkers that timed out.
 	Checks        []jepsen.Result

@@ -39,6 +39,7 @@ func finishNanos(p *plan.Plan) int64 {
 	if p.Slowdown.Step() > 0 {
 		nanos *= 2 * int64(p.Machines()) // each read from each member takes two slow steps
 	}
+	nanos += p.HealedAt() - p.QuietAtNanos
 	if p.RotatesLeader {
 		nanos += int64(rotateWithin)
 	}

@@ -31,7 +31,15 @@ func clientURL(m *machine) string {
 	return fmt.Sprintf("http://%s:%d", m.IP, clientPort)
 }
 
-func peerAddr(m *machine) string { return fmt.Sprintf("%s:%d", m.IP, peerPort) }
+func peerAddr(m *machine) string { return peerAddrAt(m, m.IP) }
+
+// peerAddrAt returns the peer address that a machine has while it has the given IP address.
+func peerAddrAt(m *machine, ip string) string {
+	if domain := m.w.plan.Knobs.PeerDomain; domain != "" {
+		return fmt.Sprintf("%s%s:%d", m.Name, domain, peerPort)
+	}
+	return fmt.Sprintf("%s:%d", ip, peerPort)
+}
 
 func memberIP(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 
@@ -50,6 +58,8 @@ type scenario struct {
 	nemesis  *nemesis
 	// outsider is the machine on which the "mistake" fault starts additional nodes.
 	outsider *machine
+	// monitor is the machine that sends requests in liveness mode.
+	monitor *machine
 	// catchUpTo is the entry that all members must apply before the read-back; see caughtUp.
 	catchUpTo logEntry
 	rotation  *rotation // nil until it starts
@@ -73,6 +83,7 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 	})
 	s.addOperators()
 	s.outsider = w.add(&machine{Machine: engine.Machine{Name: outsiderName, IP: outsiderNetwork + "1"}, mayExit: true})
+	s.monitor = w.add(&machine{Machine: engine.Machine{Name: "p1", IP: "10.0.1.8"}, mayExit: true})
 
 	if w.plan.Forms() {
 		w.formation = newFormation(s)
@@ -134,7 +145,7 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 		w.At(w.plan.Slowdown.AtNanos, s.slowDown)
 	}
 	w.At(w.plan.RecoveredAt()+stopWithin, s.checkStopped)
-	w.At(w.plan.QuietAtNanos+readBackAfter/2, s.watchCatchUp)
+	w.At(w.plan.HealedAt()+readBackAfter/2, s.watchCatchUp)
 	return s
 }
 
@@ -182,9 +193,10 @@ func (s *scenario) start(m *machine) {
 // startIfDown starts a member that is down, unless it is meant to stay down.
 func (s *scenario) startIfDown(m *machine) {
 	if m.proc != nil || s.w.Now() < m.cond.downUntil || m.membership.outside && m.Incarnation == 0 ||
-		m.node != nil && m.node.held {
+		m.node != nil && m.node.held || s.w.core.excludes(m) {
 		return
 	}
+	s.w.core.starting(m)
 	if m.membership.outside {
 		s.w.reached(probeRemovedStart)
 	}
@@ -215,7 +227,7 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 	w.silence(m.Name, "")
 	m.cond.stopRequested = 0
 	switch {
-	case m == s.client || slices.Contains(s.operators, m):
+	case m == s.client || m == s.monitor || slices.Contains(s.operators, m):
 		if e.Killed || e.Code != 0 {
 			w.crash(m, e.Text)
 		}
@@ -295,18 +307,24 @@ func (w *world) participated(m *machine) bool {
 // endFaults ends phase one.
 func (s *scenario) endFaults() {
 	s.w.log("all", "quiet", "quiet period: no more faults are injected")
-	s.heal()
+	if !s.w.plan.LivenessMode || !s.healCore() {
+		s.heal()
+	}
 }
 
 // heal heals all faults and restarts the members that are down.
 func (s *scenario) heal() {
 	s.nemesis.healAll()
 	for _, m := range s.members {
-		m.heal()
-		s.powerOn(m) // power on destroyed members too, so that connections to them are refused
-		m.cond.downUntil = min(m.cond.downUntil, s.w.Now())
-		if m.cond.destroyed == "" || m.Incarnation == 0 {
-			s.startIfDown(m)
-		}
+		s.healMachine(m)
+	}
+}
+
+func (s *scenario) healMachine(m *machine) {
+	m.heal()
+	s.powerOn(m) // power on destroyed members too, so that connections to them are refused
+	m.cond.downUntil = min(m.cond.downUntil, s.w.Now())
+	if m.cond.destroyed == "" || m.Incarnation == 0 {
+		s.startIfDown(m)
 	}
 }

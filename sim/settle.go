@@ -26,7 +26,7 @@ func (s *scenario) settleDeadline() int64 {
 // therefore stays idle until all checks of the quiet period are due.
 func (s *scenario) offerReadBack(clients *process) {
 	w := s.w
-	early := !w.plan.Lingers && w.Now() >= w.plan.QuietAtNanos+minQuiet && s.readyForReadBack()
+	early := !w.plan.Lingers && w.Now() >= w.plan.HealedAt()+minQuiet && s.readyForReadBack()
 	if !early && w.Now() < s.settleDeadline() {
 		return
 	}
@@ -62,7 +62,7 @@ func (s *scenario) finish() bool {
 func (s *scenario) readyForReadBack() bool {
 	w := s.w
 	switch {
-	case !s.idle(len(s.operators)), s.drilling:
+	case !s.idle(len(s.operators)), s.drilling, w.core != nil && s.monitor.proc != nil:
 		return false
 	case slices.ContainsFunc(s.members, s.inTransition):
 		return false
@@ -115,7 +115,7 @@ func (s *scenario) watchCatchUp() {
 	if p := &w.plan; p.Forms() || p.Spares > 0 || len(p.Upgrades) > 0 || !p.RequiresFastCatchUp() {
 		return
 	}
-	w.At(w.plan.QuietAtNanos+readBackAfter, func() {
+	w.At(w.plan.HealedAt()+readBackAfter, func() {
 		for _, m := range s.members {
 			if applied := w.lastApplied(m); m.proc != nil && !m.absent() && applied < committed {
 				w.violate(anomaly.StalledReplica, m,

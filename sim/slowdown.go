@@ -1,9 +1,13 @@
 package sim
 
 import (
+	"fmt"
+	"slices"
 	"time"
 
+	"holdfast/jepsen"
 	"holdfast/sim/engine"
+	"holdfast/sim/fault"
 )
 
 const (
@@ -44,4 +48,45 @@ func (s *scenario) throttle(m *engine.Machine, n uint64) {
 		m.Pause(w.plan.Slowdown.PauseNanos)
 		w.At(m.PausedUntil, func() { s.throttle(m, n+1) })
 	})
+}
+
+// A gradual slowdown begins with firstDelay, and grows by a fifth at each step. It reaches a second after six seconds.
+const (
+	firstDelay   = 25 * time.Millisecond
+	slowdownStep = 300 * time.Millisecond
+)
+
+// gradualSlowdown slows one member down in steps that are too small to look like a failure.
+func gradualSlowdown(n *nemesis, f *injection) (string, func()) {
+	w := n.s.w
+	m := f.target
+	set := func(delay int64) {
+		switch f.Variant {
+		case fault.Disk:
+			m.cond.syncDelay = delay
+		case fault.CPU:
+			m.LagNanos = delay
+		default:
+			n.withEachPeer(m, func(other *machine) func() {
+				return n.degrade(m, other, delay, func(c *engine.Condition, delay int64) { c.ExtraNanos = delay })
+			})
+		}
+	}
+	latestEnd := f.ends
+	if f.ends == w.plan.QuietAtNanos {
+		latestEnd = w.plan.HealedAt()
+	}
+	var step func(delay time.Duration)
+	step = func(delay time.Duration) {
+		set(min(int64(delay), latestEnd-w.Now())) // an operation in progress cannot be shortened when the fault ends
+		w.after(slowdownStep, func() {
+			if slices.Contains(n.active, f) {
+				step(min(delay*6/5, f.Delay))
+			}
+		})
+	}
+	step(min(firstDelay, f.Delay))
+	w.starvations = append(w.starvations, jepsen.Stall{From: w.Now(), To: f.ends})
+	effect := fmt.Sprintf("the latency of the %s of %s grows toward %v", f.Variant, m.Name, f.Delay.Round(time.Millisecond))
+	return effect, func() { set(0) }
 }

@@ -1,13 +1,20 @@
 package sim
 
-import "holdfast/sim/engine"
+import (
+	"bytes"
 
-// stream observes one direction of a connection, for the recording, the probes, and faults that wait for a request. It
-// implements engine.Tap.
+	"holdfast/sim/engine"
+)
+
+// stream observes one direction of a connection, for the recording, the probes, and faults that wait for a request.
+// It also corrupts data. It implements engine.Tap.
 type stream struct {
 	from, to *machine
 	back     *stream // the other direction
 	frames   frameReader
+	// begun is set once data has been sent in either direction. corruptible is set if that data showed a peer connection
+	// other than a gossip stream, which has no checksum.
+	begun, corruptible bool
 	// The following fields are used only for responses to a client.
 	responses bool
 	leaders   int   // Counts.Leaders when the client last sent data
@@ -30,6 +37,7 @@ func (s *stream) Sent(data []byte, at, due int64, lost bool) int {
 	s.back.leaders = w.counts.Leaders
 	s.back.waiting = true
 	s.back.resumed = false
+	defer s.corrupt(data) // the recording decodes what was sent
 	return w.recording.sent(s, data, Message{
 		From:          s.from.Index,
 		To:            s.to.Index,
@@ -38,6 +46,32 @@ func (s *stream) Sent(data []byte, at, due int64, lost bool) int {
 		Bytes:         len(data),
 		Retransmitted: lost,
 	})
+}
+
+// protoGossip is the protocol number of gossip streams in the preamble.
+const protoGossip = 4
+
+// corrupt may flip a bit of a segment, if either end of the connection has that fault.
+func (s *stream) corrupt(data []byte) {
+	if !s.begun {
+		rest, isPeer := bytes.CutPrefix(data, []byte(helloMagic))
+		s.begun = true
+		s.corruptible = isPeer && len(rest) > 0 && rest[0] != protoGossip
+		s.back.begun = true
+		s.back.corruptible = s.corruptible
+	}
+	perMille := max(s.from.cond.corruptPerMille, s.to.cond.corruptPerMille)
+	if perMille == 0 || !s.corruptible || len(data) == 0 {
+		return
+	}
+	w := s.from.w
+	s.from.corruptionDraws++
+	draw := w.draws.at(forCorruption, uint64(s.from.Index), s.from.corruptionDraws)
+	if int64(draw%1000) < perMille {
+		bit := draw / 1000 % uint64(8*len(data))
+		data[bit/8] ^= 1 << (bit % 8)
+		w.reached(probeCorrupted)
+	}
 }
 
 func (s *stream) Arrived(tag int, data []byte, unread bool) {

@@ -50,6 +50,8 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	}
 	rep.CheckTimeouts = len(late)
 	stuck := w.progress(run, finished)
+	unserved := w.core.checkService()
+	misreported := w.core.checkHealth()
 	switch {
 	case len(w.violations) > 0:
 		rep.Verdict = VerdictSafety
@@ -65,6 +67,16 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 		rep.Fired = "crash"
 		rep.Findings = w.crashes
 		rep.Detail = details(w.crashes)
+	case len(unserved) > 0:
+		rep.Verdict = VerdictLiveness
+		rep.Fired = "core"
+		rep.Findings = slices.Concat(unserved, misreported)
+		rep.Detail = details(rep.Findings)
+	case len(misreported) > 0:
+		rep.Verdict = VerdictLiveness
+		rep.Fired = "health"
+		rep.Findings = misreported
+		rep.Detail = details(misreported)
 	case failed.Checker != "":
 		rep.Verdict = VerdictLiveness
 		rep.Fired = failed.Checker
@@ -151,6 +163,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		SmallBacklog:   w.plan.Limit(plan.V3BacklogBytes) > 0,
 	}
 	run.ReadBackEnd = w.readBackEnd(keys)
+	run.History = append(run.History, w.core.writes()...)
 	run.Starvations = w.starvations
 	run.Configurations = w.reported
 	run.Tables = w.tables
@@ -273,7 +286,7 @@ func (w *world) progress(run *jepsen.Run, finished bool) string {
 	if len(w.plan.Workloads) == 0 {
 		return ""
 	}
-	if w.plan.EndNanos > w.plan.QuietAtNanos && w.formation == nil { // procedures can extend into the quiet period
+	if w.plan.EndNanos > w.plan.HealedAt() && w.formation == nil { // procedures can extend into the quiet period
 		if lack := w.missingWrites(slices.Concat(run.History, run.V3)); lack != "" {
 			return lack
 		}
@@ -286,12 +299,12 @@ func (w *world) missingWrites(history jepsen.History) string {
 	wrote := int64(-1)
 	for i := range history {
 		o := &history[i]
-		if (o.Outcome == jepsen.OK || o.OverQuota()) && o.Call >= w.plan.QuietAtNanos && !o.Op.Reads() &&
+		if (o.Outcome == jepsen.OK || o.OverQuota()) && o.Call >= w.plan.HealedAt() && !o.Op.Reads() &&
 			(wrote < 0 || o.Return < wrote) {
 			wrote = o.Return
 		}
 	}
-	quietAt := time.Duration(w.plan.QuietAtNanos)
+	quietAt := time.Duration(w.plan.HealedAt())
 	if wrote < 0 {
 		return fmt.Sprintf("no write was acknowledged after all faults were healed at %v", quietAt)
 	}
@@ -341,7 +354,7 @@ func (w *world) missingReads(run *jepsen.Run) string {
 			confirmed[read{op: o.Op, key: o.Key, member: o.Member}] = true
 		}
 	}
-	quietAt := time.Duration(w.plan.QuietAtNanos)
+	quietAt := time.Duration(w.plan.HealedAt())
 	if tried != "" && !wrote {
 		return fmt.Sprintf(
 			"the final write of %s was not acknowledged by any member, long after all faults were healed at %v",

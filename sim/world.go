@@ -50,6 +50,9 @@ type world struct {
 	onlyHung func(m *machine, since int64) bool
 
 	formation *formation // nil if the cluster is static
+	core      *core      // nil unless liveness mode has chosen a core
+	// dnsOutages counts the active DNS outages of each variant.
+	dnsOutages map[fault.Variant]int
 
 	onEnd        func(*machine, engine.Exit) // called when a process exits
 	crashes      []anomaly.Finding           // unexpected process exits
@@ -102,6 +105,7 @@ func newWorld(ctx context.Context, o *Options, p plan.Plan, t *engine.Tracer) *w
 		recording:       o.Recording,
 		covered:         build.Coverage{},
 		mutants:         map[string]bool{},
+		dnsOutages:      map[fault.Variant]int{},
 		probeCounts:     probeCounts{},
 		onEvent:         func(fault.Event, *machine) {},
 		onConfiguration: func(*machine, *jepsen.Configuration) {},

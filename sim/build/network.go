@@ -26,8 +26,8 @@ var network = []patch.Edit{
 	stdFile("net/sim_datagram.go", netDatagram),
 	stdFile("net/sim_waiter.go", netWaiter),
 
-	stdPrologue("net/lookup_unix.go", "host string) (addrs []string, err error)", "return simLookupHost(host)"),
-	stdPrologue("net/lookup_unix.go", "host string) (addrs []IPAddr, err error)", "return simLookupIP(host)"),
+	stdPrologue("net/lookup_unix.go", "host string) (addrs []string, err error)", "return simLookupHost(ctx, host)"),
+	stdPrologue("net/lookup_unix.go", "host string) (addrs []IPAddr, err error)", "return simLookupIP(ctx, host)"),
 
 	// The engine always sends keep-alives and never coalesces segments, so these options have no effect.
 	stdPrologue("net/sockopt_fake.go", "setKeepAlive(fd *netFD, keepalive bool) error", "return nil"),

@@ -25,8 +25,9 @@ type Hooks interface {
 	// Mutant is called when the guest executes the site of an injected bug, and returns whether to activate the bug.
 	// differs is set if that would change the guest's behavior. Like Covered, it does not count as a host call.
 	Mutant(name string, differs bool) bool
-	// LookupHost resolves a host name other than localhost and the names of the machines.
-	LookupHost(name string) (ips []string)
+	// LookupHost resolves a host name other than localhost and the names of the machines. If the name server does
+	// not respond, the guest repeats the lookup until it times out.
+	LookupHost(name string) (ips []string, responds bool)
 	// Listening is called when the process opens or closes a listener.
 	Listening(port int, open bool)
 	// SyncNanos returns the duration of an fsync, given the duration drawn from [Config].
@@ -59,7 +60,7 @@ func (NopHooks) Covered([]byte) {}
 func (NopHooks) Mutant(string, bool) bool { return false }
 
 // LookupHost returns no addresses.
-func (NopHooks) LookupHost(string) []string { return nil }
+func (NopHooks) LookupHost(string) ([]string, bool) { return nil, true }
 
 // Listening does nothing.
 func (NopHooks) Listening(int, bool) {}
@@ -93,7 +94,7 @@ func (h defaultHooks) Exited(e Exit) {
 // Tap observes one direction of a connection.
 type Tap interface {
 	// Sent is called when data is sent at time at. due is the expected arrival time, including the retransmission delay
-	// if lost is set. The returned tag is passed to Arrived.
+	// if lost is set. The returned tag is passed to Arrived. Changes to data reach the receiver.
 	Sent(data []byte, at, due int64, lost bool) (tag int)
 	// Arrived reports data that reached the receiver. Unread is true if earlier data is still buffered there.
 	Arrived(tag int, data []byte, unread bool)

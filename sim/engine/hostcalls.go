@@ -261,7 +261,12 @@ func (e *Runtime) covered(_ context.Context, mod api.Module, stack []uint64) {
 // lookupHost writes the addresses of a name to a buffer, separated by spaces.
 func lookupHost(p *Process, mem api.Memory, a []uint64) int32 {
 	name, _ := mem.Read(uint32(a[0]), uint32(a[1]))
-	text := strings.Join(p.resolve(string(name)), " ")
+	ips, responds := p.resolve(string(name))
+	if !responds {
+		p.step(opAddr, 0, errAgain, 0, nil)
+		return -errAgain
+	}
+	text := strings.Join(ips, " ")
 	if len(text) > int(uint32(a[3])) || !mem.WriteString(uint32(a[2]), text) {
 		return -errInvalid
 	}

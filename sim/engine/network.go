@@ -1,7 +1,8 @@
 package engine
 
-// Network carries segments between sockets, in order within each direction of a connection. While the sender exists, no
-// segment is lost permanently, but segments wait while their link is down. Machines are identified by [Machine.Index].
+// Network carries segments between sockets, in order within each direction of a connection. While the sender exists,
+// segments wait while their link is down, and only [Conn.Silence] loses them permanently. Machines are identified by
+// [Machine.Index].
 type Network struct {
 	w     *World
 	links [][]linkState // [from][to]
@@ -81,6 +82,7 @@ type pipe struct {
 	delayedUntil int64  // nothing arrives before this time
 	tap          Tap    // observer, or nil
 	orphaned     bool   // the sender has discarded its data, so lost segments are not retransmitted
+	silent       bool   // see Conn.Silence
 }
 
 // latency returns a random latency for one segment between two machines.
@@ -111,6 +113,9 @@ func (n *Network) SetDistance(from, to int, nanos int64) { n.links[from][to].dis
 func (n *Network) transmit(to *socket, seg segment, at int64) {
 	from := to.peer.m.Index
 	in := &to.in
+	if in.silent {
+		return
+	}
 	if seg.kind == segReset {
 		n.senderGone(to) // a sender does not retransmit after a reset
 	}
@@ -239,7 +244,8 @@ func (n *Network) accept(s *socket) {
 		return
 	}
 	l := p.sockets.listener(s.port)
-	if l == nil || len(l.waiting) >= backlog || !p.sockets.add(p, s) {
+	refused := n.Condition(s.peer.m.Index, s.m.Index).RefusedPort == s.port
+	if l == nil || refused || len(l.waiting) >= backlog || !p.sockets.add(p, s) {
 		s.state = dead
 		n.reset(s)
 		return

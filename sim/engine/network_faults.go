@@ -24,6 +24,13 @@ type Condition struct {
 	// BreakPerMillion is the number of segments per million that reset both ends of their connection instead of being
 	// delivered.
 	BreakPerMillion int `json:"break_per_million,omitempty"`
+	// MaxSegmentBytes, if positive, drops larger segments, as a path MTU black hole does. Such a segment blocks its
+	// direction of the connection until it can be retransmitted. Datagrams are not affected.
+	MaxSegmentBytes int `json:"max_segment_bytes,omitempty"`
+	// DroppedPort and RefusedPort, if nonzero, are ports to which connection requests are dropped or refused.
+	// Established connections are not affected.
+	DroppedPort int `json:"dropped_port,omitempty"`
+	RefusedPort int `json:"refused_port,omitempty"`
 }
 
 // Limits on the fields of a Condition. Larger values are clamped.
@@ -37,12 +44,22 @@ const (
 
 func (c *Condition) slow() bool { return c.Times > 1 || c.ExtraNanos > 0 || c.TailNanos > 0 }
 
+// drops reports whether the link drops a segment that is addressed to the given port.
+func (c *Condition) drops(seg *segment, port int) bool {
+	return c.Cut || seg.kind == segSyn && port == c.DroppedPort ||
+		c.MaxSegmentBytes > 0 && len(seg.data) > c.MaxSegmentBytes
+}
+
 // String lists the link's faults. It returns "" for a healthy link.
 func (c Condition) String() string {
 	var parts []string
-	for i, applies := range []bool{c.Cut, c.Clogged, c.slow(), c.LossPerMille > 0, c.BreakPerMillion > 0} {
+	names := []string{"cut", "clogged", "slow", "lossy", "flaky", "small segments only", "filtered"}
+	for i, applies := range []bool{
+		c.Cut, c.Clogged, c.slow(), c.LossPerMille > 0, c.BreakPerMillion > 0, c.MaxSegmentBytes > 0,
+		c.DroppedPort > 0 || c.RefusedPort > 0,
+	} {
 		if applies {
-			parts = append(parts, []string{"cut", "clogged", "slow", "lossy", "flaky"}[i])
+			parts = append(parts, names[i])
 		}
 	}
 	return strings.Join(parts, ", ")
@@ -118,6 +135,31 @@ func (n *Network) DelayConns(a, b int, nanos int64) int {
 	return count
 }
 
+// Conn is an established connection.
+type Conn struct{ dialer *socket }
+
+// Conns returns the established connections that one machine has dialed to a port of another, oldest first.
+func (n *Network) Conns(from, to, port int) []Conn {
+	var conns []Conn
+	for _, s := range n.between(from, to) {
+		if s.remotePort == port && s.state == established && s.peer.state == established {
+			conns = append(conns, Conn{dialer: s})
+		}
+	}
+	return conns
+}
+
+// Silence permanently drops all segments to the given machine, which must be one of the connection's ends, as a
+// firewall does that has forgotten the connection. That includes resets, and neither end times out.
+func (c Conn) Silence(to int) {
+	end := c.dialer
+	if end.m.Index != to {
+		end = end.peer
+	}
+	end.in.clear()
+	end.in.silent = true
+}
+
 // powerOff disconnects a machine without notifying its peers, discarding its sockets and unsent data. The machine does
 // not respond, even to SYNs, until powerOn. The caller must kill its process before that process runs again.
 func (n *Network) powerOff(m int) {
@@ -183,7 +225,7 @@ func (n *Network) blocked(to *socket) bool {
 	in := &to.in
 	c := &n.links[from][to.m.Index].condition
 	switch {
-	case c.Cut:
+	case c.drops(&in.queue[0], to.port):
 		n.w.stats.Blocked++
 		fallthrough
 	case n.off[to.m.Index]:
@@ -291,7 +333,7 @@ func (n *Network) release(s *socket) {
 	to := s.m.Index
 	in := &s.in
 	c := &n.links[from][to].condition
-	if !in.stalled || c.Cut || n.off[to] || c.Clogged || in.delayedUntil > n.w.now {
+	if !in.stalled || c.drops(&in.queue[0], s.port) || n.off[to] || c.Clogged || in.delayedUntil > n.w.now {
 		return
 	}
 	in.stalled = false

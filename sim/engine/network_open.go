@@ -98,14 +98,14 @@ func (w *World) machineAt(ip string, self *Machine) *Machine {
 	return nil
 }
 
-// resolve returns the addresses of a host name.
-func (p *Process) resolve(name string) []string {
+// resolve returns the addresses of a host name. See [Hooks.LookupHost].
+func (p *Process) resolve(name string) (ips []string, responds bool) {
 	if name == "localhost" {
-		return []string{"127.0.0.1"}
+		return []string{"127.0.0.1"}, true
 	}
 	for _, m := range p.m.w.machines {
 		if m.Name == name {
-			return []string{m.IP}
+			return []string{m.IP}, true
 		}
 	}
 	return p.hooks.LookupHost(name)

@@ -12,6 +12,12 @@ const (
 	FlakyLink Action = "flaky-link" // resets connections at random
 	Reset     Action = "reset"      // resets the target's connections to the other nodes
 	DNSOutage Action = "dns-outage"
+	// Silence makes established peer connections drop all further data, in one or both directions, without a reset. They
+	// never recover, but new connections work.
+	Silence    Action = "silence"
+	Firewall   Action = "firewall"   // makes new peer connections fail
+	BlackHole  Action = "black-hole" // drops the large segments that the target sends to the other nodes
+	Corruption Action = "corruption" // flips bits on the target's peer connections
 )
 
 // Actions on a process.
@@ -31,6 +37,9 @@ const (
 	FullDisk   Action = "full-disk"
 	DamageDisk Action = "damage-disk" // permanently destroys a member's data
 )
+
+// GradualSlowdown makes one resource of the target slower and slower.
+const GradualSlowdown Action = "gradual-slowdown"
 
 // Actions on a clock.
 const (
@@ -76,6 +85,35 @@ const (
 const (
 	BothEnds Variant = "both-ends"
 	HalfOpen Variant = "half-open" // only one end is notified
+)
+
+// Variants of DNSOutage.
+const (
+	NotFound   Variant = "not-found"   // lookups fail immediately
+	NoResponse Variant = "no-response" // lookups time out
+)
+
+// Variants of Silence, which select among the target's peer connections.
+const (
+	OneConn       Variant = "one"
+	AcceptedConns Variant = "accepted"
+	DialedConns   Variant = "dialed"
+	AllConns      Variant = "all"
+)
+
+// Variants of Firewall. Except with ClosedPort, established connections keep working.
+const (
+	Drop       Variant = "drop"        // requests to the target's peer port are dropped
+	Refuse     Variant = "refuse"      // requests to the target's peer port are refused
+	OneWay     Variant = "one-way"     // requests from the target to one peer are dropped or refused
+	ClosedPort Variant = "closed-port" // like Drop, and the connections that the target has accepted go silent
+)
+
+// Variants of GradualSlowdown.
+const (
+	Disk  Variant = "disk"
+	CPU   Variant = "cpu"
+	Links Variant = "links" // the traffic from the target to the other nodes
 )
 
 // Variants of DiskError, which select the operation that fails.

@@ -20,7 +20,8 @@ type Fault struct {
 	Variant Variant `json:"variant,omitempty"`
 	Trigger Trigger `json:"trigger"`
 	Target  Target  `json:"target"`
-	// For is how long the fault lasts, or how long a stopped member stays down. The quiet period ends it early.
+	// For is how long the fault lasts, or how long a stopped member stays down. The quiet period ends it early, unless
+	// it lasts beyond that in liveness mode.
 	For time.Duration `json:"for,omitempty"`
 	Parameters
 }
@@ -31,10 +32,10 @@ type Parameters struct {
 	Calls int64 `json:"calls,omitempty"`
 	// Operations is the number of disk operations that succeed before a DiskError, or before Recover is interrupted.
 	Operations int64 `json:"operations,omitempty"`
-	// Delay is the latency that SlowLink and SlowProcess add, the longest leadership in ShortLeaderships, and the
-	// longest wait for the other cluster in Impostor and Procedure.
+	// Delay is the latency that SlowLink and SlowProcess add, the latency that GradualSlowdown finally reaches, the
+	// longest leadership in ShortLeaderships, and the longest wait for the other cluster in Impostor and Procedure.
 	Delay time.Duration `json:"delay,omitempty"`
-	// PerMille is the share of segments that LossyLink and FlakyLink affect.
+	// PerMille is the share of segments that LossyLink, FlakyLink and Corruption affect.
 	PerMille int64 `json:"per_mille,omitempty"`
 	// Factor is how many times longer an fsync takes with SlowDisk.
 	Factor int64 `json:"factor,omitempty"`

@@ -65,6 +65,7 @@ const (
 	Spares       Requirement = "spare machines"
 	FixedMembers Requirement = "a static cluster without spare machines"
 	Formation    Requirement = "a formation"
+	HostNames    Requirement = "host names for the peers"
 	Restores     Requirement = "restores"
 	Backups      Requirement = "backups"
 	Users        Requirement = "users"
@@ -171,6 +172,40 @@ var specs = []Spec{
 		Causes:   []Event{Vote},
 	},
 	{
+		Action:   Silence,
+		Class:    Disruption,
+		Variants: []Variant{OneConn, AcceptedConns, DialedConns, AllConns},
+		Shortest: 2 * time.Second, // the time that the members get to replace the connections
+		Longest:  3 * time.Second,
+		Causes:   afterOutage,
+	},
+	{
+		Action:    Firewall,
+		Class:     Disruption,
+		Variants:  []Variant{Drop, Refuse, OneWay, ClosedPort},
+		Shortest:  2 * time.Second,
+		Longest:   4 * time.Second,
+		Exclusive: true,
+		Causes:    afterOutage,
+	},
+	{
+		Action:    BlackHole,
+		Class:     Disruption,
+		Shortest:  time.Second,
+		Longest:   4 * time.Second,
+		Exclusive: true,
+		Causes:    afterOutage,
+	},
+	{
+		Action:    GradualSlowdown,
+		Class:     Disruption,
+		Variants:  []Variant{Disk, CPU, Links},
+		Shortest:  3 * time.Second,
+		Longest:   7 * time.Second,
+		Exclusive: true,
+		Causes:    afterOutage,
+	},
+	{
 		Action:    DamageDisk,
 		Class:     Disruption,
 		Variants:  diskDamage,
@@ -200,7 +235,15 @@ var specs = []Spec{
 		AcceptsGroup: true,
 		Critical:     []Event{Commit},
 	},
-	{Action: DNSOutage, Class: Degradation, Shortest: 500 * time.Millisecond, Longest: 4 * time.Second, Needs: Formation},
+	{
+		Action:   DNSOutage,
+		Class:    Degradation,
+		Variants: []Variant{NotFound, NoResponse},
+		Shortest: 500 * time.Millisecond,
+		Longest:  4 * time.Second,
+		Needs:    HostNames,
+	},
+	{Action: Corruption, Class: Degradation, Shortest: time.Second, Longest: 4 * time.Second, Exclusive: true},
 	{
 		Action:    SlowProcess,
 		Class:     Degradation,

@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"strconv"
 
 	"holdfast/internal/invariant"
 	"holdfast/sim/internal/note"
@@ -22,7 +23,7 @@ func main() {
 
 func run(args []string) error {
 	if len(args) == 0 {
-		return fmt.Errorf("guest: missing role; expected member, node, recover, client, or operator")
+		return fmt.Errorf("guest: missing role; expected member, node, recover, client, operator, or monitor")
 	}
 	switch args[0] {
 	case "member":
@@ -39,6 +40,13 @@ func run(args []string) error {
 			return err
 		}
 		return operator.Run(transport.TCP(), task, func(did operator.Report) { note.Send(note.Operator, did.String()) })
+	case "monitor":
+		rounds, err := strconv.Atoi(args[1])
+		if err != nil {
+			return fmt.Errorf("guest: monitor: number of rounds: %w", err)
+		}
+		operator.Monitor(transport.TCP(), args[2:], rounds, func(s operator.Sample) { sendJSON(note.Sample, s) })
+		return nil
 	}
-	return fmt.Errorf("guest: unknown role %q; expected member, node, recover, client, or operator", args[0])
+	return fmt.Errorf("guest: unknown role %q; expected member, node, recover, client, operator, or monitor", args[0])
 }

@@ -38,6 +38,9 @@ func member(args []string) error {
 		return fmt.Errorf("guest: member: %w", err)
 	}
 	run := configure(args[0], args[1], knobs, transport.TCP())
+	if knobs.PeerDomain != "" {
+		run.PeerURLs = []string{"http://" + args[0] + knobs.PeerDomain + ":2380"}
+	}
 	run.Existing = existing
 	run.Token = "sim"
 	for _, one := range strings.Split(args[2], ",") {

@@ -35,6 +35,8 @@ func Draw(o Options) Plan {
 	if o.MixedVersions {
 		p.drawUpgrades(s)
 	}
+	// A slowdown raises the members' timeouts, and thus leaves no deadline that a majority could be held to.
+	p.LivenessMode = o.allowsLivenessMode() && p.Nodes > 1 && p.Slowdown.Step() == 0
 	p.resolveConflicts()
 	p.OpsPerSecond = cmp.Or(o.OpsPerSecond, p.OpsPerSecond)
 	return p
@@ -57,6 +59,9 @@ func (p *Plan) drawPhases(s seed, duration, quiet time.Duration) {
 	}
 }
 
+// Domain is the suffix of the host names that are resolved by DNS.
+const Domain = ".test"
+
 // drawCluster chooses the size of the cluster, how it is formed, and whether its membership changes.
 func (p *Plan) drawCluster(s seed, o *Options) {
 	p.Nodes = cmp.Or(o.Nodes, oneOf(s.stream("nodes"), o.kind().clusterSizes...))
@@ -69,6 +74,9 @@ func (p *Plan) drawCluster(s seed, o *Options) {
 		p.drawFormation(s, o.Formation)
 		p.Formation.WrongFlags = o.Faults == nil && s.enables("wrong flags", 40)
 		return
+	}
+	if o.requires(fault.HostNames) || o.Faults == nil && s.enables("host names", 45) {
+		p.Knobs.PeerDomain = Domain
 	}
 	if o.requires(fault.Spares) || o.Faults == nil && s.enables("membership changes", 52) {
 		if o.Nodes == 0 {

@@ -60,7 +60,7 @@ func (p *Plan) drawFormation(s seed, mode string) {
 		Mode:           mode,
 		Servers:        min(max(p.Nodes, minServers), 5),
 		JoinByName:     chance(r, 50),
-		AdvertiseNames: chance(r, 25),
+		AdvertiseNames: chance(r, 40),
 		PreferAgents:   chance(r, 50),
 	}
 	switch mode {

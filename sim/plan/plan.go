@@ -101,8 +101,10 @@ type Plan struct {
 	// late or has lost a server.
 	RecoveryTimeoutNanos int64 `json:"recovery_timeout,omitempty"`
 
-	QuietAtNanos int64 `json:"quiet_at"` // start of the fault-free quiet period (phase two)
+	QuietAtNanos int64 `json:"quiet_at"` // start of the quiet period (phase two), in which no faults are injected
 	EndNanos     int64 `json:"end_at"`   // clients start no new operations after this time
+	// LivenessMode heals only a majority of the members at the start of the quiet period, and the others at HealedAt.
+	LivenessMode bool `json:"liveness_mode,omitempty"`
 	// Lingers delays the read-back until its deadline, even if the cluster settles earlier. Keys and leases then expire
 	// in an idle cluster, and slow timers fire.
 	Lingers bool `json:"lingers,omitempty"`
@@ -136,6 +138,8 @@ func (p *Plan) provides(needs fault.Requirement) bool {
 		return p.Spares == 0 && !p.Forms()
 	case fault.Formation:
 		return p.Forms()
+	case fault.HostNames:
+		return p.Forms() || p.Knobs.PeerDomain != ""
 	case fault.Restores:
 		return p.Restores || p.Backups
 	case fault.Backups:
@@ -204,6 +208,12 @@ func (p *Plan) Lines() []string {
 	}
 	if p.Slowdown.Step() > 0 {
 		lines = append(lines, fmt.Sprintf("from %v on, %v", milliseconds(p.Slowdown.AtNanos), p.Slowdown))
+	}
+	if p.LivenessMode {
+		lines = append(lines, fmt.Sprintf("liveness mode: only a majority is healed before %v", milliseconds(p.HealedAt())))
+	}
+	if k.PeerDomain != "" {
+		lines = append(lines, "peer URLs have host names")
 	}
 	if p.Lingers {
 		lines = append(lines, "the cluster stays idle before the read-back")

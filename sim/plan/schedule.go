@@ -55,9 +55,12 @@ func Schedule(o Options, p *Plan) []fault.Fault {
 		followUpPercent: oneOf(s.stream("follow-up faults"), 10, 30, 50, 60),
 	}
 	degradeUntil := time.Duration(p.QuietAtNanos)
-	if !o.hasFinalOutage() {
+	switch {
+	case !o.hasFinalOutage():
 		sc.addPermanentFaults()
-	} else if sc.addFinalOutage() {
+	case p.LivenessMode:
+		sc.addLastingFault(o.Faults)
+	case sc.addFinalOutage():
 		degradeUntil -= finalOutage
 	}
 	if p.Formation.Mode == FormGrow {
@@ -75,7 +78,11 @@ func Schedule(o Options, p *Plan) []fault.Fault {
 // hasFinalOutage reports whether the faults end with a long outage instead of a permanent fault.
 func (o *Options) hasFinalOutage() bool {
 	specifiesPermanent := slices.ContainsFunc(o.Faults, func(name string) bool { return isPermanent(specOf(name)) })
-	return !specifiesPermanent && seed(o.Seed).enables("final outage", 20)
+	percent := 20
+	if o.allowsLivenessMode() {
+		percent = 85
+	}
+	return !specifiesPermanent && seed(o.Seed).enables("final outage", percent)
 }
 
 // turn returns a number that increases by one from each seed to the next seed with the same type of cluster and ending. It
@@ -146,6 +153,8 @@ func enabledPercent(spec fault.Spec) int {
 		return 50
 	case fault.DNSOutage:
 		return 75
+	case fault.Silence, fault.Firewall, fault.BlackHole, fault.GradualSlowdown:
+		return 20 // their episodes are long, and liveness mode adds more of them
 	case fault.Recover:
 		return 30
 	}
@@ -412,6 +421,13 @@ func drawParameters(r *rand.Rand, f *fault.Fault, event fault.EventSpec) fault.P
 		return fault.Parameters{Delay: logUniform(r, time.Millisecond, 32*time.Millisecond)}
 	case fault.LossyLink:
 		return fault.Parameters{PerMille: logUniform[int64](r, 10, 200)}
+	case fault.Corruption:
+		return fault.Parameters{PerMille: logUniform[int64](r, 5, 200)}
+	case fault.GradualSlowdown:
+		if f.Variant == fault.Disk {
+			return fault.Parameters{Delay: uniform(r, time.Second, 4*time.Second)}
+		}
+		return fault.Parameters{Delay: uniform(r, 500*time.Millisecond, 2*time.Second)}
 	case fault.FlakyLink:
 		return fault.Parameters{PerMille: uniform[int64](r, 1, 30)}
 	case fault.ClockRate:

@@ -72,11 +72,11 @@ func (s Slowdown) String() string {
 
 func milliseconds(nanos int64) time.Duration { return time.Duration(nanos).Round(time.Millisecond) }
 
-// RecoveredAt returns the time from which the deadlines for a recovery count. It is the start of the quiet period, or
-// later if the run has a slowdown.
+// RecoveredAt returns the time from which the deadlines for a recovery count. It is HealedAt, or later if the run has a
+// slowdown.
 func (p *Plan) RecoveredAt() int64 {
 	if p.Slowdown.Step() > 0 {
-		return p.QuietAtNanos + max(int64(slowRecovery), recoverySyncs*p.Slowdown.SyncNanos)
+		return p.HealedAt() + max(int64(slowRecovery), recoverySyncs*p.Slowdown.SyncNanos)
 	}
-	return p.QuietAtNanos
+	return p.HealedAt()
 }

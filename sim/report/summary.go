@@ -242,6 +242,8 @@ func (t *summarizer) acts() {
 			t.add(a.At, "note", "The simulator reports a violation: %s.", clip(a.Detail))
 		case "quiet":
 			t.add(a.At, "note", "The quiet period begins, and no more faults are injected.")
+		case "core":
+			t.add(a.At, "note", "Liveness mode: %s.", a.Detail)
 		}
 	}
 }

@@ -3,10 +3,12 @@
 package net
 
 import (
+	"context"
 	"net/netip"
 	"os"
 	"sync"
 	"syscall"
+	"time"
 	"unsafe"
 )
 
@@ -103,10 +105,26 @@ func simAddr(id, end int32) netip.AddrPort {
 	return netip.MustParseAddrPort(string(text[:n]))
 }
 
-func simLookupHost(name string) ([]string, error) {
+// A lookup is repeated until the name server responds, for as long as the default settings of resolv.conf allow.
+const (
+	simLookupTimeout  = 10 * time.Second
+	simLookupInterval = 250 * time.Millisecond
+)
+
+func simLookupHost(ctx context.Context, name string) ([]string, error) {
 	var text [maxLookupBytes]byte
 	n, err := hostResult(hostLookup(name, &text[0], maxLookupBytes))
+	for waited := time.Duration(0); err == syscall.EAGAIN && waited < simLookupTimeout; waited += simLookupInterval {
+		select {
+		case <-ctx.Done():
+			return nil, newDNSError(mapErr(ctx.Err()), name, "")
+		case <-time.After(simLookupInterval):
+		}
+		n, err = hostResult(hostLookup(name, &text[0], maxLookupBytes))
+	}
 	switch {
+	case err == syscall.EAGAIN:
+		return nil, newDNSError(os.ErrDeadlineExceeded, name, "")
 	case err != nil:
 		return nil, newDNSError(err, name, "")
 	case n == 0:
@@ -115,8 +133,8 @@ func simLookupHost(name string) ([]string, error) {
 	return getFields(string(text[:n])), nil
 }
 
-func simLookupIP(name string) (addrs []IPAddr, err error) {
-	ips, err := simLookupHost(name)
+func simLookupIP(ctx context.Context, name string) (addrs []IPAddr, err error) {
+	ips, err := simLookupHost(ctx, name)
 	for _, ip := range ips {
 		addrs = append(addrs, IPAddr{IP: ParseIP(ip)})
 	}

@@ -37,6 +37,8 @@ const (
 	Idle Kind = 21
 	// Stamps reports a JSON-encoded list of jepsen.Stamp, which belongs to the process's last Commit.
 	Stamps Kind = 22
+	// Sample reports how a member responded in liveness mode, as a JSON-encoded operator.Sample.
+	Sample Kind = 23
 )
 
 // StateInterval is the number of log entries between State notes.

@@ -24,6 +24,8 @@ type Knobs struct {
 	TrailingBytes   uint64        `json:"trailing_bytes"`
 	SnapshotCheck   time.Duration `json:"snapshot_check"`
 	SegmentBytes    int           `json:"segment_bytes"`
+	// PeerDomain, if set, makes a static member advertise its name with this suffix instead of its IP address.
+	PeerDomain string `json:"peer_domain,omitempty"`
 	// For these fields, 0 selects the default.
 	HeartbeatInterval time.Duration `json:"heartbeat_interval,omitempty"`
 	ProgressInterval  time.Duration `json:"progress_interval,omitempty"`

@@ -1,0 +1,117 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"holdfast/jepsen"
+	"holdfast/jepsen/anomaly"
+	"holdfast/sim/operator"
+)
+
+// The numbers of consecutive samples that count as an outage, and as a wrong health report. A health check may lag behind
+// the requests.
+const (
+	outageSamples    = 3
+	misreportSamples = 5
+)
+
+// problem describes the first request of a sample that failed or was too slow, or returns "" if there is none.
+func (c *core) problem(s *operator.Sample) string {
+	names := []string{"a quorum read", "a large write", "a watched write"}
+	for i, result := range []operator.Result{s.Read, s.Write, s.Watch} {
+		switch {
+		case result.Error != "":
+			return fmt.Sprintf("%s failed after %v: %s", names[i], result.Took.Round(time.Millisecond), result.Error)
+		case result.Took > c.slowest:
+			return fmt.Sprintf("%s took %v", names[i], result.Took.Round(time.Millisecond))
+		}
+	}
+	return ""
+}
+
+// streak returns the last of the first count consecutive samples that begin at or after the given time and satisfy a
+// condition, or nil.
+func (c *core) streak(samples []*operator.Sample, from int64, count int, holds func(*operator.Sample) bool) *operator.Sample {
+	length := 0
+	for round, s := range samples {
+		length++
+		if s == nil || c.roundAt(round) < from || !holds(s) {
+			length = 0
+		}
+		if length == count {
+			return s
+		}
+	}
+	return nil
+}
+
+// checkService checks that every member of the core serves all kinds of requests promptly after the deadline.
+func (c *core) checkService() (findings []anomaly.Finding) {
+	if c == nil || c.dissolved {
+		return nil
+	}
+	deadline := c.disturbedAt + int64(c.within)
+	for i, m := range c.sampled {
+		last := c.streak(c.samples[i], deadline, outageSamples, func(s *operator.Sample) bool { return c.problem(s) != "" })
+		if last == nil || !c.has(m) {
+			continue
+		}
+		findings = append(findings, c.finding(m, last,
+			"%s did not serve clients in %d consecutive samples, although the majority %s has been healthy since %s and had %v to recover: %s",
+			m.Name, outageSamples, namesOf(c.members), jepsen.Seconds(c.disturbedAt), c.within, c.problem(last)))
+	}
+	return findings
+}
+
+// checkHealth checks that the health checks of every voter agree with what its clients experience. A member that is
+// merely slow may report either state. /health promises only quorum reads.
+func (c *core) checkHealth() (findings []anomaly.Finding) {
+	if c == nil {
+		return nil
+	}
+	rules := []struct {
+		text  string
+		holds func(*operator.Sample) bool
+	}{
+		{
+			text: "failed requests, but /readyz succeeded",
+			holds: func(s *operator.Sample) bool {
+				return s.Ready.Error == "" && s.Read.Error+s.Write.Error+s.Watch.Error != ""
+			},
+		},
+		{
+			text:  "failed quorum reads, but /health succeeded",
+			holds: func(s *operator.Sample) bool { return s.Healthy.Error == "" && s.Read.Error != "" },
+		},
+		{
+			text: "served all requests promptly, but /readyz or /health failed",
+			holds: func(s *operator.Sample) bool {
+				prompt := max(s.Read.Took, s.Write.Took, s.Watch.Took) < promptResponse
+				return prompt && c.problem(s) == "" && s.Ready.Error+s.Healthy.Error != ""
+			},
+		},
+	}
+	from := c.disturbedAt + int64(c.s.w.plan.ReconnectWithin())
+	for i, m := range c.sampled {
+		for _, rule := range rules {
+			if last := c.streak(c.samples[i], from, misreportSamples, rule.holds); last != nil {
+				findings = append(findings, c.finding(m, last, "%s %s in %d consecutive samples: %s",
+					m.Name, rule.text, misreportSamples, cmp.Or(c.problem(last), last.Ready.Error, last.Healthy.Error)))
+			}
+		}
+	}
+	return findings
+}
+
+// promptResponse is half the time that a health check waits for its quorum read.
+const promptResponse = 500 * time.Millisecond
+
+func (c *core) finding(m *machine, last *operator.Sample, format string, args ...any) anomaly.Finding {
+	at := c.roundAt(last.Round)
+	f := anomaly.New(anomaly.Unavailability, at, format, args...)
+	f.Cite(anomaly.Event(m.Name, c.s.w.plan.QuietAtNanos, "Only %s are healed", namesOf(c.members)),
+		anomaly.Event(m.Name, at, "The last of the samples of %s begins", m.Name))
+	return *f
+}

@@ -1,0 +1,81 @@
+package plan
+
+import (
+	"slices"
+	"time"
+
+	"holdfast/sim/fault"
+)
+
+// Timing of liveness mode.
+const (
+	// defaultElectionTimeout is the election timeout for which the deadlines of liveness mode are specified. Shorter
+	// timeouts do not shorten the deadlines.
+	defaultElectionTimeout = 500 * time.Millisecond
+	// observation is how long faults persist after the latest deadline.
+	observation = 6 * time.Second
+)
+
+// ReconnectWithin returns the time in which a healed majority must serve again if connections or members have failed.
+func (p *Plan) ReconnectWithin() time.Duration {
+	return 10 * max(p.Knobs.ElectionTimeout, defaultElectionTimeout)
+}
+
+// HandOverWithin returns the time in which a healed majority must serve again if a leader is slow or cannot commit.
+func (p *Plan) HandOverWithin() time.Duration { return 3 * p.ReconnectWithin() }
+
+// HealedAt returns the time by which all faults are healed. It is the start of the quiet period, except in liveness mode.
+func (p *Plan) HealedAt() int64 {
+	if !p.LivenessMode {
+		return p.QuietAtNanos
+	}
+	return p.QuietAtNanos + int64(p.HandOverWithin()+observation)
+}
+
+// partialFailures lists the actions after which a member still appears to work.
+var partialFailures = []fault.Action{
+	fault.Silence, fault.Firewall, fault.BlackHole, fault.GradualSlowdown, fault.DNSOutage,
+}
+
+// allowsLivenessMode reports whether the seed selects liveness mode. If the options specify the faults, they must include
+// a partial failure.
+func (o *Options) allowsLivenessMode() bool {
+	isPartial := func(name string) bool { return slices.Contains(partialFailures, specOf(name).Action) }
+	return (o.Faults == nil || slices.ContainsFunc(o.Faults, isPartial)) && !o.MixedVersions && !o.idle() &&
+		o.Duration <= MaxDuration/2 && seed(o.Seed).enables("liveness mode", 45)
+}
+
+// addLastingFault adds an episode that is active when liveness mode chooses its core, and usually affects the leader.
+// Unless names specifies the actions, they need not be enabled for the rest of the run.
+func (sc *scheduler) addLastingFault(names []string) {
+	candidates := slices.Concat(partialFailures, partialFailures,
+		[]fault.Action{fault.DNSOutage, fault.Partition, fault.Partition, fault.PowerCut, fault.Pause, fault.HungDisk})
+	actions := sc.among(candidates...)
+	if names == nil {
+		actions = nil
+		for _, action := range candidates {
+			if spec := specOf(string(action)); sc.plan.provides(spec.Needs) {
+				actions = append(actions, spec)
+			}
+		}
+	}
+	r := sc.seed.stream("lasting fault")
+	spec := oneOf(r, actions...)
+	// The episode must wait for the cluster to recover from the preceding episodes.
+	at := sc.beforeQuiet(uniform(r, finalOutage*2/3, finalOutage))
+	f := sc.add(r, spec, fault.Trigger{At: at, Gap: recovery / 4})
+	f.For = finalOutage
+	f.Target.Role = oneOf(r, fault.Leader, fault.Leader, fault.Leader, fault.Follower)
+	// These faults do no harm until the members need new connections.
+	if spec.Action == fault.DNSOutage || spec.Action == fault.Firewall && f.Variant != fault.ClosedPort {
+		action := oneOf(r, fault.Kill, fault.Pause)
+		if spec.Action == fault.Firewall {
+			action = oneOf(r, fault.Reset, fault.Reset, fault.Kill)
+		}
+		if names == nil || len(sc.among(action)) > 0 {
+			f = sc.add(r, specOf(string(action)), fault.Trigger{At: at, After: f.ID})
+			f.For = finalOutage
+			f.Target.Role = fault.Leader
+		}
+	}
+}
