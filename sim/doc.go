@@ -23,7 +23,9 @@
 // A run follows a plan and a schedule of faults. Both are derived from the seed before the run
 // starts, or read from a decision log. In phase one, the nemesis injects faults while clients send
 // requests. Most faults wait until the cluster is ready for them (see fault.Trigger).
-// Phase two is the quiet period: all faults are healed, except for destroyed disks.
+// Phase two is the quiet period: all faults are healed, except for destroyed disks. In liveness
+// mode (see Plan.LivenessMode), only a majority is healed at first, and must serve clients while the
+// other faults persist.
 //
 // The checkers of package jepsen then verify the client history and the members' own reports
 // (node.Observer). In addition, every process exit must be explained by a fault, a write must be

@@ -43,3 +43,17 @@ func TestCoverageProbeDetectsLeaderChangeDuringRequest(t *testing.T) {
 		assert.Equal(t, c.want, w.probeCounts[probeOtherLeader])
 	}
 }
+
+func TestCorruptionAffectsOnlyPeerConnections(t *testing.T) {
+	s := testNemesis(t).s
+	s.members[0].cond.corruptPerMille = 1000
+	for preamble, corrupted := range map[string]bool{"HFST\x02": true, "HFST\x04": false, "GET /": false} {
+		requests, responses := s.w.tap(&s.members[1].Machine, &s.members[0].Machine)
+		requests.Sent([]byte(preamble), 0, 0, false)
+		for _, direction := range []engine.Tap{requests, responses} {
+			data := []byte("amount=100")
+			direction.Sent(data, 0, 0, false)
+			assert.Equal(t, corrupted, string(data) != "amount=100", "%q", preamble)
+		}
+	}
+}

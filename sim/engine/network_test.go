@@ -470,3 +470,76 @@ func TestDialDoesNotFollowMachineToNewAddress(t *testing.T) {
 	assert.Equal(t, connecting, near.state)
 	assert.Empty(t, l.waiting)
 }
+
+func TestSilentConnectionNeverRecovers(t *testing.T) {
+	w := newWires(t, 2)
+	l := w.listen(1)
+	a, b := w.connect(l, 0)
+	other, otherEnd := w.connect(l, 0)
+	assert.Empty(t, w.net.Conns(1, 0, 7), "the other machine has dialed")
+	assert.Empty(t, w.net.Conns(0, 1, 8))
+	conns := w.net.Conns(0, 1, 7)
+	require.Len(t, conns, 2)
+
+	w.send(a, "in flight")
+	conns[0].Silence(1)
+	w.net.SetCondition(0, 1, Condition{})
+	w.send(a, "later")
+	w.send(b, "reverse")
+	w.send(other, "other")
+	w.pass(time.Hour)
+	assert.Equal(t, "", w.read(b))
+	assert.Equal(t, "reverse", w.read(a))
+	assert.Equal(t, "other", w.read(otherEnd))
+
+	conns[0].Silence(0)
+	b.abort()
+	w.pass(time.Hour)
+	assert.Equal(t, "", w.read(a), "the reset is lost too")
+	w.connect(l, 0)
+}
+
+func TestFilteredPortAffectsOnlyNewConnections(t *testing.T) {
+	for name, tc := range map[string]struct {
+		condition      Condition
+		during, healed socketState
+	}{
+		"dropped":    {condition: Condition{DroppedPort: 7}, during: connecting, healed: established},
+		"refused":    {condition: Condition{RefusedPort: 7}, during: dead, healed: dead},
+		"other port": {condition: Condition{DroppedPort: 8, RefusedPort: 8}, during: established, healed: established},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWires(t, 2)
+			a, b := w.connect(w.listen(1), 0)
+			w.net.SetCondition(0, 1, tc.condition)
+			dialed := w.dial(0, 1)
+			w.send(a, "old")
+			w.connect(w.listen(0), 1)
+			assert.Equal(t, "old", w.read(b))
+			assert.Equal(t, tc.during, dialed.state)
+			w.net.SetCondition(0, 1, Condition{})
+			w.pass(3 * time.Second)
+			assert.Equal(t, tc.healed, dialed.state)
+		})
+	}
+}
+
+func TestLargeSegmentBlocksOnlyItsConnection(t *testing.T) {
+	w := newWires(t, 2)
+	l := w.listen(1)
+	a, b := w.connect(l, 0)
+	w.net.SetCondition(0, 1, Condition{MaxSegmentBytes: 4})
+	other, otherEnd := w.connect(l, 0)
+	for _, text := range []string{"fits", "large", "!"} {
+		w.send(a, text)
+	}
+	w.send(b, "reverse")
+	w.send(other, "tiny")
+	w.pass(time.Minute)
+	assert.Equal(t, "fits", w.read(b))
+	assert.Equal(t, "reverse", w.read(a))
+	assert.Equal(t, "tiny", w.read(otherEnd))
+	w.net.SetCondition(0, 1, Condition{})
+	w.pass(3 * time.Second)
+	assert.Equal(t, "large!", w.read(b))
+}

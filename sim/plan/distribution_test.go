@@ -53,6 +53,7 @@ func featuresOf(seed uint64) map[string]bool {
 		"small receive window": p.ClientWindow > 0,
 		"silent end":           p.EndNanos == p.QuietAtNanos,
 		"slowdown":             p.Slowdown.Step() > 0,
+		"liveness mode":        p.LivenessMode,
 		"spinning disks":       p.SyncMinNanos > int64(time.Millisecond),
 		"CPU costs":            p.WorkTakesTime,
 		"priorities":           p.Priorities != Priorities{},
@@ -71,7 +72,7 @@ func featuresOf(seed uint64) map[string]bool {
 }
 
 var (
-	formationFeatures  = []string{"formation", "client agents", "procedure", "dns-outage"}
+	formationFeatures  = []string{"formation", "client agents", "procedure"}
 	membershipFeatures = []string{"spare machines", "change-members"}
 )
 
@@ -99,6 +100,11 @@ var rarePairs = []struct {
 		features: []string{"slowdown"},
 		with:     []string{"short timeouts", "small segments", "silent end"},
 		reason:   "no write could finish, or none would show that the slow cluster makes progress",
+	},
+	{
+		features: []string{"slowdown"},
+		with:     []string{"liveness mode"},
+		reason:   "raised timeouts leave no deadline for the healed majority",
 	},
 	{
 		features: []string{"longest values"},

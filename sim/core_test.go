@@ -1,0 +1,123 @@
+//go:build gate
+
+package sim
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"holdfast/jepsen"
+	"holdfast/sim/fault"
+	"holdfast/sim/operator"
+	"holdfast/sim/plan"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// testCore returns a scenario of three voters in liveness mode, just before the quiet period. The faults are active.
+func testCore(t *testing.T, faults ...fault.Fault) *scenario {
+	for i := range faults {
+		faults[i].ID = i + 1
+		faults[i].Trigger.At = 5 * time.Second
+		faults[i].For = time.Minute
+	}
+	s := testNemesis(t, faults...).s
+	w := s.w
+	w.plan.LivenessMode = true
+	s.monitor = w.add(&machine{mayExit: true})
+	w.table.Servers = nil
+	for i, m := range s.members {
+		m.membership = membership{id: fmt.Sprint(i + 1), ran: true}
+		w.table.Servers = append(w.table.Servers, jepsen.MemberInfo{ID: m.memberID(), Addr: peerAddr(m), Votes: true})
+	}
+	w.configurations.candidates = []jepsen.Configuration{{Servers: w.table.Servers}}
+	for _, m := range s.members {
+		m.configurations.used = w.table.Servers
+	}
+	w.At(w.plan.QuietAtNanos, s.endFaults)
+	advance(t, w, w.plan.QuietAtNanos-1)
+	return s
+}
+
+func TestFaultsOutsideTheCorePersist(t *testing.T) {
+	s := testCore(t,
+		fault.Fault{Action: fault.Partition, Variant: fault.Isolate, Target: machineNumber(2)},
+		fault.Fault{Action: fault.HungDisk, Target: machineNumber(3)},
+		fault.Fault{Action: fault.BlackHole, Target: machineNumber(1)},
+		fault.Fault{Action: fault.Kill, Target: machineNumber(1)},
+	)
+	w := s.w
+	advance(t, w, w.plan.HealedAt()-1)
+	require.NotNil(t, w.core)
+	assert.Equal(t, "m2, m3", namesOf(w.core.members))
+	assert.Equal(t, w.plan.HandOverWithin(), w.core.within)
+	assert.Nil(t, s.members[0].proc)
+	assert.Zero(t, s.members[2].cond.hungUntil)
+	assert.Zero(t, w.net.Condition(1, 2))
+	assert.Equal(t, "cut, small segments only", w.net.Condition(0, 1).String())
+
+	advance(t, w, w.plan.HealedAt())
+	assert.NotNil(t, s.members[0].proc)
+	assert.Zero(t, w.net.Condition(0, 1))
+	assert.Empty(t, s.nemesis.active)
+}
+
+func TestCoreIsMajorityOfEveryConfiguration(t *testing.T) {
+	s := testCore(t, fault.Fault{Action: fault.Pause, Target: machineNumber(1)})
+	all := &s.w.configurations
+	all.candidates = append(all.candidates, jepsen.Configuration{Servers: s.w.table.Servers[:2]})
+	assert.Equal(t, "m1, m2", namesOf(s.chooseCore(s.members)))
+	assert.Nil(t, s.chooseCore(s.members[1:]))
+}
+
+func TestCoreCheckers(t *testing.T) {
+	failed := operator.Result{Error: "timeout"}
+	kinds := map[rune]operator.Sample{
+		'.': {},
+		'x': {Read: failed, Write: failed, Ready: failed, Healthy: failed},
+		's': {Watch: operator.Result{Took: 2 * time.Second}},
+		'w': {Write: failed},
+		'r': {Read: failed, Ready: failed},
+		'u': {Ready: failed},
+	}
+	for name, tc := range map[string]struct {
+		samples         string // one per second; the deadline is after five
+		outside         bool
+		service, health int
+	}{
+		"recovers in time":       {samples: "xxxxxxx......"},
+		"recovers late":          {samples: "xxxxxxxx.....", service: 1},
+		"isolated failures":      {samples: "......x.xx..x"},
+		"fails again":            {samples: ".........xxx.", service: 1},
+		"slow":                   {samples: "sssssssssssss", service: 1},
+		"ready without writes":   {samples: "wwwwwwwwwwwww", service: 1, health: 1},
+		"outsider fails":         {samples: "xxxxxxxxxxxxx", outside: true},
+		"outsider is slow":       {samples: "sssssssssssss", outside: true},
+		"outsider claims health": {samples: "rrrrrrrrrrrrr", outside: true, health: 1},
+		"readiness lags":         {samples: "xxxxxuuuu...."},
+		"never ready":            {samples: "uuuuuuuuuuuuu", health: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := &world{plan: plan.Plan{LivenessMode: true}}
+			c := &core{
+				s:       &scenario{w: w},
+				sampled: []*machine{{}},
+				samples: make([][]*operator.Sample, 1),
+				within:  w.plan.ReconnectWithin(),
+				slowest: time.Second,
+			}
+			if !tc.outside {
+				c.members = c.sampled
+			}
+			for round, kind := range tc.samples {
+				s := kinds[kind]
+				s.Round = round
+				c.samples[0] = append(c.samples[0], &s)
+			}
+			assert.Len(t, c.checkService(), tc.service)
+			assert.Len(t, c.checkHealth(), tc.health)
+		})
+	}
+}
