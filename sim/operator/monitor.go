@@ -21,6 +21,10 @@ const (
 	sampleTimeout = 4 * time.Second
 	// largeWriteBytes exceeds the size of a packet, and is below every size limit of a run.
 	largeWriteBytes = 1500
+	// These offsets within a round keep the requests from competing for the short queues of a run.
+	memberOffset    = 70 * time.Millisecond
+	readinessOffset = 310 * time.Millisecond
+	healthOffset    = 470 * time.Millisecond
 )
 
 // Sample describes how one member responded to clients and to health checks in one round.
@@ -29,6 +33,7 @@ type Sample struct {
 	Member int `json:"member"`
 	Round  int `json:"round"`
 	// Read is a quorum read, Write is a write that does not fit in a packet, and Watch is a write and its watch event.
+	// They are sent in this order, up to the first failure.
 	Read  Result `json:"read"`
 	Write Result `json:"write"`
 	Watch Result `json:"watch"`
@@ -57,7 +62,7 @@ func Monitor(network transport.Network, endpoints []string, rounds int, report f
 	for round := range rounds {
 		for member, endpoint := range endpoints {
 			wg.Go(func() {
-				time.Sleep(time.Duration(round) * SampleInterval)
+				time.Sleep(time.Duration(round)*SampleInterval + time.Duration(member)*memberOffset)
 				report(o.sample(endpoint, member, round))
 			})
 		}
@@ -68,14 +73,21 @@ func Monitor(network transport.Network, endpoints []string, rounds int, report f
 func (o *operator) sample(endpoint string, member, round int) Sample {
 	s := Sample{Member: member, Round: round}
 	var wg sync.WaitGroup
-	wg.Go(func() { s.Ready, _ = o.measure(endpoint, "GET", "/readyz?exclude=non_learner") })
-	wg.Go(func() { s.Healthy, _ = o.measure(endpoint, "GET", "/health") })
-	wg.Go(func() { // is committed, but changes nothing
-		s.Write, _ = o.measure(endpoint, "DELETE", "/v2/keys/absent?prevValue="+strings.Repeat("x", largeWriteBytes))
+	wg.Go(func() {
+		time.Sleep(readinessOffset)
+		s.Ready, _ = o.measure(endpoint, "GET", "/readyz?exclude=non_learner")
+	})
+	wg.Go(func() {
+		time.Sleep(healthOffset)
+		s.Healthy, _ = o.measure(endpoint, "GET", "/health")
 	})
 	var read keyError
 	s.Read, read = o.measure(endpoint, "GET", "/v2/keys/absent?quorum=true")
 	if s.Read.Error == "" {
+		// This write is committed, but changes nothing.
+		s.Write, _ = o.measure(endpoint, "DELETE", "/v2/keys/absent?prevValue="+strings.Repeat("x", largeWriteBytes))
+	}
+	if s.Read.Error == "" && s.Write.Error == "" {
 		key, value := SampleWrite(member, round)
 		s.Watch = o.watchWrite(endpoint, key, value, read.Index+1)
 	}
@@ -103,11 +115,15 @@ type keyError struct {
 	Index uint64 `json:"index"`
 }
 
-// measure sends a request. Rejections that result from the contents of the store, or from the watches of other clients,
-// count as served.
+// measure sends a request, and repeats it while the member is overloaded. Rejections that result from the contents of
+// the store, or from the watches of other clients, count as served.
 func (o *operator) measure(endpoint, method, path string) (Result, keyError) {
 	began := time.Now()
 	status, body, err := o.request(endpoint, method, path, "")
+	for strings.Contains(body, "too many requests in progress") && time.Since(began) < sampleTimeout {
+		time.Sleep(pause)
+		status, body, err = o.request(endpoint, method, path, "")
+	}
 	result := Result{Took: time.Since(began)}
 	var rejection keyError
 	_ = json.Unmarshal([]byte(body), &rejection) // other responses leave it empty

@@ -45,22 +45,34 @@ func (o *Options) allowsLivenessMode() bool {
 		o.Duration <= MaxDuration/2 && seed(o.Seed).enables("liveness mode", 45)
 }
 
-// addLastingFault adds an episode that is active when liveness mode chooses its core, and usually affects the leader.
-// Unless names specifies the actions, they need not be enabled for the rest of the run.
-func (sc *scheduler) addLastingFault(names []string) {
-	candidates := slices.Concat(partialFailures, partialFailures,
-		[]fault.Action{fault.DNSOutage, fault.Partition, fault.Partition, fault.PowerCut, fault.Pause, fault.HungDisk})
-	actions := sc.among(candidates...)
-	if names == nil {
-		actions = nil
-		for _, action := range candidates {
-			if spec := specOf(string(action)); sc.plan.provides(spec.Needs) {
-				actions = append(actions, spec)
-			}
-		}
+// lastingActions returns the actions for addLastingFault, each repeated according to its weight. Unless names specifies
+// the actions, they need not be enabled for the rest of the run.
+func (sc *scheduler) lastingActions(names []string) (actions []fault.Spec) {
+	if names != nil {
+		return sc.among(partialFailures...)
 	}
+	add := func(weight int, name string) {
+		actions = append(actions, slices.Repeat([]fault.Spec{specOf(name)}, weight)...)
+	}
+	add(3, string(fault.Silence))
+	add(2, string(fault.Firewall))
+	add(2, string(fault.Firewall)+"/"+string(fault.ClosedPort))
+	add(3, string(fault.BlackHole))
+	add(3, string(fault.GradualSlowdown))
+	add(2, string(fault.Partition))
+	add(1, string(fault.PowerCut))
+	add(1, string(fault.Pause))
+	add(1, string(fault.HungDisk))
+	if sc.plan.Knobs.PeerDomain != "" || sc.plan.Formation.AdvertiseNames {
+		add(8, string(fault.DNSOutage))
+	}
+	return actions
+}
+
+// addLastingFault adds an episode that is active when liveness mode chooses its core, and usually affects the leader.
+func (sc *scheduler) addLastingFault(names []string) {
 	r := sc.seed.stream("lasting fault")
-	spec := oneOf(r, actions...)
+	spec := oneOf(r, sc.lastingActions(names)...)
 	// The episode must wait for the cluster to recover from the preceding episodes.
 	at := sc.beforeQuiet(uniform(r, finalOutage*2/3, finalOutage))
 	f := sc.add(r, spec, fault.Trigger{At: at, Gap: recovery / 4})
