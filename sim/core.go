@@ -207,7 +207,8 @@ func (c *core) setLimits() {
 	}
 	for _, f := range n.active {
 		switch f.Action {
-		case fault.BlackHole, fault.GradualSlowdown, fault.HungDisk:
+		case fault.BlackHole, fault.GradualSlowdown, fault.HungDisk, fault.FullDisk, fault.Partition, fault.Clog:
+			// A leader may keep its quorum, and must find out that it cannot serve everyone.
 			c.within = w.plan.HandOverWithin()
 		case fault.SlowDisk, fault.SlowProcess, fault.SlowLink, fault.LossyLink, fault.FlakyLink, fault.Corruption:
 			// A leader need not hand over because of a mild fault, and then slows down the core.
