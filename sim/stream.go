@@ -54,7 +54,7 @@ const protoGossip = 4
 // corrupt may flip a bit of a segment, if either end of the connection has that fault.
 func (s *stream) corrupt(data []byte) {
 	if !s.begun {
-		rest, isPeer := bytes.CutPrefix(data, []byte(helloMagic))
+		rest, isPeer := bytes.CutPrefix(data, []byte(preambleMagic))
 		s.begun = true
 		s.corruptible = isPeer && len(rest) > 0 && rest[0] != protoGossip
 		s.back.begun = true

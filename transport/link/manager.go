@@ -116,18 +116,22 @@ func (m *Manager) Handle(kind Kind, handler func(*Request)) { m.handlers[kind] =
 func (m *Manager) Start() {
 	close(m.started)
 	m.wg.Go(m.accept)
-	m.wg.Go(func() {
-		ticker := time.NewTicker(tick)
-		defer ticker.Stop()
-		for {
-			m.maintain()
-			select {
-			case <-ticker.C:
-			case <-m.ctx.Done():
-				return
-			}
+	m.wg.Go(func() { m.repeat(tick, m.maintain) })
+	m.wg.Go(func() { m.repeat(recheckInterval, m.recheck) }) // it may read files, which must not delay the pings
+}
+
+// repeat calls f now and at every interval, until the manager is closed.
+func (m *Manager) repeat(interval time.Duration, f func()) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		f()
+		select {
+		case <-ticker.C:
+		case <-m.ctx.Done():
+			return
 		}
-	})
+	}
 }
 
 // Close sends the frames that are queued, closes all links, and waits for the manager's goroutines.
@@ -456,10 +460,7 @@ func (m *Manager) stopped(l *Link, cause error) {
 // IdentityChanged must be called after the identity of Config.Mux has changed. It closes the links to members of other
 // clusters, and sends the identity to the others ahead of any later request.
 func (m *Manager) IdentityChanged() {
-	m.mu.Lock()
-	links := slices.Clone(m.links)
-	m.mu.Unlock()
-	for _, l := range links {
+	for _, l := range m.snapshot() {
 		for _, ln := range l.lanes {
 			l.sendPing(ln)
 		}
@@ -472,14 +473,12 @@ func (m *Manager) IdentityChanged() {
 // maintain is called at each tick. It probes the links, closes those that are obsolete, and dials the missing ones.
 func (m *Manager) maintain() {
 	peers := m.cfg.Peers()
-	m.mu.Lock()
-	links := slices.Clone(m.links)
-	m.mu.Unlock()
+	links := m.snapshot()
 	for _, l := range links {
 		l.probe()
 	}
 	for _, l := range links {
-		if cause := cmp.Or(l.recheck(), m.obsolete(l, peers)); cause != nil {
+		if cause := m.obsolete(l, peers); cause != nil {
 			l.close(cause)
 		}
 	}
@@ -497,9 +496,21 @@ func (m *Manager) maintain() {
 	})
 }
 
-// recheck returns an error if the peer would no longer be admitted.
-func (l *Link) recheck() error {
-	return l.m.checkIdentity(l.Identity())
+// recheck closes the links whose peers would no longer be admitted.
+func (m *Manager) recheck() {
+	for _, l := range m.snapshot() {
+		control, bulk := l.lanes[controlLane].conn, l.lanes[bulkLane].conn
+		if err := cmp.Or(m.checkIdentity(l.Identity()), transport.Recheck(control), transport.Recheck(bulk)); err != nil {
+			l.close(err)
+		}
+	}
+}
+
+// snapshot returns a copy of m.links.
+func (m *Manager) snapshot() []*Link {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.links)
 }
 
 // obsolete returns why a link should be closed, or nil.
