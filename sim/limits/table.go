@@ -141,10 +141,9 @@ var ofTransport = []Limit{
 		Package:    "transport/raftrpc",
 		Const:      "chunkBytes",
 		OtherTypes: []string{"sendBody: int64", "nextChunk: int64"},
-		Low:        64,
+		Low:        512, // a transfer takes a round trip for each window of chunks
 		High:       4 << 10,
 	},
-	{Package: "transport/raftrpc", Const: "chunkWindow", Low: 4, High: 8},
 	{Package: "transport/link", Const: "firstReadBytes", Low: 16, High: 4 << 10},
 	{Package: "transport/link", Const: "maxControlBytes", Low: 64, High: 1 << 10},
 	{Package: "transport/link", Const: "maxSpareBytes", Low: 64, High: 4 << 10},

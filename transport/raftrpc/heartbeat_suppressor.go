@@ -32,8 +32,8 @@ type lastContact struct {
 }
 
 // An acknowledged replication request suppresses heartbeats for Config.HeartbeatTimeout/suppressDivisor. In the daemon
-// this is 100 ms, the longest interval between raft's heartbeats.
-const suppressDivisor = 10
+// this is 143 ms, a little more than the longest interval between the replication requests of an idle leader.
+const suppressDivisor = 7
 
 // recordSuccess records that a peer acknowledged a replication request that started at begin.
 func (s *heartbeatSuppressor) recordSuccess(id raft.ServerID, term, number uint64, begin time.Time) {

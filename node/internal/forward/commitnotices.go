@@ -12,7 +12,7 @@ import (
 )
 
 // CommitNotices lets a follower apply a committed entry early. A follower normally learns of a commit
-// from the next AppendEntries request, which takes 50 to 100 ms on an idle cluster. However, the
+// from the next AppendEntries request, which takes about 100 ms on an idle cluster. However, the
 // response to a forwarded request already contains the index of a committed entry, and the leader
 // also sends commit notices (see [Server.NotifyCommitted]).
 //

@@ -20,7 +20,7 @@ import (
 const (
 	// DefaultElectionTimeout is how long a follower waits without leader contact before it campaigns.
 	DefaultElectionTimeout = timing.DefaultElectionTimeout
-	// DefaultHeartbeatInterval is the maximum interval between messages from an idle leader to a follower.
+	// DefaultHeartbeatInterval is the average interval between messages from an idle leader to a follower.
 	DefaultHeartbeatInterval = 100 * time.Millisecond
 	// DefaultTick is how often a leader expires keys.
 	DefaultTick = 500 * time.Millisecond

@@ -63,7 +63,7 @@ func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 	c.LeaderLeaseTimeout = r.cfg.ElectionTimeout
 	// An idle follower receives an AppendEntries request every one to two commit timeouts. These act as heartbeats,
 	// because package raftrpc suppresses raft's own (sent every 10 to 20% of HeartbeatTimeout).
-	c.CommitTimeout = r.cfg.HeartbeatInterval / 2
+	c.CommitTimeout = r.cfg.HeartbeatInterval * 2 / 3
 	// Entries are batches of up to 1 MiB, so 16 entries can fill a message. The transport adds more if they are small.
 	c.MaxAppendEntries = 16
 	// Disable raft's own snapshot trigger in favor of the snapshotter.

@@ -100,7 +100,7 @@ func flags() []cli.Flag {
 		}),
 		cmdline.Category("Raft timing", []cli.Flag{
 			b.millis("heartbeat-interval", defaultHeartbeatMillis,
-				"maximum interval between leader heartbeats, in `MILLISECONDS`"),
+				"average interval between leader heartbeats, in `MILLISECONDS`"),
 			b.millis("election-timeout", defaultElectionMillis,
 				"minimum `MILLISECONDS` to wait for a heartbeat before starting an election; it grows while the disk, CPU or network is slow"),
 		}),
