@@ -3,6 +3,7 @@ package httpd
 import (
 	"context"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -10,7 +11,6 @@ import (
 	"time"
 
 	"holdfast/internal/bubble"
-	"holdfast/internal/clustertest"
 	"holdfast/wal/durable"
 
 	"github.com/stretchr/testify/assert"
@@ -29,7 +29,9 @@ func slowDisks(t *testing.T, delay time.Duration) *atomic.Value {
 	dir.Store("none")
 	original := durable.Do
 	durable.Do = func(op, path string, do func() error) error {
-		if strings.Contains(op, "sync") && strings.HasPrefix(path, dir.Load().(string)) {
+		// The identity file is synced under a mutex, whose waiters would stop virtual time.
+		isIdentity := strings.HasPrefix(filepath.Base(path), "id")
+		if op == "sync" && !isIdentity && strings.HasPrefix(path, dir.Load().(string)) {
 			time.Sleep(delay)
 		}
 		return original(op, path, do)
@@ -74,12 +76,8 @@ func (c *testCluster) openStreams(ctx context.Context) (awaitEnd func()) {
 
 // A client agent moves its requests and streams away from a sick follower, and uses it again once it has recovered.
 func TestClientAgentLeavesSickMember(t *testing.T) {
-	for name, sicken := range map[string]func(c *testCluster, sick *clustertest.Node, slowDir *atomic.Value){
-		"slow disk":   func(_ *testCluster, sick *clustertest.Node, dir *atomic.Value) { dir.Store(sick.Config.DataDir) },
-		"no leader":   func(c *testCluster, sick *clustertest.Node, _ *atomic.Value) { c.cutFromMembers(sick) },
-		"unreachable": func(c *testCluster, sick *clustertest.Node, _ *atomic.Value) { c.Network.Cut(sick.Config.Name, "n4") },
-	} {
-		t.Run(name, func(t *testing.T) {
+	for _, fault := range []string{"slow disk", "no leader", "unreachable"} {
+		t.Run(fault, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				slowDir := slowDisks(t, 2*time.Second)
 				c := newTestCluster(t)
@@ -97,7 +95,15 @@ func TestClientAgentLeavesSickMember(t *testing.T) {
 				agent := c.dialGRPC(4)
 				assert.Len(t, writeFor(t, agent, 5*time.Second), 3)
 
-				sicken(c, sick, slowDir)
+				switch fault {
+				case "slow disk":
+					slowDir.Store(sick.Config.DataDir)
+				case "no leader":
+					c.Isolate(sick)
+					c.Network.Heal(sick.Config.Name, "n4")
+				case "unreachable":
+					c.Network.Cut(sick.Config.Name, "n4")
+				}
 				writeFor(t, c.dialGRPC(slices.Index(c.Nodes, leader)+1), 5*time.Second)
 				awaitEnd()
 				used := writeFor(t, agent, 10*time.Second)
@@ -112,15 +118,9 @@ func TestClientAgentLeavesSickMember(t *testing.T) {
 	}
 }
 
-// cutFromMembers isolates a member from the other members, but not from the client agent.
-func (c *testCluster) cutFromMembers(n *clustertest.Node) {
-	c.Isolate(n)
-	c.Network.Heal(n.Config.Name, "n4")
-}
-
 func TestClientAgentKeepsStreamsIfAllDisksAreSlow(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		slowDir := slowDisks(t, time.Second)
+		slowDisks(t, time.Second).Store("") // a prefix of every path
 		c := newTestCluster(t)
 		c.clientAgent(1, 2, 3)
 		var ended atomic.Int32
@@ -132,9 +132,7 @@ func TestClientAgentKeepsStreamsIfAllDisksAreSlow(t *testing.T) {
 				ended.Add(1)
 			}()
 		}
-		slowDir.Store("") // a prefix of every path
-		assert.Len(t, writeFor(t, c.dialGRPC(4), 2*time.Minute), 3)
+		assert.Len(t, writeFor(t, c.dialGRPC(4), 90*time.Second), 3)
 		assert.Zero(t, ended.Load())
-		slowDir.Store("none")
 	})
 }

@@ -54,8 +54,8 @@ func (m *Member) Replication(ctx context.Context, stale bool) (Replication, erro
 	return m.replica.LeaderReplication(ctx)
 }
 
-// StepDown prepares a leader for [Node.Close], so that the clients of the other members do not notice its exit. It takes at
-// most a few election timeouts, and does nothing on a follower. The node can be closed even after an error.
+// StepDown prepares a leader for [Node.Close], so that the clients of the other members do not notice its exit. It
+// takes at most a few election timeouts, and does nothing on a follower. The node can be closed even after an error.
 func (m *Member) StepDown() error { return m.replica.StepDown() }
 
 // RequestTransfer is like TransferLeadership, but may be called on any member.

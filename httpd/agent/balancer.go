@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// requestsPerTurn is how many requests of a client connection go to one member. A busy client thus uses all members,
-	// while each of many quiet clients needs a connection to only one.
+	// requestsPerTurn is how many requests of a client connection go to one member. A busy client thus uses all
+	// members, while each of many quiet clients needs a connection to only one.
 	requestsPerTurn = 16
 	// followWindow is how long after a write the local reads of new connections go to the same member.
 	followWindow = time.Second

@@ -49,27 +49,31 @@ type probeScript struct {
 	err    error
 }
 
+// scripts has one script for each of threeMembers.
+type scripts [3]probeScript
+
 func passes(millis ...int) probeScript { return probeScript{millis: millis} }
 
 func TestMembersAreComparedByTheirProbes(t *testing.T) {
 	fast := passes(1)
 	leaderless := probeScript{millis: []int{1000}, err: errCannotRead}
+	pausesOnce := passes(append([]int{900}, make([]int, 99)...)...)
 	silent := probeScript{millis: []int{8000}, err: errTimeout}
 	for name, row := range map[string]struct {
-		members       [3]probeScript
+		members       scripts
 		used, evicted []string
 	}{
-		"healthy":     {members: [3]probeScript{fast, fast, fast}, used: threeMembers},
-		"regions":     {members: [3]probeScript{fast, passes(200), passes(300)}, used: threeMembers},
-		"all slow":    {members: [3]probeScript{passes(4000), passes(3000), passes(5000)}, used: threeMembers},
-		"slow disks":  {members: [3]probeScript{fast, passes(900, 1, 1), passes(700, 1500, 400)}, used: threeMembers},
-		"one pause":   {members: [3]probeScript{fast, fast, passes(append([]int{900}, make([]int, 99)...)...)}, used: threeMembers},
-		"no leader":   {members: [3]probeScript{leaderless, leaderless, leaderless}, used: threeMembers},
-		"no quorum":   {members: [3]probeScript{silent, silent, leaderless}, used: []string{"c"}},
-		"one slow":    {members: [3]probeScript{passes(500), fast, fast}, used: []string{"b", "c"}, evicted: []string{"a"}},
-		"flapping":    {members: [3]probeScript{passes(500, 1), fast, fast}, used: []string{"b", "c"}, evicted: []string{"a"}},
-		"partitioned": {members: [3]probeScript{fast, leaderless, fast}, used: []string{"a", "c"}, evicted: []string{"b"}},
-		"two silent":  {members: [3]probeScript{silent, silent, fast}, used: []string{"c"}, evicted: []string{"a", "b"}},
+		"healthy":     {members: scripts{fast, fast, fast}, used: threeMembers},
+		"regions":     {members: scripts{fast, passes(200), passes(300)}, used: threeMembers},
+		"all slow":    {members: scripts{passes(4000), passes(3000), passes(5000)}, used: threeMembers},
+		"slow disks":  {members: scripts{fast, passes(900, 1, 1), passes(700, 1500, 400)}, used: threeMembers},
+		"one pause":   {members: scripts{fast, fast, pausesOnce}, used: threeMembers},
+		"no leader":   {members: scripts{leaderless, leaderless, leaderless}, used: threeMembers},
+		"no quorum":   {members: scripts{silent, silent, leaderless}, used: []string{"c"}},
+		"one slow":    {members: scripts{passes(500), fast, fast}, used: []string{"b", "c"}, evicted: []string{"a"}},
+		"flapping":    {members: scripts{passes(500, 1), fast, fast}, used: []string{"b", "c"}, evicted: []string{"a"}},
+		"partitioned": {members: scripts{fast, leaderless, fast}, used: []string{"a", "c"}, evicted: []string{"b"}},
+		"two silent":  {members: scripts{silent, silent, fast}, used: []string{"c"}, evicted: []string{"a", "b"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

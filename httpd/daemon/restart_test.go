@@ -75,8 +75,8 @@ func runCluster(t *testing.T, c *clustertest.Cluster) (nodes []*runningNode) {
 
 func leads(n *runningNode) bool { return n.Status().State == "leader" }
 
-// useUntil creates keys, reads them, watches them and renews a lease, until done is closed. Every call requires a leader,
-// and must succeed at the first attempt.
+// useUntil creates keys, reads them, watches them and renews a lease, until done is closed. Every call requires a
+// leader, and must succeed at the first attempt.
 func (n *runningNode) useUntil(t *testing.T, done <-chan struct{}, name string) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

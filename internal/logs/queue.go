@@ -20,9 +20,9 @@ const (
 // ErrQueueFull means that a line was dropped, because too many earlier lines have not been written yet.
 var ErrQueueFull = errors.New("the reader is too slow; dropping lines")
 
-// Queue writes lines to a destination that may block or fail, such as a pipe, a terminal or a file on a full disk. Lines
-// that cannot be written or queued are dropped, and a notice with their number takes their place once the destination
-// works again. Its methods are safe for concurrent use.
+// Queue writes lines to a destination that may block or fail, such as a pipe, a terminal or a file on a full disk.
+// Lines that cannot be written or queued are dropped, and a notice with their number takes their place once the
+// destination works again. Its methods are safe for concurrent use.
 type Queue struct {
 	to     io.Writer
 	notice func(dropped int) []byte
@@ -49,8 +49,9 @@ func NewQueue(to io.Writer, notice func(dropped int) []byte) *Queue {
 	return &Queue{to: to, notice: notice}
 }
 
-// Write queues one line. If the queue was empty, it waits briefly for the write, so that a crash loses no lines while the
-// reader keeps up. An error means that the line was dropped, but a line can also be dropped after Write has returned.
+// Write queues one line. If the queue was empty, it waits briefly for the write, so that a crash loses no lines while
+// the reader keeps up. An error means that the line was dropped, but a line can also be dropped after Write has
+// returned.
 func (q *Queue) Write(text []byte) (int, error) {
 	line, drained := q.add(text)
 	if line == nil {
@@ -139,8 +140,8 @@ func (q *Queue) write(text []byte) error {
 	return err
 }
 
-// Flush waits up to a second until the queued lines have been written. Call it before the process exits. After a timeout,
-// further calls return immediately until the destination makes progress.
+// Flush waits up to a second until the queued lines have been written. Call it before the process exits. After a
+// timeout, further calls return immediately until the destination makes progress.
 func (q *Queue) Flush() {
 	q.mu.Lock()
 	drained := q.drained

@@ -266,7 +266,8 @@ func membersToQuery(members, gossiped []Node, turn int) (addrs []string) {
 	return addrs
 }
 
-// ServerURLs returns the client URLs of the running servers known to a client agent. The result is empty on other nodes.
+// ServerURLs returns the client URLs of the running servers known to a client agent. The result is empty on other
+// nodes.
 func (mgr *Manager) ServerURLs() (urls []string) {
 	for _, n := range mgr.tracker.servers() {
 		urls = append(urls, n.ClientURLs...)

@@ -139,8 +139,8 @@ func (r *Replica) observeRaft(rf *raftInstance) <-chan raft.Observation {
 		case raft.RaftState:
 			rf.updateTimeouts()
 			if data != raft.Leader {
-				// raft notifies the session manager only after it has stored the new term. On a slow disk, the followers
-				// would stop waiting for the rejections that let them send their commands to the new leader.
+				// raft notifies the session manager only after it has stored the new term. On a slow disk, the
+				// followers would stop waiting for the rejections that let them send their commands to the new leader.
 				r.batcher.setLeadership(nil)
 			}
 		case raft.ResumedHeartbeatObservation:

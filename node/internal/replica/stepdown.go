@@ -26,9 +26,9 @@ const (
 // releaseMethod returns once the called member no longer needs the leader of the given term.
 var releaseMethod = peer.Method[uint64, struct{}]{Service: members.Service, Name: "release-leader"}
 
-// StepDown prepares a leader for Close, so that the clients of the other members do not notice its exit. It completes the
-// writes in flight, transfers leadership, and waits until the other members follow the new leader and have received the
-// responses to the commands that they forwarded. It does nothing unless this member leads other voters.
+// StepDown prepares a leader for Close, so that the clients of the other members do not notice its exit. It completes
+// the writes in flight, transfers leadership, and waits until the other members follow the new leader and have received
+// the responses to the commands that they forwarded. It does nothing unless this member leads other voters.
 //
 // After an error the member can still be closed, and the others then elect a leader as they do after a crash.
 func (r *Replica) StepDown() error {

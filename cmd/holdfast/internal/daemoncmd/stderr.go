@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc/grpclog"
 )
 
-// queueStderr makes the process independent of whatever reads its output. It returns a queue for standard error, through
-// which it also sends the messages of the command line and of libraries. Only a node calls it: other commands exit
-// when their pipe closes, like any Unix program.
+// queueStderr makes the process independent of whatever reads its output. It returns a queue for standard error,
+// through which it also sends the messages of the command line and of libraries. Only a node calls it: other commands
+// exit when their pipe closes, like any Unix program.
 func queueStderr(root *cli.Command, o *Options) *logs.Queue {
 	// Never undone, so that a closed pipe or terminal cannot interrupt the startup or the shutdown either.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGHUP)
