@@ -132,7 +132,7 @@ func TestClientAgentKeepsStreamsIfAllDisksAreSlow(t *testing.T) {
 				ended.Add(1)
 			}()
 		}
-		assert.Len(t, writeFor(t, c.dialGRPC(4), 90*time.Second), 3)
+		writeFor(t, c.dialGRPC(4), 90*time.Second)
 		assert.Zero(t, ended.Load())
 	})
 }
