@@ -73,10 +73,14 @@ func (sc *scheduler) lastingActions(names []string) (actions []fault.Spec) {
 func (sc *scheduler) addLastingFault(names []string) {
 	r := sc.seed.stream("lasting fault")
 	spec := oneOf(r, sc.lastingActions(names)...)
-	// The episode must wait for the cluster to recover from the preceding episodes.
-	at := sc.beforeQuiet(uniform(r, finalOutage*2/3, finalOutage))
-	f := sc.add(r, spec, fault.Trigger{At: at, Gap: recovery / 4})
-	f.For = finalOutage
+	// The episode must wait for the cluster to recover from the preceding episodes, of which procedures are the longest.
+	lead := uniform(r, finalOutage*2/3, finalOutage) + recovery
+	if sc.plan.Forms() {
+		lead += finalOutage / 2
+	}
+	at := sc.beforeQuiet(lead)
+	f := sc.add(r, spec, fault.Trigger{At: at, Gap: recovery * 5 / 4})
+	f.For = lead
 	f.Target.Role = oneOf(r, fault.Leader, fault.Leader, fault.Leader, fault.Follower)
 	// These faults do no harm until the members need new connections.
 	if spec.Action == fault.DNSOutage || spec.Action == fault.Firewall && f.Variant != fault.ClosedPort {
@@ -86,7 +90,7 @@ func (sc *scheduler) addLastingFault(names []string) {
 		}
 		if names == nil || len(sc.among(action)) > 0 {
 			f = sc.add(r, specOf(string(action)), fault.Trigger{At: at, After: f.ID})
-			f.For = finalOutage
+			f.For = lead
 			f.Target.Role = fault.Leader
 		}
 	}
