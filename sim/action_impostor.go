@@ -98,9 +98,10 @@ func clone(n *nemesis, f *injection) (string, func()) {
 	args := slices.Clone(place.Args)
 	args[1] = m.Name
 	args[2] = f.cloneIP()
-	knobs := n.s.w.plan.KnobsOf(place.Index)
-	knobs.PeerDomain = "" // the host name would lead to the original
-	args[4] = knobs.Arg()
+	if knobs := n.s.w.plan.KnobsOf(place.Index); knobs.PeerDomain != "" {
+		knobs.PeerDomain = "" // the host name would lead to the original
+		args[4] = knobs.Arg()
+	}
 	place.runForeign(m.Disk.Copy(), args)
 	clients := n.cutClients((*machine).isForeign)
 	members := n.isolate(m)

@@ -80,7 +80,7 @@ func (o *Options) hasFinalOutage() bool {
 	specifiesPermanent := slices.ContainsFunc(o.Faults, func(name string) bool { return isPermanent(specOf(name)) })
 	percent := 20
 	if o.allowsLivenessMode() {
-		percent = 85
+		percent = 80
 	}
 	return !specifiesPermanent && seed(o.Seed).enables("final outage", percent)
 }
