@@ -26,6 +26,8 @@ type core struct {
 	samples [][]*operator.Sample
 	// disturbedAt is the start of the quiet period, or the last restart or membership change that the core has seen since.
 	disturbedAt int64
+	// table is the member table at the last sample.
+	table []jepsen.MemberInfo
 	// within is the time that the core may take to recover, and slowest is the longest acceptable response time.
 	within, slowest time.Duration
 	// dissolved is set if a membership change has cost the core its majority or one of its members.
@@ -43,7 +45,7 @@ func (s *scenario) healCore() bool {
 	}
 	n := s.nemesis
 	n.endIf(func(f *injection) bool { return !f.mayPersist() })
-	c := &core{s: s, disturbedAt: w.Now()}
+	c := &core{s: s, disturbedAt: w.Now(), table: w.table.Servers}
 	c.sampled = slices.DeleteFunc(slices.Clone(s.members), func(m *machine) bool { return !m.isActiveVoter() })
 	if c.members = s.chooseCore(c.sampled); c.members == nil {
 		return false
@@ -250,7 +252,10 @@ func (c *core) record(s *operator.Sample) {
 		c.samples[s.Member][s.Round] = s
 	}
 	if !c.over {
-		c.disturbedAt = max(c.disturbedAt, w.table.At)
+		if !slices.Equal(c.table, w.table.Servers) {
+			c.table = w.table.Servers
+			c.disturbedAt = max(c.disturbedAt, w.table.At)
+		}
 		c.dissolved = c.dissolved || !w.isMajority(c.members) ||
 			slices.ContainsFunc(c.members, func(m *machine) bool { return !m.isActiveVoter() })
 	}
