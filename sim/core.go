@@ -41,6 +41,7 @@ func (s *scenario) healCore() bool {
 	w := s.w
 	// A procedure may stop any member at any time, and toy members serve no health checks.
 	if w.toys || w.formation != nil && (w.formation.busy || w.formation.secured) {
+		w.log("all", "core", "all faults are healed, because an operator is still setting up the cluster")
 		return false
 	}
 	n := s.nemesis
@@ -48,6 +49,7 @@ func (s *scenario) healCore() bool {
 	c := &core{s: s, disturbedAt: w.Now(), table: w.table.Servers}
 	c.sampled = slices.DeleteFunc(slices.Clone(s.members), func(m *machine) bool { return !m.isActiveVoter() })
 	if c.members = s.chooseCore(c.sampled); c.members == nil {
+		w.log("all", "core", "all faults are healed, because the active voters may not be a majority")
 		return false
 	}
 	w.core = c
@@ -123,19 +125,22 @@ func (s *scenario) chooseCore(voters []*machine) []*machine {
 
 // isMajority reports whether the machines are a majority of every configuration that may be in effect.
 func (w *world) isMajority(machines []*machine) bool {
-	isMinority := func(servers []jepsen.MemberInfo) bool {
-		voters := votersOf(servers)
+	isMinority := func(k jepsen.Configuration) bool {
+		voters := votersOf(k.Servers)
 		others := slices.DeleteFunc(slices.Clone(voters), func(s jepsen.MemberInfo) bool {
 			return slices.ContainsFunc(machines, func(m *machine) bool {
 				return strings.TrimLeft(s.ID, "0") == m.memberID() && s.Addr == m.advertisedAddr()
 			})
 		})
-		return 2*len(others) >= len(voters)
+		return len(voters) > 0 && 2*len(others) >= len(voters) // a new member starts with an empty configuration
 	}
-	// A member that lags behind still counts votes by an older configuration.
-	return len(w.configurations.candidates) > 0 &&
-		!slices.ContainsFunc(w.configurations.candidates, func(k jepsen.Configuration) bool { return isMinority(k.Servers) }) &&
-		!slices.ContainsFunc(machines, func(m *machine) bool { return isMinority(m.configurations.used) })
+	inEffect := slices.Clone(w.configurations.candidates)
+	for _, m := range machines { // a member that lags behind still counts votes by an older configuration
+		if stored := m.configurations.stored; len(stored) > 0 {
+			inEffect = append(inEffect, stored[len(stored)-1])
+		}
+	}
+	return len(w.configurations.candidates) > 0 && len(machines) > 0 && !slices.ContainsFunc(inEffect, isMinority)
 }
 
 // mayPersist reports whether a fault can continue in liveness mode. The other faults consist of timed steps, or are the

@@ -33,9 +33,6 @@ func testCore(t *testing.T, faults ...fault.Fault) *scenario {
 		w.table.Servers = append(w.table.Servers, jepsen.MemberInfo{ID: m.memberID(), Addr: peerAddr(m), Votes: true})
 	}
 	w.configurations.candidates = []jepsen.Configuration{{Servers: w.table.Servers}}
-	for _, m := range s.members {
-		m.configurations.used = w.table.Servers
-	}
 	w.At(w.plan.QuietAtNanos, s.endFaults)
 	advance(t, w, w.plan.QuietAtNanos-1)
 	return s
