@@ -115,13 +115,29 @@ func TestOneSlowSyncChangesNoLeader(t *testing.T) {
 		r := c.live[c.leader()]
 		term := r.Status().Term
 		for range 5 {
-			disks.set(r.cfg.Dir, 800*time.Millisecond)
+			disks.set(r.cfg.Dir, 1200*time.Millisecond)
 			c.put(r, "/k", "slow")
 			disks.set("", 0)
 			writeFor(r, 5*time.Second)
 		}
 		require.Equal(t, term, r.Status().Term)
 	})
+}
+
+func TestUniformSlowdownChangesNoLeader(t *testing.T) {
+	for _, delay := range []time.Duration{150 * time.Millisecond, 500 * time.Millisecond, 1200 * time.Millisecond} {
+		bubble.Test(t, func(t *testing.T) {
+			disks := newSlowDisks(t)
+			c := newCluster(t, 3, defaultTiming)
+			r := c.live[c.leader()]
+			term := r.Status().Term
+			disks.set("", delay)
+			writeFor(r, 30*time.Second)
+			disks.set("", 0)
+			writeFor(r, 10*time.Second)
+			require.Equal(t, term, r.Status().Term, delay)
+		})
+	}
 }
 
 func TestLeaderHandsOverToVoterThatReachesMore(t *testing.T) {

@@ -70,7 +70,7 @@ func (rf *raftInstance) updateTimeouts() {
 			c.HeartbeatTimeout = minTimeout // raft derives the interval between heartbeats from it
 			// The lease is longer than the followers' timeout, so that the leader survives the first writes on disks
 			// that have just become slow.
-			c.LeaderLeaseTimeout = max(2*minTimeout, c.ElectionTimeout)
+			c.LeaderLeaseTimeout = max(3*minTimeout, c.ElectionTimeout)
 			c.ElectionTimeout = rf.timing.TransferTimeout() // a leader uses it for nothing else
 		}
 	})

@@ -30,7 +30,7 @@ const (
 
 const (
 	// stallDelay is how long a write can be overdue before the member reports that it is not ready.
-	stallDelay = time.Second
+	stallDelay = 500 * time.Millisecond
 	// sampleIdleFactor is how long a slow disk must be idle before it is sampled, in multiples of its last write's
 	// duration.
 	sampleIdleFactor = 4
@@ -127,9 +127,9 @@ func (m *Monitor) IsSlow(d time.Duration) bool {
 }
 
 // overdue returns by how much the oldest write in progress has exceeded the time that this disk needs. It is negative
-// if no write is overdue.
+// if no write is overdue. Two election timeouts are always allowed, so that one slow sync does not cost the leadership.
 func (m *Monitor) overdue() time.Duration {
-	return m.disk.oldestWriteAge() - max(m.cfg.ElectionTimeout, followerLatencies*m.LocalLatency())
+	return m.disk.oldestWriteAge() - max(2*m.cfg.ElectionTimeout, followerLatencies*m.LocalLatency())
 }
 
 // ErrStalled is the reason why a leader with a hung disk stops sending heartbeats.
