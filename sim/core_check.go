@@ -10,8 +10,8 @@ import (
 	"holdfast/sim/operator"
 )
 
-// The numbers of consecutive samples that count as an outage, and as a wrong health report. A health check may lag behind
-// the requests.
+// The numbers of consecutive samples that count as an outage, and as a wrong health report. A health check may lag
+// behind the requests.
 const (
 	outageSamples    = 3
 	misreportSamples = 5
@@ -31,11 +31,11 @@ func (c *core) problem(s *operator.Sample) string {
 	return ""
 }
 
-// streak returns the last of the first count consecutive samples that begin at or after the given time and satisfy a
-// condition, or nil.
-func (c *core) streak(samples []*operator.Sample, from int64, count int, holds func(*operator.Sample) bool) *operator.Sample {
+// streak looks for count consecutive samples of a member that begin at or after the given time and satisfy a condition.
+// It returns the last of them, or nil.
+func (c *core) streak(member int, from int64, count int, holds func(*operator.Sample) bool) *operator.Sample {
 	length := 0
-	for round, s := range samples {
+	for round, s := range c.samples[member] {
 		length++
 		if s == nil || c.roundAt(round) < from || !holds(s) {
 			length = 0
@@ -54,12 +54,13 @@ func (c *core) checkService() (findings []anomaly.Finding) {
 	}
 	deadline := c.disturbedAt + int64(c.within)
 	for i, m := range c.sampled {
-		last := c.streak(c.samples[i], deadline, outageSamples, func(s *operator.Sample) bool { return c.problem(s) != "" })
+		last := c.streak(i, deadline, outageSamples, func(s *operator.Sample) bool { return c.problem(s) != "" })
 		if last == nil || !c.has(m) {
 			continue
 		}
 		findings = append(findings, c.finding(m, last,
-			"%s did not serve clients in %d consecutive samples, although the majority %s has been healthy since %s and had %v to recover: %s",
+			"%s did not serve clients in %d consecutive samples, "+
+				"although the majority %s has been healthy since %s and had %v to recover: %s",
 			m.Name, outageSamples, namesOf(c.members), jepsen.Seconds(c.disturbedAt), c.within, c.problem(last)))
 	}
 	return findings
@@ -96,7 +97,7 @@ func (c *core) checkHealth() (findings []anomaly.Finding) {
 	from := c.disturbedAt + int64(c.s.w.plan.ReconnectWithin())
 	for i, m := range c.sampled {
 		for _, rule := range rules {
-			if last := c.streak(c.samples[i], from, misreportSamples, rule.holds); last != nil {
+			if last := c.streak(i, from, misreportSamples, rule.holds); last != nil {
 				findings = append(findings, c.finding(m, last, "%s %s in %d consecutive samples: %s",
 					m.Name, rule.text, misreportSamples, cmp.Or(c.problem(last), last.Ready.Error, last.Healthy.Error)))
 			}

@@ -87,6 +87,6 @@ func gradualSlowdown(n *nemesis, f *injection) (string, func()) {
 	}
 	step(min(firstDelay, f.Delay))
 	w.starvations = append(w.starvations, jepsen.Stall{From: w.Now(), To: f.ends})
-	effect := fmt.Sprintf("the latency of the %s of %s grows toward %v", f.Variant, m.Name, f.Delay.Round(time.Millisecond))
-	return effect, func() { set(0) }
+	const effect = "the latency of the %s of %s grows toward %v"
+	return fmt.Sprintf(effect, f.Variant, m.Name, f.Delay.Round(time.Millisecond)), func() { set(0) }
 }

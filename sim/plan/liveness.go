@@ -24,7 +24,8 @@ func (p *Plan) ReconnectWithin() time.Duration {
 // HandOverWithin returns the time in which a healed majority must serve again if a leader is slow or cannot commit.
 func (p *Plan) HandOverWithin() time.Duration { return 3 * p.ReconnectWithin() }
 
-// HealedAt returns the time by which all faults are healed. It is the start of the quiet period, except in liveness mode.
+// HealedAt returns the time by which all faults are healed. It is the start of the quiet period, except in liveness
+// mode.
 func (p *Plan) HealedAt() int64 {
 	if !p.LivenessMode {
 		return p.QuietAtNanos
@@ -37,8 +38,8 @@ var partialFailures = []fault.Action{
 	fault.Silence, fault.Firewall, fault.BlackHole, fault.GradualSlowdown, fault.DNSOutage,
 }
 
-// allowsLivenessMode reports whether the seed selects liveness mode. If the options specify the faults, they must include
-// a partial failure.
+// allowsLivenessMode reports whether the seed selects liveness mode. If the options specify the faults, they must
+// include a partial failure.
 func (o *Options) allowsLivenessMode() bool {
 	isPartial := func(name string) bool { return slices.Contains(partialFailures, specOf(name).Action) }
 	return (o.Faults == nil || slices.ContainsFunc(o.Faults, isPartial)) && !o.MixedVersions && !o.idle() &&
