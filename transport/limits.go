@@ -13,6 +13,8 @@ const (
 	// closed.
 	AcceptQueue = 64
 
+	// pendingPerMember is the number of connections that a member may be opening concurrently.
+	pendingPerMember = 4
 	// keepAlive is the interval between TCP keep-alive probes.
 	keepAlive = 15 * time.Second
 	// acceptBackoffMin and acceptBackoffMax bound the backoff after a failed Accept, which usually means that the

@@ -195,8 +195,7 @@ type pendingConn struct {
 	share *fair.Share[*pendingConn]
 }
 
-// awaitPreamble starts reading the preamble of c. At MaxPending, it first closes the oldest connection of the host with
-// the most pending connections.
+// awaitPreamble starts reading the preamble of c. At MaxPending, it first closes another connection.
 func (m *Mux) awaitPreamble(c net.Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -208,7 +207,7 @@ func (m *Mux) awaitPreamble(c net.Conn) {
 
 	from := fair.ClientAt(c.RemoteAddr())
 	if m.pending.Total() >= MaxPending {
-		m.evictPending(from)
+		m.evictPending()
 	}
 	pending := &pendingConn{Conn: c}
 	pending.share = m.pending.Add(from, pending, 1)
@@ -216,10 +215,13 @@ func (m *Mux) awaitPreamble(c net.Conn) {
 	go m.route(c, pending)
 }
 
-// evictPending makes room for a connection from newcomer. It closes the oldest connection of the host with the most
-// pending connections. The caller holds mu.
-func (m *Mux) evictPending(newcomer fair.Client) {
-	oldestFirst, _ := m.pending.Largest(newcomer)
+// evictPending closes the oldest connection of the host with the most pending connections. If no host has more than a
+// member needs, it closes one of the host that has waited longest instead. The caller holds mu.
+func (m *Mux) evictPending() {
+	oldestFirst, most := m.pending.Largest(fair.Client{})
+	if most <= pendingPerMember {
+		oldestFirst = m.pending.All()
+	}
 	for oldest := range oldestFirst {
 		m.pending.Remove(oldest.share)
 		oldest.Close()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"sync"
@@ -186,6 +187,34 @@ func TestMuxEvictsOldestPendingConnection(t *testing.T) {
 			require.NoError(t, c.SetReadDeadline(time.Now().Add(time.Millisecond)))
 			_, err := c.Read(make([]byte, 1))
 			require.Equal(t, i <= surplus, errors.Is(err, io.EOF), "connection %d", i)
+		}
+	})
+}
+
+// A member opens the two connections of a link together, and thus has more than each host of a widespread flood.
+func TestMuxKeepsConcurrentConnectionsOfMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, mux := newMux(t)
+		defer mux.Close()
+		dial := func(host string) net.Conn {
+			c, err := m.Host(host).Dial(t.Context(), "n1:2380")
+			require.NoError(t, err)
+			t.Cleanup(func() { c.Close() })
+			synctest.Wait()
+			return c
+		}
+		for i := range MaxPending {
+			dial(fmt.Sprint("early", i))
+		}
+		member := []net.Conn{dial("n2"), dial("n2")}
+		for i := range MaxPending / 2 {
+			dial(fmt.Sprint("late", i))
+		}
+		for _, c := range member {
+			_, err := c.Write(appendPreamble(nil, ProtoLink, ClusterIdentity{}))
+			require.NoError(t, err)
+			_, err = readPreambleResponse(c, ClusterIdentity{})
+			require.NoError(t, err)
 		}
 	})
 }

@@ -96,13 +96,9 @@ var peerFamilies = slices.Concat([]family{
 			links := &s.member.Links
 			return node.Gauge{Now: links.InboundConns, Limit: link.MaxInboundConns, Rejected: links.RejectedConns}
 		}),
-	bounded("holdfast_peer_link_inbound", "bytes", "Memory used by requests from other members.",
+	bounded("holdfast_peer_link_buffered", "bytes", "Memory used by messages to and from other members.",
 		func(s *scrape) node.Gauge {
-			return node.Gauge{Now: s.member.Links.InboundBytes, Limit: link.MaxInboundBytes}
-		}),
-	bounded("holdfast_peer_link_backlog", "bytes", "Size of the largest backlog of unsent messages to another member.",
-		func(s *scrape) node.Gauge {
-			return node.Gauge{Now: s.member.Links.UnsentBytes, Limit: link.MaxUnsentBytes}
+			return node.Gauge{Now: s.member.Links.BufferedBytes, Limit: link.MaxBufferedBytes}
 		}),
 	bounded("holdfast_peer_pending_connections", "", "Number of peer connections waiting for the protocol handshake.",
 		func(s *scrape) node.Gauge {

@@ -5,7 +5,7 @@
 // # Lanes
 //
 // A link consists of two connections, called lanes. Entries, snapshots, forwarded commands and all other large messages
-// use the bulk lane, so that they cannot delay the heartbeats and votes on the control lane. Messages on one lane arrive
+// use the bulk lane, so that the heartbeats and votes on the control lane never queue behind them. Messages on one lane arrive
 // in order.
 //
 // # Partial failures

@@ -38,10 +38,11 @@ const (
 	kindError = responseBit
 )
 
-// isBulk reports whether messages of this kind use the bulk lane even if they are small, which keeps them in order.
+// isBulk reports whether messages of this kind use the bulk lane even if they are small, which keeps them in order. A
+// follower's acknowledgments do not, because they must not wait behind the commands that it forwards.
 func (k Kind) isBulk() bool {
-	switch k &^ responseBit {
-	case KindAppend, KindInstall, KindChunk, KindPropose, KindCommitNotice:
+	switch k {
+	case KindAppend, KindInstall, KindChunk, KindPropose, KindPropose | responseBit, KindCommitNotice:
 		return true
 	}
 	return false

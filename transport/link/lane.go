@@ -1,7 +1,6 @@
 package link
 
 import (
-	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -13,13 +12,10 @@ const (
 	bulkLane    = 1
 )
 
-var errUnsent = errors.New("the peer is not reading, and too much data is queued")
-
 // lane is one connection of a link.
 type lane struct {
+	link *Link
 	conn net.Conn
-	// onResume is called when data arrives on a stalled lane.
-	onResume func()
 
 	// received is set by each read, and sent by each request or response. Both are cleared at each tick.
 	received, sent atomic.Bool
@@ -34,8 +30,8 @@ type lane struct {
 	closing bool   // the connection is closed once the queue is empty
 }
 
-func newLane(conn net.Conn, onResume func()) *lane {
-	ln := &lane{conn: conn, onResume: onResume}
+func newLane(l *Link, conn net.Conn) *lane {
+	ln := &lane{link: l, conn: conn}
 	ln.wake.L = &ln.mu
 	return ln
 }
@@ -46,7 +42,7 @@ func (ln *lane) Read(p []byte) (int, error) {
 	if n > 0 {
 		ln.received.Store(true)
 		if ln.stalled.CompareAndSwap(true, false) {
-			ln.onResume()
+			ln.link.m.resumed()
 		}
 	}
 	return n, err
@@ -56,12 +52,10 @@ func (ln *lane) Read(p []byte) (int, error) {
 func (ln *lane) enqueue(f frame) error {
 	ln.mu.Lock()
 	defer ln.mu.Unlock()
-	switch {
-	case ln.closing:
+	if ln.closing {
 		return ErrClosed
-	case len(ln.queue) > MaxUnsentBytes:
-		return errUnsent
 	}
+	ln.link.addBuffered(HeaderBytes + len(f.payload))
 	ln.queue = f.append(ln.queue)
 	ln.wake.Signal()
 	return nil
@@ -92,11 +86,22 @@ func (ln *lane) write() {
 			ln.close()
 			return
 		}
-		if _, err := ln.conn.Write(batch); err != nil {
+		_, err := ln.conn.Write(batch)
+		ln.link.addBuffered(-len(batch))
+		if err != nil {
 			ln.finish() // the reader receives the last responses, and then fails too
+			ln.discard()
 			return
 		}
 	}
+}
+
+// discard drops the frames that are still queued on a finished lane.
+func (ln *lane) discard() {
+	ln.mu.Lock()
+	defer ln.mu.Unlock()
+	ln.link.addBuffered(-len(ln.queue))
+	ln.queue = nil
 }
 
 // finish makes write close the connection after the queued frames.

@@ -9,12 +9,11 @@ const (
 	// MaxInboundConns is the maximum number of accepted connections. It allows for two links to each member of the
 	// largest cluster.
 	MaxInboundConns = 256
-	// MaxInboundBytes is the maximum total size of the frames that are being read and the requests that await a response.
-	MaxInboundBytes = 256 << 20
-	// MaxUnsentBytes is the maximum size of the frames that are queued on one lane.
-	MaxUnsentBytes = 256 << 20
+	// MaxBufferedBytes is the maximum total size of the frames that are being read or wait to be sent, and of the requests
+	// that await a response. Beyond it, the link that holds the most is closed.
+	MaxBufferedBytes = 384 << 20
 
-	// requestBytes is added to the size of each request, so that MaxInboundBytes also limits their number.
+	// requestBytes is added to the size of each request, so that MaxBufferedBytes also limits their number.
 	requestBytes = 1 << 10
 	// maxControlBytes is the maximum size of a payload on the control lane.
 	maxControlBytes = 4 << 10

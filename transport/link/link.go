@@ -27,7 +27,7 @@ var (
 	// ErrStalled means that a lane of the link has gone silent.
 	ErrStalled = errors.New("the peer has stopped responding on an open connection")
 
-	errInbound = errors.New("the requests from peers use too much memory")
+	errMemory = errors.New("the messages to and from the peer use too much memory")
 )
 
 // Link connects this process to one other process. Its methods are safe for concurrent use.
@@ -46,6 +46,7 @@ type Link struct {
 	roundTrips latency.Estimator
 	// unusedTicks counts the ticks without calls in either direction. Only the manager's loop uses it.
 	unusedTicks int
+	buffered    atomic.Int64 // the link's share of MaxBufferedBytes
 	serving     atomic.Int64 // number of inbound requests that await a response
 
 	mu       sync.Mutex
@@ -148,7 +149,7 @@ func (l *Link) Notify(kind Kind, payload []byte) {
 	_ = l.send(frame{kind: kind, payload: payload}) // the manager reports a failed link
 }
 
-// send queues a request or a response on its lane. A full queue closes the link.
+// send queues a request or a response on its lane.
 func (l *Link) send(f frame) error {
 	if len(f.payload) > MaxPayloadBytes {
 		return fmt.Errorf("a message of %d bytes %w", len(f.payload), ErrTooLarge)
@@ -159,10 +160,14 @@ func (l *Link) send(f frame) error {
 	}
 	ln.sent.Store(true)
 	err := ln.enqueue(f)
-	if errors.Is(err, errUnsent) {
-		l.close(err)
-	}
+	l.m.limitMemory()
 	return err
+}
+
+// addBuffered changes the link's use of MaxBufferedBytes.
+func (l *Link) addBuffered(n int) {
+	l.buffered.Add(int64(n))
+	l.m.buffered.Add(int64(n))
 }
 
 // Done returns a channel that is closed when the response has arrived or the link has failed.
@@ -214,7 +219,7 @@ type Request struct {
 	Payload []byte
 
 	number   uint32
-	reserved int // the request's share of MaxInboundBytes
+	reserved int // the request's share of MaxBufferedBytes
 }
 
 // Go runs f on a new goroutine, which [Manager.Close] waits for. Only the handler itself may call it.
@@ -239,7 +244,7 @@ func (r *Request) finish(kind Kind, payload []byte) {
 	if r.number != 0 {
 		_ = r.Link.send(frame{kind: kind, number: r.number, payload: payload}) // the caller sees the link fail
 	}
-	r.Link.m.inboundBytes.Add(-int64(r.reserved))
+	r.Link.addBuffered(-r.reserved)
 	r.Link.serving.Add(-1)
 }
 
@@ -271,13 +276,14 @@ func (l *Link) read(ln *lane, maxBytes int) error {
 	reserved := 0
 	reserve := func(n int) error {
 		reserved += n
-		if l.m.inboundBytes.Add(int64(n)) > MaxInboundBytes {
-			return errInbound
+		l.addBuffered(n)
+		if l.m.limitMemory() == l {
+			return errMemory
 		}
 		return nil
 	}
 	release := func() {
-		l.m.inboundBytes.Add(-int64(reserved))
+		l.addBuffered(-reserved)
 		reserved = 0
 	}
 	defer release()

@@ -118,10 +118,10 @@ func TestNotificationGetsNoResponse(t *testing.T) {
 		p.ab.Notify(heldKind, []byte("text"))
 		r := <-p.b.held
 		require.Equal(t, "text", string(r.Payload))
-		require.EqualValues(t, requestBytes+len("text"), p.b.Stats().InboundBytes)
+		require.EqualValues(t, requestBytes+len("text"), p.b.Stats().BufferedBytes)
 		r.Respond([]byte("ignored"))
 		require.False(t, p.ba.lanes[controlLane].sent.Load())
-		require.Zero(t, p.b.Stats().InboundBytes)
+		require.Zero(t, p.b.Stats().BufferedBytes)
 	})
 }
 
@@ -174,41 +174,49 @@ func TestPayloadSizeIsLimited(t *testing.T) {
 	}
 }
 
-func TestInboundBytesAreLimited(t *testing.T) {
+// fill pretends that a link holds n more bytes, until the test ends.
+func fill(t *testing.T, l *Link, n int) {
+	l.addBuffered(n)
+	t.Cleanup(func() { l.addBuffered(-n) })
+}
+
+func TestRequestsCountTowardMemoryLimit(t *testing.T) {
 	for name, sizes := range map[string][]int{"one large": {4 * requestBytes}, "many empty": {0, 0, 0, 0}} {
 		run(t, name, func(t *testing.T) {
 			p := newPair(t)
-			const others = MaxInboundBytes - 3*requestBytes
-			p.b.inboundBytes.Add(others)
-			defer p.b.inboundBytes.Add(-others)
+			fill(t, p.ba, MaxBufferedBytes-3*requestBytes)
 			for _, size := range sizes {
 				p.ab.Notify(heldBulkKind, make([]byte, size))
 			}
 			synctest.Wait()
 			require.Len(t, p.b.held, len(sizes)-1)
-			require.ErrorIs(t, context.Cause(p.ba.ctx), errInbound)
+			require.ErrorIs(t, context.Cause(p.ba.ctx), errMemory)
 		})
 	}
 }
 
-func TestUnsentBytesAreLimited(t *testing.T) {
+func TestUnsentFramesCountTowardMemoryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
 		p.network.Cut("a", "b")
+		fill(t, p.ab, MaxBufferedBytes-2<<20)
 		first := start(t, p.ab, bulkKind, make([]byte, 1<<20))
 		synctest.Wait() // the write blocks
 		p.ab.Notify(bulkKind, nil)
 		require.Equal(t, HeaderBytes, p.ab.UnsentBytes())
-		require.EqualValues(t, HeaderBytes, p.a.Stats().UnsentBytes)
 
-		ln := p.ab.lanes[bulkLane]
-		ln.mu.Lock()
-		ln.queue = make([]byte, MaxUnsentBytes+1) // untouched memory is cheap
-		ln.mu.Unlock()
-		_, err := p.ab.Start(bulkKind, nil)
-		require.ErrorIs(t, err, errUnsent)
-		_, err = first.Wait(t.Context())
-		require.ErrorIs(t, err, errUnsent)
+		p.ab.Notify(bulkKind, make([]byte, 1<<20))
+		_, err := first.Wait(t.Context())
+		require.ErrorIs(t, err, errMemory)
+	})
+}
+
+func TestMemoryLimitClosesLargestLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		fill(t, p.ba, MaxBufferedBytes)
+		requireWorks(t, startMember(t, p.network, "c").get(t, addrB))
+		require.ErrorIs(t, context.Cause(p.ba.ctx), errMemory)
 	})
 }
 

@@ -29,10 +29,10 @@ const (
 	addrB = "b:2380"
 	// A member responds to these kinds with the request's payload.
 	controlKind = KindHeartbeat
-	bulkKind    = KindAppend
+	bulkKind    = KindPropose
 	// A member leaves it to the test to respond to these kinds.
 	heldKind     = KindVote
-	heldBulkKind = KindPropose
+	heldBulkKind = KindAppend
 	// settle is long enough for any link to stall, and for a redundant one to be closed.
 	settle = 10 * tick
 )
@@ -90,7 +90,7 @@ func newMember(t *testing.T, network *transporttest.Memory, host, id string, pee
 			(<-m.held).Respond(nil)
 		}
 		stats := m.Stats()
-		require.Zero(t, stats.InboundConns+stats.InboundBytes+stats.UnsentBytes, "%+v", stats)
+		require.Zero(t, stats.InboundConns+stats.BufferedBytes, "%+v", stats)
 	})
 	return m
 }

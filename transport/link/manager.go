@@ -25,16 +25,21 @@ var ErrOtherProcess = errors.New("another process responds at the address")
 // errUnused closes a link that is no longer needed.
 var errUnused = fmt.Errorf("%w because it was not in use", ErrClosed)
 
-// Config configures a [Manager]. The functions must be safe for concurrent use, and only Dial may block.
+// Config configures a [Manager]. The functions must be safe for concurrent use, and must not block unless noted.
 type Config struct {
 	// MemberID and Addr are this member's ID and advertised host:port, at most 512 bytes each.
 	MemberID, Addr string
 	// Mux is this member's peer port, and holds its cluster identity.
 	Mux *transport.Mux
-	// Dial opens a [transport.ProtoLink] connection. It must return when ctx is done.
+	// Dial opens a [transport.ProtoLink] connection. It may block until ctx is done.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Peers, if not nil, returns the addresses to which links are kept even while they are idle.
 	Peers func() []string
+	// Verified maps addresses to the processes that an earlier manager found there. SaveVerified, if not nil, is called
+	// with the current table soon after it has changed, and may block. A member that restarts can then still use the links
+	// from peers that it can no longer dial.
+	Verified     map[string]uint64
+	SaveVerified func(map[string]uint64)
 	// OnDisconnect, if not nil, is called when the last working link to a process is closed.
 	OnDisconnect func(memberID string)
 	// OnError, if not nil, is called when a link or an inbound handshake fails, unless the peer simply closed it.
@@ -56,7 +61,7 @@ type Manager struct {
 	cancel, closeNow context.CancelFunc
 	wg               sync.WaitGroup
 
-	inboundConns, inboundBytes        atomic.Int64
+	inboundConns, buffered            atomic.Int64
 	rejectedConns, corrupted, stalled atomic.Uint64
 
 	mu         sync.Mutex
@@ -102,6 +107,9 @@ func NewManager(cfg Config) *Manager {
 		halves:    map[linkKey]*halfLink{},
 		changed:   make(chan struct{}),
 	}
+	for addr, process := range cfg.Verified {
+		m.addressOf(addr).process = process
+	}
 	m.closed, m.closeNow = context.WithCancel(context.Background())
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.Handle(kindEcho, func(r *Request) { r.Respond(nil) })
@@ -117,7 +125,28 @@ func (m *Manager) Start() {
 	close(m.started)
 	m.wg.Go(m.accept)
 	m.wg.Go(func() { m.repeat(tick, m.maintain) })
-	m.wg.Go(func() { m.repeat(recheckInterval, m.recheck) }) // it may read files, which must not delay the pings
+	m.wg.Go(func() { // these steps use files, which must not delay the pings
+		m.repeat(recheckInterval, func() {
+			m.recheck()
+			m.saveVerified()
+		})
+	})
+}
+
+// saveVerified calls Config.SaveVerified if the table has changed.
+func (m *Manager) saveVerified() {
+	verified := map[string]uint64{}
+	m.mu.Lock()
+	for addr, a := range m.addresses {
+		if a.process != 0 {
+			verified[addr] = a.process
+		}
+	}
+	m.mu.Unlock()
+	if m.cfg.SaveVerified != nil && !maps.Equal(verified, m.cfg.Verified) {
+		m.cfg.Verified = verified
+		m.cfg.SaveVerified(verified)
+	}
 }
 
 // repeat calls f now and at every interval, until the manager is closed.
@@ -387,7 +416,7 @@ func (m *Manager) add(lanes [2]handshake, dialed string) *Link {
 	l.identity.Store(&l.peer.Identity)
 	l.roundTrips.Observe(time.Now().Add(-lanes[controlLane].took), time.Now())
 	for i, h := range lanes {
-		l.lanes[i] = newLane(h.conn, m.resumed)
+		l.lanes[i] = newLane(l, h.conn)
 	}
 
 	m.mu.Lock()
@@ -429,6 +458,27 @@ func (m *Manager) setProcess(addr string, process uint64) (obsolete []*Link) {
 	}
 	a.process = process
 	return obsolete
+}
+
+// limitMemory enforces MaxBufferedBytes, and returns the link that it has closed, if any.
+func (m *Manager) limitMemory() *Link {
+	if m.buffered.Load() <= MaxBufferedBytes {
+		return nil
+	}
+	// Links that are closed already will release their memory soon.
+	var largest *Link
+	var total int64
+	for _, l := range m.snapshot() {
+		total += l.buffered.Load()
+		if largest == nil || l.buffered.Load() > largest.buffered.Load() {
+			largest = l
+		}
+	}
+	if total <= MaxBufferedBytes {
+		return nil
+	}
+	largest.close(errMemory)
+	return largest
 }
 
 // resumed is called when a stalled lane receives data.
@@ -534,27 +584,21 @@ func (m *Manager) obsolete(l *Link, peers []string) error {
 type Stats struct {
 	// InboundConns counts the accepted connections, and RejectedConns those that exceeded [MaxInboundConns].
 	InboundConns, RejectedConns uint64
-	// InboundBytes is the use of [MaxInboundBytes], and UnsentBytes the highest use of [MaxUnsentBytes].
-	InboundBytes, UnsentBytes uint64
+	// BufferedBytes is the use of [MaxBufferedBytes].
+	BufferedBytes uint64
 	// Corrupted and Stalled count the links that were closed because of [ErrFrame] and [ErrStalled].
 	Corrupted, Stalled uint64
 }
 
 // Stats returns the current statistics.
 func (m *Manager) Stats() Stats {
-	s := Stats{
+	return Stats{
 		InboundConns:  uint64(m.inboundConns.Load()),
 		RejectedConns: m.rejectedConns.Load(),
-		InboundBytes:  uint64(m.inboundBytes.Load()),
+		BufferedBytes: uint64(m.buffered.Load()),
 		Corrupted:     m.corrupted.Load(),
 		Stalled:       m.stalled.Load(),
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, l := range m.links {
-		s.UnsentBytes = max(s.UnsentBytes, uint64(l.UnsentBytes()))
-	}
-	return s
 }
 
 // count counts a link or a handshake that failed.

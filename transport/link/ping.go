@@ -65,7 +65,7 @@ func (l *Link) sendPing(ln *lane) {
 		l.echo = echo{}
 	}
 	payload, _ := binary.Append(nil, binary.LittleEndian, &p) // cannot fail: all fields have a fixed size
-	_ = ln.enqueue(frame{kind: kindPing, payload: payload})   // a lane that is full or closed needs no ping
+	_ = ln.enqueue(frame{kind: kindPing, payload: payload})   // a lane that is closed needs no ping
 }
 
 // receivePing records the peer's identity and the round-trip time. It returns an error if the link must be closed.

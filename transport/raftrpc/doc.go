@@ -14,9 +14,8 @@
 //   - A request is sent only to the server with the target's ID, and accepted only from the server with the sender's.
 //   - A vote is tied to the candidate's ID, not to its address ([Qualify]).
 //   - A server that has missed a learner's promotion can still vote for it (eligibleID).
-//   - Only raft retries failed requests, with one exception: a failed AppendEntries is
-//     resent without entries until the peer responds
-//     (resendAppend). Every response that raft sees comes from the peer; a suppressed
+//   - Only raft retries failed requests, with one exception: a failed AppendEntries is resent without entries
+//     until the peer responds (resendAppend). Every response that raft sees comes from the peer; a suppressed
 //     heartbeat is backed by a recent response to another request.
 //   - The latency of each peer is measured and reported in both directions, so that timeouts can
 //     follow it ([latencyTable]).

@@ -148,7 +148,7 @@ func hasMoreData(r io.Reader) bool {
 // The snapshot's last index must be strictly greater than the state machine's applied index. After an install, a
 // follower may have acknowledged entries that it has not applied yet, and repeating the install would delete them.
 //
-// The applied index is read while raft is handling no other RPC. A leader sends its requests in order, so the install
+// The applied index is read while raft is handling no other RPC. A leader waits for the response, so the install
 // is applied before any later request is handled.
 func (it *instanceTransport) receiveInstall(
 	req *raft.InstallSnapshotRequest, body *bodyReader, timeout time.Duration,

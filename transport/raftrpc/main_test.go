@@ -44,7 +44,7 @@ func newLinks(t testing.TB, network transport.Network, port net.Listener, id str
 	t.Cleanup(func() {
 		links.Close()
 		require.NoError(t, mux.Close())
-		require.Zero(t, links.Stats().InboundBytes, "every request gets a response")
+		require.Zero(t, links.Stats().BufferedBytes, "every request gets a response")
 	})
 	return links
 }

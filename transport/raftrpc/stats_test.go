@@ -23,7 +23,7 @@ func TestStatsCountRPCTraffic(t *testing.T) {
 			require.NoError(t, err)
 			_, err = p.append(entries(1, uint64(i), "0123456789"))
 			require.NoError(t, err)
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(DefaultHeartbeatTimeout / suppressDivisor)
 		}
 		vote := &raft.RequestVoteRequest{RPCHeader: headerOf("s1"), Term: 1}
 		require.NoError(t, p.h.RequestVote("s2", "s2:2380", vote, new(raft.RequestVoteResponse)))

@@ -23,9 +23,11 @@ const (
 	handoverChecks = 6
 	// slowerFactor is how many times longer a slow leader must take for a commit than its successor would.
 	slowerFactor = 4
-	// holdOff is how long a member that has handed over lets the others campaign first, and holdOffTimeouts is their head
-	// start in election timeouts.
-	holdOff         = time.Minute
+	// minHoldOff and maxHoldOff bound how long an unfit leader lets the other voters go first. The time doubles if it
+	// is soon unfit again, because a leader can also be slow because of its load, which follows the leadership.
+	minHoldOff = time.Minute
+	maxHoldOff = time.Hour
+	// holdOffTimeouts is the head start of the other voters in an election, in election timeouts.
 	holdOffTimeouts = 6
 	// noQuorum is the commit time of a voter that has no quorum.
 	noQuorum = time.Duration(math.MaxInt64)
@@ -39,6 +41,8 @@ type condition struct {
 	Local time.Duration
 	// RoundTrips holds the round-trip time to each other voter to which it has a working link, keyed by member ID.
 	RoundTrips map[uint64]time.Duration
+	// HoldingOff is set if the voter was recently an unfit leader.
+	HoldingOff bool
 }
 
 var conditionMethod = peer.Method[struct{}, condition]{Service: members.Service, Name: "condition"}
@@ -92,10 +96,12 @@ func (c *comparison) choose(stuck bool, isSlow func(time.Duration) bool) (best v
 		switch {
 		case stuck && without != noQuorum:
 			v.reason = "this member cannot commit entries"
+		case theirs.HoldingOff && !isSlow(c.conditions[c.leader].Local): // all voters have the same disk load
+			continue
 		case own != noQuorum && isSlow(own) && without < own/slowerFactor:
 			v.reason = fmt.Sprintf("a commit takes %v on this member, and would take %v there",
 				own.Round(time.Millisecond), without.Round(time.Millisecond))
-		case len(theirs.RoundTrips) > ownReach && (!isSlow(with) || with/2 <= own): // or it would hand back
+		case len(theirs.RoundTrips) > ownReach && (!isSlow(with) || with/2 <= own): // a much slower one would not stay
 			v.reason = fmt.Sprintf("it is connected to %d voters, and this member to %d", len(theirs.RoundTrips), ownReach)
 			v.unfit = false
 		default:
@@ -118,10 +124,16 @@ type handover struct {
 
 	// waitingSince is when the leader's commit index last advanced, or nil if no entry is waiting to be committed.
 	waitingSince atomic.Pointer[time.Time]
-	lastCommit   uint64 // used only by run
-	// resignedTerm is the last term in which this member was an unfit leader, and resignedAt is when it found that out.
-	resignedTerm atomic.Uint64
-	resignedAt   atomic.Pointer[time.Time]
+	// lastCommit and lastFailures are the commit index and the number of failed appends at that time. Only run uses them.
+	lastCommit, lastFailures uint64
+	resigned                 atomic.Pointer[resignation] // the latest, or nil
+}
+
+// resignation records that this member was an unfit leader.
+type resignation struct {
+	term    uint64
+	at      time.Time
+	holdOff time.Duration
 }
 
 // run checks the leader periodically until ctx is done.
@@ -151,8 +163,16 @@ func (h *handover) trackCommits(rf *raftInstance) {
 		h.waitingSince.Store(nil)
 	case commit != h.lastCommit || h.waitingSince.Load() == nil:
 		h.waitingSince.Store(new(time.Now()))
+		h.lastFailures = h.failedAppends()
 	}
 	h.lastCommit = commit
+}
+
+func (h *handover) failedAppends() (total uint64) {
+	for _, follower := range h.roster.Transport.PeerStats() {
+		total += follower.Fail
+	}
+	return total
 }
 
 // stuckFor returns how long this leader has been unable to commit, or 0 if that is less than a request may take.
@@ -171,7 +191,8 @@ func (h *handover) check(ctx context.Context) verdict {
 	}
 	own := h.ownCondition(h.timing.TypicalLocalLatency())
 	c := comparison{leader: h.cfg.ID, voters: h.roster.Voters(), conditions: map[uint64]condition{h.cfg.ID: own}}
-	stuck := h.stuckFor() > 0
+	// Without a failure, a large entry is still on its way over a slow network.
+	stuck := h.stuckFor() > 0 && h.failedAppends() > h.lastFailures
 	reachesAll := len(own.RoundTrips) >= len(c.voters)-1
 	if !stuck && reachesAll && !h.timing.IsSlow(c.commitTime(c.leader, 0)) {
 		return verdict{}
@@ -205,7 +226,7 @@ func (h *handover) serveCondition(context.Context, peer.Caller, struct{}) (condi
 }
 
 func (h *handover) ownCondition(local time.Duration) condition {
-	own := condition{Local: local, RoundTrips: map[uint64]time.Duration{}}
+	own := condition{Local: local, RoundTrips: map[uint64]time.Duration{}, HoldingOff: h.holdsOff()}
 	for _, voter := range h.roster.Voters() {
 		if l := h.linkTo(voter); l != nil {
 			own.RoundTrips[voter.ID] = l.RoundTrip()
@@ -240,16 +261,26 @@ func (h *handover) handOver(term uint64, v verdict) {
 	if err != nil {
 		h.cfg.Log.Warnf("transfer leadership to %s: %v", successor.ID, err)
 	}
-	if v.unfit {
-		h.resignedAt.Store(new(time.Now()))
-		h.resignedTerm.Store(term)
+	if !v.unfit {
+		return
 	}
+	next := &resignation{term: term, at: time.Now(), holdOff: minHoldOff}
+	if last := h.resigned.Load(); last != nil && time.Since(last.at) < 2*last.holdOff {
+		next.holdOff = min(2*last.holdOff, maxHoldOff)
+	}
+	h.resigned.Store(next)
+}
+
+// holdsOff reports whether this member was recently an unfit leader.
+func (h *handover) holdsOff() bool {
+	last := h.resigned.Load()
+	return last != nil && time.Since(last.at) < last.holdOff
 }
 
 // checkAppend makes an unfit leader stop sending heartbeats if its transfer has failed, so that the others hold an
 // election. A transfer needs a successor that has received all entries, which may be the very problem.
 func (h *handover) checkAppend() error {
-	if resigned := h.resignedTerm.Load(); resigned != 0 && resigned == h.raft.term() {
+	if last := h.resigned.Load(); last != nil && last.term == h.raft.term() {
 		return errHandedOver
 	}
 	return h.timing.CheckAppend()
@@ -258,11 +289,7 @@ func (h *handover) checkAppend() error {
 // checkPreVote gives the other voters a head start after this member was an unfit leader. It campaigns if they elect no
 // leader, or if a leader transfers to it, which skips the pre-vote.
 func (h *handover) checkPreVote() error {
-	resignedAt := h.resignedAt.Load()
-	if resignedAt == nil || time.Since(*resignedAt) > holdOff {
-		return nil
-	}
-	if time.Since(h.raft.Load().LastContact()) < holdOffTimeouts*h.timing.ElectionTimeout() {
+	if h.holdsOff() && time.Since(h.raft.Load().LastContact()) < holdOffTimeouts*h.timing.ElectionTimeout() {
 		return errHandedOver
 	}
 	return nil

@@ -50,6 +50,11 @@ func TestChooseSuccessor(t *testing.T) {
 		{name: "a quorum needs the stuck leader", conditions: thirdIsDown, stuck: true},
 		{name: "a voter reaches more", conditions: chain(ms), successor: 2},
 		{name: "a slow voter that the leader needs anyway reaches more", conditions: chain(time.Second), successor: 2},
+		{name: "the others were slow leaders too", conditions: map[uint64]condition{
+			1: {RoundTrips: roundTrips{2: 400 * ms, 3: 400 * ms}},
+			2: {RoundTrips: roundTrips{1: 400 * ms, 3: ms}, HoldingOff: true},
+			3: {RoundTrips: roundTrips{1: 400 * ms, 2: ms}, HoldingOff: true},
+		}},
 		{name: "the leader is distant", successor: 2, unfit: true, conditions: map[uint64]condition{
 			1: {RoundTrips: roundTrips{2: 400 * ms, 3: 400 * ms}},
 			2: {RoundTrips: roundTrips{1: 400 * ms, 3: ms}},
@@ -170,8 +175,8 @@ type networkFaults struct {
 	maxBytes atomic.Int64
 	// silenced counts how often all existing connections to or from the member have gone silent.
 	silenced atomic.Int64
-	// noDials makes all dials by any member fail.
-	noDials atomic.Bool
+	// noDials makes all dials by any member fail, and blocked only those to the member.
+	noDials, blocked atomic.Bool
 }
 
 func newFaultyCluster(t *testing.T) (c *testCluster, faults *networkFaults, followers []*Replica) {
@@ -188,7 +193,7 @@ func newFaultyCluster(t *testing.T) (c *testCluster, faults *networkFaults, foll
 }
 
 func (n faultyNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	if n.faults.noDials.Load() {
+	if n.faults.noDials.Load() || n.faults.blocked.Load() && n.faults.addr.Load() == addr {
 		return nil, &net.DNSError{Err: "server misbehaving", Name: addr}
 	}
 	conn, err := n.Network.Dial(ctx, addr)
@@ -259,6 +264,22 @@ func TestElectionNeedsNoDial(t *testing.T) {
 		c.stop(c.leader())
 		time.Sleep(5 * time.Second)
 		requireServes(t, followers...)
+	})
+}
+
+// A member that restarts still recognizes a peer that it can no longer dial.
+func TestVerificationSurvivesRestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, faults, _ := newFaultyCluster(t)
+		leader := c.leader()
+		blocked, restarted := (leader+1)%3, (leader+2)%3
+		faults.addr.Store(c.peers[blocked].Addr)
+		faults.blocked.Store(true)
+		c.stop(restarted)
+		c.start(restarted)
+		c.stop(leader)
+		time.Sleep(5 * time.Second)
+		requireServes(t, c.live[blocked], c.live[restarted])
 	})
 }
 

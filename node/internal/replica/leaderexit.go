@@ -27,11 +27,13 @@ type exitDetector struct {
 	timing      *timing.Monitor
 	roster      *members.Roster
 	stores      *stores
+	handover    *handover
 	wg          *sync.WaitGroup
 	disconnects atomic.Int64 // counted from the start of the check in progress; 0 if there is none
 }
 
-// onDisconnect is called when the last link to a member is closed. If the leader's process has exited, the voters need not wait for the election timeout.
+// onDisconnect is called when the last link to a member is closed. If the leader's process has exited, the voters need
+// not wait for the election timeout.
 //
 // raft would wait for one election timeout, and then for a second voter to time out, because a voter
 // denies votes while it has a leader. When a process exits, however, the operating system closes its
@@ -76,6 +78,9 @@ func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.Server)
 	}
 	defer d.disconnects.Store(0)
 
+	if d.handover.holdsOff() {
+		rank = len(d.roster.Voters())
+	}
 	if _, id := rf.LeaderWithID(); id == "" {
 		rank = max(rank, 1) // an election is in progress, and may succeed without this member's vote
 	}

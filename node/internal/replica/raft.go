@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -151,24 +150,6 @@ func (r *Replica) observeRaft(rf *raftInstance) <-chan raft.Observation {
 	leaderChanges := make(chan raft.Observation, 16)
 	rf.RegisterObserver(raft.NewObserver(leaderChanges, false /* blocking */, filter))
 	return leaderChanges
-}
-
-// linkedPeers returns the addresses to which this member keeps a link: those of the other members, or the configured
-// peers if it has no configuration yet. The leader may have joined or moved since the last configuration in the log.
-func (r *Replica) linkedPeers() (addrs []string) {
-	servers := r.raft.servers()
-	for _, s := range servers {
-		if members.MemberID(s.ID) != r.cfg.ID {
-			addrs = append(addrs, string(r.addresses.Locate(s.ID, s.Address)))
-		}
-	}
-	if len(servers) == 0 {
-		addrs = slices.DeleteFunc(slices.Clone(r.cfg.Peers), func(addr string) bool { return addr == r.cfg.Addr })
-	}
-	if leader, isSelf := r.leader.addr(); leader != "" && !isSelf {
-		addrs = append(addrs, leader)
-	}
-	return addrs
 }
 
 // electSoleVoter makes a sole voter campaign immediately, since there can be no other leader.

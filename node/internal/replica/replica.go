@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"sync"
 	"time"
 
@@ -15,7 +14,6 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/timing"
 	"holdfast/transport/latency"
-	"holdfast/transport/link"
 	"holdfast/transport/peer"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
@@ -197,19 +195,6 @@ func (r *Replica) checkMembership(leaderless int) bool {
 	return true
 }
 
-// connectLinks creates the manager of the links. It calls back into the other components only after it has been started.
-func (r *Replica) connectLinks() {
-	r.cfg.links = link.NewManager(link.Config{
-		MemberID:     string(members.ServerID(r.cfg.ID)),
-		Addr:         r.cfg.Addr,
-		Mux:          r.cfg.Mux,
-		Dial:         func(ctx context.Context, addr string) (net.Conn, error) { return r.peers.Dial(ctx, addr) },
-		Peers:        r.linkedPeers,
-		OnDisconnect: func(id string) { r.exits.onDisconnect(raft.ServerID(id)) },
-		OnError:      func(peer net.Addr, cause error) { r.peers.LogFailedLink(peer, cause) },
-	})
-}
-
 // connectMembership creates the components that the transport depends on.
 func (r *Replica) connectMembership() {
 	cfg := &r.cfg
@@ -282,13 +267,14 @@ func (r *Replica) connectBackgroundWork() {
 // connectTransport creates the raft transport, and hands it to the components that were created before it.
 func (r *Replica) connectTransport() (err error) {
 	r.exits = &exitDetector{
-		ctx:    r.ctx,
-		cfg:    &r.cfg,
-		raft:   &r.raft,
-		timing: r.timing,
-		roster: r.roster,
-		stores: r.stores,
-		wg:     &r.wg,
+		ctx:      r.ctx,
+		cfg:      &r.cfg,
+		raft:     &r.raft,
+		timing:   r.timing,
+		roster:   r.roster,
+		stores:   r.stores,
+		handover: r.handover,
+		wg:       &r.wg,
 	}
 	r.transport, err = raftrpc.New(raftrpc.Config{
 		LocalID:          members.ServerID(r.cfg.ID),

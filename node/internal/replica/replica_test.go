@@ -218,7 +218,8 @@ func TestLogSizeTriggersSnapshot(t *testing.T) {
 // raft sends a request to an idle follower after one to two commit timeouts.
 func TestIdleFollowerIsContactedRegularly(t *testing.T) {
 	r := &Replica{cfg: Config{ElectionTimeout: 5 * time.Second, HeartbeatInterval: time.Second}}
-	require.Equal(t, r.cfg.HeartbeatInterval, 2*r.raftConfig(nil).CommitTimeout)
+	average := r.raftConfig(nil).CommitTimeout * 3 / 2
+	require.Equal(t, r.cfg.HeartbeatInterval, average.Round(time.Millisecond))
 }
 
 // A log that is short but slow to replay triggers a snapshot.
