@@ -19,6 +19,8 @@ import (
 const (
 	// warningInterval is how often a member that has warnings sends them to the others.
 	warningInterval = time.Second
+	// quietInterval is how often a member without warnings looks for new ones.
+	quietInterval = 3 * time.Second
 	// warningTTL is how long a member keeps warnings that are not repeated.
 	warningTTL = 15 * time.Second
 	// maxWarningBytes limits the warnings that are kept for one member.
@@ -135,13 +137,16 @@ func (c *Checker) addWarnings(report *Report) {
 // SendWarnings periodically sends this member's warnings to the other members, and once more after they clear. Sending
 // them only to the leader would hide the problems that keep a member from having one. It returns when the member stops.
 func (c *Checker) SendWarnings() {
-	hadWarnings := false
-	for wait.Sleep(c.ctx, warningInterval) {
+	interval := quietInterval
+	for wait.Sleep(c.ctx, interval) {
 		list := c.ownWarnings()
-		if len(list) > 0 || hadWarnings {
+		if len(list) > 0 || interval == warningInterval {
 			c.sendToOthers(list)
 		}
-		hadWarnings = len(list) > 0
+		interval = quietInterval
+		if len(list) > 0 {
+			interval = warningInterval
+		}
 	}
 }
 

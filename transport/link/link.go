@@ -334,15 +334,17 @@ func (l *Link) stop(cause error) {
 	if !first {
 		return
 	}
-	for _, ln := range l.lanes {
-		_ = ln.conn.SetDeadline(time.Now().Add(closeTimeout)) // fails only if the connection is closed
-	}
+	time.AfterFunc(closeTimeout, l.closeLanes)
 	l.m.stopped(l, cause)
 }
 
 // close closes the link immediately.
 func (l *Link) close(cause error) {
 	l.stop(cause)
+	l.closeLanes()
+}
+
+func (l *Link) closeLanes() {
 	for _, ln := range l.lanes {
 		ln.close()
 	}

@@ -23,7 +23,7 @@ func TestStatsCountRPCTraffic(t *testing.T) {
 			require.NoError(t, err)
 			_, err = p.append(entries(1, uint64(i), "0123456789"))
 			require.NoError(t, err)
-			time.Sleep(DefaultHeartbeatTimeout / suppressDivisor)
+			time.Sleep(200 * time.Millisecond) // so that the next heartbeat is not suppressed
 		}
 		vote := &raft.RequestVoteRequest{RPCHeader: headerOf("s1"), Term: 1}
 		require.NoError(t, p.h.RequestVote("s2", "s2:2380", vote, new(raft.RequestVoteResponse)))
@@ -38,9 +38,9 @@ func TestStatsCountRPCTraffic(t *testing.T) {
 		}
 		payload := appendAppendRequest(nil, envelope{timeout: DefaultAppendTimeout}, entries(1, 0, "0123456789"))
 		require.InDelta(t, 3*(link.HeaderBytes+len(payload)), sent.Traffic[ClassAppend].SentBytes, 4)
-		// As etcd counts: three requests, and 200 ms from the first to the last.
-		require.InDelta(t, 15, sent.SendAppend.RequestsPerSecond, 0.001)
-		require.InDelta(t, float64(sent.Traffic[ClassAppend].SentBytes)/0.2, sent.SendAppend.BytesPerSecond, 0.001)
+		// As etcd counts: three requests, and 400 ms from the first to the last.
+		require.InDelta(t, 7.5, sent.SendAppend.RequestsPerSecond, 0.001)
+		require.InDelta(t, float64(sent.Traffic[ClassAppend].SentBytes)/0.4, sent.SendAppend.BytesPerSecond, 0.001)
 		require.Equal(t, sent.SendAppend, received.RecvAppend)
 		require.Zero(t, sent.RecvAppend)
 

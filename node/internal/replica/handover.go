@@ -119,6 +119,7 @@ type handover struct {
 	cfg       *Config
 	raft      *raftHandle
 	timing    *timing.Monitor
+	leader    *leaderTracker
 	roster    *members.Roster
 	addresses *members.AddressBook
 
@@ -138,21 +139,34 @@ type resignation struct {
 
 // run checks the leader periodically until ctx is done.
 func (h *handover) run(ctx context.Context) {
-	agreed := 0
-	for wait.Sleep(ctx, h.cfg.ElectionTimeout) {
+	agreed, lastTerm := 0, uint64(0)
+	for h.awaitCheck(ctx) {
 		rf := h.raft.Load()
 		term := rf.CurrentTerm()
 		h.trackCommits(rf)
 		v := h.check(ctx)
 		agreed++
-		if v.successor == 0 || rf.CurrentTerm() != term {
+		if v.successor == 0 || rf.CurrentTerm() != lastTerm {
 			agreed = 0
 		}
+		lastTerm = term
 		if agreed == handoverChecks {
 			agreed = 0
 			h.handOver(term, v)
 		}
 	}
+}
+
+// awaitCheck waits until the next check is due, and reports whether ctx is still active. A follower needs no checks.
+func (h *handover) awaitCheck(ctx context.Context) bool {
+	if changed := h.leader.nextChange(); !h.roster.IsLeader() {
+		h.waitingSince.Store(nil)
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	return wait.Sleep(ctx, h.cfg.ElectionTimeout)
 }
 
 // trackCommits updates waitingSince.

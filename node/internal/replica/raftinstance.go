@@ -59,15 +59,18 @@ func (rf *raftInstance) updateTimeouts() {
 	rf.timing.Update()
 	minTimeout := rf.cfg.ElectionTimeout
 	followerTimeout := rf.timing.FollowerTimeout()
+	if rf.State() != raft.Leader {
+		// The lease is unused, but ReloadConfig rejects one above HeartbeatTimeout.
+		rf.reconfigure(func(c *raft.Config) { c.LeaderLeaseTimeout = minTimeout })
+	}
 	if err := rf.shortenFollowerTimer(followerTimeout); err != nil {
 		rf.cfg.Log.WarnRecurring("cannot lower the election timeout", err)
 	}
 	rf.reconfigure(func(c *raft.Config) {
 		c.ElectionTimeout = max(rf.timing.ElectionTimeout(), followerTimeout)
 		c.HeartbeatTimeout = followerTimeout
-		c.LeaderLeaseTimeout = minTimeout // unused, but ReloadConfig rejects a lease above HeartbeatTimeout
 		if rf.State() == raft.Leader {
-			c.HeartbeatTimeout = minTimeout // raft derives the interval between heartbeats from it
+			c.HeartbeatTimeout = minTimeout * 4 / 3 // raft sends a heartbeat after 10 to 20% of it
 			// The lease is longer than the followers' timeout, so that the leader survives the first writes on disks
 			// that have just become slow.
 			c.LeaderLeaseTimeout = max(3*minTimeout, c.ElectionTimeout)

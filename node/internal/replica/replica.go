@@ -214,13 +214,20 @@ func (r *Replica) connectMembership() {
 	r.peers = guard.NewPeers(guardConfig, &r.raft, r.addresses, guardedMember{r: r}, cfg.HadLog)
 	r.campaigns = guard.NewCampaigns(guardConfig, guardedMember{r: r}, r.peers)
 	r.removal = guard.NewRemovalDetector(guardConfig, r.roster, r.addresses)
-	r.handover = &handover{cfg: cfg, raft: &r.raft, timing: r.timing, roster: r.roster, addresses: r.addresses}
 	r.leader = &leaderTracker{
 		gate:     r.gate,
 		self:     cfg.ID,
 		raft:     &r.raft,
 		counters: r.counters,
 		changed:  make(chan struct{}),
+	}
+	r.handover = &handover{
+		cfg:       cfg,
+		raft:      &r.raft,
+		timing:    r.timing,
+		leader:    r.leader,
+		roster:    r.roster,
+		addresses: r.addresses,
 	}
 }
 
