@@ -109,7 +109,7 @@ func (f *formation) interrupt(m *machine, byRequest bool, then func()) {
 		f.w.await(func() bool { return m.proc != p }, func() {
 			if !p.Killed() &&
 				slices.ContainsFunc(m.Output(), func(line string) bool {
-					return strings.Contains(line, "has left its cluster")
+					return strings.Contains(line, "has left its cluster; it can rejoin") // unlike the line at startup
 				}) {
 				f.rememberData(m)
 				m.node.mayRejoinAsVoter = mayVote || m.cond.exitReason != "" // a disk fault can lose the role

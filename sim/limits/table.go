@@ -5,13 +5,8 @@ import (
 	"time"
 )
 
-// Reasons that sweeps need not reach a limit.
-const (
-	// Simulated clusters are too small to reach the limit.
-	absent = "nothing in a run does that"
-	// The constant is not used in a comparison, so reaching it cannot be detected.
-	uncompared = "the size of a buffer, of a group, or a time"
-)
+// uncompared is why sweeps need not reach a limit whose constant is not used in a comparison: that cannot be detected.
+const uncompared = "the size of a buffer, of a group, or a time"
 
 // All returns the limits that runs vary, grouped by package. The caller must not modify the result.
 func All() []Limit { return all }

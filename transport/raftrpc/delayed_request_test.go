@@ -19,7 +19,7 @@ type unresponsivePair struct {
 	request  *raft.AppendEntriesRequest
 	response raft.AppendEntriesResponse
 	result   chan error
-	received atomic.Pointer[raft.AppendEntriesRequest] // the last request that s2 received
+	received atomic.Pointer[raft.AppendEntriesRequest] // the last that s2 received, except for heartbeats
 }
 
 func newUnresponsivePair(t *testing.T) *unresponsivePair {
@@ -30,7 +30,7 @@ func newUnresponsivePair(t *testing.T) *unresponsivePair {
 			return p.needed.Load() && term == 4 && peer == "s2" && addr == "s2:2380"
 		}
 	}, func(rpc raft.RPC) (any, error) {
-		if r, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+		if r, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && !isHeartbeat(r) {
 			p.received.Store(r)
 		}
 		return agree(rpc)
