@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -54,7 +55,7 @@ func (n *Node) CheckReady() error {
 	if _, err := m.replica.Linearizable(ctx); err != nil { // reads can fail on this member even if the cluster is healthy
 		return err
 	}
-	return m.replica.Health().CheckVoter(&report)
+	return cmp.Or(m.replica.CheckKeepsUp(), m.replica.Health().CheckVoter(&report))
 }
 
 // CheckReadable is like CheckReady, but also accepts a member that was added as a learner.

@@ -31,6 +31,7 @@ var targets = []string{
 	"node/internal/guard/*.go",
 	"node/internal/forward/*.go",
 	"node/internal/formation/*.go",
+	"transport/link/*.go",
 	"transport/raftrpc/*.go",
 
 	// Watches.

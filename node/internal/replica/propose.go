@@ -133,7 +133,22 @@ func (r *Replica) awaitResult(
 	if receipt.Accepted && kernel.ChangesMembers(command) {
 		return ProposeResult{LogIndex: receipt.LogIndex, Term: receipt.Term}, nil
 	}
+	r.missedResultAt.Store(new(time.Now()))
 	return ProposeResult{}, fmt.Errorf("%w (this member was removed, or received the entry in a snapshot)", ErrUnknown)
+}
+
+// missedResultWindow is how long a member is not ready after it has missed the result of a write.
+const missedResultWindow = 3 * time.Second
+
+var errTooFarBehind = errors.New("this member is too far behind the leader to return the results of writes")
+
+// CheckKeepsUp returns an error if this member has recently received its own client's write in a snapshot. A member that
+// catches up only through snapshots serves reads, but fails every write.
+func (r *Replica) CheckKeepsUp() error {
+	if missedAt := r.missedResultAt.Load(); missedAt != nil && time.Since(*missedAt) < missedResultWindow {
+		return errTooFarBehind
+	}
+	return nil
 }
 
 // commitOnLeader submits a command locally or, on a follower, forwards it to the leader. It retries until ctx is done,

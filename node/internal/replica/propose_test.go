@@ -157,6 +157,11 @@ func TestProposerMissesEntry(t *testing.T) {
 				require.NotErrorIs(t, err, context.DeadlineExceeded)
 				require.Zero(t, result.Result)
 				c.requireNoPendingProposals()
+				if row.want != nil {
+					require.ErrorIs(t, follower.CheckKeepsUp(), errTooFarBehind)
+					time.Sleep(missedResultWindow)
+				}
+				require.NoError(t, follower.CheckKeepsUp())
 			})
 		})
 	}

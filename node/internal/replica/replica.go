@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast/kernel"
@@ -35,11 +36,12 @@ type Replica struct {
 	timing     *timing.Monitor
 
 	// Write, read and watch paths.
-	batcher       *batcher
-	readIndexer   *readIndexer
-	forwardClient *forward.Client
-	forwards      pendingForwards
-	notices       *forward.CommitNotices
+	batcher        *batcher
+	readIndexer    *readIndexer
+	forwardClient  *forward.Client
+	forwards       pendingForwards
+	notices        *forward.CommitNotices
+	missedResultAt atomic.Pointer[time.Time] // see CheckKeepsUp
 	// preview backs Members, which must be fast and therefore skips a long log. fullPreview backs CurrentAccess.
 	preview, fullPreview *logPreview
 

@@ -1,4 +1,3 @@
-// Package linktest creates link managers on an in-memory network, for tests of the packages that use links.
 package linktest
 
 import (
