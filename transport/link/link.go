@@ -27,7 +27,8 @@ var (
 	// ErrStalled means that a lane of the link has gone silent.
 	ErrStalled = errors.New("the peer has stopped responding on an open connection")
 
-	errMemory = errors.New("the messages to and from the peer use too much memory")
+	errHalfOpen = errors.New("nothing arrives on the other connection of the link")
+	errMemory   = errors.New("the messages to and from the peer use too much memory")
 )
 
 // Link connects this process to one other process. Its methods are safe for concurrent use.
@@ -75,12 +76,13 @@ func (l *Link) RoundTrip() time.Duration {
 	return max(l.roundTrips.Typical(time.Now()), l.roundTrips.Last().Took)
 }
 
-func (l *Link) isStalled() bool {
+// IsStalled reports whether a lane has gone silent. The link may still recover.
+func (l *Link) IsStalled() bool {
 	return l.lanes[controlLane].stalled.Load() || l.lanes[bulkLane].stalled.Load()
 }
 
 // isUp reports whether the link should be used for new calls.
-func (l *Link) isUp() bool { return l.ctx.Err() == nil && !l.isStalled() }
+func (l *Link) isUp() bool { return l.ctx.Err() == nil && !l.IsStalled() }
 
 // isNewer reports whether l is preferred to another link between the same processes. Both ends agree on the order.
 func (l *Link) isNewer(other *Link) bool {
@@ -317,6 +319,8 @@ func (l *Link) serve(r *Request) {
 	switch {
 	case l.ctx.Err() != nil: // the peer may have been rejected since it sent the request
 		r.Fail(context.Cause(l.ctx))
+	case l.IsStalled(): // a heartbeat would suggest that the other lane works too
+		r.Fail(errHalfOpen)
 	case r.Kind >= kindEnd || l.m.handlers[r.Kind] == nil:
 		r.Fail(fmt.Errorf("unknown request of kind %d; upgrade all members to the same version", r.Kind))
 	default:

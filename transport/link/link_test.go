@@ -174,6 +174,17 @@ func TestPayloadSizeIsLimited(t *testing.T) {
 	}
 }
 
+// A peer that still receives data on both lanes must not conclude from a response that the link works.
+func TestStalledLinkRejectsRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		p.ba.lanes[bulkLane].stalled.Store(true)
+		_, err := p.ab.Call(t.Context(), controlKind, nil)
+		require.ErrorContains(t, err, errHalfOpen.Error())
+		require.Zero(t, p.b.handled.Load())
+	})
+}
+
 // fill pretends that a link holds n more bytes, until the test ends.
 func fill(t *testing.T, l *Link, n int) {
 	l.addBuffered(n)

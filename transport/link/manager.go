@@ -304,7 +304,7 @@ func (m *Manager) Problem(addr string) error {
 	if a == nil || m.linkTo(a.process) != nil {
 		return nil
 	}
-	if a.err == nil && slices.ContainsFunc(m.links, func(l *Link) bool { return m.isAt(l, addr) && l.isStalled() }) {
+	if a.err == nil && slices.ContainsFunc(m.links, func(l *Link) bool { return m.isAt(l, addr) && l.IsStalled() }) {
 		return ErrStalled
 	}
 	return a.err
@@ -570,9 +570,9 @@ func (m *Manager) obsolete(l *Link, peers []string) error {
 	preferred := m.linkTo(l.peer.Process)
 	needed := slices.ContainsFunc(peers, func(addr string) bool { return m.isAt(l, addr) })
 	switch {
-	case l.isStalled() && (preferred != nil || !needed):
+	case l.IsStalled() && (preferred != nil || !needed):
 		return ErrStalled
-	case l.isStalled() || !l.dialed: // the dialer decides whether a link is still useful
+	case l.IsStalled() || !l.dialed: // the dialer decides whether a link is still useful
 		return nil
 	case preferred != l && l.unusedTicks >= redundantTicks, !needed && l.unusedTicks >= idleTicks:
 		return errUnused

@@ -285,25 +285,36 @@ func (r *bodyReader) Read(p []byte) (int, error) {
 }
 
 // nextChunk waits for one chunk, for up to InstallProgressTimeout. All chunks but the last must be full size, so a very
-// slow sender times out.
+// slow sender times out. It gives up sooner if the link has stalled, because raft cannot vote during an install.
 func (r *bodyReader) nextChunk() error {
-	timer := time.NewTimer(r.t.cfg.InstallProgressTimeout)
-	defer timer.Stop()
-	select {
-	case req := <-r.chunks:
-		if size := min(r.left, chunkBytes); int64(len(req.Payload)) != size {
-			req.Fail(ErrSnapshotBody)
-			return fmt.Errorf("received a chunk of %d bytes, expected %d", len(req.Payload), size)
+	const checks = 3
+	ticker := time.NewTicker(r.t.cfg.InstallProgressTimeout / checks)
+	defer ticker.Stop()
+	for range checks {
+		select {
+		case req := <-r.chunks:
+			return r.takeChunk(req)
+		case <-r.closed:
+			return errInstallEnded
+		case <-r.from.Done():
+			return link.ErrClosed
+		case <-ticker.C:
+			if r.from.IsStalled() {
+				return link.ErrStalled
+			}
 		}
-		r.chunk = req.Payload
-		r.left -= int64(len(r.chunk))
-		req.Respond(nil)
-		return nil
-	case <-r.closed:
-		return errInstallEnded
-	case <-r.from.Done():
-		return link.ErrClosed
-	case <-timer.C:
-		return os.ErrDeadlineExceeded
 	}
+	return os.ErrDeadlineExceeded
+}
+
+// takeChunk makes a chunk the current one, and responds to its request.
+func (r *bodyReader) takeChunk(req *link.Request) error {
+	if size := min(r.left, chunkBytes); int64(len(req.Payload)) != size {
+		req.Fail(ErrSnapshotBody)
+		return fmt.Errorf("received a chunk of %d bytes, expected %d", len(req.Payload), size)
+	}
+	r.chunk = req.Payload
+	r.left -= int64(len(r.chunk))
+	req.Respond(nil)
+	return nil
 }

@@ -65,7 +65,8 @@ func (c *testCluster) requireMinimumTimeouts() {
 	for _, r := range c.live {
 		c.eventually("minimum timeouts", func() bool {
 			rc := r.currentRaft().ReloadableConfig()
-			return rc.ElectionTimeout == DefaultElectionTimeout && rc.HeartbeatTimeout == DefaultElectionTimeout
+			isLeader := r.roster.IsLeader() // its HeartbeatTimeout is no timeout, and only paces the heartbeats
+			return rc.ElectionTimeout == DefaultElectionTimeout && (isLeader || rc.HeartbeatTimeout == DefaultElectionTimeout)
 		})
 	}
 }
