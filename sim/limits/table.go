@@ -135,7 +135,7 @@ var ofTransport = []Limit{
 	{
 		Package:    "transport/raftrpc",
 		Const:      "chunkBytes",
-		OtherTypes: []string{"sendBody: int64", "nextChunk: int64"},
+		OtherTypes: []string{"sendBody: int64", "takeChunk: int64"},
 		Low:        512, // a transfer takes a round trip for each window of chunks
 		High:       4 << 10,
 	},

@@ -91,9 +91,7 @@ func TestDeposedLeaderServesNoLinearizableReads(t *testing.T) {
 		require.ErrorIs(t, err, ErrUnknown)
 		next := c.live[(old+1)%3]
 		c.put(next, "/k", "2")
-		ctx, cancel = context.WithTimeout(context.Background(), 400*time.Millisecond)
-		defer cancel()
-		_, err = c.live[old].Linearizable(ctx)
+		_, err = c.live[old].Linearizable(t.Context())
 		require.ErrorIs(t, err, ErrNoLeader)
 		v, err := c.live[old].Local()
 		require.NoError(t, err)
