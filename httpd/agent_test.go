@@ -315,7 +315,10 @@ func TestClientAgentStaysReadyWhenServerIsSlow(t *testing.T) {
 			handle := s.http.Handler
 			s.http.Handler = func(ctx *fasthttp.RequestCtx) {
 				if string(ctx.Path()) == "/health" {
-					time.Sleep(node.HealthCheckTimeout * 3 / 2)
+					select {
+					case <-time.After(node.HealthCheckTimeout * 3 / 2):
+					case <-t.Context().Done(): // the agent's next probe must not delay the shutdown
+					}
 				}
 				handle(ctx)
 			}
