@@ -66,6 +66,7 @@ func testProcedures(t *testing.T, c *slowCluster) {
 	assert.NoError(t, agent.CheckReady())
 	c.putV2(agent)
 	c.putV3(agent)
+	agent.Stop() // its probes take longer than a member waits for requests when it stops
 
 	load, err := follower.Member().Load(root)
 	assert.NoError(t, err)

@@ -294,6 +294,7 @@ type closeTracker struct {
 	mux      *transport.Mux
 	stopping *atomic.Bool
 	early    *atomic.Int32
+	mu       *sync.Mutex // keeps one check from finding the listener of another
 }
 
 type closeTrackerConn struct {
@@ -311,6 +312,8 @@ func (n closeTracker) Dial(ctx context.Context, addr string) (net.Conn, error) {
 
 func (c closeTrackerConn) Close() error {
 	if c.n.stopping.Load() {
+		c.n.mu.Lock()
+		defer c.n.mu.Unlock()
 		if l, err := c.n.Listen(c.n.mux.Addr().String()); err != nil {
 			c.n.early.Add(1)
 		} else {
@@ -327,8 +330,15 @@ func TestLeaderClosesListenerBeforeConnections(t *testing.T) {
 		var stopping [3]atomic.Bool
 		var early atomic.Int32
 		c := newCluster(t, 3, func(cfg *Config) {
-			cfg.Network = closeTracker{Network: cfg.Network, mux: cfg.Mux, stopping: &stopping[cfg.ID-1], early: &early}
+			cfg.Network = closeTracker{
+				Network:  cfg.Network,
+				mux:      cfg.Mux,
+				stopping: &stopping[cfg.ID-1],
+				early:    &early,
+				mu:       new(sync.Mutex),
+			}
 		})
+		time.Sleep(5 * time.Second) // until the redundant links of the start are closed
 		lead := c.leader()
 		stopping[lead].Store(true)
 		c.stop(lead)
