@@ -223,6 +223,9 @@ func TestClientAgentDelegatesAuthorization(t *testing.T) {
 			resp, body := c.roundTrip(4, "PUT", "/v2/auth/"+change[0], change[1], basicAuth("root"))
 			require.Less(t, resp.StatusCode, 300, body)
 		}
+		denied, _ := c.roundTrip(4, "GET", "/v1/agent/members", "")
+		require.Equal(t, 403, denied.StatusCode, "the change applies to the next request")
+		time.Sleep(time.Second) // until all members have applied it
 		c.node(3).Stop()
 		for _, r := range []struct {
 			method, target string

@@ -184,6 +184,7 @@ func (a *Agent) checkPermission(c node.Caller, need node.Permission) error {
 // query sends a GET with a caller's credentials to any member. It returns the response's status and that member.
 func (a *Agent) query(c node.Caller, path string) (status int, member *upstream, err error) {
 	out := a.newRequest(c, http.MethodGet, path)
+	out.localRead = true // another member may not have applied the latest change of users yet
 	if len(c.Authorization) > 0 {
 		out.header.Set("Authorization", string(c.Authorization))
 	}
