@@ -15,7 +15,7 @@
 //   - A link is established only if a message that fills the largest packets arrives in both directions.
 //   - Twice a second, each end pings the lanes on which it has received data. A lane that fails in one direction thus
 //     goes silent in both, while a lane that slowly delivers a large message does not.
-//   - A link with a silent lane is stalled. The manager no longer offers it, rejects its requests, and dials a
+//   - A link with a silent lane is stalled. The manager no longer offers it, rejects its AppendEntries, and dials a
 //     replacement. It stays open until there is one, because the peer may only be paused, and new connections may fail.
 //
 // # Verification

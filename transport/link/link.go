@@ -319,7 +319,7 @@ func (l *Link) serve(r *Request) {
 	switch {
 	case l.ctx.Err() != nil: // the peer may have been rejected since it sent the request
 		r.Fail(context.Cause(l.ctx))
-	case l.IsStalled(): // a heartbeat would suggest that the other lane works too
+	case l.IsStalled() && (r.Kind == KindHeartbeat || r.Kind == KindAppend): // they would prevent an election
 		r.Fail(errHalfOpen)
 	case r.Kind >= kindEnd || l.m.handlers[r.Kind] == nil:
 		r.Fail(fmt.Errorf("unknown request of kind %d; upgrade all members to the same version", r.Kind))
