@@ -43,6 +43,9 @@ const (
 	redundantTicks = 2
 	// idleTicks is how long a link is kept without calls if the peer is not in Config.Peers.
 	idleTicks = 20
+	// The links to a process are flapping if flapLosses of them have failed within flapWindow.
+	flapLosses = 3
+	flapWindow = 10 * time.Second
 
 	// dialTimeout bounds a dial and its handshakes. It grows with the time that the first steps take.
 	dialTimeout = 5 * time.Second

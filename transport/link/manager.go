@@ -77,6 +77,8 @@ type address struct {
 	process uint64 // the process that last responded there, or 0
 	dial    *dial  // the latest dial, or nil
 	err     error  // the error of the last completed dial
+	// losses holds the times at which the latest links to the process were lost, oldest first.
+	losses [flapLosses]time.Time
 }
 
 // dial is an attempt to open a link.
@@ -310,6 +312,15 @@ func (m *Manager) Problem(addr string) error {
 	return a.err
 }
 
+// IsFlapping reports whether the links to the process at addr have failed three times in the last ten seconds. There
+// may be a working link at the moment.
+func (m *Manager) IsFlapping(addr string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	a := m.addresses[addr]
+	return a != nil && time.Since(a.losses[0]) < flapWindow
+}
+
 // IsAt reports whether the peer is known to be the process at addr.
 func (l *Link) IsAt(addr string) bool {
 	l.m.mu.Lock()
@@ -451,12 +462,16 @@ func (m *Manager) add(lanes [2]handshake, dialed string) *Link {
 // they would look alive for a while, and their calls would wait. The caller holds mu.
 func (m *Manager) setProcess(addr string, process uint64) (obsolete []*Link) {
 	a := m.addressOf(addr)
+	if a.process == process {
+		return nil
+	}
 	for _, l := range m.links {
-		if a.process != process && l.peer.Process == a.process {
+		if l.peer.Process == a.process {
 			obsolete = append(obsolete, l)
 		}
 	}
 	a.process = process
+	clear(a.losses[:])
 	return obsolete
 }
 
@@ -493,6 +508,12 @@ func (m *Manager) stopped(l *Link, cause error) {
 	m.mu.Lock()
 	m.links = slices.DeleteFunc(m.links, func(other *Link) bool { return other == l })
 	wasLast := m.linkTo(l.peer.Process) == nil
+	for _, a := range m.addresses {
+		if a.process == l.peer.Process && (wasLast || l.IsStalled()) { // any other link was redundant
+			copy(a.losses[:], a.losses[1:])
+			a.losses[flapLosses-1] = time.Now()
+		}
+	}
 	m.mu.Unlock()
 	if m.ctx.Err() != nil {
 		return

@@ -183,3 +183,28 @@ func TestRestartOfPeerClosesItsOldLinks(t *testing.T) {
 		require.NotZero(t, restarted.handled.Load())
 	})
 }
+
+func TestRepeatedFailuresMeanFlapping(t *testing.T) {
+	failures := map[string]func(*Link){
+		"closed":  func(l *Link) { l.closeLanes() },
+		"stalled": func(l *Link) { l.lanes[bulkLane].conn.(*faultyConn).in.silent.Store(true) },
+	}
+	for name, fail := range failures {
+		run(t, name, func(t *testing.T) {
+			p := newPair(t)
+			p.b.noDials.Store(true)
+			for range flapLosses {
+				require.False(t, p.a.IsFlapping(addrB))
+				l := p.a.get(t, addrB)
+				fail(l)
+				<-l.Done()
+				sleep(tick)
+			}
+			require.True(t, p.a.IsFlapping(addrB))
+			requireWorks(t, p.a.get(t, addrB))
+
+			sleep(flapWindow)
+			require.False(t, p.a.IsFlapping(addrB))
+		})
+	}
+}

@@ -41,8 +41,20 @@ type condition struct {
 	Local time.Duration
 	// RoundTrips holds the round-trip time to each other voter to which it has a working link, keyed by member ID.
 	RoundTrips map[uint64]time.Duration
+	// Flapping lists the voters to which its links keep failing, whether or not one works at the moment.
+	Flapping []uint64
 	// HoldingOff is set if the voter was recently an unfit leader.
 	HoldingOff bool
+}
+
+// reach returns the number of other voters to which the voter has a link that keeps working.
+func (c condition) reach() (count int) {
+	for id := range c.RoundTrips {
+		if !slices.Contains(c.Flapping, id) {
+			count++
+		}
+	}
+	return count
 }
 
 var conditionMethod = peer.Method[struct{}, condition]{Service: members.Service, Name: "condition"}
@@ -83,7 +95,7 @@ type verdict struct {
 // whether a commit time is long enough to matter.
 func (c *comparison) choose(stuck bool, isSlow func(time.Duration) bool) (best verdict) {
 	own := c.commitTime(c.leader, 0)
-	ownReach := len(c.conditions[c.leader].RoundTrips)
+	leader := c.conditions[c.leader]
 	fastest := noQuorum
 	for _, voter := range c.voters {
 		theirs, responded := c.conditions[voter.ID]
@@ -96,14 +108,15 @@ func (c *comparison) choose(stuck bool, isSlow func(time.Duration) bool) (best v
 		switch {
 		case stuck && without != noQuorum:
 			v.reason = "this member cannot commit entries"
-		case theirs.HoldingOff && !isSlow(c.conditions[c.leader].Local): // all voters have the same disk load
+		case theirs.HoldingOff && !isSlow(leader.Local): // all voters have the same disk load
 			continue
 		case own != noQuorum && isSlow(own) && without < own/slowerFactor:
 			v.reason = fmt.Sprintf("a commit takes %v on this member, and would take %v there",
 				own.Round(time.Millisecond), without.Round(time.Millisecond))
-		case len(theirs.RoundTrips) > ownReach && (!isSlow(with) || with/2 <= own): // a much slower one would not stay
-			v.reason = fmt.Sprintf("it is connected to %d voters, and this member to %d", len(theirs.RoundTrips), ownReach)
-			v.unfit = false
+		case theirs.reach() > leader.reach() && (!isSlow(with) || with/2 <= own): // a much slower one would not stay
+			v.reason = fmt.Sprintf("it has stable connections to %d voters, and this member to %d", theirs.reach(), leader.reach())
+			// A leader's links carry the most data, so the failures may follow the leadership.
+			v.unfit = len(leader.Flapping) > 0
 		default:
 			continue
 		}
@@ -144,10 +157,12 @@ func (h *handover) run(ctx context.Context) {
 		rf := h.raft.Load()
 		term := rf.CurrentTerm()
 		h.trackCommits(rf)
-		v := h.check(ctx)
-		agreed++
-		if v.successor == 0 || rf.CurrentTerm() != lastTerm {
+		v, decided := h.check(ctx)
+		switch {
+		case decided && v.successor == 0, rf.CurrentTerm() != lastTerm:
 			agreed = 0
+		case decided:
+			agreed++
 		}
 		lastTerm = term
 		if agreed == handoverChecks {
@@ -199,23 +214,24 @@ func (h *handover) stuckFor() time.Duration {
 }
 
 // check returns the verdict on this member. It queries the other voters only if this member leads and has a problem.
-func (h *handover) check(ctx context.Context) verdict {
+// decided is false if none of them responded, which is common if the problem is this member's links.
+func (h *handover) check(ctx context.Context) (v verdict, decided bool) {
 	if !h.roster.IsLeader() {
-		return verdict{}
+		return verdict{}, true
 	}
 	own := h.ownCondition(h.timing.TypicalLocalLatency())
 	c := comparison{leader: h.cfg.ID, voters: h.roster.Voters(), conditions: map[uint64]condition{h.cfg.ID: own}}
 	// Without a failure, a large entry is still on its way over a slow network.
 	stuck := h.stuckFor() > 0 && h.failedAppends() > h.lastFailures
-	reachesAll := len(own.RoundTrips) >= len(c.voters)-1
+	reachesAll := own.reach() >= len(c.voters)-1
 	if !stuck && reachesAll && !h.timing.IsSlow(c.commitTime(c.leader, 0)) {
-		return verdict{}
+		return verdict{}, true
 	}
 
 	var ids []uint64
 	var addrs []string
 	for _, voter := range c.voters {
-		if _, linked := own.RoundTrips[voter.ID]; linked {
+		if _, linked := own.RoundTrips[voter.ID]; linked || slices.Contains(own.Flapping, voter.ID) {
 			ids = append(ids, voter.ID)
 			addrs = append(addrs, h.locate(voter))
 		}
@@ -227,7 +243,7 @@ func (h *handover) check(ctx context.Context) verdict {
 			c.conditions[ids[reply.Index]] = reply.Value
 		}
 	}
-	return c.choose(stuck, h.timing.IsSlow)
+	return c.choose(stuck, h.timing.IsSlow), len(c.conditions) > 1
 }
 
 // serveCondition reports this member's condition to the leader. It is pessimistic, so that a slowdown of all members shows
@@ -244,6 +260,9 @@ func (h *handover) ownCondition(local time.Duration) condition {
 	for _, voter := range h.roster.Voters() {
 		if l := h.linkTo(voter); l != nil {
 			own.RoundTrips[voter.ID] = l.RoundTrip()
+		}
+		if h.cfg.links.IsFlapping(h.locate(voter)) {
+			own.Flapping = append(own.Flapping, voter.ID)
 		}
 	}
 	return own

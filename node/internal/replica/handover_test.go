@@ -2,8 +2,10 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -50,6 +52,14 @@ func TestChooseSuccessor(t *testing.T) {
 		{name: "a quorum needs the stuck leader", conditions: thirdIsDown, stuck: true},
 		{name: "a voter reaches more", conditions: chain(ms), successor: 2},
 		{name: "a slow voter that the leader needs anyway reaches more", conditions: chain(time.Second), successor: 2},
+		{name: "the leader's links flap", successor: 2, unfit: true, conditions: map[uint64]condition{
+			1: {RoundTrips: roundTrips{2: ms, 3: ms}, Flapping: []uint64{2, 3}},
+			2: {RoundTrips: roundTrips{1: ms, 3: ms}, Flapping: []uint64{1}},
+		}},
+		{name: "a follower's links flap", conditions: map[uint64]condition{
+			1: {RoundTrips: roundTrips{2: ms}, Flapping: []uint64{3}},
+			2: {RoundTrips: roundTrips{1: ms, 3: ms}, Flapping: []uint64{3}},
+		}},
 		{name: "the others were slow leaders too", conditions: map[uint64]condition{
 			1: {RoundTrips: roundTrips{2: 400 * ms, 3: 400 * ms}},
 			2: {RoundTrips: roundTrips{1: 400 * ms, 3: ms}, HoldingOff: true},
@@ -177,7 +187,12 @@ type networkFaults struct {
 	silenced atomic.Int64
 	// noDials makes all dials by any member fail, and blocked only those to the member.
 	noDials, blocked atomic.Bool
+	// The member's connections to the addresses in this map break after flakyOperations reads and writes.
+	flaky sync.Map
 }
+
+// flakyOperations breaks a busy connection several times a second, and an idle one rarely.
+const flakyOperations = 40
 
 func newFaultyCluster(t *testing.T) (c *testCluster, faults *networkFaults, followers []*Replica) {
 	faults = &networkFaults{}
@@ -212,12 +227,20 @@ type faultyConn struct {
 	silenced int64
 	closed   context.Context
 	close    context.CancelFunc
+	// operations counts the reads and writes while the connection is flaky.
+	operations atomic.Int64
 }
 
-// pass blocks until the connection is closed if data from the given sender is lost.
+// pass blocks until the connection is closed if data from the given sender is lost. It also closes a flaky connection.
 func (c *faultyConn) pass(sender string, size int) error {
 	f := c.n.faults
 	addr := f.addr.Load()
+	_, outbound := f.flaky.Load(c.remote)
+	_, inbound := f.flaky.Load(c.n.self)
+	flaky := outbound && addr == c.n.self || inbound && addr == c.remote
+	if flaky && c.operations.Add(1) > flakyOperations {
+		return errors.Join(net.ErrClosed, c.Close())
+	}
 	silent := f.silenced.Load() != c.silenced && (addr == c.remote || addr == c.n.self)
 	tooLarge := addr == sender && f.maxBytes.Load() > 0 && int64(size) > f.maxBytes.Load()
 	if silent || tooLarge {
@@ -313,4 +336,35 @@ func TestLeaderThatLosesLargeMessagesIsReplaced(t *testing.T) {
 			c.eventually("the cause is named", reports(followers[0], cause))
 		})
 	}
+}
+
+// Links that are replaced immediately keep the followers from campaigning, but each failure costs their clients writes.
+func TestLeaderWithFlappingLinksHandsOver(t *testing.T) {
+	for _, flapping := range []int{1, 2} {
+		bubble.Test(t, func(t *testing.T) {
+			c, faults, followers := newFaultyCluster(t)
+			leader := c.leader()
+			for _, r := range followers[:flapping] {
+				faults.flaky.Store(r.cfg.Addr, true)
+			}
+			writeFor(followers[0], 15*time.Second)
+			require.NotEqual(t, leader, c.leader())
+			requireServes(t, followers...)
+		})
+	}
+}
+
+// A follower's link to the leader carries the most data, so it fails most often, whichever member leads.
+func TestFlappingFollowerRarelyMovesLeadership(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, faults, followers := newFaultyCluster(t)
+		r := c.live[c.leader()]
+		term := r.Status().Term
+		faults.addr.Store(followers[1].cfg.Addr)
+		faults.flaky.Store(r.cfg.Addr, true)
+		faults.flaky.Store(followers[0].cfg.Addr, true)
+		writeFor(r, 55*time.Second)
+		require.LessOrEqual(t, r.Status().Term, term+1)
+		requireServes(t, r, followers[0])
+	})
 }
