@@ -163,6 +163,9 @@ func (c *core) suffersFrom(f *injection) bool {
 		})
 	case f.Action == fault.Partition && f.Variant != fault.Clients:
 		return false
+	case (f.Action == fault.SlowLink || f.Action == fault.LossyLink) && c.s.w.plan.ShortRequests():
+		// With a round trip for every few entries, a member could not keep up with a leader outside the core.
+		return true
 	case f.affectsOneLink():
 		return c.has(f.target) && c.has(f.peer)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/sim/fault"
+	"holdfast/sim/limits"
 	"holdfast/sim/operator"
 	"holdfast/sim/plan"
 
@@ -59,6 +60,20 @@ func TestFaultsOutsideTheCorePersist(t *testing.T) {
 	assert.NotNil(t, s.members[0].proc)
 	assert.Zero(t, w.net.Condition(0, 1))
 	assert.Empty(t, s.nemesis.active)
+}
+
+func TestSlowLinkPersistsUnlessRequestsAreShort(t *testing.T) {
+	for _, short := range []bool{false, true} {
+		slowLink := fault.Fault{Action: fault.SlowLink, Target: machineNumber(1)}
+		slowLink.Delay = 100 * time.Millisecond
+		s := testCore(t, slowLink)
+		if short {
+			s.w.plan.Limits = []limits.Value{{Limit: "transport/raftrpc.appendSoftBytes", Value: 64}}
+		}
+		advance(t, s.w, s.w.plan.HealedAt()-1)
+		require.NotNil(t, s.w.core)
+		assert.Equal(t, short, len(s.nemesis.active) == 0)
+	}
 }
 
 func TestCoreIsMajorityOfEveryConfiguration(t *testing.T) {
