@@ -46,6 +46,8 @@ const (
 	// The links to a process are flapping if flapLosses of them have failed within flapWindow.
 	flapLosses = 3
 	flapWindow = 10 * time.Second
+	// lossInterval is the time within which further failures count as the same one.
+	lossInterval = time.Second
 
 	// dialTimeout bounds a dial and its handshakes. It grows with the time that the first steps take.
 	dialTimeout = 5 * time.Second

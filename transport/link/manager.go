@@ -81,6 +81,14 @@ type address struct {
 	losses [flapLosses]time.Time
 }
 
+// recordLoss records the failure of a link, unless it is part of the previous failure.
+func (a *address) recordLoss(now time.Time) {
+	if now.Sub(a.losses[flapLosses-1]) >= lossInterval {
+		copy(a.losses[:], a.losses[1:])
+		a.losses[flapLosses-1] = now
+	}
+}
+
 // dial is an attempt to open a link.
 type dial struct {
 	next time.Time // when the next dial may start; guarded by the manager's mu
@@ -312,8 +320,8 @@ func (m *Manager) Problem(addr string) error {
 	return a.err
 }
 
-// IsFlapping reports whether the links to the process at addr have failed three times in the last ten seconds. There
-// may be a working link at the moment.
+// IsFlapping reports whether the links to the process at addr have failed three times in the last ten seconds, at
+// least a second apart. There may be a working link at the moment.
 func (m *Manager) IsFlapping(addr string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -351,7 +359,7 @@ func (l *Link) Trust() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if l.isUp() && m.linkAt(l.peer.Addr) == nil {
-		m.addressOf(l.peer.Addr).process = l.peer.Process
+		m.setProcess(l.peer.Addr, l.peer.Process) // any links to the predecessor are stalled, and maintain closes them
 		m.notify()
 	}
 }
@@ -510,8 +518,7 @@ func (m *Manager) stopped(l *Link, cause error) {
 	wasLast := m.linkTo(l.peer.Process) == nil
 	for _, a := range m.addresses {
 		if a.process == l.peer.Process && (wasLast || l.IsStalled()) { // any other link was redundant
-			copy(a.losses[:], a.losses[1:])
-			a.losses[flapLosses-1] = time.Now()
+			a.recordLoss(time.Now())
 		}
 	}
 	m.mu.Unlock()

@@ -198,7 +198,7 @@ func TestRepeatedFailuresMeanFlapping(t *testing.T) {
 				l := p.a.get(t, addrB)
 				fail(l)
 				<-l.Done()
-				sleep(tick)
+				sleep(lossInterval)
 			}
 			require.True(t, p.a.IsFlapping(addrB))
 			requireWorks(t, p.a.get(t, addrB))
@@ -207,4 +207,16 @@ func TestRepeatedFailuresMeanFlapping(t *testing.T) {
 			require.False(t, p.a.IsFlapping(addrB))
 		})
 	}
+}
+
+func TestBurstOfFailuresIsNotFlapping(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		for range 2 * flapLosses {
+			sleep(2 * retryInterval)
+			p.a.get(t, addrB).closeLanes()
+		}
+		synctest.Wait()
+		require.False(t, p.a.IsFlapping(addrB))
+	})
 }

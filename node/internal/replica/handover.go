@@ -20,6 +20,7 @@ import (
 
 const (
 	// handoverChecks is the number of consecutive checks, one per election timeout, that must find a better leader.
+	// A check to which no voter responds is skipped.
 	handoverChecks = 6
 	// slowerFactor is how many times longer a slow leader must take for a commit than its successor would.
 	slowerFactor = 4
@@ -298,7 +299,8 @@ func (h *handover) handOver(term uint64, v verdict) {
 		return
 	}
 	next := &resignation{term: term, at: time.Now(), holdOff: minHoldOff}
-	if last := h.resigned.Load(); last != nil && time.Since(last.at) < 2*last.holdOff {
+	// The leadership may return only after the successor's hold-off, which can be twice as long as this member's.
+	if last := h.resigned.Load(); last != nil && time.Since(last.at) < 4*last.holdOff {
 		next.holdOff = min(2*last.holdOff, maxHoldOff)
 	}
 	h.resigned.Store(next)

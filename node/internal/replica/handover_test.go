@@ -191,7 +191,7 @@ type networkFaults struct {
 	flaky sync.Map
 }
 
-// flakyOperations breaks a busy connection several times a second, and an idle one rarely.
+// flakyOperations breaks a connection that carries heartbeats within seconds, and an idle one rarely.
 const flakyOperations = 40
 
 func newFaultyCluster(t *testing.T) (c *testCluster, faults *networkFaults, followers []*Replica) {
@@ -347,7 +347,7 @@ func TestLeaderWithFlappingLinksHandsOver(t *testing.T) {
 			for _, r := range followers[:flapping] {
 				faults.flaky.Store(r.cfg.Addr, true)
 			}
-			writeFor(followers[0], 15*time.Second)
+			writeFor(followers[0], 10*time.Second)
 			require.NotEqual(t, leader, c.leader())
 			requireServes(t, followers...)
 		})
@@ -355,7 +355,7 @@ func TestLeaderWithFlappingLinksHandsOver(t *testing.T) {
 }
 
 // A follower's link to the leader carries the most data, so it fails most often, whichever member leads.
-func TestFlappingFollowerRarelyMovesLeadership(t *testing.T) {
+func TestFlappingFollowerMovesLeadershipLessAndLessOften(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, faults, followers := newFaultyCluster(t)
 		r := c.live[c.leader()]
@@ -363,8 +363,8 @@ func TestFlappingFollowerRarelyMovesLeadership(t *testing.T) {
 		faults.addr.Store(followers[1].cfg.Addr)
 		faults.flaky.Store(r.cfg.Addr, true)
 		faults.flaky.Store(followers[0].cfg.Addr, true)
-		writeFor(r, 55*time.Second)
-		require.LessOrEqual(t, r.Status().Term, term+1)
+		time.Sleep(20 * time.Minute)
+		require.LessOrEqual(t, r.Status().Term, term+10, "with a constant hold-off, the leader changes every minute")
 		requireServes(t, r, followers[0])
 	})
 }
