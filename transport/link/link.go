@@ -175,8 +175,8 @@ func (l *Link) addBuffered(n int) {
 // Done returns a channel that is closed when the response has arrived or the link has failed.
 func (c *Call) Done() <-chan struct{} { return c.done }
 
-// Wait returns the payload of the response, or cancels the call when ctx is done. Unless an error wraps [ErrRemote],
-// the peer may have executed the request.
+// Wait returns the payload of the response, or cancels the call when ctx is done. After an error, the peer may have
+// executed the request. If the error wraps [ErrRemote], that depends on when the handler calls [Request.Fail].
 func (c *Call) Wait(ctx context.Context) ([]byte, error) {
 	select {
 	case <-c.done:

@@ -56,7 +56,8 @@ func (s *Server) NotifyCommitted(index kernel.LogIndex, term uint64) {
 	clear(s.receipts)
 }
 
-// handlePropose submits a command without waiting for it, and responds when the command completes.
+// handlePropose submits a command without waiting for it, and responds when the command completes. It must not call
+// req.Fail after the submission, because the follower would then send the command again.
 func (s *Server) handlePropose(req *link.Request) {
 	id, command, err := decodeProposal(req.Payload)
 	if err != nil {

@@ -88,7 +88,7 @@ func (c *comparison) commitTime(leader, excluded uint64) time.Duration {
 type verdict struct {
 	successor uint64 // 0 if the leader should stay
 	reason    string
-	// unfit is set if the others are better off without the leader, which must then step down even if a transfer fails.
+	// unfit is set if the leader must step down even if the transfer fails, and must then hold off.
 	unfit bool
 }
 
@@ -109,12 +109,12 @@ func (c *comparison) choose(stuck bool, isSlow func(time.Duration) bool) (best v
 		switch {
 		case stuck && without != noQuorum:
 			v.reason = "this member cannot commit entries"
-		case theirs.HoldingOff && !isSlow(leader.Local): // all voters have the same disk load
+		case theirs.HoldingOff && !isSlow(leader.Local): // a slow disk does not follow the leadership
 			continue
 		case own != noQuorum && isSlow(own) && without < own/slowerFactor:
 			v.reason = fmt.Sprintf("a commit takes %v on this member, and would take %v there",
 				own.Round(time.Millisecond), without.Round(time.Millisecond))
-		case theirs.reach() > leader.reach() && (!isSlow(with) || with/2 <= own): // a much slower one would not stay
+		case theirs.reach() > leader.reach() && (!isSlow(with) || with/2 <= own): // a slow one would hand over again
 			v.reason = fmt.Sprintf("it has stable connections to %d voters, and this member to %d", theirs.reach(), leader.reach())
 			// A leader's links carry the most data, so the failures may follow the leadership.
 			v.unfit = len(leader.Flapping) > 0

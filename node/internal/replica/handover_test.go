@@ -333,7 +333,9 @@ func TestLeaderThatLosesLargeMessagesIsReplaced(t *testing.T) {
 			require.ErrorIs(t, err, ErrUnknown)
 			time.Sleep(15*time.Second - time.Since(began))
 			requireServes(t, followers...)
-			c.eventually("the cause is named", reports(followers[0], cause))
+			if cause != "" { // otherwise the new leader's small messages work, and there is nothing to report
+				c.eventually("the cause is named", reports(followers[0], cause))
+			}
 		})
 	}
 }

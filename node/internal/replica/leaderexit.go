@@ -79,7 +79,7 @@ func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.Server)
 	defer d.disconnects.Store(0)
 
 	if d.handover.holdsOff() {
-		rank = len(d.roster.Voters())
+		rank += len(d.roster.Voters()) // after the other voters, but not together with another one that holds off
 	}
 	if _, id := rf.LeaderWithID(); id == "" {
 		rank = max(rank, 1) // an election is in progress, and may succeed without this member's vote

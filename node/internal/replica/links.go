@@ -68,7 +68,7 @@ func (r *Replica) loadVerified() (verified map[string]uint64) {
 func (r *Replica) saveVerified(verified map[string]uint64) {
 	data, err := json.Marshal(verified)
 	if err == nil {
-		err = durable.WriteFile(filepath.Join(r.cfg.Dir, verifiedFile), data)
+		err = durable.ReplaceFile(filepath.Join(r.cfg.Dir, verifiedFile), data)
 	}
 	if err != nil {
 		r.cfg.Log.WarnRecurring("cannot save "+verifiedFile, err)
