@@ -74,7 +74,9 @@ func (c *core) end() {
 	c.over = true
 	w := c.s.w
 	w.log("all", "core", "all remaining faults are healed")
-	if !c.dissolved {
+	// A late restart or membership change can leave too few samples to show an outage.
+	sampled := time.Duration(w.Now()-c.disturbedAt) - c.within
+	if !c.dissolved && sampled >= outageSamples*operator.SampleInterval {
 		w.reached(probeCore)
 	}
 	c.s.heal()

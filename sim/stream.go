@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"holdfast/sim/engine"
+	"holdfast/transport"
 )
 
 // stream observes one direction of a connection, for the recording, the probes, and faults that wait for a request.
@@ -48,15 +49,12 @@ func (s *stream) Sent(data []byte, at, due int64, lost bool) int {
 	})
 }
 
-// protoGossip is the protocol number of gossip streams in the preamble.
-const protoGossip = 4
-
 // corrupt may flip a bit of a segment, if either end of the connection has that fault.
 func (s *stream) corrupt(data []byte) {
 	if !s.begun {
 		rest, isPeer := bytes.CutPrefix(data, []byte(preambleMagic))
 		s.begun = true
-		s.corruptible = isPeer && len(rest) > 0 && rest[0] != protoGossip
+		s.corruptible = isPeer && len(rest) > 0 && transport.Proto(rest[0]) != transport.ProtoGossip
 		s.back.begun = true
 		s.back.corruptible = s.corruptible
 	}

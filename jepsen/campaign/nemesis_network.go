@@ -59,12 +59,17 @@ func silence(ctx context.Context, in *injection) error {
 	return in.expectService(ctx, victim)
 }
 
-// noConnect makes new connections to a member's peer port hang or fail. Established connections work.
+// noConnect makes new connections to a member's peer port hang or fail. Half of the time the established ones fail too,
+// because the members would otherwise not dial.
 func noConnect(ctx context.Context, in *injection) error {
 	victim := in.shuffled(ctx, in.members())[0]
 	verdict := []string{"drop", "reject with tcp reset"}[in.rng.IntN(2)]
-	in.describe("new peer connections to %s fail (%s)", victim.name, verdict)
-	return in.impair(ctx, victim, "input tcp dport "+peerPort+" tcp flags syn "+verdict)
+	which, match := "new", " tcp flags syn "
+	if in.rng.IntN(2) == 0 {
+		which, match = "all", " "
+	}
+	in.describe("%s peer connections to %s fail (%s)", which, victim.name, verdict)
+	return in.impair(ctx, victim, "input tcp dport "+peerPort+match+verdict)
 }
 
 // loseLargePackets drops the large packets that a member sends to other members, like a path with too small an MTU.
