@@ -64,7 +64,7 @@ cluster: ## run a local three-node cluster (stop it with Ctrl-C)
 TESTENV   = CGO_ENABLED=$(if $(filter -race,$(TESTARGS)),1,0) GOFLAGS="$$($(GO) env GOFLAGS) $(COMPILE)"
 TESTFLAGS = -toolexec 'env GOGC=400' -vet=off $(TESTARGS)
 # By default, every process that a test starts would sleep for a second when it exits.
-RACE      = $(TESTENV) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race
+RACE      = $(TESTENV) GORACE=atexit_sleep_ms=0 GO='$(GO)' .ci/race
 
 # wal is slow and sorts last, so it would otherwise run alone at the end.
 test: ## run the tests that need only Go (about 5 minutes the first time)
