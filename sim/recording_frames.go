@@ -152,7 +152,6 @@ func decodeFrame(kind link.Kind, payload []byte) Frame {
 	if kind&responseBit == 0 {
 		p.number() // timeout
 	}
-	p.number() // latency
 	p.number() // Raft RPC header
 	p.text()
 	p.text()

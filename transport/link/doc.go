@@ -18,6 +18,11 @@
 //   - A link with a silent lane is stalled. The manager no longer offers it, rejects its AppendEntries, and dials a
 //     replacement. It stays open until there is one, because the peer may only be paused, and new connections may fail.
 //
+// # Latency
+//
+// The pings also measure the round-trip time, and report the latency of the sender's disk and CPU. Both ends thus know
+// how long to wait for the other, whatever their roles; see [Link.Latency].
+//
 // # Verification
 //
 // A copy of a member's data directory has the same ID as the original, and may advertise the same address. Each process

@@ -45,6 +45,8 @@ type Link struct {
 
 	identity   atomic.Pointer[transport.ClusterIdentity] // from the peer's last ping
 	roundTrips latency.Estimator
+	// steady is the shorter of the last two round trips, and peerLatency is from the peer's last ping.
+	steady, peerLatency atomic.Int64
 	// unusedTicks counts the ticks without calls in either direction. Only the manager's loop uses it.
 	unusedTicks int
 	buffered    atomic.Int64 // the link's share of MaxBufferedBytes
@@ -70,11 +72,6 @@ func (l *Link) Done() <-chan struct{} { return l.ctx.Done() }
 
 // UnsentBytes returns the size of the frames that are queued on the bulk lane.
 func (l *Link) UnsentBytes() int { return l.lanes[bulkLane].unsentBytes() }
-
-// RoundTrip returns the duration of a typical round trip on the control lane, or of the last one if that was longer.
-func (l *Link) RoundTrip() time.Duration {
-	return max(l.roundTrips.Typical(time.Now()), l.roundTrips.Last().Took)
-}
 
 // IsStalled reports whether a lane has gone silent. The link may still recover.
 func (l *Link) IsStalled() bool {

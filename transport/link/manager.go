@@ -40,6 +40,9 @@ type Config struct {
 	// from peers that it can no longer dial.
 	Verified     map[string]uint64
 	SaveVerified func(map[string]uint64)
+	// LocalLatency, if not nil, returns how long this member's disk or CPU currently delays an operation. Each ping
+	// reports it to the peer.
+	LocalLatency func() time.Duration
 	// OnDisconnect, if not nil, is called when the last working link to a process is closed.
 	OnDisconnect func(memberID string)
 	// OnError, if not nil, is called when a link or an inbound handshake fails, unless the peer simply closed it.
@@ -100,6 +103,9 @@ type dial struct {
 func NewManager(cfg Config) *Manager {
 	if cfg.Peers == nil {
 		cfg.Peers = func() []string { return nil }
+	}
+	if cfg.LocalLatency == nil {
+		cfg.LocalLatency = func() time.Duration { return 0 }
 	}
 	if cfg.OnDisconnect == nil {
 		cfg.OnDisconnect = func(string) {}
@@ -433,7 +439,7 @@ func (m *Manager) add(lanes [2]handshake, dialed string) *Link {
 	}
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	l.identity.Store(&l.peer.Identity)
-	l.roundTrips.Observe(time.Now().Add(-lanes[controlLane].took), time.Now())
+	l.observeRoundTrip(lanes[controlLane].took)
 	for i, h := range lanes {
 		l.lanes[i] = newLane(l, h.conn)
 	}

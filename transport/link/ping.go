@@ -14,9 +14,13 @@ type ping struct {
 	Identity transport.ClusterIdentity
 	// Sent is the time on the sender's clock.
 	Sent int64
-	// Echo is the Sent of the last ping on the control lane, plus the time since it arrived, or 0 if it was echoed
-	// already. The receiver subtracts it from its own clock to obtain the round-trip time, as in RFC 3550, section 6.4.1.
+	// Echo is the Sent of the last ping on the control lane, or 0 if it was echoed already, and Held is the time since
+	// that ping arrived. The receiver subtracts both from its own clock to obtain the round-trip time, as in RFC 3550,
+	// section 6.4.1.
 	Echo int64
+	Held time.Duration
+	// Latency is the sender's Config.LocalLatency.
+	Latency time.Duration
 }
 
 // echo is a received ping that has not been echoed yet.
@@ -25,9 +29,37 @@ type echo struct {
 	arrived time.Time
 }
 
+// RoundTrip returns the duration of a typical round trip on the control lane, or of the last two if both took longer.
+// It does not depend on the size of the messages, or on the peer's disk.
+func (l *Link) RoundTrip() time.Duration {
+	return max(l.roundTrips.Typical(time.Now()), time.Duration(l.steady.Load()))
+}
+
+// PeerLatency returns the latency of the peer's disk and CPU, from 0 to [latency.Max]; see Config.LocalLatency.
+func (l *Link) PeerLatency() time.Duration { return time.Duration(l.peerLatency.Load()) }
+
+// Latency returns the duration that a timeout should allow for each round trip, and for each step on the peer. It is at
+// most [latency.Max], and a single stall does not affect it.
+func (l *Link) Latency() time.Duration {
+	steady := min(time.Duration(l.steady.Load()), latency.Max)
+	return max(l.roundTrips.Estimate(time.Now()), steady, l.PeerLatency())
+}
+
+// observeRoundTrip records a round trip that has just ended. The handshake has no predecessor, and counts on its own.
+func (l *Link) observeRoundTrip(took time.Duration) {
+	steady := took
+	if previous := l.roundTrips.Last(); !previous.End.IsZero() {
+		steady = min(took, previous.Took)
+	}
+	l.steady.Store(int64(steady))
+	now := time.Now()
+	l.roundTrips.Observe(now.Add(-took), now)
+}
+
 // probe is called at each tick. It marks silent lanes as stalled, and pings the others.
 func (l *Link) probe() {
-	limit := stallTicks + int(3*min(l.RoundTrip(), latency.Max)/tick)
+	roundTrip := max(l.RoundTrip(), l.roundTrips.Last().Took)
+	limit := stallTicks + int(3*min(roundTrip, latency.Max)/tick)
 
 	l.mu.Lock()
 	used := len(l.calls) > 0 || l.serving.Load() > 0
@@ -59,35 +91,37 @@ func (l *Link) probe() {
 func (l *Link) sendPing(ln *lane) {
 	l.mu.Lock() // also keeps an older identity from being queued after a newer one
 	defer l.mu.Unlock()
-	p := ping{Identity: l.m.cfg.Mux.Identity(), Sent: l.m.clock()}
+	p := ping{Identity: l.m.cfg.Mux.Identity(), Sent: l.m.clock(), Latency: l.m.cfg.LocalLatency()}
 	if ln == l.lanes[controlLane] && l.echo.sent != 0 {
-		p.Echo = l.echo.sent + int64(time.Since(l.echo.arrived))
+		p.Echo = l.echo.sent
+		p.Held = time.Since(l.echo.arrived)
 		l.echo = echo{}
 	}
 	payload, _ := binary.Append(nil, binary.LittleEndian, &p) // cannot fail: all fields have a fixed size
 	_ = ln.enqueue(frame{kind: kindPing, payload: payload})   // a lane that is closed needs no ping
 }
 
-// receivePing records the peer's identity and the round-trip time. It returns an error if the link must be closed.
+// receivePing records the contents of a ping. It returns an error if the link must be closed.
 func (l *Link) receivePing(ln *lane, payload []byte) error {
 	var p ping
 	if _, err := binary.Decode(payload, binary.LittleEndian, &p); err != nil {
 		return fmt.Errorf("%w: ping: %w", ErrFrame, err)
 	}
-	now := time.Now()
 	l.mu.Lock()
 	// A lineage is never withdrawn, but an older ping can arrive later on the other lane.
 	if p.Identity.HasLineage() || !l.Identity().HasLineage() {
 		l.identity.Store(&p.Identity)
 	}
 	if ln == l.lanes[controlLane] {
-		l.echo = echo{sent: p.Sent, arrived: now}
+		l.echo = echo{sent: p.Sent, arrived: time.Now()}
+		l.peerLatency.Store(int64(min(max(p.Latency, 0), latency.Max)))
 	}
 	l.mu.Unlock()
 
-	if p.Echo > 0 {
-		took := time.Duration(max(l.m.clock()-p.Echo, 0))
-		l.roundTrips.Observe(now.Add(-took), now)
+	// A stall delays all pings that are on their way, so only those that were sent after the last measurement count.
+	sinceSent := time.Duration(l.m.clock() - p.Echo)
+	if p.Echo > 0 && sinceSent >= 0 && sinceSent <= time.Since(l.roundTrips.Last().End) {
+		l.observeRoundTrip(max(sinceSent-max(p.Held, 0), 0))
 	}
 	return l.m.checkIdentity(l.Identity())
 }

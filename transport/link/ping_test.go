@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"holdfast/transport"
+	"holdfast/transport/latency"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/require"
@@ -208,5 +210,47 @@ func TestLineageIsNeverForgotten(t *testing.T) {
 		p.a.setLineage(0)
 		sleep(settle)
 		require.Equal(t, want, p.ba.Identity())
+	})
+}
+
+func TestLatencyIsKnownAtBothEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip, disk = 600 * time.Millisecond, 900 * time.Millisecond
+		network := transporttest.NewMemory()
+		network.SetRoundTrip(roundTrip)
+		var local atomic.Int64
+		b := newMember(t, network, "b", "b")
+		b.cfg.LocalLatency = func() time.Duration { return time.Duration(local.Load()) }
+		b.Start()
+		a := startMember(t, network, "a", addrB)
+		ab, err := a.Get(t.Context(), addrB)
+		require.NoError(t, err)
+		require.Equal(t, roundTrip, ab.Latency(), "the handshake is the first measurement")
+
+		local.Store(int64(disk))
+		sleep(settle)
+		ab = a.Established(addrB)
+		ba := b.All()[0]
+		require.Equal(t, disk, ab.Latency())
+		require.Equal(t, roundTrip, ab.RoundTrip())
+		require.Equal(t, roundTrip, ba.Latency())
+
+		local.Store(int64(time.Hour))
+		sleep(settle)
+		require.Equal(t, latency.Max, ab.Latency())
+	})
+}
+
+func TestOneStallDoesNotRaiseLatency(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		sleep(settle)
+		p.network.Cut("a", "b")
+		sleep(2 * tick)
+		p.network.HealAll()
+		for range 100 {
+			sleep(tick / 10)
+			require.Zero(t, p.ab.Latency()+p.ba.Latency())
+		}
 	})
 }

@@ -2,16 +2,18 @@ package raftrpc
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
-	"holdfast/transport/latency"
 	"holdfast/transport/link"
 
 	"github.com/hashicorp/raft"
 )
+
+// timeoutLatencies is the minimum timeout of a request, in multiples of [link.Link.Latency]. It allows for a round trip,
+// and for the writes of this request and of the ones that raft handles before it.
+const timeoutLatencies = 7
 
 // outboundRequest is a request to a peer.
 type outboundRequest struct {
@@ -19,13 +21,10 @@ type outboundRequest struct {
 	kind   link.Kind
 	target raft.ServerID
 	addr   raft.ServerAddress
-	// timeout bounds the request. It grows with Config.Latency.
+	// timeout bounds the request. It grows with the latency of the link.
 	timeout time.Duration
-	// overtime is how long to keep waiting for a response after the timeout.
-	overtime   time.Duration
-	hasEntries bool
-	encode     func([]byte, envelope) []byte
-	decode     func([]byte) error
+	encode  func(b []byte, timeout time.Duration) []byte
+	decode  func([]byte) error
 }
 
 // bufferPool holds buffers for outbound payloads.
@@ -57,9 +56,9 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	}
 
 	begin := time.Now()
-	timeout := t.extendTimeout(req.timeout)
+	timeout := max(req.timeout, timeoutLatencies*l.Latency())
 	pooled := bufferPool.Get().(*[]byte)
-	payload := req.encode((*pooled)[:0], envelope{timeout: timeout, latency: t.reportedLatency(req.target, l, begin)})
+	payload := req.encode((*pooled)[:0], timeout)
 	size := link.HeaderBytes + len(payload)
 	call, err := l.Start(req.kind, payload)
 	releaseBuffer(pooled, payload)
@@ -69,24 +68,12 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	t.counters.sent(req.class, size, begin)
 
 	transferTime := time.Duration(size) * time.Second / minBytesPerSecond
-	if req.class == ClassHeartbeat {
-		transferTime += min(l.RoundTrip(), latency.Max) // Config.Latency omits a distant peer until it has responded
-	}
-	response, err := it.await(call, timeout+transferTime+req.overtime)
-	end := time.Now()
-	took := end.Sub(begin)
+	response, err := it.await(call, timeout+transferTime)
+	took := time.Since(begin)
 	if err != nil {
-		// Measure the peer's latency on rejections too, because they are all that a removed member receives. A rejection
-		// that took the whole timeout, however, shows a stall and not latency.
-		if errors.Is(err, link.ErrRemote) && took < timeout {
-			t.latencies.recordResponse(req, begin, end, 0)
-		}
 		return took, err
 	}
-
-	d := &decoder{b: response}
-	t.latencies.recordResponse(req, begin, end, d.duration("latency"))
-	return took, req.decode(d.b) // empty after an error
+	return took, req.decode(response)
 }
 
 // await waits for the response to a call.
@@ -104,7 +91,7 @@ func (it *instanceTransport) connect(peer raft.ServerID, addr raft.ServerAddress
 	}
 	l := t.linkTo(peer, addr)
 	if l == nil {
-		ctx, cancel := context.WithTimeout(it.ctx, t.extendTimeout(t.cfg.HeartbeatTimeout))
+		ctx, cancel := context.WithTimeout(it.ctx, t.cfg.HeartbeatTimeout)
 		defer cancel()
 		var err error
 		if l, err = t.cfg.Links.Get(ctx, string(t.cfg.Locate(peer, addr))); err != nil {

@@ -17,7 +17,7 @@ import (
 )
 
 func TestMalformedResponseIsRejected(t *testing.T) {
-	yes := appendAppendResponse(appendDuration(nil, 0), &raft.AppendEntriesResponse{Term: 1, Success: true})
+	yes := appendAppendResponse(nil, &raft.AppendEntriesResponse{Term: 1, Success: true})
 	for name, tt := range map[string]struct {
 		response []byte
 		want     error

@@ -126,28 +126,14 @@ func (d *decoder) header() raft.RPCHeader {
 	}
 }
 
-// envelope is the common prefix of every request.
-type envelope struct {
-	timeout time.Duration // the sender's timeout
-	latency time.Duration // see [Transport.SenderLatency]
-}
-
-func (e envelope) append(b []byte) []byte {
-	return appendDuration(appendDuration(b, e.timeout), e.latency)
-}
-
-func (d *decoder) envelope() envelope {
-	return envelope{timeout: d.duration("timeout"), latency: d.duration("latency")}
-}
-
-// appendDuration appends a duration in whole milliseconds.
-func appendDuration(b []byte, d time.Duration) []byte {
+// appendTimeout appends the sender's timeout, which starts every request, in whole milliseconds.
+func appendTimeout(b []byte, d time.Duration) []byte {
 	return binary.AppendUvarint(b, uint64(d.Milliseconds()))
 }
 
-// duration reads a duration, and limits it to maxRaftWait.
-func (d *decoder) duration(field string) time.Duration {
-	return time.Duration(min(d.uvarint(field), uint64(maxRaftWait.Milliseconds()))) * time.Millisecond
+// timeout reads the sender's timeout, and limits it to maxRaftWait.
+func (d *decoder) timeout() time.Duration {
+	return time.Duration(min(d.uvarint("timeout"), uint64(maxRaftWait.Milliseconds()))) * time.Millisecond
 }
 
 // checkConfiguration returns an error if b is not a valid configuration, because raft would panic when decoding it.
@@ -185,8 +171,8 @@ func fitEntries(entries []*raft.Log) int {
 }
 
 // appendAppendRequest appends the encoding of an AppendEntries request to b.
-func appendAppendRequest(b []byte, to envelope, req *raft.AppendEntriesRequest) []byte {
-	b = appendHeader(to.append(b), req.RPCHeader)
+func appendAppendRequest(b []byte, timeout time.Duration, req *raft.AppendEntriesRequest) []byte {
+	b = appendHeader(appendTimeout(b, timeout), req.RPCHeader)
 	b = binary.AppendUvarint(b, req.Term)
 	b = appendBytes(b, req.Leader)
 	b = binary.AppendUvarint(b, req.PrevLogEntry)
@@ -225,9 +211,9 @@ func appendEntry(b []byte, entry *raft.Log) []byte {
 
 // decodeAppendRequest decodes a request without copying: the entries refer to the payload. raft
 // keeps them, so the payload must not be reused.
-func decodeAppendRequest(payload []byte) (envelope, *raft.AppendEntriesRequest, error) {
+func decodeAppendRequest(payload []byte) (time.Duration, *raft.AppendEntriesRequest, error) {
 	d := &decoder{b: payload}
-	to := d.envelope()
+	timeout := d.timeout()
 	req := &raft.AppendEntriesRequest{
 		RPCHeader:         d.header(),
 		Term:              d.uvarint("term"),
@@ -238,9 +224,9 @@ func decodeAppendRequest(payload []byte) (envelope, *raft.AppendEntriesRequest, 
 	}
 	req.Entries = d.entries(req)
 	if err := d.done(); err != nil {
-		return envelope{}, nil, err
+		return 0, nil, err
 	}
-	return to, req, nil
+	return timeout, req, nil
 }
 
 // entries decodes and validates the entries of r. Indexes must be consecutive from the previous index, and terms must
@@ -333,8 +319,8 @@ func decodeAppendResponse(payload []byte, resp *raft.AppendEntriesResponse) erro
 }
 
 // appendVoteRequest appends the encoding of a RequestVote request to b.
-func appendVoteRequest(b []byte, to envelope, req *raft.RequestVoteRequest) []byte {
-	b = appendHeader(to.append(b), req.RPCHeader)
+func appendVoteRequest(b []byte, timeout time.Duration, req *raft.RequestVoteRequest) []byte {
+	b = appendHeader(appendTimeout(b, timeout), req.RPCHeader)
 	b = binary.AppendUvarint(b, req.Term)
 	b = appendBytes(b, req.Candidate)
 	b = binary.AppendUvarint(b, req.LastLogIndex)
@@ -343,9 +329,9 @@ func appendVoteRequest(b []byte, to envelope, req *raft.RequestVoteRequest) []by
 }
 
 // decodeVoteRequest decodes the payload of a RequestVote request.
-func decodeVoteRequest(payload []byte) (envelope, *raft.RequestVoteRequest, error) {
+func decodeVoteRequest(payload []byte) (time.Duration, *raft.RequestVoteRequest, error) {
 	d := &decoder{b: payload}
-	to := d.envelope()
+	timeout := d.timeout()
 	req := &raft.RequestVoteRequest{
 		RPCHeader:          d.header(),
 		Term:               d.uvarint("term"),
@@ -355,9 +341,9 @@ func decodeVoteRequest(payload []byte) (envelope, *raft.RequestVoteRequest, erro
 		LeadershipTransfer: d.bool("leadership transfer"),
 	}
 	if err := d.done(); err != nil {
-		return envelope{}, nil, err
+		return 0, nil, err
 	}
-	return to, req, nil
+	return timeout, req, nil
 }
 
 // appendVoteResponse appends the encoding of a RequestVote response to b.
@@ -385,17 +371,17 @@ func decodeVoteResponse(payload []byte, resp *raft.RequestVoteResponse) error {
 }
 
 // appendPreVoteRequest appends the encoding of a RequestPreVote request to b.
-func appendPreVoteRequest(b []byte, to envelope, req *raft.RequestPreVoteRequest) []byte {
-	b = appendHeader(to.append(b), req.RPCHeader)
+func appendPreVoteRequest(b []byte, timeout time.Duration, req *raft.RequestPreVoteRequest) []byte {
+	b = appendHeader(appendTimeout(b, timeout), req.RPCHeader)
 	b = binary.AppendUvarint(b, req.Term)
 	b = binary.AppendUvarint(b, req.LastLogIndex)
 	return binary.AppendUvarint(b, req.LastLogTerm)
 }
 
 // decodePreVoteRequest decodes the payload of a RequestPreVote request.
-func decodePreVoteRequest(payload []byte) (envelope, *raft.RequestPreVoteRequest, error) {
+func decodePreVoteRequest(payload []byte) (time.Duration, *raft.RequestPreVoteRequest, error) {
 	d := &decoder{b: payload}
-	to := d.envelope()
+	timeout := d.timeout()
 	req := &raft.RequestPreVoteRequest{
 		RPCHeader:    d.header(),
 		Term:         d.uvarint("term"),
@@ -403,9 +389,9 @@ func decodePreVoteRequest(payload []byte) (envelope, *raft.RequestPreVoteRequest
 		LastLogTerm:  d.uvarint("last term"),
 	}
 	if err := d.done(); err != nil {
-		return envelope{}, nil, err
+		return 0, nil, err
 	}
-	return to, req, nil
+	return timeout, req, nil
 }
 
 // appendPreVoteResponse appends the encoding of a RequestPreVote response to b.
@@ -431,19 +417,19 @@ func decodePreVoteResponse(payload []byte, resp *raft.RequestPreVoteResponse) er
 }
 
 // appendTimeoutNowRequest appends the encoding of a TimeoutNow request to b.
-func appendTimeoutNowRequest(b []byte, to envelope, req *raft.TimeoutNowRequest) []byte {
-	return appendHeader(to.append(b), req.RPCHeader)
+func appendTimeoutNowRequest(b []byte, timeout time.Duration, req *raft.TimeoutNowRequest) []byte {
+	return appendHeader(appendTimeout(b, timeout), req.RPCHeader)
 }
 
 // decodeTimeoutNowRequest decodes the payload of a TimeoutNow request.
-func decodeTimeoutNowRequest(payload []byte) (envelope, *raft.TimeoutNowRequest, error) {
+func decodeTimeoutNowRequest(payload []byte) (time.Duration, *raft.TimeoutNowRequest, error) {
 	d := &decoder{b: payload}
-	to := d.envelope()
+	timeout := d.timeout()
 	req := &raft.TimeoutNowRequest{RPCHeader: d.header()}
 	if err := d.done(); err != nil {
-		return envelope{}, nil, err
+		return 0, nil, err
 	}
-	return to, req, nil
+	return timeout, req, nil
 }
 
 // appendTimeoutNowResponse appends the encoding of a TimeoutNow response to b.
@@ -463,8 +449,8 @@ func decodeTimeoutNowResponse(payload []byte, resp *raft.TimeoutNowResponse) err
 }
 
 // appendInstallRequest appends the encoding of an InstallSnapshot request to b.
-func appendInstallRequest(b []byte, to envelope, req *raft.InstallSnapshotRequest) []byte {
-	b = appendHeader(to.append(b), req.RPCHeader)
+func appendInstallRequest(b []byte, timeout time.Duration, req *raft.InstallSnapshotRequest) []byte {
+	b = appendHeader(appendTimeout(b, timeout), req.RPCHeader)
 	b = binary.AppendUvarint(b, uint64(req.SnapshotVersion))
 	b = binary.AppendUvarint(b, req.Term)
 	b = appendBytes(b, req.Leader)
@@ -477,9 +463,9 @@ func appendInstallRequest(b []byte, to envelope, req *raft.InstallSnapshotReques
 }
 
 // decodeInstallRequest decodes the payload of an InstallSnapshot request.
-func decodeInstallRequest(payload []byte) (envelope, *raft.InstallSnapshotRequest, error) {
+func decodeInstallRequest(payload []byte) (time.Duration, *raft.InstallSnapshotRequest, error) {
 	d := &decoder{b: payload}
-	to := d.envelope()
+	timeout := d.timeout()
 	req := &raft.InstallSnapshotRequest{
 		RPCHeader:          d.header(),
 		SnapshotVersion:    raft.SnapshotVersion(d.version("snapshot version")),
@@ -501,9 +487,9 @@ func decodeInstallRequest(payload []byte) (envelope, *raft.InstallSnapshotReques
 		d.err = checkConfiguration(req.Configuration)
 	}
 	if err := d.done(); err != nil {
-		return envelope{}, nil, err
+		return 0, nil, err
 	}
-	return to, req, nil
+	return timeout, req, nil
 }
 
 // appendInstallResponse appends the encoding of an InstallSnapshot response to b.

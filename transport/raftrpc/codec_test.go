@@ -37,11 +37,8 @@ func drawHeader(t *rapid.T) raft.RPCHeader {
 	}
 }
 
-func drawEnvelope(t *rapid.T) envelope {
-	return envelope{
-		latency: time.Duration(rapid.IntRange(0, 60000).Draw(t, "latency")) * time.Millisecond,
-		timeout: time.Duration(rapid.IntRange(0, 60000).Draw(t, "ms")) * time.Millisecond,
-	}
+func drawTimeout(t *rapid.T) time.Duration {
+	return time.Duration(rapid.IntRange(0, 60000).Draw(t, "ms")) * time.Millisecond
 }
 
 var u64 = rapid.Uint64()
@@ -80,7 +77,7 @@ func drawAppend(t *rapid.T) *raft.AppendEntriesRequest {
 // Every message survives an encode and decode round trip.
 func TestCodecRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		e := drawEnvelope(t)
+		timeout := drawTimeout(t)
 		h := drawHeader(t)
 		a := u64.Draw(t, "a")
 		b := u64.Draw(t, "b")
@@ -88,15 +85,15 @@ func TestCodecRoundTrip(t *testing.T) {
 		yes := rapid.Bool().Draw(t, "yes")
 		no := rapid.Bool().Draw(t, "no")
 		some := drawBytes(t, "some", 40)
-		same := func(wantEnvelope, gotEnvelope envelope, want, got any, err error) {
+		same := func(wantTimeout, gotTimeout time.Duration, want, got any, err error) {
 			require.NoError(t, err)
-			require.Equal(t, wantEnvelope, gotEnvelope)
+			require.Equal(t, wantTimeout, gotTimeout)
 			require.Equal(t, want, got)
 		}
 
 		ar := drawAppend(t)
-		ge, gar, err := decodeAppendRequest(appendAppendRequest(nil, e, ar))
-		same(e, ge, ar, gar, err)
+		gotTimeout, gar, err := decodeAppendRequest(appendAppendRequest(nil, timeout, ar))
+		same(timeout, gotTimeout, ar, gar, err)
 		vr := &raft.RequestVoteRequest{
 			RPCHeader:          h,
 			Term:               a,
@@ -105,14 +102,14 @@ func TestCodecRoundTrip(t *testing.T) {
 			LastLogTerm:        c,
 			LeadershipTransfer: yes,
 		}
-		ge, gvr, err := decodeVoteRequest(appendVoteRequest(nil, e, vr))
-		same(e, ge, vr, gvr, err)
+		gotTimeout, gvr, err := decodeVoteRequest(appendVoteRequest(nil, timeout, vr))
+		same(timeout, gotTimeout, vr, gvr, err)
 		pr := &raft.RequestPreVoteRequest{RPCHeader: h, Term: a, LastLogIndex: b, LastLogTerm: c}
-		ge, gpr, err := decodePreVoteRequest(appendPreVoteRequest(nil, e, pr))
-		same(e, ge, pr, gpr, err)
+		gotTimeout, gpr, err := decodePreVoteRequest(appendPreVoteRequest(nil, timeout, pr))
+		same(timeout, gotTimeout, pr, gpr, err)
 		tr := &raft.TimeoutNowRequest{RPCHeader: h}
-		ge, gtr, err := decodeTimeoutNowRequest(appendTimeoutNowRequest(nil, e, tr))
-		same(e, ge, tr, gtr, err)
+		gotTimeout, gtr, err := decodeTimeoutNowRequest(appendTimeoutNowRequest(nil, timeout, tr))
+		same(timeout, gotTimeout, tr, gtr, err)
 		ir := &raft.InstallSnapshotRequest{
 			RPCHeader:          h,
 			SnapshotVersion:    1,
@@ -125,10 +122,10 @@ func TestCodecRoundTrip(t *testing.T) {
 			ConfigurationIndex: a,
 			Size:               rapid.Int64Range(0, MaxSnapshotBytes).Draw(t, "size"),
 		}
-		ge, gir, err := decodeInstallRequest(appendInstallRequest(nil, e, ir))
-		same(e, ge, ir, gir, err)
+		gotTimeout, gir, err := decodeInstallRequest(appendInstallRequest(nil, timeout, ir))
+		same(timeout, gotTimeout, ir, gir, err)
 
-		none := envelope{}
+		const none = 0
 		aa := raft.AppendEntriesResponse{RPCHeader: h, Term: a, LastLog: b, Success: yes, NoRetryBackoff: no}
 		gaa := raft.AppendEntriesResponse{}
 		same(none, none, aa, decoded(&gaa, decodeAppendResponse(appendAppendResponse(nil, &aa), &gaa)), nil)
@@ -160,7 +157,7 @@ func TestInvalidAppendRequestsAreRejected(t *testing.T) {
 	change := func(f func(r *raft.AppendEntriesRequest)) []byte {
 		r := entries(5, 10, "a", "b")
 		f(r)
-		return appendAppendRequest(nil, toS2, r)
+		return appendAppendRequest(nil, senderTimeout, r)
 	}
 	tests := []struct {
 		name    string
@@ -235,7 +232,7 @@ func TestInvalidAppendRequestsAreRejected(t *testing.T) {
 
 // claimEntries returns a request that announces n entries but contains none.
 func claimEntries(n uint64) []byte {
-	b := appendAppendRequest(nil, toS2, heartbeat(1))
+	b := appendAppendRequest(nil, senderTimeout, heartbeat(1))
 	return binary.AppendUvarint(b[:len(b)-1], n)
 }
 
@@ -265,12 +262,12 @@ func TestInvalidInstallRequestsAreRejected(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := good
 			tt.change(&r)
-			_, _, err := decodeInstallRequest(appendInstallRequest(nil, toS2, &r))
+			_, _, err := decodeInstallRequest(appendInstallRequest(nil, senderTimeout, &r))
 			require.ErrorIs(t, err, ErrMalformed)
 			require.ErrorContains(t, err, tt.want)
 		})
 	}
-	_, _, err := decodeInstallRequest(appendInstallRequest(nil, toS2, &good))
+	_, _, err := decodeInstallRequest(appendInstallRequest(nil, senderTimeout, &good))
 	require.NoError(t, err)
 }
 
@@ -280,9 +277,8 @@ func TestDecodeChecksFieldRanges(t *testing.T) {
 	b[len(b)-1] = 2
 	require.ErrorIs(t, decodePreVoteResponse(b, new(raft.RequestPreVoteResponse)), ErrMalformed)
 
-	b = binary.AppendUvarint(binary.AppendUvarint(nil, math.MaxUint64), math.MaxUint64)
-	e := (&decoder{b: b}).envelope()
-	require.Equal(t, envelope{timeout: maxRaftWait, latency: maxRaftWait}, e)
+	b = binary.AppendUvarint(nil, math.MaxUint64)
+	require.Equal(t, maxRaftWait, (&decoder{b: b}).timeout())
 }
 
 // A response that cannot be decoded does not change the caller's value.
@@ -294,7 +290,7 @@ func TestInvalidResponseLeavesResultUnchanged(t *testing.T) {
 
 // Appending to bytes from a payload does not overwrite the rest of the payload.
 func TestDecodedEntriesDoNotOverlapInMemory(t *testing.T) {
-	_, r, err := decodeAppendRequest(appendAppendRequest(nil, toS2, entries(1, 0, "first", "second")))
+	_, r, err := decodeAppendRequest(appendAppendRequest(nil, senderTimeout, entries(1, 0, "first", "second")))
 	require.NoError(t, err)
 	_ = append(r.Entries[0].Data, strings.Repeat("x", 10)...) // few enough to fit the payload
 	require.Equal(t, "second", string(r.Entries[1].Data))
@@ -320,20 +316,20 @@ func TestFitEntriesRespectsRequestLimits(t *testing.T) {
 // fuzzDecoder checks that a decoder never panics, and that what it decodes is the same after it is
 // encoded and decoded again.
 func fuzzDecoder[T any](
-	f *testing.F, decode func([]byte) (envelope, *T, error), encode func([]byte, envelope, *T) []byte, seeds ...*T,
+	f *testing.F, decode func([]byte) (time.Duration, *T, error), encode func([]byte, time.Duration, *T) []byte, seeds ...*T,
 ) {
 	for _, s := range seeds {
-		f.Add(encode(nil, toS2, s))
+		f.Add(encode(nil, senderTimeout, s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		e, v, err := decode(b)
+		timeout, v, err := decode(b)
 		if err != nil {
 			require.ErrorIs(t, err, ErrMalformed)
 			return
 		}
-		again, w, err := decode(encode(nil, e, v))
+		again, w, err := decode(encode(nil, timeout, v))
 		require.NoError(t, err)
-		require.Equal(t, e, again)
+		require.Equal(t, timeout, again)
 		require.Equal(t, v, w)
 	})
 }
@@ -374,11 +370,11 @@ func FuzzDecodeInstallRequest(f *testing.F) {
 // fuzzResponse is fuzzDecoder for responses.
 func fuzzResponse[T any](f *testing.F, decode func([]byte, *T) error, encode func([]byte, *T) []byte, seed *T) {
 	fuzzDecoder(f,
-		func(b []byte) (envelope, *T, error) {
+		func(b []byte) (time.Duration, *T, error) {
 			v := new(T)
-			return envelope{}, v, decode(b, v)
+			return 0, v, decode(b, v)
 		},
-		func(b []byte, _ envelope, v *T) []byte { return encode(b, v) },
+		func(b []byte, _ time.Duration, v *T) []byte { return encode(b, v) },
 		seed)
 }
 
@@ -429,12 +425,12 @@ func BenchmarkEncodeAppend64KiB(b *testing.B) {
 	b.SetBytes(64 << 10)
 	b.ReportAllocs()
 	for b.Loop() {
-		buf = appendAppendRequest(buf[:0], toS2, r)
+		buf = appendAppendRequest(buf[:0], senderTimeout, r)
 	}
 }
 
 func BenchmarkDecodeAppend64KiB(b *testing.B) {
-	payload := appendAppendRequest(nil, toS2, benchmarkRequest())
+	payload := appendAppendRequest(nil, senderTimeout, benchmarkRequest())
 	b.SetBytes(64 << 10)
 	b.ReportAllocs()
 	for b.Loop() {

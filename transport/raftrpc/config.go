@@ -62,12 +62,6 @@ type Config struct {
 	// CheckAppend, if not nil, is called before each AppendEntries, including heartbeats. If it returns an error,
 	// nothing is sent. It must be safe for concurrent use and must not block.
 	CheckAppend func() error
-	// LocalLatency, if not nil, returns how long this server's disk or CPU currently delays an operation. It is
-	// reported to peers. It must be safe for concurrent use and must not block.
-	LocalLatency func() time.Duration
-	// Latency, if not nil, returns the highest latency of this server and its peers, which the timeouts of requests
-	// allow for. It must be safe for concurrent use and must not block.
-	Latency func() time.Duration
 	// CurrentTerm, if not nil, returns raft's current term. Entries and snapshots are not sent for earlier terms. It
 	// must be safe for concurrent use and must not block.
 	CurrentTerm func() uint64
@@ -88,12 +82,11 @@ type Config struct {
 	// be safe for concurrent use and must not block.
 	OnRoundTrip func(peer raft.ServerID, took time.Duration, ok bool)
 
-	// The next three timeouts are minimums, which grow with Latency.
+	// The next three timeouts are minimums, which grow with [link.Link.Latency].
 
 	// HeartbeatTimeout bounds a heartbeat, and the wait of any request for a link. Default: [DefaultHeartbeatTimeout].
 	HeartbeatTimeout time.Duration
-	// VoteTimeout bounds TimeoutNow requests, and the delivery of vote and pre-vote requests. Their responses can take
-	// another AppendTimeout. Default: [DefaultVoteTimeout].
+	// VoteTimeout bounds vote, pre-vote and TimeoutNow requests. Default: [DefaultVoteTimeout].
 	VoteTimeout time.Duration
 	// AppendTimeout bounds a non-heartbeat AppendEntries, plus one second per 32 KiB. Default: [DefaultAppendTimeout].
 	AppendTimeout time.Duration
@@ -143,12 +136,6 @@ func (c *Config) setDefaults() {
 	}
 	if c.CheckAppend == nil {
 		c.CheckAppend = func() error { return nil }
-	}
-	if c.LocalLatency == nil {
-		c.LocalLatency = func() time.Duration { return 0 }
-	}
-	if c.Latency == nil {
-		c.Latency = func() time.Duration { return 0 }
 	}
 	if c.CurrentTerm == nil {
 		c.CurrentTerm = func() uint64 { return 0 }

@@ -17,8 +17,6 @@
 //   - Only raft retries failed requests, with one exception: a failed AppendEntries is resent without entries
 //     until the peer responds (resendAppend). Every response that raft sees comes from the peer; a suppressed
 //     heartbeat is backed by a recent response to another request.
-//   - The latency of each peer is measured and reported in both directions, so that timeouts can
-//     follow it ([latencyTable]).
 //   - Every AppendEntries is numbered before it is sent. Successful responses are reported with that
 //     number to support linearizable reads.
 //   - All inbound data is size-limited, validated and copied before it reaches raft. No input
@@ -30,8 +28,8 @@
 // # Payloads
 //
 // Numbers are unsigned varints (seconds are signed), and flags are one byte. Bytes and strings have a varint length
-// prefix. Every request starts with the sender's timeout and latency in milliseconds, and every response with the
-// latency (see [Config.LocalLatency]). Both then contain raft's header (protocol version, ID, address), followed by:
+// prefix. Every request starts with the sender's timeout in milliseconds. Requests and responses then contain
+// raft's header (protocol version, ID, address), followed by:
 //
 //	AppendEntries    term, leader, previous index, previous term, commit index,
 //	                 count, entries: index, term, type byte, flag [seconds,

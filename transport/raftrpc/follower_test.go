@@ -190,7 +190,7 @@ func TestCompactedPlaceholderEntryIsNotReplicated(t *testing.T) {
 		last, err := follower.store.LastIndex()
 		require.NoError(t, err)
 		require.Zero(t, last)
-		_, _, err = decodeAppendRequest(appendAppendRequest(nil, toS2, req))
+		_, _, err = decodeAppendRequest(appendAppendRequest(nil, senderTimeout, req))
 		require.Error(t, err)
 	})
 }

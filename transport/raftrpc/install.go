@@ -60,8 +60,7 @@ func (it *instanceTransport) sendInstall(
 	}
 
 	transfer := binary.AppendUvarint(nil, t.lastTransfer.Add(1))
-	to := envelope{timeout: t.cfg.InstallProgressTimeout, latency: t.reportedLatency(id, l, time.Now())}
-	request := appendInstallRequest(slices.Clone(transfer), to, args)
+	request := appendInstallRequest(slices.Clone(transfer), t.cfg.InstallProgressTimeout, args)
 	call, err := l.Start(link.KindInstall, request)
 	if err != nil {
 		return err
@@ -80,9 +79,7 @@ func (it *instanceTransport) sendInstall(
 	if err != nil {
 		return err
 	}
-	d := &decoder{b: response}
-	d.duration("latency")
-	return decodeInstallResponse(d.b, resp) // empty after an error
+	return decodeInstallResponse(response, resp)
 }
 
 // sendBody sends exactly size bytes of data in chunks that start with the encoded number of the transfer, and waits until

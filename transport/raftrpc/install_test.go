@@ -216,7 +216,7 @@ func TestInstallSnapshotFailsOnMalformedBody(t *testing.T) {
 					return nil, err
 				})
 				begin := time.Now()
-				p.link().Notify(link.KindInstall, appendInstallRequest([]byte{1}, toS2, install(1, 9, chunkBytes+10)))
+				p.link().Notify(link.KindInstall, appendInstallRequest([]byte{1}, senderTimeout, install(1, 9, chunkBytes+10)))
 				for _, payload := range tt.chunks {
 					p.link().Notify(link.KindChunk, payload)
 				}
@@ -238,7 +238,7 @@ func TestInstallSnapshotFailsIfWindowIsExceeded(t *testing.T) {
 		p := newPair(t, nil, nil)
 		consumer := p.called.Raft().Consumer()
 		full := append([]byte{1}, make([]byte, chunkBytes)...)
-		p.link().Notify(link.KindInstall, appendInstallRequest([]byte{1}, toS2, install(1, 9, chunks*chunkBytes)))
+		p.link().Notify(link.KindInstall, appendInstallRequest([]byte{1}, senderTimeout, install(1, 9, chunks*chunkBytes)))
 		for range chunks {
 			p.link().Notify(link.KindChunk, full)
 		}

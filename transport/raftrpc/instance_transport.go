@@ -158,16 +158,14 @@ func (it *instanceTransport) append(
 	if class == ClassAppend {
 		req.kind = link.KindAppend
 		req.timeout = t.cfg.AppendTimeout
-		req.hasEntries = len(args.Entries) > 0
 	}
-	req.encode = func(b []byte, e envelope) []byte { return appendAppendRequest(b, e, args) }
+	req.encode = func(b []byte, timeout time.Duration) []byte { return appendAppendRequest(b, timeout, args) }
 	req.decode = func(payload []byte) error { return decodeAppendResponse(payload, resp) }
 
 	if err := t.cfg.CheckAppend(); err != nil {
 		t.suppressor.forget(id)
 		return fmt.Errorf("raftrpc: append to %s at %s: %w", id, target, err)
 	}
-	t.latencies.forgetSender() // a leader measures its peers itself
 	took, err := it.call(req)
 	if req.class == ClassAppend {
 		t.peerStats.record(id, took, err == nil)
@@ -197,8 +195,7 @@ func (it *instanceTransport) append(
 	return nil
 }
 
-// RequestVote implements raft.Transport. Like RequestPreVote, it waits for a response even after the election has
-// failed, because a late response shows how long the next election must be.
+// RequestVote implements raft.Transport.
 func (it *instanceTransport) RequestVote(
 	id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
@@ -206,14 +203,13 @@ func (it *instanceTransport) RequestVote(
 		return err
 	}
 	_, err := it.call(outboundRequest{
-		class:    ClassVote,
-		kind:     link.KindVote,
-		target:   id,
-		addr:     target,
-		timeout:  it.t.cfg.VoteTimeout,
-		overtime: it.t.cfg.AppendTimeout,
-		encode:   func(b []byte, e envelope) []byte { return appendVoteRequest(b, e, args) },
-		decode:   func(payload []byte) error { return decodeVoteResponse(payload, resp) },
+		class:   ClassVote,
+		kind:    link.KindVote,
+		target:  id,
+		addr:    target,
+		timeout: it.t.cfg.VoteTimeout,
+		encode:  func(b []byte, timeout time.Duration) []byte { return appendVoteRequest(b, timeout, args) },
+		decode:  func(payload []byte) error { return decodeVoteResponse(payload, resp) },
 	})
 	return err
 }
@@ -226,14 +222,13 @@ func (it *instanceTransport) RequestPreVote(
 		return err
 	}
 	_, err := it.call(outboundRequest{
-		class:    ClassVote,
-		kind:     link.KindPreVote,
-		target:   id,
-		addr:     target,
-		timeout:  it.t.cfg.VoteTimeout,
-		overtime: it.t.cfg.AppendTimeout,
-		encode:   func(b []byte, e envelope) []byte { return appendPreVoteRequest(b, e, args) },
-		decode:   func(payload []byte) error { return decodePreVoteResponse(payload, resp) },
+		class:   ClassVote,
+		kind:    link.KindPreVote,
+		target:  id,
+		addr:    target,
+		timeout: it.t.cfg.VoteTimeout,
+		encode:  func(b []byte, timeout time.Duration) []byte { return appendPreVoteRequest(b, timeout, args) },
+		decode:  func(payload []byte) error { return decodePreVoteResponse(payload, resp) },
 	})
 	return err
 }
@@ -248,7 +243,7 @@ func (it *instanceTransport) TimeoutNow(
 		target:  id,
 		addr:    target,
 		timeout: it.t.cfg.VoteTimeout,
-		encode:  func(b []byte, e envelope) []byte { return appendTimeoutNowRequest(b, e, args) },
+		encode:  func(b []byte, timeout time.Duration) []byte { return appendTimeoutNowRequest(b, timeout, args) },
 		decode:  func(payload []byte) error { return decodeTimeoutNowResponse(payload, resp) },
 	})
 	return err

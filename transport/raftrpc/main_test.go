@@ -189,4 +189,4 @@ func entries(term, prev uint64, data ...string) *raft.AppendEntriesRequest {
 // link returns s1's link to s2, over which a test can send any payload.
 func (p *pair) link() *link.Link { return p.caller.linkTo("s2", "s2:2380") }
 
-var toS2 = envelope{timeout: time.Second}
+const senderTimeout = time.Second

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"holdfast/transport/link"
 
@@ -34,7 +35,7 @@ func (t *Transport) receive(req *link.Request) {
 			defer rpc.body.close()
 		}
 		resp, err := t.handle(req.Link, rpc)
-		t.respond(req, resp, err)
+		respond(req, resp, err)
 	})
 }
 
@@ -44,7 +45,6 @@ func (t *Transport) handle(from *link.Link, rpc inboundRequest) (any, error) {
 		t.counters.add(&t.counters.RejectedNotAdmitted)
 		return nil, err
 	}
-	t.latencies.setSenderLatency(rpc.to.latency)
 	it := t.current.Load()
 	if it == nil {
 		return nil, ErrNoRaft
@@ -58,11 +58,11 @@ func (t *Transport) handle(from *link.Link, rpc inboundRequest) (any, error) {
 	case *raft.RequestPreVoteRequest:
 		r.ID = t.eligibleID(r.ID)
 	case *raft.InstallSnapshotRequest:
-		return it.receiveInstall(r, rpc.body, rpc.to.timeout)
+		return it.receiveInstall(r, rpc.body, rpc.timeout)
 	case *raft.AppendEntriesRequest:
-		return it.receiveAppend(from, r, rpc.to)
+		return it.receiveAppend(from, r, rpc.timeout)
 	}
-	return it.dispatch(raft.RPC{Command: rpc.command}, rpc.to.timeout)
+	return it.dispatch(raft.RPC{Command: rpc.command}, rpc.timeout)
 }
 
 // admit returns an error if a request must not reach raft.
@@ -74,7 +74,7 @@ func (t *Transport) admit(from *link.Link, rpc inboundRequest) error {
 	ctx := t.ctx
 	if rpc.class == ClassVote { // other requests are too frequent to afford a timer, and Admit does not wait for them
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, rpc.to.timeout)
+		ctx, cancel = context.WithTimeout(ctx, rpc.timeout)
 		defer cancel()
 	}
 	return t.cfg.Admit(ctx, from, rpc.class, sender)
@@ -98,11 +98,9 @@ func (t *Transport) eligibleID(candidate []byte) []byte {
 }
 
 // receiveAppend passes an AppendEntries to raft, without the entries that a snapshot covers.
-func (it *instanceTransport) receiveAppend(from *link.Link, r *raft.AppendEntriesRequest, to envelope) (any, error) {
+func (it *instanceTransport) receiveAppend(from *link.Link, r *raft.AppendEntriesRequest, timeout time.Duration) (any, error) {
 	t := it.t
-	// A request from a current leader means that this server is a follower, which does not measure its peers.
 	if r.Term >= t.cfg.CurrentTerm() {
-		t.latencies.forgetPeers()
 		from.Trust()
 		if last := t.LastLeader(); string(last.ID) != string(r.ID) || string(last.Address) != string(r.Addr) {
 			t.lastLeader.Store(&raft.Server{ID: raft.ServerID(r.ID), Address: HostPort(raft.ServerAddress(r.Addr))})
@@ -111,12 +109,12 @@ func (it *instanceTransport) receiveAppend(from *link.Link, r *raft.AppendEntrie
 	if r.PrevLogEntry < t.cfg.AppliedIndex() {
 		skipSnapshotted(r, t.cfg.LastSnapshot)
 	}
-	return it.dispatch(raft.RPC{Command: r}, to.timeout)
+	return it.dispatch(raft.RPC{Command: r}, timeout)
 }
 
 // inboundRequest is a decoded request.
 type inboundRequest struct {
-	to      envelope
+	timeout time.Duration // the sender's
 	class   Class
 	command any
 	// These fields are set only for an InstallSnapshot.
@@ -128,22 +126,22 @@ type inboundRequest struct {
 func decodeRequest(kind link.Kind, payload []byte) (inboundRequest, error) {
 	switch kind {
 	case link.KindVote:
-		to, r, err := decodeVoteRequest(payload)
-		return inboundRequest{to: to, class: ClassVote, command: r}, wrapDecode("vote request", err)
+		timeout, r, err := decodeVoteRequest(payload)
+		return inboundRequest{timeout: timeout, class: ClassVote, command: r}, wrapDecode("vote request", err)
 	case link.KindPreVote:
-		to, r, err := decodePreVoteRequest(payload)
-		return inboundRequest{to: to, class: ClassVote, command: r}, wrapDecode("pre-vote request", err)
+		timeout, r, err := decodePreVoteRequest(payload)
+		return inboundRequest{timeout: timeout, class: ClassVote, command: r}, wrapDecode("pre-vote request", err)
 	case link.KindTimeoutNow:
-		to, r, err := decodeTimeoutNowRequest(payload)
-		return inboundRequest{to: to, class: ClassVote, command: r}, wrapDecode("leadership transfer", err)
+		timeout, r, err := decodeTimeoutNowRequest(payload)
+		return inboundRequest{timeout: timeout, class: ClassVote, command: r}, wrapDecode("leadership transfer", err)
 	case link.KindInstall:
 		d := &decoder{b: payload}
 		transfer := d.uvarint("transfer")
-		to, r, err := decodeInstallRequest(d.b) // empty after an error
-		return inboundRequest{to: to, class: ClassInstall, command: r, transfer: transfer}, wrapDecode("install request", err)
+		timeout, r, err := decodeInstallRequest(d.b) // empty after an error
+		return inboundRequest{timeout: timeout, class: ClassInstall, command: r, transfer: transfer}, wrapDecode("install request", err)
 	}
 
-	to, r, err := decodeAppendRequest(payload)
+	timeout, r, err := decodeAppendRequest(payload)
 	if err != nil {
 		return inboundRequest{}, fmt.Errorf("append request: %w", err)
 	}
@@ -152,7 +150,7 @@ func decodeRequest(kind link.Kind, payload []byte) (inboundRequest, error) {
 		class = ClassHeartbeat
 	}
 	clampCommit(r)
-	return inboundRequest{to: to, class: class, command: r}, nil
+	return inboundRequest{timeout: timeout, class: class, command: r}, nil
 }
 
 func wrapDecode(what string, err error) error {
@@ -202,14 +200,13 @@ func skipSnapshotted(r *raft.AppendEntriesRequest, lastSnapshot func() (snapshot
 	r.PrevLogTerm = snapshotTerm
 }
 
-// respond responds to a request with this server's latency and resp, one of the response types of raft, or with err if
-// it is not nil.
-func (t *Transport) respond(req *link.Request, resp any, err error) {
+// respond responds to a request with resp, one of the response types of raft, or with err if it is not nil.
+func respond(req *link.Request, resp any, err error) {
 	if err != nil {
 		req.Fail(err)
 		return
 	}
-	b := appendDuration(make([]byte, 0, 128), t.cfg.LocalLatency())
+	b := make([]byte, 0, 128)
 	switch r := resp.(type) {
 	case *raft.AppendEntriesResponse:
 		req.Respond(appendAppendResponse(b, r))

@@ -18,7 +18,7 @@ import (
 
 // An invalid request is rejected and counted, and never reaches raft.
 func TestInvalidRPCIsRejected(t *testing.T) {
-	beat := appendAppendRequest(nil, toS2, heartbeat(1))
+	beat := appendAppendRequest(nil, senderTimeout, heartbeat(1))
 	forged := heartbeat(1)
 	forged.RPCHeader = headerOf("s3")
 	malformed := Faults{RejectedMalformed: 1}
@@ -31,14 +31,14 @@ func TestInvalidRPCIsRejected(t *testing.T) {
 		"too few bytes":  {kind: link.KindAppend, payload: beat[:len(beat)-1], want: malformed},
 		"vote with an append's payload": {
 			kind:    link.KindVote,
-			payload: appendAppendRequest(nil, toS2, entries(1, 0, "x")),
+			payload: appendAppendRequest(nil, senderTimeout, entries(1, 0, "x")),
 			want:    malformed,
 		},
 		"empty install":              {kind: link.KindInstall, want: malformed},
 		"a chunk without an install": {kind: link.KindChunk, payload: beat},
 		"another sender": {
 			kind:    link.KindHeartbeat,
-			payload: appendAppendRequest(nil, toS2, forged),
+			payload: appendAppendRequest(nil, senderTimeout, forged),
 			want:    Faults{RejectedNotAdmitted: 1},
 		},
 	} {
@@ -64,7 +64,7 @@ func TestInboundRequestsAreBounded(t *testing.T) {
 			return agree(rpc)
 		})
 		for range maxInboundRequests {
-			p.link().Notify(link.KindHeartbeat, appendAppendRequest(nil, toS2, heartbeat(1)))
+			p.link().Notify(link.KindHeartbeat, appendAppendRequest(nil, senderTimeout, heartbeat(1)))
 		}
 		_, err := p.append(heartbeat(1))
 		require.ErrorContains(t, err, ErrBusy.Error())
@@ -117,9 +117,9 @@ func TestIncompleteTransportConfigIsRejected(t *testing.T) {
 // No request, and no chunk after it, makes the server panic or goes without a response.
 func FuzzServe(f *testing.F) {
 	vote := &raft.RequestVoteRequest{RPCHeader: headerOf("s1"), Term: 3}
-	f.Add(byte(link.KindAppend), appendAppendRequest(nil, toS2, entries(1, 0, "a")), []byte{})
-	f.Add(byte(link.KindVote), appendVoteRequest(nil, toS2, vote), []byte{})
-	f.Add(byte(link.KindInstall), appendInstallRequest([]byte{1}, toS2, install(1, 9, 3)), []byte("\x01abc"))
+	f.Add(byte(link.KindAppend), appendAppendRequest(nil, senderTimeout, entries(1, 0, "a")), []byte{})
+	f.Add(byte(link.KindVote), appendVoteRequest(nil, senderTimeout, vote), []byte{})
+	f.Add(byte(link.KindInstall), appendInstallRequest([]byte{1}, senderTimeout, install(1, 9, 3)), []byte("\x01abc"))
 	f.Fuzz(func(t *testing.T, kind byte, request, chunk []byte) {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPair(t, nil, agree)

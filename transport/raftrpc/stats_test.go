@@ -36,7 +36,7 @@ func TestStatsCountRPCTraffic(t *testing.T) {
 			require.Equal(t, sent.Traffic[class].SentBytes, received.Traffic[class].ReceivedBytes, class)
 			require.Zero(t, sent.Traffic[class].ReceivedRequests, class)
 		}
-		payload := appendAppendRequest(nil, envelope{timeout: DefaultAppendTimeout}, entries(1, 0, "0123456789"))
+		payload := appendAppendRequest(nil, DefaultAppendTimeout, entries(1, 0, "0123456789"))
 		require.InDelta(t, 3*(link.HeaderBytes+len(payload)), sent.Traffic[ClassAppend].SentBytes, 4)
 		// As etcd counts: three requests, and 400 ms from the first to the last.
 		require.InDelta(t, 7.5, sent.SendAppend.RequestsPerSecond, 0.001)

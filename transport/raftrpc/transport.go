@@ -26,7 +26,6 @@ type Transport struct {
 
 	suppressor   heartbeatSuppressor
 	progress     progressTable
-	latencies    latencyTable
 	addressGuard addressGuard
 
 	counters   counters
@@ -111,24 +110,6 @@ func (t *Transport) Progress(id raft.ServerID) Progress {
 // [Transport.LastRequestNumber].
 func (t *Transport) ForceHeartbeats(n uint64) {
 	t.suppressor.force(n)
-}
-
-// SlowestLatency returns the highest latency among the peers that have recently responded, up to [latency.Max].
-func (t *Transport) SlowestLatency() time.Duration {
-	return t.latencies.slowest()
-}
-
-// SenderLatency returns the latency that the most recent request reported, up to [latency.Max]. It covers the sender
-// and its round trips to this server, which a follower cannot measure because it sends no requests. It is 0 on a
-// leader.
-func (t *Transport) SenderLatency() time.Duration {
-	return t.latencies.senderLatency()
-}
-
-// NetworkLatency returns the typical round-trip time to a peer. It returns 0 if the time is unknown, or if the latency
-// that the peer reports explains it.
-func (t *Transport) NetworkLatency(id raft.ServerID) time.Duration {
-	return t.latencies.networkLatency(id)
 }
 
 // LastLeader returns the ID and the host:port of the sender of the last AppendEntries of a current term, or zero values.
@@ -231,15 +212,3 @@ func (t *Transport) Stats() Stats { return t.counters.read(time.Now()) }
 
 // PeerStats returns statistics for each server that has been sent a non-heartbeat AppendEntries, sorted by ID.
 func (t *Transport) PeerStats() []PeerStats { return t.peerStats.read() }
-
-// reportedLatency returns the latency that a request to a peer reports: that of this server or of its round trips to
-// the peer. What other servers have reported in their requests counts only until the peer has responded, because the
-// figure could otherwise circulate forever.
-func (t *Transport) reportedLatency(peer raft.ServerID, l *link.Link, now time.Time) time.Duration {
-	return max(t.latencies.latencyOf(peer, now, l.RoundTrip), t.cfg.LocalLatency())
-}
-
-// extendTimeout returns a timeout that is at least minimum, and allows for the current latency.
-func (t *Transport) extendTimeout(minimum time.Duration) time.Duration {
-	return max(minimum, timeoutLatencies*t.cfg.Latency())
-}

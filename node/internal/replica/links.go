@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,6 +31,7 @@ func (r *Replica) connectLinks() {
 		Peers:        r.linkedPeers,
 		Verified:     r.loadVerified(),
 		SaveVerified: r.saveVerified,
+		LocalLatency: r.timing.LocalLatency,
 		OnDisconnect: func(id string) { r.exits.onDisconnect(raft.ServerID(id)) },
 		OnError:      func(peer net.Addr, cause error) { r.peers.LogFailedLink(peer, cause) },
 	})
@@ -51,6 +53,39 @@ func (r *Replica) linkedPeers() (addrs []string) {
 		addrs = append(addrs, leader)
 	}
 	return addrs
+}
+
+// awaitedLinks returns the working links that this member's timeouts allow for. On a leader, these are the links to all
+// members. Any other member waits only for its leader, and for the fastest voters that could elect it, so that a slow
+// minority does not delay a failover.
+func (r *Replica) awaitedLinks() []*link.Link {
+	rf := r.raft.Load()
+	if rf == nil {
+		return nil
+	}
+	servers := members.Latest(rf)
+	if rf.State() == raft.Leader {
+		return r.linksTo(servers)
+	}
+	voters := members.Voters(servers)
+	links := r.linksTo(voters)
+	slices.SortStableFunc(links, func(a, b *link.Link) int { return cmp.Compare(a.Latency(), b.Latency()) })
+	links = links[:min(len(links), len(voters)/2)]
+	leader, _ := rf.LeaderWithID()
+	if l := r.cfg.links.Established(string(leader)); l != nil {
+		links = append(links, l)
+	}
+	return links
+}
+
+// linksTo returns the working links to servers.
+func (r *Replica) linksTo(servers []raft.Server) (links []*link.Link) {
+	for _, s := range servers {
+		if l := r.cfg.links.Established(string(r.addresses.Locate(s.ID, s.Address))); l != nil {
+			links = append(links, l)
+		}
+	}
+	return links
 }
 
 func (r *Replica) loadVerified() (verified map[string]uint64) {

@@ -67,7 +67,7 @@ func (rf *raftInstance) updateTimeouts() {
 		rf.cfg.Log.WarnRecurring("cannot lower the election timeout", err)
 	}
 	rf.reconfigure(func(c *raft.Config) {
-		c.ElectionTimeout = max(rf.timing.ElectionTimeout(), followerTimeout)
+		c.ElectionTimeout = rf.timing.ElectionTimeout()
 		c.HeartbeatTimeout = followerTimeout
 		if rf.State() == raft.Leader {
 			c.HeartbeatTimeout = minTimeout * 4 / 3 // raft sends a heartbeat after 10 to 20% of it

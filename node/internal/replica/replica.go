@@ -94,7 +94,12 @@ func Open(cfg Config) (*Replica, error) {
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.state = newState(r.ctx.Done())
-	r.timing = timing.NewMonitor(timing.Config{ElectionTimeout: cfg.ElectionTimeout, Dir: cfg.Dir, Log: cfg.Log}, &r.raft)
+	r.timing = timing.NewMonitor(timing.Config{
+		ElectionTimeout: cfg.ElectionTimeout,
+		Dir:             cfg.Dir,
+		Links:           r.awaitedLinks,
+		Log:             cfg.Log,
+	}, &r.raft)
 	r.raftLogger = newRaftLogger(cfg.Log.Module("raft"), r.timing)
 	r.wg.Go(func() { r.timing.Run(r.ctx) }) // first, so that it reports a disk that hangs at startup
 	r.timing.SampleDiskAtStart()
@@ -295,8 +300,6 @@ func (r *Replica) connectTransport() (err error) {
 		CheckCampaign:    r.campaigns.Check,
 		CheckAppend:      r.handover.checkAppend,
 		CheckPreVote:     r.handover.checkPreVote,
-		LocalLatency:     r.timing.LocalLatency,
-		Latency:          r.timing.Latency,
 		CurrentTerm:      r.raft.term,
 		Servers:          r.raft.servers,
 		GetLog:           r.stores.log.GetLog,
@@ -312,7 +315,6 @@ func (r *Replica) connectTransport() (err error) {
 		return fmt.Errorf("start peer transport: %w", err)
 	}
 	r.roster.Transport = r.transport
-	r.timing.SetTransport(r.transport)
 	return nil
 }
 

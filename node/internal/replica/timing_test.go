@@ -250,6 +250,35 @@ func TestClusterKeepsLeaderOnSlowNetwork(t *testing.T) {
 	}
 }
 
+// A slow voter that no election needs delays neither the followers' timeout nor the election that follows.
+func TestSlowMinorityDoesNotIncreaseElectionTimeout(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disks := newSlowDisks(t)
+		c := newCluster(t, 5, defaultTiming)
+		leader := c.leader()
+		slow := c.live[(leader+1)%5]
+		disks.set(slow.cfg.Dir, time.Second)
+		c.eventually("a slow follower", func() bool {
+			c.put(c.live[leader], "/k", "1")
+			time.Sleep(time.Second)
+			return c.live[leader].Latency() == time.Second
+		})
+
+		c.isolate(leader)
+		others := []*Replica{c.live[(leader+2)%5], c.live[(leader+3)%5], c.live[(leader+4)%5]}
+		c.eventually("a new leader", func() bool {
+			for _, r := range others {
+				timeout := r.timing.ElectionTimeout()
+				if r.roster.IsLeader() {
+					return true
+				}
+				require.Equal(t, DefaultElectionTimeout, timeout)
+			}
+			return false
+		})
+	})
+}
+
 // Elections that fail for lack of a quorum do not delay the one that follows.
 func TestPartitionDoesNotIncreaseElectionTimeout(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

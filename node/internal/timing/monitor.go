@@ -11,7 +11,7 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
 	"holdfast/transport/latency"
-	"holdfast/transport/raftrpc"
+	"holdfast/transport/link"
 	"holdfast/wal/durable"
 )
 
@@ -47,7 +47,9 @@ type Config struct {
 	ElectionTimeout time.Duration
 	// Dir is a directory on the disk that holds the log.
 	Dir string
-	Log *logs.Logger
+	// Links returns the links to the peers that the timeouts must allow for. It must not block.
+	Links func() []*link.Link
+	Log   *logs.Logger
 }
 
 // Raft is the member's current raft instance.
@@ -71,17 +73,12 @@ type Monitor struct {
 	disk diskMonitor
 	cpu  latency.Estimator // how late the goroutine of Run wakes up
 
-	// transport is nil until the stores are open.
-	transport atomic.Pointer[raftrpc.Transport]
 	// local is the latency of the disk and the CPU, and overall also includes the peers. Both are cached by Update.
 	local, overall atomic.Int64
 }
 
 // NewMonitor returns a monitor that has no measurements yet. Its methods are safe for concurrent use.
 func NewMonitor(cfg Config, raft Raft) *Monitor { return &Monitor{cfg: cfg, raft: raft} }
-
-// SetTransport includes the latency of the peers. It must be called before raft starts.
-func (m *Monitor) SetTransport(transport *raftrpc.Transport) { m.transport.Store(transport) }
 
 // MeasureWrite runs a disk write that raft waits for, and records its duration.
 func (m *Monitor) MeasureWrite(write func() error) error { return m.disk.measure(write) }
@@ -103,7 +100,7 @@ func (m *Monitor) TypicalLocalLatency() time.Duration {
 	return max(m.disk.writes.Typical(now), m.cpu.Typical(now))
 }
 
-// Latency returns the highest latency of this member and its peers.
+// Latency returns the highest latency of this member and of Config.Links.
 func (m *Monitor) Latency() time.Duration { return time.Duration(m.overall.Load()) }
 
 // ElectionTimeout returns the current election timeout. It also bounds most calls to other members.
@@ -169,18 +166,16 @@ func (m *Monitor) Update() {
 	now := time.Now()
 	local := max(m.disk.writes.Estimate(now), m.cpu.Estimate(now))
 	overall := local
-	if transport := m.transport.Load(); transport != nil {
-		overall = max(overall, transport.SlowestLatency(), transport.SenderLatency())
+	for _, l := range m.cfg.Links() {
+		overall = max(overall, l.Latency())
 	}
 	m.local.Store(int64(local))
 	m.overall.Store(int64(overall))
 }
 
-// FollowerTimeout returns how long a follower waits for its leader. It ignores the other followers, so that one slow
-// member does not delay a failover.
+// FollowerTimeout returns how long a follower waits for its leader.
 func (m *Monitor) FollowerTimeout() time.Duration {
-	expected := max(m.LocalLatency(), m.transport.Load().SenderLatency())
-	return max(m.cfg.ElectionTimeout, followerLatencies*expected)
+	return max(m.cfg.ElectionTimeout, followerLatencies*m.Latency())
 }
 
 // sampleDisk measures a small write. A failure is not fatal, because the file holds no data.

@@ -2,6 +2,7 @@ package timing
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"holdfast/node/internal/members"
@@ -87,11 +88,14 @@ func (m *Monitor) describe(what string, took time.Duration, advice string) strin
 		what, took.Round(precision), m.ElectionTimeout().Round(precision), advice)
 }
 
-// slowestRoundTrip returns the voter with the highest network latency.
+// slowestRoundTrip returns the address of the voter in Config.Links with the longest round trips, and their duration.
+// It omits the voters whose own latency explains them.
 func (m *Monitor) slowestRoundTrip() (peer string, took time.Duration) {
-	for _, voter := range m.raft.Voters() {
-		if roundTrip := m.transport.Load().NetworkLatency(members.ServerID(voter.ID)); roundTrip > took {
-			peer = voter.Addr
+	voters := m.raft.Voters()
+	for _, l := range m.cfg.Links() {
+		i := slices.IndexFunc(voters, func(v members.Peer) bool { return string(members.ServerID(v.ID)) == l.MemberID() })
+		if roundTrip := l.RoundTrip(); i >= 0 && roundTrip > max(took, 2*l.PeerLatency()) {
+			peer = voters[i].Addr
 			took = roundTrip
 		}
 	}

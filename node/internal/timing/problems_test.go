@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"holdfast/node/internal/members"
+	"holdfast/transport/link"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -12,7 +13,8 @@ import (
 
 func TestRepeatedPausesAreReported(t *testing.T) {
 	const pause = 700 * time.Millisecond
-	m := NewMonitor(Config{ElectionTimeout: DefaultElectionTimeout}, startingRaft{})
+	noLinks := func() []*link.Link { return nil }
+	m := NewMonitor(Config{ElectionTimeout: DefaultElectionTimeout, Links: noLinks}, startingRaft{})
 	for i := 4; i > 0; i-- {
 		end := time.Now().Add(-time.Duration(i) * time.Second)
 		m.cpu.Observe(end.Add(-pause), end)
