@@ -134,6 +134,9 @@ func (r *Replica) observeRaft(rf *raftInstance) <-chan raft.Observation {
 	filter := func(observation *raft.Observation) bool {
 		switch data := observation.Data.(type) {
 		case raft.LeaderObservation:
+			if data.LeaderID != "" {
+				rf.endTransferCampaign()
+			}
 			return true
 		case raft.RaftState:
 			rf.updateTimeouts()

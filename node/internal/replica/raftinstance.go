@@ -24,29 +24,48 @@ type raftInstance struct {
 
 	configMu sync.Mutex    // serializes changes to config
 	config   *atomic.Value // holds the raft.Config that raft reads; see reconfigure
+	// transferring is raft's flag for a campaign that TimeoutNow has started; see endTransferCampaign.
+	transferring *atomic.Bool
 }
 
-// newRaftInstance wraps a running raft. It uses reflection to reach raft's private configuration, because raft has no
-// API to change the leader lease (see reconfigure). It fails if that field is missing or has another type.
+// newRaftInstance wraps a running raft. It fails if raft lacks the private fields that the instance needs.
 func newRaftInstance(rf *raft.Raft, cfg *Config, t *timing.Monitor) (*raftInstance, error) {
-	config := reflect.ValueOf(rf).Elem().FieldByName("conf")
-	if !config.IsValid() || config.Type() != reflect.TypeFor[atomic.Value]() {
-		return nil, errors.New("this version of hashicorp/raft is not supported: its configuration cannot be changed")
+	config := privateField[atomic.Value](rf, "conf")
+	transferring := privateField[atomic.Bool](rf, "candidateFromLeadershipTransfer")
+	if config == nil || transferring == nil {
+		return nil, errors.New("this version of hashicorp/raft is not supported: its private fields have changed")
 	}
 	return &raftInstance{
-		Raft:     rf,
-		cfg:      cfg,
-		timing:   t,
-		stopping: make(chan struct{}),
-		stopped:  make(chan struct{}),
-		config:   (*atomic.Value)(config.Addr().UnsafePointer()),
+		Raft:         rf,
+		cfg:          cfg,
+		timing:       t,
+		stopping:     make(chan struct{}),
+		stopped:      make(chan struct{}),
+		config:       config,
+		transferring: transferring,
 	}, nil
 }
 
+// privateField returns a field for which raft has no API, or nil if it is missing or has another type.
+func privateField[T any](rf *raft.Raft, name string) *T {
+	field := reflect.ValueOf(rf).Elem().FieldByName(name)
+	if !field.IsValid() || field.Type() != reflect.TypeFor[T]() {
+		return nil
+	}
+	return (*T)(field.Addr().UnsafePointer())
+}
+
+// endTransferCampaign makes a candidate follow the leader of its term at the next heartbeat. It must be called on raft's
+// goroutine when a leader is found.
+//
+// After TimeoutNow, raft v1.8.0 keeps campaigning although another member has won that term. The member would serve no
+// clients until its election timeout, which is up to 20 seconds if its disk has just been slow.
+func (rf *raftInstance) endTransferCampaign() { rf.transferring.Store(false) }
+
 // LeaderWithID returns the current leader, or empty strings if there is none. A candidate has no leader, although raft
 // may report one: if a heartbeat arrives during an election that TimeoutNow started, raft records its sender without
-// becoming a follower, and does not clear it for as long as it campaigns. A member with a stalled disk has no leader
-// either, because raft handles no messages and no timeouts while it waits for the disk.
+// becoming a follower, and keeps it if no other heartbeat follows. A member with a stalled disk has no leader either,
+// because raft handles no messages and no timeouts while it waits for the disk.
 func (rf *raftInstance) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
 	if rf.State() == raft.Candidate || rf.timing.Stalled() {
 		return "", ""

@@ -91,6 +91,29 @@ func TestWritesResumeAfterFailedTransfer(t *testing.T) {
 	})
 }
 
+// A member that campaigns without a pre-vote follows the winner of that term without waiting for its election timeout.
+func TestTransferCandidateFollowsWinnerOfSameTerm(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const electionTimeout = 10 * time.Second
+		c := newCluster(t, 3, func(cfg *Config) {
+			cfg.ElectionTimeout = electionTimeout
+			cfg.HeartbeatInterval = 100 * time.Millisecond
+		})
+		lead := c.leader()
+		loser, winner := c.live[(lead+1)%3], c.live[(lead+2)%3]
+		c.isolate((lead + 1) % 3)
+		require.NoError(t, loser.transport.StartElection(func() bool { return true }))
+		require.NoError(t, c.live[lead].TransferLeadership(winner.cfg.ID))
+		c.put(winner, "/k", "v")
+		require.Equal(t, winner.raft.term(), loser.raft.term())
+
+		c.memory.HealAll()
+		time.Sleep(electionTimeout / 4)
+		leader, _ := loser.Leader()
+		require.Equal(t, winner.cfg.ID, leader)
+	})
+}
+
 func TestLearnerIsNeverSuccessor(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, nil)
