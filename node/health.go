@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/node/health"
+	"holdfast/node/internal/wait"
 )
 
 // HealthCheckTimeout limits the quorum read of a health or readiness check. It is the same as in etcd. A member allows
@@ -16,6 +17,22 @@ const HealthCheckTimeout = time.Second
 // quorumReadTimeout limits a quorum read that must not wait for an election.
 func (m *Member) quorumReadTimeout() time.Duration {
 	return max(HealthCheckTimeout, 2*m.ElectionTimeout())
+}
+
+// busyRetryInterval is how long a check waits before it repeats a read that found a queue full.
+const busyRetryInterval = 10 * time.Millisecond
+
+// probeRead performs the quorum read of a check. Like a client, it retries while a queue is full: a load balancer that
+// dropped a busy member would only overload the others.
+func (m *Member) probeRead() error {
+	ctx, cancel := context.WithTimeout(context.Background(), m.quorumReadTimeout())
+	defer cancel()
+	for {
+		_, err := m.replica.Linearizable(ctx)
+		if !errors.Is(err, ErrBusy) || !wait.Sleep(ctx, busyRetryInterval) {
+			return err
+		}
+	}
 }
 
 // Health returns the health of the cluster as this node sees it. It may be called in any state.
@@ -50,9 +67,7 @@ func (n *Node) CheckReady() error {
 	case m == nil:
 		return ErrNotReady
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), m.quorumReadTimeout())
-	defer cancel()
-	if _, err := m.replica.Linearizable(ctx); err != nil { // reads can fail on this member even if the cluster is healthy
+	if err := m.probeRead(); err != nil { // reads can fail on this member even if the cluster is healthy
 		return err
 	}
 	return cmp.Or(m.replica.CheckKeepsUp(), m.replica.Health().CheckVoter(&report))

@@ -144,11 +144,9 @@ func (m *Member) FreshHealth() health.Report { return m.node.manager.FreshHealth
 
 // CheckQuorumRead returns nil if the member can serve a linearizable read promptly; see HealthCheckTimeout.
 func (m *Member) CheckQuorumRead() error {
-	ctx, cancel := context.WithTimeout(context.Background(), m.quorumReadTimeout())
-	defer cancel()
-	_, err := m.replica.Linearizable(ctx)
+	err := m.probeRead()
 	if errors.Is(err, ErrNotReady) && m.WaitReady(HealthCheckTimeout) {
-		_, err = m.replica.Linearizable(ctx)
+		err = m.probeRead()
 	}
 	return err
 }
