@@ -79,12 +79,12 @@ func (c *core) checkHealth() (findings []anomaly.Finding) {
 		{
 			text: "failed requests, but /readyz succeeded",
 			holds: func(s *operator.Sample) bool {
-				return s.Ready.Error == "" && s.Read.Error+s.Write.Error+s.Watch.Error != ""
+				return contradicts(s.Ready, s.Read) || contradicts(s.Ready, s.Write) || contradicts(s.Ready, s.Watch)
 			},
 		},
 		{
 			text:  "failed quorum reads, but /health succeeded",
-			holds: func(s *operator.Sample) bool { return s.Healthy.Error == "" && s.Read.Error != "" },
+			holds: func(s *operator.Sample) bool { return contradicts(s.Healthy, s.Read) },
 		},
 		{
 			text: "served all requests promptly, but /readyz or /health failed",
@@ -105,6 +105,17 @@ func (c *core) checkHealth() (findings []anomaly.Finding) {
 	}
 	return findings
 }
+
+// contradicts reports whether a health check succeeded although a request failed. If the monitor gave up on the request
+// and the check was slow too, the member is merely slow: its own timeouts have grown beyond the monitor's.
+func contradicts(check, request operator.Result) bool {
+	merelySlow := request.Took >= operator.SampleTimeout && check.Took >= operator.SampleTimeout/checksPerWrite
+	return check.Error == "" && request.Error != "" && !merelySlow
+}
+
+// checksPerWrite is how many times as long as a health check a write can take. The check needs one round trip to a quorum.
+// A write also waits for the batch in progress, and on a follower for the leader's response and its own copy of the entry.
+const checksPerWrite = 4
 
 // promptResponse is half the time that a health check waits for its quorum read.
 const promptResponse = 500 * time.Millisecond

@@ -86,10 +86,15 @@ func TestCoreIsMajorityOfEveryConfiguration(t *testing.T) {
 
 func TestCoreCheckers(t *testing.T) {
 	failed := operator.Result{Error: "timeout"}
+	timedOut := operator.Result{Error: "timeout", Took: operator.SampleTimeout}
+	slow := operator.Result{Took: 2 * time.Second}
 	kinds := map[rune]operator.Sample{
 		'.': {},
 		'x': {Read: failed, Write: failed, Ready: failed, Healthy: failed},
-		's': {Watch: operator.Result{Took: 2 * time.Second}},
+		's': {Watch: slow},
+		't': {Write: timedOut},
+		'd': {Write: timedOut, Ready: slow},
+		'e': {Write: failed, Ready: slow},
 		'w': {Write: failed},
 		'r': {Read: failed, Ready: failed},
 		'u': {Ready: failed},
@@ -108,6 +113,9 @@ func TestCoreCheckers(t *testing.T) {
 		"outsider fails":         {samples: "xxxxxxxxxxxxx", outside: true},
 		"outsider is slow":       {samples: "sssssssssssss", outside: true},
 		"outsider claims health": {samples: "rrrrrrrrrrrrr", outside: true, health: 1},
+		"writes hang":            {samples: "ttttttttttttt", outside: true, health: 1},
+		"outsider is distant":    {samples: "ddddddddddddd", outside: true},
+		"distant, with errors":   {samples: "eeeeeeeeeeeee", outside: true, health: 1},
 		"readiness lags":         {samples: "xxxxxuuuu...."},
 		"never ready":            {samples: "uuuuuuuuuuuuu", health: 1},
 	} {

@@ -17,8 +17,8 @@ import (
 const (
 	// SampleInterval is the interval between the rounds of [Monitor].
 	SampleInterval = time.Second
-	// sampleTimeout bounds the wait for each response of a sample.
-	sampleTimeout = 4 * time.Second
+	// SampleTimeout bounds the wait for each response of a sample.
+	SampleTimeout = 4 * time.Second
 	// largeWriteBytes exceeds the size of a packet, and is below every size limit of a run.
 	largeWriteBytes = 1500
 	// These offsets within a round keep the requests from competing for the short queues of a run.
@@ -57,7 +57,7 @@ func SampleWrite(member, round int) (key, value string) {
 // Monitor samples every endpoint in each of the given number of rounds. A round does not wait for the previous round.
 // The calls of report are concurrent.
 func Monitor(network transport.Network, endpoints []string, rounds int, report func(Sample)) {
-	o := &operator{network: network, task: &Task{ResponseTimeout: sampleTimeout}}
+	o := &operator{network: network, task: &Task{ResponseTimeout: SampleTimeout}}
 	var wg sync.WaitGroup
 	for round := range rounds {
 		for member, endpoint := range endpoints {
@@ -120,7 +120,7 @@ type keyError struct {
 func (o *operator) measure(endpoint, method, path string) (Result, keyError) {
 	began := time.Now()
 	status, body, err := o.request(endpoint, method, path, "")
-	for strings.Contains(body, "too many requests in progress") && time.Since(began) < sampleTimeout {
+	for strings.Contains(body, "too many requests in progress") && time.Since(began) < SampleTimeout {
 		time.Sleep(pause)
 		status, body, err = o.request(endpoint, method, path, "")
 	}
