@@ -14,18 +14,13 @@ import (
 // two election timeouts if that is longer.
 const HealthCheckTimeout = time.Second
 
-// quorumReadTimeout limits a quorum read that must not wait for an election.
-func (m *Member) quorumReadTimeout() time.Duration {
-	return max(HealthCheckTimeout, 2*m.ElectionTimeout())
-}
-
-// busyRetryInterval is how long a check waits before it repeats a read that found a queue full.
+// busyRetryInterval is the pause between the attempts of quorumRead.
 const busyRetryInterval = 10 * time.Millisecond
 
-// probeRead performs the quorum read of a check. Like a client, it retries while a queue is full: a load balancer that
-// dropped a busy member would only overload the others.
-func (m *Member) probeRead() error {
-	ctx, cancel := context.WithTimeout(context.Background(), m.quorumReadTimeout())
+// quorumRead performs a linearizable read that does not wait for an election. Like a client, it retries while a queue is
+// full, because a load balancer that dropped a busy member would only overload the others.
+func (m *Member) quorumRead() error {
+	ctx, cancel := context.WithTimeout(context.Background(), max(HealthCheckTimeout, 2*m.ElectionTimeout()))
 	defer cancel()
 	for {
 		_, err := m.replica.Linearizable(ctx)
@@ -67,7 +62,7 @@ func (n *Node) CheckReady() error {
 	case m == nil:
 		return ErrNotReady
 	}
-	if err := m.probeRead(); err != nil { // reads can fail on this member even if the cluster is healthy
+	if err := m.quorumRead(); err != nil { // reads can fail on this member even if the cluster is healthy
 		return err
 	}
 	return cmp.Or(m.replica.CheckKeepsUp(), m.replica.Health().CheckVoter(&report))

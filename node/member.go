@@ -144,9 +144,9 @@ func (m *Member) FreshHealth() health.Report { return m.node.manager.FreshHealth
 
 // CheckQuorumRead returns nil if the member can serve a linearizable read promptly; see HealthCheckTimeout.
 func (m *Member) CheckQuorumRead() error {
-	err := m.probeRead()
+	err := m.quorumRead()
 	if errors.Is(err, ErrNotReady) && m.WaitReady(HealthCheckTimeout) {
-		err = m.probeRead()
+		err = m.quorumRead()
 	}
 	return err
 }
