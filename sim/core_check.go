@@ -31,20 +31,28 @@ func (c *core) problem(s *operator.Sample) string {
 	return ""
 }
 
-// streak looks for count consecutive samples of a member that begin at or after the given time and satisfy a condition.
-// It returns the last of them, or nil.
-func (c *core) streak(member int, from int64, count int, holds func(*operator.Sample) bool) *operator.Sample {
+// streak looks for consecutive samples of a member that begin at or after the given time and satisfy a condition, and of
+// which there are at least as many as needed returns for the first. It returns the last of them, or nil.
+func (c *core) streak(member int, from int64, needed func(*operator.Sample) int, holds func(*operator.Sample) bool) *operator.Sample {
 	length := 0
 	for round, s := range c.samples[member] {
-		length++
 		if s == nil || c.roundAt(round) < from || !holds(s) {
 			length = 0
+			continue
 		}
-		if length == count {
+		length++
+		if first := c.samples[member][round+1-length]; length >= needed(first) {
 			return s
 		}
 	}
 	return nil
+}
+
+// misreportLength returns the number of samples that count as a wrong health report. The last health check must begin
+// after the requests of the first sample have ended, because a member cannot foresee that pending requests will fail.
+func misreportLength(first *operator.Sample) int {
+	took := first.Read.Took + first.Write.Took + first.Watch.Took
+	return max(misreportSamples, 2+int(took/operator.SampleInterval))
 }
 
 // checkService checks that every member of the core serves all kinds of requests promptly after the deadline.
@@ -53,8 +61,9 @@ func (c *core) checkService() (findings []anomaly.Finding) {
 		return nil
 	}
 	deadline := c.disturbedAt + int64(c.within)
+	outageLength := func(*operator.Sample) int { return outageSamples }
 	for i, m := range c.sampled {
-		last := c.streak(i, deadline, outageSamples, func(s *operator.Sample) bool { return c.problem(s) != "" })
+		last := c.streak(i, deadline, outageLength, func(s *operator.Sample) bool { return c.problem(s) != "" })
 		if last == nil || !c.has(m) {
 			continue
 		}
@@ -97,8 +106,8 @@ func (c *core) checkHealth() (findings []anomaly.Finding) {
 	from := c.disturbedAt + int64(c.s.w.plan.ReconnectWithin())
 	for i, m := range c.sampled {
 		for _, rule := range rules {
-			if last := c.streak(i, from, misreportSamples, rule.holds); last != nil {
-				findings = append(findings, c.finding(m, last, "%s %s in %d consecutive samples: %s",
+			if last := c.streak(i, from, misreportLength, rule.holds); last != nil {
+				findings = append(findings, c.finding(m, last, "%s %s in at least %d consecutive samples: %s",
 					m.Name, rule.text, misreportSamples, cmp.Or(c.problem(last), last.Ready.Error, last.Healthy.Error)))
 			}
 		}

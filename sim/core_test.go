@@ -114,6 +114,7 @@ func TestCoreCheckers(t *testing.T) {
 		"outsider is slow":       {samples: "sssssssssssss", outside: true},
 		"outsider claims health": {samples: "rrrrrrrrrrrrr", outside: true, health: 1},
 		"writes hang":            {samples: "ttttttttttttt", outside: true, health: 1},
+		"writes hang briefly":    {samples: ".....ttttt...", outside: true},
 		"outsider is distant":    {samples: "ddddddddddddd", outside: true},
 		"distant, with errors":   {samples: "eeeeeeeeeeeee", outside: true, health: 1},
 		"readiness lags":         {samples: "xxxxxuuuu...."},
