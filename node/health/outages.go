@@ -96,7 +96,7 @@ func describeRecentOutages(events []members.Event) []string {
 // because they matter most when nothing can be committed.
 func (c *Checker) RecordOutages() {
 	r := &outageRecorder{Checker: c, lastLed: map[uint64]time.Time{}}
-	for wait.Sleep(c.ctx, outageInterval) {
+	for wait.Tick(c.ctx, outageInterval) {
 		r.check()
 	}
 }

@@ -138,7 +138,7 @@ func (c *Checker) addWarnings(report *Report) {
 // them only to the leader would hide the problems that keep a member from having one. It returns when the member stops.
 func (c *Checker) SendWarnings() {
 	interval := quietInterval
-	for wait.Sleep(c.ctx, interval) {
+	for wait.Tick(c.ctx, interval) {
 		list := c.ownWarnings()
 		if len(list) > 0 || interval == warningInterval {
 			c.sendToOthers(list)

@@ -69,7 +69,7 @@ func (m *nameMonitor) run(ctx context.Context) {
 			m.report(statuses)
 		}
 		m.save(statuses)
-		wait.Sleep(ctx, nameCheckInterval)
+		wait.Tick(ctx, nameCheckInterval)
 	}
 	m.save(m.resolver.checkMembers(m.peerAddrs()))
 }

@@ -56,7 +56,7 @@ func (m *Member) announceMove(ctx context.Context) {
 func (mgr *Manager) locateMembers(ctx context.Context) {
 	var listedAddrs []string // from the member lists in the previous search
 	hadLeader := true
-	for ; ctx.Err() == nil; wait.Sleep(ctx, moveRetryInterval) {
+	for ; ctx.Err() == nil; wait.Tick(ctx, moveRetryInterval) {
 		member := mgr.Member()
 		if member == nil {
 			continue

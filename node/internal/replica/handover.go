@@ -154,8 +154,7 @@ type resignation struct {
 // run checks the leader periodically until ctx is done.
 func (h *handover) run(ctx context.Context) {
 	agreed, lastTerm := 0, uint64(0)
-	for lastCheck := time.Now(); h.awaitCheck(ctx, lastCheck); {
-		lastCheck = time.Now()
+	for h.awaitCheck(ctx) {
 		rf := h.raft.Load()
 		term := rf.CurrentTerm()
 		h.trackCommits(rf)
@@ -175,17 +174,15 @@ func (h *handover) run(ctx context.Context) {
 }
 
 // awaitCheck waits until the next check is due, and reports whether ctx is still active. A follower needs no checks.
-func (h *handover) awaitCheck(ctx context.Context, lastCheck time.Time) bool {
+func (h *handover) awaitCheck(ctx context.Context) bool {
 	if changed := h.leader.nextChange(); !h.roster.IsLeader() {
 		h.waitingSince.Store(nil)
 		select {
 		case <-changed:
 		case <-ctx.Done():
 		}
-		lastCheck = time.Now()
 	}
-	// A check takes a round trip, which must not delay the handover of a leader whose links are slow.
-	return wait.Sleep(ctx, h.cfg.ElectionTimeout-time.Since(lastCheck))
+	return wait.Tick(ctx, h.cfg.ElectionTimeout)
 }
 
 // trackCommits updates waitingSince.

@@ -146,7 +146,7 @@ func (r *Replica) startBackgroundWork() {
 	r.cfg.links.Start()
 	r.wg.Go(r.batcher.run)
 	r.wg.Go(r.readIndexer.run)
-	r.wg.Go(r.snapshotter.run)
+	r.wg.Go(func() { r.snapshotter.run(r.ctx) })
 	r.wg.Go(func() { r.notices.Run(r.state.stop) })
 	r.wg.Go(r.restartRaftAfterInstalls)
 	r.wg.Go(r.catchUpAtStart)

@@ -2,12 +2,14 @@ package replica
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 
 	"github.com/hashicorp/raft"
 )
@@ -41,16 +43,9 @@ type snapshotPlan struct {
 
 // run takes a snapshot whenever the log has grown by enough bytes or entries. raft's own threshold is not used because
 // it counts only entries, which vary widely in size.
-func (s *snapshotter) run() {
-	t := time.NewTicker(s.cfg.SnapshotCheck)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-			s.snapshotIfDue(s.stores.newestSnapshotIndex())
-		case <-s.stores.state.stop:
-			return
-		}
+func (s *snapshotter) run(ctx context.Context) {
+	for wait.Tick(ctx, s.cfg.SnapshotCheck) {
+		s.snapshotIfDue(s.stores.newestSnapshotIndex())
 	}
 }
 

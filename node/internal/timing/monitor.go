@@ -199,7 +199,7 @@ func (m *Monitor) SampleDiskAtStart() {
 // SampleDiskWhileSlow measures a slow disk whenever it is idle, until ctx is done. An idle member would otherwise
 // not notice that its disk has recovered.
 func (m *Monitor) SampleDiskWhileSlow(ctx context.Context) {
-	for wait.Sleep(ctx, m.cfg.ElectionTimeout) {
+	for wait.Tick(ctx, m.cfg.ElectionTimeout) {
 		last := m.disk.writes.Last()
 		minIdle := sampleIdleFactor * min(last.Took, latency.Max)
 		idle := m.disk.oldestWriteAge() == 0 && time.Since(last.End) >= minIdle

@@ -70,6 +70,9 @@ func (m *Monitor) slowCPU() problem {
 // slowNetwork returns the state of the slow-network problem, based on the voter with the longest round trips.
 func (m *Monitor) slowNetwork() problem {
 	p := problem{summary: "the network is slow", recovery: "the network is fast again", over: !m.IsSlow(m.Latency())}
+	if p.over {
+		return p
+	}
 	peer, took := m.slowestRoundTrip()
 	// A process that is short of CPU time also measures long round trips, so blame the network only if they clearly
 	// exceed its pauses.
