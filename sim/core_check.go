@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"holdfast/jepsen"
@@ -34,15 +35,14 @@ func (c *core) problem(s *operator.Sample) string {
 // streak looks for consecutive samples of a member that begin at or after the given time and satisfy a condition, and of
 // which there are at least as many as needed returns for the first. It returns the last of them, or nil.
 func (c *core) streak(member int, from int64, needed func(*operator.Sample) int, holds func(*operator.Sample) bool) *operator.Sample {
-	length := 0
-	for round, s := range c.samples[member] {
-		if s == nil || c.roundAt(round) < from || !holds(s) {
-			length = 0
+	samples := c.samples[member]
+	breaks := func(s *operator.Sample) bool { return s == nil || !holds(s) }
+	for round, first := range samples {
+		if first == nil || c.roundAt(round) < from {
 			continue
 		}
-		length++
-		if first := c.samples[member][round+1-length]; length >= needed(first) {
-			return s
+		if end := round + needed(first); end <= len(samples) && !slices.ContainsFunc(samples[round:end], breaks) {
+			return samples[end-1]
 		}
 	}
 	return nil
@@ -88,12 +88,12 @@ func (c *core) checkHealth() (findings []anomaly.Finding) {
 		{
 			text: "failed requests, but /readyz succeeded",
 			holds: func(s *operator.Sample) bool {
-				return contradicts(s.Ready, s.Read) || contradicts(s.Ready, s.Write) || contradicts(s.Ready, s.Watch)
+				return s.Ready.Error == "" && s.Read.Error+s.Write.Error+s.Watch.Error != "" && !isMerelySlow(s)
 			},
 		},
 		{
 			text:  "failed quorum reads, but /health succeeded",
-			holds: func(s *operator.Sample) bool { return contradicts(s.Healthy, s.Read) },
+			holds: func(s *operator.Sample) bool { return s.Healthy.Error == "" && s.Read.Error != "" },
 		},
 		{
 			text: "served all requests promptly, but /readyz or /health failed",
@@ -115,16 +115,15 @@ func (c *core) checkHealth() (findings []anomaly.Finding) {
 	return findings
 }
 
-// contradicts reports whether a health check succeeded although a request failed. If the monitor gave up on the request
-// and the check was slow too, the member is merely slow: its own timeouts have grown beyond the monitor's.
-func contradicts(check, request operator.Result) bool {
-	merelySlow := request.Took >= operator.SampleTimeout && check.Took >= operator.SampleTimeout/checksPerWrite
-	return check.Error == "" && request.Error != "" && !merelySlow
+// isMerelySlow reports whether the monitor gave up on a write, and /readyz was slow in proportion. The member's own
+// timeouts have then grown beyond the monitor's.
+func isMerelySlow(s *operator.Sample) bool {
+	return max(s.Write.Took, s.Watch.Took) >= operator.SampleTimeout && s.Ready.Took >= operator.SampleTimeout/writeFactor
 }
 
-// checksPerWrite is how many times as long as a health check a write can take. The check needs one round trip to a quorum.
-// A write also waits for the batch in progress, and on a follower for the leader's response and its own copy of the entry.
-const checksPerWrite = 4
+// writeFactor is how many times as long as /readyz a write can take. /readyz needs one round trip to a quorum. A write
+// also waits for the batch in progress, and on a follower for the leader's response and its own copy of the entry.
+const writeFactor = 4
 
 // promptResponse is half the time that a health check waits for its quorum read.
 const promptResponse = 500 * time.Millisecond

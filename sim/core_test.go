@@ -115,6 +115,7 @@ func TestCoreCheckers(t *testing.T) {
 		"outsider claims health": {samples: "rrrrrrrrrrrrr", outside: true, health: 1},
 		"writes hang":            {samples: "ttttttttttttt", outside: true, health: 1},
 		"writes hang briefly":    {samples: ".....ttttt...", outside: true},
+		"a hang, then errors":    {samples: "......twwwww.", outside: true, health: 1},
 		"outsider is distant":    {samples: "ddddddddddddd", outside: true},
 		"distant, with errors":   {samples: "eeeeeeeeeeeee", outside: true, health: 1},
 		"readiness lags":         {samples: "xxxxxuuuu...."},
