@@ -439,7 +439,7 @@ func (m *Manager) add(lanes [2]handshake, dialed string) *Link {
 	}
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	l.identity.Store(&l.peer.Identity)
-	l.observeRoundTrip(lanes[controlLane].took)
+	l.observeRoundTrip(min(lanes[controlLane].took, lanes[bulkLane].took))
 	for i, h := range lanes {
 		l.lanes[i] = newLane(l, h.conn)
 	}

@@ -39,7 +39,7 @@ func (l *Link) RoundTrip() time.Duration {
 func (l *Link) PeerLatency() time.Duration { return time.Duration(l.peerLatency.Load()) }
 
 // Latency returns the duration that a timeout should allow for each round trip, and for each step on the peer. It is at
-// most [latency.Max], and a single stall does not affect it.
+// most [latency.Max], and a single stall after the handshake does not affect it.
 func (l *Link) Latency() time.Duration {
 	steady := min(time.Duration(l.steady.Load()), latency.Max)
 	return max(l.roundTrips.Estimate(time.Now()), steady, l.PeerLatency())

@@ -84,7 +84,7 @@ type Config struct {
 
 	// The next three timeouts are minimums, which grow with [link.Link.Latency].
 
-	// HeartbeatTimeout bounds a heartbeat, and the wait of any request for a link. Default: [DefaultHeartbeatTimeout].
+	// HeartbeatTimeout bounds a heartbeat. Any request waits this long for a link. Default: [DefaultHeartbeatTimeout].
 	HeartbeatTimeout time.Duration
 	// VoteTimeout bounds vote, pre-vote and TimeoutNow requests. Default: [DefaultVoteTimeout].
 	VoteTimeout time.Duration

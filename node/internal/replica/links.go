@@ -10,8 +10,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"holdfast/node/internal/members"
+	"holdfast/node/internal/wait"
 	"holdfast/transport/link"
 	"holdfast/wal/durable"
 
@@ -55,9 +57,14 @@ func (r *Replica) linkedPeers() (addrs []string) {
 	return addrs
 }
 
+// fastCampaignTimeouts is how long the fastest voters have to elect a leader on their own, in election timeouts. It
+// covers the wait for the former leader, and two rounds of votes.
+const fastCampaignTimeouts = 6
+
 // awaitedLinks returns the working links that this member's timeouts allow for. On a leader, these are the links to all
 // members. Any other member waits only for its leader, and for the fastest voters that could elect it, so that a slow
-// minority does not delay a failover.
+// minority does not delay a failover. If its campaign drags on, it waits for all voters, because a fast link does not
+// prove that its peer can vote.
 func (r *Replica) awaitedLinks() []*link.Link {
 	rf := r.raft.Load()
 	if rf == nil {
@@ -69,6 +76,10 @@ func (r *Replica) awaitedLinks() []*link.Link {
 	}
 	voters := members.Voters(servers)
 	links := r.linksTo(voters)
+	leaderless := time.Since(wait.Later(r.started, rf.LastContact()))
+	if rf.State() == raft.Candidate && leaderless > fastCampaignTimeouts*r.cfg.ElectionTimeout {
+		return links
+	}
 	slices.SortStableFunc(links, func(a, b *link.Link) int { return cmp.Compare(a.Latency(), b.Latency()) })
 	links = links[:min(len(links), len(voters)/2)]
 	leader, _ := rf.LeaderWithID()

@@ -279,6 +279,32 @@ func TestSlowMinorityDoesNotIncreaseElectionTimeout(t *testing.T) {
 	})
 }
 
+// A leader with a hung disk still has fast links. The election must nevertheless allow for the slow voter that it needs.
+func TestElectionAllowsForSlowVoterThatItNeeds(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const hang = 5 * time.Minute
+		slowDisk, hungDisk := newSlowDisks(t), newSlowDisks(t)
+		c := newCluster(t, 3, defaultTiming)
+		i := c.leader()
+		leader, fast, slow := c.live[i], c.live[(i+1)%3], c.live[(i+2)%3]
+		slowDisk.set(slow.cfg.Dir, time.Second)
+		c.put(slow, "/k", "1")
+		c.put(slow, "/k", "2")
+		c.isolate((i + 2) % 3)
+		time.Sleep(5 * time.Second)
+		c.put(fast, "/k", "3") // the slow voter lacks this entry, and cannot win
+		hungDisk.set(leader.cfg.Dir, hang)
+		leader.batcher.expire()
+		c.eventually("a stall", leader.timing.Stalled)
+		c.memory.HealAll()
+
+		time.Sleep(time.Minute)
+		assert.True(t, fast.roster.IsLeader())
+		hungDisk.set("", 0)
+		time.Sleep(hang)
+	})
+}
+
 // Elections that fail for lack of a quorum do not delay the one that follows.
 func TestPartitionDoesNotIncreaseElectionTimeout(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
