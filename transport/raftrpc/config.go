@@ -75,12 +75,9 @@ type Config struct {
 	// A failed AppendEntries is sent again while it returns true. By default it returns false. It must be safe for
 	// concurrent use and must not block.
 	Replicates func(term uint64, peer raft.ServerID, addr raft.ServerAddress) bool
-	// OnAppend, if not nil, is called with the round-trip time of each completed AppendEntries, except heartbeats. It
-	// must be safe for concurrent use and must not block.
-	OnAppend func(peer raft.ServerID, addr raft.ServerAddress, took time.Duration)
-	// OnRoundTrip, if not nil, is called after every AppendEntries, including heartbeats and failed requests. It must
-	// be safe for concurrent use and must not block.
-	OnRoundTrip func(peer raft.ServerID, took time.Duration, ok bool)
+	// OnAppend, if not nil, is called with the round-trip time and the error of every AppendEntries that is not
+	// suppressed. It must be safe for concurrent use and must not block.
+	OnAppend func(peer raft.ServerID, addr raft.ServerAddress, class Class, took time.Duration, err error)
 
 	// The next three timeouts are minimums, which grow with [link.Link.Latency].
 
@@ -148,6 +145,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.Replicates == nil {
 		c.Replicates = func(uint64, raft.ServerID, raft.ServerAddress) bool { return false }
+	}
+	if c.OnAppend == nil {
+		c.OnAppend = func(raft.ServerID, raft.ServerAddress, Class, time.Duration, error) {}
 	}
 	defaultTimeout(&c.HeartbeatTimeout, DefaultHeartbeatTimeout)
 	defaultTimeout(&c.VoteTimeout, DefaultVoteTimeout)

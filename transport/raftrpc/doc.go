@@ -5,8 +5,7 @@
 //
 //   - Heartbeats reach raft through its Consumer channel, like every other RPC. raft's heartbeat fast
 //     path is unsafe (hashicorp/raft#695) and is not used. Heartbeats use the link's control lane, and
-//     are skipped if the peer has just acknowledged another AppendEntries
-//     ([heartbeatSuppressor]).
+//     are skipped if the peer has just acknowledged another AppendEntries (suppressesHeartbeat).
 //   - A snapshot that has already been applied never reaches raft, which would roll back the
 //     state machine (receiveInstall).
 //   - A request never commits entries beyond those that it verifies or appends.

@@ -68,13 +68,13 @@ func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 // which builds new args for each call, reads args.Entries afterward to update the follower's progress, and then sends
 // the rest.
 //
-// Redundant heartbeats are skipped (see [heartbeatSuppressor]). Other requests are sent again if they fail (see
+// Redundant heartbeats are skipped (see suppressesHeartbeat). Other requests are sent again if they fail (see
 // resendAppend).
 func (it *instanceTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
 	if isHeartbeat(args) {
-		if it.ctx.Err() == nil && it.t.suppressor.isRedundant(id, args.Term, time.Now(), &it.t.cfg) {
+		if it.ctx.Err() == nil && it.t.suppressesHeartbeat(id, args.Term) {
 			*resp = raft.AppendEntriesResponse{Term: args.Term, Success: true}
 			return nil
 		}
@@ -163,21 +163,14 @@ func (it *instanceTransport) append(
 	req.decode = func(payload []byte) error { return decodeAppendResponse(payload, resp) }
 
 	if err := t.cfg.CheckAppend(); err != nil {
-		t.suppressor.forget(id)
 		return fmt.Errorf("raftrpc: append to %s at %s: %w", id, target, err)
 	}
 	took, err := it.call(req)
 	if req.class == ClassAppend {
 		t.peerStats.record(id, took, err == nil)
-		if err == nil && t.cfg.OnAppend != nil {
-			t.cfg.OnAppend(id, target, took)
-		}
 	}
-	if t.cfg.OnRoundTrip != nil {
-		t.cfg.OnRoundTrip(id, took, err == nil)
-	}
+	t.cfg.OnAppend(id, target, class, took, err)
 	if err != nil {
-		t.suppressor.forget(id)
 		t.progress.fail(id)
 		return err
 	}
@@ -186,9 +179,6 @@ func (it *instanceTransport) append(
 	}
 
 	t.progress.record(id, target, args, number, began)
-	if class == ClassAppend {
-		t.suppressor.recordSuccess(id, args.Term, number, began)
-	}
 	if onConfirmed := t.onConfirmed.Load(); onConfirmed != nil {
 		(*onConfirmed)(id, args.Term, number)
 	}

@@ -29,7 +29,7 @@ func TestHeartbeatsDoNotUseRaftFastPath(t *testing.T) {
 		})
 		p.called.current.Load().SetHeartbeatHandler(func(raft.RPC) { t.Error("the fast path was used") })
 		for range 3 {
-			resp, err := p.append(heartbeat(4))
+			resp, err := p.realHeartbeat(4)
 			require.NoError(t, err)
 			require.True(t, resp.Success)
 		}

@@ -38,7 +38,7 @@ const (
 
 	// maxInboundRequests is the maximum number of requests that wait for raft.
 	maxInboundRequests = 256
-	// maxTrackedPeers is the maximum number of peers for which statistics and last contact are tracked.
+	// maxTrackedPeers is the maximum number of peers for which statistics are tracked.
 	maxTrackedPeers = 256
 	// MaxProgress is the maximum number of followers whose Progress is tracked. A cluster must have fewer members, or
 	// the leader could reject a safe membership change as unsafe.

@@ -20,11 +20,11 @@ type Transport struct {
 	cancel context.CancelFunc
 
 	lastNumber  atomic.Uint64
+	forcedAfter atomic.Uint64 // requests up to this number suppress no heartbeats
 	onConfirmed atomic.Pointer[func(peer raft.ServerID, term, number uint64)]
 	current     atomic.Pointer[instanceTransport] // the raft instance that gets inbound RPCs; nil if there is none
 	attachMu    sync.Mutex                        // held while current changes
 
-	suppressor   heartbeatSuppressor
 	progress     progressTable
 	addressGuard addressGuard
 
@@ -103,13 +103,6 @@ func (t *Transport) OnConfirmed(f func(peer raft.ServerID, term, number uint64))
 // this server as the leader.
 func (t *Transport) Progress(id raft.ServerID) Progress {
 	return t.progress.get(id)
-}
-
-// ForceHeartbeats disables heartbeat suppression for each peer until it has acknowledged a request numbered above n. To
-// confirm leadership (see [Transport.OnConfirmed]), call it before triggering heartbeats. n must not exceed
-// [Transport.LastRequestNumber].
-func (t *Transport) ForceHeartbeats(n uint64) {
-	t.suppressor.force(n)
 }
 
 // LastLeader returns the ID and the host:port of the sender of the last AppendEntries of a current term, or zero values.

@@ -280,9 +280,10 @@ func (r *Replica) observeSync(took time.Duration) {
 	}
 }
 
-// observeAppend logs an AppendEntries round trip to a follower if it was slow.
-func (r *Replica) observeAppend(peer raft.ServerID, addr raft.ServerAddress, took time.Duration) {
-	if took < SlowThreshold {
+// observeAppend records an AppendEntries round trip to a follower, and logs it if it replicated slowly.
+func (r *Replica) observeAppend(peer raft.ServerID, addr raft.ServerAddress, class raftrpc.Class, took time.Duration, err error) {
+	r.counters.roundTrips.observe(peer, took, err == nil)
+	if err != nil || class == raftrpc.ClassHeartbeat || took < SlowThreshold {
 		return
 	}
 	follower := health.Member{ID: members.MemberID(peer), Addr: string(addr)}

@@ -13,6 +13,7 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/request"
+	"holdfast/transport/raftrpc"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
@@ -206,7 +207,7 @@ func TestSlowOperationsAreLoggedOnce(t *testing.T) {
 	}
 	for _, took := range []time.Duration{SlowThreshold - 1, 190 * time.Millisecond, time.Second} {
 		r.observeSync(took)
-		r.observeAppend(members.ServerID(2), "10.0.0.2:2380", took)
+		r.observeAppend(members.ServerID(2), "10.0.0.2:2380", raftrpc.ClassAppend, took, nil)
 	}
 	require.Equal(t, "[INFO]  slow fsync: writing the log took 190ms; the disk may be overloaded\n"+
 		"[INFO]  slow replication to member 2 (10.0.0.2): a round trip took 190ms; check that member's disk, CPU and network\n", out.String())

@@ -306,7 +306,6 @@ func (r *Replica) connectTransport() (err error) {
 		AppliedIndex:     r.state.appliedIndex.Load,
 		LastSnapshot:     r.appliedSnapshotEnd,
 		OnAppend:         r.observeAppend,
-		OnRoundTrip:      r.counters.roundTrips.observe,
 		Replicates:       r.raft.replicates,
 		HeartbeatTimeout: 2 * r.cfg.ElectionTimeout,
 		VoteTimeout:      max(2*r.cfg.ElectionTimeout, raftrpc.DefaultVoteTimeout),

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A heartbeat is skipped if the peer has just acknowledged a replication request. It is sent if that request is too
+// A heartbeat is skipped if the peer has just accepted a request. It is sent if that request is too
 // old, belongs to another term, was rejected, or preceded ForceHeartbeats.
 func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 	const window = DefaultHeartbeatTimeout / suppressDivisor
@@ -20,7 +20,7 @@ func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 		term       uint64
 		suppressed bool
 	}{
-		{name: "only a heartbeat was acknowledged", before: func(*pair) {}, term: 4},
+		{name: "just accepted a heartbeat", before: func(p *pair) { p.mustAppend(heartbeat(4)) }, term: 4, suppressed: true},
 		{
 			name:       "just accepted entries",
 			before:     func(p *pair) { p.mustAppend(entries(4, 3, "a")) },
@@ -43,7 +43,7 @@ func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 		}, term: 4},
 		{name: "a request failed since", before: func(p *pair) {
 			p.mustAppend(entries(4, 3, "a"))
-			p.caller.suppressor.forget("s2")
+			p.caller.progress.fail("s2")
 		}, term: 4},
 		{name: "accepted entries in an earlier term", before: func(p *pair) { p.mustAppend(entries(3, 2, "a")) }, term: 4},
 		{name: "rejected the entries", before: func(p *pair) { p.mustAppend(entries(4, rejectedPrev, "a")) }, term: 4},
@@ -75,7 +75,6 @@ func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 					}
 					return acceptSome(rpc)
 				})
-				p.mustAppend(heartbeat(4))
 				c.before(p)
 				already := heartbeats.Load()
 				started := p.caller.LastRequestNumber()
@@ -129,22 +128,4 @@ func (p *pair) mustAppend(req *raft.AppendEntriesRequest) {
 	if _, err := p.append(req); err != nil {
 		panic(err)
 	}
-}
-
-// The suppressor keeps a bounded number of peers, and an older request does not replace a newer one.
-func TestHeartbeatSuppressorKeepsLatestContactPerPeer(t *testing.T) {
-	var s heartbeatSuppressor
-	cfg := Config{HeartbeatTimeout: suppressDivisor}
-	began := time.Unix(9, 0)
-	for i := range maxTrackedPeers + 1 {
-		s.recordSuccess(raft.ServerID(rune('A'+i)), 4, 1, began)
-	}
-	require.Len(t, s.contacts, maxTrackedPeers)
-	now := began.Add(time.Second)
-	s.recordSuccess("A", 4, 7, now)
-	s.recordSuccess("A", 4, 6, began)
-	require.True(t, s.isRedundant("A", 4, now, &cfg))
-	require.False(t, s.isRedundant("B", 4, now, &cfg))
-	s.forget("A")
-	require.False(t, s.isRedundant("A", 4, now, &cfg))
 }
