@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"holdfast/node/internal/members"
+	"holdfast/node/internal/timing"
 	"holdfast/node/internal/wait"
 	"holdfast/transport/link"
 	"holdfast/wal/durable"
@@ -61,30 +62,28 @@ func (r *Replica) linkedPeers() (addrs []string) {
 // covers the wait for the former leader, and two rounds of votes.
 const fastCampaignTimeouts = 6
 
-// awaitedLinks returns the working links that this member's timeouts allow for. On a leader, these are the links to all
-// members. Any other member waits only for its leader, and for the fastest voters that could elect it, so that a slow
-// minority does not delay a failover. If its campaign drags on, it waits for all voters, because a fast link does not
-// prove that its peer can vote.
-func (r *Replica) awaitedLinks() []*link.Link {
+// awaitedLinks returns the working links that this member's timeouts allow for.
+//
+// An election needs only the fastest quorum, so a slow minority does not delay a failover. A campaign that drags on waits
+// for all voters, because a fast link does not prove that its peer can vote.
+func (r *Replica) awaitedLinks() (links timing.Links) {
 	rf := r.raft.Load()
 	if rf == nil {
-		return nil
-	}
-	servers := members.Latest(rf)
-	if rf.State() == raft.Leader {
-		return r.linksTo(servers)
-	}
-	voters := members.Voters(servers)
-	links := r.linksTo(voters)
-	leaderless := time.Since(wait.Later(r.started, rf.LastContact()))
-	if rf.State() == raft.Candidate && leaderless > fastCampaignTimeouts*r.cfg.ElectionTimeout {
 		return links
 	}
-	slices.SortStableFunc(links, func(a, b *link.Link) int { return cmp.Compare(a.Latency(), b.Latency()) })
-	links = links[:min(len(links), len(voters)/2)]
-	leader, _ := rf.LeaderWithID()
-	if l := r.cfg.links.Established(string(leader)); l != nil {
-		links = append(links, l)
+	servers := members.Latest(rf)
+	voters := members.Voters(servers)
+	links.Election = r.linksTo(voters)
+	leaderless := time.Since(wait.Later(r.started, rf.LastContact()))
+	if rf.State() != raft.Candidate || leaderless <= fastCampaignTimeouts*r.cfg.ElectionTimeout {
+		slices.SortStableFunc(links.Election, func(a, b *link.Link) int { return cmp.Compare(a.Latency(), b.Latency()) })
+		links.Election = links.Election[:min(len(links.Election), len(voters)/2)]
+	}
+
+	if rf.State() == raft.Leader {
+		links.Replication = r.linksTo(servers)
+	} else if addr, id := rf.LeaderWithID(); id != "" {
+		links.Replication = r.linksTo([]raft.Server{{ID: id, Address: addr}})
 	}
 	return links
 }

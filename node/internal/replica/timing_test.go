@@ -279,6 +279,24 @@ func TestSlowMinorityDoesNotIncreaseElectionTimeout(t *testing.T) {
 	})
 }
 
+// Followers allow for a slow leader in their requests. They do not wait longer for its heartbeats, because they can elect
+// another.
+func TestSlowLeaderDoesNotIncreaseFollowerTimeout(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const delay = 400 * time.Millisecond
+		disks := newSlowDisks(t)
+		c := newCluster(t, 3, defaultTiming)
+		i := c.leader()
+		leader, follower := c.live[i], c.live[(i+1)%3]
+		disks.set(leader.cfg.Dir, delay)
+		c.put(leader, "/k", "1")
+		c.put(leader, "/k", "2")
+		c.eventually("a slow leader", func() bool { return follower.Latency() == delay })
+		assert.Equal(t, DefaultElectionTimeout, follower.timing.FollowerTimeout())
+		disks.set("", 0)
+	})
+}
+
 // A leader with a hung disk still has fast links. The election must nevertheless allow for the slow voter that it needs.
 func TestElectionAllowsForSlowVoterThatItNeeds(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

@@ -48,9 +48,20 @@ type Config struct {
 	// Dir is a directory on the disk that holds the log.
 	Dir string
 	// Links returns the links to the peers that the timeouts must allow for. It must not block.
-	Links func() []*link.Link
+	Links func() Links
 	Log   *logs.Logger
 }
+
+// Links holds the working links to the peers for which a member waits.
+type Links struct {
+	// Election leads to the voters whose votes the member would need.
+	Election []*link.Link
+	// Replication leads to the member's leader, or to its followers.
+	Replication []*link.Link
+}
+
+// networkDominates reports whether the latency of a link is due to the network, rather than to the peer's disk or CPU.
+func networkDominates(l *link.Link) bool { return l.Latency() > 2*l.PeerLatency() }
 
 // Raft is the member's current raft instance.
 type Raft interface {
@@ -73,8 +84,9 @@ type Monitor struct {
 	disk diskMonitor
 	cpu  latency.Estimator // how late the goroutine of Run wakes up
 
-	// local is the latency of the disk and the CPU, and overall also includes the peers. Both are cached by Update.
-	local, overall atomic.Int64
+	// Update caches three latencies. local covers the disk and the CPU, and overall also covers the peers. heartbeats is
+	// like overall, but omits the disk and the CPU of a leader that an election could do without.
+	local, overall, heartbeats atomic.Int64
 }
 
 // NewMonitor returns a monitor that has no measurements yet. Its methods are safe for concurrent use.
@@ -165,17 +177,27 @@ func (m *Monitor) Run(ctx context.Context) {
 func (m *Monitor) Update() {
 	now := time.Now()
 	local := max(m.disk.writes.Estimate(now), m.cpu.Estimate(now))
-	overall := local
-	for _, l := range m.cfg.Links() {
-		overall = max(overall, l.Latency())
+	links := m.cfg.Links()
+	heartbeats := local
+	for _, l := range links.Election {
+		heartbeats = max(heartbeats, l.Latency())
 	}
+	overall := heartbeats
+	for _, l := range links.Replication {
+		overall = max(overall, l.Latency())
+		if networkDominates(l) {
+			heartbeats = max(heartbeats, l.Latency())
+		}
+	}
+	m.heartbeats.Store(int64(heartbeats))
 	m.local.Store(int64(local))
 	m.overall.Store(int64(overall))
 }
 
-// FollowerTimeout returns how long a follower waits for its leader.
+// FollowerTimeout returns how long a follower waits for its leader. A leader that is too short of CPU time to send
+// heartbeats is also too slow to hand over, so the followers replace it if they are faster.
 func (m *Monitor) FollowerTimeout() time.Duration {
-	return max(m.cfg.ElectionTimeout, followerLatencies*m.Latency())
+	return max(m.cfg.ElectionTimeout, followerLatencies*time.Duration(m.heartbeats.Load()))
 }
 
 // sampleDisk measures a small write. A failure is not fatal, because the file holds no data.

@@ -95,9 +95,10 @@ func (m *Monitor) describe(what string, took time.Duration, advice string) strin
 // It omits the voters whose own latency explains them.
 func (m *Monitor) slowestRoundTrip() (peer string, took time.Duration) {
 	voters := m.raft.Voters()
-	for _, l := range m.cfg.Links() {
+	links := m.cfg.Links()
+	for _, l := range slices.Concat(links.Election, links.Replication) {
 		i := slices.IndexFunc(voters, func(v members.Peer) bool { return string(members.ServerID(v.ID)) == l.MemberID() })
-		if roundTrip := l.RoundTrip(); i >= 0 && roundTrip > max(took, 2*l.PeerLatency()) {
+		if roundTrip := l.RoundTrip(); i >= 0 && roundTrip > took && networkDominates(l) {
 			peer = voters[i].Addr
 			took = roundTrip
 		}

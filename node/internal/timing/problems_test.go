@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"holdfast/node/internal/members"
-	"holdfast/transport/link"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -13,7 +12,7 @@ import (
 
 func TestRepeatedPausesAreReported(t *testing.T) {
 	const pause = 700 * time.Millisecond
-	noLinks := func() []*link.Link { return nil }
+	noLinks := func() Links { return Links{} }
 	m := NewMonitor(Config{ElectionTimeout: DefaultElectionTimeout, Links: noLinks}, startingRaft{})
 	for i := 4; i > 0; i-- {
 		end := time.Now().Add(-time.Duration(i) * time.Second)
