@@ -19,9 +19,11 @@ import (
 )
 
 const (
-	// handoverChecks is the number of consecutive checks, one per election timeout, that must find a better leader.
-	// A check to which no voter responds is skipped.
-	handoverChecks = 6
+	// A better leader must be found by at least handoverChecks consecutive checks, over handoverTimeouts election
+	// timeouts. There is one check per election timeout, unless the leader is too slow for that. A check to which no voter
+	// responds is skipped.
+	handoverChecks   = 3
+	handoverTimeouts = 5
 	// slowerFactor is how many times longer a slow leader must take for a commit than its successor would.
 	slowerFactor = 4
 	// minHoldOff and maxHoldOff bound how long an unfit leader lets the other voters go first. The time doubles if it
@@ -154,10 +156,14 @@ type resignation struct {
 // run checks the leader periodically until ctx is done.
 func (h *handover) run(ctx context.Context) {
 	agreed, lastTerm := 0, uint64(0)
+	var firstAgreed time.Time
 	for h.awaitCheck(ctx) {
 		rf := h.raft.Load()
 		term := rf.CurrentTerm()
 		h.trackCommits(rf)
+		if agreed == 0 {
+			firstAgreed = time.Now()
+		}
 		v, decided := h.check(ctx)
 		switch {
 		case decided && v.successor == 0, rf.CurrentTerm() != lastTerm:
@@ -166,7 +172,7 @@ func (h *handover) run(ctx context.Context) {
 			agreed++
 		}
 		lastTerm = term
-		if agreed == handoverChecks {
+		if decided && agreed >= handoverChecks && time.Since(firstAgreed) >= handoverTimeouts*h.cfg.ElectionTimeout {
 			agreed = 0
 			h.handOver(term, v)
 		}

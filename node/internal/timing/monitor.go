@@ -61,7 +61,8 @@ type Links struct {
 }
 
 // networkDominates reports whether the latency of a link is due to the network, rather than to the peer's disk or CPU.
-func networkDominates(l *link.Link) bool { return l.Latency() > 2*l.PeerLatency() }
+// The margin is wide, because the figure that a slow peer reports lags behind.
+func networkDominates(l *link.Link) bool { return l.Latency() > 3*l.PeerLatency() }
 
 // Raft is the member's current raft instance.
 type Raft interface {
