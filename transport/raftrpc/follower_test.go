@@ -219,3 +219,25 @@ func TestDeposedLeaderSendsNothing(t *testing.T) {
 		require.EqualValues(t, 1, last)
 	})
 }
+
+// A candidate whose pre-vote has failed starts an election when it receives a TimeoutNow.
+func TestCandidateAcceptsTimeoutNow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := transporttest.NewMemory()
+		var candidate *member
+		candidate = newMember(t, network, "s2", func(c *Config) {
+			c.CurrentTerm = func() uint64 { return candidate.running.Load().CurrentTerm() }
+		})
+		candidate.start(t)
+		servers := []raft.Server{{ID: "s2", Address: "s2:2380"}, {ID: "s3", Address: "s3:2380"}}
+		require.NoError(t, candidate.raft.BootstrapCluster(raft.Configuration{Servers: servers}).Error())
+		eventually(t, "a candidate", func() bool { return candidate.raft.State() == raft.Candidate })
+		term := candidate.raft.CurrentTerm()
+
+		leader := newTransport(t, network, "s1", nil).Raft()
+		req := &raft.TimeoutNowRequest{RPCHeader: headerOf("s1")}
+		require.NoError(t, leader.TimeoutNow("s2", "s2:2380", req, &raft.TimeoutNowResponse{}))
+		synctest.Wait()
+		require.Equal(t, term+1, candidate.raft.CurrentTerm())
+	})
+}

@@ -57,6 +57,10 @@ func (t *Transport) handle(from *link.Link, rpc inboundRequest) (any, error) {
 		r.ID = t.eligibleID(r.ID)
 	case *raft.RequestPreVoteRequest:
 		r.ID = t.eligibleID(r.ID)
+	case *raft.TimeoutNowRequest:
+		if err := it.endCampaign(rpc.timeout); err != nil {
+			return nil, err
+		}
 	case *raft.InstallSnapshotRequest:
 		return it.receiveInstall(r, rpc.body, rpc.timeout)
 	case *raft.AppendEntriesRequest:
@@ -95,6 +99,17 @@ func (t *Transport) eligibleID(candidate []byte) []byte {
 		return candidate
 	}
 	return []byte(servers[voter].ID)
+}
+
+// endCampaign makes a candidate a follower, with a heartbeat that names no leader. raft v1.8.0 ignores a TimeoutNow
+// while it is a candidate, and the successor of a slow leader is likely to have timed out already.
+func (it *instanceTransport) endCampaign(timeout time.Duration) error {
+	heartbeat := &raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
+		Term:      it.t.cfg.CurrentTerm(),
+	}
+	_, err := it.dispatch(raft.RPC{Command: heartbeat}, timeout)
+	return err
 }
 
 // receiveAppend passes an AppendEntries to raft, without the entries that a snapshot covers.
