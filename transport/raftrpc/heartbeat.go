@@ -6,22 +6,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// An accepted request suppresses heartbeats for Config.HeartbeatTimeout/suppressDivisor. In the daemon this is 143 ms, a
-// little more than the longest interval between the replication requests of an idle leader.
+// A replication request suppresses heartbeats for Config.HeartbeatTimeout/suppressDivisor. In the daemon this is 143 ms,
+// a little more than the longest interval between the replication requests of an idle leader.
 const suppressDivisor = 7
 
 // suppressesHeartbeat reports whether a heartbeat can be skipped, and reported to raft as successful.
 //
 // raft sends each follower two streams of AppendEntries that reset its election timer: heartbeats and replication
 // requests. On an idle cluster, replication requests are empty and almost as frequent as heartbeats. Skipping the
-// heartbeat to a follower that has just accepted a request saves almost half of all requests.
+// heartbeat to a follower that has just confirmed the commit index saves almost half of all requests.
 //
 // As a result, raft's last contact time can be too recent by up to [Config.HeartbeatTimeout]/suppressDivisor. A leader
 // without a quorum steps down that much later, and a follower can go that much longer without contact. The election
 // timeout is several times longer. Reads never rely on a suppressed heartbeat; see [Transport.ForceHeartbeats].
 func (t *Transport) suppressesHeartbeat(id raft.ServerID, term uint64) bool {
 	progress := t.Progress(id)
-	isRecent := time.Since(progress.Responded) < t.cfg.HeartbeatTimeout/suppressDivisor
+	isRecent := time.Since(progress.CaughtUp) < t.cfg.HeartbeatTimeout/suppressDivisor
 	return isRecent && progress.Term == term && progress.Number > t.forcedAfter.Load()
 }
 

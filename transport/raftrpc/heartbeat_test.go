@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A heartbeat is skipped if the peer has just accepted a request. It is sent if that request is too
+// A heartbeat is skipped if the peer has just accepted a replication request. It is sent if that request is too
 // old, belongs to another term, was rejected, or preceded ForceHeartbeats.
 func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 	const window = DefaultHeartbeatTimeout / suppressDivisor
@@ -20,49 +20,49 @@ func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 		term       uint64
 		suppressed bool
 	}{
-		{name: "just accepted a heartbeat", before: func(p *pair) { p.mustAppend(heartbeat(4)) }, term: 4, suppressed: true},
+		{name: "only a heartbeat was acknowledged", before: func(p *pair) { p.mustAppend(heartbeat(4)) }, term: 4},
 		{
 			name:       "just accepted entries",
-			before:     func(p *pair) { p.mustAppend(entries(4, 3, "a")) },
+			before:     func(p *pair) { p.mustAppend(committing(4, 3, "a")) },
 			term:       4,
 			suppressed: true,
 		},
 		{
 			name:       "accepted a request without entries",
-			before:     func(p *pair) { p.mustAppend(entries(4, 3)) },
+			before:     func(p *pair) { p.mustAppend(committing(4, 3)) },
 			term:       4,
 			suppressed: true,
 		},
 		{name: "accepted entries just recently enough", before: func(p *pair) {
-			p.mustAppend(entries(4, 3, "a"))
+			p.mustAppend(committing(4, 3, "a"))
 			time.Sleep(window - 1)
 		}, term: 4, suppressed: true},
 		{name: "accepted entries too long ago", before: func(p *pair) {
-			p.mustAppend(entries(4, 3, "a"))
+			p.mustAppend(committing(4, 3, "a"))
 			time.Sleep(window)
 		}, term: 4},
 		{name: "a request failed since", before: func(p *pair) {
-			p.mustAppend(entries(4, 3, "a"))
+			p.mustAppend(committing(4, 3, "a"))
 			p.caller.progress.fail("s2")
 		}, term: 4},
-		{name: "accepted entries in an earlier term", before: func(p *pair) { p.mustAppend(entries(3, 2, "a")) }, term: 4},
-		{name: "rejected the entries", before: func(p *pair) { p.mustAppend(entries(4, rejectedPrev, "a")) }, term: 4},
+		{name: "accepted entries in an earlier term", before: func(p *pair) { p.mustAppend(committing(3, 2, "a")) }, term: 4},
+		{name: "rejected the entries", before: func(p *pair) { p.mustAppend(committing(4, rejectedPrev, "a")) }, term: 4},
 		{
 			name:   "responded with a higher term",
-			before: func(p *pair) { p.mustAppend(entries(4, higherTermPrev, "a")) },
+			before: func(p *pair) { p.mustAppend(committing(4, higherTermPrev, "a")) },
 			term:   4,
 		},
 		{name: "forced since", before: func(p *pair) {
-			p.mustAppend(entries(4, 3, "a"))
+			p.mustAppend(committing(4, 3, "a"))
 			p.caller.ForceHeartbeats(p.caller.LastRequestNumber())
 		}, term: 4},
 		{name: "forced before, and accepted entries since", before: func(p *pair) {
 			p.caller.ForceHeartbeats(p.caller.LastRequestNumber())
-			p.mustAppend(entries(4, 3, "a"))
+			p.mustAppend(committing(4, 3, "a"))
 		}, term: 4, suppressed: true},
 		{name: "forced for an older number since", before: func(p *pair) {
 			p.caller.ForceHeartbeats(p.caller.LastRequestNumber())
-			p.mustAppend(entries(4, 3, "a"))
+			p.mustAppend(committing(4, 3, "a"))
 			p.caller.ForceHeartbeats(0)
 		}, term: 4, suppressed: true},
 	} {
@@ -99,7 +99,7 @@ func TestHeartbeatFromStoppedRaftInstanceFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, agree)
 		p.mustAppend(heartbeat(4))
-		p.mustAppend(entries(4, 3, "a"))
+		p.mustAppend(committing(4, 3, "a"))
 		p.caller.Retire()
 		_, err := p.append(heartbeat(4))
 		require.ErrorIs(t, err, ErrNoRaft)
@@ -121,6 +121,13 @@ func acceptSome(rpc raft.RPC) (any, error) {
 		return &raft.AppendEntriesResponse{RPCHeader: headerOf("s2"), Term: r.Term + 1, LastLog: 2, Success: true}, nil
 	}
 	return agree(rpc)
+}
+
+// committing is like entries, but the request also commits the preceding entries.
+func committing(term, prev uint64, data ...string) *raft.AppendEntriesRequest {
+	req := entries(term, prev, data...)
+	req.LeaderCommitIndex = prev
+	return req
 }
 
 // mustAppend sends a request and fails the test if there is no response.

@@ -14,7 +14,6 @@ import (
 
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/timing"
-	"holdfast/node/internal/wait"
 	"holdfast/transport/link"
 	"holdfast/wal/durable"
 
@@ -58,32 +57,39 @@ func (r *Replica) linkedPeers() (addrs []string) {
 	return addrs
 }
 
-// fastCampaignTimeouts is how long the fastest voters have to elect a leader on their own, in election timeouts. It
-// covers the wait for the former leader, and two rounds of votes.
-const fastCampaignTimeouts = 6
+// fastElectionTimeouts is how long the fastest voters have to elect a leader on their own, in configured election
+// timeouts. It covers two rounds of votes.
+const fastElectionTimeouts = 5
 
 // awaitedLinks returns the working links that this member's timeouts allow for.
 //
-// An election needs only the fastest quorum, so a slow minority does not delay a failover. A campaign that drags on waits
-// for all voters, because a fast link does not prove that its peer can vote.
+// An election needs only the fastest quorum, so a slow minority does not delay a failover. If no leader is elected, the
+// member waits for all voters, because a fast link does not prove that its peer can vote.
 func (r *Replica) awaitedLinks() (links timing.Links) {
 	rf := r.raft.Load()
 	if rf == nil {
 		return links
 	}
 	servers := members.Latest(rf)
-	voters := members.Voters(servers)
-	links.Election = r.linksTo(voters)
-	leaderless := time.Since(wait.Later(r.started, rf.LastContact()))
-	if rf.State() != raft.Candidate || leaderless <= fastCampaignTimeouts*r.cfg.ElectionTimeout {
-		slices.SortStableFunc(links.Election, func(a, b *link.Link) int { return cmp.Compare(a.Latency(), b.Latency()) })
-		links.Election = links.Election[:min(len(links.Election), len(voters)/2)]
+	addr, leader := rf.LeaderWithID()
+	if leader != "" {
+		r.leaderSeenAfter.Store(int64(time.Since(r.started)))
+		links.Replication = r.linksTo([]raft.Server{{ID: leader, Address: addr}})
 	}
-
 	if rf.State() == raft.Leader {
 		links.Replication = r.linksTo(servers)
-	} else if addr, id := rf.LeaderWithID(); id != "" {
-		links.Replication = r.linksTo([]raft.Server{{ID: id, Address: addr}})
+	}
+	if current := (members.Configuration{Servers: servers}); !current.IsVoter(r.cfg.ID) {
+		links.Election = links.Replication // a learner cannot replace its leader
+		return links
+	}
+
+	voters := members.Voters(servers)
+	links.Election = r.linksTo(voters)
+	leaderless := time.Since(r.started) - time.Duration(r.leaderSeenAfter.Load())
+	if leaderless <= fastElectionTimeouts*r.cfg.ElectionTimeout {
+		slices.SortStableFunc(links.Election, func(a, b *link.Link) int { return cmp.Compare(a.Latency(), b.Latency()) })
+		links.Election = links.Election[:min(len(links.Election), len(voters)/2)]
 	}
 	return links
 }

@@ -36,12 +36,13 @@ type Replica struct {
 	timing     *timing.Monitor
 
 	// Write, read and watch paths.
-	batcher        *batcher
-	readIndexer    *readIndexer
-	forwardClient  *forward.Client
-	forwards       pendingForwards
-	notices        *forward.CommitNotices
-	missedResultAt atomic.Pointer[time.Time] // see CheckKeepsUp
+	batcher         *batcher
+	readIndexer     *readIndexer
+	forwardClient   *forward.Client
+	forwards        pendingForwards
+	notices         *forward.CommitNotices
+	missedResultAt  atomic.Pointer[time.Time] // see CheckKeepsUp
+	leaderSeenAfter atomic.Int64              // the time since started at which awaitedLinks last found a leader
 	// preview backs Members, which must be fast and therefore skips a long log. fullPreview backs CurrentAccess.
 	preview, fullPreview *logPreview
 

@@ -297,30 +297,44 @@ func TestSlowLeaderDoesNotIncreaseFollowerTimeout(t *testing.T) {
 	})
 }
 
-// A leader with a hung disk still has fast links. The election must nevertheless allow for the slow voter that it needs.
-func TestElectionAllowsForSlowVoterThatItNeeds(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		const hang = 5 * time.Minute
-		slowDisk, hungDisk := newSlowDisks(t), newSlowDisks(t)
-		c := newCluster(t, 3, defaultTiming)
-		i := c.leader()
-		leader, fast, slow := c.live[i], c.live[(i+1)%3], c.live[(i+2)%3]
-		slowDisk.set(slow.cfg.Dir, time.Second)
-		c.put(slow, "/k", "1")
-		c.put(slow, "/k", "2")
-		c.isolate((i + 2) % 3)
-		time.Sleep(5 * time.Second)
-		c.put(fast, "/k", "3") // the slow voter lacks this entry, and cannot win
-		hungDisk.set(leader.cfg.Dir, hang)
-		leader.batcher.expire()
-		c.eventually("a stall", leader.timing.Stalled)
-		c.memory.HealAll()
+// A leader with a hung disk still has fast links. The election must nevertheless allow for the slow voters that it needs.
+func TestElectionAllowsForSlowVotersThatItNeeds(t *testing.T) {
+	for _, size := range []int{3, 5} {
+		t.Run(fmt.Sprintf("%d members", size), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) { testElectionWithSlowVoters(t, size) })
+		})
+	}
+}
 
-		time.Sleep(time.Minute)
-		assert.True(t, fast.roster.IsLeader())
-		hungDisk.set("", 0)
-		time.Sleep(hang)
-	})
+func testElectionWithSlowVoters(t *testing.T, size int) {
+	const hang = 2 * time.Minute
+	var disks []*slowDisks
+	for range size {
+		disks = append(disks, newSlowDisks(t))
+	}
+	c := newCluster(t, size, defaultTiming)
+	lead := c.leader()
+	leader := c.live[lead]
+	for offset := range size / 2 {
+		i := (lead + 1 + offset) % size
+		disks[i].set(c.live[i].cfg.Dir, time.Second)
+		c.put(c.live[i], "/k", "1")
+		c.put(c.live[i], "/k", "2")
+		c.isolate(i)
+	}
+	time.Sleep(5 * time.Second)
+	fast := c.live[(lead+size-1)%size]
+	c.put(fast, "/k", "3") // the slow voters lack this entry, and cannot win
+	disks[lead].set(leader.cfg.Dir, hang)
+	leader.batcher.expire()
+	c.eventually("a stall", leader.timing.Stalled)
+	c.memory.HealAll()
+
+	time.Sleep(time.Minute)
+	_, err := fast.Propose(t.Context(), Unprivileged(), set("/k", "4"))
+	assert.NoError(t, err)
+	disks[lead].set("", 0)
+	time.Sleep(hang)
 }
 
 // Elections that fail for lack of a quorum do not delay the one that follows.

@@ -54,15 +54,15 @@ type Config struct {
 
 // Links holds the working links to the peers for which a member waits.
 type Links struct {
-	// Election leads to the voters whose votes the member would need.
+	// Election holds the links to the voters whose votes the member would need.
 	Election []*link.Link
-	// Replication leads to the member's leader, or to its followers.
+	// Replication holds the links to the member's leader, or to its followers.
 	Replication []*link.Link
 }
 
 // networkDominates reports whether the latency of a link is due to the network, rather than to the peer's disk or CPU.
 // The margin is wide, because the figure that a slow peer reports lags behind.
-func networkDominates(l *link.Link) bool { return l.Latency() > 3*l.PeerLatency() }
+func networkDominates(l *link.Link) bool { return max(l.Latency(), l.RoundTrip()) > 3*l.PeerLatency() }
 
 // Raft is the member's current raft instance.
 type Raft interface {
