@@ -48,12 +48,16 @@ func checkUnanswered(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 }
 
 // A member that stays leader from soon before a request until soon after it must be able to determine the outcome,
-// unless the request times out. The shortest request timeout of a run exceeds four fifths of soon.
+// unless the request times out.
 const soon = time.Second
+
+// minRequestTimeout is below the shortest request timeout of a simulated member, which is 250 ms plus two election
+// timeouts of 200 ms.
+const minRequestTimeout = 600 * time.Millisecond
 
 // knewOutcome reports whether a member returned "outcome unknown" although it could have determined the outcome.
 func knewOutcome(r *jepsen.Run, o *jepsen.Operation) bool {
-	if !strings.Contains(o.Error, outcomeUnknown) || o.Return-o.Call > int64(soon)*4/5 {
+	if !strings.Contains(o.Error, outcomeUnknown) || o.Return-o.Call > int64(minRequestTimeout) {
 		return false
 	}
 	leads := false
