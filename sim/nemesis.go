@@ -26,6 +26,8 @@ type nemesis struct {
 	active []*injection
 	// healedAt is when the last fault ended that could have prevented an election.
 	healedAt int64
+	// partitionEnds holds the times at which the last two partitions ended, oldest first.
+	partitionEnds [2]int64
 	// slowedAt is when the last fault ended that could have raised the members' timeouts, and slowedIndex is the highest
 	// applied index at that time.
 	slowedAt    int64
@@ -276,6 +278,9 @@ func (n *nemesis) end(f *injection) {
 	if f.mayPreventElection() {
 		n.healedAt = w.Now()
 	}
+	if f.Action == fault.Partition {
+		n.partitionEnds = [2]int64{n.partitionEnds[1], w.Now()}
+	}
 	if f.mayRaiseTimeouts() {
 		n.slowedAt = w.Now()
 		n.slowedIndex = w.applied
@@ -365,6 +370,13 @@ func (n *nemesis) hasMinimumTimeouts(at int64) bool {
 	return n.slowedAt == 0 || at >= n.slowedAt+samples*int64(w.plan.Knobs.ElectionTimeout)/2 && w.applied >= n.slowedIndex+samples
 }
 
+// hadRepeatedPartitions reports whether two partitions may still count as slow round trips at the given time. A link
+// keeps 16 measurements, and takes two per second.
+func (n *nemesis) hadRepeatedPartitions(at int64) bool {
+	const window = 8 * time.Second
+	return n.partitionEnds[0] != 0 && at < n.partitionEnds[0]+int64(window)
+}
+
 // minRedundantVoters is the size of the smallest cluster that tolerates the loss of a voter.
 const minRedundantVoters = 3
 
@@ -379,7 +391,7 @@ func (n *nemesis) onlyHung(m *machine, since int64) bool {
 	}
 	return !n.s.w.plan.Forms() && len(n.voters) >= minRedundantVoters &&
 		len(n.s.w.plan.Upgrades) == 0 && !n.strayed && n.s.idle(len(n.s.operators)) &&
-		n.healedAt <= since-int64(time.Second) && n.hasMinimumTimeouts(since) &&
+		n.healedAt <= since-int64(time.Second) && n.hasMinimumTimeouts(since) && !n.hadRepeatedPartitions(since) &&
 		!slices.ContainsFunc(n.active, otherFault) && !slices.ContainsFunc(n.s.members, down)
 }
 
