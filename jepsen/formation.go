@@ -29,7 +29,7 @@ type NodeLife struct {
 	From, To int64
 	// JoinedAt is when the process began to run a member or, as a client agent, found a server. It is 0 if it never did.
 	JoinedAt int64
-	// NewDisk is set if no member had run on the node's disk when the process started.
+	// NewDisk is set if no member had applied an entry on the node's disk when the process started.
 	NewDisk bool
 	// Cluster is the hexadecimal ID of the cluster that the node joined, or empty if it joined none.
 	Cluster string

@@ -54,7 +54,7 @@ type nodeSetup struct {
 	listedAt   int64
 	life       *nodeLife  // most recent process
 	member     string     // most recent member ID
-	memberDisk *disk.Disk // the disk of that member
+	memberDisk *disk.Disk // the disk on which a member last applied an entry
 	addrs      []string   // every peer address that the node has advertised
 	// old holds the contents of a data file at the time the node left its cluster, and applied is its applied index at
 	// that time.

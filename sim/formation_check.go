@@ -29,6 +29,8 @@ func (f *formation) noted(p *process, kind note.Kind, b []byte) (consumed bool, 
 	case note.Identity:
 		f.notedIdentity(p, string(b))
 		p.m.checkMayJoin()
+	case note.Commit:
+		p.m.node.memberDisk = p.m.Disk
 	case note.Connected:
 		life.JoinedAt = p.Now()
 	case note.Configuration:
@@ -82,7 +84,6 @@ func (f *formation) setMemberID(m *machine, id string) {
 		m.configurations = ownConfigurations{}
 	}
 	n.member = id
-	n.memberDisk = m.Disk
 }
 
 func (l *nodeLife) notedConfiguration(b []byte) error {
