@@ -62,7 +62,8 @@ func (t *ttlCheck) stalls() {
 		a, b := entries[i-1], entries[i]
 		switch {
 		case a.Session != b.Session || t.electedBetween(a.At, b.At): // a new leader may commit entries of the old session
-			t.grants = append(t.grants, grant{from: a.At, to: b.At, worth: b.At - a.At + tick})
+			// The clock stopped when the last entry of the old session was proposed, not when it was applied.
+			t.grants = append(t.grants, grant{from: a.At, to: b.At, worth: b.At - a.At + tick + int64(t.run.CommitLatency)})
 		default:
 			t.silence(a.At, b.At)
 		}
