@@ -212,20 +212,23 @@ func (b *batcher) hasInflight() bool {
 	return len(b.inflight) > 0
 }
 
-// drainCheckInterval is how often pause checks for entries in flight.
+// drainCheckInterval is how often drain checks for entries in flight.
 const drainCheckInterval = time.Millisecond
 
-// pause stops sealing batches until resume is called. Commands are still queued. It waits until no entry is in flight,
-// or ctx is done.
-func (b *batcher) pause(ctx context.Context) (resume func()) {
+// drain waits until no entry is in flight, or ctx is done.
+func (b *batcher) drain(ctx context.Context) {
+	for !b.isDrained() {
+		if !wait.Sleep(ctx, drainCheckInterval) {
+			return
+		}
+	}
+}
+
+// pause stops sealing batches until resume is called. Commands are still queued.
+func (b *batcher) pause() (resume func()) {
 	b.mu.Lock()
 	b.pauses++
 	b.mu.Unlock()
-	for !b.isDrained() {
-		if !wait.Sleep(ctx, drainCheckInterval) {
-			break
-		}
-	}
 	return func() {
 		b.mu.Lock()
 		b.pauses--

@@ -15,6 +15,7 @@ import (
 	"holdfast/transport/peer"
 	"holdfast/wal"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -84,6 +85,36 @@ func TestRejectedClockSessionIsReopened(t *testing.T) {
 			c.put(r, "/k", "v")
 			return r.state.view().Clock.Now > before
 		})
+	})
+}
+
+// The entry that opens a session can wait for the disk. That time must not count against a TTL that starts afterward.
+func TestDelayedClockSessionDoesNotShortenTTL(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		log := &slowLog{waits: make(chan struct{}, 1)}
+		c := newCluster(t, 1, func(cfg *Config) { cfg.Observer = log })
+		r := c.live[0]
+		b := r.batcher
+		b.mu.Lock()
+		ended := *b.leadership
+		b.mu.Unlock()
+		// As after a restore, the batcher's session is not the open one, and the next session differs from both.
+		ended.session.ArchiveRestores++
+		b.setLeadership(&ended)
+		other := kernel.AppendOpening(nil, kernel.ClockSession{Term: ended.session.Term - 1}, 0)
+		require.NoError(t, r.currentRaft().ApplyLog(raft.Log{Data: other}, 0).Error())
+
+		release := log.block()
+		b.expire()
+		<-log.waits
+		r.sessions.reopen()
+		time.Sleep(time.Minute)
+		b.onSynced() // lets the batcher go ahead of the opening, which is otherwise a race
+		time.AfterFunc(time.Second, release)
+		c.propose(r, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/lock", Value: "held", HasTTL: true, TTLSeconds: 10})
+		time.Sleep(time.Second)
+		c.put(r, "/k", "v")
+		require.Equal(t, "held", value(r.localView(), "/lock"))
 	})
 }
 

@@ -90,7 +90,7 @@ func TestCanceledProposalHasUnknownOutcome(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		r := c.live[0]
-		resume := r.batcher.pause(t.Context())
+		resume := r.batcher.pause()
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		_, err := r.Propose(ctx, Unprivileged(), set("/k", "canceled"))

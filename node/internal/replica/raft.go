@@ -335,8 +335,9 @@ func (r *Replica) TransferLeadership(id uint64) error {
 func (r *Replica) transferTo(successor raft.Server) error {
 	ctx, cancel := context.WithTimeout(r.ctx, r.timing.ElectionTimeout())
 	defer cancel()
-	resume := r.batcher.pause(ctx)
+	resume := r.batcher.pause()
 	defer resume()
+	r.batcher.drain(ctx)
 	rf := r.currentRaft()
 	return rf.Await(rf.LeadershipTransferToServer(successor.ID, successor.Address))
 }

@@ -111,6 +111,10 @@ func (m *sessionManager) nextSession(rf *raftInstance) kernel.ClockSession {
 // openSession proposes the entry that opens a clock session. Batches can be proposed as soon as raft accepts the entry,
 // because they follow it in the log.
 func (m *sessionManager) openSession(rf *raftInstance) {
+	// raft can block for a long time. A command that was meanwhile sealed in the old session would start its TTL at the
+	// time when that session ended, and would expire early.
+	resume := m.batcher.pause()
+	defer resume()
 	l := &leadership{raft: rf, session: m.nextSession(rf)}
 	l.sealedAt = time.Now()
 	if rf.LastIndex() > rf.CommitIndex()+1 { // +1 for the no-op entry that raft appends in each term

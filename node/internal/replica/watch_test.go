@@ -141,7 +141,8 @@ func TestEventsOfLastEntryBeforeFatalErrorArePublished(t *testing.T) {
 		defer watcher.Close()
 
 		urls := []string{"http://n1:2380"}
-		resume := r.batcher.pause(t.Context())
+		resume := r.batcher.pause()
+		r.batcher.drain(t.Context())
 		for _, c := range []kernel.Command{set("/k", "v"), &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: urls, ClientURLs: urls}}} {
 			require.NoError(t, r.batcher.submit(proposal{command: encoded(c), done: func(request.Receipt, error) {}}))
 		}
