@@ -130,6 +130,10 @@ func recordCall(t *testing.T, call func(raft.Transport) error, response any) (se
 	}
 	go func() {
 		rpc := <-instances[1].Consumer()
+		if _, isTransfer := response.(*raft.TimeoutNowResponse); isTransfer { // a local heartbeat precedes the request
+			rpc.Respond(&raft.AppendEntriesResponse{}, nil)
+			rpc = <-instances[1].Consumer()
+		}
 		rpc.Respond(response, nil)
 	}()
 	require.NoError(t, call(instances[0]))
