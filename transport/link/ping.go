@@ -29,20 +29,32 @@ type echo struct {
 	arrived time.Time
 }
 
-// RoundTrip returns the duration of a typical round trip on the control lane, or of the last two if both took longer.
-// It does not depend on the size of the messages, or on the peer's disk.
-func (l *Link) RoundTrip() time.Duration {
-	return max(l.roundTrips.Typical(time.Now()), time.Duration(l.steady.Load()))
+// Measurement holds the latencies of a link at one moment.
+type Measurement struct {
+	// MemberID is the member ID that the peer claims.
+	MemberID string
+	// RoundTrip is the duration of a typical round trip on the control lane, or of the last two if both took longer. It
+	// does not depend on the size of the messages, or on the peer's disk.
+	RoundTrip time.Duration
+	// PeerLatency is the latency of the peer's disk and CPU, from 0 to [latency.Max]; see Config.LocalLatency.
+	PeerLatency time.Duration
+	// Latency is the duration that a timeout should allow for each round trip, and for each step on the peer. It is from
+	// PeerLatency to [latency.Max], and a single stall after the handshake does not affect it.
+	Latency time.Duration
 }
 
-// PeerLatency returns the latency of the peer's disk and CPU, from 0 to [latency.Max]; see Config.LocalLatency.
-func (l *Link) PeerLatency() time.Duration { return time.Duration(l.peerLatency.Load()) }
-
-// Latency returns the duration that a timeout should allow for each round trip, and for each step on the peer. It is at
-// most [latency.Max], and a single stall after the handshake does not affect it.
-func (l *Link) Latency() time.Duration {
-	steady := min(time.Duration(l.steady.Load()), latency.Max)
-	return max(l.roundTrips.Estimate(time.Now()), steady, l.PeerLatency())
+// Measure returns the current latencies without blocking. A ping can change them at any time, so base each decision on a
+// single result.
+func (l *Link) Measure() Measurement {
+	now := time.Now()
+	steady := time.Duration(l.steady.Load())
+	peer := time.Duration(l.peerLatency.Load())
+	return Measurement{
+		MemberID:    l.peer.Member,
+		RoundTrip:   max(l.roundTrips.Typical(now), steady),
+		PeerLatency: peer,
+		Latency:     max(l.roundTrips.Estimate(now), min(steady, latency.Max), peer),
+	}
 }
 
 // observeRoundTrip records a round trip that has just ended. The handshake has no predecessor, and counts on its own.
@@ -58,7 +70,7 @@ func (l *Link) observeRoundTrip(took time.Duration) {
 
 // probe is called at each tick. It marks silent lanes as stalled, and pings the others.
 func (l *Link) probe() {
-	roundTrip := max(l.RoundTrip(), l.roundTrips.Last().Took)
+	roundTrip := max(l.Measure().RoundTrip, l.roundTrips.Last().Took)
 	limit := stallTicks + int(3*min(roundTrip, latency.Max)/tick)
 
 	l.mu.Lock()

@@ -31,7 +31,7 @@ func TestIdleLinkStaysUpAndMeasuresRoundTrips(t *testing.T) {
 				require.Equal(t, links, []*Link{a.Established(addrB), b.Established(addrA)})
 			}
 			for _, l := range links {
-				require.Equal(t, roundTrip, l.RoundTrip())
+				require.Equal(t, roundTrip, l.Measure().RoundTrip)
 			}
 			require.Zero(t, a.Stats().Stalled+b.Stats().Stalled)
 		})
@@ -225,19 +225,19 @@ func TestLatencyIsKnownAtBothEnds(t *testing.T) {
 		a := startMember(t, network, "a", addrB)
 		ab, err := a.Get(t.Context(), addrB)
 		require.NoError(t, err)
-		require.Equal(t, roundTrip, ab.Latency(), "the handshake is the first measurement")
+		require.Equal(t, roundTrip, ab.Measure().Latency, "the handshake is the first measurement")
 
 		local.Store(int64(disk))
 		sleep(settle)
 		ab = a.Established(addrB)
 		ba := b.All()[0]
-		require.Equal(t, disk, ab.Latency())
-		require.Equal(t, roundTrip, ab.RoundTrip())
-		require.Equal(t, roundTrip, ba.Latency())
+		require.Equal(t, disk, ab.Measure().Latency)
+		require.Equal(t, roundTrip, ab.Measure().RoundTrip)
+		require.Equal(t, roundTrip, ba.Measure().Latency)
 
 		local.Store(int64(time.Hour))
 		sleep(settle)
-		require.Equal(t, latency.Max, ab.Latency())
+		require.Equal(t, latency.Max, ab.Measure().Latency)
 	})
 }
 
@@ -250,7 +250,7 @@ func TestOneStallDoesNotRaiseLatency(t *testing.T) {
 		p.network.HealAll()
 		for range 100 {
 			sleep(tick / 10)
-			require.Zero(t, p.ab.Latency()+p.ba.Latency())
+			require.Zero(t, p.ab.Measure().Latency+p.ba.Measure().Latency)
 		}
 	})
 }

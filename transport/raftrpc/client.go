@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// timeoutLatencies is the minimum timeout of a request, in multiples of [link.Link.Latency]. It allows for a round trip,
+// timeoutLatencies is the minimum timeout of a request, in multiples of [link.Measurement.Latency]. It allows for a round trip,
 // and for the writes of this request and of the ones that raft handles before it.
 const timeoutLatencies = 7
 
@@ -56,7 +56,7 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	}
 
 	begin := time.Now()
-	timeout := max(req.timeout, timeoutLatencies*l.Latency())
+	timeout := max(req.timeout, timeoutLatencies*l.Measure().Latency)
 	pooled := bufferPool.Get().(*[]byte)
 	payload := req.encode((*pooled)[:0], timeout)
 	size := link.HeaderBytes + len(payload)

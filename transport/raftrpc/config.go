@@ -79,7 +79,7 @@ type Config struct {
 	// suppressed. It must be safe for concurrent use and must not block.
 	OnAppend func(peer raft.ServerID, addr raft.ServerAddress, class Class, took time.Duration, err error)
 
-	// The next three timeouts are minimums, which grow with [link.Link.Latency].
+	// The next three timeouts are minimums, which grow with [link.Measurement.Latency].
 
 	// HeartbeatTimeout bounds a heartbeat. Any request waits this long for a link. Default: [DefaultHeartbeatTimeout].
 	HeartbeatTimeout time.Duration

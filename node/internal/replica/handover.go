@@ -266,7 +266,7 @@ func (h *handover) ownCondition(local time.Duration) condition {
 	own := condition{Local: local, RoundTrips: map[uint64]time.Duration{}, HoldingOff: h.holdsOff()}
 	for _, voter := range h.roster.Voters() {
 		if l := h.linkTo(voter); l != nil {
-			own.RoundTrips[voter.ID] = l.RoundTrip()
+			own.RoundTrips[voter.ID] = l.Measure().RoundTrip
 		}
 		if h.cfg.links.IsFlapping(h.locate(voter)) {
 			own.Flapping = append(own.Flapping, voter.ID)

@@ -61,7 +61,7 @@ func (r *Replica) linkedPeers() (addrs []string) {
 // timeouts. It covers two rounds of votes.
 const fastElectionTimeouts = 5
 
-// awaitedLinks returns the working links that this member's timeouts allow for.
+// awaitedLinks measures the working links that this member's timeouts allow for.
 //
 // An election needs only the fastest quorum, so a slow minority does not delay a failover. If no leader is elected, the
 // member waits for all voters, because a fast link does not prove that its peer can vote.
@@ -74,10 +74,10 @@ func (r *Replica) awaitedLinks() (links timing.Links) {
 	addr, leader := rf.LeaderWithID()
 	if leader != "" {
 		r.leaderSeenAfter.Store(int64(time.Since(r.started)))
-		links.Replication = r.linksTo([]raft.Server{{ID: leader, Address: addr}})
+		links.Replication = r.measureLinks([]raft.Server{{ID: leader, Address: addr}})
 	}
 	if rf.State() == raft.Leader {
-		links.Replication = r.linksTo(servers)
+		links.Replication = r.measureLinks(servers)
 	}
 	if current := (members.Configuration{Servers: servers}); !current.IsVoter(r.cfg.ID) {
 		links.Election = links.Replication // a learner cannot replace its leader
@@ -85,20 +85,20 @@ func (r *Replica) awaitedLinks() (links timing.Links) {
 	}
 
 	voters := members.Voters(servers)
-	links.Election = r.linksTo(voters)
+	links.Election = r.measureLinks(voters)
 	leaderless := time.Since(r.started) - time.Duration(r.leaderSeenAfter.Load())
 	if leaderless <= fastElectionTimeouts*r.cfg.ElectionTimeout {
-		slices.SortStableFunc(links.Election, func(a, b *link.Link) int { return cmp.Compare(a.Latency(), b.Latency()) })
+		slices.SortStableFunc(links.Election, func(a, b link.Measurement) int { return cmp.Compare(a.Latency, b.Latency) })
 		links.Election = links.Election[:min(len(links.Election), len(voters)/2)]
 	}
 	return links
 }
 
-// linksTo returns the working links to servers.
-func (r *Replica) linksTo(servers []raft.Server) (links []*link.Link) {
+// measureLinks measures the working links to servers.
+func (r *Replica) measureLinks(servers []raft.Server) (links []link.Measurement) {
 	for _, s := range servers {
 		if l := r.cfg.links.Established(string(r.addresses.Locate(s.ID, s.Address))); l != nil {
-			links = append(links, l)
+			links = append(links, l.Measure())
 		}
 	}
 	return links

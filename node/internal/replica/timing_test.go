@@ -268,7 +268,7 @@ func TestSlowMinorityDoesNotIncreaseElectionTimeout(t *testing.T) {
 		others := []*Replica{c.live[(leader+2)%5], c.live[(leader+3)%5], c.live[(leader+4)%5]}
 		c.eventually("a new leader", func() bool {
 			for _, r := range others {
-				timeout := r.timing.ElectionTimeout()
+				timeout := r.timing.ElectionTimeout() // read first, because a new leader allows for the slow member
 				if r.roster.IsLeader() {
 					return true
 				}

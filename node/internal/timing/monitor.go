@@ -47,22 +47,22 @@ type Config struct {
 	ElectionTimeout time.Duration
 	// Dir is a directory on the disk that holds the log.
 	Dir string
-	// Links returns the links to the peers that the timeouts must allow for. It must not block.
+	// Links measures the links to the peers that the timeouts must allow for. It must not block.
 	Links func() Links
 	Log   *logs.Logger
 }
 
-// Links holds the working links to the peers for which a member waits.
+// Links holds measurements of the working links to the peers for which a member waits.
 type Links struct {
 	// Election holds the links to the voters whose votes the member would need.
-	Election []*link.Link
+	Election []link.Measurement
 	// Replication holds the links to the member's leader, or to its followers.
-	Replication []*link.Link
+	Replication []link.Measurement
 }
 
 // networkDominates reports whether the latency of a link is due to the network, rather than to the peer's disk or CPU.
 // The margin is wide, because the figure that a slow peer reports lags behind.
-func networkDominates(l *link.Link) bool { return max(l.Latency(), l.RoundTrip()) > 3*l.PeerLatency() }
+func networkDominates(l link.Measurement) bool { return max(l.Latency, l.RoundTrip) > 3*l.PeerLatency }
 
 // Raft is the member's current raft instance.
 type Raft interface {
@@ -181,13 +181,13 @@ func (m *Monitor) Update() {
 	links := m.cfg.Links()
 	heartbeats := local
 	for _, l := range links.Election {
-		heartbeats = max(heartbeats, l.Latency())
+		heartbeats = max(heartbeats, l.Latency)
 	}
 	overall := heartbeats
 	for _, l := range links.Replication {
-		overall = max(overall, l.Latency())
+		overall = max(overall, l.Latency)
 		if networkDominates(l) {
-			heartbeats = max(heartbeats, l.Latency())
+			heartbeats = max(heartbeats, l.Latency)
 		}
 	}
 	m.heartbeats.Store(int64(heartbeats))

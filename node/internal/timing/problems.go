@@ -97,10 +97,10 @@ func (m *Monitor) slowestRoundTrip() (peer string, took time.Duration) {
 	voters := m.raft.Voters()
 	links := m.cfg.Links()
 	for _, l := range slices.Concat(links.Election, links.Replication) {
-		i := slices.IndexFunc(voters, func(v members.Peer) bool { return string(members.ServerID(v.ID)) == l.MemberID() })
-		if roundTrip := l.RoundTrip(); i >= 0 && roundTrip > took && networkDominates(l) {
+		i := slices.IndexFunc(voters, func(v members.Peer) bool { return string(members.ServerID(v.ID)) == l.MemberID })
+		if i >= 0 && l.RoundTrip > took && networkDominates(l) {
 			peer = voters[i].Addr
-			took = roundTrip
+			took = l.RoundTrip
 		}
 	}
 	return peer, took
