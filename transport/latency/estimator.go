@@ -91,7 +91,7 @@ func (e *Estimator) Typical(now time.Time) time.Duration {
 	if e.count < minTypicalSamples {
 		return 0
 	}
-	durations := make([]time.Duration, min(e.count, window))
+	durations := make([]time.Duration, window)[:min(e.count, window)] // a constant size avoids an allocation
 	for i := range durations {
 		sample := e.samples[i]
 		if now.Sub(sample.End) <= typicalLifetimeFactor*min(sample.Took, Max) { // an expired sample counts as 0

@@ -29,7 +29,7 @@ type echo struct {
 	arrived time.Time
 }
 
-// Measurement holds the latencies of a link at one moment.
+// Measurement holds a copy of the latencies of a link.
 type Measurement struct {
 	// MemberID is the member ID that the peer claims.
 	MemberID string
@@ -38,8 +38,8 @@ type Measurement struct {
 	RoundTrip time.Duration
 	// PeerLatency is the latency of the peer's disk and CPU, from 0 to [latency.Max]; see Config.LocalLatency.
 	PeerLatency time.Duration
-	// Latency is the duration that a timeout should allow for each round trip, and for each step on the peer. It is from
-	// PeerLatency to [latency.Max], and a single stall after the handshake does not affect it.
+	// Latency is the duration that a timeout should allow for each round trip, and for each step on the peer. It ranges
+	// from PeerLatency to [latency.Max], and a single stall after the handshake does not affect it.
 	Latency time.Duration
 }
 

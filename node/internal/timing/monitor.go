@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -54,9 +55,9 @@ type Config struct {
 
 // Links holds measurements of the working links to the peers for which a member waits.
 type Links struct {
-	// Election holds the links to the voters whose votes the member would need.
+	// Election covers the voters whose votes the member would need.
 	Election []link.Measurement
-	// Replication holds the links to the member's leader, or to its followers.
+	// Replication covers the member's leader, or its followers.
 	Replication []link.Measurement
 }
 
@@ -88,6 +89,8 @@ type Monitor struct {
 	// Update caches three latencies. local covers the disk and the CPU, and overall also covers the peers. heartbeats is
 	// like overall, but omits the disk and the CPU of a leader that an election could do without.
 	local, overall, heartbeats atomic.Int64
+	// updateMu keeps an update for raft's previous role from overwriting a later update.
+	updateMu sync.Mutex
 }
 
 // NewMonitor returns a monitor that has no measurements yet. Its methods are safe for concurrent use.
@@ -176,6 +179,8 @@ func (m *Monitor) Run(ctx context.Context) {
 
 // Update recomputes the cached latencies.
 func (m *Monitor) Update() {
+	m.updateMu.Lock()
+	defer m.updateMu.Unlock()
 	now := time.Now()
 	local := max(m.disk.writes.Estimate(now), m.cpu.Estimate(now))
 	links := m.cfg.Links()
