@@ -255,8 +255,10 @@ func TestClientAgentDelegatesAuthorization(t *testing.T) {
 		assert.Equal(t, 403, resp.StatusCode, "a token that is not a valid header value")
 		_, body := c.roundTrip(4, "GET", "/v1/agent/self", "", basicAuth("root"))
 		assert.Contains(t, body, `"NodeName":"agent"`, "the agent describes itself, not the member")
-		members, _ := c.node(1).Member().Members()
-		assert.Len(t, members, 2)
+		assert.Eventually(t, func() bool { // the agent may have sent the request to the other member
+			members, _ := c.node(1).Member().Members()
+			return len(members) == 2
+		}, time.Minute, 10*time.Millisecond, "n3 is removed")
 	})
 }
 

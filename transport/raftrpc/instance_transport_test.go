@@ -222,6 +222,7 @@ func TestRequestIsNumberedBeforeItIsSent(t *testing.T) {
 		require.EqualValues(t, 5, caller.LastRequestNumber(), "failed requests are numbered too")
 
 		network.HealAll()
+		time.Sleep(time.Minute) // the stalled link may be replaced, which fails its requests
 		caller.OnConfirmed(nil)
 		require.NoError(t, send(heartbeat(6)))
 		require.Empty(t, got)
