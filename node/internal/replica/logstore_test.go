@@ -176,3 +176,25 @@ func TestConflictWithCommittedEntriesStopsServing(t *testing.T) {
 		require.NoError(t, r.gate.checkServing())
 	})
 }
+
+// raft compacts the log after its own snapshot while another goroutine installs a newer snapshot from the leader.
+func TestCompactionDuringInstallIsNoConflict(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		r := c.live[0]
+		require.NoError(t, r.currentRaft().Snapshot().Error())
+		own := r.stores.newestSnapshotEnd()
+		c.put(r, "/k", "after the snapshot")
+
+		configuration := raft.Configuration{Servers: r.raft.servers()}
+		received, err := r.stores.snapshots.Create(raft.SnapshotVersionMax, own.index+100, own.term, configuration, 1, nil)
+		require.NoError(t, err)
+		require.NoError(t, received.Close())
+		require.Equal(t, own.index+100, r.stores.newestSnapshotIndex())
+
+		s := r.newLogStore(noRaft())
+		require.NoError(t, s.DeleteRange(1, own.index))
+		require.NoError(t, r.gate.checkServing())
+		require.ErrorIs(t, s.DeleteRange(own.index+1, own.index+100), ErrCommitted, "the new snapshot may still fail to load")
+	})
+}

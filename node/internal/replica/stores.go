@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -31,8 +32,8 @@ type stores struct {
 	// is no snapshot.
 	loaded *kernel.State
 
-	endAtOpen      members.LogPosition // the last entry in the log or in a snapshot
-	newestSnapshot newestSnapshot
+	endAtOpen     members.LogPosition // the last entry in the log or in a snapshot
+	snapshotCache snapshotCache
 }
 
 // openStores opens, repairs and reconciles the files in cfg.Dir. options provides the log's callbacks.
@@ -188,21 +189,21 @@ func raftIndexIsBeyond(stats map[string]string, s *raft.SnapshotMeta) bool {
 	return index > s.Index
 }
 
-// newestSnapshot caches the end of the newest intact snapshot.
-type newestSnapshot struct {
+// snapshotCache caches the ends of the intact snapshots.
+type snapshotCache struct {
 	mu      sync.Mutex
 	valid   bool
-	changes uint64 // value of Snapshots.Changes when end was read
-	end     snapshotEnd
+	changes uint64        // value of Snapshots.Changes when ends was read
+	ends    []snapshotEnd // newest first
 }
 
 // snapshotEnd is a snapshot's last log index, the term of that entry, the snapshot's size in bytes, and the log index of
 // its configuration.
 type snapshotEnd struct{ index, term, size, configurationIndex uint64 }
 
-// newestSnapshotEnd returns the end of the newest intact snapshot, or zeros if there is none.
-func (st *stores) newestSnapshotEnd() snapshotEnd {
-	cache := &st.newestSnapshot
+// snapshotEndUpTo returns the end of the newest intact snapshot that ends at or before index, or zeros if there is none.
+func (st *stores) snapshotEndUpTo(index uint64) snapshotEnd {
+	cache := &st.snapshotCache
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	// Read the change counter first, so that the next call detects a snapshot that completes concurrently.
@@ -211,34 +212,38 @@ func (st *stores) newestSnapshotEnd() snapshotEnd {
 		snapshots, err := st.snapshots.List()
 		cache.valid = err == nil // after an error, the next call tries again
 		cache.changes = changes
-		cache.end = snapshotEnd{}
-		if err == nil && len(snapshots) > 0 {
-			newest := snapshots[0]
-			cache.end = snapshotEnd{
-				index:              newest.Index,
-				term:               newest.Term,
-				size:               uint64(newest.Size),
-				configurationIndex: newest.ConfigurationIndex,
-			}
+		cache.ends = nil
+		for _, s := range snapshots {
+			cache.ends = append(cache.ends, snapshotEnd{
+				index:              s.Index,
+				term:               s.Term,
+				size:               uint64(s.Size),
+				configurationIndex: s.ConfigurationIndex,
+			})
 		}
 	}
-	invariant.Check(func() error { return st.verify(cache.end) })
-	return cache.end
+	for _, end := range cache.ends {
+		if end.index <= index {
+			invariant.Check(func() error { return st.verify(end) })
+			return end
+		}
+	}
+	return snapshotEnd{}
 }
+
+// newestSnapshotEnd returns the end of the newest intact snapshot, or zeros if there is none.
+func (st *stores) newestSnapshotEnd() snapshotEnd { return st.snapshotEndUpTo(math.MaxUint64) }
 
 // newestSnapshotIndex returns the last log index of the newest intact snapshot, even if it has not been applied.
 func (st *stores) newestSnapshotIndex() uint64 {
 	return st.newestSnapshotEnd().index
 }
 
-// appliedSnapshotEnd returns the last index and term of the newest snapshot if it has been applied, and zeros
-// otherwise. All entries up to that index are committed.
+// appliedSnapshotEnd returns the last index and term of the newest snapshot that has been applied, or zeros if there is
+// none. All entries up to that index are committed. It skips a snapshot that is being installed, or failed to load.
 func (st *stores) appliedSnapshotEnd() (index, term uint64) {
-	newest := st.newestSnapshotEnd()
-	if newest.index > st.state.appliedIndex.Load() {
-		return 0, 0 // the snapshot is being installed, or failed to load
-	}
-	return newest.index, newest.term
+	end := st.snapshotEndUpTo(st.state.appliedIndex.Load())
+	return end.index, end.term
 }
 
 // committedConfiguration returns the last applied configuration, or the snapshot's configuration after a restore.
