@@ -164,7 +164,7 @@ func (c *testCluster) extend(i int, term, behind, end uint64) {
 }
 
 func TestRaftLogBeyondSnapshotIsDetected(t *testing.T) {
-	snapshot := &raft.SnapshotMeta{Index: 10, Term: 4}
+	snapshot := members.LogPosition{Index: 10, Term: 4}
 	for _, one := range []struct {
 		index, term string
 		want        bool

@@ -149,8 +149,8 @@ func (st *stores) lastVoteTerm() uint64 {
 	return term
 }
 
-// isStuck reports whether raft's last entry is neither in the log nor in a snapshot. It reads raft's index first,
-// because a concurrent append extends the log before it updates that index.
+// isStuck reports whether raft's last entry is neither in the log nor in an applied snapshot. It reads raft's index
+// first, because a concurrent append extends the log before it updates that index.
 func (st *stores) isStuck(rf *raft.Raft) (bool, error) {
 	// Fast path: a non-empty log needs no raft statistics or disk reads.
 	if last, err := st.log.LastIndex(); err == nil && last != 0 {
@@ -161,23 +161,15 @@ func (st *stores) isStuck(rf *raft.Raft) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("read last log index: %w", err)
 	}
-	snapshots, err := st.snapshots.List()
-	switch {
-	case err != nil:
-		return false, fmt.Errorf("list snapshots: %w", err)
-	case last != 0:
-		return false, nil
-	case len(snapshots) == 0:
-		// Without a snapshot, any entry that raft remembers is missing.
-		return raftIndexIsBeyond(stats, &raft.SnapshotMeta{}), nil
-	}
-	return raftIndexIsBeyond(stats, snapshots[0]), nil
+	var snapshot members.LogPosition
+	snapshot.Index, snapshot.Term = st.appliedSnapshotEnd()
+	return last == 0 && raftIndexIsBeyond(stats, snapshot), nil
 }
 
 // raftIndexIsBeyond reports whether raft's last entry, according to stats, is missing from the snapshot: its index is
 // higher, or equal with a different term. In the latter case raft fails the consistency check of every AppendEntries
 // request.
-func raftIndexIsBeyond(stats map[string]string, s *raft.SnapshotMeta) bool {
+func raftIndexIsBeyond(stats map[string]string, s members.LogPosition) bool {
 	index, err := strconv.ParseUint(stats["last_log_index"], 10, 64)
 	term, termErr := strconv.ParseUint(stats["last_log_term"], 10, 64)
 	if err != nil || termErr != nil {
