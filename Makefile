@@ -124,7 +124,7 @@ sim: guest ## run cluster simulations with fault injection (about 2 minutes)
 guest: build ## build the simulator guest into OUT; use OVERLAY and MODFILE to inject bugs
 	bin/holdfast-sim guest --out $(OUT) $(if $(OVERLAY),--overlay $(OVERLAY)) $(if $(MODFILE),--modfile $(MODFILE))
 
-bench: build ## benchmark against etcd (about 15 minutes)
+bench: build ## benchmark against etcd (about 7 minutes)
 	bin/holdfast-bench run
 
 faults: ## build the daemon with disk fault injection, for holdfast-jepsen

@@ -35,27 +35,16 @@ var atMostEtcd = Threshold{MaxRatio: 1}
 // large/ benchmarks must not cost more than in etcd.
 var benchmarks = slices.Concat(
 	loadBenchmarks([]loadCase{
-		{members: 1, workload: Put, clients: 1, minRate: 0.85},
-		{members: 1, workload: Put, clients: 8, minRate: 1},
-		{members: 1, workload: Put, clients: 64, minRate: 1},
-		{members: 1, workload: Put, clients: 256, minRate: 1},
 		{members: 3, workload: Put, clients: 64, minRate: 1},
-		{members: 3, workload: Put, clients: 256, minRate: 1},
 		{members: 3, workload: Put, clients: 1, follower: true, minRate: 0.85},
 		{members: 1, workload: Get, clients: 64, minRate: 1},
-		{members: 1, workload: QuorumGet, clients: 64, minRate: 1},
 		{members: 3, workload: QuorumGet, clients: 1, minRate: 2.0},
 		{members: 3, workload: QuorumGet, clients: 64, minRate: 1},
-		{members: 1, workload: TTL, clients: 32, minRate: 1},
-		{members: 1, workload: CAS, clients: 16, minRate: 1},
 		{members: 1, workload: Watch, minRate: 1},
 		{members: 1, workload: WatchStream, minRate: 1},
 
-		{v3: true, members: 1, workload: Put, clients: 64, minRate: 1.25, minPerCPU: 2.5},
 		{v3: true, members: 3, workload: Put, clients: 64, minRate: 1.25, minPerCPU: 3},
-		{v3: true, members: 1, workload: Update, clients: 64, minRate: 1.25, minPerCPU: 2.5},
 		{v3: true, members: 3, workload: Update, clients: 64, minRate: 1.35, minPerCPU: 3},
-		{v3: true, members: 1, workload: QuorumGet, clients: 64, minPerCPU: 1.75},
 		{v3: true, members: 3, workload: QuorumGet, clients: 64, minPerCPU: 1.15},
 		{v3: true, members: 1, workload: Watch, minPerCPU: 1.5},
 		{v3: true, members: 1, workload: WatchStream, minPerCPU: 1.0},

@@ -121,12 +121,8 @@ func checkStatus(status int, body []byte) error {
 	return fmt.Errorf("status %d: %s", status, text)
 }
 
-func (s *httpSession) put(key, value []byte, ttl int) error {
-	query := ""
-	if ttl > 0 {
-		query = "?ttl="
-	}
-	s.begin(http.MethodPut, key, query, uint64(ttl))
+func (s *httpSession) put(key, value []byte) error {
+	s.begin(http.MethodPut, key, "", 0)
 	_, err := s.exchange(s.endWithValue(value))
 	return err
 }
@@ -145,19 +141,6 @@ func (s *httpSession) index(key []byte) (uint64, error) {
 	s.begin(http.MethodGet, key, quorumQuery, 0)
 	body, err := s.exchange(s.end())
 	return numberAfter(body, modifiedIndex), err
-}
-
-func (s *httpSession) swap(key, value []byte, index uint64) (uint64, bool, error) {
-	s.begin(http.MethodPut, key, "?prevIndex=", index)
-	if err := s.send(s.endWithValue(value), false); err != nil {
-		return 0, false, err
-	}
-	status := s.response.StatusCode()
-	body := s.response.Body()
-	if status == http.StatusPreconditionFailed { // the cause is "[sent index != current index]"
-		return numberAfter(body, " != "), false, nil
-	}
-	return numberAfter(body, modifiedIndex), status == http.StatusOK, checkStatus(status, body)
 }
 
 func (s *httpSession) watch(key []byte, after uint64, stream bool, registered, event func()) error {

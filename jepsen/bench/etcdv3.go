@@ -82,10 +82,7 @@ func rangeBelow(dir []byte) *pb.RangeRequest {
 	return &pb.RangeRequest{Key: prefix, RangeEnd: prefixEnd(prefix)}
 }
 
-func (s *grpcSession) put(key, value []byte, ttl int) error {
-	if ttl > 0 {
-		return errors.ErrUnsupported
-	}
+func (s *grpcSession) put(key, value []byte) error {
 	_, err := s.kv.Put(context.Background(), &pb.PutRequest{Key: key, Value: value})
 	return err
 }
@@ -116,7 +113,8 @@ func (s *grpcSession) removeAll(dir []byte) error {
 	return err
 }
 
-// swap sends the transaction with which Kubernetes updates an object.
+// swap sends the transaction with which Kubernetes updates an object: it sets a key if its last change has the
+// given index. Whether or not the comparison succeeds, it returns the key's current index.
 func (s *grpcSession) swap(key, value []byte, index uint64) (current uint64, swapped bool, err error) {
 	r, err := s.kv.Txn(context.Background(), &pb.TxnRequest{
 		Compare: []*pb.Compare{

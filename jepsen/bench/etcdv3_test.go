@@ -22,12 +22,12 @@ func checkV3Counts(t *testing.T, p process.Program) {
 	c := g.clients(1, smallLoad(Get))[0]
 	defer c.close()
 	revision := func() int64 {
-		require.NoError(t, c.put(readinessKey, nil, 0))
+		require.NoError(t, c.put(readinessKey, nil))
 		index, err := c.index(readinessKey)
 		require.NoError(t, err)
 		return int64(index)
 	}
-	for _, w := range []Workload{Put, Get, QuorumGet, CAS, Update, Watch, WatchStream} {
+	for _, w := range []Workload{Put, Get, QuorumGet, Update, Watch, WatchStream} {
 		l := smallLoad(w)
 		before := revision()
 		l.Clients = 2 * grpcConnections
@@ -37,7 +37,6 @@ func checkV3Counts(t *testing.T, p process.Program) {
 		watched := sum.count/int64(l.Watchers) + 1 // the first write creates the key
 		want := map[Workload]int64{
 			Put:         sum.count,
-			CAS:         sum.count,
 			Update:      sum.requests,
 			Watch:       watched,
 			WatchStream: watched,

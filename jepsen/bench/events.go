@@ -138,7 +138,7 @@ func largeDeletion(limit Threshold) func(context.Context, *runner) error {
 					if n == otherWrites/2 {
 						return c.removeAll([]byte(objectDir))
 					}
-					return c.put(busyKey, nil, 0)
+					return c.put(busyKey, nil)
 				})
 				if err != nil {
 					return err
@@ -149,7 +149,7 @@ func largeDeletion(limit Threshold) func(context.Context, *runner) error {
 				return err
 			}
 			// Only an event shows that the third watch has survived.
-			if err := d.target.callV3(ctx, func(c *grpcSession) error { return c.put(quietKey, nil, 0) }); err != nil {
+			if err := d.target.callV3(ctx, func(c *grpcSession) error { return c.put(quietKey, nil) }); err != nil {
 				return err
 			}
 			return watches.wait(ctx, objects+otherWrites+1)

@@ -46,7 +46,7 @@ func (g *generator) fill(ctx context.Context, l Load) error {
 	}
 	err := forEach(ctx, clients, l.Keys, 0, func(c *client, n int) error {
 		c.setDeadline(time.Now().Add(l.Timeout))
-		return c.put(c.key(n), c.nextValue(), 0)
+		return c.put(c.key(n), c.nextValue())
 	})
 	if err != nil {
 		return fmt.Errorf("create keys: %w", err)
@@ -161,14 +161,10 @@ func (c *client) nextValue() []byte {
 // request sends one request and reports whether it counts toward the rate. A failed compare-and-swap does not.
 func (c *client) request() (counts bool, err error) {
 	switch w, n := c.load.Workload, c.random.IntN(c.load.Keys); {
-	case w == CAS:
-		return c.swapKey(c.random.IntN(c.load.HotKeys))
 	case w == Update: // the clients' keys are spread evenly over all keys
 		return c.swapKey((c.number*ownKeys + n%ownKeys) * c.load.Keys / (c.load.Clients * ownKeys))
-	case w == TTL:
-		return true, c.put(c.path("/ttl/k", n, 8), c.nextValue(), c.load.TTLSeconds)
 	case w == Put:
-		return true, c.put(c.key(n), c.nextValue(), 0)
+		return true, c.put(c.key(n), c.nextValue())
 	default:
 		return true, c.get(c.key(n), w == QuorumGet)
 	}
@@ -181,7 +177,7 @@ func (c *client) swapKey(n int) (swapped bool, err error) {
 			return false, err
 		}
 	}
-	c.indexes[n], swapped, err = c.swap(c.key(n), c.nextValue(), index)
+	c.indexes[n], swapped, err = c.session.(*grpcSession).swap(c.key(n), c.nextValue(), index)
 	return swapped, err
 }
 

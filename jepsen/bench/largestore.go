@@ -114,7 +114,7 @@ func (s *store) recordStalls(ctx context.Context, rows stallRows, f func() error
 	group.Go(func() (err error) {
 		write, err = slowestCall(sampling, func() error {
 			writer.setDeadline(time.Now().Add(recoveryTimeout))
-			return writer.put(readinessKey, nil, 0)
+			return writer.put(readinessKey, nil)
 		})
 		return err
 	})
@@ -169,7 +169,7 @@ func largeValues(limit Threshold) func(context.Context, *runner) error {
 			}
 			return s.recordCPU(cpu, puts, func() error {
 				return s.target(leader).callEach(ctx, bulkCallers, puts, 0, func(c *grpcSession, n int) error {
-					return c.put(objectKey(n%keys), values.random(), 0)
+					return c.put(objectKey(n%keys), values.random())
 				})
 			})
 		})

@@ -16,23 +16,21 @@ const (
 	Put         Workload = "put"          // replace the value of a random key
 	Get         Workload = "get"          // read a random key without a quorum
 	QuorumGet   Workload = "quorum-get"   // read a random key with a quorum
-	CAS         Workload = "cas"          // compare-and-swap one of Load.HotKeys keys; counts successful swaps
-	Update      Workload = "update"       // like CAS, but each client has its own keys
+	Update      Workload = "update"       // compare-and-swap one of the client's own keys (v3); counts successful swaps
 	Watch       Workload = "watch"        // write one key that Load.Watchers clients watch; counts delivered events
 	WatchStream Workload = "watch-stream" // like Watch, with one stream per watcher
-	TTL         Workload = "ttl"          // put a random key that expires
 )
 
 // Watches reports whether w has a single writer and many watchers.
 func (w Workload) Watches() bool { return w == Watch || w == WatchStream }
 
 // needsKeys reports whether the keys must exist in advance. Put needs them so that every write replaces a value.
-func (w Workload) needsKeys() bool { return w != TTL && !w.Watches() }
+func (w Workload) needsKeys() bool { return !w.Watches() }
 
 // unit returns the unit of throughput for w.
 func (w Workload) unit() string {
 	switch {
-	case w == CAS, w == Update:
+	case w == Update:
 		return "swaps"
 	case w.Watches():
 		return "events"
@@ -52,16 +50,14 @@ type Load struct {
 	Timeout time.Duration
 
 	Keys, ValueBytes int
-	HotKeys          int // for CAS; at most Keys
 	Watchers         int // for Watch and WatchStream
-	TTLSeconds       int // for TTL
 }
 
 // DefaultLoad returns a load of 64 clients that put 256-byte values for five slices of one second.
 func DefaultLoad() Load {
 	return Load{
 		Workload: Put, Clients: 64, Slices: 5, Slice: time.Second, Warmup: time.Second, Timeout: 5 * time.Second,
-		Keys: 10_000, ValueBytes: 256, HotKeys: 1, Watchers: 1000, TTLSeconds: 2,
+		Keys: 10_000, ValueBytes: 256, Watchers: 1000,
 	}
 }
 

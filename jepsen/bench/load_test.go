@@ -26,7 +26,7 @@ func measureOne(t *testing.T, l Load, g *generator) (slices []slice, sum tally, 
 // The counts agree with the store's index, which counts changes.
 func TestReportedWriteCountsMatchStoreIndex(t *testing.T) {
 	target, index := startMember(t)
-	for _, w := range []Workload{Put, Get, QuorumGet, CAS, Update, Watch, WatchStream, TTL} {
+	for _, w := range []Workload{Put, Get, QuorumGet, Watch, WatchStream} {
 		t.Run(string(w), func(t *testing.T) {
 			l := smallLoad(w)
 			g := newGenerator(target)
@@ -41,12 +41,9 @@ func TestReportedWriteCountsMatchStoreIndex(t *testing.T) {
 				changes -= int64(l.Keys)
 			}
 			switch w {
-			case Put, TTL, Update:
+			case Put:
 				assert.Equal(t, sum.requests, changes)
 				assert.Equal(t, sum.requests, sum.count)
-			case CAS:
-				assert.Equal(t, sum.count, changes)
-				assert.Less(t, sum.count, sum.requests, "with four clients and two keys, some swaps fail")
 			case Watch, WatchStream:
 				assert.Equal(t, sum.requests+1, changes, "the first write creates the key")
 				assert.Equal(t, sum.requests*int64(l.Watchers), sum.count)
@@ -59,8 +56,12 @@ func TestReportedWriteCountsMatchStoreIndex(t *testing.T) {
 
 func TestInterruptedMeasurementReturnsItsResults(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	target := serve(t, func(http.ResponseWriter, *http.Request) { cancel() })
-	l := smallLoad(TTL)
+	target := serve(t, func(_ http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			cancel()
+		}
+	})
+	l := smallLoad(Get)
 	l.Slice = time.Hour
 	results, err := measure(ctx, l, newGenerator(target))
 	assert.ErrorIs(t, err, context.Canceled)
@@ -86,11 +87,11 @@ func TestMeasureReportsUnusableStore(t *testing.T) {
 
 // Failed requests are counted, and the client backs off after each.
 func TestFailedRequestsAreCounted(t *testing.T) {
-	l := smallLoad(TTL)
+	l := smallLoad(Get)
 	l.Clients = 1
 	l.Slices = 1
 	slices, sum, err := measureOne(t, l, newGenerator(serve(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodPut {
+		if r.Method == http.MethodGet {
 			http.Error(w, "busy", http.StatusInternalServerError)
 		}
 	})))

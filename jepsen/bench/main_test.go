@@ -116,7 +116,7 @@ func serveText(t *testing.T, response string) (target Target, requests chan stri
 func smallLoad(w Workload) Load {
 	return Load{
 		Workload: w, Clients: 4, Slices: 2, Slice: 30 * time.Millisecond,
-		Timeout: time.Minute, ValueBytes: 20, Keys: 150, HotKeys: 2, Watchers: 5, TTLSeconds: 1000,
+		Timeout: time.Minute, ValueBytes: 20, Keys: 150, Watchers: 5,
 	}
 }
 

@@ -28,7 +28,7 @@ var readinessKey = []byte("probe")
 
 // tryWrite writes readinessKey over a new connection to the n-th address.
 func (t Target) tryWrite(ctx context.Context, n int) error {
-	return t.call(ctx, n, attemptTimeout, func(s session) error { return s.put(readinessKey, []byte(strconv.Itoa(n)), 0) })
+	return t.call(ctx, n, attemptTimeout, func(s session) error { return s.put(readinessKey, []byte(strconv.Itoa(n))) })
 }
 
 // restore starts the members that are down and waits until the cluster has settled.

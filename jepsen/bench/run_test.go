@@ -35,7 +35,7 @@ func TestEveryBenchmarkReportsResultsAndCleansUp(t *testing.T) {
 		program, against process.Program
 		rows             int
 	}{
-		"load/cas":             {program: holdfast, against: holdfast, rows: 3},
+		"load/get":             {program: holdfast, against: holdfast, rows: 3},
 		"recovery/failover":    {program: holdfast, against: holdfast, rows: 1},
 		"recovery/start":       {program: holdfast, against: holdfast, rows: 1},
 		"recovery/catch-up":    {program: holdfast, against: holdfast, rows: 1},
@@ -47,7 +47,7 @@ func TestEveryBenchmarkReportsResultsAndCleansUp(t *testing.T) {
 		"large/values":         {program: patient, rows: 1},
 		"large/leases":         {program: patient, rows: 1},
 		"large/store":          {program: holdfast, rows: 9},
-		"v3/update/1-member":   {program: holdfast, against: holdfast, rows: 3},
+		"v3/update":            {program: holdfast, against: holdfast, rows: 3},
 		"v3/large-range":       {program: holdfast, against: holdfast, rows: 5},
 	} {
 		t.Run(only, func(t *testing.T) {
@@ -82,9 +82,9 @@ func TestDaemonExitFailsOnlyItsBenchmark(t *testing.T) {
 	require.NoError(t, os.WriteFile(script, []byte("#!/bin/sh\necho disk failure >&2\nexit 3\n"), 0o755))
 	p, err := process.FromPath(script)
 	require.NoError(t, err)
-	report, err := Run(t.Context(), smallConfig(t, p, p, "failover|start|load/cas"))
+	report, err := Run(t.Context(), smallConfig(t, p, p, "failover|start|load/get"))
 	for _, want := range []string{
-		"recovery/failover: ", "recovery/start: ", "load/cas/1-member/16-clients: ", "disk failure",
+		"recovery/failover: ", "recovery/start: ", "load/get/1-member/64-clients: ", "disk failure",
 	} {
 		assert.ErrorContains(t, err, want)
 	}

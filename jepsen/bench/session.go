@@ -16,7 +16,7 @@ type Protocol int
 // Supported protocols.
 const (
 	EtcdV2 Protocol = iota
-	EtcdV3          // gRPC; no TTLs
+	EtcdV3          // gRPC
 )
 
 // Target is a running store.
@@ -32,17 +32,12 @@ type Target struct {
 var errNotFound = errors.New("key not found")
 
 // A session sends requests over one connection, which it opens on demand. It hides the protocol from
-// the benchmarks. Keys have no leading slash, and neither keys nor values need escaping. Unsupported operations return
-// errors.ErrUnsupported.
+// the benchmarks. Keys have no leading slash, and neither keys nor values need escaping.
 type session interface {
-	// put sets a key, which expires after ttl seconds unless ttl is 0.
-	put(key, value []byte, ttl int) error
+	put(key, value []byte) error
 	get(key []byte, quorum bool) error
 	// index returns the index of a key's last change.
 	index(key []byte) (uint64, error)
-	// swap sets a key if its last change has the given index. Whether or not the comparison
-	// succeeds, it returns the key's current index, or 0 if that is unknown.
-	swap(key, value []byte, index uint64) (current uint64, swapped bool, err error)
 	// watch calls registered once, and then event for each change after the given index, or for
 	// each future change if the index is 0. It runs until it fails or the session is closed.
 	watch(key []byte, after uint64, stream bool, registered, event func()) error

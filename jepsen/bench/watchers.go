@@ -130,7 +130,7 @@ func (p *pool) watchRound(ctx context.Context, t *tally) error {
 	writer, l := p.clients[0], p.load
 	write := func() error {
 		writer.setDeadline(time.Now().Add(l.Timeout))
-		return writer.put(writer.watchedKey(), writer.nextValue(), 0)
+		return writer.put(writer.watchedKey(), writer.nextValue())
 	}
 	if p.watchers == nil {
 		if err := write(); err != nil {
