@@ -166,7 +166,7 @@ release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) patroni TESTARGS="-run TestSnapshotMovesToHoldfastAndBack"
 	$(MAKE) patroni TESTARGS='-secured -v3'
 	bin/holdfast-bench run --only .
-	bin/holdfast-bench run --against bin/etcd37 --only '^v3/|^large/'
+	bin/holdfast-bench run --against bin/etcd37 --only '^v3/|^latency/|^large/'
 
 clean: ## remove bin/, dist/ and .cache/, including the data of make cluster
 	rm -rf bin dist .cache

@@ -36,7 +36,10 @@ func runCommand() *cli.Command {
 		Name:  "run",
 		Usage: "start stores, run benchmarks, and check their thresholds",
 		Description: `Runs the benchmarks that match --only and support the --against store. The thresholds for ratios
-apply to etcd; to compare two Holdfast builds, use --min-ratio. Benchmarks:
+apply to etcd; to compare two Holdfast builds, use --min-ratio.
+
+The latency/ benchmarks use the v3 API with TLS and authentication, and delay the network between
+the members and their disk syncs. They need strace, and ignore --slices and --slice. Benchmarks:
 
   ` + strings.Join(bench.Names(), "\n  "),
 		Flags: []cli.Flag{

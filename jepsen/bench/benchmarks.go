@@ -27,12 +27,34 @@ var (
 // atMostEtcd requires that a cost is no higher than etcd's.
 var atMostEtcd = Threshold{MaxRatio: 1}
 
+// The delays of the latency/ benchmarks.
+var (
+	zones          = delays{roundTrip: 2 * time.Millisecond, sync: 3 * time.Millisecond}
+	slowDisks      = delays{sync: 20 * time.Millisecond}
+	regions        = delays{roundTrip: 40 * time.Millisecond}
+	distantAndSlow = delays{roundTrip: 100 * time.Millisecond, sync: 50 * time.Millisecond}
+)
+
+// latencyCases are the loads of each latency/ benchmark.
+var latencyCases = []latencyCase{
+	{workload: Put, clients: 1},
+	{workload: Put, clients: 64},
+	{workload: Put, clients: 64, rate: 200},
+	{workload: Put, clients: 64, rate: 200, follower: true},
+	{workload: QuorumGet, clients: 1, follower: true},
+	{workload: QuorumGet, clients: 64, rate: 200},
+	{workload: QuorumGet, clients: 64, rate: 200, follower: true},
+}
+
+// latencyLimit rejects a median latency that is both 10% and 2 ms above etcd's.
+var latencyLimit = Threshold{MaxRatio: 1.1, Tolerance: 2}
+
 // benchmarks is the table of all benchmarks and their thresholds.
 //
 // The thresholds catch regressions. Each limit on a ratio to etcd allows a result about 20% worse than the one at
 // its calibration. Limits on times of a few milliseconds have a wider margin. The exceptions are design goals:
 // v2 with several clients must be at least as fast as etcd, v3 writes must be several times as efficient, and the
-// large/ benchmarks must not cost more than in etcd.
+// large/ benchmarks must not cost more than in etcd. latencyLimit is also a design goal.
 var benchmarks = slices.Concat(
 	loadBenchmarks([]loadCase{
 		{members: 3, workload: Put, clients: 64, minRate: 1},
@@ -50,6 +72,12 @@ var benchmarks = slices.Concat(
 		{v3: true, members: 1, workload: WatchStream, minPerCPU: 1.0},
 	}),
 	[]benchmark{
+		latencyBenchmark("zones", environment{members: 3, delays: zones}),
+		latencyBenchmark("slow-disks", environment{members: 3, delays: slowDisks}),
+		latencyBenchmark("regions", environment{members: 3, delays: regions}),
+		latencyBenchmark("five-regions", environment{members: 5, delays: regions}),
+		latencyBenchmark("slow-follower", environment{members: 3, delays: zones, outlier: distantAndSlow}),
+
 		{name: "v3/large-range", against: v3Only, run: overV3(largeRange(largeRangeLimits{count: 0.04, page: 0.12, peak: 0.45}))},
 
 		{name: "recovery/failover", against: anyEtcd, run: failover(Threshold{MaxRatio: 0.1})},
@@ -77,6 +105,9 @@ type Sizes struct {
 	Lists      int           // repetitions of the concurrent full lists
 	Settle     time.Duration // idle time before or during a resource usage measurement
 
+	LatencySlices int           // time slices per store and load in the latency/ benchmarks
+	LatencySlice  time.Duration // length of each
+
 	Objects        int // objects in the Kubernetes cluster, and keys that are read at an old revision
 	LargeObjects   int // objects in the large store
 	DeletedObjects int // objects that are deleted in one revision
@@ -95,6 +126,9 @@ func FullSizes() Sizes {
 		Settle:     20 * time.Second,
 		RangeKeys:  200_000,
 		Lists:      3,
+
+		LatencySlices: 5,
+		LatencySlice:  300 * time.Millisecond,
 
 		Objects:        100_000,
 		LargeObjects:   300_000,
@@ -140,6 +174,10 @@ func loadBenchmarks(cases []loadCase) (list []benchmark) {
 		list = append(list, b)
 	}
 	return list
+}
+
+func latencyBenchmark(name string, e environment) benchmark {
+	return benchmark{name: "latency/" + name, against: v3Only, optional: true, run: e.run}
 }
 
 func largeBenchmark(name string, run func(context.Context, *runner) error) benchmark {

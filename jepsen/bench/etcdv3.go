@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 )
 
@@ -30,13 +32,17 @@ type grpcSession struct {
 	sharedStream func() (*watchStream, error)
 }
 
-func newGRPCSession(s *socket) *grpcSession {
-	channel, err := grpc.NewClient("passthrough:///store",
-		grpc.WithTransportCredentials(insecure.NewCredentials()),
+func newGRPCSession(s *socket, config *tls.Config) *grpcSession {
+	security := insecure.NewCredentials()
+	if config != nil {
+		security = credentials.NewTLS(config)
+	}
+	channel, err := grpc.NewClient("passthrough:///"+s.address,
+		grpc.WithTransportCredentials(security),
 		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return s.dial() }),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
 	if err != nil {
-		panic(err) // the target and the options are constant
+		panic(err) // the scheme and the options are always valid
 	}
 	g := &grpcSession{socket: s, channel: channel, kv: pb.NewKVClient(channel)}
 	g.sharedStream = sync.OnceValues(g.openStream)

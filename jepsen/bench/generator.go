@@ -207,7 +207,7 @@ func (t *tally) fail(err error) {
 type slice struct {
 	tally
 	elapsed, cpu time.Duration // cpu is 0 if the processes are unknown
-	p99          float64       // latency in milliseconds
+	p50, p99     float64       // latency in milliseconds
 }
 
 func (s slice) rate() float64 { return float64(s.count) / s.elapsed.Seconds() }
@@ -290,6 +290,7 @@ func (p *pool) run(ctx context.Context, length time.Duration) (s slice, err erro
 		all.Merge(h)
 		h.Reset()
 	}
+	s.p50 = float64(all.ValueAtPercentile(50)) / 1000
 	s.p99 = float64(all.ValueAtPercentile(99)) / 1000
 	return s, ctx.Err()
 }
@@ -306,10 +307,19 @@ func (p *pool) runClients(ctx context.Context, length time.Duration) (sum tally)
 		p.setDeadline(time.Now().Add(p.load.Timeout))
 	})
 	tallies := make([]tally, len(p.clients))
-	for i, c := range p.clients {
-		group.Go(func() { tallies[i] = c.run(running, p.latencies[i]) })
+	if rate := p.load.Rate; rate > 0 {
+		count := max(1, int(length.Seconds()*float64(rate)))
+		// The only possible error is that of ctx, which the caller reports.
+		_ = forEach(ctx, p.clients, count, rate, func(c *client, _ int) error {
+			c.timeRequest(&tallies[c.number], p.latencies[c.number])
+			return nil
+		})
+	} else {
+		for i, c := range p.clients {
+			group.Go(func() { tallies[i] = c.run(running, p.latencies[i]) })
+		}
+		group.Wait()
 	}
-	group.Wait()
 	for _, t := range tallies {
 		sum.add(t)
 	}
@@ -319,19 +329,24 @@ func (p *pool) runClients(ctx context.Context, length time.Duration) (sum tally)
 // run sends requests back to back until ctx is done, and always at least one.
 func (c *client) run(ctx context.Context, latency *hdrhistogram.Histogram) (t tally) {
 	for more := true; more; more = ctx.Err() == nil {
-		start := time.Now()
-		counts, err := c.request()
-		if err != nil {
-			t.fail(err)
-			continue
-		}
-		record(latency, time.Since(start))
-		t.requests++
-		if counts {
-			t.count++
-		}
+		c.timeRequest(&t, latency)
 	}
 	return t
+}
+
+// timeRequest sends one request and records its result.
+func (c *client) timeRequest(t *tally, latency *hdrhistogram.Histogram) {
+	start := time.Now()
+	counts, err := c.request()
+	if err != nil {
+		t.fail(err)
+		return
+	}
+	record(latency, time.Since(start))
+	t.requests++
+	if counts {
+		t.count++
+	}
 }
 
 func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, maxLatencyMicros, 3) }

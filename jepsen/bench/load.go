@@ -42,6 +42,7 @@ func (w Workload) unit() string {
 type Load struct {
 	Workload Workload
 	Clients  int // number of clients, each with one request in flight; ignored by the watch workloads
+	Rate     int // requests per second from all clients together, or 0 for no limit
 
 	Slices int // number of time slices per store
 	Slice  time.Duration
@@ -135,5 +136,8 @@ func measure(ctx context.Context, l Load, generators ...*generator) (results [][
 	return results, err
 }
 
+// dirPrefix is the prefix of the keys of all generators.
+const dirPrefix = "holdfast-bench-"
+
 // randomDir returns a name for a directory of keys that no store uses yet.
-func randomDir() string { return "holdfast-bench-" + rand.Text()[:8] }
+func randomDir() string { return dirPrefix + rand.Text()[:8] }

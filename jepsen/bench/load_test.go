@@ -128,3 +128,12 @@ func TestWatcherTimeoutsAreReported(t *testing.T) {
 	assert.ErrorContains(t, err, "5 of 5 watchers timed out after 2s")
 	assert.Zero(t, sum.count)
 }
+
+func TestRateLimitsRequests(t *testing.T) {
+	l := smallLoad(Get)
+	l.Rate = 200
+	l.Slice = 50 * time.Millisecond
+	_, sum, err := measureOne(t, l, newGenerator(serve(t, func(http.ResponseWriter, *http.Request) {})))
+	require.NoError(t, err)
+	assert.EqualValues(t, 10*l.Slices, sum.requests)
+}

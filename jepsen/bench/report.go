@@ -50,6 +50,8 @@ type Threshold struct {
 	// MinRatio and MaxRatio limit the median of [Row.Ratio].
 	MinRatio float64 `json:"min_ratio,omitempty"`
 	MaxRatio float64 `json:"max_ratio,omitempty"`
+	// Tolerance waives MaxRatio if the medians differ by at most this much, in the row's unit.
+	Tolerance float64 `json:"tolerance,omitempty"`
 	// MaxExcess limits how far the measured median may exceed the baseline median, in the row's unit.
 	MaxExcess float64 `json:"max_excess,omitempty"`
 }
@@ -64,6 +66,7 @@ func (t Threshold) String() string {
 	}
 	add("ratio >= %g", t.MinRatio)
 	add("ratio <= %g", t.MaxRatio)
+	add("or excess <= %g", t.Tolerance)
 	add("excess <= %g", t.MaxExcess)
 	return strings.Join(limits, ", ")
 }
@@ -114,6 +117,8 @@ func (r *Row) Err() error {
 		return nil
 	case ratio == nil, ratio.Max == 0:
 		got = "not measured"
+	case r.Tolerance > 0 && math.Abs(own.Median-base.Median) <= r.Tolerance:
+		return nil
 	case r.MinRatio > 0 && ratio.Median < r.MinRatio, r.MaxRatio > 0 && ratio.Median > r.MaxRatio:
 		got = fmt.Sprintf("the ratio is %.3f", ratio.Median)
 	case r.MaxExcess > 0 && own.Median-base.Median > r.MaxExcess:

@@ -54,6 +54,13 @@ func TestReportRowsCheckThresholds(t *testing.T) {
 			threshold: Threshold{MaxExcess: 0.5},
 			want:      "the excess is 0.600 s",
 		},
+		"within the tolerance": {ours: values{3}, theirs: values{1}, threshold: Threshold{MaxRatio: 1, Tolerance: 2}},
+		"beyond the tolerance": {
+			ours:      values{4},
+			theirs:    values{1},
+			threshold: Threshold{MaxRatio: 1, Tolerance: 2},
+			want:      "the ratio is 4.000; want ratio <= 1, or excess <= 2",
+		},
 		"no samples":  {ours: nil, threshold: Threshold{MaxRatio: 1}, want: "not measured"},
 		"no baseline": {ours: values{1}, threshold: Threshold{MaxExcess: 1}, want: "not measured"},
 		"zero baseline": {

@@ -107,6 +107,7 @@ type runner struct {
 	liveBytes int64
 
 	processes []*process.Node
+	relays    []*process.Relay
 }
 
 // addRows adds rows to the report. Benchmarks add their rows before measuring, so that a failed measurement also fails
@@ -125,6 +126,7 @@ func (r *runner) addRows(rows ...*Row) {
 func (r *runner) row(name, unit string, t Threshold) *Row {
 	if len(r.programs) == 1 || !r.againstEtcd() {
 		t.MaxRatio = 0
+		t.Tolerance = 0
 	}
 	row := &Row{Name: name, Unit: unit, Threshold: t}
 	r.addRows(row)
@@ -159,13 +161,17 @@ func (r *runner) unexpectedExits() (err error) {
 	return err
 }
 
-// stop kills all processes and removes their data, which may be large. It keeps the logs.
+// stop kills all processes, closes their relays and removes their data. It keeps the logs.
 func (r *runner) stop() error {
 	err := errors.Join(r.unexpectedExits(), (&process.Cluster{Members: r.processes}).KillAll())
 	for _, m := range r.processes {
 		err = errors.Join(err, os.RemoveAll(m.DataDir))
 	}
+	for _, relay := range r.relays {
+		relay.Close()
+	}
 	r.processes = nil
+	r.relays = nil
 	return err
 }
 

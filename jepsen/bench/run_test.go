@@ -21,6 +21,7 @@ func smallConfig(t *testing.T, program, against process.Program, only string) Co
 		Slices: 1, Slice: 100 * time.Millisecond, Progress: t.Output(),
 		Sizes: Sizes{
 			Rounds: 1, Rejoins: 1, MissedKeys: 300,
+			LatencySlices: 1, LatencySlice: 10 * time.Millisecond,
 			RangeKeys: 600, Lists: 1, Settle: 100 * time.Millisecond,
 			Objects: 100, LargeObjects: 100, DeletedObjects: 10, PrefixWatches: 20, LargePuts: 2, Leases: 20, Repeats: 1,
 		},
@@ -35,20 +36,21 @@ func TestEveryBenchmarkReportsResultsAndCleansUp(t *testing.T) {
 		program, against process.Program
 		rows             int
 	}{
-		"load/get":             {program: holdfast, against: holdfast, rows: 3},
-		"recovery/failover":    {program: holdfast, against: holdfast, rows: 1},
-		"recovery/start":       {program: holdfast, against: holdfast, rows: 1},
-		"recovery/catch-up":    {program: holdfast, against: holdfast, rows: 1},
-		"cluster/idle":         {program: holdfast, against: holdfast, rows: 1},
-		"large/kubernetes":     {program: patient, rows: 6},
-		"large/old-revision":   {program: holdfast, against: holdfast, rows: 3},
-		"large/prefix-watches": {program: holdfast, rows: 1},
-		"large/deletion":       {program: holdfast, rows: 1},
-		"large/values":         {program: patient, rows: 1},
-		"large/leases":         {program: patient, rows: 1},
-		"large/store":          {program: holdfast, rows: 9},
-		"v3/update":            {program: holdfast, against: holdfast, rows: 3},
-		"v3/large-range":       {program: holdfast, against: holdfast, rows: 5},
+		"load/get":              {program: holdfast, against: holdfast, rows: 3},
+		"latency/slow-follower": {program: patient, rows: len(latencyCases)},
+		"recovery/failover":     {program: holdfast, against: holdfast, rows: 1},
+		"recovery/start":        {program: holdfast, against: holdfast, rows: 1},
+		"recovery/catch-up":     {program: holdfast, against: holdfast, rows: 1},
+		"cluster/idle":          {program: holdfast, against: holdfast, rows: 1},
+		"large/kubernetes":      {program: patient, rows: 6},
+		"large/old-revision":    {program: holdfast, against: holdfast, rows: 3},
+		"large/prefix-watches":  {program: holdfast, rows: 1},
+		"large/deletion":        {program: holdfast, rows: 1},
+		"large/values":          {program: patient, rows: 1},
+		"large/leases":          {program: patient, rows: 1},
+		"large/store":           {program: holdfast, rows: 9},
+		"v3/update":             {program: holdfast, against: holdfast, rows: 3},
+		"v3/large-range":        {program: holdfast, against: holdfast, rows: 5},
 	} {
 		t.Run(only, func(t *testing.T) {
 			t.Parallel()
@@ -89,6 +91,13 @@ func TestDaemonExitFailsOnlyItsBenchmark(t *testing.T) {
 		assert.ErrorContains(t, err, want)
 	}
 	assert.ErrorContains(t, report.Err(), "throughput: threshold missed: not measured")
+}
+
+func TestMissingStraceSuggestsFix(t *testing.T) {
+	config := smallConfig(t, holdfast(t), process.Program{}, "latency/slow-disks")
+	t.Setenv("PATH", "")
+	_, err := Run(t.Context(), config)
+	assert.ErrorContains(t, err, "apt-get install strace")
 }
 
 // MinRatio replaces every threshold for etcd.

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"sync"
@@ -25,6 +26,8 @@ type Target struct {
 	Protocol Protocol
 	// Addresses holds the host:port of each member to use. Connections are distributed over them.
 	Addresses []string
+	// TLS, if not nil, secures the connections of the v3 API.
+	TLS *tls.Config
 	// PIDs are the store's local processes. Without them, CPU time is not measured.
 	PIDs []int
 }
@@ -51,7 +54,7 @@ type session interface {
 func (t Target) session(n int, timeout time.Duration) session {
 	s := &socket{address: t.Addresses[n%len(t.Addresses)], timeout: timeout}
 	if t.Protocol == EtcdV3 {
-		return newGRPCSession(s)
+		return newGRPCSession(s, t.TLS)
 	}
 	return newHTTPSession(s)
 }

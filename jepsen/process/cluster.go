@@ -23,27 +23,48 @@ type Cluster struct {
 // StartCluster starts n members, named n1 to nN, under dir and waits until all are ready. The extra arguments are
 // appended to each command line. On error, no process is left running.
 func StartCluster(ctx context.Context, p Program, dir string, n int, extra ...string) (*Cluster, error) {
+	c, err := PlaceCluster(p, dir, n)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Form(ctx, extra...); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// PlaceCluster is like [StartCluster], but does not start the members, so that they can be changed before
+// [Cluster.Form].
+func PlaceCluster(p Program, dir string, n int) (*Cluster, error) {
 	if n < 1 || n > MaxMembers {
 		return nil, fmt.Errorf("start cluster: invalid size %d; must be between 1 and %d members", n, MaxMembers)
 	}
 	c := &Cluster{}
-	var initial []string
 	for i := range n {
 		m, err := New(p, dir, fmt.Sprintf("n%d", i+1))
 		if err != nil {
 			return nil, err
 		}
 		c.Members = append(c.Members, m)
-		initial = append(initial, m.Name+"="+m.PeerURL)
-	}
-	for _, m := range c.Members {
-		m.Extra = append([]string{"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-state", "new"},
-			extra...)
-	}
-	if err := c.startAll(ctx); err != nil {
-		return nil, errors.Join(fmt.Errorf("start cluster of %s: %w", p.Title, err), c.KillAll())
 	}
 	return c, nil
+}
+
+// Form starts the members as a new cluster and waits until all are ready. The extra arguments are appended to each
+// command line. On error, no process is left running.
+func (c *Cluster) Form(ctx context.Context, extra ...string) error {
+	var initial []string
+	for _, m := range c.Members {
+		initial = append(initial, m.Name+"="+m.PeerURL)
+	}
+	formation := []string{"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-state", "new"}
+	for _, m := range c.Members {
+		m.Extra = slices.Concat(formation, m.Extra, extra)
+	}
+	if err := c.startAll(ctx); err != nil {
+		return errors.Join(fmt.Errorf("start cluster of %s: %w", c.Members[0].program.Title, err), c.KillAll())
+	}
+	return nil
 }
 
 func (c *Cluster) startAll(ctx context.Context) error {

@@ -3,8 +3,8 @@
 //
 // A [Program] describes a daemon's command line. A [Node] is one daemon with its data directory.
 // It can be started, killed (SIGKILL), stopped (SIGTERM), and restarted with the same data. A
-// [Cluster] is a group of members. On Linux, the package can also create network namespaces and
-// change the wall clock of a process.
+// [Cluster] is a group of members. On Linux, the package can also create network namespaces, delay
+// disk syncs, and change the wall clock of a process.
 //
 // Where supported, child processes are killed when their parent exits. Startup errors include
 // the end of the daemon's log. Processes are not restarted automatically.

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
+	"time"
 )
 
 // Program describes how to run a daemon.
@@ -28,6 +30,28 @@ type Program struct {
 // Holdfast returns the Program for the Holdfast executable at path.
 func Holdfast(path string) Program {
 	return Program{Title: "holdfast", Path: path, Lead: []string{"agent"}, Ops: true}
+}
+
+// WithSyncDelay returns a Program that runs p and adds delay to each fsync and fdatasync. Unless delay is 0, it
+// requires strace.
+func (p Program) WithSyncDelay(delay time.Duration) (Program, error) {
+	if delay == 0 {
+		return p, nil
+	}
+	strace, err := exec.LookPath("strace")
+	if err != nil {
+		return Program{}, fmt.Errorf("delay disk syncs: %w; install it with: apt-get install strace", err)
+	}
+	p.Lead = slices.Concat([]string{
+		"--daemonize",                     // the daemon remains our child, so that signals reach it
+		"--follow-forks", "--seccomp-bpf", // other system calls run at full speed
+		"--output=/dev/null",
+		"--trace=fsync,fdatasync",
+		fmt.Sprintf("--inject=fsync,fdatasync:delay_exit=%d", delay.Microseconds()),
+		p.Path,
+	}, p.Lead)
+	p.Path = strace
+	return p, nil
 }
 
 // BuildHoldfast builds the daemon into dir, with optional build tags. The working directory must be inside the module,

@@ -3,7 +3,9 @@ package process
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -61,6 +63,36 @@ func Descriptors(pid int) (int, error) {
 		return 0, fmt.Errorf("descriptors of process %d: %w", pid, err)
 	}
 	return len(open), nil
+}
+
+// Dialed reports whether the member's process has opened conn, an IPv4 connection that this process has accepted. It
+// requires Linux.
+func (m *Node) Dialed(conn net.Conn) bool {
+	dir := fmt.Sprintf("/proc/%d/", m.PID())
+	table, err := os.ReadFile(dir + "net/tcp")
+	if err != nil {
+		return false // the process has exited
+	}
+	from := fmt.Sprintf(":%04X", conn.RemoteAddr().(*net.TCPAddr).Port)
+	to := fmt.Sprintf(":%04X", conn.LocalAddr().(*net.TCPAddr).Port)
+	// The table lists the sockets of all processes; see proc_net(5).
+	const local, remote, inode = 1, 2, 9
+	for line := range strings.Lines(string(table)) {
+		f := strings.Fields(line)
+		if len(f) > inode && strings.HasSuffix(f[local], from) && strings.HasSuffix(f[remote], to) {
+			return hasDescriptor(dir, "socket:["+f[inode]+"]")
+		}
+	}
+	return false
+}
+
+// hasDescriptor reports whether the process with the given directory in /proc has file open.
+func hasDescriptor(dir, file string) bool {
+	open, _ := os.ReadDir(dir + "fd") // fails if the process has exited
+	return slices.ContainsFunc(open, func(fd os.DirEntry) bool {
+		target, err := os.Readlink(dir + "fd/" + fd.Name())
+		return err == nil && target == file
+	})
 }
 
 // RunsIn reports whether a process exists and its working directory is dir. It requires Linux.

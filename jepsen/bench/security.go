@@ -1,0 +1,104 @@
+package bench
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"holdfast/jepsen/process"
+)
+
+// user is the name of the clients' certificate, user and role.
+const user = "bench"
+
+// A securedStore is a cluster that clients reach with mutual TLS.
+type securedStore struct {
+	first   *process.Node
+	targets []Target // one per member
+}
+
+// secure creates certificates in dir with the holdfast program, and configures the members of c to use them. The
+// members keep their http client URLs for health checks.
+func secure(
+	ctx context.Context, c *process.Cluster, title string, holdfast process.Program, dir string,
+) (*securedStore, error) {
+	config, err := issueCertificates(ctx, holdfast, dir)
+	if err != nil {
+		return nil, fmt.Errorf("create certificates: %w", err)
+	}
+	s := &securedStore{first: c.Members[0]}
+	for _, m := range c.Members {
+		url, err := process.FreeURL()
+		if err != nil {
+			return nil, err
+		}
+		m.Extra = append(m.Extra, "--listen-client-urls", m.ClientURL+","+https(url))
+		for _, prefix := range []string{"--", "--peer-"} {
+			m.Extra = append(m.Extra,
+				prefix+"cert-file", filepath.Join(dir, "member.crt"),
+				prefix+"key-file", filepath.Join(dir, "member.key"),
+				prefix+"trusted-ca-file", filepath.Join(dir, "ca.crt"),
+				prefix+"client-cert-auth")
+		}
+		address := strings.TrimPrefix(url, "http://")
+		s.targets = append(s.targets, Target{Name: title, Protocol: EtcdV3, Addresses: []string{address}, TLS: config})
+	}
+	return s, nil
+}
+
+// issueCertificates creates ca.crt and key pairs for the members and the user, and returns the user's configuration.
+func issueCertificates(ctx context.Context, holdfast process.Program, dir string) (*tls.Config, error) {
+	commands := [][]string{{"cert", "init"}, {"cert", "issue", "member", "127.0.0.1"}, {"cert", "issue", user}}
+	for _, args := range commands {
+		if err := process.Command(ctx, holdfast.Path, dir, "", args...); err != nil {
+			return nil, err
+		}
+	}
+	ca, err := os.ReadFile(filepath.Join(dir, "ca.crt"))
+	if err != nil {
+		return nil, err
+	}
+	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, user+".crt"), filepath.Join(dir, user+".key"))
+	if err != nil {
+		return nil, err
+	}
+	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
+	config.RootCAs.AppendCertsFromPEM(ca)
+	return config, nil
+}
+
+// enableAuth restricts the user to the keys of the generators, and checks that the restriction is in effect.
+func (s *securedStore) enableAuth(ctx context.Context) error {
+	prefix := []byte(dirPrefix)
+	permission := &authpb.Permission{PermType: authpb.READWRITE, Key: prefix, RangeEnd: prefixEnd(prefix)}
+	return s.targets[0].callV3(ctx, func(c *grpcSession) error {
+		auth := pb.NewAuthClient(c.channel)
+		err := errors.Join(
+			errorOf(auth.UserAdd(ctx, &pb.AuthUserAddRequest{Name: "root", Password: rand.Text()})),
+			errorOf(auth.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"})),
+			errorOf(auth.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: user})),
+			errorOf(auth.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{Name: user, Perm: permission})),
+			errorOf(auth.UserAdd(ctx, &pb.AuthUserAddRequest{Name: user, Password: rand.Text()})),
+			errorOf(auth.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: user, Role: user})),
+			errorOf(auth.AuthEnable(ctx, &pb.AuthEnableRequest{})))
+		if err != nil {
+			return fmt.Errorf("enable authentication: %w", err)
+		}
+		if err := c.put(readinessKey, nil); !errors.Is(err, rpctypes.ErrGRPCPermissionDenied) {
+			return errors.Join(errors.New("a write without permission was not denied"), err)
+		}
+		return nil
+	})
+}
+
+func errorOf[T any](_ T, err error) error { return err }
