@@ -73,6 +73,7 @@ func (o *fakeOwner) appliedIndex() uint64   { return o.applied }
 func (o *fakeOwner) commitIndex() uint64    { return o.committed }
 func (o *fakeOwner) noteConflict(err error) { o.conflict = err }
 func (o *fakeOwner) noteLogEmptied()        {}
+func (o *fakeOwner) offerSnapshot() bool    { return false }
 func (o *fakeOwner) fatal(err error)        { o.failure = err }
 
 // noRaft returns the holder of a raft instance that is still being created.

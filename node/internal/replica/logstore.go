@@ -23,6 +23,7 @@ import (
 //     the previous entry of an AppendEntries request in the log, unless it is raft's own last
 //     entry. A member whose log starts right after its snapshot with uncommitted entries would
 //     otherwise reject every request from a leader that has no newer snapshot to send.
+//   - It makes a leader send a snapshot to a member that has no data, instead of a long log.
 //   - It reports an unreadable entry that has not been applied yet, which would make raft panic.
 //   - It never deletes a committed entry; see DeleteRange.
 type logStore struct {
@@ -44,6 +45,9 @@ type logOwner interface {
 	noteConflict(error)
 	// noteLogEmptied is called after a deletion that has left the log empty.
 	noteLogEmptied()
+	// offerSnapshot reports whether this member is a leader with a snapshot for a member that has no data. It may take
+	// that snapshot first.
+	offerSnapshot() bool
 }
 
 // GetLog reads an entry. If index is the last index of the newest snapshot and has been compacted, GetLog
@@ -53,6 +57,10 @@ type logOwner interface {
 // the entry is compacted just before it is sent. The transport then rejects it, and raft, failing to find
 // the preceding entry, sends the snapshot. Index 1 has no preceding entry, so it never gets a placeholder.
 func (s logStore) GetLog(index uint64, e *raft.Log) error {
+	// A leader reads the first entry for a member that has no data, and sends its snapshot if that entry is missing.
+	if index == 1 && s.owner.offerSnapshot() {
+		return raft.ErrLogNotFound
+	}
 	err := s.Log.GetLog(index, e)
 	if errors.Is(err, raft.ErrLogNotFound) && index > 1 {
 		if end, term := s.owner.appliedSnapshotEnd(); end == index {

@@ -208,6 +208,15 @@ func (r *Replica) newLogStore(rf *atomic.Pointer[raft.Raft]) logStore {
 
 // The following methods implement logOwner.
 
+func (r *Replica) offerSnapshot() bool {
+	// raft's main goroutine must not wait for a snapshot. On a leader, it reads only entries that are not applied yet.
+	if rf := r.currentRaft(); rf == nil || rf.State() != raft.Leader || r.appliedIndex() <= 1 {
+		return false
+	}
+	r.snapshotter.refresh(r.ctx)
+	return r.stores.newestSnapshotIndex() > 0
+}
+
 func (r *Replica) appliedSnapshotEnd() (index, term uint64) { return r.stores.appliedSnapshotEnd() }
 func (r *Replica) appliedIndex() uint64                     { return r.state.appliedIndex.Load() }
 func (r *Replica) commitIndex() uint64                      { return r.raft.commitIndex() }

@@ -266,7 +266,14 @@ func (r *Replica) connectBackgroundWork() {
 		transport: r.transport,
 		ended:     make(chan struct{}, 1),
 	}
-	r.snapshotter = &snapshotter{cfg: cfg, stores: r.stores, raft: &r.raft, batcher: r.batcher, counters: r.counters}
+	r.snapshotter = &snapshotter{
+		cfg:      cfg,
+		stores:   r.stores,
+		raft:     &r.raft,
+		batcher:  r.batcher,
+		counters: r.counters,
+		busy:     make(chan struct{}, 1),
+	}
 	r.snapshotter.entries.Store(cfg.SnapshotEntries)
 	r.auditor = health.NewAuditor(r.roster, r, cfg.Log)
 	r.health = health.NewChecker(r.ctx, health.Config{

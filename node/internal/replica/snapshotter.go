@@ -22,6 +22,8 @@ type snapshotter struct {
 	batcher  *batcher
 	counters *counters
 	entries  atomic.Uint64 // the current value of Config.SnapshotEntries
+	// busy has an element while a goroutine decides on a snapshot or takes it.
+	busy chan struct{}
 	// plan is set while a snapshot is due, and this member waits for its turn. Only run uses it.
 	plan *snapshotPlan
 }
@@ -31,6 +33,10 @@ type logGrowth struct{ bytes, entries uint64 }
 
 func (g logGrowth) reaches(threshold logGrowth) bool {
 	return g.bytes >= threshold.bytes || g.entries >= threshold.entries
+}
+
+func (g logGrowth) dividedBy(n uint64) logGrowth {
+	return logGrowth{bytes: g.bytes / n, entries: g.entries / n}
 }
 
 // snapshotPlan specifies when to take the snapshot that follows the one at index last: when the log reaches growth, or
@@ -45,7 +51,9 @@ type snapshotPlan struct {
 // it counts only entries, which vary widely in size.
 func (s *snapshotter) run(ctx context.Context) {
 	for wait.Tick(ctx, s.cfg.SnapshotCheck) {
+		s.busy <- struct{}{}
 		s.snapshotIfDue(s.stores.newestSnapshotIndex())
+		<-s.busy
 	}
 }
 
@@ -55,6 +63,9 @@ const (
 	maxLogFactor = 4
 	// overdueFactor is the multiple of the threshold at which a member no longer waits for its turn.
 	overdueFactor = 3
+	// refreshDivisor gives the fraction of the threshold from which a new member costs less with a fresh snapshot.
+	// Replicating and applying a byte of log takes about four times as long as writing a byte of a snapshot.
+	refreshDivisor = 4
 	// checksPerTurn limits how long a member waits for each member before it, in units of Config.SnapshotCheck.
 	checksPerTurn = 30
 	// entryDiskBytes is the minimum that a synced entry writes to the disk: one page.
@@ -87,8 +98,8 @@ func (s *snapshotter) isTurn(last uint64, growth logGrowth) bool {
 		s.plan = s.newPlan(last, growth)
 	}
 	// Every restart makes a new plan, so a member that restarts often would otherwise keep waiting.
-	share := logGrowth{bytes: growth.bytes / overdueFactor, entries: growth.entries / overdueFactor}
-	return growth.reaches(s.plan.growth) || time.Now().After(s.plan.deadline) || share.reaches(threshold)
+	overdue := growth.dividedBy(overdueFactor).reaches(threshold)
+	return growth.reaches(s.plan.growth) || time.Now().After(s.plan.deadline) || overdue
 }
 
 // newPlan returns the plan for a snapshot that has become due at the given growth. The delay depends on this member's
@@ -108,29 +119,54 @@ func (s *snapshotter) newPlan(last uint64, growth logGrowth) *snapshotPlan {
 	}
 }
 
-// snapshotIfDue takes a snapshot if the log after index last has grown enough.
-func (s *snapshotter) snapshotIfDue(last uint64) {
+// growthSince returns the amount of log after index last. It returns false if none of that log has been applied, so that
+// a snapshot would contain nothing new.
+func (s *snapshotter) growthSince(last uint64) (logGrowth, bool) {
 	end, err := s.stores.log.LastIndex()
-	if err != nil {
-		return
-	}
-	if end <= last || s.stores.state.appliedIndex.Load() <= last {
-		return // nothing was applied since the last snapshot
+	if err != nil || end <= last || s.stores.state.appliedIndex.Load() <= last {
+		return logGrowth{}, false
 	}
 	// A restart replays the log, so entries that are expensive to apply count as more than their size.
 	costBytes := s.stores.state.unsavedCost.Load() / costPerLogByte
-	growth := logGrowth{bytes: max(s.stores.log.BytesSince(last), costBytes), entries: end - last}
-	if !s.isTurn(last, growth) {
+	return logGrowth{bytes: max(s.stores.log.BytesSince(last), costBytes), entries: end - last}, true
+}
+
+// snapshotIfDue takes a snapshot if the log after index last has grown enough.
+func (s *snapshotter) snapshotIfDue(last uint64) {
+	growth, ok := s.growthSince(last)
+	if !ok || !s.isTurn(last, growth) {
 		return
 	}
 	if growth.entries < s.threshold().entries && s.batcher.hasInflight() {
 		s.cfg.notifyReached(ProbeSnapshotDuringBatch)
 	}
+	s.takeSnapshot(last + growth.entries)
+}
+
+// refresh takes a snapshot for a member that has no data, if that is cheaper than sending it the newest snapshot and the
+// log after it. It first waits for a snapshot in progress.
+//
+// A follower that merely lags gets no fresh snapshot. Each snapshot compacts the log, so two such followers could keep
+// deleting the entries that the other one needs next.
+func (s *snapshotter) refresh(ctx context.Context) {
+	s.busy <- struct{}{}
+	defer func() { <-s.busy }()
+	last := s.stores.newestSnapshotIndex()
+	growth, ok := s.growthSince(last)
+	if !ok || !growth.reaches(s.threshold().dividedBy(refreshDivisor)) {
+		return
+	}
+
+	// raft fails a snapshot while a configuration is committed but not applied, and the member has just been added.
+	end := last + growth.entries
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.ElectionTimeout)
+	defer cancel()
+	_ = s.stores.state.waitApplied(ctx, kernel.LogIndex(end)) // times out if the commit needs that member
 	s.takeSnapshot(end)
 }
 
 // takeSnapshot makes raft take a snapshot and compact the log, which ends at lastLogIndex. A failure is only logged,
-// because the snapshot is still due at the next check.
+// because the log still has the entries, and a later check takes the snapshot.
 func (s *snapshotter) takeSnapshot(lastLogIndex uint64) {
 	// raft measures the log that it retains in entries, so convert TrailingBytes.
 	rf := s.raft.Load()
