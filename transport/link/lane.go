@@ -72,7 +72,8 @@ func (ln *lane) unsentBytes() int {
 func (ln *lane) write() {
 	var batch []byte
 	for {
-		if cap(batch) > maxSpareBytes {
+		// A large buffer is reused during a bulk transfer, and released after the next small write, such as a ping.
+		if cap(batch) > maxSpareBytes && len(batch) <= maxControlBytes {
 			batch = nil
 		}
 		ln.mu.Lock()

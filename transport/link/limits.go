@@ -24,7 +24,7 @@ const (
 	firstReadBytes = 512 << 10
 	// readBufferBytes is the size of a lane's read buffer.
 	readBufferBytes = 32 << 10
-	// maxSpareBytes is the largest write buffer that a lane keeps for reuse.
+	// maxSpareBytes is the largest write buffer that a lane keeps for reuse after a small write.
 	maxSpareBytes = 1 << 20
 	// probeBytes is the size of the hello on the bulk lane. It exceeds a jumbo frame, but not TCP's initial window.
 	probeBytes = 10 << 10

@@ -59,6 +59,29 @@ func TestRequestsArriveInOrderAndResponsesNeedNot(t *testing.T) {
 	})
 }
 
+func TestLargeWriteBufferIsKeptOnlyDuringBulkTransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		spareBytes := func() int {
+			ln := p.ab.lanes[bulkLane]
+			ln.mu.Lock()
+			defer ln.mu.Unlock()
+			return cap(ln.queue)
+		}
+		for range 2 { // a lane alternates between two buffers
+			_, err := p.ab.Call(t.Context(), bulkKind, make([]byte, maxSpareBytes))
+			require.NoError(t, err)
+		}
+		require.Greater(t, spareBytes(), maxSpareBytes)
+
+		sleep(settle)
+		for range 2 {
+			require.LessOrEqual(t, spareBytes(), maxSpareBytes)
+			sleep(tick)
+		}
+	})
+}
+
 func TestFailedCallKeepsLinkOpen(t *testing.T) {
 	for name, tt := range map[string]struct {
 		kind Kind
