@@ -38,6 +38,9 @@ const (
 	messageSlackBytes = 512 << 10
 	// streamWindowBytes and connWindowBytes are HTTP/2's flow control windows. Fixed sizes avoid the pings that gRPC
 	// sends to size them dynamically.
+	//
+	// A request that exceeds the stream window takes one more round trip. But gRPC buffers a window of data for every
+	// call that waits for admission, so with a larger window, a burst of large requests would be rejected, not delayed.
 	streamWindowBytes = 64 << 10
 	connWindowBytes   = 4 << 20
 	// workers is the number of goroutines that are reused for calls, which saves growing a new stack for each.
