@@ -119,8 +119,8 @@ func (s *snapshotter) newPlan(last uint64, growth logGrowth) *snapshotPlan {
 	}
 }
 
-// growthSince returns the amount of log after index last. It returns false if none of that log has been applied, so that
-// a snapshot would contain nothing new.
+// growthSince returns the amount of log after index last. It returns false if none of that log has been applied, so
+// that a snapshot would contain nothing new.
 func (s *snapshotter) growthSince(last uint64) (logGrowth, bool) {
 	end, err := s.stores.log.LastIndex()
 	if err != nil || end <= last || s.stores.state.appliedIndex.Load() <= last {
@@ -143,8 +143,8 @@ func (s *snapshotter) snapshotIfDue(last uint64) {
 	s.takeSnapshot(last + growth.entries)
 }
 
-// refresh takes a snapshot for a member that has no data, if that is cheaper than sending it the newest snapshot and the
-// log after it. It first waits for a snapshot in progress.
+// refresh takes a snapshot for a member that has no data, if that is cheaper than sending it the newest snapshot and
+// the log after it. It first waits for a snapshot in progress.
 //
 // A follower that merely lags gets no fresh snapshot. Each snapshot compacts the log, so two such followers could keep
 // deleting the entries that the other one needs next.
