@@ -11,7 +11,7 @@
 //
 // The load is a closed loop: each client sends a request when it has received the
 // previous response, so a stalled store also stalls its clients. A load with a fixed rate
-// keeps to its schedule as long as any client is idle.
+// follows its schedule as long as any client is idle.
 //
 // The generator checks only the status of each response. Package jepsen checks correctness.
 package bench

@@ -111,15 +111,14 @@ func (r *Row) Err() error {
 	own := SpreadOf(r.Samples[ours])
 	base := SpreadOf(r.Samples[theirs])
 	ratio := r.Ratio()
+	isTolerated := r.Tolerance > 0 && math.Abs(own.Median-base.Median) <= r.Tolerance
 	var got string
 	switch {
 	case r.Threshold == Threshold{}:
 		return nil
 	case ratio == nil, ratio.Max == 0:
 		got = "not measured"
-	case r.Tolerance > 0 && math.Abs(own.Median-base.Median) <= r.Tolerance:
-		return nil
-	case r.MinRatio > 0 && ratio.Median < r.MinRatio, r.MaxRatio > 0 && ratio.Median > r.MaxRatio:
+	case r.MinRatio > 0 && ratio.Median < r.MinRatio, r.MaxRatio > 0 && ratio.Median > r.MaxRatio && !isTolerated:
 		got = fmt.Sprintf("the ratio is %.3f", ratio.Median)
 	case r.MaxExcess > 0 && own.Median-base.Median > r.MaxExcess:
 		got = fmt.Sprintf("the excess is %.3f %s", own.Median-base.Median, r.Unit)
