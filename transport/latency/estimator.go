@@ -84,14 +84,14 @@ func (e *Estimator) Estimate(now time.Time) time.Duration {
 }
 
 // Typical returns the duration that more than a third of the recent operations reached, or 0 if there were fewer than
-// four. Unlike Estimate, it is not limited to [Max]. It is meant for reports to operators.
+// four. Unlike Estimate, it is not limited to [Max].
 func (e *Estimator) Typical(now time.Time) time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.count < minTypicalSamples {
 		return 0
 	}
-	durations := make([]time.Duration, window)[:min(e.count, window)] // a constant size avoids an allocation
+	durations := make([]time.Duration, min(e.count, window), window) // a constant capacity avoids an allocation
 	for i := range durations {
 		sample := e.samples[i]
 		if now.Sub(sample.End) <= typicalLifetimeFactor*min(sample.Took, Max) { // an expired sample counts as 0

@@ -111,8 +111,7 @@ func (m *sessionManager) nextSession(rf *raftInstance) kernel.ClockSession {
 // openSession proposes the entry that opens a clock session. Batches can be proposed as soon as raft accepts the entry,
 // because they follow it in the log.
 func (m *sessionManager) openSession(rf *raftInstance) {
-	// raft can block for a long time. A command that was meanwhile sealed in the old session would start its TTL at the
-	// time when that session ended, and would expire early.
+	// Pause, because ApplyLog can block. A command sealed in the old session during that time would expire early.
 	resume := m.batcher.pause()
 	defer resume()
 	l := &leadership{raft: rf, session: m.nextSession(rf)}

@@ -161,6 +161,9 @@ func (st *stores) isStuck(rf *raft.Raft) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("read last log index: %w", err)
 	}
+	if _, err := st.snapshots.List(); err != nil { // appliedSnapshotEnd would report that there is no snapshot
+		return false, fmt.Errorf("list snapshots: %w", err)
+	}
 	var snapshot members.LogPosition
 	snapshot.Index, snapshot.Term = st.appliedSnapshotEnd()
 	return last == 0 && raftIndexIsBeyond(stats, snapshot), nil
