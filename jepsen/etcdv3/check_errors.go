@@ -34,7 +34,7 @@ func (c *checker) justifies(o *Op) bool {
 	r := &o.Request
 	switch {
 	case o.failedWith(rpctypes.ErrTooManyOps):
-		return c.mayBeTooWide(o)
+		return c.mayBeTooWide(o) || r.ranges() > minRangeLimit
 	case r.Kind == Grant:
 		return o.failedWith(rpctypes.ErrNoSpace) || r.Lease != 0 && o.failedWith(rpctypes.ErrLeaseExist)
 	case r.defects() != nil:
@@ -82,6 +82,24 @@ func (c *checker) justifiesKVError(o *Op, r *Request) bool {
 		}
 		return slices.ContainsFunc(executed(r, &x.response), func(e exchange) bool { return mayCause(e.Request) })
 	})
+}
+
+// minRangeLimit is the lowest limit on [Request.ranges] that a member can have; see docs/etcd-v3.md.
+const minRangeLimit = 384
+
+// ranges returns the number of ranges and of reads at old revisions in a request, including nested transactions.
+func (r *Request) ranges() (count int) {
+	for _, part := range r.all() {
+		if part.End != "" || part.Revision > 0 {
+			count++
+		}
+		for _, comparison := range part.If {
+			if comparison.End != "" {
+				count++
+			}
+		}
+	}
+	return count
 }
 
 // mayBeTooWide reports whether a request may exceed its member's limit on the operations of a transaction. The limit is
