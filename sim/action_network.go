@@ -117,8 +117,9 @@ func reset(n *nemesis, f *injection) (string, func()) {
 
 func dnsOutage(n *nemesis, f *injection) (string, func()) {
 	outages := n.s.w.dnsOutages
+	isOtherOutage := func(other *injection) bool { return other != f && other.Action == fault.DNSOutage }
+	f.beganHealthy = n.healthy() && !slices.ContainsFunc(n.active, isOtherOutage)
 	outages[f.Variant]++
-	f.beganHealthy = n.healthy()
 	effect := "DNS lookups fail"
 	if f.Variant == fault.NoResponse {
 		effect = "DNS lookups time out"

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
+	"holdfast/node"
 	"holdfast/sim/operator"
 )
 
@@ -88,12 +90,12 @@ func (c *core) checkHealth() (findings []anomaly.Finding) {
 		{
 			text: "failed requests, but /readyz succeeded",
 			holds: func(s *operator.Sample) bool {
-				return s.Ready.Error == "" && s.Read.Error+s.Write.Error+s.Watch.Error != "" && !isMerelySlow(s)
+				return s.Ready.Error == "" && s.Read.Error+s.Write.Error+s.Watch.Error != "" && !isMerelySlow(s) && !isBusy(s)
 			},
 		},
 		{
 			text:  "failed quorum reads, but /health succeeded",
-			holds: func(s *operator.Sample) bool { return s.Healthy.Error == "" && s.Read.Error != "" },
+			holds: func(s *operator.Sample) bool { return s.Healthy.Error == "" && s.Read.Error != "" && !isBusy(s) },
 		},
 		{
 			text: "served all requests promptly, but /readyz or /health failed",
@@ -113,6 +115,12 @@ func (c *core) checkHealth() (findings []anomaly.Finding) {
 		}
 	}
 	return findings
+}
+
+// isBusy reports whether the monitor gave up because a queue was full. A health check succeeds nevertheless, because a load
+// balancer that dropped a busy member would only overload the others.
+func isBusy(s *operator.Sample) bool {
+	return strings.Contains(s.Read.Error+s.Write.Error+s.Watch.Error, node.ErrBusy.Error())
 }
 
 // isMerelySlow reports whether the monitor gave up on a write, and /readyz was slow in proportion. The member's own

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/node"
 	"holdfast/sim/fault"
 	"holdfast/sim/limits"
 	"holdfast/sim/operator"
@@ -98,6 +99,7 @@ func TestCoreCheckers(t *testing.T) {
 		'w': {Write: failed},
 		'r': {Read: failed, Ready: failed},
 		'u': {Ready: failed},
+		'b': {Read: operator.Result{Error: "status 500: " + node.ErrBusy.Error()}},
 	}
 	for name, tc := range map[string]struct {
 		samples         string // one per second; the deadline is after five
@@ -118,6 +120,8 @@ func TestCoreCheckers(t *testing.T) {
 		"a hang, then errors":    {samples: "......twwwww.", outside: true, health: 1},
 		"outsider is distant":    {samples: "ddddddddddddd", outside: true},
 		"distant, with errors":   {samples: "eeeeeeeeeeeee", outside: true, health: 1},
+		"outsider is busy":       {samples: "bbbbbbbbbbbbb", outside: true},
+		"core is busy":           {samples: "bbbbbbbbbbbbb", service: 1},
 		"readiness lags":         {samples: "xxxxxuuuu...."},
 		"never ready":            {samples: "uuuuuuuuuuuuu", health: 1},
 	} {

@@ -51,7 +51,7 @@ type injection struct {
 	target, peer *machine
 	// ends is the time at which the fault is healed. An action or liveness mode may postpone it.
 	began, ends int64
-	// beganHealthy is set for a DNS outage that began in a healthy cluster.
+	// beganHealthy is set for a DNS outage that began in a healthy cluster, while lookups worked.
 	beganHealthy bool
 	// chance is the source of the choices that the fault leaves open.
 	chance disk.Chance
