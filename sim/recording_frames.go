@@ -31,6 +31,7 @@ const (
 	FramePropose     FrameKind = "forwarded write"
 	FrameReadIndex   FrameKind = "read index"
 	FrameForwarded   FrameKind = "forwarding response"
+	FrameTerm        FrameKind = "term request or response"
 	FrameHello       FrameKind = "handshake or ping"
 	FrameCall        FrameKind = "peer call"
 	FrameCalled      FrameKind = "peer call response"
@@ -82,6 +83,8 @@ var frameKinds = map[link.Kind]FrameKind{ // never iterated
 	link.KindReadIndex:                FrameReadIndex,
 	link.KindReadIndex | responseBit:  FrameForwarded,
 	link.KindCommitNotice:             FrameForwarded,
+	link.KindTerm:                     FrameTerm,
+	link.KindTerm | responseBit:       FrameTerm,
 	link.KindCall:                     FrameCall,
 	link.KindCall | responseBit:       FrameCalled,
 	responseBit:                       FrameRejected,

@@ -139,7 +139,7 @@ func TestIncompatiblePeerIsRejected(t *testing.T) {
 		require.NoError(t, err)
 		require.EqualValues(t, statusForeign, response.proto)
 		require.NoError(t, c.Close())
-		require.ErrorContains(t, <-reported, "the peer uses protocol version 2, and this build uses 7")
+		require.ErrorContains(t, <-reported, "the peer uses protocol version 2, and this build uses 8")
 		require.Equal(t, MuxStats{Accepted: 1, ClosedBadPreamble: 1}, mux.Stats())
 	})
 }

@@ -54,7 +54,7 @@ const (
 	preambleBytes      = checksumOffset + crc32.Size
 	// preambleVersion covers the preamble and the formats of all protocols. Version 3 is secretHead, and the other
 	// lower versions were used only by development builds.
-	preambleVersion = 7
+	preambleVersion = 8
 
 	// Status codes, which replace the protocol in a response.
 	statusAccepted      = 0

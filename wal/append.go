@@ -19,47 +19,56 @@ func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 // snapshot. The log retains each entry's Data and Extensions, so the caller must not modify them.
 //
 // After ErrGap or ErrTooLarge, nothing was written. After any other error, the entries may or may not be durable, and
-// the log is unusable.
+// the log is unusable. Calls must not overlap with each other, or with the deletion of a suffix.
 func (l *Log) StoreLogs(entries []*raft.Log) error {
-	if len(entries) == 0 {
-		return l.check()
-	}
-	if err := l.store(entries); err != nil {
+	if err := l.flush(); err != nil || len(entries) == 0 {
 		return err
 	}
-	if l.onSync != nil {
-		l.onSync(entries[len(entries)-1].Index)
+	if err := l.checkAppend(entries); err != nil {
+		return err
+	}
+	defer l.queue.notifyAppended()
+	return l.store(entries)
+}
+
+// checkAppend returns an error unless entries may follow the last entry of the log.
+func (l *Log) checkAppend(entries []*raft.Log) error {
+	if err := checkEntries(entries); err != nil {
+		return err
+	}
+	first, next := l.readableBounds()
+	index := entries[0].Index
+	leavesGap := index > next && first != next
+	if index < next || leavesGap {
+		return fmt.Errorf("store entry %d: expected index %d: %w", index, next, ErrGap)
 	}
 	return nil
 }
 
-// store is StoreLogs without the OnSync callback. It checks the entries, writes and syncs them, and then makes them
-// visible to readers.
+// store writes and syncs entries that have passed checkAppend, and then adds them to the segments.
 func (l *Log) store(entries []*raft.Log) error {
-	l.writeMu.Lock()
-	defer l.writeMu.Unlock()
+	return l.opts.MeasureWrite(func() error {
+		l.writeMu.Lock()
+		defer l.writeMu.Unlock()
+		return l.storeLocked(entries)
+	})
+}
+
+// storeLocked implements store. The caller holds writeMu.
+func (l *Log) storeLocked(entries []*raft.Log) error {
 	if err := l.check(); err != nil {
 		return err
 	}
-	if err := checkEntries(entries); err != nil {
-		return err
-	}
-
 	l.mu.RLock()
 	tail := l.segments[len(l.segments)-1]
-	empty := l.empty()
 	next := tail.next()
 	tailFirst := tail.first
 	tailSize := tail.size
 	l.mu.RUnlock()
 
 	first := entries[0].Index
-	leavesGap := first > next && !empty
-	if first < next || leavesGap {
-		return fmt.Errorf("store entry %d: expected index %d: %w", first, next, ErrGap)
-	}
 	if first > next {
-		// The log is empty, and Raft continues after a snapshot that it has installed.
+		// The log is empty, and Raft continues after a snapshot.
 		if err := l.reset(first); err != nil {
 			return err
 		}
@@ -178,7 +187,7 @@ func (l *Log) fillSegment(next uint64) error {
 	return l.tailFile.switchTo(l.dir, next)
 }
 
-// publish makes durable entries visible to readers. written holds their positions: written[0] continues the current last
+// publish adds durable entries to the segments. written holds their positions: written[0] continues the current last
 // segment, and any others are new segments.
 func (l *Log) publish(entries []*raft.Log, written []segment) {
 	l.mu.Lock()

@@ -4,7 +4,8 @@
 // # Guarantees
 //
 //   - Once StoreLogs, Set or a sink's Close returns nil, the data survives a power failure. Set and StoreLogs cost one
-//     sync each, and StoreLogs two more when it fills a segment.
+//     sync each, and StoreLogs two more when it fills a segment. [Log.Append] writes in the background instead, and
+//     [Log.Synced] reports when the same holds for its entries.
 //   - A torn write never prevents a member from starting. Corruption of synced data always does, and the error reports
 //     the file and offset. There is one exception: if the watermark file is also lost, corruption of the last batch or
 //     the loss of the newest segment looks like a torn write, and those entries are discarded. The term and vote are
@@ -22,6 +23,7 @@
 //   - verification and repair before the files are opened (scan.go, repair.go)
 //   - crash-safe truncation (truncate.go)
 //   - reads that run concurrently with writes (read.go)
+//   - background writes, which share their syncs (queue.go)
 //   - directory syncs (package durable)
 //
 // # Limitations

@@ -41,16 +41,19 @@ func Example() {
 	}
 
 	// From here on Raft uses the stores like this:
-	log.OnSync(func(last uint64) { fmt.Println("durable up to entry", last) })
 	if err := stable.SetUint64([]byte("CurrentTerm"), 1); err != nil {
 		panic(err)
 	}
-	if err := log.StoreLogs([]*raft.Log{
+	if err := log.Append([]*raft.Log{
 		{Index: 1, Term: 1, Type: raft.LogCommand, Data: []byte("first")},
 		{Index: 2, Term: 1, Type: raft.LogCommand, Data: []byte("second")},
 	}); err != nil {
 		panic(err)
 	}
+	if err := log.WaitSynced(2); err != nil {
+		panic(err)
+	}
+	fmt.Println("durable up to entry 2")
 	var entry raft.Log
 	if err := log.GetLog(2, &entry); err != nil {
 		panic(err)

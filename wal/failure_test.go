@@ -74,6 +74,13 @@ func TestFailedWriteIsFatal(t *testing.T) {
 			a.failSync.Store(&errIO)
 			return l.StoreLogs(entries(31, 31, 1))
 		},
+		"sync in the background": func(t *testing.T, l *Log, a *faultyAppender) error {
+			a.failSync.Store(&errIO)
+			require.NoError(t, l.Append(entries(31, 31, 1)))
+			err := l.WaitSynced(31)
+			require.False(t, isClosed(l.Synced(31)))
+			return err
+		},
 		"write ahead": func(t *testing.T, l *Log, a *faultyAppender) error {
 			setDiskOp(t, func(op, path string) error {
 				if op == "write" && len(filepath.Base(path)) == segmentNameLen {
@@ -114,8 +121,6 @@ func TestFailedWriteIsFatal(t *testing.T) {
 			l, a := openFaulty(t, dir, func(o *Options) {
 				o.Fatal = func(err error) { fatal = append(fatal, err) }
 			})
-			synced := uint64(0)
-			l.OnSync(func(last uint64) { synced = last })
 			store(t, l, entries(1, 30, 1)...)
 			err := fail(t, l, a)
 			require.ErrorIs(t, err, ErrFailed)
@@ -123,7 +128,6 @@ func TestFailedWriteIsFatal(t *testing.T) {
 			requireFailed(t, l)
 			require.Len(t, fatal, 1)
 			require.Equal(t, err, fatal[0])
-			require.EqualValues(t, 30, synced)
 			require.ErrorIs(t, l.Close(), ErrFailed)
 		})
 	}
@@ -143,7 +147,7 @@ func requireFailed(t *testing.T, l *Log) {
 	_, err2 := l.LastIndex()
 	for _, err := range []error{
 		err1, err2, l.GetLog(1, new(raft.Log)), l.StoreLogs(entries(31, 31, 1)), l.StoreLogs(nil), l.DeleteRange(1, 2),
-		l.Reset(1),
+		l.Reset(1), l.Append(entries(31, 31, 1)),
 	} {
 		require.ErrorIs(t, err, ErrFailed)
 	}
@@ -162,17 +166,11 @@ func TestStalledWriteCompletes(t *testing.T) {
 	})
 }
 
-// StoreLogs needs one sync for any number of entries, and calls OnSync after it.
+// StoreLogs needs one sync for any number of entries.
 func TestStoreLogsSyncsOncePerCall(t *testing.T) {
 	l, a := openFaulty(t, t.TempDir(), bigSegments)
-	lastSynced := uint64(0)
-	l.OnSync(func(last uint64) {
-		require.EqualValues(t, 1, a.syncs.Load())
-		lastSynced = last
-	})
 	store(t, l, entries(1, 200, 1)...)
 	require.EqualValues(t, 1, a.syncs.Load())
-	require.EqualValues(t, 200, lastSynced)
 }
 
 // The name of a new segment file is durable before StoreLogs returns, and before the next segment

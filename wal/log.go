@@ -35,8 +35,11 @@ type Options struct {
 	// CacheBytes limits the cache of decoded entries; 0 means DefaultCacheBytes.
 	CacheBytes int
 	// ObserveSync, if not nil, is called with the duration of each segment sync, including the creation of the next
-	// segment if the write filled one. It runs on the write path and must not block. See also [Log.OnSync].
+	// segment if the write filled one. It runs on the write path and must not block.
 	ObserveSync func(took time.Duration)
+	// MeasureWrite, if not nil, is called for each write of entries, including its syncs. It must call write and return
+	// its result.
+	MeasureWrite func(write func() error) error
 	// Logf, if not nil, logs repairs and the actions of Reconcile.
 	Logf func(format string, args ...any)
 }
@@ -48,6 +51,9 @@ func (o *Options) setDefaults() error {
 	}
 	if o.CacheBytes == 0 {
 		o.CacheBytes = DefaultCacheBytes
+	}
+	if o.MeasureWrite == nil {
+		o.MeasureWrite = func(write func() error) error { return write() }
 	}
 	if o.Logf == nil {
 		o.Logf = func(string, ...any) {}
@@ -103,10 +109,11 @@ type Log struct {
 	truncations uint64     // incremented by each truncation, which invalidates every diskRange
 	cache       *cache
 
+	queue    queue         // see Append
 	commit   atomic.Uint64 // see StageCommitIndex
 	written  counters
-	onSync   func(uint64)
 	failOnce sync.Once
+	failed   chan struct{}         // closed after failure is set
 	failure  atomic.Pointer[error] // set when a write has failed: returned by all later calls
 	closed   atomic.Bool
 }
@@ -121,7 +128,7 @@ func Open(dir string, o Options) (*Log, error) {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
 
-	l := &Log{dir: dir, opts: o, cache: newCache(o.CacheBytes), tidwallBatch: new(tidwall.Batch)}
+	l := &Log{dir: dir, opts: o, cache: newCache(o.CacheBytes), tidwallBatch: new(tidwall.Batch), failed: make(chan struct{})}
 	scan, err := l.load()
 	if err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
@@ -290,8 +297,9 @@ func (l *Log) closeFiles() error {
 	return errors.Join(l.appender.Close(), l.tailFile.close(), l.watermarkFile.close())
 }
 
-// Close waits for a write in progress, and closes the files.
+// Close waits until all entries are durable, and closes the files.
 func (l *Log) Close() error {
+	_ = l.flush() // a failed or closed log is reported below
 	l.truncateMu.Lock()
 	defer l.truncateMu.Unlock()
 	l.writeMu.Lock()
@@ -314,10 +322,6 @@ func (l *Log) Close() error {
 	}
 	return nil
 }
-
-// OnSync registers f to be called after each successful StoreLogs with the index of the last stored entry. OnSync must
-// be called before any other method.
-func (l *Log) OnSync(f func(lastIndex uint64)) { l.onSync = f }
 
 // IsMonotonic implements raft.MonotonicLogStore. It makes Raft clear the log when it installs a snapshot.
 func (l *Log) IsMonotonic() bool { return true }
@@ -347,6 +351,7 @@ func (l *Log) fail(cause error) error {
 	l.failOnce.Do(func() {
 		err := fmt.Errorf("%w: %w; the write may not have been persisted; restart the process", ErrFailed, cause)
 		l.failure.Store(&err)
+		defer close(l.failed)
 		l.opts.Logf("%v", err)
 		if l.opts.Fatal != nil {
 			l.opts.Fatal(err)
@@ -378,8 +383,8 @@ func (l *Log) GetCommitIndex() (uint64, error) {
 
 // Stats reports the size of a log and its write counters.
 type Stats struct {
-	// FirstIndex and LastIndex are the indices of the oldest and newest entries, or 0 if the log is empty. Segments is
-	// the number of segment files, and Bytes is the total size of their records.
+	// FirstIndex and LastIndex are the indices of the oldest and newest durable entries, or 0 if there are none. Segments
+	// is the number of segment files, and Bytes is the total size of their records.
 	FirstIndex, LastIndex uint64
 	Segments              int
 	Bytes                 uint64

@@ -102,6 +102,12 @@ func (o historyObserver) Role(state string, term uint64) {
 	})
 }
 
+// Synced implements node.Observer.
+func (o historyObserver) Synced(uint64) {}
+
+// Reading implements node.Observer.
+func (o historyObserver) Reading() func() { return func() {} }
+
 // Storing implements node.Observer.
 func (o historyObserver) Storing(uint64, uint64, uint64) {}
 

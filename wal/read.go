@@ -12,12 +12,22 @@ import (
 // empty reports whether the log has no entries. The caller holds l.mu.
 func (l *Log) empty() bool { return len(l.segments) == 1 && len(l.segments[0].offsets) == 0 }
 
-// bounds returns the first index of the log and the index after the last entry. They are equal if
-// the log is empty.
+// bounds returns the index of the first durable entry and the index after the last. They are equal if there is none.
 func (l *Log) bounds() (first, next uint64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.segments[0].first, l.segments[len(l.segments)-1].next()
+}
+
+// readableBounds is like bounds, but includes the entries that are not durable yet.
+func (l *Log) readableBounds() (first, next uint64) {
+	// An entry leaves the queue after it has been added to the segments, so the queue must be read first.
+	firstQueued, nextQueued := l.queue.bounds()
+	first, next = l.bounds()
+	if first == next && firstQueued != 0 {
+		first = firstQueued
+	}
+	return first, max(next, nextQueued)
 }
 
 // FirstIndex returns the index of the oldest entry, or 0 if the log is empty. After DeleteRange it
@@ -26,19 +36,19 @@ func (l *Log) FirstIndex() (uint64, error) {
 	if err := l.check(); err != nil {
 		return 0, err
 	}
-	first, next := l.bounds()
+	first, next := l.readableBounds()
 	if first == next {
 		return 0, nil
 	}
 	return first, nil
 }
 
-// LastIndex returns the index of the newest durable entry, or 0 if the log is empty.
+// LastIndex returns the index of the newest entry, which may not be durable yet, or 0 if the log is empty.
 func (l *Log) LastIndex() (uint64, error) {
 	if err := l.check(); err != nil {
 		return 0, err
 	}
-	first, next := l.bounds()
+	first, next := l.readableBounds()
 	if first == next {
 		return 0, nil
 	}
@@ -88,6 +98,10 @@ func (l *Log) GetLog(index uint64, out *raft.Log) error {
 	for {
 		if err := l.check(); err != nil {
 			return err
+		}
+		if queued := l.queue.get(index); queued != nil {
+			*out = normalized(queued)
+			return nil
 		}
 		entry, cached, onDisk, found := l.locate(index)
 		if !found {

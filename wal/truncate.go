@@ -9,7 +9,7 @@ import (
 )
 
 // DeleteRange deletes the entries from lo to hi, inclusive. They must be a prefix or a suffix of the log, or the error
-// is ErrInvalidRange. Indices outside the log are allowed.
+// is ErrInvalidRange. Indices outside the log are allowed. It first waits until all entries are durable.
 //
 // Deleting a prefix removes only whole segments, and never the last one. The remaining entries are harmless: they are
 // committed, and Raft's next compaction deletes them again.
@@ -18,7 +18,7 @@ import (
 func (l *Log) DeleteRange(lo, hi uint64) error {
 	l.truncateMu.Lock()
 	defer l.truncateMu.Unlock()
-	if err := l.check(); err != nil {
+	if err := l.flush(); err != nil {
 		return err
 	}
 	first, next := l.bounds()
@@ -61,6 +61,9 @@ func (l *Log) deleteToEnd(lo, hi uint64) error {
 
 // Reset empties the log. The next entry stored must have an index of at least next.
 func (l *Log) Reset(next uint64) error {
+	if err := l.flush(); err != nil {
+		return err
+	}
 	l.truncateMu.Lock()
 	defer l.truncateMu.Unlock()
 	l.writeMu.Lock()

@@ -10,6 +10,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"holdfast/httpd"
@@ -214,6 +215,19 @@ func (o *observer) Role(state string, term uint64) {
 // Storing implements node.Observer.
 func (o *observer) Storing(first, last, term uint64) {
 	note.Send(note.Storing, fmt.Sprintf("%d %d %d", first, last, term))
+}
+
+// Synced implements node.Observer.
+func (o *observer) Synced(last uint64) { note.Send(note.Synced, fmt.Sprint(last)) }
+
+// lastRead numbers the linearizable reads of this process.
+var lastRead atomic.Uint64
+
+// Reading implements node.Observer.
+func (o *observer) Reading() (served func()) {
+	number := strconv.FormatUint(lastRead.Add(1), 10)
+	note.Send(note.ReadArrived, number)
+	return func() { note.Send(note.ReadServed, number) }
 }
 
 // Configured implements node.Observer.

@@ -30,7 +30,10 @@ const (
 	kindHello Kind = 12
 	kindPing  Kind = 13
 	kindEcho  Kind = 14
-	kindEnd   Kind = 15
+
+	KindTerm Kind = 15 // see node/internal/replica
+
+	kindEnd Kind = 16
 
 	// responseBit is set in the kind of a response.
 	responseBit Kind = 0x80

@@ -100,7 +100,8 @@ type Call struct {
 	number uint32
 	kind   Kind
 	done   chan struct{}
-	// response and err are set before done is closed.
+	// These fields are set before done is closed.
+	ended    time.Time
 	response []byte
 	err      error
 }
@@ -172,6 +173,9 @@ func (l *Link) addBuffered(n int) {
 // Done returns a channel that is closed when the response has arrived or the link has failed.
 func (c *Call) Done() <-chan struct{} { return c.done }
 
+// Ended returns the time at which the call became done. It must not be called earlier.
+func (c *Call) Ended() time.Time { return c.ended }
+
 // Wait returns the payload of the response, or cancels the call when ctx is done. After an error, the peer may have
 // executed the request. If the error wraps [ErrRemote], that depends on when the handler calls [Request.Fail].
 func (c *Call) Wait(ctx context.Context) ([]byte, error) {
@@ -206,6 +210,7 @@ func (l *Link) complete(number uint32, response *frame, err error) {
 	default:
 		c.response = response.payload
 	}
+	c.ended = time.Now()
 	close(c.done)
 }
 

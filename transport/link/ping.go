@@ -43,18 +43,21 @@ type Measurement struct {
 	Latency time.Duration
 }
 
-// Measure returns the current latencies without blocking. A ping can change them at any time, so base each decision on a
-// single result.
+// Measure returns the current latencies without blocking. Call it once per decision, because a ping can change the values.
 func (l *Link) Measure() Measurement {
-	now := time.Now()
-	steady := time.Duration(l.steady.Load())
 	peer := time.Duration(l.peerLatency.Load())
 	return Measurement{
 		MemberID:    l.peer.Member,
-		RoundTrip:   max(l.roundTrips.Typical(now), steady),
+		RoundTrip:   max(l.roundTrips.Typical(time.Now()), time.Duration(l.steady.Load())),
 		PeerLatency: peer,
-		Latency:     max(l.roundTrips.Estimate(now), min(steady, latency.Max), peer),
+		Latency:     max(l.Latency(), peer), // a ping may have lowered the peer's latency meanwhile
 	}
+}
+
+// Latency returns [Measurement.Latency]. It is cheaper than [Link.Measure].
+func (l *Link) Latency() time.Duration {
+	steady := min(time.Duration(l.steady.Load()), latency.Max)
+	return max(l.roundTrips.Estimate(time.Now()), steady, time.Duration(l.peerLatency.Load()))
 }
 
 // observeRoundTrip records a round trip that has just ended. The handshake has no predecessor, and counts on its own.

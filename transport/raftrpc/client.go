@@ -38,42 +38,62 @@ func releaseBuffer(p *[]byte, b []byte) {
 	}
 }
 
-// call sends a request and waits for the response. It returns the round-trip time, excluding any wait for a link.
-func (it *instanceTransport) call(req outboundRequest) (time.Duration, error) {
-	took, err := it.exchange(req)
+// call sends a request and waits for the response.
+func (it *instanceTransport) call(req outboundRequest) error {
+	sent, err := it.start(req)
 	if err != nil {
-		return took, fmt.Errorf("raftrpc: %v to %s at %s: %w", req.class, req.target, req.addr, it.closeCause(err))
+		return err
 	}
-	return took, nil
+	ctx, cancel := context.WithTimeout(it.ctx, sent.timeout)
+	defer cancel()
+	return it.finish(ctx, sent)
 }
 
-// exchange implements call.
-func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error) {
-	t := it.t
+// sentRequest is a request that awaits its response. Its timeout allows for its size and for the latency of its link.
+type sentRequest struct {
+	outboundRequest
+	call   *link.Call
+	bytes  int
+	sentAt time.Time
+}
+
+// start sends a request. It blocks only if there is no link to the target.
+func (it *instanceTransport) start(req outboundRequest) (sentRequest, error) {
 	l, err := it.connect(req.target, req.addr)
 	if err != nil {
-		return 0, err
+		return sentRequest{}, it.describe(req, err)
 	}
 
-	begin := time.Now()
-	timeout := max(req.timeout, timeoutLatencies*l.Measure().Latency)
+	sent := sentRequest{outboundRequest: req, sentAt: time.Now()}
+	sent.timeout = max(req.timeout, timeoutLatencies*l.Latency())
 	pooled := bufferPool.Get().(*[]byte)
-	payload := req.encode((*pooled)[:0], timeout)
-	size := link.HeaderBytes + len(payload)
-	call, err := l.Start(req.kind, payload)
+	payload := req.encode((*pooled)[:0], sent.timeout)
+	sent.bytes = link.HeaderBytes + len(payload)
+	sent.call, err = l.Start(req.kind, payload)
 	releaseBuffer(pooled, payload)
 	if err != nil {
-		return 0, err
+		return sentRequest{}, it.describe(req, err)
 	}
-	t.counters.sent(req.class, size, begin)
+	it.t.counters.sent(req.class, sent.bytes, sent.sentAt)
+	sent.timeout += time.Duration(sent.bytes) * time.Second / minBytesPerSecond
+	return sent, nil
+}
 
-	transferTime := time.Duration(size) * time.Second / minBytesPerSecond
-	response, err := it.await(call, timeout+transferTime)
-	took := time.Since(begin)
-	if err != nil {
-		return took, err
+// finish waits for the response to a request, and decodes it.
+func (it *instanceTransport) finish(ctx context.Context, sent sentRequest) error {
+	response, err := sent.call.Wait(ctx)
+	if err == nil {
+		err = sent.decode(response)
 	}
-	return took, req.decode(response)
+	if err != nil {
+		return it.describe(sent.outboundRequest, err)
+	}
+	return nil
+}
+
+// describe adds the class and the target of a request to its error.
+func (it *instanceTransport) describe(req outboundRequest, err error) error {
+	return fmt.Errorf("raftrpc: %v to %s at %s: %w", req.class, req.target, req.addr, it.closeCause(err))
 }
 
 // await waits for the response to a call.
@@ -141,7 +161,7 @@ func (it *instanceTransport) resendAppend(
 	args.Entries = args.Entries[:0]
 
 	for err != nil && it.awaitLink(args.Term, id, target) {
-		err = it.append(ClassAppend, id, target, args, resp)
+		err = it.newPipeline(ClassAppend, id, target).exchange(args, resp)
 	}
 	return err
 }

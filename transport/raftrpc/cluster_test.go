@@ -285,44 +285,6 @@ func TestClusterElectsAndReplicates(t *testing.T) {
 	})
 }
 
-// After LastRequestNumber a quorum confirms the leader with higher numbers. When the leader is cut
-// off, no confirmations come.
-func TestClusterConfirmsReads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, nil)
-		leader := c.leader(t, nil)
-		leader.apply(t, "a")
-		var mu sync.Mutex
-		newest := map[raft.ServerID]uint64{}
-		leader.t.OnConfirmed(func(peer raft.ServerID, term, number uint64) {
-			mu.Lock()
-			defer mu.Unlock()
-			newest[peer] = number
-		})
-		confirmedBy := func(s uint64) (n int) {
-			mu.Lock()
-			defer mu.Unlock()
-			for _, number := range newest {
-				if number > s {
-					n++
-				}
-			}
-			return n
-		}
-		s := leader.t.LastRequestNumber()
-		require.NoError(t, leader.raft.VerifyLeader().Error())
-		eventually(t, "both followers to confirm", func() bool { return confirmedBy(s) == 2 })
-
-		for _, f := range c.followers(leader) {
-			c.network.CutOneWay(f.id, leader.id) // requests arrive, but responses do not
-		}
-		s = leader.t.LastRequestNumber()
-		time.Sleep(5 * time.Second)
-		require.Zero(t, confirmedBy(s))
-		require.Greater(t, leader.t.LastRequestNumber(), s)
-	})
-}
-
 // A raft instance can be shut down and replaced on the same transport, as happens after an install
 // whose index is below the end of the log.
 func TestClusterRestartsRaftInstance(t *testing.T) {
@@ -447,7 +409,7 @@ func TestRaftCommitsOnlyEntriesLeftInRequest(t *testing.T) {
 	})
 }
 
-// Linearizable reads call VerifyLeader so that they do not wait for the next periodic heartbeat.
+// Checks of the quorum call VerifyLeader so that they do not wait for the next periodic heartbeat.
 func TestVerifyLeaderSendsHeartbeatsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, nil)

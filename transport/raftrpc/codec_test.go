@@ -304,12 +304,12 @@ func TestFitEntriesRespectsRequestLimits(t *testing.T) {
 		}
 		return all
 	}
-	const mib = 1 << 20
+	const quarter = appendSoftBytes / 4
 	require.Equal(t, 0, fitEntries(nil))
 	require.Equal(t, 3, fitEntries(sized(1, 2, 3)))
-	require.Equal(t, 3, fitEntries(sized(mib, mib, mib, mib, mib)))
-	require.Equal(t, 1, fitEntries(sized(10*mib, 1)))
-	require.Equal(t, 1, fitEntries(sized(1, 10*mib)))
+	require.Equal(t, 3, fitEntries(sized(quarter, quarter, quarter, quarter, quarter)))
+	require.Equal(t, 1, fitEntries(sized(10*quarter, 1)))
+	require.Equal(t, 1, fitEntries(sized(1, 10*quarter)))
 	require.Equal(t, maxEntries, fitEntries(sized(make([]int, maxEntries+5)...)))
 }
 

@@ -29,6 +29,32 @@ const (
 // with compaction. Such a request is never sent, and is rejected if received.
 const TermOnly raft.LogType = 255
 
+// Log is a raft log whose entries can be read before they are durable, such as holdfast/wal.Log. Its methods must be safe
+// for concurrent use.
+type Log interface {
+	// GetLog reads an entry, like the method of raft.LogStore.
+	GetLog(index uint64, entry *raft.Log) error
+	// Appended returns a channel that is closed when entries are next added.
+	Appended() <-chan struct{}
+	// Synced returns a channel that is closed once the entries up to index are durable.
+	Synced(index uint64) <-chan struct{}
+	// VerifySynced returns an error if an entry up to index is not durable. Only assertions call it.
+	VerifySynced(index uint64) error
+}
+
+// noLog is the default of Config.Log.
+type noLog struct{}
+
+func (noLog) GetLog(uint64, *raft.Log) error { return raft.ErrLogNotFound }
+func (noLog) Appended() <-chan struct{}      { return nil }
+func (noLog) VerifySynced(uint64) error      { return nil }
+
+func (noLog) Synced(uint64) <-chan struct{} {
+	synced := make(chan struct{})
+	close(synced)
+	return synced
+}
+
 // Config configures a [Transport]. Fields without a default are required.
 type Config struct {
 	// LocalID and LocalAddr identify this server, as in raft's configuration.
@@ -68,9 +94,11 @@ type Config struct {
 	// Servers, if not nil, returns the servers of raft's latest configuration. It lets this server vote for a candidate
 	// whose promotion it has missed. It must be safe for concurrent use and must not block.
 	Servers func() []raft.Server
-	// GetLog, if not nil, reads an entry of this server's log, like the method of raft.LogStore. It lets a request to a
-	// lagging peer carry more entries than raft's MaxAppendEntries. It must be safe for concurrent use.
-	GetLog func(index uint64, entry *raft.Log) error
+	// Log is this server's log. Without it, requests are not pipelined, and raft's log store must sync before it returns.
+	Log Log
+	// CommitIndex, if not nil, returns raft's commit index for pipelined requests. It must be safe for concurrent use and
+	// must not block.
+	CommitIndex func() uint64
 	// Replicates reports whether this server is the leader of term and the peer at addr is in its configuration.
 	// A failed AppendEntries is sent again while it returns true. By default it returns false. It must be safe for
 	// concurrent use and must not block.
@@ -140,8 +168,11 @@ func (c *Config) setDefaults() {
 	if c.Servers == nil {
 		c.Servers = func() []raft.Server { return nil }
 	}
-	if c.GetLog == nil {
-		c.GetLog = func(uint64, *raft.Log) error { return raft.ErrLogNotFound }
+	if c.Log == nil {
+		c.Log = noLog{}
+	}
+	if c.CommitIndex == nil {
+		c.CommitIndex = func() uint64 { return 0 }
 	}
 	if c.Replicates == nil {
 		c.Replicates = func(uint64, raft.ServerID, raft.ServerAddress) bool { return false }

@@ -41,13 +41,11 @@ func newUnresponsivePair(t *testing.T) *unresponsivePair {
 	_, err = p.realHeartbeat(4)
 	require.Error(t, err)
 	time.Sleep(5 * time.Second) // until the link has stalled
-	p.caller.OnConfirmed(func(raft.ServerID, uint64, uint64) {
-		require.NotNil(t, p.received.Load(), "no peer confirmed the request")
-	})
 	p.received.Store(nil)
 	go func() { p.result <- p.h.AppendEntries("s2", "s2:2380", p.request, &p.response) }()
 	time.Sleep(time.Minute)
 	require.Empty(t, p.result, "raft would back off after an error")
+	require.Zero(t, p.caller.Progress("s2").Number)
 	return p
 }
 
@@ -112,7 +110,6 @@ func TestDelayedRequestSurvivesFlappingPeer(t *testing.T) {
 			require.Empty(t, p.result)
 		}
 		attachFake(t, p.called, agree)
-		p.caller.OnConfirmed(nil)
 		p.network.HealAll()
 		require.NoError(t, p.ended(t))
 	})

@@ -6,7 +6,7 @@
 //   - Heartbeats reach raft through its Consumer channel, like every other RPC. raft's heartbeat fast
 //     path is unsafe (hashicorp/raft#695) and is not used. Heartbeats use the link's control lane, and
 //     are skipped if the peer has just acknowledged another AppendEntries (suppressesHeartbeat).
-//   - A snapshot that has already been applied never reaches raft, which would roll back the
+//   - A snapshot whose entries a server already has never reaches raft, which would roll back the
 //     state machine (receiveInstall).
 //   - A request never commits entries beyond those that it verifies or appends.
 //   - A deposed leader never sends data from a later term under its old term (checkTerm).
@@ -16,8 +16,9 @@
 //   - Only raft retries failed requests, with one exception: a failed AppendEntries is resent without entries
 //     until the peer responds (resendAppend). Every response that raft sees comes from the peer; a suppressed
 //     heartbeat is backed by a recent response to another request.
-//   - Every AppendEntries is numbered before it is sent. Successful responses are reported with that
-//     number to support linearizable reads.
+//   - Entries are pipelined, and raft receives each response together with the entries that it refers to (pipeline).
+//   - The log store may return before it has synced. A follower sends a success only after its own entries are durable
+//     (awaitSynced), and the leader's raft receives that success only after the leader's are too (pipeline.exchange).
 //   - All inbound data is size-limited, validated and copied before it reaches raft. No input
 //     can make raft or this package panic.
 //

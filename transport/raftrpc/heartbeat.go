@@ -18,7 +18,7 @@ const suppressDivisor = 7
 //
 // As a result, raft's last contact time can be too recent by up to [Config.HeartbeatTimeout]/suppressDivisor. A leader
 // without a quorum steps down that much later, and a follower can go that much longer without contact. The election
-// timeout is several times longer. Reads never rely on a suppressed heartbeat; see [Transport.ForceHeartbeats].
+// timeout is several times longer. Reads do not rely on heartbeats.
 func (t *Transport) suppressesHeartbeat(id raft.ServerID, term uint64) bool {
 	progress := t.Progress(id)
 	isRecent := time.Since(progress.CaughtUp) < t.cfg.HeartbeatTimeout/suppressDivisor
@@ -26,8 +26,7 @@ func (t *Transport) suppressesHeartbeat(id raft.ServerID, term uint64) bool {
 }
 
 // ForceHeartbeats disables heartbeat suppression for each peer until it has acknowledged a request numbered above n. To
-// confirm leadership (see [Transport.OnConfirmed]), call it before triggering heartbeats. n must not exceed
-// [Transport.LastRequestNumber].
+// find out which peers respond, call it before triggering heartbeats. n must not exceed [Transport.LastRequestNumber].
 func (t *Transport) ForceHeartbeats(n uint64) {
 	for {
 		old := t.forcedAfter.Load()

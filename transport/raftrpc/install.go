@@ -138,15 +138,12 @@ func hasMoreData(r io.Reader) bool {
 	return n > 0
 }
 
-// receiveInstall passes an InstallSnapshot to raft unless the snapshot has already been applied. raft v1.8.0 installs
-// even stale snapshots, which would roll back the state machine. Because the log store is a raft.MonotonicLogStore,
-// raft would also delete acknowledged entries.
+// receiveInstall passes an InstallSnapshot to raft unless the snapshot is stale: this server has applied its last entry, or
+// has that entry in its log. raft v1.8.0 installs even stale snapshots, which would roll back the state machine. Because the
+// log store is a raft.MonotonicLogStore, raft would also delete acknowledged entries.
 //
-// The snapshot's last index must be strictly greater than the state machine's applied index. After an install, a
-// follower may have acknowledged entries that it has not applied yet, and repeating the install would delete them.
-//
-// The applied index is read while raft is handling no other RPC. A leader waits for the response, so the install
-// is applied before any later request is handled.
+// A snapshot can be stale because the request was delayed, or because the leader compacted entries that its pipeline had
+// already sent. The check runs while raft is handling no other RPC.
 func (it *instanceTransport) receiveInstall(
 	req *raft.InstallSnapshotRequest, body *bodyReader, timeout time.Duration,
 ) (any, error) {
@@ -155,14 +152,22 @@ func (it *instanceTransport) receiveInstall(
 	if err := it.acquireTurn(&timer); err != nil {
 		return nil, err
 	}
-	if req.LastLogIndex > it.t.cfg.AppliedIndex() {
+	if !it.t.isStale(req) {
 		defer it.releaseTurn()
 		it.t.installing.Add(1)
 		defer it.t.installing.Add(-1)
 		return it.callRaft(raft.RPC{Command: req, Reader: body}, &timer)
 	}
-	it.releaseTurn() // the applied index never decreases
+	it.releaseTurn() // the snapshot's entries are committed, so it stays stale
 	return it.respondToStale(req, timeout)
+}
+
+// isStale reports whether this server already has all entries of a snapshot.
+func (t *Transport) isStale(req *raft.InstallSnapshotRequest) bool {
+	// The log is read first, because the entry may be applied and compacted in between.
+	var last raft.Log
+	inLog := t.cfg.Log.GetLog(req.LastLogIndex, &last) == nil && last.Term == req.LastLogTerm
+	return inLog || req.LastLogIndex <= t.cfg.AppliedIndex()
 }
 
 // respondToStale handles an InstallSnapshot for a stale snapshot. It passes raft an empty AppendEntries from the
@@ -179,6 +184,9 @@ func (it *instanceTransport) respondToStale(req *raft.InstallSnapshotRequest, ti
 	r, ok := resp.(*raft.AppendEntriesResponse)
 	if !ok {
 		return nil, fmt.Errorf("unexpected response type %T from raft", resp)
+	}
+	if err := it.t.awaitSynced(req.LastLogIndex); err != nil {
+		return nil, err
 	}
 	return &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: r.Success}, nil
 }

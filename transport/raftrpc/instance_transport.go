@@ -29,9 +29,11 @@ type instanceTransport struct {
 	// will respond to it.
 	consumer chan raft.RPC
 	// turn is a semaphore that an RPC holds from before raft receives it until raft responds. raft's main loop handles
-	// one RPC at a time anyway. The semaphore keeps the log from changing between receiveInstall's check of the applied
-	// index and the install.
+	// one RPC at a time anyway. The semaphore keeps the log from changing between receiveInstall's check and the
+	// install.
 	turn chan struct{}
+
+	pipelines pipelineTable
 }
 
 func newInstanceTransport(t *Transport) *instanceTransport {
@@ -52,8 +54,8 @@ func (it *instanceTransport) LocalAddr() raft.ServerAddress { return it.t.cfg.Lo
 // (hashicorp/raft#695).
 func (it *instanceTransport) SetHeartbeatHandler(handler func(raft.RPC)) {}
 
-// AppendEntriesPipeline is not supported. Pipelining gains little on a LAN, and a pipelined follower with a stalled
-// disk can get stuck (hashicorp/raft#612).
+// AppendEntriesPipeline is not supported, because raft's pipeline can get stuck after a follower's disk has stalled
+// (hashicorp/raft#612). AppendEntries uses a [pipeline] instead.
 func (it *instanceTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
@@ -64,9 +66,9 @@ func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0
 }
 
-// AppendEntries sends args, truncating args.Entries to fit in one request if necessary. This is safe with raft v1.8.0,
-// which builds new args for each call, reads args.Entries afterward to update the follower's progress, and then sends
-// the rest.
+// AppendEntries sends entries that follow args.PrevLogEntry, and sets args.Entries to the entries that resp refers to,
+// which may be more or fewer than before. This is safe with raft v1.8.0, which builds new args for each call, reads
+// args.Entries afterward to update the follower's progress, and then sends the rest.
 //
 // Redundant heartbeats are skipped (see suppressesHeartbeat). Other requests are sent again if they fail (see
 // resendAppend).
@@ -78,14 +80,10 @@ func (it *instanceTransport) AppendEntries(
 			*resp = raft.AppendEntriesResponse{Term: args.Term, Success: true}
 			return nil
 		}
-		return it.append(ClassHeartbeat, id, target, args, resp)
+		return it.newPipeline(ClassHeartbeat, id, target).exchange(args, resp)
 	}
 	it.t.addressGuard.onRequest(id, args.Term)
 
-	// While raft still searches for the end of the peer's matching entries, most requests are rejected.
-	if progress := it.t.Progress(id); progress.Term == args.Term && progress.Match == args.PrevLogEntry {
-		addCommittedEntries(args, it.t.cfg.GetLog)
-	}
 	if err := it.checkTerm(id, args.Term); err != nil {
 		return err
 	}
@@ -95,7 +93,7 @@ func (it *instanceTransport) AppendEntries(
 			return fmt.Errorf("raftrpc: append to %s at %s: entry %d: %w", id, target, e.Index, ErrTermOnly)
 		}
 	}
-	err := it.append(ClassAppend, id, target, args, resp)
+	err := it.replicate(id, target, args, resp)
 	if err != nil {
 		err = it.resendAppend(id, target, args, resp, err)
 	}
@@ -103,34 +101,25 @@ func (it *instanceTransport) AppendEntries(
 		return err
 	}
 
-	invariant.Check(func() error { return it.t.progress.verify(id, args, resp) })
 	acknowledged := resp.Success && len(args.Entries) > 0
+	if acknowledged {
+		invariant.Check(func() error { return it.verifyAcknowledged(id, args, resp) })
+	}
 	if acknowledged || resp.Term > args.Term {
 		return it.t.addressGuard.beginRead(id, target, args.Term)
 	}
 	return nil
 }
 
-// addCommittedEntries extends a request with the committed entries that follow it. raft limits only the number of entries,
-// so that limit must suit the largest entries. With so few small entries per round trip, a distant peer would fall ever
-// further behind a nearby majority. raft continues after the last entry of the modified request.
-func addCommittedEntries(args *raft.AppendEntriesRequest, getLog func(uint64, *raft.Log) error) {
-	if len(args.Entries) == 0 {
-		return
+// verifyAcknowledged checks a success that raft is about to count toward a commit, for the follower and for itself.
+func (it *instanceTransport) verifyAcknowledged(
+	id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
+	// The log is checked before the term, because a later leader may replace the entries.
+	if err := it.t.cfg.Log.VerifySynced(matchIndex(args)); err != nil && it.checkTerm(id, args.Term) == nil {
+		return fmt.Errorf("raftrpc: raft would count the leader toward a commit: %w", err)
 	}
-	size := 0
-	for _, entry := range args.Entries {
-		size += entrySize(entry)
-	}
-	next := args.Entries[len(args.Entries)-1].Index + 1
-	for ; next <= args.LeaderCommitIndex && size < catchUpBytes && len(args.Entries) < maxEntries; next++ {
-		entry := new(raft.Log)
-		if err := getLog(next, entry); err != nil {
-			return // raft handles the error when it reads this entry for the next request
-		}
-		args.Entries = append(args.Entries, entry)
-		size += entrySize(entry)
-	}
+	return it.t.progress.verify(id, args, resp)
 }
 
 // checkTerm rejects requests from a deposed leader. raft v1.8.0 does not wait for its replication goroutines to exit,
@@ -143,48 +132,6 @@ func (it *instanceTransport) checkTerm(id raft.ServerID, term uint64) error {
 	return nil
 }
 
-// append sends a single AppendEntries request, without retrying, and records the result.
-func (it *instanceTransport) append(
-	class Class,
-	id raft.ServerID,
-	target raft.ServerAddress,
-	args *raft.AppendEntriesRequest,
-	resp *raft.AppendEntriesResponse,
-) error {
-	t := it.t
-	began := time.Now()
-	number := t.lastNumber.Add(1) // assigned before sending, as linearizable reads require
-	req := outboundRequest{class: class, kind: link.KindHeartbeat, target: id, addr: target, timeout: t.cfg.HeartbeatTimeout}
-	if class == ClassAppend {
-		req.kind = link.KindAppend
-		req.timeout = t.cfg.AppendTimeout
-	}
-	req.encode = func(b []byte, timeout time.Duration) []byte { return appendAppendRequest(b, timeout, args) }
-	req.decode = func(payload []byte) error { return decodeAppendResponse(payload, resp) }
-
-	if err := t.cfg.CheckAppend(); err != nil {
-		return fmt.Errorf("raftrpc: append to %s at %s: %w", id, target, err)
-	}
-	took, err := it.call(req)
-	if req.class == ClassAppend {
-		t.peerStats.record(id, took, err == nil)
-	}
-	t.cfg.OnAppend(id, target, class, took, err)
-	if err != nil {
-		t.progress.fail(id)
-		return err
-	}
-	if !resp.Success || resp.Term > args.Term {
-		return nil // raft handles the rejection; it confirms neither progress nor leadership
-	}
-
-	t.progress.record(id, target, args, number, began)
-	if onConfirmed := t.onConfirmed.Load(); onConfirmed != nil {
-		(*onConfirmed)(id, args.Term, number)
-	}
-	return nil
-}
-
 // RequestVote implements raft.Transport.
 func (it *instanceTransport) RequestVote(
 	id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
@@ -192,7 +139,7 @@ func (it *instanceTransport) RequestVote(
 	if err := it.t.cfg.CheckCampaign(args.LastLogIndex, args.LastLogTerm); err != nil {
 		return err
 	}
-	_, err := it.call(outboundRequest{
+	return it.call(outboundRequest{
 		class:   ClassVote,
 		kind:    link.KindVote,
 		target:  id,
@@ -201,7 +148,6 @@ func (it *instanceTransport) RequestVote(
 		encode:  func(b []byte, timeout time.Duration) []byte { return appendVoteRequest(b, timeout, args) },
 		decode:  func(payload []byte) error { return decodeVoteResponse(payload, resp) },
 	})
-	return err
 }
 
 // RequestPreVote implements raft.WithPreVote.
@@ -211,7 +157,7 @@ func (it *instanceTransport) RequestPreVote(
 	if err := cmp.Or(it.t.cfg.CheckCampaign(args.LastLogIndex, args.LastLogTerm), it.t.cfg.CheckPreVote()); err != nil {
 		return err
 	}
-	_, err := it.call(outboundRequest{
+	return it.call(outboundRequest{
 		class:   ClassVote,
 		kind:    link.KindPreVote,
 		target:  id,
@@ -220,14 +166,13 @@ func (it *instanceTransport) RequestPreVote(
 		encode:  func(b []byte, timeout time.Duration) []byte { return appendPreVoteRequest(b, timeout, args) },
 		decode:  func(payload []byte) error { return decodePreVoteResponse(payload, resp) },
 	})
-	return err
 }
 
 // TimeoutNow makes the target start an election immediately, as part of a leadership transfer.
 func (it *instanceTransport) TimeoutNow(
 	id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
 ) error {
-	_, err := it.call(outboundRequest{
+	return it.call(outboundRequest{
 		class:   ClassVote,
 		kind:    link.KindTimeoutNow,
 		target:  id,
@@ -236,7 +181,6 @@ func (it *instanceTransport) TimeoutNow(
 		encode:  func(b []byte, timeout time.Duration) []byte { return appendTimeoutNowRequest(b, timeout, args) },
 		decode:  func(payload []byte) error { return decodeTimeoutNowResponse(payload, resp) },
 	})
-	return err
 }
 
 // InstallSnapshot sends args and then args.Size bytes of data.
@@ -251,6 +195,7 @@ func (it *instanceTransport) InstallSnapshot(
 	if err := it.checkTerm(id, args.Term); err != nil {
 		return err
 	}
+	it.pipelines.take(id) // the install may delete entries that the follower has acknowledged in these responses
 	if err := it.install(id, target, args, resp, data); err != nil {
 		return err
 	}

@@ -171,7 +171,7 @@ func TestAppendTimeoutScalesWithSize(t *testing.T) {
 }
 
 // A request gets its number before it is sent.
-// Confirmations are reported only for success in the request's term.
+// Progress is recorded only for success in the request's term.
 func TestRequestIsNumberedBeforeItIsSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.NewMemory()
@@ -190,14 +190,6 @@ func TestRequestIsNumberedBeforeItIsSent(t *testing.T) {
 			}
 		})
 		it := attachFake(t, caller, agree)
-		type confirmation struct {
-			peer         raft.ServerID
-			term, number uint64
-		}
-		var got []confirmation
-		caller.OnConfirmed(func(peer raft.ServerID, term, number uint64) {
-			got = append(got, confirmation{peer: peer, term: term, number: number})
-		})
 		send := func(r *raft.AppendEntriesRequest) error {
 			return it.AppendEntries("s2", "s2:2380", r, new(raft.AppendEntriesResponse))
 		}
@@ -208,24 +200,18 @@ func TestRequestIsNumberedBeforeItIsSent(t *testing.T) {
 		require.EqualValues(t, 1, startedAtSend)
 		require.NoError(t, send(entries(5, 0, "a")))
 		require.EqualValues(t, 2, startedAtSend)
-		require.Equal(t, []confirmation{{peer: "s2", term: 5, number: 1}, {peer: "s2", term: 5, number: 2}}, got)
+		require.EqualValues(t, 2, caller.Progress("s2").Number)
 
-		got = nil
 		caller.ForceHeartbeats(caller.LastRequestNumber()) // so that heartbeats are sent
 		response = raft.AppendEntriesResponse{Term: 5}     // rejected
 		require.NoError(t, send(heartbeat(5)))
 		response = raft.AppendEntriesResponse{Term: 6, Success: true} // a higher term
 		require.NoError(t, send(heartbeat(5)))
+		require.EqualValues(t, 2, caller.Progress("s2").Number)
 		network.Cut("s1", "s2") // no response
 		require.Error(t, send(heartbeat(5)))
-		require.Empty(t, got)
+		require.Zero(t, caller.Progress("s2").Number)
 		require.EqualValues(t, 5, caller.LastRequestNumber(), "failed requests are numbered too")
-
-		network.HealAll()
-		time.Sleep(time.Minute) // the stalled link may be replaced, which fails its requests
-		caller.OnConfirmed(nil)
-		require.NoError(t, send(heartbeat(6)))
-		require.Empty(t, got)
 		require.Zero(t, called.LastRequestNumber())
 	})
 }
@@ -239,8 +225,8 @@ func TestLargeAppendIsTruncated(t *testing.T) {
 			got = rpc.Command.(*raft.AppendEntriesRequest)
 			return agree(rpc)
 		})
-		mib := strings.Repeat("x", 1<<20)
-		req := entries(1, 10, mib, mib, mib, mib, mib, mib)
+		quarter := strings.Repeat("x", appendSoftBytes/4)
+		req := entries(1, 10, quarter, quarter, quarter, quarter, quarter, quarter)
 		resp, err := p.append(req)
 		require.NoError(t, err)
 		require.Len(t, req.Entries, 3)

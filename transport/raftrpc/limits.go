@@ -17,9 +17,12 @@ const (
 	// appendSoftBytes is the size at which no more entries are added to an AppendEntries. raft limits only the entry
 	// count, and entry sizes vary widely, so one request could otherwise occupy its link for seconds. The first
 	// entry is always sent.
-	appendSoftBytes = 4 << 20
-	// catchUpBytes is the size up to which committed entries are added to an AppendEntries for a lagging peer.
-	catchUpBytes = 1 << 20
+	appendSoftBytes = 1 << 20
+	// windowBytes is the total size of the requests in flight to one follower at which no more are sent. It fills a
+	// network of 1 Gbit/s with round trips of 60 ms.
+	windowBytes = 8 << 20
+	// windowRequests limits their number. It leaves half of the follower's maxInboundRequests for other requests.
+	windowRequests = maxInboundRequests / 2
 	// maxEntries is the maximum number of entries in one request. It matches raft's limit for MaxAppendEntries.
 	maxEntries = 1024
 	// maxNameBytes is the maximum length of a server ID or address.
@@ -36,7 +39,7 @@ const (
 	// maxPooledBufferBytes is the largest outbound buffer that is kept for reuse.
 	maxPooledBufferBytes = 1 << 20
 
-	// maxInboundRequests is the maximum number of requests that wait for raft.
+	// maxInboundRequests is the maximum number of requests that wait for raft or for a sync.
 	maxInboundRequests = 256
 	// maxTrackedPeers is the maximum number of peers for which statistics are tracked.
 	maxTrackedPeers = 256

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/invariant"
 	"holdfast/transport/link"
 
 	"github.com/hashicorp/raft"
@@ -29,14 +30,65 @@ func (t *Transport) receive(req *link.Request) {
 	if install, ok := rpc.command.(*raft.InstallSnapshotRequest); ok {
 		rpc.body = t.openBody(req.Link, rpc.transfer, install.Size) // before the first chunk is received
 	}
+	handle := t.handle
+	if rpc.class == ClassAppend {
+		handle = t.nextAppendHandler()
+	}
 	req.Go(func() {
 		defer t.inbound.Add(-1)
 		if rpc.body != nil {
 			defer rpc.body.close()
 		}
-		resp, err := t.handle(req.Link, rpc)
+		resp, err := handle(req.Link, rpc)
+		if err == nil {
+			invariant.Check(func() error { return t.verifyResponse(rpc.command, resp) })
+		}
 		respond(req, resp, err)
 	})
+}
+
+// nextAppendHandler returns the handler for a ClassAppend request that has just arrived. It passes the request to raft
+// after the previous one, because raft would reject a pipelined request that overtakes another. It then withholds a success
+// until the entries are durable. raft handles further requests meanwhile, and their entries share the next sync.
+func (t *Transport) nextAppendHandler() func(*link.Link, inboundRequest) (any, error) {
+	handled := make(chan struct{})
+	previous := t.lastAppend.Swap(&handled)
+	return func(from *link.Link, rpc inboundRequest) (any, error) {
+		if previous != nil {
+			<-*previous // the request's own timeout starts afterward
+		}
+		resp, err := t.handle(from, rpc)
+		close(handled)
+		if r, ok := resp.(*raft.AppendEntriesResponse); ok && r.Success && err == nil {
+			// The success also covers entries from earlier requests, or from this server's own term as the leader.
+			err = t.awaitSynced(matchIndex(rpc.command.(*raft.AppendEntriesRequest)))
+		}
+		return resp, err
+	}
+}
+
+// awaitSynced waits until the entries up to index are durable.
+func (t *Transport) awaitSynced(index uint64) error {
+	select {
+	case <-t.cfg.Log.Synced(index):
+		return nil
+	case <-t.ctx.Done():
+		return ErrClosed
+	}
+}
+
+// verifyResponse checks that a response acknowledges only durable entries.
+func (t *Transport) verifyResponse(command, resp any) error {
+	response, ok := resp.(*raft.AppendEntriesResponse)
+	if !ok || !response.Success {
+		return nil
+	}
+	r := command.(*raft.AppendEntriesRequest)
+	// The log is checked before the term, because a later leader may replace the entries.
+	if err := t.cfg.Log.VerifySynced(matchIndex(r)); err != nil && t.cfg.CurrentTerm() == r.Term {
+		return fmt.Errorf("raftrpc: the leader would receive an acknowledgment: %w", err)
+	}
+	return nil
 }
 
 // handle checks the sender of a request, and passes the request to raft.

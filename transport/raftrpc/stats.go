@@ -65,7 +65,7 @@ type Stats struct {
 type Faults struct {
 	RejectedMalformed   uint64 // requests that could not be decoded
 	RejectedNotAdmitted uint64 // requests that Config.Admit rejected
-	StaleInstalls       uint64 // installs of snapshots that were applied already
+	StaleInstalls       uint64 // installs of snapshots whose entries this server already had
 }
 
 type counters struct {

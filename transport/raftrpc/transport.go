@@ -20,8 +20,7 @@ type Transport struct {
 	cancel context.CancelFunc
 
 	lastNumber  atomic.Uint64
-	forcedAfter atomic.Uint64 // requests up to this number suppress no heartbeats
-	onConfirmed atomic.Pointer[func(peer raft.ServerID, term, number uint64)]
+	forcedAfter atomic.Uint64                     // requests up to this number suppress no heartbeats
 	current     atomic.Pointer[instanceTransport] // the raft instance that gets inbound RPCs; nil if there is none
 	attachMu    sync.Mutex                        // held while current changes
 
@@ -30,9 +29,10 @@ type Transport struct {
 
 	counters   counters
 	peerStats  peerTable
-	inbound    atomic.Int32                // number of requests that wait for raft
-	installing atomic.Int32                // number of snapshots being installed
-	lastLeader atomic.Pointer[raft.Server] // see LastLeader
+	inbound    atomic.Int32                  // number of requests that wait for raft or for a sync
+	lastAppend atomic.Pointer[chan struct{}] // closed when raft has handled the last inbound ClassAppend request
+	installing atomic.Int32                  // number of snapshots being installed
+	lastLeader atomic.Pointer[raft.Server]   // see LastLeader
 
 	lastTransfer atomic.Uint64 // number of the last snapshot that was sent
 	bodies       bodyTable
@@ -83,21 +83,8 @@ func (t *Transport) attach(it *instanceTransport) {
 // LastRequestNumber returns the number of the latest AppendEntries, or 0 if there was none. Numbers increase across all
 // peers and raft instances, and are assigned before a request is written.
 //
-// If a read starts by calling n = LastRequestNumber(), every confirmation numbered above n (see
-// [Transport.OnConfirmed]) belongs to a request that was sent after the read started.
+// A [Progress.Number] above the result therefore belongs to a request that was sent after the call.
 func (t *Transport) LastRequestNumber() uint64 { return t.lastNumber.Load() }
-
-// OnConfirmed sets a callback for each successful AppendEntries response, including heartbeats, that does not carry a
-// higher term. Such a response proves that the peer accepted this server as the leader of term after the request was
-// numbered. The callback runs before raft sees the response, and must not block. A later call replaces the callback;
-// nil removes it.
-func (t *Transport) OnConfirmed(f func(peer raft.ServerID, term, number uint64)) {
-	if f == nil {
-		t.onConfirmed.Store(nil)
-		return
-	}
-	t.onConfirmed.Store(&f)
-}
 
 // Progress returns a follower's replication progress. It is zero if the follower has never accepted
 // this server as the leader.

@@ -469,6 +469,9 @@ type partitioner struct {
 	armed  atomic.Bool
 }
 
+func (p *partitioner) Synced(uint64)   {}
+func (p *partitioner) Reading() func() { return func() {} }
+
 func (p *partitioner) Storing(_, _, _ uint64) {
 	if p.armed.Load() {
 		p.memory.Cut("a", "b")

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -33,6 +34,8 @@ type Follower interface {
 	ElectionTimeout() time.Duration
 	// AppliedIndex returns the index of the last applied log entry.
 	AppliedIndex() uint64
+	// Term returns the current raft term, or 0 if it is unknown.
+	Term() uint64
 }
 
 // Client sends the requests of a follower to the leader. Its methods are safe for concurrent use.
@@ -77,9 +80,10 @@ func (c *Client) Propose(ctx context.Context, id request.ID, command []byte) (re
 	return receipt, nil
 }
 
-// ReadIndex requests a read index from the leader.
+// ReadIndex requests a read index from the leader. The request carries this member's term, which confirms the leader for
+// the reads that have arrived before the call. It must not be shared with later reads.
 func (c *Client) ReadIndex(ctx context.Context) (kernel.LogIndex, error) {
-	body, err := c.roundTrip(ctx, link.KindReadIndex, nil)
+	body, err := c.roundTrip(ctx, link.KindReadIndex, binary.AppendUvarint(nil, c.follower.Term()))
 	if errors.Is(err, request.ErrUnknown) {
 		// Reads have no side effects, so replace ErrUnknown with an error that lets the caller retry.
 		return 0, fmt.Errorf("%w (%v)", request.ErrNoLeader, err)

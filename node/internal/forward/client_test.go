@@ -26,9 +26,12 @@ const (
 // fakeLeader reports every command as applied at index 9.
 type fakeLeader struct{}
 
-func (fakeLeader) LastCommandTerm() uint64                            { return 2 }
-func (fakeLeader) RequestTimeout() time.Duration                      { return testTimeout }
-func (fakeLeader) ReadIndex(context.Context) (kernel.LogIndex, error) { return 9, nil }
+func (fakeLeader) LastCommandTerm() uint64       { return 2 }
+func (fakeLeader) RequestTimeout() time.Duration { return testTimeout }
+
+func (fakeLeader) ReadIndex(context.Context, *link.Link, uint64) (kernel.LogIndex, error) {
+	return 9, nil
+}
 
 func (fakeLeader) Submit(_ request.ID, _ []byte, done func(request.Receipt, error)) error {
 	done(request.Receipt{LogIndex: 9, Term: 2}, nil)
@@ -43,6 +46,7 @@ type fakeFollower struct {
 }
 
 func (*fakeFollower) ElectionTimeout() time.Duration { return testTimeout }
+func (*fakeFollower) Term() uint64                   { return 2 }
 func (*fakeFollower) AppliedIndex() uint64           { return 0 }
 
 func (f *fakeFollower) LeaderAddr() (string, bool) {
@@ -121,7 +125,7 @@ func (l slowLeader) Submit(_ request.ID, _ []byte, done func(request.Receipt, er
 	return nil
 }
 
-func (slowLeader) ReadIndex(ctx context.Context) (kernel.LogIndex, error) {
+func (slowLeader) ReadIndex(ctx context.Context, _ *link.Link, _ uint64) (kernel.LogIndex, error) {
 	<-ctx.Done()
 	return 0, request.ErrNoLeader
 }

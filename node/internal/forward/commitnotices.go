@@ -26,7 +26,7 @@ type CommitNotices struct {
 	mu         sync.Mutex
 	index      kernel.LogIndex // highest index received in a notice
 	term       uint64          // term of the entry at index
-	lastSynced uint64          // the last durable entry of this member's log
+	lastStored uint64          // the last entry of this member's log
 	delivered  kernel.LogIndex
 	wake       chan struct{}
 }
@@ -47,10 +47,10 @@ func (c *CommitNotices) add(index kernel.LogIndex, term uint64) {
 	wait.Signal(c.wake)
 }
 
-// OnSynced records the index of the last durable entry in the local log.
-func (c *CommitNotices) OnSynced(last uint64) {
+// OnStored records the index of the last entry in the local log.
+func (c *CommitNotices) OnStored(last uint64) {
 	c.mu.Lock()
-	c.lastSynced = last
+	c.lastStored = last
 	due := c.isDue()
 	c.mu.Unlock()
 	if due {
@@ -59,7 +59,7 @@ func (c *CommitNotices) OnSynced(last uint64) {
 }
 
 // isDue reports whether a notice is ready for delivery to raft. The caller must hold mu.
-func (c *CommitNotices) isDue() bool { return c.index > c.delivered && c.lastSynced >= uint64(c.index) }
+func (c *CommitNotices) isDue() bool { return c.index > c.delivered && c.lastStored >= uint64(c.index) }
 
 // Run delivers notices to raft until stop is closed.
 func (c *CommitNotices) Run(stop <-chan struct{}) {

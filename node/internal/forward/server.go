@@ -15,8 +15,9 @@ import (
 type Leader interface {
 	// Submit queues an encoded command. Unless it returns an error, it arranges for done to be called exactly once.
 	Submit(id request.ID, command []byte, done func(request.Receipt, error)) error
-	// ReadIndex returns a log index that includes every write that was acknowledged before the call.
-	ReadIndex(context.Context) (kernel.LogIndex, error)
+	// ReadIndex returns a log index that includes every write that was acknowledged before the peer of a link read its
+	// term.
+	ReadIndex(ctx context.Context, from *link.Link, term uint64) (kernel.LogIndex, error)
 	// LastCommandTerm returns the term of the last applied entry with commands.
 	LastCommandTerm() uint64
 	// RequestTimeout limits the wait for a read index.
@@ -81,9 +82,14 @@ func (s *Server) handlePropose(req *link.Request) {
 
 // handleReadIndex responds with a read index.
 func (s *Server) handleReadIndex(req *link.Request) {
+	term, err := DecodeTerm(req.Payload)
+	if err != nil {
+		req.Respond(append([]byte{statusUnreadable}, err.Error()...))
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.leader.RequestTimeout())
 	defer cancel()
-	index, err := s.leader.ReadIndex(ctx)
+	index, err := s.leader.ReadIndex(ctx, req.Link, term)
 	if err != nil {
 		req.Respond(encodeError(err))
 		return

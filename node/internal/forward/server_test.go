@@ -7,12 +7,23 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/node/internal/request"
+	"holdfast/transport/link"
 )
 
 func TestServerRejectsMalformedCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, err := newTestClient(t, fakeLeader{}).Propose(t.Context(), 1, []byte("\xffgarbage"))
 		require.ErrorIs(t, err, request.ErrUnreadable)
+	})
+}
+
+func TestServerRejectsMalformedTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := newTestClient(t, fakeLeader{})
+		for _, payload := range []string{"", "\x80", "\x02x"} {
+			_, err := client.roundTrip(t.Context(), link.KindReadIndex, []byte(payload))
+			require.ErrorIs(t, err, request.ErrUnreadable, "%q", payload)
+		}
 	})
 }
 

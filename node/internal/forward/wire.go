@@ -9,8 +9,8 @@ import (
 	"holdfast/node/internal/request"
 )
 
-// A proposal consists of a request ID (8 bytes) and a command, a read-index request is empty, and a commit notice holds
-// an index and a term. A response consists of one of these status codes and a body.
+// A proposal consists of a request ID (8 bytes) and a command, a read-index request holds the sender's term, and a
+// commit notice holds an index and a term. A response consists of one of these status codes and a body.
 const (
 	statusOK          = 0 // body: a receipt, or an index and a term
 	statusRejected    = 1 // body: error message; the request had no effect
@@ -94,6 +94,15 @@ func decodeIndex(b []byte) (kernel.LogIndex, uint64, error) {
 		return 0, 0, fmt.Errorf("%w: unexpected trailing data after the log index", errMalformed)
 	}
 	return kernel.LogIndex(index), term, nil
+}
+
+// DecodeTerm decodes a payload that consists of a term as an unsigned varint.
+func DecodeTerm(b []byte) (uint64, error) {
+	term, size := binary.Uvarint(b)
+	if size <= 0 || size != len(b) {
+		return 0, fmt.Errorf("%w: bad term", errMalformed)
+	}
+	return term, nil
 }
 
 // encodeError returns the response for a request that failed.

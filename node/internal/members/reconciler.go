@@ -212,7 +212,7 @@ func (r *Reconciler) Reconcile() (possible, settled bool) {
 	}
 }
 
-// verify compares the applied configuration and the followers' progress with the state of raft, which led in term.
+// verify compares the applied configuration with the state of raft, which led in term.
 func (r *Reconciler) verify(rf Raft, term uint64) error {
 	applied := uint64(r.roster.Applied().AppliedIndex)
 	current, err := r.roster.Committed()
@@ -222,11 +222,6 @@ func (r *Reconciler) verify(rf Raft, term uint64) error {
 	latest := Latest(rf)
 	if rf.LastIndex() == applied && !slices.Equal(current.Servers, latest) {
 		err = fmt.Errorf("members: the applied configuration is %v, but raft uses %v", current.Servers, latest)
-	}
-	for _, s := range current.Servers {
-		if progress := r.roster.Transport.Progress(s.ID); progress.Term == term && progress.Match > rf.LastIndex() {
-			err = fmt.Errorf("members: %s acknowledged index %d, which is beyond the leader's log", s.ID, progress.Match)
-		}
 	}
 	if rf.State() != raft.Leader || rf.CurrentTerm() != term {
 		return nil // another leader may have changed the log in the meantime

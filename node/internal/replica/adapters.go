@@ -7,6 +7,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/request"
+	"holdfast/transport/link"
 	"holdfast/transport/peer"
 
 	"github.com/hashicorp/raft"
@@ -63,6 +64,7 @@ type forwardFollower struct{ r *Replica }
 func (f forwardFollower) LeaderAddr() (string, bool)        { return f.r.leader.addr() }
 func (f forwardFollower) NextLeaderChange() <-chan struct{} { return f.r.leader.nextChange() }
 func (f forwardFollower) AppliedIndex() uint64              { return f.r.state.appliedIndex.Load() }
+func (f forwardFollower) Term() uint64                      { return f.r.raft.confirmedTerm() }
 func (f forwardFollower) ElectionTimeout() time.Duration    { return f.r.timing.ElectionTimeout() }
 
 // forwardLeader implements [forward.Leader].
@@ -75,7 +77,10 @@ func (l forwardLeader) Submit(id request.ID, command []byte, done func(request.R
 	return l.r.submit(proposal{id: id, command: command, done: done})
 }
 
-func (l forwardLeader) ReadIndex(ctx context.Context) (kernel.LogIndex, error) {
+func (l forwardLeader) ReadIndex(ctx context.Context, from *link.Link, term uint64) (kernel.LogIndex, error) {
+	if index, ok := l.r.readIndexer.forwardedIndex(from, term); ok {
+		return index, nil
+	}
 	return l.r.readIndexer.readIndex(ctx)
 }
 

@@ -24,16 +24,16 @@ import (
 const (
 	maxQueuedCommands = 65536
 	maxQueuedBytes    = 64 << 20
-	maxInflight       = 2
+	// maxInflight and maxInflightBytes limit the entries that have been submitted to raft but not yet applied.
+	maxInflight      = 256
+	maxInflightBytes = 8 << 20
 	// maxBatchBytes keeps an entry well below the maximum message size.
 	maxBatchBytes = 1 << 20
-
-	// A batch of at least minOverlapCommands is sealed even while another entry is in flight. The value was tuned with
-	// three members and 8, 16, 64 and 256 writers. Smaller batches wait for at most
-	// maxOverlapDelay.
-	minOverlapCommands = 64
-	maxOverlapDelay    = 5 * time.Millisecond
 )
+
+// overlapInterval is the minimum time between the starts of two entries, or of two read rounds, that overlap. Each of them
+// costs CPU time on every member, so requests that arrive at a high rate are worth combining.
+const overlapInterval = 2 * time.Millisecond
 
 // Compile-time check that a full batch plus one command fits in an entry.
 const _ = uint(kernel.MaxBatchEntryBytes - maxBatchBytes - kernel.MaxCommandBytes)
@@ -49,33 +49,30 @@ type proposal struct {
 	done func(request.Receipt, error)
 }
 
-// batcher combines waiting commands into raft entries. Sealing a batch encodes its commands as one
-// entry; later commands go into the next batch. Each entry costs one log sync on every member, so
-// larger batches are more efficient:
+// batcher combines waiting commands into raft entries. Sealing a batch encodes its commands as one entry; later commands go
+// into the next batch.
 //
-//   - A batch is sealed only when the local log has no sync in progress. raft accepts no entries
-//     during a sync, so sealing earlier would only produce a smaller batch.
-//   - While another entry is in flight, a batch of fewer than minOverlapCommands commands is delayed
-//     by the duration of that entry's sync, or until the entry is applied.
-//   - At most maxInflight entries are in flight.
+//   - A batch is sealed only when raft has stored the previous one. A sole voter syncs while it stores an entry, so sealing
+//     earlier would only produce a smaller batch.
+//   - While entries are in flight, a batch that is not full waits until overlapInterval has passed since the previous one.
 type batcher struct {
 	cfg       *Config
 	state     *state
 	counters  *counters
 	followers *forward.Server // receives the commit notices; set before run is called
 
-	mu         sync.Mutex
-	queue      []proposal
-	bytes      int              // total size of the commands in queue
-	leadership *leadership      // nil while this member is not the leader
-	inflight   []*inflightEntry // submitted to raft but not yet applied, in log order
-	syncing    bool             // the last in-flight entry is not yet synced to the local log
-	overlapAt  time.Time        // earliest time to seal a small batch while an entry is in flight
-	expiring   bool             // an expire command is queued or in flight
-	pauses     int              // no batch is sealed while this is positive
-	closed     bool
-	wake       chan struct{}
-	notifier   commitNotifier
+	mu            sync.Mutex
+	queue         []proposal
+	bytes         int              // total size of the commands in queue
+	leadership    *leadership      // nil while this member is not the leader
+	inflight      []*inflightEntry // submitted to raft but not yet applied, in log order
+	inflightBytes int
+	storing       bool // raft has not stored the last batch yet
+	expiring      bool // an expire command is queued or in flight
+	pauses        int  // no batch is sealed while this is positive
+	closed        bool
+	wake          chan struct{}
+	notifier      commitNotifier
 
 	proposed chan *inflightEntry // entries submitted to raft, in log order
 }
@@ -99,6 +96,8 @@ func (b *batcher) verify() error {
 		return fmt.Errorf("batcher: %d proposals are queued on a follower", len(b.queue))
 	case len(b.inflight) > cap(b.proposed):
 		return fmt.Errorf("batcher: %d entries are in flight", len(b.inflight))
+	case len(b.inflight) == 0 && b.inflightBytes != 0:
+		return fmt.Errorf("batcher: counted %d bytes in flight, want 0", b.inflightBytes)
 	case b.pauses < 0:
 		return errors.New("batcher: resumed more often than paused")
 	case len(b.queue) > invariant.MaxItems:
@@ -131,10 +130,8 @@ func (b *batcher) submit(p proposal) error {
 
 	b.queue = append(b.queue, p)
 	b.bytes += len(p.command)
-	// Wake the batcher only if it can make progress. Otherwise the event that it is waiting for will wake it. The first
-	// command of a small batch starts the timer for overlapAt.
-	startsTimer := len(b.queue) == 1 && b.raftIsFree()
-	wake := startsTimer || b.worthSealing()
+	// The batcher acts on the first command of a batch, and on a full one. If raft is busy, a later event wakes it.
+	wake := b.raftIsFree() && (len(b.queue) == 1 || b.bytes >= maxBatchBytes)
 	b.mu.Unlock()
 	if wake {
 		wait.Signal(b.wake)
@@ -159,18 +156,15 @@ func (b *batcher) checkOpen() error {
 	return nil
 }
 
-// onSynced is called after each sync of this member's log, when raft can accept the next entry. If an entry is still
-// in flight, a small batch first waits for more commands, for as long as that entry took to sync, but at most for
-// maxOverlapDelay.
-func (b *batcher) onSynced() {
+// onStored is called when raft has stored entries, and can accept the next one.
+func (b *batcher) onStored() {
 	b.mu.Lock()
-	b.syncing = false
-	if n := len(b.inflight); n > 0 {
-		syncTime := time.Since(b.inflight[n-1].sealedAt)
-		b.overlapAt = time.Now().Add(min(syncTime, maxOverlapDelay))
-	}
+	b.storing = false
+	wake := len(b.queue) > 0
 	b.mu.Unlock()
-	wait.Signal(b.wake)
+	if wake {
+		wait.Signal(b.wake)
+	}
 }
 
 // setLeadership sets the leadership under which batches are sealed. If l is nil, all waiting commands fail with
@@ -198,7 +192,7 @@ func (b *batcher) endLeadership(l *leadership) {
 // caller must fail after it has released mu. The caller must hold mu.
 func (b *batcher) replaceLeadership(l *leadership) (rejected []proposal) {
 	b.leadership = l
-	b.syncing = false
+	b.storing = false
 	if l == nil {
 		rejected = b.takeAll()
 	}
@@ -241,7 +235,7 @@ func (b *batcher) pause() (resume func()) {
 func (b *batcher) isDrained() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.inflight) == 0 && !b.syncing
+	return len(b.inflight) == 0 && !b.storing
 }
 
 // isLeading reports whether the batcher is acting as the leader.
@@ -333,6 +327,7 @@ type inflightEntry struct {
 	raft      logAppender
 	future    raft.ApplyFuture
 	proposals []proposal
+	bytes     int
 	sealedAt  time.Time
 }
 
@@ -368,25 +363,15 @@ func (b *batcher) run() {
 
 // raftIsFree reports whether raft can accept an entry now. The caller must hold mu.
 func (b *batcher) raftIsFree() bool {
-	return b.leadership != nil && !b.syncing && len(b.inflight) < maxInflight
+	return b.leadership != nil && !b.storing && len(b.inflight) < maxInflight && b.inflightBytes < maxInflightBytes
 }
 
-// worthSealing reports whether a batch should be sealed before overlapAt: raft is free, and either no entry is in
-// flight or the batch is large. The caller must hold mu.
-func (b *batcher) worthSealing() bool {
-	if !b.raftIsFree() {
-		return false
-	}
-	return len(b.inflight) == 0 || len(b.queue) >= minOverlapCommands || b.bytes >= maxBatchBytes
-}
-
-// overlapDelay returns the time until overlapAt, or 0 if the queued commands can be sealed now or are blocked for
-// another reason. The caller must hold mu.
+// overlapDelay returns how long the queued commands should still wait for others. The caller must hold mu.
 func (b *batcher) overlapDelay() time.Duration {
-	if len(b.queue) == 0 || !b.raftIsFree() || b.worthSealing() {
+	if len(b.inflight) == 0 || b.bytes >= maxBatchBytes {
 		return 0
 	}
-	return max(0, time.Until(b.overlapAt))
+	return overlapInterval - time.Since(b.inflight[len(b.inflight)-1].sealedAt)
 }
 
 // nextBatch dequeues a batch if one can be sealed now. Otherwise it returns a nil leadership and the overlapDelay.
@@ -394,11 +379,11 @@ func (b *batcher) nextBatch() (l *leadership, batch []proposal, delay time.Durat
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	invariant.Check(b.verify)
-	if delay := b.overlapDelay(); delay > 0 {
-		return nil, nil, delay
-	}
 	if len(b.queue) == 0 || !b.raftIsFree() || b.pauses > 0 {
 		return nil, nil, 0
+	}
+	if delay := b.overlapDelay(); delay > 0 {
+		return nil, nil, delay
 	}
 
 	// Take as many commands as fit in an entry. The first one is taken whatever its size.
@@ -418,7 +403,7 @@ func (b *batcher) nextBatch() (l *leadership, batch []proposal, delay time.Durat
 		b.queue = make([]proposal, 0, count) // the next batch is likely to be of similar size
 	}
 	b.bytes -= batchBytes
-	b.syncing = true
+	b.storing = true
 	return b.leadership, batch, 0
 }
 
@@ -439,12 +424,15 @@ func (b *batcher) propose(l *leadership, batch []proposal) {
 	e := &inflightEntry{
 		raft:      l.raft,
 		proposals: batch,
+		bytes:     len(data),
 		sealedAt:  l.sealedAt.Add(time.Duration(elapsed)),
 	}
 	b.counters.batchCommands.Observe(uint64(len(batch)))
 	b.counters.batchBytes.Observe(uint64(len(data)))
 	b.mu.Lock()
 	b.inflight = append(b.inflight, e)
+	b.inflightBytes += e.bytes
+	b.notifier.pending = false
 	b.mu.Unlock()
 	// raft's main loop accepts the entry as soon as it is idle. The timeout matters only if the loop is blocked on a
 	// hung disk.
@@ -465,15 +453,22 @@ func (b *batcher) awaitOutcomes() {
 	}
 }
 
+// removeOldest removes the oldest entry in flight, which may let the next batch be sealed. The caller must hold mu.
+func (b *batcher) removeOldest() {
+	b.inflightBytes -= b.inflight[0].bytes
+	b.inflight = slices.Delete(b.inflight, 0, 1)
+	if len(b.queue) > 0 {
+		wait.Signal(b.wake)
+	}
+}
+
 // entryApplied issues the receipts for e, which is the oldest entry in flight.
 func (b *batcher) entryApplied(e *inflightEntry, done *appliedEntry) {
 	b.mu.Lock()
-	b.inflight = slices.Delete(b.inflight, 0, 1)
-	morePending := len(b.queue)+len(b.inflight) > 0
-	notify := b.notifier.noteApplied(e, done, morePending)
+	b.removeOldest()
+	notify := b.notifier.noteApplied(e, done, len(b.queue) > 0)
 	b.mu.Unlock()
 
-	wait.Signal(b.wake)
 	b.counters.commitTime.ObserveDuration(time.Since(e.sealedAt))
 	for i, p := range e.proposals {
 		p.done(request.Receipt{LogIndex: done.index, Term: done.term, Accepted: done.results[i].Err == nil}, nil)
@@ -486,11 +481,10 @@ func (b *batcher) entryApplied(e *inflightEntry, done *appliedEntry) {
 // entryFailed fails the proposals of e, which is the oldest entry in flight.
 func (b *batcher) entryFailed(e *inflightEntry, err error) {
 	b.mu.Lock()
-	b.inflight = slices.Delete(b.inflight, 0, 1)
-	b.syncing = false // if raft rejected the entry, the log will never sync it
+	b.removeOldest()
+	b.storing = false // if raft rejected the entry, it will never store it
 	b.mu.Unlock()
 
-	wait.Signal(b.wake)
 	if errors.Is(err, raft.ErrLeadershipLost) {
 		b.cfg.notifyReached(ProbeDeposedWithWrites)
 	}
@@ -513,16 +507,15 @@ func translateRaftError(err error) error {
 // index from the next AppendEntries request, which takes 50 to 100 ms on an idle cluster.
 // [forward.CommitNotices] implements the follower side.
 //
-// No notice is sent while other entries are in flight or queued, because their AppendEntries requests
-// carry the commit index. Otherwise the notice is sent immediately, unless the entry was sealed within
-// quickWrite of the previous entry being applied. That suggests a client writing in a loop, so the
-// leader first waits notifyDelay for another write.
+// A notice is unnecessary if another batch is sealed, because its AppendEntries requests carry the commit index. The leader
+// waits notifyDelay for that if commands are queued, or if the entry was sealed less than quickWrite after the previous
+// entry was applied, which suggests a client that writes in a loop. Otherwise it sends the notice immediately.
 //
 // quickWrite is based on measurements: back-to-back writes follow the previous response within 0.2 ms
 // at the median, and within 0.4 ms at the 90th percentile. A client that reads from another member in
 // between takes longer.
 type commitNotifier struct {
-	pending   bool // a client-visible change was applied since the last notice
+	pending   bool // a notice is waiting for the timer
 	last      *appliedEntry
 	appliedAt time.Time // when last was applied
 	timer     *time.Timer
@@ -533,33 +526,27 @@ const (
 	notifyDelay = 2 * time.Millisecond
 )
 
-// noteApplied records an entry applied on the leader, and reports whether to notify the followers now. morePending
-// indicates that further entries are pending.
-func (n *commitNotifier) noteApplied(e *inflightEntry, done *appliedEntry, morePending bool) (notify bool) {
-	sincePrevious := e.sealedAt.Sub(n.appliedAt)
-	n.pending = n.pending || done.changed
+// noteApplied records an entry applied on the leader, and reports whether to notify the followers now. queued indicates
+// that commands are waiting for the next batch.
+func (n *commitNotifier) noteApplied(e *inflightEntry, done *appliedEntry, queued bool) (notify bool) {
+	expectsBatch := queued || e.sealedAt.Sub(n.appliedAt) < quickWrite
 	n.last = done
 	n.appliedAt = time.Now()
-	// The requests that replicate further entries carry the commit index anyway.
-	if !n.pending || morePending {
+	if n.pending || !done.changed {
 		return false
 	}
-	if sincePrevious < quickWrite {
-		// The client seems to write in a loop, so its next write will probably make the notice unnecessary.
+	if expectsBatch {
+		n.pending = true
 		n.timer.Reset(notifyDelay)
-		return false
 	}
-	n.pending = false
-	return true
+	return !expectsBatch
 }
 
-// notifyLate sends a delayed commit notice, unless further entries are pending.
+// notifyLate sends a delayed commit notice, unless a batch has been sealed meanwhile.
 func (b *batcher) notifyLate() {
 	b.mu.Lock()
-	notify := b.notifier.pending && len(b.queue)+len(b.inflight) == 0
-	if notify {
-		b.notifier.pending = false
-	}
+	notify := b.notifier.pending
+	b.notifier.pending = false
 	last := b.notifier.last
 	b.mu.Unlock()
 	if notify {

@@ -14,75 +14,49 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A batch is sealed immediately if no entry is in flight. Otherwise a small batch waits, since every entry costs each
-// member a sync.
-func TestSmallBatchWaitsOnlyForInflightEntry(t *testing.T) {
+// A batch is sealed immediately if no entry is in flight. Otherwise it waits for overlapInterval unless it is full.
+func TestBatchWaitsOnlyForInflightEntry(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		soon := time.Now().Add(time.Hour)
-		now := time.Now()
 		for _, c := range []struct {
-			name     string
-			queued   int
-			bytes    int
-			inflight int
-			follow   time.Time
-			syncing  bool
-			sealed   int
-			waits    bool
+			name                    string
+			queued, bytes           int
+			inflight, inflightBytes int
+			sinceSealed             time.Duration
+			storing                 bool
+			sealed                  int
+			delay                   time.Duration
 		}{
-			{name: "empty queue", follow: soon},
-			{name: "no entry in flight", queued: 1, follow: soon, sealed: 1},
-			{name: "few", queued: minOverlapCommands - 1, inflight: 1, follow: soon, waits: true},
-			{name: "few that have waited", queued: 1, inflight: 1, follow: now, sealed: 1},
-			{name: "many", queued: minOverlapCommands, inflight: 1, follow: soon, sealed: minOverlapCommands},
-			{name: "large commands", queued: 2, bytes: maxBatchBytes, inflight: 1, follow: soon, sealed: 2},
-			{name: "many, while the log syncs", queued: minOverlapCommands, inflight: 1, follow: soon, syncing: true},
-			{name: "few that have waited, while the log syncs", queued: 1, inflight: 1, follow: now, syncing: true},
-			{name: "too many entries in flight", queued: minOverlapCommands, inflight: maxInflight, follow: now},
+			{name: "empty queue"},
+			{name: "no entry in flight", queued: 1, sealed: 1},
+			{name: "just after an entry", queued: 100, inflight: 1, sinceSealed: 1, delay: overlapInterval - 1},
+			{name: "after the interval", queued: 1, inflight: maxInflight - 1, sinceSealed: overlapInterval, sealed: 1},
+			{name: "a full batch", queued: 2, bytes: maxBatchBytes, inflight: 1, sealed: 2},
+			{name: "while raft stores an entry", queued: 1, inflight: 1, sinceSealed: time.Hour, storing: true},
+			{name: "too many entries in flight", queued: 1, inflight: maxInflight, sinceSealed: time.Hour},
+			{name: "too many bytes in flight", queued: 1, inflight: 1, inflightBytes: maxInflightBytes, sinceSealed: time.Hour},
 		} {
 			b := newTestBatcher(nil)
 			b.leadership = &leadership{}
-			b.syncing = c.syncing
-			b.overlapAt = c.follow
+			b.storing = c.storing
 			b.queue = make([]proposal, c.queued)
 			for i := range b.queue {
 				b.queue[i].command = make([]byte, c.bytes/c.queued)
 			}
 			b.bytes = c.bytes
+			b.inflightBytes = c.inflightBytes
 			for range c.inflight {
-				b.inflight = append(b.inflight, &inflightEntry{})
+				b.inflight = append(b.inflight, &inflightEntry{sealedAt: time.Now().Add(-c.sinceSealed)})
 			}
-			_, batch, wait := b.nextBatch()
+			_, batch, delay := b.nextBatch()
 			assert.Len(t, batch, c.sealed, c.name)
-			assert.Equal(t, c.waits, wait > 0, c.name)
+			assert.Equal(t, c.delay, delay, c.name)
 		}
 	})
 }
 
-// A small batch waits for the duration of the previous sync, up to maxOverlapDelay.
-func TestSmallBatchDelayMatchesSyncTime(t *testing.T) {
+// A batch is proposed after its delay even if the entry before it is not applied and nothing else wakes the batcher.
+func TestBatchIsProposedAfterDelay(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		for _, c := range []struct{ took, minimum, maximum time.Duration }{
-			{took: maxOverlapDelay / 2, minimum: maxOverlapDelay / 2, maximum: maxOverlapDelay},
-			{took: time.Hour, minimum: maxOverlapDelay, maximum: maxOverlapDelay},
-		} {
-			b := newTestBatcher(nil)
-			b.syncing = true
-			b.inflight = []*inflightEntry{{sealedAt: time.Now().Add(-c.took)}}
-			before := time.Now()
-			b.onSynced()
-			require.False(t, b.syncing)
-			require.False(t, b.overlapAt.Before(before.Add(c.minimum)))
-			require.False(t, b.overlapAt.After(time.Now().Add(c.maximum)))
-		}
-	})
-}
-
-// A small batch is proposed after its delay even if the entry before it is not applied and nothing
-// else wakes the batcher.
-func TestSmallBatchIsProposedAfterDelay(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		const delay = 20 * time.Millisecond
 		c := newCluster(t, 3, nil)
 		lead := c.leader()
 		r := c.live[lead]
@@ -98,13 +72,9 @@ func TestSmallBatchIsProposedAfterDelay(t *testing.T) {
 		}
 		go propose()
 		require.EqualValues(t, 1, inflight())
-		r.batcher.mu.Lock()
-		r.batcher.overlapAt = time.Now().Add(delay)
-		r.batcher.mu.Unlock()
-
 		go propose()
 		require.EqualValues(t, 1, inflight())
-		time.Sleep(delay)
+		time.Sleep(overlapInterval)
 		require.EqualValues(t, 2, inflight())
 		c.memory.HealAll()
 		require.NoError(t, <-responses)

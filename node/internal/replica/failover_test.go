@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -109,7 +110,7 @@ func TestDelayedClockSessionDoesNotShortenTTL(t *testing.T) {
 		<-log.waits
 		r.sessions.reopen()
 		time.Sleep(time.Minute)
-		b.onSynced() // lets the batcher go ahead of the opening, which is otherwise a race
+		b.onStored() // lets the batcher go ahead of the opening, which is otherwise a race
 		time.AfterFunc(time.Second, release)
 		c.propose(r, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/lock", Value: "held", HasTTL: true, TTLSeconds: 10})
 		time.Sleep(time.Second)
@@ -183,10 +184,11 @@ func TestCloseDoesNotHangOnUnappliedEntries(t *testing.T) {
 			r := c.live[0]
 			r.state.mu.Lock() // block the apply goroutine
 			requested := make(chan error, 2)
+			fullBatch := set("/k", strings.Repeat("v", maxBatchBytes)) // a smaller one would wait for time to pass
 			for range 2 {
 				before := r.currentRaft().CommitIndex()
 				go func() {
-					_, err := r.Propose(context.Background(), Internal(), set("/k", "v"))
+					_, err := r.Propose(context.Background(), Internal(), fullBatch)
 					requested <- err
 				}()
 				spinUntil(func() bool { return r.currentRaft().CommitIndex() > before })

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -12,30 +11,8 @@ import (
 
 // fakeRaft is a stub leader that does not apply entries on its own.
 type fakeRaft struct {
-	mu       sync.Mutex
-	term     uint64
-	commit   uint64
-	servers  []raft.Server
-	onVerify func()
-	entries  chan []byte
-	err      error // error for every entry
-}
-
-func (f *fakeRaft) State() raft.RaftState { return raft.Leader }
-func (f *fakeRaft) CommitIndex() uint64   { return f.commit }
-func (f *fakeRaft) CurrentTerm() uint64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.term
-}
-
-func (f *fakeRaft) GetConfiguration() raft.ConfigurationFuture {
-	return fakeFuture{servers: f.servers}
-}
-
-func (f *fakeRaft) VerifyLeader() raft.Future {
-	f.onVerify()
-	return fakeFuture{}
+	entries chan []byte
+	err     error // error for every entry
 }
 
 func (f *fakeRaft) ApplyLog(entry raft.Log, _ time.Duration) raft.ApplyFuture {
@@ -45,19 +22,11 @@ func (f *fakeRaft) ApplyLog(entry raft.Log, _ time.Duration) raft.ApplyFuture {
 
 func (f *fakeRaft) Await(raft.Future) error { return f.err }
 
-func (f *fakeRaft) current() leaderRaft       { return f }
-func (f *fakeRaft) LastRequestNumber() uint64 { return 7 }
-func (f *fakeRaft) ForceHeartbeats(uint64)    {}
+type fakeFuture struct{ response any }
 
-type fakeFuture struct {
-	servers  []raft.Server
-	response any
-}
-
-func (f fakeFuture) Error() error                      { return nil }
-func (f fakeFuture) Index() uint64                     { return 0 }
-func (f fakeFuture) Response() any                     { return f.response }
-func (f fakeFuture) Configuration() raft.Configuration { return raft.Configuration{Servers: f.servers} }
+func (f fakeFuture) Error() error  { return nil }
+func (f fakeFuture) Index() uint64 { return 0 }
+func (f fakeFuture) Response() any { return f.response }
 
 // fakeOwner is a logOwner with fixed positions. It records the errors that it receives.
 type fakeOwner struct {
@@ -72,6 +41,7 @@ func (o *fakeOwner) appliedSnapshotEnd() (index, term uint64) {
 func (o *fakeOwner) appliedIndex() uint64   { return o.applied }
 func (o *fakeOwner) commitIndex() uint64    { return o.committed }
 func (o *fakeOwner) noteConflict(err error) { o.conflict = err }
+func (o *fakeOwner) noteStored(uint64)      {}
 func (o *fakeOwner) noteLogEmptied()        {}
 func (o *fakeOwner) offerSnapshot() bool    { return false }
 func (o *fakeOwner) fatal(err error)        { o.failure = err }

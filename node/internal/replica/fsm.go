@@ -12,6 +12,7 @@ import (
 	"holdfast/node/health"
 	"holdfast/node/internal/guard"
 	"holdfast/node/internal/members"
+	"holdfast/wal"
 
 	"github.com/hashicorp/raft"
 )
@@ -21,6 +22,7 @@ import (
 type fsm struct {
 	cfg      *Config
 	owner    fatalHandler
+	log      *wal.Log
 	state    *state
 	gate     *servingGate
 	counters *counters
@@ -46,6 +48,16 @@ type appliedEntry struct {
 // member. No later entry is applied, because a snapshot could make the gap permanent.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	out := make([]any, len(logs))
+	// A follower can learn of a commit before it has synced the entries. Everything that it persists or serves must still be
+	// backed by its own log after a power failure.
+	if err := f.log.WaitSynced(logs[len(logs)-1].Index); err != nil {
+		// The log has reported the failure, and returns the error for all later entries too.
+		f.state.mu.Lock()
+		defer f.state.mu.Unlock()
+		f.state.broken = err
+		return out
+	}
+
 	for next := 0; next < len(logs); {
 		consumed := f.apply(logs[next:], out[next:])
 		next += consumed

@@ -83,7 +83,7 @@ func (c *comparison) commitTime(leader, excluded uint64) time.Duration {
 		return noQuorum
 	}
 	slices.Sort(acknowledgments)
-	return own.Local + acknowledgments[quorum-1]
+	return max(own.Local, acknowledgments[quorum-1]) // the leader syncs while it replicates
 }
 
 // verdict is the decision to hand over.

@@ -16,6 +16,7 @@ import (
 
 // logStore wraps [wal.Log] for raft, and adds the following behavior:
 //
+//   - It usually returns before entries are durable; see StoreLogs.
 //   - It reports when raft empties the log after a snapshot install. raft keeps its old last index
 //     in memory. If that index is beyond the snapshot, or equal with a different term, raft rejects
 //     every entry until it is restarted (hashicorp/raft#697).
@@ -23,7 +24,7 @@ import (
 //     the previous entry of an AppendEntries request in the log, unless it is raft's own last
 //     entry. A member whose log starts right after its snapshot with uncommitted entries would
 //     otherwise reject every request from a leader that has no newer snapshot to send.
-//   - It makes a leader send a snapshot to a member that has no data, instead of a long log.
+//   - It makes a leader send a snapshot to a new member instead of a long log.
 //   - It reports an unreadable entry that has not been applied yet, which would make raft panic.
 //   - It never deletes a committed entry; see DeleteRange.
 type logStore struct {
@@ -41,12 +42,14 @@ type logOwner interface {
 	appliedSnapshotEnd() (index, term uint64)
 	appliedIndex() uint64
 	commitIndex() uint64
-	// noteConflict is called with an error if a deletion was denied, and with nil after entries were stored.
+	// noteStored is called with the last index after the log has accepted entries, which may not be durable yet.
+	noteStored(last uint64)
+	// noteConflict is called if a deletion was denied.
 	noteConflict(error)
 	// noteLogEmptied is called after a deletion that has left the log empty.
 	noteLogEmptied()
-	// offerSnapshot reports whether this member is a leader with a snapshot for a member that has no data. It may take
-	// that snapshot first.
+	// offerSnapshot takes a snapshot if this member is a leader, and a new member would otherwise receive a long log. It
+	// reports whether it has taken one.
 	offerSnapshot() bool
 }
 
@@ -56,8 +59,10 @@ type logOwner interface {
 // raft never applies a placeholder, since the state machine already includes it. A leader can read one if
 // the entry is compacted just before it is sent. The transport then rejects it, and raft, failing to find
 // the preceding entry, sends the snapshot. Index 1 has no preceding entry, so it never gets a placeholder.
+//
+// A leader reads index 1 for a new member. GetLog may then block while it takes a snapshot, and report the entry as missing,
+// which makes raft send that snapshot.
 func (s logStore) GetLog(index uint64, e *raft.Log) error {
-	// A leader reads the first entry for a member that has no data, and sends its snapshot if that entry is missing.
 	if index == 1 && s.owner.offerSnapshot() {
 		return raft.ErrLogNotFound
 	}
@@ -81,18 +86,34 @@ func (s logStore) GetLog(index uint64, e *raft.Log) error {
 	return err
 }
 
-// StoreLogs persists the commit index with the entries, so that it survives a restart. raft's own option for this is
-// not used, because it makes NewRaft apply those entries and deadlock if there are many.
+// StoreLogs adds entries to the log. If possible, it returns before they are durable, so that a leader replicates them
+// while it syncs (Raft dissertation, section 10.2.1), and a follower accepts further entries for its next sync. raft assumes
+// that they are durable, so the transport withholds acknowledgments until they are, and the state machine waits too.
+//
+// The commit index is written with the entries, so that it survives a restart. raft's own option for this is not used,
+// because it makes NewRaft apply those entries and deadlock if there are many.
 func (s logStore) StoreLogs(logs []*raft.Log) error {
 	if err := s.StageCommitIndex(s.owner.commitIndex()); err != nil {
 		return fmt.Errorf("stage commit index: %w", err)
 	}
 	s.notifyObserver(logs)
-	err := s.timing.MeasureWrite(func() error { return s.Log.StoreLogs(logs) })
-	if err == nil {
-		s.owner.noteConflict(nil) // the log accepts the leader's entries, so any conflict is over
+	store := s.Log.Append
+	if s.mustSync(logs) {
+		store = s.Log.StoreLogs
 	}
-	return err
+	if err := store(logs); err != nil {
+		return err
+	}
+	s.owner.noteStored(logs[len(logs)-1].Index)
+	return nil
+}
+
+// mustSync reports whether raft could commit entries without an acknowledgment that the transport can withhold. That is the
+// case if this member is the only voter, or if the entries may make it so.
+func (s logStore) mustSync(logs []*raft.Log) bool {
+	rf := s.raft.Load()
+	changesVoters := slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type == raft.LogConfiguration })
+	return rf == nil || changesVoters || len(members.Voters(members.Latest(rf))) < 2
 }
 
 // notifyObserver notifies the observer of entries that are about to be stored.

@@ -97,8 +97,8 @@ type Metrics struct {
 	// ApplyTime and SyncTime are the durations of state machine calls and log syncs, in nanoseconds.
 	ApplyTime, SyncTime metric.Histogram
 
-	// ReadRounds and ReadRoundsFailed count successful and failed read rounds. WaitingReads counts the reads queued for
-	// the next round.
+	// ReadRounds and ReadRoundsFailed count the leadership checks for linearizable reads. WaitingReads counts the reads
+	// queued for the next round.
 	ReadRounds, ReadRoundsFailed uint64
 	WaitingReads                 metric.Gauge
 	// ApplyWaiters counts the client requests waiting for a log index to be applied. It has no limit of its own.
@@ -278,6 +278,15 @@ func (r *Replica) observeSync(took time.Duration) {
 		r.cfg.Log.InfoRecurring("slow fsync",
 			fmt.Sprintf("writing the log took %v; the disk may be overloaded", took.Round(time.Millisecond)))
 	}
+}
+
+// measureLogWrite runs a write of log entries, and reports it to the timing monitor and to the observer.
+func (r *Replica) measureLogWrite(write func() error) error {
+	err := r.timing.MeasureWrite(write)
+	if err == nil && r.cfg.Observer != nil {
+		r.cfg.Observer.Synced(r.stores.log.Stats().LastIndex)
+	}
+	return err
 }
 
 // observeAppend records an AppendEntries round trip to a follower, and logs it if it replicated slowly.

@@ -24,6 +24,10 @@ type Observer interface {
 	Voted(term uint64, candidate string, readBack bool)
 	// Storing is called before the log stores the entries from first to last, which all have the given term.
 	Storing(first, last, term uint64)
+	// Synced is called once the log is durable up to last, before that is acknowledged.
+	Synced(last uint64)
+	// Reading is called when a linearizable read arrives. The result is called if the read succeeds.
+	Reading() (served func())
 	// Configured is called when a raft configuration reaches a [ConfigurationStage].
 	Configured(ConfigurationState)
 	// Reached is called when a probe fires.

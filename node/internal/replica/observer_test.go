@@ -16,6 +16,8 @@ import (
 
 type recordingObserver struct{ calls []string }
 
+func (w *recordingObserver) Synced(uint64)                  {}
+func (w *recordingObserver) Reading() func()                { return func() {} }
 func (w *recordingObserver) Applied(AppliedState)           {}
 func (w *recordingObserver) Role(state string, term uint64) { w.calls = append(w.calls, state) }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -63,7 +64,7 @@ func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 	// An idle follower receives an AppendEntries request every one to two commit timeouts. These act as heartbeats,
 	// because package raftrpc suppresses raft's own (sent every 10 to 20% of HeartbeatTimeout).
 	c.CommitTimeout = r.cfg.HeartbeatInterval * 2 / 3
-	// Entries are batches of up to 1 MiB, so 16 entries can fill a message. The transport adds more if they are small.
+	// raft reads this many entries of up to 1 MiB for each request. The transport reads the following ones itself.
 	c.MaxAppendEntries = 16
 	// Disable raft's own snapshot trigger in favor of the snapshotter.
 	c.SnapshotThreshold = math.MaxUint64
@@ -184,6 +185,7 @@ func (r *Replica) newFSM() *fsm {
 	return &fsm{
 		cfg:              &r.cfg,
 		owner:            r,
+		log:              r.stores.log,
 		state:            r.state,
 		gate:             r.gate,
 		counters:         r.counters,
@@ -213,8 +215,11 @@ func (r *Replica) offerSnapshot() bool {
 	if rf := r.currentRaft(); rf == nil || rf.State() != raft.Leader || r.appliedIndex() <= 1 {
 		return false
 	}
-	r.snapshotter.refresh(r.ctx)
-	return r.stores.newestSnapshotIndex() > 0
+	// raft also reads the first entry periodically, for its metrics.
+	isNew := func(s raft.Server) bool {
+		return s.ID != members.ServerID(r.cfg.ID) && r.transport.Progress(s.ID).Match <= 1
+	}
+	return slices.ContainsFunc(r.raft.servers(), isNew) && r.snapshotter.refresh(r.ctx)
 }
 
 func (r *Replica) appliedSnapshotEnd() (index, term uint64) { return r.stores.appliedSnapshotEnd() }
@@ -222,6 +227,12 @@ func (r *Replica) appliedIndex() uint64                     { return r.state.app
 func (r *Replica) commitIndex() uint64                      { return r.raft.commitIndex() }
 func (r *Replica) noteConflict(err error)                   { r.gate.noteConflict(err) }
 func (r *Replica) noteLogEmptied()                          { wait.Signal(r.logEmptied) }
+
+func (r *Replica) noteStored(last uint64) {
+	r.gate.noteConflict(nil) // the log accepts the leader's entries, so any conflict is over
+	r.batcher.onStored()
+	r.notices.OnStored(last)
+}
 
 // restartRaftAfterInstalls checks after each snapshot install whether raft must be restarted.
 func (r *Replica) restartRaftAfterInstalls() {

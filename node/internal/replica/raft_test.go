@@ -53,7 +53,6 @@ func TestRaftRestartsAfterSnapshotBelowLastIndex(t *testing.T) {
 		staleEnd := stale.LastIndex()
 		// Stop the member, so that no delayed request from before the partition repairs its log.
 		c.stop(old)
-		c.memory.HealAll()
 		next := c.live[(old+1)%3]
 		// Use large values to fill segments, because only whole segments are compacted.
 		const writes = 30
@@ -71,6 +70,7 @@ func TestRaftRestartsAfterSnapshotBelowLastIndex(t *testing.T) {
 				"the snapshot must end before the old leader's last index")
 		}
 		term := next.currentRaft().CurrentTerm()
+		c.memory.HealAll() // any earlier, the others would accept the entries that are still on their way
 		c.start(old)
 		first := c.live[old].currentRaft()
 		var seen Metrics

@@ -65,7 +65,7 @@ func (rf *raftInstance) endTransferCampaign() { rf.transferring.Store(false) }
 // LeaderWithID returns the current leader, or empty strings if there is none. A candidate has no leader, although raft
 // may report one: if a heartbeat arrives during an election that TimeoutNow started, raft records its sender without
 // becoming a follower, and keeps it if no other heartbeat follows. A member with a stalled disk has no leader either,
-// because raft handles no messages and no timeouts while it waits for the disk.
+// because it handles no messages until the disk responds.
 func (rf *raftInstance) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
 	if rf.State() == raft.Candidate || rf.timing.Stalled() {
 		return "", ""
@@ -210,8 +210,15 @@ func (h *raftHandle) UpdateTimeouts() {
 	}
 }
 
-// current implements raftSource.
-func (h *raftHandle) current() leaderRaft { return h.Load() }
+// confirmedTerm returns a term that no vote of this member has exceeded before the call, or 0 while raft is starting or
+// restarting. A new instance can vote before it replaces the stopped one here.
+func (h *raftHandle) confirmedTerm() uint64 {
+	rf := h.Load()
+	if rf == nil || rf.isStopped() {
+		return 0
+	}
+	return rf.CurrentTerm()
+}
 
 // replicates reports whether this member is the leader of term and the peer at addr is in its configuration.
 func (h *raftHandle) replicates(term uint64, peer raft.ServerID, addr raft.ServerAddress) bool {

@@ -64,6 +64,10 @@ func (l raftLogger) Error(text string, args ...any) {
 	if err, ok := cause.(error); ok && neverSent(err) {
 		return // the reason is logged elsewhere, or the leader was deposed
 	}
+	if text == "failed to get log" && cause == raft.ErrLogNotFound {
+		l.Debug(text, args...) // a leader sends a snapshot instead
+		return
+	}
 	if addr, found := unreachablePeer(text, args); found {
 		l.log.InfoRecurring(unreachableText(addr), cause)
 		return

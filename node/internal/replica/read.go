@@ -58,9 +58,17 @@ func (r *Replica) localView() View {
 
 // Linearizable returns a state that includes every write acknowledged by any member before the call. It may return
 // ErrNoLeader, ErrTimeout, ErrNotReady or ErrStopped, and is always safe to retry.
-func (r *Replica) Linearizable(ctx context.Context) (View, error) {
+func (r *Replica) Linearizable(ctx context.Context) (_ View, err error) {
 	if err := r.gate.checkServing(); err != nil {
 		return View{}, err
+	}
+	if observer := r.cfg.Observer; observer != nil {
+		served := observer.Reading()
+		defer func() {
+			if err == nil {
+				served()
+			}
+		}()
 	}
 
 	// Fast path: the leader has usually applied the read index already, and needs no timeout.
@@ -123,7 +131,7 @@ func (r *Replica) firstReadIndex(ctx context.Context) (kernel.LogIndex, bool) {
 	if r.currentRaft().State() != raft.Leader {
 		return 0, false
 	}
-	// The timeout covers two rounds: the round in progress and the round that this read joins.
+	// The timeout covers two rounds, because the read may first wait for one of maxReadRounds to end.
 	index, err := r.readIndexer.joinRound(ctx, 2*r.timing.ElectionTimeout())
 	return index, err == nil
 }

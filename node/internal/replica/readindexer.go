@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,82 +12,76 @@ import (
 
 	"holdfast/internal/invariant"
 	"holdfast/kernel"
+	"holdfast/node/internal/forward"
+	"holdfast/node/internal/members"
 	"holdfast/node/internal/timing"
 	"holdfast/node/internal/wait"
+	"holdfast/transport/link"
 
 	"github.com/hashicorp/raft"
 )
 
-// raftSource returns the current raft instance, which is replaced when raft restarts.
-type raftSource interface {
-	current() leaderRaft
-}
+const (
+	// maxWaitingReads limits the reads that wait for one round.
+	maxWaitingReads = 65536
+	// maxReadRounds limits the rounds that run at the same time.
+	maxReadRounds = 256
+	// termRetryInterval is the pause after a request for a voter's term has failed.
+	termRetryInterval = 20 * time.Millisecond
+)
 
-// heartbeatSender is the part of the transport that a read round uses.
-type heartbeatSender interface {
-	// LastRequestNumber returns the sequence number of the latest AppendEntries request.
-	LastRequestNumber() uint64
-	// ForceHeartbeats ensures that every follower is sent a heartbeat with a higher sequence number.
-	ForceHeartbeats(after uint64)
-}
-
-// leaderRaft is the subset of raft that a read round uses.
-type leaderRaft interface {
-	State() raft.RaftState
-	CurrentTerm() uint64
-	CommitIndex() uint64
-	GetConfiguration() raft.ConfigurationFuture
-	VerifyLeader() raft.Future
-}
-
-// readIndexer computes read indices on the leader (ReadIndex, Raft dissertation, section 6.4).
-// Concurrent reads share a round, which has these steps:
+// readIndexer computes read indices on the leader (ReadIndex, Raft dissertation, section 6.4), in these steps:
 //
 //  1. Check that this member is the leader, and has applied an entry of its own term.
 //  2. Record the commit index as the read index.
-//  3. Wait for a quorum of voters to acknowledge an AppendEntries request of this term that was
-//     started after the reads arrived.
+//  3. Collect confirmations from a quorum of voters. A voter confirms a read by reporting the leader's term as its own,
+//     and must have read its term after the read arrived.
 //  4. Check that this member is still the leader in the same term.
 //
-// This proves that no newer leader existed when the reads arrived, so the read index covers every
-// write acknowledged before then. Each read then waits until the read index is applied.
+// A voter raises its term before it votes, so no newer leader existed when the read arrived, and the read index covers
+// every write acknowledged before then. The read then waits until the read index is applied.
+//
+// Concurrent reads share a round, which requests the term of every voter. A follower's request for a read index already
+// carries its term, so with three voters it needs no round.
 //
 // raft's VerifyLeader is not sufficient for step 3. It counts responses to heartbeats sent before
 // the reads arrived, which has been shown to allow stale reads.
 type readIndexer struct {
-	self      raft.ServerID
-	cfg       *Config
-	state     *state
-	counters  *counters
-	timing    *timing.Monitor
-	raft      raftSource
-	transport heartbeatSender
+	cfg      *Config
+	state    *state
+	counters *counters
+	timing   *timing.Monitor
+	raft     *raftHandle
+	// linkTo returns the link to the verified process of a member of this cluster, or nil.
+	linkTo func(members.Peer) *link.Link
 
-	mu      sync.Mutex
-	next    *readRound // not started yet; new reads join this round
-	running *readRound
-	wake    chan struct{}
+	mu        sync.Mutex
+	next      *readRound // not started yet; new reads join this round
+	running   int        // number of rounds in progress
+	startedAt time.Time  // when the last round was started
+	wake      chan struct{}
 
-	// hasOthers reports whether the last round needed responses from other voters.
+	// hasOthers reports whether the last round needed confirmations.
 	hasOthers atomic.Bool
 }
 
+// readRound is a group of reads that share a read index.
 type readRound struct {
 	reads int
 	done  chan struct{}
+	// index and err are set before done is closed.
+	index kernel.LogIndex
 	err   error
-	index kernel.LogIndex // the commit index when the round began
-
-	term      uint64
-	after     uint64 // only requests with a higher sequence number count
-	voters    []raft.ServerID
-	responses map[raft.ServerID]bool
-	quorum    int           // number of responses required from other voters
-	confirmed chan struct{} // closed when the quorum is reached
 }
 
-// maxWaitingReads limits the reads that wait for one round.
-const maxWaitingReads = 65536
+// leaderCheck holds the progress of the steps documented on readIndexer.
+type leaderCheck struct {
+	raft      *raftInstance
+	term      uint64
+	index     kernel.LogIndex
+	servers   []raft.Server
+	confirmed []raft.ServerID // the voters that have confirmed term, including the leader if it votes
+}
 
 // readIndex returns a read index if this member is the leader.
 func (ri *readIndexer) readIndex(ctx context.Context) (kernel.LogIndex, error) {
@@ -96,14 +91,46 @@ func (ri *readIndexer) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 	return ri.joinRound(ctx, requestTimeout(ri.timing.ElectionTimeout()))
 }
 
+// soleVoterIndex returns a read index without a round if this member is the leader and the only voter. It returns false
+// immediately if the last round involved other voters.
+func (ri *readIndexer) soleVoterIndex() (kernel.LogIndex, bool) {
+	if ri.hasOthers.Load() {
+		return 0, false
+	}
+	check, err := ri.begin()
+	if err != nil || !check.hasQuorum() || ri.finish(check) != nil {
+		return 0, false
+	}
+	return check.index, true
+}
+
+// forwardedIndex returns a read index without a round if the confirmation in a follower's request completes a quorum. The
+// result is valid only for that request.
+func (ri *readIndexer) forwardedIndex(from *link.Link, term uint64) (kernel.LogIndex, bool) {
+	check, err := ri.begin()
+	if err != nil {
+		return 0, false
+	}
+	for _, sender := range check.servers {
+		if string(sender.ID) == from.MemberID() && ri.linkToServer(sender) == from {
+			check.confirm(sender, term)
+		}
+	}
+	if !check.hasQuorum() || ri.finish(check) != nil {
+		return 0, false
+	}
+	return check.index, true
+}
+
 // joinRound waits for the next round and returns its read index.
 func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (kernel.LogIndex, error) {
 	arrivedAt := kernel.LogIndex(ri.state.appliedIndex.Load())
 	ri.mu.Lock()
 	round := ri.next
 	if round == nil {
-		round = &readRound{done: make(chan struct{}), confirmed: make(chan struct{}), responses: map[raft.ServerID]bool{}}
+		round = &readRound{done: make(chan struct{})}
 		ri.next = round
+		wait.Signal(ri.wake)
 	}
 	if round.reads >= maxWaitingReads {
 		ri.mu.Unlock()
@@ -112,7 +139,6 @@ func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (ke
 	}
 	round.reads++
 	ri.mu.Unlock()
-	wait.Signal(ri.wake)
 
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
@@ -137,15 +163,6 @@ func (round *readRound) verify(arrivedAt kernel.LogIndex) error {
 	if round.index < arrivedAt {
 		return fmt.Errorf("read index: %d precedes index %d, which was applied before the read", round.index, arrivedAt)
 	}
-	confirmed := 0
-	for _, voter := range round.voters {
-		if round.responses[voter] {
-			confirmed++
-		}
-	}
-	if 2*confirmed < len(round.voters) { // no majority, even with the leader's own vote
-		return fmt.Errorf("read index: only %d of %d other voters confirmed term %d", confirmed, len(round.voters), round.term)
-	}
 	return nil
 }
 
@@ -159,152 +176,191 @@ func (ri *readIndexer) waitingReads() uint64 {
 	return uint64(ri.next.reads)
 }
 
-// soleVoterIndex returns a read index without a round if this member is the leader and the only voter. It returns false
-// immediately if the last round involved other voters.
-func (ri *readIndexer) soleVoterIndex() (kernel.LogIndex, bool) {
-	if ri.hasOthers.Load() {
-		return 0, false
-	}
-	var round readRound
-	if err := ri.begin(&round); err != nil {
-		return 0, false
-	}
-	if round.quorum > 0 {
-		return 0, false
-	}
-	if err := ri.checkStillLeader(&round); err != nil {
-		return 0, false
-	}
-	ri.counters.readRounds.Add(1)
-	return round.index, true
-}
-
-// run executes rounds sequentially until the replica stops.
-func (ri *readIndexer) run() {
+// run starts rounds until ctx is done.
+func (ri *readIndexer) run(ctx context.Context) {
+	var rounds sync.WaitGroup
+	defer rounds.Wait()
+	// The timer wakes the loop when a delayed round is due. Its initial duration is a placeholder.
+	overlap := time.NewTimer(time.Hour)
+	defer overlap.Stop()
 	for {
 		select {
 		case <-ri.wake:
-		case <-ri.state.stop:
+		case <-overlap.C:
+		case <-ctx.Done():
 			return
 		}
-		ri.mu.Lock()
-		round := ri.next
-		ri.next = nil
-		ri.mu.Unlock()
-		if round == nil {
-			continue
+		if round, delay := ri.nextRound(); round != nil {
+			rounds.Go(func() { ri.runRound(ctx, round) })
+		} else if delay > 0 {
+			overlap.Reset(delay)
 		}
-		round.err = ri.runRound(round)
-		if round.err == nil {
-			ri.counters.readRounds.Add(1)
-		} else {
-			ri.counters.readRoundsFailed.Add(1)
-		}
-		ri.mu.Lock()
-		ri.running = nil
-		ri.mu.Unlock()
-		close(round.done)
 	}
 }
 
-// runRound executes the steps documented on readIndexer.
-func (ri *readIndexer) runRound(round *readRound) error {
-	if err := ri.begin(round); err != nil {
-		return err
+// nextRound closes the next round to further reads and returns it, if it can start now. If only overlapInterval prevents
+// that, it returns the remaining time.
+func (ri *readIndexer) nextRound() (round *readRound, delay time.Duration) {
+	ri.mu.Lock()
+	defer ri.mu.Unlock()
+	if ri.next == nil || ri.running >= maxReadRounds {
+		return nil, 0
 	}
-	ri.hasOthers.Store(round.quorum > 0)
-	// 3. Wait for a quorum to acknowledge requests started after this point.
-	if round.quorum > 0 {
-		ri.mu.Lock()
-		ri.running = round
-		ri.mu.Unlock()
-		// VerifyLeader is called only to trigger heartbeats. ForceHeartbeats prevents the transport from suppressing
-		// them because of recent responses.
-		ri.transport.ForceHeartbeats(ri.transport.LastRequestNumber())
-		ri.raft.current().VerifyLeader()
-		if err := ri.awaitQuorum(round); err != nil {
-			if errors.Is(err, ErrNoLeader) {
-				ri.cfg.notifyReached(ProbeReadAcrossElection)
-			}
-			return err
-		}
+	if delay := overlapInterval - time.Since(ri.startedAt); ri.running > 0 && delay > 0 {
+		return nil, delay
 	}
-	return ri.checkStillLeader(round)
+	round = ri.next
+	ri.next = nil
+	ri.running++
+	ri.startedAt = time.Now()
+	return round, 0
 }
 
-// begin performs steps 1 and 2, and determines the voters for step 3.
-func (ri *readIndexer) begin(round *readRound) error {
-	rf := ri.raft.current()
-	round.term = rf.CurrentTerm()
+// runRound obtains a read index for the reads of a round.
+func (ri *readIndexer) runRound(ctx context.Context, round *readRound) {
+	round.index, round.err = ri.confirmedIndex(ctx)
+	if round.err != nil {
+		ri.counters.readRoundsFailed.Add(1)
+	}
+	ri.mu.Lock()
+	ri.running--
+	if ri.next != nil {
+		wait.Signal(ri.wake)
+	}
+	ri.mu.Unlock()
+	close(round.done)
+}
+
+// confirmedIndex performs the steps documented on readIndexer.
+func (ri *readIndexer) confirmedIndex(ctx context.Context) (kernel.LogIndex, error) {
+	check, err := ri.begin()
+	if err != nil {
+		return 0, err
+	}
+	ri.hasOthers.Store(!check.hasQuorum())
+	if err := ri.awaitQuorum(ctx, check); err != nil {
+		if errors.Is(err, ErrNoLeader) {
+			ri.cfg.notifyReached(ProbeReadAcrossElection)
+		}
+		return 0, err
+	}
+	return check.index, ri.finish(check)
+}
+
+// begin performs steps 1 and 2, and counts the leader's own confirmation.
+func (ri *readIndexer) begin() (*leaderCheck, error) {
+	rf := ri.raft.Load()
+	check := &leaderCheck{raft: rf, term: rf.CurrentTerm()}
 	// 1. Require an applied entry of the current term. Until then the leader's commit index may be stale.
-	if rf.State() != raft.Leader || ri.state.lastCommandTerm.Load() != round.term {
-		return ErrNoLeader
+	if rf.State() != raft.Leader || ri.state.lastCommandTerm.Load() != check.term {
+		return nil, ErrNoLeader
 	}
 	// 2. The read must reflect everything up to the commit index.
-	round.index = kernel.LogIndex(rf.CommitIndex())
-	round.after = ri.transport.LastRequestNumber()
-	round.setQuorum(rf.GetConfiguration().Configuration(), ri.self)
-	return nil
+	check.index = kernel.LogIndex(rf.CommitIndex())
+	check.servers = members.Latest(rf)
+	for _, server := range check.servers {
+		if members.MemberID(server.ID) == ri.cfg.ID {
+			check.confirm(server, check.term)
+		}
+	}
+	return check, nil
 }
 
-// checkStillLeader performs step 4: it checks that this member is still the leader in the same term.
-func (ri *readIndexer) checkStillLeader(round *readRound) error {
-	rf := ri.raft.current()
-	if rf.State() != raft.Leader || rf.CurrentTerm() != round.term {
+// termReport is the outcome of a request for a server's term. The term is 0 if there was no response.
+type termReport struct {
+	server raft.Server
+	term   uint64
+}
+
+// awaitQuorum performs step 3 by requesting the terms of the other voters. If too few confirm within an election timeout, it
+// returns ErrNoLeader, which makes the reads retry in another round.
+func (ri *readIndexer) awaitQuorum(ctx context.Context, check *leaderCheck) error {
+	requests, cancel := context.WithTimeout(ctx, ri.timing.ElectionTimeout())
+	defer cancel()
+	reports := make(chan termReport, len(check.servers))
+	pending := 0
+	for _, voter := range members.Voters(check.servers) {
+		if members.MemberID(voter.ID) != ri.cfg.ID {
+			pending++
+			go func() { reports <- termReport{server: voter, term: ri.awaitTerm(requests, voter)} }()
+		}
+	}
+
+	for ; pending > 0 && !check.hasQuorum(); pending-- {
+		report := <-reports
+		check.confirm(report.server, report.term)
+	}
+	switch {
+	case check.hasQuorum():
+		return nil
+	case ctx.Err() != nil:
+		return ErrStopped
+	}
+	return ErrNoLeader
+}
+
+// awaitTerm requests the current term of a server until it responds, or returns 0 when ctx is done.
+func (ri *readIndexer) awaitTerm(ctx context.Context, server raft.Server) uint64 {
+	for {
+		// The error is not logged, because the link manager reports failed links.
+		if term, err := ri.requestTerm(ctx, server); err == nil {
+			return term
+		}
+		if !wait.Sleep(ctx, termRetryInterval) {
+			return 0
+		}
+	}
+}
+
+var errNoLink = errors.New("there is no link to the member")
+
+func (ri *readIndexer) requestTerm(ctx context.Context, server raft.Server) (uint64, error) {
+	l := ri.linkToServer(server)
+	if l == nil {
+		return 0, errNoLink
+	}
+	response, err := l.Call(ctx, link.KindTerm, nil)
+	if err != nil {
+		return 0, err
+	}
+	return forward.DecodeTerm(response)
+}
+
+// serveTerm responds with this member's term. It does not wait for raft, which may be busy with the disk or a snapshot.
+func (ri *readIndexer) serveTerm(req *link.Request) {
+	req.Respond(binary.AppendUvarint(nil, ri.raft.confirmedTerm()))
+}
+
+func (ri *readIndexer) linkToServer(server raft.Server) *link.Link {
+	return ri.linkTo(members.Peer{ID: members.MemberID(server.ID), Addr: string(server.Address)})
+}
+
+// finish performs step 4.
+func (ri *readIndexer) finish(check *leaderCheck) error {
+	if check.raft.State() != raft.Leader || ri.raft.confirmedTerm() != check.term {
 		ri.cfg.notifyReached(ProbeReadAcrossElection)
 		return ErrNoLeader
 	}
+	invariant.Check(check.verify)
+	ri.counters.readRounds.Add(1)
 	return nil
 }
 
-// setQuorum records the other voters and the number of responses required.
-func (round *readRound) setQuorum(c raft.Configuration, self raft.ServerID) {
-	otherVoters := 0
-	selfVotes := 0
-	for _, s := range c.Servers {
-		if s.Suffrage != raft.Voter {
-			continue
-		}
-		if s.ID == self {
-			selfVotes = 1
-		} else {
-			round.voters = append(round.voters, s.ID)
-			otherVoters++
-		}
-	}
-	majority := (otherVoters+selfVotes)/2 + 1
-	round.quorum = majority - selfVotes // the leader's own vote needs no response
-}
-
-// awaitQuorum waits for up to an election timeout until enough voters have confirmed the round.
-func (ri *readIndexer) awaitQuorum(round *readRound) error {
-	t := time.NewTimer(ri.timing.ElectionTimeout())
-	defer t.Stop()
-	select {
-	case <-round.confirmed:
-		return nil
-	case <-t.C:
-		// ErrNoLeader causes the readers to retry in another round.
-		return ErrNoLeader
-	case <-ri.state.stop:
-		return ErrStopped
+// confirm records the term that one of the servers has reported.
+func (c *leaderCheck) confirm(server raft.Server, term uint64) {
+	if server.Suffrage == raft.Voter && term == c.term && !slices.Contains(c.confirmed, server.ID) {
+		c.confirmed = append(c.confirmed, server.ID)
 	}
 }
 
-// onAppendResponse is called for every successful AppendEntries response without a higher term. number is the request's
-// sequence number.
-func (ri *readIndexer) onAppendResponse(peer raft.ServerID, term, number uint64) {
-	ri.mu.Lock()
-	defer ri.mu.Unlock()
-	round := ri.running
-	if round == nil || term != round.term || number <= round.after {
-		return // the request does not belong to the running round
+func (c *leaderCheck) hasQuorum() bool { return len(c.confirmed) > len(members.Voters(c.servers))/2 }
+
+// verify checks that the voters that have not confirmed the term could not have elected a leader.
+func (c *leaderCheck) verify() error {
+	voters := members.Voters(c.servers)
+	others := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool { return slices.Contains(c.confirmed, s.ID) })
+	if 2*len(others) >= len(voters) {
+		return fmt.Errorf("read index: %d of %d voters have not confirmed term %d", len(others), len(voters), c.term)
 	}
-	if round.responses[peer] || !slices.Contains(round.voters, peer) {
-		return
-	}
-	round.responses[peer] = true
-	if len(round.responses) == round.quorum {
-		close(round.confirmed)
-	}
+	return nil
 }

@@ -2,93 +2,101 @@ package replica
 
 import (
 	"context"
-	"sync"
+	"encoding/binary"
 	"testing"
+	"testing/synctest"
 	"time"
+	"unicode"
 
 	"holdfast/internal/bubble"
-	"holdfast/node/internal/timing"
+	"holdfast/transport/link"
+	"holdfast/transport/link/linktest"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 )
 
-func newTestRound(after uint64, voters ...raft.ServerID) *readRound {
-	return &readRound{
-		term: 5, after: after, voters: voters, quorum: 1,
-		responses: map[raft.ServerID]bool{}, confirmed: make(chan struct{}),
+// servers returns a configuration with a server for each letter. Capital letters are voters.
+func servers(letters string) (list []raft.Server) {
+	for _, letter := range letters {
+		server := raft.Server{ID: raft.ServerID(letter)}
+		if unicode.IsLower(letter) {
+			server.Suffrage = raft.Nonvoter
+		}
+		list = append(list, server)
 	}
+	return list
 }
 
-func isConfirmed(r *readRound) bool {
-	select {
-	case <-r.confirmed:
-		return true
-	default:
-		return false
-	}
-}
-
-// A round is confirmed only by voters responding in the same term to requests started after the reads arrived. Each
-// case could otherwise allow a stale read.
-func TestReadIndexIgnoresStaleResponses(t *testing.T) {
+func TestReadRequiresMajorityOfVotersInSameTerm(t *testing.T) {
 	for _, row := range []struct {
-		name         string
-		peer         raft.ServerID
-		term, number uint64
-		want         bool
+		servers string
+		terms   []uint64 // reported by the first servers
+		want    bool
 	}{
-		{name: "started before the read arrived", peer: "b", term: 5, number: 7, want: false},
-		{name: "an older term", peer: "b", term: 4, number: 8, want: false},
-		{name: "a newer term", peer: "b", term: 6, number: 8, want: false},
-		{name: "not a voter", peer: "x", term: 5, number: 8, want: false},
-		{name: "started after the read arrived", peer: "b", term: 5, number: 8, want: true},
+		{servers: "A", terms: []uint64{5}, want: true},
+		{servers: "Abc", terms: []uint64{5}, want: true},
+		{servers: "AB", terms: []uint64{5}},
+		{servers: "AB", terms: []uint64{5, 5}, want: true},
+		{servers: "ABC", terms: []uint64{5, 5}, want: true},
+		{servers: "ABC", terms: []uint64{5, 4, 6}},
+		{servers: "ABC", terms: []uint64{5, 0, 0}},
+		{servers: "AbCD", terms: []uint64{5, 5}},
+		{servers: "aBC", terms: []uint64{5, 5}},
+		{servers: "ABCD", terms: []uint64{5, 5}},
+		{servers: "ABCDE", terms: []uint64{5, 5}},
+		{servers: "ABCDE", terms: []uint64{5, 5, 6, 5}, want: true},
 	} {
-		t.Run(row.name, func(t *testing.T) {
-			r := newTestRound(7, "b", "c")
-			ri := &readIndexer{running: r}
-			ri.onAppendResponse(row.peer, row.term, row.number)
-			require.Equal(t, row.want, isConfirmed(r))
+		check := &leaderCheck{term: 5, servers: servers(row.servers)}
+		for i, term := range row.terms {
+			check.confirm(check.servers[i], term)
+			check.confirm(check.servers[i], term) // each voter counts once
+		}
+		require.Equal(t, row.want, check.hasQuorum(), "%+v", row)
+		require.Equal(t, row.want, check.verify() == nil, "%+v", row)
+	}
+}
+
+// A follower's request replaces the round only if it has the leader's term, comes from a voter, and completes a quorum.
+func TestForwardedReadIsItsOwnConfirmation(t *testing.T) {
+	for size, suffices := range map[int]bool{2: true, 3: true, 5: false} {
+		bubble.Test(t, func(t *testing.T) {
+			c := newCluster(t, size, nil)
+			lead := c.leader()
+			r := c.live[lead]
+			c.put(r, "/k", "1")
+			term := r.raft.term()
+			follower := (lead + 1) % size
+			confirms := func(term uint64) bool {
+				_, ok := r.readIndexer.forwardedIndex(r.handover.linkTo(c.peers[follower]), term)
+				return ok
+			}
+			require.Equal(t, suffices, confirms(term))
+			require.False(t, confirms(term-1))
+			require.False(t, confirms(term+1))
+			require.False(t, confirms(0))
 		})
 	}
 }
 
-// Repeated responses from one voter count once.
-func TestReadIndexCountsEachVoterOnce(t *testing.T) {
-	r := newTestRound(7, "b", "c", "d", "e")
-	r.quorum = 2
-	ri := &readIndexer{running: r}
-	ri.onAppendResponse("b", 5, 8)
-	ri.onAppendResponse("b", 5, 9)
-	require.False(t, isConfirmed(r))
-	ri.onAppendResponse("d", 5, 9)
-	require.True(t, isConfirmed(r))
-	ri.onAppendResponse("e", 5, 9)
-}
+// A copy of a voter's data directory has the voter's ID, but does not see the elections in which the original votes.
+func TestCopyOfVoterConfirmsNoRead(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		lead := c.leader()
+		r := c.live[lead]
+		c.put(r, "/k", "1")
+		id := string(c.server((lead + 1) % 3).ID)
+		links, _ := linktest.NewManager(t, c.memory, "copy", id, c.muxes[lead].Identity())
+		links.Start()
+		l, err := links.Get(t.Context(), c.peers[lead].Addr)
+		require.NoError(t, err)
+		c.isolate(lead)
 
-func TestReadIndexRequiresMajorityOfVoters(t *testing.T) {
-	server := func(id raft.ServerID, s raft.ServerSuffrage) raft.Server { return raft.Server{ID: id, Suffrage: s} }
-	for _, row := range []struct {
-		servers []raft.Server
-		want    int
-	}{
-		{[]raft.Server{server("a", raft.Voter)}, 0},
-		{[]raft.Server{server("a", raft.Voter), server("b", raft.Voter)}, 1},
-		{[]raft.Server{server("a", raft.Voter), server("b", raft.Voter), server("c", raft.Voter)}, 1},
-		{[]raft.Server{server("a", raft.Voter), server("b", raft.Voter), server("c", raft.Nonvoter)}, 1},
-		{[]raft.Server{server("b", raft.Voter), server("c", raft.Voter)}, 2},
-		{
-			[]raft.Server{
-				server("a", raft.Voter), server("b", raft.Voter), server("c", raft.Voter), server("d", raft.Voter),
-				server("e", raft.Voter),
-			},
-			2,
-		},
-	} {
-		r := &readRound{}
-		r.setQuorum(raft.Configuration{Servers: row.servers}, "a")
-		require.Equal(t, row.want, r.quorum, "%v", row.servers)
-	}
+		response, err := l.Call(t.Context(), link.KindReadIndex, binary.AppendUvarint(nil, r.raft.term()))
+		require.NoError(t, err)
+		require.Contains(t, string(response), ErrNoLeader.Error())
+	})
 }
 
 // A leader that is the only voter reads without a round.
@@ -163,56 +171,31 @@ func TestHungDeposedLeaderServesNoStaleRead(t *testing.T) {
 	})
 }
 
-// A response to a request started after the read confirms the round, unless the term has changed.
-func TestReadIndexFailsAfterTermChange(t *testing.T) {
+// A quorum of confirmations is not enough before the leader has applied an entry of its term, or after it has left the term.
+func TestReadIndexRequiresSameTermThroughout(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		stop := make(chan struct{})
-		fake := &fakeRaft{term: 5, commit: 42, servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}}}
-		ri := &readIndexer{
-			self:      "a",
-			cfg:       &Config{},
-			state:     newState(stop),
-			counters:  newCounters(),
-			timing:    timing.NewMonitor(timing.Config{ElectionTimeout: testTimeout}, nil),
-			raft:      fake,
-			transport: fake,
-			wake:      make(chan struct{}, 1),
-		}
-		ri.state.lastCommandTerm.Store(5)
-		var wg sync.WaitGroup
-		wg.Go(ri.run)
-		defer wg.Wait()
-		defer close(stop)
-		fake.onVerify = func() { go ri.onAppendResponse("b", 5, 8) }
-		index, err := ri.readIndex(t.Context())
+		c := newCluster(t, 3, nil)
+		r := c.live[c.leader()]
+		c.put(r, "/k", "1")
+		ri := r.readIndexer
+		check, err := ri.begin()
 		require.NoError(t, err)
-		require.EqualValues(t, 42, index)
-		ri.state.lastCommandTerm.Store(4)
-		_, err = ri.readIndex(t.Context())
-		require.ErrorIs(t, err, ErrNoLeader, "no entry of this term is applied")
-		ri.state.lastCommandTerm.Store(5)
-		fake.onVerify = func() { go ri.onAppendResponse("b", 5, fake.LastRequestNumber()) }
-		ri.hasOthers.Store(false) // as if the other voters had just been added
-		_, err = ri.readIndex(t.Context())
-		require.ErrorIs(t, err, ErrNoLeader, "the request was started before the read")
-		fake.onVerify = func() {
-			fake.mu.Lock()
-			fake.term++
-			fake.mu.Unlock()
-			go ri.onAppendResponse("c", 5, 9)
-		}
-		_, err = ri.readIndex(t.Context())
+		require.NoError(t, ri.awaitQuorum(t.Context(), check))
+		require.NoError(t, ri.finish(check))
+
+		synctest.Wait()
+		r.state.lastCommandTerm.Store(check.term - 1)
+		_, err = ri.begin()
+		r.state.lastCommandTerm.Store(check.term)
 		require.ErrorIs(t, err, ErrNoLeader)
+
+		require.NoError(t, r.TransferLeadership(0))
+		require.ErrorIs(t, ri.finish(check), ErrNoLeader)
 	})
 }
 
 func TestReadRoundAssertionDetectsStaleReads(t *testing.T) {
-	round := newTestRound(7, "b", "c", "d")
-	round.index = 10
-	round.responses["b"] = true
-	round.responses["learner"] = true
-	require.ErrorContains(t, round.verify(10), "only 1 of 3")
-	round.responses["c"] = true
+	round := &readRound{index: 10}
 	require.NoError(t, round.verify(10))
 	require.ErrorContains(t, round.verify(11), "applied before the read")
 }

@@ -15,6 +15,7 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/timing"
 	"holdfast/transport/latency"
+	"holdfast/transport/link"
 	"holdfast/transport/peer"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
@@ -104,7 +105,8 @@ func Open(cfg Config) (*Replica, error) {
 	r.raftLogger = newRaftLogger(cfg.Log.Module("raft"), r.timing)
 	r.wg.Go(func() { r.timing.Run(r.ctx) }) // first, so that it reports a disk that hangs at startup
 	r.timing.SampleDiskAtStart()
-	r.stores, err = openStores(&r.cfg, r.state, wal.Options{Fatal: r.fatal, ObserveSync: r.observeSync})
+	logOptions := wal.Options{Fatal: r.fatal, ObserveSync: r.observeSync, MeasureWrite: r.measureLogWrite}
+	r.stores, err = openStores(&r.cfg, r.state, logOptions)
 	if err != nil {
 		r.cancel()
 		return nil, err
@@ -146,7 +148,7 @@ func (r *Replica) startBackgroundWork() {
 	rpc.ServeLinks(r.ctx, r.cfg.links)
 	r.cfg.links.Start()
 	r.wg.Go(r.batcher.run)
-	r.wg.Go(r.readIndexer.run)
+	r.wg.Go(func() { r.readIndexer.run(r.ctx) })
 	r.wg.Go(func() { r.snapshotter.run(r.ctx) })
 	r.wg.Go(func() { r.notices.Run(r.state.stop) })
 	r.wg.Go(r.restartRaftAfterInstalls)
@@ -303,14 +305,15 @@ func (r *Replica) connectTransport() (err error) {
 		LocalAddr:        raft.ServerAddress(r.cfg.Addr),
 		Links:            r.cfg.links,
 		Locate:           r.addresses.Locate,
-		Admit:            r.peers.Admit,
+		Admit:            r.admit,
 		CheckPeer:        r.peers.CheckPeer,
 		CheckCampaign:    r.campaigns.Check,
 		CheckAppend:      r.handover.checkAppend,
 		CheckPreVote:     r.handover.checkPreVote,
 		CurrentTerm:      r.raft.term,
 		Servers:          r.raft.servers,
-		GetLog:           r.stores.log.GetLog,
+		Log:              r.stores.log,
+		CommitIndex:      r.raft.commitIndex,
 		AppliedIndex:     r.state.appliedIndex.Load,
 		LastSnapshot:     r.appliedSnapshotEnd,
 		OnAppend:         r.observeAppend,
@@ -325,21 +328,30 @@ func (r *Replica) connectTransport() (err error) {
 	return nil
 }
 
+// admit checks each raft request that arrives. raft keeps running while the disk has stalled, but this member must not
+// appear to be available.
+func (r *Replica) admit(ctx context.Context, from *link.Link, class raftrpc.Class, sender raft.RPCHeader) error {
+	if r.timing.Stalled() {
+		return timing.ErrStalled
+	}
+	return r.peers.Admit(ctx, from, class, sender)
+}
+
 // connectRequestPaths creates the components that serve writes and reads.
 func (r *Replica) connectRequestPaths() {
 	cfg := &r.cfg
 	r.preview = &logPreview{stores: r.stores, logger: r.cfg.Log}
 	r.fullPreview = &logPreview{stores: r.stores, logger: r.cfg.Log}
 	r.readIndexer = &readIndexer{
-		self:      members.ServerID(cfg.ID),
-		cfg:       cfg,
-		state:     r.state,
-		counters:  r.counters,
-		timing:    r.timing,
-		raft:      &r.raft,
-		transport: r.transport,
-		wake:      make(chan struct{}, 1),
+		cfg:      cfg,
+		state:    r.state,
+		counters: r.counters,
+		timing:   r.timing,
+		raft:     &r.raft,
+		linkTo:   r.handover.linkTo,
+		wake:     make(chan struct{}, 1),
 	}
+	cfg.links.Handle(link.KindTerm, r.readIndexer.serveTerm)
 	r.batcher = newBatcher(cfg, r.state, r.counters)
 	r.membership = &membershipQueue{
 		raft:       &r.raft,
@@ -350,12 +362,7 @@ func (r *Replica) connectRequestPaths() {
 	r.notices = forward.NewCommitNotices(forwardFollower{r: r}, r.roster, cfg.Log)
 	r.forwardClient = forward.NewClient(forwardFollower{r: r}, cfg.links, r.notices)
 	r.batcher.followers = forward.NewServer(forwardLeader{r: r}, cfg.links)
-	r.transport.OnConfirmed(r.readIndexer.onAppendResponse)
 	r.cfg.Mux.OnReject(r.peers.LogRejectedPeer)
-	r.stores.log.OnSync(func(last uint64) {
-		r.batcher.onSynced()
-		r.notices.OnSynced(last)
-	})
 }
 
 // Health returns the cluster health checker.

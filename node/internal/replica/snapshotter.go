@@ -143,18 +143,18 @@ func (s *snapshotter) snapshotIfDue(last uint64) {
 	s.takeSnapshot(last + growth.entries)
 }
 
-// refresh takes a snapshot for a member that has no data, if that is cheaper than sending it the newest snapshot and
-// the log after it. It first waits for a snapshot in progress.
+// refresh takes a snapshot for a new member, if that is cheaper than sending it the log since the newest snapshot. It first
+// waits for a snapshot in progress, and reports whether it has taken another.
 //
 // A follower that merely lags gets no fresh snapshot. Each snapshot compacts the log, so two such followers could keep
 // deleting the entries that the other one needs next.
-func (s *snapshotter) refresh(ctx context.Context) {
+func (s *snapshotter) refresh(ctx context.Context) bool {
 	s.busy <- struct{}{}
 	defer func() { <-s.busy }()
 	last := s.stores.newestSnapshotIndex()
 	growth, ok := s.growthSince(last)
 	if !ok || !growth.reaches(s.threshold().dividedBy(refreshDivisor)) {
-		return
+		return false
 	}
 
 	// raft fails a snapshot while a configuration is committed but not applied, and the member has just been added.
@@ -163,6 +163,7 @@ func (s *snapshotter) refresh(ctx context.Context) {
 	defer cancel()
 	_ = s.stores.state.waitApplied(ctx, kernel.LogIndex(end)) // times out if the commit needs that member
 	s.takeSnapshot(end)
+	return s.stores.newestSnapshotIndex() > last
 }
 
 // takeSnapshot makes raft take a snapshot and compact the log, which ends at lastLogIndex. A failure is only logged,

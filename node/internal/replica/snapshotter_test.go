@@ -48,7 +48,7 @@ func TestNewMemberReceivesSnapshotInsteadOfLongLog(t *testing.T) {
 		"short log":                  {writes: short},
 		"long log":                   {writes: long, taken: 1, installed: 1},
 		"long log, snapshot fails":   {cannotWrite: true, writes: long, failed: 1},
-		"short log after a snapshot": {hasSnapshot: true, writes: short, installed: 1},
+		"short log after a snapshot": {hasSnapshot: true, writes: short},
 		"long log after a snapshot":  {hasSnapshot: true, writes: long, taken: 1, installed: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -74,6 +74,9 @@ func TestNewMemberReceivesSnapshotInsteadOfLongLog(t *testing.T) {
 				}
 				c.put(leader, "/last", "v")
 				require.Zero(t, c.compactedThrough(0), "the leader could send the whole log")
+
+				time.Sleep(time.Minute) // raft reads the first entry for its metrics
+				require.Zero(t, leader.counters.snapshotsTaken.Load())
 
 				r := c.join(added)
 				view, err := r.Linearizable(t.Context())

@@ -96,7 +96,7 @@ type Monitor struct {
 // NewMonitor returns a monitor that has no measurements yet. Its methods are safe for concurrent use.
 func NewMonitor(cfg Config, raft Raft) *Monitor { return &Monitor{cfg: cfg, raft: raft} }
 
-// MeasureWrite runs a disk write that raft waits for, and records its duration.
+// MeasureWrite runs a disk write that replication or an election waits for, and records its duration.
 func (m *Monitor) MeasureWrite(write func() error) error { return m.disk.measure(write) }
 
 // Writing reports whether a disk write is in progress.
@@ -145,13 +145,13 @@ func (m *Monitor) overdue() time.Duration {
 	return m.disk.oldestWriteAge() - max(2*m.cfg.ElectionTimeout, followerLatencies*m.LocalLatency())
 }
 
-// ErrStalled is the reason why a leader with a hung disk stops sending heartbeats.
-var ErrStalled = errors.New("the leader's disk is not responding; a new leader must be elected")
+// ErrStalled is the reason why a member with a hung disk neither sends nor accepts heartbeats.
+var ErrStalled = errors.New("the member's disk is not responding")
 
 // CheckAppend returns an error if a write is overdue, which makes a leader stop sending heartbeats.
 //
-// A leader stores entries on raft's main goroutine but sends heartbeats from other goroutines. With a hung disk it
-// would otherwise keep suppressing elections, and block all writes (hashicorp/raft#503).
+// Heartbeats do not need the disk. A leader would otherwise keep suppressing elections, and block all writes
+// (hashicorp/raft#503).
 func (m *Monitor) CheckAppend() error {
 	if m.overdue() > 0 {
 		return ErrStalled
@@ -159,8 +159,8 @@ func (m *Monitor) CheckAppend() error {
 	return nil
 }
 
-// Stalled reports whether the disk has stopped responding. raft's main goroutine is then blocked, so the role and the
-// leader that raft reports are out of date. The member continues when the write returns.
+// Stalled reports whether the disk has stopped responding. raft's main goroutine may then be blocked, so the role and
+// the leader that raft reports can be out of date. The member continues when the write returns.
 func (m *Monitor) Stalled() bool { return m.overdue() > stallDelay }
 
 // Run measures the CPU, updates the timeouts and logs problems until ctx is done.

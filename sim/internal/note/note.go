@@ -29,6 +29,12 @@ const (
 	Identity Kind = 11
 	// Connected reports that a client agent has found a server.
 	Connected Kind = 12
+	// Synced reports the index up to which a member's log is durable.
+	Synced Kind = 13
+	// ReadArrived and ReadServed report the start and the success of a linearizable read, with a number that is unique
+	// within the process.
+	ReadArrived Kind = 14
+	ReadServed  Kind = 15
 	// State reports a summary of the kernel state every StateInterval log entries, as the log index, a space, and
 	// opaque text.
 	State Kind = 20
