@@ -129,9 +129,9 @@ func (p *process) watchHang() {
 	m := p.m
 	w := p.m.w
 	since := p.m.w.Now()
-	storing := p.storing
+	unsynced := p.unsynced
 	w.At(since+int64(replacedWithin), func() {
-		if w.leader == m && m.proc == p && p.storing == storing && m.cond.hungUntil > w.Now() && !w.slowed() &&
+		if w.leader == m && m.proc == p && p.unsynced == unsynced && m.cond.hungUntil > w.Now() && !w.slowed() &&
 			w.onlyHung(m, since) {
 			w.violate(anomaly.Unavailability, m, "%s is still the leader although its disk has been unresponsive for %v",
 				m.Name, replacedWithin)

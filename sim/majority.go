@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
@@ -39,6 +40,9 @@ func (lc *logChecker) notedStoring(p *process, text string) error {
 	}
 	lc.checkUndone(p, first)
 	p.storing = p.Now()
+	if p.unsynced == 0 || first < p.unsynced {
+		p.unsynced = first
+	}
 	lc.w.recording.addLogWrite(LogWrite{Member: p.m.Name, At: p.Now(), First: first, Last: last, Term: term})
 	if p.m == lc.w.leader {
 		lc.w.onEvent(fault.Append, p.m)
@@ -60,13 +64,32 @@ func (lc *logChecker) notedStoring(p *process, text string) error {
 	return nil
 }
 
-// checkMajority is called when an entry is first applied. It checks that a majority of the voters have stored the entry
+// notedSynced records that a member has synced its log.
+func (p *process) notedSynced(text string) error {
+	last, err := strconv.ParseUint(text, 10, 64)
+	p.unsynced = last + 1
+	return err
+}
+
+// syncedHolders returns the bit mask of the machines that may have synced an entry. A process that has exited may have
+// completed any write.
+func (lc *logChecker) syncedHolders(e logEntry) uint64 {
+	holders := lc.holders[e]
+	for _, m := range lc.w.machines {
+		if p := m.proc; p != nil && p.unsynced != 0 && p.unsynced <= e.index {
+			holders &^= 1 << m.Index
+		}
+	}
+	return holders
+}
+
+// checkMajority is called when an entry is first applied. It checks that a majority of the voters have synced the entry
 // (section 5.3 of the Raft paper). The history checkers would notice a violation only if the entry were then lost,
 // which is rare.
 func (lc *logChecker) checkMajority(p *process, e logEntry) {
-	switch ok, had := lc.configurations.stored(lc.w, lc.holders[e]); {
+	switch ok, had := lc.configurations.stored(lc.w, lc.syncedHolders(e)); {
 	case !ok:
-		lc.w.violate(anomaly.UnsafeCommit, p.m, "%s applied entry %d of term %d when only %s had stored it",
+		lc.w.violate(anomaly.UnsafeCommit, p.m, "%s applied entry %d of term %d when only %s had synced it",
 			p.m.Name, e.index, e.term, had)
 	case !lc.committedInSomeTerm(e):
 		lc.w.violate(anomaly.UnsafeCommit, p.m,
@@ -92,4 +115,43 @@ func (lc *logChecker) committedInSomeTerm(e logEntry) bool {
 		}
 	}
 	return false
+}
+
+// readArrival holds the time at which a linearizable read arrived, and the index of the committed configuration then.
+type readArrival struct {
+	at            int64
+	configuration uint64
+}
+
+// notedReadArrived records the arrival of a linearizable read.
+func (lc *logChecker) notedReadArrived(p *process, number string) {
+	if p.reads == nil {
+		p.reads = map[string]readArrival{}
+	}
+	p.reads[number] = readArrival{at: p.Now(), configuration: lc.configurations.last}
+}
+
+// checkReadConfirmed is called when a member serves a linearizable read. It checks that the member has received messages
+// from a majority of the voters, directly or through others, that were sent after the read arrived. With fewer, only clocks
+// could rule out a newer leader. The history checkers would notice a violation only if such a leader existed and had
+// committed a write, which is rare.
+func (lc *logChecker) checkReadConfirmed(p *process, arrival readArrival) {
+	if arrival.configuration != lc.configurations.last {
+		return // the read may have been confirmed by a majority of the earlier configuration
+	}
+	w := lc.w
+	heard := uint64(1) << p.m.Index
+	for pending := []*machine{p.m}; len(pending) > 0; pending = pending[1:] {
+		for _, from := range w.machines {
+			isClient := from.mayExit
+			if !isClient && heard>>from.Index&1 == 0 && w.net.Freshest(from.Index, pending[0].Index) >= arrival.at {
+				heard |= 1 << from.Index
+				pending = append(pending, from)
+			}
+		}
+	}
+	if ok, had := lc.configurations.stored(w, heard); !ok {
+		w.violate(anomaly.UnconfirmedRead, p.m, "%s served a linearizable read when only %s could have confirmed it",
+			p.m.Name, had)
+	}
 }

@@ -53,6 +53,13 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 	case note.Storing:
 		w.readClock(p.m)
 		err = w.notedStoring(p, string(b))
+	case note.Synced:
+		err = p.notedSynced(string(b))
+	case note.ReadArrived:
+		w.notedReadArrived(p, string(b))
+	case note.ReadServed:
+		w.checkReadConfirmed(p, p.reads[string(b)])
+		delete(p.reads, string(b))
 	case note.Configuration:
 		err = w.notedConfiguration(p, b)
 	case note.Table:

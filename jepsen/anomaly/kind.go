@@ -64,6 +64,7 @@ const (
 	LostVote               Kind = "lost vote"
 	InvalidElection        Kind = "invalid election"
 	UnsafeCommit           Kind = "unsafe commit"
+	UnconfirmedRead        Kind = "unconfirmed read"
 	UnsafeReconfiguration  Kind = "unsafe membership change"
 	InconsistentMembership Kind = "inconsistent membership"
 	SplitBrain             Kind = "split brain"
@@ -134,6 +135,7 @@ var guarantees = map[Kind]string{ // never iterated
 	LostVote:               "A member's latest vote must survive a restart.",
 	InvalidElection:        "Only candidates may receive votes, and a leader must be a voter that a majority elected.",
 	UnsafeCommit:           "An entry is committed only when a leader has replicated it, or a later entry, to a majority in that entry's term.",
+	UnconfirmedRead:        "A majority must confirm the leader after a linearizable read has arrived.",
 	UnsafeReconfiguration:  "Membership must change one committed step at a time, as requested, and preserve a quorum.",
 	InconsistentMembership: "The member table, the Raft configuration and the responses to changes must agree.",
 	SplitBrain:             "Servers that are configured as one cluster must form exactly that cluster.",
