@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -58,8 +59,9 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	defer audit.queue.Flush()
 
 	// Adapt the garbage collector to the resources of the process.
-	process := limits.ReadProcess()
-	usableMemory := limits.LimitHeap(process)
+	machine := limits.ReadMachine(o.DataDir)
+	limit := limits.For(machine)
+	debug.SetMemoryLimit(int64(limit.Heap))
 	memory.PaceCollector()
 
 	// Load the certificates, and prepare the networks for clients and peers.
@@ -70,7 +72,6 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 		return fmt.Errorf("agent: %w", err)
 	}
 	warnUnencrypted(&o, log)
-	limit := limits.For(process)
 	peerNetwork, err := files.peerNetwork(&o, transport.TCP(), log)
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
@@ -79,14 +80,14 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 		// Not fatal: clients may use a host that is not advertised, and the files can be replaced without a restart.
 		log.Warnf("TLS: %v", err)
 	}
-	v3Limits, serverLimits := clientLimits(&o, process, limit, log)
+	v3Limits, serverLimits := clientLimits(&o, machine, limit, log)
 
 	// Create the node and its client APIs. They are started by daemon.Run.
 	cfg := nodeConfig(&o, limits.LimitConns(peerNetwork, limit.PeerConns), log)
-	cfg.MaxRestoreBytes = limit.RestoreBytes
+	cfg.MaxRestoreBytes = limit.Capacity
 	cfg.V3Limits = v3Limits
 	cfg.Replica.Warnings = files.warnings
-	cfg.DefaultQuotaBytes = usableMemory.DefaultQuota()
+	cfg.DefaultQuotaBytes = int64(limit.Capacity)
 	n := node.New(cfg)
 	svc := &service{
 		node:         n,
@@ -95,7 +96,6 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 		audit:        audit,
 		openPeerPort: o.peerPortIsOpen(),
 		files:        files,
-		memory:       usableMemory,
 	}
 	startService(ctx, svc)
 	server := httpd.New(n, httpd.Config{
@@ -111,7 +111,7 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	})
 	background, stopBackground := context.WithCancel(context.Background())
 	defer stopBackground()
-	go memory.Guard(background, limits.CriticalMemory(process), server.Shed)
+	go memory.Guard(background, limit.Critical, server.Shed)
 	opsConfig := ops.Config{ClientMetrics: o.ClientMetrics, EtcdMetricsPort: o.EtcdMetricsPort}
 	if opsConfig.Metrics, err = metrics.Handler(n, server, metrics.Sources{Certificates: files.expiries}); err != nil {
 		return fmt.Errorf("agent: %w", err)
@@ -173,8 +173,8 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 }
 
 // clientLimits returns the limits on v3 requests and on the client ports. It warns if the process has too few resources.
-func clientLimits(o *Options, process limits.Process, limit limits.Limits, log *logs.Logger) (mvcc.Limits, httpd.Limits) {
-	if warning := limit.Warning(process); warning != "" {
+func clientLimits(o *Options, machine limits.Machine, limit limits.Limits, log *logs.Logger) (mvcc.Limits, httpd.Limits) {
+	if warning := limit.Warning(machine); warning != "" {
 		log.Warnf("%s", warning)
 	}
 	conns := limit.ClientConns
@@ -183,9 +183,9 @@ func clientLimits(o *Options, process limits.Process, limit limits.Limits, log *
 	}
 	v3, server := o.requestLimits(httpd.Limits{MaxConns: conns, MaxClientMemory: limit.BodyBytes})
 	needed := limits.MemoryForBodies(server.MaxClientMemory)
-	if server.MaxClientMemory > limit.BodyBytes && needed > process.Memory {
+	if server.MaxClientMemory > limit.BodyBytes && needed > machine.Memory {
 		log.Warnf("limits: many large requests may exhaust this node's %s of memory; give it %s, or lower --max-request-bytes and --max-txn-ops",
-			formatSize(int64(process.Memory)), formatSize(int64(needed)))
+			formatSize(int64(machine.Memory)), formatSize(int64(needed)))
 	}
 	return v3, server
 }

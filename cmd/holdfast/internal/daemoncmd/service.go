@@ -13,7 +13,6 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/dustin/go-humanize"
 
-	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node"
@@ -39,8 +38,7 @@ type service struct {
 
 	openPeerPort bool // the peer port is unauthenticated and no warning has been logged yet
 
-	memory limits.Memory
-	quota  int64 // most recently logged quota
+	quota int64 // most recently logged quota
 
 	listening atomic.Bool // the client ports are open
 	ready     bool        // readiness has been reported to the service manager
@@ -137,7 +135,7 @@ func (s *service) pollMember(m *node.Member) {
 	}
 }
 
-// logUsage logs quota changes, and warns if the quota does not fit in memory or the store is nearly full.
+// logUsage logs quota changes, and warns if the store is nearly full.
 func (s *service) logUsage(u kernel.Usage) {
 	if u.Quota == 0 { // the cluster is not initialized yet
 		return
@@ -145,11 +143,6 @@ func (s *service) logUsage(u kernel.Usage) {
 	if u.Quota != s.quota {
 		s.quota = u.Quota
 		s.log.Infof("quota: the store uses %s of %s", formatSize(u.Size), formatSize(u.Quota))
-		if u.Quota > s.memory.MaxQuota() {
-			s.log.Warnf("quota: %s is too large for this node's %s of memory, so the node may run out of memory; "+
-				"add memory, or lower --quota-backend-bytes on every member that sets it and run: holdfast quota set %dMiB",
-				formatSize(u.Quota), formatSize(int64(s.memory)), s.memory.DefaultQuota()>>20)
-		}
 	}
 
 	percentUsed := 100 * u.Size / u.Quota

@@ -3,6 +3,7 @@ package host
 import (
 	"bufio"
 	"bytes"
+	"math"
 	"net"
 	"os"
 	"runtime"
@@ -14,7 +15,6 @@ import (
 
 	"github.com/shirou/gopsutil/v4/disk"
 	"github.com/shirou/gopsutil/v4/host"
-	"github.com/shirou/gopsutil/v4/mem"
 )
 
 // Host implements bootstrap.Host for the local machine.
@@ -42,8 +42,8 @@ func (h Host) Describe(persistent, ephemeral string) bootstrap.HostInfo {
 			info.OSVersion = name
 		}
 	}
-	if memory, err := mem.VirtualMemory(); err == nil {
-		info.TotalMemory = min(memory.Total, limits.ReadProcess().Memory)
+	if memory := limits.ReadMemory(); memory != math.MaxUint64 {
+		info.TotalMemory = memory
 	}
 	if usage, err := disk.Usage(persistent); err == nil {
 		info.PersistentSize = float64(usage.Total)

@@ -1,8 +1,7 @@
-// Package limits derives a member's limits on connections and memory from the resource limits of its process.
+// Package limits derives a member's limits from the memory, disk space and file descriptors that it has.
 //
 // Regardless of client load, enough file descriptors are reserved for the log, snapshots, the ops port and peer
 // connections. The peer port has its own connection limit, because unauthenticated clients can connect to it.
 //
-// [ReadProcess] reads the process's limits, and [For] computes the limits for clients and peers. Packages httpd and
-// replica limit the resources of individual connections.
+// [ReadMachine] reads these resources, and [For] divides them.
 package limits

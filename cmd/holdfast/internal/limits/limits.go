@@ -2,90 +2,102 @@ package limits
 
 import (
 	"fmt"
-	"math"
 
 	"holdfast/httpd"
+	"holdfast/kernel"
+	"holdfast/node"
 )
 
-// Process holds the resource limits of a process.
-type Process struct {
-	Files  uint64 // maximum number of open files
-	Memory uint64 // maximum memory in bytes
-}
-
-// unknown represents a limit that is not set or cannot be read.
-const unknown = math.MaxUint64
-
-// Limits holds the resource limits for clients and peers.
+// Limits holds a member's limits on memory, disk space and connections. Sizes are in bytes.
 type Limits struct {
-	ClientConns int    // connections to the client port
-	PeerConns   int    // connections to the peer port
-	BodyBytes   uint64 // memory for large requests and responses, in bytes
-	// RestoreBytes is the maximum size of a restored state, in bytes. Zero means no limit.
-	RestoreBytes uint64
+	// Heap is Go's soft memory limit. At Critical, the process is about to run out of memory.
+	Heap, Critical uint64
+	// Capacity is the largest quota that this member can hold; see kernel.MemberSettings.
+	Capacity uint64
+	// Buffers is the memory for the log's cache, for writes that wait for the log, and for events that wait for watches.
+	Buffers uint64
+	// Watches is the memory for watches, without their connections.
+	Watches uint64
+	// BodyBytes is the memory for large requests and responses.
+	BodyBytes uint64
+	// SnapshotLog is the growth of the log that triggers a snapshot, and TrailingLog the log that is kept before one.
+	SnapshotLog, TrailingLog uint64
+
+	ClientConns int // connections to the client port
+	PeerConns   int // connections to the peer port
 }
 
 const (
+	// programBytes is the memory for the program's code and static data.
+	programBytes = 16 << 20
+	// maxMemory replaces an unknown amount of memory, and keeps the arithmetic from overflowing.
+	maxMemory = 4 * kernel.MaxQuotaBytes
+
 	// ownFiles is the number of descriptors reserved for the log, snapshots, listeners and outgoing peer connections. A
 	// member uses about 20, plus 60 for 15 peers.
 	ownFiles = 192
 	// peerFiles is the number of descriptors reserved for incoming peer connections.
 	peerFiles = 576
-	// If descriptors are scarce, clients, peers and the member itself each get 1/minFraction of them.
-	minFraction = 4
-	// connMemory is the memory budget of a connection with a small request. All connections together may use
-	// 1/connMemoryFraction of the memory.
-	connMemory         = 64 << 10
-	connMemoryFraction = 4
-	// Large requests and responses may use 1/bodyMemoryFraction of the memory. Uncollected garbage can double that
-	// amount.
-	bodyMemoryFraction = 8
-	// A restored state may use 1/restoreMemoryFraction of the memory, because the old state is still held and decoded
-	// nodes are larger than their encoding.
-	restoreMemoryFraction = 4
+	// connMemory is the memory of a connection with a small request.
+	connMemory = 64 << 10
 	// FewClients is the connection limit below which [Limits.Warning] returns a warning.
 	FewClients = 1000
 )
 
-// For computes the client and peer limits for a process with the given resource limits.
-func For(p Process) Limits {
-	// Reserve descriptors for the member itself, its peers and the operations port. Clients get the rest, as far as
-	// the memory allows.
-	minShare := p.Files / minFraction
-	peers := min(peerFiles, minShare)
-	reservedFiles := min(ownFiles, minShare) + peers + httpd.MaxOpsConns
-	clients := min(httpd.DefaultMaxConns, p.Memory/connMemoryFraction/connMemory)
-	if p.Files > reservedFiles {
-		clients = min(clients, p.Files-reservedFiles)
-	} else {
-		clients = min(clients, minShare)
-	}
-	l := Limits{
-		ClientConns: int(max(clients, 1)),
-		PeerConns:   int(max(peers, 1)),
-		BodyBytes:   max(min(httpd.DefaultMaxClientMemory, p.Memory/bodyMemoryFraction), 2*httpd.DefaultMaxBodyBytes),
-	}
-	if p.Memory != unknown {
-		l.RestoreBytes = p.Memory / restoreMemoryFraction
-	}
+// For divides the resources of a machine.
+func For(m Machine) Limits {
+	var l Limits
+
+	// An eighth of the memory is for what Go does not count, such as socket buffers and pages that await a sync.
+	memory := min(m.Memory, maxMemory)
+	l.Heap = min(m.Heap, memory-memory/8-min(programBytes, memory/4))
+	l.Critical = min(l.Heap+l.Heap/10, memory-memory/16)
+
+	// The heap has 32 parts:
+	part := l.Heap / 32
+	l.Capacity = 8 * part // keys, and the v3 history in the space that they leave
+	_ = 2 * part          // the kernel's reserves for the v2 and v3 histories, each an eighth of the quota
+	_ = 10 * part         // garbage, or a second copy of the above during a restore or the installation of a snapshot
+	l.Buffers = 1 * part
+	l.Watches = 1 * part
+	l.BodyBytes = 4 * part
+	connections := 6 * part
+
+	// The disk has 32 parts too:
+	part = m.Disk / 32
+	l.Capacity = min(l.Capacity, 4*part) // a snapshot has up to 5 parts, and the member keeps two while it writes a third
+	_ = 11 * part                        // the rest of these three snapshots
+	_ = 10 * part                        // the log, which grows by up to twice the size of a snapshot before the next one
+	l.SnapshotLog = min(node.DefaultReplicaConfig().SnapshotBytes, 2*part)
+	l.TrailingLog = min(node.DefaultReplicaConfig().TrailingBytes, 1*part)
+	_ = 4 * part // the upload of a restore
+	l.Capacity = max(l.Capacity, kernel.MinQuotaBytes)
+
+	// The member itself, its peers and its clients each get at least a quarter of the file descriptors.
+	quarter := max(m.Files/4, 1)
+	peers := min(peerFiles, quarter)
+	reserved := min(ownFiles, quarter) + peers + httpd.MaxOpsConns
+	clients := max(m.Files-min(reserved, m.Files), quarter)
+	l.PeerConns = int(peers)
+	l.ClientConns = int(max(min(clients, connections/connMemory), 1))
 	return l
 }
 
 // MemoryForBodies returns the memory that a process should have to use the given number of bytes for
 // [Limits.BodyBytes].
-func MemoryForBodies(bytes uint64) uint64 { return bytes * bodyMemoryFraction }
+func MemoryForBodies(bytes uint64) uint64 { return bytes * 10 }
 
 // Warning returns a warning if the client connection limit is below FewClients, and "" otherwise.
-func (l Limits) Warning(p Process) string {
+func (l Limits) Warning(m Machine) string {
 	if l.ClientConns >= FewClients {
 		return ""
 	}
 	text := fmt.Sprintf("limits: client connections are limited to %d:", l.ClientConns)
-	if p.Files != unknown {
-		text += fmt.Sprintf(" the open file limit is %d (ulimit -n);", p.Files)
+	if m.Files != unknown {
+		text += fmt.Sprintf(" the open file limit is %d (ulimit -n);", m.Files)
 	}
-	if p.Memory != unknown {
-		text += fmt.Sprintf(" the cgroup or ulimit memory limit is %d MiB;", p.Memory>>20)
+	if memory := min(m.Memory, m.Heap); memory != unknown {
+		text += fmt.Sprintf(" the memory limit is %d MiB;", memory>>20)
 	}
 	return text + " additional clients receive status 503 unless the limit is raised"
 }

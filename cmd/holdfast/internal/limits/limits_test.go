@@ -7,7 +7,6 @@ import (
 	"testing/fstest"
 	"time"
 
-	"holdfast/httpd"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/assert"
@@ -17,63 +16,50 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestLimitsScaleWithFilesAndMemory(t *testing.T) {
+func TestConnectionLimitsFollowFiles(t *testing.T) {
 	for _, row := range []struct {
-		files, memory uint64
-		want          Limits
-		warning       string
+		files          uint64
+		clients, peers int
+		warning        string
 	}{
-		{
-			files:  unknown,
-			memory: unknown,
-			want:   Limits{ClientConns: httpd.DefaultMaxConns, PeerConns: 576, BodyBytes: 256 << 20, RestoreBytes: 0},
-		},
-		{
-			files:  20_000,
-			memory: unknown,
-			want:   Limits{ClientConns: httpd.DefaultMaxConns, PeerConns: 576, BodyBytes: 256 << 20, RestoreBytes: 0},
-		},
-		{files: 4096, memory: unknown, want: Limits{ClientConns: 3264, PeerConns: 576, BodyBytes: 256 << 20, RestoreBytes: 0}},
-		{
-			files:   1024,
-			memory:  unknown,
-			want:    Limits{ClientConns: 512, PeerConns: 256, BodyBytes: 256 << 20, RestoreBytes: 0},
-			warning: "limits: client connections are limited to 512: the open file limit is 1024 (ulimit -n); additional clients receive status 503 unless the limit is raised",
-		},
-		{
-			files:   256,
-			memory:  unknown,
-			want:    Limits{ClientConns: 64, PeerConns: 64, BodyBytes: 256 << 20, RestoreBytes: 0},
-			warning: "limited to 64:",
-		},
-		{
-			files:   64,
-			memory:  unknown,
-			want:    Limits{ClientConns: 16, PeerConns: 16, BodyBytes: 256 << 20, RestoreBytes: 0},
-			warning: "limited to 16:",
-		},
-		{files: 0, want: Limits{ClientConns: 1, PeerConns: 1, BodyBytes: 8 << 20, RestoreBytes: 0}, warning: "limited to 1:"},
-		{files: 20_000, memory: 1 << 30, want: Limits{ClientConns: 4096, PeerConns: 576, BodyBytes: 128 << 20, RestoreBytes: 256 << 20}},
-		{
-			files:   unknown,
-			memory:  64 << 20,
-			want:    Limits{ClientConns: 256, PeerConns: 576, BodyBytes: 8 << 20, RestoreBytes: 16 << 20},
-			warning: "limits: client connections are limited to 256: the cgroup or ulimit memory limit is 64 MiB; additional",
-		},
+		{files: 100_000, clients: 99_168, peers: 576},
+		{files: 4096, clients: 3264, peers: 576},
+		{files: 1024, clients: 512, peers: 256, warning: "limited to 512: the open file limit is 1024 (ulimit -n); additional"},
+		{files: 256, clients: 64, peers: 64, warning: "limited to 64:"},
+		{files: 64, clients: 16, peers: 16, warning: "limited to 16:"},
+		{files: 0, clients: 1, peers: 1, warning: "limited to 1:"},
 	} {
-		process := Process{Files: row.files, Memory: row.memory}
-		got := For(process)
-		assert.Equal(t, row.want, got, process)
-		if row.warning == "" {
-			assert.Empty(t, got.Warning(process), process)
-		}
-		assert.Contains(t, got.Warning(process), row.warning, process)
-		if row.files >= 256 && row.files != unknown {
-			assert.LessOrEqual(t, got.ClientConns+got.PeerConns+httpd.MaxOpsConns+64, int(row.files),
-				"enough is left for the member")
-		}
+		machine := Machine{Files: row.files, Memory: unknown, Heap: unknown, Disk: unknown}
+		got := For(machine)
+		assert.Equal(t, row.clients, got.ClientConns, row.files)
+		assert.Equal(t, row.peers, got.PeerConns, row.files)
+		assert.Equal(t, row.warning == "", got.Warning(machine) == "", row.files)
+		assert.Contains(t, got.Warning(machine), row.warning)
 	}
-	assert.GreaterOrEqual(t, ReadProcess().Files, uint64(64))
+}
+
+func TestCapacityFollowsMemoryAndDisk(t *testing.T) {
+	const mib, gib = 1 << 20, 1 << 30
+	for _, row := range []struct{ memory, heap, disk, capacity uint64 }{
+		{memory: 128 * mib, heap: unknown, disk: 100 * gib, capacity: 24 * mib},
+		{memory: 512 * mib, heap: unknown, disk: 100 * gib, capacity: 108 * mib},
+		{memory: 4 * gib, heap: unknown, disk: 100 * gib, capacity: 892 * mib},
+		{memory: 64 * gib, heap: unknown, disk: unknown, capacity: 14*gib - 4*mib},
+		{memory: 64 * gib, heap: 400 * mib, disk: 100 * gib, capacity: 100 * mib},
+		{memory: 64 * gib, heap: unknown, disk: 8 * gib, capacity: gib},
+	} {
+		got := For(Machine{Files: unknown, Memory: row.memory, Heap: row.heap, Disk: row.disk})
+		assert.Equal(t, row.capacity, got.Capacity, row)
+		assert.Less(t, got.Heap, got.Critical, row)
+		assert.Less(t, got.Critical, row.memory, row)
+	}
+}
+
+func TestMachineIsReadBeforeDataDirectoryExists(t *testing.T) {
+	machine := ReadMachine(t.TempDir() + "/missing/data")
+	assert.GreaterOrEqual(t, machine.Files, uint64(64))
+	assert.Less(t, machine.Memory, uint64(unknown))
+	assert.Less(t, machine.Disk, uint64(unknown))
 }
 
 func TestMemoryLimitIsReadFromCgroup(t *testing.T) {
