@@ -44,9 +44,8 @@ snapshot-retain: 24
 #client-crl-file: /etc/holdfast/ca.crl
 #peer-crl-file: /etc/holdfast/ca.crl
 
-# Maximum size of the store. It never lowers the quota of an existing cluster; to do that,
-# lower it on every member and run "holdfast quota set". A larger value here raises the
-# quota again at the next restart. Each member needs memory equal to four times the quota.
+# Maximum size of the store. By default, and at most, it is what the smallest member can
+# hold: about a fifth of its memory. Use the same value on all members.
 #quota-backend-bytes: 2GiB
 
 # Raft timing in milliseconds. Increase both values on a high-latency network.

@@ -61,6 +61,7 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 		s.scanned = 0
 		// Every batch ends with the housekeeping that depends on cluster time.
 		s.expireLeasesAndLogins()
+		s.updateSettings()
 		out.CompactedEarly = s.compactHistory()
 		out.Trimmed = s.v3.Keys.Trim()
 		// Hand over the events that the commands have collected in s.

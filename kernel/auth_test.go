@@ -160,7 +160,6 @@ func TestPrivilegedCommandWithStaleAuthRevisionIsRejected(t *testing.T) {
 	member := Member{ID: 9, PeerURLs: []string{"http://n9:2380"}}
 	for _, c := range []Privileged{
 		&SetQuota{},
-		&SetHistoryEvents{},
 		&AddMember{Member: member},
 		&UpdateMember{ID: member.ID, PeerURLs: member.PeerURLs},
 		&RemoveMember{ID: member.ID},

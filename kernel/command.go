@@ -44,12 +44,11 @@ const (
 	opRemoveMember      opcode = 0x0204
 	opSetLabel          opcode = 0x0205
 	opSetClusterVersion opcode = 0x0206
-	opSetHistoryEvents  opcode = 0x0207
+	opPublishSettings   opcode = 0x0207
 	opSetQuota          opcode = 0x0208
 	opRaiseFeatureLevel opcode = 0x0209
 	opAddLearner        opcode = 0x020a
 	opPromoteMember     opcode = 0x020b
-	opSetRetention      opcode = 0x020c
 
 	opReplaceAccess opcode = 0x0301
 	opSetSecret     opcode = 0x0302
@@ -79,9 +78,8 @@ var newCommand = map[opcode]func() Command{
 	opRemoveMember:      func() Command { return new(RemoveMember) },
 	opSetLabel:          func() Command { return new(SetLabel) },
 	opSetClusterVersion: func() Command { return new(SetClusterVersion) },
-	opSetHistoryEvents:  func() Command { return new(SetHistoryEvents) },
+	opPublishSettings:   func() Command { return new(PublishSettings) },
 	opSetQuota:          func() Command { return new(SetQuota) },
-	opSetRetention:      func() Command { return new(SetRetention) },
 	opRaiseFeatureLevel: func() Command { return new(RaiseFeatureLevel) },
 	opReplaceAccess:     func() Command { return new(ReplaceAccess) },
 	opSetSecret:         func() Command { return new(SetSecret) },

@@ -168,24 +168,26 @@ func formatSnapshot(t *testing.T) string {
 	l.session = exampleSession
 	l.elapsed = 300
 	l.must(&AddMember{Member: exampleMember})
-	l.resize(1)
+	l.must(&PublishSettings{ID: exampleMember.ID, CapacityBytes: 2048, QuotaBytes: 1024, HistoryEvents: 1})
 	l.must(set("/d/k", "v"))
 	records := []field{
-		{name: "record of 41 bytes: S, applied log index 4, store index 2", bytes: "\x29S\x04\x02"},
+		{name: "record of 43 bytes: S, applied log index 4, store index 2", bytes: "\x2bS\x04\x02"},
 		{name: "history hash", bytes: string(binary.BigEndian.AppendUint64(nil, l.s.HistoryHash()))},
 		{name: "session: term 3, restore count 0", bytes: "\x03\x00"},
 		{name: "cluster time 300 ns, opened at 0", bytes: "\xac\x02\x00"},
 		{name: "wall clock there, 1,000 ns", bytes: "\xd0\x0f"},
 		{name: "event history for 1 event", bytes: "\x01"},
 		{name: "last UID 1", bytes: "\x01"},
-		{name: "no quota", bytes: "\x00"},
-		{name: "default retention: no time, no revisions", bytes: "\x00\x00"},
+		{name: "quota 1,024, no override, capacity 2,048", bytes: "\x80\x08\x00\x80\x10"},
 		{name: "feature level 0", bytes: "\x00"},
 		{name: "no lineage", bytes: string(make([]byte, 16))},
 		{name: "no cluster version", bytes: "\x00"},
 		{name: "record of 29 bytes: M, id", bytes: "\x1dM\x8e\x9e\x05\xc5\x21\x64\x69\x4d"},
 		{name: "UID 1, name n1", bytes: "\x01\x02n1"},
 		{name: "one peer URL, no client URLs", bytes: "\x01\x0dhttp://a:2380\x00"},
+		{name: "record of 18 bytes: C, id", bytes: "\x12C\x8e\x9e\x05\xc5\x21\x64\x69\x4d"},
+		{name: "capacity 2,048, quota 1,024, 1 event", bytes: "\x80\x10\x80\x08\x01"},
+		{name: "default retention, no removal, no schedule", bytes: "\x00\x00\x00\x00"},
 		{name: "record of 8 bytes: N, directory, /d, no value, created 2, modified 2", bytes: "\x08N\x01\x02/d\x00\x02\x02"},
 		{name: "record of 11 bytes: N, no flags, /d/k, value v, created 2, modified 2", bytes: "\x0bN\x00\x04/d/k\x01v\x02\x02"},
 		{name: "record of 18 bytes: E, set, a node, index 2", bytes: "\x12E\x01\x01\x02"},
@@ -201,7 +203,7 @@ func formatSnapshot(t *testing.T) string {
 	sum := crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli))
 	return example(t, snapshotBytes(t, l.s), append([]field{
 		{name: "magic", bytes: "HOLDFAST"},
-		{name: "version 4", bytes: "\x04"},
+		{name: "version 5", bytes: "\x05"},
 		{name: fmt.Sprintf("block of %d bytes", len(body)), bytes: string(binary.BigEndian.AppendUint32(nil, uint32(len(body))))},
 		{name: "CRC-32C of them", bytes: string(binary.BigEndian.AppendUint32(nil, sum))},
 	}, records...))

@@ -10,8 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// resize changes the length of the event history, without the member that would publish it.
 func (l *leader) resize(n int) {
-	require.Nil(l.t, l.do(&SetHistoryEvents{Events: n}).Err)
+	l.s.settings.HistoryEvents = n
+	l.s.history.SetLimits(l.s.settings.historyLimits())
 }
 
 func (l *leader) sets(n int) {

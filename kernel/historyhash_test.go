@@ -126,5 +126,5 @@ func TestStateHashCoversOnlyVisibleState(t *testing.T) {
 	b.must(set("/x", "1"))
 	assert.NotEqual(t, before, hash(b), "indices count")
 	a.resize(5)
-	assert.NotEqual(t, before, hash(a), "settings count")
+	assert.Equal(t, before, hash(a), "a restore does not change the settings")
 }

@@ -25,12 +25,13 @@ type Member struct {
 	Learner bool
 }
 
-// memberTable holds the members and their labels. Views share its slices, so they are never modified in place.
+// memberTable holds the members, their labels and their settings. Views share its slices, so they are never modified in place.
 type memberTable struct {
-	members []Member // ordered by ID
-	removed []uint64 // IDs, oldest first
-	lastUID uint64
-	labels  []Label // ordered by member and name
+	members  []Member // ordered by ID
+	removed  []uint64 // IDs, oldest first
+	lastUID  uint64
+	labels   []Label          // ordered by member and name
+	settings []MemberSettings // ordered by ID
 }
 
 func (t *memberTable) find(id uint64) (int, bool) {
@@ -74,7 +75,7 @@ func (t *memberTable) update(id uint64, change func(*Member)) *Error {
 	return nil
 }
 
-// remove removes a member and its labels, and remembers its ID among the last MaxRemovedMembers removed ones.
+// remove removes a member with its labels and settings, and remembers its ID among the last MaxRemovedMembers removed ones.
 func (t *memberTable) remove(id uint64) *Error {
 	i, ok := t.find(id)
 	if !ok {
@@ -82,6 +83,7 @@ func (t *memberTable) remove(id uint64) *Error {
 	}
 	t.members = slices.Delete(slices.Clone(t.members), i, i+1)
 	t.labels = slices.DeleteFunc(slices.Clone(t.labels), func(l Label) bool { return l.Member == id })
+	t.settings = slices.DeleteFunc(slices.Clone(t.settings), func(m MemberSettings) bool { return m.ID == id })
 	// The ID must not be added again: a member with an old ID and an empty log could vote twice in one term.
 	excess := max(0, len(t.removed)+1-MaxRemovedMembers)
 	t.removed = append(slices.Clip(t.removed[excess:]), id)

@@ -83,20 +83,6 @@ func TestClusterVersionSurvivesSnapshot(t *testing.T) {
 	assert.Equal(t, "3.4.0", restored(t, snapshotBytes(t, l.s)).ClusterVersion())
 }
 
-// TestChangingSettingDoesNotAdvanceStoreIndex: a setting makes no event and does not increment the store index.
-func TestChangingSettingDoesNotAdvanceStoreIndex(t *testing.T) {
-	l := newLeader(t)
-	l.must(set("/a", ""))
-	assert.Equal(t, Result{}, l.do(&SetHistoryEvents{Events: 2}))
-	assert.Equal(t, Settings{HistoryEvents: 2}, l.s.Settings())
-	assert.Equal(t, tree.Index(1), l.s.Index())
-	for _, n := range []int{-1, 0, MaxHistoryEvents + 1} {
-		assert.Equal(t, Result{Err: &Error{Code: CodeInvalidField, Cause: "history-events: 1 to 1048576", Index: 1}},
-			l.do(&SetHistoryEvents{Events: n}))
-	}
-	assert.Equal(t, 2, l.s.Settings().HistoryEvents)
-}
-
 // A learner remains one in a snapshot, until it is promoted or becomes the only member in a recovery.
 func TestLearnerStaysLearnerUntilPromoted(t *testing.T) {
 	l := settled(t)

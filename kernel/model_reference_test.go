@@ -58,10 +58,6 @@ func (m *naive) apply(c Command) (Result, []*tree.Event) {
 	switch c := c.(type) {
 	case *Expire:
 		return Result{}, m.expire()
-	case *SetHistoryEvents:
-		m.historyEvents = c.Events
-		m.trim()
-		return Result{}, nil
 	case *KeyCommand:
 		code, cause = m.applyKey(*c, &e)
 	case *AddMember:

@@ -15,11 +15,10 @@ import (
 
 // archived is a snapshot with what the naive model had then.
 type archived struct {
-	snapshot      []byte
-	nodes         map[string]tree.Node
-	index         tree.Index
-	now           clustertime.Time
-	historyEvents int
+	snapshot []byte
+	nodes    map[string]tree.Node
+	index    tree.Index
+	now      clustertime.Time
 }
 
 // Archive saves a snapshot, to be restored later.
@@ -30,11 +29,10 @@ func (x *machine) Archive(t *rapid.T) {
 	_, err := sn.WriteTo(&b)
 	require.NoError(t, err)
 	x.archives = append(x.archives, archived{
-		snapshot:      b.Bytes(),
-		nodes:         maps.Clone(x.m.nodes),
-		index:         x.m.index,
-		now:           x.m.now,
-		historyEvents: x.m.historyEvents,
+		snapshot: b.Bytes(),
+		nodes:    maps.Clone(x.m.nodes),
+		index:    x.m.index,
+		now:      x.m.now,
 	})
 }
 
@@ -114,7 +112,6 @@ func (m *naive) restoreAll(a archived) {
 	m.nodes = maps.Clone(a.nodes)
 	m.now = a.now
 	m.base = a.now
-	m.historyEvents = a.historyEvents
 	m.session = ClockSession{ArchiveRestores: m.session.ArchiveRestores + 1}
 	m.index = max(m.index, a.index) + 1
 	m.recent = nil

@@ -151,10 +151,9 @@ func (x *machine) Open(t *rapid.T) {
 
 // Resize changes the capacity of the event history.
 func (x *machine) Resize(t *rapid.T) {
-	c := &SetHistoryEvents{Events: rapid.SampledFrom([]int{1, 2, 7, 20, 100}).Draw(t, "events")}
-	x.m.pass(x.l.session, x.l.elapsed)
-	x.m.apply(c)
-	require.Equal(t, Result{}, x.l.do(c))
+	x.m.historyEvents = rapid.SampledFrom([]int{1, 2, 7, 20, 100}).Draw(t, "events")
+	x.m.trim()
+	x.l.resize(x.m.historyEvents)
 	*x.operations++
 	x.changed = true
 }

@@ -51,7 +51,7 @@ func TestLogPreviewMatchesAppliedState(t *testing.T) {
 			},
 			&SetClusterVersion{Version: "3.4.0"},
 		},
-		{&SetHistoryEvents{Events: 7}, &UpdateMember{ID: member(3, "moved").ID, PeerURLs: member(3, "moved").PeerURLs}, &Expire{}},
+		{&SetQuota{}, &UpdateMember{ID: member(3, "moved").ID, PeerURLs: member(3, "moved").PeerURLs}, &Expire{}},
 		{NewReplaceAccess(someAccess())},
 		restoredAccess(t),
 		{&RemoveMember{ID: member(1, "").ID}, &AddMember{Member: member(4, "d")}},

@@ -88,8 +88,7 @@ func TestSetQuotaIsValidatedAndAuthorized(t *testing.T) {
 	l := newLeader(t)
 	assert.NotNil(t, l.do(&SetQuota{Bytes: MinQuotaBytes - 1}).Err)
 	assert.NotNil(t, l.do(&SetQuota{Bytes: MaxQuotaBytes + 1}).Err)
-	l.must(&SetQuota{Bytes: 2000, IfUnset: true})
-	l.must(&SetQuota{Bytes: 3000, IfUnset: true})
+	l.must(&SetQuota{Bytes: 2000})
 	assert.EqualValues(t, 2000, l.s.Usage().Quota)
 
 	l.must(NewReplaceAccess((&access.Access{Enabled: true, Users: []access.User{{Name: access.RootName}}, Roles: []access.Role{{Name: access.GuestRole}}})))
@@ -101,13 +100,13 @@ func TestSetQuotaIsValidatedAndAuthorized(t *testing.T) {
 
 // Overwriting one large key does not grow the store, so only its own limit bounds the history.
 func TestHistoryIsLimitedInBytes(t *testing.T) {
-	l := leaderWithQuota(t, 8*MinHistoryBytes)
+	l := leaderWithQuota(t, 128<<20)
 	for range 12 {
 		l.must(set("/k", strings.Repeat("v", tree.MaxValueBytes)))
 	}
-	assert.Equal(t, 7, l.s.Sizes().Events, "a quarter of the quota")
+	assert.Equal(t, 7, l.s.Sizes().Events, "an eighth of the quota")
 	l.must(&SetQuota{Bytes: 2 * tree.MaxValueBytes})
-	assert.Equal(t, 3, l.s.Sizes().Events, "the minimum")
+	assert.Equal(t, 1, l.s.Sizes().Events, "the minimum")
 	assert.Equal(t, CodeEventCleared, l.s.Replay(9, nil).Code)
 	assert.Equal(t, l.s.Sizes(), restored(t, snapshotBytes(t, l.s)).Sizes())
 }

@@ -215,8 +215,6 @@ type Swap struct {
 	// no v2 nodes.
 	MinIndex    tree.Index
 	MinRevision tree.Index
-	// HistoryEvents is the source's Settings.HistoryEvents. It is ignored for a table.
-	HistoryEvents int
 	// Chunks and Sum are the number of chunks and their checksum. A Stager computes them.
 	Chunks uint64
 	Sum    [sha256.Size]byte
@@ -247,19 +245,15 @@ func (r *CommitRestore) fields(c *codec) {
 	number(c, &swap.MinIndex)
 	number(c, &swap.MinRevision)
 	number(c, &swap.Now)
-	number(c, &swap.HistoryEvents)
 	number(c, &swap.Chunks)
 	c.array(swap.Sum[:])
 }
 
 // invalidReason returns why the staged data cannot be committed as w specifies, or "".
 func (w *Swap) invalidReason(st *staging) string {
-	historyOutOfRange := w.HistoryEvents < MinHistoryEvents || w.HistoryEvents > MaxHistoryEvents
 	switch {
 	case w.Now < 0 || w.Now > clustertime.Max:
 		return "cluster time out of range"
-	case w.wholeStore() && historyOutOfRange:
-		return "event history capacity out of range"
 	case !w.wholeStore() && !validTable(w.Table):
 		return "invalid table name"
 	case w.Chunks != st.chunks || w.Sum != st.sum:
@@ -331,7 +325,6 @@ func (st *staging) replaceStore(s *State, swap *Swap) Result {
 		s.access = s.access.Successor(*st.access)
 	}
 	s.updateOtherSize()
-	s.settings.HistoryEvents = swap.HistoryEvents // the quota is not restored, because it depends on this cluster's memory
 
 	// Logins are not restored. Move their deadlines along with the clock, so that they keep their remaining time.
 	s.logins.Shift(swap.Now - s.clock.now)
@@ -399,12 +392,11 @@ func (s *Stager) Snapshot(r io.Reader) (Swap, error) {
 		return Swap{}, fmt.Errorf("restore: %w", err)
 	}
 	return Swap{
-		Index:         l.s.index,
-		Now:           l.s.clock.now,
-		Origin:        l.s.lineage,
-		SavedAt:       l.s.clock.unixMicro(),
-		Revision:      l.v3.Keys.Revision(),
-		HistoryEvents: l.s.settings.HistoryEvents,
+		Index:    l.s.index,
+		Now:      l.s.clock.now,
+		Origin:   l.s.lineage,
+		SavedAt:  l.s.clock.unixMicro(),
+		Revision: l.v3.Keys.Revision(),
 	}, nil
 }
 

@@ -83,7 +83,6 @@ func TestRestoreRejectsInvalidCommands(t *testing.T) {
 		return &StageChunk{RestoreID: id, Number: number, Records: value}
 	}
 	swap := func(w Swap) Command {
-		w.HistoryEvents = 10
 		return &CommitRestore{RestoreID: "r", Swap: w}
 	}
 	sum := nextSum([32]byte{}, []byte(good))
@@ -121,12 +120,6 @@ func TestRestoreRejectsInvalidCommands(t *testing.T) {
 			cause: "/a is not in table b",
 		},
 		{name: "a negative time", last: swap(Swap{Chunks: 1, Sum: sum, Index: 1, Now: -1}), code: CodeInvalidField, cause: "cluster time"},
-		{
-			name:  "no history capacity",
-			last:  &CommitRestore{RestoreID: "r", Swap: Swap{Chunks: 1, Sum: sum, Index: 1}},
-			code:  CodeInvalidField,
-			cause: "capacity",
-		},
 		{name: "a swap without chunks", last: &CommitRestore{RestoreID: "other"}, code: CodeRestoreEnded, cause: "other"},
 		{name: "another restore is given up", last: &AbortRestore{RestoreID: "other"}, code: CodeRestoreEnded, cause: "other"},
 	} {

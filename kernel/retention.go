@@ -10,10 +10,10 @@ import (
 
 // Retention specifies how much of the v3 history the cluster keeps. A revision is compacted once it is covered by
 // neither field. The zero value keeps DefaultRetention, and older revisions too while the history is within its
-// reserve: an eighth of the quota.
+// reserve and within 256 MiB.
 //
-// The history may use its reserve, and the part of the quota that the store leaves free. Beyond that, it is compacted
-// early, regardless of the retention.
+// The history may use its reserve, which is an eighth of the quota, and the part of the quota that the store leaves
+// free. Beyond that, it is compacted early, regardless of the retention.
 type Retention struct {
 	// Time is how long a revision remains readable after a later one was created.
 	Time clustertime.Time
@@ -37,44 +37,35 @@ func (r Retention) valid() bool {
 	return r.Time >= 0 && r.Time <= clustertime.Max && r.Revisions >= 0
 }
 
-// SetRetention sets Settings.Retention. Its fields must not be negative.
-type SetRetention struct {
-	Authorization
-	Retention Retention
-}
-
-func (*SetRetention) opcode() opcode { return opSetRetention }
-
-func (r *SetRetention) fields(c *codec) {
-	number(c, &r.AccessRevision)
-	number(c, &r.Retention.Time)
-	number(c, &r.Retention.Revisions)
-	c.require(r.Retention.valid(), "retention out of range")
-}
-
-func (r *SetRetention) apply(s *State) Result {
-	s.settings.Retention = r.Retention
-	return Result{}
-}
-
-// v3HistoryReserve returns the size that the v3 history may have even if the store is full.
-func (s *State) v3HistoryReserve() int64 {
-	return max(cmp.Or(s.settings.QuotaBytes, DefaultQuotaBytes)/v3HistoryDivisor, minV3HistoryReserve)
+// v3HistoryReserve returns the size that the v3 history may have even if the store has reached a quota.
+func v3HistoryReserve(quota int64) int64 {
+	return max(cmp.Or(quota, DefaultQuotaBytes)/v3HistoryDivisor, minV3HistoryReserve)
 }
 
 // v3HistoryLimit returns the size beyond which the v3 history is compacted early.
-func (s *State) v3HistoryLimit() int64 {
-	usage := s.Usage()
-	return s.v3HistoryReserve() + max(usage.Quota-usage.Size, 0)
+func v3HistoryLimit(usage Usage) int64 {
+	return v3HistoryReserve(usage.Quota) + max(usage.Quota-usage.Size, 0)
 }
 
-// oldestRetained returns the oldest revision that the retention covers at a cluster time.
+// oldestRetained returns the oldest revision that the retention of any member covers at a cluster time.
 func (s *State) oldestRetained(history *mvcc.History, now clustertime.Time) int64 {
-	retention := s.settings.Retention
-	if retention != (Retention{}) {
-		return min(history.RevisionAt(int64(now-retention.Time)), history.Revision-retention.Revisions)
+	oldest := history.Revision
+	keepsDefault := len(s.cluster.settings) == 0
+	// The default retention also keeps older revisions, but not so many that they make any member too small.
+	quota := min(s.settings.QuotaBytes, DefaultQuotaBytes)
+	for i := range s.cluster.settings {
+		m := &s.cluster.settings[i]
+		quota = min(quota, m.CapacityBytes)
+		if m.Retention == (Retention{}) {
+			keepsDefault = true
+			continue
+		}
+		oldest = min(oldest, history.RevisionAt(int64(now-m.Retention.Time)), history.Revision-m.Retention.Revisions)
 	}
-	return min(history.RevisionAt(int64(now-DefaultRetention)), history.OldestWithin(s.v3HistoryReserve()))
+	if keepsDefault {
+		oldest = min(oldest, history.RevisionAt(int64(now-DefaultRetention)), history.OldestWithin(v3HistoryReserve(quota)))
+	}
+	return oldest
 }
 
 // CompactionDue reports whether an entry would compact the v3 history after this much more cluster time has passed, or
@@ -94,7 +85,7 @@ func isCompactable(history *mvcc.History, revision int64) bool {
 func (s *State) compactHistory() (early bool) {
 	history := s.v3.Keys.History()
 	oldestRetained := s.oldestRetained(&history, s.clock.now)
-	oldestFitting := history.OldestWithin(s.v3HistoryLimit())
+	oldestFitting := history.OldestWithin(v3HistoryLimit(s.Usage()))
 	revision := max(oldestRetained, oldestFitting)
 	if !isCompactable(&history, revision) {
 		return false

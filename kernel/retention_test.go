@@ -15,7 +15,7 @@ import (
 
 // Each case overwrites one key once a minute, which creates the revisions 2 to 31.
 func TestHistoryIsCompactedByRetentionAndLimit(t *testing.T) {
-	const mib, minute = 1 << 20, 60 * clustertime.Second
+	const minute = 60 * clustertime.Second
 	for name, c := range map[string]struct {
 		retention  Retention
 		quota      int64
@@ -25,17 +25,16 @@ func TestHistoryIsCompactedByRetentionAndLimit(t *testing.T) {
 	}{
 		"default, within the reserve":  {quota: 64 * mib, valueBytes: 10, compacted: 0},
 		"default, beyond the reserve":  {quota: 64 * mib, valueBytes: mib, compacted: 21},
-		"default, little free space":   {quota: 2 * mib, valueBytes: mib, compacted: 24, early: true},
+		"default, little free space":   {quota: 2 * mib, valueBytes: mib, compacted: 30, early: true},
 		"periodic":                     {retention: Retention{Time: 3 * minute}, quota: 64 * mib, valueBytes: 10, compacted: 28},
 		"periodic, beyond the reserve": {retention: Retention{Time: 60 * minute}, quota: 64 * mib, valueBytes: mib, compacted: 0},
-		"periodic, beyond the limit":   {retention: Retention{Time: 60 * minute}, quota: 8 * mib, valueBytes: mib, compacted: 18, early: true},
+		"periodic, beyond the limit":   {retention: Retention{Time: 60 * minute}, quota: 8 * mib, valueBytes: mib, compacted: 24, early: true},
 		"revisions":                    {retention: Retention{Time: minute, Revisions: 20}, quota: 64 * mib, valueBytes: 10, compacted: 11},
 		"recent revisions":             {retention: Retention{Time: 5 * minute, Revisions: 1}, quota: 64 * mib, valueBytes: 10, compacted: 26},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLeader(t)
-			l.must(&SetQuota{Bytes: c.quota})
-			l.must(&SetRetention{Retention: c.retention})
+			l.publish(MemberSettings{ID: 1, QuotaBytes: c.quota, Retention: c.retention})
 			var last EntryResult
 			for i := range 30 {
 				l.advance(minute)
@@ -57,7 +56,7 @@ func TestHistoryIsCompactedByRetentionAndLimit(t *testing.T) {
 func TestIdleStoreReportsWhenCompactionIsDue(t *testing.T) {
 	const retention = 60 * clustertime.Second
 	l := newLeader(t)
-	l.must(&SetRetention{Retention: Retention{Time: retention}})
+	l.publish(MemberSettings{ID: 1, Retention: Retention{Time: retention}})
 	assert.False(t, l.s.CompactionDue(retention), "an empty store")
 	l.v3(put("k", "1", 0), put("k", "2", 0))
 	assert.False(t, l.s.CompactionDue(retention-1))

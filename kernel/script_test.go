@@ -161,6 +161,8 @@ func (p *player) run(verb string, w *words) {
 		p.l.index = p.l.s.AppliedIndex()
 		p.print("log index %d, store index %d, same bytes: %t",
 			p.l.index, p.l.s.Index(), bytes.Equal(p.snapshot, snapshotBytes(p.t, p.l.s)))
+	case "history-events":
+		p.l.resize(int(p.number(p.arg(w, 0))))
 	case "hash":
 		p.print("log index %d, store index %d, history %016x, state %.16s",
 			s.AppliedIndex(), s.Index(), s.HistoryHash(), s.Snapshot().StateHash())
@@ -188,8 +190,6 @@ func (p *player) command(verb string, w *words) (Command, bool) {
 		return &SetClusterVersion{Version: p.arg(w, 0)}, true
 	case "expire":
 		return &Expire{}, true
-	case "history-events":
-		return &SetHistoryEvents{Events: int(p.number(p.arg(w, 0)))}, true
 	case "member":
 		return p.member(w), true
 	}

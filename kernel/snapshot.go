@@ -21,7 +21,7 @@ import (
 // docs/internals/formats.md describes the format.
 const (
 	snapshotMagic      = "HOLDFAST"
-	snapshotVersion    = 4 // lower versions were used by development builds only
+	snapshotVersion    = 5 // lower versions were used by development builds only
 	snapshotBlockBytes = 64 << 10
 	// firstBlockBytes is the initial capacity of the block buffer, which is enough for a small store.
 	firstBlockBytes = 4 << 10
@@ -35,6 +35,7 @@ const (
 	recordMember       = 'M'
 	recordRemoved      = 'R'
 	recordLabel        = 'L'
+	recordSettings     = 'C'
 	recordAccess       = 'A'
 	recordLogin        = 'U'
 	recordSecret       = 'K'
@@ -52,24 +53,25 @@ const (
 
 // recordOrder lists the kinds of records in the order of a snapshot. Those in singleRecords occur at most once.
 const (
-	recordOrder   = "SMRLAUKNVEJTBHGWZ"
+	recordOrder   = "SMRLCAUKNVEJTBHGWZ"
 	singleRecords = "SAJTBZ"
 )
 
 // Snapshot is a point-in-time copy of a state. It can be serialized while the state continues to change.
 type Snapshot struct {
-	tree    tree.Tree
-	v3      V3
-	events  []*tree.Event
-	members []Member
-	removed []uint64
-	labels  []Label
-	secrets []Secret
-	access  *access.Access
-	logins  *access.Logins
-	head    []byte // the encoded state record
-	job     []byte // the encoded record of the last job, if any
-	restore []byte // the encoded restore record, if any
+	tree     tree.Tree
+	v3       V3
+	events   []*tree.Event
+	members  []Member
+	removed  []uint64
+	labels   []Label
+	settings []MemberSettings
+	secrets  []Secret
+	access   *access.Access
+	logins   *access.Logins
+	head     []byte // the encoded state record
+	job      []byte // the encoded record of the last job, if any
+	restore  []byte // the encoded restore record, if any
 
 	stagedNodes   *tree.Tree // nil unless a restore is in progress
 	stagedSecrets []Secret
@@ -78,7 +80,6 @@ type Snapshot struct {
 
 	appliedIndex LogIndex
 	index        tree.Index
-	settings     Settings
 }
 
 // Snapshot returns a copy of the state in O(1). Nodes are shared copy-on-write.
@@ -94,7 +95,7 @@ func (s *State) Snapshot() *Snapshot {
 		head:         s.appendStateRecord(nil),
 		appliedIndex: s.appliedIndex,
 		index:        s.index,
-		settings:     s.settings,
+		settings:     s.cluster.settings,
 		job:          s.job.appendJob(nil),
 		restore:      appendRestore(nil, &s.swapped, s.staging),
 		v3:           s.v3.view(),
@@ -192,8 +193,7 @@ func (s *State) appendStateRecord(b []byte) []byte {
 	b = binary.AppendVarint(b, s.clock.wall)
 	b = binary.AppendUvarint(b, uint64(s.settings.HistoryEvents))
 	b = binary.AppendUvarint(b, s.cluster.lastUID)
-	b = binary.AppendUvarint(b, uint64(s.settings.QuotaBytes))
-	b = appendNumbers(b, int64(s.settings.Retention.Time), s.settings.Retention.Revisions)
+	b = appendNumbers(b, s.settings.QuotaBytes, s.settings.QuotaOverride, s.settings.CapacityBytes)
 	b = binary.AppendUvarint(b, uint64(s.level))
 	b = append(b, s.lineage[:]...)
 	return wire.AppendString(b, s.version)
@@ -292,7 +292,7 @@ func (sn *Snapshot) records(visitRecord func([]byte), visitNode func(*tree.Node)
 	visitRecord(appendEnd(buf[:0], counts))
 }
 
-// clusterRecords calls visit for the records of the members, labels, users and roles, logins and secrets.
+// clusterRecords calls visit for the records of the members, their labels and settings, users and roles, logins and secrets.
 func (sn *Snapshot) clusterRecords(visit func(record []byte)) {
 	for i := range sn.members {
 		visit(appendMember([]byte{recordMember}, &sn.members[i]))
@@ -304,6 +304,10 @@ func (sn *Snapshot) clusterRecords(visit func(record []byte)) {
 	}
 	for i := range sn.labels {
 		buf = appendLabel(append(buf[:0], recordLabel), &sn.labels[i])
+		visit(buf)
+	}
+	for _, settings := range sn.settings {
+		buf = codec{out: append(buf[:0], recordSettings)}.run(new(PublishSettings(settings))).out
 		visit(buf)
 	}
 
@@ -382,13 +386,12 @@ func appendEnd(b []byte, end endRecord) []byte {
 	return b
 }
 
-// StateHash returns a hexadecimal SHA-256 of the data that clients can see: the nodes, the event history capacity, the
+// StateHash returns a hexadecimal SHA-256 of the data that clients can see: the nodes, the
 // v3 keys and leases, the secrets, and the users and roles. It excludes the log, the events, the v3 revision, the
 // stamps and the members, so a cluster that was restored from another one has the same hash.
 func (sn *Snapshot) StateHash() string {
 	hash := sha256.New()
-	buf := binary.AppendUvarint(nil, uint64(sn.settings.HistoryEvents))
-	hash.Write(buf)
+	var buf []byte
 	sn.tree.Scan(func(_ string, n *tree.Node) bool {
 		buf = tree.AppendNode(buf[:0], n)
 		hash.Write(buf)

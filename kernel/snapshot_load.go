@@ -85,6 +85,8 @@ func (l *loader) load(record []byte) error {
 		l.loadRemoved(r)
 	case recordLabel:
 		l.loadLabel(r)
+	case recordSettings:
+		l.loadSettings(r)
 	case recordAccess:
 		l.s.access = access.ReadRecord(r)
 	case recordLogin:
@@ -163,30 +165,45 @@ func (l *loader) loadState(r *wire.Reader) {
 	s.clock.wall = r.Varint()
 	historyEvents := r.Uvarint()
 	s.cluster.lastUID = r.Uvarint()
-	quota := r.Uvarint()
-	retention := Retention{Time: r.Time(clustertime.Max), Revisions: r.Int64()}
+	s.settings = Settings{HistoryEvents: int(historyEvents), QuotaBytes: readQuota(r), QuotaOverride: readQuota(r), CapacityBytes: readQuota(r)}
 	level := r.Uvarint()
 	r.Fill(s.lineage[:])
 	s.version = r.String(MaxNameBytes)
 
-	quotaInRange := MinQuotaBytes <= quota && quota <= MaxQuotaBytes
 	switch {
 	case r.Err == nil && level > BuildFeatureLevel:
 		r.Err = newerFeatureLevel(level)
 	// The first RaiseFeatureLevel sets both the level and the lineage, so a state has both or neither.
 	case (level == 0) != (s.lineage == Lineage{}):
 		r.Fail("feature level or lineage")
-	case quota != 0 && !quotaInRange:
-		r.Fail("quota")
-	case !retention.valid():
-		r.Fail("retention")
 	case historyEvents < MinHistoryEvents || historyEvents > MaxHistoryEvents:
 		r.Fail("capacity of the event history")
 	}
 
 	s.level = int(level)
-	s.settings = Settings{HistoryEvents: int(historyEvents), QuotaBytes: int64(quota), Retention: retention}
 	s.clearHistory()
+}
+
+// readQuota reads a size that is 0 or a valid quota. It reports errors through r.
+func readQuota(r *wire.Reader) int64 {
+	bytes := r.Int64()
+	if bytes != 0 && !isQuota(bytes) {
+		r.Fail("quota")
+	}
+	return bytes
+}
+
+// loadSettings adds the settings of the next member that has any. It reports errors through r.
+func (l *loader) loadSettings(r *wire.Reader) {
+	var settings PublishSettings
+	*r = codec{Reader: *r, decoding: true}.run(&settings).Reader
+	table := &l.s.cluster
+	_, isMember := table.find(settings.ID)
+	if !isMember || len(table.settings) > 0 && table.settings[len(table.settings)-1].ID >= settings.ID {
+		r.Fail("the settings of a member")
+		return
+	}
+	table.settings = append(table.settings, MemberSettings(settings))
 }
 
 // loadMember adds the next member. Members must be sorted by ID, and their UIDs must be unique. It reports errors

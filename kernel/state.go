@@ -78,6 +78,9 @@ func (s *State) HistoryHash() uint64 { return s.historyHash }
 // Settings returns the replicated settings.
 func (s *State) Settings() Settings { return s.settings }
 
+// MemberSettings returns the settings that the members have published, sorted by ID. The caller must not modify the slice.
+func (s *State) MemberSettings() []MemberSettings { return s.cluster.settings }
+
 // Members returns the members, sorted by ID. The caller must not modify the slice.
 func (s *State) Members() []Member { return s.cluster.members }
 

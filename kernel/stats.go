@@ -87,7 +87,7 @@ func (s *State) Sizes() Sizes {
 		Revision:            history.Revision,
 		Compacted:           history.Compacted,
 		V3HistoryBytes:      history.Size(),
-		V3HistoryBytesLimit: s.v3HistoryLimit(),
+		V3HistoryBytesLimit: v3HistoryLimit(s.Usage()),
 		Nodes:               s.tree.Len(),
 		Deadlines:           s.tree.Deadlines().Len(),
 		Index:               s.index,

@@ -40,7 +40,10 @@ type View struct {
 	Access *access.Access
 	// Labels is sorted by member and name.
 	Labels []Label
-	Usage  Usage
+	// MemberSettings is sorted by ID, and omits the members that have not published any.
+	MemberSettings []MemberSettings
+	Settings       Settings
+	Usage          Usage
 
 	removed []uint64
 }
@@ -66,6 +69,8 @@ func (s *State) View() *View {
 		Secrets:        s.secrets,
 		Access:         s.access,
 		Labels:         s.cluster.labels,
+		MemberSettings: s.cluster.settings,
+		Settings:       s.settings,
 		Usage:          s.Usage(),
 		V3:             s.v3.view(),
 	}

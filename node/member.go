@@ -112,7 +112,7 @@ func (m *Member) Access() *access.Access { return m.replica.Access() }
 // Usage returns the size and the quota of the applied state.
 func (m *Member) Usage() kernel.Usage { return m.replica.Usage() }
 
-// SetQuota sets the cluster's storage quota, from kernel.MinQuotaBytes to kernel.MaxQuotaBytes.
+// SetQuota overrides the quota that the members were started with; see [kernel.SetQuota]. Their capacity still limits it.
 func (m *Member) SetQuota(ctx context.Context, c Caller, bytes int64) error {
 	return m.propose(ctx, c, &kernel.SetQuota{Bytes: bytes})
 }

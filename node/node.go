@@ -12,6 +12,7 @@ import (
 
 	"holdfast/node/auth"
 	"holdfast/node/bootstrap"
+	"holdfast/node/health"
 	"holdfast/node/internal/cluster"
 	"holdfast/node/internal/replica"
 	"holdfast/node/keystore"
@@ -75,6 +76,9 @@ func New(cfg Config) *Node {
 	}
 	cfg.V3Limits = cfg.V3Limits.OrDefault()
 	cfg.LoginTimeout = cmp.Or(cfg.LoginTimeout, DefaultLoginTimeout)
+	if cfg.Schedule.Location != "" {
+		cfg.SnapshotRetain = min(cmp.Or(cfg.Schedule.Retain, health.RetainAll), health.RetainAll)
+	}
 	cfg.Replica.Meter = load.NewMeter()
 	n := &Node{cfg: cfg, passwords: auth.NewChecker(cfg.PasswordHashKiB), joined: make(chan struct{})}
 	n.done, n.finish = context.WithCancelCause(context.Background())

@@ -311,10 +311,11 @@ func (v *V3) client() fair.Client {
 // AwaitReady waits up to [Node.RequestTimeout] for the member to catch up after startup. If it does not, operations
 // return ErrNotReady. It does not wait if the member is leaving, removed or stopped.
 func (m *Member) AwaitReady(ctx context.Context) {
-	if !m.replica.CatchingUp() {
+	if !m.replica.CatchingUp() && !m.clusterMember.SettingsPending() {
 		return // fast path: avoids allocating a context
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.node.RequestTimeout())
 	defer cancel()
 	m.replica.WaitReady(ctx)
+	m.clusterMember.AwaitSettings(ctx)
 }

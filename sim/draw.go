@@ -21,6 +21,7 @@ const (
 	forCorruption purpose = "corruption" // which bit of a segment flips, if any; entity: sender
 	forTimeSlice  purpose = "time-slice" // how long a throttled machine runs; entity: machine
 
+	forCapacity   purpose = "capacity"   // the capacity of a member; entity: machine and incarnation
 	forFormation  purpose = "formation"  // cluster formation; entity: parameter
 	forInterrupts purpose = "interrupts" // goroutine interrupt points; entity: machine and incarnation
 )

@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"fmt"
+	"maps"
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
@@ -94,7 +95,14 @@ func (m *machine) environment() (env []string) {
 	set(member, limits.Variable, limits.Encode(append(cheapHashes, p.Limits...)))
 	set(m.Name == drillName || m.Name == outsiderName, limits.Variable, limits.Encode(cheapHashes))
 	set(member && p.WorkTakesTime, build.WorkEnv, d.cpuCosts(who))
-	set(m.hasWrongFlags(), note.OverridesEnv, m.wrong.settings.String())
+	overrides := note.Overrides{}
+	if member && p.MinCapacityBytes > 0 {
+		overrides["CapacityBytes"] = d.between(forCapacity, who, 0, p.MinCapacityBytes, 2*p.Knobs.QuotaBytes)
+	}
+	if m.hasWrongFlags() {
+		maps.Copy(overrides, m.wrong.settings)
+	}
+	set(len(overrides) > 0, note.OverridesEnv, overrides.String())
 	return env
 }
 

@@ -83,7 +83,6 @@ func (g *mistakes) restartWithIgnoredFlags() (string, func()) {
 	m := g.f.target
 	choices := []note.Overrides{
 		{"Name": g.pick("other", g.server().Name)},
-		{"HistoryEvents": 1 + g.IntN(2000)},
 	}
 	if m.node == nil {
 		listed := slices.DeleteFunc(slices.Clone(g.s.members), func(one *machine) bool { return one != m && g.oneIn(2) })

@@ -137,7 +137,7 @@ spec:
             httpGet: {path: /readyz, port: ops}
             periodSeconds: 2
             timeoutSeconds: 2
-          # A new cluster's storage quota is one eighth of the memory limit.
+          # The storage quota is about one fifth of the memory limit.
           resources:
             requests: {cpu: 250m, memory: 2Gi}
             limits: {memory: 2Gi}

@@ -126,7 +126,7 @@ func restoreStatus(err error) (status int, text string) {
 	case errors.Is(err, node.ErrTooLarge) || errors.Is(err, node.ErrNoSpace):
 		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%v; %s", err, unchanged)
 	case isRejected && rejected.Code == kernel.CodeQuotaExceeded:
-		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%s; %s; raise the quota with: holdfast quota set SIZE",
+		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%s; %s; raise the quota (see holdfast quota get)",
 			rejected.Cause, unchanged)
 	case isRejected && rejected.Code == kernel.CodeInvalidField:
 		return fasthttp.StatusBadRequest, fmt.Sprintf("%s: %s; %s", archive.ErrDamaged, rejected.Cause, unchanged)

@@ -29,6 +29,13 @@ const (
 type Quota struct {
 	SizeBytes  int64 `json:"size_bytes"`
 	QuotaBytes int64 `json:"quota_bytes"`
+	// LimitedBy is the name of the member whose capacity determines the quota, if the configured quota is not lower.
+	LimitedBy string `json:"limited_by,omitempty"`
+}
+
+func quotaOf(view *kernel.View) Quota {
+	limiting, _ := view.QuotaLimitedBy()
+	return Quota{SizeBytes: view.Usage.Size, QuotaBytes: view.Usage.Quota, LimitedBy: limiting.Name}
 }
 
 // UsageEntry is the total size and count of a set of keys and directories, including hidden nodes and descendants.
@@ -85,7 +92,7 @@ func serveQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		sendManagementError(ctx, r, err)
 		return
 	}
-	sendJSON(ctx, Quota{SizeBytes: view.Usage.Size, QuotaBytes: view.Usage.Quota})
+	sendJSON(ctx, quotaOf(view.View))
 }
 
 // setQuota changes the quota, or responds with an error and returns false.
@@ -95,9 +102,9 @@ func setQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) bool {
 		text = ctx.PostArgs().Peek("bytes")
 	}
 	bytes, err := strconv.ParseInt(string(text), 10, 64)
-	if err != nil || bytes < kernel.MinQuotaBytes || bytes > kernel.MaxQuotaBytes {
+	if err != nil || bytes != 0 && bytes < kernel.MinQuotaBytes || bytes > kernel.MaxQuotaBytes {
 		sendMessage(ctx, fasthttp.StatusBadRequest,
-			fmt.Sprintf(`"bytes" must be a number from %d to %d`, kernel.MinQuotaBytes, int64(kernel.MaxQuotaBytes)))
+			fmt.Sprintf(`"bytes" must be a number from %d to %d, or 0 for the default`, kernel.MinQuotaBytes, int64(kernel.MaxQuotaBytes)))
 		return false
 	}
 	if err := r.Member.SetQuota(context.Background(), r.Caller(), bytes); err != nil {
@@ -176,7 +183,7 @@ func (u *Usage) keepLargest(limit int) {
 // newUsage returns a report without children, in which the store-wide figures are filled in.
 func newUsage(v *kernel.View, total UsageEntry, limit int) *Usage {
 	return &Usage{
-		Quota:    Quota{SizeBytes: v.Usage.Size, QuotaBytes: v.Usage.Quota},
+		Quota:    quotaOf(v),
 		Total:    total,
 		Children: []UsageEntry{},
 		V3:       UsageEntry{Bytes: v.V3.Keys.Size(), Nodes: int64(v.V3.Keys.Len())},

@@ -21,7 +21,7 @@ var storeFamilies = slices.Concat([]family{
 	gauge("holdfast_kernel_size_bytes", "Size of the store, as counted against the quota.", func(s *scrape) uint64 {
 		return uint64(s.member.Store.Usage.Size)
 	}),
-	gauge("holdfast_kernel_quota_bytes", "Storage quota, or 0 until all members support quotas.",
+	gauge("holdfast_kernel_quota_bytes", "Storage quota, or 0 until the cluster is initialized.",
 		func(s *scrape) uint64 { return uint64(s.member.Store.Usage.Quota) }),
 	gauge("holdfast_v3_keys", "Number of v3 keys.", func(s *scrape) uint64 { return uint64(s.member.Store.V3Keys) }),
 	gauge("holdfast_v3_leases", "Number of leases.", func(s *scrape) uint64 { return uint64(s.member.Store.Leases) }),

@@ -472,8 +472,8 @@ paths:
         - name: bytes
           in: query
           required: true
-          description: The new quota.
-          schema: {type: integer, format: int64, minimum: 1024, maximum: 1099511627776}
+          description: An upper bound for the quota, at least 1024, or 0 for the value of the members' flags.
+          schema: {type: integer, format: int64, minimum: 0, maximum: 1099511627776}
       responses:
         "200":
           description: The size and the new quota.
@@ -2329,12 +2329,14 @@ components:
       properties:
         size_bytes: {type: integer, format: int64}
         quota_bytes: {type: integer, format: int64}
+        limited_by: {type: string, description: The name of the member whose capacity limits the quota.}
     Usage:
       type: object
       required: [size_bytes, quota_bytes, total, children, omitted, omitted_children]
       properties:
         size_bytes: {type: integer, format: int64}
         quota_bytes: {type: integer, format: int64}
+        limited_by: {type: string, description: The name of the member whose capacity limits the quota.}
         total: {$ref: "#/components/schemas/UsageEntry"}
         children: {type: array, items: {$ref: "#/components/schemas/UsageEntry"}, description: Largest first.}
         omitted: {$ref: "#/components/schemas/UsageEntry"}

@@ -36,7 +36,7 @@ const smallQuota = 1 << 20
 
 // applyWithinQuota applies an event to the model, and checks that it did not grow the store beyond the quota.
 func (p *replay) applyWithinQuota(g *loggedEvent) {
-	previous := p.log.upTo(g.LogIndex - 1) // the quota may have been set in the middle of the event's own entry
+	previous := p.log.upTo(g.LogIndex - 1) // a new quota applies from the next entry
 	if previous == nil || previous.Quota == 0 || previous.Quota >= smallQuota {
 		p.tree.apply(g.Event, g.nowAt())
 		return
@@ -50,10 +50,10 @@ func (p *replay) applyWithinQuota(g *loggedEvent) {
 	}
 }
 
-// exceedsQuota reports whether an otherwise valid write would grow the model beyond the quota. It assumes that the
-// quota does not change once set.
+// exceedsQuota reports whether an otherwise valid write would grow the model beyond any quota that was in
+// effect at the operation's store index.
 func (p *replay) exceedsQuota(o *jepsen.Operation) bool {
-	quota := p.log.entries[len(p.log.entries)-1].Quota
+	quota := p.log.lowestQuotaAt(o.EtcdIndex)
 	e := jepsen.Event{
 		Index:  o.EtcdIndex + 1,
 		Action: expectedAction(o),
@@ -71,19 +71,31 @@ func (p *replay) exceedsQuota(o *jepsen.Operation) bool {
 	return quota != 0 && (after > quota || hasOtherData) && after > p.tree.root.bytes("")
 }
 
+// lowestQuotaAt returns the lowest quota under which a command may have been applied at a store index, or 0 if there was
+// none.
+func (l *eventLog) lowestQuotaAt(index uint64) (lowest int64) {
+	for i, entry := range l.entries {
+		endedEarlier := i+1 < len(l.entries) && l.entries[i+1].StoreIndex < index
+		if entry.Quota != 0 && entry.StoreIndex <= index && !endedEarlier {
+			lowest = min(cmp.Or(lowest, entry.Quota), entry.Quota)
+		}
+	}
+	return lowest
+}
+
 // ringStart returns the index of the oldest event in the ring of a member that has applied all events up to index.
 func (l *eventLog) ringStart(r *jepsen.Run, index uint64) uint64 {
 	return max(l.restores.ringStart(r.Ring, index), l.ringStartBySize(r, index))
 }
 
-// ringStartBySize is like ringStart but applies only the size limit, which is a quarter of the quota and at least
+// ringStartBySize is like ringStart but applies only the size limit, which is an eighth of the quota and at least
 // Run.MinRingBytes.
 func (l *eventLog) ringStartBySize(r *jepsen.Run, index uint64) uint64 {
 	last := l.at(index)
 	if last == nil || last.Quota == 0 {
 		return 0
 	}
-	limit := max(last.Quota/4, cmp.Or(r.MinRingBytes, kernel.MinHistoryBytes))
+	limit := max(last.Quota/8, cmp.Or(r.MinRingBytes, kernel.MinHistoryBytes))
 	i, _ := l.position(index)
 	for size := eventSize(l.events[i].Event); i > 0; i-- {
 		size += eventSize(l.events[i-1].Event)

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
 	"holdfast/transport/latency"
@@ -33,8 +32,6 @@ type LocalMember interface {
 	Conflict() (since time.Time, err error)
 	// LeaderChanged returns when the member last found or lost a leader.
 	LeaderChanged() time.Time
-	// Usage returns the size and the quota of the store.
-	Usage() kernel.Usage
 	// Warnings returns the problems of this node that need an operator's attention.
 	Warnings() []string
 }
@@ -170,18 +167,22 @@ func (c *Checker) addOwnConditions(report *Report, catchingUp bool) {
 		report.add(Inconsistent, "log conflict between this member (%s) and the leader, unresolved for %s: %v",
 			c.name, formatDuration(time.Since(since)), conflict)
 	}
-	if view := c.roster.Applied(); view.Restoring.ID != "" {
+	view := c.roster.Applied()
+	if view.Restoring.ID != "" {
 		report.add(Degraded, "a restore is in progress: %d keys and directories received", view.Restoring.Nodes)
 	} else if view.Job.Running() {
 		report.add(Degraded, "%s", report.jobCause(view.Job))
 	}
-	if usage := c.local.Usage(); usage.Quota != 0 {
+	if usage := view.Usage; usage.Quota != 0 {
 		percentUsed := 100 * usage.Size / usage.Quota
 		if percentUsed >= QuotaWarnPercent {
 			report.add(Degraded,
-				"the store is using %d%% of its quota (%d of %d bytes), and writes that exceed the quota are rejected; delete keys (see holdfast du), or raise the quota with holdfast quota set",
-				percentUsed, usage.Size, usage.Quota)
+				"the store is using %d%% of its quota (%d of %d bytes), and writes that exceed the quota are rejected; delete keys (see holdfast du), or %s",
+				percentUsed, usage.Size, usage.Quota, QuotaAdvice(view))
 		}
+	}
+	for _, problem := range SettingsProblems(view) {
+		report.add(Degraded, "%s", problem)
 	}
 	if catchingUp && conflict == nil {
 		report.add(Degraded, "this member (%s) started %s ago and has not caught up yet",

@@ -314,7 +314,8 @@ func (s *Schedule) List(ctx context.Context, filter replica.SnapshotFilter) ([]r
 	return found[max(0, len(found)-MaxListed):], errors.Join(err, storage.Close())
 }
 
-// prune deletes this cluster's snapshots beyond the retention count. It ignores snapshots that are later than newest.
+// prune deletes this cluster's snapshots beyond the largest retention count of any member, because the members may share
+// the location. It ignores snapshots that are later than newest.
 func (s *Schedule) prune(ctx context.Context, newest time.Time) (err error) {
 	if s.cfg.Retain == 0 {
 		return nil
@@ -328,8 +329,12 @@ func (s *Schedule) prune(ctx context.Context, newest time.Time) (err error) {
 	if err != nil {
 		return err
 	}
+	retain := s.cfg.Retain
+	for _, member := range s.replica.Applied().MemberSettings {
+		retain = max(retain, member.SnapshotRetain)
+	}
 	var lastErr error
-	for _, saved := range found[:max(0, len(found)-s.cfg.Retain)] {
+	for _, saved := range found[:max(0, len(found)-retain)] {
 		name := path.Base(saved.File)
 		if err := storage.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			lastErr = fmt.Errorf("%s: %w", name, err) // continue, so that one undeletable file does not block pruning

@@ -84,7 +84,6 @@ func (d *drill) injectOperatorErrors(name string) {
 		cfg.DataDir = dir
 		cfg.Token = "other"
 		cfg.PeerURLs = []string{"http://127.0.0.1:2380"}
-		cfg.HistoryEvents++
 		cfg.Initial = []node.InitialMember{
 			{Name: cfg.Name, PeerURLs: cfg.PeerURLs},
 			{Name: secondName, PeerURLs: []string{"http://" + secondIP + ":2380"}},

@@ -120,6 +120,7 @@ func (p *Plan) bounds() []bound {
 		{name: "client_window", is: p.ClientWindow, hi: engine.DefaultWindow},
 		{name: "knobs.history_events", is: int64(k.HistoryEvents), lo: kernel.MinHistoryEvents, hi: kernel.MaxHistoryEvents},
 		{name: "knobs.quota_bytes", is: cmp.Or(k.QuotaBytes, kernel.DefaultQuotaBytes), lo: kernel.MinQuotaBytes, hi: kernel.MaxQuotaBytes},
+		{name: "min_capacity", is: cmp.Or(p.MinCapacityBytes, kernel.MinQuotaBytes), lo: kernel.MinQuotaBytes, hi: kernel.MaxQuotaBytes},
 		{name: "knobs.retention_time", is: int64(k.RetentionTime), hi: int64(MaxDuration)},
 		{name: "knobs.retention_revisions", is: k.RetentionRevisions, hi: maxOperations},
 		{name: "knobs.election_timeout", is: int64(k.ElectionTimeout), lo: minElectionTimeout, hi: maxElectionTimeout},

@@ -68,6 +68,7 @@ func (p *Plan) fitLongestValues() {
 	p.OpsPerSecond = min(p.OpsPerSecond, 60)
 	p.TimeoutNanos = max(p.TimeoutNanos, int64(1500*time.Millisecond))
 	p.Knobs.QuotaBytes = 0
+	p.MinCapacityBytes = 0
 	p.Knobs.SnapshotEntries = max(p.Knobs.SnapshotEntries, minCostlySnapshotEntries)
 	// Every snapshot includes the history, and the clients that save snapshots share the memory of one process.
 	p.Knobs.HistoryEvents = min(p.Knobs.HistoryEvents, 100)

@@ -32,6 +32,7 @@ func featuresOf(seed uint64) map[string]bool {
 		"spare machines":       p.Spares > 0,
 		"up to three members":  cmp.Or(p.Formation.Servers, p.Nodes) <= 3,
 		"more members":         cmp.Or(p.Formation.Servers, p.Nodes) > 3,
+		"capacities":           p.MinCapacityBytes > 0,
 		"quota":                p.Knobs.QuotaBytes > 0,
 		"automatic compaction": p.AutoCompaction(),
 		"reduced limits":       len(p.Limits) > 5,

@@ -238,8 +238,11 @@ func (p *Plan) drawLog(s seed) {
 func (p *Plan) drawStore(s seed) {
 	k := &p.Knobs
 	k.HistoryEvents = logUniform(s.stream("v2 history"), 8, kernel.DefaultHistoryEvents)
-	if s.enables("quota", 25) {
+	if s.enables("quota", 35) {
 		k.QuotaBytes = p.BulkBytes + logUniform[int64](s.stream("quota"), 3<<10, 24<<10)
+		if s.enables("capacities", 60) {
+			p.MinCapacityBytes = 3 << 10
+		}
 	}
 	// Large watch responses are then split into fragments.
 	if s.enables("small v3 requests", 30) {

@@ -90,7 +90,7 @@ func (p *Plan) dropLimits(condition func(limits.Limit) bool) {
 // keep the reserve, and clients compact long before the history reaches the default reserve.
 func (p *Plan) AutoCompaction() bool {
 	smallReserve := p.Limit(v3MinReserve) > 0 && (p.Limit(v3HistoryDivisor) > 0 || p.Knobs.QuotaBytes > 0)
-	return smallReserve || p.Knobs.Retention() != nil
+	return smallReserve || p.Knobs.RetentionTime > 0 || p.Knobs.RetentionRevisions > 0
 }
 
 // checkLimits returns an error if a limit is unknown, out of range or duplicated.

@@ -46,6 +46,9 @@ type Plan struct {
 	Knobs note.Knobs `json:"knobs"`
 	// UnequalKnobs gives the members different settings, as during a rolling change of the flags. See KnobsOf.
 	UnequalKnobs bool `json:"unequal_knobs,omitempty"`
+	// MinCapacityBytes, if not 0, gives each start of a member a random capacity between this value and twice
+	// Knobs.QuotaBytes.
+	MinCapacityBytes int64 `json:"min_capacity,omitempty"`
 
 	Workloads []Work `json:"workloads"`
 	// OpsPerSecond is the target rate across all clients.
@@ -245,8 +248,11 @@ func (p *Plan) Lines() []string {
 	if k.QuotaBytes > 0 {
 		lines = append(lines, fmt.Sprintf("quota=%d bytes", k.QuotaBytes))
 	}
-	if retention := k.Retention(); retention != nil {
-		lines = append(lines, "retention="+retention.String())
+	if p.MinCapacityBytes > 0 {
+		lines = append(lines, fmt.Sprintf("each start of a member draws a capacity of at least %d bytes", p.MinCapacityBytes))
+	}
+	if k.RetentionTime > 0 || k.RetentionRevisions > 0 {
+		lines = append(lines, "retention="+k.Retention().String())
 	}
 	if p.LongestValues {
 		lines = append(lines, "some values are at the size limit or one byte over it")

@@ -52,8 +52,8 @@ func NewBuilder(t testing.TB) *Builder {
 		b.Role(m, "follower", 1)
 	}
 	b.Elect("n1", 2)
-	b.Entry(&kernel.SetHistoryEvents{Events: 8})
 	b.Entry(&kernel.AddMember{Member: kernel.Member{ID: 7, Name: "n1"}})
+	b.Entry(&kernel.PublishSettings{ID: 7, CapacityBytes: kernel.MaxQuotaBytes, QuotaBytes: kernel.DefaultQuotaBytes, HistoryEvents: Ring})
 	b.Entry(&kernel.SetClusterVersion{Version: "3.4.0"})
 	return b
 }

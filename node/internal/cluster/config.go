@@ -75,13 +75,13 @@ type Config struct {
 	// Token distinguishes clusters whose members have the same addresses. The command line's
 	// default is [DefaultToken].
 	Token string
-	// HistoryEvents is the capacity of the event history in a new cluster. Zero selects the kernel's default.
-	HistoryEvents int
-	// Retention, if it is not nil, replaces the cluster's retention of the v3 history when this member starts.
-	Retention *kernel.Retention
-	// QuotaBytes is the initial quota of a new cluster. It defaults to DefaultQuotaBytes, and then to
-	// kernel.DefaultQuotaBytes.
-	QuotaBytes, DefaultQuotaBytes int64
+	// CapacityBytes, QuotaBytes, HistoryEvents, Retention and SnapshotRetain are published to the cluster, as is
+	// DeadServerAfter; see kernel.MemberSettings. Zero selects the default. QuotaBytes defaults to the capacity, or to
+	// kernel.DefaultQuotaBytes if that is not set either. Package node sets SnapshotRetain.
+	CapacityBytes, QuotaBytes int64
+	HistoryEvents             int
+	Retention                 kernel.Retention
+	SnapshotRetain            int
 	// Replica holds the replica's tuning options, such as timeouts and sizes. The member overwrites the fields for its
 	// identity, directory, network, logger and persistence callbacks.
 	Replica replica.Config

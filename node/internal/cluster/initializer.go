@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -28,11 +27,11 @@ type initializer struct {
 	id       uint64
 	identity *datadir.IdentityFile
 	replica  *replica.Replica
+	// settingsCommand is [Member.settingsCommand].
+	settingsCommand func() kernel.Command
 	// peerURLsRejected is set if the cluster did not accept this member's peer URLs. They are tried again at the next
 	// start.
 	peerURLsRejected bool
-	// retentionSet reports whether Config.Retention has been applied since this member started.
-	retentionSet bool
 }
 
 // setUp runs in the background after a member starts. It proposes the commands that the log must
@@ -40,8 +39,8 @@ type initializer struct {
 //
 //  1. The leader raises the feature level to 1, which assigns the lineage, and adds the members
 //     of the initial configuration.
-//  2. Every member publishes its own labels, retention, peer URLs, name and client URLs.
-//  3. The leader sets the quota and the cluster version.
+//  2. Every member publishes its own labels, settings, peer URLs, name and client URLs.
+//  3. The leader sets the cluster version.
 //
 // In a new single-member cluster, three of these commands increment the store index, so the
 // first client write gets index 4, as in etcd.
@@ -86,10 +85,6 @@ func (in *initializer) propose(ctx context.Context, command kernel.Command) erro
 		return err
 	}
 	if result.Err == nil {
-		if set, ok := command.(*kernel.SetRetention); ok {
-			in.retentionSet = true
-			in.cfg.Log.Infof("settings: the v3 history is kept for %s, as set by --auto-compaction-retention", set.Retention)
-		}
 		return nil
 	}
 
@@ -112,7 +107,7 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 		return nil // the state may be from before the cluster was set up
 	}
 	level := in.replica.FeatureLevel() // read first, so that the table is at least as new
-	table, version, settings := in.replica.Cluster()
+	table, version, _ := in.replica.Cluster()
 	isLeader := in.replica.Status().LeaderID == in.id
 	creating := version == "" // setting the version is the last step in creating a cluster
 	if isLeader {
@@ -131,8 +126,8 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	if command := in.labelCommand(); command != nil { // publish labels before the client URLs, which allow promotion
 		return command
 	}
-	if in.mustSetRetention() {
-		return &kernel.SetRetention{Retention: *in.cfg.Retention}
+	if command := in.settingsCommand(); command != nil {
+		return command
 	}
 
 	if in.hasNewPeerURLs(&table[ownIndex]) {
@@ -143,7 +138,7 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	}
 
 	if isLeader && creating {
-		return in.versionCommand(settings)
+		return &kernel.SetClusterVersion{Version: apiVersion}
 	}
 	return nil
 }
@@ -168,30 +163,10 @@ func (in *initializer) membersCommand(
 	return nil
 }
 
-// versionCommand returns the next of the final initialization commands, which set the quota, the event history capacity
-// and the cluster version.
-func (in *initializer) versionCommand(settings kernel.Settings) kernel.Command {
-	if settings.QuotaBytes == 0 {
-		return &kernel.SetQuota{
-			Bytes:   cmp.Or(in.cfg.QuotaBytes, in.cfg.DefaultQuotaBytes, kernel.DefaultQuotaBytes),
-			IfUnset: true,
-		}
-	}
-	capacity := in.cfg.HistoryEvents
-	if capacity != 0 && capacity != settings.HistoryEvents {
-		return &kernel.SetHistoryEvents{Events: capacity}
-	}
-	return &kernel.SetClusterVersion{Version: apiVersion}
-}
-
 // attributesPublished reports whether the member table has this member's current name and client URLs.
 func (in *initializer) attributesPublished(own *kernel.Member) bool {
 	return own.Name == in.cfg.Name && slices.Equal(own.ClientURLs, in.cfg.ClientURLs)
 }
-
-// mustSetRetention reports whether this member has yet to propose the retention of its flags. It does so once per
-// start, because its own copy of the settings may be stale.
-func (in *initializer) mustSetRetention() bool { return in.cfg.Retention != nil && !in.retentionSet }
 
 // hasNewPeerURLs reports whether this member's flags have changed its peer URLs without changing its address, for
 // example to https. A new address needs more checks; see [Member.announceMove].
@@ -222,14 +197,13 @@ func (in *initializer) nextFeatureLevel(ctx context.Context, level int) int {
 	return in.replica.SupportedFeatureLevel(ctx)
 }
 
-// isSetUp reports whether the cluster is set up and has this member's name and URLs. If so, it also warns of flags that
-// have no effect.
+// isSetUp reports whether the cluster is set up and has this member's name, URLs and settings.
 func (in *initializer) isSetUp() bool {
 	// While the member replays its log or catches up, an earlier state may happen to match its flags.
 	if !in.replica.Synced() {
 		return false
 	}
-	table, version, settings := in.replica.Cluster()
+	table, version, _ := in.replica.Cluster()
 	ownIndex := slices.IndexFunc(table, func(k kernel.Member) bool { return k.ID == in.id })
 	if version == "" || ownIndex < 0 {
 		return false
@@ -238,25 +212,7 @@ func (in *initializer) isSetUp() bool {
 	if !in.attributesPublished(own) || in.hasNewPeerURLs(own) {
 		return false
 	}
-	if in.labelCommand() != nil || in.mustSetRetention() {
-		return false
-	}
-	in.warnOfIgnoredSettings(settings)
-	return true
-}
-
-// warnOfIgnoredSettings logs the flags that have no effect because the cluster's settings take precedence.
-func (in *initializer) warnOfIgnoredSettings(settings kernel.Settings) {
-	events := in.cfg.HistoryEvents
-	if events != 0 && events != settings.HistoryEvents {
-		in.cfg.Log.Warnf("settings: --history-events %d is ignored: the cluster's value is %d; the flag applies only when the cluster is created",
-			events, settings.HistoryEvents)
-	}
-	quota := in.cfg.QuotaBytes
-	if quota != 0 && quota < settings.QuotaBytes {
-		in.cfg.Log.Warnf("settings: --quota-backend-bytes %d is ignored: the cluster's quota is %d bytes; to lower it, run: holdfast quota set %d",
-			quota, settings.QuotaBytes, quota)
-	}
+	return in.labelCommand() == nil && in.settingsCommand() == nil
 }
 
 // peerURLs returns the peer URLs of an initial voter.

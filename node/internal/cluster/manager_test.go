@@ -426,6 +426,27 @@ func TestDeadServerIsRemoved(t *testing.T) {
 	})
 }
 
+// The longest delay applies, but not that of the failed server itself.
+func TestDeadServerIsRemovedOnlyIfRespondingMembersAgree(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		const delay = 300 * time.Millisecond
+		a := c.start("a", func(cfg *Config) {
+			cfg.Bootstrap = true
+			cfg.DeadServerAfter = delay
+		})
+		b := c.start("b", func(*Config) {})
+		d := c.start("d", func(*Config) {})
+		a.mustJoin("b")
+		a.mustJoin("d")
+		d.end()
+		time.Sleep(100 * delay)
+		require.Len(t, a.Member().replica.Servers(), 3)
+
+		b.Member().SetDeadServerAfter(delay)
+		eventually(t, "the dead server is removed", func() bool { return len(a.Member().replica.Servers()) == 2 })
+	})
+}
+
 // A leader cannot know whether a server responded to another leader, however briefly that one led.
 func TestDeadServerTimeoutRestartsInEachTerm(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
@@ -436,6 +457,8 @@ func TestDeadServerTimeoutRestartsInEachTerm(t *testing.T) {
 		a.mustJoin("b")
 		a.mustJoin("d")
 		a.Member().SetDeadServerAfter(limit)
+		b.Member().SetDeadServerAfter(limit)
+		time.Sleep(2 * settingsInterval)
 		d.end()
 		time.Sleep(limit * 3 / 4)
 		for _, next := range []*Member{b.Member(), a.Member()} {

@@ -33,11 +33,12 @@ type Member struct {
 	moved    bool // the peer URL differs from the registered URL
 	leaving  atomic.Bool
 	// deadServerAfter is the current value of Config.DeadServerAfter.
-	deadServerAfter atomic.Int64
-	removed         chan struct{} // closed when a leaving member's removal is complete
-	removal         sync.Once
-	stop            context.CancelFunc
-	wg              sync.WaitGroup
+	deadServerAfter   atomic.Int64
+	settingsPublished atomic.Bool   // see SettingsPending
+	removed           chan struct{} // closed when a leaving member's removal is complete
+	removal           sync.Once
+	stop              context.CancelFunc
+	wg                sync.WaitGroup
 }
 
 // Start starts a new member, or restarts the member in cfg.DataDir. Errors wrap the sentinel errors of this package and
@@ -73,7 +74,11 @@ func startMember(
 
 	background, cancel := context.WithCancel(context.Background())
 	m.stop = cancel
-	m.wg.Go(func() { m.initializer().setUp(background) })
+	m.wg.Go(func() {
+		in := m.initializer()
+		in.setUp(background)
+		in.maintainSettings(background)
+	})
 	if cfg.Existing && cfg.Mode != Server {
 		m.wg.Go(func() { m.awaitFirstEntry(background) })
 	}
@@ -84,16 +89,20 @@ func startMember(
 }
 
 func (m *Member) initializer() *initializer {
-	return &initializer{cfg: &m.cfg, id: m.id, identity: m.identity, replica: m.replica}
+	return &initializer{cfg: &m.cfg, id: m.id, identity: m.identity, replica: m.replica, settingsCommand: m.settingsCommand}
 }
 
-// checkLimits returns an error if the name or URLs are too long to be published.
+// checkLimits returns an error if the name, the URLs or the settings cannot be published.
 func checkLimits(cfg Config) error {
 	_, err := kernel.AppendCommand(nil, &kernel.AddMember{Member: kernel.Member{
 		ID: 1, Name: cfg.Name, PeerURLs: cfg.PeerURLs, ClientURLs: cfg.ClientURLs,
 	}})
 	if err != nil {
 		return fmt.Errorf("start: %w; shorten the name or the URLs", err)
+	}
+	settings := cfg.settings()
+	if _, err := kernel.AppendCommand(nil, new(kernel.PublishSettings(settings))); err != nil {
+		return fmt.Errorf("start: invalid settings: %w", err)
 	}
 	return nil
 }

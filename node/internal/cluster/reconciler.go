@@ -154,12 +154,12 @@ func (r *reconciler) logLeader(m *Member) {
 	}
 }
 
-// removeDeadServers removes the members that have not responded for Config.DeadServerAfter, except members that have
+// removeDeadServers removes the members that have not responded for [Member.removalDelay], except members that have
 // never started and those added as learners. Removing a learner would not help the quorum, and it could rejoin as a
 // voter. It does nothing on a follower. The replica rejects any removal that would lose quorum.
 func (r *reconciler) removeDeadServers(ctx context.Context, m *Member) {
-	limit := time.Duration(m.deadServerAfter.Load())
 	status := m.replica.Status()
+	limit := m.removalDelay()
 	if limit <= 0 || status.LeaderID != m.id {
 		r.term = 0
 		return

@@ -133,38 +133,6 @@ func TestNewClusterHasDefaultQuota(t *testing.T) {
 	})
 }
 
-// --history-events sets the capacity of the event history when the cluster is created. Later it
-// is ignored, and the member logs that.
-func TestHistoryCapacityIsSetOnlyAtCreation(t *testing.T) {
-	runTest(t, func(t *testing.T, c *fixture) {
-		dir := t.TempDir()
-		cfg, logged := withLog(c.singleConfig("n1", dir))
-		cfg.HistoryEvents = 7
-		m := start(t, cfg)
-		put(t, m.Member, "/a", "1")
-		_, _, settings := m.Replica().Cluster()
-		require.Equal(t, 7, settings.HistoryEvents)
-		m.closeOnce(t)
-		require.False(t, logged.contains("history-events"), "the flag has its effect")
-
-		cfg, logged = withLog(c.singleConfig("n1", dir))
-		cfg.HistoryEvents = 9
-		m = start(t, cfg)
-		eventually(t, "logged", func() bool {
-			return logged.contains("settings: --history-events 9 is ignored: the cluster's value is 7; the flag applies only when the cluster is created")
-		})
-		_, _, settings = m.Replica().Cluster()
-		require.Equal(t, 7, settings.HistoryEvents)
-		m.closeOnce(t)
-
-		cfg, logged = withLog(c.singleConfig("n1", dir))
-		m = start(t, cfg)
-		put(t, m.Member, "/a", "2")
-		m.closeOnce(t)
-		require.False(t, logged.contains("history-events"), "no flag, nothing to log")
-	})
-}
-
 // Three members, started in any order, elect a leader and publish themselves. Then they serve
 // clients. Seven commands precede the first write, as in etcd.
 func TestThreeMembersStartInAnyOrder(t *testing.T) {

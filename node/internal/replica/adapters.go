@@ -44,7 +44,6 @@ func (s healthSource) Stalled() bool                { return s.r.timing.Stalled(
 func (s healthSource) Conflict() (time.Time, error) { return s.r.gate.currentConflict() }
 func (s healthSource) LeaderChanged() time.Time     { return s.r.leader.lastChange() }
 func (s healthSource) StuckFor() time.Duration      { return s.r.handover.stuckFor() }
-func (s healthSource) Usage() kernel.Usage          { return s.r.Usage() }
 
 func (s healthSource) LinkProblem(member members.Peer) error {
 	return s.r.cfg.links.Problem(s.r.handover.locate(member))

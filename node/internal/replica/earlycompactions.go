@@ -12,7 +12,7 @@ const earlyCompactionWarningTime = 5 * time.Minute
 
 const (
 	earlyCompactionProblem = "the v3 history is compacted before the end of its retention"
-	earlyCompactionAdvice  = "it has filled the free part of the quota, so lists and resumed watches may fail; raise the quota with 'holdfast quota set', or lower --auto-compaction-retention"
+	earlyCompactionAdvice  = "it has filled the free part of the quota, so lists and resumed watches may fail; raise the quota (see 'holdfast quota get'), or lower --auto-compaction-retention"
 )
 
 // earlyCompactions tracks the entries that compacted the v3 history before the end of its retention.

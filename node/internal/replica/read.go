@@ -268,11 +268,11 @@ func (r *Replica) lastKnownAccess() *access.Access {
 // The following methods read the applied state, whether or not this member is ready.
 
 // Cluster returns the applied cluster metadata, even if this member is not ready.
-func (r *Replica) Cluster() (members []kernel.Member, version string, settings kernel.Settings) {
+func (r *Replica) Cluster() (members []kernel.Member, version string, settings []kernel.MemberSettings) {
 	r.state.mu.Lock()
 	defer r.state.mu.Unlock()
 	k := r.state.kernel
-	return k.Members(), k.ClusterVersion(), k.Settings()
+	return k.Members(), k.ClusterVersion(), k.MemberSettings()
 }
 
 // Applied returns the applied state, even if this member is not ready. After a restart it may be older than state that

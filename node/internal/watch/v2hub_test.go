@@ -34,7 +34,7 @@ func runV2(t *testing.T, historyEvents int, test func(*testing.T, *v2Store)) {
 		s := &v2Store{t: t, state: kernel.New()}
 		s.hub = NewV2Hub(s.state)
 		go s.hub.Run(t.Context().Done())
-		s.publish(&kernel.SetHistoryEvents{Events: historyEvents})
+		s.setHistoryEvents(historyEvents)
 		test(t, s)
 		s.hub.Close()
 		synctest.Wait()
@@ -42,6 +42,11 @@ func runV2(t *testing.T, historyEvents int, test func(*testing.T, *v2Store)) {
 		require.Equal(t, []int{0, 0, 0}, []int{s.hub.waiting, s.hub.pending, s.hub.behind})
 		require.Zero(t, s.hub.Stats().BacklogBytes)
 	})
+}
+
+func (s *v2Store) setHistoryEvents(events int) {
+	s.publish(&kernel.AddMember{Member: kernel.Member{ID: 1}})
+	s.publish(&kernel.PublishSettings{ID: 1, CapacityBytes: kernel.MaxQuotaBytes, QuotaBytes: kernel.MaxQuotaBytes, HistoryEvents: events})
 }
 
 func (s *v2Store) apply(c kernel.Command) []*tree.Event {
@@ -406,7 +411,7 @@ func TestReplacingStoreEndsWatches(t *testing.T) {
 		s.state = kernel.New()
 		s.hub.Reset(s.state, lastEvents)
 
-		s.publish(&kernel.SetHistoryEvents{Events: 1})
+		s.setHistoryEvents(1)
 		after := s.stream("/k")
 		rewritten := s.write("/k", 20, 1)
 		require.Equal(t, written, before.resume().indices())

@@ -38,12 +38,9 @@ type Knobs struct {
 	RetentionRevisions int64         `json:"retention_revisions,omitempty"`
 }
 
-// Retention returns the retention of the v3 history, or nil for the default.
-func (k Knobs) Retention() *kernel.Retention {
-	if k.RetentionTime == 0 && k.RetentionRevisions == 0 {
-		return nil
-	}
-	return &kernel.Retention{Time: clustertime.Time(k.RetentionTime), Revisions: k.RetentionRevisions}
+// Retention returns the retention of the v3 history.
+func (k Knobs) Retention() kernel.Retention {
+	return kernel.Retention{Time: clustertime.Time(k.RetentionTime), Revisions: k.RetentionRevisions}
 }
 
 // Arg encodes the knobs as a command-line argument for [ParseKnobs].

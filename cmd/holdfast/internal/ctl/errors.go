@@ -98,7 +98,7 @@ func storeErrorAdvice(rejection *client.StoreError) string {
 	case kernel.CodeUnauthorized:
 		return "use an account that has this permission"
 	case kernel.CodeQuotaExceeded:
-		return `delete keys ("holdfast du" shows the largest), or raise the quota with "holdfast quota set"`
+		return `delete keys ("holdfast du" shows the largest), or raise the quota (see "holdfast quota get")`
 	case kernel.CodeEventCleared:
 		return "only recent events are retained, so read the key again and watch from the returned index"
 	}

@@ -366,7 +366,7 @@ func (m *wholeImport) prepare(ctx context.Context, copied *migrate.Copy) (*kerne
 	state, warnings, err := copied.Prepare(current)
 	if err != nil {
 		return nil, commandError("import", m.source, err,
-			`nothing was changed; reduce the data in the source, or raise an exceeded quota with "holdfast quota set"`)
+			`nothing was changed; reduce the data in the source, or raise an exceeded quota (see "holdfast quota get")`)
 	}
 	m.warn(warnings)
 	return state, nil

@@ -29,10 +29,9 @@ func quotaCommand() *cli.Command {
 			{Name: "get", Usage: "show the store's size and quota", Action: quotaGet},
 			{
 				Name: "set", Usage: "change the quota", ArgsUsage: "SIZE", Action: quotaSet,
-				Description: "SIZE is a number of bytes with an optional unit, such as 512MiB or 4GB. Each member needs\n" +
-					"at least four times the quota in memory. Lowering the quota never deletes data.\n\n" +
-					"When you lower the quota, also lower --quota-backend-bytes on every member that sets it.\n" +
-					"Otherwise, the next restart of such a member raises the quota again.",
+				Description: "SIZE is a number of bytes with an optional unit, such as 512MiB or 4GB. It overrides\n" +
+					"--quota-backend-bytes until a member raises that flag above SIZE; 0 removes the override.\n\n" +
+					"The quota never exceeds what the smallest member can hold. Lowering it never deletes keys.",
 			},
 		},
 	}
@@ -60,11 +59,14 @@ func formatSize(bytes int64) string { return humanize.IBytes(uint64(bytes)) }
 
 func describeQuota(q etcdv2.Quota) string {
 	if q.QuotaBytes == 0 {
-		return fmt.Sprintf("The store uses %s. No quota is enforced until all members are upgraded.\n",
-			formatSize(q.SizeBytes))
+		return fmt.Sprintf("The store uses %s, and has no quota yet.\n", formatSize(q.SizeBytes))
 	}
-	return fmt.Sprintf("The store uses %s of its quota of %s (%d%%).\n",
+	text := fmt.Sprintf("The store uses %s of its quota of %s (%d%%).\n",
 		formatSize(q.SizeBytes), formatSize(q.QuotaBytes), 100*q.SizeBytes/q.QuotaBytes)
+	if q.LimitedBy != "" {
+		text += fmt.Sprintf("A larger quota needs more memory or disk space on member %q.\n", q.LimitedBy)
+	}
+	return text
 }
 
 func quotaGet(ctx context.Context, cmd *cli.Command) error {

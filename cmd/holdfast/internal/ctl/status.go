@@ -27,7 +27,7 @@ func statusCommand() *cli.Command {
 		Description: "The cluster's health is one of:\n" +
 			"  healthy    there is a leader, and every voter has all committed entries\n" +
 			"  degraded   reads and writes succeed, but a voter is unreachable or lagging, a restore is running,\n" +
-			"             a disk, the network or a CPU is slow,\n" +
+			"             a disk, the network or a CPU is slow, a member is too small, the members' flags disagree,\n" +
 			"             the store uses 80% of its quota, a certificate expires soon, or snapshots are overdue\n" +
 			"  unhealthy  there is no leader\n" +
 			"  error      member states have diverged\n" +

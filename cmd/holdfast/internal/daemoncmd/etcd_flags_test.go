@@ -60,8 +60,8 @@ func TestEtcdFlagsAreListedOnceAndDocumented(t *testing.T) {
 
 func TestAutoCompactionFlagsSetRetention(t *testing.T) {
 	const minute = 60 * clustertime.Second
-	for flags, want := range map[string]*kernel.Retention{
-		"--auto-compaction-mode=revision":                               nil,
+	for flags, want := range map[string]kernel.Retention{
+		"--auto-compaction-mode=revision":                               {},
 		"--auto-compaction-retention=0":                                 {},
 		"--auto-compaction-retention=2":                                 {Time: 120 * minute},
 		"--auto-compaction-retention=30m --auto-compaction-mode=":       {Time: 30 * minute},

@@ -75,11 +75,11 @@ type Options struct {
 	InitialClusterToken string
 	HeartbeatInterval   time.Duration
 	ElectionTimeout     time.Duration
-	SnapshotCount       uint64            // log entries between snapshots; 0 if not set
-	HistoryEvents       int               // initial value for a new cluster; 0 if not set
-	QuotaBytes          int64             // initial value for a new cluster; 0 if not set
-	Retention           *kernel.Retention // nil if not set
-	Pprof               bool              // serve /debug/pprof/
+	SnapshotCount       uint64 // log entries between snapshots; 0 if not set
+	HistoryEvents       int    // 0 if not set
+	QuotaBytes          int64  // 0 if not set
+	Retention           kernel.Retention
+	Pprof               bool // serve /debug/pprof/
 	LogLevel            hclog.Level
 	LogFormat           string // logText or logJSON
 	AuditLog            string // file path, "-" for standard output, or empty to disable
@@ -373,8 +373,7 @@ func (p *optionParser) snapshotCount() uint64 {
 	return entries
 }
 
-// historyEvents returns the value of --history-events, or 0 if the flag is not set, in which case the cluster keeps its
-// current setting.
+// historyEvents returns the value of --history-events, or 0 if the flag is not set.
 func (p *optionParser) historyEvents() int {
 	if !p.cmd.IsSet("history-events") {
 		return 0
@@ -401,27 +400,24 @@ const (
 // a list even if only a few revisions are retained.
 const revisionModeDelay = 5 * time.Minute
 
-// retention parses the auto-compaction flags. It returns nil if no retention is set, in which case the cluster keeps
-// its current setting.
-func (p *optionParser) retention() *kernel.Retention {
+// retention parses the auto-compaction flags.
+func (p *optionParser) retention() kernel.Retention {
 	mode := cmp.Or(p.cmd.String(compactionModeFlag), periodicMode)
 	amount := p.cmd.String(retentionFlag)
 	switch {
 	case mode != periodicMode && mode != revisionMode:
 		p.fail(compactionModeFlag, "unknown mode", "use periodic or revision")
-		return nil
-	case amount == "":
-		return nil
-	case amount == "0": // restores the default
-		return &kernel.Retention{}
+		return kernel.Retention{}
+	case amount == "" || amount == "0":
+		return kernel.Retention{}
 	case mode == revisionMode:
-		return &kernel.Retention{Time: clustertime.Time(revisionModeDelay), Revisions: p.retainedRevisions(amount)}
+		return kernel.Retention{Time: clustertime.Time(revisionModeDelay), Revisions: p.retainedRevisions(amount)}
 	}
 	duration, err := cmdline.ParseDuration(amount, time.Hour)
 	if err != nil || duration < 0 {
 		p.fail(retentionFlag, "must be a duration or a number of hours", "use a value such as 30m or 24")
 	}
-	return &kernel.Retention{Time: min(clustertime.Time(duration), clustertime.Max)}
+	return kernel.Retention{Time: min(clustertime.Time(duration), clustertime.Max)}
 }
 
 // retainedRevisions parses the value of --auto-compaction-retention in revision mode.

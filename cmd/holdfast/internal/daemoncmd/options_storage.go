@@ -27,11 +27,11 @@ func parseSize(text string) (uint64, error) {
 	return bytes, nil
 }
 
-// ParseQuota parses a size such as 1048576, 512MiB or 4GB, and checks that it is a valid quota.
+// ParseQuota parses a size such as 1048576, 512MiB or 4GB, and checks that it is a valid quota or 0.
 func ParseQuota(text string) (int64, error) {
 	bytes, err := parseSize(text)
-	if err != nil || bytes < kernel.MinQuotaBytes || bytes > kernel.MaxQuotaBytes {
-		return 0, fmt.Errorf("must be a size between %s and %s",
+	if err != nil || bytes > 0 && bytes < kernel.MinQuotaBytes || bytes > kernel.MaxQuotaBytes {
+		return 0, fmt.Errorf("must be a size between %s and %s, or 0 for the default",
 			humanize.IBytes(kernel.MinQuotaBytes), humanize.IBytes(kernel.MaxQuotaBytes))
 	}
 	return int64(bytes), nil
@@ -44,7 +44,7 @@ const QuotaAdvice = "use a value such as 2GiB, or a number of bytes"
 // maximum.
 func (p *optionParser) quota() int64 {
 	text := p.optional(kernel.SettingQuota)
-	if text == "" || text == "0" {
+	if text == "" {
 		return 0
 	}
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n < 0 {

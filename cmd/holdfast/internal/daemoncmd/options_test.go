@@ -157,7 +157,7 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 		SnapshotCount:       1000,
 		HistoryEvents:       5,
 		QuotaBytes:          4096,
-		Retention:           &kernel.Retention{Revisions: 5},
+		Retention:           kernel.Retention{Revisions: 5},
 		Mode:                node.ModeServer,
 		Bootstrap:           true,
 		BootstrapExpect:     3,

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
-	"holdfast/kernel"
 	"holdfast/node"
 
 	"github.com/urfave/cli/v3"
@@ -72,7 +71,7 @@ func (s *service) reload() {
 			values = ""
 		}
 		if !s.changeSetting(name, &reloaded) {
-			s.log.Warnf("%s: --%s changed%s in %s; %s", logPrefix, name, values, file, adviceForFixedSetting(name))
+			s.log.Warnf("%s: --%s changed%s in %s; restart this node to apply the change", logPrefix, name, values, file)
 			continue
 		}
 		s.settings[name] = newValue
@@ -80,18 +79,6 @@ func (s *service) reload() {
 	}
 	if changes == 0 {
 		s.log.Infof("%s: reloaded %s with no changes", logPrefix, file)
-	}
-}
-
-// adviceForFixedSetting tells the operator what to do about a changed setting that a reload cannot apply.
-func adviceForFixedSetting(name string) string {
-	switch name {
-	case kernel.SettingQuota:
-		return "to change the cluster's quota, run: holdfast quota set SIZE"
-	case kernel.SettingHistoryEvents:
-		return "this setting only applies to a new cluster"
-	default:
-		return "restart this node to apply the change"
 	}
 }
 

@@ -28,7 +28,6 @@ import (
 	"holdfast/httpd/metrics"
 	"holdfast/httpd/ops"
 	"holdfast/internal/logs"
-	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/backup"
@@ -87,7 +86,7 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	cfg.MaxRestoreBytes = limit.Capacity
 	cfg.V3Limits = v3Limits
 	cfg.Replica.Warnings = files.warnings
-	cfg.DefaultQuotaBytes = int64(limit.Capacity)
+	cfg.CapacityBytes = int64(limit.Capacity)
 	n := node.New(cfg)
 	svc := &service{
 		node:         n,
@@ -129,7 +128,6 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 		svc.listening.Store(true)
 		logStarted(&o, m, log)
 		go memory.ReleaseWhenIdle(background)
-		go raiseQuota(background, m, o.QuotaBytes, log)
 		if o.UI {
 			go activity.Record(background, m, server)
 		}
@@ -246,32 +244,6 @@ type escapedError struct{ error }
 
 func (e escapedError) Error() string { return logs.Escape(e.error.Error()) }
 func (e escapedError) Unwrap() error { return e.error }
-
-// raiseQuota raises the cluster's quota to the value of --quota-backend-bytes, because that is how etcd's users get
-// more space. It never lowers the quota, so members with different flags do not undo each other's changes.
-func raiseQuota(ctx context.Context, m *node.Member, bytes int64, log *logs.Logger) {
-	if bytes <= 0 {
-		return // the flag is not set
-	}
-	for {
-		_, err := m.Linearizable(ctx) // catch up, so that the quota is current
-		quota := m.Usage().Quota      // 0 until a new cluster is initialized
-		if err == nil && quota >= bytes {
-			return
-		}
-		if err == nil && quota > 0 {
-			log.Infof("quota: raising the cluster's quota to %s, as set by --%s", formatSize(bytes), kernel.SettingQuota)
-			if err := m.SetQuota(ctx, node.Embedder(), bytes); err != nil {
-				log.Warnf("quota: cannot raise the quota yet: %v", err)
-			}
-		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
-			return
-		}
-	}
-}
 
 // bootstrapConfig returns the configuration of the Redis Enterprise bootstrap API.
 func bootstrapConfig(o *Options) bootstrap.Config {

@@ -127,7 +127,7 @@ func (s *service) pollMember(m *node.Member) {
 		change(m)
 	}
 	s.changes = nil
-	s.logUsage(m.Usage())
+	s.logUsage(m)
 	if s.openPeerPort && m.Applied().Access.Enabled {
 		s.openPeerPort = false // warn only once
 		s.log.Warnf("authentication is enabled, but the peer port is unauthenticated, so anyone who can reach it has root permissions; " +
@@ -136,13 +136,21 @@ func (s *service) pollMember(m *node.Member) {
 }
 
 // logUsage logs quota changes, and warns if the store is nearly full.
-func (s *service) logUsage(u kernel.Usage) {
+func (s *service) logUsage(m *node.Member) {
+	u := m.Usage()
 	if u.Quota == 0 { // the cluster is not initialized yet
 		return
 	}
 	if u.Quota != s.quota {
 		s.quota = u.Quota
-		s.log.Infof("quota: the store uses %s of %s", formatSize(u.Size), formatSize(u.Quota))
+		view := m.Applied()
+		source := "as set by --" + kernel.SettingQuota
+		if limiting, ok := view.QuotaLimitedBy(); ok {
+			source = fmt.Sprintf("which is what member %q can hold", limiting.Name)
+		} else if view.Settings.QuotaOverride != 0 {
+			source = `as set by "holdfast quota set"`
+		}
+		s.log.Infof("quota: the store uses %s of %s, %s", formatSize(u.Size), formatSize(u.Quota), source)
 	}
 
 	percentUsed := 100 * u.Size / u.Quota

@@ -1,0 +1,103 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"holdfast/kernel"
+
+	"github.com/dustin/go-humanize"
+)
+
+// RetainAll is the kernel.MemberSettings.SnapshotRetain of a member that keeps all scheduled snapshots.
+const RetainAll = math.MaxInt32
+
+// sharedFlags lists the flags that affect the whole cluster.
+var sharedFlags = []struct {
+	name string
+	// outcome says which value applies if the members disagree.
+	outcome string
+	// format returns a member's value, or "" if the flag does not apply to the member.
+	format func(*kernel.MemberSettings) string
+}{
+	{name: kernel.SettingQuota, outcome: "the largest applies", format: func(m *kernel.MemberSettings) string {
+		if m.QuotaBytes == kernel.MaxQuotaBytes {
+			return "no limit"
+		}
+		return strconv.FormatInt(m.QuotaBytes, 10)
+	}},
+	{name: kernel.SettingHistoryEvents, outcome: "the largest applies", format: func(m *kernel.MemberSettings) string {
+		return strconv.Itoa(m.HistoryEvents)
+	}},
+	{name: "auto-compaction-retention", outcome: "the longest applies", format: func(m *kernel.MemberSettings) string {
+		if m.Retention == (kernel.Retention{}) {
+			return "the default"
+		}
+		return m.Retention.String()
+	}},
+	{name: "dead-server-after", outcome: "the longest applies", format: func(m *kernel.MemberSettings) string {
+		if m.DeadServerAfter == 0 {
+			return "never"
+		}
+		return time.Duration(m.DeadServerAfter).String()
+	}},
+	{name: "snapshot-retain", outcome: "the largest applies", format: func(m *kernel.MemberSettings) string {
+		switch m.SnapshotRetain {
+		case 0:
+			return ""
+		case RetainAll:
+			return "all"
+		}
+		return strconv.Itoa(m.SnapshotRetain)
+	}},
+}
+
+// SettingsProblems describes the members that are too small for the store, and the flags on which the members disagree.
+// The text of a problem does not change while the problem lasts.
+func SettingsProblems(view *kernel.View) (problems []string) {
+	for _, m := range view.MemberSettings {
+		if m.CapacityBytes < view.Settings.CapacityBytes {
+			problems = append(problems, fmt.Sprintf(
+				"member %s is too small: the store and its history exceed its capacity of %s, so it may run out of memory or disk space; "+
+					"give it more, or delete keys and compact the history", nameOf(view, m.ID), humanize.IBytes(uint64(m.CapacityBytes))))
+		}
+	}
+	for _, flag := range sharedFlags {
+		var values, descriptions []string
+		for i := range view.MemberSettings {
+			m := &view.MemberSettings[i]
+			if value := flag.format(m); value != "" {
+				values = append(values, value)
+				descriptions = append(descriptions, nameOf(view, m.ID)+": "+value)
+			}
+		}
+		if len(slices.Compact(values)) > 1 {
+			slices.Sort(descriptions)
+			problems = append(problems, fmt.Sprintf("the members disagree on --%s (%s), so %s; use the same value on all members",
+				flag.name, strings.Join(descriptions, ", "), flag.outcome))
+		}
+	}
+	return problems
+}
+
+// QuotaAdvice says how to raise the quota.
+func QuotaAdvice(view *kernel.View) string {
+	if m, limited := view.QuotaLimitedBy(); limited {
+		return fmt.Sprintf("raise the quota by giving the members more memory or disk space (%s has the least)", nameOf(view, m.ID))
+	}
+	return "raise the quota with holdfast quota set"
+}
+
+// nameOf returns the name of a member, or its ID if it has not published a name yet.
+func nameOf(view *kernel.View, id uint64) string {
+	name := ""
+	if i := slices.IndexFunc(view.Members, func(m kernel.Member) bool { return m.ID == id }); i >= 0 {
+		name = view.Members[i].Name
+	}
+	return cmp.Or(name, fmt.Sprintf("%016x", id))
+}
