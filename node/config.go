@@ -26,9 +26,6 @@ type Config struct {
 	Secrets *keystore.Keystore
 	// Backups are the locations that table backups may use. The zero value allows none.
 	Backups backup.Locations
-	// MaxRestoreBytes limits the size of a restore: an uncompressed snapshot, or tables as the quota counts them.
-	// Zero means no limit.
-	MaxRestoreBytes uint64
 	// Schedule configures scheduled snapshots. An empty Location disables them.
 	Schedule schedule.Config
 	// Checks configures the checks that precede a bootstrap action, see [Node.Bootstrap].

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"io"
-	"path/filepath"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/cluster"
@@ -45,10 +44,13 @@ func HasMember(dir string) bool { return datadir.HasMember(dir) }
 // OwnerFile returns the path of the file in dir with which an operator proves access to it. See package node/auth.
 func OwnerFile(dir string) string { return datadir.OwnerFile(dir) }
 
+// RaftDir returns the path in dir that holds the log and the snapshots. It may be a link to another file system.
+func RaftDir(dir string) string { return datadir.RaftPath(dir) }
+
 // ReadDataDir returns the state that is stored in the data directory of a stopped member. Like a start of the member,
 // it repairs a torn write at the end of the log. It does not lock the directory.
 func ReadDataDir(dir string) (*kernel.State, error) {
-	stopped, err := replica.OpenStopped(filepath.Join(dir, "raft"), io.Discard)
+	stopped, err := replica.OpenStopped(RaftDir(dir), io.Discard)
 	if err != nil {
 		return nil, err
 	}

@@ -43,7 +43,12 @@ func (n *Node) Warnings() (list []string) {
 	if warnings := n.cfg.Replica.Warnings; warnings != nil {
 		list = warnings()
 	}
-	if m := n.Member(); m != nil && m.schedule != nil {
+	m := n.Member()
+	if m == nil {
+		return list
+	}
+	list = append(list, m.Disk().Warnings()...)
+	if m.schedule != nil {
 		list = append(list, m.schedule.Warnings()...)
 	}
 	return list

@@ -27,6 +27,9 @@ type (
 	ClusterEvent = members.Event   // an election, a membership change or an outage
 )
 
+// DiskReserve keeps disk space free for a member's log.
+type DiskReserve = replica.DiskReserve
+
 // Member is a node's replica of the store. Its methods are safe for concurrent use.
 //
 // Operations that need the leader wait for at most [Node.RequestTimeout], and then return a [Temporary] error or
@@ -59,12 +62,12 @@ func newMember(n *Node, joined *cluster.Member, tempDir string) *Member {
 		throttle:      newThrottle(joined.Replica()),
 		backups: &backup.Creator{
 			Locations: cfg.Backups,
+			WrapFile:  joined.Replica().Disk().Writer,
 			Version:   cfg.Build,
 			Log:       cfg.Log.Module("backup"),
 		},
 		restores: &backup.Restorer{
 			Locations: cfg.Backups,
-			MaxBytes:  cfg.MaxRestoreBytes,
 			Log:       cfg.Log.Module("backup"),
 		},
 		changingAccess: make(chan struct{}, 1),
@@ -116,6 +119,9 @@ func (m *Member) Usage() kernel.Usage { return m.replica.Usage() }
 func (m *Member) SetQuota(ctx context.Context, c Caller, bytes int64) error {
 	return m.propose(ctx, c, &kernel.SetQuota{Bytes: bytes})
 }
+
+// Disk returns the reserve that any file on the file system of the data directory must leave free.
+func (m *Member) Disk() *DiskReserve { return m.replica.Disk() }
 
 // ID returns the member ID.
 func (m *Member) ID() uint64 { return m.clusterMember.ID() }

@@ -56,7 +56,7 @@ var rejections = []error{
 	ErrNoMember, ErrRemoved, ErrNotStarted, ErrLagging, ErrTooManyLearners, ErrNotLearner,
 	ErrNoNode, ErrAlive, ErrStillMember, ErrNoConsent, ErrTwoClusters, cluster.ErrClearText,
 	ErrNoCandidate, members.ErrNoSuccessor, replica.ErrEmpty,
-	ErrTooManySnapshots, ErrRestoring, ErrTooLarge, ErrNoSpace, backup.ErrBusy, backup.ErrRestoring,
+	ErrTooManySnapshots, ErrRestoring, ErrNoSpace, backup.ErrBusy, backup.ErrRestoring,
 }
 
 func isRejection(err error) bool {

@@ -23,29 +23,23 @@ const (
 	// MaxSnapshots limits how many results of [Member.Snapshot] may be open concurrently. Each retains a version of the
 	// store in memory.
 	MaxSnapshots = 2
-	// minFreeBytes is the disk space that an upload must leave free, because a member stops if its log cannot grow.
-	minFreeBytes = 512 << 20
 	// scratchFactor is the most disk space that a converted snapshot is assumed to need per byte of data.
 	scratchFactor = 2
-	// scratchMarginBytes is the disk space that it must leave for the log. It is small, because the file is short-lived.
-	scratchMarginBytes = 128 << 20
-	// uploadChunkBytes is how much of an upload is written between two checks of the free disk space.
-	uploadChunkBytes = 16 << 20
 )
 
 // Errors returned by snapshots and restores. They leave the store unchanged.
 var (
 	ErrTooManySnapshots = fmt.Errorf("%d snapshot downloads are already in progress", MaxSnapshots)
 	ErrRestoring        = errors.New("this member is already restoring another archive")
-	ErrTooLarge         = errors.New("the archive is too large for this member's memory")
-	ErrNoSpace          = errors.New("not enough disk space on this member")
+	ErrNoSpace          = replica.ErrNoSpace
 )
 
 // Snapshot is a point-in-time copy of a member's state, with information about its staleness.
 type Snapshot struct {
 	*replica.ExportedSnapshot
 	meta    archive.Meta
-	dir     string // the data directory
+	dir     string // for temporary files
+	disk    *DiskReserve
 	stopped <-chan struct{}
 	release func()
 }
@@ -69,6 +63,7 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 		ExportedSnapshot: state,
 		meta:             archive.NewMeta(state.Snapshot, state.Term, m.Status().ClusterID, time.Now()),
 		dir:              filepath.Dir(m.upload.path),
+		disk:             m.Disk(),
 		stopped:          m.Stopped(),
 		release:          release,
 	}
@@ -83,23 +78,25 @@ func (s *Snapshot) WriteArchive(w io.Writer) error {
 
 // CreateScratch returns a file without a name, in which the state can be converted to another format. It is in the data
 // directory or, if that lacks the disk space, in the system's temporary directory. Otherwise the error wraps ErrNoSpace.
-func (s *Snapshot) CreateScratch() (*os.File, error) {
-	needed := scratchMarginBytes + scratchFactor*s.LiveBytes()
-	for _, dir := range []string{s.dir, os.TempDir()} {
-		if free, known := freeBytes(dir); known && free < needed {
-			continue
-		}
-		file, err := os.CreateTemp(dir, "scratch-")
-		if err != nil {
-			return nil, fmt.Errorf("create temporary file: %w", err)
-		}
-		if err := os.Remove(file.Name()); err != nil {
-			return nil, errors.Join(err, file.Close())
-		}
-		return file, nil
+// The caller must call grow before it adds that many bytes to the file, and stop if grow fails.
+func (s *Snapshot) CreateScratch() (file *os.File, grow func(bytes int64) error, err error) {
+	needed := scratchFactor * s.LiveBytes()
+	dir := s.dir
+	if s.disk.Fits(dir, needed) != nil && replica.HasFreeSpace(os.TempDir(), needed) {
+		dir = os.TempDir()
 	}
-	return nil, fmt.Errorf(`%w: converting the snapshot needs %d MiB in %s or %s; use "holdfast snapshot save", which needs none`,
-		ErrNoSpace, needed>>20, s.dir, os.TempDir())
+	grow = func(bytes int64) error { return s.disk.Check(dir, bytes) }
+	if err := grow(needed); err != nil {
+		return nil, nil, fmt.Errorf(`converting the snapshot needs %d MiB: %w; or use "holdfast snapshot save", which needs none`,
+			needed>>20+1, err)
+	}
+	if file, err = os.CreateTemp(dir, "scratch-"); err != nil {
+		return nil, nil, fmt.Errorf("create temporary file: %w", err)
+	}
+	if err := os.Remove(file.Name()); err != nil {
+		return nil, nil, errors.Join(err, file.Close())
+	}
+	return file, grow, nil
 }
 
 // Close releases the state. It may be called more than once.
@@ -164,12 +161,13 @@ func (r *Restore) Permitted() bool {
 }
 
 // Run replaces the contents of the store with an archive. It saves and verifies the whole archive before it changes
-// anything. The error may wrap ErrNoSpace, ErrTooLarge, [archive.ErrDamaged], kernel.ErrNewerVersion or a read error.
+// anything. The error may wrap ErrNoSpace, [archive.ErrDamaged], kernel.ErrNewerVersion or a read error. An archive
+// that exceeds the quota is rejected with a [kernel.Error] as soon as that much has been staged.
 func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 	m := r.member
 	began := time.Now()
 	log := r.member.node.cfg.Log
-	file, err := m.upload.receive(from)
+	file, err := m.upload.receive(from, m.Disk())
 	if err != nil {
 		return request.Reject(err)
 	}
@@ -184,17 +182,11 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 	return nil
 }
 
-// restoreFile verifies the archive in file, checks its size, and replaces the contents of the store with it.
+// restoreFile verifies the archive in file, and replaces the contents of the store with it.
 func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, file *os.File) (archive.Meta, error) {
-	meta, info, err := archive.Verify(file)
+	meta, _, err := archive.Verify(file)
 	if err != nil {
 		return meta, request.Reject(err)
-	}
-	size := uint64(meta.Size) - info.Events.Bytes - info.V3Events.Bytes // a restore omits the history
-	limit := m.node.cfg.MaxRestoreBytes
-	if limit > 0 && size > limit {
-		return meta, fmt.Errorf("%w: it contains %d MiB of data, and the limit is %d MiB",
-			ErrTooLarge, size>>20, limit>>20)
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return meta, request.Reject(err)
@@ -217,6 +209,11 @@ func stageArchive(stager *kernel.Stager, from io.Reader) (kernel.Swap, error) {
 
 // bootstrapTarget adapts a Node to the bootstrap.Node interface.
 type bootstrapTarget struct{ *Node }
+
+// DiskBytes implements bootstrap.Node.
+func (t bootstrapTarget) DiskBytes(stateBytes uint64) uint64 {
+	return t.cfg.Replica.DiskBytes(stateBytes)
+}
 
 // RestoreFile implements bootstrap.Node. It is called once the node is ready, as part of an authorized action.
 func (t bootstrapTarget) RestoreFile(path string) error {
@@ -241,12 +238,12 @@ func (u *uploadFile) open(dir string) {
 }
 
 // receive writes an upload to the file, and returns the file positioned at its start.
-func (u *uploadFile) receive(from io.Reader) (file *os.File, err error) {
+func (u *uploadFile) receive(from io.Reader, disk *DiskReserve) (file *os.File, err error) {
 	file, err = os.OpenFile(u.path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("create temporary file for the archive: %w", err)
 	}
-	err = u.copy(file, from)
+	_, err = io.Copy(disk.Writer(&durable.LargeWriter{File: file}, filepath.Dir(u.path)), from)
 	if err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}
@@ -255,25 +252,6 @@ func (u *uploadFile) receive(from io.Reader) (file *os.File, err error) {
 		return nil, err
 	}
 	return file, nil
-}
-
-// copy writes an upload to the file, and fails with ErrNoSpace before it would fill the disk.
-func (u *uploadFile) copy(file *os.File, from io.Reader) error {
-	w := &durable.LargeWriter{File: file}
-	for {
-		free, known := freeBytes(filepath.Dir(u.path))
-		if known && free < minFreeBytes+uploadChunkBytes {
-			return fmt.Errorf("%w: %d MiB is free, and at least %d MiB must remain free",
-				ErrNoSpace, free>>20, minFreeBytes>>20)
-		}
-		_, err := io.CopyN(w, from, uploadChunkBytes)
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-	}
 }
 
 func (u *uploadFile) discard(file *os.File) {

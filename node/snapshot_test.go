@@ -19,14 +19,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRestoreLimitCountsKeysButNotHistory(t *testing.T) {
+func TestRestoreQuotaCountsKeysButNotHistory(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const valueBytes = 10_000
-		c := clustertest.New(t, clustertest.Config{})
-		c.Nodes[0].Config.MaxRestoreBytes = 2 * valueBytes
-		c.Start()
-		m := c.Nodes[0].Member()
+		m := clustertest.Start(t, clustertest.Config{}).Nodes[0].Member()
 		putAndRestore := func(keys ...string) error {
+			require.NoError(t, m.SetQuota(t.Context(), node.Embedder(), 100*valueBytes))
 			for i, key := range keys {
 				put := &mvcc.Put{Key: key, Value: strings.Repeat(strconv.Itoa(i), valueBytes)}
 				_, err := m.V3(node.Embedder()).Do(t.Context(), put, false /* serializable */)
@@ -37,13 +35,14 @@ func TestRestoreLimitCountsKeysButNotHistory(t *testing.T) {
 			defer snapshot.Close()
 			var archive bytes.Buffer
 			require.NoError(t, snapshot.WriteArchive(&archive))
+			require.NoError(t, m.SetQuota(t.Context(), node.Embedder(), 2*valueBytes))
 			restore, err := m.BeginRestore(node.Embedder())
 			require.NoError(t, err)
 			defer restore.Close()
 			return restore.Run(t.Context(), &archive)
 		}
 		require.NoError(t, putAndRestore("a", "a", "a", "a"))
-		require.ErrorIs(t, putAndRestore("b", "c"), node.ErrTooLarge)
+		require.ErrorContains(t, putAndRestore("b", "c"), "the restored data is larger than the quota")
 	})
 }
 

@@ -154,6 +154,18 @@ func (s *Snapshots) logDamageOnce(snapshot *foundSnapshot) {
 // cache the result of List for as long as this number is unchanged.
 func (s *Snapshots) Changes() uint64 { return s.changes.Load() }
 
+// DiskBytes returns the size of each snapshot's state, including snapshots that are being written or removed. It omits
+// any that cannot be examined.
+func (s *Snapshots) DiskBytes() (sizes []uint64) {
+	files, _ := os.ReadDir(s.dir)
+	for _, f := range files {
+		if info, err := os.Stat(filepath.Join(s.dir, f.Name(), snapStateFile)); err == nil {
+			sizes = append(sizes, uint64(info.Size()))
+		}
+	}
+	return sizes
+}
+
 // Damaged returns an error for each snapshot with corrupt metadata or a missing or wrongly sized state file, newest
 // first. It does not verify state checksums.
 func (s *Snapshots) Damaged() ([]error, error) {

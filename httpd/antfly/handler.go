@@ -196,6 +196,8 @@ func (c call) respond(status int, result any, err error, advice advice) {
 			ctx.Response.Header.Set(fasthttp.HeaderRetryAfter, advice.retryAfter)
 		}
 		sendError(ctx, fasthttp.StatusServiceUnavailable, err.Error()+"; "+advice.temporary)
+	case errors.Is(err, node.ErrNoSpace):
+		sendError(ctx, advice.otherStatus, err.Error()) // includes its own advice
 	default:
 		sendError(ctx, advice.otherStatus, err.Error()+"; "+advice.other)
 	}

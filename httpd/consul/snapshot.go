@@ -123,7 +123,7 @@ func restoreStatus(err error) (status int, text string) {
 			"; try again when 'holdfast status' shows a leader"
 	case errors.Is(err, archive.ErrDamaged) || errors.Is(err, kernel.ErrNewerVersion):
 		return fasthttp.StatusBadRequest, fmt.Sprintf("%v; %s", err, unchanged)
-	case errors.Is(err, node.ErrTooLarge) || errors.Is(err, node.ErrNoSpace):
+	case errors.Is(err, node.ErrNoSpace):
 		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%v; %s", err, unchanged)
 	case isRejected && rejected.Code == kernel.CodeQuotaExceeded:
 		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%s; %s; raise the quota with: holdfast quota set SIZE",

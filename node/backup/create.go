@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"io"
 	"sync"
 	"time"
 
@@ -27,6 +28,8 @@ const (
 type Creator struct {
 	// Locations opens backup storage.
 	Locations Locations
+	// WrapFile wraps the writer of each file in a local directory, for example to limit its disk space. It may be nil.
+	WrapFile func(file io.Writer, dir string) io.Writer
 	// Version is the program version recorded in manifests.
 	Version string
 	// Log receives warnings for the operator. It may be nil.
@@ -162,6 +165,9 @@ func (b *Creator) create(ctx context.Context, member string, r Request, view Vie
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
+	if local, ok := s.(*directory); ok {
+		local.wrapFile = b.WrapFile
+	}
 	v, err := view(ctx)
 	if err != nil {
 		return nil, err

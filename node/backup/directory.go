@@ -20,6 +20,8 @@ type directory struct {
 	root   *os.Root
 	path   string
 	writer string
+	// wrapFile may be nil; see Creator.WrapFile.
+	wrapFile func(file io.Writer, dir string) io.Writer
 }
 
 // openDirectory opens a directory at or under one of the allowed paths. If writer is set, a missing directory is
@@ -148,7 +150,11 @@ func (d *directory) Create(ctx context.Context, name string, write func(io.Write
 		return err
 	}
 	w := &durable.LargeWriter{File: f}
-	if err = write(contextWriter{ctx: ctx, w: w}); err == nil {
+	var limited io.Writer = contextWriter{ctx: ctx, w: w}
+	if d.wrapFile != nil {
+		limited = d.wrapFile(limited, filepath.Join(d.root.Name(), d.path))
+	}
+	if err = write(limited); err == nil {
 		err = w.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {

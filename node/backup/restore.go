@@ -27,8 +27,6 @@ var ErrNoResult = errors.New("the restore was canceled, but its result could not
 type Restorer struct {
 	// Locations opens backup storage.
 	Locations Locations
-	// MaxBytes is the maximum size of one restore, as the quota counts it. Zero means no limit.
-	MaxBytes uint64
 	// Log receives warnings for the operator. It may be nil.
 	Log *logs.Logger
 
@@ -202,12 +200,11 @@ func allTablesRestored(v *kernel.View) bool {
 	return progress.nextTable() == len(progress.Tables)
 }
 
-// checkFiles verifies the files of all tables that are not skipped, and checks that they fit within the quota and
-// MaxBytes. It also rejects top-level paths that are a key in the backup but a directory in the store, or vice versa.
+// checkFiles verifies the files of all tables that are not skipped, and checks that they fit within the quota.
+// It also rejects top-level paths that are a key in the backup but a directory in the store, or vice versa.
 func (r *Restorer) checkFiles(
 	ctx context.Context, view *kernel.View, src *source, tables []Table, progress *RestoreProgress,
 ) error {
-	totalBytes := uint64(0)
 	usage := view.Usage
 	for i, t := range tables {
 		if progress.Tables[i].State == Skipped {
@@ -216,7 +213,6 @@ func (r *Restorer) checkFiles(
 		// The table replaces its current contents, so only the difference counts against the quota.
 		growth := -t.table().size(view)
 		err := src.read(ctx, t, func(item *kernel.TableItem) error {
-			totalBytes += uint64(item.Size())
 			if item.Lease != nil {
 				if _, exists := view.V3.Leases.Get(item.Lease.ID); exists {
 					return nil
@@ -241,10 +237,6 @@ func (r *Restorer) checkFiles(
 				t.Name, exceeded.Cause)
 		}
 		usage.Size += growth
-		if r.MaxBytes > 0 && totalBytes > r.MaxBytes {
-			return reject("the tables exceed this member's restore memory limit of %d MiB; nothing was changed; restore fewer tables at a time",
-				r.MaxBytes>>20)
-		}
 	}
 	return nil
 }

@@ -224,10 +224,6 @@ func TestInvalidRestoreChangesNothing(t *testing.T) {
 		})
 	}
 	s := newStore(t)
-	r := &Restorer{Locations: f.Locations, MaxBytes: 5}
-	_, err = r.Start(t.Context(),
-		RestoreRequest{Request: Request{BackupID: "n", Location: f.location, Tables: nil}, Mode: ""}, s)
-	assert.ErrorContains(t, err, "exceed this member's restore memory limit")
 
 	// The last file is damaged, and not even the first table was touched.
 	path := filepath.Join(f.dir, "shard-1-users-n.tar.zst")

@@ -80,6 +80,8 @@ type Node interface {
 	Health() health.Report
 	// CheckReady returns nil if the node is a voter that serves requests.
 	CheckReady() error
+	// DiskBytes returns the disk space that the node's log and snapshots need for a state of the given size.
+	DiskBytes(stateBytes uint64) uint64
 	// RestoreFile replaces the contents of the store with the archive at path.
 	RestoreFile(path string) error
 }

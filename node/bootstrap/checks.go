@@ -16,11 +16,8 @@ const DefaultMaxClockOffset = 10 * time.Second
 
 const (
 	peerPort = "2380"
-	// A node needs memory for twice the state plus overhead, and disk space for three snapshots, an archive and the
-	// log, which can be larger than a snapshot.
+	// A node needs memory for twice the state plus overhead.
 	baseMemoryBytes = 64 << 20
-	logBytes        = 150 << 20
-	diskFactor      = 6
 	validateTimeout = 9 * time.Second // bounds one call to Validate
 )
 
@@ -45,7 +42,7 @@ func (b *Bootstrap) checkLocal(r *Request, stateBytes uint64) error {
 			"this node has %d MiB of memory but requires %d MiB; add memory or raise the cgroup memory limit",
 			host.TotalMemory>>20, need>>20)
 	}
-	if need := diskFactor*stateBytes + logBytes; host.PersistentFree > 0 && host.PersistentFree < need {
+	if need := b.node.DiskBytes(stateBytes); host.PersistentFree > 0 && host.PersistentFree < need {
 		return NewProblem(NoFlash,
 			map[string]any{"required_flash": need, "available_flash": host.PersistentFree, "path": persistent},
 			"%s has %d MiB of free space but %d MiB is required; free up disk space or specify a different persistent_path",

@@ -33,6 +33,8 @@ const (
 	minGrace, maxGrace = 5 * time.Second, time.Hour
 	// attemptTimeout bounds one attempt, so that a slow attempt cannot block later ones.
 	attemptTimeout = time.Hour
+	// minEvictionWarning is the minimum time for which an early deletion is reported. Otherwise it is two intervals.
+	minEvictionWarning = time.Minute
 
 	// Suffix is the file name extension of snapshots.
 	Suffix     = ".snap"
@@ -72,6 +74,8 @@ type Schedule struct {
 	saving chan struct{}
 	// saveErr and pruneErr are the results of this member's last attempt, while it is the leader.
 	saveErr, pruneErr atomic.Pointer[error]
+	// evicted is when makeRoom last deleted a snapshot.
+	evicted atomic.Pointer[time.Time]
 }
 
 // New returns a schedule. Run starts it.
@@ -90,7 +94,8 @@ func (s *Schedule) lastSuccess() time.Time {
 	return time.Time{}
 }
 
-// Warnings returns warnings about overdue snapshots and failures to delete old snapshots.
+// Warnings returns warnings about overdue snapshots, failures to delete old snapshots, and snapshots that were deleted
+// early.
 func (s *Schedule) Warnings() (warnings []string) {
 	saveErr := s.saveErr.Load()
 	if reason := s.overdueReason(saveErr != nil); reason != "" {
@@ -102,6 +107,11 @@ func (s *Schedule) Warnings() (warnings []string) {
 	}
 	if err := s.pruneErr.Load(); err != nil {
 		warnings = append(warnings, fmt.Sprintf("failed to delete old snapshots in %s: %.500v", s.cfg.Location, *err))
+	}
+	if at := s.evicted.Load(); at != nil && time.Since(*at) < max(2*s.cfg.Interval, minEvictionWarning) {
+		warnings = append(warnings, fmt.Sprintf(
+			"old snapshots in %s were deleted early to leave disk space for the Raft log; lower --snapshot-retain, or move --snapshot-location to another file system",
+			s.cfg.Location))
 	}
 	return warnings
 }
@@ -124,7 +134,8 @@ func (s *Schedule) overdueReason(saveFailed bool) string {
 	return ""
 }
 
-// Run saves snapshots as they become due while this member is the leader. It returns when ctx is done.
+// Run saves snapshots as they become due while this member is the leader. On any member, it deletes old snapshots
+// when the log needs their disk space. It returns when ctx is done.
 func (s *Schedule) Run(ctx context.Context) {
 	tick := time.NewTicker(MinInterval / 4)
 	defer tick.Stop()
@@ -134,6 +145,8 @@ func (s *Schedule) Run(ctx context.Context) {
 			return
 		case <-tick.C:
 			s.onTick(ctx)
+		case <-s.replica.Disk().Short():
+			s.makeRoom(ctx)
 		}
 	}
 }
@@ -195,6 +208,7 @@ func (s *Schedule) saveIfDue(ctx context.Context) error {
 	} else {
 		s.pruneErr.Store(nil)
 	}
+	s.makeRoom(ctx)
 	return s.replica.RecordSuccess(ctx, replica.ScheduledSnapshot, saved.Time)
 }
 
@@ -216,6 +230,7 @@ func (s *Schedule) SaveNow(ctx context.Context) (replica.SavedSnapshot, error) {
 
 // save writes and verifies a snapshot that includes a log index.
 func (s *Schedule) save(ctx context.Context, index kernel.LogIndex) (saved replica.SavedSnapshot, err error) {
+	s.makeRoom(ctx)
 	select {
 	case s.saving <- struct{}{}:
 		defer func() { <-s.saving }()
@@ -237,6 +252,9 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex) (saved repli
 	revision := state.V3().Keys.Revision()
 	name := fmt.Sprintf("holdfast-%s-r%d%s", meta.Time.Format(timeLayout), revision, s.nameSuffix())
 	err = storage.Create(ctx, name, func(w io.Writer) error {
+		if s.cfg.Dir != "" {
+			w = s.replica.Disk().Writer(w, s.cfg.Dir)
+		}
 		return archive.Write(w, state.Snapshot, meta, ctx.Done())
 	})
 	if err != nil {
@@ -336,4 +354,49 @@ func (s *Schedule) prune(ctx context.Context, newest time.Time) (err error) {
 		}
 	}
 	return lastErr
+}
+
+// makeRoom deletes this cluster's oldest snapshots if they share a file system with the log, until the log has its
+// reserve and one more snapshot fits, whether a scheduled one or the upload of a restore. It never deletes the newest
+// snapshot, because the next one may fail.
+func (s *Schedule) makeRoom(ctx context.Context) {
+	if s.cfg.Dir == "" {
+		return
+	}
+	select {
+	case s.saving <- struct{}{}: // the newest snapshot must have been verified
+		defer func() { <-s.saving }()
+	case <-ctx.Done():
+		return
+	}
+	if err := s.evict(ctx); err != nil && ctx.Err() == nil {
+		s.cfg.Log.WarnRecurring("cannot free disk space in "+s.cfg.Location, err)
+	}
+}
+
+// evict implements makeRoom.
+func (s *Schedule) evict(ctx context.Context) (err error) {
+	needed := int64(s.replica.SnapshotBytes())
+	if s.cfg.Retain == 0 {
+		needed = 0 // only the log takes precedence over the instruction to keep all snapshots
+	}
+	hasRoom := func() bool { return s.replica.Disk().Fits(s.cfg.Dir, needed) == nil }
+	if hasRoom() {
+		return nil
+	}
+	storage, err := s.cfg.Open(ctx, "")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, storage.Close()) }()
+	found, err := s.find(ctx, storage, replica.SnapshotFilter{MaxTime: time.Now()})
+	for ; len(found) > 1 && !hasRoom(); found = found[1:] {
+		if removeErr := storage.Remove(ctx, path.Base(found[0].File)); removeErr != nil {
+			err = removeErr // continue, so that one undeletable file does not block the others
+			continue
+		}
+		s.evicted.Store(new(time.Now()))
+		s.cfg.Log.Infof("deleted snapshot %s to leave disk space for the Raft log", found[0].File)
+	}
+	return err
 }

@@ -41,6 +41,7 @@ func (o *fakeOwner) appliedSnapshotEnd() (index, term uint64) {
 func (o *fakeOwner) appliedIndex() uint64   { return o.applied }
 func (o *fakeOwner) commitIndex() uint64    { return o.committed }
 func (o *fakeOwner) noteConflict(err error) { o.conflict = err }
+func (o *fakeOwner) beforeAppend(int)       {}
 func (o *fakeOwner) noteStored(uint64)      {}
 func (o *fakeOwner) noteLogEmptied()        {}
 func (o *fakeOwner) offerSnapshot() bool    { return false }

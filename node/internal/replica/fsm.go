@@ -30,6 +30,7 @@ type fsm struct {
 	peers    *guard.Peers
 	restores *restoreSupervisor
 	sessions *sessionManager
+	disk     *DiskReserve
 
 	earlyCompactions *earlyCompactions
 }
@@ -219,19 +220,25 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if s.kernel.Restoring().ID != "" {
 		f.cfg.notifyReached(ProbeSnapshotDuringRestore)
 	}
-	return fsmSnapshot{Snapshot: s.kernel.Snapshot()}, nil
+	return fsmSnapshot{Snapshot: s.kernel.Snapshot(), bytes: s.kernel.EstimateSnapshotSize(), disk: f.disk}, nil
 }
 
-type fsmSnapshot struct{ *kernel.Snapshot }
+type fsmSnapshot struct {
+	*kernel.Snapshot
+	bytes int64 // an estimate
+	disk  *DiskReserve
+}
 
 func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
+	s.disk.beginSnapshot(s.bytes)
 	if _, err := s.WriteTo(sink); err != nil {
 		return fmt.Errorf("persist snapshot: %w", err)
 	}
 	return nil // raft closes the sink
 }
 
-func (fsmSnapshot) Release() {}
+// Release is called after raft has closed the sink and compacted the log, or has failed.
+func (s fsmSnapshot) Release() { s.disk.endSnapshot() }
 
 // Restore installs a snapshot from the leader.
 func (f *fsm) Restore(source io.ReadCloser) error {

@@ -42,6 +42,8 @@ type logOwner interface {
 	appliedSnapshotEnd() (index, term uint64)
 	appliedIndex() uint64
 	commitIndex() uint64
+	// beforeAppend is called with the size of the entries that are about to be stored. It may wait for disk space.
+	beforeAppend(bytes int)
 	// noteStored is called with the last index after the log has accepted entries, which may not be durable yet.
 	noteStored(last uint64)
 	// noteConflict is called if a deletion was denied.
@@ -96,6 +98,11 @@ func (s logStore) StoreLogs(logs []*raft.Log) error {
 	if err := s.StageCommitIndex(s.owner.commitIndex()); err != nil {
 		return fmt.Errorf("stage commit index: %w", err)
 	}
+	bytes := 0
+	for _, l := range logs {
+		bytes += len(l.Data) + len(l.Extensions)
+	}
+	s.owner.beforeAppend(bytes)
 	s.notifyObserver(logs)
 	store := s.Log.Append
 	if s.mustSync(logs) {

@@ -193,6 +193,7 @@ func (r *Replica) newFSM() *fsm {
 		peers:            r.peers,
 		restores:         r.restores,
 		sessions:         r.sessions,
+		disk:             r.disk,
 		earlyCompactions: &r.earlyCompactions,
 	}
 }
@@ -227,6 +228,11 @@ func (r *Replica) appliedIndex() uint64                     { return r.state.app
 func (r *Replica) commitIndex() uint64                      { return r.raft.commitIndex() }
 func (r *Replica) noteConflict(err error)                   { r.gate.noteConflict(err) }
 func (r *Replica) noteLogEmptied()                          { wait.Signal(r.logEmptied) }
+
+func (r *Replica) beforeAppend(bytes int) {
+	r.snapshotter.noteAppend(bytes)
+	r.disk.awaitSnapshot(bytes)
+}
 
 func (r *Replica) noteStored(last uint64) {
 	r.gate.noteConflict(nil) // the log accepts the leader's entries, so any conflict is over

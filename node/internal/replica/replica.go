@@ -67,6 +67,7 @@ type Replica struct {
 	sessions    *sessionManager
 	restores    *restoreSupervisor
 	snapshotter *snapshotter
+	disk        *DiskReserve
 
 	logEmptied       chan struct{}  // signals the last step of a snapshot install
 	raftRestartsDone chan struct{}  // closed when raft will not be restarted again
@@ -268,13 +269,16 @@ func (r *Replica) connectBackgroundWork() {
 		transport: r.transport,
 		ended:     make(chan struct{}, 1),
 	}
+	r.disk = &DiskReserve{cfg: cfg, stores: r.stores, timing: r.timing, foundShort: make(chan struct{}, 1)}
 	r.snapshotter = &snapshotter{
 		cfg:      cfg,
 		stores:   r.stores,
 		raft:     &r.raft,
 		batcher:  r.batcher,
 		counters: r.counters,
+		disk:     r.disk,
 		busy:     make(chan struct{}, 1),
+		grown:    make(chan struct{}, 1),
 	}
 	r.snapshotter.entries.Store(cfg.SnapshotEntries)
 	r.auditor = health.NewAuditor(r.roster, r, cfg.Log)

@@ -21,9 +21,13 @@ type snapshotter struct {
 	raft     *raftHandle
 	batcher  *batcher
 	counters *counters
+	disk     *DiskReserve
 	entries  atomic.Uint64 // the current value of Config.SnapshotEntries
 	// busy has an element while a goroutine decides on a snapshot or takes it.
 	busy chan struct{}
+	// unchecked counts the bytes appended since grown was last signaled.
+	unchecked atomic.Int64
+	grown     chan struct{}
 	// plan is set while a snapshot is due, and this member waits for its turn. Only run uses it.
 	plan *snapshotPlan
 }
@@ -50,14 +54,32 @@ type snapshotPlan struct {
 // run takes a snapshot whenever the log has grown by enough bytes or entries. raft's own threshold is not used because
 // it counts only entries, which vary widely in size.
 func (s *snapshotter) run(ctx context.Context) {
-	for wait.Tick(ctx, s.cfg.SnapshotCheck) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.grown:
+		case <-time.After(wait.UntilTick(s.cfg.SnapshotCheck)):
+		}
+		s.disk.poll()
 		s.busy <- struct{}{}
 		s.snapshotIfDue(s.stores.newestSnapshotIndex())
 		<-s.busy
 	}
 }
 
+// noteAppend is called before the log grows by the given number of bytes.
+func (s *snapshotter) noteAppend(bytes int) {
+	if s.unchecked.Add(int64(bytes)) >= checkBytes {
+		s.unchecked.Store(0)
+		wait.Signal(s.grown)
+	}
+}
+
 const (
+	// checkBytes is the log growth that causes a check before Config.SnapshotCheck has passed. Fast writes can fill a
+	// small disk within that time.
+	checkBytes = 1 << 20
 	// maxLogFactor limits the log to a multiple of the newest snapshot. A store that only grows would otherwise never
 	// get a snapshot, because it grows as fast as its log.
 	maxLogFactor = 4

@@ -153,6 +153,9 @@ func (r *Replica) WaitReady(ctx context.Context) bool {
 // SnapshotBytes estimates the size that a snapshot would have now.
 func (r *Replica) SnapshotBytes() uint64 { return r.state.snapshotSize() }
 
+// Disk returns the reserve of disk space for this member's log.
+func (r *Replica) Disk() *DiskReserve { return r.disk }
+
 // serveClusterInfo responds to QueryClusterInfo with the member table, and with how up to date that table is. The
 // freshness is Behind unless this member can show that it is up to date or empty.
 func (r *Replica) serveClusterInfo(context.Context, peer.Caller, struct{}) (ClusterInfo, error) {

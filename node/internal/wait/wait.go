@@ -27,9 +27,12 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 
 // Tick is like Sleep, but waits until the clock reaches the next multiple of interval, which must be positive. Periodic
 // tasks that use it wake up together. Most of an idle member's CPU time is spent on waking up.
-func Tick(ctx context.Context, interval time.Duration) bool {
+func Tick(ctx context.Context, interval time.Duration) bool { return Sleep(ctx, UntilTick(interval)) }
+
+// UntilTick returns how long [Tick] would wait.
+func UntilTick(interval time.Duration) time.Duration {
 	now := time.Now()
-	return Sleep(ctx, now.Truncate(interval).Add(interval).Sub(now))
+	return now.Truncate(interval).Add(interval).Sub(now)
 }
 
 // Later returns the later of two times.

@@ -5,18 +5,25 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"holdfast/internal/logs"
+	"holdfast/node"
 )
+
+// auditSpareFactor is the disk space beyond the log's reserve that the audit log leaves free, as a multiple of its own
+// size. Unauthenticated clients can add lines, and must not take the space that backups and a growing store need.
+const auditSpareFactor = 3
 
 // auditLog is the file specified by --audit-log. It can be reopened concurrently with writes, even if they are blocked.
 type auditLog struct {
 	path  string
 	file  atomic.Pointer[os.File] // nil if audit logging is disabled
 	queue *logs.Queue
+	node  atomic.Pointer[node.Node] // nil until the node has been created
 }
 
 // openAuditLog opens the file at path. An empty path disables audit logging, and "-" selects standard output.
@@ -42,6 +49,9 @@ func (a *auditLog) writer() io.Writer {
 
 // Write implements io.Writer for the queue.
 func (a *auditLog) Write(line []byte) (int, error) {
+	if err := a.checkDiskSpace(len(line)); err != nil {
+		return 0, err
+	}
 	for {
 		file := a.file.Load()
 		n, err := file.Write(line)
@@ -50,6 +60,23 @@ func (a *auditLog) Write(line []byte) (int, error) {
 			return n, err
 		}
 	}
+}
+
+// checkDiskSpace returns an error if the file must not grow by this many bytes, because it shares a file system with the
+// member's log.
+func (a *auditLog) checkDiskSpace(bytes int) error {
+	n := a.node.Load()
+	if n == nil || n.Member() == nil || a.path == "-" {
+		return nil
+	}
+	info, err := a.file.Load().Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	if err := n.Member().Disk().Check(filepath.Dir(a.path), auditSpareFactor*info.Size()+int64(bytes)); err != nil {
+		return fmt.Errorf("dropping lines until the file is rotated, because it may use only a quarter of the spare disk space: %w", err)
+	}
+	return nil
 }
 
 // reopen reopens the file to support log rotation. If it fails, the previous file remains in use.

@@ -12,13 +12,13 @@ import (
 // etcdSnapshotWriter returns the function that serves "etcdctl snapshot save".
 func etcdSnapshotWriter(log *logs.Logger) func(context.Context, io.Writer, *node.Snapshot) error {
 	return func(ctx context.Context, w io.Writer, s *node.Snapshot) error {
-		scratch, err := s.CreateScratch()
+		scratch, grow, err := s.CreateScratch()
 		if err != nil {
 			return err
 		}
 		if notice := etcdfile.PasswordNotice(s.Access()); notice != "" {
 			log.InfoRecurring("etcd snapshot", notice)
 		}
-		return etcdfile.Write(ctx, w, scratch, s.Snapshot, s.Term)
+		return etcdfile.Write(ctx, w, scratch, grow, s.Snapshot, s.Term)
 	}
 }

@@ -3,6 +3,7 @@
 package daemoncmd
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -30,8 +31,8 @@ func init() {
 	fmt.Fprintln(os.Stderr, "holdfast: disk fault injection is enabled: "+os.Getenv(faults.Environment))
 	tuneReplica = func(c *node.ReplicaConfig) {
 		p := inject.Plan()
-		c.SegmentBytes = p.SegmentBytes
-		c.TrailingBytes = p.TrailingBytes
+		c.SegmentBytes = cmp.Or(p.SegmentBytes, c.SegmentBytes)
+		c.TrailingBytes = cmp.Or(p.TrailingBytes, c.TrailingBytes)
 		c.SnapshotCheck = time.Duration(p.SnapshotCheckMillis) * time.Millisecond
 		if p.SnapshotEntries > 0 {
 			c.SnapshotEntries = p.SnapshotEntries

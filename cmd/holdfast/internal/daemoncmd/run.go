@@ -84,11 +84,15 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 
 	// Create the node and its client APIs. They are started by daemon.Run.
 	cfg := nodeConfig(&o, limits.LimitConns(peerNetwork, limit.PeerConns), log)
-	cfg.MaxRestoreBytes = limit.Capacity
 	cfg.V3Limits = v3Limits
 	cfg.Replica.Warnings = files.warnings
+	cfg.Replica.SnapshotBytes = limit.SnapshotLog
+	cfg.Replica.TrailingBytes = limit.TrailingLog
+	cfg.Replica.SegmentBytes = int(limit.LogSegment)
+	tuneReplica(&cfg.Replica)
 	cfg.DefaultQuotaBytes = int64(limit.Capacity)
 	n := node.New(cfg)
+	audit.node.Store(n)
 	svc := &service{
 		node:         n,
 		log:          log,
@@ -361,7 +365,6 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) node.C
 		options := gossip.Options{Listen: c.ListenPeer, Keys: o.Encrypt, RequireTLS: o.PeerTLSUse == peerTLSRequire}
 		c.StartGossip = func(c node.GossipConfig) (node.Gossip, error) { return gossip.Start(c, options) }
 	}
-	tuneReplica(&c.Replica)
 	return c
 }
 

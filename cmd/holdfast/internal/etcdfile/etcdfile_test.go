@@ -60,11 +60,13 @@ func sampleState(t testing.TB, keys int) *kernel.State {
 	return state
 }
 
+func unlimited(int64) error { return nil }
+
 func write(t testing.TB, state *kernel.State) []byte {
 	scratch, err := os.Create(filepath.Join(t.TempDir(), "scratch"))
 	require.NoError(t, err)
 	var file bytes.Buffer
-	require.NoError(t, Write(t.Context(), &file, scratch, state.Snapshot(), 3))
+	require.NoError(t, Write(t.Context(), &file, scratch, unlimited, state.Snapshot(), 3))
 	return file.Bytes()
 }
 
@@ -154,12 +156,19 @@ func TestDamagedFileIsRejected(t *testing.T) {
 	}
 }
 
+func TestWriteStopsWhenScratchMayNotGrow(t *testing.T) {
+	scratch, err := os.Create(filepath.Join(t.TempDir(), "scratch"))
+	require.NoError(t, err)
+	deny := func(int64) error { return io.ErrShortWrite }
+	require.ErrorIs(t, Write(t.Context(), io.Discard, scratch, deny, sampleState(t, 3000).Snapshot(), 1), io.ErrShortWrite)
+}
+
 func TestWriteStopsWhenCanceled(t *testing.T) {
 	scratch, err := os.Create(filepath.Join(t.TempDir(), "scratch"))
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	require.ErrorIs(t, Write(ctx, io.Discard, scratch, sampleState(t, 3000).Snapshot(), 1), context.Canceled)
+	require.ErrorIs(t, Write(ctx, io.Discard, scratch, unlimited, sampleState(t, 3000).Snapshot(), 1), context.Canceled)
 }
 
 // FuzzRead overwrites parts of a database. Whatever Read accepts must be a valid state.

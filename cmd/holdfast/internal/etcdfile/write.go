@@ -28,9 +28,11 @@ const transactionBytes = 4 << 20
 // Write writes a snapshot to w as "etcdctl snapshot save" expects it. term is the Raft term of its last entry. The file
 // has the current version of each key, and is compacted at the current revision.
 //
-// Write builds the database in scratch, which must be empty, and closes that file. It returns the error of ctx if that
-// is done first.
-func Write(ctx context.Context, w io.Writer, scratch *os.File, state *kernel.Snapshot, term uint64) (err error) {
+// Write builds the database in scratch, which must be empty, and closes that file. It calls grow before it adds about
+// that many bytes to the file. It stops with the error of grow, or with the error of ctx if that is done first.
+func Write(
+	ctx context.Context, w io.Writer, scratch *os.File, grow func(bytes int64) error, state *kernel.Snapshot, term uint64,
+) (err error) {
 	db, err := bbolt.Open(scratch.Name(), 0, &bbolt.Options{
 		OpenFile: func(string, int, os.FileMode) (*os.File, error) { return scratch, nil },
 		// The file need not survive a crash.
@@ -42,7 +44,7 @@ func Write(ctx context.Context, w io.Writer, scratch *os.File, state *kernel.Sna
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
 
-	b := &builder{ctx: ctx, db: db}
+	b := &builder{ctx: ctx, grow: grow, db: db}
 	if err := b.build(state, term); err != nil {
 		return fmt.Errorf("write etcd database: %w", err)
 	}
@@ -77,6 +79,7 @@ func PasswordNotice(a *access.Access) string {
 // builder fills a database. After the first error, its methods do nothing.
 type builder struct {
 	ctx     context.Context
+	grow    func(bytes int64) error
 	db      *bbolt.DB
 	tx      *bbolt.Tx // nil between transactions
 	pending int       // bytes in tx
@@ -136,7 +139,7 @@ func (b *builder) commit() {
 	if b.tx == nil {
 		return
 	}
-	if b.err = cmp.Or(b.err, b.ctx.Err()); b.err == nil {
+	if b.err = cmp.Or(b.err, b.ctx.Err(), b.grow(int64(b.pending))); b.err == nil {
 		b.err = b.tx.Commit()
 	} else {
 		b.err = errors.Join(b.err, b.tx.Rollback())

@@ -6,6 +6,7 @@ import (
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
+	"holdfast/wal"
 )
 
 // Limits holds a member's limits on memory, disk space and connections. Sizes are in bytes.
@@ -22,6 +23,8 @@ type Limits struct {
 	BodyBytes uint64
 	// SnapshotLog is the growth of the log that triggers a snapshot, and TrailingLog the log that is kept before one.
 	SnapshotLog, TrailingLog uint64
+	// LogSegment is the size of a log file. Only whole files are deleted.
+	LogSegment uint64
 
 	ClientConns int // connections to the client port
 	PeerConns   int // connections to the peer port
@@ -63,14 +66,16 @@ func For(m Machine) Limits {
 	l.BodyBytes = 4 * part
 	connections := 6 * part
 
-	// The disk has 32 parts too:
-	part = m.Disk / 32
-	l.Capacity = min(l.Capacity, 4*part) // a snapshot has up to 5 parts, and the member keeps two while it writes a third
-	_ = 11 * part                        // the rest of these three snapshots
-	_ = 10 * part                        // the log, which grows by up to twice the size of a snapshot before the next one
+	// The disk has 40 parts. A snapshot of a full store and its histories takes 5 of them.
+	part = m.Disk / 40
+	l.Capacity = min(l.Capacity, 4*part)
 	l.SnapshotLog = min(node.DefaultReplicaConfig().SnapshotBytes, 2*part)
+	_ = 15 * part // two Raft snapshots, and a third that is being written or received
+	_ = 10 * part // the log since the newest one: twice its size, or twice SnapshotLog if that is more
 	l.TrailingLog = min(node.DefaultReplicaConfig().TrailingBytes, 1*part)
-	_ = 4 * part // the upload of a restore
+	l.LogSegment = min(wal.DefaultSegmentBytes, 1*part)
+	_ = 10 * part // whatever leaves the above free (see node.DiskReserve), such as a backup and its successor
+	_ = 3 * part  // the file system's own reserve
 	l.Capacity = max(l.Capacity, kernel.MinQuotaBytes)
 
 	// The member itself, its peers and its clients each get at least a quarter of the file descriptors.

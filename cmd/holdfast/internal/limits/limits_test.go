@@ -7,6 +7,7 @@ import (
 	"testing/fstest"
 	"time"
 
+	"holdfast/node"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/assert"
@@ -46,12 +47,23 @@ func TestCapacityFollowsMemoryAndDisk(t *testing.T) {
 		{memory: 4 * gib, heap: unknown, disk: 100 * gib, capacity: 892 * mib},
 		{memory: 64 * gib, heap: unknown, disk: unknown, capacity: 14*gib - 4*mib},
 		{memory: 64 * gib, heap: 400 * mib, disk: 100 * gib, capacity: 100 * mib},
-		{memory: 64 * gib, heap: unknown, disk: 8 * gib, capacity: gib},
+		{memory: 64 * gib, heap: unknown, disk: 10 * gib, capacity: gib},
 	} {
 		got := For(Machine{Files: unknown, Memory: row.memory, Heap: row.heap, Disk: row.disk})
 		assert.Equal(t, row.capacity, got.Capacity, row)
 		assert.Less(t, got.Heap, got.Critical, row)
 		assert.Less(t, got.Critical, row.memory, row)
+	}
+}
+
+// With a full store, the reserve that a member computes must leave the space that For has promised to backups.
+func TestDiskHoldsLogAndTwoBackups(t *testing.T) {
+	for _, disk := range []uint64{20 << 20, 100 << 20, 1 << 30, 1 << 40} {
+		l := For(Machine{Files: unknown, Memory: unknown, Heap: unknown, Disk: disk})
+		cfg := node.ReplicaConfig{SnapshotBytes: l.SnapshotLog, TrailingBytes: l.TrailingLog, SegmentBytes: int(l.LogSegment)}
+		snapshot := l.Capacity * 10 / 8
+		assert.Less(t, cfg.DiskBytes(snapshot)+2*snapshot, disk-disk/20, disk)
+		assert.Less(t, cfg.DiskBytes(0), disk/3, "an empty store")
 	}
 }
 

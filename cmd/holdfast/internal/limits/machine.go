@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"runtime/debug"
 
+	"holdfast/node"
+
 	"github.com/shirou/gopsutil/v4/disk"
 	"github.com/shirou/gopsutil/v4/mem"
 )
@@ -16,14 +18,14 @@ type Machine struct {
 	Files  uint64 // open files
 	Memory uint64 // bytes; see [ReadMemory]
 	Heap   uint64 // the value of GOMEMLIMIT, in bytes
-	Disk   uint64 // the size of the data directory's file system, in bytes
+	Disk   uint64 // the size of the file system that holds the log, in bytes
 }
 
 const unknown = math.MaxUint64
 
 // ReadMachine returns the resources of this process. The data directory need not exist yet.
 func ReadMachine(dataDir string) Machine {
-	m := Machine{Files: rlimitFiles(), Memory: ReadMemory(), Heap: unknown, Disk: diskSize(dataDir)}
+	m := Machine{Files: rlimitFiles(), Memory: ReadMemory(), Heap: unknown, Disk: diskSize(node.RaftDir(dataDir))}
 	if os.Getenv("GOMEMLIMIT") != "" {
 		m.Heap = uint64(debug.SetMemoryLimit(-1)) // a negative value only reads the limit
 	}

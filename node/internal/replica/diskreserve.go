@@ -1,0 +1,235 @@
+package replica
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"holdfast/node/internal/timing"
+	"holdfast/node/internal/wait"
+	"holdfast/wal"
+
+	"github.com/dustin/go-humanize"
+)
+
+// ErrNoSpace means that a file was not written, because it would use the disk space that is reserved for the log.
+var ErrNoSpace = errors.New("not enough disk space on this member")
+
+const (
+	// logFactor is the peak size of the log as a multiple of the snapshot threshold. The log grows by up to a half while
+	// the member waits for its turn, and further while it writes the snapshot.
+	logFactor = 2
+	// writerCheckBytes is how much a [DiskReserve.Writer] writes between two checks.
+	writerCheckBytes = 256 << 10
+	// rejectionWarningTime is how long a rejected file is reported.
+	rejectionWarningTime = time.Minute
+)
+
+// DiskReserve keeps disk space free for the log and the Raft snapshots, because a member exits if its log cannot grow.
+// Every other file of the member must be written with [DiskReserve.Check] or [DiskReserve.Writer]. The reserve follows
+// the current size of the state. Nothing is reserved on a platform that does not report free space.
+//
+// Its methods are safe for concurrent use.
+type DiskReserve struct {
+	cfg    *Config
+	stores *stores
+	timing *timing.Monitor
+
+	// The warnings are cached, because a health check must respond even if the disk does not.
+	short      atomic.Bool
+	rejected   atomic.Pointer[rejectedFile]
+	foundShort chan struct{}
+
+	saving atomic.Pointer[savingSnapshot] // nil unless raft is writing a snapshot
+}
+
+// rejectedFile is the most recent failure of [DiskReserve.Check].
+type rejectedFile struct {
+	dir string
+	at  time.Time
+}
+
+// savingSnapshot is a Raft snapshot in progress. done is closed once it has failed, or the log has been compacted.
+type savingSnapshot struct {
+	bytes int64 // an estimate of its final size
+	done  chan struct{}
+}
+
+// fileSystem is the identity of a file system, and the bytes that this user can still write to it.
+type fileSystem struct {
+	device uint64
+	free   int64
+}
+
+// sharesSpace reports whether a write to one file system uses the space of the other. The volumes of a ZFS pool, or a
+// container's overlay and a mount from the same disk, have different devices but report the same free space.
+func (f fileSystem) sharesSpace(other fileSystem) bool {
+	return f.device == other.device || (f.free == other.free && f.free > 0)
+}
+
+// HasFreeSpace reports whether dir is known to have the given number of bytes free, regardless of any reserve.
+func HasFreeSpace(dir string, bytes int64) bool {
+	fs, known := readFileSystem(dir)
+	return known && fs.free >= bytes
+}
+
+// diskUsage is the space that the log and the Raft snapshots use, in bytes.
+type diskUsage struct {
+	log       uint64
+	snapshots []uint64
+}
+
+// DiskBytes returns the peak disk space of the log and the Raft snapshots, for a state whose snapshot has the given size.
+func (c *Config) DiskBytes(stateBytes uint64) uint64 { return c.reserveBytes(stateBytes, diskUsage{}) }
+
+// reserveBytes returns how much the log and the Raft snapshots may need in addition to what they use.
+func (c *Config) reserveBytes(stateBytes uint64, used diskUsage) uint64 {
+	// Even a small state can grow by the snapshot threshold before the next snapshot.
+	snapshot := max(stateBytes, cmp.Or(c.SnapshotBytes, DefaultSnapshotBytes))
+	segment := uint64(cmp.Or(c.SegmentBytes, wal.DefaultSegmentBytes))
+
+	log := logFactor*snapshot + cmp.Or(c.TrailingBytes, DefaultTrailingBytes)
+	log -= min(log, used.log)
+	snapshots := (keptSnapshots + 1) * snapshot
+	for _, size := range used.snapshots {
+		snapshots -= min(snapshots, snapshot, size) // a larger snapshot is deleted only after the next one is written
+	}
+	return log + snapshots + segment
+}
+
+// stateBytes returns the size of a snapshot for which space is reserved.
+func (d *DiskReserve) stateBytes() uint64 {
+	s := d.stores.state
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	size := uint64(s.kernel.EstimateSnapshotSize())
+	if s.kernel.Restoring().ID != "" {
+		return size / 2 // the old and the new data coexist only briefly, which must not displace any backup
+	}
+	return size
+}
+
+// Fits returns an error that wraps [ErrNoSpace] if writing this many bytes in dir would reduce the free space of the
+// log's file system below the reserve. It returns nil for a directory on any other file system.
+func (d *DiskReserve) Fits(dir string, bytes int64) error {
+	before, known := readFileSystem(d.cfg.Dir)
+	if !known {
+		return nil
+	}
+	if target, known := readFileSystem(dir); !known || !target.sharesSpace(before) {
+		return nil
+	}
+	stateBytes := d.stateBytes()
+	if before.free-bytes >= int64(d.cfg.DiskBytes(stateBytes)) {
+		return nil // the common case needs no directory listing
+	}
+
+	used := diskUsage{log: d.stores.log.BytesSince(0), snapshots: d.stores.snapshots.DiskBytes()}
+	reserve := d.cfg.reserveBytes(stateBytes, used)
+	// If an old snapshot was deleted in the meantime, its space was counted neither as free nor as used.
+	after, _ := readFileSystem(d.cfg.Dir)
+	free := max(before.free, after.free, 0)
+	if free-bytes >= int64(reserve) {
+		return nil
+	}
+	return fmt.Errorf("%w: %s has %s free, and %s is reserved for the Raft log and its snapshots; delete other files on that file system, or enlarge it",
+		ErrNoSpace, dir, humanize.IBytes(uint64(free)), humanize.IBytes(reserve))
+}
+
+// Check is like [DiskReserve.Fits], but for a write that is about to happen. A failure is reported as a warning.
+func (d *DiskReserve) Check(dir string, bytes int64) error {
+	err := d.Fits(dir, bytes)
+	if err != nil {
+		d.rejected.Store(&rejectedFile{dir: dir, at: time.Now()})
+	}
+	return err
+}
+
+// Writer wraps the writer of a file in dir. A write fails with the error of [DiskReserve.Check] before it would use the
+// reserve. The caller must then remove the file.
+func (d *DiskReserve) Writer(file io.Writer, dir string) io.Writer {
+	return &checkedWriter{reserve: d, file: file, dir: dir}
+}
+
+type checkedWriter struct {
+	reserve *DiskReserve
+	file    io.Writer
+	dir     string
+	allowed int // the bytes that the last check still covers
+}
+
+// Write implements io.Writer.
+func (w *checkedWriter) Write(p []byte) (int, error) {
+	if len(p) > w.allowed {
+		bytes := max(len(p), writerCheckBytes)
+		if err := w.reserve.Check(w.dir, int64(bytes)); err != nil {
+			return 0, err
+		}
+		w.allowed = bytes
+	}
+	w.allowed -= len(p)
+	return w.file.Write(p)
+}
+
+// Short returns a channel that is signaled repeatedly while the free space is below the reserve. It supports one receiver.
+func (d *DiskReserve) Short() <-chan struct{} { return d.foundShort }
+
+// poll compares the free space with the reserve.
+func (d *DiskReserve) poll() {
+	const problem = "the disk is nearly full"
+	err := d.Fits(d.cfg.Dir, 0)
+	d.short.Store(err != nil)
+	if err == nil {
+		d.cfg.Log.Resolve(problem)
+		return
+	}
+	d.cfg.Log.WarnRecurring(problem, err)
+	wait.Signal(d.foundShort)
+}
+
+// Warnings returns the problems that need an operator's attention. It never blocks.
+func (d *DiskReserve) Warnings() (list []string) {
+	if d.short.Load() {
+		list = append(list, fmt.Sprintf(
+			"the disk is nearly full: %s has less free space than the Raft log and its snapshots may need; delete other files on that file system, or enlarge it",
+			d.cfg.Dir))
+	}
+	if file := d.rejected.Load(); file != nil && time.Since(file.at) < rejectionWarningTime {
+		list = append(list, fmt.Sprintf(
+			"a file in %.200s was not written, because the remaining disk space is reserved for the Raft log; free some space, or use another file system",
+			file.dir))
+	}
+	return list
+}
+
+// beginSnapshot is called when raft starts to write a snapshot of about the given size.
+func (d *DiskReserve) beginSnapshot(bytes int64) {
+	d.saving.Store(&savingSnapshot{bytes: bytes, done: make(chan struct{})})
+}
+
+// endSnapshot is called when raft has finished with a snapshot, even if it has not started to write it.
+func (d *DiskReserve) endSnapshot() {
+	if saving := d.saving.Swap(nil); saving != nil {
+		close(saving.done)
+	}
+}
+
+// awaitSnapshot delays an append to the log while the disk may not hold both the new entries and the snapshot in
+// progress. Otherwise fast writes would use the space of the snapshot that lets the log shrink. raft's main goroutine may
+// wait here, because a snapshot that is being written no longer depends on it.
+func (d *DiskReserve) awaitSnapshot(appendBytes int) {
+	saving := d.saving.Load()
+	if saving == nil {
+		return
+	}
+	if fs, known := readFileSystem(d.cfg.Dir); !known || fs.free >= saving.bytes+int64(appendBytes)+checkBytes {
+		return
+	}
+	_ = d.timing.MeasureWrite(func() error { // the timeouts adapt as they do to a slow disk
+		<-saving.done
+		return nil
+	})
+}

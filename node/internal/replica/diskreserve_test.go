@@ -1,0 +1,77 @@
+package replica
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"holdfast/internal/bubble"
+	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestReserveCoversWhatLogAndSnapshotsStillNeed(t *testing.T) {
+	cfg := Config{SnapshotBytes: 100, TrailingBytes: 10, SegmentBytes: 1}
+	for name, tt := range map[string]struct {
+		state uint64
+		used  diskUsage
+		want  uint64
+	}{
+		"empty":                 {want: 511},
+		"large state":           {state: 1000, want: 5011},
+		"after a snapshot":      {state: 1000, used: diskUsage{log: 10, snapshots: []uint64{1000, 1000}}, want: 3001},
+		"during a snapshot":     {state: 1000, used: diskUsage{log: 1010, snapshots: []uint64{1000, 1000, 400}}, want: 1601},
+		"state has shrunk":      {state: 200, used: diskUsage{log: 900, snapshots: []uint64{1000, 1000}}, want: 201},
+		"beyond every estimate": {used: diskUsage{log: 900, snapshots: []uint64{100, 100, 100, 100}}, want: 1},
+	} {
+		assert.Equal(t, tt.want, cfg.reserveBytes(tt.state, tt.used), name)
+	}
+}
+
+func TestOnlyFileSystemsWithCommonSpaceShareReserve(t *testing.T) {
+	log := fileSystem{device: 1, free: 100}
+	assert.True(t, log.sharesSpace(fileSystem{device: 1, free: 99}))
+	assert.True(t, log.sharesSpace(fileSystem{device: 2, free: 100}), "volumes of one pool")
+	assert.False(t, log.sharesSpace(fileSystem{device: 2, free: 99}))
+	assert.False(t, fileSystem{device: 1}.sharesSpace(fileSystem{device: 2}), "two full disks")
+}
+
+func TestFastWritesDoNotWaitForSnapshotCheck(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) {
+			cfg.SnapshotBytes = checkBytes / 4
+			cfg.SnapshotCheck = time.Hour
+		})
+		r := c.live[0]
+		for range 5 {
+			c.propose(r, &kernel.V3Write{Op: &mvcc.Put{Key: "k", Value: strings.Repeat("x", checkBytes/4)}})
+		}
+		synctest.Wait()
+		require.NotZero(t, r.stores.newestSnapshotIndex())
+	})
+}
+
+func TestAppendWaitsOnlyForSnapshotThatMayNotFit(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		r := c.live[0]
+		r.disk.beginSnapshot(1)
+		c.put(r, "/k", "fits")
+		r.disk.endSnapshot()
+
+		r.disk.beginSnapshot(1 << 60)
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			c.put(r, "/k", "waits")
+		}()
+		time.Sleep(100 * time.Millisecond)
+		assert.Equal(t, "fits", value(View{View: r.Applied()}, "/k"))
+		r.disk.endSnapshot()
+		<-done
+	})
+}
