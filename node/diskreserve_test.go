@@ -59,6 +59,7 @@ func TestOptionalFilesLeaveDiskReserve(t *testing.T) {
 		snapshot, err := m.Snapshot(node.Embedder(), 0)
 		require.NoError(t, err)
 		defer snapshot.Close()
+		t.Setenv("TMPDIR", backups) // on the same file system
 		_, _, err = snapshot.CreateScratch()
 		assert.ErrorIs(t, err, node.ErrNoSpace)
 

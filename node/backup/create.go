@@ -165,8 +165,8 @@ func (b *Creator) create(ctx context.Context, member string, r Request, view Vie
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	if local, ok := s.(*directory); ok {
-		local.wrapFile = b.WrapFile
+	if local, ok := s.(*directory); ok && b.WrapFile != nil {
+		s = wrappedDirectory{directory: local, wrap: b.WrapFile}
 	}
 	v, err := view(ctx)
 	if err != nil {

@@ -20,8 +20,6 @@ type directory struct {
 	root   *os.Root
 	path   string
 	writer string
-	// wrapFile may be nil; see Creator.WrapFile.
-	wrapFile func(file io.Writer, dir string) io.Writer
 }
 
 // openDirectory opens a directory at or under one of the allowed paths. If writer is set, a missing directory is
@@ -150,11 +148,7 @@ func (d *directory) Create(ctx context.Context, name string, write func(io.Write
 		return err
 	}
 	w := &durable.LargeWriter{File: f}
-	var limited io.Writer = contextWriter{ctx: ctx, w: w}
-	if d.wrapFile != nil {
-		limited = d.wrapFile(limited, filepath.Join(d.root.Name(), d.path))
-	}
-	if err = write(limited); err == nil {
+	if err = write(contextWriter{ctx: ctx, w: w}); err == nil {
 		err = w.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
@@ -270,6 +264,19 @@ func describeFile(files fs.FS, name string, walkErr error) File {
 
 // Close closes the root.
 func (d *directory) Close() error { return d.root.Close() }
+
+// wrappedDirectory is a directory that passes the writer of each file through Creator.WrapFile.
+type wrappedDirectory struct {
+	*directory
+	wrap func(file io.Writer, dir string) io.Writer
+}
+
+// Create implements Storage.
+func (d wrappedDirectory) Create(ctx context.Context, name string, write func(io.Writer) error) error {
+	return d.directory.Create(ctx, name, func(file io.Writer) error {
+		return write(d.wrap(file, filepath.Join(d.root.Name(), d.path)))
+	})
+}
 
 // contextWriter is a writer that fails once its context is done.
 type contextWriter struct {
