@@ -1074,7 +1074,7 @@ paths:
           content:
             text/plain: {schema: {type: string}}
         "507":
-          description: The snapshot exceeds the storage quota, the available memory or the free disk space.
+          description: The snapshot exceeds the storage quota or the free disk space.
           content:
             text/plain: {schema: {type: string}}
         default: {$ref: "#/components/responses/TextError"}
