@@ -265,6 +265,19 @@ func describeFile(files fs.FS, name string, walkErr error) File {
 // Close closes the root.
 func (d *directory) Close() error { return d.root.Close() }
 
+// wrappedDirectory is a directory that passes the writer of each file through Creator.WrapFile.
+type wrappedDirectory struct {
+	*directory
+	wrap func(file io.Writer, dir string) io.Writer
+}
+
+// Create implements Storage.
+func (d wrappedDirectory) Create(ctx context.Context, name string, write func(io.Writer) error) error {
+	return d.directory.Create(ctx, name, func(file io.Writer) error {
+		return write(d.wrap(file, filepath.Join(d.root.Name(), d.path)))
+	})
+}
+
 // contextWriter is a writer that fails once its context is done.
 type contextWriter struct {
 	ctx context.Context
