@@ -59,7 +59,7 @@ func TestQueueRejectionsAreCounted(t *testing.T) {
 	reads := &readIndexer{counters: counts, state: b.state}
 	reads.next = &readRound{reads: maxWaitingReads}
 	require.EqualValues(t, maxWaitingReads, reads.waitingReads())
-	_, err := reads.joinRound(context.Background(), testTimeout)
+	_, err := reads.joinRound(context.Background())
 	require.ErrorIs(t, err, ErrBusy)
 	require.EqualValues(t, 1, counts.readsRejected.Load())
 }

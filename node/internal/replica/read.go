@@ -131,8 +131,7 @@ func (r *Replica) firstReadIndex(ctx context.Context) (kernel.LogIndex, bool) {
 	if r.currentRaft().State() != raft.Leader {
 		return 0, false
 	}
-	// The timeout covers two rounds, because the read may first wait for one of maxReadRounds to end.
-	index, err := r.readIndexer.joinRound(ctx, 2*r.timing.ElectionTimeout())
+	index, err := r.readIndexer.joinRound(ctx)
 	return index, err == nil
 }
 

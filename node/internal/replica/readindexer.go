@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,6 +29,8 @@ const (
 	maxReadRounds = 256
 	// termRetryInterval is the pause after a request for a voter's term has failed.
 	termRetryInterval = 20 * time.Millisecond
+	// quorumLifetime is how long the voters that were the first to confirm a round are preferred to the others.
+	quorumLifetime = 10 * time.Millisecond
 )
 
 // readIndexer computes read indices on the leader (ReadIndex, Raft dissertation, section 6.4), in these steps:
@@ -41,7 +44,7 @@ const (
 // A voter raises its term before it votes, so no newer leader existed when the read arrived, and the read index covers
 // every write acknowledged before then. The read then waits until the read index is applied.
 //
-// Concurrent reads share a round, which requests the term of every voter. A follower's request for a read index already
+// Concurrent reads share a round, which requests the terms of the other voters. A follower's request for a read index already
 // carries its term, so with three voters it needs no round.
 //
 // raft's VerifyLeader is not sufficient for step 3. It counts responses to heartbeats sent before
@@ -63,6 +66,13 @@ type readIndexer struct {
 
 	// hasOthers reports whether the last round needed confirmations.
 	hasOthers atomic.Bool
+	fastest   atomic.Pointer[fastestQuorum] // nil before the first round
+}
+
+// fastestQuorum holds the voters that were the first to confirm a round that requested the terms of all voters.
+type fastestQuorum struct {
+	voters    []raft.ServerID
+	startedAt time.Time // of the round
 }
 
 // readRound is a group of reads that share a read index.
@@ -88,7 +98,7 @@ func (ri *readIndexer) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 	if index, ok := ri.soleVoterIndex(); ok {
 		return index, nil
 	}
-	return ri.joinRound(ctx, requestTimeout(ri.timing.ElectionTimeout()))
+	return ri.joinRound(ctx)
 }
 
 // soleVoterIndex returns a read index without a round if this member is the leader and the only voter. It returns false
@@ -122,8 +132,9 @@ func (ri *readIndexer) forwardedIndex(from *link.Link, term uint64) (kernel.LogI
 	return check.index, true
 }
 
-// joinRound waits for the next round and returns its read index.
-func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (kernel.LogIndex, error) {
+// joinRound waits for the next round and returns its read index. It needs no timeout: a round ends within an election timeout,
+// and waits at most for the end of one other.
+func (ri *readIndexer) joinRound(ctx context.Context) (kernel.LogIndex, error) {
 	arrivedAt := kernel.LogIndex(ri.state.appliedIndex.Load())
 	ri.mu.Lock()
 	round := ri.next
@@ -140,8 +151,6 @@ func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (ke
 	round.reads++
 	ri.mu.Unlock()
 
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
 	select {
 	case <-round.done:
 		if round.err != nil {
@@ -151,8 +160,6 @@ func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (ke
 		return round.index, nil
 	case <-ri.state.stop:
 		return 0, ErrStopped
-	case <-timer.C:
-		return 0, context.DeadlineExceeded
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
@@ -190,6 +197,8 @@ func (ri *readIndexer) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		// Yield so that runnable goroutines can add reads to this round.
+		runtime.Gosched()
 		if round, delay := ri.nextRound(); round != nil {
 			rounds.Go(func() { ri.runRound(ctx, round) })
 		} else if delay > 0 {
@@ -274,15 +283,28 @@ type termReport struct {
 
 // awaitQuorum performs step 3 by requesting the terms of the other voters. If too few confirm within an election timeout, it
 // returns ErrNoLeader, which makes the reads retry in another round.
+//
+// Rounds that follow each other closely start with the fastest quorum, which halves their CPU time. They include the other
+// voters only if that quorum has not responded within overlapInterval.
 func (ri *readIndexer) awaitQuorum(ctx context.Context, check *leaderCheck) error {
+	began := time.Now()
+	fastest := ri.fastest.Load()
+	includesAll := fastest == nil || began.Sub(fastest.startedAt) >= quorumLifetime
+
 	requests, cancel := context.WithTimeout(ctx, ri.timing.ElectionTimeout())
 	defer cancel()
 	reports := make(chan termReport, len(check.servers))
 	pending := 0
 	for _, voter := range members.Voters(check.servers) {
-		if members.MemberID(voter.ID) != ri.cfg.ID {
-			pending++
-			go func() { reports <- termReport{server: voter, term: ri.awaitTerm(requests, voter)} }()
+		if members.MemberID(voter.ID) == ri.cfg.ID {
+			continue
+		}
+		pending++
+		request := func() { reports <- termReport{server: voter, term: ri.awaitTerm(requests, voter)} }
+		if includesAll || slices.Contains(fastest.voters, voter.ID) {
+			go request()
+		} else {
+			defer time.AfterFunc(overlapInterval, request).Stop()
 		}
 	}
 
@@ -292,6 +314,9 @@ func (ri *readIndexer) awaitQuorum(ctx context.Context, check *leaderCheck) erro
 	}
 	switch {
 	case check.hasQuorum():
+		if includesAll {
+			ri.fastest.Store(&fastestQuorum{voters: check.confirmed, startedAt: began})
+		}
 		return nil
 	case ctx.Err() != nil:
 		return ErrStopped
@@ -353,7 +378,15 @@ func (c *leaderCheck) confirm(server raft.Server, term uint64) {
 	}
 }
 
-func (c *leaderCheck) hasQuorum() bool { return len(c.confirmed) > len(members.Voters(c.servers))/2 }
+func (c *leaderCheck) hasQuorum() bool {
+	voters := 0
+	for _, server := range c.servers {
+		if server.Suffrage == raft.Voter {
+			voters++
+		}
+	}
+	return len(c.confirmed) > voters/2
+}
 
 // verify checks that the voters that have not confirmed the term could not have elected a leader.
 func (c *leaderCheck) verify() error {

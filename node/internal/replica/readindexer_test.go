@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -77,6 +78,36 @@ func TestForwardedReadIsItsOwnConfirmation(t *testing.T) {
 			require.False(t, confirms(0))
 		})
 	}
+}
+
+// When the voter that confirms the rounds stops responding, reads are delayed only briefly, and only until a round finds a new
+// fastest quorum.
+func TestReadsLeaveFastestQuorumWhenItFails(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		lead := c.leader()
+		r := c.live[lead]
+		c.put(r, "/k", "1")
+		timeRead := func() time.Duration {
+			began := time.Now()
+			_, err := r.Linearizable(t.Context())
+			require.NoError(t, err)
+			return time.Since(began)
+		}
+		time.Sleep(quorumLifetime)
+		require.Zero(t, timeRead())
+
+		fastest := (lead + 1) % 3
+		if !slices.Contains(r.readIndexer.fastest.Load().voters, c.server(fastest).ID) {
+			fastest = (lead + 2) % 3
+		}
+		c.isolate(fastest)
+		for range quorumLifetime / overlapInterval {
+			require.Equal(t, overlapInterval, timeRead())
+		}
+		require.Zero(t, timeRead(), "this round includes all voters")
+		require.Zero(t, timeRead(), "this round starts with the new fastest quorum")
+	})
 }
 
 // A copy of a voter's data directory has the voter's ID, but does not see the elections in which the original votes.
