@@ -102,15 +102,25 @@ func (r *Replica) proposeLocally(ctx context.Context, command []byte) (ProposeRe
 // A commitFunc passes a command to a leader, and waits for the receipt.
 type commitFunc func(ctx context.Context, id request.ID, command []byte) (request.Receipt, error)
 
-// propose commits an encoded command, and returns the result of this member's state machine.
+// propose commits an encoded command, and returns the result of this member's state machine. It calls commit if this member
+// is not the leader.
 func (r *Replica) propose(ctx context.Context, command []byte, commit commitFunc) (ProposeResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.RequestTimeout())
-	defer cancel()
+	began := time.Now()
 	id := r.state.results.register()
 	defer r.state.results.forget(id)
 
-	receipt, err := commit(ctx, id, command)
+	// Fast path: the leader issues a receipt after it has applied the command, and needs no context of its own.
+	receipt, err := r.commitLocally(ctx, id, command)
 	defer invariant.Check(func() error { return r.state.results.verifyOutcome(id, receipt, err) })
+	if result := r.state.results.get(id); err == nil && result.LogIndex == receipt.LogIndex {
+		return result, nil
+	}
+
+	ctx, cancel := context.WithDeadline(ctx, began.Add(r.RequestTimeout()))
+	defer cancel()
+	if errors.Is(err, ErrNoLeader) {
+		receipt, err = commit(ctx, id, command)
+	}
 	if err != nil {
 		return ProposeResult{}, err
 	}
@@ -186,16 +196,20 @@ type proposalOutcome struct {
 	err     error
 }
 
-// commitLocally submits a command without forwarding it, and waits for the receipt.
+// commitLocally submits a command without forwarding it, and waits for the receipt for up to the request timeout.
 func (r *Replica) commitLocally(ctx context.Context, id request.ID, command []byte) (request.Receipt, error) {
 	completed := make(chan proposalOutcome, 1)
 	done := func(receipt request.Receipt, err error) { completed <- proposalOutcome{receipt: receipt, err: err} }
 	if err := r.submit(proposal{id: id, command: command, done: done}); err != nil {
 		return request.Receipt{}, err
 	}
+	timeout := time.NewTimer(r.RequestTimeout())
+	defer timeout.Stop()
 	select {
 	case outcome := <-completed:
 		return outcome.receipt, outcome.err
+	case <-timeout.C:
+		return request.Receipt{}, fmt.Errorf("%w (%w)", ErrUnknown, context.DeadlineExceeded)
 	case <-ctx.Done():
 		return request.Receipt{}, fmt.Errorf("%w (%w)", ErrUnknown, ctx.Err())
 	}
