@@ -137,13 +137,17 @@ var errConnClosed = status.Error(codes.Unavailable, "the connection is closed")
 // acceptStream is called before gRPC starts a goroutine for a call. One read can deliver hundreds of calls, which gRPC
 // would start even after their connection has been closed to free memory. gRPC holds a lock of the connection,
 // which the shedding never needs.
-func acceptStream(ctx context.Context, _ *tap.Info) (context.Context, error) {
+func acceptStream(ctx context.Context, info *tap.Info) (context.Context, error) {
 	from, _ := peer.FromContext(ctx)
 	if !httpd.CallConnAt(from.LocalAddr).AwaitShed() {
 		return ctx, errConnClosed
 	}
-	return ctx, nil
+	return context.WithValue(ctx, headerKey{}, info.Header), nil
 }
+
+// headerKey is the context key of a call's metadata.MD, whose keys are in lowercase. The accessors of package metadata copy
+// or search all of it.
+type headerKey struct{}
 
 // serveGRPC serves every call that arrives over HTTP/2.
 func (s *server) serveGRPC(_ any, stream grpc.ServerStream) error {
@@ -155,8 +159,9 @@ func (s *server) serveGRPC(_ any, stream grpc.ServerStream) error {
 		c.method = unimplemented(name)
 	}
 	c.caller = c.conn.Caller()
+	header := ctx.Value(headerKey{}).(metadata.MD)
 	c.readMetadata(func(key string) string {
-		if values := metadata.ValueFromIncomingContext(ctx, key); len(values) > 0 {
+		if values := header[key]; len(values) > 0 {
 			return values[0]
 		}
 		return ""
