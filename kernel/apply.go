@@ -53,6 +53,7 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 		s.unixMilli = e.unixMilli
 		out.Results = make([]Result, len(e.commands))
 		s.events = make([]*tree.Event, 0, len(e.commands))
+		s.changes = make([]mvcc.Event, 0, len(e.commands))
 		for i := range e.commands {
 			out.Results[i] = s.applyCommand(&e.commands[i])
 			out.Cost += e.commands[i].fixedCost()

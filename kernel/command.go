@@ -125,20 +125,18 @@ func AppendCommand(dst []byte, cmd Command) ([]byte, error) {
 
 	op := cmd.opcode()
 	var encoder codec
-	if keyCmd, ok := cmd.(*KeyCommand); ok {
-		// This is the hot path. Calling fields directly, not through the interface, keeps the codec off the heap.
-		encoder.out = dst
-		if dst == nil {
-			encoder.out = make([]byte, 0, len(keyCmd.Path)+len(keyCmd.Value)+len(keyCmd.PrevValue)+keyCommandOverhead)
-		}
-		encoder.out = append(encoder.out, byte(op>>8), byte(op))
-		keyCmd.fields(&encoder)
-	} else {
-		// Size the buffer in advance, so that large values are copied only once.
-		if write, ok := cmd.(*V3Write); ok && dst == nil {
-			dst = make([]byte, 0, v3WriteOverhead+opBytes(write.Op))
-		}
-		encoder = codec{out: append(dst, byte(op>>8), byte(op))}.run(cmd)
+	// For the frequent commands, size the buffer in advance, so that large values are copied only once. Calling fields directly,
+	// not through the interface, keeps the codec off the heap.
+	begin := func(size int) []byte { return append(slices.Grow(dst, size), byte(op>>8), byte(op)) }
+	switch cmd := cmd.(type) {
+	case *KeyCommand:
+		encoder.out = begin(len(cmd.Path) + len(cmd.Value) + len(cmd.PrevValue) + keyCommandOverhead)
+		cmd.fields(&encoder)
+	case *V3Write:
+		encoder.out = begin(v3WriteOverhead + opBytes(cmd.Op))
+		cmd.fields(&encoder)
+	default:
+		encoder = codec{out: begin(0)}.run(cmd)
 	}
 
 	encoder.limit("command", len(encoder.out)-len(dst), MaxCommandBytes)
@@ -182,6 +180,10 @@ func (d *decodedCommand) decode(family byte, payload []byte) error {
 	case op.keyOp() != 0:
 		d.key.Op = op.keyOp()
 		d.key.fields(&decoder)
+	case op == opV3Write: // a direct call keeps the codec off the heap
+		write := new(V3Write)
+		write.fields(&decoder)
+		d.other = write
 	// An unknown operation is not corruption: a later release may have added it.
 	case newCommand[op] == nil:
 		return fmt.Errorf("command: family %d, operation %d: %w", family, operation, ErrNewerVersion)

@@ -44,7 +44,7 @@ func (b block) indexed() *block {
 		b.byKey[i] = int32(i)
 	}
 	slices.SortFunc(b.byKey, func(i, j int32) int {
-		return cmp.Or(cmp.Compare(b.events[i].KV.Key, b.events[j].KV.Key), cmp.Compare(i, j))
+		return cmp.Or(strings.Compare(b.events[i].KV.Key, b.events[j].KV.Key), cmp.Compare(i, j))
 	})
 	return &b
 }

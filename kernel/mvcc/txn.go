@@ -63,8 +63,12 @@ type Compare struct {
 	Number int64
 }
 
-// holds reports whether one version of a key satisfies the comparison.
+// holds reports whether one version of a key satisfies the comparison. kv is nil if the key does not exist.
 func (c *Compare) holds(kv *KeyValue) bool {
+	if kv == nil {
+		// As in etcd, a missing key has no value to compare, and its other fields count as zero.
+		return c.Field != FieldValue && c.holds(new(KeyValue))
+	}
 	// Field.compare looks at only one field, so the operand can be put in all of them.
 	operand := KeyValue{
 		Value:   c.Value,
@@ -171,6 +175,9 @@ func (p *planner) planPut(put *Put) error {
 	if prev == nil && (put.IgnoreValue || put.IgnoreLease) {
 		return ErrKeyNotFound
 	}
+	if prev != nil {
+		put.Key = prev.Key // the tree would otherwise keep a second copy of the key
+	}
 
 	if !put.IgnoreValue {
 		next := KeyValue{Key: put.Key, Value: put.Value}
@@ -202,24 +209,32 @@ func (p *planner) planTxn(txn *Txn, r *Result) error {
 
 // test reports whether a comparison holds for every key in its span. It adds its scan cost to p.scanned.
 func (p *planner) test(c *Compare) (bool, error) {
+	if c.Single() {
+		return c.holds(p.Get(c.Key)), nil
+	}
+	holds, cost, complete := p.testRange(c, min(p.maxScan, p.scanLimit())-p.scanned)
+	p.scanned += cost
+	if !complete {
+		return false, p.scanError()
+	}
+	return holds, nil
+}
+
+// testRange is like [planner.test], but returns the scan cost, and gives up rather than exceed maxCost. Its loop is a closure,
+// which would move every planner to the heap if it referred to one.
+func (s *Store) testRange(c *Compare, maxCost int) (holds bool, cost int, complete bool) {
 	keyCost := c.scanCost()
-	limit := min(p.maxScan, p.scanLimit())
-	empty := true
-	for kv := range p.Current(c.Span) {
-		empty = false
-		if p.scanned+keyCost > limit {
-			return false, p.scanError()
+	for kv := range s.Current(c.Span) {
+		if cost+keyCost > maxCost {
+			return false, cost, false
 		}
-		p.scanned += keyCost
+		cost += keyCost
 		if !c.holds(kv) {
-			return false, nil
+			return false, cost, true
 		}
 	}
-	if empty {
-		// As in etcd, a missing key has no value to compare, and its other fields count as zero.
-		return c.Field != FieldValue && c.holds(new(KeyValue)), nil
-	}
-	return true, nil
+	isEmpty := cost == 0
+	return !isEmpty || c.holds(nil), cost, true
 }
 
 // scanError returns the error for comparisons that have reached their limit.
