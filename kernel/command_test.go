@@ -37,7 +37,7 @@ func someCommands() []Command {
 		&SetClusterVersion{Version: "3.4.0"},
 		&PublishSettings{
 			ID: 1, CapacityBytes: 1 << 30, QuotaBytes: 1 << 20, HistoryEvents: 10, Retention: Retention{Time: 5, Revisions: 6},
-			DeadServerAfter: 7, SnapshotRetain: 8,
+			DeadServerAfter: 7, SnapshotInterval: 8, SnapshotRetain: 9,
 		},
 		&RaiseFeatureLevel{Level: BuildFeatureLevel, Lineage: Lineage{1, 0xab}},
 		&SetSecret{Name: "aws.access_key_id", Sealed: "\x01sealed"},

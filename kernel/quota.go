@@ -49,8 +49,8 @@ func (u Usage) Check(growth int64) *Error {
 
 // nextCapacity returns the new Settings.CapacityBytes. At least one member must have published its settings.
 //
-// A member that is too small for what is already stored does not count, so that it cannot make the others discard
-// history or reject writes. It counts again once the store has shrunk enough. If most voters are too small, however, the
+// A member that is too small for what is already stored does not lower the capacity, which would make the others discard
+// history or reject writes. It only keeps the capacity from rising, until the store has shrunk enough. If most voters are too small, however, the
 // cluster depends on them: it then gives up history, and the keys must not grow.
 func (s *State) nextCapacity() int64 {
 	current := cmp.Or(s.settings.CapacityBytes, MaxQuotaBytes)
@@ -65,6 +65,8 @@ func (s *State) nextCapacity() int64 {
 			next = min(next, capacity)
 		case s.cluster.mostVotersHaveAtMost(capacity):
 			next = min(next, max(capacity, size))
+		case current > size: // unless the keys could not grow at all, which only a majority may cause
+			next = min(next, current)
 		}
 	}
 	return next
@@ -75,7 +77,7 @@ func (s *State) nextCapacity() int64 {
 func (t *memberTable) mostVotersHaveAtMost(capacity int64) bool {
 	voters, small := 0, 0
 	for _, m := range t.members {
-		settings, published := FindSettings(t.settings, m.ID)
+		settings, published := findSettings(t.settings, m.ID)
 		if m.Learner || !published {
 			continue
 		}

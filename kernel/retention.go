@@ -51,11 +51,8 @@ func v3HistoryLimit(usage Usage) int64 {
 func (s *State) oldestRetained(history *mvcc.History, now clustertime.Time) int64 {
 	oldest := history.Revision
 	keepsDefault := len(s.cluster.settings) == 0
-	// The default retention also keeps older revisions, but not so many that they make any member too small.
-	quota := min(s.settings.QuotaBytes, DefaultQuotaBytes)
 	for i := range s.cluster.settings {
 		m := &s.cluster.settings[i]
-		quota = min(quota, m.CapacityBytes)
 		if m.Retention == (Retention{}) {
 			keepsDefault = true
 			continue
@@ -63,7 +60,8 @@ func (s *State) oldestRetained(history *mvcc.History, now clustertime.Time) int6
 		oldest = min(oldest, history.RevisionAt(int64(now-m.Retention.Time)), history.Revision-m.Retention.Revisions)
 	}
 	if keepsDefault {
-		oldest = min(oldest, history.RevisionAt(int64(now-DefaultRetention)), history.OldestWithin(v3HistoryReserve(quota)))
+		extraBytes := v3HistoryReserve(min(s.settings.QuotaBytes, DefaultQuotaBytes))
+		oldest = min(oldest, history.RevisionAt(int64(now-DefaultRetention)), history.OldestWithin(extraBytes))
 	}
 	return oldest
 }

@@ -30,8 +30,10 @@ type MemberSettings struct {
 
 	// DeadServerAfter is how long a member may be unreachable before it is removed, or 0 for no limit.
 	DeadServerAfter clustertime.Time
-	// SnapshotRetain is the number of scheduled snapshots to keep, or 0 if the member has no schedule.
-	SnapshotRetain int
+	// SnapshotInterval and SnapshotRetain are the time between scheduled snapshots and the number to keep. They are 0 if the
+	// member has no schedule.
+	SnapshotInterval clustertime.Time
+	SnapshotRetain   int
 }
 
 // Settings are the values that apply to the whole cluster. They change only at the end of an entry.
@@ -97,31 +99,34 @@ func (p *PublishSettings) fields(c *codec) {
 	number(c, &p.Retention.Time)
 	number(c, &p.Retention.Revisions)
 	number(c, &p.DeadServerAfter)
+	number(c, &p.SnapshotInterval)
 	number(c, &p.SnapshotRetain)
 	c.require(isQuota(p.CapacityBytes) && isQuota(p.QuotaBytes), "capacity or quota out of range")
 	c.require(MinHistoryEvents <= p.HistoryEvents && p.HistoryEvents <= MaxHistoryEvents, "length of the event history out of range")
 	c.require(p.Retention.valid(), "retention out of range")
-	c.require(p.DeadServerAfter >= 0 && p.SnapshotRetain >= 0, "negative setting")
+	c.require(p.DeadServerAfter >= 0 && p.SnapshotInterval >= 0 && p.SnapshotRetain >= 0, "negative setting")
 }
 
 func (p *PublishSettings) apply(s *State) Result {
 	if _, isMember := s.cluster.find(p.ID); !isMember {
 		return Result{Err: memberNotFound(p.ID)}
 	}
-	// Users of etcd get more space by raising the flag, so that must work after a SetQuota too.
-	previous, restarted := FindSettings(s.cluster.settings, p.ID)
-	if restarted && p.QuotaBytes > max(previous.QuotaBytes, s.settings.QuotaOverride) {
-		s.settings.QuotaOverride = 0
-	}
+	previous, restarted := findSettings(s.cluster.settings, p.ID)
 	settings := MemberSettings(*p)
 	s.cluster.settings = sorted.Upsert(s.cluster.settings, settings, settings, compareSettings)
+
+	// Users of etcd get more space by raising the flag, so that must work after a SetQuota too.
+	withinOverride := func(m MemberSettings) bool { return m.QuotaBytes <= s.settings.QuotaOverride }
+	if restarted && p.QuotaBytes > previous.QuotaBytes && !slices.ContainsFunc(s.cluster.settings, withinOverride) {
+		s.settings.QuotaOverride = 0
+	}
 	return Result{}
 }
 
 func compareSettings(a, b MemberSettings) int { return cmp.Compare(a.ID, b.ID) }
 
-// FindSettings returns the settings of a member from a list that is sorted by ID, or false if it has not published any.
-func FindSettings(list []MemberSettings, id uint64) (MemberSettings, bool) {
+// findSettings returns the settings of a member from a list that is sorted by ID, or false if it has not published any.
+func findSettings(list []MemberSettings, id uint64) (MemberSettings, bool) {
 	i, ok := slices.BinarySearchFunc(list, MemberSettings{ID: id}, compareSettings)
 	if !ok {
 		return MemberSettings{}, false
@@ -129,7 +134,8 @@ func FindSettings(list []MemberSettings, id uint64) (MemberSettings, bool) {
 	return list[i], true
 }
 
-// SetQuota sets Settings.QuotaOverride, until a member raises its QuotaBytes above it. The command fails with
+// SetQuota sets Settings.QuotaOverride, until a member raises its QuotaBytes and those of all members exceed it.
+// The command fails with
 // CodeInvalidField unless Bytes is 0, or between MinQuotaBytes and MaxQuotaBytes.
 type SetQuota struct {
 	Authorization

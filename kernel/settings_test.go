@@ -98,10 +98,12 @@ func TestMemberThatIsTooSmallDoesNotLimitOthers(t *testing.T) {
 			assert.EqualValues(t, 64*mib, l.s.Usage().Quota)
 			assert.Zero(t, l.s.Sizes().Compacted)
 
+			l.publishCapacities(4, 128, 128)
+			assert.EqualValues(t, 64*mib, l.s.Usage().Quota, "it keeps the quota from rising")
+
 			// It counts again as soon as the store fits.
 			l.v3(&V3Write{Op: &mvcc.Delete{Span: mvcc.All}}, put("new", "value", 0))
-			l.advance(DefaultRetention)
-			l.batch(&Expire{})
+			l.batch(&Compact{Revision: l.s.v3.Keys.Revision()})
 			l.batch(&Expire{})
 			assert.EqualValues(t, 4*mib, l.s.Usage().Quota)
 		})
@@ -183,8 +185,9 @@ func TestSetQuotaLastsUntilFlagIsRaisedAboveIt(t *testing.T) {
 		{name: "a restart with the same flag", set: 4, id: 1, flag: 8, expected: 4},
 		{name: "a new member", set: 4, id: 2, flag: 8, expected: 4},
 		{name: "a flag below the override", set: 32, id: 1, flag: 16, expected: 32},
-		{name: "a flag above the override", set: 32, id: 1, flag: 64, expected: 64},
-		{name: "no override", set: 0, id: 1, flag: 2, expected: 8},
+		{name: "one flag above the override", set: 32, id: 1, flag: 64, expected: 32},
+		{name: "all flags above the override", set: 32, id: 2, flag: 64, expected: 64},
+		{name: "no override", set: 0, id: 1, flag: 2, expected: 64},
 	} {
 		l.must(&SetQuota{Bytes: step.set * mib})
 		l.publish(MemberSettings{ID: step.id, QuotaBytes: step.flag * mib})

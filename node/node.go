@@ -77,6 +77,7 @@ func New(cfg Config) *Node {
 	cfg.V3Limits = cfg.V3Limits.OrDefault()
 	cfg.LoginTimeout = cmp.Or(cfg.LoginTimeout, DefaultLoginTimeout)
 	if cfg.Schedule.Location != "" {
+		cfg.SnapshotInterval = cfg.Schedule.Interval
 		cfg.SnapshotRetain = min(cmp.Or(cfg.Schedule.Retain, health.RetainAll), health.RetainAll)
 	}
 	cfg.Replica.Meter = load.NewMeter()

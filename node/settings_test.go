@@ -75,7 +75,7 @@ func TestSmallMemberIsReportedAndOthersContinue(t *testing.T) {
 
 		restartWith(n1, func(cfg *node.Config) { cfg.CapacityBytes = 6000 })
 		require.Error(t, putBytes(t, n2, "too much", 1000))
-		require.Contains(t, new(n2.Health()).Message(), "more memory or disk space (n1 has the least)")
+		require.Contains(t, new(n2.Health()).Message(), "more memory or disk space (the smallest is n1)")
 
 		// The first write after a restart already has the new quota.
 		n1.Stop()

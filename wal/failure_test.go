@@ -62,6 +62,25 @@ func openFaulty(t *testing.T, dir string, change ...func(*Options)) (*Log, *faul
 
 var errIO = errors.New("input/output error")
 
+// raft panics if it cannot read the log, so the process must be able to exit first.
+func TestFailureIsNotReturnedBeforeFatal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		exited := make(chan struct{})
+		l, a := openFaulty(t, filepath.Join(t.TempDir(), "log"), func(o *Options) { o.Fatal = func(error) { <-exited } })
+		store(t, l, entries(1, 1, 1)...)
+		a.failSync.Store(&errIO)
+		require.NoError(t, l.Append(entries(2, 2, 1)))
+		synctest.Wait()
+
+		read := make(chan error, 1)
+		go func() { read <- l.check() }()
+		synctest.Wait()
+		require.Empty(t, read)
+		close(exited)
+		require.ErrorIs(t, <-read, ErrFailed)
+	})
+}
+
 // After any failed write all calls fail, Fatal was called once, and the next process still finds
 // what was stored before.
 func TestFailedWriteIsFatal(t *testing.T) {

@@ -233,7 +233,7 @@ func (r *Restorer) checkFiles(
 		}
 		if exceeded := usage.Check(growth); exceeded != nil {
 			return reject(
-				"table %s: %s; nothing was changed; delete keys, or raise the quota with: holdfast quota set SIZE",
+				"table %s: %s; nothing was changed; delete keys, or raise the quota (see holdfast quota get)",
 				t.Name, exceeded.Cause)
 		}
 		usage.Size += growth

@@ -20,7 +20,7 @@ const RetainAll = math.MaxInt32
 // sharedFlags lists the flags that affect the whole cluster.
 var sharedFlags = []struct {
 	name string
-	// outcome says which value applies if the members disagree.
+	// outcome describes which value applies if the members disagree.
 	outcome string
 	// format returns a member's value, or "" if the flag does not apply to the member.
 	format func(*kernel.MemberSettings) string
@@ -46,6 +46,12 @@ var sharedFlags = []struct {
 		}
 		return time.Duration(m.DeadServerAfter).String()
 	}},
+	{name: "snapshot-interval", outcome: "the longest applies", format: func(m *kernel.MemberSettings) string {
+		if m.SnapshotInterval == 0 {
+			return ""
+		}
+		return time.Duration(m.SnapshotInterval).String()
+	}},
 	{name: "snapshot-retain", outcome: "the largest applies", format: func(m *kernel.MemberSettings) string {
 		switch m.SnapshotRetain {
 		case 0:
@@ -64,7 +70,7 @@ func SettingsProblems(view *kernel.View) (problems []string) {
 		if m.CapacityBytes < view.Settings.CapacityBytes {
 			problems = append(problems, fmt.Sprintf(
 				"member %s is too small: the store and its history exceed its capacity of %s, so it may run out of memory or disk space; "+
-					"give it more, or delete keys and compact the history", nameOf(view, m.ID), humanize.IBytes(uint64(m.CapacityBytes))))
+					"give it more, remove it, or delete keys and compact the history", nameOf(view, m.ID), humanize.IBytes(uint64(m.CapacityBytes))))
 		}
 	}
 	for _, flag := range sharedFlags {
@@ -85,10 +91,10 @@ func SettingsProblems(view *kernel.View) (problems []string) {
 	return problems
 }
 
-// QuotaAdvice says how to raise the quota.
+// QuotaAdvice describes how to raise the quota.
 func QuotaAdvice(view *kernel.View) string {
 	if m, limited := view.QuotaLimitedBy(); limited {
-		return fmt.Sprintf("raise the quota by giving the members more memory or disk space (%s has the least)", nameOf(view, m.ID))
+		return fmt.Sprintf("raise the quota by giving the members more memory or disk space (the smallest is %s)", nameOf(view, m.ID))
 	}
 	return "raise the quota with holdfast quota set"
 }

@@ -74,7 +74,7 @@ type Schedule struct {
 	saving chan struct{}
 	// saveErr and pruneErr are the results of this member's last attempt, while it is the leader.
 	saveErr, pruneErr atomic.Pointer[error]
-	// evicted is when makeRoom last deleted a snapshot.
+	// evicted is when freeSpace last deleted a snapshot.
 	evicted atomic.Pointer[time.Time]
 }
 
@@ -83,7 +83,17 @@ func New(cfg Config, r *replica.Replica) *Schedule {
 	return &Schedule{cfg: cfg, replica: r, started: time.Now(), saving: make(chan struct{}, 1)}
 }
 
-func (s *Schedule) grace() time.Duration { return min(max(s.cfg.Interval, minGrace), maxGrace) }
+// interval returns the longest interval of any member. A mistaken short one would soon replace all older snapshots.
+func (s *Schedule) interval() time.Duration {
+	interval := s.cfg.Interval
+	_, _, published := s.replica.Cluster()
+	for _, member := range published {
+		interval = max(interval, time.Duration(member.SnapshotInterval))
+	}
+	return interval
+}
+
+func (s *Schedule) grace() time.Duration { return min(max(s.interval(), minGrace), maxGrace) }
 
 // lastSuccess returns the time of the last snapshot. It ignores a future time from a bad clock, which would suspend the
 // schedule.
@@ -108,7 +118,7 @@ func (s *Schedule) Warnings() (warnings []string) {
 	if err := s.pruneErr.Load(); err != nil {
 		warnings = append(warnings, fmt.Sprintf("failed to delete old snapshots in %s: %.500v", s.cfg.Location, *err))
 	}
-	if at := s.evicted.Load(); at != nil && time.Since(*at) < max(2*s.cfg.Interval, minEvictionWarning) {
+	if at := s.evicted.Load(); at != nil && time.Since(*at) < max(2*s.interval(), minEvictionWarning) {
 		warnings = append(warnings, fmt.Sprintf(
 			"old snapshots in %s were deleted early to leave disk space for the Raft log; lower --snapshot-retain, or move --snapshot-location to another file system",
 			s.cfg.Location))
@@ -128,7 +138,7 @@ func (s *Schedule) overdueReason(saveFailed bool) string {
 		}
 		return ""
 	}
-	if time.Since(last)-s.grace() > s.cfg.Interval {
+	if time.Since(last)-s.grace() > s.interval() {
 		return "the last snapshot was saved at " + last.Format(time.RFC3339)
 	}
 	return ""
@@ -146,7 +156,7 @@ func (s *Schedule) Run(ctx context.Context) {
 		case <-tick.C:
 			s.onTick(ctx)
 		case <-s.replica.Disk().Short():
-			s.makeRoom(ctx)
+			s.freeSpace(ctx)
 		}
 	}
 }
@@ -160,7 +170,7 @@ func (s *Schedule) onTick(ctx context.Context) {
 		s.pruneErr.Store(nil)
 		return
 	}
-	if time.Now().Before(s.notBefore) || time.Since(s.lastSuccess()) < s.cfg.Interval {
+	if time.Now().Before(s.notBefore) || time.Since(s.lastSuccess()) < s.interval() {
 		return
 	}
 
@@ -174,7 +184,7 @@ func (s *Schedule) onTick(ctx context.Context) {
 	}
 	s.saveErr.Store(&err)
 	s.cfg.Log.WarnRecurring("scheduled snapshot to "+s.cfg.Location+" failed and will be retried", err)
-	s.postpone(min(s.cfg.Interval, maxRetryPause))
+	s.postpone(min(s.interval(), maxRetryPause))
 }
 
 // postpone postpones the next attempt by at least d from now.
@@ -193,7 +203,7 @@ func (s *Schedule) saveIfDue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if time.Since(s.lastSuccess()) < s.cfg.Interval {
+	if time.Since(s.lastSuccess()) < s.interval() {
 		return nil
 	}
 
@@ -202,13 +212,13 @@ func (s *Schedule) saveIfDue(ctx context.Context) error {
 		return err
 	}
 	// Wait a full interval even if RecordSuccess fails, so that rapid retries do not displace the older snapshots.
-	s.postpone(s.cfg.Interval - time.Since(saved.Time))
+	s.postpone(s.interval() - time.Since(saved.Time))
 	if err := s.prune(ctx, saved.Time); err != nil {
 		s.pruneErr.Store(&err)
 	} else {
 		s.pruneErr.Store(nil)
 	}
-	s.makeRoom(ctx)
+	s.freeSpace(ctx)
 	return s.replica.RecordSuccess(ctx, replica.ScheduledSnapshot, saved.Time)
 }
 
@@ -230,7 +240,7 @@ func (s *Schedule) SaveNow(ctx context.Context) (replica.SavedSnapshot, error) {
 
 // save writes and verifies a snapshot that includes a log index.
 func (s *Schedule) save(ctx context.Context, index kernel.LogIndex) (saved replica.SavedSnapshot, err error) {
-	s.makeRoom(ctx)
+	s.freeSpace(ctx)
 	select {
 	case s.saving <- struct{}{}:
 		defer func() { <-s.saving }()
@@ -348,7 +358,8 @@ func (s *Schedule) prune(ctx context.Context, newest time.Time) (err error) {
 		return err
 	}
 	retain := s.cfg.Retain
-	for _, member := range s.replica.Applied().MemberSettings {
+	_, _, published := s.replica.Cluster()
+	for _, member := range published {
 		retain = max(retain, member.SnapshotRetain)
 	}
 	var lastErr error
@@ -361,10 +372,10 @@ func (s *Schedule) prune(ctx context.Context, newest time.Time) (err error) {
 	return lastErr
 }
 
-// makeRoom deletes this cluster's oldest snapshots if they share a file system with the log, until the log has its
+// freeSpace deletes this cluster's oldest snapshots if they share a file system with the log, until the log has its
 // reserve and one more snapshot fits, whether a scheduled one or the upload of a restore. It never deletes the newest
 // snapshot, because the next one may fail.
-func (s *Schedule) makeRoom(ctx context.Context) {
+func (s *Schedule) freeSpace(ctx context.Context) {
 	if s.cfg.Dir == "" {
 		return
 	}
@@ -379,14 +390,14 @@ func (s *Schedule) makeRoom(ctx context.Context) {
 	}
 }
 
-// evict implements makeRoom.
+// evict implements freeSpace.
 func (s *Schedule) evict(ctx context.Context) (err error) {
 	needed := int64(s.replica.SnapshotBytes())
 	if s.cfg.Retain == 0 {
 		needed = 0 // only the log takes precedence over the instruction to keep all snapshots
 	}
-	hasRoom := func() bool { return s.replica.Disk().Fits(s.cfg.Dir, needed) == nil }
-	if hasRoom() {
+	fits := func(bytes int64) bool { return s.replica.Disk().Fits(s.cfg.Dir, bytes) == nil }
+	if fits(needed) {
 		return nil
 	}
 	storage, err := s.cfg.Open(ctx, "")
@@ -395,7 +406,14 @@ func (s *Schedule) evict(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, storage.Close()) }()
 	found, err := s.find(ctx, storage, replica.SnapshotFilter{MaxTime: time.Now()})
-	for ; len(found) > 1 && !hasRoom(); found = found[1:] {
+	var deletable int64
+	for _, saved := range found[:max(len(found)-1, 0)] {
+		deletable += saved.Bytes
+	}
+	if !fits(needed - deletable) {
+		needed = 0 // another snapshot would not fit anyway
+	}
+	for ; len(found) > 1 && !fits(needed); found = found[1:] {
 		if removeErr := storage.Remove(ctx, path.Base(found[0].File)); removeErr != nil {
 			err = removeErr // continue, so that one undeletable file does not block the others
 			continue

@@ -75,12 +75,13 @@ type Config struct {
 	// Token distinguishes clusters whose members have the same addresses. The command line's
 	// default is [DefaultToken].
 	Token string
-	// CapacityBytes, QuotaBytes, HistoryEvents, Retention and SnapshotRetain are published to the cluster, as is
+	// CapacityBytes, QuotaBytes, HistoryEvents, Retention and the snapshot schedule are published to the cluster, as is
 	// DeadServerAfter; see kernel.MemberSettings. Zero selects the default. QuotaBytes defaults to the capacity, or to
-	// kernel.DefaultQuotaBytes if that is not set either. Package node sets SnapshotRetain.
+	// kernel.DefaultQuotaBytes if that is not set either. Package node sets the schedule.
 	CapacityBytes, QuotaBytes int64
 	HistoryEvents             int
 	Retention                 kernel.Retention
+	SnapshotInterval          time.Duration
 	SnapshotRetain            int
 	// Replica holds the replica's tuning options, such as timeouts and sizes. The member overwrites the fields for its
 	// identity, directory, network, logger and persistence callbacks.

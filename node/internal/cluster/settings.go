@@ -22,11 +22,12 @@ func (c *Config) settings() kernel.MemberSettings {
 		defaultQuota = kernel.DefaultQuotaBytes
 	}
 	return kernel.MemberSettings{
-		CapacityBytes:  cmp.Or(c.CapacityBytes, kernel.MaxQuotaBytes),
-		QuotaBytes:     cmp.Or(c.QuotaBytes, defaultQuota),
-		HistoryEvents:  cmp.Or(c.HistoryEvents, kernel.DefaultHistoryEvents),
-		Retention:      c.Retention,
-		SnapshotRetain: c.SnapshotRetain,
+		CapacityBytes:    cmp.Or(c.CapacityBytes, kernel.MaxQuotaBytes),
+		QuotaBytes:       cmp.Or(c.QuotaBytes, defaultQuota),
+		HistoryEvents:    cmp.Or(c.HistoryEvents, kernel.DefaultHistoryEvents),
+		Retention:        c.Retention,
+		SnapshotInterval: clustertime.Time(c.SnapshotInterval),
+		SnapshotRetain:   c.SnapshotRetain,
 	}
 }
 

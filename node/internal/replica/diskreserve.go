@@ -54,8 +54,14 @@ type rejectedFile struct {
 
 // savingSnapshot is a Raft snapshot in progress. done is closed once it has failed, or the log has been compacted.
 type savingSnapshot struct {
-	bytes int64 // an estimate of its final size
-	done  chan struct{}
+	remaining atomic.Int64 // an estimate of the bytes that have not been written yet
+	done      chan struct{}
+}
+
+// Write counts the bytes that have been written.
+func (s *savingSnapshot) Write(p []byte) (int, error) {
+	s.remaining.Add(-int64(len(p)))
+	return len(p), nil
 }
 
 // fileSystem is the identity of a file system, and the bytes that this user can still write to it.
@@ -205,9 +211,13 @@ func (d *DiskReserve) Warnings() (list []string) {
 	return list
 }
 
-// beginSnapshot is called when raft starts to write a snapshot of about the given size.
-func (d *DiskReserve) beginSnapshot(bytes int64) {
-	d.saving.Store(&savingSnapshot{bytes: bytes, done: make(chan struct{})})
+// beginSnapshot is called when raft starts to write a snapshot of about the given size. The result must receive a
+// copy of what is written.
+func (d *DiskReserve) beginSnapshot(bytes int64) io.Writer {
+	saving := &savingSnapshot{done: make(chan struct{})}
+	saving.remaining.Store(bytes)
+	d.saving.Store(saving)
+	return saving
 }
 
 // endSnapshot is called when raft has finished with a snapshot, even if it has not started to write it.
@@ -225,7 +235,7 @@ func (d *DiskReserve) awaitSnapshot(appendBytes int) {
 	if saving == nil {
 		return
 	}
-	if fs, known := readFileSystem(d.cfg.Dir); !known || fs.free >= saving.bytes+int64(appendBytes)+checkBytes {
+	if fs, known := readFileSystem(d.cfg.Dir); !known || fs.free >= max(saving.remaining.Load(), 0)+int64(appendBytes)+checkBytes {
 		return
 	}
 	_ = d.timing.MeasureWrite(func() error { // the timeouts adapt as they do to a slow disk

@@ -230,8 +230,8 @@ type fsmSnapshot struct {
 }
 
 func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
-	s.disk.beginSnapshot(s.bytes)
-	if _, err := s.WriteTo(sink); err != nil {
+	progress := s.disk.beginSnapshot(s.bytes)
+	if _, err := s.WriteTo(io.MultiWriter(sink, progress)); err != nil {
 		return fmt.Errorf("persist snapshot: %w", err)
 	}
 	return nil // raft closes the sink

@@ -30,7 +30,7 @@ func quotaCommand() *cli.Command {
 			{
 				Name: "set", Usage: "change the quota", ArgsUsage: "SIZE", Action: quotaSet,
 				Description: "SIZE is a number of bytes with an optional unit, such as 512MiB or 4GB. It overrides\n" +
-					"--quota-backend-bytes until a member raises that flag above SIZE; 0 removes the override.\n\n" +
+					"--quota-backend-bytes until all members raise that flag above SIZE; 0 removes the override.\n\n" +
 					"The quota never exceeds what the smallest member can hold. Lowering it never deletes keys.",
 			},
 		},
@@ -64,7 +64,7 @@ func describeQuota(q etcdv2.Quota) string {
 	text := fmt.Sprintf("The store uses %s of its quota of %s (%d%%).\n",
 		formatSize(q.SizeBytes), formatSize(q.QuotaBytes), 100*q.SizeBytes/q.QuotaBytes)
 	if q.LimitedBy != "" {
-		text += fmt.Sprintf("A larger quota needs more memory or disk space on member %q.\n", q.LimitedBy)
+		text += fmt.Sprintf("A larger quota needs members with more memory or disk space; the smallest is %q.\n", q.LimitedBy)
 	}
 	return text
 }

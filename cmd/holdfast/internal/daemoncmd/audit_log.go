@@ -1,6 +1,7 @@
 package daemoncmd
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -14,8 +15,9 @@ import (
 	"holdfast/node"
 )
 
-// auditSpareFactor is the disk space beyond the log's reserve that the audit log leaves free, as a multiple of its own
-// size. Unauthenticated clients can add lines, and must not take the space that backups and a growing store need.
+// auditSpareFactor is the disk space beyond the log's reserve that denied requests leave free, as a multiple of the
+// audit log's size. Unauthenticated clients can add such lines, and must not take the space that the other lines, backups and
+// a growing store need.
 const auditSpareFactor = 3
 
 // auditLog is the file specified by --audit-log. It can be reopened concurrently with writes, even if they are blocked.
@@ -49,7 +51,7 @@ func (a *auditLog) writer() io.Writer {
 
 // Write implements io.Writer for the queue.
 func (a *auditLog) Write(line []byte) (int, error) {
-	if err := a.checkDiskSpace(len(line)); err != nil {
+	if err := a.checkDiskSpace(line); err != nil {
 		return 0, err
 	}
 	for {
@@ -62,9 +64,9 @@ func (a *auditLog) Write(line []byte) (int, error) {
 	}
 }
 
-// checkDiskSpace returns an error if the file must not grow by this many bytes, because it shares a file system with the
+// checkDiskSpace returns an error if the file must not grow by this line, because it shares a file system with the
 // member's log.
-func (a *auditLog) checkDiskSpace(bytes int) error {
+func (a *auditLog) checkDiskSpace(line []byte) error {
 	n := a.node.Load()
 	if n == nil || n.Member() == nil || a.path == "-" {
 		return nil
@@ -73,8 +75,12 @@ func (a *auditLog) checkDiskSpace(bytes int) error {
 	if err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	if err := n.Member().Disk().Check(filepath.Dir(a.path), auditSpareFactor*info.Size()+int64(bytes)); err != nil {
-		return fmt.Errorf("dropping lines until the file is rotated, because it may use only a quarter of the spare disk space: %w", err)
+	needed := int64(len(line))
+	if !bytes.Contains(line, []byte(`"allowed":true`)) { // JSON escapes the quotes in a client's text
+		needed += auditSpareFactor * info.Size()
+	}
+	if err := n.Member().Disk().Check(filepath.Dir(a.path), needed); err != nil {
+		return fmt.Errorf("dropping lines until the file is rotated, because it has used its share of the disk: %w", err)
 	}
 	return nil
 }
