@@ -56,8 +56,11 @@ func (h *handler) serveAuthEnable(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		getAuthStatus(ctx, r)
 		return
 	}
-	enable := ctx.IsPut()
-	serveAccessChange(ctx, r, auth.SetEnabled(enable))
+	change := auth.SetEnabled(ctx.IsPut())
+	if ctx.IsPut() && string(ctx.QueryArgs().Peek("guest")) == "false" { // an extension; etcd leaves the keys open to guests
+		change = auth.EnableWithoutGuests
+	}
+	serveAccessChange(ctx, r, change)
 }
 
 // getAuthStatus responds with whether authentication is enabled.

@@ -669,6 +669,11 @@ paths:
       tags: [Authentication]
       summary: Enable authentication
       x-permission: root
+      parameters:
+        - name: guest
+          in: query
+          description: Do not create the default `guest` role, which can read and write all v2 keys, and remove it if it exists.
+          schema: {type: boolean, enum: [false]}
       responses:
         "200": {description: Authentication was enabled.}
         "409":

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"net/http"
+	"net/url"
 	"time"
 )
 
@@ -53,6 +54,16 @@ func (c *Client) Access(ctx context.Context, method, path string, request, resul
 		return nil, resp.protocolError()
 	}
 	return resp.Body, nil
+}
+
+// EnableAuth enables authentication. Unless keepGuests is set, the same change removes the default guest role.
+func (c *Client) EnableAuth(ctx context.Context, keepGuests bool) error {
+	var query url.Values
+	if !keepGuests {
+		query = url.Values{"guest": {"false"}}
+	}
+	_, err := c.write(ctx, http.MethodPut, "/v2/auth/enable", query, body{})
+	return err
 }
 
 // Authenticate sets the Basic authentication credentials that are sent with each request.

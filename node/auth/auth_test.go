@@ -216,3 +216,21 @@ func TestRecognizeRequiresEarlierProofFromSameClient(t *testing.T) {
 	assert.True(t, c.Recognize(a.WithUser(access.User{Name: "ann"}), password, client).IsGuest())
 	assert.Equal(t, "token "+token.ID, c.Recognize(a, []byte("Bearer "+text), client).Name())
 }
+
+func TestEnablingLeavesOnlyConfiguredGuestRole(t *testing.T) {
+	root := new(access.Access).WithUser(access.User{Name: access.RootName, Roles: []string{access.RootName}})
+	open, err := SetEnabled(true)(root)
+	require.NoError(t, err)
+	require.Equal(t, "all", GuestAccessOf(open).Write)
+	disabled, err := Disable(open)
+	require.NoError(t, err)
+	configured := root.WithRole(access.Role{Name: access.GuestRole, Read: []string{"/*"}, Write: []string{"/public/*"}})
+
+	for _, enable := range []Change{Enable, EnableWithoutGuests} {
+		for before, want := range map[*access.Access]string{root: "none", disabled: "none", configured: "some"} {
+			after, err := enable(before)
+			require.NoError(t, err)
+			assert.Equal(t, want, GuestAccessOf(after).Write)
+		}
+	}
+}

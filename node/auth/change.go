@@ -73,6 +73,30 @@ func FindUser(a *access.Access, name string) (*access.User, error) {
 	return nil, causedBy(ErrNoUser, NotFound, "User %s does not exist.", name)
 }
 
+// allV2Keys are the patterns of the default guest role, for both reading and writing.
+var allV2Keys = []string{"/*"}
+
+// withoutDefaultGuest removes the guest role if it is exactly the one that etcd's v2 API creates. It may remain from an
+// earlier period with authentication, or from an import. Any other guest role is an operator's choice.
+func withoutDefaultGuest(a *access.Access) *access.Access {
+	guest := a.Role(access.GuestRole)
+	isDefault := guest != nil && slices.Equal(guest.Read, allV2Keys) && slices.Equal(guest.Write, allV2Keys) &&
+		len(guest.Ranges) == 0
+	if isDefault {
+		return a.WithoutRole(access.GuestRole)
+	}
+	return a
+}
+
+// EnableWithoutGuests is a [Change] like SetEnabled(true), but leaves no default guest role.
+func EnableWithoutGuests(a *access.Access) (*access.Access, error) {
+	enabled, err := SetEnabled(true)(a)
+	if err != nil {
+		return nil, err
+	}
+	return withoutDefaultGuest(enabled), nil
+}
+
 // SetEnabled enables or disables authentication. When it is first enabled, a guest role with full access is created
 // unless one exists.
 func SetEnabled(enabled bool) Change {
@@ -93,7 +117,7 @@ func SetEnabled(enabled bool) Change {
 			return &next, nil
 		}
 		if !a.WasEnabled && a.Role(access.GuestRole) == nil {
-			guest := access.Role{Name: access.GuestRole, Read: []string{"/*"}, Write: []string{"/*"}}
+			guest := access.Role{Name: access.GuestRole, Read: allV2Keys, Write: allV2Keys}
 			// WithoutRole clears any references to the name before the role is created.
 			return next.WithoutRole(access.GuestRole).WithRole(guest), nil
 		}

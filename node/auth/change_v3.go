@@ -25,19 +25,22 @@ var (
 	ErrProtected       = errors.New("the root user or role cannot be changed in this way")
 )
 
-// Enable is a [Change] that enables authentication. Unlike [SetEnabled], it never creates a guest role, so that a v3
-// user does not unknowingly leave the v2 keys open to guests.
+// Enable is a [Change] that enables authentication if it is disabled. Like [EnableWithoutGuests], it leaves no default
+// guest role, so that a v3 user does not unknowingly leave the v2 keys open to guests.
 func Enable(a *access.Access) (*access.Access, error) {
 	root := a.User(access.RootName)
 	if root == nil {
 		return nil, ErrNoRoot
 	}
-	if !a.Enabled && !slices.Contains(root.Roles, access.RootName) {
+	if a.Enabled {
+		return a, nil
+	}
+	if !slices.Contains(root.Roles, access.RootName) {
 		return nil, ErrNoRootRole
 	}
 	next := *a
 	next.Enabled = true
-	return &next, nil
+	return withoutDefaultGuest(&next), nil
 }
 
 // Disable is a [Change] that disables authentication if it is enabled.

@@ -95,7 +95,6 @@ func (r *run) secure(ctx context.Context) (urls []string, _ *credentials, err er
 	}
 	line(rootPassword, client("", "user", "add", "root")...)
 	line("", client("", "auth", "enable")...)
-	line("", client("root:"+rootPassword, "role", "remove", "guest")...)
 	line("", client("root:"+rootPassword, "role", "add", "patroni")...)
 	if !r.V3 {
 		line("", client("root:"+rootPassword,

@@ -2,6 +2,7 @@ package access
 
 import (
 	"maps"
+	"slices"
 
 	"holdfast/kernel/access"
 )
@@ -18,8 +19,14 @@ func NewEdit(from *access.Access) Edit { return Edit{from: from, facts: factsOf(
 // Matches reports whether a is the predicted state. It ignores the revision.
 func (e Edit) Matches(a *access.Access) bool { return maps.Equal(e.facts, factsOf(a)) }
 
-// SetEnabled turns authentication on or off.
+// SetEnabled turns authentication on or off. Turning it on deletes a guest role that has the default permissions.
 func (e Edit) SetEnabled(on bool) {
+	guest := e.from.Role(access.GuestRole)
+	all := []string{"/*"}
+	isDefault := guest != nil && slices.Equal(guest.Read, all) && slices.Equal(guest.Write, all) && len(guest.Ranges) == 0
+	if on && !e.from.Enabled && isDefault {
+		e.DeleteRole(access.GuestRole)
+	}
 	e.facts.set(on, "enabled", "", "")
 	e.facts.set(e.from.WasEnabled || e.from.Enabled && !on, "was enabled", "", "")
 }

@@ -20,41 +20,50 @@ func authCommand() *cli.Command {
 		Name: "auth", Category: cmdline.CategoryAccess,
 		Usage: "manage authentication",
 		Commands: []*cli.Command{
-			{Name: "enable", Usage: "enable authentication; the root user must exist", Action: authAction(http.MethodPut)},
-			{Name: "disable", Usage: "disable authentication", Action: authAction(http.MethodDelete)},
-			{Name: "status", Usage: "show the authentication status and guest access", Action: authAction(http.MethodGet)},
+			{
+				Name: "enable", Usage: "enable authentication for all APIs; the root user must exist", Action: withClient(enableAuth),
+				Flags: []cli.Flag{&cli.BoolFlag{
+					Name:  "keep-guest-access",
+					Usage: "leave the v2 keys open to requests without credentials, as etcd's v2 API does",
+				}},
+			},
+			{Name: "disable", Usage: "disable authentication", Action: withClient(disableAuth)},
+			{Name: "status", Usage: "show the authentication status and guest access", Action: withClient(printAuthStatus)},
 		},
 	}
 }
 
-// authAction returns an action that enables (PUT), disables (DELETE) or queries (GET) authentication, and prints the
-// result.
-func authAction(method string) cli.ActionFunc {
-	return withClient(func(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-		if method == http.MethodGet {
-			return printAuthStatus(ctx, cmd, c)
-		}
-		if _, err := c.Access(ctx, method, "enable", nil, nil); err != nil {
-			return requestError(program.CommandName(cmd), c, err)
-		}
-		if outputFormat(cmd) == cmdline.FormatJSON {
-			return printAuthStatus(ctx, cmd, c)
-		}
+// enableAuth enables authentication, and warns about the access that guests still have.
+func enableAuth(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	if err := c.EnableAuth(ctx, cmd.Bool("keep-guest-access")); err != nil {
+		return requestError(program.CommandName(cmd), c, err)
+	}
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printAuthStatus(ctx, cmd, c)
+	}
 
-		out := cmd.Root().Writer
-		enabled := method == http.MethodPut
-		if err := write(out, []byte(authLine(enabled))); err != nil {
-			return err
-		}
-		if !enabled { // guest access matters only while authentication is enabled
-			return nil
-		}
-		status, _, err := getAuthStatus(ctx, c)
-		if err != nil {
-			return err
-		}
-		return write(out, []byte(status.GuestAccess.notice()))
-	})
+	// Report the change first, because the next request may fail.
+	const enabled = true
+	out := cmd.Root().Writer
+	if err := write(out, []byte(authLine(enabled))); err != nil {
+		return err
+	}
+	status, _, err := getAuthStatus(ctx, c)
+	if err != nil {
+		return err
+	}
+	return write(out, []byte(status.GuestAccess.notice()))
+}
+
+func disableAuth(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	if _, err := c.Access(ctx, http.MethodDelete, "enable", nil, nil); err != nil {
+		return requestError(program.CommandName(cmd), c, err)
+	}
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printAuthStatus(ctx, cmd, c)
+	}
+	const enabled = false
+	return write(cmd.Root().Writer, []byte(authLine(enabled)))
 }
 
 // authStatus is the response from /v2/auth/enable.
