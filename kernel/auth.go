@@ -134,11 +134,11 @@ func (p *PutLogin) apply(s *State) Result {
 	return Result{}
 }
 
-// ErrLeaseDenied is the V3Result.Err of a command that would attach a key to a lease, renew it or revoke it without
-// write permission for all of the lease's keys.
+// ErrLeaseDenied is the V3Result.Err of a command that would attach a key to a lease or revoke it without write
+// permission for all of the lease's keys. For renewals, see [DeniedTTL].
 var ErrLeaseDenied = errors.New("the lease has keys that the caller may not write")
 
-// leasesOf returns the IDs of the leases that a command refers to, excluding any lease that it grants.
+// leasesOf returns the IDs of the leases that a command cannot be executed without.
 func leasesOf(c V3Command) (ids []int64) {
 	switch c := c.(type) {
 	case *V3Write:
@@ -147,19 +147,17 @@ func leasesOf(c V3Command) (ids []int64) {
 				ids = append(ids, p.Lease)
 			}
 		})
-	case *RenewLeases:
-		ids = c.IDs
 	case *RevokeLease:
 		ids = []int64{c.ID}
 	}
 	return ids
 }
 
-// mayUseLeases reports whether the proposer of a command may write the keys of every lease that it uses. Otherwise a
+// mayUseLeases reports whether the proposer of a command may write the keys of every lease that it needs. Otherwise a
 // client could delete other clients' keys, or keep them alive.
 func (s *State) mayUseLeases(c V3Command) bool {
 	header := c.Header()
-	if !header.Restricted || !s.access.Enabled {
+	if !header.Restricted {
 		return true
 	}
 	leaseIDs := leasesOf(c)
@@ -167,11 +165,19 @@ func (s *State) mayUseLeases(c V3Command) bool {
 		return true
 	}
 
-	writable := s.access.V3Scope(header.Roles).Write
+	writable := s.writableBy(header)
 	for _, id := range leaseIDs {
 		if !writable.CoversLease(s.v3.Keys, id) {
 			return false
 		}
 	}
 	return true
+}
+
+// writableBy returns the v3 keys that the proposer of a command may write.
+func (s *State) writableBy(header *V3Header) mvcc.SpanSet {
+	if !header.Restricted || !s.access.Enabled {
+		return access.FullV3Scope.Write
+	}
+	return s.access.V3Scope(header.Roles).Write
 }

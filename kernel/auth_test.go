@@ -249,9 +249,11 @@ func TestPermissionsOnLeasedKeysAreCheckedAtApplyTime(t *testing.T) {
 		&V3Write{V3Header: app, Op: &mvcc.Put{Key: "app/b", Lease: 1}},
 		&RevokeLease{V3Header: app, ID: 1},
 	).Results
-	for i, want := range []error{nil, ErrLeaseDenied, nil, ErrLeaseDenied, ErrLeaseDenied, ErrLeaseDenied} {
+	for i, want := range []error{nil, ErrLeaseDenied, nil, nil, ErrLeaseDenied, ErrLeaseDenied} {
 		assert.Equal(t, want, results[i].V3.Err, i)
 	}
+	assert.Equal(t, []int64{60}, results[0].V3.TTLs)
+	assert.Equal(t, []int64{DeniedTTL}, results[3].V3.TTLs)
 }
 
 // grantAs returns a grant of a lease by a user or token without the root role.

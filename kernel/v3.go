@@ -62,7 +62,7 @@ type V3Result struct {
 	Err error
 	// Result is the result of a V3Write. For the other commands only its Revision is set.
 	mvcc.Result
-	// TTLs holds the TTL in seconds of each granted or renewed lease, or 0 for a lease that does not exist.
+	// TTLs holds the TTL in seconds of each granted or renewed lease, 0 for a lease that does not exist, or DeniedTTL.
 	TTLs []int64
 	// Scanned is the part of V3Write.MaxScan that the command has spent, even if it failed.
 	Scanned int
@@ -128,8 +128,8 @@ type V3Command interface {
 type V3Header struct {
 	// AccessRevision is as in [KeyCommand].
 	AccessRevision uint64
-	// Restricted is set if the proposer lacks the root role. The command then fails with ErrLeaseDenied unless Roles
-	// may write the keys of its leases. The proposer checks all other permissions, which do not depend on the keys.
+	// Restricted is set if the proposer lacks the root role. The command may then use a lease only if Roles may write
+	// its keys; see ErrLeaseDenied. The proposer checks all other permissions, which do not depend on the keys.
 	Restricted bool
 	Roles      []string
 	// ClientName and ClientAddress are recorded as the author of the command's changes; see [author.Author].
@@ -361,7 +361,10 @@ func (g *GrantLease) apply(s *State) Result {
 	})
 }
 
-// RenewLeases restarts the TTLs of up to MaxRenewals leases.
+// DeniedTTL is the result of a renewal whose proposer may not write all keys of the lease. The lease is unchanged.
+const DeniedTTL = -1
+
+// RenewLeases restarts the TTLs of up to MaxRenewals leases. Each renewal succeeds or fails independently.
 type RenewLeases struct {
 	V3Header
 	IDs []int64
@@ -376,9 +379,13 @@ func (k *RenewLeases) fields(c *codec) {
 
 func (k *RenewLeases) apply(s *State) Result {
 	return s.applyV3(k, func(r *V3Result) error {
+		writable := s.writableBy(&k.V3Header)
 		for _, id := range k.IDs {
-			renewed := s.v3.Leases.Renew(id, int64(s.clock.now))
-			r.TTLs = append(r.TTLs, renewed.TTL)
+			ttl := int64(DeniedTTL)
+			if !k.Restricted || writable.CoversLease(s.v3.Keys, id) {
+				ttl = s.v3.Leases.Renew(id, int64(s.clock.now)).TTL
+			}
+			r.TTLs = append(r.TTLs, ttl)
 		}
 		return nil
 	})

@@ -227,3 +227,24 @@ func TestCredentialsIdentifyCaller(t *testing.T) {
 		}
 	})
 }
+
+// Each token is used once, at the same time as the others.
+func TestLoginsAreRenewedIndependently(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := clustertest.Start(t, clustertest.Config{})
+		enableAuth(t, c)
+		n := c.Leader().Node
+		var callers []node.Caller
+		for range 3 {
+			token, err := n.Member().Login(t.Context(), node.Caller{}, "ann", "secret")
+			require.NoError(t, err)
+			callers = append(callers, node.Caller{Authorization: []byte("Bearer " + token)})
+		}
+		for range 2 {
+			time.Sleep(node.DefaultLoginTimeout - time.Minute)
+			for _, caller := range callers {
+				require.NoError(t, n.Check(n.Member().Access(), caller, node.AnyUser))
+			}
+		}
+	})
+}

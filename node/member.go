@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -46,7 +47,7 @@ type Member struct {
 	changingAccess chan struct{}
 
 	readsSuccess, readsFail atomic.Uint64
-	renewingLogin           atomic.Bool
+	renewingLogins          sync.Map // the token hashes of the logins whose renewal is in progress
 }
 
 // newMember wraps the running cluster member of n in a Member, which stores uploaded archives in tempDir.

@@ -156,21 +156,21 @@ func (m *Member) identifyLogin(a *access.Access, tokenHash string) (auth.Identit
 	if login == nil || !auth.LoggedIn(login).Valid(a) {
 		return auth.Identity{}, ErrUnauthenticated
 	}
-	expiresSoon := remaining < clustertime.Time(m.node.cfg.LoginTimeout)
-	if expiresSoon && m.renewingLogin.CompareAndSwap(false, true) { // one renewal at a time
-		go m.renewLogin(&kernel.PutLogin{
-			TokenHash: login.TokenHash,
-			User:      login.User,
-			Password:  login.Password,
-			TTL:       m.node.loginTTL(),
-		})
+	if remaining < clustertime.Time(m.node.cfg.LoginTimeout) {
+		m.renewLogin(login)
 	}
 	return auth.LoggedIn(login), nil
 }
 
-// renewLogin proposes the renewal of a login, and then clears m.renewingLogin. A failure is ignored, because the next
+// renewLogin starts to renew a login, unless its renewal is already in progress. A failure is ignored, because the next
 // use of the token retries the renewal.
-func (m *Member) renewLogin(renewal *kernel.PutLogin) {
-	defer m.renewingLogin.Store(false)
-	_, _ = m.replica.Propose(m.node.ctx, replica.Unprivileged(), renewal)
+func (m *Member) renewLogin(login *access.Login) {
+	if _, inProgress := m.renewingLogins.LoadOrStore(login.TokenHash, nil); inProgress {
+		return
+	}
+	renewal := &kernel.PutLogin{TokenHash: login.TokenHash, User: login.User, Password: login.Password, TTL: m.node.loginTTL()}
+	go func() {
+		defer m.renewingLogins.Delete(login.TokenHash)
+		_, _ = m.replica.Propose(m.node.ctx, replica.Unprivileged(), renewal)
+	}()
 }

@@ -186,8 +186,8 @@ func (v *V3) Grant(ctx context.Context, id, ttl int64) (_ lease.Lease, revision 
 }
 
 // Renew restarts the TTLs of up to kernel.MaxRenewals leases. It returns the TTL of each in seconds, or 0 for a lease
-// that does not exist. A renewal is replicated like a write, so it survives a leader change. It requires write
-// permission for all keys attached to the leases.
+// that does not exist. A renewal is replicated like a write, so it survives a leader change. A lease is not renewed,
+// and its TTL is kernel.DeniedTTL, unless the caller may write all of its keys.
 func (v *V3) Renew(ctx context.Context, ids []int64) (ttls []int64, revision int64, _ error) {
 	result, err := v.propose(ctx, &kernel.RenewLeases{IDs: ids}, anyUser)
 	return result.TTLs, result.Revision, err

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"holdfast/httpd"
@@ -347,5 +348,36 @@ func TestUnusedTokenExpires(t *testing.T) {
 		require.Eventually(t, func() bool { return m.node.Member().Applied().V3.Leases.Len() == 0 }, time.Minute,
 			10*time.Millisecond)
 		unused.script("/kv/range", `{"key": 'a'}`, invalidToken)
+	})
+}
+
+func TestDeniedRenewalAffectsOnlyItsLease(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := startCluster(t, 3, httpd.Limits{})[0]
+		const forbidden, permitted = 1, 2
+		m.connectJSON().script(
+			"/lease/grant", `{"TTL": 10, "ID": 1}`, ok,
+			"/kv/put", `{"key": 'z', "lease": 1}`, ok,
+			"/lease/grant", `{"TTL": 10, "ID": 2}`, ok,
+			"/kv/put", `{"key": 'd', "lease": 2}`, ok,
+		)
+		m.secure()
+		ctx := metadata.AppendToOutgoingContext(t.Context(), rpctypes.TokenFieldNameGRPC, m.login("ann", m).token)
+		time.Sleep(8 * time.Second)
+
+		stream, err := m.LeaseKeepAlive(ctx)
+		require.NoError(t, err)
+		for _, id := range []int64{forbidden, permitted, forbidden} {
+			require.NoError(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: id}))
+		}
+		r := next(t, stream)
+		assert.Equal(t, []int64{permitted, 10}, []int64{r.ID, r.TTL})
+		assert.ErrorIs(t, errorOf(stream.Recv()), rpctypes.ErrGRPCPermissionDenied)
+
+		time.Sleep(8 * time.Second)
+		leases := m.node.Member().Applied().V3.Leases
+		_, alive := leases.Get(permitted)
+		assert.True(t, alive)
+		assert.Equal(t, 1, leases.Len(), "the denied renewal had no effect")
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/lease"
+	"holdfast/node"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
@@ -66,10 +67,14 @@ func canDelayRenewal(view *kernel.View, id int64) bool {
 
 // serveKeepAlive serves a keepalive stream. It batches pending renewals into one command, so that a client with many
 // leases does not wait for one fsync per lease.
+//
+// As in etcd, a denied renewal gets no response and ends the stream, because the protocol has no other way to report it.
+// The requests that are already waiting are served first, so that the client's other leases do not expire.
 func serveKeepAlive(c *call) error {
 	requests, ctx := receiveAll(c, kernel.MaxRenewals, (*pb.LeaseKeepAliveRequest).GetID)
 	var lastResponse time.Time
-	for {
+	var denial error
+	for denial == nil || len(requests) > 0 {
 		var firstID int64
 		select {
 		case id, ok := <-requests:
@@ -87,26 +92,36 @@ func serveKeepAlive(c *call) error {
 		delay := c.server.renewals.delay(time.Now(), idle)
 		canWait := func(id int64) bool { return canDelayRenewal(c.member.Applied(), id) }
 		ids := collectRenewals(firstID, requests, delay, canWait)
-		if err := c.renewAndRespond(ctx, ids); err != nil {
+		denied, err := c.renewAndRespond(ctx, ids)
+		if err != nil {
 			return err
+		}
+		if denied {
+			denial = node.ErrForbidden
 		}
 		lastResponse = time.Now()
 	}
+	return denial
 }
 
-// renewAndRespond renews leases with one command, and sends a response for each.
-func (c *call) renewAndRespond(ctx context.Context, ids []int64) error {
+// renewAndRespond renews leases with one command, and sends a response for each renewal that is permitted. It reports
+// whether any was denied.
+func (c *call) renewAndRespond(ctx context.Context, ids []int64) (denied bool, _ error) {
 	ttls, revision, err := c.keys.Renew(ctx, ids)
 	if err != nil {
-		return err
+		return false, err
 	}
 	for i, id := range ids {
+		if ttls[i] == kernel.DeniedTTL {
+			denied = true
+			continue
+		}
 		response := &pb.LeaseKeepAliveResponse{Header: c.header(revision), ID: id, TTL: ttls[i]}
 		if err := c.sendProto(response); err != nil {
-			return err
+			return false, err
 		}
 	}
-	return nil
+	return denied, nil
 }
 
 // collectRenewals returns first and the lease IDs that follow it, up to kernel.MaxRenewals. It waits for more until the
