@@ -11,7 +11,6 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
-	"holdfast/node/internal/watch"
 	"holdfast/node/keystore"
 )
 
@@ -90,15 +89,14 @@ var ErrUnknown = replica.ErrUnknown
 
 // Temporary errors. The operation may succeed if it is retried, possibly on another member.
 var (
-	ErrNoLeader        = replica.ErrNoLeader       // the cluster has no leader
-	ErrBusy            = replica.ErrBusy           // a queue is full
-	ErrStopped         = replica.ErrStopped        // this member is stopping
-	ErrNotReady        = replica.ErrNotReady       // this member has not caught up since it started
-	ErrTooManyWatchers = watch.ErrTooManyV2Watches // this member has the maximum number of watches
-	ErrTimeout         = replica.ErrTimeout        // the leader did not confirm a read in time
+	ErrNoLeader = replica.ErrNoLeader // the cluster has no leader
+	ErrBusy     = replica.ErrBusy     // a queue is full
+	ErrStopped  = replica.ErrStopped  // this member is stopping
+	ErrNotReady = replica.ErrNotReady // this member has not caught up since it started
+	ErrTimeout  = replica.ErrTimeout  // the leader did not confirm a read in time
 )
 
-var temporary = []error{ErrNoLeader, ErrBusy, ErrStopped, ErrNotReady, ErrTooManyWatchers, ErrTimeout}
+var temporary = []error{ErrNoLeader, ErrBusy, ErrStopped, ErrNotReady, ErrTimeout}
 
 // Temporary returns the temporary sentinel error that err wraps. It returns nil if there is none, or if the outcome is
 // unknown.

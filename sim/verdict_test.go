@@ -144,22 +144,6 @@ func TestVerdictRequiresCompleteReadBack(t *testing.T) {
 	assert.Equal(t, VerdictLiveness, rep.Verdict)
 	assert.Contains(t, rep.Detail, "/final/0")
 
-	// A rejection is acceptable only while clients that never read occupy all of the member's slots.
-	full := whole()
-	full[len(full)-1].EtcdIndex = 0
-	full[len(full)-1].Outcome = jepsen.Fail
-	full[len(full)-1].Error = "too many watchers"
-	rep, err = evaluated(t, full, true, nil)
-	require.NoError(t, err)
-	assert.Equal(t, VerdictLiveness, rep.Verdict)
-	unread := op(0, 40, 40, jepsen.Stream, jepsen.Fail, "", 0)
-	unread.Key = "/"
-	unread.Behavior = jepsen.NeverReads
-	unread.GaveUp = true
-	rep, err = evaluated(t, append(full, unread), true, nil)
-	require.NoError(t, err)
-	assert.Equal(t, VerdictOK, rep.Verdict, rep.Detail)
-
 	client := op(1, 150, 160, jepsen.Read, jepsen.Fail, "", 0)
 	client.Key = "/other"
 	rep, err = evaluated(t, append(whole(), client), true, nil)

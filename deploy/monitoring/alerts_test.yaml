@@ -278,16 +278,16 @@ tests:
   - name: one limit is reached briefly and another persistently
     interval: 1m
     input_series:
-      - {series: 'holdfast_watchers_refused_total{job="holdfast", instance="n1"}', values: 0+5x10}
-      - {series: 'holdfast_v3_watches_refused_total{job="holdfast", instance="n1"}', values: 0 9x10}
+      - {series: 'holdfast_v3_watches_refused_total{job="holdfast", instance="n1"}', values: 0+5x10}
+      - {series: 'holdfast_replica_queue_refused_total{job="holdfast", instance="n1"}', values: 0 9x10}
     alert_rule_test:
       - {eval_time: 5m, alertname: HoldfastLimitReached}
       - eval_time: 6m
         alertname: HoldfastLimitReached
         exp_alerts:
-          - exp_labels: {severity: warning, job: holdfast, instance: n1, limit: watchers}
+          - exp_labels: {severity: warning, job: holdfast, instance: n1, limit: v3_watches}
             exp_annotations:
-              summary: Node n1 is rejecting work at its watchers limit.
+              summary: Node n1 is rejecting work at its v3_watches limit.
               runbook: docs/troubleshooting.md#holdfastlimitreached
 
   - name: two clusters are degraded, and another alert explains one of them

@@ -111,7 +111,7 @@ func readCounters(m *node.Member, server *httpd.Server) counters {
 	c := counters{
 		time:    time.Now(),
 		writes:  int64(metrics.Store.Index) + metrics.Store.Revision,
-		watches: metrics.Watchers.Now + metrics.V3Watches.Now,
+		watches: metrics.Watchers + metrics.V3Watches.Now,
 	}
 	c.fsyncs.add(metrics.SyncTime)
 	for _, latency := range stats.Latency {

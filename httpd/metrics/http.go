@@ -136,8 +136,10 @@ var httpFamilies = slices.Concat([]family{
 )
 
 var watchFamilies = slices.Concat(
-	boundedWithRejections("holdfast_watchers", "", "Number of watchers registered on this member.",
-		func(s *scrape) node.Gauge { return s.member.Watchers }),
+	[]family{
+		gauge("holdfast_watchers", "Number of watchers registered on this member.",
+			func(s *scrape) uint64 { return s.member.Watchers }),
+	},
 	boundedWithRejections("holdfast_v3_watches", "", "Number of v3 watches on this member.",
 		func(s *scrape) node.Gauge { return s.member.V3Watches }),
 	[]family{

@@ -191,7 +191,7 @@ func TestMetricsCountOperationsExactly(t *testing.T) {
 		require.NoError(t, stream.Close())
 		f.eventually("watches gone", func() bool {
 			now := f.server.Stats()
-			return f.member.Metrics().Watchers.Now == 0 && now.LongPolls == 0 && now.Streams == 0
+			return f.member.Metrics().Watchers == 0 && now.LongPolls == 0 && now.Streams == 0
 		})
 		gone := f.figures()
 		require.Zero(t, gone[`holdfast_http_watches{kind="long_poll"}`]+gone[`holdfast_http_watches{kind="stream"}`])

@@ -66,11 +66,10 @@ type serviceCheck struct {
 // serviceKey identifies the requests of one kind to one member.
 type serviceKey struct{ member, service string }
 
-// Substrings of the errors returned when a member reaches its limit on queued requests, watches or snapshot downloads.
+// Substrings of the errors returned when a member reaches its limit on queued requests or snapshot downloads.
 const (
-	tooManySaves    = "snapshot downloads are already in progress"
-	overloaded      = "too many requests in progress"
-	tooManyWatchers = "too many watchers"
+	tooManySaves = "snapshot downloads are already in progress"
+	overloaded   = "too many requests in progress"
 )
 
 func (s *serviceCheck) findResponses() {
@@ -119,18 +118,14 @@ func (s *serviceCheck) respondedBy(member string, o *jepsen.Operation, after tim
 	return i < len(list) && list[i] <= o.Return+int64(after)
 }
 
-// LimitReachedByOthers reports whether a watch or snapshot download was rejected because other clients had exhausted the
-// member's limit. Clients may watch indefinitely, and a client that never reads keeps its connection open.
+// LimitReachedByOthers reports whether a snapshot download was rejected because other clients had exhausted the member's
+// limit. A client that never reads keeps its connection open.
 func LimitReachedByOthers(r *jepsen.Run, o *jepsen.Operation) bool {
-	same := jepsen.Kind.Watches
-	switch {
-	case strings.Contains(o.Error, tooManySaves):
-		same = jepsen.Kind.Saves
-	case !strings.Contains(o.Error, tooManyWatchers):
+	if !strings.Contains(o.Error, tooManySaves) {
 		return false
 	}
 	return slices.ContainsFunc(r.History, func(other jepsen.Operation) bool {
-		if !same(other.Op) || other.Call > o.Return {
+		if !other.Op.Saves() || other.Call > o.Return {
 			return false
 		}
 		accepted := other.Outcome == jepsen.OK || other.GaveUp

@@ -99,31 +99,7 @@ func served(s *runBuilder) {
 		s.do(jepsen.Operation{Op: jepsen.Read, Key: "/s", Process: 2})
 	}
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/s", Member: at2})
-	// Other clients have exhausted the watch limit.
-	began := s.Now
-	for range 4 {
-		s.fail(jepsen.Operation{Op: jepsen.Watch, Key: "/s"}, time.Second, 300).Error = tooManyWatchers
-	}
-	s.Run.History = append(s.Run.History, jepsen.Operation{
-		Op:      jepsen.Stream,
-		Key:     "/s",
-		Process: 2,
-		Member:  at1,
-		Call:    began,
-		Return:  s.Now,
-		Outcome: jepsen.OK,
-	})
-	// The connection of a client that never reads stays open.
-	s.fail(jepsen.Operation{
-		Op:       jepsen.Stream,
-		Key:      "/s",
-		Member:   at3,
-		Process:  2,
-		Delivery: jepsen.Delivery{Behavior: jepsen.NeverReads},
-	}, 0, 0)
-	for range 4 {
-		s.fail(jepsen.Operation{Op: jepsen.Watch, Key: "/s", Member: at3}, time.Second, 300).Error = tooManyWatchers
-	}
+	// The connection of a client that never reads stays open, and exhausts the limit on downloads.
 	s.fail(jepsen.Operation{
 		Op:       jepsen.StaleSave,
 		Key:      "/",
@@ -198,9 +174,9 @@ func TestServiceCheckerDetectsUnavailability(t *testing.T) {
 				s.do(jepsen.Operation{Op: jepsen.Read, Key: "/s", Process: 2})
 			}
 		}, want: "for quorum reads on n2"},
-		{name: "a member that counts watches that have ended", describe: func(s *runBuilder) {
+		{name: "a member that rejects all watches", describe: func(s *runBuilder) {
 			for range 4 {
-				s.fail(jepsen.Operation{Op: jepsen.Watch, Key: "/s"}, time.Second, 300).Error = tooManyWatchers
+				s.fail(jepsen.Operation{Op: jepsen.Watch, Key: "/s"}, time.Second, 300).Error = overloaded
 			}
 		}, want: "for watches"},
 		{name: "a member that counts snapshots that were sent", describe: func(s *runBuilder) {

@@ -66,7 +66,6 @@ var ofReplica = []Limit{
 	{Package: "node/internal/replica", Const: "kernel.MaxCommandsPerEntry", Low: 1, High: 8},
 	{Package: "node/internal/forward", Const: "maxLeaderRequests", Type: "int64", Low: 2, High: 32},
 	{Package: "node/internal/forward", Const: "maxUnsentBytes", Low: 256, High: 8 << 10},
-	{Package: "node/internal/watch", Const: "MaxV2Watches", Low: 2, High: 8},
 	{Package: "node/internal/watch", Const: "MaxBacklogEvents", Low: 1, High: 8},
 	{Package: "node/internal/watch", Const: "maxUnmatchedEvents", Low: 1, High: 4},
 	{

@@ -130,7 +130,7 @@ func (o *operator) measure(endpoint, method, path string) (Result, keyError) {
 	switch {
 	case err != nil:
 		result.Error = err.Error()
-	case status < fasthttp.StatusMultipleChoices, strings.Contains(body, "too many watchers"):
+	case status < fasthttp.StatusMultipleChoices:
 	case rejection.Code == jepsen.CodeKeyNotFound, rejection.Code == jepsen.CodeQuota:
 	case rejection.Code == jepsen.CodeEventCleared:
 	default:

@@ -10,7 +10,8 @@ const (
 	// largest cluster.
 	MaxInboundConns = 256
 	// MaxBufferedBytes is the maximum total size of the frames that are being read or wait to be sent, and of the requests
-	// that await a response. Beyond it, the link that holds the most is closed.
+	// that await a response. Beyond it, the link that holds the most is closed. It does not follow the machine's
+	// memory, because only a faulty peer reaches it: the replication window and the queues for writes bind first.
 	MaxBufferedBytes = 384 << 20
 
 	// requestBytes is added to the size of each request, so that MaxBufferedBytes also limits their number.

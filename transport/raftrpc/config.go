@@ -96,6 +96,8 @@ type Config struct {
 	Servers func() []raft.Server
 	// Log is this server's log. Without it, requests are not pipelined, and raft's log store must sync before it returns.
 	Log Log
+	// WindowShift is how often the 8 MiB of requests in flight to a follower are halved, for a server with little memory.
+	WindowShift uint
 	// CommitIndex, if not nil, returns raft's commit index for pipelined requests. It must be safe for concurrent use and
 	// must not block.
 	CommitIndex func() uint64

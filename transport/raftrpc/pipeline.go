@@ -174,7 +174,7 @@ func (p *pipeline) sendUntil(ctx context.Context, done <-chan struct{}) error {
 // fill sends the entries that follow the window, until the log ends or the window is full.
 func (p *pipeline) fill() error {
 	t := p.it.t
-	for p.bytes < windowBytes && len(p.window) < windowRequests {
+	for p.bytes < windowBytes>>t.cfg.WindowShift && len(p.window) < windowRequests {
 		previous := p.window[len(p.window)-1].args
 		entries := readEntries(t.cfg.Log, matchIndex(previous)+1)
 		if len(entries) == 0 {

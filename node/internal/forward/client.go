@@ -40,18 +40,19 @@ type Follower interface {
 
 // Client sends the requests of a follower to the leader. Its methods are safe for concurrent use.
 type Client struct {
-	follower Follower
-	links    *link.Manager
-	notices  *CommitNotices
+	follower    Follower
+	links       *link.Manager
+	notices     *CommitNotices
+	bufferShift uint
 
 	waiting                          atomic.Int64
 	sent, rejected, rejectedForBytes atomic.Uint64
 }
 
 // NewClient returns a client that reports the entries that the leader has committed to notices. links must not have been
-// started.
-func NewClient(follower Follower, links *link.Manager, notices *CommitNotices) *Client {
-	c := &Client{follower: follower, links: links, notices: notices}
+// started. bufferShift is how often the limit on unsent bytes is halved, for a member with little memory.
+func NewClient(follower Follower, links *link.Manager, notices *CommitNotices, bufferShift uint) *Client {
+	c := &Client{follower: follower, links: links, notices: notices, bufferShift: bufferShift}
 	links.Handle(link.KindCommitNotice, c.receiveNotice)
 	return c
 }
@@ -116,7 +117,7 @@ func (c *Client) roundTrip(ctx context.Context, kind link.Kind, payload []byte) 
 	if l == nil {
 		return nil, request.ErrNoLeader
 	}
-	if request.CountedBytes(l.UnsentBytes(), len(payload)) > maxUnsentBytes {
+	if request.CountedBytes(l.UnsentBytes(), len(payload)) > maxUnsentBytes>>c.bufferShift {
 		c.rejectedForBytes.Add(1)
 		return nil, request.ErrBusy
 	}
@@ -190,7 +191,7 @@ func (c *Client) Stats() ClientStats {
 	waiting := uint64(min(c.waiting.Load(), maxLeaderRequests)) // the counter briefly includes rejected requests
 	stats := ClientStats{
 		Waiting: metric.Gauge{Now: waiting, Limit: maxLeaderRequests, Rejected: c.rejected.Load()},
-		Unsent:  metric.Gauge{Limit: maxUnsentBytes, Rejected: c.rejectedForBytes.Load()},
+		Unsent:  metric.Gauge{Limit: maxUnsentBytes >> c.bufferShift, Rejected: c.rejectedForBytes.Load()},
 		Sent:    c.sent.Load(),
 	}
 	if _, l := c.leaderLink(); l != nil {

@@ -87,7 +87,7 @@ func newTestClient(t *testing.T, leader Leader) *testClient {
 	c.server = NewServer(leader, leaderLinks)
 	leaderLinks.Start()
 	links, _ := linktest.NewManager(t, c.network, "n0", "n0", transport.ClusterIdentity{})
-	c.Client = NewClient(c.fakeFollower, links, NewCommitNotices(c.fakeFollower, nil, nil))
+	c.Client = NewClient(c.fakeFollower, links, NewCommitNotices(c.fakeFollower, nil, nil), 0)
 	links.Start()
 
 	var err error

@@ -20,7 +20,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Batcher limits.
+// Batcher limits. Config.bufferShift applies to maxQueuedBytes and maxInflightBytes. One command may exceed either.
 const (
 	maxQueuedCommands = 65536
 	maxQueuedBytes    = 64 << 20
@@ -141,7 +141,7 @@ func (b *batcher) submit(p proposal) error {
 
 // hasRoom reports whether the queue can take a command of the given size. The caller must hold mu.
 func (b *batcher) hasRoom(size int) bool {
-	full := len(b.queue) >= maxQueuedCommands || request.CountedBytes(b.bytes+size, size) > maxQueuedBytes
+	full := len(b.queue) >= maxQueuedCommands || request.CountedBytes(b.bytes, size) >= maxQueuedBytes>>b.cfg.bufferShift
 	return !full
 }
 
@@ -363,7 +363,8 @@ func (b *batcher) run() {
 
 // raftIsFree reports whether raft can accept an entry now. The caller must hold mu.
 func (b *batcher) raftIsFree() bool {
-	return b.leadership != nil && !b.storing && len(b.inflight) < maxInflight && b.inflightBytes < maxInflightBytes
+	return b.leadership != nil && !b.storing &&
+		len(b.inflight) < maxInflight && b.inflightBytes < maxInflightBytes>>b.cfg.bufferShift
 }
 
 // overlapDelay returns how long the queued commands should still wait for others. The caller must hold mu.

@@ -1,13 +1,17 @@
 package replica
 
 import (
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"holdfast/internal/bubble"
+	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
 	"holdfast/node/internal/request"
+	"holdfast/node/internal/watch"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
@@ -117,5 +121,30 @@ func TestBatcherTranslatesRaftErrors(t *testing.T) {
 }
 
 func newTestBatcher(stop <-chan struct{}) *batcher {
-	return newBatcher(&Config{}, newState(stop), newCounters())
+	return newBatcher(&Config{}, newState(stop, watch.Limits{}), newCounters())
+}
+
+// The burst is several times the size of the queue, and one of its writes alone exceeds that size.
+func TestBurstWaitsForSmallQueue(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) { cfg.BufferBytes = 1 })
+		leader := c.live[c.leader()]
+		queueBytes := int(leader.Metrics().QueuedBytes.Limit)
+		require.Less(t, queueBytes, maxQueuedBytes)
+
+		resume := leader.batcher.pause()
+		var writers sync.WaitGroup
+		for _, r := range c.live {
+			for _, size := range []int{queueBytes / 4, queueBytes + 1} {
+				writers.Go(func() {
+					write := &kernel.V3Write{Op: &mvcc.Put{Key: "k", Value: strings.Repeat("v", size)}}
+					assert.NoError(t, proposalError(r.Propose(t.Context(), Unprivileged(), write)))
+				})
+			}
+		}
+		time.Sleep(maxBusyPause)
+		assert.Positive(t, leader.Metrics().QueuedCommands.Rejected)
+		resume()
+		writers.Wait()
+	})
 }

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/timing"
+	"holdfast/node/internal/watch"
 	"holdfast/node/load"
 	"holdfast/transport"
 	"holdfast/transport/link"
@@ -63,8 +65,13 @@ type Config struct {
 	SnapshotBytes, TrailingBytes uint64
 	SnapshotEntries              uint64
 	SnapshotCheck                time.Duration
-	// SegmentBytes is the size of a log segment. Zero selects the default of package wal.
+	// SegmentBytes is the size of a log segment. Zero selects a size that follows from BufferBytes.
 	SegmentBytes int
+	// BufferBytes is the memory for the log's cache, for replication, and for events that wait for watches. Zero selects
+	// the largest useful amount, 96 MiB.
+	BufferBytes uint64
+	// WatchBytes is the memory for v3 watches. Zero selects 128 MiB.
+	WatchBytes uint64
 
 	// SaveLineage persists the cluster's lineage for use in the Mux identity after a restart. It is called when the
 	// lineage is committed, before any later entry is applied. An error stops the member. Default: no-op.
@@ -90,7 +97,21 @@ type Config struct {
 	Log *logs.Logger
 
 	links *link.Manager // set by Open
+	// bufferShift is how often each buffer is halved, so that all of them fit in BufferBytes. It is set by complete.
+	bufferShift uint
 }
+
+const (
+	// fullBufferBytes is the total size of the buffers when none is halved. The batcher's and the forwarding client's queues
+	// are halved too, but are not included: the members that received the writes count them as client memory.
+	fullBufferBytes = 16<<20 + // the log's cache, which shares its entries with the batcher's entries in flight
+		8<<20 + // the last log segment, which tidwall/wal keeps in a growing buffer
+		16<<20 + // the replication windows of two followers
+		24<<20 + // the backlog and the event cache of the v2 watches
+		32<<20 // the backlog of the v3 watches
+	// maxBufferShift keeps the buffers useful, however little memory there is.
+	maxBufferShift = 5
+)
 
 // complete returns a copy of c with defaults in place of the unset fields, or an error if a required field is missing.
 func (c Config) complete() (Config, error) {
@@ -117,6 +138,9 @@ func (c Config) complete() (Config, error) {
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, DefaultSnapshotBytes)
 	c.TrailingBytes = cmp.Or(c.TrailingBytes, DefaultTrailingBytes)
 	c.SnapshotCheck = positiveOr(c.SnapshotCheck, DefaultSnapshotCheck)
+	for c.BufferBytes != 0 && c.bufferShift < maxBufferShift && fullBufferBytes>>c.bufferShift > c.BufferBytes {
+		c.bufferShift++
+	}
 	if c.Meter == nil {
 		c.Meter = load.NewMeter()
 	}
@@ -147,6 +171,11 @@ func (c *Config) RequestTimeout() time.Duration {
 
 func requestTimeout(electionTimeout time.Duration) time.Duration {
 	return baseRequestTimeout + 2*electionTimeout
+}
+
+// watchLimits returns the limits of the watch hubs.
+func (c *Config) watchLimits() watch.Limits {
+	return watch.Limits{V3Bytes: int(min(c.WatchBytes, math.MaxInt)), BufferShift: c.bufferShift}
 }
 
 // peers returns the client for RPCs to other members.

@@ -13,6 +13,7 @@ import (
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/request"
+	"holdfast/node/internal/watch"
 	"holdfast/transport/peer"
 	"holdfast/wal"
 
@@ -232,7 +233,7 @@ func TestLeaderRetriesFailedClockSession(t *testing.T) {
 // completes it.
 func TestInterruptedBootstrapIsDetected(t *testing.T) {
 	st, err := openStores(&Config{Dir: t.TempDir(), Log: logs.New(logs.Options{Output: testWriter{t: t}})},
-		newState(nil), wal.Options{Fatal: func(err error) { t.Error(err) }})
+		newState(nil, watch.Limits{}), wal.Options{Fatal: func(err error) { t.Error(err) }})
 	require.NoError(t, err)
 	require.NoError(t, st.stable.SetUint64([]byte("CurrentTerm"), 1))
 	require.True(t, st.bootstrapInterrupted())

@@ -110,7 +110,8 @@ type Metrics struct {
 	ForwardsSent            uint64
 
 	// Watchers counts the waiting v2 watchers, and V3Watches the watches of the v3 key space.
-	Watchers, V3Watches metric.Gauge
+	Watchers  uint64
+	V3Watches metric.Gauge
 	// WatchBacklog is the size in bytes of the events that have left the event history, and are kept for slow v2
 	// watchers. WatchBacklogEventLimit limits them for each such watcher. WatchersLagged counts how often a
 	// watcher fell that far behind.
@@ -226,7 +227,7 @@ func (r *Replica) queueMetrics(out *Metrics) {
 		Limit:    maxQueuedCommands,
 		Rejected: r.counters.queueRejected.Load(),
 	}
-	out.QueuedBytes = metric.Gauge{Now: uint64(b.bytes), Limit: maxQueuedBytes}
+	out.QueuedBytes = metric.Gauge{Now: uint64(b.bytes), Limit: maxQueuedBytes >> r.cfg.bufferShift}
 	out.InflightEntries = metric.Gauge{Now: uint64(len(b.inflight)), Limit: maxInflight}
 	b.mu.Unlock()
 
@@ -246,9 +247,8 @@ func (r *Replica) queueMetrics(out *Metrics) {
 // watchMetrics fills in the metrics of the v2 and v3 watches.
 func (r *Replica) watchMetrics(out *Metrics) {
 	v2Stats := r.state.v2Hub.Stats()
-	out.Watchers = metric.Gauge{Now: v2Stats.Watchers, Limit: watch.MaxV2Watches, Rejected: v2Stats.Rejected}
-	v3Watches, v3Rejected := r.state.v3Hub.Load()
-	out.V3Watches = metric.Gauge{Now: uint64(v3Watches), Limit: watch.MaxV3Watches, Rejected: v3Rejected}
+	out.Watchers = v2Stats.Watchers
+	out.V3Watches = r.state.v3Hub.Load()
 	out.WatchersLagged = v2Stats.Lagged
 	out.V3WatchBacklog = r.state.v3Hub.Backlog()
 	out.WatchBacklogEventLimit = watch.MaxBacklogEvents

@@ -13,6 +13,7 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/request"
+	"holdfast/node/internal/watch"
 	"holdfast/transport/raftrpc"
 
 	"github.com/hashicorp/raft"
@@ -145,7 +146,7 @@ func checkMonotonic(before, after Metrics) (err error) {
 			m.LeaderChanges, m.SnapshotsTaken, m.SnapshotsInstalled, m.RaftRestarts, m.ReadRounds, m.ReadRoundsFailed,
 			m.ForwardsSent,
 			m.QueuedCommands.Rejected, m.WaitingReads.Rejected, m.Forwards.Rejected, m.ForwardUnsent.Rejected,
-			m.Watchers.Rejected, m.WatchersLagged, m.Log.EntriesWritten, m.Log.BytesWritten,
+			m.V3Watches.Rejected, m.WatchersLagged, m.Log.EntriesWritten, m.Log.BytesWritten,
 			m.Links.RejectedConns, m.Peers.Accepted,
 		}, m.Proposals[:]...)
 		for _, h := range []metric.Histogram{m.BatchCommands, m.BatchBytes, m.CommitTime, m.ApplyTime, m.SyncTime} {
@@ -203,7 +204,7 @@ func TestSlowOperationsAreLoggedOnce(t *testing.T) {
 	r := &Replica{
 		cfg:      Config{Log: logs.New(logs.Options{Output: &out, NoTime: true})},
 		counters: newCounters(),
-		state:    newState(nil),
+		state:    newState(nil, watch.Limits{}),
 	}
 	for _, took := range []time.Duration{SlowThreshold - 1, 190 * time.Millisecond, time.Second} {
 		r.observeSync(took)

@@ -151,9 +151,19 @@ func (r *Replica) CheckKeepsUp() error {
 	return nil
 }
 
+// A command that has found a queue full is submitted again after a pause, which doubles between these bounds.
+const (
+	minBusyPause = 5 * time.Millisecond
+	maxBusyPause = 160 * time.Millisecond
+)
+
 // commitOnLeader submits a command locally or, on a follower, forwards it to the leader. It retries until ctx is done,
 // but only if the command was definitely not logged.
+//
+// Each member admits writes according to its own memory, so a burst on several members can fill the leader's queue. The
+// excess then waits here, where it is accounted for.
 func (r *Replica) commitOnLeader(ctx context.Context, id request.ID, command []byte) (request.Receipt, error) {
+	busyPause := minBusyPause
 	for {
 		changed := r.leader.nextChange()
 		receipt, err := r.commitLocally(ctx, id, command)
@@ -162,6 +172,11 @@ func (r *Replica) commitOnLeader(ctx context.Context, id request.ID, command []b
 		}
 		if errors.Is(err, forward.ErrConnectionLost) && ctx.Err() == nil {
 			r.cfg.notifyReached(ProbeForwardBroken)
+		}
+		// A membership change has already waited for its turn.
+		if errors.Is(err, ErrBusy) && !kernel.ChangesMembers(command) && wait.Sleep(ctx, busyPause) {
+			busyPause = min(2*busyPause, maxBusyPause)
+			continue
 		}
 		if !errors.Is(err, ErrNoLeader) {
 			return receipt, err

@@ -64,8 +64,9 @@ func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 	// An idle follower receives an AppendEntries request every one to two commit timeouts. These act as heartbeats,
 	// because package raftrpc suppresses raft's own (sent every 10 to 20% of HeartbeatTimeout).
 	c.CommitTimeout = r.cfg.HeartbeatInterval * 2 / 3
-	// raft reads this many entries of up to 1 MiB for each request. The transport reads the following ones itself.
-	c.MaxAppendEntries = 16
+	// raft reads this many entries of up to 1 MiB for each request, even if only the first is sent, so they must fit in
+	// the log's cache. The transport reads the following ones itself.
+	c.MaxAppendEntries = max(16>>r.cfg.bufferShift, 1)
 	// Disable raft's own snapshot trigger in favor of the snapshotter.
 	c.SnapshotThreshold = math.MaxUint64
 	c.SnapshotInterval = 24 * time.Hour

@@ -15,6 +15,7 @@ import (
 	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
+	"holdfast/node/internal/watch"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
 
@@ -318,7 +319,7 @@ func TestSnapshotInstallReplacesConfiguration(t *testing.T) {
 		require.Equal(t, end, guardedMember{r: behind}.LastCommitted())
 
 		// The same files, before the snapshot is applied.
-		st := &stores{log: behind.stores.log, stable: behind.stores.stable, snapshots: behind.stores.snapshots, state: newState(nil)}
+		st := &stores{log: behind.stores.log, stable: behind.stores.stable, snapshots: behind.stores.snapshots, state: newState(nil, watch.Limits{})}
 		require.NoError(t, st.findEnd(""))
 		require.Equal(t, end, st.endAtOpen)
 		index, _ := st.appliedSnapshotEnd()

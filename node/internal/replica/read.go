@@ -161,8 +161,8 @@ func (r *Replica) awaitLeader(ctx context.Context, changed <-chan struct{}) erro
 	}
 }
 
-// Watch starts a v2 watch. It returns ErrNotReady, ErrStopped, ErrForbidden,
-// watch.ErrTooManyV2Watches, or a *kernel.Error with code 401 if the events are no longer in the event history.
+// Watch starts a v2 watch. It returns ErrNotReady, ErrStopped, ErrForbidden, or a *kernel.Error with code 401 if
+// the events are no longer in the event history.
 func (r *Replica) Watch(request watch.V2Request) (*watch.Watcher, error) {
 	if err := r.checkLocalRead(); err != nil {
 		return nil, err

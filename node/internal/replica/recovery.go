@@ -55,7 +55,7 @@ func CreateStopped(dir string, state *kernel.State) (*StoppedMember, error) {
 func openStopped(dir string, log io.Writer, load func(*StoppedMember) error) (*StoppedMember, error) {
 	cfg := &Config{Dir: dir, Log: logs.New(logs.Options{Output: log, NoTime: true})}
 	logFatal := func(err error) { cfg.Log.Errorf("fatal: %v", err) }
-	stores, err := openStores(cfg, newState(nil), wal.Options{Fatal: logFatal})
+	stores, err := openStores(cfg, newState(nil, cfg.watchLimits()), wal.Options{Fatal: logFatal})
 	if err != nil {
 		return nil, err
 	}

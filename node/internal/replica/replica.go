@@ -95,7 +95,7 @@ func Open(cfg Config) (*Replica, error) {
 		raftRestartsDone: make(chan struct{}),
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
-	r.state = newState(r.ctx.Done())
+	r.state = newState(r.ctx.Done(), cfg.watchLimits())
 	r.timing = timing.NewMonitor(timing.Config{
 		ElectionTimeout: cfg.ElectionTimeout,
 		Dir:             cfg.Dir,
@@ -313,6 +313,7 @@ func (r *Replica) connectTransport() (err error) {
 		CurrentTerm:      r.raft.term,
 		Servers:          r.raft.servers,
 		Log:              r.stores.log,
+		WindowShift:      r.cfg.bufferShift,
 		CommitIndex:      r.raft.commitIndex,
 		AppliedIndex:     r.state.appliedIndex.Load,
 		LastSnapshot:     r.appliedSnapshotEnd,
@@ -360,7 +361,7 @@ func (r *Replica) connectRequestPaths() {
 		waiting:    make(chan queuedChange, maxMemberChanges),
 	}
 	r.notices = forward.NewCommitNotices(forwardFollower{r: r}, r.roster, cfg.Log)
-	r.forwardClient = forward.NewClient(forwardFollower{r: r}, cfg.links, r.notices)
+	r.forwardClient = forward.NewClient(forwardFollower{r: r}, cfg.links, r.notices, cfg.bufferShift)
 	r.batcher.followers = forward.NewServer(forwardLeader{r: r}, cfg.links)
 	r.cfg.Mux.OnReject(r.peers.LogRejectedPeer)
 }

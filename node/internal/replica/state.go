@@ -51,16 +51,16 @@ type state struct {
 	accessConflictAt atomic.Pointer[time.Time]
 }
 
-func newState(stop <-chan struct{}) *state {
+func newState(stop <-chan struct{}, limits watch.Limits) *state {
 	s := &state{
 		kernel:  kernel.New(),
 		stop:    stop,
 		removed: make(chan struct{}),
 		start:   time.Now(),
 		results: newResultTable(),
-		v3Hub:   watch.NewV3Hub(),
+		v3Hub:   watch.NewV3Hub(limits),
 	}
-	s.v2Hub = watch.NewV2Hub(s.kernel)
+	s.v2Hub = watch.NewV2Hub(s.kernel, limits)
 	s.access.Store(s.kernel.Access())
 	s.logins.Store(s.kernel.Logins())
 	return s

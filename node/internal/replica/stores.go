@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -39,7 +40,10 @@ type stores struct {
 // openStores opens, repairs and reconciles the files in cfg.Dir. options provides the log's callbacks.
 func openStores(cfg *Config, s *state, options wal.Options) (_ *stores, err error) {
 	st := &stores{state: s}
-	options.SegmentBytes = cfg.SegmentBytes
+	options.SegmentBytes = cmp.Or(cfg.SegmentBytes, wal.DefaultSegmentBytes>>cfg.bufferShift)
+	if cfg.bufferShift > 0 {
+		options.CacheBytes = wal.DefaultCacheBytes >> cfg.bufferShift
+	}
 	options.Logf = cfg.Log.Module("wal").Warnf
 	if st.log, err = wal.Open(filepath.Join(cfg.Dir, "log"), options); err != nil {
 		return nil, err

@@ -20,7 +20,7 @@ func (unlimited) Stamp() author.Stamp { return author.Stamp{} }
 // This example watches one key of a store.
 func ExampleV3Hub() {
 	store := mvcc.New()
-	hub := watch.NewV3Hub()
+	hub := watch.NewV3Hub(watch.Limits{})
 	stop := make(chan struct{})
 	go hub.Run(stop)
 	defer close(stop)

@@ -1,10 +1,16 @@
 package watch
 
+import "slices"
+
 // list is an unordered set of watches with removal in O(1). Its order does not depend on map iteration, so simulations
 // are repeatable.
 type list[W listed] []W
 
-// listed is a watch that is in at most one list.
+// shrinkFactor limits the capacity of a list to this multiple of its length, so that a few watches cannot retain the
+// memory of many.
+const shrinkFactor = 4
+
+// listed is a watch that is in at most one list of its type.
 type listed interface {
 	// listSlot returns the field that holds the watch's position in its list.
 	listSlot() *int
@@ -23,5 +29,8 @@ func (l list[W]) without(w W) list[W] {
 	l[slot] = l[last]
 	*l[slot].listSlot() = slot
 	clear(l[last:]) // lets the watch be garbage collected
+	if last < cap(l)/shrinkFactor {
+		return slices.Clone(l[:last])
+	}
 	return l[:last]
 }

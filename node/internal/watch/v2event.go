@@ -47,6 +47,7 @@ func (e *SharedEvent) Encoded(encode func(*tree.Event) []byte) []byte {
 // eventCache holds the events that were read recently, so that their watchers get the same SharedEvent. When the
 // current generation is full, it replaces the previous one.
 type eventCache struct {
+	bufferShift       uint // see Limits
 	current, previous map[*tree.Event]*SharedEvent
 	bytes             atomic.Int64 // size of the events and encodings that were added during the current generation
 }
@@ -73,7 +74,7 @@ func (c *eventCache) share(e *tree.Event) *SharedEvent {
 // rotateIfFull starts a new generation if the current one is full. It forgets the previous generation, which bounds the
 // memory of the cache, and reuses its map.
 func (c *eventCache) rotateIfFull() {
-	if len(c.current) >= maxCachedEvents || c.bytes.Load() >= maxCachedBytes {
+	if len(c.current) >= maxCachedEvents || c.bytes.Load() >= maxCachedBytes>>c.bufferShift {
 		c.current, c.previous = c.previous, c.current
 		clear(c.current)
 		c.bytes.Store(0)

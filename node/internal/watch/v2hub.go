@@ -18,26 +18,21 @@ import (
 
 // Errors returned by [V2Hub.Watch].
 var (
-	// ErrTooManyV2Watches means that MaxV2Watches watches are already waiting.
-	ErrTooManyV2Watches = errors.New("too many watchers")
 	// ErrForbidden means that V2Request.Allowed denied the watch.
 	ErrForbidden = errors.New("insufficient credentials")
 	// ErrClosed means that the hub no longer accepts watches.
 	ErrClosed = errors.New("the watch hub is closed")
 )
 
-const (
-	// MaxV2Watches is the maximum number of waiting v2 watches per member.
-	MaxV2Watches = 65536
-	// maxUnmatchedEvents limits the published events that wait for the hub's goroutine. Beyond it, the apply loop
-	// matches them itself.
-	maxUnmatchedEvents = 8192
-)
+// maxUnmatchedEvents limits the published events that wait for the hub's goroutine. Beyond it, the apply loop
+// matches them itself.
+const maxUnmatchedEvents = 8192
 
 // V2Hub tracks the v2 watches of a member. Its methods are safe for concurrent use, but Publish and Reset must be
 // called by one goroutine at a time.
 type V2Hub struct {
-	changed chan struct{}
+	changed     chan struct{}
+	bufferShift uint // see Limits
 
 	// publishedMu lets the apply loop publish while the hub is matching. It is acquired after mu.
 	publishedMu sync.Mutex
@@ -60,7 +55,7 @@ type V2Hub struct {
 	pending int // watchers with unread events
 	behind  int // watchers with unread events in the backlog
 
-	rejected, lagged uint64 // see V2Stats
+	lagged uint64 // see V2Stats
 }
 
 // update is the latest state of the store, with the events that have not been matched yet.
@@ -76,8 +71,13 @@ type update struct {
 type pathWatchers struct{ list[*Watcher] }
 
 // NewV2Hub returns a hub for a store. The caller must start [V2Hub.Run].
-func NewV2Hub(k *kernel.State) *V2Hub {
-	h := &V2Hub{changed: make(chan struct{}, 1), byPath: sorted.NewMap[string, *pathWatchers]()}
+func NewV2Hub(k *kernel.State, limits Limits) *V2Hub {
+	h := &V2Hub{
+		changed:     make(chan struct{}, 1),
+		bufferShift: limits.BufferShift,
+		cache:       eventCache{bufferShift: limits.BufferShift},
+		byPath:      sorted.NewMap[string, *pathWatchers](),
+	}
 	h.Reset(k, nil)
 	return h
 }
@@ -170,8 +170,8 @@ func (h *V2Hub) Close() {
 
 // V2Stats describes the load on a [V2Hub].
 type V2Stats struct {
-	// Watchers is the number of waiting watchers. Rejected counts the watches rejected because of MaxV2Watches.
-	Watchers, Rejected uint64
+	// Watchers is the number of waiting watchers.
+	Watchers uint64
 	// Lagged counts how often the store evicted an event of a watcher that had none in the backlog.
 	Lagged uint64
 	// BacklogBytes is the size of the evicted events that are kept for slow watchers.
@@ -188,10 +188,9 @@ func (h *V2Hub) Stats() V2Stats {
 	defer h.publishedMu.Unlock()
 	return V2Stats{
 		Watchers:          uint64(h.waiting),
-		Rejected:          h.rejected,
 		Lagged:            h.lagged,
 		BacklogBytes:      uint64(h.history.backlogBytes),
-		BacklogBytesLimit: maxBacklogBytes,
+		BacklogBytesLimit: maxBacklogBytes >> h.bufferShift,
 		Unmatched:         uint64(len(h.published.events)),
 		UnmatchedLimit:    maxUnmatchedEvents,
 	}
@@ -312,7 +311,7 @@ func (h *V2Hub) retainUnread(events []*tree.Event, before tree.Index) {
 		if needed {
 			h.history.retain(evicted)
 		}
-		if h.history.backlogBytes > maxBacklogBytes {
+		if h.history.backlogBytes > maxBacklogBytes>>h.bufferShift {
 			h.trimBacklog()
 		}
 	}
@@ -324,7 +323,7 @@ func (h *V2Hub) retainUnread(events []*tree.Event, before tree.Index) {
 // after the events that fit in the remaining space.
 func (h *V2Hub) trimBacklog() {
 	watchers := h.watchersBehind()
-	trim := newBacklogTrim(h, watchers, maxBacklogBytes*7/8)
+	trim := newBacklogTrim(h, watchers, (maxBacklogBytes>>h.bufferShift)*7/8)
 	for _, w := range watchers {
 		if w.overflowed || !trim.fits(w) {
 			w.overflowed = true

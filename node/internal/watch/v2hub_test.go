@@ -32,7 +32,7 @@ type v2Store struct {
 func runV2(t *testing.T, historyEvents int, test func(*testing.T, *v2Store)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &v2Store{t: t, state: kernel.New()}
-		s.hub = NewV2Hub(s.state)
+		s.hub = NewV2Hub(s.state, Limits{})
 		go s.hub.Run(t.Context().Done())
 		s.publish(&kernel.SetHistoryEvents{Events: historyEvents})
 		test(t, s)
@@ -434,19 +434,6 @@ func TestRevocationEndsWatchAfterEarlierEvents(t *testing.T) {
 	})
 }
 
-func TestV2WatchesAreLimited(t *testing.T) {
-	runV2(t, 10, func(t *testing.T, s *v2Store) {
-		written := s.write("/k", 1, 1)
-		s.hub.waiting = MaxV2Watches
-		_, err := s.hub.Watch(V2Request{Path: "/k"}, 1)
-		require.ErrorIs(t, err, ErrTooManyV2Watches)
-		require.True(t, s.watch(V2Request{Path: "/k", Since: written[0]}).resume().ended, "it does not have to wait")
-		stats := s.hub.Stats()
-		require.Equal(t, []uint64{MaxV2Watches, 1}, []uint64{stats.Watchers, stats.Rejected})
-		s.hub.waiting = 0
-	})
-}
-
 // Publishing is on the path of every write, and most events match no watcher.
 func TestEventMatchingDoesNotAllocate(t *testing.T) {
 	runV2(t, 10, func(t *testing.T, s *v2Store) {
@@ -507,7 +494,7 @@ func TestTableRestoreInterruptsOnlyItsWatches(t *testing.T) {
 }
 
 func TestHubAssertionDetectsLeakedWatcher(t *testing.T) {
-	h := NewV2Hub(kernel.New())
+	h := NewV2Hub(kernel.New(), Limits{})
 	w, err := h.Watch(V2Request{Path: "/k"}, 1)
 	require.NoError(t, err)
 	h.waiting++

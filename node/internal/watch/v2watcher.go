@@ -83,8 +83,8 @@ type Watcher struct {
 }
 
 // Watch starts a watch after the latest published state. term is the current raft term. It returns a *kernel.Error with
-// code 401 if the requested events are no longer in the store's history, ErrForbidden, ErrTooManyV2Watches or
-// ErrClosed. A watch that loses its permission later ends without an error.
+// code 401 if the requested events are no longer in the store's history, ErrForbidden or ErrClosed.
+// A watch that loses its permission later ends without an error.
 func (h *V2Hub) Watch(r V2Request, term uint64) (*Watcher, error) {
 	w := &Watcher{
 		Term:      term,
@@ -128,10 +128,6 @@ func (h *V2Hub) Watch(r V2Request, term uint64) (*Watcher, error) {
 	case h.closed:
 		w.release()
 		return nil, ErrClosed
-	case h.waiting > MaxV2Watches:
-		w.release()
-		h.rejected++
-		return nil, ErrTooManyV2Watches
 	}
 	h.add(w)
 	return w, nil

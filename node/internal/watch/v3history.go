@@ -151,13 +151,13 @@ func (b v3Backlog) lag(r read) (bytes int64) {
 	return bytes
 }
 
-// reduce returns a backlog with only the events that the given watches need, and the watches whose events did not fit.
-// It prefers the watches that are least behind.
-func (b v3Backlog) reduce(watches []read) (reduced v3Backlog, dropped []read) {
+// reduce returns a backlog with only the events that the given watches need, and the watches whose events did not fit
+// in maxBytes. It prefers the watches that are least behind.
+func (b v3Backlog) reduce(watches []read, maxBytes int64) (reduced v3Backlog, dropped []read) {
 	watches = slices.DeleteFunc(watches, func(r read) bool { return !b.hasEvents(r) })
 	b.sortByLag(watches)
 
-	needed := eventSet{events: map[mvcc.Event]bool{}, space: maxV3BacklogBytes + b.largestRevision()}
+	needed := eventSet{events: map[mvcc.Event]bool{}, space: maxBytes + b.largestRevision()}
 	type position struct {
 		span mvcc.Span
 		from int64

@@ -4,30 +4,28 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/fair"
 	"holdfast/internal/invariant"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/wait"
 )
 
-// MaxV3Watches is the maximum number of v3 watches per member.
-const MaxV3Watches = 65536
+// v3WatchBytes is the memory of a v3 watch without its keys, including its entries in the stream and in the index.
+const v3WatchBytes = 320
 
-// ownerFactor limits each owner to this multiple of the remaining watch capacity, so that one client cannot starve the
-// others.
-const ownerFactor = 4
-
-// prunePause limits how often the backlog is pruned, because that visits every watch.
+// prunePause limits how often the backlog is pruned, because that visits every watch that is behind.
 const prunePause = 20 * time.Millisecond
 
 // V3Hub tracks the v3 watches of a member. Its methods are safe for concurrent use.
 type V3Hub struct {
+	bufferShift uint // see Limits
+
 	latest   atomic.Pointer[v3History]
 	updateMu sync.Mutex    // held to replace latest, and never for long
 	changed  chan struct{} // signals a new revision
@@ -41,20 +39,23 @@ type V3Hub struct {
 	// undelivered events up to this revision, however far back its position is.
 	revision int64
 	index    v3Index
+	// marked holds the watches that have been pending since the last pruning, so that it need not visit the idle ones.
+	marked   list[markedWatch]
 	count    int
-	byOwner  map[string]int
+	memory   *fair.Pool // in bytes
 	rejected uint64
 }
 
 // NewV3Hub returns a hub for a new store. The caller must start [V3Hub.Run].
-func NewV3Hub() *V3Hub {
+func NewV3Hub(limits Limits) *V3Hub {
 	history := mvcc.New().History()
 	h := &V3Hub{
-		changed:  make(chan struct{}, 1),
-		prunable: make(chan struct{}, 1),
-		revision: history.Revision,
-		index:    v3Index{groups: map[string]*v3Group{}},
-		byOwner:  map[string]int{},
+		bufferShift: limits.BufferShift,
+		changed:     make(chan struct{}, 1),
+		prunable:    make(chan struct{}, 1),
+		revision:    history.Revision,
+		index:       v3Index{groups: map[string]*v3Group{}},
+		memory:      fair.NewPool(cmp.Or(limits.V3Bytes, DefaultV3Bytes)),
 	}
 	h.latest.Store(&v3History{store: history})
 	return h
@@ -129,9 +130,9 @@ func (h *V3Hub) prune() {
 
 	// A reduction is expensive, so it is repeated only after the backlog has grown by maxV3BacklogBytes.
 	h.reducedBytes = min(h.reducedBytes, backlog.size())
-	if backlog.size() > h.reducedBytes+maxV3BacklogBytes {
+	if backlog.size() > h.reducedBytes+maxV3BacklogBytes>>h.bufferShift {
 		var dropped []read
-		backlog, dropped = backlog.reduce(lagging)
+		backlog, dropped = backlog.reduce(lagging, maxV3BacklogBytes>>h.bufferShift)
 		h.reducedBytes = backlog.size()
 		h.dropped.Add(uint64(len(dropped)))
 		for _, r := range dropped {
@@ -159,15 +160,25 @@ func (h *V3Hub) laggingWatches() (*v3History, []read) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	history := h.match()
-	isLagging := func(w *v3Watch) bool {
-		from := w.unreadFrom()
-		return from < history.store.Oldest() && history.isComplete(w, from)
-	}
 	var lagging []read
-	for _, w := range h.index.filter(isLagging) {
-		lagging = append(lagging, read{v3Watch: w, from: w.unreadFrom()})
+	for _, w := range slices.Backward(h.marked) { // backward, because a removal moves the last element
+		from := w.unreadFrom()
+		switch {
+		case from == caughtUp:
+			h.unmark(w.v3Watch)
+		case from < history.store.Oldest() && history.isComplete(w.v3Watch, from):
+			lagging = append(lagging, read{v3Watch: w.v3Watch, from: from})
+		}
 	}
 	return history, lagging
+}
+
+// unmark removes a watch from h.marked, if it is there. The caller must hold mu.
+func (h *V3Hub) unmark(w *v3Watch) {
+	if w.marked {
+		w.marked = false
+		h.marked = h.marked.without(markedWatch{v3Watch: w})
+	}
 }
 
 // noteProgress is called when a watch has read events from the backlog, or has ended.
@@ -183,14 +194,15 @@ func (h *V3Hub) Revision() int64 { return h.latest.Load().store.Revision }
 // Backlog returns the size of the backlog in bytes, and the number of watches that were canceled to limit it.
 func (h *V3Hub) Backlog() metric.Gauge {
 	size := h.latest.Load().backlog.size()
-	return metric.Gauge{Now: uint64(size), Limit: 2 * maxV3BacklogBytes, Rejected: h.dropped.Load()}
+	return metric.Gauge{Now: uint64(size), Limit: 2 * maxV3BacklogBytes >> h.bufferShift, Rejected: h.dropped.Load()}
 }
 
-// Load returns the number of watches, and the number of watches rejected because of MaxV3Watches.
-func (h *V3Hub) Load() (watches int, rejected uint64) {
+// Load returns the number of watches, and how many were rejected. The limit assumes that further watches have empty keys.
+func (h *V3Hub) Load() metric.Gauge {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.count, h.rejected
+	_, free := h.memory.Load()
+	return metric.Gauge{Now: uint64(h.count), Limit: uint64(h.count + free/v3WatchBytes), Rejected: h.rejected}
 }
 
 // match advances h.revision to the latest history, which it returns, and marks the watches that have new events. It
@@ -203,7 +215,7 @@ func (h *V3Hub) match() *v3History {
 		return history
 	}
 	if firstNew < history.oldest { // the store was replaced, and any key may have changed
-		for _, w := range h.index.filter(func(*v3Watch) bool { return true }) {
+		for _, w := range h.index.all() {
 			w.markFrom(firstNew)
 		}
 		return history
@@ -229,8 +241,7 @@ func (h *V3Hub) verify(changedKeys []string) error {
 		return nil
 	}
 	changedKeys = changedKeys[:min(len(changedKeys), invariant.MaxItems)]
-	count := 0
-	byOwner := map[string]int{}
+	var count, bytes int
 	var groupsByLength [maxPrefixBytes + 1]int32
 	for prefix, group := range h.index.groups {
 		groupsByLength[len(prefix)]++
@@ -239,11 +250,11 @@ func (h *V3Hub) verify(changedKeys []string) error {
 				return err
 			}
 			count++
-			byOwner[w.stream.client.Host]++
+			bytes += w.size()
 		}
 	}
-	if count != h.count || !maps.Equal(byOwner, h.byOwner) {
-		return fmt.Errorf("v3 hub: counted %d watches with owners %v, but the index has %d", h.count, h.byOwner, count)
+	if held, _ := h.memory.Load(); count != h.count || bytes != held {
+		return fmt.Errorf("v3 hub: counted %d watches with %d bytes, want %d with %d", h.count, held, count, bytes)
 	}
 	if groupsByLength != h.index.groupsByLength {
 		return errors.New("v3 hub: the groups are miscounted")
@@ -251,18 +262,12 @@ func (h *V3Hub) verify(changedKeys []string) error {
 	return nil
 }
 
-func (h *V3Hub) add(w *v3Watch) {
-	h.byOwner[w.stream.client.Host]++
-	h.count++
-	h.index.add(w)
-}
-
+// remove ends a watch. The caller must hold mu.
 func (h *V3Hub) remove(w *v3Watch) {
-	h.byOwner[w.stream.client.Host]--
-	if h.byOwner[w.stream.client.Host] == 0 {
-		delete(h.byOwner, w.stream.client.Host)
-	}
+	h.memory.Release(w.stream.client.Client, w.size())
 	h.count--
 	h.index.remove(w)
+	h.unmark(w)
+	w.pending = false // searching Stream.pending for each of many watches would take quadratic time
 	h.noteProgress()
 }

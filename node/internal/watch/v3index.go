@@ -4,6 +4,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 
 	"holdfast/kernel/mvcc"
 )
@@ -47,7 +48,7 @@ func (x *v3Index) add(w *v3Watch) {
 	group := x.groups[prefix]
 	if group == nil {
 		group = new(v3Group)
-		x.groups[prefix] = group
+		x.groups[strings.Clone(prefix)] = group // the group may outlive w, and must not retain a long key
 		x.groupsByLength[len(prefix)]++
 	}
 	group.watches = group.watches.with(w)
@@ -99,19 +100,10 @@ func (x *v3Index) groupsOf(keys []string) (groups []*v3Group) {
 	return groups
 }
 
-// filter returns the watches for which keep returns true. Their order does not depend on map iteration, so that
-// simulations are repeatable.
-func (x *v3Index) filter(keep func(*v3Watch) bool) (watches []*v3Watch) {
-	kept := map[string][]*v3Watch{}
-	for prefix, group := range x.groups {
-		for _, w := range group.watches {
-			if keep(w) {
-				kept[prefix] = append(kept[prefix], w)
-			}
-		}
-	}
-	for _, prefix := range slices.Sorted(maps.Keys(kept)) {
-		watches = append(watches, kept[prefix]...)
+// all returns all watches. Their order does not depend on map iteration, so that simulations are repeatable.
+func (x *v3Index) all() (watches []*v3Watch) {
+	for _, prefix := range slices.Sorted(maps.Keys(x.groups)) {
+		watches = append(watches, x.groups[prefix].watches...)
 	}
 	return watches
 }

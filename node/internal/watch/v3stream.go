@@ -44,6 +44,9 @@ type V3Request struct {
 	PrevKV, Fragment bool
 }
 
+// size returns the memory of the request's watch.
+func (r *V3Request) size() int { return v3WatchBytes + len(r.Key) + len(r.End) + len(prefixOf(r.Span)) }
+
 // V3Response is the next message for a client. If it has no events and does not end its watch, it is a progress
 // notification.
 type V3Response struct {
@@ -73,15 +76,24 @@ type v3Watch struct {
 	oldest atomic.Int64
 
 	// These fields are guarded by V3Hub.mu.
-	next    int64 // the first revision that has not been read
-	pending bool  // whether the watch is in Stream.pending
-	slot    int   // the position in its list in the hub
+	next             int64 // the first revision that has not been read
+	pending          bool  // whether the watch is in Stream.pending, and has not ended
+	marked           bool  // whether the watch is in V3Hub.marked
+	slot, markedSlot int   // the positions in the hub's index and in V3Hub.marked
 }
 
 func (w *v3Watch) listSlot() *int { return &w.slot }
 
-// unreadFrom returns the first revision at which the watch may have unread events. It returns math.MaxInt64 if the
-// watch has read everything up to the hub's revision. The caller must hold V3Hub.mu.
+// markedWatch is a watch as an element of V3Hub.marked.
+type markedWatch struct{ *v3Watch }
+
+func (w markedWatch) listSlot() *int { return &w.markedSlot }
+
+// caughtUp is the position of a watch that has read everything up to the hub's revision.
+const caughtUp = math.MaxInt64
+
+// unreadFrom returns the first revision at which the watch may have unread events, or caughtUp. The caller must hold
+// V3Hub.mu.
 func (w *v3Watch) unreadFrom() int64 {
 	if from := w.reading.Load(); from != 0 { // a Poll is in progress
 		return from
@@ -89,17 +101,22 @@ func (w *v3Watch) unreadFrom() int64 {
 	if w.pending {
 		return w.next
 	}
-	return math.MaxInt64
+	return caughtUp
 }
 
 // markFrom marks the watch as pending, with possible events at or after revision. The caller must hold V3Hub.mu.
 func (w *v3Watch) markFrom(revision int64) {
-	if w.pending || w.next > w.stream.hub.revision {
-		return // already marked, or the watch begins at a future revision
+	h := w.stream.hub
+	if w.pending || w.next > h.revision {
+		return // already pending, or the watch begins at a future revision
 	}
 	w.next = max(w.next, revision)
 	w.pending = true
 	w.stream.pending = append(w.stream.pending, w)
+	if !w.marked {
+		w.marked = true
+		h.marked = h.marked.with(markedWatch{v3Watch: w})
+	}
 	wait.Signal(w.stream.ready)
 }
 
@@ -111,6 +128,8 @@ func (w *v3Watch) verify(slot int, changedKeys []string) error {
 		return fmt.Errorf("v3 watch of %q: recorded slot %d, want %d", w.Key, w.slot, slot)
 	case w.pending != slices.Contains(w.stream.pending, w):
 		return fmt.Errorf("v3 watch of %q: pending is %t, which contradicts its stream", w.Key, w.pending)
+	case !w.marked && w.unreadFrom() != caughtUp:
+		return fmt.Errorf("v3 watch of %q: has unread events, but pruning would overlook it", w.Key)
 	case !w.pending && w.next <= w.stream.hub.revision && slices.ContainsFunc(changedKeys, w.Contains):
 		return fmt.Errorf("v3 watch of %q: missed an event at or before revision %d", w.Key, w.stream.hub.revision)
 	}
@@ -136,8 +155,8 @@ type read struct {
 	from int64
 }
 
-// NewStream returns an empty stream, which the caller must close. The client's host owns its watches.
-// One owner may use up to 80% of the watch capacity not used by other owners.
+// NewStream returns an empty stream, which the caller must close. Its watches count toward the client's share of
+// Limits.V3Bytes.
 func (h *V3Hub) NewStream(client load.Client) *Stream {
 	return &Stream{hub: h, client: client, watches: sorted.NewMap[int64, *v3Watch](), ready: make(chan struct{}, 1)}
 }
@@ -160,8 +179,8 @@ func (s *Stream) Add(r V3Request) (id, revision, compacted int64, err error) {
 	if isIDTaken || r.ID == AllWatches {
 		return 0, history.Revision, 0, ErrDuplicateID
 	}
-	// An owner's limit shrinks with the free capacity, so that one client cannot starve the others.
-	if h.byOwner[s.client.Host] >= ownerFactor*(MaxV3Watches-h.count) {
+	isCompacted := r.Start != 0 && r.Start < history.Compacted
+	if !isCompacted && !h.memory.TryAcquire(s.client.Client, r.size()) {
 		h.rejected++
 		return 0, history.Revision, 0, ErrTooManyV3Watches
 	}
@@ -169,12 +188,13 @@ func (s *Stream) Add(r V3Request) (id, revision, compacted int64, err error) {
 	if r.ID == 0 {
 		r.ID = s.allocateID()
 	}
-	if r.Start != 0 && r.Start < history.Compacted {
+	if isCompacted {
 		return r.ID, history.Revision, history.Compacted, nil
 	}
 	w := &v3Watch{V3Request: r, stream: s, quiet: true, next: cmp.Or(r.Start, history.Revision+1)}
 	s.watches.Set(r.ID, w)
-	h.add(w)
+	h.count++
+	h.index.add(w)
 	w.markFrom(w.next)
 	return r.ID, history.Revision, 0, nil
 }
@@ -212,9 +232,6 @@ func (s *Stream) Cancel(id int64) bool {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
 	s.hub.remove(w)
-	if w.pending {
-		s.pending = slices.DeleteFunc(s.pending, func(other *v3Watch) bool { return other == w })
-	}
 	return true
 }
 
@@ -247,7 +264,7 @@ func (s *Stream) Tick() {
 // error. send may retain the response, and may cancel its watch.
 func (s *Stream) Poll(send func(V3Response) error) error {
 	through := s.takePending()
-	caughtUp := true
+	complete := true
 	for i, r := range s.reads {
 		s.reads[i] = read{} // the slice is reused, and must not keep an ended watch alive
 		response, next := r.collect(s.hub.latest.Load(), through)
@@ -255,7 +272,7 @@ func (s *Stream) Poll(send func(V3Response) error) error {
 		case response.Compacted != 0:
 			s.Cancel(r.ID)
 		case next <= through: // the response is full, and more events remain
-			caughtUp = false
+			complete = false
 			s.resume(r.v3Watch, next)
 		}
 		r.reading.Store(0)
@@ -270,7 +287,8 @@ func (s *Stream) Poll(send func(V3Response) error) error {
 			}
 		}
 	}
-	if !caughtUp {
+	s.reads = emptied(s.reads)
+	if !complete {
 		return nil
 	}
 	return s.notifyProgress(through, send)
@@ -281,16 +299,29 @@ func (s *Stream) takePending() int64 {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
 	through := s.hub.match().store.Revision
-	s.reads = s.reads[:0]
 	for _, w := range s.pending {
+		if !w.pending {
+			continue // canceled
+		}
 		s.reads = append(s.reads, read{v3Watch: w, from: w.next})
 		w.reading.Store(w.next)
 		w.next = through + 1
 		w.pending = false
 	}
 	clear(s.pending)
-	s.pending = s.pending[:0]
+	s.pending = emptied(s.pending)
 	return through
+}
+
+// maxReusedWatches is the capacity up to which a stream reuses its slices, which no limit accounts for.
+const maxReusedWatches = 256
+
+// emptied returns an empty slice that reuses s, unless s is large.
+func emptied[T any](s []T) []T {
+	if cap(s) > maxReusedWatches {
+		return nil
+	}
+	return s[:0]
 }
 
 // resume rewinds a partially read watch, so that the next Poll continues at revision.

@@ -10,6 +10,7 @@ import (
 	"holdfast/internal/fair"
 	"holdfast/kernel/author"
 	"holdfast/kernel/mvcc"
+	"holdfast/node/internal/metric"
 	"holdfast/node/load"
 
 	"github.com/stretchr/testify/assert"
@@ -26,7 +27,7 @@ type fixture struct {
 }
 
 func newFixture(t require.TestingT) *fixture {
-	return &fixture{Stream: NewV3Hub().NewStream(load.Client{}), t: t, store: mvcc.New()}
+	return &fixture{Stream: NewV3Hub(Limits{}).NewStream(load.Client{}), t: t, store: mvcc.New()}
 }
 
 func (*fixture) HasLease(int64) bool { return false }
@@ -352,7 +353,7 @@ func TestV3IndexFindsExactlyTheMatchingWatches(t *testing.T) {
 	})
 }
 
-func TestInvalidOrExcessV3WatchesAreRejected(t *testing.T) {
+func TestInvalidV3WatchesAreRejected(t *testing.T) {
 	f := newFixture(t)
 	add := func(r V3Request) error {
 		_, _, _, err := f.Add(r)
@@ -362,16 +363,46 @@ func TestInvalidOrExcessV3WatchesAreRejected(t *testing.T) {
 	assert.Equal(t, ErrEmptySpan, add(V3Request{Span: mvcc.Span{Key: "b", End: "b"}}))
 	require.NoError(t, add(V3Request{Span: key, ID: 5}))
 	assert.Equal(t, ErrDuplicateID, add(V3Request{Span: key, ID: 5}))
-	for range MaxV3Watches * 4 / 5 {
-		require.NoError(t, add(V3Request{Span: key}))
-	}
-	assert.Equal(t, ErrTooManyV3Watches, add(V3Request{Span: key}))
-	for _, owner := range "abcdefgh" { // other clients get the rest
-		for f.Stream = f.hub.NewStream(load.NewClient(fair.Client{Host: string(owner)}, "")); add(V3Request{Span: key}) == nil; {
+}
+
+func TestV3WatchesAreLimitedByTheirMemory(t *testing.T) {
+	key := mvcc.Span{Key: "a"}
+	hub := NewV3Hub(Limits{V3Bytes: 64 * (&V3Request{Span: key}).size()})
+	fill := func(client fair.Client, span mvcc.Span) (s *Stream, watches int) {
+		s = hub.NewStream(load.NewClient(client, ""))
+		for {
+			if _, _, _, err := s.Add(V3Request{Span: span}); err != nil {
+				require.Equal(t, ErrTooManyV3Watches, err)
+				return s, watches
+			}
+			watches++
 		}
 	}
-	watches, _ := f.hub.Load()
-	assert.Equal(t, MaxV3Watches, watches)
+	stream, watches := fill(fair.Client{Host: "agent", Origin: "a"}, mvcc.Span{Key: strings.Repeat("a", 8<<10)})
+	assert.Equal(t, 2, watches)
+	stream.Close()
+
+	_, watches = fill(fair.Client{Host: "agent", Origin: "a"}, key)
+	assert.Equal(t, 56, watches)
+	_, watches = fill(fair.Client{Host: "agent", Origin: "b"}, key)
+	assert.Equal(t, 4, watches, "another client of the same agent")
+	assert.Equal(t, metric.Gauge{Now: 60, Limit: 64, Rejected: 3}, hub.Load())
+}
+
+// Pruning runs many times per second under the hub's lock, so it must not visit the idle watches.
+func TestOnlyWatchesWithEventsAreTracked(t *testing.T) {
+	f := newFixture(t)
+	for _, key := range []string{"idle", "busy", "busy"} {
+		f.watch(mvcc.Span{Key: key})
+	}
+	f.putAndCompact("busy", "")
+	require.Len(t, f.hub.marked, 2)
+	require.True(t, f.Cancel(1))
+	var delivered []int64
+	f.poll(func(r V3Response) { delivered = append(delivered, r.Watch.ID) })
+	assert.Equal(t, []int64{2}, delivered, "a canceled watch receives no events")
+	f.hub.prune()
+	assert.Empty(t, f.hub.marked)
 }
 
 func TestOnlyWatchesWithUnreadEventsLag(t *testing.T) {

@@ -87,6 +87,8 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	cfg.MaxRestoreBytes = limit.Capacity
 	cfg.V3Limits = v3Limits
 	cfg.Replica.Warnings = files.warnings
+	cfg.Replica.BufferBytes = limit.Buffers
+	cfg.Replica.WatchBytes = limit.Watches
 	cfg.DefaultQuotaBytes = int64(limit.Capacity)
 	n := node.New(cfg)
 	svc := &service{

@@ -14,9 +14,9 @@ type Limits struct {
 	Heap, Critical uint64
 	// Capacity is the largest quota that this member can hold; see kernel.MemberSettings.
 	Capacity uint64
-	// Buffers is the memory for the log's cache, for writes that wait for the log, and for events that wait for watches.
+	// Buffers is the memory for the log's cache, for replication, and for events that wait for watches.
 	Buffers uint64
-	// Watches is the memory for watches, without their connections.
+	// Watches is the memory for v3 watches, without their streams. A v2 watch is part of its connection.
 	Watches uint64
 	// BodyBytes is the memory for large requests and responses.
 	BodyBytes uint64
@@ -57,8 +57,8 @@ func For(m Machine) Limits {
 	part := l.Heap / 32
 	l.Capacity = 8 * part // keys, and the v3 history in the space that they leave
 	_ = 2 * part          // the kernel's reserves for the v2 and v3 histories, each an eighth of the quota
-	_ = 10 * part         // garbage, or a second copy of the above during a restore or the installation of a snapshot
-	l.Buffers = 1 * part
+	_ = 9 * part          // garbage, or a second copy of the above during a restore or the installation of a snapshot
+	l.Buffers = 2 * part
 	l.Watches = 1 * part
 	l.BodyBytes = 4 * part
 	connections := 6 * part
