@@ -103,7 +103,7 @@ func (r *Replica) proposeLocally(ctx context.Context, command []byte) (ProposeRe
 type commitFunc func(ctx context.Context, id request.ID, command []byte) (request.Receipt, error)
 
 // propose commits an encoded command, and returns the result of this member's state machine. It calls commit if this member
-// is not the leader.
+// is not the leader, or its queue is full.
 func (r *Replica) propose(ctx context.Context, command []byte, commit commitFunc) (ProposeResult, error) {
 	began := time.Now()
 	id := r.state.results.register()
@@ -118,7 +118,7 @@ func (r *Replica) propose(ctx context.Context, command []byte, commit commitFunc
 
 	ctx, cancel := context.WithDeadline(ctx, began.Add(r.RequestTimeout()))
 	defer cancel()
-	if errors.Is(err, ErrNoLeader) {
+	if errors.Is(err, ErrNoLeader) || foundQueueFull(command, err) {
 		receipt, err = commit(ctx, id, command)
 	}
 	if err != nil {
@@ -161,9 +161,25 @@ func (r *Replica) CheckKeepsUp() error {
 	return nil
 }
 
+// A command that has found a queue full is submitted again after a pause, which doubles between these bounds.
+const (
+	minBusyPause = 5 * time.Millisecond
+	maxBusyPause = 160 * time.Millisecond
+)
+
+// foundQueueFull reports whether a command should be submitted again after a pause. A membership change has already waited
+// for its turn.
+func foundQueueFull(command []byte, err error) bool {
+	return errors.Is(err, ErrBusy) && !kernel.ChangesMembers(command)
+}
+
 // commitOnLeader submits a command locally or, on a follower, forwards it to the leader. It retries until ctx is done,
 // but only if the command was definitely not logged.
+//
+// Each member admits writes according to its own memory, so a burst on several members can fill the leader's queue. The
+// excess then waits here, where it is accounted for.
 func (r *Replica) commitOnLeader(ctx context.Context, id request.ID, command []byte) (request.Receipt, error) {
+	busyPause := minBusyPause
 	for {
 		changed := r.leader.nextChange()
 		receipt, err := r.commitLocally(ctx, id, command)
@@ -172,6 +188,10 @@ func (r *Replica) commitOnLeader(ctx context.Context, id request.ID, command []b
 		}
 		if errors.Is(err, forward.ErrConnectionLost) && ctx.Err() == nil {
 			r.cfg.notifyReached(ProbeForwardBroken)
+		}
+		if foundQueueFull(command, err) && wait.Sleep(ctx, busyPause) {
+			busyPause = min(2*busyPause, maxBusyPause)
+			continue
 		}
 		if !errors.Is(err, ErrNoLeader) {
 			return receipt, err

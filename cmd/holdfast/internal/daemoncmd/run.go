@@ -89,6 +89,8 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	cfg.Replica.SnapshotBytes = limit.SnapshotLog
 	cfg.Replica.TrailingBytes = limit.TrailingLog
 	cfg.Replica.SegmentBytes = int(limit.LogSegment)
+	cfg.Replica.BufferBytes = limit.Buffers
+	cfg.Replica.WatchBytes = limit.Watches
 	tuneReplica(&cfg.Replica)
 	n := node.New(cfg)
 	audit.node.Store(n)
