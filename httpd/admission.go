@@ -2,28 +2,41 @@ package httpd
 
 import (
 	"context"
+	"errors"
+	"hash/crc32"
+	"strconv"
+	"time"
 
 	"holdfast/internal/fair"
 	"holdfast/node"
 
 	"github.com/valyala/fasthttp"
+	"golang.org/x/sync/semaphore"
 )
 
-// admission divides the server's CPU time and working memory among its clients. Every request passes it once, through
-// [serverConn.admit], and a client that exceeds its share waits.
+// admission divides the server's CPU time and working memory among its clients. Every request passes it once, and a client
+// that exceeds its share waits.
 //
 // It covers the work of the server, which finishes by itself. Memory that a client holds by sending or reading slowly
 // is limited by clientMemory instead, and [Server.Shed] is the backstop for whatever neither has counted.
 type admission struct {
 	memory *fair.Budget // bytes of the requests that are executing
+	// large bounds the data of all large requests together. memory alone does not, because it lets every client execute at
+	// least one request.
+	large *semaphore.Weighted
 	// requests is separate from the gates for network I/O (see port.traffic), so that a connection can deliver a keepalive
 	// while its other requests are waiting.
 	requests *fair.Gate
 }
 
-// newAdmission returns an admission with a budget of the given number of bytes.
+// newAdmission returns an admission for the given number of bytes. One client can use three quarters of them, so that it
+// cannot make the others wait.
 func newAdmission(bytes uint64) admission {
-	return admission{memory: fair.NewBudget(int(bytes)), requests: fair.NewGate()}
+	return admission{
+		memory:   fair.NewBudget(int(bytes - bytes/4)),
+		large:    semaphore.NewWeighted(int64(bytes)),
+		requests: fair.NewGate(),
+	}
 }
 
 const (
@@ -35,45 +48,85 @@ const (
 	RequestCopies = 3
 )
 
-// Ticket is the permission to execute one request. The zero value holds nothing.
-type Ticket struct {
-	budget *fair.Budget
+// ticket is the permission to execute one request. The zero value holds nothing.
+type ticket struct {
+	conn   *serverConn
 	client fair.Client
-	bytes  int
+	bytes  int   // of the request's data
+	large  int64 // acquired from admission.large
 }
 
-// Release returns the request's memory to the budget. Only the first call has an effect.
-func (t *Ticket) Release() {
-	if t.budget != nil {
-		t.budget.Release(t.client, t.bytes)
-		t.budget = nil
+// release returns the request's memory. Only the first call has an effect.
+func (t *ticket) release() {
+	if t.conn == nil {
+		return
 	}
+	a := &t.conn.server.admission
+	if t.large > 0 {
+		a.large.Release(t.large)
+		t.conn.pendingBytes.Add(-t.large)
+	}
+	a.memory.Release(t.client, requestBytes+t.bytes)
+	*t = ticket{client: t.client}
 }
 
-// admit waits until the client may execute a request whose data needs the given number of bytes. The request must not be
-// executed after an error, which is node.ErrBusy if the wait has exceeded the request timeout.
-func (c *serverConn) admit(ctx context.Context, client fair.Client, bytes int) (Ticket, error) {
+// tryAdmit admits a small request, whose data needs the given number of bytes, if it does not have to wait.
+func (c *serverConn) tryAdmit(client fair.Client, bytes int) (_ ticket, ok bool) {
 	a := &c.server.admission
-	if a.requests.IsOpen() && a.memory.TryAcquire(client, requestBytes+bytes) {
-		return Ticket{budget: a.memory, client: client, bytes: requestBytes + bytes}, nil
+	if bytes < minTrackedBytes && a.requests.IsOpen() && a.memory.TryAcquire(client, requestBytes+bytes) {
+		return ticket{conn: c, client: client, bytes: bytes}, true
 	}
+	return ticket{}, false
+}
+
+// await waits until the client may execute a request whose data needs the given number of bytes. The request must not be
+// executed after an error, which is the cause of ctx.
+func (c *serverConn) await(ctx context.Context, client fair.Client, bytes int) (ticket, error) {
+	a := &c.server.admission
+	if !a.memory.TryAcquire(client, requestBytes+bytes) {
+		began := time.Now()
+		err := a.memory.Acquire(ctx, client, requestBytes+bytes)
+		c.server.pressure.recordWait(began)
+		if err != nil {
+			return ticket{}, err
+		}
+	}
+	t := ticket{conn: c, client: client, bytes: bytes}
+	// The gate comes last, because one release can grant many requests.
+	if !t.awaitLarge(ctx) || !a.requests.Pass(client, ctx.Done()) {
+		t.release()
+		return ticket{}, context.Cause(ctx)
+	}
+	return t, nil
+}
+
+// awaitLarge waits until there is memory for the data of a large request. It returns false if ctx is done first.
+func (t *ticket) awaitLarge(ctx context.Context) bool {
+	if t.bytes < minTrackedBytes {
+		return true
+	}
+	s := t.conn.server
+	large := int64(min(t.bytes, s.admission.memory.Capacity()))
+	if !s.admission.large.TryAcquire(large) {
+		defer s.pressure.recordWait(time.Now())
+		if s.admission.large.Acquire(ctx, large) != nil {
+			return false
+		}
+	}
+	t.large = large
+	t.conn.pendingBytes.Add(large)
+	return true
+}
+
+// awaitWithTimeout is like await, but fails with node.ErrBusy after the request timeout.
+func (c *serverConn) awaitWithTimeout(ctx context.Context, client fair.Client, bytes int) (ticket, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.server.node.RequestTimeout(), node.ErrBusy)
 	defer cancel()
-	return a.await(ctx, client, bytes)
-}
-
-// await is like [serverConn.admit], but waits until ctx is done.
-func (a *admission) await(ctx context.Context, client fair.Client, bytes int) (Ticket, error) {
-	ticket := Ticket{budget: a.memory, client: client, bytes: requestBytes + bytes}
-	if err := a.memory.Acquire(ctx, client, ticket.bytes); err != nil {
-		return Ticket{}, err
+	t, err := c.await(ctx, client, bytes)
+	if errors.Is(err, node.ErrBusy) {
+		c.server.pressure.record(rejectedRequests)
 	}
-	// The gate comes second, because one release can grant many requests.
-	if !a.requests.Pass(client, ctx.Done()) {
-		ticket.Release()
-		return Ticket{}, context.Cause(ctx)
-	}
-	return ticket, nil
+	return t, err
 }
 
 // identity is the user that a connection's credentials have been recognized as.
@@ -97,6 +150,10 @@ func (c *serverConn) identify(caller node.Caller) fair.Client {
 	}
 
 	client.User = c.server.node.Recognize(caller)
+	if len(caller.Authorization) > 0 && client.Origin == "" && c.server.node.Member() == nil {
+		// A client agent cannot verify credentials, but they can subdivide the share of an address.
+		client.Origin = strconv.FormatUint(uint64(crc32.ChecksumIEEE(caller.Authorization)), 16)
+	}
 	switch {
 	case client.User == "" && known == nil: // authentication is disabled
 	case client.User == "":
@@ -122,11 +179,11 @@ func (c *serverConn) owner() fair.Client { return fair.Client{User: c.user(), Ho
 
 // awaitTraffic waits for the connection's turn to process data. It returns false if the connection is closed first.
 func (c *serverConn) awaitTraffic() bool {
-	return c.port.traffic.Pass(c.owner(), c.lifetime.Done()) && c.AwaitShed()
+	return c.port.traffic.Pass(c.owner(), c.lifetime.Done()) && c.awaitShed()
 }
 
-// AwaitShed waits while [Server.Shed] is choosing the connections to close, and reports whether c is still open.
-func (c *serverConn) AwaitShed() bool {
+// awaitShed waits while [Server.Shed] is choosing the connections to close, and reports whether c is still open.
+func (c *serverConn) awaitShed() bool {
 	c.port.pause.RLock()
 	defer c.port.pause.RUnlock()
 	return c.lifetime.Err() == nil
@@ -140,8 +197,11 @@ func (r *Request) admit(ctx *fasthttp.RequestCtx) bool {
 	}
 	client := c.identify(r.KeyCaller())
 	r.user = client.User
+	bytes := RequestCopies * len(ctx.Request.Body())
 	var err error
-	r.ticket, err = c.admit(c.lifetime, client, RequestCopies*len(ctx.Request.Body()))
+	if r.ticket, ok = c.tryAdmit(client, bytes); !ok {
+		r.ticket, err = c.awaitWithTimeout(c.lifetime, client, bytes)
+	}
 	if err == nil && c.beginExecution() {
 		return true
 	}
@@ -158,8 +218,8 @@ func (r *Request) AdmitResponse(bytes int) bool {
 	if !ok {
 		return true
 	}
-	r.ticket.Release() // waiting with a ticket could block the requests that are ahead in the queue
+	r.ticket.release() // waiting with a ticket could block the requests that are ahead in the queue
 	var err error
-	r.ticket, err = c.server.admission.await(c.lifetime, r.ticket.client, bytes)
+	r.ticket, err = c.await(c.lifetime, r.ticket.client, bytes)
 	return err == nil
 }

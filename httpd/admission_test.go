@@ -27,6 +27,7 @@ func TestClientOverItsShareWaits(t *testing.T) {
 		}
 		require.Equal(t, 503, status("heavy", "PUT", "/v2/keys/rejected"))
 		require.False(t, f.stored("/rejected"))
+		require.Equal(t, []string{shortageWarnings[rejectedRequests]}, f.server.Warnings())
 
 		waiting := dialFrom(t, f.network, "heavy", clientAddr)
 		waiting.send(request("PUT", "/v2/keys/delayed", ""))
@@ -66,15 +67,15 @@ func TestSharesBelongToUsers(t *testing.T) {
 	})
 }
 
-// Shed finds the heaviest client although no limit has counted it, and reads nothing from it during the collection.
+// Shed closes the busy connections of the heaviest client if that frees the excess, and reads nothing from it during the
+// collection.
 func TestShedDisconnectsHeaviestClient(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t, Limits{})
 		light := dialFrom(t, f.network, "light", clientAddr)
-		for i := range minShedBytes / connBytes {
-			dialFrom(t, f.network, fmt.Sprint("idle", i), clientAddr).roundTrip("GET", "/version", "")
-		}
-		f.server.Shed(func() { t.Error("no client is heavy enough") })
+		idle := dialFrom(t, f.network, "heavy", clientAddr)
+		idle.watch("/v2/keys/other?wait=true")
+		require.False(t, f.server.Shed(1, nil), "all clients are idle")
 
 		var heavy []*conn
 		for range 3 {
@@ -83,8 +84,10 @@ func TestShedDisconnectsHeaviestClient(t *testing.T) {
 			heavy = append(heavy, c)
 		}
 		synctest.Wait()
+		require.False(t, f.server.Shed(4<<20, nil), "the clients hold less than the excess")
+		require.Empty(t, f.server.Warnings())
 		var again *conn
-		f.server.Shed(func() {
+		f.server.Shed(2<<20, func() {
 			again = dialFrom(t, f.network, "heavy", clientAddr)
 			again.send(request("PUT", "/v2/keys/again", ""))
 			time.Sleep(time.Second)
@@ -98,6 +101,7 @@ func TestShedDisconnectsHeaviestClient(t *testing.T) {
 		}
 		require.EqualValues(t, len(heavy), f.server.Stats().Shed)
 		require.Contains(t, <-f.logged, "low memory: closed the connections of heavy (3 connections, about 3 MiB)")
+		require.Equal(t, []string{shortageWarnings[closedConnections]}, f.server.Warnings())
 	})
 }
 
@@ -107,24 +111,79 @@ func TestStoppedConnectionSendsNothing(t *testing.T) {
 		f := newFixture(t, Limits{})
 		f.dial().send("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 3000000\r\n\r\n" + strings.Repeat("v", 2<<20))
 		synctest.Wait()
-		victims := f.server.stopHeaviest()
+		victims := f.server.stopHeaviest(1)
 		defer f.server.disconnect(victims)
 
 		stopped := victims[0].conns[0]
-		require.False(t, stopped.AwaitShed())
+		require.False(t, stopped.awaitShed())
 		_, err := stopped.Write([]byte("HTTP/1.1 200 OK\r\n\r\n"))
 		require.Error(t, err)
 	})
 }
 
+// No client needs to be heavy by itself, and the clients of one proxy are not disconnected together.
 func TestShedDisconnectsManyLightClients(t *testing.T) {
+	for name, host := range map[string]func(int) string{
+		"addresses": func(i int) string { return fmt.Sprint("host", i) },
+		"one proxy": func(int) string { return "proxy" },
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			const clients = 20
+			f := newFixture(t, Limits{})
+			for i := range clients {
+				c := dialFrom(t, f.network, host(i), clientAddr)
+				c.roundTrip("GET", "/version", "", fmt.Sprint(HeaderClient, ": ", i))
+				c.send("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 200000\r\n\r\n" + strings.Repeat("v", 100_000))
+			}
+			synctest.Wait()
+			require.True(t, f.server.Shed(1, func() {}), name)
+			require.EqualValues(t, clients/2, f.server.Stats().Shed, name)
+		})
+	}
+}
+
+// Every client may execute one request, but large ones wait once all of them together would exceed the limit.
+func TestLargeRequestsOfManyClientsStayWithinLimit(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		const clients = 4 * minShedBytes / connBytes
-		f := newFixture(t, Limits{})
-		for i := range clients {
-			dialFrom(t, f.network, fmt.Sprint("host", i), clientAddr).roundTrip("GET", "/version", "")
+		const size = 1 << 20
+		f := newFixture(t, Limits{MaxExecutingMemory: 4 * size})
+		admitted := make(chan ticket, 10)
+		for i := range cap(admitted) {
+			go func() {
+				c := f.server.fakeConn(fmt.Sprint("host", i))
+				granted, _ := c.await(t.Context(), c.client, size)
+				admitted <- granted
+			}()
 		}
-		f.server.Shed(func() {})
-		require.EqualValues(t, clients/2, f.server.Stats().Shed)
+		synctest.Wait()
+		require.Len(t, admitted, 4)
+		f.put("/small", "v")
+		for range cap(admitted) {
+			granted := <-admitted
+			granted.release()
+		}
+		require.Zero(t, f.server.Stats().Executing.Now)
+	})
+}
+
+func TestOnlySustainedWaitingCausesWarning(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := &Server{connections: new(connections)}
+		keepWaiting := func(seconds int) {
+			for range seconds {
+				began := time.Now()
+				time.Sleep(time.Second)
+				s.pressure.recordWait(began)
+			}
+		}
+		for range 3 {
+			keepWaiting(8)
+			require.Empty(t, s.Warnings())
+			time.Sleep(5 * time.Second)
+		}
+		keepWaiting(10)
+		require.Equal(t, []string{shortageWarnings[delayedRequests]}, s.Warnings())
+		time.Sleep(warningTime)
+		require.Empty(t, s.Warnings())
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast/internal/fair"
@@ -12,13 +13,18 @@ import (
 )
 
 // clientMemory limits the memory that slow clients can hold. A large request counts from its first byte until it is
-// admitted, and a large response counts until the client has read it. Making such a client wait would free nothing. When
-// the limit is exceeded, connections of the client that uses the most memory are therefore closed, longest idle first.
+// admitted, and a large response counts until the client has read it. Making such a client wait would free nothing. Near
+// the limit, the new calls of the client that uses the most memory therefore wait or are rejected. Above it, the connections on
+// which that client holds the memory are closed, longest idle first.
+//
+// The data may use whatever idle connections and streams leave of the limit. They have their own limits, and are never
+// closed here.
 type clientMemory struct {
-	limit uint64
+	limit    uint64
+	reserved atomic.Int64 // the memory of connections and streams
 
 	mu     sync.Mutex
-	total  uint64
+	total  atomic.Int64 // written with mu held
 	byConn map[*serverConn]*memoryUse
 	uses   fair.Shares[*memoryUse] // weighted by each connection's contribution to total
 	shared map[*byte]*sharedMemory
@@ -29,6 +35,7 @@ type clientMemory struct {
 // watches.
 type memoryUse struct {
 	conn   *serverConn
+	client fair.Client
 	share  *fair.Share[*memoryUse]
 	bytes  uint64
 	shared *sharedMemory
@@ -69,40 +76,86 @@ func (m *clientMemory) verify() error {
 		}
 		total += shared.bytes
 	}
-	if total != m.total {
-		return fmt.Errorf("client memory: counted %d bytes, want %d", m.total, total)
+	if int64(total) != m.total.Load() {
+		return fmt.Errorf("client memory: counted %d bytes, want %d", m.total.Load(), total)
 	}
 	return nil
+}
+
+// room returns the part of the limit that is available for data. Some is, even if the other limits are too high.
+func (m *clientMemory) room() int64 { return max(int64(m.limit)-m.reserved.Load(), int64(m.limit)/16) }
+
+// used returns the part of the limit that is in use.
+func (m *clientMemory) used() uint64 { return uint64(int64(m.limit) - m.room() + m.total.Load()) }
+
+// delayPercent and rejectPercent are how full the room must be before the calls of the largest client wait, and before they
+// are rejected.
+const delayPercent, rejectPercent = 50, 75
+
+// isOverShare reports whether the given percentage of the room is in use, the connection holds some of it, and its client
+// holds the most. It takes no lock, for which a light client would queue behind a flood of calls.
+func (m *clientMemory) isOverShare(c *serverConn, percent int64) bool {
+	return c.holdsMost.Load() && m.isFull(percent)
+}
+
+func (m *clientMemory) isFull(percent int64) bool { return 100*m.total.Load() >= percent*m.room() }
+
+// heldBy returns the bytes that are counted for a connection.
+func (m *clientMemory) heldBy(c *serverConn) int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if use := m.byConn[c]; use != nil {
+		return int64(use.bytes)
+	}
+	return 0
 }
 
 // set updates the memory accounted to a connection and reports whether the connection is still open. If it is not, its
 // pending request must not be executed. For shareable memory, shared points to the last byte; otherwise it is nil. Before
 // protectedUntil, other connections of the same client are closed first.
 func (m *clientMemory) set(c *serverConn, bytes int, shared *byte, protectedUntil time.Time) (open bool) {
-	var closing []*serverConn
+	client := c.client
+	client.User = c.user()
+	var closing []*memoryUse
 	m.mu.Lock()
-	if previous := m.byConn[c]; previous != nil {
-		m.drop(previous)
-	}
-	if bytes > 0 && !c.untracked {
-		m.add(&memoryUse{conn: c, bytes: uint64(bytes), protectedUntil: protectedUntil}, shared)
+	use := m.byConn[c]
+	if use != nil && bytes > 0 && use.client == client && use.shared == nil && shared == nil {
+		// The backlog of a busy connection changes often, so this case allocates nothing.
+		m.total.Add(int64(bytes) - int64(use.bytes))
+		m.uses.Update(use.share, bytes)
+		use.bytes = uint64(bytes)
+		use.protectedUntil = protectedUntil
+	} else {
+		m.drop(use)
+		if bytes > 0 && !c.untracked {
+			m.add(&memoryUse{conn: c, client: client, bytes: uint64(bytes), protectedUntil: protectedUntil}, shared)
+		}
 	}
 
-	for m.total > m.limit {
-		largest, _ := m.uses.Largest(c.owner())
+	for m.used() > m.limit {
+		largest, _ := m.uses.Largest(client)
 		victim := nextToClose(largest)
 		victim.conn.untracked = true
-		closing = append(closing, victim.conn)
+		closing = append(closing, victim)
 		m.drop(victim)
 		m.closed++
 	}
+	holdsMost := false
+	if bytes > 0 && m.isFull(delayPercent) {
+		_, lead := m.uses.Largest(client)
+		holdsMost = lead <= 0
+	}
+	c.holdsMost.Store(holdsMost)
 	open = !c.untracked
 	invariant.Check(m.verify)
 	m.mu.Unlock()
 
 	// Closing a connection acquires m.mu again.
-	for _, conn := range closing {
-		_ = conn.Close()
+	for _, victim := range closing {
+		_ = victim.conn.Close()
+		c.server.pressure.record(closedConnections)
+		c.server.log.WarnRecurring("low memory for clients",
+			fmt.Sprintf("closed a connection of %v that held %d KiB", victim.client, victim.bytes>>10))
 	}
 	return open
 }
@@ -117,9 +170,7 @@ func (m *clientMemory) forget(c *serverConn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c.untracked = true
-	if use := m.byConn[c]; use != nil {
-		m.drop(use)
-	}
+	m.drop(m.byConn[c])
 	invariant.Check(m.verify)
 }
 
@@ -138,25 +189,26 @@ func (m *clientMemory) add(use *memoryUse, shared *byte) {
 		}
 		use.shared.users++
 	}
-	m.total += addedBytes
-	client := use.conn.client
-	client.User = use.conn.user()
-	use.share = m.uses.Add(client, use, int(addedBytes))
+	m.total.Add(int64(addedBytes))
+	use.share = m.uses.Add(use.client, use, int(addedBytes))
 }
 
-// drop stops counting a connection's memory. Shared memory counts until its last user is dropped. The caller must hold
-// m.mu.
+// drop stops counting a connection's memory, unless use is nil. Shared memory counts until its last user is dropped. The
+// caller must hold m.mu.
 func (m *clientMemory) drop(use *memoryUse) {
+	if use == nil {
+		return
+	}
 	m.uses.Remove(use.share)
 	delete(m.byConn, use.conn)
 	if use.shared == nil {
-		m.total -= use.bytes
+		m.total.Add(-int64(use.bytes))
 		return
 	}
 	use.shared.users--
 	if use.shared.users == 0 {
 		delete(m.shared, use.shared.last)
-		m.total -= use.shared.bytes
+		m.total.Add(-int64(use.shared.bytes))
 	}
 }
 
@@ -185,5 +237,5 @@ func (u *memoryUse) isWidelyShared() bool {
 func (m *clientMemory) load() node.Gauge {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return node.Gauge{Now: m.total, Limit: m.limit, Rejected: m.closed}
+	return node.Gauge{Now: uint64(m.total.Load()), Limit: uint64(m.room()), Rejected: m.closed}
 }

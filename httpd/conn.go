@@ -27,7 +27,7 @@ type serverConn struct {
 	share  *fair.Share[*serverConn] // in port.conns, guarded by connections.mu
 	// httpOnly is set if [Server.ServeHTTPOnly] accepted the connection.
 	httpOnly bool
-	// client identifies the sender of the most recent request. Only the connection's reading goroutine changes it.
+	// client identifies the sender of the most recent request. Only setOrigin changes it.
 	client fair.Client
 	// identity is the user whose credentials the connection has carried, or nil.
 	identity atomic.Pointer[identity]
@@ -35,9 +35,9 @@ type serverConn struct {
 	// lifetime is canceled when the connection closes, or shortly before if its client is shed.
 	lifetime    context.Context
 	endLifetime context.CancelFunc
-	// recent and unsentBytes, the full size of the responses that wait to be sent, are for [Server.Shed].
-	recent      recentTraffic
-	unsentBytes atomic.Int64
+	// pendingBytes is the full size of the responses that wait to be sent, and of the large requests that are executing.
+	// It is for [Server.Shed].
+	pendingBytes atomic.Int64
 	// displaced is the client whose watch or running request was evicted for this connection, or nil.
 	displaced *fair.Client
 	// idleSince is the value of connections.lastNumber when the connection became idle, or notIdle. It orders
@@ -48,11 +48,15 @@ type serverConn struct {
 	// writesKey is set if the most recent request is a key write. Such a request always completes within the request
 	// timeout.
 	writesKey atomic.Bool
+	// writes counts the v3 writes that are executing.
+	writes atomic.Int32
 	// flushBy is fasthttpConn.respondBy in Unix nanoseconds while the response to a key write is being sent, or else 0.
 	flushBy atomic.Int64
 	closed  sync.Once
 	// untracked is set when clientMemory no longer counts this connection. Guarded by clientMemory.mu.
 	untracked bool
+	// holdsMost is set if clientMemory was filling up when it last counted this connection, and its client was the largest.
+	holdsMost atomic.Bool
 	// active is set while fasthttp reads or serves a request.
 	active atomic.Bool
 	// http2 is set once the connection has been passed to the gRPC server.
@@ -62,7 +66,7 @@ type serverConn struct {
 	// ended is set once a read from the client has failed or reached EOF.
 	ended atomic.Bool
 	// calls is set by the first gRPC call or gateway request.
-	calls atomic.Pointer[CallConn]
+	calls *CallConn
 }
 
 // newConn wraps a connection that was accepted on a port.
@@ -89,7 +93,6 @@ func (c *serverConn) mayExecute() bool { return !c.evicted.Load() && c.lifetime.
 func (c *serverConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 {
-		c.recent.add(n)
 		if !c.awaitTraffic() {
 			n, err = 0, net.ErrClosed
 		}
@@ -113,8 +116,8 @@ func (c *serverConn) Write(p []byte) (int, error) {
 	if !c.awaitTraffic() {
 		return 0, net.ErrClosed
 	}
-	c.unsentBytes.Add(int64(len(p)))
-	defer c.unsentBytes.Add(-int64(len(p)))
+	c.pendingBytes.Add(int64(len(p)))
+	defer c.pendingBytes.Add(-int64(len(p)))
 	return c.Conn.Write(p)
 }
 
@@ -283,7 +286,7 @@ func (c *fasthttpConn) beginRequest() bool {
 	return c.mayExecute()
 }
 
-// beginExecution is called once a request has been admitted. Its memory then belongs to its [Ticket], because closing
+// beginExecution is called once a request has been admitted. Its memory then belongs to its ticket, because closing
 // the connection would free nothing and would leave the outcome unknown. The result is false if the connection is
 // already closed, in which case the request must not be executed.
 func (c *fasthttpConn) beginExecution() bool {

@@ -29,12 +29,11 @@ type connections struct {
 	log                 *logs.Logger
 	admission           admission
 	clientMemory        *clientMemory
+	openStreams         openStreams
+	pressure            pressure
 	refusedConns        refusedConns
 	grpc                *grpcPort
 	audit               *audit // nil without an audit log
-
-	// joiningBody is held while the pieces of a request body are joined, so that only one body exists twice.
-	joiningBody sync.Mutex
 
 	lastNumber         atomic.Uint64 // the most recently assigned serverConn.number
 	shed               atomic.Uint64 // connections that Shed has closed
@@ -55,7 +54,7 @@ type connections struct {
 func newConnections(n *node.Node, cfg *Config) *connections {
 	limits := cfg.Limits.withDefaults()
 	serving, stopServing := context.WithCancel(context.Background())
-	return &connections{
+	s := &connections{
 		node:             n,
 		network:          cfg.Network,
 		tlsNetwork:       cfg.TLSNetwork,
@@ -63,8 +62,7 @@ func newConnections(n *node.Node, cfg *Config) *connections {
 		limits:           limits,
 		deadlineSlack:    limits.deadlineSlack(),
 		log:              cfg.Log,
-		admission:        newAdmission(limits.MaxClientMemory / 2),
-		clientMemory:     newClientMemory(limits.MaxClientMemory),
+		admission:        newAdmission(limits.MaxExecutingMemory),
 		conns:            map[*serverConn]struct{}{},
 		changed:          make(chan struct{}, 1),
 		clientPort:       port{limit: limits.MaxConns, traffic: fair.NewGate()},
@@ -73,6 +71,9 @@ func newConnections(n *node.Node, cfg *Config) *connections {
 		serving:          serving,
 		stopServing:      stopServing,
 	}
+	s.clientMemory = newClientMemory(limits.MaxClientMemory)
+	s.openStreams = openStreams{limit: limits.MaxStreams, memory: s.clientMemory, pressure: &s.pressure}
+	return s
 }
 
 // verify checks that the ports count the open connections, except possibly the evicted ones. The caller must hold mu.
@@ -116,6 +117,9 @@ func (s *connections) addConn(c *serverConn) bool {
 	s.mu.Lock()
 	if p.conns.Total() >= p.limit {
 		p.refused++
+		if p == &s.clientPort {
+			s.pressure.record(tooManyConnections)
+		}
 		evicted = p.connToEvict(c.client)
 		if evicted == nil || !evicted.markEvicted() {
 			s.mu.Unlock()
@@ -132,6 +136,7 @@ func (s *connections) addConn(c *serverConn) bool {
 	c.setIdle()
 	c.share = p.conns.Add(c.client, c, 1)
 	s.conns[c] = struct{}{}
+	s.clientMemory.reserved.Add(ConnBytes)
 	s.mu.Unlock()
 	if evicted != nil {
 		_ = evicted.Close()
@@ -164,7 +169,7 @@ func (p *port) connToEvict(client fair.Client) (victim *serverConn) {
 
 // isWriting reports whether a key write is running, or its response is being sent to a client that still has time to read it.
 func (c *serverConn) isWriting() bool {
-	if c.idleSince.Load() == notIdle && c.writesKey.Load() {
+	if c.idleSince.Load() == notIdle && (c.writesKey.Load() || c.writes.Load() > 0) {
 		return true
 	}
 	flushBy := c.flushBy.Load()
@@ -186,14 +191,13 @@ func (c *serverConn) markEvicted() bool {
 const notIdle = math.MaxUint64
 
 // setIdle records that the connection is now waiting for its client to send or read data.
-func (c *serverConn) setIdle() {
-	c.idleSince.Store(c.server.lastNumber.Load())
-	c.recent.bytes.Store(0)
-}
+func (c *serverConn) setIdle() { c.idleSince.Store(c.server.lastNumber.Load()) }
 
 // setOrigin attributes a connection to the client on whose behalf a proxy sends the current request. It returns false
 // if the connection was evicted, or if it displaced another connection although that client already has the most
 // connections. Without this check, a client agent would evict and reopen its watches in an endless cycle.
+//
+// The caller must be the goroutine that reads an HTTP/1 connection, or hold CallConn.mu of an HTTP/2 connection.
 func (c *serverConn) setOrigin(origin []byte) bool {
 	if string(origin) == c.client.Origin {
 		return true
@@ -231,6 +235,7 @@ func (s *connections) removeConn(c *serverConn) {
 	if _, known := s.conns[c]; known {
 		c.port.conns.Remove(c.share)
 		delete(s.conns, c)
+		s.clientMemory.reserved.Add(-ConnBytes)
 	}
 	invariant.Check(s.verify)
 	s.mu.Unlock()

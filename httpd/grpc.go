@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -13,6 +12,8 @@ import (
 	"time"
 
 	"holdfast/node"
+
+	"google.golang.org/grpc/codes"
 )
 
 // GRPCServer serves the connections of the client port that speak HTTP/2. A call finds its connection with
@@ -28,19 +29,20 @@ type GRPCServer interface {
 type grpcPort struct {
 	conns   chan *grpcConn
 	closed  chan struct{}
+	pausing chan struct{} // has an element while a connection is in grpcConn.pauseAfterBurst
 	closing sync.Once
 	running sync.WaitGroup
 
 	mu        sync.Mutex
 	newServer func(Limits) GRPCServer // nil without a gRPC API, and once a shutdown has begun
 	server    GRPCServer              // nil until the first connection
-	methods   map[GRPCMethod]*GRPCCounters
 
+	methods        sync.Map      // from GRPCMethod.Name to *methodCounters
 	received, sent atomic.Uint64 // bytes
 }
 
 func newGRPCPort() *grpcPort {
-	return &grpcPort{conns: make(chan *grpcConn), closed: make(chan struct{}), methods: map[GRPCMethod]*GRPCCounters{}}
+	return &grpcPort{conns: make(chan *grpcConn), closed: make(chan struct{}), pausing: make(chan struct{}, 1)}
 }
 
 // Accept implements net.Listener.
@@ -129,40 +131,52 @@ type GRPCStats struct {
 	ReceivedBytes, SentBytes uint64
 }
 
+// methodCounters is the live form of GRPCCounters.
+type methodCounters struct {
+	method  GRPCMethod
+	started atomic.Uint64
+	handled [codes.Unauthenticated + 1]atomic.Uint64
+	latency node.TimeHistogram
+}
+
 // begin counts the start of a call. It returns the counters of its method.
-func (p *grpcPort) begin(method GRPCMethod) *GRPCCounters {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	counters := p.methods[method]
-	if counters == nil {
-		counters = &GRPCCounters{GRPCMethod: method, Handled: map[string]uint64{}, Latency: node.NewTimeHistogram()}
-		p.methods[method] = counters
+func (p *grpcPort) begin(method GRPCMethod) *methodCounters {
+	found, ok := p.methods.Load(method.Name)
+	if !ok {
+		found, _ = p.methods.LoadOrStore(method.Name, &methodCounters{method: method, latency: node.NewTimeHistogram()})
 	}
-	counters.Started++
+	counters := found.(*methodCounters)
+	counters.started.Add(1)
 	return counters
 }
 
 // end counts the end of a call with the given status code. took is 0 if the duration is not to be recorded.
-func (p *grpcPort) end(counters *GRPCCounters, code string, took time.Duration) {
+func (c *methodCounters) end(code codes.Code, took time.Duration) {
 	if took > 0 {
-		counters.Latency.Observe(took)
+		c.latency.Observe(took)
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	counters.Handled[code]++
+	if code >= codes.Code(len(c.handled)) { // a client agent relays any code
+		code = codes.Unknown
+	}
+	c.handled[code].Add(1)
 }
 
 // stats returns a copy of the counters, with the methods sorted by name.
 func (p *grpcPort) stats() GRPCStats {
 	stats := GRPCStats{ReceivedBytes: p.received.Load(), SentBytes: p.sent.Load()}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, counters := range p.methods {
+	for _, found := range p.methods.Range {
+		counters := found.(*methodCounters)
+		handled := map[string]uint64{}
+		for code := range counters.handled {
+			if count := counters.handled[code].Load(); count > 0 {
+				handled[codes.Code(code).String()] = count
+			}
+		}
 		stats.Methods = append(stats.Methods, GRPCCounters{
-			GRPCMethod: counters.GRPCMethod,
-			Started:    counters.Started,
-			Handled:    maps.Clone(counters.Handled),
-			Latency:    counters.Latency,
+			GRPCMethod: counters.method,
+			Started:    counters.started.Load(),
+			Handled:    handled,
+			Latency:    counters.latency,
 		})
 	}
 	slices.SortFunc(stats.Methods, func(a, b GRPCCounters) int { return strings.Compare(a.Name, b.Name) })

@@ -2,52 +2,51 @@ package httpd
 
 import (
 	"context"
-	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast/internal/fair"
-	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/transport"
+
+	"golang.org/x/sync/semaphore"
 )
 
-// maxReceiving limits the calls of a connection whose only request is being received or waits for admission. HTTP/2's flow
-// control makes the clients of further calls keep all but the beginning of their requests.
-const maxReceiving = 16
+const (
+	// receiveCapacity is the size of CallConn.receiving.
+	receiveCapacity = 1024
+	// burstStreams is the number of streams that one read may open without being a burst; see grpcConn.pauseAfterBurst.
+	burstStreams = 16
+	burstPause   = 10 * time.Millisecond
+)
 
-// maxScans limits the calls of a connection that are building a response whose size is not known yet.
-const maxScans = 16
-
-// CallConn is a connection that carries gRPC calls, either over HTTP/2 or as a JSON request. It applies the server's
-// limits on connections and memory to them. If the memory limit is exceeded, the connection may be closed at any time.
-// Its methods are safe for concurrent use.
+// CallConn is a connection that carries gRPC calls, either over HTTP/2 or as a JSON request. Each call obtains a [Grant]
+// from it. If its client holds too much memory, the connection may be closed at any time. Its methods are safe for
+// concurrent use.
 type CallConn struct {
 	*serverConn
-	receiving chan struct{} // has an element for each call between BeginReceive and EndReceive
-	scanning  chan struct{} // the same for BeginScan and EndScan
+	// receiving limits the calls whose only request is being received or waits for admission. HTTP/2's flow control makes
+	// the client keep all but the beginning of its further requests.
+	receiving *semaphore.Weighted
+	responses atomic.Int64  // the memory of unsent responses, and the reservations of reserveScan
+	drained   chan struct{} // wakes one call in Grant.AwaitScan
+	streams   atomic.Int64  // the calls that count against the limit on streams
 
-	mu          sync.Mutex
-	open, short int // the calls in progress, and those of them that are not long-running
-	writes      int
-	streams     int           // the open HTTP/2 streams, which outlive their calls until the responses are read
-	held        int           // bytes
-	responses   int           // the part of held that unsent responses occupy
-	drained     chan struct{} // if not nil, it is closed when responses falls below its limit
-	reported    int           // the size that clientMemory has recorded
+	mu           sync.Mutex
+	open         int // the calls in progress
+	http2Streams int // they outlive their calls until the responses are read
+	held         int // bytes
+	reported     int // the size that clientMemory has recorded
 }
 
 // callConn returns the connection's CallConn. Only the reading goroutine may call it.
 func (c *serverConn) callConn() *CallConn {
-	if c.calls.Load() == nil {
-		c.calls.Store(&CallConn{
-			serverConn: c,
-			receiving:  make(chan struct{}, maxReceiving),
-			scanning:   make(chan struct{}, maxScans),
-		})
+	if c.calls == nil {
+		c.calls = &CallConn{serverConn: c, receiving: semaphore.NewWeighted(receiveCapacity), drained: make(chan struct{}, 1)}
 	}
-	return c.calls.Load()
+	return c.calls
 }
 
 // Context returns a context that is canceled when the connection closes.
@@ -70,9 +69,9 @@ func (r *Request) CallConn() *CallConn {
 	return calls
 }
 
-// Caller returns the caller of the connection's calls, without credentials other than its certificate.
+// Caller returns the caller of an HTTP/2 connection's calls, without credentials other than its certificate.
 func (c *CallConn) Caller() node.Caller {
-	caller := node.Caller{Client: c.client, OverTLS: transport.IsTLS(c.Conn)}
+	caller := node.Caller{Client: fair.Client{Host: c.client.Host}, OverTLS: transport.IsTLS(c.Conn)}
 	if c.server.certificateUsers {
 		caller.Certified = transport.PeerName(c.Conn)
 	}
@@ -120,168 +119,53 @@ func (c *memberConn) Close() error {
 // Stopping returns a channel that is closed when the server begins to shut down. Streams must then end.
 func (c *CallConn) Stopping() <-chan struct{} { return c.server.serving.Done() }
 
-// BodyTimeout returns how long the client may take to send a request message.
-func (c *CallConn) BodyTimeout() time.Duration { return c.server.limits.BodyTimeout }
-
-// BeginCall records a new call, which must be finished with EndCall. There must be few distinct methods, because each
-// has its own metrics.
-//
-// If ok is false, the call must be rejected. Either the connection is closed, or the call is short and the connection's
-// backlog uses half of the memory limit. A flood of requests is thus rejected before it causes the connection to be closed.
-func (c *CallConn) BeginCall(method GRPCMethod, longRunning bool) (_ *GRPCCounters, ok bool) {
-	overloaded := false
-	open := c.update(func() {
-		if !longRunning {
-			overloaded = uint64(c.short*requestBytes+c.held) > c.server.limits.MaxClientMemory/2
-			c.short++
-		}
-		c.open++
-		c.idleSince.Store(notIdle)
-	})
-	return c.server.grpc.begin(method), open && !overloaded
+// receiveWeight returns the part of c.receiving that a call needs. The size of its request is not known yet, so the
+// connection receives as many requests concurrently as would fit into a quarter of the memory, and at least one.
+func (c *CallConn) receiveWeight() int64 {
+	memory := c.server.clientMemory
+	if memory.isOverShare(c.serverConn, delayPercent) {
+		return receiveCapacity
+	}
+	requests := memory.room() / (4 * int64(c.server.node.V3Limits().RequestBytes))
+	return receiveCapacity / min(max(requests, 1), receiveCapacity)
 }
 
-// BeginReceive waits until a call may receive its only request. Unless it returns the error of ctx, the call must call
-// EndReceive once the request has been admitted or rejected.
-func (c *CallConn) BeginReceive(ctx context.Context) error { return acquireSlot(ctx, c.receiving) }
+// reserveScan reserves memory for a response whose size is not known yet, and returns the amount. It returns 0 if the
+// connection's responses already take a quarter of the room.
+func (c *CallConn) reserveScan() int64 {
+	const concurrentScans = 16
+	limit := c.server.clientMemory.room() / 4
+	amount := limit/concurrentScans + 1
+	for {
+		responses := c.responses.Load()
+		if responses >= limit {
+			return 0
+		}
+		if c.responses.CompareAndSwap(responses, responses+amount) {
+			return amount
+		}
+	}
+}
 
-// acquireSlot adds an element to slots, or returns the error of ctx.
-func acquireSlot(ctx context.Context, slots chan<- struct{}) error {
+func (c *CallConn) signalDrained() {
 	select {
-	case slots <- struct{}{}: // cheaper than the select below
-		return nil
+	case c.drained <- struct{}{}: // usually the channel is full, and this takes no lock
 	default:
 	}
-	select {
-	case slots <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
+}
+
+// reportAndUnlock releases c.mu after a change of the connection's memory, and reports whether the connection is still
+// open. To keep small calls cheap, it tells clientMemory only about significant changes. A connection that has only idle
+// streams holds nothing.
+func (c *CallConn) reportAndUnlock() (open bool) {
+	defer c.mu.Unlock()
+	unfinished := max(c.open, c.http2Streams) - int(c.streams.Load())
+	size := max(unfinished, 0)*requestBytes + c.held
+	if size < requestBytes {
+		size = 0
 	}
-}
-
-// EndReceive lets the next call receive its request.
-func (c *CallConn) EndReceive() { <-c.receiving }
-
-// Identify returns the client whose share a call draws on.
-func (c *CallConn) Identify(caller node.Caller) fair.Client { return c.identify(caller) }
-
-// Admit waits until the client may execute a request whose data needs the given number of bytes. The caller must release
-// the ticket. The error is the cause of ctx, or node.ErrBusy if the wait has exceeded the request timeout.
-func (c *CallConn) Admit(ctx context.Context, client fair.Client, bytes int) (Ticket, error) {
-	return c.admit(ctx, client, bytes)
-}
-
-// BeginScan waits until few other calls of the connection are building large responses. Unless it returns the error of ctx,
-// the call must call EndScan once its response is counted by HoldResponse.
-func (c *CallConn) BeginScan(ctx context.Context) error { return acquireSlot(ctx, c.scanning) }
-
-// EndScan lets the next call build its response.
-func (c *CallConn) EndScan() { <-c.scanning }
-
-// AwaitScan waits until a call may build a response whose size depends on the stored data. That requires the client's
-// turn to use the CPU, and that the client has read most of its earlier responses. The error is that of ctx.
-func (c *CallConn) AwaitScan(ctx context.Context, client fair.Client) error {
-	for c.server.admission.requests.Pass(client, ctx.Done()) {
-		drained := c.unreadResponses()
-		if drained == nil {
-			return nil
-		}
-		select {
-		case <-drained:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return ctx.Err()
-}
-
-// unreadResponses returns nil if the connection has room for another large response, and otherwise a channel that is closed
-// when it has.
-func (c *CallConn) unreadResponses() <-chan struct{} {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.drained == nil && !c.hasRoomForResponse() {
-		c.drained = make(chan struct{})
-	}
-	return c.drained
-}
-
-func (c *CallConn) hasRoomForResponse() bool {
-	return uint64(c.responses) < c.server.limits.MaxClientMemory/4
-}
-
-// HoldResponse is like Hold for a response that waits to be sent. length is its encoded size, which can be much larger
-// than its memory, because a response shares data with the store. Both numbers are negative once it has been sent.
-func (c *CallConn) HoldResponse(bytes int, length int64) bool {
-	c.unsentBytes.Add(length)
-	return c.update(func() {
-		c.held += bytes
-		c.responses += bytes
-		if c.drained != nil && c.hasRoomForResponse() {
-			close(c.drained)
-			c.drained = nil
-		}
-	})
-}
-
-// BeginWrite protects the connection from eviction until EndWrite, because an evicted write would still be applied. If it
-// returns false, the connection has already been evicted or closed, and the write must not be executed.
-func (c *CallConn) BeginWrite() bool {
-	c.countWrite(+1)
-	return c.mayExecute()
-}
-
-// EndWrite must follow each BeginWrite.
-func (c *CallConn) EndWrite() { c.countWrite(-1) }
-
-func (c *CallConn) countWrite(change int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.writes += change
-	c.writesKey.Store(c.writes > 0)
-}
-
-// EndCall records the end of a call. counters is the result of BeginCall, and code the name of the status code. took is
-// the duration, or 0 for a long-running call.
-func (c *CallConn) EndCall(counters *GRPCCounters, longRunning bool, code string, took time.Duration) {
-	c.update(func() {
-		if !longRunning {
-			c.short--
-		}
-		c.open--
-		if c.open == 0 {
-			c.setIdle()
-		}
-	})
-	c.server.grpc.end(counters, code, took)
-}
-
-// LogSlow logs a slow call.
-func (c *CallConn) LogSlow(r SlowRequest) { c.server.logSlow(r) }
-
-// Hold counts memory against the limit, or releases it if bytes is negative. It returns false if the connection is
-// closed.
-func (c *CallConn) Hold(bytes int) bool { return bytes == 0 || c.update(func() { c.held += bytes }) }
-
-func (c *CallConn) size() int { return max(c.open, c.streams)*requestBytes + c.held }
-
-// count returns the number of calls that occupy memory.
-func (c *CallConn) count() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return max(c.open, c.streams)
-}
-
-// update calls change with c.mu held, and reports whether the connection is still open. To keep small calls cheap, it
-// tells clientMemory only about significant changes of the connection's memory.
-func (c *CallConn) update(change func()) (open bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	change()
-	size := c.size()
 	difference := max(size-c.reported, c.reported-size)
-	releasedAll := size <= 0 && c.reported != 0
+	releasedAll := size == 0 && c.reported != 0
 	if difference < minTrackedBytes && !releasedAll {
 		return c.lifetime.Err() == nil
 	}
@@ -289,31 +173,13 @@ func (c *CallConn) update(change func()) (open bool) {
 	return c.server.clientMemory.set(c.serverConn, size, nil, time.Time{})
 }
 
-// Audit writes a call that was denied, or that manages the cluster, to the audit log. a holds the users and roles from
-// before the call. denial is nil if the call is allowed.
-func (c *CallConn) Audit(method string, a *access.Access, caller node.Caller, denial error) {
-	line := auditLine{
-		Time:    time.Now(),
-		From:    c.RemoteAddr().String(),
-		For:     shorten(caller.Client.Origin),
-		User:    auditedUser(c.server.node, a, caller),
-		Method:  "gRPC",
-		Path:    method,
-		Allowed: denial == nil,
-	}
-	if denied, ok := errors.AsType[*node.KeyDeniedError](denial); ok {
-		line.Key = shorten(denied.Key)
-	}
-	c.server.audit.add(line)
-}
-
-// LogPanic logs the value that was recovered from a panic in a call.
-func (c *CallConn) LogPanic(recovered any) { c.server.logPanic(recovered) }
-
 // grpcConn is an HTTP/2 connection.
 type grpcConn struct {
 	*CallConn
-	buffered []byte // what fasthttp has read; used only by the reading goroutine
+
+	// Only the reading goroutine uses these fields.
+	buffered []byte // what fasthttp has read
+	inBurst  bool   // the last read has opened many streams
 
 	// These fields are guarded by CallConn.mu.
 	writeDeadline deadline
@@ -335,20 +201,24 @@ func (c *grpcConn) LocalAddr() net.Addr {
 // CallConnAt returns the HTTP/2 connection whose LocalAddr is local.
 func CallConnAt(local net.Addr) *CallConn { return local.(grpcAddr).conn }
 
-// track is like update, but also accounts for the change in partial's memory.
+// track calls change with c.mu held, and accounts for the change in partial's memory. It reports whether the connection is
+// still open.
 func (c *CallConn) track(partial *partialMessages, change func()) (open bool) {
-	return c.update(func() {
-		c.held -= partial.bytes
-		change()
-		c.held += partial.bytes
-		if !partial.isClient {
-			c.streams = len(partial.streams)
-		}
-	})
+	c.mu.Lock()
+	c.held -= partial.bytes
+	change()
+	c.held += partial.bytes
+	if !partial.isClient {
+		c.http2Streams = len(partial.streams)
+	}
+	return c.reportAndUnlock()
 }
 
 // Read implements io.Reader.
 func (c *grpcConn) Read(p []byte) (n int, err error) {
+	if c.inBurst && c.server.clientMemory.isOverShare(c.serverConn, rejectPercent) {
+		c.pauseAfterBurst()
+	}
 	if len(c.buffered) > 0 {
 		n = copy(p, c.buffered)
 		c.buffered = c.buffered[n:]
@@ -356,8 +226,22 @@ func (c *grpcConn) Read(p []byte) (n int, err error) {
 		n, err = c.serverConn.Read(p)
 	}
 	c.server.grpc.received.Add(uint64(n))
-	c.track(c.partial, func() { c.partial.received(p[:n]) })
+	c.track(c.partial, func() {
+		c.partial.received(p[:n])
+		c.inBurst = len(c.partial.streams)-c.http2Streams > burstStreams
+	})
 	return n, err
+}
+
+// pauseAfterBurst lets new calls be served or rejected before further ones exceed the memory limit. Connections pause one
+// after another, so that more of them do not add up to a faster flood.
+func (c *grpcConn) pauseAfterBurst() {
+	select {
+	case c.server.grpc.pausing <- struct{}{}:
+		time.Sleep(burstPause)
+		<-c.server.grpc.pausing
+	case <-c.lifetime.Done():
+	}
 }
 
 // Write implements io.Writer. It fails if the client does not read for Limits.WriteTimeout.

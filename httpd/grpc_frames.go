@@ -12,6 +12,12 @@ const (
 	flagEndStream, flagPadded                              = 1, 8
 )
 
+// StreamWindowBytes is HTTP/2's flow control window for a stream, which a [GRPCServer] and a client agent must use.
+//
+// A request that exceeds the window takes one more round trip. But gRPC buffers a window of data for every call that
+// waits for admission, so with a larger window, a burst of large requests would be rejected, not delayed.
+const StreamWindowBytes = 64 << 10
+
 // frameBytes is the memory that grpc-go uses for each DATA frame of a message, in addition to the data.
 const frameBytes = 64
 
@@ -34,7 +40,9 @@ type streamBuffer struct {
 	last           partialMessage
 }
 
-func (s streamBuffer) bytes() int { return max(s.unacknowledged, s.last.bytes) }
+// bytes returns the memory of the stream's data. grpc-go acknowledges data only once the call has read a quarter of the
+// window, so less than that is no sign of unread data.
+func (s streamBuffer) bytes() int { return max(s.unacknowledged-StreamWindowBytes/4, s.last.bytes) }
 
 type partialMessage struct {
 	prefix  int    // the number of bytes of the length prefix that have arrived

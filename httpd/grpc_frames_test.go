@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A stream counts for the received part of its current message or for its unacknowledged data, whichever is larger, until
-// the server ends it. The frames may be padded, interleaved and split anywhere.
+// A stream counts for the received part of its current message or for its unacknowledged data beyond a quarter of the
+// window, whichever is larger, until the server ends it. The frames may be padded, interleaved and split anywhere.
 func TestBufferedGRPCDataCountsAsMemory(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var wire bytes.Buffer
@@ -70,6 +70,16 @@ func TestBufferedGRPCDataCountsAsMemory(t *testing.T) {
 				unacknowledged[id] += wire.Len() - frameHeaderBytes
 				deliver(r.received, err)
 			},
+			"send a large message": func(t *rapid.T) {
+				id := stream()
+				if len(unsent[id]) == 0 {
+					const size = StreamWindowBytes / 4
+					data := append(binary.BigEndian.AppendUint32([]byte{0}, size), make([]byte, size)...)
+					require.NoError(t, framer.WriteData(id, false, data))
+					unacknowledged[id] += len(data)
+					r.received(wire.Next(wire.Len()))
+				}
+			},
 			"acknowledge": func(t *rapid.T) {
 				id := stream()
 				increment := rapid.SampledFrom([]int{1, 20, 70_000}).Draw(t, "increment")
@@ -94,7 +104,7 @@ func TestBufferedGRPCDataCountsAsMemory(t *testing.T) {
 					counted := r.streams[id].last.bytes
 					require.True(t, counted >= received && counted <= received*(1+frameBytes), "%d for %d bytes",
 						counted, received)
-					total += max(counted, unacknowledged[id])
+					total += max(counted, unacknowledged[id]-StreamWindowBytes/4)
 				}
 				require.Equal(t, total, r.bytes)
 			},

@@ -13,14 +13,17 @@ const (
 	// is fully percent-encoded, plus one that is not encoded.
 	DefaultMaxBodyBytes = 4 << 20
 
-	// DefaultMaxConns limits open client connections, including watches. At the limit, a new connection either evicts
-	// another (see port.connToEvict) or gets status 503 and is closed.
-	DefaultMaxConns = 16384
-	// DefaultMaxClientMemory limits the memory used by large pending requests and large unread responses. Connections
-	// are closed when it is exceeded; see clientMemory. Requests and responses smaller than minTrackedBytes are not
-	// counted.
-	DefaultMaxClientMemory = 256 << 20
-	minTrackedBytes        = 64 << 10
+	// DefaultMaxConns, DefaultMaxStreams, DefaultMaxClientMemory and DefaultMaxExecutingMemory are the defaults of [Limits]
+	// for programs that embed a server. The daemon derives its limits from the machine.
+	DefaultMaxConns           = 16384
+	DefaultMaxStreams         = 16384
+	DefaultMaxClientMemory    = 1 << 30
+	DefaultMaxExecutingMemory = 128 << 20
+	// ConnBytes and StreamBytes are the memory that an idle connection and an idle long-running call are assumed to occupy.
+	ConnBytes   = 32 << 10
+	StreamBytes = 16 << 10
+	// minTrackedBytes is the size from which a request, a response or the backlog of a connection counts as large.
+	minTrackedBytes = 64 << 10
 	// MaxOpsConns limits the connections of the ops port. It is separate, so that clients cannot
 	// lock out operators.
 	MaxOpsConns = 64
@@ -86,8 +89,18 @@ const (
 
 // Limits holds the configurable limits. A zero field selects its default, such as DefaultMaxConns.
 type Limits struct {
-	MaxConns, MaxBodyBytes                              int
-	MaxClientMemory                                     uint64 // bytes
+	// MaxConns limits open client connections, including watches. At the limit, a new connection either evicts another
+	// (see port.connToEvict) or gets status 503 and is closed.
+	MaxConns int
+	// MaxStreams limits the long-running v3 calls of all connections; see openStreams.
+	MaxStreams int
+	// MaxClientMemory limits the bytes that connections, streams, unfinished requests and unread responses occupy
+	// together; see clientMemory. It should exceed the memory of MaxConns connections and MaxStreams streams.
+	MaxClientMemory uint64
+	// MaxExecutingMemory limits the bytes of the requests that are executing; see admission.
+	MaxExecutingMemory uint64
+
+	MaxBodyBytes                                        int
 	HeadTimeout, BodyTimeout, IdleTimeout, WriteTimeout time.Duration
 }
 
@@ -100,6 +113,12 @@ func (l Limits) withDefaults() Limits {
 	}
 	if l.MaxClientMemory == 0 {
 		l.MaxClientMemory = DefaultMaxClientMemory
+	}
+	if l.MaxStreams <= 0 {
+		l.MaxStreams = DefaultMaxStreams
+	}
+	if l.MaxExecutingMemory == 0 {
+		l.MaxExecutingMemory = min(DefaultMaxExecutingMemory, l.MaxClientMemory/2)
 	}
 	if l.HeadTimeout <= 0 {
 		l.HeadTimeout = DefaultHeadTimeout

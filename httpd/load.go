@@ -98,8 +98,8 @@ func (m *responseMeter) recordChunks(chunks []Chunk) {
 	m.record(bytes)
 }
 
-// SlowRequest describes a request that took at least [holdfast/node.SlowThreshold].
-type SlowRequest struct {
+// slowRequest describes a request that took at least [holdfast/node.SlowThreshold].
+type slowRequest struct {
 	Client load.Client
 	// Method and Status must not contain text from the request.
 	Method, Status string
@@ -109,7 +109,7 @@ type SlowRequest struct {
 }
 
 // String returns the text for the log, in which the key is quoted and shortened.
-func (r SlowRequest) String() string {
+func (r slowRequest) String() string {
 	subject := r.Method
 	if r.Key != "" {
 		subject += " of " + strconv.Quote(r.Key[:min(len(r.Key), maxLoggedKeyBytes)])
@@ -122,4 +122,4 @@ func (r SlowRequest) String() string {
 		subject, r.Client, r.Took.Round(time.Millisecond), r.Status)
 }
 
-func (s *connections) logSlow(r SlowRequest) { s.log.InfoRecurring("slow request", r) }
+func (s *connections) logSlow(r slowRequest) { s.log.InfoRecurring("slow request", r) }

@@ -104,7 +104,7 @@ func TestTopShowsOtherUsersOnlyToRoot(t *testing.T) {
 }
 
 func TestSlowRequestIsQuotedAndShortened(t *testing.T) {
-	slow := SlowRequest{
+	slow := slowRequest{
 		Client: load.NewClient(fair.Client{User: "ann\n", Host: "10.0.0.7"}, ""),
 		Method: "Put",
 		Status: "OK",

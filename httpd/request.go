@@ -29,7 +29,7 @@ type Request struct {
 	server    *Server
 	conn      net.Conn
 	client    fair.Client
-	ticket    Ticket
+	ticket    ticket
 	user      string         // the fair.Client.User that admission has charged
 	operation string         // see Describe
 	key       string         // see Describe
@@ -55,7 +55,7 @@ func (s *Server) newRequest(ctx *fasthttp.RequestCtx) *Request {
 }
 
 func (r *Request) release() {
-	r.ticket.Release()
+	r.ticket.release()
 	*r = Request{Path: r.Path[:0]}
 	requests.Put(r)
 }
@@ -197,6 +197,9 @@ func (r *Request) Upgrade(ctx *fasthttp.RequestCtx, serve func(net.Conn)) {
 		return false
 	}, func() {})
 }
+
+// BodyTimeout returns how long the client may take to send a message on an upgraded connection.
+func (r *Request) BodyTimeout() time.Duration { return r.server.limits.BodyTimeout }
 
 // Fail sends an error in the route's format.
 func (r *Request) Fail(ctx *fasthttp.RequestCtx, status int, message string) {

@@ -81,7 +81,5 @@ func (c *fasthttpConn) readAtMost(r io.Reader, limit int) ([]byte, error) {
 	if full == nil {
 		return piece, nil
 	}
-	c.server.joiningBody.Lock()
-	defer c.server.joiningBody.Unlock()
 	return bytes.Join(append(full, piece), nil), nil
 }

@@ -142,6 +142,10 @@ func (b *streamedBody) WriteTo(to io.Writer) (int64, error) {
 		// Like a watch, an endless response must not be evicted as an idle connection.
 		c.idleSince.Store(notIdle)
 		defer c.setIdle()
+	} else if ok {
+		// The body may keep an old version of the store in memory, whose size is unknown.
+		c.pendingBytes.Add(streamedBodyBytes)
+		defer c.pendingBytes.Add(-streamedBodyBytes)
 	}
 	err := b.Body.Write(b)
 	return b.written, err

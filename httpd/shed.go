@@ -1,56 +1,67 @@
 package httpd
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"holdfast/internal/fair"
 )
 
-const (
-	// connBytes is the memory that a connection is assumed to occupy without its requests.
-	connBytes = 32 << 10
-	// minShedBytes is the weight below which clients cannot be the cause of a memory shortage.
-	minShedBytes = 1 << 20
-)
+// streamedBodyBytes is the memory that a response of unknown length is assumed to keep alive.
+const streamedBodyBytes = 4 << 20
 
 // heavyClient is a candidate for [Server.Shed].
 type heavyClient struct {
-	client fair.Client // of its first connection
-	conns  []*serverConn
-	weight int64 // bytes
+	client fair.Client
+	conns  []*serverConn // only those with a weight
+	weight int64         // bytes
+	share  *fair.Share[*heavyClient]
 }
 
-// Shed frees memory when the process is about to run out of it. It closes all connections of the clients that appear to
-// hold the most, and logs who they were. It then calls collect, which should collect the garbage, and reads nothing from
-// these clients until collect returns. If they are too light to matter, Shed closes nothing.
+// Shed frees memory when the process has exceeded its limit by excess bytes. It closes the connections with unfinished
+// requests or unread responses of the clients that appear to hold the most, and logs who they were. It then calls collect,
+// which should collect the garbage, and reads nothing from these clients until collect returns.
 //
-// Shed does not rely on the accounting of memory, because it exists for the allocations that were missed.
-func (s *Server) Shed(collect func()) {
-	victims := s.stopHeaviest()
+// If all clients together hold less than the excess, Shed does nothing and returns false. It never closes an idle
+// connection, with or without watches.
+//
+// Unlike the other limits, Shed assumes the worst: that the data of a response is no longer shared with the store.
+func (s *Server) Shed(excess uint64, collect func()) bool {
+	victims := s.stopHeaviest(int64(excess))
 	if len(victims) == 0 {
-		return
+		return false
 	}
+	blocked := map[string]bool{}
 	for _, heavy := range victims {
-		unblock := s.clientPort.traffic.Block(heavy.client)
-		defer unblock()
+		if owner := heavy.client.Owner(); !blocked[owner] {
+			blocked[owner] = true
+			unblock := s.clientPort.traffic.Block(heavy.client)
+			defer unblock()
+		}
 	}
 	s.disconnect(victims)
 	collect()
+	return true
 }
 
 // stopHeaviest ends the lifetime of the heaviest clients' connections, which is much faster than closing them, and
 // returns these clients. No new request starts in the meantime: an overloaded process could otherwise use up its
 // remaining memory before this goroutine has had enough CPU time.
-func (s *Server) stopHeaviest() []*heavyClient {
+//
+// The clients together hold the excess, and at least half of the weight of all clients. No single one of them needs to be
+// heavy, because an attacker may use many addresses.
+func (s *Server) stopHeaviest(excess int64) (victims []*heavyClient) {
 	s.clientPort.pause.Lock()
 	defer s.clientPort.pause.Unlock()
-	victims := heaviest(s.weighClients())
-	for _, heavy := range victims {
+	clients := s.weighClients()
+	total := int64(clients.Total())
+	if total < excess {
+		return nil
+	}
+	for int64(clients.Total()) > min(total-excess, total/2) {
+		heavy, _ := clients.NewestOfLargest(fair.Client{})
+		clients.Remove(heavy.share)
+		victims = append(victims, heavy)
 		for _, c := range heavy.conns {
 			c.endLifetime()
 		}
@@ -58,50 +69,31 @@ func (s *Server) stopHeaviest() []*heavyClient {
 	return victims
 }
 
-// weighClients groups the connections of the client port by user or host, the heaviest first. A connection weighs as
-// much as its calls, its unsent responses, and the data that it has received recently.
-func (s *Server) weighClients() []*heavyClient {
+// weighClients groups the connections of the client port that are not idle by client. The clients of a client agent are
+// distinct.
+func (s *Server) weighClients() *fair.Shares[*heavyClient] {
 	s.mu.Lock()
-	conns := slices.Collect(s.clientPort.conns.All())
-	s.mu.Unlock()
-
-	var clients []*heavyClient
-	byOwner := map[string]*heavyClient{}
-	for _, c := range conns {
-		client := c.owner()
-		heavy := byOwner[client.Owner()]
+	defer s.mu.Unlock()
+	clients := new(fair.Shares[*heavyClient])
+	byClient := map[fair.Client]*heavyClient{}
+	for c := range s.clientPort.conns.All() {
+		weight := s.clientMemory.heldBy(c) + c.pendingBytes.Load()
+		if weight < minTrackedBytes {
+			continue
+		}
+		client := c.client
+		client.User = c.user()
+		heavy := byClient[client]
 		if heavy == nil {
 			heavy = &heavyClient{client: client}
-			byOwner[client.Owner()] = heavy
-			clients = append(clients, heavy)
+			heavy.share = clients.Add(client, heavy, 0)
+			byClient[client] = heavy
 		}
 		heavy.conns = append(heavy.conns, c)
-		heavy.weight += connBytes + c.recent.bytes.Load() + c.unsentBytes.Load()
-		if calls := c.calls.Load(); calls != nil {
-			heavy.weight += int64(calls.count()) * requestBytes
-		}
+		heavy.weight += weight
+		clients.Update(heavy.share, int(heavy.weight))
 	}
-	slices.SortStableFunc(clients, func(a, b *heavyClient) int { return cmp.Compare(b.weight, a.weight) })
 	return clients
-}
-
-// heaviest returns the leading clients that together have half of the weight of all clients, or nil if they are too light
-// to matter. No single one of them needs to be heavy, because an attacker may use many addresses.
-func heaviest(clients []*heavyClient) []*heavyClient {
-	var total int64
-	for _, c := range clients {
-		total += c.weight
-	}
-	var sum int64
-	count := 0
-	for 2*sum < total {
-		sum += clients[count].weight
-		count++
-	}
-	if sum < minShedBytes {
-		return nil
-	}
-	return clients[:count]
 }
 
 // disconnect closes the connections of clients, and logs the first few of them.
@@ -120,20 +112,6 @@ func (s *Server) disconnect(clients []*heavyClient) {
 	if len(clients) > maxLogged {
 		names = append(names, fmt.Sprintf("%d more clients", len(clients)-maxLogged))
 	}
+	s.pressure.record(closedConnections)
 	s.log.WarnRecurring("low memory", "closed the connections of "+strings.Join(names, "; "))
-}
-
-// recentTraffic estimates the data that a connection's pending requests have received. Its count halves with each second
-// in which more data arrives, so a long-lived connection does not outweigh one that has stalled in a large request.
-type recentTraffic struct {
-	bytes  atomic.Int64
-	halved time.Time // used only by the reading goroutine
-}
-
-func (r *recentTraffic) add(bytes int) {
-	if time.Since(r.halved) >= time.Second {
-		r.halved = time.Now()
-		r.bytes.Store(r.bytes.Load() / 2)
-	}
-	r.bytes.Add(int64(bytes))
 }

@@ -39,8 +39,10 @@ type Stats struct {
 	GRPC    GRPCStats
 	// LongPolls and Streams count the watches that are waiting for an event.
 	LongPolls, Streams int
-	// ClientMemory is the size in bytes of large requests and responses. Its Rejected field counts connections closed
-	// because of the limit.
+	// V3Streams is the number of long-running v3 calls.
+	V3Streams node.Gauge
+	// ClientMemory is the size in bytes of unfinished requests and unread responses. Its Limit is the memory that
+	// connections and streams leave, and its Rejected field counts connections closed because of the limit.
 	ClientMemory node.Gauge
 	// Executing is the memory in bytes that the admitted requests are estimated to need, and Waiting the number of
 	// requests that wait because their clients have used up their shares of it.
@@ -57,6 +59,7 @@ func (s *Server) Stats() Stats {
 	stats := Stats{
 		Client:       PortStats{Requests: s.requests.load(), ConnsLimit: s.limits.MaxConns},
 		Ops:          PortStats{Requests: s.opsRequests.load(), ConnsLimit: MaxOpsConns},
+		V3Streams:    s.openStreams.load(),
 		ClientMemory: s.clientMemory.load(),
 		Proxied:      node.Gauge{Limit: uint64(s.limits.MaxConns)},
 		Stats:        s.node.Stats(),
@@ -94,7 +97,7 @@ func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, r *Request, took time.
 	method := methodNumber(ctx.Method())
 	s.latency[method].Observe(took)
 	if took >= node.SlowThreshold && r.Route != nil && r.Route.Read == node.PerKey {
-		s.logSlow(SlowRequest{
+		s.logSlow(slowRequest{
 			Client: r.activity().Client,
 			Method: Methods[method] + " " + r.Route.Path,
 			Status: strconv.Itoa(ctx.Response.StatusCode()),

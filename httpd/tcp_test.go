@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"holdfast/transport"
@@ -26,12 +27,35 @@ func (f *fixture) overTCP() func() *conn {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(f.t, err)
 	served := make(chan error, 1)
-	go func() { served <- f.server.Serve(ln) }()
+	go func() { served <- f.server.Serve(meteredListener{Listener: ln}) }()
 	f.t.Cleanup(func() {
 		_ = f.server.Shutdown(context.Background())
 		require.NoError(f.t, <-served)
 	})
 	return func() *conn { return dial(f.t, transport.TCP(), ln.Addr().String()) }
+}
+
+// meteredListener accepts meteredConns.
+type meteredListener struct{ net.Listener }
+
+func (ln meteredListener) Accept() (net.Conn, error) {
+	c, err := ln.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &meteredConn{TCPConn: c.(*net.TCPConn)}, nil
+}
+
+// meteredConn counts the bytes that the server has read.
+type meteredConn struct {
+	*net.TCPConn
+	received atomic.Int64
+}
+
+func (c *meteredConn) Read(p []byte) (int, error) {
+	n, err := c.TCPConn.Read(p)
+	c.received.Add(int64(n))
+	return n, err
 }
 
 // A shutdown may come at any point of a request: every request that is executed gets a response, and
@@ -125,7 +149,7 @@ func (f *fixture) reads(sent string) bool {
 		if !strings.HasPrefix(sent, "GET") {
 			return sent == "" || c.active.Load()
 		}
-		return f.server.longPolls.Load() == 1 && c.recent.bytes.Load() == int64(len(sent))
+		return f.server.longPolls.Load() == 1 && c.Conn.(*meteredConn).received.Load() == int64(len(sent))
 	}
 	return false
 }

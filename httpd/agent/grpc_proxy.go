@@ -40,9 +40,8 @@ const (
 	pingTimeout  = 5 * time.Second
 	// unusedTimeout is the time after which a connection without calls is closed.
 	unusedTimeout = 10 * time.Second
-	// streamWindowBytes and connWindowBytes are HTTP/2's flow control windows. They are fixed, like those of a member.
-	streamWindowBytes = 64 << 10
-	connWindowBytes   = 4 << 20
+	// connWindowBytes is HTTP/2's flow control window for a connection. It is fixed, like that of a member.
+	connWindowBytes = 4 << 20
 )
 
 // grpcConns holds the agent's gRPC connections to the members. They are not shared between client connections, so that
@@ -104,7 +103,7 @@ func (k connKey) newConn(members node.Upstream) (*grpc.ClientConn, error) {
 		grpc.WithConnectParams(connectParams),
 		grpc.WithKeepaliveParams(pings),
 		grpc.WithIdleTimeout(unusedTimeout),
-		grpc.WithStaticStreamWindowSize(streamWindowBytes),
+		grpc.WithStaticStreamWindowSize(httpd.StreamWindowBytes),
 		grpc.WithStaticConnWindowSize(connWindowBytes),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
 	)

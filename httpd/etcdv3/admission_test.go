@@ -13,7 +13,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"holdfast/httpd"
@@ -51,6 +54,73 @@ func TestBurstsAreDelayedInsteadOfRejected(t *testing.T) {
 			assert.NoError(t, m.conn.Invoke(t.Context(), pb.KV_Range_FullMethodName, list, new(emptypb.Empty)))
 		})
 		assert.Zero(t, m.server.Stats().ClientMemory.Rejected)
+		assert.Empty(t, m.server.Warnings())
+	})
+}
+
+// At the limit on streams, a client's new streams are rejected unless another client has more, which then loses its newest
+// ones. No connection is closed, and idle streams count as no backlog.
+func TestStreamLimitClosesNoConnection(t *testing.T) {
+	for name, newcomer := range map[string]struct{ host, origin string }{
+		"another address":           {host: "other"},
+		"another client of a proxy": {host: "proxy", origin: "second"},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			const limit = 20
+			m := startMember(t, httpd.Limits{MaxStreams: limit})
+			openAll := func(host, origin string) (streams []pb.Watch_WatchClient) {
+				c := m.connect(host)
+				cluster := httpd.FormatIdentity(m.node.Member().Identity())
+				ctx := metadata.AppendToOutgoingContext(t.Context(), MetadataCluster, cluster, MetadataClient, origin)
+				for len(streams) <= limit {
+					stream, err := c.Watch(ctx)
+					require.NoError(t, err)
+					create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, 1000)}}
+					for range 5 {
+						_ = stream.Send(&pb.WatchRequest{RequestUnion: create}) // Recv reports a rejection
+						if err := errorOf(stream.Recv()); err != nil {
+							require.ErrorIs(t, err, rpctypes.ErrGRPCRequestTooManyRequests, name)
+							return streams
+						}
+					}
+					streams = append(streams, stream)
+				}
+				return streams
+			}
+			first := openAll("proxy", "first")
+			require.Len(t, first, limit, name)
+			require.Len(t, openAll(newcomer.host, newcomer.origin), limit/2, name)
+			synctest.Wait()
+			assert.Zero(t, m.server.Stats().ClientMemory.Now, name)
+			assert.False(t, m.server.Shed(1, nil), name)
+			assert.Len(t, m.server.Warnings(), 1, name)
+
+			m.put(string(make([]byte, 1000)), nil)
+			for _, stream := range first[:limit/2] {
+				assert.Len(t, next(t, stream).Events, 1, name)
+			}
+			for _, stream := range first[limit/2:] {
+				assert.Equal(t, codes.Unavailable, status.Code(errorOf(stream.Recv())), name)
+			}
+		})
+	}
+}
+
+// Lists that wait for their client to read earlier responses do not use up the share of its address, which may be a proxy.
+func TestUnreadListsDoNotBlockOtherConnections(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{MaxClientMemory: 8 << 20, MaxExecutingMemory: 256 << 10})
+		m.put("a", make([]byte, 100<<10))
+		c := m.connectRaw()
+		go c.discard()
+		list := encoded(t, &pb.RangeRequest{Key: everything, RangeEnd: everything})
+		const lists = 100
+		for range lists {
+			c.call(pb.KV_Range_FullMethodName, len(list), list)
+			synctest.Wait()
+		}
+		require.NoError(t, errorOf(m.connect("attacker").Put(t.Context(), &pb.PutRequest{Key: []byte("b")})))
+		assert.Less(t, count(m.server.Stats(), pb.KV_Range_FullMethodName, "OK"), uint64(lists*3/4), "the other lists still wait")
 	})
 }
 
@@ -58,7 +128,7 @@ func TestBurstsAreDelayedInsteadOfRejected(t *testing.T) {
 // and not other connections.
 func TestUrgentCallsDoNotWaitForOtherCalls(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		m := startMember(t, httpd.Limits{})
+		m := startMember(t, httpd.Limits{MaxClientMemory: 32 << 20})
 		stalled, resume := context.WithCancel(t.Context())
 		for range 100 {
 			require.NoError(t, errorOf(m.conn.NewStream(stalled, &grpc.StreamDesc{ClientStreams: true}, pb.KV_Put_FullMethodName)))

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"holdfast/httpd"
-	"holdfast/internal/fair"
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/auth"
@@ -35,7 +34,7 @@ type call struct {
 	ctx    context.Context // canceled when the call ends
 	conn   *httpd.CallConn
 	caller node.Caller
-	client fair.Client // whose share the call draws on
+	grant  httpd.Grant // owns all resources of the call
 	// failedLogin replaces caller in the audit log, which shows its name only if the user exists. The name is unverified,
 	// and could be a mistyped password.
 	failedLogin *node.Caller
@@ -47,9 +46,7 @@ type call struct {
 	member *node.Member // nil on a client agent
 	keys   *node.V3
 	// access holds the users and roles that the call was authorized against, if it requires node.AnyUser or node.Root.
-	access   *access.Access
-	held     int  // see hold
-	scanning bool // see awaitScan
+	access *access.Access
 
 	key   string     // the key that responses and errors are attributed to
 	usage load.Usage // the load of a short call so far
@@ -84,38 +81,38 @@ func (c *call) readMetadata(get func(key string) string) {
 // run serves a call of either transport, and returns its gRPC status.
 func (c *call) run() (err error) {
 	began := time.Now()
-	method := httpd.GRPCMethod{Name: c.method.Name, Type: c.method.shape.grpcType()}
-	longRunning := c.method.shape != single
-	counters, accepted := c.conn.BeginCall(method, longRunning)
-	defer func() {
-		if recovered := recover(); recovered != nil {
-			c.conn.LogPanic(recovered)
-			err = status.Error(codes.Internal, "internal error; see this member's log")
-		}
-		if httpd.IsDenial(err) || errors.Is(err, auth.ErrWrong) {
-			c.audit(err)
-		}
-		var took time.Duration
-		if !longRunning {
-			took = time.Since(began)
-		}
-		if errors.Is(err, node.ErrBusy) && c.conn.Context().Err() != nil {
-			err = context.Canceled // a closed connection has no share, but that is not a sign of overload
-		}
-		err = c.statusOf(err)
-		c.endScan()
-		c.conn.Hold(-c.held) // releases the memory that the call still holds
-		code := status.Code(err)
-		c.countEnd(code, took)
-		c.conn.EndCall(counters, longRunning, code.String(), took)
-	}()
-
 	c.member = c.server.node.Member()
-	c.client = c.conn.Identify(c.caller)
-	if !accepted {
-		return node.ErrBusy
+	c.grant, err = c.conn.Admit(c.ctx, &c.caller, c.method.describe())
+	c.ctx = c.grant.Context()
+	defer func() { err = c.finish(err, recover(), began) }()
+	if err != nil {
+		return err
 	}
 	return c.dispatch()
+}
+
+// finish records the end of the call, closes its grant, and returns its gRPC status. recovered is nil unless the call has
+// panicked.
+func (c *call) finish(err error, recovered any, began time.Time) error {
+	switch {
+	case recovered != nil:
+		err = status.Error(codes.Internal, "internal error; see this member's log")
+	case err == nil:
+	case httpd.IsDenial(err) || errors.Is(err, auth.ErrWrong):
+		c.audit(err)
+	case errors.Is(context.Cause(c.ctx), httpd.ErrStreamEvicted):
+		err = status.Error(codes.Unavailable, httpd.ErrStreamEvicted.Error())
+	case errors.Is(err, node.ErrBusy) && c.conn.Context().Err() != nil:
+		err = context.Canceled // a closed connection has no share, but that is not a sign of overload
+	}
+	err = c.statusOf(err)
+	outcome := httpd.Outcome{Code: status.Code(err), Key: c.key, Panic: recovered}
+	if c.method.shape == single {
+		outcome.Took = time.Since(began)
+	}
+	c.countEnd(outcome.Code, outcome.Took)
+	c.grant.Close(outcome)
+	return err
 }
 
 // dispatch passes the call to the proxy if the node is a client agent. Otherwise it checks that this member can serve
@@ -169,32 +166,7 @@ func (c *call) audit(denial error) {
 	if a == nil {
 		a = c.member.Access()
 	}
-	c.conn.Audit(c.method.Name, a, *cmp.Or(c.failedLogin, &c.caller), denial)
-}
-
-// hold is like [httpd.CallConn.Hold], but releases the memory when the call ends.
-func (c *call) hold(bytes int) bool {
-	c.held += bytes
-	return c.conn.Hold(bytes)
-}
-
-// awaitScan waits until the call may read a part of its response whose size depends on the stored data.
-func (c *call) awaitScan() error {
-	if !c.scanning {
-		if err := c.conn.BeginScan(c.ctx); err != nil {
-			return err
-		}
-		c.scanning = true
-	}
-	return c.conn.AwaitScan(c.ctx, c.client)
-}
-
-// endScan is called once the response is counted, or will not be sent.
-func (c *call) endScan() {
-	if c.scanning {
-		c.scanning = false
-		c.conn.EndScan()
-	}
+	c.grant.Audit(a, *cmp.Or(c.failedLogin, &c.caller), denial)
 }
 
 // request is a pointer to a request message of type R.
@@ -203,93 +175,40 @@ type request[R any] interface {
 	proto.Message
 }
 
-// admitted is a decoded request that may be executed.
-type admitted[P any] struct {
-	request P
-	memory  int // the estimated bytes needed to serve it
-	ticket  httpd.Ticket
-}
-
-// receive reads the next request of a call, waits for its admission, and decodes it. The caller must release the ticket. The
-// error is io.EOF after the last request.
-func receive[R any, P request[R]](c *call) (r admitted[P], err error) {
+// receive returns the next request of a call, once it may be executed. The error is io.EOF after the last request.
+func receive[R any, P request[R]](c *call) (P, error) {
 	var in incoming
-	if err := c.stream.RecvMsg(&in); err != nil {
-		return r, err
+	defer in.free()
+	var r P
+	read := func() (size, memory int, err error) {
+		if err := c.stream.RecvMsg(&in); err != nil {
+			return 0, 0, err
+		}
+		r = new(R)
+		memory, err = in.measure(c.server.limits, r)
+		return in.data.Len(), memory, err
 	}
-	defer in.data.Free()
-	r.request = new(R)
-	r.memory, err = in.measure(c.server.limits, r.request)
-	if err != nil {
-		return r, err
+	if err := c.grant.Receive(read, func() error { return c.decode(&in, r) }); err != nil {
+		return nil, err
 	}
-	r.ticket, err = c.admit(in.data.Len(), r.memory)
-	if err != nil {
-		return r, err
-	}
-	if err := c.decode(&in, r.request); err != nil {
-		r.ticket.Release()
-		return r, err
-	}
-	c.countRequest(firstKey(r.request), in.data.Len())
+	c.countRequest(firstKey(r), in.data.Len())
 	return r, nil
-}
-
-// admit waits until the client may execute a request of the given size, which needs the given memory.
-func (c *call) admit(size, memory int) (httpd.Ticket, error) {
-	if c.method.urgent && size <= urgentBytes {
-		return httpd.Ticket{}, nil
-	}
-	if size > urgentBytes { // smaller requests are within the memory that every call counts for
-		c.conn.Hold(size)
-		defer c.conn.Hold(-size)
-	}
-	for {
-		ticket, err := c.conn.Admit(c.ctx, c.client, memory)
-		// An error would end all watches of a stream, so its request keeps waiting.
-		if !errors.Is(err, node.ErrBusy) || c.method.shape != bidiStream {
-			return ticket, err
-		}
-	}
-}
-
-// receiveOnly is like receive for a call that has a single request.
-func receiveOnly[R any, P request[R]](c *call) (r admitted[P], err error) {
-	if !c.method.urgent {
-		if err := c.conn.BeginReceive(c.ctx); err != nil {
-			return r, err
-		}
-		defer c.conn.EndReceive()
-	}
-	r, err = receive[R, P](c)
-	if err == io.EOF { // gRPC never wraps it
-		return r, status.Error(codes.InvalidArgument, "the request message is missing")
-	}
-	return r, err
 }
 
 // unary adapts the handler of a method with a single request.
 func unary[R any, P request[R]](serve func(*call, P) error) handler {
 	return func(c *call) error {
-		r, err := receiveOnly[R, P](c)
+		r, err := receive[R, P](c)
+		if err == io.EOF { // gRPC never wraps it
+			return status.Error(codes.InvalidArgument, "the request message is missing")
+		}
 		if err != nil {
 			return err
 		}
-		defer r.ticket.Release()
 		if err := c.authorize(); err != nil {
 			return err
 		}
-		if c.method.shape != single { // from here on, the client decides how long the memory is in use
-			c.hold(r.memory)
-			r.ticket.Release()
-		}
-		if c.method.write {
-			defer c.conn.EndWrite()
-			if !c.conn.BeginWrite() {
-				return node.ErrBusy
-			}
-		}
-		return serve(c, r.request)
+		return serve(c, r)
 	}
 }
 
@@ -302,12 +221,6 @@ func receiveAll[R any, P request[R], T any](c *call, capacity int, convert func(
 	ctx, cancel := c.lifetime()
 	requests := make(chan T, capacity)
 	go func() {
-		// The receiver may use a request until it takes the next one, or until the call ends. Its memory counts against
-		// the limit for that long.
-		previousSize := 0
-		releasePrevious := func() { c.conn.Hold(-previousSize) }
-		defer func() { context.AfterFunc(ctx, releasePrevious) }()
-
 		for ctx.Err() == nil {
 			r, err := receive[R, P](c)
 			if err == io.EOF { // gRPC never wraps it
@@ -317,14 +230,10 @@ func receiveAll[R any, P request[R], T any](c *call, capacity int, convert func(
 				cancel(err)
 				return
 			}
-			c.conn.Hold(r.memory)
-			r.ticket.Release()
 			select {
-			case requests <- convert(r.request):
+			case requests <- convert(r):
 			case <-ctx.Done():
 			}
-			releasePrevious()
-			previousSize = r.memory
 		}
 	}()
 	return requests, ctx

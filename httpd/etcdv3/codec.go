@@ -45,6 +45,13 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	return nil
 }
 
+// free releases the request's data, if it has any.
+func (in *incoming) free() {
+	if in.data != nil {
+		in.data.Free()
+	}
+}
+
 // setJSON stores a request that has arrived through the gateway.
 func (in *incoming) setJSON(text []byte) {
 	in.data = mem.SliceBuffer(bytes.TrimSpace(text))

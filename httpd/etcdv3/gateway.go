@@ -138,14 +138,17 @@ func (s *server) newJSONCall(ctx *fasthttp.RequestCtx, r *httpd.Request, method 
 	}
 	j.stream = j
 	j.readMetadata(func(key string) string { return string(r.Header.Peek("Grpc-Metadata-" + key)) })
+	bodyBytes := len(j.body)
 	if method.shape == bidiStream { // the body is read after the handler has returned
 		j.body = bytes.Clone(bytes.TrimSpace(j.body))
 		j.requests = json.NewDecoder(bytes.NewReader(j.body))
-		j.hold(3 * len(j.body)) // the decoder's buffer grows to the size of the longest request
+		bodyBytes += 3 * len(j.body) // the decoder's buffer grows to the size of the longest request
 	}
 	next, stop := iter.Pull(func(yield func(*message) bool) {
 		j.yield = yield
-		j.hold(len(j.body))
+		body := conn.NewBuffer()
+		defer body.Release()
+		body.Grow(bodyBytes) // if this closes the connection, run rejects the call
 		j.err = j.run()
 	})
 	j.next = next
@@ -250,10 +253,10 @@ func (j *jsonCall) writeBody(to io.Writer) error {
 // writeJSON writes a response of c as JSON, and frees it. The response of a stream is wrapped in a result, and followed
 // by separator.
 func writeJSON(to io.Writer, c *call, m *message, separator string) error {
-	// A buffer counts against the memory limit for as long as a slow client blocks its write.
+	buffer := c.conn.NewBuffer()
+	defer buffer.Release()
 	write := func(p []byte) error {
-		defer c.conn.Hold(-cap(p))
-		c.conn.Hold(cap(p))
+		buffer.Grow(cap(p)) // if this closes the connection, the write fails
 		_, err := to.Write(p)
 		return err
 	}
@@ -266,15 +269,13 @@ func writeJSON(to io.Writer, c *call, m *message, separator string) error {
 	}
 	estimate := m.len()*3/2 + responseBytes // base64 adds a third
 	bufferBytes := int(min(estimate, int64(flushBytes+httpd.ChunkBytes)))
-	if !c.hold(bufferBytes) {
+	if !buffer.Grow(bufferBytes) {
 		m.pieces.Free()
 		return net.ErrClosed
 	}
 	_, descriptor := c.method.schema()
 	w := jsonWriter{out: append(make([]byte, 0, bufferBytes), prefix...), flush: write, flushBytes: flushBytes}
-	err := w.convert(m, descriptor)
-	c.hold(-bufferBytes)
-	if err != nil {
+	if err := w.convert(m, descriptor); err != nil {
 		return err
 	}
 	return write(append(w.out, suffix...))

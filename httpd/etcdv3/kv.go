@@ -33,14 +33,18 @@ func (c *call) read(op *mvcc.Range, serializable bool) (revision int64, page mvc
 	return result.Revision, page, err
 }
 
-// page reads the keys that a Range has selected.
+// page reads the keys that a Range has selected. If the call sends them in several responses, it counts them until it ends.
 func (c *call) page(result *mvcc.Result, singleKey bool) (mvcc.Page, error) {
 	if !singleKey {
-		if err := c.awaitScan(); err != nil {
+		if err := c.grant.AwaitScan(); err != nil {
 			return mvcc.Page{}, err
 		}
 	}
-	return result.Page(), nil
+	page := result.Page()
+	if c.method.shape != single && !c.grant.Use(len(page.KVs)*pointerBytes) {
+		return mvcc.Page{}, node.ErrBusy
+	}
+	return page, nil
 }
 
 // serveRangeStream sends a range in several messages. Only the last one has the header, the count and the More flag.
@@ -55,9 +59,6 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 	revision, page, err := c.read(op, r.Serializable)
 	if err != nil {
 		return err
-	}
-	if !c.hold(len(page.KVs) * pointerBytes) {
-		return node.ErrBusy
 	}
 
 	for {
@@ -126,12 +127,9 @@ func serveTxn(c *call, r *pb.TxnRequest) error {
 		return err
 	}
 	response := c.newResponse(result.Revision)
-	heldBefore := c.held
 	if !c.encodeTxn(response, r, &result) {
 		return node.ErrUnknown // the transaction is applied, but the client is gone
 	}
-	// Release the memory that encodeTxn has reserved, because send counts the response again.
-	c.hold(heldBefore - c.held)
 	return c.send(response)
 }
 

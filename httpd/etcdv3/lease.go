@@ -160,7 +160,7 @@ func serveTimeToLive(c *call, r *pb.LeaseTimeToLiveRequest) error {
 	response.number(fieldTimeToLiveTTL, l.Remaining(int64(view.Clock.Now)))
 	response.number(fieldTimeToLiveGrantedTTL, l.TTL)
 	if r.Keys {
-		if err := c.awaitScan(); err != nil {
+		if err := c.grant.AwaitScan(); err != nil {
 			return err
 		}
 		repeated(response, slices.Collect(view.V3.Keys.Leased(r.ID)), pointerBytes, leasedKeys{})
@@ -183,7 +183,7 @@ func serveLeases(c *call, _ *pb.LeaseLeasesRequest) error {
 	if err != nil {
 		return err
 	}
-	if err := c.awaitScan(); err != nil {
+	if err := c.grant.AwaitScan(); err != nil {
 		return err
 	}
 	response := &pb.LeaseLeasesResponse{Header: c.header(view.V3.Keys.Revision())}

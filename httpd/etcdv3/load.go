@@ -5,8 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/httpd"
-	"holdfast/node"
 	"holdfast/node/load"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -36,7 +34,7 @@ func (c *call) countResponse(bytes int64) {
 	c.record(c.key, load.Usage{SentBytes: float64(bytes)})
 }
 
-// countEnd records the end of the call, and logs it if it was slow. took is 0 for a long-running call.
+// countEnd records the end of the call. took is 0 for a long-running call.
 func (c *call) countEnd(code codes.Code, took time.Duration) {
 	if c.method.shape != single {
 		if code != codes.OK && code != codes.Canceled { // clients end their streams by canceling them
@@ -50,15 +48,6 @@ func (c *call) countEnd(code codes.Code, took time.Duration) {
 		c.usage.Errors = 1
 	}
 	c.record(c.key, c.usage)
-	if took >= node.SlowThreshold {
-		c.conn.LogSlow(httpd.SlowRequest{
-			Client: c.server.node.MeteredClient(c.caller, c.client.User),
-			Method: c.method.Name,
-			Status: code.String(),
-			Key:    c.key,
-			Took:   took,
-		})
-	}
 }
 
 func (c *call) record(key string, usage load.Usage) {
@@ -67,7 +56,7 @@ func (c *call) record(key string, usage load.Usage) {
 	}
 	n := c.server.node
 	n.Meter().Record(&load.Activity{
-		Client:    n.MeteredClient(c.caller, c.client.User),
+		Client:    n.MeteredClient(c.caller, c.grant.User()),
 		Operation: c.method.Name[strings.LastIndexByte(c.method.Name, '/')+1:],
 		Prefix:    load.PrefixOf(key),
 	}, usage)

@@ -123,9 +123,6 @@ func (c *call) hashKeys(at int64) (sum uint32, revision int64, _ error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	if !c.hold(len(page.KVs) * pointerBytes) {
-		return 0, 0, node.ErrBusy
-	}
 	table := crc32.MakeTable(crc32.Castagnoli)
 	encoded := new(message) // reused to encode each key-value pair
 	for _, kv := range page.KVs {

@@ -178,9 +178,7 @@ func (p *piece) Free() {
 // lastPiece is the end of a response. It holds the response's memory until gRPC frees it.
 type lastPiece struct {
 	mem.SliceBuffer
-	conn     *httpd.CallConn
-	memory   int
-	length   int64       // of the whole response
+	buffer   httpd.Buffer
 	timeout  *time.Timer // nil for a small response
 	refs     atomic.Int32
 	released atomic.Bool
@@ -201,7 +199,7 @@ func (p *lastPiece) release() {
 	if p.released.Swap(true) {
 		return
 	}
-	p.conn.HoldResponse(-p.memory, -p.length)
+	p.buffer.Release()
 	if p.timeout != nil {
 		p.timeout.Stop()
 	}
@@ -217,19 +215,22 @@ func (c *call) send(m *message) error {
 		return status.Errorf(codes.ResourceExhausted,
 			"the response of %d bytes exceeds gRPC's limit; request fewer keys", m.len())
 	}
-	last := &lastPiece{SliceBuffer: m.tail, conn: c.conn, length: m.len(), memory: m.memory + cap(m.tail) + responseBytes}
+	last := &lastPiece{SliceBuffer: m.tail}
 	last.refs.Store(1)
+	memory := m.memory + cap(m.tail) + responseBytes
 	if len(m.pieces) > 0 {
-		last.memory += pieceBytes
-		last.timeout = time.AfterFunc(httpd.LargeResponseTimeout, func() { _ = last.conn.Close() })
+		memory += pieceBytes
+		conn := c.conn // the timer must not keep the call and its request in memory
+		last.timeout = time.AfterFunc(httpd.LargeResponseTimeout, func() { _ = conn.Close() })
 	}
+	length := m.len()
 	m.pieces = append(m.pieces, last)
-	if !c.conn.HoldResponse(last.memory, last.length) {
+	var open bool
+	if last.buffer, open = c.grant.Respond(memory, length); !open {
 		last.release()
 		return node.ErrUnknown // the connection is closed, and the request may have been applied
 	}
-	c.endScan()
-	c.countResponse(last.length)
+	c.countResponse(length)
 	err := c.stream.SendMsg(m)
 	if err != nil || c.ctx.Err() != nil { // gRPC may discard the response of a canceled call without freeing it
 		last.release()

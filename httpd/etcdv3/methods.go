@@ -3,6 +3,7 @@ package etcdv3
 import (
 	"slices"
 
+	"holdfast/httpd"
 	"holdfast/node"
 )
 
@@ -43,6 +44,17 @@ type Method struct {
 	urgent bool
 	// download is set if the responses are one large result, which a client cannot resume on another member.
 	download bool
+}
+
+// describe returns what admission needs to know about a call of the method.
+func (m *Method) describe() httpd.Call {
+	return httpd.Call{
+		GRPCMethod:      httpd.GRPCMethod{Name: m.Name, Type: m.shape.grpcType()},
+		LongRunning:     m.shape != single,
+		StreamsRequests: m.shape == bidiStream,
+		Write:           m.write,
+		Urgent:          m.urgent,
+	}
 }
 
 const (

@@ -161,7 +161,7 @@ func (c *call) encodeTxn(m *message, r *pb.TxnRequest, result *mvcc.Result) bool
 			singleKey := len(op.RequestRange.RangeEnd) == 0
 			page, err := c.page(opResult, singleKey)
 			inner.page(page, op.RequestRange)
-			if err != nil || !c.hold(inner.memory+len(inner.tail)) {
+			if err != nil || !c.grant.Use(inner.memory+len(inner.tail)) {
 				return false
 			}
 		case *pb.RequestOp_RequestPut:

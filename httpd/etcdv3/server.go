@@ -12,12 +12,9 @@ import (
 	"holdfast/node"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
-	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/tap"
 )
 
 // DefaultProgressInterval is the default of Config.ProgressInterval, and MinProgressInterval its minimum.
@@ -26,9 +23,6 @@ const (
 	MinProgressInterval     = 100 * time.Millisecond
 )
 
-// MaxStreams is the default and the maximum of Config.MaxStreams. The memory limit bounds the calls of all connections.
-const MaxStreams = 16384
-
 // DefaultMinPingInterval is the default of Config.MinPingInterval, as in etcd.
 const DefaultMinPingInterval = 5 * time.Second
 
@@ -36,17 +30,13 @@ const (
 	// messageSlackBytes is the amount by which a request must exceed the limit for gRPC to reject it without reading
 	// it. It is the same as in etcd.
 	messageSlackBytes = 512 << 10
-	// streamWindowBytes and connWindowBytes are HTTP/2's flow control windows. Fixed sizes avoid the pings that gRPC
-	// sends to size them dynamically.
-	//
-	// A request that exceeds the stream window takes one more round trip. But gRPC buffers a window of data for every
-	// call that waits for admission, so with a larger window, a burst of large requests would be rejected, not delayed.
-	streamWindowBytes = 64 << 10
-	connWindowBytes   = 4 << 20
+	// connWindowBytes is HTTP/2's flow control window for a connection. Fixed windows avoid the pings that gRPC sends to
+	// size them dynamically.
+	connWindowBytes = 4 << 20
+	// readBufferBytes is the buffer that every connection has, even while it is idle. Larger reads bypass it.
+	readBufferBytes = 8 << 10
 	// workers is the number of goroutines that are reused for calls, which saves growing a new stack for each.
 	workers = 128
-	// urgentBytes is the size up to which a request to an urgent method is not subject to admission.
-	urgentBytes = 256
 	// leaderlessTimeouts is the number of election timeouts after which a stream that requires a leader ends, as in
 	// etcd.
 	leaderlessTimeouts = 3
@@ -56,7 +46,7 @@ const (
 type Config struct {
 	// ProgressInterval is the time between the progress notifications of an idle watch that requested them.
 	ProgressInterval time.Duration
-	// MaxStreams limits the concurrent calls of a gRPC connection.
+	// MaxStreams limits the concurrent calls of a gRPC connection. By default, only the server's memory does.
 	MaxStreams uint32
 	// MinPingInterval is how often a client may send keepalive pings. A client that sends them more often is
 	// disconnected.
@@ -83,7 +73,6 @@ func ServerLimits(limits mvcc.Limits) httpd.Limits {
 // API returns the v3 API of a node. proxy may be nil unless the node is a client agent.
 func API(n *node.Node, proxy Proxy, cfg Config) *httpd.API {
 	cfg.ProgressInterval = cmp.Or(cfg.ProgressInterval, DefaultProgressInterval)
-	cfg.MaxStreams = cmp.Or(cfg.MaxStreams, MaxStreams)
 	cfg.MinPingInterval = cmp.Or(cfg.MinPingInterval, DefaultMinPingInterval)
 	s := &server{node: n, proxy: proxy, cfg: cfg, limits: n.V3Limits()}
 	return &httpd.API{Routes: s.gatewayRoutes(), Etcd: true, GRPC: s.newGRPCServer}
@@ -111,13 +100,13 @@ var methodsByName = sync.OnceValue(func() map[string]*Method {
 func (s *server) newGRPCServer(limits httpd.Limits) httpd.GRPCServer {
 	return grpc.NewServer(
 		grpc.UnknownServiceHandler(s.serveGRPC),
-		grpc.InTapHandle(acceptStream),
+		grpc.ReadBufferSize(readBufferBytes),
 		grpc.ForceServerCodecV2(codec{}),
 		grpc.NumStreamWorkers(workers),
 		grpc.MaxRecvMsgSize(s.limits.RequestBytes+messageSlackBytes),
 		grpc.MaxHeaderListSize(httpd.MaxHeadBytes),
 		grpc.MaxConcurrentStreams(s.cfg.MaxStreams),
-		grpc.StaticStreamWindowSize(streamWindowBytes),
+		grpc.StaticStreamWindowSize(httpd.StreamWindowBytes),
 		grpc.StaticConnWindowSize(connWindowBytes),
 		grpc.ConnectionTimeout(limits.HeadTimeout),
 		grpc.KeepaliveParams(keepalive.ServerParameters{
@@ -130,19 +119,6 @@ func (s *server) newGRPCServer(limits httpd.Limits) httpd.GRPCServer {
 			PermitWithoutStream: true,
 		}),
 	)
-}
-
-var errConnClosed = status.Error(codes.Unavailable, "the connection is closed")
-
-// acceptStream is called before gRPC starts a goroutine for a call. One read can deliver hundreds of calls, which gRPC
-// would start even after their connection has been closed to free memory. gRPC holds a lock of the connection,
-// which the shedding never needs.
-func acceptStream(ctx context.Context, _ *tap.Info) (context.Context, error) {
-	from, _ := peer.FromContext(ctx)
-	if !httpd.CallConnAt(from.LocalAddr).AwaitShed() {
-		return ctx, errConnClosed
-	}
-	return ctx, nil
 }
 
 // serveGRPC serves every call that arrives over HTTP/2.

@@ -17,14 +17,10 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// watchBytes is the memory that a watch is assumed to occupy without its keys.
-const watchBytes = 256
-
 // watchCall serves the watches of one stream.
 type watchCall struct {
 	*call
 	watches *node.WatchStream
-	memory  map[int64]int // the bytes held per watch ID
 }
 
 // serveWatch serves a stream until it fails. It continues after the client has closed its side.
@@ -39,7 +35,7 @@ func serveWatch(c *call) error {
 		return err
 	}
 	defer watches.Close()
-	w := &watchCall{call: c, watches: watches, memory: map[int64]int{}}
+	w := &watchCall{call: c, watches: watches}
 	requests, ctx := receiveAll(c, 0, func(r *pb.WatchRequest) *pb.WatchRequest { return r })
 	progress := time.NewTicker(c.server.cfg.ProgressInterval)
 	defer progress.Stop()
@@ -130,10 +126,6 @@ func (w *watchCall) create(r *pb.WatchCreateRequest) error {
 		return w.sendRejection(cmp.Or(rejections[err], err.Error()))
 	}
 
-	w.memory[id] = watchBytes + len(span.Key) + len(span.End)
-	if !w.hold(w.memory[id]) {
-		return node.ErrBusy
-	}
 	err = w.sendProto(&pb.WatchResponse{Header: w.header(revision), WatchId: id, Created: true})
 	if err != nil || compactRevision == 0 {
 		return err
@@ -143,8 +135,6 @@ func (w *watchCall) create(r *pb.WatchCreateRequest) error {
 
 // sendCanceled sends the last response of a watch.
 func (w *watchCall) sendCanceled(response *pb.WatchResponse) error {
-	w.hold(-w.memory[response.WatchId])
-	delete(w.memory, response.WatchId)
 	response.Canceled = true
 	return w.sendProto(response)
 }

@@ -42,7 +42,10 @@ type socketCall struct {
 	// received is signaled when a request has arrived completely.
 	received chan struct{}
 	// timeout ends the call. It runs until the first request has arrived, and while a later one is incomplete.
-	timeout *time.Timer
+	timeout        *time.Timer
+	messageTimeout time.Duration
+	// socketCtx is canceled when the client disconnects or times out. Unlike call.ctx, the reading goroutine may use it.
+	socketCtx context.Context
 }
 
 // serveWebSocket serves a gateway call over a WebSocket. Unlike the body of a POST, it can carry further requests after
@@ -53,9 +56,10 @@ func (s *server) serveWebSocket(ctx *fasthttp.RequestCtx, r *httpd.Request, meth
 		request.Header.Add(string(name), string(value))
 	}
 	c := &socketCall{
-		call:     call{server: s, method: method, conn: r.CallConn(), caller: r.Caller()},
-		requests: make(chan []byte),
-		received: make(chan struct{}, 1),
+		call:           call{server: s, method: method, conn: r.CallConn(), caller: r.Caller()},
+		requests:       make(chan []byte),
+		received:       make(chan struct{}, 1),
+		messageTimeout: r.BodyTimeout(),
 	}
 	c.stream = c
 
@@ -80,7 +84,8 @@ func (s *server) serveWebSocket(ctx *fasthttp.RequestCtx, r *httpd.Request, meth
 func (c *socketCall) serve(conn net.Conn) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	c.ctx = ctx
-	c.timeout = time.AfterFunc(c.conn.BodyTimeout(), func() { cancel(errMessageTimeout) })
+	c.socketCtx = ctx
+	c.timeout = time.AfterFunc(c.messageTimeout, func() { cancel(errMessageTimeout) })
 	defer c.timeout.Stop()
 	var reading sync.WaitGroup
 	reading.Go(func() {
@@ -127,7 +132,7 @@ func (c *socketCall) readRequests() {
 		}
 		isFirst := count == 0
 		if !isFirst { // the timeout for the first message has been running since the upgrade
-			c.timeout.Reset(c.conn.BodyTimeout())
+			c.timeout.Reset(c.messageTimeout)
 		}
 		if isFirst || c.method.shape == bidiStream {
 			err = c.readRequest(message)
@@ -144,8 +149,8 @@ func (c *socketCall) readRequests() {
 // readRequest reads one message completely, signals its arrival, and waits until RecvMsg has taken it. The message
 // counts against the memory limit until then.
 func (c *socketCall) readRequest(message io.Reader) error {
-	text := heldBuffer{conn: c.conn}
-	defer text.release()
+	text := heldBuffer{memory: c.conn.NewBuffer()}
+	defer text.memory.Release()
 	if _, err := io.Copy(&text, message); err != nil {
 		return err
 	}
@@ -157,8 +162,8 @@ func (c *socketCall) readRequest(message io.Reader) error {
 	select {
 	case c.requests <- text.bytes:
 		return nil
-	case <-c.ctx.Done():
-		return c.ctx.Err()
+	case <-c.socketCtx.Done():
+		return c.socketCtx.Err()
 	}
 }
 
@@ -190,21 +195,18 @@ func (c *socketCall) SendMsg(v any) error {
 
 // heldBuffer is a buffer that counts against the memory limit of a connection while it grows.
 type heldBuffer struct {
-	conn  *httpd.CallConn
-	bytes []byte
+	memory httpd.Buffer
+	bytes  []byte
 }
 
 // Write implements io.Writer.
 func (b *heldBuffer) Write(p []byte) (int, error) {
-	before := cap(b.bytes)
 	b.bytes = append(b.bytes, p...)
-	if !b.conn.Hold(cap(b.bytes) - before) {
+	if !b.memory.Grow(cap(b.bytes)) {
 		return 0, net.ErrClosed
 	}
 	return len(p), nil
 }
-
-func (b *heldBuffer) release() { b.conn.Hold(-cap(b.bytes)) }
 
 // handshake adapts a connection to the http.ResponseWriter that a websocket.Upgrader needs.
 type handshake struct{ net.Conn }

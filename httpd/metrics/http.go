@@ -109,6 +109,8 @@ var httpFamilies = slices.Concat([]family{
 },
 	boundedWithRejections("holdfast_http_snapshots", "", "Number of snapshot downloads in progress.",
 		func(s *scrape) node.Gauge { return s.http.Snapshots }),
+	boundedWithRejections("holdfast_v3_streams", "", "Number of long-running v3 calls, such as watch streams.",
+		func(s *scrape) node.Gauge { return s.http.V3Streams }),
 	boundedWithRejections("holdfast_http_client_memory", "bytes", "Memory used to buffer large requests and responses.",
 		func(s *scrape) node.Gauge { return s.http.ClientMemory }),
 	bounded("holdfast_http_executing", "bytes", "Estimated memory of the requests that are executing.",

@@ -74,11 +74,7 @@ func (q *Queue) isFull(c Client) bool {
 
 // evict makes room for c by rejecting the newest waiter of the client with the most waiters.
 func (q *Queue) evict(c Client) {
-	waiters, _ := q.waiters.Largest(c)
-	var newest *waiter
-	for w := range waiters { // oldest first
-		newest = w
-	}
+	newest, _ := q.waiters.NewestOfLargest(c)
 	q.waiters.Remove(newest.share)
 	q.rejected++
 	newest.admitted <- false

@@ -67,6 +67,16 @@ func (s *Shares[T]) Remove(leaf *Share[T]) bool {
 	return true
 }
 
+// Update changes the weight of an item that is present, and makes it its client's newest item.
+func (s *Shares[T]) Update(leaf *Share[T], weight int) {
+	change := weight - leaf.weight
+	for n := leaf; n != nil; n = n.parent {
+		n.weight += change
+	}
+	leaf.parent.children.MoveToBack(leaf.element)
+	invariant.Check(leaf.verify)
+}
+
 // verify recomputes the weights and the name indexes of a node's ancestors.
 func (n *Share[T]) verify() error {
 	for group := n.parent; group != nil; group = group.parent {
@@ -116,7 +126,18 @@ func (s *Shares[T]) Largest(c Client) (items iter.Seq[T], lead int) {
 	if s.root.children.Len() == 0 {
 		return s.All(), 0
 	}
-	n := &s.root
+	n, lead := s.largest(c)
+	return func(yield func(T) bool) { n.walk(yield) }, lead
+}
+
+// NewestOfLargest is like Largest, but returns only the newest item. s must not be empty.
+func (s *Shares[T]) NewestOfLargest(c Client) (item T, lead int) {
+	n, lead := s.largest(c)
+	return n.children.Back().Value.(*Share[T]).item, lead
+}
+
+func (s *Shares[T]) largest(c Client) (n *Share[T], lead int) {
+	n = &s.root
 	same := true // n is one of c's own nodes
 	for _, name := range [...]string{c.User, c.Host, c.Origin} {
 		if !same {
@@ -128,7 +149,7 @@ func (s *Shares[T]) Largest(c Client) (items iter.Seq[T], lead int) {
 		same = n == own
 		lead = n.weight - own.total()
 	}
-	return func(yield func(T) bool) { n.walk(yield) }, lead
+	return n, lead
 }
 
 // largestChild returns the child with the most weight, or nil if n has no children. A tie goes to preferred, which may

@@ -30,7 +30,7 @@ var ofServer = []Limit{
 	{
 		Package:    "httpd",
 		Const:      "minTrackedBytes",
-		OtherTypes: []string{"CopyResponse: int64", "isWidelyShared: uint64"},
+		OtherTypes: []string{"CopyResponse: int64", "isWidelyShared: uint64", "weighClients: int64"},
 		Low:        64,
 		High:       2 << 10,
 	},

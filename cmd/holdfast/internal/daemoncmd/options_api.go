@@ -27,11 +27,11 @@ const maxLearners = kernel.MaxMembers - 1
 func apiFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
 		b.text("max-request-bytes", "",
-			"maximum `SIZE` of a v3 request, up to 10MiB (default: 1.5MiB, or 10MiB on a client agent with 1GiB of memory)"),
+			"maximum `SIZE` of a v3 request, up to 10MiB (default: 1.5MiB, or 10MiB on a client agent with 512MiB of memory)"),
 		b.number("max-txn-ops", mvcc.DefaultTxnOps,
 			fmt.Sprintf("maximum `NUMBER` of operations in a v3 transaction, up to %d", mvcc.MaxTxnOps)),
-		b.number("max-concurrent-streams", etcdv3.MaxStreams,
-			"maximum `NUMBER` of concurrent calls on a gRPC connection; it can only be lowered"),
+		b.number("max-concurrent-streams", math.MaxUint32,
+			"maximum `NUMBER` of concurrent calls on a gRPC connection"),
 		b.text("grpc-keepalive-min-time", "", "minimum `INTERVAL` between the pings of a gRPC client (default: 5s)"),
 		b.text("grpc-keepalive-interval", "", "ping a gRPC client that has been silent for this `DURATION` (default: 2h)"),
 		b.text("grpc-keepalive-timeout", "",
@@ -115,11 +115,11 @@ func (p *optionParser) requestBytes() int {
 }
 
 func (p *optionParser) maxStreams() uint32 {
-	const flag = "max-concurrent-streams"
-	if p.cmd.Uint64(flag) == math.MaxUint32 { // etcd's default, which generated configurations repeat
+	streams := p.boundedNumber("max-concurrent-streams", math.MaxUint32)
+	if streams == math.MaxUint32 { // etcd's default, which generated configurations repeat
 		return 0
 	}
-	return uint32(p.boundedNumber(flag, etcdv3.MaxStreams))
+	return uint32(streams)
 }
 
 // optionalDuration returns 0 if the flag is not set or is not positive. As in etcd, other values are raised to minimum.

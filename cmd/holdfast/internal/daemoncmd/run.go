@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -86,7 +87,15 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	cfg := nodeConfig(&o, limits.LimitConns(peerNetwork, limit.PeerConns), log)
 	cfg.MaxRestoreBytes = limit.Capacity
 	cfg.V3Limits = v3Limits
-	cfg.Replica.Warnings = files.warnings
+	guard := &memory.Guard{Critical: limit.Critical}
+	var warningServer atomic.Pointer[httpd.Server] // it is created after the node
+	cfg.Replica.Warnings = func() []string {
+		warnings := append(files.warnings(), guard.Warnings()...)
+		if server := warningServer.Load(); server != nil {
+			warnings = append(warnings, server.Warnings()...)
+		}
+		return warnings
+	}
 	cfg.DefaultQuotaBytes = int64(limit.Capacity)
 	n := node.New(cfg)
 	svc := &service{
@@ -111,7 +120,8 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	})
 	background, stopBackground := context.WithCancel(context.Background())
 	defer stopBackground()
-	go memory.Guard(background, limit.Critical, server.Shed)
+	warningServer.Store(server)
+	go guard.Run(background, server.Shed)
 	opsConfig := ops.Config{ClientMetrics: o.ClientMetrics, EtcdMetricsPort: o.EtcdMetricsPort}
 	if opsConfig.Metrics, err = metrics.Handler(n, server, metrics.Sources{Certificates: files.expiries}); err != nil {
 		return fmt.Errorf("agent: %w", err)
@@ -179,11 +189,16 @@ func clientLimits(o *Options, machine limits.Machine, limit limits.Limits, log *
 	}
 	conns := limit.ClientConns
 	if o.Mode == node.ModeClient {
-		conns /= 2 // each proxied watch also needs a connection to a member
+		conns = limit.AgentConns
 	}
-	v3, server := o.requestLimits(httpd.Limits{MaxConns: conns, MaxClientMemory: limit.BodyBytes})
-	needed := limits.MemoryForBodies(server.MaxClientMemory)
-	if server.MaxClientMemory > limit.BodyBytes && needed > machine.Memory {
+	v3, server := o.requestLimits(httpd.Limits{
+		MaxConns:           conns,
+		MaxStreams:         limit.Streams,
+		MaxClientMemory:    limit.Clients,
+		MaxExecutingMemory: limit.Executing,
+	})
+	needed := limits.MemoryForClients(server.MaxClientMemory)
+	if server.MaxClientMemory > limit.Clients && needed > machine.Memory {
 		log.Warnf("limits: many large requests may exhaust this node's %s of memory; give it %s, or lower --max-request-bytes and --max-txn-ops",
 			formatSize(int64(machine.Memory)), formatSize(int64(needed)))
 	}

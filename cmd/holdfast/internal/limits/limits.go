@@ -18,12 +18,15 @@ type Limits struct {
 	Buffers uint64
 	// Watches is the memory for watches, without their connections.
 	Watches uint64
-	// BodyBytes is the memory for large requests and responses.
-	BodyBytes uint64
+	// Clients is the memory for connections, streams, unfinished requests and unread responses, and Executing the memory
+	// for the requests that are executing.
+	Clients, Executing uint64
 	// SnapshotLog is the growth of the log that triggers a snapshot, and TrailingLog the log that is kept before one.
 	SnapshotLog, TrailingLog uint64
 
 	ClientConns int // connections to the client port
+	AgentConns  int // the same on a client agent, which also needs a connection to a member for each
+	Streams     int // long-running v3 calls
 	PeerConns   int // connections to the peer port
 }
 
@@ -38,8 +41,6 @@ const (
 	ownFiles = 192
 	// peerFiles is the number of descriptors reserved for incoming peer connections.
 	peerFiles = 576
-	// connMemory is the memory of a connection with a small request.
-	connMemory = 64 << 10
 	// FewClients is the connection limit below which [Limits.Warning] returns a warning.
 	FewClients = 1000
 )
@@ -51,7 +52,7 @@ func For(m Machine) Limits {
 	// An eighth of the memory is for what Go does not count, such as socket buffers and pages that await a sync.
 	memory := min(m.Memory, maxMemory)
 	l.Heap = min(m.Heap, memory-memory/8-min(programBytes, memory/4))
-	l.Critical = min(l.Heap+l.Heap/10, memory-memory/16)
+	l.Critical = min(l.Heap+l.Heap/20, memory-memory/16)
 
 	// The heap has 32 parts:
 	part := l.Heap / 32
@@ -60,8 +61,12 @@ func For(m Machine) Limits {
 	_ = 10 * part         // garbage, or a second copy of the above during a restore or the installation of a snapshot
 	l.Buffers = 1 * part
 	l.Watches = 1 * part
-	l.BodyBytes = 4 * part
-	connections := 6 * part
+	l.Executing = 1 * part
+	connections := 5 * part
+	streams := 3 * part
+	bodies := 1 * part // unfinished requests and unread responses, which also use what connections and streams leave
+	l.Clients = connections + streams + bodies
+	l.Streams = int(max(streams/httpd.StreamBytes, 1))
 
 	// The disk has 32 parts too:
 	part = m.Disk / 32
@@ -79,13 +84,13 @@ func For(m Machine) Limits {
 	reserved := min(ownFiles, quarter) + peers + httpd.MaxOpsConns
 	clients := max(m.Files-min(reserved, m.Files), quarter)
 	l.PeerConns = int(peers)
-	l.ClientConns = int(max(min(clients, connections/connMemory), 1))
+	l.ClientConns = int(max(min(clients, connections/httpd.ConnBytes), 1))
+	l.AgentConns = int(max(min(clients/2, connections/httpd.ConnBytes), 1))
 	return l
 }
 
-// MemoryForBodies returns the memory that a process should have to use the given number of bytes for
-// [Limits.BodyBytes].
-func MemoryForBodies(bytes uint64) uint64 { return bytes * 10 }
+// MemoryForClients returns the memory that a process should have to use the given number of bytes for [Limits.Clients].
+func MemoryForClients(bytes uint64) uint64 { return bytes * 5 }
 
 // Warning returns a warning if the client connection limit is below FewClients, and "" otherwise.
 func (l Limits) Warning(m Machine) string {

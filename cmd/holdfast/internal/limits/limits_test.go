@@ -55,6 +55,20 @@ func TestCapacityFollowsMemoryAndDisk(t *testing.T) {
 	}
 }
 
+func TestClientLimitsFollowMemory(t *testing.T) {
+	for _, row := range []struct{ mib, conns, streams int }{
+		{mib: 128, conns: 480, streams: 576},
+		{mib: 256, conns: 1040, streams: 1248},
+		{mib: 4096, conns: 17_840, streams: 21_408},
+		{mib: 65_536, conns: 286_640, streams: 343_968},
+	} {
+		got := For(Machine{Files: unknown, Memory: uint64(row.mib) << 20, Heap: unknown, Disk: unknown})
+		assert.Equal(t, row.conns, got.ClientConns, row.mib)
+		assert.Equal(t, row.conns, got.AgentConns, row.mib)
+		assert.Equal(t, row.streams, got.Streams, row.mib)
+	}
+}
+
 func TestMachineIsReadBeforeDataDirectoryExists(t *testing.T) {
 	machine := ReadMachine(t.TempDir() + "/missing/data")
 	assert.GreaterOrEqual(t, machine.Files, uint64(64))

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync/atomic"
 	"time"
 )
 
@@ -14,27 +15,63 @@ const (
 	// minGuardInterval and maxGuardInterval limit the time between two checks.
 	minGuardInterval = 10 * time.Millisecond
 	maxGuardInterval = time.Second
+	// minExcessTime is how long the memory must stay too high for a warning, and warningTime is how long the warning lasts.
+	minExcessTime = 3 * time.Second
+	warningTime   = time.Minute
 )
 
-// Guard measures the memory of the process until ctx is canceled, and calls shed whenever it exceeds critical bytes. shed
-// should make some of it unreachable, and then call collect, which returns that part to the operating system.
-func Guard(ctx context.Context, critical uint64, shed func(collect func())) {
+// Guard is the backstop for memory that no limit has counted. Its methods are safe for concurrent use.
+type Guard struct {
+	// Critical is the memory in bytes at which the process is about to run out of it.
+	Critical uint64
+
+	warnUntil atomic.Int64 // Unix nanoseconds
+}
+
+// Run measures the memory of the process until ctx is canceled, and calls shed when it exceeds g.Critical. If shed can free
+// the excess, it should make that memory unreachable, call collect, which returns it to the operating system, and return
+// true.
+func (g *Guard) Run(ctx context.Context, shed func(excess uint64, collect func()) bool) {
+	g.run(ctx, newMeter().residentBytes, shed)
+}
+
+func (g *Guard) run(ctx context.Context, measure func() uint64, shed func(excess uint64, collect func()) bool) {
 	// The loop must not allocate. When memory is short, a goroutine that does so has to wait for the garbage collector.
-	meter := newMeter()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	threshold := g.Critical
+	lastResolved := time.Now()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
 		}
-		used := meter.residentBytes()
-		if used > critical {
-			shed(collect)
+		used := measure()
+		switch {
+		case used <= g.Critical:
+			threshold = g.Critical
+		case used > threshold && !shed(used-g.Critical, collect):
+			// The excess is the store's data, or something else that clients do not hold. Only substantial growth
+			// from here on can be their fault.
+			threshold = used + max(used-g.Critical, g.Critical/32)
 		}
-		timer.Reset(guardInterval(used, critical))
+		if threshold == g.Critical {
+			lastResolved = time.Now()
+		} else if time.Since(lastResolved) >= minExcessTime {
+			g.warnUntil.Store(time.Now().Add(warningTime).UnixNano())
+		}
+		timer.Reset(guardInterval(used, threshold))
 	}
+}
+
+// Warnings returns a warning if the process has recently stayed above its limit although its clients held little.
+func (g *Guard) Warnings() []string {
+	if time.Now().UnixNano() >= g.warnUntil.Load() {
+		return nil
+	}
+	return []string{"the process is above its memory limit, and disconnecting clients would not help: " +
+		"give it more memory, raise GOMEMLIMIT if it is set, or delete keys"}
 }
 
 // guardInterval returns how long the memory needs at least to grow from used to critical bytes.

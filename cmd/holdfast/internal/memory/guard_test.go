@@ -4,7 +4,9 @@ import (
 	"context"
 	"math"
 	"runtime"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -18,13 +20,43 @@ func TestGuardShedsAboveCriticalMemory(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	held := make([]byte, size)
-	Guard(ctx, critical, func(collect func()) {
+	guard := Guard{Critical: critical}
+	guard.Run(ctx, func(_ uint64, collect func()) bool {
 		runtime.KeepAlive(held)
 		held = nil
 		collect()
 		cancel()
+		return true
 	})
 	assert.Less(t, newMeter().residentBytes(), critical)
+}
+
+// Memory that clients do not hold causes a warning, and no further attempt unless it grows substantially.
+func TestGuardWarnsIfSheddingWouldNotHelp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var used, attempts atomic.Uint64
+		guard := Guard{Critical: 100 << 20}
+		go guard.run(t.Context(), used.Load, func(uint64, func()) bool {
+			attempts.Add(1)
+			return false
+		})
+		for _, step := range []struct {
+			mib, attempts uint64
+			duration      time.Duration
+			warnings      int
+		}{
+			{mib: 120, duration: time.Second, attempts: 1},
+			{mib: 135, duration: time.Minute, attempts: 1, warnings: 1},
+			{mib: 150, duration: time.Second, attempts: 2, warnings: 1},
+			{mib: 90, duration: 2 * warningTime, attempts: 2},
+			{mib: 101, duration: time.Second, attempts: 3},
+		} {
+			used.Store(step.mib << 20)
+			time.Sleep(step.duration)
+			assert.Equal(t, step.attempts, attempts.Load(), step)
+			assert.Len(t, guard.Warnings(), step.warnings, step)
+		}
+	})
 }
 
 func TestGuardChecksMoreOftenNearLimit(t *testing.T) {
