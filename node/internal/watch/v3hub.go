@@ -268,6 +268,9 @@ func (h *V3Hub) remove(w *v3Watch) {
 	h.count--
 	h.index.remove(w)
 	h.unmark(w)
-	w.pending = false // searching Stream.pending for each of many watches would take quadratic time
+	if w.pending {
+		w.pending = false
+		w.stream.pending = w.stream.pending.without(pendingWatch{v3Watch: w})
+	}
 	h.noteProgress()
 }

@@ -76,13 +76,18 @@ type v3Watch struct {
 	oldest atomic.Int64
 
 	// These fields are guarded by V3Hub.mu.
-	next             int64 // the first revision that has not been read
-	pending          bool  // whether the watch is in Stream.pending, and has not ended
-	marked           bool  // whether the watch is in V3Hub.marked
-	slot, markedSlot int   // the positions in the hub's index and in V3Hub.marked
+	next                          int64 // the first revision that has not been read
+	pending                       bool  // whether the watch is in Stream.pending
+	marked                        bool  // whether the watch is in V3Hub.marked
+	slot, pendingSlot, markedSlot int   // the positions in the hub's index, in Stream.pending and in V3Hub.marked
 }
 
 func (w *v3Watch) listSlot() *int { return &w.slot }
+
+// pendingWatch is a watch as an element of Stream.pending.
+type pendingWatch struct{ *v3Watch }
+
+func (w pendingWatch) listSlot() *int { return &w.pendingSlot }
 
 // markedWatch is a watch as an element of V3Hub.marked.
 type markedWatch struct{ *v3Watch }
@@ -112,7 +117,7 @@ func (w *v3Watch) markFrom(revision int64) {
 	}
 	w.next = max(w.next, revision)
 	w.pending = true
-	w.stream.pending = append(w.stream.pending, w)
+	w.stream.pending = w.stream.pending.with(pendingWatch{v3Watch: w})
 	if !w.marked {
 		w.marked = true
 		h.marked = h.marked.with(markedWatch{v3Watch: w})
@@ -126,7 +131,7 @@ func (w *v3Watch) verify(slot int, changedKeys []string) error {
 	switch {
 	case w.slot != slot:
 		return fmt.Errorf("v3 watch of %q: recorded slot %d, want %d", w.Key, w.slot, slot)
-	case w.pending != slices.Contains(w.stream.pending, w):
+	case w.pending != slices.Contains(w.stream.pending, pendingWatch{v3Watch: w}):
 		return fmt.Errorf("v3 watch of %q: pending is %t, which contradicts its stream", w.Key, w.pending)
 	case !w.marked && w.unreadFrom() != caughtUp:
 		return fmt.Errorf("v3 watch of %q: has unread events, but pruning would overlook it", w.Key)
@@ -143,8 +148,8 @@ type Stream struct {
 	ready   chan struct{}
 	watches sorted.Map[int64, *v3Watch]
 	nextID  int64
-	pending []*v3Watch // the watches that may have events; guarded by V3Hub.mu
-	reads   []read     // reused by Poll
+	pending list[pendingWatch] // the watches that may have events; guarded by V3Hub.mu
+	reads   []read             // reused by Poll
 
 	progressRequested, ticked bool
 }
@@ -243,7 +248,6 @@ func (s *Stream) Close() {
 		s.hub.remove(w)
 	}
 	s.watches.Clear()
-	s.pending = nil
 	invariant.Check(func() error { return s.hub.verify(nil) })
 }
 
@@ -300,10 +304,7 @@ func (s *Stream) takePending() int64 {
 	defer s.hub.mu.Unlock()
 	through := s.hub.match().store.Revision
 	for _, w := range s.pending {
-		if !w.pending {
-			continue // canceled
-		}
-		s.reads = append(s.reads, read{v3Watch: w, from: w.next})
+		s.reads = append(s.reads, read{v3Watch: w.v3Watch, from: w.next})
 		w.reading.Store(w.next)
 		w.next = through + 1
 		w.pending = false

@@ -398,6 +398,7 @@ func TestOnlyWatchesWithEventsAreTracked(t *testing.T) {
 	f.putAndCompact("busy", "")
 	require.Len(t, f.hub.marked, 2)
 	require.True(t, f.Cancel(1))
+	assert.Len(t, f.pending, 1, "a canceled watch no longer counts, so its stream must not retain it")
 	var delivered []int64
 	f.poll(func(r V3Response) { delivered = append(delivered, r.Watch.ID) })
 	assert.Equal(t, []int64{2}, delivered, "a canceled watch receives no events")
