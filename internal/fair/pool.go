@@ -48,8 +48,8 @@ func ownerOf(c Client) Client {
 // TryAcquire reports whether the client may hold an additional amount, which it must then release.
 func (p *Pool) TryAcquire(c Client, amount int) bool {
 	maxReserve := p.capacity / poolReserve
-	clientReserve := min(p.byClient[c], maxReserve)
-	ownerReserve := min(p.byOwner[ownerOf(c)], maxReserve) / ownerFactor
+	clientReserve := min(p.byClient[c]+amount, maxReserve)
+	ownerReserve := min(p.byOwner[ownerOf(c)]+amount, maxReserve) / ownerFactor
 	if p.free-amount < max(clientReserve, ownerReserve) {
 		return false
 	}

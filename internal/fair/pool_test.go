@@ -61,3 +61,11 @@ func TestPoolLeavesRoomForOtherClients(t *testing.T) {
 		assert.Equal(t, NewPool(capacity), p, name)
 	}
 }
+
+func TestPoolLimitsOneLargeAmountLikeManySmallOnes(t *testing.T) {
+	p := NewPool(1024)
+	assert.False(t, p.TryAcquire(Client{Host: "a"}, 897))
+	assert.True(t, p.TryAcquire(Client{Host: "a"}, 896))
+	assert.False(t, p.TryAcquire(Client{Host: "b"}, 65))
+	assert.True(t, p.TryAcquire(Client{Host: "b"}, 64))
+}
