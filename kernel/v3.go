@@ -370,6 +370,9 @@ type RenewLeases struct {
 	IDs []int64
 }
 
+// RenewsLeases reports whether an encoded command is a [RenewLeases]. It does not validate the command.
+func RenewsLeases(b []byte) bool { return opcodeOf(b) == opRenewLeases }
+
 func (*RenewLeases) opcode() opcode { return opRenewLeases }
 
 func (k *RenewLeases) fields(c *codec) {

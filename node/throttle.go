@@ -63,9 +63,14 @@ func (t *throttle) propose(
 		return replica.ProposeResult{}, err
 	}
 
-	began := time.Now()
-	// Wait for the outcome even if the client disconnects, because that does not take the command out of the log.
-	result, err := t.replica.Propose(context.WithoutCancel(ctx), replica.Unprivileged(), command)
+	// A client that disconnects stops only the retries. The outcome of an attempt is awaited, because the command may be
+	// in the log.
+	submitted := time.Now()
+	mayRetry := func() bool {
+		submitted = time.Now()
+		return ctx.Err() == nil
+	}
+	result, err := t.replica.ProposeWhile(context.WithoutCancel(ctx), replica.Unprivileged(), command, mayRetry)
 
 	scanned := 0
 	if result.V3 != nil {
@@ -75,7 +80,7 @@ func (t *throttle) propose(
 	}
 	budget.Release(sender, cost-scanned)
 	if scanned > 0 {
-		pause := min(max(scanPauseFactor*time.Since(began), minScanPause), t.replica.RequestTimeout())
+		pause := min(max(scanPauseFactor*time.Since(submitted), minScanPause), t.replica.RequestTimeout())
 		time.AfterFunc(pause, func() { budget.Release(sender, scanned) })
 	}
 	return result, err

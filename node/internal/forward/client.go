@@ -20,7 +20,7 @@ var ErrConnectionLost = errors.New("lost the connection to the leader")
 const (
 	// maxLeaderRequests limits the outstanding requests.
 	maxLeaderRequests = 65536
-	// maxUnsentBytes limits the bytes that are queued for the leader.
+	// maxUnsentBytes limits the commands that are queued for the leader. Reads use another lane of the link.
 	maxUnsentBytes = 64 << 20
 )
 
@@ -69,6 +69,10 @@ func (c *Client) receiveNotice(req *link.Request) {
 // Propose sends an encoded command to the leader, and returns the leader's receipt. The follower may not have applied
 // the command yet. After an error, the command may have had an effect only if the error wraps request.ErrUnknown.
 func (c *Client) Propose(ctx context.Context, id request.ID, command []byte) (request.Receipt, error) {
+	if _, l := c.leaderLink(); l != nil && request.CountedBytes(l.UnsentBytes(), command) > maxUnsentBytes>>c.bufferShift {
+		c.rejectedForBytes.Add(1)
+		return request.Receipt{}, request.ErrBusy
+	}
 	body, err := c.roundTrip(ctx, link.KindPropose, encodeProposal(id, command))
 	if err != nil {
 		return request.Receipt{}, err
@@ -116,10 +120,6 @@ func (c *Client) roundTrip(ctx context.Context, kind link.Kind, payload []byte) 
 	addr, l := c.leaderLink()
 	if l == nil {
 		return nil, request.ErrNoLeader
-	}
-	if request.CountedBytes(l.UnsentBytes(), len(payload)) > maxUnsentBytes>>c.bufferShift {
-		c.rejectedForBytes.Add(1)
-		return nil, request.ErrBusy
 	}
 	defer c.waiting.Add(-1)
 	if c.waiting.Add(1) > maxLeaderRequests {

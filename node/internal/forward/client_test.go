@@ -199,7 +199,7 @@ func TestForwardingFailsWithTooManyOutstandingRequests(t *testing.T) {
 	})
 }
 
-// When the forwarding queue is full, only a large request is rejected, and the link stays open.
+// When the forwarding queue is full, commands are rejected, but reads are not, and the link stays open.
 func TestFullQueueKeepsLinkOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := newTestClient(t, fakeLeader{})
@@ -207,7 +207,8 @@ func TestFullQueueKeepsLinkOpen(t *testing.T) {
 		filler := make([]byte, link.MaxPayloadBytes)
 		client.link.Notify(link.KindChunk, filler[:2*transporttest.BufferSize])
 		synctest.Wait() // the write blocks
-		for client.link.UnsentBytes() < maxUnsentBytes {
+		client.bufferShift = 5
+		for client.link.UnsentBytes() <= 3*maxUnsentBytes>>client.bufferShift {
 			client.link.Notify(link.KindChunk, filler)
 		}
 
@@ -216,7 +217,7 @@ func TestFullQueueKeepsLinkOpen(t *testing.T) {
 		require.EqualValues(t, 1, client.Stats().Unsent.Rejected)
 		time.AfterFunc(time.Millisecond, client.network.HealAll)
 		_, err = client.ReadIndex(t.Context())
-		require.NoError(t, err, "small requests still fit")
+		require.NoError(t, err, "reads do not wait behind commands")
 	})
 }
 

@@ -117,7 +117,7 @@ func (b *batcher) verify() error {
 func (b *batcher) submit(p proposal) error {
 	b.mu.Lock()
 	err := b.checkOpen()
-	if err == nil && !p.background && !b.hasRoom(len(p.command)) {
+	if err == nil && !p.background && !b.hasRoom(p.command) {
 		err = ErrBusy
 	}
 	if err != nil {
@@ -139,9 +139,9 @@ func (b *batcher) submit(p proposal) error {
 	return nil
 }
 
-// hasRoom reports whether the queue can take a command of the given size. The caller must hold mu.
-func (b *batcher) hasRoom(size int) bool {
-	full := len(b.queue) >= maxQueuedCommands || request.CountedBytes(b.bytes, size) >= maxQueuedBytes>>b.cfg.bufferShift
+// hasRoom reports whether the queue can take an encoded command. The caller must hold mu.
+func (b *batcher) hasRoom(command []byte) bool {
+	full := len(b.queue) >= maxQueuedCommands || request.CountedBytes(b.bytes, command) >= maxQueuedBytes>>b.cfg.bufferShift
 	return !full
 }
 

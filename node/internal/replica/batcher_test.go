@@ -148,3 +148,25 @@ func TestBurstWaitsForSmallQueue(t *testing.T) {
 		writers.Wait()
 	})
 }
+
+func TestProposerCanStopRetrying(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) { cfg.BufferBytes = 1 })
+		leader := c.live[c.leader()]
+		write := &kernel.V3Write{Op: &mvcc.Put{Key: "k", Value: strings.Repeat("v", int(leader.Metrics().QueuedBytes.Limit))}}
+		resume := leader.batcher.pause()
+		var filler sync.WaitGroup
+		filler.Go(func() { assert.NoError(t, proposalError(leader.Propose(t.Context(), Unprivileged(), write))) })
+		synctest.Wait()
+
+		calls := 0
+		_, err := leader.ProposeWhile(t.Context(), Unprivileged(), write, func() bool {
+			calls++
+			return calls < 3
+		})
+		assert.ErrorIs(t, err, ErrBusy)
+		assert.Equal(t, 3, calls)
+		resume()
+		filler.Wait()
+	})
+}

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"holdfast/internal/bubble"
 	"holdfast/internal/logs"
+	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/request"
@@ -55,6 +58,9 @@ func TestQueueRejectionsAreCounted(t *testing.T) {
 	require.ErrorIs(t, b.submit(proposal{command: make([]byte, request.SmallBytes+1)}), ErrBusy)
 	require.NoError(t, b.submit(proposal{command: make([]byte, request.SmallBytes)}),
 		"large commands leave room for small ones")
+	renewals := encoded(&kernel.RenewLeases{IDs: slices.Repeat([]int64{math.MaxInt64}, kernel.MaxRenewals)})
+	require.Greater(t, len(renewals), request.SmallBytes)
+	require.NoError(t, b.submit(proposal{command: renewals}), "large commands leave room for renewals")
 	require.EqualValues(t, 2, counts.queueRejected.Load())
 
 	reads := &readIndexer{counters: counts, state: b.state}

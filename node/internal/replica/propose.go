@@ -73,6 +73,17 @@ func (r *Replica) AwaitRetries(ctx context.Context) {
 // include ErrNoLeader, ErrBusy, ErrStopped, ErrForbidden, the errors of [kernel.AppendCommand], and a [kernel.Error]
 // for a membership change that fails the leader's check.
 func (r *Replica) Propose(ctx context.Context, caller Caller, c kernel.Command) (ProposeResult, error) {
+	return r.ProposeWhile(ctx, caller, c, func() bool { return true })
+}
+
+// ProposeWhile is like [Replica.Propose], but calls mayRetry before it resubmits a command that has found a full queue or
+// no leader. If mayRetry returns false, ProposeWhile returns the error of the last attempt.
+func (r *Replica) ProposeWhile(
+	ctx context.Context, caller Caller, c kernel.Command, mayRetry func() bool,
+) (ProposeResult, error) {
+	commit := func(ctx context.Context, id request.ID, command []byte) (request.Receipt, error) {
+		return r.commitOnLeader(ctx, id, command, mayRetry)
+	}
 	_, privileged := c.(kernel.Privileged)
 	for range r.Attempts {
 		command, err := r.state.encodeAs(caller, c)
@@ -84,7 +95,7 @@ func (r *Replica) Propose(ctx context.Context, caller Caller, c kernel.Command) 
 			err = r.gate.checkServing()
 		}
 		if err == nil {
-			result, err = r.propose(ctx, command, r.commitOnLeader)
+			result, err = r.propose(ctx, command, commit)
 		}
 		r.counters.proposals[proposalKindOf(err)].Add(1)
 		if !privileged || !isAccessConflict(result.Result) {
@@ -173,12 +184,14 @@ func foundQueueFull(command []byte, err error) bool {
 	return errors.Is(err, ErrBusy) && !kernel.ChangesMembers(command)
 }
 
-// commitOnLeader submits a command locally or, on a follower, forwards it to the leader. It retries until ctx is done,
-// but only if the command was definitely not logged.
+// commitOnLeader submits a command locally or, on a follower, forwards it to the leader. It retries until ctx is done
+// or mayRetry returns false, but only if the command was definitely not logged.
 //
 // Each member admits writes according to its own memory, so a burst on several members can fill the leader's queue. The
 // excess then waits here, where it is accounted for.
-func (r *Replica) commitOnLeader(ctx context.Context, id request.ID, command []byte) (request.Receipt, error) {
+func (r *Replica) commitOnLeader(
+	ctx context.Context, id request.ID, command []byte, mayRetry func() bool,
+) (request.Receipt, error) {
 	busyPause := minBusyPause
 	for {
 		changed := r.leader.nextChange()
@@ -189,7 +202,7 @@ func (r *Replica) commitOnLeader(ctx context.Context, id request.ID, command []b
 		if errors.Is(err, forward.ErrConnectionLost) && ctx.Err() == nil {
 			r.cfg.notifyReached(ProbeForwardBroken)
 		}
-		if foundQueueFull(command, err) && wait.Sleep(ctx, busyPause) {
+		if foundQueueFull(command, err) && wait.Sleep(ctx, busyPause) && mayRetry() {
 			busyPause = min(2*busyPause, maxBusyPause)
 			continue
 		}
@@ -197,6 +210,9 @@ func (r *Replica) commitOnLeader(ctx context.Context, id request.ID, command []b
 			return receipt, err
 		}
 		if err := r.awaitLeader(ctx, changed); err != nil {
+			return request.Receipt{}, err
+		}
+		if !mayRetry() {
 			return request.Receipt{}, err
 		}
 	}
