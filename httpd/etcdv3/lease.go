@@ -65,23 +65,29 @@ func canDelayRenewal(view *kernel.View, id int64) bool {
 	return ok && remaining >= minDelayableSeconds && 2*remaining >= l.TTL
 }
 
+// denialDelay is how long a keepalive stream is still served after its first denied renewal.
+const denialDelay = 500 * time.Millisecond
+
 // serveKeepAlive serves a keepalive stream. It batches pending renewals into one command, so that a client with many
 // leases does not wait for one fsync per lease.
 //
 // As in etcd, a denied renewal gets no response and ends the stream, because the protocol has no other way to report it.
-// The requests that are already waiting are served first, so that the client's other leases do not expire.
+// The stream ends after denialDelay, so that the client can renew its other leases, or when the client stops sending.
 func serveKeepAlive(c *call) error {
 	requests, ctx := receiveAll(c, kernel.MaxRenewals, (*pb.LeaseKeepAliveRequest).GetID)
 	var lastResponse time.Time
 	var denial error
-	for denial == nil || len(requests) > 0 {
+	var denialDue <-chan time.Time
+	for {
 		var firstID int64
 		select {
 		case id, ok := <-requests:
 			if !ok {
-				return nil
+				return denial
 			}
 			firstID = id
+		case <-denialDue:
+			return denial
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -96,12 +102,12 @@ func serveKeepAlive(c *call) error {
 		if err != nil {
 			return err
 		}
-		if denied {
+		if denied && denial == nil {
 			denial = node.ErrForbidden
+			denialDue = time.After(denialDelay)
 		}
 		lastResponse = time.Now()
 	}
-	return denial
 }
 
 // renewAndRespond renews leases with one command, and sends a response for each renewal that is permitted. It reports
