@@ -233,4 +233,14 @@ func TestEnablingLeavesOnlyConfiguredGuestRole(t *testing.T) {
 			assert.Equal(t, want, GuestAccessOf(after).Write)
 		}
 	}
+
+	// If authentication is already enabled, the guests keep their access.
+	after, err := Enable(open)
+	require.NoError(t, err)
+	assert.Same(t, open, after)
+	_, err = EnableWithoutGuests(open)
+	assert.ErrorContains(t, err, "holdfast role remove guest")
+	_, err = EnableWithoutGuests(open.WithoutRole(access.GuestRole))
+	require.ErrorContains(t, err, "already enabled")
+	assert.NotContains(t, err.Error(), "guest")
 }

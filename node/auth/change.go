@@ -88,8 +88,13 @@ func withoutDefaultGuest(a *access.Access) *access.Access {
 	return a
 }
 
-// EnableWithoutGuests is a [Change] like SetEnabled(true), but leaves no default guest role.
+// EnableWithoutGuests is a [Change] like SetEnabled(true), but leaves no default guest role. If authentication is already
+// enabled, guests may have access on purpose, so it only reports that access in its error.
 func EnableWithoutGuests(a *access.Access) (*access.Access, error) {
+	if guests := GuestAccessOf(a); guests != nil && (guests.Read != "none" || guests.Write != "none") {
+		return nil, errorf(Conflict, `already enabled, but guests (requests without credentials) still have access to v2 keys; `+
+			`to revoke it, run "holdfast role remove guest"`)
+	}
 	enabled, err := SetEnabled(true)(a)
 	if err != nil {
 		return nil, err

@@ -25,8 +25,8 @@ var (
 	ErrProtected       = errors.New("the root user or role cannot be changed in this way")
 )
 
-// Enable is a [Change] that enables authentication if it is disabled. Like [EnableWithoutGuests], it leaves no default
-// guest role, so that a v3 user does not unknowingly leave the v2 keys open to guests.
+// Enable is a [Change] that enables authentication if it is disabled. Like [EnableWithoutGuests], it then leaves no
+// default guest role, so that a v3 user does not unknowingly leave the v2 keys open to guests.
 func Enable(a *access.Access) (*access.Access, error) {
 	root := a.User(access.RootName)
 	if root == nil {
