@@ -142,6 +142,58 @@ func TestShedDisconnectsManyLightClients(t *testing.T) {
 	}
 }
 
+// Small backlogs add up, but a client with only a few of them is not worth disconnecting.
+func TestShedAddsUpSmallBacklogs(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		for _, host := range []string{"light", "heavy", "heavy", "heavy"} {
+			c := dialFrom(t, f.network, host, clientAddr)
+			c.send("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 60000\r\n\r\n" + strings.Repeat("v", 40_000))
+		}
+		dialFrom(t, f.network, "heavy", clientAddr).watch("/v2/keys/other?wait=true")
+		synctest.Wait()
+		require.True(t, f.server.Shed(1, func() {}))
+		require.EqualValues(t, 3, f.server.Stats().Shed)
+		require.False(t, f.server.Shed(1, nil))
+	})
+}
+
+func TestShedTakesTurnsAmongHeaviestHosts(t *testing.T) {
+	var clients []*heavyClient
+	for weight, host := range []string{"", "proxy", "proxy", "proxy", "proxy", "", "", "single"} {
+		if host != "" {
+			clients = append(clients, &heavyClient{client: fair.Client{Host: host}, weight: int64(weight)})
+		}
+	}
+	sortForShedding(clients)
+	var weights []int64
+	for _, heavy := range clients {
+		weights = append(weights, heavy.weight)
+	}
+	require.Equal(t, []int64{4, 7, 3, 2, 1}, weights)
+}
+
+// Clients without credentials leave most streams to the users, however many addresses they have.
+func TestGuestsGetQuarterOfStreams(t *testing.T) {
+	streams := newOpenStreams(64, newClientMemory(1<<30), new(pressure))
+	for i := range 64 {
+		streams.add(fair.Client{User: fair.Guests, Host: fmt.Sprint(i)}, true)
+	}
+	require.EqualValues(t, 16, streams.load().Now)
+	require.NotNil(t, streams.add(fair.Client{User: "app"}, false))
+}
+
+// However much the idle connections and streams occupy, a request of the largest size is served.
+func TestIdleClientsLeaveRoomForLargestRequest(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const limit = 27 << 20
+		f := newFixture(t, Limits{MaxClientMemory: limit})
+		f.server.clientMemory.reserved.Add(limit)
+		resp, _ := f.dial().roundTrip("PUT", "/v2/keys/k", "value=v&padding="+strings.Repeat("p", DefaultMaxBodyBytes-100))
+		require.Equal(t, 201, resp.StatusCode)
+	})
+}
+
 // Every client may execute one request, but large ones wait once all of them together would exceed the limit.
 func TestLargeRequestsOfManyClientsStayWithinLimit(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

@@ -22,6 +22,7 @@ import (
 type clientMemory struct {
 	limit    uint64
 	reserved atomic.Int64 // the memory of connections and streams
+	minRoom  int64        // what remains for data in any case
 
 	mu     sync.Mutex
 	total  atomic.Int64 // written with mu held
@@ -82,8 +83,8 @@ func (m *clientMemory) verify() error {
 	return nil
 }
 
-// room returns the part of the limit that is available for data. Some is, even if the other limits are too high.
-func (m *clientMemory) room() int64 { return max(int64(m.limit)-m.reserved.Load(), int64(m.limit)/16) }
+// room returns the part of the limit that is available for data.
+func (m *clientMemory) room() int64 { return max(int64(m.limit)-m.reserved.Load(), m.minRoom) }
 
 // used returns the part of the limit that is in use.
 func (m *clientMemory) used() uint64 { return uint64(int64(m.limit) - m.room() + m.total.Load()) }

@@ -38,6 +38,8 @@ type serverConn struct {
 	// pendingBytes is the full size of the responses that wait to be sent, and of the large requests that are executing.
 	// It is for [Server.Shed].
 	pendingBytes atomic.Int64
+	// unreported is the change of the connection's backlog that is too small to tell clientMemory. It is for [Server.Shed] too.
+	unreported atomic.Int64
 	// displaced is the client whose watch or running request was evicted for this connection, or nil.
 	displaced *fair.Client
 	// idleSince is the value of connections.lastNumber when the connection became idle, or notIdle. It orders

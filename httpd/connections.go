@@ -29,7 +29,7 @@ type connections struct {
 	log                 *logs.Logger
 	admission           admission
 	clientMemory        *clientMemory
-	openStreams         openStreams
+	openStreams         *openStreams
 	pressure            pressure
 	refusedConns        refusedConns
 	grpc                *grpcPort
@@ -72,7 +72,8 @@ func newConnections(n *node.Node, cfg *Config) *connections {
 		stopServing:      stopServing,
 	}
 	s.clientMemory = newClientMemory(limits.MaxClientMemory)
-	s.openStreams = openStreams{limit: limits.MaxStreams, memory: s.clientMemory, pressure: &s.pressure}
+	s.clientMemory.minRoom = int64(min(MinBodyMemory(limits.MaxBodyBytes), limits.MaxClientMemory))
+	s.openStreams = newOpenStreams(limits.MaxStreams, s.clientMemory, &s.pressure)
 	return s
 }
 

@@ -15,7 +15,7 @@ import (
 const (
 	// urgentBytes is the size up to which the request of an urgent call is not subject to admission.
 	urgentBytes = 256
-	// streamRequestBytes is the memory of a request that StreamBytes includes.
+	// streamRequestBytes is the memory of a request, or of metadata, that StreamBytes includes.
 	streamRequestBytes = 4 << 10
 )
 
@@ -29,6 +29,8 @@ type Call struct {
 	Write bool
 	// Urgent is set for keepalives and health checks, which are cheap and must not wait behind bulk work.
 	Urgent bool
+	// MetadataBytes is the memory that the transport keeps for the call's headers.
+	MetadataBytes int
 }
 
 // Grant owns the resources of one call, and releases them when it is closed. Only queued responses outlive it.
@@ -42,7 +44,7 @@ type Grant struct {
 	caller   *node.Caller
 	client   fair.Client
 	counters *methodCounters
-	stream   *stream // nil unless the call is long-running
+	stream   *fair.Pool // the result of openStreams.add for a long-running call
 
 	ticket  ticket // of a short call's request
 	writing bool
@@ -62,13 +64,17 @@ func (c *CallConn) Admit(ctx context.Context, caller *node.Caller, call Call) (G
 	g.counters = c.server.grpc.begin(call.GRPCMethod)
 	admitted := true
 	if call.LongRunning {
-		g.stream = &stream{conn: c}
-		g.ctx, g.stream.cancel = context.WithCancelCause(ctx)
-		admitted = c.server.openStreams.add(g.client, g.stream)
+		g.stream = c.server.openStreams.add(g.client, call.Urgent)
+		admitted = g.stream != nil
 	}
 
 	c.mu.Lock()
 	c.open++
+	if g.stream != nil {
+		c.streams++
+	}
+	g.held = max(call.MetadataBytes-streamRequestBytes, 0)
+	c.held += g.held
 	c.idleSince.Store(notIdle)
 	// A client agent has a connection for each connection of its clients.
 	if g.client.Origin != "" && c.http2.Load() && !c.setOrigin([]byte(g.client.Origin)) {
@@ -79,18 +85,16 @@ func (c *CallConn) Admit(ctx context.Context, caller *node.Caller, call Call) (G
 	// A flood of calls is rejected before it causes the connection to be closed.
 	if !call.LongRunning && c.server.clientMemory.isOverShare(c.serverConn, rejectPercent) {
 		c.server.pressure.record(rejectedRequests)
-		// The client may retry immediately, so even a rejection waits for its turn.
-		c.server.admission.requests.Pass(g.client, ctx.Done())
 		admitted = false
+	}
+	if !admitted && open { // the client may retry immediately, so even a rejection waits for its turn
+		c.server.admission.requests.Pass(g.client, ctx.Done())
 	}
 	if !admitted || !open {
 		return g, node.ErrBusy
 	}
 	return g, nil
 }
-
-// Context returns the context of the call. Its cause is ErrStreamEvicted if the call must end in favor of another client.
-func (g *Grant) Context() context.Context { return g.ctx }
 
 // User returns the fair.Client.User whose share the call draws on.
 func (g *Grant) User() string { return g.client.User }
@@ -117,6 +121,9 @@ func (g *Grant) Receive(read func() (size, memory int, _ error), decode func() e
 		return decode()
 	}
 	g.ticket = t
+	if err := g.ctx.Err(); err != nil { // gRPC also delivers the requests of canceled calls
+		return err
+	}
 	if g.call.Write {
 		// An evicted write would still be applied, so the connection is protected from here on.
 		g.writing = true
@@ -204,11 +211,14 @@ func (g *Grant) Respond(memory int, length int64) (_ Buffer, ok bool) {
 	c.pendingBytes.Add(length)
 	c.responses.Add(int64(memory))
 	g.endScan()
+	// The gateway's calls last until the client has read the response, so the request must not keep others from executing.
+	request := g.ticket.bytes / RequestCopies
+	g.ticket.release()
 	c.mu.Lock()
 	c.held += memory
 	if !g.call.LongRunning {
-		c.held -= g.building
-		g.held -= g.building
+		c.held += request - g.building
+		g.held += request - g.building
 		g.building = 0
 	}
 	return Buffer{conn: c, bytes: memory, isResponse: true, length: length}, c.reportAndUnlock()
@@ -265,9 +275,12 @@ func (g *Grant) Close(o Outcome) {
 		c.writes.Add(-1)
 	}
 	if g.stream != nil {
-		s.openStreams.remove(g.stream)
+		s.openStreams.remove(g.client, g.stream)
 	}
 	c.mu.Lock()
+	if g.stream != nil {
+		c.streams--
+	}
 	g.closed = true
 	c.held -= g.held
 	c.open--

@@ -32,10 +32,10 @@ type CallConn struct {
 	receiving *semaphore.Weighted
 	responses atomic.Int64  // the memory of unsent responses, and the reservations of reserveScan
 	drained   chan struct{} // wakes one call in Grant.AwaitScan
-	streams   atomic.Int64  // the calls that count against the limit on streams
 
 	mu           sync.Mutex
 	open         int // the calls in progress
+	streams      int // those that count against the limit on streams
 	http2Streams int // they outlive their calls until the responses are read
 	held         int // bytes
 	reported     int // the size that clientMemory has recorded
@@ -159,7 +159,7 @@ func (c *CallConn) signalDrained() {
 // streams holds nothing.
 func (c *CallConn) reportAndUnlock() (open bool) {
 	defer c.mu.Unlock()
-	unfinished := max(c.open, c.http2Streams) - int(c.streams.Load())
+	unfinished := max(c.open, c.http2Streams) - c.streams
 	size := max(unfinished, 0)*requestBytes + c.held
 	if size < requestBytes {
 		size = 0
@@ -167,8 +167,10 @@ func (c *CallConn) reportAndUnlock() (open bool) {
 	difference := max(size-c.reported, c.reported-size)
 	releasedAll := size == 0 && c.reported != 0
 	if difference < minTrackedBytes && !releasedAll {
+		c.unreported.Store(int64(size - c.reported))
 		return c.lifetime.Err() == nil
 	}
+	c.unreported.Store(0)
 	c.reported = size
 	return c.server.clientMemory.set(c.serverConn, size, nil, time.Time{})
 }

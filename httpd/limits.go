@@ -104,6 +104,10 @@ type Limits struct {
 	HeadTimeout, BodyTimeout, IdleTimeout, WriteTimeout time.Duration
 }
 
+// MinBodyMemory returns the part of Limits.MaxClientMemory that idle connections and streams cannot take from unfinished
+// requests and unread responses. It is enough to serve one request of the given Limits.MaxBodyBytes.
+func MinBodyMemory(maxBodyBytes int) uint64 { return 2 * uint64(maxBodyBytes) }
+
 func (l Limits) withDefaults() Limits {
 	if l.MaxConns <= 0 {
 		l.MaxConns = DefaultMaxConns

@@ -55,6 +55,7 @@ func (c *fasthttpConn) readAtMost(r io.Reader, limit int) ([]byte, error) {
 	var full [][]byte
 	var piece []byte
 	c.allocated = 0
+	defer c.unreported.Store(0)
 	for received := 0; received < limit; {
 		if len(piece) == cap(piece) {
 			if piece != nil {
@@ -64,8 +65,13 @@ func (c *fasthttpConn) readAtMost(r io.Reader, limit int) ([]byte, error) {
 			c.allocated += cap(piece)
 		}
 		// Count after every read, which shows that the connection is not idle.
-		if c.allocated >= minTrackedBytes && !c.server.clientMemory.set(c.serverConn, c.allocated, nil, c.respondBy) {
-			return nil, net.ErrClosed
+		if c.allocated < minTrackedBytes {
+			c.unreported.Store(int64(c.allocated))
+		} else {
+			c.unreported.Store(0)
+			if !c.server.clientMemory.set(c.serverConn, c.allocated, nil, c.respondBy) {
+				return nil, net.ErrClosed
+			}
 		}
 
 		n, err := r.Read(piece[len(piece):cap(piece)])

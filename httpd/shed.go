@@ -1,7 +1,9 @@
 package httpd
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"holdfast/internal/fair"
@@ -15,7 +17,8 @@ type heavyClient struct {
 	client fair.Client
 	conns  []*serverConn // only those with a weight
 	weight int64         // bytes
-	share  *fair.Share[*heavyClient]
+	// rank is the weight of the client and of the lighter clients of the same user or host.
+	rank int64
 }
 
 // Shed frees memory when the process has exceeded its limit by excess bytes. It closes the connections with unfinished
@@ -54,14 +57,18 @@ func (s *Server) stopHeaviest(excess int64) (victims []*heavyClient) {
 	s.clientPort.pause.Lock()
 	defer s.clientPort.pause.Unlock()
 	clients := s.weighClients()
-	total := int64(clients.Total())
+	var total int64
+	for _, heavy := range clients {
+		total += heavy.weight
+	}
 	if total < excess {
 		return nil
 	}
-	for int64(clients.Total()) > min(total-excess, total/2) {
-		heavy, _ := clients.NewestOfLargest(fair.Client{})
-		clients.Remove(heavy.share)
+	sortForShedding(clients)
+	for freed := int64(0); freed < max(excess, total-total/2); {
+		heavy := clients[len(victims)]
 		victims = append(victims, heavy)
+		freed += heavy.weight
 		for _, c := range heavy.conns {
 			c.endLifetime()
 		}
@@ -69,16 +76,27 @@ func (s *Server) stopHeaviest(excess int64) (victims []*heavyClient) {
 	return victims
 }
 
+// sortForShedding orders clients so that each is the heaviest one of the user or host that has the most weight left.
+func sortForShedding(clients []*heavyClient) {
+	slices.SortStableFunc(clients, func(a, b *heavyClient) int { return cmp.Compare(a.weight, b.weight) })
+	byOwner := map[string]int64{}
+	for _, heavy := range clients {
+		byOwner[heavy.client.Owner()] += heavy.weight
+		heavy.rank = byOwner[heavy.client.Owner()]
+	}
+	slices.SortStableFunc(clients, func(a, b *heavyClient) int { return cmp.Compare(b.rank, a.rank) })
+}
+
 // weighClients groups the connections of the client port that are not idle by client. The clients of a client agent are
-// distinct.
-func (s *Server) weighClients() *fair.Shares[*heavyClient] {
+// distinct. It omits the users and hosts that hold little in total.
+func (s *Server) weighClients() (clients []*heavyClient) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	clients := new(fair.Shares[*heavyClient])
 	byClient := map[fair.Client]*heavyClient{}
+	byOwner := map[string]int64{}
 	for c := range s.clientPort.conns.All() {
-		weight := s.clientMemory.heldBy(c) + c.pendingBytes.Load()
-		if weight < minTrackedBytes {
+		weight := s.clientMemory.heldBy(c) + c.unreported.Load() + c.pendingBytes.Load()
+		if weight < requestBytes {
 			continue
 		}
 		client := c.client
@@ -86,14 +104,14 @@ func (s *Server) weighClients() *fair.Shares[*heavyClient] {
 		heavy := byClient[client]
 		if heavy == nil {
 			heavy = &heavyClient{client: client}
-			heavy.share = clients.Add(client, heavy, 0)
 			byClient[client] = heavy
+			clients = append(clients, heavy)
 		}
 		heavy.conns = append(heavy.conns, c)
 		heavy.weight += weight
-		clients.Update(heavy.share, int(heavy.weight))
+		byOwner[client.Owner()] += weight
 	}
-	return clients
+	return slices.DeleteFunc(clients, func(heavy *heavyClient) bool { return byOwner[heavy.client.Owner()] < minTrackedBytes })
 }
 
 // disconnect closes the connections of clients, and logs the first few of them.

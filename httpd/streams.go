@@ -1,74 +1,72 @@
 package httpd
 
 import (
-	"context"
-	"errors"
 	"sync"
 
 	"holdfast/internal/fair"
 	"holdfast/node"
 )
 
-// ErrStreamEvicted ends a long-running call in favor of a client that has fewer of them.
-var ErrStreamEvicted = errors.New("this node has reached its limit on streams, and this client has more than its share")
+// urgentStreamsDivisor is the inverse of the part of the limit on streams that is reserved for urgent calls.
+const urgentStreamsDivisor = 16
 
-// openStreams limits the long-running calls, such as watch streams. They are usually idle, so their number never causes a
-// connection to be closed. At the limit, a new call is rejected, unless it can replace one of a client that has more.
+// openStreams limits the long-running calls, such as watch streams. It only rejects new ones, and never ends a call or
+// closes a connection: the clients behind a proxy cannot be verified, so one of them could have another one evicted.
 type openStreams struct {
 	limit    int
 	memory   *clientMemory
 	pressure *pressure
 
-	mu       sync.Mutex
-	shares   fair.Shares[*stream]
-	rejected uint64 // including the evicted calls
+	mu sync.Mutex
+	// urgent is for the keepalives that common has rejected, so that watches cannot make leases expire.
+	common, urgent *fair.Pool
+	open, guests   int // the streams of all clients, and of fair.Guests
+	rejected       uint64
 }
 
-// stream is a long-running call.
-type stream struct {
-	conn   *CallConn
-	cancel context.CancelCauseFunc
-	share  *fair.Share[*stream] // guarded by openStreams.mu
+func newOpenStreams(limit int, memory *clientMemory, p *pressure) *openStreams {
+	urgent := limit / urgentStreamsDivisor
+	return &openStreams{limit: limit, memory: memory, pressure: p, common: fair.NewPool(limit - urgent), urgent: fair.NewPool(urgent)}
 }
 
-// add reports whether a client may open a stream. The stream must be removed in either case.
-func (o *openStreams) add(client fair.Client, s *stream) bool {
+// add counts a new stream, and returns the pool to pass to remove. It returns nil if the stream must be rejected.
+func (o *openStreams) add(client fair.Client, isUrgent bool) (pool *fair.Pool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.shares.Total() >= o.limit {
+	isGuest := client.User == fair.Guests
+	leavesRoomForUsers := !isGuest || o.guests < o.limit/4
+	switch {
+	case leavesRoomForUsers && o.common.TryAcquire(client, 1):
+		pool = o.common
+	case isUrgent && !isGuest && o.urgent.TryAcquire(client, 1):
+		pool = o.urgent
+	default:
 		o.rejected++
 		o.pressure.record(tooManyStreams)
-		victim, lead := o.shares.NewestOfLargest(client)
-		// With a lead of one, an eviction would only swap the positions of the two clients.
-		if lead <= 1 || client.User == fair.Guests {
-			return false
-		}
-		o.end(victim, ErrStreamEvicted)
+		return nil
 	}
-	s.share = o.shares.Add(client, s, 1)
-	s.conn.streams.Add(1)
-	o.memory.reserved.Add(StreamBytes)
-	return true
+	o.count(client, +1)
+	return pool
 }
 
-func (o *openStreams) remove(s *stream) {
+func (o *openStreams) remove(client fair.Client, pool *fair.Pool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.end(s, nil)
+	pool.Release(client, 1)
+	o.count(client, -1)
 }
 
-// end cancels a stream and frees its place. Until its call has returned, the connection counts it as unfinished. The caller
-// must hold o.mu.
-func (o *openStreams) end(s *stream, cause error) {
-	s.cancel(cause)
-	if o.shares.Remove(s.share) {
-		s.conn.streams.Add(-1)
-		o.memory.reserved.Add(-StreamBytes)
+// count changes the number of a client's streams. The caller must hold o.mu.
+func (o *openStreams) count(client fair.Client, change int) {
+	o.open += change
+	if client.User == fair.Guests {
+		o.guests += change
 	}
+	o.memory.reserved.Add(int64(change) * StreamBytes)
 }
 
 func (o *openStreams) load() node.Gauge {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return node.Gauge{Now: uint64(o.shares.Total()), Limit: uint64(o.limit), Rejected: o.rejected}
+	return node.Gauge{Now: uint64(o.open), Limit: uint64(o.limit), Rejected: o.rejected}
 }

@@ -58,20 +58,26 @@ func TestBurstsAreDelayedInsteadOfRejected(t *testing.T) {
 	})
 }
 
-// At the limit on streams, a client's new streams are rejected unless another client has more, which then loses its newest
-// ones. No connection is closed, and idle streams count as no backlog.
-func TestStreamLimitClosesNoConnection(t *testing.T) {
+// A client cannot take all streams, and loses none to other clients. Its keepalives are accepted beyond its share. No
+// connection is closed, and idle streams count as no backlog.
+func TestStreamLimitRejectsOnlyNewStreams(t *testing.T) {
 	for name, newcomer := range map[string]struct{ host, origin string }{
 		"another address":           {host: "other"},
 		"another client of a proxy": {host: "proxy", origin: "second"},
 	} {
 		bubble.Test(t, func(t *testing.T) {
-			const limit = 20
+			const limit = 34
 			m := startMember(t, httpd.Limits{MaxStreams: limit})
 			openAll := func(host, origin string) (streams []pb.Watch_WatchClient) {
 				c := m.connect(host)
 				cluster := httpd.FormatIdentity(m.node.Member().Identity())
 				ctx := metadata.AppendToOutgoingContext(t.Context(), MetadataCluster, cluster, MetadataClient, origin)
+				defer func() {
+					renewals, err := c.LeaseKeepAlive(ctx)
+					require.NoError(t, err)
+					require.NoError(t, renewals.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
+					next(t, renewals)
+				}()
 				for len(streams) <= limit {
 					stream, err := c.Watch(ctx)
 					require.NoError(t, err)
@@ -79,7 +85,7 @@ func TestStreamLimitClosesNoConnection(t *testing.T) {
 					for range 5 {
 						_ = stream.Send(&pb.WatchRequest{RequestUnion: create}) // Recv reports a rejection
 						if err := errorOf(stream.Recv()); err != nil {
-							require.ErrorIs(t, err, rpctypes.ErrGRPCRequestTooManyRequests, name)
+							require.Equal(t, codes.Unavailable, status.Code(err), name)
 							return streams
 						}
 					}
@@ -88,22 +94,70 @@ func TestStreamLimitClosesNoConnection(t *testing.T) {
 				return streams
 			}
 			first := openAll("proxy", "first")
-			require.Len(t, first, limit, name)
-			require.Len(t, openAll(newcomer.host, newcomer.origin), limit/2, name)
+			require.Len(t, first, 28, name)
+			require.Len(t, openAll(newcomer.host, newcomer.origin), 2, name)
 			synctest.Wait()
 			assert.Zero(t, m.server.Stats().ClientMemory.Now, name)
 			assert.False(t, m.server.Shed(1, nil), name)
 			assert.Len(t, m.server.Warnings(), 1, name)
 
 			m.put(string(make([]byte, 1000)), nil)
-			for _, stream := range first[:limit/2] {
+			for _, stream := range first {
 				assert.Len(t, next(t, stream).Events, 1, name)
-			}
-			for _, stream := range first[limit/2:] {
-				assert.Equal(t, codes.Unavailable, status.Code(errorOf(stream.Recv())), name)
 			}
 		})
 	}
+}
+
+// An idle stream cannot keep metadata or further messages in memory without being counted.
+func TestIdleStreamsHideNoMemory(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		raw := m.connectRaw()
+		go raw.discard()
+		raw.call(healthpb.Health_Watch_FullMethodName, 0, make([]byte, 1000)) // further empty messages
+		m.await(func(s httpd.Stats) bool {
+			return count(s, healthpb.Health_Watch_FullMethodName, "InvalidArgument") == 1
+		})
+
+		const streams, padding = 20, 15 << 10
+		ctx := metadata.AppendToOutgoingContext(t.Context(), "padding", strings.Repeat("p", padding))
+		for range streams {
+			stream, err := healthpb.NewHealthClient(m.conn).Watch(ctx, new(healthpb.HealthCheckRequest))
+			require.NoError(t, err)
+			next(t, stream)
+		}
+		assert.Greater(t, m.server.Stats().ClientMemory.Now, uint64(streams*padding/3))
+	})
+}
+
+// A gateway call whose response is not read no longer counts as executing.
+func TestUnreadGatewayResponseDoesNotBlockLargeRequests(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{MaxExecutingMemory: 4 << 20})
+		m.put("a", make([]byte, 1<<20))
+		body := `{"key":"YQ=="` + strings.Repeat(" ", 1<<20) + "}"
+		_, err := fmt.Fprintf(m.dial("attacker"), "POST /v3/kv/range HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+		require.NoError(t, err)
+		synctest.Wait()
+		m.put("b", make([]byte, 1<<20))
+		assert.Zero(t, count(m.server.Stats(), pb.KV_Range_FullMethodName, "OK"), "the call still waits for its client")
+	})
+}
+
+// Shed sees the calls of a client even if each connection has only a few.
+func TestShedAddsUpFewCallsPerConnection(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		for range 5 {
+			c := m.connectRaw()
+			go c.discard()
+			c.call(pb.KV_Put_FullMethodName, 10, nil)
+		}
+		synctest.Wait()
+		require.True(t, m.server.Shed(1, func() {}))
+		assert.EqualValues(t, 5, m.server.Stats().Shed)
+	})
 }
 
 // Lists that wait for their client to read earlier responses do not use up the share of its address, which may be a proxy.

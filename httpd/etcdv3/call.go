@@ -15,6 +15,7 @@ import (
 	"holdfast/node/load"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -42,6 +43,8 @@ type call struct {
 	needsLeader bool
 	// cluster is the cluster for which a client agent has proxied the call, or "".
 	cluster string
+	// metadataBytes is the memory of a gRPC call's metadata. The headers of a gateway call are part of its connection.
+	metadataBytes int
 
 	member *node.Member // nil on a client agent
 	keys   *node.V3
@@ -51,6 +54,11 @@ type call struct {
 	key   string     // the key that responses and errors are attributed to
 	usage load.Usage // the load of a short call so far
 }
+
+// errStreamRejected replaces node.ErrBusy in a long-running call. After any other status than Unavailable, clients abandon
+// their watches instead of trying again.
+var errStreamRejected = status.Error(codes.Unavailable,
+	"this node has too many streams or requests; try again later, or use another member")
 
 // unimplemented returns a method that fails with Unimplemented. All unknown methods share one set of metrics.
 func unimplemented(name string) *Method {
@@ -82,8 +90,7 @@ func (c *call) readMetadata(get func(key string) string) {
 func (c *call) run() (err error) {
 	began := time.Now()
 	c.member = c.server.node.Member()
-	c.grant, err = c.conn.Admit(c.ctx, &c.caller, c.method.describe())
-	c.ctx = c.grant.Context()
+	c.grant, err = c.conn.Admit(c.ctx, &c.caller, c.method.describe(c.metadataBytes))
 	defer func() { err = c.finish(err, recover(), began) }()
 	if err != nil {
 		return err
@@ -100,10 +107,10 @@ func (c *call) finish(err error, recovered any, began time.Time) error {
 	case err == nil:
 	case httpd.IsDenial(err) || errors.Is(err, auth.ErrWrong):
 		c.audit(err)
-	case errors.Is(context.Cause(c.ctx), httpd.ErrStreamEvicted):
-		err = status.Error(codes.Unavailable, httpd.ErrStreamEvicted.Error())
 	case errors.Is(err, node.ErrBusy) && c.conn.Context().Err() != nil:
 		err = context.Canceled // a closed connection has no share, but that is not a sign of overload
+	case errors.Is(err, node.ErrBusy) && c.method.shape != single:
+		err = errStreamRejected
 	}
 	err = c.statusOf(err)
 	outcome := httpd.Outcome{Code: status.Code(err), Key: c.key, Panic: recovered}
@@ -192,7 +199,25 @@ func receive[R any, P request[R]](c *call) (P, error) {
 		return nil, err
 	}
 	c.countRequest(firstKey(r), in.data.Len())
+	if c.method.shape == blocking || c.method.shape == serverStream {
+		return r, c.awaitHalfClose()
+	}
 	return r, nil
+}
+
+// awaitHalfClose waits until a gRPC client has ended its side of a call that has a single request. gRPC would otherwise
+// buffer further messages for as long as the call runs, and a few of them cannot be told from messages that were read.
+func (c *call) awaitHalfClose() error {
+	if _, isGRPC := c.stream.(grpc.ServerStream); !isGRPC {
+		return nil
+	}
+	var surplus incoming
+	defer surplus.free()
+	err := c.stream.RecvMsg(&surplus)
+	if err == io.EOF { // gRPC never wraps it
+		return nil
+	}
+	return cmp.Or(err, status.Error(codes.InvalidArgument, "the method accepts only one request message"))
 }
 
 // unary adapts the handler of a method with a single request.

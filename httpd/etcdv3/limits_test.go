@@ -99,8 +99,17 @@ func TestMemoryLimitClosesOnlyOffendingClient(t *testing.T) {
 		}{
 			"open calls":          {200, func(c *rawClient) { c.call(pb.KV_Put_FullMethodName, 10, nil) }},
 			"incomplete requests": {40, func(c *rawClient) { c.call(pb.Watch_Watch_FullMethodName, 1<<20, make([]byte, 60<<10)) }},
-			"data after the request": {40, func(c *rawClient) {
-				c.call(healthpb.Health_Watch_FullMethodName, 0, make([]byte, 60<<10)) // further empty messages
+			"data after the request": {1, func(c *rawClient) {
+				_ = c.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize}) // the responses keep the streams open
+				for range 50 {
+					c.call(healthpb.Health_Check_FullMethodName, 0, nil)
+				}
+				synctest.Wait()
+				for id := uint32(1); id < c.stream; id += 2 {
+					for range 4 {
+						_ = c.WriteData(id, false, make([]byte, 15<<10)) // further empty messages
+					}
+				}
 			}},
 			"tiny frames": {1, func(c *rawClient) {
 				c.call(pb.KV_Put_FullMethodName, 1<<20, nil)

@@ -47,13 +47,14 @@ type Method struct {
 }
 
 // describe returns what admission needs to know about a call of the method.
-func (m *Method) describe() httpd.Call {
+func (m *Method) describe(metadataBytes int) httpd.Call {
 	return httpd.Call{
 		GRPCMethod:      httpd.GRPCMethod{Name: m.Name, Type: m.shape.grpcType()},
 		LongRunning:     m.shape != single,
 		StreamsRequests: m.shape == bidiStream,
 		Write:           m.write,
 		Urgent:          m.urgent,
+		MetadataBytes:   metadataBytes,
 	}
 }
 

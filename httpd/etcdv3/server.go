@@ -12,9 +12,11 @@ import (
 	"holdfast/node"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
 )
 
@@ -102,7 +104,7 @@ func (s *server) newGRPCServer(limits httpd.Limits) httpd.GRPCServer {
 	return grpc.NewServer(
 		grpc.UnknownServiceHandler(s.serveGRPC),
 		grpc.ReadBufferSize(readBufferBytes),
-		grpc.InTapHandle(keepHeader),
+		grpc.InTapHandle(acceptCall),
 		grpc.ForceServerCodecV2(codec{}),
 		grpc.NumStreamWorkers(workers),
 		grpc.MaxRecvMsgSize(s.limits.RequestBytes+messageSlackBytes),
@@ -126,9 +128,29 @@ func (s *server) newGRPCServer(limits httpd.Limits) httpd.GRPCServer {
 // headerKey is the context key of a call's metadata.MD, whose keys are in lowercase.
 type headerKey struct{}
 
-// keepHeader adds a call's metadata to its context, because the accessors of package metadata copy or search all of it.
-func keepHeader(ctx context.Context, info *tap.Info) (context.Context, error) {
+var errConnClosed = status.Error(codes.Unavailable, "the connection is closed")
+
+// acceptCall runs before gRPC starts a goroutine for a call. One read can deliver hundreds of calls, which gRPC would start
+// even after their connection has been closed to free memory.
+//
+// It adds the call's metadata to its context, because the accessors of package metadata copy or search all of it.
+func acceptCall(ctx context.Context, info *tap.Info) (context.Context, error) {
+	from, _ := peer.FromContext(ctx)
+	if httpd.CallConnAt(from.LocalAddr).Context().Err() != nil {
+		return ctx, errConnClosed
+	}
 	return context.WithValue(ctx, headerKey{}, info.Header), nil
+}
+
+// metadataBytes estimates the memory of a call's metadata.
+func metadataBytes(header metadata.MD) (bytes int) {
+	const fieldBytes = 96 // a map entry and a slice
+	for key, values := range header {
+		for _, value := range values {
+			bytes += fieldBytes + len(key) + len(value)
+		}
+	}
+	return bytes
 }
 
 // serveGRPC serves every call that arrives over HTTP/2.
@@ -142,6 +164,7 @@ func (s *server) serveGRPC(_ any, stream grpc.ServerStream) error {
 	}
 	c.caller = c.conn.Caller()
 	header := ctx.Value(headerKey{}).(metadata.MD)
+	c.metadataBytes = metadataBytes(header)
 	c.readMetadata(func(key string) string {
 		if values := header[key]; len(values) > 0 {
 			return values[0]

@@ -65,10 +65,13 @@ func For(m Machine) Limits {
 	l.Buffers = 2 * part
 	l.Watches = 1 * part
 	l.Executing = 1 * part
-	connections := 5 * part
-	streams := 3 * part
-	bodies := 1 * part // unfinished requests and unread responses, which also use what connections and streams leave
-	l.Clients = connections + streams + bodies
+	l.Clients = 9 * part
+
+	// Unfinished requests and unread responses get one of the clients' parts, or more if a request needs that. They also use
+	// what connections and streams leave.
+	bodies := min(max(part, httpd.MinBodyMemory(httpd.DefaultMaxBodyBytes)), l.Clients/2)
+	connections := (l.Clients - bodies) * 5 / 8
+	streams := (l.Clients - bodies) * 3 / 8
 	l.Streams = int(max(streams/httpd.StreamBytes, 1))
 
 	// The disk has 40 parts. A snapshot of a full store and its histories takes 5 of them.

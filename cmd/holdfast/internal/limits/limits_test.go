@@ -69,8 +69,8 @@ func TestDiskHoldsLogAndTwoBackups(t *testing.T) {
 
 func TestClientLimitsFollowMemory(t *testing.T) {
 	for _, row := range []struct{ mib, conns, streams int }{
-		{mib: 128, conns: 480, streams: 576},
-		{mib: 256, conns: 1040, streams: 1248},
+		{mib: 128, conns: 380, streams: 456},
+		{mib: 256, conns: 1010, streams: 1212},
 		{mib: 4096, conns: 17_840, streams: 21_408},
 		{mib: 65_536, conns: 286_640, streams: 343_968},
 	} {

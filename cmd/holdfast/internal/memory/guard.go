@@ -15,6 +15,10 @@ const (
 	// minGuardInterval and maxGuardInterval limit the time between two checks.
 	minGuardInterval = 10 * time.Millisecond
 	maxGuardInterval = time.Second
+	// retryTime and retryGrowthDivisor determine when Guard tries again after shedding would not have helped: after that time,
+	// or once the memory has grown by that fraction of Guard.Critical, which is much less than what remains above it.
+	retryTime          = time.Second
+	retryGrowthDivisor = 128
 	// minExcessTime is how long the memory must stay too high for a warning, and warningTime is how long the warning lasts.
 	minExcessTime = 3 * time.Second
 	warningTime   = time.Minute
@@ -41,6 +45,7 @@ func (g *Guard) run(ctx context.Context, measure func() uint64, shed func(excess
 	defer timer.Stop()
 	threshold := g.Critical
 	lastResolved := time.Now()
+	var retryAt time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -51,10 +56,12 @@ func (g *Guard) run(ctx context.Context, measure func() uint64, shed func(excess
 		switch {
 		case used <= g.Critical:
 			threshold = g.Critical
-		case used > threshold && !shed(used-g.Critical, collect):
-			// The excess is the store's data, or something else that clients do not hold. Only substantial growth
-			// from here on can be their fault.
-			threshold = used + max(used-g.Critical, g.Critical/32)
+		case used <= threshold && time.Now().Before(retryAt):
+		case shed(used-g.Critical, collect):
+			threshold = g.Critical
+		default: // the excess is the store's data, or something else that clients do not hold
+			threshold = used + g.Critical/retryGrowthDivisor
+			retryAt = time.Now().Add(retryTime)
 		}
 		if threshold == g.Critical {
 			lastResolved = time.Now()

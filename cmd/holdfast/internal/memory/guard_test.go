@@ -31,7 +31,7 @@ func TestGuardShedsAboveCriticalMemory(t *testing.T) {
 	assert.Less(t, newMeter().residentBytes(), critical)
 }
 
-// Memory that clients do not hold causes a warning, and no further attempt unless it grows substantially.
+// Memory that clients do not hold causes a warning, and a further attempt only after a pause or growth.
 func TestGuardWarnsIfSheddingWouldNotHelp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var used, attempts atomic.Uint64
@@ -45,11 +45,11 @@ func TestGuardWarnsIfSheddingWouldNotHelp(t *testing.T) {
 			duration      time.Duration
 			warnings      int
 		}{
-			{mib: 120, duration: time.Second, attempts: 1},
-			{mib: 135, duration: time.Minute, attempts: 1, warnings: 1},
-			{mib: 150, duration: time.Second, attempts: 2, warnings: 1},
-			{mib: 90, duration: 2 * warningTime, attempts: 2},
-			{mib: 101, duration: time.Second, attempts: 3},
+			{mib: 120, duration: retryTime / 2, attempts: 1},
+			{mib: 121, duration: retryTime / 2, attempts: 2},
+			{mib: 122, duration: 4*retryTime + retryTime/2, attempts: 7, warnings: 1},
+			{mib: 90, duration: 2 * warningTime, attempts: 7},
+			{mib: 101, duration: retryTime / 2, attempts: 8},
 		} {
 			used.Store(step.mib << 20)
 			time.Sleep(step.duration)
