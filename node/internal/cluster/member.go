@@ -183,6 +183,7 @@ func (m *Member) finishOpen(id datadir.Identity, restart bool) error {
 func (m *Member) replicaConfig(id datadir.Identity, peerAddr string) replica.Config {
 	config := m.cfg.Replica
 	config.Name = m.cfg.Name
+	config.CapacityBytes = uint64(m.cfg.CapacityBytes)
 	config.Network = m.cfg.Network
 	config.Log = m.cfg.Log.Module("replica")
 	config.Dir = datadir.RaftPath(m.cfg.DataDir)

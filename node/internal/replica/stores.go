@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -16,6 +17,7 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/wal"
 
+	"github.com/dustin/go-humanize"
 	"github.com/hashicorp/raft"
 )
 
@@ -59,6 +61,11 @@ func openStores(cfg *Config, s *state, options wal.Options) (_ *stores, err erro
 		return nil, errors.Join(err, st.log.Close())
 	}
 	st.snapshots.LogTo(options.Logf)
+	// A member that runs out of memory while it loads the snapshot cannot report that through the cluster.
+	if size := slices.Max(append(st.snapshots.DiskBytes(), 0)); cfg.CapacityBytes != 0 && size > 2*cfg.CapacityBytes {
+		cfg.Log.Warnf("this member may be too small: it has a snapshot of %s, but a capacity of %s; if it runs out of memory, give it more",
+			humanize.IBytes(size), humanize.IBytes(cfg.CapacityBytes))
+	}
 	if err = st.reconcile(); err == nil {
 		err = st.findEnd(stablePath)
 	}

@@ -61,11 +61,11 @@ func For(m Machine) Limits {
 	part := l.Heap / 32
 	l.Capacity = 8 * part // keys, and the v3 history in the space that they leave
 	_ = 2 * part          // the kernel's reserves for the v2 and v3 histories, each an eighth of the quota
-	_ = 9 * part          // garbage, or a second copy of the above during a restore or the installation of a snapshot
+	_ = 8 * part          // garbage, or a second copy of the keys during a restore or the installation of a snapshot
 	l.Buffers = 2 * part
 	l.Watches = 1 * part
 	l.Executing = 1 * part
-	l.Clients = 9 * part
+	l.Clients = 10 * part
 
 	// Unfinished requests and unread responses get one of the clients' parts, or more if a request needs that. They also use
 	// what connections and streams leave.

@@ -69,10 +69,10 @@ func TestDiskHoldsLogAndTwoBackups(t *testing.T) {
 
 func TestClientLimitsFollowMemory(t *testing.T) {
 	for _, row := range []struct{ mib, conns, streams int }{
-		{mib: 128, conns: 380, streams: 456},
-		{mib: 256, conns: 1010, streams: 1212},
-		{mib: 4096, conns: 17_840, streams: 21_408},
-		{mib: 65_536, conns: 286_640, streams: 343_968},
+		{mib: 128, conns: 440, streams: 528},
+		{mib: 256, conns: 1140, streams: 1368},
+		{mib: 4096, conns: 20_070, streams: 24_084},
+		{mib: 65_536, conns: 322_470, streams: 386_964},
 	} {
 		got := For(Machine{Files: unknown, Memory: uint64(row.mib) << 20, Heap: unknown, Disk: unknown})
 		assert.Equal(t, row.conns, got.ClientConns, row.mib)
