@@ -63,7 +63,7 @@ func openStores(cfg *Config, s *state, options wal.Options) (_ *stores, err erro
 	st.snapshots.LogTo(options.Logf)
 	// A member that runs out of memory while it loads the snapshot cannot report that through the cluster.
 	if size := slices.Max(append(st.snapshots.DiskBytes(), 0)); cfg.CapacityBytes != 0 && size > 2*cfg.CapacityBytes {
-		cfg.Log.Warnf("this member may be too small: it has a snapshot of %s, but a capacity of %s; if it runs out of memory, give it more",
+		cfg.Log.Warnf("this member may be too small: it has a snapshot of %s, but a capacity of %s; if it runs out of memory, increase its memory limit",
 			humanize.IBytes(size), humanize.IBytes(cfg.CapacityBytes))
 	}
 	if err = st.reconcile(); err == nil {
