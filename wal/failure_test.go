@@ -62,26 +62,21 @@ func openFaulty(t *testing.T, dir string, change ...func(*Options)) (*Log, *faul
 
 var errIO = errors.New("input/output error")
 
-// raft panics if it cannot read the log, so the process must be able to exit first.
-func TestFailureIsNotReturnedBeforeFatal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		exited := make(chan struct{})
-		l, a := openFaulty(t, filepath.Join(t.TempDir(), "log"), func(o *Options) { o.Fatal = func(error) { <-exited } })
-		store(t, l, entries(1, 1, 1)...)
-		a.failSync.Store(&errIO)
-		require.NoError(t, l.Append(entries(2, 2, 1)))
-		synctest.Wait()
-
-		read := make(chan error, 1)
-		go func() { read <- l.check() }()
-		synctest.Wait()
-		require.Empty(t, read)
-		close(exited)
-		require.ErrorIs(t, <-read, ErrFailed)
-	})
+// raft applies an entry that other members have committed, and panics if it cannot read it.
+func TestAppendedEntriesStayReadableAfterFailedSync(t *testing.T) {
+	l, a := openFaulty(t, filepath.Join(t.TempDir(), "log"), func(*Options) {})
+	store(t, l, entries(1, 1, 1)...)
+	a.failSync.Store(&errIO)
+	require.NoError(t, l.Append(entries(2, 2, 1)))
+	require.ErrorIs(t, l.WaitSynced(2), ErrFailed)
+	for index := uint64(1); index <= 2; index++ {
+		var entry raft.Log
+		require.NoError(t, l.GetLog(index, &entry))
+		require.Equal(t, index, entry.Index)
+	}
 }
 
-// After any failed write all calls fail, Fatal was called once, and the next process still finds
+// After any failed write all calls but GetLog fail, Fatal was called once, and the next process still finds
 // what was stored before.
 func TestFailedWriteIsFatal(t *testing.T) {
 	for name, fail := range map[string]func(*testing.T, *Log, *faultyAppender) error{
@@ -165,7 +160,7 @@ func requireFailed(t *testing.T, l *Log) {
 	_, err1 := l.FirstIndex()
 	_, err2 := l.LastIndex()
 	for _, err := range []error{
-		err1, err2, l.GetLog(1, new(raft.Log)), l.StoreLogs(entries(31, 31, 1)), l.StoreLogs(nil), l.DeleteRange(1, 2),
+		err1, err2, l.StoreLogs(entries(31, 31, 1)), l.StoreLogs(nil), l.DeleteRange(1, 2),
 		l.Reset(1), l.Append(entries(31, 31, 1)),
 	} {
 		require.ErrorIs(t, err, ErrFailed)

@@ -29,8 +29,8 @@ type Options struct {
 	// can be changed for an existing log.
 	SegmentBytes int
 	// Fatal, if not nil, is called once, when a write first fails. It should exit the process, because a member without
-	// a usable log would keep responding to heartbeats. It is called with the log locked, so it must not use the log.
-	// If the process keeps running, all later calls return the error.
+	// a usable log would keep responding to heartbeats. It is called with the log locked, so it must not close the log.
+	// If the process keeps running, all later calls except GetLog return the error.
 	Fatal func(error)
 	// CacheBytes limits the cache of decoded entries; 0 means DefaultCacheBytes.
 	CacheBytes int
@@ -329,7 +329,6 @@ func (l *Log) IsMonotonic() bool { return true }
 // check returns an error if a write has failed or the log is closed.
 func (l *Log) check() error {
 	if p := l.failure.Load(); p != nil {
-		<-l.failed // raft panics on some errors, so Options.Fatal must have its chance to exit first
 		return *p
 	}
 	if l.closed.Load() {

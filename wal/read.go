@@ -94,10 +94,12 @@ func find(segments []*segment, index uint64) (*segment, int) {
 
 // GetLog reads an entry into out, or returns raft.ErrLogNotFound. It is safe to call during writes and truncations. The
 // entry's slices are shared, and must not be modified.
+//
+// It keeps working after a failed write, because raft panics if it cannot read an entry that [Log.Append] has accepted.
 func (l *Log) GetLog(index uint64, out *raft.Log) error {
 	for {
-		if err := l.check(); err != nil {
-			return err
+		if l.closed.Load() {
+			return ErrClosed
 		}
 		if queued := l.queue.get(index); queued != nil {
 			*out = normalized(queued)

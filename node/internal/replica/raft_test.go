@@ -303,12 +303,13 @@ func TestSnapshotInstallReplacesConfiguration(t *testing.T) {
 		lead := c.leader()
 		leader, behind, removed := c.live[lead], c.live[(lead+1)%4], c.peers[(lead+2)%4].ID
 		c.isolate((lead + 1) % 4)
-		time.Sleep(time.Second) // let requests in flight time out
+		time.Sleep(10 * time.Second) // the link must fail, or it would buffer the next entries
 		c.propose(leader, &kernel.RemoveMember{ID: removed})
 		require.NoError(t, leader.AwaitRemoval(t.Context(), removed))
 		last := c.put(leader, "/k", "v")
 		leader.currentRaft().reconfigure(func(c *raft.Config) { c.TrailingLogs = 0 })
 		require.NoError(t, leader.currentRaft().Snapshot().Error())
+		time.Sleep(10 * time.Second) // a request that waits for a new link with these entries must time out
 		c.memory.HealAll()
 		c.eventually("installed", func() bool { return behind.counters.snapshotsInstalled.Load() > 0 })
 
