@@ -68,6 +68,10 @@ func (l raftLogger) Error(text string, args ...any) {
 		l.Debug(text, args...) // a leader sends a snapshot instead
 		return
 	}
+	if text == "peer has newer term, stopping replication" {
+		l.Debug(text, args...) // a leadership transfer ends in this way if a response arrives before the vote request
+		return
+	}
 	if addr, found := unreachablePeer(text, args); found {
 		l.log.InfoRecurring(unreachableText(addr), cause)
 		return

@@ -145,8 +145,8 @@ func (s *service) logUsage(m *node.Member) {
 		s.quota = u.Quota
 		view := m.Applied()
 		source := "as set by --" + kernel.SettingQuota
-		if limiting, ok := view.QuotaLimitedBy(); ok {
-			source = fmt.Sprintf("which is what member %q can hold", limiting.Name)
+		if _, limited := view.QuotaLimitedBy(); limited {
+			source = "which is what the smallest member can hold"
 		} else if view.Settings.QuotaOverride != 0 {
 			source = `as set by "holdfast quota set"`
 		}
