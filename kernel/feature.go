@@ -24,12 +24,15 @@ type Lineage [16]byte
 func (l Lineage) String() string { return hex.EncodeToString(l[:]) }
 
 // RaiseFeatureLevel raises the cluster's feature level; it never lowers it. The first such command also sets the
-// lineage.
+// lineage. In a cluster that starts from [State.Restored], it skips the indices and revisions that the snapshot's cluster
+// may have issued.
 type RaiseFeatureLevel struct {
 	// Level ranges from 1 to BuildFeatureLevel. A higher level results in ErrNewerVersion.
 	Level int
 	// Lineage must not be zero.
 	Lineage Lineage
+	// SavedAt is the wall time of the restored snapshot in Unix microseconds, or 0 if it is unknown or there is none.
+	SavedAt int64
 }
 
 func (*RaiseFeatureLevel) opcode() opcode { return opRaiseFeatureLevel }
@@ -40,10 +43,15 @@ func (f *RaiseFeatureLevel) fields(c *codec) {
 		c.check(newerFeatureLevel(uint64(f.Level)))
 	}
 	c.array(f.Lineage[:])
+	number(c, &f.SavedAt)
 	c.require(f.Level > 0 && f.Lineage != Lineage{}, "no feature level or no lineage")
 }
 
 func (f *RaiseFeatureLevel) apply(s *State) Result {
+	// Any other cluster adds its members after this command.
+	if restored := s.level == 0 && len(s.cluster.members) > 0; restored {
+		s.skipIssuedIndices(f.SavedAt, s.UnixMicro())
+	}
 	s.level = max(s.level, f.Level)
 	s.lineage = cmp.Or(s.lineage, f.Lineage)
 	return Result{}

@@ -43,15 +43,16 @@ func ImportOf(s *State) Import {
 	return data
 }
 
-// Replace builds a state from the imported keys and leases and s's secrets, settings and cluster time. Restoring its
-// snapshot imports them into s's cluster. The result has no lineage, so the restore continues at the [SuccessorIndex].
-// The error describes the first item that is invalid or exceeds a limit.
+// Replace builds a state from the imported keys and leases and s's secrets, settings, cluster labels and cluster time.
+// Restoring its snapshot imports them into s's cluster. The result has no lineage, so the restore continues at the
+// [SuccessorIndex]. The error describes the first item that is invalid or exceeds a limit.
 func (data *Import) Replace(s *State) (*State, error) {
 	out := New()
 	out.appliedIndex = s.appliedIndex
 	out.clock = s.clock
 	out.settings = s.settings
 	out.secrets = s.secrets
+	out.cluster.labels = slices.DeleteFunc(slices.Clone(s.cluster.labels), func(l Label) bool { return l.Member != 0 })
 	out.index = data.Index
 	out.clearHistory()
 

@@ -1,6 +1,13 @@
 package kernel
 
-import "holdfast/kernel/tree"
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+)
 
 // Indices and revisions stay below 10^14, because some JSON libraries write numbers with only 14 significant digits.
 // Lua's cjson, which APISIX uses, is one of them.
@@ -64,11 +71,58 @@ func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now
 	s.lineage = lineage
 	s.staging = nil
 
-	// Skip the indices and revisions that the lost members may have issued.
-	s.index = SuccessorIndex(s.index, s.clock.unixMicro(), now)
+	s.skipIssuedIndices(s.UnixMicro(), now)
+	s.Skip(index)
+}
+
+// skipIssuedIndices moves the store index and the v3 revision to their [SuccessorIndex], and clears both histories.
+func (s *State) skipIssuedIndices(savedAt, now int64) {
+	s.index = SuccessorIndex(s.index, savedAt, now)
 	s.clearHistory()
-	revision := SuccessorIndex(tree.Index(s.v3.Keys.Revision()), s.clock.unixMicro(), now)
+	revision := SuccessorIndex(tree.Index(s.v3.Keys.Revision()), savedAt, now)
 	s.v3.Keys.ResetHistory(int64(revision))
 	s.v3.ResetUnixMilli = now / 1000
-	s.Skip(index)
+}
+
+// UnixMicro returns the wall time of the last entry in Unix microseconds, or 0 before the first one.
+func (s *State) UnixMicro() int64 { return max(s.clock.unixMicro(), 0) }
+
+// RestoredIndex is the log index of the result of [State.Restored]. The log of a new cluster has no command up to that
+// index either: only the initial configuration, and the empty entry of the first leader.
+const RestoredIndex LogIndex = 2
+
+// Restored returns the initial state of a new cluster with the given members and the contents of s: the keys, secrets,
+// users and roles, the cluster's labels, and a quota set with [SetQuota]. As in etcd, each lease starts again with its
+// whole TTL.
+//
+// The result depends on nothing else, so members that restore the same contents separately get identical states. It has no
+// lineage yet; see [RaiseFeatureLevel].
+func (s *State) Restored(members []Member) (*State, error) {
+	base := New()
+	base.Skip(RestoredIndex)
+	base.secrets = s.secrets
+	base.cluster.labels = s.cluster.labels
+	base.settings.QuotaOverride = s.settings.QuotaOverride
+	base.settings.QuotaBytes = s.settings.QuotaOverride
+
+	data := ImportOf(s)
+	for i, l := range data.Leases {
+		data.Leases[i].Deadline = min(l.TTL, clustertime.MaxTTLSeconds) * int64(clustertime.Second)
+	}
+	initial, err := data.Replace(base)
+	if err != nil {
+		return nil, err
+	}
+
+	byID := func(a, b Member) int { return cmp.Compare(a.ID, b.ID) }
+	for _, m := range slices.SortedFunc(slices.Values(members), byID) {
+		// Encoding the member as a command checks every field.
+		if _, err := AppendCommand(nil, &AddMember{Member: m}); err != nil {
+			return nil, fmt.Errorf("member %q: %w", m.Name, err)
+		}
+		if err := initial.cluster.add(m); err != nil {
+			return nil, fmt.Errorf("member %q: %w", m.Name, err)
+		}
+	}
+	return initial, nil
 }

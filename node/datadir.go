@@ -17,10 +17,12 @@ var (
 	ErrNotDataDirectory = datadir.ErrNotDataDirectory
 	// ErrInUse means that another process has locked the data directory.
 	ErrInUse = datadir.ErrInUse
-	// ErrDamaged means that raft/id is unreadable, or that either raft/id or the log is missing.
+	// ErrDamaged means that member/id is unreadable, or that either member/id or the log is missing.
 	ErrDamaged = datadir.ErrDamaged
-	// ErrHasData is returned by [RestoreDataDir] for a data directory that a node has already used.
+	// ErrHasData is returned by a [RestoredMember] for a data directory that a node has already used.
 	ErrHasData = datadir.ErrHasData
+	// ErrRestoreMismatch means that a member was restored for other members than its flags describe.
+	ErrRestoreMismatch = cluster.ErrRestoreMismatch
 	// ErrNoData means that the directory contains no cluster data.
 	ErrNoData = cluster.ErrNoData
 	// ErrRecovering means that a recovery of the data directory was interrupted.
@@ -38,7 +40,7 @@ const TLSDir = datadir.TLSDir
 // has locked the directory, which is not an error.
 func CheckDataDir(dir string) (inUse bool, err error) { return datadir.Check(dir) }
 
-// HasMember reports whether dir contains the data of a member that has run before.
+// HasMember reports whether dir contains the data of a member that has run before or was restored.
 func HasMember(dir string) bool { return datadir.HasMember(dir) }
 
 // OwnerFile returns the path of the file in dir with which an operator proves access to it. See package node/auth.
@@ -57,12 +59,11 @@ func ReadDataDir(dir string) (*kernel.State, error) {
 	return stopped.State, stopped.Close()
 }
 
-// RestoreDataDir creates a single-member cluster from state in the data directory dir, and modifies state. The cluster
-// gets new IDs and keeps all data except the member list.
-//
-// Rather than overwrite data, it returns an error that wraps ErrHasData, ErrInUse or ErrNotDataDirectory. If it is
-// interrupted, it leaves no member in dir and is safe to retry.
-func RestoreDataDir(dir string, state *kernel.State) error { return cluster.Restore(dir, state) }
+// RestoredMember describes one member of a cluster that starts from a snapshot. Its Create method creates that member.
+type RestoredMember = cluster.RestoredMember
+
+// HasEtcdData reports whether dir contains the data of an etcd member, or a snapshot that etcdutl has restored.
+func HasEtcdData(dir string) bool { return datadir.HasEtcdData(dir) }
 
 // Recovery creates a single-member cluster from the data directory of a stopped member, after the cluster has
 // permanently lost its quorum. Nothing is changed until its Run method is called.

@@ -9,7 +9,7 @@
 // permissions, so an API must call [Node.Authorize] first. After an operation that changes the store, [OutcomeOf]
 // reports whether it was applied, was rejected without any effect, or may still be applied.
 //
-// [CheckDataDir], [OpenRecovery] and [RestoreDataDir] work on the data directory of a node that is not running.
+// [CheckDataDir], [OpenRecovery] and [RestoredMember] work on the data directory of a node that is not running.
 //
 // Raft and cluster membership are implemented in internal. A subpackage is public if its types appear in this package's
 // API, or if programs use it directly.

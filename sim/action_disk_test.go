@@ -17,7 +17,7 @@ import (
 
 // After a failed segment write or sync, a process can still read its log and write other files.
 func TestLogFailureIsFatal(t *testing.T) {
-	const segment, other = "m1.data/raft/log/00000000000000000001", "m1.data/raft/snapshots/1"
+	const segment, other = "m1.data/member/log/00000000000000000001", "m1.data/member/snapshots/1"
 	type call struct {
 		op    disk.Op
 		file  string
@@ -87,5 +87,5 @@ func TestNoDiskErrorsDuringRuntimeStartup(t *testing.T) {
 	m := testNemesis(t).s.members[0]
 	m.cond.failure = &diskFailure{}
 	assert.Zero(t, m.diskFault(disk.OpOpen, rootPath).Errno)
-	assert.NotZero(t, m.diskFault(disk.OpOpen, "m1.data/raft/log/header").Errno)
+	assert.NotZero(t, m.diskFault(disk.OpOpen, "m1.data/member/log/header").Errno)
 }

@@ -142,7 +142,7 @@ func (p *process) watchHang() {
 // isSegment reports whether file is a log segment. Segments are named after their first index, padded to 20 digits.
 func isSegment(file string) bool {
 	dir, name := path.Split(file)
-	return strings.HasSuffix(dir, "/raft/log/") && strings.Trim(name, "0123456789") == ""
+	return strings.HasSuffix(dir, "/member/log/") && strings.Trim(name, "0123456789") == ""
 }
 
 // checkLogFailure checks that a member stops using its log after a failed write or sync. The history checkers would

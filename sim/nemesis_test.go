@@ -78,9 +78,9 @@ func TestEachEventTriggersAtMostOneFault(t *testing.T) {
 		fault.Fault{ID: 3, Action: fault.HungDisk, Trigger: fault.Trigger{Event: fault.Vote, Timeout: 100}, Target: theSource},
 	)
 	w := n.s.w
-	vote := func(member int) { n.s.members[member].proc.BeforeDisk(disk.OpSync, "/m.data/raft/stable/stable.0") }
+	vote := func(member int) { n.s.members[member].proc.BeforeDisk(disk.OpSync, "/m.data/member/stable/stable.0") }
 	vote(0)
-	n.s.members[0].proc.BeforeDisk(disk.OpSync, "/m.data/raft/snapshots/state")
+	n.s.members[0].proc.BeforeDisk(disk.OpSync, "/m.data/member/snapshots/state")
 	assert.Empty(t, w.counts.Faults)
 	vote(1)
 	assert.Equal(t, map[string]int{"pause": 1}, w.counts.Faults)

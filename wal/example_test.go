@@ -20,18 +20,18 @@ func Example() {
 	}
 	defer os.RemoveAll(data)
 
-	log, err := wal.Open(filepath.Join(data, "raft", "log"), wal.Options{
+	log, err := wal.Open(filepath.Join(data, "member", "log"), wal.Options{
 		Fatal: func(err error) { fmt.Fprintln(os.Stderr, err); os.Exit(1) },
 	})
 	if err != nil {
 		panic(err)
 	}
 	defer log.Close()
-	stable, err := wal.OpenStable(filepath.Join(data, "raft", "stable"))
+	stable, err := wal.OpenStable(filepath.Join(data, "member", "stable"))
 	if err != nil {
 		panic(err)
 	}
-	snapshots, err := wal.OpenSnapshots(filepath.Join(data, "raft", "snapshots"), 2)
+	snapshots, err := wal.OpenSnapshots(filepath.Join(data, "member", "snapshots"), 2)
 	if err != nil {
 		panic(err)
 	}

@@ -269,9 +269,9 @@ func (p *printer) snapshots(root string) error {
 	return errors.Join(scanErr, firstCorruption)
 }
 
-// raftDir returns the directory that contains the directories log, stable and snapshots: either dir/raft or dir itself.
+// raftDir returns the directory that contains the directories log, stable and snapshots: either dir/member or dir itself.
 func raftDir(dir string) (string, error) {
-	for _, root := range []string{filepath.Join(dir, "raft"), dir} {
+	for _, root := range []string{filepath.Join(dir, "member"), dir} {
 		fi, err := os.Stat(filepath.Join(root, "log"))
 		if err == nil && fi.IsDir() {
 			return root, nil
@@ -280,7 +280,7 @@ func raftDir(dir string) (string, error) {
 			return "", err
 		}
 	}
-	return "", fmt.Errorf("%s: no log or raft/log directory found; specify a data directory", dir)
+	return "", fmt.Errorf("%s: no log or member/log directory found; specify a data directory", dir)
 }
 
 // logFiles reads a closed log for planReconcile.

@@ -23,7 +23,7 @@ func newMember(t *testing.T) (*dataDir, string) {
 
 func TestVerifyReportsContents(t *testing.T) {
 	d, _ := newMember(t)
-	for _, dir := range []string{d.root, filepath.Join(d.root, "raft")} {
+	for _, dir := range []string{d.root, filepath.Join(d.root, "member")} {
 		r, err := Verify(dir)
 		require.NoError(t, err)
 		require.Equal(t,
@@ -71,7 +71,7 @@ func TestVerifyReportsCorruption(t *testing.T) {
 		"old snapshot corrupted": {func(d *dataDir, id string) { d.damage(t, "6-10-1") }, "state", nil},
 		"stable rotten": {func(d *dataDir, id string) {
 			for _, name := range stableFiles {
-				edit(t, filepath.Join(d.root, "raft", "stable", name), flip(30))
+				edit(t, filepath.Join(d.root, "member", "stable", name), flip(30))
 			}
 		}, stableFiles[0], nil},
 		"header rotten": {

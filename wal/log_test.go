@@ -189,13 +189,13 @@ func TestLogSizeQueriesUseSizesOnDisk(t *testing.T) {
 // because the process that created it may have been killed before the sync.
 func TestDirectoriesAreDurable(t *testing.T) {
 	root := filepath.Join(t.TempDir(), "root")
-	dir := filepath.Join(root, "raft", "log")
+	dir := filepath.Join(root, "member", "log")
 	ops := record(t)
 	open(t, dir)
 	requireOrder(t, *ops, "mkdir root", "syncdir "+filepath.Base(filepath.Dir(root)), "mkdir raft", "syncdir root",
 		"mkdir log", "syncdir raft", "create header.tmp")
 	*ops = nil
-	openStable(t, filepath.Join(root, "raft", "log"))
+	openStable(t, filepath.Join(root, "member", "log"))
 	requireOrder(t, *ops, "syncdir raft", "create stable.0.tmp")
 }
 

@@ -112,7 +112,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	}
 	wal.SetDisk(t, func(op, path string, do func() error) error {
 		for _, m := range w.machines {
-			if rest, ours := strings.CutPrefix(path, m.dir+"/"); ours && strings.HasPrefix(rest, "raft/log") {
+			if rest, ours := strings.CutPrefix(path, m.dir+"/"); ours && strings.HasPrefix(rest, "member/log") {
 				return m.disk.do(op, path, do)
 			}
 		}
@@ -277,7 +277,7 @@ func (w *world) kill(which ...int) {
 	for _, i := range which {
 		m := w.machines[i]
 		m.disk.failSync.Store(false)
-		torn, err := m.disk.tear(w.rng, filepath.Join(m.dir, "raft", "log"))
+		torn, err := m.disk.tear(w.rng, filepath.Join(m.dir, "member", "log"))
 		require.NoError(w.t, err)
 		if torn {
 			w.torn++

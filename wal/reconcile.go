@@ -38,7 +38,9 @@ func Reconcile(l *Log, s *Snapshots, load func(state io.Reader) error) error {
 	if plan.resetTo == 0 {
 		return nil
 	}
-	l.opts.Logf("%s", plan.reason)
+	if first, next := l.bounds(); first < next { // resetting an empty log discards nothing
+		l.opts.Logf("%s", plan.reason)
+	}
 	if err := l.Reset(plan.resetTo); err != nil {
 		return fmt.Errorf("reconcile log and snapshots: %w", err)
 	}

@@ -23,9 +23,9 @@ type dataDir struct {
 func newDataDir(t testing.TB) *dataDir {
 	root := t.TempDir()
 	d := &dataDir{root: root}
-	d.l = open(t, filepath.Join(root, "raft", "log"))
-	d.s = openSnaps(t, filepath.Join(root, "raft", "snapshots"), 3)
-	s := openStable(t, filepath.Join(root, "raft", "stable"))
+	d.l = open(t, filepath.Join(root, "member", "log"))
+	d.s = openSnaps(t, filepath.Join(root, "member", "snapshots"), 3)
+	s := openStable(t, filepath.Join(root, "member", "stable"))
 	require.NoError(t, s.SetUint64(curTerm, 7))
 	vote(t, s, 7, "me")
 	return d

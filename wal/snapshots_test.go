@@ -71,7 +71,7 @@ func TestOpenSnapshotRemainsReadableAfterRemoval(t *testing.T) {
 }
 
 func TestSnapshotsSurviveReopen(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "raft", "snapshots")
+	dir := filepath.Join(t.TempDir(), "member", "snapshots")
 	id := snap(t, openSnaps(t, dir, 2), 100, 7)
 	require.Equal(t, "7-100-1", id)
 	s := openSnaps(t, dir, 2)

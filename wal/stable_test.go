@@ -57,7 +57,7 @@ func TestMissingKeyReturnsErrorThatRaftExpects(t *testing.T) {
 }
 
 func TestStableStoreSurvivesReopen(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "raft", "stable")
+	dir := filepath.Join(t.TempDir(), "member", "stable")
 	s := openStable(t, dir)
 	require.NoError(t, s.SetUint64(curTerm, 3))
 	vote(t, s, 3, "a")

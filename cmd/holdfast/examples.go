@@ -53,7 +53,7 @@ var examples = map[string][]string{
 	"quota get":              {""},
 	"quota set":              {"4GiB"},
 	"snapshot save":          {"store.snap", "s3://backups/holdfast/store.snap"},
-	"snapshot restore":       {"store.snap", "store.snap --data-dir /var/lib/holdfast"},
+	"snapshot restore":       {"store.snap", "store.snap --data-dir /var/lib/holdfast --name n1 --initial-cluster n1=URL,n2=URL,n3=URL"},
 	"snapshot take":          {""},
 	"snapshot list":          {"", "s3://backups/holdfast"},
 	"snapshot inspect":       {"store.snap"},

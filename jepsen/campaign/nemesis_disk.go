@@ -19,7 +19,7 @@ func diskFault(ctx context.Context, in *injection) error {
 	}
 	n := victims[0]
 	rule := faults.Rule{
-		Op: []string{"append", "sync"}[in.rng.IntN(2)], Path: "raft/log/0*", Nth: 1 + in.rng.IntN(30), Onward: true,
+		Op: []string{"append", "sync"}[in.rng.IntN(2)], Path: "member/log/0*", Nth: 1 + in.rng.IntN(30), Onward: true,
 		Do: []faults.Action{faults.NoSpace, faults.IOError, faults.Hang}[in.rng.IntN(3)],
 	}
 	in.describe("%s at %s %d of %s's log", rule.Do, rule.Op, rule.Nth, n.name)

@@ -23,14 +23,14 @@ const armedTimeout = 4 * time.Second
 // cutPoints lists the disk operations at which power may fail; Nth is the upper bound for a random occurrence. Most
 // cuts fall between writing log records and syncing them, so the log ends with unsynced bytes.
 var cutPoints = slices.Concat(
-	slices.Repeat([]faults.Rule{{Op: "sync", Path: "raft/log/0*", Nth: 40, Do: faults.Kill}}, 10),
+	slices.Repeat([]faults.Rule{{Op: "sync", Path: "member/log/0*", Nth: 40, Do: faults.Kill}}, 10),
 	slices.Repeat([]faults.Rule{{Op: "append", Nth: 40, Do: faults.KillAfter}}, 3),
 	[]faults.Rule{
 		{Op: "fill", Nth: 4, Do: faults.Kill},
 		{Nth: 40, Do: faults.Kill}, // during startup
-		{Path: "raft/snapshots/*/*", Nth: 8, Do: faults.Kill},
-		{Path: "raft/snapshots/*", Nth: 8, Do: faults.Kill},
-		{Op: "syncdir", Path: "raft/log", Nth: 4, Do: faults.Kill},
+		{Path: "member/snapshots/*/*", Nth: 8, Do: faults.Kill},
+		{Path: "member/snapshots/*", Nth: 8, Do: faults.Kill},
+		{Op: "syncdir", Path: "member/log", Nth: 4, Do: faults.Kill},
 	})
 
 // faultPlan returns a plan with small limits, so that segments fill up and snapshots are taken within seconds.

@@ -93,9 +93,9 @@ func testTamperedHistory(t *testing.T, config func(*testing.T, string) Config) {
 
 func testSkippedSyncs(t *testing.T, config func(*testing.T, string) Config) {
 	for name, rule := range map[string]faults.Rule{
-		"log":           {Op: "sync", Path: "raft/log/0*", Do: faults.Omit},
-		"log directory": {Op: "syncdir", Path: "raft/log", Do: faults.Omit},
-		"term and vote": {Op: "sync", Path: "raft/stable/*", Do: faults.Omit},
+		"log":           {Op: "sync", Path: "member/log/0*", Do: faults.Omit},
+		"log directory": {Op: "syncdir", Path: "member/log", Do: faults.Omit},
+		"term and vote": {Op: "sync", Path: "member/stable/*", Do: faults.Omit},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

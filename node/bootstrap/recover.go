@@ -160,7 +160,7 @@ func (b *Bootstrap) openRecoverySource(ctx context.Context, r *Request) (*recove
 	return source, nil
 }
 
-// openData opens a stopped member's data directory, given its path or that of its raft/ subdirectory.
+// openData opens a stopped member's data directory, given its path or that of its member/ subdirectory.
 func (b *Bootstrap) openData(ctx context.Context, source *recoverySource, r *Request) error {
 	dir := source.path
 	if parent := filepath.Dir(dir); !datadir.HasMember(dir) && datadir.HasMember(parent) {

@@ -41,7 +41,7 @@ func (d *drill) startServer(name, ip string, adjust func(*node.Config)) *server 
 func (d *drill) adopt(dir string) {
 	s := d.startServer(firstName, d.IP, nil)
 	if !d.Interrupted && node.HasMember(dir) {
-		for _, path := range []string{"relative", "/missing", dir + "/raft/id", dir} {
+		for _, path := range []string{"relative", "/missing", dir + "/member/id", dir} {
 			body := fmt.Appendf(nil, `{"cluster":{"name":"drill"},"node":{"paths":{"persistent_path":%q}},%s}`,
 				path, rootCredentials)
 			if status, response := s.send("POST", "/v1/bootstrap/validate/create_cluster", body); status != fasthttp.StatusNotAcceptable {

@@ -16,12 +16,12 @@ import (
 
 // An invalid plan is rejected.
 func TestInvalidFaultPlanIsRejected(t *testing.T) {
-	p, err := parsePlan(`{"root":"/d","record":"/r","rules":[{"op":"sync","path":"raft/log/0*","nth":3,"onward":true,"do":"EIO"}],"segment_bytes":4096}`)
+	p, err := parsePlan(`{"root":"/d","record":"/r","rules":[{"op":"sync","path":"member/log/0*","nth":3,"onward":true,"do":"EIO"}],"segment_bytes":4096}`)
 	require.NoError(t, err)
 	assert.Equal(t, Plan{
 		Root:         "/d",
 		Record:       "/r",
-		Rules:        []Rule{{Op: "sync", Path: "raft/log/0*", Nth: 3, Onward: true, Do: IOError}},
+		Rules:        []Rule{{Op: "sync", Path: "member/log/0*", Nth: 3, Onward: true, Do: IOError}},
 		SegmentBytes: 4096,
 	}, p)
 	many := `{"root":"/d","rules":[` + strings.Repeat(`{"do":"kill"},`, MaxRules) + `{"do":"kill"}]}`

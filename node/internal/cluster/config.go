@@ -25,7 +25,7 @@ var (
 	// ErrUnverified means that the peers cannot confirm whether this member has run before, because they are
 	// unreachable or have no leader.
 	ErrUnverified = errors.New("membership cannot be verified yet")
-	// ErrOtherCluster means that an initial member already belongs to a different cluster.
+	// ErrOtherCluster means that a peer already belongs to a different cluster.
 	ErrOtherCluster = errors.New("belongs to another cluster")
 	// ErrOtherMember means that the data directory belongs to another member of the same cluster.
 	ErrOtherMember = errors.New("the directory belongs to another member")
@@ -110,6 +110,9 @@ type Config struct {
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// StartGossip starts the gossip protocol. If it is nil, gossip is disabled and this node cannot join other nodes.
 	StartGossip func(GossipConfig) (Gossip, error)
+	// ReadEtcdRestore reads a data directory that etcdutl has restored, which the member then converts. It returns an
+	// error for other data of etcd. If it is nil, all such directories are rejected.
+	ReadEtcdRestore func(dir string) (*RestoredMember, error)
 	// Build is the program version advertised to other nodes.
 	Build string
 	// Fatal and Log are as in replica.Config.

@@ -7,8 +7,8 @@
 // servers. Nodes are discovered through gossip and verified with RPCs on the peer port.
 //
 // A [Member] runs a replica, and publishes its name and client URLs through the log. A member that has lost its log
-// cannot start under its old ID, because it could vote twice in one term and lose committed data. [Recovery] and
-// [Restore] create a single-member cluster offline.
+// cannot start under its old ID, because it could vote twice in one term and lose committed data. [Recovery] creates a
+// single-member cluster from a stopped member, and [RestoredMember] creates the members of a cluster from a snapshot.
 //
 // The [Manager] is the entry point. Its methods are in one file per operation: bootstrap.go, enter.go, join.go and
 // idle.go on the joining side, admit.go on the member's side, and leave.go. Every dial goes through resolver.go, which

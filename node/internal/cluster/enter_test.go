@@ -110,7 +110,7 @@ func TestIdleServerRejectsInvalidDataPaths(t *testing.T) {
 		dir := t.TempDir()
 		a := c.startIdle("n1", data)
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "file"), nil, 0o600))
-		require.NoError(t, os.MkdirAll(filepath.Join(dir, "other", raftDir, "raft.db"), 0o700))
+		require.NoError(t, os.MkdirAll(filepath.Join(dir, "other", memberDir, "raft.db"), 0o700))
 		for path, reason := range map[string]string{
 			"relative":                    "not an absolute path",
 			filepath.Join(dir, "missing"): "no such file",
@@ -122,7 +122,7 @@ func TestIdleServerRejectsInvalidDataPaths(t *testing.T) {
 			require.ErrorAs(t, err, &wrong, path)
 			assert.Contains(t, wrong.Reason, reason)
 		}
-		assert.DirExists(t, filepath.Join(dir, "other", raftDir, "raft.db"), "unrelated files must be kept")
+		assert.DirExists(t, filepath.Join(dir, "other", memberDir, "raft.db"), "unrelated files must be kept")
 		m, err := a.Enter(t.Context(), Entry{Persistent: dir})
 		require.NoError(t, err, "Enter can be retried after a failure")
 		require.NotNil(t, m)
@@ -130,7 +130,7 @@ func TestIdleServerRejectsInvalidDataPaths(t *testing.T) {
 		require.NoError(t, os.RemoveAll(filepath.Join(dir, tmpDir)))
 		require.ErrorIs(t, openAndClose(data), datadir.ErrInUse, "the links are checked before the lock, and must be valid")
 		gone := t.TempDir()
-		require.NoError(t, os.Symlink(filepath.Join(gone, "unmounted", raftDir), filepath.Join(gone, raftDir)))
+		require.NoError(t, os.Symlink(filepath.Join(gone, "unmounted", memberDir), filepath.Join(gone, memberDir)))
 		require.ErrorContains(t, openAndClose(gone), "mount the disk")
 	})
 }

@@ -38,7 +38,7 @@ type initializer struct {
 // contain before the cluster serves clients, in this order:
 //
 //  1. The leader raises the feature level to 1, which assigns the lineage, and adds the members
-//     of the initial configuration.
+//     of the initial configuration. A restored cluster has its members already.
 //  2. Every member publishes its own labels, settings, peer URLs, name and client URLs.
 //  3. The leader sets the cluster version.
 //
@@ -149,7 +149,7 @@ func (in *initializer) membersCommand(
 	ctx context.Context, level int, table []kernel.Member, creating bool,
 ) kernel.Command {
 	if next := in.nextFeatureLevel(ctx, level); next > level {
-		return &kernel.RaiseFeatureLevel{Level: next, Lineage: formation.NewLineage()}
+		return &kernel.RaiseFeatureLevel{Level: next, Lineage: formation.NewLineage(), SavedAt: in.identity.Get().SavedAt}
 	}
 	if !creating {
 		return nil // from now on, raft's configuration follows the member table
@@ -244,7 +244,7 @@ func (in *initializer) labelCommand() kernel.Command {
 	return nil
 }
 
-// recordPublished records the published peer URLs in raft/id, and removes the published labels and UID from it. It
+// recordPublished records the published peer URLs in member/id, and removes the published labels and UID from it. It
 // reports whether it succeeded.
 func (in *initializer) recordPublished() bool {
 	id := in.identity.Get()

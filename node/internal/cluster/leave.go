@@ -118,7 +118,7 @@ func (m *Member) repeatRemoval(ctx context.Context, caller replica.Caller) bool 
 	return !slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == m.id })
 }
 
-// saveRole records in raft/id whether this member is a learner, so that it rejoins with the same role. After the removal,
+// saveRole records in member/id whether this member is a learner, so that it rejoins with the same role. After the removal,
 // the member table no longer shows the role.
 func (m *Member) saveRole() {
 	if !m.replica.Replayed() {

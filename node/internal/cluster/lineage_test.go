@@ -123,22 +123,29 @@ func TestStaleDataDirectoryCannotWinElection(t *testing.T) {
 	})
 }
 
-// A member whose peers already belong to another cluster does not start. With a different
-// --initial-cluster it would create its own cluster.
-func TestInitialClusterMismatchPreventsStart(t *testing.T) {
+// A new member waits while a peer belongs to another cluster, and starts once that peer has been rebuilt too.
+func TestNewMemberWaitsForPeerOfOtherCluster(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		alone := c.staticConfig(1)
 		alone.Initial = nil
-		put(t, start(t, alone).Member, "/a", "1")
-		err := startError(t, c.staticConfig(2))
-		require.ErrorIs(t, err, ErrOtherCluster)
-		require.ErrorContains(t, err, "n1:2380")
-		require.ErrorContains(t, err, "--initial-cluster-state existing")
-		require.Empty(t, files(t, filepath.Join(c.data(2), raftDir)))
+		old := start(t, alone)
+		put(t, old.Member, "/a", "1")
+
+		cfg, log := withLog(c.staticConfig(2))
+		started := startAsync(t, cfg)
+		time.Sleep(time.Hour)
+		require.Empty(t, started)
+		require.True(t, log.contains("waiting for n1:2380, which belongs to another cluster"))
+		require.Empty(t, files(t, filepath.Join(c.data(2), memberDir)))
+
+		old.closeOnce(t)
+		require.NoError(t, os.RemoveAll(c.data(1)))
+		c.startStatic(1)
+		put(t, (<-started).Member, "/b", "2")
 	})
 }
 
-// If raft/id and the log come from different clusters, the member stops as soon as it detects the mismatch.
+// If member/id and the log come from different clusters, the member stops as soon as it detects the mismatch.
 func TestMemberStopsIfIdentityAndLogAreFromDifferentClusters(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		cfg := c.staticConfig(1)

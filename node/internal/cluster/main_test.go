@@ -231,7 +231,7 @@ func files(t *testing.T, dir string) (list []string) {
 
 // Entries of a data directory, as documented in docs/internals/formats.md.
 const (
-	raftDir     = "raft"
+	memberDir = "member"
 	logDir      = "log"
 	idFile      = "id"
 	tmpDir      = "tmp"
@@ -249,7 +249,7 @@ func readIdentity(dir string) (datadir.Identity, error) {
 // openAndClose creates or validates a data directory, as the start of a node does.
 func openAndClose(path string) error {
 	dir := datadir.New(path)
-	return errors.Join(dir.Open(), dir.Close())
+	return errors.Join(dir.Open(nil /* log */), dir.Close())
 }
 
 // fakePeer serves a fixed response to one RPC on the peer port of host, until the test ends.

@@ -165,7 +165,7 @@ func (mgr *Manager) openServer(ctx context.Context) error {
 	if err := checkLimits(mgr.cfg); err != nil {
 		return err
 	}
-	if err := mgr.dir.Open(); err != nil {
+	if err := openDataDir(ctx, &mgr.cfg, mgr.dir); err != nil {
 		return err
 	}
 

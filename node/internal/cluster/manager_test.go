@@ -148,7 +148,7 @@ func TestLeaderLeavesAndRejoinsAsNewMember(t *testing.T) {
 			return a.log.contains("has left its cluster") && a.log.contains("--bootstrap is ignored")
 		})
 		require.Nil(t, a.Member())
-		require.Contains(t, files(t, filepath.Join(c.dir, "a")), "raft/log")
+		require.Contains(t, files(t, filepath.Join(c.dir, "a")), "member/log")
 		a.mustJoin("d")
 		a.waitForVoters(3)
 		require.NotEqual(t, old, a.Member().ID())
@@ -184,7 +184,7 @@ func TestLeavePreservesData(t *testing.T) {
 		b.end()
 
 		// Simulate a crash before any new data reaches the disk.
-		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "b", raftDir)))
+		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "b", memberDir)))
 		b = c.first("b")
 		require.True(t, b.log.contains("--bootstrap-expect are ignored"))
 		b.end()
@@ -253,7 +253,7 @@ func TestClustersDoNotMerge(t *testing.T) {
 		require.Equal(t, "1", b.read("/a"))
 		require.Equal(t, "2", x.read("/x"))
 		x.end()
-		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "x", raftDir)))
+		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "x", memberDir)))
 		x = c.start("x", nil)
 		x.mustJoin("b")
 		x.waitForVoters(3)

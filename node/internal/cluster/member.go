@@ -48,8 +48,8 @@ func Start(ctx context.Context, cfg Config) (*Member, error) {
 		return nil, err
 	}
 	dir := datadir.New(cfg.DataDir)
-	if err := dir.Open(); err != nil {
-		return nil, err
+	if err := openDataDir(ctx, &cfg, dir); err != nil {
+		return nil, errors.Join(err, dir.Close())
 	}
 	return startMember(ctx, cfg, dir, nil /* mux */, nil /* id */)
 }
@@ -175,7 +175,7 @@ func (m *Member) finishOpen(id datadir.Identity, restart bool) error {
 	if err := datadir.RemoveBootstrapFile(m.cfg.DataDir); err != nil {
 		return withDiskAdvice(err)
 	}
-	return nil
+	return m.dir.LinkMember()
 }
 
 // replicaConfig returns the configuration of the replica with the given identity and peer address. The peer port must
@@ -228,7 +228,7 @@ func listenPeer(cfg Config, self transport.ClusterIdentity) (*transport.Mux, err
 	return transport.NewMux(ports[0], self, ports[1:]...), nil
 }
 
-// fatal reports an error that stops this member. A removal is also recorded in raft/id.
+// fatal reports an error that stops this member. A removal is also recorded in member/id.
 func (m *Member) fatal(err error) {
 	if errors.Is(err, replica.ErrRemoved) {
 		saveErr := m.identity.Update(func(id *datadir.Identity) { id.Removed = true })
@@ -277,21 +277,21 @@ func (m *Member) Close() error {
 	return errors.Join(err, m.dir.Close())
 }
 
-// verify checks that raft/id contains what a stopped member needs at its next start, before it replays its log.
+// verify checks that member/id contains what a stopped member needs at its next start, before it replays its log.
 func (m *Member) verify() error {
 	sent := m.mux.Identity()
 	saved := m.identity.Get()
 	if saved.Member != m.id || saved.Cluster != sent.Cluster || !saved.LogCreated {
-		return fmt.Errorf("member %x of cluster %x: raft/id contains %+v", m.id, sent.Cluster, saved)
+		return fmt.Errorf("member %x of cluster %x: member/id contains %+v", m.id, sent.Cluster, saved)
 	}
 	if sent.Lineage != (kernel.Lineage{}) && sent.Lineage != saved.Lineage {
-		return fmt.Errorf("member %x: peers received lineage %x, but raft/id contains %v", m.id, sent.Lineage, saved.Lineage)
+		return fmt.Errorf("member %x: peers received lineage %x, but member/id contains %v", m.id, sent.Lineage, saved.Lineage)
 	}
 	table, _, _ := m.replica.Cluster()
 	for _, k := range table {
 		// A member that has not synced may have stopped because it could not save the file.
 		if m.replica.Synced() && len(k.ClientURLs) > 0 && !slices.Contains(saved.HadLog, k.ID) {
-			return fmt.Errorf("member %x: raft/id does not record that member %x has had a log", m.id, k.ID)
+			return fmt.Errorf("member %x: member/id does not record that member %x has had a log", m.id, k.ID)
 		}
 	}
 	return nil

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"io"
 	"slices"
 	"testing"
 	"time"
@@ -78,25 +77,4 @@ func TestServersRegisterTheirPeerURLs(t *testing.T) {
 			requirePeerURLs(t, a.Member(), name, given...)
 		}
 	})
-}
-
-// A restored member has a placeholder URL until it starts.
-func TestRestoredMemberRegistersItsPeerURLs(t *testing.T) {
-	for _, host := range []string{"127.0.0.1", "n1"} {
-		runTest(t, func(t *testing.T, c *fixture) {
-			original := start(t, c.singleConfig("old", t.TempDir()))
-			put(t, original.Member, "/a", "1")
-			requirePeerURLs(t, original.Member, "default", "http://old:2380")
-			original.closeOnce(t)
-			recovery, err := openRecovery(t.Context(), original.cfg.DataDir, c.memory.Host("old"), io.Discard, true)
-			require.NoError(t, err)
-			dir := t.TempDir()
-			require.NoError(t, Restore(dir, recovery.member.State))
-			require.NoError(t, recovery.Close())
-
-			cfg := c.singleConfig(host, dir)
-			cfg.PeerURLs = []string{"https://" + host + ":2380"}
-			requirePeerURLs(t, start(t, cfg).Member, "default", cfg.PeerURLs...)
-		})
-	}
 }

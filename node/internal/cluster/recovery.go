@@ -21,7 +21,6 @@ import (
 	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 	"holdfast/wal"
-	"holdfast/wal/durable"
 )
 
 // Errors returned by OpenRecovery, wrapped with advice for the operator.
@@ -112,7 +111,7 @@ func (r *Recovery) open(ctx context.Context, network transport.Network, log io.W
 	}
 
 	state := r.member.State
-	if state.ClusterVersion() == "" {
+	if state.ClusterVersion() == "" && !r.id.Restored {
 		return r.errNoData()
 	}
 	if err := r.findSelf(); err != nil {
@@ -153,7 +152,7 @@ func (r *Recovery) summarizeState() {
 // findSelf determines the sole server of the recovered cluster. A server that has left gets a new ID.
 func (r *Recovery) findSelf() error {
 	isSelf := func(s members.Peer) bool { return s.ID == r.id.Member }
-	// The log may end with the member's own removal, which it has not applied or recorded in raft/id yet.
+	// The log may end with the member's own removal, which it has not applied or recorded in member/id yet.
 	left := r.id.Removed || r.member.State.MemberRemoved(r.id.Member)
 	i := slices.IndexFunc(r.member.Servers, isSelf)
 	if i >= 0 && !left {
@@ -282,9 +281,10 @@ func (r *Recovery) queryServers(
 // Run creates the single-member cluster, treating all log entries as committed. If Run is interrupted, the member
 // cannot start until the recovery is repeated.
 func (r *Recovery) Run() error {
-	// Set Recovering so that the member cannot start while raft/id and the log have different lineages.
+	// Set Recovering so that the member cannot start while member/id and the log have different lineages.
 	r.id.Lineage = formation.NewLineage()
 	r.id.HadLog = nil
+	r.id.Voters = nil
 	r.id.Recovering = true
 	r.id.Removed = false
 	r.id.Learner = false
@@ -319,39 +319,3 @@ func (r *Recovery) Close() error {
 
 // Access returns the users and roles in the recovered state.
 func (r *Recovery) Access() *access.Access { return r.member.State.Access() }
-
-// Restore creates a single-member cluster from state in the data directory dir. The cluster gets new IDs and keeps all
-// data except the member list. The store index continues from [kernel.SuccessorIndex]. Restore modifies state.
-//
-// Rather than overwrite data, Restore returns an error that wraps ErrHasData, ErrInUse or ErrNotDataDirectory. If it is
-// interrupted, it leaves no member in dir and is safe to retry.
-func Restore(dir string, state *kernel.State) error {
-	d := datadir.New(dir)
-	if err := d.Open(); err != nil {
-		return err
-	}
-	err := d.Install(func(scratch string) error { return writeMember(scratch, state) })
-	return errors.Join(err, d.Close())
-}
-
-// writeMember writes the raft/ directory of a new single-member cluster into dir.
-func writeMember(dir string, state *kernel.State) error {
-	if err := durable.MkdirAll(datadir.RaftPath(dir)); err != nil {
-		return err
-	}
-	stopped, err := replica.CreateStopped(datadir.RaftPath(dir), state)
-	if err != nil {
-		return err
-	}
-
-	id := NewMemberID()
-	r := &Recovery{
-		Member: kernel.Member{ID: id, PeerURLs: []string{peerURLOf(placeholderAddr)}},
-		dir:    dir,
-		target: datadir.New(dir),
-		member: stopped,
-		self:   members.Peer{ID: id, Addr: placeholderAddr},
-		id:     datadir.Identity{Member: id, Cluster: formation.ClusterID([]uint64{id}), LogCreated: true},
-	}
-	return errors.Join(r.Run(), stopped.Close())
-}

@@ -130,7 +130,7 @@ func TestRemovedMemberIsRecoveredWithNewID(t *testing.T) {
 		require.NoError(t, err)
 		remove, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: before.Member})
 		require.NoError(t, err)
-		log, err := wal.Open(filepath.Join(c.data(1), raftDir, logDir), wal.Options{})
+		log, err := wal.Open(filepath.Join(c.data(1), memberDir, logDir), wal.Options{})
 		require.NoError(t, err)
 		last, err := log.LastIndex()
 		require.NoError(t, err)
@@ -150,40 +150,6 @@ func TestRemovedMemberIsRecoveredWithNewID(t *testing.T) {
 		members, _, _ := m.Replica().Cluster()
 		require.Len(t, members, 1)
 		require.Equal(t, m.ID(), members[0].ID)
-	})
-}
-
-// An offline restore that is interrupted at any step can be repeated, and a complete one is never overwritten.
-func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
-	runTest(t, func(t *testing.T, c *fixture) {
-		keys := c.populate(func(*Config) {})
-		old, err := OpenRecovery(context.Background(), c.data(2), c.memory.Host("shell"), io.Discard)
-		require.NoError(t, err)
-		require.NoError(t, old.Close())
-		require.NoError(t, os.RemoveAll(c.data(1)))
-		do := durable.Do
-		t.Cleanup(func() { durable.Do = do })
-		injected := errors.New("the process exits here")
-		for step := 0; !datadir.HasMember(c.data(1)); step++ {
-			left := step
-			durable.Do = func(op, path string, f func() error) error {
-				left--
-				if left < 0 {
-					return injected
-				}
-				return do(op, path, f)
-			}
-			require.ErrorIs(t, Restore(c.data(1), old.member.State.Copy()), injected)
-		}
-		durable.Do = do
-		for _, dir := range []string{c.data(1), c.data(3)} {
-			before := files(t, filepath.Join(dir, raftDir))
-			require.ErrorIs(t, Restore(dir, kernel.New()), datadir.ErrHasData)
-			require.Equal(t, before, files(t, filepath.Join(dir, raftDir)))
-		}
-		m := c.startStatic(1)
-		requireKeys(t, m, keys...)
-		require.ErrorIs(t, Restore(c.data(1), kernel.New()), datadir.ErrInUse)
 	})
 }
 
@@ -282,7 +248,7 @@ func TestImpossibleOrNeedlessRecoveryIsRejected(t *testing.T) {
 		id.Member = 7
 		require.NoError(t, datadir.SaveIdentity(c.data(3), id))
 		rejected(c.data(3), ErrNotMember, "recover a different member")
-		require.NoError(t, os.WriteFile(filepath.Join(c.data(3), raftDir, logDir, "header"), []byte("?"), 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(c.data(3), memberDir, logDir, "header"), []byte("?"), 0o600))
 		rejected(c.data(3), wal.ErrCorrupt, "recover a different member if possible")
 	})
 }

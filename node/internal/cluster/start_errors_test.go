@@ -56,8 +56,8 @@ func TestStartIgnoresIncidentalFiles(t *testing.T) {
 		for _, strays := range [][]string{
 			{"lost+found/", ".snapshot/", ".gitkeep", "nohup.out", "agent.log"},
 			{
-				"letters.txt", "saved/", "member/snap/", "raft/notes", "raft/log/notes",
-				"raft/log/00000000000000000001.bak", "raft/snapshots/notes",
+				"letters.txt", "saved/", "member.bak/", "member/notes", "member/log/notes",
+				"member/log/00000000000000000001.bak", "member/snapshots/notes",
 			},
 		} {
 			for _, name := range strays {
@@ -88,11 +88,11 @@ func TestStartFailsIfDataDirIsAFile(t *testing.T) {
 func TestPermissionErrorIsNotReportedAsDiskFailure(t *testing.T) {
 	err := withDiskAdvice(fmt.Errorf("open log: %w", &fs.PathError{
 		Op:   "open",
-		Path: "d/raft/log/1",
+		Path: "d/member/log/1",
 		Err:  fs.ErrPermission,
 	}))
 	require.EqualError(t, err,
-		"open log: open d/raft/log/1: permission denied; make sure that all files in --data-dir are owned by the user that runs holdfast")
+		"open log: open d/member/log/1: permission denied; make sure that all files in --data-dir are owned by the user that runs holdfast")
 }
 
 // Missing parents of the data directory are created.
@@ -115,18 +115,18 @@ func TestWipedMemberCannotStart(t *testing.T) {
 		waitPublished(t, members[1], "n1", "n2", "n3")
 		waitPublished(t, members[2], "n1", "n2", "n3")
 		members[3].closeOnce(t)
-		require.NoError(t, os.RemoveAll(filepath.Join(c.data(3), raftDir)))
+		require.NoError(t, os.RemoveAll(filepath.Join(c.data(3), memberDir)))
 		for range 2 {
 			err := startError(t, c.staticConfig(3))
 			require.ErrorIs(t, err, ErrBootstrapped)
 			require.ErrorContains(t, err, "run 'holdfast member remove "+formatID(members[3].ID())+"', then add it again")
-			require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
+			require.Empty(t, files(t, filepath.Join(c.data(3), memberDir)))
 		}
 		// --initial-cluster-state existing does not help either.
 		cfg := c.staticConfig(3)
 		cfg.Existing = true
 		require.ErrorIs(t, startError(t, cfg), ErrBootstrapped)
-		require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
+		require.Empty(t, files(t, filepath.Join(c.data(3), memberDir)))
 
 		// A single peer that has a record of the member is enough.
 		members[1].closeOnce(t)
@@ -143,7 +143,7 @@ func TestWipedMemberCannotStartAfterFullRestart(t *testing.T) {
 		for _, m := range members[1:] {
 			m.closeOnce(t)
 		}
-		require.NoError(t, os.RemoveAll(filepath.Join(c.data(3), raftDir)))
+		require.NoError(t, os.RemoveAll(filepath.Join(c.data(3), memberDir)))
 		first := c.startStatic(1)
 		cfg := c.staticConfig(3)
 		cfg.BootstrapTimeout = 100 * time.Millisecond
@@ -155,21 +155,21 @@ func TestWipedMemberCannotStartAfterFullRestart(t *testing.T) {
 	})
 }
 
-// If either the log or raft/id is lost, the member must not start as a new one.
+// If either the log or member/id is lost, the member must not start as a new one.
 func TestStartFailsWithoutLogOrIdentity(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		for _, row := range []struct{ lost, message string }{
-			{logDir, "the log directory raft/log is missing"},
+			{logDir, "the log directory member/log is missing"},
 			{idFile, "the file is missing, but a log exists"},
 		} {
 			dir := t.TempDir()
 			start(t, c.singleConfig("n1", dir)).closeOnce(t)
-			require.NoError(t, os.RemoveAll(filepath.Join(dir, raftDir, row.lost)))
+			require.NoError(t, os.RemoveAll(filepath.Join(dir, memberDir, row.lost)))
 			for range 2 {
 				err := startError(t, c.singleConfig("n1", dir))
 				require.ErrorIs(t, err, datadir.ErrDamaged, row.lost)
 				require.ErrorContains(t, err, row.message)
-				require.NoFileExists(t, filepath.Join(dir, raftDir, row.lost))
+				require.NoFileExists(t, filepath.Join(dir, memberDir, row.lost))
 			}
 		}
 	})
@@ -187,7 +187,7 @@ func TestJoinFailsIfPeersAreUnreachable(t *testing.T) {
 		require.ErrorContains(t, err, "n1:2380")
 		require.ErrorContains(t, err, "n2:2380")
 		require.ErrorContains(t, err, "start the other members first")
-		require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
+		require.Empty(t, files(t, filepath.Join(c.data(3), memberDir)))
 
 		cfg.Initial = c.initial[2:]
 		require.ErrorContains(t, startError(t, cfg), "--initial-cluster lists no other members")
@@ -231,7 +231,7 @@ func TestDamagedIdentityFilePreventsStart(t *testing.T) {
 		dir := t.TempDir()
 		m := start(t, c.singleConfig("n1", dir))
 		m.closeOnce(t)
-		path := filepath.Join(dir, raftDir, idFile)
+		path := filepath.Join(dir, memberDir, idFile)
 		good, err := os.ReadFile(path)
 		require.NoError(t, err)
 		for _, row := range []struct {
@@ -331,7 +331,7 @@ func TestStartRejectsInvalidConfig(t *testing.T) {
 			cfg.Initial = []InitialMember{{Name: "default", PeerURLs: []string{"http://n1:2380"}}}
 			change(&cfg)
 			require.ErrorContains(t, startError(t, cfg), message)
-			require.NoFileExists(t, filepath.Join(dir, raftDir, idFile))
+			require.NoFileExists(t, filepath.Join(dir, memberDir, idFile))
 		}
 	})
 }
@@ -348,7 +348,7 @@ func TestInterruptedFirstStartIsRepeated(t *testing.T) {
 			id := cut
 			if log {
 				id.Voters = append(id.Voters, members.Peer{ID: old, Addr: "n1:2380"})
-				require.NoError(t, os.Mkdir(filepath.Join(dir, raftDir, logDir), 0o700))
+				require.NoError(t, os.Mkdir(filepath.Join(dir, memberDir, logDir), 0o700))
 			}
 			require.NoError(t, datadir.SaveIdentity(dir, id))
 			m := start(t, c.singleConfig("n1", dir))

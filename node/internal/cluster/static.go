@@ -35,20 +35,34 @@ func identifyInitial(ctx context.Context, cfg *Config) (id datadir.Identity, err
 			cfg.peerURL())
 	}
 	id = formation.NewIdentity(self, voters)
-	return id, checkNotBootstrapped(ctx, cfg, id.Member, id.Cluster, id.Voters)
+	return id, checkNotBootstrapped(ctx, cfg, id)
 }
 
-// errOtherCluster returns the error for a peer that belongs to another cluster.
-func errOtherCluster(addr string, theirs, ours uint64) error {
-	return fmt.Errorf("start: --initial-cluster: %s %w: its cluster ID is %x, but the ID derived from this list and --initial-cluster-token is %x; use the same values on all members, or add this member to that cluster and start it with --initial-cluster-state existing",
-		addr, ErrOtherCluster, theirs, ours)
+// otherClusterPause is the delay between queries to a peer that belongs to another cluster.
+const otherClusterPause = 500 * time.Millisecond
+
+// logOtherCluster logs that the initial member at addr belongs to the cluster theirs.
+func (c *Config) logOtherCluster(self datadir.Identity, addr string, theirs uint64) {
+	what := fmt.Sprintf("start: waiting for %s, which %v", addr, ErrOtherCluster)
+	advice := "use the same values on all members of a new cluster; if the others were restored, restore the same snapshot here; or add this member to that cluster and start it with --initial-cluster-state existing"
+	source := "--initial-cluster and --initial-cluster-token"
+	if self.Restored {
+		advice = "stop all members that have the old data, and restore the same file with the same --initial-cluster and --initial-cluster-token on each"
+		source = "the restored snapshot and member list"
+	}
+	c.Log.WarnRecurring(what, fmt.Sprintf("its cluster ID is %x, but the ID derived from %s is %x; %s",
+		theirs, source, self.Cluster, advice))
 }
 
 // errBootstrapped returns the error for a member that has no log but is known to the peer at addr. Reusing its old ID
 // could let it vote twice in a term.
-func (c *Config) errBootstrapped(id uint64, addr string) error {
+func (c *Config) errBootstrapped(self datadir.Identity, addr string) error {
+	if self.Restored {
+		return fmt.Errorf("start: %s: member %016x was restored again, but %s reports that it has already run since the same restore: %w; to replace this member, run 'holdfast member remove %016x', add it again, and start it without member/; to restore the whole cluster again, stop and restore all members first",
+			c.DataDir, self.Member, addr, ErrBootstrapped, self.Member)
+	}
 	return fmt.Errorf("start: %s: member %016x has no log in this directory, but %s reports that it was already initialized: %w; run 'holdfast member remove %016x', then add it again",
-		c.DataDir, id, addr, ErrBootstrapped, id)
+		c.DataDir, self.Member, addr, ErrBootstrapped, self.Member)
 }
 
 // checkNotBootstrapped queries the peers and returns an error if this member has run before.
@@ -61,12 +75,18 @@ func (c *Config) errBootstrapped(id uint64, addr string) error {
 // The leader of a new cluster adds all initial members immediately. If this member is still missing after
 // BootstrapTimeout, startup fails, because it could form a second, empty cluster with the same ID together
 // with other excluded members.
-func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, peers []members.Peer) error {
+//
+// A member waits without a limit while a peer belongs to another cluster, as it does when machines are rebuilt or
+// restored one at a time. Members that were emptied by mistake therefore form no cluster next to the one with the data.
+// A restored member has the data, and waits only while the other cluster has a leader.
+func checkNotBootstrapped(ctx context.Context, cfg *Config, self datadir.Identity) error {
+	id := self.Member
 	deadline := time.Now().Add(cfg.BootstrapTimeout)
 	for {
 		staleAt := ""    // address of a peer that is not up to date
 		unlistedAt := "" // address of a peer whose member table lacks this member
-		for _, other := range peers {
+		foreign := false
+		for _, other := range self.Voters {
 			if other.ID == id {
 				continue
 			}
@@ -74,13 +94,17 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, 
 			if err != nil {
 				continue // the peer may not have started yet
 			}
-			if info.ClusterID != cluster {
-				return errOtherCluster(other.Addr, info.ClusterID, cluster)
+			if info.ClusterID != self.Cluster {
+				if !self.Restored || info.Freshness == replica.UpToDate {
+					foreign = true
+					cfg.logOtherCluster(self, other.Addr, info.ClusterID)
+				}
+				continue
 			}
 			ownIndex := slices.IndexFunc(info.Members, func(k kernel.Member) bool { return k.ID == id })
 			switch {
 			case ownIndex >= 0 && len(info.Members[ownIndex].ClientURLs) > 0:
-				return cfg.errBootstrapped(id, other.Addr)
+				return cfg.errBootstrapped(self, other.Addr)
 			case info.Freshness == replica.UpToDate && ownIndex >= 0:
 				return nil
 			case info.Freshness == replica.UpToDate:
@@ -94,6 +118,11 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, 
 		}
 		if err := ctx.Err(); err != nil { // canceled queries do not show that the peers are down
 			return fmt.Errorf("start: query peers: %w", err)
+		}
+		if foreign {
+			wait.Sleep(ctx, otherClusterPause)
+			deadline = time.Now().Add(cfg.BootstrapTimeout)
+			continue
 		}
 		if staleAt == "" && unlistedAt == "" {
 			return nil
@@ -166,7 +195,7 @@ func queryExisting(ctx context.Context, cfg *Config) (id datadir.Identity, err e
 			anyStale = true
 			failures = append(failures, addr+" has no leader")
 		case ownIndex >= 0 && len(info.Members[ownIndex].ClientURLs) > 0:
-			return id, cfg.errBootstrapped(info.Members[ownIndex].ID, addr)
+			return id, cfg.errBootstrapped(datadir.Identity{Member: info.Members[ownIndex].ID}, addr)
 		case ownIndex >= 0:
 			return datadir.Identity{Member: info.Members[ownIndex].ID, Cluster: info.ClusterID, Lineage: info.Lineage}, nil
 		default:
@@ -246,7 +275,7 @@ func (m *Member) warnOfIgnoredFlags(id datadir.Identity, ownURL string, memberUR
 	}
 
 	idFromToken := formation.StaticMemberID(ownURL, m.cfg.Token)
-	usesToken := m.cfg.Token != DefaultToken && !m.cfg.Existing
+	usesToken := m.cfg.Token != DefaultToken && !m.cfg.Existing && !id.Restored
 	if usesToken && idFromToken != id.Member {
 		m.logIgnoredFlag("--initial-cluster-token "+m.cfg.Token,
 			fmt.Sprintf("this member's ID is %016x, not %016x", id.Member, idFromToken))

@@ -10,23 +10,33 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/internal/logs"
 	"holdfast/wal/durable"
 )
 
-// Entries of the data directory. raft/ holds the member's identity, log and snapshots, and is absent on a new member.
+// Entries of the data directory. member/ holds the member's identity, log and snapshots, and is empty on a new member.
 // tmp/ may be deleted. LOCK contains the PID of the owning process. left-*/ hold data from former clusters. keystore/
 // holds the key for stored secrets; see package keystore.
 const (
-	raftDir     = "raft"
+	memberDir = "member"
+	// markerFile is in member/. etcd needs a directory with this name, so it does not start.
+	markerFile = "snap"
+	// raftLink, lastMarkerFile and removedDir let an operator discard the member by removing raft/; see raftlink.go.
+	raftLink       = "raft"
+	lastMarkerFile = "last-member"
+	removedDir     = memberDir + ".removed"
+	// stagingSuffix follows the name of member/ in the name of the temporary directory of [Dir.Install].
+	stagingSuffix = ".restoring"
+
 	tmpDir      = "tmp"
 	keystoreDir = "keystore"
 	// TLSDir holds the certificate that a node has generated for itself.
 	TLSDir = "tls"
-	logDir = "log" // in raft/, used by the replica
-	idFile = "id"  // in raft/
-	// bootstrapFile exists in raft/ while a server with --bootstrap-expect has no log.
+	logDir = "log" // in member/, used by the replica
+	idFile = "id"  // in member/
+	// bootstrapFile exists in member/ while a server with --bootstrap-expect has no log.
 	bootstrapFile = "bootstrap"
-	// ownerFile is in raft/, because anyone who can write to that directory could also replace the log.
+	// ownerFile is in member/, because anyone who can write to that directory could also replace the log.
 	ownerFile = "owner"
 	lockFile  = "LOCK"
 	// unfinishedFile describes the pending setup of a cluster that this server created.
@@ -41,9 +51,9 @@ var (
 	ErrNotDataDirectory = errors.New("not a holdfast data directory")
 	// ErrInUse means that another process has locked the data directory.
 	ErrInUse = errors.New("in use")
-	// ErrDamaged means that raft/id is unreadable, or that either raft/id or the log is missing.
+	// ErrDamaged means that member/id is unreadable, or that either member/id or the log is missing.
 	ErrDamaged = errors.New("damaged")
-	// ErrHasData is returned by [Dir.Install] for a data directory that a node has already used.
+	// ErrHasData is returned by [Dir.CheckUnused] for a data directory that a node has already used.
 	ErrHasData = errors.New("the directory already contains data")
 )
 
@@ -51,7 +61,7 @@ var (
 type Dir struct {
 	path string
 	lock io.Closer // on the directory itself; nil if it is not locked
-	disk io.Closer // on the parent of the target of raft/; nil unless raft/ is a link
+	disk io.Closer // on the parent of the target of member/; nil unless member/ is a link
 }
 
 // New returns the data directory at path. It does not access the file system.
@@ -60,34 +70,58 @@ func New(path string) *Dir { return &Dir{path: path} }
 // Path returns the path that was passed to [New].
 func (d *Dir) Path() string { return d.path }
 
-// Open creates the directory or validates an existing directory, and locks it.
-func (d *Dir) Open() error {
+// Open creates the directory or validates an existing directory, and locks it. It completes an interrupted
+// [Dir.Install], and discards the member if raft/ was removed, which it reports to log.
+func (d *Dir) Open(log *logs.Logger) error {
 	if err := checkEntries(d.path); err != nil {
 		return err
+	}
+	if err := durable.MkdirAll(d.path); err != nil {
+		return fmt.Errorf("data directory: %w; set --data-dir to a directory that is writable by this user", err)
+	}
+	var err error
+	if d.lock, err = lock(d.path); err != nil {
+		return err
+	}
+	if err := d.prepare(log); err != nil {
+		return errors.Join(err, d.Close())
+	}
+	return d.lockDisk()
+}
+
+// prepare brings a locked directory into the state that a member expects.
+func (d *Dir) prepare(log *logs.Logger) error {
+	err := d.finishInstall()
+	if err == nil {
+		err = d.discardUnlinked(log)
+	}
+	if err != nil {
+		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 	}
 	if err := checkLinks(d.path); err != nil {
 		return err
 	}
-	for _, path := range []string{d.path, RaftPath(d.path), filepath.Join(d.path, tmpDir)} {
-		if err := durable.MkdirAll(path); err != nil {
-			return fmt.Errorf("data directory: %w; set --data-dir to a directory that is writable by this user", err)
-		}
-	}
-	return d.Lock()
+	return d.LinkMember()
 }
 
-// Lock locks an existing directory. If raft/ is a link, it also locks the parent of its target, so that two processes
+// Lock locks an existing directory. If member/ is a link, it also locks the parent of its target, so that two processes
 // cannot share a log.
 func (d *Dir) Lock() error {
 	var err error
 	if d.lock, err = lock(d.path); err != nil {
 		return err
 	}
+	return d.lockDisk()
+}
+
+// lockDisk locks the parent of the target of member/, if that is a link. On failure, it releases all locks.
+func (d *Dir) lockDisk() error {
 	link := RaftPath(d.path)
 	target := linkTarget(link)
 	if target == link {
-		return nil // raft/ is not a link
+		return nil // member/ is not a link
 	}
+	var err error
 	if d.disk, err = lock(filepath.Dir(target)); err != nil {
 		return errors.Join(err, d.Close())
 	}
@@ -107,49 +141,11 @@ func (d *Dir) Close() error {
 	return err
 }
 
-// Install atomically adds a member to an unused directory. write must create the member in the temporary data
-// directory that it is given.
-func (d *Dir) Install(write func(dir string) error) (err error) {
-	target := RaftPath(d.path)
-	info, err := os.Lstat(target)
-	unused := err == nil && info.IsDir() && isEmpty(target)
-	if !unused {
-		return errors.Join(err, fmt.Errorf(
-			"%s: %w; nothing was changed; specify a new or empty directory with --data-dir",
-			d.path, ErrHasData))
-	}
-	scratch := filepath.Join(d.path, tmpDir, "restore")
-	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
-	if err := d.installVia(scratch, write); err != nil {
-		return fmt.Errorf("%s: %w; check that the disk is writable and has free space, then try again", d.path, err)
-	}
-	return nil
-}
-
-// installVia lets write create a member in the directory scratch, and then moves its raft/ into place.
-func (d *Dir) installVia(scratch string, write func(dir string) error) error {
-	if err := os.RemoveAll(scratch); err != nil { // left over from an interrupted attempt
-		return err
-	}
-	if err := write(scratch); err != nil {
-		return err
-	}
-
-	target := RaftPath(d.path)
-	if err := os.Remove(target); err != nil { // os.Rename does not replace an empty directory
-		return err
-	}
-	if err := durable.Rename(RaftPath(scratch), target); err != nil {
-		return err
-	}
-	return durable.SyncDir(d.path)
-}
-
 // RaftPath returns the subdirectory of dir that holds the member's identity, log and snapshots.
-func RaftPath(dir string) string { return filepath.Join(dir, raftDir) }
+func RaftPath(dir string) string { return filepath.Join(dir, memberDir) }
 
 // BootstrapPath returns the file in which a server with --bootstrap-expect stores its state until it has a log.
-func BootstrapPath(dir string) string { return filepath.Join(dir, raftDir, bootstrapFile) }
+func BootstrapPath(dir string) string { return filepath.Join(dir, memberDir, bootstrapFile) }
 
 // AddressesPath returns the file in which a member stores the IP addresses of its peers' host names.
 func AddressesPath(dir string) string { return filepath.Join(dir, addressesFile) }
@@ -159,7 +155,7 @@ func RemoveBootstrapFile(dir string) error { return removeAll(BootstrapPath(dir)
 
 // OwnerFile returns the path of the owner file in dir. An operator who has lost the root password writes this file to
 // prove access to the data directory. See package node/auth.
-func OwnerFile(dir string) string { return filepath.Join(dir, raftDir, ownerFile) }
+func OwnerFile(dir string) string { return filepath.Join(dir, memberDir, ownerFile) }
 
 // checkEntries returns an error if dir is unreadable, or if it contains unrelated files and no node has used it, which
 // suggests a wrong --data-dir.
@@ -174,19 +170,24 @@ func checkEntries(dir string) error {
 	hasEntry := func(name string) bool {
 		return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == name })
 	}
-	openedBefore := hasEntry(lockFile) && (hasEntry(raftDir) || hasEntry(tmpDir))
-	if HasMember(dir) || openedBefore {
+	if err := checkRaftLink(dir); err != nil {
+		return err
+	}
+	hasIdentity := exists(filepath.Join(dir, memberDir, idFile))
+	if hasIdentity && HasEtcdData(dir) {
+		return fmt.Errorf("data directory: %s: %w: it contains files of both holdfast and etcd; replace the whole directory instead of copying a restored directory into it",
+			RaftPath(dir), ErrDamaged)
+	}
+	openedBefore := hasEntry(lockFile) && (hasEntry(memberDir) || hasEntry(tmpDir))
+	if hasIdentity || openedBefore || HasEtcdData(dir) {
 		return nil
 	}
 
-	if _, err := os.Stat(filepath.Join(dir, "member", "snap")); err == nil {
-		return fmt.Errorf("data directory: %s: %w: it contains etcd data, which holdfast cannot read; set --data-dir to a new directory, and copy the keys with a client",
-			dir, ErrNotDataDirectory)
-	}
-	known := []string{raftDir, unfinishedFile, addressesFile, tmpDir, lockFile, keystoreDir, TLSDir}
+	known := []string{raftLink, lastMarkerFile, unfinishedFile, addressesFile, tmpDir, lockFile, keystoreDir, TLSDir}
 	for _, e := range entries {
-		ours := slices.Contains(known, e.Name()) || strings.HasPrefix(e.Name(), leftPrefix)
-		if !ours && !isIncidental(e) {
+		// Operators move member/ aside under names such as member.bak.
+		holdsMember := strings.HasPrefix(e.Name(), memberDir) || strings.HasPrefix(e.Name(), leftPrefix)
+		if !slices.Contains(known, e.Name()) && !holdsMember && !isIncidental(e) {
 			return fmt.Errorf("data directory: %s: %w: it contains %q; set --data-dir to an empty directory or an existing holdfast data directory",
 				dir, ErrNotDataDirectory, e.Name())
 		}
@@ -197,7 +198,7 @@ func checkEntries(dir string) error {
 // The files that startup scripts keep in a data directory. RKE2 and Bitnami's image of etcd write those with fixed
 // names before the first start.
 var (
-	incidentalNames      = strings.Fields("config name tombstone member_id new_member_envs")
+	incidentalNames      = strings.Fields("config name tombstone new_member_envs")
 	incidentalExtensions = strings.Fields(".out .log .pid .yaml .yml .conf .env .snap .db .pem .crt .key")
 )
 
@@ -274,6 +275,11 @@ func (d *Dir) SetUnfinished(description string) error {
 		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 	}
 	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
 }
 
 // isEmpty reports whether dir is empty or does not exist.

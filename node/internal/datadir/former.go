@@ -59,10 +59,10 @@ func formerDirs(dir, prefix string) (former []string, err error) {
 	return former, err
 }
 
-// SetAside empties raft/ for a new member, keeping only the --bootstrap-expect state. It returns the subdirectory to
+// SetAside empties member/ for a new member, keeping only the --bootstrap-expect state. It returns the subdirectory to
 // which a former member's data was moved, or "" if there was none.
 func SetAside(dir string) (former string, err error) {
-	link := filepath.Join(dir, raftDir)
+	link := filepath.Join(dir, memberDir)
 	current := linkTarget(link)
 	old, hasLog, err := LoadIdentity(dir)
 	if err != nil {
@@ -81,9 +81,9 @@ func SetAside(dir string) (former string, err error) {
 	if err := durable.MkdirAll(former); err != nil {
 		return "", err
 	}
-	destination := filepath.Join(former, raftDir)
+	destination := filepath.Join(former, memberDir)
 	if current != link {
-		// raft/ links to another file system, so the data is renamed there. Link to its new name first, so that a crash
+		// member/ links to another file system, so the data is renamed there. Link to its new name first, so that a crash
 		// cannot leave it unreferenced.
 		sibling := current + strings.TrimPrefix(filepath.Base(former), "left")
 		if err := os.Symlink(sibling, destination); err != nil && linkTarget(destination) != sibling {

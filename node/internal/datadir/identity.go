@@ -15,7 +15,7 @@ import (
 	"holdfast/wal/durable"
 )
 
-// Identity is the content of raft/id: the IDs of this member and its cluster.
+// Identity is the content of member/id: the IDs of this member and its cluster.
 //
 // It is written before the log is created, and again with LogCreated set afterward. If the log is missing
 // and LogCreated is unset, the first start was interrupted and can be repeated. If LogCreated is set, the
@@ -27,9 +27,14 @@ type Identity struct {
 	Lineage kernel.Lineage
 	// HadLog lists the members that have had a log in this cluster; see replica.Config.
 	HadLog []uint64
-	// Voters is the initial configuration. It is cleared once it has been written to the log.
+	// Voters is the initial configuration. It is cleared once it has been written to the log, or, on a restored member,
+	// once the first start has checked it.
 	Voters     []members.Peer
 	LogCreated bool
+	// Restored is set if this member was created from a snapshot. SavedAt is the time of that snapshot in Unix
+	// microseconds, or 0 if it is unknown.
+	Restored bool
+	SavedAt  int64
 	// Removed is set once the cluster has removed this member.
 	Removed bool
 	// Learner is set if this member was added as a learner and has not been promoted. It then rejoins as a learner.
@@ -47,7 +52,7 @@ type Identity struct {
 	UID    uint64
 }
 
-// identityJSON is the JSON form of raft/id. IDs are hexadecimal.
+// identityJSON is the JSON form of member/id. IDs are hexadecimal.
 type identityJSON struct {
 	Version    int         `json:"version"`
 	Member     string      `json:"member_id"`
@@ -56,6 +61,8 @@ type identityJSON struct {
 	HadLog     []string    `json:"had_log,omitempty"`
 	Voters     []voterJSON `json:"voters,omitempty"`
 	LogCreated bool        `json:"started"`
+	Restored   bool        `json:"restored,omitempty"`
+	SavedAt    int64       `json:"saved_at,omitempty"`
 	Removed    bool        `json:"removed,omitempty"`
 	Learner    bool        `json:"learner,omitempty"`
 	Recovering bool        `json:"recovering,omitempty"`
@@ -80,7 +87,7 @@ type voterJSON struct {
 const (
 	// identityVersion is the format version of the whole data directory. Version 1 was used only by development builds.
 	identityVersion = 2
-	// maxIdentityBytes is the largest accepted size of raft/id.
+	// maxIdentityBytes is the largest accepted size of member/id.
 	maxIdentityBytes = 64 << 10
 	// adviceID and adviceLog are advice for error messages. A copy of the ID file is always safe to restore, because
 	// IDs never change. A copy of the log may be stale.
@@ -88,23 +95,22 @@ const (
 	adviceLog = "do not start this member with an empty log, because it may already have voted; see docs/troubleshooting.md"
 )
 
-// HasMember reports whether dir contains the data of a member that has run before.
+// HasMember reports whether dir contains the data of a member that has run before or was restored.
 func HasMember(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, raftDir, idFile))
-	return err == nil
+	return exists(filepath.Join(dir, memberDir, idFile)) && !raftLinkRemoved(dir)
 }
 
-// LoadIdentity reads raft/id and checks that it is consistent with the presence of the log. hasLog is false if no log
+// LoadIdentity reads member/id and checks that it is consistent with the presence of the log. hasLog is false if no log
 // was ever created.
 func LoadIdentity(dir string) (id Identity, hasLog bool, err error) {
-	path := filepath.Join(dir, raftDir, idFile)
+	path := filepath.Join(dir, memberDir, idFile)
 	id, err = readIdentity(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return id, false, err
 	}
 	hasFile := err == nil
 
-	_, err = os.Stat(filepath.Join(dir, raftDir, logDir))
+	_, err = os.Stat(filepath.Join(dir, memberDir, logDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return id, false, fmt.Errorf("identity: %w", err)
 	}
@@ -112,7 +118,7 @@ func LoadIdentity(dir string) (id Identity, hasLog bool, err error) {
 	switch {
 	case hasFile && id.LogCreated && !hasLog:
 		return id, false, fmt.Errorf("identity: %s: %w: the log directory %s is missing; %s",
-			path, ErrDamaged, filepath.Join(raftDir, logDir), adviceLog)
+			path, ErrDamaged, filepath.Join(memberDir, logDir), adviceLog)
 	case hasLog && !hasFile:
 		return id, false, damaged(path, "the file is missing, but a log exists")
 	}
@@ -135,7 +141,7 @@ func readIdentity(path string) (id Identity, err error) {
 	return decodeIdentity(path, data)
 }
 
-// decodeIdentity decodes the content of raft/id. path is used only in error messages.
+// decodeIdentity decodes the content of member/id. path is used only in error messages.
 func decodeIdentity(path string, data []byte) (id Identity, err error) {
 	// Check the version first, because a later version may change the other fields.
 	var version struct {
@@ -155,6 +161,8 @@ func decodeIdentity(path string, data []byte) (id Identity, err error) {
 	}
 
 	id.LogCreated = file.LogCreated
+	id.Restored = file.Restored
+	id.SavedAt = file.SavedAt
 	id.Removed = file.Removed
 	id.Recovering = file.Recovering
 	id.Learner = file.Learner
@@ -211,13 +219,15 @@ func damaged(path, cause string) error {
 	return fmt.Errorf("identity: %s: %w: %s; %s", path, ErrDamaged, cause, adviceID)
 }
 
-// SaveIdentity writes raft/id atomically and syncs it.
+// SaveIdentity writes member/id atomically and syncs it.
 func SaveIdentity(dir string, id Identity) error {
 	file := identityJSON{
 		Version:    identityVersion,
 		Member:     formatID(id.Member),
 		Cluster:    formatID(id.Cluster),
 		LogCreated: id.LogCreated,
+		Restored:   id.Restored,
+		SavedAt:    id.SavedAt,
 		Removed:    id.Removed,
 		Learner:    id.Learner,
 		Recovering: id.Recovering,
@@ -244,7 +254,10 @@ func SaveIdentity(dir string, id Identity) error {
 	if err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
-	if err := durable.ReplaceFile(filepath.Join(dir, raftDir, idFile), append(data, '\n')); err != nil {
+	if err = writeMarker(dir); err == nil {
+		err = durable.ReplaceFile(filepath.Join(dir, memberDir, idFile), append(data, '\n'))
+	}
+	if err != nil {
 		return fmt.Errorf("identity: %w; check that the disk is writable and has free space", err)
 	}
 	return nil
@@ -252,14 +265,14 @@ func SaveIdentity(dir string, id Identity) error {
 
 func formatID(id uint64) string { return fmt.Sprintf("%016x", id) }
 
-// IdentityFile serializes access to the raft/id file of a running member.
+// IdentityFile serializes access to the member/id file of a running member.
 type IdentityFile struct {
 	dir     string
 	mu      sync.Mutex
 	content Identity
 }
 
-// NewIdentityFile returns the raft/id file of dir, with id as its content. It does not write the file.
+// NewIdentityFile returns the member/id file of dir, with id as its content. It does not write the file.
 func NewIdentityFile(dir string, id Identity) *IdentityFile {
 	return &IdentityFile{dir: dir, content: id}
 }

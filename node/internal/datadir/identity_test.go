@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// FuzzIdentity checks that any content of raft/id yields either a valid identity or an error.
+// FuzzIdentity checks that any content of member/id yields either a valid identity or an error.
 func FuzzIdentity(f *testing.F) {
 	f.Add([]byte(
 		`{"version":2,"member_id":"1f","cluster_id":"2","voters":[{"member_id":"1f","addr":"a:1"}],"started":true}`))
@@ -20,9 +20,9 @@ func FuzzIdentity(f *testing.F) {
 		require.NotZero(t, id.Member)
 		require.NotZero(t, id.Cluster)
 		dir := t.TempDir()
-		require.NoError(t, os.Mkdir(filepath.Join(dir, raftDir), 0o700))
+		require.NoError(t, os.Mkdir(filepath.Join(dir, memberDir), 0o700))
 		require.NoError(t, SaveIdentity(dir, id))
-		again, err := readIdentity(filepath.Join(dir, raftDir, idFile))
+		again, err := readIdentity(filepath.Join(dir, memberDir, idFile))
 		require.NoError(t, err)
 		require.Equal(t, id, again)
 	})

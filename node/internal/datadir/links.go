@@ -70,9 +70,9 @@ func (d *Dir) CheckPaths(persistent, ephemeral string) error {
 	if persistent == "" {
 		return nil
 	}
-	target := filepath.Join(persistent, raftDir)
+	target := filepath.Join(persistent, memberDir)
 	switch {
-	case d.isRaftDir(target):
+	case d.isMemberDir(target):
 		return nil // any old data is set aside or replaced as usual
 	case HasMember(persistent):
 		return &PathError{
@@ -81,13 +81,15 @@ func (d *Dir) CheckPaths(persistent, ephemeral string) error {
 		}
 	case !isUnused(target):
 		return &PathError{Path: target, Reason: "is not empty; specify another directory"}
+	case checkRaftLink(persistent) != nil:
+		return &PathError{Path: filepath.Join(persistent, raftLink), Reason: "is not empty; specify another directory"}
 	}
 	return d.CheckNoData()
 }
 
-// CheckNoData returns an error if this server's raft/ directory cannot be replaced because it contains data.
+// CheckNoData returns an error if this server's member/ directory cannot be replaced because it contains data.
 func (d *Dir) CheckNoData() error {
-	if own := filepath.Join(d.path, raftDir); !isEmpty(own) {
+	if own := filepath.Join(d.path, memberDir); !isEmpty(own) {
 		return &PathError{
 			Path:   own,
 			Reason: "contains data from this server's former cluster; move the data elsewhere, or omit the path",
@@ -102,8 +104,8 @@ func (d *Dir) UsePaths(persistent, ephemeral string) error {
 	if err := d.CheckPaths(persistent, ephemeral); err != nil {
 		return err
 	}
-	if persistent != "" && !d.isRaftDir(filepath.Join(persistent, raftDir)) {
-		if err := d.moveRaftDir(persistent); err != nil {
+	if persistent != "" && !d.isMemberDir(filepath.Join(persistent, memberDir)) {
+		if err := d.moveMemberDir(persistent); err != nil {
 			return err
 		}
 	}
@@ -122,21 +124,24 @@ func (d *Dir) UsePaths(persistent, ephemeral string) error {
 	return d.link(tmpDir, filepath.Join(ephemeral, name))
 }
 
-// moveRaftDir locks the directory persistent, and makes the empty raft/ a link to a subdirectory of it.
-func (d *Dir) moveRaftDir(persistent string) error {
+// moveMemberDir locks the directory persistent, and makes the empty member/ a link to a subdirectory of it.
+func (d *Dir) moveMemberDir(persistent string) error {
 	diskLock, err := lock(persistent)
 	if err != nil {
 		return &PathError{Path: persistent, Reason: err.Error()}
 	}
-	if err := d.link(raftDir, filepath.Join(persistent, raftDir)); err != nil {
+	if err = createRaftLink(persistent); err == nil {
+		err = d.link(memberDir, filepath.Join(persistent, memberDir))
+	}
+	if err != nil {
 		return errors.Join(err, diskLock.Close())
 	}
 	return d.replaceDiskLock(diskLock)
 }
 
-// isRaftDir reports whether path is already this server's raft/ directory.
-func (d *Dir) isRaftDir(path string) bool {
-	own, err := os.Stat(filepath.Join(d.path, raftDir))
+// isMemberDir reports whether path is already this server's member/ directory.
+func (d *Dir) isMemberDir(path string) bool {
+	own, err := os.Stat(filepath.Join(d.path, memberDir))
 	if err != nil {
 		return false
 	}
@@ -144,7 +149,7 @@ func (d *Dir) isRaftDir(path string) bool {
 	return err == nil && os.SameFile(own, other)
 }
 
-// link replaces the named subdirectory with a symbolic link to target. raft/ must be empty.
+// link replaces the named subdirectory with a symbolic link to target. member/ must be empty.
 func (d *Dir) link(name, target string) error {
 	link := filepath.Join(d.path, name)
 	if linkTarget(link) == target {
@@ -152,7 +157,7 @@ func (d *Dir) link(name, target string) error {
 	}
 	remove := os.Remove
 	if name == tmpDir {
-		remove = os.RemoveAll // unlike raft/, tmp/ holds nothing that must be kept
+		remove = os.RemoveAll // unlike member/, tmp/ holds nothing that must be kept
 	}
 
 	err := durable.MkdirAll(target)
@@ -184,7 +189,7 @@ func (d *Dir) Paths() (persistent, ephemeral string) {
 		}
 		return filepath.Dir(path)
 	}
-	return parentOf(raftDir), parentOf(tmpDir)
+	return parentOf(memberDir), parentOf(tmpDir)
 }
 
 // linkTarget returns the target of a symbolic link, or path itself if it is not a link.
@@ -195,10 +200,10 @@ func linkTarget(path string) string {
 	return path
 }
 
-// checkLinks returns an error if raft/ is a dangling link, which would make the server look new. It re-creates a
-// missing tmp/, and a raft/ that an interrupted SetAside left missing.
+// checkLinks returns an error if member/ is a dangling link, which would make the server look new. It re-creates a
+// missing tmp/, and a member/ that an interrupted SetAside left missing.
 func checkLinks(dir string) error {
-	link := filepath.Join(dir, raftDir)
+	link := filepath.Join(dir, memberDir)
 	target := linkTarget(link)
 	_, err := os.Stat(target)
 	dangling := target != link && err != nil
@@ -235,7 +240,7 @@ func (d *Dir) Adopt(from *Dir) error {
 		err = d.linkKeys(filepath.Join(dir, keystoreDir))
 	}
 	if err == nil {
-		err = d.link(raftDir, linkTarget(filepath.Join(dir, raftDir)))
+		err = d.link(memberDir, linkTarget(filepath.Join(dir, memberDir)))
 	}
 	if err != nil {
 		return errors.Join(err, from.Close())
@@ -243,7 +248,7 @@ func (d *Dir) Adopt(from *Dir) error {
 	return d.replaceDiskLock(from)
 }
 
-// replaceDiskLock stores the lock for the new location of raft/, and releases the previous lock.
+// replaceDiskLock stores the lock for the new location of member/, and releases the previous lock.
 func (d *Dir) replaceDiskLock(lock io.Closer) error {
 	old := d.disk
 	d.disk = lock

@@ -24,7 +24,7 @@ func (b ballot) compare(o ballot) int {
 	return cmp.Or(cmp.Compare(b.Round, o.Round), cmp.Compare(b.Server, o.Server))
 }
 
-// Acceptor is the Paxos state of one server. It is stored in raft/bootstrap until the server has a log.
+// Acceptor is the Paxos state of one server. It is stored in member/bootstrap until the server has a log.
 type Acceptor struct {
 	members.Peer
 	Promised, Accepted ballot

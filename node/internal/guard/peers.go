@@ -77,7 +77,7 @@ func (g *Peers) verify(k *kernel.State) error {
 	return nil
 }
 
-// AdoptLineage saves a committed lineage in raft/id and sends it to the peers. The replica calls it before it
+// AdoptLineage saves a committed lineage in member/id and sends it to the peers. The replica calls it before it
 // applies any later entry. From then on this member rejects peers of other lineages, even after a restart. A zero
 // lineage is ignored, and a lineage that differs from the saved value is an error.
 func (g *Peers) AdoptLineage(lineage kernel.Lineage) error {
@@ -86,7 +86,7 @@ func (g *Peers) AdoptLineage(lineage kernel.Lineage) error {
 		return nil
 	}
 	if isAssigned(self.Lineage) {
-		return fmt.Errorf("lineage: the log has lineage ID %v, but raft/id has %x; the data directory contains files from different members; restore a matching set of files; see docs/troubleshooting.md",
+		return fmt.Errorf("lineage: the log has lineage ID %v, but member/id has %x; the data directory contains files from different members; restore a matching set of files; see docs/troubleshooting.md",
 			lineage, self.Lineage)
 	}
 
@@ -172,7 +172,7 @@ func logForeign(log *logs.Logger, what string, cause error) {
 	}
 	advice := ""
 	if errors.Is(cause, transport.ErrForeign) {
-		advice = "; to form a single cluster, keep the members whose data you need, and add the others again after removing their raft/ directory; otherwise, check whether a peer address was reused; see docs/troubleshooting.md"
+		advice = "; to form a single cluster, keep the members whose data you need, and add the others again after removing their member/ directory; otherwise, check whether a peer address was reused; see docs/troubleshooting.md"
 	}
 	log.Warnf("%s: %v%s", what, cause, advice)
 }

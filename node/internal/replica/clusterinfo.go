@@ -15,7 +15,7 @@ import (
 type Freshness string
 
 const (
-	// Empty means that the log contains only the initial configuration: no leader has contacted the member.
+	// Empty means that the log contains only the initial configuration or the restored state: no leader has contacted the member.
 	Empty Freshness = "empty"
 	// Behind means that the member has unapplied entries, and no leader has confirmed which are committed.
 	Behind Freshness = "behind"

@@ -79,6 +79,7 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	s.mu.Lock()
 	jobBefore := s.kernel.Job()
 	accessBefore := s.kernel.Access()
+	lineageBefore := s.kernel.Lineage()
 	for i, l := range logs {
 		if l.Type == raft.LogConfiguration {
 			f.applyConfiguration(l)
@@ -123,9 +124,12 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	}
 
 	ended := s.publishApplied(term)
-	if swapped != nil {
+	switch {
+	case swapped != nil:
 		s.v2Hub.Reset(s.kernel, eventsBeforeRestore(events, swapped))
-	} else {
+	case s.kernel.Lineage() != lineageBefore: // a restored cluster has skipped indices, and has served no watch yet
+		s.v2Hub.Reset(s.kernel, nil)
+	default:
 		s.v2Hub.Publish(s.kernel, events)
 	}
 	f.counters.applyTime.ObserveDuration(ended - began)

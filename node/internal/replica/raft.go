@@ -24,12 +24,7 @@ func (r *Replica) bootstrap() error {
 	if len(r.cfg.Voters) == 0 {
 		return nil
 	}
-	var initial raft.Configuration
-	for _, p := range r.cfg.Voters {
-		voter := raft.Server{ID: members.ServerID(p.ID), Address: raft.ServerAddress(p.Addr)}
-		initial.Servers = append(initial.Servers, voter)
-	}
-
+	initial := configurationOf(r.cfg.Voters)
 	stores := r.stores
 	exists, err := raft.HasExistingState(stores.log, stores.stable, stores.snapshots)
 	if err != nil {
@@ -50,6 +45,14 @@ func (r *Replica) bootstrap() error {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
 	return nil
+}
+
+// configurationOf returns the raft configuration that consists of voters.
+func configurationOf(voters []members.Peer) (c raft.Configuration) {
+	for _, p := range voters {
+		c.Servers = append(c.Servers, raft.Server{ID: members.ServerID(p.ID), Address: raft.ServerAddress(p.Addr)})
+	}
+	return c
 }
 
 // raftConfig returns the configuration for a new raft instance. If notify is not nil, raft reports on it when this

@@ -39,15 +39,18 @@ func OpenStopped(dir string, log io.Writer) (*StoppedMember, error) {
 	return openStopped(dir, log, (*StoppedMember).read)
 }
 
-// CreateStopped creates a member in the empty directory dir, with state taken from another cluster. The caller must
-// call KeepOnly to save that state.
-func CreateStopped(dir string, state *kernel.State) (*StoppedMember, error) {
-	return openStopped(dir, io.Discard, func(m *StoppedMember) error {
-		// Advance the term so that the next leader opens a new clock session instead of continuing the old session.
-		m.State = state
-		m.term = state.ClockSession().Term + 1
+// Create creates the files of a restored member in the empty directory dir. initial is the result of
+// [kernel.State.Restored], and takes the place of the first entries of the log.
+func Create(dir string, initial *kernel.State, voters []members.Peer) error {
+	m, err := openStopped(dir, io.Discard, func(m *StoppedMember) error {
+		m.State = initial
+		m.term = 1
 		return m.stores.stable.SetUint64(keyTerm, m.term)
 	})
+	if err != nil {
+		return err
+	}
+	return errors.Join(m.saveSnapshot(voters), m.Close())
 }
 
 // openStopped opens the stores in dir without starting raft, and calls load to fill in the member. It closes the
@@ -120,10 +123,13 @@ func (m *StoppedMember) restoreSnapshot() (c raft.Configuration, err error) {
 // therefore crash-safe and can be retried.
 func (m *StoppedMember) KeepOnly(self members.Peer, described kernel.Member, lineage kernel.Lineage) error {
 	m.State.KeepOnlyMember(described, lineage, m.State.AppliedIndex()+1, time.Now().UnixMicro())
+	return m.saveSnapshot([]members.Peer{self})
+}
+
+// saveSnapshot saves State with a configuration that consists of voters.
+func (m *StoppedMember) saveSnapshot(voters []members.Peer) error {
 	index := uint64(m.State.AppliedIndex())
-	configuration := raft.Configuration{
-		Servers: []raft.Server{{ID: members.ServerID(self.ID), Address: raft.ServerAddress(self.Addr)}},
-	}
+	configuration := configurationOf(voters)
 	// The snapshot's index is also that of its configuration.
 	sink, err := m.stores.snapshots.Create(raft.SnapshotVersionMax, index, m.term, configuration, index, nil)
 	if err != nil {

@@ -169,7 +169,7 @@ func (r *Replica) serveClusterInfo(context.Context, peer.Caller, struct{}) (Clus
 	switch {
 	case inCurrentTerm && r.appliedAll():
 		info.Freshness = UpToDate
-	case noCommands && r.stores.newestSnapshotIndex() == 0:
+	case noCommands && r.stores.newestSnapshotIndex() <= uint64(kernel.RestoredIndex):
 		info.Freshness = Empty
 	}
 	info.Members = r.state.view().Members

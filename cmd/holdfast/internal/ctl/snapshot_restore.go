@@ -11,11 +11,9 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
 	"holdfast/kernel"
-	"holdfast/node"
 	"holdfast/node/archive"
 
 	"github.com/urfave/cli/v3"
@@ -31,18 +29,12 @@ func snapshotRestoreCommand() *cli.Command {
 			"confirmation. FILE may be s3://bucket/key, or - for standard input (requires --yes).\n\n" +
 			"FILE may also be a snapshot from \"etcdctl snapshot save\", of Holdfast or of etcd 3.4 to 3.7.\n\n" +
 			"To restore only some keys, use \"holdfast import FILE --prefix PREFIX\".\n\n" +
-			"With --data-dir, the command works offline: it creates a new single-member cluster in an\n" +
-			"empty directory, with the snapshot's keys, users and roles. See docs/disaster.md.",
-		Flags: []cli.Flag{
+			"With --data-dir or any of the flags below it, the command works offline, like \"etcdutl snapshot\n" +
+			"restore\": it creates one member of a new cluster. Stop all members, run it on each with the\n" +
+			"same FILE and --initial-cluster, and start them. See docs/disaster.md.",
+		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt", Local: true},
-			// No environment variable: HOLDFAST_DATA_DIR on a server must not turn an online restore into an offline
-			// one.
-			&cli.StringFlag{
-				Name:  "data-dir",
-				Usage: "restore offline into this new or empty data `DIRECTORY`",
-				Local: true,
-			},
-		},
+		}, offlineRestoreFlags()...),
 		Action: snapshotRestore,
 	}
 }
@@ -53,7 +45,7 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	if cmd.IsSet("data-dir") {
+	if isOfflineRestore(cmd) {
 		return restoreOffline(ctx, cmd, args[0])
 	}
 	c, err := newClient(cmd)
@@ -102,35 +94,6 @@ func uploadArchive(ctx context.Context, cmd *cli.Command, c *client.Client, file
 	})
 	defer stopProgress()
 	return c.Restore(ctx, file, size, sent.Store)
-}
-
-// restoreOffline creates a single-member cluster from the snapshot in the named file.
-func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
-	if err := cmdline.RejectFlags(cmd, "endpoints", "timeout", "yes"); err != nil {
-		return err
-	}
-	dir := cmd.String("data-dir")
-	if dir == "" {
-		return program.Usage(cmd,
-			"--data-dir is empty; specify a directory, or omit the flag to restore into a running cluster")
-	}
-	var state *kernel.State
-	var meta archive.Meta
-	file, err := openSnapshot(ctx, cmd, name)
-	if err == nil {
-		defer file.Close()
-		state, meta, err = archive.Load(file)
-	}
-	if err != nil {
-		return commandError("snapshot restore", name, stripPath(err),
-			"nothing was changed; "+fileAdvice(name, `specify a file created by "holdfast snapshot save"`))
-	}
-	if err := node.RestoreDataDir(dir, state); err != nil {
-		return fmt.Errorf("snapshot restore: %w", err)
-	}
-	return printTextOrJSON(cmd, meta, fmt.Sprintf("Restored snapshot into %s as a new single-member cluster.\n"+
-		"Start the node with its usual configuration and this data directory.\n"+
-		"Start additional members with empty data directories. Restoring the snapshot on another machine creates a separate cluster.\n", dir))
 }
 
 // confirmReplace prompts for confirmation if the store is not empty.

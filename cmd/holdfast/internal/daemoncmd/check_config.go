@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/etcdfile"
 	"holdfast/node"
 	"holdfast/transport"
 
@@ -23,6 +24,11 @@ func checkStart(cmd *cli.Command, o Options) error {
 		var err error
 		if running, err = node.CheckDataDir(o.DataDir); err != nil {
 			return fmt.Errorf("agent: %w", err)
+		}
+	}
+	if !running && node.HasEtcdData(o.DataDir) {
+		if _, _, err := etcdfile.ReadRestore(o.DataDir); err != nil {
+			return fmt.Errorf("agent: data directory: %w", err)
 		}
 	}
 	files := &certificates{warning: o.ExpiryWarning}

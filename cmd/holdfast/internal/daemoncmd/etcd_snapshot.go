@@ -22,3 +22,14 @@ func etcdSnapshotWriter(log *logs.Logger) func(context.Context, io.Writer, *node
 		return etcdfile.Write(ctx, w, scratch, grow, s.Snapshot, s.Term)
 	}
 }
+
+// etcdRestoreReader returns the function that reads a data directory that etcdutl has restored.
+func etcdRestoreReader(log *logs.Logger) func(dir string) (*node.RestoredMember, error) {
+	return func(dir string) (*node.RestoredMember, error) {
+		restore, warnings, err := etcdfile.ReadRestore(dir)
+		for _, warning := range warnings {
+			log.Warnf("restored snapshot: %s", warning)
+		}
+		return restore, err
+	}
+}

@@ -474,9 +474,9 @@ func (p *optionParser) listenURLs(flag string) []string {
 	return list
 }
 
-// parseInitialCluster parses a member list in the format of --initial-cluster. As in etcd, a member with several peer
+// ParseInitialCluster parses a member list in the format of --initial-cluster. As in etcd, a member with several peer
 // URLs is listed once for each. On error, advice suggests a fix.
-func parseInitialCluster(text string) (members []node.InitialMember, advice string, err error) {
+func ParseInitialCluster(text string) (members []node.InitialMember, advice string, err error) {
 	for _, entry := range cmdline.SplitList(text) {
 		name, peerURL, err := parseInitialEntry(entry)
 		if err != nil {

@@ -13,10 +13,10 @@ import (
 
 // etcdDefaultCluster is etcd's default for --initial-cluster, which its sample files repeat. It stands for a single
 // member of any name.
-const etcdDefaultCluster = defaultName + "=" + etcdDefaultPeerURL
+const etcdDefaultCluster = defaultName + "=" + EtcdDefaultPeerURL
 
-// etcdDefaultPeerURL is the URL that etcd advertises by default, whatever it listens on.
-const etcdDefaultPeerURL = "http://localhost:2380"
+// EtcdDefaultPeerURL is the URL that etcd advertises by default, whatever it listens on.
+const EtcdDefaultPeerURL = "http://localhost:2380"
 
 // lookupTimeout bounds the DNS queries that compare two peer URLs.
 const lookupTimeout = 10 * time.Second
@@ -76,16 +76,16 @@ func (p *optionParser) peerOptions(o *Options) {
 	}
 	o.AdvertisePeerURLs = withListedHosts(advertised, listedURLs)
 	agree := slices.Equal(addresses(o.AdvertisePeerURLs), addresses(listedURLs))
-	if agree || node.HasMember(o.DataDir) {
+	if agree || node.HasMember(o.DataDir) || node.HasEtcdData(o.DataDir) {
 		return
 	}
-	listsOnlyDefault := len(o.InitialCluster) == 1 && slices.Equal(listedURLs, []string{etcdDefaultPeerURL})
+	listsOnlyDefault := len(o.InitialCluster) == 1 && slices.Equal(listedURLs, []string{EtcdDefaultPeerURL})
 	switch {
 	case listsOnlyDefault && p.optional(flag) == "":
 		// No other member relies on the listed URL, and members that are added later need one that works.
 		o.InitialCluster[selfIndex].PeerURLs = o.AdvertisePeerURLs
 		p.warn("--initial-cluster lists %s, but this member does not listen there; it advertises %s instead",
-			etcdDefaultPeerURL, o.AdvertisePeerURLs[0])
+			EtcdDefaultPeerURL, o.AdvertisePeerURLs[0])
 	case selfIndex >= 0:
 		p.fail("initial-cluster", fmt.Sprintf("lists %s=%s, but this member advertises %s",
 			o.Name, strings.Join(listedURLs, ","), strings.Join(advertised, ",")),
@@ -160,7 +160,7 @@ func (p *optionParser) initialCluster(name string) []node.InitialMember {
 		return nil
 	}
 	p.securePeers = p.securePeers || strings.Contains(text, "=https://")
-	members, advice, err := parseInitialCluster(text)
+	members, advice, err := ParseInitialCluster(text)
 	if err != nil {
 		p.fail(flag, err.Error(), advice)
 	}

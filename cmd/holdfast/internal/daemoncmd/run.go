@@ -336,6 +336,7 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) node.C
 		RetryJoin:       o.RetryJoin,
 		JoinCredential:  node.Credential{Authorization: o.JoinAuthorization, NeedsTLS: o.PeerTLSUse != ""},
 		LookupHost:      net.DefaultResolver.LookupHost,
+		ReadEtcdRestore: etcdRestoreReader(log),
 		Replica: node.ReplicaConfig{
 			ElectionTimeout: o.ElectionTimeout, HeartbeatInterval: o.HeartbeatInterval, SnapshotEntries: o.SnapshotCount,
 		},

@@ -25,7 +25,7 @@ import (
 // closed. A client port that is in use is still reported immediately.
 func TestLoadingMemberIsAliveButNotReady(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
-	id := filepath.Join(data, "raft", "id")
+	id := filepath.Join(data, "member", "id")
 	require.NoError(t, os.MkdirAll(filepath.Dir(id), 0o700))
 	require.NoError(t, syscall.Mkfifo(id, 0o600)) // a FIFO blocks reads until the test writes to it
 	freeURL := func(t *testing.T) string {

@@ -90,12 +90,15 @@ func (r *reader) read(file io.ReaderAt, size int64) (err error) {
 	return r.readKeys()
 }
 
+// noChecksum is the warning about a file without a checksum.
+const noChecksum = `the file has no checksum. If it comes from a data directory, it may lack the last writes before etcd stopped; prefer "etcdctl snapshot save"`
+
 // verifyChecksum compares the file with the checksum at its end. As in etcdutl, the size shows whether there is one.
 func (r *reader) verifyChecksum(file io.ReaderAt, size int64) error {
 	const sectorBytes = 512
 	switch size % sectorBytes {
 	case 0:
-		r.warn(`the file has no checksum. If it comes from a data directory, it may lack the last writes before etcd stopped; prefer "etcdctl snapshot save"`)
+		r.warn(noChecksum)
 		return nil
 	case sha256.Size:
 	default:
@@ -131,8 +134,8 @@ func (r *reader) readBase() (usedByEtcd bool, _ error) {
 	}
 	r.data = kernel.ImportOf(r.base)
 
-	// Write saves no members, and "etcdutl snapshot restore" adds them.
-	err = r.bolt.each(bucketMembers, func(_, _ []byte) error {
+	// Write and "etcdutl snapshot restore" save no cluster version. etcd adds it once it has a leader.
+	err = r.bolt.each(bucketCluster, func(_, _ []byte) error {
 		usedByEtcd = true
 		return nil
 	})

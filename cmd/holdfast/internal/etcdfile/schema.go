@@ -17,11 +17,12 @@ const (
 	bucketUsers    = "authUsers"
 	bucketRoles    = "authRoles"
 	bucketMembers  = "members"
+	bucketCluster  = "cluster"
 	bucketHoldfast = "holdfast"
 )
 
 // otherBuckets must exist in a file, but hold nothing that is saved or restored.
-var otherBuckets = []string{"alarm", "cluster", "members_removed"}
+var otherBuckets = []string{"alarm", bucketCluster, "members_removed"}
 
 // The keys of bucketMeta and bucketAuth.
 const (
@@ -78,18 +79,12 @@ func (l *savedLease) encode() (b []byte) {
 }
 
 func (l *savedLease) decode(b []byte) error {
-	fields := l.fields()
-	for len(b) > 0 {
-		number, kind, size := protowire.ConsumeField(b)
-		if size < 0 {
-			return errors.New("invalid lease")
-		}
-		if kind == protowire.VarintType && int(number) <= len(fields) {
-			_, _, tagSize := protowire.ConsumeTag(b)
-			value, _ := protowire.ConsumeVarint(b[tagSize:])
-			*fields[number-1] = int64(value)
-		}
-		b = b[size:]
+	for i, target := range l.fields() {
+		value, _ := field(b, protowire.Number(i+1))
+		*target = int64(value)
+	}
+	if l.id == 0 {
+		return errors.New("invalid lease")
 	}
 	return nil
 }

@@ -1,0 +1,213 @@
+package etcdfile
+
+import (
+	"cmp"
+	"crypto/sha1" // an identity, not a secret
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"holdfast/kernel"
+	"holdfast/node"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// DefaultToken is etcdutl's default for --initial-cluster-token.
+const DefaultToken = "etcd-cluster"
+
+// MemberID returns the ID that "etcdutl snapshot restore" assigns to the member with these peer URLs.
+func MemberID(peerURLs []string, token string) uint64 {
+	sum := sha1.Sum([]byte(strings.Join(slices.Sorted(slices.Values(peerURLs)), "") + token))
+	return binary.BigEndian.Uint64(sum[:])
+}
+
+// ReadRestore reads a data directory that "etcdutl snapshot restore" has created. The warnings are those of [Read].
+//
+// It rejects a directory that etcd has served from, because the database may lack the last writes, which are only in
+// etcd's log. The error then lists the commands that migrate the data.
+func ReadRestore(dir string) (_ *node.RestoredMember, warnings []string, _ error) {
+	path := filepath.Join(dir, "member", "snap", "db")
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w: it contains incomplete etcd data: %w; move member/ elsewhere, and restore the snapshot again",
+			dir, node.ErrNotDataDirectory, err)
+	}
+	defer file.Close()
+	// etcd locks its database while it runs. Other errors mean that the file system has no locks.
+	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_SH|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
+		return nil, nil, fmt.Errorf("%s: %w by etcd; see docs/migration.md", dir, node.ErrInUse)
+	}
+	info, err := file.Stat()
+	if err != nil {
+		return nil, nil, err
+	}
+
+	restore, err := readInitialLog(filepath.Join(dir, "member", "wal"))
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w: it contains etcd data that may lack the last writes, because %w; %s",
+			dir, node.ErrNotDataDirectory, err, migrationCommands(dir, restore.Self, savedMembers(file, info.Size())))
+	}
+	contents, err := Read(file, info.Size())
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w; move member/ elsewhere, and restore the snapshot again", path, err)
+	}
+	restore.State = contents.State
+	// etcdutl has verified the checksum, and removed it.
+	return restore, slices.DeleteFunc(contents.Warnings, func(w string) bool { return w == noChecksum }), nil
+}
+
+// migrationCommands returns the steps that move the cluster with these members to Holdfast, as run on the member self.
+func migrationCommands(dir string, self uint64, members []kernel.Member) string {
+	own := kernel.Member{Name: "NAME", PeerURLs: []string{"URL"}}
+	var list []string
+	for _, m := range members {
+		if m.ID == self {
+			own = m
+		}
+		for _, u := range m.PeerURLs {
+			list = append(list, m.Name+"="+u)
+		}
+	}
+	slices.Sort(list)
+	return fmt.Sprintf("to migrate, start etcd again, stop its clients, and run 'etcdctl snapshot save backup.db' once; then stop etcd on all members, and run on each, with its own name and URL: 'mv %[1]s/member %[1]s/member.etcd && holdfast snapshot restore backup.db --data-dir %[1]s --name %[2]s --initial-advertise-peer-urls %[3]s --initial-cluster %[4]s'; if etcd cannot start, use a copy of one member's member/snap/db as backup.db; see docs/migration.md",
+		dir, own.Name, strings.Join(own.PeerURLs, ","), cmp.Or(strings.Join(list, ","), "NAME=URL,..."))
+}
+
+// savedMembers returns the members in a database that have started, as far as they are readable.
+func savedMembers(file io.ReaderAt, size int64) (members []kernel.Member) {
+	bolt, err := openBolt(file, size)
+	if err != nil {
+		return nil
+	}
+	_ = bolt.each(bucketMembers, func(_, value []byte) error { // the result is only advice
+		m, err := decodeMember(value)
+		if err == nil && m.Name != "" {
+			members = append(members, m)
+		}
+		return err
+	})
+	return members
+}
+
+// decodeMember decodes etcd's JSON form of a member.
+func decodeMember(data []byte) (kernel.Member, error) {
+	var m struct {
+		ID       uint64   `json:"id"`
+		Name     string   `json:"name"`
+		PeerURLs []string `json:"peerURLs"`
+	}
+	err := json.Unmarshal(data, &m)
+	return kernel.Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs}, err
+}
+
+// A file of etcd's log is a sequence of frames. Each has a little-endian length, whose top byte counts padding, and a
+// protocol buffer. These are the numbers of the fields and types that a restore writes; see etcd's packages walpb,
+// etcdserverpb and raftpb.
+const (
+	recordType     = 1
+	recordData     = 3
+	typeMetadata   = 1
+	typeEntry      = 2
+	metadataMember = 1
+	entryTerm      = 2
+	entryData      = 4
+	changeContext  = 4
+
+	firstLogFile = "0000000000000000-0000000000000000.wal"
+	// maxInitialLogBytes is much more than the log of a restore needs. The rest of its file is preallocated.
+	maxInitialLogBytes = 1 << 20
+)
+
+var errServed = errors.New("etcd has served from it")
+
+// readInitialLog returns the member list in the log of a restore, which has one entry of term 1 for each member. A leader
+// has a higher term, and appends an entry before it serves. Even after an error, the result has Self if that is known.
+func readInitialLog(dir string) (*node.RestoredMember, error) {
+	restore := new(node.RestoredMember)
+	paths, err := os.ReadDir(dir)
+	paths = slices.DeleteFunc(paths, func(e os.DirEntry) bool { return filepath.Ext(e.Name()) != ".wal" })
+	if len(paths) == 0 {
+		return restore, cmp.Or(err, errors.New("it has no log in member/wal"))
+	}
+	file, err := os.Open(filepath.Join(dir, paths[0].Name()))
+	if err != nil {
+		return restore, err
+	}
+	defer file.Close()
+	log, err := io.ReadAll(io.LimitReader(file, maxInitialLogBytes))
+	if err != nil {
+		return restore, err
+	}
+
+	for len(log) >= numberBytes && binary.LittleEndian.Uint64(log) != 0 {
+		length := binary.LittleEndian.Uint64(log) << 8 >> 8
+		padding := uint64(log[numberBytes-1] & 7)
+		log = log[numberBytes:]
+		if length+padding > uint64(len(log)) {
+			return restore, errServed // a torn write, or a long log
+		}
+		if err := addLogRecord(restore, log[:length]); err != nil {
+			return restore, err
+		}
+		log = log[length+padding:]
+	}
+	isZero := !slices.ContainsFunc(log, func(b byte) bool { return b != 0 })
+	if len(paths) > 1 || paths[0].Name() != firstLogFile || !isZero {
+		return restore, errServed
+	}
+	if len(restore.Members) == 0 {
+		return restore, errors.New("its log lists no members")
+	}
+	return restore, nil
+}
+
+// addLogRecord adds the information in a record of the log to restore.
+func addLogRecord(restore *node.RestoredMember, record []byte) error {
+	kind, _ := field(record, recordType)
+	_, data := field(record, recordData)
+	switch kind {
+	case typeMetadata:
+		restore.Self, _ = field(data, metadataMember)
+	case typeEntry:
+		if term, _ := field(data, entryTerm); term != 1 {
+			return errServed
+		}
+		_, change := field(data, entryData)
+		_, context := field(change, changeContext)
+		member, err := decodeMember(context)
+		if err != nil {
+			return fmt.Errorf("its log is damaged: %w", err)
+		}
+		restore.Members = append(restore.Members, member)
+	}
+	return nil
+}
+
+// field returns a field of a protocol buffer, as a number or as bytes. Both are zero if it is missing or malformed.
+func field(message []byte, want protowire.Number) (number uint64, data []byte) {
+	for len(message) > 0 {
+		found, kind, size := protowire.ConsumeField(message)
+		if size < 0 {
+			break
+		}
+		if found == want {
+			_, _, tagSize := protowire.ConsumeTag(message)
+			switch kind {
+			case protowire.VarintType:
+				number, _ = protowire.ConsumeVarint(message[tagSize:])
+			case protowire.BytesType:
+				data, _ = protowire.ConsumeBytes(message[tagSize:])
+			}
+		}
+		message = message[size:]
+	}
+	return number, data
+}

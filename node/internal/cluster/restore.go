@@ -1,0 +1,189 @@
+package cluster
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/replica"
+	"holdfast/wal/durable"
+)
+
+// A restore is a bootstrap with data. Every member starts from the same initial state, and the cluster ID is the hash of
+// that state, so members with other contents or another member list reject each other. The state has no lineage. As in any
+// new cluster, the first leader assigns one before clients are served, and a member that lacks it after having taken part
+// has lost its log.
+
+// ErrRestoreMismatch means that a member was restored for other members than its flags describe.
+var ErrRestoreMismatch = errors.New("the restored member list does not match the flags")
+
+// RestoredMember describes one member of a cluster that starts from a snapshot. The members that are restored with the same
+// contents and the same Members form one cluster.
+type RestoredMember struct {
+	// State is the snapshot. See [kernel.State.Restored] for what is kept.
+	State *kernel.State
+	// Members lists the IDs, names and peer URLs of all members. They are all voters.
+	Members []kernel.Member
+	// Self is the ID of the member to create.
+	Self uint64
+}
+
+// Create creates the member in the data directory dir. Rather than overwrite data, it returns an error that wraps
+// ErrHasData, ErrInUse or ErrNotDataDirectory. If it is interrupted, dir has either no member or the complete one.
+func (r *RestoredMember) Create(dir string) error {
+	d := datadir.New(dir)
+	if err := d.Open(nil /* log */); err != nil {
+		return err
+	}
+	err := d.CheckUnused()
+	if err == nil {
+		err = r.install(d)
+	}
+	return errors.Join(err, d.Close())
+}
+
+// install replaces the contents of d with the restored member.
+func (r *RestoredMember) install(d *datadir.Dir) error {
+	id, err := r.identity()
+	if err != nil {
+		return err
+	}
+	initial, err := r.State.Restored(r.Members)
+	if err != nil {
+		return err
+	}
+	hash := sha256.New()
+	if _, err := initial.Snapshot().WriteTo(hash); err != nil {
+		return err
+	}
+	id.Cluster = max(binary.BigEndian.Uint64(hash.Sum(nil)), 1)
+
+	return d.Install(func(dir string) error {
+		if err := durable.MkdirAll(datadir.RaftPath(dir)); err != nil {
+			return err
+		}
+		if err := replica.Create(datadir.RaftPath(dir), initial, id.Voters); err != nil {
+			return err
+		}
+		return datadir.SaveIdentity(dir, id)
+	})
+}
+
+// identity returns the identity of the restored member, without its cluster ID.
+func (r *RestoredMember) identity() (datadir.Identity, error) {
+	id := datadir.Identity{Member: r.Self, LogCreated: true, Restored: true, SavedAt: r.State.UnixMicro()}
+	for _, m := range r.Members {
+		addr, err := hostPort(members.MainURL(m.PeerURLs))
+		if err != nil {
+			return id, err
+		}
+		id.Voters = append(id.Voters, members.Peer{ID: m.ID, Addr: addr})
+	}
+	if !slices.ContainsFunc(id.Voters, func(v members.Peer) bool { return v.ID == r.Self }) {
+		return id, fmt.Errorf("member %016x is not in the restored member list", r.Self)
+	}
+	slices.SortFunc(id.Voters, func(a, b members.Peer) int { return strings.Compare(a.Addr, b.Addr) })
+	return id, nil
+}
+
+// openDataDir opens and locks a server's data directory. It converts a directory that etcdutl has restored, and checks
+// that a restored member may start.
+func openDataDir(ctx context.Context, cfg *Config, dir *datadir.Dir) error {
+	if err := dir.Open(cfg.Log); err != nil {
+		return err
+	}
+	if datadir.HasEtcdData(cfg.DataDir) {
+		if err := convertEtcdRestore(cfg, dir); err != nil {
+			return err
+		}
+	}
+	id, _, err := datadir.LoadIdentity(cfg.DataDir)
+	if err != nil || !id.Restored || len(id.Voters) == 0 {
+		return err
+	}
+
+	if err := cfg.checkRestoredList(id); err != nil {
+		return err
+	}
+	if err := checkNotBootstrapped(ctx, cfg, id); err != nil {
+		return err
+	}
+	// As in etcd, the restored peer URL applies, because the others dial it. A sole member is usually restored without
+	// one, and registers the URL of its flags.
+	if len(id.Voters) > 1 {
+		id.PeerURLs = cfg.PeerURLs
+	}
+	id.Voters = nil
+	return datadir.SaveIdentity(cfg.DataDir, id)
+}
+
+// convertEtcdRestore replaces the files that etcdutl has restored with the same member in Holdfast's format.
+func convertEtcdRestore(cfg *Config, dir *datadir.Dir) error {
+	if cfg.ReadEtcdRestore == nil {
+		return fmt.Errorf("data directory: %s: %w: it contains etcd data; see docs/migration.md",
+			cfg.DataDir, datadir.ErrNotDataDirectory)
+	}
+	restore, err := cfg.ReadEtcdRestore(cfg.DataDir)
+	if err != nil {
+		return fmt.Errorf("data directory: %w", err)
+	}
+	// Check first, so that a rejected directory remains usable by etcd and etcdutl.
+	id, err := restore.identity()
+	if err == nil {
+		err = cfg.checkRestoredList(id)
+	}
+	if err != nil {
+		return err
+	}
+	if err := restore.install(dir); err != nil {
+		return fmt.Errorf("convert the restored etcd data: %w", err)
+	}
+	cfg.Log.Infof("data directory: converted the snapshot that was restored into %s", cfg.DataDir)
+	return nil
+}
+
+// checkRestoredList returns an error if the flags of a restored member describe a member that its restore does not list.
+// The members that the operator has in mind would otherwise form separate clusters.
+//
+// The flags may omit members, because that splits nothing. kubeadm lists only the members that existed when a node
+// joined, and etcd's procedure starts restored members without a list.
+func (c *Config) checkRestoredList(id datadir.Identity) error {
+	addrs := members.Addrs(id.Voters, 0)
+	mismatch := func(format string, args ...any) error {
+		return fmt.Errorf("start: %s: %w: the snapshot was restored for the members at %s, but %s; on every member, move %s elsewhere and restore the snapshot with --name, --initial-advertise-peer-urls and an --initial-cluster that lists all members; if the restored list is right, correct the flags",
+			c.DataDir, ErrRestoreMismatch, strings.Join(addrs, ","), fmt.Sprintf(format, args...), datadir.RaftPath(c.DataDir))
+	}
+	alone := len(id.Voters) == 1
+
+	for _, v := range id.Voters {
+		if v.ID != id.Member && hasAddr(c.PeerURLs, v.Addr) {
+			return mismatch("this directory was restored for another member than the one at %s", v.Addr)
+		}
+	}
+	for _, initial := range c.Initial {
+		restored := slices.ContainsFunc(addrs, func(addr string) bool { return hasAddr(initial.PeerURLs, addr) })
+		isSoleMember := alone && len(c.Initial) == 1 && initial.Name == c.Name
+		if alone && !isSoleMember && initial.Name == c.Name {
+			continue // report one of the other members
+		}
+		if !restored && !isSoleMember {
+			return mismatch("--initial-cluster lists %s=%s", initial.Name, initial.peerURL())
+		}
+	}
+	if c.BootstrapExpect > len(id.Voters) {
+		return mismatch("--bootstrap-expect is %d", c.BootstrapExpect)
+	}
+	for _, addr := range c.joinList() {
+		if alone && !hasAddr(c.PeerURLs, addr) {
+			return mismatch("--join or --retry-join lists %s", addr)
+		}
+	}
+	return nil
+}

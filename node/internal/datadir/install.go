@@ -1,0 +1,88 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"holdfast/wal/durable"
+)
+
+// HasEtcdData reports whether member/ in dir was written by etcd or etcdutl.
+func HasEtcdData(dir string) bool {
+	for _, name := range []string{"snap", "wal"} {
+		if info, err := os.Stat(filepath.Join(dir, memberDir, name)); err == nil && info.IsDir() {
+			return true
+		}
+	}
+	return false
+}
+
+// CheckUnused returns an error that wraps ErrHasData if member/ is not empty.
+func (d *Dir) CheckUnused() error {
+	if isEmpty(RaftPath(d.path)) {
+		return nil
+	}
+	return fmt.Errorf("%s: %w; nothing was changed; move %s elsewhere, or specify a new directory with --data-dir",
+		d.path, ErrHasData, RaftPath(d.path))
+}
+
+// Install replaces member/, and deletes its previous contents. write must create the new member in the temporary data
+// directory that it is given. After a crash or an error, [Dir.Open] finds either the previous contents or the complete
+// new member.
+func (d *Dir) Install(write func(dir string) error) error {
+	err := d.stage(write)
+	if finishErr := d.finishInstall(); finishErr != nil || err != nil {
+		return fmt.Errorf("%s: %w; check that the disk is writable and has free space, then try again",
+			d.path, errors.Join(err, finishErr))
+	}
+	return d.LinkMember()
+}
+
+// installPaths returns the actual location of member/, the temporary data directory next to it, and the path in that
+// directory to which Install moves the previous contents.
+func (d *Dir) installPaths() (target, staging, replaced string) {
+	target = linkTarget(RaftPath(d.path))
+	if target != RaftPath(d.path) && !filepath.IsAbs(target) {
+		target = filepath.Join(d.path, target)
+	}
+	staging = filepath.Clean(target) + stagingSuffix
+	return target, staging, filepath.Join(staging, "replaced")
+}
+
+// stage creates the new member, and then moves the previous contents away. That move commits the installation.
+func (d *Dir) stage(write func(dir string) error) error {
+	target, staging, replaced := d.installPaths()
+	if err := write(staging); err != nil {
+		return err
+	}
+	if err := durable.Rename(target, replaced); err != nil {
+		return err
+	}
+	return errors.Join(durable.SyncDir(staging), durable.SyncDir(filepath.Dir(target)))
+}
+
+// finishInstall completes an installation that was committed, and deletes the temporary directory.
+func (d *Dir) finishInstall() error {
+	target, staging, replaced := d.installPaths()
+	if _, err := os.Lstat(staging); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	_, err := os.Lstat(replaced)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	committed := err == nil
+	if _, err := os.Lstat(target); committed && errors.Is(err, fs.ErrNotExist) && HasMember(staging) {
+		if err := durable.Rename(RaftPath(staging), target); err != nil {
+			return err
+		}
+	}
+	// Sync even if the member was moved earlier, because that process may have been killed before its own sync.
+	if err := durable.SyncDir(filepath.Dir(target)); err != nil {
+		return err
+	}
+	return removeAll(staging)
+}
