@@ -192,11 +192,11 @@ func TestDirectoriesAreDurable(t *testing.T) {
 	dir := filepath.Join(root, "member", "log")
 	ops := record(t)
 	open(t, dir)
-	requireOrder(t, *ops, "mkdir root", "syncdir "+filepath.Base(filepath.Dir(root)), "mkdir raft", "syncdir root",
-		"mkdir log", "syncdir raft", "create header.tmp")
+	requireOrder(t, *ops, "mkdir root", "syncdir "+filepath.Base(filepath.Dir(root)), "mkdir member", "syncdir root",
+		"mkdir log", "syncdir member", "create header.tmp")
 	*ops = nil
 	openStable(t, filepath.Join(root, "member", "log"))
-	requireOrder(t, *ops, "syncdir raft", "create stable.0.tmp")
+	requireOrder(t, *ops, "syncdir member", "create stable.0.tmp")
 }
 
 func TestOpenRejectsOversizedSegments(t *testing.T) {
