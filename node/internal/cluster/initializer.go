@@ -116,6 +116,11 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 		}
 	}
 
+	// A restored member is in the table from the start. If it published before it had the lineage, the leader would
+	// conclude that it had lost its log.
+	if level == 0 {
+		return nil
+	}
 	ownIndex := slices.IndexFunc(table, func(k kernel.Member) bool { return k.ID == in.id })
 	// A member is added to the table before it is added to the configuration, which hasNewPeerURLs needs.
 	configured := slices.ContainsFunc(in.replica.Servers(), func(s members.Peer) bool { return s.ID == in.id })

@@ -285,6 +285,7 @@ func (r *Recovery) Run() error {
 	r.id.Lineage = formation.NewLineage()
 	r.id.HadLog = nil
 	r.id.Voters = nil
+	r.id.LogCreated = true
 	r.id.Recovering = true
 	r.id.Removed = false
 	r.id.Learner = false

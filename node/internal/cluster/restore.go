@@ -78,7 +78,7 @@ func (r *RestoredMember) install(d *datadir.Dir) error {
 
 // identity returns the identity of the restored member, without its cluster ID.
 func (r *RestoredMember) identity() (datadir.Identity, error) {
-	id := datadir.Identity{Member: r.Self, LogCreated: true, Restored: true, SavedAt: r.State.UnixMicro()}
+	id := datadir.Identity{Member: r.Self, Restored: true, SavedAt: r.State.UnixMicro()}
 	for _, m := range r.Members {
 		addr, err := hostPort(members.MainURL(m.PeerURLs))
 		if err != nil {
@@ -105,8 +105,8 @@ func openDataDir(ctx context.Context, cfg *Config, dir *datadir.Dir) error {
 		}
 	}
 	id, _, err := datadir.LoadIdentity(cfg.DataDir)
-	if err != nil || !id.Restored || len(id.Voters) == 0 {
-		return err
+	if firstStart := id.Restored && !id.LogCreated; err != nil || !firstStart {
+		return withDiskAdvice(err)
 	}
 
 	if err := cfg.checkRestoredList(id); err != nil {
@@ -117,10 +117,10 @@ func openDataDir(ctx context.Context, cfg *Config, dir *datadir.Dir) error {
 	}
 	// As in etcd, the restored peer URL applies, because the others dial it. A sole member is usually restored without
 	// one, and registers the URL of its flags.
-	if len(id.Voters) > 1 {
-		id.PeerURLs = cfg.PeerURLs
+	if len(id.Voters) == 1 {
+		return nil
 	}
-	id.Voters = nil
+	id.PeerURLs = cfg.PeerURLs
 	return datadir.SaveIdentity(cfg.DataDir, id)
 }
 
@@ -134,7 +134,7 @@ func convertEtcdRestore(cfg *Config, dir *datadir.Dir) error {
 	if err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	// Check first, so that a rejected directory remains usable by etcd and etcdutl.
+	// Check first, so that a rejected directory remains usable by etcd.
 	id, err := restore.identity()
 	if err == nil {
 		err = cfg.checkRestoredList(id)

@@ -216,6 +216,10 @@ func TestRestoredListMustCoverFlags(t *testing.T) {
 			runTest(t, func(t *testing.T, c *fixture) {
 				require.NoError(t, restored(kernel.New(), c.initial[:test.members], 1).Create(c.data(1)))
 				cfg := c.staticConfig(1)
+				portInUse := cfg // a failed start must not use up the check
+				portInUse.Initial = nil
+				portInUse.ListenPeer = []string{"n1:2380", "n1:2380"}
+				require.ErrorContains(t, startError(t, portInUse), "peer port")
 				test.flags(&cfg)
 				for range 2 {
 					err := startError(t, cfg)
@@ -325,6 +329,11 @@ func TestMovingAndRemovingDirectories(t *testing.T) {
 			require.NoError(t, os.Mkdir(dir, 0o700))
 			require.NoError(t, os.Rename(dir+".old/member", dir+"/member"))
 		}},
+		"the directory is copied without links": {keeps: true, change: func(t *testing.T, dir string, _ func()) {
+			require.NoError(t, os.Rename(dir, dir+".old"))
+			remove(t, dir+".old", "raft")
+			require.NoError(t, os.CopyFS(dir, os.DirFS(dir+".old")))
+		}},
 		"member is moved away and back": {keeps: true, change: func(t *testing.T, dir string, restart func()) {
 			require.NoError(t, os.Rename(dir+"/member", dir+"/member.bak"))
 			restart()
@@ -333,8 +342,10 @@ func TestMovingAndRemovingDirectories(t *testing.T) {
 			require.NoError(t, os.Rename(dir+"/member.bak", dir+"/member"))
 		}},
 		"raft is removed by mistake": {keeps: true, change: func(t *testing.T, dir string, restart func()) {
-			remove(t, dir, "raft")
-			restart()
+			for range 2 {
+				remove(t, dir, "raft")
+				restart()
+			}
 			remove(t, dir, "member")
 			require.NoError(t, os.Rename(dir+"/member.removed", dir+"/member"))
 		}},

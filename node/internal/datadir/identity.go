@@ -27,12 +27,11 @@ type Identity struct {
 	Lineage kernel.Lineage
 	// HadLog lists the members that have had a log in this cluster; see replica.Config.
 	HadLog []uint64
-	// Voters is the initial configuration. It is cleared once it has been written to the log, or, on a restored member,
-	// once the first start has checked it.
+	// Voters is the initial configuration. It is cleared once it has been written to the log.
 	Voters     []members.Peer
 	LogCreated bool
-	// Restored is set if this member was created from a snapshot. SavedAt is the time of that snapshot in Unix
-	// microseconds, or 0 if it is unknown.
+	// Restored is set if this member was created from a snapshot. It then has a log before its first start sets
+	// LogCreated. SavedAt is the time of that snapshot in Unix microseconds, or 0 if it is unknown.
 	Restored bool
 	SavedAt  int64
 	// Removed is set once the cluster has removed this member.
@@ -116,7 +115,7 @@ func LoadIdentity(dir string) (id Identity, hasLog bool, err error) {
 	}
 	hasLog = err == nil
 	switch {
-	case hasFile && id.LogCreated && !hasLog:
+	case (id.LogCreated || id.Restored) && !hasLog:
 		return id, false, fmt.Errorf("identity: %s: %w: the log directory %s is missing; %s",
 			path, ErrDamaged, filepath.Join(memberDir, logDir), adviceLog)
 	case hasLog && !hasFile:

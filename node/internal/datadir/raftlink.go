@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"holdfast/internal/logs"
 	"holdfast/wal/durable"
@@ -16,9 +17,9 @@ import (
 // To discard a member's data, etcd's users remove member/, and Consul's users remove raft/. The data is in member/, because
 // etcd's users also move that directory to keep it, and raft is a link to it.
 //
-// The link is missing both after it was removed and after member/ was moved into a new data directory. To distinguish
-// these, each member has a unique marker, and the data directory keeps a copy of the marker of the member that it has
-// linked to.
+// The link is missing both after it was removed and after member/ was moved into a new data directory, or copied by a tool
+// that skips links. To distinguish these, each member has a unique marker file, and the data directory records the
+// content and the inode of the marker of the member that it has linked to.
 
 // markerText is the content of a marker, followed by random text.
 const markerText = "This directory holds the data of a Holdfast member. This file keeps etcd from starting on it.\n"
@@ -34,10 +35,13 @@ func writeMarker(dir string) error {
 
 // readMarker returns the marker of the member in dir, or nil, and reports whether dir has linked to that member.
 func readMarker(dir string) (marker []byte, linked bool) {
-	marker, err := os.ReadFile(filepath.Join(dir, memberDir, markerFile))
-	if err != nil {
+	path := filepath.Join(dir, memberDir, markerFile)
+	var stat syscall.Stat_t
+	marker, err := os.ReadFile(path)
+	if err != nil || syscall.Stat(path, &stat) != nil {
 		return nil, false
 	}
+	marker = fmt.Appendln(marker, stat.Ino)
 	last, err := os.ReadFile(filepath.Join(dir, lastMarkerFile))
 	return marker, err == nil && bytes.Equal(marker, last)
 }
@@ -67,8 +71,8 @@ func (d *Dir) discardUnlinked(log *logs.Logger) error {
 		return nil
 	}
 	removed := filepath.Join(d.path, removedDir)
-	if err := removeAll(removed); err != nil {
-		return err
+	for suffix := 2; exists(removed); suffix++ {
+		removed = filepath.Join(d.path, fmt.Sprint(removedDir, "-", suffix))
 	}
 	if err := durable.Rename(RaftPath(d.path), removed); err != nil {
 		return err
