@@ -120,9 +120,9 @@ func (s *streamedOutput) commit() error { return nil }
 func (s *streamedOutput) discard()      {}
 func (s *streamedOutput) failed() bool  { return s.broken }
 
-// openArchive opens an archive so that it can be read more than once. Input from a pipe or a bucket is first copied to
-// an unlinked temporary file.
-func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
+// openSeekable opens a file so that it can be read more than once. Input from a pipe or a bucket is first copied to an
+// unlinked temporary file.
+func openSeekable(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
 	location, err := parseFile(name)
 	if err != nil {
 		return nil, err

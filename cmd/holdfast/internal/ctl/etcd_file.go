@@ -1,10 +1,13 @@
 package ctl
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"strings"
 	"syscall"
@@ -15,8 +18,76 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/archive"
 
+	"github.com/klauspost/compress/gzip"
 	"github.com/urfave/cli/v3"
+	"golang.org/x/sys/unix"
 )
+
+// openArchive is like openSeekable, but decompresses a gzipped etcd database to a temporary file. Holdfast's archives
+// are gzipped too, and are returned as they are.
+func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
+	file, err := openSeekable(ctx, cmd, name)
+	if err != nil {
+		return nil, err
+	}
+	// If the file is unreadable or is not gzipped, the caller finds out by itself.
+	decompressor, err := gzip.NewReader(io.NewSectionReader(file, 0, math.MaxInt64))
+	if err != nil {
+		return file, nil
+	}
+	content := bufio.NewReaderSize(decompressor, etcdfile.HeaderBytes)
+	header, _ := content.Peek(etcdfile.HeaderBytes) // the decompressor repeats its error at the next read
+	if !etcdfile.IsDatabase(bytes.NewReader(header)) {
+		return file, nil
+	}
+	defer file.Close()
+	declared, err := etcdfile.DeclaredBytes(bytes.NewReader(header))
+	if err != nil {
+		return nil, err
+	}
+
+	stopProgress := showActivity(ctx, cmd, "Decompressing the etcd database")
+	defer stopProgress()
+	database, err := copyDatabase(content, declared)
+	if err != nil {
+		// Do not wrap, because callers strip the context from a PathError.
+		return nil, fmt.Errorf("decompress to %s: %v", os.TempDir(), stripPath(err))
+	}
+	if info, err := file.Stat(); err == nil { // an etcd database has no other record of when it was saved
+		modified := unix.NsecToTimeval(info.ModTime().UnixNano())
+		_ = unix.Futimes(int(database.Fd()), []unix.Timeval{modified, modified}) // the time is only displayed
+	}
+	return database, nil
+}
+
+// maxUnusedBytes is how much larger than its header declares a decompressed database may be. etcd allocates 16 MiB
+// ahead, and the pages of the last transaction are not declared if its header is torn.
+const maxUnusedBytes = 256 << 20
+
+// copyDatabase copies a database with the declared size to a temporary file. A small gzip file can expand a
+// thousandfold, so it also leaves half of the free space, which the conversion needs in any case.
+func copyDatabase(content io.Reader, declared uint64) (*os.File, error) {
+	available := uint64(math.MaxInt64)
+	var stat unix.Statfs_t
+	if unix.Statfs(os.TempDir(), &stat) == nil && stat.Blocks > 0 {
+		available = uint64(stat.Bavail) * uint64(stat.Bsize) / 2
+	}
+	errNoSpace := errors.New("the database needs more than half of the free space; set TMPDIR to a larger file system")
+	if declared > available {
+		return nil, errNoSpace
+	}
+
+	limit := min(declared+maxUnusedBytes, available)
+	limited := &io.LimitedReader{R: content, N: int64(limit)}
+	file, err := copyToTemporary(limited)
+	if err != nil || limited.N > 0 {
+		return file, err
+	}
+	if limit == available {
+		return nil, errors.Join(errNoSpace, file.Close())
+	}
+	return nil, errors.Join(fmt.Errorf("%w: the file is much larger than its header declares", etcdfile.ErrDamaged), file.Close())
+}
 
 // openSnapshot is like openArchive, but converts an etcd snapshot to an archive in a temporary file.
 func openSnapshot(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {

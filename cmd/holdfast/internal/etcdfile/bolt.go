@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io"
+	"math"
 	"math/bits"
 )
 
@@ -67,11 +68,35 @@ func decodeAt[T any](b []byte, offset int) (value T, err error) {
 	return value, nil
 }
 
-// IsDatabase reports whether a file begins like a bbolt database.
+// HeaderBytes is how much of the start of a file [IsDatabase] and [DeclaredBytes] need.
+const HeaderBytes = 2 * maxPageBytes
+
+// IsDatabase reports whether a file begins like a bbolt database, even if its first page is torn.
 func IsDatabase(file io.ReaderAt) bool {
-	magic := make([]byte, 4)
-	_, err := file.ReadAt(magic, int64(headerBytes))
-	return err == nil && binary.LittleEndian.Uint32(magic) == boltMagic
+	hasMagic := func(offset int, magic []byte) bool {
+		b := make([]byte, len(magic))
+		_, err := file.ReadAt(b, int64(offset))
+		return err == nil && bytes.Equal(b, magic)
+	}
+	if hasMagic(headerBytes, binary.LittleEndian.AppendUint32(nil, boltMagic)) {
+		return true
+	}
+	// In one of Holdfast's archives, a stored value could imitate the second page.
+	const gzipMagic, tarMagic, tarMagicOffset = "\x1f\x8b\x08", "ustar", 257
+	if hasMagic(0, []byte(gzipMagic)) || hasMagic(tarMagicOffset, []byte(tarMagic)) {
+		return false
+	}
+	_, _, err := currentMeta(file)
+	return err == nil
+}
+
+// DeclaredBytes returns the size of the pages that a database uses according to its header. The file may be larger.
+func DeclaredBytes(file io.ReaderAt) (uint64, error) {
+	meta, _, err := currentMeta(file)
+	if err != nil {
+		return 0, fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	return min(meta.Pages, math.MaxInt64/maxPageBytes) * uint64(meta.PageBytes), nil
 }
 
 // boltReader reads the buckets of an untrusted bbolt file. It reads each byte at most once, so its time and memory are
@@ -79,30 +104,46 @@ func IsDatabase(file io.ReaderAt) bool {
 type boltReader struct {
 	file    io.ReaderAt
 	meta    metaPage
+	torn    bool              // the other header page is invalid, and may have been newer than meta
 	visited []bool            // by page
 	buckets map[string][]byte // the value of each top-level bucket
 }
 
 func openBolt(file io.ReaderAt, size int64) (*boltReader, error) {
-	meta, err := readMeta(file, 0)
+	meta, torn, err := currentMeta(file)
 	if err != nil {
 		return nil, err
-	}
-	// A crash can leave the newer page incomplete, in which case the older one applies.
-	second, err := readMeta(file, int64(meta.PageBytes))
-	if err == nil && second.TxID > meta.TxID {
-		meta = second
 	}
 	if meta.Pages > uint64(size)/uint64(meta.PageBytes) {
 		return nil, errors.New("the file is truncated")
 	}
 
-	r := &boltReader{file: file, meta: meta, visited: make([]bool, meta.Pages), buckets: map[string][]byte{}}
+	r := &boltReader{file: file, meta: meta, torn: torn, visited: make([]bool, meta.Pages), buckets: map[string][]byte{}}
 	root := walk{reader: r, wantFlags: flagBucket, visit: func(name, value []byte) error {
 		r.buckets[string(name)] = value
 		return nil
 	}}
 	return r, root.page(meta.Root.Page, 0)
+}
+
+// currentMeta returns the newer of the two header pages. A crash can tear the one that is being written, in which case
+// the other one applies, and torn is set.
+func currentMeta(file io.ReaderAt) (meta metaPage, torn bool, _ error) {
+	first, firstErr := readMeta(file, 0)
+	if firstErr == nil {
+		second, err := readMeta(file, int64(first.PageBytes))
+		if err == nil && second.TxID > first.TxID {
+			return second, false, nil
+		}
+		return first, err != nil, nil
+	}
+	// The position of the second page was recorded in the first.
+	for pageBytes := uint32(minPageBytes); pageBytes <= maxPageBytes; pageBytes *= 2 {
+		if second, err := readMeta(file, int64(pageBytes)); err == nil && second.PageBytes == pageBytes {
+			return second, true, nil
+		}
+	}
+	return metaPage{}, false, firstErr
 }
 
 func readMeta(file io.ReaderAt, offset int64) (metaPage, error) {

@@ -156,6 +156,41 @@ func TestDamagedFileIsRejected(t *testing.T) {
 	}
 }
 
+// The header pages alternate, so damage to one of them loses either the last transaction or nothing.
+func TestOneTornHeaderIsTolerated(t *testing.T) {
+	intact := edit(t, write(t, sampleState(t, 2)), func(tx *bbolt.Tx) error {
+		return tx.Bucket([]byte(bucketMeta)).Put([]byte(keyTerm), encodeNumber(4))
+	})
+	const magic, pageSize, checksum = 16, 24, 72
+	for _, offset := range []int{magic, pageSize, checksum} {
+		var terms []uint64
+		both := slices.Clone(intact)
+		for _, page := range []int{0, pageBytes} {
+			file := slices.Clone(intact)
+			copy(file[page+offset:], "torn")
+			copy(both[page+offset:], "torn")
+			require.True(t, IsDatabase(bytes.NewReader(file[:min(len(file), HeaderBytes)])))
+			contents, err := read(file)
+			require.NoError(t, err)
+			require.Equal(t, 2, contents.State.V3().Keys.Len())
+			require.Contains(t, strings.Join(contents.Warnings, "\n"), "last transaction may be missing")
+			terms = append(terms, contents.Term)
+		}
+		require.ElementsMatch(t, []uint64{3, 4}, terms)
+		_, err := read(both)
+		require.ErrorIs(t, err, ErrDamaged)
+	}
+}
+
+func TestArchiveThatContainsDatabaseHeaderIsNotDatabase(t *testing.T) {
+	for offset, magic := range map[int]string{0: "\x1f\x8b\x08", 257: "ustar"} {
+		file := write(t, kernel.New())
+		clear(file[:pageBytes])
+		copy(file[offset:], magic)
+		require.False(t, IsDatabase(bytes.NewReader(file)), magic)
+	}
+}
+
 func TestWriteStopsWhenScratchMayNotGrow(t *testing.T) {
 	scratch, err := os.Create(filepath.Join(t.TempDir(), "scratch"))
 	require.NoError(t, err)

@@ -71,6 +71,9 @@ func (r *reader) read(file io.ReaderAt, size int64) (err error) {
 	if err := r.verifyChecksum(file, size); err != nil {
 		return err
 	}
+	if r.bolt.torn {
+		r.warn("one of the file's two header pages is damaged, so the writes of its last transaction may be missing")
+	}
 	if r.bolt.buckets[bucketKeys] == nil {
 		return errors.New("the database was not written by etcd")
 	}
