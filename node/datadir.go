@@ -74,3 +74,10 @@ type Recovery = cluster.Recovery
 func OpenRecovery(ctx context.Context, dir string, network transport.Network, log io.Writer) (*Recovery, error) {
 	return cluster.OpenRecovery(ctx, dir, network, log)
 }
+
+// OpenSalvage is like [OpenRecovery], but also accepts a member whose log, vote or snapshots are damaged. The recovery
+// then keeps everything before the damage, and its Damage field describes the loss. In that case, OpenSalvage fails with
+// ErrMajority if any other member is running.
+func OpenSalvage(ctx context.Context, dir string, network transport.Network, log io.Writer) (*Recovery, error) {
+	return cluster.OpenSalvage(ctx, dir, network, log)
+}

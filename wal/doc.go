@@ -14,6 +14,7 @@
 //     checked against limits.go.
 //   - After a write fails, its outcome is unknown, and all later calls fail. A slow write is not a failure.
 //   - If the log and the snapshots are inconsistent, [Reconcile] repairs them or returns an error before Raft starts.
+//   - [Salvage] reads everything before the damage from a member that cannot start.
 //
 // # Design
 //

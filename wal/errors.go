@@ -35,11 +35,9 @@ type CorruptionError struct {
 	Cause  string
 }
 
-const corruptionRemedy = "do not delete anything; back up the data directory, remove this member from the cluster, and add it again with an empty data directory"
-
-// Error reports the file, the offset, the cause and how to recover.
+// Error reports the file, the offset and the cause. The remedy depends on the cluster, so it is left to the caller.
 func (f *CorruptionError) Error() string {
-	return fmt.Sprintf("%v: %s: offset %d: %s; %s", ErrCorrupt, f.File, f.Offset, f.Cause, corruptionRemedy)
+	return fmt.Sprintf("%v: %s: offset %d: %s", ErrCorrupt, f.File, f.Offset, f.Cause)
 }
 
 // Unwrap returns ErrCorrupt.

@@ -175,6 +175,6 @@ func (p *reconcilePlan) entriesLost(why string) error {
 	for _, d := range p.damaged {
 		fmt.Fprintf(&b, "; snapshot %s: %v", d.id, d.corruption)
 	}
-	return fmt.Errorf("%w: %s; starting this member could lose committed entries or votes; %s%s",
-		ErrEntriesLost, why, corruptionRemedy, b.String())
+	return fmt.Errorf("%w: %s; starting this member could lose committed entries or votes%s",
+		ErrEntriesLost, why, b.String())
 }

@@ -75,6 +75,9 @@ type Config struct {
 	// Token distinguishes clusters whose members have the same addresses. The command line's
 	// default is [DefaultToken].
 	Token string
+	// ForceNewCluster runs a [Recovery] before the member starts, unless it is already the only member. It is ignored if
+	// it was also set at the previous start.
+	ForceNewCluster bool
 	// CapacityBytes, QuotaBytes, HistoryEvents, Retention and the snapshot schedule are published to the cluster, as is
 	// DeadServerAfter; see kernel.MemberSettings. Zero selects the default. QuotaBytes defaults to the capacity, or to
 	// kernel.DefaultQuotaBytes if that is not set either. Package node sets the schedule.

@@ -101,7 +101,7 @@ func (mgr *Manager) adopt(recovery *Recovery) error {
 	if err == nil && !recovery.alone {
 		err = recovery.Run()
 	}
-	err = errors.Join(err, recovery.member.Close())
+	err = errors.Join(err, recovery.closeMember())
 	if err != nil {
 		return errors.Join(err, recovery.target.Close())
 	}
@@ -144,8 +144,7 @@ func (mgr *Manager) awaitJoin(ctx context.Context, limit time.Duration) (*Member
 // OpenRecovery is like [OpenRecovery] for another member's data directory on this host, but also accepts a
 // single-member cluster.
 func (mgr *Manager) OpenRecovery(ctx context.Context, dir string) (*Recovery, error) {
-	const acceptAlone = true
-	return openRecovery(ctx, dir, mgr.cfg.Network, io.Discard, acceptAlone)
+	return openRecovery(ctx, dir, mgr.cfg.Network, io.Discard, recoveryOptions{acceptAlone: true})
 }
 
 // claim reserves the single send on Manager.admitted by setting Manager.claimed. It returns false if another caller

@@ -168,6 +168,9 @@ func (mgr *Manager) openServer(ctx context.Context) error {
 	if err := mgr.dir.Open(); err != nil {
 		return err
 	}
+	if err := forceNewCluster(ctx, mgr.cfg, mgr.dir); err != nil {
+		return err
+	}
 
 	id, hasLog, err := datadir.LoadIdentity(mgr.cfg.DataDir)
 	if err != nil {

@@ -19,7 +19,6 @@ import (
 	"holdfast/node/internal/replica"
 	"holdfast/transport"
 	"holdfast/transport/latency"
-	"holdfast/wal"
 )
 
 // Member is a running cluster member. Its replica runs raft.
@@ -50,6 +49,9 @@ func Start(ctx context.Context, cfg Config) (*Member, error) {
 	dir := datadir.New(cfg.DataDir)
 	if err := dir.Open(); err != nil {
 		return nil, err
+	}
+	if err := forceNewCluster(ctx, cfg, dir); err != nil {
+		return nil, errors.Join(err, dir.Close())
 	}
 	return startMember(ctx, cfg, dir, nil /* mux */, nil /* id */)
 }
@@ -122,6 +124,8 @@ func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
 		return m.cfg.errRemoved(id.Member)
 	}
 
+	forcedChanged := id.Forced != m.cfg.ForceNewCluster
+	id.Forced = m.cfg.ForceNewCluster
 	m.id = id.Member
 	m.identity = datadir.NewIdentityFile(m.cfg.DataDir, id)
 	self := transport.ClusterIdentity{Cluster: id.Cluster, Lineage: id.Lineage, FeatureLevel: kernel.BuildFeatureLevel}
@@ -135,7 +139,7 @@ func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
 	}
 
 	// Save a new identity before the log is created. Labels must be saved too, because they are not published yet.
-	if !restart || len(id.Labels) > 0 {
+	if !restart || len(id.Labels) > 0 || forcedChanged {
 		if err := datadir.SaveIdentity(m.cfg.DataDir, id); err != nil {
 			return errors.Join(err, m.mux.Close())
 		}
@@ -143,7 +147,7 @@ func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
 
 	m.replica, err = replica.Open(m.replicaConfig(id, addr))
 	if err != nil {
-		return errors.Join(withDiskAdvice(err), m.mux.Close())
+		return errors.Join(withDamageAdvice(err, m.cfg.DataDir, id, adviceReplace), m.mux.Close())
 	}
 	if err := m.finishOpen(id, restart); err != nil {
 		return errors.Join(err, m.replica.Close())
@@ -242,13 +246,12 @@ func (m *Member) fatal(err error) {
 	m.cfg.Fatal(err)
 }
 
-// withDiskAdvice adds advice to an error from a failed or full disk. Corruption errors already include advice.
+// withDiskAdvice adds advice to an error from a failed or full disk.
 func withDiskAdvice(err error) error {
 	var pathErr *fs.PathError
 	var linkErr *os.LinkError
 	fromDisk := errors.As(err, &pathErr) || errors.As(err, &linkErr)
-	corrupt := errors.Is(err, wal.ErrCorrupt) || errors.Is(err, wal.ErrEntriesLost)
-	if !fromDisk || corrupt {
+	if !fromDisk {
 		return err
 	}
 	if errors.Is(err, fs.ErrPermission) {

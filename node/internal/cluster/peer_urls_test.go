@@ -88,7 +88,7 @@ func TestRestoredMemberRegistersItsPeerURLs(t *testing.T) {
 			put(t, original.Member, "/a", "1")
 			requirePeerURLs(t, original.Member, "default", "http://old:2380")
 			original.closeOnce(t)
-			recovery, err := openRecovery(t.Context(), original.cfg.DataDir, c.memory.Host("old"), io.Discard, true)
+			recovery, err := openRecovery(t.Context(), original.cfg.DataDir, c.memory.Host("old"), io.Discard, recoveryOptions{acceptAlone: true})
 			require.NoError(t, err)
 			dir := t.TempDir()
 			require.NoError(t, Restore(dir, recovery.member.State))

@@ -20,7 +20,6 @@ import (
 	"holdfast/transport"
 	"holdfast/transport/latency"
 	"holdfast/transport/peer"
-	"holdfast/wal"
 	"holdfast/wal/durable"
 )
 
@@ -52,32 +51,39 @@ type Recovery struct {
 	// Index and Keys are the store index and the number of keys after applying the whole log.
 	Index tree.Index
 	Keys  int
+	// Damage is set if the recovery is a salvage. The fields above then describe the data before the damage.
+	Damage *Damage
 
-	dir    string
-	former uint64 // previous member ID, if Left is set
-	id     datadir.Identity
-	self   members.Peer
-	member *replica.StoppedMember
-	// alone is set before open to accept a single-member cluster. Afterward it reports whether the cluster has a single
-	// member.
+	options recoveryOptions
+	dir     string
+	former  uint64 // previous member ID, if Left is set
+	id      datadir.Identity
+	self    members.Peer
+	member  *replica.StoppedMember
+	// alone reports whether the member needs no recovery; see recoveryOptions.acceptAlone.
 	alone bool
 	// target is the directory that the operator specified. It differs from dir if an unfinished join set the data
 	// aside.
 	target *datadir.Dir
 }
 
+// recoveryOptions selects the members that a recovery accepts.
+type recoveryOptions struct {
+	acceptAlone bool // the only voter, which needs no recovery
+	force       bool // the only voter, if it has other members to remove
+	salvage     bool // a damaged member
+}
+
 // OpenRecovery reads the data directory of a stopped member. It fails if a quorum is still reachable, because a
 // recovery would then create a second cluster. Errors wrap the sentinel errors of this package and package wal, and add
 // advice for the operator. Log repairs are reported to log.
 func OpenRecovery(ctx context.Context, dir string, network transport.Network, log io.Writer) (*Recovery, error) {
-	const acceptAlone = false
-	return openRecovery(ctx, dir, network, log, acceptAlone)
+	return openRecovery(ctx, dir, network, log, recoveryOptions{})
 }
 
-// openRecovery implements OpenRecovery. If acceptAlone is set, it also accepts a single-member cluster, which needs no
-// recovery.
+// openRecovery implements OpenRecovery.
 func openRecovery(
-	ctx context.Context, dir string, network transport.Network, log io.Writer, acceptAlone bool,
+	ctx context.Context, dir string, network transport.Network, log io.Writer, options recoveryOptions,
 ) (*Recovery, error) {
 	if _, err := os.Stat(datadir.RaftPath(dir)); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -90,7 +96,7 @@ func openRecovery(
 	if err := target.Lock(); err != nil {
 		return nil, err
 	}
-	r := &Recovery{dir: datadir.CompleteCopy(dir), target: target, alone: acceptAlone}
+	r := &Recovery{dir: datadir.CompleteCopy(dir), target: target, options: options}
 	if err := r.open(ctx, network, log); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
@@ -99,6 +105,26 @@ func openRecovery(
 
 // open reads the member's identity and log, checks that a recovery is needed, and fills in the exported fields of r.
 func (r *Recovery) open(ctx context.Context, network transport.Network, log io.Writer) error {
+	if err := r.readIfDamaged(); err != nil {
+		return err
+	}
+	if r.Damage == nil {
+		if err := r.readIntact(log); err != nil {
+			return err
+		}
+	}
+	if err := r.findSelf(); err != nil {
+		return err
+	}
+	r.summarizeState()
+	if r.id.Recovering {
+		return nil // an interrupted recovery must always be repeated
+	}
+	return r.checkNeeded(ctx, network)
+}
+
+// readIntact sets r.id and r.member, with the same repairs as a start.
+func (r *Recovery) readIntact(log io.Writer) error {
 	var hasLog bool
 	var err error
 	if r.id, hasLog, err = datadir.LoadIdentity(r.dir); err != nil {
@@ -108,23 +134,11 @@ func (r *Recovery) open(ctx context.Context, network transport.Network, log io.W
 		return r.errNoData()
 	}
 	if r.member, err = replica.OpenStopped(datadir.RaftPath(r.dir), log); err != nil {
-		return r.withCorruptionAdvice(err)
+		return withDamageAdvice(err, r.dir, r.id, adviceRecoverOther)
 	}
-
-	state := r.member.State
-	if state.ClusterVersion() == "" {
+	if r.member.State.ClusterVersion() == "" {
 		return r.errNoData()
 	}
-	if err := r.findSelf(); err != nil {
-		return err
-	}
-
-	if r.id.Recovering {
-		r.alone = false // an interrupted recovery must always be repeated
-	} else if err := r.checkNeeded(ctx, network); err != nil {
-		return err
-	}
-	r.summarizeState()
 	return nil
 }
 
@@ -141,11 +155,19 @@ func (r *Recovery) summarizeState() {
 	if !known {
 		r.Member = kernel.Member{ID: r.id.Member, PeerURLs: []string{peerURLOf(r.self.Addr)}}
 		r.id.PeerURLs = nil // register the actual URLs at the next start
+	} else if r.Damage != nil && !hasAddr(r.Member.PeerURLs, r.self.Addr) { // the member moved after the damage
+		r.self.Addr = string(members.PeerAddr(members.MainURL(r.Member.PeerURLs))) // it moves again at the next start
+		r.id.PeerURLs = nil
 	}
 
 	for _, m := range state.Members() {
 		if m.ID != r.id.Member {
 			r.Others = append(r.Others, m)
+		}
+	}
+	for _, s := range r.member.Servers { // the member table of a salvage may be older than its configuration
+		if _, listed := state.Member(s.ID); !listed && s.ID != r.id.Member && s.ID != r.former {
+			r.Others = append(r.Others, kernel.Member{ID: s.ID, PeerURLs: []string{peerURLOf(s.Addr)}})
 		}
 	}
 }
@@ -161,7 +183,8 @@ func (r *Recovery) findSelf() error {
 		return nil
 	}
 
-	if !left && !r.id.Recovering {
+	// In a salvage, the entry that added this member may be lost.
+	if !left && !r.id.Recovering && r.Damage == nil {
 		return fmt.Errorf("%s: member %016x is %w; recover a different member", r.dir, r.id.Member, ErrNotMember)
 	}
 	// Use the last address that the log has for this server, if there is one.
@@ -186,36 +209,24 @@ func (r *Recovery) errNoData() error {
 		r.dir, ErrNoData)
 }
 
-// withCorruptionAdvice replaces the advice in corruption errors, because there is no cluster left from which to
-// resynchronize.
-func (r *Recovery) withCorruptionAdvice(err error) error {
-	var corrupt *wal.CorruptionError
-	if errors.As(err, &corrupt) {
-		err = fmt.Errorf("%w: %s: offset %d: %s", wal.ErrCorrupt, corrupt.File, corrupt.Offset, corrupt.Cause)
-	} else if !errors.Is(err, wal.ErrEntriesLost) {
-		return withDiskAdvice(err)
-	}
-	return fmt.Errorf(
-		"%w; recover a different member if possible, or restore this directory from a copy; see docs/disaster.md",
-		err)
-}
-
-// checkNeeded returns an error if the cluster can elect a leader without a recovery.
+// checkNeeded returns an error if the cluster can elect a leader without a recovery, or if a running member makes a
+// salvage unnecessary.
 func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) error {
 	voters := r.member.Voters
 	isSelf := func(s members.Peer) bool { return s.ID == r.id.Member || s.ID == r.former }
 	isOnlyVoter := len(voters) == 1 && isSelf(voters[0]) && !r.Left
-	acceptAlone := r.alone
-	r.alone = isOnlyVoter && acceptAlone
-	if r.alone {
+	// A forced recovery also removes learners, as in etcd.
+	hasWork := r.Damage != nil || (r.options.force && (len(r.Others) > 0 || r.dir != r.target.Path()))
+	if isOnlyVoter && !hasWork {
+		if !r.options.acceptAlone {
+			return fmt.Errorf("%s: %w; start it with: holdfast agent --data-dir %s", r.dir, ErrAlone, r.dir)
+		}
+		r.alone = true
 		return nil
 	}
 
-	if isOnlyVoter {
-		return fmt.Errorf("%s: %w; start it with: holdfast agent --data-dir %s", r.dir, ErrAlone, r.dir)
-	}
-	otherVoters := slices.DeleteFunc(slices.Clone(voters), isSelf)
-	running, foreign, err := r.queryServers(ctx, network, otherVoters)
+	others := slices.DeleteFunc(slices.Clone(r.member.Servers), isSelf)
+	running, foreign, err := r.queryServers(ctx, network, others)
 	if err != nil {
 		return fmt.Errorf("%s: another member is running but cannot be queried: %w", r.dir, err)
 	}
@@ -227,14 +238,23 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 		return fmt.Errorf("%s: %s %w with the same ID, which was recovered or re-created without this member; add this member to that cluster with an empty data directory, or stop that cluster first to recover from this directory",
 			r.dir, strings.Join(foreign, ", "), ErrOtherCluster)
 	}
-	votes := len(running)
-	if slices.ContainsFunc(voters, isSelf) && !r.Left {
-		votes++
+	if r.Damage != nil && len(running) > 0 {
+		return fmt.Errorf("%s: %w: other members are running (%s), and may have the writes that a salvage would lose; replace this member or, if they have no quorum, recover one of them; see docs/disaster.md",
+			r.dir, ErrMajority, strings.Join(running, ", "))
 	}
 
-	if r.Left && len(running) > 0 { // voters may have been added since this server left
+	voterAddrs := members.Addrs(voters, 0)
+	running = slices.DeleteFunc(running, func(addr string) bool { return !slices.Contains(voterAddrs, addr) })
+	if len(running) == 0 {
+		return nil
+	}
+	if r.Left { // voters may have been added since this server left
 		return fmt.Errorf("%s: %w: this server has left the cluster, but other members are running (%s); start this server and rejoin the cluster, or stop those members before recovering",
 			r.dir, ErrMajority, strings.Join(running, ", "))
+	}
+	votes := len(running)
+	if slices.ContainsFunc(voters, isSelf) {
+		votes++
 	}
 	if votes > len(voters)/2 {
 		return fmt.Errorf("%s: %w: the running members (%s) and this member account for %d of %d voters; start this member normally, or stop the other members before recovering",
@@ -292,10 +312,11 @@ func (r *Recovery) Run() error {
 		return err
 	}
 
-	if err := r.member.KeepOnly(r.self, r.Member, r.id.Lineage); err != nil {
+	if err := r.keepOnlySelf(); err != nil {
 		return fmt.Errorf("write snapshot: %w; check that the disk is writable and has free space", err)
 	}
 	r.id.Recovering = false
+	r.id.Salvage = ""
 	r.id.JoinAddr = ""
 	if err := datadir.SaveIdentity(r.dir, r.id); err != nil {
 		return err
@@ -308,13 +329,23 @@ func (r *Recovery) Run() error {
 	return datadir.MoveBack(r.dir, r.target.Path())
 }
 
-// Close unlocks the data directory.
-func (r *Recovery) Close() error {
-	var err error
-	if r.member != nil {
-		err = r.member.Close()
+// keepOnlySelf writes the snapshot with which the new cluster starts.
+func (r *Recovery) keepOnlySelf() error {
+	if r.Damage != nil {
+		return r.Damage.member.Salvage(datadir.SalvagePath(r.dir, r.id.Salvage), r.self, r.Member, r.id.Lineage)
 	}
-	return errors.Join(err, r.target.Close())
+	return r.member.KeepOnly(r.self, r.Member, r.id.Lineage)
+}
+
+// Close unlocks the data directory.
+func (r *Recovery) Close() error { return errors.Join(r.closeMember(), r.target.Close()) }
+
+// closeMember closes the member's log, if it is open.
+func (r *Recovery) closeMember() error {
+	if r.member == nil || r.Damage != nil {
+		return nil
+	}
+	return r.member.Close()
 }
 
 // Access returns the users and roles in the recovered state.

@@ -308,10 +308,11 @@ func TestRecoveryIsRejectedOnlyIfQuorumIsPossible(t *testing.T) {
 			{voters: []uint64{running, down, alsoDown}, left: true, want: ErrMajority},
 			{voters: []uint64{self}, left: true},
 		} {
-			r := &Recovery{Left: row.left, id: id, member: &replica.StoppedMember{}, alone: true}
+			r := &Recovery{Left: row.left, id: id, member: &replica.StoppedMember{}, options: recoveryOptions{acceptAlone: true}}
 			for _, voter := range row.voters {
 				r.member.Voters = append(r.member.Voters, members.Peer{ID: voter, Addr: fmt.Sprintf("n%d:2380", voter)})
 			}
+			r.member.Servers = r.member.Voters
 			require.ErrorIs(t, r.checkNeeded(t.Context(), c.memory.Host("shell")), row.want, "%+v", row)
 			require.False(t, r.alone, "%+v", row)
 		}

@@ -36,6 +36,10 @@ type Identity struct {
 	Learner bool
 	// Recovering is set while a recovery is in progress. Lineage may then differ from the lineage in the log.
 	Recovering bool
+	// Salvage is set along with Recovering if the recovery replaces damaged files. See [SalvagePath].
+	Salvage string
+	// Forced is set if the member's last start had --force-new-cluster.
+	Forced bool
 	// JoinAddr is the peer address at which a server was admitted. It is cleared when the server has a copy of the
 	// cluster's state, which is before it can become a voter.
 	JoinAddr string
@@ -59,6 +63,8 @@ type identityJSON struct {
 	Removed    bool        `json:"removed,omitempty"`
 	Learner    bool        `json:"learner,omitempty"`
 	Recovering bool        `json:"recovering,omitempty"`
+	Salvage    string      `json:"salvage,omitempty"`
+	Forced     bool        `json:"forced,omitempty"`
 	JoinAddr   string      `json:"join_addr,omitempty"`
 	PeerURLs   []string    `json:"peer_urls,omitempty"`
 	Labels     []labelJSON `json:"labels,omitempty"`
@@ -157,6 +163,8 @@ func decodeIdentity(path string, data []byte) (id Identity, err error) {
 	id.LogCreated = file.LogCreated
 	id.Removed = file.Removed
 	id.Recovering = file.Recovering
+	id.Salvage = file.Salvage
+	id.Forced = file.Forced
 	id.Learner = file.Learner
 	if id.Member, err = parseID(file.Member); err != nil {
 		return id, damaged(path, "member_id: "+err.Error())
@@ -221,6 +229,8 @@ func SaveIdentity(dir string, id Identity) error {
 		Removed:    id.Removed,
 		Learner:    id.Learner,
 		Recovering: id.Recovering,
+		Salvage:    id.Salvage,
+		Forced:     id.Forced,
 		JoinAddr:   id.JoinAddr,
 		PeerURLs:   id.PeerURLs,
 		UID:        id.UID,

@@ -144,16 +144,29 @@ func applyLog(k *kernel.State, log *wal.Log, visit func(*raft.Log) error) (term 
 		if errors.Is(err, raft.ErrLogNotFound) {
 			return term, nil
 		}
-		if err == nil && entry.Type == raft.LogCommand {
+		if entry.Type == raft.LogCommand {
 			term = entry.Term
-			_, err = k.Apply(index, entry.Data)
 		}
 		if err == nil {
-			k.Skip(index) // advances the applied index past an entry that has no commands
+			err = applyEntry(k, &entry)
+		}
+		if err == nil {
 			err = visit(&entry)
 		}
 		if err != nil {
 			return 0, fmt.Errorf("log entry %d: %w", index, err)
 		}
 	}
+}
+
+// applyEntry applies the next log entry to k.
+func applyEntry(k *kernel.State, entry *raft.Log) error {
+	index := kernel.LogIndex(entry.Index)
+	if entry.Type == raft.LogCommand {
+		if _, err := k.Apply(index, entry.Data); err != nil {
+			return err
+		}
+	}
+	k.Skip(index) // advances the applied index past an entry that has no commands
+	return nil
 }

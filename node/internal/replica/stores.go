@@ -130,8 +130,10 @@ func (st *stores) findEnd(stablePath string) error {
 	}
 
 	if _, err := st.stable.GetUint64(keyTerm); err != nil && st.endAtOpen.Index > 0 {
-		return fmt.Errorf("%s: the raft term and vote are missing, but the log has entries up to index %d: %w; remove raft/ and add the member again; do not restore an old copy of the data directory",
-			stablePath, st.endAtOpen.Index, err)
+		return &wal.CorruptionError{
+			File:  stablePath,
+			Cause: fmt.Sprintf("the raft term and vote are missing, but the log has entries up to index %d", st.endAtOpen.Index),
+		}
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 // SharedWithEtcd lists the daemon flags that have the same name and meaning in etcd.
 var SharedWithEtcd = strings.Fields(`name data-dir listen-client-urls listen-client-http-urls advertise-client-urls
 	listen-peer-urls initial-advertise-peer-urls initial-cluster initial-cluster-state initial-cluster-token
-	auto-compaction-mode auto-compaction-retention
+	auto-compaction-mode auto-compaction-retention force-new-cluster
 	heartbeat-interval election-timeout snapshot-count quota-backend-bytes enable-pprof cors host-whitelist log-level log-format
 	max-request-bytes max-txn-ops max-concurrent-streams grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout
 	watch-progress-notify-interval auth-token auth-token-ttl enable-grpc-gateway enable-v2 max-learners
@@ -102,7 +102,6 @@ func CheckFeatureGates(text string) error {
 // EtcdRejected lists the etcd flags that ask for something that Holdfast does not provide. They are accepted if their
 // value is empty or false, which has no effect in etcd either. The map's values explain what to do instead.
 var EtcdRejected = map[string]string{
-	"force-new-cluster":        "forcing a new cluster at startup is not supported; if quorum is permanently lost, run: holdfast recover --data-dir DATA_DIR",
 	"proxy":                    "proxy mode is not supported; start a client agent with --client and --retry-join",
 	"discovery":                "v2 discovery is not supported; use --initial-cluster, or --server with --retry-join HOST",
 	"discovery-srv":            "DNS SRV discovery is not supported; use --initial-cluster, or --server with --retry-join HOST",

@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
+	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/daemoncmd"
@@ -25,7 +26,9 @@ func recoverCommand() *cli.Command {
 		Description: "Run this command on a stopped surviving member. It creates a single-member cluster from\n" +
 			"all entries in that member's log. The other members cannot rejoin with their old data.\n" +
 			"If several members survive, recover the one with the most recent log; to compare the logs,\n" +
-			"run the command on each member and decline the prompt. See docs/disaster.md.",
+			"run the command on each member and decline the prompt.\n\n" +
+			"If the member's files are damaged and no other member has the data, --salvage keeps\n" +
+			"everything before the damage. See docs/disaster.md.",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{
 				Name:    "data-dir",
@@ -34,6 +37,7 @@ func recoverCommand() *cli.Command {
 				Local:   true,
 				Sources: daemoncmd.EnvSources("data-dir"),
 			},
+			&cli.BoolFlag{Name: "salvage", Usage: "accept damaged files, and discard the writes after the damage", Local: true},
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "skip the confirmation prompt", Local: true},
 		}, daemoncmd.PeerFlags()...),
 		Action: recoverMember,
@@ -61,7 +65,13 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 		return program.Usage(cmd, "--data-dir is required, because the working directory contains %s",
 			strings.Join(candidates, ", "))
 	}
-	recovery, err := node.OpenRecovery(ctx, dir, network, cmd.Root().ErrWriter)
+	open := node.OpenRecovery
+	command := "holdfast recover"
+	if cmd.Bool("salvage") {
+		open = node.OpenSalvage
+		command += " --salvage"
+	}
+	recovery, err := open(ctx, dir, network, cmd.Root().ErrWriter)
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
@@ -72,14 +82,18 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	}
 	if !cmd.Bool("yes") {
 		if err := confirm(ctx, cmd, "Recover this member as a single-member cluster?",
-			"holdfast recover --yes --data-dir "+dir); err != nil {
+			command+" --yes --data-dir "+dir); err != nil {
 			return fmt.Errorf("recover: %s: %w", dir, err)
 		}
 	}
 	if err := recovery.Run(); err != nil {
 		return fmt.Errorf("recover: %w; then run this command again", err)
 	}
-	return write(out, fmt.Appendf(nil,
+	var preserved []byte
+	if recovery.Damage != nil {
+		preserved = fmt.Appendf(nil, "The damaged files are in %s. Delete them when you no longer need them.\n", recovery.Damage.Dir)
+	}
+	return write(out, fmt.Appendf(preserved,
 		"Recovered. Start the member with its previous flags, or with: holdfast agent --data-dir %s\n", dir))
 }
 
@@ -98,8 +112,30 @@ func describeRecovery(r *node.Recovery, dir string) []byte {
 	for _, m := range r.Others {
 		fmt.Fprintf(&text, "will be removed: member %s\n", describeMember(m))
 	}
-	text.WriteString("Writes that reached only the other members will be lost.\n")
+	if r.Damage == nil || len(r.Others) > 0 {
+		text.WriteString("Writes that reached only the other members will be lost.\n")
+	}
+	if r.Damage != nil {
+		describeDamage(&text, r)
+	}
 	return text.Bytes()
+}
+
+// describeDamage reports what a salvage would discard.
+func describeDamage(text *bytes.Buffer, r *node.Recovery) {
+	damage := r.Damage
+	fmt.Fprintf(text, "damage: %v\n", damage.Cause)
+	if damage.MaxIndex > r.Last {
+		fmt.Fprintf(text, "will be lost: log entries %d to %d, and any later entries that left no trace\n", r.Last+1, damage.MaxIndex)
+		when := ""
+		if !damage.KeptUntil.IsZero() {
+			when = " after " + damage.KeptUntil.UTC().Format(time.RFC3339)
+		}
+		fmt.Fprintf(text, "Acknowledged writes%s will be undone, including deletions and changes to users and permissions.\n", when)
+	} else {
+		fmt.Fprintf(text, "will be lost: no known entry; the files show no trace of an entry after %d\n", r.Last)
+	}
+	fmt.Fprintf(text, "The damaged files will be moved to %s.\n", damage.Dir)
 }
 
 func describeMember(m kernel.Member) string {

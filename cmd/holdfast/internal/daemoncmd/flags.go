@@ -110,6 +110,8 @@ func flags() []cli.Flag {
 				"initial cluster `STATE`: new, or existing for a member added with \"holdfast member add\""),
 			b.text("initial-cluster-token", node.DefaultToken,
 				"`TOKEN` that distinguishes clusters that use the same addresses"),
+			b.boolean("force-new-cluster",
+				"remove all other members at startup, like \"holdfast recover\"; ignored if the previous start also had this flag"),
 		}),
 		cmdline.Category("Consul-style cluster formation", []cli.Flag{
 			b.boolean("bootstrap", "create a single-member cluster; use on the first node only"),

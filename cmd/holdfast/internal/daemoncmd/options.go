@@ -73,6 +73,7 @@ type Options struct {
 	InitialCluster      []node.InitialMember // in flag order; nil for a single-member cluster
 	InitialClusterState string               // stateNew or stateExisting
 	InitialClusterToken string
+	ForceNewCluster     bool
 	HeartbeatInterval   time.Duration
 	ElectionTimeout     time.Duration
 	SnapshotCount       uint64 // log entries between snapshots; 0 if not set
@@ -135,6 +136,7 @@ func (p *optionParser) options() Options {
 		UI:                  cmd.Bool("ui"),
 		InitialClusterState: p.state(),
 		InitialClusterToken: p.token(),
+		ForceNewCluster:     cmd.Bool("force-new-cluster"),
 		HeartbeatInterval:   p.millis("heartbeat-interval"),
 		ElectionTimeout:     p.millis("election-timeout"),
 		SnapshotCount:       p.snapshotCount(),

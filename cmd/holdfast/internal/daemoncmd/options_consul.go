@@ -53,6 +53,8 @@ func (p *optionParser) checkFormationFlags(o *Options) {
 		p.fail("join", needsMode, "add one of these flags")
 	case o.Mode == node.ModeStatic && o.RetryJoin != nil:
 		p.fail("retry-join", needsMode, "add one of these flags")
+	case o.Mode == node.ModeClient && o.ForceNewCluster:
+		p.fail("force-new-cluster", "a client agent has no data to recover", "use the flag on a member")
 	case o.Bootstrap && !server:
 		p.fail("bootstrap", "only a node started with --server can create a cluster", "add --server")
 	case o.BootstrapExpect > 0 && !server:

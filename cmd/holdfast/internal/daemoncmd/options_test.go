@@ -152,6 +152,7 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 		InitialCluster:      []node.InitialMember{{Name: "n1", PeerURLs: []string{"http://10.0.0.1:3"}}},
 		InitialClusterState: stateExisting,
 		InitialClusterToken: "t",
+		ForceNewCluster:     true,
 		HeartbeatInterval:   time.Second,
 		ElectionTimeout:     time.Second,
 		SnapshotCount:       1000,

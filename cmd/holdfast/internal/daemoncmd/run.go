@@ -322,6 +322,7 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) node.C
 		Initial:         o.InitialCluster,
 		Existing:        o.InitialClusterState == stateExisting,
 		Token:           o.InitialClusterToken,
+		ForceNewCluster: o.ForceNewCluster,
 		HistoryEvents:   o.HistoryEvents,
 		QuotaBytes:      o.QuotaBytes,
 		Retention:       o.Retention,

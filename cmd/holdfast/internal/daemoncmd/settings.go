@@ -97,7 +97,6 @@ func (r *settingsReader) applySettings() error {
 
 	if len(r.problems) > 0 {
 		text := strings.Join(r.problems, "\n"+cmd.FullName()+": ")
-		text = strings.ReplaceAll(text, "--data-dir DATA_DIR", "--data-dir "+dataDir(cmd))
 		return &program.UsageError{Text: cmdline.AgentCommand + ": " + text}
 	}
 	return nil
