@@ -31,6 +31,8 @@ type Call struct {
 	Urgent bool
 	// MetadataBytes is the memory that the transport keeps for the call's headers.
 	MetadataBytes int
+	// APIVersion is the version of the API that the client claims to use, such as "3.7", or "".
+	APIVersion string
 }
 
 // Grant owns the resources of one call, and releases them when it is closed. Only queued responses outlive it.
@@ -61,7 +63,7 @@ type Grant struct {
 // which records the outcome.
 func (c *CallConn) Admit(ctx context.Context, caller *node.Caller, call Call) (Grant, error) {
 	g := Grant{conn: c, call: call, ctx: ctx, caller: caller, client: c.identify(*caller)}
-	g.counters = c.server.grpc.begin(call.GRPCMethod)
+	g.counters = c.server.grpc.begin(call.GRPCMethod, call.APIVersion)
 	admitted := true
 	if call.LongRunning {
 		g.stream = c.server.openStreams.add(g.client, call.Urgent)
@@ -147,8 +149,12 @@ func (g *Grant) readAndAdmit(read func() (size, memory int, _ error)) (ticket, e
 		defer c.receiving.Release(weight)
 	}
 	size, memory, err := read()
-	if err != nil || (g.call.Urgent && size <= urgentBytes) {
+	if err != nil {
 		return ticket{}, err
+	}
+	g.counters.received.Add(1)
+	if g.call.Urgent && size <= urgentBytes {
+		return ticket{}, nil
 	}
 	if t, ok := c.tryAdmit(g.client, memory); ok {
 		return t, nil
@@ -208,6 +214,7 @@ func (g *Grant) Use(bytes int) bool {
 // call replaces what Use has counted. ok is false if the connection is closed.
 func (g *Grant) Respond(memory int, length int64) (_ Buffer, ok bool) {
 	c := g.conn
+	g.counters.sent.Add(1)
 	c.pendingBytes.Add(length)
 	c.responses.Add(int64(memory))
 	g.endScan()

@@ -116,12 +116,19 @@ type GRPCMethod struct {
 // GRPCCounters counts the calls of one method, including those of the JSON gateway.
 type GRPCCounters struct {
 	GRPCMethod
-	Started uint64
+	// Started counts the calls by index into APIVersions.
+	Started [len(APIVersions)]uint64
 	// Handled counts the finished calls by the name of their status code.
 	Handled map[string]uint64
-	// Latency holds the durations of the calls that cannot run indefinitely.
-	Latency node.TimeHistogram
+	// Received and Sent count messages.
+	Received, Sent uint64
+	// Succeeded and Failed hold the durations of the calls that cannot run indefinitely, in nanoseconds.
+	Succeeded, Failed node.Histogram
 }
+
+// APIVersions are the values of [Call.APIVersion] by which calls are counted. The first one covers all others, because
+// clients can send any text.
+var APIVersions = [...]string{"unknown", "3.4", "3.5", "3.6", "3.7", "3.8", "3.9"}
 
 // GRPCStats holds the gRPC call and traffic counters.
 type GRPCStats struct {
@@ -133,27 +140,33 @@ type GRPCStats struct {
 
 // methodCounters is the live form of GRPCCounters.
 type methodCounters struct {
-	method  GRPCMethod
-	started atomic.Uint64
-	handled [codes.Unauthenticated + 1]atomic.Uint64
-	latency node.TimeHistogram
+	method            GRPCMethod
+	started           [len(APIVersions)]atomic.Uint64
+	handled           [codes.Unauthenticated + 1]atomic.Uint64
+	received, sent    atomic.Uint64
+	succeeded, failed node.TimeHistogram
 }
 
 // begin counts the start of a call. It returns the counters of its method.
-func (p *grpcPort) begin(method GRPCMethod) *methodCounters {
+func (p *grpcPort) begin(method GRPCMethod, apiVersion string) *methodCounters {
 	found, ok := p.methods.Load(method.Name)
 	if !ok {
-		found, _ = p.methods.LoadOrStore(method.Name, &methodCounters{method: method, latency: node.NewTimeHistogram()})
+		created := &methodCounters{method: method, succeeded: node.NewTimeHistogram(), failed: node.NewTimeHistogram()}
+		found, _ = p.methods.LoadOrStore(method.Name, created)
 	}
 	counters := found.(*methodCounters)
-	counters.started.Add(1)
+	counters.started[max(slices.Index(APIVersions[:], apiVersion), 0)].Add(1)
 	return counters
 }
 
 // end counts the end of a call with the given status code. took is 0 if the duration is not to be recorded.
 func (c *methodCounters) end(code codes.Code, took time.Duration) {
-	if took > 0 {
-		c.latency.Observe(took)
+	switch {
+	case took == 0:
+	case code == codes.OK:
+		c.succeeded.Observe(took)
+	default:
+		c.failed.Observe(took)
 	}
 	if code >= codes.Code(len(c.handled)) { // a client agent relays any code
 		code = codes.Unknown
@@ -172,12 +185,18 @@ func (p *grpcPort) stats() GRPCStats {
 				handled[codes.Code(code).String()] = count
 			}
 		}
-		stats.Methods = append(stats.Methods, GRPCCounters{
+		method := GRPCCounters{
 			GRPCMethod: counters.method,
-			Started:    counters.started.Load(),
 			Handled:    handled,
-			Latency:    counters.latency,
-		})
+			Received:   counters.received.Load(),
+			Sent:       counters.sent.Load(),
+			Succeeded:  counters.succeeded.Read(),
+			Failed:     counters.failed.Read(),
+		}
+		for version := range counters.started { // last, so that they include every call that was counted as handled
+			method.Started[version] = counters.started[version].Load()
+		}
+		stats.Methods = append(stats.Methods, method)
 	}
 	slices.SortFunc(stats.Methods, func(a, b GRPCCounters) int { return strings.Compare(a.Name, b.Name) })
 	return stats

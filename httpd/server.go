@@ -50,6 +50,7 @@ type Server struct {
 
 	requests, opsRequests requestCounts
 	latency               [len(Methods)]node.TimeHistogram
+	checks                checkCounts
 	started               time.Time
 	scans                 *fair.Queue // see Request.AwaitScan
 }

@@ -1,7 +1,9 @@
 package httpd
 
 import (
+	"maps"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -37,6 +39,8 @@ type Stats struct {
 	// Latency holds the request durations on the client port in nanoseconds, indexed like Methods.
 	Latency [len(Methods)]node.Histogram
 	GRPC    GRPCStats
+	// Checks holds the results of the health checks that have run.
+	Checks map[Check]CheckResults
 	// LongPolls and Streams count the watches that are waiting for an event.
 	LongPolls, Streams int
 	// V3Streams is the number of long-running v3 calls.
@@ -75,6 +79,7 @@ func (s *Server) Stats() Stats {
 		stats.Latency[i] = s.latency[i].Read()
 	}
 	stats.GRPC = s.grpc.stats()
+	stats.Checks = s.checks.load()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stats.Client.Conns = s.clientPort.conns.Total()
@@ -105,6 +110,48 @@ func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, r *Request, took time.
 			Took:   took,
 		})
 	}
+}
+
+// Check identifies a health check.
+type Check struct {
+	// Path is the route that runs the check, such as "/readyz". Name is "" if the route has no named checks.
+	Path, Name string
+}
+
+// CheckResults counts the runs of a health check.
+type CheckResults struct {
+	Passed, Failed uint64
+	LastPassed     bool
+}
+
+type checkCounts struct {
+	mu      sync.Mutex
+	results map[Check]CheckResults
+}
+
+// CountCheck records the result of a health check of the request's route. The name must not come from the client.
+func (r *Request) CountCheck(name string, passed bool) {
+	c := &r.server.checks
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.results == nil {
+		c.results = map[Check]CheckResults{}
+	}
+	check := Check{Path: r.Route.Path, Name: name}
+	results := c.results[check]
+	if passed {
+		results.Passed++
+	} else {
+		results.Failed++
+	}
+	results.LastPassed = passed
+	c.results[check] = results
+}
+
+func (c *checkCounts) load() map[Check]CheckResults {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.results)
 }
 
 type requestCounts [len(Methods)][len(Classes)]atomic.Uint64

@@ -24,6 +24,8 @@ type EntryResult struct {
 	Swapped *Swapped
 	// Cost estimates the work of applying the entry again, in the unit of [Cost].
 	Cost int
+	// V3 counts the entry's v3 operations.
+	V3 V3Activity
 }
 
 // Apply applies the entry at a log index. Indices must increase, but may have gaps: Raft writes
@@ -70,6 +72,8 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 		s.events = nil
 		out.Changes = s.changes
 		s.changes = nil
+		out.V3 = s.activity
+		s.activity = V3Activity{}
 	}
 
 	// s.swapped describes the last completed restore, so it changes only if this entry committed one.

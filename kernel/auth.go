@@ -64,6 +64,7 @@ func (s *State) revokeAbandonedLeases(next *access.Access) {
 	for l := range s.v3.Leases.Copy().All() {
 		if removed[l.Owner] && l.TTL > maxAbandonedTTL && !s.v3.Keys.HasLeased(l.ID) {
 			s.v3.Leases.Revoke(l.ID)
+			s.activity.Revoked++
 		}
 	}
 }

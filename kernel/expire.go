@@ -40,6 +40,7 @@ func (s *State) expireNode(path string) {
 func (s *State) expireLeasesAndLogins() {
 	s.v3.Leases.Deadlines().Expire(s.clock.now, MaxExpirePerCommand, func(id int64) {
 		s.revokeLease(id, author.Author{Kind: author.LeaseExpiry})
+		s.activity.Expired++
 	})
 	s.logins.Deadlines().Expire(s.clock.now, access.MaxLogins, s.logins.Remove)
 }

@@ -89,5 +89,6 @@ func (s *State) compactHistory() (early bool) {
 		return false
 	}
 	_ = s.v3.Keys.Compact(revision) // it cannot fail, because the revision is in the history
+	s.activity.Compacted = true
 	return oldestFitting > oldestRetained
 }

@@ -41,6 +41,7 @@ type State struct {
 	stats     Stats
 	events    []*tree.Event  // events of the entry being applied
 	changes   []mvcc.Event   // its v3 events
+	activity  V3Activity     // its v3 operations
 	scanned   int            // its scan cost so far
 	unixMilli int64          // its wall-clock time
 	author    *author.Author // see envOf

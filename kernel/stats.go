@@ -1,6 +1,9 @@
 package kernel
 
-import "holdfast/kernel/tree"
+import (
+	"holdfast/kernel/mvcc"
+	"holdfast/kernel/tree"
+)
 
 // Stats counts the operations that a state has applied since it was created or restored. The counters are not
 // replicated; as in etcd, they restart at zero with the member.
@@ -52,6 +55,17 @@ func (o Op) countedAsSuccess(failure Code) bool {
 	default:
 		return false
 	}
+}
+
+// V3Activity describes what one entry did in the v3 key space, for metrics. It is not part of the state.
+type V3Activity struct {
+	Ops mvcc.Counts
+	// GrantedTTLs holds the TTL of each new lease, in seconds.
+	GrantedTTLs []int64
+	// Renewed, Revoked and Expired count leases. Revoked includes Expired.
+	Renewed, Revoked, Expired uint64
+	// Compacted reports whether the history was compacted, at a client's request or automatically.
+	Compacted bool
 }
 
 // Sizes reports the size of each part of the state, for metrics.

@@ -113,7 +113,10 @@ func (s *State) revokeLease(id int64, by author.Author) bool {
 	if !s.v3.Leases.Revoke(id) {
 		return false
 	}
-	s.changes = append(s.changes, s.v3.Keys.DeleteLeased(id, s.envOf(by))...)
+	deleted := s.v3.Keys.DeleteLeased(id, s.envOf(by))
+	s.changes = append(s.changes, deleted...)
+	s.activity.Revoked++
+	s.activity.Ops.CountRevoked(len(deleted))
 	return true
 }
 
@@ -194,8 +197,12 @@ func (w *V3Write) apply(s *State) Result {
 		if errors.Is(err, mvcc.ErrUnderestimated) {
 			return ErrDeferred
 		}
+		if err != nil {
+			return err
+		}
 		s.changes = append(s.changes, r.Events...)
-		return err
+		s.activity.Ops.Count(w.Op, &r.Result)
+		return nil
 	})
 }
 
@@ -321,7 +328,13 @@ func (k *Compact) fields(c *codec) {
 }
 
 func (k *Compact) apply(s *State) Result {
-	return s.applyV3(k, func(*V3Result) error { return s.v3.Keys.Compact(k.Revision) })
+	return s.applyV3(k, func(*V3Result) error {
+		if err := s.v3.Keys.Compact(k.Revision); err != nil {
+			return err
+		}
+		s.activity.Compacted = true
+		return nil
+	})
 }
 
 // GrantLease creates a lease with a nonzero ID and a TTL in seconds. It fails with mvcc.ErrNoSpace, lease.ErrTooMany
@@ -357,6 +370,9 @@ func (g *GrantLease) apply(s *State) Result {
 		requested := lease.Lease{ID: g.ID, TTL: g.TTL, Owner: g.Owner, Granted: env.Stamp(), Revision: s.v3.Keys.Revision()}
 		granted, err := s.v3.Leases.Grant(requested, env.Now())
 		r.TTLs = []int64{granted.TTL}
+		if err == nil {
+			s.activity.GrantedTTLs = append(s.activity.GrantedTTLs, granted.TTL)
+		}
 		return err
 	})
 }
@@ -387,6 +403,9 @@ func (k *RenewLeases) apply(s *State) Result {
 			ttl := int64(DeniedTTL)
 			if !k.Restricted || writable.CoversLease(s.v3.Keys, id) {
 				ttl = s.v3.Leases.Renew(id, int64(s.clock.now)).TTL
+			}
+			if ttl > 0 {
+				s.activity.Renewed++
 			}
 			r.TTLs = append(r.TTLs, ttl)
 		}

@@ -13,6 +13,7 @@ import (
 	"holdfast/node/health"
 	"holdfast/node/internal/cluster"
 	"holdfast/node/internal/members"
+	"holdfast/node/internal/metric"
 	"holdfast/node/internal/replica"
 	"holdfast/node/schedule"
 	"holdfast/transport"
@@ -50,6 +51,9 @@ type Member struct {
 	changingAccess chan struct{}
 
 	readsSuccess, readsFail atomic.Uint64
+	v3Ranges, v3ReadTxns    atomic.Uint64
+	rangeTime, downloadTime *metric.Recorder
+	promotions              promotionCounts
 	renewingLogins          sync.Map // the token hashes of the logins whose renewal is in progress
 }
 
@@ -72,6 +76,8 @@ func newMember(n *Node, joined *cluster.Member, tempDir string) *Member {
 			Log:       cfg.Log.Module("backup"),
 		},
 		changingAccess: make(chan struct{}, 1),
+		rangeTime:      metric.NewRecorder(metric.TimeBounds),
+		downloadTime:   metric.NewRecorder(metric.TransferBounds),
 	}
 
 	m.upload.open(tempDir)

@@ -132,7 +132,8 @@ func (m *Member) changeMember(ctx context.Context, c Caller, id uint64, command 
 
 // PromoteMember makes a learner a voter. The error may be ErrNotLearner, ErrNotStarted, ErrLagging, ErrNoMember or
 // ErrRemoved.
-func (m *Member) PromoteMember(ctx context.Context, c Caller, id uint64) error {
+func (m *Member) PromoteMember(ctx context.Context, c Caller, id uint64) (err error) {
+	defer func() { m.promotions.count(err) }()
 	found, err := m.findMember(ctx, id)
 	switch {
 	case err != nil:

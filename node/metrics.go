@@ -1,8 +1,12 @@
 package node
 
 import (
+	"errors"
+	"slices"
+	"sync/atomic"
 	"time"
 
+	"holdfast/kernel/mvcc"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/replica"
 )
@@ -11,6 +15,8 @@ import (
 type (
 	Metrics         = replica.Metrics         // a member's counters
 	FollowerMetrics = replica.FollowerMetrics // the leader's counters for one follower
+	PeerMetrics     = replica.PeerMetrics     // a member's counters for one other member
+	TransferMetrics = replica.TransferMetrics // the snapshot transfers to or from one member
 	ProposalKind    = replica.ProposalKind    // an index into Metrics.Proposals
 	Gauge           = metric.Gauge            // the size and the limit of a queue or table
 	Histogram       = metric.Histogram        // counts by bucket
@@ -27,6 +33,13 @@ const SlowThreshold = replica.SlowThreshold
 type Stats struct {
 	// ReadsSuccess and ReadsFail count calls of [Member.Get], except those that were denied.
 	ReadsSuccess, ReadsFail uint64
+	// V3Reads counts the operations of the v3 requests that changed nothing. RangeTime holds the durations of the calls of
+	// [V3.Page], and DownloadTime how long each result of [Member.Snapshot] was open, in nanoseconds.
+	V3Reads                 mvcc.Counts
+	RangeTime, DownloadTime Histogram
+	// Promotions counts the successful calls of [Member.PromoteMember], and FailedPromotions the others, by reason.
+	Promotions       uint64
+	FailedPromotions map[string]uint64
 	// Snapshots counts the open snapshots. Passwords counts the callers waiting for a password check.
 	Snapshots, Passwords Gauge
 	// WriteCost is the cost of the expensive writes that are in progress; see [holdfast/kernel.Cost].
@@ -43,6 +56,10 @@ func (n *Node) Stats() Stats {
 	if m := n.Member(); m != nil {
 		s.ReadsSuccess = m.readsSuccess.Load()
 		s.ReadsFail = m.readsFail.Load()
+		s.V3Reads = mvcc.Counts{Ranges: m.v3Ranges.Load(), Txns: m.v3ReadTxns.Load()}
+		s.RangeTime = m.rangeTime.Read()
+		s.DownloadTime = m.downloadTime.Read()
+		s.Promotions, s.FailedPromotions = m.promotions.load()
 		s.Snapshots = m.downloads.load()
 		s.WriteCost = m.throttle.load()
 		s.LastBackup = m.replica.LastSuccess(replica.TableBackup)
@@ -52,4 +69,43 @@ func (n *Node) Stats() Stats {
 		}
 	}
 	return s
+}
+
+// countV3Read counts a read-only operation that has succeeded.
+func (m *Member) countV3Read(op mvcc.Op, result *mvcc.Result) {
+	var counts mvcc.Counts
+	counts.Count(op, result)
+	m.v3Ranges.Add(counts.Ranges)
+	if counts.Txns > 0 {
+		m.v3ReadTxns.Add(counts.Txns)
+	}
+}
+
+// promotionFailures lists the reasons by which failed promotions are counted.
+var promotionFailures = [...]error{ErrNotLearner, ErrNotStarted, ErrLagging, ErrNoMember, ErrRemoved}
+
+// promotionCounts counts the outcomes of [Member.PromoteMember].
+type promotionCounts struct {
+	succeeded, otherFailures atomic.Uint64
+	failed                   [len(promotionFailures)]atomic.Uint64
+}
+
+func (p *promotionCounts) count(err error) {
+	reason := slices.IndexFunc(promotionFailures[:], func(known error) bool { return errors.Is(err, known) })
+	switch {
+	case err == nil:
+		p.succeeded.Add(1)
+	case reason >= 0:
+		p.failed[reason].Add(1)
+	default:
+		p.otherFailures.Add(1)
+	}
+}
+
+func (p *promotionCounts) load() (succeeded uint64, failed map[string]uint64) {
+	failed = map[string]uint64{"other": p.otherFailures.Load()}
+	for i, reason := range promotionFailures {
+		failed[reason.Error()] = p.failed[i].Load()
+	}
+	return p.succeeded.Load(), failed
 }

@@ -59,13 +59,17 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 		release()
 		return nil, err
 	}
+	opened := time.Now()
 	s := &Snapshot{
 		ExportedSnapshot: state,
 		meta:             archive.NewMeta(state.Snapshot, state.Term, m.Status().ClusterID, time.Now()),
 		dir:              filepath.Dir(m.upload.path),
 		disk:             m.Disk(),
 		stopped:          m.Stopped(),
-		release:          release,
+		release: sync.OnceFunc(func() {
+			m.downloadTime.ObserveDuration(time.Since(opened))
+			release()
+		}),
 	}
 	s.meta.Committed = state.Committed
 	return s, nil

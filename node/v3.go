@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"holdfast/internal/fair"
 	"holdfast/kernel"
@@ -153,7 +154,19 @@ func (v *V3) Do(ctx context.Context, op mvcc.Op, serializable bool, shown ...mvc
 		return mvcc.Result{}, withDeniedKey(err, denied)
 	}
 	result, err := view.V3.Keys.Do(op, nil)
-	return result, request.Reject(err)
+	if err != nil {
+		return mvcc.Result{}, request.Reject(err)
+	}
+	v.m.countV3Read(op, &result)
+	return result, nil
+}
+
+// Page is like [mvcc.Result.Page], but records its duration in [Stats.RangeTime].
+func (v *V3) Page(result *mvcc.Result) mvcc.Page {
+	began := time.Now()
+	page := result.Page()
+	v.m.rangeTime.ObserveDuration(time.Since(began))
+	return page
 }
 
 // ViewFor returns a linearizable view if the caller may execute op, but does not execute it. Only the keys that op reads

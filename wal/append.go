@@ -141,18 +141,20 @@ func (l *Log) append(entries []*raft.Log, first uint64, offset int64) ([]segment
 
 	// Write the rest, unless the last entry has just filled a segment.
 	if len(current.offsets) > 0 {
+		began := time.Now()
 		if err := l.appender.WriteBatch(l.tidwallBatch); err != nil {
 			return nil, fmt.Errorf("write: %w", err)
 		}
+		report(l.opts.ObserveWrite, began)
 		l.tailFile.noteWrite(int64(writtenBytes))
 		if err := l.tailFile.preallocate(offset, int64(l.opts.SegmentBytes)); err != nil {
 			return nil, err
 		}
-		began := time.Now()
+		began = time.Now()
 		if err := l.tailFile.sync(); err != nil {
 			return nil, fmt.Errorf("sync: %w", err)
 		}
-		l.reportSync(began)
+		report(l.opts.ObserveSync, began)
 		l.durable = watermark{index: entries[len(entries)-1].Index, segment: first, offset: offset}
 	}
 	current.size = offset
@@ -183,7 +185,7 @@ func (l *Log) fillSegment(next uint64) error {
 	if err := l.appender.ClearCache(); err != nil {
 		return fmt.Errorf("write: %w", err)
 	}
-	l.reportSync(began)
+	report(l.opts.ObserveSync, began)
 	return l.tailFile.switchTo(l.dir, next)
 }
 

@@ -37,6 +37,9 @@ type Options struct {
 	// ObserveSync, if not nil, is called with the duration of each segment sync, including the creation of the next
 	// segment if the write filled one. It runs on the write path and must not block.
 	ObserveSync func(took time.Duration)
+	// ObserveWrite, if not nil, is like ObserveSync, but is called with the duration of each write that does not fill a
+	// segment, excluding its sync.
+	ObserveWrite func(took time.Duration)
 	// MeasureWrite, if not nil, is called for each write of entries, including its syncs. It must call write and return
 	// its result.
 	MeasureWrite func(write func() error) error
@@ -423,9 +426,9 @@ func (l *Log) Stats() Stats {
 	return stats
 }
 
-// reportSync calls Options.ObserveSync with the duration of a sync.
-func (l *Log) reportSync(began time.Time) {
-	if l.opts.ObserveSync != nil {
-		l.opts.ObserveSync(time.Since(began))
+// report calls observe, which may be nil, with the time since began.
+func report(observe func(time.Duration), began time.Time) {
+	if observe != nil {
+		observe(time.Since(began))
 	}
 }

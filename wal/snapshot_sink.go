@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"holdfast/wal/durable"
 
@@ -84,7 +85,9 @@ func (k *sink) publish() error {
 func (k *sink) finish() error {
 	err := k.w.Flush()
 	if err == nil {
+		began := time.Now()
 		err = k.file.Sync()
+		report(k.store.observeSync, began)
 	}
 	if closeErr := k.file.File.Close(); err == nil {
 		err = closeErr

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"holdfast/wal/durable"
 
@@ -22,10 +23,11 @@ var _ raft.SnapshotStore = (*Snapshots)(nil)
 
 // Snapshots is a raft.SnapshotStore. A snapshot becomes visible only once it is completely durable.
 type Snapshots struct {
-	dir     string
-	keep    int // number of intact snapshots to keep
-	changes atomic.Uint64
-	readers atomic.Int64 // the results of Open that have not been closed
+	dir         string
+	keep        int // number of intact snapshots to keep
+	changes     atomic.Uint64
+	readers     atomic.Int64             // the results of Open that have not been closed
+	observeSync func(took time.Duration) // may be nil
 
 	mu       sync.Mutex
 	counter  uint64 // highest snapID.counter in use
@@ -89,6 +91,10 @@ func isIncompleteSnapshot(name string) bool {
 // LogTo sets the logger for corrupt snapshots, each of which is reported once, and for the actions of Reconcile. It
 // must be called before any other method.
 func (s *Snapshots) LogTo(logf func(format string, args ...any)) { s.logf = logf }
+
+// ObserveSyncs sets a function that is called with the time that it took to sync the state of each new snapshot. It must
+// be called before Create.
+func (s *Snapshots) ObserveSyncs(observe func(took time.Duration)) { s.observeSync = observe }
 
 // foundSnapshot is a snapshot in the directory.
 type foundSnapshot struct {

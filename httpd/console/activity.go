@@ -118,7 +118,7 @@ func readCounters(m *node.Member, server *httpd.Server) counters {
 		c.requests.add(latency)
 	}
 	for _, method := range stats.GRPC.Methods {
-		c.requests.add(method.Latency.Read())
+		c.requests.add(method.Succeeded.Plus(method.Failed))
 	}
 	return c
 }

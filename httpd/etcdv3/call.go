@@ -45,6 +45,7 @@ type call struct {
 	cluster string
 	// metadataBytes is the memory of a gRPC call's metadata. The headers of a gateway call are part of its connection.
 	metadataBytes int
+	apiVersion    string // see httpd.Call.APIVersion
 
 	member *node.Member // nil on a client agent
 	keys   *node.V3
@@ -79,6 +80,7 @@ func (c *call) readMetadata(get func(key string) string) {
 		credentials = "Bearer " + credentials
 	}
 	c.caller.Authorization = []byte(credentials)
+	c.apiVersion = get(rpctypes.MetadataClientAPIVersionKey)
 	c.cluster = get(MetadataCluster)
 	if c.isFromAgent() { // the certificate is the agent's, not its client's
 		c.caller.Certified = ""
@@ -90,7 +92,7 @@ func (c *call) readMetadata(get func(key string) string) {
 func (c *call) run() (err error) {
 	began := time.Now()
 	c.member = c.server.node.Member()
-	c.grant, err = c.conn.Admit(c.ctx, &c.caller, c.method.describe(c.metadataBytes))
+	c.grant, err = c.conn.Admit(c.ctx, &c.caller, c.method.describe(c.metadataBytes, c.apiVersion))
 	defer func() { err = c.finish(err, recover(), began) }()
 	if err != nil {
 		return err

@@ -40,7 +40,7 @@ func (c *call) page(result *mvcc.Result, singleKey bool) (mvcc.Page, error) {
 			return mvcc.Page{}, err
 		}
 	}
-	page := result.Page()
+	page := c.keys.Page(result)
 	if c.method.shape != single && !c.grant.Use(len(page.KVs)*pointerBytes) {
 		return mvcc.Page{}, node.ErrBusy
 	}

@@ -47,7 +47,7 @@ type Method struct {
 }
 
 // describe returns what admission needs to know about a call of the method.
-func (m *Method) describe(metadataBytes int) httpd.Call {
+func (m *Method) describe(metadataBytes int, apiVersion string) httpd.Call {
 	return httpd.Call{
 		GRPCMethod:      httpd.GRPCMethod{Name: m.Name, Type: m.shape.grpcType()},
 		LongRunning:     m.shape != single,
@@ -55,6 +55,7 @@ func (m *Method) describe(metadataBytes int) httpd.Call {
 		Write:           m.write,
 		Urgent:          m.urgent,
 		MetadataBytes:   metadataBytes,
+		APIVersion:      apiVersion,
 	}
 }
 

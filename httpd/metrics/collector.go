@@ -50,6 +50,26 @@ func histogram(name, help string, unit float64, read func(s *scrape) node.Histog
 	}
 }
 
+// info returns a gauge that is always 1, and has its information in a label. It has no sample if the label is empty.
+func info(name, help, label string, read func(s *scrape) string) family {
+	return family{
+		name:   name,
+		help:   help,
+		kind:   prometheus.GaugeValue,
+		labels: []string{label},
+		collect: func(s *scrape, emit emit) {
+			if value := read(s); value != "" {
+				emit(1, value)
+			}
+		},
+	}
+}
+
+// flagGauge returns a gauge that is 1 or 0.
+func flagGauge(name, help string, read func(s *scrape) bool) family {
+	return gauge(name, help, func(s *scrape) uint64 { return uint64(boolValue(read(s))) })
+}
+
 // bounded returns two gauges for a queue or table: its current size and its limit. If unit is not empty, it is appended
 // to both names.
 func bounded(name, unit, help string, read func(s *scrape) node.Gauge) []family {
@@ -75,9 +95,9 @@ func families() []family { return slices.Concat(nodeFamilies, memberFamilies) }
 
 // Every node exports nodeFamilies. Only members export memberFamilies.
 var (
-	nodeFamilies   = slices.Concat(infoFamilies, httpFamilies, grpcFamilies)
+	nodeFamilies   = slices.Concat(infoFamilies, httpFamilies, etcdNodeFamilies, grpcFamilies)
 	memberFamilies = slices.Concat(memberInfoFamilies, watchFamilies, replicaFamilies, raftFamilies, storeFamilies,
-		peerFamilies, etcdFamilies)
+		peerFamilies, etcdServerFamilies, etcdStoreFamilies, etcdDiskFamilies, etcdPeerFamilies)
 )
 
 type collector struct {

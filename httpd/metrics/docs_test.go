@@ -27,7 +27,9 @@ const (
 	endTables   = "<!-- end generated -->\n"
 )
 
-var namePattern = regexp.MustCompile(`\b(?:holdfast|etcd|grpc_server|process|go)_[a-z0-9_]+`)
+var namePattern = regexp.MustCompile(`\b(?:holdfast|etcd|grpc_server|process|go|os_fd|promhttp)_[a-z0-9_]+`)
+
+var absentSection = regexp.MustCompile(`### Absent metrics\n[^#]*`)
 
 // The tables in docs/metrics.md match the metric descriptions, and the page mentions exactly the
 // metrics that a member exports.
@@ -40,7 +42,7 @@ func TestDocsMatchExportedMetrics(t *testing.T) {
 		_, after, ok := strings.Cut(rest, endTables)
 		require.True(t, ok, "missing %q", endTables)
 
-		exported := newFixture(t, httpd.Limits{}).withFollower().families()
+		exported := newFixture(t, httpd.Limits{}).withAllMetrics().families()
 		page := before + beginTables + tables(exported) + endTables + after
 		if *update {
 			require.NoError(t, os.WriteFile(docsFile, []byte(page), 0o644))
@@ -48,10 +50,11 @@ func TestDocsMatchExportedMetrics(t *testing.T) {
 			assert.Equal(t, page, string(content), "run this test with -update")
 		}
 
-		mentioned := namePattern.FindAllString(page, -1)
+		// A test in jepsen/external/etcd37/compare checks the section about absent metrics.
+		mentioned := namePattern.FindAllString(absentSection.ReplaceAllString(page, ""), -1)
 		if runtime.GOOS != "linux" { // other systems export only some of the process metrics
 			mentioned = slices.DeleteFunc(mentioned, func(name string) bool {
-				return strings.HasPrefix(name, "process_") && exported[name] == nil
+				return (strings.HasPrefix(name, "process_") || strings.HasPrefix(name, "os_fd_")) && exported[name] == nil
 			})
 		}
 		slices.Sort(mentioned)
@@ -73,7 +76,8 @@ func tables(exported map[string]*dto.MetricFamily) string {
 		{"Raft", raftFamilies},
 		{"Storage", storeFamilies},
 		{"Peer connections", peerFamilies},
-		{"Metrics with etcd's names", slices.Concat(grpcFamilies, etcdFamilies)},
+		{"Metrics with etcd's names", slices.Concat(etcdNodeFamilies, etcdServerFamilies, grpcFamilies, etcdStoreFamilies,
+			etcdDiskFamilies, etcdPeerFamilies)},
 	} {
 		fmt.Fprintf(&out, "\n## %s\n\n| Metric | Type | Description |\n| --- | --- | --- |\n", section.title)
 		for i := 0; i < len(section.families); i++ {

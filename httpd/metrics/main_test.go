@@ -142,8 +142,12 @@ type figures map[string]float64
 
 func (f *fixture) figures() figures {
 	f.t.Helper()
+	return figuresOf(f.families())
+}
+
+func figuresOf(families map[string]*dto.MetricFamily) figures {
 	out := figures{}
-	for name, one := range f.families() {
+	for name, one := range families {
 		for _, m := range one.GetMetric() {
 			labels := ""
 			for _, l := range m.GetLabel() {
@@ -184,8 +188,9 @@ func moved(before, after figures, want map[string]float64, prefixes ...string) (
 	return faults
 }
 
-// withFollower adds a member that never starts, because some metrics exist only for followers.
-func (f *fixture) withFollower() *fixture {
+// withAllMetrics runs a health check and adds a member that never starts, because some metrics exist only afterward.
+func (f *fixture) withAllMetrics() *fixture {
+	f.roundTrip(clientAddr, "GET", "/livez", "")
 	_, err := f.member.AddMember(f.t.Context(), node.Caller{}, []string{"http://n2:2380"}, false)
 	require.NoError(f.t, err)
 	return f

@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
+	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 	"github.com/valyala/fasthttp"
 
@@ -26,17 +27,22 @@ type Sources struct {
 // Handler returns the /metrics handler for a node and its server, for use in ops.Config. Member metrics appear once the
 // node has joined a cluster. If gathering fails, the handler responds with status 500 and the error.
 func Handler(n *node.Node, server *httpd.Server, sources Sources) (fasthttp.RequestHandler, error) {
-	registry, err := newRegistry(func() scrape { return readScrape(n, server, sources) })
+	scrapes := newScrapeCounters()
+	registry, err := newRegistry(func() scrape { return readScrape(n, server, sources) }, scrapes)
 	if err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
 	format := expfmt.NewFormat(expfmt.TypeTextPlain)
 	return func(ctx *fasthttp.RequestCtx) {
+		scrapes.inFlight.Inc()
+		defer scrapes.inFlight.Dec()
 		body, err := gatherAndEncode(registry, format)
 		if err != nil {
+			scrapes.total.WithLabelValues("500").Inc()
 			ctx.Error(fmt.Sprintf("metrics: %v\n", err), fasthttp.StatusInternalServerError)
 			return
 		}
+		scrapes.total.WithLabelValues("200").Inc()
 		ctx.Response.Header.SetContentType(string(format))
 		ctx.Response.SetBodyRaw(body)
 	}, nil
@@ -49,6 +55,7 @@ func readScrape(n *node.Node, server *httpd.Server, sources Sources) scrape {
 	if member := n.Member(); member != nil {
 		memberMetrics := member.Metrics()
 		s.member = &memberMetrics
+		s.isLearner = member.IsLearner()
 	}
 	return s
 }
@@ -58,22 +65,39 @@ type scrape struct {
 	http              httpd.Stats
 	health            health.Report
 	member            *node.Metrics // nil if the node is not a member
+	isLearner         bool
 	version, revision string
 	v3Limits          mvcc.Limits
 	sources           Sources
+}
+
+// scrapeCounters holds the metrics that package promhttp, which etcd uses, exports about its own handler.
+type scrapeCounters struct {
+	total    *prometheus.CounterVec
+	inFlight prometheus.Gauge
+}
+
+func newScrapeCounters() scrapeCounters {
+	const prefix = "promhttp_metric_handler_requests_"
+	total := prometheus.CounterOpts{Name: prefix + "total", Help: "Number of scrapes by HTTP status."}
+	inFlight := prometheus.GaugeOpts{Name: prefix + "in_flight", Help: "Number of scrapes in progress."}
+	c := scrapeCounters{total: prometheus.NewCounterVec(total, []string{"code"}), inFlight: prometheus.NewGauge(inFlight)}
+	c.total.WithLabelValues("200") // so that the first scrape includes the metric
+	return c
 }
 
 // runtimeMetrics selects the Go runtime's memory metrics to export in addition to the library's defaults.
 var runtimeMetrics = regexp.MustCompile(`^/(gc/heap/(live|goal)|memory/classes/(heap/objects|total)):bytes$`)
 
 // newRegistry returns a registry with all metrics. The process metrics depend on the operating system.
-func newRegistry(read func() scrape) (*prometheus.Registry, error) {
+func newRegistry(read func() scrape, scrapes scrapeCounters) (*prometheus.Registry, error) {
 	registry := prometheus.NewPedanticRegistry()
 	allCollectors := []prometheus.Collector{
 		newCollector(read),
+		scrapes.total,
+		scrapes.inFlight,
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		collectors.NewGoCollector(collectors.WithGoCollectorMemStatsMetricsDisabled(),
-			collectors.WithGoCollectorRuntimeMetrics(collectors.GoRuntimeMetricsRule{Matcher: runtimeMetrics})),
+		collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(collectors.GoRuntimeMetricsRule{Matcher: runtimeMetrics})),
 	}
 	for _, c := range allCollectors {
 		if err := registry.Register(c); err != nil {
@@ -91,10 +115,23 @@ func gatherAndEncode(gatherer prometheus.Gatherer, format expfmt.Format) ([]byte
 	}
 	var body bytes.Buffer
 	encoder := expfmt.NewEncoder(&body, format)
-	for _, metricFamily := range gathered {
+	for _, metricFamily := range withProcessAliases(gathered) {
 		if err := encoder.Encode(metricFamily); err != nil {
 			return nil, fmt.Errorf("encode %s: %w", metricFamily.GetName(), err)
 		}
 	}
 	return body.Bytes(), nil
+}
+
+// processAliases holds etcd's additional names for metrics of the process collector.
+var processAliases = map[string]string{"process_open_fds": "os_fd_used", "process_max_fds": "os_fd_limit"}
+
+// withProcessAliases appends a copy of each metric that is in processAliases.
+func withProcessAliases(gathered []*dto.MetricFamily) []*dto.MetricFamily {
+	for _, f := range gathered {
+		if name, ok := processAliases[f.GetName()]; ok {
+			gathered = append(gathered, &dto.MetricFamily{Name: &name, Help: f.Help, Type: f.Type, Metric: f.Metric})
+		}
+	}
+	return gathered
 }

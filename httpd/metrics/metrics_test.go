@@ -30,7 +30,7 @@ import (
 // name to which Prometheus' own linter has no objection.
 func TestMetricsFollowPrometheusTextFormat(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		f := newFixture(t, httpd.Limits{}).withFollower()
+		f := newFixture(t, httpd.Limits{}).withAllMetrics()
 		response, body := f.roundTrip(opsAddr, "GET", "/metrics", "")
 		require.Equal(t, 200, response.StatusCode)
 		require.Equal(t, "text/plain; version=0.0.4; charset=utf-8", response.Header.Get("Content-Type"))
@@ -44,13 +44,15 @@ func TestMetricsFollowPrometheusTextFormat(t *testing.T) {
 			assert.NotEmpty(t, one.GetHelp(), name)
 			assert.Contains(t, body, "\n# TYPE "+name+" "+strings.ToLower(one.GetType().String())+"\n")
 			assert.NotEqual(t, dto.MetricType_UNTYPED, one.GetType(), name)
-			assert.Equal(t, strings.HasSuffix(name, "_total"), one.GetType() == dto.MetricType_COUNTER,
-				"%s: counters end so, and nothing else", name)
+			if !strings.HasPrefix(name, "etcd_") { // etcd determines their names and types
+				assert.Equal(t, strings.HasSuffix(name, "_total"), one.GetType() == dto.MetricType_COUNTER,
+					"%s: counters end so, and nothing else", name)
+			}
 		}
 		problems, err := promlint.New(strings.NewReader(body)).Lint()
 		require.NoError(t, err)
 		for _, p := range problems {
-			assert.True(t, strings.HasPrefix(p.Metric, "go_"), "%s: %s", p.Metric, p.Text)
+			assert.True(t, strings.HasPrefix(p.Metric, "go_") || strings.HasPrefix(p.Metric, "etcd_"), "%s: %s", p.Metric, p.Text)
 		}
 		found, err := promlint.New(strings.NewReader("# HELP bad_total Planted.\n# TYPE bad_total gauge\nbad_total 1\n")).Lint()
 		require.NoError(t, err)
@@ -72,6 +74,9 @@ func TestLimitMetricsHaveMatchingGauges(t *testing.T) {
 			limits++
 			assert.Positive(t, limit, name)
 			bounded := strings.Replace(base, "_limit", "", 1)
+			if base == "os_fd_limit" {
+				bounded = "os_fd_used"
+			}
 			if labels != "" {
 				bounded += "{" + labels
 			}
@@ -253,6 +258,7 @@ func TestNonMemberNodeExportsProcessMetrics(t *testing.T) {
 		f.serve(clientAddr, server.Serve)
 		f.serve(opsAddr, server.ServeOps)
 		defer func() { assert.NoError(t, server.Shutdown(t.Context())) }()
+		f.roundTrip(clientAddr, "GET", "/livez", "")
 		for _, addr := range []string{clientAddr, opsAddr} {
 			response, body := f.roundTrip(addr, "GET", "/metrics", "")
 			require.Equal(t, 200, response.StatusCode, body)
@@ -289,7 +295,16 @@ func FuzzLabels(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, name string) {
 		parsed := parse(t, pageOf(t, scrape{
-			member:  &node.Metrics{Status: node.Status{Name: name}, Followers: []node.FollowerMetrics{{Name: name}}},
+			member: &node.Metrics{
+				Status:         node.Status{Name: name},
+				ClusterVersion: "3." + name,
+				Followers:      []node.FollowerMetrics{{Name: name}},
+				Peers:          []node.PeerMetrics{{ID: 1}},
+			},
+			http: httpd.Stats{
+				Stats:  node.Stats{FailedPromotions: map[string]uint64{name: 1}},
+				Checks: map[httpd.Check]httpd.CheckResults{{Path: "/livez", Name: "check"}: {}},
+			},
 			sources: sources,
 		}))
 		require.Equal(t, strings.ToValidUTF8(name, "\uFFFD"), labelOf(parsed["holdfast_member_info"], "name"))

@@ -24,7 +24,7 @@ func readMonitoringFile(t *testing.T, name string) string {
 // A query for a metric or a label that does not exist returns nothing, so its alert would never fire.
 func TestAlertsAndDashboardUseExportedMetrics(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		exported := newFixture(t, httpd.Limits{}).withFollower().families()
+		exported := newFixture(t, httpd.Limits{}).withAllMetrics().families()
 		selector := regexp.MustCompile(`\b((?:holdfast|etcd|grpc_server|process|go)_[a-z0-9_]+)(\{[^}]*\})?`)
 		matcher := regexp.MustCompile(`(\w+)(?:=~|!=|=)\\?"([^"\\]*)`)
 		for _, file := range []string{"alerts.yaml", "dashboard.json"} {

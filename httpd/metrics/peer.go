@@ -102,7 +102,7 @@ var peerFamilies = slices.Concat([]family{
 		}),
 	bounded("holdfast_peer_pending_connections", "", "Number of peer connections waiting for the protocol handshake.",
 		func(s *scrape) node.Gauge {
-			return node.Gauge{Now: uint64(s.member.Peers.Pending), Limit: transport.MaxPending}
+			return node.Gauge{Now: uint64(s.member.Mux.Pending), Limit: transport.MaxPending}
 		}),
 	[]family{
 		gauge("holdfast_peer_accept_queue_limit", "Maximum number of peer connections queued per protocol.",
@@ -111,7 +111,7 @@ var peerFamilies = slices.Concat([]family{
 			name: "holdfast_peer_pending_closed_total", help: "Number of peer connections closed before they were served.",
 			kind: prometheus.CounterValue, labels: []string{"reason"},
 			collect: func(s *scrape, emit emit) {
-				p := &s.member.Peers
+				p := &s.member.Mux
 				emit(float64(p.ClosedBadPreamble), "bad_preamble")
 				emit(float64(p.ClosedForeign), "foreign")
 				emit(float64(p.ClosedTimeout), "timed_out")

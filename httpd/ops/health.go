@@ -122,7 +122,9 @@ func runChecks(checks []check, r *httpd.Request) (report string, passed bool) {
 	var lines strings.Builder
 	passed = true
 	for _, c := range checks {
-		if c.passes(r) {
+		ok := c.passes(r)
+		r.CountCheck(c.name, ok)
+		if ok {
 			fmt.Fprintf(&lines, "[+]%s ok\n", c.name)
 		} else {
 			fmt.Fprintf(&lines, "[-]%s failed: %s\n", c.name, c.failure)
@@ -144,7 +146,9 @@ func (h handler) serveHealth(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if !httpd.Allows(ctx, "GET") {
 		return
 	}
-	if reason := h.unhealthyReason(ctx, r); reason != "" {
+	reason := h.unhealthyReason(ctx, r)
+	r.CountCheck("", reason == "")
+	if reason != "" {
 		httpd.Error(ctx, fasthttp.StatusServiceUnavailable, fmt.Sprintf(`{"health":"false","reason":%q}`, reason))
 		return
 	}

@@ -91,6 +91,19 @@ func (h *History) Select(keep func(Event) bool) *History {
 	return selected
 }
 
+// Obsolete returns the number of replaced versions and deletion markers in the history. Discarding it frees them.
+func (h *History) Obsolete() (versions uint64) {
+	for e := range h.Events(All, 0) {
+		if e.Prev != nil {
+			versions++
+		}
+		if e.Deleted() {
+			versions++
+		}
+	}
+	return versions
+}
+
 // OldestWithin returns the oldest revision to which the history can be compacted so that its size is at most the given
 // number of bytes. The result is between Compacted and Revision, so the last revision remains even if it is larger.
 func (h *History) OldestWithin(bytes int64) int64 {

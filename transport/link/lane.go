@@ -40,6 +40,7 @@ func newLane(l *Link, conn net.Conn) *lane {
 func (ln *lane) Read(p []byte) (int, error) {
 	n, err := ln.conn.Read(p)
 	if n > 0 {
+		ln.link.counters.received.Add(uint64(n))
 		ln.received.Store(true)
 		if ln.stalled.CompareAndSwap(true, false) {
 			ln.link.m.resumed()
@@ -87,7 +88,8 @@ func (ln *lane) write() {
 			ln.close()
 			return
 		}
-		_, err := ln.conn.Write(batch)
+		n, err := ln.conn.Write(batch)
+		ln.link.counters.sent.Add(uint64(n))
 		ln.link.addBuffered(-len(batch))
 		if err != nil {
 			ln.finish() // the reader receives the last responses, and then fails too

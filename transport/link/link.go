@@ -33,10 +33,11 @@ var (
 
 // Link connects this process to one other process. Its methods are safe for concurrent use.
 type Link struct {
-	m      *Manager
-	peer   hello
-	dialed bool // this process dialed the link
-	lanes  [2]*lane
+	m        *Manager
+	peer     hello
+	dialed   bool // this process dialed the link
+	lanes    [2]*lane
+	counters *memberCounters // shared by all links to the member
 
 	// ctx is done once the link accepts no more calls. Its cause says why.
 	ctx    context.Context

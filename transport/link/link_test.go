@@ -332,3 +332,21 @@ func TestCloseWaitsForHandlersButNotForPeer(t *testing.T) {
 		<-closed
 	})
 }
+
+func TestMemberStatsAreBoundedAndKeepConnectedMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		require.NoError(t, p.ab.Echo(t.Context()))
+		p.a.Manager.mu.Lock()
+		for i := range 3 * MaxInboundConns {
+			p.a.countersOf(fmt.Sprint("claimed", i))
+		}
+		tracked := len(p.a.members)
+		p.a.Manager.mu.Unlock()
+		require.LessOrEqual(t, tracked, MaxInboundConns)
+
+		stats := p.a.MemberStats("b")
+		require.True(t, stats.Connected)
+		require.Positive(t, stats.ReceivedBytes)
+	})
+}

@@ -47,6 +47,8 @@ type Config struct {
 	OnDisconnect func(memberID string)
 	// OnError, if not nil, is called when a link or an inbound handshake fails, unless the peer simply closed it.
 	OnError func(peer net.Addr, cause error)
+	// OnPing, if not nil, is called with each round-trip time that a ping has measured.
+	OnPing func(memberID string, took time.Duration)
 }
 
 // Manager dials, accepts, probes and replaces the links of one member. Its methods are safe for concurrent use, except
@@ -71,8 +73,9 @@ type Manager struct {
 	links      []*Link // the links that accept calls or are stalled, oldest first
 	addresses  map[string]*address
 	halves     map[linkKey]*halfLink
-	lastNumber uint64        // the highest link number so far
-	changed    chan struct{} // closed and replaced when a link becomes available
+	members    map[string]*memberCounters // by the member ID that a peer claims
+	lastNumber uint64                     // the highest link number so far
+	changed    chan struct{}              // closed and replaced when a link becomes available
 }
 
 // address is what a manager has found out about a host:port.
@@ -113,6 +116,9 @@ func NewManager(cfg Config) *Manager {
 	if cfg.OnError == nil {
 		cfg.OnError = func(net.Addr, error) {}
 	}
+	if cfg.OnPing == nil {
+		cfg.OnPing = func(string, time.Duration) {}
+	}
 	m := &Manager{
 		cfg:       cfg,
 		process:   1 + rand.Uint64N(math.MaxUint64),
@@ -121,6 +127,7 @@ func NewManager(cfg Config) *Manager {
 		started:   make(chan struct{}),
 		addresses: map[string]*address{},
 		halves:    map[linkKey]*halfLink{},
+		members:   map[string]*memberCounters{},
 		changed:   make(chan struct{}),
 	}
 	for addr, process := range cfg.Verified {
@@ -449,6 +456,7 @@ func (m *Manager) add(lanes [2]handshake, dialed string) *Link {
 		m.mu.Unlock()
 		return nil
 	}
+	l.counters = m.countersOf(l.peer.Member)
 	// These pings precede all requests, and carry a lineage that was assigned during the handshake.
 	for _, ln := range l.lanes {
 		l.sendPing(ln)
@@ -534,9 +542,11 @@ func (m *Manager) stopped(l *Link, cause error) {
 
 	m.count(cause)
 	if !errors.Is(cause, ErrClosed) && !errors.Is(cause, io.EOF) {
+		l.counters.failures.Add(1)
 		m.cfg.OnError(l.RemoteAddr(), cause)
 	}
 	if wasLast {
+		l.counters.disconnects.Add(1)
 		m.cfg.OnDisconnect(l.peer.Member)
 	}
 }
@@ -632,6 +642,50 @@ func (m *Manager) Stats() Stats {
 		BufferedBytes: uint64(m.buffered.Load()),
 		Corrupted:     m.corrupted.Load(),
 		Stalled:       m.stalled.Load(),
+	}
+}
+
+// MemberStats describes the past and present links to one member.
+type MemberStats struct {
+	// Connected reports whether there is a working link.
+	Connected bool
+	// SentBytes and ReceivedBytes count all frames after the handshakes.
+	SentBytes, ReceivedBytes uint64
+	// Failures counts the links that ended with an error, and Disconnects how often no working link was left.
+	Failures, Disconnects uint64
+}
+
+// memberCounters is the live form of MemberStats.
+type memberCounters struct{ sent, received, failures, disconnects atomic.Uint64 }
+
+// countersOf returns the counters for a member ID, and creates them if necessary. The caller holds mu.
+func (m *Manager) countersOf(id string) *memberCounters {
+	if counters := m.members[id]; counters != nil {
+		return counters
+	}
+	if len(m.members) >= MaxInboundConns { // a peer can claim any ID
+		maps.DeleteFunc(m.members, func(_ string, counters *memberCounters) bool {
+			return !slices.ContainsFunc(m.links, func(l *Link) bool { return l.counters == counters })
+		})
+	}
+	m.members[id] = new(memberCounters)
+	return m.members[id]
+}
+
+// MemberStats returns the current statistics of the links to a member.
+func (m *Manager) MemberStats(id string) MemberStats {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	counters := m.members[id]
+	if counters == nil {
+		return MemberStats{}
+	}
+	return MemberStats{
+		Connected:     slices.ContainsFunc(m.links, func(l *Link) bool { return l.counters == counters && l.isUp() }),
+		SentBytes:     counters.sent.Load(),
+		ReceivedBytes: counters.received.Load(),
+		Failures:      counters.failures.Load(),
+		Disconnects:   counters.disconnects.Load(),
 	}
 }
 

@@ -136,7 +136,9 @@ func (l *Link) receivePing(ln *lane, payload []byte) error {
 	// A stall delays all pings that are on their way, so only those that were sent after the last measurement count.
 	sinceSent := time.Duration(l.m.clock() - p.Echo)
 	if p.Echo > 0 && sinceSent >= 0 && sinceSent <= time.Since(l.roundTrips.Last().End) {
-		l.observeRoundTrip(max(sinceSent-max(p.Held, 0), 0))
+		took := max(sinceSent-max(p.Held, 0), 0)
+		l.observeRoundTrip(took)
+		l.m.cfg.OnPing(l.peer.Member, took)
 	}
 	return l.m.checkIdentity(l.Identity())
 }

@@ -108,6 +108,10 @@ type Config struct {
 	// OnAppend, if not nil, is called with the round-trip time and the error of every AppendEntries that is not
 	// suppressed. It must be safe for concurrent use and must not block.
 	OnAppend func(peer raft.ServerID, addr raft.ServerAddress, class Class, took time.Duration, err error)
+	// OnSendSnapshot and OnReceiveSnapshot, if not nil, are called when the transfer of a snapshot begins, and the
+	// function that they return when the snapshot has been installed or has failed. They must be safe for concurrent
+	// use and must not block.
+	OnSendSnapshot, OnReceiveSnapshot func(peer raft.ServerID) (ended func(error))
 
 	// The next three timeouts are minimums, which grow with [link.Measurement.Latency].
 
@@ -178,6 +182,13 @@ func (c *Config) setDefaults() {
 	}
 	if c.Replicates == nil {
 		c.Replicates = func(uint64, raft.ServerID, raft.ServerAddress) bool { return false }
+	}
+	ignoreSnapshot := func(raft.ServerID) func(error) { return func(error) {} }
+	if c.OnSendSnapshot == nil {
+		c.OnSendSnapshot = ignoreSnapshot
+	}
+	if c.OnReceiveSnapshot == nil {
+		c.OnReceiveSnapshot = ignoreSnapshot
 	}
 	if c.OnAppend == nil {
 		c.OnAppend = func(raft.ServerID, raft.ServerAddress, Class, time.Duration, error) {}

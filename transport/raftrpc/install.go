@@ -34,7 +34,9 @@ func (it *instanceTransport) install(
 		it.awaitLink(args.Term, id, target)
 		err = ErrUnresponsive
 	} else {
+		ended := it.t.cfg.OnSendSnapshot(id)
 		err = it.sendInstall(id, target, args, resp, data)
+		ended(err)
 	}
 	if err != nil {
 		return fmt.Errorf("raftrpc: install snapshot %d on %s at %s: %w", args.LastLogIndex, id, target, it.closeCause(err))
@@ -156,7 +158,10 @@ func (it *instanceTransport) receiveInstall(
 		defer it.releaseTurn()
 		it.t.installing.Add(1)
 		defer it.t.installing.Add(-1)
-		return it.callRaft(raft.RPC{Command: req, Reader: body}, &timer)
+		ended := it.t.cfg.OnReceiveSnapshot(raft.ServerID(req.ID))
+		resp, err := it.callRaft(raft.RPC{Command: req, Reader: body}, &timer)
+		ended(err)
+		return resp, err
 	}
 	it.releaseTurn() // the snapshot's entries are committed, so it stays stale
 	return it.respondToStale(req, timeout)

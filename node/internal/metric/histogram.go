@@ -1,6 +1,7 @@
 package metric
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,15 @@ type Histogram struct {
 	Sum uint64
 }
 
+// Plus returns the distribution of the values of h and other, which must have the same bounds.
+func (h Histogram) Plus(other Histogram) Histogram {
+	total := Histogram{Bounds: h.Bounds, Counts: slices.Clone(h.Counts), Sum: h.Sum + other.Sum}
+	for i, count := range other.Counts {
+		total.Counts[i] += count
+	}
+	return total
+}
+
 // Recorder counts values in buckets. An observation costs a linear search and two atomic additions, and never
 // allocates or blocks.
 type Recorder struct {
@@ -26,7 +36,7 @@ type Recorder struct {
 	sum    atomic.Uint64
 }
 
-const maxBounds = 16
+const maxBounds = 24
 
 // Bucket bounds for durations in nanoseconds, command counts, and sizes in bytes. The durations range from a fast disk
 // to a failing disk.
@@ -37,11 +47,22 @@ var (
 		32*time.Millisecond, 64*time.Millisecond, 128*time.Millisecond, 256*time.Millisecond,
 		512*time.Millisecond, time.Second, 3*time.Second, 10*time.Second,
 	)
-	CommandBounds = []uint64{1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 2048, 4096}
+	// TransferBounds are for operations on the whole store, and range from 10 ms to about 20 minutes.
+	TransferBounds = doublings(uint64(10*time.Millisecond), 18)
+	// TTLBounds are for leases, in seconds, and range up to about 3 months.
+	TTLBounds     = doublings(1, maxBounds)
+	CommandBounds = doublings(1, 13)
 	ByteBounds    = []uint64{
 		256, 1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20, 4 << 20, kernel.MaxBatchEntryBytes,
 	}
 )
+
+func doublings(first uint64, count int) (bounds []uint64) {
+	for i := range count {
+		bounds = append(bounds, first<<i)
+	}
+	return bounds
+}
 
 func durations(list ...time.Duration) (bounds []uint64) {
 	for _, d := range list {
@@ -50,7 +71,7 @@ func durations(list ...time.Duration) (bounds []uint64) {
 	return bounds
 }
 
-// NewRecorder returns an empty recorder for up to 16 ascending bucket bounds.
+// NewRecorder returns an empty recorder for up to 24 ascending bucket bounds.
 func NewRecorder(bounds []uint64) *Recorder { return &Recorder{bounds: bounds} }
 
 // Observe records a value.

@@ -22,6 +22,7 @@ import (
 type fsm struct {
 	cfg      *Config
 	owner    fatalHandler
+	raft     *raftHandle
 	log      *wal.Log
 	state    *state
 	gate     *servingGate
@@ -128,7 +129,7 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	} else {
 		s.v2Hub.Publish(s.kernel, events)
 	}
-	f.counters.applyTime.ObserveDuration(ended - began)
+	f.counters.observeApply(ended - began)
 	deadlines := hasDeadlines(s.kernel)
 	if newJob := s.kernel.Job(); newJob != jobBefore {
 		f.restores.onJobChanged(newJob)
@@ -164,6 +165,7 @@ func (f *fsm) recordApplied(l *raft.Log, done kernel.EntryResult) *appliedEntry 
 	}
 	s.results.record(l.Extensions, entry)
 	s.unsavedCost.Add(uint64(done.Cost))
+	f.counters.countApplied(l.Index, &done, f.raft.isLeader())
 	if done.Trimmed != nil {
 		s.trimmed = append(s.trimmed, done.Trimmed)
 	}

@@ -34,6 +34,7 @@ func (r *Replica) connectLinks() {
 		Verified:     r.loadVerified(),
 		SaveVerified: r.saveVerified,
 		LocalLatency: r.timing.LocalLatency,
+		OnPing:       r.observePing,
 		OnDisconnect: func(id string) { r.exits.onDisconnect(raft.ServerID(id)) },
 		OnError:      func(peer net.Addr, cause error) { r.peers.LogFailedLink(peer, cause) },
 	})

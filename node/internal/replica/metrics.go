@@ -1,9 +1,9 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -82,9 +82,18 @@ type Metrics struct {
 	SnapshotsTaken, SnapshotsInstalled, RaftRestarts uint64
 	// SnapshotsFailed counts the failed attempts to take a local snapshot.
 	SnapshotsFailed uint64
+	// SnapshotTime holds the durations of the local snapshots, and SnapshotSyncTime those of the syncs of all snapshot
+	// files, in nanoseconds.
+	SnapshotTime, SnapshotSyncTime metric.Histogram
+	// Installing reports whether a snapshot from the leader is being installed.
+	Installing bool
+	// LateHeartbeats counts the heartbeats of this member that took more than two heartbeat intervals.
+	LateHeartbeats uint64
 
 	// Proposals counts the proposals of this member's clients by outcome.
 	Proposals [ProposalKinds]uint64
+	// PendingProposals is the number of this member's proposals that are waiting for their results.
+	PendingProposals uint64
 	// QueuedCommands and QueuedBytes measure the leader's proposal queue. Rejections due to either limit are counted in
 	// QueuedCommands.
 	QueuedCommands, QueuedBytes metric.Gauge
@@ -94,13 +103,21 @@ type Metrics struct {
 	// leader. CommitTime is the time from sealing an entry until it was applied here, in
 	// nanoseconds.
 	BatchCommands, BatchBytes, CommitTime metric.Histogram
-	// ApplyTime and SyncTime are the durations of state machine calls and log syncs, in nanoseconds.
-	ApplyTime, SyncTime metric.Histogram
+	// ApplyTime, WriteTime and SyncTime are the durations of state machine calls, log writes and log syncs, in nanoseconds.
+	ApplyTime, WriteTime, SyncTime metric.Histogram
+	// SlowApplies counts the state machine calls that took at least SlowThreshold.
+	SlowApplies uint64
+	// Operations counts the applied operations, and LeaseTTLs holds the TTLs of the leases that they granted, in seconds.
+	Operations AppliedCounts
+	LeaseTTLs  metric.Histogram
 
 	// ReadRounds and ReadRoundsFailed count the leadership checks for linearizable reads. WaitingReads counts the reads
 	// queued for the next round.
 	ReadRounds, ReadRoundsFailed uint64
 	WaitingReads                 metric.Gauge
+	// ReadsTimedOut counts the linearizable reads that reached their deadline while waiting for the leader's response or for
+	// entries, and ReadsFailed those that failed for another reason, such as the lack of a leader.
+	ReadsTimedOut, ReadsFailed uint64
 	// ApplyWaiters counts the client requests waiting for a log index to be applied. It has no limit of its own.
 	ApplyWaiters uint64
 
@@ -110,8 +127,11 @@ type Metrics struct {
 	ForwardsSent            uint64
 
 	// Watchers counts the waiting v2 watchers, and V3Watches the watches of the v3 key space.
-	Watchers  uint64
-	V3Watches metric.Gauge
+	Watchers   uint64
+	V3Watches  metric.Gauge
+	V3Delivery watch.V3Delivery
+	// WatchRequests counts the requests for v2 watches.
+	WatchRequests uint64
 	// WatchBacklog is the size in bytes of the events that have left the event history, and are kept for slow v2
 	// watchers. WatchBacklogEventLimit limits them for each such watcher. WatchersLagged counts how often a
 	// watcher fell that far behind.
@@ -128,13 +148,19 @@ type Metrics struct {
 	// EarlyCompactions counts the entries that compacted the v3 history before the end of its retention.
 	EarlyCompactions uint64
 
+	// ClusterVersion is as in [Replica.Members], and AccessRevision is the revision of the applied users and roles.
+	ClusterVersion string
+	AccessRevision uint64
+
 	Store kernel.Sizes
 	Log   wal.Stats
 	// LogSinceSnapshot is the size of the log after the newest snapshot, in bytes. Reaching Limit triggers a snapshot.
 	LogSinceSnapshot metric.Gauge
 	Transport        raftrpc.Stats
 	Links            link.Stats
-	Peers            transport.MuxStats
+	Mux              transport.MuxStats
+	// Peers describes the communication with each other member.
+	Peers []PeerMetrics
 	// Followers describes replication to each other member. It is set only on the leader.
 	Followers []FollowerMetrics
 }
@@ -147,28 +173,45 @@ type counters struct {
 	readRounds       atomic.Uint64
 	readRoundsFailed atomic.Uint64
 	readsRejected    atomic.Uint64
+	readsTimedOut    atomic.Uint64
+	readsFailed      atomic.Uint64
+	watchRequests    atomic.Uint64
 
 	leaderChanges      atomic.Uint64
 	raftRestarts       atomic.Uint64
 	snapshotsTaken     atomic.Uint64
 	snapshotsFailed    atomic.Uint64
 	snapshotsInstalled atomic.Uint64
+	lateHeartbeats     atomic.Uint64
+	slowApplies        atomic.Uint64
 
-	batchCommands *metric.Recorder
-	batchBytes    *metric.Recorder
-	commitTime    *metric.Recorder
-	applyTime     *metric.Recorder
-	syncTime      *metric.Recorder
-	roundTrips    roundTrips
+	// applied covers the entries up to countedIndex. Both are guarded by the state's lock.
+	applied      AppliedCounts
+	countedIndex uint64
+
+	batchCommands    *metric.Recorder
+	batchBytes       *metric.Recorder
+	commitTime       *metric.Recorder
+	applyTime        *metric.Recorder
+	syncTime         *metric.Recorder
+	writeTime        *metric.Recorder
+	snapshotTime     *metric.Recorder
+	snapshotSyncTime *metric.Recorder
+	leaseTTLs        *metric.Recorder
+	peers            peerTable
 }
 
 func newCounters() *counters {
 	return &counters{
-		batchCommands: metric.NewRecorder(metric.CommandBounds),
-		batchBytes:    metric.NewRecorder(metric.ByteBounds),
-		commitTime:    metric.NewRecorder(metric.TimeBounds),
-		applyTime:     metric.NewRecorder(metric.TimeBounds),
-		syncTime:      metric.NewRecorder(metric.TimeBounds),
+		batchCommands:    metric.NewRecorder(metric.CommandBounds),
+		batchBytes:       metric.NewRecorder(metric.ByteBounds),
+		commitTime:       metric.NewRecorder(metric.TimeBounds),
+		applyTime:        metric.NewRecorder(metric.TimeBounds),
+		syncTime:         metric.NewRecorder(metric.TimeBounds),
+		writeTime:        metric.NewRecorder(metric.TimeBounds),
+		snapshotTime:     metric.NewRecorder(metric.TransferBounds),
+		snapshotSyncTime: metric.NewRecorder(metric.TimeBounds),
+		leaseTTLs:        metric.NewRecorder(metric.TTLBounds),
 	}
 }
 
@@ -190,12 +233,22 @@ func (r *Replica) Metrics() Metrics {
 		CommitTime:         counters.commitTime.Read(),
 		ApplyTime:          counters.applyTime.Read(),
 		SyncTime:           counters.syncTime.Read(),
+		WriteTime:          counters.writeTime.Read(),
+		SnapshotTime:       counters.snapshotTime.Read(),
+		SnapshotSyncTime:   counters.snapshotSyncTime.Read(),
+		LeaseTTLs:          counters.leaseTTLs.Read(),
+		SlowApplies:        counters.slowApplies.Load(),
+		LateHeartbeats:     counters.lateHeartbeats.Load(),
+		Installing:         r.transport.Installing(),
+		AccessRevision:     r.Access().Revision,
+		ReadsTimedOut:      counters.readsTimedOut.Load(),
+		ReadsFailed:        counters.readsFailed.Load(),
 		ReadRounds:         counters.readRounds.Load(),
 		ReadRoundsFailed:   counters.readRoundsFailed.Load(),
 		Log:                r.stores.log.Stats(),
 		Transport:          r.TransportStats(),
 		Links:              r.cfg.links.Stats(),
-		Peers:              r.cfg.Mux.Stats(),
+		Mux:                r.cfg.Mux.Stats(),
 	}
 	for i := range out.Proposals {
 		out.Proposals[i] = counters.proposals[i].Load()
@@ -209,7 +262,11 @@ func (r *Replica) Metrics() Metrics {
 
 	r.state.mu.Lock()
 	out.Store = r.state.kernel.Sizes()
+	out.Operations = counters.applied
 	r.state.mu.Unlock()
+	table, version := r.Members()
+	out.ClusterVersion = version
+	out.Peers = r.peerMetrics(table)
 	r.queueMetrics(&out)
 	r.watchMetrics(&out)
 	if out.LeaderID == r.cfg.ID {
@@ -236,6 +293,7 @@ func (r *Replica) queueMetrics(out *Metrics) {
 		Limit:    maxWaitingReads,
 		Rejected: r.counters.readsRejected.Load(),
 	}
+	out.PendingProposals = r.state.results.len()
 	out.ApplyWaiters = r.state.waiters.len()
 
 	client := r.forwardClient.Stats()
@@ -249,6 +307,8 @@ func (r *Replica) watchMetrics(out *Metrics) {
 	v2Stats := r.state.v2Hub.Stats()
 	out.Watchers = v2Stats.Watchers
 	out.V3Watches = r.state.v3Hub.Load()
+	out.V3Delivery = r.state.v3Hub.Delivery()
+	out.WatchRequests = r.counters.watchRequests.Load()
 	out.WatchersLagged = v2Stats.Lagged
 	out.V3WatchBacklog = r.state.v3Hub.Backlog()
 	out.WatchBacklogEventLimit = watch.MaxBacklogEvents
@@ -272,6 +332,24 @@ func lastContact(rf *raft.Raft) time.Duration {
 // etcd.
 const SlowThreshold = 100 * time.Millisecond
 
+func (c *counters) observeApply(took time.Duration) {
+	c.applyTime.ObserveDuration(took)
+	if took >= SlowThreshold {
+		c.slowApplies.Add(1)
+	}
+}
+
+// countRead counts a linearizable read if it has failed, unless its client has canceled it.
+func (c *counters) countRead(err error) {
+	switch {
+	case err == nil, errors.Is(err, context.Canceled):
+	case errors.Is(err, ErrTimeout):
+		c.readsTimedOut.Add(1)
+	default:
+		c.readsFailed.Add(1)
+	}
+}
+
 func (r *Replica) observeSync(took time.Duration) {
 	r.counters.syncTime.ObserveDuration(took)
 	if took >= SlowThreshold {
@@ -291,7 +369,12 @@ func (r *Replica) measureLogWrite(write func() error) error {
 
 // observeAppend records an AppendEntries round trip to a follower, and logs it if it replicated slowly.
 func (r *Replica) observeAppend(peer raft.ServerID, addr raft.ServerAddress, class raftrpc.Class, took time.Duration, err error) {
-	r.counters.roundTrips.observe(peer, took, err == nil)
+	if err != nil {
+		r.counters.peers.of(peer).failedAppends.Add(1)
+	}
+	if class == raftrpc.ClassHeartbeat && took > 2*r.cfg.HeartbeatInterval {
+		r.counters.lateHeartbeats.Add(1)
+	}
 	if err != nil || class == raftrpc.ClassHeartbeat || took < SlowThreshold {
 		return
 	}
@@ -316,47 +399,6 @@ type FollowerMetrics struct {
 	AppendSeconds float64
 	// LagEntries is the number of entries that the follower has not acknowledged.
 	LagEntries uint64
-	// RoundTrip holds the durations of successful requests in nanoseconds, and Failures counts the failed requests.
-	// Both include heartbeats.
-	RoundTrip metric.Histogram
-	Failures  uint64
-}
-
-// roundTrips records the AppendEntries requests to each follower.
-type roundTrips struct {
-	mu     sync.Mutex
-	byPeer map[raft.ServerID]*peerTrips
-}
-
-type peerTrips struct {
-	times    *metric.Recorder
-	failures atomic.Uint64
-}
-
-// of returns the round-trip statistics of a peer, and creates them on first use.
-func (t *roundTrips) of(peer raft.ServerID) *peerTrips {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if trips := t.byPeer[peer]; trips != nil {
-		return trips
-	}
-
-	// Entries are never deleted one by one. A full map mostly holds removed members, so start again with an empty one.
-	if t.byPeer == nil || len(t.byPeer) >= kernel.MaxMembers {
-		t.byPeer = map[raft.ServerID]*peerTrips{}
-	}
-	trips := &peerTrips{times: metric.NewRecorder(metric.TimeBounds)}
-	t.byPeer[peer] = trips
-	return trips
-}
-
-func (t *roundTrips) observe(peer raft.ServerID, took time.Duration, ok bool) {
-	trips := t.of(peer)
-	if ok {
-		trips.times.ObserveDuration(took)
-	} else {
-		trips.failures.Add(1)
-	}
 }
 
 // followerMetrics returns the replication metrics of every other member. lastIndex is the last index in this leader's
@@ -370,9 +412,6 @@ func (r *Replica) followerMetrics(lastIndex uint64) (list []FollowerMetrics) {
 		id := members.ServerID(member.ID)
 		acknowledged := min(lastIndex, r.transport.Progress(id).Match)
 		follower := FollowerMetrics{ID: member.ID, Name: member.Name, LagEntries: lastIndex - acknowledged}
-		trips := r.counters.roundTrips.of(id)
-		follower.RoundTrip = trips.times.Read()
-		follower.Failures = trips.failures.Load()
 		for _, peerStats := range stats {
 			if peerStats.ID == id {
 				follower.Appends = peerStats.Success

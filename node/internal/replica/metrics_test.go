@@ -153,7 +153,7 @@ func checkMonotonic(before, after Metrics) (err error) {
 			m.ForwardsSent,
 			m.QueuedCommands.Rejected, m.WaitingReads.Rejected, m.Forwards.Rejected, m.ForwardUnsent.Rejected,
 			m.V3Watches.Rejected, m.WatchersLagged, m.Log.EntriesWritten, m.Log.BytesWritten,
-			m.Links.RejectedConns, m.Peers.Accepted,
+			m.Links.RejectedConns, m.Mux.Accepted,
 		}, m.Proposals[:]...)
 		for _, h := range []metric.Histogram{m.BatchCommands, m.BatchBytes, m.CommitTime, m.ApplyTime, m.SyncTime} {
 			list = append(append(list, h.Sum), h.Counts...)

@@ -186,6 +186,7 @@ func (r *Replica) newFSM() *fsm {
 	return &fsm{
 		cfg:              &r.cfg,
 		owner:            r,
+		raft:             &r.raft,
 		log:              r.stores.log,
 		state:            r.state,
 		gate:             r.gate,

@@ -179,6 +179,11 @@ func (h *raftHandle) term() uint64 {
 	return 0
 }
 
+func (h *raftHandle) isLeader() bool {
+	rf := h.Load()
+	return rf != nil && rf.State() == raft.Leader
+}
+
 func (h *raftHandle) commitIndex() uint64 {
 	if rf := h.Load(); rf != nil {
 		return rf.CommitIndex()

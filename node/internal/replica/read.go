@@ -83,7 +83,9 @@ func (r *Replica) Linearizable(ctx context.Context) (_ View, err error) {
 	if ok && r.state.waitApplied(ctx, index) == nil {
 		return r.viewAt(index)
 	}
-	return r.retryLinearizable(ctx)
+	view, err := r.retryLinearizable(ctx)
+	r.counters.countRead(err)
+	return view, err
 }
 
 // retryLinearizable obtains a read index from the leader, waits until it is applied, and returns the resulting view.
@@ -166,6 +168,7 @@ func (r *Replica) Watch(request watch.V2Request) (*watch.Watcher, error) {
 	if err := r.checkLocalRead(); err != nil {
 		return nil, err
 	}
+	r.counters.watchRequests.Add(1)
 	r.state.awaitPublished()
 
 	watcher, err := r.state.v2Hub.Watch(request, r.raft.term())

@@ -106,12 +106,19 @@ func Open(cfg Config) (*Replica, error) {
 	r.raftLogger = newRaftLogger(cfg.Log.Module("raft"), r.timing)
 	r.wg.Go(func() { r.timing.Run(r.ctx) }) // first, so that it reports a disk that hangs at startup
 	r.timing.SampleDiskAtStart()
-	logOptions := wal.Options{Fatal: r.fatal, ObserveSync: r.observeSync, MeasureWrite: r.measureLogWrite}
+	logOptions := wal.Options{
+		Fatal:        r.fatal,
+		ObserveSync:  r.observeSync,
+		ObserveWrite: r.counters.writeTime.ObserveDuration,
+		MeasureWrite: r.measureLogWrite,
+	}
 	r.stores, err = openStores(&r.cfg, r.state, logOptions)
 	if err != nil {
 		r.cancel()
 		return nil, err
 	}
+	r.stores.snapshots.ObserveSyncs(r.counters.snapshotSyncTime.ObserveDuration)
+	r.counters.countedIndex = r.stores.endAtOpen.Index
 	if err := r.start(); err != nil {
 		r.cancel()
 		r.state.v2Hub.Close()
@@ -325,6 +332,9 @@ func (r *Replica) connectTransport() (err error) {
 		Replicates:       r.raft.replicates,
 		HeartbeatTimeout: 2 * r.cfg.ElectionTimeout,
 		VoteTimeout:      max(2*r.cfg.ElectionTimeout, raftrpc.DefaultVoteTimeout),
+
+		OnSendSnapshot:    r.counters.peers.beginSending,
+		OnReceiveSnapshot: r.counters.peers.beginReceiving,
 	})
 	if err != nil {
 		return fmt.Errorf("start peer transport: %w", err)

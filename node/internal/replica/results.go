@@ -39,6 +39,12 @@ func (t *resultTable) forget(id request.ID) {
 	delete(t.awaited, id)
 }
 
+func (t *resultTable) len() uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return uint64(len(t.awaited))
+}
+
 // get returns the result of a request, or the zero value if this member has not applied its command.
 func (t *resultTable) get(id request.ID) ProposeResult {
 	t.mu.Lock()

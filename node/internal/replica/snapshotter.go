@@ -199,6 +199,7 @@ func (s *snapshotter) takeSnapshot(lastLogIndex uint64) {
 
 	const problem = "snapshot failed and will be retried"
 	savedCost := s.stores.state.unsavedCost.Load()
+	began := time.Now()
 	err := rf.Snapshot().Error()
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) || errors.Is(err, raft.ErrRaftShutdown) {
 		return // neither a success nor a failure
@@ -210,5 +211,6 @@ func (s *snapshotter) takeSnapshot(lastLogIndex uint64) {
 	}
 	s.stores.state.unsavedCost.Add(-savedCost)
 	s.counters.snapshotsTaken.Add(1)
+	s.counters.snapshotTime.ObserveDuration(time.Since(began))
 	s.cfg.Log.Recovered(problem, "snapshots are succeeding again")
 }

@@ -33,6 +33,8 @@ type V3Hub struct {
 	// reducedBytes is the size of the backlog after its last reduction. Only prune uses it.
 	reducedBytes int64
 	dropped      atomic.Uint64 // the number of watches whose events a reduction has dropped
+	// collected counts the events that streams have read for their clients, and released those that they no longer hold.
+	collected, released atomic.Uint64
 
 	mu sync.Mutex
 	// revision is the last revision that has been matched against the watches. A watch that is not pending has no
@@ -203,6 +205,31 @@ func (h *V3Hub) Load() metric.Gauge {
 	defer h.mu.Unlock()
 	_, free := h.memory.Load()
 	return metric.Gauge{Now: uint64(h.count), Limit: uint64(h.count + free/v3WatchBytes), Rejected: h.rejected}
+}
+
+// slowRevisions is how far a watch must be behind to count as slow. It is the size of a stream's buffer in etcd.
+const slowRevisions = 128
+
+// V3Delivery describes the delivery of events to the v3 watches.
+type V3Delivery struct {
+	// Sent counts the events that were passed on to clients, and Pending those that are waiting for a client to accept them.
+	Sent, Pending uint64
+	// SlowWatches is the number of watches that are more than 128 revisions behind.
+	SlowWatches uint64
+}
+
+// Delivery returns the current statistics.
+func (h *V3Hub) Delivery() V3Delivery {
+	stats := V3Delivery{Sent: h.released.Load()} // first, so that it cannot exceed collected
+	stats.Pending = h.collected.Load() - stats.Sent
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, w := range h.marked {
+		if w.unreadFrom() <= h.revision-slowRevisions {
+			stats.SlowWatches++
+		}
+	}
+	return stats
 }
 
 // match advances h.revision to the latest history, which it returns, and marks the watches that have new events. It

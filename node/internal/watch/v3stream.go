@@ -286,7 +286,10 @@ func (s *Stream) Poll(send func(V3Response) error) error {
 		}
 		if response.Compacted != 0 || len(response.Events) > 0 {
 			r.quiet = false
-			if err := send(response); err != nil {
+			s.hub.collected.Add(uint64(len(response.Events)))
+			err := send(response)
+			s.hub.released.Add(uint64(len(response.Events)))
+			if err != nil {
 				return err
 			}
 		}
