@@ -49,6 +49,7 @@ const (
 	opRaiseFeatureLevel opcode = 0x0209
 	opAddLearner        opcode = 0x020a
 	opPromoteMember     opcode = 0x020b
+	opMoveMember        opcode = 0x020c
 
 	opReplaceAccess opcode = 0x0301
 	opSetSecret     opcode = 0x0302
@@ -75,6 +76,7 @@ var newCommand = map[opcode]func() Command{
 	opPromoteMember:     func() Command { return new(PromoteMember) },
 	opPublishMember:     func() Command { return new(PublishMember) },
 	opUpdateMember:      func() Command { return new(UpdateMember) },
+	opMoveMember:        func() Command { return &UpdateMember{Self: true} },
 	opRemoveMember:      func() Command { return new(RemoveMember) },
 	opSetLabel:          func() Command { return new(SetLabel) },
 	opSetClusterVersion: func() Command { return new(SetClusterVersion) },

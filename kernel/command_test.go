@@ -30,6 +30,7 @@ func someCommands() []Command {
 		&AddMember{Member: Member{ID: 1 << 63, UID: 3, PeerURLs: []string{"http://h:2380", ""}}},
 		&PublishMember{ID: 1 << 63, Name: "n", ClientURLs: []string{"http://h:2379"}},
 		&UpdateMember{ID: 1 << 63},
+		&UpdateMember{ID: 1 << 63, Self: true, Unpin: true},
 		&RemoveMember{ID: 1 << 63},
 		&AddMember{Member: Member{ID: 77, Learner: true}},
 		&PromoteMember{ID: 77},

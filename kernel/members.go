@@ -23,6 +23,8 @@ type Member struct {
 	// Learner is set if the member was added as a learner. It then does not vote until a [PromoteMember]. Any other
 	// member becomes a voter as soon as it has caught up.
 	Learner bool
+	// Pinned is set if an operator's [UpdateMember] has set PeerURLs.
+	Pinned bool
 }
 
 // memberTable holds the members, their labels and their settings. Views share its slices, so they are never modified in place.
@@ -129,7 +131,7 @@ type MemberChange interface {
 // ChangesMembers reports whether an encoded command is a [MemberChange]. It does not validate the command.
 func ChangesMembers(b []byte) bool {
 	switch opcodeOf(b) {
-	case opAddMember, opAddLearner, opUpdateMember, opPromoteMember, opRemoveMember:
+	case opAddMember, opAddLearner, opUpdateMember, opMoveMember, opPromoteMember, opRemoveMember:
 		return true
 	}
 	return false
@@ -204,22 +206,41 @@ type UpdateMember struct {
 	Authorization
 	ID       uint64
 	PeerURLs []string
+	// Self is set if the member registers its own URLs. The command then fails with CodeTestFailed if the member is
+	// pinned, unless Unpin is set too. Without Self, the command pins the member.
+	Self, Unpin bool
 }
 
 // Target implements [MemberChange].
 func (u *UpdateMember) Target() Member { return Member{ID: u.ID, PeerURLs: u.PeerURLs} }
 
-func (*UpdateMember) opcode() opcode { return opUpdateMember }
+func (u *UpdateMember) opcode() opcode {
+	if u.Self {
+		return opMoveMember
+	}
+	return opUpdateMember
+}
 
 func (u *UpdateMember) fields(c *codec) {
 	number(c, &u.AccessRevision)
 	c.fixed(&u.ID)
 	c.require(u.ID != 0, "member: id 0")
 	c.urls(&u.PeerURLs)
+	if u.Self {
+		c.flags(&u.Unpin)
+	}
+	c.require(u.Self || !u.Unpin, "member: an operator's update cannot unpin")
 }
 
 func (u *UpdateMember) apply(s *State) Result {
-	return memberResult(s, s.cluster.update(u.ID, func(m *Member) { m.PeerURLs = u.PeerURLs }))
+	i, exists := s.cluster.find(u.ID)
+	if exists && s.cluster.members[i].Pinned && u.Self && !u.Unpin {
+		return Result{Err: &Error{Code: CodeTestFailed, Cause: "the peer URLs were set by 'member update'"}}
+	}
+	return memberResult(s, s.cluster.update(u.ID, func(m *Member) {
+		m.PeerURLs = u.PeerURLs
+		m.Pinned = !u.Self
+	}))
 }
 
 // PromoteMember allows a learner to become a voter. It has no effect on any other member, and fails with
@@ -263,18 +284,21 @@ func (r *RemoveMember) fields(c *codec) {
 	c.require(r.ID != 0, "member: id 0")
 }
 
-// learnerMark ends the snapshot record of a member that was added as a learner.
-const learnerMark = 1
+// The flags in the snapshot record of a member.
+const (
+	memberLearner = 1 << iota
+	memberPinned
+)
 
-// appendMember appends the snapshot record of a member. Only the record of a learner ends with a mark.
+// appendMember appends the snapshot record of a member. It ends with a byte of flags, unless none is set.
 func appendMember(dst []byte, m *Member) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, m.ID)
 	dst = binary.AppendUvarint(dst, m.UID)
 	dst = wire.AppendString(dst, m.Name)
 	dst = wire.AppendStrings(dst, m.PeerURLs)
 	dst = wire.AppendStrings(dst, m.ClientURLs)
-	if m.Learner {
-		dst = append(dst, learnerMark)
+	if flags := wire.FlagIf(m.Learner, memberLearner) | wire.FlagIf(m.Pinned, memberPinned); flags != 0 {
+		dst = append(dst, flags)
 	}
 	return dst
 }
@@ -289,10 +313,14 @@ func readMember(r *wire.Reader) Member {
 		ClientURLs: r.Strings(MaxURLs, MaxURLBytes),
 	}
 
-	// Only the record of a learner has another byte.
-	m.Learner = len(r.Rest) > 0
-	if m.Learner && r.Byte() != learnerMark {
-		r.Fail("the role of a member")
+	if len(r.Rest) == 0 {
+		return m
 	}
+	flags := r.Byte()
+	if flags == 0 || flags&^(memberLearner|memberPinned) != 0 {
+		r.Fail("the flags of a member")
+	}
+	m.Learner = flags&memberLearner != 0
+	m.Pinned = flags&memberPinned != 0
 	return m
 }

@@ -7,6 +7,8 @@ import (
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
 
+	"holdfast/kernel/internal/wire"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -25,7 +27,7 @@ func TestMemberTableTracksAdditionsAndRemovals(t *testing.T) {
 	l.must(&PublishMember{ID: 7, Name: "n", ClientURLs: []string{"http://a:2379"}})
 	l.must(&UpdateMember{ID: 3, PeerURLs: []string{"http://b:1", "http://b:2"}})
 	assert.Equal(t, []Member{
-		{ID: 3, UID: 2, PeerURLs: []string{"http://b:1", "http://b:2"}},
+		{ID: 3, UID: 2, PeerURLs: []string{"http://b:1", "http://b:2"}, Pinned: true},
 		{ID: 7, UID: 1, Name: "n", PeerURLs: []string{"http://a:2380"}, ClientURLs: []string{"http://a:2379"}},
 	}, l.s.Members(), "by id; UIDs in the order of addition")
 
@@ -102,6 +104,20 @@ func TestLearnerStaysLearnerUntilPromoted(t *testing.T) {
 
 	l.must(&PromoteMember{ID: 77})
 	require.False(t, isLearner(l.s))
+}
+
+func TestMemberReplacesOperatorsURLsOnlyByUnpinning(t *testing.T) {
+	l := newLeader(t)
+	l.must(&AddMember{Member: Member{ID: 1, Learner: true}})
+	l.must(&UpdateMember{ID: 1, PeerURLs: []string{"own"}, Self: true})
+	l.must(&UpdateMember{ID: 1, PeerURLs: []string{"updated"}})
+	require.Equal(t, CodeTestFailed, l.do(&UpdateMember{ID: 1, PeerURLs: []string{"own"}, Self: true}).Err.Code)
+	pinned := Member{ID: 1, UID: 1, PeerURLs: []string{"updated"}, Learner: true, Pinned: true}
+	require.Equal(t, []Member{pinned}, l.s.Members())
+	require.Equal(t, pinned, readMember(&wire.Reader{Rest: appendMember(nil, &pinned)}))
+
+	l.must(&UpdateMember{ID: 1, PeerURLs: []string{"changed"}, Self: true, Unpin: true})
+	require.Equal(t, []Member{{ID: 1, UID: 1, PeerURLs: []string{"changed"}, Learner: true}}, l.s.Members())
 }
 
 func TestLearnerIsReplacedAtomically(t *testing.T) {

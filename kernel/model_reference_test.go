@@ -68,7 +68,10 @@ func (m *naive) apply(c Command) (Result, []*tree.Event) {
 			old.ClientURLs = c.ClientURLs
 		})
 	case *UpdateMember:
-		code, cause = m.changeMember(c.ID, func(old *Member) { old.PeerURLs = c.PeerURLs })
+		code, cause = m.changeMember(c.ID, func(old *Member) {
+			old.PeerURLs = c.PeerURLs
+			old.Pinned = true
+		})
 	case *RemoveMember:
 		code, cause = m.changeMember(c.ID, func(*Member) { m.removed[c.ID] = true })
 		delete(m.members, c.ID)

@@ -111,6 +111,7 @@ func recordCall(t *testing.T, call func(raft.Transport) error, response any) (se
 		defer mux.Close()
 		links := link.NewManager(link.Config{
 			MemberID: id,
+			Addr:     func() string { return id + ":1" },
 			Mux:      mux,
 			Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 				conn, _, err := transport.DialProto(ctx, caller, addr, transport.ProtoLink, mux.Identity())
@@ -120,7 +121,6 @@ func recordCall(t *testing.T, call func(raft.Transport) error, response any) (se
 		defer links.Close()
 		tr, err := raftrpc.New(raftrpc.Config{
 			LocalID:      raft.ServerID(id),
-			LocalAddr:    raft.ServerAddress(id + ":1"),
 			Links:        links,
 			AppliedIndex: func() uint64 { return 0 },
 		})

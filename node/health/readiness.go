@@ -57,7 +57,7 @@ func (c *Checker) confirmMembers() (missing []string) {
 				missing = append(missing, member.Label()+" is not a voter yet")
 			case member.Name == "" && !slices.ContainsFunc(table, hasClientURLs):
 				missing = append(missing, member.Label()+" has not published its name yet")
-			case isSelf && member.Addr == members.PlaceholderAddr && member.Addr != c.roster.Self.Addr:
+			case isSelf && member.Addr == members.PlaceholderAddr && member.Addr != c.roster.Addr():
 				missing = append(missing, member.Label()+" has not published its address yet")
 			case isSelf:
 				continue // the remaining checks apply only to followers

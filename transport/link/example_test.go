@@ -25,7 +25,7 @@ func Example() {
 
 		m := link.NewManager(link.Config{
 			MemberID: id,
-			Addr:     id + ":2380",
+			Addr:     func() string { return id + ":2380" },
 			Mux:      mux,
 			Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 				conn, _, err := transport.DialProto(ctx, host, addr, transport.ProtoLink, cluster)

@@ -43,7 +43,7 @@ const (
 func (m *Manager) writeHello(conn net.Conn, number uint64, lane int) error {
 	payload, err := json.Marshal(hello{
 		Member:   m.cfg.MemberID,
-		Addr:     m.cfg.Addr,
+		Addr:     m.Addr(),
 		Process:  m.process,
 		Identity: m.cfg.Mux.Identity(),
 		Link:     number,

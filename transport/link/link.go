@@ -37,6 +37,8 @@ type Link struct {
 	peer   hello
 	dialed bool // this process dialed the link
 	lanes  [2]*lane
+	// trusted is the address that [Link.Trust] last recorded. It is guarded by the manager's mu.
+	trusted string
 
 	// ctx is done once the link accepts no more calls. Its cause says why.
 	ctx    context.Context

@@ -65,7 +65,7 @@ func newMember(t *testing.T, network *transporttest.Memory, host, id string, pee
 	m := &member{held: make(chan *Request, 64), onDial: func(*faultyConn) {}}
 	m.Manager = NewManager(Config{
 		MemberID: id,
-		Addr:     id + ":2380",
+		Addr:     func() string { return id + ":2380" },
 		Mux:      mux,
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			return m.dial(ctx, network.Host(host), addr)
@@ -151,7 +151,7 @@ func newPair(t *testing.T) *pair {
 	p.a = startMember(t, p.network, "a", addrB)
 	p.ab = p.a.get(t, addrB)
 	p.ba = p.b.All()[0]
-	p.ba.Trust()
+	p.ba.Trust(addrA)
 	p.b.noDials.Store(false)
 	return p
 }

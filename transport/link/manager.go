@@ -27,8 +27,9 @@ var errUnused = fmt.Errorf("%w because it was not in use", ErrClosed)
 
 // Config configures a [Manager]. The functions must be safe for concurrent use, and must not block unless noted.
 type Config struct {
-	// MemberID and Addr are this member's ID and advertised host:port, at most 512 bytes each.
-	MemberID, Addr string
+	// MemberID is this member's ID, and Addr returns its current host:port. Each has at most 512 bytes.
+	MemberID string
+	Addr     func() string
 	// Mux is this member's peer port, and holds its cluster identity.
 	Mux *transport.Mux
 	// Dial opens a [transport.ProtoLink] connection. It may block until ctx is done.
@@ -135,6 +136,9 @@ func NewManager(cfg Config) *Manager {
 // Handle sets the handler for a kind of request. It must be called before [Manager.Start]. The handler runs on the
 // goroutine that reads the lane, so it must not block; see [Request.Go].
 func (m *Manager) Handle(kind Kind, handler func(*Request)) { m.handlers[kind] = handler }
+
+// Addr returns this member's current host:port.
+func (m *Manager) Addr() string { return m.cfg.Addr() }
 
 // Start begins to accept and to dial links.
 func (m *Manager) Start() {
@@ -358,16 +362,21 @@ func (l *Link) Verify(ctx context.Context, addr string) error {
 	return nil
 }
 
-// Trust records without a dial that the peer is the process at its advertised address, unless there is a working link
-// to another process there. It is meant for an elected leader, which a majority of the voters has verified.
-func (l *Link) Trust() {
+// Trust records without a dial that the peer is the process at addr, unless there is a working link to another process
+// there. It is meant for an elected leader, which a majority of the voters has verified.
+func (l *Link) Trust(addr string) {
 	m := l.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if l.isUp() && m.linkAt(l.peer.Addr) == nil {
-		m.setProcess(l.peer.Addr, l.peer.Process) // any links to the predecessor are stalled, and maintain closes them
-		m.notify()
+	if !l.isUp() || m.linkAt(addr) != nil {
+		return
 	}
+	if m.isAt(l, l.trusted) { // otherwise a peer could fill the table
+		delete(m.addresses, l.trusted)
+	}
+	l.trusted = addr
+	m.setProcess(addr, l.peer.Process) // any links to the predecessor are stalled, and maintain closes them
+	m.notify()
 }
 
 // addressOf returns the record of an address, and creates it if necessary. The caller holds mu.

@@ -134,7 +134,7 @@ func TestCopyOfMemberIsNotUsed(t *testing.T) {
 			err := r.Link.Verify(t.Context(), addrB)
 			if originalIsUp {
 				require.ErrorIs(t, err, ErrOtherProcess)
-				r.Link.Trust()
+				r.Link.Trust(addrB)
 			} else {
 				require.ErrorIs(t, err, context.DeadlineExceeded)
 			}

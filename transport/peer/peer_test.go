@@ -54,7 +54,7 @@ func serve(t testing.TB) (*Server, *transporttest.Memory) {
 	})
 	var wg sync.WaitGroup
 	ctx := t.Context()
-	links := link.NewManager(link.Config{MemberID: "n1", Addr: "n1:2380", Mux: mux})
+	links := link.NewManager(link.Config{MemberID: "n1", Addr: func() string { return "n1:2380" }, Mux: mux})
 	s.ServeLinks(ctx, links)
 	links.Start()
 	wg.Go(func() { s.Serve(ctx) })

@@ -57,10 +57,10 @@ func (noLog) Synced(uint64) <-chan struct{} {
 
 // Config configures a [Transport]. Fields without a default are required.
 type Config struct {
-	// LocalID and LocalAddr identify this server, as in raft's configuration.
-	LocalID   raft.ServerID
-	LocalAddr raft.ServerAddress
-	// Links carries the requests. [New] registers its handlers, so it must not have been started.
+	// LocalID identifies this server, as in raft's configuration.
+	LocalID raft.ServerID
+	// Links carries the requests, and provides this server's address. [New] registers its handlers, so it must not have
+	// been started.
 	Links *link.Manager
 	// Locate returns the current address of a peer whose configured address is addr. A wrong result is harmless,
 	// because a link identifies its peer. The default is [HostPort]. It must be safe for concurrent use and
@@ -129,9 +129,6 @@ func (c *Config) validate() error {
 	switch {
 	case c.LocalID == "" || len(c.LocalID) > maxNameBytes:
 		return errors.New("raftrpc: config: LocalID is empty or too long; set it to the server's ID, at most 512 bytes")
-	case c.LocalAddr == "" || len(c.LocalAddr) > maxNameBytes:
-		return errors.New(
-			"raftrpc: config: LocalAddr is empty or too long; set it to the address that peers dial, at most 512 bytes")
 	case c.Links == nil:
 		return errors.New("raftrpc: config: Links is missing; set it to the member's link manager")
 	case c.AppliedIndex == nil:

@@ -46,7 +46,9 @@ func newInstanceTransport(t *Transport) *instanceTransport {
 func (it *instanceTransport) Consumer() <-chan raft.RPC { return it.consumer }
 
 // LocalAddr returns the address that peers use for this server.
-func (it *instanceTransport) LocalAddr() raft.ServerAddress { return it.t.cfg.LocalAddr }
+func (it *instanceTransport) LocalAddr() raft.ServerAddress {
+	return raft.ServerAddress(it.t.cfg.Links.Addr())
+}
 
 // SetHeartbeatHandler is a no-op, as raft.Transport permits. A heartbeat handler is not safe: it
 // changes raft's term and state on a goroutine of the transport while raft's main loop still acts
@@ -205,8 +207,12 @@ func (it *instanceTransport) InstallSnapshot(
 	return nil
 }
 
-// EncodePeer encodes an address for DecodePeer.
-func (it *instanceTransport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte {
+// EncodePeer encodes an address for DecodePeer. raft calls LocalAddr only when it starts, so this server's address is
+// replaced with the current one.
+func (it *instanceTransport) EncodePeer(id raft.ServerID, addr raft.ServerAddress) []byte {
+	if id == it.t.cfg.LocalID {
+		addr = it.LocalAddr()
+	}
 	return []byte(addr)
 }
 

@@ -33,7 +33,7 @@ func newLinks(t testing.TB, network transport.Network, port net.Listener, id str
 	mux := transport.NewMux(port, transport.ClusterIdentity{})
 	links := link.NewManager(link.Config{
 		MemberID: id,
-		Addr:     port.Addr().String(),
+		Addr:     port.Addr().String,
 		Mux:      mux,
 		Peers:    func() []string { return peers },
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
@@ -56,14 +56,13 @@ func newTransport(t *testing.T, m *transporttest.Memory, id string, change func(
 	port, err := m.Host(id).Listen(addr)
 	require.NoError(t, err)
 	peers := slices.DeleteFunc([]string{"s1:2380", "s2:2380", "s3:2380"}, func(peer string) bool { return peer == addr })
-	return startTransport(t, newLinks(t, m.Host(id), port, id, peers...), id, addr, change)
+	return startTransport(t, newLinks(t, m.Host(id), port, id, peers...), id, change)
 }
 
-func startTransport(t testing.TB, links *link.Manager, id, addr string, change func(*Config)) *Transport {
+func startTransport(t testing.TB, links *link.Manager, id string, change func(*Config)) *Transport {
 	t.Helper()
 	cfg := Config{
 		LocalID:      raft.ServerID(id),
-		LocalAddr:    raft.ServerAddress(addr),
 		Links:        links,
 		AppliedIndex: func() uint64 { return 0 },
 	}

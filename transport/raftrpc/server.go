@@ -168,7 +168,7 @@ func (it *instanceTransport) endCampaign(timeout time.Duration) error {
 func (it *instanceTransport) receiveAppend(from *link.Link, r *raft.AppendEntriesRequest, timeout time.Duration) (any, error) {
 	t := it.t
 	if r.Term >= t.cfg.CurrentTerm() {
-		from.Trust()
+		from.Trust(string(r.Addr))
 		if last := t.LastLeader(); string(last.ID) != string(r.ID) || string(last.Address) != string(r.Addr) {
 			t.lastLeader.Store(&raft.Server{ID: raft.ServerID(r.ID), Address: HostPort(raft.ServerAddress(r.Addr))})
 		}

@@ -96,10 +96,9 @@ func TestReceivedEntriesAreNotOverwritten(t *testing.T) {
 }
 
 func TestIncompleteTransportConfigIsRejected(t *testing.T) {
-	good := Config{LocalID: "s1", LocalAddr: "s1:2380", Links: &link.Manager{}, AppliedIndex: func() uint64 { return 0 }}
+	good := Config{LocalID: "s1", Links: &link.Manager{}, AppliedIndex: func() uint64 { return 0 }}
 	for field, change := range map[string]func(*Config){
 		"LocalID":      func(c *Config) { c.LocalID = "" },
-		"LocalAddr":    func(c *Config) { c.LocalAddr = raft.ServerAddress(strings.Repeat("x", maxNameBytes+1)) },
 		"Links":        func(c *Config) { c.Links = nil },
 		"AppliedIndex": func(c *Config) { c.AppliedIndex = nil },
 	} {

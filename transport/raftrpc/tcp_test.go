@@ -21,7 +21,7 @@ func tcpPair(t testing.TB, f handlerFunc) (caller *instanceTransport, called *Tr
 	start := func(id string) *Transport {
 		l, err := transport.TCP().Listen("127.0.0.1:0")
 		require.NoError(t, err)
-		return startTransport(t, newLinks(t, transport.TCP(), l, id), id, l.Addr().String(), nil)
+		return startTransport(t, newLinks(t, transport.TCP(), l, id), id, nil)
 	}
 	called = start("s2")
 	attachFake(t, called, f)

@@ -180,7 +180,7 @@ func (t *Transport) header() raft.RPCHeader {
 	return raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax,
 		ID:              []byte(t.cfg.LocalID),
-		Addr:            []byte(t.cfg.LocalAddr),
+		Addr:            []byte(t.cfg.Links.Addr()),
 	}
 }
 

@@ -67,6 +67,9 @@ type Config struct {
 	// Its scheme is only listed: Network determines whether connections use TLS.
 	PeerURLs   []string
 	ClientURLs []string
+	// DefaultPeerURLs is set if PeerURLs was derived from the listen addresses. Such URLs never replace URLs that an
+	// operator has set with a member update.
+	DefaultPeerURLs bool
 	// Initial lists the members of a new static cluster, including this member. Default: only this member.
 	Initial []InitialMember
 	// Existing indicates that this member has been added to an existing cluster. The member then never bootstraps, and
@@ -152,7 +155,7 @@ func hasAddr(urls []string, addr string) bool {
 	return slices.ContainsFunc(urls, func(u string) bool { return string(members.PeerAddr(u)) == addr })
 }
 
-// peerURL returns the URL at which this node is contacted.
+// peerURL returns the URL that this node's flags advertise.
 func (c *Config) peerURL() string { return members.MainURL(c.PeerURLs) }
 
 // defaultPeerURL returns the URL to register for another member of which only the address is known. It has the scheme
@@ -167,7 +170,7 @@ func (c *Config) joinList() []string { return slices.Concat(c.Join, c.RetryJoin)
 
 func (c *Config) datacenter() string { return cmp.Or(c.Datacenter, DefaultDatacenter) }
 
-// peerAddr returns this node's advertised peer address.
+// peerAddr returns the peer address that this node's flags advertise. See also [Manager.peerAddr].
 func (c *Config) peerAddr() string {
 	addr, _ := hostPort(c.peerURL()) // validated at startup
 	return addr

@@ -227,6 +227,7 @@ func (mgr *Manager) startGossip() error {
 func (mgr *Manager) publish() {
 	current := mgr.describe()
 	mgr.mu.Lock()
+	current.PeerAddr = mgr.self.PeerAddr // it names this node in gossip, so it changes only with a restart
 	changed := !sameNode(&current, &mgr.self)
 	mgr.self = current
 	mgr.mu.Unlock()

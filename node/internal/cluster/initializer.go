@@ -131,7 +131,8 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	}
 
 	if in.hasNewPeerURLs(&table[ownIndex]) {
-		return &kernel.UpdateMember{ID: in.id, PeerURLs: in.cfg.PeerURLs}
+		unpin := in.cfg.unpins(in.identity.Get().PeerURLs)
+		return &kernel.UpdateMember{ID: in.id, PeerURLs: in.cfg.PeerURLs, Self: true, Unpin: unpin}
 	}
 	if !in.attributesPublished(&table[ownIndex]) {
 		return &kernel.PublishMember{ID: in.id, Name: in.cfg.Name, ClientURLs: in.cfg.ClientURLs}
@@ -172,10 +173,12 @@ func (in *initializer) attributesPublished(own *kernel.Member) bool {
 // example to https. A new address needs more checks; see [Member.announceMove].
 func (in *initializer) hasNewPeerURLs(own *kernel.Member) bool {
 	urls := in.cfg.PeerURLs
-	if in.peerURLsRejected {
+	previous := in.identity.Get().PeerURLs
+	yieldsToUpdate := own.Pinned && !in.cfg.unpins(previous)
+	if in.peerURLsRejected || yieldsToUpdate {
 		return false
 	}
-	unchanged := slices.Equal(urls, own.PeerURLs) || slices.Equal(urls, in.identity.Get().PeerURLs)
+	unchanged := slices.Equal(urls, own.PeerURLs) || slices.Equal(urls, previous)
 	if unchanged {
 		return false
 	}
@@ -248,25 +251,34 @@ func (in *initializer) labelCommand() kernel.Command {
 // reports whether it succeeded.
 func (in *initializer) recordPublished() bool {
 	id := in.identity.Get()
-	urls := in.cfg.PeerURLs
-	if in.peerURLsRejected {
-		urls = id.PeerURLs
-	}
-
+	savesURLs := !id.Moving && in.shouldSavePeerURLs() && !slices.Equal(id.PeerURLs, in.cfg.PeerURLs)
 	nothingToRemove := len(id.Labels) == 0 && id.UID == 0
-	if nothingToRemove && slices.Equal(id.PeerURLs, urls) {
+	if nothingToRemove && !savesURLs {
 		return true
 	}
 	err := in.identity.Update(func(id *datadir.Identity) {
 		id.Labels = nil
 		id.UID = 0
-		id.PeerURLs = urls
+		if savesURLs {
+			id.PeerURLs = in.cfg.PeerURLs
+		}
 	})
 	if err != nil {
 		in.cfg.Log.Warnf("%v; retrying", err)
 		return false
 	}
 	return true
+}
+
+// shouldSavePeerURLs reports whether later starts should be compared with this start's peer URLs. They should not if
+// the URLs stand for a missing flag and were ignored, because restoring the flag would then look like a change.
+func (in *initializer) shouldSavePeerURLs() bool {
+	table, _, _ := in.replica.Cluster()
+	ignored := slices.ContainsFunc(table, func(k kernel.Member) bool {
+		becomesLoopback := members.BecomesLoopback(in.cfg.peerURL(), members.MainURL(k.PeerURLs))
+		return k.ID == in.id && (becomesLoopback || k.Pinned && in.cfg.DefaultPeerURLs)
+	})
+	return !ignored && !in.peerURLsRejected
 }
 
 // finishJoin deletes old copies of this cluster's data once this member has received a new copy, and reports whether

@@ -79,6 +79,7 @@ func StartManager(ctx context.Context, cfg Config) (*Manager, error) {
 	mgr.cfg.Replica.Warnings = mgr.names.addWarnings(cfg.Replica.Warnings)
 	mgr.querier = &querier{
 		cfg:      &mgr.cfg,
+		ownAddr:  mgr.peerAddr,
 		resolver: network,
 		contacts: contacts{clusters: map[string]uint64{}},
 	}
@@ -229,12 +230,20 @@ func (mgr *Manager) DataDir() *datadir.Dir { return mgr.dir }
 // Done returns a channel that is closed when this node has left its cluster and the process should exit.
 func (mgr *Manager) Done() <-chan struct{} { return mgr.done }
 
+// peerAddr returns the address at which peers reach this node.
+func (mgr *Manager) peerAddr() string {
+	if m := mgr.Member(); m != nil {
+		return m.replica.Addr()
+	}
+	return mgr.cfg.peerAddr()
+}
+
 // describe returns this node's current metadata.
 func (mgr *Manager) describe() Node {
 	self := Node{
 		Name:       mgr.cfg.Name,
 		Role:       RoleServer,
-		PeerAddr:   mgr.cfg.peerAddr(),
+		PeerAddr:   mgr.peerAddr(),
 		Status:     Alive,
 		ClientURLs: mgr.cfg.ClientURLs,
 		Bootstrap:  mgr.cfg.Bootstrap,

@@ -30,7 +30,6 @@ type Member struct {
 	replica  *replica.Replica
 	mux      *transport.Mux
 	dir      *datadir.Dir
-	moved    bool // the peer URL differs from the registered URL
 	leaving  atomic.Bool
 	// deadServerAfter is the current value of Config.DeadServerAfter.
 	deadServerAfter   atomic.Int64
@@ -82,8 +81,8 @@ func startMember(
 	if cfg.Existing && cfg.Mode != Server {
 		m.wg.Go(func() { m.awaitFirstEntry(background) })
 	}
-	if m.moved {
-		m.wg.Go(func() { m.announceMove(background) })
+	if m.replica.Roster().Moving() {
+		m.wg.Go(func() { m.finishMove(background) })
 	}
 	return m, nil
 }

@@ -2,11 +2,13 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
 	"holdfast/transport"
@@ -20,35 +22,103 @@ const moveRetryInterval = 500 * time.Millisecond
 // leader must first detect that the old address is unresponsive.
 const quietMoveAttempts = 5
 
-// acceptMove reports whether this member should replace its registered peer URL with the one that it now advertises,
-// and logs the decision. A change to a loopback address is ignored, because it usually indicates a missing flag.
-func (m *Member) acceptMove(registeredURL string) bool {
-	if members.BecomesLoopback(m.cfg.peerURL(), registeredURL) {
-		m.warnf("peer URL: keeping this member's registered URL %s, because other hosts cannot reach %s; set --initial-advertise-peer-urls",
-			registeredURL, m.cfg.peerURL())
-		return false
-	}
-	m.logf("peer URL: changed from %s to %s; notifying the cluster", registeredURL, m.cfg.peerURL())
-	return true
+// A member's address is the one in raft's configuration. Its flags change that address only if they differ from
+// datadir.Identity.PeerURLs.
+
+// unpins reports whether this member's peer URLs replace URLs that an operator has set with a member update. That
+// requires a flag that the operator has changed. previous is datadir.Identity.PeerURLs.
+func (c *Config) unpins(previous []string) bool {
+	return !c.DefaultPeerURLs && len(previous) > 0 && !slices.Equal(c.PeerURLs, previous)
 }
 
-// announceMove announces this member's new peer URL until it appears in raft's configuration. Peers accept the
-// announcement only from a member of the same lineage.
-func (m *Member) announceMove(ctx context.Context) {
-	self := members.Peer{ID: m.id, Addr: m.cfg.peerAddr()}
+// reasonToStay returns why this member must keep its registered URL instead of the one that it advertises, or "".
+func (m *Member) reasonToStay(registeredURL string) string {
+	if members.BecomesLoopback(m.cfg.peerURL(), registeredURL) { // usually indicates a missing flag
+		return fmt.Sprintf("other hosts cannot reach %s; set --initial-advertise-peer-urls", m.cfg.peerURL())
+	}
+	if m.ownEntry().Pinned && !m.cfg.unpins(m.identity.Get().PeerURLs) {
+		return fmt.Sprintf("it was set by 'member update'; to use %s instead, run 'holdfast member update' again", m.cfg.peerURL())
+	}
+	return ""
+}
+
+// beginMove makes this member use the peer URL that it advertises instead of its registered URL, unless there is a
+// reason to stay, and logs the decision.
+func (m *Member) beginMove(registeredURL string) error {
+	reason := m.reasonToStay(registeredURL)
+	moving := reason == ""
+	if moving {
+		m.logf("peer URL: changed from %s to %s; notifying the cluster", registeredURL, m.cfg.peerURL())
+	} else {
+		m.warnf("peer URL: keeping this member's registered URL %s, because %s", registeredURL, reason)
+	}
+	m.replica.Roster().SetMoving(moving)
+	return withDiskAdvice(m.identity.Update(func(id *datadir.Identity) { id.Moving = moving }))
+}
+
+// finishMove registers this member's new peer URLs, and waits until its own configuration is up to date. If the member
+// stops before that, its next start repeats the move, but does not undo an update that followed the registration.
+func (m *Member) finishMove(ctx context.Context) {
+	if m.announceMove(ctx) {
+		m.saveMove(ctx, func(id *datadir.Identity) { id.PeerURLs = m.cfg.PeerURLs })
+	}
+	for m.catchUp(ctx) != nil {
+		if !wait.Sleep(ctx, moveRetryInterval) {
+			return
+		}
+	}
+	m.replica.Roster().SetMoving(false)
+	m.saveMove(ctx, func(id *datadir.Identity) { id.Moving = false })
+}
+
+// saveMove records the progress of a move, and retries until ctx is canceled.
+func (m *Member) saveMove(ctx context.Context, change func(*datadir.Identity)) {
+	for ctx.Err() == nil {
+		err := m.identity.Update(change)
+		if err == nil {
+			return
+		}
+		m.warnf("%v; retrying", err)
+		wait.Sleep(ctx, moveRetryInterval)
+	}
+}
+
+// announceMove announces this member's new peer URLs, and reports whether the cluster has accepted them. It retries
+// until it learns of an update that takes precedence. Peers accept the announcement only from a member of the same
+// lineage.
+func (m *Member) announceMove(ctx context.Context) (accepted bool) {
+	unpin := m.cfg.unpins(m.identity.Get().PeerURLs)
 	lastWarning := ""
-	for tries := 1; !slices.Contains(m.replica.Servers(), self) && ctx.Err() == nil; tries++ {
+	for tries := 1; ctx.Err() == nil; tries++ {
+		own := m.ownEntry()
+		if own.Pinned && !unpin {
+			m.logf("peer URL: keeping this member's registered URL %s, because it was set by 'member update'",
+				members.MainURL(own.PeerURLs))
+			return false
+		}
 		queryCtx, cancel := latency.WithTimeout(ctx, latency.Extend(queryTimeout, m.replica.Latency()))
-		err := m.replica.Mover().Announce(queryCtx, m.cfg.PeerURLs)
+		err := m.replica.Mover().Announce(queryCtx, m.cfg.PeerURLs, unpin)
 		cancel()
-		failed := err != nil && ctx.Err() == nil
-		if failed && tries >= quietMoveAttempts && err.Error() != lastWarning {
+		if err == nil {
+			return true
+		}
+		if ctx.Err() == nil && tries >= quietMoveAttempts && err.Error() != lastWarning {
 			lastWarning = err.Error()
 			m.warnf("peer URL: cannot register %s with the cluster yet: %v; retrying; if most members have moved, list their new addresses in --retry-join or --initial-cluster",
 				m.cfg.peerURL(), err)
 		}
 		wait.Sleep(ctx, moveRetryInterval)
 	}
+	return false
+}
+
+// ownEntry returns this member's entry in the latest member table that it has, or the zero value.
+func (m *Member) ownEntry() kernel.Member {
+	table, _ := m.replica.Members()
+	if i := slices.IndexFunc(table, func(k kernel.Member) bool { return k.ID == m.id }); i >= 0 {
+		return table[i]
+	}
+	return kernel.Member{}
 }
 
 // locateMembers searches for members whose address has changed, until ctx is canceled. It searches while there is no
@@ -83,6 +153,7 @@ func (q *querier) queryMembers(
 	ctx context.Context, m *Member, addrs []string,
 ) (seen []members.Sighting, displaced []uint64, listed []string, anyLeader bool) {
 	addrs = append(addrs, q.possibleMemberAddrs(ctx)...)
+	logEnd := m.replica.Addresses().LogEnd()
 	configured := map[uint64]string{}
 	for _, server := range m.replica.Servers() {
 		configured[server.ID] = server.Addr
@@ -121,9 +192,14 @@ func (q *querier) queryMembers(
 
 		// If two nodes report the same member ID, prefer the node at the configured address.
 		configuredAddr, isConfigured := configured[server.Member]
-		seenAtConfiguredAddr := seenAt[server.Member] == configuredAddr
-		movesToLoopback := members.BecomesLoopback("http://"+server.PeerAddr, "http://"+configuredAddr)
-		if isConfigured && (seenAtConfiguredAddr || movesToLoopback) {
+		if isConfigured && seenAt[server.Member] == configuredAddr {
+			continue
+		}
+		// A member that is not moving reports the address in its own configuration, which may be obsolete.
+		if isConfigured && !server.Moving && !logEnd.Before(server.Registered) {
+			if reply.Addr == configuredAddr {
+				seenAt[server.Member] = configuredAddr
+			}
 			continue
 		}
 		seenAt[server.Member] = server.PeerAddr
@@ -159,7 +235,7 @@ func (q *querier) possibleMemberAddrs(ctx context.Context) []string {
 // after losing their disk.
 func (m *Member) learnLineage(from *status) {
 	self := m.mux.Identity()
-	if m.cfg.Mode != Server || !m.moved {
+	if m.cfg.Mode != Server || !m.replica.Roster().Moving() {
 		return
 	}
 	hasLineage := self.Lineage != (kernel.Lineage{})

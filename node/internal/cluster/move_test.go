@@ -181,7 +181,7 @@ func TestSearchForMovedMembers(t *testing.T) {
 		idOf := func(name string) uint64 { return formation.StaticMemberID("http://"+name+":2380", "t") }
 		runsAt := func(name, host string, vacated bool) members.Sighting {
 			node := Node{Member: idOf(name), PeerAddr: host + ":2380", Cluster: cluster}
-			fakePeer(c, host, statusMethod, status{Node: node, NoLeader: true})
+			fakePeer(c, host, statusMethod, status{Node: node, NoLeader: true, Moving: true})
 			return members.Sighting{Peer: members.Peer{ID: node.Member, Addr: node.PeerAddr}, Vacated: vacated}
 		}
 		// The old address of n2 is closed, n3's is silent, and n4's is used by a recovered cluster that has a leader.
@@ -189,7 +189,7 @@ func TestSearchForMovedMembers(t *testing.T) {
 		recovered := Node{Member: 9, PeerAddr: "n4:2380", Cluster: cluster, Lineage: kernel.Lineage{1}}
 		fakePeer(c, "n4", statusMethod, status{Node: recovered})
 		want := []members.Sighting{runsAt("n2", "x", true), runsAt("n3", "y", false), runsAt("n4", "z", true)}
-		q := &querier{cfg: &m.cfg}
+		q := &querier{cfg: &m.cfg, ownAddr: m.replica.Addr}
 		seen, displaced, _, anyLeader := q.queryMembers(t.Context(), m.Member, []string{"x:2380", "y:2380", "z:2380"})
 		require.ElementsMatch(t, want, seen)
 		require.Equal(t, []uint64{idOf("n4")}, displaced)
@@ -201,6 +201,11 @@ func TestSearchForMovedMembers(t *testing.T) {
 		require.Len(t, seen, 1)
 		require.Equal(t, original.PeerAddr, seen[0].Addr, "the configured address takes precedence")
 		require.True(t, anyLeader)
+
+		// n3 has missed an update of its address, which does not make it a moved member.
+		fakePeer(c, "w", statusMethod, status{Node: Node{Member: idOf("n3"), PeerAddr: "w:2380", Cluster: cluster}})
+		seen, _, _, _ = q.queryMembers(t.Context(), m.Member, []string{"w:2380"})
+		require.Len(t, seen, 1)
 	})
 }
 
@@ -209,14 +214,15 @@ func TestOnlyNewMovedServerLearnsLineage(t *testing.T) {
 	for name, change := range map[string]func(*Member, *status){
 		"new":           func(*Member, *status) {},
 		"static":        func(m *Member, _ *status) { m.cfg.Mode = Static },
-		"not moved":     func(m *Member, _ *status) { m.moved = false },
+		"not moved":     func(m *Member, _ *status) { m.replica.Roster().SetMoving(false) },
 		"other cluster": func(_ *Member, s *status) { s.Cluster++ },
 		"not listed":    func(_ *Member, s *status) { s.Members[0].Member++ },
 		"published":     func(_ *Member, s *status) { s.Members[0].ClientURLs = []string{"http://n1:2379"} },
 	} {
 		runTest(t, func(t *testing.T, c *fixture) {
 			started := c.startStatic(1)
-			m := &Member{cfg: c.config("n1"), id: started.id, mux: started.mux, replica: started.replica, moved: true}
+			m := &Member{cfg: c.config("n1"), id: started.id, mux: started.mux, replica: started.replica}
+			m.replica.Roster().SetMoving(true)
 			from := &status{
 				Node:    Node{Cluster: m.mux.Identity().Cluster, Lineage: kernel.Lineage{1}},
 				Members: []Node{{Member: m.id}},

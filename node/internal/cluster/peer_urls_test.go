@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"fmt"
 	"io"
 	"slices"
 	"testing"
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/members"
 
 	"github.com/stretchr/testify/require"
 )
@@ -99,4 +101,160 @@ func TestRestoredMemberRegistersItsPeerURLs(t *testing.T) {
 			requirePeerURLs(t, start(t, cfg).Member, "default", cfg.PeerURLs...)
 		})
 	}
+}
+
+// portCluster is a static cluster of three members, n1 to n3, that move between the ports of their hosts.
+type portCluster struct {
+	*fixture
+	members [3]*runningServer
+}
+
+const oldPort, newPort, otherPort = 2380, 3380, 4380
+
+func portAddr(i, port int) string { return fmt.Sprintf("n%d:%d", i+1, port) }
+
+// newPortCluster starts all members at oldPort. They also listen on the given ports.
+func newPortCluster(c *fixture, ports ...int) *portCluster {
+	p := &portCluster{fixture: c}
+	for i := range p.members {
+		p.restart(i, advertising(oldPort), append(ports, oldPort)...)
+	}
+	p.requireAt(oldPort, oldPort, oldPort)
+	return p
+}
+
+// advertising returns a change that sets the peer URL flag to a port of the member's host.
+func advertising(port int) func(*Config) {
+	return func(cfg *Config) { cfg.PeerURLs = []string{fmt.Sprintf("http://%s:%d", cfg.Name, port)} }
+}
+
+// restart starts member i with changed flags, listening on ports.
+func (p *portCluster) restart(i int, change func(*Config), ports ...int) {
+	if p.members[i] != nil {
+		p.members[i].end()
+	}
+	p.members[i] = p.start(fmt.Sprint("n", i+1), func(cfg *Config) {
+		*cfg = p.staticConfig(i + 1)
+		cfg.ListenPeer = nil
+		for _, port := range ports {
+			cfg.ListenPeer = append(cfg.ListenPeer, portAddr(i, port))
+		}
+		change(cfg)
+	})
+}
+
+// leader waits for a leader among the members other than skip, and returns its index.
+func (p *portCluster) leader(skip int) (index int) {
+	eventually(p.t, "a leader", func() bool {
+		index = slices.IndexFunc(p.members[:], func(r *runningServer) bool { return r.Member().replica.Roster().IsLeader() })
+		return index >= 0 && index != skip
+	})
+	return index
+}
+
+// update changes the peer URL of member i, as an operator does.
+func (p *portCluster) update(i, port int) {
+	update := &kernel.UpdateMember{ID: p.members[i].Member().ID(), PeerURLs: []string{"http://" + portAddr(i, port)}}
+	eventually(p.t, "the update", func() bool {
+		return p.members[p.leader(-1)].Member().changeMembers(p.t.Context(), guestCaller, update) == nil
+	})
+}
+
+// requireAt checks that the members vote at the given ports and accept writes, once the cluster has been idle for a while.
+func (p *portCluster) requireAt(ports ...int) {
+	p.t.Helper()
+	time.Sleep(10 * time.Second) // passes instantly in a bubble
+	var want []members.Peer
+	for i, r := range p.members {
+		want = append(want, members.Peer{ID: r.Member().ID(), Addr: portAddr(i, ports[i])})
+	}
+	for i, r := range p.members {
+		require.ElementsMatch(p.t, want, r.Member().replica.Voters())
+		require.Equal(p.t, []string{"http://" + want[i].Addr}, r.Member().ownEntry().PeerURLs)
+		require.Equal(p.t, want[i].Addr, r.Self().PeerAddr)
+		put(p.t, r.Member(), "/k", "v")
+	}
+}
+
+// After an update of all members, none of these flags brings back an old URL or keeps a member from leading.
+func TestUpdatedPeerURLsStay(t *testing.T) {
+	for name, flags := range map[string]func(*Config){
+		"obsolete": advertising(oldPort),
+		"updated":  advertising(newPort),
+		"loopback": func(cfg *Config) { cfg.PeerURLs = []string{"http://127.0.0.1:2380"} },
+		"derived": func(cfg *Config) {
+			advertising(otherPort)(cfg)
+			cfg.DefaultPeerURLs = true
+		},
+	} {
+		for _, portsBefore := range [][]int{nil, {newPort}} {
+			t.Run(fmt.Sprint(name, portsBefore), func(t *testing.T) {
+				runTest(t, func(t *testing.T, c *fixture) {
+					p := newPortCluster(c, portsBefore...)
+					first := p.leader(-1)
+					for i := range p.members {
+						p.update((first+i)%3, newPort)
+						time.Sleep(3 * time.Second) // long enough for an unreachable member to act
+					}
+					for _, r := range p.members {
+						r.end()
+					}
+					for i := range p.members {
+						p.restart(i, flags, newPort, otherPort)
+					}
+					p.requireAt(newPort, newPort, newPort)
+
+					for range 2 {
+						old := p.leader(-1)
+						p.members[old].end()
+						follower := 3 - old - p.leader(old)
+						eventually(t, "ready", p.members[follower].Member().replica.Ready)
+						put(t, p.members[follower].Member(), "/k", "forwarded")
+						p.restart(old, flags, newPort, otherPort)
+						p.requireAt(newPort, newPort, newPort)
+					}
+				})
+			})
+		}
+	}
+}
+
+// An update takes effect without a restart, and also on a member that is down.
+func TestUpdateNeedsNoCooperationOfMember(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		p := newPortCluster(c, newPort)
+		for i := range p.members {
+			p.update(i, newPort)
+			p.members[i].waitForVoters(3)
+		}
+		p.requireAt(newPort, newPort, newPort)
+
+		down := p.leader(-1)
+		p.members[down].end()
+		p.leader(down)
+		p.update(down, otherPort)
+		p.restart(down, advertising(oldPort), otherPort)
+		ports := []int{newPort, newPort, newPort}
+		ports[down] = otherPort
+		p.requireAt(ports...)
+	})
+}
+
+// A changed flag moves a member once, even if it is pinned or still listens at its old address.
+func TestChangedFlagMovesMemberOnce(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		p := newPortCluster(c, newPort)
+		p.update(2, newPort)
+		p.requireAt(oldPort, oldPort, newPort)
+		p.restart(2, advertising(otherPort), newPort, otherPort)
+		p.requireAt(oldPort, oldPort, otherPort)
+
+		// The member does not listen at the URL of its flag, and an operator corrects that.
+		const closedPort = 9
+		p.restart(2, advertising(closedPort), newPort)
+		requirePeerURLs(t, p.members[0].Member(), "n3", "http://n3:9")
+		p.update(2, newPort)
+		p.restart(2, advertising(closedPort), newPort)
+		p.requireAt(oldPort, oldPort, newPort)
+	})
 }

@@ -22,7 +22,8 @@ import (
 // querier queries other nodes for their status.
 type querier struct {
 	cfg      *Config
-	resolver *resolver // also the Network of cfg
+	ownAddr  func() string // see [Manager.peerAddr]
+	resolver *resolver     // also the Network of cfg
 	contacts contacts
 	gossip   Gossip // nil if gossip is disabled or not yet started
 
@@ -97,7 +98,7 @@ func (q *querier) query(ctx context.Context, entries []string, extraAddrs ...str
 		switch {
 		case reply.Err != nil:
 			result.failed[reply.Addr] = reply.Err
-		case reply.Value.PeerAddr != q.cfg.peerAddr():
+		case reply.Value.PeerAddr != q.ownAddr():
 			result.found[reply.Addr] = reply.Value
 		case slices.Contains(result.named, reply.Addr):
 			result.self = true
@@ -233,7 +234,7 @@ func (q *querier) resolve(ctx context.Context, entries ...string) (resolved []st
 // long list is sampled.
 func (q *querier) sampleServers(gossiped []Node) (addrs []string) {
 	for _, n := range gossiped {
-		if n.Role == RoleServer && n.Status == Alive && n.PeerAddr != q.cfg.peerAddr() {
+		if n.Role == RoleServer && n.Status == Alive && n.PeerAddr != q.ownAddr() {
 			addrs = append(addrs, n.PeerAddr)
 		}
 	}

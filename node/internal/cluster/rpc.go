@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"holdfast/kernel"
@@ -82,7 +83,8 @@ type status struct {
 	Auth, Ready, Leader bool
 	Applied             uint64
 	NoLeader            bool                // the member has no known leader
-	Registered          members.LogPosition `json:",omitzero"` // set only if NoLeader is true
+	Moving              bool                `json:",omitzero"` // see [members.Roster.Moving]
+	Registered          members.LogPosition `json:",omitzero"` // see [members.AddressBook.Registration]
 	Latency             time.Duration       `json:",omitzero"` // see [replica.Replica.Latency]
 
 	dialed string // the address at which the node responded
@@ -228,11 +230,11 @@ func (m *Member) fillStatus(s *status) {
 	s.Leader = m.replica.Status().LeaderID == m.id
 	s.Auth = m.replica.Access().Enabled
 	s.NoLeader = m.replica.Status().LeaderID == 0
-	if s.NoLeader {
-		s.Registered = m.replica.Addresses().Registration()
-	}
+	s.Moving = m.replica.Roster().Moving()
+	s.Registered = m.replica.Addresses().Registration()
+	s.PeerAddr = m.replica.Addr() // read last, so that it is at least as new as Registered
 	// A joining member is ready only once it has applied its own client URLs, and with them all earlier permission
 	// changes.
-	own := s.findIn(s.Members)
-	s.Ready = s.Ready && own != nil && len(own.ClientURLs) > 0
+	isPublishedSelf := func(n Node) bool { return n.Member == m.id && len(n.ClientURLs) > 0 }
+	s.Ready = s.Ready && slices.ContainsFunc(s.Members, isPublishedSelf)
 }

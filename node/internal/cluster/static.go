@@ -210,7 +210,10 @@ func (m *Member) compareFlags(id datadir.Identity) error {
 		return nil // no leader has replicated the configuration yet
 	}
 	registeredURL := m.cfg.defaultPeerURL(addr)
-	if !hasAddr(m.cfg.PeerURLs, addr) {
+	elsewhere := !hasAddr(m.cfg.PeerURLs, addr)
+	changed := !slices.Equal(m.cfg.PeerURLs, id.PeerURLs)
+	switch {
+	case id.Moving, elsewhere && changed:
 		// Check the name too, because the address may have been reassigned.
 		table, _ := m.replica.Members()
 		flagsMatchOther := slices.ContainsFunc(table, func(k kernel.Member) bool {
@@ -221,7 +224,12 @@ func (m *Member) compareFlags(id datadir.Identity) error {
 			return fmt.Errorf("start: %s: %w: that member's peer URL is %s, not %s; set --data-dir to this member's directory, or correct --initial-advertise-peer-urls",
 				m.cfg.DataDir, ErrOtherMember, registeredURL, m.cfg.peerURL())
 		}
-		m.moved = m.acceptMove(registeredURL)
+		if err := m.beginMove(registeredURL); err != nil {
+			return err
+		}
+	case elsewhere:
+		m.logf("peer URL: using this member's registered URL %s; %s is ignored, because it has not changed since the previous start",
+			registeredURL, m.cfg.peerURL())
 	}
 	m.warnOfIgnoredFlags(id, registeredURL, memberURLs)
 	return nil

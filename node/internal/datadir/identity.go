@@ -39,9 +39,11 @@ type Identity struct {
 	// JoinAddr is the peer address at which a server was admitted. It is cleared when the server has a copy of the
 	// cluster's state, which is before it can become a voter.
 	JoinAddr string
-	// PeerURLs is the value of the peer URL flags when this member last finished starting. It distinguishes a changed
-	// flag, which must be registered, from a member update, which a restart must not undo.
+	// PeerURLs is the last value of the peer URL flags that needs no registration. It distinguishes a changed flag, which
+	// must be registered, from a member update, which a restart must not undo.
 	PeerURLs []string
+	// Moving is set from the time that a member announces a new address until it has caught up there.
+	Moving bool
 	// Labels and UID hold values that the member has yet to publish.
 	Labels []kernel.Label
 	UID    uint64
@@ -61,6 +63,7 @@ type identityJSON struct {
 	Recovering bool        `json:"recovering,omitempty"`
 	JoinAddr   string      `json:"join_addr,omitempty"`
 	PeerURLs   []string    `json:"peer_urls,omitempty"`
+	Moving     bool        `json:"moving,omitempty"`
 	Labels     []labelJSON `json:"labels,omitempty"`
 	UID        uint64      `json:"uid,omitempty"`
 }
@@ -181,6 +184,7 @@ func decodeIdentity(path string, data []byte) (id Identity, err error) {
 	id.UID = file.UID
 	id.JoinAddr = file.JoinAddr
 	id.PeerURLs = file.PeerURLs
+	id.Moving = file.Moving
 	for _, l := range file.Labels {
 		label := kernel.Label{Member: id.Member, Name: l.Name, Value: l.Value}
 		if l.OfCluster {
@@ -223,6 +227,7 @@ func SaveIdentity(dir string, id Identity) error {
 		Recovering: id.Recovering,
 		JoinAddr:   id.JoinAddr,
 		PeerURLs:   id.PeerURLs,
+		Moving:     id.Moving,
 		UID:        id.UID,
 	}
 

@@ -29,7 +29,7 @@ func FuzzIdentity(f *testing.F) {
 }
 
 func TestIdentitySurvivesRestart(t *testing.T) {
-	for _, id := range []Identity{{LogCreated: true}, {Removed: true}, {Learner: true}, {Recovering: true}, {HadLog: []uint64{1, 31}}} {
+	for _, id := range []Identity{{LogCreated: true}, {Removed: true}, {Learner: true}, {Moving: true}, {Recovering: true}, {HadLog: []uint64{1, 31}}} {
 		dir := t.TempDir()
 		want := createMember(t, dir, id)
 		got, _, err := LoadIdentity(dir)

@@ -127,7 +127,7 @@ func (c *Campaigns) Check(index, term uint64) error {
 		return nil
 	}
 
-	addressErr := c.peers.CheckAddress(members.ServerID(c.cfg.ID), raft.ServerAddress(c.cfg.Addr))
+	addressErr := c.peers.CheckAddress(members.ServerID(c.cfg.ID), raft.ServerAddress(c.cfg.Addr()))
 	if addressErr != nil {
 		// This member is not at its registered address, so it cannot win. Let it campaign anyway: the other members
 		// deny the vote, and both sides log the reason.

@@ -13,9 +13,9 @@ import (
 
 // Config describes the member that a guard protects.
 type Config struct {
-	// ID and Addr are the member's ID and peer address.
+	// ID is the member's ID, and Addr returns its current peer address.
 	ID   uint64
-	Addr string
+	Addr func() string
 	// Network is used to dial peers. Mux is the member's peer port, and carries its cluster identity.
 	Network transport.Network
 	Mux     *transport.Mux

@@ -55,7 +55,8 @@ func newTestPeers(t *testing.T, m *fakeMember) *Peers {
 	require.NoError(t, err)
 	mux := transport.NewMux(ln, transport.ClusterIdentity{Cluster: 99, Lineage: kernel.Lineage{1}})
 	t.Cleanup(func() { require.NoError(t, mux.Close()) })
-	return NewPeers(&Config{ID: 1, Addr: addrOf(1), Network: network, Mux: mux}, m, m, m, m.hadLog)
+	addr := func() string { return addrOf(1) }
+	return NewPeers(&Config{ID: 1, Addr: addr, Network: network, Mux: mux}, m, m, m, m.hadLog)
 }
 
 func applyCommand(t *testing.T, k *kernel.State, cmd kernel.Command) {

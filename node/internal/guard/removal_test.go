@@ -29,7 +29,7 @@ func TestLateResponseConfirmsRemoval(t *testing.T) {
 		go server.Serve(t.Context())
 
 		d := &RemovalDetector{cfg: cfg}
-		d.query(t.Context(), []string{cfg.Addr}, time.Second)
+		d.query(t.Context(), []string{cfg.Addr()}, time.Second)
 		require.False(t, d.confirmed.Load())
 		close(respond)
 		synctest.Wait()
@@ -54,7 +54,7 @@ func TestRemovalIsConfirmedOnlyWhenComplete(t *testing.T) {
 		server := peer.NewServer(members.Service, d.cfg.Mux, time.Minute)
 		d.Register(server)
 		go server.Serve(t.Context())
-		confirmed := func() bool { return d.anyConfirmsRemoval(t.Context(), []string{"down:1", d.cfg.Addr}) }
+		confirmed := func() bool { return d.anyConfirmsRemoval(t.Context(), []string{"down:1", d.cfg.Addr()}) }
 
 		require.False(t, confirmed(), "the peer has not applied the addition yet")
 		applyCommand(t, source.state, &kernel.RaiseFeatureLevel{Level: 1, Lineage: kernel.Lineage{1}})

@@ -37,16 +37,19 @@ type Sighting struct {
 // Registration returns this member's last log position if the configuration lists its current address, and zero
 // otherwise. From this, a member with an older log can detect that it missed the address change.
 func (b *AddressBook) Registration() LogPosition {
-	end := b.logEnd() // read first, so that the configuration is at least as new
-	if !slices.Contains(b.roster.Servers(), b.roster.Self) {
+	end := b.LogEnd() // read first, so that the configuration is at least as new
+	if !slices.Contains(b.roster.Servers(), b.self()) {
 		return LogPosition{}
 	}
 	return end
 }
 
-// logEnd returns the position of the last entry, which is the later of the log's end and the snapshot's end. raft
+// self returns this member with its current address.
+func (b *AddressBook) self() Peer { return Peer{ID: b.roster.Self.ID, Addr: b.roster.Addr()} }
+
+// LogEnd returns the position of the last entry, which is the later of the log's end and the snapshot's end. raft
 // reveals the terms only in its statistics.
-func (b *AddressBook) logEnd() (end LogPosition) {
+func (b *AddressBook) LogEnd() (end LogPosition) {
 	stats := b.roster.Raft().Stats()
 	for _, prefix := range []string{"last_log_", "last_snapshot_"} {
 		term, _ := strconv.ParseUint(stats[prefix+"term"], 10, 64) // cannot fail: raft formats both values from integers
@@ -89,7 +92,7 @@ func (b *AddressBook) NoteSightings(seen []Sighting, displaced []uint64, leaderl
 	for _, s := range servers {
 		configured[s.ID] = raftrpc.HostPort(s.Address)
 	}
-	end := b.logEnd()
+	end := b.LogEnd()
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -146,7 +149,7 @@ func (b *AddressBook) updateMoved(
 			moved[id] = address
 		}
 	}
-	for _, s := range append(slices.Clip(seen), Sighting{Peer: b.roster.Self}) {
+	for _, s := range append(slices.Clip(seen), Sighting{Peer: b.self()}) {
 		id := ServerID(s.ID)
 		to := raft.ServerAddress(s.Addr)
 		if to == configured[id] {
@@ -197,7 +200,7 @@ func (b *AddressBook) Locate(id raft.ServerID, configured raft.ServerAddress) ra
 // currentAddress is like Locate, but also handles this member.
 func (b *AddressBook) currentAddress(s raft.Server) raft.ServerAddress {
 	if s.ID == ServerID(b.roster.Self.ID) {
-		return raft.ServerAddress(b.roster.Self.Addr)
+		return raft.ServerAddress(b.roster.Addr())
 	}
 	return b.Locate(s.ID, s.Address)
 }

@@ -28,6 +28,7 @@ func TestMovedMemberVotesOnlyIfNoCopyCan(t *testing.T) {
 		b := NewAddressBook(newRoster(newFakeRaft(tt.voters)), nil)
 		if tt.selfMoved {
 			b.roster.Self.Addr = "new:2"
+			b.roster.SetMoving(true)
 		}
 		assert.Equal(t, tt.selfMoved, b.Registration() == LogPosition{}, name)
 		for _, leaderless := range []bool{false, true} {

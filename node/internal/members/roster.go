@@ -3,6 +3,7 @@ package members
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"holdfast/kernel"
@@ -64,12 +65,36 @@ type Source interface {
 }
 
 // Roster is one member's view of the cluster: the member table, the raft configuration and, on the leader, follower
-// progress. All fields are required. Its methods are safe for concurrent use once raft has started.
+// progress. All exported fields are required. Its methods are safe for concurrent use once raft has started.
 type Roster struct {
 	Source
+	// Self holds the address from this member's flags, which may be obsolete; see [Roster.Addr].
 	Self      Peer
 	Transport *raftrpc.Transport
+
+	moving atomic.Bool
 }
+
+// Addr returns this member's address, which is the address in the latest configuration. The flags apply only while the
+// member is moving or is not in the configuration.
+func (r *Roster) Addr() string {
+	if r.Moving() {
+		return r.Self.Addr
+	}
+	self := ServerID(r.Self.ID)
+	for _, s := range Latest(r.Raft()) {
+		if s.ID == self {
+			return string(raftrpc.HostPort(s.Address))
+		}
+	}
+	return r.Self.Addr
+}
+
+// Moving reports whether this member is moving to the address from its flags.
+func (r *Roster) Moving() bool { return r.moving.Load() }
+
+// SetMoving sets the result of [Roster.Moving].
+func (r *Roster) SetMoving(moving bool) { r.moving.Store(moving) }
 
 // Servers returns the members of the latest configuration, including learners.
 func (r *Roster) Servers() []Peer { return PeersOf(Latest(r.Raft())) }

@@ -63,7 +63,6 @@ func newTransport(t *testing.T, network *transporttest.Memory, id raft.ServerID)
 	links, _ := linktest.NewManager(t, network, string(id), string(id), transport.ClusterIdentity{})
 	rpc, err := raftrpc.New(raftrpc.Config{
 		LocalID:      id,
-		LocalAddr:    raft.ServerAddress(id + ":2380"),
 		Links:        links,
 		AppliedIndex: func() uint64 { return 0 },
 	})

@@ -50,7 +50,7 @@ type Config struct {
 	// closes Mux; if Open fails, the caller must close it.
 	Network transport.Network
 	Mux     *transport.Mux
-	// Addr is the host:port at which peers reach this member.
+	// Addr is the host:port that this member's flags advertise; see [members.Roster.Addr].
 	Addr string
 	// Voters is the initial configuration, which is written if the log is empty. If Voters is empty, a new member waits
 	// for a leader to send it a configuration.

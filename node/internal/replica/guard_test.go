@@ -26,7 +26,6 @@ func (c *testCluster) requestVote(host string, id uint64, addr string) (granted 
 	defer stop()
 	candidate, err := raftrpc.New(raftrpc.Config{
 		LocalID:      members.ServerID(id),
-		LocalAddr:    raft.ServerAddress(addr),
 		Links:        links,
 		AppliedIndex: func() uint64 { return 0 },
 		VoteTimeout:  testTimeout,
@@ -165,8 +164,8 @@ func TestMoveRequiresSilentOldAddress(t *testing.T) {
 		i := (lead + 1) % 3
 		leader, r := c.live[lead], c.live[i]
 		move := moveRequest{Member: r.cfg.ID, PeerURLs: []string{"http://copy:2380"}}
-		require.ErrorContains(t, r.mover.Announce(t.Context(), move.PeerURLs), ErrOldAddressInUse.Error())
-		require.NoError(t, r.mover.Announce(t.Context(), []string{"http://" + r.cfg.Addr}))
+		require.ErrorContains(t, r.mover.Announce(t.Context(), move.PeerURLs, false), ErrOldAddressInUse.Error())
+		require.NoError(t, r.mover.Announce(t.Context(), []string{"http://" + r.cfg.Addr}, false))
 
 		c.stop(i)
 		time.Sleep(time.Second)

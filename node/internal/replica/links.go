@@ -27,7 +27,7 @@ const verifiedFile = "peer-processes"
 func (r *Replica) connectLinks() {
 	r.cfg.links = link.NewManager(link.Config{
 		MemberID:     string(members.ServerID(r.cfg.ID)),
-		Addr:         r.cfg.Addr,
+		Addr:         r.Addr,
 		Mux:          r.cfg.Mux,
 		Dial:         func(ctx context.Context, addr string) (net.Conn, error) { return r.peers.Dial(ctx, addr) },
 		Peers:        r.linkedPeers,
@@ -37,6 +37,14 @@ func (r *Replica) connectLinks() {
 		OnDisconnect: func(id string) { r.exits.onDisconnect(raft.ServerID(id)) },
 		OnError:      func(peer net.Addr, cause error) { r.peers.LogFailedLink(peer, cause) },
 	})
+}
+
+// Addr returns the host:port at which peers reach this member; see [members.Roster.Addr].
+func (r *Replica) Addr() string {
+	if r.currentRaft() == nil {
+		return r.cfg.Addr // raft is starting
+	}
+	return r.roster.Addr()
 }
 
 // linkedPeers returns the addresses to which this member keeps a link: those of the other members, or the configured

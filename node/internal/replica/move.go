@@ -19,6 +19,8 @@ import (
 // ErrOldAddressInUse means that a member that announced a move is still responding at its old address.
 var ErrOldAddressInUse = errors.New("a member with this ID is still running at the old address; if this data directory is a copy of that member's directory, stop this process")
 
+var errUpdatedURLUnreachable = errors.New("the leader has not reached it there since 'member update'; restart it with that URL in --listen-peer-urls, or correct the URL with 'holdfast member update'")
+
 // Mover announces this member's new address to the cluster, and handles announcements from other members.
 type Mover struct {
 	cfg       *Config
@@ -38,6 +40,11 @@ type proposer interface {
 type moveRequest struct {
 	Member   uint64   `json:"member"`
 	PeerURLs []string `json:"peer_urls"`
+	Unpin    bool     `json:"unpin,omitempty"`
+}
+
+func (r moveRequest) command() *kernel.UpdateMember {
+	return &kernel.UpdateMember{ID: r.Member, PeerURLs: r.PeerURLs, Self: true, Unpin: r.Unpin}
 }
 
 var moveMethod = peer.Method[moveRequest, struct{}]{
@@ -48,15 +55,14 @@ var moveMethod = peer.Method[moveRequest, struct{}]{
 
 // Announce notifies the leader of this member's new peer URLs. The request goes to all members, because a member that
 // has moved receives no heartbeats and may not know the leader. On failure, Announce returns the leader's error if
-// there is one.
-func (m *Mover) Announce(ctx context.Context, peerURLs []string) error {
+// there is one. URLs that an operator has set are replaced only if unpin is set.
+func (m *Mover) Announce(ctx context.Context, peerURLs []string, unpin bool) error {
+	move := moveRequest{Member: m.cfg.ID, PeerURLs: peerURLs, Unpin: unpin}
 	if m.batcher.isLeading() {
-		update := &kernel.UpdateMember{ID: m.cfg.ID, PeerURLs: peerURLs}
-		return proposalError(m.proposer.Propose(ctx, Internal(), update))
+		return proposalError(m.proposer.Propose(ctx, Internal(), move.command()))
 	}
 
 	err := ErrNoLeader
-	move := moveRequest{Member: m.cfg.ID, PeerURLs: peerURLs}
 	for reply := range moveMethod.CallAll(ctx, m.cfg.peers(), m.addresses.Others(), move) {
 		var failed *peer.Error
 		if !errors.As(reply.Err, &failed) {
@@ -75,14 +81,14 @@ func (m *Mover) Announce(ctx context.Context, peerURLs []string) error {
 	return err
 }
 
-// serveMove proposes an address change for another member of the same lineage. It fails if the member still responds at
-// its old address: one process is then running from a copy of the other's directory, and both could vote in the same
-// term.
+// serveMove proposes an address change for another member of the same lineage. It fails if another process with that
+// ID still responds at the old address: one of them is then running from a copy of the other's directory, and both could
+// vote in the same term.
 func (m *Mover) serveMove(ctx context.Context, from peer.Caller, req moveRequest) (none struct{}, err error) {
 	if from.Identity.Lineage != m.cfg.Mux.Identity().Lineage {
 		return none, transport.ErrForeign
 	}
-	move := &kernel.UpdateMember{ID: req.Member, PeerURLs: req.PeerURLs}
+	move := req.command()
 	command, err := m.state.encodeAs(Internal(), move)
 	if err != nil {
 		return none, err
@@ -94,15 +100,27 @@ func (m *Mover) serveMove(ctx context.Context, from peer.Caller, req moveRequest
 	}
 	currentAddr := m.addresses.Locate(members.ServerID(req.Member), m.roster.Progress(req.Member).Addr)
 	stillResponds := m.batcher.isLeading() && m.roster.Responsive(req.Member)
-	if stillResponds && !slices.Contains(newAddrs, currentAddr) {
+	if stillResponds && !m.leadToSameProcess(ctx, currentAddr, newAddrs) {
 		return none, ErrOldAddressInUse
 	}
 	return none, proposalError(m.proposer.proposeLocally(ctx, command))
 }
 
+// leadToSameProcess reports whether a member's new addresses lead to the process at its current address. A member can
+// listen on both, or be known by several names.
+func (m *Mover) leadToSameProcess(ctx context.Context, current raft.ServerAddress, newAddrs []raft.ServerAddress) bool {
+	if slices.Contains(newAddrs, current) {
+		return true
+	}
+	ctx, cancel := latency.WithTimeout(ctx, m.roster.ElectionTimeout())
+	defer cancel()
+	l := m.cfg.links.Established(string(current))
+	return l != nil && len(newAddrs) > 0 && l.Verify(ctx, string(newAddrs[0])) == nil
+}
+
 // reclaimAddress announces this member's address if the cluster has registered a different address, where the leader
 // cannot reach it. This happens if a copy of the data directory was started during a partition. The leader rejects the
-// change while the copy is running.
+// change while the copy is running. An operator's update is never undone.
 func (m *Mover) reclaimAddress(ctx context.Context) {
 	// Query the other members in turn, and act on the first up-to-date response from this cluster.
 	for _, addr := range m.addresses.Others() {
@@ -128,7 +146,10 @@ func (m *Mover) correctRegistration(ctx context.Context, registered *kernel.Memb
 	if len(registered.PeerURLs) == 0 {
 		return
 	}
-	if slices.Contains(members.PeerAddrs(registered), raft.ServerAddress(m.cfg.Addr)) {
+	// The registered address may be newer than this member's configuration, and come from its own flags.
+	addr := m.roster.Addr()
+	isOwn := func(a raft.ServerAddress) bool { return string(a) == addr || string(a) == m.cfg.Addr }
+	if slices.ContainsFunc(members.PeerAddrs(registered), isOwn) {
 		return
 	}
 
@@ -137,16 +158,21 @@ func (m *Mover) correctRegistration(ctx context.Context, registered *kernel.Memb
 		return
 	}
 	ownURL := *registeredURL
-	ownURL.Host = m.cfg.Addr
+	ownURL.Host = addr
 	if members.BecomesLoopback(ownURL.String(), registeredURL.String()) {
 		return // a loopback address usually means that a flag is missing, not that the member has moved
 	}
 
+	problem := fmt.Sprintf("peer URL: this member is registered at %v instead of %v", registeredURL, &ownURL)
+	if registered.Pinned {
+		m.cfg.Log.WarnRecurring(problem, errUpdatedURLUnreachable)
+		return
+	}
+
 	announceCtx, cancel := latency.WithTimeout(ctx, m.cfg.RequestTimeout())
-	err = m.Announce(announceCtx, []string{ownURL.String()})
+	err = m.Announce(announceCtx, []string{ownURL.String()}, false /* unpin */)
 	cancel()
 	if err != nil {
-		problem := fmt.Sprintf("peer URL: this member is registered at %v instead of %v", registeredURL, &ownURL)
 		m.cfg.Log.WarnRecurring(problem, err)
 		return
 	}

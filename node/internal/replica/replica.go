@@ -214,7 +214,7 @@ func (r *Replica) connectMembership() {
 	r.addresses = members.NewAddressBook(r.roster, cfg.Log)
 	guardConfig := &guard.Config{
 		ID:             cfg.ID,
-		Addr:           cfg.Addr,
+		Addr:           r.Addr,
 		Network:        cfg.Network,
 		Mux:            cfg.Mux,
 		Links:          cfg.links,
@@ -306,7 +306,6 @@ func (r *Replica) connectTransport() (err error) {
 	}
 	r.transport, err = raftrpc.New(raftrpc.Config{
 		LocalID:          members.ServerID(r.cfg.ID),
-		LocalAddr:        raft.ServerAddress(r.cfg.Addr),
 		Links:            r.cfg.links,
 		Locate:           r.addresses.Locate,
 		Admit:            r.admit,
@@ -373,7 +372,7 @@ func (r *Replica) connectRequestPaths() {
 // Health returns the cluster health checker.
 func (r *Replica) Health() *health.Checker { return r.health }
 
-// Roster returns this member's view of the other members. The caller must not modify it.
+// Roster returns this member's view of the other members. The caller must not modify its fields.
 func (r *Replica) Roster() *members.Roster { return r.roster }
 
 // Addresses returns the address book, which tracks members that have moved.

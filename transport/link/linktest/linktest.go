@@ -25,7 +25,7 @@ func NewManager(
 	mux := transport.NewMux(port, identity)
 	m = link.NewManager(link.Config{
 		MemberID: memberID,
-		Addr:     addr,
+		Addr:     func() string { return addr },
 		Mux:      mux,
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			conn, _, err := transport.DialProto(ctx, network.Host(host), addr, transport.ProtoLink, identity)

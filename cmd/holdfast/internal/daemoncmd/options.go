@@ -64,6 +64,7 @@ type Options struct {
 	AdvertiseClientURLs []string
 	ListenPeerURLs      []string
 	AdvertisePeerURLs   []string // sorted, as in etcd
+	DefaultPeerURLs     bool     // AdvertisePeerURLs was derived from ListenPeerURLs
 	ListenOpsURLs       []string
 	OptionalOpsPort     bool // ListenOpsURLs has its default value, so the node also starts without that port
 	Browsers            httpd.BrowserPolicy

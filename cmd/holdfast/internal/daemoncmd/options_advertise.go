@@ -75,6 +75,7 @@ func (p *optionParser) peerOptions(o *Options) {
 		listedURLs = o.InitialCluster[selfIndex].PeerURLs
 	}
 	o.AdvertisePeerURLs = withListedHosts(advertised, listedURLs)
+	o.DefaultPeerURLs = p.optional(flag) == ""
 	agree := slices.Equal(addresses(o.AdvertisePeerURLs), addresses(listedURLs))
 	if agree || node.HasMember(o.DataDir) {
 		return

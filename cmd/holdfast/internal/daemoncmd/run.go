@@ -318,6 +318,7 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) node.C
 		DataDir:         o.DataDir,
 		Network:         network,
 		PeerURLs:        o.AdvertisePeerURLs,
+		DefaultPeerURLs: o.DefaultPeerURLs,
 		ClientURLs:      o.AdvertiseClientURLs,
 		Initial:         o.InitialCluster,
 		Existing:        o.InitialClusterState == stateExisting,
