@@ -17,6 +17,8 @@ type Options struct {
 	// CertFile and KeyFile hold this node's certificate and key. CertFile can include intermediate CAs. Without them or
 	// SelfSigned, the store can only connect to servers that do not require a client certificate.
 	CertFile, KeyFile string
+	// ClientCertFile and ClientKeyFile, if set, hold a separate certificate and key for outbound connections.
+	ClientCertFile, ClientKeyFile string
 	// SelfSigned generates an in-memory certificate if CertFile is empty. The peer must skip verification or
 	// authenticate this node by other means.
 	SelfSigned bool
@@ -31,9 +33,10 @@ type Options struct {
 	// AllowedHosts, if set, lists host names and addresses. A client's certificate must be valid for one of them.
 	AllowedHosts []string
 	// Members applies the same checks to servers as to clients, because a connection between members serves both
-	// directions. It also requires both extended key usages, so that a user cannot impersonate a member.
+	// directions. Unless there is a ClientCertFile, it also requires both extended key usages, so that a user cannot
+	// impersonate a member.
 	Members bool
-	// Hosts lists this port's advertised names and addresses. Dials is set if the certificate is also used as a client
+	// Hosts lists this port's advertised names and addresses. Dials is set if the port also needs a client
 	// certificate. [Store.Check] verifies both, and a reload never replaces files that pass these checks with files
 	// that fail them.
 	Hosts []string
@@ -72,7 +75,7 @@ type Store struct {
 const retryInterval = time.Second
 
 // stamps holds file metadata for detecting changes. An entry is nil if the file does not exist.
-type stamps [4]os.FileInfo
+type stamps [6]os.FileInfo
 
 func (s stamps) equal(other stamps) bool {
 	for i := range s {
@@ -93,13 +96,37 @@ func sameFileVersion(a, b os.FileInfo) bool {
 
 // loaded holds the parsed contents of the files.
 type loaded struct {
-	certificate    *tls.Certificate    // may be nil
-	authorities    *x509.CertPool      // nil means the system roots
-	trusted        []*x509.Certificate // parsed from CAFile
-	chain          []*x509.Certificate // parsed from CertFile
-	lastAuthority  *x509.Certificate   // see Expiries; nil without a CAFile
-	revoked        revocationList
-	server, client *tls.Config
+	// inbound and outbound are the same unless there is a ClientCertFile.
+	inbound, outbound keyPair
+	authorities       *x509.CertPool      // nil means the system roots
+	trusted           []*x509.Certificate // parsed from CAFile
+	lastAuthority     *x509.Certificate   // see Expiries; nil without a CAFile
+	revoked           revocationList
+	server, client    *tls.Config
+}
+
+// keyPair is one of the store's own certificates.
+type keyPair struct {
+	certificate *tls.Certificate    // may be nil
+	file        string              // empty if the certificate is not from a file
+	chain       []*x509.Certificate // parsed from file
+}
+
+// readKeyPair reads a certificate that must be valid now.
+func readKeyPair(certFile, keyFile string) (keyPair, error) {
+	certificate, chain, err := readCertificate(certFile, keyFile)
+	if err != nil {
+		return keyPair{}, err
+	}
+	return keyPair{certificate: certificate, file: certFile, chain: chain}, checkValidity(certFile, chain[0])
+}
+
+// kind returns the kind of the certificate, or User if there is none.
+func (p *keyPair) kind() Kind {
+	if p.certificate == nil {
+		return User
+	}
+	return KindOf(p.certificate.Leaf)
 }
 
 // Open loads the files specified in o. Errors identify the file and suggest a fix.
@@ -116,13 +143,8 @@ func (s *Store) Server() *tls.Config { return s.refresh().server }
 // Client returns the current TLS configuration for outbound connections.
 func (s *Store) Client() *tls.Config { return s.refresh().client }
 
-// Kind returns the kind of the store's own certificate, or User if it has none.
-func (s *Store) Kind() Kind {
-	if own := s.refresh().certificate; own != nil {
-		return KindOf(own.Leaf)
-	}
-	return User
-}
+// Kind returns the kind of the store's certificate for outbound connections, or User if it has none.
+func (s *Store) Kind() Kind { return s.refresh().outbound.kind() }
 
 // Reload reloads the files, even if they appear unchanged.
 func (s *Store) Reload() {
@@ -168,7 +190,7 @@ func (s *Store) refresh() *loaded {
 }
 
 func (o *Options) stamps() (list stamps) {
-	for i, name := range []string{o.CertFile, o.KeyFile, o.CAFile, o.CRLFile} {
+	for i, name := range []string{o.CertFile, o.KeyFile, o.ClientCertFile, o.ClientKeyFile, o.CAFile, o.CRLFile} {
 		if name != "" {
 			list[i], _ = os.Stat(name) // load reports the error
 		}
@@ -183,15 +205,20 @@ func (o *Options) load() (*loaded, error) {
 	var err error
 	switch {
 	case o.CertFile != "":
-		result.certificate, result.chain, err = readCertificate(o.CertFile, o.KeyFile)
-		if err == nil {
-			err = checkValidity(o.CertFile, result.chain[0])
-		}
+		result.inbound, err = readKeyPair(o.CertFile, o.KeyFile)
 	case o.SelfSigned:
-		result.certificate, err = makeCertificate()
+		result.inbound.certificate, err = makeCertificate()
+	}
+	result.outbound = result.inbound
+	if err == nil && o.ClientCertFile != "" {
+		result.outbound, err = readKeyPair(o.ClientCertFile, o.ClientKeyFile)
 	}
 	if err != nil {
 		return nil, err
+	}
+	if (result.inbound.kind() == Agent) != (result.outbound.kind() == Agent) {
+		return nil, fmt.Errorf("%s and %s: only one of them is a client agent certificate; use two certificates of the same type",
+			o.CertFile, o.ClientCertFile)
 	}
 
 	if o.CAFile != "" {
@@ -199,7 +226,10 @@ func (o *Options) load() (*loaded, error) {
 			return nil, err
 		}
 		result.authorities = poolOf(result.trusted)
-		result.lastAuthority = lastToExpire(result.trusted, result.chain)
+		result.lastAuthority = slices.MinFunc([]*x509.Certificate{
+			lastToExpire(result.trusted, result.inbound.chain),
+			lastToExpire(result.trusted, result.outbound.chain),
+		}, byExpiry)
 	}
 	if o.CRLFile != "" {
 		if result.revoked, err = readRevocations(o.CRLFile, result.trusted); err != nil {
@@ -231,8 +261,8 @@ func (o *Options) commonConfig() *tls.Config {
 func (l *loaded) serverConfig(o *Options) *tls.Config {
 	cfg := o.commonConfig()
 	cfg.NextProtos = o.NextProtos
-	if l.certificate != nil {
-		cfg.Certificates = []tls.Certificate{*l.certificate}
+	if l.inbound.certificate != nil {
+		cfg.Certificates = []tls.Certificate{*l.inbound.certificate}
 	}
 	if !o.VerifyClients {
 		return cfg
@@ -248,7 +278,7 @@ func (l *loaded) serverConfig(o *Options) *tls.Config {
 	// crypto/tls would abort the handshake of a client that fails verification, so verify it here and only report.
 	cfg.ClientAuth = tls.RequestClientCert
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
-		if err := l.verifyClient(o, state.PeerCertificates); err != nil {
+		if err := l.verifyPeer(o, state.PeerCertificates, x509.ExtKeyUsageClientAuth); err != nil {
 			o.Tolerate(err)
 		}
 		return nil
@@ -273,11 +303,11 @@ func (l *loaded) clientConfig(o *Options) *tls.Config {
 		return l.checkPeer(o, state)
 	}
 
-	if l.certificate != nil {
+	if l.outbound.certificate != nil {
 		// Always send the certificate. By default, crypto/tls sends none if the server lists other CAs, which obscures
 		// the server's error.
 		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			return l.certificate, nil
+			return l.outbound.certificate, nil
 		}
 	}
 	return cfg
@@ -298,14 +328,18 @@ func (l *loaded) checkClient(o *Options, state tls.ConnectionState) error {
 func (l *loaded) checkPeer(o *Options, state tls.ConnectionState) error {
 	peer := state.PeerCertificates[0]
 	name := peer.Subject.CommonName
+	// A node with a separate client certificate expects its peers to have one too. Only an OU can then tell a member
+	// from a user.
+	separate := o.ClientCertFile != ""
+	mayBeClientOnly := separate && (l.outbound.kind() == User || KindOf(peer) != User)
 	switch {
 	case len(o.AllowedNames) > 0 && !slices.Contains(o.AllowedNames, name):
 		return fmt.Errorf("the certificate was issued to %q, but only %q is allowed",
 			name, strings.Join(o.AllowedNames, ","))
-	case o.Members && !chainAllowsUsage(state, x509.ExtKeyUsageServerAuth):
+	case o.Members && !mayBeClientOnly && !chainAllowsUsage(state, x509.ExtKeyUsageServerAuth):
 		return fmt.Errorf("the certificate for %q is valid only for client authentication, but members also need server authentication",
 			name)
-	case o.Members && !chainAllowsUsage(state, x509.ExtKeyUsageClientAuth):
+	case o.Members && !separate && !chainAllowsUsage(state, x509.ExtKeyUsageClientAuth):
 		return fmt.Errorf("the certificate for %q is valid only for server authentication, but members also need client authentication",
 			name)
 	}
@@ -319,12 +353,12 @@ func chainAllowsUsage(state tls.ConnectionState, usage x509.ExtKeyUsage) bool {
 	return slices.ContainsFunc(state.VerifiedChains, allows)
 }
 
-// verifyClient performs all checks of a handshake that requires a client certificate.
-func (l *loaded) verifyClient(o *Options, chain []*x509.Certificate) error {
+// verifyPeer performs all checks of a handshake with a client or a member, which presents chain for the given usage.
+func (l *loaded) verifyPeer(o *Options, chain []*x509.Certificate, usage x509.ExtKeyUsage) error {
 	if len(chain) == 0 {
 		return errors.New("the client did not provide a certificate")
 	}
-	state, err := verifyChain(chain, l.authorities, x509.ExtKeyUsageClientAuth)
+	state, err := verifyChain(chain, l.authorities, usage)
 	if err != nil {
 		return err
 	}
@@ -431,19 +465,24 @@ type Expiry struct {
 	NotAfter time.Time
 }
 
-// Expiries returns the expiry times of the certificate and CA files in use. For the certificate file, it reports the
+// Expiries returns the expiry times of the certificate and CA files in use. For a certificate file, it reports the
 // earliest expiry in the chain. For the CA file, which keeps old CAs during a rotation, it reports the latest expiry
 // among the chain's issuers, or among all CAs if none is an issuer.
 func (s *Store) Expiries() (list []Expiry) {
 	l := s.refresh()
 	if s.options.CertFile != "" {
-		list = append(list, expiryOf(s.options.CertFile, slices.MinFunc(l.chain, byExpiry)))
+		list = append(list, l.inbound.expiry())
+	}
+	if s.options.ClientCertFile != "" {
+		list = append(list, l.outbound.expiry())
 	}
 	if l.lastAuthority != nil {
 		list = append(list, expiryOf(s.options.CAFile, l.lastAuthority))
 	}
 	return list
 }
+
+func (p *keyPair) expiry() Expiry { return expiryOf(p.file, slices.MinFunc(p.chain, byExpiry)) }
 
 func expiryOf(file string, c *x509.Certificate) Expiry {
 	return Expiry{File: file, Name: c.Subject.CommonName, NotAfter: c.NotAfter}
@@ -481,34 +520,40 @@ func (s *Store) Check() error {
 	if err := errors.Join(expired, current.checkPurpose(options)); err != nil {
 		return err
 	}
-	if !options.Members || current.chain == nil {
+	if !options.Members || current.inbound.chain == nil {
 		return nil
 	}
 
-	// Members connect to each other, so this certificate must pass the checks that this port applies to its clients.
-	if err := current.verifyClient(options, current.chain); err != nil {
+	// Members connect to each other, so these certificates must pass the checks that this port applies to its peers.
+	own := &current.outbound
+	err := current.verifyPeer(options, own.chain, x509.ExtKeyUsageClientAuth)
+	if err == nil {
+		own = &current.inbound
+		err = current.verifyPeer(options, own.chain, x509.ExtKeyUsageServerAuth)
+	}
+	if err != nil {
 		return fmt.Errorf(
 			"%s: certificate verification against the CA in %s failed: %w; use a valid certificate from that CA",
-			options.CertFile, options.CAFile, err)
+			own.file, options.CAFile, err)
 	}
 	return nil
 }
 
-// checkPurpose checks that the store's certificate has the required extended key usages and is valid for o.Hosts.
+// checkPurpose checks that the store's certificates have the required extended key usages and are valid for o.Hosts.
 func (l *loaded) checkPurpose(o *Options) error {
-	if l.chain == nil {
+	if l.inbound.chain == nil {
 		return nil
 	}
-	leaf := l.chain[0]
+	leaf := l.inbound.chain[0]
 	const advice = `issue a new certificate with "holdfast cert issue NAME HOST..."`
 	switch {
 	case len(o.Hosts) > 0 && !allowsUsage(leaf, x509.ExtKeyUsageServerAuth):
 		return fmt.Errorf(
 			"%s: the certificate is not valid for server authentication (missing serverAuth extended key usage); %s",
 			o.CertFile, advice)
-	case o.Dials && !allowsUsage(leaf, x509.ExtKeyUsageClientAuth):
+	case o.Dials && !allowsUsage(l.outbound.chain[0], x509.ExtKeyUsageClientAuth):
 		return fmt.Errorf("%s: the certificate is not valid for client authentication (missing clientAuth extended key usage), which peer connections require; %s",
-			o.CertFile, advice)
+			l.outbound.file, advice)
 	}
 	for _, host := range o.Hosts {
 		host, _, _ = strings.Cut(host, "%") // certificates have no IPv6 zones

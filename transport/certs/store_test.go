@@ -340,6 +340,52 @@ func TestMembersCheckServersAndClientsAlike(t *testing.T) {
 	}
 }
 
+// With a separate client certificate, a member accepts certificates that have only the usage that their role needs.
+func TestSeparateClientCertificate(t *testing.T) {
+	dir := t.TempDir()
+	ca := authority(t, dir, "ca")
+	files := func(name string, kind Kind, usage x509.ExtKeyUsage) Options {
+		leaf := newTemplate(name, time.Hour)
+		leaf.Subject.OrganizationalUnit = []string{string(kind)}
+		leaf.addHosts([]string{"127.0.0.1"})
+		leaf.ExtKeyUsage = []x509.ExtKeyUsage{usage}
+		issued, err := issue(leaf, ca.certificate, ca.key)
+		require.NoError(t, err)
+		own := t.TempDir()
+		o := Options{CertFile: filepath.Join(own, "crt"), KeyFile: filepath.Join(own, "key"), TrustAnyServer: true}
+		require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
+		return o
+	}
+	for _, kind := range []Kind{User, Member} {
+		o := files("server", User, x509.ExtKeyUsageServerAuth)
+		client := files("client", kind, x509.ExtKeyUsageClientAuth)
+		o.ClientCertFile = client.CertFile
+		o.ClientKeyFile = client.KeyFile
+		o.CAFile = filepath.Join(dir, "ca.crt")
+		o.TrustAnyServer = false
+		o.VerifyClients = true
+		o.Members = true
+		o.Dials = true
+		member := open(t, o)
+		require.NoError(t, member.Check())
+		require.NoError(t, errors.Join(handshake(member.Server(), member.Client())))
+		require.NoError(t, member.Monitor(member.refresh().outbound.chain)())
+
+		atServer, _ := handshake(member.Server(), open(t, files("user", User, x509.ExtKeyUsageClientAuth)).Client())
+		require.Equal(t, kind == User, atServer == nil, "an OU keeps users out: %v", atServer)
+
+		// A reload rejects a certificate with the wrong usage.
+		for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
+			next := files("renewed", kind, usage)
+			require.NoError(t, os.Rename(next.CertFile, o.ClientCertFile))
+			require.NoError(t, os.Rename(next.KeyFile, o.ClientKeyFile))
+			expiry := member.Expiries()[1]
+			require.Equal(t, o.ClientCertFile, expiry.File)
+			require.Equal(t, usage == x509.ExtKeyUsageClientAuth, expiry.Name == "renewed")
+		}
+	}
+}
+
 // issueChain issues an intermediate CA, which then issues leaf. It returns the options that name the files of leaf.
 func (a *Authority) issueChain(t *testing.T, leaf, intermediate *template) (o Options, intermediateFile string) {
 	t.Helper()

@@ -21,13 +21,14 @@ var SharedWithEtcd = strings.Fields(`name data-dir listen-client-urls listen-cli
 	cert-file key-file trusted-ca-file client-cert-auth client-crl-file client-cert-allowed-hostname
 	auto-tls self-signed-cert-validity cipher-suites tls-min-version tls-max-version
 	peer-cert-file peer-key-file peer-trusted-ca-file peer-client-cert-auth peer-crl-file peer-auto-tls
-	peer-cert-allowed-cn peer-cert-allowed-hostname`)
+	peer-client-cert-file peer-client-key-file peer-cert-allowed-cn peer-cert-allowed-hostname`)
 
 // EtcdOptional lists the daemon flags for which etcd treats an empty value like an absent flag.
 var EtcdOptional = strings.Fields(`listen-client-http-urls listen-ops-urls cors host-whitelist
 	data-dir advertise-client-urls initial-advertise-peer-urls initial-cluster-token log-format
 	cert-file key-file trusted-ca-file client-crl-file client-cert-allowed-hostname cipher-suites
-	peer-cert-file peer-key-file peer-trusted-ca-file peer-crl-file peer-cert-allowed-cn peer-cert-allowed-hostname`)
+	peer-cert-file peer-key-file peer-trusted-ca-file peer-crl-file peer-cert-allowed-cn peer-cert-allowed-hostname
+	peer-client-cert-file peer-client-key-file`)
 
 // EtcdDurations lists the daemon flags that etcd's configuration file specifies as a number of nanoseconds.
 var EtcdDurations = strings.Fields(
@@ -109,8 +110,6 @@ var EtcdRejected = map[string]string{
 	"discovery-proxy":          "v2 discovery is not supported; use --initial-cluster, or --server with --retry-join HOST",
 	"discovery-token":          "v3 discovery is not supported; use --initial-cluster, or --server with --retry-join HOST",
 	"discovery-endpoints":      "v3 discovery is not supported; use --initial-cluster, or --server with --retry-join HOST",
-	"peer-client-cert-file":    "separate peer client certificates are not supported; use --peer-cert-file with a certificate for both server and client authentication",
-	"peer-client-key-file":     "separate peer client keys are not supported; use --peer-key-file",
 	"client-cert-allowed-cn":   "client certificates cannot be restricted by common name; use --client-cert-allowed-hostname, or enable authentication and set --client-cert-auth",
 	"experimental-enable-v2v3": "the v2 and v3 APIs always have separate keys; remove the setting",
 }

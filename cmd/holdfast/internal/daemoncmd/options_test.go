@@ -42,6 +42,7 @@ func TestDefaultIsSingleMemberOnLoopback(t *testing.T) {
 		AdvertiseClientURLs: []string{"http://127.0.0.1:2379"},
 		ListenPeerURLs:      []string{"http://127.0.0.1:2380"},
 		AdvertisePeerURLs:   []string{"http://127.0.0.1:2380"},
+		DefaultPeerURLs:     true,
 		ListenOpsURLs:       []string{"http://127.0.0.1:4200"},
 		OptionalOpsPort:     true,
 		InitialClusterState: "new",
@@ -67,6 +68,7 @@ func TestDaemonFlagsTakeEffect(t *testing.T) {
 		AdvertiseClientURLs: []string{"http://node1.example.org:1"},
 		ListenPeerURLs:      []string{"http://10.0.0.1:3"},
 		AdvertisePeerURLs:   []string{"http://10.0.0.1:3"},
+		DefaultPeerURLs:     true,
 		ListenOpsURLs:       []string{"http://localhost:4"},
 		InitialCluster: []node.InitialMember{
 			{Name: "n2", PeerURLs: []string{"http://10.0.0.2:3"}},
@@ -148,6 +150,7 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 		DataDir:             "d",
 		ListenPeerURLs:      []string{"http://10.0.0.1:3"},
 		AdvertisePeerURLs:   []string{"http://10.0.0.1:3"},
+		DefaultPeerURLs:     true,
 		AdvertiseClientURLs: []string{"http://10.0.0.1:1"},
 		InitialCluster:      []node.InitialMember{{Name: "n1", PeerURLs: []string{"http://10.0.0.1:3"}}},
 		InitialClusterState: stateExisting,

@@ -2,6 +2,7 @@ package daemoncmd
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"holdfast/cmd/internal/program"
@@ -25,6 +26,8 @@ func peerTLSFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
 		b.text("peer-cert-file", "", "PEM certificate `FILE` for peer connections"),
 		b.text("peer-key-file", "", "PEM private key `FILE` for --peer-cert-file"),
+		b.text("peer-client-cert-file", "", "PEM certificate `FILE` for outgoing peer connections (default: --peer-cert-file)"),
+		b.text("peer-client-key-file", "", "PEM private key `FILE` for --peer-client-cert-file"),
 		b.text("peer-trusted-ca-file", "", "PEM `FILE` of CAs trusted for peer certificates"),
 		b.boolean("peer-client-cert-auth", "require peer certificates; implied by --peer-trusted-ca-file"),
 		b.text("peer-crl-file", "", "certificate revocation list `FILE` for peers"),
@@ -43,6 +46,13 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 	peerTLS := &o.PeerTLS
 	peerTLS.CertFile = p.optional("peer-cert-file")
 	peerTLS.KeyFile = p.optional("peer-key-file")
+	peerTLS.ClientCertFile = p.optional("peer-client-cert-file")
+	peerTLS.ClientKeyFile = p.optional("peer-client-key-file")
+	if filepath.Clean(peerTLS.ClientCertFile) == filepath.Clean(peerTLS.CertFile) && peerTLS.CertFile != "" {
+		// The certificate is not separate, so the peers must still have both key usages.
+		peerTLS.ClientCertFile = ""
+		peerTLS.ClientKeyFile = ""
+	}
 	peerTLS.CAFile = p.optional("peer-trusted-ca-file")
 	peerTLS.CRLFile = p.optional("peer-crl-file")
 	peerTLS.AllowedNames = p.list("peer-cert-allowed-cn")
@@ -74,6 +84,10 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 		p.fail("peer-cert-file", "peer TLS requires a certificate", advice)
 	case peerTLS.KeyFile == "":
 		p.fail("peer-key-file", "--peer-cert-file requires a private key", advice)
+	case peerTLS.ClientCertFile != "" && peerTLS.ClientKeyFile == "":
+		p.fail("peer-client-cert-file", "--peer-client-key-file is missing", "specify the certificate's private key")
+	case peerTLS.ClientKeyFile != "" && peerTLS.ClientCertFile == "":
+		p.fail("peer-client-key-file", "--peer-client-cert-file is missing", "specify the matching certificate")
 	case peerTLS.CAFile == "":
 		p.fail("peer-trusted-ca-file", "peer TLS requires a trusted CA", advice)
 	}
@@ -90,7 +104,7 @@ func (p *optionParser) defaultPeerTLSMode(o *Options, auto bool) string {
 		p.warn("--peer-cert-file has no effect, and peers connect without TLS, because every peer URL uses http:// and --peer-trusted-ca-file is not set; see docs/tls.md")
 		return peerTLSOff
 	}
-	if files.CertFile != "" || auto || p.securePeers {
+	if files.CertFile != "" || files.ClientCertFile != "" || auto || p.securePeers {
 		return peerTLSRequire
 	}
 	return peerTLSOff
@@ -100,7 +114,10 @@ func (p *optionParser) defaultPeerTLSMode(o *Options, auto bool) string {
 // As in etcd, a static member may run without it. Other nodes may not, because they send credentials to their peers.
 func (p *optionParser) peerAutoTLS(o *Options) {
 	const flag = "peer-auto-tls"
-	for _, other := range []string{"peer-key-file", "peer-crl-file", "peer-cert-allowed-cn", "peer-cert-allowed-hostname"} {
+	for _, other := range []string{
+		"peer-key-file", "peer-client-cert-file", "peer-client-key-file", "peer-crl-file",
+		"peer-cert-allowed-cn", "peer-cert-allowed-hostname",
+	} {
 		if p.optional(other) != "" {
 			p.fail(other, "cannot be combined with --peer-auto-tls",
 				"omit the flag, or specify a certificate with --peer-cert-file")
@@ -165,6 +182,11 @@ func (c *certificates) peerNetwork(o *Options, network transport.Network, log *l
 	case !isAgent && o.Mode == node.ModeClient && options.CertFile != "":
 		log.Warnf("this client agent has a member certificate, so anyone who can read %s has full access to the cluster; "+
 			"replace it with a certificate from \"holdfast cert issue --agent\"", options.KeyFile)
+	}
+	restricted := store.Kind() != certs.User || options.AllowedNames != nil || options.AllowedHosts != nil
+	if options.ClientCertFile != "" && options.CAFile == o.TLS.CAFile && !restricted {
+		log.Warnf("every client certificate from %s is also accepted on the peer port, where it has full access to the cluster; "+
+			"use a separate CA for peers, or set --peer-cert-allowed-cn (see docs/tls.md)", options.CAFile)
 	}
 	network = transport.TLS(network, transport.TLSConfig{
 		Server: store.Server, Client: store.Client, Monitor: store.Monitor, PeerPort: true, Optional: optional,

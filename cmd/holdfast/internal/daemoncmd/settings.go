@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -62,11 +61,10 @@ func (s setting) location() string {
 // settingsReader applies settings to the daemon's flags and collects errors and warnings.
 type settingsReader struct {
 	cmd                    *cli.Command
-	etcdFile               bool      // the file was specified with etcd's --config-file
-	etcdMetricsURLs        bool      // the operations port was specified with etcd's --listen-metrics-urls
-	peerClientFiles        []setting // checked once all sources have been applied
-	problems, notes        []string  // error and warning messages
-	ignored, etcdVariables []string  // names of the ignored settings and of the ETCD_* variables in use
+	etcdFile               bool     // the file was specified with etcd's --config-file
+	etcdMetricsURLs        bool     // the operations port was specified with etcd's --listen-metrics-urls
+	problems, notes        []string // error and warning messages
+	ignored, etcdVariables []string // names of the ignored settings and of the ETCD_* variables in use
 }
 
 // applySettings sets flags from etcd's flags, the configuration file and etcd's environment variables, in that order of
@@ -92,7 +90,6 @@ func (r *settingsReader) applySettings() error {
 	} else {
 		r.apply(etcdSettings)
 	}
-	r.checkPeerClientFiles()
 	r.summarizeEtcdSettings()
 
 	if len(r.problems) > 0 {
@@ -136,8 +133,6 @@ func (r *settingsReader) apply(settings []setting) {
 		switch {
 		case slices.Contains(ownFlags, flag) && !misplaced:
 			r.set(s, flag, where)
-		case rejected && s.value != "" && strings.HasPrefix(s.name, "peer-client-"):
-			r.peerClientFiles = append(r.peerClientFiles, s)
 		case rejected && s.value != "" && !isFalse:
 			r.problem("%s: %s", where, reason)
 		case rejected:
@@ -155,18 +150,6 @@ func (r *settingsReader) apply(settings []setting) {
 		default:
 			r.problem(`%s: unknown setting %q%s; see "holdfast agent --help"`,
 				s.where, s.name, program.DidYouMean("", s.name, ownFlags))
-		}
-	}
-}
-
-// checkPeerClientFiles rejects --peer-client-cert-file and --peer-client-key-file, unless they repeat the peer
-// certificate and its key.
-func (r *settingsReader) checkPeerClientFiles() {
-	for _, s := range r.peerClientFiles {
-		peerFlag := strings.Replace(s.name, "-client", "", 1) // --peer-cert-file or --peer-key-file
-		used := r.cmd.String(peerFlag)
-		if filepath.Clean(s.value) != filepath.Clean(used) {
-			r.problem("%s: %s", s.location(), cmdline.EtcdRejected[s.name])
 		}
 	}
 }
