@@ -1,12 +1,15 @@
 package antfly
 
 import (
+	"fmt"
+
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/auth"
 	"holdfast/node/backup"
 	"holdfast/node/health"
+	"holdfast/transport"
 
 	"github.com/valyala/fasthttp"
 )
@@ -19,6 +22,9 @@ type status struct {
 	SwarmMode   bool         `json:"swarm_mode"` // there is exactly one voter
 	Causes      []string     `json:"causes"`     // the parts of the message
 	Members     []member     `json:"members"`
+	// ClusterID and Lineage identify the cluster. They are absent until the node has learned both.
+	ClusterID string `json:"cluster_id,omitempty"`
+	Lineage   string `json:"lineage_id,omitempty"`
 	// RecentOutages is copied from [health.Report.RecentOutages].
 	RecentOutages []string `json:"recent_outages,omitempty"`
 	// Confirmed is copied from [health.Report.Confirmed].
@@ -46,16 +52,24 @@ func serveStatus(ctx *fasthttp.RequestCtx, r *httpd.Request, n *node.Node) {
 	case !ctx.IsGet():
 		sendMethodNotAllowed(ctx, "GET")
 	case r.Member == nil:
-		httpd.SendJSON(ctx, fasthttp.StatusOK, newStatus(n.Health(), nil))
+		httpd.SendJSON(ctx, fasthttp.StatusOK, newStatus(n.Health(), nil, foundCluster(n)))
 	case ctx.QueryArgs().GetBool("fresh"):
-		httpd.SendJSON(ctx, fasthttp.StatusOK, newStatus(r.Member.FreshHealth(), r.Member.Applied()))
+		httpd.SendJSON(ctx, fasthttp.StatusOK, newStatus(r.Member.FreshHealth(), r.Member.Applied(), r.Member.Identity()))
 	default:
-		httpd.SendJSON(ctx, fasthttp.StatusOK, newStatus(n.Health(), r.Member.Applied()))
+		httpd.SendJSON(ctx, fasthttp.StatusOK, newStatus(n.Health(), r.Member.Applied(), r.Member.Identity()))
 	}
 }
 
+// foundCluster returns the cluster of a client agent, or the zero value for an idle server.
+func foundCluster(n *node.Node) transport.ClusterIdentity {
+	if upstream := n.Upstream(); upstream != nil {
+		return upstream.FoundCluster()
+	}
+	return transport.ClusterIdentity{}
+}
+
 // newStatus builds the response to GET /status. view is the member's applied state, or nil.
-func newStatus(report health.Report, view *kernel.View) status {
+func newStatus(report health.Report, view *kernel.View, cluster transport.ClusterIdentity) status {
 	response := status{
 		Health:        report.State,
 		Message:       report.Message(),
@@ -64,6 +78,10 @@ func newStatus(report health.Report, view *kernel.View) status {
 		Members:       []member{},
 		Confirmed:     report.Confirmed,
 		RecentOutages: report.RecentOutages,
+	}
+	if cluster.HasLineage() {
+		response.ClusterID = fmt.Sprintf("%x", cluster.Cluster)
+		response.Lineage = fmt.Sprintf("%x", cluster.Lineage)
 	}
 	if view != nil {
 		response.GuestAccess = auth.GuestAccessOf(view.Access)

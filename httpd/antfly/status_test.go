@@ -10,6 +10,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node/health"
+	"holdfast/transport"
 )
 
 // Everybody may ask for the status. With users it does not tell the names of tables.
@@ -23,7 +24,7 @@ func TestStatusHidesTableNamesWhenAuthIsEnabled(t *testing.T) {
 		body, err := json.Marshal(newStatus(health.UnknownReport(""), &kernel.View{
 			Job:    job,
 			Access: &access.Access{Enabled: enabled},
-		}))
+		}, transport.ClusterIdentity{}))
 		assert.NoError(t, err)
 		assert.Equal(t, !enabled, strings.Contains(string(body), "accounts"), string(body))
 	}

@@ -2465,6 +2465,8 @@ components:
         auth_enabled: {type: boolean}
         guest_access: {$ref: "#/components/schemas/GuestAccess"}
         swarm_mode: {type: boolean, description: Whether the cluster has exactly one voter.}
+        cluster_id: {$ref: "#/components/schemas/ID"}
+        lineage_id: {type: string, description: "A random ID that distinguishes clusters with the same cluster ID. Both are absent until the node has learned them."}
         recent_outages: {$ref: "#/components/schemas/RecentOutages"}
         confirmed: {type: boolean, description: "Whether all members have joined, are reachable and have caught up."}
         restore: {$ref: "#/components/schemas/RestoreProgress"}

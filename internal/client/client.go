@@ -227,7 +227,8 @@ func (c *Client) getOne(
 }
 
 // GetFrom reads a path from one endpoint, given as a base URL. Use it for all server-supplied URLs. If the client has
-// an https:// endpoint, it rejects unconfigured http:// URLs, which would expose its credentials.
+// an https:// endpoint, it rejects unconfigured http:// URLs, which would expose its credentials. Calls of GetFrom may
+// run concurrently with each other.
 func (c *Client) GetFrom(ctx context.Context, endpoint, path string) (Response, error) {
 	endpoint = strings.TrimRight(endpoint, "/")
 	isHTTPS := func(url string) bool { return strings.HasPrefix(url, "https://") }

@@ -33,6 +33,8 @@ func statusCommand() *cli.Command {
 			"  error      member states have diverged\n" +
 			"  unknown    the node is not part of a cluster\n\n" +
 			"The exit code is 0 for healthy and degraded, 1 for the other states, and 5 if no node responds.\n\n" +
+			"With several --endpoints, the command queries all of them. It reports error if they belong to different\n" +
+			"clusters, and prints a warning for each endpoint that it cannot compare.\n\n" +
 			"The result can be up to a second old. Use --wait before restarting or replacing the next member:\n" +
 			"it succeeds only when every member has joined, has caught up, and has responded since the command started,\n" +
 			"and no other server is waiting to join.",
@@ -47,12 +49,16 @@ const (
 	defaultWaitTimeout = time.Minute
 	// waitInterval is how often "status --wait" polls the status.
 	waitInterval = 100 * time.Millisecond
+	// compareInterval is how often "status --wait" compares the endpoints while it waits.
+	compareInterval = 3 * time.Second
 )
 
 // clusterStatus is the response from /api/v1/status.
 type clusterStatus struct {
 	Health        string      `json:"health"`
 	Causes        []string    `json:"causes"`
+	ClusterID     string      `json:"cluster_id"`
+	Lineage       string      `json:"lineage_id"`
 	RecentOutages []string    `json:"recent_outages"`
 	Confirmed     bool        `json:"confirmed"`
 	GuestAccess   guestAccess `json:"guest_access"`
@@ -67,8 +73,8 @@ type clusterStatus struct {
 	} `json:"members"`
 }
 
-// status implements "holdfast status". It fails if the cluster cannot serve requests or, with --wait, if a member is
-// not ready in time.
+// status implements "holdfast status". It fails if the endpoints belong to different clusters, if the cluster cannot
+// serve requests or, with --wait, if a member is not ready in time.
 func status(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	warnIfExpiring(cmd)
 	var response client.Response
@@ -79,15 +85,27 @@ func status(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	} else {
 		response, err = c.Get(ctx, statusPath, nil)
 	}
+	if _, unreachable := errors.AsType[*client.UnreachableError](err); unreachable {
+		return requestError("status", c, err)
+	}
+	endpoints := queryEndpoints(ctx, c)
+	endpoints.warnOfUnknown(cmd)
+	if endpoints.clusters() > 1 {
+		return endpoints.reportSplit(cmd)
+	}
 	if err != nil {
 		return requestError("status", c, err)
 	}
-	var cluster clusterStatus
-	if err := json.Unmarshal(response.Body, &cluster); err != nil || cluster.Health == "" {
-		return commandError("status", response.Endpoint, errors.New("the response is not a cluster status"),
+	cluster, err := parseStatus(response.Body)
+	if err != nil {
+		return commandError("status", response.Endpoint, err,
 			"check that --endpoints is the client URL of a node running this version")
 	}
-	if err := printResponse(cmd, response.Body, describeStatus(&cluster)); err != nil {
+	document, err := endpoints.addTo(response.Body)
+	if err != nil {
+		return err
+	}
+	if err := printResponse(cmd, document, describeStatus(&cluster)); err != nil {
 		return err
 	}
 	switch {
@@ -102,21 +120,36 @@ func status(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 
 const statusPath = "/api/v1/status"
 
+// parseStatus decodes a response from statusPath.
+func parseStatus(body []byte) (clusterStatus, error) {
+	var s clusterStatus
+	if err := json.Unmarshal(body, &s); err != nil || s.Health == "" {
+		return clusterStatus{}, errors.New("the response is not a cluster status")
+	}
+	return s, nil
+}
+
 func (s *clusterStatus) serves() bool { return s.Health == "healthy" || s.Health == "degraded" }
 
 // allReady reports whether the cluster serves requests and every member has confirmed that it has caught up.
 func (s *clusterStatus) allReady() bool { return s.Confirmed && s.serves() }
 
-// awaitConfirmed polls the status until every member has joined, is reachable and has caught up. On timeout, it returns
-// the last result.
+// awaitConfirmed polls the status until every member has joined, is reachable and has caught up. On timeout, or if the
+// endpoints belong to different clusters, it returns the last result.
 func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration) (last client.Response, lastErr error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	query := url.Values{"fresh": {"true"}}
 	last, lastErr = c.Get(ctx, statusPath, query)
+	compare := time.After(compareInterval)
 	for !isFinalStatus(last, lastErr) {
 		select {
 		case <-time.After(waitInterval):
+		case <-compare:
+			if queryEndpoints(ctx, c).clusters() > 1 {
+				return last, lastErr
+			}
+			compare = time.After(compareInterval)
 		case <-ctx.Done():
 			return last, lastErr
 		}
@@ -133,11 +166,8 @@ func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration
 // waiting cannot fix.
 func isFinalStatus(response client.Response, err error) bool {
 	if err == nil {
-		var s clusterStatus
-		if err := json.Unmarshal(response.Body, &s); err != nil || s.Health == "" {
-			return true // not a cluster status
-		}
-		return s.allReady()
+		s, err := parseStatus(response.Body)
+		return err != nil || s.allReady()
 	}
 	if client.IsCertificateRejected(err) || client.IsUntrusted(err) {
 		return true
