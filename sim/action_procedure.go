@@ -258,7 +258,7 @@ func (f *formation) replaceAll(m *machine, done func()) {
 }
 
 // updateMember stops one server permanently and then requests a new peer URL for another. If that takes effect, this
-// server moves to the new address.
+// server moves to the new address, in half of the cases with its obsolete peer URL in the flags.
 func (f *formation) updateMember(in *injection, m *machine) {
 	lost := f.othersThan(m)[0]
 	f.halt(lost)
@@ -272,6 +272,10 @@ func (f *formation) updateMember(in *injection, m *machine) {
 		}
 		move := func() {
 			f.halt(m)
+			if in.chance(0)%2 == 0 {
+				m.wrong = wrongFlags{settings: note.Overrides{"PeerURLs": peerURLs(m.advertisedAddr())}, disk: m.Disk}
+				f.w.log(m.Name, "flags", m.wrong.settings.String())
+			}
 			m.IP = ip
 			m.node.flags.Advertise = ip
 			f.resume(m)
