@@ -38,6 +38,8 @@ type Link struct {
 	dialed   bool // this process dialed the link
 	lanes    [2]*lane
 	counters *memberCounters // shared by all links to the member
+	// trusted is the address that [Link.Trust] last recorded. It is guarded by the manager's mu.
+	trusted string
 
 	// ctx is done once the link accepts no more calls. Its cause says why.
 	ctx    context.Context

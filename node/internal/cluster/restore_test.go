@@ -78,6 +78,8 @@ func TestRestoreOnEveryMemberFormsOneCluster(t *testing.T) {
 			requireNotServing(t, first)
 			bare := c.staticConfig(2) // as in etcd's guide
 			bare.Initial = nil
+			bare.PeerURLs = []string{"http://localhost:2380"}
+			bare.DefaultPeerURLs = true
 			joined := c.staticConfig(3) // as in kubeadm's manifests
 			joined.Initial = c.initial[1:]
 			joined.Existing = true
