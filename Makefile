@@ -138,8 +138,9 @@ patroni: ## kill members while Patroni uses them (needs root, patroni and postgr
 	$(GO) -C jepsen/external test -tags patroni -count=1 -timeout 0 -v -run TestPrimarySurvivesMemberKills ./patroni $(TESTARGS)
 
 # These are separate modules, to keep etcd's server out of Holdfast's go.mod.
-etcd35: ## build etcd 3.5 from source, for holdfast-bench and make etcdv3
+etcd35: ## build etcd 3.5 and etcdutl from source, for holdfast-bench and make etcdv3
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd35 build -trimpath -o ../../../bin/etcd35 .
+	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd35 build -trimpath -o ../../../bin/etcdutl35 go.etcd.io/etcd/etcdutl/v3
 
 etcd37: ## build etcd 3.7, etcdctl and etcdutl from source, for holdfast-bench and make etcdv3
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcd37 go.etcd.io/etcd/server/v3
