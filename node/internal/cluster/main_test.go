@@ -231,7 +231,7 @@ func files(t *testing.T, dir string) (list []string) {
 
 // Entries of a data directory, as documented in docs/internals/formats.md.
 const (
-	memberDir = "member"
+	memberDir   = "member"
 	logDir      = "log"
 	idFile      = "id"
 	tmpDir      = "tmp"

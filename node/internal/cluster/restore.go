@@ -39,6 +39,9 @@ type RestoredMember struct {
 // ErrHasData, ErrInUse or ErrNotDataDirectory. If it is interrupted, dir has either no member or the complete one.
 func (r *RestoredMember) Create(dir string) error {
 	d := datadir.New(dir)
+	if datadir.HasEtcdData(dir) {
+		return d.CheckUnused() // Open would add files to etcd's directory
+	}
 	if err := d.Open(nil /* log */); err != nil {
 		return err
 	}
@@ -96,13 +99,18 @@ func (r *RestoredMember) identity() (datadir.Identity, error) {
 // openDataDir opens and locks a server's data directory. It converts a directory that etcdutl has restored, and checks
 // that a restored member may start.
 func openDataDir(ctx context.Context, cfg *Config, dir *datadir.Dir) error {
+	restore, err := readEtcdRestore(cfg) // before Open, which adds files to the directory
+	if err != nil {
+		return err
+	}
 	if err := dir.Open(cfg.Log); err != nil {
 		return err
 	}
-	if datadir.HasEtcdData(cfg.DataDir) {
-		if err := convertEtcdRestore(cfg, dir); err != nil {
-			return err
+	if restore != nil && datadir.HasEtcdData(cfg.DataDir) { // another process may have converted it meanwhile
+		if err := restore.install(dir); err != nil {
+			return fmt.Errorf("convert the restored etcd data: %w", err)
 		}
+		cfg.Log.Infof("data directory: converted the snapshot that was restored into %s", cfg.DataDir)
 	}
 	id, _, err := datadir.LoadIdentity(cfg.DataDir)
 	if err != nil || !id.Restored || len(id.Voters) == 0 {
@@ -124,29 +132,25 @@ func openDataDir(ctx context.Context, cfg *Config, dir *datadir.Dir) error {
 	return datadir.SaveIdentity(cfg.DataDir, id)
 }
 
-// convertEtcdRestore replaces the files that etcdutl has restored with the same member in Holdfast's format.
-func convertEtcdRestore(cfg *Config, dir *datadir.Dir) error {
+// readEtcdRestore returns the member that etcdutl has restored into the data directory, or nil if there is no etcd data.
+// It changes nothing, so that a rejected directory remains usable by etcd and etcdutl.
+func readEtcdRestore(cfg *Config) (*RestoredMember, error) {
+	if !datadir.HasEtcdData(cfg.DataDir) || datadir.HasMember(cfg.DataDir) { // Open rejects a mixture
+		return nil, nil
+	}
 	if cfg.ReadEtcdRestore == nil {
-		return fmt.Errorf("data directory: %s: %w: it contains etcd data; see docs/migration.md",
+		return nil, fmt.Errorf("data directory: %s: %w: it contains etcd data; see docs/migration.md",
 			cfg.DataDir, datadir.ErrNotDataDirectory)
 	}
 	restore, err := cfg.ReadEtcdRestore(cfg.DataDir)
 	if err != nil {
-		return fmt.Errorf("data directory: %w", err)
+		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	// Check first, so that a rejected directory remains usable by etcd and etcdutl.
 	id, err := restore.identity()
-	if err == nil {
-		err = cfg.checkRestoredList(id)
-	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := restore.install(dir); err != nil {
-		return fmt.Errorf("convert the restored etcd data: %w", err)
-	}
-	cfg.Log.Infof("data directory: converted the snapshot that was restored into %s", cfg.DataDir)
-	return nil
+	return restore, cfg.checkRestoredList(id)
 }
 
 // checkRestoredList returns an error if the flags of a restored member describe a member that its restore does not list.
