@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -65,8 +66,9 @@ func ReadRestore(dir string) (_ *node.RestoredMember, warnings []string, _ error
 }
 
 // migrationCommands returns the steps that move the cluster with these members to Holdfast, as run on the member self.
+// They contain no "&&", which a JSON log would escape.
 func migrationCommands(dir string, self uint64, members []kernel.Member) string {
-	own := kernel.Member{Name: "NAME", PeerURLs: []string{"URL"}}
+	own := kernel.Member{Name: "NAME", PeerURLs: []string{"PEER_URL"}}
 	var list []string
 	for _, m := range members {
 		if m.ID == self {
@@ -77,9 +79,22 @@ func migrationCommands(dir string, self uint64, members []kernel.Member) string 
 		}
 	}
 	slices.Sort(list)
-	return fmt.Sprintf("to migrate, start etcd again, stop its clients, and run 'etcdctl snapshot save backup.db' once; then stop etcd on all members, and run on each, with its own name and URL: 'mv %[1]s/member %[1]s/member.etcd && holdfast snapshot restore backup.db --data-dir %[1]s --name %[2]s --initial-advertise-peer-urls %[3]s --initial-cluster %[4]s'; if etcd cannot start, use a copy of one member's member/snap/db as backup.db; see docs/migration.md",
-		dir, own.Name, strings.Join(own.PeerURLs, ","), cmp.Or(strings.Join(list, ","), "NAME=URL,..."))
+	endpoint := "CLIENT_URL"
+	if len(own.ClientURLs) > 0 {
+		endpoint = own.ClientURLs[0]
+	}
+	if absolute, err := filepath.Abs(dir); err == nil { // a service has another working directory than its operator
+		dir = absolute
+	}
+	return fmt.Sprintf("to migrate, start etcd again, stop its clients, and run 'etcdctl --endpoints %[1]s snapshot save backup.db' once, with your usual credentials; then stop etcd on all members, copy that file to each, and run there as etcd's user, with that member's name and URL: 'mv %[2]s/member %[2]s/member.etcd' and 'holdfast snapshot restore backup.db --data-dir %[2]s --name %[3]s --initial-advertise-peer-urls %[4]s --initial-cluster %[5]s'; if etcd cannot start, use a copy of one member's member/snap/db as backup.db; see docs/migration.md",
+		shellWord(endpoint), shellWord(dir), shellWord(own.Name), shellWord(strings.Join(own.PeerURLs, ",")),
+		shellWord(cmp.Or(strings.Join(list, ","), "NAME=PEER_URL,...")))
 }
+
+var shellSpecial = regexp.MustCompile(`[^\w%+,./:=@-]`)
+
+// shellWord escapes the characters that a shell might interpret.
+func shellWord(s string) string { return shellSpecial.ReplaceAllString(s, `\$0`) }
 
 // savedMembers returns the members in a database that have started, as far as they are readable.
 func savedMembers(file io.ReaderAt, size int64) (members []kernel.Member) {
@@ -100,12 +115,13 @@ func savedMembers(file io.ReaderAt, size int64) (members []kernel.Member) {
 // decodeMember decodes etcd's JSON form of a member.
 func decodeMember(data []byte) (kernel.Member, error) {
 	var m struct {
-		ID       uint64   `json:"id"`
-		Name     string   `json:"name"`
-		PeerURLs []string `json:"peerURLs"`
+		ID         uint64   `json:"id"`
+		Name       string   `json:"name"`
+		PeerURLs   []string `json:"peerURLs"`
+		ClientURLs []string `json:"clientURLs"`
 	}
 	err := json.Unmarshal(data, &m)
-	return kernel.Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs}, err
+	return kernel.Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs}, err
 }
 
 // A file of etcd's log is a sequence of frames. Each has a little-endian length, whose top byte counts padding, and a
