@@ -132,7 +132,9 @@ const (
 	recordData     = 3
 	typeMetadata   = 1
 	typeEntry      = 2
+	typeSnapshot   = 5
 	metadataMember = 1
+	snapshotIndex  = 1
 	entryTerm      = 2
 	entryData      = 4
 	changeContext  = 4
@@ -142,27 +144,40 @@ const (
 	maxInitialLogBytes = 1 << 20
 )
 
-var errServed = errors.New("etcd has served from it")
+var (
+	errServed      = errors.New("etcd has served from it")
+	errNotRestored = errors.New("member/wal is not the log of a complete restore")
+)
 
-// readInitialLog returns the member list in the log of a restore, which has one entry of term 1 for each member. A leader
-// has a higher term, and appends an entry before it serves. Even after an error, the result has Self if that is known.
+// readInitialLog is like [parseInitialLog] for the log in dir.
 func readInitialLog(dir string) (*node.RestoredMember, error) {
-	restore := new(node.RestoredMember)
 	paths, err := os.ReadDir(dir)
 	paths = slices.DeleteFunc(paths, func(e os.DirEntry) bool { return filepath.Ext(e.Name()) != ".wal" })
 	if len(paths) == 0 {
-		return restore, cmp.Or(err, errors.New("it has no log in member/wal"))
+		return new(node.RestoredMember), cmp.Or(err, errNotRestored)
 	}
 	file, err := os.Open(filepath.Join(dir, paths[0].Name()))
 	if err != nil {
-		return restore, err
+		return new(node.RestoredMember), err
 	}
 	defer file.Close()
 	log, err := io.ReadAll(io.LimitReader(file, maxInitialLogBytes))
 	if err != nil {
-		return restore, err
+		return new(node.RestoredMember), err
 	}
+	restore, err := parseInitialLog(log)
+	if len(paths) > 1 || paths[0].Name() != firstLogFile {
+		return restore, errServed
+	}
+	return restore, err
+}
 
+// parseInitialLog returns the member list in the log of a restore. That log has one entry of term 1 for each member, and
+// then marks a snapshot at the last entry. A leader has a higher term, and appends an entry before it serves. Even after an
+// error, the result has Self if that is known.
+func parseInitialLog(log []byte) (*node.RestoredMember, error) {
+	restore := new(node.RestoredMember)
+	var snapshot uint64 // the index of the last one
 	for len(log) >= numberBytes && binary.LittleEndian.Uint64(log) != 0 {
 		length := binary.LittleEndian.Uint64(log) << 8 >> 8
 		padding := uint64(log[numberBytes-1] & 7)
@@ -170,41 +185,38 @@ func readInitialLog(dir string) (*node.RestoredMember, error) {
 		if length+padding > uint64(len(log)) {
 			return restore, errServed // a torn write, or a long log
 		}
-		if err := addLogRecord(restore, log[:length]); err != nil {
-			return restore, err
-		}
+		kind, _ := field(log[:length], recordType)
+		_, data := field(log[:length], recordData)
 		log = log[length+padding:]
+
+		switch kind {
+		case typeMetadata:
+			restore.Self, _ = field(data, metadataMember)
+		case typeSnapshot:
+			snapshot, _ = field(data, snapshotIndex)
+		case typeEntry:
+			if term, _ := field(data, entryTerm); term != 1 {
+				return restore, errServed
+			}
+			_, change := field(data, entryData)
+			_, context := field(change, changeContext)
+			member, err := decodeMember(context)
+			if err != nil {
+				return restore, errNotRestored
+			}
+			restore.Members = append(restore.Members, member)
+		}
 	}
-	isZero := !slices.ContainsFunc(log, func(b byte) bool { return b != 0 })
-	if len(paths) > 1 || paths[0].Name() != firstLogFile || !isZero {
+
+	// A higher index is that of a leader's snapshot. Without the mark, the list may lack members.
+	members := uint64(len(restore.Members))
+	if snapshot > members || slices.ContainsFunc(log, func(b byte) bool { return b != 0 }) {
 		return restore, errServed
 	}
-	if len(restore.Members) == 0 {
-		return restore, errors.New("its log lists no members")
+	if snapshot < members || members == 0 {
+		return restore, errNotRestored
 	}
 	return restore, nil
-}
-
-// addLogRecord adds the information in a record of the log to restore.
-func addLogRecord(restore *node.RestoredMember, record []byte) error {
-	kind, _ := field(record, recordType)
-	_, data := field(record, recordData)
-	switch kind {
-	case typeMetadata:
-		restore.Self, _ = field(data, metadataMember)
-	case typeEntry:
-		if term, _ := field(data, entryTerm); term != 1 {
-			return errServed
-		}
-		_, change := field(data, entryData)
-		_, context := field(change, changeContext)
-		member, err := decodeMember(context)
-		if err != nil {
-			return fmt.Errorf("its log is damaged: %w", err)
-		}
-		restore.Members = append(restore.Members, member)
-	}
-	return nil
 }
 
 // field returns a field of a protocol buffer, as a number or as bytes. Both are zero if it is missing or malformed.
