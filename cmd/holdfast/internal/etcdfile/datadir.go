@@ -79,6 +79,7 @@ func migrationCommands(dir string, self uint64, members []kernel.Member) string 
 		}
 	}
 	slices.Sort(list)
+	list = slices.Compact(list)
 	endpoint := "CLIENT_URL"
 	if len(own.ClientURLs) > 0 {
 		endpoint = own.ClientURLs[0]
@@ -86,7 +87,7 @@ func migrationCommands(dir string, self uint64, members []kernel.Member) string 
 	if absolute, err := filepath.Abs(dir); err == nil { // a service has another working directory than its operator
 		dir = absolute
 	}
-	return fmt.Sprintf("to migrate, start etcd again, stop its clients, and run 'etcdctl --endpoints %[1]s snapshot save backup.db' once, with your usual credentials; then stop etcd on all members, copy that file to each, and run there as etcd's user, with that member's name and URL: 'mv %[2]s/member %[2]s/member.etcd' and 'holdfast snapshot restore backup.db --data-dir %[2]s --name %[3]s --initial-advertise-peer-urls %[4]s --initial-cluster %[5]s'; if etcd cannot start, use a copy of one member's member/snap/db as backup.db; see docs/migration.md",
+	return fmt.Sprintf("to migrate, start etcd again, stop its clients, and run 'etcdctl --endpoints %[1]s snapshot save backup.db' once, with your usual credentials; then stop etcd on all members, copy that file to each, and run there as etcd's user, with that member's name and URL: 'mv %[2]s/member %[2]s/member.etcd' and 'holdfast snapshot restore backup.db --data-dir %[2]s --name %[3]s --initial-advertise-peer-urls %[4]s --initial-cluster %[5]s'; compare that list with etcdctl member list first; if etcd cannot start, use a copy of one member's member/snap/db as backup.db; see docs/migration.md",
 		shellWord(endpoint), shellWord(dir), shellWord(own.Name), shellWord(strings.Join(own.PeerURLs, ",")),
 		shellWord(cmp.Or(strings.Join(list, ","), "NAME=PEER_URL,...")))
 }
@@ -96,7 +97,8 @@ var shellSpecial = regexp.MustCompile(`[^\w%+,./:=@-]`)
 // shellWord escapes the characters that a shell might interpret.
 func shellWord(s string) string { return shellSpecial.ReplaceAllString(s, `\$0`) }
 
-// savedMembers returns the members in a database that have started, as far as they are readable.
+// savedMembers returns the members in a database that have started, as far as they are readable. After a restore with
+// etcd 3.4, they include those of the previous cluster.
 func savedMembers(file io.ReaderAt, size int64) (members []kernel.Member) {
 	bolt, err := openBolt(file, size)
 	if err != nil {
