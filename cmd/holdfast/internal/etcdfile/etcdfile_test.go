@@ -107,7 +107,7 @@ func TestChangesInEtcdOverrideHoldfastBucket(t *testing.T) {
 	file := edit(t, write(t, sampleState(t, 2)), func(tx *bbolt.Tx) error {
 		require.NoError(t, tx.Bucket([]byte(bucketUsers)).Delete([]byte("ann")))
 		require.NoError(t, tx.Bucket([]byte(bucketLeases)).Delete(encodeNumber(7)))
-		return tx.Bucket([]byte(bucketMembers)).Put([]byte("1"), []byte("{}"))
+		return tx.Bucket([]byte(bucketCluster)).Put([]byte("clusterVersion"), []byte("3.7.0"))
 	})
 	contents, err := read(file)
 	require.NoError(t, err)
