@@ -3,10 +3,7 @@
 package migration
 
 import (
-	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -22,36 +19,21 @@ import (
 // TestSnapshotRestoresAsInEtcd restores a snapshot into Holdfast and into the version of etcd that saved it, and compares
 // what they serve.
 func TestSnapshotRestoresAsInEtcd(t *testing.T) {
-	for _, version := range []struct{ name, server, restoreTool string }{
-		{name: "3.4", server: "etcd", restoreTool: "etcdctl"},
-		{name: "3.5", server: etcd37.Path("etcd35"), restoreTool: etcd37.Path("etcdutl37")},
-		{name: "3.7", server: etcd37.Path("etcd37"), restoreTool: etcd37.Path("etcdutl37")},
-	} {
+	for _, version := range versions {
 		for _, compacted := range []int64{0, 50, 100} {
 			t.Run(fmt.Sprintf("%s/%d%% compacted", version.name, compacted), func(t *testing.T) {
-				ctx, cancel := context.WithTimeout(t.Context(), timeout)
-				defer cancel()
-				run := func(path string, args ...string) { require.NoError(t, process.Command(ctx, path, "", "", args...)) }
-				program, err := process.FromPath(version.server)
-				require.NoError(t, err)
-				etcd := process.TestCluster(t, program, 1).Members[0]
+				etcd := process.TestCluster(t, program(t, version.server), 1).Members[0]
 				source := connectV3(t, etcd.ClientURL)
 				revision := writeHistory(t, source)
 				if compacted > 0 {
-					_, err := source.Compact(ctx, revision*compacted/100, clientv3.WithCompactPhysical())
+					_, err := source.Compact(t.Context(), revision*compacted/100, clientv3.WithCompactPhysical())
 					require.NoError(t, err)
 				}
-				file := filepath.Join(t.TempDir(), "snapshot.db")
-				run(etcd37.Path("etcdctl37"), "--endpoints", etcd.ClientURL, "snapshot", "save", file)
-
+				file := save(t, etcd)
 				require.NoError(t, etcd.Kill())
-				require.NoError(t, os.RemoveAll(etcd.DataDir))
-				run(version.restoreTool, "snapshot", "restore", file, "--data-dir", etcd.DataDir, "--name", etcd.Name,
-					"--initial-cluster", etcd.Name+"="+etcd.PeerURL, "--initial-advertise-peer-urls", etcd.PeerURL)
-				require.NoError(t, etcd.Start())
-				require.NoError(t, etcd.WaitReady(ctx))
+				etcd = restoreCluster(t, version.server, file, []string{version.restoreTool}).Members[0]
 				holdfast := etcd37.Start(t, 1).Members[0]
-				run(etcd37.Path("holdfast"), "--endpoints", holdfast.ClientURL, "snapshot", "restore", file)
+				run(t, holdfastPath, "--endpoints", holdfast.ClientURL, "snapshot", "restore", file)
 
 				want := readStore(t, etcd.ClientURL)
 				got := readStore(t, holdfast.ClientURL)
