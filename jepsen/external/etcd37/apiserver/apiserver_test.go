@@ -1,6 +1,6 @@
 //go:build linux
 
-// Package apiserver runs kube-apiserver on a Holdfast cluster whose leader fails.
+// Package apiserver runs kube-apiserver and kubeadm on Holdfast.
 package apiserver
 
 import (

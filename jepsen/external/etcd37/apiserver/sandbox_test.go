@@ -1,6 +1,6 @@
 //go:build linux
 
-package kubeadm
+package apiserver
 
 import (
 	"os"

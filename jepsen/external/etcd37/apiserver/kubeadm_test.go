@@ -1,18 +1,19 @@
 //go:build linux
 
-// Package kubeadm lets kubeadm add and remove the members of a control plane whose etcd is Holdfast.
-package kubeadm
+package apiserver
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -22,12 +23,8 @@ import (
 	"holdfast/jepsen/process"
 )
 
-const (
-	timeout = 2 * time.Minute
-	poll    = 200 * time.Millisecond
-	// configDir is where kubeadm keeps the files of a node. It is a link to the directory of the current node.
-	configDir = "/etc/kubernetes"
-)
+// configDir is where kubeadm keeps the files of a node. It is a link to the directory of the current node.
+const configDir = "/etc/kubernetes"
 
 // TestKubeadmCanJoinAndResetNodes joins a second control plane node, which kubeadm adds as a learner and then promotes.
 // It then resets the first node, whose member kubeadm finds by its peer URL.
@@ -35,48 +32,43 @@ func TestKubeadmCanJoinAndResetNodes(t *testing.T) {
 	if !inSandbox(t) {
 		return
 	}
-	first := newNode(t, 1)
-	second := newNode(t, 2)
+	nodes := startControlPlane(t, 2, etcd37.ServerCommand()...)
+	first, second := nodes[0], nodes[1]
+	assert.ElementsMatch(t, []string{first.asVoter(), second.asVoter()}, second.members())
 
+	first.makeCurrent()
+	t.Log(run(t, exec.Command("kubeadm", "reset", "--force", "--cri-socket="+criSocket)))
+	_ = first.pods["etcd"].Kill() // a removed member may have exited
+	assert.Equal(t, []string{second.asVoter()}, second.members())
+	run(t, second.etcdctl("put", "key", "the remaining member has a quorum"))
+}
+
+// startControlPlane lets kubeadm create a control plane with stacked etcd members, which run the command etcd. Only the
+// first node runs a kube-apiserver.
+func startControlPlane(t *testing.T, size int, etcd ...string) []*node {
+	first := newNode(t, 1)
 	first.makeCurrent()
 	first.initPhase("certs", "all")
 	first.initPhase("kubeconfig", "all")
 	first.initPhase("etcd", "local")
 	first.initPhase("control-plane", "apiserver")
-	firstMember := first.startPod("etcd", etcd37.ServerCommand()...)
+	first.startPod("etcd", etcd...)
 	first.startPod("kube-apiserver", "kube-apiserver")
+	api := first.apiClient()
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		output, err := first.kubectl("get", "--raw=/readyz").CombinedOutput()
-		require.NoError(c, err, "%s", output)
+		require.NoError(c, api.call(t.Context(), http.MethodGet, "/readyz", nil, nil))
 	}, timeout, poll)
 	first.register()
 	first.initPhase("upload-config", "all")
 	first.initPhase("bootstrap-token")
 
-	run(t, exec.Command("cp", "-r", first.dir+"/pki", first.dir+"/admin.conf", second.dir))
-	for _, name := range []string{"server", "peer"} {
-		run(t, exec.Command("rm", second.dir+"/pki/etcd/"+name+".crt", second.dir+"/pki/etcd/"+name+".key"))
+	nodes := []*node{first}
+	for len(nodes) < size {
+		n := newNode(t, len(nodes)+1)
+		n.join(first, etcd)
+		nodes = append(nodes, n)
 	}
-	second.makeCurrent()
-	second.initPhase("certs", "etcd-server")
-	second.initPhase("certs", "etcd-peer")
-	joined := make(chan struct{})
-	go func() {
-		defer close(joined)
-		output, err := second.join().CombinedOutput()
-		t.Log(string(output))
-		assert.NoError(t, err)
-	}()
-	defer func() { <-joined }()
-	second.startPod("etcd", etcd37.ServerCommand()...)
-	<-joined
-	assert.ElementsMatch(t, []string{first.asVoter(), second.asVoter()}, second.members())
-
-	first.makeCurrent()
-	t.Log(run(t, exec.Command("kubeadm", "reset", "--force", "--cri-socket="+criSocket)))
-	_ = firstMember.Kill() // a removed member may have exited
-	assert.Equal(t, []string{second.asVoter()}, second.members())
-	run(t, second.etcdctl("put", "key", "the remaining member has a quorum"))
+	return nodes
 }
 
 // criSocket does not exist. kubeadm only warns that it cannot remove the containers.
@@ -87,9 +79,10 @@ type node struct {
 	t        *testing.T
 	name     string
 	ip       string
-	loopback string // replaces 127.0.0.1, because the nodes share a network
-	dir      string // replaces configDir
-	config   string // path of kubeadm's configuration
+	loopback string                   // replaces 127.0.0.1, because the nodes share a network
+	dir      string                   // replaces configDir
+	config   string                   // path of kubeadm's configuration
+	pods     map[string]*process.Node // the last process of each static pod
 }
 
 func newNode(t *testing.T, number int) *node {
@@ -100,6 +93,7 @@ func newNode(t *testing.T, number int) *node {
 		loopback: fmt.Sprint("127.0.0.", number),
 		dir:      t.TempDir(),
 		config:   filepath.Join(t.TempDir(), "kubeadm.yaml"),
+		pods:     map[string]*process.Node{},
 	}
 	run(t, exec.Command("ip", "address", "add", n.ip, "dev", "lo"))
 	version := strings.TrimSpace(run(t, exec.Command("kubeadm", "version", "--output=short")))
@@ -113,7 +107,7 @@ apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 kubernetesVersion: %[4]s
 controlPlaneEndpoint: 10.0.0.1:6443
-etcd: {local: {peerCertSANs: [10.0.0.1, 10.0.0.2]}} # etcd checks source addresses, which the nodes share
+etcd: {local: {peerCertSANs: [10.0.0.1, 10.0.0.2, 10.0.0.3]}} # etcd checks source addresses, which the nodes share
 ---
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: JoinConfiguration
@@ -140,10 +134,25 @@ func (n *node) initPhase(phase ...string) {
 	run(n.t, exec.Command("kubeadm", slices.Concat([]string{"init", "phase"}, phase, []string{"--config=" + n.config})...))
 }
 
-func (n *node) join() *exec.Cmd {
+// join adds n's etcd member to the cluster of first.
+func (n *node) join(first *node, etcd []string) {
+	run(n.t, exec.Command("cp", "-r", first.dir+"/pki", first.dir+"/admin.conf", n.dir))
+	for _, name := range []string{"server", "peer"} {
+		run(n.t, exec.Command("rm", n.dir+"/pki/etcd/"+name+".crt", n.dir+"/pki/etcd/"+name+".key"))
+	}
+	n.makeCurrent()
+	n.initPhase("certs", "etcd-server")
+	n.initPhase("certs", "etcd-peer")
+
 	ctx, cancel := context.WithTimeout(n.t.Context(), timeout)
-	n.t.Cleanup(cancel)
-	return exec.CommandContext(ctx, "kubeadm", "join", "phase", "etcd-join", "--config="+n.config)
+	defer cancel()
+	var joining sync.WaitGroup
+	defer joining.Wait()
+	joining.Go(func() {
+		output, err := exec.CommandContext(ctx, "kubeadm", "join", "phase", "etcd-join", "--config="+n.config).CombinedOutput()
+		assert.NoError(n.t, err, "%s", output)
+	})
+	n.startPod("etcd", etcd...)
 }
 
 // startPod waits until kubeadm has written the manifest of a static pod, and runs command with the pod's flags.
@@ -163,8 +172,9 @@ func (n *node) startPod(name string, command ...string) *process.Node {
 	}
 	server := process.Other(n.t.TempDir(), name, command[0], command[1:]...)
 	require.NoError(n.t, server.Start())
+	n.pods[name] = server
 	n.t.Cleanup(func() {
-		_ = server.Kill() // the first member has already exited
+		_ = server.Kill() // it may have exited
 		if n.t.Failed() {
 			n.t.Logf("last output of %s on %s:\n%s", name, n.name, server.LogTail())
 		}
@@ -186,6 +196,30 @@ func (n *node) register() {
 		create.Stdin = strings.NewReader(strings.Replace(string(manifest), "\nspec:\n",
 			"\nspec:\n  nodeName: "+n.name+"\n", 1))
 		run(n.t, create)
+	}
+}
+
+// apiClient returns a client of n's kube-apiserver with all permissions.
+func (n *node) apiClient() *client {
+	var config struct {
+		Users []struct {
+			User struct {
+				Certificate []byte `json:"client-certificate-data"`
+				Key         []byte `json:"client-key-data"`
+			}
+		}
+	}
+	text, err := os.ReadFile(n.dir + "/super-admin.conf")
+	require.NoError(n.t, err)
+	require.NoError(n.t, yaml.Unmarshal(text, &config))
+	certificate, err := tls.X509KeyPair(config.Users[0].User.Certificate, config.Users[0].User.Key)
+	require.NoError(n.t, err)
+	return &client{
+		url: "https://" + n.ip + ":6443",
+		http: http.Client{Transport: &http.Transport{
+			TLSClientConfig:   &tls.Config{Certificates: []tls.Certificate{certificate}, InsecureSkipVerify: true},
+			ForceAttemptHTTP2: true,
+		}},
 	}
 }
 
