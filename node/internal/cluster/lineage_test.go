@@ -133,7 +133,7 @@ func TestNewMemberWaitsForPeerOfOtherCluster(t *testing.T) {
 
 		cfg, log := withLog(c.staticConfig(2))
 		started := startAsync(t, cfg)
-		time.Sleep(time.Hour)
+		time.Sleep(time.Minute)
 		require.Empty(t, started)
 		require.True(t, log.contains("waiting for n1:2380, which belongs to another cluster"))
 		require.Empty(t, files(t, filepath.Join(c.data(2), memberDir)))

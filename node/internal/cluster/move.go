@@ -37,7 +37,7 @@ func (m *Member) reasonToStay(registeredURL string) string {
 		return fmt.Sprintf("other hosts cannot reach %s; set --initial-advertise-peer-urls", m.cfg.peerURL())
 	}
 	if m.ownEntry().Pinned && !m.cfg.unpins(m.identity.Get().PeerURLs) {
-		return fmt.Sprintf("it was set by 'member update'; to use %s instead, run 'holdfast member update' again", m.cfg.peerURL())
+		return fmt.Sprintf("it was set by 'member update' or a restore; to use %s instead, run 'holdfast member update'", m.cfg.peerURL())
 	}
 	return ""
 }

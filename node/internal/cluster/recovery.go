@@ -33,7 +33,7 @@ var (
 )
 
 // placeholderAddr is used for a recovered member whose peer address is unknown. It is replaced at the next start.
-const placeholderAddr = members.PlaceholderAddr
+const placeholderAddr = "127.0.0.1:2380"
 
 // Recovery creates a single-member cluster from the data directory of a stopped member, after the cluster has
 // permanently lost its quorum.

@@ -39,6 +39,9 @@ type RestoredMember struct {
 // ErrHasData, ErrInUse or ErrNotDataDirectory. If it is interrupted, dir has either no member or the complete one.
 func (r *RestoredMember) Create(dir string) error {
 	d := datadir.New(dir)
+	if datadir.HasEtcdData(dir) {
+		return d.CheckUnused() // Open would add files to etcd's directory
+	}
 	if err := d.Open(nil /* log */); err != nil {
 		return err
 	}
@@ -55,7 +58,13 @@ func (r *RestoredMember) install(d *datadir.Dir) error {
 	if err != nil {
 		return err
 	}
-	initial, err := r.State.Restored(r.Members)
+	// As in etcd, the restored peer URLs apply, because the members dial each other there. A sole member is usually
+	// restored without one, and registers the URL of its flags.
+	table := slices.Clone(r.Members)
+	for i := range table {
+		table[i].Pinned = len(table) > 1
+	}
+	initial, err := r.State.Restored(table)
 	if err != nil {
 		return err
 	}
@@ -96,13 +105,18 @@ func (r *RestoredMember) identity() (datadir.Identity, error) {
 // openDataDir opens and locks a server's data directory. It converts a directory that etcdutl has restored, and checks
 // that a restored member may start.
 func openDataDir(ctx context.Context, cfg *Config, dir *datadir.Dir) error {
+	restore, err := readEtcdRestore(cfg) // before Open, which adds files to the directory
+	if err != nil {
+		return err
+	}
 	if err := dir.Open(cfg.Log); err != nil {
 		return err
 	}
-	if datadir.HasEtcdData(cfg.DataDir) {
-		if err := convertEtcdRestore(cfg, dir); err != nil {
-			return err
+	if restore != nil && datadir.HasEtcdData(cfg.DataDir) { // another process may have converted it meanwhile
+		if err := restore.install(dir); err != nil {
+			return fmt.Errorf("convert the restored etcd data: %w", err)
 		}
+		cfg.Log.Infof("data directory: converted the snapshot that was restored into %s", cfg.DataDir)
 	}
 	id, _, err := datadir.LoadIdentity(cfg.DataDir)
 	if firstStart := id.Restored && !id.LogCreated; err != nil || !firstStart {
@@ -112,41 +126,28 @@ func openDataDir(ctx context.Context, cfg *Config, dir *datadir.Dir) error {
 	if err := cfg.checkRestoredList(id); err != nil {
 		return err
 	}
-	if err := checkNotBootstrapped(ctx, cfg, id); err != nil {
-		return err
-	}
-	// As in etcd, the restored peer URL applies, because the others dial it. A sole member is usually restored without
-	// one, and registers the URL of its flags.
-	if len(id.Voters) == 1 {
-		return nil
-	}
-	id.PeerURLs = cfg.PeerURLs
-	return datadir.SaveIdentity(cfg.DataDir, id)
+	return checkNotBootstrapped(ctx, cfg, id)
 }
 
-// convertEtcdRestore replaces the files that etcdutl has restored with the same member in Holdfast's format.
-func convertEtcdRestore(cfg *Config, dir *datadir.Dir) error {
+// readEtcdRestore returns the member that etcdutl has restored into the data directory, or nil if there is no etcd data.
+// It changes nothing, so that a rejected directory remains usable by etcd and etcdutl.
+func readEtcdRestore(cfg *Config) (*RestoredMember, error) {
+	if !datadir.HasEtcdData(cfg.DataDir) || datadir.HasMember(cfg.DataDir) { // Open rejects a mixture
+		return nil, nil
+	}
 	if cfg.ReadEtcdRestore == nil {
-		return fmt.Errorf("data directory: %s: %w: it contains etcd data; see docs/migration.md",
+		return nil, fmt.Errorf("data directory: %s: %w: it contains etcd data; see docs/migration.md",
 			cfg.DataDir, datadir.ErrNotDataDirectory)
 	}
 	restore, err := cfg.ReadEtcdRestore(cfg.DataDir)
 	if err != nil {
-		return fmt.Errorf("data directory: %w", err)
+		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	// Check first, so that a rejected directory remains usable by etcd.
 	id, err := restore.identity()
-	if err == nil {
-		err = cfg.checkRestoredList(id)
-	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := restore.install(dir); err != nil {
-		return fmt.Errorf("convert the restored etcd data: %w", err)
-	}
-	cfg.Log.Infof("data directory: converted the snapshot that was restored into %s", cfg.DataDir)
-	return nil
+	return restore, cfg.checkRestoredList(id)
 }
 
 // checkRestoredList returns an error if the flags of a restored member describe a member that its restore does not list.

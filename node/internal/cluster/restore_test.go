@@ -155,11 +155,14 @@ func TestEmptiedMembersFormNoClusterNextToRestoredMember(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		state, _ := c.backup()
 		c.restore(state, 1)
-		c.startStatic(1)
+		first := c.startStatic(1)
 		for i := 2; i <= 3; i++ {
 			require.NoError(t, os.RemoveAll(c.data(i)))
 			started := startAsync(t, c.staticConfig(i))
 			time.Sleep(time.Minute)
+			first.closeOnce(t)
+			time.Sleep(DefaultBootstrapTimeout / 2)
+			first = c.startStatic(1)
 			require.Empty(t, started)
 		}
 	})
@@ -298,9 +301,10 @@ func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
 					}
 					require.False(t, datadir.HasEtcdData(cfg.DataDir))
 					require.NoDirExists(t, filepath.Join(cfg.DataDir, "member.restoring"))
-					m := start(t, cfg)
-					requireKeys(t, m, keys...)
-					m.closeOnce(t)
+					stopped, err := replica.OpenStopped(datadir.RaftPath(cfg.DataDir), io.Discard)
+					require.NoError(t, err)
+					require.NoError(t, stopped.Close())
+					require.Equal(t, state.View().Keys(), stopped.State.View().Keys())
 				}
 			}
 		}
@@ -310,7 +314,7 @@ func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
 		require.ErrorIs(t, restore(), datadir.ErrInUse)
 		m.closeOnce(t)
 		require.ErrorIs(t, restore(), datadir.ErrHasData)
-		requireKeys(t, start(t, cfg), "/new")
+		requireKeys(t, start(t, cfg), append(keys, "/new")...)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -77,15 +78,16 @@ func (c *Config) errBootstrapped(self datadir.Identity, addr string) error {
 // with other excluded members.
 //
 // A member waits without a limit while a peer belongs to another cluster, as it does when machines are rebuilt or
-// restored one at a time. Members that were emptied by mistake therefore form no cluster next to the one with the data.
-// A restored member has the data, and waits only while the other cluster has a leader.
+// restored one at a time, and for BootstrapTimeout after that peer has stopped. Members that were emptied by mistake
+// therefore form no cluster while the one with the data runs or restarts. A restored member has the data, and waits only
+// while the other cluster has a leader.
 func checkNotBootstrapped(ctx context.Context, cfg *Config, self datadir.Identity) error {
 	id := self.Member
+	foreignAt := map[string]time.Time{} // when each peer last responded for a cluster that this member must wait for
 	deadline := time.Now().Add(cfg.BootstrapTimeout)
 	for {
 		staleAt := ""    // address of a peer that is not up to date
 		unlistedAt := "" // address of a peer whose member table lacks this member
-		foreign := false
 		for _, other := range self.Voters {
 			if other.ID == id {
 				continue
@@ -94,9 +96,10 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, self datadir.Identit
 			if err != nil {
 				continue // the peer may not have started yet
 			}
+			delete(foreignAt, other.Addr)
 			if info.ClusterID != self.Cluster {
 				if !self.Restored || info.Freshness == replica.UpToDate {
-					foreign = true
+					foreignAt[other.Addr] = time.Now()
 					cfg.logOtherCluster(self, other.Addr, info.ClusterID)
 				}
 				continue
@@ -119,7 +122,8 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, self datadir.Identit
 		if err := ctx.Err(); err != nil { // canceled queries do not show that the peers are down
 			return fmt.Errorf("start: query peers: %w", err)
 		}
-		if foreign {
+		maps.DeleteFunc(foreignAt, func(_ string, at time.Time) bool { return time.Since(at) > cfg.BootstrapTimeout })
+		if len(foreignAt) > 0 {
 			wait.Sleep(ctx, otherClusterPause)
 			deadline = time.Now().Add(cfg.BootstrapTimeout)
 			continue

@@ -75,8 +75,13 @@ func (d *Dir) finishInstall() error {
 		return err
 	}
 	committed := err == nil
-	if _, err := os.Lstat(target); committed && errors.Is(err, fs.ErrNotExist) && HasMember(staging) {
-		if err := durable.Rename(RaftPath(staging), target); err != nil {
+	_, err = os.Lstat(target)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if committed && err != nil {
+		// The new member is missing if it was moved into place and then removed.
+		if err := durable.Rename(RaftPath(staging), target); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

@@ -13,10 +13,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// PlaceholderAddr is the temporary address of a member that was restored or recovered offline. It is replaced when the
-// member starts.
-const PlaceholderAddr = "127.0.0.1:2380"
-
 // Peer is the ID and the address of a member in the raft configuration.
 type Peer struct {
 	ID   uint64 // member ID

@@ -146,8 +146,11 @@ func (m *Mover) correctRegistration(ctx context.Context, registered *kernel.Memb
 	if len(registered.PeerURLs) == 0 {
 		return
 	}
-	// The registered address may be newer than this member's configuration, and come from its own flags.
 	addr := m.roster.Addr()
+	if !registered.Pinned && slices.Contains(members.PeerAddrs(registered), raft.ServerAddress(addr)) {
+		addr = m.cfg.Addr // this member may have received the configuration that lists its copy
+	}
+	// The registered address may be newer than this member's configuration, and come from its own flags.
 	isOwn := func(a raft.ServerAddress) bool { return string(a) == addr || string(a) == m.cfg.Addr }
 	if slices.ContainsFunc(members.PeerAddrs(registered), isOwn) {
 		return

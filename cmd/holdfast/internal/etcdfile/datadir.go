@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -65,8 +66,9 @@ func ReadRestore(dir string) (_ *node.RestoredMember, warnings []string, _ error
 }
 
 // migrationCommands returns the steps that move the cluster with these members to Holdfast, as run on the member self.
+// They contain no "&&", which a JSON log would escape.
 func migrationCommands(dir string, self uint64, members []kernel.Member) string {
-	own := kernel.Member{Name: "NAME", PeerURLs: []string{"URL"}}
+	own := kernel.Member{Name: "NAME", PeerURLs: []string{"PEER_URL"}}
 	var list []string
 	for _, m := range members {
 		if m.ID == self {
@@ -77,11 +79,26 @@ func migrationCommands(dir string, self uint64, members []kernel.Member) string 
 		}
 	}
 	slices.Sort(list)
-	return fmt.Sprintf("to migrate, start etcd again, stop its clients, and run 'etcdctl snapshot save backup.db' once; then stop etcd on all members, and run on each, with its own name and URL: 'mv %[1]s/member %[1]s/member.etcd && holdfast snapshot restore backup.db --data-dir %[1]s --name %[2]s --initial-advertise-peer-urls %[3]s --initial-cluster %[4]s'; if etcd cannot start, use a copy of one member's member/snap/db as backup.db; see docs/migration.md",
-		dir, own.Name, strings.Join(own.PeerURLs, ","), cmp.Or(strings.Join(list, ","), "NAME=URL,..."))
+	list = slices.Compact(list)
+	endpoint := "CLIENT_URL"
+	if len(own.ClientURLs) > 0 {
+		endpoint = own.ClientURLs[0]
+	}
+	if absolute, err := filepath.Abs(dir); err == nil { // a service has another working directory than its operator
+		dir = absolute
+	}
+	return fmt.Sprintf("to migrate, start etcd again, stop its clients, and run 'etcdctl --endpoints %[1]s snapshot save backup.db' once, with your usual credentials; then stop etcd on all members, copy that file to each, and run there as etcd's user, with that member's name and URL: 'mv %[2]s/member %[2]s/member.etcd' and 'holdfast snapshot restore backup.db --data-dir %[2]s --name %[3]s --initial-advertise-peer-urls %[4]s --initial-cluster %[5]s'; compare that list with etcdctl member list first; if etcd cannot start, use a copy of one member's member/snap/db as backup.db; see docs/migration.md",
+		shellWord(endpoint), shellWord(dir), shellWord(own.Name), shellWord(strings.Join(own.PeerURLs, ",")),
+		shellWord(cmp.Or(strings.Join(list, ","), "NAME=PEER_URL,...")))
 }
 
-// savedMembers returns the members in a database that have started, as far as they are readable.
+var shellSpecial = regexp.MustCompile(`[^\w%+,./:=@-]`)
+
+// shellWord escapes the characters that a shell might interpret.
+func shellWord(s string) string { return shellSpecial.ReplaceAllString(s, `\$0`) }
+
+// savedMembers returns the members in a database that have started, as far as they are readable. After a restore with
+// etcd 3.4, they include those of the previous cluster.
 func savedMembers(file io.ReaderAt, size int64) (members []kernel.Member) {
 	bolt, err := openBolt(file, size)
 	if err != nil {
@@ -100,12 +117,13 @@ func savedMembers(file io.ReaderAt, size int64) (members []kernel.Member) {
 // decodeMember decodes etcd's JSON form of a member.
 func decodeMember(data []byte) (kernel.Member, error) {
 	var m struct {
-		ID       uint64   `json:"id"`
-		Name     string   `json:"name"`
-		PeerURLs []string `json:"peerURLs"`
+		ID         uint64   `json:"id"`
+		Name       string   `json:"name"`
+		PeerURLs   []string `json:"peerURLs"`
+		ClientURLs []string `json:"clientURLs"`
 	}
 	err := json.Unmarshal(data, &m)
-	return kernel.Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs}, err
+	return kernel.Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs}, err
 }
 
 // A file of etcd's log is a sequence of frames. Each has a little-endian length, whose top byte counts padding, and a
@@ -116,7 +134,9 @@ const (
 	recordData     = 3
 	typeMetadata   = 1
 	typeEntry      = 2
+	typeSnapshot   = 5
 	metadataMember = 1
+	snapshotIndex  = 1
 	entryTerm      = 2
 	entryData      = 4
 	changeContext  = 4
@@ -126,27 +146,40 @@ const (
 	maxInitialLogBytes = 1 << 20
 )
 
-var errServed = errors.New("etcd has served from it")
+var (
+	errServed      = errors.New("etcd has served from it")
+	errNotRestored = errors.New("member/wal is not the log of a complete restore")
+)
 
-// readInitialLog returns the member list in the log of a restore, which has one entry of term 1 for each member. A leader
-// has a higher term, and appends an entry before it serves. Even after an error, the result has Self if that is known.
+// readInitialLog is like [parseInitialLog] for the log in dir.
 func readInitialLog(dir string) (*node.RestoredMember, error) {
-	restore := new(node.RestoredMember)
 	paths, err := os.ReadDir(dir)
 	paths = slices.DeleteFunc(paths, func(e os.DirEntry) bool { return filepath.Ext(e.Name()) != ".wal" })
 	if len(paths) == 0 {
-		return restore, cmp.Or(err, errors.New("it has no log in member/wal"))
+		return new(node.RestoredMember), cmp.Or(err, errNotRestored)
 	}
 	file, err := os.Open(filepath.Join(dir, paths[0].Name()))
 	if err != nil {
-		return restore, err
+		return new(node.RestoredMember), err
 	}
 	defer file.Close()
 	log, err := io.ReadAll(io.LimitReader(file, maxInitialLogBytes))
 	if err != nil {
-		return restore, err
+		return new(node.RestoredMember), err
 	}
+	restore, err := parseInitialLog(log)
+	if len(paths) > 1 || paths[0].Name() != firstLogFile {
+		return restore, errServed
+	}
+	return restore, err
+}
 
+// parseInitialLog returns the member list in the log of a restore. That log has one entry of term 1 for each member, and
+// then marks a snapshot at the last entry. A leader has a higher term, and appends an entry before it serves. Even after an
+// error, the result has Self if that is known.
+func parseInitialLog(log []byte) (*node.RestoredMember, error) {
+	restore := new(node.RestoredMember)
+	var snapshot uint64 // the index of the last one
 	for len(log) >= numberBytes && binary.LittleEndian.Uint64(log) != 0 {
 		length := binary.LittleEndian.Uint64(log) << 8 >> 8
 		padding := uint64(log[numberBytes-1] & 7)
@@ -154,41 +187,38 @@ func readInitialLog(dir string) (*node.RestoredMember, error) {
 		if length+padding > uint64(len(log)) {
 			return restore, errServed // a torn write, or a long log
 		}
-		if err := addLogRecord(restore, log[:length]); err != nil {
-			return restore, err
-		}
+		kind, _ := field(log[:length], recordType)
+		_, data := field(log[:length], recordData)
 		log = log[length+padding:]
+
+		switch kind {
+		case typeMetadata:
+			restore.Self, _ = field(data, metadataMember)
+		case typeSnapshot:
+			snapshot, _ = field(data, snapshotIndex)
+		case typeEntry:
+			if term, _ := field(data, entryTerm); term != 1 {
+				return restore, errServed
+			}
+			_, change := field(data, entryData)
+			_, context := field(change, changeContext)
+			member, err := decodeMember(context)
+			if err != nil {
+				return restore, errNotRestored
+			}
+			restore.Members = append(restore.Members, member)
+		}
 	}
-	isZero := !slices.ContainsFunc(log, func(b byte) bool { return b != 0 })
-	if len(paths) > 1 || paths[0].Name() != firstLogFile || !isZero {
+
+	// A higher index is that of a leader's snapshot. Without the mark, the list may lack members.
+	members := uint64(len(restore.Members))
+	if snapshot > members || slices.ContainsFunc(log, func(b byte) bool { return b != 0 }) {
 		return restore, errServed
 	}
-	if len(restore.Members) == 0 {
-		return restore, errors.New("its log lists no members")
+	if snapshot < members || members == 0 {
+		return restore, errNotRestored
 	}
 	return restore, nil
-}
-
-// addLogRecord adds the information in a record of the log to restore.
-func addLogRecord(restore *node.RestoredMember, record []byte) error {
-	kind, _ := field(record, recordType)
-	_, data := field(record, recordData)
-	switch kind {
-	case typeMetadata:
-		restore.Self, _ = field(data, metadataMember)
-	case typeEntry:
-		if term, _ := field(data, entryTerm); term != 1 {
-			return errServed
-		}
-		_, change := field(data, entryData)
-		_, context := field(change, changeContext)
-		member, err := decodeMember(context)
-		if err != nil {
-			return fmt.Errorf("its log is damaged: %w", err)
-		}
-		restore.Members = append(restore.Members, member)
-	}
-	return nil
 }
 
 // field returns a field of a protocol buffer, as a number or as bytes. Both are zero if it is missing or malformed.
