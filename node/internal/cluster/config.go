@@ -132,6 +132,13 @@ const DefaultDatacenter = "dc1"
 // DefaultBootstrapTimeout is the default of Config.BootstrapTimeout.
 const DefaultBootstrapTimeout = 10 * time.Second
 
+func (c *Config) bootstrapTimeout() time.Duration {
+	if c.BootstrapTimeout <= 0 {
+		return DefaultBootstrapTimeout
+	}
+	return c.BootstrapTimeout
+}
+
 // queryTimeout limits a single query to a peer on fast machines. The peer may have to contact its leader.
 const queryTimeout = 4 * time.Second
 

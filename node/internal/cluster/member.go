@@ -61,9 +61,6 @@ func Start(ctx context.Context, cfg Config) (*Member, error) {
 func startMember(
 	ctx context.Context, cfg Config, dir *datadir.Dir, mux *transport.Mux, id *datadir.Identity,
 ) (*Member, error) {
-	if cfg.BootstrapTimeout <= 0 {
-		cfg.BootstrapTimeout = DefaultBootstrapTimeout
-	}
 	if len(cfg.Initial) == 0 {
 		cfg.Initial = []InitialMember{{Name: cfg.Name, PeerURLs: cfg.PeerURLs}}
 	}

@@ -149,6 +149,22 @@ func TestRestoredMemberWaitsWhileOldClusterHasLeader(t *testing.T) {
 	})
 }
 
+func TestRestoredMemberWaitsForElection(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		state, keys := c.backup()
+		c.restore(state, 1, 2, 3)
+		first := c.startStatic(1)
+		second := c.startStatic(2)
+		requireKeys(t, first, keys...)
+		second.closeOnce(t)
+		time.Sleep(time.Second) // the first member has no leader now
+		started := startAsync(t, c.staticConfig(3))
+		time.Sleep(DefaultBootstrapTimeout / 2)
+		c.startStatic(2)
+		requireKeys(t, <-started, keys...)
+	})
+}
+
 func TestEmptiedMembersFormNoClusterNextToRestoredMember(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		state, _ := c.backup()

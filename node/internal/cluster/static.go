@@ -81,7 +81,7 @@ func (c *Config) errBootstrapped(self datadir.Identity, addr string) error {
 // A restored member has the data, and waits only while the other cluster has a leader.
 func checkNotBootstrapped(ctx context.Context, cfg *Config, self datadir.Identity) error {
 	id := self.Member
-	deadline := time.Now().Add(cfg.BootstrapTimeout)
+	deadline := time.Now().Add(cfg.bootstrapTimeout())
 	for {
 		staleAt := ""    // address of a peer that is not up to date
 		unlistedAt := "" // address of a peer whose member table lacks this member
@@ -121,7 +121,7 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, self datadir.Identit
 		}
 		if foreign {
 			wait.Sleep(ctx, otherClusterPause)
-			deadline = time.Now().Add(cfg.BootstrapTimeout)
+			deadline = time.Now().Add(cfg.bootstrapTimeout())
 			continue
 		}
 		if staleAt == "" && unlistedAt == "" {
@@ -157,7 +157,7 @@ func (c *Config) wasRemoved(ctx context.Context, addr string, id uint64) bool {
 // identifyExisting returns the identity of a new member of an existing cluster. It waits up to
 // BootstrapTimeout while the cluster is unreachable or has no leader.
 func identifyExisting(ctx context.Context, cfg *Config) (datadir.Identity, error) {
-	deadline := time.Now().Add(cfg.BootstrapTimeout)
+	deadline := time.Now().Add(cfg.bootstrapTimeout())
 	for {
 		id, err := queryExisting(ctx, cfg)
 		if !errors.Is(err, ErrUnverified) || time.Now().After(deadline) {
@@ -294,7 +294,7 @@ func (m *Member) awaitFirstEntry(ctx context.Context) {
 	stopWaiting := func() bool { return ctx.Err() != nil || len(m.replica.Servers()) > 0 }
 	lastResponse := time.Now()
 	for {
-		wait.Sleep(ctx, m.cfg.BootstrapTimeout/checksPerTimeout)
+		wait.Sleep(ctx, m.cfg.bootstrapTimeout()/checksPerTimeout)
 		if stopWaiting() {
 			return
 		}
@@ -303,9 +303,9 @@ func (m *Member) awaitFirstEntry(ctx context.Context) {
 			continue
 		}
 		// Check again, because the queries may have taken seconds.
-		if time.Since(lastResponse) > m.cfg.BootstrapTimeout && !stopWaiting() {
+		if time.Since(lastResponse) > m.cfg.bootstrapTimeout() && !stopWaiting() {
 			m.cfg.Fatal(fmt.Errorf("join: %w: no member in --initial-cluster has responded for %v; check with 'holdfast member list' that this member was not removed, and list the current members in --initial-cluster",
-				ErrUnverified, m.cfg.BootstrapTimeout))
+				ErrUnverified, m.cfg.bootstrapTimeout()))
 			return
 		}
 	}
