@@ -101,7 +101,11 @@ func (d *Disk) resolve(path string) []string {
 	for i := 0; i < len(names) && n != nil && links < maxLinks; i++ {
 		n = n.dir.get(names[i])
 		if n != nil && n.target != "" {
-			names = append(split(n.target), names[i+1:]...)
+			base := names[:i]
+			if strings.HasPrefix(n.target, "/") {
+				base = nil
+			}
+			names = slices.Concat(base, split(n.target), names[i+1:])
 			i = -1
 			n = d.root
 			links++

@@ -269,16 +269,21 @@ func TestDiskHooksReceiveDirectoryListings(t *testing.T) {
 	assert.Equal(t, want, log.of[OpReaddir])
 }
 
-func TestAbsoluteSymlinksAreFollowed(t *testing.T) {
+func TestSymlinksAreFollowed(t *testing.T) {
 	d, m := mounted()
 	require.Zero(t, m.Mkdir("dir", 0o700))
 	require.Zero(t, m.Symlink("/dir", "link"))
 	assert.Equal(t, sys.EEXIST, m.Symlink("/dir", "link"))
-	assert.Equal(t, sys.ENOTSUP, m.Symlink("dir", "relative"))
+	assert.Equal(t, sys.ENOTSUP, m.Symlink("../dir", "upward"))
 	write(t, m, "f", "text")
 	require.Zero(t, m.Rename("f", "link/f"))
 	content, _ := d.Copy().ReadFile("link/f")
 	assert.Equal(t, "text", string(content))
+
+	require.Zero(t, m.Symlink("f", "link/relative"))
+	content, _ = d.ReadFile("link/relative")
+	assert.Equal(t, "text", string(content))
+	require.Zero(t, m.Unlink("dir/relative"))
 
 	followed, _ := m.Stat("link")
 	own, _ := m.Lstat("link")

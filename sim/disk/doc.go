@@ -28,6 +28,6 @@
 //
 // Writes to a full disk fail with [NoSpace].
 //
-// Symbolic links must have absolute targets, and hard links are not supported. Permissions are recorded but not
+// The target of a symbolic link cannot contain "..", and hard links are not supported. Permissions are recorded but not
 // enforced. Modes and timestamps are always durable. Only one process can use a disk at a time.
 package disk

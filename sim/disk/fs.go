@@ -3,6 +3,7 @@ package disk
 import (
 	"encoding/binary"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/tetratelabs/wazero/experimental/sys"
@@ -125,10 +126,10 @@ func (m *mount) Readlink(path string) (target string, _ sys.Errno) {
 	return target, m.done(OpReadlink, path, int64(len(target)), 0, errno)
 }
 
-// Symlink implements sys.FS. It fails with ENOTSUP unless target is absolute.
+// Symlink implements sys.FS. It fails with ENOTSUP if target is empty or ".", or has the element "..".
 func (m *mount) Symlink(target, path string) sys.Errno {
 	errno := m.enter(OpSymlink, path).Errno
-	if errno == 0 && !strings.HasPrefix(target, "/") {
+	if errno == 0 && (target == "" || target == "." || slices.Contains(split(target), "..")) {
 		errno = sys.ENOTSUP
 	}
 	if errno == 0 {
