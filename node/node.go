@@ -26,6 +26,8 @@ const EtcdVersion = "3.7.4"
 // Errors returned by [Node.Start] and [Node.Err], wrapped with advice for the operator. See also the errors about a
 // data directory, such as [ErrDamaged].
 var (
+	// ErrBootstrapped means that this member has lost its log: its peers report that it has run before.
+	ErrBootstrapped = cluster.ErrBootstrapped
 	// ErrUnverified means that the peers cannot confirm whether this member has run before.
 	ErrUnverified = cluster.ErrUnverified
 	// ErrNotMember means that this member is not in the cluster's member table.

@@ -113,6 +113,13 @@ func wipe(n *nemesis, f *injection) string {
 	case fault.WipeAndMislist:
 		m.Args = n.s.memberArgs(m, n.s.members[1:])
 		effect += " and an incomplete initial cluster"
+		// The member waits while its peers respond. An operator stops it before a fault can hide them.
+		n.s.w.At(n.noFaultsUntil, func() {
+			m.cond.downUntil = 1 << 62
+			if m.proc != nil {
+				m.proc.Kill()
+			}
+		})
 	}
 	m.cond.downUntil = f.ends
 	m.KillAfter(0, func() {

@@ -1,22 +1,24 @@
 package sim
 
 import (
+	"math/rand/v2"
+
+	"holdfast/sim/disk"
 	"holdfast/sim/fault"
 	"holdfast/sim/internal/note"
 )
 
-// drillName is the name of the machine on which recoveries run.
+// drillName is the name of the machine on which recoveries and offline restores run.
 const drillName = "d1"
 
 // recoverCopy copies a member's disk to the drill machine, which recovers a new cluster from it and checks the result
-// (see sim/guest/recover.go). Most drills are interrupted once, by a power cut or a disk error, and start over. Drills
+// (see sim/guest/recover.go). Most drills are interrupted once, by a power cut or a disk error, and start over. They
 // are expensive, so a run has at most one.
 func recoverCopy(n *nemesis, f *injection) (string, func()) {
 	w := n.s.w
 	m := f.target
 	d := n.s.drill
-	if w.toys || d.Incarnation > 0 || m.Incarnation == 0 || m.cond.destroyed != "" || m.isForeign() ||
-		len(w.plan.Upgrades) > 0 {
+	if !n.s.canDrill() || n.s.recovered || m.Incarnation == 0 || m.cond.destroyed != "" || m.isForeign() {
 		return "", nil
 	}
 	applied := uint64(0)
@@ -37,7 +39,72 @@ func recoverCopy(n *nemesis, f *injection) (string, func()) {
 		note.Drill{Name: m.Name, IP: m.IP, Applied: applied, Adopt: f.ViaAPI, Interrupted: interrupted}.Arg(),
 		w.plan.Knobs.Arg(),
 	}
-	n.s.drilling = true
-	n.s.start(d)
+	n.s.recovered = true
+	n.s.startDrill(nil)
 	return "a copy of the disk of " + m.Name + " becomes a new cluster", nil
+}
+
+// restoreCluster makes the drill machine restore a cluster of its own, and check the result (see sim/guest/restore.go). An
+// interrupted drill has any number of power cuts or disk errors, and resumes after each.
+func restoreCluster(n *nemesis, f *injection) (string, func()) {
+	if !n.s.canDrill() {
+		return "", nil
+	}
+	d := n.s.drill
+	r := rand.New(rand.NewPCG(f.chance(0), 0))
+	d.Disk = disk.New()
+	d.Args = []string{"restore", note.RestoreDrill{Seed: r.Uint64()}.Arg(), n.s.w.plan.Knobs.Arg()}
+	n.s.startDrill(func(kind note.Kind, data []byte) {
+		switch {
+		case kind == note.Progress:
+			d.Args[1] = string(data)
+		case kind == note.Interruptible && f.Variant != fault.Uninterrupted:
+			d.cond.failure = drawInterruption(r, f.Variant == fault.WithPowerCut)
+		}
+	})
+	return "a snapshot is restored on the members of a separate cluster", nil
+}
+
+// A member's restore, first start and first election have about this many disk operations and fsyncs in total, and this
+// many fsyncs that follow a batch of directory changes.
+const (
+	restoreOperations = 300
+	restoreSyncs      = 45
+	restoreBatches    = 3
+)
+
+// drawInterruption draws a disk operation of the next steps of a restore drill, or returns nil. Most are fsyncs, because the
+// most data is unsynced then.
+func drawInterruption(r *rand.Rand, cutsPower bool) *diskFailure {
+	seed := r.Uint64()
+	failure := &diskFailure{
+		op:        disk.OpSync,
+		chance:    func(i uint64) uint64 { return rand.NewPCG(seed, i).Uint64() },
+		cutsPower: cutsPower,
+	}
+	switch r.IntN(6) {
+	case 0:
+		failure.op = 0
+		failure.after = r.Int64N(restoreOperations)
+	case 1:
+		failure.after = r.Int64N(restoreSyncs)
+	case 2, 3, 4:
+		failure.minUnsynced = 4 // enough for two renames, which a power cut can reorder
+		failure.after = r.Int64N(restoreBatches)
+	default:
+		return nil
+	}
+	return failure
+}
+
+func (s *scenario) canDrill() bool { return !s.w.toys && !s.drilling && len(s.w.plan.Upgrades) == 0 }
+
+// startDrill starts a drill. onNote, if not nil, receives the notes of all its processes.
+func (s *scenario) startDrill(onNote func(note.Kind, []byte)) {
+	s.drilling = true
+	s.resumeDrill = func() {
+		s.start(s.drill)
+		s.drill.proc.onNote = onNote
+	}
+	s.resumeDrill()
 }

@@ -85,6 +85,8 @@ type diskFailure struct {
 	op     disk.Op     // the type of the operation, or zero for any type
 	after  int64       // the number of such operations that succeed first
 	chance disk.Chance // determines how much of the operation completes
+	// minUnsynced restricts the operations to those that begin with at least this many unsynced directory entries.
+	minUnsynced int
 	// cutsPower makes the machine lose power during the operation, instead of reporting an error.
 	cutsPower bool
 }
@@ -96,13 +98,19 @@ func (m *machine) diskFault(op disk.Op, path string) disk.Fault {
 	if failure == nil || infallible || failure.op != 0 && op != failure.op {
 		return disk.Fault{}
 	}
+	if failure.minUnsynced > 0 {
+		if _, names := m.Disk.Unsynced(); names < failure.minUnsynced {
+			return disk.Fault{}
+		}
+	}
 	if failure.after > 0 {
 		failure.after--
 		return disk.Fault{}
 	}
 	m.cond.failure = nil
 	if failure.cutsPower {
-		m.KillAfter(0, func() { m.Disk.PowerCut(failure.chance) })
+		m.Disk.PowerCut(failure.chance) // now, so that the operation does not complete
+		m.KillAfter(0, nil)
 		return disk.Fault{}
 	}
 	m.allowExit("a disk error", m.w.Now())

@@ -99,6 +99,7 @@ func actionOf(name fault.Action) action {
 		fault.Procedure:        procedure,
 		fault.Mistake:          mistake,
 		fault.Recover:          recoverCopy,
+		fault.Restore:          restoreCluster,
 	}[name]
 }
 
@@ -352,7 +353,7 @@ func (n *nemesis) allRegistered() bool {
 }
 
 func (f *injection) mayPreventElection() bool {
-	return f.Action != fault.ClockStep && f.Action != fault.ClockRate && f.Action != fault.Recover
+	return !slices.Contains([]fault.Action{fault.ClockStep, fault.ClockRate, fault.Recover, fault.Restore}, f.Action)
 }
 
 func (f *injection) mayRaiseTimeouts() bool {

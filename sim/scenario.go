@@ -51,11 +51,13 @@ type scenario struct {
 	client  *machine
 	// operators are the machines that send administrative requests, such as membership changes.
 	operators []*machine
-	// drill is the machine used by the "recover" fault.
+	// drill is the machine used by the "recover" and "restore" faults.
 	drill *machine
-	// drilling is set from the start of the drill until it has succeeded.
-	drilling bool
-	nemesis  *nemesis
+	// drilling is set from the start of a drill until it has succeeded. recovered is set once a recovery drill has begun.
+	drilling, recovered bool
+	// resumeDrill starts the next process of the current drill.
+	resumeDrill func()
+	nemesis     *nemesis
 	// outsider is the machine on which the "mistake" fault starts additional nodes.
 	outsider *machine
 	// monitor is the machine that sends requests in liveness mode.
@@ -237,13 +239,13 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 	case m == s.drill:
 		switch {
 		case !m.Panicked() && (e.Killed || m.cond.explainsExit(e, w.Now())):
-			m.cond = faultState{}
-			w.At(w.Now()+restartPause, func() { s.start(m) })
+			w.At(w.Now()+restartPause, s.resumeDrill)
 		case m.Panicked() || e.Code != 0:
 			w.crash(m, e.Text)
 		default:
 			s.drilling = false
 		}
+		m.cond = faultState{}
 		return
 	case m.node != nil && w.formation.ended(m, e):
 		return

@@ -65,6 +65,8 @@ const (
 	Mistake Action = "mistake"
 	// Recover creates a new cluster from a copy of the target's disk, and checks that cluster.
 	Recover Action = "recover"
+	// Restore restores a snapshot on all, some or one of the members of a separate cluster, and checks the result.
+	Restore Action = "restore"
 )
 
 // Variant is a form of an action.
@@ -195,7 +197,7 @@ const (
 	Outsider      Variant = "outsider" // an additional node starts with flags that must keep it out of the cluster
 )
 
-// Variants of Recover. An interrupted recovery starts over.
+// Variants of Recover and Restore. An interrupted recovery starts over, and an interrupted restore repeats its last step.
 const (
 	Uninterrupted Variant = "uninterrupted"
 	WithPowerCut  Variant = "with-power-cut"

@@ -300,6 +300,7 @@ var specs = []Spec{
 		Causes:    slices.Concat(afterRestart, []Event{MemberTable, ConfigurationStored, ConfigurationCommitted, StateFile}),
 	},
 	{Action: Recover, Class: Maintenance, Variants: []Variant{Uninterrupted, WithPowerCut, WithDiskError}},
+	{Action: Restore, Class: Maintenance, Variants: []Variant{Uninterrupted, WithPowerCut, WithDiskError}},
 }
 
 // Specs returns the descriptions of all actions. The caller must not modify the result.

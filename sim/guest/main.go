@@ -23,7 +23,7 @@ func main() {
 
 func run(args []string) error {
 	if len(args) == 0 {
-		return fmt.Errorf("guest: missing role; expected member, node, recover, client, operator, or monitor")
+		return fmt.Errorf("guest: missing role; expected member, node, recover, restore, client, operator, or monitor")
 	}
 	switch args[0] {
 	case "member":
@@ -32,6 +32,8 @@ func run(args []string) error {
 		return gossipNode(args[1:])
 	case "recover":
 		return recoverCopy(args[1:])
+	case "restore":
+		return restoreCluster(args[1:])
 	case "client":
 		return clients(args[1:])
 	case "operator":
@@ -48,5 +50,5 @@ func run(args []string) error {
 		operator.Monitor(transport.TCP(), args[2:], rounds, func(s operator.Sample) { sendJSON(note.Sample, s) })
 		return nil
 	}
-	return fmt.Errorf("guest: unknown role %q; expected member, node, recover, client, operator, or monitor", args[0])
+	return fmt.Errorf("guest: unknown role %q; expected member, node, recover, restore, client, operator, or monitor", args[0])
 }

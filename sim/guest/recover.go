@@ -78,15 +78,21 @@ func (d *drill) restore() {
 	s := d.start(d.Name, d.IP, nil).awaitReady()
 	saved := s.restoreOnline()
 	s.stop()
-	if err := node.RestoreDataDir(dataDir(name), saved.Copy()); !errors.Is(err, node.ErrHasData) {
+	restored := node.RestoredMember{State: saved, Members: defaultMembers(), Self: 1}
+	err := restored.Create(dataDir(name))
+	created := !errors.Is(err, node.ErrHasData) // otherwise, an earlier attempt has restored another snapshot
+	if created {
 		must("offline restore", err)
-		must("offline restore", checkSuccessor(saved, dataDir(name)))
+		must("offline restore", checkRestored(saved, dataDir(name)))
 	}
 	s = d.start(name, d.IP, nil).awaitReady()
 	s.request("PUT", "/v2/quota?bytes="+strconv.Itoa(2*drillQuota), nil)
+	if created {
+		must("start after the offline restore", checkNewLineage(saved.View(), s.Member().Applied()))
+	}
 	s.stop()
 	if !d.Interrupted {
-		mustFail("second offline restore", node.RestoreDataDir(dataDir(name), saved.Copy()), node.ErrHasData)
+		mustFail("second offline restore", restored.Create(dataDir(name)), node.ErrHasData)
 		d.injectOperatorErrors(name)
 	}
 }
@@ -146,21 +152,62 @@ func checkSuccessor(old *kernel.State, dir string) error {
 	case len(s.Members()) != 1 || slices.ContainsFunc(old.Members(), lost):
 		return fmt.Errorf("the members changed from %v to %v; expected one member, and the others marked as removed",
 			old.Members(), s.Members())
-	case s.Lineage() == old.Lineage():
-		return errors.New("the lineage has not changed, so the old members could rejoin")
-	case s.Index() < max(old.Index()+1e8, tree.Index(etcdv2.ClockIndex(time.Now().Add(-time.Minute)))):
-		return fmt.Errorf("the store index went from %d to %d, which the old cluster may have issued",
-			old.Index(), s.Index())
-	case s.Index() > etcdv2.MaxIndex || s.V3().Keys.Revision() > etcdv2.MaxIndex:
-		return errors.New("the store index or the v3 revision has more than 14 digits")
-	case s.V3().Keys.Revision() < old.V3().Keys.Revision()+1e8 || s.V3().Keys.History().Compacted != s.V3().Keys.Revision():
-		return errors.New("the v3 history does not restart beyond the revisions that the old cluster may have issued")
-	case s.Restoring().ID != "":
-		return errors.New("an unfinished restore of the old cluster is still staged")
+	case s.V3().Keys.History().Compacted != s.V3().Keys.Revision():
+		return errors.New("the v3 history was not cleared")
 	case s.Replay(old.Index()+1, func(*tree.Event) bool { return false }) == nil:
 		return errors.New("watches can resume at an index of the old cluster")
 	}
+	return checkNewLineage(old.View(), s.View())
+}
+
+// checkNewLineage checks that neither the members nor the clients of the cluster that had the state old can mistake the
+// cluster with the state v for it.
+func checkNewLineage(old, v *kernel.View) error {
+	switch {
+	case v.Lineage == old.Lineage || v.Lineage == kernel.Lineage{}:
+		return errors.New("the cluster has no new lineage, so the old members could rejoin")
+	case v.Index < max(old.Index+1e8, tree.Index(etcdv2.ClockIndex(time.Now().Add(-time.Minute)))):
+		return fmt.Errorf("the store index went from %d to %d, which the old cluster may have issued", old.Index, v.Index)
+	case v.Index > etcdv2.MaxIndex || v.V3.Keys.Revision() > etcdv2.MaxIndex:
+		return errors.New("the store index or the v3 revision has more than 14 digits")
+	case v.V3.Keys.History().Compacted < old.V3.Keys.Revision()+1e8:
+		return errors.New("the v3 history does not restart beyond the revisions that the old cluster may have issued")
+	case v.Restoring.ID != "":
+		return errors.New("an unfinished restore of the old cluster is still staged")
+	}
 	return nil
+}
+
+// checkRestored checks that the member in dir, which has not started yet, has the contents of snapshot.
+func checkRestored(snapshot *kernel.State, dir string) error {
+	if _, err := node.CheckDataDir(dir); err != nil {
+		return err
+	}
+	s, err := node.ReadDataDir(dir)
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(contents(s), contents(snapshot)) || s.Settings().QuotaOverride != snapshot.Settings().QuotaOverride {
+		return errors.New("the keys, leases, secrets, users or quota have changed")
+	}
+	return nil
+}
+
+// contents describes each item that an offline restore keeps. It omits the deadlines, because the cluster time restarts.
+func contents(s *kernel.State) []string {
+	data := kernel.ImportOf(s)
+	a := s.Access()
+	items := []string{fmt.Sprint(s.View().Secrets, a.Enabled, a.Users, a.Roles, a.Tokens)}
+	for _, n := range data.Nodes {
+		items = append(items, fmt.Sprint(n.Dir, n.Created, n.Modified, n.Deadline != 0)+" "+n.Path+" "+n.Value)
+	}
+	for _, kv := range data.Keys {
+		items = append(items, fmt.Sprint(kv.Create, kv.Mod, kv.Version, kv.Lease)+" "+kv.Key+" "+kv.Value)
+	}
+	for _, l := range data.Leases {
+		items = append(items, fmt.Sprint(l.ID, l.TTL))
+	}
+	return items
 }
 
 // drillQuota is large enough for any run, and differs from every quota that a run uses.
@@ -190,10 +237,15 @@ func (s *server) restoreOnline() *kernel.State {
 // save downloads a snapshot and returns the archive and its decoded state.
 func (s *server) save() (body []byte, state *kernel.State) {
 	body = s.request("GET", "/v1/snapshot", nil)
+	return body, decodeArchive(body)
+}
+
+// decodeArchive returns the state in a snapshot archive.
+func decodeArchive(body []byte) (state *kernel.State) {
 	_, err := archive.Read(bytes.NewReader(body), func(_ archive.Meta, from io.Reader) (err error) {
 		state, err = kernel.LoadSnapshot(from)
 		return err
 	})
 	must("read snapshot", err)
-	return body, state
+	return state
 }

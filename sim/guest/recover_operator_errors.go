@@ -42,9 +42,10 @@ func (d *drill) injectOperatorErrors(name string) {
 	rejected("peer port in use", func(cfg *node.Config) { cfg.ListenPeer = append(cfg.ListenPeer, cfg.ListenPeer...) })
 
 	must("create etcd's directories", os.MkdirAll("/etcd/member/snap", 0o700))
-	for _, wrong := range []string{"/etcd/member", "/etcd", filepath.Join(dir, "raft")} {
-		_, err := node.CheckDataDir(wrong)
-		mustFail("check "+wrong, err, node.ErrNotDataDirectory)
+	for _, wrong := range []string{"/etcd/member", "/etcd", node.RaftDir(dir), filepath.Join(dir, "raft")} {
+		if _, err := node.CheckDataDir(wrong); !node.HasEtcdData(wrong) { // only a start examines etcd's files
+			mustFail("check "+wrong, err, node.ErrNotDataDirectory)
+		}
 		mustFail("start in "+wrong, start(func(cfg *node.Config) { asServer(cfg); cfg.DataDir = wrong }),
 			node.ErrNotDataDirectory)
 		mustFail("recover "+wrong, d.checkRecovery(wrong), node.ErrNoData)
@@ -52,13 +53,13 @@ func (d *drill) injectOperatorErrors(name string) {
 	_, err := node.CheckDataDir("/new/data")
 	must("check a new directory", err)
 
-	raft := filepath.Join(dir, "raft")
-	must("unmount the log's disk", errors.Join(os.Rename(raft, "/unmounted"), os.Symlink("/mnt/raft", raft)))
+	member := node.RaftDir(dir)
+	must("unmount the log's disk", errors.Join(os.Rename(member, "/unmounted"), os.Symlink("/mnt/member", member)))
 	mustFail("start without the log's disk", start(asServer), fs.ErrNotExist)
-	must("mount the log's disk", errors.Join(os.Mkdir("/mnt", 0o700), os.Rename("/unmounted", "/mnt/raft")))
+	must("mount the log's disk", errors.Join(os.Mkdir("/mnt", 0o700), os.Rename("/unmounted", "/mnt/member")))
 
 	edit := func(file, old, replacement string, try func()) {
-		path := filepath.Join(raft, file)
+		path := filepath.Join(member, file)
 		content, err := os.ReadFile(path)
 		must("read "+path, err)
 		must("edit "+path, os.WriteFile(path, bytes.Replace(content, []byte(old), []byte(replacement), 1), 0o600))

@@ -25,7 +25,8 @@ type server struct {
 	*node.Node
 	ip      string
 	network transport.Network
-	stop    func() // returns after the node has stopped
+	open    chan struct{} // receives a value once the client port is open
+	stop    func()        // returns after the node has stopped
 }
 
 // configure returns the settings of a node that does not report to the simulator.
@@ -39,13 +40,20 @@ func (d *drill) configure(name, ip string) *node.Config {
 
 // start starts a node and waits until its client port is open. adjust, if not nil, changes its settings.
 func (d *drill) start(name, ip string, adjust func(*node.Config)) *server {
+	s := d.launch(name, ip, adjust, func(err error) { must("run "+name, err) })
+	<-s.open
+	return s
+}
+
+// launch is like start, but does not wait. It calls exited when the node has stopped or failed to start.
+func (d *drill) launch(name, ip string, adjust func(*node.Config), exited func(error)) *server {
 	cfg := d.configure(name, ip)
 	if adjust != nil {
 		adjust(cfg)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	open, stopped := make(chan struct{}, 2), make(chan struct{})
-	s := &server{Node: node.New(*cfg), ip: ip, network: cfg.Network, stop: func() { cancel(); <-stopped }}
+	s := &server{Node: node.New(*cfg), ip: ip, network: cfg.Network, open: open, stop: func() { cancel(); <-stopped }}
 	run := daemon.RunConfig{
 		Node:    s.Node,
 		Waiting: func() { open <- struct{}{} },
@@ -53,9 +61,8 @@ func (d *drill) start(name, ip string, adjust func(*node.Config)) *server {
 	}
 	go func() {
 		defer close(stopped)
-		must("run "+name, serveUntil(ctx, ip, *cfg, run))
+		exited(serveUntil(ctx, ip, *cfg, run))
 	}()
-	<-open
 	return s
 }
 
@@ -88,6 +95,17 @@ func (s *server) request(method, uri string, body []byte) []byte {
 
 // send sends a request as root. It retries after status 503, because a table restore may still be in progress.
 func (s *server) send(method, uri string, body []byte) (status int, response []byte) {
+	await(method+" "+uri, func() bool {
+		var err error
+		status, response, err = s.sendOnce(method, uri, body, drillTimeout)
+		must(method+" "+uri, err)
+		return status != fasthttp.StatusServiceUnavailable
+	})
+	return status, response
+}
+
+// sendOnce sends a request as root, without retries.
+func (s *server) sendOnce(method, uri string, body []byte, timeout time.Duration) (status int, response []byte, err error) {
 	var req fasthttp.Request
 	var resp fasthttp.Response
 	req.SetRequestURI("http://" + s.ip + ":2379" + uri)
@@ -99,9 +117,6 @@ func (s *server) send(method, uri string, body []byte) (status int, response []b
 	client := fasthttp.Client{
 		Dial: func(addr string) (net.Conn, error) { return s.network.Dial(context.Background(), addr) },
 	}
-	await(method+" "+uri, func() bool {
-		must(method+" "+uri, client.DoTimeout(&req, &resp, drillTimeout))
-		return resp.StatusCode() != fasthttp.StatusServiceUnavailable
-	})
-	return resp.StatusCode(), resp.Body()
+	err = client.DoTimeout(&req, &resp, timeout)
+	return resp.StatusCode(), resp.Body(), err
 }

@@ -45,6 +45,10 @@ const (
 	Stamps Kind = 22
 	// Sample reports how a member responded in liveness mode, as a JSON-encoded operator.Sample.
 	Sample Kind = 23
+	// Progress reports the JSON-encoded [RestoreDrill] with which the drill resumes if its process dies.
+	Progress Kind = 24
+	// Interruptible reports that a restore drill begins a step that is worth interrupting.
+	Interruptible Kind = 25
 )
 
 // StateInterval is the number of log entries between State notes.

@@ -69,6 +69,19 @@ type Drill struct {
 // Arg encodes the drill as a command-line argument, in JSON.
 func (d Drill) Arg() string { return encode(d) }
 
+// RestoreDrill describes a restore drill and its progress.
+type RestoreDrill struct {
+	// Seed determines the steps.
+	Seed uint64 `json:"seed"`
+	// Step is the number of the last step that has begun, starting at 1.
+	Step int `json:"step,omitempty"`
+	// Acknowledged holds the keys that each of the drill's clusters has acknowledged.
+	Acknowledged map[string][]string `json:"acknowledged,omitempty"`
+}
+
+// Arg encodes the drill as a command-line argument, in JSON.
+func (d RestoreDrill) Arg() string { return encode(d) }
+
 func encode(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
