@@ -13,7 +13,7 @@ import (
 type Options struct {
 	Output io.Writer
 	Level  hclog.Level // minimum level to log; default: info
-	JSON   bool        // write one JSON object per line instead of text
+	JSON   bool        // write one JSON object per line, with etcd's field names, instead of text
 	NoTime bool        // omit timestamps
 }
 
@@ -27,16 +27,17 @@ type Logger struct {
 
 // New returns a root logger that writes to o.Output.
 func New(o Options) *Logger {
+	options := &hclog.LoggerOptions{Level: o.Level, Output: lineWriter{to: o.Output}, DisableTime: o.NoTime}
+	if o.JSON {
+		options.Output = jsonWriter{to: options.Output}
+		options.JSONFormat = true
+		options.JSONEscapeDisabled = true
+		options.TimeFormat = jsonTimeFormat
+	}
 	queue, _ := o.Output.(*Queue)
 	return &Logger{
-		queue: queue,
-		out: hclog.New(&hclog.LoggerOptions{
-			Level:              o.Level,
-			Output:             lineWriter{to: o.Output},
-			JSONFormat:         o.JSON,
-			JSONEscapeDisabled: true,
-			DisableTime:        o.NoTime,
-		}),
+		queue:   queue,
+		out:     hclog.New(options),
 		limiter: &rateLimiter{known: map[string]*problem{}, counts: map[callSite]int{}},
 	}
 }

@@ -19,12 +19,9 @@ func TestLogLinesAreWrittenAsTextOrJSON(t *testing.T) {
 	New(Options{Output: &text}).Module("wal").Warnf("%d bytes", 3)
 	require.Regexp(t, `^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}\S+ \[WARN\]  wal: 3 bytes\n$`, text.String())
 
-	New(Options{Output: &object, JSON: true}).Module("wal").Infof("a <b>")
-	var line map[string]string
-	require.NoError(t, json.Unmarshal([]byte(object.String()), &line))
-	require.NotEmpty(t, line["@timestamp"])
-	delete(line, "@timestamp")
-	require.Equal(t, map[string]string{"@level": "info", "@module": "wal", "@message": "a <b>"}, line)
+	New(Options{Output: &object, JSON: true}).Module("wal").Raw().Info("a <b>\n", "msg", 1)
+	require.Regexp(t, `^{"level":"info","ts":"[-\d]{10}T[:\d]{8}\.\d{6}(Z|[-+]\d{4})","logger":"wal",`+
+		`"caller":"testing/testing.go:\d+","msg":"a <b>\\n","fields":{"msg":1}}\n$`, object.String())
 }
 
 // Messages below the level are dropped. A level change applies to all modules.
