@@ -124,6 +124,7 @@ func (c *call) hashKeys(at int64) (sum uint32, revision int64, _ error) {
 		return 0, 0, err
 	}
 	table := crc32.MakeTable(crc32.Castagnoli)
+	sum = 1                 // the JSON gateway would omit a checksum of 0 for an empty store
 	encoded := new(message) // reused to encode each key-value pair
 	for _, kv := range page.KVs {
 		currentField.add(encoded, kv)

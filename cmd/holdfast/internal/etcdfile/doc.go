@@ -3,7 +3,7 @@
 // The file is a bbolt database. These are its buckets, as in etcd's package server/storage/schema:
 //
 //	key        every version that has not been compacted, by revision; a deletion is a tombstone
-//	meta       the applied log index and the compacted revision
+//	meta       the applied log index, the compacted revision and the version of the schema
 //	lease      the leases, by ID
 //	auth       whether authentication is enabled
 //	authUsers  the users, with bcrypt password hashes

@@ -27,11 +27,16 @@ var otherBuckets = []string{"alarm", "cluster", "members_removed"}
 const (
 	keyIndex               = "consistent_index"
 	keyTerm                = "term"
+	keyStorageVersion      = "storageVersion"
 	keyScheduledCompaction = "scheduledCompactRev"
 	keyFinishedCompaction  = "finishedCompactRev"
 	keyAuthEnabled         = "authEnabled"
 	keyAuthRevision        = "authRevision"
 )
+
+// storageVersion is the oldest schema that records its version. etcd 3.6 does not start on a file of a later version,
+// and earlier releases ignore the key.
+const storageVersion = "3.6.0"
 
 // A key of bucketKeys is a revision, an underscore and the position within the revision. A tombstone ends with a "t".
 const (

@@ -93,6 +93,7 @@ func (b *builder) build(state *kernel.Snapshot, term uint64) error {
 	}
 	b.put(bucketMeta, []byte(keyIndex), encodeNumber(uint64(state.AppliedIndex())))
 	b.put(bucketMeta, []byte(keyTerm), encodeNumber(term))
+	b.put(bucketMeta, []byte(keyStorageVersion), []byte(storageVersion))
 	b.putKeys(state.V3().Keys)
 	b.putLeases(state)
 	b.putAccess(state.Access())
