@@ -128,6 +128,18 @@ type tlsListener struct {
 	cfg TLSConfig
 }
 
+// AcceptPlaintext returns a listener that replaces l, and also accepts connections without TLS. Such connections have no
+// certificate, whatever the configuration requires. A listener that is not from a [TLS] network is returned unchanged.
+func AcceptPlaintext(l net.Listener) net.Listener {
+	secured, ok := l.(*tlsListener)
+	if !ok {
+		return l
+	}
+	mixed := *secured
+	mixed.cfg.Optional = true
+	return &mixed
+}
+
 // Accept implements net.Listener.
 func (l *tlsListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"testing"
 
 	"holdfast/jepsen/process"
@@ -13,8 +14,12 @@ import (
 	"go.uber.org/goleak"
 )
 
-// TestMain puts this test binary first in the PATH, as the program "holdfast".
+// TestMain puts this test binary first in the PATH, as the program "holdfast". A script may also link it as "etcd",
+// which in the PATH remains the real etcd.
 func TestMain(m *testing.M) {
+	if filepath.Base(os.Args[0]) == "etcd" {
+		main()
+	}
 	testscript.Main(withoutLeaks{tests: m}, map[string]func(){"holdfast": main})
 }
 

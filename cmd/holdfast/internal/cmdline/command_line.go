@@ -2,8 +2,8 @@ package cmdline
 
 import (
 	"cmp"
-	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -27,6 +27,8 @@ type Line struct {
 	// ForAgent is set if an etcd flag precedes the command, as in an etcd unit file in which only the program name was
 	// changed.
 	ForAgent bool
+	// AsEtcd is set if the program was started under the name etcd. The command then defaults to the agent.
+	AsEtcd bool
 	// Undefined is the first command or flag that is not defined, if any. A flag has one leading dash.
 	Undefined string
 }
@@ -53,7 +55,14 @@ var flagSyntax = regexp.MustCompile(`^--?([A-Za-z][\w.-]*)(?:(=)((?s).*))?$`)
 // any operand that begins with a dash as a flag. An invalid command line is returned unchanged, for the library to
 // report.
 func Scan(app *cli.Command, args []string) []string {
-	line := &Line{Command: app, flags: map[string]string{}}
+	line := &Line{
+		Command: app,
+		flags:   map[string]string{},
+		AsEtcd:  strings.TrimSuffix(filepath.Base(args[0]), ".exe") == "etcd",
+	}
+	if line.AsEtcd && (len(args) == 1 || strings.HasPrefix(args[1], "-")) {
+		args = slices.Concat(args[:1], []string{AgentCommand}, args[1:])
+	}
 	app.Metadata = map[string]any{lineKey: line}
 	s := &scanner{app: app, line: line, rest: args[1:]}
 	for len(s.rest) > 0 {
@@ -246,11 +255,18 @@ func (l *Line) WantsJSON() bool {
 	return !l.printsText() && requested
 }
 
+// WarnRepeated warns about the flags whose earlier values were overridden.
+func (l *Line) WarnRepeated() {
+	for _, name := range l.repeated {
+		Warn(l.Command, "--%s was specified more than once; only the last value is used", name)
+	}
+}
+
 // Check rejects the global flags that the command does not use, and warns about repeated flags.
 func (l *Line) Check() error {
 	cmd := l.Command
-	for _, name := range l.repeated {
-		Warn(cmd, "--%s was specified more than once; only the last value is used", name)
+	if cmd.Name != AgentCommand { // the agent first reads its configuration file, which may select the log format
+		l.WarnRepeated()
 	}
 	category := "" // of the top-level command
 	if len(l.path) > 0 {
@@ -292,11 +308,6 @@ func RejectFlags(cmd *cli.Command, names ...string) error {
 		}
 	}
 	return nil
-}
-
-// Warn prints a line to standard error, prefixed with the command name.
-func Warn(cmd *cli.Command, format string, args ...any) {
-	fmt.Fprintf(cmd.Root().ErrWriter, "%s: %s\n", cmd.FullName(), fmt.Sprintf(format, args...))
 }
 
 // AgentCommand is the name of the command that runs a node.

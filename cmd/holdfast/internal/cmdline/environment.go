@@ -75,3 +75,6 @@ func variableNames(flags []cli.Flag) (names []string) {
 func EnvName(flag string) string {
 	return EnvPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
+
+// EtcdName returns the environment variable from which etcd reads a flag.
+func EtcdName(flag string) string { return EtcdPrefix + strings.TrimPrefix(EnvName(flag), EnvPrefix) }

@@ -15,7 +15,7 @@ import (
 var SharedWithEtcd = strings.Fields(`name data-dir listen-client-urls listen-client-http-urls advertise-client-urls
 	listen-peer-urls initial-advertise-peer-urls initial-cluster initial-cluster-state initial-cluster-token
 	auto-compaction-mode auto-compaction-retention
-	heartbeat-interval election-timeout snapshot-count quota-backend-bytes enable-pprof cors host-whitelist log-level log-format
+	heartbeat-interval election-timeout snapshot-count quota-backend-bytes enable-pprof cors host-whitelist log-level log-format logger
 	max-request-bytes max-txn-ops max-concurrent-streams grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout
 	watch-progress-notify-interval auth-token auth-token-ttl enable-grpc-gateway enable-v2 max-learners
 	cert-file key-file trusted-ca-file client-cert-auth client-crl-file client-cert-allowed-hostname
@@ -56,7 +56,7 @@ var etcdIgnored = slices.Concat(
 	strings.Fields(
 		`pre-vote strict-reconfig-check corrupt-check-time compact-hash-check-time feature-gates metrics bcrypt-cost`),
 	// These affect only logs and traces. The daemon translates --debug=true.
-	strings.Fields(`debug logger log-output log-outputs log-package-levels enable-log-rotation log-rotation-config-json
+	strings.Fields(`debug log-output log-outputs log-package-levels enable-log-rotation log-rotation-config-json
 		warning-apply-duration warning-unary-request-duration enable-distributed-tracing distributed-tracing-address
 		distributed-tracing-service-name distributed-tracing-instance-id distributed-tracing-sampling-rate`),
 	// These configure mechanisms that Holdfast does not need.

@@ -203,7 +203,7 @@ func bootstrapNode(ctx context.Context, cmd *cli.Command, verb string) error {
 		return fmt.Errorf("%s: %s: %s", program.CommandName(cmd), status.Code, status.Details.Message)
 	}
 	for _, warning := range status.Warnings {
-		fmt.Fprintln(cmd.Root().ErrWriter, warning.Message)
+		cmdline.Note(cmd, "%s", warning.Message)
 	}
 	return printTextOrJSON(cmd, status, status.State+"\n")
 }

@@ -71,11 +71,12 @@ func rejectArguments(commands []*cli.Command) {
 }
 
 const (
-	useEtcdctl = "use etcdctl, which works with Holdfast"
-	useOutput  = "use --json, or select a format with -o"
+	useEtcdctl  = "use etcdctl, which works with Holdfast"
+	proxyAdvice = `run a client agent with "holdfast agent --client --retry-join HOST", or use etcd's own program for this command`
+	useOutput   = "use --json, or select a format with -o"
 )
 
-// etcdctlAdvice describes what replaces the commands and flags of etcdctl that Holdfast does not define.
+// etcdctlAdvice describes what replaces the commands and flags of etcd and etcdctl that Holdfast does not define.
 var etcdctlAdvice = map[string]string{
 	"alarm":       `"holdfast status" reports problems, and "holdfast quota" manages the size limit`,
 	"check":       useEtcdctl,
@@ -91,6 +92,9 @@ var etcdctlAdvice = map[string]string{
 	"lease grant":      `"holdfast put --ttl" creates a lease for a key; otherwise, ` + useEtcdctl,
 	"lease keep-alive": useEtcdctl,
 	"lease timetolive": `use "holdfast lease show"`,
+
+	"gateway":    proxyAdvice,
+	"grpc-proxy": proxyAdvice,
 
 	"-w":         useOutput,
 	"-write-out": useOutput,

@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/client"
 	"holdfast/kernel"
 
+	"github.com/hashicorp/go-hclog"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
@@ -210,7 +211,7 @@ func report(stderr io.Writer, line *cmdline.Line, failure *program.PlainError) i
 		}
 		_ = printJSON(stderr, fields) // there is nowhere left to report an error
 	} else {
-		fmt.Fprintln(stderr, failure.Text)
+		line.Print(stderr, hclog.Error, failure.Text)
 	}
 	return code
 }

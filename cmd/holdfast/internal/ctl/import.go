@@ -170,7 +170,7 @@ func confirmImport(ctx context.Context, cmd *cli.Command, effect string) error {
 func sourceConfig(cmd *cli.Command) (cfg migrate.Config, err error) {
 	cfg = migrate.Config{Hidden: cmd.StringSlice("hidden"), Timeout: timeoutOr(cmd, sourceTimeout)}
 	cfg.V2, cfg.V3 = keySpaces(cmd)
-	cfg.Logf = func(format string, args ...any) { fmt.Fprintf(cmd.Root().ErrWriter, format+"\n", args...) }
+	cfg.Logf = func(format string, args ...any) { cmdline.Note(cmd, format, args...) }
 
 	// Parse the URL like an entry of --endpoints.
 	parsed, err := client.New([]string{sourceURL(cmd)}, cfg.Timeout)

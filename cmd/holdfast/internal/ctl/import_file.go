@@ -87,7 +87,7 @@ func importWholeState(ctx context.Context, cmd *cli.Command, c *client.Client, n
 		return commandError("import", name, codedError{error: errors.New("no keys found"), code: exitNotFound},
 			"nothing was changed; check the source, and note that etcd's files have no v2 keys")
 	}
-	fmt.Fprintf(cmd.Root().ErrWriter, "Read %v.\n", copied)
+	cmdline.Note(cmd, "Read %v.", copied)
 	migration := &wholeImport{cmd: cmd, target: c, source: name}
 	state, err := migration.prepare(ctx, copied)
 	if err != nil {
@@ -148,7 +148,7 @@ func confirmWrites(ctx context.Context, cmd *cli.Command, c *client.Client, file
 	if err != nil {
 		return nil, requestError("import", c, err)
 	}
-	fmt.Fprintln(cmd.Root().ErrWriter, plan)
+	cmdline.Note(cmd, "%v", plan)
 	if len(plan.Changed) > 0 || (len(plan.Created) > 0 && isInteractive(cmd)) {
 		err = confirmImport(ctx, cmd, fmt.Sprintf("create %d and overwrite %d keys at %s",
 			len(plan.Created), len(plan.Changed), strings.Join(c.Endpoints(), ",")))

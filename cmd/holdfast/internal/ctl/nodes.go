@@ -110,7 +110,7 @@ func join(ctx context.Context, cmd *cli.Command) error {
 		var failure *program.PlainError
 		switch {
 		case errors.As(err, &failure):
-			fmt.Fprintln(cmd.Root().ErrWriter, failure.Text)
+			cmdline.Note(cmd, "%s", failure.Text)
 			lastCause = failure.Err
 		case err != nil:
 			return err

@@ -65,7 +65,7 @@ func revert(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return printTextOrJSON(cmd, preview, describePreview(preview, len(preview.Changes), query.Has("key")))
 	}
 
-	fmt.Fprint(cmd.Root().ErrWriter, describePreview(preview, changesBeforePrompt, query.Has("key")))
+	cmdline.Note(cmd, "%s", describePreview(preview, changesBeforePrompt, query.Has("key")))
 	writes := preview.Counts[inspect.Create] + preview.Counts[inspect.Update] + preview.Counts[inspect.Delete]
 	if writes == 0 {
 		return printTextOrJSON(cmd, inspect.RevertResult{Skipped: preview.Counts[inspect.Skip]}, "Nothing was changed.\n")

@@ -9,6 +9,7 @@ import (
 	"holdfast/node"
 	"holdfast/transport"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/urfave/cli/v3"
 )
 
@@ -43,7 +44,7 @@ func checkStart(cmd *cli.Command, o Options) error {
 	for _, warning := range files.warnings() {
 		cmdline.Warn(cmd, "warning: %s", warning)
 	}
-	fmt.Fprintln(cmd.Root().Writer, "the configuration is valid")
+	cmdline.Of(cmd).Print(cmd.Root().Writer, hclog.Info, "the configuration is valid")
 	return nil
 }
 

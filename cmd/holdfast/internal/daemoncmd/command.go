@@ -38,7 +38,9 @@ func Command() *cli.Command {
 			"--bootstrap-expect 3 and --retry-join; see docs/production.md.\n\n" +
 			"Flags can also be set in the environment (HOLDFAST_DATA_DIR for --data-dir) or in the YAML\n" +
 			"file given by --config; see docs/configuration.md. etcd's flags, ETCD_* variables and\n" +
-			"configuration files are also accepted; see docs/etcd.md.",
+			"configuration files are also accepted. If the program is named etcd, this is its default\n" +
+			"command, and the defaults of the data directory, URLs and log format are etcd's; see\n" +
+			"docs/etcd.md.",
 		Flags: flags(),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.Bool(printVersion) { // scripts parse the first line of "etcd --version"
@@ -50,6 +52,7 @@ func Command() *cli.Command {
 			if !cmd.Bool(checkConfig) {
 				stderr = queueStderr(cmd.Root(), &options)
 			}
+			cmdline.Of(cmd).WarnRepeated()
 			for _, line := range ignored {
 				cmdline.Warn(cmd, "%s", line)
 			}
@@ -67,17 +70,18 @@ func Command() *cli.Command {
 // readSettings reads and validates the command line, the environment and the configuration file. ignored contains
 // warnings about settings that have no effect or that come from etcd's environment variables.
 func readSettings(cmd *cli.Command) (o Options, ignored []string, err error) {
+	// The settings are applied first, because they select the format of the errors.
+	reader := &settingsReader{cmd: cmd}
+	settingsErr := reader.applySettings()
 	if _, err := program.Arguments(cmd, 0, 0); err != nil {
 		return o, nil, err
 	}
 	if ignored, err = cmdline.CheckEnvironment(cmd, cmd.Flags); err != nil {
 		return o, nil, err
 	}
-	reader := &settingsReader{cmd: cmd}
-	err = reader.applySettings()
 	ignored = append(ignored, reader.notes...)
-	if err != nil {
-		return o, ignored, err
+	if settingsErr != nil {
+		return o, ignored, settingsErr
 	}
 	parser := &optionParser{cmd: cmd, etcdFile: reader.etcdFile}
 	o = parser.options()

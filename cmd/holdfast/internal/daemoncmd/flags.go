@@ -3,7 +3,6 @@ package daemoncmd
 import (
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
@@ -32,7 +31,7 @@ func flags() []cli.Flag {
 			},
 			b.text("name", defaultName,
 				"unique `NAME` of this node; with --server or --client, defaults to the host in the peer URL"),
-			b.text("data-dir", DefaultDataDir, "path to the data `DIRECTORY`; with --name, defaults to NAME.holdfast"),
+			b.text("data-dir", DefaultDataDir, "path to the data `DIRECTORY`; with --name, defaults to NAME.holdfast, or to NAME.etcd if that has data"),
 		}),
 		cmdline.Category("Web console", []cli.Flag{
 			b.enabled("ui", "serve the web console at /ui on the client port"),
@@ -205,13 +204,9 @@ func flagVariable(flag string) string {
 
 // EnvSources returns the environment variables of a daemon flag, for other commands that accept the same flag.
 func EnvSources(flag string) cli.ValueSourceChain {
-	variable := etcdVariable(flag)
+	variable := cmdline.EtcdName(flag)
 	if slices.Contains(cmdline.SharedWithEtcd, flag) && os.Getenv(variable) != "" {
 		return cli.EnvVars(flagVariable(flag), variable)
 	}
 	return cli.EnvVars(flagVariable(flag))
-}
-
-func etcdVariable(flag string) string {
-	return cmdline.EtcdPrefix + strings.TrimPrefix(cmdline.EnvName(flag), cmdline.EnvPrefix)
 }

@@ -81,7 +81,7 @@ type Options struct {
 	Retention           kernel.Retention
 	Pprof               bool // serve /debug/pprof/
 	LogLevel            hclog.Level
-	LogFormat           string // logText or logJSON
+	LogFormat           string // cmdline.LogText or cmdline.LogJSON
 	AuditLog            string // file path, "-" for standard output, or empty to disable
 
 	V3            etcdv3.Config
@@ -535,7 +535,7 @@ func (p *optionParser) disableConflictingOpsPort(o *Options) {
 }
 
 // checkSharedPorts records an error if two listeners use the same address. This gives a clearer message than the
-// operating system's error.
+// operating system's error. Except for peers, one flag may list an address both with and without TLS; see listenAll.
 func (p *optionParser) checkSharedPorts(o Options) {
 	owners := map[string]string{}
 	claim := func(flag string, urls []string) {
@@ -543,7 +543,8 @@ func (p *optionParser) checkSharedPorts(o Options) {
 			address := listenAddress(u)
 			other, taken := owners[address]
 			picksFreePort := strings.HasSuffix(address, ":0")
-			if taken && !picksFreePort {
+			servesBothSchemes := other == flag && flag != "listen-peer-urls"
+			if taken && !picksFreePort && !servesBothSchemes {
 				p.fail(flag, fmt.Sprintf("%s is also used by --%s", address, other), "use different ports")
 			}
 			owners[address] = flag

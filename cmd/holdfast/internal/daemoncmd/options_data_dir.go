@@ -8,72 +8,92 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/node"
 
 	"github.com/urfave/cli/v3"
 )
 
-// namedDirSuffix follows the value of --name in the name of a default data directory.
-const namedDirSuffix = ".holdfast"
+// The suffixes that follow the value of --name in the name of a default data directory.
+const (
+	namedDirSuffix = ".holdfast"
+	etcdDirSuffix  = ".etcd"
+)
 
-// dataDir returns the daemon's data directory.
+// dataDir returns the daemon's data directory. Without --data-dir, it is the default directory that has data, so that
+// a member finds its data under either name of the program, and after etcdutl has restored it.
 func dataDir(cmd *cli.Command) string {
-	if usesDefaultDataDir(cmd) {
-		return defaultDataDir(cmd.String("name"))
+	if !usesDefaultDataDir(cmd) {
+		return cmd.String("data-dir")
 	}
-	return cmd.String("data-dir")
+	own, etcd := defaultDataDirs(cmd.String("name"))
+	if hasData(etcd) || cmdline.Of(cmd).AsEtcd && !hasData(own) {
+		return etcd
+	}
+	return own
 }
 
 func usesDefaultDataDir(cmd *cli.Command) bool {
 	return !cmd.IsSet("data-dir") || cmd.String("data-dir") == ""
 }
 
-// defaultDataDir returns the default data directory for a value of --name. As in etcd, each name has its own, so that
-// several members can be started in one directory.
-func defaultDataDir(name string) string {
+// defaultDataDirs returns the default data directories of Holdfast and of etcd for a value of --name. Each name has its
+// own, so that several members can be started in one directory.
+func defaultDataDirs(name string) (own, etcd string) {
 	if cmp.Or(name, defaultName) == defaultName {
-		return DefaultDataDir
+		return DefaultDataDir, defaultName + etcdDirSuffix
 	}
-	return name + namedDirSuffix
+	return name + namedDirSuffix, name + etcdDirSuffix
 }
 
-// NamedDataDirs returns the default data directories in the working directory that hold a member started with --name.
+// hasData reports whether dir holds a member of Holdfast or of etcd, or a restored snapshot.
+func hasData(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, "member"))
+	return err == nil || node.HasMember(dir)
+}
+
+// NamedDataDirs returns the default data directories in the working directory that hold a member, except for
+// DefaultDataDir.
 func NamedDataDirs() []string {
-	dirs, _ := filepath.Glob("*" + namedDirSuffix) // the pattern is valid
-	return slices.DeleteFunc(dirs, func(dir string) bool { return !node.HasMember(dir) })
+	own, _ := filepath.Glob("*" + namedDirSuffix) // the patterns are valid
+	etcd, _ := filepath.Glob("*" + etcdDirSuffix)
+	return slices.DeleteFunc(append(own, etcd...), func(dir string) bool { return !node.HasMember(dir) })
 }
 
-// checkDefaultDataDir keeps a member from silently starting empty next to its data, as it would after a change of
-// --name or a switch from etcd. The directories of the other members in --initial-cluster are expected.
+// checkDefaultDataDir keeps a member from guessing between two directories, and from silently starting empty next to
+// its data, as it would after a change of --name. The directories of the other members in --initial-cluster are
+// expected.
 func (p *optionParser) checkDefaultDataDir(o *Options) {
-	if !usesDefaultDataDir(p.cmd) || o.Mode == node.ModeClient || node.HasMember(o.DataDir) {
+	if !usesDefaultDataDir(p.cmd) || o.Mode == node.ModeClient {
+		return
+	}
+	name := p.cmd.String("name")
+	if own, etcd := defaultDataDirs(name); hasData(own) && hasData(etcd) {
+		p.fail("name", fmt.Sprintf("both %s and %s contain data", own, etcd), "choose one with --data-dir")
+	}
+	if hasData(o.DataDir) {
 		return
 	}
 	if p.cmd.IsSet("data-dir") {
 		p.warn("--data-dir is empty, so a new member starts in %s", o.DataDir)
 	}
-	name := p.cmd.String("name")
-	startEmpty := fmt.Sprintf("to start without that data, set --data-dir %s", o.DataDir)
-	etcdDir := name + ".etcd"
-	if _, err := os.Stat(filepath.Join(etcdDir, "member")); err == nil {
-		p.fail("name", etcdDir+" contains this member's etcd data, which holdfast cannot read (see docs/migration.md)",
-			startEmpty)
-	}
 	for _, dir := range append(NamedDataDirs(), DefaultDataDir) {
 		isListed := slices.ContainsFunc(o.InitialCluster, func(m node.InitialMember) bool {
-			return defaultDataDir(m.Name) == dir
+			own, etcd := defaultDataDirs(m.Name)
+			return dir == own || dir == etcd
 		})
 		if isListed || !node.HasMember(dir) {
 			continue
 		}
-		switch {
-		case dir == DefaultDataDir || name == defaultName: // --name was probably added or removed
+		suffix := filepath.Ext(dir)
+		nameAddedOrRemoved := dir == DefaultDataDir || name == defaultName
+		if nameAddedOrRemoved && suffix != etcdDirSuffix { // scripts for etcd rely on starting next to its directories
 			p.fail("name",
 				fmt.Sprintf("selects the new data directory %s, but %s contains a member's data", o.DataDir, dir),
-				fmt.Sprintf("to use it, set --data-dir %s; %s", dir, startEmpty))
-		default:
-			p.warn("a new member starts in %s; if this node was called %s before, stop it and set --data-dir %s",
-				o.DataDir, strings.TrimSuffix(dir, namedDirSuffix), dir)
+				fmt.Sprintf("to use it, set --data-dir %s; to start without that data, set --data-dir %s", dir, o.DataDir))
+			continue
 		}
+		p.warn("a new member starts in %s; if this node was called %s before, stop it and set --data-dir %s",
+			o.DataDir, strings.TrimSuffix(dir, suffix), dir)
 	}
 }

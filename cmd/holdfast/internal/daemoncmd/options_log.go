@@ -5,23 +5,19 @@ import (
 	"io"
 	"strings"
 
+	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/internal/logs"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/urfave/cli/v3"
 )
 
-// Values of --log-format.
-const (
-	logText = "text"
-	logJSON = "json"
-)
-
 // logFlags returns the logging flags.
 func logFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
 		b.text("log-level", "info", "minimum log `LEVEL`: debug, info, warn or error"),
-		b.text("log-format", logText, "log `FORMAT`: text or json"),
+		b.text("log-format", "", "`FORMAT` of all output: text or json (default: text, or json if the program is named etcd)"),
+		b.text("logger", "", "etcd's logger `NAME`, which sets the default of --log-format: zap for json, or capnslog for text"),
 		b.text("audit-log", "", "log administrative and denied requests to `FILE`, or - for standard output"),
 	}
 }
@@ -45,19 +41,18 @@ func (p *optionParser) logLevel() hclog.Level {
 	return level
 }
 
-// logFormat parses --log-format, and returns logText or logJSON if it is valid.
+// logFormat validates --log-format and --logger, and returns the format that they select.
 func (p *optionParser) logFormat() string {
-	const flag = "log-format"
-	format := p.cmd.String(flag)
-	if format == "" || format == "console" { // "console" is etcd's name for the text format
-		return logText
+	if format := p.cmd.String("log-format"); format != "" && cmdline.LogFormats[format] == "" {
+		p.fail("log-format", "unknown format", "use text or json")
 	}
-	if format != logText && format != logJSON {
-		p.fail(flag, "unknown format", "use text or json")
+	if logger := p.cmd.String("logger"); logger != "" && cmdline.Loggers[logger] == "" {
+		p.fail("logger", "unknown logger", "use zap, or set --log-format instead")
 	}
-	return format
+	return cmdline.Of(p.cmd).LogFormat()
 }
 
 func newLog(o *Options, output io.Writer) *logs.Logger {
-	return logs.New(logs.Options{Output: output, Level: o.LogLevel, JSON: o.LogFormat == logJSON}).Module("agent")
+	options := logs.Options{Output: output, Level: o.LogLevel, JSON: o.LogFormat == cmdline.LogJSON}
+	return logs.New(options).Module("agent")
 }

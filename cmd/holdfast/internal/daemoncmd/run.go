@@ -384,11 +384,15 @@ func (p *ports) ops() ([]net.Listener, error) {
 	return listeners, err
 }
 
-// listenAll listens on each URL, using secured for URLs with TLS and plain for the rest. On error, it closes
-// the listeners that it has opened.
+// listenAll listens on each URL, using secured for URLs with TLS and plain for the rest. An address that is listed
+// both with and without TLS gets one listener that accepts both. On error, it closes the listeners that it has opened.
 func listenAll(plain, secured transport.Network, urls []string, flag string) ([]net.Listener, error) {
 	var listeners []net.Listener
 	for _, u := range urls {
+		shared := sharesAddress(u, urls)
+		if shared && !IsHTTPS(u) {
+			continue
+		}
 		selected := plain
 		if IsHTTPS(u) {
 			selected = secured
@@ -399,9 +403,19 @@ func listenAll(plain, secured transport.Network, urls []string, flag string) ([]
 				"%s %s: %w; stop the process that is using the port, or choose another port",
 				flag, u, err), closeAll(listeners))
 		}
+		if shared {
+			listener = transport.AcceptPlaintext(listener)
+		}
 		listeners = append(listeners, listener)
 	}
 	return listeners, nil
+}
+
+// sharesAddress reports whether urls lists the address of u both with and without TLS.
+func sharesAddress(u string, urls []string) bool {
+	return slices.ContainsFunc(urls, func(other string) bool {
+		return listenAddress(other) == listenAddress(u) && IsHTTPS(other) != IsHTTPS(u)
+	})
 }
 
 func closeAll(list []net.Listener) error {

@@ -42,6 +42,7 @@ type service struct {
 
 	listening atomic.Bool // the client ports are open
 	ready     bool        // readiness has been reported to the service manager
+	announced bool        // readiness for clients has been logged
 	status    string
 }
 
@@ -116,9 +117,24 @@ func (s *service) poll(tick *time.Ticker) {
 		notifications = append(notifications, daemon.SdNotifyReady)
 		tick.Reset(pollInterval)
 	}
+	if ready && s.ready && !s.announced && s.canServe() {
+		s.announced = true
+		s.log.Infof("ready to serve client requests") // scripts wait for this message of etcd
+	}
 	if len(notifications) > 0 {
 		s.notify(notifications...)
 	}
+}
+
+// canServe reports whether a node that has finished starting has a cluster to which it can send requests. The service
+// manager does not wait for that.
+func (s *service) canServe() bool {
+	if m := s.node.Member(); m != nil {
+		state := m.Status()
+		return state.Ready && !state.Diverged && state.LeaderID != 0
+	}
+	upstream := s.node.Upstream()
+	return upstream != nil && len(upstream.ServerURLs()) > 0
 }
 
 // pollMember applies reloaded settings to the running member, and logs warnings about its quota and its peer port.

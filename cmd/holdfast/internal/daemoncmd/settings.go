@@ -94,6 +94,9 @@ func (r *settingsReader) applySettings() error {
 	}
 	r.checkPeerClientFiles()
 	r.summarizeEtcdSettings()
+	if cmdline.Of(cmd).AsEtcd {
+		r.applyEtcdDefaults()
+	}
 
 	if len(r.problems) > 0 {
 		text := strings.Join(r.problems, "\n"+cmd.FullName()+": ")
@@ -101,6 +104,22 @@ func (r *settingsReader) applySettings() error {
 		return &program.UsageError{Text: cmdline.AgentCommand + ": " + text}
 	}
 	return nil
+}
+
+// etcdDefaults lists the defaults that differ if the program is named etcd. The defaults of --data-dir and --log-format
+// also differ, but depend on other settings.
+var etcdDefaults = map[string]string{
+	"listen-client-urls": "http://localhost:2379",
+	"listen-peer-urls":   etcdDefaultPeerURL,
+	"listen-ops-urls":    "",
+}
+
+func (r *settingsReader) applyEtcdDefaults() {
+	for flag, value := range etcdDefaults {
+		if !r.cmd.IsSet(flag) {
+			_ = r.cmd.Set(flag, value) // a text flag accepts every value
+		}
+	}
 }
 
 // summarizeEtcdSettings adds one warning that lists etcd's variables in use, and one that lists the ignored settings.
@@ -226,7 +245,7 @@ func (r *settingsReader) readEnvironment() (holdfastSettings, etcdSettings []set
 			etcdSettings = append(etcdSettings, setting{name: name, value: value, from: fromEtcdVariable, where: variable})
 		case program.Nearest(name, cmdline.SharedWithEtcd) != "":
 			// Not an error, because images of etcd set variables of their own, such as ETCD_BASE_DIR.
-			meant := etcdVariable(program.Nearest(name, cmdline.SharedWithEtcd))
+			meant := cmdline.EtcdName(program.Nearest(name, cmdline.SharedWithEtcd))
 			r.notes = append(r.notes,
 				fmt.Sprintf("ignoring unknown environment variable %s (did you mean %s?)", variable, meant))
 		default: // the variable may belong to another program

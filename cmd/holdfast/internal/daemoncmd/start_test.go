@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/jepsen/process"
 
 	"github.com/stretchr/testify/assert"
@@ -48,7 +49,7 @@ func TestLoadingMemberIsAliveButNotReady(t *testing.T) {
 		InitialClusterToken: "t",
 		ElectionTimeout:     500 * time.Millisecond,
 		SnapshotCount:       1000,
-		LogFormat:           logText,
+		LogFormat:           cmdline.LogText,
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/internal/logs"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/urfave/cli/v3"
 	"google.golang.org/grpc/grpclog"
 )
@@ -28,8 +29,10 @@ func queueStderr(root *cli.Command, o *Options) *logs.Queue {
 		return line.Bytes()
 	})
 	root.ErrWriter = flushingWriter{queue: stderr}
-	stdlog.SetOutput(stderr)
-	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, stderr)) // only errors, as by default
+	libraries := newLog(o, stderr).Module("library").Raw().StandardWriter(&hclog.StandardLoggerOptions{ForceLevel: hclog.Error})
+	stdlog.SetFlags(0)
+	stdlog.SetOutput(libraries)
+	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, libraries)) // only errors, as by default
 	return stderr
 }
 

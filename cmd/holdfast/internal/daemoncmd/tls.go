@@ -74,6 +74,11 @@ func (p *optionParser) tlsOptions(o *Options) {
 	if o.CertificateUsers && !usesTLS {
 		p.warn("--client-cert-auth has no effect, and clients connect without a certificate, because no listener uses TLS; use https:// in --listen-client-urls")
 	}
+	for _, u := range o.ListenClientURLs {
+		if config.VerifyClients && !IsHTTPS(u) && sharesAddress(u, o.ListenClientURLs) {
+			p.warn("clients can connect to %s without TLS, and therefore without a certificate; remove this URL once all of them use TLS", u)
+		}
+	}
 	o.ExpiryWarning = p.duration("cert-expiry-warning", 0)
 	config.Dials = config.VerifyClients && o.Mode == node.ModeClient
 	for _, u := range o.AdvertiseClientURLs {
@@ -97,7 +102,13 @@ func (p *optionParser) checkClientTLS(o *Options, usesTLS bool) {
 	case config.CRLFile != "" && config.CAFile == "":
 		p.fail("client-crl-file", "has no effect unless client certificates are required", "set --trusted-ca-file")
 	case usesTLS && config.CertFile == "" && !o.AutoTLS:
-		p.fail("listen-client-urls", "https:// requires a certificate",
+		flag := "listen-ops-urls"
+		if slices.ContainsFunc(o.fullClientURLs(), IsHTTPS) {
+			flag = "listen-client-urls"
+		} else if slices.ContainsFunc(o.HTTPOnlyURLs, IsHTTPS) {
+			flag = "listen-client-http-urls"
+		}
+		p.fail(flag, "https:// requires a certificate",
 			`set --cert-file and --key-file (see "holdfast cert"), or use --auto-tls`)
 	case config.AllowedHosts != nil && config.CAFile == "":
 		p.fail("client-cert-allowed-hostname", "has no effect unless client certificates are required",
