@@ -1,4 +1,5 @@
-# The image contains only the holdfast binary and the public CA certificates. See docs/containers.md.
+# The default image contains only the holdfast binary and the public CA certificates. The target "etcd" replaces etcd's
+# image. See docs/containers.md.
 ARG GO_IMAGE=golang:1.26
 
 FROM ${GO_IMAGE} AS build
@@ -12,6 +13,24 @@ RUN CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o /image/usr/bin/holdfast
  && install -d -o 65532 -g 65532 /image/data \
  && install -d -m 1777 /image/tmp
 
+FROM build AS build-etcd
+WORKDIR /src/jepsen/external/etcd37
+RUN install -d /image/usr/local/bin /image/var/lib/etcd \
+ && mv /image/usr/bin/holdfast /image/usr/local/bin/ \
+ && ln -s holdfast /image/usr/local/bin/etcd \
+ && rmdir /image/usr/bin /image/data \
+ && CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o /image/usr/local/bin/ go.etcd.io/etcd/etcdctl/v3 go.etcd.io/etcd/etcdutl/v3 \
+ && install -D -m 644 "$(go list -m -f '{{.Dir}}' go.etcd.io/etcd/etcdctl/v3)/LICENSE" /image/usr/share/doc/etcd/LICENSE
+
+# Like etcd's image, this one runs as root and has no entry point.
+FROM scratch AS etcd
+COPY --from=build-etcd /image/ /
+ENV PATH=/usr/local/bin
+WORKDIR /var/lib/etcd
+EXPOSE 2379 2380
+CMD ["etcd"]
+
+# The last stage is the default target.
 FROM scratch
 COPY --from=build /image/ /
 ENV PATH=/usr/bin

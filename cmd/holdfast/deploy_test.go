@@ -42,10 +42,17 @@ func TestSystemdUnitHasValidFlags(t *testing.T) {
 
 func TestDockerfileHasValidCommands(t *testing.T) {
 	var args []string
-	require.NoError(t, yaml.Unmarshal([]byte(matchIn(t, "Dockerfile", `^CMD (.*)`)), &args))
+	require.NoError(t, yaml.Unmarshal([]byte(matchIn(t, "Dockerfile", `^CMD (.*)\n\z`)), &args))
 	assert.NotContains(t, parseAgent(t, args).Browsers.Hosts, "*")
 	assert.NotNil(t, completeApp(t).Command(matchIn(t, "Dockerfile", `^HEALTHCHECK .* \["holdfast", "(.*)"\]`)))
 	assert.Equal(t, matchIn(t, "go.mod", `^go (\d+\.\d+)`), matchIn(t, "Dockerfile", `^ARG GO_IMAGE=golang:(.*)`))
+}
+
+// kubeadm's static pod runs the command "etcd" as root.
+func TestDockerfileHasTargetForKubeadm(t *testing.T) {
+	stage := matchIn(t, "Dockerfile", `(?s)^FROM scratch AS etcd$(.*?)^FROM `)
+	assert.NotRegexp(t, `(?m)^(USER|ENTRYPOINT) `, stage)
+	assert.Contains(t, stage, "ENV PATH="+matchIn(t, "Dockerfile", `ln -s holdfast /image(\S+)/etcd `))
 }
 
 func TestComposeFileConfiguresThreeServers(t *testing.T) {
