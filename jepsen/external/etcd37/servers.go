@@ -37,28 +37,16 @@ func start(t *testing.T, name string, members int, flags []string) *process.Clus
 // TestsHoldfast reports whether the server under test is Holdfast.
 func TestsHoldfast() bool { return *server != "etcd37" }
 
-// ServerCommand returns the command that replaces "etcd" in a start script.
-func ServerCommand() []string {
-	if TestsHoldfast() {
-		return []string{Path(*server), "agent"}
-	}
-	return []string{Path(*server)}
-}
-
-// BinDir returns a directory in which etcd's test framework finds etcdctl, and the server under test as "etcd". The
-// suffix selects a build of Holdfast, such as "-faults".
+// BinDir returns a directory that contains etcdctl, etcdutl, and the server under test as "etcd". The suffix selects a
+// build of Holdfast, such as "-faults".
 func BinDir(t *testing.T, suffix string) string {
 	dir := t.TempDir()
-	links := map[string]string{
-		"etcd":     "../testdata/etcd",
-		"etcdctl":  Path("etcdctl37"),
-		"holdfast": Path(*server + suffix),
+	links := map[string]string{"etcd": "etcd37", "etcdctl": "etcdctl37", "etcdutl": "etcdutl37"}
+	if TestsHoldfast() {
+		links["etcd"] = *server + suffix
 	}
-	if !TestsHoldfast() {
-		links["etcd"] = Path("etcd37")
-	}
-	for name, target := range links {
-		target, err := filepath.Abs(target)
+	for name, program := range links {
+		target, err := filepath.Abs(Path(program))
 		require.NoError(t, err)
 		require.NoError(t, os.Symlink(target, filepath.Join(dir, name)))
 	}

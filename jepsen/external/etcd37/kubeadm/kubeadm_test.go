@@ -35,6 +35,7 @@ func TestKubeadmCanJoinAndResetNodes(t *testing.T) {
 	if !inSandbox(t) {
 		return
 	}
+	etcd := filepath.Join(etcd37.BinDir(t, ""), "etcd")
 	first := newNode(t, 1)
 	second := newNode(t, 2)
 
@@ -43,7 +44,7 @@ func TestKubeadmCanJoinAndResetNodes(t *testing.T) {
 	first.initPhase("kubeconfig", "all")
 	first.initPhase("etcd", "local")
 	first.initPhase("control-plane", "apiserver")
-	firstMember := first.startPod("etcd", etcd37.ServerCommand()...)
+	firstMember := first.startPod("etcd", etcd)
 	first.startPod("kube-apiserver", "kube-apiserver")
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		output, err := first.kubectl("get", "--raw=/readyz").CombinedOutput()
@@ -68,7 +69,7 @@ func TestKubeadmCanJoinAndResetNodes(t *testing.T) {
 		assert.NoError(t, err)
 	}()
 	defer func() { <-joined }()
-	second.startPod("etcd", etcd37.ServerCommand()...)
+	second.startPod("etcd", etcd)
 	<-joined
 	assert.ElementsMatch(t, []string{first.asVoter(), second.asVoter()}, second.members())
 

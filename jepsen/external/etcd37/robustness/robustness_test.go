@@ -127,8 +127,10 @@ func start(t *testing.T, log *zap.Logger, s scenarios.TestScenario) *e2e.EtcdPro
 		routeThroughProxies(t, cluster)
 	}
 	if needsShortLog(s) {
-		for _, member := range cluster.Procs {
-			shortenLog(t, member.Config(), s.Cluster.ServerConfig.SnapshotCount)
+		for i, member := range cluster.Procs {
+			config := member.Config()
+			shortenLog(t, config, s.Cluster.ServerConfig.SnapshotCount)
+			config.Args = append(config.Args, "--listen-metrics-urls="+metricsURL(cluster, i))
 		}
 	}
 	t.Cleanup(func() {
@@ -165,11 +167,16 @@ func shortenLog(t *testing.T, member *e2e.EtcdServerProcessConfig, snapshotEntri
 	member.ExecPath = filepath.Join(etcd37.BinDir(t, "-faults"), "etcd")
 }
 
+// metricsURL returns a URL for the metrics of a member. The framework reserves five ports for each member, of which the
+// third is for metrics.
+func metricsURL(cluster *e2e.EtcdProcessCluster, member int) string {
+	return fmt.Sprint("http://127.0.0.1:", cluster.Cfg.BasePort+5*member+2)
+}
+
 // installedSnapshots returns the number of snapshots that the members have received from a leader.
 func installedSnapshots(t *testing.T, cluster *e2e.EtcdProcessCluster) (count float64) {
 	for i := range cluster.Procs {
-		// The framework reserves five ports for each member, of which the third is for metrics.
-		member := process.Node{OpsURL: fmt.Sprint("http://127.0.0.1:", cluster.Cfg.BasePort+5*i+2)}
+		member := process.Node{OpsURL: metricsURL(cluster, i)}
 		metrics, err := member.Metrics(t.Context())
 		require.NoError(t, err)
 		count += metrics["holdfast_raft_snapshots_installed_total"]
