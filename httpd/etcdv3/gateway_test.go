@@ -113,7 +113,7 @@ func TestGatewayTranslatesJSONCalls(t *testing.T) {
 				"\n"+`{"result":{"header":{"revision":"4"},"ID":"8"}}`,
 			"/kv/lease/leases", ``, `200 {"header":{"revision":"4"},"leases":[{"ID":"-7"}]}`,
 			"/maintenance/hashkv", `{"revision": 1}`,
-			`200 {"header":{"revision":"4"},"compact_revision":"-1","hash_revision":"1"}`,
+			`200 {"header":{"revision":"4"},"hash":1,"compact_revision":"-1","hash_revision":"1"}`,
 			"/maintenance/defragment", `{}`, `200 {}`,
 
 			"/kv/put", `{}`, failure(400, 3, "etcdserver: key is not provided"),
