@@ -43,7 +43,7 @@ func TestKubeadmClusterMovesToHoldfastAndBack(t *testing.T) {
 	}
 	holdfast := store{
 		name:      "Holdfast",
-		command:   []string{etcd37.Path("holdfast"), "agent"},
+		command:   []string{filepath.Join(etcd37.BinDir(t, ""), "etcd")},
 		rejection: "etcd has served from it",
 	}
 	nodes := startControlPlane(t, 3, etcd.command...)

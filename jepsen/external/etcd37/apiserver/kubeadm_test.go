@@ -32,7 +32,7 @@ func TestKubeadmCanJoinAndResetNodes(t *testing.T) {
 	if !inSandbox(t) {
 		return
 	}
-	nodes := startControlPlane(t, 2, etcd37.ServerCommand()...)
+	nodes := startControlPlane(t, 2, filepath.Join(etcd37.BinDir(t, ""), "etcd"))
 	first, second := nodes[0], nodes[1]
 	assert.ElementsMatch(t, []string{first.asVoter(), second.asVoter()}, second.members())
 
