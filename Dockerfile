@@ -16,8 +16,8 @@ RUN CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o /image/usr/bin/holdfast
 FROM build AS build-etcd
 WORKDIR /src/jepsen/external/etcd37
 RUN install -d /image/usr/local/bin /image/var/lib/etcd \
- && mv /image/usr/bin/holdfast /image/usr/local/bin/ \
- && ln -s holdfast /image/usr/local/bin/etcd \
+ && mv /image/usr/bin/holdfast /image/usr/local/bin/etcd \
+ && ln -s etcd /image/usr/local/bin/holdfast \
  && rmdir /image/usr/bin /image/data \
  && CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o /image/usr/local/bin/ go.etcd.io/etcd/etcdctl/v3 go.etcd.io/etcd/etcdutl/v3 \
  && install -D -m 644 "$(go list -m -f '{{.Dir}}' go.etcd.io/etcd/etcdctl/v3)/LICENSE" /image/usr/share/doc/etcd/LICENSE

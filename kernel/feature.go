@@ -48,8 +48,8 @@ func (f *RaiseFeatureLevel) fields(c *codec) {
 }
 
 func (f *RaiseFeatureLevel) apply(s *State) Result {
-	// Any other cluster adds its members after this command.
-	if restored := s.level == 0 && len(s.cluster.members) > 0; restored {
+	// Any other new cluster adds its members after this command.
+	if restored := s.level == 0 && s.version == "" && len(s.cluster.members) > 0; restored {
 		s.skipIssuedIndices(f.SavedAt, s.UnixMicro())
 	}
 	s.level = max(s.level, f.Level)

@@ -23,7 +23,7 @@ type Member struct {
 	// Learner is set if the member was added as a learner. It then does not vote until a [PromoteMember]. Any other
 	// member becomes a voter as soon as it has caught up.
 	Learner bool
-	// Pinned is set if an operator's [UpdateMember] or restore has set PeerURLs.
+	// Pinned is set if an operator's [UpdateMember] has set PeerURLs.
 	Pinned bool
 }
 

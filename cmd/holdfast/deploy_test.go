@@ -52,7 +52,7 @@ func TestDockerfileHasValidCommands(t *testing.T) {
 func TestDockerfileHasTargetForKubeadm(t *testing.T) {
 	stage := matchIn(t, "Dockerfile", `(?s)^FROM scratch AS etcd$(.*?)^FROM `)
 	assert.NotRegexp(t, `(?m)^(USER|ENTRYPOINT) `, stage)
-	assert.Contains(t, stage, "ENV PATH="+matchIn(t, "Dockerfile", `ln -s holdfast /image(\S+)/etcd `))
+	assert.Contains(t, stage, "ENV PATH="+matchIn(t, "Dockerfile", `mv \S+/holdfast /image(\S+)/etcd `))
 }
 
 func TestComposeFileConfiguresThreeServers(t *testing.T) {

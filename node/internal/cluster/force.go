@@ -26,6 +26,10 @@ func forceNewCluster(ctx context.Context, cfg Config, dir *datadir.Dir) error {
 		cfg.Log.Warnf("settings: --force-new-cluster is ignored because %s contains no member's data; remove the flag",
 			dir.Path())
 		return nil
+	case id.Restored && !id.LogCreated: // the flag may be left over from an attempt before the restore
+		cfg.Log.Warnf("settings: --force-new-cluster is ignored because %s was just restored; remove the flag; to run this member alone, run: holdfast recover --data-dir %s",
+			dir.Path(), dir.Path())
+		return nil
 	case id.Forced && !id.Recovering:
 		cfg.Log.Warnf("settings: --force-new-cluster is ignored because the previous start also had it; remove the flag; to force a new cluster again, first start once without it, or run: holdfast recover --data-dir %s",
 			dir.Path())
@@ -44,7 +48,7 @@ func forceNewCluster(ctx context.Context, cfg Config, dir *datadir.Dir) error {
 		err = r.Run()
 	}
 	if err = errors.Join(err, r.closeMember()); errors.Is(err, ErrMajority) || errors.Is(err, ErrOtherCluster) {
-		return fmt.Errorf("start: --force-new-cluster: %w; nothing was changed; unless you stop the others, remove the flag", err)
+		return fmt.Errorf("start: --force-new-cluster: %w; nothing was changed; remove the flag, or stop the other members first", err)
 	}
 	if err != nil {
 		return fmt.Errorf("start: --force-new-cluster: %w", err)

@@ -37,7 +37,7 @@ func (m *Member) reasonToStay(registeredURL string) string {
 		return fmt.Sprintf("other hosts cannot reach %s; set --initial-advertise-peer-urls", m.cfg.peerURL())
 	}
 	if m.ownEntry().Pinned && !m.cfg.unpins(m.identity.Get().PeerURLs) {
-		return fmt.Sprintf("it was set by 'member update' or a restore; to use %s instead, run 'holdfast member update'", m.cfg.peerURL())
+		return fmt.Sprintf("it was set by 'member update'; to use %s instead, run 'holdfast member update' again", m.cfg.peerURL())
 	}
 	return ""
 }
@@ -83,18 +83,19 @@ func (m *Member) saveMove(ctx context.Context, change func(*datadir.Identity)) {
 	}
 }
 
-// announceMove announces this member's new peer URLs, and reports whether the cluster has accepted them. It retries
-// until it learns of an update that takes precedence. Peers accept the announcement only from a member of the same
+// announceMove announces this member's new peer URLs, and reports whether later starts must not repeat that. It
+// retries until it learns of an update that takes precedence, as any later update does. Peers accept the announcement only from a member of the same
 // lineage.
-func (m *Member) announceMove(ctx context.Context) (accepted bool) {
+func (m *Member) announceMove(ctx context.Context) (settled bool) {
 	unpin := m.cfg.unpins(m.identity.Get().PeerURLs)
+	registered := m.ownEntry().PeerURLs
 	lastWarning := ""
 	for tries := 1; ctx.Err() == nil; tries++ {
 		own := m.ownEntry()
-		if own.Pinned && !unpin {
+		if own.Pinned && (!unpin || !slices.Equal(own.PeerURLs, registered)) {
 			m.logf("peer URL: keeping this member's registered URL %s, because it was set by 'member update'",
 				members.MainURL(own.PeerURLs))
-			return false
+			return unpin
 		}
 		queryCtx, cancel := latency.WithTimeout(ctx, latency.Extend(queryTimeout, m.replica.Latency()))
 		err := m.replica.Mover().Announce(queryCtx, m.cfg.PeerURLs, unpin)

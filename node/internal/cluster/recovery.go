@@ -140,10 +140,15 @@ func (r *Recovery) readIntact(log io.Writer) error {
 	if r.member, err = replica.OpenStopped(datadir.RaftPath(r.dir), log); err != nil {
 		return withDamageAdvice(err, r.dir, r.id, adviceRecoverOther)
 	}
-	if r.member.State.ClusterVersion() == "" && !r.id.Restored {
+	if !hasData(r.id, r.member.State) {
 		return r.errNoData()
 	}
 	return nil
+}
+
+// hasData reports whether the state of the member id is that of a cluster that has been set up, or a restored snapshot.
+func hasData(id datadir.Identity, state *kernel.State) bool {
+	return state.ClusterVersion() != "" || id.Restored && len(state.Members()) > 0
 }
 
 // summarizeState fills in the exported fields that tell the operator what a recovery would keep and remove.
@@ -161,7 +166,7 @@ func (r *Recovery) summarizeState() {
 		r.id.PeerURLs = nil // register the actual URLs at the next start
 	} else if r.Damage != nil && !hasAddr(r.Member.PeerURLs, r.self.Addr) { // the member moved after the damage
 		r.self.Addr = string(members.PeerAddr(members.MainURL(r.Member.PeerURLs))) // it moves again at the next start
-		r.id.PeerURLs = nil
+		r.id.PeerURLs = r.Member.PeerURLs
 	}
 
 	for _, m := range state.Members() {
@@ -172,6 +177,12 @@ func (r *Recovery) summarizeState() {
 	for _, s := range r.member.Servers { // the member table of a salvage may be older than its configuration
 		if _, listed := state.Member(s.ID); !listed && s.ID != r.id.Member && s.ID != r.former {
 			r.Others = append(r.Others, kernel.Member{ID: s.ID, PeerURLs: []string{peerURLOf(s.Addr)}})
+		}
+	}
+	for _, id := range r.id.HadLog { // the entries that added these members may be lost, along with their addresses
+		listed := slices.ContainsFunc(r.Others, func(m kernel.Member) bool { return m.ID == id })
+		if r.Damage != nil && !listed && id != r.id.Member && id != r.former {
+			r.Others = append(r.Others, kernel.Member{ID: id})
 		}
 	}
 }
@@ -239,7 +250,7 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	}
 
 	if len(foreign) > 0 {
-		return fmt.Errorf("%s: %s %w with the same ID, which was recovered or re-created without this member; add this member to that cluster with an empty data directory, or stop that cluster first to recover from this directory",
+		return fmt.Errorf("%s: %s %w, which was recovered, restored or re-created without this member; add this member to that cluster with an empty data directory, or stop that cluster first to recover from this directory",
 			r.dir, strings.Join(foreign, ", "), ErrOtherCluster)
 	}
 	if r.Damage != nil && len(running) > 0 {
@@ -268,7 +279,7 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 }
 
 // queryServers queries servers and returns two lists of addresses: running members of this cluster, and foreign
-// members, which have the same cluster ID but a different lineage.
+// members, which belong to a successor of this cluster.
 func (r *Recovery) queryServers(
 	ctx context.Context, network transport.Network, servers []members.Peer,
 ) (running, foreign []string, err error) {
@@ -290,10 +301,12 @@ func (r *Recovery) queryServers(
 
 	for i, server := range servers {
 		info := infos[i]
-		if info.ClusterID != r.id.Cluster {
-			continue
-		}
+		listsSelf := slices.ContainsFunc(info.Members, func(m kernel.Member) bool { return hasAddr(m.PeerURLs, r.self.Addr) })
 		switch {
+		case info.ClusterID != r.id.Cluster:
+			if listsSelf && info.Freshness == replica.UpToDate { // otherwise, the address was merely reused
+				foreign = append(foreign, server.Addr)
+			}
 		case info.Lineage == r.id.Lineage:
 			running = append(running, server.Addr)
 		case info.Lineage != kernel.Lineage{}:
@@ -328,11 +341,12 @@ func (r *Recovery) Run() error {
 		return err
 	}
 
-	if r.dir == r.target.Path() {
-		return nil
+	if r.dir != r.target.Path() { // the data was recovered from a copy that an unfinished join had set aside
+		if err := datadir.MoveBack(r.dir, r.target.Path()); err != nil {
+			return err
+		}
 	}
-	// The data was recovered from a copy that an unfinished join had set aside.
-	return datadir.MoveBack(r.dir, r.target.Path())
+	return r.target.LinkMember() // the next start would otherwise discard the member if raft/ was removed
 }
 
 // keepOnlySelf writes the snapshot with which the new cluster starts.

@@ -58,13 +58,7 @@ func (r *RestoredMember) install(d *datadir.Dir) error {
 	if err != nil {
 		return err
 	}
-	// As in etcd, the restored peer URLs apply, because the members dial each other there. A sole member is usually
-	// restored without one, and registers the URL of its flags.
-	table := slices.Clone(r.Members)
-	for i := range table {
-		table[i].Pinned = len(table) > 1
-	}
-	initial, err := r.State.Restored(table)
+	initial, err := r.State.Restored(r.Members)
 	if err != nil {
 		return err
 	}
@@ -126,7 +120,15 @@ func openDataDir(ctx context.Context, cfg *Config, dir *datadir.Dir) error {
 	if err := cfg.checkRestoredList(id); err != nil {
 		return err
 	}
-	return checkNotBootstrapped(ctx, cfg, id)
+	if err := checkNotBootstrapped(ctx, cfg, id); err != nil {
+		return err
+	}
+	if len(id.Voters) == 1 {
+		return nil // a sole member is usually restored without a peer URL, and registers that of its flags
+	}
+	// As in etcd, the restored peer URL applies, because the others dial it. Only a later change of the flags moves it.
+	id.PeerURLs = cfg.PeerURLs
+	return datadir.SaveIdentity(cfg.DataDir, id)
 }
 
 // readEtcdRestore returns the member that etcdutl has restored into the data directory, or nil if there is no etcd data.

@@ -203,6 +203,23 @@ func TestMemberThatIsRestoredAgainHasLostItsLog(t *testing.T) {
 	})
 }
 
+// A forced recovery of the forgotten member, or a flag that is left over from one, does not split the restored cluster.
+func TestForceNewClusterDoesNotSplitRestore(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		state, keys := c.backup()
+		c.restore(state, 1, 2)
+		forced := func(i int) Config {
+			cfg := c.staticConfig(i)
+			cfg.ForceNewCluster = true
+			return cfg
+		}
+		first := start(t, forced(1))
+		requireNotServing(t, first)
+		requireKeys(t, start(t, forced(2)), keys...)
+		require.ErrorIs(t, startError(t, forced(3)), ErrOtherCluster)
+	})
+}
+
 func TestRestoredListMustCoverFlags(t *testing.T) {
 	other := InitialMember{Name: "n4", PeerURLs: []string{"http://n4:2380"}}
 	for name, test := range map[string]struct {

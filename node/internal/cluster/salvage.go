@@ -58,7 +58,7 @@ func (r *Recovery) readIfDamaged() error {
 	if err != nil {
 		return withDiskAdvice(err)
 	}
-	if member.State.ClusterVersion() == "" {
+	if !hasData(id, member.State) {
 		return fmt.Errorf("%w; nothing was changed, because no intact data precedes the damage; recover a different member, or restore the cluster from a snapshot; see docs/disaster.md",
 			cause)
 	}
@@ -93,7 +93,7 @@ func withDamageAdvice(err error, dir string, id datadir.Identity, inCluster stri
 		advice = "see docs/troubleshooting.md"
 	case hasOtherVoter(id, &member.StoppedMember) && !id.Recovering:
 		advice = inCluster
-	case member.State.ClusterVersion() != "":
+	case hasData(id, member.State):
 		advice = "no other voter has the data, so restore the cluster from a snapshot, or keep everything before the damage with: holdfast recover --salvage --data-dir " + dir
 	}
 	return fmt.Errorf("%w; do not delete anything; %s", err, advice)

@@ -134,10 +134,14 @@ func describeDamage(text *bytes.Buffer, r *node.Recovery) {
 		fmt.Fprintf(text, "Acknowledged writes%s will be undone, including deletions and changes to users and permissions.\n", when)
 	} else {
 		fmt.Fprintf(text, "will be lost: no known entry; the files show no trace of an entry after %d\n", r.Last)
+		text.WriteString("If log files are missing, the acknowledged writes in them will be undone.\n")
 	}
 	fmt.Fprintf(text, "The damaged files will be moved to %s.\n", damage.Dir)
 }
 
 func describeMember(m kernel.Member) string {
+	if len(m.PeerURLs) == 0 {
+		return fmt.Sprintf("%016x at an unknown address; make sure that it is stopped, because it could not be queried", m.ID)
+	}
 	return fmt.Sprintf("%016x %q at %s", m.ID, m.Name, strings.Join(m.PeerURLs, ","))
 }

@@ -43,7 +43,7 @@ func offlineRestoreFlags() []cli.Flag {
 			Usage: "`TOKEN` that distinguishes this restore from others of the same snapshot",
 			Local: true,
 		},
-		&cli.Uint64Flag{
+		&cmdline.NumberFlag{
 			Name:  "bump-revision",
 			Usage: "increase the revision by this `AMOUNT`, in addition to the increase of every restore",
 			Local: true,
@@ -51,7 +51,7 @@ func offlineRestoreFlags() []cli.Flag {
 		// Every restore compacts the history, accepts a database without a checksum, and maps no file.
 		&cli.BoolFlag{Name: "mark-compacted", Hidden: true, Local: true},
 		&cli.BoolFlag{Name: "skip-hash-check", Hidden: true, Local: true},
-		&cli.Uint64Flag{Name: "initial-memory-map-size", Hidden: true, Local: true},
+		&cmdline.NumberFlag{Name: "initial-memory-map-size", Hidden: true, Local: true},
 	}
 }
 

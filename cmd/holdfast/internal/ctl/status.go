@@ -115,7 +115,7 @@ func status(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	case !cluster.serves():
 		return commandError("status", response.Endpoint, errNotServing, "see docs/monitoring.md")
 	}
-	return nil
+	return endpoints.checkCompared()
 }
 
 const statusPath = "/api/v1/status"

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"strings"
 	"sync"
 	"time"
@@ -28,6 +29,9 @@ type endpointStatus struct {
 	Health    string   `json:"health,omitempty"`
 	Members   []string `json:"members,omitempty"`
 	Error     string   `json:"error,omitempty"`
+
+	// rejection is set if the endpoint has responded, but not with a status. It may then be serving another cluster.
+	rejection error
 }
 
 // endpointStatuses holds the status of each endpoint, in the order of --endpoints.
@@ -51,12 +55,15 @@ func queryEndpoints(ctx context.Context, c *client.Client) endpointStatuses {
 
 func queryEndpoint(ctx context.Context, c *client.Client, endpoint string) endpointStatus {
 	response, err := c.GetFrom(ctx, endpoint, statusPath)
+	if status := client.StatusOf(err); status != 0 && status < http.StatusInternalServerError {
+		return endpointStatus{Endpoint: endpoint, Error: err.Error(), rejection: err}
+	}
 	if err != nil {
 		return endpointStatus{Endpoint: endpoint, Error: err.Error()}
 	}
 	s, err := parseStatus(response.Body)
 	if err != nil {
-		return endpointStatus{Endpoint: endpoint, Error: err.Error()}
+		return endpointStatus{Endpoint: endpoint, Error: err.Error(), rejection: err}
 	}
 	result := endpointStatus{Endpoint: endpoint, ClusterID: s.ClusterID, Lineage: s.Lineage, Health: s.Health}
 	for _, m := range s.Members {
@@ -87,6 +94,17 @@ func (list endpointStatuses) warnOfUnknown(cmd *cli.Command) {
 			cmdline.Warn(cmd, "warning: cannot check which cluster %s belongs to: %s", e.Endpoint, logs.Escape(e.Error))
 		}
 	}
+}
+
+// checkCompared returns an error if an endpoint is running, but has not reported its cluster.
+func (list endpointStatuses) checkCompared() error {
+	for _, e := range list {
+		if e.rejection != nil {
+			return commandError("status", e.Endpoint, e.rejection,
+				"the endpoint may belong to another cluster, or still run etcd; check it, or remove it from --endpoints")
+		}
+	}
+	return nil
 }
 
 // addTo adds the list to a status response, as the field "endpoints", unless it is empty.

@@ -31,7 +31,7 @@ func flags() []cli.Flag {
 			},
 			b.text("name", defaultName,
 				"unique `NAME` of this node; with --server or --client, defaults to the host in the peer URL"),
-			b.text("data-dir", DefaultDataDir, "path to the data `DIRECTORY`; with --name, defaults to NAME.holdfast, or to NAME.etcd if that has data"),
+			b.text("data-dir", DefaultDataDir, "path to the data `DIRECTORY`; with --name, defaults to NAME.holdfast, or to NAME.etcd if that directory contains data"),
 		}),
 		cmdline.Category("Web console", []cli.Flag{
 			b.enabled("ui", "serve the web console at /ui on the client port"),

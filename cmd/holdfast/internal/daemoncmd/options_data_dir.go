@@ -2,7 +2,9 @@ package daemoncmd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -46,10 +48,13 @@ func defaultDataDirs(name string) (own, etcd string) {
 	return name + namedDirSuffix, name + etcdDirSuffix
 }
 
-// hasData reports whether dir holds a member of Holdfast or of etcd, or a restored snapshot.
+// hasData reports whether dir may hold a member of Holdfast or of etcd, or a restored snapshot. That includes a
+// directory that is unreadable, links to an unmounted disk, or was being converted.
 func hasData(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, "member"))
-	return err == nil || node.HasMember(dir)
+	return slices.ContainsFunc([]string{"member", "member.restoring"}, func(name string) bool {
+		_, err := os.Lstat(filepath.Join(dir, name))
+		return !errors.Is(err, fs.ErrNotExist)
+	})
 }
 
 // NamedDataDirs returns the default data directories in the working directory that hold a member, except for
@@ -87,7 +92,8 @@ func (p *optionParser) checkDefaultDataDir(o *Options) {
 		}
 		suffix := filepath.Ext(dir)
 		nameAddedOrRemoved := dir == DefaultDataDir || name == defaultName
-		if nameAddedOrRemoved && suffix != etcdDirSuffix { // scripts for etcd rely on starting next to its directories
+		asInEtcd := cmdline.Of(p.cmd).AsEtcd && suffix == etcdDirSuffix // its scripts start next to such directories
+		if nameAddedOrRemoved && !asInEtcd {
 			p.fail("name",
 				fmt.Sprintf("selects the new data directory %s, but %s contains a member's data", o.DataDir, dir),
 				fmt.Sprintf("to use it, set --data-dir %s; to start without that data, set --data-dir %s", dir, o.DataDir))

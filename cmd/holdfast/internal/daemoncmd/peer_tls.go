@@ -1,7 +1,9 @@
 package daemoncmd
 
 import (
+	"bytes"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -184,7 +186,7 @@ func (c *certificates) peerNetwork(o *Options, network transport.Network, log *l
 			"replace it with a certificate from \"holdfast cert issue --agent\"", options.KeyFile)
 	}
 	restricted := store.Kind() != certs.User || options.AllowedNames != nil || options.AllowedHosts != nil
-	if options.ClientCertFile != "" && options.CAFile == o.TLS.CAFile && !restricted {
+	if options.ClientCertFile != "" && !restricted && sameContents(options.CAFile, o.TLS.CAFile) {
 		log.Warnf("every client certificate from %s is also accepted on the peer port, where it has full access to the cluster; "+
 			"use a separate CA for peers, or set --peer-cert-allowed-cn (see docs/tls.md)", options.CAFile)
 	}
@@ -217,4 +219,11 @@ func PeerNetwork(cmd *cli.Command) (transport.Network, error) {
 		return nil, fmt.Errorf("%s: %w", program.CommandName(cmd), err)
 	}
 	return network, nil
+}
+
+// sameContents reports whether two files are readable and equal.
+func sameContents(a, b string) bool {
+	first, firstErr := os.ReadFile(a)
+	second, secondErr := os.ReadFile(b)
+	return firstErr == nil && secondErr == nil && bytes.Equal(first, second)
 }

@@ -106,7 +106,7 @@ func (r *settingsReader) applySettings() error {
 // also differ, but depend on other settings.
 var etcdDefaults = map[string]string{
 	"listen-client-urls": "http://localhost:2379",
-	"listen-peer-urls":   etcdDefaultPeerURL,
+	"listen-peer-urls":   EtcdDefaultPeerURL,
 	"listen-ops-urls":    "",
 }
 

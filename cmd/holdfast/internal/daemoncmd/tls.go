@@ -74,8 +74,9 @@ func (p *optionParser) tlsOptions(o *Options) {
 	if o.CertificateUsers && !usesTLS {
 		p.warn("--client-cert-auth has no effect, and clients connect without a certificate, because no listener uses TLS; use https:// in --listen-client-urls")
 	}
-	for _, u := range o.ListenClientURLs {
-		if config.VerifyClients && !IsHTTPS(u) && sharesAddress(u, o.ListenClientURLs) {
+	listenURLs := slices.Concat(o.ListenClientURLs, o.ListenOpsURLs)
+	for _, u := range listenURLs {
+		if config.VerifyClients && !IsHTTPS(u) && sharesAddress(u, listenURLs) {
 			p.warn("clients can connect to %s without TLS, and therefore without a certificate; remove this URL once all of them use TLS", u)
 		}
 	}

@@ -53,6 +53,7 @@ var exceptions = []etcd37.Exception{
 	},
 	{
 		Reason: "The tests overwrite one key until the store is full, which never happens because the history is compacted to fit. " +
+			"A full store still serves reads and deletions, so it reports its alarm but does not fail /health (docs/etcd.md). " +
 			"Their other cases need etcd's failpoints, files or peer protocol.",
 		Tests:    "TestHTTPHealthHandler TestHTTPLivezReadyzHandler",
 		Subtests: "/(activated_no_space_alarm|network_partitioned)",
@@ -77,7 +78,8 @@ var exceptions = []etcd37.Exception{
 		NotRun: true,
 	},
 	{
-		Reason: "It needs a route to the Internet, and tests etcd's comparison of a peer's certificate with its source address.",
+		Reason: "It needs a route to the Internet, and tests etcd's comparison of a peer's certificate with its source address. " +
+			"Holdfast checks the address when it dials a member, and before it votes for one (docs/etcd.md).",
 		Tests:  "TestEtcdPeerLocalAddr",
 		NotRun: true,
 	},
