@@ -17,6 +17,7 @@ import (
 
 // A record is a directory. The file f<inode> holds a file's contents as of its last sync. The file d<inode> holds a
 // directory's entries, as a JSON map from names to inodes. The file acts has one line per injected fault.
+// Symbolic links are not recorded.
 const (
 	filePrefix = "f"
 	dirPrefix  = "d"
@@ -43,7 +44,7 @@ func newRecorder(root, dir string) (*recorder, error) {
 	}
 
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil {
+		if err != nil || entry.Type() == fs.ModeSymlink {
 			return err
 		}
 		capture := r.captureFile
@@ -110,6 +111,9 @@ func (r *recorder) captureDirectory(path string) (save func() error, err error) 
 	}
 	entries := map[string]uint64{}
 	for _, e := range list {
+		if e.Type() == fs.ModeSymlink {
+			continue
+		}
 		child, _, err := r.open(filepath.Join(path, e.Name()))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // removed in the meantime

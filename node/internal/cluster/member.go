@@ -52,7 +52,15 @@ func Start(ctx context.Context, cfg Config) (*Member, error) {
 	if err := forceNewCluster(ctx, cfg, dir); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
-	return startMember(ctx, cfg, dir, nil /* mux */, nil /* id */)
+	mux, err := awaitUnusedAddress(ctx, &cfg)
+	if err != nil {
+		return nil, errors.Join(err, dir.Close())
+	}
+	m, err := startMember(ctx, cfg, dir, mux, nil /* id */)
+	if err != nil && mux != nil {
+		err = errors.Join(err, mux.Close())
+	}
+	return m, err
 }
 
 // startMember starts a member in an open directory. mux is an already open peer port and id an already assigned

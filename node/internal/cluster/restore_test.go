@@ -184,6 +184,45 @@ func TestEmptiedMembersFormNoClusterNextToRestoredMember(t *testing.T) {
 	})
 }
 
+func TestEmptiedMembersWaitForPeerThatStartsLater(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		state, _ := c.backup()
+		c.restore(state, 1)
+		var started []<-chan *running
+		for i := 2; i <= 3; i++ {
+			remove(t, c.data(i), memberDir)
+			started = append(started, startAsync(t, c.staticConfig(i)))
+		}
+		time.Sleep(3 * time.Second)
+		c.startStatic(1)
+		time.Sleep(time.Minute)
+		require.Empty(t, started[0])
+		require.Empty(t, started[1])
+	})
+}
+
+// As in kubeadm's manifests, the first member lists only itself.
+func TestEmptiedFirstMemberFormsNoSecondCluster(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		first := c.startGrowing()
+		second := c.join(first, 2)
+		third := c.join(first, 3)
+		first.closeOnce(t)
+		put(t, second.Member, "/a", "1")
+		require.NoError(t, os.RemoveAll(c.data(1)))
+
+		cfg, log := withLog(c.growingConfig(1))
+		started := startAsync(t, cfg)
+		time.Sleep(time.Minute)
+		require.Empty(t, started)
+		require.True(t, log.contains("not creating a new cluster"))
+
+		second.closeOnce(t)
+		third.closeOnce(t)
+		put(t, (<-started).Member, "/b", "2")
+	})
+}
+
 func TestMemberThatIsRestoredAgainHasLostItsLog(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		state, _ := c.backup()

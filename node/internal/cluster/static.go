@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"holdfast/kernel"
@@ -16,6 +19,7 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/wait"
+	"holdfast/transport"
 	"holdfast/transport/latency"
 )
 
@@ -37,6 +41,39 @@ func identifyInitial(ctx context.Context, cfg *Config) (id datadir.Identity, err
 	}
 	id = formation.NewIdentity(self, voters)
 	return id, checkNotBootstrapped(ctx, cfg, id)
+}
+
+// awaitUnusedAddress delays a new member that would form a cluster alone, while another cluster keeps connecting to its
+// peer port. It returns the open port, or nil if there is nothing to wait for.
+//
+// Such a member has no peers to ask whether it has run before. kubeadm's first node keeps listing only itself after the
+// cluster has grown, and would serve an empty store next to that cluster once its data is lost.
+func awaitUnusedAddress(ctx context.Context, cfg *Config) (*transport.Mux, error) {
+	isPrivate := len(cfg.Initial) == 0 && members.IsLoopback(cfg.peerURL())
+	if isPrivate || len(cfg.Initial) > 1 || cfg.Existing || datadir.HasMember(cfg.DataDir) {
+		return nil, nil
+	}
+	// With a random cluster ID, the port rejects the members of every cluster.
+	mux, err := listenPeer(*cfg, transport.ClusterIdentity{Cluster: NewMemberID(), FeatureLevel: kernel.BuildFeatureLevel})
+	if err != nil {
+		return nil, err
+	}
+	var dialer atomic.Pointer[net.Addr]
+	mux.OnReject(func(peer net.Addr, _ error) { dialer.Store(&peer) })
+
+	// A leader retries a member at least twice per election timeout. An election in that cluster takes longer.
+	silence := cmp.Or(cfg.Replica.ElectionTimeout, replica.DefaultElectionTimeout)
+	for wait.Sleep(ctx, silence) {
+		peer := dialer.Swap(nil)
+		if peer == nil {
+			return mux, nil
+		}
+		host, _, _ := net.SplitHostPort((*peer).String())
+		cfg.Log.WarnRecurring("start: not creating a new cluster, because an existing cluster has a member at "+cfg.peerURL(),
+			"its member at "+host+" keeps connecting; if this member's data is lost, run 'holdfast member remove' and 'holdfast member add', and start it with --initial-cluster-state existing and an --initial-cluster that lists all members; to create a new cluster, stop the old members")
+		silence = cfg.bootstrapTimeout()
+	}
+	return nil, errors.Join(fmt.Errorf("start: %w", ctx.Err()), mux.Close())
 }
 
 // otherClusterPause is the delay between queries to a peer that belongs to another cluster.
@@ -62,7 +99,7 @@ func (c *Config) errBootstrapped(self datadir.Identity, addr string) error {
 		return fmt.Errorf("start: %s: member %016x was restored again, but %s reports that it has already run since the same restore: %w; to replace this member, run 'holdfast member remove %016x', add it again, and start it without member/; to restore the whole cluster again, stop and restore all members first",
 			c.DataDir, self.Member, addr, ErrBootstrapped, self.Member)
 	}
-	return fmt.Errorf("start: %s: member %016x has no log in this directory, but %s reports that it was already initialized: %w; run 'holdfast member remove %016x', then add it again",
+	return fmt.Errorf("start: %s: member %016x has no log in this directory, but %s reports that it was already initialized: %w; run 'holdfast member remove %016x', then add it again; if the other members have no quorum, see docs/disaster.md",
 		c.DataDir, self.Member, addr, ErrBootstrapped, self.Member)
 }
 
@@ -71,7 +108,7 @@ func (c *Config) errBootstrapped(self datadir.Identity, addr string) error {
 // The response of an up-to-date peer is authoritative. A peer that has a log but no leader cannot
 // determine which entries are committed, so the query is retried, and startup fails after
 // BootstrapTimeout. If no peer responds, the member is assumed to be new, as is usual when a cluster
-// first starts.
+// first starts. A member whose data was removed from its directory first gives its peers time to start.
 //
 // The leader of a new cluster adds all initial members immediately. If this member is still missing after
 // BootstrapTimeout, startup fails, because it could form a second, empty cluster with the same ID together
@@ -85,7 +122,12 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, self datadir.Identit
 	id := self.Member
 	foreignAt := map[string]time.Time{} // when each peer last responded for a cluster that this member must wait for
 	deadline := time.Now().Add(cfg.bootstrapTimeout())
+	var awaitPeersUntil time.Time
+	if !self.Restored && datadir.HadMember(cfg.DataDir) {
+		awaitPeersUntil = time.Now().Add(cfg.bootstrapTimeout() / 2)
+	}
 	for {
+		allResponded := true
 		staleAt := ""    // address of a peer that is not up to date
 		unlistedAt := "" // address of a peer whose member table lacks this member
 		for _, other := range self.Voters {
@@ -94,7 +136,8 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, self datadir.Identit
 			}
 			info, err := cfg.queryClusterInfo(ctx, other.Addr)
 			if err != nil {
-				continue // the peer may not have started yet
+				allResponded = false // the peer may not have started yet
+				continue
 			}
 			delete(foreignAt, other.Addr)
 			if info.ClusterID != self.Cluster {
@@ -123,7 +166,7 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, self datadir.Identit
 			return fmt.Errorf("start: query peers: %w", err)
 		}
 		maps.DeleteFunc(foreignAt, func(_ string, at time.Time) bool { return time.Since(at) > cfg.bootstrapTimeout() })
-		if len(foreignAt) > 0 {
+		if len(foreignAt) > 0 || !allResponded && time.Now().Before(awaitPeersUntil) {
 			wait.Sleep(ctx, otherClusterPause)
 			deadline = time.Now().Add(cfg.bootstrapTimeout())
 			continue

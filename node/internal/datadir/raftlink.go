@@ -22,7 +22,8 @@ import (
 // content and the inode of the marker of the member that it has linked to.
 
 // markerText is the content of a marker, followed by random text.
-const markerText = "This directory holds the data of a Holdfast member. This file keeps etcd from starting on it.\n"
+const markerText = "This directory holds the data of a Holdfast member. This file keeps etcd from starting on it.\n" +
+	"There is no database file to copy. To back up the data, run \"etcdctl snapshot save\".\n"
 
 // writeMarker creates the marker of the member in dir, unless it exists.
 func writeMarker(dir string) error {
@@ -45,6 +46,9 @@ func readMarker(dir string) (marker []byte, linked bool) {
 	last, err := os.ReadFile(filepath.Join(dir, lastMarkerFile))
 	return marker, err == nil && bytes.Equal(marker, last)
 }
+
+// HadMember reports whether a member has ever been in dir, even if member/ was removed since.
+func HadMember(dir string) bool { return exists(filepath.Join(dir, lastMarkerFile)) }
 
 func hasRaftLink(dir string) bool { return linkTarget(filepath.Join(dir, raftLink)) == memberDir }
 

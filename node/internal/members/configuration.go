@@ -99,9 +99,9 @@ func MainURL(peerURLs []string) string {
 // comparePeerURLs orders peer URLs by their host:port, with the loopback URLs last.
 func comparePeerURLs(a, b string) int {
 	switch {
-	case isLoopback(a) == isLoopback(b):
+	case IsLoopback(a) == IsLoopback(b):
 		return cmp.Compare(PeerAddr(a), PeerAddr(b))
-	case isLoopback(a):
+	case IsLoopback(a):
 		return 1
 	}
 	return -1
@@ -128,10 +128,10 @@ func PeerAddr(peerURL string) raft.ServerAddress {
 }
 
 // BecomesLoopback reports whether peerURL is a loopback URL and known is not, which usually indicates a missing flag.
-func BecomesLoopback(peerURL, known string) bool { return isLoopback(peerURL) && !isLoopback(known) }
+func BecomesLoopback(peerURL, known string) bool { return IsLoopback(peerURL) && !IsLoopback(known) }
 
-// isLoopback reports whether the host of a URL is "localhost" or a loopback IP address. It does not resolve names.
-func isLoopback(peerURL string) bool {
+// IsLoopback reports whether the host of a URL is "localhost" or a loopback IP address. It does not resolve names.
+func IsLoopback(peerURL string) bool {
 	u, err := url.Parse(peerURL)
 	if err != nil {
 		return false

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"strings"
 	"sync"
 	"time"
@@ -55,7 +54,7 @@ func queryEndpoints(ctx context.Context, c *client.Client) endpointStatuses {
 
 func queryEndpoint(ctx context.Context, c *client.Client, endpoint string) endpointStatus {
 	response, err := c.GetFrom(ctx, endpoint, statusPath)
-	if status := client.StatusOf(err); status != 0 && status < http.StatusInternalServerError {
+	if client.StatusOf(err) != 0 {
 		return endpointStatus{Endpoint: endpoint, Error: err.Error(), rejection: err}
 	}
 	if err != nil {

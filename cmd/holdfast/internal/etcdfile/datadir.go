@@ -52,6 +52,9 @@ func ReadRestore(dir string) (_ *node.RestoredMember, warnings []string, _ error
 	}
 
 	restore, err := readInitialLog(filepath.Join(dir, "member", "wal"))
+	if errors.Is(err, errNotRestored) {
+		err = fmt.Errorf("%w; if a restore has failed or used --wal-dir, move member/ elsewhere and restore again without that flag", err)
+	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w: it contains etcd data that may lack the last writes, because %w; %s",
 			dir, node.ErrNotDataDirectory, err, migrationCommands(dir, restore.Self, savedMembers(file, info.Size())))
