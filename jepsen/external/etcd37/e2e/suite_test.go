@@ -41,6 +41,10 @@ var exceptions = []etcd37.Exception{
 		Tests:  "TestCtlV3SnapshotVersion",
 	},
 	{
+		Reason: "The test requires the metrics of bbolt and the gRPC proxy. docs/metrics.md lists the absent ones, and package compare checks that list.",
+		Tests:  "TestNoMetricsMissing",
+	},
+	{
 		Reason: "The tests expect the cluster and member IDs that etcd derives from the flags. Clients get these IDs from the member list.",
 		Tests:  "TestCtlV3GetFormat TestRestoreCompactionRevBump",
 	},
