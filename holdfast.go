@@ -110,6 +110,7 @@ func (c *Config) runConfig(clients, peers net.Listener) daemon.RunConfig {
 		Token:      node.DefaultToken,
 		Replica:    c.Replica,
 	}
+	cluster.DefaultPeerURLs = len(c.InitialCluster) == 0
 	if c.Network == transport.TCP() { // another network may have its own names
 		cluster.LookupHost = net.DefaultResolver.LookupHost
 	}

@@ -21,7 +21,7 @@ var (
 	ErrDamaged = datadir.ErrDamaged
 	// ErrHasData is returned by a [RestoredMember] for a data directory that a node has already used.
 	ErrHasData = datadir.ErrHasData
-	// ErrRestoreMismatch means that a member was restored for other members than its flags describe.
+	// ErrRestoreMismatch means that a member was restored with a member list that its flags contradict.
 	ErrRestoreMismatch = cluster.ErrRestoreMismatch
 	// ErrNoData means that the directory contains no cluster data.
 	ErrNoData = cluster.ErrNoData

@@ -40,7 +40,9 @@ func StartCluster(t testing.TB, size int) *Cluster {
 	peers := map[string]string{}
 	for i := range size {
 		name := fmt.Sprintf("m%d", i+1)
-		peers[name] = name + ":2380"
+		if size > 1 { // a sole member with a list would first listen for a cluster that it has belonged to
+			peers[name] = name + ":2380"
+		}
 		c.Members = append(c.Members, newMember(t, name, c.network.Host(name), peers))
 	}
 	for _, m := range c.Members {

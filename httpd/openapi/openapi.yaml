@@ -2466,7 +2466,7 @@ components:
         guest_access: {$ref: "#/components/schemas/GuestAccess"}
         swarm_mode: {type: boolean, description: Whether the cluster has exactly one voter.}
         cluster_id: {$ref: "#/components/schemas/ID"}
-        lineage_id: {type: string, description: "A random ID that distinguishes clusters with the same cluster ID. Both are absent until the node has learned them."}
+        lineage_id: {type: string, description: "A random ID that distinguishes clusters with the same cluster ID. This field and cluster_id are absent until the node has learned them."}
         recent_outages: {$ref: "#/components/schemas/RecentOutages"}
         confirmed: {type: boolean, description: "Whether all members have joined, are reachable and have caught up."}
         restore: {$ref: "#/components/schemas/RestoreProgress"}

@@ -337,10 +337,10 @@ func (l *loaded) checkPeer(o *Options, state tls.ConnectionState) error {
 		return fmt.Errorf("the certificate was issued to %q, but only %q is allowed",
 			name, strings.Join(o.AllowedNames, ","))
 	case o.Members && !mayBeClientOnly && !chainAllowsUsage(state, x509.ExtKeyUsageServerAuth):
-		return fmt.Errorf("the certificate for %q is valid only for client authentication, but members also need server authentication",
+		return fmt.Errorf("the certificate for %q is valid only for client authentication, but members also need server authentication, unless all use --peer-client-cert-file",
 			name)
 	case o.Members && !separate && !chainAllowsUsage(state, x509.ExtKeyUsageClientAuth):
-		return fmt.Errorf("the certificate for %q is valid only for server authentication, but members also need client authentication",
+		return fmt.Errorf("the certificate for %q is valid only for server authentication, but members also need client authentication, unless all use --peer-client-cert-file",
 			name)
 	}
 	return l.revoked.check(state)

@@ -58,7 +58,22 @@ func (m *Manager) writeHello(conn net.Conn, number uint64, lane int) error {
 	return WriteMessage(conn, kindHello, payload)
 }
 
+// DialerAddr reads the advertised address of the member that has opened conn for a link. It is for a process that has
+// no [Manager], and the connection is of no further use.
+func DialerAddr(conn net.Conn) (string, error) {
+	h, err := decodeHello(conn)
+	return h.Addr, err
+}
+
 func (m *Manager) readHello(conn net.Conn) (hello, error) {
+	h, err := decodeHello(conn)
+	if err != nil {
+		return h, err
+	}
+	return h, m.checkIdentity(h.Identity)
+}
+
+func decodeHello(conn net.Conn) (hello, error) {
 	var h hello
 	payload, err := ReadMessage(conn, kindHello, probeBytes)
 	if err != nil {
@@ -71,7 +86,7 @@ func (m *Manager) readHello(conn net.Conn) (hello, error) {
 	if !validLane || h.Process == 0 || h.Link > maxLinkNumber || max(len(h.Member), len(h.Addr)) > maxNameBytes {
 		return h, fmt.Errorf("%w: hello: a field is out of range", ErrFrame)
 	}
-	return h, m.checkIdentity(h.Identity)
+	return h, nil
 }
 
 // checkIdentity returns an error that wraps [transport.ErrForeign] unless the peer is a member of this cluster. Either

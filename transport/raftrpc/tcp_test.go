@@ -18,14 +18,15 @@ import (
 // tcpPair is two servers on the operating system's TCP.
 func tcpPair(t testing.TB, f handlerFunc) (caller *instanceTransport, called *Transport, addr raft.ServerAddress) {
 	t.Helper()
-	start := func(id string) *Transport {
+	start := func(id string) (*Transport, raft.ServerAddress) {
 		l, err := transport.TCP().Listen("127.0.0.1:0")
 		require.NoError(t, err)
-		return startTransport(t, newLinks(t, transport.TCP(), l, id), id, nil)
+		return startTransport(t, newLinks(t, transport.TCP(), l, id), id, nil), raft.ServerAddress(l.Addr().String())
 	}
-	called = start("s2")
+	called, addr = start("s2")
 	attachFake(t, called, f)
-	return start("s1").Raft().(*instanceTransport), called, called.cfg.LocalAddr
+	first, _ := start("s1")
+	return first.Raft().(*instanceTransport), called, addr
 }
 
 // Over TCP: every kind of RPC, a snapshot of several chunks, one that raft rejects without reading

@@ -52,7 +52,7 @@ func Start(ctx context.Context, cfg Config) (*Member, error) {
 	if err := forceNewCluster(ctx, cfg, dir); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
-	mux, err := awaitUnusedAddress(ctx, &cfg)
+	mux, err := awaitNoFormerCluster(ctx, &cfg)
 	if err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}

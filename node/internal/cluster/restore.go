@@ -21,7 +21,7 @@ import (
 // new cluster, the first leader assigns one before clients are served, and a member that lacks it after having taken part
 // has lost its log.
 
-// ErrRestoreMismatch means that a member was restored for other members than its flags describe.
+// ErrRestoreMismatch means that a member was restored with a member list that its flags contradict.
 var ErrRestoreMismatch = errors.New("the restored member list does not match the flags")
 
 // RestoredMember describes one member of a cluster that starts from a snapshot. The members that are restored with the same
@@ -167,7 +167,7 @@ func (c *Config) checkRestoredList(id datadir.Identity) error {
 
 	for _, v := range id.Voters {
 		if v.ID != id.Member && hasAddr(c.PeerURLs, v.Addr) {
-			return mismatch("this directory was restored for another member than the one at %s", v.Addr)
+			return mismatch("this directory was restored for a member other than the one at %s", v.Addr)
 		}
 	}
 	for _, initial := range c.Initial {

@@ -223,6 +223,23 @@ func TestEmptiedFirstMemberFormsNoSecondCluster(t *testing.T) {
 	})
 }
 
+// A cluster that was restored has another cluster ID, so only the name shows whether the address was reused.
+func TestSoleMemberWaitsOnlyForClusterThatListsItsName(t *testing.T) {
+	for name, waits := range map[string]bool{"n1": true, "unrelated": false} {
+		runTest(t, func(t *testing.T, c *fixture) {
+			c.restore(kernel.New(), 2, 3)
+			c.startStatic(2)
+			put(t, c.startStatic(3).Member, "/a", "1")
+			cfg := c.staticConfig(1)
+			cfg.Name = name
+			cfg.Initial = nil
+			started := startAsync(t, cfg)
+			time.Sleep(time.Minute)
+			require.Equal(t, waits, len(started) == 0, name)
+		})
+	}
+}
+
 func TestMemberThatIsRestoredAgainHasLostItsLog(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		state, _ := c.backup()
@@ -276,7 +293,7 @@ func TestRestoredListMustCoverFlags(t *testing.T) {
 		"directory of another member": {
 			members: 3,
 			flags:   func(cfg *Config) { cfg.PeerURLs = cfg.Initial[1].PeerURLs },
-			want:    "another member than the one at n2:2380",
+			want:    "a member other than the one at n2:2380",
 		},
 		"expects servers": {
 			members: 1,

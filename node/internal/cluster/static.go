@@ -1,15 +1,12 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"holdfast/kernel"
@@ -19,7 +16,6 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/wait"
-	"holdfast/transport"
 	"holdfast/transport/latency"
 )
 
@@ -41,39 +37,6 @@ func identifyInitial(ctx context.Context, cfg *Config) (id datadir.Identity, err
 	}
 	id = formation.NewIdentity(self, voters)
 	return id, checkNotBootstrapped(ctx, cfg, id)
-}
-
-// awaitUnusedAddress delays a new member that would form a cluster alone, while another cluster keeps connecting to its
-// peer port. It returns the open port, or nil if there is nothing to wait for.
-//
-// Such a member has no peers to ask whether it has run before. kubeadm's first node keeps listing only itself after the
-// cluster has grown, and would serve an empty store next to that cluster once its data is lost.
-func awaitUnusedAddress(ctx context.Context, cfg *Config) (*transport.Mux, error) {
-	isPrivate := len(cfg.Initial) == 0 && members.IsLoopback(cfg.peerURL())
-	if isPrivate || len(cfg.Initial) > 1 || cfg.Existing || datadir.HasMember(cfg.DataDir) {
-		return nil, nil
-	}
-	// With a random cluster ID, the port rejects the members of every cluster.
-	mux, err := listenPeer(*cfg, transport.ClusterIdentity{Cluster: NewMemberID(), FeatureLevel: kernel.BuildFeatureLevel})
-	if err != nil {
-		return nil, err
-	}
-	var dialer atomic.Pointer[net.Addr]
-	mux.OnReject(func(peer net.Addr, _ error) { dialer.Store(&peer) })
-
-	// A leader retries a member at least twice per election timeout. An election in that cluster takes longer.
-	silence := cmp.Or(cfg.Replica.ElectionTimeout, replica.DefaultElectionTimeout)
-	for wait.Sleep(ctx, silence) {
-		peer := dialer.Swap(nil)
-		if peer == nil {
-			return mux, nil
-		}
-		host, _, _ := net.SplitHostPort((*peer).String())
-		cfg.Log.WarnRecurring("start: not creating a new cluster, because an existing cluster has a member at "+cfg.peerURL(),
-			"its member at "+host+" keeps connecting; if this member's data is lost, run 'holdfast member remove' and 'holdfast member add', and start it with --initial-cluster-state existing and an --initial-cluster that lists all members; to create a new cluster, stop the old members")
-		silence = cfg.bootstrapTimeout()
-	}
-	return nil, errors.Join(fmt.Errorf("start: %w", ctx.Err()), mux.Close())
 }
 
 // otherClusterPause is the delay between queries to a peer that belongs to another cluster.

@@ -25,7 +25,7 @@ const maxRevisionBump = 1_000_000_000_000
 // HOLDFAST_DATA_DIR on a server must not turn an online restore into an offline one.
 func offlineRestoreFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "data-dir", Usage: "restore offline into this data `DIRECTORY` (default: NAME.etcd)", Local: true},
+		&cli.StringFlag{Name: "data-dir", Usage: "restore offline into this data `DIRECTORY` (default with the flags below: NAME.etcd)", Local: true},
 		&cli.StringFlag{Name: "name", Value: "default", Usage: "`NAME` of the member to create", Local: true},
 		&cli.StringFlag{
 			Name:  "initial-cluster",

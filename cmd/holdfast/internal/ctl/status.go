@@ -33,8 +33,8 @@ func statusCommand() *cli.Command {
 			"  error      member states have diverged\n" +
 			"  unknown    the node is not part of a cluster\n\n" +
 			"The exit code is 0 for healthy and degraded, 1 for the other states, and 5 if no node responds.\n\n" +
-			"With several --endpoints, the command queries all of them. It reports error if they belong to different\n" +
-			"clusters, and prints a warning for each endpoint that it cannot compare.\n\n" +
+			"With several --endpoints, the command queries all of them. It fails if they belong to different\n" +
+			"clusters or if one responds with an error, and prints a warning for each endpoint that is down.\n\n" +
 			"The result can be up to a second old. Use --wait before restarting or replacing the next member:\n" +
 			"it succeeds only when every member has joined, has caught up, and has responded since the command started,\n" +
 			"and no other server is waiting to join.",
