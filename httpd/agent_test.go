@@ -458,7 +458,8 @@ func TestClientAgentSkipsServerOfOtherCluster(t *testing.T) {
 				c.node(1).Stop()
 				if alone {
 					require.NoError(t, os.RemoveAll(c.node(1).Config.DataDir))
-					c.node(1).Config.Initial = c.node(1).Config.Initial[:1]
+					c.node(1).Config.Initial = nil
+					c.node(1).Config.Name = "unrelated"
 				} else {
 					r, err := node.OpenRecovery(t.Context(), c.node(1).Config.DataDir,
 						transporttest.NewMemory().Host("shell"), io.Discard)

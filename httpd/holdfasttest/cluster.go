@@ -40,10 +40,12 @@ func StartCluster(t testing.TB, size int) *Cluster {
 	peers := map[string]string{}
 	for i := range size {
 		name := fmt.Sprintf("m%d", i+1)
-		if size > 1 { // a sole member with a list would first listen for a cluster that it has belonged to
+		host := "127.0.0.1" // at any other address, a sole member first listens for a cluster that lists it
+		if size > 1 {
+			host = name
 			peers[name] = name + ":2380"
 		}
-		c.Members = append(c.Members, newMember(t, name, c.network.Host(name), peers))
+		c.Members = append(c.Members, newMember(t, name, c.network.Host(host), peers))
 	}
 	for _, m := range c.Members {
 		m.start()
