@@ -112,12 +112,13 @@ func restoredMembers(cmd *cli.Command) (*node.RestoredMember, error) {
 	if len(advertised) == 0 {
 		advertised = []string{daemoncmd.EtcdDefaultPeerURL}
 	}
-	own, advice, err := daemoncmd.ParseInitialCluster(name + "=" + strings.Join(advertised, ","+name+"="))
+	own, _, err := daemoncmd.ParseInitialCluster(name + "=" + strings.Join(advertised, ","+name+"="))
 	if err != nil {
-		return nil, program.Usage(cmd, "--name and --initial-advertise-peer-urls: %v", err)
+		return nil, program.Usage(cmd, "--name and --initial-advertise-peer-urls: %v; use the form http://HOST:PORT", err)
 	}
 	list := own
 	if cmd.IsSet("initial-cluster") {
+		var advice string
 		if list, advice, err = daemoncmd.ParseInitialCluster(cmd.String("initial-cluster")); err != nil {
 			return nil, program.Usage(cmd, "--initial-cluster: %v; %s", err, advice)
 		}
