@@ -87,7 +87,13 @@ func TestLoadingMemberIsAliveButNotReady(t *testing.T) {
 	assert.ErrorContains(t, run(t.Context(), second, os.Stderr),
 		"address already in use; stop the process that is using the port, or choose another port")
 
-	require.NoError(t, os.WriteFile(id, []byte(`{"version":2,"member_id":"1","cluster_id":"2","started":false}`), 0o600))
+	// Complete the blocked read, and let later ones find a regular file.
+	identity := []byte(`{"version":2,"member_id":"1","cluster_id":"2","started":false}`)
+	fifo, err := os.OpenFile(id, os.O_WRONLY, 0)
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(os.Remove(id), os.WriteFile(id, identity, 0o600)))
+	_, err = fifo.Write(identity)
+	require.NoError(t, errors.Join(err, fifo.Close()))
 	eventually(ops+"/readyz", 200, "ready\n")
 	eventually(client+"/v2/machines", 200, client)
 	stop()
