@@ -235,7 +235,11 @@ func (d *restoreDrill) restartSome() {
 func (d *restoreDrill) restoreAgain() {
 	order := shuffled(d.r, d.machines)
 	again, behind, current := order[0], order[1], order[2]
-	d.settle() // every member now has applied the entries that record the others' first start
+	d.settle()
+	// A member can only report a lost log if it has learned that the other member has run; see docs/disaster.md.
+	d.step("wait until all members have published", func() {
+		await("publish", func() bool { return !slices.ContainsFunc(d.machines, (*machine).lacksPublication) })
+	})
 	stopped := []*machine{again}
 	if d.r.IntN(3) > 0 {
 		d.stop(behind)
@@ -250,6 +254,12 @@ func (d *restoreDrill) restoreAgain() {
 		d.start(m)
 	}
 	d.settle()
+}
+
+// lacksPublication reports whether the machine has yet to apply the entry that records some member's first start.
+func (m *machine) lacksPublication() bool {
+	member := m.server.Member()
+	return member == nil || slices.ContainsFunc(member.Applied().Members, func(k kernel.Member) bool { return len(k.ClientURLs) == 0 })
 }
 
 func (d *restoreDrill) stop(m *machine) {
