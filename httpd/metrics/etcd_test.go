@@ -261,11 +261,10 @@ func TestEtcdMetricsShowOutageAndMembers(t *testing.T) {
 
 		c.follower.Start()
 		c.follower.WaitReady()
-		c.expect(c.follower, figures{"etcd_network_snapshot_receive_success" + from: 1})
-		c.expect(c.leader, figures{
-			"etcd_network_snapshot_send_success" + to:         1,
-			"etcd_network_snapshot_send_inflights_total" + to: 0,
-		})
+		c.expect(c.leader, figures{"etcd_network_snapshot_send_inflights_total" + to: 0})
+		// The leader may send more than one snapshot while the follower catches up.
+		assert.Positive(t, c.scrape(c.follower)["etcd_network_snapshot_receive_success"+from])
+		assert.Positive(t, c.scrape(c.leader)["etcd_network_snapshot_send_success"+to])
 
 		err := c.leader.Member().PromoteMember(t.Context(), node.Caller{}, c.follower.Member().ID())
 		require.ErrorIs(t, err, node.ErrNotLearner)
