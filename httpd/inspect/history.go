@@ -3,7 +3,6 @@ package inspect
 import (
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"math"
 	"slices"
@@ -162,26 +161,4 @@ func commonPrefix(a, b string) string {
 		n++
 	}
 	return a[:n]
-}
-
-// moment is a point in the history, given either as a revision or as a time. The zero value precedes all changes.
-type moment struct {
-	revision int64
-	time     time.Time
-}
-
-// revisionIn returns the revision that was current at the moment. It returns 0 and false if the moment is a time that
-// precedes the history.
-func (m moment) revisionIn(space kernel.V3) (int64, bool) {
-	if m.time.IsZero() {
-		return m.revision, true
-	}
-	return space.RevisionAt(m.time.UnixMilli())
-}
-
-func (m moment) String() string {
-	if m.time.IsZero() {
-		return fmt.Sprintf("revision %d", m.revision)
-	}
-	return m.time.Format(time.RFC3339)
 }
