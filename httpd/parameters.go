@@ -48,6 +48,15 @@ func (p *Parameters) Text(name string) string {
 	return string(p.args.Peek(name))
 }
 
+// List returns the values of a parameter that may be repeated.
+func (p *Parameters) List(name string) (values []string) {
+	p.known = append(p.known, name)
+	for _, value := range p.args.PeekMulti(name) {
+		values = append(values, string(value))
+	}
+	return values
+}
+
 // Flag returns a boolean parameter. One without a value is true.
 func (p *Parameters) Flag(name string) bool {
 	value, err := strconv.ParseBool(cmp.Or(p.Text(name), "true"))

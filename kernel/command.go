@@ -66,6 +66,7 @@ const (
 	opGrantLease  opcode = 0x0503
 	opRenewLeases opcode = 0x0504
 	opRevokeLease opcode = 0x0505
+	opRevert      opcode = 0x0506
 )
 
 // newCommand maps opcodes to constructors. KeyCommand is decoded separately.
@@ -96,6 +97,7 @@ var newCommand = map[opcode]func() Command{
 	opGrantLease:        func() Command { return new(GrantLease) },
 	opRenewLeases:       func() Command { return new(RenewLeases) },
 	opRevokeLease:       func() Command { return new(RevokeLease) },
+	opRevert:            func() Command { return new(Revert) },
 }
 
 // opcodeOf returns the opcode of an encoded command, or 0 if b is too short.

@@ -44,6 +44,8 @@ func fixedCost(c Command) int {
 		return c.cost()
 	case *V3Write:
 		return mvcc.FixedCost(c.Op)
+	case *Revert:
+		return c.cost()
 	case *RenewLeases:
 		return len(c.IDs) * mvcc.OpCost
 	}

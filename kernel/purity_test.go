@@ -31,7 +31,7 @@ var allowedImports = []string{
 	"slices", "sort", "strconv", "strings", "unsafe",
 	"github.com/cespare/xxhash/v2", "github.com/tidwall/btree", "holdfast/kernel/lease", "holdfast/kernel/mvcc",
 	"holdfast/kernel/sorted", "holdfast/kernel/access", "holdfast/kernel/clustertime", "holdfast/kernel/tree",
-	"holdfast/kernel/author", "holdfast/kernel/internal/wire",
+	"holdfast/kernel/author", "holdfast/kernel/repair", "holdfast/kernel/internal/wire",
 }
 
 // TestKernelSourcesAreDeterministic checks the sources of the kernel and its subpackages.

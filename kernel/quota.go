@@ -59,7 +59,7 @@ func (s *State) nextCapacity() int64 {
 	next := int64(MaxQuotaBytes)
 	for i := range s.cluster.settings {
 		capacity := s.cluster.settings[i].CapacityBytes
-		fits := size <= capacity && history.Size() <= v3HistoryLimit(Usage{Size: size, Quota: capacity})
+		fits := size <= capacity && history.Size() <= Usage{Size: size, Quota: capacity}.V3HistoryLimit()
 		switch {
 		case capacity >= current || fits: // one large revision can exceed the limit, but must not lift it
 			next = min(next, capacity)

@@ -202,6 +202,8 @@ type Swap struct {
 	Table string
 	// Overwrite allows replacing an existing table. It is ignored for the whole store.
 	Overwrite bool
+	// IncludeLeased is as in [repair.Rule], and is implied by Overwrite. It is ignored for the whole store.
+	IncludeLeased bool
 	// Index and Now are the store index and the cluster time of the source.
 	Index tree.Index
 	Now   clustertime.Time
@@ -222,7 +224,7 @@ type Swap struct {
 
 // CommitRestore atomically replaces the store, or one table, with the staged data. Its event increments the store index.
 // After a restore of the whole store, all watchers must read the keys again. After a restore of a table, only its v2
-// watchers must (see tree.Event.Table), and the changes to its v3 keys form one ordinary revision.
+// watchers must (see tree.Event.Table), and the changes to its v3 keys are ordinary events.
 //
 // It fails with CodeRestoreEnded if the restore is not in progress. Any other failure aborts the restore:
 // CodeInvalidField if Swap does not match the staged data, CodeNodeExist, or CodeQuotaExceeded.
@@ -239,7 +241,7 @@ func (r *CommitRestore) fields(c *codec) {
 	swap := &r.Swap
 	number(c, &r.AccessRevision)
 	c.text("restore ID", &r.RestoreID, MaxNameBytes)
-	c.flags(&swap.Overwrite)
+	c.flags(&swap.Overwrite, &swap.IncludeLeased)
 	c.text("table", &swap.Table, tree.MaxPathBytes)
 	number(c, &swap.Index)
 	number(c, &swap.MinIndex)

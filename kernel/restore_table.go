@@ -1,35 +1,166 @@
 package kernel
 
 import (
+	"cmp"
+	"iter"
 	"slices"
 
 	"holdfast/kernel/author"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/repair"
 	"holdfast/kernel/tree"
 
 	"github.com/cespare/xxhash/v2"
 )
 
-// replaceTable replaces one table with the staged data. On failure, the state is unchanged.
+// PlanTable returns the steps that replace a table with the items of a backup, which must be in the order of
+// [TableItem.Compare]. The deletions come last. includeLeased is as in [repair.Rule].
+func (v *View) PlanTable(table string, items iter.Seq[*TableItem], includeLeased bool) iter.Seq[repair.Step] {
+	return newTablePlanner(&v.tree, v.V3, includeLeased).steps(table, items)
+}
+
+// tablePlanner compares a table with its backup.
+type tablePlanner struct {
+	nodes *tree.Tree
+	v3    V3
+	rule  repair.Rule
+}
+
+func newTablePlanner(nodes *tree.Tree, v3 V3, includeLeased bool) tablePlanner {
+	rule := repair.Rule{IncludeLeased: includeLeased, NewCluster: onlyRestored(v3.Keys.History())}
+	return tablePlanner{nodes: nodes, v3: v3, rule: rule}
+}
+
+// onlyRestored reports whether a store has no other past than the creation of keys by table restores.
+func onlyRestored(history mvcc.History) bool {
+	if history.Compacted > 1 {
+		return false
+	}
+	for e := range history.Events(mvcc.All, 0) {
+		by := e.KV.Stamp.Author
+		if e.Prev != nil || by == nil || by.Kind != author.TableRestore {
+			return false
+		}
+	}
+	return true
+}
+
+// steps implements [View.PlanTable].
+func (p tablePlanner) steps(table string, items iter.Seq[*TableItem]) iter.Seq[repair.Step] {
+	return func(yield func(repair.Step) bool) {
+		leases := map[int64]lease.Lease{}
+		expiringDirs := map[string]bool{} // in the backup
+		savedNodes := map[*tree.Node]bool{}
+		savedKeys := map[*mvcc.KeyValue]bool{}
+		for item := range items {
+			step := repair.Step{Key: item.Name(), V2: item.Node != nil}
+			switch {
+			case item.Lease != nil:
+				leases[item.Lease.ID] = *item.Lease
+				continue
+			case item.Node != nil:
+				current := p.nodes.Get(step.Key)
+				savedNodes[current] = true
+				expires := item.Node.Deadline != 0 || expiringDirs[tree.Parent(step.Key)]
+				if expires && item.Node.Dir {
+					expiringDirs[step.Key] = true
+				}
+				step.From = p.currentNode(current)
+				step.To = &repair.Version{Value: item.Node.Value, Dir: item.Node.Dir, Expires: expires}
+			default:
+				current := p.v3.Keys.Get(step.Key)
+				savedKeys[current] = true
+				step.From = repair.VersionOf(current)
+				step.To = repair.VersionOf(item.Key)
+				if saved, ok := leases[item.Key.Lease]; ok && !hasLease(p.v3.Leases, saved.ID, saved) {
+					step.To.LeaseMissing = true
+					step.To.LeaseTTL = saved.TTL
+				}
+			}
+			if !yield(p.rule.Plan(step)) {
+				return
+			}
+		}
+
+		for n := range tableNodes(p.nodes, table) {
+			if !savedNodes[n] && !yield(p.rule.Plan(repair.Step{Key: n.Path, V2: true, From: p.currentNode(n)})) {
+				return
+			}
+		}
+		for kv := range tableKeys(p.v3.Keys, table) {
+			if !savedKeys[kv] && !yield(p.rule.Plan(repair.Step{Key: kv.Key, From: repair.VersionOf(kv)})) {
+				return
+			}
+		}
+	}
+}
+
+// currentNode returns the contents of a node in the store, which may be nil.
+func (p tablePlanner) currentNode(n *tree.Node) *repair.Version {
+	if n == nil {
+		return nil
+	}
+	version := &repair.Version{Value: n.Value, Dir: n.Dir}
+	for path := n.Path; path != "/" && !version.Expires; path = tree.Parent(path) {
+		version.Expires = p.nodes.Get(path).Deadline != 0
+	}
+	return version
+}
+
+// hasLease reports whether the lease with an ID exists and matches a saved one. Any user can grant a lease with any ID.
+func hasLease(leases *lease.Table, id int64, saved lease.Lease) bool {
+	current, exists := leases.Get(id)
+	return exists && current.TTL == saved.TTL && current.Owner == saved.Owner
+}
+
+// replaceTable replaces one table with the staged data, except for the keys that [repair.Rule] leaves alone. On failure,
+// the state is unchanged.
 func (st *staging) replaceTable(s *State, swap *Swap) Result {
-	oldSize := tableSize(&s.tree, s.v3.Keys, swap.Table)
-	if oldSize > 0 && !swap.Overwrite {
+	if !swap.Overwrite && tableSize(&s.tree, s.v3.Keys, swap.Table) > 0 {
 		return reject(CodeNodeExist, swap.Table)
 	}
 	if conflict := st.tableConflict(s, swap.Table); conflict != "" {
 		return reject(CodeNodeExist, conflict)
 	}
-	leases, newIDs := st.mergeLeases(s, swap)
-	newLeases := int64(leases.Len() - s.v3.Leases.Len())
-	newSize := st.nodes.Tree.Size() + st.v3.Keys.Size() + newLeases*lease.SizeBytes
-	if failure := s.checkGrowth(newSize - oldSize); failure != nil {
+
+	planner := newTablePlanner(&s.tree, s.v3, swap.IncludeLeased || swap.Overwrite)
+	leases := s.v3.Leases.Copy()
+	var growth int64
+	var skippedNodes []string
+	var ops []mvcc.Op
+	var queued []*mvcc.Put
+	for step := range planner.steps(swap.Table, tableItems(&st.nodes.Tree, st.v3, swap.Table)) {
+		growth += step.Growth()
+		switch {
+		case step.V2 && step.Action == repair.Skip:
+			skippedNodes = append(skippedNodes, step.Key)
+		case step.V2 || !step.Action.Writes():
+		case step.To == nil:
+			ops = append(ops, &mvcc.Delete{Span: mvcc.Span{Key: step.Key}})
+		default:
+			put := &mvcc.Put{Key: step.Key, Value: step.To.Value, Lease: step.To.Lease}
+			if step.To.LeaseMissing {
+				put.Lease = st.restoreLease(s, swap, leases, put.Lease, planner.rule)
+			}
+			if step.JoinsQueue() {
+				queued = append(queued, put)
+			} else {
+				ops = append(ops, put)
+			}
+		}
+	}
+	growth += int64(leases.Len()-s.v3.Leases.Len()) * lease.SizeBytes
+	if failure := s.checkGrowth(growth); failure != nil {
 		return Result{Err: failure}
 	}
 
 	s.v3.Leases = leases
-	st.replaceKeys(s, swap.Table, newIDs)
+	st.writeKeys(s, ops, queued)
+	for _, path := range skippedNodes {
+		st.nodes.Tree.Delete(path)
+	}
 	return st.replaceNodes(s, swap)
 }
 
@@ -52,66 +183,42 @@ func (st *staging) tableConflict(s *State, table string) (conflict string) {
 	return conflict
 }
 
-// mergeLeases returns a copy of the state's leases that includes the staged ones, and the ID that each staged lease has
-// in it. A lease that still exists is unchanged. The others get the time that they had left in the backup.
-func (st *staging) mergeLeases(s *State, swap *Swap) (leases *lease.Table, newIDs map[int64]int64) {
-	leases = s.v3.Leases.Copy()
-	newIDs = make(map[int64]int64, st.v3.Leases.Len())
-	for saved := range st.v3.Leases.All() {
-		id, exists := restoredLeaseID(leases, saved, swap)
-		newIDs[saved.ID] = id
-		if !exists {
-			restored := saved
-			restored.ID = id
-			restored.Revision = s.v3.Keys.Revision()
-			restored.Deadline = int64(resumeDeadline(clustertime.Time(saved.Deadline), swap.Now, s.clock.now))
-			leases.Add(restored)
-		}
+// restoreLease adds a staged lease to leases, with the time that it had left in the backup, and returns its ID there. A
+// new ID is derived from the job, so that the keys and tables that shared a lease still do.
+func (st *staging) restoreLease(s *State, swap *Swap, leases *lease.Table, savedID int64, rule repair.Rule) int64 {
+	restored, _ := st.v3.Leases.Get(savedID)
+	job := st.id
+	if s.job.Running() {
+		job = s.job.ID
 	}
-	return leases, newIDs
-}
-
-// restoredLeaseID returns the ID for a saved lease, and whether that lease already exists.
-//
-// If the backup has this cluster's lineage, a missing lease has expired or was revoked. It gets a new ID, because its
-// holder may have lost a lock in another table, and must not be able to renew it. A lease from another lineage keeps
-// its ID if that is unused, so that its holder can move to this cluster. A new ID is derived from the backup, so that
-// tables that shared a lease still do.
-func restoredLeaseID(leases *lease.Table, saved lease.Lease, swap *Swap) (id int64, exists bool) {
-	fromThisCluster := swap.MinIndex == 0
-	id = saved.ID
 	for attempt := int64(0); ; attempt++ {
-		current, taken := leases.Get(id)
-		if taken && current.TTL == saved.TTL && current.Owner == saved.Owner {
-			return id, true
+		if attempt > 0 || !rule.NewCluster {
+			hash := xxhash.Sum64(appendNumbers([]byte(job), savedID, attempt))
+			restored.ID = max(int64(hash>>1), 1) // positive, like the IDs that members assign
 		}
-		hasEnded := fromThisCluster && id == saved.ID
-		if !taken && !hasEnded {
-			return id, false
+		if hasLease(leases, restored.ID, restored) {
+			return restored.ID
 		}
-		hash := xxhash.Sum64(appendNumbers(nil, saved.ID, int64(swap.Now), attempt))
-		id = max(int64(hash>>1), 1) // positive, like the IDs that members assign
+		if _, taken := leases.Get(restored.ID); !taken {
+			break
+		}
 	}
+	restored.Revision = s.v3.Keys.Revision()
+	restored.Deadline = int64(resumeDeadline(clustertime.Time(restored.Deadline), swap.Now, s.clock.now))
+	leases.Add(restored)
+	return restored.ID
 }
 
-// replaceKeys makes the v3 keys of a table equal to the staged ones, in at most one revision. Keys that are already
-// equal are not written.
-func (st *staging) replaceKeys(s *State, table string, newLeaseIDs map[int64]int64) {
-	var ops []mvcc.Op
-	for current := range tableKeys(s.v3.Keys, table) {
-		if st.v3.Keys.Get(current.Key) == nil {
-			ops = append(ops, &mvcc.Delete{Span: mvcc.Span{Key: current.Key}})
-		}
-	}
-	for saved := range st.v3.Keys.All() {
-		leaseID := newLeaseIDs[saved.Lease]
-		current := s.v3.Keys.Get(saved.Key)
-		if current == nil || current.Value != saved.Value || current.Lease != leaseID {
-			ops = append(ops, &mvcc.Put{Key: saved.Key, Value: saved.Value, Lease: leaseID})
-		}
-	}
+// writeKeys executes ops in one revision, and then adds the queued keys to their locks; see [repair.Step.JoinsQueue].
+func (st *staging) writeKeys(s *State, ops []mvcc.Op, queued []*mvcc.Put) {
 	env := s.envOf(author.Author{Kind: author.TableRestore})
 	s.changes = append(s.changes, s.v3.Keys.Write(ops, env)...)
+	slices.SortStableFunc(queued, func(a, b *mvcc.Put) int {
+		return cmp.Compare(st.v3.Keys.Get(a.Key).Create, st.v3.Keys.Get(b.Key).Create)
+	})
+	for _, put := range queued {
+		s.changes = append(s.changes, s.v3.Keys.Write([]mvcc.Op{put}, env)...)
+	}
 }
 
 // replaceNodes replaces the v2 nodes of a table with the staged ones, and emits the event of the restore.

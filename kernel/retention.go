@@ -42,9 +42,9 @@ func v3HistoryReserve(quota int64) int64 {
 	return max(cmp.Or(quota, DefaultQuotaBytes)/v3HistoryDivisor, minV3HistoryReserve)
 }
 
-// v3HistoryLimit returns the size beyond which the v3 history is compacted early.
-func v3HistoryLimit(usage Usage) int64 {
-	return v3HistoryReserve(usage.Quota) + max(usage.Quota-usage.Size, 0)
+// V3HistoryLimit returns the size in bytes beyond which the v3 history is compacted early.
+func (u Usage) V3HistoryLimit() int64 {
+	return v3HistoryReserve(u.Quota) + max(u.Quota-u.Size, 0)
 }
 
 // oldestRetained returns the oldest revision that the retention of any member covers at a cluster time.
@@ -83,7 +83,7 @@ func isCompactable(history *mvcc.History, revision int64) bool {
 func (s *State) compactHistory() (early bool) {
 	history := s.v3.Keys.History()
 	oldestRetained := s.oldestRetained(&history, s.clock.now)
-	oldestFitting := history.OldestWithin(v3HistoryLimit(s.Usage()))
+	oldestFitting := history.OldestWithin(s.Usage().V3HistoryLimit())
 	revision := max(oldestRetained, oldestFitting)
 	if !isCompactable(&history, revision) {
 		return false

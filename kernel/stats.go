@@ -101,7 +101,7 @@ func (s *State) Sizes() Sizes {
 		Revision:            history.Revision,
 		Compacted:           history.Compacted,
 		V3HistoryBytes:      history.Size(),
-		V3HistoryBytesLimit: v3HistoryLimit(s.Usage()),
+		V3HistoryBytesLimit: s.Usage().V3HistoryLimit(),
 		Nodes:               s.tree.Len(),
 		Deadlines:           s.tree.Deadlines().Len(),
 		Index:               s.index,

@@ -160,20 +160,22 @@ func tableSize(nodes *tree.Tree, keys *mvcc.Store, table string) (size int64) {
 }
 
 // TableItems returns the contents of a table, in the order of [TableItem.Compare].
-func (v *View) TableItems(table string) iter.Seq[*TableItem] {
+func (v *View) TableItems(table string) iter.Seq[*TableItem] { return tableItems(&v.tree, v.V3, table) }
+
+func tableItems(nodes *tree.Tree, v3 V3, table string) iter.Seq[*TableItem] {
 	return func(yield func(*TableItem) bool) {
-		for n := range tableNodes(&v.tree, table) {
+		for n := range tableNodes(nodes, table) {
 			if !yield(&TableItem{Node: n}) {
 				return
 			}
 		}
-		for _, id := range leaseIDs(tableKeys(v.V3.Keys, table)) {
-			l, _ := v.V3.Leases.Get(id) // a key is deleted with its lease
+		for _, id := range leaseIDs(tableKeys(v3.Keys, table)) {
+			l, _ := v3.Leases.Get(id) // a key is deleted with its lease
 			if !yield(&TableItem{Lease: &l}) {
 				return
 			}
 		}
-		for kv := range tableKeys(v.V3.Keys, table) {
+		for kv := range tableKeys(v3.Keys, table) {
 			if !yield(&TableItem{Key: kv}) {
 				return
 			}

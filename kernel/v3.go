@@ -60,7 +60,7 @@ type V3Result struct {
 	// Err is ErrLeaseDenied, ErrDeferred or an error of package mvcc or lease. If it is not nil, the command had no
 	// effect.
 	Err error
-	// Result is the result of a V3Write. For the other commands only its Revision is set.
+	// Result is the result of a V3Write. A Revert sets only its Revision and Events, and other commands its Revision.
 	mvcc.Result
 	// TTLs holds the TTL in seconds of each granted or renewed lease, 0 for a lease that does not exist, or DeniedTTL.
 	TTLs []int64
@@ -116,7 +116,7 @@ func (s *State) revokeLease(id int64, by author.Author) bool {
 	deleted := s.v3.Keys.DeleteLeased(id, s.envOf(by))
 	s.changes = append(s.changes, deleted...)
 	s.activity.Revoked++
-	s.activity.Ops.CountRevoked(len(deleted))
+	s.activity.Ops.CountWritten(deleted)
 	return true
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"iter"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -220,9 +219,7 @@ func queueOf(name string) mvcc.Span { return mvcc.Prefix(name + "/") }
 
 // lockOf returns the lock to which a leased key belongs, or false if there is none that the caller may see.
 func (v *LeaseView) lockOf(kv *mvcc.KeyValue) (lockID, bool) {
-	var buffer [len("/-8000000000000000")]byte
-	suffix := strconv.AppendInt(append(buffer[:0], '/'), kv.Lease, 16)
-	name, queued := strings.CutSuffix(kv.Key, string(suffix))
+	name, queued := lease.QueueOf(kv.Key, kv.Lease)
 	switch {
 	case !queued:
 		return lockID{kind: singleKey, name: name}, hasLockWord(name) && v.mayRead(mvcc.Span{Key: name})

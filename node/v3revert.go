@@ -3,159 +3,153 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
+	"iter"
 	"slices"
 
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
-	"holdfast/node/bulk"
+	"holdfast/kernel/repair"
 )
 
-// Reversal undoes the changes of one key.
-type Reversal struct {
-	Key string
-	// From is the version to replace, and To is the version to write again. Each is nil if the key did not exist.
-	From, To *mvcc.KeyValue
-	// LeaseEnded is set if the lease of To has expired or was revoked. Such a key is left as it is, because it stood for a
-	// live client, and nothing would delete it again.
-	LeaseEnded bool
+// RevertRequest specifies the changes that a revert undoes.
+type RevertRequest struct {
+	// Span contains the keys. The caller needs permission to read and write all of it.
+	Span mvcc.Span
+	// The changes are those after the revision To, up to the revision From, that Selected accepts.
+	From, To int64
+	Selected func(mvcc.Event) bool
+	// IncludeLeased is as in [repair.Rule].
+	IncludeLeased bool
 }
 
 // RevertPlan is the result of [PlanRevert].
 type RevertPlan struct {
-	// Reversals is sorted by key.
-	Reversals []Reversal
+	// Oldest is the revision of the first selected change, or 0 if there is none.
+	Oldest int64
 
-	span mvcc.Span
-	from int64
+	request RevertRequest
+	space   kernel.V3
+	keys    []reversal // sorted
 }
 
-// PlanRevert returns what undoes the changes of a span after the revision to, up to the revision from.
-// The error is mvcc.ErrCompacted or mvcc.ErrFutureRevision.
-func PlanRevert(space kernel.V3, span mvcc.Span, from, to int64) (RevertPlan, error) {
+// reversal is the last unbroken series of selected changes of one key.
+type reversal struct {
+	first mvcc.Event
+	// current is the key's version at the revision From, or nil. changedLater is set if the series did not write it.
+	current      *mvcc.KeyValue
+	changedLater bool
+}
+
+// PlanRevert plans to undo the selected changes, and never any other. A key therefore goes back only as far as its last
+// change that is not selected. The error is mvcc.ErrCompacted or mvcc.ErrFutureRevision.
+func PlanRevert(space kernel.V3, request RevertRequest) (*RevertPlan, error) {
 	history := space.Keys.History()
-	if to < history.Compacted {
-		return RevertPlan{}, mvcc.ErrCompacted
+	if request.To < history.Compacted {
+		return nil, mvcc.ErrCompacted
 	}
-	if to > from || from > history.Revision {
-		return RevertPlan{}, mvcc.ErrFutureRevision
+	if request.To > request.From || request.From > history.Revision {
+		return nil, mvcc.ErrFutureRevision
 	}
 
-	var plan []Reversal
+	plan := &RevertPlan{request: request, space: space}
 	positions := map[string]int{}
-	for e := range history.Events(span, to+1) {
-		if e.KV.Mod > from {
+	for e := range history.Events(request.Span, request.To+1) {
+		if e.KV.Mod > request.From {
 			break
 		}
+		selected := request.Selected(e)
 		i, planned := positions[e.KV.Key]
+		if !planned && !selected {
+			continue
+		}
 		if !planned {
-			i = len(plan)
+			i = len(plan.keys)
 			positions[e.KV.Key] = i
-			plan = append(plan, Reversal{Key: e.KV.Key, To: e.Prev, LeaseEnded: leaseEnded(space, e.Prev)})
+			plan.keys = append(plan.keys, reversal{first: e})
+			plan.Oldest = cmp.Or(plan.Oldest, e.KV.Mod)
 		}
-		plan[i].From = e.KV
-		if e.Deleted() {
-			plan[i].From = nil
-		}
+		plan.keys[i].extend(e, selected)
 	}
-
-	plan = slices.DeleteFunc(plan, func(r Reversal) bool {
-		return sameContents(r.From, r.To) || sameContents(space.Keys.Get(r.Key), r.To)
-	})
-	slices.SortFunc(plan, func(a, b Reversal) int { return cmp.Compare(a.Key, b.Key) })
-	return RevertPlan{Reversals: plan, span: span, from: from}, nil
+	slices.SortFunc(plan.keys, func(a, b reversal) int { return cmp.Compare(a.first.KV.Key, b.first.KV.Key) })
+	return plan, nil
 }
 
-// leaseEnded reports whether a version had a lease that no longer exists. Any client can grant a lease with the same ID
-// afterward, but that is a different lease.
-func leaseEnded(space kernel.V3, kv *mvcc.KeyValue) bool {
-	if kv == nil || kv.Lease == 0 {
-		return false
+// extend records the next change of the key.
+func (r *reversal) extend(e mvcc.Event, selected bool) {
+	if selected && r.changedLater {
+		r.first = e
 	}
-	l, exists := space.Leases.Get(kv.Lease)
-	return !exists || l.Revision >= kv.Mod
+	r.changedLater = !selected
+	r.current = e.KV
+	if e.Deleted() {
+		r.current = nil
+	}
 }
 
-func sameContents(a, b *mvcc.KeyValue) bool {
-	if a == nil || b == nil {
-		return a == b
-	}
-	return a.Value == b.Value && a.Lease == b.Lease
-}
-
-func (r Reversal) write() bulk.Write {
-	w := bulk.Write{Key: r.Key, Delete: r.To == nil}
-	if r.To != nil {
-		w.Value = r.To.Value
-		w.Lease = r.To.Lease
-	}
-	if r.From != nil {
-		w.IfModRevision = r.From.Mod
-	}
-	return w
-}
-
-// Revert executes a plan with conditional writes. It is not atomic. It returns the number of keys that it has written,
-// even on error. conflicts lists, in order, the keys that it has left because they or their leases changed after the plan's
-// revision.
-func (v *V3) Revert(ctx context.Context, plan RevertPlan) (written int, conflicts []string, err error) {
-	var writes []bulk.Write
-	for _, r := range plan.Reversals {
-		if !r.LeaseEnded {
-			writes = append(writes, r.write())
+// Steps returns what the revert does with each key, in key order.
+func (p *RevertPlan) Steps() iter.Seq[repair.Step] {
+	return func(yield func(repair.Step) bool) {
+		for _, r := range p.keys {
+			if !yield(p.step(r)) {
+				return
+			}
 		}
 	}
-	deleted := deletions{span: plan.span, revision: plan.from, keys: map[string]bool{}}
-	conflicts, err = bulk.Apply(writes, func(batch []bulk.Write) error {
-		deleted.update(v.m.Applied().V3.Keys.History())
-		if slices.ContainsFunc(batch, func(w bulk.Write) bool { return deleted.keys[w.Key] }) {
-			return bulk.ErrConflict
-		}
-		err := v.commit(ctx, batch)
-		if err == nil {
-			written += len(batch)
-		}
-		return err
-	})
-	return written, conflicts, err
 }
 
-// deletions collects the keys of a span that are deleted after a revision. To a transaction, a key that was created and
-// deleted again looks unchanged. With this, that can go unnoticed only if the deletion is concurrent with the transaction.
-type deletions struct {
-	span     mvcc.Span
-	revision int64 // the last one that keys covers
-	keys     map[string]bool
+func (p *RevertPlan) step(r reversal) repair.Step {
+	rule := repair.Rule{IncludeLeased: p.request.IncludeLeased}
+	step := rule.Plan(repair.Step{Key: r.first.KV.Key, From: repair.VersionOf(r.current), To: p.space.OldVersion(r.first.Prev)})
+	if r.changedLater && step.Action.Writes() {
+		step.Action = repair.Skip
+		step.Reason = repair.ChangedLater
+	}
+	return step
 }
 
-func (d *deletions) update(history mvcc.History) {
-	for e := range history.Events(d.span, d.revision+1) {
-		if e.Deleted() {
-			d.keys[e.KV.Key] = true
-		}
-	}
-	d.revision = history.Revision
+// Reverted is the result of [V3.Revert].
+type Reverted struct {
+	// Written is the number of keys that were written or deleted. Revision has these changes, or is 0 if there are none.
+	Written  int
+	Revision int64
+	// Conflicts lists, in order, the keys that were left because they changed after the plan's revision From, or because
+	// their leases ended.
+	Conflicts []string
 }
 
-// commit implements [bulk.Commit].
-func (v *V3) commit(ctx context.Context, batch []bulk.Write) error {
-	txn := new(mvcc.Txn)
-	for _, w := range batch {
-		key := mvcc.Span{Key: w.Key}
-		txn.If = append(txn.If, mvcc.Compare{Span: key, Field: mvcc.FieldMod, Relation: mvcc.Equal, Number: w.IfModRevision})
-		if w.Delete {
-			txn.Then = append(txn.Then, &mvcc.Delete{Span: key})
-		} else {
-			txn.Then = append(txn.Then, &mvcc.Put{Key: w.Key, Value: w.Value, Lease: w.Lease})
+// Revert executes a plan atomically. It is safe to repeat after an unknown outcome. It fails like [kernel.Revert], or with
+// mvcc.ErrTooLarge if the changes are spread over too much history.
+func (v *V3) Revert(ctx context.Context, plan *RevertPlan) (Reverted, error) {
+	pending := map[string]mvcc.Event{}
+	for _, r := range plan.keys {
+		if plan.step(r).Action.Writes() {
+			pending[r.first.KV.Key] = r.first
 		}
 	}
-	result, err := v.Do(ctx, txn, linearizableRead)
-	switch {
-	case errors.Is(err, mvcc.ErrTooManyOps), errors.Is(err, mvcc.ErrTooLarge):
-		return fmt.Errorf("%w: %w", bulk.ErrTooLarge, err)
-	case errors.Is(err, mvcc.ErrLeaseNotFound), err == nil && !result.Succeeded:
-		return bulk.ErrConflict
+	if len(pending) == 0 {
+		return Reverted{}, nil
 	}
-	return err
+
+	isPending := func(e mvcc.Event) bool { return pending[e.KV.Key] == e }
+	command := kernel.NewRevert(plan.space.Keys.History(), plan.Oldest-1, plan.request.From, isPending)
+	span := plan.request.Span
+	result, err := v.propose(ctx, command, func(p *permissions) bool { return p.Read.Covers(span) && p.Write.Covers(span) })
+	if err != nil {
+		return Reverted{}, err
+	}
+
+	reverted := Reverted{Written: len(result.Events)}
+	for _, e := range result.Events {
+		reverted.Revision = e.KV.Mod
+		delete(pending, e.KV.Key)
+	}
+	keys := v.m.Applied().V3.Keys
+	for key, e := range pending {
+		step := repair.Rule{}.Plan(repair.Step{Key: key, From: repair.VersionOf(keys.Get(key)), To: repair.VersionOf(e.Prev)})
+		if step.Action != repair.Unchanged { // otherwise an earlier attempt may have reverted it
+			reverted.Conflicts = append(reverted.Conflicts, key)
+		}
+	}
+	slices.Sort(reverted.Conflicts)
+	return reverted, nil
 }

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -10,8 +11,9 @@ import (
 	"time"
 
 	"holdfast/httpd"
-	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/repair"
+	"holdfast/node/changes"
 
 	"github.com/valyala/fasthttp"
 )
@@ -41,31 +43,26 @@ type Revision struct {
 	Author Author    `json:"author"`
 	// Prefix is the longest common prefix of the keys.
 	Prefix []byte `json:"prefix"`
-	ChangeList
+	changes.List
 }
 
 // historyQuery holds the parameters of /v1/history.
 type historyQuery struct {
 	selection
+	lister changes.Lister
 	since  moment
 	before int64
 	limit  int
-	action Action // "" selects all
-	author string // a part of Author.String
 }
 
 func parseHistoryQuery(args *fasthttp.Args) (historyQuery, error) {
 	p := httpd.ParametersOf(args)
 	query := historyQuery{
 		selection: selectionParameters(p),
+		lister:    listerParameters(p),
 		since:     momentParameter(p, "since"),
 		before:    p.Number("before", math.MaxInt64, math.MaxInt64),
 		limit:     int(p.Number("limit", defaultRevisions, MaxRevisions)),
-		action:    Action(p.Text("action")),
-		author:    p.Text("author"),
-	}
-	if !slices.Contains([]Action{"", Create, Update, Delete}, query.action) {
-		return query, errors.New(`"action" must be create, update or delete`)
 	}
 	return query, p.End()
 }
@@ -87,39 +84,52 @@ func (h *handler) serveHistory(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	defer endScan()
-	httpd.SendJSON(ctx, fasthttp.StatusOK, query.page(view.V3, v3.IsRoot()))
+	after, err := query.since.revisionIn(view)
+	if errors.Is(err, mvcc.ErrCompacted) {
+		after = view.V3.Keys.History().Compacted - 1
+	} else if err != nil {
+		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
+		return
+	}
+	query.isRoot = v3.IsRoot()
+	httpd.SendJSON(ctx, fasthttp.StatusOK, query.page(view.V3.Keys, max(after, query.after())))
 }
 
-// page returns the newest revisions that match the query.
-func (q *historyQuery) page(space kernel.V3, isRoot bool) History {
-	page := History{Revisions: []Revision{}, Compacted: space.Keys.History().Compacted}
-	lister := changeLister{selection: q.selection}
-	for events := range groupByRevision(q.events(space)) {
-		first := events[0].KV
-		revision := Revision{Revision: first.Mod, Time: timeOf(first.Stamp), Author: authorOf(first.Stamp, isRoot)}
-		if !strings.Contains(revision.Author.String(), q.author) {
-			continue
-		}
-		if len(page.Revisions) == q.limit || lister.isFull() {
+// page returns the newest revisions that match the query, of those after a revision.
+func (q *historyQuery) page(keys *mvcc.Store, after int64) History {
+	page := History{Revisions: []Revision{}, Compacted: keys.History().Compacted}
+	for events := range groupByRevision(keys.Versions(q.span, after, q.before, q.selects)) {
+		if len(page.Revisions) == q.limit || q.lister.IsFull() {
 			page.More = true
 			break
 		}
-		revision.Prefix = []byte(commonPrefix(first.Key, events[len(events)-1].KV.Key))
+		first := events[0].KV
+		revision := Revision{
+			Revision: first.Mod,
+			Time:     timeOf(first.Stamp),
+			Author:   authorOf(first.Stamp, q.isRoot),
+			Prefix:   []byte(changes.CommonPrefix(first.Key, events[len(events)-1].KV.Key)),
+			List:     changes.NewList(),
+		}
 		for _, e := range events {
-			lister.add(&revision.ChangeList, actionOf(e), e.Prev, e.KV)
+			q.list(&revision.List, e)
 		}
 		page.Revisions = append(page.Revisions, revision)
 	}
 	return page
 }
 
-// events returns the events with the query's keys, revisions and action, newest first.
-func (q *historyQuery) events(space kernel.V3) iter.Seq[mvcc.Event] {
-	after, inHistory := q.since.revisionIn(space)
-	return space.Keys.Versions(q.span, after, q.before, func(e mvcc.Event) bool {
-		tooOld := !inHistory && timeOf(e.KV.Stamp).Before(q.since.time)
-		return !tooOld && (q.action == "" || q.action == actionOf(e))
-	})
+// list adds an event to a list.
+func (q *historyQuery) list(list *changes.List, e mvcc.Event) {
+	step := repair.Step{Key: e.KV.Key, Action: actionOf(e), From: repair.VersionOf(e.Prev)}
+	shown := cmp.Or(e.Prev, e.KV)
+	if !e.Deleted() {
+		step.To = repair.VersionOf(e.KV)
+		shown = e.KV
+	}
+	if change := q.lister.Add(list, step); change != nil {
+		change.Version = shown.Version
+	}
 }
 
 // groupByRevision returns the events of each revision, sorted by key. Each slice is valid only until the next one.
@@ -143,22 +153,4 @@ func groupByRevision(events iter.Seq[mvcc.Event]) iter.Seq[[]mvcc.Event] {
 			flush()
 		}
 	}
-}
-
-func actionOf(e mvcc.Event) Action {
-	switch {
-	case e.Deleted():
-		return Delete
-	case e.KV.Version == 1:
-		return Create
-	}
-	return Update
-}
-
-func commonPrefix(a, b string) string {
-	n := 0
-	for n < min(len(a), len(b)) && a[n] == b[n] {
-		n++
-	}
-	return a[:n]
 }

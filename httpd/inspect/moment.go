@@ -6,7 +6,8 @@ import (
 	"time"
 
 	"holdfast/httpd"
-	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
+	"holdfast/node"
 )
 
 // moment is a point in the history, given either as a revision or as a time. The zero value precedes all changes.
@@ -17,11 +18,15 @@ type moment struct {
 
 // revisionIn returns the revision that was current at the moment. It returns 0 and false if the moment is a time that
 // precedes the history.
-func (m moment) revisionIn(space kernel.V3) (int64, bool) {
+func (m moment) revisionIn(view node.View) (int64, error) {
 	if m.time.IsZero() {
-		return m.revision, true
+		return m.revision, nil
 	}
-	return space.RevisionAt(m.time.UnixMilli())
+	revision, ok := view.V3.RevisionAt(m.time.UnixMilli())
+	if !ok {
+		return 0, mvcc.ErrCompacted
+	}
+	return revision, nil
 }
 
 func (m moment) String() string {

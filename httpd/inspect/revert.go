@@ -6,31 +6,32 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"time"
+	"strings"
 
 	"holdfast/httpd"
-	"holdfast/kernel"
+	"holdfast/internal/render"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
+	"holdfast/node/changes"
 
 	"github.com/valyala/fasthttp"
 )
 
-// RevertPreview is the response of GET /v1/revert: the writes that return a v3 key or prefix to an earlier state.
+// RevertPreview is the response of GET /v1/revert: the writes that undo the selected changes.
 type RevertPreview struct {
-	// From is the current revision, and To is the earlier one. To apply the preview, POST them as parameters.
+	// From is the current revision, and the selected changes follow the revision To. To apply the preview, POST the same
+	// selection with these two parameters.
 	From int64 `json:"from,string"`
 	To   int64 `json:"to,string"`
-	// Leased is the number of keys to write or delete that have a live lease, such as locks.
-	Leased int `json:"leased"`
-	ChangeList
+	*changes.Preview
 }
 
 // RevertResult is the response of POST /v1/revert.
 type RevertResult struct {
-	// Reverted is the number of keys that were written or deleted.
-	Reverted int `json:"reverted"`
-	// Skipped is the number of keys that were left because their leases have ended.
+	// Reverted is the number of keys that were written or deleted. Revision has these changes, or is 0 if there are none.
+	Reverted int   `json:"reverted"`
+	Revision int64 `json:"revision,string"`
+	// Skipped is the number of keys that the preview skips.
 	Skipped int `json:"skipped"`
 	// Conflicts is the number of keys that were left because they changed after the preview. ConflictKeys lists the
 	// first of them: at most 1000, and fewer if they are long.
@@ -38,33 +39,65 @@ type RevertResult struct {
 	ConflictKeys [][]byte `json:"conflict_keys,omitempty"`
 }
 
-// maxClockSkew is how far a time may be ahead of this member's clock before it counts as a mistake.
-const maxClockSkew = time.Minute
-
 // revertQuery holds the parameters of /v1/revert.
 type revertQuery struct {
 	selection
-	from int64 // 0 in a preview
-	to   moment
+	lister        changes.Lister
+	from          int64 // 0 in a preview
+	to            moment
+	includeLeased bool
+	// importFlags are the flags of "holdfast import" that select the same keys, or more.
+	importFlags string
 }
 
 func parseRevertQuery(ctx *fasthttp.RequestCtx) (revertQuery, error) {
 	p := httpd.ParametersOf(ctx.QueryArgs())
-	query := revertQuery{selection: selectionParameters(p), to: momentParameter(p, "to")}
+	query := revertQuery{
+		selection:     selectionParameters(p),
+		lister:        listerParameters(p),
+		to:            momentParameter(p, "to"),
+		includeLeased: p.Flag("include_leased"),
+		importFlags:   importFlags(p),
+	}
 	if ctx.IsPost() {
 		query.from = p.Number("from", 0, math.MaxInt64)
+		query.lister.KeysOnly = true
 	}
 	switch {
-	case !p.Has("key") && !p.Has("prefix"):
-		p.Fail(`"key" or "prefix" is required`)
-	case query.to.revision == 0 && query.to.time.IsZero():
-		p.Fail(`"to" is required`)
-	case time.Until(query.to.time) > maxClockSkew:
-		p.Fail("%v is in the future", query.to)
+	case p.Has("prefix") && p.Text("prefix") == "":
+		p.Fail(`"prefix" must not be empty; to select all keys, use match=**`)
+	case !p.Has("key") && !p.Has("prefix") && !p.Has("match") && !p.Has("revision"):
+		p.Fail(`"key", "prefix", "match" or "revision" is required`)
+	case !p.Has("to") && !p.Has("revision") && !p.Has("action") && !p.Has("author"):
+		p.Fail(`"to", "revision", "action" or "author" is required`)
 	case ctx.IsPost() && (query.from == 0 || query.to.revision == 0):
 		p.Fail(`"from" and "to" must be the revisions of a preview, which a GET request returns`)
 	}
 	return query, p.End()
+}
+
+// importFlags returns the flags of "holdfast import" for the keys that a request selects, or a placeholder if it selects
+// no particular ones.
+func importFlags(p *httpd.Parameters) string {
+	var flags []string
+	add := func(name, value string) {
+		value, _, _ = strings.Cut(value, "\x00") // an argument cannot contain a zero byte
+		flags = append(flags, name+"="+render.ShellWord(value))
+	}
+	switch key := p.Text("key"); {
+	case strings.Contains(key, "*"):
+		add("--prefix", key)
+	case key != "":
+		add("--match", key)
+	default:
+		if p.Has("prefix") {
+			add("--prefix", p.Text("prefix"))
+		}
+		for _, pattern := range p.List("match") {
+			add("--match", pattern)
+		}
+	}
+	return cmp.Or(strings.Join(flags, " "), "--prefix PREFIX")
 }
 
 func (h *handler) revertRoute() httpd.Route {
@@ -89,7 +122,6 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 
-	// Check the permissions for all keys first, so that a revert is not denied halfway.
 	access := &mvcc.Txn{Then: []mvcc.Op{&mvcc.Range{Span: query.span}}}
 	if ctx.IsPost() {
 		access.Then = append(access.Then, &mvcc.Delete{Span: query.span})
@@ -102,6 +134,7 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		sendFailure(ctx, r, err)
 		return
 	}
+	query.isRoot = v3.IsRoot()
 	if ctx.IsPost() { // a plan can be large, so only one is kept in memory
 		if !r.AwaitTurn(ctx, h.reverts) {
 			return
@@ -113,82 +146,97 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	defer endScan()
-	preview, plan, err := query.plan(view.V3)
+	preview, plan, err := query.plan(view)
 	endScan() // the rest waits for other members
 
+	if err == nil && ctx.IsPost() {
+		var reverted node.Reverted
+		if reverted, err = v3.Revert(work, plan); err == nil {
+			httpd.SendJSON(ctx, fasthttp.StatusOK, revertResult(reverted, preview))
+			return
+		}
+		if !errors.Is(err, mvcc.ErrCompacted) {
+			sendRevertFailure(ctx, r, err)
+			return
+		}
+	}
 	switch {
 	case errors.Is(err, mvcc.ErrCompacted):
-		httpd.SendMessage(ctx, fasthttp.StatusGone, compactedMessage(work, r.Member, query, view.V3, v3.IsRoot()))
-	case err != nil:
+		httpd.SendMessage(ctx, fasthttp.StatusGone, query.compactedMessage(work, r.Member))
+	case errors.Is(err, mvcc.ErrFutureRevision):
 		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("%v; the current one is %d", err, view.V3.Keys.Revision()))
-	case ctx.IsPost():
-		result, err := revert(work, v3, plan)
-		result.Skipped = preview.Counts[Skip]
-		sendRevertResult(ctx, r, result, err)
+	case err != nil:
+		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 	default:
 		httpd.SendJSON(ctx, fasthttp.StatusOK, preview)
 	}
 }
 
-// plan returns the writes that the query requires, and their description. It fails like [node.PlanRevert].
-func (q *revertQuery) plan(space kernel.V3) (RevertPreview, node.RevertPlan, error) {
-	to, inHistory := q.to.revisionIn(space)
-	if !inHistory {
-		return RevertPreview{}, node.RevertPlan{}, mvcc.ErrCompacted
+// plan returns the writes that the query requires, and their description. It fails like [node.PlanRevert] and
+// [moment.revisionIn].
+func (q *revertQuery) plan(view node.View) (RevertPreview, *node.RevertPlan, error) {
+	history := view.V3.Keys.History()
+	to, err := q.to.revisionIn(view)
+	if err != nil {
+		return RevertPreview{}, nil, err
 	}
-	preview := RevertPreview{
-		From:       cmp.Or(q.from, space.Keys.Revision()),
-		To:         to,
-		ChangeList: ChangeList{Counts: map[Action]int{}, Changes: []Change{}},
+	if q.after() >= history.Revision {
+		return RevertPreview{}, nil, mvcc.ErrFutureRevision
 	}
-	plan, err := node.PlanRevert(space, q.span, preview.From, preview.To)
-	lister := changeLister{selection: q.selection}
-	for _, reversal := range plan.Reversals {
-		lister.add(&preview.ChangeList, reversalAction(reversal), reversal.From, reversal.To)
-		if !reversal.LeaseEnded && (hasLease(reversal.From) || hasLease(reversal.To)) {
-			preview.Leased++
-		}
+	request := node.RevertRequest{
+		Span:          q.span,
+		From:          cmp.Or(q.from, history.Revision),
+		To:            max(to, q.after(), 1),
+		Selected:      q.selects,
+		IncludeLeased: q.includeLeased,
 	}
-	return preview, plan, err
+	unbounded := to == 0 && len(q.revisions) == 0
+	if unbounded {
+		request.To = max(history.Compacted, 1)
+	}
+	plan, err := node.PlanRevert(view.V3, request)
+	if err != nil {
+		return RevertPreview{}, nil, err
+	}
+
+	preview := RevertPreview{From: request.From, To: request.To, Preview: changes.NewPreview(q.lister)}
+	for step := range plan.Steps() {
+		preview.Add(step)
+	}
+	preview.Finish(view.Usage, history.Size())
+	if unbounded && plan.Oldest != 0 {
+		preview.To = plan.Oldest - 1 // the history keeps being compacted while the operator reads the preview
+	}
+	if unbounded && history.Compacted > 1 {
+		preview.Warnings = append(preview.Warnings,
+			fmt.Sprintf("The changes up to revision %d are compacted, and are not reverted.", history.Compacted))
+	}
+	return preview, plan, nil
 }
 
-func hasLease(kv *mvcc.KeyValue) bool { return kv != nil && kv.Lease != 0 }
-
-func reversalAction(r node.Reversal) Action {
-	switch {
-	case r.LeaseEnded:
-		return Skip
-	case r.From == nil:
-		return Create
-	case r.To == nil:
-		return Delete
+func revertResult(reverted node.Reverted, preview RevertPreview) RevertResult {
+	result := RevertResult{
+		Reverted:  reverted.Written,
+		Revision:  reverted.Revision,
+		Skipped:   preview.Skipped.Len(),
+		Conflicts: len(reverted.Conflicts),
 	}
-	return Update
-}
-
-// revert executes a plan. The result is valid even on error.
-func revert(ctx context.Context, v3 *node.V3, plan node.RevertPlan) (RevertResult, error) {
-	written, conflicts, err := v3.Revert(ctx, plan)
-	result := RevertResult{Reverted: written, Conflicts: len(conflicts)}
 	size := 0
-	for _, key := range conflicts {
-		if len(result.ConflictKeys) == maxListed || size > responseBytes {
+	for _, key := range reverted.Conflicts {
+		if len(result.ConflictKeys) == changes.MaxListed || size > changes.ResponseBytes {
 			break
 		}
 		result.ConflictKeys = append(result.ConflictKeys, []byte(key))
 		size += len(key)
 	}
-	return result, err
+	return result
 }
 
-// sendRevertResult responds to a POST. Status 500 is the only failure after which keys may have changed.
-func sendRevertResult(ctx *fasthttp.RequestCtx, r *httpd.Request, result RevertResult, err error) {
+// sendRevertFailure responds with an error of [node.V3.Revert]. Only after status 500 may the keys have changed.
+func sendRevertFailure(ctx *fasthttp.RequestCtx, r *httpd.Request, err error) {
 	switch {
-	case err == nil:
-		httpd.SendJSON(ctx, fasthttp.StatusOK, result)
-	case result.Reverted > 0 || node.OutcomeOf(err) == node.Unknown:
-		httpd.SendMessage(ctx, fasthttp.StatusInternalServerError,
-			fmt.Sprintf("the revert stopped after %d keys: %v", result.Reverted, err))
+	case node.OutcomeOf(err) == node.Unknown:
+		httpd.SendMessage(ctx, fasthttp.StatusInternalServerError, "either all keys were reverted or none: "+err.Error())
 	case httpd.IsDenial(err) || node.Temporary(err) != nil:
 		sendFailure(ctx, r, err)
 	default:
@@ -196,12 +244,16 @@ func sendRevertResult(ctx *fasthttp.RequestCtx, r *httpd.Request, result RevertR
 	}
 }
 
-// compactedMessage explains that the history does not reach the target of a revert, and what to do instead.
-func compactedMessage(ctx context.Context, m *node.Member, query revertQuery, space kernel.V3, isRoot bool) string {
-	advice := "a user with the root role may be able to restore the keys from a snapshot"
-	if isRoot {
-		advice = snapshotAdvice(ctx, m, query.span, query.to)
+// compactedMessage explains that the history does not reach the selected changes, and what to do instead.
+func (q *revertQuery) compactedMessage(ctx context.Context, m *node.Member) string {
+	to := q.to
+	if after := q.after(); after > to.revision {
+		to = moment{revision: after}
 	}
-	return fmt.Sprintf("the history no longer reaches %v, because it begins at revision %d; %s",
-		query.to, space.Keys.History().Compacted, advice)
+	advice := "a user with the root role may be able to restore the keys from a snapshot"
+	if q.isRoot {
+		advice = snapshotAdvice(ctx, m, q.importFlags, to)
+	}
+	return fmt.Sprintf("nothing was changed: the history no longer reaches %v, because it begins at revision %d; %s",
+		to, m.Applied().V3.Keys.History().Compacted, advice)
 }

@@ -9,7 +9,6 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/internal/render"
-	"holdfast/kernel/mvcc"
 	"holdfast/node"
 
 	"github.com/valyala/fasthttp"
@@ -113,19 +112,15 @@ func takeSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 }
 
-// snapshotAdvice explains how to restore a key or a prefix from the newest snapshot that is not later than a
-// moment. Only the root role may receive the result.
-func snapshotAdvice(ctx context.Context, m *node.Member, keys mvcc.Span, to moment) string {
+// snapshotAdvice explains how to restore keys from the newest snapshot that is not later than a moment. flags select the
+// keys. Only the root role may receive the result.
+func snapshotAdvice(ctx context.Context, m *node.Member, flags string, to moment) string {
 	saved, failures := m.SavedSnapshots(ctx, node.SnapshotFilter{MaxTime: to.time, MaxRevision: to.revision})
 	var text strings.Builder
 	for _, err := range failures {
 		fmt.Fprintf(&text, "%v; ", err)
 	}
-	prefix, _, _ := strings.Cut(keys.Key, "\x00") // an argument cannot contain a zero byte
-	if mvcc.Prefix(prefix) != keys {
-		text.WriteString("note that an import also restores other keys with the same prefix; ")
-	}
-	command := "holdfast import --v3 --prefix " + render.ShellWord(prefix)
+	command := "holdfast import --v3 " + flags
 	if len(saved) == 0 {
 		fmt.Fprintf(&text, "no scheduled snapshot from that point or earlier was found; if you have another snapshot, run: %s FILE", command)
 		return text.String()
@@ -138,7 +133,7 @@ func snapshotAdvice(ctx context.Context, m *node.Member, keys mvcc.Span, to mome
 	}
 	fmt.Fprintf(&text, "the newest snapshot up to that point has revision %d, from %s; ",
 		newest.Revision, newest.Time.Format(time.RFC3339))
-	fmt.Fprintf(&text, "to preview and restore its keys (keys created later are kept), run this %s: %s %s",
+	fmt.Fprintf(&text, "to preview and restore its versions of these keys, whoever changed them since (keys created later are kept), run this %s: %s %s",
 		where, command, render.ShellWord(newest.File))
 	return text.String()
 }

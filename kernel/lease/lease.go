@@ -3,6 +3,8 @@ package lease
 import (
 	"errors"
 	"iter"
+	"strconv"
+	"strings"
 
 	"holdfast/kernel/author"
 	"holdfast/kernel/clustertime"
@@ -52,6 +54,17 @@ func (l Lease) Remaining(now int64) int64 { return max(l.Deadline-now, 0) / seco
 
 // RenewedAt returns the time of the last renewal, or of the grant if there was none.
 func (l Lease) RenewedAt() int64 { return l.Deadline - min(l.TTL, maxSeconds)*second }
+
+// QueueOf returns the name of the lock or election for which a key with this lease ID is queued, or false if there is none.
+// etcd's clients name such a key NAME/ID, with the ID in hexadecimal.
+func QueueOf(key string, id int64) (name string, queued bool) {
+	if id == 0 {
+		return key, false
+	}
+	var buffer [len("/-8000000000000000")]byte
+	suffix := strconv.AppendInt(append(buffer[:0], '/'), id, 16)
+	return strings.CutSuffix(key, string(suffix))
+}
 
 // Table is a set of leases. It is not safe for concurrent use, except for the result of [Table.View].
 type Table struct {

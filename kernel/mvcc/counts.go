@@ -47,10 +47,18 @@ func (c *Counts) count(op Op, r *Result) (executed int) {
 	return 1
 }
 
-// CountRevoked counts the deletion of a lease's keys, which etcd treats as a transaction with one Delete for each key.
-func (c *Counts) CountRevoked(keys int) {
-	c.Deletes += uint64(keys)
-	if keys > 1 {
+// CountWritten counts the events of a revision that the cluster has written without an [Op], as a transaction with one
+// operation for each key. That is how etcd counts the deletion of a lease's keys.
+func (c *Counts) CountWritten(events []Event) {
+	for _, e := range events {
+		if e.Deleted() {
+			c.Deletes++
+		} else {
+			c.Puts++
+			c.PutBytes += uint64(len(e.KV.Key) + len(e.KV.Value))
+		}
+	}
+	if len(events) > 1 {
 		c.Txns++
 	}
 }

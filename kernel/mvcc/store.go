@@ -97,6 +97,19 @@ func (s *Store) Get(key string) *KeyValue {
 	return kv
 }
 
+// ChangedAfter reports whether a key was written or deleted after a revision, which must not be compacted.
+func (s *Store) ChangedAfter(key string, revision int64) (changed bool) {
+	if kv := s.Get(key); kv != nil {
+		return kv.Mod > revision
+	}
+	next := lifetimeEvent{Event: Event{KV: &KeyValue{Key: key}}, offset: s.history.bytesBefore(revision + 1)}
+	s.lifetimes.Ascend(next, func(e lifetimeEvent) bool {
+		changed = e.KV.Key == key
+		return false
+	})
+	return changed
+}
+
 // All returns the current keys in order.
 func (s *Store) All() iter.Seq[*KeyValue] { return s.Current(Span{End: Unbounded}) }
 

@@ -30,6 +30,8 @@ type RestoreProgress struct {
 	BackupID string `json:"backup_id"`
 	Location string `json:"location"`
 	Mode     string `json:"restore_mode"`
+	// IncludeLeased is set if keys with a lease or a TTL are restored too: in the mode Overwrite, or into an empty cluster.
+	IncludeLeased bool `json:"include_leased,omitempty"`
 	// Member is the hexadecimal ID of the member that runs the restore.
 	Member string `json:"member"`
 	// Status is Running until the restore is Completed, Partial or Failed.

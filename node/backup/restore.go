@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"sync"
 	"time"
 
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
+	"holdfast/node/changes"
 	"holdfast/node/internal/request"
 )
 
@@ -57,6 +59,8 @@ type RestoreRequest struct {
 	Request
 	// Mode defaults to FailIfExists.
 	Mode string `json:"restore_mode"`
+	// DryRun only checks the backup, and returns the preview.
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // RestoreResult lists the tables that are being restored.
@@ -68,10 +72,15 @@ type RestoreResult struct {
 	Status   string        `json:"status"`
 	// Warnings describe the data that the restore omits.
 	Warnings []string `json:"warnings"`
+	// Preview describes the changes, as of the start. Each table is compared again when it is replaced.
+	Preview *changes.Preview `json:"preview"`
 }
 
-// triggered is the status of a restore that has begun.
-const triggered = "triggered"
+// The status of a restore that has begun, and that of a dry run.
+const (
+	triggered = "triggered"
+	previewed = "previewed"
+)
 
 // Start verifies an entire backup and then assigns the restore job to this member; see Resume. On error nothing is
 // changed, unless the error reports an unknown outcome. It returns a *RequestError for an invalid request or backup,
@@ -87,18 +96,27 @@ func (r *Restorer) Start(ctx context.Context, req RestoreRequest, store Store) (
 	}
 	defer r.checking.Unlock()
 	job := new(jobRecorder)
-	progress, err := r.check(ctx, req, store, job)
+	preview := changes.NewPreview(changes.Lister{KeysOnly: true})
+	progress, err := r.check(ctx, req, store, job, preview)
 	if err != nil {
 		return nil, request.Reject(err)
 	}
-	result := &RestoreResult{JobID: job.ID, Status: triggered, Warnings: progress.Warnings}
+	result := &RestoreResult{JobID: job.ID, Status: triggered, Warnings: progress.Warnings, Preview: preview}
+	if req.DryRun {
+		result.JobID = ""
+		result.Status = previewed
+	}
 	for _, t := range progress.Tables {
-		status := triggered
+		status := result.Status
 		if t.State == Skipped {
 			status = Skipped
 		}
 		result.Tables = append(result.Tables, TableResult{Name: t.Name, Status: status})
 	}
+	if req.DryRun {
+		return result, nil
+	}
+	progress.Warnings = slices.Concat(progress.Warnings, preview.Warnings)
 
 	// Another member can take over the job, unless the backup is in a local directory.
 	begin := kernel.RestoreStep{Anywhere: !isFile(req.Location)}
@@ -122,10 +140,10 @@ func (r *Restorer) Start(ctx context.Context, req RestoreRequest, store Store) (
 	return result, nil
 }
 
-// check verifies that a restore can complete. It initializes *job as the successor of the previous job, and returns the
-// initial progress.
+// check verifies that a restore can complete. It initializes *job as the successor of the previous job, fills in the
+// preview, and returns the initial progress.
 func (r *Restorer) check(
-	ctx context.Context, request RestoreRequest, store Store, job *jobRecorder,
+	ctx context.Context, request RestoreRequest, store Store, job *jobRecorder, preview *changes.Preview,
 ) (_ *RestoreProgress, err error) {
 	src, err := r.Locations.openSource(ctx, request.Location, request.BackupID)
 	if err != nil {
@@ -145,13 +163,14 @@ func (r *Restorer) check(
 		job.Revision = view.Job.Revision
 	}
 	progress := &RestoreProgress{
-		BackupID: request.BackupID,
-		Location: request.Location,
-		Mode:     request.Mode,
-		Status:   Running,
-		Started:  time.Now().UTC(),
-		Tables:   []TableProgress{},
-		Warnings: []string{omittedDataWarning},
+		BackupID:      request.BackupID,
+		Location:      request.Location,
+		Mode:          request.Mode,
+		IncludeLeased: request.Mode == Overwrite || view.Len()+view.V3.Keys.Len()+view.V3.Leases.Len() == 0,
+		Status:        Running,
+		Started:       time.Now().UTC(),
+		Tables:        []TableProgress{},
+		Warnings:      []string{omittedDataWarning},
 	}
 	if src.manifest.AuthEnabled && !view.Access.Enabled {
 		progress.Warnings = append(progress.Warnings,
@@ -160,7 +179,7 @@ func (r *Restorer) check(
 	if err := progress.checkTargets(view, tables); err != nil {
 		return nil, err
 	}
-	return progress, r.checkFiles(ctx, view, src, tables, progress)
+	return progress, r.checkFiles(ctx, view, src, tables, progress, preview)
 }
 
 // Once all tables are in place, a restore finishes within endTimeout unless its member is down.
@@ -200,27 +219,26 @@ func allTablesRestored(v *kernel.View) bool {
 	return progress.nextTable() == len(progress.Tables)
 }
 
-// checkFiles verifies the files of all tables that are not skipped, and checks that they fit within the quota.
-// It also rejects top-level paths that are a key in the backup but a directory in the store, or vice versa.
+// checkFiles verifies the files of all tables that are not skipped, adds their changes to the preview, and checks that
+// they fit within the quota. It also rejects top-level paths that are a key in the backup but a directory in the store,
+// or vice versa.
 func (r *Restorer) checkFiles(
-	ctx context.Context, view *kernel.View, src *source, tables []Table, progress *RestoreProgress,
+	ctx context.Context, view *kernel.View, src *source, tables []Table, progress *RestoreProgress, preview *changes.Preview,
 ) error {
-	usage := view.Usage
 	for i, t := range tables {
 		if progress.Tables[i].State == Skipped {
 			continue
 		}
-		// The table replaces its current contents, so only the difference counts against the quota.
-		growth := -t.table().size(view)
-		err := src.read(ctx, t, func(item *kernel.TableItem) error {
-			if item.Lease != nil {
-				if _, exists := view.V3.Leases.Get(item.Lease.ID); exists {
-					return nil
-				}
-			}
-			growth += item.Size()
-			return checkTopLevelNode(view, t.Name, item.Node)
-		})
+		var err error
+		items := func(yield func(*kernel.TableItem) bool) {
+			err = src.read(ctx, t, func(item *kernel.TableItem) error {
+				yield(item) // the loop below never stops early
+				return checkTopLevelNode(view, t.Name, item.Node)
+			})
+		}
+		for step := range view.PlanTable(string(t.table()), items, progress.IncludeLeased) {
+			preview.Add(step)
+		}
 		if errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) {
 			return reject("%v; nothing was changed; choose another backup", err)
 		}
@@ -231,13 +249,14 @@ func (r *Restorer) checkFiles(
 		if err != nil {
 			return err
 		}
-		if exceeded := usage.Check(growth); exceeded != nil {
+		if exceeded := view.Usage.Check(preview.Growth); exceeded != nil {
 			return reject(
 				"table %s: %s; nothing was changed; delete keys, or raise the quota (see holdfast quota get)",
 				t.Name, exceeded.Cause)
 		}
-		usage.Size += growth
 	}
+	history := view.V3.Keys.History()
+	preview.Finish(view.Usage, history.Size())
 	return nil
 }
 
@@ -308,7 +327,7 @@ func (r *Restorer) restoreTables(ctx context.Context, store Store, job *jobRecor
 	}()
 
 	for i := progress.nextTable(); i < len(progress.Tables); i = progress.nextTable() {
-		state, reason, err := src.restore(ctx, store, job.RestoreID(i), tables[i], progress.Mode)
+		state, reason, err := src.restore(ctx, store, job.RestoreID(i), tables[i], progress)
 		if err != nil {
 			return err
 		}

@@ -132,7 +132,7 @@ func (s *source) checkItem(t table, previous, item *kernel.TableItem) error {
 // restore replaces one table and returns its resulting state (Completed, Skipped or Failed), with the reason for a
 // failure. It returns an error if the store neither accepted nor rejected the table.
 func (s *source) restore(
-	ctx context.Context, store Store, id string, t Table, mode string,
+	ctx context.Context, store Store, id string, t Table, job *RestoreProgress,
 ) (state, reason string, err error) {
 	var readErr error
 	err = store.Restore(ctx, id, func(stager *kernel.Stager) (kernel.Swap, error) {
@@ -151,12 +151,13 @@ func (s *source) restore(
 		// Without a lineage, the backup is treated as another cluster's.
 		origin, _ := kernel.ParseLineage(s.manifest.Lineage)
 		return kernel.Swap{
-			Table:     string(t.table()),
-			Overwrite: mode == Overwrite,
-			Index:     s.manifest.Index,
-			Now:       s.manifest.ClusterTime,
-			Origin:    origin,
-			SavedAt:   s.manifest.Timestamp.UnixMicro(),
+			Table:         string(t.table()),
+			Overwrite:     job.Mode == Overwrite,
+			IncludeLeased: job.IncludeLeased,
+			Index:         s.manifest.Index,
+			Now:           s.manifest.ClusterTime,
+			Origin:        origin,
+			SavedAt:       s.manifest.Timestamp.UnixMicro(),
 		}, readErr
 	})
 
@@ -175,7 +176,7 @@ func (s *source) restore(
 		return "", "", err
 	}
 	tableExists := rejection.Code == kernel.CodeNodeExist && rejection.Cause == string(t.table())
-	if tableExists && mode == SkipIfExists {
+	if tableExists && job.Mode == SkipIfExists {
 		return Skipped, "", nil // the table was created after the restore began
 	}
 	return Failed, err.Error(), nil

@@ -71,6 +71,7 @@ var layers = []layer{
 	{path: "internal", imports: []string{"internal/invariant"}},
 	{path: "transport", imports: []string{"internal", "transport", "wal/durable"}},
 	{path: "internal/client", imports: []string{"kernel", "transport"}},
+	{path: "internal/subtree", imports: []string{"kernel", "internal/client", "node/changes"}},
 	{path: "node", imports: []string{"internal", "kernel", "wal", "transport", "node"}},
 	{path: "httpd", imports: []string{"internal", "kernel", "wal", "transport", "node", "httpd"}},
 	{path: module, imports: []string{"transport", "node", "httpd"}},
@@ -81,7 +82,9 @@ var layers = []layer{
 	}},
 	{path: "jepsen", imports: []string{"kernel", "node", "jepsen", "wal/faults", "internal/client"}},
 	{path: "sim", imports: []string{"internal", "kernel", "wal", "transport", "node", "httpd", "jepsen", "sim"}},
-	{path: "cmd", imports: []string{"internal", "internal/client", "kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd"}},
+	{path: "cmd", imports: []string{
+		"internal", "internal/client", "internal/subtree", "kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd",
+	}},
 }
 
 // layerOf returns the most specific layer that contains a package of this module.

@@ -27,6 +27,9 @@ func restoreCommand() *cli.Command {
 			"Its v3 watchers receive ordinary events, and its v2 watches end. The exit code is 0 only if\n" +
 			"every table is restored or skipped. If the restoring member crashes, it resumes when it\n" +
 			"restarts; a restore from S3 is resumed by the leader.\n\n" +
+			"Keys with a lease or a TTL belong to running programs. They are restored only into an empty\n" +
+			"cluster or with --mode overwrite, which can move a leader key. The queues of locks and\n" +
+			"elections are restored only into a new cluster. Check the effects with --dry-run first.\n\n" +
 			"To replace the entire store, use \"holdfast snapshot restore\".",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "backup-id", Usage: "`NAME` of the backup", Local: true},
@@ -37,6 +40,7 @@ func restoreCommand() *cli.Command {
 				Usage: "`MODE` for existing tables: " +
 					strings.Join([]string{backup.FailIfExists, backup.SkipIfExists, backup.Overwrite}, ", "),
 			},
+			dryRunFlag(),
 			&cli.BoolFlag{Name: "no-wait", Usage: "return once the restore has started", Local: true},
 			&cli.BoolFlag{
 				Name:  "cancel",
@@ -71,7 +75,8 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 			Location: cmd.String("location"),
 			Tables:   cmd.StringSlice("tables"),
 		},
-		Mode: cmd.String("mode"),
+		Mode:   cmd.String("mode"),
+		DryRun: cmd.Bool("dry-run"),
 	}
 	ctx, cancel := withExplicitTimeout(ctx, cmd)
 	defer cancel()
@@ -81,6 +86,14 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	printWarnings(cmd, started.Warnings)
+	if started.Preview != nil {
+		if err := showPreview(cmd, "To restore the tables", started.Preview, started); err != nil {
+			return err
+		}
+	}
+	if request.DryRun {
+		return nil
+	}
 	if cmd.Bool("no-wait") {
 		return printResponse(cmd, body, fmt.Sprintf("Started restoring %d tables\n", len(started.Tables)))
 	}
@@ -100,7 +113,7 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 
 // cancelRestore implements "backup restore --cancel".
 func cancelRestore(ctx context.Context, cmd *cli.Command) error {
-	for _, name := range []string{"backup-id", "location", "tables", "mode", "no-wait"} {
+	for _, name := range []string{"backup-id", "location", "tables", "mode", "dry-run", "no-wait"} {
 		if cmd.IsSet(name) {
 			return program.Usage(cmd, "--cancel cannot be combined with --%s", name)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,7 +15,8 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/inspect"
 	"holdfast/internal/client"
-	"holdfast/internal/render"
+	"holdfast/kernel/repair"
+	"holdfast/node/changes"
 
 	"github.com/urfave/cli/v3"
 )
@@ -34,22 +36,31 @@ func historyCommand() *cli.Command {
 		Usage:     "show who changed a key or a prefix, when and how",
 		ArgsUsage: "[KEY]",
 		Action:    withClient(history),
-		Flags: []cli.Flag{
-			prefixFlag("show"),
-			&cli.StringFlag{Name: "since", Usage: "show all changes after `WHEN`", Local: true},
-			&cli.StringFlag{Name: "action", Usage: "show only one `ACTION`: create, update or delete", Local: true},
-			&cli.StringFlag{Name: "author", Usage: "show only authors whose name or address contains `TEXT`", Local: true},
+		Flags: append(selectionFlags("show", &cli.StringFlag{Name: "since", Usage: "show all changes after `WHEN`", Local: true}),
 			&cmdline.NumberFlag{
 				Name:   "limit",
 				Config: cmdline.ParseNumber,
 				Value:  defaultHistoryLimit,
-				Usage:  "`NUMBER` of revisions to show; 0 means all, and is the default with --since",
+				Usage:  "`NUMBER` of revisions to show; 0 means all, and is the default with --since and --revision",
 				Local:  true,
 			},
 			&cli.BoolFlag{Name: "keys-only", Usage: "omit the differences", Local: true},
 			revealFlag(),
-		},
-		Description: "The newest change comes first. Without KEY, the changes of all keys are shown.\n\n" + momentHelp,
+		),
+		Description: "The newest change comes first. Without KEY, the changes of all keys are shown.\n" +
+			"To undo the listed changes, run \"holdfast revert\" with the same selection.\n\n" + momentHelp + "\n\n" + patternHelp,
+	}
+}
+
+// selectionFlags returns the flags with which history and revert select changes. when is the command's WHEN flag.
+func selectionFlags(verb string, when cli.Flag) []cli.Flag {
+	return []cli.Flag{
+		prefixFlag("select"),
+		matchFlag(),
+		when,
+		&cli.StringFlag{Name: "revision", Usage: verb + " only these `REVISIONS`, such as 42 or 42,50-57", Local: true},
+		&cli.StringFlag{Name: "action", Usage: verb + " only one `ACTION`: create, update or delete", Local: true},
+		&cli.StringFlag{Name: "author", Usage: verb + " only the changes of the author with this `NAME` or address", Local: true},
 	}
 }
 
@@ -66,23 +77,16 @@ func history(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	switch action := inspect.Action(cmd.String("action")); action {
-	case "", inspect.Create, inspect.Update, inspect.Delete:
-		query.Set("action", string(action))
-	default:
-		return program.Usage(cmd, "--action must be create, update or delete")
-	}
-	query.Set("author", cmd.String("author"))
 
 	limit := int64Flag(cmd, "limit")
-	if limit == 0 || (cmd.IsSet("since") && !cmd.IsSet("limit")) {
+	if limit == 0 || ((cmd.IsSet("since") || cmd.IsSet("revision")) && !cmd.IsSet("limit")) {
 		limit = math.MaxInt64
 	}
 	found, err := readHistory(ctx, c, query, limit)
 	if err != nil {
 		return requestError(describeV3(cmd), c, err)
 	}
-	return printTextOrJSON(cmd, found, describeHistory(found, query.Has("key")))
+	return printTextOrJSON(cmd, found, describeHistory(cmd, found, query.Has("key")))
 }
 
 // changesQuery returns the parameters that history and revert share. momentFlag is the name of the command's WHEN flag.
@@ -91,11 +95,23 @@ func changesQuery(cmd *cli.Command, momentFlag string) (url.Values, error) {
 		"keys_only": {strconv.FormatBool(cmd.Bool("keys-only"))},
 		"reveal":    {strconv.FormatBool(cmd.Bool("reveal"))},
 	}
+	if err := rejectEmpty(cmd, "revision", "action", "author"); err != nil {
+		return nil, err
+	}
+	for _, name := range []string{"revision", "action", "author"} {
+		if cmd.IsSet(name) {
+			query.Set(name, cmd.String(name))
+		}
+	}
+	query["match"] = cmd.StringSlice("match")
 	key := cmd.Args().First()
 	switch {
 	case usesV2(cmd):
 		return nil, program.Usage(cmd, "only v3 keys have a history; use --api 3")
-	case cmd.Bool("prefix") || !cmd.Args().Present():
+	case !slices.Contains([]repair.Action{"", repair.Create, repair.Update, repair.Delete}, repair.Action(cmd.String("action"))):
+		return nil, program.Usage(cmd, "--action must be create, update or delete")
+	case !cmd.Args().Present():
+	case cmd.Bool("prefix"):
 		query.Set("prefix", key)
 	case key == "":
 		return nil, program.Usage(cmd, "KEY is empty")
@@ -145,7 +161,7 @@ func decodeResponse[T any](response client.Response, err error) (body T, _ error
 }
 
 // describeHistory formats the output of "holdfast history" for one key or for a prefix.
-func describeHistory(h inspect.History, oneKey bool) string {
+func describeHistory(cmd *cli.Command, h inspect.History, oneKey bool) string {
 	var text strings.Builder
 	for _, r := range h.Revisions {
 		when := "unknown time"
@@ -153,22 +169,18 @@ func describeHistory(h inspect.History, oneKey bool) string {
 			when = r.Time.Local().Format(time.DateTime)
 		}
 		fmt.Fprintf(&text, "Revision %d at %s by %s\n", r.Revision, when, printableKey(r.Author.String()))
-		if omitted := printChanges(&text, r.ChangeList, changesPerRevision, oneKey); omitted > 0 {
+		if omitted := printChanges(&text, r.List, changesPerRevision, oneKey); omitted > 0 {
 			fmt.Fprintf(&text, "  ... and %d more under %q (in total: %s; --json lists more)\n", omitted, r.Prefix, describeCounts(r.Counts))
 		}
-		isArgument := len(r.Prefix) > 0 && r.Prefix[0] != '-' // a client could otherwise choose flags for the operator
-		if r.Counts[inspect.Delete] > 1 && r.Revision > h.Compacted && isArgument {
-			fmt.Fprintf(&text, "  To undo this and later changes: holdfast revert --prefix %s --to %d\n",
-				render.ShellWord(string(r.Prefix)), r.Revision-1)
+		isRevertible := func(c changes.Change) bool { return c.Action == repair.Delete && c.Lease == 0 }
+		if r.Counts[repair.Delete] > 1 && r.Revision > h.Compacted && slices.ContainsFunc(r.Changes, isRevertible) {
+			fmt.Fprintf(&text, "  To undo this: %v\n", revertLine(cmd).add("revision", r.Revision).copy("action"))
 		}
 		text.WriteByte('\n')
 	}
 
-	switch {
-	case len(h.Revisions) == 0 && oneKey:
-		text.WriteString("No changes found. To include the keys that start with this text, add --prefix.\n")
-	case len(h.Revisions) == 0:
-		text.WriteString("No changes found.\n")
+	if len(h.Revisions) == 0 {
+		text.WriteString(noChangesFound(oneKey))
 	}
 	switch {
 	case h.More:
@@ -179,32 +191,49 @@ func describeHistory(h inspect.History, oneKey bool) string {
 	return strings.TrimRight(text.String(), "\n") + "\n"
 }
 
+// noChangesFound returns the message for a selection without changes.
+func noChangesFound(oneKey bool) string {
+	if oneKey {
+		return "No changes found. To include the keys that start with this text, add --prefix.\n"
+	}
+	return "No changes found.\n"
+}
+
 // printChanges prints up to limit changes with their differences, and returns the number of the others. Unless
 // wholeValues is set, it omits the long values of created and deleted keys.
-func printChanges(text *strings.Builder, list inspect.ChangeList, limit int, wholeValues bool) (omitted int) {
+func printChanges(text *strings.Builder, list changes.List, limit int, wholeValues bool) (omitted int) {
 	shown := list.Changes[:min(len(list.Changes), limit)]
 	for _, change := range shown {
 		fmt.Fprintf(text, "  %-6s %s%s\n", change.Action, printableKey(string(change.Key)), changeRemarks(change))
-		isComparison := change.Action == inspect.Update && !change.OldValueUnknown
+		isComparison := change.Action == repair.Update && !change.OldValueUnknown
 		if wholeValues || isComparison || strings.Count(change.Diff, "\n") <= shortDiffLines {
 			printDiff(text, change.Diff)
 		}
 	}
-	total := 0
-	for _, count := range list.Counts {
-		total += count
-	}
-	return total - len(shown)
+	return list.Len() - len(shown)
 }
 
-func changeRemarks(change inspect.Change) string {
+var reasonTexts = map[repair.Reason]string{
+	repair.Leased:       "lease or TTL",
+	repair.Queued:       "lock or election",
+	repair.LeaseEnded:   "its lease has ended",
+	repair.ChangedLater: "changed later",
+}
+
+func changeRemarks(change changes.Change) string {
 	var remarks []string
-	if change.Action == inspect.Skip {
-		remarks = append(remarks, "its lease has ended")
-	} else if change.Lease != 0 {
+	if change.V2 {
+		remarks = append(remarks, "v2")
+	}
+	switch {
+	case change.Action == repair.Skip:
+		remarks = append(remarks, reasonTexts[change.Reason])
+	case change.NewLease:
+		remarks = append(remarks, "new lease")
+	case change.Lease != 0:
 		remarks = append(remarks, fmt.Sprintf("lease %016x", change.Lease))
 	}
-	if change.SameValue {
+	if change.SameValue && change.Action != repair.Skip {
 		remarks = append(remarks, "same value")
 	}
 	if change.OldValueUnknown {
@@ -234,9 +263,9 @@ func printDiff(text *strings.Builder, diff string) {
 }
 
 // describeCounts returns a text such as "create 2, delete 5".
-func describeCounts(counts map[inspect.Action]int) string {
+func describeCounts(counts map[repair.Action]int) string {
 	var parts []string
-	for _, action := range []inspect.Action{inspect.Create, inspect.Update, inspect.Delete, inspect.Skip} {
+	for _, action := range []repair.Action{repair.Create, repair.Update, repair.Delete, repair.Skip, repair.Unchanged} {
 		if counts[action] > 0 {
 			parts = append(parts, fmt.Sprintf("%s %d", action, counts[action]))
 		}

@@ -14,6 +14,7 @@ import (
 	"holdfast/cmd/holdfast/internal/migrate"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
+	"holdfast/internal/subtree"
 	"holdfast/kernel"
 	"holdfast/transport/certs"
 
@@ -74,8 +75,9 @@ func importCommand() *cli.Command {
 		Usage: "copy keys from etcd, a snapshot or an export",
 		Description: "SOURCE is the URL of a running etcd, an etcd data directory, a snapshot of etcd or Holdfast, or\n" +
 			"the output of \"holdfast export\". A file may be s3://bucket/key, or - for standard input.\n\n" +
-			"With --prefix, and for an export, the command writes the keys that differ, like any other\n" +
-			"client. Watchers see ordinary events, and all other keys are kept.\n\n" +
+			"With --prefix or --match, and for an export, the command shows and then writes the keys that\n" +
+			"differ, like any other client. Watchers see ordinary events, and all other keys are kept.\n" +
+			leasedHelp + "\nAn empty cluster implies that flag.\n" + patternHelp + "\n\n" +
 			"Otherwise it atomically replaces all keys of the cluster at --endpoints, keeps their revisions\n" +
 			"and leases, and adds the source's users and roles. It first follows the changes of a running\n" +
 			"etcd: stop etcd's clients, and press Enter to cut over. Until then the cluster is unchanged,\n" +
@@ -83,9 +85,9 @@ func importCommand() *cli.Command {
 			"The command prompts for confirmation before it overwrites keys. See docs/migration.md.",
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "prefix", Usage: "import only the keys that start with `PREFIX`", Local: true},
-			&cli.BoolFlag{Name: "yes", Usage: "overwrite existing keys without confirmation", Local: true},
+			matchFlag(),
 			&cli.StringFlag{Name: "from", Usage: "client `URL` of an etcd member, in place of SOURCE", Local: true},
-		}, keySpaceFlags("import"), sourceFlags()),
+		}, repairFlags(), keySpaceFlags("import"), sourceFlags()),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if err := checkImportArguments(cmd); err != nil {
 				return err
@@ -101,6 +103,9 @@ func importCommand() *cli.Command {
 func checkImportArguments(cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 0, 1)
 	if err != nil {
+		return err
+	}
+	if err := rejectEmpty(cmd, "prefix"); err != nil {
 		return err
 	}
 	hasSource := len(args) == 1
@@ -139,7 +144,7 @@ func exportCommand() *cli.Command {
 			if err != nil {
 				return requestError("export", c, err)
 			}
-			file := migrate.Export(state.View(), cmd.Args().First())
+			file := subtree.Export(state.View(), cmd.Args().First())
 			file.Select(keySpaces(cmd))
 			if len(file.V2)+len(file.V3) == 0 && file.Prefix != "" {
 				return commandError("export", cmd.Args().First(),
@@ -215,7 +220,7 @@ func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) er
 		return err
 	}
 	migration := &etcdImport{wholeImport: wholeImport{cmd: cmd, target: target, source: cfg.URL.String()}, cfg: cfg}
-	if !cmd.IsSet("prefix") { // ask before the source is read, which can take minutes
+	if !selectsKeys(cmd) { // ask before the source is read, which can take minutes
 		if _, err := migration.checkTarget(ctx); err != nil {
 			return err
 		}
@@ -224,7 +229,7 @@ func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) er
 		return migration.sourceError(err)
 	}
 	defer migration.etcd.Close()
-	if cmd.IsSet("prefix") {
+	if selectsKeys(cmd) {
 		return migration.copyPrefix(ctx, cmd.String("prefix"))
 	}
 	return migration.copyAll(ctx)
@@ -247,7 +252,7 @@ func (m *etcdImport) copyPrefix(ctx context.Context, prefix string) error {
 		return m.sourceError(err)
 	}
 	m.warn(copied.Warnings)
-	return importKeys(ctx, m.cmd, m.target, m.source, migrate.Export(state.View(), prefix))
+	return importKeys(ctx, m.cmd, m.target, m.source, subtree.Export(state.View(), prefix))
 }
 
 // copyAll copies etcd, follows its changes until the user confirms the cutover, loads the copy into the target, and compares

@@ -9,15 +9,16 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/etcdfile"
 	"holdfast/cmd/holdfast/internal/migrate"
 	"holdfast/internal/client"
+	"holdfast/internal/subtree"
 	"holdfast/kernel"
 	"holdfast/node/archive"
+	"holdfast/node/changes"
 
 	"github.com/urfave/cli/v3"
 )
@@ -31,19 +32,17 @@ func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if err != nil {
 		return commandError("import", name, stripPath(err), sourceAdvice)
 	}
-	if state != nil && !cmd.IsSet("prefix") {
+	if state != nil && !selectsKeys(cmd) {
 		return importWholeState(ctx, cmd, c, name, state)
 	}
 	if state != nil {
-		file = migrate.Export(state.View(), cmd.String("prefix"))
-	} else if cmd.IsSet("prefix") {
-		file.Narrow(cmd.String("prefix"))
+		file = subtree.Export(state.View(), cmd.String("prefix"))
 	}
 	return importKeys(ctx, cmd, c, name, file)
 }
 
 // readSource returns the state in a snapshot or an etcd data directory, or else the contents of an export.
-func readSource(ctx context.Context, cmd *cli.Command, name string) (*kernel.State, *migrate.File, error) {
+func readSource(ctx context.Context, cmd *cli.Command, name string) (*kernel.State, *subtree.File, error) {
 	if info, err := os.Stat(name); err == nil && info.IsDir() {
 		name = filepath.Join(name, "member", "snap", "db")
 		if _, err := os.Stat(name); errors.Is(err, os.ErrNotExist) {
@@ -67,7 +66,7 @@ func readSource(ctx context.Context, cmd *cli.Command, name string) (*kernel.Sta
 	const gzipMagic = "\x1f\x8b"
 	buffered := bufio.NewReader(input)
 	if start, _ := buffered.Peek(len(gzipMagic)); string(start) != gzipMagic { // ReadFile reports a read error
-		file, err := migrate.ReadFile(buffered)
+		file, err := subtree.ReadFile(buffered)
 		if _, notJSON := errors.AsType[*json.SyntaxError](err); notJSON || errors.Is(err, io.EOF) {
 			err = fmt.Errorf("the file is damaged, or is neither a snapshot nor an export: %w", err)
 		}
@@ -99,59 +98,74 @@ func importWholeState(ctx context.Context, cmd *cli.Command, c *client.Client, n
 	return printTextOrJSON(cmd, migration.result(copied), fmt.Sprintf("Imported %v.\n", copied))
 }
 
-// importKeys writes the keys of file that differ from the cluster, with ordinary writes.
-func importKeys(ctx context.Context, cmd *cli.Command, c *client.Client, source string, file *migrate.File) error {
-	file.Select(keySpaces(cmd))
-	if len(file.V2)+len(file.V3) == 0 && cmd.IsSet("prefix") {
-		err := fmt.Errorf("no keys found under the prefix %q", cmd.String("prefix"))
-		return commandError("import", source, codedError{error: err, code: exitNotFound},
-			"nothing was changed; check the prefix, including its leading slash")
-	}
-	writes, err := confirmWrites(ctx, cmd, c, file)
+// selectsKeys reports whether an import has a flag that selects keys.
+func selectsKeys(cmd *cli.Command) bool { return cmd.IsSet("prefix") || cmd.IsSet("match") }
+
+// importResult is the JSON output of an import with ordinary writes.
+type importResult struct {
+	Imported     int      `json:"imported"`
+	Skipped      int      `json:"skipped"`
+	ConflictKeys [][]byte `json:"conflict_keys,omitempty"`
+	// Undo is the command that undoes the changes of v3 keys.
+	Undo string `json:"undo,omitempty"`
+}
+
+// importKeys writes the selected keys of file that differ from the cluster, with ordinary writes.
+func importKeys(ctx context.Context, cmd *cli.Command, c *client.Client, source string, file *subtree.File) error {
+	patterns, err := changes.ParsePatterns(cmd.StringSlice("match"))
 	if err != nil {
 		return err
 	}
-	dir, err := file.ExpiringDirectory(ctx, c)
+	file.Narrow(cmd.String("prefix"), patterns)
+	file.Select(keySpaces(cmd))
+	if len(file.V2)+len(file.V3) == 0 && selectsKeys(cmd) {
+		return commandError("import", source, codedError{error: errors.New("no keys are selected"), code: exitNotFound},
+			"nothing was changed; check the prefix or the pattern, including its leading slash")
+	}
+	plan, err := file.Compare(ctx, c, cmd.Bool("include-leased"), changes.Lister{KeysOnly: cmd.Bool("keys-only"), Reveal: cmd.Bool("reveal")})
 	if err != nil {
 		return requestError("import", c, err)
 	}
-	if dir != "" {
-		err := fmt.Errorf("the imported keys would expire with the existing directory %.200q", dir)
-		return commandError("import", source, codedError{error: err, code: exitCondition},
-			`nothing was changed; remove its TTL with "holdfast --api 2 updatedir --ttl 0", or remove the directory`)
+	if err := showPreview(cmd, "To import the keys, and keep all others", plan.Preview, plan.Preview); err != nil || cmd.Bool("dry-run") {
+		return err
 	}
-
-	var written atomic.Int64
-	stopProgress := showStatusLine(ctx, cmd, func(context.Context) string {
-		return fmt.Sprintf("%d of %d keys written", written.Load(), len(writes.V2)+len(writes.V3))
-	})
-	err = writes.Write(ctx, c, &written)
-	stopProgress()
-	if errors.Is(err, migrate.ErrConflict) {
-		return commandError("import", source, codedError{error: err, code: exitCondition},
-			"all other keys were written; run the command again to overwrite these too")
+	if plan.Preview.Len() == 0 {
+		return printTextOrJSON(cmd, importResult{Skipped: plan.Preview.Skipped.Len()}, "Nothing was changed.\n")
 	}
-	if err != nil {
-		return commandError("import", source, err,
-			"the preceding keys were written; fix the cause, and run the command again with --yes")
+	if err := confirmRepair(ctx, cmd, "holdfast import --yes ..."); err != nil {
+		return err
 	}
-	return write(cmd.Root().Writer, fmt.Appendf(nil, "Imported %v.\n", writes))
+	return writePlan(ctx, cmd, c, source, string(file.Prefix), plan)
 }
 
-// confirmWrites shows what importing file would change, and returns the part that must be written. Without a terminal,
-// only overwriting a key requires --yes.
-func confirmWrites(ctx context.Context, cmd *cli.Command, c *client.Client, file *migrate.File) (*migrate.File, error) {
-	plan, err := file.Compare(ctx, c)
-	if err != nil && exitCode(err) == exitDenied && cmd.Bool("yes") {
-		return file, nil // the user may have only the permission to write
+// writePlan executes the import of keys that start with prefix, and prints the result, even if it is incomplete.
+func writePlan(ctx context.Context, cmd *cli.Command, c *client.Client, source, prefix string, plan *subtree.Plan) error {
+	var progress atomic.Int64
+	stopProgress := showStatusLine(ctx, cmd, func(context.Context) string {
+		return fmt.Sprintf("%d of %d keys written", progress.Load(), plan.Preview.Len())
+	})
+	written, writeErr := plan.Write(ctx, c, func(written int) { progress.Store(int64(written)) })
+	stopProgress()
+
+	result := importResult{Imported: written.Written, Skipped: plan.Preview.Skipped.Len()}
+	for _, key := range written.Conflicts {
+		result.ConflictKeys = append(result.ConflictKeys, []byte(key))
 	}
-	if err != nil {
-		return nil, requestError("import", c, err)
+	text := fmt.Sprintf("Keys imported: %d.\n", result.Imported)
+	if revisions := formatRevisions(written.Revisions); revisions != "" {
+		result.Undo = newCommandLine(cmd, "revert").keys(prefix, true).add("revision", revisions).copy("include-leased").String()
+		text += "To undo the changes of v3 keys: " + result.Undo + "\n"
 	}
-	cmdline.Note(cmd, "%v", plan)
-	if len(plan.Changed) > 0 || (len(plan.Created) > 0 && isInteractive(cmd)) {
-		err = confirmImport(ctx, cmd, fmt.Sprintf("create %d and overwrite %d keys at %s",
-			len(plan.Created), len(plan.Changed), strings.Join(c.Endpoints(), ",")))
+	err := printTextOrJSON(cmd, result, text+describeConflicts(result.ConflictKeys))
+	switch {
+	case writeErr != nil:
+		advice := "fix the cause, and run the command again to import the remaining keys"
+		if plan.Rule.IncludeLeased && !cmd.Bool("include-leased") { // the cluster is no longer empty
+			advice += ", with --include-leased"
+		}
+		return commandError("import", source, writeErr, advice)
+	case len(written.Conflicts) > 0:
+		return conflictError(cmd, len(written.Conflicts))
 	}
-	return plan.Writes, err
+	return err
 }

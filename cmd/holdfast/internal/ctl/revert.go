@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -13,33 +14,25 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/inspect"
 	"holdfast/internal/client"
-	"holdfast/internal/render"
+	"holdfast/kernel/repair"
 
 	"github.com/urfave/cli/v3"
 )
-
-// changesBeforePrompt is the number of keys that a preview names, unless --dry-run is set.
-const changesBeforePrompt = 20
 
 func revertCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "revert",
 		Category:  cmdline.CategoryKeys,
-		Usage:     "return a key or a prefix to an earlier state",
-		ArgsUsage: "KEY",
+		Usage:     "undo changes that \"holdfast history\" lists",
+		ArgsUsage: "[KEY]",
 		Action:    withClient(revert),
-		Flags: []cli.Flag{
-			prefixFlag("revert"),
-			&cli.StringFlag{Name: "to", Usage: "undo the changes after `WHEN` (required)", Local: true},
-			&cli.BoolFlag{Name: "dry-run", Usage: "only show what would change", Local: true},
-			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt", Local: true},
-			&cli.BoolFlag{Name: "keys-only", Usage: "omit the differences from the preview", Local: true},
-			revealFlag(),
-		},
-		Description: momentHelp + " To undo revision 42 in \"holdfast history\", use --to 41.\n\n" +
-			"The keys are changed with ordinary writes, which watchers receive. A key that changes after\n" +
-			"the preview is reported and not overwritten. A key whose lease has ended is not restored.\n" +
-			"Keys that were created after WHEN are deleted.\n\n" +
+		Flags: slices.Concat(
+			selectionFlags("undo", &cli.StringFlag{Name: "to", Aliases: []string{"since"}, Usage: "undo the changes after `WHEN`", Local: true}),
+			repairFlags()),
+		Description: "The command undoes the changes that \"holdfast history\" lists for the same arguments, and no\n" +
+			"others: a key with a later change that is not selected is skipped. Undoing the creation of a\n" +
+			"key deletes it. All keys change in one revision, which watchers receive.\n\n" +
+			leasedHelp + "\n\n" + momentHelp + "\n\n" + patternHelp + "\n\n" +
 			"A change can be reverted only until the history is compacted. With Kubernetes' default\n" +
 			"settings, that is five to ten minutes later.",
 	}
@@ -47,78 +40,95 @@ func revertCommand() *cli.Command {
 
 // revert implements "holdfast revert".
 func revert(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	if _, err := program.Arguments(cmd, 1, 1, "KEY"); err != nil {
+	if err := checkRevertArguments(cmd); err != nil {
 		return err
-	}
-	if !cmd.IsSet("to") {
-		return program.Usage(cmd, `--to is required; "holdfast history" shows the revisions and their times`)
 	}
 	query, err := changesQuery(cmd, "to")
 	if err != nil {
 		return err
 	}
+	query.Set("include_leased", strconv.FormatBool(cmd.Bool("include-leased")))
 	preview, err := decodeResponse[inspect.RevertPreview](c.Get(ctx, "/v1/revert", query))
+	if err == nil && preview.Preview == nil {
+		err = errors.New("unexpected response: no preview")
+	}
 	if err != nil {
 		return revertError(cmd, c, err)
 	}
-	if cmd.Bool("dry-run") {
-		return printTextOrJSON(cmd, preview, describePreview(preview, len(preview.Changes), query.Has("key")))
+	if preview.Len()+preview.Skipped.Len()+preview.Unchanged == 0 {
+		cmdline.Note(cmd, "%s", noChangesFound(query.Has("key")))
+	}
+	heading := fmt.Sprintf("To undo the selected changes after revision %d", preview.To)
+	if err := showPreview(cmd, heading, preview.Preview, preview); err != nil || cmd.Bool("dry-run") {
+		return err
 	}
 
-	cmdline.Note(cmd, "%s", describePreview(preview, changesBeforePrompt, query.Has("key")))
-	writes := preview.Counts[inspect.Create] + preview.Counts[inspect.Update] + preview.Counts[inspect.Delete]
-	if writes == 0 {
-		return printTextOrJSON(cmd, inspect.RevertResult{Skipped: preview.Counts[inspect.Skip]}, "Nothing was changed.\n")
-	}
-	if !cmd.Bool("yes") {
-		if err := confirm(ctx, cmd, "Apply these changes?", revertCommandLine(cmd, preview.To)+" --yes"); err != nil {
-			return fmt.Errorf("%s: %w", describeV3(cmd), err)
+	result := inspect.RevertResult{Skipped: preview.Skipped.Len()}
+	text := "Nothing was changed.\n"
+	if preview.Len() > 0 {
+		if result, err = applyRevert(ctx, cmd, c, query, preview); err != nil {
+			return err
 		}
+	}
+	if result.Reverted > 0 {
+		undo := revertLine(cmd).add("revision", result.Revision).copy("include-leased")
+		text = fmt.Sprintf("Keys reverted: %d. To undo this: %v\n", result.Reverted, undo)
+	}
+	if err := printTextOrJSON(cmd, result, text+describeConflicts(result.ConflictKeys)); err != nil {
+		return err
+	}
+	if left := result.Conflicts + preview.Reasons[repair.ChangedLater]; left > 0 {
+		return conflictError(cmd, left)
+	}
+	return nil
+}
+
+// checkRevertArguments rejects a command line that selects all keys or all changes without saying so.
+func checkRevertArguments(cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 0, 1)
+	switch {
+	case err != nil:
+		return err
+	case cmd.Args().First() == "" && (len(args) > 0 || cmd.Bool("prefix")):
+		return program.Usage(cmd, "KEY is missing or empty")
+	case len(args) == 0 && !cmd.IsSet("match") && !cmd.IsSet("revision"):
+		return program.Usage(cmd, "specify KEY, --match or --revision")
+	case !slices.ContainsFunc([]string{"to", "revision", "action", "author"}, cmd.IsSet):
+		return program.Usage(cmd, `specify --to, --revision, --action or --author; "holdfast history" lists the changes`)
+	}
+	return nil
+}
+
+// revertLine starts a revert of the same keys as a history or revert command.
+func revertLine(cmd *cli.Command) *commandLine {
+	return newCommandLine(cmd, "revert").keys(cmd.Args().First(), cmd.Bool("prefix"))
+}
+
+// applyRevert asks for confirmation, and applies a preview.
+func applyRevert(
+	ctx context.Context, cmd *cli.Command, c *client.Client, query url.Values, preview inspect.RevertPreview,
+) (inspect.RevertResult, error) {
+	// The original command line is not safe to repeat, because a duration would select a later revision.
+	again := revertLine(cmd).add("to", preview.To).copy("revision", "action", "author", "include-leased")
+	repeat := again.String()
+	if err := confirmRepair(ctx, cmd, again.confirmed().String()); err != nil {
+		return inspect.RevertResult{}, err
 	}
 	query.Set("from", strconv.FormatInt(preview.From, 10))
 	query.Set("to", strconv.FormatInt(preview.To, 10))
-	return applyRevert(ctx, cmd, c, query, preview)
-}
 
-// revertCommandLine returns the command that reverts the same keys to a revision.
-func revertCommandLine(cmd *cli.Command, revision int64) string {
-	keys := render.ShellWord(cmd.Args().First())
-	if cmd.Bool("prefix") {
-		keys = "--prefix " + keys
-	}
-	return fmt.Sprintf("%s %s --to %d", cmd.FullName(), keys, revision)
-}
-
-// applyRevert applies a preview, and prints the result. Conflicts are an error.
-func applyRevert(ctx context.Context, cmd *cli.Command, c *client.Client, query url.Values, preview inspect.RevertPreview) error {
 	ctx, cancel := withExplicitTimeout(ctx, cmd)
 	defer cancel()
 	stopProgress := showActivity(ctx, cmd, "Reverting")
 	result, err := decodeResponse[inspect.RevertResult](c.WriteLong(ctx, http.MethodPost, "/v1/revert", query))
 	stopProgress()
-	// The original command line is not safe to repeat, because a duration would select a later revision.
-	again := revertCommandLine(cmd, preview.To)
 	if unknown, ok := errors.AsType[*client.UnknownOutcomeError](err); ok {
-		return commandError(describeV3(cmd), unknown.Endpoint, err, "to finish the revert, run: "+again)
+		return result, commandError(describeV3(cmd), unknown.Endpoint, err, "to see what is left to do, run: "+repeat)
 	}
 	if err != nil {
-		return revertError(cmd, c, err)
+		return result, revertError(cmd, c, err)
 	}
-
-	var text strings.Builder
-	fmt.Fprintf(&text, "Keys reverted: %d. To undo this, revert to revision %d.\n", result.Reverted, preview.From)
-	if result.Skipped > 0 {
-		fmt.Fprintf(&text, "Keys skipped because their leases have ended: %d\n", result.Skipped)
-	}
-	for _, key := range result.ConflictKeys {
-		fmt.Fprintf(&text, "Changed since the preview: %s\n", printableKey(string(key)))
-	}
-	if err := printTextOrJSON(cmd, result, text.String()); err != nil || result.Conflicts == 0 {
-		return err
-	}
-	err = fmt.Errorf("keys that changed since the preview were not reverted (%d in total)", result.Conflicts)
-	return commandError(describeV3(cmd), strings.Join(c.Endpoints(), ","), codedError{error: err, code: exitCondition},
-		`check them with "holdfast history"; to revert them too, run: `+again)
+	return result, nil
 }
 
 // revertError is like requestError, but adds no advice to the response for a compacted revision, which has its own.
@@ -129,26 +139,23 @@ func revertError(cmd *cli.Command, c *client.Client, err error) error {
 	return requestError(describeV3(cmd), c, err)
 }
 
-// describePreview formats a preview for one key or for a prefix, and names up to limit keys.
-func describePreview(preview inspect.RevertPreview, limit int, oneKey bool) string {
-	switch {
-	case len(preview.Counts) == 0 && oneKey:
-		return fmt.Sprintf("The key is the same as at revision %d. To revert a prefix, add --prefix.\n", preview.To)
-	case len(preview.Counts) == 0:
-		return fmt.Sprintf("The keys are the same as at revision %d.\n", preview.To)
+// formatRevisions returns the value of --revision for ascending revisions, or "" if that would have too many entries.
+func formatRevisions(revisions []int64) string {
+	var entries []string
+	for len(revisions) > 0 {
+		n := 1
+		for n < len(revisions) && revisions[n] == revisions[n-1]+1 {
+			n++
+		}
+		entry := strconv.FormatInt(revisions[0], 10)
+		if n > 1 {
+			entry += "-" + strconv.FormatInt(revisions[n-1], 10)
+		}
+		entries = append(entries, entry)
+		revisions = revisions[n:]
 	}
-	var text strings.Builder
-	fmt.Fprintf(&text, "Changes to return from revision %d to revision %d:\n", preview.From, preview.To)
-	if omitted := printChanges(&text, preview.ChangeList, limit, oneKey); omitted > 0 {
-		fmt.Fprintf(&text, "  ... and %d more\n", omitted)
+	if len(entries) > inspect.MaxRevisionRanges {
+		return ""
 	}
-	fmt.Fprintf(&text, "Total: %s\n", describeCounts(preview.Counts))
-	if preview.Counts[inspect.Skip] > 0 {
-		text.WriteString("Keys whose leases have ended are skipped; their applications must write them again.\n")
-	}
-	if preview.Leased > 0 {
-		fmt.Fprintf(&text, "Keys with a live lease: %d. Reverting a lock or a leader key can take it from its holder.\n",
-			preview.Leased)
-	}
-	return text.String()
+	return strings.Join(entries, ",")
 }

@@ -225,7 +225,7 @@ func Verify(ctx context.Context, source *Source, target *client.Client, loaded *
 	if err != nil {
 		return fmt.Errorf("read the target: %w", err)
 	}
-	if differing := loaded.describeDifferences(contents(state.View(), ""), true /* withLeases */); differing != "" {
+	if differing := loaded.describeDifferences(contents(state.View()), true /* withLeases */); differing != "" {
 		return fmt.Errorf("%w: the target has changed since the cutover: %s", ErrDiffers, differing)
 	}
 	var reread Copy

@@ -29,22 +29,13 @@ func Download(ctx context.Context, c *client.Client) (state *kernel.State, _ err
 	return state, err
 }
 
-// contents returns the v2 subtree at prefix, the v3 keys that start with prefix, and all leases. Deadlines remain in
-// cluster time.
-func contents(view *kernel.View, prefix string) (result kernel.Import) {
-	dir := client.CleanKey(prefix)
-	if n, _ := view.Get(dir); n != nil && dir != "/" {
-		result.Nodes = append(result.Nodes, n)
-	}
-	view.Descendants(dir, func(n *tree.Node) bool {
+// contents returns all keys and leases. Deadlines remain in cluster time.
+func contents(view *kernel.View) (result kernel.Import) {
+	view.Descendants("/", func(n *tree.Node) bool {
 		result.Nodes = append(result.Nodes, n)
 		return true
 	})
-	for kv := range view.V3.Keys.All() {
-		if strings.HasPrefix(kv.Key, prefix) {
-			result.Keys = append(result.Keys, kv)
-		}
-	}
+	result.Keys = slices.Collect(view.V3.Keys.All())
 	result.Leases = slices.Collect(view.V3.Leases.All())
 	return result
 }

@@ -1,0 +1,205 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/internal/render"
+	"holdfast/kernel/repair"
+	"holdfast/node/changes"
+
+	"github.com/urfave/cli/v3"
+)
+
+// keysBeforePrompt is the number of keys that a preview names in each of its lists, unless --dry-run is set.
+const keysBeforePrompt = 20
+
+const (
+	patternHelp = "In a PATTERN, * matches any text without a slash, and a segment ** matches any number of\n" +
+		"segments. Quote it for the shell. --match '**' selects all keys."
+	leasedHelp = "Keys with a lease or a TTL, then or now, belong to running programs, and are skipped. With\n" +
+		"--include-leased, only the queues of locks and elections are skipped, so a leader key can move."
+)
+
+func matchFlag() cli.Flag {
+	return &cmdline.ListFlag{
+		Name:  "match",
+		Usage: "select the keys that match `PATTERN`; may be repeated",
+		Local: true,
+		Config: func(text string, before []string) ([]string, error) {
+			patterns := append(before, text)
+			_, err := changes.ParsePatterns(patterns)
+			return patterns, err
+		},
+	}
+}
+
+func dryRunFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "dry-run", Usage: "only show what would change", Local: true}
+}
+
+// repairFlags returns the flags that revert and import share.
+func repairFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "include-leased", Usage: "also write the keys with a lease or a TTL, which can move a lock", Local: true},
+		dryRunFlag(),
+		&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt", Local: true},
+		&cli.BoolFlag{Name: "keys-only", Usage: "omit the differences from the preview", Local: true},
+		revealFlag(),
+	}
+}
+
+// showPreview prints a preview, and fails if it has an obstacle. With --dry-run, the preview is the command's output, and
+// document is its JSON form.
+func showPreview(cmd *cli.Command, heading string, preview *changes.Preview, document any) error {
+	if cmd.Bool("dry-run") {
+		if err := printTextOrJSON(cmd, document, describePreview(cmd, heading, preview, changes.MaxListed)); err != nil {
+			return err
+		}
+	} else {
+		cmdline.Note(cmd, "%s", describePreview(cmd, heading, preview, keysBeforePrompt))
+	}
+	if preview.Obstacle == "" {
+		return nil
+	}
+	err := fmt.Errorf("%s: %s; nothing was changed; resolve this (see \"holdfast quota get\" for the quota), or select other keys",
+		program.CommandName(cmd), preview.Obstacle)
+	return codedError{error: err, code: exitCondition}
+}
+
+// confirmRepair asks whether to apply a preview, unless --yes is set. again is the command line that does the same.
+func confirmRepair(ctx context.Context, cmd *cli.Command, again string) error {
+	if cmd.Bool("yes") {
+		return nil
+	}
+	if err := confirm(ctx, cmd, "Apply these changes?", again); err != nil {
+		return codedError{error: fmt.Errorf("%s: %w", program.CommandName(cmd), err), code: exitCondition}
+	}
+	return nil
+}
+
+// describePreview formats a preview, and names up to limit keys of each list.
+func describePreview(cmd *cli.Command, heading string, preview *changes.Preview, limit int) string {
+	var text strings.Builder
+	if preview.Len()+preview.Skipped.Len() > 0 {
+		text.WriteString(heading + ":\n")
+	}
+	for _, list := range []changes.List{preview.List, preview.Skipped} {
+		if omitted := printChanges(&text, list, limit, preview.Len() == 1); omitted > 0 {
+			fmt.Fprintf(&text, "  ... and %d more\n", omitted)
+		}
+	}
+	counts := map[repair.Action]int{repair.Skip: preview.Skipped.Len(), repair.Unchanged: preview.Unchanged}
+	for action, count := range preview.Counts {
+		counts[action] = count
+	}
+	if total := describeCounts(counts); total != "" {
+		fmt.Fprintf(&text, "Total: %s\n", total)
+	}
+	for _, warning := range preview.Warnings {
+		text.WriteString(warning + "\n")
+	}
+	if preview.Reasons[repair.Leased] > 0 && cmd.Name != "restore" {
+		text.WriteString("If those programs are stopped, or the keys are not locks, you can add --include-leased.\n")
+	}
+	return text.String()
+}
+
+// conflictError reports the keys that a repair has left because another client changed them.
+func conflictError(cmd *cli.Command, count int) error {
+	err := fmt.Errorf(`%s: keys that were changed later were left as they are (%d in total); check them with "holdfast history"`,
+		program.CommandName(cmd), count)
+	return codedError{error: err, code: exitCondition}
+}
+
+// describeConflicts names the first keys that changed during a repair.
+func describeConflicts[Key string | []byte](keys []Key) string {
+	var text strings.Builder
+	for _, key := range keys[:min(len(keys), changes.MaxListed)] {
+		fmt.Fprintf(&text, "Changed since the preview: %s\n", printableKey(string(key)))
+	}
+	return text.String()
+}
+
+// commandLine builds a command for the operator to run next.
+type commandLine struct {
+	cmd   *cli.Command
+	words []string
+	key   []string // the positional argument, if there is one
+}
+
+// newCommandLine starts a command that is sent to the same cluster as cmd. Revisions mean nothing in another one.
+func newCommandLine(cmd *cli.Command, name string) *commandLine {
+	line := &commandLine{cmd: cmd, words: []string{cmd.Root().Name, name}}
+	endpoints := strings.Join(cmd.StringSlice("endpoints"), ",")
+	if endpoints != "" && endpoints != os.Getenv(cmdline.EnvName("endpoints")) {
+		line.add("endpoints", endpoints)
+	}
+	return line
+}
+
+// add adds a flag with a value.
+func (l *commandLine) add(name string, value any) *commandLine {
+	l.words = append(l.words, "--"+name, render.ShellWord(fmt.Sprint(value)))
+	return l
+}
+
+// copy adds those of the named flags that the current command has.
+func (l *commandLine) copy(names ...string) *commandLine {
+	for _, name := range names {
+		if !l.cmd.IsSet(name) {
+			continue
+		}
+		switch value := l.cmd.Value(name).(type) {
+		case bool:
+			if value {
+				l.words = append(l.words, "--"+name)
+			}
+		case []string:
+			for _, entry := range value {
+				l.add(name, entry)
+			}
+		default:
+			l.add(name, value)
+		}
+	}
+	return l
+}
+
+// keys adds a key or a prefix, unless it is empty, and the patterns of the current command.
+func (l *commandLine) keys(key string, isPrefix bool) *commandLine {
+	if key == "" {
+		return l.copy("match")
+	}
+	if isPrefix {
+		l.words = append(l.words, "--prefix")
+	}
+	if strings.HasPrefix(key, "-") {
+		l.key = []string{"--", render.ShellWord(key)}
+	} else {
+		l.words = append(l.words, render.ShellWord(key))
+	}
+	return l.copy("match")
+}
+
+// confirmed adds --yes.
+func (l *commandLine) confirmed() *commandLine {
+	l.words = append(l.words, "--yes")
+	return l
+}
+
+func (l *commandLine) String() string { return strings.Join(append(l.words, l.key...), " ") }
+
+// rejectEmpty fails if one of the named flags is set to an empty text, as it is by a script with an unset variable.
+func rejectEmpty(cmd *cli.Command, names ...string) error {
+	for _, name := range names {
+		if cmd.IsSet(name) && strings.TrimSpace(cmd.String(name)) == "" {
+			return program.Usage(cmd, "--%s is empty", name)
+		}
+	}
+	return nil
+}

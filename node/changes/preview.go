@@ -1,0 +1,104 @@
+package changes
+
+import (
+	"fmt"
+
+	"holdfast/kernel"
+	"holdfast/kernel/lease"
+	"holdfast/kernel/repair"
+)
+
+// Preview describes what a repair would do. Call [Preview.Add] for each step, and then [Preview.Finish].
+type Preview struct {
+	// List holds the keys to create, update and delete.
+	List
+	// Skipped holds the keys that are left alone, and Reasons counts them by their reason.
+	Skipped List                  `json:"skipped"`
+	Reasons map[repair.Reason]int `json:"reasons"`
+	// Unchanged is the number of keys that already have the wanted contents.
+	Unchanged int `json:"unchanged"`
+	// Growth is the number of bytes by which the store grows. It is negative if the store shrinks.
+	Growth int64 `json:"growth"`
+	// Warnings are sentences for the operator about the skipped keys and the risks.
+	Warnings []string `json:"warnings"`
+	// Obstacle is why the repair cannot be applied, or "".
+	Obstacle string `json:"obstacle,omitempty"`
+
+	lister       Lister
+	leased       int            // the keys to write that have a lease or a TTL, then or now
+	newLeases    map[int64]bool // by their old IDs
+	replacedV2   int
+	historyBytes int64 // what the writes add to the v3 history
+}
+
+// NewPreview returns an empty preview that shows as much of the values as lister does.
+func NewPreview(lister Lister) *Preview {
+	return &Preview{
+		List:      NewList(),
+		Skipped:   NewList(),
+		Reasons:   map[repair.Reason]int{},
+		Warnings:  []string{},
+		lister:    lister,
+		newLeases: map[int64]bool{},
+	}
+}
+
+// Add adds a result of [repair.Rule.Plan].
+func (p *Preview) Add(step repair.Step) {
+	switch step.Action {
+	case repair.Unchanged:
+		p.Unchanged++
+		return
+	case repair.Skip:
+		p.lister.Add(&p.Skipped, step)
+		p.Reasons[step.Reason]++
+		return
+	}
+
+	p.lister.Add(&p.List, step)
+	p.Growth += step.Growth()
+	if step.From.Leased() || step.To.Leased() {
+		p.leased++
+	}
+	if step.To != nil && step.To.LeaseMissing && !p.newLeases[step.To.Lease] {
+		p.newLeases[step.To.Lease] = true
+		p.Growth += lease.SizeBytes
+	}
+	if !step.V2 {
+		p.historyBytes += step.Size(step.From)
+	} else if step.From != nil {
+		p.replacedV2++
+	}
+}
+
+// Finish sets the warnings and the obstacle. historyBytes is the size of the v3 history, or 0 if it is unknown.
+func (p *Preview) Finish(usage kernel.Usage, historyBytes int64) {
+	p.warn(p.Reasons[repair.Leased], "Skipped keys with a lease or a TTL, then or now: %d. They belong to running programs.")
+	p.warn(p.Reasons[repair.Queued], "Skipped keys of locks and elections: %d. Changing them could give a lock to two clients.")
+	p.warn(p.Reasons[repair.LeaseEnded], "Skipped keys whose leases have ended: %d. Their programs must write them again.")
+	p.warn(p.Reasons[repair.ChangedLater], "Skipped keys with later changes that are not selected: %d.")
+	p.warn(p.leased, "Keys to write with a lease or a TTL, then or now: %d. A lock or a leader key among them may move to another client.")
+	p.warn(len(p.newLeases), "Leases to create: %d. Their keys expire unless a program renews these leases or writes the keys again.")
+	p.warn(p.replacedV2, "v2 keys to replace: %d. They have no history, so only a backup can bring them back.")
+
+	if exceeded := usage.Check(p.Growth); exceeded != nil {
+		p.Obstacle = exceeded.Cause
+		return
+	}
+	usage.Size += p.Growth
+	switch limit := usage.V3HistoryLimit(); {
+	case p.historyBytes > limit:
+		p.Warnings = append(p.Warnings,
+			"The replaced values do not fit in the history, so this repair cannot be undone. Save a snapshot or raise the quota first.")
+	case p.Len() > 0 && historyBytes+p.historyBytes > limit:
+		p.Warnings = append(p.Warnings,
+			"This repair compacts the oldest history, which can then no longer be reverted. To keep it, raise the quota first.")
+	}
+}
+
+// warn adds a warning about a number of keys or leases, unless it is 0.
+func (p *Preview) warn(count int, format string) {
+	if count > 0 {
+		p.Warnings = append(p.Warnings, fmt.Sprintf(format, count))
+	}
+}
