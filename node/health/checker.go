@@ -231,7 +231,7 @@ func (c *Checker) reportAsLeader(fresh bool) Report {
 		if cause != "" && member.Voter {
 			report.add(Degraded, "%s", cause)
 		}
-		if member.Voter && member.State != MemberFailed {
+		if member.Voter && member.State == MemberAlive {
 			report.Replicated = min(report.Replicated, max(progress.Match, 1)) // 0 would mean "not reported"
 		}
 	}

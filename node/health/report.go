@@ -47,7 +47,8 @@ type Report struct {
 	// Confirmed is set only by FreshReport. It means that every member is a voter or a Learner, has responded to the
 	// leader since the call, and has replicated all previously committed entries.
 	Confirmed bool `json:"confirmed,omitempty"`
-	// Replicated is the log index that all responding voters have reached. It is 0 if the leader has not reported it.
+	// Replicated is the log index that all voters in the state MemberAlive have reached. It is 0 if the leader has not
+	// reported it.
 	Replicated uint64 `json:"replicated,omitempty"`
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"holdfast/internal/bubble"
 	"holdfast/kernel"
@@ -160,6 +161,38 @@ func TestLearnerIsNotReady(t *testing.T) {
 
 		publish() // neither a name nor client URLs, like a founding member that has just started
 		require.Contains(t, new(r.Health().FreshReport()).Message(), "has not published its name yet")
+	})
+}
+
+// The slow disk raises the timeouts, so its member does not count as failed. It acknowledges nothing to the new leader.
+func TestLaggingVoterDoesNotKeepOthersUnready(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disks := newSlowDisks(t)
+		c := newCluster(t, 3, defaultTiming)
+		lead := c.leader()
+		next, slow := (lead+1)%3, (lead+2)%3
+		require.NoError(t, c.live[lead].currentRaft().DemoteVoter(c.server(next).ID, 0, 0).Error())
+		c.eventually("promoted again", func() bool { return c.live[lead].Health().FreshReport().Confirmed })
+
+		disks.set(c.live[slow].cfg.Dir, 1500*time.Millisecond)
+		c.eventually("raised timeouts", func() bool {
+			c.put(c.live[lead], "/k", "v")
+			time.Sleep(time.Second)
+			return c.live[lead].roster.ElectionTimeout() > 5*time.Second
+		})
+		disks.set(c.live[slow].cfg.Dir, time.Minute)
+		require.NoError(t, c.live[lead].roster.TransferTo(c.server(next)))
+		c.eventually("a new leader", c.live[next].roster.IsLeader)
+
+		for _, r := range []*Replica{c.live[lead], c.live[next]} {
+			var h health.Report
+			c.eventually("a lagging voter", func() bool {
+				h = r.Health().Report()
+				return h.Members[next].Leader && h.Members[slow].State == health.MemberLagging
+			})
+			require.NoError(t, r.Health().CheckVoter(&h))
+		}
+		disks.set("", 0)
 	})
 }
 
