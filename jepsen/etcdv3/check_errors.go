@@ -134,11 +134,7 @@ func (c *checker) checkMethodsRespond(res *Result) {
 		if succeeded[kind] || !timedOut || o.Proxied || kind.is(Watch, Lock, Campaign, Observe) {
 			continue
 		}
-		overtakes := func(write *Op) bool {
-			return write.Outcome == ok && write.Member == o.Member && write.Call > o.Call &&
-				write.Return < o.Return-hangMargin-c.CommitLatency && !write.Reads()
-		}
-		if !slices.ContainsFunc(c.Ops, overtakes) || c.waitedForAccessChanges(o) {
+		if !c.wasOvertaken(o) || c.waitedForAccessChanges(o) {
 			continue
 		}
 		hangs[kind]++
@@ -148,6 +144,21 @@ func (c *checker) checkMethodsRespond(res *Result) {
 				o)
 		}
 	}
+}
+
+// wasOvertaken reports whether later requests show that o's member could have served it. That takes a write, and also a
+// linearizable read if o begins with one. Reads are confirmed over another connection, which packet loss can stall alone.
+func (c *checker) wasOvertaken(o *Op) bool {
+	var wrote, read bool
+	for _, later := range c.Ops {
+		if later.Outcome == ok && later.Member == o.Member && later.Call > o.Call &&
+			later.Return < o.Return-hangMargin-c.CommitLatency {
+			wrote = wrote || !later.Reads()
+			read = read || later.Reads() && later.linearizable()
+		}
+	}
+	needsRead := o.Reads() || o.Request.Kind.ChangesAccess()
+	return wrote && (read || !needsRead)
 }
 
 // waitedForAccessChanges reports whether o changes users or roles, and another such change was applied during the call.

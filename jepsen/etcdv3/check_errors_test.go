@@ -22,6 +22,19 @@ func TestCheckerDetectsMethodThatAlwaysHangs(t *testing.T) {
 	assert.Contains(t, text(allFindings(s.History)), "this method never succeeded")
 }
 
+func TestStalledReadsExcuseOnlyMethodsThatRead(t *testing.T) {
+	for kind, excused := range map[Kind]bool{TimeToLive: true, RoleAdd: true, Revoke: false} {
+		s := newElectionSample()
+		s.Ops = slices.DeleteFunc(s.Ops, func(o *Op) bool { return o.Request.Kind.is(Leader, Observe) })
+		for range minHangs {
+			o := s.add("", 1900, 0, Request{Kind: kind, Lease: 1, Role: "r"}, Response{})
+			o.fail(failed, rpctypes.ErrTimeout)
+			o.Return = 5000 * milli
+		}
+		assert.Equal(t, excused, len(allFindings(s.History)) == 0, kind)
+	}
+}
+
 func TestOnlyOtherAccessChangesExcuseHangingAccessChange(t *testing.T) {
 	for changes, excused := range []bool{false, false, true} {
 		s := newElectionSample()
