@@ -39,6 +39,8 @@ type Run struct {
 	AutoCompaction bool
 	// SmallBacklog reports whether members keep so few compacted events for v3 watches that a run can exceed the limit.
 	SmallBacklog bool
+	// ExpiriesPerEntry is how many leases one log entry can remove, or 0 if the run cannot exceed that limit.
+	ExpiriesPerEntry int64
 	// Clocks holds the readings of each member's wall clock, ordered by time: whenever it changed its role or stored
 	// entries, and before and after each step. ClientHost is the clients' IP address. Both are needed for Commit.Stamps.
 	Clocks     map[string][]ClockReading

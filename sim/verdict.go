@@ -162,6 +162,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		AutoCompaction: w.plan.AutoCompaction(),
 		SmallBacklog:   w.plan.Limit(plan.V3BacklogBytes) > 0,
 	}
+	run.ExpiriesPerEntry = w.plan.Limit(plan.ExpiriesPerEntry)
 	run.ReadBackEnd = w.readBackEnd(keys)
 	run.History = append(run.History, w.core.writes()...)
 	run.Starvations = w.starvations

@@ -47,6 +47,8 @@ type History struct {
 	AutoCompaction bool
 	// SmallBacklog reports whether the compacted events that watches had yet to read may have exceeded a member's limit.
 	SmallBacklog bool
+	// ExpiriesPerEntry is how many leases one log entry can remove, or 0 if the history cannot exceed that limit.
+	ExpiriesPerEntry int64
 	// Rho is the maximum drift of a clock, such as 0.01. Stalls lists the intervals in which a member's clock stood
 	// still.
 	Rho    float64

@@ -361,24 +361,59 @@ func (c *checker) checkRemainingTime(l *lease, grant, at moment) (anomaly.Kind, 
 	if ttl >= foreverTTL || o.Call-renewed <= allowed {
 		return "", ""
 	}
-	if passed := c.clusterTime(renewed, o); passed > allowed {
+	passed := c.clusterTime(renewed, o.Call)
+	if passed > allowed && left == 0 {
+		passed = c.clusterTime(renewed, c.clearedBacklog(o.Call))
+	}
+	if passed > allowed {
 		return anomaly.LateExpiry, fmt.Sprintf("it had at least %s of its %d s left, and the cluster had a leader for %s since the last renewal at %s",
 			sec(left), ttl, sec(passed), sec(renewed))
 	}
 	return "", ""
 }
 
-// clusterTime returns a lower bound for the cluster time that was committed between the time since and the start of o.
+// clearedBacklog returns a time such that enough entries followed it, before the time at, to remove every lease that was
+// due. Without History.ExpiriesPerEntry, and in the quiet period, expiryTolerance covers those entries.
+func (c *checker) clearedBacklog(at int64) int64 {
+	if c.ExpiriesPerEntry == 0 || at > c.QuietAt+expiryTolerance {
+		return at
+	}
+	var backlog int64 // an upper bound
+	var writes []*Op
+	for _, o := range c.Ops {
+		mayBeDue := o.Call+int64(float64(nanoseconds(o.Request.TTL))/(1+c.Rho)) < at
+		if o.Request.Kind == Grant && o.Outcome != failed && mayBeDue {
+			backlog++
+		}
+		if o.Outcome == ok && createdRevision(&o.Request, &o.Response) {
+			writes = append(writes, o)
+		}
+	}
+	// Writes that do not overlap are in different entries.
+	slices.SortFunc(writes, func(a, b *Op) int { return cmp.Compare(b.Call, a.Call) })
+	for _, o := range writes {
+		if o.Return < at {
+			at = o.Call
+			backlog -= c.ExpiriesPerEntry
+		}
+		if backlog <= 0 {
+			return at
+		}
+	}
+	return 0
+}
+
+// clusterTime returns a lower bound for the cluster time that was committed between two times.
 // Cluster time advances between two writes of the same term. During the quiet period reads also count, because a leader
 // that can confirm a read can then also commit.
-func (c *checker) clusterTime(since int64, o *Op) (passed int64) {
+func (c *checker) clusterTime(since, until int64) (passed int64) {
 	var term uint64
 	var reached int64 // time up to which the current term has been counted
 	for _, k := range c.calledAfter(since) {
-		if k.Call > o.Call {
+		if k.Call > until {
 			break
 		}
-		committed := createdRevision(&k.Request, &k.Response) && k.Return < o.Call || k.Call > c.QuietAt+expiryTolerance
+		committed := createdRevision(&k.Request, &k.Response) && k.Return < until || k.Call > c.QuietAt+expiryTolerance
 		if !committed || k.Term < term {
 			continue
 		}
@@ -390,7 +425,7 @@ func (c *checker) clusterTime(since int64, o *Op) (passed int64) {
 		}
 	}
 	for _, s := range c.Stalls {
-		if s.From < o.Call && s.To > since {
+		if s.From < until && s.To > since {
 			passed -= s.To - s.From
 		}
 	}

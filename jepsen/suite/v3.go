@@ -113,6 +113,7 @@ func CheckV3(r *jepsen.Run, lim jepsen.Limits) (results []jepsen.Result) {
 		CommitLatency:  int64(r.CommitLatency),
 		SearchTimeout:  lim.OrDefaults().Total,
 	}
+	h.ExpiriesPerEntry = r.ExpiriesPerEntry
 	if len(r.Commits) > 0 {
 		h.Access = v3Access(r)
 		h.Quota = constantQuota(r.Commits)

@@ -55,7 +55,7 @@ func (p *Plan) fitSlowdown() {
 	p.Knobs.TrailingBytes = replicaDefaults.TrailingBytes
 	p.Knobs.SnapshotEntries = max(p.Knobs.SnapshotEntries, minCostlySnapshotEntries)
 	p.dropLimit(chunkBytes)
-	p.dropLimit("kernel.MaxExpirePerCommand")
+	p.dropLimit(ExpiriesPerEntry)
 	p.dropLimits(func(l limits.Limit) bool {
 		return !strings.HasPrefix(l.Package, "kernel") && l.Package != "node/internal/watch"
 	})

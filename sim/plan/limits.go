@@ -16,6 +16,8 @@ const (
 	MinHistoryBytes = "kernel.MinHistoryBytes"
 	// V3BacklogBytes limits the compacted events that running watches can still read.
 	V3BacklogBytes = "node/internal/watch.maxV3BacklogBytes"
+	// ExpiriesPerEntry limits the leases that expire in one log entry, and the v2 keys that expire in one command.
+	ExpiriesPerEntry = "kernel.MaxExpirePerCommand"
 )
 
 // MinPasswordMemory is the lowest value of PasswordMemory. With the default of 19 MiB, hashing would dominate a run.
