@@ -94,7 +94,9 @@ func TestScheduledSnapshotsYieldToLogExceptNewest(t *testing.T) {
 		time.Sleep(150 * time.Second)
 		saved := fileNames(t, dir)
 		require.Len(t, saved, 3)
-		const foreign = "holdfast-19990101T000000.000Z-r1-00000000.snap"
+		// The oldest snapshot was named by a clock that was ahead.
+		require.NoError(t, os.Rename(filepath.Join(dir, saved[0]), filepath.Join(dir, strings.Replace(saved[0], "-2", "-3", 1))))
+		const foreign = "holdfast-19990101T000000.000Z-r1-i1-00000000.snap"
 		require.NoError(t, os.WriteFile(filepath.Join(dir, foreign), nil, 0o600))
 		kept := []string{foreign, saved[2]}
 

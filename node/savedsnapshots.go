@@ -1,12 +1,10 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"holdfast/node/internal/replica"
@@ -72,9 +70,7 @@ func (m *Member) SavedSnapshots(ctx context.Context, f SnapshotFilter) (saved []
 	for i := range saved {
 		saved[i].Members = slices.Sorted(slices.Values(readers[saved[i].File]))
 	}
-	slices.SortFunc(saved, func(a, b SavedSnapshot) int {
-		return cmp.Or(a.Time.Compare(b.Time), strings.Compare(a.File, b.File))
-	})
+	slices.SortFunc(saved, func(a, b SavedSnapshot) int { return a.Compare(b.SavedSnapshot) })
 	return saved, failures
 }
 

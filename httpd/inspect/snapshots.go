@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -128,6 +129,11 @@ func snapshotAdvice(ctx context.Context, m *node.Member, keys mvcc.Span, to mome
 	command := "holdfast import --v3 --prefix " + render.ShellWord(prefix)
 	if len(saved) == 0 {
 		fmt.Fprintf(&text, "no scheduled snapshot from that point or earlier was found; if you have another snapshot, run: %s FILE", command)
+		return text.String()
+	}
+	if !to.time.IsZero() && !slices.IsSortedFunc(saved, func(a, b node.SavedSnapshot) int { return a.Time.Compare(b.Time) }) {
+		text.WriteString(`the times of the snapshots are out of order because a clock was wrong, so choose one by its revision in "holdfast snapshot list"; `)
+		fmt.Fprintf(&text, "then run: %s FILE", command)
 		return text.String()
 	}
 

@@ -25,7 +25,7 @@ const (
 
 // Listing is the result of List.
 type Listing struct {
-	// Backups is sorted by time, oldest first.
+	// Backups is sorted oldest first; see [SortByPosition].
 	Backups []Summary `json:"backups"`
 	// Warnings list the manifests and directories that were skipped, and why.
 	Warnings []string `json:"warnings,omitempty"`
@@ -39,6 +39,33 @@ type Summary struct {
 	// Location is the location to specify when restoring this backup.
 	Location      string `json:"location"`
 	AntflyVersion string `json:"antfly_version"`
+
+	position Position
+}
+
+// Position is the place of a backup or a snapshot in the history of a cluster. The zero value means that it is unknown.
+type Position struct {
+	Lineage string
+	// Index grows with every change of the data.
+	Index uint64
+}
+
+// SortByPosition corrects a list that is sorted by time, which may come from wrong clocks. It sorts the items of each
+// lineage by index, within the places that they occupy. Nothing but time relates different lineages.
+func SortByPosition[T any](items []T, positionOf func(T) Position) {
+	byLineage := map[string][]T{}
+	for _, item := range items {
+		lineage := positionOf(item).Lineage
+		byLineage[lineage] = append(byLineage[lineage], item)
+	}
+	for _, series := range byLineage {
+		slices.SortStableFunc(series, func(a, b T) int { return cmp.Compare(positionOf(a).Index, positionOf(b).Index) })
+	}
+	for i, item := range items {
+		lineage := positionOf(item).Lineage
+		items[i] = byLineage[lineage][0]
+		byLineage[lineage] = byLineage[lineage][1:]
+	}
 }
 
 // List recursively lists the backups at a location. It skips corrupt or unreadable entries with a warning. Any other
@@ -70,6 +97,7 @@ func (b *Creator) List(ctx context.Context, location string) (_ *Listing, err er
 		return cmp.Or(a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.BackupID, b.BackupID),
 			cmp.Compare(a.Location, b.Location))
 	})
+	SortByPosition(listing.Backups, func(s Summary) Position { return s.position })
 	return listing, nil
 }
 
@@ -109,6 +137,7 @@ func readSummaries(ctx context.Context, storage Storage, location string, files 
 				Tables:        make([]string, 0, len(manifest.Tables)),
 				Location:      parentLocation(location, file.Name),
 				AntflyVersion: manifest.AntflyVersion,
+				position:      Position{Lineage: manifest.Lineage, Index: uint64(manifest.Index) + uint64(manifest.Revision)},
 			}
 			for _, t := range manifest.Tables {
 				summaries[i].Tables = append(summaries[i].Tables, t.Name)

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -44,10 +45,20 @@ const (
 	MaxListed = 500
 )
 
-// namePattern matches scheduled snapshot names, which contain the UTC time, the v3 revision and a prefix of the
-// cluster's lineage. Unlike the cluster ID, the lineage changes when a cluster is re-created, so a new cluster never
-// deletes its predecessor's snapshots.
-var namePattern = regexp.MustCompile(`^holdfast-(\d{8}T\d{6}\.\d{3}Z)-r(\d+)-[0-9a-f]{8}\.snap$`)
+// namePattern matches scheduled snapshot names, which contain the UTC time, the v3 revision, the log index and a
+// prefix of the cluster's lineage. Unlike the cluster ID, the lineage changes when a cluster is re-created, so a new
+// cluster never deletes its predecessor's snapshots.
+var namePattern = regexp.MustCompile(`^holdfast-(\d{8}T\d{6}\.\d{3}Z)-r(\d+)-i(\d+)-([0-9a-f]{8})\.snap$`)
+
+// PositionOf returns the position of a scheduled snapshot, given its name. It returns the zero value for other files.
+func PositionOf(name string) backup.Position {
+	match := namePattern.FindStringSubmatch(name)
+	if match == nil {
+		return backup.Position{}
+	}
+	index, _ := strconv.ParseUint(match[3], 10, 64) // an index that is out of range sorts last
+	return backup.Position{Lineage: match[4], Index: index}
+}
 
 // Config configures a schedule. All fields are required.
 type Config struct {
@@ -76,6 +87,15 @@ type Schedule struct {
 	saveErr, pruneErr atomic.Pointer[error]
 	// evicted is when freeSpace last deleted a snapshot.
 	evicted atomic.Pointer[time.Time]
+
+	mu   sync.Mutex
+	last *success // nil until this member has caught up
+}
+
+// success describes the last snapshot of any member. Both times are zero if there is none.
+type success struct {
+	recorded time.Time // by the wall clock of the member that saved it
+	at       time.Time // by this member's monotonic clock
 }
 
 // New returns a schedule. Run starts it.
@@ -95,13 +115,24 @@ func (s *Schedule) interval() time.Duration {
 
 func (s *Schedule) grace() time.Duration { return min(max(s.interval(), minGrace), maxGrace) }
 
-// lastSuccess returns the time of the last snapshot. It ignores a future time from a bad clock, which would suspend the
-// schedule.
-func (s *Schedule) lastSuccess() time.Time {
-	if last := s.replica.LastSuccess(replica.ScheduledSnapshot); time.Until(last) < s.grace() {
-		return last
+// lastSuccess returns the last snapshot, and must be called only while the member is ready. A snapshot is timed by when
+// this member first sees its record, so that wrong clocks neither suspend nor hasten the schedule. Only a snapshot from
+// before the member's start needs the recorded time, which is ignored if it is in the future.
+func (s *Schedule) lastSuccess() success {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	recorded := s.replica.LastSuccess(replica.ScheduledSnapshot)
+	now := time.Now()
+	switch {
+	case s.last == nil:
+		s.last = &success{recorded: recorded}
+		if age := now.Sub(recorded); !recorded.IsZero() && age > -s.grace() {
+			s.last.at = now.Add(-max(age, 0))
+		}
+	case !recorded.Equal(s.last.recorded):
+		s.last = &success{recorded: recorded, at: now}
 	}
-	return time.Time{}
+	return *s.last
 }
 
 // Warnings returns warnings about overdue snapshots, failures to delete old snapshots, and snapshots that were deleted
@@ -128,18 +159,18 @@ func (s *Schedule) Warnings() (warnings []string) {
 
 // overdueReason explains why a snapshot is overdue, or returns "" if none is.
 func (s *Schedule) overdueReason(saveFailed bool) string {
-	last := s.lastSuccess()
 	if !s.replica.Status().Ready {
 		return "" // the state may be stale
 	}
-	if last.IsZero() {
+	last := s.lastSuccess()
+	if last.at.IsZero() {
 		if saveFailed || time.Since(s.started) > s.grace() {
 			return "no snapshot has been saved"
 		}
 		return ""
 	}
-	if time.Since(last)-s.grace() > s.interval() {
-		return "the last snapshot was saved at " + last.Format(time.RFC3339)
+	if time.Since(last.at)-s.grace() > s.interval() {
+		return "the last snapshot was saved at " + last.recorded.Format(time.RFC3339)
 	}
 	return ""
 }
@@ -164,13 +195,17 @@ func (s *Schedule) Run(ctx context.Context) {
 // onTick saves a snapshot if this member is the leader and one is due, and records the result for Warnings.
 func (s *Schedule) onTick(ctx context.Context) {
 	status := s.replica.Status()
+	var last success
+	if status.Ready {
+		last = s.lastSuccess() // also on a follower, which may become the leader
+	}
 	if status.LeaderID != status.ID || !status.Ready {
 		// Only the leader saves snapshots, so this member's earlier failures no longer matter.
 		s.saveErr.Store(nil)
 		s.pruneErr.Store(nil)
 		return
 	}
-	if time.Now().Before(s.notBefore) || time.Since(s.lastSuccess()) < s.interval() {
+	if time.Now().Before(s.notBefore) || time.Since(last.at) < s.interval() {
 		return
 	}
 
@@ -203,23 +238,30 @@ func (s *Schedule) saveIfDue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if time.Since(s.lastSuccess()) < s.interval() {
+	if time.Since(s.lastSuccess().at) < s.interval() {
 		return nil
 	}
 
+	began := time.Now()
 	saved, err := s.save(ctx, view.AppliedIndex)
 	if err != nil {
 		return err
 	}
 	// Wait a full interval even if RecordSuccess fails, so that rapid retries do not displace the older snapshots.
-	s.postpone(s.interval() - time.Since(saved.Time))
-	if err := s.prune(ctx, saved.Time); err != nil {
+	s.postpone(s.interval() - time.Since(began))
+	if err := s.prune(ctx, saved); err != nil {
 		s.pruneErr.Store(&err)
 	} else {
 		s.pruneErr.Store(nil)
 	}
 	s.freeSpace(ctx)
-	return s.replica.RecordSuccess(ctx, replica.ScheduledSnapshot, saved.Time)
+	if err := s.replica.RecordSuccess(ctx, replica.ScheduledSnapshot, saved.Time); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.last = &success{recorded: saved.Time, at: began}
+	return nil
 }
 
 // SaveNow saves a snapshot with all acknowledged writes, even if this member is not the leader. It does not postpone
@@ -260,7 +302,7 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex) (saved repli
 	}
 	meta := archive.NewMeta(state.Snapshot, state.Term, status.ClusterID, time.Now())
 	revision := state.V3().Keys.Revision()
-	name := fmt.Sprintf("holdfast-%s-r%d%s", meta.Time.Format(timeLayout), revision, s.nameSuffix())
+	name := fmt.Sprintf("holdfast-%s-r%d-i%d%s", meta.Time.Format(timeLayout), revision, meta.Index, s.nameSuffix())
 	err = storage.Create(ctx, name, func(w io.Writer) error {
 		if s.cfg.Dir != "" {
 			w = s.replica.Disk().Writer(w, s.cfg.Dir)
@@ -307,6 +349,7 @@ func (s *Schedule) describe(f backup.File) (replica.SavedSnapshot, error) {
 		File:     strings.TrimRight(cmp.Or(s.cfg.Dir, s.cfg.Location), "/") + "/" + f.Name,
 		InBucket: s.cfg.Dir == "",
 		Time:     taken,
+		Index:    kernel.LogIndex(PositionOf(f.Name).Index),
 		Revision: revision,
 		Bytes:    f.Size,
 	}, errors.Join(timeErr, revisionErr)
@@ -325,7 +368,7 @@ func (s *Schedule) find(
 			found = append(found, saved)
 		}
 	}
-	slices.SortFunc(found, func(a, b replica.SavedSnapshot) int { return a.Time.Compare(b.Time) })
+	slices.SortFunc(found, replica.SavedSnapshot.Compare)
 	return found, nil
 }
 
@@ -343,8 +386,8 @@ func (s *Schedule) List(ctx context.Context, filter replica.SnapshotFilter) ([]r
 }
 
 // prune deletes this cluster's snapshots beyond the largest retention count of any member, because the members may share
-// the location. It ignores snapshots that are later than newest.
-func (s *Schedule) prune(ctx context.Context, newest time.Time) (err error) {
+// the location. It ignores snapshots that follow newest, which may not have been verified yet.
+func (s *Schedule) prune(ctx context.Context, newest replica.SavedSnapshot) (err error) {
 	if s.cfg.Retain == 0 {
 		return nil
 	}
@@ -353,10 +396,11 @@ func (s *Schedule) prune(ctx context.Context, newest time.Time) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, storage.Close()) }()
-	found, err := s.find(ctx, storage, replica.SnapshotFilter{MaxTime: newest})
+	found, err := s.find(ctx, storage, replica.SnapshotFilter{})
 	if err != nil {
 		return err
 	}
+	found = slices.DeleteFunc(found, func(saved replica.SavedSnapshot) bool { return saved.Compare(newest) > 0 })
 	retain := s.cfg.Retain
 	_, _, published := s.replica.Cluster()
 	for _, member := range published {
@@ -405,7 +449,7 @@ func (s *Schedule) evict(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, storage.Close()) }()
-	found, err := s.find(ctx, storage, replica.SnapshotFilter{MaxTime: time.Now()})
+	found, err := s.find(ctx, storage, replica.SnapshotFilter{})
 	var deletable int64
 	for _, saved := range found[:max(len(found)-1, 0)] {
 		deletable += saved.Bytes

@@ -1,9 +1,11 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"time"
 
+	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/transport/peer"
 )
@@ -13,10 +15,17 @@ type SavedSnapshot struct {
 	// File is an absolute path or, if InBucket is set, a URL.
 	File     string
 	InBucket bool
-	// Time is when the state was copied, and Revision is its v3 revision.
+	// Time is when the state was copied. Index and Revision are its log index and its v3 revision.
 	Time     time.Time
+	Index    kernel.LogIndex
 	Revision int64
 	Bytes    int64
+}
+
+// Compare orders the snapshots of a cluster from the oldest to the newest. A time may be wrong, so it only orders copies of
+// the same state.
+func (s SavedSnapshot) Compare(other SavedSnapshot) int {
+	return cmp.Or(cmp.Compare(s.Index, other.Index), s.Time.Compare(other.Time), cmp.Compare(s.File, other.File))
 }
 
 // SnapshotFilter selects the snapshots up to a time and a v3 revision. A zero field sets no limit.

@@ -319,6 +319,7 @@ func snapshotListLocation(ctx context.Context, cmd *cli.Command) error {
 		return commandError("snapshot list", args[0], err, "check that the location exists and is readable")
 	}
 	slices.SortStableFunc(files, func(a, b backup.File) int { return a.Modified.Compare(b.Modified) })
+	backup.SortByPosition(files, func(f backup.File) backup.Position { return schedule.PositionOf(f.Name) })
 	type entry struct {
 		File     string    `json:"file"`
 		Bytes    int64     `json:"bytes"`
