@@ -31,24 +31,6 @@ func (v V3) copy() V3 {
 	return V3{Keys: v.Keys.Copy(), Leases: v.Leases.Copy(), ResetUnixMilli: v.ResetUnixMilli}
 }
 
-// RevisionAt returns the revision that was current at a wall-clock time, or 0 and false if the history begins later.
-func (v V3) RevisionAt(unixMilli int64) (int64, bool) {
-	history := v.Keys.History()
-	if revision, ok := history.LastStampedBy(unixMilli); ok {
-		return revision, true
-	}
-
-	// The time precedes all events. That leaves a revision without events: the start of a new or restored store.
-	first := max(history.Compacted, 1)
-	for range history.Backward(mvcc.All, first) {
-		return 0, false
-	}
-	if unixMilli < v.ResetUnixMilli {
-		return 0, false
-	}
-	return first, true
-}
-
 // size returns how many bytes the keys and leases count against the quota. The history has its own limit.
 func (v V3) size() int64 { return v.Keys.Size() + int64(v.Leases.Len())*lease.SizeBytes }
 

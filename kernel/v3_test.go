@@ -203,25 +203,3 @@ func TestStampsSurviveCompactionsAndSnapshots(t *testing.T) {
 		assert.Equal(t, []string{"b by eve at 50", "b by dan at 40", "a by cat at 30"}, got)
 	}
 }
-
-func TestRevisionAtWallClockTime(t *testing.T) {
-	l := newLeader(t)
-	expect := func(want map[int64]int64) {
-		for unixMilli, revision := range want {
-			got, ok := restored(t, snapshotBytes(t, l.s)).v3.RevisionAt(unixMilli)
-			assert.Equal(t, revision, got, "at %d", unixMilli)
-			assert.Equal(t, revision != 0, ok)
-		}
-	}
-	for _, unixMilli := range []int64{10, 9000, 30, 40} { // revision 3 has a leader with a wrong clock
-		l.doAs("", unixMilli, put("a", "", 0))
-	}
-	expect(map[int64]int64{9: 1, 10: 2, 29: 2, 35: 4, 9000: 5})
-	l.v3(&Compact{Revision: 4})
-	expect(map[int64]int64{29: 0, 30: 4})
-
-	l.s.v3.Keys.ResetHistory(100) // as in a restore
-	l.s.v3.ResetUnixMilli = 50
-	l.doAs("", 60, put("a", "", 0))
-	expect(map[int64]int64{49: 0, 50: 100, 60: 101})
-}

@@ -50,8 +50,14 @@ func serveEvents(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	response := Events{Events: []Event{}}
+	reached := false // whatever follows an event after the time is selected too, even if a clock was set back
 	for _, e := range r.Member.Events() {
-		if e.After(since.time) {
+		start := since.time
+		if since.ago != 0 {
+			start = e.Now().Add(-since.ago)
+		}
+		reached = reached || e.Time.After(start)
+		if reached || e.After(start) {
 			response.Events = append(response.Events, eventOf(e))
 		}
 	}

@@ -87,14 +87,21 @@ func (h *handler) serveHistory(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	defer endScan()
-	httpd.SendJSON(ctx, fasthttp.StatusOK, query.page(view.V3, v3.IsRoot()))
+	after, err := query.since.revisionIn(view)
+	if errors.Is(err, mvcc.ErrCompacted) {
+		after = view.V3.Keys.History().Compacted - 1
+	} else if err != nil {
+		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
+		return
+	}
+	httpd.SendJSON(ctx, fasthttp.StatusOK, query.page(view.V3, after, v3.IsRoot()))
 }
 
 // page returns the newest revisions that match the query.
-func (q *historyQuery) page(space kernel.V3, isRoot bool) History {
+func (q *historyQuery) page(space kernel.V3, after int64, isRoot bool) History {
 	page := History{Revisions: []Revision{}, Compacted: space.Keys.History().Compacted}
 	lister := changeLister{selection: q.selection}
-	for events := range groupByRevision(q.events(space)) {
+	for events := range groupByRevision(q.events(space, after)) {
 		first := events[0].KV
 		revision := Revision{Revision: first.Mod, Time: timeOf(first.Stamp), Author: authorOf(first.Stamp, isRoot)}
 		if !strings.Contains(revision.Author.String(), q.author) {
@@ -114,11 +121,9 @@ func (q *historyQuery) page(space kernel.V3, isRoot bool) History {
 }
 
 // events returns the events with the query's keys, revisions and action, newest first.
-func (q *historyQuery) events(space kernel.V3) iter.Seq[mvcc.Event] {
-	after, inHistory := q.since.revisionIn(space)
+func (q *historyQuery) events(space kernel.V3, after int64) iter.Seq[mvcc.Event] {
 	return space.Keys.Versions(q.span, after, q.before, func(e mvcc.Event) bool {
-		tooOld := !inHistory && timeOf(e.KV.Stamp).Before(q.since.time)
-		return !tooOld && (q.action == "" || q.action == actionOf(e))
+		return q.action == "" || q.action == actionOf(e)
 	})
 }
 

@@ -7,33 +7,86 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
+	"holdfast/node"
 )
 
-// moment is a point in the history, given either as a revision or as a time. The zero value precedes all changes.
+// moment is a point in the history, given as a revision, a duration before now, or a time. The zero value precedes all
+// changes.
 type moment struct {
 	revision int64
-	time     time.Time
+	ago      time.Duration
+	// time is set for a duration too, by this member's clock, for the records that have no revisions.
+	time time.Time
+	// clientAhead is how far the client's clock is ahead of this member's, or 0 if that is unknown.
+	clientAhead time.Duration
 }
 
-// revisionIn returns the revision that was current at the moment. It returns 0 and false if the moment is a time that
-// precedes the history.
-func (m moment) revisionIn(space kernel.V3) (int64, bool) {
+// revisionIn returns the revision that was current at the moment, or 0 for the zero moment. The error wraps
+// mvcc.ErrCompacted if a duration or a time precedes the history. Any other error is a message for the client.
+func (m moment) revisionIn(view node.View) (int64, error) {
 	if m.time.IsZero() {
-		return m.revision, true
+		return m.revision, nil
 	}
-	return space.RevisionAt(m.time.UnixMilli())
+	clocks, err := view.Clocks()
+	if err != nil {
+		return 0, fmt.Errorf("cannot find the revision of %v: %w; try again, or specify a revision", m, err)
+	}
+	if m.ago != 0 {
+		oldest, newest := view.V3.RevisionAgo(m.ago, clocks)
+		return m.choose(oldest, newest, "it precedes a restart or an election, and a clock was wrong", "a shorter duration")
+	}
+
+	leader := time.UnixMilli(clocks.UnixMilli)
+	clocks.Compare(time.Since(leader) + m.clientAhead)
+	if m.time.Sub(leader)-kernel.ClockTolerance > clocks.Ahead {
+		return 0, fmt.Errorf("%v is in the future: the leader's clock shows %s", m, leader.In(m.time.Location()).Format(time.RFC3339))
+	}
+	reason := "a leader's clock was wrong or was set"
+	if difference := max(clocks.Behind, clocks.Ahead); difference > kernel.ClockTolerance/2 {
+		reason = fmt.Sprintf("the leader's clock differs from the client's or another member's by %v", difference.Round(time.Second))
+	}
+	oldest, newest := view.V3.RevisionAt(m.time.UnixMilli(), clocks)
+	return m.choose(oldest, newest, reason, "a duration such as 10m")
+}
+
+// choose returns the only revision in a range. Otherwise the error gives the reason and an alternative.
+func (m moment) choose(oldest, newest int64, reason, alternative string) (int64, error) {
+	if newest == 0 {
+		return 0, fmt.Errorf("%v precedes the history: %w", m, mvcc.ErrCompacted)
+	}
+	if oldest == newest {
+		return newest, nil
+	}
+	from := fmt.Sprintf("from %d", oldest)
+	if oldest == 0 {
+		from = "up"
+	}
+	return 0, fmt.Errorf(`%v is ambiguous, because %s: it may mean any revision %s to %d; specify a revision from "holdfast history", or %s`,
+		m, reason, from, newest, alternative)
 }
 
 func (m moment) String() string {
-	if m.time.IsZero() {
+	switch {
+	case m.ago != 0:
+		return fmt.Sprintf("the time %v ago", m.ago)
+	case m.time.IsZero():
 		return fmt.Sprintf("revision %d", m.revision)
 	}
 	return m.time.Format(time.RFC3339)
 }
 
 // momentParameter returns a parameter that is a revision, a time in RFC 3339 format, or a duration before now. It returns the
-// zero value if the parameter is absent.
+// zero value if the parameter is absent. It also reads "clock", the optional time on the client's clock.
 func momentParameter(p *httpd.Parameters, name string) moment {
+	var clientAhead time.Duration
+	if p.Has("clock") {
+		clock, err := time.Parse(time.RFC3339, p.Text("clock"))
+		if err != nil {
+			p.Fail(`"clock" must be a time such as 2026-03-01T14:05:00Z`)
+		}
+		clientAhead = time.Until(clock)
+	}
 	if !p.Has(name) {
 		return moment{}
 	}
@@ -42,11 +95,11 @@ func momentParameter(p *httpd.Parameters, name string) moment {
 		return moment{revision: revision}
 	}
 	if ago, err := time.ParseDuration(text); err == nil && ago > 0 {
-		return moment{time: time.Now().Add(-ago)}
+		return moment{ago: ago, time: time.Now().Add(-ago)}
 	}
 	at, err := time.Parse(time.RFC3339, text)
-	if err != nil {
+	if err != nil || at.Unix() <= 0 { // the zero time is what a program sends by mistake
 		p.Fail("%q must be a revision, a duration such as 10m, or a time such as 2026-03-01T14:05:00Z", name)
 	}
-	return moment{time: at}
+	return moment{time: at, clientAhead: clientAhead}
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"time"
 
 	"holdfast/httpd"
 	"holdfast/kernel"
@@ -38,9 +37,6 @@ type RevertResult struct {
 	ConflictKeys [][]byte `json:"conflict_keys,omitempty"`
 }
 
-// maxClockSkew is how far a time may be ahead of this member's clock before it counts as a mistake.
-const maxClockSkew = time.Minute
-
 // revertQuery holds the parameters of /v1/revert.
 type revertQuery struct {
 	selection
@@ -59,8 +55,6 @@ func parseRevertQuery(ctx *fasthttp.RequestCtx) (revertQuery, error) {
 		p.Fail(`"key" or "prefix" is required`)
 	case query.to.revision == 0 && query.to.time.IsZero():
 		p.Fail(`"to" is required`)
-	case time.Until(query.to.time) > maxClockSkew:
-		p.Fail("%v is in the future", query.to)
 	case ctx.IsPost() && (query.from == 0 || query.to.revision == 0):
 		p.Fail(`"from" and "to" must be the revisions of a preview, which a GET request returns`)
 	}
@@ -113,7 +107,7 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	defer endScan()
-	preview, plan, err := query.plan(view.V3)
+	preview, plan, err := query.plan(view)
 	endScan() // the rest waits for other members
 
 	switch {
@@ -131,10 +125,11 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 }
 
 // plan returns the writes that the query requires, and their description. It fails like [node.PlanRevert].
-func (q *revertQuery) plan(space kernel.V3) (RevertPreview, node.RevertPlan, error) {
-	to, inHistory := q.to.revisionIn(space)
-	if !inHistory {
-		return RevertPreview{}, node.RevertPlan{}, mvcc.ErrCompacted
+func (q *revertQuery) plan(view node.View) (RevertPreview, node.RevertPlan, error) {
+	space := view.V3
+	to, err := q.to.revisionIn(view)
+	if err != nil {
+		return RevertPreview{}, node.RevertPlan{}, err
 	}
 	preview := RevertPreview{
 		From:       cmp.Or(q.from, space.Keys.Revision()),

@@ -83,6 +83,17 @@ var peerFamilies = slices.Concat([]family{
 		},
 	},
 	{
+		name:   "holdfast_peer_clock_offset_seconds",
+		help:   "How far each other member's wall clock is ahead of this member's, apart from what the round-trip time can explain.",
+		kind:   prometheus.GaugeValue,
+		labels: []string{"peer_id"},
+		collect: func(s *scrape, emit emit) {
+			for _, p := range s.member.Peers {
+				emit(p.ClockOffset.Seconds(), formatID(p.ID))
+			}
+		},
+	},
+	{
 		name: "holdfast_peer_link_failures_total", help: "Number of links to other members that this member had to close.",
 		kind: prometheus.CounterValue, labels: []string{"reason"},
 		collect: func(s *scrape, emit emit) {

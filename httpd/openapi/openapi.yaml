@@ -267,6 +267,7 @@ paths:
         - {$ref: "#/components/parameters/V3Prefix"}
         - {$ref: "#/components/parameters/KeysOnly"}
         - {$ref: "#/components/parameters/Reveal"}
+        - {$ref: "#/components/parameters/Clock"}
         - name: since
           in: query
           description: List only the changes after this revision, RFC 3339 time, or duration before now, such as `10m`.
@@ -341,6 +342,7 @@ paths:
         - {$ref: "#/components/parameters/V3Prefix"}
         - {$ref: "#/components/parameters/KeysOnly"}
         - {$ref: "#/components/parameters/Reveal"}
+        - {$ref: "#/components/parameters/Clock"}
         - name: to
           in: query
           required: true
@@ -1927,6 +1929,7 @@ components:
     V3Prefix: {name: prefix, in: query, description: "A prefix of v3 keys, instead of `key`.", schema: {type: string}}
     KeysOnly: {name: keys_only, in: query, description: Omit the differences., schema: {type: boolean}}
     Reveal: {name: reveal, in: query, description: Show the contents of Kubernetes Secrets., schema: {type: boolean}}
+    Clock: {name: clock, in: query, description: "The client's current time. If it differs from the cluster's, an ambiguous time is rejected.", schema: {type: string, format: date-time}}
     MemberID: {name: id, in: path, required: true, description: The ID of the member., schema: {$ref: "#/components/schemas/ID"}}
     Action:
       name: action

@@ -27,6 +27,8 @@ type LocalMember interface {
 	StuckFor() time.Duration
 	// LinkProblem returns why there is no working link to another member, or nil.
 	LinkProblem(members.Peer) error
+	// ClockSkew describes how another member's wall clock differs from this member's, or returns "" if they agree.
+	ClockSkew(*Member) string
 	// Conflict returns the start time and cause of a conflict between the local log and the leader's. The error is nil
 	// if there is no conflict.
 	Conflict() (since time.Time, err error)
@@ -44,7 +46,7 @@ type Config struct {
 	Local   LocalMember
 	Roster  *members.Roster
 	Auditor *Auditor
-	Journal *members.Journal
+	Journal *members.Journal // including its ClockOffset
 }
 
 // Checker reports the health of a member's cluster. Its methods are safe for concurrent use.
@@ -73,6 +75,8 @@ func NewChecker(ctx context.Context, cfg Config) *Checker {
 		roster:  cfg.Roster,
 		auditor: cfg.Auditor,
 		journal: cfg.Journal,
+
+		suspected: members.Journal{ClockOffset: cfg.Journal.ClockOffset},
 	}
 }
 
@@ -132,6 +136,13 @@ func (c *Checker) buildReport(fresh bool) Report {
 
 	if report.State == "" { // no condition has been added
 		addHealthyCause(&report)
+	}
+	// No guarantee depends on wall clocks, so a skew does not affect the state.
+	for i := range report.Members {
+		m := &report.Members[i]
+		if skew := c.local.ClockSkew(m); skew != "" && m.State != MemberFailed {
+			report.add(Healthy, "%s", skew)
+		}
 	}
 	return report
 }

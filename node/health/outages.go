@@ -53,8 +53,10 @@ func (c *Checker) Events() []members.Event {
 	for i := range table {
 		names[table[i].ID] = cmp.Or(table[i].Name, names[table[i].ID])
 	}
+	offset := c.journal.ClockOffset()
 	for i := range events {
 		events[i].Name = names[events[i].Member]
+		events[i].ClockOffset = offset
 	}
 	return events
 }
@@ -62,7 +64,7 @@ func (c *Checker) Events() []members.Event {
 // describeRecentOutages describes the outages that ended within recentPeriod. It mentions only the longest outage of
 // each topic, and lists a loss of quorum first.
 func describeRecentOutages(events []members.Event) []string {
-	events = slices.DeleteFunc(events, func(e members.Event) bool { return time.Since(e.End) > recentPeriod })
+	events = slices.DeleteFunc(events, func(e members.Event) bool { return e.Now().Sub(e.End) > recentPeriod })
 	slices.SortStableFunc(events, func(a, b members.Event) int { return cmp.Compare(b.Duration(), a.Duration()) })
 	counts := map[members.Topic]int{}
 	var longest []members.Event
@@ -75,7 +77,7 @@ func describeRecentOutages(events []members.Event) []string {
 
 	var list []string
 	for _, e := range longest {
-		text := fmt.Sprintf("%v, until %v ago", e, max(time.Since(e.End), 0).Round(time.Second))
+		text := fmt.Sprintf("%v, until %v ago", e, max(e.Now().Sub(e.End), 0).Round(time.Second))
 		if count := counts[e.Topic]; count > 1 {
 			text += fmt.Sprintf(" (the longest of its last %d outages)", count)
 		}
@@ -162,10 +164,12 @@ func (r *outageRecorder) checkFollowers() {
 		if m.Name == "" || time.Since(since) < failureTimeouts*timeout { // a member without a name has never started
 			continue
 		}
+		term := r.roster.Raft().CurrentTerm()
 		if led := r.lastLed[m.ID]; since.Equal(elected) && elected.Sub(led) < failoverTimeouts*timeout+outageInterval {
 			since = led // its failure caused the election
+			term--
 		}
-		r.journal.BeginOutage(unreachable(m.ID), since)
+		r.journal.BeginOutage(unreachable(m.ID), r.journal.Next(term), since)
 	}
 	for _, e := range r.journal.Events() {
 		if e.Ongoing() && !silent[e.Member] {
@@ -190,11 +194,12 @@ func (r *outageRecorder) suspectOutages() {
 	if len(r.suspected.Events()) > 0 {
 		since = time.Now() // any member that is not suspected yet responded to the previous check
 	}
-	r.suspected.BeginOutage(members.Topic{Kind: members.NoQuorum}, since)
+	position := r.journal.Next(max(r.roster.Raft().CurrentTerm(), r.journal.Term()))
+	r.suspected.BeginOutage(members.Topic{Kind: members.NoQuorum}, position, since)
 	for _, server := range r.others() {
 		_, responded := responses[server.ID]
 		if !responded && !r.journal.Latest(unreachable(server.ID)).Ongoing() {
-			r.suspected.BeginOutage(unreachable(server.ID), since)
+			r.suspected.BeginOutage(unreachable(server.ID), position, since)
 		}
 	}
 }

@@ -21,7 +21,8 @@
 // # Latency
 //
 // The pings also measure the round-trip time, and report the latency of the sender's disk and CPU. Both ends thus know
-// how long to wait for the other, whatever their roles; see [Link.Measure].
+// how long to wait for the other, whatever their roles; see [Link.Measure]. They carry the sender's wall clock too;
+// see [Sample].
 //
 // # Verification
 //

@@ -48,8 +48,8 @@ type Config struct {
 	OnDisconnect func(memberID string)
 	// OnError, if not nil, is called when a link or an inbound handshake fails, unless the peer simply closed it.
 	OnError func(peer net.Addr, cause error)
-	// OnPing, if not nil, is called with each round-trip time that a ping has measured.
-	OnPing func(memberID string, took time.Duration)
+	// OnPing, if not nil, is called for each ping that completes a round trip.
+	OnPing func(memberID string, s Sample)
 }
 
 // Manager dials, accepts, probes and replaces the links of one member. Its methods are safe for concurrent use, except
@@ -118,7 +118,7 @@ func NewManager(cfg Config) *Manager {
 		cfg.OnError = func(net.Addr, error) {}
 	}
 	if cfg.OnPing == nil {
-		cfg.OnPing = func(string, time.Duration) {}
+		cfg.OnPing = func(string, Sample) {}
 	}
 	m := &Manager{
 		cfg:       cfg,

@@ -9,7 +9,7 @@ import (
 	"holdfast/transport/latency"
 )
 
-// ping is the payload of a kindPing frame. Times are nanoseconds since the start of a process.
+// ping is the payload of a kindPing frame. Sent and Echo are nanoseconds since the start of a process.
 type ping struct {
 	Identity transport.ClusterIdentity
 	// Sent is the time on the sender's clock.
@@ -21,6 +21,16 @@ type ping struct {
 	Held time.Duration
 	// Latency is the sender's Config.LocalLatency.
 	Latency time.Duration
+	// UnixNano is the time on the sender's wall clock.
+	UnixNano int64
+}
+
+// Sample is what one ping has measured.
+type Sample struct {
+	RoundTrip time.Duration
+	// MinClockOffset is how far the peer's wall clock is ahead of the local one if the ping arrived instantly. The true
+	// offset is higher by at most RoundTrip.
+	MinClockOffset time.Duration
 }
 
 // echo is a received ping that has not been echoed yet.
@@ -106,10 +116,11 @@ func (l *Link) probe() {
 func (l *Link) sendPing(ln *lane) {
 	l.mu.Lock() // also keeps an older identity from being queued after a newer one
 	defer l.mu.Unlock()
-	p := ping{Identity: l.m.cfg.Mux.Identity(), Sent: l.m.clock(), Latency: l.m.cfg.LocalLatency()}
+	now := time.Now()
+	p := ping{Identity: l.m.cfg.Mux.Identity(), Sent: l.m.clock(), Latency: l.m.cfg.LocalLatency(), UnixNano: now.UnixNano()}
 	if ln == l.lanes[controlLane] && l.echo.sent != 0 {
 		p.Echo = l.echo.sent
-		p.Held = time.Since(l.echo.arrived)
+		p.Held = now.Sub(l.echo.arrived)
 		l.echo = echo{}
 	}
 	payload, _ := binary.Append(nil, binary.LittleEndian, &p) // cannot fail: all fields have a fixed size
@@ -133,12 +144,14 @@ func (l *Link) receivePing(ln *lane, payload []byte) error {
 	}
 	l.mu.Unlock()
 
+	offset := time.Until(time.Unix(0, p.UnixNano)) // read before the round trip ends, so that it covers any pause
+
 	// A stall delays all pings that are on their way, so only those that were sent after the last measurement count.
 	sinceSent := time.Duration(l.m.clock() - p.Echo)
 	if p.Echo > 0 && sinceSent >= 0 && sinceSent <= time.Since(l.roundTrips.Last().End) {
 		took := max(sinceSent-max(p.Held, 0), 0)
 		l.observeRoundTrip(took)
-		l.m.cfg.OnPing(l.peer.Member, took)
+		l.m.cfg.OnPing(l.peer.Member, Sample{RoundTrip: took, MinClockOffset: offset})
 	}
 	return l.m.checkIdentity(l.Identity())
 }

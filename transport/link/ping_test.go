@@ -221,6 +221,8 @@ func TestLatencyIsKnownAtBothEnds(t *testing.T) {
 		var local atomic.Int64
 		b := newMember(t, network, "b", "b")
 		b.cfg.LocalLatency = func() time.Duration { return time.Duration(local.Load()) }
+		var sample atomic.Pointer[Sample]
+		b.cfg.OnPing = func(_ string, s Sample) { sample.Store(&s) }
 		b.Start()
 		a := startMember(t, network, "a", addrB)
 		ab, err := a.Get(t.Context(), addrB)
@@ -234,6 +236,7 @@ func TestLatencyIsKnownAtBothEnds(t *testing.T) {
 		require.Equal(t, disk, ab.Measure().Latency)
 		require.Equal(t, roundTrip, ab.Measure().RoundTrip)
 		require.Equal(t, roundTrip, ba.Measure().Latency)
+		require.Equal(t, &Sample{RoundTrip: roundTrip, MinClockOffset: -roundTrip / 2}, sample.Load())
 
 		local.Store(int64(time.Hour))
 		sleep(settle)

@@ -31,13 +31,28 @@ type Event struct {
 	Topic
 	// Name is the member's name, or its peer URL if it has never started. It may be empty.
 	Name string `json:"name,omitempty"`
-	// Time is when the event was first observed, by the clock of the member that observed it.
+	// Position orders the events, which their times cannot do if a clock is wrong.
+	Position Position `json:"position"`
+	// Time is when the event was first observed; see [Journal.ClockOffset].
 	Time time.Time `json:"time"`
 	// End is when an outage ended. It is zero for an ongoing outage and for other events.
 	End time.Time `json:"end,omitzero"`
 	// Term is the Raft term of an election, and otherwise 0.
 	Term uint64 `json:"term,omitempty"`
+	// ClockOffset is the result of [Journal.ClockOffset] on the member that reports the event. It is 0 in a journal.
+	ClockOffset time.Duration `json:"-"`
 }
+
+// Position is a logical time.
+type Position struct {
+	// Term is the Raft term in which an event began.
+	Term uint64 `json:"term"`
+	// Sequence is 0 for an election, and otherwise exceeds that of the term's events that the observer had recorded.
+	Sequence uint64 `json:"sequence"`
+}
+
+// Now returns the current time on the clock that measures the event.
+func (e Event) Now() time.Time { return time.Now().Add(e.ClockOffset) }
 
 // IsOutage reports whether the event has a duration.
 func (e Event) IsOutage() bool { return e.Kind == Unreachable || e.Kind == NoQuorum }
@@ -54,7 +69,7 @@ func (e Event) Duration() time.Duration {
 		return 0
 	}
 	if e.Ongoing() {
-		return max(time.Since(e.Time), 0)
+		return max(e.Now().Sub(e.Time), 0)
 	}
 	return e.End.Sub(e.Time)
 }

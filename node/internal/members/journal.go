@@ -21,6 +21,10 @@ const (
 // Journal retains the latest events in memory. It is for display only. The zero value is an empty journal. Except for
 // ObserveTable, its methods are safe for concurrent use.
 type Journal struct {
+	// ClockOffset, if not nil, returns how far the clock of most members is ahead of this member's. The journal records
+	// times by that clock, so that the observations of a member with a wrong clock match those of the others.
+	ClockOffset func() time.Duration
+
 	table []kernel.Member // used only by ObserveTable
 
 	mu     sync.Mutex
@@ -34,9 +38,37 @@ func (j *Journal) Events() []Event {
 	return slices.Clone(j.events)
 }
 
+// convert converts a time on this member's clock; see ClockOffset.
+func (j *Journal) convert(t time.Time) time.Time {
+	if j.ClockOffset != nil {
+		t = t.Add(j.ClockOffset())
+	}
+	return t.UTC()
+}
+
+// Term returns the term of the last event, or 0.
+func (j *Journal) Term() uint64 {
+	events := j.Events()
+	if len(events) == 0 {
+		return 0
+	}
+	return events[len(events)-1].Position.Term
+}
+
+// Next returns the position of a new event in a term.
+func (j *Journal) Next(term uint64) Position {
+	next := Position{Term: term, Sequence: 1}
+	for _, e := range j.Events() {
+		if e.Position.Term == term {
+			next.Sequence = e.Position.Sequence + 1
+		}
+	}
+	return next
+}
+
 // ObserveLeader records an election.
 func (j *Journal) ObserveLeader(id, term uint64) {
-	j.Merge([]Event{{Topic: Topic{Kind: Elected, Member: id}, Time: time.Now().UTC(), Term: term}})
+	j.Merge([]Event{{Topic: Topic{Kind: Elected, Member: id}, Position: Position{Term: term}, Time: j.convert(time.Now()), Term: term}})
 }
 
 // ObserveTable records the differences between the member table and its value in the previous call. If live is false,
@@ -81,34 +113,34 @@ func sameTable(a, b []kernel.Member) bool {
 // addChange records a membership change with the current time.
 func (j *Journal) addChange(kind EventKind, m kernel.Member) {
 	name := fmt.Sprintf("%.*s", maxNameRunes, cmp.Or(m.Name, MainURL(m.PeerURLs)))
-	j.Merge([]Event{{Topic: Topic{Kind: kind, Member: m.ID}, Name: name, Time: time.Now().UTC()}})
+	j.Merge([]Event{{Topic: Topic{Kind: kind, Member: m.ID}, Name: name, Position: j.Next(j.Term()), Time: j.convert(time.Now())}})
 }
 
-// Latest returns the last event of a topic, or the zero Event.
-func (j *Journal) Latest(topic Topic) Event {
+// Latest returns the last outage of a topic, or the zero Event.
+func (j *Journal) Latest(topic Topic) (latest Event) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for _, e := range slices.Backward(j.events) {
-		if e.Topic == topic {
-			return e
+	for _, e := range j.events {
+		if e.Topic == topic && !e.Time.Before(latest.Time) { // BeginOutage keeps the times of a topic in order
+			latest = e
 		}
 	}
-	return Event{}
+	return latest
 }
 
 // BeginOutage records the start of an outage, unless one is ongoing.
-func (j *Journal) BeginOutage(topic Topic, start time.Time) {
+func (j *Journal) BeginOutage(topic Topic, position Position, start time.Time) {
 	if last := j.Latest(topic); !last.Ongoing() {
 		// The previous outage may have been timed by another member's clock. An overlap would merge the two.
-		start = wait.Later(start, last.End.Add(time.Millisecond))
-		j.Merge([]Event{{Topic: topic, Time: start.UTC()}})
+		start = wait.Later(j.convert(start), last.End.Add(time.Millisecond))
+		j.Merge([]Event{{Topic: topic, Position: position, Time: start.UTC()}})
 	}
 }
 
 // EndOutage records the end of an outage, if one is ongoing.
 func (j *Journal) EndOutage(topic Topic, end time.Time) {
 	if last := j.Latest(topic); last.Ongoing() {
-		last.End = wait.Later(end, last.Time).UTC()
+		last.End = wait.Later(j.convert(end), last.Time).UTC()
 		j.Merge([]Event{last})
 	}
 }
@@ -131,13 +163,14 @@ func (j *Journal) Merge(events []Event) {
 // event are combined, so members that exchange their journals arrive at the same list.
 func MergeEvents(a, b []Event) []Event {
 	all := slices.Concat(a, b)
-	slices.SortFunc(all, compareEvents)
+	slices.SortFunc(all, func(a, b Event) int { return cmp.Or(a.Time.Compare(b.Time), compareEvents(a, b)) }) // to find overlaps
 	byTopic := map[Topic][]Event{}
 	for _, e := range all {
 		byTopic[e.Topic] = appendEvent(byTopic[e.Topic], e)
 	}
 	var merged []Event
 	for _, series := range byTopic {
+		slices.SortFunc(series, compareEvents)
 		merged = append(merged, newest(series, topicEvents)...)
 	}
 	slices.SortFunc(merged, compareEvents)
@@ -165,7 +198,13 @@ func appendEvent(series []Event, e Event) []Event {
 }
 
 func compareEvents(a, b Event) int {
-	return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Member, b.Member), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Term, b.Term))
+	return cmp.Or(
+		cmp.Compare(a.Position.Term, b.Position.Term),
+		cmp.Compare(a.Position.Sequence, b.Position.Sequence),
+		a.Time.Compare(b.Time), // only between concurrent events
+		cmp.Compare(a.Member, b.Member),
+		cmp.Compare(a.Kind, b.Kind),
+	)
 }
 
 func newest(events []Event, limit int) []Event { return events[max(len(events)-limit, 0):] }

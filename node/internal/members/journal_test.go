@@ -24,7 +24,7 @@ func TestJournalRecordsElectionsAndMemberChanges(t *testing.T) {
 	for _, e := range j.Events() {
 		seen = append(seen, fmt.Sprintf("%s %d %q %d", e.Kind, e.Member, e.Name, e.Term))
 	}
-	assert.ElementsMatch(t, []string{`elected 1 "" 7`, `added 2 "" 0`, `started 2 "n2" 0`, `removed 1 "n1" 0`}, seen)
+	assert.Equal(t, []string{`elected 1 "" 7`, `added 2 "" 0`, `started 2 "n2" 0`, `removed 1 "n1" 0`}, seen)
 }
 
 // outage returns an outage of member 1 between two Unix times. It is ongoing if end is 0.
@@ -52,7 +52,7 @@ func TestMergeEventsCombinesObservations(t *testing.T) {
 
 func TestFlappingMemberDisplacesOnlyItsOwnOutages(t *testing.T) {
 	var j Journal
-	j.BeginOutage(Topic{Kind: NoQuorum}, time.Unix(1, 0))
+	j.BeginOutage(Topic{Kind: NoQuorum}, Position{}, time.Unix(1, 0))
 	for i := range int64(journalEvents) {
 		j.Merge([]Event{outage(10+2*i, 11+2*i)})
 	}
@@ -65,11 +65,29 @@ func TestFlappingMemberDisplacesOnlyItsOwnOutages(t *testing.T) {
 	assert.Len(t, j.Events(), journalEvents)
 }
 
+func TestEventOrderDoesNotDependOnClocks(t *testing.T) {
+	var offset time.Duration
+	j := Journal{ClockOffset: func() time.Duration {
+		offset -= time.Hour
+		return offset
+	}}
+	j.ObserveLeader(1, 2)
+	j.ObserveTable([]kernel.Member{{ID: 3}}, true)
+	j.ObserveLeader(2, 3)
+	j.BeginOutage(Topic{Kind: Unreachable, Member: 1}, j.Next(2), time.Now()) // it caused the election
+	j.ObserveTable(nil, true)
+	var kinds []EventKind
+	for _, e := range MergeEvents(j.Events(), j.Events()) {
+		kinds = append(kinds, e.Kind)
+	}
+	assert.Equal(t, []EventKind{Elected, Added, Unreachable, Elected, Removed}, kinds)
+}
+
 func TestOutageIsRecordedDespiteClockSkew(t *testing.T) {
 	var j Journal
 	earlier := outage(100, 200)
 	j.Merge([]Event{earlier})
-	j.BeginOutage(earlier.Topic, time.Unix(150, 0))
+	j.BeginOutage(earlier.Topic, j.Next(0), time.Unix(150, 0))
 	assert.True(t, j.Latest(earlier.Topic).Ongoing())
 	j.EndOutage(earlier.Topic, time.Unix(160, 0))
 	assert.Len(t, j.Events(), 2)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/request"
 	"holdfast/transport/link"
@@ -47,6 +48,13 @@ func (s healthSource) StuckFor() time.Duration      { return s.r.handover.stuckF
 
 func (s healthSource) LinkProblem(member members.Peer) error {
 	return s.r.cfg.links.Problem(s.r.handover.locate(member))
+}
+
+func (s healthSource) ClockSkew(member *health.Member) string {
+	if clock := s.r.clocks.of(member.ID); clock.skewed {
+		return clock.describe(member.Label(), s.r.cfg.Name)
+	}
+	return ""
 }
 
 func (s healthSource) Warnings() []string {

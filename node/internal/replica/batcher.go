@@ -247,12 +247,17 @@ func (b *batcher) isLeading() bool {
 
 // session returns the leader's current clock session, or the zero value on a follower.
 func (b *batcher) session() kernel.ClockSession {
+	if l := b.currentLeadership(); l != nil {
+		return l.session
+	}
+	return kernel.ClockSession{}
+}
+
+// currentLeadership returns the leadership in which batches are sealed, or nil.
+func (b *batcher) currentLeadership() *leadership {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.leadership == nil {
-		return kernel.ClockSession{}
-	}
-	return b.leadership.session
+	return b.leadership
 }
 
 // close stops accepting proposals, and fails the waiting ones with ErrStopped. Entries that are in flight are not

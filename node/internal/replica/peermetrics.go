@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +19,8 @@ type PeerMetrics struct {
 	Link link.MemberStats
 	// RoundTrip holds the round-trip times of the link's pings, in nanoseconds.
 	RoundTrip metric.Histogram
+	// ClockOffset is how far the member's wall clock was ahead of this member's at the last ping.
+	ClockOffset time.Duration
 	// FailedAppends counts the AppendEntries requests to the member that have failed, including heartbeats.
 	FailedAppends                    uint64
 	SnapshotsSent, SnapshotsReceived TransferMetrics
@@ -102,10 +103,12 @@ func (c *transferCounters) read() TransferMetrics {
 }
 
 // observePing records a round trip on a link. A peer can claim any ID, so only those in the configuration count.
-func (r *Replica) observePing(memberID string, took time.Duration) {
+func (r *Replica) observePing(memberID string, s link.Sample) {
 	peer := raft.ServerID(memberID)
-	if slices.ContainsFunc(r.raft.servers(), func(s raft.Server) bool { return s.ID == peer }) {
-		r.counters.peers.of(peer).roundTrips.ObserveDuration(took)
+	servers := r.raft.servers()
+	if i := indexOfServer(servers, peer); i >= 0 {
+		r.counters.peers.of(peer).roundTrips.ObserveDuration(s.RoundTrip)
+		r.observeClock(servers[i], s)
 	}
 }
 
@@ -121,6 +124,7 @@ func (r *Replica) peerMetrics(table []kernel.Member) (list []PeerMetrics) {
 			ID:                member.ID,
 			Link:              r.cfg.links.MemberStats(string(id)),
 			RoundTrip:         counters.roundTrips.Read(),
+			ClockOffset:       r.clocks.of(member.ID).offset,
 			FailedAppends:     counters.failedAppends.Load(),
 			SnapshotsSent:     counters.sent.read(),
 			SnapshotsReceived: counters.received.read(),

@@ -23,6 +23,8 @@ import (
 type View struct {
 	*kernel.View
 	Term uint64
+
+	replica *Replica // for Clocks
 }
 
 // Local returns the applied state. It may be stale, but successive reads are monotonic. It contacts the leader only on
@@ -44,7 +46,7 @@ func (r *Replica) checkLocalRead() error {
 
 // localView returns the applied state, even if this member is not ready.
 func (r *Replica) localView() View {
-	var view View
+	view := View{replica: r}
 	if r.state.hasTTLs.Load() {
 		// Cluster time advances only with log entries, so the remaining TTLs need a correction.
 		view.View = r.state.viewWithClock(r.cfg.Tick)

@@ -59,6 +59,7 @@ type Replica struct {
 	auditor    *health.Auditor
 
 	earlyCompactions earlyCompactions
+	clocks           peerClocks
 
 	// Background work.
 	leader      *leaderTracker
@@ -97,6 +98,7 @@ func Open(cfg Config) (*Replica, error) {
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.state = newState(r.ctx.Done(), cfg.watchLimits())
+	r.clocks = peerClocks{servers: r.raft.servers, revision: r.state.v3Hub.Revision}
 	r.timing = timing.NewMonitor(timing.Config{
 		ElectionTimeout: cfg.ElectionTimeout,
 		Dir:             cfg.Dir,
@@ -183,6 +185,7 @@ func (r *Replica) newRPCServer() *peer.Server {
 	r.removal.Register(s)
 	r.campaigns.Register(s)
 	savedSnapshotsMethod.Handle(s, r.serveSavedSnapshots)
+	clocksMethod.Handle(s, r.serveClocks)
 	moveMethod.Handle(s, r.mover.serveMove)
 	replicationMethod.Handle(s, r.serveReplication)
 	transferMethod.Handle(s, r.serveTransfer)
@@ -238,6 +241,7 @@ func (r *Replica) connectMembership() {
 		raft:     &r.raft,
 		counters: r.counters,
 		changed:  make(chan struct{}),
+		journal:  members.Journal{ClockOffset: r.clocks.majorityOffset},
 	}
 	r.handover = &handover{
 		cfg:       cfg,

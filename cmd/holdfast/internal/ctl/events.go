@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -36,9 +37,12 @@ func eventsCommand() *cli.Command {
 func listEvents(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	query := url.Values{}
 	if cmd.IsSet("since") {
-		since, ok := parseMoment(cmd.String("since"), time.Now())
-		if _, err := strconv.ParseInt(since, 10, 64); err == nil || !ok { // events have no revisions
-			return program.Usage(cmd, "--since %q is not a duration such as 10m, or a time such as 14:05", cmd.String("since"))
+		since, err := parseMoment(cmd.String("since"), time.Now())
+		if _, notRevision := strconv.ParseInt(since, 10, 64); notRevision == nil || errors.Is(err, errNotMoment) {
+			err = errors.New("is not a duration such as 10m, or a time such as 14:05") // events have no revisions
+		}
+		if err != nil {
+			return program.Usage(cmd, "--since %q %v", cmd.String("since"), err)
 		}
 		query.Set("since", since)
 	}

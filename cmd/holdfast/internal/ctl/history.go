@@ -102,16 +102,7 @@ func changesQuery(cmd *cli.Command, momentFlag string) (url.Values, error) {
 	default:
 		query.Set("key", key)
 	}
-	if !cmd.IsSet(momentFlag) {
-		return query, nil
-	}
-	moment, ok := parseMoment(cmd.String(momentFlag), time.Now())
-	if !ok {
-		return nil, program.Usage(cmd, "--%s %q is not a revision, a duration such as 10m, or a time such as 14:05",
-			momentFlag, cmd.String(momentFlag))
-	}
-	query.Set(momentFlag, moment)
-	return query, nil
+	return query, setMoment(cmd, query, momentFlag)
 }
 
 // readHistory reads pages until it has limit revisions, and returns them as one page.

@@ -1,37 +1,96 @@
 package ctl
 
 import (
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"holdfast/cmd/internal/program"
+
+	"github.com/urfave/cli/v3"
 )
 
 const momentHelp = "WHEN is a revision, a duration such as 10m, or a local time such as 14:05, 14:05:30 or\n" +
 	"\"2026-03-01 14:05\"."
 
-// parseMoment converts the value of a WHEN flag to the API's format. A time of day stands for its last occurrence.
-func parseMoment(text string, now time.Time) (string, bool) {
-	if revision, err := strconv.ParseInt(text, 10, 64); err == nil {
-		return text, revision > 0
+var errNotMoment = errors.New("is not a revision, a duration such as 10m, or a time such as 14:05")
+
+// setMoment copies a WHEN flag to the parameter of the same name, if the flag is set.
+func setMoment(cmd *cli.Command, query url.Values, flag string) error {
+	if !cmd.IsSet(flag) {
+		return nil
 	}
-	if ago, err := time.ParseDuration(text); err == nil {
-		return text, ago > 0
+	now := time.Now()
+	moment, err := parseMoment(cmd.String(flag), now)
+	if err != nil {
+		return program.Usage(cmd, "--%s %q %v", flag, cmd.String(flag), err)
 	}
-	if at, ok := parseDateTime(text, now.Location()); ok {
-		return at.Format(time.RFC3339Nano), true
+	query.Set(flag, moment)
+	if _, err := time.Parse(time.RFC3339, moment); err == nil {
+		query.Set("clock", now.UTC().Format(time.RFC3339Nano)) // lets the server detect that the clocks differ
 	}
-	at, ok := parseDateTime(now.Format(time.DateOnly)+" "+text, now.Location())
-	if at.After(now) {
-		at = at.AddDate(0, 0, -1)
-	}
-	return at.Format(time.RFC3339Nano), ok
+	return nil
 }
 
-func parseDateTime(text string, local *time.Location) (time.Time, bool) {
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04"} {
-		if at, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), local); err == nil {
-			return at, true
+// parseMoment converts the value of a WHEN flag to the API's format. A time of day stands for its last occurrence. The
+// error completes a sentence that begins with the value.
+func parseMoment(text string, now time.Time) (string, error) {
+	if revision, err := strconv.ParseInt(text, 10, 64); err == nil && revision > 0 {
+		return text, nil
+	}
+	if ago, err := time.ParseDuration(text); err == nil && ago > 0 {
+		return text, nil
+	}
+	if at, err := time.Parse(time.RFC3339, strings.Replace(text, " ", "T", 1)); err == nil {
+		return at.Format(time.RFC3339Nano), nil
+	}
+
+	reading, hasDate := parseReading(text)
+	if !hasDate {
+		var ok bool
+		if reading, ok = parseReading(now.Format(time.DateOnly) + " " + text); !ok {
+			return "", errNotMoment
+		}
+		_, offset := now.Zone()
+		laterToday := reading.Add(-time.Duration(offset) * time.Second).After(now)
+		if laterToday && !slices.ContainsFunc(occurrences(reading, now.Location()), now.After) {
+			reading = reading.AddDate(0, 0, -1)
+		}
+	}
+	times := occurrences(reading, now.Location())
+	switch {
+	case len(times) == 0:
+		return "", fmt.Errorf("did not occur on %s, because the clocks were set forward; specify another time", reading.Format(time.DateOnly))
+	case len(times) > 1 && !times[1].After(now):
+		return "", fmt.Errorf("occurred twice, because the clocks were set back; specify %s or %s",
+			times[0].Format(time.RFC3339Nano), times[1].Format(time.RFC3339Nano))
+	}
+	return times[0].Format(time.RFC3339Nano), nil
+}
+
+// parseReading parses a date and a time without a time zone, as if they were in UTC.
+func parseReading(text string) (time.Time, bool) {
+	for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04"} {
+		if reading, err := time.Parse(layout, strings.Replace(text, " ", "T", 1)); err == nil {
+			return reading, true
 		}
 	}
 	return time.Time{}, false
+}
+
+// occurrences returns the times at which a local clock shows a reading, in order. Where daylight saving time begins or
+// ends, there are none or two.
+func occurrences(reading time.Time, local *time.Location) (times []time.Time) {
+	for _, days := range []int{-1, 1} {
+		_, offset := reading.AddDate(0, 0, days).In(local).Zone()
+		at := reading.Add(-time.Duration(offset) * time.Second).In(local)
+		if _, actual := at.Zone(); actual == offset {
+			times = append(times, at)
+		}
+	}
+	return slices.CompactFunc(times, time.Time.Equal)
 }

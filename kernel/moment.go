@@ -1,0 +1,152 @@
+package kernel
+
+import (
+	"iter"
+	"math"
+	"time"
+
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/mvcc"
+)
+
+// ClockTolerance is how closely all clocks must agree on the revisions around a moment for it to be unambiguous. It
+// allows for half as much skew in either direction.
+const ClockTolerance = 3 * time.Second
+
+// Clocks is a simultaneous reading of the clocks that relate a time to the v3 history.
+//
+// Cluster time measures the age of a revision exactly within the current clock session. It omits the time between two
+// sessions, which includes downtime and any idle time before it. Only wall clocks can supply that, so the ages of older
+// revisions are as uncertain as those clocks.
+type Clocks struct {
+	// Now is the cluster time that a new entry would have, and SessionStart is the time at which its session began.
+	Now, SessionStart clustertime.Time
+	// UnixMilli is the leader's wall clock, and Step is how far that clock was set forward during the session.
+	UnixMilli int64
+	Step      time.Duration
+	// Behind and Ahead are how far any other wall clock is behind the leader's, and ahead of it. Neither is negative.
+	Behind, Ahead time.Duration
+	// Skew is how far the members' clocks may have differed when they stamped the revisions up to SkewedRevision.
+	Skew           time.Duration
+	SkewedRevision int64
+}
+
+// Compare includes another wall clock in Behind and Ahead, given how far it is ahead of the leader's.
+func (c *Clocks) Compare(ahead time.Duration) {
+	c.Behind = max(c.Behind, min(ahead, 0).Abs())
+	c.Ahead = max(c.Ahead, ahead)
+}
+
+// RevisionAt returns the range of revisions that may have been current at a wall-clock time. It is a single revision if
+// the stamps and all clocks agree. Revision 0 stands for everything before the history. The cost grows with the size of
+// the history.
+func (v V3) RevisionAt(unixMilli int64, c Clocks) (oldest, newest int64) {
+	return v.locate(unixMilli, c, func(r mvcc.Timing, earliest, latest int64) (int64, int64) {
+		// The time may have been read from a stamp, or from any clock.
+		byLeader := r.UnixMilli
+		if r.Time > int64(c.SessionStart) {
+			byLeader = earliest
+		}
+		return min(earliest, r.UnixMilli, byLeader-c.Behind.Milliseconds()), max(latest, r.UnixMilli, byLeader+c.Ahead.Milliseconds())
+	})
+}
+
+// RevisionAgo is like RevisionAt, for a duration before now. Within the current clock session, no wall clock affects it.
+func (v V3) RevisionAgo(ago time.Duration, c Clocks) (oldest, newest int64) {
+	unchanged := func(_ mvcc.Timing, earliest, latest int64) (int64, int64) { return earliest, latest }
+	return v.locate(c.UnixMilli-ago.Milliseconds(), c, unchanged)
+}
+
+// locate returns the range of revisions that may have been current at a time on the leader's clock. widen adjusts the
+// result of [Clocks.bounds] for each revision.
+func (v V3) locate(at int64, c Clocks, widen func(r mvcc.Timing, earliest, latest int64) (int64, int64)) (oldest, newest int64) {
+	tolerance := ClockTolerance.Milliseconds()
+	withinTolerance := true
+
+	// Correct clocks never lower the offset between stamps and cluster time. If it falls, either side may be wrong, so a
+	// revision is also dated by the highest offset before it, and by the lowest one after it.
+	highest := int64(math.MinInt64)
+	for r := range v.timings(c, false) {
+		highest = max(highest, offsetOf(r))
+		earliest, latest := c.bounds(r, highest)
+		if _, latest = widen(r, earliest, latest); latest > at {
+			withinTolerance = latest <= at+tolerance
+			break
+		}
+		oldest = r.Revision
+	}
+
+	lowest := int64(math.MaxInt64)
+	newest = oldest
+	for r := range v.timings(c, true) {
+		if r.Revision <= oldest {
+			break
+		}
+		if r.Time <= int64(c.SessionStart) {
+			lowest = min(lowest, offsetOf(r))
+		}
+		earliest, latest := c.bounds(r, lowest)
+		if earliest, _ = widen(r, earliest, latest); earliest <= at && newest == oldest {
+			newest = r.Revision
+			withinTolerance = withinTolerance && earliest >= at-tolerance
+		}
+		if withinTolerance && r.Revision <= newest && r.UnixMilli <= at {
+			return r.Revision, r.Revision // the stamps settle small differences
+		}
+	}
+	if withinTolerance {
+		return oldest, oldest
+	}
+	return oldest, newest
+}
+
+// bounds returns the earliest and the latest time at which a revision may have been created, on the leader's clock as it
+// is set now. otherOffset is the result of offsetOf for another revision whose stamp may be the more accurate one.
+func (c Clocks) bounds(r mvcc.Timing, otherOffset int64) (earliest, latest int64) {
+	byClusterTime := c.UnixMilli - time.Duration(int64(c.Now)-r.Time).Milliseconds()
+	if r.Time > int64(c.SessionStart) {
+		return byClusterTime, byClusterTime
+	}
+
+	var skew int64
+	if r.Revision <= c.SkewedRevision {
+		skew = c.Skew.Milliseconds()
+	}
+	errorByOther := otherOffset - offsetOf(r)
+	earliest = r.UnixMilli + min(-skew, c.Step.Milliseconds(), errorByOther)
+	latest = r.UnixMilli + max(skew, c.Step.Milliseconds(), errorByOther)
+	if earliest > byClusterTime+ClockTolerance.Milliseconds() {
+		earliest = math.MinInt64 // the stamp is impossible, and nothing else limits the time between the sessions
+	}
+	return min(earliest, byClusterTime), min(latest, byClusterTime)
+}
+
+// offsetOf returns how far the stamp of a revision is ahead of its cluster time, in milliseconds.
+func offsetOf(r mvcc.Timing) int64 { return r.UnixMilli - time.Duration(r.Time).Milliseconds() }
+
+// timings is like [mvcc.History.Timings], but includes the first revision of a new or restored store, which has no events.
+func (v V3) timings(c Clocks, backward bool) iter.Seq[mvcc.Timing] {
+	history := v.Keys.History()
+	// Its cluster time is not recorded, so this is an upper bound.
+	first := mvcc.Timing{Revision: max(history.Compacted, 1), Time: int64(c.SessionStart), UnixMilli: v.ResetUnixMilli}
+	for r := range history.Timings(false) {
+		if r.Revision == first.Revision {
+			return history.Timings(backward)
+		}
+		first.Time = min(first.Time, r.Time)
+		break
+	}
+	return func(yield func(mvcc.Timing) bool) {
+		if !backward && !yield(first) {
+			return
+		}
+		for r := range history.Timings(backward) {
+			if !yield(r) {
+				return
+			}
+		}
+		if backward {
+			yield(first)
+		}
+	}
+}
