@@ -17,7 +17,8 @@ const (
 	v3Revisions = 1 + iota
 	v3Lease
 	v3Key
-	v3Change // newest first; see mvcc.HistoryLoader
+	v3Change      // newest first; see mvcc.HistoryLoader
+	v3HistorySize // only in a compacted history; see mvcc.HistoryLoader.SetSize
 )
 
 // maxRevision is the highest v3 revision that a restore accepts. Snapshots allow up to twice this value, which leaves
@@ -55,6 +56,9 @@ func (v V3) records(kind byte) iter.Seq[[]byte] {
 			if !yield(record) {
 				return
 			}
+		}
+		if history.Compacted > 0 && history.Size() > 0 {
+			yield(appendNumbers(append(record[:0], kind, v3HistorySize), history.Size()))
 		}
 	}
 }
@@ -238,6 +242,11 @@ func (l *v3Loader) load(r *wire.Reader, keep bool) {
 		if r.Err == nil && keep {
 			err = l.addChange(change)
 		}
+	case v3HistorySize:
+		size := r.Int64()
+		if r.Err == nil && keep {
+			err = l.setHistorySize(size)
+		}
 	default:
 		r.Fail("unknown v3 record")
 	}
@@ -275,6 +284,15 @@ func (l *v3Loader) addChange(c mvcc.Change) error {
 	return l.history.Add(c)
 }
 
+func (l *v3Loader) setHistorySize(bytes int64) error {
+	const maxBytes = 1 << 60 // prevents an overflow as the history grows
+	if l.history == nil || bytes <= 0 || bytes > maxBytes {
+		return errors.New("size of the v3 history")
+	}
+	l.history.SetSize(bytes)
+	return nil
+}
+
 // finish returns the loaded key space. Call it after the last record.
 func (l *v3Loader) finish() V3 {
 	if l.history != nil {
@@ -284,12 +302,12 @@ func (l *v3Loader) finish() V3 {
 }
 
 // isV3Change reports whether a record belongs to the v3 history, which a restore omits.
-func isV3Change(record []byte) bool { return len(record) > 1 && record[1] == v3Change }
+func isV3Change(record []byte) bool { return len(record) > 1 && record[1] >= v3Change }
 
 // stage adds one v3 record of a restore to the staged key space v. It reports errors through r.
 func (v *V3) stage(r *wire.Reader) {
 	hasKind := len(r.Rest) > 0
-	if hasKind && r.Rest[0] == v3Change {
+	if hasKind && r.Rest[0] >= v3Change {
 		r.Fail("v3 history in a restore")
 		return
 	}

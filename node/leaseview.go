@@ -322,7 +322,7 @@ func (v *LeaseView) acquisition(name string, holder Contender) author.Stamp {
 		acquired = holder.Requested
 	}
 	scanned := 0
-	for e := range history.Events(queueOf(name), max(holder.Create, history.Compacted)) {
+	for e := range history.Events(queueOf(name), max(holder.Create, history.Compacted+1)) {
 		scanned++
 		if scanned > maxLockScan {
 			return author.Stamp{}

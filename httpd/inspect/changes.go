@@ -51,7 +51,7 @@ type Change struct {
 	Size    int   `json:"size"`
 	// SameValue is set for an update that kept the value.
 	SameValue bool `json:"same_value,omitempty"`
-	// OldValueUnknown is set for an update whose previous version is compacted.
+	// OldValueUnknown is set for an update or a deletion whose previous version is compacted.
 	OldValueUnknown bool `json:"old_value_unknown,omitempty"`
 	// Diff is a unified diff of the readable forms of the values (see [render.Value]), without a file header. At most the
 	// first 20 changes of a list have one. If the old value is compacted, it shows the whole new value as added.
@@ -86,17 +86,18 @@ func (l *changeLister) add(list *ChangeList, action Action, from, to *mvcc.KeyVa
 		return
 	}
 
+	version := cmp.Or(to, from)
 	if action == Delete {
+		version = cmp.Or(from, to) // if the deleted version is compacted, only the deletion has the key
 		to = nil
 	}
-	version := cmp.Or(to, from)
 	change := Change{
 		Key:             []byte(version.Key),
 		Action:          action,
 		Version:         version.Version,
 		Lease:           version.Lease,
 		Size:            len(version.Value),
-		OldValueUnknown: action == Update && from == nil,
+		OldValueUnknown: (action == Update || action == Delete) && from == nil,
 		SameValue:       from != nil && to != nil && from.Value == to.Value,
 	}
 	l.bytes += changeBytes + len(change.Key)

@@ -274,7 +274,7 @@ paths:
         - {name: before, in: query, description: The last revision of the previous page., schema: {type: integer, format: int64}}
         - {name: limit, in: query, description: The number of revisions., schema: {type: integer, minimum: 1, maximum: 1000, default: 50}}
         - {name: action, in: query, description: List only this kind of change., schema: {type: string, enum: [create, update, delete]}}
-        - {name: author, in: query, description: A part of the author's name or address., schema: {type: string}}
+        - {name: author, in: query, description: The exact name or address of the author., schema: {type: string}}
       responses:
         "200":
           description: One page of revisions.
@@ -2071,7 +2071,7 @@ components:
         version: {type: integer, format: int64}
         lease: {type: string, description: The decimal ID of the key's lease.}
         size: {type: integer, description: The size of the written or deleted value in bytes.}
-        old_value_unknown: {type: boolean, description: Whether the version before an update is compacted.}
+        old_value_unknown: {type: boolean, description: Whether the version before an update or a deletion is compacted.}
         same_value: {type: boolean, description: Whether an update kept the value.}
         diff: {type: string, description: The hunks of a unified diff of the readable values. Only the first 20 changes have one.}
         hidden: {type: boolean, description: Whether the diff omits a secret.}

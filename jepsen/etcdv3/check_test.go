@@ -334,6 +334,29 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 			spoil:   func(s *sample) { s.message(6).Events[0].Prev.Value = "x" },
 		},
 		{
+			name:    "compaction takes the previous value from a running watch",
+			checker: watchChecker,
+			finding: "wrong events for revision 5",
+			spoil: func(s *sample) {
+				s.add("", 5850, 5, Request{Kind: Compact, Revision: 5}, Response{})
+				s.message(6).Events = s.named["mirror"].Messages[2].Events
+			},
+		},
+		{
+			name:    "compacted previous value",
+			checker: watchChecker,
+			finding: "wrong events for revision 5",
+			spoil: func(s *sample) {
+				s.add("", 6010, 5, Request{Kind: Compact, Revision: 5}, Response{})
+				late := s.add("", 6020, 0, Request{Kind: Watch}, Response{})
+				late.Request.Stream = []Request{{Kind: CreateWatch, WatchID: 1, Span: allKeys, Start: 5, PrevKV: true}}
+				late.Messages = []Message{
+					{At: 6021 * milli, ID: 1, Revision: 5, Created: true},
+					{At: 6022 * milli, ID: 1, Revision: 5, Events: s.message(6).Events},
+				}
+			},
+		},
+		{
 			name:    "filter ignored",
 			checker: watchChecker,
 			finding: "expected none",

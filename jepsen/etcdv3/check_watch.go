@@ -202,9 +202,18 @@ func (c *checker) advance(w *watcher, m *Message) *anomaly.Finding {
 		if skipped := c.skipped(w, number-1); skipped != 0 {
 			return c.missed(w, m, fmt.Sprintf("delivered revision %d", number), skipped)
 		}
-		if rev := c.at(number); rev != nil && rev.previous != nil && !slices.Equal(events, w.expected(rev)) {
-			return anomaly.New(anomaly.WrongEvent, m.At, "%s delivered the wrong events for revision %d: %s",
-				w, number, difference("events", events, w.expected(rev)))
+		if rev := c.at(number); rev != nil && rev.previous != nil {
+			want := w.expected(rev)
+			hasPrev := slices.ContainsFunc(events, func(e Event) bool { return e.Prev != KV{} })
+			if c.mustOmitPrev(w, number) || !hasPrev && c.mayOmitPrev(w, number, m.At) {
+				for i := range want {
+					want[i].Prev = KV{}
+				}
+			}
+			if !slices.Equal(events, want) {
+				return anomaly.New(anomaly.WrongEvent, m.At, "%s delivered the wrong events for revision %d: %s",
+					w, number, difference("events", events, want))
+			}
 		}
 		w.position = number
 	}
@@ -221,15 +230,36 @@ func (c *checker) advance(w *watcher, m *Message) *anomaly.Finding {
 	return nil
 }
 
+// mustOmitPrev reports whether the member had certainly compacted a revision before it created the watch. The versions
+// that the revision replaced are then gone.
+func (c *checker) mustOmitPrev(w *watcher, number int64) bool {
+	return slices.ContainsFunc(c.compactions, func(o *Op) bool {
+		sameMember := o.server() == w.stream.server() && !o.Proxied && !w.stream.Proxied
+		applied := o.Revision < w.createdRevision || sameMember && o.Return < w.stream.Call
+		return o.Outcome == ok && o.Request.Revision == number && applied
+	})
+}
+
+// mayOmitPrev reports whether the versions that a revision replaced may be gone. A compaction does not take them from a
+// running watch, unless its member loads a snapshot.
+func (c *checker) mayOmitPrev(w *watcher, number, at int64) bool {
+	mayPrecedeWatch := number == w.Start && number <= w.createdRevision && c.mayBeCompacted(number-1, w.createdAt)
+	return mayPrecedeWatch || w.loadedSnapshot(at) && c.mayBeCompacted(number-1, at)
+}
+
+// loadedSnapshot reports whether the member may have loaded a snapshot between the start of the stream and a time.
+func (w *watcher) loadedSnapshot(at int64) bool {
+	return slices.ContainsFunc(w.stream.SnapshotLoads, func(load Interval) bool {
+		return load.From <= at && w.stream.Call <= load.To
+	})
+}
+
 // checkCancellation checks that a watch which was canceled as compacted could not have continued. A compaction alone is
 // no reason, because the member keeps the events that running watches have yet to read. It describes the violation, or
 // returns "".
 func (c *checker) checkCancellation(w *watcher, m *Message) string {
 	startWasCompacted := w.position == w.Start-1 && m.Compacted <= w.createdRevision
-	loadedSnapshot := slices.ContainsFunc(w.stream.SnapshotLoads, func(load Interval) bool {
-		return load.From <= m.At && w.stream.Call <= load.To
-	})
-	if startWasCompacted || loadedSnapshot || restoredBetween(w.createdRevision, m.Compacted) {
+	if startWasCompacted || w.loadedSnapshot(m.At) || restoredBetween(w.createdRevision, m.Compacted) {
 		return ""
 	}
 	const problem = "a compaction canceled it while it was running, without a restore or a snapshot on its member"

@@ -33,8 +33,10 @@ func (w *worker) followUp(ctx context.Context, o *Op) {
 	case r.Kind == AuthDisable && o.Outcome != failed:
 		w.send(Request{Kind: AuthEnable})
 	case o.Outcome != ok:
-	case r.Kind == Compact: // the events of the compacted revision must still be delivered
-		w.stream(ctx, watchOf(allKeys, r.Revision), retryPause, func(m *Message) bool { return m.Created })
+	case r.Kind == Compact: // the events of the compacted revision must still be delivered, without what they replaced
+		watch := watchOf(allKeys, r.Revision)
+		watch.Request.Stream[0].PrevKV = true
+		w.stream(ctx, watch, retryPause, func(m *Message) bool { return m.Created })
 	case r.Kind == Grant && !w.oneIn(4): // unlike the shared keys, these usually last until the lease ends
 		prefix := fmt.Sprintf("l/%d/%d/", w.process, w.rng.IntN(renewedLeases))
 		id := o.Response.Lease

@@ -4,12 +4,22 @@ package mvcc
 type Event struct {
 	// KV is the new version. For a deletion, only its Key, Mod and Stamp are set.
 	KV *KeyValue
-	// Prev is the version that was replaced, or nil if the key was created.
+	// Prev is the version that was replaced, or nil if the key was created. At the compacted revision, it is nil on some
+	// members; see [Event.AsOfCompaction].
 	Prev *KeyValue
 }
 
 // Deleted reports whether the event deleted its key.
 func (e Event) Deleted() bool { return e.KV.Version == 0 }
+
+// AsOfCompaction returns what a compaction at a revision leaves of the event: it removes the versions that were replaced
+// up to that revision. Members free them at different times, so clients must get events only through this method.
+func (e Event) AsOfCompaction(compacted int64) Event {
+	if e.KV.Mod <= compacted {
+		e.Prev = nil
+	}
+	return e
+}
 
 // creationBytes is the size of an event that replaced no version.
 const creationBytes = 96

@@ -32,7 +32,8 @@ func (h *History) Oldest() int64 { return h.oldest }
 func (h *History) Size() int64 { return h.totalBytes - h.compactedBytes }
 
 // Events returns the events of a span from a revision on, in order. The result is incomplete if from is before
-// [History.Oldest]. Events of other keys cost one binary search per several hundred.
+// [History.Oldest]. Events of other keys cost one binary search per several hundred. Up to the compacted revision, the
+// events may hold compacted versions; see [Event.AsOfCompaction].
 func (h *History) Events(span Span, from int64) iter.Seq[Event] {
 	return func(yield func(Event) bool) {
 		for i := h.blockOf(from); i <= len(h.full); i++ {
@@ -43,7 +44,8 @@ func (h *History) Events(span Span, from int64) iter.Seq[Event] {
 	}
 }
 
-// Backward returns the events of a span that are not compacted, from a revision back to the oldest.
+// Backward returns the events of a span that are not compacted, from a revision back to the oldest. The events of the
+// compacted revision have no Prev.
 func (h *History) Backward(span Span, from int64) iter.Seq[Event] {
 	return func(yield func(Event) bool) {
 		var events []Event
@@ -54,7 +56,7 @@ func (h *History) Backward(span Span, from int64) iter.Seq[Event] {
 				return true
 			})
 			for _, e := range slices.Backward(events) {
-				if e.KV.Mod <= from && !yield(e) {
+				if e.KV.Mod <= from && !yield(e.AsOfCompaction(h.Compacted)) {
 					return
 				}
 			}

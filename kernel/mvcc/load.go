@@ -40,7 +40,7 @@ func (s *Store) Load(kv *KeyValue) error {
 type Change struct {
 	Key            string
 	Revision, Time int64
-	// Prev is the version that was replaced, or nil. Its Key is ignored.
+	// Prev is the version that was replaced, or nil if there was none or it is compacted. Its Key is ignored.
 	Prev *KeyValue
 	// KeptValue reports whether the new version has the same value as Prev, whose Value is then ignored.
 	KeptValue bool
@@ -58,6 +58,10 @@ func (h *History) Changes() iter.Seq[Change] {
 			for _, e := range slices.Backward(b.events) {
 				if b.revisions[revisionPos].number != e.KV.Mod {
 					revisionPos--
+				}
+				// A version that its own revision has replaced is still needed, as the KV of an earlier event.
+				if e.Prev != nil && e.Prev.Mod < e.KV.Mod {
+					e = e.AsOfCompaction(h.Compacted)
 				}
 				change := Change{
 					Key:       e.KV.Key,
@@ -82,6 +86,7 @@ type HistoryLoader struct {
 	store  *Store
 	undone map[string]*KeyValue // version of each key before its oldest loaded change; nil if it did not exist
 	events []timedEvent         // newest first
+	size   int64                // see SetSize
 }
 
 type timedEvent struct {
@@ -102,7 +107,8 @@ func (l *HistoryLoader) Add(c Change) error {
 	if !changedLater {
 		written = l.store.Get(c.Key)
 	}
-	if written == nil && c.Prev != nil {
+	mayHaveExisted := c.Prev != nil || c.Revision == l.store.history.Compacted
+	if written == nil && mayHaveExisted {
 		// The key existed before the change but not after it, so the change is a deletion.
 		written = &KeyValue{Key: c.Key, Mod: c.Revision, Stamp: c.Deletion}
 	} else if c.Deletion != (author.Stamp{}) {
@@ -147,6 +153,10 @@ func (l *HistoryLoader) mayPrecede(c Change) bool {
 	return c.Revision < next.KV.Mod && c.Time <= next.time
 }
 
+// SetSize sets the [History.Size] of the saved history. It includes the versions that the compacted revision replaced,
+// which are not saved, but which other members still hold in memory.
+func (l *HistoryLoader) SetSize(bytes int64) { l.size = bytes }
+
 // Finish adds the changes to the store. The loader must not be used again.
 func (l *HistoryLoader) Finish() {
 	for i, e := range slices.Backward(l.events) {
@@ -154,5 +164,8 @@ func (l *HistoryLoader) Finish() {
 		if i == 0 || l.events[i-1].KV.Mod != e.KV.Mod {
 			l.store.endRevision(e.time)
 		}
+	}
+	if history := &l.store.history; l.size != 0 {
+		history.compactedBytes = history.totalBytes - l.size // until the next compaction computes it again
 	}
 }

@@ -273,10 +273,12 @@ func reload(t require.TestingT, s *Store) *Store {
 	l := loaded.LoadHistory()
 	for c := range history.Changes() {
 		if c.Prev != nil {
+			require.True(t, c.Revision > history.Compacted || c.Prev.Mod == c.Revision, "a compacted version is saved")
 			c.Prev = new(*c.Prev)
 		}
 		require.NoError(t, l.Add(c))
 	}
+	l.SetSize(history.Size())
 	l.Finish()
 	require.Equal(t, history.Size(), loaded.history.Size())
 	return loaded
@@ -294,7 +296,12 @@ func (m *model) check(t require.TestingT, s *Store) {
 	for _, e := range events {
 		eventsSize += e.Size()
 	}
-	require.Equal(t, eventsSize, history.Size())
+	if s.history.compactedBytes == history.bytesBefore(m.compacted) { // otherwise a reload has omitted versions
+		require.Equal(t, eventsSize, history.Size())
+	}
+	for e := range history.Backward(all, m.compacted) {
+		require.Nil(t, e.Prev)
+	}
 	for revision := max(m.compacted, 1); revision <= m.revision(); revision++ {
 		read := &Range{Span: all, Revision: revision}
 		r, err := s.Do(read, nil)
@@ -307,7 +314,9 @@ func (m *model) check(t require.TestingT, s *Store) {
 		for ; len(events) > 0 && events[0].KV.Mod == revision; events = events[1:] {
 			e := events[0]
 			prev, existed := replayed[e.KV.Key]
-			require.True(t, existed == (e.Prev != nil) && (!existed || prev == *e.Prev))
+			if revision > m.compacted {
+				require.True(t, existed == (e.Prev != nil) && (!existed || prev == *e.Prev))
+			}
 			replayed[e.KV.Key] = *e.KV
 			if e.Deleted() {
 				delete(replayed, e.KV.Key)

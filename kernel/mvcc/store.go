@@ -170,9 +170,9 @@ func (s *Store) Versions(span Span, after, before int64, keep func(Event) bool) 
 	}
 }
 
-// Compact makes the history before a revision unavailable; [Store.Trim] frees it. Reads at that revision, and its events,
-// remain available. It returns ErrFutureRevision if the revision does not exist yet, and ErrCompacted if it is at or
-// before the last compaction.
+// Compact makes the history before a revision unavailable; [Store.Trim] frees it. Reads at that revision remain
+// available, and so do its events, without the versions that they replaced. It returns ErrFutureRevision if the
+// revision does not exist yet, and ErrCompacted if it is at or before the last compaction.
 func (s *Store) Compact(revision int64) error {
 	switch {
 	case revision == 0 && s.history.Compacted == 0: // etcd accepts this in a new store

@@ -69,6 +69,9 @@ type v3Watch struct {
 	V3Request
 	stream *Stream
 	quiet  bool // no events were delivered since the last Tick
+	// compacted is the store's compacted revision when the watch was added. Later compactions do not affect its events,
+	// because Kubernetes cannot process a deletion without the previous version.
+	compacted int64
 
 	// reading is the revision from which Poll is about to read the watch's events, or 0. It is set under V3Hub.mu.
 	reading atomic.Int64
@@ -196,7 +199,13 @@ func (s *Stream) Add(r V3Request) (id, revision, compacted int64, err error) {
 	if isCompacted {
 		return r.ID, history.Revision, history.Compacted, nil
 	}
-	w := &v3Watch{V3Request: r, stream: s, quiet: true, next: cmp.Or(r.Start, history.Revision+1)}
+	w := &v3Watch{
+		V3Request: r,
+		stream:    s,
+		quiet:     true,
+		compacted: history.Compacted,
+		next:      cmp.Or(r.Start, history.Revision+1),
+	}
 	s.watches.Set(r.ID, w)
 	h.count++
 	h.index.add(w)
@@ -355,6 +364,7 @@ func (r read) collect(history *v3History, through int64) (_ V3Response, next int
 		if r.NoDelete && e.Deleted() || r.NoPut && !e.Deleted() {
 			continue
 		}
+		e = e.AsOfCompaction(r.compacted)
 		size += e.KV.Size()
 		if r.PrevKV {
 			size += e.Prev.Size()

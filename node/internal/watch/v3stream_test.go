@@ -93,7 +93,8 @@ func large(n int64) string { return digits[n%10:][:responseBytes/2] }
 // client is what the client of a watch has received.
 type client struct {
 	V3Request
-	through int64 // the revision through which it has all events
+	through   int64 // the revision through which it has all events
+	compacted int64 // the compacted revision when the watch was added
 }
 
 // receive checks that a response contains exactly the events after the previous response.
@@ -103,6 +104,9 @@ func (c *client) receive(f *fixture, r V3Response) {
 	for _, e := range f.log {
 		if e.KV.Mod > c.through && e.KV.Mod <= r.Revision && c.Contains(e.KV.Key) &&
 			(e.Deleted() && !c.NoDelete || !e.Deleted() && !c.NoPut) {
+			if e.KV.Mod == c.compacted {
+				e.Prev = nil
+			}
 			want = append(want, e)
 		}
 	}
@@ -164,7 +168,7 @@ func TestWatchesReceiveAllEventsInOrder(t *testing.T) {
 				require.Equal(t, r.Start != 0 && r.Start < f.store.History().Compacted, compacted != 0)
 				if compacted == 0 {
 					r.ID = id
-					clients[id] = &client{V3Request: r, through: cmp.Or(r.Start, revision+1) - 1}
+					clients[id] = &client{V3Request: r, through: cmp.Or(r.Start, revision+1) - 1, compacted: f.store.History().Compacted}
 				}
 			},
 			"cancel": func(t *rapid.T) {

@@ -192,13 +192,6 @@ func hasOverlookedConflict(request proto.Message) bool {
 
 // align removes the deliberate differences between etcd's response, want, and Holdfast's response, got.
 func (p *pair) align(request, want, got proto.Message) {
-	// Difference: etcd has no previous version for the events at the compacted revision. kube-apiserver fails on such
-	// an event, so Holdfast keeps it.
-	for _, e := range find[*mvccpb.Event](got) {
-		if e.Kv.GetModRevision() == p.compacted {
-			e.PrevKv = nil
-		}
-	}
 	// Difference: a lease lasts for at most 95 years, so that its deadline cannot overflow. etcd allows 285.
 	if r, ok := got.(*pb.LeaseTimeToLiveResponse); ok && r.GrantedTTL == maxLeaseTTL && r.TTL > 95*365*24*3600 {
 		r.TTL = r.GrantedTTL

@@ -113,7 +113,7 @@ var storageTests = map[string]storageTest{
 	},
 
 	"Watch":                              on(suite.RunTestWatch),
-	"WatchFromZero":                      with(suite.RunTestWatchFromZero, (*store).laterCompaction),
+	"WatchFromZero":                      with(suite.RunTestWatchFromZero, (*store).compaction),
 	"WatchFromNonZero":                   on(suite.RunTestWatchFromNonZero),
 	"DeleteTriggerWatch":                 on(suite.RunTestDeleteTriggerWatch),
 	"DelayedWatchDelivery":               on(suite.RunTestDelayedWatchDelivery),
@@ -258,17 +258,6 @@ func (s *store) compaction() suite.Compaction {
 		version, _, _, err = etcd3.Compact(ctx, s.client, version, revision)
 		require.NoError(t, err)
 		require.Eventually(t, func() bool { return s.CompactRevision() == revision }, time.Minute, 20*time.Millisecond)
-	}
-}
-
-// laterCompaction compacts at a new revision instead of the requested one.
-//
-// RunTestWatchFromZero expects an error from a watch whose first event is at the compacted revision. etcd accepts that
-// watch too, but sends the event without its previous version, which Kubernetes reports as an internal error. Holdfast
-// sends the complete event. With a later compaction, the test checks the intended error, "Gone".
-func (s *store) laterCompaction() suite.Compaction {
-	return func(ctx context.Context, t *testing.T, _ string) {
-		s.compaction()(ctx, t, strconv.FormatInt(s.write(ctx, t), 10))
 	}
 }
 
