@@ -33,8 +33,11 @@ const (
 	HeaderProxied = "X-Holdfast-Forwarded"
 	// HeaderCluster identifies the agent's cluster; see [FormatIdentity]. Members of other clusters reject the request.
 	HeaderCluster = "X-Holdfast-Cluster"
-	// HeaderClient is the address of the agent's client. Anyone can set it, so it is used only to share limits fairly.
+	// HeaderClient is the address of the agent's client. Anyone can set it, so it is used only to share limits fairly,
+	// and is recorded as a claim.
 	HeaderClient = "X-Holdfast-Client"
+	// HeaderClientName is the percent-encoded name in the certificate of the agent's client. It is only recorded as a claim.
+	HeaderClientName = "X-Holdfast-Client-Name"
 )
 
 var (

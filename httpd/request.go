@@ -33,7 +33,7 @@ type Request struct {
 	user      string         // the fair.Client.User that admission has charged
 	operation string         // see Describe
 	key       string         // see Describe
-	certified string         // the user in the client's certificate, or ""
+	certified string         // the name in the connection's certificate, or ""; see KeyCaller
 	rejection error          // why a proxied request is not served
 	access    *access.Access // the permissions that a management request was checked against; nil if unknown
 	queued    bool           // see AwaitTurn
@@ -86,7 +86,11 @@ func (r *Request) authorization() []byte {
 // KeyCaller returns the caller for a key operation. Unlike Caller, it omits the connection details, which makes it
 // cheaper.
 func (r *Request) KeyCaller() node.Caller {
-	return node.Caller{Authorization: r.authorization(), Certified: r.certified, Client: r.client}
+	c := node.Caller{Authorization: r.authorization(), Certified: r.certified, Client: r.client}
+	if r.fromAgent() {
+		return c.Proxied(string(r.Header.Peek(HeaderClientName)))
+	}
+	return c
 }
 
 // Caller returns the caller for a management operation.

@@ -67,7 +67,6 @@ func (s *Server) route(r *Request) routeResult {
 		return forgedWrite
 	}
 	if r.fromAgent() {
-		r.certified = "" // the certificate identifies the agent, not its client
 		r.rejection = r.checkAgent()
 		if r.rejection != nil {
 			return foreignAgent

@@ -91,6 +91,28 @@ func TestCertificateCommonNameIdentifiesUser(t *testing.T) {
 	})
 }
 
+// A client cannot remove the name in its certificate from the history by claiming to be a client agent.
+func TestProxyHeadersDoNotHideAuthor(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixtureOver(t, Limits{}, withTLS)
+		f.server.certificateUsers = true
+		cluster := FormatIdentity(f.server.node.Member().Identity())
+		for _, headers := range [][]string{
+			{HeaderProxied + ": agent", HeaderClient + ": 10.0.0.9", HeaderClientName + ": bob"},
+			{
+				"Grpc-Metadata-" + HeaderCluster + ": " + cluster, "Grpc-Metadata-" + HeaderClient + ": 10.0.0.9",
+				"Grpc-Metadata-" + HeaderClientName + ": bob",
+			},
+		} {
+			resp, body := f.dial().roundTrip("POST", "/v3/kv/put", `{"key":"aw=="}`, headers...)
+			require.Equal(t, 200, resp.StatusCode, body)
+			recorded := f.server.node.Member().Applied().V3.Keys.Get("k").Stamp.Author
+			assert.Equal(t, "holdfast", recorded.Name)
+			assert.Regexp(t, `^10\.0\.0\.9 via \S+ for bob$`, recorded.Address)
+		}
+	})
+}
+
 // A client agent whose servers have only http:// URLs proxies nothing that arrived over TLS.
 func TestClientAgentDoesNotDowngradeTLSToPlaintext(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

@@ -21,6 +21,9 @@ type Caller struct {
 	// Certified is the common name in the caller's verified certificate. As in etcd, it is ignored if Authorization is
 	// set.
 	Certified string
+	// Proxy replaces Certified if the request claims to come from a client agent, and Claimed is the name that the agent
+	// reports for its client's certificate. Any client can make these claims, so neither name grants a permission.
+	Proxy, Claimed string
 	// Client is the caller's address, which is used for per-client limits.
 	Client fair.Client
 	// OverTLS is set if the credentials arrived encrypted. They are then never forwarded in plaintext.
@@ -29,6 +32,26 @@ type Caller struct {
 	SameHost bool
 
 	embedder bool
+}
+
+// Proxied returns the caller for a request that claims to come from a client agent. claimed is the name that it reports
+// for the client's certificate.
+func (c Caller) Proxied(claimed string) Caller {
+	c.Proxy = c.certificateName()
+	c.Certified = ""
+	c.Claimed = claimed
+	return c
+}
+
+// certificateName returns the common name in the certificate of the connection, which a request cannot change.
+func (c Caller) certificateName() string { return cmp.Or(c.Certified, c.Proxy) }
+
+// address returns the caller's address for the history. The claim comes last, so that it is clipped first.
+func (c Caller) address() string {
+	if c.Claimed == "" {
+		return c.Client.Address()
+	}
+	return c.Client.Address() + " for " + c.Claimed
 }
 
 // Embedder returns the caller for the program that runs the node. It has the root role.

@@ -26,7 +26,7 @@ func (n *Node) MeteredClient(c Caller, user string) load.Client {
 		user = n.Recognize(c) // the request may have verified the password
 	}
 	c.Client.User = user
-	return load.NewClient(c.Client, c.Certified)
+	return load.NewClient(c.Client, c.certificateName())
 }
 
 // ClusterLoad is the recent load of a cluster. It must not be modified.

@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"math"
 	"math/rand/v2"
@@ -295,8 +297,8 @@ func (v *V3) prepare(command kernel.V3Command) {
 	*header = kernel.V3Header{
 		Restricted:    v.permissions.restricted,
 		Roles:         v.permissions.roles,
-		ClientName:    clipAuthor(v.caller.Certified),
-		ClientAddress: clipAuthor(v.caller.Client.Address()),
+		ClientName:    clipAuthor(v.caller.certificateName()),
+		ClientAddress: clipAuthor(v.caller.address()),
 	}
 	if v.permissions.access.Enabled {
 		header.AccessRevision = v.permissions.access.Revision
@@ -310,8 +312,16 @@ func (v *V3) prepare(command kernel.V3Command) {
 	}
 }
 
-// clipAuthor shortens a name or an address, so that a long one does not fail the client's writes.
-func clipAuthor(s string) string { return s[:min(len(s), author.MaxBytes)] }
+// clipAuthor shortens a name or an address, so that a long one does not fail the client's writes. The result ends with
+// a hash, and is longer than any text that is left alone, so different authors remain different.
+func clipAuthor(s string) string {
+	if len(s) < author.MaxBytes {
+		return s
+	}
+	sum := sha256.Sum256([]byte(s))
+	suffix := "..." + hex.EncodeToString(sum[:16])
+	return s[:author.MaxBytes-len(suffix)] + suffix
+}
 
 // IsRoot reports whether the last operation found that the caller has the root role, or that authentication is disabled.
 func (v *V3) IsRoot() bool { return v.permissions.access != nil && !v.permissions.restricted }

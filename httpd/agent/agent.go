@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -206,6 +207,9 @@ func (a *Agent) newRequest(c node.Caller, method, uri string) *request {
 	}
 	if c.Client.Host != "" {
 		header.Set(httpd.HeaderClient, c.Client.Host)
+	}
+	if c.Certified != "" {
+		header.Set(httpd.HeaderClientName, url.PathEscape(c.Certified))
 	}
 	return &request{method: method, uri: uri, header: header, placement: placement{overTLS: c.OverTLS}}
 }

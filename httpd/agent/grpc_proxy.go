@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"net"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -171,6 +172,9 @@ func outgoingMetadata(c *etcdv3.RawCall, members node.Upstream) (metadata.MD, er
 		etcdv3.MetadataCluster, httpd.FormatIdentity(members.FoundCluster()),
 		etcdv3.MetadataClient, c.Caller.Client.Host,
 	)
+	if c.Caller.Certified != "" {
+		md.Set(etcdv3.MetadataClientName, url.PathEscape(c.Caller.Certified))
+	}
 	credentials := string(c.Caller.Authorization)
 	notPrintableASCII := func(r rune) bool { return r < ' ' || r > '~' }
 	if strings.ContainsFunc(credentials, notPrintableASCII) {

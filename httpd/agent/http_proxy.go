@@ -204,7 +204,7 @@ func copyEvents(to io.Writer, from io.Reader) error {
 var hopByHopHeaders = []string{
 	fasthttp.HeaderConnection, fasthttp.HeaderKeepAlive, fasthttp.HeaderProxyConnection, fasthttp.HeaderTE,
 	fasthttp.HeaderTrailer, fasthttp.HeaderTransferEncoding, fasthttp.HeaderUpgrade, fasthttp.HeaderExpect,
-	fasthttp.HeaderContentLength, httpd.HeaderProxied, httpd.HeaderCluster, httpd.HeaderClient,
+	fasthttp.HeaderContentLength, httpd.HeaderProxied, httpd.HeaderCluster, httpd.HeaderClient, httpd.HeaderClientName,
 	// Only the node that a browser connects to checks the host and the origin.
 	fasthttp.HeaderHost, fasthttp.HeaderOrigin, "Sec-Fetch-Site", fasthttp.HeaderVary,
 	fasthttp.HeaderAccessControlAllowOrigin, fasthttp.HeaderAccessControlAllowHeaders,

@@ -193,7 +193,8 @@ func TestWatchStreamRespondsToEachRequest(t *testing.T) {
 		for _, step := range [][]string{
 			{
 				`create_request {key: "a" start_revision: 3 prev_kv: true}`, `header {revision: 3} created: true`,
-				`header {revision: 3} events {type: DELETE kv {key: "a" mod_revision: 3} prev_kv {key: "a" create_revision: 2 mod_revision: 2 version: 1 value: "1"}}`,
+				// The previous version is compacted.
+				`header {revision: 3} events {type: DELETE kv {key: "a" mod_revision: 3}}`,
 			},
 			{
 				`create_request {key: "a" start_revision: 2}`,

@@ -82,8 +82,8 @@ func (c *call) readMetadata(get func(key string) string) {
 	c.caller.Authorization = []byte(credentials)
 	c.apiVersion = get(rpctypes.MetadataClientAPIVersionKey)
 	c.cluster = get(MetadataCluster)
-	if c.isFromAgent() { // the certificate is the agent's, not its client's
-		c.caller.Certified = ""
+	if c.isFromAgent() {
+		c.caller = c.caller.Proxied(get(MetadataClientName))
 		c.caller.Client.Origin = get(MetadataClient)
 	}
 }

@@ -9,10 +9,12 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// The metadata that marks a proxied call. The values are those of [httpd.HeaderCluster] and [httpd.HeaderClient].
+// The metadata that marks a proxied call. The values are those of [httpd.HeaderCluster], [httpd.HeaderClient] and
+// [httpd.HeaderClientName].
 const (
-	MetadataCluster = "x-holdfast-cluster"
-	MetadataClient  = "x-holdfast-client"
+	MetadataCluster    = "x-holdfast-cluster"
+	MetadataClient     = "x-holdfast-client"
+	MetadataClientName = "x-holdfast-client-name"
 )
 
 // Proxy serves the calls of a client agent. Package httpd/agent implements it.

@@ -1,9 +1,14 @@
 package inspect
 
 import (
-	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
+	"holdfast/internal/logs"
 	"holdfast/kernel/author"
 )
 
@@ -17,6 +22,12 @@ type Author struct {
 	Address string `json:"address,omitempty"`
 }
 
+// The descriptions of a client without a name, and of the author of data from etcd.
+const (
+	anonymous   = "anonymous"
+	unknownKind = "unknown"
+)
+
 var kindNames = map[author.Kind]string{
 	author.Client:       "client",
 	author.LeaseExpiry:  "lease expiry",
@@ -26,7 +37,7 @@ var kindNames = map[author.Kind]string{
 // authorOf returns the author of a stamp, with its address only if the caller has the root role.
 func authorOf(stamp author.Stamp, isRoot bool) Author {
 	if stamp.Author == nil {
-		return Author{Kind: "unknown"}
+		return Author{Kind: unknownKind}
 	}
 	a := Author{Kind: kindNames[stamp.Author.Kind], Name: stamp.Author.Name}
 	if isRoot {
@@ -43,16 +54,43 @@ func timeOf(stamp author.Stamp) time.Time {
 	return time.UnixMilli(stamp.UnixMilli).UTC()
 }
 
-// String returns a description such as "alice (10.0.0.7)", "anonymous" or "lease expiry".
+// String returns a description such as "alice (10.0.0.7)", "anonymous" or "lease expiry". It has one line, and different
+// authors have different descriptions.
 func (a Author) String() string {
-	if a.Kind != kindNames[author.Client] {
-		return a.Kind
-	}
-	name := cmp.Or(a.Name, "anonymous")
 	if a.Address == "" {
-		return name
+		return a.label()
 	}
-	return name + " (" + a.Address + ")"
+	return a.label() + " (" + logs.Escape(a.Address) + ")"
+}
+
+// Matches reports whether text identifies the author: it is the whole description, or the name or the address in it, or
+// the host that the request came from. What a client agent claims about its client is not enough.
+func (a Author) Matches(text string) bool {
+	host, _, _ := strings.Cut(a.Address, " for ")
+	if _, proxy, ok := strings.Cut(host, " via "); ok {
+		host = proxy
+	}
+	return text != "" && slices.Contains([]string{a.String(), a.label(), a.Address, host}, text)
+}
+
+// label returns the author's name, or its kind. A name is quoted if it could pass for another author.
+func (a Author) label() string {
+	switch {
+	case a.Kind != kindNames[author.Client]:
+		return a.Kind
+	case a.Name == "":
+		return anonymous
+	}
+	quoted := strconv.Quote(a.Name)
+	hasEscapes := quoted != `"`+a.Name+`"`
+	isReserved := a.Name == anonymous || a.Name == unknownKind || slices.Contains(slices.Collect(maps.Values(kindNames)), a.Name)
+	firstWord, _, _ := strings.Cut(a.Name, " ")
+	_, err := netip.ParseAddr(firstWord)
+	hasAddress := err == nil || strings.Contains(a.Name, "(")
+	if hasEscapes || isReserved || hasAddress || strings.TrimSpace(a.Name) != a.Name {
+		return quoted
+	}
+	return a.Name
 }
 
 // Stamp is the time and the author of a change.

@@ -51,7 +51,7 @@ type historyQuery struct {
 	before int64
 	limit  int
 	action Action // "" selects all
-	author string // a part of Author.String
+	author string // see Author.Matches; "" selects all
 }
 
 func parseHistoryQuery(args *fasthttp.Args) (historyQuery, error) {
@@ -97,7 +97,7 @@ func (q *historyQuery) page(space kernel.V3, isRoot bool) History {
 	for events := range groupByRevision(q.events(space)) {
 		first := events[0].KV
 		revision := Revision{Revision: first.Mod, Time: timeOf(first.Stamp), Author: authorOf(first.Stamp, isRoot)}
-		if !strings.Contains(revision.Author.String(), q.author) {
+		if q.author != "" && !revision.Author.Matches(q.author) {
 			continue
 		}
 		if len(page.Revisions) == q.limit || lister.isFull() {

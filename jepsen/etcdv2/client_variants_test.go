@@ -93,12 +93,13 @@ func TestWorkloadsSendEverySupportedParameter(t *testing.T) {
 
 // notSent lists the headers that httpd reads but the simulator's clients never send, with the reason.
 var notSent = map[string]string{
-	"X-Holdfast-Upload":    "members set it themselves; a client's is removed",
-	"Origin":               "only browsers send it; package httpd tests that",
-	"Sec-Fetch-Site":       "only browsers send it; package httpd tests that",
-	"Sec-Fetch-Mode":       "only browsers and Node.js send it; package httpd tests that",
-	"X-Holdfast-Forwarded": "only client agents send it",
-	"X-Holdfast-Client":    "only client agents send it",
+	"X-Holdfast-Upload":      "members set it themselves; a client's is removed",
+	"Origin":                 "only browsers send it; package httpd tests that",
+	"Sec-Fetch-Site":         "only browsers send it; package httpd tests that",
+	"Sec-Fetch-Mode":         "only browsers and Node.js send it; package httpd tests that",
+	"X-Holdfast-Forwarded":   "only client agents send it",
+	"X-Holdfast-Client-Name": "only client agents send it",
+	"X-Holdfast-Client":      "only client agents send it",
 }
 
 var peeked = regexp.MustCompile(`\.Peek(?:Canonical)?\((header\w+|"[^"]+")\)`)
