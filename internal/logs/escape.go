@@ -11,10 +11,25 @@ import (
 
 // Escape escapes line breaks, terminal control characters and invalid UTF-8. The escape sequences are also valid inside
 // a JSON string.
-func Escape(text string) string {
+func Escape(text string) string { return escape(text, "") }
+
+// EscapeLines is like Escape, but keeps newlines and tabs.
+func EscapeLines(text string) string { return escape(text, "\n\t") }
+
+// EscapeError wraps an error whose text may quote untrusted input, so that [Escape] is applied to the text.
+func EscapeError(err error) error { return escapedError{error: err} }
+
+type escapedError struct{ error }
+
+func (e escapedError) Error() string { return Escape(e.error.Error()) }
+func (e escapedError) Unwrap() error { return e.error }
+
+func escape(text, keep string) string {
 	var out strings.Builder
 	for _, r := range text {
 		switch {
+		case strings.ContainsRune(keep, r):
+			out.WriteRune(r)
 		case r == '\n':
 			out.WriteString(`\n`)
 		case r == utf8.RuneError || unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp, unicode.Bidi_Control):

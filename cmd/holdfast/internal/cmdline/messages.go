@@ -68,9 +68,9 @@ func (l *Line) Print(w io.Writer, level hclog.Level, text string) {
 	}
 }
 
-// Warn prints a warning to standard error, prefixed with the command name.
+// Warn prints a warning of one line to standard error, prefixed with the command name.
 func Warn(cmd *cli.Command, format string, args ...any) {
-	Of(cmd).Print(cmd.Root().ErrWriter, hclog.Warn, cmd.FullName()+": "+fmt.Sprintf(format, args...))
+	Of(cmd).Print(cmd.Root().ErrWriter, hclog.Warn, cmd.FullName()+": "+logs.Escape(fmt.Sprintf(format, args...)))
 }
 
 // Note prints a message to standard error, such as the progress of a command.

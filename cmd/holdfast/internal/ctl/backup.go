@@ -114,7 +114,7 @@ func printWarnings(cmd *cli.Command, warnings []string) {
 		return
 	}
 	for _, w := range warnings {
-		cmdline.Warn(cmd, "warning: %s", logs.Escape(w))
+		cmdline.Warn(cmd, "warning: %s", w)
 	}
 }
 
@@ -168,7 +168,7 @@ func showProgress(
 
 // showStatusLine displays a progress line, if standard error is a terminal, until the returned function is called.
 func showStatusLine(ctx context.Context, cmd *cli.Command, progressLine func(context.Context) string) (stop func()) {
-	terminal := cmd.Root().ErrWriter
+	terminal := unescaped(cmd.Root().ErrWriter)
 	if !isTerminal(terminal) {
 		return func() {}
 	}
@@ -185,7 +185,7 @@ func showStatusLine(ctx context.Context, cmd *cli.Command, progressLine func(con
 				return
 			case <-tick.C:
 				if text := progressLine(ctx); text != "" {
-					_, _ = io.WriteString(terminal, clearLine+text)
+					_, _ = io.WriteString(terminal, clearLine+logs.Escape(text))
 				}
 			}
 		}
@@ -257,7 +257,8 @@ func backupList(ctx context.Context, cmd *cli.Command) error {
 	w := newTable(&text, listingColumnGap)
 	fmt.Fprintln(w, "BACKUP ID\tTIME\tTABLES\tLOCATION")
 	for _, b := range list.Backups {
-		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", b.BackupID, b.Timestamp.UTC().Format(time.RFC3339), len(b.Tables), b.Location)
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n",
+			printableKey(b.BackupID), b.Timestamp.UTC().Format(time.RFC3339), len(b.Tables), printableKey(b.Location))
 	}
 	_ = w.Flush() // writes to a bytes.Buffer cannot fail
 	return printResponse(cmd, body, text.String())
@@ -277,10 +278,10 @@ func backupStatus(ctx context.Context, cmd *cli.Command) error {
 		return write(cmd.Root().Writer, []byte("This member has not created a backup since it started\n"))
 	}
 	text := fmt.Appendf(nil, "%s to %s: %s, %d of %d tables, %d keys, started %s\n",
-		progress.BackupID, progress.Location, progress.Status, progress.TablesDone, progress.Tables, progress.Keys,
-		progress.Started.UTC().Format(time.RFC3339))
+		printableKey(progress.BackupID), printableKey(progress.Location), progress.Status,
+		progress.TablesDone, progress.Tables, progress.Keys, progress.Started.UTC().Format(time.RFC3339))
 	if progress.Error != "" {
-		text = fmt.Appendf(text, "%s\n", progress.Error)
+		text = fmt.Appendf(text, "%s\n", logs.Escape(progress.Error))
 	}
 	return write(cmd.Root().Writer, text)
 }

@@ -12,6 +12,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
+	"holdfast/internal/logs"
 	"holdfast/node/backup"
 
 	"github.com/urfave/cli/v3"
@@ -183,12 +184,12 @@ func restoreLine(ctx context.Context, c *client.Client) string {
 func describeRestore(progress *backup.RestoreProgress) string {
 	var text strings.Builder
 	for _, table := range progress.Tables {
-		fmt.Fprintf(&text, "%s: %s", table.Name, table.State)
+		fmt.Fprintf(&text, "%s: %s", printableKey(table.Name), table.State)
 		if table.State == backup.Completed {
 			fmt.Fprintf(&text, ", %d keys", table.Keys)
 		}
 		if table.Error != "" {
-			fmt.Fprintf(&text, ": %s", table.Error)
+			fmt.Fprintf(&text, ": %s", logs.Escape(table.Error))
 		}
 		text.WriteByte('\n')
 	}

@@ -16,6 +16,7 @@ import (
 	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
+	"holdfast/internal/logs"
 
 	"github.com/urfave/cli/v3"
 )
@@ -235,7 +236,7 @@ func bootstrapStatus(ctx context.Context, cmd *cli.Command, c *client.Client) er
 	noteEndpoint(cmd, c)
 	text := status.State + "\n"
 	if status.Code != "" {
-		text += status.Code + ": " + status.Details.Message + "\n"
+		text += status.Code + ": " + logs.Escape(status.Details.Message) + "\n"
 	}
 	return printResponse(cmd, response, text)
 }

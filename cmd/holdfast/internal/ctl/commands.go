@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
@@ -49,25 +50,60 @@ func Commands() []*cli.Command {
 		certCommand(),
 		clusterHealthCommand(),
 	}, nodeCommands(), []*cli.Command{bootstrapCommand(), antflyRestoreCommand(), walCommand(), versionCommand()})
-	rejectArguments(commands)
+	checkArguments("", commands)
 	return commands
 }
 
-// rejectArguments wraps each command that takes no arguments so that it rejects unexpected ones.
-func rejectArguments(commands []*cli.Command) {
+// checkArguments wraps each command so that it rejects unexpected and empty arguments. parent is the name of the group.
+func checkArguments(parent string, commands []*cli.Command) {
 	for _, command := range commands {
-		rejectArguments(command.Commands)
+		name := strings.TrimSpace(parent + " " + command.Name)
+		checkArguments(name, command.Commands)
 		action := command.Action
-		takesArguments := command.ArgsUsage != ""
-		if action != nil && !takesArguments {
-			command.Action = func(ctx context.Context, cmd *cli.Command) error {
+		if action == nil {
+			continue
+		}
+		command.Action = func(ctx context.Context, cmd *cli.Command) error {
+			if takesArguments := cmd.ArgsUsage != ""; !takesArguments {
 				if _, err := program.Arguments(cmd, 0, 0); err != nil {
 					return err
 				}
-				return action(ctx, cmd)
 			}
+			if err := rejectEmpty(cmd, name); err != nil {
+				return err
+			}
+			return action(ctx, cmd)
 		}
 	}
+}
+
+// firstEmptyArgument lists the commands that accept empty arguments, with the position of the first that may be empty:
+// a value, the prefix of a read, or an argument of another program.
+var firstEmptyArgument = map[string]int{
+	"put": 1, "mk": 1, "update": 1, "lock": 1, "exec-watch": 1,
+	"get": 0, "ls": 0, "du": 0, "watch": 0, "lease list": 0,
+}
+
+// valueFlags take the value of a key, which may be empty.
+var valueFlags = []string{"swap-with-value", "with-value"}
+
+// rejectEmpty returns an error if an argument or one of the command's own flags is empty. An unset variable in a script
+// would otherwise select all keys, or a default.
+func rejectEmpty(cmd *cli.Command, name string) error {
+	args := cmd.Args().Slice()
+	if first, ok := firstEmptyArgument[name]; ok {
+		args = args[:min(first, len(args))]
+	}
+	if i := slices.Index(args, ""); i >= 0 {
+		return program.Usage(cmd, "argument %d is empty", i+1)
+	}
+	for _, f := range cmd.Flags {
+		flag := f.Names()[0]
+		if cmdline.HasFlag(cmd, flag) && cmd.Value(flag) == "" && !slices.Contains(valueFlags, flag) {
+			return program.Usage(cmd, "--%s is empty", flag)
+		}
+	}
+	return nil
 }
 
 const (
@@ -104,6 +140,12 @@ var etcdctlAdvice = map[string]string{
 func Execute(ctx context.Context, app *cli.Command, args []string) int {
 	args = cmdline.Scan(app, args)
 	line := cmdline.Of(app)
+	if line.Command.Name != cmdline.AgentCommand { // a node escapes its own log
+		app.ErrWriter = escapedOutput{w: app.ErrWriter}
+	}
+	if isTerminal(app.Writer) {
+		app.Writer = escapedOutput{w: app.Writer}
+	}
 	output := &jsonOutput{w: app.Writer}
 	app.Before = func(context.Context, *cli.Command) (context.Context, error) {
 		// Watches print one JSON document per event, and commands with subcommands only print shell completions.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"holdfast/cmd/internal/program"
+	"holdfast/internal/render"
 
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v3"
@@ -16,6 +17,9 @@ import (
 
 // isTerminal reports whether a reader or writer is a terminal.
 func isTerminal(stream any) bool {
+	if w, ok := stream.(io.Writer); ok {
+		stream = unescaped(w)
+	}
 	file, isFile := stream.(*os.File)
 	return isFile && isatty.IsTerminal(file.Fd())
 }
@@ -29,8 +33,11 @@ func confirmRemoval(ctx context.Context, cmd *cli.Command, member string) error 
 	if cmd.Bool("yes") || !isInteractive(cmd) {
 		return nil
 	}
-	command := strings.Join(append([]string{cmd.FullName(), "--yes"}, cmd.Args().Slice()...), " ")
-	if err := confirm(ctx, cmd, "Remove "+member+" from the cluster?", command); err != nil {
+	command := cmd.FullName() + " --yes"
+	for _, arg := range cmd.Args().Slice() {
+		command += " " + render.ShellWord(arg)
+	}
+	if err := confirm(ctx, cmd, "Remove "+printableKey(member)+" from the cluster?", command); err != nil {
 		return fmt.Errorf("%s: %w", program.CommandName(cmd), err)
 	}
 	return nil

@@ -10,15 +10,16 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 
 	"github.com/hashicorp/go-hclog"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// commandError returns an error in the form "what: where: cause; advice".
+// commandError returns an error in the form "what: where: cause; advice". Only the advice may have several lines.
 func commandError(what, where string, cause error, advice string) error {
-	return fmt.Errorf("%s: %s: %w; %s", what, where, cause, advice)
+	return fmt.Errorf("%w; %s", logs.EscapeError(fmt.Errorf("%s: %s: %w", what, where, cause)), advice)
 }
 
 // requestError converts a client error to a user-facing error with advice. what is the command name, followed by the

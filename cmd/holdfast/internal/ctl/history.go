@@ -38,7 +38,7 @@ func historyCommand() *cli.Command {
 			prefixFlag("show"),
 			&cli.StringFlag{Name: "since", Usage: "show all changes after `WHEN`", Local: true},
 			&cli.StringFlag{Name: "action", Usage: "show only one `ACTION`: create, update or delete", Local: true},
-			&cli.StringFlag{Name: "author", Usage: "show only authors whose name or address contains `TEXT`", Local: true},
+			&cli.StringFlag{Name: "author", Usage: "show only the author with this `NAME` or address", Local: true},
 			&cmdline.NumberFlag{
 				Name:   "limit",
 				Config: cmdline.ParseNumber,

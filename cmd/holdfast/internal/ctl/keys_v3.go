@@ -320,9 +320,6 @@ func putV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if key == "" {
-		return program.Usage(cmd, "KEY is empty")
-	}
 	lease, err := leaseOf(ctx, cmd, c) // if the write fails, a new lease expires unused
 	if err != nil {
 		return err
@@ -355,19 +352,31 @@ func createdAt(ctx context.Context, c *client.Client, key string, revision int64
 	return err == nil && len(response.Kvs) == 1 && response.Kvs[0].CreateRevision == revision
 }
 
+// deletedRange returns the key range that the command line of "del" selects.
+func deletedRange(cmd *cli.Command) (key, end []byte, _ error) {
+	if cmd.Bool("all") {
+		if cmd.Args().Present() || cmd.Bool("prefix") {
+			return nil, nil, program.Usage(cmd, "--all cannot be combined with KEY or --prefix")
+		}
+		key, end = client.PrefixRange("")
+		return key, end, nil
+	}
+	args, err := program.Arguments(cmd, 1, 1, "KEY")
+	if err != nil {
+		return nil, nil, err
+	}
+	return v3Range(cmd, args)
+}
+
 // delV3 implements "del". It fails if no key was deleted.
 func delV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	name, err := nameArgument(cmd, "KEY") // an unset shell variable must not select all keys
-	if err != nil {
-		return err
-	}
-	key, end, err := v3Range(cmd, []string{name})
+	key, end, err := deletedRange(cmd)
 	if err != nil {
 		return err
 	}
 	hasCondition := cmd.IsSet("with-value") || cmd.IsSet("with-index")
 	if end != nil && hasCondition {
-		return program.Usage(cmd, "--prefix cannot be combined with a condition")
+		return program.Usage(cmd, "--prefix and --all cannot be combined with a condition")
 	}
 	request := &pb.DeleteRangeRequest{Key: key, RangeEnd: end, PrevKv: cmd.Bool("prev-kv")}
 	op := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: request}}

@@ -237,6 +237,7 @@ func delCommand() *cli.Command {
 			indexFlag("with-index"),
 		}, v3Flags(
 			prefixFlag("delete"),
+			&cli.BoolFlag{Name: "all", Usage: "delete all v3 keys, in place of KEY", Local: true},
 			prevKVFlag("also print the deleted keys and values"),
 		), v2Flags(
 			&cli.BoolFlag{Name: "dir", Usage: "allow removing an empty directory", Local: true},

@@ -104,9 +104,8 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		}
 	}
 	ttl := cmd.Uint64("ttl")
-	if name == "" || ttl < lease.MinTTL || ttl > clustertime.MaxTTLSeconds {
-		return program.Usage(cmd, "NAME must not be empty, and --ttl must be between %d seconds and 100 years",
-			lease.MinTTL)
+	if ttl < lease.MinTTL || ttl > clustertime.MaxTTLSeconds {
+		return program.Usage(cmd, "--ttl must be between %d seconds and 100 years", lease.MinTTL)
 	}
 	what := "lock " + printableKey(name)
 	signals := notifyTermination()
@@ -316,8 +315,8 @@ func (l *lock) run(held context.Context, cmd *cli.Command, command []string, sig
 	child := exec.Command(command[0], command[1:]...)
 	child.Env = append(os.Environ(), "HOLDFAST_FENCING_TOKEN="+token, "ETCD_LOCK_REV="+token, "ETCD_LOCK_KEY="+l.key)
 	child.Stdin = cmd.Root().Reader
-	child.Stdout = cmd.Root().Writer
-	child.Stderr = cmd.Root().ErrWriter
+	child.Stdout = unescaped(cmd.Root().Writer)
+	child.Stderr = unescaped(cmd.Root().ErrWriter)
 	restoreTerminal := setProcessGroup(child)
 	defer restoreTerminal()
 	if err := child.Start(); err != nil {

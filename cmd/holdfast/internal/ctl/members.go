@@ -19,6 +19,7 @@ import (
 	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
+	"holdfast/internal/logs"
 
 	"github.com/urfave/cli/v3"
 )
@@ -59,7 +60,8 @@ func memberList(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 			continue
 		}
 		fmt.Fprintf(&text, "%s: name=%s peerURLs=%s clientURLs=%s isLeader=%v%s\n",
-			m.ID, m.Name, peers, strings.Join(m.ClientURLs, ","), m.ID == leader.ID, learner)
+			m.ID, printableKey(m.Name), printableKey(peers), printableKey(strings.Join(m.ClientURLs, ",")),
+			m.ID == leader.ID, learner)
 	}
 	return write(cmd.Root().Writer, text.Bytes())
 }
@@ -152,7 +154,7 @@ func checkMember(ctx context.Context, c *client.Client, m client.Member, text *b
 	health := memberHealth{ID: m.ID, Name: m.Name}
 	if len(m.ClientURLs) == 0 {
 		health.Error = "no available published client urls"
-		fmt.Fprintf(text, "member %s is unreachable: %s\n", m.ID, health.Error)
+		fmt.Fprintf(text, "member %s is unreachable: %s\n", m.ID, logs.Escape(health.Error))
 		return health
 	}
 	for _, url := range m.ClientURLs {
@@ -262,13 +264,14 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 	// The note goes to standard error, because scripts evaluate standard output.
 	defer fmt.Fprintln(cmd.Root().ErrWriter,
 		"If the new node runs with --server, ignore these settings and start it with its usual configuration.")
+	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`").Replace
 	return write(cmd.Root().Writer, fmt.Appendf(nil, `Added member named %s with ID %s to cluster
 
 HOLDFAST_NAME="%s"
 HOLDFAST_INITIAL_CLUSTER="%s"
 HOLDFAST_INITIAL_ADVERTISE_PEER_URLS="%s"
 HOLDFAST_INITIAL_CLUSTER_STATE="existing"
-`, name, added.ID, name, initialCluster(members, added.ID, name), strings.Join(added.PeerURLs, ",")))
+`, name, added.ID, escape(name), escape(initialCluster(members, added.ID, name)), escape(strings.Join(added.PeerURLs, ","))))
 }
 
 // initialCluster returns the value of --initial-cluster for a new member, whose name the cluster does not know yet.
@@ -345,9 +348,6 @@ func sendChange(
 // unchanged, because only the server can determine whether that member was removed.
 func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text string) (string, error) {
 	what := program.CommandName(cmd)
-	if text == "" { // would match members that have not started, which have no name
-		return "", program.Usage(cmd, "MEMBER is empty")
-	}
 	members, _, err := c.Members(ctx)
 	if err != nil {
 		return "", requestError(what, c, err)
@@ -450,7 +450,7 @@ func transferLeader(ctx context.Context, cmd *cli.Command) error {
 	if targetID != "" && leader.ID != targetID {
 		return commandError(what, args[0], fmt.Errorf("%s was elected leader instead", leader.Name), "try again")
 	}
-	return printTextOrJSON(cmd, leader, fmt.Sprintf("Member %s (%s) is the leader\n", leader.Name, leader.ID))
+	return printTextOrJSON(cmd, leader, fmt.Sprintf("Member %s (%s) is the leader\n", printableKey(leader.Name), leader.ID))
 }
 
 // awaitNewLeader polls the cluster until its leader is no longer oldID, for at most c.SlowTimeout.

@@ -20,6 +20,7 @@ import (
 	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
+	"holdfast/internal/logs"
 	"holdfast/node/gossip"
 
 	"github.com/urfave/cli/v3"
@@ -71,7 +72,7 @@ func consulRequest(ctx context.Context, cmd *cli.Command, what, method, path str
 	defer c.Close()
 	body, err := c.Consul(ctx, method, path, query)
 	if err != nil {
-		text := what + ": " + err.Error()
+		text := what + ": " + logs.Escape(err.Error())
 		if _, ok := errors.AsType[*client.UnreachableError](err); ok {
 			text += "; check that the node is running and that --endpoints is its client URL"
 		}
@@ -184,11 +185,11 @@ func describeNodes(cmd *cli.Command, nodes []nodeInfo) string {
 		fmt.Fprintln(table, "Node\tAddress\tStatus\tType\tBuild\tProtocol\tDC")
 	}
 	for _, n := range nodes {
-		fmt.Fprintf(table, "%s\t%s\t%s\t", n.Name, net.JoinHostPort(n.Addr, strconv.Itoa(n.Port)), statusOf(&n))
+		fmt.Fprintf(table, "%s\t%s\t%s\t", printableKey(n.Name), net.JoinHostPort(n.Addr, strconv.Itoa(n.Port)), statusOf(&n))
 		if cmd.Bool("detailed") {
 			var tags []string
 			for _, name := range slices.Sorted(maps.Keys(n.Tags)) {
-				tags = append(tags, name+"="+n.Tags[name])
+				tags = append(tags, printableKey(name+"="+n.Tags[name]))
 			}
 			fmt.Fprintln(table, strings.Join(tags, ","))
 			continue

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/internal/client"
+	"holdfast/internal/logs"
 
 	"github.com/urfave/cli/v3"
 )
@@ -34,7 +35,7 @@ func printResult(w io.Writer, result client.Result, format string) error {
 }
 
 func printExtended(text *bytes.Buffer, result client.Result) {
-	fmt.Fprintln(text, "Key:", result.Node.Key)
+	fmt.Fprintln(text, "Key:", printableKey(result.Node.Key))
 	fmt.Fprintln(text, "Created-Index:", result.Node.CreatedIndex)
 	fmt.Fprintln(text, "Modified-Index:", result.Node.ModifiedIndex)
 	if result.PrevNode != nil {
@@ -58,6 +59,27 @@ func printTextOrJSON(cmd *cli.Command, value any, text string) error {
 		return printJSON(cmd.Root().Writer, value)
 	}
 	return write(cmd.Root().Writer, []byte(text))
+}
+
+// escapedOutput replaces standard error, and standard output if that is a terminal. It escapes the characters with which
+// a name, a value or a server's message could control the terminal. The escapes are valid in JSON. Newlines pass, so
+// commands must still print names with printableKey.
+type escapedOutput struct{ w io.Writer }
+
+// Write implements io.Writer.
+func (e escapedOutput) Write(text []byte) (int, error) {
+	if _, err := io.WriteString(e.w, logs.EscapeLines(string(text))); err != nil {
+		return 0, err
+	}
+	return len(text), nil
+}
+
+// unescaped returns the writer for a command's own control sequences, and for the output of another program.
+func unescaped(w io.Writer) io.Writer {
+	if e, ok := w.(escapedOutput); ok {
+		return e.w
+	}
+	return w
 }
 
 // jsonOutput replaces standard output when --json is set. It buffers plain text, so that a command without its own JSON

@@ -13,6 +13,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
+	"holdfast/internal/render"
 	"holdfast/kernel"
 	"holdfast/node"
 
@@ -94,7 +95,7 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 		preserved = fmt.Appendf(nil, "The damaged files are in %s. Delete them when you no longer need them.\n", recovery.Damage.Dir)
 	}
 	return write(out, fmt.Appendf(preserved,
-		"Recovered. Start the member with its previous flags, or with: holdfast agent --data-dir %s\n", dir))
+		"Recovered. Start the member with its previous flags, or with: holdfast agent --data-dir %s\n", render.ShellWord(dir)))
 }
 
 // describeRecovery summarizes the contents of the data directory and what a recovery would discard.

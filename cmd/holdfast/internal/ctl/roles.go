@@ -43,7 +43,7 @@ func roleCommand() *cli.Command {
 		ArgsUsage: "ROLE [TYPE KEY [RANGE_END]]",
 		Description: "TYPE is read, write or readwrite. As in etcdctl, it replaces the role's permission for the same\n" +
 			"keys. Alternatively, use --path with --read, --write or --readwrite, which adds to that\n" +
-			"permission. v2 requires --path.\n\n" + separate,
+			"permission. v2 requires --path. To select all keys, use --path '*' (in v2, '/*').\n\n" + separate,
 		Flags:  permissions(),
 		Action: byAPI(rolePermissions("grant"), withClient(rolePermissionsV3("grant"))),
 	}
@@ -157,13 +157,13 @@ func roleGet(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("Role: %s\nKV Read:\n", role.Name)
+	text := fmt.Sprintf("Role: %s\nKV Read:\n", printableKey(role.Name))
 	for _, pattern := range role.Permissions.KV.Read {
-		text += "\t" + pattern + "\n"
+		text += "\t" + printableKey(pattern) + "\n"
 	}
 	text += "KV Write:\n"
 	for _, pattern := range role.Permissions.KV.Write {
-		text += "\t" + pattern + "\n"
+		text += "\t" + printableKey(pattern) + "\n"
 	}
 	return printResponse(cmd, raw, text)
 }
@@ -176,7 +176,7 @@ func roleList(ctx context.Context, cmd *cli.Command) error {
 	}
 	text := ""
 	for _, r := range list.Roles {
-		text += r.Name + "\n"
+		text += printableKey(r.Name) + "\n"
 	}
 	return printResponse(cmd, raw, text)
 }
@@ -215,7 +215,7 @@ func roleGetV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 			write += "\t" + line + "\n"
 		}
 	}
-	return printV3(cmd, role, fmt.Sprintf("Role: %s\nv3 Read:\n%sv3 Write:\n%s", name, read, write))
+	return printV3(cmd, role, fmt.Sprintf("Role: %s\nv3 Read:\n%sv3 Write:\n%s", printableKey(name), read, write))
 }
 
 // formatKeyRange formats the keys that a permission covers as KEY, PREFIX* or [START, END).

@@ -18,6 +18,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
+	"holdfast/internal/logs"
 	"holdfast/node/keystore"
 
 	"github.com/urfave/cli/v3"
@@ -100,7 +101,7 @@ func listSecrets(ctx context.Context, cmd *cli.Command) error {
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", secret.Key, secretSources[secret.Status], secret.EnvVar, updated)
 		if secret.Error != "" {
-			problems += fmt.Sprintf("%s cannot be used: %s\n", secret.Key, secret.Error)
+			problems += fmt.Sprintf("%s cannot be used: %s\n", secret.Key, logs.Escape(secret.Error))
 		}
 	}
 	_ = table.Flush() // writes to a strings.Builder cannot fail

@@ -180,7 +180,7 @@ func describeStatus(s *clusterStatus) string {
 	var text bytes.Buffer
 	fmt.Fprintln(&text, s.Health)
 	for _, cause := range s.Causes {
-		fmt.Fprintln(&text, "  "+cause)
+		fmt.Fprintln(&text, "  "+logs.Escape(cause))
 	}
 	if len(s.Members) > 0 {
 		table := newTable(&text, columnGap)
@@ -195,7 +195,7 @@ func describeStatus(s *clusterStatus) string {
 			case m.Learner:
 				role = "learner"
 			}
-			fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", m.UID, m.Name, m.Address, m.State, role)
+			fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", m.UID, printableKey(m.Name), printableKey(m.Address), m.State, role)
 		}
 		_ = table.Flush() // writes to a bytes.Buffer cannot fail
 	}

@@ -12,7 +12,6 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/internal/client"
-	"holdfast/internal/logs"
 
 	"github.com/urfave/cli/v3"
 )
@@ -90,7 +89,7 @@ func (list endpointStatuses) clusters() int {
 func (list endpointStatuses) warnOfUnknown(cmd *cli.Command) {
 	for _, e := range list {
 		if e.Error != "" && outputFormat(cmd) != cmdline.FormatJSON {
-			cmdline.Warn(cmd, "warning: cannot check which cluster %s belongs to: %s", e.Endpoint, logs.Escape(e.Error))
+			cmdline.Warn(cmd, "warning: cannot check which cluster %s belongs to: %s", e.Endpoint, e.Error)
 		}
 	}
 }

@@ -68,7 +68,7 @@ func tokenList(ctx context.Context, cmd *cli.Command) error {
 		if t.Expires != nil {
 			expires = t.Expires.Format(time.RFC3339)
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\n", t.ID, t.Role, expires)
+		fmt.Fprintf(table, "%s\t%s\t%s\n", t.ID, printableKey(t.Role), expires)
 	}
 	_ = table.Flush() // writes to a strings.Builder cannot fail
 	return printResponse(cmd, raw, text.String())

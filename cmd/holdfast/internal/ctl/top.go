@@ -16,6 +16,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/inspect"
 	"holdfast/internal/client"
+	"holdfast/internal/logs"
 	"holdfast/node/load"
 
 	"github.com/urfave/cli/v3"
@@ -89,17 +90,17 @@ func fetchTop(ctx context.Context, cmd *cli.Command, c *client.Client) (report i
 // refreshTop shows a report on the terminal, and updates it until ctx is done. It keeps running after a failed request,
 // because an overloaded cluster may respond only intermittently.
 func refreshTop(ctx context.Context, cmd *cli.Command, c *client.Client, report inspect.Top) error {
-	terminal := cmd.Root().Writer.(*os.File)
+	terminal := unescaped(cmd.Root().Writer).(*os.File)
 	var failure error
 	for ctx.Err() == nil {
-		screen := fmt.Sprintf("%s%s, sorted by %s (see --sort). Press Ctrl-C to exit.\n",
-			clearScreen, time.Now().Format(time.TimeOnly), cmd.String("sort"))
+		screen := fmt.Sprintf("%s, sorted by %s (see --sort). Press Ctrl-C to exit.\n",
+			time.Now().Format(time.TimeOnly), cmd.String("sort"))
 		if failure != nil {
 			screen += failure.Error() + "\n"
 		} else {
 			screen += fitTop(terminal, report, load.Order(cmd.String("sort")))
 		}
-		if err := write(terminal, []byte(screen)); err != nil {
+		if err := write(terminal, []byte(clearScreen+logs.EscapeLines(screen))); err != nil {
 			return err
 		}
 		select {

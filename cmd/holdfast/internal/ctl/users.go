@@ -74,12 +74,9 @@ func changeAccess(ctx context.Context, cmd *cli.Command, method, path string, re
 	return write(cmd.Root().Writer, []byte(done+"\n"))
 }
 
-// nameArgument returns a command's only argument, which must not be empty. what describes the argument in errors.
+// nameArgument returns a command's only argument. what describes the argument in errors.
 func nameArgument(cmd *cli.Command, what string) (string, error) {
 	args, err := program.Arguments(cmd, 1, 1, what)
-	if err == nil && args[0] == "" {
-		err = program.Usage(cmd, "%s is missing", what)
-	}
 	if err != nil {
 		return "", err
 	}
@@ -205,11 +202,11 @@ func userGet(ctx context.Context, cmd *cli.Command) error {
 	}
 	names := make([]string, len(user.Roles))
 	for i, r := range user.Roles {
-		names[i] = r.Name
+		names[i] = printableKey(r.Name)
 	}
 	// etcdctl prints an extra space for each role.
 	padding := strings.Repeat(" ", len(names))
-	return printResponse(cmd, raw, fmt.Sprintf("User: %s\nRoles: %s%s\n", user.Name, padding, strings.Join(names, " ")))
+	return printResponse(cmd, raw, fmt.Sprintf("User: %s\nRoles: %s%s\n", printableKey(user.Name), padding, strings.Join(names, " ")))
 }
 
 func userList(ctx context.Context, cmd *cli.Command) error {
@@ -220,7 +217,7 @@ func userList(ctx context.Context, cmd *cli.Command) error {
 	}
 	text := ""
 	for _, u := range list.Users {
-		text += u.Name + "\n"
+		text += printableKey(u.Name) + "\n"
 	}
 	return printResponse(cmd, raw, text)
 }

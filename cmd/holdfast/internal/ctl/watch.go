@@ -134,7 +134,7 @@ func printEvent(cmd *cli.Command, event client.Result) (printed bool, err error)
 		return false, nil
 	}
 	if cmd.Bool("recursive") {
-		if err := write(out, fmt.Appendf(nil, "[%s] %s\n", event.Action, event.Node.Key)); err != nil {
+		if err := write(out, fmt.Appendf(nil, "[%s] %s\n", event.Action, printableKey(event.Node.Key))); err != nil {
 			return false, err
 		}
 	}
@@ -203,10 +203,10 @@ func execWatchV2(ctx context.Context, cmd *cli.Command) error {
 	}
 	return followV2(ctx, cmd, key, func(event client.Result) (bool, error) {
 		if event.Node.Dir {
-			fmt.Fprintf(cmd.Root().ErrWriter, "Ignored dir %s change\n", event.Node.Key)
+			fmt.Fprintf(cmd.Root().ErrWriter, "Ignored dir %s change\n", printableKey(event.Node.Key))
 			return true, nil
 		}
-		return true, runForEvent(ctx, cmd, command, event.Node.Key, eventEnvironmentV2(event))
+		return true, runForEvent(ctx, cmd, command, printableKey(event.Node.Key), eventEnvironmentV2(event))
 	})
 }
 
@@ -237,8 +237,8 @@ func nameAndCommand(cmd *cli.Command, what string) (name string, command []strin
 func runForEvent(ctx context.Context, cmd *cli.Command, command []string, key string, env []string) error {
 	child := exec.CommandContext(ctx, command[0], command[1:]...)
 	child.Env = append(os.Environ(), env...)
-	child.Stdout = cmd.Root().Writer
-	child.Stderr = cmd.Root().ErrWriter
+	child.Stdout = unescaped(cmd.Root().Writer)
+	child.Stderr = unescaped(cmd.Root().ErrWriter)
 	err := child.Run()
 	var exit *exec.ExitError
 	// The environment cannot hold very long strings or NUL bytes.

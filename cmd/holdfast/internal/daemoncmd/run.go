@@ -181,7 +181,7 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 		err = daemon.Run(ctx, runConfig)
 	}
 	if err != nil {
-		return fmt.Errorf("agent: %w", escapedError{error: err})
+		return fmt.Errorf("agent: %w", logs.EscapeError(err))
 	}
 	return nil
 }
@@ -259,12 +259,6 @@ func (o *Options) describePorts() string {
 		strings.Join(o.ListenClientURLs, ","), strings.Join(o.ListenPeerURLs, ","),
 		cmp.Or(strings.Join(o.ListenOpsURLs, ","), "none"))
 }
-
-// escapedError escapes an error's text, which may quote a peer and is printed to the same stream as the log.
-type escapedError struct{ error }
-
-func (e escapedError) Error() string { return logs.Escape(e.error.Error()) }
-func (e escapedError) Unwrap() error { return e.error }
 
 // bootstrapConfig returns the configuration of the Redis Enterprise bootstrap API.
 func bootstrapConfig(o *Options) bootstrap.Config {
