@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"holdfast/httpd"
+	"holdfast/kernel/author"
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/repair"
 	"holdfast/node/changes"
@@ -21,9 +22,10 @@ type selection struct {
 	patterns  changes.Patterns
 	revisions []revisionRange // none selects all
 	action    repair.Action   // "" selects all
-	author    string          // a part of Author.String
+	author    string          // see Author.Matches; "" selects all
 	// isRoot is set if the caller may see the addresses of authors, and therefore select by them.
-	isRoot bool
+	isRoot  bool
+	matched map[*author.Author]bool // caches Author.Matches
 }
 
 // revisionRange includes both of its ends.
@@ -42,6 +44,7 @@ func selectionParameters(p *httpd.Parameters) selection {
 		revisions: revisionsParameter(p),
 		action:    repair.Action(p.Text("action")),
 		author:    p.Text("author"),
+		matched:   map[*author.Author]bool{},
 	}
 	if prefix := p.Text("prefix"); len(prefix) > len(patterns.Prefix()) || !strings.HasPrefix(patterns.Prefix(), prefix) {
 		s.span = mvcc.Prefix(prefix)
@@ -54,7 +57,7 @@ func selectionParameters(p *httpd.Parameters) selection {
 		p.Fail(`"key" must not be empty, or be combined with "prefix"`)
 	case p.Has("action") && !slices.Contains([]repair.Action{repair.Create, repair.Update, repair.Delete}, s.action):
 		p.Fail(`"action" must be create, update or delete`)
-	case p.Has("author") && strings.TrimSpace(s.author) == "":
+	case p.Has("author") && s.author == "":
 		p.Fail(`"author" must not be empty`)
 	}
 	return s
@@ -103,8 +106,17 @@ func (s *selection) selects(e mvcc.Event) bool {
 	inRange := func(r revisionRange) bool { return r.first <= e.KV.Mod && e.KV.Mod <= r.last }
 	return (len(s.revisions) == 0 || slices.ContainsFunc(s.revisions, inRange)) &&
 		(s.action == "" || s.action == actionOf(e)) &&
-		(s.author == "" || strings.Contains(authorOf(e.KV.Stamp, s.isRoot).String(), s.author)) &&
+		(s.author == "" || s.matchesAuthor(e.KV.Stamp)) &&
 		s.patterns.Match(e.KV.Key)
+}
+
+func (s *selection) matchesAuthor(stamp author.Stamp) bool {
+	matches, known := s.matched[stamp.Author]
+	if !known {
+		matches = authorOf(stamp, s.isRoot).Matches(s.author)
+		s.matched[stamp.Author] = matches
+	}
+	return matches
 }
 
 func actionOf(e mvcc.Event) repair.Action {

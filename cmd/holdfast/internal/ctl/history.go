@@ -95,9 +95,6 @@ func changesQuery(cmd *cli.Command, momentFlag string) (url.Values, error) {
 		"keys_only": {strconv.FormatBool(cmd.Bool("keys-only"))},
 		"reveal":    {strconv.FormatBool(cmd.Bool("reveal"))},
 	}
-	if err := rejectEmpty(cmd, "revision", "action", "author"); err != nil {
-		return nil, err
-	}
 	for _, name := range []string{"revision", "action", "author"} {
 		if cmd.IsSet(name) {
 			query.Set(name, cmd.String(name))
@@ -113,8 +110,6 @@ func changesQuery(cmd *cli.Command, momentFlag string) (url.Values, error) {
 	case !cmd.Args().Present():
 	case cmd.Bool("prefix"):
 		query.Set("prefix", key)
-	case key == "":
-		return nil, program.Usage(cmd, "KEY is empty")
 	default:
 		query.Set("key", key)
 	}

@@ -105,9 +105,6 @@ func checkImportArguments(cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := rejectEmpty(cmd, "prefix"); err != nil {
-		return err
-	}
 	hasSource := len(args) == 1
 	if hasSource == (cmd.String("from") != "") { // both or neither
 		return program.Usage(cmd, "specify either SOURCE or --from URL")

@@ -193,13 +193,3 @@ func (l *commandLine) confirmed() *commandLine {
 }
 
 func (l *commandLine) String() string { return strings.Join(append(l.words, l.key...), " ") }
-
-// rejectEmpty fails if one of the named flags is set to an empty text, as it is by a script with an unset variable.
-func rejectEmpty(cmd *cli.Command, names ...string) error {
-	for _, name := range names {
-		if cmd.IsSet(name) && strings.TrimSpace(cmd.String(name)) == "" {
-			return program.Usage(cmd, "--%s is empty", name)
-		}
-	}
-	return nil
-}

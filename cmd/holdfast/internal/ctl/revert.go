@@ -89,8 +89,8 @@ func checkRevertArguments(cmd *cli.Command) error {
 	switch {
 	case err != nil:
 		return err
-	case cmd.Args().First() == "" && (len(args) > 0 || cmd.Bool("prefix")):
-		return program.Usage(cmd, "KEY is missing or empty")
+	case len(args) == 0 && cmd.Bool("prefix"):
+		return program.Usage(cmd, "--prefix requires KEY")
 	case len(args) == 0 && !cmd.IsSet("match") && !cmd.IsSet("revision"):
 		return program.Usage(cmd, "specify KEY, --match or --revision")
 	case !slices.ContainsFunc([]string{"to", "revision", "action", "author"}, cmd.IsSet):
