@@ -126,7 +126,7 @@ func TestReplaceAccessRejectsInvalidData(t *testing.T) {
 }
 
 // A restored archive brings its users and roles. One without any leaves those of
-// the cluster.
+// the cluster, and so does one that would disable authentication.
 func TestRestoreReplacesUsersAndRoles(t *testing.T) {
 	from := newLeader(t)
 	from.must(set("/a", "v"))
@@ -152,6 +152,13 @@ func TestRestoreReplacesUsersAndRoles(t *testing.T) {
 	assert.Equal(t, uint64(2), to.s.Access().Revision, "what was allowed before is checked again")
 	restore("3", old)
 	assert.True(t, to.s.Access().Enabled)
+
+	open := from.s.Access().WithoutUser(access.RootName)
+	open.Enabled = false
+	from.must(NewReplaceAccess(open))
+	kept := to.s.Access()
+	restore("4", snapshotBytes(t, from.s))
+	assert.Equal(t, kept, to.s.Access())
 }
 
 // A privileged command needs the current revision or InternalRevision. A preview of the log

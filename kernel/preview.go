@@ -56,7 +56,7 @@ func (p *LogPreview) Apply(entry []byte) error {
 			replacesAll := cmd.Swap.Table == ""
 			isStaged := p.stagedAccess != nil && cmd.RestoreID == p.restoreID
 			if replacesAll && isStaged {
-				p.state.access = p.state.access.Successor(*p.stagedAccess)
+				p.state.access = p.state.access.Restore(p.stagedAccess)
 				p.stagedAccess = nil
 			}
 		}

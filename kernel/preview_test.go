@@ -8,13 +8,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// restoredAccess returns the commands of a restore that replaces users and roles.
-func restoredAccess(t *testing.T) []Command {
+// restoredAccess returns the commands of a restore with users and roles.
+func restoredAccess(t *testing.T, id string, enabled bool) []Command {
 	l := newLeader(t)
 	l.must(set("/k", "v"))
-	l.must(NewReplaceAccess(someAccess()))
+	saved := someAccess()
+	saved.Enabled = enabled
+	l.must(NewReplaceAccess(saved))
 	var commands []Command
-	to := NewStager("r", func(c Command) error {
+	to := NewStager(id, func(c Command) error {
+		c.(Privileged).Authorize(InternalRevision)
 		commands = append(commands, c)
 		return nil
 	})
@@ -53,7 +56,8 @@ func TestLogPreviewMatchesAppliedState(t *testing.T) {
 		},
 		{&SetQuota{}, &UpdateMember{ID: member(3, "moved").ID, PeerURLs: member(3, "moved").PeerURLs}, &Expire{}},
 		{NewReplaceAccess(someAccess())},
-		restoredAccess(t),
+		restoredAccess(t, "with authentication", true),
+		restoredAccess(t, "without", false),
 		{&RemoveMember{ID: member(1, "").ID}, &AddMember{Member: member(4, "d")}},
 	} {
 		entry := batch(t, l.session, l.elapsed, list...)

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"strings"
 
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
@@ -25,6 +26,9 @@ const (
 	MaxChunkBytes = mvcc.MaxRequestBytes + 1024
 	ChunkBytes    = 1 << 20
 )
+
+// MaxSourceBytes is the maximum length of [Swap.Source].
+const MaxSourceBytes = 1024
 
 // staging contains the nodes, secrets, users and roles of a restore that has not been swapped in.
 type staging struct {
@@ -215,6 +219,8 @@ type Swap struct {
 	// no v2 nodes.
 	MinIndex    tree.Index
 	MinRevision tree.Index
+	// Source describes the data and who requested the restore, for display. It is at most MaxSourceBytes.
+	Source string
 	// Chunks and Sum are the number of chunks and their checksum. A Stager computes them.
 	Chunks uint64
 	Sum    [sha256.Size]byte
@@ -239,7 +245,8 @@ func (r *CommitRestore) fields(c *codec) {
 	swap := &r.Swap
 	number(c, &r.AccessRevision)
 	c.text("restore ID", &r.RestoreID, MaxNameBytes)
-	c.flags(&swap.Overwrite)
+	hasSource := swap.Source != ""
+	c.flags(&swap.Overwrite, &hasSource)
 	c.text("table", &swap.Table, tree.MaxPathBytes)
 	number(c, &swap.Index)
 	number(c, &swap.MinIndex)
@@ -247,6 +254,10 @@ func (r *CommitRestore) fields(c *codec) {
 	number(c, &swap.Now)
 	number(c, &swap.Chunks)
 	c.array(swap.Sum[:])
+	if hasSource {
+		c.text("source", &swap.Source, MaxSourceBytes)
+		c.require(swap.Source != "", "source is empty")
+	}
 }
 
 // invalidReason returns why the staged data cannot be committed as w specifies, or "".
@@ -287,7 +298,9 @@ func (r *CommitRestore) apply(s *State) Result {
 	}
 
 	var result Result
+	var effects []string
 	if swap.wholeStore() {
+		effects = s.Credentials().RestoreEffects(Credentials{Access: staged.access, Secrets: staged.secrets})
 		result = staged.replaceStore(s, swap)
 	} else {
 		result = staged.replaceTable(s, swap)
@@ -304,13 +317,16 @@ func (r *CommitRestore) apply(s *State) Result {
 			Table:     swap.Table,
 			Overwrite: swap.Overwrite,
 			FromTime:  swap.Now,
+			Source:    swap.Source,
+			Effects:   strings.Join(effects, "; "),
+			UnixMilli: s.unixMilli,
 		},
 	}
 	return result
 }
 
-// replaceStore replaces all keys, leases and secrets, and adopts the source's cluster time. It replaces users and roles
-// only if the source ever had any; otherwise an old archive would disable authentication.
+// replaceStore replaces all keys, leases and secrets, and adopts the source's cluster time. For users and roles, see
+// [access.Access.Restore].
 func (st *staging) replaceStore(s *State, swap *Swap) Result {
 	// Skip every revision that a client may have seen, and the next one, at which a watch would resume.
 	revision := max(s.v3.Keys.Revision(), st.v3.Keys.Revision()) + indexStep
@@ -321,9 +337,7 @@ func (st *staging) replaceStore(s *State, swap *Swap) Result {
 
 	s.tree = st.nodes.Tree
 	s.secrets = st.secrets
-	if st.access != nil {
-		s.access = s.access.Successor(*st.access)
-	}
+	s.access = s.access.Restore(st.access)
 	s.updateOtherSize()
 
 	// Logins are not restored. Move their deadlines along with the clock, so that they keep their remaining time.
@@ -422,4 +436,8 @@ type Swapped struct {
 	Overwrite bool
 	// FromTime is the cluster time of the source.
 	FromTime clustertime.Time
+	// Source is as in [Swap]. Effects is the result of [Credentials.RestoreEffects], separated by semicolons.
+	Source, Effects string
+	// UnixMilli is the leader's wall clock when it added the commit to the log.
+	UnixMilli int64
 }

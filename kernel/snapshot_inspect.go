@@ -19,6 +19,8 @@ type SnapshotInfo struct {
 	V3Keys, Leases, V3Events RecordCount
 	// Access counts users, roles and tokens, which are in one record.
 	Access RecordCount
+	// Credentials holds the users, roles, tokens and secrets themselves.
+	Credentials Credentials
 }
 
 // RecordCount is a number of records and their total size in bytes, excluding length prefixes.
@@ -40,6 +42,7 @@ func InspectSnapshot(r io.Reader) (*SnapshotInfo, error) {
 	}
 	l.info.AppliedIndex = l.s.appliedIndex
 	l.info.Index = l.s.index
+	l.info.Credentials = l.s.Credentials()
 	l.info.Access.Count = uint64(len(l.s.access.Users) + len(l.s.access.Roles) + len(l.s.access.Tokens))
 	return l.info, nil
 }

@@ -26,7 +26,7 @@ type (
 	View         = replica.View    // an immutable state of the store
 	Peer         = members.Peer    // a member in the Raft configuration
 	Contact      = members.Contact // the leader's last exchange with a member
-	ClusterEvent = members.Event   // an election, a membership change or an outage
+	ClusterEvent = members.Event   // an election, a membership change, a restore or an outage
 )
 
 // DiskReserve keeps disk space free for a member's log.

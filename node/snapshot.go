@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -176,7 +177,7 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 		return request.Reject(err)
 	}
 	defer m.upload.discard(file)
-	meta, err := m.restoreFile(ctx, m.node.proposer(r.caller), file)
+	meta, err := m.restoreFile(ctx, m.node.proposer(r.caller), r.requester(), file)
 	if err != nil {
 		log.Warnf("restore: %v", err)
 		return err
@@ -186,8 +187,18 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 	return nil
 }
 
-// restoreFile verifies the archive in file, and replaces the contents of the store with it.
-func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, file *os.File) (archive.Meta, error) {
+// requester describes the caller for the event of the restore.
+func (r *Restore) requester() string {
+	name := r.caller.Certified
+	if a := r.member.Access(); a.Enabled {
+		who, _ := r.member.node.identify(a, r.caller) // each step of the restore checks the permission
+		name = who.Name()
+	}
+	return fmt.Sprintf("%.64s (%.64s)", cmp.Or(name, "anonymous"), cmp.Or(r.caller.Client.Address(), "local"))
+}
+
+// restoreFile verifies the archive in file, and replaces the contents of the store with it. requester is for display.
+func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, requester string, file *os.File) (archive.Meta, error) {
 	meta, _, err := archive.Verify(file)
 	if err != nil {
 		return meta, request.Reject(err)
@@ -196,7 +207,11 @@ func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, file *o
 		return meta, request.Reject(err)
 	}
 	restoreID := rand.Text()
-	stage := func(stager *kernel.Stager) (kernel.Swap, error) { return stageArchive(stager, file) }
+	stage := func(stager *kernel.Stager) (kernel.Swap, error) {
+		swap, err := stageArchive(stager, file)
+		swap.Source = fmt.Sprintf("by %s from snapshot %.64s of %s", requester, meta.ID, meta.Time.UTC().Format(time.RFC3339))
+		return swap, err
+	}
 	return meta, m.replica.Restore(ctx, caller, restoreID, stage)
 }
 
@@ -226,7 +241,7 @@ func (t bootstrapTarget) RestoreFile(path string) error {
 		return err
 	}
 	defer file.Close()
-	_, err = t.Member().restoreFile(context.Background(), replica.Internal(), file)
+	_, err = t.Member().restoreFile(context.Background(), replica.Internal(), "the bootstrap API", file)
 	return err
 }
 

@@ -17,9 +17,10 @@ type Events struct {
 	Events []Event `json:"events"`
 }
 
-// Event is an election, a membership change or an outage.
+// Event is an election, a membership change, a restore or an outage.
 type Event struct {
-	// Kind is "elected", "added", "started" or "removed" or, for an outage, "unreachable" or "no_quorum".
+	// Kind is "elected", "added", "started", "removed", "restored" or "table_restored" or, for an outage,
+	// "unreachable" or "no_quorum".
 	Kind string `json:"kind"`
 	// Time is when the event occurred or the outage began.
 	Time time.Time `json:"time"`
@@ -38,7 +39,7 @@ type Event struct {
 }
 
 // serveEvents serves GET /v1/events. It needs no quorum.
-func serveEvents(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+func (h *handler) serveEvents(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	p := httpd.ParametersOf(ctx.QueryArgs())
 	since := momentParameter(p, "since")
 	if p.Has("since") && since.time.IsZero() { // events have no revisions
@@ -50,7 +51,11 @@ func serveEvents(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	response := Events{Events: []Event{}}
+	isRoot := h.node.Check(r.Member.Access(), r.Caller(), node.Root) == nil
 	for _, e := range r.Member.Events() {
+		if !isRoot {
+			e.Detail = ""
+		}
 		if e.After(since.time) {
 			response.Events = append(response.Events, eventOf(e))
 		}

@@ -31,7 +31,7 @@ func API(n *node.Node, server *httpd.Server) *httpd.API {
 
 func (h *handler) routes() []httpd.Route {
 	return []httpd.Route{
-		httpd.DataRoute("/v1/events", node.AnyUser, httpd.MemberOnly, serveEvents),
+		httpd.DataRoute("/v1/events", node.AnyUser, httpd.MemberOnly, h.serveEvents),
 		httpd.DataRoute("/v1/history", node.AnyUser, httpd.MemberOnly, h.serveHistory),
 		h.revertRoute(),
 		httpd.DataRoute("/v1/top", node.AnyUser, httpd.MemberOnly, serveTop),

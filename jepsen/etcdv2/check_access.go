@@ -21,8 +21,9 @@ func (k *permissionCheck) checkAccess() {
 			unclear = append(unclear, s)
 			continue
 		}
-		if archives := k.restoredAt(s.from); slices.ContainsFunc(archives, s.isRestoreOf) {
-			if slices.ContainsFunc(archives, accessState.empty) {
+		archives := k.restoredAt(s.from)
+		if slices.ContainsFunc(archives, func(a accessState) bool { return !before.survives(a) && s.isRestoreOf(a) }) {
+			if slices.ContainsFunc(archives, before.survives) {
 				unclear = append(unclear, s)
 			}
 			continue
@@ -69,9 +70,20 @@ func (k *permissionCheck) restoredAt(entry uint64) (archives permissionLog) {
 	return archives
 }
 
-// empty reports whether no user or role has ever existed. Restoring such an archive keeps the current users and roles,
-// which another command in the same entry may change.
+// empty reports whether no user or role has ever existed.
 func (s accessState) empty() bool { return s.Is.Revision == 0 }
+
+// survives reports whether restoring archive keeps the users and roles in s, which another command in the same entry may
+// change. A restore never disables authentication.
+func (s accessState) survives(archive accessState) bool {
+	return archive.empty() || s.Is.Enabled && !archive.Is.Enabled
+}
+
+// mayKeep reports whether an entry that turned before into after may have restored one of the archives without
+// replacing the users and roles.
+func mayKeep(archives permissionLog, before, after accessState) bool {
+	return slices.ContainsFunc(archives, before.survives) || slices.ContainsFunc(archives, after.survives)
+}
 
 // isRestoreOf reports whether s is the result of restoring archive.
 func (s accessState) isRestoreOf(archive accessState) bool {
@@ -113,7 +125,7 @@ func (k *permissionCheck) checkRestored(g *loggedEvent) {
 	archives := k.restoredAt(g.LogIndex)
 	before := k.states.between(g.LogIndex-1, g.LogIndex-1)[0]
 	// checkAccess verifies any change.
-	kept := slices.ContainsFunc(archives, accessState.empty) && now.Is.Revision <= before.Is.Revision+1
+	kept := mayKeep(archives, before, now) && now.Is.Revision <= before.Is.Revision+1
 	if len(archives) > 0 && !kept && !slices.ContainsFunc(archives, now.isRestoreOf) {
 		k.c.Add(anomaly.IncorrectRestore, "", g.At,
 			"event %d (%s) results in %s, which differs from the users and roles in its archive",

@@ -98,7 +98,7 @@ func (k *permissionCheck) pending(o *jepsen.Operation) bool {
 func (k *permissionCheck) checkRestorer(g *loggedEvent) {
 	before, after := k.states.between(g.LogIndex-1, g.LogIndex-1)[0], k.states.between(g.LogIndex, g.LogIndex)[0]
 	own := uint64(1) // the number of revisions that the restore itself adds
-	if slices.ContainsFunc(k.restoredAt(g.LogIndex), accessState.empty) {
+	if mayKeep(k.restoredAt(g.LogIndex), before, after) {
 		own = 0
 	}
 	if after.Is.Revision > before.Is.Revision+own {

@@ -255,6 +255,26 @@ func TestPermissionChangesDuringRestore(t *testing.T) {
 	assert.Len(t, findings(t, r, "permissions"), 1, "the restore has changed them, too")
 }
 
+// Restoring an archive with users but without authentication keeps the current users.
+func TestRestoreMustNotDisableAuthentication(t *testing.T) {
+	s := newRunBuilder(t)
+	s.do(jepsen.Operation{Op: jepsen.Write, Key: "/a", Arg: "0"})
+	s.requestChange(putRole(access.RoleRequest{Role: "early"}), s.Kernel.Access().WithRole(kernelaccess.Role{Name: "early"}))
+	open := s.archive()
+	disabled := s.Kernel.Access()
+	s.prepare()
+	s.restore(open)
+	swap := uint64(s.LogIndex) - 1
+	r := s.End()
+	assert.Empty(t, findings(t, r, "permissions"))
+
+	report := r.Access[len(r.Access)-1]
+	report.LogIndex = swap
+	report.Is = *s.Kernel.Access().Successor(*disabled)
+	r.Access = append(r.Access, report)
+	assert.NotEmpty(t, findings(t, r, "permissions"))
+}
+
 // No request may be denied if no users exist.
 func TestCheckerReportsDeniedRequestWhenNoUsersExist(t *testing.T) {
 	s := newRunBuilder(t)

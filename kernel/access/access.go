@@ -127,6 +127,16 @@ func (a *Access) Successor(next Access) *Access {
 	return &next
 }
 
+// Restore returns the users and roles after a snapshot with saved has been restored. It returns a itself if saved is nil
+// or has never had users or roles. It also does so rather than disable authentication: users and roles from a time without
+// authentication could have been written by anyone, and may include no usable administrator.
+func (a *Access) Restore(saved *Access) *Access {
+	if saved == nil || saved.Revision == 0 || (a.Enabled && !saved.Enabled) {
+		return a
+	}
+	return a.Successor(*saved)
+}
+
 // check returns an error if authentication is on without a root user, because it could then never be disabled.
 func (a *Access) check() error {
 	if a.Enabled && a.User(RootName) == nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
+	"time"
 
 	"holdfast/kernel"
 )
@@ -157,6 +158,7 @@ func (s *source) restore(
 			Now:       s.manifest.ClusterTime,
 			Origin:    origin,
 			SavedAt:   s.manifest.Timestamp.UnixMicro(),
+			Source:    fmt.Sprintf("from backup %.64q of %s", s.manifest.BackupID, s.manifest.Timestamp.UTC().Format(time.RFC3339)),
 		}, readErr
 	})
 

@@ -3,6 +3,7 @@ package members
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -11,22 +12,24 @@ type EventKind string
 
 // Kinds of events. The last two are outages, which have a duration.
 const (
-	Elected     EventKind = "elected"     // the member became the leader
-	Added       EventKind = "added"       // the member was added to the cluster
-	Started     EventKind = "started"     // an added member published its name
-	Removed     EventKind = "removed"     // the member was removed from the cluster
-	Unreachable EventKind = "unreachable" // the member did not respond
-	NoQuorum    EventKind = "no_quorum"   // no leader could be elected
+	Elected       EventKind = "elected"        // the member became the leader
+	Added         EventKind = "added"          // the member was added to the cluster
+	Started       EventKind = "started"        // an added member published its name
+	Removed       EventKind = "removed"        // the member was removed from the cluster
+	Restored      EventKind = "restored"       // the whole store was replaced
+	TableRestored EventKind = "table_restored" // one table was replaced
+	Unreachable   EventKind = "unreachable"    // the member did not respond
+	NoQuorum      EventKind = "no_quorum"      // no leader could be elected
 )
 
 // Topic identifies a series of events, such as the outages of one member.
 type Topic struct {
 	Kind EventKind `json:"kind"`
-	// Member is the ID of the affected member, or 0 for NoQuorum.
+	// Member is the ID of the affected member, or 0 for NoQuorum and restores.
 	Member uint64 `json:"member"`
 }
 
-// Event is an election, a membership change or an outage.
+// Event is an election, a membership change, a restore or an outage.
 type Event struct {
 	Topic
 	// Name is the member's name, or its peer URL if it has never started. It may be empty.
@@ -37,6 +40,10 @@ type Event struct {
 	End time.Time `json:"end,omitzero"`
 	// Term is the Raft term of an election, and otherwise 0.
 	Term uint64 `json:"term,omitempty"`
+	// Index is the log index of a restore, and otherwise 0.
+	Index uint64 `json:"index,omitempty"`
+	// Detail describes the source, the author and the effects of a restore. Only the root role may receive it.
+	Detail string `json:"detail,omitempty"`
 }
 
 // IsOutage reports whether the event has a duration.
@@ -68,6 +75,10 @@ func (e Event) String() string {
 		return fmt.Sprintf("%s became the leader in term %d", member, e.Term)
 	case Started:
 		return member + " joined"
+	case Restored:
+		return strings.TrimSpace("the store was restored " + e.Detail)
+	case TableRestored:
+		return strings.TrimSpace("a table was restored " + e.Detail)
 	case Unreachable:
 		if e.Ongoing() {
 			return fmt.Sprintf("%s has been unreachable for %v", member, duration)

@@ -13,9 +13,10 @@ import (
 
 // Limits of a Journal. They also keep its encoding within the request size of [Service].
 const (
-	journalEvents = 256
-	topicEvents   = 20 // keeps a flapping member from displacing other events
-	maxNameRunes  = 100
+	journalEvents  = 256
+	topicEvents    = 20 // keeps a flapping member from displacing other events
+	maxNameRunes   = 100
+	maxDetailRunes = 600
 )
 
 // Journal retains the latest events in memory. It is for display only. The zero value is an empty journal. Except for
@@ -37,6 +38,23 @@ func (j *Journal) Events() []Event {
 // ObserveLeader records an election.
 func (j *Journal) ObserveLeader(id, term uint64) {
 	j.Merge([]Event{{Topic: Topic{Kind: Elected, Member: id}, Time: time.Now().UTC(), Term: term}})
+}
+
+// ObserveRestore records the restore that was committed at a log index, and returns its event with the detail in full.
+// The event depends only on the log, so it is the same on all members, and after a replay.
+func (j *Journal) ObserveRestore(index uint64, swapped *kernel.Swapped) Event {
+	event := Event{Topic: Topic{Kind: Restored}, Time: time.UnixMilli(swapped.UnixMilli).UTC(), Index: index, Detail: swapped.Source}
+	if swapped.Table != "" {
+		event.Kind = TableRestored // a topic of its own, because one backup can have thousands of tables
+		event.Detail += fmt.Sprintf(": %.*q", maxNameRunes, swapped.Table)
+	}
+	if swapped.Effects != "" {
+		event.Detail += "; " + swapped.Effects
+	}
+	clipped := event
+	clipped.Detail = fmt.Sprintf("%.*s", maxDetailRunes, event.Detail)
+	j.Merge([]Event{clipped})
+	return event
 }
 
 // ObserveTable records the differences between the member table and its value in the previous call. If live is false,
@@ -146,7 +164,7 @@ func MergeEvents(a, b []Event) []Event {
 
 // appendEvent adds e to the earlier events of its topic, or combines it with another observation of the same event.
 func appendEvent(series []Event, e Event) []Event {
-	if !e.IsOutage() && slices.ContainsFunc(series, func(other Event) bool { return other.Term == e.Term }) {
+	if !e.IsOutage() && slices.ContainsFunc(series, func(other Event) bool { return other.Term == e.Term && other.Index == e.Index }) {
 		return series
 	}
 	if !e.IsOutage() || len(series) == 0 {
@@ -165,7 +183,8 @@ func appendEvent(series []Event, e Event) []Event {
 }
 
 func compareEvents(a, b Event) int {
-	return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Member, b.Member), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Term, b.Term))
+	return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Member, b.Member), cmp.Compare(a.Kind, b.Kind),
+		cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index))
 }
 
 func newest(events []Event, limit int) []Event { return events[max(len(events)-limit, 0):] }

@@ -176,6 +176,12 @@ func (f *fsm) recordApplied(l *raft.Log, done kernel.EntryResult) *appliedEntry 
 	if done.CompactedEarly && f.gate.serving.Load() { // not while the log is replayed
 		f.earlyCompactions.record(f.cfg.Log)
 	}
+	if done.Swapped != nil {
+		event := f.journal.ObserveRestore(l.Index, done.Swapped)
+		if event.Kind == members.Restored && f.gate.serving.Load() {
+			f.cfg.Log.Infof("restore: %v", event)
+		}
+	}
 	if observer := f.cfg.Observer; observer != nil {
 		seen := newAppliedState(s.kernel, l.Term, done.Events)
 		seen.Swapped = done.Swapped

@@ -230,13 +230,13 @@ func (r *reader) readLeasesAndAccess() error {
 	)
 	slices.SortFunc(r.data.Leases, func(a, b lease.Lease) int { return cmp.Compare(a.ID, b.ID) })
 
-	// Without any users or roles, a restore keeps those of the cluster instead of disabling authentication.
+	// Without any users or roles, a restore keeps those of the cluster.
 	r.data.Access = nil
 	if r.access.Enabled || len(r.access.Users)+len(r.access.Roles) > 0 {
 		r.access.WasEnabled = r.access.User(access.RootName) != nil // enabling it must not create a guest role
 		r.data.Access = r.access
 		if !r.access.Enabled {
-			r.warn(`the file has users or roles, but authentication is disabled in it. "holdfast snapshot restore" therefore disables authentication`)
+			r.warn("the file has users or roles, but authentication is disabled in it")
 		}
 	}
 	return err
