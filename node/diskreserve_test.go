@@ -103,7 +103,7 @@ func TestScheduledSnapshotsYieldToLogExceptNewest(t *testing.T) {
 		assert.Equal(t, kept, fileNames(t, dir), "no snapshot is due yet")
 		assert.Contains(t, strings.Join(n.Warnings(), "\n"), "were deleted early")
 
-		_, err := n.Member().SaveSnapshot(t.Context())
+		_, err := n.Member().SaveSnapshot(t.Context(), false /* beforeRestore */)
 		assert.ErrorIs(t, err, node.ErrNoSpace)
 		time.Sleep(3 * time.Minute)
 		assert.Equal(t, kept, fileNames(t, dir))

@@ -20,7 +20,7 @@ const snapshotListTimeout = 3 * time.Second
 // ErrNoSchedule means that a member has no location for scheduled snapshots.
 var ErrNoSchedule = errors.New("this member has no snapshot location")
 
-// SnapshotFilter selects saved snapshots. The zero value selects all.
+// SnapshotFilter selects saved snapshots. The zero value selects all but those that were saved before a restore.
 type SnapshotFilter = replica.SnapshotFilter
 
 // SavedSnapshot is a snapshot in the location for scheduled snapshots.
@@ -80,11 +80,11 @@ func (m *Member) SavedSnapshots(ctx context.Context, f SnapshotFilter) (saved []
 
 // SaveSnapshot saves a snapshot to this member's location for scheduled snapshots; see [schedule.Schedule.SaveNow]. It
 // checks no permissions. The error may be ErrNoSchedule.
-func (m *Member) SaveSnapshot(ctx context.Context) (SavedSnapshot, error) {
+func (m *Member) SaveSnapshot(ctx context.Context, beforeRestore bool) (SavedSnapshot, error) {
 	if m.schedule == nil {
 		return SavedSnapshot{}, ErrNoSchedule
 	}
-	saved, err := m.schedule.SaveNow(ctx)
+	saved, err := m.schedule.SaveNow(ctx, beforeRestore)
 	return SavedSnapshot{SavedSnapshot: saved, Members: []string{m.nameOf(m.ID())}}, err
 }
 

@@ -69,12 +69,13 @@ func (h *handler) serveSnapshots(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 	ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
 	p := httpd.ParametersOf(ctx.QueryArgs())
+	beforeRestore := ctx.IsPost() && p.Flag("before_restore")
 	if err := p.End(); err != nil {
 		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 		return
 	}
 	if ctx.IsPost() {
-		takeSnapshot(ctx, r)
+		takeSnapshot(ctx, r, beforeRestore)
 	} else {
 		h.listSnapshots(ctx, r)
 	}
@@ -89,7 +90,7 @@ func (h *handler) listSnapshots(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if cfg := h.node.SnapshotSchedule(); cfg.Location != "" {
 		response.Schedule = &Schedule{Location: cfg.Location, IntervalMillis: cfg.Interval.Milliseconds(), Retain: cfg.Retain}
 	}
-	saved, failures := r.Member.SavedSnapshots(context.Background(), node.SnapshotFilter{})
+	saved, failures := r.Member.SavedSnapshots(context.Background(), node.SnapshotFilter{WithBeforeRestore: true})
 	for _, s := range saved {
 		response.Snapshots = append(response.Snapshots, snapshotOf(s))
 	}
@@ -99,10 +100,10 @@ func (h *handler) listSnapshots(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	httpd.SendJSON(ctx, fasthttp.StatusOK, response)
 }
 
-func takeSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+func takeSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request, beforeRestore bool) {
 	work, stop := r.Context(ctx)
 	defer stop()
-	saved, err := r.Member.SaveSnapshot(work)
+	saved, err := r.Member.SaveSnapshot(work, beforeRestore)
 	switch {
 	case errors.Is(err, node.ErrNoSchedule):
 		httpd.SendMessage(ctx, fasthttp.StatusConflict, err.Error())

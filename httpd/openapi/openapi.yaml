@@ -1026,6 +1026,11 @@ paths:
       tags: [Backups]
       summary: Save a snapshot to the member's location for scheduled snapshots
       x-permission: root
+      parameters:
+        - name: before_restore
+          in: query
+          description: Save a copy of data that is about to be replaced. Retention neither counts nor deletes it.
+          schema: {type: boolean}
       responses:
         "200":
           description: The snapshot was saved and verified.
@@ -1066,7 +1071,7 @@ paths:
       operationId: restoreSnapshot
       tags: [Backups]
       summary: Replace the contents of the store with a snapshot
-      description: The cluster keeps its members and its quota. Existing watches end.
+      description: The cluster keeps its members and its quota, and authentication is never disabled. Existing watches end.
       x-permission: root
       requestBody:
         required: true
@@ -2222,7 +2227,7 @@ components:
       type: object
       required: [kind, time, message]
       properties:
-        kind: {type: string, enum: [elected, added, started, removed, unreachable, no_quorum], description: The last two are outages.}
+        kind: {type: string, enum: [elected, added, started, removed, restored, table_restored, unreachable, no_quorum], description: The last two are outages.}
         time: {type: string, format: date-time, description: When the event occurred or the outage began.}
         end: {type: string, format: date-time, description: When the member returned or the quorum was regained.}
         ongoing: {type: boolean, description: Set for an outage that has not ended.}

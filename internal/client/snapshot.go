@@ -11,8 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"holdfast/kernel"
 )
 
 // stallTimeout is how long a snapshot download can go without progress.
@@ -30,8 +28,6 @@ type Snapshot struct {
 	io.Reader
 	// Endpoint is the member that is sending the archive.
 	Endpoint string
-	// Contents holds the archive's object counts. It is nil if the response omits them.
-	Contents *kernel.Contents
 
 	body   io.Closer
 	cancel context.CancelCauseFunc
@@ -72,7 +68,6 @@ func (c *Client) snapshotFrom(
 	if err == nil && inTime && response.StatusCode == http.StatusOK {
 		snapshot := &Snapshot{
 			Endpoint: endpoint,
-			Contents: contentsOf(response.Header),
 			body:     response.Body,
 			cancel:   cancel,
 			stall:    time.AfterFunc(c.stallTimeout, func() { cancel(ErrStalled) }),
@@ -113,17 +108,6 @@ func readSnapshotError(response *http.Response, endpoint string) error {
 
 // isPlainText reports whether the body of an error is a message, rather than empty or the HTML page of a proxy.
 func isPlainText(message string) bool { return message != "" && !strings.HasPrefix(message, "<") }
-
-// contentsOf returns the object counts in a snapshot's response headers, or nil if any is missing.
-func contentsOf(h http.Header) *kernel.Contents {
-	nodes, nodesErr := strconv.ParseUint(h.Get("X-Holdfast-Nodes"), 10, 64)
-	secrets, secretsErr := strconv.ParseUint(h.Get("X-Holdfast-Secrets"), 10, 64)
-	access, accessErr := strconv.ParseUint(h.Get("X-Holdfast-Access"), 10, 64)
-	if nodesErr != nil || secretsErr != nil || accessErr != nil {
-		return nil
-	}
-	return &kernel.Contents{Nodes: nodes, Secrets: secrets, Access: access}
-}
 
 // progressReader is a reader that calls onProgress after each read that returns data.
 type progressReader struct {

@@ -37,8 +37,12 @@ const (
 	minEvictionWarning = time.Minute
 
 	// Suffix is the file name extension of snapshots.
-	Suffix     = ".snap"
-	timeLayout = "20060102T150405.000Z"
+	Suffix = ".snap"
+	// TimeLayout is the format of the time in a file name.
+	TimeLayout = "20060102T150405.000Z"
+	// BeforeRestorePrefix replaces scheduledPrefix in the name of a snapshot that was saved before a restore.
+	BeforeRestorePrefix = "before-restore-"
+	scheduledPrefix     = "holdfast-"
 
 	// MaxListed is the maximum number of snapshots that [Schedule.List] returns.
 	MaxListed = 500
@@ -47,7 +51,8 @@ const (
 // namePattern matches scheduled snapshot names, which contain the UTC time, the v3 revision and a prefix of the
 // cluster's lineage. Unlike the cluster ID, the lineage changes when a cluster is re-created, so a new cluster never
 // deletes its predecessor's snapshots.
-var namePattern = regexp.MustCompile(`^holdfast-(\d{8}T\d{6}\.\d{3}Z)-r(\d+)-[0-9a-f]{8}\.snap$`)
+var namePattern = regexp.MustCompile(
+	`^(?:` + scheduledPrefix + `|` + BeforeRestorePrefix + `)(\d{8}T\d{6}\.\d{3}Z)-r(\d+)-[0-9a-f]{8}\.snap$`)
 
 // Config configures a schedule. All fields are required.
 type Config struct {
@@ -207,7 +212,7 @@ func (s *Schedule) saveIfDue(ctx context.Context) error {
 		return nil
 	}
 
-	saved, err := s.save(ctx, view.AppliedIndex)
+	saved, err := s.save(ctx, view.AppliedIndex, false /* beforeRestore */)
 	if err != nil {
 		return err
 	}
@@ -223,15 +228,16 @@ func (s *Schedule) saveIfDue(ctx context.Context) error {
 }
 
 // SaveNow saves a snapshot with all acknowledged writes, even if this member is not the leader. It does not postpone
-// the next scheduled snapshot, and leaves the deletion of old snapshots to it.
-func (s *Schedule) SaveNow(ctx context.Context) (replica.SavedSnapshot, error) {
+// the next scheduled snapshot, and leaves the deletion of old snapshots to it. A snapshot that is saved with
+// beforeRestore set is never deleted, and does not count toward the retention.
+func (s *Schedule) SaveNow(ctx context.Context, beforeRestore bool) (replica.SavedSnapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	view, err := s.replica.Linearizable(ctx)
 	if err != nil {
 		return replica.SavedSnapshot{}, err
 	}
-	saved, err := s.save(ctx, view.AppliedIndex)
+	saved, err := s.save(ctx, view.AppliedIndex, beforeRestore)
 	if err != nil {
 		return replica.SavedSnapshot{}, fmt.Errorf("save a snapshot to %s: %w", s.cfg.Location, err)
 	}
@@ -239,8 +245,13 @@ func (s *Schedule) SaveNow(ctx context.Context) (replica.SavedSnapshot, error) {
 }
 
 // save writes and verifies a snapshot that includes a log index.
-func (s *Schedule) save(ctx context.Context, index kernel.LogIndex) (saved replica.SavedSnapshot, err error) {
-	s.freeSpace(ctx)
+func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, beforeRestore bool) (saved replica.SavedSnapshot, err error) {
+	prefix := scheduledPrefix
+	if beforeRestore {
+		prefix = BeforeRestorePrefix
+	} else {
+		s.freeSpace(ctx)
+	}
 	select {
 	case s.saving <- struct{}{}:
 		defer func() { <-s.saving }()
@@ -254,13 +265,19 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex) (saved repli
 	}
 	defer func() { err = errors.Join(err, storage.Close()) }()
 
+	// The older snapshots may be needed now, so this one must not displace them, or take the space of the upload.
+	if beforeRestore && s.cfg.Dir != "" {
+		if err := s.replica.Disk().Fits(s.cfg.Dir, 2*int64(s.replica.SnapshotBytes())); err != nil {
+			return saved, err
+		}
+	}
 	state, err := s.replica.ExportSnapshot(index)
 	if err != nil {
 		return saved, err
 	}
 	meta := archive.NewMeta(state.Snapshot, state.Term, status.ClusterID, time.Now())
 	revision := state.V3().Keys.Revision()
-	name := fmt.Sprintf("holdfast-%s-r%d%s", meta.Time.Format(timeLayout), revision, s.nameSuffix())
+	name := fmt.Sprintf("%s%s-r%d%s", prefix, meta.Time.Format(TimeLayout), revision, s.nameSuffix())
 	err = storage.Create(ctx, name, func(w io.Writer) error {
 		if s.cfg.Dir != "" {
 			w = s.replica.Disk().Writer(w, s.cfg.Dir)
@@ -301,14 +318,15 @@ func (s *Schedule) describe(f backup.File) (replica.SavedSnapshot, error) {
 	if match == nil {
 		return replica.SavedSnapshot{}, fmt.Errorf("%s is not a scheduled snapshot", f.Name)
 	}
-	taken, timeErr := time.Parse(timeLayout, match[1])
+	taken, timeErr := time.Parse(TimeLayout, match[1])
 	revision, revisionErr := strconv.ParseInt(match[2], 10, 64)
 	return replica.SavedSnapshot{
-		File:     strings.TrimRight(cmp.Or(s.cfg.Dir, s.cfg.Location), "/") + "/" + f.Name,
-		InBucket: s.cfg.Dir == "",
-		Time:     taken,
-		Revision: revision,
-		Bytes:    f.Size,
+		File:          strings.TrimRight(cmp.Or(s.cfg.Dir, s.cfg.Location), "/") + "/" + f.Name,
+		InBucket:      s.cfg.Dir == "",
+		Time:          taken,
+		Revision:      revision,
+		Bytes:         f.Size,
+		BeforeRestore: strings.HasPrefix(f.Name, BeforeRestorePrefix),
 	}, errors.Join(timeErr, revisionErr)
 }
 

@@ -100,7 +100,7 @@ func TestSnapshotMovesToHoldfastAndBack(t *testing.T) {
 	}
 
 	move(etcd, holdfast, func() {
-		require.NoError(t, execute(*bin, "--endpoints", holdfast.URLs()[0], "snapshot", "restore", "--yes", file))
+		require.NoError(t, execute(*bin, "--endpoints", holdfast.URLs()[0], "snapshot", "restore", "--yes", "--no-save", file))
 	})
 	move(holdfast, etcd, func() {
 		m := etcd.Members[0]

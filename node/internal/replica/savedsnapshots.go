@@ -17,16 +17,24 @@ type SavedSnapshot struct {
 	Time     time.Time
 	Revision int64
 	Bytes    int64
+	// BeforeRestore marks a copy of the data that a restore was about to replace.
+	BeforeRestore bool
 }
 
 // SnapshotFilter selects the snapshots up to a time and a v3 revision. A zero field sets no limit.
 type SnapshotFilter struct {
 	MaxTime     time.Time
 	MaxRevision int64
+	// WithBeforeRestore also selects the snapshots that were saved before a restore. Otherwise they are left out, so that
+	// retention neither counts nor deletes them, and no advice offers the data that an operator chose to replace.
+	WithBeforeRestore bool
 }
 
 // Matches reports whether the filter selects a snapshot.
 func (f SnapshotFilter) Matches(s SavedSnapshot) bool {
+	if s.BeforeRestore && !f.WithBeforeRestore {
+		return false
+	}
 	if f.MaxRevision != 0 && s.Revision > f.MaxRevision {
 		return false
 	}

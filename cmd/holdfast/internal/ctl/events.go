@@ -21,7 +21,7 @@ func eventsCommand() *cli.Command {
 	return &cli.Command{
 		Name:     "events",
 		Category: cmdline.CategoryCluster,
-		Usage:    "show past outages, elections and membership changes",
+		Usage:    "show past outages, elections, membership changes and restores",
 		Action:   withClient(listEvents),
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "since", Usage: "omit events that ended before `WHEN`", Local: true},

@@ -15,6 +15,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/transport/certs"
 
 	"github.com/urfave/cli/v3"
@@ -79,11 +80,14 @@ func importCommand() *cli.Command {
 			"Otherwise it atomically replaces all keys of the cluster at --endpoints, keeps their revisions\n" +
 			"and leases, and adds the source's users and roles. It first follows the changes of a running\n" +
 			"etcd: stop etcd's clients, and press Enter to cut over. Until then the cluster is unchanged,\n" +
-			"so an interrupted import can simply be run again. The source is never modified.\n\n" +
+			"so an interrupted import can simply be run again. The source is never modified.\n" +
+			"Like \"holdfast snapshot restore\", it saves the data that it replaces.\n\n" +
 			"The command prompts for confirmation before it overwrites keys. See docs/migration.md.",
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "prefix", Usage: "import only the keys that start with `PREFIX`", Local: true},
 			&cli.BoolFlag{Name: "yes", Usage: "overwrite existing keys without confirmation", Local: true},
+			&cli.BoolFlag{Name: "dry-run", Usage: "show what would change, without changing anything", Local: true},
+			noSaveFlag(),
 			&cli.StringFlag{Name: "from", Usage: "client `URL` of an etcd member, in place of SOURCE", Local: true},
 		}, keySpaceFlags("import"), sourceFlags()),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
@@ -216,7 +220,11 @@ func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) er
 	}
 	migration := &etcdImport{wholeImport: wholeImport{cmd: cmd, target: target, source: cfg.URL.String()}, cfg: cfg}
 	if !cmd.IsSet("prefix") { // ask before the source is read, which can take minutes
-		if _, err := migration.checkTarget(ctx); err != nil {
+		current, err := migration.readTarget(ctx)
+		if err != nil {
+			return err
+		}
+		if err := migration.confirm(ctx, current); err != nil {
 			return err
 		}
 	}
@@ -254,12 +262,15 @@ func (m *etcdImport) copyPrefix(ctx context.Context, prefix string) error {
 // both stores.
 func (m *etcdImport) copyAll(ctx context.Context) error {
 	began := time.Now()
-	// Without --now, this is a dry run that reveals problems while the source's clients are still running.
+	// Without --now, this is a rehearsal that reveals problems while the source's clients are still running.
 	copied, state, err := m.read(ctx)
 	if err != nil {
 		return err
 	}
 	m.cfg.Logf("Read %v in %.1fs.", copied, time.Since(began).Seconds())
+	if m.cmd.Bool("dry-run") {
+		return m.printDryRun(copied)
+	}
 	if !m.cmd.Bool("now") {
 		if err := m.follow(ctx); err != nil {
 			return err
@@ -281,8 +292,8 @@ func (m *etcdImport) copyAll(ctx context.Context) error {
 			"stop all clients of both stores, and run the import again with --yes")
 	}
 	return printTextOrJSON(m.cmd, m.result(copied), fmt.Sprintf(
-		"Imported %v. Both stores are equal.\nThe cutover took %.1fs. Start the clients with the endpoints %s.\n",
-		copied, time.Since(began).Seconds(), strings.Join(m.target.Endpoints(), ",")))
+		"Imported %v. Both stores are equal.\nThe cutover took %.1fs. Start the clients with the endpoints %s.\n%s",
+		copied, time.Since(began).Seconds(), strings.Join(m.target.Endpoints(), ","), m.replacement.summary()))
 }
 
 // read reads etcd and builds the target's new state.
@@ -332,34 +343,62 @@ func (m *etcdImport) sourceError(err error) error {
 
 // wholeImport replaces all keys of a cluster.
 type wholeImport struct {
-	cmd       *cli.Command
-	target    *client.Client
-	source    string   // its name in errors
-	confirmed bool     // overwriting the target's keys has been confirmed
-	warnings  []string // those that were printed
+	cmd         *cli.Command
+	target      *client.Client
+	source      string       // its name in errors
+	confirmed   bool         // overwriting the target's keys has been confirmed
+	warnings    []string     // those that were printed
+	replacement *replacement // set by prepare
 }
 
-// checkTarget returns the target's state. The first time that it finds data there, it asks for confirmation to
-// overwrite it.
-func (m *wholeImport) checkTarget(ctx context.Context) (*kernel.State, error) {
+// readTarget returns the target's state.
+func (m *wholeImport) readTarget(ctx context.Context) (*kernel.State, error) {
 	state, err := migrate.Download(ctx, m.target)
 	if err != nil {
 		return nil, requestError("import", m.target, err)
 	}
-	view := state.View()
-	keys := view.Len() + view.V3.Keys.Len()
-	leases := view.V3.Leases.Len()
-	if keys+leases > 0 && !m.confirmed {
-		m.confirmed = true
-		err = confirmImport(ctx, m.cmd, fmt.Sprintf("replace the %d keys and directories and the %d leases at %s",
-			keys, leases, strings.Join(m.target.Endpoints(), ",")))
-	}
-	return state, err
+	return state, nil
 }
 
-// prepare builds the target's new state.
+// countData counts what a whole import replaces.
+func countData(state *kernel.State) (keys, leases int) {
+	view := state.View()
+	return view.Len() + view.V3.Keys.Len(), view.V3.Leases.Len()
+}
+
+// hasExpiringKeys reports whether a state has a lease or a v2 TTL.
+func hasExpiringKeys(state *kernel.State) bool {
+	view := state.View()
+	found := view.V3.Leases.Len() > 0
+	view.Descendants("/", func(n *tree.Node) bool {
+		found = found || n.Deadline != 0
+		return !found
+	})
+	return found
+}
+
+// confirm asks for confirmation the first time that the target has data. A dry run only reports that data.
+func (m *wholeImport) confirm(ctx context.Context, current *kernel.State) error {
+	keys, leases := countData(current)
+	if keys+leases == 0 || m.confirmed {
+		return nil
+	}
+	m.confirmed = true
+	if hasExpiringKeys(current) {
+		m.warn([]string{leaseWarning})
+	}
+	effect := fmt.Sprintf("replace the %d keys and directories and the %d leases at %s",
+		keys, leases, strings.Join(m.target.Endpoints(), ","))
+	if m.cmd.Bool("dry-run") {
+		cmdline.Note(m.cmd, "This would %s.", effect)
+		return nil
+	}
+	return confirmImport(ctx, m.cmd, effect)
+}
+
+// prepare builds the target's new state, prints its effects, and asks for confirmation.
 func (m *wholeImport) prepare(ctx context.Context, copied *migrate.Copy) (*kernel.State, error) {
-	current, err := m.checkTarget(ctx)
+	current, err := m.readTarget(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -369,7 +408,30 @@ func (m *wholeImport) prepare(ctx context.Context, copied *migrate.Copy) (*kerne
 			`nothing was changed; reduce the data in the source, or raise an exceeded quota (see "holdfast quota get")`)
 	}
 	m.warn(warnings)
-	return state, nil
+
+	keys, leases := countData(current)
+	previous := m.replacement
+	m.replacement = &replacement{
+		cmd:      m.cmd,
+		client:   m.target,
+		current:  current.Credentials(),
+		incoming: state.Credentials(),
+		inUse:    keys+leases > 0,
+	}
+	if previous == nil || previous.summary() != m.replacement.summary() {
+		m.replacement.announce()
+	}
+	if m.replacement.inUse && hasExpiringKeys(state) {
+		m.warn([]string{leaseWarning})
+	}
+	return state, m.confirm(ctx, current)
+}
+
+// printDryRun prints the result of --dry-run.
+func (m *wholeImport) printDryRun(copied *migrate.Copy) error {
+	result := m.result(copied)
+	result["dryRun"] = true
+	return printTextOrJSON(m.cmd, result, fmt.Sprintf("Would import %v. Nothing was changed.\n", copied))
 }
 
 // warn prints the warnings that are new.
@@ -382,12 +444,15 @@ func (m *wholeImport) warn(warnings []string) {
 	}
 }
 
-// load replaces the target's data with the result of prepare.
+// load saves the target's data, and replaces it with the result of prepare.
 func (m *wholeImport) load(ctx context.Context, state *kernel.State) error {
+	if err := m.replacement.saveCurrent(ctx); err != nil {
+		return err
+	}
 	file, err := temporaryArchive(ctx, m.cmd, state, 0, time.Now())
 	if err == nil {
 		defer file.Close()
-		err = uploadArchive(ctx, m.cmd, m.target, file)
+		err = m.replacement.upload(ctx, file)
 	}
 	if err != nil {
 		return commandError("import", strings.Join(m.target.Endpoints(), ","), err,
@@ -398,10 +463,19 @@ func (m *wholeImport) load(ctx context.Context, state *kernel.State) error {
 
 // result returns the JSON output.
 func (m *wholeImport) result(copied *migrate.Copy) map[string]any {
-	return map[string]any{
+	result := map[string]any{
 		"v2Nodes":  len(copied.Nodes),
 		"v3Keys":   len(copied.Keys),
 		"leases":   len(copied.Leases),
 		"warnings": append([]string{}, m.warnings...),
 	}
+	r := m.replacement
+	if effects := r.current.RestoreEffects(r.incoming); len(effects) > 0 {
+		result["effects"] = effects
+	}
+	if r.saved != "" {
+		result["saved"] = r.saved
+		result["undo"] = r.undo
+	}
+	return result
 }

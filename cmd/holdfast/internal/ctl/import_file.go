@@ -93,10 +93,13 @@ func importWholeState(ctx context.Context, cmd *cli.Command, c *client.Client, n
 	if err != nil {
 		return err
 	}
+	if cmd.Bool("dry-run") {
+		return migration.printDryRun(copied)
+	}
 	if err := migration.load(ctx, state); err != nil {
 		return err
 	}
-	return printTextOrJSON(cmd, migration.result(copied), fmt.Sprintf("Imported %v.\n", copied))
+	return printTextOrJSON(cmd, migration.result(copied), fmt.Sprintf("Imported %v.\n%s", copied, migration.replacement.summary()))
 }
 
 // importKeys writes the keys of file that differ from the cluster, with ordinary writes.

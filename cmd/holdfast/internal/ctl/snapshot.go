@@ -268,11 +268,16 @@ func snapshotTake(ctx context.Context, cmd *cli.Command, c *client.Client) error
 	if err != nil {
 		return managementError(cmd, c, err)
 	}
-	text := fmt.Sprintf("Saved and verified %s (revision %d, %s)", saved.File, saved.Revision, formatSize(saved.Bytes))
-	if len(saved.Members) > 0 {
-		text += " on member " + printableKey(saved.Members[0])
+	return printTextOrJSON(cmd, saved, fmt.Sprintf("Saved and verified %s (revision %d, %s)%s\n",
+		saved.File, saved.Revision, formatSize(saved.Bytes), onMember(saved)))
+}
+
+// onMember returns the words that locate a snapshot that was just saved, or "" if it is in a bucket.
+func onMember(saved inspect.Snapshot) string {
+	if len(saved.Members) == 0 {
+		return ""
 	}
-	return printTextOrJSON(cmd, saved, text+"\n")
+	return " on member " + printableKey(saved.Members[0])
 }
 
 // snapshotListScheduled implements "snapshot list" without a location.

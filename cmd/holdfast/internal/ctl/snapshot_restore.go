@@ -8,11 +8,12 @@ import (
 	"os"
 	"os/signal"
 	"strings"
-	"sync/atomic"
 	"syscall"
 
+	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
+	"holdfast/internal/render"
 	"holdfast/kernel"
 	"holdfast/node/archive"
 
@@ -27,6 +28,9 @@ func snapshotRestoreCommand() *cli.Command {
 			"This replaces all existing keys, but not the cluster membership. Watches are closed, and\n" +
 			"their clients must read the keys again. If the store is not empty, the command prompts for\n" +
 			"confirmation. FILE may be s3://bucket/key, or - for standard input (requires --yes).\n\n" +
+			"The command first saves the current data to the snapshot location or the working directory,\n" +
+			"and prints how to get it back. It lists the users, roles, tokens and secrets that change.\n" +
+			"A restore can enable authentication, but never disables it.\n\n" +
 			"FILE may also be a snapshot from \"etcdctl snapshot save\", of Holdfast or of etcd 3.4 to 3.7.\n\n" +
 			"To restore only some keys, use \"holdfast import FILE --prefix PREFIX\".\n\n" +
 			"With --data-dir or any of the flags below it, the command works offline, like \"etcdutl snapshot\n" +
@@ -34,12 +38,14 @@ func snapshotRestoreCommand() *cli.Command {
 			"same FILE and --initial-cluster, and start them. See docs/disaster.md.",
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt", Local: true},
+			noSaveFlag(),
 		}, offlineRestoreFlags()...),
 		Action: snapshotRestore,
 	}
 }
 
-// snapshotRestore implements "snapshot restore". It verifies the file and asks for confirmation before it uploads it.
+// snapshotRestore implements "snapshot restore". It verifies the file, asks for confirmation and saves the current data
+// before it uploads the file.
 func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, 1, "FILE")
 	if err != nil {
@@ -66,71 +72,72 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 		return commandError("snapshot restore", args[0], stripPath(err),
 			`nothing was changed; specify a file created by "holdfast snapshot save"`)
 	}
-	if !cmd.Bool("yes") {
-		if err := confirmReplace(ctx, cmd, c, args[0], info.Keys.Count+info.V3Keys.Count); err != nil {
-			return err
-		}
-	}
-	ctx, cancel := withExplicitTimeout(ctx, cmd)
-	defer cancel()
-	if err := uploadArchive(ctx, cmd, c, file); err != nil {
-		return restoreError(c, err)
-	}
-	return printTextOrJSON(cmd, meta, "Restored snapshot\n")
-}
-
-// uploadArchive restores the archive in file, and shows the progress on a terminal.
-func uploadArchive(ctx context.Context, cmd *cli.Command, c *client.Client, file *os.File) error {
-	size, err := file.Seek(0, io.SeekEnd)
+	r, err := confirmRestore(ctx, cmd, c, args[0], info)
 	if err != nil {
 		return err
 	}
-	var sent atomic.Int64
-	stopProgress := showStatusLine(ctx, cmd, func(context.Context) string {
-		if n := sent.Load(); n < size {
-			return fmt.Sprintf("%3d %% of %d MiB sent", 100*n/size, size>>20)
-		}
-		return "Upload complete; waiting for the members to apply the snapshot..."
-	})
-	defer stopProgress()
-	return c.Restore(ctx, file, size, sent.Store)
+	if err := r.saveCurrent(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := withExplicitTimeout(ctx, cmd)
+	defer cancel()
+	if err := r.upload(ctx, file); err != nil {
+		return restoreError(c, err)
+	}
+	result := struct {
+		archive.Meta
+		Effects []string `json:",omitempty"`
+		Saved   string   `json:",omitempty"`
+		Undo    string   `json:",omitempty"`
+	}{Meta: meta, Effects: r.current.RestoreEffects(r.incoming), Saved: r.saved, Undo: r.undo}
+	return printTextOrJSON(cmd, result, "Restored snapshot\n"+r.summary())
 }
 
-// confirmReplace prompts for confirmation if the store is not empty.
-func confirmReplace(ctx context.Context, cmd *cli.Command, c *client.Client, file string, keys uint64) error {
-	// Request a snapshot only for its summary of the store's contents, without reading the data.
-	current, err := c.Snapshot(ctx, false /* stale */)
+// confirmRestore prints the effects of restoring a snapshot. It then prompts for confirmation, unless the store is empty
+// or --yes is set.
+func confirmRestore(
+	ctx context.Context, cmd *cli.Command, c *client.Client, file string, incoming *kernel.SnapshotInfo,
+) (*replacement, error) {
+	stopProgress := showActivity(ctx, cmd, "Reading the current data")
+	current, err := inspectCluster(ctx, c, io.Discard)
+	stopProgress()
 	if err != nil {
-		return restoreError(c, err)
+		return nil, restoreError(c, err)
 	}
-	if err := current.Close(); err != nil {
-		return restoreError(c, err)
+	lost := describeContents(current)
+	r := &replacement{cmd: cmd, client: c, current: current.Credentials, incoming: incoming.Credentials, inUse: lost != ""}
+	r.announce()
+	if r.inUse && current.Leases.Count+current.WithTTL.Count+incoming.Leases.Count+incoming.WithTTL.Count > 0 {
+		cmdline.Warn(cmd, "warning: %s", leaseWarning)
 	}
-	lost := describeContents(current.Contents)
-	if lost == "" {
-		return nil
+	if !r.inUse || cmd.Bool("yes") {
+		return r, nil
 	}
+
+	endpoints := strings.Join(c.Endpoints(), ",")
 	question := fmt.Sprintf("This will replace all data at %s (%s) with the %d keys in %s. Continue?",
-		current.Endpoint, lost, keys, file)
-	if err := confirm(ctx, cmd, question, "holdfast snapshot restore --yes "+file); err != nil {
-		return fmt.Errorf("snapshot restore: this would replace the data at %s (%s); %w", current.Endpoint, lost, err)
+		endpoints, lost, incoming.Keys.Count+incoming.V3Keys.Count, file)
+	// The suggested command must reach the same cluster as this one.
+	retry := "holdfast snapshot restore --yes " + render.ShellWord(file)
+	if cmdline.HasFlag(cmd, "endpoints") {
+		retry += " --endpoints " + render.ShellWord(endpoints)
 	}
-	return nil
+	if err := confirm(ctx, cmd, question, retry); err != nil {
+		return nil, fmt.Errorf("snapshot restore: this would replace the data at %s (%s); %w", endpoints, lost, err)
+	}
+	return r, nil
 }
 
 // describeContents summarizes the data that a restore would replace. It returns "" for an empty store.
-func describeContents(c *kernel.Contents) string {
-	if c == nil {
-		return "its contents are unknown"
-	}
+func describeContents(info *kernel.SnapshotInfo) string {
 	var parts []string
 	kinds := []struct {
 		count uint64
 		name  string
 	}{
-		{count: c.Nodes, name: "keys and directories"},
-		{count: c.Secrets, name: "secrets"},
-		{count: c.Access, name: "users, roles and tokens"},
+		{count: info.Keys.Count + info.Dirs.Count + info.V3Keys.Count, name: "keys and directories"},
+		{count: info.Secrets.Count, name: "secrets"},
+		{count: info.Access.Count, name: "users, roles and tokens"},
 	}
 	for _, part := range kinds {
 		if part.count > 0 {
