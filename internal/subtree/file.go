@@ -143,11 +143,6 @@ func (f *File) Narrow(prefix string, patterns changes.Patterns) {
 	f.V2 = kept
 }
 
-// String returns a summary of the number of keys in f.
-func (f *File) String() string {
-	return fmt.Sprintf("%d v2 keys and directories and %d v3 keys", len(f.V2), len(f.V3))
-}
-
 // ReadFile decodes an export file and checks that all of its keys are under its prefix.
 func ReadFile(r io.Reader) (*File, error) {
 	f := new(File)

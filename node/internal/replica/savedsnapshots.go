@@ -20,6 +20,8 @@ type SavedSnapshot struct {
 	Index    kernel.LogIndex
 	Revision int64
 	Bytes    int64
+	// BeforeRestore marks a copy of the data that a restore was about to replace.
+	BeforeRestore bool
 }
 
 // Compare orders the snapshots of a cluster from the oldest to the newest. A time may be wrong, so it only orders copies of
@@ -32,10 +34,16 @@ func (s SavedSnapshot) Compare(other SavedSnapshot) int {
 type SnapshotFilter struct {
 	MaxTime     time.Time
 	MaxRevision int64
+	// WithBeforeRestore also selects the snapshots that were saved before a restore. Otherwise they are left out, so that
+	// retention neither counts nor deletes them, and no advice offers the data that an operator chose to replace.
+	WithBeforeRestore bool
 }
 
 // Matches reports whether the filter selects a snapshot.
 func (f SnapshotFilter) Matches(s SavedSnapshot) bool {
+	if s.BeforeRestore && !f.WithBeforeRestore {
+		return false
+	}
 	if f.MaxRevision != 0 && s.Revision > f.MaxRevision {
 		return false
 	}

@@ -14,6 +14,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/etcdfile"
 	"holdfast/cmd/holdfast/internal/migrate"
+	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
 	"holdfast/internal/subtree"
 	"holdfast/kernel"
@@ -80,6 +81,9 @@ func readSource(ctx context.Context, cmd *cli.Command, name string) (*kernel.Sta
 
 // importWholeState replaces all keys of the cluster with those of a snapshot, and keeps their revisions.
 func importWholeState(ctx context.Context, cmd *cli.Command, c *client.Client, name string, source *kernel.State) error {
+	if err := checkWholeImport(cmd); err != nil {
+		return err
+	}
 	v2, v3 := keySpaces(cmd)
 	copied := migrate.CopyOf(source, v2, v3)
 	if len(copied.Nodes)+len(copied.Keys) == 0 { // the import would only erase the cluster
@@ -92,10 +96,23 @@ func importWholeState(ctx context.Context, cmd *cli.Command, c *client.Client, n
 	if err != nil {
 		return err
 	}
+	if cmd.Bool("dry-run") {
+		return migration.printDryRun(copied)
+	}
 	if err := migration.load(ctx, state); err != nil {
 		return err
 	}
-	return printTextOrJSON(cmd, migration.result(copied), fmt.Sprintf("Imported %v.\n", copied))
+	return printTextOrJSON(cmd, migration.result(copied), fmt.Sprintf("Imported %v.\n%s", copied, migration.replacement.summary()))
+}
+
+// checkWholeImport rejects the flags of an import of some keys, which suggest that the operator has left out --prefix.
+func checkWholeImport(cmd *cli.Command) error {
+	for _, name := range []string{"include-leased", "keys-only", "reveal"} {
+		if cmd.IsSet(name) {
+			return program.Usage(cmd, "--%s requires --prefix or --match; without them, the import replaces all keys", name)
+		}
+	}
+	return nil
 }
 
 // selectsKeys reports whether an import has a flag that selects keys.
