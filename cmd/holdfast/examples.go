@@ -69,7 +69,7 @@ var examples = map[string][]string{
 	"recover":                {"--data-dir /var/lib/holdfast"},
 	"import": {
 		"http://10.0.0.9:2379",
-		"store.snap --prefix /service/",
+		"store.snap --prefix /config/ --dry-run",
 		"etcd-snapshot.db",
 		"https://10.0.0.9:2379 --from-ca-file etcd-ca.crt --from-username root",
 		"config.json",

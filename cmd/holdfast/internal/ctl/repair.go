@@ -3,12 +3,10 @@ package ctl
 import (
 	"context"
 	"fmt"
-	"os"
 	"strings"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-	"holdfast/internal/render"
 	"holdfast/kernel/repair"
 	"holdfast/node/changes"
 
@@ -124,72 +122,3 @@ func describeConflicts[Key string | []byte](keys []Key) string {
 	}
 	return text.String()
 }
-
-// commandLine builds a command for the operator to run next.
-type commandLine struct {
-	cmd   *cli.Command
-	words []string
-	key   []string // the positional argument, if there is one
-}
-
-// newCommandLine starts a command that is sent to the same cluster as cmd. Revisions mean nothing in another one.
-func newCommandLine(cmd *cli.Command, name string) *commandLine {
-	line := &commandLine{cmd: cmd, words: []string{cmd.Root().Name, name}}
-	endpoints := strings.Join(cmd.StringSlice("endpoints"), ",")
-	if endpoints != "" && endpoints != os.Getenv(cmdline.EnvName("endpoints")) {
-		line.add("endpoints", endpoints)
-	}
-	return line
-}
-
-// add adds a flag with a value.
-func (l *commandLine) add(name string, value any) *commandLine {
-	l.words = append(l.words, "--"+name, render.ShellWord(fmt.Sprint(value)))
-	return l
-}
-
-// copy adds those of the named flags that the current command has.
-func (l *commandLine) copy(names ...string) *commandLine {
-	for _, name := range names {
-		if !l.cmd.IsSet(name) {
-			continue
-		}
-		switch value := l.cmd.Value(name).(type) {
-		case bool:
-			if value {
-				l.words = append(l.words, "--"+name)
-			}
-		case []string:
-			for _, entry := range value {
-				l.add(name, entry)
-			}
-		default:
-			l.add(name, value)
-		}
-	}
-	return l
-}
-
-// keys adds a key or a prefix, unless it is empty, and the patterns of the current command.
-func (l *commandLine) keys(key string, isPrefix bool) *commandLine {
-	if key == "" {
-		return l.copy("match")
-	}
-	if isPrefix {
-		l.words = append(l.words, "--prefix")
-	}
-	if strings.HasPrefix(key, "-") {
-		l.key = []string{"--", render.ShellWord(key)}
-	} else {
-		l.words = append(l.words, render.ShellWord(key))
-	}
-	return l.copy("match")
-}
-
-// confirmed adds --yes.
-func (l *commandLine) confirmed() *commandLine {
-	l.words = append(l.words, "--yes")
-	return l
-}
-
-func (l *commandLine) String() string { return strings.Join(append(l.words, l.key...), " ") }

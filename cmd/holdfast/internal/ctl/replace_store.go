@@ -174,10 +174,7 @@ func inspectCluster(ctx context.Context, c *client.Client, w io.Writer) (*kernel
 func (r *replacement) undoCommand() (command, advice string) {
 	before := r.current.Access
 	after := before.Restore(r.incoming.Access)
-	base := "holdfast --endpoints " + render.ShellWord(strings.Join(r.client.Endpoints(), ","))
-	for _, f := range cmdline.ClientTLSFlags() {
-		base += r.fileFlag(f.Names()[0])
-	}
+	base := "holdfast --endpoints " + render.ShellWord(strings.Join(r.client.Endpoints(), ",")) + tlsFlags(r.cmd)
 	restore := " snapshot restore " + render.ShellWord(r.saved)
 	if !after.Enabled {
 		return base + restore, ""
@@ -214,21 +211,9 @@ func (r *replacement) loginFlags(before, after *access.Access) (flags, advice st
 	}
 	flags = " --username " + render.ShellWord(user.Name)
 	if old := before.User(user.Name); user.Name == name && old != nil && old.Password == user.Password {
-		return flags + r.fileFlag("password-file"), ""
+		return flags + fileFlag(r.cmd, "password-file"), ""
 	}
 	return flags, fmt.Sprintf(", with the password that user %q has after this restore", user.Name)
-}
-
-// fileFlag repeats a flag of this command line with an absolute path, or returns "" if it was not specified.
-func (r *replacement) fileFlag(name string) string {
-	path := r.cmd.String(name)
-	if !cmdline.HasFlag(r.cmd, name) || path == "" {
-		return ""
-	}
-	if absolute, err := filepath.Abs(path); err == nil {
-		path = absolute
-	}
-	return " --" + name + " " + render.ShellWord(path)
 }
 
 // upload restores the archive in file, and shows the progress on a terminal.
