@@ -63,6 +63,7 @@ func someV3Commands() []Command {
 		&GrantLease{V3Header: V3Header{AccessRevision: 9, Restricted: true}, ID: 9, TTL: 60, Owner: "ann"},
 		&RenewLeases{IDs: []int64{-7, 8}},
 		&RevokeLease{ID: -7},
+		&Revert{Events: "\x01", After: 3, AsOf: 5},
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"holdfast/internal/bubble"
@@ -22,49 +23,61 @@ func valuesOf(m *node.Member, span mvcc.Span) map[string]string {
 	return values
 }
 
-// Other clients write after the preview: before the plan is computed, and between the plan and its transactions.
-func TestRevertNeverOverwritesConcurrentWrite(t *testing.T) {
+// Some changes are selected. Other clients write after the preview: before the plan is computed, and before it is applied.
+func TestRevertUndoesOnlySelectedChanges(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := startNode(t).Member()
 		v3 := m.V3(node.Embedder())
 		random := rand.New(rand.NewPCG(1, 2))
-		// writeSome makes random changes, and adds their keys to changed.
-		writeSome := func(changed map[string]bool) {
-			for _, n := range random.Perm(5)[:random.IntN(4)] {
-				key := fmt.Sprint(n)
+		// writeSome makes random changes, and calls changed with each.
+		writeSome := func(changed func(mvcc.Event)) {
+			for range random.IntN(8) {
+				key := fmt.Sprint(random.IntN(5))
 				var op mvcc.Op = &mvcc.Put{Key: key, Value: fmt.Sprint(random.IntN(3))}
 				if random.IntN(3) == 0 {
 					op = &mvcc.Delete{Span: mvcc.Span{Key: key}}
 				}
 				result, err := v3.Do(t.Context(), op, false)
 				require.NoError(t, err)
-				changed[key] = changed[key] || len(result.Events) > 0
+				for _, e := range result.Events {
+					changed(e)
+				}
 			}
 		}
 
-		for range 60 {
-			to := m.Revision()
+		for range 200 {
 			want := valuesOf(m, mvcc.All)
-			writeSome(map[string]bool{})
-			writeSome(map[string]bool{})
-			from := m.Revision()
-			concurrent := map[string]bool{}
-			writeSome(concurrent)
-			plan, err := node.PlanRevert(m.Applied().V3, mvcc.All, from, to)
-			require.NoError(t, err)
-			writeSome(concurrent)
-			writeSome(concurrent)
-
-			maps.DeleteFunc(want, func(key, _ string) bool { return concurrent[key] })
-			for key, value := range valuesOf(m, mvcc.All) {
-				if concurrent[key] {
-					want[key] = value
+			keep := func(e mvcc.Event) {
+				want[e.KV.Key] = e.KV.Value
+				if e.Deleted() {
+					delete(want, e.KV.Key)
 				}
 			}
-			written, conflicts, err := v3.Revert(t.Context(), plan)
+			selected := map[int64]bool{}
+			request := node.RevertRequest{Span: mvcc.All, To: m.Revision(), Selected: func(e mvcc.Event) bool { return selected[e.KV.Mod] }}
+			writeSome(func(e mvcc.Event) {
+				if selected[e.KV.Mod] = random.IntN(4) > 0; !selected[e.KV.Mod] {
+					keep(e)
+				}
+			})
+			request.From = m.Revision()
+			concurrent := map[string]bool{}
+			keepConcurrent := func(e mvcc.Event) {
+				concurrent[e.KV.Key] = true
+				keep(e)
+			}
+			writeSome(keepConcurrent)
+			plan, err := node.PlanRevert(m.Applied().V3, request)
 			require.NoError(t, err)
-			require.Equal(t, want, valuesOf(m, mvcc.All))
-			require.Len(t, conflicts, len(plan.Reversals)-written)
+			writeSome(keepConcurrent)
+
+			for attempt := range 2 {
+				reverted, err := v3.Revert(t.Context(), plan)
+				require.NoError(t, err)
+				require.Equal(t, want, valuesOf(m, mvcc.All))
+				require.Subset(t, slices.Collect(maps.Keys(concurrent)), reverted.Conflicts)
+				require.True(t, attempt == 0 || reverted.Written == 0, "a repeated revert must write nothing")
+			}
 		}
 	})
 }
@@ -80,19 +93,20 @@ func TestRevertRestoresOnlyKeysWithLiveLeases(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, errorOf(v3.Do(ctx, &mvcc.Put{Key: fmt.Sprint(id), Lease: id}, false)))
 		}
-		to := m.Revision()
+		request := node.RevertRequest{Span: mvcc.All, To: m.Revision(), Selected: func(mvcc.Event) bool { return true }, IncludeLeased: true}
 		require.NoError(t, errorOf(v3.Do(ctx, &mvcc.Delete{Span: mvcc.All}, false)))
 		require.NoError(t, errorOf(v3.Revoke(ctx, revoked)))
 		require.NoError(t, errorOf(v3.Revoke(ctx, reused)))
 		_, _, err := v3.Grant(ctx, reused, 60)
 		require.NoError(t, err)
 
-		plan, err := node.PlanRevert(m.Applied().V3, mvcc.All, m.Revision(), to)
+		request.From = m.Revision()
+		plan, err := node.PlanRevert(m.Applied().V3, request)
 		require.NoError(t, err)
 		require.NoError(t, errorOf(v3.Revoke(ctx, revokedLate)))
-		_, conflicts, err := v3.Revert(ctx, plan)
+		reverted, err := v3.Revert(ctx, plan)
 		require.NoError(t, err)
-		assert.Equal(t, []string{"4"}, conflicts)
+		assert.Equal(t, []string{"4"}, reverted.Conflicts)
 		assert.Equal(t, map[string]string{"1": ""}, valuesOf(m, mvcc.All))
 		assert.True(t, m.Applied().V3.Keys.HasLeased(live))
 	})

@@ -265,6 +265,10 @@ paths:
       parameters:
         - {$ref: "#/components/parameters/V3Key"}
         - {$ref: "#/components/parameters/V3Prefix"}
+        - {$ref: "#/components/parameters/Match"}
+        - {$ref: "#/components/parameters/Revisions"}
+        - {$ref: "#/components/parameters/ChangeAction"}
+        - {$ref: "#/components/parameters/ChangeAuthor"}
         - {$ref: "#/components/parameters/KeysOnly"}
         - {$ref: "#/components/parameters/Reveal"}
         - {$ref: "#/components/parameters/Clock"}
@@ -274,8 +278,6 @@ paths:
           schema: {type: string}
         - {name: before, in: query, description: The last revision of the previous page., schema: {type: integer, format: int64}}
         - {name: limit, in: query, description: The number of revisions., schema: {type: integer, minimum: 1, maximum: 1000, default: 50}}
-        - {name: action, in: query, description: List only this kind of change., schema: {type: string, enum: [create, update, delete]}}
-        - {name: author, in: query, description: The exact name or address of the author., schema: {type: string}}
       responses:
         "200":
           description: One page of revisions.
@@ -334,37 +336,48 @@ paths:
     get:
       operationId: previewRevert
       tags: [Diagnosis]
-      summary: Preview the writes that return a v3 key or prefix to an earlier state
-      description: Requires read permission. The status is 410 if the history no longer reaches that state.
+      summary: Preview the writes that undo the changes that /v1/history lists for the same selection
+      description: >-
+        Requires read permission, one of `key`, `prefix`, `match` and `revision`, and one of `to`, `revision`, `action` and `author`.
+        No parameter may be empty. The status is 410 if the selected changes are compacted.
       x-permission: user
       parameters:
         - {$ref: "#/components/parameters/V3Key"}
         - {$ref: "#/components/parameters/V3Prefix"}
+        - {$ref: "#/components/parameters/Match"}
+        - {$ref: "#/components/parameters/Revisions"}
+        - {$ref: "#/components/parameters/ChangeAction"}
+        - {$ref: "#/components/parameters/ChangeAuthor"}
+        - {$ref: "#/components/parameters/IncludeLeased"}
         - {$ref: "#/components/parameters/KeysOnly"}
         - {$ref: "#/components/parameters/Reveal"}
         - {$ref: "#/components/parameters/Clock"}
         - name: to
           in: query
-          required: true
-          description: A revision, an RFC 3339 time, or a duration before now, such as `10m`.
+          description: Undo only the changes after this revision, RFC 3339 time, or a duration before now, such as `10m`.
           schema: {type: string}
       responses:
         "200":
           description: The writes.
           content:
-            application/json: {schema: {$ref: "#/components/schemas/RevertPreview"}}
+            application/json: {schema: {$ref: "#/components/schemas/RepairPreview"}}
         default: {$ref: "#/components/responses/V2Error"}
     post:
       operationId: revert
       tags: [Diagnosis]
-      summary: Apply a preview with conditional writes
+      summary: Apply a preview atomically
       description: >-
-        Requires read and write permission for the key or the whole prefix. It is not atomic. After status 500, some keys may
-        have been reverted, and the request is safe to repeat.
+        Requires read and write permission for the key or the whole prefix, and the same selection as the preview. After status 500,
+        either all keys were reverted or none, and the request is safe to repeat.
       x-permission: user
       parameters:
         - {$ref: "#/components/parameters/V3Key"}
         - {$ref: "#/components/parameters/V3Prefix"}
+        - {$ref: "#/components/parameters/Match"}
+        - {$ref: "#/components/parameters/Revisions"}
+        - {$ref: "#/components/parameters/ChangeAction"}
+        - {$ref: "#/components/parameters/ChangeAuthor"}
+        - {$ref: "#/components/parameters/IncludeLeased"}
         - {name: from, in: query, required: true, description: From the preview., schema: {type: integer, format: int64}}
         - {name: to, in: query, required: true, description: From the preview., schema: {type: integer, format: int64}}
       responses:
@@ -1932,6 +1945,15 @@ components:
   parameters:
     V3Key: {name: key, in: query, description: "A v3 key, as percent-encoded bytes.", schema: {type: string}}
     V3Prefix: {name: prefix, in: query, description: "A prefix of v3 keys, instead of `key`.", schema: {type: string}}
+    Match:
+      name: match
+      in: query
+      description: Select the keys that match one of these patterns. `*` matches within a segment, and one segment may be `**`.
+      schema: {type: array, maxItems: 32, items: {type: string}}
+    Revisions: {name: revision, in: query, description: "Select these revisions, such as `42` or `42,50-57`.", schema: {type: string}}
+    ChangeAction: {name: action, in: query, description: Select one kind of change., schema: {type: string, enum: [create, update, delete]}}
+    ChangeAuthor: {name: author, in: query, description: Select the author with this name or address., schema: {type: string}}
+    IncludeLeased: {name: include_leased, in: query, description: "Also revert keys with a lease, which can move a lock.", schema: {type: boolean}}
     KeysOnly: {name: keys_only, in: query, description: Omit the differences., schema: {type: boolean}}
     Reveal: {name: reveal, in: query, description: Show the contents of Kubernetes Secrets., schema: {type: boolean}}
     Clock: {name: clock, in: query, description: "The client's current time. If it differs from the cluster's, an ambiguous time is rejected.", schema: {type: string, format: date-time}}
@@ -2072,11 +2094,14 @@ components:
       additionalProperties: {type: integer}
     Change:
       type: object
-      required: [key, action, version, size]
+      required: [key, action, size]
       properties:
         key: {type: string, description: In base64.}
-        action: {type: string, enum: [create, update, delete, skip], description: A revert skips keys whose leases have ended.}
-        version: {type: integer, format: int64}
+        v2: {type: boolean, description: Whether the key is a v2 path.}
+        action: {type: string, enum: [create, update, delete, skip]}
+        reason: {type: string, enum: [leased, queued, lease_ended, changed_later], description: Why a repair skips the key.}
+        version: {type: integer, format: int64, description: Only in the history.}
+        new_lease: {type: boolean, description: Whether a repair grants a lease in place of a missing one.}
         lease: {type: string, description: The decimal ID of the key's lease.}
         size: {type: integer, description: The size of the written or deleted value in bytes.}
         old_value_unknown: {type: boolean, description: Whether the version before an update or a deletion is compacted.}
@@ -2084,21 +2109,33 @@ components:
         diff: {type: string, description: The hunks of a unified diff of the readable values. Only the first 20 changes have one.}
         hidden: {type: boolean, description: Whether the diff omits a secret.}
         truncated: {type: boolean, description: Whether the diff omits the end of a long value.}
-    RevertPreview:
+    RepairPreview:
       type: object
-      required: [from, to, leased, counts, changes]
+      required: [counts, changes, skipped, reasons, unchanged, growth, warnings]
       properties:
-        from: {type: string, description: The current revision.}
-        to: {type: string, description: The revision to return to.}
-        leased: {type: integer, description: The number of keys to write or delete that have a live lease.}
+        from: {type: string, description: "Only for a revert: the current revision."}
+        to: {type: string, description: "Only for a revert: a revision that precedes the selected changes."}
         counts: {$ref: "#/components/schemas/ChangeCounts"}
         changes: {type: array, maxItems: 1000, items: {$ref: "#/components/schemas/Change"}}
+        skipped:
+          type: object
+          description: The keys that are left alone.
+          required: [counts, changes]
+          properties:
+            counts: {$ref: "#/components/schemas/ChangeCounts"}
+            changes: {type: array, maxItems: 1000, items: {$ref: "#/components/schemas/Change"}}
+        reasons: {type: object, additionalProperties: {type: integer}, description: The number of skipped keys for each reason.}
+        unchanged: {type: integer, description: The number of keys that already have the wanted contents.}
+        growth: {type: integer, format: int64, description: The bytes by which the store grows.}
+        warnings: {$ref: "#/components/schemas/Strings"}
+        obstacle: {type: string, description: Why the repair cannot be applied.}
     RevertResult:
       type: object
-      required: [reverted, skipped, conflicts]
+      required: [reverted, revision, skipped, conflicts]
       properties:
         reverted: {type: integer, description: The number of keys that were written or deleted.}
-        skipped: {type: integer, description: The number of keys whose leases have ended.}
+        revision: {type: string, description: "The revision with these changes, or 0."}
+        skipped: {type: integer, description: The number of keys that the preview skips.}
         conflicts: {type: integer, description: The number of keys that changed after the preview.}
         conflict_keys: {type: array, maxItems: 1000, items: {type: string}, description: "The first of these keys, in base64."}
     ID: {type: string, pattern: "^[0-9a-f]{1,16}$", description: A hexadecimal member or cluster ID.}

@@ -70,7 +70,7 @@ func TestPrepareReportsOversizedKey(t *testing.T) {
 	c := &Copy{Import: sample()}
 	state, _, err := c.Prepare(kernel.New())
 	require.NoError(t, err)
-	assert.Empty(t, c.describeDifferences(contents(state.View(), ""), true))
+	assert.Empty(t, c.describeDifferences(contents(state.View()), true))
 
 	c.Keys[0].Value = string(make([]byte, mvcc.MaxRequestBytes))
 	_, _, err = c.Prepare(kernel.New())
