@@ -16,6 +16,7 @@ import (
 //
 // Deletions are not limited, because they must be atomic. That includes the expiry of a directory or a lease. Each key
 // can be deleted only once, at about the cost of writing it. Commands that require the root role are not limited either.
+// A [Revert] declares its cost, and its proposer limits it for other users.
 
 // maxEntryScan is the scan cost after which an entry starts no further scan.
 const maxEntryScan = 1 << 20

@@ -11,6 +11,10 @@ import (
 	"holdfast/kernel/repair"
 )
 
+// MaxRestrictedRevertKeys limits a revert by a user without the root role. All other writes wait while a revert is applied,
+// and unlike a deletion, it can be repeated without sending the keys again.
+const MaxRestrictedRevertKeys = 100_000
+
 // RevertRequest specifies the changes that a revert undoes.
 type RevertRequest struct {
 	// Span contains the keys. The caller needs permission to read and write all of it.
@@ -42,22 +46,22 @@ type reversal struct {
 
 // PlanRevert plans to undo the selected changes, and never any other. A key therefore goes back only as far as its last
 // change that is not selected. The error is mvcc.ErrCompacted or mvcc.ErrFutureRevision.
-func PlanRevert(space kernel.V3, request RevertRequest) (*RevertPlan, error) {
+func PlanRevert(space kernel.V3, req RevertRequest) (*RevertPlan, error) {
 	history := space.Keys.History()
-	if request.To < history.Compacted {
+	if req.To < history.Compacted {
 		return nil, mvcc.ErrCompacted
 	}
-	if request.To > request.From || request.From > history.Revision {
+	if req.To > req.From || req.From > history.Revision {
 		return nil, mvcc.ErrFutureRevision
 	}
 
-	plan := &RevertPlan{request: request, space: space}
+	plan := &RevertPlan{request: req, space: space}
 	positions := map[string]int{}
-	for e := range history.Events(request.Span, request.To+1) {
-		if e.KV.Mod > request.From {
+	for e := range history.Events(req.Span, req.To+1) {
+		if e.KV.Mod > req.From {
 			break
 		}
-		selected := request.Selected(e)
+		selected := req.Selected(e)
 		i, planned := positions[e.KV.Key]
 		if !planned && !selected {
 			continue
@@ -133,7 +137,9 @@ func (v *V3) Revert(ctx context.Context, plan *RevertPlan) (Reverted, error) {
 	isPending := func(e mvcc.Event) bool { return pending[e.KV.Key] == e }
 	command := kernel.NewRevert(plan.space.Keys.History(), plan.Oldest-1, plan.request.From, isPending)
 	span := plan.request.Span
-	result, err := v.propose(ctx, command, func(p *permissions) bool { return p.Read.Covers(span) && p.Write.Covers(span) })
+	result, err := v.propose(ctx, command, func(p *permissions) bool {
+		return p.Read.Covers(span) && p.Write.Covers(span) && len(pending) <= MaxRestrictedRevertKeys
+	})
 	if err != nil {
 		return Reverted{}, err
 	}

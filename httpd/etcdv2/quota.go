@@ -29,13 +29,16 @@ const (
 type Quota struct {
 	SizeBytes  int64 `json:"size_bytes"`
 	QuotaBytes int64 `json:"quota_bytes"`
+	// V3HistoryBytes is the size of the v3 history, which may use the free part of the quota.
+	V3HistoryBytes int64 `json:"v3_history_bytes,omitempty"`
 	// LimitedBy is the name of the member whose capacity determines the quota, if the configured quota is not lower.
 	LimitedBy string `json:"limited_by,omitempty"`
 }
 
 func quotaOf(view *kernel.View) Quota {
 	limiting, _ := view.QuotaLimitedBy()
-	return Quota{SizeBytes: view.Usage.Size, QuotaBytes: view.Usage.Quota, LimitedBy: limiting.Name}
+	history := view.V3.Keys.History()
+	return Quota{SizeBytes: view.Usage.Size, QuotaBytes: view.Usage.Quota, V3HistoryBytes: history.Size(), LimitedBy: limiting.Name}
 }
 
 // UsageEntry is the total size and count of a set of keys and directories, including hidden nodes and descendants.

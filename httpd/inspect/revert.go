@@ -203,7 +203,10 @@ func (q *revertQuery) plan(view node.View) (RevertPreview, *node.RevertPlan, err
 	for step := range plan.Steps() {
 		preview.Add(step)
 	}
-	preview.Finish(view.Usage, history.Size())
+	preview.FinishAt(view.View)
+	if !q.isRoot && preview.Len() > node.MaxRestrictedRevertKeys {
+		preview.Obstacle = fmt.Sprintf("a revert of more than %d keys requires the root role", node.MaxRestrictedRevertKeys)
+	}
 	if unbounded && plan.Oldest != 0 {
 		preview.To = plan.Oldest - 1 // the history keeps being compacted while the operator reads the preview
 	}

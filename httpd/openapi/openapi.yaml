@@ -2379,6 +2379,7 @@ components:
       properties:
         size_bytes: {type: integer, format: int64}
         quota_bytes: {type: integer, format: int64}
+        v3_history_bytes: {type: integer, format: int64}
         limited_by: {type: string, description: The name of the member whose capacity limits the quota.}
     Usage:
       type: object
@@ -2386,6 +2387,7 @@ components:
       properties:
         size_bytes: {type: integer, format: int64}
         quota_bytes: {type: integer, format: int64}
+        v3_history_bytes: {type: integer, format: int64}
         limited_by: {type: string, description: The name of the member whose capacity limits the quota.}
         total: {$ref: "#/components/schemas/UsageEntry"}
         children: {type: array, items: {$ref: "#/components/schemas/UsageEntry"}, description: Largest first.}

@@ -63,7 +63,7 @@ func (f *File) Compare(ctx context.Context, c *client.Client, includeLeased bool
 			return nil, err
 		}
 	}
-	usage, err := readUsage(ctx, c)
+	usage, historyBytes, err := readUsage(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func (f *File) Compare(ctx context.Context, c *client.Client, includeLeased bool
 			plan.writes = append(plan.writes, w)
 		}
 	}
-	plan.Preview.Finish(usage, 0)
+	plan.Preview.Finish(usage, historyBytes, 0)
 	plan.Preview.Obstacle = cmp.Or(found.obstacle, plan.Preview.Obstacle)
 	if includeLeased {
 		plan.Preview.Obstacle = cmp.Or(found.leasedObstacle, plan.Preview.Obstacle)
@@ -86,22 +86,26 @@ func (f *File) Compare(ctx context.Context, c *client.Client, includeLeased bool
 
 // readNodes adds a write for each v2 node.
 func (c *comparison) readNodes(ctx context.Context, nodes []FileNode) error {
-	savedDirs := map[string]bool{} // whether each expires
+	savedTTLs := map[string]int64{} // of the directories, including what they inherit
 	for _, n := range nodes {
 		path := string(n.Key)
 		expiringDir, err := c.expiringAncestor(ctx, path)
 		if err != nil {
 			return err
 		}
-		expires := n.TTL > 0 || savedDirs[tree.Parent(path)]
+		ttl := cmp.Or(n.TTL, savedTTLs[tree.Parent(path)])
+		expires := ttl > 0
 		if n.Dir {
-			savedDirs[path] = expires
+			savedTTLs[path] = ttl
 		}
 		if expiringDir != "" && !expires {
 			c.leasedObstacle = fmt.Sprintf("the imported keys would expire with the existing directory %.200q", expiringDir)
 		}
 
 		w := write{Step: repair.Step{Key: path, V2: true}, ttl: n.TTL}
+		if c.dirs[tree.Parent(path)] != nil && expiringDir == "" {
+			w.ttl = ttl // the directory that the node would expire with is kept, and has no TTL
+		}
 		w.To = &repair.Version{Value: string(n.Value), Dir: n.Dir, Expires: expires || expiringDir != ""}
 		current, err := c.readNode(ctx, path, n.Dir)
 		if err != nil {
@@ -217,23 +221,24 @@ func (c *comparison) clusterIsEmpty(ctx context.Context) (bool, error) {
 	return keys.Count == 0 && len(leases.Leases) == 0 && len(root.Node.Nodes) == 0, err
 }
 
-// readUsage returns the size and the quota of the store, or no quota for a guest, who may not read them.
-func readUsage(ctx context.Context, c *client.Client) (kernel.Usage, error) {
+// readUsage returns the sizes of the store and its v3 history, or zeros for a guest, who may not read them.
+func readUsage(ctx context.Context, c *client.Client) (_ kernel.Usage, historyBytes int64, _ error) {
 	response, err := c.Get(ctx, "/v2/quota", nil)
 	if isDenial(err) {
-		return kernel.Usage{}, nil
+		return kernel.Usage{}, 0, nil
 	}
 	if err != nil {
-		return kernel.Usage{}, err
+		return kernel.Usage{}, 0, err
 	}
 	var quota struct {
-		Size  int64 `json:"size_bytes"`
-		Quota int64 `json:"quota_bytes"`
+		Size    int64 `json:"size_bytes"`
+		Quota   int64 `json:"quota_bytes"`
+		History int64 `json:"v3_history_bytes"`
 	}
 	if err := json.Unmarshal(response.Body, &quota); err != nil {
-		return kernel.Usage{}, fmt.Errorf("read the quota: %w", err)
+		return kernel.Usage{}, 0, fmt.Errorf("read the quota: %w", err)
 	}
-	return kernel.Usage(quota), nil
+	return kernel.Usage{Size: quota.Size, Quota: quota.Quota}, quota.History, nil
 }
 
 func isDenial(err error) bool {

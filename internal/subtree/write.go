@@ -21,6 +21,9 @@ import (
 // batchBytes is the maximum total size of the keys and values in a transaction with more than one key.
 const batchBytes = 1 << 20
 
+// ErrNotStarted is wrapped by an error of [Plan.Write] that precedes the first write.
+var ErrNotStarted = errors.New("nothing was changed")
+
 // Result is the result of [Plan.Write].
 type Result struct {
 	// Written is the number of keys and directories that were written. Revisions lists the v3 revisions that wrote them.
@@ -35,13 +38,17 @@ type writer struct {
 	Result
 	client   *client.Client
 	progress func(written int)
+	keepIDs  bool            // see [repair.Rule]
 	leases   map[int64]int64 // the IDs of the granted leases, by the IDs in the file
 }
 
 // Write executes a plan that has no obstacle, and calls progress after each request. The result is valid even on error.
 // To finish an import that has failed, compare the file again.
 func (p *Plan) Write(ctx context.Context, c *client.Client, progress func(written int)) (Result, error) {
-	w := &writer{client: c, progress: progress, leases: map[int64]int64{}}
+	if err := p.check(ctx, c); err != nil {
+		return Result{}, fmt.Errorf("%w: %w", ErrNotStarted, err)
+	}
+	w := &writer{client: c, progress: progress, keepIDs: p.Rule.NewCluster, leases: map[int64]int64{}}
 	var queued, shrinking, growing []write
 	for _, next := range p.writes {
 		switch {
@@ -51,9 +58,6 @@ func (p *Plan) Write(ctx context.Context, c *client.Client, progress func(writte
 			shrinking = append(shrinking, next)
 		default:
 			growing = append(growing, next)
-		}
-		if err := w.grantLease(ctx, next, p.Rule.NewCluster); err != nil {
-			return w.Result, fmt.Errorf("grant a lease: %w", err)
 		}
 	}
 
@@ -67,6 +71,32 @@ func (p *Plan) Write(ctx context.Context, c *client.Client, progress func(writte
 	// In this order, the store is never larger than at the start or at the end.
 	err := w.writeAll(ctx, slices.Concat(shrinking, growing))
 	return w.Result, err
+}
+
+// check fails if the cluster would reject one of the plan's v3 writes, or if it is no longer new although the plan
+// depends on that. A member checks the permissions and the size of a transaction's branches even if it does not execute
+// them, and it never executes the second branch of a transaction without comparisons.
+func (p *Plan) check(ctx context.Context, c *client.Client) error {
+	keys := slices.DeleteFunc(slices.Clone(p.writes), func(w write) bool { return w.V2 })
+	if len(keys) == 0 {
+		return nil
+	}
+	byKey := func(a, b write) int { return cmp.Compare(a.Key, b.Key) }
+	all := &pb.DeleteRangeRequest{Key: []byte(slices.MinFunc(keys, byKey).Key), RangeEnd: []byte(slices.MaxFunc(keys, byKey).Key + "\x00")}
+	largest := slices.MaxFunc(keys, func(a, b write) int { return cmp.Compare(a.Size(a.To), b.Size(b.To)) })
+	var response pb.TxnResponse
+	unexecuted := &pb.TxnRequest{Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: all}}}}
+	if err := c.ReadV3(ctx, "kv/txn", unexecuted, &response); err != nil {
+		return fmt.Errorf("check the permission to write the keys from %.200q: %w", all.Key, err)
+	}
+	unexecuted = &pb.TxnRequest{Failure: transaction([]write{largest}, nil).Success}
+	if err := c.ReadV3(ctx, "kv/txn", unexecuted, &response); err != nil {
+		return fmt.Errorf("check the size of v3 key %.200q: %w", largest.Key, err)
+	}
+	if p.Rule.NewCluster && response.Header.GetRevision() != 1 {
+		return errors.New("a client has begun to use the cluster since the preview")
+	}
+	return nil
 }
 
 // grantLease grants the lease that a write needs, unless the cluster has it.
@@ -140,17 +170,27 @@ func (w *writer) writeNode(ctx context.Context, n write) error {
 	return nil
 }
 
-// writeKeys writes v3 keys in one transaction. If that fails because of a conflict or its size, it tries each half.
-func (w *writer) writeKeys(ctx context.Context, batch []write) error {
-	var txn pb.TxnRequest
+// transaction returns the request that writes v3 keys unless one has changed. leases is as in [writer].
+func transaction(batch []write, leases map[int64]int64) *pb.TxnRequest {
+	txn := new(pb.TxnRequest)
 	for _, kv := range batch {
 		unchanged := &pb.Compare_ModRevision{ModRevision: kv.modified}
 		txn.Compare = append(txn.Compare, &pb.Compare{Key: []byte(kv.Key), Target: pb.Compare_MOD, TargetUnion: unchanged})
-		put := &pb.PutRequest{Key: []byte(kv.Key), Value: []byte(kv.To.Value), Lease: cmp.Or(w.leases[kv.To.Lease], kv.To.Lease)}
+		put := &pb.PutRequest{Key: []byte(kv.Key), Value: []byte(kv.To.Value), Lease: cmp.Or(leases[kv.To.Lease], kv.To.Lease)}
 		txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
 	}
+	return txn
+}
+
+// writeKeys writes v3 keys in one transaction. If that fails because of a conflict or its size, it tries each half.
+func (w *writer) writeKeys(ctx context.Context, batch []write) error {
+	for _, kv := range batch {
+		if err := w.grantLease(ctx, kv, w.keepIDs); err != nil {
+			return fmt.Errorf("grant the lease of v3 key %.200q: %w", kv.Key, err)
+		}
+	}
 	var response pb.TxnResponse
-	err := w.client.WriteV3(ctx, "kv/txn", &txn, &response)
+	err := w.client.WriteV3(ctx, "kv/txn", transaction(batch, w.leases), &response)
 	isConflict := (err == nil && !response.Succeeded) || errors.Is(err, rpctypes.ErrLeaseNotFound)
 	isTooLarge := errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge)
 

@@ -21,8 +21,8 @@ func (e Event) AsOfCompaction(compacted int64) Event {
 	return e
 }
 
-// creationBytes is the size of an event that replaced no version.
-const creationBytes = 96
+// CreationBytes is the size of an event that replaced no version.
+const CreationBytes = 96
 
 // Size estimates the memory that the event adds to a history, in bytes. That is the version that it replaced, because
 // the new version is either current, or counted by a later event. So a deletion moves bytes from the keys to the
@@ -30,7 +30,7 @@ const creationBytes = 96
 func (e Event) Size() int64 {
 	switch {
 	case e.Prev == nil:
-		return creationBytes
+		return CreationBytes
 	case e.KeptValue():
 		return e.Prev.Size() - int64(len(e.Prev.Value))
 	}

@@ -31,6 +31,9 @@ func (h *History) Oldest() int64 { return h.oldest }
 // Size returns the total [Event.Size] of the events that are not compacted. It is the same on every member.
 func (h *History) Size() int64 { return h.totalBytes - h.compactedBytes }
 
+// LastSize returns the part of [History.Size] that belongs to the last revision.
+func (h *History) LastSize() int64 { return min(h.totalBytes-h.bytesBefore(h.Revision), h.Size()) }
+
 // Events returns the events of a span from a revision on, in order. The result is incomplete if from is before
 // [History.Oldest]. Events of other keys cost one binary search per several hundred. Up to the compacted revision, the
 // events may hold compacted versions; see [Event.AsOfCompaction].

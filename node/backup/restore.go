@@ -255,8 +255,7 @@ func (r *Restorer) checkFiles(
 				t.Name, exceeded.Cause)
 		}
 	}
-	history := view.V3.Keys.History()
-	preview.Finish(view.Usage, history.Size())
+	preview.FinishAt(view)
 	return nil
 }
 

@@ -13,7 +13,7 @@ func ExamplePreview() {
 	preview := changes.NewPreview(changes.Lister{KeysOnly: true})
 	preview.Add(rule.Plan(repair.Step{Key: "/app/config", To: &repair.Version{Value: "good"}}))
 	preview.Add(rule.Plan(repair.Step{Key: "/app/leader", To: &repair.Version{Value: "a", Lease: 7}}))
-	preview.Finish(kernel.Usage{Quota: kernel.DefaultQuotaBytes}, 0)
+	preview.Finish(kernel.Usage{Quota: kernel.DefaultQuotaBytes}, 0, 0)
 	fmt.Println(preview.Counts)
 	fmt.Println(preview.Warnings[0])
 	// Output:

@@ -5,6 +5,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/lease"
+	"holdfast/kernel/mvcc"
 	"holdfast/kernel/repair"
 )
 
@@ -65,14 +66,21 @@ func (p *Preview) Add(step repair.Step) {
 		p.Growth += lease.SizeBytes
 	}
 	if !step.V2 {
-		p.historyBytes += step.Size(step.From)
+		p.historyBytes += max(step.Size(step.From), mvcc.CreationBytes)
 	} else if step.From != nil {
 		p.replacedV2++
 	}
 }
 
-// Finish sets the warnings and the obstacle. historyBytes is the size of the v3 history, or 0 if it is unknown.
-func (p *Preview) Finish(usage kernel.Usage, historyBytes int64) {
+// FinishAt is like [Preview.Finish] for the state in a view.
+func (p *Preview) FinishAt(view *kernel.View) {
+	history := view.V3.Keys.History()
+	p.Finish(view.Usage, history.Size(), history.LastSize())
+}
+
+// Finish sets the warnings and the obstacle. historyBytes is the size of the v3 history. lastBytes is that of its last
+// revision, which must remain for the next one to be reverted, or 0 if it is unknown.
+func (p *Preview) Finish(usage kernel.Usage, historyBytes, lastBytes int64) {
 	p.warn(p.Reasons[repair.Leased], "Skipped keys with a lease or a TTL, then or now: %d. They belong to running programs.")
 	p.warn(p.Reasons[repair.Queued], "Skipped keys of locks and elections: %d. Changing them could give a lock to two clients.")
 	p.warn(p.Reasons[repair.LeaseEnded], "Skipped keys whose leases have ended: %d. Their programs must write them again.")
@@ -87,10 +95,11 @@ func (p *Preview) Finish(usage kernel.Usage, historyBytes int64) {
 	}
 	usage.Size += p.Growth
 	switch limit := usage.V3HistoryLimit(); {
-	case p.historyBytes > limit:
+	case p.historyBytes == 0:
+	case lastBytes+p.historyBytes > limit:
 		p.Warnings = append(p.Warnings,
 			"The replaced values do not fit in the history, so this repair cannot be undone. Save a snapshot or raise the quota first.")
-	case p.Len() > 0 && historyBytes+p.historyBytes > limit:
+	case historyBytes+p.historyBytes > limit:
 		p.Warnings = append(p.Warnings,
 			"This repair compacts the oldest history, which can then no longer be reverted. To keep it, raise the quota first.")
 	}

@@ -165,7 +165,7 @@ func confirmImport(ctx context.Context, cmd *cli.Command, effect string) error {
 	if cmd.Bool("yes") {
 		return nil
 	}
-	if err := confirm(ctx, cmd, "This will "+effect+". Continue?", "holdfast import --yes ..."); err != nil {
+	if err := confirm(ctx, cmd, "This will "+effect+". Continue?", sameCommandConfirmed); err != nil {
 		return codedError{error: fmt.Errorf("import: this would %s; %w", effect, err), code: exitCondition}
 	}
 	return nil

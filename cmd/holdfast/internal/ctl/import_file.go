@@ -9,12 +9,15 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync/atomic"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/etcdfile"
 	"holdfast/cmd/holdfast/internal/migrate"
 	"holdfast/cmd/internal/program"
+	"holdfast/httpd/inspect"
 	"holdfast/internal/client"
 	"holdfast/internal/subtree"
 	"holdfast/kernel"
@@ -25,6 +28,9 @@ import (
 )
 
 const sourceAdvice = `nothing was changed; specify the URL of an etcd member, an etcd data directory, a snapshot, or the output of "holdfast export"`
+
+// sameCommandConfirmed describes the command that skips the prompt of an import. Its source may be a pipe.
+const sameCommandConfirmed = "the same command with --yes"
 
 // importFile implements "import" for the sources that are files.
 func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
@@ -123,8 +129,8 @@ type importResult struct {
 	Imported     int      `json:"imported"`
 	Skipped      int      `json:"skipped"`
 	ConflictKeys [][]byte `json:"conflict_keys,omitempty"`
-	// Undo is the command that undoes the changes of v3 keys.
-	Undo string `json:"undo,omitempty"`
+	// Undo lists the commands that undo the changes of v3 keys.
+	Undo []string `json:"undo,omitempty"`
 }
 
 // importKeys writes the selected keys of file that differ from the cluster, with ordinary writes.
@@ -149,7 +155,7 @@ func importKeys(ctx context.Context, cmd *cli.Command, c *client.Client, source 
 	if plan.Preview.Len() == 0 {
 		return printTextOrJSON(cmd, importResult{Skipped: plan.Preview.Skipped.Len()}, "Nothing was changed.\n")
 	}
-	if err := confirmRepair(ctx, cmd, "holdfast import --yes ..."); err != nil {
+	if err := confirmRepair(ctx, cmd, sameCommandConfirmed); err != nil {
 		return err
 	}
 	return writePlan(ctx, cmd, c, source, string(file.Prefix), plan)
@@ -169,12 +175,17 @@ func writePlan(ctx context.Context, cmd *cli.Command, c *client.Client, source, 
 		result.ConflictKeys = append(result.ConflictKeys, []byte(key))
 	}
 	text := fmt.Sprintf("Keys imported: %d.\n", result.Imported)
-	if revisions := formatRevisions(written.Revisions); revisions != "" {
-		result.Undo = newCommandLine(cmd, "revert").keys(prefix, true).add("revision", revisions).copy("include-leased").String()
-		text += "To undo the changes of v3 keys: " + result.Undo + "\n"
+	for ranges := range slices.Chunk(revisionRanges(written.Revisions), inspect.MaxRevisionRanges) {
+		undo := newCommandLine(cmd, "revert").keys(prefix, true).add("revision", strings.Join(ranges, ",")).copy("include-leased")
+		result.Undo = append(result.Undo, undo.String())
+	}
+	if len(result.Undo) > 0 {
+		text += "To undo the changes of v3 keys: " + strings.Join(result.Undo, "; ") + "\n"
 	}
 	err := printTextOrJSON(cmd, result, text+describeConflicts(result.ConflictKeys))
 	switch {
+	case errors.Is(writeErr, subtree.ErrNotStarted):
+		return commandError("import", source, writeErr, "fix the cause, and run the command again")
 	case writeErr != nil:
 		advice := "fix the cause, and run the command again to import the remaining keys"
 		if plan.Rule.IncludeLeased && !cmd.Bool("include-leased") { // the cluster is no longer empty

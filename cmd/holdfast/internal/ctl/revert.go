@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
@@ -108,8 +107,13 @@ func revertLine(cmd *cli.Command) *commandLine {
 func applyRevert(
 	ctx context.Context, cmd *cli.Command, c *client.Client, query url.Values, preview inspect.RevertPreview,
 ) (inspect.RevertResult, error) {
-	// The original command line is not safe to repeat, because a duration would select a later revision.
-	again := revertLine(cmd).add("to", preview.To).copy("revision", "action", "author", "include-leased")
+	// The original command line is not safe to repeat: it would select later changes, and a duration would move.
+	again := revertLine(cmd).copy("action", "author", "include-leased")
+	if cmd.IsSet("revision") {
+		again.add("to", preview.To).copy("revision")
+	} else {
+		again.add("revision", fmt.Sprintf("%d-%d", preview.To+1, preview.From))
+	}
 	repeat := again.String()
 	if err := confirmRepair(ctx, cmd, again.confirmed().String()); err != nil {
 		return inspect.RevertResult{}, err
@@ -139,9 +143,8 @@ func revertError(cmd *cli.Command, c *client.Client, err error) error {
 	return requestError(describeV3(cmd), c, err)
 }
 
-// formatRevisions returns the value of --revision for ascending revisions, or "" if that would have too many entries.
-func formatRevisions(revisions []int64) string {
-	var entries []string
+// revisionRanges returns the entries of --revision for ascending revisions.
+func revisionRanges(revisions []int64) (entries []string) {
 	for len(revisions) > 0 {
 		n := 1
 		for n < len(revisions) && revisions[n] == revisions[n-1]+1 {
@@ -154,8 +157,5 @@ func formatRevisions(revisions []int64) string {
 		entries = append(entries, entry)
 		revisions = revisions[n:]
 	}
-	if len(entries) > inspect.MaxRevisionRanges {
-		return ""
-	}
-	return strings.Join(entries, ",")
+	return entries
 }
