@@ -73,7 +73,8 @@ func (a Author) Matches(text string) bool {
 	return text != "" && slices.Contains([]string{a.String(), a.label(), a.Address, host}, text)
 }
 
-// label returns the author's name, or its kind. A name is quoted if it could pass for another author.
+// label returns the author's name, or its kind. A name is quoted if it could pass for another author. The web
+// console's labelOf must return the same text.
 func (a Author) label() string {
 	switch {
 	case a.Kind != kindNames[author.Client]:

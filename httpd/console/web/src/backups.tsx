@@ -1,9 +1,11 @@
 // Snapshots of the whole store, and backups of tables.
 import { useEffect, useState } from "preact/hooks";
 import { APIError, authorization, chunksOf, download, endpoint, noResponse, request, send } from "./api";
+import { Plan, type Preview } from "./changes";
 import {
   Badge,
   Card,
+  Checkbox,
   CopyButton,
   Dialog,
   DialogButton,
@@ -18,10 +20,12 @@ import {
   Time,
   useCommands,
   useFields,
+  Warnings,
 } from "./controls";
 import { formatCount, formatDuration, formatSize, formatTime, plural, sentence } from "./format";
 import { reloadAll, useAction, useLoad } from "./hooks";
 import { useOverview } from "./overview";
+import { useClusterEvents } from "./timeline";
 
 /** Snapshots and backups have no time limit. */
 const unlimited = () => new AbortController().signal;
@@ -36,46 +40,68 @@ export function BackupsSection() {
   );
 }
 
-function Snapshots() {
+/** Returns a button that downloads a snapshot, and its error. onDone receives the name of the file and a description. */
+function useDownload(label: string, onDone: (name: string, result: string) => void) {
   const { health } = useOverview();
   const { busy, error, run } = useAction();
   const [received, setReceived] = useState(0);
-  const [result, setResult] = useState("");
   const stale = health === "unhealthy";
   const save = async () => {
     const [name, chunks] = [`holdfast-${new Date().toISOString().replace(/[-:]|\.\d+/g, "")}.snap`, [] as BlobPart[]];
     let size = 0;
     setReceived(0);
-    setResult("");
     for await (const chunk of chunksOf(await send("GET", stale ? "/v1/snapshot?stale" : "/v1/snapshot", { signal: unlimited() }))) {
       chunks.push(chunk);
       setReceived((size += chunk.length));
     }
     download(name, chunks);
-    setResult(`Downloaded ${name} (${formatSize(size)}).${stale ? " There is no leader, so it may lack the latest writes." : ""}`);
+    onDone(name, `Downloaded ${name} (${formatSize(size)}).${stale ? " There is no leader, so it may lack the latest writes." : ""}`);
   };
+  const button = (
+    <button type="button" class="primary" aria-disabled={busy} onClick={() => busy || run(save)}>
+      {busy ? `Downloading… ${formatSize(received)}` : label}
+    </button>
+  );
+  return { button, error };
+}
+
+function Snapshots() {
+  const [result, setResult] = useState("");
+  const { button, error } = useDownload("Download snapshot", (_, result) => setResult(result));
+  const restored = useClusterEvents().findLast((event) => event.kind === "restored");
   const actions = (
     <>
       <DialogButton class="caution" dialog={(props) => <RestoreSnapshot {...props} onDone={setResult} />}>
         Restore snapshot
       </DialogButton>
-      <button class="primary" aria-disabled={busy} onClick={() => busy || run(save)}>
-        {busy ? `Downloading… ${formatSize(received)}` : "Download snapshot"}
-      </button>
+      {button}
     </>
   );
   return (
     <Card title="Snapshots" actions={actions}>
       <p class="muted">A snapshot is a single file with all v2 and v3 keys, users, roles and encrypted secrets.</p>
-      {result && <Notice tone="good">{result}</Notice>}
+      {result && !error && <Notice tone="good">{result}</Notice>}
+      {restored && (
+        <Notice tone="neutral">
+          Last restore, <Time at={restored.time} />: {restored.message}.
+        </Notice>
+      )}
       <Failure error={error} />
     </Card>
   );
 }
 
+interface SavedSnapshot {
+  file: string;
+  members?: string[];
+  time: string;
+  revision: string;
+  bytes: number;
+}
+
 interface SavedSnapshots {
   schedule?: { location: string; interval_ms: number; retain: number };
-  snapshots: { file: string; members?: string[]; time: string; revision: string; bytes: number }[];
+  snapshots: SavedSnapshot[];
   warnings?: string[];
 }
 
@@ -122,9 +148,7 @@ function ScheduledSnapshots() {
         </p>
       )}
       <Failure error={take.error ?? error} />
-      {warnings.map((warning) => (
-        <Notice tone="warning">{sentence(warning)}</Notice>
-      ))}
+      <Warnings warnings={warnings} />
       {rows.length > 0 && <Table columns={["Time", "v3 revision", "Size", "Stored on", "File", ""]} rows={rows} />}
       {rows.length < snapshots.length && (
         <button class="quiet" onClick={() => setShowsAll(true)}>
@@ -156,11 +180,29 @@ const upload = (file: File, onProgress: (sent: number) => void) =>
   });
 
 function RestoreSnapshot({ onDone, onClose }: DialogProps & { onDone: (result: string) => void }) {
+  const { caller } = useOverview();
   const [file, setFile] = useState<File>();
   const [sent, setSent] = useState<number>();
+  const [noSave, setNoSave] = useState(false);
+  const [saveFailed, setSaveFailed] = useState(false);
+  // After an unknown outcome, only the first copy is certain to have the original data, so all of them are listed.
+  const [copies, setCopies] = useState<string[]>([]);
+  const [downloaded, setDownloaded] = useState<string>();
+  const download = useDownload("Download current data", (name) => (setDownloaded(name), setNoSave(false)));
+  const saveCurrent = async () => {
+    try {
+      const { file, members } = await request<SavedSnapshot>("POST", "/v1/scheduled-snapshots?before_restore=true", { signal: unlimited() });
+      return members ? `${file} on ${members.join(", ")}` : file;
+    } catch (error) {
+      setSaveFailed(true);
+      throw new Error(`Nothing was restored, because the current data could not be saved: ${(error as Error).message}`);
+    }
+  };
   const restore = async () => {
+    const saved = [...new Set(noSave ? copies : [...copies, downloaded ?? (await saveCurrent())])];
+    setCopies(saved);
     await upload(file!, setSent).finally(() => setSent(undefined));
-    onDone(`Restored ${file!.name}.`);
+    onDone(`Restored ${file!.name}.${saved.length > 0 ? ` To get the replaced data back, restore ${saved.join(" or ")}.` : ""}`);
   };
   return (
     <Dialog
@@ -168,11 +210,30 @@ function RestoreSnapshot({ onDone, onClose }: DialogProps & { onDone: (result: s
       action="Replace all data"
       confirmation="replace"
       destructive
-      command={useCommands().holdfast("snapshot", "restore", file?.name ?? "FILE")}
+      command={useCommands().holdfast("snapshot", "restore", ...(noSave ? ["--no-save"] : []), file?.name ?? "FILE")}
       onSubmit={restore}
       onClose={onClose}
     >
-      <p>This replaces all keys, users, roles and secrets with those in the snapshot, and ends all watches. It cannot be undone.</p>
+      <p>This replaces all keys and secrets with those in the snapshot, and ends all watches. The current data is first saved to the snapshot location.</p>
+      <Notice tone="warning">
+        {caller.auth_enabled
+          ? "Authentication stays enabled. If the snapshot has it enabled too, its users, passwords, roles and tokens replace the current ones."
+          : "If the snapshot has users, roles or tokens, they replace the current ones. If it has authentication enabled, all clients will need its credentials."}{" "}
+        The command below lists the exact effects before it changes anything.
+      </Notice>
+      <Notice tone="warning">Keys with a lease or a TTL are replaced too, so a lock or a leader key can move. Stop their clients first.</Notice>
+      {copies.length > 0 && <Notice tone="neutral">Saved the earlier data to {copies.join(" and ")}.</Notice>}
+      {saveFailed && (
+        <div class="toolbar">
+          {downloaded ? <span>Downloaded {downloaded}. Check that the browser has saved it.</span> : download.button}
+          {!downloaded && (
+            <Checkbox checked={noSave} onValue={setNoSave}>
+              Restore without a copy of the current data
+            </Checkbox>
+          )}
+        </div>
+      )}
+      <Failure error={download.error} />
       <label class="field">
         Snapshot file
         <input type="file" required onChange={(e) => setFile(e.currentTarget.files?.[0])} />
@@ -273,9 +334,7 @@ function TableBackups() {
         <button>List backups</button>
       </form>
       <Failure error={error} />
-      {[...warnings, ...(data?.warnings ?? [])].map((warning) => (
-        <Notice tone="warning">{sentence(warning)}</Notice>
-      ))}
+      <Warnings warnings={[...warnings, ...(data?.warnings ?? [])]} />
       {rows && (rows.length > 0 ? <Table columns={["Name", "Created", "Tables", ""]} rows={rows} /> : <Empty title="There are no backups at this location" />)}
     </Card>
   );
@@ -320,18 +379,17 @@ function RestoreProgress({ job }: { job: RestoreJob }) {
         </span>
       </div>
       {job.status === "running" && <Progress label="Restore" done={done} total={total} />}
-      {[...problems, ...(job.warnings ?? [])].map((problem) => (
-        <Notice tone="warning">{sentence(problem)}</Notice>
-      ))}
+      <Warnings warnings={[...problems, ...(job.warnings ?? [])]} />
     </div>
   );
 }
 
-const tablesOf = (text: string) => text.split(",").flatMap((name) => name.trim() || []);
+/** Returns undefined, which selects all tables, only for an empty field. */
+const tablesOf = (text: string) => (text.trim() ? text.split(",").map((name) => name.trim()) : undefined);
 
-const backupFlags = (id: string, location: string, tables: string[]) => [
+const backupFlags = (id: string, location: string, tables?: string[]) => [
   ...["--backup-id", id || "NAME", "--location", location || "URL"],
-  ...(tables.length > 0 ? ["--tables", tables.join(",")] : []),
+  ...(tables ? ["--tables", tables.join(",")] : []),
 ];
 
 const tablesHint = "Separate the names with commas. Leave it empty for all tables.";
@@ -339,7 +397,7 @@ const tablesHint = "Separate the names with commas. Leave it empty for all table
 interface CreateBackupProps extends DialogProps {
   location: string;
   job?: BackupJob | null;
-  create: (json: { location: string; backup_id: string; table_names: string[] }) => Promise<void>;
+  create: (json: { location: string; backup_id: string; table_names?: string[] }) => Promise<void>;
 }
 
 function CreateBackup({ location, job, create, onClose }: CreateBackupProps) {
@@ -361,16 +419,33 @@ function CreateBackup({ location, job, create, onClose }: CreateBackupProps) {
   );
 }
 
+interface DryRun {
+  tables: { name: string; status: string }[];
+  warnings: string[];
+  preview: Preview;
+}
+
 function RestoreTables({ backup: { backup_id, location }, onClose }: DialogProps & { backup: Backup }) {
   const [fields, bind] = useFields({ mode: "fail_if_exists", tables: "" });
   const json = { backup_id, location, table_names: tablesOf(fields.tables), restore_mode: fields.mode };
+  // A dry run reads the whole backup, so it runs only on request.
+  const [checked, setChecked] = useState<DryRun & { of: string }>();
+  const dryRun = checked?.of === JSON.stringify(json) ? checked : undefined;
+  const post = (dry_run: boolean) => request<DryRun>("POST", "/api/v1/restore", { json: { ...json, dry_run }, signal: unlimited() });
+  const check = async () => {
+    const result = await post(true).catch((error) => Promise.reject(new Error(error.message))); // it cannot have changed anything
+    setChecked({ ...result, of: JSON.stringify(json) });
+    return "keep open";
+  };
   return (
     <Dialog
       title={`Restore ${backup_id}?`}
-      action="Restore"
-      destructive
+      action={dryRun ? "Restore" : "Preview"}
+      destructive={!!dryRun}
+      wide
+      confirmation={dryRun && "restore"}
       command={useCommands().holdfast("backup", "restore", ...backupFlags(backup_id, location, json.table_names), "--mode", fields.mode)}
-      onSubmit={() => request("POST", "/api/v1/restore", { json, signal: unlimited() })}
+      onSubmit={!dryRun ? check : dryRun.preview.obstacle ? undefined : () => post(false)}
       onClose={onClose}
     >
       <Field label="Tables" hint={tablesHint} {...bind("tables")} />
@@ -383,6 +458,14 @@ function RestoreTables({ backup: { backup_id, location }, onClose }: DialogProps
         ]}
         {...bind("mode")}
       />
+      {dryRun && (
+        <>
+          <Warnings
+            warnings={[...dryRun.warnings, ...dryRun.tables.filter((t) => t.status === "skipped").map((t) => `table ${t.name} exists, and is skipped`)]}
+          />
+          <Plan preview={dryRun.preview} />
+        </>
+      )}
     </Dialog>
   );
 }

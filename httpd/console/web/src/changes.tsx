@@ -1,7 +1,7 @@
-// The lists of changed keys that the history and the preview of a revert share.
+// The lists of changed keys that the history and the previews of repairs share.
 import { display } from "./bytes";
-import { Badge, type Tone } from "./controls";
-import { formatCount, plural } from "./format";
+import { Badge, Notice, type Tone, Warnings } from "./controls";
+import { formatCount, plural, sentence } from "./format";
 import type { Target } from "./spaces";
 
 export type Action = "create" | "update" | "delete" | "skip";
@@ -12,11 +12,30 @@ export interface ChangeList {
   changes: Change[];
 }
 
+/** What a revert or a table restore would do. It mirrors Preview in node/changes. */
+export interface Preview extends ChangeList {
+  skipped: ChangeList;
+  reasons: Partial<Record<Reason, number>>;
+  unchanged: number;
+  warnings: string[];
+  obstacle?: string;
+}
+
+const reasons = {
+  leased: "has a lease or a TTL",
+  queued: "belongs to a lock or an election",
+  lease_ended: "its lease has ended",
+  changed_later: "changed later",
+};
+
+type Reason = keyof typeof reasons;
+
 interface Change {
   /** In base64. */
   key: string;
+  v2?: boolean;
   action: Action;
-  version: number;
+  reason?: Reason;
   same_value?: boolean;
   diff?: string;
   hidden?: boolean;
@@ -27,8 +46,11 @@ const tones: Record<Action, Tone> = { create: "good", update: "neutral", delete:
 
 export const countOf = ({ counts }: ChangeList) => Object.values(counts).reduce((sum, n) => sum + n, 0);
 
-/** Returns the query parameter that selects a target. */
-export const selectionOf = ({ key, prefix }: Target) => ({ [prefix ? "prefix" : "key"]: key });
+/** Returns the number of existing keys that a repair replaces or deletes. */
+export const overwritesOf = (list: ChangeList) => countOf(list) - (list.counts.create ?? 0);
+
+/** Returns the query parameter that selects a target. An empty prefix restricts nothing, so it is omitted. */
+export const selectionOf = ({ key, prefix }: Target) => ({ [prefix ? "prefix" : "key"]: key || undefined });
 
 const maxNameBytes = 300;
 
@@ -49,7 +71,7 @@ export const Counts = ({ list }: { list: ChangeList }) => (
 );
 
 /** Lists changes with their differences. If there are several, the differences are collapsed. */
-export function Changes({ list, label, named, onReveal }: { list: ChangeList; label: string; named: boolean; onReveal: () => void }) {
+export function Changes({ list, label, named, onReveal }: { list: ChangeList; label: string; named: boolean; onReveal?: () => void }) {
   const omitted = countOf(list) - list.changes.length;
   const item = (change: Change) => {
     const difference = <Difference change={change} onReveal={onReveal} />;
@@ -57,6 +79,8 @@ export function Changes({ list, label, named, onReveal }: { list: ChangeList; la
     const name = (
       <>
         <Badge tone={tones[change.action]}>{change.action}</Badge> <KeyName name={atob(change.key)} />
+        {change.v2 && <span class="muted"> (v2)</span>}
+        {change.reason && <span class="muted"> ({reasons[change.reason]})</span>}
       </>
     );
     if (!change.diff && !change.hidden) return <div class="plain">{name}</div>;
@@ -70,14 +94,32 @@ export function Changes({ list, label, named, onReveal }: { list: ChangeList; la
   return (
     <ul class="changes" tabIndex={0} aria-label={label}>
       {list.changes.map((change) => (
-        <li key={change.key}>{item(change)}</li>
+        <li key={`${change.v2} ${change.key}`}>{item(change)}</li>
       ))}
       {omitted > 0 && <li class="muted">And {formatCount(omitted)} more.</li>}
     </ul>
   );
 }
 
-function Difference({ change: { diff, hidden, truncated, same_value }, onReveal }: { change: Change; onReveal: () => void }) {
+/** Shows a preview. The warnings come first, so that a long list does not hide them. */
+export const Plan = ({ preview, onReveal }: { preview: Preview; onReveal?: () => void }) => (
+  <>
+    {preview.obstacle && <Notice tone="bad">{sentence(`this cannot be applied: ${preview.obstacle}`)}</Notice>}
+    <Warnings warnings={preview.warnings} />
+    {countOf(preview) === 0 && (
+      <Notice tone="neutral">No key would change. {preview.unchanged > 0 && `Already in the earlier state: ${plural(preview.unchanged, "key")}.`}</Notice>
+    )}
+    {countOf(preview) > 1 && (
+      <div class="chips">
+        This will <Counts list={preview} />
+      </div>
+    )}
+    {countOf(preview) > 0 && <Changes list={preview} label="Preview" named onReveal={onReveal} />}
+    {countOf(preview.skipped) > 0 && <Changes list={preview.skipped} label="Skipped keys" named />}
+  </>
+);
+
+function Difference({ change: { diff, hidden, truncated, same_value }, onReveal }: { change: Change; onReveal?: () => void }) {
   if (hidden)
     return (
       <p class="muted">

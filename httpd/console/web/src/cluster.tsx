@@ -37,6 +37,7 @@ const remedies: [cause: RegExp, steps: (match: string[], commands: Commands) => 
       ["If a majority is permanently lost, stop all members and recover from one. See docs/disaster.md.", "holdfast recover --data-dir DIRECTORY"],
     ],
   ],
+  [/^the clock of /, () => [["Check the time synchronization on each host.", "timedatectl"]]],
   [/^no leader for/, () => [["An election is in progress. If it takes more than a few seconds, read the log.", "journalctl -u holdfast -e"]]],
   [/^member (\S+) .* lagging/, ([, name]) => [[`Look for slow disk syncs in the log of ${name}.`, "journalctl -u holdfast -e"]]],
   [

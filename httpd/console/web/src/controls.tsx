@@ -5,7 +5,7 @@ import { APIError } from "./api";
 import { type Commands, commandsFor } from "./commands";
 import { formatRelative, formatTime, sentence } from "./format";
 import { useAction } from "./hooks";
-import { useOverview } from "./overview";
+import { clockSkewOf, useOverview } from "./overview";
 
 export type Tone = "good" | "warning" | "bad" | "neutral" | "accent";
 
@@ -59,6 +59,14 @@ export const Notice = ({ tone, children }: Parent & { tone: Tone }) => (
   </div>
 );
 
+export const Warnings = ({ warnings }: { warnings: string[] }) => (
+  <>
+    {warnings.map((warning) => (
+      <Notice tone="warning">{sentence(warning)}</Notice>
+    ))}
+  </>
+);
+
 /** Shows an error, if there is one. After a failed change, it also says whether the change may have been applied. */
 export function Failure({ error, change }: { error?: Error; change?: boolean }) {
   const { caller } = useOverview();
@@ -71,7 +79,7 @@ export function Failure({ error, change }: { error?: Error; change?: boolean }) 
       </Notice>
     );
   }
-  const unknown = change && (status === 0 || status === 504 || /outcome unknown|timed out/.test(error.message));
+  const unknown = change && status !== undefined && ([0, 500, 502, 504].includes(status) || /outcome unknown|timed out/.test(error.message));
   return (
     <Notice tone="bad">
       {sentence(error.message)} {unknown && "The change may have been applied. Check the result before you try again."}
@@ -103,12 +111,15 @@ export function Table({ columns, rows }: { columns: string[]; rows: { key: strin
   );
 }
 
-/** Shows a time relative to the node's clock, which may differ from the browser's. */
-export const Time = ({ at }: { at: string }) => (
-  <time dateTime={at} title={formatTime(at)}>
-    {formatRelative(at, useOverview().time)}
-  </time>
-);
+/** Shows a time relative to the node's clock, which may differ from the browser's. If the members' clocks differ, it shows the time as recorded. */
+export function Time({ at }: { at: string }) {
+  const overview = useOverview();
+  return (
+    <time dateTime={at} title={formatTime(at)}>
+      {clockSkewOf(overview).length > 0 ? formatTime(at) : formatRelative(at, overview.time)}
+    </time>
+  );
+}
 
 export const Progress = ({ label, done, total }: { label: string; done: number; total: number }) => (
   <progress aria-label={label} value={done} max={Math.max(total, 1)} />
@@ -152,6 +163,12 @@ export function Field({ label, hint, onValue, ...input }: FieldProps & Partial<I
     </div>
   );
 }
+
+export const Checkbox = ({ checked, onValue, children }: Parent & { checked: boolean; onValue: (checked: boolean) => void }) => (
+  <label>
+    <input type="checkbox" checked={checked} onChange={(e) => onValue(e.currentTarget.checked)} /> {children}
+  </label>
+);
 
 /** A drop-down list. */
 export function Select({ label, value, onValue, options }: FieldProps & { options: [value: string, label: string][] }) {
@@ -213,7 +230,7 @@ interface FormDialogProps extends Parent, DialogProps {
   title: string;
   /** The label of the button that calls onSubmit. Without it, the dialog only informs. */
   action?: string;
-  /** The dialog closes when this succeeds, unless the result is "keep open". */
+  /** The dialog closes when this succeeds, unless the result is "keep open". Without it, the button is disabled. */
   onSubmit?: () => Promise<unknown>;
   destructive?: boolean;
   wide?: boolean;
@@ -264,7 +281,7 @@ export function Dialog({ title, action, onSubmit, destructive, wide, confirmatio
             {action ? "Cancel" : "Close"}
           </button>
           {action && (
-            <button class={destructive ? "danger" : "primary"} aria-disabled={busy}>
+            <button class={destructive ? "danger" : "primary"} disabled={!onSubmit} aria-disabled={busy}>
               {busy ? "Working…" : action}
             </button>
           )}

@@ -31,6 +31,19 @@ export function parseDuration(text: string): number {
   return seconds;
 }
 
+/** Converts a time such as 14:05 to today's timestamp in the browser's time zone. It returns other texts unchanged. */
+export function resolveClock(text: string): string {
+  const [, hours, minutes, seconds = "0"] = text.match(/^([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d))?$/) ?? [];
+  if (!hours) return text;
+  const time = new Date().setHours(Number(hours), Number(minutes), Number(seconds), 0);
+  const matches = (at: number) => new Date(at).getHours() === Number(hours) && new Date(at).getMinutes() === Number(minutes);
+  // Of two equal local times, setHours chooses the first.
+  const setBack = (new Date(time + 86_400_000).getTimezoneOffset() - new Date(time).getTimezoneOffset()) * 60_000;
+  const problem = !matches(time) ? "does not occur" : setBack > 0 && matches(time + setBack) ? "occurs twice" : "";
+  if (problem) throw new Error(`${text} ${problem} today in ${timeZone}, because of daylight saving time. Enter a revision or a duration.`);
+  return new Date(time).toISOString();
+}
+
 /** Formats the distance between two timestamps, such as "5 minutes ago" or "in 30 days". */
 export function formatRelative(time: string, now: string): string {
   const s = (Date.parse(time) - Date.parse(now)) / 1000;
@@ -51,4 +64,4 @@ export const timeZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 export const formatClock = (time: number) => new Date(time).toLocaleTimeString("en-GB");
 
 /** Turns one of the server's messages into a sentence. */
-export const sentence = (message: string) => message.charAt(0).toUpperCase() + message.slice(1) + (/[.?]$/.test(message) ? "" : ".");
+export const sentence = (message: string) => message.replace(/^(?!v\d)./, (c) => c.toUpperCase()) + (/[.?]$/.test(message) ? "" : ".");

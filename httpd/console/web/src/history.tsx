@@ -1,15 +1,15 @@
 // The changes to a v3 key, a prefix or the whole store, newest first.
 import type { ComponentChildren } from "preact";
-import { useId, useState } from "preact/hooks";
+import { useEffect, useId, useState } from "preact/hooks";
 import { request } from "./api";
-import { type Author, AuthorName } from "./author";
+import { type Author, AuthorName, labelOf } from "./author";
 import { type Bytes, decode, encode, query } from "./bytes";
 import { type ChangeList, Changes, countOf, Counts, KeyName, selectionOf } from "./changes";
 import { Empty, Failure, Field, Icon, Select, Time, useFields } from "./controls";
 import { formatClock, plural, timeZone } from "./format";
 import { reloadAll, useDebounced, useLoad } from "./hooks";
 import { useOverview } from "./overview";
-import { type Revert, RevertDialog } from "./revert";
+import { RevertDialog, type Selection } from "./revert";
 import { linkTo, list, mayWrite, readable, spaces, type Target } from "./spaces";
 
 interface Revision extends ChangeList {
@@ -26,14 +26,15 @@ interface Page {
   compacted: string;
 }
 
-type Filter = Record<string, Bytes | undefined>;
-
-const loadHistory = (filter: Filter, signal: AbortSignal) => request<Page>("GET", `/v1/history?${query(filter)}`, { signal });
+const loadHistory = (parameters: Record<string, Bytes | undefined>, signal: AbortSignal) =>
+  request<Page>("GET", `/v1/history?${query(parameters)}`, { signal });
 
 /** A key's page includes the differences. A prefix's page is long, so that it reaches past frequent updates. */
 const pageOptions = (target: Target) => (target.prefix ? { limit: "1000", keys_only: "true" } : { limit: "20" });
 
 const maxRows = 100;
+
+const maxSuggestedAuthors = 200;
 
 /** A key with more updates on one page of a prefix gets a single row, so that heartbeats do not bury other changes. */
 const maxUpdates = 8;
@@ -64,8 +65,8 @@ export function HistoryPage() {
       <div>
         <h1>History</h1>
         <p class="muted">
-          Recent changes to v3 keys, including deleted keys. Expand a change to see the difference, or revert it. Choose Refresh to load new changes. Times are
-          in {timeZone}.
+          Recent changes to v3 keys, including deleted keys. Expand a change to see the difference, or revert it. To revert many changes together, enter a key
+          prefix or a pattern. Choose Refresh to load new changes. Times are in {timeZone}.
         </p>
       </div>
       <History target={{ key: prefix, prefix: true }}>
@@ -83,30 +84,50 @@ export function HistoryPage() {
 /** The history of a target, with filters. The children are additional filters. */
 export function History({ target, children }: { target: Target; children?: ComponentChildren }) {
   const { caller } = useOverview();
-  const [fields, bind] = useFields({ since: "", action: "", author: "" });
-  const [revert, setRevert] = useState<Revert>();
-  const author = encode(useDebounced(fields.author));
-  const filter = { ...selectionOf(target), since: fields.since || undefined, action: fields.action, author };
+  const [fields, bind] = useFields({ match: "", since: "", action: "", author: "" });
+  const [revert, setRevert] = useState<Selection>();
+  const [authors, setAuthors] = useState<string[]>([]);
+  const id = useId();
+  const filter: Selection = {
+    ...selectionOf(target),
+    match: encode(useDebounced(fields.match)) || undefined,
+    since: fields.since || undefined,
+    action: fields.action || undefined,
+    author: encode(useDebounced(fields.author)) || undefined,
+  };
+  // Earlier authors are kept, because a partly typed name matches no change.
+  const addAuthors = ({ revisions }: Page) => {
+    const seen = revisions.flatMap(({ author }) => [labelOf(author), author.address ?? []].flat());
+    setAuthors((old) => [...new Set([...seen, ...old])].slice(0, maxSuggestedAuthors).sort());
+  };
   return (
     <div class="history">
       <div class="filters">
         {children}
+        {target.prefix && <Field label="Key pattern" placeholder="/registry/**/shop/*" {...bind("match")} />}
         <Select label="Action" options={actions} {...bind("action")} />
         <Select label="Period" options={periods} {...bind("since")} />
-        <Field label="Author" placeholder={caller.root ? "Name or address" : "Name"} {...bind("author")} />
+        <Field label="Author" placeholder={caller.root ? "Name or address" : "Name"} list={id} {...bind("author")} />
+        <datalist id={id}>
+          {authors.map((author) => (
+            <option value={author} />
+          ))}
+        </datalist>
         <button onClick={reloadAll}>Refresh</button>
-        {target.key && mayWrite(caller, spaces.v3, target.key) && <button onClick={() => setRevert({ target, to: "" })}>Revert to a time</button>}
+        {(target.key || filter.match) && mayWrite(caller, spaces.v3, target.key || undefined) && (
+          <button onClick={() => setRevert(filter)}>Revert these changes</button>
+        )}
       </div>
-      <Revisions key={query(filter)} target={target} filter={filter} onRevert={setRevert} />
-      {revert && <RevertDialog {...revert} onClose={() => setRevert(undefined)} />}
+      <Revisions key={query(filter)} target={target} filter={filter} onLoad={addAuthors} onRevert={setRevert} />
+      {revert && <RevertDialog selection={revert} onClose={() => setRevert(undefined)} />}
     </div>
   );
 }
 
 interface ListProps {
   target: Target;
-  filter: Filter;
-  onRevert: (revert: Revert) => void;
+  filter: Selection;
+  onRevert: (selection: Selection) => void;
 }
 
 /** Returns one row for each revision, except that the newest update of a busy key also stands for the earlier ones. */
@@ -121,11 +142,12 @@ function foldUpdates(revisions: Revision[]) {
 }
 
 /** The list changes only on request, so that a row does not move while the user reads it or reaches for its button. */
-function Revisions(props: ListProps) {
+function Revisions({ onLoad, ...props }: ListProps & { onLoad: (page: Page) => void }) {
   const { target, filter } = props;
   const [cursors, setCursors] = useState<string[]>([]);
   const before = cursors.at(-1);
   const { data, error } = useLoad((signal) => loadHistory({ ...filter, ...pageOptions(target), before }, signal), [before]);
+  useEffect(() => data && onLoad(data), [data]);
   if (!data) return error ? <Failure error={error} /> : <p class="muted">Loading…</p>;
   const rows = target.prefix ? foldUpdates(data.revisions) : data.revisions.map((revision) => ({ revision, folded: 0 }));
   const last = rows.length > maxRows ? rows[maxRows - 1].revision : data.more ? data.revisions.at(-1) : undefined;
@@ -133,7 +155,11 @@ function Revisions(props: ListProps) {
     <>
       <Failure error={error} />
       {rows.length === 0 && (
-        <Empty title="No changes match">{target.prefix && target.key && <p>A prefix must match the beginning of a key, including any leading slash.</p>}</Empty>
+        <Empty title="No changes match">
+          {target.prefix && target.key && <p>A prefix must match the beginning of a key, including any leading slash.</p>}
+          {filter.match && <p>A pattern must match the whole key. * matches any text without a slash, and ** matches any number of segments.</p>}
+          {filter.author && <p>An author must match a whole name or address.</p>}
+        </Empty>
       )}
       {data.compacted !== "0" && (
         <p class="muted">
@@ -184,10 +210,11 @@ function Row({ revision, folded, revertible, target, filter, onRevert }: ListPro
         {revertible && mayWrite(caller, spaces.v3, changed.key) && (
           <button
             aria-label={`Revert revision ${number}`}
-            title="Preview a return to the state before this change"
-            onClick={() => onRevert({ target: changed, to: String(BigInt(number) - 1n) })}
+            title="Preview undoing only this revision"
+            // The row's own keys select the same changes as the page's, and require fewer permissions.
+            onClick={() => onRevert({ ...selectionOf(changed), match: filter.match, action: filter.action, revision: number })}
           >
-            Revert
+            {folded > 0 ? "Revert newest" : "Revert"}
           </button>
         )}
       </div>
@@ -197,7 +224,7 @@ function Row({ revision, folded, revertible, target, filter, onRevert }: ListPro
 }
 
 /** Shows the differences in a revision. It loads them unless the revision is complete. */
-function Details({ revision, filter, complete }: { revision: Revision; filter: Filter; complete: boolean }) {
+function Details({ revision, filter, complete }: { revision: Revision; filter: Selection; complete: boolean }) {
   const [reveal, setReveal] = useState(false);
   const load = async (signal: AbortSignal) => {
     if (complete && !reveal) return revision;

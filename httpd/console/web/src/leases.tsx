@@ -6,7 +6,7 @@ import { type Bytes, display, encode, query } from "./bytes";
 import { Badge, Card, Dialog, DialogButton, type DialogProps, Empty, Failure, Notice, Table, Time, useCommands } from "./controls";
 import { formatClock, formatCount, formatDuration, formatTime, plural } from "./format";
 import { type Route, useLoad } from "./hooks";
-import { useOverview } from "./overview";
+import { clockSkewOf, useOverview } from "./overview";
 
 // These types mirror those in httpd/inspect.
 
@@ -185,13 +185,20 @@ function LockCard({ lock }: { lock: Lock }) {
 
 /** Shows the time since an event. After a compaction, only its earliest possible time may be known. */
 function Elapsed({ since, earliest }: { since?: string; earliest?: string }) {
-  const now = Date.parse(useOverview().time);
+  const overview = useOverview();
   const start = since ?? earliest;
   if (!start) return <span class="muted">Unknown</span>;
+  // A leader's clock recorded the start, so the difference from this member's clock is a duration only if the clocks agree.
+  if (clockSkewOf(overview).length > 0)
+    return (
+      <>
+        Since {formatTime(start)} {!since && "or later"}
+      </>
+    );
   return (
     <time dateTime={start} title={`Since ${formatTime(start)}`}>
       {!since && "Up to "}
-      {formatDuration(now - Date.parse(start))} {since && <small>since {formatClock(Date.parse(since))}</small>}
+      {formatDuration(Date.parse(overview.time) - Date.parse(start))} {since && <small>since {formatClock(Date.parse(since))}</small>}
     </time>
   );
 }

@@ -4,14 +4,14 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { APIError, callV3, request, setToken } from "./api";
 import { ClientsPage } from "./clients";
 import { ClusterPage, healthTones } from "./cluster";
-import { Badge, Choice, Command, Empty, Field, Notice, useCommands, useFields } from "./controls";
+import { Badge, Choice, Command, Empty, Field, Notice, useCommands, useFields, Warnings } from "./controls";
 import { formatClock, sentence } from "./format";
 import { HistoryPage } from "./history";
 import { reloadAll, useAction, useLoad, useRoute } from "./hooks";
 import { KeysPage } from "./keys";
 import { LocksPage } from "./leases";
 import { OperationsPage } from "./operations";
-import { nameOf, type Overview, OverviewContext, withoutHealth } from "./overview";
+import { clockSkewOf, nameOf, type Overview, OverviewContext, withoutHealth } from "./overview";
 
 const pages = { cluster: "Cluster", keys: "Keys", history: "History", locks: "Locks", clients: "Clients", operations: "Operations" };
 
@@ -67,6 +67,7 @@ function Console({ onLogout }: { onLogout: () => void }) {
               <strong>The cluster has no leader.</strong> Changes fail, and the data shown may be out of date. <a href="#/cluster">See what to do</a>.
             </Notice>
           )}
+          {!error && (page === "history" || page === "locks") && <Warnings warnings={clockSkewOf(overview)} />}
           {!overview.store ? (
             <Idle />
           ) : page === "keys" ? (

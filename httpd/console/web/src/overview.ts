@@ -65,6 +65,9 @@ export const withoutHealth = (overview: Overview): Overview => ({
   members: overview.members.map((member) => ({ ...member, state: "unknown", leader: false, replication: undefined })),
 });
 
+/** Returns the descriptions of the members whose clocks differ from the clock of the connected member. */
+export const clockSkewOf = ({ causes }: Overview) => causes.filter((cause) => cause.startsWith("the clock of "));
+
 export const OverviewContext = createContext<Overview>(null!);
 
 /** Returns the latest overview. The component is rendered again with each new one. */

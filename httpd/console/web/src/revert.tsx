@@ -1,122 +1,156 @@
-// The dialog that returns a v3 key or prefix to an earlier state. It applies exactly the preview that it shows.
+// The dialog that undoes selected changes to v3 keys. It applies exactly the preview that it shows.
 import { useState } from "preact/hooks";
 import { request } from "./api";
-import { encode, query } from "./bytes";
-import { type ChangeList, Changes, countOf, Counts, KeyName, selectionOf } from "./changes";
-import { Dialog, type DialogProps, Failure, Field, Notice, useCommands } from "./controls";
-import { plural } from "./format";
+import { type Bytes, encode, query } from "./bytes";
+import { countOf, KeyName, overwritesOf, Plan, type Preview } from "./changes";
+import { Checkbox, Dialog, type DialogProps, Failure, Field, Notice, useCommands } from "./controls";
+import { plural, resolveClock } from "./format";
 import { useDebounced, useLoad } from "./hooks";
-import type { Target } from "./spaces";
 
-export interface Revert {
-  target: Target;
-  /** The initial revision, if there is one. */
-  to: string;
-}
+/** The changes that /v1/history lists and that /v1/revert undoes. No value may be empty. */
+export type Selection = Partial<Record<"key" | "prefix" | "match" | "revision" | "action" | "author" | "since", Bytes>>;
 
-interface Preview extends ChangeList {
+interface RevertPreview extends Preview {
   from: string;
   to: string;
-  leased: number;
 }
 
 interface Result {
   reverted: number;
+  revision: string;
   skipped: number;
   conflicts: number;
   conflict_keys?: string[];
 }
 
-/** A large revert takes many transactions. The unit is milliseconds. */
+/** A revert may have to wait for others. The unit is milliseconds. */
 const revertTimeout = 600_000;
 
-/** Converts a time such as 14:05 to today's timestamp in the browser's time zone. The server parses the other forms. */
-function momentOf(text: string) {
-  const [, hours, minutes, seconds = "0"] = text.match(/^([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d))?$/) ?? [];
-  return hours ? new Date(new Date().setHours(Number(hours), Number(minutes), Number(seconds), 0)).toISOString() : encode(text);
+/** Returns the parameters for a revision, a duration or a time. The server rejects a time that the browser's clock makes ambiguous. */
+const momentOf = (text: string) => (text ? { to: encode(resolveClock(text)), clock: new Date().toISOString() } : {});
+
+/** Returns the arguments of "holdfast revert". */
+function argumentsOf({ key, prefix, ...options }: Record<string, Bytes | undefined>) {
+  const name = key ?? prefix;
+  const flags = Object.entries(options).flatMap(([flag, value]) => (!value ? [] : value.startsWith("-") ? `--${flag}=${value}` : [`--${flag}`, value]));
+  return [...flags, ...(prefix ? ["--prefix"] : []), ...(name?.startsWith("-") ? ["--"] : []), ...(name ? [name] : [])];
 }
 
-export function RevertDialog({ target, to: initial, onClose }: Revert & DialogProps) {
+export function RevertDialog({ selection: initial, onClose }: DialogProps & { selection: Selection }) {
+  const [selection, setSelection] = useState(initial);
+  const { key, prefix, match } = selection;
+  return <Revert key={selection.revision} selection={selection} onUndo={(revision) => setSelection({ key, prefix, match, revision })} onClose={onClose} />;
+}
+
+function Revert({ selection: { since = "", ...selection }, onUndo, onClose }: DialogProps & { selection: Selection; onUndo: (revision: string) => void }) {
   const { holdfastBytes } = useCommands();
-  const [text, setText] = useState(initial);
+  const [text, setText] = useState(since);
   const [reveal, setReveal] = useState(false);
+  const [wantsLeased, setWantsLeased] = useState(false);
   const [result, setResult] = useState<Result>();
-  const to = useDebounced(text);
-  const path = (parameters: Record<string, string>) => `/v1/revert?${query({ ...selectionOf(target), ...parameters })}`;
-  const { data, error } = useLoad(
-    async (signal) => (to ? request<Preview>("GET", path({ to: momentOf(to.trim()), reveal: String(reveal) }), { signal }) : undefined),
-    [to, reveal],
-  );
+  const { revision, action, author } = selection;
+  const after = useDebounced(text.trim());
+  const path = (parameters: Record<string, Bytes | undefined>) => `/v1/revert?${query({ ...selection, ...parameters })}`;
+  const load = async (signal: AbortSignal) => {
+    if (!after && !revision && !action && !author) return undefined;
+    const get = (leased: boolean) =>
+      request<RevertPreview>("GET", path({ ...momentOf(after), reveal: String(reveal), include_leased: String(leased) }), { signal });
+    const plain = await get(false);
+    // A key with a lease may have to be skipped for another reason too.
+    const withLeased = plain.reasons.leased ? await get(true) : plain;
+    return { plain, withLeased: countOf(withLeased) > countOf(plain) ? withLeased : undefined };
+  };
+  const { data, error } = useLoad(load, [after, reveal]);
   if (result) {
     return (
-      <Dialog title={result.conflicts > 0 ? "Some keys were not reverted" : "Revert complete"} onClose={onClose}>
+      <Dialog title={result.conflicts + result.skipped > 0 ? "Some keys were not reverted" : "Revert complete"} onClose={onClose}>
         <Report result={result} />
+        {result.reverted > 0 && (
+          <div class="toolbar">
+            <span class="muted">The revert is revision {result.revision}.</span>
+            <button type="button" onClick={() => onUndo(result.revision)}>
+              Undo this revert
+            </button>
+          </div>
+        )}
       </Dialog>
     );
   }
 
-  const preview = to === text && !error ? data : undefined;
-  const writes = preview ? countOf(preview) - (preview.counts.skip ?? 0) : 0;
-  const overwrites = writes - (preview?.counts.create ?? 0);
-  const apply = async ({ from, to }: Preview) => {
-    setResult(await request<Result>("POST", path({ from, to }), { signal: AbortSignal.timeout(revertTimeout) }));
+  const { plain, withLeased } = (after === text.trim() && !error && data) || {};
+  const leased = wantsLeased && !!withLeased;
+  const preview = leased ? withLeased : plain;
+  const writes = preview ? countOf(preview) : 0;
+  const overwrites = preview ? overwritesOf(preview) : 0;
+  const apply = async ({ from, to }: RevertPreview) => {
+    setResult(await request<Result>("POST", path({ from, to, include_leased: String(leased) }), { signal: AbortSignal.timeout(revertTimeout) }));
     return "keep open";
   };
-  const selection = [...(target.prefix ? ["--prefix"] : []), ...(target.key.startsWith("-") ? ["--"] : []), target.key];
   return (
     <Dialog
-      title={target.prefix ? "Revert these keys?" : "Revert this key?"}
+      title={revision ? `Revert revision ${revision}?` : "Revert these changes?"}
       action={writes > 0 ? `Revert ${plural(writes, "key")}` : undefined}
-      destructive={overwrites > 0}
+      destructive={overwrites > 0 || leased}
       wide
-      confirmation={overwrites > 1 ? "revert" : undefined}
-      command={preview && holdfastBytes("revert", "--to", preview.to, ...selection)}
-      onSubmit={writes > 0 ? () => apply(preview!) : undefined}
+      confirmation={(overwrites > 1 || leased) && !preview?.obstacle ? "revert" : undefined}
+      command={
+        preview && holdfastBytes("revert", ...(leased ? ["--include-leased"] : []), ...argumentsOf({ ...selection, to: revision ? undefined : preview.to }))
+      }
+      onSubmit={preview && writes > 0 && !preview.obstacle ? () => apply(preview) : undefined}
       onClose={onClose}
     >
-      <p>
-        This returns {target.prefix && (target.key ? "every key that starts with " : "every v3 key")}
-        {target.key && <KeyName name={target.key} />} to {initial && text === initial ? "the state just before the selected change" : "an earlier state"}. The
-        preview lists what that involves. A key that changes after this preview is not overwritten.
-      </p>
-      <Field
-        label="Revert to"
-        hint="A revision, a time such as 14:05, or a duration before now such as 10m."
-        value={text}
-        onValue={setText}
-        onKeyDown={(e) => e.key === "Enter" && e.preventDefault()}
-      />
+      <Description selection={selection} />
+      {!revision && (
+        <Field
+          label="Undo the changes after"
+          hint={`A revision, a time such as 14:05, or a duration before now such as 10m.${action || author ? " Leave it empty for the whole history." : ""}`}
+          value={text}
+          onValue={setText}
+          onKeyDown={(e) => e.key === "Enter" && e.preventDefault()}
+        />
+      )}
+      {withLeased && (
+        <Checkbox checked={leased} onValue={setWantsLeased}>
+          Include keys with a lease, which can move a lock or a leader key
+        </Checkbox>
+      )}
       <Failure error={error} />
       {preview && <Plan preview={preview} onReveal={() => setReveal(true)} />}
     </Dialog>
   );
 }
 
-function Plan({ preview, onReveal }: { preview: Preview; onReveal: () => void }) {
-  const { counts, leased, to } = preview;
-  if (countOf(preview) === 0) return <Notice tone="neutral">There is nothing to revert. The current state equals revision {to}.</Notice>;
-  return (
-    <>
-      {countOf(preview) > 1 && (
-        <div class="chips">
-          The revert will <Counts list={preview} />
-        </div>
-      )}
-      <Changes list={preview} label="Preview" named onReveal={onReveal} />
-      {!!counts.skip && <Notice tone="warning">Keys whose leases have ended are skipped. Their owners must write them again.</Notice>}
-      {leased > 0 && (
-        <Notice tone="warning">
-          This affects {plural(leased, "key")} with an active lease. Reverting a lock or a leader key can disrupt the clients that use it.
-        </Notice>
-      )}
-    </>
-  );
-}
+const nouns: Record<string, string> = { create: "creations of", update: "updates of", delete: "deletions of" };
+
+const Description = ({ selection: { key, prefix, match, revision, action, author } }: { selection: Selection }) => (
+  <p>
+    This undoes the {action ? nouns[action] : "changes to"} {key ? <KeyName name={key} /> : "keys"}
+    {prefix && (
+      <>
+        {" "}
+        that start with <KeyName name={prefix} />
+      </>
+    )}
+    {match && (
+      <>
+        {" "}
+        {prefix ? "and" : "that"} match <KeyName name={match} />
+      </>
+    )}
+    {author && (
+      <>
+        {" "}
+        by <KeyName name={author} />
+      </>
+    )}
+    {revision && ` in revision ${revision}`}. A key with any other later change is not overwritten.
+  </p>
+);
 
 const Report = ({ result: { reverted, skipped, conflicts, conflict_keys } }: { result: Result }) => (
   <>
-    <Notice tone={conflicts > 0 ? "warning" : "good"}>
-      Reverted {plural(reverted, "key")}. {skipped > 0 && `Skipped ${plural(skipped, "key")} whose lease has ended. `}
+    <Notice tone={conflicts + skipped > 0 ? "warning" : "good"}>
+      Reverted {plural(reverted, "key")}. {skipped > 0 && `Skipped ${plural(skipped, "key")}, as in the preview. `}
       {conflicts > 0 && `Did not overwrite ${plural(conflicts, "key")} that changed after the preview. Check the history, and revert again if necessary.`}
     </Notice>
     {conflict_keys && (

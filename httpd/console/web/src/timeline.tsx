@@ -1,4 +1,4 @@
-// The cluster's elections, membership changes and outages.
+// The cluster's elections, membership changes, restores and outages.
 import { request } from "./api";
 import { Card, Time } from "./controls";
 import { formatClock, plural, sentence, timeZone } from "./format";
@@ -9,7 +9,8 @@ export interface ClusterEvent {
   time: string;
   end?: string;
   ongoing?: boolean;
-  kind: "elected" | "added" | "started" | "removed" | "unreachable" | "no_quorum";
+  kind: "elected" | "added" | "started" | "removed" | "restored" | "table_restored" | "unreachable" | "no_quorum";
+  /** For the root role, it includes the source, the author and the effects of a restore. */
   message: string;
 }
 

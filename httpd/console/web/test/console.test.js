@@ -216,6 +216,8 @@ test("a deleted prefix is found among heartbeats and reverted, except for a conc
   for (let i = 0; i < 11; i++) await putV3("heartbeat", String(i));
   await page.getByRole("link", { name: "History", exact: true }).click();
   await see(/9.earlier updates/);
+  await see("Revert newest", page.getByRole("listitem").filter({ hasText: /9.earlier updates/ }));
+  assert.equal(await button("Revert these changes").count(), 0); // no keys are selected
   await page.getByLabel("Action").selectOption("Deletions");
   await page.getByText("heartbeat").first().waitFor({ state: "detached" });
   const deletion = page.getByRole("listitem").filter({ hasText: /delete 120.keys/ });
@@ -230,6 +232,120 @@ test("a deleted prefix is found among heartbeats and reverted, except for a conc
   assert.equal(await getV3("many/1005"), "concurrent");
   assert.equal(await getV3("many/1000"), '{"n":9007199254740093}');
   await checkAccessibility();
+});
+
+test("a row reverts only its revision and skips leased keys, and the revert can be undone", async () => {
+  const { ID: lease } = await api("POST", "/v3/lease/grant", { TTL: 3600 });
+  const write = (value, ...names) => {
+    const success = names.map((name) => ({ request_put: { key: btoa(`db/${name}`), value: btoa(value), lease: name === "leader" ? lease : undefined } }));
+    return api("POST", "/v3/kv/txn", { success });
+  };
+  await write("good", "config", "later", "leader");
+  const { revision } = (await write("bad", "config", "later", "leader")).header;
+  await write("newer", "later", "other");
+  const values = () => Promise.all(["config", "later", "leader", "other"].map((name) => getV3(`db/${name}`)));
+  const leased = () => dialog().getByLabel("Include keys with a lease");
+
+  await open("keys/v3?prefix=db/&view=History");
+  await button(`Revert revision ${revision}`).click();
+  await see("db/later (changed later)", dialog().getByLabel("Skipped keys"));
+  await see("db/leader (has a lease or a TTL)", dialog().getByLabel("Skipped keys"));
+  await checkAccessibility();
+  await leased().check();
+  await see("may move to another client", dialog());
+  await see(`revert --include-leased --revision ${revision} --prefix db/`, dialog());
+  await leased().uncheck();
+  await button(/^Revert 1.key/, dialog()).click();
+  await see(/Reverted 1.key. Skipped 2.keys/, dialog());
+  assert.deepEqual(await values(), ["good", "newer", "bad", "newer"]);
+
+  await button("Undo this revert").click();
+  await button(/^Revert 1.key/, dialog()).click();
+  await see("Revert complete");
+  await submit("Close");
+  assert.deepEqual(await values(), ["bad", "newer", "bad", "newer"]);
+
+  await write("renewed", "leader"); // the option would no longer change anything
+  await button(`Revert revision ${revision}`).click();
+  await see("db/leader", dialog().getByLabel("Skipped keys"));
+  assert.equal(await leased().count(), 0);
+  await submit("Close");
+  await api("POST", "/v3/lease/revoke", { ID: lease });
+});
+
+test("the filters select what is reverted, and an obstacle or an unknown outcome is shown", async () => {
+  for (const key of ["ns/pods/shop/a", "ns/pods/blog/a"]) {
+    await putV3(key, "kept");
+    await api("POST", "/v3/kv/deleterange", { key: btoa(key) });
+  }
+  await open("history");
+  await page.locator('option[value="127.0.0.1"]').waitFor({ state: "attached" });
+  await page.getByLabel("Key pattern").fill("ns/**/shop/*");
+  await page.getByLabel("Action").selectOption("Deletions");
+  await page.getByLabel("Period").selectOption("Last hour");
+  await page.getByLabel("Author").fill("anon");
+  await see("An author must match a whole name or address.");
+  await page.getByLabel("Author").fill("anonymous");
+  await see("ns/pods/shop/a");
+
+  const revert = /\/v1\/revert/;
+  const obstruct = async (route) => route.fulfill({ json: { ...(await (await route.fetch()).json()), obstacle: "the quota is exceeded" } });
+  await page.route(revert, obstruct, { times: 1 });
+  await button("Revert these changes").click();
+  await see("the quota is exceeded", dialog());
+  assert.ok(await button(/^Revert 1.key/, dialog()).isDisabled());
+  await submit("Cancel");
+
+  await button("Revert these changes").click();
+  await see(/revert --match 'ns\/\*\*\/shop\/\*' --action delete --author anonymous --to \d+$/, dialog());
+  const loseResult = async (route) => (await route.fetch(), route.fulfill({ status: 500, json: { message: "either all keys were reverted or none" } }));
+  await page.route(revert, loseResult, { times: 1 });
+  await button(/^Revert 1.key/, dialog()).click();
+  await see("The change may have been applied.", dialog());
+  await see("No key would change.", dialog());
+  await submit("Close");
+  assert.equal(await getV3("ns/pods/shop/a"), "kept");
+  assert.equal((await api("POST", "/v3/kv/range", { key: btoa("ns/pods/blog/a") })).kvs, undefined);
+});
+
+test("a local time must occur exactly once, and is sent with the browser's clock", async () => {
+  const berlin = await browser.newPage({ timezoneId: "Europe/Berlin" });
+  await berlin.goto(`${served.url}/ui/#/keys/v3?prefix=db/&view=History`);
+  await button("Revert these changes", berlin).click();
+  const enter = async (now, text) => {
+    await berlin.clock.setFixedTime(now);
+    await berlin.getByLabel("Undo the changes after").fill(text);
+  };
+  await enter("2026-03-29T10:00:00Z", "2:15");
+  await see("2:15 does not occur today", berlin);
+  await enter("2026-10-25T10:00:00Z", "2:30");
+  await see("2:30 occurs twice today", berlin);
+  const sent = berlin.waitForRequest(/\/v1\/revert/);
+  await enter("2026-10-25T10:00:00Z", "1:59");
+  const { searchParams } = new URL((await sent).url());
+  assert.deepEqual([searchParams.get("to"), searchParams.get("clock")], ["2026-10-24T23:59:00.000Z", "2026-10-25T10:00:00.000Z"]);
+  await berlin.close();
+});
+
+test("names that imitate other authors are quoted, and clock skew is reported", async () => {
+  const labels = {
+    "Bob Lee": "Bob Lee",
+    "lease expiry": '"lease expiry"',
+    "10.0.0.1": '"10.0.0.1"',
+    "::1 x": '"::1 x"',
+    "bob (10.0.0.1)": '"bob (10.0.0.1)"',
+    "b\u200bob\n": '"b\\u200bob\\n"',
+  };
+  const revisions = Object.keys(labels).map((name, i) => ({ revision: `${9 - i}`, author: { kind: "client", name }, prefix: "", counts: {}, changes: [] }));
+  const causes = ["the clock of member n9 is 5m0s behind the clock of this member"];
+  await page.route(/\/v1\/history/, (route) => route.fulfill({ json: { revisions, more: false, compacted: "0" } }));
+  await page.route(/\/v1\/overview$/, async (route) => route.fulfill({ json: { ...(await (await route.fetch()).json()), causes } }));
+  await open("history");
+  await button("Refresh").click();
+  await see("Bob Lee", page.getByLabel("Revisions"));
+  assert.deepEqual(await page.locator(".author").allTextContents(), Object.values(labels));
+  await see("The clock of member n9 is 5m0s behind");
+  await page.unrouteAll({ behavior: "wait" });
 });
 
 test("a Kubernetes Secret is readable only on request, even after its deletion", async () => {
@@ -295,6 +411,7 @@ test("a snapshot is taken and listed", async () => {
 });
 
 test("snapshots and table backups restore data", async () => {
+  await api("PUT", "/v2/auth/roles/saved", { role: "saved" }); // a snapshot without users or roles keeps the current ones
   await open("operations/backups");
   const download = page.waitForEvent("download");
   await button("Download snapshot").click();
@@ -307,15 +424,49 @@ test("snapshots and table backups restore data", async () => {
   await button("Restore first").click();
   await dialog().getByLabel("If a table already exists").selectOption("overwrite");
   await see("--mode overwrite", dialog());
-  await submit("Restore");
+  await button("Preview", dialog()).click();
+  await see("v2 keys to replace: 1.", dialog());
+  await see("/app/color (v2)", dialog().getByLabel("Preview"));
+  assert.equal(await getV2("/app/color"), "lost");
+  await submit("Restore", { "Type “restore” to confirm": "restore" });
   await see("completed Restore of first");
   assert.equal(await getV2("/app/color"), "backed up");
   await checkAccessibility();
 
-  await button("Restore snapshot").click();
-  await dialog().getByLabel("Snapshot file").setInputFiles({ name: "store.snap", mimeType: "application/octet-stream", buffer });
-  await submit("Replace all data", { "Type “replace” to confirm": "replace" });
+  const chooseSnapshot = async () => {
+    await button("Restore snapshot").click();
+    await dialog().getByLabel("Snapshot file").setInputFiles({ name: "store.snap", mimeType: "application/octet-stream", buffer });
+    await dialog().getByLabel("Type “replace” to confirm").fill("replace");
+  };
+  await api("PUT", "/v2/auth/roles/temporary", { role: "temporary" });
+  await chooseSnapshot();
+  await submit("Replace all data");
   assert.equal(await getV2("/app/color"), "mine");
+  await see(/To get the replaced data back, restore .*before-restore/);
+  await see(/Last restore.*roles removed: .*temporary/);
+
+  // Without a snapshot location, the user must download the current data, or decline to.
+  await page.route(/before_restore/, (route) => route.fulfill({ status: 409, json: { message: "there is no snapshot location" } }));
+  for (const choose of [
+    () => dialog().getByLabel("Restore without a copy").check(),
+    () =>
+      button("Download current data")
+        .click()
+        .then(() => see("Check that the browser has saved it")),
+  ]) {
+    await putV2("/app/color", "unsaved");
+    await chooseSnapshot();
+    await button("Replace all data").click();
+    await see("Nothing was restored", dialog());
+    assert.equal(await getV2("/app/color"), "unsaved");
+    await choose();
+    await submit("Replace all data");
+    assert.equal(await getV2("/app/color"), "mine");
+  }
+  await page.unrouteAll();
+  await open("cluster");
+  await see("The store was restored");
+  await see("A table was restored");
 });
 
 test("members are added, removed and made leader", async () => {
