@@ -149,7 +149,7 @@ func decodeResponse[T any](response client.Response, err error) (body T, _ error
 // describeHistory formats the output of "holdfast history" for one key or for a prefix.
 func describeHistory(cmd *cli.Command, h inspect.History, oneKey bool) string {
 	var text strings.Builder
-	for _, r := range h.Revisions {
+	for i, r := range h.Revisions {
 		when := "unknown time"
 		if !r.Time.IsZero() {
 			when = r.Time.Local().Format(time.DateTime)
@@ -162,6 +162,7 @@ func describeHistory(cmd *cli.Command, h inspect.History, oneKey bool) string {
 		if r.Counts[repair.Delete] > 1 && r.Revision > h.Compacted && slices.ContainsFunc(r.Changes, isRevertible) {
 			fmt.Fprintf(&text, "  To undo this: %v\n", revertLine(cmd).add("revision", r.Revision).copy("action"))
 		}
+		text.WriteString(namespaceHint(cmd, r, h.Revisions[i+1:]))
 		text.WriteByte('\n')
 	}
 
