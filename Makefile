@@ -165,6 +165,7 @@ release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) patroni TESTARGS=-secured
 	$(MAKE) patroni TESTARGS="-run TestMigrationKeepsPrimary"
 	$(MAKE) patroni TESTARGS="-run TestSnapshotMovesToHoldfastAndBack"
+	$(MAKE) patroni TESTARGS="-run TestRevertKeepsPrimary"
 	$(MAKE) patroni TESTARGS='-secured -v3'
 	bin/holdfast-bench run --only .
 	bin/holdfast-bench run --against bin/etcd37 --only '^v3/|^latency/|^large/'

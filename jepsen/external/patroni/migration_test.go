@@ -47,7 +47,7 @@ func migrate(t *testing.T, section string) {
 		require.NoError(t, err)
 		require.NoError(t, source.StopAll())
 	})
-	r.switchOver(t)
+	r.switchOver(t, r.replicas()[0])
 }
 
 // TestSnapshotMovesToHoldfastAndBack moves Patroni from etcd 3.7 to Holdfast and back, with snapshot files and etcd's own
@@ -95,7 +95,7 @@ func TestSnapshotMovesToHoldfastAndBack(t *testing.T) {
 			"permission denied")
 
 		revision := lastChange(storedKeys(t, target))
-		r.switchOver(t)
+		r.switchOver(t, r.replicas()[0])
 		awaitEvent(t, target, "/service/holdfast/leader", revision+1)
 	}
 
@@ -220,8 +220,7 @@ func (r *run) moveTo(t *testing.T, target *process.Cluster, copyData func()) {
 }
 
 // switchOver promotes a replica, and waits until the other nodes follow it.
-func (r *run) switchOver(t *testing.T) {
-	replica := r.replicas()[0]
+func (r *run) switchOver(t *testing.T, replica *node) {
 	r.patronictl(t, "switchover", "--candidate", replica.Name, "--force")
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		var now nodeStatus

@@ -54,8 +54,9 @@ postgresql:
 // A node is a PostgreSQL server and the Patroni instance that manages it.
 type node struct {
 	*process.Node
-	dir string // holds the configuration and PostgreSQL's data
-	api string // URL of Patroni's REST API
+	dir      string // holds the configuration and PostgreSQL's data
+	api      string // URL of Patroni's REST API
+	database string // PostgreSQL's address
 }
 
 // programs holds the paths of the executables that a node needs.
@@ -92,6 +93,7 @@ func newNode(p programs, dir, name, section string, stores []string, keys *crede
 		addresses = append(addresses, strings.TrimPrefix(url, "http://"))
 	}
 	n.api = "http://" + addresses[0]
+	n.database = addresses[1]
 	var hosts []string
 	for _, url := range stores {
 		_, address, _ := strings.Cut(url, "://")
