@@ -3,6 +3,7 @@ package ctl
 import (
 	"testing"
 
+	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/httpd/inspect"
 	"holdfast/kernel/repair"
 	"holdfast/node/changes"
@@ -18,6 +19,8 @@ func TestNamespaceHint(t *testing.T) {
 		revert  = "holdfast revert --match /registry/namespaces/shop --match '/registry/**/shop/*' --revision 20-30\n"
 		history = "holdfast history --match /registry/namespaces/shop\n"
 	)
+	cmd := new(cli.Command)
+	cmdline.Scan(cmd, []string{"holdfast"})
 	at := func(revision int64, key string, change changes.Change) inspect.Revision {
 		change.Key = []byte(key)
 		return inspect.Revision{Revision: revision, List: changes.List{Changes: []changes.Change{change}}}
@@ -37,8 +40,8 @@ func TestNamespaceHint(t *testing.T) {
 		"earlier namespace":  {older: []inspect.Revision{at(5, key, start)}, want: history},
 		"start is compacted": {older: []inspect.Revision{status, at(20, key, compacted)}, want: "from a snapshot"},
 	} {
-		assert.Contains(t, namespaceHint(new(cli.Command), deletion, tt.older), tt.want, name)
+		assert.Contains(t, namespaceHint(cmd, deletion, tt.older), tt.want, name)
 	}
-	assert.Empty(t, namespaceHint(new(cli.Command), status, nil))
-	assert.Empty(t, namespaceHint(new(cli.Command), at(30, "/registry/namespaces/*", changes.Change{Action: repair.Delete}), nil))
+	assert.Empty(t, namespaceHint(cmd, status, nil))
+	assert.Empty(t, namespaceHint(cmd, at(30, "/registry/namespaces/*", changes.Change{Action: repair.Delete}), nil))
 }

@@ -52,9 +52,6 @@ var shopKey = regexp.MustCompile(`^/registry/(namespaces/shop|.*/shop/[^/]*)$`)
 // TestDeletedNamespaceIsRestored follows the recipes in docs/diagnosis.md while the controllers run. Every object must
 // return with its UID and stay, and no other key may change.
 func TestDeletedNamespaceIsRestored(t *testing.T) {
-	if !etcd37.TestsHoldfast() {
-		return // etcd has no revert
-	}
 	snapshot := filepath.Join(t.TempDir(), "store.snap")
 	cluster := etcd37.Start(t, 3)
 	_, api := startAPIServer(t, cluster)
