@@ -16,6 +16,8 @@ func TestRuleLeavesKeysOfRunningProgramsAlone(t *testing.T) {
 	onB := &repair.Version{Value: "x", Lease: 0xb}
 	missing := &repair.Version{Value: "x", Lease: 0xa, LeaseMissing: true, LeaseTTL: 60}
 	ended := &repair.Version{Value: "x", Lease: 0xa, LeaseMissing: true}
+	standby := &repair.Version{Value: `{"leader":"pg1","sync_standby":"pg2"}`}
+	switchover := &repair.Version{Value: `{"leader":"pg1","member":"pg2"}`}
 	rules := [...]repair.Rule{{}, {IncludeLeased: true}, {IncludeLeased: true, NewCluster: true}}
 	for _, c := range []struct {
 		name, key string
@@ -36,6 +38,9 @@ func TestRuleLeavesKeysOfRunningProgramsAlone(t *testing.T) {
 		{name: "ended lease", to: ended, want: [...]string{"lease_ended", "lease_ended", "lease_ended"}},
 		{name: "released lock", key: "lock/a", to: onA, want: [...]string{"queued", "queued", "create"}},
 		{name: "held lock", key: "lock/a", from: onA, want: [...]string{"queued", "queued", "queued"}},
+		{name: "old standby", key: "db/sync", from: plain, to: standby, want: [...]string{"patroni_state", "update", "update"}},
+		{name: "switchover", key: "db/failover", from: switchover, want: [...]string{"patroni_state", "delete", "delete"}},
+		{name: "named like Patroni's", key: "app/sync", to: switchover, want: [...]string{"create", "create", "create"}},
 		{name: "named like a lock", key: "lock/0", to: plain, want: [...]string{"create", "create", "create"}},
 	} {
 		for i, rule := range rules {

@@ -2,8 +2,6 @@ package changes
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 
 	"holdfast/kernel"
 	"holdfast/kernel/lease"
@@ -32,29 +30,22 @@ type Preview struct {
 	newLeases    map[int64]bool // by their old IDs
 	replacedV2   int
 	historyBytes int64 // what the writes add to the v3 history
-
-	liveKeys    []string       // the keys that have a lease or a TTL now
-	plainWrites map[string]int // the number of other keys to write, by directory
 }
 
 // NewPreview returns an empty preview that shows as much of the values as lister does.
 func NewPreview(lister Lister) *Preview {
 	return &Preview{
-		List:        NewList(),
-		Skipped:     NewList(),
-		Reasons:     map[repair.Reason]int{},
-		Warnings:    []string{},
-		lister:      lister,
-		newLeases:   map[int64]bool{},
-		plainWrites: map[string]int{},
+		List:      NewList(),
+		Skipped:   NewList(),
+		Reasons:   map[repair.Reason]int{},
+		Warnings:  []string{},
+		lister:    lister,
+		newLeases: map[int64]bool{},
 	}
 }
 
 // Add adds a result of [repair.Rule.Plan].
 func (p *Preview) Add(step repair.Step) {
-	if step.From.Leased() {
-		p.liveKeys = append(p.liveKeys, step.Key)
-	}
 	switch step.Action {
 	case repair.Unchanged:
 		p.Unchanged++
@@ -69,8 +60,6 @@ func (p *Preview) Add(step repair.Step) {
 	p.Growth += step.Growth()
 	if step.From.Leased() || step.To.Leased() {
 		p.leased++
-	} else {
-		p.plainWrites[step.Key[:strings.LastIndexByte(step.Key, '/')+1]]++
 	}
 	if step.To != nil && step.To.LeaseMissing && !p.newLeases[step.To.Lease] {
 		p.newLeases[step.To.Lease] = true
@@ -93,12 +82,11 @@ func (p *Preview) FinishAt(view *kernel.View) {
 // revision, which must remain for the next one to be reverted, or 0 if it is unknown.
 func (p *Preview) Finish(usage kernel.Usage, historyBytes, lastBytes int64) {
 	p.warn(p.Reasons[repair.Leased], "Skipped keys with a lease or a TTL, then or now: %d. They belong to running programs.")
+	p.warn(p.Reasons[repair.PatroniState], "Skipped keys with Patroni's current state: %d. Old versions could change the primary.")
 	p.warn(p.Reasons[repair.Queued], "Skipped keys of locks and elections: %d. Changing them could give a lock to two clients.")
 	p.warn(p.Reasons[repair.LeaseEnded], "Skipped keys whose leases have ended: %d. Their programs must write them again.")
 	p.warn(p.Reasons[repair.ChangedLater], "Skipped keys with later changes that are not selected: %d.")
 	p.warn(p.leased, "Keys to write with a lease or a TTL, then or now: %d. A lock or a leader key among them may move to another client.")
-	p.warn(p.writesNearLiveKeys(), "Keys to write in a directory that a running program uses: %d. "+
-		"Check that they are not its current state, like Patroni's sync and failover keys.")
 	p.warn(len(p.newLeases), "Leases to create: %d. Their keys expire unless a program renews these leases or writes the keys again.")
 	p.warn(p.replacedV2, "v2 keys to replace: %d. They have no history, so only a backup can bring them back.")
 
@@ -116,19 +104,6 @@ func (p *Preview) Finish(usage kernel.Usage, historyBytes, lastBytes int64) {
 		p.Warnings = append(p.Warnings,
 			"This repair compacts the oldest history, which can then no longer be reverted. To keep it, raise the quota first.")
 	}
-}
-
-// writesNearLiveKeys counts the keys to write that have no lease, but whose directory contains a leased key at any depth.
-// The store cannot tell a program's configuration from its state, so only the operator can decide about them.
-func (p *Preview) writesNearLiveKeys() (count int) {
-	slices.Sort(p.liveKeys)
-	for dir, writes := range p.plainWrites {
-		i, _ := slices.BinarySearch(p.liveKeys, dir)
-		if i < len(p.liveKeys) && strings.HasPrefix(p.liveKeys[i], dir) {
-			count += writes
-		}
-	}
-	return count
 }
 
 // warn adds a warning about a number of keys or leases, unless it is 0.

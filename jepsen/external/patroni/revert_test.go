@@ -27,7 +27,7 @@ const (
 )
 
 // TestRevertKeepsPrimary undoes a bad configuration change after a switchover, first by reverting Patroni's whole prefix,
-// and then as docs/diagnosis.md recommends. The configuration must be back, and the primary must not change.
+// and then only that change. The configuration must be back, and the primary must not change.
 func TestRevertKeepsPrimary(t *testing.T) {
 	t.Chdir("../../..") // the daemon is built in its own module
 	if *bin == "" {
@@ -44,26 +44,28 @@ func revertConfiguration(t *testing.T, synchronous bool) {
 	candidate := r.awaitCandidate(t, synchronous)
 	good := r.holdfast(t, "get", scope+"config")
 
+	first := r.primary
 	bad := r.setWorkMem(t, badWorkMem)
 	r.switchOver(t, candidate)
 	r.awaitCandidate(t, synchronous)
 	output := r.revertAndWatch(t, "--prefix", scope, "--to", fmt.Sprint(bad-1))
 	assert.Regexp(t, "skip +"+scope+"leader", output)
-	assert.Contains(t, output, "a directory that a running program uses")
+	assert.NotRegexp(t, "(create|update|delete) "+scope+"(sync|failover|status|failsafe)", output)
 	require.Equal(t, good, r.holdfast(t, "get", scope+"config"))
 	r.awaitWorkMem(t, goodWorkMem)
 
-	// This target is in the middle of the switchover, so its request returns. Patroni discards the request only because
-	// it is addressed to a node that is no longer the primary.
-	output = r.revertAndWatch(t, "--prefix", scope, "--to", fmt.Sprint(r.lastRevision(t, scope+"failover", "--action", "create")))
-	assert.Contains(t, output, "create "+scope+"failover")
-	assert.Contains(t, output, "a directory that a running program uses")
+	// This target is in the middle of the switchover. Its request would be valid again once the first primary is back.
+	requested := r.lastRevision(t, scope+"failover", "--action", "create")
+	if !synchronous { // otherwise Patroni chooses which replica can be promoted
+		r.switchOver(t, first)
+	}
+	output = r.revertAndWatch(t, "--prefix", scope, "--to", fmt.Sprint(requested))
+	assert.Regexp(t, "skip +"+scope+"failover", output)
 
 	r.setWorkMem(t, goodWorkMem)
 	bad = r.setWorkMem(t, badWorkMem)
 	output = r.revertAndWatch(t, scope+"config", "--revision", fmt.Sprint(bad))
 	assert.Contains(t, output, "Total: update 1\n")
-	assert.NotContains(t, output, "running program")
 	require.Equal(t, good, r.holdfast(t, "get", scope+"config"))
 	r.awaitWorkMem(t, goodWorkMem)
 }

@@ -101,8 +101,8 @@ func describePreview(cmd *cli.Command, heading string, preview *changes.Preview,
 	for _, warning := range preview.Warnings {
 		text.WriteString(warning + "\n")
 	}
-	if preview.Reasons[repair.Leased] > 0 && cmd.Name != "restore" {
-		text.WriteString("If those programs are stopped, or the keys are not locks, you can add --include-leased.\n")
+	if preview.Reasons[repair.Leased]+preview.Reasons[repair.PatroniState] > 0 && cmd.Name != "restore" {
+		text.WriteString("To write the keys of a program that is stopped, or that uses no locks, select only them, and add --include-leased.\n")
 	}
 	return text.String()
 }
