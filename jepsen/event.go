@@ -65,6 +65,8 @@ type Event struct {
 	ArchiveNow int64  `json:"archive_now,omitempty"`
 	Table      string `json:"table,omitempty"`
 	Overwrite  bool   `json:"overwrite,omitempty"`
+	// IncludeLeased reports whether the keys with a TTL were to be restored too. Overwrite implies that.
+	IncludeLeased bool `json:"include_leased,omitempty"`
 	// ReplacesNodes reports whether the table had v2 nodes before or after the restore.
 	ReplacesNodes bool `json:"replaces_nodes,omitempty"`
 }
@@ -145,6 +147,7 @@ func (e *Event) DescribeSwap(s *kernel.Swapped) {
 	e.Archive = uint64(s.From)
 	e.Table = s.Table
 	e.Overwrite = s.Overwrite
+	e.IncludeLeased = s.IncludeLeased
 	e.ArchiveNow = int64(s.FromTime)
 }
 

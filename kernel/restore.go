@@ -314,14 +314,15 @@ func (r *CommitRestore) apply(s *State) Result {
 	s.swapped = swapped{
 		id: staged.id,
 		Swapped: Swapped{
-			Index:     s.index,
-			From:      swap.Index,
-			Table:     swap.Table,
-			Overwrite: swap.Overwrite,
-			FromTime:  swap.Now,
-			Source:    swap.Source,
-			Effects:   strings.Join(effects, "; "),
-			UnixMilli: s.unixMilli,
+			Index:         s.index,
+			From:          swap.Index,
+			Table:         swap.Table,
+			Overwrite:     swap.Overwrite,
+			IncludeLeased: swap.IncludeLeased,
+			FromTime:      swap.Now,
+			Source:        swap.Source,
+			Effects:       strings.Join(effects, "; "),
+			UnixMilli:     s.unixMilli,
 		},
 	}
 	return result
@@ -433,9 +434,9 @@ func (s *Stager) Swap(w Swap) error {
 type Swapped struct {
 	// Index is the store index of the commit, and From is the store index of the source.
 	Index, From tree.Index
-	// Table and Overwrite are as in [Swap].
-	Table     string
-	Overwrite bool
+	// Table, Overwrite and IncludeLeased are as in [Swap].
+	Table                    string
+	Overwrite, IncludeLeased bool
 	// FromTime is the cluster time of the source.
 	FromTime clustertime.Time
 	// Source is as in [Swap]. Effects is the result of [Credentials.RestoreEffects], separated by semicolons.

@@ -33,7 +33,8 @@ func newTablePlanner(nodes *tree.Tree, v3 V3, includeLeased bool) tablePlanner {
 	return tablePlanner{nodes: nodes, v3: v3, rule: rule}
 }
 
-// onlyRestored reports whether a store has no other past than the creation of keys by table restores.
+// onlyRestored reports whether a store has no other past than the creation of keys by table restores. All members agree
+// on that, because only compacted events are trimmed. In a cluster that is in use, it reads at most the restored keys.
 func onlyRestored(history mvcc.History) bool {
 	if history.Compacted > 1 {
 		return false
@@ -183,30 +184,46 @@ func (st *staging) tableConflict(s *State, table string) (conflict string) {
 	return conflict
 }
 
-// restoreLease adds a staged lease to leases, with the time that it had left in the backup, and returns its ID there. A
-// new ID is derived from the job, so that the keys and tables that shared a lease still do.
+// restoreLease adds a staged lease to leases, with the time that it had left in the backup, and returns its ID there.
 func (st *staging) restoreLease(s *State, swap *Swap, leases *lease.Table, savedID int64, rule repair.Rule) int64 {
 	restored, _ := st.v3.Leases.Get(savedID)
-	job := st.id
-	if s.job.Running() {
-		job = s.job.ID
+	_, taken := leases.Get(savedID)
+	if !rule.NewCluster || taken && !hasLease(leases, savedID, restored) {
+		restored.ID = st.newLeaseID(s.job, leases, restored)
+	}
+	if !hasLease(leases, restored.ID, restored) {
+		restored.Revision = s.v3.Keys.Revision()
+		restored.Deadline = int64(resumeDeadline(clustertime.Time(restored.Deadline), swap.Now, s.clock.now))
+		leases.Add(restored)
+	}
+	return restored.ID
+}
+
+// idsPerLease exceeds the number of steps in a job.
+const idsPerLease = 1 << 16
+
+// newLeaseID returns the ID of the lease that replaces a saved one, which may already exist. A job derives a range of IDs
+// from each saved lease, and each of its steps has its own ID in that range. Tables that shared a lease therefore still
+// do, but a lease that ends between two tables does not return.
+func (st *staging) newLeaseID(job *RestoreJob, leases *lease.Table, saved lease.Lease) int64 {
+	if !job.Running() {
+		job = &RestoreJob{ID: st.id}
 	}
 	for attempt := int64(0); ; attempt++ {
-		if attempt > 0 || !rule.NewCluster {
-			hash := xxhash.Sum64(appendNumbers([]byte(job), savedID, attempt))
-			restored.ID = max(int64(hash>>1), 1) // positive, like the IDs that members assign
-		}
-		if hasLease(leases, restored.ID, restored) {
-			return restored.ID
-		}
-		if _, taken := leases.Get(restored.ID); !taken {
+		hash := xxhash.Sum64(appendNumbers([]byte(job.ID), saved.ID, attempt))
+		first := max(int64(hash>>1)/idsPerLease, 1) * idsPerLease // positive, like the IDs that members assign
+		existing := int64(0)
+		for l := range leases.From(first) {
+			existing = l.ID
 			break
 		}
+		if existing/idsPerLease != first/idsPerLease {
+			return first + int64(job.Revision%idsPerLease)
+		}
+		if hasLease(leases, existing, saved) {
+			return existing
+		}
 	}
-	restored.Revision = s.v3.Keys.Revision()
-	restored.Deadline = int64(resumeDeadline(clustertime.Time(restored.Deadline), swap.Now, s.clock.now))
-	leases.Add(restored)
-	return restored.ID
 }
 
 // writeKeys executes ops in one revision, and then adds the queued keys to their locks; see [repair.Step.JoinsQueue].
@@ -221,18 +238,25 @@ func (st *staging) writeKeys(s *State, ops []mvcc.Op, queued []*mvcc.Put) {
 	}
 }
 
-// replaceNodes replaces the v2 nodes of a table with the staged ones, and emits the event of the restore.
+// replaceNodes replaces the v2 nodes of a table with the staged ones, and emits the event of the restore. A node with a
+// TTL that already has the saved value stays as it is, because its program relies on the current deadline.
 func (st *staging) replaceNodes(s *State, swap *Swap) Result {
 	oldNodes := slices.Collect(tableNodes(&s.tree, swap.Table))
 	hasNodes := st.nodes.Tree.Len() > 0
 	if len(oldNodes) == 0 && !hasNodes {
 		return s.emitInternal()
 	}
+	before := s.tree.View()
 	for _, n := range oldNodes {
 		s.tree.Delete(n.Path)
 	}
-	st.nodes.Tree.Scan(func(_ string, n *tree.Node) bool {
-		s.tree.Put(resumeTTL(n, swap.Now, s.clock.now))
+	st.nodes.Tree.Scan(func(path string, n *tree.Node) bool {
+		old := before.Get(path)
+		if old != nil && old.Deadline != 0 && n.Deadline != 0 && old.Dir == n.Dir && old.Value == n.Value {
+			s.tree.Put(old)
+		} else {
+			s.tree.Put(resumeTTL(n, swap.Now, s.clock.now))
+		}
 		return true
 	})
 

@@ -52,14 +52,18 @@ func listBackups(c call) {
 }
 
 // startRestore starts a restore and responds once the backup has been verified. The restore continues in the
-// background.
+// background, unless it is a dry run.
 func startRestore(c call) {
 	var request backup.RestoreRequest
 	if !decodeOrReject(c.RequestCtx, &request) {
 		return
 	}
 	result, err := c.member.RestoreTables(c.operationCtx, c.caller, request)
-	c.respond(fasthttp.StatusAccepted, result, err, backupAdvice)
+	status := fasthttp.StatusAccepted
+	if request.DryRun {
+		status = fasthttp.StatusOK
+	}
+	c.respond(status, result, err, backupAdvice)
 }
 
 func restoreProgress(c call) {

@@ -119,15 +119,16 @@ func TestCheckersDetectCorruptionOfAnyResponseField(t *testing.T) {
 	requireValid(t, r)
 	// These fields are redundant, or absent from this kind of response.
 	same := map[string]string{
-		".Nodes.Deadline":    "in saved snapshots only",
-		".Events.Deadline":   "in the log only",
-		".Events.Offset":     "in the log only",
-		".Events.Refresh":    "in the log only",
-		".Events.Now":        "in the log only",
-		".Events.Archive":    "in the log only",
-		".Events.ArchiveNow": "in the log only",
-		".Events.Table":      "in the log only",
-		".Events.Overwrite":  "in the log only",
+		".Nodes.Deadline":       "in saved snapshots only",
+		".Events.Deadline":      "in the log only",
+		".Events.Offset":        "in the log only",
+		".Events.Refresh":       "in the log only",
+		".Events.Now":           "in the log only",
+		".Events.Archive":       "in the log only",
+		".Events.ArchiveNow":    "in the log only",
+		".Events.Table":         "in the log only",
+		".Events.Overwrite":     "in the log only",
+		".Events.IncludeLeased": "in the log only",
 	}
 	fired := map[string]bool{}
 	tried := 0

@@ -65,6 +65,8 @@ type replay struct {
 	wall    wallClock           // wall clock of the last event
 	// newestTerm is the highest term in which any member voted, or 0 if no votes were reported.
 	newestTerm uint64
+	// emptyUntil is the last time at which the tree may have been empty.
+	emptyUntil int64
 }
 
 func newReplay(r *jepsen.Run, l *eventLog, m *causes, c *jepsen.Collector) *replay {
@@ -142,6 +144,7 @@ func (p *replay) run() {
 
 // applyEvent checks that an event is valid in the current state of the model.
 func (p *replay) applyEvent(g *loggedEvent) {
+	p.checkIncludeLeased(g)
 	if why := p.tree.violation(g.Event, g.nowAt()); why != "" {
 		p.c.Add(anomaly.InvalidTransition, g.Key, g.At, "event %d (%s) is not valid in the preceding state: %s",
 			g.Index, g, why)

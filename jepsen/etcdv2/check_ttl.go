@@ -342,18 +342,24 @@ func (v *lifetimes) passed(index uint64) {
 }
 
 // restore ends the lifetimes of the keys that a restore replaces. Keys from the archive start a new lifetime with their
-// remaining TTL.
+// remaining TTL, unless a table restore skips them or finds them unchanged.
 func (t *ttlCheck) restore(v *lifetimes, g *loggedEvent) {
+	archive := v.archives[g.Archive]
+	if skipsTTLs(g.Event) {
+		archive = nil
+	}
 	for _, key := range sortedBelow(v.open, "/") {
-		if set := v.open[key]; replaces(g.Event, key, set.Dir) {
+		set := v.open[key]
+		saved := archive[key]
+		unchanged := g.Table != "" && saved != nil && saved.Dir == set.Dir && saved.Value == set.Value
+		if replaces(g.Event, key, set.Dir) && !unchanged {
 			t.checkEnd(set, nil, g.At)
 			delete(v.open, key)
 		}
 	}
-	archive := v.archives[g.Archive]
 	for _, key := range sortedBelow(archive, "/") {
 		set := *archive[key].Event
-		if !replaces(g.Event, key, set.Dir) {
+		if !replaces(g.Event, key, set.Dir) || v.open[key] != nil {
 			continue
 		}
 		set.Index = g.Index

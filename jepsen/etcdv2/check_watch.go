@@ -397,6 +397,7 @@ func visible(e jepsen.Event) jepsen.Event {
 	e.ArchiveNow = 0
 	e.Table = ""
 	e.Overwrite = false
+	e.IncludeLeased = false
 	e.ReplacesNodes = false
 	return e
 }

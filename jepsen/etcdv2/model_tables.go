@@ -1,6 +1,8 @@
 package etcdv2
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -13,7 +15,8 @@ import (
 
 // In v2, a table is a top-level directory or the set of top-level keys. Restoring a table produces a single event and
 // leaves other tables unchanged. Cluster time is unaffected, and restored nodes keep the TTL that remained at the time
-// of the backup.
+// of the backup. Nodes with a TTL are restored only in the mode overwrite or into an empty store, and only if they do not
+// already exist with a TTL and the saved value.
 
 // rootTable is the table of top-level keys. rootDirTable is the table of a directory that is itself named "_root".
 const (
@@ -71,6 +74,9 @@ func deadlineFrom(e *jepsen.Event, was, now int64) int64 {
 	return max(now+max(was-e.ArchiveNow, 0), 1)
 }
 
+// skipsTTLs reports whether the restore event e omits the nodes with a TTL, and their descendants.
+func skipsTTLs(e *jepsen.Event) bool { return e.Table != "" && !e.Overwrite && !e.IncludeLeased }
+
 // restore applies a restore of the whole store or of one table.
 func (t *modelTree) restore(e *jepsen.Event, now int64) {
 	from := t.archives[e.Archive].clone()
@@ -78,24 +84,45 @@ func (t *modelTree) restore(e *jepsen.Event, now int64) {
 		t.root = *from
 		return
 	}
-	for name, n := range t.root.children { // iteration order does not matter
-		if replaces(e, "/"+name, n.dir) {
-			delete(t.root.children, name)
+	current := maps.Clone(t.root.children)
+	maps.DeleteFunc(t.root.children, func(name string, n *treeNode) bool { return replaces(e, "/"+name, n.dir) })
+	maps.DeleteFunc(from.children, func(name string, n *treeNode) bool { return !replaces(e, "/"+name, n.dir) })
+	from.restoreTTLs(e, current, now)
+	maps.Copy(t.root.children, from.children)
+}
+
+// restoreTTLs applies the rules for TTLs to the descendants of a saved directory. current holds the children that the
+// directory has in the store.
+func (n *treeNode) restoreTTLs(e *jepsen.Event, current map[string]*treeNode, now int64) {
+	for name, child := range n.children { // iteration order does not matter
+		old := cmp.Or(current[name], new(treeNode))
+		switch {
+		case child.deadline == 0:
+		case skipsTTLs(e):
+			delete(n.children, name)
+		case old.deadline != 0 && old.dir == child.dir && old.value == child.value:
+			child.created = old.created
+			child.modified = old.modified
+			child.deadline = old.deadline
+		default:
+			child.deadline = deadlineFrom(e, child.deadline, now)
 		}
-	}
-	for name, n := range from.children {
-		if replaces(e, "/"+name, n.dir) {
-			n.postpone(e, now)
-			t.root.children[name] = n
-		}
+		child.restoreTTLs(e, old.children, now)
 	}
 }
 
-// postpone adjusts the deadlines of a restored node and its descendants.
-func (n *treeNode) postpone(e *jepsen.Event, now int64) {
-	n.deadline = deadlineFrom(e, n.deadline, now)
-	for _, child := range n.children {
-		child.postpone(e, now)
+// checkIncludeLeased checks that a restore includes the nodes with a TTL only if it may have started in an empty store,
+// unless it overwrites. It must be called before each event is applied.
+func (p *replay) checkIncludeLeased(g *loggedEvent) {
+	if len(p.tree.root.children) == 0 {
+		p.emptyUntil = g.At
+	}
+	mayHaveFoundEmpty := func(o jepsen.Operation) bool {
+		return caused(&o, g.Event) && o.Call <= p.emptyUntil && (o.Outcome == jepsen.Unknown || o.Return >= g.At)
+	}
+	if g.IncludeLeased && !g.Overwrite && p.r.Complete && !slices.ContainsFunc(p.r.History, mayHaveFoundEmpty) {
+		p.c.Add(anomaly.IncorrectRestore, "", g.At,
+			"event %d (%s) includes the keys with a TTL, but overwriting was not requested and the store was not empty", g.Index, g)
 	}
 }
 

@@ -76,6 +76,8 @@ type Restore struct {
 	Acknowledged bool
 	// Table is the restored table, or empty for the whole store.
 	Table string
+	// Overwrite reports whether an existing table could be replaced.
+	Overwrite bool
 }
 
 // Result is the conclusion of one checker.

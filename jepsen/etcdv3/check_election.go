@@ -129,7 +129,7 @@ func (c *checker) checkElectionResponse(o *Op, rev *revision) string {
 func (c *checker) checkWinner(o *Op, rev *revision) string {
 	r := &o.Request
 	own := rev.get(o.Response.Key)
-	// A table restore re-creates all candidates in one revision, so only the revisions are compared.
+	// A table restore can create several keys here at once, if they were detached from their leases.
 	if leader := rev.leader(r.Election); own.Version == 0 || own.Create != leader.Create {
 		return "the leader is " + text(leader)
 	}
@@ -239,5 +239,5 @@ func (c *checker) missedVictory(o *Op) bool {
 		}
 	}
 	return len(writes) >= availableWrites && writes[len(writes)-1].Call-writes[0].Return >= availableTime &&
-		len(c.TableRestores)+len(c.jumps) == 0 // a restore can re-create the key
+		len(c.jumps) == 0 // a snapshot restore can re-create the key
 }

@@ -211,7 +211,11 @@ func (c *checker) addImplicitChanges(l *lease) {
 	if !originKnown {
 		l.grants = append(l.grants, c.lease(0).grants...)
 	}
-	for _, r := range c.TableRestores {
+	for _, r := range c.tableRestores {
+		// A table restore grants only new IDs.
+		if originKnown || len(r.sources) > 0 && r.sources[0].attached(l.id) != nil {
+			continue
+		}
 		if !r.Acknowledged {
 			r.To = never
 		}

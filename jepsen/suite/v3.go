@@ -251,6 +251,7 @@ func v3TableRestores(h jepsen.History) (list []etcdv3.Restore) {
 				Saved:        saved[o.BackupID],
 				Acknowledged: o.Outcome == jepsen.OK,
 				Table:        o.Table,
+				Overwrite:    o.Mode == "overwrite",
 			})
 		}
 	}

@@ -107,7 +107,7 @@ type View func(context.Context) (*kernel.View, error)
 type Request struct {
 	BackupID string `json:"backup_id"`
 	Location string `json:"location"`
-	// Tables lists the tables to back up. If it is empty, all tables are included.
+	// Tables lists the tables to include, or is nil for all tables. A restore rejects an empty list.
 	Tables []string `json:"table_names"`
 }
 

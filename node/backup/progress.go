@@ -39,7 +39,7 @@ type RestoreProgress struct {
 	Started time.Time       `json:"started"`
 	Ended   *time.Time      `json:"ended,omitempty"`
 	Tables  []TableProgress `json:"tables"`
-	// Warnings describe the data that the restore omits.
+	// Warnings describe the data that the restore omits, and include those of the preview.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -50,6 +50,8 @@ type TableProgress struct {
 	Error    string `json:"error,omitempty"`
 	KeysDone uint64 `json:"keys_done"`
 	Keys     uint64 `json:"keys"`
+	// KeysSkipped is how many of the Keys in the backup are not restored, according to the preview.
+	KeysSkipped uint64 `json:"keys_skipped,omitempty"`
 }
 
 // step is the JSON encoding of one step in a job's text. The first step sets Begun, and the last sets Ended.

@@ -13,6 +13,7 @@ import (
 
 	"holdfast/internal/logs"
 	"holdfast/kernel"
+	"holdfast/kernel/repair"
 	"holdfast/kernel/tree"
 	"holdfast/node/changes"
 	"holdfast/node/internal/request"
@@ -59,7 +60,7 @@ type RestoreRequest struct {
 	Request
 	// Mode defaults to FailIfExists.
 	Mode string `json:"restore_mode"`
-	// DryRun only checks the backup, and returns the preview.
+	// DryRun changes nothing. It returns the same preview or error as the restore would.
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
@@ -90,6 +91,9 @@ func (r *Restorer) Start(ctx context.Context, req RestoreRequest, store Store) (
 	if req.Mode != FailIfExists && req.Mode != SkipIfExists && req.Mode != Overwrite {
 		return nil, reject("restore_mode %.100q: unknown mode; use %s, %s or %s",
 			req.Mode, FailIfExists, SkipIfExists, Overwrite)
+	}
+	if req.Tables != nil && len(req.Tables) == 0 {
+		return nil, reject("table_names is empty; specify the tables, or omit the list to restore all tables")
 	}
 	if !r.checking.TryLock() {
 		return nil, ErrRestoring
@@ -236,8 +240,12 @@ func (r *Restorer) checkFiles(
 				return checkTopLevelNode(view, t.Name, item.Node)
 			})
 		}
+		earlierGrowth := preview.Growth
 		for step := range view.PlanTable(string(t.table()), items, progress.IncludeLeased) {
 			preview.Add(step)
+			if step.Action == repair.Skip && step.To != nil && !step.To.Dir {
+				progress.Tables[i].KeysSkipped++
+			}
 		}
 		if errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) {
 			return reject("%v; nothing was changed; choose another backup", err)
@@ -249,7 +257,10 @@ func (r *Restorer) checkFiles(
 		if err != nil {
 			return err
 		}
-		if exceeded := view.Usage.Check(preview.Growth); exceeded != nil {
+		// Each table is a write of its own, which fails above the quota even if an earlier table has freed more.
+		usage := view.Usage
+		usage.Size += earlierGrowth
+		if exceeded := usage.Check(preview.Growth - earlierGrowth); exceeded != nil {
 			return reject(
 				"table %s: %s; nothing was changed; delete keys, or raise the quota (see holdfast quota get)",
 				t.Name, exceeded.Cause)

@@ -51,6 +51,12 @@ const (
 	withEntry        // followed by the results, the entry and another tag
 )
 
+// Flags of an encoded kernel.Swapped.
+const (
+	overwrites = 1 << iota
+	includesLeased
+)
+
 // ErrMalformed is wrapped by errors about a commit note that cannot be decoded.
 var ErrMalformed = errors.New("malformed note")
 
@@ -75,12 +81,15 @@ func AppendApplied(b []byte, a *Applied) []byte {
 		b = append(b, restored)
 	case a.Swapped != nil:
 		b = append(b, swapped)
-		overwrite := uint64(0)
+		flags := uint64(0)
 		if a.Swapped.Overwrite {
-			overwrite = 1
+			flags |= overwrites
+		}
+		if a.Swapped.IncludeLeased {
+			flags |= includesLeased
 		}
 		for _, v := range [...]uint64{
-			uint64(a.Swapped.Index), uint64(a.Swapped.From), uint64(a.Swapped.FromTime), overwrite,
+			uint64(a.Swapped.Index), uint64(a.Swapped.From), uint64(a.Swapped.FromTime), flags,
 			uint64(len(a.Swapped.Table)),
 		} {
 			b = binary.AppendUvarint(b, v)
@@ -124,19 +133,20 @@ func DecodeApplied(b []byte) (*Applied, error) {
 	a.Restored = kind == restored
 	b = b[1:]
 	if kind == swapped {
-		var index, from, at, overwrite, length uint64
-		if b, err = numbers(b, &index, &from, &at, &overwrite, &length); err != nil {
+		var index, from, at, flags, length uint64
+		if b, err = numbers(b, &index, &from, &at, &flags, &length); err != nil {
 			return nil, err
 		}
 		if length > uint64(len(b)) {
 			return nil, fmt.Errorf("%w: truncated table name", ErrMalformed)
 		}
 		a.Swapped = &kernel.Swapped{
-			Index:     tree.Index(index),
-			From:      tree.Index(from),
-			FromTime:  clustertime.Time(at),
-			Overwrite: overwrite == 1,
-			Table:     string(b[:length]),
+			Index:         tree.Index(index),
+			From:          tree.Index(from),
+			FromTime:      clustertime.Time(at),
+			Overwrite:     flags&overwrites != 0,
+			IncludeLeased: flags&includesLeased != 0,
+			Table:         string(b[:length]),
 		}
 		b = b[length:]
 	}

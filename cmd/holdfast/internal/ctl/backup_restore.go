@@ -93,6 +93,11 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 		}
 	}
 	if request.DryRun {
+		for _, table := range started.Tables {
+			if table.Status == backup.Skipped {
+				cmdline.Note(cmd, "Table %s exists, and would be skipped.\n", printableKey(table.Name))
+			}
+		}
 		return nil
 	}
 	if cmd.Bool("no-wait") {
@@ -199,7 +204,10 @@ func describeRestore(progress *backup.RestoreProgress) string {
 	for _, table := range progress.Tables {
 		fmt.Fprintf(&text, "%s: %s", printableKey(table.Name), table.State)
 		if table.State == backup.Completed {
-			fmt.Fprintf(&text, ", %d keys", table.Keys)
+			fmt.Fprintf(&text, ", %d keys", table.Keys-table.KeysSkipped)
+			if table.KeysSkipped > 0 {
+				fmt.Fprintf(&text, " (%d more skipped)", table.KeysSkipped)
+			}
 		}
 		if table.Error != "" {
 			fmt.Fprintf(&text, ": %s", logs.Escape(table.Error))
