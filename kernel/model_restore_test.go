@@ -44,6 +44,7 @@ func (x *machine) RestoreArchive(t *rapid.T) {
 	a := rapid.SampledFrom(x.archives).Draw(t, "archive")
 	table := rapid.SampledFrom([]string{"", "", "a", "b", "a!", "_h", RootTable}).Draw(t, "table")
 	overwrite := rapid.Bool().Draw(t, "overwrite")
+	includeLeased := rapid.Bool().Draw(t, "include leased")
 	interrupted := rapid.Bool().Draw(t, "interrupted")
 	x.restores++
 	var swap Command
@@ -68,7 +69,7 @@ func (x *machine) RestoreArchive(t *rapid.T) {
 		w, err = s.Snapshot(bytes.NewReader(a.snapshot))
 		require.NoError(t, err)
 	} else {
-		w = Swap{Table: table, Overwrite: overwrite, Index: a.index, Now: a.now}
+		w = Swap{Table: table, Overwrite: overwrite, IncludeLeased: includeLeased, Index: a.index, Now: a.now}
 		restored(t, a.snapshot).tree.Scan(func(_ string, n *tree.Node) bool {
 			if tableOf(*n) == table {
 				nodes[n.Path] = *n
@@ -81,7 +82,7 @@ func (x *machine) RestoreArchive(t *rapid.T) {
 	x.m.pass(x.l.session, x.l.elapsed)
 	x.changed = true
 	r := x.l.do(swap)
-	if table != "" && !x.m.restoreTable(table, overwrite, nodes, a.now) {
+	if table != "" && !x.m.restoreTable(w, nodes) {
 		require.Equal(t, CodeNodeExist, r.Err.Code)
 		return
 	}
@@ -118,22 +119,30 @@ func (m *naive) restoreAll(a archived) {
 }
 
 // restoreTable reports whether the table may be replaced, and does it.
-func (m *naive) restoreTable(table string, overwrite bool, nodes map[string]tree.Node, then clustertime.Time) bool {
+func (m *naive) restoreTable(swap Swap, nodes map[string]tree.Node) bool {
+	table := swap.Table
 	for path, n := range m.nodes {
 		_, both := nodes[path]
-		if tableOf(n) == table && !overwrite || tableOf(n) != table && both {
+		if tableOf(n) == table && !swap.Overwrite || tableOf(n) != table && both {
 			return false
 		}
 	}
-	before := len(m.nodes)
+	for path, n := range nodes {
+		if n.Deadline != 0 && !swap.Overwrite && !swap.IncludeLeased {
+			maps.DeleteFunc(nodes, func(other string, _ tree.Node) bool { return strings.HasPrefix(other+"/", path+"/") })
+		}
+	}
+	before := maps.Clone(m.nodes)
 	maps.DeleteFunc(m.nodes, func(_ string, n tree.Node) bool { return tableOf(n) == table })
 	event := &tree.Event{Action: tree.ActionInternal}
-	if len(m.nodes) < before || len(nodes) > 0 {
+	if len(m.nodes) < len(before) || len(nodes) > 0 {
 		event.Table = table
 	}
 	for path, n := range nodes {
-		if n.Deadline != 0 {
-			n.Deadline = max(m.now+max(n.Deadline-then, 0), 1)
+		if old := before[path]; n.Deadline != 0 && old.Deadline != 0 && old.Dir == n.Dir && old.Value == n.Value {
+			n = old
+		} else if n.Deadline != 0 {
+			n.Deadline = max(m.now+max(n.Deadline-swap.Now, 0), 1)
 		}
 		m.nodes[path] = n
 	}

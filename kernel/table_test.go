@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -26,7 +27,11 @@ var sampleTables = map[string]string{
 
 // restoreTable restores a table from a view, and returns the result of the commit.
 func (l *leader) restoreTable(from *View, swap Swap) (last EntryResult) {
-	stager := NewStager(fmt.Sprint("restore-", l.index), func(c Command) error {
+	id := fmt.Sprint("restore-", l.index)
+	if job := l.s.Job(); job.Running() {
+		id = job.RestoreID(0)
+	}
+	stager := NewStager(id, func(c Command) error {
 		l.s = restored(l.t, snapshotBytes(l.t, l.s)) // staged data must survive a restart
 		last = l.batch(c)
 		return nil
@@ -96,35 +101,53 @@ func TestTableRestoreWritesOnlyDifferences(t *testing.T) {
 	})
 }
 
+// mustRestoreTables overwrites tables in one job, and calls between after each table.
+func (l *leader) mustRestoreTables(from *View, between func(), tables ...string) {
+	job := &RestoreJob{ID: fmt.Sprint("job-", l.index)}
+	if last := l.s.Job(); last != nil {
+		job.Revision = last.Revision
+	}
+	for _, table := range tables {
+		require.Nil(l.t, l.do(job.Next(RestoreStep{Text: table})).Err)
+		require.Nil(l.t, l.restoreTable(from, Swap{Table: table, Overwrite: true}).Results[0].Err)
+		job = l.s.Job()
+		between()
+	}
+	require.Nil(l.t, l.do(job.Next(RestoreStep{Ended: true})).Err)
+}
+
+func (l *leader) mustRestoreTable(from *View, table string) {
+	l.mustRestoreTables(from, func() {}, table)
+}
+
 func TestTableRestoreKeepsLeases(t *testing.T) {
 	const id = 7
 	revoke := &RevokeLease{ID: id}
 	for _, c := range []struct {
 		name          string
-		afterBackup   []Command
 		otherCluster  bool
+		beforeRestore []Command
 		wantSameID    bool
 		wantRemaining int64
 	}{
 		{name: "still exists", wantSameID: true, wantRemaining: 70},
-		{name: "has ended", afterBackup: []Command{revoke}, wantRemaining: 90},
-		{name: "other cluster", afterBackup: []Command{revoke}, otherCluster: true, wantSameID: true, wantRemaining: 90},
-		{name: "ID is taken", afterBackup: []Command{revoke, &GrantLease{ID: id, TTL: 999}}, otherCluster: true, wantRemaining: 90},
+		{name: "has ended", beforeRestore: []Command{revoke}, wantRemaining: 90},
+		{name: "ID is taken", beforeRestore: []Command{revoke, &GrantLease{ID: id, TTL: 999}}, wantRemaining: 90},
+		{name: "new cluster", otherCluster: true, wantSameID: true, wantRemaining: 90},
+		{name: "ID is taken in a new cluster", otherCluster: true, beforeRestore: []Command{&GrantLease{ID: id, TTL: 999}}, wantRemaining: 90},
+		{name: "other cluster in use", otherCluster: true, beforeRestore: []Command{put("a/old", "", 0)}, wantRemaining: 90},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newLeader(t)
 			l.v3(&GrantLease{ID: id, TTL: 100}, put("a/k", "", id), put("b/k", "", id))
 			l.expire(10 * clustertime.Second)
 			backup := l.s.View()
-			l.v3(c.afterBackup...)
-			l.expire(20 * clustertime.Second)
-			for _, table := range []string{"a", "b"} {
-				swap := Swap{Table: table, Overwrite: true}
-				if c.otherCluster {
-					swap.MinIndex = 1e9
-				}
-				require.Nil(t, l.restoreTable(backup, swap).Results[0].Err)
+			if c.otherCluster {
+				l = newLeader(t)
 			}
+			l.v3(c.beforeRestore...)
+			l.expire(20 * clustertime.Second)
+			l.mustRestoreTables(backup, func() {}, "a", "b")
 
 			got, exists := l.s.v3.Leases.Get(l.s.v3.Keys.Get("a/k").Lease)
 			require.True(t, exists)
@@ -137,12 +160,124 @@ func TestTableRestoreKeepsLeases(t *testing.T) {
 	}
 }
 
+// The ID of an ended lease returns neither with the next table of a job nor with the next job.
+func TestTableRestoreNeverReturnsEndedLease(t *testing.T) {
+	source := newLeader(t)
+	source.v3(&GrantLease{ID: 7, TTL: 100}, put("a/k", "", 7), put("b/k", "", 7), put("c/k", "", 7))
+	l := newLeader(t)
+	ended := map[int64]bool{}
+	revoke := func() {
+		leases := slices.Collect(l.s.v3.Leases.All())
+		require.Len(t, leases, 1)
+		require.NotContains(t, ended, leases[0].ID)
+		ended[leases[0].ID] = true
+		l.v3(&RevokeLease{ID: leases[0].ID})
+	}
+	for range 2 {
+		l.mustRestoreTables(source.s.View(), revoke, "a", "b", "c")
+		l.v3(&Compact{Revision: l.s.v3.Keys.Revision()})
+	}
+	assert.Contains(t, ended, int64(7), "the cluster was new")
+}
+
 func TestRestoredKeysAvoidLeaseOfAnotherOwner(t *testing.T) {
+	saved := lease.Lease{ID: 7, TTL: 100, Owner: "app"}
+	st := &staging{id: "restore"}
 	leases := lease.New()
-	leases.Add(lease.Lease{ID: 7, TTL: 100, Owner: "other"})
-	id, exists := restoredLeaseID(leases, lease.Lease{ID: 7, TTL: 100, Owner: "app"}, new(Swap))
-	assert.NotEqualValues(t, 7, id)
-	assert.False(t, exists)
+	for _, id := range []int64{saved.ID, st.newLeaseID(nil, leases, saved)} {
+		leases.Add(lease.Lease{ID: id, TTL: 100, Owner: "other"})
+		assert.False(t, hasLease(leases, id, saved))
+		assert.NotEqual(t, id, st.newLeaseID(nil, leases, saved))
+	}
+}
+
+// A program that has written the saved value again keeps its key, with the lease or the deadline that it relies on.
+func TestTableRestoreLeavesRenewedKeys(t *testing.T) {
+	l := newLeader(t)
+	l.v3(&GrantLease{ID: 1, TTL: 10}, put("a/leader", "one", 1))
+	l.must(withTTL(set("/a/leader", "one"), 10))
+	l.expire(9 * clustertime.Second)
+	backup := l.s.View()
+	l.v3(&RevokeLease{ID: 1}, &GrantLease{ID: 2, TTL: 10}, put("a/leader", "one", 2))
+	node := l.must(withTTL(set("/a/leader", "one"), 10)).Node
+	key := l.s.v3.Keys.Get("a/leader")
+
+	l.mustRestoreTable(backup, "a")
+	l.expire(5 * clustertime.Second)
+	assert.Equal(t, key, l.s.v3.Keys.Get("a/leader"))
+	assert.Equal(t, node, l.s.tree.Get("/a/leader"))
+	assert.Equal(t, 1, l.s.v3.Leases.Len())
+}
+
+// queue returns the keys of the lock a/lock, oldest first, and checks that their order is unambiguous.
+func (l *leader) queue() (keys []string) {
+	list := slices.SortedFunc(l.s.v3.Keys.Current(mvcc.Prefix("a/lock/")), func(a, b *mvcc.KeyValue) int {
+		return cmp.Compare(a.Create, b.Create)
+	})
+	for i, kv := range list {
+		require.True(l.t, i == 0 || list[i-1].Create < kv.Create)
+		require.Equal(l.t, fmt.Sprintf("a/lock/%x", kv.Lease), kv.Key)
+		keys = append(keys, kv.Key)
+	}
+	return keys
+}
+
+func (l *leader) enqueue(leases ...int64) {
+	for _, id := range leases {
+		l.v3(&GrantLease{ID: id, TTL: 100}, put(fmt.Sprintf("a/lock/%x", id), "", id))
+	}
+}
+
+func TestTableRestoreLeavesQueuesOfLiveClients(t *testing.T) {
+	l := newLeader(t)
+	l.enqueue(3, 1, 2)
+	backup := l.s.View()
+	l.v3(&RevokeLease{ID: 3}, &V3Write{Op: &mvcc.Delete{Span: mvcc.Span{Key: "a/lock/1"}}})
+	l.enqueue(4)
+	revision := l.s.v3.Keys.Revision()
+
+	l.mustRestoreTable(backup, "a")
+	assert.Equal(t, []string{"a/lock/2", "a/lock/4"}, l.queue())
+	assert.Equal(t, revision, l.s.v3.Keys.Revision())
+	assert.Equal(t, 3, l.s.v3.Leases.Len())
+
+	l.v3(&RevokeLease{ID: 1}, &RevokeLease{ID: 2}, &RevokeLease{ID: 4})
+	l.mustRestoreTable(backup, "a")
+	assert.Empty(t, l.queue(), "an empty cluster is not a new one")
+}
+
+func TestTableRestoreIntoNewClusterKeepsOrderOfQueues(t *testing.T) {
+	source := newLeader(t)
+	source.enqueue(3, 1, 2)
+	source.v3(put("a/plain", "", 0), put("b/plain", "", 0))
+	l := newLeader(t)
+	for range 2 {
+		l.mustRestoreTables(source.s.View(), func() {}, "b", "a")
+		assert.Equal(t, []string{"a/lock/3", "a/lock/1", "a/lock/2"}, l.queue())
+	}
+	restored(t, snapshotBytes(t, l.s))
+}
+
+// Skipped keys, and the contents of a directory with a TTL, need no space.
+func TestTableRestoreSkipsLeasedKeys(t *testing.T) {
+	large := string(make([]byte, 2*MinQuotaBytes))
+	source := newLeader(t)
+	source.v3(&GrantLease{ID: 1, TTL: 100}, put("a/leased", large, 1), put("a/plain", "", 0))
+	source.must(withTTL(mkdir("/a/session"), 100))
+	source.must(set("/a/session/deep/key", large))
+	source.must(set("/a/session-name", ""))
+	source.must(withTTL(set("/a/ttl", large), 100))
+	l := newLeader(t)
+	l.must(&SetQuota{Bytes: 12 * MinQuotaBytes})
+	l.must(set("/other", string(make([]byte, 10*MinQuotaBytes))))
+
+	require.Nil(t, l.restoreTable(source.s.View(), Swap{Table: "a"}).Results[0].Err)
+	var names []string
+	for item := range l.s.View().TableItems("a") {
+		names = append(names, item.Name())
+	}
+	assert.Equal(t, []string{"/a", "/a/session-name", "a/plain"}, names)
+	assert.Zero(t, l.s.v3.Leases.Len())
 }
 
 func TestRejectedTableRestoreChangesNothing(t *testing.T) {

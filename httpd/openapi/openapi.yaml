@@ -1157,6 +1157,10 @@ paths:
         content:
           application/json: {schema: {$ref: "#/components/schemas/RestoreRequest"}}
       responses:
+        "200":
+          description: The result of a dry run. Nothing was changed.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/RestoreResult"}}
         "202":
           description: The backup was verified, and the restore continues in the background.
           content:
@@ -2547,7 +2551,7 @@ components:
       required: [name, status]
       properties:
         name: {type: string}
-        status: {type: string, enum: [completed, failed, triggered, skipped]}
+        status: {type: string, enum: [completed, failed, triggered, previewed, skipped]}
         error: {type: string}
     BackupProgress:
       type: object
@@ -2586,19 +2590,21 @@ components:
       properties:
         backup_id: {type: string}
         location: {type: string}
-        table_names: {type: array, items: {type: string}, description: The default is all tables in the backup.}
+        table_names: {type: array, items: {type: string}, description: The default is all tables in the backup. An empty list is rejected.}
         restore_mode: {$ref: "#/components/schemas/RestoreMode"}
+        dry_run: {type: boolean, description: Verify the backup and return the preview without changing anything.}
     RestoreMode:
       type: string
       description: What happens to tables that already exist. The default is fail_if_exists.
       enum: [fail_if_exists, skip_if_exists, overwrite]
     RestoreResult:
       type: object
-      required: [job_id, revision, status, tables]
+      required: [job_id, revision, status, tables, preview]
       properties:
-        job_id: {type: string}
+        job_id: {type: string, description: Empty for a dry run.}
         revision: {type: integer, format: int64}
-        status: {type: string, enum: [triggered]}
+        status: {type: string, enum: [triggered, previewed]}
+        preview: {$ref: "#/components/schemas/RepairPreview"}
         tables: {type: array, items: {$ref: "#/components/schemas/TableResult"}}
         warnings: {$ref: "#/components/schemas/Strings"}
     RestoreProgress:
@@ -2611,6 +2617,7 @@ components:
         backup_id: {type: string}
         location: {type: string}
         restore_mode: {$ref: "#/components/schemas/RestoreMode"}
+        include_leased: {type: boolean, description: Whether keys with a lease or a TTL are restored too.}
         member: {$ref: "#/components/schemas/ID"}
         status: {type: string, enum: [running, completed, partial, failed]}
         started: {type: string, format: date-time}
@@ -2626,6 +2633,7 @@ components:
               error: {type: string}
               keys_done: {type: integer, format: int64}
               keys: {type: integer, format: int64}
+              keys_skipped: {type: integer, format: int64, description: "How many of the keys are not restored, according to the preview."}
         warnings: {$ref: "#/components/schemas/Strings"}
     Secret:
       type: object

@@ -38,7 +38,7 @@ func (s *runBuilder) backUp() *kernel.View {
 }
 
 // restoreTable applies the restore of one table.
-func (s *runBuilder) restoreTable(from *kernel.View, table string) {
+func (s *runBuilder) restoreTable(from *kernel.View, table, mode string) {
 	o := jepsen.Operation{
 		Process:       1000 + len(s.Run.History),
 		Op:            jepsen.RestoreTable,
@@ -46,7 +46,7 @@ func (s *runBuilder) restoreTable(from *kernel.View, table string) {
 		Outcome:       jepsen.OK,
 		Member:        at1,
 		Call:          s.Now,
-		TableBackup:   jepsen.TableBackup{BackupID: fmt.Sprint("at ", from.Index), Table: table, Mode: overwrite},
+		TableBackup:   jepsen.TableBackup{BackupID: fmt.Sprint("at ", from.Index), Table: table, Mode: mode},
 		RestoreSource: jepsen.RestoreSource{Archive: uint64(from.Index)},
 	}
 	stager := kernel.NewStager(fmt.Sprint("restore ", s.LogIndex), func(c kernel.Command) error {
@@ -60,7 +60,7 @@ func (s *runBuilder) restoreTable(from *kernel.View, table string) {
 		}
 		return true
 	})
-	require.NoError(s.T, stager.Swap(kernel.Swap{Table: table, Overwrite: true, Index: from.Index, Now: from.Clock.Now}))
+	require.NoError(s.T, stager.Swap(kernel.Swap{Table: table, Overwrite: mode == overwrite, Index: from.Index, Now: from.Clock.Now}))
 	s.Now += 10 * ms
 	o.Return = s.Now
 	s.Run.History = append(s.Run.History, o)
@@ -84,7 +84,7 @@ func restoresTables(s *runBuilder) {
 		Op:           jepsen.Stream,
 		Key:          "/b",
 		WatchOptions: jepsen.WatchOptions{Recursive: true},
-	}, func() { s.restoreTable(from, "a") })
+	}, func() { s.restoreTable(from, "a", overwrite) })
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/a/k"})
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/a/new"})
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/b/k"})
@@ -96,7 +96,7 @@ func restoresTables(s *runBuilder) {
 	})
 	s.do(jepsen.Operation{Op: jepsen.Save, Key: "/"})
 	s.Pass(6 * time.Second) // "/a/t" expires again
-	s.restoreTable(from, rootTable)
+	s.restoreTable(from, rootTable, overwrite)
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/k"})
 	s.do(jepsen.Operation{Op: jepsen.Read, Key: "/b/k"})
 }
@@ -211,6 +211,27 @@ func TestIncorrectTableRestoresAreDetected(t *testing.T) {
 	} {
 		t.Run(checker, func(t *testing.T) { requireDetects(t, checker, restoresTables, bends) })
 	}
+}
+
+func TestTableRestoreOfKeysWithTTLsIsChecked(t *testing.T) {
+	run := func(s *runBuilder) {
+		s.do(jepsen.Operation{Op: jepsen.Write, Key: "/a/t", Arg: "a", TTL: 4})
+		s.do(jepsen.Operation{Op: jepsen.Write, Key: "/b/t", Arg: "b", TTL: 4})
+		from := s.backUp()
+		s.do(jepsen.Operation{Op: jepsen.RemoveAll, Key: "/a"})
+		s.do(jepsen.Operation{Op: jepsen.Refresh, Key: "/b/t", TTL: 9})
+		s.restoreTable(from, "a", failIfExists)
+		s.restoreTable(from, "b", overwrite)
+		s.do(jepsen.Operation{Op: jepsen.Read, Key: "/a/t"})
+		s.Pass(6 * time.Second)
+		s.do(jepsen.Operation{Op: jepsen.Read, Key: "/b/t"})
+		s.Pass(6 * time.Second)
+	}
+	requireDetects(t, "order", run, []corruption{{
+		name:     "they are restored into a store that is in use",
+		describe: func(s *runBuilder) { s.eachSwap(func(e *jepsen.Event) { e.IncludeLeased = true }) },
+		want:     "the store was not empty",
+	}})
 }
 
 // A restored key keeps its remaining TTL, even if it was set in the same entry as an earlier restore and therefore has

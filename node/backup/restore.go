@@ -234,8 +234,10 @@ func (r *Restorer) checkFiles(
 			continue
 		}
 		var err error
+		var stagedBytes int64
 		items := func(yield func(*kernel.TableItem) bool) {
 			err = src.read(ctx, t, func(item *kernel.TableItem) error {
+				stagedBytes += item.Size()
 				yield(item) // the loop below never stops early
 				return checkTopLevelNode(view, t.Name, item.Node)
 			})
@@ -260,7 +262,8 @@ func (r *Restorer) checkFiles(
 		// Each table is a write of its own, which fails above the quota even if an earlier table has freed more.
 		usage := view.Usage
 		usage.Size += earlierGrowth
-		if exceeded := usage.Check(preview.Growth - earlierGrowth); exceeded != nil {
+		staging := kernel.Usage{Quota: usage.Quota} // it also holds the keys that are skipped or unchanged
+		if exceeded := cmp.Or(usage.Check(preview.Growth-earlierGrowth), staging.Check(stagedBytes)); exceeded != nil {
 			return reject(
 				"table %s: %s; nothing was changed; delete keys, or raise the quota (see holdfast quota get)",
 				t.Name, exceeded.Cause)

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,8 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
+	"holdfast/kernel/mvcc"
+	"holdfast/kernel/tree"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -162,6 +165,97 @@ func TestRestoreModeDeterminesHandlingOfExistingTables(t *testing.T) {
 	changed, _ = s.state.View().Get("/users/a/b")
 	assert.Equal(t, "2", changed.Value)
 	assert.Len(t, allNodes(s.state.View()), whole+2, "with /other/x")
+}
+
+// patroni returns the commands that make a node the primary in both APIs.
+func patroni(primary string, lease int64) []kernel.Command {
+	leader := set("/service/leader", primary)
+	leader.HasTTL = true
+	leader.TTLSeconds = 30
+	return []kernel.Command{
+		leader,
+		set("/service/config", "saved"),
+		&kernel.GrantLease{ID: lease, TTL: 30},
+		&kernel.V3Write{Op: &mvcc.Put{Key: "/service/leader", Value: primary, Lease: lease}},
+	}
+}
+
+// A leader key is restored only in the mode Overwrite or into an empty cluster, and the preview predicts the result.
+func TestLeaderKeyIsRestoredOnlyOnRequest(t *testing.T) {
+	f := newFixture(t)
+	_, err := f.create("n", viewOf(t, append(patroni("former", 1), set("/earlier/table", ""))...))
+	require.NoError(t, err)
+	inUse := []kernel.Command{set("/other/key", "")}
+	const mayMove = "may move to another client"
+	for _, c := range []struct {
+		name, mode  string
+		store       []kernel.Command
+		wantLeader  string
+		wantSkipped uint64
+		wantWarning string
+	}{
+		{name: "deleted", mode: FailIfExists, store: inUse, wantSkipped: 2, wantWarning: "Skipped keys with a lease"},
+		{name: "deleted", mode: SkipIfExists, store: inUse, wantSkipped: 2, wantWarning: "Skipped keys with a lease"},
+		{name: "deleted", mode: Overwrite, store: inUse, wantLeader: "former", wantWarning: mayMove},
+		{name: "empty", mode: FailIfExists, wantLeader: "former", wantWarning: mayMove},
+		{name: "empty", mode: SkipIfExists, wantLeader: "former", wantWarning: mayMove},
+		{name: "running", mode: SkipIfExists, store: patroni("current", 2), wantLeader: "current"},
+		{name: "running", mode: Overwrite, store: patroni("current", 2), wantLeader: "former", wantWarning: mayMove},
+	} {
+		t.Run(c.name+" "+c.mode, func(t *testing.T) {
+			s := newStore(t, c.store...)
+			r := &Restorer{Locations: f.Locations}
+			request := RestoreRequest{Request: Request{BackupID: "n", Location: f.location}, Mode: c.mode, DryRun: true}
+			dryRun, err := r.Start(t.Context(), request, s)
+			require.NoError(t, err)
+			assert.Equal(t, previewed, dryRun.Status)
+			assert.Zero(t, s.commands)
+			assert.EqualValues(t, c.wantSkipped, dryRun.Preview.Skipped.Len())
+
+			sizeBefore := s.state.Usage().Size
+			request.DryRun = false
+			_, err = r.Start(t.Context(), request, s)
+			require.NoError(t, err)
+			s.killed = 7 // the job is resumed after its first two tables, when the store is no longer empty
+			require.ErrorIs(t, r.Resume(t.Context(), s), errKilled)
+			s.killed = -1
+			require.NoError(t, r.Resume(t.Context(), s))
+
+			view := s.state.View()
+			progress := LastRestore(view)
+			assert.Equal(t, Completed, progress.Status)
+			assert.Equal(t, c.wantSkipped, progress.Tables[2].KeysSkipped)
+			assert.Contains(t, strings.Join(progress.Warnings, " "), c.wantWarning)
+			assert.Equal(t, dryRun.Preview.Growth, view.Usage.Size-sizeBefore)
+			v2, _ := view.Get("/service/leader")
+			assert.Equal(t, c.wantLeader, cmp.Or(v2, new(tree.Node)).Value)
+			assert.Equal(t, c.wantLeader, cmp.Or(view.V3.Keys.Get("/service/leader"), new(mvcc.KeyValue)).Value)
+			_, failure := view.Get("/service/config")
+			assert.Nil(t, failure)
+		})
+	}
+}
+
+// Above the quota, a table cannot grow even if an earlier table has shrunk by more.
+func TestRestoreChecksQuotaForEachTable(t *testing.T) {
+	f := newFixture(t)
+	_, err := f.create("n", viewOf(t, set("/a/x", ""), set("/b/x", "longer")))
+	require.NoError(t, err)
+	large := strings.Repeat("x", kernel.MinQuotaBytes)
+	s := newStore(t, set("/a/x", large), set("/b/x", ""), set("/c/x", large), &kernel.SetQuota{Bytes: kernel.MinQuotaBytes})
+	_, err = f.restore(s, Overwrite)
+	assert.ErrorContains(t, err, "table b: the store would grow")
+
+	f = newFixture(t)
+	_, err = f.create("n", s.state.View())
+	require.NoError(t, err)
+	_, err = f.restore(s, Overwrite)
+	assert.ErrorContains(t, err, "table a: the store would grow", "it is unchanged, but too large to be staged")
+}
+
+func TestEmptyListDoesNotRestoreAllTables(t *testing.T) {
+	_, err := newFixture(t).restore(newStore(t), Overwrite, []string{}...)
+	assert.ErrorContains(t, err, "table_names is empty")
 }
 
 // The directory /_root is distinct from the table of keys directly under /. Names that are not valid UTF-8 are also

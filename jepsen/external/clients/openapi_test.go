@@ -323,6 +323,8 @@ func (c apiClient) backups(location string) {
 	c.call(200, "GET /api/v1/backups?location="+location)
 	c.call(400, "GET /api/v1/backups")
 	c.call(200, "GET /api/v1/restore")
+	c.call(400, "POST /api/v1/restore "+backup+`"restore_mode":"overwrite","table_names":[]}`)
+	c.call(200, "POST /api/v1/restore "+backup+`"restore_mode":"overwrite","dry_run":true}`)
 	c.call(202, "POST /api/v1/restore "+backup+`"restore_mode":"overwrite"}`)
 	c.await("GET /api/v1/restore", `"status":"completed"`)
 	c.call(404, "DELETE /api/v1/restore")
