@@ -2383,6 +2383,7 @@ components:
       properties:
         size_bytes: {type: integer, format: int64}
         quota_bytes: {type: integer, format: int64}
+        v3_history_bytes: {type: integer, format: int64}
         limited_by: {type: string, description: The name of the member whose capacity limits the quota.}
     Usage:
       type: object
@@ -2390,6 +2391,7 @@ components:
       properties:
         size_bytes: {type: integer, format: int64}
         quota_bytes: {type: integer, format: int64}
+        v3_history_bytes: {type: integer, format: int64}
         limited_by: {type: string, description: The name of the member whose capacity limits the quota.}
         total: {$ref: "#/components/schemas/UsageEntry"}
         children: {type: array, items: {$ref: "#/components/schemas/UsageEntry"}, description: Largest first.}
