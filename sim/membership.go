@@ -83,7 +83,11 @@ func (s *scenario) followTable() {
 	}
 	for _, m := range s.members {
 		if own := m.membership; own.joins > 0 && !own.ran && !own.waits && !own.outside {
-			m.Args = s.joinArgs(m) // the peers in its previous arguments may have been removed
+			args := &m.Args
+			if m.isForeign() { // a stray that has not started yet must not join in the member's place
+				args = &m.foreignProcess.args
+			}
+			*args = s.joinArgs(m) // the peers in its previous arguments may have been removed
 		}
 	}
 }
