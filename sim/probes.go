@@ -56,6 +56,16 @@ const (
 	probeCore                = "majority checked while faults persist"
 	probeLeaderOutside       = "leader outside the healed majority"
 	probeV3Expiry            = "v3 lease ended in a later term"
+	probeRevert              = "revert wrote keys"
+	probeImport              = "import wrote keys"
+	probeRepairSkipped       = "repair skipped keys"
+	probeRepairConflict      = "key changed between a preview and its repair"
+	probeRepairLeased        = "repair wrote keys with include_leased"
+	probeRevertResumed       = "interrupted revert finished"
+	probeImportResumed       = "interrupted import finished"
+	probeImportPartial       = "import stopped after some keys"
+	probeRevertNoSpace       = "revert rejected at the quota"
+	probeRevertCompacted     = "revert rejected because its preview was compacted"
 )
 
 // Probes returns the names of the member and host probes in display order. A probe that a sweep never reaches indicates
@@ -75,7 +85,9 @@ func Probes() []string {
 		probePromotedCut, probeRemovedStart, probeReplaced, probeStray,
 		probeRestoreAcross, probeRestoreBySnapshot, probeTableAcross, probeTableRestoreResumed, probeBackupKept,
 		probeManageJoining, probeManageRestarting, probeManageRestoring, probeHeldUpload, probeV3Overtaken,
-		probeV3Install, probeV3Expiry, probeSlowdown, probeCorrupted, probeCore, probeLeaderOutside)
+		probeV3Install, probeV3Expiry, probeSlowdown, probeCorrupted, probeCore, probeLeaderOutside,
+		probeRevert, probeImport, probeRepairSkipped, probeRepairConflict, probeRepairLeased, probeRevertResumed,
+		probeImportResumed, probeImportPartial, probeRevertNoSpace, probeRevertCompacted)
 }
 
 // LimitProbes returns the names of the probes for the store's limits. See package limits.

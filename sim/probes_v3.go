@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"net/http"
 	"slices"
 
 	"holdfast/jepsen"
@@ -17,6 +18,9 @@ func (pc probeCounts) countV3Probes(run *jepsen.Run) {
 		o := &run.V3[i]
 		for _, feature := range o.V3Op().Features() {
 			pc.reached(feature)
+		}
+		if o.V3.Repair != nil {
+			pc.countRepairProbes(o)
 		}
 		if v := o.V3; v.Request.Kind == etcdv3.Grant {
 			granted[v.Response.Lease] = v.Term
@@ -39,6 +43,30 @@ func (pc probeCounts) countV3Probes(run *jepsen.Run) {
 			}) {
 				pc.reached(probeV3Install)
 			}
+		}
+	}
+}
+
+// countRepairProbes counts the results of a revert or an import.
+func (pc probeCounts) countRepairProbes(o *jepsen.Operation) {
+	r := o.V3.Repair
+	isRevert := o.V3.Request.Kind == etcdv3.Revert
+	wrote := r.Revisions != nil
+	resumed := r.Interrupted && o.Outcome == jepsen.OK
+	for probe, reached := range map[string]bool{ // iteration order does not matter
+		probeRevert:          isRevert && wrote,
+		probeImport:          !isRevert && wrote,
+		probeRepairSkipped:   r.Skipped > 0,
+		probeRepairConflict:  r.Conflicts > 0,
+		probeRepairLeased:    r.IncludeLeased && wrote,
+		probeRevertResumed:   isRevert && resumed,
+		probeImportResumed:   !isRevert && resumed,
+		probeImportPartial:   wrote && o.Outcome != jepsen.OK,
+		probeRevertNoSpace:   isRevert && r.Status == http.StatusConflict,
+		probeRevertCompacted: r.Status == http.StatusGone,
+	} {
+		if reached {
+			pc.reached(probe)
 		}
 	}
 }

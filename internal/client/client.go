@@ -452,6 +452,15 @@ func withoutURL(err error) error {
 	return err
 }
 
+// UseDialer makes the client connect with dial instead of TCP. It must be called before the first request.
+func (c *Client) UseDialer(dial func(ctx context.Context, addr string) (net.Conn, error)) {
+	c.http.Transport.(*http.Transport).DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		return dial(ctx, addr)
+	}
+}
+
 // UseTLS sets the TLS configuration for https endpoints. It must be called before the first request.
 func (c *Client) UseTLS(cfg *tls.Config) {
 	transport := c.http.Transport.(*http.Transport)

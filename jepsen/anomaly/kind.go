@@ -52,6 +52,8 @@ const (
 	InconsistentBackup Kind = "inconsistent backup"
 	LostBackup         Kind = "lost backup"
 	IncorrectRestore   Kind = "incorrect restore"
+	IncorrectRepair    Kind = "incorrect repair"
+	UnfinishedRepair   Kind = "unfinished repair"
 )
 
 // Anomalies of consensus and membership.
@@ -126,6 +128,8 @@ var guarantees = map[Kind]string{ // never iterated
 	InconsistentBackup: "A backup must contain the complete state at one point in the log, or not exist at all.",
 	LostBackup:         "An acknowledged backup must be restorable after every fault.",
 	IncorrectRestore:   "A restore must reproduce its backup and advance the revision.",
+	IncorrectRepair:    "A revert or an import must give exactly the selected keys their old values, and spare those of running programs.",
+	UnfinishedRepair:   "A revert must never stop halfway, because it may compact the values that it still needs.",
 
 	Divergence:             "All members must apply the same entry, with the same result, at each log index.",
 	StateRegression:        "A running member must apply each log entry once, in order.",

@@ -243,6 +243,15 @@ func (s *Session) sendAuxiliary(key string) {
 	}
 }
 
+// SaveSnapshot saves a snapshot and returns its archive, or nil if that fails.
+func (s *Session) SaveSnapshot() []byte {
+	s.client.KeepArchive = true
+	if s.perform(jepsen.Operation{Op: jepsen.Save, Key: "/"}).Outcome != jepsen.OK {
+		return nil
+	}
+	return s.client.archive.body
+}
+
 // restore occasionally restores the client's last saved snapshot.
 func (s *Session) restore() {
 	switch {

@@ -15,6 +15,7 @@ import (
 const (
 	revisionChecker    = "v3-revisions"
 	watchChecker       = "v3-watch"
+	repairChecker      = "v3-repairs"
 	TxnChecker         = "v3-txn"
 	readChecker        = "v3-reads"
 	leaseChecker       = "v3-leases"
@@ -62,6 +63,8 @@ type History struct {
 	// Access, if not nil, returns the users and roles that the member of o may have used in a period, or nil if they are
 	// unknown.
 	Access func(o *Op, source AccessSource, period Interval) []*access.State
+	// Authors, if not nil, holds the name of the user who created each revision that a client created, or "anonymous".
+	Authors map[int64]string
 	// SearchTimeout limits the real time of each search for a linearization. Zero means no limit.
 	SearchTimeout time.Duration
 }
@@ -142,6 +145,7 @@ type checker struct {
 	writers        map[int64]*Op // the acknowledged write of each revision; never iterated
 	unknown        []*Op         // writes with an unknown outcome
 	tableRestores  []tableRestore
+	repairs        []*repair
 	electionWrites []*Op // the requests whose responses do not show which revisions they created
 	leases         map[int64]*lease
 	ordered        []*Op // the linearizable operations
@@ -149,11 +153,13 @@ type checker struct {
 
 // Check runs all checkers. A violation reported by one checker may cause findings in later checkers.
 func Check(h History) []Result {
-	h.Ops = slices.Concat(convert(h.Ops, splitRenewals)...)
+	ops, repairs := separateRepairs(h.Ops)
+	h.Ops = slices.Concat(convert(ops, splitRenewals)...)
 	slices.SortStableFunc(h.Ops, func(a, b *Op) int { return cmp.Compare(a.Call, b.Call) })
 	c := &checker{History: h, revisions: reconstruct(h.Ops), writers: map[int64]*Op{}, leases: map[int64]*lease{}}
 	c.index()
 	c.indexTableRestores()
+	c.indexRepairs(repairs)
 	revisions := c.checkRevisions()
 	leases := c.checkLeases()
 	watches, service := c.checkWatches()
@@ -164,8 +170,8 @@ func Check(h History) []Result {
 	c.checkCampaignsEnd(&service)
 	c.checkMethodsRespond(&service)
 	return []Result{
-		revisions, watches, txns, c.checkReads(), c.checkErrors(), leases, c.checkElections(), c.checkStatus(),
-		c.checkPermissions(), service,
+		revisions, watches, c.checkRepairs(), txns, c.checkReads(), c.checkErrors(), leases, c.checkElections(),
+		c.checkStatus(), c.checkPermissions(), service,
 	}
 }
 

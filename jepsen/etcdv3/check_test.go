@@ -172,7 +172,7 @@ func (s *sample) moveTo(name string, at int64) {
 func TestCorrectV3HistoryPassesCheckers(t *testing.T) {
 	for _, res := range Check(newSample().History) {
 		assert.Empty(t, res.Findings, res.Checker)
-		assert.Equal(t, res.Checker != electionChecker, res.Checked > 0, res.Checker)
+		assert.Equal(t, res.Checker != electionChecker && res.Checker != repairChecker, res.Checked > 0, res.Checker)
 		assert.False(t, res.TimedOut, res.Checker)
 	}
 }
@@ -597,7 +597,7 @@ func TestCheckerAppliesWriteWithUnknownOutcomeAtMostOnce(t *testing.T) {
 		}
 		mirror.Messages = append(mirror.Messages, Message{At: (r*10 + 5) * milli, Revision: r + 1, Events: events})
 	}
-	findings := func() []*anomaly.Finding { return Check(s.History)[2].Findings }
+	findings := func() []*anomaly.Finding { return Check(s.History)[3].Findings }
 	s.add("", 1, 0, Request{Kind: Delete, Span: a}, Response{}).fail(unknown, rpctypes.ErrTimeout)
 	require.Len(t, findings(), 1)
 	assert.Contains(t, findings()[0].Detail, "took effect twice")

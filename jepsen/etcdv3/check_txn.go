@@ -95,7 +95,7 @@ func (c *checker) unacknowledged(rev *revision) bool {
 
 // mayBeRequested reports whether an unacknowledged revision can have another cause than the end of a lease.
 func (c *checker) mayBeRequested(rev *revision) bool {
-	return c.possibleWriters(rev) != nil || c.mayBeElectionStep(rev)
+	return c.possibleWriters(rev) != nil || c.mayBeElectionStep(rev) || c.mayBeRepairStep(rev)
 }
 
 // possibleWriters returns the requests with an unknown outcome, and the table restores, that may have created a revision.
@@ -197,7 +197,7 @@ func (c *checker) search(first, last int64) porcupine.CheckResult {
 		if !c.unacknowledged(rev) {
 			continue
 		}
-		if c.mayBeElectionStep(rev) {
+		if c.mayBeElectionStep(rev) || c.mayBeRepairStep(rev) {
 			addWrite(rev.number, 0, never)
 			continue
 		}

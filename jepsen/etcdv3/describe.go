@@ -20,6 +20,9 @@ func (o *Op) Summary() string {
 	if o.Request.Kind == Watch {
 		return "watch stream"
 	}
+	if o.Repair != nil {
+		return o.Request.name() + " " + text(o.Repair)
+	}
 	return text(o.Request)
 }
 

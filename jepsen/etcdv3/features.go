@@ -23,7 +23,7 @@ func Features() []string {
 // Features returns the elements of [Features] that the operation has used, provided that a member responded.
 func (o *Op) Features() []string {
 	r := &o.Request
-	if r.Kind == CatchUp || o.Outcome != ok && !o.rejected() {
+	if r.Kind.is(CatchUp, Revert, Import) || o.Outcome != ok && !o.rejected() {
 		return nil
 	}
 	at := featureScope{method: r.Kind}

@@ -38,11 +38,13 @@ type Op struct {
 	Slow bool `json:"slow,omitempty"`
 	// Mirror marks the lists and streams from which the checkers reconstruct the store.
 	Mirror bool `json:"mirror,omitempty"`
+	// Repair is set for the kinds Revert and Import.
+	Repair *Repair `json:"repair,omitempty"`
 }
 
 // Reads reports whether the operation cannot change the store.
 func (o *Op) Reads() bool {
-	return !o.Request.has(func(r *Request) bool { return r.Kind != Txn && methods[r.Kind].writes })
+	return o.Repair == nil && !o.Request.has(func(r *Request) bool { return r.Kind != Txn && methods[r.Kind].writes })
 }
 
 // leaseGone reports whether the response to a TimeToLive request or to a single renewal shows that the lease does not

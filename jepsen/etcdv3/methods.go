@@ -94,6 +94,12 @@ const (
 // CatchUp records the result of [ReadBack].
 const CatchUp Kind = "catch-up"
 
+// The kinds of a [Repair], which uses HTTP.
+const (
+	Revert Kind = "revert"
+	Import Kind = "import"
+)
+
 // permission is what a method requires while authentication is enabled.
 type permission int
 

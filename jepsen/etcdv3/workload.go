@@ -12,18 +12,20 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// The workloads. They share their keys and differ in the mix of requests.
+// The workloads. They share their keys and differ in the mix of requests, except for RepairWorkload, which reverts and
+// imports keys while its clients hold locks among them.
 const (
-	KVWorkload    = "v3-kv"
-	WatchWorkload = "v3-watch"
-	LeaseWorkload = "v3-lease"
-	LockWorkload  = "v3-lock"
-	AdminWorkload = "v3-admin"
+	KVWorkload     = "v3-kv"
+	WatchWorkload  = "v3-watch"
+	LeaseWorkload  = "v3-lease"
+	LockWorkload   = "v3-lock"
+	AdminWorkload  = "v3-admin"
+	RepairWorkload = "v3-repair"
 )
 
 // Workloads returns the names that Run accepts.
 func Workloads() []string {
-	return []string{KVWorkload, WatchWorkload, LeaseWorkload, LockWorkload, AdminWorkload}
+	return []string{KVWorkload, WatchWorkload, LeaseWorkload, LockWorkload, AdminWorkload, RepairWorkload}
 }
 
 // emphasis holds the factors by which each workload multiplies the weights of methods and scenarios.
@@ -59,6 +61,8 @@ type Env struct {
 	Next, Skip func() bool
 	// Aim, if not nil, returns the endpoint that the current step should use, if there is one.
 	Aim func() (endpoint string, ok bool)
+	// SaveSnapshot returns a snapshot of the cluster, or nil if that fails.
+	SaveSnapshot func() []byte
 	// Record stores a completed operation. It must be safe for concurrent use.
 	Record func(*Op)
 	Shared *Shared
@@ -80,6 +84,7 @@ const (
 	mirrorSlot
 	secondUserSlot
 	electionSlot
+	leaderSlot
 )
 
 // moveOneIn is the inverse probability that a step switches members.
@@ -113,6 +118,12 @@ func Run(ctx context.Context, name string, env Env) {
 	if name == LockWorkload {
 		background.Go(func() { newWorker(&env, electionSlot).contend(ctx) })
 	}
+	if name == RepairWorkload && env.Index < holders {
+		locker := newWorker(&env, electionSlot)
+		leader := newWorker(&env, leaderSlot)
+		background.Go(func() { locker.compete(ctx, locker.holdLock) })
+		background.Go(func() { leader.compete(ctx, leader.holdLeaderKey) })
+	}
 
 	w := newWorker(&env, mainSlot)
 	w.skip = env.Skip
@@ -120,12 +131,24 @@ func Run(ctx context.Context, name string, env Env) {
 	actions := w.actions(name)
 	for env.Next() {
 		w.selectEndpoint()
-		w.logIn()
-		for range 1 + w.rng.IntN(swarm.Choose(env.Seed, "actions per step", 1, 4, 8, 8)) {
-			swarm.Pick(w.rng, actions, func(a action) int { return a.weight }).run(ctx)
-			if w.blocked {
-				break
-			}
+		switch {
+		case name != RepairWorkload:
+			w.performSome(ctx, actions)
+		case env.Index == 0:
+			w.operate()
+		default:
+			w.changeData()
+		}
+	}
+}
+
+// performSome performs the random actions of one step.
+func (w *worker) performSome(ctx context.Context, actions []action) {
+	w.logIn()
+	for range 1 + w.rng.IntN(swarm.Choose(w.env.Seed, "actions per step", 1, 4, 8, 8)) {
+		swarm.Pick(w.rng, actions, func(a action) int { return a.weight }).run(ctx)
+		if w.blocked {
+			break
 		}
 	}
 }

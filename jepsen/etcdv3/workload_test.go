@@ -1,6 +1,7 @@
 package etcdv3
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -9,6 +10,7 @@ import (
 
 	api "holdfast/httpd/etcdv3"
 	"holdfast/internal/bubble"
+	httpclient "holdfast/internal/client"
 	"holdfast/internal/clustertest"
 	"holdfast/internal/clustertest/apis"
 
@@ -18,15 +20,16 @@ import (
 
 func newTestEnv(seed uint64) Env {
 	return Env{
-		Stride:    100,
-		Endpoints: []string{"http://n1:2379"},
-		Now:       bubble.Clock(),
-		Seed:      seed,
-		Timeout:   time.Minute,
-		Logins:    []string{"user"},
-		Roles:     []string{"role"},
-		Skip:      func() bool { return false },
-		Shared:    new(Shared),
+		Stride:       100,
+		Endpoints:    []string{"http://n1:2379"},
+		Now:          bubble.Clock(),
+		Seed:         seed,
+		Timeout:      time.Minute,
+		Logins:       []string{"user"},
+		Roles:        []string{"role"},
+		Skip:         func() bool { return false },
+		Shared:       new(Shared),
+		SaveSnapshot: func() []byte { return nil },
 	}
 }
 
@@ -103,5 +106,54 @@ func TestWorkloadsPassOnRealMember(t *testing.T) {
 		}
 		assert.Positive(t, checked[TxnChecker])
 		assert.Positive(t, checked[watchChecker])
+	})
+}
+
+// runRepairs runs RepairWorkload on a real member, with all lock holders.
+func runRepairs(t *testing.T, seed uint64, duration time.Duration) History {
+	h := History{QuietAt: int64(time.Hour), Rho: 0.01}
+	var mu sync.Mutex
+	c := clustertest.New(t, clustertest.Config{NewServer: apis.All})
+	c.Start()
+	env := newTestEnv(seed)
+	env.Dial = c.Dial
+	env.Record = func(o *Op) {
+		mu.Lock()
+		defer mu.Unlock()
+		h.Ops = append(h.Ops, o)
+	}
+	env.SaveSnapshot = func() []byte {
+		var response httpclient.Response
+		assert.NoError(t, newWorker(&env, mainSlot).overHTTP(time.Minute, func(ctx context.Context, c *httpclient.Client) (err error) {
+			response, err = c.Get(ctx, "/v1/snapshot", nil)
+			return err
+		}))
+		return response.Body
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), duration)
+	defer cancel()
+	env.Next = func() bool { return sleep(ctx, 200*time.Millisecond) }
+	var clients sync.WaitGroup
+	for i := range holders {
+		own := env
+		own.Index = i
+		own.Process = i
+		clients.Go(func() { Run(ctx, RepairWorkload, own) })
+	}
+	clients.Wait()
+	ReadBack(t.Context(), env, time.Minute)
+	return h
+}
+
+func TestRepairsPassOnRealMember(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		h := runRepairs(t, 1, 20*time.Second)
+		for _, result := range Check(h) {
+			assert.Empty(t, result.Findings, result.Checker)
+		}
+		for _, kind := range []Kind{Revert, Import} {
+			wrote := func(o *Op) bool { return o.Request.Kind == kind && o.Repair.Revisions != nil }
+			assert.True(t, slices.ContainsFunc(h.Ops, wrote), kind)
+		}
 	})
 }

@@ -1,6 +1,7 @@
 package suite
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/etcdv3"
 	"holdfast/jepsen/internal/access"
+	"holdfast/kernel/author"
 )
 
 // v3Stride gives the streams of a v3 client process numbers beyond those of its session's pipeline; see ProcessStride.
@@ -28,21 +30,22 @@ func IsV3(name string) bool { return slices.Contains(V3Workloads(), name) }
 // restores snapshots and tables. With Env.Users, every second client is the visitor, and the others change its ranges.
 func v3Env(s *etcdv2.Session, shared *etcdv3.Shared) etcdv3.Env {
 	env := etcdv3.Env{
-		Index:     s.Index(),
-		Process:   s.Client().Process,
-		Stride:    v3Stride,
-		Endpoints: s.Env().Endpoints,
-		Dial:      s.Client().Connect,
-		Now:       s.Env().Now,
-		Seed:      s.Env().Seed,
-		Bulk:      s.Env().Bulk,
-		Timeout:   s.Client().Timeout,
-		Logins:    []string{jepsen.Visitor, jepsen.Visitor + ":" + jepsen.OtherPassword},
-		Roles:     []string{jepsen.Visitor, jepsen.ExtraRole},
-		Shared:    shared,
-		Skip:      s.SkipsNext,
-		Next:      s.Next,
-		Aim:       func() (string, bool) { return s.Client().Endpoint, s.Aimed() },
+		Index:        s.Index(),
+		Process:      s.Client().Process,
+		Stride:       v3Stride,
+		Endpoints:    s.Env().Endpoints,
+		Dial:         s.Client().Connect,
+		Now:          s.Env().Now,
+		Seed:         s.Env().Seed,
+		Bulk:         s.Env().Bulk,
+		Timeout:      s.Client().Timeout,
+		Logins:       []string{jepsen.Visitor, jepsen.Visitor + ":" + jepsen.OtherPassword},
+		Roles:        []string{jepsen.Visitor, jepsen.ExtraRole},
+		Shared:       shared,
+		Skip:         s.SkipsNext,
+		Next:         s.Next,
+		SaveSnapshot: s.SaveSnapshot,
+		Aim:          func() (string, bool) { return s.Client().Endpoint, s.Aimed() },
 		Record: func(v *etcdv3.Op) {
 			o := jepsen.Operation{
 				Process: v.Process,
@@ -116,6 +119,7 @@ func CheckV3(r *jepsen.Run, lim jepsen.Limits) (results []jepsen.Result) {
 	h.ExpiriesPerEntry = r.ExpiriesPerEntry
 	if len(r.Commits) > 0 {
 		h.Access = v3Access(r)
+		h.Authors = authors(r.Commits)
 		h.Quota = constantQuota(r.Commits)
 		results = append(results, checkStamps(r))
 	}
@@ -171,6 +175,19 @@ func snapshotLoads(commits []jepsen.Commit) map[string][]etcdv3.Interval {
 		previous[c.Member] = c
 	}
 	return loads
+}
+
+// authors returns the value of etcdv3.History.Authors. checkStamps verifies the members' reports.
+func authors(commits []jepsen.Commit) map[int64]string {
+	names := map[int64]string{}
+	for i := range commits {
+		for _, stamp := range commits[i].Stamps {
+			if stamp.Author.Kind == author.Client {
+				names[stamp.Revision] = cmp.Or(stamp.Author.Name, "anonymous")
+			}
+		}
+	}
+	return names
 }
 
 // constantQuota returns the quota, or 0 if it has changed since it was first set.

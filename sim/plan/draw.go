@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/jepsen/etcdv2"
+	"holdfast/jepsen/etcdv3"
 	"holdfast/jepsen/suite"
 	"holdfast/kernel"
 	"holdfast/node"
@@ -238,7 +239,8 @@ func (p *Plan) drawLog(s seed) {
 func (p *Plan) drawStore(s seed) {
 	k := &p.Knobs
 	k.HistoryEvents = logUniform(s.stream("v2 history"), 8, kernel.DefaultHistoryEvents)
-	if s.enables("quota", 35) {
+	repairs := slices.ContainsFunc(p.Workloads, func(w Work) bool { return w.Name == etcdv3.RepairWorkload })
+	if s.enables("quota", 35) || repairs && s.enables("repairs near the quota", 25) {
 		k.QuotaBytes = p.BulkBytes + logUniform[int64](s.stream("quota"), 3<<10, 24<<10)
 		if s.enables("capacities", 60) {
 			p.MinCapacityBytes = 3 << 10

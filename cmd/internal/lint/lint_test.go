@@ -80,7 +80,7 @@ var layers = []layer{
 	{path: "internal/clustertest", imports: []string{
 		"kernel", "transport", "node", "httpd", "internal/bubble", "internal/clustertest", "internal/invariant",
 	}},
-	{path: "jepsen", imports: []string{"kernel", "node", "jepsen", "wal/faults", "internal/client"}},
+	{path: "jepsen", imports: []string{"kernel", "node", "jepsen", "wal/faults", "internal/client", "internal/subtree"}},
 	{path: "sim", imports: []string{"internal", "kernel", "wal", "transport", "node", "httpd", "jepsen", "sim"}},
 	{path: "cmd", imports: []string{
 		"internal", "internal/client", "internal/subtree", "kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd",
