@@ -113,11 +113,6 @@ func (r *repair) selectsChange(e Event, author string) bool {
 		(s.First == 0 || s.First <= e.Mod && e.Mod <= s.Last)
 }
 
-// queued reports whether the version holds or awaits a lock or an election.
-func (kv KV) queued() bool {
-	return kv.Lease != 0 && strings.HasSuffix(kv.Key, candidateKey("", kv.Lease))
-}
-
 // protection returns why the repair must not replace one version of a key with another, or "".
 func (r *repair) protection(from, to KV) string {
 	switch {

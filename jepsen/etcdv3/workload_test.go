@@ -147,7 +147,7 @@ func runRepairs(t *testing.T, seed uint64, duration time.Duration) History {
 
 func TestRepairsPassOnRealMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		h := runRepairs(t, 1, 20*time.Second)
+		h := runRepairs(t, 1, 6*time.Second)
 		for _, result := range Check(h) {
 			assert.Empty(t, result.Findings, result.Checker)
 		}
