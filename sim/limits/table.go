@@ -141,7 +141,7 @@ var ofTransport = []Limit{
 		High:       4 << 10,
 	},
 	{Package: "transport/link", Const: "firstReadBytes", Low: 16, High: 4 << 10},
-	{Package: "transport/link", Const: "maxControlBytes", Low: 64, High: 1 << 10},
+	{Package: "transport/link", Const: "maxControlBytes", Low: 96, High: 1 << 10}, // a ping must fit
 	{Package: "transport/link", Const: "maxSpareBytes", Low: 64, High: 4 << 10},
 	{Package: "transport/raftrpc", Const: "maxPooledBufferBytes", Low: 64, High: 4 << 10},
 	{Package: "transport/raftrpc", Const: "maxTrackedPeers", Low: 1, High: 3},
