@@ -156,6 +156,10 @@ func drawWorkloadNames(s seed, kind runKind) []string {
 	// These workloads accompany the others.
 	include(kind.pollPercent, "poll")
 	include(kind.usersPercent, etcdv2.AccessWorkload)
+	// A fault run rarely draws any particular workload, but it is the most likely to interrupt a repair.
+	if !slices.Contains(names, etcdv3.RepairWorkload) && s.enables("additional repairs", 15) {
+		names = append(names, etcdv3.RepairWorkload)
+	}
 	return names
 }
 
