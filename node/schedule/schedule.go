@@ -36,6 +36,8 @@ const (
 	attemptTimeout = time.Hour
 	// minEvictionWarning is the minimum time for which an early deletion is reported. Otherwise it is two intervals.
 	minEvictionWarning = time.Minute
+	// undoPeriod is how long a snapshot that was saved before a restore is safe from deletion.
+	undoPeriod = 24 * time.Hour
 
 	// Suffix is the file name extension of snapshots.
 	Suffix = ".snap"
@@ -271,7 +273,7 @@ func (s *Schedule) saveIfDue(ctx context.Context) error {
 
 // SaveNow saves a snapshot with all acknowledged writes, even if this member is not the leader. It does not postpone
 // the next scheduled snapshot, and leaves the deletion of old snapshots to it. A snapshot that is saved with
-// beforeRestore set is never deleted, and does not count toward the retention.
+// beforeRestore set does not count toward the retention; see expendable.
 func (s *Schedule) SaveNow(ctx context.Context, beforeRestore bool) (replica.SavedSnapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
@@ -403,6 +405,17 @@ func (s *Schedule) List(ctx context.Context, filter replica.SnapshotFilter) ([]r
 	return found[max(0, len(found)-MaxListed):], errors.Join(err, storage.Close())
 }
 
+// expendable returns the snapshots that precede the newest keep scheduled ones, except those that can undo a recent restore.
+// It modifies found, which must be sorted.
+func expendable(found []replica.SavedSnapshot, keep int) []replica.SavedSnapshot {
+	for ; len(found) > 0 && keep > 0; found = found[:len(found)-1] {
+		if !found[len(found)-1].BeforeRestore {
+			keep--
+		}
+	}
+	return slices.DeleteFunc(found, func(s replica.SavedSnapshot) bool { return s.BeforeRestore && time.Since(s.Time) < undoPeriod })
+}
+
 // prune deletes this cluster's snapshots beyond the largest retention count of any member, because the members may share
 // the location. It ignores snapshots that follow newest, which may not have been verified yet.
 func (s *Schedule) prune(ctx context.Context, newest replica.SavedSnapshot) (err error) {
@@ -414,7 +427,7 @@ func (s *Schedule) prune(ctx context.Context, newest replica.SavedSnapshot) (err
 		return err
 	}
 	defer func() { err = errors.Join(err, storage.Close()) }()
-	found, err := s.find(ctx, storage, replica.SnapshotFilter{})
+	found, err := s.find(ctx, storage, replica.SnapshotFilter{WithBeforeRestore: true})
 	if err != nil {
 		return err
 	}
@@ -425,7 +438,7 @@ func (s *Schedule) prune(ctx context.Context, newest replica.SavedSnapshot) (err
 		retain = max(retain, member.SnapshotRetain)
 	}
 	var lastErr error
-	for _, saved := range found[:max(0, len(found)-retain)] {
+	for _, saved := range expendable(found, retain) {
 		name := path.Base(saved.File)
 		if err := storage.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			lastErr = fmt.Errorf("%s: %w", name, err) // continue, so that one undeletable file does not block pruning
@@ -467,15 +480,16 @@ func (s *Schedule) evict(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, storage.Close()) }()
-	found, err := s.find(ctx, storage, replica.SnapshotFilter{})
+	found, err := s.find(ctx, storage, replica.SnapshotFilter{WithBeforeRestore: true})
+	found = expendable(found, 1)
 	var deletable int64
-	for _, saved := range found[:max(len(found)-1, 0)] {
+	for _, saved := range found {
 		deletable += saved.Bytes
 	}
 	if !fits(needed - deletable) {
 		needed = 0 // another snapshot would not fit anyway
 	}
-	for ; len(found) > 1 && !fits(needed); found = found[1:] {
+	for ; len(found) > 0 && !fits(needed); found = found[1:] {
 		if removeErr := storage.Remove(ctx, path.Base(found[0].File)); removeErr != nil {
 			err = removeErr // continue, so that one undeletable file does not block the others
 			continue

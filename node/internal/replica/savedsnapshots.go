@@ -35,7 +35,7 @@ type SnapshotFilter struct {
 	MaxTime     time.Time
 	MaxRevision int64
 	// WithBeforeRestore also selects the snapshots that were saved before a restore. Otherwise they are left out, so that
-	// retention neither counts nor deletes them, and no advice offers the data that an operator chose to replace.
+	// no advice offers the data that an operator chose to replace.
 	WithBeforeRestore bool
 }
 
