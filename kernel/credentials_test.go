@@ -53,3 +53,8 @@ func TestRestoreEffectsListEveryChange(t *testing.T) {
 		assert.Equal(t, test.want, test.current.RestoreEffects(test.saved), test.name)
 	}
 }
+
+func TestRestoreRemembersThatAuthenticationWasEnabled(t *testing.T) {
+	current := access.Access{Revision: 5, WasEnabled: true}
+	assert.True(t, current.Restore(&access.Access{Revision: 1}).WasEnabled)
+}

@@ -22,7 +22,7 @@ func (k *permissionCheck) checkAccess() {
 			continue
 		}
 		archives := k.restoredAt(s.from)
-		if slices.ContainsFunc(archives, func(a accessState) bool { return !before.survives(a) && s.isRestoreOf(a) }) {
+		if slices.ContainsFunc(archives, func(a accessState) bool { return !before.survives(a) && s.isRestoreOf(a, before) }) {
 			if slices.ContainsFunc(archives, before.survives) {
 				unclear = append(unclear, s)
 			}
@@ -85,8 +85,12 @@ func mayKeep(archives permissionLog, before, after accessState) bool {
 	return slices.ContainsFunc(archives, before.survives) || slices.ContainsFunc(archives, after.survives)
 }
 
-// isRestoreOf reports whether s is the result of restoring archive.
-func (s accessState) isRestoreOf(archive accessState) bool {
+// isRestoreOf reports whether s is the result of restoring archive over before.
+func (s accessState) isRestoreOf(archive, before accessState) bool {
+	// A restore keeps WasEnabled, which another command in the same entry may have set or cleared.
+	if !archive.Is.Enabled && s.Is.WasEnabled && (before.Is.WasEnabled || before.Is.Enabled) {
+		archive.Is.WasEnabled = true
+	}
 	return !archive.empty() && access.Equal(&archive.Is, &s.Is)
 }
 
@@ -126,7 +130,7 @@ func (k *permissionCheck) checkRestored(g *loggedEvent) {
 	before := k.states.between(g.LogIndex-1, g.LogIndex-1)[0]
 	// checkAccess verifies any change.
 	kept := mayKeep(archives, before, now) && now.Is.Revision <= before.Is.Revision+1
-	if len(archives) > 0 && !kept && !slices.ContainsFunc(archives, now.isRestoreOf) {
+	if len(archives) > 0 && !kept && !slices.ContainsFunc(archives, func(a accessState) bool { return now.isRestoreOf(a, before) }) {
 		k.c.Add(anomaly.IncorrectRestore, "", g.At,
 			"event %d (%s) results in %s, which differs from the users and roles in its archive",
 			g.Index, g, now.Summary())

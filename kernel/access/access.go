@@ -134,7 +134,11 @@ func (a *Access) Restore(saved *Access) *Access {
 	if saved == nil || saved.Revision == 0 || (a.Enabled && !saved.Enabled) {
 		return a
 	}
-	return a.Successor(*saved)
+	next := a.Successor(*saved)
+	if !next.Enabled && a.WasEnabled {
+		next.WasEnabled = true // otherwise enabling authentication again would give guests full access
+	}
+	return next
 }
 
 // check returns an error if authentication is on without a root user, because it could then never be disabled.
