@@ -38,6 +38,8 @@ type Event struct {
 	Position Position `json:"position"`
 	// Time is when the event was first observed; see [Journal.ClockOffset].
 	Time time.Time `json:"time"`
+	// Replayed is set if Time comes from the log, and therefore from the clock of one leader, which may have been wrong.
+	Replayed bool `json:"replayed,omitempty"`
 	// End is when an outage ended. It is zero for an ongoing outage and for other events.
 	End time.Time `json:"end,omitzero"`
 	// Term is the Raft term of an election, and otherwise 0.

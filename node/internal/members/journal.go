@@ -73,14 +73,18 @@ func (j *Journal) ObserveLeader(id, term uint64) {
 }
 
 // ObserveRestore records the restore that was committed at a log index, and returns its event with the detail in full.
-// The index identifies the event, on all members and after a replay.
-func (j *Journal) ObserveRestore(term, index uint64, swapped *kernel.Swapped) Event {
+// The index identifies the event, on all members and after a replay, for which live is false.
+func (j *Journal) ObserveRestore(term, index uint64, swapped *kernel.Swapped, live bool) Event {
 	event := Event{
 		Topic:    Topic{Kind: Restored},
 		Position: j.Next(term),
 		Time:     time.UnixMilli(swapped.UnixMilli).UTC(),
 		Index:    index,
 		Detail:   swapped.Source,
+		Replayed: !live,
+	}
+	if live {
+		event.Time = j.convert(time.Now())
 	}
 	if swapped.Table != "" {
 		event.Kind = TableRestored // a topic of its own, because one backup can have thousands of tables
@@ -203,7 +207,11 @@ func MergeEvents(a, b []Event) []Event {
 
 // appendEvent adds e to the earlier events of its topic, or combines it with another observation of the same event.
 func appendEvent(series []Event, e Event) []Event {
-	if !e.IsOutage() && slices.ContainsFunc(series, func(other Event) bool { return other.Term == e.Term && other.Index == e.Index }) {
+	i := slices.IndexFunc(series, func(other Event) bool { return other.Term == e.Term && other.Index == e.Index })
+	if !e.IsOutage() && i >= 0 {
+		if series[i].Replayed && !e.Replayed {
+			series[i] = e
+		}
 		return series
 	}
 	if !e.IsOutage() || len(series) == 0 {

@@ -93,3 +93,13 @@ func TestOutageIsRecordedDespiteClockSkew(t *testing.T) {
 	assert.Len(t, j.Events(), 2)
 	assert.Zero(t, j.Latest(earlier.Topic).Duration())
 }
+
+func TestRestoreIsNotTimedBySlowLeader(t *testing.T) {
+	began := time.Now()
+	swapped := &kernel.Swapped{UnixMilli: began.Add(-time.Hour).UnixMilli()}
+	var running, restarted Journal
+	running.ObserveRestore(2, 9, swapped, true)
+	restarted.ObserveRestore(2, 9, swapped, false)
+	assert.False(t, running.Events()[0].Time.Before(began))
+	assert.Equal(t, running.Events(), MergeEvents(restarted.Events(), running.Events()))
+}
