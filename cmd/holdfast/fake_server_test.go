@@ -136,7 +136,8 @@ func formatRequest(r *http.Request, body string) string {
 	if len(r.URL.Query()) > 0 {
 		text += "?" + plainValues(r.URL.Query())
 	}
-	if form, err := url.ParseQuery(body); err == nil && len(form) > 0 {
+	isArchive := r.Header.Get("Content-Type") == "application/octet-stream"
+	if form, err := url.ParseQuery(body); err == nil && len(form) > 0 && !isArchive {
 		text += " " + plainValues(form)
 	}
 	return text

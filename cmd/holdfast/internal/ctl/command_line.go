@@ -69,9 +69,12 @@ func (l *commandLine) keys(key string, isPrefix bool) *commandLine {
 	if isPrefix {
 		l.words = append(l.words, "--prefix")
 	}
-	if strings.HasPrefix(key, "-") {
+	switch {
+	case key == "-":
+		l.key = []string{key}
+	case strings.HasPrefix(key, "-"):
 		l.key = []string{"--", render.ShellWord(key)}
-	} else {
+	default:
 		l.words = append(l.words, render.ShellWord(key))
 	}
 	return l.copy("match")

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"holdfast/cmd/internal/program"
-	"holdfast/internal/render"
 
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v3"
@@ -33,10 +32,7 @@ func confirmRemoval(ctx context.Context, cmd *cli.Command, member string) error 
 	if cmd.Bool("yes") || !isInteractive(cmd) {
 		return nil
 	}
-	command := cmd.FullName() + " --yes"
-	for _, arg := range cmd.Args().Slice() {
-		command += " " + render.ShellWord(arg)
-	}
+	command := newCommandLine(cmd, program.CommandName(cmd)).confirmed().keys(cmd.Args().First(), false /* isPrefix */).String()
 	if err := confirm(ctx, cmd, "Remove "+printableKey(member)+" from the cluster?", command); err != nil {
 		return fmt.Errorf("%s: %w", program.CommandName(cmd), err)
 	}

@@ -474,7 +474,7 @@ func (m *wholeImport) result(copied *migrate.Copy) map[string]any {
 		"warnings": append([]string{}, m.warnings...),
 	}
 	r := m.replacement
-	if effects := r.current.RestoreEffects(r.incoming); len(effects) > 0 {
+	if effects := r.effects(); len(effects) > 0 {
 		result["effects"] = effects
 	}
 	if r.saved != "" {

@@ -44,7 +44,7 @@ func noSaveFlag() cli.Flag {
 type replacement struct {
 	cmd    *cli.Command
 	client *client.Client
-	// current belongs to the cluster, and incoming to the archive that replaces its store.
+	// current belongs to the cluster, and incoming to the archive that replaces its store. current is zero if it is unknown.
 	current, incoming kernel.Credentials
 	// inUse reports whether the cluster has data that would be lost.
 	inUse bool
@@ -54,9 +54,17 @@ type replacement struct {
 	saved, undo string
 }
 
+// effects returns the changes to the cluster's settings, if they are known.
+func (r *replacement) effects() []string {
+	if r.current.Access == nil {
+		return nil
+	}
+	return r.current.RestoreEffects(r.incoming)
+}
+
 // describeEffects returns the changes to the cluster's settings as a list under a heading, or "" if there are none.
 func (r *replacement) describeEffects(heading string) string {
-	effects := r.current.RestoreEffects(r.incoming)
+	effects := r.effects()
 	if len(effects) == 0 {
 		return ""
 	}
@@ -181,8 +189,8 @@ func (r *replacement) undoCommand() (command, advice string) {
 	}
 
 	login, advice := r.loginFlags(before, after)
-	if !before.Enabled { // a restore never disables authentication
-		return base + login + " auth disable && " + base + restore, advice
+	if !before.Enabled { // a restore never disables authentication, which must protect the data until it is replaced
+		return base + login + restore + " && " + base + login + " auth disable", advice
 	}
 	return base + login + restore, advice
 }

@@ -13,7 +13,6 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
-	"holdfast/internal/render"
 	"holdfast/kernel"
 	"holdfast/node/archive"
 
@@ -89,7 +88,7 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 		Effects []string `json:",omitempty"`
 		Saved   string   `json:",omitempty"`
 		Undo    string   `json:",omitempty"`
-	}{Meta: meta, Effects: r.current.RestoreEffects(r.incoming), Saved: r.saved, Undo: r.undo}
+	}{Meta: meta, Effects: r.effects(), Saved: r.saved, Undo: r.undo}
 	return printTextOrJSON(cmd, result, "Restored snapshot\n"+r.summary())
 }
 
@@ -101,7 +100,17 @@ func confirmRestore(
 	stopProgress := showActivity(ctx, cmd, "Reading the current data")
 	current, err := inspectCluster(ctx, c, io.Discard)
 	stopProgress()
-	if err != nil {
+	switch {
+	case err == nil:
+	case ctx.Err() != nil || client.StatusOf(err)/100 == 4: // the upload would fail too
+		return nil, restoreError(c, err)
+	case cmd.Bool("yes") && cmd.Bool("no-save"): // a damaged store must not prevent its own replacement
+		cmdline.Warn(cmd, `cannot read the current data: %v; "holdfast events" will show the effects on authentication and secrets`, err)
+		return &replacement{cmd: cmd, client: c}, nil
+	case errors.As(err, new(*client.UnreachableError)):
+		return nil, restoreError(c, err)
+	default:
+		cmdline.Warn(cmd, "cannot read the current data; to replace it without a preview or a copy, use --yes --no-save")
 		return nil, restoreError(c, err)
 	}
 	lost := describeContents(current)
@@ -117,12 +126,8 @@ func confirmRestore(
 	endpoints := strings.Join(c.Endpoints(), ",")
 	question := fmt.Sprintf("This will replace all data at %s (%s) with the %d keys in %s. Continue?",
 		endpoints, lost, incoming.Keys.Count+incoming.V3Keys.Count, file)
-	// The suggested command must reach the same cluster as this one.
-	retry := "holdfast snapshot restore --yes " + render.ShellWord(file)
-	if cmdline.HasFlag(cmd, "endpoints") {
-		retry += " --endpoints " + render.ShellWord(endpoints)
-	}
-	if err := confirm(ctx, cmd, question, retry); err != nil {
+	retry := newCommandLine(cmd, "snapshot restore").confirmed().copy("no-save").keys(file, false /* isPrefix */)
+	if err := confirm(ctx, cmd, question, retry.String()); err != nil {
 		return nil, fmt.Errorf("snapshot restore: this would replace the data at %s (%s); %w", endpoints, lost, err)
 	}
 	return r, nil
