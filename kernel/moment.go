@@ -9,8 +9,7 @@ import (
 	"holdfast/kernel/mvcc"
 )
 
-// ClockTolerance is how closely all clocks must agree on the revisions around a moment for it to be unambiguous. It
-// allows for half as much skew in either direction.
+// ClockTolerance is how far a revision may be on the wrong side of a moment, by any clock, before the moment is ambiguous.
 const ClockTolerance = 3 * time.Second
 
 // Clocks is a simultaneous reading of the clocks that relate a time to the v3 history.
@@ -37,73 +36,68 @@ func (c *Clocks) Compare(ahead time.Duration) {
 	c.Ahead = max(c.Ahead, ahead)
 }
 
-// RevisionAt returns the range of revisions that may have been current at a wall-clock time. It is a single revision if
-// the stamps and all clocks agree. Revision 0 stands for everything before the history. The cost grows with the size of
-// the history.
+// RevisionAt returns the range of revisions that may have been current at a wall-clock time, which may have been read
+// from a stamp or from any clock. It is the single revision that the stamps indicate, unless a clock contradicts them by
+// more than ClockTolerance. Revision 0 stands for everything before the history. The cost grows with the size of the history.
 func (v V3) RevisionAt(unixMilli int64, c Clocks) (oldest, newest int64) {
-	return v.locate(unixMilli, c, func(r mvcc.Timing, earliest, latest int64) (int64, int64) {
-		// The time may have been read from a stamp, or from any clock.
-		byLeader := r.UnixMilli
-		if r.Time > int64(c.SessionStart) {
-			byLeader = earliest
-		}
-		return min(earliest, r.UnixMilli, byLeader-c.Behind.Milliseconds()), max(latest, r.UnixMilli, byLeader+c.Ahead.Milliseconds())
-	})
+	return v.locate(unixMilli, c, func(r mvcc.Timing) int64 { return r.UnixMilli })
 }
 
 // RevisionAgo is like RevisionAt, for a duration before now. Within the current clock session, no wall clock affects it.
 func (v V3) RevisionAgo(ago time.Duration, c Clocks) (oldest, newest int64) {
-	unchanged := func(_ mvcc.Timing, earliest, latest int64) (int64, int64) { return earliest, latest }
-	return v.locate(c.UnixMilli-ago.Milliseconds(), c, unchanged)
+	c.Behind = 0
+	c.Ahead = 0
+	return v.locate(c.UnixMilli-ago.Milliseconds(), c, func(r mvcc.Timing) int64 {
+		if r.Time > int64(c.SessionStart) {
+			return c.byClusterTime(r)
+		}
+		return min(r.UnixMilli, c.byClusterTime(r))
+	})
 }
 
-// locate returns the range of revisions that may have been current at a time on the leader's clock. widen adjusts the
-// result of [Clocks.bounds] for each revision.
-func (v V3) locate(at int64, c Clocks, widen func(r mvcc.Timing, earliest, latest int64) (int64, int64)) (oldest, newest int64) {
+// locate finds the revision that was current at a time according to date. It extends that revision to a range, which
+// includes the changes that date may have put on the wrong side of the time.
+func (v V3) locate(at int64, c Clocks, date func(mvcc.Timing) int64) (oldest, newest int64) {
 	tolerance := ClockTolerance.Milliseconds()
-	withinTolerance := true
 
 	// Correct clocks never lower the offset between stamps and cluster time. If it falls, either side may be wrong, so a
 	// revision is also dated by the highest offset before it, and by the lowest one after it.
 	highest := int64(math.MinInt64)
 	for r := range v.timings(c, false) {
-		highest = max(highest, offsetOf(r))
-		earliest, latest := c.bounds(r, highest)
-		if _, latest = widen(r, earliest, latest); latest > at {
-			withinTolerance = latest <= at+tolerance
+		if date(r) > at {
 			break
 		}
-		oldest = r.Revision
+		highest = max(highest, offsetOf(r))
+		if _, latest := c.bounds(r, highest); oldest == newest && latest+c.Ahead.Milliseconds() <= at+tolerance {
+			oldest = r.Revision
+		}
+		newest = r.Revision
 	}
 
 	lowest := int64(math.MaxInt64)
-	newest = oldest
 	for r := range v.timings(c, true) {
-		if r.Revision <= oldest {
+		if r.Revision <= newest {
 			break
 		}
 		if r.Time <= int64(c.SessionStart) {
 			lowest = min(lowest, offsetOf(r))
 		}
-		earliest, latest := c.bounds(r, lowest)
-		if earliest, _ = widen(r, earliest, latest); earliest <= at && newest == oldest {
-			newest = r.Revision
-			withinTolerance = withinTolerance && earliest >= at-tolerance
+		if earliest, _ := c.bounds(r, lowest); min(earliest-c.Behind.Milliseconds(), date(r)) < at-tolerance {
+			return oldest, r.Revision
 		}
-		if withinTolerance && r.Revision <= newest && r.UnixMilli <= at {
-			return r.Revision, r.Revision // the stamps settle small differences
-		}
-	}
-	if withinTolerance {
-		return oldest, oldest
 	}
 	return oldest, newest
+}
+
+// byClusterTime returns when a revision was created, on the leader's clock, if no time has passed between sessions.
+func (c Clocks) byClusterTime(r mvcc.Timing) int64 {
+	return c.UnixMilli - time.Duration(int64(c.Now)-r.Time).Milliseconds()
 }
 
 // bounds returns the earliest and the latest time at which a revision may have been created, on the leader's clock as it
 // is set now. otherOffset is the result of offsetOf for another revision whose stamp may be the more accurate one.
 func (c Clocks) bounds(r mvcc.Timing, otherOffset int64) (earliest, latest int64) {
-	byClusterTime := c.UnixMilli - time.Duration(int64(c.Now)-r.Time).Milliseconds()
+	byClusterTime := c.byClusterTime(r)
 	if r.Time > int64(c.SessionStart) {
 		return byClusterTime, byClusterTime
 	}
@@ -116,7 +110,7 @@ func (c Clocks) bounds(r mvcc.Timing, otherOffset int64) (earliest, latest int64
 	earliest = r.UnixMilli + min(-skew, c.Step.Milliseconds(), errorByOther)
 	latest = r.UnixMilli + max(skew, c.Step.Milliseconds(), errorByOther)
 	if earliest > byClusterTime+ClockTolerance.Milliseconds() {
-		earliest = math.MinInt64 // the stamp is impossible, and nothing else limits the time between the sessions
+		earliest = math.MinInt64 / 2 // the stamp is impossible, and nothing else limits the time between the sessions
 	}
 	return min(earliest, byClusterTime), min(latest, byClusterTime)
 }

@@ -8,6 +8,8 @@ import (
 	"holdfast/kernel/clustertime"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 )
 
 func TestMomentsMapToOneRevisionOrARange(t *testing.T) {
@@ -91,6 +93,66 @@ func TestMomentsMapToOneRevisionOrARange(t *testing.T) {
 			assert.Equal(t, tt.wantAgo, [2]int64{oldest, newest}, "duration: %s", name)
 		}
 	}
+}
+
+// A busy cluster has steps and failovers. No clock puts a revision outside the range on the wrong side of the moment, and
+// clocks that agree within a second always result in one revision.
+func TestMomentsAgreeWithTrueTime(t *testing.T) {
+	rapid.Check(t, func(r *rapid.T) {
+		// All times are in milliseconds, and an offset is how far a clock is ahead of the true time.
+		const start = int64(1e9)
+		maxOffset := rapid.SampledFrom([]int64{500, 5000, 600_000}).Draw(r, "maxOffset")
+		offsets := rapid.OneOf(rapid.Just(int64(0)), rapid.Int64Range(-maxOffset, maxOffset))
+		duration := func(millis int64) time.Duration { return time.Duration(millis) * time.Millisecond }
+
+		l := newLeader(t)
+		var clocks Clocks
+		var written, stampOffsets []int64 // of the revisions from 2 on
+		now := start
+		offset := offsets.Draw(r, "offset")
+		opening := offset
+		for range rapid.IntRange(1, 4).Draw(r, "periods") {
+			offset = offsets.Draw(r, "offset")
+			if rapid.Bool().Draw(r, "failover") {
+				now += rapid.Int64Range(0, 1000_000).Draw(r, "downtime")
+				opening = offset
+				clocks.SessionStart = l.elapsed
+				clocks.SkewedRevision = int64(len(written)) + 1
+			}
+			pause := rapid.SampledFrom([]int64{300, 1000, 60_000}).Draw(r, "pause")
+			for range 30 {
+				now += pause
+				l.elapsed += clustertime.Time(duration(pause))
+				l.doAs("", now+offset, put("a", "", 0))
+				written = append(written, now)
+				stampOffsets = append(stampOffsets, offset)
+			}
+		}
+		clocks.Now = l.elapsed
+		clocks.UnixMilli = now + offset
+		clocks.Step = duration(offset - opening)
+		for _, former := range stampOffsets[:max(clocks.SkewedRevision-1, 0)] {
+			clocks.Skew = max(clocks.Skew, duration(former-offset).Abs())
+		}
+		client := offsets.Draw(r, "client")
+		clocks.Compare(duration(client - offset))
+
+		moment := rapid.SampledFrom(written).Draw(r, "near") - rapid.Int64Range(0, 5000).Draw(r, "before")
+		check := func(oldest, newest int64) {
+			for i, at := range written {
+				if revision := int64(i) + 2; revision <= oldest {
+					require.LessOrEqual(r, duration(at-moment), ClockTolerance, "revision %d", revision)
+				} else if revision > newest {
+					require.LessOrEqual(r, duration(moment-at), ClockTolerance, "revision %d", revision)
+				}
+			}
+			if maxOffset == 500 {
+				require.Equal(r, oldest, newest)
+			}
+		}
+		check(l.s.v3.RevisionAt(moment+client, clocks))
+		check(l.s.v3.RevisionAgo(duration(now-moment), clocks))
+	})
 }
 
 func TestMomentsBeforeTheHistory(t *testing.T) {

@@ -33,6 +33,9 @@ type History struct {
 	// Compacted is the oldest revision that can be reverted to, or 0 if the history is complete. Of the earlier changes,
 	// only those are known that wrote the versions of that revision.
 	Compacted int64 `json:"compacted,string"`
+	// Since is the revision that the selected changes follow, or 0. Pass it as "since" for the next page, because a duration
+	// would select a later revision by then.
+	Since int64 `json:"since,omitempty,string"`
 }
 
 // Revision describes the changes that one request made to the selected keys.
@@ -79,25 +82,30 @@ func (h *handler) serveHistory(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		sendFailure(ctx, r, err)
 		return
 	}
+	query.isRoot = v3.IsRoot()
 	endScan, ok := r.AwaitScan(ctx)
 	if !ok {
 		return
 	}
 	defer endScan()
-	after, err := query.since.revisionIn(view)
+	after, err := query.since.revisionIn(view, query.span, query.isMisleading)
 	if errors.Is(err, mvcc.ErrCompacted) {
 		after = view.V3.Keys.History().Compacted - 1
 	} else if err != nil {
 		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 		return
 	}
-	query.isRoot = v3.IsRoot()
 	httpd.SendJSON(ctx, fasthttp.StatusOK, query.page(view.V3.Keys, max(after, query.after())))
+}
+
+// isMisleading reports whether an event must not be listed if it may precede q.since. Listing a little more is harmless.
+func (q *historyQuery) isMisleading(e mvcc.Event) bool {
+	return q.selects(e) && timeOf(e.KV.Stamp).Sub(q.since.time).Abs() > time.Minute
 }
 
 // page returns the newest revisions that match the query, of those after a revision.
 func (q *historyQuery) page(keys *mvcc.Store, after int64) History {
-	page := History{Revisions: []Revision{}, Compacted: keys.History().Compacted}
+	page := History{Revisions: []Revision{}, Compacted: keys.History().Compacted, Since: after}
 	for events := range groupByRevision(keys.Versions(q.span, after, q.before, q.selects)) {
 		if len(page.Revisions) == q.limit || q.lister.IsFull() {
 			page.More = true

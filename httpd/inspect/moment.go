@@ -22,9 +22,10 @@ type moment struct {
 	clientAhead time.Duration
 }
 
-// revisionIn returns the revision that was current at the moment, or 0 for the zero moment. The error wraps
+// revisionIn returns the revision that was current at the moment, or 0 for the zero moment. If the clocks leave a range
+// of revisions, it returns the oldest one, unless an event of span in that range matters. The error wraps
 // mvcc.ErrCompacted if a duration or a time precedes the history. Any other error is a message for the client.
-func (m moment) revisionIn(view node.View) (int64, error) {
+func (m moment) revisionIn(view node.View, span mvcc.Span, matters func(mvcc.Event) bool) (int64, error) {
 	if m.time.IsZero() {
 		return m.revision, nil
 	}
@@ -32,38 +33,47 @@ func (m moment) revisionIn(view node.View) (int64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("cannot find the revision of %v: %w; try again, or specify a revision", m, err)
 	}
+	var oldest, newest int64
+	reason := "it precedes a restart or an election, and a clock was wrong"
+	alternative := "a shorter duration"
 	if m.ago != 0 {
-		oldest, newest := view.V3.RevisionAgo(m.ago, clocks)
-		return m.choose(oldest, newest, "it precedes a restart or an election, and a clock was wrong", "a shorter duration")
+		oldest, newest = view.V3.RevisionAgo(m.ago, clocks)
+	} else {
+		leader := time.UnixMilli(clocks.UnixMilli)
+		clocks.Compare(time.Since(leader) + m.clientAhead)
+		if m.time.Sub(leader)-kernel.ClockTolerance > clocks.Ahead {
+			return 0, fmt.Errorf("%v is in the future: the leader's clock shows %s", m, leader.In(m.time.Location()).Format(time.RFC3339))
+		}
+		reason = "a leader's clock was wrong or was set"
+		if difference := max(clocks.Behind, clocks.Ahead); difference > kernel.ClockTolerance/2 {
+			reason = fmt.Sprintf("the leader's clock differs from the client's or another member's by %v", difference.Round(time.Second))
+		}
+		alternative = "a duration such as 10m"
+		oldest, newest = view.V3.RevisionAt(m.time.UnixMilli(), clocks)
 	}
 
-	leader := time.UnixMilli(clocks.UnixMilli)
-	clocks.Compare(time.Since(leader) + m.clientAhead)
-	if m.time.Sub(leader)-kernel.ClockTolerance > clocks.Ahead {
-		return 0, fmt.Errorf("%v is in the future: the leader's clock shows %s", m, leader.In(m.time.Location()).Format(time.RFC3339))
+	history := view.V3.Keys.History()
+	for e := range history.Backward(span, newest) {
+		if e.KV.Mod <= oldest {
+			break
+		}
+		if matters(e) {
+			return 0, fmt.Errorf(`%v is ambiguous, because %s: it may mean any revision %s; specify a revision from "holdfast history", or %s`,
+				m, reason, describeRange(oldest, newest), alternative)
+		}
 	}
-	reason := "a leader's clock was wrong or was set"
-	if difference := max(clocks.Behind, clocks.Ahead); difference > kernel.ClockTolerance/2 {
-		reason = fmt.Sprintf("the leader's clock differs from the client's or another member's by %v", difference.Round(time.Second))
-	}
-	oldest, newest := view.V3.RevisionAt(m.time.UnixMilli(), clocks)
-	return m.choose(oldest, newest, reason, "a duration such as 10m")
-}
-
-// choose returns the only revision in a range. Otherwise the error gives the reason and an alternative.
-func (m moment) choose(oldest, newest int64, reason, alternative string) (int64, error) {
-	if newest == 0 {
+	if oldest == 0 {
 		return 0, fmt.Errorf("%v precedes the history: %w", m, mvcc.ErrCompacted)
 	}
-	if oldest == newest {
-		return newest, nil
-	}
-	from := fmt.Sprintf("from %d", oldest)
+	return oldest, nil
+}
+
+// describeRange describes a result of [kernel.V3.RevisionAt].
+func describeRange(oldest, newest int64) string {
 	if oldest == 0 {
-		from = "up"
+		return fmt.Sprintf("up to %d", newest)
 	}
-	return 0, fmt.Errorf(`%v is ambiguous, because %s: it may mean any revision %s to %d; specify a revision from "holdfast history", or %s`,
-		m, reason, from, newest, alternative)
+	return fmt.Sprintf("from %d to %d", oldest, newest)
 }
 
 func (m moment) String() string {

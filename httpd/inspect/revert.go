@@ -176,7 +176,7 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 // [moment.revisionIn].
 func (q *revertQuery) plan(view node.View) (RevertPreview, *node.RevertPlan, error) {
 	history := view.V3.Keys.History()
-	to, err := q.to.revisionIn(view)
+	to, err := q.to.revisionIn(view, q.span, q.affectsPlan)
 	if err != nil {
 		return RevertPreview{}, nil, err
 	}
@@ -212,6 +212,13 @@ func (q *revertQuery) plan(view node.View) (RevertPreview, *node.RevertPlan, err
 			fmt.Sprintf("The changes up to revision %d are compacted, and are not reverted.", history.Compacted))
 	}
 	return preview, plan, nil
+}
+
+// affectsPlan reports whether the writes can depend on whether an event follows q.to. A key that has a lease before and
+// after the event is skipped either way.
+func (q *revertQuery) affectsPlan(e mvcc.Event) bool {
+	staysLeased := e.Prev != nil && e.Prev.Lease != 0 && e.KV.Lease != 0
+	return q.selects(e) && (q.includeLeased || !staysLeased)
 }
 
 func revertResult(reverted node.Reverted, preview RevertPreview) RevertResult {

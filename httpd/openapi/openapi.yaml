@@ -1044,7 +1044,7 @@ paths:
       parameters:
         - name: before_restore
           in: query
-          description: Save a copy of data that is about to be replaced. Retention neither counts nor deletes it.
+          description: Save a copy of data that is about to be replaced. Retention does not count it, and keeps it for at least a day.
           schema: {type: boolean}
       responses:
         "200":
@@ -2078,6 +2078,7 @@ components:
         revisions: {type: array, items: {$ref: "#/components/schemas/Revision"}}
         more: {type: boolean, description: Whether older revisions follow.}
         compacted: {type: string, description: "The oldest revision that can be reverted to, or 0 if the history is complete."}
+        since: {type: string, description: "The revision that the selected changes follow, if any. Pass it as `since` for the next page."}
     Revision:
       type: object
       required: [revision, author, prefix, counts, changes]

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -25,36 +26,56 @@ const (
 	agreedClockOffset = 800 * time.Millisecond
 )
 
+// clockLifetime is how long the last ping of a member stands for its clock.
+const clockLifetime = 10 * time.Second
+
 // peerClock is the last measurement of another member's wall clock.
 type peerClock struct {
-	offset time.Duration // how far it is ahead of this member's
-	skewed bool
+	offset   time.Duration // how far it is ahead of this member's
+	skewed   bool
+	measured time.Time
+	ownStep  time.Duration // the result of peerClocks.step at that time
 }
 
 // peerClocks compares the other members' wall clocks with this member's. Its methods are safe for concurrent use.
 type peerClocks struct {
 	servers  func() []raft.Server // the current configuration
+	leader   func() raft.ServerID // "" if there is none
 	revision func() int64         // the current v3 revision
+	step     func() time.Duration // how far this member's clock has been set forward since it started
 
 	mu   sync.Mutex
-	byID map[raft.ServerID]peerClock // includes the members that are down, which may have stamped revisions
-	// skew is the largest offset of a skewed clock so far, and skewedRevision is the v3 revision when one was last seen.
-	skew           time.Duration
-	skewedRevision int64
+	byID map[raft.ServerID]peerClock
+	// Leaders with skewed clocks may have stamped the revisions up to skewedRevision. slowest and fastest are their offsets
+	// from this member's clock as it was at the start, so the skew disappears if this clock was wrong and is corrected.
+	skewedRevision   int64
+	slowest, fastest time.Duration
 }
 
-// lock locks mu, and forgets the members that were removed.
+// stepSince returns how far the wall clock has been set forward since start.
+func stepSince(start time.Time) time.Duration {
+	now := time.Now()
+	return now.Round(0).Sub(start) - now.Sub(start)
+}
+
+// lock locks mu, records the skew of the leader, and forgets the members that were removed.
 func (c *peerClocks) lock() {
 	servers := c.servers() // empty while raft is starting
+	leader := c.leader()
 	c.mu.Lock()
-	for id, clock := range c.byID {
-		if clock.skewed {
-			c.skewedRevision = c.revision()
+	if clock := c.byID[leader]; clock.skewed {
+		offset := clock.offset + clock.ownStep
+		if c.skewedRevision == 0 {
+			c.slowest = offset
+			c.fastest = offset
 		}
-		if len(servers) > 0 && indexOfServer(servers, id) < 0 {
-			delete(c.byID, id)
-		}
+		c.slowest = min(c.slowest, offset)
+		c.fastest = max(c.fastest, offset)
+		c.skewedRevision = math.MaxInt64
+	} else if leader != "" && c.skewedRevision == math.MaxInt64 {
+		c.skewedRevision = c.revision()
 	}
+	maps.DeleteFunc(c.byID, func(id raft.ServerID, _ peerClock) bool { return len(servers) > 0 && indexOfServer(servers, id) < 0 })
 }
 
 // observe records a ping. It reports whether the peer's clock has become skewed, or has ceased to be.
@@ -64,11 +85,8 @@ func (c *peerClocks) observe(id raft.ServerID, p link.Sample) (_ peerClock, chan
 
 	// Change the estimate no more than the ping requires, so that a delay neither begins nor ends a skew.
 	before := c.byID[id]
-	after := peerClock{offset: min(max(before.offset, p.MinClockOffset), p.MinClockOffset+p.RoundTrip)}
+	after := peerClock{offset: min(max(before.offset, p.MinClockOffset), p.MinClockOffset+p.RoundTrip), measured: time.Now(), ownStep: c.step()}
 	after.skewed = after.offset.Abs() > maxClockOffset || before.skewed && after.offset.Abs() > agreedClockOffset
-	if after.skewed {
-		c.skew = max(c.skew, after.offset.Abs())
-	}
 	if c.byID == nil {
 		c.byID = map[raft.ServerID]peerClock{}
 	}
@@ -102,18 +120,21 @@ func (c *peerClocks) majorityOffset() time.Duration {
 	return offsets[(len(offsets)-1)/2]
 }
 
-// addTo adds this member's measurements to a reading of the leader's clocks. ahead is how far this member's clock is
-// ahead of the leader's.
-func (c *peerClocks) addTo(clocks *kernel.Clocks, ahead time.Duration) {
+// addTo adds the measurements to a reading of this member's clock.
+func (c *peerClocks) addTo(clocks *kernel.Clocks) {
 	c.lock()
 	defer c.mu.Unlock()
-	clocks.Skew = max(clocks.Skew, c.skew)
-	clocks.SkewedRevision = max(clocks.SkewedRevision, c.skewedRevision)
-	clocks.Compare(ahead)
+	if c.skewedRevision != 0 {
+		step := c.step()
+		clocks.Skew = max(c.fastest-step, step-c.slowest)
+		clocks.SkewedRevision = c.skewedRevision
+	}
 	for _, clock := range c.byID {
-		if clock.skewed {
+		if clock.skewed && time.Since(clock.measured) < clockLifetime {
+			clocks.Compare(clock.offset)
+			// It may have been the leader before this member started.
+			clocks.Skew = max(clocks.Skew, clock.offset.Abs())
 			clocks.SkewedRevision = math.MaxInt64
-			clocks.Compare(ahead + clock.offset)
 		}
 	}
 }
@@ -151,7 +172,7 @@ var clocksMethod = peer.Method[struct{}, leaderClocks]{Service: members.Service,
 func (r *Replica) serveClocks(context.Context, peer.Caller, struct{}) (leaderClocks, error) {
 	now := time.Now()
 	reading := leaderClocks{Clocks: kernel.Clocks{UnixMilli: now.UnixMilli()}}
-	r.clocks.addTo(&reading.Clocks, 0)
+	r.clocks.addTo(&reading.Clocks)
 	if l := r.batcher.currentLeadership(); l != nil {
 		reading.Session = l.session
 		reading.Elapsed = now.Sub(l.sealedAt)
@@ -180,7 +201,6 @@ func (v View) Clocks() (kernel.Clocks, error) {
 	}
 
 	clocks := reading.Clocks
-	r.clocks.addTo(&clocks, time.Since(time.UnixMilli(clocks.UnixMilli)))
 	if reading.Session != v.ClockSession || reading.Session.Term == 0 { // the view's session has just ended
 		clocks.SessionStart = v.Clock.Now
 		clocks.Now = v.Clock.Now

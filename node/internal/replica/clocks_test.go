@@ -20,8 +20,7 @@ import (
 func TestSkewBeginsAndEndsOnce(t *testing.T) {
 	const ms = time.Millisecond
 	id := members.ServerID(2)
-	servers := []raft.Server{{ID: members.ServerID(1)}, {ID: id}}
-	c := peerClocks{servers: func() []raft.Server { return servers }, revision: func() int64 { return 7 }}
+	c := newPeerClocks()
 	for _, step := range []struct {
 		name              string
 		offset, roundTrip time.Duration
@@ -39,15 +38,46 @@ func TestSkewBeginsAndEndsOnce(t *testing.T) {
 		assert.Equal(t, step.skewed, clock.skewed, step.name)
 		assert.Equal(t, step.changed, changed, step.name)
 	}
-	var during, after kernel.Clocks
-	c.addTo(&during, 0)
-	assert.Equal(t, kernel.Clocks{Behind: time.Minute, Skew: time.Minute, SkewedRevision: math.MaxInt64}, during)
 	assert.Equal(t, -time.Minute, c.majorityOffset())
+	c.servers = func() []raft.Server { return []raft.Server{{ID: members.ServerID(1)}} }
+	assert.Zero(t, c.majorityOffset(), "the member was removed")
+}
 
-	servers = servers[:1]
-	c.addTo(&after, 0)
-	assert.Equal(t, kernel.Clocks{Skew: time.Minute, SkewedRevision: 7}, after, "the removed member may have stamped revisions")
-	assert.Zero(t, c.majorityOffset())
+// newPeerClocks returns the clocks of member 1 of two, which is the leader at revision 7.
+func newPeerClocks() *peerClocks {
+	return &peerClocks{
+		servers:  func() []raft.Server { return []raft.Server{{ID: members.ServerID(1)}, {ID: members.ServerID(2)}} },
+		leader:   func() raft.ServerID { return members.ServerID(1) },
+		revision: func() int64 { return 7 },
+		step:     func() time.Duration { return 0 },
+	}
+}
+
+func TestOnlySkewOfLeaderIsRemembered(t *testing.T) {
+	for name, tt := range map[string]struct {
+		leader  uint64
+		ownStep time.Duration
+		want    kernel.Clocks
+	}{
+		"slow follower":       {leader: 1},
+		"slow leader":         {leader: 2, want: kernel.Clocks{Skew: time.Hour, SkewedRevision: 7}},
+		"own clock corrected": {leader: 2, ownStep: -time.Hour, want: kernel.Clocks{SkewedRevision: 7}},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			c := newPeerClocks()
+			c.leader = func() raft.ServerID { return members.ServerID(tt.leader) }
+			c.observe(members.ServerID(2), link.Sample{MinClockOffset: -time.Hour})
+			var during, after kernel.Clocks
+			c.addTo(&during)
+			assert.Equal(t, kernel.Clocks{Behind: time.Hour, Skew: time.Hour, SkewedRevision: math.MaxInt64}, during, name)
+
+			time.Sleep(clockLifetime) // member 2 is down
+			c.leader = func() raft.ServerID { return members.ServerID(1) }
+			c.step = func() time.Duration { return tt.ownStep }
+			c.addTo(&after)
+			assert.Equal(t, tt.want, after, name)
+		})
+	}
 }
 
 func TestSkewIsReportedButHealthy(t *testing.T) {

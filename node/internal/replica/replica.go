@@ -98,7 +98,13 @@ func Open(cfg Config) (*Replica, error) {
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.state = newState(r.ctx.Done(), cfg.watchLimits())
-	r.clocks = peerClocks{servers: r.raft.servers, revision: r.state.v3Hub.Revision}
+	opened := time.Now()
+	r.clocks = peerClocks{
+		servers:  r.raft.servers,
+		leader:   r.raft.leaderID,
+		revision: r.state.v3Hub.Revision,
+		step:     func() time.Duration { return stepSince(opened) },
+	}
 	r.timing = timing.NewMonitor(timing.Config{
 		ElectionTimeout: cfg.ElectionTimeout,
 		Dir:             cfg.Dir,

@@ -121,7 +121,7 @@ func readHistory(ctx context.Context, c *client.Client, query url.Values, limit 
 	revisions := []inspect.Revision{}
 	for {
 		query.Set("limit", strconv.FormatInt(min(limit, inspect.MaxRevisions), 10))
-		page, err := decodeResponse[inspect.History](c.Get(ctx, "/v1/history", query))
+		page, err := decodeResponse[inspect.History](c.GetWithClock(ctx, "/v1/history", query))
 		if err != nil {
 			return page, err
 		}
@@ -132,6 +132,10 @@ func readHistory(ctx context.Context, c *client.Client, query url.Values, limit 
 			return page, nil
 		}
 		query.Set("before", strconv.FormatInt(revisions[len(revisions)-1].Revision, 10))
+		query.Del("since")
+		if page.Since != 0 {
+			query.Set("since", strconv.FormatInt(page.Since, 10))
+		}
 	}
 }
 

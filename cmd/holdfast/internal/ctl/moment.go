@@ -24,15 +24,11 @@ func setMoment(cmd *cli.Command, query url.Values, flag string) error {
 	if !cmd.IsSet(flag) {
 		return nil
 	}
-	now := time.Now()
-	moment, err := parseMoment(cmd.String(flag), now)
+	moment, err := parseMoment(cmd.String(flag), time.Now())
 	if err != nil {
 		return program.Usage(cmd, "--%s %q %v", flag, cmd.String(flag), err)
 	}
 	query.Set(flag, moment)
-	if _, err := time.Parse(time.RFC3339, moment); err == nil {
-		query.Set("clock", now.UTC().Format(time.RFC3339Nano)) // lets the server detect that the clocks differ
-	}
 	return nil
 }
 
