@@ -2100,7 +2100,7 @@ components:
         key: {type: string, description: In base64.}
         v2: {type: boolean, description: Whether the key is a v2 path.}
         action: {type: string, enum: [create, update, delete, skip]}
-        reason: {type: string, enum: [leased, queued, lease_ended, changed_later], description: Why a repair skips the key.}
+        reason: {type: string, enum: [leased, patroni_state, queued, lease_ended, changed_later], description: Why a repair skips the key.}
         version: {type: integer, format: int64, description: Only in the history.}
         new_lease: {type: boolean, description: Whether a repair grants a lease in place of a missing one.}
         lease: {type: string, description: The decimal ID of the key's lease.}
@@ -2380,6 +2380,7 @@ components:
       properties:
         size_bytes: {type: integer, format: int64}
         quota_bytes: {type: integer, format: int64}
+        v3_history_bytes: {type: integer, format: int64}
         limited_by: {type: string, description: The name of the member whose capacity limits the quota.}
     Usage:
       type: object
@@ -2387,6 +2388,7 @@ components:
       properties:
         size_bytes: {type: integer, format: int64}
         quota_bytes: {type: integer, format: int64}
+        v3_history_bytes: {type: integer, format: int64}
         limited_by: {type: string, description: The name of the member whose capacity limits the quota.}
         total: {$ref: "#/components/schemas/UsageEntry"}
         children: {type: array, items: {$ref: "#/components/schemas/UsageEntry"}, description: Largest first.}

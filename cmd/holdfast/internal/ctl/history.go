@@ -153,7 +153,7 @@ func decodeResponse[T any](response client.Response, err error) (body T, _ error
 // describeHistory formats the output of "holdfast history" for one key or for a prefix.
 func describeHistory(cmd *cli.Command, h inspect.History, oneKey bool) string {
 	var text strings.Builder
-	for _, r := range h.Revisions {
+	for i, r := range h.Revisions {
 		when := "unknown time"
 		if !r.Time.IsZero() {
 			when = r.Time.Local().Format(time.DateTime)
@@ -166,6 +166,7 @@ func describeHistory(cmd *cli.Command, h inspect.History, oneKey bool) string {
 		if r.Counts[repair.Delete] > 1 && r.Revision > h.Compacted && slices.ContainsFunc(r.Changes, isRevertible) {
 			fmt.Fprintf(&text, "  To undo this: %v\n", revertLine(cmd).add("revision", r.Revision).copy("action"))
 		}
+		text.WriteString(namespaceHint(cmd, r, h.Revisions[i+1:]))
 		text.WriteByte('\n')
 	}
 
@@ -205,6 +206,7 @@ func printChanges(text *strings.Builder, list changes.List, limit int, wholeValu
 
 var reasonTexts = map[repair.Reason]string{
 	repair.Leased:       "lease or TTL",
+	repair.PatroniState: "Patroni's state",
 	repair.Queued:       "lock or election",
 	repair.LeaseEnded:   "its lease has ended",
 	repair.ChangedLater: "changed later",
