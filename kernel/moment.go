@@ -9,7 +9,8 @@ import (
 	"holdfast/kernel/mvcc"
 )
 
-// ClockTolerance is how far a revision may be on the wrong side of a moment, by any clock, before the moment is ambiguous.
+// ClockTolerance is how far the clocks may disagree about the time of a revision. If they disagree by more, the moments
+// between their readings are ambiguous.
 const ClockTolerance = 3 * time.Second
 
 // Clocks is a simultaneous reading of the clocks that relate a time to the v3 history.
@@ -68,7 +69,7 @@ func (v V3) locate(at int64, c Clocks, date func(mvcc.Timing) int64) (oldest, ne
 			break
 		}
 		highest = max(highest, offsetOf(r))
-		if _, latest := c.bounds(r, highest); oldest == newest && latest+c.Ahead.Milliseconds() <= at+tolerance {
+		if _, latest := c.bounds(r, highest); oldest == newest && latest+c.Ahead.Milliseconds() <= max(at, date(r)+tolerance) {
 			oldest = r.Revision
 		}
 		newest = r.Revision
@@ -82,7 +83,9 @@ func (v V3) locate(at int64, c Clocks, date func(mvcc.Timing) int64) (oldest, ne
 		if r.Time <= int64(c.SessionStart) {
 			lowest = min(lowest, offsetOf(r))
 		}
-		if earliest, _ := c.bounds(r, lowest); min(earliest-c.Behind.Milliseconds(), date(r)) < at-tolerance {
+		earliest, _ := c.bounds(r, lowest)
+		isOutOfOrder := date(r) < at-tolerance
+		if isOutOfOrder || earliest-c.Behind.Milliseconds() <= min(at, date(r)-tolerance) {
 			return oldest, r.Revision
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"holdfast/httpd"
 	"holdfast/internal/render"
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/repair"
 	"holdfast/node"
 	"holdfast/node/changes"
 
@@ -217,11 +218,14 @@ func (q *revertQuery) plan(view node.View) (RevertPreview, *node.RevertPlan, err
 	return preview, plan, nil
 }
 
-// affectsPlan reports whether the writes can depend on whether an event follows q.to. A key that has a lease before and
-// after the event is skipped either way.
+// affectsPlan reports whether the writes can depend on whether an event follows q.to. They cannot if the versions before
+// and after the event would both be skipped.
 func (q *revertQuery) affectsPlan(e mvcc.Event) bool {
-	staysLeased := e.Prev != nil && e.Prev.Lease != 0 && e.KV.Lease != 0
-	return q.selects(e) && (q.includeLeased || !staysLeased)
+	isSkipped := func(kv *mvcc.KeyValue) bool {
+		step := repair.Step{Key: e.KV.Key, To: repair.VersionOf(kv)}
+		return repair.Rule{IncludeLeased: q.includeLeased}.Plan(step).Action == repair.Skip
+	}
+	return q.selects(e) && (e.Deleted() || !isSkipped(e.Prev) || !isSkipped(e.KV))
 }
 
 func revertResult(reverted node.Reverted, preview RevertPreview) RevertResult {
