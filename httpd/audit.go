@@ -42,15 +42,16 @@ type audit struct {
 const dataOwner = "owner of the data directory"
 
 type auditLine struct {
-	Time    time.Time `json:"time"`
-	From    string    `json:"from"`
-	For     string    `json:"for,omitempty"` // the client that a proxy at From claims to act for
-	User    string    `json:"user"`          // "" for a guest; see auth.NameIn
-	Method  string    `json:"method"`
-	Path    string    `json:"path"`
-	Allowed bool      `json:"allowed"`
-	Key     string    `json:"key,omitempty"`     // the v3 key, or the start of the range, to which access was denied
-	Missing int       `json:"missing,omitempty"` // denials dropped since the previous entry
+	Time        time.Time `json:"time"`
+	From        string    `json:"from"`
+	For         string    `json:"for,omitempty"`         // the client that a proxy at From claims to act for
+	Certificate string    `json:"certificate,omitempty"` // the name in the connection's certificate, which no header can hide
+	User        string    `json:"user"`                  // "" for a guest; see auth.NameIn
+	Method      string    `json:"method"`
+	Path        string    `json:"path"`
+	Allowed     bool      `json:"allowed"`
+	Key         string    `json:"key,omitempty"`     // the v3 key, or the start of the range, to which access was denied
+	Missing     int       `json:"missing,omitempty"` // denials dropped since the previous entry
 }
 
 // record logs a request that has been served, if it was denied or manages the cluster. It does nothing if the receiver
@@ -79,12 +80,13 @@ func (a *audit) record(ctx *fasthttp.RequestCtx, r *Request) {
 // the request may have deleted its own user.
 func newAuditLine(ctx *fasthttp.RequestCtx, r *Request) auditLine {
 	line := auditLine{
-		Time:    time.Now(),
-		From:    ctx.RemoteAddr().String(),
-		For:     shorten(r.client.Origin),
-		Method:  string(ctx.Method()),
-		Path:    string(r.Path),
-		Allowed: !r.denied,
+		Time:        time.Now(),
+		From:        ctx.RemoteAddr().String(),
+		For:         shorten(r.client.Origin),
+		Certificate: shorten(r.certified),
+		Method:      string(ctx.Method()),
+		Path:        string(r.Path),
+		Allowed:     !r.denied,
 	}
 	// A request that was rejected before routing has no route yet.
 	route := findRoute(r.server.clientRoutes, r.Path)

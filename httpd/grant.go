@@ -248,13 +248,14 @@ func (g *Grant) hold(bytes int) bool {
 // before the call. denial is nil if the call is allowed.
 func (g *Grant) Audit(a *access.Access, caller node.Caller, denial error) {
 	line := auditLine{
-		Time:    time.Now(),
-		From:    g.conn.RemoteAddr().String(),
-		For:     shorten(caller.Client.Origin),
-		User:    auditedUser(g.conn.server.node, a, caller),
-		Method:  "gRPC",
-		Path:    g.call.Name,
-		Allowed: denial == nil,
+		Time:        time.Now(),
+		From:        g.conn.RemoteAddr().String(),
+		For:         shorten(caller.Client.Origin),
+		Certificate: shorten(g.conn.Caller().Certified),
+		User:        auditedUser(g.conn.server.node, a, caller),
+		Method:      "gRPC",
+		Path:        g.call.Name,
+		Allowed:     denial == nil,
 	}
 	if denied, ok := errors.AsType[*node.KeyDeniedError](denial); ok {
 		line.Key = shorten(denied.Key)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -91,25 +92,50 @@ func TestCertificateCommonNameIdentifiesUser(t *testing.T) {
 	})
 }
 
-// A client cannot remove the name in its certificate from the history by claiming to be a client agent.
+// A client cannot remove the name in its certificate from a record, or add text to it, by claiming to be a client agent.
 func TestProxyHeadersDoNotHideAuthor(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixtureOver(t, Limits{}, withTLS)
 		f.server.certificateUsers = true
-		cluster := FormatIdentity(f.server.node.Member().Identity())
-		for _, headers := range [][]string{
-			{HeaderProxied + ": agent", HeaderClient + ": 10.0.0.9", HeaderClientName + ": bob"},
-			{
-				"Grpc-Metadata-" + HeaderCluster + ": " + cluster, "Grpc-Metadata-" + HeaderClient + ": 10.0.0.9",
-				"Grpc-Metadata-" + HeaderClientName + ": bob",
-			},
-		} {
-			resp, body := f.dial().roundTrip("POST", "/v3/kv/put", `{"key":"aw=="}`, headers...)
-			require.Equal(t, 200, resp.StatusCode, body)
-			recorded := f.server.node.Member().Applied().V3.Keys.Get("k").Stamp.Author
-			assert.Equal(t, "holdfast", recorded.Name)
-			assert.Regexp(t, `^10\.0\.0\.9 via \S+ for bob$`, recorded.Address)
+		var log bytes.Buffer
+		f.server.audit = &audit{to: &log}
+		member := f.server.node.Member()
+		send := func(method, target, content string, headers []string) string {
+			resp, body := f.dial().roundTrip(method, target, content, headers...)
+			require.Less(t, resp.StatusCode, 300, body)
+			return body
 		}
+		overHTTP := func(name string) []string {
+			return []string{HeaderProxied + ": agent", HeaderClient + ": 10.0.0.9", HeaderClientName + ": " + name}
+		}
+		overGRPC := func(name string) []string {
+			const prefix = "Grpc-Metadata-"
+			cluster := FormatIdentity(member.Identity())
+			return []string{prefix + HeaderCluster + ": " + cluster, prefix + HeaderClient + ": 10.0.0.9", prefix + HeaderClientName + ": " + name}
+		}
+
+		for i, proxied := range []func(string) []string{overHTTP, overGRPC} {
+			for claimed, want := range map[string]string{
+				"bob":                     "bob",
+				"Bob%20Lee":               "Bob%20Lee",
+				"x) as alice (10.0.0.7":   "x%29%20as%20alice%20%2810.0.0.7",
+				"100% (":                  "100%25%20%28",
+				strings.Repeat("x", 1000): "x{128}",
+			} {
+				send("POST", "/v3/kv/put", `{"key":"aw=="}`, proxied(claimed))
+				recorded := member.Applied().V3.Keys.Get("k").Stamp.Author
+				assert.Equal(t, "holdfast", recorded.Name)
+				assert.Regexp(t, `^10\.0\.0\.9 via \S+ for `+want+"$", recorded.Address)
+			}
+			log.Reset()
+			send("POST", "/v3/auth/role/add", fmt.Sprintf(`{"name":"r%d"}`, i), proxied("bob"))
+			assert.Contains(t, log.String(), `"certificate":"holdfast"`)
+		}
+
+		log.Reset()
+		send("PUT", "/v1/snapshot", send("GET", "/v1/snapshot", "", nil), overHTTP("bob"))
+		assert.Contains(t, log.String(), `"certificate":"holdfast","user":"","method":"PUT"`)
+		assert.Regexp(t, `by holdfast \(10\.0\.0\.9 via \S+ for bob\) from snapshot`, send("GET", "/v1/events", "", nil))
 	})
 }
 

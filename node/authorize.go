@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 
 	"holdfast/internal/fair"
@@ -46,12 +47,20 @@ func (c Caller) Proxied(claimed string) Caller {
 // certificateName returns the common name in the certificate of the connection, which a request cannot change.
 func (c Caller) certificateName() string { return cmp.Or(c.Certified, c.Proxy) }
 
-// address returns the caller's address for the history. The claim comes last, so that it is clipped first.
+// maxClaimedBytes limits the claimed name in an address, so that the whole address fits in an author.
+const maxClaimedBytes = 128
+
+// address returns the caller's address for the history and the events. The claimed name is percent-encoded again,
+// because a client could otherwise use it to add any text to the record.
 func (c Caller) address() string {
 	if c.Claimed == "" {
 		return c.Client.Address()
 	}
-	return c.Client.Address() + " for " + c.Claimed
+	name, err := url.PathUnescape(c.Claimed)
+	if err != nil {
+		name = c.Claimed
+	}
+	return fmt.Sprintf("%s for %.*s", c.Client.Address(), maxClaimedBytes, url.PathEscape(name))
 }
 
 // Embedder returns the caller for the program that runs the node. It has the root role.

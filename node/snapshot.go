@@ -189,12 +189,12 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 
 // requester describes the caller for the event of the restore.
 func (r *Restore) requester() string {
-	name := r.caller.Certified
+	name := r.caller.certificateName()
 	if a := r.member.Access(); a.Enabled {
 		who, _ := r.member.node.identify(a, r.caller) // each step of the restore checks the permission
 		name = who.Name()
 	}
-	return fmt.Sprintf("%.64s (%.64s)", cmp.Or(name, "anonymous"), cmp.Or(r.caller.Client.Address(), "local"))
+	return fmt.Sprintf("%.64s (%s)", cmp.Or(name, "anonymous"), cmp.Or(r.caller.address(), "local"))
 }
 
 // restoreFile verifies the archive in file, and replaces the contents of the store with it. requester is for display.
