@@ -123,22 +123,28 @@ const (
 // checkMethodsRespond reports the methods that never succeed, and time out on members that are available. The other
 // checkers accept any number of timeouts.
 func (c *checker) checkMethodsRespond(res *Result) {
-	succeeded := map[Kind]bool{}
-	for _, o := range c.Ops {
-		succeeded[o.Request.Kind] = succeeded[o.Request.Kind] || o.Outcome == ok
+	// A serializable read is no evidence for a linearizable one, so they count as different methods.
+	type method struct {
+		kind  Kind
+		local bool
 	}
-	hangs := map[Kind]int{}
+	methodOf := func(o *Op) method { return method{kind: o.Request.Kind, local: o.Request.readsLocally()} }
+	succeeded := map[method]bool{}
+	for _, o := range c.Ops {
+		succeeded[methodOf(o)] = succeeded[methodOf(o)] || o.Outcome == ok
+	}
+	hangs := map[method]int{}
 	for _, o := range c.Ops {
 		kind := o.Request.Kind
 		timedOut := o.Code == codes.DeadlineExceeded || o.failedWith(timeouts...)
-		if succeeded[kind] || !timedOut || o.Proxied || kind.is(Watch, Lock, Campaign, Observe) {
+		if succeeded[methodOf(o)] || !timedOut || o.Proxied || kind.is(Watch, Lock, Campaign, Observe) {
 			continue
 		}
 		if !c.wasOvertaken(o) || c.waitedForAccessChanges(o) {
 			continue
 		}
-		hangs[kind]++
-		if hangs[kind] == minHangs {
+		hangs[methodOf(o)]++
+		if hangs[methodOf(o)] == minHangs {
 			res.add(anomaly.Unavailability, o.Return,
 				"%s timed out while its member served other requests, and this method never succeeded",
 				o)
@@ -148,17 +154,20 @@ func (c *checker) checkMethodsRespond(res *Result) {
 
 // wasOvertaken reports whether later requests show that o's member could have served it. That takes a write, and also a
 // linearizable read if o begins with one. Reads are confirmed over another connection, which packet loss can stall alone.
+// That is no excuse if no such read has ever succeeded.
 func (c *checker) wasOvertaken(o *Op) bool {
+	isConfirmedRead := func(o *Op) bool { return o.Reads() && o.linearizable() }
 	var wrote, read bool
 	for _, later := range c.Ops {
 		if later.Outcome == ok && later.Member == o.Member && later.Call > o.Call &&
 			later.Return < o.Return-hangMargin-c.CommitLatency {
 			wrote = wrote || !later.Reads()
-			read = read || later.Reads() && later.linearizable()
+			read = read || isConfirmedRead(later)
 		}
 	}
-	needsRead := o.Reads() || o.Request.Kind.ChangesAccess()
-	return wrote && (read || !needsRead)
+	needsRead := o.Reads() && !o.Request.readsLocally() || o.Request.Kind.ChangesAccess()
+	mayHaveStalled := needsRead && !read && slices.ContainsFunc(c.Ops, isConfirmedRead)
+	return wrote && !mayHaveStalled
 }
 
 // waitedForAccessChanges reports whether o changes users or roles, and another such change was applied during the call.

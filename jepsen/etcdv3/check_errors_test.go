@@ -23,15 +23,31 @@ func TestCheckerDetectsMethodThatAlwaysHangs(t *testing.T) {
 }
 
 func TestStalledReadsExcuseOnlyMethodsThatRead(t *testing.T) {
-	for kind, excused := range map[Kind]bool{TimeToLive: true, RoleAdd: true, Revoke: false} {
+	linearizable := Request{Kind: Range, Span: Span{Key: "k"}}
+	serializable := Request{Kind: Range, Span: Span{Key: "k"}, Serializable: true}
+	for name, c := range map[string]struct {
+		earlier, hanging Request // the only read that succeeds, and the request that times out
+		excused          bool
+	}{
+		"read":                   {earlier: linearizable, hanging: Request{Kind: TimeToLive, Lease: 1}, excused: true},
+		"access change":          {earlier: linearizable, hanging: Request{Kind: RoleAdd, Role: "r"}, excused: true},
+		"write":                  {earlier: linearizable, hanging: Request{Kind: Revoke, Lease: 1}},
+		"local read":             {earlier: linearizable, hanging: serializable},
+		"all linearizable reads": {earlier: serializable, hanging: linearizable},
+	} {
 		s := newElectionSample()
 		s.Ops = slices.DeleteFunc(s.Ops, func(o *Op) bool { return o.Request.Kind.is(Leader, Observe) })
+		s.add("", 100, 1, c.earlier, Response{})
 		for range minHangs {
-			o := s.add("", 1900, 0, Request{Kind: kind, Lease: 1, Role: "r"}, Response{})
+			o := s.add("", 1900, 0, c.hanging, Response{})
 			o.fail(failed, rpctypes.ErrTimeout)
 			o.Return = 5000 * milli
 		}
-		assert.Equal(t, excused, len(allFindings(s.History)) == 0, kind)
+		if c.excused {
+			assert.Empty(t, allFindings(s.History), name)
+		} else {
+			assert.Contains(t, text(allFindings(s.History)), "this method never succeeded", name)
+		}
 	}
 }
 

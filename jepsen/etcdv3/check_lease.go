@@ -121,11 +121,8 @@ func (c *checker) checkLeases() Result {
 		}
 	}
 	lists := slices.DeleteFunc(slices.Clone(c.Ops), func(o *Op) bool { return o.Request.Kind != Leases || o.Outcome != ok })
-	for _, id := range slices.Sorted(maps.Keys(c.leases)) {
-		if id == 0 {
-			continue
-		}
-		res.Checked++
+	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(c.leases)), func(id int64) bool { return id == 0 })
+	for _, id := range ids {
 		l := c.leases[id]
 		for _, o := range lists {
 			if !slices.Contains(o.Response.Leases, id) {
@@ -133,7 +130,10 @@ func (c *checker) checkLeases() Result {
 			}
 		}
 		c.addImplicitChanges(l)
-		c.checkLifetime(&res, l)
+	}
+	for _, id := range ids { // a lease's verdict depends on the evidence about the others; see backlog
+		res.Checked++
+		c.checkLifetime(&res, c.leases[id])
 	}
 	return res
 }
@@ -362,8 +362,9 @@ func (c *checker) checkRemainingTime(l *lease, grant, at moment) (anomaly.Kind, 
 		return "", ""
 	}
 	passed := c.clusterTime(renewed, o.Call)
-	if passed > allowed && left == 0 {
-		passed = c.clusterTime(renewed, c.clearedBacklog(o.Call))
+	limitsExpiries := c.ExpiriesPerEntry != 0 && o.Call <= c.QuietAt+expiryTolerance // otherwise the tolerance is enough
+	if passed > allowed && left == 0 && limitsExpiries {
+		passed = c.clusterTime(renewed, c.timeToClear(c.backlog(renewed, allowed, o.Call), o.Call))
 	}
 	if passed > allowed {
 		return anomaly.LateExpiry, fmt.Sprintf("it had at least %s of its %d s left, and the cluster had a leader for %s since the last renewal at %s",
@@ -372,19 +373,43 @@ func (c *checker) checkRemainingTime(l *lease, grant, at moment) (anomaly.Kind, 
 	return "", ""
 }
 
-// clearedBacklog returns a time such that enough entries followed it, before the time at, to remove every lease that was
-// due. Without History.ExpiriesPerEntry, and in the quiet period, expiryTolerance covers those entries.
-func (c *checker) clearedBacklog(at int64) int64 {
-	if c.ExpiriesPerEntry == 0 || at > c.QuietAt+expiryTolerance {
-		return at
+// backlog returns an upper bound for the leases that expire before a lease does, between its renewal and the time at.
+// The lease's deadline is at most lifetime after the renewal, in cluster time.
+func (c *checker) backlog(renewed, lifetime, at int64) (count int64) {
+	for _, o := range c.Ops {
+		if o.Request.Kind != Grant || o.Outcome == failed {
+			continue
+		}
+		ttl := nanoseconds(o.Request.TTL)
+		mayBeDue := o.Call+int64(float64(ttl)/(1+c.Rho)) < at
+		if !mayBeDue || c.lease(cmp.Or(o.Request.Lease, o.Response.Lease)).wasGone(momentOf(o, 0), renewed, at) {
+			continue
+		}
+		// deadline is a lower bound, in cluster time since the renewal.
+		deadline := ttl - int64(float64(renewed-o.Call)*(1+c.Rho))
+		if o.Call > renewed {
+			deadline = ttl + c.clusterTime(renewed, o.Call)
+		}
+		if deadline <= lifetime {
+			count++
+		}
 	}
-	var backlog int64 // an upper bound
+	return count
+}
+
+// wasGone reports whether the lease from a grant was seen to have ended before the time from, and no restore can have
+// brought it back before the time to.
+func (l *lease) wasGone(grant moment, from, to int64) bool {
+	return l.id != 0 && slices.ContainsFunc(l.absent, func(absent moment) bool {
+		mayRestore := func(g moment) bool { return g.op == nil && !g.precedes(absent) && g.From < to }
+		return grant.precedes(absent) && absent.To < from && !slices.ContainsFunc(l.grants, mayRestore)
+	})
+}
+
+// timeToClear returns a time such that enough entries followed it, before the time at, to remove a backlog of leases.
+func (c *checker) timeToClear(backlog, at int64) int64 {
 	var writes []*Op
 	for _, o := range c.Ops {
-		mayBeDue := o.Call+int64(float64(nanoseconds(o.Request.TTL))/(1+c.Rho)) < at
-		if o.Request.Kind == Grant && o.Outcome != failed && mayBeDue {
-			backlog++
-		}
 		if o.Outcome == ok && createdRevision(&o.Request, &o.Response) {
 			writes = append(writes, o)
 		}

@@ -13,12 +13,15 @@ func TestOnlyBacklogExcusesLateExpiry(t *testing.T) {
 	const leases = 10
 	for name, c := range map[string]struct {
 		perEntry, seconds, left int64
-		quiet, late             bool
+		otherTTL                int64 // of the other leases, if it is not 2
+		revoked, quiet, late    bool
 	}{
 		"no limit":                {seconds: 8, late: true},
 		"backlog":                 {perEntry: 1, seconds: 8},
 		"enough entries":          {perEntry: 1, seconds: 16, late: true},
 		"higher limit":            {perEntry: 4, seconds: 8, late: true},
+		"others were revoked":     {perEntry: 1, seconds: 8, revoked: true, late: true},
+		"others are due later":    {perEntry: 1, seconds: 8, otherTTL: 5, late: true},
 		"lease that is not due":   {perEntry: 1, seconds: 8, left: 1, late: true},
 		"backlog in quiet period": {perEntry: 1, seconds: 8, quiet: true, late: true},
 	} {
@@ -27,7 +30,14 @@ func TestOnlyBacklogExcusesLateExpiry(t *testing.T) {
 			s.QuietAt = 0
 		}
 		for id := int64(1); id <= leases; id++ {
-			s.add("", id, 1, Request{Kind: Grant, Lease: id, TTL: 2}, Response{Lease: id, TTL: 2})
+			ttl := int64(2)
+			if id < leases {
+				ttl = max(ttl, c.otherTTL)
+			}
+			s.add("", 4*id, 1, Request{Kind: Grant, Lease: id, TTL: ttl}, Response{Lease: id, TTL: ttl})
+			if id < leases && c.revoked {
+				s.add("", 4*id+2, 1, Request{Kind: Revoke, Lease: id}, Response{})
+			}
 		}
 		for second := range c.seconds {
 			s.add("", 100+1000*second, 2+second, Request{Kind: Put, Span: Span{Key: "k"}}, Response{})
