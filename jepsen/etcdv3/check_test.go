@@ -338,6 +338,7 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 			checker: watchChecker,
 			finding: "wrong events for revision 5",
 			spoil: func(s *sample) {
+				s.named["watch"].SnapshotLoads = []Interval{{From: 0, To: never}} // not even then
 				s.add("", 5850, 5, Request{Kind: Compact, Revision: 5}, Response{})
 				s.message(6).Events = s.named["mirror"].Messages[2].Events
 			},

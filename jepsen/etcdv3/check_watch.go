@@ -174,7 +174,9 @@ func (c *checker) receive(w *watcher, m *Message) *anomaly.Finding {
 		}
 		return nil
 	case m.Compacted != 0:
-		if !m.Canceled || m.Compacted <= w.position+1 || !c.mayBeCompacted(m.Compacted-1, m.At) {
+		// A snapshot lacks the versions that its compacted revision replaced.
+		lostPrev := m.Compacted == w.position+1 && w.PrevKV && w.loadedSnapshot(m.At)
+		if !m.Canceled || m.Compacted <= w.position+1 && !lostPrev || !c.mayBeCompacted(m.Compacted-1, m.At) {
 			return anomaly.New(anomaly.CanceledWatch, m.At,
 				"%s reported a compaction that did not happen or does not affect revision %d", w, w.position+1)
 		}
@@ -205,7 +207,7 @@ func (c *checker) advance(w *watcher, m *Message) *anomaly.Finding {
 		if rev := c.at(number); rev != nil && rev.previous != nil {
 			want := w.expected(rev)
 			hasPrev := slices.ContainsFunc(events, func(e Event) bool { return e.Prev != KV{} })
-			if c.mustOmitPrev(w, number) || !hasPrev && c.mayOmitPrev(w, number, m.At) {
+			if c.mustOmitPrev(w, number) || !hasPrev && c.mayOmitPrev(w, number) {
 				for i := range want {
 					want[i].Prev = KV{}
 				}
@@ -240,11 +242,9 @@ func (c *checker) mustOmitPrev(w *watcher, number int64) bool {
 	})
 }
 
-// mayOmitPrev reports whether the versions that a revision replaced may be gone. A compaction does not take them from a
-// running watch, unless its member loads a snapshot.
-func (c *checker) mayOmitPrev(w *watcher, number, at int64) bool {
-	mayPrecedeWatch := number == w.Start && number <= w.createdRevision && c.mayBeCompacted(number-1, w.createdAt)
-	return mayPrecedeWatch || w.loadedSnapshot(at) && c.mayBeCompacted(number-1, at)
+// mayOmitPrev reports whether the versions that a revision replaced may have been gone when the watch was created.
+func (c *checker) mayOmitPrev(w *watcher, number int64) bool {
+	return number == w.Start && number <= w.createdRevision && c.mayBeCompacted(number-1, w.createdAt)
 }
 
 // loadedSnapshot reports whether the member may have loaded a snapshot between the start of the stream and a time.

@@ -53,6 +53,13 @@ func TestWatchCheckerRequiresCauseForCancellation(t *testing.T) {
 			other.Request.Stream = []Request{{Kind: CreateWatch, WatchID: 1, Span: Span{Key: key}}}
 		}
 	}
+	atNextRevision := func(prevKV bool, load int64) func(*sample) {
+		return func(s *sample) {
+			s.named["watch"].Request.Stream[0].PrevKV = prevKV
+			s.message(0).Revision = 5
+			loadAt(load)(s)
+		}
+	}
 	restore := func(s *sample) { s.message(1).Compacted += restoreGap }
 	loseMirror := func(s *sample) { s.named["mirror"].Messages = nil }
 	for _, c := range []struct {
@@ -67,6 +74,9 @@ func TestWatchCheckerRequiresCauseForCancellation(t *testing.T) {
 		{name: "start compacted after the creation", key: "a", change: startAt(2, 5), finding: running},
 		{name: "restore", key: "idle", change: restore},
 		{name: "snapshot", key: "idle", change: loadAt(50)},
+		{name: "previous version lost", key: "c", change: atNextRevision(true, 50)},
+		{name: "previous version not requested", key: "c", change: atNextRevision(false, 50), finding: "does not affect"},
+		{name: "previous version not lost", key: "c", change: atNextRevision(true, 4), finding: "does not affect"},
 		{name: "snapshot before the stream", key: "idle", change: loadAt(4), finding: upToDate},
 		{name: "snapshot after the cancellation", key: "idle", change: loadAt(101), finding: upToDate},
 

@@ -40,8 +40,10 @@ type V3Request struct {
 	NoPut, NoDelete bool
 	// Progress requests a progress notification after each [Stream.Tick] interval without events.
 	Progress bool
-	// PrevKV and Fragment are options for the response encoder. This package ignores them.
-	PrevKV, Fragment bool
+	// PrevKV requests the previous versions. The watch ends as compacted if one is lost while it is running.
+	PrevKV bool
+	// Fragment is an option for the response encoder. This package ignores it.
+	Fragment bool
 }
 
 // size returns the memory of the request's watch.
@@ -58,7 +60,8 @@ type V3Response struct {
 	Revision int64
 	// Events contains complete revisions, in order.
 	Events []mvcc.Event
-	// Compacted is the store's compacted revision if the watch has ended because its next event was compacted.
+	// Compacted is the store's compacted revision if the watch has ended because its next event was compacted, or
+	// the previous version in it.
 	Compacted int64
 	// Denied is the authorization error if the watch has ended because its client lost read permission. It is not set
 	// by this package.
@@ -363,6 +366,11 @@ func (r read) collect(history *v3History, through int64) (_ V3Response, next int
 		}
 		if r.NoDelete && e.Deleted() || r.NoPut && !e.Deleted() {
 			continue
+		}
+		// A snapshot lacks the versions that its compacted revision replaced.
+		lostPrev := e.Prev == nil && e.KV.Version != 1 && e.KV.Mod <= history.store.Compacted
+		if r.PrevKV && lostPrev && e.KV.Mod > r.compacted {
+			return V3Response{Watch: &r.V3Request, Compacted: history.store.Compacted}, 0
 		}
 		e = e.AsOfCompaction(r.compacted)
 		size += e.KV.Size()

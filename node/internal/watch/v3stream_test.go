@@ -332,6 +332,53 @@ func TestRestoreEndsEveryV3Watch(t *testing.T) {
 	assert.EqualValues(t, 1000, got[0].Compacted)
 }
 
+// The member loads a snapshot that is compacted at the next revision of its watches.
+func TestRunningWatchNeverLacksPreviousVersion(t *testing.T) {
+	for name, c := range map[string]struct {
+		op           mvcc.Op
+		prevKV, ends bool
+	}{
+		"delete":         {op: &mvcc.Delete{Span: mvcc.Span{Key: "a"}}, prevKV: true, ends: true},
+		"update":         {op: &mvcc.Put{Key: "a"}, prevKV: true, ends: true},
+		"create":         {op: &mvcc.Put{Key: "b"}, prevKV: true},
+		"without PrevKV": {op: &mvcc.Delete{Span: mvcc.Span{Key: "a"}}},
+	} {
+		f := newFixture(t)
+		f.do(&mvcc.Put{Key: "a", Value: "1"})
+		request := V3Request{Span: mvcc.All, Start: 3, PrevKV: c.prevKV}
+		_, _, _, err := f.Add(request)
+		require.NoError(t, err)
+
+		_, err = f.store.Do(&mvcc.Txn{Then: []mvcc.Op{c.op}}, f)
+		require.NoError(t, err)
+		require.NoError(t, f.store.Compact(3))
+		loaded := mvcc.NewAt(3, 3)
+		for _, key := range []string{"a", "b"} {
+			if kv := f.store.Get(key); kv != nil {
+				require.NoError(t, loaded.Load(kv))
+			}
+		}
+		loader := loaded.LoadHistory()
+		saved := f.store.History()
+		for change := range saved.Changes() {
+			require.NoError(t, loader.Add(change))
+		}
+		loader.Finish()
+		f.hub.Publish(loaded.History())
+
+		got := f.drain()
+		require.Len(t, got, 1, name)
+		assert.Equal(t, c.ends, got[0].Compacted == 3, name)
+		assert.Equal(t, c.ends, len(got[0].Events) == 0, name)
+
+		_, _, _, err = f.Add(request) // as in etcd, a new watch receives the event without the version
+		require.NoError(t, err)
+		got = f.drain()
+		require.Len(t, got, 1, name)
+		assert.Len(t, got[0].Events, 1, name)
+	}
+}
+
 func TestV3IndexFindsExactlyTheMatchingWatches(t *testing.T) {
 	long := strings.Repeat("a", maxPrefixBytes-1)
 	keys := rapid.Custom(func(t *rapid.T) string {
