@@ -11,9 +11,12 @@ import (
 // ErrLearner is returned by [Checker.CheckVoter] on a learner.
 var ErrLearner = errors.New("this member is not a voter yet")
 
-// CheckVoter returns nil if this member's promotion to voter is committed and replicated to the other voters. A
-// voter that has not heard of this member would reject it as a candidate. It does not wait for voters that have failed or
-// are lagging, because one sick member would then make healthy ones unready indefinitely. report comes from Report.
+// CheckVoter returns nil if this member's promotion to voter is committed and replicated to the other voters. A voter
+// that has missed even this member's addition would reject it as a candidate. report comes from Report.
+//
+// It does not wait for voters that have failed or are lagging, because one sick member would then make healthy ones
+// unready indefinitely. Such a voter is not ready itself, because it cannot serve a linearizable read until it has the
+// promotion. A leader that is stopped anyway first hands over, with its own vote.
 func (c *Checker) CheckVoter(report *Report) error {
 	configuration, err := c.roster.Committed()
 	switch {

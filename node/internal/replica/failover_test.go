@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -63,6 +64,36 @@ func TestVoterThatMissedPromotionElectsNewVoter(t *testing.T) {
 		c.start(lagging)
 		require.Len(t, c.live[lagging].Voters(), 2)
 		require.Equal(t, promoted, c.leader())
+	})
+}
+
+// A voter that has missed the addition of a member denies it the vote, and its own log is too short to win. The new
+// member may still be ready, because the leader hands over before it stops, and the lagging voter is not ready.
+func TestVoterThatMissedAdditionFollowsNewVoter(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 4, nil)
+		lead := c.leader()
+		leader, lagging := c.live[lead], (lead+1)%4
+		c.stop(lagging)
+		c.memory.Cut(fmt.Sprint("n", lead), fmt.Sprint("n", lagging))
+		added := c.join(members.Peer{ID: 5, Addr: "n4:2380"})
+		c.propose(leader, &kernel.PublishMember{ID: 5, ClientURLs: []string{"http://n4:2379"}})
+		c.eventually("promoted", added.roster.IsVoter)
+		for removed, i := range []int{(lead + 2) % 4, (lead + 3) % 4} {
+			c.propose(leader, &kernel.RemoveMember{ID: c.peers[i].ID})
+			c.eventually("removed", func() bool {
+				committed, err := leader.roster.Committed()
+				return err == nil && len(committed.Servers) == 4-removed
+			})
+			c.stop(i)
+		}
+
+		c.start(lagging)
+		require.Len(t, c.live[lagging].Voters(), 4)
+		require.False(t, c.live[lagging].Ready())
+		require.NoError(t, leader.StepDown())
+		c.stop(lead)
+		c.put(added, "/k", "v")
 	})
 }
 
