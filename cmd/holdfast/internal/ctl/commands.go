@@ -78,10 +78,16 @@ func checkArguments(parent string, commands []*cli.Command) {
 }
 
 // firstEmptyArgument lists the commands that accept empty arguments, with the position of the first that may be empty:
-// a value, the prefix of a read, or an argument of another program.
+// a value, the prefix of a read or of a permission to revoke, or an argument of another program.
 var firstEmptyArgument = map[string]int{
-	"put": 1, "mk": 1, "update": 1, "lock": 1, "exec-watch": 1,
-	"get": 0, "ls": 0, "du": 0, "watch": 0, "lease list": 0,
+	"put": 1, "mk": 1, "update": 1, "lock": 1, "exec-watch": 1, "role revoke": 1,
+	"get": 0, "ls": 0, "du": 0, "watch": 0, "history": 0, "lease list": 0,
+}
+
+// allKeysAdvice describes what replaces etcdctl's empty KEY with --prefix.
+var allKeysAdvice = map[string]string{
+	"del":        "to delete all keys, use --all",
+	"role grant": "to grant a permission for all keys, use --path '*' with --read, --write or --readwrite",
 }
 
 // valueFlags take the value of a key, which may be empty.
@@ -95,6 +101,9 @@ func rejectEmpty(cmd *cli.Command, name string) error {
 		args = args[:min(first, len(args))]
 	}
 	if i := slices.Index(args, ""); i >= 0 {
+		if advice, ok := allKeysAdvice[name]; ok && cmd.Bool("prefix") {
+			return program.Usage(cmd, "argument %d is empty; %s", i+1, advice)
+		}
 		return program.Usage(cmd, "argument %d is empty", i+1)
 	}
 	for _, f := range cmd.Flags {

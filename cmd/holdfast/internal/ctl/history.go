@@ -110,6 +110,8 @@ func changesQuery(cmd *cli.Command, momentFlag string) (url.Values, error) {
 	case !cmd.Args().Present():
 	case cmd.Bool("prefix"):
 		query.Set("prefix", key)
+	case key == "":
+		return nil, program.Usage(cmd, "KEY is empty")
 	default:
 		query.Set("key", key)
 	}
