@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -196,6 +197,9 @@ func TestFlagsUseSharedValueTypes(t *testing.T) {
 			switch f.(type) {
 			case *cli.IntFlag, *cli.Int64Flag, *cli.UintFlag, *cli.Uint64Flag, *cli.DurationFlag, *cli.StringSliceFlag:
 				t.Errorf("%s --%s: use numberFlag, durationFlag or listFlag", cmd.Name, f.Names()[0])
+			}
+			if parser := reflect.ValueOf(f).Elem().FieldByName("Config"); parser.Kind() == reflect.Func && parser.IsNil() {
+				t.Errorf("%s --%s: set Config to a parser", cmd.Name, f.Names()[0])
 			}
 		}
 		return nil

@@ -47,7 +47,7 @@ type revertQuery struct {
 	from          int64 // 0 in a preview
 	to            moment
 	includeLeased bool
-	// importFlags are the flags of "holdfast import" that select the same keys, or more.
+	// importFlags are the flags of "holdfast import" that select the same keys.
 	importFlags string
 }
 
@@ -77,28 +77,27 @@ func parseRevertQuery(ctx *fasthttp.RequestCtx) (revertQuery, error) {
 	return query, p.End()
 }
 
-// importFlags returns the flags of "holdfast import" for the keys that a request selects, or a placeholder if it selects
-// no particular ones.
+// importFlags returns the flags of "holdfast import" that select the same keys as a request, or a placeholder if there are
+// none.
 func importFlags(p *httpd.Parameters) string {
 	var flags []string
-	add := func(name, value string) {
-		value, _, _ = strings.Cut(value, "\x00") // an argument cannot contain a zero byte
-		flags = append(flags, name+"="+render.ShellWord(value))
-	}
-	switch key := p.Text("key"); {
-	case strings.Contains(key, "*"):
-		add("--prefix", key)
-	case key != "":
-		add("--match", key)
-	default:
-		if p.Has("prefix") {
-			add("--prefix", p.Text("prefix"))
-		}
-		for _, pattern := range p.List("match") {
-			add("--match", pattern)
+	expressible := !strings.Contains(p.Text("key"), "*")
+	add := func(name string, values ...string) {
+		for _, value := range values {
+			expressible = expressible && !strings.Contains(value, "\x00") && value == strings.TrimSpace(value)
+			flags = append(flags, name+"="+render.ShellWord(value))
 		}
 	}
-	return cmp.Or(strings.Join(flags, " "), "--prefix PREFIX")
+	if p.Has("key") {
+		add("--match", p.Text("key"))
+	} else {
+		add("--prefix", p.List("prefix")...)
+		add("--match", p.List("match")...)
+	}
+	if !expressible || len(flags) == 0 {
+		return "--match PATTERN"
+	}
+	return strings.Join(flags, " ")
 }
 
 func (h *handler) revertRoute() httpd.Route {

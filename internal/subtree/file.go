@@ -119,6 +119,9 @@ func (f *File) Narrow(prefix string, patterns changes.Patterns) {
 	})
 
 	dir := client.CleanKey(prefix)
+	if strings.Contains(prefix, "//") || dir != "/"+strings.Trim(prefix, "/") {
+		f.V2 = nil // "/$APP/" with an unset variable must not select all keys
+	}
 	dirTTLs := map[string]int64{} // including those of their ancestors
 	keptDirs := map[string]bool{}
 	var kept []FileNode

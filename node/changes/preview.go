@@ -86,9 +86,9 @@ func (p *Preview) Finish(usage kernel.Usage, historyBytes, lastBytes int64) {
 	p.warn(p.Reasons[repair.Queued], "Skipped keys of locks and elections: %d. Changing them could give a lock to two clients.")
 	p.warn(p.Reasons[repair.LeaseEnded], "Skipped keys whose leases have ended: %d. Their programs must write them again.")
 	p.warn(p.Reasons[repair.ChangedLater], "Skipped keys with later changes that are not selected: %d.")
-	p.warn(p.leased, "Keys to write with a lease or a TTL, then or now: %d. A lock or a leader key among them may move to another client.")
+	p.warn(p.leased, "Keys to write or delete with a lease or a TTL, then or now: %d. A lock or a leader key among them may move to another client.")
 	p.warn(len(p.newLeases), "Leases to create: %d. Their keys expire unless a program renews these leases or writes the keys again.")
-	p.warn(p.replacedV2, "v2 keys to replace: %d. They have no history, so only a backup can bring them back.")
+	p.warn(p.replacedV2, "v2 keys to replace or delete: %d. They have no history, so only a backup can bring them back.")
 
 	if exceeded := usage.Check(p.Growth); exceeded != nil {
 		p.Obstacle = exceeded.Cause

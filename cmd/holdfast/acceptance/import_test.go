@@ -68,7 +68,7 @@ func TestPrefixImportDoesNotDisturbOtherClients(t *testing.T) {
 	})
 	defer proxy.Close()
 	holdfast(proxy.URL, "del", "--prefix", "/app/")
-	holdfast(proxy.URL, "import", "nightly.snap", "--prefix", "/app/")
+	holdfast(proxy.URL, "import", "nightly.snap", "--prefix", "/app/", "--yes")
 	after := writeOther()
 
 	revisions := map[int64]bool{}

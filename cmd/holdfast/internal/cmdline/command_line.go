@@ -31,6 +31,8 @@ type Line struct {
 	AsEtcd bool
 	// Undefined is the first command or flag that is not defined, if any. A flag has one leading dash.
 	Undefined string
+	// valueless is the first flag whose value a script has left out, if any.
+	valueless string
 }
 
 // UnknownFlag is a flag that the command does not define.
@@ -157,7 +159,7 @@ func (s *scanner) scanFlag(arg string) (valid bool) {
 	known := slices.Concat(cmd.Flags, s.app.Flags, []cli.Flag{cli.HelpFlag})
 	if i := slices.IndexFunc(known, func(f cli.Flag) bool { return slices.Contains(f.Names(), name) }); i >= 0 {
 		s.flags = append(s.flags, arg)
-		return s.scanKnownFlag(known[i], value, hasValue)
+		return s.scanKnownFlag(known[i], value, hasValue, known)
 	}
 
 	s.line.Undefined = cmp.Or(s.line.Undefined, "-"+name)
@@ -181,8 +183,8 @@ func (s *scanner) scanFlag(arg string) (valid bool) {
 }
 
 // scanKnownFlag records a defined flag. If the flag needs a value and had none after "=", it consumes the next argument.
-// It returns false if that argument is missing.
-func (s *scanner) scanKnownFlag(flag cli.Flag, value string, hasValue bool) (valid bool) {
+// It returns false if that argument is missing. known lists the command's flags.
+func (s *scanner) scanKnownFlag(flag cli.Flag, value string, hasValue bool, known []cli.Flag) (valid bool) {
 	documented, ok := flag.(cli.DocGenerationFlag)
 	takesValue := ok && documented.TakesValue()
 	if takesValue && !hasValue {
@@ -191,6 +193,13 @@ func (s *scanner) scanKnownFlag(flag cli.Flag, value string, hasValue bool) (val
 		}
 		value = s.next()
 		s.flags = append(s.flags, value)
+	}
+
+	// With an unset variable, a flag would swallow the next one, such as --dry-run, and a boolean would be true.
+	next, _, _ := strings.Cut(value, "=")
+	swallowsFlag := takesValue && !hasValue && strings.HasPrefix(next, "--") && slices.Contains(program.FlagNames(known), next[2:])
+	if swallowsFlag || (!takesValue && hasValue && value == "") {
+		s.line.valueless = cmp.Or(s.line.valueless, flag.Names()[0])
 	}
 
 	multi, ok := flag.(cli.DocGenerationMultiValueFlag)
@@ -264,6 +273,9 @@ func (l *Line) WarnRepeated() {
 
 // Check rejects the global flags that the command does not use, and warns about repeated flags.
 func (l *Line) Check() error {
+	if l.valueless != "" && l.Command.Name != AgentCommand {
+		return program.Usage(l.Command, "the value of --%s is missing", l.valueless)
+	}
 	cmd := l.Command
 	if cmd.Name != AgentCommand { // the agent first reads its configuration file, which may select the log format
 		l.WarnRepeated()

@@ -18,6 +18,8 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
+const restoreHeading = "To restore the tables"
+
 func restoreCommand() *cli.Command {
 	location := locationFlag()
 	location.Required = false // not needed with --cancel
@@ -42,6 +44,7 @@ func restoreCommand() *cli.Command {
 					strings.Join([]string{backup.FailIfExists, backup.SkipIfExists, backup.Overwrite}, ", "),
 			},
 			dryRunFlag(),
+			removalFlag(),
 			&cli.BoolFlag{Name: "no-wait", Usage: "return once the restore has started", Local: true},
 			&cli.BoolFlag{
 				Name:  "cancel",
@@ -79,6 +82,9 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 		Mode:   cmd.String("mode"),
 		DryRun: cmd.Bool("dry-run"),
 	}
+	if err := confirmOverwrite(ctx, cmd, request); err != nil {
+		return err
+	}
 	ctx, cancel := withExplicitTimeout(ctx, cmd)
 	defer cancel()
 	var started backup.RestoreResult
@@ -87,8 +93,8 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	printWarnings(cmd, started.Warnings)
-	if started.Preview != nil {
-		if err := showPreview(cmd, "To restore the tables", started.Preview, started); err != nil {
+	if started.Preview != nil && !promptsForOverwrite(cmd) {
+		if err := showPreview(cmd, restoreHeading, started.Preview, started); err != nil {
 			return err
 		}
 	}
@@ -115,6 +121,31 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 	}
 	return commandError("restore", request.BackupID, errors.New("not all tables were restored"),
 		"retry the failed tables with --tables")
+}
+
+// promptsForOverwrite reports whether a restore asks for confirmation. Without a terminal it does not, so that scripts for
+// Antfly keep working.
+func promptsForOverwrite(cmd *cli.Command) bool {
+	return cmd.String("mode") == backup.Overwrite && isInteractive(cmd) && !cmd.Bool("yes") && !cmd.Bool("dry-run")
+}
+
+// confirmOverwrite shows the preview of a restore that replaces tables, and asks whether to apply it.
+func confirmOverwrite(ctx context.Context, cmd *cli.Command, request backup.RestoreRequest) error {
+	if !promptsForOverwrite(cmd) {
+		return nil
+	}
+	request.DryRun = true
+	var result backup.RestoreResult
+	if _, err := longManagementRequest(ctx, cmd, http.MethodPost, "/restore", request, &result, restoreLine); err != nil {
+		return err
+	}
+	if result.Preview == nil {
+		return errors.New("restore: unexpected response: no preview")
+	}
+	if err := showPreview(cmd, restoreHeading, result.Preview, result); err != nil {
+		return err
+	}
+	return confirmRepair(ctx, cmd, sameCommandConfirmed)
 }
 
 // cancelRestore implements "backup restore --cancel".

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -23,8 +22,7 @@ type commandLine struct {
 // one. The command includes no password or token.
 func newCommandLine(cmd *cli.Command, name string) *commandLine {
 	line := &commandLine{cmd: cmd, words: []string{"holdfast " + name + tlsFlags(cmd) + fileFlag(cmd, "password-file")}}
-	endpoints := strings.Join(cmd.StringSlice("endpoints"), ",")
-	if endpoints != "" && endpoints != os.Getenv(cmdline.EnvName("endpoints")) {
+	if endpoints := strings.Join(cmd.StringSlice("endpoints"), ","); endpoints != "" { // the environment may not outlive cmd
 		line.add("endpoints", endpoints)
 	}
 	if user, _, _ := strings.Cut(cmd.String("username"), ":"); cmdline.HasFlag(cmd, "username") {
@@ -35,7 +33,12 @@ func newCommandLine(cmd *cli.Command, name string) *commandLine {
 
 // add adds a flag with a value.
 func (l *commandLine) add(name string, value any) *commandLine {
-	l.words = append(l.words, "--"+name, render.ShellWord(fmt.Sprint(value)))
+	text := fmt.Sprint(value)
+	separator := " "
+	if strings.HasPrefix(text, "--") {
+		separator = "="
+	}
+	l.words = append(l.words, "--"+name+separator+render.ShellWord(text))
 	return l
 }
 
@@ -48,7 +51,7 @@ func (l *commandLine) copy(names ...string) *commandLine {
 		switch value := l.cmd.Value(name).(type) {
 		case bool:
 			if value {
-				l.words = append(l.words, "--"+name)
+				l.enable(name)
 			}
 		case []string:
 			for _, entry := range value {
@@ -67,7 +70,7 @@ func (l *commandLine) keys(key string, isPrefix bool) *commandLine {
 		return l.copy("match")
 	}
 	if isPrefix {
-		l.words = append(l.words, "--prefix")
+		l.enable("prefix")
 	}
 	switch {
 	case key == "-":
@@ -80,9 +83,9 @@ func (l *commandLine) keys(key string, isPrefix bool) *commandLine {
 	return l.copy("match")
 }
 
-// confirmed adds --yes.
-func (l *commandLine) confirmed() *commandLine {
-	l.words = append(l.words, "--yes")
+// enable adds a boolean flag.
+func (l *commandLine) enable(name string) *commandLine {
+	l.words = append(l.words, "--"+name)
 	return l
 }
 

@@ -26,14 +26,14 @@ func isTerminal(stream any) bool {
 // isInteractive reports whether standard input is a terminal.
 func isInteractive(cmd *cli.Command) bool { return isTerminal(cmd.Root().Reader) }
 
-// confirmRemoval asks before a member is removed, unless --yes is set. Without a terminal it does not ask, so that
+// confirmRemoval asks before a member or all keys are removed, unless --yes is set. Without a terminal it does not ask, so that
 // scripts for etcdctl and Consul keep working.
-func confirmRemoval(ctx context.Context, cmd *cli.Command, member string) error {
+func confirmRemoval(ctx context.Context, cmd *cli.Command, what string) error {
 	if cmd.Bool("yes") || !isInteractive(cmd) {
 		return nil
 	}
-	command := newCommandLine(cmd, program.CommandName(cmd)).confirmed().keys(cmd.Args().First(), false /* isPrefix */).String()
-	if err := confirm(ctx, cmd, "Remove "+printableKey(member)+" from the cluster?", command); err != nil {
+	command := newCommandLine(cmd, program.CommandName(cmd)).copy("all").enable("yes").keys(cmd.Args().First(), false /* isPrefix */).String()
+	if err := confirm(ctx, cmd, "Remove "+printableKey(what)+" from the cluster?", command); err != nil {
 		return fmt.Errorf("%s: %w", program.CommandName(cmd), err)
 	}
 	return nil

@@ -84,7 +84,7 @@ func history(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	found, err := readHistory(ctx, c, query, limit)
 	if err != nil {
-		return requestError(describeV3(cmd), c, err)
+		return historyError(cmd, c, err)
 	}
 	return printTextOrJSON(cmd, found, describeHistory(cmd, found, query.Has("key")))
 }
@@ -172,8 +172,11 @@ func describeHistory(cmd *cli.Command, h inspect.History, oneKey bool) string {
 		text.WriteByte('\n')
 	}
 
-	if len(h.Revisions) == 0 {
-		text.WriteString(noChangesFound(oneKey))
+	switch {
+	case len(h.Revisions) == 0 && oneKey:
+		text.WriteString("No changes found. To include the keys that start with this text, add --prefix.\n")
+	case len(h.Revisions) == 0:
+		text.WriteString("No changes found.\n")
 	}
 	switch {
 	case h.More:
@@ -182,14 +185,6 @@ func describeHistory(cmd *cli.Command, h inspect.History, oneKey bool) string {
 		fmt.Fprintf(&text, "The history before revision %d is compacted, except for the versions that were current then.\n", h.Compacted)
 	}
 	return strings.TrimRight(text.String(), "\n") + "\n"
-}
-
-// noChangesFound returns the message for a selection without changes.
-func noChangesFound(oneKey bool) string {
-	if oneKey {
-		return "No changes found. To include the keys that start with this text, add --prefix.\n"
-	}
-	return "No changes found.\n"
 }
 
 // printChanges prints up to limit changes with their differences, and returns the number of the others. Unless

@@ -384,6 +384,12 @@ func hasExpiringKeys(state *kernel.State) bool {
 // confirm asks for confirmation the first time that the target has data. A dry run only reports that data.
 func (m *wholeImport) confirm(ctx context.Context, current *kernel.State) error {
 	keys, leases := countData(current)
+	v2, v3 := keySpaces(m.cmd)
+	if view := current.View(); (!v2 && view.Len() > 0) || (!v3 && view.V3.Keys.Len() > 0) {
+		err := codedError{error: errors.New("the import would also erase the keys of the other API"), code: exitCondition}
+		return commandError("import", strings.Join(m.target.Endpoints(), ","), err,
+			"nothing was changed; to keep them, select keys with --prefix or --match '**'")
+	}
 	if keys+leases == 0 || m.confirmed {
 		return nil
 	}

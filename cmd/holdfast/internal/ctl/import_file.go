@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,7 +30,7 @@ import (
 
 const sourceAdvice = `nothing was changed; specify the URL of an etcd member, an etcd data directory, a snapshot, or the output of "holdfast export"`
 
-// sameCommandConfirmed describes the command that skips the prompt of an import. Its source may be a pipe.
+// sameCommandConfirmed describes the command that skips a prompt, where its arguments cannot be repeated.
 const sameCommandConfirmed = "the same command with --yes"
 
 // importFile implements "import" for the sources that are files.
@@ -153,7 +154,8 @@ func importKeys(ctx context.Context, cmd *cli.Command, c *client.Client, source 
 		return err
 	}
 	if plan.Preview.Len() == 0 {
-		return printTextOrJSON(cmd, importResult{Skipped: plan.Preview.Skipped.Len()}, "Nothing was changed.\n")
+		err := printTextOrJSON(cmd, importResult{Skipped: plan.Preview.Skipped.Len()}, "Nothing was changed.\n")
+		return cmp.Or(err, allSkippedError(cmd, plan.Preview))
 	}
 	if err := confirmRepair(ctx, cmd, sameCommandConfirmed); err != nil {
 		return err
@@ -176,7 +178,10 @@ func writePlan(ctx context.Context, cmd *cli.Command, c *client.Client, source, 
 	}
 	text := fmt.Sprintf("Keys imported: %d.\n", result.Imported)
 	for ranges := range slices.Chunk(revisionRanges(written.Revisions), inspect.MaxRevisionRanges) {
-		undo := newCommandLine(cmd, "revert").keys(prefix, true).add("revision", strings.Join(ranges, ",")).copy("include-leased")
+		undo := newCommandLine(cmd, "revert").keys(prefix, true).add("revision", strings.Join(ranges, ","))
+		if plan.Rule.IncludeLeased {
+			undo.enable("include-leased")
+		}
 		result.Undo = append(result.Undo, undo.String())
 	}
 	if len(result.Undo) > 0 {

@@ -378,6 +378,11 @@ func delV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if end != nil && hasCondition {
 		return program.Usage(cmd, "--prefix and --all cannot be combined with a condition")
 	}
+	if cmd.Bool("all") {
+		if err := confirmRemoval(ctx, cmd, "all v3 keys"); err != nil {
+			return err
+		}
+	}
 	request := &pb.DeleteRangeRequest{Key: key, RangeEnd: end, PrevKv: cmd.Bool("prev-kv")}
 	op := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: request}}
 	response, err := writeV3(ctx, cmd, c, "with-value", "with-index", op)

@@ -238,6 +238,7 @@ func delCommand() *cli.Command {
 		}, v3Flags(
 			prefixFlag("delete"),
 			&cli.BoolFlag{Name: "all", Usage: "delete all v3 keys, in place of KEY", Local: true},
+			removalFlag(),
 			prevKVFlag("also print the deleted keys and values"),
 		), v2Flags(
 			&cli.BoolFlag{Name: "dir", Usage: "allow removing an empty directory", Local: true},

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,6 +28,12 @@ func setMoment(cmd *cli.Command, query url.Values, flag string) error {
 	moment, err := parseMoment(cmd.String(flag), time.Now())
 	if err != nil {
 		return program.Usage(cmd, "--%s %q %v", flag, cmd.String(flag), err)
+	}
+	// Go silently uses UTC if it cannot load TZ, as for the POSIX form "JST-9".
+	zone := os.Getenv("TZ")
+	unknownZone := time.Local.String() == "UTC" && !slices.Contains([]string{"", "UTC", "UTC0", ":UTC", "GMT0"}, zone)
+	if unknownZone && moment != cmd.String(flag) {
+		return program.Usage(cmd, "TZ=%s is not a known time zone, such as Asia/Tokyo; unset it, or specify a duration", zone)
 	}
 	query.Set(flag, moment)
 	return nil

@@ -116,6 +116,10 @@ func (r *replacement) saveCurrent(ctx context.Context) error {
 	var advice string
 	r.undo, advice = r.undoCommand()
 	cmdline.Note(r.cmd, "To get it back, run this command %s%s:\n  %s", where, advice, r.undo)
+	before := r.current.Access
+	if after := before.Restore(r.incoming.Access); after != before && after.Restore(before) == after {
+		cmdline.Note(r.cmd, `That keeps the users and roles that are added now; check them with "holdfast user list".`)
+	}
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
@@ -52,10 +53,14 @@ func revert(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		err = errors.New("unexpected response: no preview")
 	}
 	if err != nil {
-		return revertError(cmd, c, err)
+		return historyError(cmd, c, err)
 	}
 	if preview.Len()+preview.Skipped.Len()+preview.Unchanged == 0 {
-		cmdline.Note(cmd, "%s", noChangesFound(query.Has("key")))
+		advice := `nothing was changed; check the selection with "holdfast history"`
+		if query.Has("key") {
+			advice += "; to include the keys that start with KEY, add --prefix"
+		}
+		return codedError{error: fmt.Errorf("%s: no changes are selected; %s", describeV3(cmd), advice), code: exitNotFound}
 	}
 	heading := fmt.Sprintf("To undo the selected changes after revision %d", preview.To)
 	if err := showPreview(cmd, heading, preview.Preview, preview); err != nil || cmd.Bool("dry-run") {
@@ -79,7 +84,7 @@ func revert(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if left := result.Conflicts + preview.Reasons[repair.ChangedLater]; left > 0 {
 		return conflictError(cmd, left)
 	}
-	return nil
+	return allSkippedError(cmd, preview.Preview)
 }
 
 // checkRevertArguments rejects a command line that selects all keys or all changes without saying so.
@@ -115,7 +120,7 @@ func applyRevert(
 		again.add("revision", fmt.Sprintf("%d-%d", preview.To+1, preview.From))
 	}
 	repeat := again.String()
-	if err := confirmRepair(ctx, cmd, again.confirmed().String()); err != nil {
+	if err := confirmRepair(ctx, cmd, again.enable("yes").String()); err != nil {
 		return inspect.RevertResult{}, err
 	}
 	query.Set("from", strconv.FormatInt(preview.From, 10))
@@ -130,15 +135,20 @@ func applyRevert(
 		return result, commandError(describeV3(cmd), unknown.Endpoint, err, "to see what is left to do, run: "+repeat)
 	}
 	if err != nil {
-		return result, revertError(cmd, c, err)
+		return result, historyError(cmd, c, err)
 	}
 	return result, nil
 }
 
-// revertError is like requestError, but adds no advice to the response for a compacted revision, which has its own.
-func revertError(cmd *cli.Command, c *client.Client, err error) error {
-	if rejection, ok := errors.AsType[*client.StoreError](err); ok && rejection.Status == http.StatusGone {
-		return codedError{error: fmt.Errorf("%s: %s", describeV3(cmd), rejection.Message), code: exitNotFound}
+// historyError is like requestError, with advice for the requests of history and revert.
+func historyError(cmd *cli.Command, c *client.Client, err error) error {
+	rejection, rejected := errors.AsType[*client.StoreError](err)
+	switch {
+	case rejected && rejection.Status == http.StatusGone: // the message has its own advice
+		message := strings.Replace(rejection.Message, "holdfast import", newCommandLine(cmd, "import").String(), 1)
+		return codedError{error: fmt.Errorf("%s: %s", describeV3(cmd), message), code: exitNotFound}
+	case rejected && rejection.Status == http.StatusForbidden:
+		return commandError(describeV3(cmd), rejection.Endpoint, err, "specify a KEY or a --prefix for which your roles have permission")
 	}
 	return requestError(describeV3(cmd), c, err)
 }

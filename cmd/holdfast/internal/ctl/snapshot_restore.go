@@ -126,7 +126,7 @@ func confirmRestore(
 	endpoints := strings.Join(c.Endpoints(), ",")
 	question := fmt.Sprintf("This will replace all data at %s (%s) with the %d keys in %s. Continue?",
 		endpoints, lost, incoming.Keys.Count+incoming.V3Keys.Count, file)
-	retry := newCommandLine(cmd, "snapshot restore").confirmed().copy("no-save").keys(file, false /* isPrefix */)
+	retry := newCommandLine(cmd, "snapshot restore").enable("yes").copy("no-save").keys(file, false /* isPrefix */)
 	if err := confirm(ctx, cmd, question, retry.String()); err != nil {
 		return nil, fmt.Errorf("snapshot restore: this would replace the data at %s (%s); %w", endpoints, lost, err)
 	}

@@ -44,14 +44,15 @@ func offlineRestoreFlags() []cli.Flag {
 			Local: true,
 		},
 		&cmdline.NumberFlag{
-			Name:  "bump-revision",
-			Usage: "increase the revision by this `AMOUNT`, in addition to the increase of every restore",
-			Local: true,
+			Name:   "bump-revision",
+			Config: cmdline.ParseNumber,
+			Usage:  "increase the revision by this `AMOUNT`, in addition to the increase of every restore",
+			Local:  true,
 		},
 		// Every restore compacts the history, accepts a database without a checksum, and maps no file.
 		&cli.BoolFlag{Name: "mark-compacted", Hidden: true, Local: true},
 		&cli.BoolFlag{Name: "skip-hash-check", Hidden: true, Local: true},
-		&cmdline.NumberFlag{Name: "initial-memory-map-size", Hidden: true, Local: true},
+		&cmdline.NumberFlag{Name: "initial-memory-map-size", Config: cmdline.ParseNumber, Hidden: true, Local: true},
 	}
 }
 
