@@ -204,8 +204,13 @@ func (q *revertQuery) plan(view node.View) (RevertPreview, *node.RevertPlan, err
 		preview.Add(step)
 	}
 	preview.FinishAt(view.View)
-	if !q.isRoot && preview.Len() > node.MaxRestrictedRevertKeys {
-		preview.Obstacle = fmt.Sprintf("a revert of more than %d keys requires the root role", node.MaxRestrictedRevertKeys)
+	if preview.Len() > node.MaxRestrictedRevertKeys {
+		preview.Warnings = append(preview.Warnings,
+			"All other writes wait until this revert is applied, which can take seconds and exceed their timeouts. "+
+				"If the history lasts long enough, revert smaller prefixes one at a time.")
+		if !q.isRoot {
+			preview.Obstacle = fmt.Sprintf("a revert of more than %d keys requires the root role", node.MaxRestrictedRevertKeys)
+		}
 	}
 	if unbounded && plan.Oldest != 0 {
 		preview.To = plan.Oldest - 1 // the history keeps being compacted while the operator reads the preview
