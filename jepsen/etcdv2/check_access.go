@@ -87,11 +87,16 @@ func mayKeep(archives permissionLog, before, after accessState) bool {
 
 // isRestoreOf reports whether s is the result of restoring archive over before.
 func (s accessState) isRestoreOf(archive, before accessState) bool {
-	// A restore keeps WasEnabled, which another command in the same entry may have set or cleared.
-	if !archive.Is.Enabled && s.Is.WasEnabled && (before.Is.WasEnabled || before.Is.Enabled) {
-		archive.Is.WasEnabled = true
+	// A restore keeps WasEnabled, unless another command in the same entry has set or cleared it.
+	wasEnabled := before.Is.WasEnabled
+	if s.Is.Revision > before.Is.Revision+1 {
+		wasEnabled = s.Is.WasEnabled && (before.Is.WasEnabled || before.Is.Enabled)
 	}
-	return !archive.empty() && access.Equal(&archive.Is, &s.Is)
+	want := archive.Is // a copy, because archive points to a member's report
+	if !want.Enabled && wasEnabled {
+		want.WasEnabled = true
+	}
+	return !archive.empty() && access.Equal(&want, &s.Is)
 }
 
 // assign finds an operation that turned k.states[i-1] into k.states[i], and sets its element of effect to i. It prefers

@@ -275,6 +275,41 @@ func TestRestoreMustNotDisableAuthentication(t *testing.T) {
 	assert.NotEmpty(t, findings(t, r, "permissions"))
 }
 
+// A restore remembers that authentication was enabled, so the same archive can have different results.
+func TestRestoreMustRememberThatAuthenticationWasEnabled(t *testing.T) {
+	restoresTwice := func(s *runBuilder) {
+		s.do(jepsen.Operation{Op: jepsen.Write, Key: "/a", Arg: "0"})
+		s.requestChange(putRole(access.RoleRequest{Role: "early"}), s.Kernel.Access().WithRole(kernelaccess.Role{Name: "early"}))
+		open := s.archive()
+		s.restore(open)
+		s.prepare()
+		disabled := *s.Kernel.Access()
+		disabled.Enabled = false
+		disabled.WasEnabled = true
+		s.requestChange(jepsen.Operation{Op: jepsen.DeleteAccess, Key: "/enable"}, &disabled)
+		s.restore(open)
+	}
+	setWasEnabled := func(s *runBuilder, revision uint64, value bool) {
+		for i := range s.Run.Access {
+			if a := &s.Run.Access[i].Is; a.Revision == revision {
+				a.WasEnabled = value
+			}
+		}
+	}
+	requireDetects(t, "permissions", restoresTwice, []corruption{
+		{
+			name:     "the first restore sets the flag",
+			describe: func(s *runBuilder) { setWasEnabled(s, 2, true) },
+			want:     "differs from the users and roles in its archive",
+		},
+		{
+			name:     "the second restore clears the flag",
+			describe: func(s *runBuilder) { setWasEnabled(s, s.Kernel.Access().Revision, false) },
+			want:     "differs from the users and roles in its archive",
+		},
+	})
+}
+
 // No request may be denied if no users exist.
 func TestCheckerReportsDeniedRequestWhenNoUsersExist(t *testing.T) {
 	s := newRunBuilder(t)
