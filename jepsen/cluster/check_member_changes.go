@@ -157,9 +157,10 @@ func (m *memberModel) checkRequested(h *memberHistory, method string, t *jepsen.
 	if t == nil {
 		return
 	}
-	before := jepsen.LastWhere(m.Configurations, func(k *jepsen.Configuration) bool {
-		return k.Stage == jepsen.Applied && k.Member == t.Member && k.At <= t.At
-	})
+	// The reports of t.Member are not enough, because it may have skipped configurations by installing a snapshot.
+	before := lastCommitted(slices.DeleteFunc(slices.Clone(m.Configurations), func(k jepsen.Configuration) bool {
+		return k.Index >= t.LogIndex
+	}))
 	if before == nil {
 		return
 	}

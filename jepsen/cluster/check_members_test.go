@@ -132,7 +132,7 @@ func replaceMember(s *runtest.Builder) {
 		s.Run.Tables = append(s.Run.Tables, jepsen.Table{Member: "n2", At: s.Now, LogIndex: s.LastCommit("n2").LogIndex, Servers: list})
 	}
 	configure := func(list []jepsen.MemberInfo) {
-		index := uint64(100 + len(s.Run.Configurations))
+		index := s.LastCommit("n2").LogIndex // after the last change of the table, and before the next
 		s.Now += ms
 		for _, m := range []string{"n2", "n1", "n3", "n4"} {
 			s.Run.Configurations = append(s.Run.Configurations, jepsen.Configuration{
@@ -165,6 +165,38 @@ func replaceMember(s *runtest.Builder) {
 	table(four)
 	configure(four)
 	request("DELETE", 204, three)
+}
+
+// A member that installs a snapshot does not report the configurations in it. It may still be the first to apply the next
+// change, which must be judged by the cluster's configuration.
+func TestMemberChangeIsCheckedAgainstCommittedConfiguration(t *testing.T) {
+	// removalSeenByN3 lets n3 report the removal of n4 first, although the last configuration that it applied is stale.
+	removalSeenByN3 := func(stale []jepsen.MemberInfo, silent ...string) func(*runtest.Builder) {
+		return func(s *runtest.Builder) {
+			removal := &s.Run.Tables[len(s.Run.Tables)-1]
+			removal.Member = "n3"
+			first := s.Run.Configurations[0]
+			first.Member = "n3"
+			first.Servers = stale
+			s.Run.Configurations = slices.Insert(s.Run.Configurations, 1, first)
+			for _, member := range silent {
+				s.Run.Unresponsive = append(s.Run.Unresponsive, jepsen.Unresponsive{
+					Member: member,
+					From:   s.Run.MemberRequests[1].Call,
+					To:     removal.At,
+				})
+			}
+		}
+	}
+	safe := func(s *runtest.Builder) {
+		replaceMember(s)
+		removalSeenByN3(servers("n1", "n2"), "n1")(s)
+	}
+	requireDetects(t, "members", safe, []corruption{{
+		name:     "a removal without a quorum",
+		describe: removalSeenByN3(servers("n2"), "n3"),
+		want:     "n2 accepted a DELETE of member id of n4, although only 1 of the 3",
+	}})
 }
 
 func TestInvalidMemberChangesAreDetected(t *testing.T) {
