@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"holdfast/httpd"
-	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 )
@@ -37,19 +36,19 @@ func (m moment) revisionIn(view node.View, span mvcc.Span, matters func(mvcc.Eve
 	reason := "it precedes a restart or an election, and a clock was wrong"
 	alternative := "a shorter duration"
 	if m.ago != 0 {
-		oldest, newest = view.V3.RevisionAgo(m.ago, clocks)
+		oldest, newest = clocks.RevisionAgo(view.V3, m.ago)
 	} else {
 		leader := time.UnixMilli(clocks.UnixMilli)
 		clocks.Compare(time.Since(leader) + m.clientAhead)
-		if m.time.Sub(leader)-kernel.ClockTolerance > clocks.Ahead {
+		if m.time.Sub(leader)-node.ClockTolerance > clocks.Ahead {
 			return 0, fmt.Errorf("%v is in the future: the leader's clock shows %s", m, leader.In(m.time.Location()).Format(time.RFC3339))
 		}
 		reason = "a leader's clock was wrong or was set"
-		if difference := max(clocks.Behind, clocks.Ahead); difference > kernel.ClockTolerance/2 {
+		if difference := max(clocks.Behind, clocks.Ahead); difference > node.ClockTolerance/2 {
 			reason = fmt.Sprintf("the leader's clock differs from the client's or another member's by %v", difference.Round(time.Second))
 		}
 		alternative = "a duration such as 10m"
-		oldest, newest = view.V3.RevisionAt(m.time.UnixMilli(), clocks)
+		oldest, newest = clocks.RevisionAt(view.V3, m.time.UnixMilli())
 	}
 
 	history := view.V3.Keys.History()
@@ -68,7 +67,7 @@ func (m moment) revisionIn(view node.View, span mvcc.Span, matters func(mvcc.Eve
 	return oldest, nil
 }
 
-// describeRange describes a result of [kernel.V3.RevisionAt].
+// describeRange describes the revisions that a moment may mean.
 func describeRange(oldest, newest int64) string {
 	if oldest == 0 {
 		return fmt.Sprintf("up to %d", newest)

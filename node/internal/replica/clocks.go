@@ -121,7 +121,7 @@ func (c *peerClocks) majorityOffset() time.Duration {
 }
 
 // addTo adds the measurements to a reading of this member's clock.
-func (c *peerClocks) addTo(clocks *kernel.Clocks) {
+func (c *peerClocks) addTo(clocks *Clocks) {
 	c.lock()
 	defer c.mu.Unlock()
 	if c.skewedRevision != 0 {
@@ -160,9 +160,9 @@ func (c peerClock) describe(member, self string) string {
 		member, c.offset.Abs().Round(100*time.Millisecond), direction, self)
 }
 
-// leaderClocks is the leader's part of [kernel.Clocks], without the fields that depend on the start of its session.
+// leaderClocks is the leader's part of [Clocks], without the fields that depend on the start of its session.
 type leaderClocks struct {
-	Clocks  kernel.Clocks
+	Clocks  Clocks
 	Session kernel.ClockSession
 	Elapsed time.Duration // since the session was opened
 }
@@ -171,7 +171,7 @@ var clocksMethod = peer.Method[struct{}, leaderClocks]{Service: members.Service,
 
 func (r *Replica) serveClocks(context.Context, peer.Caller, struct{}) (leaderClocks, error) {
 	now := time.Now()
-	reading := leaderClocks{Clocks: kernel.Clocks{UnixMilli: now.UnixMilli()}}
+	reading := leaderClocks{Clocks: Clocks{UnixMilli: now.UnixMilli()}}
 	r.clocks.addTo(&reading.Clocks)
 	if l := r.batcher.currentLeadership(); l != nil {
 		reading.Session = l.session
@@ -182,7 +182,7 @@ func (r *Replica) serveClocks(context.Context, peer.Caller, struct{}) (leaderClo
 
 // Clocks reads the clocks that relate times to the view's history. It queries the leader, because the cluster time of an
 // idle cluster advances nowhere else. It blocks for at most two election timeouts.
-func (v View) Clocks() (kernel.Clocks, error) {
+func (v View) Clocks() (Clocks, error) {
 	r := v.replica
 	ctx, cancel := latency.WithTimeout(r.ctx, 2*r.timing.ElectionTimeout())
 	defer cancel()
@@ -197,7 +197,7 @@ func (v View) Clocks() (kernel.Clocks, error) {
 		reading, err = clocksMethod.Call(ctx, r.cfg.peers(), addr, struct{}{})
 	}
 	if err != nil {
-		return kernel.Clocks{}, fmt.Errorf("read the leader's clock: %w", err)
+		return Clocks{}, fmt.Errorf("read the leader's clock: %w", err)
 	}
 
 	clocks := reading.Clocks

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"holdfast/internal/bubble"
-	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/node/health"
 	"holdfast/node/internal/members"
@@ -57,19 +56,19 @@ func TestOnlySkewOfLeaderIsRemembered(t *testing.T) {
 	for name, tt := range map[string]struct {
 		leader  uint64
 		ownStep time.Duration
-		want    kernel.Clocks
+		want    Clocks
 	}{
 		"slow follower":       {leader: 1},
-		"slow leader":         {leader: 2, want: kernel.Clocks{Skew: time.Hour, SkewedRevision: 7}},
-		"own clock corrected": {leader: 2, ownStep: -time.Hour, want: kernel.Clocks{SkewedRevision: 7}},
+		"slow leader":         {leader: 2, want: Clocks{Skew: time.Hour, SkewedRevision: 7}},
+		"own clock corrected": {leader: 2, ownStep: -time.Hour, want: Clocks{SkewedRevision: 7}},
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			c := newPeerClocks()
 			c.leader = func() raft.ServerID { return members.ServerID(tt.leader) }
 			c.observe(members.ServerID(2), link.Sample{MinClockOffset: -time.Hour})
-			var during, after kernel.Clocks
+			var during, after Clocks
 			c.addTo(&during)
-			assert.Equal(t, kernel.Clocks{Behind: time.Hour, Skew: time.Hour, SkewedRevision: math.MaxInt64}, during, name)
+			assert.Equal(t, Clocks{Behind: time.Hour, Skew: time.Hour, SkewedRevision: math.MaxInt64}, during, name)
 
 			time.Sleep(clockLifetime) // member 2 is down
 			c.leader = func() raft.ServerID { return members.ServerID(1) }

@@ -1,10 +1,11 @@
-package kernel
+package replica
 
 import (
 	"iter"
 	"math"
 	"time"
 
+	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/mvcc"
 )
@@ -40,15 +41,15 @@ func (c *Clocks) Compare(ahead time.Duration) {
 // RevisionAt returns the range of revisions that may have been current at a wall-clock time, which may have been read
 // from a stamp or from any clock. It is the single revision that the stamps indicate, unless a clock contradicts them by
 // more than ClockTolerance. Revision 0 stands for everything before the history. The cost grows with the size of the history.
-func (v V3) RevisionAt(unixMilli int64, c Clocks) (oldest, newest int64) {
-	return v.locate(unixMilli, c, func(r mvcc.Timing) int64 { return r.UnixMilli })
+func (c Clocks) RevisionAt(v kernel.V3, unixMilli int64) (oldest, newest int64) {
+	return c.locate(v, unixMilli, func(r mvcc.Timing) int64 { return r.UnixMilli })
 }
 
 // RevisionAgo is like RevisionAt, for a duration before now. Within the current clock session, no wall clock affects it.
-func (v V3) RevisionAgo(ago time.Duration, c Clocks) (oldest, newest int64) {
+func (c Clocks) RevisionAgo(v kernel.V3, ago time.Duration) (oldest, newest int64) {
 	c.Behind = 0
 	c.Ahead = 0
-	return v.locate(c.UnixMilli-ago.Milliseconds(), c, func(r mvcc.Timing) int64 {
+	return c.locate(v, c.UnixMilli-ago.Milliseconds(), func(r mvcc.Timing) int64 {
 		if r.Time > int64(c.SessionStart) {
 			return c.byClusterTime(r)
 		}
@@ -58,13 +59,13 @@ func (v V3) RevisionAgo(ago time.Duration, c Clocks) (oldest, newest int64) {
 
 // locate finds the revision that was current at a time according to date. It extends that revision to a range, which
 // includes the changes that date may have put on the wrong side of the time.
-func (v V3) locate(at int64, c Clocks, date func(mvcc.Timing) int64) (oldest, newest int64) {
+func (c Clocks) locate(v kernel.V3, at int64, date func(mvcc.Timing) int64) (oldest, newest int64) {
 	tolerance := ClockTolerance.Milliseconds()
 
 	// Correct clocks never lower the offset between stamps and cluster time. If it falls, either side may be wrong, so a
 	// revision is also dated by the highest offset before it, and by the lowest one after it.
 	highest := int64(math.MinInt64)
-	for r := range v.timings(c, false) {
+	for r := range c.timings(v, false) {
 		if date(r) > at {
 			break
 		}
@@ -76,7 +77,7 @@ func (v V3) locate(at int64, c Clocks, date func(mvcc.Timing) int64) (oldest, ne
 	}
 
 	lowest := int64(math.MaxInt64)
-	for r := range v.timings(c, true) {
+	for r := range c.timings(v, true) {
 		if r.Revision <= newest {
 			break
 		}
@@ -122,7 +123,7 @@ func (c Clocks) bounds(r mvcc.Timing, otherOffset int64) (earliest, latest int64
 func offsetOf(r mvcc.Timing) int64 { return r.UnixMilli - time.Duration(r.Time).Milliseconds() }
 
 // timings is like [mvcc.History.Timings], but includes the first revision of a new or restored store, which has no events.
-func (v V3) timings(c Clocks, backward bool) iter.Seq[mvcc.Timing] {
+func (c Clocks) timings(v kernel.V3, backward bool) iter.Seq[mvcc.Timing] {
 	history := v.Keys.History()
 	// Its cluster time is not recorded, so this is an upper bound.
 	first := mvcc.Timing{Revision: max(history.Compacted, 1), Time: int64(c.SessionStart), UnixMilli: v.ResetUnixMilli}

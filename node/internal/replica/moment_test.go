@@ -1,16 +1,40 @@
-package kernel
+package replica
 
 import (
 	"math"
 	"testing"
 	"time"
 
+	"holdfast/kernel"
+	"holdfast/kernel/author"
 	"holdfast/kernel/clustertime"
+	"holdfast/kernel/mvcc"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
+
+// timeline writes revisions at a cluster time and a wall-clock time. It implements [mvcc.Env].
+type timeline struct {
+	kernel.V3
+	elapsed   clustertime.Time
+	unixMilli int64
+}
+
+func newTimeline() *timeline { return &timeline{V3: kernel.V3{Keys: mvcc.New()}} }
+
+func (l *timeline) HasLease(int64) bool { return false }
+func (l *timeline) HasSpace(int64) bool { return true }
+func (l *timeline) Now() int64          { return int64(l.elapsed) }
+func (l *timeline) Stamp() author.Stamp {
+	return author.Stamp{UnixMilli: l.unixMilli, Author: new(author.Author)}
+}
+
+func (l *timeline) write(unixMilli int64) {
+	l.unixMilli = unixMilli
+	l.Keys.Write([]mvcc.Op{&mvcc.Put{Key: "a"}}, l)
+}
 
 func TestMomentsMapToOneRevisionOrARange(t *testing.T) {
 	// All times are in seconds. Revision 2 is the first write, and it is now 1000 by both the cluster's and the leader's clock.
@@ -78,20 +102,18 @@ func TestMomentsMapToOneRevisionOrARange(t *testing.T) {
 			moment: 995.5, wantAt: [2]int64{4, 4}, wantAgo: [2]int64{4, 4},
 		},
 	} {
-		l := newLeader(t)
+		l := newTimeline()
 		for _, w := range tt.writes {
 			l.elapsed = clustertime.Time(w.at * float64(clustertime.Second))
-			l.doAs("", millis(w.stamp), put("a", "", 0))
+			l.write(millis(w.stamp))
 		}
 		clocks := tt.clocks
 		clocks.Now = 1000 * clustertime.Second
 		clocks.UnixMilli = millis(1000)
-		for _, s := range []*State{l.s, restored(t, snapshotBytes(t, l.s))} {
-			oldest, newest := s.v3.RevisionAt(millis(tt.moment), clocks)
-			assert.Equal(t, tt.wantAt, [2]int64{oldest, newest}, "time: %s", name)
-			oldest, newest = s.v3.RevisionAgo(time.Duration((1000-tt.moment)*float64(time.Second)), clocks)
-			assert.Equal(t, tt.wantAgo, [2]int64{oldest, newest}, "duration: %s", name)
-		}
+		oldest, newest := clocks.RevisionAt(l.V3, millis(tt.moment))
+		assert.Equal(t, tt.wantAt, [2]int64{oldest, newest}, "time: %s", name)
+		oldest, newest = clocks.RevisionAgo(l.V3, time.Duration((1000-tt.moment)*float64(time.Second)))
+		assert.Equal(t, tt.wantAgo, [2]int64{oldest, newest}, "duration: %s", name)
 	}
 }
 
@@ -105,7 +127,7 @@ func TestMomentsAgreeWithTrueTime(t *testing.T) {
 		offsets := rapid.OneOf(rapid.Just(int64(0)), rapid.Int64Range(-maxOffset, maxOffset))
 		duration := func(millis int64) time.Duration { return time.Duration(millis) * time.Millisecond }
 
-		l := newLeader(t)
+		l := newTimeline()
 		var clocks Clocks
 		var written, stampOffsets []int64 // of the revisions from 2 on
 		now := start
@@ -123,7 +145,7 @@ func TestMomentsAgreeWithTrueTime(t *testing.T) {
 			for range 30 {
 				now += pause
 				l.elapsed += clustertime.Time(duration(pause))
-				l.doAs("", now+offset, put("a", "", 0))
+				l.write(now + offset)
 				written = append(written, now)
 				stampOffsets = append(stampOffsets, offset)
 			}
@@ -150,36 +172,36 @@ func TestMomentsAgreeWithTrueTime(t *testing.T) {
 				require.Equal(r, oldest, newest)
 			}
 		}
-		check(l.s.v3.RevisionAt(moment+client, clocks))
-		check(l.s.v3.RevisionAgo(duration(now-moment), clocks))
+		check(clocks.RevisionAt(l.V3, moment+client))
+		check(clocks.RevisionAgo(l.V3, duration(now-moment)))
 	})
 }
 
 func TestMomentsBeforeTheHistory(t *testing.T) {
-	l := newLeader(t)
+	l := newTimeline()
 	expect := func(want map[int64]int64) {
 		for second, revision := range want {
 			clocks := Clocks{Now: l.elapsed, UnixMilli: time.Duration(l.elapsed).Milliseconds()}
-			oldest, newest := restored(t, snapshotBytes(t, l.s)).v3.RevisionAt(1000*second, clocks)
+			oldest, newest := clocks.RevisionAt(l.V3, 1000*second)
 			assert.Equal(t, [2]int64{revision, revision}, [2]int64{oldest, newest}, "at %d", second)
 		}
 	}
 	write := func(second int64) {
 		l.elapsed = clustertime.Time(second) * clustertime.Second
-		l.doAs("", 1000*second, put("a", "", 0))
+		l.write(1000 * second)
 	}
 	for second := range int64(1500) { // several blocks
 		write(second + 2)
 	}
-	l.v3(&Compact{Revision: 1000})
+	require.NoError(t, l.Keys.Compact(1000))
 	expect(map[int64]int64{999: 0, 1000: 1000, 1100: 1100, 1501: 1501})
 
-	l.s.v3.Keys.ResetHistory(5000) // as in a restore
-	l.s.v3.ResetUnixMilli = 1600_000
-	l.s.clock.restart(1600 * clustertime.Second)
-	clocks := Clocks{SessionStart: l.s.Now(), Now: l.s.Now() + 10*clustertime.Second, UnixMilli: 1610_000}
+	l.Keys.ResetHistory(5000) // as in a restore
+	l.ResetUnixMilli = 1600_000
+	l.elapsed = 1600 * clustertime.Second
+	clocks := Clocks{SessionStart: l.elapsed, Now: l.elapsed + 10*clustertime.Second, UnixMilli: 1610_000}
 	for ago, want := range map[time.Duration]int64{time.Second: 5000, time.Minute: 0} {
-		oldest, newest := l.s.v3.RevisionAgo(ago, clocks)
+		oldest, newest := clocks.RevisionAgo(l.V3, ago)
 		assert.Equal(t, [2]int64{want, want}, [2]int64{oldest, newest}, "%v ago", ago)
 	}
 }
