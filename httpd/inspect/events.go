@@ -69,7 +69,7 @@ func (h *handler) serveEvents(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	httpd.SendJSON(ctx, fasthttp.StatusOK, response)
 }
 
-// errInvalidEventTime replaces the error of parameters.moment, because events have no revisions.
+// errInvalidEventTime replaces the error of momentParameter, because events have no revisions.
 var errInvalidEventTime = errors.New(`"since" must be one duration such as 10m, or one time such as 2026-03-01T14:05:00Z`)
 
 func eventOf(e node.ClusterEvent) Event {

@@ -81,7 +81,9 @@ func parseRevertQuery(ctx *fasthttp.RequestCtx) (revertQuery, error) {
 // none.
 func importFlags(p *httpd.Parameters) string {
 	var flags []string
-	expressible := !strings.Contains(p.Text("key"), "*")
+	// An import cannot select changes, so it would roll back everything else under a prefix.
+	selectsChanges := p.Has("revision") || p.Has("action") || p.Has("author")
+	expressible := !strings.Contains(p.Text("key"), "*") && (!selectsChanges || p.Has("key") || p.Has("match"))
 	add := func(name string, values ...string) {
 		for _, value := range values {
 			expressible = expressible && !strings.Contains(value, "\x00") && value == strings.TrimSpace(value)
@@ -272,6 +274,7 @@ func (q *revertQuery) compactedMessage(ctx context.Context, m *node.Member) stri
 	if q.isRoot {
 		advice = snapshotAdvice(ctx, m, q.importFlags, to)
 	}
-	return fmt.Sprintf("nothing was changed: the history no longer reaches %v, because it begins at revision %d; %s",
+	return fmt.Sprintf("nothing was changed: the history no longer reaches %v, because it begins at revision %d; "+
+		"the later changes can still be reverted; for the earlier ones, %s",
 		to, m.Applied().V3.Keys.History().Compacted, advice)
 }

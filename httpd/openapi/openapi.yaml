@@ -2104,7 +2104,7 @@ components:
         key: {type: string, description: In base64.}
         v2: {type: boolean, description: Whether the key is a v2 path.}
         action: {type: string, enum: [create, update, delete, skip]}
-        reason: {type: string, enum: [leased, patroni_state, queued, lease_ended, changed_later], description: Why a repair skips the key.}
+        reason: {type: string, enum: [leased, program_state, queued, lease_ended, changed_later], description: Why a repair skips the key.}
         version: {type: integer, format: int64, description: Only in the history.}
         new_lease: {type: boolean, description: Whether a repair grants a lease in place of a missing one.}
         lease: {type: string, description: The decimal ID of the key's lease.}

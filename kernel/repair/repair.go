@@ -64,8 +64,8 @@ type Reason string
 const (
 	// Leased means that the key has a lease or a TTL, then or now, and that Rule.IncludeLeased is not set.
 	Leased Reason = "leased"
-	// PatroniState is like Leased, for the keys in which Patroni keeps its current state without a lease.
-	PatroniState Reason = "patroni_state"
+	// ProgramState is like Leased, for the keys without a lease that decide the leaders of Patroni and Kubernetes.
+	ProgramState Reason = "program_state"
 	// Queued means that the key is in the queue of a lock or an election, then or now.
 	Queued Reason = "queued"
 	// LeaseEnded means that the key's lease is missing and cannot be replaced.
@@ -149,8 +149,8 @@ func (r Rule) reasonToSkip(s Step) Reason {
 		return LeaseEnded
 	case (s.From.Leased() || s.To.Leased()) && !r.IncludeLeased:
 		return Leased
-	case (s.From.isPatroniState(s.Key) || s.To.isPatroniState(s.Key)) && !r.IncludeLeased:
-		return PatroniState
+	case (s.From.isProgramState(s.Key) || s.To.isProgramState(s.Key)) && !r.IncludeLeased:
+		return ProgramState
 	}
 	return ""
 }

@@ -38,8 +38,9 @@ func TestRuleLeavesKeysOfRunningProgramsAlone(t *testing.T) {
 		{name: "ended lease", to: ended, want: [...]string{"lease_ended", "lease_ended", "lease_ended"}},
 		{name: "released lock", key: "lock/a", to: onA, want: [...]string{"queued", "queued", "create"}},
 		{name: "held lock", key: "lock/a", from: onA, want: [...]string{"queued", "queued", "queued"}},
-		{name: "old standby", key: "db/sync", from: plain, to: standby, want: [...]string{"patroni_state", "update", "update"}},
-		{name: "switchover", key: "db/failover", from: switchover, want: [...]string{"patroni_state", "delete", "delete"}},
+		{name: "old standby", key: "db/sync", from: plain, to: standby, want: [...]string{"program_state", "update", "update"}},
+		{name: "switchover", key: "db/failover", from: switchover, want: [...]string{"program_state", "delete", "delete"}},
+		{name: "Lease object", key: "/registry/leases/a/b", to: plain, want: [...]string{"program_state", "create", "create"}},
 		{name: "named like Patroni's", key: "app/sync", to: switchover, want: [...]string{"create", "create", "create"}},
 		{name: "named like a lock", key: "lock/0", to: plain, want: [...]string{"create", "create", "create"}},
 	} {

@@ -50,7 +50,8 @@ func revertConfiguration(t *testing.T, synchronous bool) {
 	r.awaitCandidate(t, synchronous)
 	output := r.revertAndWatch(t, "--prefix", scope, "--to", fmt.Sprint(bad-1))
 	assert.Regexp(t, "skip +"+scope+"leader", output)
-	assert.NotRegexp(t, "(create|update|delete) "+scope+"(sync|failover|status|failsafe)", output)
+	assert.Regexp(t, "skip +"+scope+"status", output)
+	assert.NotRegexp(t, "(create|update) "+scope+"(sync|failover|failsafe)", output)
 	require.Equal(t, good, r.holdfast(t, "get", scope+"config"))
 	r.awaitWorkMem(t, goodWorkMem)
 

@@ -203,7 +203,7 @@ func printChanges(text *strings.Builder, list changes.List, limit int, wholeValu
 
 var reasonTexts = map[repair.Reason]string{
 	repair.Leased:       "lease or TTL",
-	repair.PatroniState: "Patroni's state",
+	repair.ProgramState: "state of a running program",
 	repair.Queued:       "lock or election",
 	repair.LeaseEnded:   "its lease has ended",
 	repair.ChangedLater: "changed later",

@@ -24,6 +24,8 @@ func TestMomentsAreInLocalTime(t *testing.T) {
 		assert.NoError(t, err, text)
 		assert.Equal(t, want, got)
 	}
+	_, err := parseMoment("14:15", now)
+	assert.ErrorContains(t, err, "is in the future")
 	for _, text := range []string{"", "0", "-3", "-10m", "25:00", "noon"} {
 		_, err := parseMoment(text, now)
 		assert.ErrorIs(t, err, errNotMoment, text)

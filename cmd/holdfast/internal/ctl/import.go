@@ -84,7 +84,7 @@ func importCommand() *cli.Command {
 			"etcd: stop etcd's clients, and press Enter to cut over. Until then the cluster is unchanged,\n" +
 			"so an interrupted import can simply be run again. The source is never modified.\n" +
 			"Like \"holdfast snapshot restore\", it saves the data that it replaces.\n\n" +
-			"The command prompts for confirmation before it overwrites keys. See docs/migration.md.",
+			"The command prompts for confirmation before it changes a cluster that is in use. See docs/migration.md.",
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "prefix", Usage: "import only the keys that start with `PREFIX`", Local: true},
 			matchFlag(),
@@ -381,7 +381,7 @@ func hasExpiringKeys(state *kernel.State) bool {
 	return found
 }
 
-// confirm asks for confirmation the first time that the target has data. A dry run only reports that data.
+// confirm asks for confirmation once, at the latest when the target has data. A dry run only reports that data.
 func (m *wholeImport) confirm(ctx context.Context, current *kernel.State) error {
 	keys, leases := countData(current)
 	v2, v3 := keySpaces(m.cmd)
@@ -390,7 +390,9 @@ func (m *wholeImport) confirm(ctx context.Context, current *kernel.State) error 
 		return commandError("import", strings.Join(m.target.Endpoints(), ","), err,
 			"nothing was changed; to keep them, select keys with --prefix or --match '**'")
 	}
-	if keys+leases == 0 || m.confirmed {
+	// An empty cluster needs no confirmation in a script, and the cutover from a running etcd has its own.
+	promptsIfEmpty := isInteractive(m.cmd) && sourceURL(m.cmd) == ""
+	if (keys+leases == 0 && !promptsIfEmpty) || m.confirmed {
 		return nil
 	}
 	m.confirmed = true

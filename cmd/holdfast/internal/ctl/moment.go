@@ -18,6 +18,9 @@ import (
 const momentHelp = "WHEN is a revision, a duration such as 10m, or a local time such as 14:05, 14:05:30 or\n" +
 	"\"2026-03-01 14:05\"."
 
+// maxSlowClock is how far a time of day must be ahead to mean yesterday, rather than a slow clock or a wrong time zone.
+const maxSlowClock = 3 * time.Hour
+
 var errNotMoment = errors.New("is not a revision, a duration such as 10m, or a time such as 14:05")
 
 // setMoment copies a WHEN flag to the parameter of the same name, if the flag is set.
@@ -61,6 +64,9 @@ func parseMoment(text string, now time.Time) (string, error) {
 		_, offset := now.Zone()
 		laterToday := reading.Add(-time.Duration(offset) * time.Second).After(now)
 		if laterToday && !slices.ContainsFunc(occurrences(reading, now.Location()), now.After) {
+			if reading.Add(-time.Duration(offset)*time.Second).Sub(now) < maxSlowClock {
+				return "", fmt.Errorf("is in the future, because this machine's clock shows %s; add the date", now.Format("15:04"))
+			}
 			reading = reading.AddDate(0, 0, -1)
 		}
 	}

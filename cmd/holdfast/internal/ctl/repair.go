@@ -64,7 +64,7 @@ func showPreview(cmd *cli.Command, heading string, preview *changes.Preview, doc
 	if preview.Obstacle == "" {
 		return nil
 	}
-	err := fmt.Errorf("%s: %s; nothing was changed; resolve this, or select fewer keys",
+	err := fmt.Errorf("%s: %s; nothing was changed; resolve this (\"holdfast quota set\" raises a quota), and run the command again",
 		program.CommandName(cmd), preview.Obstacle)
 	return codedError{error: err, code: exitCondition}
 }
@@ -101,7 +101,7 @@ func describePreview(cmd *cli.Command, heading string, preview *changes.Preview,
 	for _, warning := range preview.Warnings {
 		text.WriteString(warning + "\n")
 	}
-	if preview.Reasons[repair.Leased]+preview.Reasons[repair.PatroniState] > 0 && cmd.Name != "restore" {
+	if preview.Reasons[repair.Leased]+preview.Reasons[repair.ProgramState] > 0 && cmd.Name != "restore" {
 		text.WriteString("To write the keys of a program that is stopped, or that uses no locks, select only them, and add --include-leased.\n")
 	}
 	return text.String()

@@ -24,7 +24,7 @@ export interface Preview extends ChangeList {
 const reasons = {
   leased: "has a lease or a TTL",
   queued: "belongs to a lock or an election",
-  patroni_state: "Patroni's state",
+  program_state: "state of a running program",
   lease_ended: "its lease has ended",
   changed_later: "changed later",
 };

@@ -57,7 +57,7 @@ function Revert({ selection: { since = "", ...selection }, onUndo, onClose }: Di
       request<RevertPreview>("GET", path({ ...momentOf(after), reveal: String(reveal), include_leased: String(leased) }), { signal });
     const plain = await get(false);
     // A key with a lease may have to be skipped for another reason too.
-    const withLeased = plain.reasons.leased || plain.reasons.patroni_state ? await get(true) : plain;
+    const withLeased = plain.reasons.leased || plain.reasons.program_state ? await get(true) : plain;
     return { plain, withLeased: countOf(withLeased) > countOf(plain) ? withLeased : undefined };
   };
   const { data, error } = useLoad(load, [after, reveal]);

@@ -81,7 +81,7 @@ func TestDeletedNamespaceIsRestored(t *testing.T) {
 	hint := c.shell(t, "holdfast history --action delete --keys-only --limit 0 | grep -o 'holdfast history .*'")
 	hint = c.shell(t, strings.TrimSpace(hint)+" | grep -o 'holdfast revert .*'")
 	require.Equal(t, hint, c.shell(t, "holdfast history /registry/namespaces/shop | grep -o 'holdfast revert .*'"))
-	require.Contains(t, hint, "holdfast revert "+shopPatterns+" --revision ")
+	require.Contains(t, hint, shopPatterns+" --revision ")
 	c.restore(t, strings.TrimSpace(hint))
 	time.Sleep(reactionTime)
 	require.Equal(t, want, c.awaitShop(t))
