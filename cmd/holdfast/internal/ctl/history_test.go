@@ -41,7 +41,8 @@ func TestMomentsAroundDaylightSavingTime(t *testing.T) {
 		{now: "2026-10-25T09:00:00Z", text: "03:00", want: "2026-10-25T03:00:00+01:00"},
 		{now: "2026-11-01T09:00:00Z", text: "2026-10-25 02:30", wantErr: "occurred twice"},
 		{now: "2026-03-29T09:00:00Z", text: "02:30", wantErr: "did not occur"},
-		{now: "2026-03-29T00:10:00Z", text: "02:30", want: "2026-03-28T02:30:00+01:00"},
+		{now: "2026-03-29T00:10:00Z", text: "05:30", want: "2026-03-28T05:30:00+01:00"},
+		{now: "2026-03-29T00:10:00Z", text: "02:30", wantErr: "is in the future"},
 	} {
 		now, err := time.Parse(time.RFC3339, tt.now)
 		require.NoError(t, err)

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -154,8 +153,7 @@ func importKeys(ctx context.Context, cmd *cli.Command, c *client.Client, source 
 		return err
 	}
 	if plan.Preview.Len() == 0 {
-		err := printTextOrJSON(cmd, importResult{Skipped: plan.Preview.Skipped.Len()}, "Nothing was changed.\n")
-		return cmp.Or(err, allSkippedError(cmd, plan.Preview))
+		return printTextOrJSON(cmd, importResult{Skipped: plan.Preview.Skipped.Len()}, "Nothing was changed.\n")
 	}
 	if err := confirmRepair(ctx, cmd, sameCommandConfirmed); err != nil {
 		return err

@@ -107,14 +107,6 @@ func describePreview(cmd *cli.Command, heading string, preview *changes.Preview,
 	return text.String()
 }
 
-// allSkippedError returns an error if a repair has skipped every selected key, so that a script does not count it as done.
-func allSkippedError(cmd *cli.Command, preview *changes.Preview) error {
-	if preview.Skipped.Len() == 0 || preview.Len()+preview.Unchanged > 0 {
-		return nil
-	}
-	return codedError{error: fmt.Errorf("%s: all selected keys were skipped", program.CommandName(cmd)), code: exitCondition}
-}
-
 // conflictError reports the keys that a repair has left because another client changed them.
 func conflictError(cmd *cli.Command, count int) error {
 	err := fmt.Errorf(`%s: keys that were changed later were left as they are (%d in total); check their current values`,

@@ -84,7 +84,7 @@ func revert(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if left := result.Conflicts + preview.Reasons[repair.ChangedLater]; left > 0 {
 		return conflictError(cmd, left)
 	}
-	return allSkippedError(cmd, preview.Preview)
+	return nil
 }
 
 // checkRevertArguments rejects a command line that selects all keys or all changes without saying so.
