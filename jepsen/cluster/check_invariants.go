@@ -250,6 +250,9 @@ func checkTerms(r *jepsen.Run, c *jepsen.Collector) {
 	last := map[jepsen.Identity]*jepsen.Role{}
 	for i := range r.Roles {
 		o := &r.Roles[i]
+		if o.State == "shutdown" {
+			continue // raft reports this from the caller's goroutine, so its own may already have stored a later term
+		}
 		id := r.Identity(o.Member, o.At)
 		if before := last[id]; before != nil && o.Term < before.Term {
 			c.Add(anomaly.TermRegression, "", o.At, "%s went back from term %d to term %d",

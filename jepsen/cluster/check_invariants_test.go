@@ -17,6 +17,7 @@ func leaderships(s *runtest.Builder) {
 	write(s, "y")
 	s.Elect("n2", 3)
 	write(s, "z")
+	s.Role("n3", "shutdown", 2) // concurrent with storing term 3
 }
 
 func TestRaftInvariantViolationsAreDetected(t *testing.T) {
