@@ -1,5 +1,5 @@
 # The default image contains only the holdfast binary and the public CA certificates. The target "etcd" replaces etcd's
-# image. See docs/containers.md.
+# image. See docs/guides/containers.md.
 ARG GO_IMAGE=golang:1.26
 
 FROM ${GO_IMAGE} AS build

@@ -44,7 +44,7 @@ VERSION     = $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' cmd/internal/pro
 MAINTAINER ?= Holdfast maintainers
 
 dist: ## build archives, .deb and .rpm packages, SBOMs and checksums into dist/ (needs goreleaser and syft)
-	@hash goreleaser syft || { echo "install goreleaser and syft first; see docs/install.md"; exit 1; }
+	@hash goreleaser syft || { echo "install goreleaser and syft first; see docs/getting-started/install.md"; exit 1; }
 	$(TOOL) GOOS= GOARCH= GO='$(GO)' .ci/package/generate bin/share
 	$(TOOL) VERSION='$(VERSION)' MAINTAINER='$(MAINTAINER)' goreleaser release --config .ci/package/goreleaser.yaml --snapshot --clean
 

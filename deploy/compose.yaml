@@ -1,5 +1,5 @@
 # Three members on one machine, for development. There is no TLS or authentication, so the client ports are published
-# only on localhost. Any container that you attach to this network has full access. See docs/containers.md.
+# only on localhost. Any container that you attach to this network has full access. See docs/guides/containers.md.
 name: holdfast
 
 x-member: &member

@@ -1,8 +1,8 @@
 # Sample configuration for the first member of a three-node cluster with TLS.
-# Install it as /etc/holdfast/holdfast.yaml; see docs/production.md.
+# Install it as /etc/holdfast/holdfast.yaml; see docs/guides/production.md.
 #
 # Each key is a flag of "holdfast agent". Flags and environment variables override this file.
-# docs/configuration.md lists all settings. To validate the file, run:
+# docs/reference/configuration.md lists all settings. To validate the file, run:
 #
 #   holdfast agent --config /etc/holdfast/holdfast.yaml --check-config
 

@@ -25,7 +25,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-var update = flag.Bool("update", false, "rewrite the table in docs/security.md")
+var update = flag.Bool("update", false, "rewrite the table in docs/guides/security.md")
 
 // secure enables authentication. Guests get no permissions; the password of root and ann is their name.
 func (c *testCluster) secure() {
@@ -155,7 +155,7 @@ func (c *testCluster) statusWithoutCredentials(at int, method string, r *Route) 
 }
 
 // Every route is tried without credentials in every node state. Unless a route is declared public or the node is new,
-// the request must be denied. The results are the table in docs/security.md, so a route that becomes public shows up
+// the request must be denied. The results are the table in docs/guides/security.md, so a route that becomes public shows up
 // there, too.
 func TestOnlyPublicRoutesWorkWithoutCredentials(t *testing.T) {
 	routes := slices.DeleteFunc(newServer(node.New(node.Config{}), Config{}).clientRoutes, func(r Route) bool {
@@ -213,7 +213,7 @@ func TestOnlyPublicRoutesWorkWithoutCredentials(t *testing.T) {
 		}
 		table += "\n"
 	}
-	const page = "../docs/security.md"
+	const page = "../docs/guides/security.md"
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)
 	before, rest, _ := strings.Cut(string(text), "| route | read, write |")

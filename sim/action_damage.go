@@ -130,7 +130,7 @@ func wipe(n *nemesis, f *injection) string {
 }
 
 // noFaultsAfterWipe is the fault-free interval after a wipe. The other members must be running to recognize the wiped
-// member; otherwise it is indistinguishable from a new one (see docs/troubleshooting.md).
+// member; otherwise it is indistinguishable from a new one (see docs/guides/troubleshooting.md).
 const noFaultsAfterWipe = 4_000_000_000
 
 // rot flips bits at up to three locations in the member's data, favoring the log. It reports whether it corrupted

@@ -5,7 +5,7 @@
 // and disks. This package runs a plan of package sim/plan: it starts the processes, injects the
 // faults and determines the verdict.
 //
-// docs/simulator.md is the user guide. docs/internals/simulator.md explains how to add a workload,
+// docs/guides/simulator.md is the user guide. docs/internals/simulator.md explains how to add a workload,
 // a checker, a fault or a mutant.
 //
 // # Determinism

@@ -16,7 +16,7 @@ var (
 	ErrNeedsTLS = errors.New("the peer requires TLS; start this node with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or with --peer-auto-tls if the other members use it")
 	// ErrWithoutTLS means that the peer accepts only plaintext connections.
 	ErrWithoutTLS = errors.New(
-		"this node uses TLS, but the peer does not; enable or disable peer TLS on both; see docs/tls.md")
+		"this node uses TLS, but the peer does not; enable or disable peer TLS on both; see docs/guides/tls.md")
 	// ErrNeedsSecret means that the peer has a secret and this node has none. See [Secret].
 	ErrNeedsSecret = errors.New(
 		"the peer requires an --encrypt key, but this node has none; start this node with the same --encrypt KEY")

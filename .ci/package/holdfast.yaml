@@ -3,7 +3,7 @@
 # As installed, this file runs a single member that accepts only local connections. To set up a cluster, replace the file
 # before you start the service for the first time. See these files in /usr/share/doc/holdfast:
 #
-#   docs/production.md     step-by-step guide
+#   docs/guides/production.md     step-by-step guide
 #   deploy/holdfast.yaml   sample configuration for a three-member cluster with TLS
 
 data-dir: /var/lib/holdfast

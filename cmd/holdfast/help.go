@@ -84,7 +84,7 @@ var helpTopics = []helpTopic{
 			"output of etcdctl's v2 commands, and du shows v2 directories. For example:\n\n" +
 			"  holdfast --api 2 set /config/color blue\n" +
 			"  holdfast --api 2 ls --recursive /config\n\n" +
-			"See docs/etcd-v2.md for a tutorial.",
+			"See docs/reference/etcd-v2.md for a tutorial.",
 	},
 	{
 		name:     "compatibility",

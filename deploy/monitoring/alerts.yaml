@@ -1,4 +1,4 @@
-# Prometheus alerting rules for Holdfast; see docs/monitoring.md#alerts.
+# Prometheus alerting rules for Holdfast; see docs/guides/monitoring.md#alerts.
 #
 # The rules expect a job whose name contains "holdfast". Targets with the same job and namespace
 # labels are treated as one cluster. Each runbook is a section of the troubleshooting guide.
@@ -19,7 +19,7 @@ groups:
           severity: critical
         annotations:
           summary: No member of {{ $labels.job }} is responding to Prometheus.
-          runbook: docs/troubleshooting.md#holdfastallmembersdown
+          runbook: docs/guides/troubleshooting.md#holdfastallmembersdown
 
       - alert: HoldfastNoTargets
         expr: absent(up{job=~".*holdfast.*"})
@@ -28,7 +28,7 @@ groups:
           severity: critical
         annotations:
           summary: Prometheus has no Holdfast nodes to scrape.
-          runbook: docs/troubleshooting.md#holdfastnotargets
+          runbook: docs/guides/troubleshooting.md#holdfastnotargets
 
       - alert: HoldfastNoLeader
         expr: max by (job, namespace) (holdfast_raft_has_leader) == 0
@@ -37,7 +37,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} has no leader and cannot serve writes."
-          runbook: docs/troubleshooting.md#holdfastnoleader
+          runbook: docs/guides/troubleshooting.md#holdfastnoleader
 
       - alert: HoldfastNodeDown
         expr: up{job=~".*holdfast.*"} == 0
@@ -46,7 +46,7 @@ groups:
           severity: warning
         annotations:
           summary: Node {{ $labels.instance }} is not responding to Prometheus.
-          runbook: docs/troubleshooting.md#holdfastnodedown
+          runbook: docs/guides/troubleshooting.md#holdfastnodedown
 
       # Without a leader, HoldfastNoLeader reports the problem once for the whole cluster.
       - alert: HoldfastNodeIsolated
@@ -58,7 +58,7 @@ groups:
           severity: warning
         annotations:
           summary: Node {{ $labels.instance }} is running but cannot reach its cluster's leader.
-          runbook: docs/troubleshooting.md#holdfastnodeisolated
+          runbook: docs/guides/troubleshooting.md#holdfastnodeisolated
 
       # A member with a stalled disk alternates between "lagging" and "failed", so one alert covers both.
       # Dropping the leader's instance label keeps an election from resetting the alert.
@@ -69,7 +69,7 @@ groups:
           severity: warning
         annotations:
           summary: Member {{ or $labels.peer $labels.peer_id }} of {{ $labels.job }} is unreachable or lagging behind the leader.
-          runbook: docs/troubleshooting.md#holdfastmemberunhealthy
+          runbook: docs/guides/troubleshooting.md#holdfastmemberunhealthy
 
       # A rolling restart of five members can cause five elections.
       - alert: HoldfastFrequentElections
@@ -79,7 +79,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} has elected a leader {{ $value }} times in 15 minutes."
-          runbook: docs/troubleshooting.md#holdfastfrequentelections
+          runbook: docs/guides/troubleshooting.md#holdfastfrequentelections
 
       # The window is shorter than "for", so that a single burst does not trigger the alert.
       - alert: HoldfastWritesFailing
@@ -91,7 +91,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value | humanizePercentage }} of the writes to {{ $labels.job }} are failing."
-          runbook: docs/troubleshooting.md#holdfastwritesfailing
+          runbook: docs/guides/troubleshooting.md#holdfastwritesfailing
 
       # Data
 
@@ -102,7 +102,7 @@ groups:
           severity: critical
         annotations:
           summary: The members of {{ $labels.job }} have conflicting data or logs.
-          runbook: docs/troubleshooting.md#holdfastmembersdiverged
+          runbook: docs/guides/troubleshooting.md#holdfastmembersdiverged
 
       - alert: HoldfastQuotaNearlyFull
         expr: max by (job, namespace) (holdfast_kernel_size_bytes / (holdfast_kernel_quota_bytes > 0)) >= 0.8
@@ -111,7 +111,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} is using {{ $value | humanizePercentage }} of its storage quota."
-          runbook: docs/troubleshooting.md#holdfastquotanearlyfull
+          runbook: docs/guides/troubleshooting.md#holdfastquotanearlyfull
 
       - alert: HoldfastQuotaNearlyFull
         expr: max by (job, namespace) (holdfast_kernel_size_bytes / (holdfast_kernel_quota_bytes > 0)) >= 0.95
@@ -120,7 +120,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} is using {{ $value | humanizePercentage }} of its storage quota."
-          runbook: docs/troubleshooting.md#holdfastquotanearlyfull
+          runbook: docs/guides/troubleshooting.md#holdfastquotanearlyfull
 
       - alert: HoldfastHistoryCompactedEarly
         expr: max by (job, namespace) (increase(holdfast_v3_early_compactions_total[5m])) > 0
@@ -128,7 +128,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} has too little free quota to keep its v3 history for the retention period."
-          runbook: docs/troubleshooting.md#holdfasthistorycompactedearly
+          runbook: docs/guides/troubleshooting.md#holdfasthistorycompactedearly
 
       # The grace period is one interval or one hour, whichever is shorter, as in "holdfast status".
       - alert: HoldfastBackupOverdue
@@ -142,7 +142,7 @@ groups:
           severity: warning
         annotations:
           summary: The scheduled snapshots of {{ $labels.job }} are overdue.
-          runbook: docs/troubleshooting.md#holdfastbackupoverdue
+          runbook: docs/guides/troubleshooting.md#holdfastbackupoverdue
 
       # Nodes
 
@@ -153,7 +153,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.file }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
-          runbook: docs/troubleshooting.md#holdfastcertificateexpiring
+          runbook: docs/guides/troubleshooting.md#holdfastcertificateexpiring
 
       - alert: HoldfastCertificateExpiring
         expr: holdfast_certificate_expiry_timestamp_seconds - time() < 3 * 86400
@@ -162,7 +162,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.file }} on {{ $labels.instance }} has expired or expires within 3 days."
-          runbook: docs/troubleshooting.md#holdfastcertificateexpiring
+          runbook: docs/guides/troubleshooting.md#holdfastcertificateexpiring
 
       - alert: HoldfastSlowDisk
         expr: histogram_quantile(0.99, rate(holdfast_wal_fsync_seconds_bucket[5m])) > 0.25
@@ -171,7 +171,7 @@ groups:
           severity: warning
         annotations:
           summary: The 99th percentile of the fsync time on {{ $labels.instance }} is {{ $value | humanizeDuration }}.
-          runbook: docs/troubleshooting.md#holdfastslowdisk
+          runbook: docs/guides/troubleshooting.md#holdfastslowdisk
 
       - alert: HoldfastLogCompactionFailing
         expr: increase(holdfast_raft_snapshots_failed_total[2m]) > 0
@@ -180,7 +180,7 @@ groups:
           severity: warning
         annotations:
           summary: Member {{ $labels.instance }} cannot write Raft snapshots, so its log keeps growing.
-          runbook: docs/troubleshooting.md#holdfastlogcompactionfailing
+          runbook: docs/guides/troubleshooting.md#holdfastlogcompactionfailing
 
       # Every limit has its own counter of rejections. The label "limit" keeps the series distinct
       # after increase() has dropped their names.
@@ -194,7 +194,7 @@ groups:
           severity: warning
         annotations:
           summary: Node {{ $labels.instance }} is rejecting work at its {{ $labels.limit }} limit.
-          runbook: docs/troubleshooting.md#holdfastlimitreached
+          runbook: docs/guides/troubleshooting.md#holdfastlimitreached
 
       # This rule covers the remaining causes, such as a stalled restore, and must be the last one.
       - alert: HoldfastDegraded
@@ -206,4 +206,4 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} is degraded; run holdfast status to see the cause."
-          runbook: docs/troubleshooting.md#holdfastdegraded
+          runbook: docs/guides/troubleshooting.md#holdfastdegraded

@@ -20,7 +20,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast, instance: n1}
             exp_annotations:
               summary: Node n1 is not responding to Prometheus.
-              runbook: docs/troubleshooting.md#holdfastnodedown
+              runbook: docs/guides/troubleshooting.md#holdfastnodedown
       - {eval_time: 10m, alertname: HoldfastAllMembersDown}
       - eval_time: 11m
         alertname: HoldfastAllMembersDown
@@ -28,7 +28,7 @@ tests:
           - exp_labels: {severity: critical, job: holdfast}
             exp_annotations:
               summary: No member of holdfast is responding to Prometheus.
-              runbook: docs/troubleshooting.md#holdfastallmembersdown
+              runbook: docs/guides/troubleshooting.md#holdfastallmembersdown
       - {eval_time: 11m, alertname: HoldfastNoTargets}
 
   - name: service discovery drops one of two clusters
@@ -45,7 +45,7 @@ tests:
           - exp_labels: {severity: critical, job: holdfast, namespace: a}
             exp_annotations:
               summary: No member of holdfast is responding to Prometheus.
-              runbook: docs/troubleshooting.md#holdfastallmembersdown
+              runbook: docs/guides/troubleshooting.md#holdfastallmembersdown
 
   - name: nothing is scraped
     interval: 1m
@@ -58,7 +58,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: Prometheus has no Holdfast nodes to scrape.
-              runbook: docs/troubleshooting.md#holdfastnotargets
+              runbook: docs/guides/troubleshooting.md#holdfastnotargets
 
   - name: one member is partitioned, and then the quorum is lost
     interval: 1m
@@ -75,7 +75,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast, instance: n1}
             exp_annotations:
               summary: Node n1 is running but cannot reach its cluster's leader.
-              runbook: docs/troubleshooting.md#holdfastnodeisolated
+              runbook: docs/guides/troubleshooting.md#holdfastnodeisolated
       - {eval_time: 11m, alertname: HoldfastNodeIsolated}
       - eval_time: 11m
         alertname: HoldfastNoLeader
@@ -83,7 +83,7 @@ tests:
           - exp_labels: {severity: critical, job: holdfast}
             exp_annotations:
               summary: holdfast has no leader and cannot serve writes.
-              runbook: docs/troubleshooting.md#holdfastnoleader
+              runbook: docs/guides/troubleshooting.md#holdfastnoleader
 
   - name: a member that has never started stays unhealthy across an election
     interval: 1m
@@ -99,7 +99,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast, peer_id: c}
             exp_annotations:
               summary: Member c of holdfast is unreachable or lagging behind the leader.
-              runbook: docs/troubleshooting.md#holdfastmemberunhealthy
+              runbook: docs/guides/troubleshooting.md#holdfastmemberunhealthy
 
   - name: a rolling restart, and later an election every minute
     interval: 1m
@@ -113,7 +113,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast}
             exp_annotations:
               summary: holdfast has elected a leader 15 times in 15 minutes.
-              runbook: docs/troubleshooting.md#holdfastfrequentelections
+              runbook: docs/guides/troubleshooting.md#holdfastfrequentelections
 
   - name: a burst of failed writes, and later persistent failures
     interval: 1m
@@ -128,7 +128,7 @@ tests:
           - exp_labels: {severity: critical, job: holdfast}
             exp_annotations:
               summary: 10% of the writes to holdfast are failing.
-              runbook: docs/troubleshooting.md#holdfastwritesfailing
+              runbook: docs/guides/troubleshooting.md#holdfastwritesfailing
 
   - name: members diverge
     interval: 1m
@@ -142,7 +142,7 @@ tests:
           - exp_labels: {severity: critical, job: holdfast}
             exp_annotations:
               summary: The members of holdfast have conflicting data or logs.
-              runbook: docs/troubleshooting.md#holdfastmembersdiverged
+              runbook: docs/guides/troubleshooting.md#holdfastmembersdiverged
 
   - name: the store fills up after the quota is set
     interval: 1m
@@ -158,18 +158,18 @@ tests:
           - exp_labels: {severity: warning, job: holdfast}
             exp_annotations:
               summary: holdfast is using 80% of its storage quota.
-              runbook: docs/troubleshooting.md#holdfastquotanearlyfull
+              runbook: docs/guides/troubleshooting.md#holdfastquotanearlyfull
       - eval_time: 31m
         alertname: HoldfastQuotaNearlyFull
         exp_alerts:
           - exp_labels: {severity: warning, job: holdfast}
             exp_annotations:
               summary: holdfast is using 96% of its storage quota.
-              runbook: docs/troubleshooting.md#holdfastquotanearlyfull
+              runbook: docs/guides/troubleshooting.md#holdfastquotanearlyfull
           - exp_labels: {severity: critical, job: holdfast}
             exp_annotations:
               summary: holdfast is using 96% of its storage quota.
-              runbook: docs/troubleshooting.md#holdfastquotanearlyfull
+              runbook: docs/guides/troubleshooting.md#holdfastquotanearlyfull
 
   - name: the history is compacted early during a burst of writes
     interval: 1m
@@ -183,7 +183,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast}
             exp_annotations:
               summary: holdfast has too little free quota to keep its v3 history for the retention period.
-              runbook: docs/troubleshooting.md#holdfasthistorycompactedearly
+              runbook: docs/guides/troubleshooting.md#holdfasthistorycompactedearly
       - {eval_time: 20m, alertname: HoldfastHistoryCompactedEarly}
 
   - name: snapshots every 10 minutes stop after the second one
@@ -201,7 +201,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast}
             exp_annotations:
               summary: The scheduled snapshots of holdfast are overdue.
-              runbook: docs/troubleshooting.md#holdfastbackupoverdue
+              runbook: docs/guides/troubleshooting.md#holdfastbackupoverdue
 
   - name: the grace period for snapshots is at most one hour
     interval: 1m
@@ -216,7 +216,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast}
             exp_annotations:
               summary: The scheduled snapshots of holdfast are overdue.
-              runbook: docs/troubleshooting.md#holdfastbackupoverdue
+              runbook: docs/guides/troubleshooting.md#holdfastbackupoverdue
 
   - name: certificates expire in 2, 20 and 30 days, and are then renewed
     interval: 1m
@@ -231,15 +231,15 @@ tests:
           - exp_labels: {severity: warning, job: holdfast, instance: n1, file: a.crt}
             exp_annotations:
               summary: a.crt on n1 expires in 2d 0h 0m 0s.
-              runbook: docs/troubleshooting.md#holdfastcertificateexpiring
+              runbook: docs/guides/troubleshooting.md#holdfastcertificateexpiring
           - exp_labels: {severity: critical, job: holdfast, instance: n1, file: a.crt}
             exp_annotations:
               summary: a.crt on n1 has expired or expires within 3 days.
-              runbook: docs/troubleshooting.md#holdfastcertificateexpiring
+              runbook: docs/guides/troubleshooting.md#holdfastcertificateexpiring
           - exp_labels: {severity: warning, job: holdfast, instance: n1, file: b.crt}
             exp_annotations:
               summary: b.crt on n1 expires in 20d 0h 0m 0s.
-              runbook: docs/troubleshooting.md#holdfastcertificateexpiring
+              runbook: docs/guides/troubleshooting.md#holdfastcertificateexpiring
       - {eval_time: 10m, alertname: HoldfastCertificateExpiring}
 
   - name: one of two disks is slow
@@ -259,7 +259,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast, instance: n1}
             exp_annotations:
               summary: The 99th percentile of the fsync time on n1 is 300ms.
-              runbook: docs/troubleshooting.md#holdfastslowdisk
+              runbook: docs/guides/troubleshooting.md#holdfastslowdisk
 
   - name: one Raft snapshot fails, and later all of them
     interval: 1m
@@ -273,7 +273,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast, instance: n1}
             exp_annotations:
               summary: Member n1 cannot write Raft snapshots, so its log keeps growing.
-              runbook: docs/troubleshooting.md#holdfastlogcompactionfailing
+              runbook: docs/guides/troubleshooting.md#holdfastlogcompactionfailing
 
   - name: one limit is reached briefly and another persistently
     interval: 1m
@@ -288,7 +288,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast, instance: n1, limit: v3_watches}
             exp_annotations:
               summary: Node n1 is rejecting work at its v3_watches limit.
-              runbook: docs/troubleshooting.md#holdfastlimitreached
+              runbook: docs/guides/troubleshooting.md#holdfastlimitreached
 
   - name: two clusters are degraded, and another alert explains one of them
     interval: 1m
@@ -304,4 +304,4 @@ tests:
           - exp_labels: {severity: warning, job: holdfast}
             exp_annotations:
               summary: holdfast is degraded; run holdfast status to see the cause.
-              runbook: docs/troubleshooting.md#holdfastdegraded
+              runbook: docs/guides/troubleshooting.md#holdfastdegraded

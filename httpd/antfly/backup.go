@@ -96,7 +96,7 @@ func decodeOrReject(ctx *fasthttp.RequestCtx, v any) bool {
 	}
 	if err != nil {
 		sendError(ctx, fasthttp.StatusBadRequest,
-			fmt.Sprintf("invalid request body: %v; send a JSON object as described in docs/antfly.md", err))
+			fmt.Sprintf("invalid request body: %v; send a JSON object as described in docs/reference/antfly.md", err))
 		return false
 	}
 	return true

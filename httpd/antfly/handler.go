@@ -92,7 +92,7 @@ func serveEndpoint(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	case allowedMethods != nil:
 		sendMethodNotAllowed(ctx, allowedMethods...)
 	default:
-		sendError(ctx, fasthttp.StatusNotFound, "unknown API path; see docs/antfly.md")
+		sendError(ctx, fasthttp.StatusNotFound, "unknown API path; see docs/reference/antfly.md")
 	}
 }
 

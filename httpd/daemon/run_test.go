@@ -133,7 +133,7 @@ func TestServerWithoutClusterServesOnlyLocalEndpoints(t *testing.T) {
 		go func() { ended <- Run(t.Context(), cfg) }()
 		<-waiting
 		client := c.HTTPClient()
-		const none = "not part of a cluster; see docs/consul.md"
+		const none = "not part of a cluster; see docs/reference/consul.md"
 		for _, row := range []struct {
 			url    string
 			status int

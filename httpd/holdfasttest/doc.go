@@ -2,7 +2,7 @@
 //
 // [Start] and [StartCluster] return endpoints on free loopback ports, and stop the members when the test ends. A test can
 // stop, restart and partition members. If it fails, their logs are printed. Clusters are independent, so tests may run in
-// parallel. docs/go.md has a guide.
+// parallel. docs/guides/go.md has a guide.
 //
 // The members use the real clock, and their election timeout is 500 ms. All functions and methods fail the test on an
 // error, so they must be called from the test's goroutine.

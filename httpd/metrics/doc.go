@@ -1,4 +1,4 @@
-// Package metrics serves /metrics in the Prometheus text format. docs/metrics.md lists the metrics, and a test
+// Package metrics serves /metrics in the Prometheus text format. docs/reference/metrics.md lists the metrics, and a test
 // generates its tables.
 //
 // Guarantees:

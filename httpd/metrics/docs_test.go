@@ -19,10 +19,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "regenerate the tables in docs/metrics.md")
+var update = flag.Bool("update", false, "regenerate the tables in docs/reference/metrics.md")
 
 const (
-	docsFile    = "../../docs/metrics.md"
+	docsFile    = "../../docs/reference/metrics.md"
 	beginTables = "<!-- begin generated: go test ./httpd/metrics -run TestDocsMatchExportedMetrics -update -->\n"
 	endTables   = "<!-- end generated -->\n"
 )
@@ -31,7 +31,7 @@ var namePattern = regexp.MustCompile(`\b(?:holdfast|etcd|grpc_server|process|go|
 
 var absentSection = regexp.MustCompile(`### Absent metrics\n[^#]*`)
 
-// The tables in docs/metrics.md match the metric descriptions, and the page mentions exactly the
+// The tables in docs/reference/metrics.md match the metric descriptions, and the page mentions exactly the
 // metrics that a member exports.
 func TestDocsMatchExportedMetrics(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

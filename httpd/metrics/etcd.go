@@ -15,7 +15,7 @@ import (
 )
 
 // The metrics in this file and in grpc.go have the names, types and labels of etcd's, even where those violate the
-// conventions of Prometheus. docs/metrics.md lists the ones that are absent, and a test in jepsen/external/etcd37/compare
+// conventions of Prometheus. docs/reference/metrics.md lists the ones that are absent, and a test in jepsen/external/etcd37/compare
 // checks both against the real etcd.
 
 // alias returns one of the given families under another name.

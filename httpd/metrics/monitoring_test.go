@@ -70,14 +70,14 @@ func TestAlertsHaveRunbooksAndTests(t *testing.T) {
 	}
 	require.NoError(t, yaml.Unmarshal([]byte(readMonitoringFile(t, "alerts.yaml")), &file))
 	require.NotEmpty(t, file.Groups)
-	guide, err := os.ReadFile("../../docs/troubleshooting.md")
+	guide, err := os.ReadFile("../../docs/guides/troubleshooting.md")
 	require.NoError(t, err)
 	tests := readMonitoringFile(t, "alerts_test.yaml")
 	for _, group := range file.Groups {
 		for _, rule := range group.Rules {
-			assert.Equal(t, "docs/troubleshooting.md#"+strings.ToLower(rule.Alert), rule.Annotations.Runbook)
+			assert.Equal(t, "docs/guides/troubleshooting.md#"+strings.ToLower(rule.Alert), rule.Annotations.Runbook)
 			assert.True(t, strings.Contains(string(guide), "\n### "+rule.Alert+"\n"),
-				"docs/troubleshooting.md has no section for %s", rule.Alert)
+				"docs/guides/troubleshooting.md has no section for %s", rule.Alert)
 			assert.True(t, strings.Contains(tests, "runbook: "+rule.Annotations.Runbook+"\n"),
 				"%s never fires in alerts_test.yaml", rule.Alert)
 		}

@@ -4,7 +4,7 @@ info:
   version: "0.1"
   description: |
     Send any request to any member, which forwards it to the leader if necessary. The operations with the tag
-    "Operations" use a separate port. For guides, limits and guarantees, see docs/http-api.md.
+    "Operations" use a separate port. For guides, limits and guarantees, see docs/reference/http-api.md.
 
     While authentication is enabled, `x-permission` is the permission that an operation requires:
 
@@ -40,11 +40,11 @@ tags:
   - {name: Nodes, description: "Nodes and Raft, in Consul's formats."}
   - {name: Bootstrap, description: "Cluster formation, in Redis Enterprise's formats."}
   - {name: Operations, description: "Health checks, metrics and debugging."}
-  - {name: Diagnosis, description: "The history of keys, leases, locks, load and past outages; see docs/diagnosis.md."}
+  - {name: Diagnosis, description: "The history of keys, leases, locks, load and past outages; see docs/guides/diagnosis.md."}
   - {name: Console, description: "Read-only endpoints for the web console. They are not served with `--ui=false`."}
   - name: v3
     description: >-
-      The JSON gateway of the etcd v3 API; see docs/etcd-v3.md. Bytes are encoded in base64, 64-bit integers are
+      The JSON gateway of the etcd v3 API; see docs/reference/etcd-v3.md. Bytes are encoded in base64, 64-bit integers are
       strings, and responses omit zero values. A stream has one JSON object per line.
 
 paths:
@@ -2303,7 +2303,7 @@ components:
       type: object
       required: [errorCode, message, index]
       properties:
-        errorCode: {type: integer, description: "See docs/http-api.md#errors.", example: 100}
+        errorCode: {type: integer, description: "See docs/reference/http-api.md#errors.", example: 100}
         message: {type: string, example: Key not found}
         cause: {type: string, example: /app/color}
         index: {type: integer, format: int64, description: "The store index, or 0 if the request was not executed."}
@@ -2783,7 +2783,7 @@ components:
 
     BootstrapRequest:
       type: object
-      description: Most other fields of Redis Enterprise's format are ignored with a warning; see docs/redis-enterprise.md.
+      description: Most other fields of Redis Enterprise's format are ignored with a warning; see docs/reference/redis-enterprise.md.
       additionalProperties: true
       properties:
         action: {type: string, description: "If present, it must match the action in the path."}
@@ -2826,7 +2826,7 @@ components:
         state: {type: string, enum: [idle, initiated, creating_cluster, joining_cluster, recovering_cluster, completed, error]}
         start_time: {type: string, format: date-time}
         end_time: {type: string, format: date-time}
-        error_code: {type: string, description: "See docs/redis-enterprise.md#error-codes."}
+        error_code: {type: string, description: "See docs/reference/redis-enterprise.md#error-codes."}
         error_details: {type: object, additionalProperties: true}
         warnings:
           type: array

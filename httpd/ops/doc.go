@@ -1,4 +1,4 @@
 // Package ops serves the operations port: health checks, metrics, profiles and state hashes. None of its paths needs
 // credentials. Like etcd, it also serves health checks, metrics and profiles on the client port, where profiles require
-// the root role. See docs/monitoring.md.
+// the root role. See docs/guides/monitoring.md.
 package ops

@@ -131,7 +131,7 @@ func readOnlyHandler(describe func(*kernel.View) any) httpd.Handler {
 	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		if r.Member == nil {
 			sendError(ctx, fasthttp.StatusServiceUnavailable, "no_cluster",
-				"this node is not part of a cluster yet; see docs/redis-enterprise.md")
+				"this node is not part of a cluster yet; see docs/reference/redis-enterprise.md")
 			return
 		}
 		if !requireMethod(ctx, "GET", "HEAD") {

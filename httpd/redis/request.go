@@ -41,7 +41,7 @@ func parseRequest(action string, body []byte) (*bootstrap.Request, []bootstrap.W
 		var typeErr *json.UnmarshalTypeError
 		if errors.As(err, &typeErr) && typeErr.Field != "" {
 			return nil, nil, bootstrap.FieldProblem(typeErr.Field,
-				"unexpected JSON %s; see docs/redis-enterprise.md for the request format", typeErr.Value)
+				"unexpected JSON %s; see docs/reference/redis-enterprise.md for the request format", typeErr.Value)
 		}
 		return nil, nil, bootstrap.NewProblem(bootstrap.ConfigError, nil, "the request body is not a JSON object: %v", err)
 	}
@@ -50,7 +50,7 @@ func parseRequest(action string, body []byte) (*bootstrap.Request, []bootstrap.W
 	var fields map[string]any
 	if err := json.Unmarshal(body, &fields); err != nil || fields == nil {
 		return nil, nil, bootstrap.NewProblem(bootstrap.ConfigError, nil,
-			"the request body is not a JSON object; see docs/redis-enterprise.md for an example")
+			"the request body is not a JSON object; see docs/reference/redis-enterprise.md for an example")
 	}
 	for _, field := range unsupported {
 		if value := fields[field]; !isEmpty(value) {

@@ -22,7 +22,7 @@ var datasetTables = []string{"data0", "data1", "data2"}
 const datasetKeys = 20 // per table
 
 // abandonedRestoreTimeout is how long a snapshot restore blocks other restores after the member that ran it has
-// crashed; see docs/backup.md.
+// crashed; see docs/guides/backup.md.
 const abandonedRestoreTimeout = 2 * time.Minute
 
 // dataset is a set of tables that is modified only by restores. It has two versions, 0 and 1. Each value starts with

@@ -32,7 +32,7 @@ const (
 )
 
 // rawRequests lists unusual requests. If the response differs from etcd's, differs holds the reason from
-// docs/http-api.md.
+// docs/reference/http-api.md.
 var rawRequests = []struct{ name, text, differs string }{
 	{"GET", get + "\r\n", ""},
 	{"PUT", put + value, ""},

@@ -10,7 +10,7 @@ import (
 	"holdfast/kernel/tree"
 )
 
-// The quota model follows docs/monitoring.md. It covers only keys and directories, so it is exact only in runs
+// The quota model follows docs/guides/monitoring.md. It covers only keys and directories, so it is exact only in runs
 // without users and v3 keys.
 
 // mayGrow reports whether the quota applies to the operation. Deletes and refreshes are always allowed.

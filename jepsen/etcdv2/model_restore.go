@@ -72,7 +72,7 @@ func (m *causes) pairRestore(r *jepsen.Run, l *eventLog, g *loggedEvent, tried m
 }
 
 // foreignIndexGap is the minimum amount by which the store index must exceed the index of an archive from another cluster.
-// See docs/guarantees.md.
+// See docs/reference/guarantees.md.
 const foreignIndexGap = 100_000_000
 
 // ClockIndex returns the lowest store index that is allowed after a recovery or a restore from another cluster at the

@@ -10,7 +10,7 @@ import (
 )
 
 // license holds the terms of a license. Licenses are checked only if the operator configures a key; see
-// docs/redis-enterprise.md.
+// docs/reference/redis-enterprise.md.
 type license struct {
 	Cluster  string    `json:"cluster"` // empty matches any cluster
 	MaxNodes int       `json:"max_nodes"`

@@ -119,7 +119,7 @@ func (a *Auditor) Compare(mine HistoryHash) error {
 	majorityAgrees := votes[mine.Hash] > len(voters)/2
 	for hash, count := range votes {
 		if hash != mine.Hash && count > len(voters)/2 {
-			return fmt.Errorf("log index %d: %w: history hash is %016x, expected %016x; the cause may be faulty memory, a faulty disk or a bug on this member, or another member running from an old copy of its data directory; see docs/troubleshooting.md",
+			return fmt.Errorf("log index %d: %w: history hash is %016x, expected %016x; the cause may be faulty memory, a faulty disk or a bug on this member, or another member running from an old copy of its data directory; see docs/guides/troubleshooting.md",
 				mine.Index, ErrDiverged, mine.Hash, hash)
 		}
 	}
@@ -138,7 +138,7 @@ func (a *Auditor) recordDivergence(index kernel.LogIndex, others []uint64) {
 	if previous := a.diverged.Load(); previous != nil {
 		since = previous.since
 	} else {
-		a.log.Warnf("audit: log index %d: state mismatch between members; a majority of members do not agree on the state; see docs/troubleshooting.md",
+		a.log.Warnf("audit: log index %d: state mismatch between members; a majority of members do not agree on the state; see docs/guides/troubleshooting.md",
 			index)
 	}
 	a.diverged.Store(&divergence{since: since, index: index, others: others})

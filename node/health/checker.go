@@ -170,7 +170,7 @@ func (c *Checker) addOwnConditions(report *Report, catchingUp bool) {
 			}
 		}
 		report.add(Inconsistent,
-			"state mismatch between this member (%s) and %s for %s (log index %d); a majority of members do not agree on the state; see docs/troubleshooting.md",
+			"state mismatch between this member (%s) and %s for %s (log index %d); a majority of members do not agree on the state; see docs/guides/troubleshooting.md",
 			c.name, strings.Join(others, " and "), formatDuration(time.Since(mismatch.since)), mismatch.index)
 	}
 	since, conflict := c.local.Conflict()

@@ -150,7 +150,7 @@ func (k *Keystore) CheckAtStart(log *logs.Logger) {
 		return
 	}
 	if err := k.Check(); err != nil {
-		log.Warnf("secrets: %v; see docs/secrets.md", err)
+		log.Warnf("secrets: %v; see docs/guides/secrets.md", err)
 	}
 }
 

@@ -153,7 +153,7 @@ func (k *Keystore) lockForChange(
 ) (pending *change, err error) {
 	r := k.replica.Load()
 	if r == nil {
-		return nil, reject(Unavailable, "this node is not part of a cluster yet; see docs/consul.md")
+		return nil, reject(Unavailable, "this node is not part of a cluster yet; see docs/reference/consul.md")
 	}
 	voters := r.Voters()
 	switch {

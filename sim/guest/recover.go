@@ -24,7 +24,7 @@ import (
 	"holdfast/transport/transporttest"
 )
 
-// drill runs the procedures in docs/disaster.md on a copy of a member's disk. The new clusters use a private network,
+// drill runs the procedures in docs/guides/disaster.md on a copy of a member's disk. The new clusters use a private network,
 // isolated from the original cluster. If the process is killed or a disk operation fails, the drill starts over.
 type drill struct {
 	note.Drill

@@ -59,7 +59,7 @@ type machine struct {
 	server  *server // nil while the node is stopped
 }
 
-// restoreDrill creates a cluster of three members, and restores its snapshot as in docs/disaster.md, often with mistakes.
+// restoreDrill creates a cluster of three members, and restores its snapshot as in docs/guides/disaster.md, often with mistakes.
 //
 // Its steps are a function of the seed. After a power cut or a disk error, the next process draws them again, skips those
 // that were completed, and repeats the interrupted one. The function of a step must therefore neither use r nor change the
@@ -236,7 +236,7 @@ func (d *restoreDrill) restoreAgain() {
 	order := shuffled(d.r, d.machines)
 	again, behind, current := order[0], order[1], order[2]
 	d.settle()
-	// A member can only report a lost log if it has learned that the other member has run; see docs/disaster.md.
+	// A member can only report a lost log if it has learned that the other member has run; see docs/guides/disaster.md.
 	d.step("wait until all members have published", func() {
 		await("publish", func() bool { return !slices.ContainsFunc(d.machines, (*machine).lacksPublication) })
 	})

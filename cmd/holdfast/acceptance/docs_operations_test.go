@@ -66,7 +66,7 @@ func TestOperationsGuideExamplesRun(t *testing.T) {
 	names := []string{"production.md", "monitoring.md", "members.md", "upgrades.md", "backup.md", "disaster.md"}
 	var markdown string
 	for _, name := range names {
-		markdown += readPage(t, "docs/"+name)
+		markdown += readPage(t, "docs/guides/"+name)
 	}
 	page := docPage{path: strings.Join(names, "+"), setup: fakeMachines, replace: []string{"10.0.0.", "{net}."}}
 	assert.NoError(t, page.run(t, filepath.Dir(process.TestProgram(t).Path), markdown))
@@ -74,7 +74,7 @@ func TestOperationsGuideExamplesRun(t *testing.T) {
 
 // The sample configuration must match the one that TestOperationsGuideExamplesRun runs.
 func TestSampleConfigMatchesProductionGuide(t *testing.T) {
-	_, block, _ := strings.Cut(readPage(t, "docs/production.md"), "```yaml\n")
+	_, block, _ := strings.Cut(readPage(t, "docs/guides/production.md"), "```yaml\n")
 	block, _, _ = strings.Cut(block, "```")
 	var guide, sample map[string]any
 	require.NoError(t, yaml.Unmarshal([]byte(block), &guide))

@@ -48,10 +48,10 @@ const defaultAddresses = `export HOLDFAST_ENDPOINTS=http://127.0.0.1:2379 HOLDFA
 
 var docPages = []docPage{
 	{path: "README.md", setup: defaultAddresses, replace: []string{"make run", "holdfast agent", "bin/holdfast", "holdfast"}},
-	{path: "docs/etcd-v2.md", setup: defaultAddresses},
-	{path: "docs/etcd-v3.md", setup: defaultAddresses},
-	{path: "docs/quick-start.md"},
-	{path: "docs/tutorial.md", setup: defaultAddresses},
+	{path: "docs/reference/etcd-v2.md", setup: defaultAddresses},
+	{path: "docs/reference/etcd-v3.md", setup: defaultAddresses},
+	{path: "docs/getting-started/quick-start.md"},
+	{path: "docs/getting-started/tutorial.md", setup: defaultAddresses},
 }
 
 // pageTimeout bounds the run time of one page's examples.

@@ -5,5 +5,5 @@ package acceptance_test
 // Add the cases that start etcd 3.4.
 func init() {
 	alsoOnEtcd = true
-	docPages = append(docPages, docPage{path: "docs/migration.md", setup: defaultAddresses})
+	docPages = append(docPages, docPage{path: "docs/guides/migration.md", setup: defaultAddresses})
 }

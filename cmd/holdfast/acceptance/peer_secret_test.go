@@ -74,7 +74,7 @@ func TestPeerKeyRotationLosesNoWrites(t *testing.T) {
 }
 
 // When a member with a key rejects an unauthenticated peer, both sides log the reason. The messages are listed in
-// docs/tls.md.
+// docs/guides/tls.md.
 func TestUnauthenticatedPeerIsRejected(t *testing.T) {
 	key := bytes.Repeat([]byte{1}, 32)
 	other := bytes.Repeat([]byte{2}, 32)

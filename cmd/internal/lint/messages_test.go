@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	// quotedMessage matches a message fragment in docs/troubleshooting.md, which is formatted as bold code.
+	// quotedMessage matches a message fragment in docs/guides/troubleshooting.md, which is formatted as bold code.
 	quotedMessage = regexp.MustCompile("\\*\\*`([^`]+)`\\*\\*")
 	// productSource excludes the test tools, whose string literals repeat the messages that they expect.
 	productSource = regexp.MustCompile(`^(cmd/holdfast|httpd|internal|kernel|node|transport|wal)/.*\.go$`)
@@ -31,11 +31,11 @@ func TestTroubleshootingQuotesRealMessages(t *testing.T) {
 		}
 	}
 	all := strings.Join(literals, "\n")
-	fragments := quotedMessage.FindAllStringSubmatch(files["docs/troubleshooting.md"], -1)
+	fragments := quotedMessage.FindAllStringSubmatch(files["docs/guides/troubleshooting.md"], -1)
 	require.NotEmpty(t, fragments)
 	for _, fragment := range fragments {
 		assert.True(t, strings.Contains(all, fragment[1]),
-			"docs/troubleshooting.md quotes %q, which is not in the source", fragment[1])
+			"docs/guides/troubleshooting.md quotes %q, which is not in the source", fragment[1])
 	}
 }
 

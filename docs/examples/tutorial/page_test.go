@@ -19,7 +19,7 @@ func TestPageQuotesTestedCode(t *testing.T) {
 		"engine.md": read("hello/main.go") + read("hello_test.go") + read("server/main.go") + read("raft_test.go"),
 		"go.md":     read("../../../jepsen/external/embedding/embedding_test.go"),
 	} {
-		blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read("../../"+page), -1)
+		blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read("../../guides/"+page), -1)
 		require.NotEmpty(t, blocks, page)
 		for _, block := range blocks {
 			assert.Contains(t, sources, block[1], page)

@@ -1,2 +1,2 @@
-// Package embedding tests the examples of docs/go.md, from a module that imports Holdfast like any other.
+// Package embedding tests the examples of docs/guides/go.md, from a module that imports Holdfast like any other.
 package embedding

@@ -21,7 +21,7 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// TestMigrationKeepsPrimary follows the procedure in docs/migration.md for both of Patroni's APIs. The primary must
+// TestMigrationKeepsPrimary follows the procedure in docs/guides/migration.md for both of Patroni's APIs. The primary must
 // keep running, and a switchover must work afterward.
 func TestMigrationKeepsPrimary(t *testing.T) {
 	t.Chdir("../../..") // the daemon is built in its own module

@@ -52,7 +52,7 @@ func (c *credentials) save(dir string) (settings string, err error) {
 	return settings, nil
 }
 
-// secure runs the commands from docs/tls.md and docs/security.md to enable peer and client TLS and to create a user
+// secure runs the commands from docs/guides/tls.md and docs/guides/security.md to enable peer and client TLS and to create a user
 // that can write only Patroni's keys. It returns the HTTPS URLs. This package continues to poll the members anonymously
 // at their HTTP URLs.
 func (r *run) secure(ctx context.Context) (urls []string, _ *credentials, err error) {

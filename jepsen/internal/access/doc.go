@@ -1,3 +1,3 @@
-// Package access models users, roles and tokens as described in docs/security.md. It shares only data types with
+// Package access models users, roles and tokens as described in docs/guides/security.md. It shares only data types with
 // package kernel, so that the checkers can detect bugs in the kernel's authorization logic.
 package access

@@ -210,7 +210,7 @@ func (mgr *Manager) becomeMember(ctx context.Context, id datadir.Identity) (*Mem
 			return nil, fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 		}
 		if formerDir != "" && !datadir.IsFormerDirOf(formerDir, id.Lineage) {
-			mgr.warnf("data directory: the data from this server's former cluster was moved to %s; delete it when it is no longer needed, or see docs/troubleshooting.md",
+			mgr.warnf("data directory: the data from this server's former cluster was moved to %s; delete it when it is no longer needed, or see docs/guides/troubleshooting.md",
 				formerDir)
 		}
 		mgr.logf("this server is member %016x of cluster %x", id.Member, id.Cluster)
@@ -234,7 +234,7 @@ func (mgr *Manager) becomeMember(ctx context.Context, id datadir.Identity) (*Mem
 }
 
 // NoCluster is the error message that an idle server returns for requests that need a cluster.
-const NoCluster = "not part of a cluster; see docs/consul.md"
+const NoCluster = "not part of a cluster; see docs/reference/consul.md"
 
 // IdleAccess returns the users and roles that protect an idle server. A new server has none, so
 // authentication is off. A server that has left a cluster still holds its data and is protected by its users.

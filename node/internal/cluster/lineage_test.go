@@ -53,7 +53,7 @@ func TestMemberKeepsLogWhenMajorityIsRecreated(t *testing.T) {
 		cfg.Log = logs.New(logs.Options{Output: logged})
 		first := start(t, cfg)
 		eventually(t, "the survivor refuses them", func() bool {
-			return logged.contains("different clusters") && logged.contains("see docs/troubleshooting.md") &&
+			return logged.contains("different clusters") && logged.contains("see docs/guides/troubleshooting.md") &&
 				logged.contains(lineage.String()) &&
 				logged.contains(second.identity.Get().Lineage.String())
 		})

@@ -262,7 +262,7 @@ func withDiskAdvice(err error) error {
 		return fmt.Errorf("%w; make sure that all files in --data-dir are owned by the user that runs holdfast", err)
 	}
 	return fmt.Errorf(
-		"%w; check that the disk is writable and has free space, then restart; see docs/troubleshooting.md",
+		"%w; check that the disk is writable and has free space, then restart; see docs/guides/troubleshooting.md",
 		err)
 }
 

@@ -92,7 +92,7 @@ func openRecovery(
 	}
 
 	if datadir.HasEtcdData(dir) {
-		return nil, fmt.Errorf("%s: %w: it contains etcd data; start a node on it to convert a restored snapshot, or see docs/migration.md",
+		return nil, fmt.Errorf("%s: %w: it contains etcd data; start a node on it to convert a restored snapshot, or see docs/guides/migration.md",
 			dir, ErrNoData)
 	}
 
@@ -254,7 +254,7 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 			r.dir, strings.Join(foreign, ", "), ErrOtherCluster)
 	}
 	if r.Damage != nil && len(running) > 0 {
-		return fmt.Errorf("%s: %w: other members are running (%s), and may have the writes that a salvage would lose; replace this member or, if they have no quorum, recover one of them; see docs/disaster.md",
+		return fmt.Errorf("%s: %w: other members are running (%s), and may have the writes that a salvage would lose; replace this member or, if they have no quorum, recover one of them; see docs/guides/disaster.md",
 			r.dir, ErrMajority, strings.Join(running, ", "))
 	}
 

@@ -138,7 +138,7 @@ func readEtcdRestore(cfg *Config) (*RestoredMember, error) {
 		return nil, nil
 	}
 	if cfg.ReadEtcdRestore == nil {
-		return nil, fmt.Errorf("data directory: %s: %w: it contains etcd data; see docs/migration.md",
+		return nil, fmt.Errorf("data directory: %s: %w: it contains etcd data; see docs/guides/migration.md",
 			cfg.DataDir, datadir.ErrNotDataDirectory)
 	}
 	restore, err := cfg.ReadEtcdRestore(cfg.DataDir)

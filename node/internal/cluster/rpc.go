@@ -102,7 +102,7 @@ var (
 	// ErrNoConsent means that authentication is on and root has not approved a new member.
 	ErrNoConsent = errors.New("authentication is enabled, so adding a server requires root credentials")
 	// ErrClearText means that a credential was not sent because the peer connection is not encrypted.
-	ErrClearText = errors.New("cannot send credentials over a peer connection without TLS; start all servers with peer TLS or --encrypt (see docs/tls.md), or run 'holdfast join' as root on a member")
+	ErrClearText = errors.New("cannot send credentials over a peer connection without TLS; start all servers with peer TLS or --encrypt (see docs/guides/tls.md), or run 'holdfast join' as root on a member")
 )
 
 // DescribeCluster returns the result of [JoinHandler.DescribeCluster] on the member at a peer address. The error wraps

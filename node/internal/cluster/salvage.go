@@ -59,7 +59,7 @@ func (r *Recovery) readIfDamaged() error {
 		return withDiskAdvice(err)
 	}
 	if !hasData(id, member.State) {
-		return fmt.Errorf("%w; nothing was changed, because no intact data precedes the damage; recover a different member, or restore the cluster from a snapshot; see docs/disaster.md",
+		return fmt.Errorf("%w; nothing was changed, because no intact data precedes the damage; recover a different member, or restore the cluster from a snapshot; see docs/guides/disaster.md",
 			cause)
 	}
 	r.id = id
@@ -76,8 +76,8 @@ func (r *Recovery) readIfDamaged() error {
 
 // Advice for a damaged member of a cluster with other voters.
 const (
-	adviceReplace      = "remove this member from the cluster, and add it again with an empty data directory; if the other members have no quorum, see docs/disaster.md"
-	adviceRecoverOther = "recover a different member if possible; see docs/disaster.md"
+	adviceReplace      = "remove this member from the cluster, and add it again with an empty data directory; if the other members have no quorum, see docs/guides/disaster.md"
+	adviceRecoverOther = "recover a different member if possible; see docs/guides/disaster.md"
 )
 
 // withDamageAdvice adds advice to an error from opening the files of the member id in dir. If they are damaged and
@@ -87,10 +87,10 @@ func withDamageAdvice(err error, dir string, id datadir.Identity, inCluster stri
 		return withDiskAdvice(err)
 	}
 	member, readErr := replica.ReadDamaged(datadir.RaftPath(dir))
-	advice := "no other voter has the data, so restore the cluster from a snapshot; see docs/disaster.md"
+	advice := "no other voter has the data, so restore the cluster from a snapshot; see docs/guides/disaster.md"
 	switch {
 	case readErr != nil:
-		advice = "see docs/troubleshooting.md"
+		advice = "see docs/guides/troubleshooting.md"
 	case hasOtherVoter(id, &member.StoppedMember) && !id.Recovering:
 		advice = inCluster
 	case hasData(id, member.State):

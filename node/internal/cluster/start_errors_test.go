@@ -277,7 +277,7 @@ func TestDamagedIdentityFilePreventsStart(t *testing.T) {
 			require.ErrorContains(t, err, row.message)
 			if !row.other {
 				require.ErrorIs(t, err, datadir.ErrDamaged)
-				require.ErrorContains(t, err, "restore the file from a copy, or re-create it; see docs/troubleshooting.md")
+				require.ErrorContains(t, err, "restore the file from a copy, or re-create it; see docs/guides/troubleshooting.md")
 			}
 			kept, err := os.ReadFile(path)
 			require.NoError(t, err)

@@ -62,7 +62,7 @@ func (c *Config) errBootstrapped(self datadir.Identity, addr string) error {
 		return fmt.Errorf("start: %s: member %016x was restored again, but %s reports that it has already run since the same restore: %w; to replace this member, run 'holdfast member remove %016x', add it again, and start it without member/; to restore the whole cluster again, stop and restore all members first",
 			c.DataDir, self.Member, addr, ErrBootstrapped, self.Member)
 	}
-	return fmt.Errorf("start: %s: member %016x has no log in this directory, but %s reports that it was already initialized: %w; run 'holdfast member remove %016x', then add it again; if the other members have no quorum, see docs/disaster.md",
+	return fmt.Errorf("start: %s: member %016x has no log in this directory, but %s reports that it was already initialized: %w; run 'holdfast member remove %016x', then add it again; if the other members have no quorum, see docs/guides/disaster.md",
 		c.DataDir, self.Member, addr, ErrBootstrapped, self.Member)
 }
 

@@ -99,8 +99,8 @@ const (
 	maxIdentityBytes = 64 << 10
 	// adviceID and adviceLog are advice for error messages. A copy of the ID file is always safe to restore, because
 	// IDs never change. A copy of the log may be stale.
-	adviceID  = "restore the file from a copy, or re-create it; see docs/troubleshooting.md"
-	adviceLog = "do not start this member with an empty log, because it may already have voted; see docs/troubleshooting.md"
+	adviceID  = "restore the file from a copy, or re-create it; see docs/guides/troubleshooting.md"
+	adviceLog = "do not start this member with an empty log, because it may already have voted; see docs/guides/troubleshooting.md"
 )
 
 // HasMember reports whether dir contains the data of a member that has run before or was restored.

@@ -134,7 +134,7 @@ func (c *Campaigns) Check(index, term uint64) error {
 		return nil
 	}
 	c.cfg.Log.WarnRecurring("election: not campaigning",
-		fmt.Errorf("%w: the last log index is %d, but the commit index is %d; start the members that have these entries; if a data directory was restored from an old copy, see docs/troubleshooting.md",
+		fmt.Errorf("%w: the last log index is %d, but the commit index is %d; start the members that have these entries; if a data directory was restored from an old copy, see docs/guides/troubleshooting.md",
 			ErrMissingCommitted, index, committed.Index))
 	return ErrMissingCommitted
 }

@@ -74,4 +74,4 @@ func (g *Peers) CheckPeer(to *link.Link) error {
 	return err
 }
 
-var errLostLog = errors.New("the member was already initialized, but its log is empty; start it with its original --data-dir, or remove it and add it again; see docs/troubleshooting.md")
+var errLostLog = errors.New("the member was already initialized, but its log is empty; start it with its original --data-dir, or remove it and add it again; see docs/guides/troubleshooting.md")

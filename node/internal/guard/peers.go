@@ -86,7 +86,7 @@ func (g *Peers) AdoptLineage(lineage kernel.Lineage) error {
 		return nil
 	}
 	if isAssigned(self.Lineage) {
-		return fmt.Errorf("lineage: the log has lineage ID %v, but member/id has %x; the data directory contains files from different members; restore a matching set of files; see docs/troubleshooting.md",
+		return fmt.Errorf("lineage: the log has lineage ID %v, but member/id has %x; the data directory contains files from different members; restore a matching set of files; see docs/guides/troubleshooting.md",
 			lineage, self.Lineage)
 	}
 
@@ -162,7 +162,7 @@ func (g *Peers) CheckAddress(id raft.ServerID, addr raft.ServerAddress) error {
 }
 
 // ErrOtherAddress means that a candidate is not at its registered address.
-var ErrOtherAddress = errors.New("the candidate's address differs from its registered address; if it is running from a copy of a member's data directory, stop it; if the member has moved, it can vote again once the other members confirm its new address; see docs/members.md")
+var ErrOtherAddress = errors.New("the candidate's address differs from its registered address; if it is running from a copy of a member's data directory, stop it; if the member has moved, it can vote again once the other members confirm its new address; see docs/guides/members.md")
 
 // logForeign logs an error involving a member of another cluster. It ignores peers without a lineage (the cluster's
 // random ID), because the members of a new cluster learn the lineage at slightly different times.
@@ -172,7 +172,7 @@ func logForeign(log *logs.Logger, what string, cause error) {
 	}
 	advice := ""
 	if errors.Is(cause, transport.ErrForeign) {
-		advice = "; to form a single cluster, keep the members whose data you need, and add the others again after removing their member/ directory; otherwise, check whether a peer address was reused; see docs/troubleshooting.md"
+		advice = "; to form a single cluster, keep the members whose data you need, and add the others again after removing their member/ directory; otherwise, check whether a peer address was reused; see docs/guides/troubleshooting.md"
 	}
 	log.Warnf("%s: %v%s", what, cause, advice)
 }

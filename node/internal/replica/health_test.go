@@ -72,7 +72,7 @@ func TestHealthReportsMostSevereCondition(t *testing.T) {
 		require.NoError(t, r.auditor.Compare(health.HistoryHash{Index: index, Hash: mine.Hash + 1}))
 		h := c.requireHealth(r, health.Inconsistent, `state mismatch between this member \(.*\) and member `+other.Addr+
 			` \(n\d\) for \d+ s \(log index `+fmt.Sprint(index)+
-			`\); a majority of members do not agree on the state; see docs/troubleshooting.md; member .* has not responded for \d+ s`)
+			`\); a majority of members do not agree on the state; see docs/guides/troubleshooting.md; member .* has not responded for \d+ s`)
 		require.Len(t, h.Causes, 2)
 		require.NoError(t, r.auditor.Compare(mine))
 		c.requireHealth(r, health.Degraded, ".*")

@@ -110,7 +110,7 @@ func (g *servingGate) noteConflict(err error) {
 		}
 		return
 	}
-	err = fmt.Errorf("%w; nothing was deleted; stop the leader, which may be running from an old copy of its data directory; see docs/troubleshooting.md",
+	err = fmt.Errorf("%w; nothing was deleted; stop the leader, which may be running from an old copy of its data directory; see docs/guides/troubleshooting.md",
 		err)
 	since := time.Now()
 	if before := g.conflict.Load(); before != nil {

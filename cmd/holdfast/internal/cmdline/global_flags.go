@@ -150,7 +150,7 @@ var Categories = []string{
 	CategoryV2, CategoryCompatibility,
 }
 
-// Category groups flags under a heading in the help and in docs/configuration.md.
+// Category groups flags under a heading in the help and in docs/reference/configuration.md.
 func Category(name string, lists ...[]cli.Flag) []cli.Flag {
 	flags := slices.Concat(lists...)
 	for _, f := range flags {

@@ -98,7 +98,7 @@ func download(ctx context.Context, from bucket.Location) (*os.File, error) {
 func fileAdvice(name, advice string) string {
 	location, _ := bucket.ParseLocation(name) // the caller is already reporting an error
 	if location.Bucket != "" {
-		return "check the URL and your AWS settings (see docs/backup.md)"
+		return "check the URL and your AWS settings (see docs/guides/backup.md)"
 	}
 	return advice
 }

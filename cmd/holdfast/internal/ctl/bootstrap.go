@@ -71,7 +71,7 @@ func bootstrapCommand() *cli.Command {
 		Name: "bootstrap", Category: cmdline.CategoryCompatibility,
 		Usage: "form a cluster with the Redis Enterprise API; prefer \"agent --retry-join\"",
 		Description: "Start each agent with --server, then run these commands with --endpoints set to that node\n" +
-			"and --username set to the cluster administrator. See docs/redis-enterprise.md.",
+			"and --username set to the cluster administrator. See docs/reference/redis-enterprise.md.",
 		Commands: []*cli.Command{
 			{Name: "status", Usage: "show a node's bootstrap state", Action: withClient(bootstrapStatus)},
 			actionCommand("create", "create a cluster on a node",

@@ -183,7 +183,7 @@ func revokeCertificate(cmd *cli.Command, authority *certs.Authority, name, crlPa
 		return fmt.Errorf("cert revoke: %w", err)
 	}
 	fmt.Fprintf(cmd.Root().Writer, "Revoked %s in %s; copy the revocation list to all members\n"+
-		"The list takes effect only if client-crl-file and peer-crl-file refer to it; see docs/tls.md\n", certPath, crlPath)
+		"The list takes effect only if client-crl-file and peer-crl-file refer to it; see docs/guides/tls.md\n", certPath, crlPath)
 	return nil
 }
 

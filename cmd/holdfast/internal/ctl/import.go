@@ -84,7 +84,7 @@ func importCommand() *cli.Command {
 			"etcd: stop etcd's clients, and press Enter to cut over. Until then the cluster is unchanged,\n" +
 			"so an interrupted import can simply be run again. The source is never modified.\n" +
 			"Like \"holdfast snapshot restore\", it saves the data that it replaces.\n\n" +
-			"The command prompts for confirmation before it changes a cluster that is in use. See docs/migration.md.",
+			"The command prompts for confirmation before it changes a cluster that is in use. See docs/guides/migration.md.",
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "prefix", Usage: "import only the keys that start with `PREFIX`", Local: true},
 			matchFlag(),

@@ -42,7 +42,7 @@ func ready(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	rejection, responded := errors.AsType[*client.ProtocolError](err)
 	if responded && rejection.Status == http.StatusServiceUnavailable {
 		err = errors.New(rejection.Body)
-		advice = "see docs/monitoring.md"
+		advice = "see docs/guides/monitoring.md"
 	}
 	// Docker defines only the codes 0 and 1.
 	return codedError{error: commandError("ready", url, err, advice), code: program.ExitFailed}

@@ -29,7 +29,7 @@ func recoverCommand() *cli.Command {
 			"If several members survive, recover the one with the most recent log; to compare the logs,\n" +
 			"run the command on each member and decline the prompt.\n\n" +
 			"If the member's files are damaged and no other member has the data, --salvage keeps\n" +
-			"everything before the damage. See docs/disaster.md.",
+			"everything before the damage. See docs/guides/disaster.md.",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{
 				Name:    "data-dir",

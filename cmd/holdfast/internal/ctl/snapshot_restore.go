@@ -34,7 +34,7 @@ func snapshotRestoreCommand() *cli.Command {
 			"To restore only some keys, use \"holdfast import FILE --prefix PREFIX\".\n\n" +
 			"With --data-dir or any of the flags below it, the command works offline, like \"etcdutl snapshot\n" +
 			"restore\": it creates one member of a new cluster. Stop all members, run it on each with the\n" +
-			"same FILE and --initial-cluster, and start them. See docs/disaster.md.",
+			"same FILE and --initial-cluster, and start them. See docs/guides/disaster.md.",
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt", Local: true},
 			noSaveFlag(),
@@ -160,7 +160,7 @@ func restoreError(c *client.Client, err error) error {
 	switch {
 	case errors.As(err, &rejection):
 		return commandError("snapshot restore", rejection.Endpoint,
-			codedError{error: errors.New(rejection.Message), code: exitCode(err)}, "see docs/backup.md")
+			codedError{error: errors.New(rejection.Message), code: exitCode(err)}, "see docs/guides/backup.md")
 	case errors.As(err, &unknown):
 		return commandError("snapshot restore", unknown.Endpoint, err,
 			"check the store's contents, and restore again if they do not match the snapshot")

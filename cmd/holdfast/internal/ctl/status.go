@@ -111,9 +111,9 @@ func status(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	switch {
 	case cmd.Bool("wait") && !cluster.allReady():
 		return commandError("status", response.Endpoint, fmt.Errorf("not all members are ready after %v", timeout),
-			"do not stop another member; see docs/monitoring.md")
+			"do not stop another member; see docs/guides/monitoring.md")
 	case !cluster.serves():
-		return commandError("status", response.Endpoint, errNotServing, "see docs/monitoring.md")
+		return commandError("status", response.Endpoint, errNotServing, "see docs/guides/monitoring.md")
 	}
 	return endpoints.checkCompared()
 }

@@ -53,7 +53,7 @@ func walVerify(_ context.Context, cmd *cli.Command) error {
 	}
 	report, err := wal.Verify(args[0])
 	if wal.IsDamage(err) {
-		return fmt.Errorf("wal %w; do not delete anything; see docs/troubleshooting.md", err)
+		return fmt.Errorf("wal %w; do not delete anything; see docs/guides/troubleshooting.md", err)
 	}
 	if err != nil {
 		return fmt.Errorf("wal %w", err)

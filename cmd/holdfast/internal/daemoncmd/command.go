@@ -35,12 +35,12 @@ func Command() *cli.Command {
 		Usage: "run a node",
 		Description: "Without flags, the agent runs a single-member cluster that listens on localhost and stores\n" +
 			"its data in ./holdfast.data. To form a production cluster, start three nodes with --server,\n" +
-			"--bootstrap-expect 3 and --retry-join; see docs/production.md.\n\n" +
+			"--bootstrap-expect 3 and --retry-join; see docs/guides/production.md.\n\n" +
 			"Flags can also be set in the environment (HOLDFAST_DATA_DIR for --data-dir) or in the YAML\n" +
-			"file given by --config; see docs/configuration.md. etcd's flags, ETCD_* variables and\n" +
+			"file given by --config; see docs/reference/configuration.md. etcd's flags, ETCD_* variables and\n" +
 			"configuration files are also accepted. If the program is named etcd, this is its default\n" +
 			"command, and the defaults of the data directory, URLs and log format are etcd's; see\n" +
-			"docs/etcd.md.",
+			"docs/getting-started/from-etcd.md.",
 		Flags: flags(),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.Bool(printVersion) { // scripts parse the first line of "etcd --version"

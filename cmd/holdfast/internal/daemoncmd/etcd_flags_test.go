@@ -47,14 +47,14 @@ func TestEveryEtcdFlagIsClassified(t *testing.T) {
 func TestEtcdFlagsAreListedOnceAndDocumented(t *testing.T) {
 	own := program.FlagNames(flags())
 	assert.Subset(t, own, slices.Concat(cmdline.SharedWithEtcd, cmdline.EtcdOptional, cmdline.EtcdDurations))
-	doc, err := os.ReadFile("../../../../docs/etcd.md")
+	doc, err := os.ReadFile("../../../../docs/getting-started/from-etcd.md")
 	require.NoError(t, err)
 	seen := map[string]bool{}
 	for _, name := range cmdline.EtcdOnlyFlags() {
 		assert.NotContains(t, own, name)
 		assert.False(t, seen[name], name)
 		seen[name] = true
-		assert.True(t, strings.Contains(string(doc), "`--"+name+"`"), "docs/etcd.md lacks --%s", name)
+		assert.True(t, strings.Contains(string(doc), "`--"+name+"`"), "docs/getting-started/from-etcd.md lacks --%s", name)
 	}
 }
 

@@ -21,7 +21,7 @@ const noKey = "none"
 // encryptFlag returns the flag for the cluster's shared key.
 func encryptFlag(b flagBuilder) cli.Flag {
 	return b.text("encrypt", "",
-		"shared `KEY` from \"holdfast keygen\" that authenticates peers and encrypts their traffic; see docs/tls.md for rotation")
+		"shared `KEY` from \"holdfast keygen\" that authenticates peers and encrypts their traffic; see docs/guides/tls.md for rotation")
 }
 
 // encryptKeys parses --encrypt. The entry "none" is returned as a nil key.

@@ -103,7 +103,7 @@ func (p *optionParser) defaultPeerTLSMode(o *Options, auto bool) string {
 	certificateWithoutCA := files.CertFile != "" && files.KeyFile != "" && files.CAFile == ""
 	if o.Mode == node.ModeStatic && onlyHTTP && certificateWithoutCA {
 		// etcd also ignores the certificate in this case.
-		p.warn("--peer-cert-file has no effect, and peers connect without TLS, because every peer URL uses http:// and --peer-trusted-ca-file is not set; see docs/tls.md")
+		p.warn("--peer-cert-file has no effect, and peers connect without TLS, because every peer URL uses http:// and --peer-trusted-ca-file is not set; see docs/guides/tls.md")
 		return peerTLSOff
 	}
 	if files.CertFile != "" || files.ClientCertFile != "" || auto || p.securePeers {
@@ -132,7 +132,7 @@ func (p *optionParser) peerAutoTLS(o *Options) {
 	allowsNoKey := slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return key == nil })
 	switch {
 	case o.Encrypt == nil && o.Mode == node.ModeStatic:
-		p.warn("--peer-auto-tls encrypts peer traffic, but does not authenticate peers; add --encrypt (see docs/tls.md)")
+		p.warn("--peer-auto-tls encrypts peer traffic, but does not authenticate peers; add --encrypt (see docs/guides/tls.md)")
 	case !hasKey:
 		p.fail(flag, "requires --encrypt, because self-signed certificates do not authenticate peers",
 			`start all nodes with the same --encrypt key from "holdfast keygen"`)
@@ -188,7 +188,7 @@ func (c *certificates) peerNetwork(o *Options, network transport.Network, log *l
 	restricted := store.Kind() != certs.User || options.AllowedNames != nil || options.AllowedHosts != nil
 	if options.ClientCertFile != "" && !restricted && sameContents(options.CAFile, o.TLS.CAFile) {
 		log.Warnf("every client certificate from %s is also accepted on the peer port, where it has full access to the cluster; "+
-			"use a separate CA for peers, or set --peer-cert-allowed-cn (see docs/tls.md)", options.CAFile)
+			"use a separate CA for peers, or set --peer-cert-allowed-cn (see docs/guides/tls.md)", options.CAFile)
 	}
 	network = transport.TLS(network, transport.TLSConfig{
 		Server: store.Server, Client: store.Client, Monitor: store.Monitor, PeerPort: true, Optional: optional,

@@ -241,7 +241,7 @@ func logWaiting(o *Options, log *logs.Logger) {
 	log.Infof("holdfast %s: node %q is waiting for a cluster: %s", program.Version, o.Name, o.describePorts())
 	joins := len(o.Join) > 0 || len(o.RetryJoin) > 0
 	if o.Mode == node.ModeServer && isExposed(o.ListenClientURLs) && !joins {
-		log.Warnf("this node accepts unauthenticated bootstrap requests until it joins a cluster; see docs/redis-enterprise.md")
+		log.Warnf("this node accepts unauthenticated bootstrap requests until it joins a cluster; see docs/reference/redis-enterprise.md")
 	}
 }
 
@@ -339,7 +339,7 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) node.C
 		Fatal: func(err error) {
 			// The Raft log cannot be written or read. The member must stop responding to its peers immediately,
 			// without draining.
-			log.Errorf("fatal: %v; exiting (see docs/troubleshooting.md)", err)
+			log.Errorf("fatal: %v; exiting (see docs/guides/troubleshooting.md)", err)
 			log.Flush()
 			os.Exit(1)
 		},

@@ -147,7 +147,7 @@ func (s *service) pollMember(m *node.Member) {
 	if s.openPeerPort && m.Applied().Access.Enabled {
 		s.openPeerPort = false // warn only once
 		s.log.Warnf("authentication is enabled, but the peer port is unauthenticated, so anyone who can reach it has root permissions; " +
-			"use --encrypt or peer certificates (see docs/tls.md)")
+			"use --encrypt or peer certificates (see docs/guides/tls.md)")
 	}
 }
 
@@ -196,7 +196,7 @@ func (s *service) describe() (ready bool, status string) {
 	state := m.Status()
 	switch {
 	case state.Diverged:
-		return true, "member states have diverged; see docs/troubleshooting.md"
+		return true, "member states have diverged; see docs/guides/troubleshooting.md"
 	case state.Stalled:
 		return false, "waiting for the disk to respond"
 	case !state.Ready:

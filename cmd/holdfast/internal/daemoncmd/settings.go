@@ -125,7 +125,7 @@ func (r *settingsReader) summarizeEtcdSettings() {
 	}
 	if len(r.ignored) > 0 {
 		r.notes = append(r.notes,
-			"ignoring etcd settings that Holdfast does not use: "+strings.Join(r.ignored, ", ")+"; see docs/etcd.md")
+			"ignoring etcd settings that Holdfast does not use: "+strings.Join(r.ignored, ", ")+"; see docs/getting-started/from-etcd.md")
 	}
 }
 

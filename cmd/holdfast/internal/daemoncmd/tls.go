@@ -240,7 +240,7 @@ func warnUnencrypted(o *Options, log *logs.Logger) {
 	mayReplicateInPlaintext := o.PeerTLSUse != peerTLSRequire && o.Mode != node.ModeClient
 	if mayReplicateInPlaintext && slices.ContainsFunc(o.ListenClientURLs, IsHTTPS) {
 		log.Warnf("the client port uses TLS but the peer port does not require it, so keys and values may be replicated in plaintext; " +
-			"use --peer-auto-tls with --encrypt, or peer certificates (see docs/tls.md)")
+			"use --peer-auto-tls with --encrypt, or peer certificates (see docs/guides/tls.md)")
 	}
 
 	// Warn only about the first exposed URL.
@@ -250,7 +250,7 @@ func warnUnencrypted(o *Options, log *logs.Logger) {
 			continue
 		}
 		log.Warnf("%s is exposed to the network without TLS, so its traffic can be read and modified; "+
-			`create certificates with "holdfast cert", use https:// in --listen-client-urls and --listen-peer-urls, and add --cert-file FILE --key-file FILE --trusted-ca-file FILE --peer-cert-file FILE --peer-key-file FILE --peer-trusted-ca-file FILE (see docs/tls.md)`, u)
+			`create certificates with "holdfast cert", use https:// in --listen-client-urls and --listen-peer-urls, and add --cert-file FILE --key-file FILE --trusted-ca-file FILE --peer-cert-file FILE --peer-key-file FILE --peer-trusted-ca-file FILE (see docs/guides/tls.md)`, u)
 		return
 	}
 }

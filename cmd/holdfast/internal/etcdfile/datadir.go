@@ -44,7 +44,7 @@ func ReadRestore(dir string) (_ *node.RestoredMember, warnings []string, _ error
 	defer file.Close()
 	// etcd locks its database while it runs. Other errors mean that the file system has no locks.
 	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_SH|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
-		return nil, nil, fmt.Errorf("%s: %w by etcd; see docs/migration.md", dir, node.ErrInUse)
+		return nil, nil, fmt.Errorf("%s: %w by etcd; see docs/guides/migration.md", dir, node.ErrInUse)
 	}
 	info, err := file.Stat()
 	if err != nil {
@@ -90,7 +90,7 @@ func migrationCommands(dir string, self uint64, members []kernel.Member) string 
 	if absolute, err := filepath.Abs(dir); err == nil { // a service has another working directory than its operator
 		dir = absolute
 	}
-	return fmt.Sprintf("to migrate, start etcd again, stop its clients, and run 'etcdctl --endpoints %[1]s snapshot save backup.db' once, with your usual credentials; then stop etcd on all members, copy that file to each, and run there as etcd's user, with that member's name and URL: 'mv %[2]s/member %[2]s/member.etcd' and 'holdfast snapshot restore backup.db --data-dir %[2]s --name %[3]s --initial-advertise-peer-urls %[4]s --initial-cluster %[5]s'; compare that list with etcdctl member list first; if etcd cannot start, use a copy of one member's member/snap/db as backup.db; see docs/migration.md",
+	return fmt.Sprintf("to migrate, start etcd again, stop its clients, and run 'etcdctl --endpoints %[1]s snapshot save backup.db' once, with your usual credentials; then stop etcd on all members, copy that file to each, and run there as etcd's user, with that member's name and URL: 'mv %[2]s/member %[2]s/member.etcd' and 'holdfast snapshot restore backup.db --data-dir %[2]s --name %[3]s --initial-advertise-peer-urls %[4]s --initial-cluster %[5]s'; compare that list with etcdctl member list first; if etcd cannot start, use a copy of one member's member/snap/db as backup.db; see docs/guides/migration.md",
 		shellWord(endpoint), shellWord(dir), shellWord(own.Name), shellWord(strings.Join(own.PeerURLs, ",")),
 		shellWord(cmp.Or(strings.Join(list, ","), "NAME=PEER_URL,...")))
 }

@@ -72,7 +72,7 @@ func PasswordNotice(a *access.Access) string {
 	if names == nil {
 		return ""
 	}
-	return fmt.Sprintf(`the passwords of %d users, including %.200q, work only in Holdfast; before you restore this snapshot into etcd, see "Going back to etcd" in docs/migration.md`,
+	return fmt.Sprintf(`the passwords of %d users, including %.200q, work only in Holdfast; before you restore this snapshot into etcd, see "Going back to etcd" in docs/guides/migration.md`,
 		len(names), names[:min(len(names), maxNames)])
 }
 

@@ -34,7 +34,7 @@ const remedies: [cause: RegExp, steps: (match: string[], commands: Commands) => 
     /^no leader for .* no response from|^the leader, /,
     () => [
       ["Writes fail until a majority is reachable. Start the failed members on their hosts.", "systemctl restart holdfast"],
-      ["If a majority is permanently lost, stop all members and recover from one. See docs/disaster.md.", "holdfast recover --data-dir DIRECTORY"],
+      ["If a majority is permanently lost, stop all members and recover from one. See docs/guides/disaster.md.", "holdfast recover --data-dir DIRECTORY"],
     ],
   ],
   [/^the clock of /, () => [["Check the time synchronization on each host.", "timedatectl"]]],
@@ -51,7 +51,7 @@ const remedies: [cause: RegExp, steps: (match: string[], commands: Commands) => 
   [/restore is waiting/, (_, { holdfast }) => [["Start that member, or cancel the restore.", holdfast("backup", "restore", "--cancel")]]],
   [/restore is in progress|has not caught up/, (_, { holdfast }) => [["Wait until it finishes.", holdfast("status", "--wait")]]],
   [/snapshot/, (_, { holdfast }) => [["Fix the snapshot location, and save a snapshot in the meantime.", holdfast("snapshot", "save", "store.snap")]]],
-  [/./, () => [["Read the member's log, and see docs/troubleshooting.md.", "journalctl -u holdfast -e"]]],
+  [/./, () => [["Read the member's log, and see docs/guides/troubleshooting.md.", "journalctl -u holdfast -e"]]],
 ];
 
 function Health() {

@@ -30,7 +30,7 @@ const (
 	objectBytes = 2048
 )
 
-// TestKubeadmClusterMovesToHoldfastAndBack follows the procedure in docs/migration.md on three control plane nodes, and
+// TestKubeadmClusterMovesToHoldfastAndBack follows the procedure in docs/guides/migration.md on three control plane nodes, and
 // logs the downtime. The manifests remain as kubeadm wrote them, so each lists only the members that existed at the time.
 func TestKubeadmClusterMovesToHoldfastAndBack(t *testing.T) {
 	if !inSandbox(t) {

@@ -49,7 +49,7 @@ const (
 // shopKey matches the keys of the namespace "shop".
 var shopKey = regexp.MustCompile(`^/registry/(namespaces/shop|.*/shop/[^/]*)$`)
 
-// TestDeletedNamespaceIsRestored follows the recipes in docs/diagnosis.md while the controllers run. Every object must
+// TestDeletedNamespaceIsRestored follows the recipes in docs/guides/diagnosis.md while the controllers run. Every object must
 // return with its UID and stay, and no other key may change.
 func TestDeletedNamespaceIsRestored(t *testing.T) {
 	snapshot := filepath.Join(t.TempDir(), "store.snap")

@@ -32,7 +32,7 @@ var equalMetrics = []string{
 	"etcd_server_is_leader", "etcd_server_is_learner", `etcd_cluster_version{cluster_version="3.7"}`,
 }
 
-// Each metric of etcd is either exported with the same type and labels, or listed as absent in docs/metrics.md.
+// Each metric of etcd is either exported with the same type and labels, or listed as absent in docs/reference/metrics.md.
 func TestMetricsMatchEtcd(t *testing.T) {
 	start := func(name string, flags ...string) *process.Cluster { // -server does not apply, because etcd lacks no metric
 		program, err := process.FromPath(etcd37.Path(name))
@@ -157,9 +157,9 @@ func metricShapes(t *testing.T, c *process.Cluster) map[string]string {
 	return shapes
 }
 
-// absentMetrics returns the patterns that docs/metrics.md lists as absent.
+// absentMetrics returns the patterns that docs/reference/metrics.md lists as absent.
 func absentMetrics(t *testing.T) []string {
-	page, err := os.ReadFile("../../../../docs/metrics.md")
+	page, err := os.ReadFile("../../../../docs/reference/metrics.md")
 	require.NoError(t, err)
 	section := regexp.MustCompile(`### Absent metrics\n[^#]*`).FindString(string(page))
 	return regexp.MustCompile(`\betcd_[\w*]+`).FindAllString(section, -1)

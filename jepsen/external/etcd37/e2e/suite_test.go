@@ -41,7 +41,7 @@ var exceptions = []etcd37.Exception{
 		Tests:  "TestCtlV3SnapshotVersion",
 	},
 	{
-		Reason: "The test requires the metrics of bbolt and the gRPC proxy. docs/metrics.md lists the absent ones, and package compare checks that list.",
+		Reason: "The test requires the metrics of bbolt and the gRPC proxy. docs/reference/metrics.md lists the absent ones, and package compare checks that list.",
 		Tests:  "TestNoMetricsMissing",
 	},
 	{
@@ -57,7 +57,7 @@ var exceptions = []etcd37.Exception{
 	},
 	{
 		Reason: "The tests overwrite one key until the store is full, which never happens because the history is compacted to fit. " +
-			"A full store still serves reads and deletions, so it reports its alarm but does not fail /health (docs/etcd.md). " +
+			"A full store still serves reads and deletions, so it reports its alarm but does not fail /health (docs/getting-started/from-etcd.md). " +
 			"Their other cases need etcd's failpoints, files or peer protocol.",
 		Tests:    "TestHTTPHealthHandler TestHTTPLivezReadyzHandler",
 		Subtests: "/(activated_no_space_alarm|network_partitioned)",
@@ -83,7 +83,7 @@ var exceptions = []etcd37.Exception{
 	},
 	{
 		Reason: "It needs a route to the Internet, and tests etcd's comparison of a peer's certificate with its source address. " +
-			"Holdfast checks the address when it dials a member, and before it votes for one (docs/etcd.md).",
+			"Holdfast checks the address when it dials a member, and before it votes for one (docs/getting-started/from-etcd.md).",
 		Tests:  "TestEtcdPeerLocalAddr",
 		NotRun: true,
 	},

@@ -1,6 +1,6 @@
 //go:build linux
 
-// Package recipes runs the programs in docs/recipes.md. It requires Debian's python3-etcd3.
+// Package recipes runs the programs in docs/guides/recipes.md. It requires Debian's python3-etcd3.
 package recipes
 
 import (
@@ -29,7 +29,7 @@ var example = regexp.MustCompile("(?s)```(sh|go|python)\n(.*?)```\n\n```text\n(.
 
 func TestDocumentedV3RecipesRun(t *testing.T) {
 	url := etcd37.Start(t, 1).URLs()[0]
-	page, err := os.ReadFile("../../../../docs/recipes.md")
+	page, err := os.ReadFile("../../../../docs/guides/recipes.md")
 	require.NoError(t, err)
 	bin, err := filepath.Abs(etcd37.Path(""))
 	require.NoError(t, err)
