@@ -10,7 +10,6 @@ require (
 	github.com/mattn/go-isatty v0.0.22 // indirect
 	github.com/stretchr/testify v1.12.1
 	go.etcd.io/etcd/client/v2 v2.305.35
-	go.uber.org/goleak v1.3.0
 )
 
 require (

@@ -15,14 +15,14 @@ func (v *Version) isProgramState(key string) bool {
 	if v == nil || !strings.HasPrefix(v.Value, "{") {
 		return false
 	}
-	switch key[strings.LastIndexByte(key, '/')+1:] {
-	case "failover":
+	switch key[max(0, strings.LastIndexByte(key, '/')):] {
+	case "/failover":
 		return strings.Contains(v.Value, `"leader"`) || strings.Contains(v.Value, `"member"`)
-	case "sync":
+	case "/sync":
 		return strings.Contains(v.Value, `"sync_standby"`)
-	case "status":
+	case "/status":
 		return strings.Contains(v.Value, `"optime"`)
-	case "failsafe":
+	case "/failsafe":
 		return strings.Contains(v.Value, `/patroni"`)
 	}
 	return false

@@ -329,7 +329,7 @@ func purityOf(t *testing.T, body string) []string {
 // topLevel lists the entries allowed in the repository root.
 var topLevel = []string{
 	"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd", "internal", "docs", "deploy",
-	".ci", ".github", ".gitignore", "go.mod", "go.sum", "Makefile", "Dockerfile", ".dockerignore", "LICENSE",
+	".ci", ".github", ".gitattributes", ".gitignore", "go.mod", "go.sum", "Makefile", "Dockerfile", ".dockerignore", "LICENSE",
 	"doc.go", "holdfast.go", "holdfast_test.go", "example_test.go",
 	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md",
 }

@@ -26,7 +26,6 @@ var (
 func TestPrimarySurvivesMemberKills(t *testing.T) {
 	require.Positive(t, *returns, "-returns")
 	require.GreaterOrEqual(t, *away, time.Second, "-away")
-	t.Chdir("../../..") // the daemon is built in its own module
 	if *bin == "" {
 		*bin = process.TestProgram(t).Path
 	}

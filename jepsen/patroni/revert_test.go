@@ -29,7 +29,6 @@ const (
 // TestRevertKeepsPrimary undoes a bad configuration change after a switchover, first by reverting Patroni's whole prefix,
 // and then only that change. The configuration must be back, and the primary must not change.
 func TestRevertKeepsPrimary(t *testing.T) {
-	t.Chdir("../../..") // the daemon is built in its own module
 	if *bin == "" {
 		*bin = process.TestProgram(t).Path
 	}

@@ -24,7 +24,6 @@ import (
 // TestMigrationKeepsPrimary follows the procedure in docs/guides/migration.md for both of Patroni's APIs. The primary must
 // keep running, and a switchover must work afterward.
 func TestMigrationKeepsPrimary(t *testing.T) {
-	t.Chdir("../../..") // the daemon is built in its own module
 	if *bin == "" {
 		*bin = process.TestProgram(t).Path
 	}
@@ -53,7 +52,6 @@ func migrate(t *testing.T, section string) {
 // TestSnapshotMovesToHoldfastAndBack moves Patroni from etcd 3.7 to Holdfast and back, with snapshot files and etcd's own
 // tools. Patroni logs in to each store with the password that was set in the first. The test requires "make etcd37".
 func TestSnapshotMovesToHoldfastAndBack(t *testing.T) {
-	t.Chdir("../../..") // the daemon is built in its own module
 	if *bin == "" {
 		*bin = process.TestProgram(t).Path
 	}
