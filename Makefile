@@ -17,7 +17,7 @@ PROCESS_PKGS = $(filter-out $(RACE_PKGS:/...=%) $(SIM_PKGS) ./cmd/holdfast ./jep
 .DEFAULT_GOAL := help
 # Each target uses all CPUs, and tests with real timeouts must not compete with a build.
 .NOTPARALLEL:
-.PHONY: help build simulator demo console dist run cluster test check nightly lint race integration fuzz sim guest bench faults alerts patroni etcd35 etcd37 etcdv3 release clean
+.PHONY: help build simulator demo console dist run cluster test check nightly lint race integration fuzz sim guest bench faults alerts patroni soak etcd35 etcd37 etcdv3 release clean
 
 help: ## list the available targets
 	@awk -F ':.*## ' '/^[a-z0-9 ]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -137,6 +137,12 @@ alerts: ## check and test the Prometheus alerting rules (needs promtool)
 patroni: ## kill members while Patroni uses them (needs root, patroni and postgresql)
 	$(GO) test -tags patroni -count=1 -timeout 0 -v -run TestPrimarySurvivesMemberKills ./jepsen/patroni $(TESTARGS)
 
+# The mounts disappear with their namespace, even if the test is killed.
+soak: etcd37 faults ## inject faults for an hour while Kubernetes and Patroni use Holdfast and etcd (needs root; see docs/internals/testing.md)
+	$(BUILD) ./cmd/holdfast
+	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -tags soak -exec 'unshare --mount' -vet=off -count=1 -timeout 0 -parallel 2 -v \
+	  ./apiserver -run TestApplicationsSurviveFaults $(TESTARGS)
+
 # These are separate modules, to keep etcd's server out of Holdfast's go.mod.
 etcd35: ## build etcd 3.5 and etcdutl from source, for holdfast-bench and make etcdv3
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd35 build -trimpath -o ../../../bin/etcd35 .
@@ -150,7 +156,7 @@ etcd37: ## build etcd 3.7, etcdctl and etcdutl from source, for holdfast-bench a
 # The packages run one at a time, because the robustness suite uses fixed ports and requires a minimum request rate.
 etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and other clients (see docs/internals/testing.md; about 30 minutes)
 	$(BUILD) ./cmd/holdfast
-	$(TESTENV) $(GO) -C jepsen/external/etcd37 vet ./...
+	$(TESTENV) $(GO) -C jepsen/external/etcd37 vet -tags soak ./...
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -p 1 -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)
 
 release: guest faults ## run all checks required for a release (many hours)
@@ -161,6 +167,7 @@ release: guest faults ## run all checks required for a release (many hours)
 	for preset in network members stops restore backups powercut soak; do bin/holdfast-jepsen run --preset $$preset || exit 1; done
 	$(GO) test -tags gate -count=3 -parallel 8 -timeout 1h ./jepsen/script -slow
 	$(MAKE) etcdv3
+	$(MAKE) soak
 	$(MAKE) patroni
 	$(MAKE) patroni TESTARGS=-secured
 	$(MAKE) patroni TESTARGS="-run TestMigrationKeepsPrimary"

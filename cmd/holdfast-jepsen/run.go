@@ -45,6 +45,7 @@ func runCommand() *cli.Command {
 Also fails if a node exits unexpectedly, the cluster does not recover, or the members' hashes
 differ. Writes history.jsonl and report.html to --dir. Network faults require root privileges,
 nsenter, ip and nft. Other flags override the preset; the defaults shown are those of "mixed".
+The preset "production" has its own workload and nemeses, and prints the longest pause per fault.
 
 Workloads: ` + strings.Join(workloads, ", ") + `
 Nemeses:   ` + strings.Join(campaign.Nemeses(), ", ") + `
@@ -54,7 +55,7 @@ Presets:   ` + strings.Join(slices.Sorted(maps.Keys(campaign.Presets())), ", "),
 			program.Int("nodes", mixed.Nodes, 1, process.MaxMembers, "`NUMBER` of members"),
 			program.Int("agents", 0, 0, process.MaxMembers, "`NUMBER` of client agents"),
 			program.Names("workload", workloads, "comma-separated `NAMES` of workloads"),
-			program.Text("nemesis", "", "comma-separated `NAMES` of nemeses, or none (default: all)"),
+			program.Text("nemesis", "", "comma-separated `NAMES` of nemeses, or none (default: the preset's)"),
 			program.Duration("time", mixed.Time, time.Second, 24*time.Hour,
 				"minimum `DURATION` of the workloads; each nemesis runs at least once"),
 			program.Duration("interval", mixed.Interval, time.Millisecond, time.Hour,
@@ -111,8 +112,8 @@ func campaignConfig(r *experiment.Run) (campaign.Config, error) {
 	if r.IsSet("seed") {
 		cfg.Seed = r.Uint64("seed")
 	}
-	cfg.TLS = r.Bool("tls")
-	cfg.Auth = r.Bool("auth")
+	cfg.TLS = cfg.TLS || r.Bool("tls")
+	cfg.Auth = cfg.Auth || r.Bool("auth")
 	cfg.Gossip = r.Bool("gossip")
 	cfg.Loopback = r.Bool("loopback")
 	cfg.StrictReads = r.Bool("strict-reads")
@@ -150,6 +151,9 @@ func runCampaign(ctx context.Context, r *experiment.Run) error {
 	if err != nil {
 		return err
 	}
+	if cfg.Production {
+		return printProductionResult(r.Out, result)
+	}
 	source := reportSource(&cfg, result)
 	page := report.Make(source)
 	if err := writeTable(filepath.Join(r.Dir, "report.html"), page.WritePage); err != nil {
@@ -181,14 +185,30 @@ func buildMutant(ctx context.Context, m mutant.Mutant, dir string) (string, erro
 	return path, nil
 }
 
+func printChecks(w io.Writer, result *campaign.Result) {
+	for _, c := range result.Checks {
+		fmt.Fprintf(w, "checker %-13s %-8s %d checked\n", c.Checker, c.Verdict, c.Operations)
+	}
+}
+
+// printProductionResult prints the pauses and the checkers that ran, and returns the first finding.
+func printProductionResult(w io.Writer, result *campaign.Result) error {
+	if err := result.WritePauses(w); err != nil {
+		return err
+	}
+	printChecks(w, result)
+	if failed := result.Failed(); failed != nil {
+		return fmt.Errorf("checker %s failed: %s", failed.Checker, failed.Findings[0].Detail)
+	}
+	return nil
+}
+
 // printResult prints the checkers that ran, and a final line with the verdict.
 func printResult(w io.Writer, result *campaign.Result, rep *sim.Report) {
 	for _, omitted := range result.Omitted {
 		fmt.Fprintln(w, "omitted nemesis", omitted)
 	}
-	for _, c := range result.Checks {
-		fmt.Fprintf(w, "checker %-13s %-8s %d checked\n", c.Checker, c.Verdict, c.Operations)
-	}
+	printChecks(w, result)
 	fmt.Fprintf(w, "seed=%d nodes=%s time=%.0fs faults=%d ok=%d failed=%d unknown=%d verdict=%s\n",
 		rep.Seed, strings.Join(result.Nodes, ","),
 		time.Duration(result.Run.QuietAt).Seconds(), len(result.Faults), rep.OK, rep.Failed, rep.Unknown,

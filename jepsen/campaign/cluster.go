@@ -25,6 +25,8 @@ import (
 	"syscall"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"holdfast/jepsen"
 	"holdfast/jepsen/process"
 	"holdfast/wal/faults"
@@ -42,10 +44,16 @@ const (
 type node struct {
 	name, dataDir                       string
 	agent                               bool
+	peerScheme                          string
 	namespace                           *process.Namespace
 	host, clientAddr, peerAddr, opsAddr string
 	peerName                            string                       // the name in the peer URL, if the run uses DNS
 	process                             atomic.Pointer[process.Node] // the current or most recent process
+
+	// The following fields are nil except in a production run.
+	disk   *process.Disk
+	cgroup *process.Cgroup
+	conn   *grpc.ClientConn
 
 	// The following fields may only be used by the nemesis that has claimed the node.
 	formation []string // flags that form or join the cluster
@@ -55,8 +63,8 @@ type node struct {
 // endpoint returns the node's URL as recorded in the history. Its scheme is always http; dial adds TLS if needed.
 func (n *node) endpoint() string { return "http://" + n.clientAddr }
 
-// peerURL returns the node's peer URL. The scheme is http even with TLS, which the certificate flags enable.
-func (n *node) peerURL() string { return "http://" + n.advertisedAddr() }
+// peerURL returns the node's peer URL. Holdfast uses TLS whatever the scheme, if it has a peer certificate.
+func (n *node) peerURL() string { return n.peerScheme + n.advertisedAddr() }
 
 // advertisedAddr returns the address at which other nodes reach peerAddr.
 func (n *node) advertisedAddr() string {
@@ -126,7 +134,10 @@ func (c *cluster) clientURL(n *node) string {
 // form starts the nodes and waits until all are healthy. The caller must call close even if form fails.
 func (c *cluster) form(ctx context.Context) error {
 	for i := range c.cfg.Nodes + c.cfg.Agents {
-		n := &node{name: fmt.Sprint("n", i+1)}
+		n := &node{name: fmt.Sprint("n", i+1), peerScheme: "http://"}
+		if c.cfg.Production {
+			n.peerScheme = "https://"
+		}
 		if i >= c.cfg.Nodes {
 			n.name = fmt.Sprint("a", i+1-c.cfg.Nodes)
 			n.agent = true
@@ -147,6 +158,11 @@ func (c *cluster) form(ctx context.Context) error {
 		return err
 	}
 	for _, n := range c.nodes {
+		if c.cfg.Production {
+			if err := c.provision(ctx, n); err != nil {
+				return err
+			}
+		}
 		n.formation = c.formationFlags(n, c.members(), "new")
 		if err := c.launch(n, nil); err != nil {
 			return err
@@ -156,7 +172,7 @@ func (c *cluster) form(ctx context.Context) error {
 }
 
 func (c *cluster) close() error {
-	return errors.Join(each(c.nodes, (*node).ensureDown), c.network.close())
+	return errors.Join(each(c.nodes, (*node).ensureDown), each(c.nodes, (*node).release), c.network.close())
 }
 
 // issueCertificates creates a CA and certificates for the nodes and the clients, if the run uses TLS.
@@ -164,16 +180,16 @@ func (c *cluster) issueCertificates(ctx context.Context) error {
 	if !c.cfg.TLS {
 		return nil
 	}
-	commands := [][]string{{"cert", "init"}, {"cert", "issue", "client"}}
+	commands := [][]string{{"init"}, {"issue", jepsen.Root}}
 	for _, n := range c.nodes {
-		issue := []string{"cert", "issue", fmt.Sprint("--agent=", n.agent), n.name, n.host}
+		issue := []string{"issue", fmt.Sprint("--agent=", n.agent), n.name, n.host}
 		if c.useDNS {
 			issue = append(issue, n.peerName)
 		}
 		commands = append(commands, issue)
 	}
 	for _, args := range commands {
-		if err := process.Command(ctx, c.cfg.Program.Path, c.cfg.Dir, "", args...); err != nil {
+		if err := c.runCertCommand(ctx, args...); err != nil {
 			return err
 		}
 	}
@@ -181,7 +197,7 @@ func (c *cluster) issueCertificates(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	pair, err := tls.LoadX509KeyPair(c.file("client.crt"), c.file("client.key"))
+	pair, err := tls.LoadX509KeyPair(c.file(jepsen.Root+".crt"), c.file(jepsen.Root+".key"))
 	c.tls = &tls.Config{
 		RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair},
 		// Clients reconnect after every timeout. On a busy machine, expensive handshakes would cause further timeouts.
@@ -189,6 +205,15 @@ func (c *cluster) issueCertificates(ctx context.Context) error {
 	}
 	c.tls.RootCAs.AppendCertsFromPEM(ca)
 	return err
+}
+
+// runCertCommand runs "holdfast cert" in the run's directory.
+func (c *cluster) runCertCommand(ctx context.Context, args ...string) error {
+	path := c.cfg.Program.Path
+	if !c.cfg.holdfast() {
+		path = c.cfg.FaultsPath
+	}
+	return process.Command(ctx, path, "", "", slices.Concat([]string{"cert"}, args, []string{"--dir", c.cfg.Dir})...)
 }
 
 // formationFlags returns the flags with which n forms a "new" cluster with members, or joins an "existing" one.
@@ -214,7 +239,7 @@ func (c *cluster) flags(n *node) []string {
 	flags := slices.Concat(c.cfg.Program.Lead, n.formation, []string{
 		"--name", n.name, "--data-dir", n.dataDir,
 		"--listen-client-urls", c.clientURL(n), "--advertise-client-urls", c.clientURL(n),
-		"--listen-peer-urls", "http://" + n.peerAddr, "--initial-advertise-peer-urls", n.peerURL(),
+		"--listen-peer-urls", n.peerScheme + n.peerAddr, "--initial-advertise-peer-urls", n.peerURL(),
 	})
 	if c.cfg.holdfast() {
 		flags = append(flags, "--listen-ops-urls", "http://"+n.opsAddr)
@@ -224,6 +249,11 @@ func (c *cluster) flags(n *node) []string {
 			flags = append(flags, prefix+"cert-file", c.file(n.name+".crt"), prefix+"key-file", c.file(n.name+".key"),
 				prefix+"trusted-ca-file", c.file("ca.crt"))
 		}
+	}
+	if c.cfg.Production {
+		return slices.Concat(flags, c.productionFlags(n), c.cfg.Flags)
+	}
+	if c.cfg.TLS {
 		flags = append(flags, "--encrypt", base64.StdEncoding.EncodeToString(fmt.Appendf(nil, "%032d", c.cfg.Seed)))
 	}
 	if n.agent {
@@ -248,6 +278,9 @@ func (c *cluster) launch(n *node, plan *faults.Plan) error {
 		env = append(slices.Clone(env), faults.Environment+"="+string(text))
 	}
 	args := n.namespace.Command(append([]string{path}, c.flags(n)...)...)
+	if n.cgroup != nil {
+		args = n.cgroup.Command(args...)
+	}
 	if c.useDNS {
 		args = withResolver(c.file(resolverFile), args...)
 	}

@@ -17,10 +17,10 @@ import (
 
 // Config describes a run. Start from one of the [Presets].
 type Config struct {
-	// Program is the daemon under test: Holdfast, or etcd 3.4 as a control.
+	// Program is the daemon under test: Holdfast, or etcd as a control (3.7 in a production run, otherwise 3.4).
 	Program process.Program
 	// FaultsPath is a Holdfast executable built with the tag "faults". A member runs it during a power cut or disk
-	// fault.
+	// fault. It also creates the certificates for etcd.
 	FaultsPath string
 	// Flags are appended to each member's command line.
 	Flags []string
@@ -53,6 +53,13 @@ type Config struct {
 	// Soak also checks that resource usage does not grow and that requests succeed between faults. The first member
 	// is then never restarted, so that slow leaks become visible.
 	Soak bool
+	// Production makes a soak test resemble a deployment. The members are configured as in docs/guides/production.md,
+	// and each has its own file system, 1 GiB of memory, and round trips of 2 ms to the others. Faults last longer and
+	// affect one member, which is the leader in every second round. Only the v3 API is used, and Workloads must be
+	// empty. It requires root privileges.
+	Production bool
+	// Applications use the store during a production run. The keys are their names in the results.
+	Applications map[string]Application
 	// StrictReads checks local reads as if they were linearizable. Neither etcd nor Holdfast guarantees that.
 	StrictReads bool
 
@@ -76,7 +83,7 @@ func Presets() map[string]Config {
 			Time:      duration,
 		}
 	}
-	mixed := preset(5, time.Minute, 2*time.Second, Nemeses()...)
+	mixed := preset(5, time.Minute, 2*time.Second, nemesesFor(false)...)
 	mixed.Overlap = 2
 	powerCut := preset(1, 5*time.Minute, 200*time.Millisecond, "power-cut")
 	powerCut.Rate = 300
@@ -84,15 +91,22 @@ func Presets() map[string]Config {
 	soak := preset(3, time.Hour, time.Minute, "kill", "stop", "pause")
 	soak.Rate = 200
 	soak.Soak = true
+	production := preset(3, time.Hour, 50*time.Second, nemesesFor(true)...)
+	production.Workloads = nil
+	production.TLS = true
+	production.Auth = true
+	production.Soak = true
+	production.Production = true
 	return map[string]Config{
-		"mixed":    mixed,
-		"members":  preset(5, 2*time.Minute, time.Second, "membership", "rolling-restart"),
-		"network":  preset(3, 2*time.Minute, 2*time.Second, "silence", "no-connect", "mtu", "corrupt", "dns"),
-		"stops":    preset(3, 2*time.Minute, time.Second, "stop"),
-		"restore":  preset(3, 2*time.Minute, time.Second, "restore"),
-		"backups":  preset(3, 2*time.Minute, time.Second, "backup"),
-		"powercut": powerCut,
-		"soak":     soak,
+		"mixed":      mixed,
+		"members":    preset(5, 2*time.Minute, time.Second, "membership", "rolling-restart"),
+		"network":    preset(3, 2*time.Minute, 2*time.Second, "silence", "no-connect", "mtu", "corrupt", "dns"),
+		"stops":      preset(3, 2*time.Minute, time.Second, "stop"),
+		"restore":    preset(3, 2*time.Minute, time.Second, "restore"),
+		"backups":    preset(3, 2*time.Minute, time.Second, "backup"),
+		"powercut":   powerCut,
+		"soak":       soak,
+		"production": production,
 	}
 }
 
@@ -108,19 +122,24 @@ func (cfg *Config) Validate() error {
 	case cfg.Nodes < 1 || cfg.Nodes > process.MaxMembers || cfg.Agents < 0 || cfg.Agents > process.MaxMembers:
 		return fmt.Errorf("%d members and %d client agents; use at least 1 member and at most %d of each",
 			cfg.Nodes, cfg.Agents, process.MaxMembers)
-	case len(cfg.Workloads) == 0 || cfg.Rate < 1 || cfg.Overlap < 1 || cfg.Interval <= 0 || cfg.Time <= 0:
-		return errors.New("a workload and a positive rate, overlap, interval and time are required")
+	case cfg.Rate < 1 || cfg.Overlap < 1 || cfg.Interval <= 0 || cfg.Time <= 0:
+		return errors.New("a positive rate, overlap, interval and time are required")
+	case cfg.Production && (!cfg.TLS || !cfg.Auth || !cfg.Soak || cfg.Loopback || cfg.Overlap > 1 || cfg.Agents > 0):
+		return errors.New("a production run is a soak test with TLS, authentication and network namespaces, " +
+			"without overlapping faults or client agents")
+	case cfg.Production != (len(cfg.Workloads) == 0):
+		return errors.New("a production run has no workloads, and any other run requires one")
 	case !cfg.SupportsV3() && slices.ContainsFunc(cfg.Workloads, suite.IsV3):
 		return errors.New("the v3 workloads require a holdfast executable, and do not support soak tests")
 	case cfg.Soak && cfg.Nodes < 3:
 		return errors.New("a soak test requires at least 3 members")
-	case !cfg.holdfast() && (cfg.TLS || cfg.Auth || cfg.Gossip || cfg.Soak || cfg.Agents > 0):
+	case !cfg.holdfast() && !cfg.Production && (cfg.TLS || cfg.Auth || cfg.Gossip || cfg.Soak || cfg.Agents > 0):
 		return fmt.Errorf("TLS, authentication, gossip, client agents and soak tests are not supported with %s; specify a holdfast executable",
 			cfg.Program.Title)
 	}
 	for _, name := range cfg.Nemeses {
-		if !slices.Contains(Nemeses(), name) {
-			return fmt.Errorf("unknown nemesis %q; valid values: %v", name, Nemeses())
+		if valid := nemesesFor(cfg.Production); !slices.Contains(valid, name) {
+			return fmt.Errorf("unknown nemesis %q; valid values for this preset: %v", name, valid)
 		}
 	}
 	return nil

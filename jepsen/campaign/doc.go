@@ -9,6 +9,9 @@
 // exits, so only files remain even if the runner is killed. Without root privileges, nodes use loopback ports and the
 // network nemeses are omitted.
 //
+// A production run (see Config.Production) replaces the workloads with real applications and a simple check for lost
+// writes, and measures the pauses that each fault causes. If its runner is killed, its cgroups and mounts remain.
+//
 // The seed determines the choices of clients and nemeses, but not their timing, so a run is not reproducible.
 //
 // To add a nemesis, write its function in a new file and list it in nemesis.go. The package requires Linux.

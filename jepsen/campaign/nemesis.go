@@ -27,7 +27,17 @@ type nemesis struct {
 	usesFaults bool
 	// graceful is set if the nemesis must not break client connections.
 	graceful bool
+	runs     runs
 }
+
+// runs specifies the runs that can use a nemesis.
+type runs int
+
+const (
+	workloadRuns   runs = iota // it uses the v2 API or Holdfast's own features, or affects a majority
+	productionRuns             // it uses the v3 API or the members' own file systems
+	allRuns
+)
 
 // requirement returns an error if a nemesis cannot be used in a run.
 type requirement func(*runner) error
@@ -35,28 +45,43 @@ type requirement func(*runner) error
 var needsNetwork = []requirement{needsPeers, needsNamespaces}
 
 var nemeses = []nemesis{
-	{name: "partition", inject: partition, needs: needsNetwork},
-	{name: "silence", inject: silence, needs: needsNetwork},
-	{name: "no-connect", inject: noConnect, needs: needsNetwork},
-	{name: "mtu", inject: loseLargePackets, needs: needsNetwork},
+	{name: "partition", inject: partition, needs: needsNetwork, runs: allRuns},
+	{name: "silence", inject: silence, needs: needsNetwork, runs: allRuns},
+	{name: "no-connect", inject: noConnect, needs: needsNetwork, runs: allRuns},
+	{name: "mtu", inject: loseLargePackets, needs: needsNetwork, runs: allRuns},
 	{name: "corrupt", inject: corrupt, needs: needsNetwork},
 	{name: "dns", inject: dnsOutage, needs: []requirement{needsHoldfast, needsPeers, needsNamespaces, needsResolver}},
-	{name: "kill", inject: kill},
+	{name: "kill", inject: kill, runs: allRuns},
 	{name: "pause", inject: pause},
 	{name: "stop", inject: stop, graceful: true},
-	{name: "rolling-restart", inject: rollingRestart, graceful: true},
+	{name: "rolling-restart", inject: rollingRestart, graceful: true, runs: allRuns},
 	{name: "power-cut", inject: powerCut, needs: []requirement{needsHoldfast}, usesFaults: true},
 	{name: "disk", inject: diskFault, needs: []requirement{needsHoldfast}, usesFaults: true},
 	{name: "clock", inject: clockJump, needs: []requirement{needsHoldfast, needsClockHook}, graceful: true},
 	{name: "membership", inject: membership, needs: []requirement{needsHoldfast, needsPeers}},
 	{name: "restore", inject: restore, needs: []requirement{needsHoldfast}},
 	{name: "backup", inject: backup, needs: []requirement{needsHoldfast}},
+	{name: "host-crash", inject: hostCrash, runs: productionRuns},
+	{name: "slow-disk", inject: slowDisk, runs: productionRuns},
+	{name: "replace", inject: replace, runs: productionRuns},
+	{name: "certificates", inject: renewCertificates, runs: productionRuns},
+	{name: "snapshot", inject: downloadSnapshot, runs: productionRuns},
 }
 
 // Nemeses returns the names of all nemeses.
 func Nemeses() (list []string) {
 	for _, n := range nemeses {
 		list = append(list, n.name)
+	}
+	return list
+}
+
+// nemesesFor returns the names of the nemeses for production runs, or for the other runs.
+func nemesesFor(production bool) (list []string) {
+	for _, n := range nemeses {
+		if n.runs == allRuns || (n.runs == productionRuns) == production {
+			list = append(list, n.name)
+		}
 	}
 	return list
 }
@@ -82,6 +107,7 @@ type Fault struct {
 	Nemesis    string
 	Detail     string
 	Nodes      []string // nodes whose processes were affected
+	Role       string   // of the victim in a production run: "leader" or "follower"
 	Start, End int64
 }
 
@@ -91,6 +117,20 @@ type injection struct {
 	Fault
 	rng     *rand.Rand
 	claimed []*node
+	victim  *node // chosen in advance in a production run
+}
+
+// chooseVictim chooses a member, and makes it the leader or a follower. The schedule of a production run thus depends
+// only on the seed, and not on the store's elections.
+func (in *injection) chooseVictim(ctx context.Context, leads bool) error {
+	candidates := in.restartable(in.members())
+	in.victim = candidates[in.rng.IntN(len(candidates))]
+	if leads {
+		in.Role = "leader"
+		return in.moveLeader(ctx, in.victim)
+	}
+	in.Role = "follower"
+	return in.moveLeader(ctx, in.nodes[0])
 }
 
 // describe records and prints what the nemesis is about to do.
@@ -102,17 +142,28 @@ func (in *injection) describe(format string, args ...any) {
 
 // duration returns a random duration for a fault.
 func (in *injection) duration() time.Duration {
-	return time.Duration((0.25 + 1.5*in.rng.Float64()) * float64(min(in.cfg.Interval, 3*time.Second)))
+	mean := min(in.cfg.Interval, 3*time.Second)
+	if in.cfg.Production {
+		mean = in.cfg.Interval / 2
+	}
+	return time.Duration((0.25 + 1.5*in.rng.Float64()) * float64(mean))
 }
 
-// shuffled returns nodes in random order. Half of the time, it moves the leader to the front.
+// longDuration returns a random duration for a fault that takes time to be noticed.
+func (in *injection) longDuration() time.Duration {
+	return min(in.cfg.Interval/2, 10*time.Second) + in.duration()
+}
+
+// shuffled returns nodes in random order. It moves the chosen victim to the front, or half of the time the leader.
 func (in *injection) shuffled(ctx context.Context, nodes []*node) []*node {
 	nodes = slices.Clone(nodes)
 	in.rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
-	if in.rng.IntN(2) == 0 {
-		if i := slices.Index(nodes, in.leader(ctx)); i > 0 {
-			nodes[0], nodes[i] = nodes[i], nodes[0]
-		}
+	first := in.victim
+	if first == nil && in.rng.IntN(2) == 0 {
+		first = in.leader(ctx)
+	}
+	if i := slices.Index(nodes, first); i > 0 {
+		nodes[0], nodes[i] = nodes[i], nodes[0]
 	}
 	return nodes
 }
@@ -122,6 +173,9 @@ func (in *injection) anyMember() *node { return in.members()[in.rng.IntN(in.cfg.
 
 // victimCount returns a random number of nodes to affect: usually one, sometimes a minority or all.
 func (in *injection) victimCount() int {
+	if in.cfg.Production {
+		return 1
+	}
 	return []int{1, 1, 1, 1, max(1, (in.cfg.Nodes-1)/2), len(in.nodes)}[in.rng.IntN(6)]
 }
 
@@ -183,11 +237,27 @@ func (r *runner) injectFaults(ctx context.Context, enabled []nemesis, end time.T
 				defer func() { <-slots }()
 				locks[i].Lock()
 				defer locks[i].Unlock()
-				if process.Sleep(ctx, delay) {
+				if r.cfg.Production {
+					in.runInProduction(ctx, enabled[i], delay, round%2 == 0)
+				} else if process.Sleep(ctx, delay) {
 					in.run(ctx, enabled[i])
 				}
 			})
 		}
+	}
+}
+
+// runInProduction injects the fault after delay, and then waits until all members are healthy. Leadership moves in the
+// middle of the delay, apart from both faults.
+func (in *injection) runInProduction(ctx context.Context, n nemesis, delay time.Duration, victimLeads bool) {
+	process.Sleep(ctx, delay/2)
+	err := in.chooseVictim(ctx, victimLeads)
+	if err == nil && process.Sleep(ctx, delay/2) {
+		in.run(ctx, n)
+		err = each(in.nodes, func(n *node) error { return in.awaitResponse(ctx, n, "/health") })
+	}
+	if err != nil && ctx.Err() == nil {
+		in.abort("recovery", err)
 	}
 }
 

@@ -115,10 +115,11 @@ func (in *injection) impair(ctx context.Context, victim *node, rules ...string) 
 }
 
 // expectService lets a fault take effect, and then requires every member but the victim to serve a large write. It
-// omits the check if these members are not a majority, or if they may have other faults.
+// omits the check if these members are not a majority, or if they may have other faults. A production run measures
+// the pause instead.
 func (in *injection) expectService(ctx context.Context, victim *node) error {
-	process.Sleep(ctx, in.cfg.Interval/2+in.duration())
-	if in.cfg.Overlap > 1 || in.cfg.Nodes < 3 {
+	process.Sleep(ctx, in.longDuration())
+	if in.cfg.Overlap > 1 || in.cfg.Nodes < 3 || in.cfg.Production {
 		return nil
 	}
 	healthy := slices.DeleteFunc(slices.Clone(in.members()), func(n *node) bool { return n == victim })

@@ -14,7 +14,11 @@ func partition(ctx context.Context, in *injection) error {
 	size := len(order)
 	half := len(order) / 2
 	var drops func(from, to int) bool // from and to are indexes into order
-	switch in.rng.IntN(6) {
+	shapes := 6
+	if size <= 3 {
+		shapes = 5 // a ring would drop nothing
+	}
+	switch in.rng.IntN(shapes) {
 	case 0:
 		in.describe("%s is isolated", order[0].name)
 		drops = func(from, to int) bool { return from == 0 || to == 0 }
@@ -43,7 +47,7 @@ func partition(ctx context.Context, in *injection) error {
 		}
 	}
 	return in.filter(ctx, rules, func() error {
-		process.Sleep(ctx, in.cfg.Interval/2+in.duration())
+		process.Sleep(ctx, in.longDuration())
 		return nil
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"time"
 
 	"holdfast/jepsen/process"
 )
@@ -17,6 +18,8 @@ type network struct {
 	hub        *process.Namespace // nil if the nodes use loopback ports
 	namespaces []*process.Namespace
 	nameServer net.PacketConn // nil unless peers are addressed by name
+	delay      time.Duration  // of the packets that a node sends
+	links      []*process.Link
 }
 
 const (
@@ -31,7 +34,7 @@ func (w *network) isolate(ctx context.Context) error {
 		return err
 	}
 	w.namespaces = append(w.namespaces, hub)
-	if err := hub.Run(ctx, "link add br0 type bridge\naddr add "+hubHost+"/24 dev br0\nlink set br0 up",
+	if err := hub.Run(ctx, "link add br0 type bridge\naddr add "+hubHost+"/24 dev br0\nlink set br0 up\nlink set lo up",
 		"ip", "-batch", "-"); err != nil {
 		return err
 	}
@@ -63,17 +66,34 @@ func (w *network) attach(ctx context.Context, n *node) (err error) {
 		return err
 	}
 	w.namespaces = append(w.namespaces, n.namespace)
-	link := fmt.Sprintf("link add name %[1]s type veth peer name eth0 netns %[2]s\nlink set dev %[1]s master br0 up",
-		"to-"+n.name, n.namespace.Path())
-	if err := w.hub.Run(ctx, link, "ip", "-batch", "-"); err != nil {
+	device := "to-" + n.name
+	if err := w.connect(ctx, device, n.namespace); err != nil {
+		return err
+	}
+	if err := w.hub.Run(ctx, "link set dev "+device+" master br0 up", "ip", "-batch", "-"); err != nil {
 		return err
 	}
 	return n.namespace.Run(ctx, "addr add "+n.host+"/24 dev eth0\nlink set eth0 up\nlink set lo up", "ip", "-batch", "-")
 }
 
+// connect creates a device in the hub that is connected to eth0 in ns.
+func (w *network) connect(ctx context.Context, device string, ns *process.Namespace) error {
+	if w.delay == 0 {
+		return w.hub.Run(ctx, "link add name "+device+" type veth peer name eth0 netns "+ns.Path(), "ip", "-batch", "-")
+	}
+	link, err := process.NewLink(w.hub, device, ns, "eth0", w.delay)
+	if err == nil {
+		w.links = append(w.links, link)
+	}
+	return err
+}
+
 func (w *network) close() (err error) {
 	if w.nameServer != nil {
 		err = w.nameServer.Close()
+	}
+	for _, link := range w.links {
+		err = errors.Join(err, link.Close())
 	}
 	for _, ns := range w.namespaces {
 		err = errors.Join(err, ns.Close())

@@ -44,6 +44,8 @@ type Result struct {
 	Omitted []string
 	// Checks contains one result for each checker that ran.
 	Checks []jepsen.Result
+
+	acknowledgments map[string]acknowledgments // by client, in a production run
 }
 
 // Failed returns the first check that found a violation, otherwise the first undecided one, or nil if the run passed.
@@ -95,13 +97,20 @@ func Run(ctx context.Context, cfg Config) (result *Result, err error) {
 		recorder: jepsen.NewRecorder(history),
 		cancel:   cancel,
 		owned:    map[*node]bool{},
+		result:   Result{acknowledgments: map[string]acknowledgments{}},
+	}
+	if cfg.Production {
+		cfg.Gossip = cfg.holdfast()
+		r.network.delay = zoneDelay
 	}
 	err = r.run(running, history)
 	if err := errors.Join(cmp.Or(ctx.Err(), err), r.close()); err != nil {
 		return nil, err
 	}
-	if err := r.checkHistory(); err != nil {
-		return nil, err
+	if !cfg.Production {
+		if err := r.checkHistory(); err != nil {
+			return nil, err
+		}
 	}
 	slices.SortFunc(r.result.Faults, func(a, b Fault) int { return cmp.Compare(a.Start, b.Start) })
 	return &r.result, nil
@@ -119,6 +128,7 @@ func (r *runner) logf(format string, args ...any) {
 // anomalies holds the anomaly that each of the runner's own checks detects.
 var anomalies = map[string]anomaly.Kind{
 	"hashes":       anomaly.Divergence,
+	"ledger":       anomaly.LostWrite,
 	"growth":       anomaly.ResourceLeak,
 	"exits":        anomaly.Crash,
 	"recovery":     anomaly.Unavailability,
@@ -152,33 +162,50 @@ func (r *runner) run(ctx context.Context, history io.Writer) error {
 		return fmt.Errorf("start the cluster: %w", err)
 	}
 	r.logf("started %v", r.result.Nodes)
-	end := time.Now().Add(r.cfg.Time)
-	working, stopWorking := context.WithCancel(ctx)
-	var background errgroup.Group
-	background.Go(func() error { r.monitor(working); return nil })
+	if r.cfg.Production {
+		return r.runProduction(ctx, enabled)
+	}
 	env := r.env()
 	if r.cfg.Soak {
 		env.Timeout = requestTimeout
 		env.Recorder = jepsen.NewRecorder(&snapshotThinner{w: history})
-		background.Go(func() error { r.checkGrowth(working); return nil })
 	}
+	var workloads []func(context.Context) error
 	for _, name := range r.cfg.Workloads {
 		own := env
-		background.Go(func() error {
-			defer stopWorking() // a workload returns early only on failure
-			return suite.RunWorkload(working, name, own)
-		})
+		workloads = append(workloads, func(ctx context.Context) error { return suite.RunWorkload(ctx, name, own) })
 		env.Process += env.Clients
 	}
-	r.injectFaults(ctx, enabled, end)
-	process.Sleep(working, time.Until(end))
-	r.result.Run.QuietAt = r.now()
-	stopWorking()
-	if err := background.Wait(); err != nil || ctx.Err() != nil {
+	if err := r.work(ctx, enabled, workloads...); err != nil || ctx.Err() != nil {
 		return err
 	}
 	r.logf("all faults are healed")
 	return r.checkCluster(ctx, env)
+}
+
+// work runs the workloads and the nemeses for the configured time, and monitors the nodes.
+func (r *runner) work(ctx context.Context, enabled []nemesis, workloads ...func(context.Context) error) error {
+	end := time.Now().Add(r.cfg.Time)
+	working, stopWorking := context.WithCancel(ctx)
+	var background errgroup.Group
+	background.Go(func() error { r.monitor(working); return nil })
+	if r.cfg.Soak {
+		background.Go(func() error { r.checkGrowth(working); return nil })
+	}
+	for _, workload := range workloads {
+		background.Go(func() error {
+			defer stopWorking() // a workload returns early only on failure
+			return workload(working)
+		})
+	}
+	r.injectFaults(ctx, enabled, end)
+	process.Sleep(working, time.Until(end))
+	if r.cfg.Production {
+		process.Sleep(working, min(aftermath, r.cfg.Interval))
+	}
+	r.result.Run.QuietAt = r.now()
+	stopWorking()
+	return background.Wait()
 }
 
 // setUp starts the cluster and returns the nemeses that can be used.
@@ -189,6 +216,9 @@ func (r *runner) setUp(ctx context.Context) (enabled []nemesis, err error) {
 		if r.noNamespaces != nil {
 			r.noNamespaces = fmt.Errorf("it requires root privileges, nsenter, ip and nft (%w)", r.noNamespaces)
 		}
+	}
+	if r.cfg.Production && r.noNamespaces != nil {
+		return nil, r.noNamespaces
 	}
 	for _, n := range nemeses {
 		if !slices.Contains(r.cfg.Nemeses, n.name) {
@@ -233,6 +263,9 @@ func (r *runner) setUp(ctx context.Context) (enabled []nemesis, err error) {
 func (r *runner) enableAuth(ctx context.Context) error {
 	creating, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
+	if r.cfg.Production {
+		return r.enableV3Auth(creating)
+	}
 	env := r.env()
 	env.Timeout = requestTimeout
 	if err := etcdv2.CreateUsers(creating, env); err != nil {

@@ -11,6 +11,7 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -40,6 +41,8 @@ const (
 	mebibyte = 1 << 20
 	// retainedLogMiB is the size that the log reaches before it is compacted. Growth below this size is ignored.
 	retainedLogMiB = 40
+	// warmUp is how long a store may grow. Kubernetes keeps up to ten minutes of history.
+	warmUp = 12 * time.Minute
 	// minSamples is the minimum number of samples in the first and in the last third of a series.
 	minSamples = 5
 	// settleTime is how long requests may keep failing after a fault, to allow for an election.
@@ -52,12 +55,22 @@ type point struct {
 }
 
 // checkGrowth samples each member after a warm-up period until ctx is canceled, and reports growing resource usage.
+// It lists the samples in resources.log, in the order of resources.
 func (r *runner) checkGrowth(ctx context.Context) {
-	process.Sleep(ctx, min(5*time.Minute, r.cfg.Time/3))
+	samples, err := os.Create(r.file("resources.log"))
+	if err != nil {
+		r.abort("growth", err)
+		return
+	}
+	defer samples.Close()
+	process.Sleep(ctx, min(warmUp, r.cfg.Time/3))
 	r.report("growth", r.cfg.Nodes*len(resources), each(r.members(), func(n *node) (all error) {
 		series := make([][]point, len(resources))
 		for process.Sleep(ctx, r.cfg.Time/300) {
 			values, _ := r.sample(ctx, n) // a member that is down or paused has no values
+			if values != nil {
+				fmt.Fprintf(samples, "%.0f %s %.1f\n", time.Since(r.began).Seconds(), n.name, values)
+			}
 			for i, v := range values {
 				series[i] = append(series[i], point{at: time.Since(r.began), value: v})
 			}
@@ -81,7 +94,11 @@ func (r *runner) sample(ctx context.Context, n *node) ([]float64, error) {
 	pid := n.process.Load().PID()
 	metrics, errMetrics := process.ReadMetrics(bytes.NewReader(page))
 	goroutines, errGoroutines := metrics.Sum("go_goroutines")
-	heap, errHeap := metrics.Sum("go_gc_heap_live_bytes")
+	heapMetric := "go_gc_heap_live_bytes"
+	if !r.cfg.holdfast() {
+		heapMetric = "go_memstats_heap_alloc_bytes" // includes garbage
+	}
+	heap, errHeap := metrics.Sum(heapMetric)
 	descriptors, errDescriptors := process.Descriptors(pid)
 	usage, errUsage := process.UsageOf(pid)
 	var disk float64

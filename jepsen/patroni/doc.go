@@ -8,5 +8,7 @@
 //
 // With [Config.Secured], members and clients use TLS, and Patroni can write only its own keys.
 //
+// [Start] runs only PostgreSQL and Patroni, for a store whose faults are injected elsewhere.
+//
 // The Debian packages patroni and postgresql are required.
 package patroni

@@ -52,6 +52,7 @@ func migrate(t *testing.T, section string) {
 // TestSnapshotMovesToHoldfastAndBack moves Patroni from etcd 3.7 to Holdfast and back, with snapshot files and etcd's own
 // tools. Patroni logs in to each store with the password that was set in the first. The test requires "make etcd37".
 func TestSnapshotMovesToHoldfastAndBack(t *testing.T) {
+	t.Chdir("../..") // for the programs in bin/
 	if *bin == "" {
 		*bin = process.TestProgram(t).Path
 	}
@@ -160,26 +161,18 @@ func lastChange(keys []storedKey) (revision int64) {
 
 // startPatroni starts a PostgreSQL cluster that uses store, and stops it during test cleanup.
 func startPatroni(t *testing.T, section string, store *process.Cluster, login *credentials) *run {
-	p, err := find()
-	require.NoError(t, err)
 	dir, err := os.MkdirTemp("", "holdfast-patroni-") // the postgres user cannot access t.TempDir
 	require.NoError(t, err)
 	require.NoError(t, os.Chmod(dir, 0o755))
 	t.Logf("data and logs are in %s, which is kept if the test fails", dir)
-	r := &run{Config: Config{Progress: t.Output()}, begin: time.Now(), stores: store}
+	r := &run{Config: Config{Dir: dir, V3: section == "etcd3", Progress: t.Output()}, begin: time.Now(), stores: store}
 	t.Cleanup(func() {
 		assert.NoError(t, r.end())
 		if !t.Failed() {
 			assert.NoError(t, os.RemoveAll(dir))
 		}
 	})
-	for i := range members {
-		n, err := newNode(p, dir, fmt.Sprintf("pg%d", i+1), section, store.URLs(), login)
-		require.NoError(t, err)
-		require.NoError(t, n.Start())
-		r.nodes = append(r.nodes, n)
-	}
-	require.NoError(t, r.settle(t.Context()))
+	require.NoError(t, r.start(t.Context(), store.URLs(), login))
 	return r
 }
 

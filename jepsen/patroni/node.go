@@ -57,6 +57,7 @@ type node struct {
 	dir      string // holds the configuration and PostgreSQL's data
 	api      string // URL of Patroni's REST API
 	database string // PostgreSQL's address
+	client   *http.Transport
 }
 
 // programs holds the paths of the executables that a node needs.
@@ -80,10 +81,13 @@ func find() (p programs, err error) {
 	return p, nil
 }
 
-// newNode creates a node's directory and configuration without starting the node. section selects the API: "etcd"
-// or "etcd3".
-func newNode(p programs, dir, name, section string, stores []string, keys *credentials) (*node, error) {
-	n := &node{dir: filepath.Join(dir, name)}
+// newNode creates a node's directory and configuration without starting the node.
+func (r *run) newNode(p programs, name string, stores []string, keys *credentials) (*node, error) {
+	n := &node{dir: filepath.Join(r.Dir, name), client: r.namespace.HTTPTransport()}
+	section := "etcd"
+	if r.V3 {
+		section = "etcd3"
+	}
 	var addresses []string // listen addresses for Patroni's API and PostgreSQL
 	for range 2 {
 		url, err := process.FreeURL()
@@ -113,14 +117,15 @@ func newNode(p programs, dir, name, section string, stores []string, keys *crede
 		return nil, fmt.Errorf("place %s: %w", name, err)
 	}
 	// Send SIGTERM rather than SIGKILL when this process exits, so that Patroni stops PostgreSQL.
-	args := []string{"--pdeathsig", "TERM"}
+	args := []string{p.setpriv, "--pdeathsig", "TERM"}
 	if os.Geteuid() == 0 {
 		if err := chownToAccount(n.dir); err != nil {
 			return nil, fmt.Errorf("place %s: %w", name, err)
 		}
 		args = append(args, "--reuid", account, "--regid", account, "--init-groups")
 	}
-	n.Node = process.Other(dir, name, p.setpriv, append(args, p.patroni, file)...)
+	args = r.namespace.Command(append(args, p.patroni, file)...)
+	n.Node = process.Other(r.Dir, name, args[0], args[1:]...)
 	return n, nil
 }
 
@@ -156,7 +161,7 @@ func (n *node) call(ctx context.Context, method, path, body string, result any) 
 		return fmt.Errorf("query %s: %w", n.Name, err)
 	}
 	request.Close = true
-	response, err := http.DefaultClient.Do(request)
+	response, err := n.client.RoundTrip(request)
 	if err != nil {
 		return fmt.Errorf("query %s: %w", n.Name, err)
 	}

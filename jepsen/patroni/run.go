@@ -44,21 +44,18 @@ type Config struct {
 
 type run struct {
 	Config
-	begin   time.Time
-	stores  *process.Cluster
-	nodes   []*node
-	primary *node
-	report  *Report
+	begin     time.Time
+	stores    *process.Cluster
+	namespace *process.Namespace // in which the nodes run
+	nodes     []*node
+	primary   *node
+	report    *Report
 }
 
 // Run starts the store and PostgreSQL, repeatedly kills and restarts members, and finally replaces the primary twice.
 // It stops all processes before returning. Use [Report.Err] to check whether the primary changed because of the
 // members.
 func Run(ctx context.Context, cfg Config) (report *Report, err error) {
-	p, err := find()
-	if err != nil {
-		return nil, err
-	}
 	if err := os.Chmod(cfg.Dir, 0o755); err != nil { // let the postgres user access it
 		return nil, fmt.Errorf("patroni: %w", err)
 	}
@@ -77,36 +74,47 @@ func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 			return nil, err
 		}
 	}
-	section := "etcd"
-	if cfg.V3 {
-		section = "etcd3"
-	}
-	for i := range members {
-		n, err := newNode(p, cfg.Dir, fmt.Sprintf("pg%d", i+1), section, urls, keys)
-		if err != nil {
-			return nil, err
-		}
-		r.nodes = append(r.nodes, n)
-		if err := n.Start(); err != nil {
-			return nil, err
-		}
-	}
-	if err := r.settle(ctx); err != nil {
+	if err := r.start(ctx, urls, keys); err != nil {
 		return nil, err
 	}
-	lengths, err := r.lengths()
-	if err != nil {
-		return nil, err
-	}
-	err = r.injectFaults(ctx)
-	for i, n := range r.nodes {
-		err = errors.Join(err, r.report.read(n.Name, n.LogFile, lengths[i]))
-	}
+	err = r.observe(func() error { return r.injectFaults(ctx) })
 	report = r.report
 	if err != nil || report.Err() != nil {
 		return report, err
 	}
 	return report, r.changePrimary(ctx)
+}
+
+// start starts the nodes and waits for a primary. The caller must call end even if start fails.
+func (r *run) start(ctx context.Context, stores []string, keys *credentials) error {
+	p, err := find()
+	if err != nil {
+		return err
+	}
+	for i := range members {
+		n, err := r.newNode(p, fmt.Sprintf("pg%d", i+1), stores, keys)
+		if err != nil {
+			return err
+		}
+		r.nodes = append(r.nodes, n)
+		if err := n.Start(); err != nil {
+			return err
+		}
+	}
+	return r.settle(ctx)
+}
+
+// observe calls during, and adds what the nodes have logged in the meantime to the report.
+func (r *run) observe(during func() error) error {
+	lengths, err := r.lengths()
+	if err != nil {
+		return err
+	}
+	err = during()
+	for i, n := range r.nodes {
+		err = errors.Join(err, r.report.read(n.Name, n.LogFile, lengths[i]))
+	}
+	return err
 }
 
 // changePrimary requests a switchover, and then causes a failover by killing the new primary's Patroni and PostgreSQL.

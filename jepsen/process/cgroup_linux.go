@@ -56,11 +56,18 @@ func (g *Cgroup) set(name string, value int64) error {
 	return errors.Join(err, file.Close())
 }
 
-// Confine returns a program that enters the cgroup before it executes p, so that p can read the limit at startup.
-func (g *Cgroup) Confine(p Program) Program {
+// Command returns a command line that enters the cgroup before it executes args, so that the program can read the limit
+// at startup.
+func (g *Cgroup) Command(args ...string) []string {
 	procs := filepath.Join(g.dir, "cgroup.procs")
-	p.Lead = slices.Concat([]string{"-c", `echo $$ >"$0" && exec "$@"`, procs, p.Path}, p.Lead)
-	p.Path = "/bin/sh"
+	return slices.Concat([]string{"/bin/sh", "-c", `echo $$ >"$0" && exec "$@"`, procs}, args)
+}
+
+// Confine returns a program that runs p in the cgroup.
+func (g *Cgroup) Confine(p Program) Program {
+	args := g.Command(append([]string{p.Path}, p.Lead...)...)
+	p.Path = args[0]
+	p.Lead = args[1:]
 	return p
 }
 

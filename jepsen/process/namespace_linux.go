@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"runtime"
 
@@ -64,6 +65,14 @@ func (ns *Namespace) Dial(ctx context.Context, addr string) (conn net.Conn, err 
 		return err
 	})
 	return conn, err
+}
+
+// HTTPTransport returns a transport that connects with [Namespace.Dial].
+func (ns *Namespace) HTTPTransport() *http.Transport {
+	return &http.Transport{
+		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return ns.Dial(ctx, addr) },
+		ForceAttemptHTTP2: true,
+	}
 }
 
 // ListenUDP opens a UDP socket in the namespace. addr must contain a literal IP address.

@@ -42,16 +42,23 @@ func (p Program) WithSyncDelay(delay time.Duration) (Program, error) {
 	if err != nil {
 		return Program{}, fmt.Errorf("delay disk syncs: %w; install it with: apt-get install strace", err)
 	}
-	p.Lead = slices.Concat([]string{
-		"--daemonize",                     // the daemon remains our child, so that signals reach it
-		"--follow-forks", "--seccomp-bpf", // other system calls run at full speed
-		"--output=/dev/null",
-		"--trace=fsync,fdatasync",
-		fmt.Sprintf("--inject=fsync,fdatasync:delay_exit=%d", delay.Microseconds()),
+	p.Lead = slices.Concat(SyncDelayFlags(delay), []string{
+		"--daemonize",   // the daemon remains our child, so that signals reach it
+		"--seccomp-bpf", // other system calls run at full speed
 		p.Path,
 	}, p.Lead)
 	p.Path = strace
 	return p, nil
+}
+
+// SyncDelayFlags returns the flags with which strace adds delay to each fsync and fdatasync, and prints no trace.
+func SyncDelayFlags(delay time.Duration) []string {
+	return []string{
+		"--follow-forks",
+		"--output=/dev/null",
+		"--trace=fsync,fdatasync",
+		fmt.Sprintf("--inject=fsync,fdatasync:delay_exit=%d", delay.Microseconds()),
+	}
 }
 
 // BuildHoldfast builds the daemon into dir, with optional build tags. The working directory must be inside the module,

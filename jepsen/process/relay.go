@@ -3,6 +3,7 @@ package process
 import (
 	"context"
 	"fmt"
+	"io"
 	"math"
 	"net"
 	"slices"
@@ -119,7 +120,7 @@ type chunk struct {
 }
 
 // readChunks reads from conn until that fails or ctx is done, and then closes chunks.
-func readChunks(ctx context.Context, conn net.Conn, chunks chan<- chunk) {
+func readChunks(ctx context.Context, conn io.Reader, chunks chan<- chunk) {
 	defer close(chunks)
 	buffer := make([]byte, 32<<10)
 	for {

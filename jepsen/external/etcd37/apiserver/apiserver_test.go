@@ -141,48 +141,91 @@ func stored(t *testing.T, m *process.Node, resource string, revision int64) obje
 	return all
 }
 
-// startAPIServer starts the kube-apiserver in PATH, and waits until it is ready.
+// startAPIServer starts a kube-apiserver, and waits until it is ready.
 func startAPIServer(t *testing.T, cluster *process.Cluster, flags ...string) (*process.Node, *client) {
-	executable, err := exec.LookPath("kube-apiserver")
-	require.NoError(t, err, "install kubernetes-server 1.34 from conda-forge")
-	url, err := process.FreeURL()
+	server, api, err := newAPIServer(t.TempDir(), nil, cluster.URLs(), flags...)
 	require.NoError(t, err)
-	api := &client{
-		url:   strings.Replace(url, "http:", "https:", 1),
-		token: rand.Text(),
-		http: http.Client{
-			Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, ForceAttemptHTTP2: true},
-		},
-	}
+	startProcess(t, server)
+	require.NoError(t, api.awaitReady(t.Context()))
+	return server, api
+}
 
-	dir := t.TempDir()
+// startProcess starts p, and kills it during test cleanup.
+func startProcess(t *testing.T, p *process.Node) {
+	require.NoError(t, p.Start())
+	t.Cleanup(func() {
+		assert.NoError(t, ignoreNotRunning(p.Kill()))
+		if t.Failed() {
+			t.Logf("last output of %s:\n%s", p.Name, p.LogTail())
+		}
+	})
+}
+
+func ignoreNotRunning(err error) error {
+	if errors.Is(err, process.ErrNotRunning) {
+		return nil
+	}
+	return err
+}
+
+// newProcess returns a Kubernetes program in PATH, to be run in ns with its log in dir.
+func newProcess(dir string, ns *process.Namespace, name string, flags ...string) (*process.Node, error) {
+	executable, err := exec.LookPath(name)
+	if err != nil {
+		return nil, fmt.Errorf("%w; install kubernetes-server 1.34 from conda-forge", err)
+	}
+	args := ns.Command(append([]string{executable}, flags...)...)
+	return process.Other(dir, name, args[0], args[1:]...), nil
+}
+
+// newAPIServer returns a kube-apiserver that is not started yet, and its client.
+func newAPIServer(dir string, ns *process.Namespace, stores []string, flags ...string) (*process.Node, *client, error) {
+	url, err := process.FreeURL()
+	if err != nil {
+		return nil, nil, err
+	}
+	transport := ns.HTTPTransport()
+	transport.TLSClientConfig = &tls.Config{InsecureSkipVerify: true}
+	api := &client{url: strings.Replace(url, "http:", "https:", 1), token: rand.Text(), http: http.Client{Transport: transport}}
+
 	keyFile := filepath.Join(dir, "accounts.key")
 	tokenFile := filepath.Join(dir, "tokens.csv")
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	require.NoError(t, err)
-	der, err := x509.MarshalECPrivateKey(key)
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der}), 0o600))
-	require.NoError(t, os.WriteFile(tokenFile, fmt.Appendf(nil, "%s,admin,admin,system:masters\n", api.token), 0o600))
-
-	server := process.Other(dir, "kube-apiserver", executable, append(flags,
-		"--etcd-servers="+strings.Join(cluster.URLs(), ","), "--cert-dir="+dir, "--token-auth-file="+tokenFile,
+	err = errors.Join(writeKey(keyFile), os.WriteFile(tokenFile, []byte(api.token+",admin,admin,system:masters\n"), 0o600))
+	if err != nil {
+		return nil, nil, err
+	}
+	server, err := newProcess(dir, ns, "kube-apiserver", append(flags,
+		"--etcd-servers="+strings.Join(stores, ","), "--cert-dir="+dir, "--token-auth-file="+tokenFile,
 		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--secure-port="+url[strings.LastIndex(url, ":")+1:],
 		"--service-account-key-file="+keyFile, "--service-account-signing-key-file="+keyFile,
 		"--service-account-issuer=test",
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")...)
-	require.NoError(t, server.Start())
-	t.Cleanup(func() {
-		if err := server.Kill(); !errors.Is(err, process.ErrNotRunning) {
-			assert.NoError(t, err)
+	return server, api, err
+}
+
+// writeKey writes a new private key to a file.
+func writeKey(file string) error {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return err
+	}
+	der, err := x509.MarshalECPrivateKey(key)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der}), 0o600)
+}
+
+// awaitReady waits until kube-apiserver is ready and has created the default namespace.
+func (c *client) awaitReady(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for {
+		err := errors.Join(
+			c.call(ctx, http.MethodGet, "/readyz", nil, nil),
+			c.call(ctx, http.MethodGet, "/api/v1/namespaces/default", nil, nil))
+		if err == nil || !process.Sleep(ctx, 5*poll) {
+			return err
 		}
-		if t.Failed() {
-			t.Logf("last output of kube-apiserver:\n%s", server.LogTail())
-		}
-	})
-	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		require.NoError(c, api.call(t.Context(), http.MethodGet, "/readyz", nil, nil))
-		require.NoError(c, api.call(t.Context(), http.MethodGet, "/api/v1/namespaces/default", nil, nil))
-	}, timeout, 5*poll)
-	return server, api
+	}
 }

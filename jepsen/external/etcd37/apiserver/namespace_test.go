@@ -4,7 +4,6 @@ package apiserver
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -65,7 +64,9 @@ func TestDeletedNamespaceIsRestored(t *testing.T) {
 	for i := range deployments {
 		c.create(t, "/apis/apps/v1/namespaces/shop/deployments", fmt.Sprintf(deployment, fmt.Sprint("web", i)))
 	}
-	manager := startControllerManager(t, api)
+	manager, err := newControllerManager(t.TempDir(), nil, api, "--leader-elect=false")
+	require.NoError(t, err)
+	startProcess(t, manager)
 	want := c.awaitShop(t)
 
 	t.Log("the command that the history suggests")
@@ -255,27 +256,16 @@ func (c *controlPlane) shell(t *testing.T, line string) string {
 	return string(output)
 }
 
-// startControllerManager starts the kube-controller-manager in PATH.
-func startControllerManager(t *testing.T, api *client) *process.Node {
-	executable, err := exec.LookPath("kube-controller-manager")
-	require.NoError(t, err, "install kubernetes-server 1.34 from conda-forge")
-	dir := t.TempDir()
+// newControllerManager returns a kube-controller-manager that is not started yet.
+func newControllerManager(dir string, ns *process.Namespace, api *client, flags ...string) (*process.Node, error) {
 	const format = `{"apiVersion": "v1", "kind": "Config", "current-context": "test",
 		"contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
 		"clusters": [{"name": "test", "cluster": {"server": %q, "insecure-skip-tls-verify": true}}],
 		"users": [{"name": "test", "user": {"token": %q}}]}`
 	kubeconfig := filepath.Join(dir, "kubeconfig")
-	require.NoError(t, os.WriteFile(kubeconfig, fmt.Appendf(nil, format, api.url, api.token), 0o600))
-	manager := process.Other(dir, "kube-controller-manager", executable, "--kubeconfig="+kubeconfig, "--secure-port=0",
-		"--leader-elect=false", "--controllers=namespace,garbagecollector,deployment,replicaset,serviceaccount")
-	require.NoError(t, manager.Start())
-	t.Cleanup(func() {
-		if err := manager.Kill(); !errors.Is(err, process.ErrNotRunning) {
-			assert.NoError(t, err)
-		}
-		if t.Failed() {
-			t.Logf("last output of kube-controller-manager:\n%s", manager.LogTail())
-		}
-	})
-	return manager
+	if err := os.WriteFile(kubeconfig, fmt.Appendf(nil, format, api.url, api.token), 0o600); err != nil {
+		return nil, err
+	}
+	return newProcess(dir, ns, "kube-controller-manager", append(flags, "--kubeconfig="+kubeconfig, "--secure-port=0",
+		"--controllers=namespace,garbagecollector,deployment,replicaset,serviceaccount")...)
 }

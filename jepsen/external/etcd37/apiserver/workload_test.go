@@ -45,6 +45,9 @@ func (c *client) open(ctx context.Context, method, path string, body any) (io.Re
 		return nil, err
 	}
 	request.Header = http.Header{"Authorization": {"Bearer " + c.token}, "Content-Type": {"application/json"}}
+	if method == http.MethodPatch {
+		request.Header.Set("Content-Type", "application/merge-patch+json")
+	}
 	response, err := c.http.Do(request)
 	if err != nil {
 		return nil, err
@@ -57,10 +60,15 @@ func (c *client) open(ctx context.Context, method, path string, body any) (io.Re
 	return response.Body, nil
 }
 
-// call sends a request and decodes the response into result, unless result is nil.
+// call is like request, but with a short timeout.
 func (c *client) call(ctx context.Context, method, path string, body, result any) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+	return c.request(ctx, method, path, body, result)
+}
+
+// request sends a request and decodes the response into result, unless result is nil.
+func (c *client) request(ctx context.Context, method, path string, body, result any) error {
 	response, err := c.open(ctx, method, path, body)
 	if err != nil {
 		return err

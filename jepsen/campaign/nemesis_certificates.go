@@ -1,0 +1,35 @@
+//go:build linux
+
+package campaign
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"fmt"
+)
+
+// renewCertificates replaces the certificates of the running members, and waits until each presents its new one.
+func renewCertificates(ctx context.Context, in *injection) error {
+	in.describe("renew the certificates of %v", names(in.members()))
+	return each(in.members(), func(n *node) error {
+		if err := in.runCertCommand(ctx, "renew", n.name); err != nil {
+			return err
+		}
+		renewed, err := tls.LoadX509KeyPair(in.file(n.name+".crt"), in.file(n.name+".key"))
+		if err != nil {
+			return err
+		}
+		return retryV3(ctx, func(ctx context.Context) error {
+			conn, err := in.dial(ctx, n.clientAddr)
+			if err != nil {
+				return err
+			}
+			defer conn.Close()
+			if !bytes.Equal(conn.(*tls.Conn).ConnectionState().PeerCertificates[0].Raw, renewed.Certificate[0]) {
+				return fmt.Errorf("%s presents its old certificate", n.name)
+			}
+			return nil
+		})
+	})
+}

@@ -1,0 +1,97 @@
+//go:build linux
+
+package campaign
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"text/tabwriter"
+	"time"
+)
+
+// storeClient is the name under which the ledger's writes are recorded.
+const storeClient = "store"
+
+// aftermath is how long after its end a fault is still blamed for pauses.
+const aftermath = 15 * time.Second
+
+// acknowledgments holds the times at which a client's writes succeeded, in ascending order, for each of its endpoints.
+type acknowledgments [][]int64
+
+// acknowledged records that a client's write has just succeeded at the i-th of its count endpoints.
+func (r *runner) acknowledged(client string, i, count int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.result.acknowledgments[client] == nil {
+		r.result.acknowledgments[client] = make(acknowledgments, count)
+	}
+	r.result.acknowledgments[client][i] = append(r.result.acknowledgments[client][i], r.now())
+}
+
+// longestPause returns the longest wait, from any moment between from and to, until a majority of the endpoints had
+// each acknowledged another write. Waits are cut off at end.
+func (a acknowledgments) longestPause(from, to, end int64) time.Duration {
+	wait := func(moment int64) int64 {
+		var next []int64
+		for _, times := range a {
+			if i, _ := slices.BinarySearch(times, moment+1); i < len(times) {
+				next = append(next, min(times[i], end))
+			} else {
+				next = append(next, end)
+			}
+		}
+		slices.Sort(next)
+		return next[len(next)/2] - moment
+	}
+	longest := wait(from)
+	for _, times := range a {
+		for _, moment := range times {
+			if from <= moment && moment < to {
+				longest = max(longest, wait(moment))
+			}
+		}
+	}
+	return time.Duration(longest)
+}
+
+// WritePauses writes a table of the longest pauses of a production run, in seconds, with a row for each nemesis and
+// victim's role. The column "store" is the longest wait until a majority of the members had each acknowledged another
+// write, with a resolution of 0.1 s. The other columns are the longest waits for a write of an application.
+func (r *Result) WritePauses(w io.Writer) error {
+	type period struct{ from, to int64 }
+	rows := map[string][]period{}
+	const betweenFaults = "none\t"
+	for i, f := range r.Faults {
+		row := f.Nemesis + "\t" + f.Role
+		to := f.End + int64(aftermath)
+		if i+1 < len(r.Faults) {
+			next := r.Faults[i+1].Start
+			to = min(to, next)
+			// A wait that begins just before a fault is caused by that fault.
+			if quietTo := next - int64(aftermath); to < quietTo {
+				rows[betweenFaults] = append(rows[betweenFaults], period{from: to, to: quietTo})
+			}
+		}
+		rows[row] = append(rows[row], period{from: f.Start, to: to})
+	}
+	clients := slices.Sorted(maps.Keys(r.acknowledgments))
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprint(table, "fault\tvictim\ttimes")
+	for _, client := range clients {
+		fmt.Fprint(table, "\t", client)
+	}
+	for _, row := range slices.Sorted(maps.Keys(rows)) {
+		fmt.Fprintf(table, "\n%s\t%d", row, len(rows[row]))
+		for _, client := range clients {
+			var longest time.Duration
+			for _, p := range rows[row] {
+				longest = max(longest, r.acknowledgments[client].longestPause(p.from, p.to, r.Run.QuietAt))
+			}
+			fmt.Fprintf(table, "\t%.1f", longest.Seconds())
+		}
+	}
+	fmt.Fprintln(table)
+	return table.Flush()
+}

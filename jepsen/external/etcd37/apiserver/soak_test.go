@@ -1,0 +1,287 @@
+//go:build linux && soak
+
+package apiserver
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	mathrand "math/rand/v2"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"holdfast/jepsen"
+	"holdfast/jepsen/campaign"
+	"holdfast/jepsen/external/etcd37"
+	"holdfast/jepsen/patroni"
+	"holdfast/jepsen/process"
+)
+
+var (
+	production   = campaign.Presets()["production"]
+	soakTime     = flag.Duration("time", production.Time, "duration of the faults")
+	soakInterval = flag.Duration("interval", production.Interval, "mean pause before each fault")
+	soakNemeses  = flag.String("nemesis", strings.Join(production.Nemeses, ","), "comma-separated names of nemeses")
+	soakSeed     = flag.Uint64("seed", mathrand.Uint64(), "seed of the schedule")
+)
+
+// TestApplicationsSurviveFaults runs Kubernetes and Patroni during a production run of package campaign. etcd gets the
+// same schedule at the same time, for comparison, so its findings are only logged.
+func TestApplicationsSurviveFaults(t *testing.T) {
+	for _, name := range []string{"holdfast", "etcd37"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			soak(t, name)
+		})
+	}
+}
+
+func soak(t *testing.T, name string) {
+	dir, err := os.MkdirTemp("", "holdfast-soak-") // the postgres user cannot access t.TempDir
+	require.NoError(t, err)
+	require.NoError(t, os.Chmod(dir, 0o755))
+	t.Logf("seed %d; data and logs are in %s, which is kept if there are findings", *soakSeed, dir)
+	cfg := production
+	cfg.Program, err = process.FromPath(etcd37.Path(name))
+	require.NoError(t, err)
+	cfg.FaultsPath = etcd37.Path("holdfast-faults")
+	cfg.Dir = dir
+	cfg.Progress = t.Output()
+	cfg.Time = *soakTime
+	cfg.Interval = *soakInterval
+	cfg.Nemeses = strings.Split(*soakNemeses, ",")
+	cfg.Seed = *soakSeed
+	cfg.Applications = map[string]campaign.Application{
+		"kubernetes": (&kubernetes{log: t.Output()}).start,
+		"patroni":    patroniApplication(t.Output()),
+	}
+	result, err := campaign.Run(t.Context(), cfg)
+	require.NoError(t, err)
+	require.NoError(t, result.WritePauses(t.Output()))
+	for _, check := range result.Checks {
+		t.Logf("checker %s: %s, %d checked", check.Checker, check.Verdict, check.Operations)
+		for _, finding := range check.Findings {
+			t.Log(finding.Detail)
+		}
+		if name == "holdfast" {
+			assert.Equal(t, jepsen.Legal, check.Verdict, check.Checker)
+		}
+	}
+	if result.Failed() == nil {
+		require.NoError(t, os.RemoveAll(dir))
+	}
+}
+
+// patroniApplication returns an application that fails if PostgreSQL's primary changes.
+func patroniApplication(log io.Writer) campaign.Application {
+	return func(ctx context.Context, store *campaign.Store) (func() error, error) {
+		const user = "patroni"
+		if err := cmp.Or(store.AddUser(ctx, user, "/service/"), removeCommonName(store.Dir, user)); err != nil {
+			return nil, err
+		}
+		stop, err := patroni.Start(ctx, store.Dir, patroni.Store{
+			Namespace: store.Namespace,
+			URLs:      store.URLs,
+			CertDir:   store.Dir,
+			User:      user,
+			Password:  user,
+		}, log)
+		return func() error {
+			report, err := stop()
+			return errors.Join(err, report.Write(log), report.Err())
+		}, err
+	}
+}
+
+// removeCommonName issues a certificate again without its name, which etcd's JSON gateway would reject.
+func removeCommonName(dir, name string) error {
+	load := func(name string) (tls.Certificate, error) {
+		return tls.LoadX509KeyPair(filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key"))
+	}
+	ca, errCA := load("ca")
+	old, errOld := load(name)
+	if err := errors.Join(errCA, errOld); err != nil {
+		return err
+	}
+	template := *old.Leaf
+	template.RawSubject = nil
+	template.Subject.CommonName = ""
+	template.Subject.Organization = []string{name}
+	der, err := x509.CreateCertificate(rand.Reader, &template, ca.Leaf, old.Leaf.PublicKey, ca.PrivateKey)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, name+".crt"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o644)
+}
+
+const (
+	deploymentsPath = "/apis/apps/v1/namespaces/default/deployments"
+	soakDeployments = 50
+	// changeInterval is the time between two changes of Deployments. Every rolloutEvery-th change replaces the pods.
+	changeInterval = 250 * time.Millisecond
+	rolloutEvery   = 7
+	// changeTimeout is less than the time between two changes of one Deployment.
+	changeTimeout = 10 * time.Second
+	// No kubelet runs, so a rollout must not wait for its pods.
+	soakDeployment = `{"metadata": {"name": %[1]q}, "spec": {"replicas": 2, "revisionHistoryLimit": 1,
+		"strategy": {"rollingUpdate": {"maxUnavailable": "100%%"}}, "selector": {"matchLabels": {"app": %[1]q}},
+		"template": {"metadata": {"labels": {"app": %[1]q}}, "spec": {"containers": [{"name": "web", "image": "web"}]}}}}`
+)
+
+// kubernetes is a kube-apiserver and a controller manager with their default timeouts, and Deployments that keep
+// changing. It fails if an acknowledged change is lost, a process exits, or the controllers stop working. The controller
+// manager exits when it loses its leadership.
+type kubernetes struct {
+	log             io.Writer
+	store           *campaign.Store
+	api             *client
+	server, manager *process.Node
+
+	mu          sync.Mutex
+	generations [soakDeployments]int64 // the highest acknowledged
+	findings    []error
+}
+
+// deploymentState is the part of a Deployment that is checked. Each change of its spec increments its generation.
+type deploymentState struct {
+	Metadata struct{ Generation int64 }
+	Status   struct{ ObservedGeneration int64 }
+}
+
+func (k *kubernetes) start(ctx context.Context, store *campaign.Store) (stop func() error, err error) {
+	k.store = store
+	if err := k.setUp(ctx); err != nil {
+		return nil, errors.Join(err, k.kill())
+	}
+	changing, stopChanging := context.WithCancel(ctx)
+	var changes sync.WaitGroup
+	changes.Go(func() {
+		for i := 0; process.Sleep(changing, changeInterval); i++ {
+			k.restartExited()
+			changes.Go(func() { k.change(changing, i) })
+		}
+	})
+	return func() error {
+		stopChanging()
+		changes.Wait()
+		return errors.Join(errors.Join(k.findings...), k.awaitControllers(ctx), k.kill())
+	}, nil
+}
+
+// setUp starts the processes and creates the Deployments.
+func (k *kubernetes) setUp(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*timeout)
+	defer cancel()
+	dir := k.store.Dir
+	if err := k.store.AddUser(ctx, "kubernetes", ""); err != nil { // compaction requires the root role
+		return err
+	}
+	k.server, k.api, err = newAPIServer(dir, k.store.Namespace, k.store.URLs,
+		"--etcd-cafile="+filepath.Join(dir, "ca.crt"),
+		"--etcd-certfile="+filepath.Join(dir, "kubernetes.crt"),
+		"--etcd-keyfile="+filepath.Join(dir, "kubernetes.key"),
+		"--event-ttl=3m") // with the default of an hour, the store would grow during the whole run
+	if err != nil {
+		return err
+	}
+	if k.manager, err = newControllerManager(dir, k.store.Namespace, k.api); err != nil {
+		return err
+	}
+	if err := cmp.Or(k.server.Start(), k.api.awaitReady(ctx)); err != nil {
+		return err
+	}
+	for i := range soakDeployments {
+		text := fmt.Sprintf(soakDeployment, fmt.Sprint("web", i))
+		if err := k.api.request(ctx, http.MethodPost, deploymentsPath, json.RawMessage(text), nil); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(k.manager.Start(), k.awaitControllers(ctx))
+}
+
+// restartExited records the exit of a process and restarts it, as a kubelet would.
+func (k *kubernetes) restartExited() {
+	for _, p := range []*process.Node{k.server, k.manager} {
+		if exit := p.Unexpected(); exit != nil {
+			lines := strings.Split(strings.TrimSpace(exit.Error()), "\n")
+			k.record(errors.Join(fmt.Errorf("%s %s", lines[0], lines[len(lines)-1]), p.Start()))
+		}
+	}
+}
+
+func (k *kubernetes) record(finding error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	fmt.Fprintln(k.log, finding)
+	k.findings = append(k.findings, finding)
+}
+
+// change makes the i-th change. A lost change shows as a generation that is acknowledged twice.
+func (k *kubernetes) change(ctx context.Context, i int) {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	patch := fmt.Sprintf(`{"spec": {"progressDeadlineSeconds": %d}}`, 100_000+i)
+	if i%rolloutEvery == 0 {
+		patch = fmt.Sprintf(`{"spec": {"template": {"metadata": {"annotations": {"change": "%d"}}}}}`, i)
+	}
+	n := i % soakDeployments
+	var changed deploymentState
+	if k.api.request(ctx, http.MethodPatch, fmt.Sprint(deploymentsPath, "/web", n), json.RawMessage(patch), &changed) != nil {
+		return // faults cause failures, which appear as pauses
+	}
+	k.store.Acknowledged()
+	k.mu.Lock()
+	before := k.generations[n]
+	k.generations[n] = changed.Metadata.Generation
+	k.mu.Unlock()
+	if changed.Metadata.Generation <= before {
+		k.record(fmt.Errorf("web%d has generation %d after generation %d", n, changed.Metadata.Generation, before))
+	}
+}
+
+// awaitControllers waits until the deployment controller has observed the last acknowledged change of each Deployment.
+func (k *kubernetes) awaitControllers(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for n, generation := range k.generations {
+		err := process.Retry(ctx, func() error {
+			var d deploymentState
+			if err := k.api.request(ctx, http.MethodGet, fmt.Sprint(deploymentsPath, "/web", n), nil, &d); err != nil {
+				return err
+			}
+			if observed := d.Status.ObservedGeneration; observed < max(1, generation) {
+				return fmt.Errorf("the controller has observed generation %d of web%d, but not %d", observed, n, generation)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (k *kubernetes) kill() (err error) {
+	for _, p := range []*process.Node{k.manager, k.server} {
+		if p != nil {
+			err = errors.Join(err, cmp.Or(p.Unexpected(), ignoreNotRunning(p.Kill())))
+		}
+	}
+	return err
+}
