@@ -16,6 +16,9 @@ func renewCertificates(ctx context.Context, in *injection) error {
 		if err := in.runCertCommand(ctx, "renew", n.name); err != nil {
 			return err
 		}
+		if !in.cfg.holdfast() {
+			return nil // until it restarts, etcd presents the old certificate to clients that connect by IP address
+		}
 		renewed, err := tls.LoadX509KeyPair(in.file(n.name+".crt"), in.file(n.name+".key"))
 		if err != nil {
 			return err

@@ -144,18 +144,21 @@ func (in *injection) filter(ctx context.Context, rules map[*node][]string, durin
 		return err
 	}
 	return errors.Join(during(), each(nodes, func(n *node) error {
-		return n.namespace.Run(ctx, "delete table ip "+in.Nemesis, "nft", "-f", "-")
+		return n.namespace.Run(ctx, "delete table ip "+in.table(), "nft", "-f", "-")
 	}))
 }
 
+// table returns the name of the nemesis's nftables table. The prefix avoids keywords such as "replace".
+func (in *injection) table() string { return "nemesis-" + in.Nemesis }
+
 // addRules adds rules to the nemesis's own table on n. Each rule begins with its chain, "input" or "output".
 func (in *injection) addRules(ctx context.Context, n *node, rules []string) error {
-	script := "add table ip " + in.Nemesis + "\n"
+	script := "add table ip " + in.table() + "\n"
 	for _, chain := range []string{"input", "output"} {
-		script += fmt.Sprintf("add chain ip %s %s { type filter hook %[2]s priority 0; }\n", in.Nemesis, chain)
+		script += fmt.Sprintf("add chain ip %s %s { type filter hook %[2]s priority 0; }\n", in.table(), chain)
 	}
 	for _, rule := range rules {
-		script += fmt.Sprintf("add rule ip %s %s\n", in.Nemesis, rule)
+		script += fmt.Sprintf("add rule ip %s %s\n", in.table(), rule)
 	}
 	return n.namespace.Run(ctx, script, "nft", "-f", "-")
 }

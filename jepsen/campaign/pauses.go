@@ -60,21 +60,21 @@ func (a acknowledgments) longestPause(from, to, end int64) time.Duration {
 // victim's role. The column "store" is the longest wait until a majority of the members had each acknowledged another
 // write, with a resolution of 0.1 s. The other columns are the longest waits for a write of an application.
 func (r *Result) WritePauses(w io.Writer) error {
-	type period struct{ from, to int64 }
+	// A period's waits are cut off when the next fault starts.
+	type period struct{ from, to, end int64 }
 	rows := map[string][]period{}
 	const betweenFaults = "none\t"
 	for i, f := range r.Faults {
-		row := f.Nemesis + "\t" + f.Role
-		to := f.End + int64(aftermath)
+		end := r.Run.QuietAt
 		if i+1 < len(r.Faults) {
-			next := r.Faults[i+1].Start
-			to = min(to, next)
-			// A wait that begins just before a fault is caused by that fault.
-			if quietTo := next - int64(aftermath); to < quietTo {
-				rows[betweenFaults] = append(rows[betweenFaults], period{from: to, to: quietTo})
-			}
+			end = r.Faults[i+1].Start
 		}
-		rows[row] = append(rows[row], period{from: f.Start, to: to})
+		to := min(f.End+int64(aftermath), end)
+		row := f.Nemesis + "\t" + f.Role
+		rows[row] = append(rows[row], period{from: f.Start, to: to, end: end})
+		if to < end {
+			rows[betweenFaults] = append(rows[betweenFaults], period{from: to, to: end, end: end})
+		}
 	}
 	clients := slices.Sorted(maps.Keys(r.acknowledgments))
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -87,7 +87,7 @@ func (r *Result) WritePauses(w io.Writer) error {
 		for _, client := range clients {
 			var longest time.Duration
 			for _, p := range rows[row] {
-				longest = max(longest, r.acknowledgments[client].longestPause(p.from, p.to, r.Run.QuietAt))
+				longest = max(longest, r.acknowledgments[client].longestPause(p.from, p.to, p.end))
 			}
 			fmt.Fprintf(table, "\t%.1f", longest.Seconds())
 		}

@@ -23,10 +23,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"holdfast/jepsen"
 	"holdfast/jepsen/campaign"
 	"holdfast/jepsen/external/etcd37"
 	"holdfast/jepsen/patroni"
@@ -79,12 +77,11 @@ func soak(t *testing.T, name string) {
 		for _, finding := range check.Findings {
 			t.Log(finding.Detail)
 		}
-		if name == "holdfast" {
-			assert.Equal(t, jepsen.Legal, check.Verdict, check.Checker)
-		}
 	}
-	if result.Failed() == nil {
+	if failed := result.Failed(); failed == nil {
 		require.NoError(t, os.RemoveAll(dir))
+	} else if name == "holdfast" {
+		t.Errorf("checker %s failed", failed.Checker)
 	}
 }
 
