@@ -4,8 +4,9 @@
 // and audit log of a [CallConn].
 //
 // Each API is a subpackage that returns an [API]: a table of routes whose handlers parse a request, call package node
-// and encode the result. Package httpd/daemon mounts them. To add an API, write such a package and add it to
-// daemon.Mount.
+// and encode the result. Package httpd/daemon mounts them. To add an API, write such a package, add it to daemon.Mount,
+// and describe its routes in httpd/openapi/openapi.yaml. A handler needs no code to be admitted, unless it searches many
+// keys ([Request.AwaitScan]) or builds a large response ([Request.AdmitResponse]).
 //
 // The server guarantees that:
 //

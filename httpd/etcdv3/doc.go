@@ -8,4 +8,8 @@
 // Requests are decoded into the types of go.etcd.io/etcd/api/v3. Responses that contain keys are encoded directly from
 // the store's immutable versions while they are sent, so a large response needs little memory. The gateway converts
 // that encoding to JSON as a stream.
+//
+// After a change to methods.go, update the OpenAPI document:
+//
+//	go test ./httpd/etcdv3 -run TestOpenAPIMatchesV3Methods -update
 package etcdv3

@@ -19,10 +19,33 @@
 //
 // A membership change waits in the leader's membershipQueue until package members has checked it.
 //
+// # Background syncs
+//
+// raft expects its log store to sync before it returns. logStore usually syncs in the background instead, so a leader
+// replicates while it syncs, and the entries that arrive during one sync share the next. This is safe because no entry
+// counts toward a commit, or is acknowledged to anyone, for a member that has not synced it:
+//
+//   - A follower responds only after it has synced all entries up to the request's last (awaitSynced in raftrpc).
+//   - raft counts the leader early, but every quorum of two or more voters includes a follower. raft receives a follower's
+//     success only after the leader has synced too (pipeline.exchange in raftrpc).
+//   - A sole voter syncs before it returns. So does any member that stores a configuration, which could leave only one
+//     voter (logStore.mustSync).
+//   - The state machine waits for the sync, so results, events and snapshots contain only synced entries (fsm.ApplyBatch).
+//
+// After a power failure, a member has therefore lost only entries that it never acknowledged. A leader can restart with a
+// shorter log than its followers, but never leads that term again, so it cannot reuse the indices. The term and the vote
+// are always synced first. Unsynced entries can only make a member deny a vote that it could have granted.
+//
 // # Reads
 //
 // Local returns a view of the applied state, if the servingGate allows it. Linearizable first obtains a read index from
 // the leader's readIndexer, and waits until that index is applied.
+//
+// The readIndexer's majority is sufficient even while the configuration changes. Let T be the leader's term, and N the
+// first leader of a later term. N has every entry that was committed in T, so its configuration is the last one committed
+// in T, or a later one of T. A change starts only after the previous one is committed, and the readIndexer takes the latest
+// configuration after the read has arrived. The two configurations thus differ by at most one voter, and their majorities
+// overlap. If N was elected before the read arrived, every majority includes a voter that no longer confirms T.
 //
 // # Inconsistent data
 //
