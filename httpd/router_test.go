@@ -25,7 +25,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-var update = flag.Bool("update", false, "rewrite the table in docs/guides/security.md")
+var update = flag.Bool("update", false, "rewrite testdata/access_without_credentials.md")
 
 // secure enables authentication. Guests get no permissions; the password of root and ann is their name.
 func (c *testCluster) secure() {
@@ -155,8 +155,8 @@ func (c *testCluster) statusWithoutCredentials(at int, method string, r *Route) 
 }
 
 // Every route is tried without credentials in every node state. Unless a route is declared public or the node is new,
-// the request must be denied. The results are the table in docs/guides/security.md, so a route that becomes public shows up
-// there, too.
+// the request must be denied. The results are compared with a table in testdata, so that a route cannot become public
+// unnoticed. A dash in the table means that the node cannot serve the route. docs/guides/security.md summarizes it.
 func TestOnlyPublicRoutesWorkWithoutCredentials(t *testing.T) {
 	routes := slices.DeleteFunc(newServer(node.New(node.Config{}), Config{}).clientRoutes, func(r Route) bool {
 		return strings.HasPrefix(r.Path, "/v3")
@@ -213,16 +213,13 @@ func TestOnlyPublicRoutesWorkWithoutCredentials(t *testing.T) {
 		}
 		table += "\n"
 	}
-	const page = "../docs/guides/security.md"
-	text, err := os.ReadFile(page)
-	require.NoError(t, err)
-	before, rest, _ := strings.Cut(string(text), "| route | read, write |")
-	old, after, _ := strings.Cut(rest, "\n\n")
+	const golden = "testdata/access_without_credentials.md"
 	if *update {
-		require.NoError(t, os.WriteFile(page, []byte(before+table+"\n"+after), 0o644))
-		return
+		require.NoError(t, os.WriteFile(golden, []byte(table), 0o644))
 	}
-	assert.Equal(t, table, "| route | read, write |"+old+"\n", "check the difference, then run this test with -update")
+	want, err := os.ReadFile(golden)
+	require.NoError(t, err)
+	assert.Equal(t, string(want), table, "check the difference, then run this test with -update")
 }
 
 // tryRoute tries all methods of a route, and returns its cell of the table.

@@ -8,7 +8,7 @@ import (
 	"holdfast/cmd/internal/program"
 )
 
-// examples maps a command to its example arguments. The first example also appears in docs/reference/cli.md.
+// examples maps a command to its example arguments.
 var examples = map[string][]string{
 	"agent": {
 		"--data-dir /var/lib/holdfast",

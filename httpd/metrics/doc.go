@@ -1,5 +1,5 @@
-// Package metrics serves /metrics in the Prometheus text format. docs/reference/metrics.md lists the metrics, and a test
-// generates its tables.
+// Package metrics serves /metrics in the Prometheus text format. testdata/metrics.txt lists the metrics, and
+// docs/reference/metrics.md explains the most useful ones.
 //
 // Guarantees:
 //

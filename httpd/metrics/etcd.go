@@ -15,8 +15,8 @@ import (
 )
 
 // The metrics in this file and in grpc.go have the names, types and labels of etcd's, even where those violate the
-// conventions of Prometheus. docs/reference/metrics.md lists the ones that are absent, and a test in jepsen/external/etcd37/compare
-// checks both against the real etcd.
+// conventions of Prometheus. A test in jepsen/external/etcd37/compare checks them against the real etcd, and lists the
+// ones that are absent.
 
 // alias returns one of the given families under another name.
 func alias(name string, families []family, original string) family {

@@ -52,7 +52,15 @@ var docPages = []docPage{
 	{path: "docs/reference/etcd-v3.md", setup: defaultAddresses},
 	{path: "docs/getting-started/quick-start.md"},
 	{path: "docs/getting-started/tutorial.md", setup: defaultAddresses},
+	{path: "docs/guides/security.md", setup: defaultAddresses + agentAndPasswords, replace: []string{"/var/lib/holdfast", "holdfast.data"}},
 }
+
+// agentAndPasswords starts a node, and enters the same password at every prompt.
+const agentAndPasswords = `holdfast agent >&2 &
+holdfast status --wait
+export HOLDFAST_PASSWORD=secret
+holdfast() { echo secret | command holdfast "$@"; }
+`
 
 // pageTimeout bounds the run time of one page's examples.
 const pageTimeout = 3 * time.Minute

@@ -73,8 +73,7 @@ func TestPeerKeyRotationLosesNoWrites(t *testing.T) {
 	require.ErrorIs(t, err, node.ErrMajority)
 }
 
-// When a member with a key rejects an unauthenticated peer, both sides log the reason. The messages are listed in
-// docs/guides/tls.md.
+// When a member with a key rejects an unauthenticated peer, both sides log the reason.
 func TestUnauthenticatedPeerIsRejected(t *testing.T) {
 	key := bytes.Repeat([]byte{1}, 32)
 	other := bytes.Repeat([]byte{2}, 32)

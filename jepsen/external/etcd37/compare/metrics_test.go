@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -32,7 +31,24 @@ var equalMetrics = []string{
 	"etcd_server_is_leader", "etcd_server_is_learner", `etcd_cluster_version{cluster_version="3.7"}`,
 }
 
-// Each metric of etcd is either exported with the same type and labels, or listed as absent in docs/reference/metrics.md.
+// absentMetrics are patterns for the metrics of etcd that Holdfast does not export. docs/reference/metrics.md summarizes them.
+var absentMetrics = []string{
+	// There is no bbolt database.
+	"etcd_disk_backend_commit_*", "etcd_debugging_disk_backend_*", "etcd_disk_backend_defrag_*",
+	"etcd_disk_defrag_inflight", "etcd_mvcc_db_open_read_transactions", "etcd_snap_db_*",
+	// Writes and compactions are applied in batches, and are not timed individually.
+	"etcd_debugging_mvcc_*_duration_milliseconds", "etcd_server_apply_duration_seconds",
+	// A snapshot is encoded while it is written.
+	"etcd_debugging_snap_save_marshalling_duration_seconds",
+	// These describe the goroutines that serve etcd's streams.
+	"etcd_debugging_server_watch_send_loop_*", "etcd_network_server_stream_failures_total",
+	// There are no feature gates and no gRPC proxy.
+	"etcd_server_feature_enabled", "etcd_grpc_proxy_*",
+	// etcd 3.6 removed these.
+	"etcd_http_*",
+}
+
+// Each metric of etcd is either exported with the same type and labels, or listed as absent.
 func TestMetricsMatchEtcd(t *testing.T) {
 	start := func(name string, flags ...string) *process.Cluster { // -server does not apply, because etcd lacks no metric
 		program, err := process.FromPath(etcd37.Path(name))
@@ -59,9 +75,8 @@ func TestMetricsMatchEtcd(t *testing.T) {
 	want := metricShapes(t, reference)
 	require.Contains(t, want, "etcd_network_snapshot_receive_success")
 	got := metricShapes(t, tested)
-	absent := absentMetrics(t)
 	for _, name := range slices.Sorted(maps.Keys(want)) {
-		isAbsent := slices.ContainsFunc(absent, func(pattern string) bool {
+		isAbsent := slices.ContainsFunc(absentMetrics, func(pattern string) bool {
 			matches, _ := path.Match(pattern, name) // a malformed pattern matches nothing
 			return matches
 		})
@@ -155,12 +170,4 @@ func metricShapes(t *testing.T, c *process.Cluster) map[string]string {
 		}
 	}
 	return shapes
-}
-
-// absentMetrics returns the patterns that docs/reference/metrics.md lists as absent.
-func absentMetrics(t *testing.T) []string {
-	page, err := os.ReadFile("../../../../docs/reference/metrics.md")
-	require.NoError(t, err)
-	section := regexp.MustCompile(`### Absent metrics\n[^#]*`).FindString(string(page))
-	return regexp.MustCompile(`\betcd_[\w*]+`).FindAllString(section, -1)
 }

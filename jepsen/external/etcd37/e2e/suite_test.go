@@ -41,7 +41,7 @@ var exceptions = []etcd37.Exception{
 		Tests:  "TestCtlV3SnapshotVersion",
 	},
 	{
-		Reason: "The test requires the metrics of bbolt and the gRPC proxy. docs/reference/metrics.md lists the absent ones, and package compare checks that list.",
+		Reason: "The test requires the metrics of bbolt and the gRPC proxy. Package compare lists the absent ones, and checks that list.",
 		Tests:  "TestNoMetricsMissing",
 	},
 	{
