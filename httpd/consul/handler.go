@@ -127,7 +127,7 @@ func isConsulPath(path string) bool {
 // sendNotImplemented responds with 501, because Consul's clients would interpret a 404 as an empty result.
 func sendNotImplemented(ctx *fasthttp.RequestCtx) {
 	sendError(ctx, fasthttp.StatusNotImplemented,
-		"Holdfast implements only the membership, Raft and snapshot endpoints of Consul's API; for keys, use etcd's v2 API at /v2/keys (see docs/reference/http-api.md)")
+		"Holdfast implements only the membership, Raft and snapshot endpoints of Consul's API; for keys, use etcd's v2 API at /v2/keys (see docs/reference/etcd-v2.md)")
 }
 
 const noDatacenter = "No path to datacenter"

@@ -64,7 +64,7 @@ var errStreamRejected = status.Error(codes.Unavailable,
 // unimplemented returns a method that fails with Unimplemented. All unknown methods share one set of metrics.
 func unimplemented(name string) *Method {
 	return &Method{Name: "/unknown/unknown", Need: public, serve: func(*call) error {
-		return status.Errorf(codes.Unimplemented, "holdfast does not implement %.200s; see docs/reference/etcd-v3.md", name)
+		return status.Errorf(codes.Unimplemented, "holdfast does not implement %.200s; see docs/getting-started/from-etcd.md", name)
 	}}
 }
 

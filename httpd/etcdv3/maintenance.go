@@ -78,7 +78,7 @@ func serveAlarm(c *call, r *pb.AlarmRequest) error {
 	}
 	if r.Action == pb.AlarmRequest_ACTIVATE {
 		return status.Error(codes.Unimplemented,
-			"holdfast derives alarms from the state of the store, so they cannot be raised; see docs/reference/etcd-v3.md")
+			"holdfast derives alarms from the state of the store, so they cannot be raised; see docs/getting-started/from-etcd.md")
 	}
 	return c.send(c.newResponse(c.member.Revision()))
 }
@@ -88,7 +88,7 @@ func serveDefragment(c *call, _ *pb.DefragmentRequest) error { return c.send(new
 
 func serveDowngrade(*call, *pb.DowngradeRequest) error {
 	return status.Error(codes.Unimplemented,
-		"holdfast cannot be downgraded to an earlier version of etcd's API; see docs/reference/etcd-v3.md")
+		"holdfast cannot be downgraded to an earlier version of etcd's API; see docs/getting-started/from-etcd.md")
 }
 
 func serveHash(c *call, _ *pb.HashRequest) error {

@@ -4,7 +4,7 @@ info:
   version: "0.1"
   description: |
     Send any request to any member, which forwards it to the leader if necessary. The operations with the tag
-    "Operations" use a separate port. For guides, limits and guarantees, see docs/reference/http-api.md.
+    "Operations" use a separate port. For an overview, see docs/reference/http-api.md.
 
     While authentication is enabled, `x-permission` is the permission that an operation requires:
 
@@ -15,7 +15,14 @@ info:
 
     With `--client-cert-auth`, the common name of a TLS client certificate also identifies a user.
 
-    Status 503 means that a request was not applied. After status 500, a write may have been applied.
+    Status 503 means that a request was not applied. After status 500, a write may have been applied. The v3 gateway
+    uses etcd's statuses instead, so check its error message; see docs/reference/guarantees.md.
+
+    A URI is limited to 12 KiB (status 414), and the headers to 16 KiB (431). Except for snapshots, a body is limited to
+    4 MiB (413), unless `--max-request-bytes` or `--max-txn-ops` is raised.
+
+    A proxy can send its client's address in the header `X-Holdfast-Client`. The clients behind the proxy then take turns
+    within its share of connections and memory.
 
 # Each of these path prefixes is equivalent to the prefix on its right.
 x-aliases:
@@ -44,8 +51,11 @@ tags:
   - {name: Console, description: "Read-only endpoints for the web console. They are not served with `--ui=false`."}
   - name: v3
     description: >-
-      The JSON gateway of the etcd v3 API; see docs/reference/etcd-v3.md. Bytes are encoded in base64, 64-bit integers are
-      strings, and responses omit zero values. A stream has one JSON object per line.
+      The JSON gateway of the etcd v3 API. Bytes are encoded in base64, 64-bit integers are
+      strings, and responses omit zero values. A stream has one JSON object per line. Its request body may contain several
+      requests, and must be complete before the response begins. To send requests while a stream is open, connect to the
+      same path with a WebSocket, in which each message is one request or response. Pass a token in the `Authorization`
+      header, or as the subprotocols `Bearer, TOKEN`.
 
 paths:
   /v2/keys/{key}:
@@ -683,6 +693,7 @@ paths:
       operationId: enableAuth
       tags: [Authentication]
       summary: Enable authentication
+      description: As in etcd, the first call creates a `guest` role that can read and write all v2 keys, unless `guest` is false.
       x-permission: root
       parameters:
         - name: guest
@@ -1061,7 +1072,9 @@ paths:
       operationId: saveSnapshot
       tags: [Backups]
       summary: Download a snapshot of the entire store
-      description: The snapshot includes every write that was acknowledged before the request.
+      description: >-
+        Without `stale`, the snapshot includes every write that was acknowledged before the request. To detect an incomplete
+        download, run `holdfast snapshot inspect`.
       x-permission: root
       parameters:
         - {$ref: "#/components/parameters/Stale"}
@@ -1164,6 +1177,9 @@ paths:
       operationId: startRestore
       tags: [Backups]
       summary: Start restoring tables from a backup
+      description: >-
+        Each table is replaced atomically. To wait for the restore, poll `GET /api/v1/restore` until `status` is no longer
+        `running`. A different `job_id` with a higher `revision` belongs to a later restore.
       x-permission: root
       requestBody:
         required: true
@@ -1942,7 +1958,7 @@ paths:
 components:
   securitySchemes:
     basic: {type: http, scheme: basic, description: A user name and password.}
-    bearer: {type: http, scheme: bearer, description: A token from /v2/auth/tokens or /v3/auth/authenticate.}
+    bearer: {type: http, scheme: bearer, description: A token from /v2/auth/tokens or /v3/auth/authenticate. The scheme ApiKey is also accepted.}
     consulToken: {type: apiKey, in: header, name: X-Consul-Token, description: "A token, for Consul's clients."}
     queryToken: {type: apiKey, in: query, name: token, description: "A token. Prefer a header, because proxies log URLs."}
 
@@ -2303,7 +2319,7 @@ components:
       type: object
       required: [errorCode, message, index]
       properties:
-        errorCode: {type: integer, description: "See docs/reference/http-api.md#errors.", example: 100}
+        errorCode: {type: integer, description: "See docs/reference/etcd-v2.md#errors.", example: 100}
         message: {type: string, example: Key not found}
         cause: {type: string, example: /app/color}
         index: {type: integer, format: int64, description: "The store index, or 0 if the request was not executed."}

@@ -31,8 +31,7 @@ const (
 	halfClosed = "<EOF>"
 )
 
-// rawRequests lists unusual requests. If the response differs from etcd's, differs holds the reason from
-// docs/reference/http-api.md.
+// rawRequests lists unusual requests. If the response differs from etcd's, differs holds the reason.
 var rawRequests = []struct{ name, text, differs string }{
 	{"GET", get + "\r\n", ""},
 	{"PUT", put + value, ""},

@@ -84,7 +84,7 @@ func (c *checker) justifiesKVError(o *Op, r *Request) bool {
 	})
 }
 
-// minRangeLimit is the lowest limit on [Request.ranges] that a member can have; see docs/reference/etcd-v3.md.
+// minRangeLimit is the lowest limit on [Request.ranges] that a member can have: three times the default of --max-txn-ops.
 const minRangeLimit = 384
 
 // ranges returns the number of ranges and of reads at old revisions in a request, including nested transactions.

@@ -46,10 +46,15 @@ const defaultAddresses = `export HOLDFAST_ENDPOINTS=http://127.0.0.1:2379 HOLDFA
 	HOLDFAST_LISTEN_PEER_URLS=http://127.0.0.1:2380 HOLDFAST_LISTEN_OPS_URLS=http://127.0.0.1:4200
 `
 
+// runningNode is the setup for a page that expects a node at the default addresses.
+const runningNode = defaultAddresses + "holdfast agent >&2 &\nholdfast status --wait >&2\n"
+
 var docPages = []docPage{
 	{path: "README.md", setup: defaultAddresses, replace: []string{"make run", "holdfast agent", "bin/holdfast", "holdfast"}},
 	{path: "docs/reference/etcd-v2.md", setup: defaultAddresses},
-	{path: "docs/reference/etcd-v3.md", setup: defaultAddresses},
+	{path: "docs/reference/http-api.md", setup: runningNode},
+	{path: "docs/guides/kubernetes.md", setup: runningNode + "holdfast cert init >&2"},
+	{path: "docs/getting-started/from-etcd.md", setup: defaultAddresses},
 	{path: "docs/getting-started/quick-start.md"},
 	{path: "docs/getting-started/tutorial.md", setup: defaultAddresses},
 }

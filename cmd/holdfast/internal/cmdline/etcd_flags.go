@@ -9,7 +9,6 @@ import (
 
 // This file classifies the flags of etcd 2.3 to 3.7. Each flag can also be set as an environment variable (ETCD_NAME)
 // or in the configuration file. A flag whose absence a client could notice must be shared, translated or rejected.
-// docs/getting-started/from-etcd.md gives the reason for each flag that is ignored.
 
 // SharedWithEtcd lists the daemon flags that have the same name and meaning in etcd.
 var SharedWithEtcd = strings.Fields(`name data-dir listen-client-urls listen-client-http-urls advertise-client-urls

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -43,18 +44,40 @@ func TestEveryEtcdFlagIsClassified(t *testing.T) {
 	}
 }
 
-// Each of etcd's flags is in exactly one table, and is documented.
-func TestEtcdFlagsAreListedOnceAndDocumented(t *testing.T) {
+func TestEtcdFlagsAreListedOnce(t *testing.T) {
 	own := program.FlagNames(flags())
 	assert.Subset(t, own, slices.Concat(cmdline.SharedWithEtcd, cmdline.EtcdOptional, cmdline.EtcdDurations))
-	doc, err := os.ReadFile("../../../../docs/getting-started/from-etcd.md")
-	require.NoError(t, err)
 	seen := map[string]bool{}
 	for _, name := range cmdline.EtcdOnlyFlags() {
 		assert.NotContains(t, own, name)
 		assert.False(t, seen[name], name)
 		seen[name] = true
-		assert.True(t, strings.Contains(string(doc), "`--"+name+"`"), "docs/getting-started/from-etcd.md lacks --%s", name)
+	}
+}
+
+// The page for etcd's users has a table row with examples for each group of flags.
+func TestDocumentedEtcdFlagsAreInTheirGroups(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/getting-started/from-etcd.md")
+	require.NoError(t, err)
+	groupOf := func(name string) string {
+		switch {
+		case slices.Contains(cmdline.SharedWithEtcd, name), cmdline.EtcdAliases[name] != "":
+			return "Supported"
+		case cmdline.EtcdRejected[name] != "":
+			return "Rejected"
+		case cmdline.IsIgnoredEtcdFlag(name):
+			return "Ignored"
+		}
+		return "unknown"
+	}
+	flagName := regexp.MustCompile("`--([a-z0-9-]+)`")
+	for _, group := range []string{"Supported", "Ignored", "Rejected"} {
+		row := regexp.MustCompile(`(?m)^\| ` + group + `.*`).Find(page)
+		examples := flagName.FindAllStringSubmatch(string(row), -1)
+		assert.NotEmpty(t, examples, group)
+		for _, example := range examples {
+			assert.Equal(t, group, groupOf(example[1]), example[0])
+		}
 	}
 }
 
