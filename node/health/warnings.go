@@ -50,6 +50,8 @@ type warningReports struct {
 	byMember map[uint64]warningReport
 	// linkDownSince holds the time since which this member has had no link to another, keyed by member ID.
 	linkDownSince map[uint64]time.Time
+	// linkRestored holds the time at which such a link came back, keyed by member ID.
+	linkRestored map[uint64]time.Time
 }
 
 // ownWarnings returns the problems of this member, including the links that it has lacked for some time.
@@ -60,14 +62,19 @@ func (c *Checker) ownWarnings() (list warnings) {
 
 	all := c.Members()
 	downSince := map[uint64]time.Time{}
+	restored := map[uint64]time.Time{}
 	c.warnings.mu.Lock()
 	defer c.warnings.mu.Unlock()
 	for _, m := range all {
 		problem := c.local.LinkProblem(members.Peer{ID: m.ID, Addr: m.Addr})
+		since, known := c.warnings.linkDownSince[m.ID]
 		if problem == nil || m.ID == c.roster.Self.ID {
+			restored[m.ID] = c.warnings.linkRestored[m.ID]
+			if known {
+				restored[m.ID] = time.Now()
+			}
 			continue
 		}
-		since, known := c.warnings.linkDownSince[m.ID]
 		if !known {
 			since = time.Now()
 		}
@@ -82,6 +89,7 @@ func (c *Checker) ownWarnings() (list warnings) {
 		list = append(list, w)
 	}
 	c.warnings.linkDownSince = downSince
+	c.warnings.linkRestored = restored
 	return list
 }
 
@@ -124,6 +132,9 @@ func (c *Checker) addWarnings(report *Report) {
 			continue
 		}
 		for _, w := range sent.warnings {
+			if time.Since(c.warnings.linkRestored[w.Peer]) < linkGrace {
+				continue // the peer has just started, and the sender's report may be older
+			}
 			if w.Peer == 0 || report.responds(w.Peer) && m.State != MemberFailed {
 				labels[w.Text] = append(labels[w.Text], m.Label())
 			}

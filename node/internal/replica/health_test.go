@@ -241,3 +241,21 @@ func TestAuditorDetectsDivergence(t *testing.T) {
 		})
 	}
 }
+
+// The members' reports about their links to a stopped member must not outlast its return.
+func TestHealthOmitsStaleLinkWarningsAfterRestart(t *testing.T) {
+	for down := 10 * time.Second; down < 11*time.Second; down += 250 * time.Millisecond {
+		bubble.Test(t, func(t *testing.T) {
+			c := newCluster(t, 3, defaultTiming)
+			leader := c.leader()
+			follower := (leader + 1) % 3
+			c.stop(follower)
+			time.Sleep(down)
+			c.start(follower)
+			for range 100 {
+				time.Sleep(50 * time.Millisecond)
+				require.False(t, reports(c.live[leader], "no connection to")(), down)
+			}
+		})
+	}
+}
