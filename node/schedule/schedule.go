@@ -94,6 +94,8 @@ type Schedule struct {
 	saveErr, pruneErr atomic.Pointer[error]
 	// evicted is when freeSpace last deleted a snapshot.
 	evicted atomic.Pointer[time.Time]
+	// savedWithoutAuth is set if authentication is disabled in the last snapshot that this member saved.
+	savedWithoutAuth atomic.Bool
 
 	mu   sync.Mutex
 	last *success // nil until this member has caught up
@@ -192,10 +194,23 @@ func (s *Schedule) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			s.saveIfAuthEnabled(ctx)
 			s.onTick(ctx)
 		case <-s.replica.Disk().Short():
 			s.freeSpace(ctx)
 		}
+	}
+}
+
+// saveIfAuthEnabled saves an additional snapshot if authentication was enabled after this member's last one. The first
+// snapshot of a new cluster precedes its users, and a cluster that is restored from it would be open to every client.
+func (s *Schedule) saveIfAuthEnabled(ctx context.Context) {
+	if !s.savedWithoutAuth.Load() || !s.replica.Access().Enabled {
+		return
+	}
+	s.savedWithoutAuth.Store(false) // after a failure, the next scheduled snapshot is the retry
+	if _, err := s.SaveNow(ctx, false /* beforeRestore */); err != nil && ctx.Err() == nil {
+		s.cfg.Log.Warnf(`the latest snapshot has authentication disabled: %v; run "holdfast snapshot save"`, err)
 	}
 }
 
@@ -334,6 +349,9 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, beforeRestor
 	size, err := verify(ctx, storage, name)
 	if err != nil {
 		return saved, errors.Join(fmt.Errorf("verify %s: %w", name, err), storage.Remove(ctx, name))
+	}
+	if !beforeRestore {
+		s.savedWithoutAuth.Store(!state.Snapshot.Access().Enabled)
 	}
 	s.cfg.Log.Infof("saved and verified snapshot %s (index %d) in %s", name, meta.Index, s.cfg.Location)
 	return s.describe(backup.File{Name: name, Size: size})
