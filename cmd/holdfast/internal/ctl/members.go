@@ -186,7 +186,7 @@ func memberChangeCommands() []*cli.Command {
 		Local:  true,
 	}
 	return []*cli.Command{{
-		Name: "add", Usage: "add a member and print its startup settings",
+		Name: "add", Usage: "add a member and show how to start it",
 		ArgsUsage: "NAME URL", Action: memberAdd,
 		Flags: []cli.Flag{
 			peerURLs,
@@ -230,7 +230,7 @@ func memberArguments(cmd *cli.Command, firstName string) (string, []string, erro
 	return args[0], append([]string{}, urls...), nil
 }
 
-// memberAdd implements "member add". It prints the settings with which the new member must be started.
+// memberAdd implements "member add". It prints how the new member must be started.
 func memberAdd(ctx context.Context, cmd *cli.Command) error {
 	name, urls, err := memberArguments(cmd, "the name of the new member")
 	if err != nil {
@@ -257,21 +257,38 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		return printRaw(cmd.Root().Writer, raw)
 	}
+	confirmation := fmt.Sprintf("Added member named %s with ID %s to cluster", name, added.ID)
+	if usesDiscovery(ctx, c) {
+		return write(cmd.Root().Writer, fmt.Appendf(nil,
+			"%s\nStart it with --server, --retry-join and an empty data directory, then run \"holdfast status --wait\".\n",
+			confirmation))
+	}
 	members, _, err := c.Members(ctx)
 	if err != nil {
 		return requestError("member add: "+added.ID+" was added, but the member list could not be retrieved", c, err)
 	}
 	// The note goes to standard error, because scripts evaluate standard output.
 	defer fmt.Fprintln(cmd.Root().ErrWriter,
-		"If the new node runs with --server, ignore these settings and start it with its usual configuration.")
+		"Start the new member with these settings or, if the other members use --server, with --server and --retry-join.")
 	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`").Replace
-	return write(cmd.Root().Writer, fmt.Appendf(nil, `Added member named %s with ID %s to cluster
+	return write(cmd.Root().Writer, fmt.Appendf(nil, `%s
 
 HOLDFAST_NAME="%s"
 HOLDFAST_INITIAL_CLUSTER="%s"
 HOLDFAST_INITIAL_ADVERTISE_PEER_URLS="%s"
 HOLDFAST_INITIAL_CLUSTER_STATE="existing"
-`, name, added.ID, escape(name), escape(initialCluster(members, added.ID, name)), escape(strings.Join(added.PeerURLs, ","))))
+`, confirmation, escape(name), escape(initialCluster(members, added.ID, name)), escape(strings.Join(added.PeerURLs, ","))))
+}
+
+// usesDiscovery reports whether a server of the cluster runs with --bootstrap-expect or --bootstrap, so that new members
+// find the cluster without --initial-cluster. It returns false if the nodes cannot be listed, as with etcd.
+func usesDiscovery(ctx context.Context, c *client.Client) bool {
+	body, err := c.Consul(ctx, http.MethodGet, "/v1/agent/members", nil)
+	var nodes []nodeInfo
+	if err != nil || json.Unmarshal(body, &nodes) != nil {
+		return false
+	}
+	return slices.ContainsFunc(nodes, func(n nodeInfo) bool { return n.Tags["expect"] != "" || n.Tags["bootstrap"] != "" })
 }
 
 // initialCluster returns the value of --initial-cluster for a new member, whose name the cluster does not know yet.

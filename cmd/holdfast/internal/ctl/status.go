@@ -195,7 +195,11 @@ func describeStatus(s *clusterStatus) string {
 			case m.Learner:
 				role = "learner"
 			}
-			fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", m.UID, printableKey(m.Name), printableKey(m.Address), m.State, role)
+			state := m.State
+			if state == "failed" && m.Name == "" && !m.Voter {
+				state = "unstarted" // a member publishes its name when it first starts
+			}
+			fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", m.UID, printableKey(m.Name), printableKey(m.Address), state, role)
 		}
 		_ = table.Flush() // writes to a bytes.Buffer cannot fail
 	}
