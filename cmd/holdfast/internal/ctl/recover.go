@@ -113,6 +113,9 @@ func describeRecovery(r *node.Recovery, dir string) []byte {
 	for _, m := range r.Others {
 		fmt.Fprintf(&text, "will be removed: member %s\n", describeMember(m))
 	}
+	if len(r.Others) > 0 {
+		text.WriteString("Do not restart these members with their old data: a majority of them would serve clients as a second cluster.\n")
+	}
 	if r.Damage == nil || len(r.Others) > 0 {
 		text.WriteString("Writes that reached only the other members will be lost.\n")
 	}
