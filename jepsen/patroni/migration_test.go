@@ -47,6 +47,11 @@ func migrate(t *testing.T, section string) {
 		require.NoError(t, source.StopAll())
 	})
 	r.switchOver(t, r.replicas()[0])
+
+	if section == "etcd" { // no snapshot brings v2 keys back to etcd, so Patroni writes them again
+		empty := process.TestCluster(t, process.TestEtcd(t), 1)
+		r.moveTo(t, empty, func() { require.NoError(t, target.StopAll()) })
+	}
 }
 
 // TestSnapshotMovesToHoldfastAndBack moves Patroni from etcd 3.7 to Holdfast and back, with snapshot files and etcd's own
@@ -205,6 +210,12 @@ func (r *run) moveTo(t *testing.T, target *process.Cluster, copyData func()) {
 	}
 	r.stores = target
 	require.NoError(t, primary.Start())
+	require.EventuallyWithT(t, func(c *assert.CollectT) { // in an empty store, the primary first writes the configuration
+		config, err := exec.CommandContext(t.Context(), "patronictl", "-c", filepath.Join(primary.dir, "patroni.yml"),
+			"show-config").Output()
+		require.NoError(c, err)
+		require.Contains(c, string(config), "pause: true")
+	}, setupTimeout, pollInterval)
 	for _, n := range r.replicas() {
 		require.NoError(t, n.Start())
 	}
