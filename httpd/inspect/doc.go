@@ -2,5 +2,5 @@
 // cause the load, and what happened earlier. The holdfast command and the web console both use it.
 //
 // The exported types are the JSON bodies of its responses. Keys and values are encoded in base64, because they need not be
-// valid UTF-8. Integers that can exceed 2^53 are strings, as in the v3 API. docs/guides/diagnosis.md describes the requests.
+// valid UTF-8. Integers that can exceed 2^53 are strings, as in the v3 API. The OpenAPI document describes the requests.
 package inspect

@@ -20,7 +20,7 @@ import (
 // fileVersion is the version of the export file format.
 const fileVersion = 1
 
-// File is an exported subtree. docs/guides/migration.md describes its JSON format.
+// File is an exported subtree, in the JSON format of "holdfast export".
 type File struct {
 	Version int `json:"version"`
 	// Prefix is the path of the v2 subtree, and the prefix of the v3 keys.
