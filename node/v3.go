@@ -337,8 +337,8 @@ func (m *Member) AwaitReady(ctx context.Context) {
 	if !m.replica.CatchingUp() && !m.clusterMember.SettingsPending() {
 		return // fast path: avoids allocating a context
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.node.RequestTimeout())
-	defer cancel()
+	ctx, end := m.replica.BeginWait(ctx)
+	defer end()
 	m.replica.WaitReady(ctx)
 	m.clusterMember.AwaitSettings(ctx)
 }

@@ -71,7 +71,7 @@ func (v *V3) Campaign(
 		case ctx.Err() != nil:
 			err = context.Cause(ctx)
 		case errors.Is(cause, ErrNoLeader) || errors.Is(cause, ErrTimeout):
-			// Retry immediately: both errors follow a full request timeout.
+			// Retry immediately: both errors follow a wait.
 			err = nil
 		case err == nil:
 			if !result.Succeeded {

@@ -13,11 +13,12 @@ import (
 	"holdfast/sim/operator"
 )
 
-// The numbers of consecutive samples that count as an outage, and as a wrong health report. A health check may lag
-// behind the requests.
+// The numbers of consecutive samples that count as an outage, as a wrong health report, and as holding requests. A
+// health check may lag behind the requests, and a member holds requests for a few seconds in case a leader is elected.
 const (
 	outageSamples    = 3
 	misreportSamples = 5
+	heldSamples      = 6
 )
 
 // problem describes the first request of a sample that failed or was too slow, or returns "" if there is none.
@@ -112,6 +113,27 @@ func (c *core) checkHealth() (findings []anomaly.Finding) {
 				findings = append(findings, c.finding(m, last, "%s %s in at least %d consecutive samples: %s",
 					m.Name, rule.text, misreportSamples, cmp.Or(c.problem(last), last.Ready.Error, last.Healthy.Error)))
 			}
+		}
+	}
+	return findings
+}
+
+// checkRejections checks that a member that has long been unable to serve rejects requests instead of holding them. A
+// client that spreads its requests over all members could otherwise not use the core.
+func (c *core) checkRejections() (findings []anomaly.Finding) {
+	if c == nil {
+		return nil
+	}
+	// The health check shows that the member is reachable, is not slow, and has noticed its problem.
+	holdsRequest := func(s *operator.Sample) bool {
+		return s.Read.Error != "" && s.Read.Took >= operator.SampleTimeout && !isBusy(s) &&
+			strings.HasPrefix(s.Healthy.Error, "status") && s.Healthy.Took < 3*promptResponse
+	}
+	from := c.disturbedAt + int64(c.s.w.plan.ReconnectWithin())
+	for i, m := range c.sampled {
+		if last := c.streak(i, from, func(*operator.Sample) int { return heldSamples }, holdsRequest); last != nil {
+			findings = append(findings, c.finding(m, last, "%s reported that it is unhealthy, but held requests instead of "+
+				"rejecting them in %d consecutive samples: %s", m.Name, heldSamples, c.problem(last)))
 		}
 	}
 	return findings

@@ -98,13 +98,15 @@ func TestCoreCheckers(t *testing.T) {
 		'e': {Write: failed, Ready: slow},
 		'w': {Write: failed},
 		'r': {Read: failed, Ready: failed},
+		'h': {Read: timedOut, Ready: failed, Healthy: operator.Result{Error: "status 503"}},
+		'f': {Read: timedOut, Ready: timedOut, Healthy: timedOut},
 		'u': {Ready: failed},
 		'b': {Read: operator.Result{Error: "status 500: " + node.ErrBusy.Error()}},
 	}
 	for name, tc := range map[string]struct {
-		samples         string // one per second; the deadline is after five
-		outside         bool
-		service, health int
+		samples               string // one per second; the deadline is after five
+		outside               bool
+		service, health, held int
 	}{
 		"recovers in time":       {samples: "xxxxxxx......"},
 		"recovers late":          {samples: "xxxxxxxx.....", service: 1},
@@ -118,6 +120,9 @@ func TestCoreCheckers(t *testing.T) {
 		"writes hang":            {samples: "ttttttttttttt", outside: true, health: 1},
 		"writes hang briefly":    {samples: ".....ttttt...", outside: true},
 		"a hang, then errors":    {samples: "......twwwww.", outside: true, health: 1},
+		"outsider holds reads":   {samples: "hhhhhhhhhhhhh", outside: true, held: 1},
+		"holds reads briefly":    {samples: ".....hhhhhxxx", outside: true},
+		"outsider is frozen":     {samples: "fffffffffffff", outside: true},
 		"outsider is distant":    {samples: "ddddddddddddd", outside: true},
 		"distant, with errors":   {samples: "eeeeeeeeeeeee", outside: true, health: 1},
 		"outsider is busy":       {samples: "bbbbbbbbbbbbb", outside: true},
@@ -144,6 +149,7 @@ func TestCoreCheckers(t *testing.T) {
 			}
 			assert.Len(t, c.checkService(), tc.service)
 			assert.Len(t, c.checkHealth(), tc.health)
+			assert.Len(t, c.checkRejections(), tc.held)
 		})
 	}
 }

@@ -51,7 +51,7 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	rep.CheckTimeouts = len(late)
 	stuck := w.progress(run, finished)
 	unserved := w.core.checkService()
-	misreported := w.core.checkHealth()
+	misreported := slices.Concat(w.core.checkHealth(), w.core.checkRejections())
 	switch {
 	case len(w.violations) > 0:
 		rep.Verdict = VerdictSafety

@@ -264,6 +264,9 @@ func (in *injection) runInProduction(ctx context.Context, n nemesis, delay time.
 // run injects the fault, records it, and releases its nodes.
 func (in *injection) run(ctx context.Context, n nemesis) {
 	in.Nemesis, in.Start = n.name, in.now()
+	in.mu.Lock()
+	in.lastNemesis = n.name
+	in.mu.Unlock()
 	if err := n.inject(ctx, in); err != nil && ctx.Err() == nil {
 		in.abort("nemesis", fmt.Errorf("%s: %w", n.name, err))
 	}

@@ -58,6 +58,13 @@ func (s *Store) AddUser(ctx context.Context, name, prefix string) error {
 // Acknowledged records that one of the application's writes has just succeeded, for [Result.WritePauses].
 func (s *Store) Acknowledged() { s.runner.acknowledged(s.name, 0, 1) }
 
+// LastNemesis returns the name of the nemesis that has started most recently, or "".
+func (s *Store) LastNemesis() string {
+	s.runner.mu.Lock()
+	defer s.runner.mu.Unlock()
+	return s.runner.lastNemesis
+}
+
 // provision gives a member its own disk, a memory limit, and a connection for the runner's v3 requests.
 func (c *cluster) provision(ctx context.Context, n *node) (err error) {
 	if n.disk, err = process.NewDisk(ctx, c.file(n.name+".disk"), diskBytes); err != nil {

@@ -113,7 +113,7 @@ func (c *CommitNotices) deliver(index kernel.LogIndex, term uint64) {
 		LeaderCommitIndex: uint64(index),
 	})
 	if err != nil {
-		// Not fatal: the leader's next AppendEntries request carries the commit index.
-		c.log.Warnf("commit notice: %v", err)
+		// This happens when the term changes. The leader's next AppendEntries request carries the commit index.
+		c.log.InfoRecurring("cannot apply a commit notice", err)
 	}
 }

@@ -184,8 +184,8 @@ func foundQueueFull(command []byte, err error) bool {
 	return errors.Is(err, ErrBusy) && !kernel.ChangesMembers(command)
 }
 
-// commitOnLeader submits a command locally or, on a follower, forwards it to the leader. It retries until ctx is done
-// or mayRetry returns false, but only if the command was definitely not logged.
+// commitOnLeader submits a command locally or, on a follower, forwards it to the leader. It retries until ctx is done,
+// mayRetry returns false or the wait for a leader ends, but only if the command was definitely not logged.
 //
 // Each member admits writes according to its own memory, so a burst on several members can fill the leader's queue. The
 // excess then waits here, where it is accounted for.
@@ -193,6 +193,8 @@ func (r *Replica) commitOnLeader(
 	ctx context.Context, id request.ID, command []byte, mayRetry func() bool,
 ) (request.Receipt, error) {
 	busyPause := minBusyPause
+	waiter := leaderWait{replica: r}
+	defer waiter.end()
 	for {
 		changed := r.leader.nextChange()
 		receipt, err := r.commitLocally(ctx, id, command)
@@ -209,7 +211,7 @@ func (r *Replica) commitOnLeader(
 		if !errors.Is(err, ErrNoLeader) {
 			return receipt, err
 		}
-		if err := r.awaitLeader(ctx, changed); err != nil {
+		if err := waiter.await(ctx, changed); err != nil {
 			return request.Receipt{}, err
 		}
 		if !mayRetry() {

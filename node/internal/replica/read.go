@@ -91,8 +91,10 @@ func (r *Replica) Linearizable(ctx context.Context) (_ View, err error) {
 }
 
 // retryLinearizable obtains a read index from the leader, waits until it is applied, and returns the resulting view.
-// While there is no leader, it retries until ctx is done.
+// While there is no leader, it retries until ctx is done or the wait for a leader ends.
 func (r *Replica) retryLinearizable(ctx context.Context) (View, error) {
+	waiter := leaderWait{replica: r}
+	defer waiter.end()
 	for {
 		changed := r.leader.nextChange()
 		index, err := r.readIndex(ctx)
@@ -107,7 +109,7 @@ func (r *Replica) retryLinearizable(ctx context.Context) (View, error) {
 		case !errors.Is(err, ErrNoLeader):
 			return View{}, request.Reject(err)
 		}
-		if err := r.awaitLeader(ctx, changed); err != nil {
+		if err := waiter.await(ctx, changed); err != nil {
 			return View{}, err
 		}
 	}
@@ -145,23 +147,6 @@ func (r *Replica) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 		return r.readIndexer.readIndex(ctx)
 	}
 	return r.forwardClient.ReadIndex(ctx)
-}
-
-// awaitLeader waits briefly for a leader change. The wait is bounded because the change may have happened before the
-// caller obtained the channel.
-func (r *Replica) awaitLeader(ctx context.Context, changed <-chan struct{}) error {
-	t := time.NewTimer(r.cfg.ElectionTimeout / 10)
-	defer t.Stop()
-	select {
-	case <-changed:
-		return nil
-	case <-t.C:
-		return nil
-	case <-r.state.stop:
-		return ErrStopped
-	case <-ctx.Done():
-		return fmt.Errorf("%w (%w)", ErrNoLeader, ctx.Err())
-	}
 }
 
 // Watch starts a v2 watch. It returns ErrNotReady, ErrStopped, ErrForbidden, or a *kernel.Error with code 401 if

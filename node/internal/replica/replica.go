@@ -43,7 +43,8 @@ type Replica struct {
 	forwards        pendingForwards
 	notices         *forward.CommitNotices
 	missedResultAt  atomic.Pointer[time.Time] // see CheckKeepsUp
-	leaderSeenAfter atomic.Int64              // the time since started at which awaitedLinks last found a leader
+	patience        patience
+	leaderSeenAfter atomic.Int64 // the time since started at which awaitedLinks last found a leader
 	// preview backs Members, which must be fast and therefore skips a long log. fullPreview backs CurrentAccess.
 	preview, fullPreview *logPreview
 

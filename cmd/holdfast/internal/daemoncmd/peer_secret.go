@@ -2,6 +2,7 @@ package daemoncmd
 
 import (
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -75,6 +76,11 @@ func withSecret(keys [][]byte, network transport.Network, log *logs.Logger) tran
 // logRejectedPeer returns a function that logs why a peer connection was rejected.
 func logRejectedPeer(log *logs.Logger) func(net.Addr, error) {
 	return func(peer net.Addr, cause error) {
+		// A network error includes the peer's port, so its text would never be rate-limited.
+		if failed, ok := errors.AsType[*net.OpError](cause); ok && failed.Source != nil {
+			log.InfoRecurring("a peer connection from "+peerHost(peer)+" failed during the handshake", failed.Err)
+			return
+		}
 		log.Warnf("rejected a peer connection from %s: %v", peerHost(peer), cause)
 	}
 }

@@ -34,6 +34,9 @@ const (
 	shopObjects  = 4*deployments + 5
 	shopPatterns = `--match /registry/namespaces/shop --match '/registry/**/shop/*'`
 
+	// controllers selects those that work without nodes.
+	controllers = "--controllers=namespace,garbagecollector,deployment,replicaset,serviceaccount"
+
 	widgetDefinition = `{"metadata": {"name": "widgets.example.com"}, "spec": {"group": "example.com", "scope": "Namespaced",
 		"names": {"plural": "widgets", "kind": "Widget"},
 		"versions": [{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object"}}}]}}`
@@ -64,7 +67,7 @@ func TestDeletedNamespaceIsRestored(t *testing.T) {
 	for i := range deployments {
 		c.create(t, "/apis/apps/v1/namespaces/shop/deployments", fmt.Sprintf(deployment, fmt.Sprint("web", i)))
 	}
-	manager, err := newControllerManager(t.TempDir(), nil, api, "--leader-elect=false")
+	manager, err := newControllerManager(t.TempDir(), nil, api, "--leader-elect=false", controllers)
 	require.NoError(t, err)
 	startProcess(t, manager)
 	want := c.awaitShop(t)
@@ -266,6 +269,5 @@ func newControllerManager(dir string, ns *process.Namespace, api *client, flags 
 	if err := os.WriteFile(kubeconfig, fmt.Appendf(nil, format, api.url, api.token), 0o600); err != nil {
 		return nil, err
 	}
-	return newProcess(dir, ns, "kube-controller-manager", append(flags, "--kubeconfig="+kubeconfig, "--secure-port=0",
-		"--controllers=namespace,garbagecollector,deployment,replicaset,serviceaccount")...)
+	return newProcess(dir, ns, "kube-controller-manager", append(flags, "--kubeconfig="+kubeconfig, "--secure-port=0")...)
 }

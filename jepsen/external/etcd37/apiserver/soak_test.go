@@ -141,14 +141,17 @@ const (
 		"template": {"metadata": {"labels": {"app": %[1]q}}, "spec": {"containers": [{"name": "web", "image": "web"}]}}}}`
 )
 
-// kubernetes is a kube-apiserver and a controller manager with their default timeouts, and Deployments that keep
-// changing. It fails if an acknowledged change is lost, a process exits, or the controllers stop working. The controller
-// manager exits when it loses its leadership.
+// kubernetes is a control plane that is configured as in docs/guides/kubernetes.md, with Deployments that keep changing.
+// It fails if an acknowledged change is lost, a process exits, or the controllers stop working. A controller manager
+// exits when it loses its leadership.
 type kubernetes struct {
 	log             io.Writer
 	store           *campaign.Store
 	api             *client
 	server, manager *process.Node
+	// impatient is a second controller manager, which only renews a lease of its own, with the default timeouts. It may
+	// exit when a machine vanishes: kube-apiserver keeps using that connection for 10 s, which is the whole deadline.
+	impatient *process.Node
 
 	mu          sync.Mutex
 	generations [soakDeployments]int64 // the highest acknowledged
@@ -186,7 +189,7 @@ func (k *kubernetes) setUp(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*timeout)
 	defer cancel()
 	dir := k.store.Dir
-	if err := k.store.AddUser(ctx, "kubernetes", ""); err != nil { // compaction requires the root role
+	if err := k.store.AddUser(ctx, "kubernetes", ""); err != nil { // kube-apiserver compacts, which requires the root role
 		return err
 	}
 	k.server, k.api, err = newAPIServer(dir, k.store.Namespace, k.store.URLs,
@@ -197,9 +200,18 @@ func (k *kubernetes) setUp(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if k.manager, err = newControllerManager(dir, k.store.Namespace, k.api); err != nil {
+	k.manager, err = newControllerManager(dir, k.store.Namespace, k.api, controllers,
+		"--leader-elect-renew-deadline=20s", "--leader-elect-lease-duration=30s")
+	if err != nil {
 		return err
 	}
+	k.impatient, err = newControllerManager(dir, k.store.Namespace, k.api,
+		"--leader-elect-resource-name=impatient", "--controllers=serviceaccount")
+	if err != nil {
+		return err
+	}
+	k.impatient.Name = "the controller manager with default timeouts"
+	k.impatient.LogFile = filepath.Join(dir, "impatient.log")
 	if err := cmp.Or(k.server.Start(), k.api.awaitReady(ctx)); err != nil {
 		return err
 	}
@@ -209,15 +221,25 @@ func (k *kubernetes) setUp(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return cmp.Or(k.manager.Start(), k.awaitControllers(ctx))
+	return cmp.Or(k.manager.Start(), k.impatient.Start(), k.awaitControllers(ctx))
 }
 
 // restartExited records the exit of a process and restarts it, as a kubelet would.
 func (k *kubernetes) restartExited() {
-	for _, p := range []*process.Node{k.server, k.manager} {
-		if exit := p.Unexpected(); exit != nil {
-			lines := strings.Split(strings.TrimSpace(exit.Error()), "\n")
-			k.record(errors.Join(fmt.Errorf("%s %s", lines[0], lines[len(lines)-1]), p.Start()))
+	for _, p := range []*process.Node{k.server, k.manager, k.impatient} {
+		if p.Unexpected() == nil {
+			continue
+		}
+		nemesis := k.store.LastNemesis()
+		tail := strings.TrimSpace(p.LogTail())
+		exit := fmt.Errorf("%s exited after nemesis %s: %s", p.Name, nemesis, tail[strings.LastIndexByte(tail, '\n')+1:])
+		if p == k.impatient && (nemesis == "host-crash" || nemesis == "replace") {
+			fmt.Fprintln(k.log, "expected:", exit)
+		} else {
+			k.record(exit)
+		}
+		if err := p.Start(); err != nil {
+			k.record(err)
 		}
 	}
 }
@@ -275,7 +297,7 @@ func (k *kubernetes) awaitControllers(ctx context.Context) error {
 }
 
 func (k *kubernetes) kill() (err error) {
-	for _, p := range []*process.Node{k.manager, k.server} {
+	for _, p := range []*process.Node{k.impatient, k.manager, k.server} {
 		if p != nil {
 			err = errors.Join(err, cmp.Or(p.Unexpected(), ignoreNotRunning(p.Kill())))
 		}

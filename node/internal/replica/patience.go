@@ -1,0 +1,84 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// patience decides how long a request waits for a leader, or for this member to become ready.
+//
+// A request normally waits for the whole request timeout, so that an election causes no errors. But etcd's clients
+// spread their requests over all members that accept connections, and the Kubernetes controller manager exits if two
+// renewals of its lease hang. So once requests have been waiting for a while, new ones give up early and can be retried
+// on another member. They still wait a little, because a client with one endpoint has a limited number of attempts.
+type patience struct {
+	mu      sync.Mutex
+	waiting int
+	// The current or last outage began with its first wait, and lasts until its last wait has ended.
+	began, ended time.Time
+}
+
+// begin records that a request starts to wait. The request must give up when the returned context is done, and call end
+// afterward. With the default timeout, a request gives up after 1 s if it arrives more than 3 s into an outage.
+func (p *patience) begin(ctx context.Context, requestTimeout time.Duration) (_ context.Context, end func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	longOutage := requestTimeout / 2
+	if p.waiting == 0 && time.Since(p.ended) > longOutage {
+		p.began = time.Now()
+	}
+	p.waiting++
+	timeout := requestTimeout
+	if time.Since(p.began) > longOutage {
+		timeout = requestTimeout / 6
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	return ctx, func() {
+		cancel()
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.waiting--
+		p.ended = time.Now()
+	}
+}
+
+// BeginWait returns a context that limits how long a client's request waits for a leader, or for this member to become
+// ready. The limit is at most the request timeout, and shorter during a long outage. Call end after the wait.
+func (r *Replica) BeginWait(ctx context.Context) (_ context.Context, end func()) {
+	return r.patience.begin(ctx, r.RequestTimeout())
+}
+
+// leaderWait is one request's wait for a leader. It begins with the first call of await.
+type leaderWait struct {
+	replica *Replica
+	limit   context.Context
+	endWait func()
+}
+
+// await waits briefly for a leader change, and returns an error if the request must give up. The wait is bounded because
+// the change may have happened before the caller obtained the channel.
+func (w *leaderWait) await(ctx context.Context, changed <-chan struct{}) error {
+	if w.limit == nil {
+		w.limit, w.endWait = w.replica.BeginWait(ctx)
+	}
+	t := time.NewTimer(w.replica.cfg.ElectionTimeout / 10)
+	defer t.Stop()
+	select {
+	case <-changed:
+		return nil
+	case <-t.C:
+		return nil
+	case <-w.replica.state.stop:
+		return ErrStopped
+	case <-w.limit.Done():
+		return fmt.Errorf("%w (%w)", ErrNoLeader, w.limit.Err())
+	}
+}
+
+func (w *leaderWait) end() {
+	if w.limit != nil {
+		w.endWait()
+	}
+}
