@@ -18,6 +18,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -151,6 +152,7 @@ type kubernetes struct {
 	server, manager *process.Node
 	// impatient is a second controller manager, which only renews a lease of its own, with the default timeouts. It may
 	// exit when a machine vanishes: kube-apiserver keeps using that connection for 10 s, which is the whole deadline.
+	// It may also exit if a member responds, but needs seconds for each sync.
 	impatient *process.Node
 
 	mu          sync.Mutex
@@ -233,7 +235,7 @@ func (k *kubernetes) restartExited() {
 		nemesis := k.store.LastNemesis()
 		tail := strings.TrimSpace(p.LogTail())
 		exit := fmt.Errorf("%s exited after nemesis %s: %s", p.Name, nemesis, tail[strings.LastIndexByte(tail, '\n')+1:])
-		if p == k.impatient && (nemesis == "host-crash" || nemesis == "replace") {
+		if p == k.impatient && slices.Contains([]string{"host-crash", "replace", "slow-disk"}, nemesis) {
 			fmt.Fprintln(k.log, "expected:", exit)
 		} else {
 			k.record(exit)
