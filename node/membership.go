@@ -8,6 +8,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/cluster"
+	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
 )
 
@@ -56,7 +57,12 @@ func (m *Member) Replication(ctx context.Context, stale bool) (Replication, erro
 
 // StepDown prepares a leader for [Node.Close], so that the clients of the other members do not notice its exit. It
 // takes at most a few election timeouts, and does nothing on a follower. The node can be closed even after an error.
-func (m *Member) StepDown() error { return m.replica.StepDown() }
+func (m *Member) StepDown() error {
+	if err := m.replica.StepDown(); !errors.Is(err, members.ErrNoSuccessor) {
+		return err
+	}
+	return nil // the whole cluster is stopping, or has already lost its quorum
+}
 
 // RequestTransfer is like TransferLeadership, but may be called on any member.
 func (m *Member) RequestTransfer(ctx context.Context, id uint64) error {

@@ -331,8 +331,9 @@ func (v *V3) client() fair.Client {
 	return clientOf(v.caller, v.permissions.access.Enabled, v.identity.Name())
 }
 
-// AwaitReady waits up to [Node.RequestTimeout] for the member to catch up after startup. If it does not, operations
-// return ErrNotReady. It does not wait if the member is leaving, removed or stopped.
+// AwaitReady waits for the member to catch up after startup, for at most [Node.RequestTimeout], and less if requests
+// have been waiting for a while. If it does not catch up, operations return ErrNotReady. It does not wait if the member
+// is leaving, removed or stopped.
 func (m *Member) AwaitReady(ctx context.Context) {
 	if !m.replica.CatchingUp() && !m.clusterMember.SettingsPending() {
 		return // fast path: avoids allocating a context

@@ -169,7 +169,10 @@ func (r Response) err() error {
 
 // protocolError returns the error for a response that is not from the etcd v2 API.
 func (r Response) protocolError() error {
+	var native struct{ Error string }
+	_ = json.Unmarshal(r.Body, &native) // other responses leave it empty
 	return &ProtocolError{
+		message:  native.Error,
 		Endpoint: r.Endpoint,
 		Status:   r.Status,
 		Body:     strings.TrimSpace(string(r.Body[:min(len(r.Body), snippetBytes)])),

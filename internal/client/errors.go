@@ -90,6 +90,7 @@ type ProtocolError struct {
 	Endpoint string
 	Status   int
 	Body     string // the first bytes of the response body
+	message  string // the error in a response of Holdfast's own API
 	tooLarge bool   // the body exceeds MaxResponseBytes
 }
 
@@ -100,6 +101,9 @@ func (e *ProtocolError) Error() string {
 	}
 	if e.tooLarge {
 		return fmt.Sprintf("the response exceeds %d bytes", MaxResponseBytes)
+	}
+	if e.message != "" {
+		return fmt.Sprintf("%.500s (status %d)", e.message, e.Status)
 	}
 	return fmt.Sprintf("not an etcd v2 response (status %d): %q", e.Status, e.Body)
 }

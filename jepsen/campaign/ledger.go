@@ -19,6 +19,8 @@ const (
 	writeInterval = 100 * time.Millisecond
 	// keptMinutes is how long the ledger's keys are kept, so that each must survive several faults.
 	keptMinutes = 4
+	// valueBytes makes the log pass through several cycles of snapshots and compactions in an hour.
+	valueBytes = 1500
 )
 
 // ledger is the workload of a production run. It writes new keys through every member, and checks later that each
@@ -35,6 +37,8 @@ type ledger struct {
 func (l *ledger) minute() int64 { return l.now() / int64(time.Minute) }
 
 func minutePrefix(minute int64) string { return fmt.Sprintf("/ledger/%d/", minute) }
+
+func valueOf(key string) string { return fmt.Sprintf("%-*s", valueBytes, key) }
 
 // run writes keys, and checks and deletes old ones, until ctx is canceled.
 func (l *ledger) run(ctx context.Context) error {
@@ -64,7 +68,8 @@ func (l *ledger) put(ctx context.Context, i int) {
 	defer cancel()
 	minute := l.minute()
 	key := fmt.Sprint(minutePrefix(minute), l.serial.Add(1))
-	if _, err := pb.NewKVClient(l.nodes[i].conn).Put(ctx, &pb.PutRequest{Key: []byte(key), Value: []byte(key)}); err != nil {
+	request := &pb.PutRequest{Key: []byte(key), Value: []byte(valueOf(key))}
+	if _, err := pb.NewKVClient(l.nodes[i].conn).Put(ctx, request); err != nil {
 		return // faults cause failures, which appear as pauses
 	}
 	l.acknowledged(storeClient, i, l.cfg.Nodes)
@@ -139,5 +144,5 @@ func lostKeys(acknowledged []string, response *pb.RangeResponse) []string {
 	for _, kv := range response.Kvs {
 		values[string(kv.Key)] = string(kv.Value)
 	}
-	return slices.DeleteFunc(slices.Clone(acknowledged), func(key string) bool { return values[key] == key })
+	return slices.DeleteFunc(slices.Clone(acknowledged), func(key string) bool { return values[key] == valueOf(key) })
 }

@@ -45,6 +45,9 @@ func silence(ctx context.Context, in *injection) error {
 	if len(sources) > 0 && in.rng.IntN(3) == 0 {
 		sources = []string{sources[in.rng.IntN(len(sources))]}
 	}
+	if in.Role == "leader" && victim != in.victim {
+		in.Role = "follower" // the leader has accepted no connection
+	}
 	in.describe("the connections to %s from %v go silent", victim.name, sources)
 	var rules []string
 	for _, source := range sources {

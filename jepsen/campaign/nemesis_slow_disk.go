@@ -12,7 +12,8 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// slowDisk delays each sync of a running member, like a throttled cloud volume. It attaches strace to the process.
+// slowDisk delays each sync of a running member, like a throttled cloud volume. It attaches strace to the process,
+// which also adds microseconds to every other system call.
 func slowDisk(ctx context.Context, in *injection) error {
 	victims, err := in.claim(ctx, in.members(), 1)
 	if err != nil {

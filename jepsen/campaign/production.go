@@ -58,11 +58,18 @@ func (s *Store) AddUser(ctx context.Context, name, prefix string) error {
 // Acknowledged records that one of the application's writes has just succeeded, for [Result.WritePauses].
 func (s *Store) Acknowledged() { s.runner.acknowledged(s.name, 0, 1) }
 
-// LastNemesis returns the name of the nemesis that has started most recently, or "".
-func (s *Store) LastNemesis() string {
-	s.runner.mu.Lock()
-	defer s.runner.mu.Unlock()
-	return s.runner.lastNemesis
+// ActiveNemesis returns the name of the nemesis whose fault is in progress or has just ended, or "none".
+func (s *Store) ActiveNemesis() string {
+	r := s.runner
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.active != "" {
+		return r.active
+	}
+	if faults := r.result.Faults; len(faults) > 0 && r.now() < faults[len(faults)-1].End+int64(aftermath) {
+		return faults[len(faults)-1].Nemesis
+	}
+	return "none"
 }
 
 // provision gives a member its own disk, a memory limit, and a connection for the runner's v3 requests.

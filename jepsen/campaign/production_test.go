@@ -53,7 +53,7 @@ none             2      15.0  1.0
 
 func TestLedgerDetectsLostKeys(t *testing.T) {
 	response := &pb.RangeResponse{Kvs: []*mvccpb.KeyValue{
-		{Key: []byte("kept"), Value: []byte("kept")},
+		{Key: []byte("kept"), Value: []byte(valueOf("kept"))},
 		{Key: []byte("changed"), Value: []byte("other")},
 		{Key: []byte("unacknowledged"), Value: []byte("unacknowledged")},
 	}}

@@ -70,10 +70,10 @@ type runner struct {
 	sessions     sync.Map     // process numbers in use
 	stalls       []jepsen.Stall
 
-	mu          sync.Mutex     // guards the fields below, and cfg.Progress
-	owned       map[*node]bool // nodes claimed by a fault
-	lastNemesis string
-	result      Result
+	mu     sync.Mutex     // guards the fields below, and cfg.Progress
+	owned  map[*node]bool // nodes claimed by a fault
+	active string         // the nemesis that is running, if faults do not overlap
+	result Result
 }
 
 // Run runs a campaign, and stops all processes before it returns. An error means that the run could not be completed or

@@ -41,8 +41,8 @@ const (
 	mebibyte = 1 << 20
 	// retainedLogMiB is the size that the log reaches before it is compacted. Growth below this size is ignored.
 	retainedLogMiB = 40
-	// warmUp is how long a store may grow. Kubernetes keeps up to ten minutes of history.
-	warmUp = 12 * time.Minute
+	// warmUp is how long a store may grow. The ledger keeps keys for five minutes, and Kubernetes keeps their history for ten.
+	warmUp = 15 * time.Minute
 	// minSamples is the minimum number of samples in the first and in the last third of a series.
 	minSamples = 5
 	// settleTime is how long requests may keep failing after a fault, to allow for an election.

@@ -5,6 +5,7 @@ package patroni
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 
@@ -38,8 +39,7 @@ func Start(ctx context.Context, dir string, store Store, progress io.Writer) (st
 			for {
 				select {
 				case <-stopping:
-					_, err := r.primary.status(ctx)
-					return err
+					return r.checkRunning(ctx)
 				default:
 				}
 				if err := r.watch(ctx, pollInterval); err != nil {
@@ -52,4 +52,25 @@ func Start(ctx context.Context, dir string, store Store, progress io.Writer) (st
 		close(stopping)
 		return r.report, errors.Join(<-done, r.end())
 	}, nil
+}
+
+// checkRunning records the primary's current status, and returns an error unless all nodes are running.
+func (r *run) checkRunning(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	return process.Retry(ctx, func() error {
+		for _, n := range r.nodes {
+			status, err := n.status(ctx)
+			if err != nil {
+				return errors.Join(n.Unexpected(), err)
+			}
+			if n == r.primary {
+				r.report.look(status)
+			}
+			if status.State != "running" {
+				return fmt.Errorf("%s is %v", n.Name, status)
+			}
+		}
+		return nil
+	})
 }

@@ -27,7 +27,7 @@ var sharedFlags = []struct {
 }{
 	{name: kernel.SettingQuota, outcome: "the largest applies", format: func(m *kernel.MemberSettings) string {
 		if m.QuotaBytes == kernel.MaxQuotaBytes {
-			return "no limit"
+			return "the default"
 		}
 		return strconv.FormatInt(m.QuotaBytes, 10)
 	}},

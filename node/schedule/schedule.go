@@ -96,6 +96,7 @@ type Schedule struct {
 	evicted atomic.Pointer[time.Time]
 	// savedWithoutAuth is set if authentication is disabled in the last snapshot that this member saved.
 	savedWithoutAuth atomic.Bool
+	authSaveFailed   time.Time // when saveIfAuthEnabled last failed; used only by Run
 
 	mu   sync.Mutex
 	last *success // nil until this member has caught up
@@ -178,7 +179,9 @@ func (s *Schedule) overdueReason(saveFailed bool) string {
 		}
 		return ""
 	}
-	if time.Since(last.at)-s.grace() > s.interval() {
+	// After a restore or a long downtime, the leader needs a moment to save the snapshot that is due.
+	hadTime := saveFailed || time.Since(s.started) > min(s.grace(), maxRetryPause)
+	if hadTime && time.Since(last.at)-s.grace() > s.interval() {
 		return "the last snapshot was saved at " + last.recorded.Format(time.RFC3339)
 	}
 	return ""
@@ -205,12 +208,12 @@ func (s *Schedule) Run(ctx context.Context) {
 // saveIfAuthEnabled saves an additional snapshot if authentication was enabled after this member's last one. The first
 // snapshot of a new cluster precedes its users, and a cluster that is restored from it would be open to every client.
 func (s *Schedule) saveIfAuthEnabled(ctx context.Context) {
-	if !s.savedWithoutAuth.Load() || !s.replica.Access().Enabled {
+	if !s.savedWithoutAuth.Load() || !s.replica.Access().Enabled || time.Since(s.authSaveFailed) < maxRetryPause {
 		return
 	}
-	s.savedWithoutAuth.Store(false) // after a failure, the next scheduled snapshot is the retry
 	if _, err := s.SaveNow(ctx, false /* beforeRestore */); err != nil && ctx.Err() == nil {
-		s.cfg.Log.Warnf(`the latest snapshot has authentication disabled: %v; run "holdfast snapshot save"`, err)
+		s.authSaveFailed = time.Now()
+		s.cfg.Log.WarnRecurring("the latest snapshot has authentication disabled, and another will be attempted", err)
 	}
 }
 

@@ -248,7 +248,7 @@ func TestClustersDoNotMerge(t *testing.T) {
 		}{{a, "x"}, {x, "a"}, {b, "x"}} {
 			err := try.from.Join(context.Background(), guestCaller, try.to, Credential{})
 			require.ErrorIs(t, err, ErrTwoClusters)
-			require.ErrorContains(t, err, "remove raft/")
+			require.ErrorContains(t, err, "remove member/")
 		}
 		require.Equal(t, "1", b.read("/a"))
 		require.Equal(t, "2", x.read("/x"))

@@ -47,6 +47,9 @@ func (p *patience) begin(ctx context.Context, requestTimeout time.Duration) (_ c
 // BeginWait returns a context that limits how long a client's request waits for a leader, or for this member to become
 // ready. The limit is at most the request timeout, and shorter during a long outage. Call end after the wait.
 func (r *Replica) BeginWait(ctx context.Context) (_ context.Context, end func()) {
+	if len(r.Voters()) == 1 { // no other member can serve the request
+		return context.WithTimeout(ctx, r.RequestTimeout())
+	}
 	return r.patience.begin(ctx, r.RequestTimeout())
 }
 

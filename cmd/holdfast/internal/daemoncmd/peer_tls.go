@@ -37,7 +37,7 @@ func peerTLSFlags(b flagBuilder) []cli.Flag {
 			"comma-separated `NAMES`; a peer's certificate must have one of them as its common name"),
 		b.text("peer-cert-allowed-hostname", "",
 			"comma-separated host `NAMES`; a peer's certificate must be valid for one of them"),
-		b.boolean("peer-auto-tls", "use self-signed peer certificates; add --encrypt to authenticate the peers"),
+		b.boolean("peer-auto-tls", "use self-signed peer certificates; add --encrypt to authenticate the peers, which --server and --client require"),
 		b.text("peer-tls", "",
 			"peer TLS `MODE`: off, prefer (while migrating a running cluster) or require (default: require with --peer-cert-file or --peer-auto-tls)"),
 	}

@@ -24,6 +24,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen/campaign"
@@ -79,6 +80,7 @@ func soak(t *testing.T, name string) {
 			t.Log(finding.Detail)
 		}
 	}
+	assert.GreaterOrEqual(t, time.Duration(result.Run.QuietAt), cfg.Time, "the run was aborted")
 	if failed := result.Failed(); failed == nil {
 		require.NoError(t, os.RemoveAll(dir))
 	} else if name == "holdfast" {
@@ -142,7 +144,7 @@ const (
 		"template": {"metadata": {"labels": {"app": %[1]q}}, "spec": {"containers": [{"name": "web", "image": "web"}]}}}}`
 )
 
-// kubernetes is a control plane that is configured as in docs/guides/kubernetes.md, with Deployments that keep changing.
+// kubernetes is a control plane with the timeouts of docs/guides/kubernetes.md, and with Deployments that keep changing.
 // It fails if an acknowledged change is lost, a process exits, or the controllers stop working. A controller manager
 // exits when it loses its leadership.
 type kubernetes struct {
@@ -173,15 +175,22 @@ func (k *kubernetes) start(ctx context.Context, store *campaign.Store) (stop fun
 	}
 	changing, stopChanging := context.WithCancel(ctx)
 	var changes sync.WaitGroup
+	count := 0
 	changes.Go(func() {
-		for i := 0; process.Sleep(changing, changeInterval); i++ {
+		for ; process.Sleep(changing, changeInterval); count++ {
 			k.restartExited()
-			changes.Go(func() { k.change(changing, i) })
+			i := count
+			changes.Go(func() { _ = k.change(changing, i) }) // faults cause failures, which appear as pauses
 		}
 	})
 	return func() error {
 		stopChanging()
 		changes.Wait()
+		for i := range soakDeployments { // without faults, every change must succeed
+			if err := k.change(ctx, count+i); err != nil {
+				k.record(err)
+			}
+		}
 		return errors.Join(errors.Join(k.findings...), k.awaitControllers(ctx), k.kill())
 	}, nil
 }
@@ -232,10 +241,11 @@ func (k *kubernetes) restartExited() {
 		if p.Unexpected() == nil {
 			continue
 		}
-		nemesis := k.store.LastNemesis()
+		nemesis := k.store.ActiveNemesis()
 		tail := strings.TrimSpace(p.LogTail())
-		exit := fmt.Errorf("%s exited after nemesis %s: %s", p.Name, nemesis, tail[strings.LastIndexByte(tail, '\n')+1:])
-		if p == k.impatient && slices.Contains([]string{"host-crash", "replace", "slow-disk"}, nemesis) {
+		exit := fmt.Errorf("%s exited (fault: %s): %s", p.Name, nemesis, tail[strings.LastIndexByte(tail, '\n')+1:])
+		lostLease := p == k.impatient && strings.Contains(tail, "leaderelection lost")
+		if lostLease && slices.Contains([]string{"host-crash", "replace", "slow-disk"}, nemesis) {
 			fmt.Fprintln(k.log, "expected:", exit)
 		} else {
 			k.record(exit)
@@ -253,8 +263,9 @@ func (k *kubernetes) record(finding error) {
 	k.findings = append(k.findings, finding)
 }
 
-// change makes the i-th change. A lost change shows as a generation that is acknowledged twice.
-func (k *kubernetes) change(ctx context.Context, i int) {
+// change makes the i-th change, and returns the error of its request. It records a finding if a generation is
+// acknowledged twice, which means that a change was lost.
+func (k *kubernetes) change(ctx context.Context, i int) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	patch := fmt.Sprintf(`{"spec": {"progressDeadlineSeconds": %d}}`, 100_000+i)
@@ -263,8 +274,9 @@ func (k *kubernetes) change(ctx context.Context, i int) {
 	}
 	n := i % soakDeployments
 	var changed deploymentState
-	if k.api.request(ctx, http.MethodPatch, fmt.Sprint(deploymentsPath, "/web", n), json.RawMessage(patch), &changed) != nil {
-		return // faults cause failures, which appear as pauses
+	err := k.api.request(ctx, http.MethodPatch, fmt.Sprint(deploymentsPath, "/web", n), json.RawMessage(patch), &changed)
+	if err != nil {
+		return err
 	}
 	k.store.Acknowledged()
 	k.mu.Lock()
@@ -274,6 +286,7 @@ func (k *kubernetes) change(ctx context.Context, i int) {
 	if changed.Metadata.Generation <= before {
 		k.record(fmt.Errorf("web%d has generation %d after generation %d", n, changed.Metadata.Generation, before))
 	}
+	return nil
 }
 
 // awaitControllers waits until the deployment controller has observed the last acknowledged change of each Deployment.
