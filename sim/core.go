@@ -30,6 +30,8 @@ type core struct {
 	table []jepsen.MemberInfo
 	// within is the time that the core may take to recover, and slowest is the longest acceptable response time.
 	within, slowest time.Duration
+	// straggler is the member outside the core whose slow disk is the only fault that persists, or nil.
+	straggler *machine
 	// dissolved is set if a membership change has cost the core its majority or one of its members.
 	dissolved bool
 	// over is set once all faults are healed.
@@ -216,6 +218,9 @@ func (c *core) setLimits() {
 	c.slowest = c.within / 5
 	if w.plan.WorkTakesTime || !n.hasMinimumTimeouts(w.Now()+int64(c.within)/2) {
 		c.within = w.plan.HandOverWithin()
+	}
+	if len(n.active) == 1 && n.active[0].Action == fault.GradualSlowdown && n.active[0].Variant == fault.Disk {
+		c.straggler = n.active[0].target
 	}
 	for _, f := range n.active {
 		switch f.Action {

@@ -118,25 +118,43 @@ func (c *core) checkHealth() (findings []anomaly.Finding) {
 	return findings
 }
 
-// checkRejections checks that a member that has long been unable to serve rejects requests instead of holding them. A
-// client that spreads its requests over all members could otherwise not use the core.
+// checkRejections checks that a member that is cut off, or much slower than the core, rejects requests instead of
+// holding them. A client that spreads its requests over all members could otherwise not use the core.
 func (c *core) checkRejections() (findings []anomaly.Finding) {
 	if c == nil {
 		return nil
 	}
-	// The health check shows that the member is reachable, is not slow, and has noticed its problem.
-	holdsRequest := func(s *operator.Sample) bool {
-		return s.Read.Error != "" && s.Read.Took >= operator.SampleTimeout && !isBusy(s) &&
-			strings.HasPrefix(s.Healthy.Error, "status") && s.Healthy.Took < 3*promptResponse
-	}
 	from := c.disturbedAt + int64(c.s.w.plan.ReconnectWithin())
 	for i, m := range c.sampled {
+		holdsRequest := func(s *operator.Sample) bool {
+			if max(s.Read.Took, s.Write.Took) < operator.SampleTimeout || isBusy(s) {
+				return false
+			}
+			if m == c.straggler {
+				return c.isPromptIn(s.Round)
+			}
+			// The health check shows that the member is reachable, is not slow, and has noticed its problem.
+			return s.Read.Error != "" && strings.HasPrefix(s.Healthy.Error, "status") && s.Healthy.Took < 3*promptResponse
+		}
 		if last := c.streak(i, from, func(*operator.Sample) int { return heldSamples }, holdsRequest); last != nil {
-			findings = append(findings, c.finding(m, last, "%s reported that it is unhealthy, but held requests instead of "+
-				"rejecting them in %d consecutive samples: %s", m.Name, heldSamples, c.problem(last)))
+			findings = append(findings, c.finding(m, last,
+				"%s held requests instead of rejecting them in %d consecutive samples: %s", m.Name, heldSamples, c.problem(last)))
 		}
 	}
 	return findings
+}
+
+// isPromptIn reports whether every member of the core served its requests promptly in a round.
+func (c *core) isPromptIn(round int) bool {
+	for i, m := range c.sampled {
+		if !c.has(m) {
+			continue
+		}
+		if s := c.samples[i][round]; s == nil || c.problem(s) != "" || s.Write.Took >= promptResponse {
+			return false
+		}
+	}
+	return true
 }
 
 // isBusy reports whether the monitor gave up because a queue was full. A health check succeeds nevertheless, because a load

@@ -106,6 +106,7 @@ func TestCoreCheckers(t *testing.T) {
 	for name, tc := range map[string]struct {
 		samples               string // one per second; the deadline is after five
 		outside               bool
+		straggler             bool
 		service, health, held int
 	}{
 		"recovers in time":       {samples: "xxxxxxx......"},
@@ -122,6 +123,8 @@ func TestCoreCheckers(t *testing.T) {
 		"a hang, then errors":    {samples: "......twwwww.", outside: true, health: 1},
 		"outsider holds reads":   {samples: "hhhhhhhhhhhhh", outside: true, held: 1},
 		"holds reads briefly":    {samples: ".....hhhhhxxx", outside: true},
+		"straggler holds writes": {samples: "ddddddddddddd", outside: true, straggler: true, held: 1},
+		"straggler rejects":      {samples: "xxxxxxxxxxxxx", outside: true, straggler: true},
 		"outsider is frozen":     {samples: "fffffffffffff", outside: true},
 		"outsider is distant":    {samples: "ddddddddddddd", outside: true},
 		"distant, with errors":   {samples: "eeeeeeeeeeeee", outside: true, health: 1},
@@ -141,6 +144,9 @@ func TestCoreCheckers(t *testing.T) {
 			}
 			if !tc.outside {
 				c.members = c.sampled
+			}
+			if tc.straggler {
+				c.straggler = c.sampled[0]
 			}
 			for round, kind := range tc.samples {
 				s := kinds[kind]

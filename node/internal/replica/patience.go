@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"holdfast/node/internal/members"
 )
 
 // patience decides how long a request waits for a leader, or for this member to become ready.
@@ -50,7 +52,28 @@ func (r *Replica) BeginWait(ctx context.Context) (_ context.Context, end func())
 	if len(r.Voters()) == 1 { // no other member can serve the request
 		return context.WithTimeout(ctx, r.RequestTimeout())
 	}
+	if r.isStraggler() {
+		return r.patience.begin(ctx, r.cfg.RequestTimeout()) // its disk has raised the current timeout
+	}
 	return r.patience.begin(ctx, r.RequestTimeout())
+}
+
+// isStraggler reports whether this member's disk is very slow, while a quorum of other voters is much faster. A follower
+// applies an entry only after it has synced it, so each request would take several syncs. A straggler therefore acts as
+// if it had no leader. If all disks are slow, or a quorum needs this one, clients would be no better off elsewhere.
+func (r *Replica) isStraggler() bool {
+	own, isSlow := r.timing.SlowWrite()
+	if !isSlow {
+		return false
+	}
+	voters := members.Voters(members.Latest(r.currentRaft()))
+	faster := 0
+	for _, l := range r.measureLinks(voters) {
+		if slowerFactor*l.Latency < own {
+			faster++
+		}
+	}
+	return faster > len(voters)/2
 }
 
 // leaderWait is one request's wait for a leader. It begins with the first call of await.

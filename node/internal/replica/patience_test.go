@@ -2,27 +2,30 @@ package replica
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"holdfast/internal/bubble"
-	"holdfast/kernel"
 )
+
+var senders = map[string]func(*testing.T, *Replica) error{
+	"read": func(t *testing.T, r *Replica) error {
+		_, err := r.Linearizable(t.Context())
+		return err
+	},
+	"write": func(t *testing.T, r *Replica) error {
+		_, err := r.Propose(t.Context(), Unprivileged(), set("/k", "v"))
+		return err
+	},
+}
 
 // The Kubernetes controller manager lost its leadership because a third of its requests hung on such a member.
 func TestCutOffMemberRejectsRequestsEarly(t *testing.T) {
-	for name, send := range map[string]func(*testing.T, *Replica) error{
-		"read": func(t *testing.T, r *Replica) error {
-			_, err := r.Linearizable(t.Context())
-			return err
-		},
-		"write": func(t *testing.T, r *Replica) error {
-			_, err := r.Propose(t.Context(), Internal(), &kernel.KeyCommand{Op: kernel.OpSet, Path: "/k"})
-			return err
-		},
-	} {
+	for name, send := range senders {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				c := newCluster(t, 3, nil)
@@ -48,6 +51,70 @@ func TestCutOffMemberRejectsRequestsEarly(t *testing.T) {
 					c.eventually("requests succeed", func() bool { return send(t, r) == nil })
 					time.Sleep(timeout)
 				}
+			})
+		})
+	}
+}
+
+// sendDuring sends requests through r for 40 s while the leader is kept busy. It passes the results of those that start
+// after the first 10 s to check.
+func sendDuring(t *testing.T, leader, r *Replica, check func(took time.Duration, err error)) {
+	const interval = 200 * time.Millisecond
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	requests.Go(func() { writeFor(leader, 40*time.Second) })
+	for at := time.Duration(0); at < 40*time.Second; at += interval {
+		for _, send := range senders {
+			requests.Go(func() {
+				began := time.Now()
+				if err := send(t, r); at > 10*time.Second {
+					check(time.Since(began), err)
+				}
+			})
+		}
+		time.Sleep(interval)
+	}
+}
+
+// The controller manager also lost its leadership on a follower that served each request after several slow syncs.
+func TestFollowerWithSlowDiskDoesNotHoldRequests(t *testing.T) {
+	for _, delay := range []time.Duration{900 * time.Millisecond, 1500 * time.Millisecond, 2500 * time.Millisecond, 4 * time.Second} {
+		t.Run(delay.String(), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				disks := newSlowDisks(t)
+				c := newCluster(t, 3, defaultTiming)
+				lead := c.leader()
+				follower := c.live[(lead+1)%3]
+				c.put(follower, "/k", "v")
+				disks.set(follower.cfg.Dir, delay)
+				sendDuring(t, c.live[lead], follower, func(took time.Duration, _ error) {
+					assert.Less(t, took, 5*time.Second, "the controller manager's timeout")
+				})
+				disks.set("", 0)
+				writeFor(c.live[lead], 2*delay)
+				requireServes(t, follower)
+			})
+		})
+	}
+}
+
+func TestSlowFollowerServesIfNoQuorumIsFaster(t *testing.T) {
+	for _, name := range []string{"all disks are slow", "the third member is down"} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				disks := newSlowDisks(t)
+				c := newCluster(t, 3, defaultTiming)
+				lead := c.leader()
+				follower := c.live[(lead+1)%3]
+				c.put(follower, "/k", "v")
+				if name == "all disks are slow" {
+					disks.set("", 1200*time.Millisecond)
+				} else {
+					c.stop((lead + 2) % 3)
+					disks.set(follower.cfg.Dir, 1200*time.Millisecond)
+				}
+				sendDuring(t, c.live[lead], follower, func(_ time.Duration, err error) { assert.NoError(t, err) })
+				disks.set("", 0)
 			})
 		})
 	}

@@ -222,6 +222,9 @@ func (r *Replica) commitOnLeader(
 
 // commitRemotely forwards a command to the leader, and waits for the receipt.
 func (r *Replica) commitRemotely(ctx context.Context, id request.ID, command []byte) (request.Receipt, error) {
+	if r.isStraggler() {
+		return request.Receipt{}, ErrNoLeader
+	}
 	term := r.raft.term()
 	r.forwards.add(term, 1)
 	defer r.forwards.add(term, -1)

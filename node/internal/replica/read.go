@@ -146,6 +146,9 @@ func (r *Replica) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 	if r.currentRaft().State() == raft.Leader {
 		return r.readIndexer.readIndex(ctx)
 	}
+	if r.isStraggler() {
+		return 0, ErrNoLeader
+	}
 	return r.forwardClient.ReadIndex(ctx)
 }
 
