@@ -102,14 +102,17 @@ func (m *Monitor) MeasureWrite(write func() error) error { return m.disk.measure
 // Writing reports whether a disk write is in progress.
 func (m *Monitor) Writing() bool { return m.disk.oldestWriteAge() > 0 }
 
-// SlowWrite reports whether the disk is busy with writes that take more than two election timeouts, and at least a
-// second. It also returns the duration of the current write or the last one, up to [latency.Max].
+// SlowWrite reports whether the current or the last disk write has taken more than two election timeouts, and at least
+// a second. It also returns that duration, up to [latency.Max].
 func (m *Monitor) SlowWrite() (took time.Duration, isSlow bool) {
+	limit := 2 * max(m.cfg.ElectionTimeout, DefaultElectionTimeout)
 	took = m.disk.oldestWriteAge()
-	if last := m.disk.writes.Last(); took > 0 || time.Since(last.End) < latency.Max {
+	// An idle disk is sampled only after several slow writes, so a single one must expire.
+	last := m.disk.writes.Last()
+	if took > 0 || time.Since(last.End) < latency.Max || m.LocalLatency() > limit {
 		took = max(took, last.Took)
 	}
-	return min(took, latency.Max), took > 2*max(m.cfg.ElectionTimeout, DefaultElectionTimeout)
+	return min(took, latency.Max), took > limit
 }
 
 // CandidateDelay returns a delay that is long enough for one candidate to complete an election.
