@@ -30,8 +30,9 @@ type core struct {
 	table []jepsen.MemberInfo
 	// within is the time that the core may take to recover, and slowest is the longest acceptable response time.
 	within, slowest time.Duration
-	// straggler is the member outside the core whose slow disk is the only fault that persists, or nil.
-	straggler *machine
+	// straggler is a member whose very slow disk has been the only fault since stragglerSince, or nil.
+	straggler      *machine
+	stragglerSince int64
 	// dissolved is set if a membership change has cost the core its majority or one of its members.
 	dissolved bool
 	// over is set once all faults are healed.
@@ -219,9 +220,6 @@ func (c *core) setLimits() {
 	if w.plan.WorkTakesTime || !n.hasMinimumTimeouts(w.Now()+int64(c.within)/2) {
 		c.within = w.plan.HandOverWithin()
 	}
-	if len(n.active) == 1 && n.active[0].Action == fault.GradualSlowdown && n.active[0].Variant == fault.Disk {
-		c.straggler = n.active[0].target
-	}
 	for _, f := range n.active {
 		switch f.Action {
 		case fault.BlackHole, fault.GradualSlowdown, fault.HungDisk, fault.FullDisk, fault.Partition, fault.Clog:
@@ -267,12 +265,24 @@ func (c *core) record(s *operator.Sample) {
 		c.samples[s.Member][s.Round] = s
 	}
 	if !c.over {
+		if c.straggler == nil && len(c.s.nemesis.active) == 1 && m.cond.syncDelay >= int64(stragglerSync) {
+			c.straggler = m
+			c.stragglerSince = w.Now()
+		}
 		if !slices.Equal(c.table, w.table.Servers) {
 			c.table = w.table.Servers
 			c.disturbedAt = max(c.disturbedAt, w.table.At)
 		}
 		c.dissolved = c.dissolved || !w.isMajority(c.members) ||
 			slices.ContainsFunc(c.members, func(m *machine) bool { return !m.isActiveVoter() })
+	}
+}
+
+// noteRestored records that a member has replaced its state. A member does not measure its disk while it installs a
+// snapshot, so its earlier samples need not be prompt.
+func (c *core) noteRestored(m *machine) {
+	if c != nil && c.straggler == m {
+		c.straggler = nil
 	}
 }
 

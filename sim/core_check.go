@@ -131,7 +131,7 @@ func (c *core) checkRejections() (findings []anomaly.Finding) {
 				return false
 			}
 			if m == c.straggler {
-				return c.isPromptIn(s.Round)
+				return c.roundAt(s.Round) >= c.stragglerSince && c.isPromptIn(s.Round)
 			}
 			// The health check shows that the member is reachable, is not slow, and has noticed its problem.
 			return s.Read.Error != "" && strings.HasPrefix(s.Healthy.Error, "status") && s.Healthy.Took < 3*promptResponse
@@ -143,6 +143,9 @@ func (c *core) checkRejections() (findings []anomaly.Finding) {
 	}
 	return findings
 }
+
+// stragglerSync is a duration of a sync at which a follower must leave its clients to the faster members.
+const stragglerSync = 1500 * time.Millisecond
 
 // isPromptIn reports whether every member of the core served its requests promptly in a round.
 func (c *core) isPromptIn(round int) bool {

@@ -170,6 +170,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		w.onEvent(fault.Commit, p.m)
 	}
 	if c.Restored {
+		w.core.noteRestored(p.m)
 		w.timeline.line(p.Now(), p.m.Name, "restored",
 			fmt.Sprintf("log index %d, X-Etcd-Index %d", c.LogIndex, c.StoreIndex))
 	}

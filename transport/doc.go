@@ -12,7 +12,6 @@
 //   - Package raftrpc: the raft transport on top of links.
 //   - Package peer: RPCs between nodes.
 //   - Package latency: estimates the duration of operations, for timeouts.
-//   - Package fair: divides a limited resource among clients.
 //   - Package transporttest: an in-process network with partitions, for tests.
 //
 // # The preamble
@@ -25,7 +24,7 @@
 //	4       1     protocol: 1 link, 3 control, 4 gossip, 5 node;
 //	              in a response: 0 accepted, 1 rejected because the peer is in
 //	              another cluster; see docs/internals/formats.md for other values
-//	5       1     version of the preamble, 6
+//	5       1     version of the preamble, 8
 //	6       2     feature level of the member's build, little-endian
 //	8       8     cluster ID, little-endian
 //	16      16    lineage ID; zero if none is committed

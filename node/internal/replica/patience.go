@@ -27,13 +27,10 @@ type patience struct {
 func (p *patience) begin(ctx context.Context, requestTimeout time.Duration) (_ context.Context, end func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	longOutage := requestTimeout / 2
-	if p.waiting == 0 && time.Since(p.ended) > longOutage {
-		p.began = time.Now()
-	}
+	p.joinOutage(time.Now(), requestTimeout)
 	p.waiting++
 	timeout := requestTimeout
-	if time.Since(p.began) > longOutage {
+	if time.Since(p.began) > requestTimeout/2 {
 		timeout = requestTimeout / 6
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -43,6 +40,22 @@ func (p *patience) begin(ctx context.Context, requestTimeout time.Duration) (_ c
 		defer p.mu.Unlock()
 		p.waiting--
 		p.ended = time.Now()
+	}
+}
+
+// noteUnanswered records that a request has waited in vain, since sentAt, for the response of a leader.
+func (p *patience) noteUnanswered(sentAt time.Time, requestTimeout time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.joinOutage(sentAt, requestTimeout)
+	p.ended = time.Now()
+}
+
+// joinOutage counts a wait that began at the given time toward the current outage, or starts a new one. p.mu must be held.
+func (p *patience) joinOutage(began time.Time, requestTimeout time.Duration) {
+	isOver := p.waiting == 0 && time.Since(p.ended) > requestTimeout/2
+	if isOver || began.Before(p.began) {
+		p.began = began
 	}
 }
 

@@ -119,3 +119,23 @@ func TestSlowFollowerServesIfNoQuorumIsFaster(t *testing.T) {
 		})
 	}
 }
+
+// If only large packets are lost, a follower needs seconds to notice that its leader does not receive its commands.
+func TestUnansweredCommandCountsTowardOutage(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const timeout = 6 * time.Second
+		var p patience
+		limitAfter := func(unanswered time.Duration) time.Duration {
+			sentAt := time.Now()
+			time.Sleep(unanswered)
+			p.noteUnanswered(sentAt, timeout)
+			ctx, end := p.begin(t.Context(), timeout)
+			defer end()
+			deadline, _ := ctx.Deadline()
+			return time.Until(deadline)
+		}
+		assert.Equal(t, timeout, limitAfter(time.Second))
+		time.Sleep(timeout)
+		assert.Equal(t, timeout/6, limitAfter(4*time.Second))
+	})
+}

@@ -228,7 +228,12 @@ func (r *Replica) commitRemotely(ctx context.Context, id request.ID, command []b
 	term := r.raft.term()
 	r.forwards.add(term, 1)
 	defer r.forwards.add(term, -1)
-	return r.forwardClient.Propose(ctx, id, command)
+	sentAt := time.Now()
+	receipt, err := r.forwardClient.Propose(ctx, id, command)
+	if errors.Is(err, forward.ErrConnectionLost) {
+		r.patience.noteUnanswered(sentAt, r.RequestTimeout())
+	}
+	return receipt, err
 }
 
 // proposalOutcome holds the arguments of a proposal's callback.
