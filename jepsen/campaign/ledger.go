@@ -19,7 +19,7 @@ const (
 	writeInterval = 100 * time.Millisecond
 	// keptMinutes is how long the ledger's keys are kept, so that each must survive several faults.
 	keptMinutes = 4
-	// valueBytes makes the log pass through several cycles of snapshots and compactions in an hour.
+	// valueBytes exceeds the size of a packet, as most Kubernetes objects do.
 	valueBytes = 1500
 )
 

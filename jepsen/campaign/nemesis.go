@@ -264,9 +264,6 @@ func (in *injection) runInProduction(ctx context.Context, n nemesis, delay time.
 // run injects the fault, records it, and releases its nodes.
 func (in *injection) run(ctx context.Context, n nemesis) {
 	in.Nemesis, in.Start = n.name, in.now()
-	in.mu.Lock()
-	in.active = n.name
-	in.mu.Unlock()
 	if err := n.inject(ctx, in); err != nil && ctx.Err() == nil {
 		in.abort("nemesis", fmt.Errorf("%s: %w", n.name, err))
 	}
@@ -274,7 +271,6 @@ func (in *injection) run(ctx context.Context, n nemesis) {
 	in.Nodes = names(in.claimed)
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.active = ""
 	in.result.Faults = append(in.result.Faults, in.Fault)
 	for _, x := range in.nodes {
 		// A fault on any member can break a client agent's connections.

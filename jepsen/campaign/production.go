@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"path/filepath"
 	"slices"
@@ -58,20 +59,6 @@ func (s *Store) AddUser(ctx context.Context, name, prefix string) error {
 // Acknowledged records that one of the application's writes has just succeeded, for [Result.WritePauses].
 func (s *Store) Acknowledged() { s.runner.acknowledged(s.name, 0, 1) }
 
-// ActiveNemesis returns the name of the nemesis whose fault is in progress or has just ended, or "none".
-func (s *Store) ActiveNemesis() string {
-	r := s.runner
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.active != "" {
-		return r.active
-	}
-	if faults := r.result.Faults; len(faults) > 0 && r.now() < faults[len(faults)-1].End+int64(aftermath) {
-		return faults[len(faults)-1].Nemesis
-	}
-	return "none"
-}
-
 // provision gives a member its own disk, a memory limit, and a connection for the runner's v3 requests.
 func (c *cluster) provision(ctx context.Context, n *node) (err error) {
 	if n.disk, err = process.NewDisk(ctx, c.file(n.name+".disk"), diskBytes); err != nil {
@@ -112,13 +99,14 @@ func (n *node) release() (err error) {
 // productionFlags returns the settings of docs/guides/production.md that other runs do not use, or their equivalents
 // for etcd.
 func (c *cluster) productionFlags(n *node) []string {
-	if !c.cfg.holdfast() {
-		return []string{"--client-cert-auth", "--peer-client-cert-auth", "--listen-metrics-urls", "http://" + n.opsAddr}
+	// With Holdfast's default of 100,000 entries, an hour would cover only two cycles of the log's disk usage.
+	flags := []string{"--client-cert-auth", "--snapshot-count", "10000"}
+	if c.cfg.holdfast() {
+		return append(flags, "--snapshot-location", c.file("backups"), "--snapshot-interval", "1h", "--snapshot-retain", "24")
 	}
-	return []string{
-		"--client-cert-auth",
-		"--snapshot-location", c.file("backups"), "--snapshot-interval", "1h", "--snapshot-retain", "24",
-	}
+	// etcd's default tokens do not survive a restart, which demotes Patroni's primary.
+	tokens := "jwt,sign-method=ES256,ttl=24h,priv-key=" + c.file(jepsen.Root+".key")
+	return append(flags, "--peer-client-cert-auth", "--listen-metrics-urls", "http://"+n.opsAddr, "--auth-token", tokens)
 }
 
 // retryV3 is like retry, but bounds each attempt by requestTimeout.
@@ -214,12 +202,12 @@ func (r *runner) startApplications(ctx context.Context) (stopAll func(), err err
 			stop()
 		}
 	}
-	for name, start := range r.cfg.Applications {
+	for _, name := range slices.Sorted(maps.Keys(r.cfg.Applications)) {
 		store := &Store{Namespace: r.network.hub, Dir: r.cfg.Dir, name: name, runner: r}
 		for _, n := range r.nodes {
 			store.URLs = append(store.URLs, r.clientURL(n))
 		}
-		stop, err := start(ctx, store)
+		stop, err := r.cfg.Applications[name](ctx, store)
 		if err != nil {
 			stopAll()
 			return nil, fmt.Errorf("start %s: %w", name, err)

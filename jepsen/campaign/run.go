@@ -72,7 +72,6 @@ type runner struct {
 
 	mu     sync.Mutex     // guards the fields below, and cfg.Progress
 	owned  map[*node]bool // nodes claimed by a fault
-	active string         // the nemesis that is running, if faults do not overlap
 	result Result
 }
 
