@@ -86,7 +86,7 @@ func (c Clocks) locate(v kernel.V3, at int64, date func(mvcc.Timing) int64) (old
 		}
 		earliest, _ := c.bounds(r, lowest)
 		isOutOfOrder := date(r) < at-tolerance
-		if isOutOfOrder || earliest-c.Behind.Milliseconds() <= min(at, date(r)-tolerance) {
+		if isOutOfOrder || earliest-c.Behind.Milliseconds() <= min(at, max(at, date(r))-tolerance) {
 			return oldest, r.Revision
 		}
 	}

@@ -96,6 +96,10 @@ func TestMomentsMapToOneRevisionOrARange(t *testing.T) {
 			writes: []write{{at: 990, stamp: 4000}}, clocks: Clocks{SessionStart: failover},
 			moment: 950, wantAt: [2]int64{1, 2}, wantAgo: [2]int64{1, 2},
 		},
+		"two small errors add up": {
+			writes: []write{{at: 990, stamp: 991.6}, {at: 990.3, stamp: 990.3}}, clocks: Clocks{Behind: 2200 * time.Millisecond},
+			moment: 991.5, wantAt: [2]int64{1, 3}, wantAgo: [2]int64{3, 3},
+		},
 		"small skew across a failover": {
 			writes: []write{{at: 993, stamp: 994.2}, {at: 994, stamp: 995.2}, {at: 995.1, stamp: 995.1}, {at: 996, stamp: 996}},
 			clocks: Clocks{SessionStart: failover, Ahead: 1200 * time.Millisecond, Skew: 1200 * time.Millisecond, SkewedRevision: math.MaxInt64},
