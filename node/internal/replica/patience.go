@@ -62,7 +62,7 @@ func (p *patience) joinOutage(began time.Time, requestTimeout time.Duration) {
 // BeginWait returns a context that limits how long a client's request waits for a leader, or for this member to become
 // ready. The limit is at most the request timeout, and shorter during a long outage. Call end after the wait.
 func (r *Replica) BeginWait(ctx context.Context) (_ context.Context, end func()) {
-	if len(r.Voters()) == 1 { // no other member can serve the request
+	if voters := r.Voters(); len(voters) == 1 && voters[0].ID == r.cfg.ID { // no other member can serve the request
 		return context.WithTimeout(ctx, r.RequestTimeout())
 	}
 	if r.isStraggler() {

@@ -90,6 +90,8 @@ func TestFollowerWithSlowDiskDoesNotHoldRequests(t *testing.T) {
 				sendDuring(t, c.live[lead], follower, func(took time.Duration, _ error) {
 					assert.Less(t, took, 5*time.Second, "the controller manager's timeout")
 				})
+				_, err := follower.Propose(t.Context(), Internal(), set("/k", "internal"))
+				assert.NoError(t, err, "a member must still be able to leave")
 				disks.set("", 0)
 				writeFor(c.live[lead], 2*delay)
 				requireServes(t, follower)

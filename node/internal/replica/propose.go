@@ -81,17 +81,18 @@ func (r *Replica) Propose(ctx context.Context, caller Caller, c kernel.Command) 
 func (r *Replica) ProposeWhile(
 	ctx context.Context, caller Caller, c kernel.Command, mayRetry func() bool,
 ) (ProposeResult, error) {
-	commit := func(ctx context.Context, id request.ID, command []byte) (request.Receipt, error) {
-		return r.commitOnLeader(ctx, id, command, mayRetry)
-	}
 	_, privileged := c.(kernel.Privileged)
+	ordinary := !privileged && !caller.internal
+	commit := func(ctx context.Context, id request.ID, command []byte) (request.Receipt, error) {
+		return r.commitOnLeader(ctx, id, command, ordinary, mayRetry)
+	}
 	for range r.Attempts {
 		command, err := r.state.encodeAs(caller, c)
 		if err != nil {
 			return ProposeResult{}, err
 		}
 		var result ProposeResult
-		if !privileged && !caller.internal {
+		if ordinary {
 			err = r.gate.checkServing()
 		}
 		if err == nil {
@@ -190,7 +191,7 @@ func foundQueueFull(command []byte, err error) bool {
 // Each member admits writes according to its own memory, so a burst on several members can fill the leader's queue. The
 // excess then waits here, where it is accounted for.
 func (r *Replica) commitOnLeader(
-	ctx context.Context, id request.ID, command []byte, mayRetry func() bool,
+	ctx context.Context, id request.ID, command []byte, ordinary bool, mayRetry func() bool,
 ) (request.Receipt, error) {
 	busyPause := minBusyPause
 	waiter := leaderWait{replica: r}
@@ -198,7 +199,8 @@ func (r *Replica) commitOnLeader(
 	for {
 		changed := r.leader.nextChange()
 		receipt, err := r.commitLocally(ctx, id, command)
-		if errors.Is(err, ErrNoLeader) {
+		// A straggler still forwards other commands, such as its own removal.
+		if errors.Is(err, ErrNoLeader) && !(ordinary && r.isStraggler()) {
 			receipt, err = r.commitRemotely(ctx, id, command)
 		}
 		if errors.Is(err, forward.ErrConnectionLost) && ctx.Err() == nil {
@@ -222,9 +224,6 @@ func (r *Replica) commitOnLeader(
 
 // commitRemotely forwards a command to the leader, and waits for the receipt.
 func (r *Replica) commitRemotely(ctx context.Context, id request.ID, command []byte) (request.Receipt, error) {
-	if r.isStraggler() {
-		return request.Receipt{}, ErrNoLeader
-	}
 	term := r.raft.term()
 	r.forwards.add(term, 1)
 	defer r.forwards.add(term, -1)
