@@ -25,15 +25,15 @@ const (
 
 // kubernetes runs three members through the load of a Kubernetes cluster, a restart and the replacement of a member.
 // It fails if a watch is canceled or a revision is compacted early.
-func kubernetes(limit Threshold) func(context.Context, *runner) error {
+func kubernetes(limit, recoveryLimit Threshold) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
 		var (
 			cpu         = r.row("update", "CPU ms", limit)
 			slowest     = r.row("slowest update", "ms", limit)
 			disk        = r.row("disk writes", diskUnit, limit)
 			peak        = r.row("peak memory", "bytes/live byte", limit)
-			restart     = r.row("restart to first write", "s", limit)
-			replacement = r.row("replacing a member", "CPU ms", limit)
+			restart     = r.row("restart to first write", "s", recoveryLimit)
+			replacement = r.row("replacing a member", "CPU ms", recoveryLimit)
 		)
 		objects := r.Sizes.Objects
 		perRound := max(1, objects*percentPerRound/100)

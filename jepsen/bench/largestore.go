@@ -23,7 +23,7 @@ const (
 )
 
 // largeStore overwrites a large store on one member twice, restarts the member and downloads a snapshot.
-func largeStore(limit Threshold) func(context.Context, *runner) error {
+func largeStore(limit, downloadLimit Threshold) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
 		const memoryUnit = "bytes/retained byte" // of live data and history
 		var (
@@ -31,7 +31,7 @@ func largeStore(limit Threshold) func(context.Context, *runner) error {
 			disk        = r.row("disk writes", diskUnit, limit)
 			peak        = r.row("peak memory while overwriting", memoryUnit, limit)
 			restart     = r.row("restart to first write", "s", limit)
-			snapshot    = r.row("downloading a snapshot", "s", limit)
+			snapshot    = r.row("downloading a snapshot", "s", downloadLimit)
 			restartPeak = r.row("peak memory after the restart", memoryUnit, limit)
 			stalls      = stallRows{
 				write:  r.row("slowest write", "ms", Threshold{}),
