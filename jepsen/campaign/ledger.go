@@ -12,6 +12,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"holdfast/internal/client"
 )
 
 const (
@@ -80,11 +82,11 @@ func (l *ledger) put(ctx context.Context, i int) {
 
 // retire checks the keys of a minute and deletes them, so that the store's size levels off.
 func (l *ledger) retire(ctx context.Context, minute int64) {
-	prefix := minutePrefix(minute)
+	key, end := client.PrefixRange(minutePrefix(minute))
 	err := l.check(ctx, minute)
 	if err == nil {
 		err = retryV3(ctx, func(ctx context.Context) error {
-			request := &pb.DeleteRangeRequest{Key: []byte(prefix), RangeEnd: prefixEnd(prefix)}
+			request := &pb.DeleteRangeRequest{Key: key, RangeEnd: end}
 			return errorOf(pb.NewKVClient(l.nodes[0].conn).DeleteRange(ctx, request))
 		})
 	}
@@ -114,10 +116,11 @@ func (l *ledger) check(ctx context.Context, minute int64) error {
 	keys := l.keys[minute]
 	l.keysMu.Unlock()
 	prefix := minutePrefix(minute)
+	key, end := client.PrefixRange(prefix)
 	err := each(l.members(), func(n *node) error {
 		var response *pb.RangeResponse
 		err := retryV3(ctx, func(ctx context.Context) (err error) {
-			response, err = pb.NewKVClient(n.conn).Range(ctx, &pb.RangeRequest{Key: []byte(prefix), RangeEnd: prefixEnd(prefix)})
+			response, err = pb.NewKVClient(n.conn).Range(ctx, &pb.RangeRequest{Key: key, RangeEnd: end})
 			return err
 		})
 		if err != nil {

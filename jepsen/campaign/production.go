@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 
+	"holdfast/internal/client"
 	"holdfast/jepsen"
 	"holdfast/jepsen/process"
 )
@@ -126,7 +127,8 @@ func (c *cluster) addUser(ctx context.Context, name, prefix string) (err error) 
 	role := jepsen.Root
 	if prefix != "" {
 		role = name
-		permission := &authpb.Permission{PermType: authpb.READWRITE, Key: []byte(prefix), RangeEnd: prefixEnd(prefix)}
+		key, end := client.PrefixRange(prefix)
+		permission := &authpb.Permission{PermType: authpb.READWRITE, Key: key, RangeEnd: end}
 		err = errors.Join(
 			errorOf(auth.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: role})),
 			errorOf(auth.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{Name: role, Perm: permission})))
@@ -138,13 +140,6 @@ func (c *cluster) addUser(ctx context.Context, name, prefix string) (err error) 
 		return fmt.Errorf("add the user %s: %w", name, err)
 	}
 	return nil
-}
-
-// prefixEnd returns the end of the range of keys with an ASCII prefix.
-func prefixEnd(prefix string) []byte {
-	end := []byte(prefix)
-	end[len(end)-1]++
-	return end
 }
 
 // enableV3Auth creates the user of the runner's certificate, and enables authentication.

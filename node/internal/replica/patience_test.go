@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/internal/bubble"
+	"holdfast/node/internal/forward"
 )
 
 var senders = map[string]func(*testing.T, *Replica) error{
@@ -125,19 +126,28 @@ func TestSlowFollowerServesIfNoQuorumIsFaster(t *testing.T) {
 // If only large packets are lost, a follower needs seconds to notice that its leader does not receive its commands.
 func TestUnansweredCommandCountsTowardOutage(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		const timeout = 6 * time.Second
-		var p patience
-		limitAfter := func(unanswered time.Duration) time.Duration {
-			sentAt := time.Now()
-			time.Sleep(unanswered)
-			p.noteUnanswered(sentAt, timeout)
-			ctx, end := p.begin(t.Context(), timeout)
-			defer end()
-			deadline, _ := ctx.Deadline()
-			return time.Until(deadline)
-		}
-		assert.Equal(t, timeout, limitAfter(time.Second))
-		time.Sleep(timeout)
-		assert.Equal(t, timeout/6, limitAfter(4*time.Second))
+		c := newCluster(t, 3, defaultTiming)
+		lead := c.leader()
+		cutOff := (lead + 1) % 3
+		r := c.live[cutOff]
+		c.put(r, "/k", "v")
+		timeout := r.RequestTimeout()
+		time.Sleep(timeout) // ends the outage of the first election
+
+		c.memory.Cut(fmt.Sprint("n", cutOff), fmt.Sprint("n", lead))
+		c.memory.Cut(fmt.Sprint("n", cutOff), fmt.Sprint("n", (lead+2)%3))
+		sentAt := time.Now()
+		unanswered := make(chan error, 1)
+		go func() { unanswered <- senders["write"](t, r) }()
+		time.Sleep(timeout / 3)
+		c.stop(lead)
+		c.stop((lead + 2) % 3)
+		c.memory.HealAll() // the follower now sees that its link is closed
+		require.ErrorIs(t, <-unanswered, forward.ErrConnectionLost)
+		time.Sleep(time.Until(sentAt.Add(timeout/2 + time.Millisecond)))
+
+		began := time.Now()
+		require.ErrorIs(t, senders["write"](t, r), ErrNoLeader)
+		require.Equal(t, timeout/6, time.Since(began))
 	})
 }
