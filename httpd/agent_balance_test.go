@@ -29,7 +29,7 @@ func slowDisks(t *testing.T, delay time.Duration) *atomic.Value {
 	dir.Store("none")
 	original := durable.Do
 	durable.Do = func(op, path string, do func() error) error {
-		// The identity file is synced under a mutex, whose waiters would stop virtual time.
+		// The identity file can be synced under the replica's state mutex, whose waiters would stop virtual time.
 		isIdentity := strings.HasPrefix(filepath.Base(path), "id")
 		if op == "sync" && !isIdentity && strings.HasPrefix(path, dir.Load().(string)) {
 			time.Sleep(delay)

@@ -37,15 +37,18 @@ type Stable struct {
 	dir         string
 	interrupted bool // see Interrupted
 
-	mu       sync.Mutex
-	unsynced int               // index of the file that the next write overwrites first
-	number   uint64            // sequence number of the record, incremented by each write
-	values   map[string][]byte // the durable values
+	writeMu  sync.Mutex // held during a write
+	unsynced int        // index of the file that the next write overwrites first
+	number   uint64     // sequence number of the record, incremented by each write
 	// pendingVoteTerm is a LastVoteTerm that is not written yet. Raft sets LastVoteTerm and then LastVoteCand. If each
 	// were persisted separately, a crash in between would pair the new term with the previous candidate, and Raft would
 	// grant that candidate its vote without comparing logs. So both are written together.
 	pendingVoteTerm []byte
-	failure         error
+
+	// Changing these fields requires both locks, and reading them requires either. mu is never held during I/O.
+	mu      sync.Mutex
+	values  map[string][]byte // the durable values
+	failure error
 }
 
 // OpenStable opens the store in dir, creating the directory and the store if necessary. If neither copy of the record
@@ -87,8 +90,8 @@ func (s *Stable) Interrupted() bool { return s.interrupted }
 // Set stores a value durably, except that LastVoteTerm is deferred until LastVoteCand is set. After any error other
 // than ErrTooLarge, the value may or may not be durable, and the store is unusable.
 func (s *Stable) Set(key, val []byte) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	if s.failure != nil {
 		return s.failure
 	}
@@ -115,13 +118,20 @@ func (s *Stable) Set(key, val []byte) error {
 	if sameValues(values, s.values) {
 		return nil // already durable; Raft sets its term again on every start
 	}
-	if err := s.write(values); err != nil {
+
+	err := s.write(values)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil {
 		s.failure = fmt.Errorf("%w: %w; the write may not have been persisted; restart the process", ErrFailed, err)
+		return s.failure
 	}
-	return s.failure
+	s.values = values
+	return nil
 }
 
-// Get returns the durable value of a key, or ErrNotFound. The caller must not modify it.
+// Get returns the durable value of a key, or ErrNotFound. The caller must not modify it. Get does not wait for a write
+// that is in progress.
 func (s *Stable) Get(key []byte) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,7 +170,6 @@ func (s *Stable) write(values map[string][]byte) error {
 		return fmt.Errorf("write stable record: %w", err)
 	}
 	s.number = rec.number
-	s.values = values
 	s.unsynced = 1 - s.unsynced
 	if err := writeWithoutSync(filepath.Join(s.dir, stableFiles[s.unsynced]), data); err != nil {
 		return fmt.Errorf("copy stable record: %w", err)

@@ -8,7 +8,10 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"holdfast/wal/durable"
+
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -234,5 +237,31 @@ func TestRaftWritesVoteTermBeforeCandidate(t *testing.T) {
 		<-r.LeaderCh()
 		require.NoError(t, r.Shutdown().Error())
 		require.Equal(t, []string{string(curTerm), keyLastVoteTerm, keyLastVoteCand}, slices.Compact(stable.keys))
+	})
+}
+
+func TestSlowWriteDoesNotBlockStableReaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openStable(t, t.TempDir())
+		require.NoError(t, s.SetUint64(curTerm, 1))
+		original := durable.Do
+		defer func() { durable.Do = original }()
+		resume := make(chan struct{})
+		durable.Do = func(op, path string, do func() error) error {
+			<-resume
+			return original(op, path, do)
+		}
+
+		go func() { assert.NoError(t, s.SetUint64(curTerm, 2)) }()
+		synctest.Wait()
+		term, err := s.GetUint64(curTerm)
+		assert.NoError(t, err)
+		assert.EqualValues(t, 1, term, "the new term is not durable yet")
+
+		close(resume)
+		synctest.Wait()
+		term, err = s.GetUint64(curTerm)
+		require.NoError(t, err)
+		require.EqualValues(t, 2, term)
 	})
 }

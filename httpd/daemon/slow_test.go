@@ -97,7 +97,8 @@ type slowCluster struct {
 func newSlowCluster(t *testing.T, env environment) *slowCluster {
 	original := durable.Do
 	durable.Do = func(op, path string, do func() error) error {
-		// The identity file and its directory are synced under a mutex, whose waiters would stop virtual time.
+		// The identity file and its directory can be synced under the replica's state mutex, whose waiters would stop
+		// virtual time.
 		if op == "sync" && !strings.HasPrefix(filepath.Base(path), "id") {
 			time.Sleep(env.fsync)
 		}

@@ -12,6 +12,9 @@
 //
 // Virtual time does not order goroutines. To assert that something has not happened yet, block it first.
 //
+// Virtual time stops while a goroutine waits for a mutex. A test therefore hangs if it delays a sync that runs under a
+// contended mutex, such as the sync of member/id while members join or leave.
+//
 // The caller supplies the HTTP server, so that the tests within package httpd and the API packages can import this package.
 // Other programs use package holdfasttest, whose members have real ports.
 package clustertest

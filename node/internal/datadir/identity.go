@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"sync"
+	"sync/atomic"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
@@ -279,29 +279,32 @@ func SaveIdentity(dir string, id Identity) error {
 
 func formatID(id uint64) string { return fmt.Sprintf("%016x", id) }
 
-// IdentityFile serializes access to the member/id file of a running member.
+// IdentityFile is the member/id file of a running member. It is safe for concurrent use.
 type IdentityFile struct {
-	dir     string
-	mu      sync.Mutex
-	content Identity
+	dir string
+	// saving is a semaphore that serializes Update. Waiting for a mutex during a slow sync would stop a test's virtual time.
+	saving  chan struct{}
+	content atomic.Pointer[Identity]
 }
 
 // NewIdentityFile returns the member/id file of dir, with id as its content. It does not write the file.
 func NewIdentityFile(dir string, id Identity) *IdentityFile {
-	return &IdentityFile{dir: dir, content: id}
+	f := &IdentityFile{dir: dir, saving: make(chan struct{}, 1)}
+	f.content.Store(&id)
+	return f
 }
 
-// Get returns the current identity.
-func (f *IdentityFile) Get() Identity {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.content
-}
+// Get returns the identity as of the last completed Update. It never waits for the disk.
+func (f *IdentityFile) Get() Identity { return *f.content.Load() }
 
-// Update changes the identity and saves it.
+// Update changes the identity and saves it. change may replace slices, but must not modify their elements. After an error
+// the change remains in memory, and the next Update saves it.
 func (f *IdentityFile) Update(change func(*Identity)) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	change(&f.content)
-	return SaveIdentity(f.dir, f.content)
+	f.saving <- struct{}{}
+	defer func() { <-f.saving }()
+	id := f.Get()
+	change(&id)
+	err := SaveIdentity(f.dir, id)
+	f.content.Store(&id)
+	return err
 }

@@ -4,7 +4,12 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"holdfast/wal/durable"
+
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -36,4 +41,31 @@ func TestIdentitySurvivesRestart(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	}
+}
+
+// While an update waits for the disk, readers get the previous identity, and the next update waits for its turn.
+func TestSlowUpdateDoesNotBlockIdentityReaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		want := createMember(t, dir, Identity{})
+		file := NewIdentityFile(dir, want)
+		original := durable.Do
+		defer func() { durable.Do = original }()
+		durable.Do = func(op, path string, do func() error) error {
+			time.Sleep(time.Second)
+			return original(op, path, do)
+		}
+
+		go func() { assert.NoError(t, file.Update(func(id *Identity) { id.Learner = true })) }()
+		synctest.Wait()
+		assert.Equal(t, want, file.Get())
+		require.NoError(t, file.Update(func(id *Identity) { id.Moving = true }))
+
+		want.Learner = true
+		want.Moving = true
+		require.Equal(t, want, file.Get())
+		saved, _, err := LoadIdentity(dir)
+		require.NoError(t, err)
+		require.Equal(t, want, saved)
+	})
 }
