@@ -93,6 +93,7 @@ func TestCoreCheckers(t *testing.T) {
 		'.': {},
 		'x': {Read: failed, Write: failed, Ready: failed, Healthy: failed},
 		's': {Watch: slow},
+		'm': {Write: operator.Result{Took: promptResponse}},
 		't': {Write: timedOut},
 		'd': {Write: timedOut, Ready: slow},
 		'e': {Write: failed, Ready: slow},
@@ -106,7 +107,7 @@ func TestCoreCheckers(t *testing.T) {
 	for name, tc := range map[string]struct {
 		samples               string // one per second; the deadline is after five
 		outside               bool
-		straggler             bool
+		peer                  string // if set, the member is a straggler, and these are the samples of a core member
 		service, health, held int
 	}{
 		"recovers in time":       {samples: "xxxxxxx......"},
@@ -123,8 +124,9 @@ func TestCoreCheckers(t *testing.T) {
 		"a hang, then errors":    {samples: "......twwwww.", outside: true, health: 1},
 		"outsider holds reads":   {samples: "hhhhhhhhhhhhh", outside: true, held: 1},
 		"holds reads briefly":    {samples: ".....hhhhhxxx", outside: true},
-		"straggler holds writes": {samples: "ddddddddddddd", outside: true, straggler: true, held: 1},
-		"straggler rejects":      {samples: "xxxxxxxxxxxxx", outside: true, straggler: true},
+		"straggler holds writes": {samples: "ddddddddddddd", outside: true, peer: ".............", held: 1},
+		"core is slow too":       {samples: "ddddddddddddd", outside: true, peer: "mmmmmmmmmmmmm"},
+		"straggler rejects":      {samples: "xxxxxxxxxxxxx", outside: true, peer: "............."},
 		"outsider is frozen":     {samples: "fffffffffffff", outside: true},
 		"outsider is distant":    {samples: "ddddddddddddd", outside: true},
 		"distant, with errors":   {samples: "eeeeeeeeeeeee", outside: true, health: 1},
@@ -138,20 +140,24 @@ func TestCoreCheckers(t *testing.T) {
 			c := &core{
 				s:       &scenario{w: w},
 				sampled: []*machine{{}},
-				samples: make([][]*operator.Sample, 1),
+				samples: make([][]*operator.Sample, 2),
 				within:  w.plan.ReconnectWithin(),
 				slowest: time.Second,
 			}
 			if !tc.outside {
 				c.members = c.sampled
 			}
-			if tc.straggler {
+			if tc.peer != "" {
 				c.straggler = c.sampled[0]
+				c.members = []*machine{{}}
+				c.sampled = append(c.sampled, c.members[0])
 			}
-			for round, kind := range tc.samples {
-				s := kinds[kind]
-				s.Round = round
-				c.samples[0] = append(c.samples[0], &s)
+			for i, samples := range []string{tc.samples, tc.peer} {
+				for round, kind := range samples {
+					s := kinds[kind]
+					s.Round = round
+					c.samples[i] = append(c.samples[i], &s)
+				}
 			}
 			assert.Len(t, c.checkService(), tc.service)
 			assert.Len(t, c.checkHealth(), tc.health)

@@ -151,3 +151,27 @@ func TestUnansweredCommandCountsTowardOutage(t *testing.T) {
 		require.Equal(t, timeout/6, time.Since(began))
 	})
 }
+
+// Without writes, a follower's disk still counts as slow, also with etcd's election timeout of one second.
+func TestIdleFollowerWithSlowDiskRemainsStraggler(t *testing.T) {
+	for _, timeout := range []time.Duration{DefaultElectionTimeout, time.Second} {
+		t.Run(timeout.String(), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				disks := newSlowDisks(t)
+				c := newCluster(t, 3, func(cfg *Config) {
+					defaultTiming(cfg)
+					cfg.ElectionTimeout = timeout
+				})
+				lead := c.leader()
+				follower := c.live[(lead+1)%3]
+				disks.set(follower.cfg.Dir, 3*time.Second)
+				defer disks.set("", 0)
+				writeFor(c.live[lead], 30*time.Second)
+				for range 60 {
+					time.Sleep(time.Second / 2)
+					require.True(t, follower.isStraggler())
+				}
+			})
+		})
+	}
+}

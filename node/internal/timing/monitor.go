@@ -107,9 +107,11 @@ func (m *Monitor) Writing() bool { return m.disk.oldestWriteAge() > 0 }
 func (m *Monitor) SlowWrite() (took time.Duration, isSlow bool) {
 	limit := 2 * max(m.cfg.ElectionTimeout, DefaultElectionTimeout)
 	took = m.disk.oldestWriteAge()
-	// An idle disk is sampled only after several slow writes, so a single one must expire.
+	// The last write must not count forever, because an idle disk is measured again only if it is consistently slow.
 	last := m.disk.writes.Last()
-	if took > 0 || time.Since(last.End) < latency.Max || m.LocalLatency() > limit {
+	isRecent := time.Since(last.End) < latency.Max
+	isConsistentlySlow := m.LocalLatency() >= min(limit, latency.Max)
+	if took > 0 || isRecent || isConsistentlySlow {
 		took = max(took, last.Took)
 	}
 	return min(took, latency.Max), took > limit
