@@ -43,7 +43,7 @@ type Config struct {
 	Nemeses []string
 	Overlap int
 	// Interval is the mean pause before each fault, capped at Time/6. A fault lasts about as long, but at most a few
-	// seconds.
+	// seconds, or a minute if Production is set.
 	Interval time.Duration
 	// Time is the minimum duration of the workloads. They continue until each nemesis has run once and every fault has
 	// ended.

@@ -45,8 +45,12 @@ func silence(ctx context.Context, in *injection) error {
 	if len(sources) > 0 && in.rng.IntN(3) == 0 {
 		sources = []string{sources[in.rng.IntN(len(sources))]}
 	}
-	if in.Role == "leader" && victim != in.victim {
-		in.Role = "follower" // the leader has accepted no connection
+	// If the chosen member has accepted no connection, the victim is another member, whose role may differ.
+	switch {
+	case in.Role == "leader" && victim != in.victim:
+		in.Role = "follower"
+	case in.Role == "follower" && victim == in.nodes[0]:
+		in.Role = "leader"
 	}
 	in.describe("the connections to %s from %v go silent", victim.name, sources)
 	var rules []string

@@ -56,14 +56,15 @@ func (a acknowledgments) longestPause(from, to, end int64) time.Duration {
 	return time.Duration(longest)
 }
 
-// WritePauses writes a table of the longest pauses of a production run, in seconds, with a row for each nemesis and
-// victim's role. The column "store" is the longest wait until a majority of the members had each acknowledged another
-// write, with a resolution of 0.1 s. The other columns are the longest waits for a write of an application.
-func (r *Result) WritePauses(w io.Writer) error {
-	// A period's waits are cut off when the next fault starts.
-	type period struct{ from, to, end int64 }
+// period is a part of a run. Waits that begin between from and to are cut off at end, when the next fault starts.
+type period struct{ from, to, end int64 }
+
+// betweenFaults is the row of the periods in which no fault is blamed for pauses.
+const betweenFaults = "none\t"
+
+// periods returns the periods for each row of [Result.WritePauses].
+func (r *Result) periods() map[string][]period {
 	rows := map[string][]period{}
-	const betweenFaults = "none\t"
 	for i, f := range r.Faults {
 		end := r.Run.QuietAt
 		if i+1 < len(r.Faults) {
@@ -76,6 +77,31 @@ func (r *Result) WritePauses(w io.Writer) error {
 			rows[betweenFaults] = append(rows[betweenFaults], period{from: to, to: end, end: end})
 		}
 	}
+	return rows
+}
+
+// longestPause returns a client's longest pause in any of the periods.
+func (r *Result) longestPause(client string, periods []period) (longest time.Duration) {
+	for _, p := range periods {
+		longest = max(longest, r.acknowledgments[client].longestPause(p.from, p.to, p.end))
+	}
+	return longest
+}
+
+// checkPauses returns an error if a majority of the members stopped acknowledging writes although there was no fault.
+func (r *Result) checkPauses() error {
+	const limit = 3 * time.Second
+	if pause := r.longestPause(storeClient, r.periods()[betweenFaults]); pause > limit {
+		return fmt.Errorf("writes paused for %v between faults; the limit is %v", pause, limit)
+	}
+	return nil
+}
+
+// WritePauses writes a table of the longest pauses of a production run, in seconds, with a row for each nemesis and
+// victim's role. The column "store" is the longest wait until a majority of the members had each acknowledged another
+// write, with a resolution of 0.1 s. The other columns are the longest waits for a write of an application.
+func (r *Result) WritePauses(w io.Writer) error {
+	rows := r.periods()
 	clients := slices.Sorted(maps.Keys(r.acknowledgments))
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprint(table, "fault\tvictim\ttimes")
@@ -85,11 +111,7 @@ func (r *Result) WritePauses(w io.Writer) error {
 	for _, row := range slices.Sorted(maps.Keys(rows)) {
 		fmt.Fprintf(table, "\n%s\t%d", row, len(rows[row]))
 		for _, client := range clients {
-			var longest time.Duration
-			for _, p := range rows[row] {
-				longest = max(longest, r.acknowledgments[client].longestPause(p.from, p.to, p.end))
-			}
-			fmt.Fprintf(table, "\t%.1f", longest.Seconds())
+			fmt.Fprintf(table, "\t%.1f", r.longestPause(client, rows[row]).Seconds())
 		}
 	}
 	fmt.Fprintln(table)

@@ -184,6 +184,7 @@ func (r *runner) runProduction(ctx context.Context, enabled []nemesis) error {
 		return err
 	}
 	ledger.finish(ctx)
+	r.report("availability", len(r.result.Faults), r.result.checkPauses())
 	r.report("hashes", r.cfg.Nodes, r.compareV3Hashes(ctx))
 	r.report("exits", len(r.nodes), each(r.nodes, (*node).stop))
 	return nil

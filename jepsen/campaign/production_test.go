@@ -49,6 +49,10 @@ kill   leader    1      1.0   3.0
 mtu    leader    1      35.0  6.0
 none             2      15.0  1.0
 `, table.String())
+
+	assert.NoError(t, result.checkPauses())
+	result.acknowledgments[storeClient] = acknowledgments{everySecond(50, 54), everySecond(50, 55), everySecond()}
+	assert.ErrorContains(t, result.checkPauses(), "writes paused for 4s between faults")
 }
 
 func TestLedgerDetectsLostKeys(t *testing.T) {

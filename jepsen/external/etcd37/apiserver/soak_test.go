@@ -41,7 +41,7 @@ var (
 )
 
 // TestApplicationsSurviveFaults runs Kubernetes and Patroni during a production run of package campaign. etcd gets the
-// same schedule at the same time, for comparison, so its findings are only logged.
+// same schedule at the same time, for comparison, so its findings are only logged unless they abort its run.
 func TestApplicationsSurviveFaults(t *testing.T) {
 	for _, name := range []string{"holdfast", "etcd37"} {
 		t.Run(name, func(t *testing.T) {
