@@ -97,7 +97,7 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	if err := restore.Create(dir); err != nil {
 		return fmt.Errorf("snapshot restore: %w", err)
 	}
-	if data := kernel.ImportOf(restore.State); len(data.Keys) == 0 && len(data.Nodes) == 0 {
+	if restore.State.View().Keys() == 0 {
 		cmdline.Warn(cmd, "the snapshot contains no keys; if it is from a new cluster that replaced yours, restore an older one")
 	}
 	if len(restore.Members) == 1 {
