@@ -21,6 +21,13 @@ func procedure(n *nemesis, in *injection) (string, func()) {
 		return "", nil
 	}
 	servers := f.servers()
+	// A removal with an unknown outcome can still take effect. With another voter lost, the cluster may then rightly
+	// reject the removed server when it rejoins.
+	losesVoter := slices.Contains([]fault.Variant{fault.UpdateMember, fault.Usurp, fault.Strand}, in.Variant)
+	mayBeRemoved := func(m *machine) bool { return f.removable[m.node.member] || f.removable[m.Name] }
+	if losesVoter && slices.ContainsFunc(servers, mayBeRemoved) {
+		return "", nil
+	}
 	for _, m := range servers { // the initial flags would bootstrap a new cluster on an empty disk
 		m.node.flags.Bootstrap = false
 		m.node.flags.Join = nil
