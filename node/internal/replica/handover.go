@@ -174,7 +174,7 @@ func (h *handover) run(ctx context.Context) {
 		lastTerm = term
 		if decided && agreed >= handoverChecks && time.Since(firstAgreed) >= handoverTimeouts*h.cfg.ElectionTimeout {
 			agreed = 0
-			h.handOver(term, v)
+			h.handOver(ctx, term, v)
 		}
 	}
 }
@@ -289,7 +289,7 @@ func (h *handover) locate(member members.Peer) string {
 }
 
 // handOver transfers the leadership of a term to the successor in a verdict.
-func (h *handover) handOver(term uint64, v verdict) {
+func (h *handover) handOver(ctx context.Context, term uint64, v verdict) {
 	current := members.Configuration{Servers: h.raft.servers()}
 	if !current.IsVoter(v.successor) {
 		return
@@ -310,6 +310,26 @@ func (h *handover) handOver(term uint64, v verdict) {
 		next.holdOff = min(2*last.holdOff, maxHoldOff)
 	}
 	h.resigned.Store(next)
+	if err != nil {
+		h.announceResignation(ctx, term)
+	}
+}
+
+// announceResignation makes the other voters hold an election without waiting for their timeouts.
+func (h *handover) announceResignation(ctx context.Context, term uint64) {
+	var addrs []string
+	for _, voter := range h.roster.Voters() {
+		if voter.ID != h.cfg.ID {
+			addrs = append(addrs, h.locate(voter))
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.timing.ElectionTimeout())
+	defer cancel()
+	for reply := range resignMethod.CallAll(ctx, h.cfg.peers(), addrs, term) {
+		if reply.Err != nil { // the voter's timeout applies
+			h.cfg.Log.Infof("election: %s has not acknowledged the resignation: %v", reply.Addr, reply.Err)
+		}
+	}
 }
 
 // holdsOff reports whether this member was recently an unfit leader.

@@ -11,6 +11,7 @@ import (
 	"holdfast/node/internal/timing"
 	"holdfast/node/internal/wait"
 	"holdfast/transport"
+	"holdfast/transport/peer"
 
 	"github.com/hashicorp/raft"
 )
@@ -19,7 +20,10 @@ import (
 // Retries are needed because an exiting process may close its connections before its listener.
 const initialDialDelay = 5 * time.Millisecond
 
-// exitDetector starts an election early when the leader's process has exited.
+// resignMethod tells a voter that the leader of the given term has stopped sending heartbeats.
+var resignMethod = peer.Method[uint64, struct{}]{Service: members.Service, Name: "resign"}
+
+// exitDetector starts an election early when the leader's process has exited, or the leader has resigned.
 type exitDetector struct {
 	ctx         context.Context // done when the replica stops
 	cfg         *Config
@@ -44,28 +48,26 @@ type exitDetector struct {
 // leader keeps its connections open, so the normal timeout applies.
 func (d *exitDetector) onDisconnect(id raft.ServerID) {
 	rf := d.raft.Load()
-	peer := d.roster.Transport.LastLeader()
-	if peer.ID != id {
+	last := d.roster.Transport.LastLeader()
+	if last.ID != id {
 		return
 	}
 	// A successor's vote request can arrive before the connection closes, and makes raft forget the leader. Without
 	// recent contact, however, this member may have been partitioned, and the peer may have been replaced long ago.
 	_, leader := rf.LeaderWithID()
 	justLostLeader := leader == "" && time.Since(rf.LastContact()) < d.timing.FollowerTimeout()
-	if leader != peer.ID && !justLostLeader {
+	if leader != last.ID && !justLostLeader {
 		return
 	}
 	if d.disconnects.Add(1) > 1 {
 		return // a check is in progress; if it is for an earlier leader, the election timeout applies
 	}
-	d.wg.Go(func() { d.replaceExitedLeader(rf, peer) }) // safe: Close waits for the links before it waits for wg
+	d.wg.Go(func() { d.replaceExitedLeader(rf, last) }) // safe: Close waits for the links before it waits for wg
 }
 
-// replaceExitedLeader checks whether the leader's process has exited. If so, it waits for this member's turn and starts
-// an election, unless there is a new leader by then. The remaining voters campaign in ID order until one wins; an
-// earlier voter can lose because its log is behind.
+// replaceExitedLeader campaigns if the leader's process has exited.
 func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.Server) {
-	rank, isVoter := d.successorRank(rf, leader.ID)
+	_, isVoter := d.successorRank(rf, leader.ID)
 	for {
 		checked := d.disconnects.Load()
 		if isVoter && d.hasExited(string(leader.Address)) {
@@ -77,7 +79,28 @@ func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.Server)
 		}
 	}
 	defer d.disconnects.Store(0)
+	d.campaignInTurn(rf, leader, "exited")
+}
 
+// serveResign implements resignMethod. The timeout for a leader with slow links has grown, so waiting for it would take long.
+func (d *exitDetector) serveResign(_ context.Context, from peer.Caller, term uint64) (struct{}, error) {
+	if from.Identity.Lineage != d.cfg.Mux.Identity().Lineage {
+		return struct{}{}, transport.ErrForeign
+	}
+	rf := d.raft.Load()
+	if addr, id := rf.LeaderWithID(); id != "" && rf.CurrentTerm() == term {
+		d.campaignInTurn(rf, raft.Server{ID: id, Address: addr}, "resigned")
+	}
+	return struct{}{}, nil
+}
+
+// campaignInTurn waits for this member's turn and starts an election, unless there is a new leader by then. The remaining
+// voters campaign in ID order until one wins; an earlier voter can lose because its log is behind. event is for the log.
+func (d *exitDetector) campaignInTurn(rf *raftInstance, leader raft.Server, event string) {
+	rank, isVoter := d.successorRank(rf, leader.ID)
+	if !isVoter {
+		return
+	}
 	if d.handover.holdsOff() {
 		rank += len(d.roster.Voters()) // after the other voters, but not together with another one that holds off
 	}
@@ -92,7 +115,7 @@ func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.Server)
 		if !d.shouldCampaign(rf, leader.ID) {
 			return false
 		}
-		d.cfg.Log.Infof("election: leader %s at %s has exited; starting an election", leader.ID, leader.Address)
+		d.cfg.Log.Infof("election: leader %s at %s has %s; starting an election", leader.ID, leader.Address, event)
 		return true
 	})
 	if err != nil {
@@ -102,12 +125,12 @@ func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.Server)
 
 // shouldCampaign reports whether this member is a follower that has neither a new leader nor a candidate that it voted
 // for. The result is valid only between RPCs, because raft forgets the leader before it stores the new term.
-func (d *exitDetector) shouldCampaign(rf *raftInstance, exited raft.ServerID) bool {
+func (d *exitDetector) shouldCampaign(rf *raftInstance, former raft.ServerID) bool {
 	if rf.State() != raft.Follower {
 		return false
 	}
 	if _, leader := rf.LeaderWithID(); leader != "" {
-		return leader == exited
+		return leader == former
 	}
 	return d.stores.lastVoteTerm() < rf.CurrentTerm()
 }

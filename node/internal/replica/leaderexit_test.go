@@ -80,6 +80,26 @@ func TestLeaderExitTriggersElection(t *testing.T) {
 	}
 }
 
+// A leader that cannot transfer its leadership resigns. A late message from an earlier term has no effect.
+func TestFailedHandoverTriggersElection(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		all := map[uint64]*logBuffer{}
+		c := newCluster(t, 5, withLongTimeouts(all))
+		lead := c.leader()
+		leader := c.live[lead]
+		term := leader.currentRaft().CurrentTerm()
+		successors := c.successors(lead)
+		c.stop(successors[3])
+		leader.handover.handOver(t.Context(), term, verdict{successor: c.peers[successors[3]].ID, unfit: true})
+		require.Equal(t, successors[0], c.leader())
+		require.True(t, all[c.peers[successors[0]].ID].contains("has resigned; "+logStartedElection))
+
+		leader.handover.announceResignation(t.Context(), term)
+		require.Equal(t, successors[0], c.leader())
+		require.Equal(t, term+1, leader.currentRaft().CurrentTerm())
+	})
+}
+
 // A leader that merely closes a connection remains the leader. Closing a follower's connection has no effect.
 func TestClosedConnectionDoesNotTriggerElection(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

@@ -197,6 +197,7 @@ func (r *Replica) newRPCServer() *peer.Server {
 	replicationMethod.Handle(s, r.serveReplication)
 	transferMethod.Handle(s, r.serveTransfer)
 	conditionMethod.Handle(s, r.handover.serveCondition)
+	resignMethod.Handle(s, r.exits.serveResign)
 	releaseMethod.Handle(s, r.serveRelease)
 	loadMethod.Handle(s, r.serveLoad)
 	r.health.Register(s)
