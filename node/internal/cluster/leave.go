@@ -130,7 +130,7 @@ func (m *Member) saveRole() {
 			continue
 		}
 		if err := m.identity.Update(func(id *datadir.Identity) { id.Learner = k.Learner }); err != nil {
-			m.warnf("%v; if this server rejoins its cluster, check its role with 'holdfast member list'", err)
+			m.cfg.Log.WarnRecurring("cannot save this member's role; if it rejoins its cluster, check 'holdfast member list'", err)
 		}
 	}
 }

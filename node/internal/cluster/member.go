@@ -30,6 +30,7 @@ type Member struct {
 	mux      *transport.Mux
 	dir      *datadir.Dir
 	leaving  atomic.Bool
+	failed   atomic.Bool // set by fatal
 	// deadServerAfter is the current value of Config.DeadServerAfter.
 	deadServerAfter   atomic.Int64
 	settingsPublished atomic.Bool   // see SettingsPending
@@ -238,6 +239,7 @@ func listenPeer(cfg Config, self transport.ClusterIdentity) (*transport.Mux, err
 
 // fatal reports an error that stops this member. A removal is also recorded in member/id.
 func (m *Member) fatal(err error) {
+	m.failed.Store(true)
 	if errors.Is(err, replica.ErrRemoved) {
 		saveErr := m.identity.Update(func(id *datadir.Identity) { id.Removed = true })
 		if m.leaving.Load() && saveErr == nil {
@@ -294,10 +296,12 @@ func (m *Member) verify() error {
 	if sent.Lineage != (kernel.Lineage{}) && sent.Lineage != saved.Lineage {
 		return fmt.Errorf("member %x: peers received lineage %x, but member/id contains %v", m.id, sent.Lineage, saved.Lineage)
 	}
+	if m.failed.Load() || !m.replica.Synced() {
+		return nil // the member may have stopped because it could not save the file
+	}
 	table, _, _ := m.replica.Cluster()
 	for _, k := range table {
-		// A member that has not synced may have stopped because it could not save the file.
-		if m.replica.Synced() && len(k.ClientURLs) > 0 && !slices.Contains(saved.HadLog, k.ID) {
+		if len(k.ClientURLs) > 0 && !slices.Contains(saved.HadLog, k.ID) {
 			return fmt.Errorf("member %x: member/id does not record that member %x has had a log", m.id, k.ID)
 		}
 	}

@@ -298,13 +298,15 @@ func NewIdentityFile(dir string, id Identity) *IdentityFile {
 func (f *IdentityFile) Get() Identity { return *f.content.Load() }
 
 // Update changes the identity and saves it. change may replace slices, but must not modify their elements. After an error
-// the change remains in memory, and the next Update saves it.
+// Get does not show the change, so that the caller tries again.
 func (f *IdentityFile) Update(change func(*Identity)) error {
 	f.saving <- struct{}{}
 	defer func() { <-f.saving }()
 	id := f.Get()
 	change(&id)
-	err := SaveIdentity(f.dir, id)
+	if err := SaveIdentity(f.dir, id); err != nil {
+		return err
+	}
 	f.content.Store(&id)
-	return err
+	return nil
 }

@@ -69,3 +69,16 @@ func TestSlowUpdateDoesNotBlockIdentityReaders(t *testing.T) {
 		require.Equal(t, want, saved)
 	})
 }
+
+// Callers compare with Get to decide whether there is anything to save.
+func TestFailedUpdateDoesNotChangeIdentity(t *testing.T) {
+	dir := t.TempDir()
+	want := createMember(t, dir, Identity{})
+	file := NewIdentityFile(dir, want)
+	original := durable.Do
+	defer func() { durable.Do = original }()
+	durable.Do = func(string, string, func() error) error { return assert.AnError }
+
+	require.ErrorIs(t, file.Update(func(id *Identity) { id.Learner = true }), assert.AnError)
+	require.Equal(t, want, file.Get())
+}
