@@ -232,6 +232,9 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 		{name: "  Entries with TTL", tally: info.WithTTL},
 		{name: "v2 events", tally: info.Events},
 	}
+	if info.Members.Count == 0 {
+		kinds = kinds[2:] // the members of an etcd snapshot are not read
+	}
 	for _, kind := range kinds {
 		fmt.Fprintf(w, "%s\t%d\t%d\n", kind.name, kind.tally.Count, kind.tally.Bytes)
 	}

@@ -49,7 +49,7 @@ const (
 	defaultWaitTimeout = time.Minute
 	// waitInterval is how often "status --wait" polls the status.
 	waitInterval = 100 * time.Millisecond
-	// compareInterval is how often "status --wait" compares the endpoints while it waits.
+	// compareInterval is how often "status --wait" compares the endpoints and reports progress while it waits.
 	compareInterval = 3 * time.Second
 )
 
@@ -81,7 +81,7 @@ func status(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	var err error
 	timeout := timeoutOr(cmd, defaultWaitTimeout)
 	if cmd.Bool("wait") {
-		response, err = awaitConfirmed(ctx, c, timeout)
+		response, err = awaitConfirmed(ctx, cmd, c, timeout)
 	} else {
 		response, err = c.Get(ctx, statusPath, nil)
 	}
@@ -136,18 +136,24 @@ func (s *clusterStatus) allReady() bool { return s.Confirmed && s.serves() }
 
 // awaitConfirmed polls the status until every member has joined, is reachable and has caught up. On timeout, or if the
 // endpoints belong to different clusters, it returns the last result.
-func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration) (last client.Response, lastErr error) {
+func awaitConfirmed(
+	ctx context.Context, cmd *cli.Command, c *client.Client, timeout time.Duration,
+) (last client.Response, lastErr error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	query := url.Values{"fresh": {"true"}}
 	last, lastErr = c.Get(ctx, statusPath, query)
 	compare := time.After(compareInterval)
+	deadline, _ := ctx.Deadline()
 	for !isFinalStatus(last, lastErr) {
 		select {
 		case <-time.After(waitInterval):
 		case <-compare:
 			if queryEndpoints(ctx, c).clusters() > 1 {
 				return last, lastErr
+			}
+			if isTerminal(cmd.Root().ErrWriter) {
+				cmdline.Note(cmd, "waiting for all members to be ready (%v left)", time.Until(deadline).Round(time.Second))
 			}
 			compare = time.After(compareInterval)
 		case <-ctx.Done():
