@@ -220,12 +220,9 @@ func writeKey(file string) error {
 func (c *client) awaitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for {
-		err := errors.Join(
+	return process.Retry(ctx, func() error {
+		return errors.Join(
 			c.call(ctx, http.MethodGet, "/readyz", nil, nil),
 			c.call(ctx, http.MethodGet, "/api/v1/namespaces/default", nil, nil))
-		if err == nil || !process.Sleep(ctx, 5*poll) {
-			return err
-		}
-	}
+	})
 }

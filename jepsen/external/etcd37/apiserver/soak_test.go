@@ -190,7 +190,9 @@ func (k *kubernetes) start(ctx context.Context, store *campaign.Store) (stop fun
 				k.record(err)
 			}
 		}
-		return errors.Join(errors.Join(k.findings...), k.awaitControllers(ctx), k.kill())
+		err := k.awaitControllers(ctx)
+		k.restartExited()
+		return errors.Join(errors.Join(k.findings...), err, k.kill())
 	}, nil
 }
 
