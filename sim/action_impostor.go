@@ -184,3 +184,18 @@ func (p *process) notedByForeign(kind note.Kind, text string) {
 		p.m.foreignProcess.applied = true
 	}
 }
+
+// nameAcceptedClones adds the clones' addresses that the cluster has accepted to names. The original member campaigns
+// with its registered address, even if a clone has set it. A vote for any other clone's address remains invalid.
+func (w *world) nameAcceptedClones(names map[string]string) {
+	nameOfID := map[string]string{}
+	for _, table := range w.tables {
+		for _, s := range table.Servers {
+			if name, known := names[s.Addr]; known {
+				nameOfID[s.ID] = name
+			} else if name := nameOfID[s.ID]; name != "" && strings.HasPrefix(s.Addr, cloneNetwork) {
+				names[s.Addr] = name
+			}
+		}
+	}
+}

@@ -110,6 +110,17 @@ func TestCloneIsStoppedWhenAccepted(t *testing.T) {
 	assert.False(t, n.strayed)
 }
 
+func TestAcceptedCloneAddressNamesOriginal(t *testing.T) {
+	const original, accepted, unrelated = "10.0.0.1:2380", cloneNetwork + "7:2380", "10.0.9.9:2380"
+	w := &world{}
+	for _, addr := range []string{original, accepted, unrelated} {
+		w.tables = append(w.tables, jepsen.Table{Servers: []jepsen.MemberInfo{{ID: "a1", Addr: addr}}})
+	}
+	names := map[string]string{original: "m1"}
+	w.nameAcceptedClones(names)
+	assert.Equal(t, map[string]string{original: "m1", accepted: "m1"}, names)
+}
+
 // The fault requires intact disks and a member that can recognize another cluster.
 func TestForeignClusterFaultRequiresIntactDisks(t *testing.T) {
 	n := foreignNemesis(t)
