@@ -241,3 +241,27 @@ func TestCandidateAcceptsTimeoutNow(t *testing.T) {
 		require.Equal(t, term+1, candidate.raft.CurrentTerm())
 	})
 }
+
+// A candidate that installs a snapshot of its own term forgets the sender when it sends nothing more.
+func TestCandidateForgetsLeaderAfterSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := transporttest.NewMemory()
+		candidate := newMember(t, network, "s2", nil)
+		candidate.start(t)
+		configuration := raft.Configuration{Servers: []raft.Server{{ID: "s1", Address: "s1:2380"}, {ID: "s2", Address: "s2:2380"}}}
+		require.NoError(t, candidate.raft.BootstrapCluster(configuration).Error())
+		eventually(t, "a candidate", func() bool { return candidate.raft.State() == raft.Candidate })
+
+		p := &pair{network: network, called: candidate.t, caller: newTransport(t, network, "s1", nil)}
+		p.h = attachFake(t, p.caller, func(raft.RPC) (any, error) { return nil, ErrBusy })
+		snapshot, err := json.Marshal(machineState{Index: 100})
+		require.NoError(t, err)
+		req := install(candidate.raft.CurrentTerm(), 100, int64(len(snapshot)))
+		req.Configuration = raft.EncodeConfiguration(configuration)
+		resp, err := p.install(req, strings.NewReader(string(snapshot)))
+		require.NoError(t, err)
+		require.True(t, resp.Success)
+		require.NotEmpty(t, candidate.raft.Leader())
+		eventually(t, "no leader", func() bool { return candidate.raft.Leader() == "" })
+	})
+}

@@ -156,6 +156,11 @@ func (it *instanceTransport) receiveInstall(
 	}
 	if !it.t.isStale(req) {
 		defer it.releaseTurn()
+		// raft v1.8.0 records the sender as its leader, but remains a candidate if it is one. A candidate never forgets its
+		// leader, and would deny all votes if that leader failed before its next heartbeat.
+		if _, err := it.callRaft(raft.RPC{Command: heartbeatOf(req)}, &timer); err != nil {
+			return nil, err
+		}
 		it.t.installing.Add(1)
 		defer it.t.installing.Add(-1)
 		ended := it.t.cfg.OnReceiveSnapshot(raft.ServerID(req.ID))
@@ -175,14 +180,17 @@ func (t *Transport) isStale(req *raft.InstallSnapshotRequest) bool {
 	return inLog || req.LastLogIndex <= t.cfg.AppliedIndex()
 }
 
+// heartbeatOf returns a heartbeat from the sender of req. It verifies no entry, so its previous index and commit index must
+// be zero. clampCommit is not applied to it, so a commit index would make raft commit its entire log.
+func heartbeatOf(req *raft.InstallSnapshotRequest) *raft.AppendEntriesRequest {
+	return &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term, Leader: req.Leader}
+}
+
 // respondToStale handles an InstallSnapshot for a stale snapshot. It passes raft an empty AppendEntries from the
 // same term and leader, because reporting success unconditionally could confirm a deposed leader.
 func (it *instanceTransport) respondToStale(req *raft.InstallSnapshotRequest, timeout time.Duration) (any, error) {
 	it.t.counters.add(&it.t.counters.StaleInstalls)
-	// The heartbeat verifies no entry, so its previous index and commit index must be zero. clampCommit is not applied
-	// here, so a commit index would make raft commit its entire log.
-	heartbeat := &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term, Leader: req.Leader}
-	resp, err := it.dispatch(raft.RPC{Command: heartbeat}, timeout)
+	resp, err := it.dispatch(raft.RPC{Command: heartbeatOf(req)}, timeout)
 	if err != nil {
 		return nil, err
 	}

@@ -26,6 +26,16 @@ func install(term, index uint64, size int64) *raft.InstallSnapshotRequest {
 	}
 }
 
+// newInstallPair is like newPair, but f does not receive the heartbeat that precedes an install.
+func newInstallPair(t *testing.T, change func(*Config), f handlerFunc) *pair {
+	return newPair(t, change, func(rpc raft.RPC) (any, error) {
+		if _, isHeartbeat := rpc.Command.(*raft.AppendEntriesRequest); isHeartbeat {
+			return agree(rpc)
+		}
+		return f(rpc)
+	})
+}
+
 func (p *pair) install(req *raft.InstallSnapshotRequest, data io.Reader) (raft.InstallSnapshotResponse, error) {
 	var resp raft.InstallSnapshotResponse
 	err := p.h.InstallSnapshot("s2", "s2:2380", req, &resp, data)
@@ -41,7 +51,7 @@ func TestInstallSnapshotDeliversSnapshotsOfAllSizes(t *testing.T) {
 			var request any
 			var got []byte
 			var p *pair
-			p = newPair(t, nil, func(rpc raft.RPC) (any, error) {
+			p = newInstallPair(t, nil, func(rpc raft.RPC) (any, error) {
 				request = rpc.Command
 				require.True(t, p.called.Installing())
 				var err error
@@ -99,14 +109,13 @@ func TestAppliedSnapshotIsNotInstalled(t *testing.T) {
 				body := strings.Repeat("s", 2*chunkBytes+5)
 				resp, err := p.install(install(5, tt.index, int64(len(body))), strings.NewReader(body))
 				require.NoError(t, err)
+				require.Equal(t, heartbeat(5), received, "same term and leader, no position, no commit index")
 				if tt.passes {
 					require.Equal(t, 1, installs)
-					require.Nil(t, received)
 					require.Zero(t, p.called.Stats().StaleInstalls)
 					return
 				}
 				require.Zero(t, installs)
-				require.Equal(t, heartbeat(5), received, "same term and leader, no position, no commit index")
 				require.Equal(t, tt.response.Term, resp.Term)
 				require.Equal(t, tt.response.Success, resp.Success)
 				require.EqualValues(t, 1, p.called.Stats().StaleInstalls)
@@ -178,7 +187,7 @@ func TestInstallSnapshotFailsOnSizeMismatch(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				read := errors.New("raft was not called")
-				p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
+				p := newInstallPair(t, nil, func(rpc raft.RPC) (any, error) {
 					_, read = io.Copy(io.Discard, rpc.Reader)
 					return nil, read
 				})
@@ -210,7 +219,7 @@ func TestInstallSnapshotFailsOnMalformedBody(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				read := make(chan error, 1)
-				p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
+				p := newInstallPair(t, nil, func(rpc raft.RPC) (any, error) {
 					_, err := io.Copy(io.Discard, rpc.Reader)
 					read <- err
 					return nil, err
@@ -243,7 +252,9 @@ func TestInstallSnapshotFailsIfWindowIsExceeded(t *testing.T) {
 			p.link().Notify(link.KindChunk, full)
 		}
 		synctest.Wait()
-		rpc := <-consumer
+		rpc := <-consumer // the heartbeat
+		rpc.Respond(agree(rpc))
+		rpc = <-consumer
 		defer rpc.Respond(nil, ErrSnapshotBody)
 		_, err := io.CopyN(io.Discard, rpc.Reader, chunkBytes)
 		require.NoError(t, err)
@@ -258,7 +269,7 @@ func TestInstallSnapshotTimesOutOnStalledReceiver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := make(chan struct{})
 		defer close(free)
-		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
+		p := newInstallPair(t, nil, func(rpc raft.RPC) (any, error) {
 			<-free
 			return nil, errors.New("too late")
 		})
@@ -275,7 +286,7 @@ func TestInstallSnapshotTimesOutOnStalledReceiver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := make(chan struct{})
 		defer close(free)
-		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
+		p := newInstallPair(t, nil, func(rpc raft.RPC) (any, error) {
 			_, err := io.Copy(io.Discard, rpc.Reader)
 			<-free
 			return nil, err
@@ -292,7 +303,7 @@ func zerosOf(n int64) io.Reader { return io.LimitReader(zeros{}, n) }
 // raft rejects some installs without reading the body. The sender still gets the response.
 func TestInstallSnapshotCanBeRejectedBeforeBodyIsRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPair(t, nil, func(raft.RPC) (any, error) { return nil, raft.ErrUnsupportedProtocol })
+		p := newInstallPair(t, nil, func(raft.RPC) (any, error) { return nil, raft.ErrUnsupportedProtocol })
 		_, err := p.install(install(1, 9, 1<<20), zerosOf(1<<20))
 		require.ErrorIs(t, err, link.ErrRemote)
 		require.ErrorContains(t, err, raft.ErrUnsupportedProtocol.Error())
@@ -306,7 +317,9 @@ func TestStoppingRaftInstanceAbortsSnapshotInstall(t *testing.T) {
 		p := newPair(t, nil, nil)
 		h := p.called.Raft()
 		go func() {
-			rpc := <-h.Consumer()
+			rpc := <-h.Consumer() // the heartbeat
+			rpc.Respond(agree(rpc))
+			rpc = <-h.Consumer()
 			_, err := io.Copy(io.Discard, rpc.Reader)
 			read <- err
 			rpc.Respond(nil, err)
