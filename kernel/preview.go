@@ -1,16 +1,18 @@
 package kernel
 
 import (
+	"cmp"
+
 	"holdfast/kernel/access"
 	"holdfast/kernel/internal/wire"
 	"holdfast/kernel/tree"
 )
 
-// LogPreview predicts the members, the cluster version, and the users and roles from entries that are not applied yet.
+// LogPreview predicts the lineage, the members, the cluster version, and the users and roles from unapplied entries.
 // After a restart, a member cannot tell which of its entries are committed until it hears from a leader. Until then it
 // serves this information from a preview.
 type LogPreview struct {
-	// state holds only the members, the cluster version, and the users and roles.
+	// state holds only the lineage, the members, the cluster version, and the users and roles.
 	state State
 	// restoreID identifies the restore in progress, and stagedAccess holds the users and roles that it will install.
 	restoreID    string
@@ -22,6 +24,7 @@ func NewLogPreview(s *State) *LogPreview {
 	// Commands add events to the history, but a preview never reads them.
 	minimalHistory := tree.NewHistory(tree.HistoryLimits{Events: 1}, 0)
 	p := &LogPreview{state: State{
+		lineage: s.lineage,
 		cluster: s.cluster,
 		version: s.version,
 		access:  s.access,
@@ -48,6 +51,8 @@ func (p *LogPreview) Apply(entry []byte) error {
 		switch cmd := command.other.(type) {
 		case MemberChange, *PublishMember, *SetClusterVersion, *ReplaceAccess:
 			cmd.apply(&p.state) // a command that fails changes nothing
+		case *RaiseFeatureLevel:
+			p.state.lineage = cmp.Or(p.state.lineage, cmd.Lineage)
 		case *StageChunk:
 			p.stage(cmd)
 		case *CommitRestore:
@@ -89,6 +94,9 @@ func (p *LogPreview) stage(c *StageChunk) {
 
 // Members returns the members, sorted by ID. The caller must not modify the slice.
 func (p *LogPreview) Members() []Member { return p.state.cluster.members }
+
+// Lineage is like [State.Lineage].
+func (p *LogPreview) Lineage() Lineage { return p.state.lineage }
 
 // ClusterVersion is like [State.ClusterVersion].
 func (p *LogPreview) ClusterVersion() string { return p.state.version }

@@ -231,20 +231,21 @@ func (q *querier) possibleMemberAddrs(ctx context.Context) []string {
 	return addrs
 }
 
-// learnLineage adopts a peer's lineage if this initial member moved before receiving any entry. The leader cannot reach
-// such a member, and rejects announcements without a lineage. Static members are excluded, because they get the same ID
-// after losing their disk.
+// learnLineage adopts a peer's lineage in two cases in which this member cannot learn it from a leader.
+//
+// Its log may hold the lineage in an entry that it does not know to be committed. Peers that have the lineage deny it their
+// votes, although it may be the only member whose log can win.
+//
+// Or this initial member has moved before receiving any entry. The leader cannot reach such a member, and rejects
+// announcements without a lineage. Static members are excluded, because they get the same ID after losing their disk.
 func (m *Member) learnLineage(from *status) {
 	self := m.mux.Identity()
-	if m.cfg.Mode != Server || !m.replica.Roster().Moving() {
-		return
-	}
-	hasLineage := self.Lineage != (kernel.Lineage{})
-	if hasLineage || from.Cluster != self.Cluster {
+	if self.HasLineage() || from.Lineage == (kernel.Lineage{}) || from.Cluster != self.Cluster {
 		return
 	}
 	listedAsNew := slices.ContainsFunc(from.Members, func(n Node) bool { return n.Member == m.id && len(n.ClientURLs) == 0 })
-	if len(from.Members) > 0 && !listedAsNew {
+	movedWhileNew := m.cfg.Mode == Server && m.replica.Roster().Moving() && (len(from.Members) == 0 || listedAsNew)
+	if !movedWhileNew && m.replica.LoggedLineage() != from.Lineage {
 		return
 	}
 	if err := m.replica.AdoptLineage(from.Lineage); err != nil {

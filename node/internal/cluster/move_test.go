@@ -9,6 +9,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/health"
+	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
 	"holdfast/node/internal/members"
 
@@ -206,6 +207,26 @@ func TestSearchForMovedMembers(t *testing.T) {
 		fakePeer(c, "w", statusMethod, status{Node: Node{Member: idOf("n3"), PeerAddr: "w:2380", Cluster: cluster}})
 		seen, _, _, _ = q.queryMembers(t.Context(), m.Member, []string{"w:2380"})
 		require.Len(t, seen, 1)
+	})
+}
+
+// A member that stopped before it applied the lineage may have the longest log, and then needs its peers' votes.
+func TestMemberLearnsLineageThatItsLogContains(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		first, second := c.startStatic(1), c.startStatic(2)
+		waitPublished(t, first, "n1", "n2")
+		id := first.identity.Get()
+		second.closeOnce(t)
+		first.closeOnce(t)
+		committed := id.Lineage
+		id.Lineage = kernel.Lineage{}
+		require.NoError(t, datadir.SaveIdentity(c.data(1), id))
+
+		m := c.startStatic(1)
+		m.learnLineage(&status{Node: Node{Cluster: id.Cluster, Lineage: kernel.Lineage{1}}})
+		require.Zero(t, m.identity.Get().Lineage)
+		m.learnLineage(&status{Node: Node{Cluster: id.Cluster, Lineage: committed}})
+		require.Equal(t, committed, m.identity.Get().Lineage)
 	})
 }
 

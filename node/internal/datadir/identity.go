@@ -23,7 +23,7 @@ import (
 type Identity struct {
 	Member  uint64
 	Cluster uint64
-	// Lineage is zero until the member has applied the command that sets it.
+	// Lineage is zero until the member has learned that the command that sets it is committed.
 	Lineage kernel.Lineage
 	// HadLog lists the members that have had a log in this cluster; see replica.Config.
 	HadLog []uint64

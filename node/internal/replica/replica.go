@@ -403,6 +403,13 @@ func (r *Replica) Addresses() *members.AddressBook { return r.addresses }
 // Mover returns the component that announces changes of this member's address.
 func (r *Replica) Mover() *Mover { return r.mover }
 
+// LoggedLineage returns the lineage that this member's log would set if all its entries were committed, or zero. It reads
+// the unapplied entries on each call.
+func (r *Replica) LoggedLineage() kernel.Lineage {
+	preview, _ := r.preview.read(r.currentRaft().LastIndex(), r.cfg.SnapshotBytes)
+	return preview.Lineage()
+}
+
 // AdoptLineage saves a committed lineage, and rejects peers of other lineages from then on. See
 // [guard.Peers.AdoptLineage].
 func (r *Replica) AdoptLineage(l kernel.Lineage) error { return r.peers.AdoptLineage(l) }
