@@ -256,6 +256,7 @@ func (f *formation) introduce() {
 		return m.node.life != nil && m.node.life.Cluster != ""
 	})
 	switch {
+	case f.busy: // a procedure starts only in a complete cluster, and may make servers idle again
 	case len(idle) == 0 && f.secured && f.allVote():
 		f.disableAuth(again)
 	case len(idle) == 0 && f.allVote():
