@@ -83,7 +83,7 @@ var benchmarks = slices.Concat(
 		{name: "v3/large-range", against: v3Only, run: overV3(largeRange(largeRangeLimits{count: 0.04, page: 0.12, peak: 0.45}))},
 
 		{name: "recovery/failover", against: anyEtcd, run: failover(Threshold{MaxRatio: 0.1})},
-		{name: "recovery/start", against: anyEtcd, run: emptyStart(Threshold{MaxExcess: 0.5})},
+		{name: "recovery/start", against: anyEtcd, run: emptyStart(Threshold{MaxExcess: 0.3})},
 		{name: "recovery/catch-up", against: v2Only, run: catchUp(Threshold{MaxExcess: 0.5})},
 
 		{name: "cluster/idle", against: anyEtcd, run: idleCost},

@@ -29,7 +29,7 @@ func kubernetes(limit, recoveryLimit Threshold) func(context.Context, *runner) e
 	return func(ctx context.Context, r *runner) error {
 		var (
 			cpu         = r.row("update", "CPU ms", limit)
-			slowest     = r.row("slowest update", "ms", limit)
+			slowest     = r.row("slowest update", "ms", belowEtcd)
 			disk        = r.row("disk writes", diskUnit, limit)
 			peak        = r.row("peak memory", "bytes/live byte", limit)
 			restart     = r.row("restart to first write", "s", recoveryLimit)

@@ -29,8 +29,8 @@ func largeStore(limit, downloadLimit Threshold) func(context.Context, *runner) e
 		var (
 			cpu         = r.row("overwriting an object", "CPU ms", limit)
 			disk        = r.row("disk writes", diskUnit, limit)
-			peak        = r.row("peak memory while overwriting", memoryUnit, limit)
-			restart     = r.row("restart to first write", "s", limit)
+			peak        = r.row("peak memory while overwriting", memoryUnit, belowEtcd)
+			restart     = r.row("restart to first write", "s", belowEtcd)
 			snapshot    = r.row("downloading a snapshot", "s", downloadLimit)
 			restartPeak = r.row("peak memory after the restart", memoryUnit, limit)
 			stalls      = stallRows{
