@@ -8,9 +8,9 @@ import (
 )
 
 // Ports are allocated below the ephemeral range. Otherwise, an outgoing connection could take a stopped member's port
-// and prevent it from restarting.
+// and prevent it from restarting. etcd's test framework uses fixed ports from 20000 on.
 const (
-	firstPort = 20000
+	firstPort = 21000
 	lastPort  = 32000
 )
 
