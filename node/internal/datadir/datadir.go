@@ -187,7 +187,8 @@ func checkEntries(dir string) error {
 	for _, e := range entries {
 		// Operators move member/ aside under names such as member.bak.
 		holdsMember := strings.HasPrefix(e.Name(), memberDir) || strings.HasPrefix(e.Name(), leftPrefix)
-		if !slices.Contains(known, e.Name()) && !holdsMember && !isIncidental(e) {
+		isKnown := slices.Contains(known, strings.TrimSuffix(e.Name(), durable.TempSuffix)) // a crash can leave a temporary file
+		if !isKnown && !holdsMember && !isIncidental(e) {
 			return fmt.Errorf("data directory: %s: %w: it contains %q; set --data-dir to an empty directory or an existing holdfast data directory",
 				dir, ErrNotDataDirectory, e.Name())
 		}
