@@ -369,8 +369,7 @@ func (r *Replica) transferTo(successor raft.Server) error {
 	resume := r.batcher.pause()
 	defer resume()
 	r.batcher.drain(ctx)
-	rf := r.currentRaft()
-	return rf.Await(rf.LeadershipTransferToServer(successor.ID, successor.Address))
+	return r.currentRaft().transferLeadership(successor)
 }
 
 // SetSnapshotEntries changes Config.SnapshotEntries at run time. Zero selects the default.

@@ -26,13 +26,16 @@ type raftInstance struct {
 	config   *atomic.Value // holds the raft.Config that raft reads; see reconfigure
 	// transferring is raft's flag for a campaign that TimeoutNow has started; see endTransferCampaign.
 	transferring *atomic.Bool
+	// yielding is raft's flag for a leader that is transferring its leadership; see transferLeadership.
+	yielding *int32
 }
 
 // newRaftInstance wraps a running raft. It fails if raft lacks the private fields that the instance needs.
 func newRaftInstance(rf *raft.Raft, cfg *Config, t *timing.Monitor) (*raftInstance, error) {
 	config := privateField[atomic.Value](rf, "conf")
 	transferring := privateField[atomic.Bool](rf, "candidateFromLeadershipTransfer")
-	if config == nil || transferring == nil {
+	yielding := privateField[int32](rf, "leaderState", "leadershipTransferInProgress")
+	if config == nil || transferring == nil || yielding == nil {
 		return nil, errors.New("this version of hashicorp/raft is not supported: its private fields have changed")
 	}
 	return &raftInstance{
@@ -43,12 +46,20 @@ func newRaftInstance(rf *raft.Raft, cfg *Config, t *timing.Monitor) (*raftInstan
 		stopped:      make(chan struct{}),
 		config:       config,
 		transferring: transferring,
+		yielding:     yielding,
 	}, nil
 }
 
-// privateField returns a field for which raft has no API, or nil if it is missing or has another type.
-func privateField[T any](rf *raft.Raft, name string) *T {
-	field := reflect.ValueOf(rf).Elem().FieldByName(name)
+// privateField returns a field for which raft has no API, or nil if it is missing or has another type. path lists the
+// names of the nested fields.
+func privateField[T any](rf *raft.Raft, path ...string) *T {
+	field := reflect.ValueOf(rf).Elem()
+	for _, name := range path {
+		if field.Kind() != reflect.Struct {
+			return nil
+		}
+		field = field.FieldByName(name)
+	}
 	if !field.IsValid() || field.Type() != reflect.TypeFor[T]() {
 		return nil
 	}
@@ -61,6 +72,18 @@ func privateField[T any](rf *raft.Raft, name string) *T {
 // After TimeoutNow, raft v1.8.0 keeps campaigning although another member has won that term. The member would serve no
 // clients until its election timeout, which is up to 20 seconds if its disk has just been slow.
 func (rf *raftInstance) endTransferCampaign() { rf.transferring.Store(false) }
+
+// transferLeadership transfers leadership to a voter, and waits for the result.
+//
+// raft v1.8.0 accepts no entries until its goroutine for the transfer has ended. After an earlier transfer to the same
+// unreachable voter, that goroutine blocks until the voter responds, or forever if this member steps down first.
+func (rf *raftInstance) transferLeadership(successor raft.Server) error {
+	err := rf.Await(rf.LeadershipTransferToServer(successor.ID, successor.Address))
+	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) { // otherwise the flag belongs to another call
+		atomic.StoreInt32(rf.yielding, 0)
+	}
+	return err
+}
 
 // LeaderWithID returns the current leader, or empty strings if there is none. A candidate has no leader, although raft
 // may report one: if a heartbeat arrives during an election that TimeoutNow started, raft records its sender without

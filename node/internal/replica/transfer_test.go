@@ -157,3 +157,20 @@ func TestStepDownWithSlowDiskFailsNoWrites(t *testing.T) {
 		})
 	})
 }
+
+func TestRepeatedTransferToUnreachableVoterDoesNotBlockWrites(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		lead := c.leader()
+		leader := c.live[lead]
+		unreachable := (lead + 1) % 3
+		c.isolate(unreachable)
+		c.put(leader, "/k", "before")
+		for range 3 {
+			require.ErrorContains(t, leader.TransferLeadership(c.peers[unreachable].ID), "timeout")
+			c.put(leader, "/k", "after")
+		}
+		c.memory.HealAll()
+		time.Sleep(time.Minute) // raft's goroutines for the transfers end once the voter responds
+	})
+}
