@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -34,6 +35,11 @@ type fsm struct {
 	disk     *DiskReserve
 
 	earlyCompactions *earlyCompactions
+
+	// snapshotTurn has an element while a snapshot is being persisted or installed. raft v1.8.0 treats whichever finishes
+	// last as its newest snapshot, and would then append to the log at a position that the state has passed.
+	snapshotTurn chan struct{}
+	installs     int // changed on raft's goroutine for the state machine, during its turn
 }
 
 var _ raft.BatchingFSM = (*fsm)(nil)
@@ -232,17 +238,26 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if s.kernel.Restoring().ID != "" {
 		f.cfg.notifyReached(ProbeSnapshotDuringRestore)
 	}
-	return fsmSnapshot{Snapshot: s.kernel.Snapshot(), bytes: s.kernel.EstimateSnapshotSize(), disk: f.disk}, nil
+	return &fsmSnapshot{Snapshot: s.kernel.Snapshot(), bytes: s.kernel.EstimateSnapshotSize(), fsm: f, installs: f.installs}, nil
 }
 
 type fsmSnapshot struct {
 	*kernel.Snapshot
-	bytes int64 // an estimate
-	disk  *DiskReserve
+	bytes    int64 // an estimate
+	fsm      *fsm
+	installs int // fsm.installs when the state was copied
+	hasTurn  bool
 }
 
-func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
-	progress := s.disk.beginSnapshot(s.bytes)
+var errSnapshotSuperseded = errors.New("a newer snapshot has been received from the leader")
+
+func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
+	s.fsm.snapshotTurn <- struct{}{}
+	s.hasTurn = true
+	if s.installs != s.fsm.installs {
+		return errSnapshotSuperseded
+	}
+	progress := s.fsm.disk.beginSnapshot(s.bytes)
 	if _, err := s.WriteTo(io.MultiWriter(sink, progress)); err != nil {
 		return fmt.Errorf("persist snapshot: %w", err)
 	}
@@ -250,7 +265,12 @@ func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 }
 
 // Release is called after raft has closed the sink and compacted the log, or has failed.
-func (s fsmSnapshot) Release() { s.disk.endSnapshot() }
+func (s *fsmSnapshot) Release() {
+	s.fsm.disk.endSnapshot()
+	if s.hasTurn {
+		<-s.fsm.snapshotTurn
+	}
+}
 
 // Restore installs a snapshot from the leader.
 func (f *fsm) Restore(source io.ReadCloser) error {
@@ -258,6 +278,9 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
+	f.snapshotTurn <- struct{}{}
+	defer func() { <-f.snapshotTurn }()
+	f.installs++
 	if err := f.replace(k); err != nil {
 		return err
 	}

@@ -200,6 +200,7 @@ func (r *Replica) newFSM() *fsm {
 		sessions:         r.sessions,
 		disk:             r.disk,
 		earlyCompactions: &r.earlyCompactions,
+		snapshotTurn:     make(chan struct{}, 1),
 	}
 }
 

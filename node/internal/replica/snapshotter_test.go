@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/internal/bubble"
@@ -12,6 +13,7 @@ import (
 	"holdfast/kernel/mvcc"
 	"holdfast/node/internal/members"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -88,4 +90,33 @@ func TestNewMemberReceivesSnapshotInsteadOfLongLog(t *testing.T) {
 			})
 		})
 	}
+}
+
+// raft would record the older snapshot as its newest if it finished last.
+func TestLocalSnapshotDoesNotFinishAfterInstall(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		f := c.live[c.leader()].newFSM()
+		synctest.Wait() // the member applies nothing more until time advances
+		first, err := f.Snapshot()
+		require.NoError(t, err)
+		second, err := f.Snapshot()
+		require.NoError(t, err)
+		store := raft.NewInmemSnapshotStore()
+		sink, err := store.Create(raft.SnapshotVersionMax, 1, 1, raft.Configuration{}, 1, nil)
+		require.NoError(t, err)
+		require.NoError(t, first.Persist(sink))
+		_, source, err := store.Open(sink.ID())
+		require.NoError(t, err)
+
+		installed := make(chan error, 1)
+		go func() { installed <- f.Restore(source) }()
+		synctest.Wait()
+		require.Empty(t, installed, "the install waits for the snapshot in progress")
+		first.Release()
+		require.NoError(t, <-installed)
+
+		defer second.Release()
+		require.ErrorIs(t, second.Persist(sink), errSnapshotSuperseded)
+	})
 }
