@@ -74,7 +74,12 @@ func (r *Replica) BeginWait(ctx context.Context) (_ context.Context, end func())
 // isStraggler reports whether this member's disk is very slow, while a quorum of other voters is much faster. A follower
 // applies an entry only after it has synced it, so each request would take several syncs. A straggler therefore acts as
 // if it had no leader. If all disks are slow, or a quorum needs this one, clients would be no better off elsewhere.
+//
+// A member is also a straggler during a long snapshot install, in which it applies nothing. SlowWrite does not cover that.
 func (r *Replica) isStraggler() bool {
+	if r.transport.InstallingFor() > r.RequestTimeout()/2 {
+		return true
+	}
 	own, isSlow := r.timing.SlowWrite()
 	if !isSlow {
 		return false

@@ -2,10 +2,12 @@ package replica
 
 import (
 	"fmt"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -99,6 +101,37 @@ func TestFollowerWithSlowDiskDoesNotHoldRequests(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLongSnapshotInstallDoesNotHoldRequests(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disks := newSlowDisks(t)
+		c := newCluster(t, 3, defaultTiming)
+		lead := c.leader()
+		leader, follower := c.live[lead], c.live[(lead+1)%3]
+		c.put(follower, "/k", "v")
+		c.isolate((lead + 1) % 3)
+		time.Sleep(10 * time.Second) // the link must fail, or it would buffer the next entries
+		c.put(leader, "/k", "missed")
+		leader.currentRaft().reconfigure(func(c *raft.Config) { c.TrailingLogs = 0 })
+		require.NoError(t, leader.currentRaft().Snapshot().Error())
+		time.Sleep(10 * time.Second) // a request that waits for a new link with these entries must time out
+		disks.set(filepath.Join(follower.cfg.Dir, "snapshots"), time.Minute)
+		c.memory.HealAll()
+		c.eventually("the install begins", follower.transport.Installing)
+
+		time.Sleep(follower.RequestTimeout())
+		_, err := follower.Linearizable(t.Context()) // the first request still waits for the whole timeout
+		assert.Error(t, err)
+		began := time.Now() // virtual time
+		_, err = follower.Linearizable(t.Context())
+		assert.ErrorIs(t, err, ErrNoLeader)
+		assert.Less(t, time.Since(began), follower.RequestTimeout()/2)
+
+		disks.set("", 0)
+		time.Sleep(time.Minute)
+		requireServes(t, follower)
+	})
 }
 
 func TestSlowFollowerServesIfNoQuorumIsFaster(t *testing.T) {
