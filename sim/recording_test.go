@@ -130,7 +130,8 @@ func recordCall(t *testing.T, call func(raft.Transport) error, response any) (se
 	}
 	go func() {
 		rpc := <-instances[1].Consumer()
-		if _, isTransfer := response.(*raft.TimeoutNowResponse); isTransfer { // a local heartbeat precedes the request
+		switch response.(type) {
+		case *raft.TimeoutNowResponse, *raft.InstallSnapshotResponse: // a local heartbeat precedes the request
 			rpc.Respond(&raft.AppendEntriesResponse{}, nil)
 			rpc = <-instances[1].Consumer()
 		}
