@@ -161,7 +161,6 @@ func (it *instanceTransport) receiveInstall(
 		if _, err := it.callRaft(raft.RPC{Command: heartbeatOf(req)}, &timer); err != nil {
 			return nil, err
 		}
-		it.t.installBegan.Store(new(time.Now()))
 		it.t.installing.Add(1)
 		defer it.t.installing.Add(-1)
 		ended := it.t.cfg.OnReceiveSnapshot(raft.ServerID(req.ID))

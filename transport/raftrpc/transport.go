@@ -27,13 +27,12 @@ type Transport struct {
 	progress     progressTable
 	addressGuard addressGuard
 
-	counters     counters
-	peerStats    peerTable
-	inbound      atomic.Int32                  // number of requests that wait for raft or for a sync
-	lastAppend   atomic.Pointer[chan struct{}] // closed when raft has handled the last inbound ClassAppend request
-	installing   atomic.Int32                  // number of snapshots being installed
-	installBegan atomic.Pointer[time.Time]     // of the latest install
-	lastLeader   atomic.Pointer[raft.Server]   // see LastLeader
+	counters   counters
+	peerStats  peerTable
+	inbound    atomic.Int32                  // number of requests that wait for raft or for a sync
+	lastAppend atomic.Pointer[chan struct{}] // closed when raft has handled the last inbound ClassAppend request
+	installing atomic.Int32                  // number of snapshots being installed
+	lastLeader atomic.Pointer[raft.Server]   // see LastLeader
 
 	lastTransfer atomic.Uint64 // number of the last snapshot that was sent
 	bodies       bodyTable
@@ -187,14 +186,6 @@ func (t *Transport) header() raft.RPCHeader {
 
 // Installing reports whether raft is installing a snapshot from the leader.
 func (t *Transport) Installing() bool { return t.installing.Load() > 0 }
-
-// InstallingFor returns how long raft has been installing a snapshot, or 0 if it is not.
-func (t *Transport) InstallingFor() time.Duration {
-	if !t.Installing() {
-		return 0
-	}
-	return time.Since(*t.installBegan.Load())
-}
 
 // Stats returns the current statistics.
 func (t *Transport) Stats() Stats { return t.counters.read(time.Now()) }

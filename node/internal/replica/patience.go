@@ -75,9 +75,9 @@ func (r *Replica) BeginWait(ctx context.Context) (_ context.Context, end func())
 // applies an entry only after it has synced it, so each request would take several syncs. A straggler therefore acts as
 // if it had no leader. If all disks are slow, or a quorum needs this one, clients would be no better off elsewhere.
 //
-// A member is also a straggler during a long snapshot install, in which it applies nothing. SlowWrite does not cover that.
+// A member is also a straggler while it installs a snapshot, because it applies nothing until then.
 func (r *Replica) isStraggler() bool {
-	if r.transport.InstallingFor() > r.RequestTimeout()/2 {
+	if r.transport.Installing() {
 		return true
 	}
 	own, isSlow := r.timing.SlowWrite()

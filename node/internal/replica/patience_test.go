@@ -120,7 +120,6 @@ func TestLongSnapshotInstallDoesNotHoldRequests(t *testing.T) {
 		c.memory.HealAll()
 		c.eventually("the install begins", follower.transport.Installing)
 
-		time.Sleep(follower.RequestTimeout())
 		_, err := follower.Linearizable(t.Context()) // the first request still waits for the whole timeout
 		assert.Error(t, err)
 		began := time.Now() // virtual time
