@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/internal/invariant"
@@ -250,6 +251,11 @@ type fsmSnapshot struct {
 }
 
 var errSnapshotSuperseded = errors.New("a newer snapshot has been received from the leader")
+
+// isSuperseded reports whether raft failed a snapshot with errSnapshotSuperseded, of which it keeps only the text.
+func isSuperseded(err error) bool {
+	return err != nil && strings.HasSuffix(err.Error(), errSnapshotSuperseded.Error())
+}
 
 func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	s.fsm.snapshotTurn <- struct{}{}

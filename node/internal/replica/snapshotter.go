@@ -201,7 +201,7 @@ func (s *snapshotter) takeSnapshot(lastLogIndex uint64) {
 	savedCost := s.stores.state.unsavedCost.Load()
 	began := time.Now()
 	err := rf.Snapshot().Error()
-	if errors.Is(err, raft.ErrNothingNewToSnapshot) || errors.Is(err, raft.ErrRaftShutdown) {
+	if errors.Is(err, raft.ErrNothingNewToSnapshot) || errors.Is(err, raft.ErrRaftShutdown) || isSuperseded(err) {
 		return // neither a success nor a failure
 	}
 	if err != nil {
