@@ -79,7 +79,8 @@ func (rf *raftInstance) endTransferCampaign() { rf.transferring.Store(false) }
 // unreachable voter, that goroutine blocks until the voter responds, or forever if this member steps down first.
 func (rf *raftInstance) transferLeadership(successor raft.Server) error {
 	err := rf.Await(rf.LeadershipTransferToServer(successor.ID, successor.Address))
-	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) { // otherwise the flag belongs to another call
+	otherCallOwnsFlag := errors.Is(err, raft.ErrLeadershipTransferInProgress) || errors.Is(err, raft.ErrEnqueueTimeout)
+	if !otherCallOwnsFlag {
 		atomic.StoreInt32(rf.yielding, 0)
 	}
 	return err
