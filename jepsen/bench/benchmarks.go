@@ -88,8 +88,13 @@ var benchmarks = slices.Concat(
 
 		{name: "cluster/idle", against: anyEtcd, run: idleCost},
 
-		largeBenchmark("kubernetes", kubernetes(nearEtcd, aboveEtcd)),
-		largeBenchmark("store", largeStore(nearEtcd, aboveEtcd)),
+		largeBenchmark("kubernetes", kubernetes(kubernetesLimits{usage: nearEtcd, slowest: belowEtcd, recovery: aboveEtcd})),
+		largeBenchmark("store", largeStore(largeStoreLimits{
+			peak:     belowEtcd,
+			usage:    nearEtcd,
+			restart:  belowEtcd,
+			download: aboveEtcd,
+		})),
 		largeBenchmark("old-revision", oldRevision(belowEtcd)),
 		largeBenchmark("prefix-watches", prefixWatches(belowEtcd)),
 		largeBenchmark("deletion", largeDeletion(belowEtcd)),

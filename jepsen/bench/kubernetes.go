@@ -23,17 +23,23 @@ const (
 	churnRate           = 800 // updates per second
 )
 
+// kubernetesLimits holds the thresholds for the use of CPU, disk and memory, for the slowest update, and for the restart
+// and the replacement.
+type kubernetesLimits struct {
+	usage, slowest, recovery Threshold
+}
+
 // kubernetes runs three members through the load of a Kubernetes cluster, a restart and the replacement of a member.
 // It fails if a watch is canceled or a revision is compacted early.
-func kubernetes(limit, recoveryLimit Threshold) func(context.Context, *runner) error {
+func kubernetes(limits kubernetesLimits) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
 		var (
-			cpu         = r.row("update", "CPU ms", limit)
-			slowest     = r.row("slowest update", "ms", belowEtcd)
-			disk        = r.row("disk writes", diskUnit, limit)
-			peak        = r.row("peak memory", "bytes/live byte", limit)
-			restart     = r.row("restart to first write", "s", recoveryLimit)
-			replacement = r.row("replacing a member", "CPU ms", recoveryLimit)
+			cpu         = r.row("update", "CPU ms", limits.usage)
+			slowest     = r.row("slowest update", "ms", limits.slowest)
+			disk        = r.row("disk writes", diskUnit, limits.usage)
+			peak        = r.row("peak memory", "bytes/live byte", limits.usage)
+			restart     = r.row("restart to first write", "s", limits.recovery)
+			replacement = r.row("replacing a member", "CPU ms", limits.recovery)
 		)
 		objects := r.Sizes.Objects
 		perRound := max(1, objects*percentPerRound/100)

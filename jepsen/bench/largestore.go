@@ -22,17 +22,23 @@ const (
 	sampleInterval = 10 * time.Millisecond
 )
 
+// largeStoreLimits holds the thresholds for the peak memory while overwriting, for the other use of CPU, disk and memory,
+// for the restart and for the download.
+type largeStoreLimits struct {
+	peak, usage, restart, download Threshold
+}
+
 // largeStore overwrites a large store on one member twice, restarts the member and downloads a snapshot.
-func largeStore(limit, downloadLimit Threshold) func(context.Context, *runner) error {
+func largeStore(limits largeStoreLimits) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
 		const memoryUnit = "bytes/retained byte" // of live data and history
 		var (
-			cpu         = r.row("overwriting an object", "CPU ms", limit)
-			disk        = r.row("disk writes", diskUnit, limit)
-			peak        = r.row("peak memory while overwriting", memoryUnit, belowEtcd)
-			restart     = r.row("restart to first write", "s", belowEtcd)
-			snapshot    = r.row("downloading a snapshot", "s", downloadLimit)
-			restartPeak = r.row("peak memory after the restart", memoryUnit, limit)
+			cpu         = r.row("overwriting an object", "CPU ms", limits.usage)
+			disk        = r.row("disk writes", diskUnit, limits.usage)
+			peak        = r.row("peak memory while overwriting", memoryUnit, limits.peak)
+			restart     = r.row("restart to first write", "s", limits.restart)
+			snapshot    = r.row("downloading a snapshot", "s", limits.download)
+			restartPeak = r.row("peak memory after the restart", memoryUnit, limits.usage)
 			stalls      = stallRows{
 				write:  r.row("slowest write", "ms", Threshold{}),
 				fsync:  r.row("slowest fsync", "ms", Threshold{}),
