@@ -245,7 +245,8 @@ func (m *Member) learnLineage(from *status) {
 	}
 	listedAsNew := slices.ContainsFunc(from.Members, func(n Node) bool { return n.Member == m.id && len(n.ClientURLs) == 0 })
 	movedWhileNew := m.cfg.Mode == Server && m.replica.Roster().Moving() && (len(from.Members) == 0 || listedAsNew)
-	if !movedWhileNew && m.replica.LoggedLineage() != from.Lineage {
+	inOwnLog := m.replica.LoggedLineage() == from.Lineage
+	if !inOwnLog && !movedWhileNew {
 		return
 	}
 	if err := m.replica.AdoptLineage(from.Lineage); err != nil {

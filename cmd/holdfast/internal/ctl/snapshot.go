@@ -216,28 +216,22 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 		fmt.Fprintf(w, "%s\t%v\n", field.name, field.value)
 	}
 	fmt.Fprintf(w, "\nType\tCount\tSize\n")
-	kinds := []struct {
-		name  string
-		tally kernel.RecordCount
-	}{
-		{name: "Members", tally: info.Members},
-		{name: "Removed members", tally: info.Removed},
-		{name: "Secrets", tally: info.Secrets},
-		{name: "Users and roles", tally: info.Access},
-		{name: "v3 keys", tally: info.V3Keys},
-		{name: "v3 events", tally: info.V3Events},
-		{name: "Leases", tally: info.Leases},
-		{name: "v2 directories", tally: info.Dirs},
-		{name: "v2 keys", tally: info.Keys},
-		{name: "  Entries with TTL", tally: info.WithTTL},
-		{name: "v2 events", tally: info.Events},
+	row := func(name string, records kernel.RecordCount) {
+		fmt.Fprintf(w, "%s\t%d\t%d\n", name, records.Count, records.Bytes)
 	}
-	if info.Members.Count == 0 {
-		kinds = kinds[2:] // the members of an etcd snapshot are not read
+	if info.Members.Count > 0 { // the members of an etcd snapshot are not read
+		row("Members", info.Members)
+		row("Removed members", info.Removed)
 	}
-	for _, kind := range kinds {
-		fmt.Fprintf(w, "%s\t%d\t%d\n", kind.name, kind.tally.Count, kind.tally.Bytes)
-	}
+	row("Secrets", info.Secrets)
+	row("Users and roles", info.Access)
+	row("v3 keys", info.V3Keys)
+	row("v3 events", info.V3Events)
+	row("Leases", info.Leases)
+	row("v2 directories", info.Dirs)
+	row("v2 keys", info.Keys)
+	row("  Entries with TTL", info.WithTTL)
+	row("v2 events", info.Events)
 	_ = w.Flush() // writes to a bytes.Buffer cannot fail
 	return text.Bytes()
 }
