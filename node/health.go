@@ -70,7 +70,7 @@ func (n *Node) CheckReady() error {
 	if err := m.quorumRead(); err != nil { // reads can fail on this member even if the cluster is healthy
 		return err
 	}
-	return cmp.Or(m.replica.CheckKeepsUp(), m.replica.Health().CheckVoter(&report))
+	return cmp.Or(m.replica.CheckWrites(), m.replica.Health().CheckVoter(&report))
 }
 
 // CheckReadable is like CheckReady, but also accepts a member that was added as a learner.

@@ -162,13 +162,22 @@ func (r *Replica) awaitResult(
 // missedResultWindow is how long a member is not ready after it has missed the result of a write.
 const missedResultWindow = 3 * time.Second
 
-var errTooFarBehind = errors.New("this member is too far behind the leader to return the results of writes")
+var (
+	errTooFarBehind = errors.New("this member is too far behind the leader to return the results of writes")
+	errLinkFlapping = errors.New("this member's connection to the leader keeps failing")
+)
 
-// CheckKeepsUp returns an error if this member has recently received its own client's write in a snapshot. A member that
-// catches up only through snapshots serves reads, but fails every write.
-func (r *Replica) CheckKeepsUp() error {
-	if missedAt := r.missedResultAt.Load(); missedAt != nil && time.Since(*missedAt) < missedResultWindow {
+// CheckWrites returns an error if this member has recently missed the result of a write, and is likely to miss more: it
+// has received the entry in a snapshot, or its link to the leader keeps failing. Such a member still serves reads.
+func (r *Replica) CheckWrites() error {
+	isRecent := func(at *time.Time) bool { return at != nil && time.Since(*at) < missedResultWindow }
+	if isRecent(r.missedResultAt.Load()) {
 		return errTooFarBehind
+	}
+	// One failure is not enough, because the loss of a leader would then make all its followers unready.
+	addr, leader := r.currentRaft().LeaderWithID()
+	if isRecent(r.lostReceiptAt.Load()) && r.cfg.links.IsFlapping(string(r.addresses.Locate(leader, addr))) {
+		return errLinkFlapping
 	}
 	return nil
 }
@@ -230,6 +239,7 @@ func (r *Replica) commitRemotely(ctx context.Context, id request.ID, command []b
 	sentAt := time.Now()
 	receipt, err := r.forwardClient.Propose(ctx, id, command)
 	if errors.Is(err, forward.ErrConnectionLost) {
+		r.lostReceiptAt.Store(new(time.Now()))
 		r.patience.noteUnanswered(sentAt, r.RequestTimeout())
 	}
 	return receipt, err

@@ -158,10 +158,10 @@ func TestProposerMissesEntry(t *testing.T) {
 				require.Zero(t, result.Result)
 				c.requireNoPendingProposals()
 				if row.want != nil {
-					require.ErrorIs(t, follower.CheckKeepsUp(), errTooFarBehind)
+					require.ErrorIs(t, follower.CheckWrites(), errTooFarBehind)
 					time.Sleep(missedResultWindow)
 				}
-				require.NoError(t, follower.CheckKeepsUp())
+				require.NoError(t, follower.CheckWrites())
 			})
 		})
 	}
