@@ -54,8 +54,9 @@ func (n *Node) Warnings() (list []string) {
 	return list
 }
 
-// CheckReady returns nil if this node is a voter that can serve a linearizable read, or a client agent of a cluster
-// that serves requests. It may be called in any state. See HealthCheckTimeout for the limit on the read.
+// CheckReady returns nil if this node is a voter that can serve a linearizable read and return the results of writes, or a
+// client agent of a cluster that serves requests. It may be called in any state. See HealthCheckTimeout for the limit on the
+// read.
 func (n *Node) CheckReady() error {
 	report := n.Health()
 	m := n.Member()

@@ -23,10 +23,11 @@ const (
 	churnRate           = 800 // updates per second
 )
 
-// kubernetesLimits holds the thresholds for the use of CPU, disk and memory, for the slowest update, and for the restart
-// and the replacement.
+// kubernetesLimits holds the thresholds of kubernetes.
 type kubernetesLimits struct {
-	usage, slowest, recovery Threshold
+	usage    Threshold // CPU time, disk writes and memory
+	slowest  Threshold // the slowest update
+	recovery Threshold // the restart and the replacement
 }
 
 // kubernetes runs three members through the load of a Kubernetes cluster, a restart and the replacement of a member.

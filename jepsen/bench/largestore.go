@@ -22,10 +22,12 @@ const (
 	sampleInterval = 10 * time.Millisecond
 )
 
-// largeStoreLimits holds the thresholds for the peak memory while overwriting, for the other use of CPU, disk and memory,
-// for the restart and for the download.
+// largeStoreLimits holds the thresholds of largeStore.
 type largeStoreLimits struct {
-	peak, usage, restart, download Threshold
+	usage    Threshold // CPU time, disk writes, and memory after the restart
+	peak     Threshold // memory while overwriting
+	restart  Threshold
+	download Threshold
 }
 
 // largeStore overwrites a large store on one member twice, restarts the member and downloads a snapshot.

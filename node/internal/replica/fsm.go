@@ -252,7 +252,8 @@ type fsmSnapshot struct {
 
 var errSnapshotSuperseded = errors.New("a newer snapshot has been received from the leader")
 
-// isSuperseded reports whether raft failed a snapshot with errSnapshotSuperseded, of which it keeps only the text.
+// isSuperseded reports whether raft failed a snapshot with errSnapshotSuperseded. raft does not wrap the error, so
+// errors.Is cannot match it.
 func isSuperseded(err error) bool {
 	return err != nil && strings.HasSuffix(err.Error(), errSnapshotSuperseded.Error())
 }

@@ -368,8 +368,6 @@ func TestFollowerWithFlappingLinkIsNotReady(t *testing.T) {
 			_ = senders["write"](t, flapping) // some writes succeed
 			return errors.Is(flapping.CheckWrites(), errLinkFlapping)
 		})
-		require.NoError(t, leader.CheckWrites())
-		require.NoError(t, healthy.CheckWrites())
 
 		time.Sleep(missedResultWindow)
 		require.NoError(t, flapping.CheckWrites())

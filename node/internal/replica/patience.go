@@ -66,7 +66,7 @@ func (r *Replica) BeginWait(ctx context.Context) (_ context.Context, end func())
 		return context.WithTimeout(ctx, r.RequestTimeout())
 	}
 	if r.isStraggler() {
-		return r.patience.begin(ctx, r.cfg.RequestTimeout()) // its disk has raised the current timeout
+		return r.patience.begin(ctx, r.cfg.RequestTimeout()) // a slow disk raises the current timeout
 	}
 	return r.patience.begin(ctx, r.RequestTimeout())
 }
@@ -75,7 +75,7 @@ func (r *Replica) BeginWait(ctx context.Context) (_ context.Context, end func())
 // applies an entry only after it has synced it, so each request would take several syncs. A straggler therefore acts as
 // if it had no leader. If all disks are slow, or a quorum needs this one, clients would be no better off elsewhere.
 //
-// A member is also a straggler while it installs a snapshot, because it applies nothing until then.
+// A member is also a straggler while it installs a snapshot, because it applies nothing during the install.
 func (r *Replica) isStraggler() bool {
 	if r.transport.Installing() {
 		return true

@@ -176,6 +176,7 @@ func TestUnansweredCommandCountsTowardOutage(t *testing.T) {
 		c.stop((lead + 2) % 3)
 		c.memory.HealAll() // the follower now sees that its link is closed
 		require.ErrorIs(t, <-unanswered, forward.ErrConnectionLost)
+		require.NoError(t, r.CheckWrites(), "one failed link does not make a follower unready")
 		time.Sleep(time.Until(sentAt.Add(timeout/2 + time.Millisecond)))
 
 		began := time.Now()

@@ -168,14 +168,14 @@ var (
 )
 
 // CheckWrites returns an error if this member has recently missed the result of a write, and is likely to miss more: it
-// has received the entry in a snapshot, or its link to the leader keeps failing. Such a member still serves reads.
+// has received the entry in a snapshot, or its link to the leader keeps failing. A read may succeed nevertheless.
 func (r *Replica) CheckWrites() error {
 	isRecent := func(at *time.Time) bool { return at != nil && time.Since(*at) < missedResultWindow }
 	if isRecent(r.missedResultAt.Load()) {
 		return errTooFarBehind
 	}
-	// One failure is not enough, because the loss of a leader would then make all its followers unready.
 	addr, leader := r.currentRaft().LeaderWithID()
+	// A lost receipt alone is not enough, because every follower can lose one when the leader fails.
 	if isRecent(r.lostReceiptAt.Load()) && r.cfg.links.IsFlapping(string(r.addresses.Locate(leader, addr))) {
 		return errLinkFlapping
 	}
