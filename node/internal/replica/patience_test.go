@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"sync"
@@ -101,6 +102,22 @@ func TestFollowerWithSlowDiskDoesNotHoldRequests(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A leader's reads do not need its disk.
+func TestLeaderWithSlowDiskIsNotReady(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disks := newSlowDisks(t)
+		c := newCluster(t, 3, defaultTiming)
+		leader := c.live[c.leader()]
+		disks.set(leader.cfg.Dir, 1200*time.Millisecond)
+		c.put(leader, "/k", "v")
+		c.eventually("the leader is not ready", func() bool { return errors.Is(leader.CheckWrites(), errStraggler) })
+
+		disks.set("", 0)
+		time.Sleep(time.Minute)
+		assert.NoError(t, leader.CheckWrites())
+	})
 }
 
 func TestLongSnapshotInstallDoesNotHoldRequests(t *testing.T) {

@@ -11,6 +11,8 @@ import (
 	"holdfast/node/internal/forward"
 	"holdfast/node/internal/request"
 	"holdfast/node/internal/wait"
+
+	"github.com/hashicorp/raft"
 )
 
 // ProposeResult is the result of a proposed command.
@@ -163,13 +165,18 @@ func (r *Replica) awaitResult(
 const missedResultWindow = 3 * time.Second
 
 var (
+	errStraggler    = errors.New("this member's disk is much slower than those of the other voters")
 	errTooFarBehind = errors.New("this member is too far behind the leader to return the results of writes")
 	errLinkFlapping = errors.New("this member's connection to the leader keeps failing")
 )
 
-// CheckWrites returns an error if this member has recently missed the result of a write, and is likely to miss more: it
-// has received the entry in a snapshot, or its link to the leader keeps failing. A read may succeed nevertheless.
+// CheckWrites returns an error if writes through this member are likely to fail, even though a read may succeed. That is so
+// on a leader that is a straggler, and on a follower that has recently missed the result of a write, because it received
+// the entry in a snapshot or because its link to the leader keeps failing.
 func (r *Replica) CheckWrites() error {
+	if r.currentRaft().State() == raft.Leader && r.isStraggler() {
+		return errStraggler
+	}
 	isRecent := func(at *time.Time) bool { return at != nil && time.Since(*at) < missedResultWindow }
 	if isRecent(r.missedResultAt.Load()) {
 		return errTooFarBehind
