@@ -51,6 +51,9 @@ func (p *Plan) fitSlowdown() {
 	p.OpsPerSecond = min(p.OpsPerSecond, 30)
 	p.LongestValues = false
 	p.RotatesLeader = false // its requests have short timeouts
+	if p.Slowdown.PauseNanos > 0 {
+		p.WorkTakesTime = false // a member with both would apply entries more slowly than the clients write them
+	}
 	p.Knobs.SegmentBytes = wal.DefaultSegmentBytes
 	p.Knobs.TrailingBytes = replicaDefaults.TrailingBytes
 	p.Knobs.SnapshotEntries = max(p.Knobs.SnapshotEntries, minCostlySnapshotEntries)
