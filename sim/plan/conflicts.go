@@ -52,7 +52,7 @@ func (p *Plan) fitSlowdown() {
 	p.LongestValues = false
 	p.RotatesLeader = false // its requests have short timeouts
 	if p.Slowdown.PauseNanos > 0 {
-		p.WorkTakesTime = false // a member with both would apply entries more slowly than the clients write them
+		p.WorkTakesTime = false // at the highest costs, a paused member cannot keep up with the clients
 	}
 	p.Knobs.SegmentBytes = wal.DefaultSegmentBytes
 	p.Knobs.TrailingBytes = replicaDefaults.TrailingBytes
