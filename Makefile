@@ -160,7 +160,8 @@ etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and ot
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -p 1 -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)
 
 release: guest faults ## run all checks required for a release (many hours)
-	$(MAKE) nightly alerts
+	$(MAKE) nightly alerts demo
+	bin/holdfast-sim mutants
 	bin/holdfast-sim sweep --preset release
 	bin/holdfast-jepsen all
 	bin/holdfast-jepsen run --time 10m --tls --auth --gossip --agents 2

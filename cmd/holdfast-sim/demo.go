@@ -20,7 +20,7 @@ entries in its successor's term. Holdfast's transport avoids this bug. This demo
 
 const (
 	demoMutant = "M08"
-	// About one seed in seven finds the bug, so the search rarely needs more than 30.
+	// About one seed in eight finds the bug, so the search rarely needs more than 30.
 	demoSeeds        = 100
 	demoOpsPerSecond = 50
 	demoShrinkBudget = 40 * time.Second
