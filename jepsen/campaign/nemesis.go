@@ -144,7 +144,7 @@ func (in *injection) describe(format string, args ...any) {
 func (in *injection) duration() time.Duration {
 	mean := min(in.cfg.Interval, 3*time.Second)
 	if in.cfg.Production {
-		mean = min(in.cfg.Interval/2, recoveryTimeout/3) // the ledger waits for a member that is down
+		mean = min(in.cfg.Interval/2, recoveryTimeout/3) // the writer waits for a member that is down
 	}
 	return time.Duration((0.25 + 1.5*in.rng.Float64()) * float64(mean))
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// storeClient is the name under which the ledger's writes are recorded.
+// storeClient is the name under which the writer's acknowledgments are recorded.
 const storeClient = "store"
 
 // aftermath is how long after its end a fault is still blamed for pauses.

@@ -171,19 +171,19 @@ func (c *cluster) moveLeader(ctx context.Context, target *node) error {
 	})
 }
 
-// runProduction runs the applications, the ledger and the nemeses, and then checks the members' data.
+// runProduction runs the applications, the writer and the nemeses, and then checks the members' data.
 func (r *runner) runProduction(ctx context.Context, enabled []nemesis) error {
 	stopApplications, err := r.startApplications(ctx)
 	if err != nil {
 		return err
 	}
-	ledger := &ledger{runner: r, keys: map[int64][]string{}}
-	err = r.work(ctx, enabled, ledger.run)
+	w := &writer{runner: r}
+	err = r.work(ctx, enabled, w.run)
 	stopApplications()
 	if err != nil || ctx.Err() != nil {
 		return err
 	}
-	ledger.finish(ctx)
+	w.finish(ctx)
 	r.report("availability", len(r.result.Faults), r.result.checkPauses())
 	r.report("hashes", r.cfg.Nodes, r.compareV3Hashes(ctx))
 	r.report("exits", len(r.nodes), each(r.nodes, (*node).stop))

@@ -9,8 +9,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
 // everySecond returns the times of acknowledgments during 100 seconds, except between each pair of gaps.
@@ -53,15 +51,6 @@ none             2      15.0  1.0
 	assert.NoError(t, result.checkPauses())
 	result.acknowledgments[storeClient] = acknowledgments{everySecond(50, 54), everySecond(50, 55), everySecond()}
 	assert.ErrorContains(t, result.checkPauses(), "writes paused for 4s between faults")
-}
-
-func TestLedgerDetectsLostKeys(t *testing.T) {
-	response := &pb.RangeResponse{Kvs: []*mvccpb.KeyValue{
-		{Key: []byte("kept"), Value: []byte(valueOf("kept"))},
-		{Key: []byte("changed"), Value: []byte("other")},
-		{Key: []byte("unacknowledged"), Value: []byte("unacknowledged")},
-	}}
-	assert.Equal(t, []string{"changed", "missing"}, lostKeys([]string{"kept", "changed", "missing"}, response))
 }
 
 func TestPresetsAreValid(t *testing.T) {

@@ -41,7 +41,7 @@ const (
 	mebibyte = 1 << 20
 	// retainedLogMiB is the size that the log reaches before it is compacted. Growth below this size is ignored.
 	retainedLogMiB = 40
-	// warmUp is how long a store may grow. The ledger keeps keys for five minutes, and Kubernetes keeps their history for ten.
+	// warmUp is how long a store may grow. The writer keeps keys for five minutes, and Kubernetes keeps their history for ten.
 	warmUp = 15 * time.Minute
 	// minSamples is the minimum number of samples in the first and in the last third of a series.
 	minSamples = 5

@@ -6,6 +6,8 @@
 // [Cluster] is a group of members. On Linux, the package can also create network namespaces, delay
 // disk syncs, and change the wall clock of a process.
 //
+// A [Ledger] records acknowledged writes, and checks that a cluster has not lost them.
+//
 // Where supported, child processes are killed when their parent exits. Startup errors include
 // the end of the daemon's log. Processes are not restarted automatically.
 package process

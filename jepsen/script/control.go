@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"holdfast/jepsen/process"
 )
 
 // errBreak unwinds from "break" to the enclosing "run" or "repeat".
@@ -84,7 +86,7 @@ func (s *state) retry(args []string) error {
 	deadline := time.Now().Add(timeout)
 	for pause := 10 * time.Millisecond; ; pause = min(pause*3/2, maxPause) {
 		err := s.call(args)
-		if err == nil || errors.Is(err, errLost) {
+		if err == nil || errors.Is(err, process.ErrLost) {
 			return err
 		}
 		if time.Now().After(deadline) {
@@ -98,7 +100,7 @@ func (s *state) await(args []string) error { return s.retry(append([]string{"exp
 
 func (s *state) try(args []string) error {
 	err := s.call(args)
-	if errors.Is(err, errLost) {
+	if errors.Is(err, process.ErrLost) {
 		return err
 	}
 	exit := ""

@@ -19,43 +19,11 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// errLost indicates that a node's response lacked an acknowledged write. This error is never retried.
-var errLost = errors.New("acknowledged writes are lost")
-
-// keySet tracks the writes below one directory, which is also a v3 prefix. Each key is written only once in each key
-// space, because the outcome of a failed write is unknown.
+// keySet tracks the writes below one directory, which is also a v3 prefix.
 type keySet struct {
 	dir    string
 	last   atomic.Int64
-	v2, v3 ackedKeys
-}
-
-// ackedKeys records the acknowledged writes of one key space.
-type ackedKeys struct {
-	mu     sync.Mutex
-	values map[string]string
-}
-
-func (a *ackedKeys) add(key, value string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.values == nil {
-		a.values = map[string]string{}
-	}
-	a.values[key] = value
-}
-
-// missing returns the acknowledged keys that are absent from found or have a different value.
-func (a *ackedKeys) missing(found map[string]string) (keys []string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for key, value := range a.values {
-		if found[key] != value {
-			keys = append(keys, key)
-		}
-	}
-	slices.Sort(keys)
-	return keys
+	v2, v3 process.Ledger
 }
 
 func (s *state) keySet(name string) *keySet {
@@ -106,7 +74,7 @@ func (k *keySet) put(ctx context.Context, c *etcdv2.Client, endpoint string) (ke
 	if _, err := send(ctx, c, endpoint, jepsen.Operation{Op: jepsen.Write, Key: key, Arg: value}); err != nil {
 		return "", "", err
 	}
-	k.v2.add(key, value)
+	k.v2.Add(key, value)
 
 	v3, err := v3Client(endpoint, c.User)
 	if err != nil {
@@ -117,7 +85,7 @@ func (k *keySet) put(ctx context.Context, c *etcdv2.Client, endpoint string) (ke
 	if err := v3.WriteV3(ctx, "kv/put", request, new(pb.PutResponse)); err != nil {
 		return "", "", fmt.Errorf("v3 put of %s via %s: %w", key, endpoint, err)
 	}
-	k.v3.add(key, value)
+	k.v3.Add(key, value)
 	return key, value, nil
 }
 
@@ -160,7 +128,7 @@ func (k *keySet) verifyV2(ctx context.Context, c *etcdv2.Client, n *node) error 
 	for _, child := range dir.Nodes {
 		found[child.Key] = child.Value
 	}
-	return reportLost(n, "v2", k.v2.missing(found))
+	return k.v2.Check(n.Name+" (v2)", k.dir, found)
 }
 
 func (k *keySet) verifyV3(ctx context.Context, user string, n *node) error {
@@ -174,19 +142,7 @@ func (k *keySet) verifyV3(ctx context.Context, user string, n *node) error {
 	if err := c.ReadV3(ctx, "kv/range", &pb.RangeRequest{Key: key, RangeEnd: end}, response); err != nil {
 		return fmt.Errorf("v3 range of %s via %s: %w", key, n.ClientURL, err)
 	}
-	found := map[string]string{}
-	for _, kv := range response.Kvs {
-		found[string(kv.Key)] = string(kv.Value)
-	}
-	return reportLost(n, "v3", k.v3.missing(found))
-}
-
-// reportLost returns an error that wraps errLost, unless lost is empty.
-func reportLost(n *node, api string, lost []string) error {
-	if len(lost) == 0 {
-		return nil
-	}
-	return fmt.Errorf("%w: %s is missing %d %s keys, starting with %s", errLost, n.Name, len(lost), api, lost[0])
+	return k.v3.CheckV3(n.Name, k.dir, response.Kvs)
 }
 
 // loadPause is the pause between the requests of a background client.
@@ -246,7 +202,7 @@ func (w *workload) writeAndRead(ctx context.Context, c *etcdv2.Client, first int
 		if key, value, err := w.keys.put(ctx, c, w.endpoint(i)); err == nil {
 			if got, err := send(ctx, c, w.endpoint(i+1), jepsen.Operation{Op: jepsen.Read, Key: key}); err == nil &&
 				got.Result != value {
-				w.fail("%w: stale read of %s from %s", errLost, key, w.endpoint(i+1))
+				w.fail("%w: stale read of %s from %s", process.ErrLost, key, w.endpoint(i+1))
 			}
 		}
 	}
@@ -279,14 +235,14 @@ func (w *workload) watch(ctx context.Context, c *etcdv2.Client) {
 func (w *workload) awaitWatch() error {
 	for deadline := time.Now().Add(timeout); ; time.Sleep(loadPause) {
 		w.mu.Lock()
-		missed := w.keys.v2.missing(w.watched)
+		missed := w.keys.v2.Check("the watch", w.keys.dir, w.watched)
 		err := w.err
 		w.mu.Unlock()
-		if err != nil || len(missed) == 0 {
+		if err != nil || missed == nil {
 			return err
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("the watch missed %d writes, starting with %s", len(missed), missed[0])
+			return missed
 		}
 	}
 }

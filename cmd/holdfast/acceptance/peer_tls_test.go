@@ -77,13 +77,14 @@ func peerCertificate(t *testing.T, dir string) []string {
 
 // writers write keys until they are stopped.
 type writers struct {
-	end  context.CancelFunc
-	done sync.WaitGroup
+	end    context.CancelFunc
+	done   sync.WaitGroup
+	ledger process.Ledger
 
-	mu           sync.Mutex
-	acknowledged []string
-	last         time.Time
-	longest      time.Duration // longest gap between acknowledged writes
+	mu      sync.Mutex
+	count   int
+	last    time.Time
+	longest time.Duration // longest gap between acknowledged writes
 }
 
 func startWriters(ctx context.Context, urls []string) *writers {
@@ -106,7 +107,8 @@ func (w *writers) acknowledge(key string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := time.Now()
-	w.acknowledged = append(w.acknowledged, key)
+	w.ledger.Add(key, "v")
+	w.count++
 	w.longest = max(w.longest, now.Sub(w.last))
 	w.last = now
 }
@@ -115,13 +117,10 @@ func (w *writers) acknowledge(key string) {
 func (w *writers) stop(ctx context.Context, t *testing.T, c *process.Cluster) {
 	w.end()
 	w.done.Wait()
-	t.Logf("%d writes, the longest pause took %v", len(w.acknowledged), w.longest)
-	require.NotEmpty(t, w.acknowledged)
+	t.Logf("%d writes, the longest pause took %v", w.count, w.longest)
+	require.NotZero(t, w.count)
 	for _, m := range c.Members {
-		stored := readAll(ctx, t, m.ClientURL)
-		for _, key := range w.acknowledged {
-			require.Contains(t, stored, key, m.Name)
-		}
+		require.NoError(t, w.ledger.Check(m.Name, "/load/", readAll(ctx, t, m.ClientURL)))
 	}
 }
 
@@ -143,20 +142,20 @@ func put(ctx context.Context, url, key string) error {
 	return err
 }
 
-// readAll returns the keys below /load.
-func readAll(ctx context.Context, t *testing.T, url string) map[string]bool {
+// readAll returns the keys and values below /load.
+func readAll(ctx context.Context, t *testing.T, url string) map[string]string {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/v2/keys/load?quorum=true", nil)
 	require.NoError(t, err)
 	response, err := http.DefaultClient.Do(request)
 	require.NoError(t, err)
 	defer response.Body.Close()
 	var listing struct {
-		Node struct{ Nodes []struct{ Key string } }
+		Node struct{ Nodes []struct{ Key, Value string } }
 	}
 	require.NoError(t, json.NewDecoder(response.Body).Decode(&listing))
-	keys := map[string]bool{}
+	keys := map[string]string{}
 	for _, n := range listing.Node.Nodes {
-		keys[n.Key] = true
+		keys[n.Key] = n.Value
 	}
 	return keys
 }
