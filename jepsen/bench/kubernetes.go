@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -143,12 +142,8 @@ func (r *runner) replaceFollower(ctx context.Context, s *store, revision int64, 
 		return err
 	}
 	s.Members[slices.Index(s.Members, old)] = replacement
-	var peers []string
-	for _, m := range s.Members {
-		peers = append(peers, m.Name+"="+m.PeerURL)
-	}
-	replacement.Extra = append(r.quotaFlags(s.Program),
-		"--initial-cluster", strings.Join(peers, ","), "--initial-cluster-state", "existing")
+	replacement.Formation = s.FormationFlags("existing")
+	replacement.Extra = r.quotaFlags(s.Program)
 	if err := replacement.Start(); err != nil {
 		return err
 	}

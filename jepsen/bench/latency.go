@@ -139,14 +139,14 @@ func (e environment) delaysOf(i int) delays {
 	return e.delays
 }
 
-// delaySyncs replaces the members of c, which run p, with members that have slower disks.
+// delaySyncs slows down the disks of the members of c, which run p.
 func (e environment) delaySyncs(c *process.Cluster, p process.Program) error {
 	for i, m := range c.Members {
 		slow, err := p.WithSyncDelay(e.delaysOf(i).sync)
 		if err != nil {
 			return err
 		}
-		c.Members[i] = m.With(slow)
+		m.Program = slow
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func (e environment) delayPeers(c *process.Cluster, r *runner) error {
 			return err
 		}
 		r.relays = append(r.relays, relay)
-		m.Extra = append(m.Extra, "--listen-peer-urls", https(m.PeerURL))
+		m.ListenPeerURL = https(m.PeerURL)
 		m.PeerURL = https(relay.URL)
 	}
 	return nil

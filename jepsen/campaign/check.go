@@ -27,7 +27,7 @@ var searchLimits = jepsen.Limits{PerKey: time.Minute, Total: 3 * time.Minute, Ke
 func (r *runner) checkCluster(ctx context.Context, env jepsen.Env) error {
 	recovered := each(r.nodes, func(n *node) error {
 		return retry(ctx, func(ctx context.Context) error {
-			if n.process.Load().Unexpected() != nil {
+			if n.Unexpected() != nil {
 				return nil // reported below
 			}
 			return r.checkNode(ctx, n)
@@ -54,7 +54,7 @@ func (r *runner) checkCluster(ctx context.Context, env jepsen.Env) error {
 
 // checkNode checks that a node serves writes and quorum reads, and that watches deliver past and future events.
 func (r *runner) checkNode(ctx context.Context, n *node) error {
-	key := "/probe/" + n.name
+	key := "/probe/" + n.Name
 	written := r.do(ctx, n, r.write(key))
 	if err := failure(&written); err != nil {
 		return err
@@ -70,7 +70,7 @@ func (r *runner) checkNode(ctx context.Context, n *node) error {
 				Key:          key,
 				WatchOptions: jepsen.WatchOptions{WaitIndex: from},
 			}); len(o.Events) < events {
-				return fmt.Errorf("a %s via %s received %d of %d events: %s", kind, n.name, len(o.Events), events, o.Error)
+				return fmt.Errorf("a %s via %s received %d of %d events: %s", kind, n.Name, len(o.Events), events, o.Error)
 			}
 			return nil
 		})
@@ -94,7 +94,7 @@ func (r *runner) compareHashes(ctx context.Context) error {
 	all := make([]hashes, r.cfg.Nodes)
 	err := retry(ctx, func(ctx context.Context) error { // expiring keys may still advance the index
 		err := each(r.members(), func(n *node) error {
-			_, err := r.request(ctx, requestTimeout, http.MethodGet, "http://"+n.opsAddr+"/debug/kernel", nil,
+			_, err := r.admin.Request(ctx, requestTimeout, http.MethodGet, n.OpsURL+"/debug/kernel", nil,
 				&all[slices.Index(r.nodes, n)])
 			return err
 		})
@@ -133,7 +133,7 @@ func (r *runner) checkHistory() error {
 	run.Addrs = map[string]string{}
 	var agents []string
 	for _, n := range r.nodes {
-		run.Addrs[n.endpoint()] = n.name
+		run.Addrs[n.endpoint()] = n.Name
 		if n.agent {
 			agents = append(agents, n.endpoint())
 		}

@@ -3,7 +3,6 @@
 package campaign
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -12,14 +11,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -40,58 +36,35 @@ const (
 	historyEvents = 500
 )
 
-// node is a member or a client agent. It keeps its addresses when it is replaced.
+// node is a member or a client agent. It keeps its addresses when it is replaced. Only the nemesis that has claimed a
+// node may change it.
 type node struct {
-	name, dataDir                       string
-	agent                               bool
-	peerScheme                          string
-	namespace                           *process.Namespace
-	host, clientAddr, peerAddr, opsAddr string
-	peerName                            string                       // the name in the peer URL, if the run uses DNS
-	process                             atomic.Pointer[process.Node] // the current or most recent process
+	*process.Node
+	agent     bool
+	namespace *process.Namespace
 
 	// The following fields are nil except in a production run.
 	disk   *process.Disk
 	cgroup *process.Cgroup
 	conn   *grpc.ClientConn
 
-	// The following fields may only be used by the nemesis that has claimed the node.
-	formation []string // flags that form or join the cluster
-	term      uint64   // the highest term found in the data directory
+	// term is the highest term found in the data directory.
+	term uint64
 }
 
 // endpoint returns the node's URL as recorded in the history. Its scheme is always http; dial adds TLS if needed.
-func (n *node) endpoint() string { return "http://" + n.clientAddr }
-
-// peerURL returns the node's peer URL. Holdfast uses TLS whatever the scheme, if it has a peer certificate.
-func (n *node) peerURL() string { return n.peerScheme + n.advertisedAddr() }
-
-// advertisedAddr returns the address at which other nodes reach peerAddr.
-func (n *node) advertisedAddr() string {
-	if n.peerName != "" {
-		return n.peerName + ":" + peerPort
-	}
-	return n.peerAddr
-}
+func (n *node) endpoint() string { return "http://" + process.Addr(n.ClientURL) }
 
 // kill sends SIGKILL and waits for the exit. It fails if the process had already exited on its own.
-func (n *node) kill() error {
-	p := n.process.Load()
-	return cmp.Or(p.Unexpected(), p.Kill())
-}
+func (n *node) kill() error { return cmp.Or(n.Unexpected(), n.Kill()) }
 
 // stop shuts the node down gracefully. It fails unless the process exits cleanly and in time.
-func (n *node) stop() error {
-	p := n.process.Load()
-	return cmp.Or(p.Unexpected(), p.Stop())
-}
+func (n *node) stop() error { return cmp.Or(n.Unexpected(), n.Stop()) }
 
 // ensureDown kills the node if it is still running.
 func (n *node) ensureDown() error {
-	if p := n.process.Load(); p != nil {
-		if err := p.Kill(); !errors.Is(err, process.ErrNotRunning) {
-			return err
-		}
+	if err := n.Kill(); !errors.Is(err, process.ErrNotRunning) {
+		return err
 	}
 	return nil
 }
@@ -100,19 +73,20 @@ func (n *node) ensureDown() error {
 func (n *node) awaitExit(ctx context.Context, limit time.Duration) (code int, signal syscall.Signal, exited bool) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	code, signal, err := n.process.Load().Wait(ctx)
+	code, signal, err := n.Wait(ctx)
 	return code, signal, err == nil
 }
 
 func names(nodes []*node) (list []string) {
 	for _, n := range nodes {
-		list = append(list, n.name)
+		list = append(list, n.Name)
 	}
 	return list
 }
 
-// cluster starts nodes and sends administrative requests to them.
+// cluster provides the nodes with their network, certificates and settings.
 type cluster struct {
+	admin   process.Client // authenticates as the root user
 	cfg     *Config
 	network network
 	nodes   []*node     // members, followed by client agents
@@ -124,27 +98,36 @@ func (c *cluster) members() []*node { return c.nodes[:c.cfg.Nodes] }
 
 func (c *cluster) file(name string) string { return filepath.Join(c.cfg.Dir, name) }
 
-func (c *cluster) clientURL(n *node) string {
-	if c.cfg.TLS {
-		return "https://" + n.clientAddr
+// group returns the cluster that consists of members.
+func (c *cluster) group(members []*node) *process.Cluster {
+	group := &process.Cluster{Gossip: c.cfg.Gossip}
+	for _, n := range members {
+		group.Members = append(group.Members, n.Node)
 	}
-	return n.endpoint()
+	return group
 }
 
 // form starts the nodes and waits until all are healthy. The caller must call close even if form fails.
 func (c *cluster) form(ctx context.Context) error {
+	c.admin.Dial = c.dial
+	if c.cfg.Auth {
+		c.admin.Authorization = jepsen.Authorization(jepsen.Root)
+	}
 	for i := range c.cfg.Nodes + c.cfg.Agents {
-		n := &node{name: fmt.Sprint("n", i+1), peerScheme: "http://"}
-		if c.cfg.Production {
-			n.peerScheme = "https://"
+		n := &node{agent: i >= c.cfg.Nodes}
+		name := fmt.Sprint("n", i+1)
+		if n.agent {
+			name = fmt.Sprint("a", i+1-c.cfg.Nodes)
 		}
-		if i >= c.cfg.Nodes {
-			n.name = fmt.Sprint("a", i+1-c.cfg.Nodes)
-			n.agent = true
-		}
-		n.dataDir = c.file(n.name + ".data")
-		if err := c.network.attach(ctx, n); err != nil {
+		if err := c.network.attach(ctx, c.cfg, n, name); err != nil {
 			return err
+		}
+		n.Client = c.admin
+		if c.cfg.TLS {
+			n.ClientURL = "https://" + process.Addr(n.ClientURL)
+		}
+		if c.cfg.Production { // Holdfast uses TLS whatever the scheme, if it has a peer certificate
+			n.PeerURL = "https://" + process.Addr(n.PeerURL)
 		}
 		c.nodes = append(c.nodes, n)
 	}
@@ -163,12 +146,22 @@ func (c *cluster) form(ctx context.Context) error {
 				return err
 			}
 		}
-		n.formation = c.formationFlags(n, c.members(), "new")
-		if err := c.launch(n, nil); err != nil {
+		n.Extra = c.flags(n)
+	}
+	members := c.group(c.members())
+	agents := c.nodes[c.cfg.Nodes:]
+	for _, n := range agents {
+		n.Formation = members.JoinFlags("--client")
+		if err := n.Start(); err != nil {
 			return err
 		}
 	}
-	return each(c.nodes, func(n *node) error { return c.awaitResponse(ctx, n, "/health") })
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	defer cancel()
+	if err := members.Form(ctx); err != nil {
+		return err
+	}
+	return each(agents, func(n *node) error { return n.WaitReady(ctx) })
 }
 
 func (c *cluster) close() error {
@@ -182,9 +175,9 @@ func (c *cluster) issueCertificates(ctx context.Context) error {
 	}
 	commands := [][]string{{"init"}, {"issue", jepsen.Root}}
 	for _, n := range c.nodes {
-		issue := []string{"issue", fmt.Sprint("--agent=", n.agent), n.name, n.host}
+		issue := []string{"issue", fmt.Sprint("--agent=", n.agent), n.Name, n.Host}
 		if c.useDNS {
-			issue = append(issue, n.peerName)
+			issue = append(issue, n.Name+domain)
 		}
 		commands = append(commands, issue)
 	}
@@ -216,37 +209,11 @@ func (c *cluster) runCertCommand(ctx context.Context, args ...string) error {
 	return process.Command(ctx, path, "", "", slices.Concat([]string{"cert"}, args, []string{"--dir", c.cfg.Dir})...)
 }
 
-// formationFlags returns the flags with which n forms a "new" cluster with members, or joins an "existing" one.
-func (c *cluster) formationFlags(n *node, members []*node, state string) []string {
-	var addrs, pairs []string
-	for _, m := range members {
-		addrs = append(addrs, m.advertisedAddr())
-		pairs = append(pairs, m.name+"="+m.peerURL())
-	}
-	join := []string{"--retry-join", strings.Join(addrs, ",")}
-	switch {
-	case n.agent:
-		return append(join, "--client")
-	case !c.cfg.Gossip:
-		return []string{"--initial-cluster", strings.Join(pairs, ","), "--initial-cluster-state", state}
-	case state == "new":
-		return append(join, "--server", "--bootstrap-expect", strconv.Itoa(len(members)))
-	}
-	return append(join, "--server", "--join-credential-file", c.file("credential"))
-}
-
-func (c *cluster) flags(n *node) []string {
-	flags := slices.Concat(c.cfg.Program.Lead, n.formation, []string{
-		"--name", n.name, "--data-dir", n.dataDir,
-		"--listen-client-urls", c.clientURL(n), "--advertise-client-urls", c.clientURL(n),
-		"--listen-peer-urls", n.peerScheme + n.peerAddr, "--initial-advertise-peer-urls", n.peerURL(),
-	})
-	if c.cfg.holdfast() {
-		flags = append(flags, "--listen-ops-urls", "http://"+n.opsAddr)
-	}
+// flags returns the settings of n, other than its addresses and formation.
+func (c *cluster) flags(n *node) (flags []string) {
 	if c.cfg.TLS {
 		for _, prefix := range []string{"--", "--peer-"} {
-			flags = append(flags, prefix+"cert-file", c.file(n.name+".crt"), prefix+"key-file", c.file(n.name+".key"),
+			flags = append(flags, prefix+"cert-file", c.file(n.Name+".crt"), prefix+"key-file", c.file(n.Name+".key"),
 				prefix+"trusted-ca-file", c.file("ca.crt"))
 		}
 	}
@@ -268,26 +235,17 @@ func (c *cluster) flags(n *node) []string {
 
 // launch starts a node's process. If plan is not nil, it uses the executable that injects disk faults.
 func (c *cluster) launch(n *node, plan *faults.Plan) error {
-	path, env := c.cfg.Program.Path, c.cfg.Program.Env
+	n.Program.Path = c.cfg.Program.Path
+	n.Env = c.cfg.Program.Env
 	if plan != nil {
 		text, err := json.Marshal(plan)
 		if err != nil {
 			return err
 		}
-		path = c.cfg.FaultsPath
-		env = append(slices.Clone(env), faults.Environment+"="+string(text))
+		n.Program.Path = c.cfg.FaultsPath
+		n.Env = append(slices.Clone(n.Env), faults.Environment+"="+string(text))
 	}
-	args := n.namespace.Command(append([]string{path}, c.flags(n)...)...)
-	if n.cgroup != nil {
-		args = n.cgroup.Command(args...)
-	}
-	if c.useDNS {
-		args = withResolver(c.file(resolverFile), args...)
-	}
-	p := process.Other(c.cfg.Dir, n.name, args[0], args[1:]...)
-	p.Env = env
-	n.process.Store(p)
-	return p.Start()
+	return n.Start()
 }
 
 // start starts a node. For Holdfast, it also waits until the node serves HTTP, which does not require a quorum.
@@ -298,30 +256,25 @@ func (c *cluster) start(ctx context.Context, n *node) error {
 	if !c.cfg.holdfast() { // etcd does not respond until it has a leader
 		return nil
 	}
-	return c.awaitResponse(ctx, n, "/version")
+	return await(ctx, n.WaitServing)
 }
 
-// awaitResponse waits until a GET request succeeds. It fails immediately if the process exits.
-func (c *cluster) awaitResponse(ctx context.Context, n *node, path string) error {
-	err := retry(ctx, func(ctx context.Context) error {
-		if n.process.Load().Unexpected() != nil {
-			return nil
-		}
-		_, err := c.request(ctx, 2*time.Second, http.MethodGet, n.endpoint()+path, nil, nil)
-		return err
-	})
-	return cmp.Or(n.process.Load().Unexpected(), err)
+// await calls wait with a deadline of recoveryTimeout.
+func await(ctx context.Context, wait func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	defer cancel()
+	return wait(ctx)
 }
 
 // dial connects to a node, with TLS if the address requires it.
 func (c *cluster) dial(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := c.network.hub.Dial(ctx, addr)
-	i := slices.IndexFunc(c.nodes, func(n *node) bool { return n.clientAddr == addr })
+	i := slices.IndexFunc(c.nodes, func(n *node) bool { return process.Addr(n.ClientURL) == addr })
 	if err != nil || c.tls == nil || i < 0 {
 		return conn, err
 	}
 	config := c.tls.Clone()
-	config.ServerName = c.nodes[i].host
+	config.ServerName = c.nodes[i].Host
 	secured := tls.Client(conn, config)
 	if err := secured.HandshakeContext(ctx); err != nil {
 		return nil, errors.Join(err, conn.Close())
@@ -329,56 +282,14 @@ func (c *cluster) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return secured, nil
 }
 
-// request sends a request as the root user on a new connection and returns the response body. body is nil, bytes, or a
-// value to encode as JSON. The response is also decoded into result unless that is nil. A status of 300 or above is an
-// error.
-func (c *cluster) request(
-	ctx context.Context, timeout time.Duration, method, url string, body, result any,
-) (content []byte, err error) {
-	content, raw := body.([]byte)
-	if !raw && body != nil {
-		if content, err = json.Marshal(body); err != nil {
-			return nil, err
-		}
-	}
-	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(content))
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	if c.cfg.Auth {
-		req.Header.Set("Authorization", jepsen.Authorization(jepsen.Root))
-	}
-	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, timeout) // net/http lets a dial outlive its request
-		defer cancel()
-		return c.dial(ctx, addr)
-	}
-	resp, err := (&http.Client{
-		Timeout:   timeout,
-		Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true},
-	}).Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	content, err = io.ReadAll(resp.Body)
-	switch {
-	case err == nil && resp.StatusCode >= http.StatusMultipleChoices:
-		err = fmt.Errorf("%s %s: status %d: %.300s", method, url, resp.StatusCode, bytes.TrimSpace(content))
-	case err == nil && result != nil:
-		err = json.Unmarshal(content, result)
-	}
-	return content, err
-}
-
 // leader returns a member that reports being the leader, or nil.
 func (c *cluster) leader(ctx context.Context) *node {
+	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	defer cancel()
 	var leader atomic.Pointer[node]
 	_ = each(c.members(), func(n *node) error { // members may be down
-		var self struct{ State string }
-		_, err := c.request(ctx, 500*time.Millisecond, http.MethodGet, n.endpoint()+"/v2/stats/self", nil, &self)
-		if self.State == "StateLeader" {
+		leads, err := n.IsLeader(ctx)
+		if leads {
 			leader.Store(n)
 		}
 		return err

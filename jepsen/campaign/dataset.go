@@ -91,7 +91,7 @@ func (in *injection) switchDataset(ctx context.Context, save, restore func(ctx c
 	if leader := in.leader(ctx); in.rng.IntN(2) == 0 && slices.Contains(in.restartable(in.members()), leader) &&
 		in.tryClaim(leader) {
 		victim = leader
-		in.describe("SIGKILL to the leader %s", victim.name)
+		in.describe("SIGKILL to the leader %s", victim.Name)
 	}
 	killSave := in.rng.IntN(4) == 0
 	delay := time.Duration(in.rng.Int64N(int64(30 * time.Millisecond)))

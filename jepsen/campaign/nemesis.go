@@ -254,7 +254,7 @@ func (in *injection) runInProduction(ctx context.Context, n nemesis, delay time.
 	err := in.chooseVictim(ctx, victimLeads)
 	if err == nil && process.Sleep(ctx, delay/2) {
 		in.run(ctx, n)
-		err = each(in.nodes, func(n *node) error { return in.awaitResponse(ctx, n, "/health") })
+		err = each(in.nodes, func(n *node) error { return await(ctx, n.WaitReady) })
 	}
 	if err != nil && ctx.Err() == nil {
 		in.abort("recovery", err)
@@ -275,7 +275,7 @@ func (in *injection) run(ctx context.Context, n nemesis) {
 	for _, x := range in.nodes {
 		// A fault on any member can break a client agent's connections.
 		if x.agent || !n.graceful && slices.Contains(in.claimed, x) {
-			in.result.Run.Outages = append(in.result.Run.Outages, jepsen.Outage{Member: x.name, From: in.Start, To: in.End})
+			in.result.Run.Outages = append(in.result.Run.Outages, jepsen.Outage{Member: x.Name, From: in.Start, To: in.End})
 		}
 	}
 	for _, x := range in.claimed {

@@ -21,7 +21,7 @@ func (in *injection) backupRequest(id string) map[string]any {
 // backUpTables backs up the dataset and records the backup as the given version.
 func (in *injection) backUpTables(ctx context.Context, version int) error {
 	id := fmt.Sprint("b", in.serial.Add(1))
-	_, err := in.request(ctx, requestTimeout, http.MethodPost, in.anyMember().endpoint()+"/api/v1/backup",
+	_, err := in.admin.Request(ctx, requestTimeout, http.MethodPost, in.anyMember().endpoint()+"/api/v1/backup",
 		in.backupRequest(id), nil)
 	if err == nil {
 		in.dataset.backups[version] = id
@@ -38,13 +38,13 @@ func (in *injection) restoreTables(ctx context.Context, version int) error {
 	var started, current job
 	body := in.backupRequest(in.dataset.backups[version])
 	body["restore_mode"] = "overwrite"
-	if _, err := in.request(ctx, requestTimeout, http.MethodPost, in.anyMember().endpoint()+"/api/v1/restore", body,
+	if _, err := in.admin.Request(ctx, requestTimeout, http.MethodPost, in.anyMember().endpoint()+"/api/v1/restore", body,
 		&started); err != nil {
 		return err
 	}
 	var progress []byte
 	err := retry(ctx, func(ctx context.Context) (err error) {
-		progress, err = in.request(ctx, 2*time.Second, http.MethodGet, in.anyMember().endpoint()+"/api/v1/restore", nil,
+		progress, err = in.admin.Request(ctx, 2*time.Second, http.MethodGet, in.anyMember().endpoint()+"/api/v1/restore", nil,
 			&current)
 		if err == nil && (current.ID != started.ID || current.Status == "running") {
 			err = fmt.Errorf("job %s has not ended: %s", started.ID, progress)

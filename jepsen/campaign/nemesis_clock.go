@@ -25,12 +25,12 @@ func clockJump(ctx context.Context, in *injection) error {
 	duration := in.duration()
 	in.describe("the wall clock of %v jumps by %v", names(victims), time.Duration(seconds)*time.Second)
 	return each(victims, func(n *node) error {
-		undo, err := in.clockHook.Shift(n.process.Load().PID(), seconds)
+		undo, err := in.clockHook.Shift(n.PID(), seconds)
 		if err != nil {
-			return cmp.Or(n.process.Load().Unexpected(), err)
+			return cmp.Or(n.Unexpected(), err)
 		}
 		process.Sleep(ctx, duration)
 		err = undo()
-		return cmp.Or(n.process.Load().Unexpected(), err)
+		return cmp.Or(n.Unexpected(), err)
 	})
 }

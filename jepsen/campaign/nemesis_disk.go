@@ -22,7 +22,7 @@ func diskFault(ctx context.Context, in *injection) error {
 		Op: []string{"append", "sync"}[in.rng.IntN(2)], Path: "member/log/0*", Nth: 1 + in.rng.IntN(30), Onward: true,
 		Do: []faults.Action{faults.NoSpace, faults.IOError, faults.Hang}[in.rng.IntN(3)],
 	}
-	in.describe("%s at %s %d of %s's log", rule.Do, rule.Op, rule.Nth, n.name)
+	in.describe("%s at %s %d of %s's log", rule.Do, rule.Op, rule.Nth, n.Name)
 	if err := n.kill(); err != nil {
 		return err
 	}
@@ -30,10 +30,9 @@ func diskFault(ctx context.Context, in *injection) error {
 		return err
 	}
 	if code, _, exited := n.awaitExit(ctx, armedTimeout); exited {
-		p := n.process.Load()
 		cause := map[faults.Action]error{faults.NoSpace: syscall.ENOSPC, faults.IOError: syscall.EIO}[rule.Do]
-		if code <= 0 || cause == nil || !strings.Contains(p.LogTail(), cause.Error()) {
-			return p.Unexpected()
+		if code <= 0 || cause == nil || !strings.Contains(n.LogTail(), cause.Error()) {
+			return n.Unexpected()
 		}
 	}
 	if err := n.ensureDown(); err != nil {

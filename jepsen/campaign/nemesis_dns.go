@@ -7,12 +7,16 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"strings"
 
 	"golang.org/x/net/dns/dnsmessage"
 )
 
 // resolverFile is the name of the file in Config.Dir that replaces /etc/resolv.conf for the nodes.
 const resolverFile = "resolv.conf"
+
+// domain is the suffix of the nodes' DNS names.
+const domain = ".holdfast.test"
 
 // dnsOutage drops all DNS responses. It also suspends a member, because names matter most during an election.
 func dnsOutage(ctx context.Context, in *injection) error {
@@ -46,8 +50,10 @@ func needsResolver(r *runner) error {
 func (c *cluster) startNameServer() (err error) {
 	hosts := map[string][4]byte{}
 	for _, n := range c.nodes {
-		n.peerName = n.name + ".holdfast.test"
-		hosts[n.peerName+"."] = netip.MustParseAddr(n.host).As4()
+		n.ListenPeerURL = n.PeerURL
+		n.PeerURL = strings.Replace(n.PeerURL, n.Host, n.Name+domain, 1)
+		n.Wrapper = withResolver(c.file(resolverFile), n.Wrapper...)
+		hosts[n.Name+domain+"."] = netip.MustParseAddr(n.Host).As4()
 	}
 	if c.network.nameServer, err = c.network.hub.ListenUDP(hubHost + ":53"); err != nil {
 		return err

@@ -17,7 +17,7 @@ func hostCrash(ctx context.Context, in *injection) error {
 		return err
 	}
 	n := victims[0]
-	in.describe("the machine of %s loses power", n.name)
+	in.describe("the machine of %s loses power", n.Name)
 	err = in.whileUnplugged(ctx, n, func() error {
 		process.Sleep(ctx, in.duration())
 		return nil
@@ -33,7 +33,7 @@ func (in *injection) whileUnplugged(ctx context.Context, n *node, during func() 
 	drop := []string{"input drop", "output drop"}
 	return in.filter(ctx, map[*node][]string{n: drop}, func() error {
 		// The process may exit by itself when its disk fails.
-		if err := cmp.Or(n.process.Load().Unexpected(), n.disk.CutPower(), n.ensureDown()); err != nil {
+		if err := cmp.Or(n.Unexpected(), n.disk.CutPower(), n.ensureDown()); err != nil {
 			return err
 		}
 		if err := cmp.Or(n.disk.Unmount(), n.disk.Mount(context.WithoutCancel(ctx))); err != nil {

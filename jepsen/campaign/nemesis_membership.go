@@ -27,14 +27,14 @@ func membership(ctx context.Context, in *injection) error {
 	current := slices.Clone(in.members())
 	for _, n := range victims {
 		if err := in.removeMember(ctx, n, current); err != nil {
-			return fmt.Errorf("remove %s: %w", n.name, err)
+			return fmt.Errorf("remove %s: %w", n.Name, err)
 		}
 		current = slices.DeleteFunc(current, func(m *node) bool { return m == n })
 	}
 	process.Sleep(ctx, in.duration())
 	for _, n := range victims {
 		if err := in.addMember(ctx, n, current); err != nil {
-			return fmt.Errorf("add %s: %w", n.name, err)
+			return fmt.Errorf("add %s: %w", n.Name, err)
 		}
 		current = append(current, n)
 	}
@@ -47,7 +47,7 @@ func (in *injection) changeMember(ctx context.Context, n *node, current []*node,
 	return retry(ctx, func(ctx context.Context) error {
 		via := current[in.rng.IntN(len(current))]
 		// The member list is served locally. A quorum read first ensures that it includes all earlier changes.
-		if _, err := in.request(ctx, 2*time.Second, http.MethodGet, via.endpoint()+"/v2/keys/?quorum=true", nil,
+		if _, err := in.admin.Request(ctx, 2*time.Second, http.MethodGet, via.endpoint()+"/v2/keys/?quorum=true", nil,
 			nil); err != nil {
 			return err
 		}
@@ -59,11 +59,11 @@ func (in *injection) changeMember(ctx context.Context, n *node, current []*node,
 		}
 		url := via.endpoint() + "/v2/members"
 		id := ""
-		if _, err := in.request(ctx, 2*time.Second, http.MethodGet, url, nil, &list); err != nil {
+		if _, err := in.admin.Request(ctx, 2*time.Second, http.MethodGet, url, nil, &list); err != nil {
 			return err
 		}
 		for _, m := range list.Members {
-			if slices.Contains(m.PeerURLs, n.peerURL()) {
+			if slices.Contains(m.PeerURLs, n.PeerURL) {
 				id = m.ID
 			}
 		}
@@ -74,7 +74,7 @@ func (in *injection) changeMember(ctx context.Context, n *node, current []*node,
 func (in *injection) removeMember(ctx context.Context, n *node, current []*node) error {
 	err := in.changeMember(ctx, n, current, func(url, id string) (err error) {
 		if id != "" {
-			_, err = in.request(ctx, requestTimeout, http.MethodDelete, url+"/"+id, nil, nil)
+			_, err = in.admin.Request(ctx, requestTimeout, http.MethodDelete, url+"/"+id, nil, nil)
 		}
 		return err
 	})
@@ -85,10 +85,10 @@ func (in *injection) removeMember(ctx context.Context, n *node, current []*node)
 	rest := slices.DeleteFunc(slices.Clone(current), func(m *node) bool { return m == n })
 	err = in.changeMember(ctx, n, rest, func(url, _ string) error {
 		var peers []string
-		_, err := in.request(ctx, 2*time.Second, http.MethodGet,
+		_, err := in.admin.Request(ctx, 2*time.Second, http.MethodGet,
 			strings.TrimSuffix(url, "/v2/members")+"/v1/status/peers", nil, &peers)
-		if err == nil && slices.Contains(peers, n.advertisedAddr()) {
-			return fmt.Errorf("%s is still in the Raft configuration", n.name)
+		if err == nil && slices.Contains(peers, process.Addr(n.PeerURL)) {
+			return fmt.Errorf("%s is still in the Raft configuration", n.Name)
 		}
 		return err
 	})
@@ -97,15 +97,15 @@ func (in *injection) removeMember(ctx context.Context, n *node, current []*node)
 	}
 	n.awaitExit(ctx, 2*time.Second) // a partitioned node may not learn of its removal
 	n.term = 0
-	return cmp.Or(n.ensureDown(), os.RemoveAll(n.dataDir))
+	return cmp.Or(n.ensureDown(), os.RemoveAll(n.DataDir))
 }
 
 // addMember starts n with an empty disk and waits until it is a voter.
 func (in *injection) addMember(ctx context.Context, n *node, current []*node) error {
 	err := in.changeMember(ctx, n, current, func(url, id string) (err error) {
 		if id == "" && !in.cfg.Gossip { // with gossip, the node adds itself
-			_, err = in.request(ctx, requestTimeout, http.MethodPost, url,
-				map[string][]string{"peerURLs": {n.peerURL()}}, nil)
+			_, err = in.admin.Request(ctx, requestTimeout, http.MethodPost, url,
+				map[string][]string{"peerURLs": {n.PeerURL}}, nil)
 		}
 		return err
 	})
@@ -113,15 +113,18 @@ func (in *injection) addMember(ctx context.Context, n *node, current []*node) er
 		return err
 	}
 	in.mu.Lock()
-	in.result.Run.Joined = append(in.result.Run.Joined, jepsen.Joined{Member: n.name, At: in.now()})
+	in.result.Run.Joined = append(in.result.Run.Joined, jepsen.Joined{Member: n.Name, At: in.now()})
 	in.mu.Unlock()
-	n.formation = in.formationFlags(n, append(slices.Clone(current), n), "existing")
+	n.Formation = in.group(append(slices.Clone(current), n)).FormationFlags("existing")
+	if in.cfg.Gossip {
+		n.Formation = append(n.Formation, "--join-credential-file", in.file("credential"))
+	}
 	// A new member exits if another fault makes the others unreachable. Restart it, as an operator would.
 	var started error
 	err = retry(ctx, func(ctx context.Context) error {
 		started = in.launch(n, nil)
 		if started == nil {
-			started = in.awaitResponse(ctx, n, "/health")
+			started = await(ctx, n.WaitReady)
 		}
 		if started != nil && strings.Contains(lastLine(started.Error()), "other members first") {
 			return started
@@ -132,7 +135,7 @@ func (in *injection) addMember(ctx context.Context, n *node, current []*node) er
 		return err
 	}
 	return in.changeMember(ctx, n, current, func(url, id string) error {
-		_, err := in.request(ctx, requestTimeout, http.MethodPost, url+"/"+id+"/promote", nil, nil)
+		_, err := in.admin.Request(ctx, requestTimeout, http.MethodPost, url+"/"+id+"/promote", nil, nil)
 		return err
 	})
 }

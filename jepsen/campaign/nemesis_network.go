@@ -32,7 +32,7 @@ func silence(ctx context.Context, in *injection) error {
 		args := victim.namespace.Command("ss", "-Htn", "state", "established", "sport", peerPort)
 		sockets, err := exec.CommandContext(ctx, args[0], args[1:]...).Output()
 		if err != nil {
-			return fmt.Errorf("list the connections of %s: %w", victim.name, err)
+			return fmt.Errorf("list the connections of %s: %w", victim.Name, err)
 		}
 		for line := range strings.Lines(string(sockets)) {
 			fields := strings.Fields(line)
@@ -52,7 +52,7 @@ func silence(ctx context.Context, in *injection) error {
 	case in.Role == "follower" && victim == in.nodes[0]:
 		in.Role = "leader"
 	}
-	in.describe("the connections to %s from %v go silent", victim.name, sources)
+	in.describe("the connections to %s from %v go silent", victim.Name, sources)
 	var rules []string
 	for _, source := range sources {
 		host, port, _ := strings.Cut(source, ":")
@@ -75,18 +75,18 @@ func noConnect(ctx context.Context, in *injection) error {
 	if in.rng.IntN(2) == 0 {
 		which, match = "all", " "
 	}
-	in.describe("%s peer connections to %s fail (%s)", which, victim.name, verdict)
+	in.describe("%s peer connections to %s fail (%s)", which, victim.Name, verdict)
 	return in.impair(ctx, victim, "input tcp dport "+peerPort+match+verdict)
 }
 
 // loseLargePackets drops the large packets that a member sends to other members, like a path with too small an MTU.
 func loseLargePackets(ctx context.Context, in *injection) error {
 	victim := in.shuffled(ctx, in.members())[0]
-	in.describe("peer packets of more than %d bytes from %s are lost", largePacket, victim.name)
+	in.describe("peer packets of more than %d bytes from %s are lost", largePacket, victim.Name)
 	// The receivers drop them, because the sender's TCP would be notified of a local drop.
 	rules := map[*node][]string{}
 	for _, n := range in.members() {
-		rules[n] = onPeerPackets("input", fmt.Sprintf("ip saddr %s meta length > %d drop", victim.host, largePacket))
+		rules[n] = onPeerPackets("input", fmt.Sprintf("ip saddr %s meta length > %d drop", victim.Host, largePacket))
 	}
 	return in.filter(ctx, rules, func() error { return in.expectService(ctx, victim) })
 }
@@ -100,7 +100,7 @@ func corrupt(ctx context.Context, in *injection) error {
 		offsets     = 16
 	)
 	victim := in.shuffled(ctx, in.members())[0]
-	in.describe("bytes change on the peer connections of %s", victim.name)
+	in.describe("bytes change on the peer connections of %s", victim.Name)
 	var rules []string
 	for range offsets {
 		offset := headerBytes + in.rng.IntN(maxOffset-headerBytes)
@@ -132,7 +132,7 @@ func (in *injection) expectService(ctx context.Context, victim *node) error {
 	healthy := slices.DeleteFunc(slices.Clone(in.members()), func(n *node) bool { return n == victim })
 	err := each(healthy, func(n *node) error {
 		return retryFor(ctx, serviceTimeout, func(ctx context.Context) error {
-			write := in.write("/probe/" + n.name)
+			write := in.write("/probe/" + n.Name)
 			write.Arg = values.Long(write.Arg, 2*largePacket)
 			write = in.do(ctx, n, write)
 			return failure(&write)

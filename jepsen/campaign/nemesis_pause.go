@@ -26,11 +26,10 @@ func pause(ctx context.Context, in *injection) error {
 func (in *injection) suspend(victims []*node, during func() error) error {
 	send := func(signal syscall.Signal) error {
 		return each(victims, func(n *node) error {
-			p := n.process.Load()
-			if pid := p.PID(); pid != 0 { // 0 would signal the runner's process group
+			if pid := n.PID(); pid != 0 { // 0 would signal the runner's process group
 				return syscall.Kill(pid, signal)
 			}
-			return p.Unexpected()
+			return n.Unexpected()
 		})
 	}
 	in.describe("SIGSTOP to %v", names(victims))

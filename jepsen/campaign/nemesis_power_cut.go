@@ -36,7 +36,7 @@ var cutPoints = slices.Concat(
 // faultPlan returns a plan with small limits, so that segments fill up and snapshots are taken within seconds.
 func faultPlan(n *node, rules ...faults.Rule) *faults.Plan {
 	return &faults.Plan{
-		Root:                n.dataDir,
+		Root:                n.DataDir,
 		Rules:               rules,
 		SegmentBytes:        4 << 10,
 		SnapshotEntries:     30,
@@ -74,44 +74,44 @@ func (in *injection) cutPower(ctx context.Context, n *node, rng *rand.Rand) erro
 	rule := cutPoints[rng.IntN(len(cutPoints))]
 	rule.Nth = 1 + rng.IntN(rule.Nth)
 	plan := faultPlan(n, append([]faults.Rule{rule}, in.cfg.skippedSyncs...)...)
-	plan.Record = in.file(n.name + ".syncs")
+	plan.Record = in.file(n.Name + ".syncs")
 	if err := in.launch(n, plan); err != nil {
 		return err
 	}
 	_, signal, exited := n.awaitExit(ctx, armedTimeout)
 	switch {
 	case !exited: // the sync record is only accurate at the chosen operation, so leave the files intact
-		in.logf("power-cut: %s did not reach the chosen disk operation, and is killed instead", n.name)
+		in.logf("power-cut: %s did not reach the chosen disk operation, and is killed instead", n.Name)
 		return n.ensureDown()
 	case signal != syscall.SIGKILL:
-		return n.process.Load().Unexpected()
+		return n.Unexpected()
 	}
-	intact := in.file(n.name + ".before-power-cut")
-	if err := cmp.Or(os.RemoveAll(intact), os.Rename(n.dataDir, intact)); err != nil {
+	intact := in.file(n.Name + ".before-power-cut")
+	if err := cmp.Or(os.RemoveAll(intact), os.Rename(n.DataDir, intact)); err != nil {
 		return err
 	}
 	disk, err := newCrashedDisk(intact, plan.Record, rng)
 	if err != nil {
 		return err
 	}
-	if err := disk.build(n.dataDir); err != nil {
-		return fmt.Errorf("reconstruct the disk of %s: %w", n.name, err)
+	if err := disk.build(n.DataDir); err != nil {
+		return fmt.Errorf("reconstruct the disk of %s: %w", n.Name, err)
 	}
 	in.logf("power-cut: unsynced data of %s: %s; directory changes lost with probability %g",
-		n.name, cmp.Or(disk.damageMode, "mixed"), disk.entries)
+		n.Name, cmp.Or(disk.damageMode, "mixed"), disk.entries)
 	return in.verifyLog(ctx, n)
 }
 
 // verifyLog checks that "holdfast wal verify" accepts a stopped member's files, and that its term has not decreased.
 func (in *injection) verifyLog(ctx context.Context, n *node) error {
 	out, err := exec.CommandContext(ctx, in.cfg.Program.Path, "--output", "json", "wal", "verify",
-		n.dataDir).CombinedOutput()
+		n.DataDir).CombinedOutput()
 	var found struct{ Term uint64 }
 	if err := cmp.Or(err, json.Unmarshal(out, &found)); err != nil {
-		return fmt.Errorf("wal verify of %s: %w: %s", n.name, err, out)
+		return fmt.Errorf("wal verify of %s: %w: %s", n.Name, err, out)
 	}
 	if found.Term < n.term {
-		return fmt.Errorf("the term of %s decreased from %d to %d", n.name, n.term, found.Term)
+		return fmt.Errorf("the term of %s decreased from %d to %d", n.Name, n.term, found.Term)
 	}
 	n.term = found.Term
 	return nil

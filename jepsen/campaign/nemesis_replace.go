@@ -20,22 +20,22 @@ func replace(ctx context.Context, in *injection) error {
 		return err
 	}
 	n := victims[0]
-	in.describe("the machine of %s is lost and replaced", n.name)
+	in.describe("the machine of %s is lost and replaced", n.Name)
 	err = in.whileUnplugged(ctx, n, func() error {
 		process.Sleep(ctx, in.duration())
 		return in.setMembership(ctx, n, false)
 	})
 	if err != nil {
-		return fmt.Errorf("remove %s: %w", n.name, err)
+		return fmt.Errorf("remove %s: %w", n.Name, err)
 	}
-	if err := os.RemoveAll(n.dataDir); err != nil {
+	if err := os.RemoveAll(n.DataDir); err != nil {
 		return err
 	}
 	if err := in.setMembership(ctx, n, true); err != nil {
-		return fmt.Errorf("add %s: %w", n.name, err)
+		return fmt.Errorf("add %s: %w", n.Name, err)
 	}
 	if !in.cfg.Gossip { // with gossip, the configuration stays the same
-		n.formation = in.formationFlags(n, in.members(), "existing")
+		n.Formation = in.group(in.members()).FormationFlags("existing")
 	}
 	return in.start(ctx, n)
 }
@@ -48,10 +48,10 @@ func (in *injection) setMembership(ctx context.Context, n *node, member bool) er
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(list.Members, func(m *pb.Member) bool { return slices.Contains(m.PeerURLs, n.peerURL()) })
+		i := slices.IndexFunc(list.Members, func(m *pb.Member) bool { return slices.Contains(m.PeerURLs, n.PeerURL) })
 		switch {
 		case member && i < 0:
-			return errorOf(cluster.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{n.peerURL()}}))
+			return errorOf(cluster.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{n.PeerURL}}))
 		case !member && i >= 0:
 			return errorOf(cluster.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: list.Members[i].ID}))
 		}

@@ -11,7 +11,7 @@ import (
 // of the workloads.
 func restore(ctx context.Context, in *injection) error {
 	return in.switchDataset(ctx, in.saveSnapshot, func(ctx context.Context, version int) error {
-		_, err := in.request(ctx, recoveryTimeout, http.MethodPut, in.anyMember().endpoint()+"/v1/snapshot",
+		_, err := in.admin.Request(ctx, recoveryTimeout, http.MethodPut, in.anyMember().endpoint()+"/v1/snapshot",
 			in.dataset.snapshots[version], nil)
 		return err
 	})
@@ -19,7 +19,7 @@ func restore(ctx context.Context, in *injection) error {
 
 // saveSnapshot saves a snapshot of the store and records it as the given version of the dataset.
 func (in *injection) saveSnapshot(ctx context.Context, version int) error {
-	archive, err := in.request(ctx, requestTimeout, http.MethodGet, in.anyMember().endpoint()+"/v1/snapshot", nil, nil)
+	archive, err := in.admin.Request(ctx, requestTimeout, http.MethodGet, in.anyMember().endpoint()+"/v1/snapshot", nil, nil)
 	if err == nil {
 		in.dataset.snapshots[version] = archive
 	}

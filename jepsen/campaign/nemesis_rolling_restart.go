@@ -21,7 +21,7 @@ func rollingRestart(ctx context.Context, in *injection) error {
 		if err := in.start(ctx, n); err != nil {
 			return err
 		}
-		if err := in.awaitResponse(ctx, n, "/health"); err != nil {
+		if err := await(ctx, n.WaitReady); err != nil {
 			return err
 		}
 	}

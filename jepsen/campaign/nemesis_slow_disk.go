@@ -21,15 +21,15 @@ func slowDisk(ctx context.Context, in *injection) error {
 	}
 	n := victims[0]
 	delay := []time.Duration{250 * time.Millisecond, time.Second, 4 * time.Second}[in.rng.IntN(3)]
-	in.describe("each sync of %s takes %v", n.name, delay)
+	in.describe("each sync of %s takes %v", n.Name, delay)
 	tracer := process.Other(in.cfg.Dir, "strace", "strace",
-		append(process.SyncDelayFlags(delay), "--attach", strconv.Itoa(n.process.Load().PID()))...)
+		append(process.SyncDelayFlags(delay), "--attach", strconv.Itoa(n.PID()))...)
 	if err := tracer.Start(); err != nil {
 		return err
 	}
 	process.Sleep(ctx, in.longDuration())
 	if err := cmp.Or(tracer.Unexpected(), tracer.Stop()); err != nil {
-		return fmt.Errorf("delay the syncs of %s: %w", n.name, err)
+		return fmt.Errorf("delay the syncs of %s: %w", n.Name, err)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 // downloadSnapshot downloads a snapshot from a member, as "etcdctl snapshot save" does, and discards it.
 func downloadSnapshot(ctx context.Context, in *injection) error {
 	n := in.shuffled(ctx, in.members())[0]
-	in.describe("download a snapshot from %s", n.name)
+	in.describe("download a snapshot from %s", n.Name)
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	stream, err := pb.NewMaintenanceClient(n.conn).Snapshot(ctx, &pb.SnapshotRequest{})
@@ -22,7 +22,7 @@ func downloadSnapshot(ctx context.Context, in *injection) error {
 		_, err = stream.Recv()
 	}
 	if !errors.Is(err, io.EOF) {
-		return fmt.Errorf("download a snapshot from %s: %w", n.name, err)
+		return fmt.Errorf("download a snapshot from %s: %w", n.Name, err)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func stop(ctx context.Context, in *injection) error {
 		return err
 	}
 	n := victims[0]
-	in.describe("SIGTERM to %s during a burst of writes", n.name)
+	in.describe("SIGTERM to %s during a burst of writes", n.Name)
 	in.do(ctx, n, jepsen.Operation{Op: jepsen.StaleSave, Key: "/"})
 	var writers sync.WaitGroup
 	busy := make(chan struct{})

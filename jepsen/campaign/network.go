@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"time"
 
 	"holdfast/jepsen/process"
@@ -45,35 +44,26 @@ func (w *network) isolate(ctx context.Context) error {
 	return nil
 }
 
-// attach assigns a node its namespace and addresses.
-func (w *network) attach(ctx context.Context, n *node) (err error) {
+// attach assigns a node its process, namespace and addresses.
+func (w *network) attach(ctx context.Context, cfg *Config, n *node, name string) (err error) {
 	if w.hub == nil {
-		n.host = "127.0.0.1"
-		for _, addr := range []*string{&n.clientAddr, &n.peerAddr, &n.opsAddr} {
-			url, err := process.FreeURL()
-			if err != nil {
-				return err
-			}
-			*addr = strings.TrimPrefix(url, "http://")
-		}
-		return nil
+		n.Node, err = process.New(cfg.Program, cfg.Dir, name)
+		return err
 	}
-	n.host = fmt.Sprint("10.0.0.", len(w.namespaces))
-	n.clientAddr = n.host + ":2379"
-	n.peerAddr = n.host + ":" + peerPort
-	n.opsAddr = n.host + ":4200"
+	n.Node = process.NewAt(cfg.Program, cfg.Dir, name, fmt.Sprint("10.0.0.", len(w.namespaces)))
 	if n.namespace, err = process.NewNamespace(); err != nil {
 		return err
 	}
 	w.namespaces = append(w.namespaces, n.namespace)
-	device := "to-" + n.name
+	n.Wrapper = n.namespace.Command()
+	device := "to-" + n.Name
 	if err := w.connect(ctx, device, n.namespace); err != nil {
 		return err
 	}
 	if err := w.hub.Run(ctx, "link set dev "+device+" master br0 up", "ip", "-batch", "-"); err != nil {
 		return err
 	}
-	return n.namespace.Run(ctx, "addr add "+n.host+"/24 dev eth0\nlink set eth0 up\nlink set lo up", "ip", "-batch", "-")
+	return n.namespace.Run(ctx, "addr add "+n.Host+"/24 dev eth0\nlink set eth0 up\nlink set lo up", "ip", "-batch", "-")
 }
 
 // connect creates a device in the hub that is connected to eth0 in ns.

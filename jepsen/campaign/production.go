@@ -62,15 +62,16 @@ func (s *Store) Acknowledged() { s.runner.acknowledged(s.name, 0, 1) }
 
 // provision gives a member its own disk, a memory limit, and a connection for the runner's v3 requests.
 func (c *cluster) provision(ctx context.Context, n *node) (err error) {
-	if n.disk, err = process.NewDisk(ctx, c.file(n.name+".disk"), diskBytes); err != nil {
+	if n.disk, err = process.NewDisk(ctx, c.file(n.Name+".disk"), diskBytes); err != nil {
 		return err
 	}
-	n.dataDir = c.file(filepath.Join(n.name+".disk", "data"))
+	n.DataDir = c.file(filepath.Join(n.Name+".disk", "data"))
 	if n.cgroup, err = process.NewCgroup(memoryBytes); err != nil {
 		return err
 	}
+	n.Wrapper = n.cgroup.Command(n.Wrapper...)
 	// The connection recovers quickly, so that the pauses are the store's and not the client's.
-	n.conn, err = grpc.NewClient("passthrough:///"+n.clientAddr,
+	n.conn, err = grpc.NewClient("passthrough:///"+process.Addr(n.ClientURL),
 		grpc.WithTransportCredentials(credentials.NewTLS(c.tls)),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 			return c.network.hub.Dial(ctx, addr)
@@ -107,7 +108,7 @@ func (c *cluster) productionFlags(n *node) []string {
 	}
 	// etcd's default tokens do not survive a restart, which demotes Patroni's primary.
 	tokens := "jwt,sign-method=ES256,ttl=24h,priv-key=" + c.file(jepsen.Root+".key")
-	return append(flags, "--peer-client-cert-auth", "--listen-metrics-urls", "http://"+n.opsAddr, "--auth-token", tokens)
+	return append(flags, "--peer-client-cert-auth", "--listen-metrics-urls", n.OpsURL, "--auth-token", tokens)
 }
 
 // retryV3 is like retry, but bounds each attempt by requestTimeout.
@@ -201,7 +202,7 @@ func (r *runner) startApplications(ctx context.Context) (stopAll func(), err err
 	for _, name := range slices.Sorted(maps.Keys(r.cfg.Applications)) {
 		store := &Store{Namespace: r.network.hub, Dir: r.cfg.Dir, name: name, runner: r}
 		for _, n := range r.nodes {
-			store.URLs = append(store.URLs, r.clientURL(n))
+			store.URLs = append(store.URLs, n.ClientURL)
 		}
 		stop, err := r.cfg.Applications[name](ctx, store)
 		if err != nil {

@@ -277,7 +277,7 @@ func (r *runner) enableAuth(ctx context.Context) error {
 		s.client.User = ""
 		return retry(ctx, func(ctx context.Context) error {
 			if o := s.do(ctx, r.write("/anonymous")); !o.Denied() {
-				return fmt.Errorf("%s did not deny an anonymous write: %s %s", n.name, o.Outcome, o.Error)
+				return fmt.Errorf("%s did not deny an anonymous write: %s %s", n.Name, o.Outcome, o.Error)
 			}
 			return nil
 		})
@@ -327,7 +327,7 @@ func (r *runner) unexpectedExits() (err error) {
 	defer r.mu.Unlock()
 	for _, n := range r.nodes {
 		if !r.owned[n] {
-			err = errors.Join(err, n.process.Load().Unexpected())
+			err = errors.Join(err, n.Unexpected())
 		}
 	}
 	return err

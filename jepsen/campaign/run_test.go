@@ -142,7 +142,7 @@ func testBrokenCluster(t *testing.T, config func(*testing.T, string) Config) {
 	var goroutines, descriptors []point
 	for i := range 3 * minSamples {
 		for range 10 {
-			conn, err := r.dial(t.Context(), n.clientAddr)
+			conn, err := r.dial(t.Context(), process.Addr(n.ClientURL))
 			require.NoError(t, err)
 			defer conn.Close()
 			fmt.Fprint(conn, "GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n")
@@ -180,7 +180,7 @@ func testBrokenCluster(t *testing.T, config func(*testing.T, string) Config) {
 	assert.ErrorContains(t, pair.compareHashes(t.Context()), "differ")
 
 	require.NoError(t, r.unexpectedExits())
-	require.NoError(t, syscall.Kill(n.process.Load().PID(), syscall.SIGKILL))
+	require.NoError(t, syscall.Kill(n.PID(), syscall.SIGKILL))
 	n.awaitExit(t.Context(), recoveryTimeout)
 	assert.ErrorContains(t, r.unexpectedExits(), "n1 exited unexpectedly")
 }

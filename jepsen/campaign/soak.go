@@ -3,14 +3,12 @@
 package campaign
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -69,7 +67,7 @@ func (r *runner) checkGrowth(ctx context.Context) {
 		for process.Sleep(ctx, r.cfg.Time/300) {
 			values, _ := r.sample(ctx, n) // a member that is down or paused has no values
 			if values != nil {
-				fmt.Fprintf(samples, "%.0f %s %.1f\n", time.Since(r.began).Seconds(), n.name, values)
+				fmt.Fprintf(samples, "%.0f %s %.1f\n", time.Since(r.began).Seconds(), n.Name, values)
 			}
 			for i, v := range values {
 				series[i] = append(series[i], point{at: time.Since(r.began), value: v})
@@ -77,9 +75,9 @@ func (r *runner) checkGrowth(ctx context.Context) {
 		}
 		for i, res := range resources {
 			summary, err := res.evaluate(series[i])
-			r.logf("%s of %s: %s", res.name, n.name, summary)
+			r.logf("%s of %s: %s", res.name, n.Name, summary)
 			if err != nil {
-				all = errors.Join(all, fmt.Errorf("%s of %s: %w: %s", res.name, n.name, err, summary))
+				all = errors.Join(all, fmt.Errorf("%s of %s: %w: %s", res.name, n.Name, err, summary))
 			}
 		}
 		return all
@@ -87,12 +85,11 @@ func (r *runner) checkGrowth(ctx context.Context) {
 }
 
 func (r *runner) sample(ctx context.Context, n *node) ([]float64, error) {
-	page, err := r.request(ctx, 2*time.Second, http.MethodGet, "http://"+n.opsAddr+process.MetricsPath, nil, nil)
+	metrics, err := n.Metrics(ctx)
 	if err != nil {
 		return nil, err
 	}
-	pid := n.process.Load().PID()
-	metrics, errMetrics := process.ReadMetrics(bytes.NewReader(page))
+	pid := n.PID()
 	goroutines, errGoroutines := metrics.Sum("go_goroutines")
 	heapMetric := "go_gc_heap_live_bytes"
 	if !r.cfg.holdfast() {
@@ -102,13 +99,13 @@ func (r *runner) sample(ctx context.Context, n *node) ([]float64, error) {
 	descriptors, errDescriptors := process.Descriptors(pid)
 	usage, errUsage := process.UsageOf(pid)
 	var disk float64
-	errDisk := filepath.Walk(n.dataDir, func(_ string, info fs.FileInfo, err error) error {
+	errDisk := filepath.Walk(n.DataDir, func(_ string, info fs.FileInfo, err error) error {
 		if err == nil {
 			disk += float64(info.Size())
 		}
 		return err
 	})
-	if err := errors.Join(errMetrics, errGoroutines, errHeap, errDescriptors, errUsage, errDisk); err != nil {
+	if err := errors.Join(errGoroutines, errHeap, errDescriptors, errUsage, errDisk); err != nil {
 		return nil, err
 	}
 	return []float64{

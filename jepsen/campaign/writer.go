@@ -113,9 +113,9 @@ func (w *writer) check(ctx context.Context, minute int64) error {
 			return err
 		})
 		if err != nil {
-			return fmt.Errorf("read %s via %s: %w", prefix, n.name, err)
+			return fmt.Errorf("read %s via %s: %w", prefix, n.Name, err)
 		}
-		return w.ledger.CheckV3(n.name, prefix, response.Kvs)
+		return w.ledger.CheckV3(n.Name, prefix, response.Kvs)
 	})
 	if err == nil {
 		w.checked.Add(int64(w.ledger.Remove(prefix)))

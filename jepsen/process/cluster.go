@@ -2,12 +2,12 @@ package process
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -15,9 +15,11 @@ import (
 // MaxMembers is the maximum size of a cluster on one machine.
 const MaxMembers = 7
 
-// Cluster is a static cluster whose members all run the same program.
+// Cluster is a group of members.
 type Cluster struct {
 	Members []*Node
+	// Gossip forms the cluster with --retry-join instead of --initial-cluster.
+	Gossip bool
 }
 
 // StartCluster starts n members, named n1 to nN, under dir and waits until all are ready. The extra arguments are
@@ -53,18 +55,49 @@ func PlaceCluster(p Program, dir string, n int) (*Cluster, error) {
 // Form starts the members as a new cluster and waits until all are ready. The extra arguments are appended to each
 // command line. On error, no process is left running.
 func (c *Cluster) Form(ctx context.Context, extra ...string) error {
-	var initial []string
 	for _, m := range c.Members {
-		initial = append(initial, m.Name+"="+m.PeerURL)
-	}
-	formation := []string{"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-state", "new"}
-	for _, m := range c.Members {
-		m.Extra = slices.Concat(formation, m.Extra, extra)
+		m.Formation = c.FormationFlags("new")
+		m.Extra = slices.Concat(m.Extra, extra)
 	}
 	if err := c.startAll(ctx); err != nil {
-		return errors.Join(fmt.Errorf("start cluster of %s: %w", c.Members[0].program.Title, err), c.KillAll())
+		return errors.Join(fmt.Errorf("start cluster of %s: %w", c.Members[0].Program.Title, err), c.KillAll())
 	}
 	return nil
+}
+
+// FormationFlags returns the flags with which a member forms c, if state is "new", or joins it, if state is "existing".
+func (c *Cluster) FormationFlags(state string) []string {
+	switch {
+	case !c.Gossip:
+		return []string{"--initial-cluster", c.InitialCluster(), "--initial-cluster-state", state}
+	case state == "new":
+		return c.JoinFlags("--server", "--bootstrap-expect", strconv.Itoa(len(c.Members)))
+	}
+	return c.JoinFlags("--server")
+}
+
+// InitialCluster returns the value of --initial-cluster.
+func (c *Cluster) InitialCluster() string {
+	var pairs []string
+	for _, m := range c.Members {
+		pairs = append(pairs, m.Name+"="+m.PeerURL)
+	}
+	return strings.Join(pairs, ",")
+}
+
+// JoinFlags returns --retry-join with the members' addresses, followed by extra.
+func (c *Cluster) JoinFlags(extra ...string) []string {
+	var addrs []string
+	for _, m := range c.Members {
+		addrs = append(addrs, Addr(m.PeerURL))
+	}
+	return append([]string{"--retry-join", strings.Join(addrs, ",")}, extra...)
+}
+
+// Addr returns one of a node's URLs without the scheme.
+func Addr(url string) string {
+	_, addr, _ := strings.Cut(url, "://")
+	return addr
 }
 
 func (c *Cluster) startAll(ctx context.Context) error {
@@ -73,13 +106,15 @@ func (c *Cluster) startAll(ctx context.Context) error {
 			return err
 		}
 	}
+	var unready error // of all members, because one that exits can block the others
 	for _, m := range c.Members {
-		if err := m.WaitReady(ctx); err != nil {
-			return err
-		}
+		unready = errors.Join(unready, m.WaitReady(ctx))
+	}
+	if unready != nil {
+		return unready
 	}
 	for _, m := range c.Members {
-		if m.program.V3 {
+		if m.Program.V3 {
 			continue // the member list is not available over HTTP
 		}
 		if err := c.waitPublished(ctx, m); err != nil {
@@ -135,10 +170,7 @@ func (c *Cluster) waitPublished(ctx context.Context, m *Node) error {
 
 // query decodes the response to a GET request on the member's client port.
 func (m *Node) query(ctx context.Context, path string, into any) error {
-	body, status, err := Fetch(ctx, m.ClientURL+path)
-	if err == nil && (status != http.StatusOK || json.Unmarshal(body, into) != nil) {
-		return fmt.Errorf("query %s of %s: status %d: %.100s", path, m.Name, status, body)
-	}
+	_, err := m.Client.Request(ctx, fetchTimeout, http.MethodGet, m.ClientURL+path, nil, into)
 	return err
 }
 
@@ -177,7 +209,7 @@ func (c *Cluster) PIDs() []int {
 
 // IsLeader reports whether the member considers itself the leader.
 func (m *Node) IsLeader(ctx context.Context) (bool, error) {
-	if m.program.V3 {
+	if m.Program.V3 {
 		metrics, err := m.Metrics(ctx)
 		return metrics["etcd_server_is_leader"] == 1, err
 	}

@@ -2,6 +2,7 @@ package process
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,14 +46,7 @@ func ReadMetrics(page io.Reader) (Metrics, error) {
 
 // Metrics fetches the member's /metrics from the ops port (Holdfast) or, if there is none, from the client port (etcd).
 func (m *Node) Metrics(ctx context.Context) (Metrics, error) {
-	url := m.OpsURL
-	if url == "" {
-		url = m.ClientURL
-	}
-	body, status, err := Fetch(ctx, url+MetricsPath)
-	if err == nil && status != http.StatusOK {
-		err = fmt.Errorf("status %d", status)
-	}
+	body, err := m.Client.Request(ctx, fetchTimeout, http.MethodGet, cmp.Or(m.OpsURL, m.ClientURL)+MetricsPath, nil, nil)
 	if err != nil {
 		return nil, fmt.Errorf("metrics of %s: %w", m.Name, err)
 	}

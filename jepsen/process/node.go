@@ -1,18 +1,17 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
-
-	"holdfast/internal/client"
 )
 
 const (
@@ -27,20 +26,27 @@ const (
 // ErrNotRunning is returned if a member's process is not running.
 var ErrNotRunning = errors.New("not running")
 
-// Node is one daemon and its data directory.
+// Node is one daemon and its data directory. Changes to its settings take effect at the next start.
 type Node struct {
-	Name      string
-	DataDir   string
-	LogFile   string // the daemon's output, appended across restarts
-	ClientURL string
-	PeerURL   string
-	OpsURL    string // empty if the program has no ops port
-	// Env lists "NAME=value" pairs to add to the environment at the next start.
+	Program       Program
+	Name          string
+	DataDir       string
+	LogFile       string // the daemon's output, appended across restarts
+	Host          string // IP address
+	ClientURL     string
+	PeerURL       string
+	ListenPeerURL string // empty unless PeerURL refers to a relay or a DNS name
+	OpsURL        string // empty if the node has no ops port
+	// Env lists "NAME=value" pairs to add to the environment.
 	Env []string
-	// Extra lists additional command-line arguments for the next start.
+	// Wrapper is a command that precedes the executable, such as nsenter. It must not fork.
+	Wrapper []string
+	// Formation lists the flags that form or join a cluster. [Cluster.Form] sets it.
+	Formation []string
+	// Extra lists additional command-line arguments.
 	Extra []string
-
-	program Program
+	// Client queries the node's health, role and metrics.
+	Client Client
 
 	mu       sync.Mutex
 	cmd      *exec.Cmd
@@ -49,15 +55,25 @@ type Node struct {
 	signaled bool          // Kill or Stop has been called
 }
 
-// New returns a member with free ports and a data directory under dir. It does not start the member.
-func New(p Program, dir, name string) (*Node, error) {
-	m := &Node{
-		Name:    name,
-		DataDir: filepath.Join(dir, name+".data"),
-		LogFile: filepath.Join(dir, name+".log"),
-		Env:     p.Env,
-		program: p,
+// NewAt returns a member with the default ports of host and a data directory under dir. It does not start the member.
+func NewAt(p Program, dir, name, host string) *Node {
+	return &Node{
+		Program:   p,
+		Name:      name,
+		DataDir:   filepath.Join(dir, name+".data"),
+		LogFile:   filepath.Join(dir, name+".log"),
+		Host:      host,
+		ClientURL: "http://" + host + ":2379",
+		PeerURL:   "http://" + host + ":2380",
+		OpsURL:    "http://" + host + ":4200",
+		Env:       p.Env,
 	}
+}
+
+// New is like [NewAt], but uses free loopback ports.
+func New(p Program, dir, name string) (*Node, error) {
+	m := NewAt(p, dir, name, "127.0.0.1")
+	m.OpsURL = ""
 	urls := []*string{&m.ClientURL, &m.PeerURL}
 	if p.Ops {
 		urls = append(urls, &m.OpsURL)
@@ -75,7 +91,8 @@ func New(p Program, dir, name string) (*Node, error) {
 func (m *Node) With(p Program) *Node {
 	return &Node{
 		Name: m.Name, DataDir: m.DataDir, LogFile: m.LogFile, ClientURL: m.ClientURL, PeerURL: m.PeerURL, OpsURL: m.OpsURL,
-		Env: p.Env, Extra: m.Extra, program: p,
+		Host: m.Host, ListenPeerURL: m.ListenPeerURL, Wrapper: m.Wrapper, Formation: m.Formation, Client: m.Client,
+		Env: p.Env, Extra: m.Extra, Program: p,
 	}
 }
 
@@ -95,7 +112,8 @@ func Place(p Program, dir string, extra ...string) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.Extra = append([]string{"--initial-cluster", m.Name + "=" + m.PeerURL, "--initial-cluster-state", "new"}, extra...)
+	m.Formation = (&Cluster{Members: []*Node{m}}).FormationFlags("new")
+	m.Extra = extra
 	return m, nil
 }
 
@@ -105,24 +123,24 @@ func Other(dir, name, path string, args ...string) *Node {
 	return &Node{
 		Name:    name,
 		LogFile: filepath.Join(dir, name+".log"),
-		program: Program{Title: name, Path: path, Other: true},
+		Program: Program{Title: name, Path: path, Other: true},
 		Extra:   args,
 	}
 }
 
 // Args returns the member's command line without the executable.
 func (m *Node) Args() []string {
-	if m.program.Other {
+	if m.Program.Other {
 		return m.Extra
 	}
-	a := append([]string(nil), m.program.Lead...)
+	a := append([]string(nil), m.Program.Lead...)
 	a = append(a, "--name", m.Name, "--data-dir", m.DataDir,
 		"--listen-client-urls", m.ClientURL, "--advertise-client-urls", m.ClientURL,
-		"--listen-peer-urls", m.PeerURL, "--initial-advertise-peer-urls", m.PeerURL)
-	if m.OpsURL != "" {
+		"--listen-peer-urls", cmp.Or(m.ListenPeerURL, m.PeerURL), "--initial-advertise-peer-urls", m.PeerURL)
+	if m.OpsURL != "" && m.Program.Ops {
 		a = append(a, "--listen-ops-urls", m.OpsURL)
 	}
-	return append(a, m.Extra...)
+	return slices.Concat(a, m.Formation, m.Extra)
 }
 
 // Start starts the process, which must not be running. It does not wait for the member to become ready.
@@ -137,7 +155,8 @@ func (m *Node) Start() error {
 		return fmt.Errorf("start %s: %w", m.Name, err)
 	}
 	defer log.Close() // the process has its own descriptor
-	cmd := exec.Command(m.program.Path, m.Args()...)
+	args := slices.Concat(m.Wrapper, []string{m.Program.Path}, m.Args())
+	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout = log
 	cmd.Stderr = log
 	cmd.Env = append(os.Environ(), m.Env...)
@@ -236,12 +255,19 @@ func (m *Node) Stop() error {
 
 // WaitReady waits until /health reports that the member is healthy. If the process
 // exits or ctx is canceled first, the error includes the end of the log.
-func (m *Node) WaitReady(ctx context.Context) error {
+func (m *Node) WaitReady(ctx context.Context) error { return m.waitUntil(ctx, m.healthy) }
+
+// WaitServing is like [Node.WaitReady], but waits only until the node serves HTTP.
+func (m *Node) WaitServing(ctx context.Context) error {
+	return m.waitUntil(ctx, func(ctx context.Context) error { return m.query(ctx, "/version", nil) })
+}
+
+func (m *Node) waitUntil(ctx context.Context, check func(context.Context) error) error {
 	err := Retry(ctx, func() error {
 		if !m.Running() {
 			return nil // reported below
 		}
-		return m.healthy(ctx)
+		return check(ctx)
 	})
 	if !m.Running() {
 		err = fmt.Errorf("the process exited (%v): %w", m.end, ErrNotRunning)
@@ -294,23 +320,4 @@ func (m *Node) LogTail() string {
 		return err.Error()
 	}
 	return string(b[max(0, len(b)-logTailBytes):])
-}
-
-const fetchTimeout = 2 * time.Second
-
-// Fetch sends a GET request on a new connection, so that it never reuses a connection to a killed member.
-func Fetch(ctx context.Context, url string) (body []byte, status int, err error) {
-	u, err := client.ParseURL(url)
-	if err != nil {
-		return nil, 0, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
-	defer cancel()
-	c := client.ForURL(u, fetchTimeout)
-	defer c.Close()
-	r, err := c.Do(ctx, http.MethodGet, u.RequestURI(), nil)
-	if err != nil {
-		return nil, 0, fmt.Errorf("query %s: %w", url, err)
-	}
-	return r.Body, r.Status, nil
 }

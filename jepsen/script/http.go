@@ -146,7 +146,7 @@ func (s *state) resolve(target string) string {
 	}
 	host, path, _ := strings.Cut(target, "/")
 	if name, port, ok := strings.Cut(host, ":"); ok {
-		return "http://" + s.node(name).host + ":" + port + "/" + path
+		return "http://" + s.node(name).Host + ":" + port + "/" + path
 	}
 	return s.node(host).ClientURL + "/" + path
 }

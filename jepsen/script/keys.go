@@ -114,12 +114,12 @@ func (s *state) verify(args []string) error {
 	}
 	c := s.keyClient()
 	defer c.Close()
-	return s.eachNode(args[1:], func(ctx context.Context, n *node) error {
+	return s.eachNode(args[1:], func(ctx context.Context, n *process.Node) error {
 		return errors.Join(k.verifyV2(ctx, c, n), k.verifyV3(ctx, c.User, n))
 	})
 }
 
-func (k *keySet) verifyV2(ctx context.Context, c *etcdv2.Client, n *node) error {
+func (k *keySet) verifyV2(ctx context.Context, c *etcdv2.Client, n *process.Node) error {
 	dir, err := send(ctx, c, n.ClientURL, jepsen.Operation{Op: jepsen.List, Key: k.dir})
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func (k *keySet) verifyV2(ctx context.Context, c *etcdv2.Client, n *node) error 
 	return k.v2.Check(n.Name+" (v2)", k.dir, found)
 }
 
-func (k *keySet) verifyV3(ctx context.Context, user string, n *node) error {
+func (k *keySet) verifyV3(ctx context.Context, user string, n *process.Node) error {
 	c, err := v3Client(n.ClientURL, user)
 	if err != nil {
 		return err

@@ -14,20 +14,13 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// node is an agent with its own loopback address.
-type node struct {
-	*process.Node
-	host string
-	args []string // arguments of the last start
-}
-
 // declare implements the "node" verb.
 func (s *state) declare(names []string) error {
 	if s.subnet == "" {
 		// A reserved port is unique among all running tests, so a subnet that is derived from it is unique too.
 		url, err := process.FreeURL()
 		s.ts.Check(err)
-		port := netip.MustParseAddrPort(strings.TrimPrefix(url, "http://")).Port()
+		port := netip.MustParseAddrPort(process.Addr(url)).Port()
 		s.subnet = fmt.Sprintf("127.%d.%d", port>>8, port&0xff)
 	}
 	for _, name := range names {
@@ -35,17 +28,14 @@ func (s *state) declare(names []string) error {
 			continue
 		}
 		host := fmt.Sprintf("%s.%d", s.subnet, len(s.nodes)+1)
-		s.nodes[name] = &node{host: host, Node: &process.Node{
-			Name: name, DataDir: s.ts.MkAbs(name + ".data"), LogFile: s.ts.MkAbs(name + ".log"),
-			ClientURL: "http://" + host + ":2379", PeerURL: "http://" + host + ":2380", OpsURL: "http://" + host + ":4200",
-		}}
+		s.nodes[name] = process.NewAt(process.Program{}, s.ts.MkAbs("."), name, host)
 		s.ts.Setenv(name, host)
 	}
 	return nil
 }
 
 // node returns the named node, and aborts the script if it has not been declared.
-func (s *state) node(name string) *node {
+func (s *state) node(name string) *process.Node {
 	n := s.nodes[name]
 	if n == nil {
 		s.ts.Fatalf("unknown node %q", name)
@@ -54,7 +44,7 @@ func (s *state) node(name string) *node {
 }
 
 // eachNode calls f for each named node, and stops at the first error.
-func (s *state) eachNode(names []string, f func(context.Context, *node) error) error {
+func (s *state) eachNode(names []string, f func(context.Context, *process.Node) error) error {
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	for _, name := range names {
@@ -68,18 +58,22 @@ func (s *state) eachNode(names []string, f func(context.Context, *node) error) e
 func (s *state) start(args []string) error {
 	names, args := cutAt(args, func(arg string) bool { return strings.ContainsAny(arg, "-=") })
 	s.ts.Check(s.declare(names))
-	program := process.Holdfast(s.lookPath(cmp.Or(s.ts.Getenv("AGENT"), "holdfast")))
-	return s.eachNode(names, func(_ context.Context, n *node) error {
+	return s.eachNode(names, func(_ context.Context, n *process.Node) error {
 		if n.Running() {
 			return fmt.Errorf("%s is already running", n.Name)
 		}
 		if len(args) > 0 {
-			n.args = args
+			n.Formation = nil
+			n.Env, n.Extra = cutAt(args, func(arg string) bool { return strings.HasPrefix(arg, "-") })
 		}
-		n.Node = n.With(program)
-		n.Env, n.Extra = cutAt(n.args, func(arg string) bool { return strings.HasPrefix(arg, "-") })
+		n.Program = s.agent()
 		return n.Start()
 	})
+}
+
+// agent returns the program that $AGENT selects.
+func (s *state) agent() process.Program {
+	return process.Holdfast(s.lookPath(cmp.Or(s.ts.Getenv("AGENT"), "holdfast")))
 }
 
 // cutAt splits args before the first argument that satisfies f.
@@ -102,20 +96,22 @@ func (s *state) lookPath(name string) string {
 
 func (s *state) cluster(names []string) error {
 	s.ts.Check(s.declare(names))
-	var members []string
+	var c process.Cluster
 	for _, name := range names {
-		members = append(members, name+"="+s.node(name).PeerURL)
+		n := s.node(name)
+		n.Program = s.agent()
+		n.Env = nil
+		n.Extra = nil
+		c.Members = append(c.Members, n)
 	}
-	list := strings.Join(members, ",")
-	s.ts.Setenv("CLUSTER", list)
-	if err := s.start(slices.Concat(names, []string{"--initial-cluster", list})); err != nil {
-		return err
-	}
-	return s.ready(names)
+	s.ts.Setenv("CLUSTER", c.InitialCluster())
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
+	defer cancel()
+	return c.Form(ctx)
 }
 
 func (s *state) ready(names []string) error {
-	return s.eachNode(names, func(ctx context.Context, n *node) error { return n.WaitReady(ctx) })
+	return s.eachNode(names, func(ctx context.Context, n *process.Node) error { return n.WaitReady(ctx) })
 }
 
 func (s *state) terminate(names []string) error {
@@ -124,11 +120,11 @@ func (s *state) terminate(names []string) error {
 			s.ts.Check(command.Process.Signal(syscall.SIGTERM))
 		}
 	}
-	return s.eachNode(names, func(_ context.Context, n *node) error { return n.Stop() })
+	return s.eachNode(names, func(_ context.Context, n *process.Node) error { return n.Stop() })
 }
 
 func (s *state) crash(names []string) error {
-	return s.eachNode(names, func(_ context.Context, n *node) error { return n.Kill() })
+	return s.eachNode(names, func(_ context.Context, n *process.Node) error { return n.Kill() })
 }
 
 func (s *state) interrupt(args []string) error {
@@ -145,7 +141,7 @@ func (s *state) interrupt(args []string) error {
 
 func (s *state) exited(args []string) error {
 	want := s.number(args[0])
-	return s.eachNode(args[1:], func(ctx context.Context, n *node) error {
+	return s.eachNode(args[1:], func(ctx context.Context, n *process.Node) error {
 		code, signal, err := n.Wait(ctx)
 		if err == nil && code != want {
 			err = fmt.Errorf("%s exited with code %d (signal %d), want %d; its last output:\n%s",

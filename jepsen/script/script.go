@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"holdfast/jepsen/process"
 )
 
 // timeout bounds every wait. It is generous because an election can be slow on an overloaded machine.
@@ -33,7 +35,7 @@ func WithVerbs(p testscript.Params) testscript.Params {
 	p.Cmds = cmds
 	p.RequireExplicitExec = true
 	p.Setup = func(env *testscript.Env) error {
-		s := &state{verbs: verbs(), nodes: map[string]*node{}, keySets: map[string]*keySet{}}
+		s := &state{verbs: verbs(), nodes: map[string]*process.Node{}, keySets: map[string]*keySet{}}
 		s.ctx, s.cancel = context.WithCancel(context.Background())
 		env.Values[stateKey{}] = s
 		env.Defer(func() { s.close(env.T()) })
@@ -97,7 +99,7 @@ type state struct {
 	published      bool   // the output has already been passed to testscript
 
 	subnet     string // first three octets of the nodes' addresses
-	nodes      map[string]*node
+	nodes      map[string]*process.Node
 	keySets    map[string]*keySet
 	compressed int // number of compressed responses saved
 

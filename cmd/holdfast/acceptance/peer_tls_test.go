@@ -52,7 +52,7 @@ func TestPeerTLSCanBeEnabledWithRollingRestart(t *testing.T) {
 func restartEach(ctx context.Context, t *testing.T, c *process.Cluster, flags ...string) {
 	for _, m := range c.Members {
 		require.NoError(t, m.Stop())
-		m.Extra = append(m.Extra[:4:4], flags...)
+		m.Extra = flags
 		require.NoError(t, m.Start())
 		require.NoError(t, m.WaitReady(ctx))
 	}

@@ -20,6 +20,7 @@ var singleImplementations = []struct {
 }{
 	{"reads /proc", regexp.MustCompile(`"/proc/`), "jepsen/process/"},
 	{"reads metrics", regexp.MustCompile(`\+ *"/metrics"`), "jepsen/process/"},
+	{"forms a cluster", regexp.MustCompile(`"--(initial-cluster|bootstrap-expect)"`), "jepsen/process/"},
 	{"handles signals or exit codes", regexp.MustCompile(`ExitErrHandler|signal\.NotifyContext`), "cmd/internal/program/"},
 	{
 		"creates an experiment directory",
@@ -50,6 +51,7 @@ func TestNoDuplicateImplementations(t *testing.T) {
 	}
 	for _, sample := range []string{
 		`os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))`, `get(m.OpsURL + "/metrics")`,
+		`[]string{"--initial-cluster", list}`,
 		`ExitErrHandler: nil`, `errors.New("is not empty; specify an empty or new directory")`,
 	} {
 		assert.Len(t, checkDuplicates("jepsen/a/a.go", sample), 1, sample)
