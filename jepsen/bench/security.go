@@ -3,13 +3,8 @@ package bench
 import (
 	"context"
 	"crypto/rand"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -32,7 +27,7 @@ type securedStore struct {
 func secure(
 	ctx context.Context, c *process.Cluster, title string, holdfast process.Program, dir string,
 ) (*securedStore, error) {
-	config, err := issueCertificates(ctx, holdfast, dir)
+	config, err := process.IssueCertificates(ctx, holdfast.Path, dir, user, []string{"member", "127.0.0.1"})
 	if err != nil {
 		return nil, fmt.Errorf("create certificates: %w", err)
 	}
@@ -42,39 +37,12 @@ func secure(
 		if err != nil {
 			return nil, err
 		}
-		m.Extra = append(m.Extra, "--listen-client-urls", m.ClientURL+","+https(url))
-		for _, prefix := range []string{"--", "--peer-"} {
-			m.Extra = append(m.Extra,
-				prefix+"cert-file", filepath.Join(dir, "member.crt"),
-				prefix+"key-file", filepath.Join(dir, "member.key"),
-				prefix+"trusted-ca-file", filepath.Join(dir, "ca.crt"),
-				prefix+"client-cert-auth")
-		}
-		address := strings.TrimPrefix(url, "http://")
+		m.Extra = append(m.Extra, "--listen-client-urls", m.ClientURL+","+https(url), "--client-cert-auth", "--peer-client-cert-auth")
+		m.Extra = append(m.Extra, process.TLSFlags(dir, "member")...)
+		address := process.Addr(url)
 		s.targets = append(s.targets, Target{Name: title, Protocol: EtcdV3, Addresses: []string{address}, TLS: config})
 	}
 	return s, nil
-}
-
-// issueCertificates creates ca.crt and key pairs for the members and the user, and returns the user's configuration.
-func issueCertificates(ctx context.Context, holdfast process.Program, dir string) (*tls.Config, error) {
-	commands := [][]string{{"cert", "init"}, {"cert", "issue", "member", "127.0.0.1"}, {"cert", "issue", user}}
-	for _, args := range commands {
-		if err := process.Command(ctx, holdfast.Path, dir, "", args...); err != nil {
-			return nil, err
-		}
-	}
-	ca, err := os.ReadFile(filepath.Join(dir, "ca.crt"))
-	if err != nil {
-		return nil, err
-	}
-	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, user+".crt"), filepath.Join(dir, user+".key"))
-	if err != nil {
-		return nil, err
-	}
-	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
-	config.RootCAs.AppendCertsFromPEM(ca)
-	return config, nil
 }
 
 // enableAuth restricts the user to the keys of the generators, and checks that the restriction is in effect.

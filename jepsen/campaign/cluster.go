@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -169,53 +168,44 @@ func (c *cluster) close() error {
 }
 
 // issueCertificates creates a CA and certificates for the nodes and the clients, if the run uses TLS.
-func (c *cluster) issueCertificates(ctx context.Context) error {
+func (c *cluster) issueCertificates(ctx context.Context) (err error) {
 	if !c.cfg.TLS {
 		return nil
 	}
-	commands := [][]string{{"init"}, {"issue", jepsen.Root}}
+	var nodes [][]string
 	for _, n := range c.nodes {
-		issue := []string{"issue", fmt.Sprint("--agent=", n.agent), n.Name, n.Host}
+		issue := []string{fmt.Sprint("--agent=", n.agent), n.Name, n.Host}
 		if c.useDNS {
 			issue = append(issue, n.Name+domain)
 		}
-		commands = append(commands, issue)
+		nodes = append(nodes, issue)
 	}
-	for _, args := range commands {
-		if err := c.runCertCommand(ctx, args...); err != nil {
-			return err
-		}
-	}
-	ca, err := os.ReadFile(c.file("ca.crt"))
-	if err != nil {
+	if c.tls, err = process.IssueCertificates(ctx, c.certTool(), c.cfg.Dir, jepsen.Root, nodes...); err != nil {
 		return err
 	}
-	pair, err := tls.LoadX509KeyPair(c.file(jepsen.Root+".crt"), c.file(jepsen.Root+".key"))
-	c.tls = &tls.Config{
-		RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair},
-		// Clients reconnect after every timeout. On a busy machine, expensive handshakes would cause further timeouts.
-		ClientSessionCache: tls.NewLRUClientSessionCache(0), CurvePreferences: []tls.CurveID{tls.X25519},
+	// Clients reconnect after every timeout. On a busy machine, expensive handshakes would cause further timeouts.
+	c.tls.ClientSessionCache = tls.NewLRUClientSessionCache(0)
+	c.tls.CurvePreferences = []tls.CurveID{tls.X25519}
+	return nil
+}
+
+// certTool returns the path of a Holdfast executable.
+func (c *cluster) certTool() string {
+	if c.cfg.holdfast() {
+		return c.cfg.Program.Path
 	}
-	c.tls.RootCAs.AppendCertsFromPEM(ca)
-	return err
+	return c.cfg.FaultsPath
 }
 
 // runCertCommand runs "holdfast cert" in the run's directory.
-func (c *cluster) runCertCommand(ctx context.Context, args ...string) error {
-	path := c.cfg.Program.Path
-	if !c.cfg.holdfast() {
-		path = c.cfg.FaultsPath
-	}
-	return process.Command(ctx, path, "", "", slices.Concat([]string{"cert"}, args, []string{"--dir", c.cfg.Dir})...)
+func (c *cluster) runCertCommand(ctx context.Context, command, name string) error {
+	return process.Command(ctx, c.certTool(), "", "", "cert", command, name, "--dir", c.cfg.Dir)
 }
 
 // flags returns the settings of n, other than its addresses and formation.
 func (c *cluster) flags(n *node) (flags []string) {
 	if c.cfg.TLS {
-		for _, prefix := range []string{"--", "--peer-"} {
-			flags = append(flags, prefix+"cert-file", c.file(n.Name+".crt"), prefix+"key-file", c.file(n.Name+".key"),
-				prefix+"trusted-ca-file", c.file("ca.crt"))
-		}
+		flags = process.TLSFlags(c.cfg.Dir, n.Name)
 	}
 	if c.cfg.Production {
 		return slices.Concat(flags, c.productionFlags(n), c.cfg.Flags)

@@ -65,17 +65,10 @@ func (r *run) secure(ctx context.Context) (urls []string, _ *credentials, err er
 			err = process.Command(ctx, r.Program.Path, dir, input, words...)
 		}
 	}
-	line("", "cert", "init")
-	line("", "cert", "issue", "member", "127.0.0.1")
-	line("", "cert", "issue", "patroni")
-	if err != nil {
+	if _, err := process.IssueCertificates(ctx, r.Program.Path, dir, "patroni", []string{"member", "127.0.0.1"}); err != nil {
 		return nil, nil, err
 	}
-	file := func(name string) string { return filepath.Join(dir, name) }
-	urls, err = r.stores.ServeTLS(ctx, "--cert-file", file("member.crt"), "--key-file", file("member.key"),
-		"--trusted-ca-file", file("ca.crt"),
-		"--peer-cert-file", file("member.crt"), "--peer-key-file", file("member.key"), "--peer-trusted-ca-file",
-		file("ca.crt"), "--peer-tls", "prefer")
+	urls, err = r.stores.ServeTLS(ctx, append(process.TLSFlags(dir, "member"), "--peer-tls", "prefer")...)
 	if err == nil {
 		err = r.stores.Restart(ctx, "--peer-tls", "require")
 	}
