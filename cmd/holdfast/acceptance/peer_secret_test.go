@@ -29,7 +29,7 @@ func TestPeerKeyRotationLosesNoWrites(t *testing.T) {
 	c := process.TestCluster(t, process.TestProgram(t), 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	w := startWriters(ctx, c.URLs())
+	w := startWriters(ctx, t, c.URLs())
 	for _, flags := range [][]string{
 		{"--encrypt", "none," + one, "--peer-auto-tls", "--peer-tls", "prefer"},
 		{"--encrypt", one + ",none", "--peer-auto-tls", "--peer-tls", "prefer"},

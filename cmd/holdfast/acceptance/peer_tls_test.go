@@ -4,17 +4,17 @@ package acceptance_test
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"holdfast/internal/client"
 	"holdfast/jepsen/process"
 	"holdfast/node"
 	"holdfast/transport"
@@ -31,7 +31,7 @@ func TestPeerTLSCanBeEnabledWithRollingRestart(t *testing.T) {
 	c := process.TestCluster(t, process.TestProgram(t), 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	w := startWriters(ctx, c.URLs())
+	w := startWriters(ctx, t, c.URLs())
 	for _, use := range []string{"prefer", "require"} {
 		restartEach(ctx, t, c, append(flags, "--peer-tls", use)...)
 	}
@@ -87,14 +87,18 @@ type writers struct {
 	longest time.Duration // longest gap between acknowledged writes
 }
 
-func startWriters(ctx context.Context, urls []string) *writers {
+func startWriters(ctx context.Context, t *testing.T, urls []string) *writers {
 	ctx, end := context.WithCancel(ctx)
 	w := &writers{end: end, last: time.Now()}
 	for i := range 4 {
+		c, err := client.New(urls, time.Minute)
+		require.NoError(t, err)
 		w.done.Go(func() {
+			defer c.Close()
 			for n := 0; ctx.Err() == nil; n++ {
+				c.Next()
 				key := fmt.Sprintf("/load/%d-%d", i, n)
-				if put(ctx, urls[n%len(urls)], key) == nil {
+				if _, err := c.WriteKey(ctx, http.MethodPut, key, nil, url.Values{"value": {"v"}}); err == nil {
 					w.acknowledge(key)
 				}
 			}
@@ -124,35 +128,13 @@ func (w *writers) stop(ctx context.Context, t *testing.T, c *process.Cluster) {
 	}
 }
 
-func put(ctx context.Context, url, key string) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPut, url+"/v2/keys"+key, strings.NewReader("value=v"))
-	if err != nil {
-		return err
-	}
-	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(io.Discard, response.Body)
-	err = errors.Join(err, response.Body.Close())
-	if err == nil && response.StatusCode != http.StatusCreated {
-		err = errors.New(response.Status)
-	}
-	return err
-}
-
 // readAll returns the keys and values below /load.
-func readAll(ctx context.Context, t *testing.T, url string) map[string]string {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/v2/keys/load?quorum=true", nil)
-	require.NoError(t, err)
-	response, err := http.DefaultClient.Do(request)
-	require.NoError(t, err)
-	defer response.Body.Close()
+func readAll(ctx context.Context, t *testing.T, endpoint string) map[string]string {
 	var listing struct {
 		Node struct{ Nodes []struct{ Key, Value string } }
 	}
-	require.NoError(t, json.NewDecoder(response.Body).Decode(&listing))
+	_, err := new(process.Client).Request(ctx, time.Minute, http.MethodGet, endpoint+"/v2/keys/load?quorum=true", nil, &listing)
+	require.NoError(t, err)
 	keys := map[string]string{}
 	for _, n := range listing.Node.Nodes {
 		keys[n.Key] = n.Value
