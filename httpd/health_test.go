@@ -16,7 +16,7 @@ func TestEtcdHealthChecksNeedNoCredentials(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const (
 			healthy    = `{"health":"true","reason":""}`
-			readFailed = `[-]linearizable_read failed: the node cannot serve reads and writes; run "holdfast status"` + "\n"
+			readFailed = `[-]linearizable_read failed: the node cannot serve a quorum read; run "holdfast status"` + "\n"
 		)
 		checks := []struct {
 			target, body string

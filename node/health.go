@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -54,9 +53,8 @@ func (n *Node) Warnings() (list []string) {
 	return list
 }
 
-// CheckReady returns nil if this node is a voter that can serve a linearizable read and return the results of writes, or a
-// client agent of a cluster that serves requests. It may be called in any state. See HealthCheckTimeout for the limit on the
-// read.
+// CheckReady returns nil if this node is a voter that can serve a linearizable read, or a client agent of a cluster that
+// serves requests. It may be called in any state. See HealthCheckTimeout for the limit on the read.
 func (n *Node) CheckReady() error {
 	report := n.Health()
 	m := n.Member()
@@ -71,7 +69,7 @@ func (n *Node) CheckReady() error {
 	if err := m.quorumRead(); err != nil { // reads can fail on this member even if the cluster is healthy
 		return err
 	}
-	return cmp.Or(m.replica.CheckWrites(), m.replica.Health().CheckVoter(&report))
+	return m.replica.Health().CheckVoter(&report)
 }
 
 // CheckReadable is like CheckReady, but also accepts a member that was added as a learner.

@@ -28,7 +28,7 @@ func (h handler) readiness() []check {
 	return []check{
 		{name: "data_corruption", passes: isConsistent, failure: "alarm activated: CORRUPT"},
 		{name: "non_learner", passes: isNotLearner, failure: "not supported for learner"},
-		{name: "linearizable_read", passes: h.readsLinearizable, failure: `the node cannot serve reads and writes; run "holdfast status"`},
+		{name: "linearizable_read", passes: h.readsLinearizable, failure: `the node cannot serve a quorum read; run "holdfast status"`},
 		{
 			name:    "serializable_read",
 			passes:  h.readsSerializable,

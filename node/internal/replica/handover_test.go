@@ -356,24 +356,6 @@ func TestLeaderWithFlappingLinksHandsOver(t *testing.T) {
 	}
 }
 
-func TestFollowerWithFlappingLinkIsNotReady(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, faults, followers := newFaultyCluster(t)
-		leader, healthy, flapping := c.live[c.leader()], followers[0], followers[1]
-		c.memory.SetRoundTrip(20 * time.Millisecond) // a write must be in flight when the link fails
-		faults.addr.Store(flapping.cfg.Addr)
-		faults.flaky.Store(leader.cfg.Addr, true)
-		faults.flaky.Store(healthy.cfg.Addr, true)
-		c.eventually("the member is not ready", func() bool {
-			_ = senders["write"](t, flapping) // some writes succeed
-			return errors.Is(flapping.CheckWrites(), errLinkFlapping)
-		})
-
-		time.Sleep(missedResultWindow)
-		require.NoError(t, flapping.CheckWrites())
-	})
-}
-
 // A follower's link to the leader carries the most data, so it fails most often, whichever member leads.
 func TestFlappingFollowerMovesLeadershipLessAndLessOften(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"errors"
 	"fmt"
 	"path/filepath"
 	"sync"
@@ -104,22 +103,6 @@ func TestFollowerWithSlowDiskDoesNotHoldRequests(t *testing.T) {
 	}
 }
 
-// A leader's reads do not need its disk.
-func TestLeaderWithSlowDiskIsNotReady(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		disks := newSlowDisks(t)
-		c := newCluster(t, 3, defaultTiming)
-		leader := c.live[c.leader()]
-		disks.set(leader.cfg.Dir, 1200*time.Millisecond)
-		c.put(leader, "/k", "v")
-		c.eventually("the leader is not ready", func() bool { return errors.Is(leader.CheckWrites(), errStraggler) })
-
-		disks.set("", 0)
-		time.Sleep(time.Minute)
-		assert.NoError(t, leader.CheckWrites())
-	})
-}
-
 func TestLongSnapshotInstallDoesNotHoldRequests(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		disks := newSlowDisks(t)
@@ -193,7 +176,6 @@ func TestUnansweredCommandCountsTowardOutage(t *testing.T) {
 		c.stop((lead + 2) % 3)
 		c.memory.HealAll() // the follower now sees that its link is closed
 		require.ErrorIs(t, <-unanswered, forward.ErrConnectionLost)
-		require.NoError(t, r.CheckWrites(), "one failed link does not make a follower unready")
 		time.Sleep(time.Until(sentAt.Add(timeout/2 + time.Millisecond)))
 
 		began := time.Now()

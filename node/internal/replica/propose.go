@@ -11,8 +11,6 @@ import (
 	"holdfast/node/internal/forward"
 	"holdfast/node/internal/request"
 	"holdfast/node/internal/wait"
-
-	"github.com/hashicorp/raft"
 )
 
 // ProposeResult is the result of a proposed command.
@@ -157,36 +155,7 @@ func (r *Replica) awaitResult(
 	if receipt.Accepted && kernel.ChangesMembers(command) {
 		return ProposeResult{LogIndex: receipt.LogIndex, Term: receipt.Term}, nil
 	}
-	r.missedResultAt.Store(new(time.Now()))
 	return ProposeResult{}, fmt.Errorf("%w (this member was removed, or received the entry in a snapshot)", ErrUnknown)
-}
-
-// missedResultWindow is how long a member is not ready after it has missed the result of a write.
-const missedResultWindow = 3 * time.Second
-
-var (
-	errStraggler    = errors.New("this member's disk is much slower than those of the other voters")
-	errTooFarBehind = errors.New("this member is too far behind the leader to return the results of writes")
-	errLinkFlapping = errors.New("this member's connection to the leader keeps failing")
-)
-
-// CheckWrites returns an error if writes through this member are likely to fail, even though a read may succeed. That is so
-// on a leader that is a straggler, and on a follower that has recently missed the result of a write, because it received
-// the entry in a snapshot or because its link to the leader keeps failing.
-func (r *Replica) CheckWrites() error {
-	if r.currentRaft().State() == raft.Leader && r.isStraggler() {
-		return errStraggler
-	}
-	isRecent := func(at *time.Time) bool { return at != nil && time.Since(*at) < missedResultWindow }
-	if isRecent(r.missedResultAt.Load()) {
-		return errTooFarBehind
-	}
-	addr, leader := r.currentRaft().LeaderWithID()
-	// A lost receipt alone is not enough, because every follower can lose one when the leader fails.
-	if isRecent(r.lostReceiptAt.Load()) && r.cfg.links.IsFlapping(string(r.addresses.Locate(leader, addr))) {
-		return errLinkFlapping
-	}
-	return nil
 }
 
 // A command that has found a queue full is submitted again after a pause, which doubles between these bounds.
@@ -246,7 +215,6 @@ func (r *Replica) commitRemotely(ctx context.Context, id request.ID, command []b
 	sentAt := time.Now()
 	receipt, err := r.forwardClient.Propose(ctx, id, command)
 	if errors.Is(err, forward.ErrConnectionLost) {
-		r.lostReceiptAt.Store(new(time.Now()))
 		r.patience.noteUnanswered(sentAt, r.RequestTimeout())
 	}
 	return receipt, err

@@ -157,11 +157,6 @@ func TestProposerMissesEntry(t *testing.T) {
 				require.NotErrorIs(t, err, context.DeadlineExceeded)
 				require.Zero(t, result.Result)
 				c.requireNoPendingProposals()
-				if row.want != nil {
-					require.ErrorIs(t, follower.CheckWrites(), errTooFarBehind)
-					time.Sleep(missedResultWindow)
-				}
-				require.NoError(t, follower.CheckWrites())
 			})
 		})
 	}

@@ -42,8 +42,6 @@ type Replica struct {
 	forwardClient   *forward.Client
 	forwards        pendingForwards
 	notices         *forward.CommitNotices
-	missedResultAt  atomic.Pointer[time.Time] // see CheckWrites
-	lostReceiptAt   atomic.Pointer[time.Time] // see CheckWrites
 	patience        patience
 	leaderSeenAfter atomic.Int64 // the time since started at which awaitedLinks last found a leader
 	// preview backs Members, which must be fast and therefore skips a long log. fullPreview backs CurrentAccess.
