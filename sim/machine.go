@@ -151,10 +151,10 @@ func (p *process) Printed(line []byte) {
 
 func (p *process) Note(kind int32, data []byte) { p.m.w.noted(p, note.Kind(kind), data) }
 
-func (p *process) Mutant(name string, differs bool) bool {
+func (p *process) Mutant(name string) bool {
 	w := p.m.w
-	w.mutants[name] = w.mutants[name] || differs
-	return differs && name == site.Name(w.plan.Mutant)
+	w.mutants[name] = true
+	return name == site.Name(w.plan.Mutant)
 }
 
 func (p *process) Covered(block []byte) {

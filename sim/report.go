@@ -67,8 +67,7 @@ type Report struct {
 	Probes        map[string]int // how often each of Probes and MixedProbes was reached
 	Covered       build.Coverage // executed blocks, if the guest is instrumented
 	VirtualNanos  int64          // virtual time at the end
-	// Mutants has the site.Name of each mutant whose code was executed, whether or not it was selected. The value is
-	// true if the mutant differed from the original code at least once.
+	// Mutants has the site.Name of each mutant whose code was executed, whether or not it was selected.
 	Mutants map[string]bool
 	// Counts of client operations by outcome.
 	OK, Failed, Unknown int

@@ -57,8 +57,11 @@ func readDemoOptions(c *cli.Command) (o sweep.DemoOptions, err error) {
 	o.Scenario.Duration = defaultDuration
 	o.Scenario.OpsPerSecond = demoOpsPerSecond
 	o.Seeds = demoSeeds
-	if o.From, err = readSeedOr(c, "from", uint64(rand.Uint32())); err != nil {
-		return o, err
+	o.From = uint64(rand.Uint32())
+	if c.IsSet("from") {
+		if o.From, err = readSeed(c, "from"); err != nil {
+			return o, err
+		}
 	}
 	o.Jobs, err = readJobs(c)
 	return o, err

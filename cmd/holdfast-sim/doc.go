@@ -11,7 +11,6 @@
 //	holdfast-sim report FILE                 # write a text summary and an HTML report of a run
 //	holdfast-sim determinism --seeds 50      # like smoke, for many seeds
 //	holdfast-sim mutants                     # run the regression tests, which are hand-written mutants
-//	holdfast-sim mutants --generate 100      # measure how many random mutants are detected
 //
 // Commands print only failures and a summary, unless --verbose is set, and show progress on standard error.
 // The last line of output from run, smoke, replay and report is

@@ -591,3 +591,19 @@ func TestDecompressionBombCannotExhaustMemory(t *testing.T) {
 		func(*kernel.TableItem) error { return nil })
 	assert.ErrorContains(t, err, "unexpected entry")
 }
+
+func TestBackupCapturesAllTablesAtOnePointInTime(t *testing.T) {
+	first := viewOf(t, set("/a/k", "old"), set("/b/k", "old"))
+	current := first
+	viewThenWrite := func(context.Context) (*kernel.View, error) {
+		v := current
+		current = viewOf(t, set("/a/k", "new"), set("/b/k", "new"))
+		return v, nil
+	}
+	f := newFixture(t)
+	_, err := f.Create(t.Context(), "", Request{BackupID: "n", Location: f.location}, viewThenWrite)
+	require.NoError(t, err)
+	nodes, err := f.read("n")
+	require.NoError(t, err)
+	assert.ElementsMatch(t, allNodes(first), nodes)
+}

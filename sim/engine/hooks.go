@@ -23,8 +23,8 @@ type Hooks interface {
 	// coverage does not change the timing of faults.
 	Covered(block []byte)
 	// Mutant is called when the guest executes the site of an injected bug, and returns whether to activate the bug.
-	// differs is set if that would change the guest's behavior. Like Covered, it does not count as a host call.
-	Mutant(name string, differs bool) bool
+	// Like Covered, it does not count as a host call.
+	Mutant(name string) bool
 	// LookupHost resolves a host name other than localhost and the names of the machines. If the name server does
 	// not respond, the guest repeats the lookup until it times out.
 	LookupHost(name string) (ips []string, responds bool)
@@ -57,7 +57,7 @@ func (NopHooks) Note(int32, []byte) {}
 func (NopHooks) Covered([]byte) {}
 
 // Mutant activates no bug.
-func (NopHooks) Mutant(string, bool) bool { return false }
+func (NopHooks) Mutant(string) bool { return false }
 
 // LookupHost returns no addresses.
 func (NopHooks) LookupHost(string) ([]string, bool) { return nil, true }

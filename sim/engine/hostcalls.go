@@ -58,7 +58,7 @@ func (e *Runtime) exportHostCalls(ctx context.Context) error {
 		}), words(f.args), words(f.results)).Export(f.name)
 	}
 	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(e.covered), words(2), nil).Export("covered")
-	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(e.mutant), words(3), words(1)).Export("mutant")
+	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(e.mutant), words(2), words(1)).Export("mutant")
 	_, err := b.Instantiate(ctx)
 	return err
 }
@@ -245,9 +245,8 @@ func runtimeConfig(cache wazero.CompilationCache) wazero.RuntimeConfig {
 
 func (e *Runtime) mutant(_ context.Context, mod api.Module, stack []uint64) {
 	name, ok := mod.Memory().Read(uint32(stack[0]), uint32(stack[1]))
-	differs := uint32(stack[2]) != 0
 	stack[0] = 0
-	if ok && e.world.current.hooks.Mutant(string(name), differs) {
+	if ok && e.world.current.hooks.Mutant(string(name)) {
 		stack[0] = 1
 	}
 }

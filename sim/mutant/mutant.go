@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"embed"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -22,25 +23,44 @@ var patches embed.FS
 
 // Mutant is a bug to inject into a build.
 type Mutant struct {
-	// ID is "M" and a number for a regression test, "G" and a hash for a generated mutant, and otherwise the name of
-	// the patch file.
+	// ID is "M" and a number for a regression test, and otherwise the name of the patch file.
 	ID string
 	// Fault describes the bug in one sentence.
 	Fault string
 	// Known cites the origin of the bug.
 	Known string
-	// Hard, if set, explains why the bug is hard to catch. The report shows it if the mutant survives.
-	Hard string
+	// Test, if set, is the Go test that must catch the bug instead of the simulator. It consists of a directory and a name,
+	// such as "wal TestAppend".
+	Test string
 	// Focus restricts the runs of a regression test whose bug needs a rare combination of faults or workloads.
 	Focus Focus
-	// Edits are the source patches that inject the bug, unless it is generated.
+	// Edits are the source patches that inject the bug.
 	Edits []patch.Edit
 	// Standalone is set if the edits require a module of their own.
 	Standalone bool
+}
 
-	// A generated mutant consists of insertions into one file.
-	file       *sourceFile
-	insertions []patch.Insertion
+// FailsTest runs m.Test with the bug, and reports whether it fails. It returns an error if the test does not run.
+func (m Mutant) FailsTest(ctx context.Context) (bool, error) {
+	dir, err := os.MkdirTemp("", "holdfast-mutant")
+	if err != nil {
+		return false, err
+	}
+	defer os.RemoveAll(dir)
+	flags, err := patch.Write(ctx, dir, patch.Sources{}, m.Edits)
+	if err != nil {
+		return false, err
+	}
+	pkg, name, _ := strings.Cut(m.Test, " ")
+	// The compiler's settings match the Makefile, to share its build cache.
+	cmd := flags.Command(ctx, "test", "-trimpath", "-gcflags=all=-dwarf=false", "-vet=off", "-tags=gate", "-v",
+		"-run=^"+name+"$", "holdfast/"+pkg)
+	cmd.Env = append(cmd.Env, "CGO_ENABLED=0")
+	output, err := cmd.CombinedOutput()
+	if !strings.Contains(string(output), "=== RUN   "+name) {
+		return false, errors.Join(fmt.Errorf("test %q did not run: %s", m.Test, output), err)
+	}
+	return err != nil, nil
 }
 
 // Focus holds values for the options of the same names in package plan. An empty field leaves the choice to the seed.
@@ -68,8 +88,8 @@ func (f Focus) Apply(o *plan.Options) {
 }
 
 // Load reads mutants from patch files, and from the *.patch files in directories; see [patch.ParseDiff]. Lines before a
-// diff that start with "Bug:", "Origin:" or "Hard:" describe it, and "Faults:", "Workloads:" and "Formation:" set its
-// [Focus]. The working directory must be inside the module.
+// diff that start with "Bug:" or "Origin:" describe it, "Test:" sets [Mutant.Test], and the names of the fields of [Focus]
+// set these. The working directory must be inside the module.
 func Load(ctx context.Context, paths []string) ([]Mutant, error) {
 	var list []Mutant
 	for _, path := range paths {
@@ -141,7 +161,7 @@ func parse(text []byte) (Mutant, error) {
 		Workloads: slices.Collect(strings.FieldsSeq(fields["Workloads"])),
 		Formation: fields["Formation"],
 	}
-	return Mutant{Fault: fields["Bug"], Known: fields["Origin"], Hard: fields["Hard"], Focus: focus, Edits: edits}, nil
+	return Mutant{Fault: fields["Bug"], Known: fields["Origin"], Test: fields["Test"], Focus: focus, Edits: edits}, nil
 }
 
 // Regressions returns the hand-written mutants in the directory patches, ordered by ID.
@@ -201,9 +221,9 @@ func IDs(list []Mutant) []string {
 }
 
 // BuildOptions returns the options that build a guest with all mutants in list, except for standalone ones, into the
-// file out. The list must not mix generated mutants and patches. sim.Options.Mutant selects a mutant for a run.
+// file out. sim.Options.Mutant selects a mutant for a run.
 func BuildOptions(list []Mutant, out string) build.Options {
-	return build.Options{Package: build.GuestPackage, Out: out, Edits: instrument(list), Mutants: Edits(list)}
+	return build.Options{Package: build.GuestPackage, Out: out, Mutants: Edits(list)}
 }
 
 // Edits returns the edits of the mutants that can share a module, keyed by ID, for [build.Options.Mutants].

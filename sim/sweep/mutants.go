@@ -16,8 +16,6 @@ import (
 	"holdfast/sim/build"
 	"holdfast/sim/mutant"
 	"holdfast/sim/mutant/site"
-
-	"github.com/cespare/xxhash/v2"
 )
 
 const (
@@ -31,20 +29,18 @@ const (
 	minUnusableCost = time.Second
 )
 
-// MutantOptions configures [Mutants] and [MutantTests].
+// MutantOptions configures [Mutants].
 type MutantOptions struct {
 	Scenario Scenario // template for every run; Mutants builds its module
 	Mutants  []mutant.Mutant
 	// Only, if not empty, lists the IDs to test. The module still contains all Mutants, so that the selection affects
 	// neither the runs nor the compilation cache.
-	Only []string
-	// Each mutant runs consecutive seeds, starting between From and From+Stagger. Different starts keep a score from
-	// depending on the few seeds that fit into one budget.
-	From, Stagger uint64
-	Budget        time.Duration // per mutant: CPU time for seeds, or elapsed time for Go tests
-	Jobs          int           // number of worker processes
-	Dir           string        // directory for decision logs; if empty, they are discarded
-	Verbose       bool          // describe every mutant; by default, a campaign of several mutants prints one line for each
+	Only    []string
+	From    uint64        // first seed of each mutant
+	Budget  time.Duration // CPU time per mutant
+	Jobs    int           // number of worker processes
+	Dir     string        // directory for decision logs; if empty, they are discarded
+	Verbose bool          // describe every mutant; by default, a campaign of several mutants prints one line for each
 }
 
 // Score is the result of a campaign.
@@ -72,7 +68,9 @@ type trial struct {
 	runs      int           // seeds that ran with the mutant
 	undecided int           // runs that neither passed nor caught the mutant
 	cpu       time.Duration // charged to the budget
-	catch     *runResult    // nil if the mutant survived
+	caught    string        // how the mutant was caught; empty if it survived
+	catch     *runResult    // the run that caught the mutant, if a single run did
+	err       error         // why the mutant's Go test did not run
 	// cleanRuns holds the runs with the mutant's focus that were repeated without the mutant.
 	cleanRuns []runResult
 }
@@ -105,7 +103,7 @@ func (o MutantOptions) selected() []mutant.Mutant {
 
 func (c *campaign) buildModules(ctx context.Context) error {
 	for _, m := range c.selected() {
-		if !m.Standalone {
+		if !m.Standalone || m.Test != "" {
 			continue
 		}
 		options := build.Options{Package: build.GuestPackage, Out: c.scenarioOf(m).Module, Edits: m.Edits}
@@ -166,8 +164,11 @@ func (c *campaign) run(ctx context.Context) (Score, error) {
 // try runs seeds until one catches the mutant or the budget is exhausted.
 func (c *campaign) try(ctx context.Context, m mutant.Mutant) trial {
 	t := trial{Mutant: m}
-	first := c.From + xxhash.Sum64String(m.ID)%(c.Stagger+1)
-	for seed := first; t.catch == nil && t.cpu < c.Budget && ctx.Err() == nil; seed++ {
+	if m.Test != "" {
+		t.test(ctx)
+		return t
+	}
+	for seed := c.From; t.caught == "" && t.cpu < c.Budget && ctx.Err() == nil; seed++ {
 		t.seeds++
 		if !m.Focus.IsZero() {
 			c.tryFocused(ctx, &t, seed)
@@ -202,7 +203,17 @@ func (c *campaign) tryFocused(ctx context.Context, t *trial, seed uint64) {
 	clean := c.play(ctx, s)
 	t.cleanRuns = append(t.cleanRuns, clean)
 	if clean.verdict() != sim.VerdictOK {
+		t.caught = ""
 		t.catch = nil
+	}
+}
+
+// test runs the mutant's Go test.
+func (t *trial) test(ctx context.Context) {
+	var failed bool
+	failed, t.err = t.FailsTest(ctx)
+	if failed {
+		t.caught = fmt.Sprintf("test=%q", t.Test)
 	}
 }
 
@@ -214,6 +225,7 @@ func (t *trial) add(r runResult) {
 		t.cpu += r.cpu
 	case sim.VerdictSafety, sim.VerdictLiveness, sim.VerdictCrash:
 		t.cpu += r.cpu
+		t.caught = fmt.Sprintf("verdict=%s fired=%s", r.verdict(), r.fired())
 		t.catch = &r
 	default:
 		t.cpu += max(r.cpu, minUnusableCost)
@@ -236,8 +248,8 @@ func (c *campaign) cleanRun(ctx context.Context, seed uint64) runResult {
 func (c *campaign) printTrial(t trial) {
 	c.bar.clear()
 	result := "survived"
-	if t.catch != nil {
-		result = fmt.Sprintf("caught verdict=%s fired=%s", t.catch.verdict(), t.catch.fired())
+	if t.caught != "" {
+		result = "caught " + t.caught
 	}
 	fmt.Fprintf(c.stdout, "%s %s seeds=%d runs=%d undecided=%d cpu=%.1fs\n",
 		t.ID, result, t.seeds, t.runs, t.undecided, t.cpu.Seconds())
@@ -271,12 +283,12 @@ func (c *campaign) conclude(trials []trial) Score {
 	var clean []runResult
 	for _, t := range trials {
 		clean = append(clean, t.cleanRuns...)
-		if t.catch != nil {
+		if t.caught != "" {
 			score.Caught++
 			continue
 		}
 		score.Survived++
-		fmt.Fprintf(c.stdout, "survivor %s: %s\n%s\n", t.ID, c.reach(t), indent(t.Fault+"\n"+t.Hard))
+		fmt.Fprintf(c.stdout, "survivor %s: %s\n%s\n", t.ID, t.reach(), indent(t.Fault))
 	}
 	for _, seed := range slices.Sorted(maps.Keys(c.clean)) {
 		clean = append(clean, c.clean[seed]())
@@ -298,29 +310,16 @@ func (c *campaign) conclude(trials []trial) Score {
 }
 
 // reach describes how close the campaign came to catching a survivor.
-func (c *campaign) reach(t trial) string {
-	if t.Standalone {
+func (t *trial) reach() string {
+	switch {
+	case t.err != nil:
+		return t.err.Error()
+	case t.Test != "":
+		return "passed its Go test"
+	case t.Standalone:
 		return "execution is not recorded in a separate module"
-	}
-	if !t.Focus.IsZero() {
+	case !t.Focus.IsZero():
 		return fmt.Sprintf("ran with its focus in %d seeds", t.runs)
 	}
-	if t.runs > 0 {
-		return fmt.Sprintf("reached in %d of %d seeds", t.runs, t.seeds)
-	}
-	reach := "never executed"
-	for _, run := range c.clean {
-		report := run().report
-		if report == nil {
-			continue
-		}
-		differs, executed := report.Mutants[site.Name(t.ID)]
-		if differs {
-			return "reached only in other seeds"
-		}
-		if executed {
-			reach = "executed, but never with a different value"
-		}
-	}
-	return reach
+	return fmt.Sprintf("reached in %d of %d seeds", t.runs, t.seeds)
 }

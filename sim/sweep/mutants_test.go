@@ -18,7 +18,7 @@ import (
 )
 
 // fakeCampaign runs a campaign whose budget lasts for the seeds 1 to 4. Runs are named "MUTANT/SEED", and pass unless
-// verdicts lists them. Even seeds reach mutant A, and all seeds execute mutant B without a different value.
+// verdicts lists them. Even seeds reach mutant A.
 type fakeCampaign struct {
 	verdicts map[string]sim.Verdict
 	dir      string
@@ -36,7 +36,7 @@ func (f *fakeCampaign) play(_ context.Context, s Scenario) runResult {
 	r.scenario = s
 	r.cpu = 5 * time.Second
 	r.log = []byte("a log\n")
-	r.report.Mutants = map[string]bool{site.Name("A"): s.Seed%2 == 0, site.Name("B"): false}
+	r.report.Mutants = map[string]bool{site.Name("A"): s.Seed%2 == 0}
 	return r
 }
 
@@ -55,12 +55,11 @@ func (f *fakeCampaign) run(t *testing.T, list ...mutant.Mutant) Score {
 
 func TestMutantSkipsButPaysForSeedsThatDoNotReachIt(t *testing.T) {
 	var f fakeCampaign
-	score := f.run(t, mutant.Mutant{ID: "A"}, mutant.Mutant{ID: "B"}, mutant.Mutant{ID: "C"})
-	assert.Equal(t, Score{Survived: 3, CleanSeeds: 4}, score)
+	score := f.run(t, mutant.Mutant{ID: "A"}, mutant.Mutant{ID: "B"})
+	assert.Equal(t, Score{Survived: 2, CleanSeeds: 4}, score)
 	assert.Equal(t, []string{"/1", "/2", "A/2", "/3", "/4", "A/4"}, f.runs)
 	assert.Contains(t, f.output.String(), "survivor A: reached in 2 of 4 seeds")
-	assert.Contains(t, f.output.String(), "survivor B: executed, but never with a different value")
-	assert.Contains(t, f.output.String(), "survivor C: never executed")
+	assert.Contains(t, f.output.String(), "survivor B: reached in 0 of 4 seeds")
 }
 
 func TestCampaignStopsAtFirstCatch(t *testing.T) {

@@ -265,3 +265,27 @@ func TestCandidateForgetsLeaderAfterSnapshot(t *testing.T) {
 		eventually(t, "no leader", func() bool { return candidate.raft.Leader() == "" })
 	})
 }
+
+// A leader that has stepped down need not wait until its followers have forgotten it (hashicorp/raft#606).
+func TestFollowerGrantsPreVoteOnlyToItsLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := transporttest.NewMemory()
+		follower := newMember(t, network, "s2", nil)
+		follower.start(t)
+		servers := []raft.Server{{ID: "s1", Address: "s1:2380"}, {ID: "s2", Address: "s2:2380"}, {ID: "s3", Address: "s3:2380"}}
+		require.NoError(t, follower.raft.BootstrapCluster(raft.Configuration{Servers: servers}).Error())
+		leader := newTransport(t, network, "s1", nil).Raft()
+		other := newTransport(t, network, "s3", nil).Raft()
+		heartbeat := &raft.AppendEntriesRequest{RPCHeader: headerOf("s1"), Term: 2}
+		require.NoError(t, leader.AppendEntries("s2", "s2:2380", heartbeat, &raft.AppendEntriesResponse{}))
+
+		isGranted := func(candidate raft.Transport, header raft.RPCHeader) bool {
+			req := &raft.RequestPreVoteRequest{RPCHeader: header, Term: 3, LastLogIndex: 1, LastLogTerm: 1}
+			var resp raft.RequestPreVoteResponse
+			require.NoError(t, candidate.(raft.WithPreVote).RequestPreVote("s2", "s2:2380", req, &resp))
+			return resp.Granted
+		}
+		require.True(t, isGranted(leader, headerOf("s1")))
+		require.False(t, isGranted(other, headerOf("s3")))
+	})
+}

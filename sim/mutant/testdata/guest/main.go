@@ -34,12 +34,6 @@ func describe(err error) string {
 
 func sum(a, b int) (n int) {
 	defer func() { n *= 10 }()
-	if a > b && b > 0 && a != 0 || b == 0 {
-		return 0
-	}
-	if !(a == 1 || b == 1) {
-		return 1
-	}
 	return a + b
 }
 

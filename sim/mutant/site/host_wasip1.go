@@ -1,6 +1,0 @@
-package site
-
-// report calls engine.Hooks.Mutant.
-//
-//go:wasmimport sim mutant
-func report(name string, differs bool) (active bool)
