@@ -284,3 +284,27 @@ func (d *Disk) ReadFile(path string) ([]byte, bool) {
 	}
 	return append([]byte{}, n.file.data...), true
 }
+
+// SyncedPrefix returns the longest prefix of a file's current contents that is also in its synced contents. It returns nil if
+// the path itself is not synced. The result is valid until the disk changes, and must not be modified.
+func (d *Disk) SyncedPrefix(path string) []byte {
+	n := d.root
+	for _, name := range d.resolve(path) {
+		next := n.dir.get(name)
+		if next == nil || next != lookup(n.dir.synced, name) {
+			return nil
+		}
+		n = next
+	}
+	f := &n.file
+	end := min(f.durableSize, f.lowest)
+	for s, old := range f.before { // iteration order does not matter
+		for i, b := range sector(f.data[:end], s) {
+			if i >= len(old) || b != old[i] {
+				end = s*SectorBytes + i
+				break
+			}
+		}
+	}
+	return f.data[:end]
+}

@@ -296,3 +296,17 @@ func TestSymlinksAreFollowed(t *testing.T) {
 	_, errno := m.Stat("loop")
 	assert.Equal(t, sys.ELOOP, errno)
 }
+
+func TestSyncedPrefixEndsAtFirstUnsyncedByte(t *testing.T) {
+	d, f := mounted()
+	h := write(t, f, "file", "abcd")
+	require.Zero(t, h.Sync())
+	assert.Empty(t, d.SyncedPrefix("file"), "the directory is not synced")
+	syncPath(t, f, ".")
+	_, errno := h.Write([]byte("ef"))
+	require.Zero(t, errno)
+	assert.Equal(t, "abcd", string(d.SyncedPrefix("file")))
+	_, errno = h.Pwrite([]byte("bx"), 1)
+	require.Zero(t, errno)
+	assert.Equal(t, "ab", string(d.SyncedPrefix("file")))
+}
