@@ -56,6 +56,7 @@ type appliedEntry struct {
 // ApplyBatch applies committed entries and publishes their events in order. An entry that cannot be decoded stops the
 // member. No later entry is applied, because a snapshot could make the gap permanent.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
+	invariant.Check(func() error { return f.verifyCommitted(logs[len(logs)-1]) })
 	out := make([]any, len(logs))
 	// A follower can learn of a commit before it has synced the entries. Everything that it persists or serves must still be
 	// backed by its own log after a power failure.
@@ -72,6 +73,15 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		next += consumed
 	}
 	return out
+}
+
+// verifyCommitted checks that a leader has synced an entry before committing it. The wait in ApplyBatch would hide a
+// violation, but raft also passes its commit index to learners and reads.
+func (f *fsm) verifyCommitted(l *raft.Log) error {
+	if err := f.log.VerifySynced(l.Index); err != nil && f.raft.isLeader() && f.raft.term() == l.Term {
+		return fmt.Errorf("the leader has committed an entry too early: %w", err)
+	}
+	return nil
 }
 
 // apply applies entries and returns how many it consumed. It stops after an archive restore, which terminates all
