@@ -53,6 +53,10 @@ func (lc *logChecker) notedConfiguration(p *process, b []byte) error {
 		}
 	case jepsen.Stored:
 		lc.checkSingleChange(p, &c)
+		p.durable.markConfiguration(c.Index)
+		if l := p.leading(); l != nil && l.term == c.Term {
+			p.checkVoterChanges(l, &c)
+		}
 		own.stored = append(own.stored, c)
 		if c.Index > all.last &&
 			!slices.ContainsFunc(all.candidates, func(k jepsen.Configuration) bool {
@@ -64,6 +68,8 @@ func (lc *logChecker) notedConfiguration(p *process, b []byte) error {
 			lc.w.onConfiguration(p.m, &c)
 		}
 	case jepsen.Applied:
+		p.checkApplied(c.Index)
+		p.noteCommitted(c.Index)
 		own.identify(&c)
 		if e := (logEntry{index: c.Index, term: c.Term}); !all.applied[e] {
 			if all.applied == nil {

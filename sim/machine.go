@@ -62,6 +62,18 @@ type process struct {
 	logFailure string                 // describes the failed log write or sync, if any
 	// onNote, if set, receives the notes of the process, which the checkers then do not see.
 	onNote func(kind note.Kind, data []byte)
+
+	// The remaining fields hold the evidence for the checks of syncs, reads and membership changes.
+
+	// checked is set once the process has started Raft in the cluster under test, unless it runs the earlier version.
+	checked     bool
+	memberID    string                // from the last handshake of a link
+	calls       map[callKey]*peerCall // the requests that await a response; never iterated
+	durable     durability
+	voteTerm    uint64        // the term of the last reported vote
+	led         []*leadership // oldest first
+	readIndices []receivedIndex
+	changes     changeEvidence
 }
 
 // start starts a new process on the machine.
@@ -199,4 +211,7 @@ func (p *process) AfterDisk(op disk.Op, path string, errno sys.Errno) {
 		p.m.allowExit("a full disk", p.Now())
 	}
 	p.checkLogFailure(op, path, errno)
+	if errno == 0 {
+		p.durable.noteFile(op, path)
+	}
 }

@@ -18,6 +18,8 @@ type logChecker struct {
 	matches        []termMatch         // ordered by term
 	configurations configurations
 	reported       []jepsen.Configuration
+	committed      uint64 // the highest index that any member has treated as committed
+	lastInstant    instant
 }
 
 // logEntry identifies an entry of the Raft log.
@@ -39,6 +41,10 @@ func (lc *logChecker) notedStoring(p *process, text string) error {
 		return err
 	}
 	lc.checkUndone(p, first)
+	p.checkStoring(first, last, term)
+	if l := p.leading(); l != nil {
+		l.useLatest(lc.nextInstant())
+	}
 	p.storing = p.Now()
 	if p.unsynced == 0 || first < p.unsynced {
 		p.unsynced = first
@@ -57,6 +63,7 @@ func (lc *logChecker) notedStoring(p *process, text string) error {
 		at, found := slices.BinarySearchFunc(lc.matches, term, termMatch.compare)
 		if !found {
 			lc.matches = slices.Insert(lc.matches, at, termMatch{term: term})
+			p.beginLeadership(first, term) // a leader stores its entries before any follower
 		}
 		known := &lc.matches[at].last[p.m.Index]
 		*known = max(*known, last)
@@ -67,6 +74,7 @@ func (lc *logChecker) notedStoring(p *process, text string) error {
 // notedSynced records that a member has synced its log.
 func (p *process) notedSynced(text string) error {
 	last, err := strconv.ParseUint(text, 10, 64)
+	p.checkSynced(last)
 	p.unsynced = last + 1
 	return err
 }
@@ -119,6 +127,7 @@ func (lc *logChecker) committedInSomeTerm(e logEntry) bool {
 
 // readArrival holds the time at which a linearizable read arrived, and the index of the committed configuration then.
 type readArrival struct {
+	arrival
 	at            int64
 	configuration uint64
 }
@@ -128,7 +137,7 @@ func (lc *logChecker) notedReadArrived(p *process, number string) {
 	if p.reads == nil {
 		p.reads = map[string]readArrival{}
 	}
-	p.reads[number] = readArrival{at: p.Now(), configuration: lc.configurations.last}
+	p.reads[number] = readArrival{arrival: p.newArrival(), at: p.Now(), configuration: lc.configurations.last}
 }
 
 // checkReadConfirmed is called when a member serves a linearizable read. It checks that the member has received messages

@@ -58,8 +58,11 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 	case note.ReadArrived:
 		w.notedReadArrived(p, string(b))
 	case note.ReadServed:
-		w.checkReadConfirmed(p, p.reads[string(b)])
-		delete(p.reads, string(b))
+		err = w.notedReadServed(p, string(b))
+	case note.ChangeArrived:
+		p.notedChangeArrived()
+	case note.ChangeAccepted:
+		err = p.notedChangeAccepted(b)
 	case note.Configuration:
 		err = w.notedConfiguration(p, b)
 	case note.Table:
@@ -84,6 +87,7 @@ func (w *world) notedRole(p *process, text string) error {
 	w.roles = append(w.roles, r)
 	w.readClock(p.m)
 	p.term = r.Term
+	p.checkRole(r)
 	p.m.membership.ran = true
 	p.m.configurations.leads = 0
 	if r.State == "leader" {
@@ -116,6 +120,20 @@ func (w *world) notedRole(p *process, text string) error {
 	return nil
 }
 
+// checkRole checks that a member's new role rests on durable state, and records the end of its leadership.
+func (p *process) checkRole(r jepsen.Role) {
+	w := p.m.w
+	if !p.checked && !p.earlier && !w.toys {
+		p.checked = true
+		p.checkOpenedLog()
+	}
+	p.checkTermSynced(r.Term)
+	p.voteTerm = min(p.voteTerm, r.Term) // the process may have rejoined as a new member
+	if l := p.leading(); l != nil && r.State != "leader" {
+		l.ended = w.nextInstant()
+	}
+}
+
 func (w *world) notedProbe(p *process, name string) error {
 	if limit, ok := strings.CutPrefix(name, "limit "); ok && limits.ByName(limit) >= 0 {
 		w.reached(name)
@@ -137,6 +155,8 @@ func (w *world) notedVote(p *process, text string) error {
 	}
 	v.ReadBack = how == "read-back"
 	w.votes = append(w.votes, v)
+	p.voteTerm = v.Term
+	p.checkVoteSynced(v.Term)
 	w.mixedVote(p, v.ReadBack)
 	return nil
 }
@@ -151,11 +171,14 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		StoreIndex: a.StoreIndex, Now: int64(a.Now), Session: a.Session, Restored: a.Restored, Quota: int64(a.Quota),
 	}
 	p.last = logEntry{index: c.LogIndex, term: c.Term}
+	p.noteCommitted(c.LogIndex)
 	if c.Restored {
+		p.durable.settle(c.LogIndex)
 		p.m.configurations.restored(c.LogIndex, c.Life)
 		w.onTransition(p.m)
 		w.onEvent(fault.Install, p.m)
 	} else {
+		p.checkApplied(c.LogIndex)
 		w.configurations.commits(c.Term)
 		if !p.applied && p.m.Incarnation > 1 {
 			w.onEvent(fault.Replay, p.m)
@@ -266,6 +289,13 @@ func (w *world) violate(kind anomaly.Kind, m *machine, format string, args ...an
 		}
 		f.Cite(w.lastRole(m.Name), anomaly.Event(m.Name, f.At, "The simulator detects the violation"))
 		w.violations = append(w.violations, *f)
+	}
+}
+
+// violate records a violation by a process that is checked. The message follows the name of its machine.
+func (p *process) violate(kind anomaly.Kind, format string, args ...any) {
+	if p.checked {
+		p.m.w.violate(kind, p.m, "%s %s", p.m.Name, fmt.Sprintf(format, args...))
 	}
 }
 

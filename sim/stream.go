@@ -7,12 +7,13 @@ import (
 	"holdfast/transport"
 )
 
-// stream observes one direction of a connection, for the recording, the probes, and faults that wait for a request.
-// It also corrupts data. It implements engine.Tap.
+// stream observes one direction of a connection, for the recording, the probes, the checks, and faults that wait for a
+// request. It also corrupts data. It implements engine.Tap.
 type stream struct {
 	from, to *machine
 	back     *stream // the other direction
 	frames   frameReader
+	calls    callReader
 	// begun is set once data has been sent in either direction. corruptible is set if that data showed a peer connection
 	// other than a gossip stream, which has no checksum.
 	begun, corruptible bool
@@ -38,6 +39,9 @@ func (s *stream) Sent(data []byte, at, due int64, lost bool) int {
 	s.back.leaders = w.counts.Leaders
 	s.back.waiting = true
 	s.back.resumed = false
+	if !s.from.mayExit && !s.to.mayExit {
+		s.calls.sent(s.from.proc, &s.back.calls, data)
+	}
 	defer s.corrupt(data) // the recording decodes what was sent
 	return w.recording.sent(s, data, Message{
 		From:          s.from.Index,
@@ -75,6 +79,7 @@ func (s *stream) corrupt(data []byte) {
 func (s *stream) Arrived(tag int, data []byte, unread bool) {
 	w := s.to.w
 	w.recording.arrived(tag, w.Now())
+	s.calls.arrived(len(data))
 	if s.responses && s.waiting && s.leaders > 0 && s.leaders != w.counts.Leaders {
 		w.reached(probeOtherLeader)
 	}

@@ -155,12 +155,7 @@ func (w *world) after(d time.Duration, do func()) { w.At(w.Now()+int64(d), do) }
 
 // tableEntry returns a member's entry in the most recent member table, or the zero value.
 func (w *world) tableEntry(id string) jepsen.MemberInfo {
-	for _, s := range w.table.Servers {
-		if s.ID == id {
-			return s
-		}
-	}
-	return jepsen.MemberInfo{}
+	return serverWithID(w.table.Servers, id)
 }
 
 // log adds a line to the timeline at the current time.

@@ -19,6 +19,7 @@ import (
 
 	"holdfast/internal/clustertest"
 	"holdfast/jepsen"
+	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/transport"
 	"holdfast/wal"
@@ -106,7 +107,10 @@ func (o historyObserver) Role(state string, term uint64) {
 func (o historyObserver) Synced(uint64) {}
 
 // Reading implements node.Observer.
-func (o historyObserver) Reading() func() { return func() {} }
+func (o historyObserver) Reading() func(_, _ uint64) { return func(_, _ uint64) {} }
+
+// ChangingMembers implements node.Observer.
+func (o historyObserver) ChangingMembers(kernel.MemberChange) func() { return func() {} }
 
 // Storing implements node.Observer.
 func (o historyObserver) Storing(uint64, uint64, uint64) {}

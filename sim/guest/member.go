@@ -226,10 +226,35 @@ func (o *observer) Synced(last uint64) { note.Send(note.Synced, fmt.Sprint(last)
 var lastRead atomic.Uint64
 
 // Reading implements node.Observer.
-func (o *observer) Reading() (served func()) {
+func (o *observer) Reading() (served func(readIndex, applied uint64)) {
 	number := strconv.FormatUint(lastRead.Add(1), 10)
 	note.Send(note.ReadArrived, number)
-	return func() { note.Send(note.ReadServed, number) }
+	return func(readIndex, applied uint64) {
+		note.Send(note.ReadServed, fmt.Sprintf("%s %d %d", number, readIndex, applied))
+	}
+}
+
+// ChangingMembers implements node.Observer.
+func (o *observer) ChangingMembers(change kernel.MemberChange) (accepted func()) {
+	target := change.Target()
+	out := note.MemberChange{ID: strconv.FormatUint(target.ID, 16)}
+	for _, url := range target.PeerURLs {
+		_, addr, _ := strings.Cut(url, "://")
+		out.Addrs = append(out.Addrs, addr)
+	}
+	switch change := change.(type) {
+	case *kernel.AddMember:
+		out.Kind = note.Addition
+	case *kernel.RemoveMember:
+		out.Kind = note.Removal
+	case *kernel.UpdateMember:
+		out.Kind = note.Update
+		out.Self = change.Self
+	case *kernel.PromoteMember:
+		out.Kind = note.Promotion
+	}
+	sendJSON(note.ChangeArrived, out)
+	return func() { sendJSON(note.ChangeAccepted, out) }
 }
 
 // Configured implements node.Observer.

@@ -492,8 +492,10 @@ type partitioner struct {
 	armed  atomic.Bool
 }
 
-func (p *partitioner) Synced(uint64)   {}
-func (p *partitioner) Reading() func() { return func() {} }
+func (p *partitioner) Synced(uint64)              {}
+func (p *partitioner) Reading() func(_, _ uint64) { return func(_, _ uint64) {} }
+
+func (p *partitioner) ChangingMembers(kernel.MemberChange) func() { return func() {} }
 
 func (p *partitioner) Storing(_, _, _ uint64) {
 	if p.armed.Load() {

@@ -19,6 +19,7 @@ type membershipQueue struct {
 	raft       *raftHandle
 	batcher    *batcher
 	reconciler *members.Reconciler
+	observer   Observer // may be nil
 
 	mu      sync.Mutex
 	waiting chan queuedChange
@@ -112,10 +113,15 @@ func (q *membershipQueue) execute(p proposal) {
 		return
 	}
 
+	accepted := func() {}
+	if q.observer != nil {
+		accepted = q.observer.ChangingMembers(change)
+	}
 	err = q.reconciler.Check(change, q.batcher.isLeading)
 	var rejection *kernel.Error
 	switch {
 	case err == nil:
+		accepted()
 		q.propose(p, change)
 	case errors.As(err, &rejection):
 		p.done(request.Receipt{}, rejection)

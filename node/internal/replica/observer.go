@@ -26,8 +26,12 @@ type Observer interface {
 	Storing(first, last, term uint64)
 	// Synced is called once the log is durable up to last, before that is acknowledged.
 	Synced(last uint64)
-	// Reading is called when a linearizable read arrives. The result is called if the read succeeds.
-	Reading() (served func())
+	// Reading is called when a linearizable read arrives. The result is called if the read succeeds, with its read index and
+	// the log index of the state that it returns.
+	Reading() (served func(readIndex, applied uint64))
+	// ChangingMembers is called before the leader checks a membership change. The result is called if the change passes,
+	// before it is proposed.
+	ChangingMembers(kernel.MemberChange) (accepted func())
 	// Configured is called when a raft configuration reaches a [ConfigurationStage].
 	Configured(ConfigurationState)
 	// Reached is called when a probe fires.

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"holdfast/kernel"
 	"holdfast/node/internal/timing"
 	"holdfast/wal"
 
@@ -17,9 +18,12 @@ import (
 type recordingObserver struct{ calls []string }
 
 func (w *recordingObserver) Synced(uint64)                  {}
-func (w *recordingObserver) Reading() func()                { return func() {} }
+func (w *recordingObserver) Reading() func(_, _ uint64)     { return func(_, _ uint64) {} }
 func (w *recordingObserver) Applied(AppliedState)           {}
 func (w *recordingObserver) Role(state string, term uint64) { w.calls = append(w.calls, state) }
+
+// ChangingMembers implements replica.Observer.
+func (w *recordingObserver) ChangingMembers(kernel.MemberChange) func() { return func() {} }
 
 // Storing implements replica.Observer.
 func (w *recordingObserver) Storing(first, last, term uint64) {

@@ -24,7 +24,8 @@ type View struct {
 	*kernel.View
 	Term uint64
 
-	replica *Replica // for Clocks
+	replica   *Replica        // for Clocks
+	readIndex kernel.LogIndex // for the observer; 0 in a local read
 }
 
 // Local returns the applied state. It may be stale, but successive reads are monotonic. It contacts the leader only on
@@ -60,7 +61,7 @@ func (r *Replica) localView() View {
 
 // Linearizable returns a state that includes every write acknowledged by any member before the call. It may return
 // ErrNoLeader, ErrTimeout, ErrNotReady or ErrStopped, and is always safe to retry.
-func (r *Replica) Linearizable(ctx context.Context) (_ View, err error) {
+func (r *Replica) Linearizable(ctx context.Context) (view View, err error) {
 	if err := r.gate.checkServing(); err != nil {
 		return View{}, err
 	}
@@ -68,7 +69,7 @@ func (r *Replica) Linearizable(ctx context.Context) (_ View, err error) {
 		served := observer.Reading()
 		defer func() {
 			if err == nil {
-				served()
+				served(uint64(view.readIndex), uint64(view.AppliedIndex))
 			}
 		}()
 	}
@@ -85,7 +86,7 @@ func (r *Replica) Linearizable(ctx context.Context) (_ View, err error) {
 	if ok && r.state.waitApplied(ctx, index) == nil {
 		return r.viewAt(index)
 	}
-	view, err := r.retryLinearizable(ctx)
+	view, err = r.retryLinearizable(ctx)
 	r.counters.countRead(err)
 	return view, err
 }
@@ -125,6 +126,7 @@ func (r *Replica) viewAt(index kernel.LogIndex) (View, error) {
 	if v.AppliedIndex < index {
 		return View{}, ErrNotReady
 	}
+	v.readIndex = index
 	return v, nil
 }
 

@@ -382,6 +382,7 @@ func (r *Replica) connectRequestPaths() {
 		raft:       &r.raft,
 		batcher:    r.batcher,
 		reconciler: members.NewReconciler(r.ctx, r.roster, r.addresses, cfg.RequestTimeout(), cfg.ElectionTimeout, cfg.Log),
+		observer:   cfg.Observer,
 		waiting:    make(chan queuedChange, maxMemberChanges),
 	}
 	r.notices = forward.NewCommitNotices(forwardFollower{r: r}, r.roster, cfg.Log)

@@ -32,9 +32,13 @@ const (
 	// Synced reports the index up to which a member's log is durable.
 	Synced Kind = 13
 	// ReadArrived and ReadServed report the start and the success of a linearizable read, with a number that is unique
-	// within the process.
+	// within the process. ReadServed adds the read index and the log index of the returned state, such as "1 7 9".
 	ReadArrived Kind = 14
 	ReadServed  Kind = 15
+	// ChangeArrived and ChangeAccepted report the start and the success of a leader's check of a membership change, as a
+	// JSON-encoded [MemberChange].
+	ChangeArrived  Kind = 16
+	ChangeAccepted Kind = 17
 	// State reports a summary of the kernel state every StateInterval log entries, as the log index, a space, and
 	// opaque text.
 	State Kind = 20
@@ -53,3 +57,22 @@ const (
 
 // StateInterval is the number of log entries between State notes.
 const StateInterval = 16
+
+// MemberChange describes a requested change of the member table.
+type MemberChange struct {
+	Kind  ChangeKind
+	ID    string
+	Addrs []string // the member's new peer addresses, if any
+	Self  bool     // the member registers the addresses at which it already runs
+}
+
+// ChangeKind is the type of a [MemberChange].
+type ChangeKind string
+
+// The types of membership changes.
+const (
+	Addition  ChangeKind = "addition"
+	Removal   ChangeKind = "removal"
+	Update    ChangeKind = "update"
+	Promotion ChangeKind = "promotion"
+)

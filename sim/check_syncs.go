@@ -1,0 +1,181 @@
+package sim
+
+import (
+	"bytes"
+	"encoding/binary"
+	"path"
+	"slices"
+	"strings"
+
+	"holdfast/jepsen/anomaly"
+	"holdfast/sim/disk"
+)
+
+// This file checks the section "Background syncs" in the comment of package replica. It reads the simulated disk to determine
+// what a power cut would leave, so a missing sync is a violation even if the power stays on.
+
+// durability tracks what a process has stored, and how much of that the host has found synced.
+type durability struct {
+	pending           []pendingEntry // in log order
+	written           []string       // the segments that were written since the last reported sync
+	logDir, stableDir string         // most recently used
+	term, voteTerm    uint64         // the highest values that were found synced
+}
+
+// pendingEntry is a log entry that is not durable yet.
+type pendingEntry struct {
+	logEntry
+	isConfiguration bool
+}
+
+// noteFile records a successful disk operation.
+func (d *durability) noteFile(op disk.Op, file string) {
+	switch {
+	case op == disk.OpOpen && strings.Contains(file, stableFiles):
+		d.stableDir = path.Dir(file)
+	case op == disk.OpOpen && isSegment(file):
+		d.logDir = path.Dir(file)
+	case op == disk.OpWrite && isSegment(file) && !slices.Contains(d.written, file):
+		d.written = append(d.written, file)
+	}
+}
+
+// lacks reports whether an entry up to index is not durable.
+func (d *durability) lacks(index uint64) bool {
+	return len(d.pending) > 0 && d.pending[0].index <= index
+}
+
+// settle forgets the entries up to index, because they are synced or a snapshot has replaced them.
+func (d *durability) settle(index uint64) {
+	d.pending = slices.DeleteFunc(d.pending, func(e pendingEntry) bool { return e.index <= index })
+}
+
+// markConfiguration records that a pending entry holds a configuration.
+func (d *durability) markConfiguration(index uint64) {
+	if i := slices.IndexFunc(d.pending, func(e pendingEntry) bool { return e.index == index }); i >= 0 {
+		d.pending[i].isConfiguration = true
+	}
+}
+
+// The layout of a log record after its length. See docs/internals/formats.md.
+const (
+	recordIndexOffset = 24
+	recordTermOffset  = 32
+	recordHeaderBytes = 88
+)
+
+// segmentEntries returns the entries, starting at index from, that have a complete record in the contents of a segment.
+func segmentEntries(b []byte, from uint64) (entries []logEntry) {
+	for {
+		size, n := binary.Uvarint(b)
+		if size < recordHeaderBytes || size > uint64(len(b)-n) {
+			return entries
+		}
+		record := b[n:]
+		if index := binary.LittleEndian.Uint64(record[recordIndexOffset:]); index >= from {
+			entries = append(entries, logEntry{index: index, term: binary.LittleEndian.Uint64(record[recordTermOffset:])})
+		}
+		b = record[size:]
+	}
+}
+
+// checkOpenedLog is called when Raft starts. It checks that the log has no unsynced entries from an earlier process, because
+// the member acknowledges its existing entries without waiting.
+func (p *process) checkOpenedLog() {
+	for _, file := range p.m.Disk.Files(p.durable.logDir) {
+		if !isSegment(file) {
+			continue
+		}
+		contents, _ := p.m.Disk.ReadFile(file)
+		all := segmentEntries(contents, 0)
+		synced := len(segmentEntries(p.m.Disk.SyncedPrefix(file), 0))
+		if synced < len(all) && !p.durable.lacks(all[synced].index) {
+			p.violate(anomaly.DurabilityViolation, "started with entry %d in its log, which a power cut could lose", all[synced].index)
+		}
+	}
+}
+
+// checkStoring records entries that a member is about to store. It checks that their term and all earlier configurations are
+// durable.
+func (p *process) checkStoring(first, last, term uint64) {
+	p.checkTermSynced(term)
+	d := &p.durable
+	d.pending = slices.DeleteFunc(d.pending, func(e pendingEntry) bool { return e.index >= first })
+	for _, e := range d.pending {
+		if e.isConfiguration {
+			p.violate(anomaly.DurabilityViolation, "stored entry %d before it had synced the configuration in entry %d", first, e.index)
+		}
+	}
+	// A delayed request can repeat entries that a snapshot covers, and the log may reject them.
+	for index := max(first, p.last.index+1); index <= last; index++ {
+		d.pending = append(d.pending, pendingEntry{logEntry: logEntry{index: index, term: term}})
+	}
+}
+
+// checkSynced is called when a member's log treats the entries up to last as durable. It checks that the disk agrees.
+func (p *process) checkSynced(last uint64) {
+	d := &p.durable
+	if !d.lacks(last) {
+		return
+	}
+	var synced []logEntry
+	for _, file := range d.written {
+		synced = append(synced, segmentEntries(p.m.Disk.SyncedPrefix(file), d.pending[0].index)...)
+	}
+	for _, e := range d.pending {
+		if e.index <= last && !slices.Contains(synced, e.logEntry) {
+			p.violate(anomaly.DurabilityViolation, "treats entry %d of term %d as synced, but a power cut could lose it", e.index, e.term)
+			break
+		}
+	}
+	d.written = nil
+	d.settle(last)
+}
+
+// checkAcknowledged is called when a follower sends a success to the leader of term. It checks that the entries up to last are
+// durable, unless a later leader may have replaced them while the response was queued.
+func (p *process) checkAcknowledged(last, term uint64) {
+	if d := &p.durable; d.lacks(last) && d.term <= term {
+		p.violate(anomaly.DurabilityViolation, "acknowledged the entries up to %d before it had synced entry %d", last, d.pending[0].index)
+	}
+}
+
+// checkApplied checks that a member has synced an entry that it has applied.
+func (p *process) checkApplied(index uint64) {
+	if p.durable.lacks(index) {
+		p.violate(anomaly.DurabilityViolation, "applied entry %d before it had synced it", index)
+	}
+}
+
+// checkTermSynced checks that a member that acts in a term cannot restart in an earlier one.
+func (p *process) checkTermSynced(term uint64) {
+	d := &p.durable
+	if d.term < term {
+		d.term = max(d.term, p.syncedStableValue("CurrentTerm"))
+	}
+	if d.term < term {
+		p.violate(anomaly.DurabilityViolation, "acted in term %d when it had synced only term %d", term, d.term)
+	}
+}
+
+// checkVoteSynced checks that a member cannot lose its vote in a term.
+func (p *process) checkVoteSynced(term uint64) {
+	d := &p.durable
+	if d.voteTerm < term {
+		d.voteTerm = max(d.voteTerm, p.syncedStableValue("LastVoteTerm"))
+	}
+	if d.voteTerm < term {
+		p.violate(anomaly.DurabilityViolation, "voted in term %d before it had synced the vote", term)
+	}
+}
+
+// syncedStableValue returns the highest number under a key in the synced copies of the stable store, or 0.
+func (p *process) syncedStableValue(key string) (value uint64) {
+	for _, name := range []string{"stable.0", "stable.1"} {
+		record := p.m.Disk.SyncedPrefix(path.Join(p.durable.stableDir, name))
+		if _, rest, _ := bytes.Cut(record, []byte(key)); len(rest) >= binary.Size(value) {
+			value = max(value, binary.BigEndian.Uint64(rest))
+		}
+	}
+	return value
+}
