@@ -23,29 +23,46 @@
 //
 // raft expects its log store to sync before it returns. logStore usually syncs in the background instead, so a leader
 // replicates while it syncs, and the entries that arrive during one sync share the next. This is safe because no entry
-// counts toward a commit, or is acknowledged to anyone, for a member that has not synced it:
+// counts toward a commit, or is acknowledged to anyone, for a member that has not synced it. Each step names what fails
+// when it is broken: an assertion (verify...), or a check of the simulator's host (check..., in package sim).
 //
+//   - The log treats an entry as synced only if it would survive a power failure, even if an earlier process wrote it.
+//     Checked by checkSynced and checkOpenedLog.
 //   - A follower responds only after it has synced all entries up to the request's last (awaitSynced in raftrpc).
+//     Checked by verifyResponse in raftrpc, and by checkAcknowledged.
 //   - raft counts the leader early, but every quorum of two or more voters includes a follower. raft receives a follower's
-//     success only after the leader has synced too (pipeline.exchange in raftrpc).
+//     success only after the leader has synced too (pipeline.exchange in raftrpc). Checked by verifyAcknowledged in raftrpc,
+//     fsm.verifyCommitted and checkMajority.
 //   - A sole voter syncs before it returns. So does any member that stores a configuration, which could leave only one
-//     voter (logStore.mustSync).
+//     voter (logStore.mustSync). Checked by fsm.verifyCommitted and checkStoring.
 //   - The state machine waits for the sync, so results, events and snapshots contain only synced entries (fsm.ApplyBatch).
+//     Checked by checkApplied.
 //
 // After a power failure, a member has therefore lost only entries that it never acknowledged. A leader can restart with a
 // shorter log than its followers, but never leads that term again, so it cannot reuse the indices. The term and the vote
-// are always synced first. Unsynced entries can only make a member deny a vote that it could have granted.
+// are always synced first (checked by checkTermSynced and checkVoteSynced). Unsynced entries can only make a member deny a
+// vote that it could have granted.
 //
 // # Reads
 //
 // Local returns a view of the applied state, if the servingGate allows it. Linearizable first obtains a read index from
-// the leader's readIndexer, and waits until that index is applied.
+// the leader's readIndexer, and waits until that index is applied:
+//
+//   - The read index is an entry of the leader's own term. Checked by checkReadServed and checkReadIndex.
+//   - It covers every entry that was committed before the read arrived. Checked by readRound.verify and checkReadServed.
+//   - A majority of the voters in the latest configuration confirm the term after the read has arrived, and before the leader
+//     steps down. Checked by leaderCheck.verify, checkReadIndex and checkReadConfirmed.
+//   - A voter never confirms a term after it has voted in a later one. Checked by checkReportedTerm and, for the term in a
+//     follower's request, by checkReadServed.
+//   - A follower requests the read index after the read has arrived. Checked by checkReadServed.
+//   - The returned state includes the read index. Checked by checkReadServed.
 //
 // The readIndexer's majority is sufficient even while the configuration changes. Let T be the leader's term, and N the
 // first leader of a later term. N has every entry that was committed in T, so its configuration is the last one committed
 // in T, or a later one of T. A change starts only after the previous one is committed, and the readIndexer takes the latest
 // configuration after the read has arrived. The two configurations thus differ by at most one voter, and their majorities
 // overlap. If N was elected before the read arrived, every majority includes a voter that no longer confirms T.
+// The order of the changes is checked by checkSingleChange, and the choice of the configuration by checkReadIndex.
 //
 // # Inconsistent data
 //
