@@ -11,7 +11,11 @@ var syncEdits = []patch.Edit{
 		Old: `	defer runtime.GiveWay(2)
 `,
 		New: `	defer runtime.GiveWay(2)
-	time.Sleep(time.Duration(syncMicros()) * time.Microsecond)
+	for hung := true; hung; {
+		micros := syncMicros()
+		hung = micros < 0
+		time.Sleep(time.Duration(micros).Abs() * time.Microsecond)
+	}
 `,
 	},
 	{

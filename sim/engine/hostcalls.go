@@ -273,13 +273,23 @@ func lookupHost(p *Process, mem api.Memory, a []uint64) int32 {
 	return int32(len(text))
 }
 
+// hungPollMicros is the interval at which a blocked fsync checks Machine.DiskHung.
+const hungPollMicros = 20_000
+
 // syncMicros returns the duration of the next fsync in microseconds. A guest that calls it sleeps for that time itself,
-// so that its other goroutines can run, and the fsync then takes no time.
+// so that its other goroutines can run, and the fsync then takes no time. While the disk is hung, the duration is
+// negated, and the guest must call again after its sleep.
 func syncMicros(p *Process, _ api.Memory, _ []uint64) int32 {
-	p.slept++
 	took := int64(0)
-	if c := &p.m.clock; !c.stalled || c.limit.from <= p.local { // with a stopped clock, the sleep would hang the disk too
+	switch c := &p.m.clock; {
+	case c.stalled && c.limit.from > p.local: // with a stopped clock, the sleep would hang the disk too
+	case p.m.DiskHung:
+		took = -hungPollMicros
+	default:
 		took = (p.syncNanos() + 999) / 1000
+	}
+	if took >= 0 {
+		p.slept++
 	}
 	p.step(opSyncTime, uint64(took), 0, 0, nil)
 	return int32(took)

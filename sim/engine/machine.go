@@ -23,6 +23,8 @@ type Machine struct {
 	PausedUntil int64
 	// LagNanos is the scheduling delay added each time the process is resumed.
 	LagNanos int64
+	// DiskHung blocks each new fsync until it is cleared.
+	DiskHung bool
 
 	Index       int // position in the world, from 0; read-only
 	Incarnation int // number of processes started so far; read-only

@@ -257,6 +257,9 @@ func (h diskHooks) Before(op disk.Op, path string) disk.Fault {
 	case h.p.slept > 0: // see syncMicros
 		h.p.slept--
 	default:
+		for h.p.m.DiskHung {
+			h.p.sleep(hungPollMicros * 1000)
+		}
 		h.p.sleep(h.p.syncNanos())
 	}
 	return h.p.hooks.DiskFault(op, path)
