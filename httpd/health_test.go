@@ -4,11 +4,11 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
-
-	"holdfast/internal/bubble"
 )
 
 // etcd's checks work on both ports without credentials, and only those that test the quorum fail without it.

@@ -17,6 +17,8 @@ const (
 	DefaultTimeout = time.Second
 	// DefaultWatchTimeout bounds a long poll and a stream.
 	DefaultWatchTimeout = 3 * time.Second
+	// DefaultRecoveryLimit suits a cluster whose members have all reported that they are ready.
+	DefaultRecoveryLimit = 6 * time.Second
 )
 
 // Env configures the clients of a workload. Endpoints, Now, Recorder and Clients are required.
@@ -71,9 +73,9 @@ type Env struct {
 	// Unread, if set, makes some clients occasionally misbehave (see Behavior) or pipeline requests, and takes over
 	// the connections that they never read. It also makes some clients use long timeouts and stay with one member.
 	Unread *UnreadConns
-	// PatientUntil is the time, on the Now clock, until which members may still be starting. The final reads retry
-	// them beyond that time.
-	PatientUntil int64
+	// RecoveryLimit is how long the clients that follow the last fault wait for a member. It defaults to
+	// DefaultRecoveryLimit.
+	RecoveryLimit time.Duration
 	// Skip, if set, reports whether to skip the n-th operation of a process, counting from 0. A skipped operation fails
 	// without being sent or recorded. Skip must eventually return false.
 	Skip func(process, n int) bool
@@ -95,6 +97,7 @@ func (env *Env) Complete() error {
 	env.Ring = cmp.Or(env.Ring, kernel.DefaultHistoryEvents)
 	env.Timeout = cmp.Or(env.Timeout, DefaultTimeout)
 	env.WatchTimeout = cmp.Or(env.WatchTimeout, DefaultWatchTimeout)
+	env.RecoveryLimit = cmp.Or(env.RecoveryLimit, DefaultRecoveryLimit)
 	return nil
 }
 

@@ -8,10 +8,6 @@ import (
 	"time"
 )
 
-// SettleTime is the grace period after the last fault, in which members may still elect a leader, restart, catch up and
-// detect dead connections.
-const SettleTime = 10 * time.Second
-
 // Run holds the client history and the member reports of one test run. Times are true (or virtual) nanoseconds on a
 // single clock.
 type Run struct {
@@ -39,8 +35,6 @@ type Run struct {
 	AutoCompaction bool
 	// SmallBacklog reports whether members keep so few compacted events for v3 watches that a run can exceed the limit.
 	SmallBacklog bool
-	// ExpiriesPerEntry is how many leases one log entry can remove, or 0 if the run cannot exceed that limit.
-	ExpiriesPerEntry int64
 	// Clocks holds the readings of each member's wall clock, ordered by time: whenever it changed its role or stored
 	// entries, and before and after each step. ClientHost is the clients' IP address. Both are needed for Commit.Stamps.
 	Clocks     map[string][]ClockReading
@@ -56,19 +50,8 @@ type Run struct {
 	Rho float64
 	// Tick is the interval at which the leader checks for expired keys.
 	Tick time.Duration
-	// Election is the members' election timeout, or 0 if unknown.
-	Election time.Duration
-	// CommitLatency is the additional time that a write may take because all members are slow. It extends the limits on
-	// late expiry and late events, and excuses requests with a shorter timeout.
-	CommitLatency time.Duration
-	// ShortRequests reports whether the leader sends only a few entries per request, so that a lagging member needs
-	// many round trips.
-	ShortRequests bool
 	// Stalls holds the intervals in which a member's monotonic clock was stopped. They may extend the lifetime of keys.
 	Stalls []Stall
-	// Starvations holds the intervals in which a member was short of CPU time. If it was the leader, commits may have
-	// continued, but too slowly to expire keys on time.
-	Starvations []Stall
 	// Outages holds the intervals in which an external cause may have closed a member's client connections.
 	Outages []Outage
 	// Epoch is the true Unix time, in nanoseconds, at time 0. It is 0 if unknown or if any wall clock is badly skewed.
@@ -76,9 +59,8 @@ type Run struct {
 	// QuietAt is the start of the quiet period, in which no faults are injected. End is the time at which the run
 	// ended.
 	QuietAt, End int64
-	// ReadBackEnd, if not 0, is the time by which all members had served the final reads. They have settled by then, even
-	// if SettleTime has not passed.
-	ReadBackEnd int64
+	// RecoveryLimit is the time after QuietAt by which the cluster must have recovered.
+	RecoveryLimit time.Duration
 	// Addrs maps the peer address of a member ("10.0.0.1:2380") and its client URL
 	// ("http://10.0.0.1:2379") to its name.
 	Addrs map[string]string
@@ -96,8 +78,7 @@ type Run struct {
 	Base []ListedNode
 }
 
-// Stall is an interval, on the history's clock, in which a member's monotonic clock was stopped or its process was
-// starved.
+// Stall is an interval, on the history's clock, in which a member's monotonic clock was stopped.
 type Stall struct{ From, To int64 }
 
 // Entries returns the first commit of each log index, in order, excluding snapshot restores.

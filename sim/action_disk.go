@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 
 	"holdfast/sim/disk"
 	"holdfast/sim/fault"
@@ -14,9 +15,12 @@ func slowDisk(_ *nemesis, f *injection) (string, func()) {
 }
 
 // hungDisk blocks fsync for the duration of the fault. The member must not exit because of it.
-func hungDisk(_ *nemesis, f *injection) (string, func()) {
-	f.target.cond.hungUntil = max(f.target.cond.hungUntil, f.ends)
-	return "fsync blocks on " + f.target.Name, nil
+func hungDisk(n *nemesis, f *injection) (string, func()) {
+	m := f.target
+	m.DiskHung = true
+	return "fsync blocks on " + m.Name, func() {
+		m.DiskHung = slices.ContainsFunc(n.active, func(other *injection) bool { return other.Action == f.Action && other.target == m })
+	}
 }
 
 // diskError makes one disk operation fail. The member may exit then, but must not ignore the error.

@@ -160,7 +160,7 @@ func (g *mistakes) send(attempts []attempt) {
 		if kind != note.Operator {
 			return
 		}
-		g.check(attempts[0], g.s.w.decodeReport(o, data))
+		g.check(attempts[0], decodeNote[operator.Report](o, data))
 		attempts = attempts[1:]
 	}
 }
@@ -175,7 +175,7 @@ func (g *mistakes) check(a attempt, r operator.Report) {
 	case accepted && a.invalid && (!a.ifUndisturbed || g.undisturbed()):
 		w.violate(anomaly.UnsafeReconfiguration, a.to, "%s accepted a request that it must reject: %s", a.to.Name, request)
 	case !accepted && a.valid && r.Status == http.StatusNotAcceptable:
-		w.violate(anomaly.Unavailability, a.to, "%s rejected the valid request %s: %s", a.to.Name, request, r.Detail)
+		w.violate(anomaly.SpuriousError, a.to, "%s rejected the valid request %s: %s", a.to.Name, request, r.Detail)
 	}
 }
 

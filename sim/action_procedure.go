@@ -35,6 +35,7 @@ func procedure(n *nemesis, in *injection) (string, func()) {
 	}
 	m := servers[in.target.Index%len(servers)]
 	f.busy = true
+	f.permanent = slices.Contains(in.spec.Permanent, in.Variant)
 	done := func() { f.busy = false }
 	switch in.Variant {
 	case fault.Leave, fault.LeaveTwo, fault.LeaveInTurn, fault.LeaveTogether, fault.LeaveWithoutQuorum:

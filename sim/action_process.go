@@ -5,7 +5,6 @@ import (
 	"math"
 	"time"
 
-	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
 	"holdfast/sim/internal/note"
 )
@@ -33,10 +32,9 @@ func pause(_ *nemesis, f *injection) (string, func()) {
 	return f.target.Name + " is paused", nil
 }
 
-func slowProcess(n *nemesis, f *injection) (string, func()) {
+func slowProcess(_ *nemesis, f *injection) (string, func()) {
 	m := f.target
 	m.LagNanos = int64(f.Delay)
-	n.s.w.starvations = append(n.s.w.starvations, jepsen.Stall{From: n.s.w.Now(), To: f.ends})
 	return fmt.Sprintf("%s waits %v for the CPU each time that it wakes up", m.Name, f.Delay.Round(time.Microsecond)), func() { m.LagNanos = 0 }
 }
 
@@ -66,18 +64,14 @@ func stop(n *nemesis, f *injection) (string, func()) {
 // false if the process is not listening yet or its version does not support the port.
 func (m *machine) signal() bool { return m.Signal(note.SignalPort) }
 
-// stopWithin is the time allowed after the last fault for a requested shutdown to complete.
-const stopWithin = 8_000_000_000
-
 // checkStopped reports a violation for each member that is still running although it was shut down or removed before
-// the quiet period. It runs stopWithin after the quiet period starts.
+// the last fault ended. It runs at the recovery limit.
 func (s *scenario) checkStopped() {
 	for _, m := range s.members {
-		if m.proc != nil && m.cond.stopRequested > 0 && (m.node == nil || !m.node.held) {
-			// A node that is leaving the cluster is allowed more time.
+		if m.proc != nil && m.cond.stopRequested > 0 && m.cond.stopRequested <= s.w.healedAt {
 			s.w.violate(anomaly.HungShutdown, m, "%s did not exit after the shutdown signal", m.Name)
 		}
-		if s.mustExit(m) && m.membership.left <= s.w.plan.QuietAtNanos {
+		if s.mustExit(m) && m.membership.left <= s.w.healedAt {
 			s.w.violate(anomaly.HungShutdown, m, "%s did not exit after being removed from the cluster", m.Name)
 		}
 	}

@@ -30,8 +30,16 @@ type receivedIndex struct {
 	term      uint64 // the follower's term according to its request
 }
 
+// notedReadArrived records the arrival of a linearizable read.
+func (p *process) notedReadArrived(number string) {
+	if p.reads == nil {
+		p.reads = map[string]arrival{}
+	}
+	p.reads[number] = p.newArrival()
+}
+
 // notedReadServed checks a linearizable read that has succeeded.
-func (lc *logChecker) notedReadServed(p *process, text string) error {
+func (p *process) notedReadServed(text string) error {
 	number, indices, _ := strings.Cut(text, " ")
 	read := p.reads[number]
 	delete(p.reads, number)
@@ -40,9 +48,8 @@ func (lc *logChecker) notedReadServed(p *process, text string) error {
 		if _, err := fmt.Sscanf(indices, "%d %d", &index, &applied); err != nil {
 			return err
 		}
-		p.checkReadServed(index, applied, read.arrival)
+		p.checkReadServed(index, applied, read)
 	}
-	lc.checkReadConfirmed(p, read)
 	return nil
 }
 

@@ -17,7 +17,7 @@ import (
 // durability tracks what a process has stored, and how much of that the host has found synced.
 type durability struct {
 	pending           []pendingEntry // in log order
-	written           []string       // the segments that were written since the last reported sync
+	written           []string       // the segments that were written since the log was last fully synced
 	logDir, stableDir string         // most recently used
 	term, voteTerm    uint64         // the highest values that were found synced
 }
@@ -40,8 +40,8 @@ func (d *durability) noteFile(op disk.Op, file string) {
 	}
 }
 
-// lacks reports whether an entry up to index is not durable.
-func (d *durability) lacks(index uint64) bool {
+// hasUnsynced reports whether an entry up to index is not durable.
+func (d *durability) hasUnsynced(index uint64) bool {
 	return len(d.pending) > 0 && d.pending[0].index <= index
 }
 
@@ -89,7 +89,7 @@ func (p *process) checkOpenedLog() {
 		contents, _ := p.m.Disk.ReadFile(file)
 		all := segmentEntries(contents, 0)
 		synced := len(segmentEntries(p.m.Disk.SyncedPrefix(file), 0))
-		if synced < len(all) && !p.durable.lacks(all[synced].index) {
+		if synced < len(all) && !p.durable.hasUnsynced(all[synced].index) {
 			p.violate(anomaly.DurabilityViolation, "started with entry %d in its log, which a power cut could lose", all[synced].index)
 		}
 	}
@@ -115,7 +115,7 @@ func (p *process) checkStoring(first, last, term uint64) {
 // checkSynced is called when a member's log treats the entries up to last as durable. It checks that the disk agrees.
 func (p *process) checkSynced(last uint64) {
 	d := &p.durable
-	if !d.lacks(last) {
+	if !d.hasUnsynced(last) {
 		return
 	}
 	var synced []logEntry
@@ -128,21 +128,23 @@ func (p *process) checkSynced(last uint64) {
 			break
 		}
 	}
-	d.written = nil
 	d.settle(last)
+	if len(d.pending) == 0 {
+		d.written = nil
+	}
 }
 
 // checkAcknowledged is called when a follower sends a success to the leader of term. It checks that the entries up to last are
 // durable, unless a later leader may have replaced them while the response was queued.
 func (p *process) checkAcknowledged(last, term uint64) {
-	if d := &p.durable; d.lacks(last) && d.term <= term {
+	if d := &p.durable; d.hasUnsynced(last) && d.term <= term {
 		p.violate(anomaly.DurabilityViolation, "acknowledged the entries up to %d before it had synced entry %d", last, d.pending[0].index)
 	}
 }
 
 // checkApplied checks that a member has synced an entry that it has applied.
 func (p *process) checkApplied(index uint64) {
-	if p.durable.lacks(index) {
+	if p.durable.hasUnsynced(index) {
 		p.violate(anomaly.DurabilityViolation, "applied entry %d before it had synced it", index)
 	}
 }

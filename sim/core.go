@@ -2,14 +2,13 @@ package sim
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"holdfast/jepsen"
-	"holdfast/jepsen/anomaly"
+	"holdfast/sim/client"
 	"holdfast/sim/fault"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
@@ -20,24 +19,17 @@ import (
 type core struct {
 	s       *scenario
 	members []*machine
-	// sampled holds the members that the monitor samples, including those outside the core. samples has the results for
-	// each of them by round, or nil where there is none.
-	sampled []*machine
-	samples [][]*operator.Sample
-	// disturbedAt is the start of the quiet period, or the last restart or membership change that the core has seen since.
-	disturbedAt int64
-	// table is the member table at the last sample.
-	table []jepsen.MemberInfo
-	// within is the time that the core may take to recover, and slowest is the longest acceptable response time.
-	within, slowest time.Duration
-	// straggler is a member whose very slow disk has been the only fault since stragglerSince, or nil.
-	straggler      *machine
-	stragglerSince int64
-	// dissolved is set if a membership change has cost the core its majority or one of its members.
-	dissolved bool
+	// sampled holds the members that the monitor samples, including those outside the core.
+	sampled     []*sampledMember
+	expirations expirationCheck
+	// recovered is set once all members of the core have served clients together, after minObservation.
+	recovered bool
 	// over is set once all faults are healed.
 	over bool
 }
+
+// minObservation is how long faults persist even if the core serves clients. Some faults take seconds to do harm.
+const minObservation = 12 * time.Second
 
 // healCore begins liveness mode, and reports whether it did. It does not if there is no suitable majority.
 func (s *scenario) healCore() bool {
@@ -49,9 +41,9 @@ func (s *scenario) healCore() bool {
 	}
 	n := s.nemesis
 	n.endIf(func(f *injection) bool { return !f.mayPersist() })
-	c := &core{s: s, disturbedAt: w.Now(), table: w.table.Servers}
-	c.sampled = slices.DeleteFunc(slices.Clone(s.members), func(m *machine) bool { return !m.isActiveVoter() })
-	if c.members = s.chooseCore(c.sampled); c.members == nil {
+	c := &core{s: s}
+	voters := slices.DeleteFunc(slices.Clone(s.members), func(m *machine) bool { return !m.isActiveVoter() })
+	if c.members = s.chooseCore(voters); c.members == nil {
 		w.log("all", "core", "all faults are healed, because the active voters may not be a majority")
 		return false
 	}
@@ -59,7 +51,7 @@ func (s *scenario) healCore() bool {
 	w.log("all", "core", fmt.Sprintf("only %s and the links between them are healed", namesOf(c.members)))
 	n.endIf(c.suffersFrom)
 	for _, f := range n.active {
-		n.prolong(f)
+		w.log(f.target.Name, "persists", fmt.Sprintf("%s #%d", f.Name(), f.ID))
 	}
 	for _, m := range c.members {
 		for _, other := range c.members {
@@ -67,21 +59,17 @@ func (s *scenario) healCore() bool {
 		}
 		s.healMachine(m)
 	}
-	c.setLimits()
-	c.startMonitor()
-	w.At(w.plan.HealedAt(), c.end)
+	c.expirations.remaining = c.members
+	c.startMonitor(voters)
+	w.await(c.check, c.end)
 	return true
 }
 
 func (c *core) end() {
 	c.over = true
-	w := c.s.w
-	w.log("all", "core", "all remaining faults are healed")
-	// A late restart or membership change can leave too few samples to show an outage.
-	sampled := time.Duration(w.Now()-c.disturbedAt) - c.within
-	if !c.dissolved && sampled >= outageSamples*operator.SampleInterval {
-		w.reached(probeCore)
-	}
+	c.expirations.remaining = nil
+	c.s.w.log("all", "core", "all remaining faults are healed")
+	c.s.monitor.proc.Kill()
 	c.s.heal()
 }
 
@@ -95,8 +83,11 @@ func namesOf(machines []*machine) string {
 
 // isActiveVoter reports whether a machine has the intact data of a voter that has finished joining.
 func (m *machine) isActiveVoter() bool {
-	return !m.absent() && !m.isForeign() && m.membership.ran && !m.membership.waits && (m.node == nil || !m.node.held) &&
-		m.w.tableEntry(m.memberID()).Votes
+	// A server with a new disk is still listed under its former ID until it has rejoined.
+	if m.node != nil && (m.node.held || m.node.memberDisk != m.Disk) {
+		return false
+	}
+	return !m.absent() && !m.isForeign() && m.membership.ran && !m.membership.waits && m.w.tableEntry(m.memberID()).Votes
 }
 
 // chooseCore returns a minimal majority of the voters, or nil if they are not a majority. It prefers to leave out the
@@ -128,7 +119,8 @@ func (s *scenario) chooseCore(voters []*machine) []*machine {
 	return members
 }
 
-// isMajority reports whether the machines are a majority of every configuration that may be in effect.
+// isMajority reports whether the machines are a majority of every configuration that may be in effect. The
+// guarantees list the cases in which a majority of only the committed configuration cannot elect a leader.
 func (w *world) isMajority(machines []*machine) bool {
 	isMinority := func(k jepsen.Configuration) bool {
 		voters := votersOf(k.Servers)
@@ -168,9 +160,6 @@ func (c *core) suffersFrom(f *injection) bool {
 		})
 	case f.Action == fault.Partition && f.Variant != fault.Clients:
 		return false
-	case (f.Action == fault.SlowLink || f.Action == fault.LossyLink) && c.s.w.plan.ShortRequests():
-		// With a round trip for every few entries, a member could not keep up with a leader outside the core.
-		return true
 	case f.affectsOneLink():
 		return c.has(f.target) && c.has(f.peer)
 	}
@@ -184,111 +173,32 @@ func (f *injection) affectsOneLink() bool {
 
 func (c *core) has(m *machine) bool { return slices.Contains(c.members, m) }
 
+// isActive reports whether the faults outside the core still persist.
+func (c *core) isActive() bool { return c != nil && !c.over }
+
 // excludes reports whether a machine must stay down, because it is outside the core.
-func (c *core) excludes(m *machine) bool { return c != nil && !c.over && !c.has(m) }
+func (c *core) excludes(m *machine) bool { return c.isActive() && !c.has(m) }
 
 // starting is called before a member starts. A new process of the core needs DNS to find its peers.
 func (c *core) starting(m *machine) {
-	if c != nil && !c.over && c.has(m) {
-		c.disturbedAt = c.s.w.Now()
+	if c.isActive() && c.has(m) {
 		c.s.nemesis.endIf(func(f *injection) bool { return f.Action == fault.DNSOutage })
 	}
 }
 
-// prolong makes a fault last until the end of liveness mode.
-func (n *nemesis) prolong(f *injection) {
-	w := n.s.w
-	f.ends = w.plan.HealedAt()
-	w.recording.healed(f.record, f.ends)
-	w.log(f.target.Name, "persists", fmt.Sprintf("%s #%d", f.Name(), f.ID))
-	switch f.Action {
-	case fault.Pause:
-		f.target.PausedUntil = f.ends
-	case fault.HungDisk:
-		f.target.cond.hungUntil = f.ends
-	case fault.SlowProcess, fault.GradualSlowdown:
-		w.starvations = append(w.starvations, jepsen.Stall{From: w.Now(), To: f.ends})
-	}
-}
-
-// setLimits determines how soon and how fast the core must serve.
-func (c *core) setLimits() {
-	w := c.s.w
-	n := c.s.nemesis
-	c.within = w.plan.ReconnectWithin()
-	c.slowest = c.within / 5
-	if w.plan.WorkTakesTime || !n.hasMinimumTimeouts(w.Now()+int64(c.within)/2) {
-		c.within = w.plan.HandOverWithin()
-	}
-	for _, f := range n.active {
-		switch f.Action {
-		case fault.BlackHole, fault.GradualSlowdown, fault.HungDisk, fault.FullDisk, fault.Partition, fault.Clog:
-			// A leader may keep its quorum, and must find out that it cannot serve everyone.
-			c.within = w.plan.HandOverWithin()
-		case fault.SlowDisk, fault.SlowProcess, fault.SlowLink, fault.LossyLink, fault.FlakyLink, fault.Corruption:
-			// A leader need not hand over because of a mild fault, and then slows down the core.
-			c.within = w.plan.HandOverWithin()
-			c.slowest = w.plan.ReconnectWithin()
-		}
-	}
-}
-
-// startMonitor starts the process that samples the members.
-func (c *core) startMonitor() {
-	w := c.s.w
+// startMonitor starts the process that samples the voters.
+func (c *core) startMonitor(voters []*machine) {
 	monitor := c.s.monitor
-	rounds := int(time.Duration(w.plan.HealedAt()-w.Now()) / operator.SampleInterval)
-	monitor.Args = []string{"monitor", fmt.Sprint(rounds)}
-	for _, m := range c.sampled {
+	monitor.Args = []string{"monitor"}
+	for _, m := range voters {
 		monitor.Args = append(monitor.Args, clientURL(m))
-		c.samples = append(c.samples, make([]*operator.Sample, rounds))
+		c.sampled = append(c.sampled, &sampledMember{machine: m})
 	}
 	c.s.start(monitor)
 	monitor.proc.onNote = func(_ note.Kind, data []byte) {
-		var s operator.Sample
-		if err := json.Unmarshal(data, &s); err != nil {
-			w.violate(anomaly.Inconclusive, monitor, "%s sent a malformed note: %v", monitor.Name, err)
-			return
-		}
-		c.record(&s)
+		s := decodeNote[operator.Sample](monitor, data)
+		c.sampled[s.Member].record(&s)
 	}
-}
-
-// record stores a sample, and follows the membership changes that were still in progress when the core was chosen.
-func (c *core) record(s *operator.Sample) {
-	w := c.s.w
-	m := c.sampled[s.Member]
-	if problem := cmp.Or(c.problem(s), s.Ready.Error, s.Healthy.Error); problem != "" {
-		w.log(m.Name, "sample", fmt.Sprintf("round %d: %s", s.Round, problem))
-	}
-	if m.isActiveVoter() {
-		c.samples[s.Member][s.Round] = s
-	}
-	if !c.over {
-		if c.straggler == nil && len(c.s.nemesis.active) == 1 && m.cond.syncDelay >= int64(stragglerSync) {
-			c.straggler = m
-			c.stragglerSince = w.Now()
-		}
-		if !slices.Equal(c.table, w.table.Servers) {
-			c.table = w.table.Servers
-			c.disturbedAt = max(c.disturbedAt, w.table.At)
-		}
-		c.dissolved = c.dissolved || !w.isMajority(c.members) ||
-			slices.ContainsFunc(c.members, func(m *machine) bool { return !m.isActiveVoter() })
-	}
-}
-
-// noteRestored records that a member has replaced its state. A member does not measure its disk while it installs a
-// snapshot, so its earlier samples need not be prompt.
-func (c *core) noteRestored(m *machine) {
-	if c != nil && c.straggler == m {
-		c.straggler = nil
-	}
-}
-
-// roundAt returns the time at which a round of samples begins.
-func (c *core) roundAt(round int) int64 {
-	return c.s.w.plan.QuietAtNanos + int64(round)*int64(operator.SampleInterval)
 }
 
 // writes returns the writes that the monitor may have sent, so that the checkers know the cause of their events.
@@ -296,19 +206,20 @@ func (c *core) writes() (history jepsen.History) {
 	if c == nil {
 		return nil
 	}
-	for member, samples := range c.samples {
-		for round := range samples {
+	for member, m := range c.sampled {
+		for round := range m.samples + 1 {
+			earliest := c.s.w.plan.QuietAtNanos + int64(round)*int64(operator.SampleInterval)
 			key, value := operator.SampleWrite(member, round)
 			history = append(history, jepsen.Operation{
-				Process:  c.s.w.finalReader() + 4 + member, // after the read-back and the stalled readers
-				Call:     c.roundAt(round),
-				Return:   c.roundAt(round),
+				Process:  c.s.w.finalReader() + client.UnusedProcess + member,
+				Call:     earliest,
+				Return:   earliest,
 				Op:       jepsen.Write,
 				User:     jepsen.Root,
 				Key:      key,
 				Arg:      value,
 				Outcome:  jepsen.Unknown,
-				Member:   clientURL(c.sampled[member]),
+				Member:   clientURL(m.machine),
 				Delivery: jepsen.Delivery{GaveUp: true},
 			})
 		}

@@ -4,15 +4,15 @@ package sim
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"holdfast/jepsen"
 	"holdfast/node"
+	"holdfast/sim/disk"
 	"holdfast/sim/fault"
-	"holdfast/sim/limits"
 	"holdfast/sim/operator"
-	"holdfast/sim/plan"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -48,33 +48,19 @@ func TestFaultsOutsideTheCorePersist(t *testing.T) {
 		fault.Fault{Action: fault.Kill, Target: machineNumber(1)},
 	)
 	w := s.w
-	advance(t, w, w.plan.HealedAt()-1)
+	deadline := w.plan.QuietAtNanos + int64(time.Minute)
+	advance(t, w, deadline-1)
 	require.NotNil(t, w.core)
 	assert.Equal(t, "m2, m3", namesOf(w.core.members))
-	assert.Equal(t, w.plan.HandOverWithin(), w.core.within)
 	assert.Nil(t, s.members[0].proc)
-	assert.Zero(t, s.members[2].cond.hungUntil)
+	assert.False(t, s.members[2].DiskHung)
 	assert.Zero(t, w.net.Condition(1, 2))
 	assert.Equal(t, "cut, small segments only", w.net.Condition(0, 1).String())
 
-	advance(t, w, w.plan.HealedAt())
+	advance(t, w, deadline)
 	assert.NotNil(t, s.members[0].proc)
 	assert.Zero(t, w.net.Condition(0, 1))
 	assert.Empty(t, s.nemesis.active)
-}
-
-func TestSlowLinkPersistsUnlessRequestsAreShort(t *testing.T) {
-	for _, short := range []bool{false, true} {
-		slowLink := fault.Fault{Action: fault.SlowLink, Target: machineNumber(1)}
-		slowLink.Delay = 100 * time.Millisecond
-		s := testCore(t, slowLink)
-		if short {
-			s.w.plan.Limits = []limits.Value{{Limit: "transport/raftrpc.appendSoftBytes", Value: 64}}
-		}
-		advance(t, s.w, s.w.plan.HealedAt()-1)
-		require.NotNil(t, s.w.core)
-		assert.Equal(t, short, len(s.nemesis.active) == 0)
-	}
 }
 
 func TestCoreIsMajorityOfEveryConfiguration(t *testing.T) {
@@ -85,83 +71,70 @@ func TestCoreIsMajorityOfEveryConfiguration(t *testing.T) {
 	assert.Nil(t, s.chooseCore(s.members[1:]))
 }
 
-func TestCoreCheckers(t *testing.T) {
+// The member table still lists a wiped server under its former ID.
+func TestWipedServerIsNotInTheCore(t *testing.T) {
+	m := testCore(t).members[0]
+	m.node = &nodeSetup{member: m.memberID(), memberDisk: m.Disk}
+	require.True(t, m.isActiveVoter())
+	m.Disk = disk.New()
+	assert.False(t, m.isActiveVoter())
+}
+
+func TestCoreReportsOnlyLastingProblems(t *testing.T) {
 	failed := operator.Result{Error: "timeout"}
-	timedOut := operator.Result{Error: "timeout", Took: operator.SampleTimeout}
-	slow := operator.Result{Took: 2 * time.Second}
-	kinds := map[rune]operator.Sample{
+	kinds := map[byte]operator.Sample{
 		'.': {},
-		'x': {Read: failed, Write: failed, Ready: failed, Healthy: failed},
-		's': {Watch: slow},
-		'm': {Write: operator.Result{Took: promptResponse}},
-		't': {Write: timedOut},
-		'd': {Write: timedOut, Ready: slow},
-		'e': {Write: failed, Ready: slow},
+		'x': {Read: failed, Ready: failed, Healthy: failed},
+		's': {Watch: operator.Result{Took: 2 * time.Second}, Ready: failed},
 		'w': {Write: failed},
 		'r': {Read: failed, Ready: failed},
-		'h': {Read: timedOut, Ready: failed, Healthy: operator.Result{Error: "status 503"}},
-		'f': {Read: timedOut, Ready: timedOut, Healthy: timedOut},
 		'u': {Ready: failed},
 		'b': {Read: operator.Result{Error: "status 500: " + node.ErrBusy.Error()}},
 	}
+	const outage = "does not serve clients"
 	for name, tc := range map[string]struct {
-		samples               string // one per second; the deadline is after five
-		outside               bool
-		peer                  string // if set, the member is a straggler, and these are the samples of a core member
-		service, health, held int
+		samples string // one per second, and repeated; "-" is no sample
+		outside bool
+		want    string
 	}{
-		"recovers in time":       {samples: "xxxxxxx......"},
-		"recovers late":          {samples: "xxxxxxxx.....", service: 1},
-		"isolated failures":      {samples: "......x.xx..x"},
-		"fails again":            {samples: ".........xxx.", service: 1},
-		"slow":                   {samples: "sssssssssssss", service: 1},
-		"ready without writes":   {samples: "wwwwwwwwwwwww", service: 1, health: 1},
-		"outsider fails":         {samples: "xxxxxxxxxxxxx", outside: true},
-		"outsider is slow":       {samples: "sssssssssssss", outside: true},
-		"outsider claims health": {samples: "rrrrrrrrrrrrr", outside: true, health: 1},
-		"writes hang":            {samples: "ttttttttttttt", outside: true, health: 1},
-		"writes hang briefly":    {samples: ".....ttttt...", outside: true},
-		"a hang, then errors":    {samples: "......twwwww.", outside: true, health: 1},
-		"outsider holds reads":   {samples: "hhhhhhhhhhhhh", outside: true, held: 1},
-		"holds reads briefly":    {samples: ".....hhhhhxxx", outside: true},
-		"straggler holds writes": {samples: "ddddddddddddd", outside: true, peer: ".............", held: 1},
-		"core is slow too":       {samples: "ddddddddddddd", outside: true, peer: "mmmmmmmmmmmmm"},
-		"straggler rejects":      {samples: "xxxxxxxxxxxxx", outside: true, peer: "............."},
-		"outsider is frozen":     {samples: "fffffffffffff", outside: true},
-		"outsider is distant":    {samples: "ddddddddddddd", outside: true},
-		"distant, with errors":   {samples: "eeeeeeeeeeeee", outside: true, health: 1},
-		"outsider is busy":       {samples: "bbbbbbbbbbbbb", outside: true},
-		"core is busy":           {samples: "bbbbbbbbbbbbb", service: 1},
-		"readiness lags":         {samples: "xxxxxuuuu...."},
-		"never ready":            {samples: "uuuuuuuuuuuuu", health: 1},
+		"recovers late":          {samples: strings.Repeat("x", 50) + "...."},
+		"recovers too late":      {samples: strings.Repeat("x", 60) + "....", want: outage},
+		"fails after a while":    {samples: "........" + strings.Repeat("x", 60), want: outage},
+		"hangs after a while":    {samples: "........" + strings.Repeat("-", 60), want: outage},
+		"keeps failing":          {samples: "..x", want: outage},
+		"slow":                   {samples: "s"},
+		"no writes":              {samples: "w", want: outage},
+		"busy":                   {samples: "b", want: outage},
+		"outsider fails":         {samples: "x", outside: true},
+		"outsider fails writes":  {samples: "w", outside: true},
+		"outsider is busy":       {samples: "b", outside: true},
+		"outsider claims health": {samples: "..........rrrrr", outside: true, want: "/health succeeded"},
+		"readiness lags":         {samples: "rrrrxuuuu...."},
+		"never ready":            {samples: "u", want: "/health failed"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := &world{plan: plan.Plan{LivenessMode: true}}
-			c := &core{
-				s:       &scenario{w: w},
-				sampled: []*machine{{}},
-				samples: make([][]*operator.Sample, 2),
-				within:  w.plan.ReconnectWithin(),
-				slowest: time.Second,
+			w := testCore(t, fault.Fault{Action: fault.Pause, Target: machineNumber(1)}).w
+			advance(t, w, w.plan.QuietAtNanos)
+			c := w.core
+			c.expirations.remaining = nil
+			tested := c.sampled[1]
+			if tc.outside {
+				tested = c.sampled[0]
 			}
-			if !tc.outside {
-				c.members = c.sampled
-			}
-			if tc.peer != "" {
-				c.straggler = c.sampled[0]
-				c.members = []*machine{{}}
-				c.sampled = append(c.sampled, c.members[0])
-			}
-			for i, samples := range []string{tc.samples, tc.peer} {
-				for round, kind := range samples {
-					s := kinds[kind]
-					s.Round = round
-					c.samples[i] = append(c.samples[i], &s)
+			for round := 0; c.isActive(); round++ {
+				for _, m := range c.sampled {
+					kind := byte('.')
+					if m == tested {
+						kind = tc.samples[round%len(tc.samples)]
+					}
+					if s, ok := kinds[kind]; ok {
+						m.record(&s)
+					}
 				}
+				advance(t, w, w.Now()+int64(time.Second))
 			}
-			assert.Len(t, c.checkService(), tc.service)
-			assert.Len(t, c.checkHealth(), tc.health)
-			assert.Len(t, c.checkRejections(), tc.held)
+			assert.Equal(t, tc.want == "", len(w.unrecovered) == 0)
+			assert.Contains(t, details(w.unrecovered), tc.want)
 		})
 	}
 }

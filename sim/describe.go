@@ -80,7 +80,7 @@ func (m *machine) problems() string {
 	add(m.PausedUntil > now, "paused until %s", moment(m.PausedUntil))
 	add(m.LagNanos > 0, "each turn delayed by %v", time.Duration(m.LagNanos))
 	add(c.syncFactor > 0, "fsync takes %d times longer", c.syncFactor)
-	add(c.hungUntil > now, "disk hung until %s", moment(c.hungUntil))
+	add(m.DiskHung, "disk hung")
 	if c.failure != nil {
 		add(true, "disk fails after %d more operations", c.failure.after)
 	}

@@ -28,8 +28,9 @@
 // other faults persist.
 //
 // The checkers of package jepsen then verify the client history and the members' own reports
-// (node.Observer). In addition, every process exit must be explained by a fault, a write must be
-// acknowledged in time, and quorum reads must succeed on every surviving member. See Verdict.
+// (node.Observer). In addition, every process exit must be explained by a fault, and every surviving
+// member must recover within Plan.RecoveryLimit. See Verdict. Shorter delays do not fail a run. They
+// are reported as Measurements, which package sim/sweep compares with thresholds.
 //
 // If Options.Before is set, some members start on an earlier version and are upgraded in place
 // during phase one (see Plan.Upgrades).

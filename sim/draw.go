@@ -17,9 +17,10 @@ const (
 	forUpgrades  purpose = "upgrades"   // downtime during an upgrade; entity: machine
 	forMembers   purpose = "members"    // when a new member starts; entity: machine
 
-	forCore       purpose = "core"       // choice of the core in liveness mode; entity: machine
-	forCorruption purpose = "corruption" // which bit of a segment flips, if any; entity: sender
-	forTimeSlice  purpose = "time-slice" // how long a throttled machine runs; entity: machine
+	forExpirations purpose = "expiration" // choice of the node that is tested after the last fault
+	forCore        purpose = "core"       // choice of the core in liveness mode; entity: machine
+	forCorruption  purpose = "corruption" // which bit of a segment flips, if any; entity: sender
+	forTimeSlice   purpose = "time-slice" // how long a throttled machine runs; entity: machine
 
 	forCapacity   purpose = "capacity"   // the capacity of a member; entity: machine and incarnation
 	forFormation  purpose = "formation"  // cluster formation; entity: parameter

@@ -39,7 +39,7 @@ type episode struct {
 func (q *episodeQueue) poll() {
 	w := q.n.s.w
 	now := w.Now()
-	// Some checks apply only to an outage that nothing else disturbs.
+	// A later fault could hide that the cluster does not recover from this one.
 	isFinalOutage := func(f *injection) bool { return f.spec.Class == fault.Disruption && f.ends == w.plan.QuietAtNanos }
 	if now >= w.plan.QuietAtNanos-int64(plan.QuietMargin) || slices.ContainsFunc(q.n.active, isFinalOutage) {
 		return

@@ -22,6 +22,8 @@ type formation struct {
 	lives []*nodeLife
 	// busy is set while a procedure is running, and stays set if the procedure lost a server permanently.
 	busy bool
+	// permanent is set if the last procedure was meant to lose a server permanently.
+	permanent bool
 	// secured is set until the operator has disabled the authentication that create_cluster enables. Clients
 	// that have credentials leave it enabled.
 	secured bool
@@ -35,10 +37,6 @@ type formation struct {
 	addresses     int           // number of new addresses assigned
 	then          [2]func(bool) // completion callback for each operator's request
 }
-
-// formWithin returns the time allowed after the last fault for procedures to finish and clusters to form. It covers two
-// retry intervals for unreachable addresses, and the slow steps of a few restarts and membership changes.
-func formWithin(p *plan.Plan) int64 { return int64(22*time.Second + 100*p.Slowdown.Step()) }
 
 // nodeSetup is the configuration of a machine in a run with a formation.
 type nodeSetup struct {
@@ -350,4 +348,18 @@ func (f *formation) settled() bool {
 	disconnected := func(m *machine) bool { return m.node.flags.Client && (m.proc == nil || m.node.life.JoinedAt == 0) }
 	return !f.busy && !f.secured && f.allVote() && !slices.ContainsFunc(f.learners(), joining) &&
 		!slices.ContainsFunc(members, outdated) && !slices.ContainsFunc(f.s.members, disconnected)
+}
+
+// settledWithLoss reports whether all remaining nodes have their roles after the permanent loss of a server. It first
+// leaves them two retry intervals for unreachable addresses, in which they might contact the wrong cluster.
+func (f *formation) settledWithLoss() bool {
+	const retries = 22 * time.Second
+	joining := func(m *machine) bool {
+		n := m.node
+		if n.lost || m.absent() && n.life == nil {
+			return false
+		}
+		return !isUp(m) || n.life.JoinedAt == 0 || !n.life.Votes && !n.learner && !n.flags.Client
+	}
+	return f.busy && f.permanent && f.w.Now() >= f.w.healedAt+int64(retries) && !slices.ContainsFunc(f.s.members, joining)
 }

@@ -187,21 +187,4 @@ func (f *formation) addEvidence(run *jepsen.Run) {
 		}
 	}
 	run.Management = slices.Concat(run.Management, f.accessRequests)
-	run.QuietAt = f.quietAt()
-}
-
-// quietAt returns the start of the quiet period for the checkers. Joins and procedures may continue for formWithin after
-// the last fault, and disturb the cluster as faults do.
-func (f *formation) quietAt() int64 {
-	recovered := f.w.plan.RecoveredAt()
-	last := max(recovered, f.w.table.At)
-	for _, l := range f.lives {
-		switch {
-		case l.Agent:
-			last = max(last, l.To, l.JoinedAt)
-		case l.IntendedCluster == "":
-			last = max(last, l.To, l.From)
-		}
-	}
-	return min(last, recovered+formWithin(&f.w.plan))
 }

@@ -50,16 +50,15 @@ type machine struct {
 type process struct {
 	*engine.Process
 	m          *machine
-	started    int64                  // when the process started
-	earlier    bool                   // runs the earlier version
-	tookRole   bool                   // has reported a role; set only in mixed-version runs
-	applied    bool                   // has applied an entry
-	reads      map[string]readArrival // the linearizable reads that have not been served; never iterated
-	unsynced   uint64                 // index of the first entry that the process has not synced, or 0 before it stores any
-	storing    int64                  // when the process last began storing log entries
-	term       uint64                 // last reported Raft term
-	last       logEntry               // last applied entry
-	logFailure string                 // describes the failed log write or sync, if any
+	started    int64              // when the process started
+	earlier    bool               // runs the earlier version
+	tookRole   bool               // has reported a role; set only in mixed-version runs
+	applied    bool               // has applied an entry
+	reads      map[string]arrival // the linearizable reads that have not been served; never iterated
+	unsynced   uint64             // index of the first entry that the process has not synced, or 0 before it stores any
+	term       uint64             // last reported Raft term
+	last       logEntry           // last applied entry
+	logFailure string             // describes the failed log write or sync, if any
 	// onNote, if set, receives the notes of the process, which the checkers then do not see.
 	onNote func(kind note.Kind, data []byte)
 

@@ -3,7 +3,6 @@ package sim
 import (
 	"path"
 	"strings"
-	"time"
 
 	"holdfast/jepsen/anomaly"
 	"holdfast/sim/disk"
@@ -18,7 +17,6 @@ type faultState struct {
 	syncFactor      int64        // fsync slowdown factor; 0 means 1
 	syncDelay       int64        // added to every fsync
 	corruptPerMille int64        // share of the segments on the peer connections that have a flipped bit
-	hungUntil       int64        // fsync blocks until this time
 	failure         *diskFailure // nil if no disk operation is about to fail
 	full            bool         // writes that extend a file fail
 	// exitReason, if not empty, is the reason why the process is allowed to exit before mayExitUntil.
@@ -70,14 +68,7 @@ func (c *faultState) hadDiskFault(at int64) bool { return c.exitReason != "" && 
 // SyncNanos returns the duration of an fsync, given its duration took on a healthy disk.
 func (p *process) SyncNanos(took int64) int64 {
 	c := &p.m.cond
-	if c.hungUntil > p.Now() && p.Now()-p.storing < int64(time.Millisecond) {
-		p.watchHang()
-	}
-	took = took*max(c.syncFactor, 1) + c.syncDelay + p.m.slowSyncNanos
-	if hung := c.hungUntil - p.Now(); hung > took {
-		return hung
-	}
-	return took
+	return took*max(c.syncFactor, 1) + c.syncDelay + p.m.slowSyncNanos
 }
 
 // diskFailure is a disk operation that is about to fail.
@@ -126,26 +117,6 @@ func (m *machine) diskFault(op disk.Op, path string) disk.Fault {
 // rootPath is opened by wazero itself when a process first queries its preopened directories. Errors are not injected
 // there, because wazero would panic before the process saw them.
 const rootPath = "."
-
-// replacedWithin is the time allowed to replace a leader whose disk hangs while storing entries. It spans several of
-// the longest election timeouts.
-const replacedWithin = 3 * time.Second
-
-// watchHang schedules a check that a leader with a hung disk is replaced. The check is skipped if other faults could
-// have prevented an election, or a slowdown has raised the timeouts.
-func (p *process) watchHang() {
-	m := p.m
-	w := p.m.w
-	since := p.m.w.Now()
-	unsynced := p.unsynced
-	w.At(since+int64(replacedWithin), func() {
-		if w.leader == m && m.proc == p && p.unsynced == unsynced && m.cond.hungUntil > w.Now() && !w.slowed() &&
-			w.onlyHung(m, since) {
-			w.violate(anomaly.Unavailability, m, "%s is still the leader although its disk has been unresponsive for %v",
-				m.Name, replacedWithin)
-		}
-	})
-}
 
 // isSegment reports whether file is a log segment. Segments are named after their first index, padded to 20 digits.
 func isSegment(file string) bool {

@@ -45,7 +45,6 @@ func (lc *logChecker) notedStoring(p *process, text string) error {
 	if l := p.leading(); l != nil {
 		l.useLatest(lc.nextInstant())
 	}
-	p.storing = p.Now()
 	if p.unsynced == 0 || first < p.unsynced {
 		p.unsynced = first
 	}
@@ -123,44 +122,4 @@ func (lc *logChecker) committedInSomeTerm(e logEntry) bool {
 		}
 	}
 	return false
-}
-
-// readArrival holds the time at which a linearizable read arrived, and the index of the committed configuration then.
-type readArrival struct {
-	arrival
-	at            int64
-	configuration uint64
-}
-
-// notedReadArrived records the arrival of a linearizable read.
-func (lc *logChecker) notedReadArrived(p *process, number string) {
-	if p.reads == nil {
-		p.reads = map[string]readArrival{}
-	}
-	p.reads[number] = readArrival{arrival: p.newArrival(), at: p.Now(), configuration: lc.configurations.last}
-}
-
-// checkReadConfirmed is called when a member serves a linearizable read. It checks that the member has received messages
-// from a majority of the voters, directly or through others, that were sent after the read arrived. With fewer, only clocks
-// could rule out a newer leader. The history checkers would notice a violation only if such a leader existed and had
-// committed a write, which is rare.
-func (lc *logChecker) checkReadConfirmed(p *process, arrival readArrival) {
-	if arrival.configuration != lc.configurations.last {
-		return // the read may have been confirmed by a majority of the earlier configuration
-	}
-	w := lc.w
-	heard := uint64(1) << p.m.Index
-	for pending := []*machine{p.m}; len(pending) > 0; pending = pending[1:] {
-		for _, from := range w.machines {
-			isClient := from.mayExit
-			if !isClient && heard>>from.Index&1 == 0 && w.net.Freshest(from.Index, pending[0].Index) >= arrival.at {
-				heard |= 1 << from.Index
-				pending = append(pending, from)
-			}
-		}
-	}
-	if ok, had := lc.configurations.stored(w, heard); !ok {
-		w.violate(anomaly.UnconfirmedRead, p.m, "%s served a linearizable read when only %s could have confirmed it",
-			p.m.Name, had)
-	}
 }

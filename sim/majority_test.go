@@ -5,7 +5,6 @@ package sim
 import (
 	"testing"
 
-	"holdfast/jepsen"
 	"holdfast/sim/engine"
 	"holdfast/sim/plan"
 
@@ -48,22 +47,6 @@ func TestUnsyncedEntryDoesNotCountTowardMajority(t *testing.T) {
 	r.checkMajority(r.members[1], logEntry{index: 3, term: 2})
 	require.Len(t, r.violations, 1)
 	assert.Contains(t, r.violations[0].Detail, "only 1 of 3")
-}
-
-func TestReadWithoutMessagesIsConfirmedOnlyOnSoleVoter(t *testing.T) {
-	r := newReporting(t, 3)
-	r.configured(0, jepsen.Used, 0, 0, 0)
-	r.checkReadConfirmed(r.members[0], readArrival{at: 1})
-	require.Empty(t, r.violations)
-	r.checkReadConfirmed(r.members[1], readArrival{at: 1})
-	require.Len(t, r.violations, 1)
-	assert.Contains(t, r.violations[0].Detail, "only 0 of 1 voters could have confirmed it")
-
-	r.configured(0, jepsen.Applied, 7, 1, 0, 1)
-	r.checkReadConfirmed(r.members[0], readArrival{at: 1})
-	require.Len(t, r.violations, 1, "the read arrived before the second voter was added")
-	r.checkReadConfirmed(r.members[0], readArrival{at: 1, configuration: 7})
-	require.Len(t, r.violations, 2)
 }
 
 // Figure 8 of the Raft paper: an entry of an earlier term is not committed by reaching a majority.

@@ -24,14 +24,6 @@ type nemesis struct {
 	waiters   []*waiter
 	// active holds the faults that have not ended yet, in injection order.
 	active []*injection
-	// healedAt is when the last fault ended that could have prevented an election.
-	healedAt int64
-	// partitionEnds holds the times at which the last two partitions ended, oldest first.
-	partitionEnds [2]int64
-	// slowedAt is when the last fault ended that could have raised the members' timeouts, and slowedIndex is the highest
-	// applied index at that time.
-	slowedAt    int64
-	slowedIndex uint64
 	// noFaultsUntil suppresses faults while a wiped member queries its peers for its identity.
 	noFaultsUntil int64
 	// destroyed counts the members whose disks were destroyed.
@@ -49,8 +41,10 @@ type injection struct {
 	fault.Fault
 	spec         fault.Spec
 	target, peer *machine
-	// ends is the time at which the fault is healed. An action or liveness mode may postpone it.
+	// ends is the time at which the fault is healed. An action may postpone it, and so may scheduleEnd.
 	began, ends int64
+	// awaitsRecovery is set in a recovery run until the other members have recovered.
+	awaitsRecovery bool
 	// beganHealthy is set for a DNS outage that began in a healthy cluster, while lookups worked.
 	beganHealthy bool
 	// chance is the source of the choices that the fault leaves open.
@@ -255,12 +249,33 @@ func (n *nemesis) apply(scheduled fault.Fault, target *machine) *injection {
 	w.counts.fault(f.Name())
 	n.s.aimClients(f.target)
 	w.log(f.target.Name, string(f.Action), fmt.Sprintf("%s #%d for %v", effect, f.ID, f.For.Round(time.Millisecond)))
+	if w.plan.RecoveryRun {
+		n.s.measureRecovery(f)
+	}
+	n.scheduleEnd(f)
+	return f
+}
+
+// scheduleEnd heals a fault when its time is over. It prolongs the fault while the cluster must recover in spite of it.
+func (n *nemesis) scheduleEnd(f *injection) {
+	const step = 100 * time.Millisecond
+	w := n.s.w
 	w.At(f.ends, func() {
-		if f.ends <= w.Now() {
+		switch {
+		case f.ends > w.Now() || !slices.Contains(n.active, f):
+		case f.awaitsRecovery || w.core.isActive():
+			f.ends += int64(step)
+			if f.Action == fault.Pause {
+				f.target.Pause(int64(step))
+			}
+			if c := &f.target.cond; c.hadDiskFault(w.Now()) { // the fault may keep the process from exiting
+				c.mayExitUntil += int64(step)
+			}
+			n.scheduleEnd(f)
+		default:
 			n.end(f)
 		}
 	})
-	return f
 }
 
 // overrides reports whether f replaces an earlier fault.
@@ -276,16 +291,6 @@ func (n *nemesis) end(f *injection) {
 	}
 	w := n.s.w
 	n.active = slices.Delete(n.active, i, i+1)
-	if f.mayPreventElection() {
-		n.healedAt = w.Now()
-	}
-	if f.Action == fault.Partition {
-		n.partitionEnds = [2]int64{n.partitionEnds[1], w.Now()}
-	}
-	if f.mayRaiseTimeouts() {
-		n.slowedAt = w.Now()
-		n.slowedIndex = w.applied
-	}
 	w.recording.healed(f.record, w.Now())
 	if f.spec.Class == fault.Disruption {
 		n.s.aimClients(f.target)
@@ -339,7 +344,9 @@ func (n *nemesis) reconciled() bool {
 }
 
 func (n *nemesis) disrupted() bool {
-	return slices.ContainsFunc(n.active, func(f *injection) bool { return f.spec.Class == fault.Disruption || isMistake(f) })
+	return slices.ContainsFunc(n.active, func(f *injection) bool {
+		return f.spec.Class == fault.Disruption || isMistake(f) || n.s.w.plan.RecoveryRun
+	})
 }
 
 // allRegistered reports whether all members have published their URLs, and have applied these entries. Until then, a member
@@ -356,45 +363,8 @@ func (f *injection) mayPreventElection() bool {
 	return !slices.Contains([]fault.Action{fault.ClockStep, fault.ClockRate, fault.Recover, fault.Restore}, f.Action)
 }
 
-func (f *injection) mayRaiseTimeouts() bool {
-	return slices.Contains([]fault.Action{
-		fault.HungDisk, fault.SlowDisk, fault.Pause, fault.SlowProcess, fault.ClockStall, fault.StaleLeader,
-		fault.Clog, fault.SlowLink, fault.LossyLink, fault.GradualSlowdown, fault.BlackHole,
-	}, f.Action)
-}
-
-// hasMinimumTimeouts reports whether the members had replaced all slow measurements by the given time. They adapt their
-// timeouts to the last 16 writes and wake-ups, of which there are two per election timeout.
-func (n *nemesis) hasMinimumTimeouts(at int64) bool {
-	const samples = 16
-	w := n.s.w
-	return n.slowedAt == 0 || at >= n.slowedAt+samples*int64(w.plan.Knobs.ElectionTimeout)/2 && w.applied >= n.slowedIndex+samples
-}
-
-// hadRepeatedPartitions reports whether two partitions may still count as slow round trips at the given time. A link
-// keeps 16 measurements, and takes two per second.
-func (n *nemesis) hadRepeatedPartitions(at int64) bool {
-	const window = 8 * time.Second
-	return n.partitionEnds[0] != 0 && at < n.partitionEnds[0]+int64(window)
-}
-
 // minRedundantVoters is the size of the smallest cluster that tolerates the loss of a voter.
 const minRedundantVoters = 3
-
-// onlyHung reports whether all voters of a static cluster are running, and m's hung disk has been the only fault since
-// shortly before the given time.
-func (n *nemesis) onlyHung(m *machine, since int64) bool {
-	otherFault := func(f *injection) bool {
-		return f.mayPreventElection() && (f.Action != fault.HungDisk || f.target != m)
-	}
-	down := func(other *machine) bool {
-		return other.cond.destroyed != "" || n.isVoter(other) && (other.proc == nil || other.absent())
-	}
-	return !n.s.w.plan.Forms() && len(n.voters) >= minRedundantVoters &&
-		len(n.s.w.plan.Upgrades) == 0 && !n.strayed && n.s.idle(len(n.s.operators)) &&
-		n.healedAt <= since-int64(time.Second) && n.hasMinimumTimeouts(since) && !n.hadRepeatedPartitions(since) &&
-		!slices.ContainsFunc(n.active, otherFault) && !slices.ContainsFunc(n.s.members, down)
-}
 
 // tableChanged is called when a change of the member table is first applied.
 func (n *nemesis) tableChanged() {

@@ -9,6 +9,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
+	"holdfast/jepsen/suite"
 	"holdfast/node"
 	"holdfast/sim/fault"
 	"holdfast/sim/internal/note"
@@ -38,6 +39,8 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 		w.history = append(w.history, b...)
 	case note.Idle:
 		w.onIdle(p)
+	case note.Expirations:
+		w.onExpirations(decodeNote[suite.Expirations](p.m, b))
 	case note.Identity:
 		p.m.checkStaticID(string(b))
 	case note.Role:
@@ -56,9 +59,9 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 	case note.Synced:
 		err = p.notedSynced(string(b))
 	case note.ReadArrived:
-		w.notedReadArrived(p, string(b))
+		p.notedReadArrived(string(b))
 	case note.ReadServed:
-		err = w.notedReadServed(p, string(b))
+		err = p.notedReadServed(string(b))
 	case note.ChangeArrived:
 		p.notedChangeArrived()
 	case note.ChangeAccepted:
@@ -193,7 +196,6 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		w.onEvent(fault.Commit, p.m)
 	}
 	if c.Restored {
-		w.core.noteRestored(p.m)
 		w.timeline.line(p.Now(), p.m.Name, "restored",
 			fmt.Sprintf("log index %d, X-Etcd-Index %d", c.LogIndex, c.StoreIndex))
 	}
@@ -283,12 +285,16 @@ func excerpt(state, other string) string {
 func (w *world) violate(kind anomaly.Kind, m *machine, format string, args ...any) {
 	f := anomaly.New(kind, w.Now(), format, args...)
 	w.timeline.line(w.Now(), "all", "violation", f.Detail)
-	if len(w.violations) < maxViolations {
+	list := &w.violations
+	if kind == anomaly.Unavailability || kind == anomaly.StalledReplica || kind == anomaly.HungShutdown {
+		list = &w.unrecovered
+	}
+	if len(*list) < maxViolations {
 		if kind == anomaly.UnsafeCommit || kind == anomaly.Divergence || kind == anomaly.StalledReplica {
 			f.Cite(w.lastCommit(m.Name))
 		}
 		f.Cite(w.lastRole(m.Name), anomaly.Event(m.Name, f.At, "The simulator detects the violation"))
-		w.violations = append(w.violations, *f)
+		*list = append(*list, *f)
 	}
 }
 

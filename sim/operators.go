@@ -8,6 +8,7 @@ import (
 
 	"holdfast/jepsen/anomaly"
 	"holdfast/sim/engine"
+	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
 )
 
@@ -82,12 +83,27 @@ func (s *scenario) idle(count int) bool {
 	return free >= count
 }
 
-// decodeReport decodes a note of an operator.
-func (w *world) decodeReport(o *machine, data []byte) (r operator.Report) {
-	if err := json.Unmarshal(data, &r); err != nil {
-		w.violate(anomaly.Inconclusive, o, "%s sent a malformed note: %v", o.Name, err)
+// decodeNote decodes a JSON note from the process of a machine.
+func decodeNote[T any](from *machine, data []byte) (value T) {
+	if err := json.Unmarshal(data, &value); err != nil {
+		from.w.violate(anomaly.Inconclusive, from, "%s sent a malformed note: %v", from.Name, err)
 	}
-	return r
+	return value
+}
+
+// runTask runs a task on the first operator, which must be idle, and then passes its last report to then.
+func (s *scenario) runTask(task operator.Task, then func(last operator.Report)) {
+	o := s.operators[0]
+	o.Args = []string{"operator", task.Arg()}
+	s.start(o)
+	p := o.proc
+	var last operator.Report
+	p.onNote = func(kind note.Kind, data []byte) {
+		if kind == note.Operator {
+			last = decodeNote[operator.Report](o, data)
+		}
+	}
+	s.w.await(func() bool { return o.proc != p }, func() { then(last) })
 }
 
 func toAdd(m *machine) operator.Change { return operator.Change{Op: operator.Add, Addr: peerAddr(m)} }

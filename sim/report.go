@@ -17,7 +17,7 @@ type Verdict string
 const (
 	VerdictOK             Verdict = "ok"
 	VerdictSafety         Verdict = "safety"         // a checker found a contradiction in the history
-	VerdictLiveness       Verdict = "liveness"       // the cluster did not recover in time after the last fault
+	VerdictLiveness       Verdict = "liveness"       // the cluster did not recover within Plan.RecoveryLimit
 	VerdictCrash          Verdict = "crash"          // a process exited unexpectedly
 	VerdictNondeterminism Verdict = "nondeterminism" // the same seed produced a different run
 	VerdictTimeout        Verdict = "timeout"        // the real-time limit expired, so the result is unknown
@@ -55,7 +55,7 @@ type Report struct {
 	Detail  string // human-readable reason for the verdict; can span several lines
 	Plan    plan.Plan
 	Counts  Counts
-	// Fired identifies the source of the verdict: a checker's name, "host", "crash", "core", "health", "progress",
+	// Fired identifies the source of the verdict: a checker's name, "host", "crash", "progress",
 	// "replay" or FiredLimit. It is empty if no check failed.
 	Fired string
 	// Findings holds the violations that the simulator itself has found. Those of a checker are in Checks.
@@ -64,6 +64,7 @@ type Report struct {
 	Checks        []jepsen.Result
 	CheckTimeouts int
 	Stats         Stats
+	Measurements  Measurements
 	Probes        map[string]int // how often each of Probes and MixedProbes was reached
 	Covered       build.Coverage // executed blocks, if the guest is instrumented
 	VirtualNanos  int64          // virtual time at the end

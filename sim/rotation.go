@@ -6,33 +6,25 @@ import (
 	"time"
 
 	"holdfast/jepsen/anomaly"
-	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
 )
-
-// rotationAttempts is how often a voter may try to lead. Even without faults, a delayed heartbeat can end a term.
-const rotationAttempts = 5
-
-// rotateWithin is the time allowed for a whole rotation.
-const rotateWithin = time.Minute
 
 // rotation makes each voter the leader in turn, after the read-back. A fault can leave wrong state behind that has no
 // effect until the member leads again.
 type rotation struct {
 	s *scenario
-	// remaining holds the voters that have not led yet. attempts counts the attempts of the first one.
+	// remaining holds the voters that have not led yet. since is when the test of remaining[0] began.
 	remaining []*machine
-	attempts  int
+	since     int64
 }
 
 // startRotation starts a rotation that ends with the current leader. The cluster must have settled.
 func startRotation(s *scenario) *rotation {
-	r := &rotation{s: s}
+	r := &rotation{s: s, since: s.w.Now()}
 	voters := slices.DeleteFunc(s.servers(), func(m *machine) bool { return !s.nemesis.isVoter(m) })
 	next := slices.Index(voters, s.w.leader) + 1
 	r.remaining = slices.Concat(voters[next:], voters[:next])
 	s.w.At(s.w.Now(), r.try)
-	s.w.after(rotateWithin, func() { r.fail(fmt.Sprintf("the rotation did not finish within %v", rotateWithin)) })
 	return r
 }
 
@@ -43,19 +35,14 @@ func (r *rotation) try() {
 	}
 	w := r.s.w
 	m := r.remaining[0]
-	r.attempts++
 	w.log(m.Name, "rotation", "an operator makes this member the leader")
-	o := r.s.operators[0]
-	task := operator.Task{Endpoints: []string{clientURL(m)}, Changes: r.requests(m), RetryFor: time.Second}
-	o.Args = []string{"operator", task.Arg()}
-	r.s.start(o)
-	var last operator.Report
-	o.proc.onNote = func(kind note.Kind, data []byte) {
-		if kind == note.Operator {
-			last = w.decodeReport(o, data)
-		}
+	task := operator.Task{
+		Endpoints:       []string{clientURL(m)},
+		Changes:         r.requests(m),
+		RetryFor:        time.Second,
+		ResponseTimeout: w.plan.RecoveryLimit(),
 	}
-	w.await(func() bool { return o.proc == nil }, func() {
+	r.s.runTask(task, func(last operator.Report) {
 		if last.Outcome != operator.Done {
 			r.retry(fmt.Sprintf("%s %s%s failed: %s", last.Method, last.Endpoint, last.Path, last.Detail))
 			return
@@ -89,25 +76,20 @@ func (r *rotation) awaitTick(m *machine) {
 			return
 		}
 		r.remaining = r.remaining[1:]
-		r.attempts = 0
+		r.since = w.Now()
 		r.try()
 	})
 }
 
-// retry repeats a failed attempt, or reports a violation if it was the last one.
+// retry repeats a failed attempt, because even without faults a delayed heartbeat can end a term. At the recovery limit,
+// it reports a violation, and ends the rotation and thus the run.
 func (r *rotation) retry(problem string) {
-	r.s.w.log(r.remaining[0].Name, "rotation", problem)
-	if r.attempts < rotationAttempts {
-		r.try()
-	} else {
-		r.fail(problem)
-	}
-}
-
-// fail reports a violation, and ends the rotation and thus the run.
-func (r *rotation) fail(problem string) {
+	w := r.s.w
 	m := r.remaining[0]
-	r.s.w.violate(anomaly.Unavailability, m, "%s could not lead the cluster in %d attempts after the last fault: %s",
-		m.Name, r.attempts, problem)
-	r.remaining = nil
+	w.log(m.Name, "rotation", problem)
+	if limit := w.plan.RecoveryLimit(); w.Now() >= r.since+int64(limit) {
+		w.violate(anomaly.Unavailability, m, "%s could not lead the healed cluster within %v: %s", m.Name, limit, problem)
+		r.remaining = nil
+	}
+	r.try()
 }

@@ -45,8 +45,8 @@ func TestRotationRequiresEveryVoterToLead(t *testing.T) {
 					leader.configurations.leads = 0
 				}
 			}
-			assert.Equal(t, c.want == "", len(w.violations) == 0)
-			assert.Contains(t, details(w.violations), c.want)
+			assert.Equal(t, c.want == "", len(w.unrecovered) == 0)
+			assert.Contains(t, details(w.unrecovered), c.want)
 		})
 	}
 }

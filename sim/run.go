@@ -26,28 +26,11 @@ const (
 	memberStagger = 30_000_000
 	// clientStart gives the members time to elect their first leader.
 	clientStart = 1_000_000_000
-	// readBackAfter is the longest time for which the final read-back waits for the cluster to settle.
-	readBackAfter = 10_000_000_000
-	// finishWithin is the time allowed after Plan.EndNanos for the clients to finish and read back every key from every
-	// member.
-	finishWithin = 40_000_000_000
 )
 
-// finishNanos returns finishWithin, extended for the runs that need more time.
-func finishNanos(p *plan.Plan) int64 {
-	nanos := int64(finishWithin)
-	if p.Slowdown.Step() > 0 {
-		nanos *= 2 * int64(p.Machines()) // each read from each member takes two slow steps
-	}
-	nanos += p.HealedAt() - p.QuietAtNanos
-	if p.RotatesLeader {
-		nanos += int64(rotateWithin)
-	}
-	if p.Forms() {
-		nanos += 3 * formWithin(p) // the read-back starts later and waits for each unavailable node
-	}
-	return nanos
-}
+// finishNanos returns the time after Plan.EndNanos at which a run is abandoned. It allows each phase that follows the
+// faults to reach the recovery limit. The read-back and the rotation can reach it once for each machine.
+func finishNanos(p *plan.Plan) int64 { return int64(4+2*p.Machines()) * int64(p.RecoveryLimit()) }
 
 // Run simulates a cluster and its clients, first with faults and then without. It returns an error only for problems
 // with the options, the module or the host. Failures of the cluster are described in the report.
@@ -88,7 +71,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	}
 	err = w.Run(limit, func() bool {
 		w.stopped = o.UntilStep > 0 && t.Steps() >= o.UntilStep
-		return w.stopped || t.Diverged() != nil || len(w.crashes) > 0 || s.finish()
+		return w.stopped || t.Diverged() != nil || len(w.crashes)+len(w.violations) > 0 || s.finish()
 	})
 	if w.stopped {
 		w.logState()

@@ -62,16 +62,17 @@ type scenario struct {
 	outsider *machine
 	// monitor is the machine that sends requests in liveness mode.
 	monitor *machine
-	// catchUpTo is the entry that all members must apply before the read-back; see caughtUp.
-	catchUpTo logEntry
-	rotation  *rotation // nil until it starts
+	// catchUpTo is the entry that all members must apply before the read-back; see laggard.
+	catchUpTo   logEntry
+	expirations *expirationCheck // nil until the cluster has settled
+	rotation    *rotation        // nil until it starts
 }
 
 // newScenario creates the machines and schedules the run's events. memberArgs holds extra arguments for toy members.
 func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario {
 	s := &scenario{w: w}
 	w.onEnd = s.ended
-	w.onIdle = s.offerReadBack
+	w.onIdle = s.instructClients
 	for i := range w.plan.Machines() {
 		s.members = append(s.members, w.add(&machine{
 			Machine:    engine.Machine{Name: plan.MemberName(i), IP: memberIP(i), MaxClockOffsetNanos: w.plan.WallOffsetNanos},
@@ -111,7 +112,7 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 	work := client.Config{
 		Endpoints:     urls,
 		Seed:          w.draws.at(forWorkload, uint64(s.client.Index), 0),
-		PatientUntil:  time.Unix(0, engine.EpochNanos+s.settleDeadline()),
+		RecoveryLimit: w.plan.RecoveryLimit(),
 		RecordCluster: w.plan.Forms(),
 		Ring:          w.plan.Knobs.HistoryEvents,
 		Timeout:       time.Duration(w.plan.TimeoutNanos),
@@ -140,14 +141,11 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 	w.onEvent = s.nemesis.occurred
 	w.onConfiguration = s.nemesis.configurationChanged
 	w.onTransition = s.aimClients
-	w.onlyHung = s.nemesis.onlyHung
 	planUpgrades(s.nemesis)
 	w.At(w.plan.QuietAtNanos, s.endFaults)
 	if w.plan.Slowdown.Step() > 0 {
 		w.At(w.plan.Slowdown.AtNanos, s.slowDown)
 	}
-	w.At(w.plan.RecoveredAt()+stopWithin, s.checkStopped)
-	w.At(w.plan.HealedAt()+readBackAfter/2, s.watchCatchUp)
 	return s
 }
 
@@ -230,7 +228,7 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 	m.cond.stopRequested = 0
 	switch {
 	case m == s.client || m == s.monitor || slices.Contains(s.operators, m):
-		if e.Killed || e.Code != 0 {
+		if stoppedMonitor := m == s.monitor && e.Killed; !stoppedMonitor && (e.Killed || e.Code != 0) {
 			w.crash(m, e.Text)
 		}
 		return
@@ -320,6 +318,9 @@ func (s *scenario) heal() {
 	for _, m := range s.members {
 		s.healMachine(m)
 	}
+	s.w.healedAt = s.w.Now()
+	s.w.At(s.w.healedAt+minQuiet, s.watchCatchUp)
+	s.w.At(s.settleDeadline(), s.checkStopped)
 }
 
 func (s *scenario) healMachine(m *machine) {

@@ -5,40 +5,60 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/cluster"
+	"holdfast/sim/client"
 )
 
 // minQuiet is the shortest time between the last fault and the read-back. It lets delayed messages arrive, and gives
 // members with destroyed data a chance to misbehave.
 const minQuiet = int64(time.Second)
 
-// settleDeadline returns the time by which the cluster must have settled.
-func (s *scenario) settleDeadline() int64 {
-	if s.w.plan.Forms() {
-		return s.w.plan.RecoveredAt() + formWithin(&s.w.plan)
-	}
-	return s.w.plan.RecoveredAt() + readBackAfter
-}
+// lingerTime replaces minQuiet if Plan.Lingers is set.
+const lingerTime = int64(10 * time.Second)
 
-// offerReadBack starts the read-back as soon as the cluster has settled, or at the deadline. A cluster that is stuck
-// therefore stays idle until all checks of the quiet period are due.
-func (s *scenario) offerReadBack(clients *process) {
+// settleDeadline returns the time by which the cluster must have settled. All faults must have been healed.
+func (s *scenario) settleDeadline() int64 { return s.w.healedAt + int64(s.w.plan.RecoveryLimit()) }
+
+// instructClients gives the idle clients their next task, if it is due. They test expirations on each member of the core,
+// and on one node of the healed cluster. The read-back follows.
+func (s *scenario) instructClients(clients *process) {
 	w := s.w
-	early := !w.plan.Lingers && w.Now() >= w.plan.HealedAt()+minQuiet && s.readyForReadBack()
-	if !early && w.Now() < s.settleDeadline() {
+	if c := w.core; c.isActive() && (c.recovered || c.failingMember(0) == nil) {
+		c.expirations.try(clients)
+	}
+	nodes := slices.DeleteFunc(slices.Clone(s.members), (*machine).absent)
+	if s.expirations == nil {
+		if !s.mayResume() {
+			return
+		}
+		s.expirations = &expirationCheck{}
+		if !w.toys && len(w.unrecovered) == 0 && len(nodes) > 0 {
+			s.expirations.remaining = []*machine{nodes[w.draws.at(forExpirations, 0, 0)%uint64(len(nodes))]}
+		}
+	}
+	if !s.expirations.done() {
+		s.expirations.try(clients)
 		return
 	}
-	var endpoints []string
-	for _, m := range s.members {
-		if !m.absent() {
-			endpoints = append(endpoints, clientURL(m))
-		}
+	words := []string{client.ReadBack}
+	for _, m := range nodes {
+		words = append(words, clientURL(m))
 	}
 	w.readBackAt = w.Now()
 	w.log(s.client.Name, "read-back", "the final reads begin")
-	clients.Input(strings.Join(endpoints, " ") + "\n")
+	clients.Input(strings.Join(words, " ") + "\n")
+}
+
+// mayResume reports whether the clients may use the healed cluster. A cluster that is stuck stays idle until the
+// deadline, because a write can trigger a snapshot that unblocks it.
+func (s *scenario) mayResume() bool {
+	w := s.w
+	idle := minQuiet
+	if w.plan.Lingers {
+		idle = lingerTime
+	}
+	return w.healedAt > 0 && w.Now() >= w.healedAt+idle && (s.readyForReadBack() || w.Now() >= s.settleDeadline())
 }
 
 // finish starts the rotation when it is due, and reports whether the run can end. A cluster that became unsettled during
@@ -47,11 +67,11 @@ func (s *scenario) finish() bool {
 	switch {
 	case s.client.proc != nil || s.client.Incarnation == 0:
 		return false
-	case s.rotation != nil:
-		return len(s.rotation.remaining) == 0
+	case s.rotation != nil && len(s.rotation.remaining) > 0:
+		return false
 	case !s.readyForReadBack():
 		return s.w.Now() >= s.settleDeadline()
-	case s.w.plan.RotatesLeader && !s.w.toys:
+	case s.w.plan.RotatesLeader && !s.w.toys && s.rotation == nil:
 		s.rotation = startRotation(s)
 		return false
 	}
@@ -62,14 +82,14 @@ func (s *scenario) finish() bool {
 func (s *scenario) readyForReadBack() bool {
 	w := s.w
 	switch {
-	case !s.idle(len(s.operators)), s.drilling, w.core != nil && s.monitor.proc != nil:
+	case !s.idle(len(s.operators)), s.drilling:
 		return false
 	case slices.ContainsFunc(s.members, s.inTransition):
 		return false
-	case w.formation != nil && !w.formation.settled():
+	case w.formation != nil && !w.formation.settled() && !w.formation.settledWithLoss():
 		return false
 	}
-	return s.caughtUp() && cluster.MembershipAgrees(w.evidence(nil, true))
+	return s.laggard() == nil && cluster.MembershipAgrees(w.evidence(nil, true))
 }
 
 // inTransition reports whether a machine's process has yet to start or to exit.
@@ -88,40 +108,29 @@ func (s *scenario) mustExit(m *machine) bool {
 	return m.proc != nil && m.membership.outside && s.knowsMember(m)
 }
 
-// caughtUp reports whether the cluster has a leader, and all members have applied an entry of its term. That entry is the
-// leader's latest at the first call in the term, so that slow members do not chase a moving target.
-func (s *scenario) caughtUp() bool {
+// laggard returns a member that has not applied an entry of the current leader's term, or nil if there is none. That entry
+// is the leader's latest at the first call in the term, so that slow members do not chase a moving target.
+func (s *scenario) laggard() *machine {
 	servers := s.servers()
-	i := slices.IndexFunc(servers, func(m *machine) bool { return m.configurations.leads > 0 })
-	if i < 0 {
-		return false
+	i := slices.IndexFunc(servers, func(m *machine) bool { return m.proc != nil && m.configurations.leads > 0 })
+	if i >= 0 && s.catchUpTo.term != servers[i].proc.term {
+		s.catchUpTo = servers[i].proc.last
 	}
-	leader := servers[i]
-	if s.catchUpTo.term != leader.proc.term {
-		s.catchUpTo = leader.proc.last
+	for _, m := range servers {
+		if i < 0 || m.proc == nil || m.proc.last.index < max(s.catchUpTo.index, 1) || m.proc.term > s.catchUpTo.term {
+			return m
+		}
 	}
-	return !slices.ContainsFunc(servers, func(m *machine) bool {
-		return m.proc.last.index < max(s.catchUpTo.index, 1) || m.proc.term > s.catchUpTo.term
-	})
+	return nil
 }
 
-// watchCatchUp checks, at the deadline of the read-back, that every member has applied the entries that are committed
-// now. The read-back itself may miss a member that is stuck, because its write can trigger a snapshot that
-// unblocks the member.
+// watchCatchUp checks that all members catch up with a leader before the deadline.
 func (s *scenario) watchCatchUp() {
 	w := s.w
-	committed := s.w.applied
-	since := time.Duration(s.w.Now())
-	if p := &w.plan; p.Forms() || p.Spares > 0 || len(p.Upgrades) > 0 || !p.RequiresFastCatchUp() {
-		return
-	}
-	w.At(w.plan.HealedAt()+readBackAfter, func() {
-		for _, m := range s.members {
-			if applied := w.lastApplied(m); m.proc != nil && !m.absent() && applied < committed {
-				w.violate(anomaly.StalledReplica, m,
-					"%s has applied the log only up to index %d, although index %d was committed by %v",
-					m.Name, applied, committed, since)
-			}
+	w.await(func() bool { return s.laggard() == nil || w.Now() >= s.settleDeadline() }, func() {
+		if m := s.laggard(); m != nil && !w.toys {
+			w.violate(anomaly.StalledReplica, m, "%s has not caught up with a leader %v after the last fault; it has applied %d of %d entries",
+				m.Name, w.plan.RecoveryLimit(), w.lastApplied(m), w.applied)
 		}
 	})
 }
@@ -132,15 +141,4 @@ func (w *world) finalReader() (process int) {
 		process += work.Clients
 	}
 	return process
-}
-
-// readBackEnd returns the time of the read-back's last response, or 0 if it has not started.
-func (w *world) readBackEnd(history jepsen.History) (end int64) {
-	reader := w.finalReader()
-	for i := range history {
-		if history[i].Process == reader {
-			end = history[i].Return
-		}
-	}
-	return end
 }

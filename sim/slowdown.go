@@ -5,18 +5,12 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/jepsen"
 	"holdfast/sim/engine"
 	"holdfast/sim/fault"
 )
 
-const (
-	// stepsPerWrite bounds the slow steps of a write: on the leader and on a follower, it can wait for the previous
-	// fsync and then for its own, or it takes as many round trips.
-	stepsPerWrite = 4
-	// timeSlice is the longest time for which a member runs between two pauses.
-	timeSlice = 200 * time.Millisecond
-)
+// timeSlice is the longest time for which a member runs between two pauses.
+const timeSlice = 200 * time.Millisecond
 
 // slowed reports whether the plan's slowdown has begun.
 func (w *world) slowed() bool {
@@ -72,13 +66,9 @@ func gradualSlowdown(n *nemesis, f *injection) (string, func()) {
 			})
 		}
 	}
-	latestEnd := f.ends
-	if f.ends == w.plan.QuietAtNanos {
-		latestEnd = w.plan.HealedAt()
-	}
 	var step func(delay time.Duration)
 	step = func(delay time.Duration) {
-		set(min(int64(delay), latestEnd-w.Now())) // an operation in progress cannot be shortened when the fault ends
+		set(int64(delay))
 		w.after(slowdownStep, func() {
 			if slices.Contains(n.active, f) {
 				step(min(delay*6/5, f.Delay))
@@ -86,7 +76,6 @@ func gradualSlowdown(n *nemesis, f *injection) (string, func()) {
 		})
 	}
 	step(min(firstDelay, f.Delay))
-	w.starvations = append(w.starvations, jepsen.Stall{From: w.Now(), To: f.ends})
 	const effect = "the latency of the %s of %s grows toward %v"
 	return fmt.Sprintf(effect, f.Variant, m.Name, f.Delay.Round(time.Millisecond)), func() { set(0) }
 }

@@ -19,9 +19,6 @@ import (
 	"holdfast/sim/plan"
 )
 
-// progressWithin is the virtual time allowed after the last fault for the cluster to acknowledge a write.
-const progressWithin = 15 * time.Second
-
 // evaluate determines the verdict of a run. If several verdicts apply, it picks the most serious.
 func (w *world) evaluate(rep *Report, finished bool) error {
 	history, err := jepsen.ReadHistory(bytes.NewReader(w.history))
@@ -40,6 +37,10 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	rep.Stats = w.stats(run)
 	w.countProbes(run, &rep.Stats, w.stopRequests)
 	rep.Probes = w.probeCounts
+	if w.plan.RecoveryRun {
+		w.measureFailoverExpirations(run)
+	}
+	rep.Measurements = w.measurements
 	rep.Checks = checkWithinLimit(run)
 	failed := mostSevereFailure(rep.Checks)
 	late := []string(nil)
@@ -50,8 +51,6 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	}
 	rep.CheckTimeouts = len(late)
 	stuck := w.progress(run, finished)
-	unserved := w.core.checkService()
-	misreported := slices.Concat(w.core.checkHealth(), w.core.checkRejections())
 	switch {
 	case len(w.violations) > 0:
 		rep.Verdict = VerdictSafety
@@ -67,16 +66,11 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 		rep.Fired = "crash"
 		rep.Findings = w.crashes
 		rep.Detail = details(w.crashes)
-	case len(unserved) > 0:
+	case len(w.unrecovered) > 0:
 		rep.Verdict = VerdictLiveness
-		rep.Fired = "core"
-		rep.Findings = slices.Concat(unserved, misreported)
-		rep.Detail = details(rep.Findings)
-	case len(misreported) > 0:
-		rep.Verdict = VerdictLiveness
-		rep.Fired = "health"
-		rep.Findings = misreported
-		rep.Detail = details(misreported)
+		rep.Fired = "progress"
+		rep.Findings = w.unrecovered
+		rep.Detail = details(w.unrecovered)
 	case failed.Checker != "":
 		rep.Verdict = VerdictLiveness
 		rep.Fired = failed.Checker
@@ -102,11 +96,9 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	return nil
 }
 
-// Liveness checkers. A crash takes precedence over their findings, because it would explain the missing responses.
-const (
-	serviceChecker = "service"
-	formedChecker  = "formed"
-)
+// formedChecker checks liveness. A crash takes precedence over such findings, because it would explain the missing
+// responses.
+const formedChecker = "formed"
 
 // check runs the checkers. If there is no committed log, as with the toy members in tests, it skips the checkers that
 // need one.
@@ -145,8 +137,8 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		Ring:           w.plan.Knobs.HistoryEvents,
 		Rho:            float64(engine.MaxDriftPPM) / 1e6,
 		Tick:           w.plan.Knobs.Tick,
-		CommitLatency:  stepsPerWrite * w.plan.Slowdown.Step(),
-		QuietAt:        w.plan.RecoveredAt(),
+		QuietAt:        cmp.Or(w.healedAt, w.Now()),
+		RecoveryLimit:  w.plan.RecoveryLimit(),
 		End:            w.Now(),
 		Stalls:         w.stalls,
 		Outages:        w.outages,
@@ -158,23 +150,16 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		MinRingBytes:   w.plan.Limit(plan.MinHistoryBytes),
 		PasswordKiB:    uint32(cmp.Or(w.plan.Limit(plan.PasswordMemory), plan.MinPasswordMemory)),
 		SmallLimits:    len(w.plan.Limits) > 0,
-		ShortRequests:  w.plan.ShortRequests(),
 		AutoCompaction: w.plan.AutoCompaction(),
 		SmallBacklog:   w.plan.Limit(plan.V3BacklogBytes) > 0,
 	}
-	run.ExpiriesPerEntry = w.plan.Limit(plan.ExpiriesPerEntry)
-	run.ReadBackEnd = w.readBackEnd(keys)
 	run.History = append(run.History, w.core.writes()...)
-	run.Starvations = w.starvations
 	run.Configurations = w.reported
 	run.Tables = w.tables
 	run.MemberRequests = w.memberRequests
 	run.Unresponsive = w.silences
 	if !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.ClockStepped() }) {
 		run.Epoch = engine.EpochNanos
-	}
-	if w.plan.RequiresFastCatchUp() {
-		run.Election = w.plan.Knobs.ElectionTimeout
 	}
 	for _, m := range w.machines {
 		run.Addrs[clientURL(m)] = m.Name
@@ -279,8 +264,8 @@ func checked(list []jepsen.Result) string {
 	return "checked: " + strings.Join(parts, ", ")
 }
 
-// progress describes a liveness failure after the last fault, or returns "" if there is none. A write must be
-// acknowledged in time, if any was sent, and the final read-back must succeed on every surviving member.
+// progress describes a liveness failure after the last fault, or returns "" if there is none. The final
+// read-back must succeed on every surviving member.
 func (w *world) progress(run *jepsen.Run, finished bool) string {
 	if !finished && len(w.crashes) == 0 {
 		return fmt.Sprintf("clients did not finish within %v after the end of the run", time.Duration(finishNanos(&w.plan)))
@@ -288,40 +273,12 @@ func (w *world) progress(run *jepsen.Run, finished bool) string {
 	if len(w.plan.Workloads) == 0 {
 		return ""
 	}
-	if w.plan.EndNanos > w.plan.HealedAt() && w.formation == nil { // procedures can extend into the quiet period
-		if lack := w.missingWrites(slices.Concat(run.History, run.V3)); lack != "" {
-			return lack
-		}
-	}
 	return w.missingReads(run)
-}
-
-// missingWrites returns an error message if no write was acknowledged in time after the last fault, or "" otherwise.
-func (w *world) missingWrites(history jepsen.History) string {
-	wrote := int64(-1)
-	for i := range history {
-		o := &history[i]
-		if (o.Outcome == jepsen.OK || o.OverQuota()) && o.Call >= w.plan.HealedAt() && !o.Op.Reads() &&
-			(wrote < 0 || o.Return < wrote) {
-			wrote = o.Return
-		}
-	}
-	quietAt := time.Duration(w.plan.HealedAt())
-	if wrote < 0 {
-		return fmt.Sprintf("no write was acknowledged after all faults were healed at %v", quietAt)
-	}
-	within := progressWithin + time.Duration(w.plan.RecoveredAt()) - quietAt
-	if took := time.Duration(wrote) - quietAt; took > within {
-		return fmt.Sprintf(
-			"all faults were healed at %v, but the first write was acknowledged %v later; expected at most %v",
-			quietAt, took, within)
-	}
-	return ""
 }
 
 // missingReads returns an error message if the final read-back failed, or "" otherwise. One client reads every key from
 // each member in turn, retrying until well after the last fault, so a single read that never succeeds is a failure.
-// That client's preceding write must also be acknowledged.
+// Each member must also acknowledge a write.
 func (w *world) missingReads(run *jepsen.Run) string {
 	type read struct {
 		op          jepsen.Kind
@@ -330,7 +287,6 @@ func (w *world) missingReads(run *jepsen.Run) string {
 	// Never iterated.
 	reader := w.finalReader()
 	confirmed := map[read]bool{}
-	tried, wrote := "", false
 	requested := []read{{op: jepsen.Watch, key: "/", member: ""}}
 	for _, work := range w.plan.Workloads {
 		requested = append(requested, read{op: jepsen.List, key: "/" + work.Name, member: ""})
@@ -340,15 +296,10 @@ func (w *world) missingReads(run *jepsen.Run) string {
 		if o.Process != reader {
 			continue
 		}
-		if !o.Op.Reads() {
-			tried = o.Key
-			wrote = wrote || o.Outcome == jepsen.OK || o.OverQuota()
-			continue
-		}
 		if r := (read{op: o.Op, key: o.Key, member: ""}); !slices.Contains(requested, r) {
 			requested = append(requested, r)
 		}
-		ok := o.Outcome == jepsen.OK
+		ok := o.Outcome == jepsen.OK || o.OverQuota()
 		if o.Op == jepsen.Watch { // a watch counts once its response header has arrived
 			ok = o.EtcdIndex != 0
 		}
@@ -356,12 +307,7 @@ func (w *world) missingReads(run *jepsen.Run) string {
 			confirmed[read{op: o.Op, key: o.Key, member: o.Member}] = true
 		}
 	}
-	quietAt := time.Duration(w.plan.HealedAt())
-	if tried != "" && !wrote {
-		return fmt.Sprintf(
-			"the final write of %s was not acknowledged by any member, long after all faults were healed at %v",
-			tried, quietAt)
-	}
+	quietAt := time.Duration(run.QuietAt)
 	for _, m := range w.machines {
 		if m.mayExit || m.absent() {
 			continue
@@ -425,27 +371,19 @@ type Stats struct {
 	WrappedWatches int `json:"wrapped_watches"`
 	LateExpiries   int `json:"late_expiries"` // keys that were set and expired in different clock sessions
 	Expiries       int `json:"expiries"`
-	// Restarts is the number of members that returned after the last fault. MaxCatchUp is the longest time that any of them
-	// took to catch up.
-	Restarts   int           `json:"restarts"`
-	MaxCatchUp time.Duration `json:"max_catch_up"`
 }
 
 func (w *world) stats(run *jepsen.Run) Stats {
 	s := Stats{LossyPowerCuts: w.counts.LossyPowerCuts}
 	terms := map[uint64]bool{} // never iterated
 	for _, r := range run.Roles {
-		if r.State == "leader" && (run.ReadBackEnd == 0 || r.At < run.ReadBackEnd) { // the rotation does not count
+		if r.State == "leader" && (w.readBackAt == 0 || r.At < w.readBackAt) { // the rotation does not count
 			terms[r.Term] = true
 		}
 	}
 	s.LeaderChanges = max(len(terms)-1, 0)
 	s.countCommits(run)
 	s.countWatches(run)
-	for _, r := range cluster.Restarts(run) {
-		s.Restarts++
-		s.MaxCatchUp = max(s.MaxCatchUp, r.CatchUpTime)
-	}
 	return s
 }
 
@@ -537,7 +475,7 @@ func severity(checker string) int {
 		return noFailure
 	case formedChecker:
 		return formationFailure
-	case serviceChecker, etcdv3.ServiceChecker:
+	case etcdv3.ServiceChecker:
 		return serviceFailure
 	}
 	return safetyFailure

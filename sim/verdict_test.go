@@ -76,7 +76,7 @@ func readBack(kind jepsen.Kind, key string) jepsen.Operation {
 	return o
 }
 
-// A run only succeeds if clients were served soon after the start of the quiet period.
+// A run only succeeds if clients were served in the quiet period.
 func TestVerdictRequiresProgress(t *testing.T) {
 	rep, err := evaluated(t, whole(), true, nil)
 	require.NoError(t, err)
@@ -84,16 +84,12 @@ func TestVerdictRequiresProgress(t *testing.T) {
 
 	headless := whole()
 	headless[5].EtcdIndex = 0
-	late := whole()
-	late[2].Return += int64(progressWithin) + 100
 	for name, h := range map[string]jepsen.History{
-		"no operation":                    nil,
-		"no write confirmed in phase two": append(whole()[:2], whole()[4:]...),
-		"no read confirmed in phase two":  whole()[:3],
-		"no directory read back":          append(whole()[:4], whole()[5]),
-		"no watch begun":                  whole()[:5],
-		"a watch without a head":          headless,
-		"a write confirmed late":          late[:3],
+		"no operation":                   nil,
+		"no read confirmed in phase two": whole()[:3],
+		"no directory read back":         append(whole()[:4], whole()[5]),
+		"no watch begun":                 whole()[:5],
+		"a watch without a head":         headless,
 	} {
 		rep, err = evaluated(t, h, true, nil)
 		require.NoError(t, err, name)
@@ -103,15 +99,9 @@ func TestVerdictRequiresProgress(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, VerdictLiveness, rep.Verdict, "the clients did not finish")
 
-	silent := append(whole()[:2], op(2, 130, 140, jepsen.Read, jepsen.OK, "a", 5), whole()[4], whole()[5])
-	stopsEarly := func(w *world) { w.plan.EndNanos = w.plan.QuietAtNanos }
-	rep, err = evaluated(t, silent, true, stopsEarly)
+	rep, err = evaluated(t, whole(), true, func(w *world) { w.violate(anomaly.StalledReplica, w.machines[0], "m1 is stuck") })
 	require.NoError(t, err)
-	assert.Equal(t, VerdictOK, rep.Verdict, "clients that stop with the last fault need not write")
-	silent[2].Outcome = jepsen.Unknown
-	rep, err = evaluated(t, silent, true, stopsEarly)
-	require.NoError(t, err)
-	assert.Equal(t, VerdictLiveness, rep.Verdict, "but everything has to be read back")
+	assert.Equal(t, VerdictLiveness, rep.Verdict)
 }
 
 // The final read-back must succeed for every key on every surviving member.
@@ -242,8 +232,7 @@ func TestLivenessFailureDoesNotHideSafetyViolation(t *testing.T) {
 	assert.Zero(t, mostSevereFailure(checks))
 	for _, next := range []struct{ checker, want string }{
 		{checker: formedChecker, want: formedChecker},
-		{checker: serviceChecker, want: serviceChecker},
-		{checker: etcdv3.ServiceChecker, want: serviceChecker},
+		{checker: etcdv3.ServiceChecker, want: etcdv3.ServiceChecker},
 		{checker: "order", want: "order"},
 		{checker: "invariants", want: "order"},
 	} {

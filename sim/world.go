@@ -8,6 +8,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
+	"holdfast/jepsen/suite"
 	"holdfast/sim/build"
 	"holdfast/sim/engine"
 	"holdfast/sim/fault"
@@ -46,28 +47,29 @@ type world struct {
 	onTransition func(*machine)
 	// onConfiguration is called when the leader stores a configuration, and when a configuration is first applied.
 	onConfiguration func(source *machine, c *jepsen.Configuration)
-	// onlyHung reports whether a member's hung disk is the only fault. See nemesis.onlyHung.
-	onlyHung func(m *machine, since int64) bool
 
 	formation *formation // nil if the cluster is static
 	core      *core      // nil unless liveness mode has chosen a core
 	// dnsOutages counts the active DNS outages of each variant.
 	dnsOutages map[fault.Variant]int
 
-	onEnd        func(*machine, engine.Exit) // called when a process exits
-	crashes      []anomaly.Finding           // unexpected process exits
-	violations   []anomaly.Finding           // invariant violations detected by the host
-	stalls       []jepsen.Stall              // periods in which a clock was stopped
-	starvations  []jepsen.Stall              // periods in which a process was slowed down
-	outages      []jepsen.Outage             // periods in which dropped client connections are expected
-	stopRequests []stopRequested
-	onIdle       func(*process) // called repeatedly while the clients wait for the read-back
-	readBackAt   int64          // when the read-back started, or 0
-	stopped      bool           // the run was stopped by Options.UntilStep
-	toys         bool           // the members are test stubs
-	counts       Counts
-	covered      build.Coverage
-	mutants      map[string]bool // see Report.Mutants
+	onEnd         func(*machine, engine.Exit) // called when a process exits
+	crashes       []anomaly.Finding           // unexpected process exits
+	violations    []anomaly.Finding           // invariant violations detected by the host
+	unrecovered   []anomaly.Finding           // like violations, for liveness
+	stalls        []jepsen.Stall              // periods in which a clock was stopped
+	outages       []jepsen.Outage             // periods in which dropped client connections are expected
+	stopRequests  []stopRequested
+	onIdle        func(*process)          // called repeatedly while the clients wait for an instruction
+	onExpirations func(suite.Expirations) // receives the result of the instruction client.Expire
+	healedAt      int64                   // when all faults were healed, or 0
+	measurements  Measurements
+	readBackAt    int64 // when the read-back started, or 0
+	stopped       bool  // the run was stopped by Options.UntilStep
+	toys          bool  // the members are test stubs
+	counts        Counts
+	covered       build.Coverage
+	mutants       map[string]bool // see Report.Mutants
 	probeCounts
 	logChecker
 }
@@ -104,6 +106,7 @@ func newWorld(ctx context.Context, o *Options, p plan.Plan, t *engine.Tracer) *w
 		timeline:        &timeline{w: o.Timeline, rec: o.Recording},
 		recording:       o.Recording,
 		covered:         build.Coverage{},
+		measurements:    Measurements{},
 		mutants:         map[string]bool{},
 		dnsOutages:      map[fault.Variant]int{},
 		probeCounts:     probeCounts{},

@@ -7,13 +7,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v3"
-
 	"holdfast/cmd/internal/program"
 	"holdfast/jepsen/suite"
 	"holdfast/sim/fault"
 	"holdfast/sim/plan"
 	"holdfast/sim/sweep"
+
+	"github.com/urfave/cli/v3"
 )
 
 // Default durations of the client workloads, in virtual time.
@@ -41,7 +41,7 @@ func scenarioFlags(duration time.Duration) []cli.Flag {
 			Name: "nodes", DefaultText: "chosen by the seed",
 			Usage: fmt.Sprintf("number of members of a static cluster, %d to %d", plan.MinNodes, plan.MaxNodes),
 		},
-		&cli.DurationFlag{Name: "duration", Value: duration, Usage: "how long clients run, in virtual time; doubled if the seed selects a fault run"},
+		&cli.DurationFlag{Name: "duration", Value: duration, Usage: "how long clients run, in virtual time; doubled in a fault run, and quadrupled in a recovery run"},
 		&cli.StringSliceFlag{
 			Name: "workload", DefaultText: "chosen by the seed",
 			Usage: "`NAMES` of the client workloads to run: " + strings.Join(suite.Workloads(), " ") + ", or " +
@@ -59,6 +59,7 @@ func scenarioFlags(duration time.Duration) []cli.Flag {
 			Name: "schedule", DefaultText: "chosen by the seed",
 			Usage: "`KIND` of goroutine scheduling in members: " + plan.ScheduleUniform + " " + plan.SchedulePriority,
 		},
+		&cli.BoolFlag{Name: "recovery", Usage: "measure recovery times, with one fault at a time, as some seeds do without this flag"},
 		&cli.StringFlag{Name: "mutant", Usage: "`ID` of the mutant to enable in a module built by mutants or guest --mutants"},
 		&cli.Int64Flag{
 			Name:        "ops",
@@ -152,6 +153,7 @@ func readScenario(c *cli.Command) (sweep.Scenario, error) {
 		return s, sweep.Usagef("schedule: unknown value %q; use %s or %s",
 			s.Schedule, plan.ScheduleUniform, plan.SchedulePriority)
 	}
+	s.Recovery = c.Bool("recovery")
 	s.Mutant = c.String("mutant")
 	s.Formation = c.String("formation")
 	if known := append(plan.FormationModes(), plan.AnyFormation); c.IsSet("formation") &&

@@ -24,7 +24,7 @@ func mutantFlags() []cli.Flag {
 		&cli.StringSliceFlag{Name: "only", Usage: "`IDS` of the mutants to test, such as M01,M05 (default: all)"},
 		&cli.DurationFlag{
 			Name:  "budget",
-			Value: 3 * time.Minute,
+			Value: 5 * time.Minute,
 			Usage: "CPU time per mutant after which no new seed is started",
 		},
 		&cli.StringFlag{Name: "from", Value: "0xca7c4000", Usage: "`NUMBER` of the first seed"},

@@ -79,7 +79,6 @@ const (
 	Panic          Kind = "panic"
 	Unavailability Kind = "unavailability"
 	StalledReplica Kind = "stalled replica"
-	StalledWatch   Kind = "stalled watch"
 	ResourceLeak   Kind = "resource leak"
 	HungShutdown   Kind = "hung shutdown"
 	Nondeterminism Kind = "nondeterminism"
@@ -149,7 +148,6 @@ var guarantees = map[Kind]string{ // never iterated
 	Panic:          "A member must handle every request without panicking.",
 	Unavailability: "The cluster must serve requests in time while a majority is healthy.",
 	StalledReplica: "After the last fault, every member must catch up in time.",
-	StalledWatch:   "After the last fault, a watch must keep up with its member.",
 	ResourceLeak:   "Under a steady load, a member's use of resources must not keep growing.",
 	HungShutdown:   "A member must exit when it is stopped or removed.",
 	Nondeterminism: "The same seed and the same simulator must produce the same run.",

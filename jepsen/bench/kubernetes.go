@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/jepsen/process"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/sync/errgroup"
-
-	"holdfast/jepsen/process"
 )
 
 // The churn runs in rounds, each with a list. Time is compressed: between two compactions, 60% of the objects change.

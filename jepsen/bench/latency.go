@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"holdfast/jepsen/process"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 // delays are the waiting times of real networks and disks, which loopback and a fast disk hide.

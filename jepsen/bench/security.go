@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 
+	"holdfast/jepsen/process"
+
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-
-	"holdfast/jepsen/process"
 )
 
 // user is the name of the clients' certificate, user and role.

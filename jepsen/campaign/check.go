@@ -129,7 +129,6 @@ func (r *runner) checkHistory() error {
 	run.End = r.now()
 	run.Complete = true
 	run.Rho = 0.01
-	run.CommitLatency = time.Second // real disks and CPUs may be busy
 	run.Addrs = map[string]string{}
 	var agents []string
 	for _, n := range r.nodes {

@@ -20,11 +20,11 @@ import (
 	"syscall"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"holdfast/jepsen"
 	"holdfast/jepsen/process"
 	"holdfast/wal/faults"
+
+	"google.golang.org/grpc"
 )
 
 const (

@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"holdfast/jepsen"
 	"holdfast/jepsen/process"
+
+	"golang.org/x/sync/errgroup"
 )
 
 var datasetTables = []string{"data0", "data1", "data2"}

@@ -8,9 +8,9 @@ import (
 	"os"
 	"slices"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"holdfast/jepsen/process"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 // replace crashes a member's machine and replaces the member at the same address, as in docs/guides/members.md.

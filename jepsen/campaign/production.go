@@ -12,16 +12,16 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/client"
+	"holdfast/jepsen"
+	"holdfast/jepsen/process"
+
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
-
-	"holdfast/internal/client"
-	"holdfast/jepsen"
-	"holdfast/jepsen/process"
 )
 
 // The machines of a production run.

@@ -18,13 +18,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/process"
 	"holdfast/jepsen/suite"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // HistoryFile is the name of the history in Config.Dir, in the format of jepsen.ReadHistory.

@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/jepsen"
 	"holdfast/jepsen/process"
 	"holdfast/jepsen/suite"
 	"holdfast/wal/faults"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // These tests show that the runner detects failures. .ci/run uses it on a correct cluster with all nemeses.

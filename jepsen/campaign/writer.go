@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"holdfast/internal/client"
 	"holdfast/jepsen/process"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 const (

@@ -106,10 +106,9 @@ func mayLead(r *jepsen.Run, member string, committed *jepsen.Configuration, repo
 }
 
 // checkSettled checks that the final member table, the committed Raft configuration and each member's configuration
-// agree. It does nothing if the run ended too soon after the last change.
+// agree. It does nothing if the run ended before the cluster had to recover.
 func checkSettled(r *jepsen.Run, c *jepsen.Collector) {
-	table := tableAt(r, math.MaxInt64)
-	if r.Complete && table != nil && r.End >= max(r.QuietAt, table.At)+int64(jepsen.SettleTime) {
+	if r.Complete && r.End >= r.QuietAt+int64(r.RecoveryLimit) {
 		compareMembership(r, c)
 	}
 }

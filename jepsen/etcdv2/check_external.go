@@ -36,12 +36,10 @@ func CheckExternal(r *jepsen.Run, proxies []string, lim jepsen.Limits) []jepsen.
 		run := s.run(r, seen)
 		timed := *run
 		searched := *run
-		// A stall spanning the run disables the late-expiry check.
 		timed.Tick = time.Second
-		timed.Stalls = []jepsen.Stall{{From: 0, To: r.End}}
 		searched.History = append(s.initialWrites(), run.History...)
 		for _, next := range []jepsen.Result{
-			checkOrder(run, lim), checkWatch(run, lim), checkTTL(&timed, lim),
+			checkOrder(run, lim), checkWatch(run, lim), checkLifetimes(&timed, false),
 			checkLinearizable(&searched, lim), checkUnanswered(run, lim),
 		} {
 			results = mergeResult(results, next)

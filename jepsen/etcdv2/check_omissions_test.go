@@ -2,12 +2,10 @@ package etcdv2
 
 import (
 	"testing"
-	"time"
-
-	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen"
-	"holdfast/jepsen/anomaly"
+
+	"github.com/stretchr/testify/require"
 )
 
 // Tests for responses that omit fields but contain no wrong values.
@@ -245,37 +243,6 @@ func TestTTLCheckerDetectsMissingFields(t *testing.T) {
 	require.Empty(t, findings(t, s.End(), "ttl"))
 }
 
-// Only clock stalls during the lifetime of a key extend it.
-func TestTTLCheckerToleratesClockStalls(t *testing.T) {
-	late := func(stalls func(set int64) []jepsen.Stall) []anomaly.Finding {
-		s := newRunBuilder(t)
-		set := s.Now
-		s.do(jepsen.Operation{Op: jepsen.Write, Key: "/t/c", Arg: "v", TTL: 1})
-		for range 12 {
-			s.Now += 500 * ms
-			s.Entry()
-		}
-		s.Pass(time.Second)
-		s.Run.Stalls = stalls(set)
-		return findings(t, s.End(), "ttl")
-	}
-	sec := 1000 * ms
-	require.Empty(t, late(func(set int64) []jepsen.Stall { return []jepsen.Stall{{From: set + sec/2, To: set + 5*sec}} }))
-	require.Empty(t, late(func(set int64) []jepsen.Stall {
-		return []jepsen.Stall{{From: set - 3*sec, To: set + sec/2}, {From: set + sec, To: set + 2*sec}}
-	}), "two that touch it")
-	for name, stalls := range map[string]func(set int64) []jepsen.Stall{
-		"none":        func(int64) []jepsen.Stall { return nil },
-		"before":      func(set int64) []jepsen.Stall { return []jepsen.Stall{{From: set - 6*sec, To: set}} },
-		"after":       func(set int64) []jepsen.Stall { return []jepsen.Stall{{From: set + 10*sec, To: set + 20*sec}} },
-		"not so long": func(set int64) []jepsen.Stall { return []jepsen.Stall{{From: set + sec, To: set + 2*sec}} },
-	} {
-		found := late(stalls)
-		require.NotEmpty(t, found, name)
-		require.Contains(t, found[0].Detail, "expired late", name)
-	}
-}
-
 func TestWatchCheckerDetectsMissingFields(t *testing.T) {
 	requireDetects(t, "watch", watches1, []corruption{
 		{
@@ -351,42 +318,4 @@ func TestOrderCheckerDetectsMissingIndex(t *testing.T) {
 			want:     "from index 0 ",
 		},
 	})
-}
-
-func TestTTLCheckerToleratesOnlyStallsAfterDeadline(t *testing.T) {
-	// The key expires about 5 s late.
-	late := func(starvations ...jepsen.Stall) []anomaly.Finding {
-		s := newRunBuilder(t)
-		for _, starved := range starvations {
-			s.Run.Starvations = append(s.Run.Starvations, jepsen.Stall{From: s.Now + starved.From, To: s.Now + starved.To})
-		}
-		s.do(jepsen.Operation{Op: jepsen.Write, Key: "/t/c", Arg: "v", TTL: 1})
-		for range 12 {
-			s.Now += 500 * ms
-			s.Entry()
-		}
-		s.Pass(time.Second)
-		return findings(t, s.End(), "ttl")
-	}
-	require.Empty(t, late(jepsen.Stall{From: 0, To: 6000 * ms}))
-	require.NotEmpty(t, late(jepsen.Stall{From: -6000 * ms, To: 1000 * ms}), "starvation before the deadline")
-	brief := jepsen.Stall{From: 1000 * ms, To: 3000 * ms}
-	require.NotEmpty(t, late(brief, brief, brief), "concurrent starvation counts once")
-}
-
-// The old leader appended the entry that expires the key, but only the next leader could commit it.
-func TestTTLCheckerToleratesElectionBeforeExpiryIsCommitted(t *testing.T) {
-	for _, elected := range []bool{false, true} {
-		s := newRunBuilder(t)
-		s.Run.QuietAt = s.Now
-		s.Pass(jepsen.SettleTime)
-		s.do(jepsen.Operation{Op: jepsen.Write, Key: "/t/c", Arg: "v", TTL: 1})
-		s.Now += 6000 * ms
-		if elected {
-			s.Role("n1", "leader", s.Session.Term+1)
-		}
-		s.Pass(time.Second)
-		s.do(jepsen.Operation{Op: jepsen.Read, Key: "/w"})
-		require.Equal(t, elected, len(findings(t, s.End(), "ttl")) == 0)
-	}
 }

@@ -10,31 +10,23 @@ import (
 	"holdfast/jepsen/anomaly"
 )
 
-// expiryTolerance is the fixed tolerance for late expiry. It covers commit latency and batches of keys too large for
-// one expiry command.
-const expiryTolerance = 1500 * time.Millisecond
-
-// checkTTL checks key lifetimes against true time, assuming a clock drift of at most Rho. A key must
-// live for at least TTL/(1+Rho) after the call that set its TTL. It must expire within TTL/(1-Rho)
-// plus one tick, the commit latency, and the time spent changing clock sessions. Wall clocks are
-// irrelevant.
+// checkTTL checks key lifetimes against true time, assuming a clock drift of at most Rho. A key must live for at least
+// TTL/(1+Rho) after the call that set its TTL. Wall clocks are irrelevant.
 //
-// The deadline is extended by every clock stall, by the time after the deadline for which a member was starved, and by
-// every interval of more than two ticks without a commit. Such an interval can also be caused by a leader that fails to
-// expire keys, however. During the quiet period, a quorum read therefore ends the interval, because a leader that can
-// confirm a read can also commit. After the settling time, intervals without commits no longer extend the deadline,
-// unless the cluster never recovers, which checkService reports.
-func checkTTL(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
+// Faults can delay an expiration for any time, but keys must expire in the order of their deadlines. Once
+// [FinalReader.AwaitExpiration] has succeeded, all keys with earlier deadlines must therefore be gone.
+func checkTTL(r *jepsen.Run, _ jepsen.Limits) jepsen.Result { return checkLifetimes(r, true) }
+
+// checkLifetimes implements checkTTL. It checks the order of expirations only if the log has the exact deadlines.
+func checkLifetimes(r *jepsen.Run, exactDeadlines bool) jepsen.Result {
 	c := &jepsen.Collector{Checker: "ttl"}
 	if len(r.Commits) == 0 {
 		return c.Result()
 	}
 	l := newEventLog(r, nil)
-	t := &ttlCheck{run: r, log: l, causes: findCauses(r, l, nil), c: c}
-	t.findReads()
-	t.stalls()
+	t := &ttlCheck{run: r, log: l, causes: findCauses(r, l, nil), c: c, exactDeadlines: exactDeadlines}
 	t.checkClock()
-	t.checkLifetimes()
+	t.followKeys()
 	t.checkReportedTTLs()
 	return c.Result()
 }
@@ -44,104 +36,8 @@ type ttlCheck struct {
 	log    *eventLog
 	causes *causes
 	c      *jepsen.Collector
-	// grants holds the intervals that justify late expiry, sorted by time.
-	grants []grant
-	// reads holds the sorted times at which a quorum read proved that the cluster could commit.
-	reads []int64
-	end   int64
-}
 
-type grant struct{ from, to, worth int64 }
-
-// stalls collects the intervals without commits, and the changes of leader or clock session.
-func (t *ttlCheck) stalls() {
-	entries := slices.Clone(t.log.entries)
-	slices.SortStableFunc(entries, func(a, b *jepsen.Commit) int { return cmp.Compare(a.At, b.At) })
-	tick := int64(t.run.Tick)
-	for i := 1; i < len(entries); i++ {
-		a, b := entries[i-1], entries[i]
-		switch {
-		case a.Session != b.Session || t.electedBetween(a.At, b.At): // a new leader may commit entries of the old session
-			// The clock stopped when the last entry of the old session was proposed, not when it was applied.
-			t.grants = append(t.grants, grant{from: a.At, to: b.At, worth: b.At - a.At + tick + int64(t.run.CommitLatency)})
-		default:
-			t.silence(a.At, b.At)
-		}
-	}
-	t.end = t.run.End
-	if len(entries) > 0 {
-		last := entries[len(entries)-1].At
-		if t.end == 0 {
-			t.end = last
-		}
-		t.silence(last, t.end)
-	}
-}
-
-// electedBetween reports whether a member became the leader between from and to.
-func (t *ttlCheck) electedBetween(from, to int64) bool {
-	return slices.ContainsFunc(t.run.Roles, func(r jepsen.Role) bool { return r.State == "leader" && from < r.At && r.At < to })
-}
-
-// silence adds an allowance for late expiry for the interval between from and to, in which nothing was committed.
-func (t *ttlCheck) silence(from, to int64) {
-	if settled := t.run.QuietAt + int64(jepsen.SettleTime); len(t.reads) > 0 && t.reads[len(t.reads)-1] >= settled {
-		to = min(to, settled)
-	}
-	tick := int64(t.run.Tick)
-	i, _ := slices.BinarySearch(t.reads, from)
-	for ; from < to; i++ {
-		next := to
-		if i < len(t.reads) {
-			next = min(to, t.reads[i])
-		}
-		if next-from > 2*tick {
-			t.grants = append(t.grants, grant{from: from, to: next, worth: next - from})
-		}
-		from = next
-	}
-}
-
-// findReads collects the return times of fast quorum reads in the quiet period. Before that period, a disk fault could
-// allow a leader to confirm reads but not to commit.
-func (t *ttlCheck) findReads() {
-	for i := range t.run.History {
-		o := &t.run.History[i]
-		if (o.Op == jepsen.Read || o.Op == jepsen.List || o.Op == jepsen.Save) && o.Outcome == jepsen.OK && t.run.QuietAt > 0 &&
-			o.Call >= t.run.QuietAt && o.Return-o.Call <= int64(t.run.Tick) {
-			t.reads = append(t.reads, o.Return)
-		}
-	}
-	slices.Sort(t.reads)
-}
-
-// granted returns the total allowance for late expiry between from and to.
-func (t *ttlCheck) granted(from, to int64) (sum int64) {
-	i, _ := slices.BinarySearchFunc(t.grants, from, func(g grant, at int64) int { return cmp.Compare(g.to, at) })
-	for ; i < len(t.grants) && t.grants[i].from < to; i++ {
-		sum += t.grants[i].worth
-	}
-	return sum
-}
-
-// stalled returns the total duration of the clock stalls that overlap [from, to]. Any of the stalled clocks may have
-// been the leader's.
-func (t *ttlCheck) stalled(from, to int64) (sum int64) {
-	for _, s := range t.run.Stalls {
-		if s.From < to && s.To > from {
-			sum += s.To - s.From
-		}
-	}
-	return sum
-}
-
-// starved returns the time between from and to for which at least one member was short of CPU time.
-func (t *ttlCheck) starved(from, to int64) (sum int64) {
-	for _, s := range t.run.Starvations {
-		sum += max(0, min(s.To, to)-max(s.From, from))
-		from = max(from, s.To) // the intervals are sorted by their start, and may overlap
-	}
-	return sum
+	exactDeadlines bool
 }
 
 // checkClock checks that cluster time does not run faster than true time, allowing for drift. Cluster time starts at 0,
@@ -162,18 +58,12 @@ func (t *ttlCheck) checkClock() {
 	}
 }
 
-// checkLifetimes tracks each key with a TTL until it is removed or overwritten.
-func (t *ttlCheck) checkLifetimes() {
+// followKeys tracks each key with a TTL until it is removed or overwritten.
+func (t *ttlCheck) followKeys() {
 	v := newLifetimes(t.log)
 	for g := range t.log.known {
 		t.follow(v, g)
 		v.passed(g.Index)
-	}
-	if t.log.gap != 0 {
-		return
-	}
-	for _, key := range sortedBelow(v.open, "/") {
-		t.checkEnd(v.open[key], nil, t.end)
 	}
 }
 
@@ -185,13 +75,12 @@ func (t *ttlCheck) follow(v *lifetimes, g *loggedEvent) {
 		t.restore(v, g)
 		return
 	}
-	if set := v.open[g.Key]; set != nil {
-		t.checkEnd(set, g, g.At)
-		delete(v.open, g.Key)
+	if set := v.open[g.Key]; set != nil && g.Action == jepsen.ActionExpire {
+		t.checkExpiration(v, set, g)
 	}
+	delete(v.open, g.Key)
 	if jepsen.Removes(g.Action) && g.Dir {
 		for _, key := range sortedBelow(v.open, g.Key) {
-			t.checkEnd(v.open[key], nil, g.At)
 			delete(v.open, key)
 		}
 	}
@@ -225,39 +114,22 @@ func (t *ttlCheck) checkDeadline(g *loggedEvent) {
 	}
 }
 
-// checkEnd checks that a key expired neither early nor late. end is the event that removed or overwrote the key, or nil
-// if an ancestor directory was removed or the run ended.
-func (t *ttlCheck) checkEnd(set, end *loggedEvent, at int64) {
-	ttl := float64(set.Deadline - set.nowAt())
-	o := t.causes.cause(t.run, set.Index)
-	if end != nil && end.Action == jepsen.ActionExpire && o != nil {
-		t.c.Operations++
-		if minimum := int64(ttl / (1 + t.run.Rho)); end.At-o.Call < minimum {
-			t.c.Add(anomaly.PrematureExpiry, set.Key, end.At, "%s expired early, %v after %s requested a TTL of %v",
-				set.Key, jepsen.Duration(end.At-o.Call), t.run.Describe(o), jepsen.Duration(int64(ttl))).Cite(end)
-			return
-		}
+// checkExpiration checks that the key that set wrote did not expire early, or before another key with an earlier deadline.
+func (t *ttlCheck) checkExpiration(v *lifetimes, set, end *loggedEvent) {
+	t.c.Operations++
+	ttl := set.Deadline - set.nowAt()
+	if o := t.causes.cause(t.run, set.Index); o != nil && end.At-o.Call < int64(float64(ttl)/(1+t.run.Rho)) {
+		t.c.Add(anomaly.PrematureExpiry, set.Key, end.At, "%s expired early, %v after %s requested a TTL of %v",
+			set.Key, jepsen.Duration(end.At-o.Call), t.run.Describe(o), jepsen.Duration(ttl)).Cite(end)
 	}
-	due := set.At + int64(ttl/(1-min(t.run.Rho, 0.9))) + int64(t.run.Tick) + t.stalled(set.At, at) +
-		int64(expiryTolerance+t.run.CommitLatency)
-	due += t.starved(set.At+int64(ttl), at)
-	if at <= due {
+	if !t.exactDeadlines {
 		return
 	}
-	if granted := t.granted(set.At, at); at > due+granted {
-		how := "still existed when the run ended"
-		switch {
-		case end != nil && end.Action == jepsen.ActionExpire:
-			how = "expired"
-		case end != nil:
-			how = "existed until event " + uintString(end.Index) + " (" + end.Event.String() + ")"
-		case at != t.end:
-			how = "existed until its directory was removed"
+	for _, key := range sortedBelow(v.open, "/") {
+		if other := v.open[key]; other.Deadline < set.Deadline {
+			t.c.Add(anomaly.LateExpiry, key, end.At, "%s still existed when %s expired, although its deadline was %v earlier",
+				key, set.Key, jepsen.Duration(set.Deadline-other.Deadline)).Cite(other, end)
 		}
-		t.c.Add(anomaly.LateExpiry, set.Key, at,
-			"%s expired late: event %d (%s) set a TTL of %v; the key %s at %s, but should have expired by %s (including %v for stalls and leader changes)",
-			set.Key, set.Index, set, jepsen.Duration(int64(ttl)), how, jepsen.Seconds(at),
-			jepsen.Seconds(due+granted), jepsen.Duration(granted))
 	}
 }
 
@@ -353,7 +225,6 @@ func (t *ttlCheck) restore(v *lifetimes, g *loggedEvent) {
 		saved := archive[key]
 		unchanged := g.Table != "" && saved != nil && saved.Dir == set.Dir && saved.Value == set.Value
 		if replaces(g.Event, key, set.Dir) && !unchanged {
-			t.checkEnd(set, nil, g.At)
 			delete(v.open, key)
 		}
 	}

@@ -37,40 +37,14 @@ func TestTTLCheckerDetectsEarlyAndLateExpiry(t *testing.T) {
 				}
 			}
 		}, want: "clock jump"},
-		{name: "a key never expires", describe: func(s *runBuilder) {
-			s.do(jepsen.Operation{Op: jepsen.Write, Key: "/t/c", Arg: "v", TTL: 1})
-			for range 12 {
-				s.Now += 500 * ms
-				s.Entry()
+		{name: "a key is forgotten", describe: func(s *runBuilder) {
+			for i := range s.Run.Commits {
+				if events := s.Run.Commits[i].Events; len(events) > 0 && events[0].Action == jepsen.ActionExpire {
+					events[0].Key = "/t/other"
+					return
+				}
 			}
-		}, want: "still existed when the run ended"},
-		{name: "a key expires late", describe: func(s *runBuilder) {
-			s.do(jepsen.Operation{Op: jepsen.Write, Key: "/t/c", Arg: "v", TTL: 1})
-			for range 12 {
-				s.Now += 500 * ms
-				s.Entry()
-			}
-			s.Pass(time.Second)
-		}, want: "the key expired at"},
-		{name: "a key is refreshed long after its deadline", describe: func(s *runBuilder) {
-			s.do(jepsen.Operation{Op: jepsen.Write, Key: "/t/c", Arg: "v", TTL: 1})
-			for range 12 {
-				s.Now += 500 * ms
-				s.Entry()
-			}
-			s.do(jepsen.Operation{Op: jepsen.Refresh, Key: "/t/c", TTL: 1})
-		}, want: "existed until event"},
-		{name: "nothing is committed, but quorum reads are confirmed", describe: func(s *runBuilder) {
-			s.do(jepsen.Operation{Op: jepsen.Write, Key: "/t/c", Arg: "v", TTL: 1})
-			s.Run.QuietAt = s.Now
-			s.chat(at1, 6*time.Second)
-		}, want: "still existed when the run ended"},
-		{name: "nothing is committed, although the cluster must have settled", describe: func(s *runBuilder) {
-			s.Run.QuietAt = s.Now
-			s.do(jepsen.Operation{Op: jepsen.Write, Key: "/t/c", Arg: "v", TTL: 1})
-			s.Now += int64(jepsen.SettleTime) + 5000*ms
-			s.do(jepsen.Operation{Op: jepsen.Read, Key: "/w"})
-		}, want: "still existed when the run ended"},
+		}, want: "/t/a still existed when /t/d expired"},
 		{
 			name:     "a deadline differs from the requested TTL",
 			describe: func(s *runBuilder) { find(s, jepsen.Refresh, jepsen.OK).TTL = 7 },

@@ -15,6 +15,5 @@ func Checkers() []jepsen.Checker {
 		{Name: "linearizable", Check: checkLinearizable},
 		{Name: "responses", Check: checkResponses},
 		{Name: "unanswered", Check: checkUnanswered},
-		{Name: "service", Check: checkService},
 	}
 }

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/jepsen"
 	"holdfast/jepsen/internal/runtest"
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
+
+	"github.com/stretchr/testify/require"
 )
 
 // archive saves the current state.
@@ -166,11 +166,16 @@ func TestIncorrectRestoresAreDetected(t *testing.T) {
 			{name: "a key never expires", describe: func(s *runBuilder) {
 				s.do(jepsen.Operation{Op: jepsen.Write, Key: "/u", Arg: "u", TTL: 1})
 				s.restore(s.archive())
-				for range 12 {
-					s.Now += 500 * ms
-					s.Entry()
+				s.Pass(2 * time.Second)
+				expiration := jepsen.LastWhere(s.Run.Commits, func(k *jepsen.Commit) bool { return len(k.Events) > 0 && k.Events[0].Key == "/u" })
+				for i := range s.Run.Commits {
+					if k := &s.Run.Commits[i]; k.LogIndex == expiration.LogIndex {
+						k.Events[0].Key = "/other"
+					}
 				}
-			}, want: "still existed when the run ended"},
+				s.do(jepsen.Operation{Op: jepsen.Write, Key: "/v", Arg: "v", TTL: 1})
+				s.Pass(2 * time.Second)
+			}, want: "/u still existed"},
 		},
 	} {
 		t.Run(checker, func(t *testing.T) { requireDetects(t, checker, good, bends) })

@@ -1,34 +1,29 @@
 package etcdv2
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"holdfast/jepsen"
 )
 
-// Timing of FinalReader: how long to retry an unresponsive member, the pause between retries, the minimum request timeout,
-// the timeout of the final watch, and its increase with each retry. The watch only needs its response headers.
+// Timing of FinalReader: the pause between retries, the minimum request timeout, the timeout of the final watch, and its
+// increase with each retry. The watch only needs its response headers.
 const (
-	finalRetryTime  = 6 * time.Second
 	finalPause      = 200 * time.Millisecond
 	finalTimeout    = time.Second
 	finalWatch      = 50 * time.Millisecond
 	finalWatchRetry = 500 * time.Millisecond
 )
 
-// FinalRetryTime returns how long to retry a member that stops responding to the final reads now.
-func FinalRetryTime(env *jepsen.Env) time.Duration {
-	return finalRetryTime + max(0, time.Duration(env.PatientUntil-env.Now()))
-}
-
 // FinalReader reads the final state of workloads from one member at a time, after all other clients have finished.
 type FinalReader struct {
 	*Session
 	reads []jepsen.Operation
-	// requests is what the next member receives: the reads, preceded by a write until a member has acknowledged it.
-	requests []jepsen.Operation
 }
 
 // NewFinalReader returns a reader that runs as process env.Process. If env.Users is
@@ -55,39 +50,63 @@ func NewFinalReader(ctx context.Context, workloads []Workload, env jepsen.Env) (
 	s := newSession(ctx, final, &env, 0)
 	s.client.Timeout = max(s.client.Timeout, finalTimeout)
 	if env.Users {
-		s.prepareFor(FinalRetryTime(&env))
+		s.prepareFor(env.RecoveryLimit)
 	}
-	requests := append([]jepsen.Operation{{Op: jepsen.Write, Key: final.root() + "/0", Arg: s.uniqueValue()}}, reads...)
-	return &FinalReader{Session: s, reads: reads, requests: requests}, nil
+	return &FinalReader{Session: s, reads: reads}, nil
 }
 
 // ReadMember reads the final state from one member, and reports whether any request succeeded.
 //
-// It first writes "/final/0", unless another member has acknowledged that write. This exposes members that no longer
-// apply entries. It then lists the directory "/NAME" of each workload, reads each shared key ("/NAME/0" and so on),
+// It first writes "/final/0", which exposes members that no longer forward writes or apply entries.
+// It then lists the directory "/NAME" of each workload, reads each shared key ("/NAME/0" and so on),
 // saves a snapshot, and briefly watches "/" recursively.
 //
 // Requests are retried until they receive a response (for a watch, the response headers). A member that is
-// unresponsive for FinalRetryTime is skipped. If unread snapshot downloads exhaust a member's limit for that long,
+// unresponsive for Env.RecoveryLimit is skipped. If unread snapshot downloads exhaust a member's limit for that long,
 // only the snapshot is skipped.
 func (r *FinalReader) ReadMember(endpoint string) bool {
 	r.client.Endpoint = endpoint
-	if !r.readBack(r.requests) {
-		return false
+	write := jepsen.Operation{Op: jepsen.Write, Key: r.root + "/0", Arg: r.uniqueValue()}
+	return r.readBack(append([]jepsen.Operation{write}, r.reads...))
+}
+
+// AwaitExpiration writes a key with a TTL through one member, and watches it for up to Env.RecoveryLimit. It returns how
+// late the expiration arrived. If the store is over its quota, tested is false.
+func (r *FinalReader) AwaitExpiration(endpoint string) (late time.Duration, tested bool, err error) {
+	const ttl = 1
+	defer r.Close()
+	r.client.Endpoint = endpoint
+	r.client.Timeout = r.env.RecoveryLimit
+	r.client.WatchTimeout = r.env.RecoveryLimit
+	r.client.User = r.client.Manager // the quota may leave no space for other users
+	send := func(o jepsen.Operation) *jepsen.Operation {
+		o.Key = r.root + "/ttl"
+		ops := []jepsen.Operation{o}
+		r.send(ops)
+		return &ops[0]
 	}
-	r.requests = r.reads
-	return true
+	write := send(jepsen.Operation{Op: jepsen.Write, Arg: r.shortValue(), TTL: ttl})
+	if write.OverQuota() {
+		return 0, false, nil
+	}
+	if write.Outcome != jepsen.OK {
+		return 0, false, fmt.Errorf("the write of %s failed with code %d: %s", write.Key, write.ErrorCode, write.Error)
+	}
+	watch := send(jepsen.Operation{Op: jepsen.Watch, WatchOptions: jepsen.WatchOptions{WaitIndex: write.ModifiedIndex + 1}})
+	if len(watch.Events) == 0 || watch.Events[0].Action != jepsen.ActionExpire {
+		return 0, false, fmt.Errorf("a watch did not report the expiration of %s: %s", watch.Key, cmp.Or(watch.Error, "no such event"))
+	}
+	return time.Duration(watch.Return-write.Return) - ttl*time.Second, true, nil
 }
 
 // Close closes the reader's connections.
 func (r *FinalReader) Close() { r.client.Close() }
 
-// readBack sends the requests to one member, retrying until FinalRetryTime expires. It reports whether any request
+// readBack sends the requests to one member, retrying until Env.RecoveryLimit expires. It reports whether any request
 // succeeded.
 func (s *Session) readBack(reads []jepsen.Operation) bool {
 	s.client.WatchTimeout = finalWatch
 	lastResponse := s.env.Now()
-	recreatedUsers := false
 	for i := 0; i < len(reads) && s.env.Recorder.Err() == nil; {
 		o := s.perform(reads[i])
 		if o.Outcome == jepsen.OK && (o.Op != jepsen.Watch || o.EtcdIndex != 0) || o.OverQuota() {
@@ -97,17 +116,13 @@ func (s *Session) readBack(reads []jepsen.Operation) bool {
 		}
 		if o.ErrorCode == jepsen.CodeUnauthorized { // a late restore removed the users
 			s.prepare()
-			if !recreatedUsers { // in a slow cluster, these writes would use up the time for retries
-				recreatedUsers = true
-				lastResponse = s.env.Now()
-			}
 			s.client.User = jepsen.Root // the quota may leave no space for other users
 			s.client.Endpoint = o.Member
 		}
 		if o.Op == jepsen.Watch { // a client agent on a slow network needs two round trips to its member
-			s.client.WatchTimeout = min(s.client.WatchTimeout+finalWatchRetry, watchHeaderTimeout)
+			s.client.WatchTimeout += finalWatchRetry
 		}
-		if s.env.Now()-max(lastResponse, s.env.PatientUntil) < int64(finalRetryTime) && s.sleep(finalPause) {
+		if s.env.Now()-lastResponse < int64(s.env.RecoveryLimit) && s.sleep(finalPause) {
 			continue
 		}
 		if !strings.Contains(o.Error, tooManySaves) || s.ctx.Err() != nil {
@@ -117,4 +132,23 @@ func (s *Session) readBack(reads []jepsen.Operation) bool {
 		lastResponse = o.Return
 	}
 	return true
+}
+
+// tooManySaves is part of the error of a member that has reached its limit on snapshot downloads.
+const tooManySaves = "snapshot downloads are already in progress"
+
+// LimitReachedByOthers reports whether a snapshot download was rejected because other clients had exhausted the member's
+// limit. A client that never reads keeps its connection open.
+func LimitReachedByOthers(r *jepsen.Run, o *jepsen.Operation) bool {
+	if !strings.Contains(o.Error, tooManySaves) {
+		return false
+	}
+	return slices.ContainsFunc(r.History, func(other jepsen.Operation) bool {
+		if !other.Op.Saves() || other.Call > o.Return {
+			return false
+		}
+		accepted := other.Outcome == jepsen.OK || other.GaveUp
+		stillOpen := other.Behavior == jepsen.NeverReads || accepted && other.Return >= o.Call
+		return stillOpen && (other.Member == o.Member || r.Proxied(o) || r.Proxied(&other))
+	})
 }

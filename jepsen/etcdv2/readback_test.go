@@ -13,13 +13,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/jepsen"
 	"holdfast/jepsen/suite"
 	"holdfast/kernel"
 	"holdfast/node/archive"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // pipes is a listener for in-process connections, which lets the test control time.
@@ -77,13 +77,13 @@ func TestReadBackRetriesSlowMember(t *testing.T) {
 		gone := now()
 		firstRequest := map[string]time.Duration{}
 		env := jepsen.Env{
-			Process:      7,
-			Clients:      7,
-			Endpoints:    []string{"http://slow:1", "http://gone:1", "http://late:1", "http://busy:1"},
-			Timeout:      100 * time.Millisecond,
-			Now:          func() int64 { return int64(now()) },
-			Recorder:     jepsen.NewRecorder(&out),
-			PatientUntil: int64(30 * time.Second),
+			Process:       7,
+			Clients:       7,
+			Endpoints:     []string{"http://slow:1", "http://gone:1", "http://late:1", "http://busy:1"},
+			Timeout:       100 * time.Millisecond,
+			Now:           func() int64 { return int64(now()) },
+			Recorder:      jepsen.NewRecorder(&out),
+			RecoveryLimit: 40 * time.Second,
 			Dial: func(_ context.Context, addr string) (net.Conn, error) {
 				if _, ok := firstRequest[addr]; !ok {
 					firstRequest[addr] = now()
@@ -115,14 +115,14 @@ func TestReadBackRetriesSlowMember(t *testing.T) {
 			}
 		}
 		all := []string{
+			"write /final/0",
 			"list /register", "head /register", "read /register/0", "read /register/1", "read /register/2",
 			"read /register/3", "list /dirs", "head /dirs",
 			"list /lock", "head /lock", "read /lock/0", "save /", "watch /",
 		}
-		first := append([]string{"write /final/0"}, all...) // only once, through the first member that responds
 		busy := slices.DeleteFunc(slices.Clone(all), func(s string) bool { return s == "save /" })
-		assert.Equal(t, map[string][]string{"http://slow:1": first, "http://late:1": all, "http://busy:1": busy}, servedBy)
+		assert.Equal(t, map[string][]string{"http://slow:1": all, "http://late:1": all, "http://busy:1": busy}, servedBy)
 		assert.Zero(t, firstRequest["slow:1"])
-		assert.InDelta(t, 6, (gone - firstRequest["gone:1"]).Seconds(), 0.5)
+		assert.InDelta(t, 40, (gone - firstRequest["gone:1"]).Seconds(), 0.5)
 	})
 }

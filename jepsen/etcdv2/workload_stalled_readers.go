@@ -27,14 +27,13 @@ const (
 // RunStalledReaders exercises a member with clients that never read their responses. Process env.Process opens a
 // stream that it never reads, and writes to the watched directory. It then opens a second unread stream
 // that replays those writes, and issues reads and watches. Meanwhile, the next process reads a stream of
-// the same directory. Finally, two processes save a snapshot concurrently. The checkers verify that the
-// member kept serving all of these requests.
+// the same directory. Finally, two processes save a snapshot concurrently.
 //
 // If env.Longest is set, the first process starts by requesting large responses that it never reads. These
 // exceed a low client memory limit, but the member must still serve the other requests.
 //
-// Call RunStalledReaders when the members are expected to be available, such as after the final reads. The unread
-// connections are handed over to env.Unread.
+// Call RunStalledReaders when the members are expected to be available. The unread connections are handed over to
+// env.Unread, so that the final reads show whether they block the member.
 func RunStalledReaders(ctx context.Context, env jepsen.Env) error {
 	unread := env.Unread
 	env.Clients = 3

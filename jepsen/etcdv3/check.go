@@ -48,16 +48,10 @@ type History struct {
 	AutoCompaction bool
 	// SmallBacklog reports whether the compacted events that watches had yet to read may have exceeded a member's limit.
 	SmallBacklog bool
-	// ExpiriesPerEntry is how many leases one log entry can remove, or 0 if the history cannot exceed that limit.
-	ExpiriesPerEntry int64
 	// Rho is the maximum drift of a clock, such as 0.01. Stalls lists the intervals in which a member's clock stood
 	// still.
 	Rho    float64
 	Stalls []Interval
-	// QuietAt is the time after which no faults were injected.
-	QuietAt int64
-	// CommitLatency is the additional time that a write may take because all members are slow, in nanoseconds.
-	CommitLatency int64
 	// Quota is the storage quota in bytes, or 0 if it is unknown.
 	Quota int64
 	// Access, if not nil, returns the users and roles that the member of o may have used in a period, or nil if they are
@@ -150,6 +144,7 @@ type checker struct {
 	repairs        []*repair
 	electionWrites []*Op // the requests whose responses do not show which revisions they created
 	leases         map[int64]*lease
+	lastExpired    expiredLease
 	ordered        []*Op // the linearizable operations
 }
 
@@ -169,8 +164,7 @@ func Check(h History) []Result {
 	if len(revisions.Findings)+len(leases.Findings)+len(watches.Findings)+len(txns.Findings) == 0 {
 		c.linearize(&txns) // a search that is bound to fail is slow and explains little
 	}
-	c.checkCampaignsEnd(&service)
-	c.checkMethodsRespond(&service)
+	c.checkMissedVictories(&service)
 	return []Result{
 		revisions, watches, c.checkRepairs(), txns, c.checkReads(), c.checkErrors(), leases, c.checkElections(),
 		c.checkStatus(), c.checkPermissions(), service,

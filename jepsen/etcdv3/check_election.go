@@ -10,7 +10,6 @@ import (
 	"holdfast/jepsen/anomaly"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/grpc/codes"
 )
 
 // A lock is an election whose candidates have no value. Each candidate has a key that is attached to its lease, and the
@@ -176,40 +175,13 @@ func (c *checker) checkObserver(o *Op) string {
 	return ""
 }
 
-// checkCampaignsEnd checks that a request does not keep waiting once its key leads or is gone. Outside of the quiet
-// period, only a response can prove that it did.
-func (c *checker) checkCampaignsEnd(service *Result) {
-	applied := c.observationsByMember((*Op).linearizable)
+// checkMissedVictories checks that a request does not miss the time in which its key leads.
+func (c *checker) checkMissedVictories(service *Result) {
 	for _, o := range c.electionWrites {
-		r := &o.Request
 		if c.missedVictory(o) {
 			service.add(anomaly.SpuriousError, o.Return,
 				"%s failed with %q, although its key had led while its member was available",
 				o, o.Error)
-		}
-		abandoned := o.Code == codes.DeadlineExceeded || o.Code == codes.Canceled
-		if !abandoned || r.Lease == 0 || o.Proxied || o.Call < c.QuietAt+maxDelay/2 {
-			continue
-		}
-		service.Checked++
-		var last int64
-		for member, seen := range applied { // iteration order does not matter
-			if member.endpoint == o.Member {
-				last = max(last, seen.before(o.Return-maxDelay-2*c.CommitLatency).revision)
-			}
-		}
-		key := candidateKey(r.Election, r.Lease)
-		queued := false
-		for _, rev := range c.between(c.seen.before(o.Call).revision+1, last) {
-			own := rev.get(key)
-			// Only a unique value proves that the key was written by this request.
-			queued = queued || r.Value != "" && r.nominates(own)
-			if queued && (own.Version == 0 || own == rev.leader(r.Election)) {
-				service.add(anomaly.Unavailability, o.Return,
-					"%s kept waiting, although its key led or was deleted at revision %d",
-					o, rev.number)
-				break
-			}
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"holdfast/jepsen/anomaly"
 
 	"github.com/stretchr/testify/assert"
-	"google.golang.org/grpc/codes"
 )
 
 // newElectionSample returns a history in which a lock is acquired, a candidate waits for it, and wins after the release.
@@ -56,12 +55,6 @@ func TestCheckersDetectViolationsInElections(t *testing.T) {
 		"skipped the leader": func(s *sample) {
 			observed := &s.named["observe"].Response
 			observed.Responses = []Response{observed.Responses[0], observed.Responses[2]}
-		},
-		"kept waiting": func(s *sample) {
-			campaign := s.named["campaign"]
-			campaign.fail(unknown, reason("deadline exceeded"))
-			campaign.Code = codes.DeadlineExceeded
-			campaign.Return = 5000 * milli
 		},
 	} {
 		s := newElectionSample()

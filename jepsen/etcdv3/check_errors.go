@@ -2,12 +2,10 @@ package etcdv3
 
 import (
 	"slices"
-	"time"
 
 	"holdfast/jepsen/anomaly"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
 )
 
 // checkErrors checks that invalid requests fail, and that the request or the state of the store justifies every
@@ -112,70 +110,4 @@ func (c *checker) mayBeTooWide(o *Op) bool {
 	return o.Proxied || !slices.ContainsFunc(c.Ops, func(other *Op) bool {
 		return other.Outcome == ok && other.Member == o.Member && other.Request.width() >= width
 	})
-}
-
-// A method is considered to hang after minHangs timeouts, each at least hangMargin after a later write had succeeded.
-const (
-	minHangs   = 3
-	hangMargin = int64(500 * time.Millisecond)
-)
-
-// checkMethodsRespond reports the methods that never succeed, and time out on members that are available. The other
-// checkers accept any number of timeouts.
-func (c *checker) checkMethodsRespond(res *Result) {
-	// A serializable read is no evidence for a linearizable one, so they count as different methods.
-	type method struct {
-		kind  Kind
-		local bool
-	}
-	methodOf := func(o *Op) method { return method{kind: o.Request.Kind, local: o.Request.readsLocally()} }
-	succeeded := map[method]bool{}
-	for _, o := range c.Ops {
-		succeeded[methodOf(o)] = succeeded[methodOf(o)] || o.Outcome == ok
-	}
-	hangs := map[method]int{}
-	for _, o := range c.Ops {
-		kind := o.Request.Kind
-		timedOut := o.Code == codes.DeadlineExceeded || o.failedWith(timeouts...)
-		if succeeded[methodOf(o)] || !timedOut || o.Proxied || kind.is(Watch, Lock, Campaign, Observe) {
-			continue
-		}
-		if !c.wasOvertaken(o) || c.waitedForAccessChanges(o) {
-			continue
-		}
-		hangs[methodOf(o)]++
-		if hangs[methodOf(o)] == minHangs {
-			res.add(anomaly.Unavailability, o.Return,
-				"%s timed out while its member served other requests, and this method never succeeded",
-				o)
-		}
-	}
-}
-
-// wasOvertaken reports whether later requests show that o's member could have served it. That takes a write, and also a
-// linearizable read if o begins with one. Reads are confirmed over another connection, which packet loss can stall alone.
-// That is no excuse if no such read has ever succeeded.
-func (c *checker) wasOvertaken(o *Op) bool {
-	isConfirmedRead := func(o *Op) bool { return o.Reads() && o.linearizable() }
-	var wrote, read bool
-	for _, later := range c.Ops {
-		if later.Outcome == ok && later.Member == o.Member && later.Call > o.Call &&
-			later.Return < o.Return-hangMargin-c.CommitLatency {
-			wrote = wrote || !later.Reads()
-			read = read || isConfirmedRead(later)
-		}
-	}
-	needsRead := o.Reads() && !o.Request.readsLocally() || o.Request.Kind.ChangesAccess()
-	mayHaveStalled := needsRead && !read && slices.ContainsFunc(c.Ops, isConfirmedRead)
-	return wrote && !mayHaveStalled
-}
-
-// waitedForAccessChanges reports whether o changes users or roles, and another such change was applied during the call.
-// These changes are serialized, so each one can take much longer than a write.
-func (c *checker) waitedForAccessChanges(o *Op) bool {
-	if !o.Request.Kind.ChangesAccess() || c.Access == nil {
-		return false
-	}
-	changes := len(c.Access(o, Committed, Interval{From: o.Call, To: o.Return})) - 1
-	return changes > 1 // one of them may be o itself
 }

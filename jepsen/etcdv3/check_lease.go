@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// expiryTolerance is the tolerance for late expiry. It covers a tick and the commit latency.
-const expiryTolerance = int64(time.Second)
+// clockTolerance is the error that is allowed when cluster time is inferred from the clients' writes.
+const clockTolerance = int64(time.Second)
 
 // TTLs in seconds.
 const (
@@ -103,7 +103,7 @@ func splitRenewals(o *Op) (list []*Op) {
 	return list
 }
 
-// checkLeases checks that a lease lasts for its TTL after each confirmed renewal, ends soon afterward, and stays gone
+// checkLeases checks that a lease lasts for its TTL after each confirmed renewal, is not forgotten, and stays gone
 // until it is granted again. checkTxns verifies that its keys are deleted in one revision.
 func (c *checker) checkLeases() Result {
 	res := Result{Checker: leaseChecker}
@@ -130,8 +130,9 @@ func (c *checker) checkLeases() Result {
 			}
 		}
 		c.addImplicitChanges(l)
+		c.noteExpiration(l)
 	}
-	for _, id := range ids { // a lease's verdict depends on the evidence about the others; see backlog
+	for _, id := range ids { // a lease's verdict depends on the evidence about the others; see expiredLease
 		res.Checked++
 		c.checkLifetime(&res, c.leases[id])
 	}
@@ -361,80 +362,46 @@ func (c *checker) checkRemainingTime(l *lease, grant, at moment) (anomaly.Kind, 
 			renewed = max(renewed, keepAlive.To)
 		}
 	}
-	allowed := nanoseconds(ttl) - left + expiryTolerance + c.CommitLatency
+	allowed := nanoseconds(ttl) - left + clockTolerance
 	if ttl >= foreverTTL || o.Call-renewed <= allowed {
 		return "", ""
 	}
-	passed := c.clusterTime(renewed, o.Call)
-	limitsExpiries := c.ExpiriesPerEntry != 0 && o.Call <= c.QuietAt+expiryTolerance // otherwise the tolerance is enough
-	if passed > allowed && left == 0 && limitsExpiries {
-		passed = c.clusterTime(renewed, c.timeToClear(c.backlog(renewed, allowed, o.Call), o.Call))
+	if left > 0 && c.clusterTime(renewed, o.Call) > allowed {
+		return anomaly.WrongTTL, fmt.Sprintf("it had %s of its %d s left, and the cluster had a leader for %s since the last renewal at %s",
+			sec(left), ttl, sec(c.clusterTime(renewed, o.Call)), sec(renewed))
 	}
-	if passed > allowed {
-		return anomaly.LateExpiry, fmt.Sprintf("it had at least %s of its %d s left, and the cluster had a leader for %s since the last renewal at %s",
-			sec(left), ttl, sec(passed), sec(renewed))
+	other := c.lastExpired
+	if renewed < other.grant.From && other.end.precedes(at) &&
+		c.clusterTime(renewed, other.grant.From)+nanoseconds(other.grant.ttl) > allowed {
+		return anomaly.LateExpiry, fmt.Sprintf("its deadline was before that of lease %d, which had expired in %s", other.id, other.end)
 	}
 	return "", ""
 }
 
-// backlog returns an upper bound for the leases that expire before a lease does, between its renewal and the time at.
-// The lease's deadline is at most lifetime after the renewal, in cluster time.
-func (c *checker) backlog(renewed, lifetime, at int64) (count int64) {
-	for _, o := range c.Ops {
-		if o.Request.Kind != Grant || o.Outcome == failed {
-			continue
-		}
-		ttl := nanoseconds(o.Request.TTL)
-		mayBeDue := o.Call+int64(float64(ttl)/(1+c.Rho)) < at
-		if !mayBeDue || c.lease(cmp.Or(o.Request.Lease, o.Response.Lease)).wasGone(momentOf(o, 0), renewed, at) {
-			continue
-		}
-		// deadline is a lower bound, in cluster time since the renewal.
-		deadline := ttl - int64(float64(renewed-o.Call)*(1+c.Rho))
-		if o.Call > renewed {
-			deadline = ttl + c.clusterTime(renewed, o.Call)
-		}
-		if deadline <= lifetime {
-			count++
-		}
-	}
-	return count
+// expiredLease is a lease that can have ended only by expiring. Faults can delay an expiration for any time, but leases
+// expire in the order of their deadlines. After end, all leases with earlier deadlines must therefore be gone.
+type expiredLease struct {
+	id         int64
+	grant, end moment
 }
 
-// wasGone reports whether the lease from a grant was seen to have ended before the time from, and no restore can have
-// brought it back before the time to.
-func (l *lease) wasGone(grant moment, from, to int64) bool {
-	return l.id != 0 && slices.ContainsFunc(l.absent, func(absent moment) bool {
-		mayRestore := func(g moment) bool { return g.op == nil && !g.precedes(absent) && g.From < to }
-		return grant.precedes(absent) && absent.To < from && !slices.ContainsFunc(l.grants, mayRestore)
-	})
-}
-
-// timeToClear returns a time such that enough entries followed it, before the time at, to remove a backlog of leases.
-func (c *checker) timeToClear(backlog, at int64) int64 {
-	var writes []*Op
-	for _, o := range c.Ops {
-		if o.Outcome == ok && createdRevision(&o.Request, &o.Response) {
-			writes = append(writes, o)
-		}
+// noteExpiration keeps the most recently granted of the expired leases in c.lastExpired.
+func (c *checker) noteExpiration(l *lease) {
+	deletion := slices.IndexFunc(l.absent, func(m moment) bool { return m.op == nil })
+	if deletion < 0 || len(l.grants) == 0 {
+		return
 	}
-	// Writes that do not overlap are in different entries.
-	slices.SortFunc(writes, func(a, b *Op) int { return cmp.Compare(b.Call, a.Call) })
-	for _, o := range writes {
-		if o.Return < at {
-			at = o.Call
-			backlog -= c.ExpiriesPerEntry
-		}
-		if backlog <= 0 {
-			return at
-		}
+	grant := l.grants[0]
+	end := l.absent[deletion]
+	mayInterfere := func(m moment) bool { return !m.precedes(grant) }
+	expired := grant.precedes(end) && !slices.ContainsFunc(slices.Concat(l.grants[1:], l.revocations), mayInterfere)
+	if expired && grant.From > c.lastExpired.grant.From {
+		c.lastExpired = expiredLease{id: l.id, grant: grant, end: end}
 	}
-	return 0
 }
 
 // clusterTime returns a lower bound for the cluster time that was committed between two times.
-// Cluster time advances between two writes of the same term. During the quiet period reads also count, because a leader
-// that can confirm a read can then also commit.
+// Cluster time advances between two writes of the same term.
 func (c *checker) clusterTime(since, until int64) (passed int64) {
 	var term uint64
 	var reached int64 // time up to which the current term has been counted
@@ -442,7 +409,7 @@ func (c *checker) clusterTime(since, until int64) (passed int64) {
 		if k.Call > until {
 			break
 		}
-		committed := createdRevision(&k.Request, &k.Response) && k.Return < until || k.Call > c.QuietAt+expiryTolerance
+		committed := createdRevision(&k.Request, &k.Response) && k.Return < until
 		if !committed || k.Term < term {
 			continue
 		}

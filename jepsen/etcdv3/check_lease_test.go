@@ -1,6 +1,7 @@
 package etcdv3
 
 import (
+	"fmt"
 	"testing"
 
 	"holdfast/jepsen/anomaly"
@@ -8,55 +9,46 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// Ten leases are due after two seconds. The cluster commits one entry per second, and the last lease is then observed.
-func TestOnlyBacklogExcusesLateExpiry(t *testing.T) {
-	const leases = 10
+// Lease 1 is granted for two seconds, and is still found after nine seconds of writes. Lease 2 has ended by then.
+func TestOverdueLeaseIsNeitherRenewedNorForgotten(t *testing.T) {
 	for name, c := range map[string]struct {
-		perEntry, seconds, left int64
-		otherTTL                int64 // of the other leases, if it is not 2
-		revoked, quiet, late    bool
+		otherGrantedAt int64 // in milliseconds
+		otherRevoked   bool
+		left           int64
+		want           []anomaly.Kind
 	}{
-		"no limit":                {seconds: 8, late: true},
-		"backlog":                 {perEntry: 1, seconds: 8},
-		"enough entries":          {perEntry: 1, seconds: 16, late: true},
-		"higher limit":            {perEntry: 4, seconds: 8, late: true},
-		"others were revoked":     {perEntry: 1, seconds: 8, revoked: true, late: true},
-		"others are due later":    {perEntry: 1, seconds: 8, otherTTL: 5, late: true},
-		"lease that is not due":   {perEntry: 1, seconds: 8, left: 1, late: true},
-		"backlog in quiet period": {perEntry: 1, seconds: 8, quiet: true, late: true},
+		"merely late":             {otherGrantedAt: 2},
+		"later lease expired":     {otherGrantedAt: 4500, want: []anomaly.Kind{anomaly.LateExpiry}},
+		"later lease was revoked": {otherGrantedAt: 4500, otherRevoked: true},
+		"renewed by itself":       {otherGrantedAt: 2, left: 1, want: []anomaly.Kind{anomaly.WrongTTL}},
 	} {
-		s := &sample{History: History{ExpiriesPerEntry: c.perEntry, QuietAt: 100_000 * milli}, named: map[string]*Op{}}
-		if c.quiet {
-			s.QuietAt = 0
-		}
-		for id := int64(1); id <= leases; id++ {
-			ttl := int64(2)
-			if id < leases {
-				ttl = max(ttl, c.otherTTL)
+		s := &sample{named: map[string]*Op{}}
+		s.add("", 10, 1, Request{Kind: Grant, Lease: 1, TTL: 2}, Response{Lease: 1, TTL: 2})
+		s.add("", c.otherGrantedAt, 0, Request{Kind: Grant, Lease: 2, TTL: 2}, Response{Lease: 2, TTL: 2})
+		var events []Event
+		for revision := int64(2); revision <= 7; revision++ {
+			kv := KV{Key: fmt.Sprint("k", revision), Create: revision, Mod: revision, Version: 1}
+			if revision == 7 {
+				kv.Lease = 2
 			}
-			s.add("", 4*id, 1, Request{Kind: Grant, Lease: id, TTL: ttl}, Response{Lease: id, TTL: ttl})
-			if id < leases && c.revoked {
-				s.add("", 4*id+2, 1, Request{Kind: Revoke, Lease: id}, Response{})
-			}
+			s.add("", 1000*(revision-1), revision, Request{Kind: Put, Span: Span{Key: kv.Key}, Lease: kv.Lease}, Response{})
+			events = append(events, Event{KV: kv})
 		}
-		for second := range c.seconds {
-			s.add("", 100+1000*second, 2+second, Request{Kind: Put, Span: Span{Key: "k"}}, Response{})
+		events = append(events, Event{KV: KV{Key: "k7", Mod: 8}, Deleted: true})
+		if c.otherRevoked {
+			s.add("", 7000, 8, Request{Kind: Revoke, Lease: 2}, Response{})
 		}
-		s.add("", 1000*c.seconds, 1+c.seconds, Request{Kind: TimeToLive, Lease: leases},
-			Response{Lease: leases, GrantedTTL: 2, TTL: c.left})
+		mirror := s.add("", 0, 0, watchOf(allKeys, 2).Request, Response{})
+		mirror.Mirror = true
+		mirror.Messages = []Message{{At: 1, Revision: 1, Created: true}, {At: 8000 * milli, Revision: 8, Events: events}}
+		s.add("", 9000, 8, Request{Kind: TimeToLive, Lease: 1}, Response{Lease: 1, GrantedTTL: 2, TTL: c.left})
 
 		var kinds []anomaly.Kind
 		for _, res := range Check(s.History) {
-			for _, f := range res.Findings {
-				if res.Checker == leaseChecker {
-					kinds = append(kinds, f.Kind)
-				}
+			if res.Checker == leaseChecker {
+				kinds = convert(res.Findings, func(f *anomaly.Finding) anomaly.Kind { return f.Kind })
 			}
 		}
-		if c.late {
-			assert.Equal(t, []anomaly.Kind{anomaly.LateExpiry}, kinds, name)
-		} else {
-			assert.Empty(t, kinds, name)
-		}
+		assert.ElementsMatch(t, c.want, kinds, name)
 	}
 }

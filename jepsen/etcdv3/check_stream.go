@@ -98,7 +98,7 @@ func (s *watchStream) create(m *Message) (recipients []*watcher, problem string)
 	if r.Kind != CreateWatch {
 		return nil, "the member ignored a cancellation, or created a watch that was not requested"
 	}
-	w := &watcher{Request: r, stream: s.op, id: r.WatchID, late: s.op.Slow}
+	w := &watcher{Request: r, stream: s.op, id: r.WatchID}
 	errs := r.defects()
 	errs.addIf(w.id != 0 && s.find(w.id) != nil, errDuplicateWatch)
 	switch {

@@ -5,15 +5,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-
 	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/internal/access"
 	kernelaccess "holdfast/kernel/access"
 	"holdfast/kernel/mvcc"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
 const milli = int64(time.Millisecond)
@@ -49,7 +49,7 @@ func (o *Op) fail(outcome string, err error) {
 }
 
 func newSample() *sample {
-	s := &sample{History: History{QuietAt: 1000 * milli}, named: map[string]*Op{}}
+	s := &sample{named: map[string]*Op{}}
 	s.forbid("", "")
 	a := Span{Key: "a"}
 	b := Span{Key: "b"}
@@ -420,18 +420,6 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 			spoil:   func(s *sample) { s.named["mirror"].Messages[2].At = 2950 * milli },
 		},
 		{
-			name:    "late expiry",
-			checker: leaseChecker,
-			finding: "since the last renewal",
-			spoil:   func(s *sample) { s.moveTo("ttl", 5800) },
-		},
-		{
-			name:    "renewed without a keepalive",
-			checker: leaseChecker,
-			finding: "since the last renewal",
-			spoil:   func(s *sample) { s.moveTo("ttl", 4500); s.named["ttl"].Response.TTL = 2 },
-		},
-		{
 			name:    "lease returns",
 			checker: leaseChecker,
 			finding: "had ended by",
@@ -550,10 +538,6 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 			requests[2], requests[3] = requests[3], requests[2]
 			s.message(7).ID = 3
 			watch.Messages = append(watch.Messages, *s.message(7))
-		}},
-		{name: "late event", checker: ServiceChecker, finding: "still not delivered", spoil: func(s *sample) {
-			s.message(6).At = 9000 * milli
-			s.message(7).At = 9001 * milli
 		}},
 		{
 			name:    "no catch-up",

@@ -3,34 +3,17 @@ package etcdv3
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"holdfast/jepsen/anomaly"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// maxDelay is how long a member may take, during the quiet period, to deliver an event that it has applied.
-const maxDelay = int64(2 * time.Second)
-
-// minBytesPerSecond is the lowest throughput of a stream, with a small receive window and a slow member.
-const minBytesPerSecond = 8 << 10
-
-// transferTime returns how long a message may occupy its stream.
-func (m *Message) transferTime() int64 {
-	var bytes int64
-	for _, e := range m.Events {
-		bytes += e.size() + e.Prev.size()
-	}
-	return bytes * int64(time.Second) / minBytesPerSecond
-}
-
 // watcher tracks one watch through the messages of its stream.
 type watcher struct {
 	*Request
 	stream          *Op
 	id              int64
-	late            bool // whether delays are expected or already reported
 	createdAt       int64
 	createdRevision int64   // the member's revision when it created the watch
 	position        int64   // all events up to this revision have been delivered
@@ -61,8 +44,7 @@ func (w *watcher) expected(rev *revision) (list []Event) {
 	return list
 }
 
-// checkWatches checks the guarantees of watches. The second result reports watches that fall behind, and members that
-// do not serve the final reads, during the quiet period.
+// checkWatches checks the guarantees of watches. The second result reports members that do not serve the final reads.
 func (c *checker) checkWatches() (res, service Result) {
 	res.Checker = watchChecker
 	service.Checker = ServiceChecker
@@ -77,14 +59,9 @@ func (c *checker) checkWatches() (res, service Result) {
 			}
 		}
 		s := newWatchStream(o)
-		var transferTime int64
 		for i := range o.Messages {
 			m := &o.Messages[i]
 			res.Checked++
-			transferTime += m.transferTime()
-			for _, w := range s.active {
-				c.checkDelay(&service, w, m.At-transferTime, applied[o.server()])
-			}
 			if f := c.checkMessage(s, m, applied[o.server()]); f != nil {
 				f.Cite(anomaly.Event(o.Member, m.At, "The stream receives %s", m.describe()))
 				res.Findings = append(res.Findings, f)
@@ -93,21 +70,6 @@ func (c *checker) checkWatches() (res, service Result) {
 		}
 	}
 	return res, service
-}
-
-// checkDelay checks that a watch has kept up with its member at a time when its connection still worked.
-func (c *checker) checkDelay(service *Result, w *watcher, at int64, applied observations) {
-	since := at - maxDelay - c.CommitLatency
-	if w.late || since <= max(w.createdAt, c.QuietAt+maxDelay/2) {
-		return
-	}
-	service.Checked++
-	if skipped := c.skipped(w, applied.before(since).revision); skipped != 0 {
-		service.add(anomaly.StalledWatch, at,
-			"%s had still not delivered revision %d, %s after the member had applied it",
-			w, skipped, sec(maxDelay)).Cite(c.origin(skipped))
-		w.late = true
-	}
 }
 
 // checkMessage processes the next message of a stream. It returns the violation, or nil.

@@ -67,7 +67,7 @@ func TestFeaturesOmitUnsetFieldsAndUnansweredRequests(t *testing.T) {
 
 // runWorkloads runs one client of each workload on a real member.
 func runWorkloads(t *testing.T, seed uint64, steps int) History {
-	h := History{QuietAt: int64(time.Hour), CommitLatency: int64(time.Hour)} // disables the checks of delays
+	var h History
 	h.Rho = 0.01
 	var mu sync.Mutex
 	env := newTestEnv(seed)
@@ -111,7 +111,7 @@ func TestWorkloadsPassOnRealMember(t *testing.T) {
 
 // runRepairs runs RepairWorkload on a real member, with all lock holders.
 func runRepairs(t *testing.T, seed uint64, duration time.Duration) History {
-	h := History{QuietAt: int64(time.Hour), Rho: 0.01}
+	h := History{Rho: 0.01}
 	var mu sync.Mutex
 	c := clustertest.New(t, clustertest.Config{NewServer: apis.All})
 	c.Start()

@@ -11,12 +11,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	storeclient "holdfast/internal/client"
 	"holdfast/jepsen"
 	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/process"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 // keySet tracks the writes below one directory, which is also a v3 prefix.

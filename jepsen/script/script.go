@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rogpeppe/go-internal/testscript"
-
 	"holdfast/jepsen/process"
+
+	"github.com/rogpeppe/go-internal/testscript"
 )
 
 // timeout bounds every wait. It is generous because an election can be slow on an overloaded machine.

@@ -112,11 +112,8 @@ func CheckV3(r *jepsen.Run, lim jepsen.Limits) (results []jepsen.Result) {
 		AutoCompaction: r.AutoCompaction,
 		SmallBacklog:   r.SmallBacklog,
 		Rho:            r.Rho,
-		QuietAt:        r.QuietAt,
-		CommitLatency:  int64(r.CommitLatency),
 		SearchTimeout:  lim.OrDefaults().Total,
 	}
-	h.ExpiriesPerEntry = r.ExpiriesPerEntry
 	if len(r.Commits) > 0 {
 		h.Access = v3Access(r)
 		h.Authors = authors(r.Commits)

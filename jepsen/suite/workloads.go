@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/etcdv2"
@@ -62,8 +63,39 @@ func ReadBack(ctx context.Context, names []string, env jepsen.Env) error {
 		if responded && slices.ContainsFunc(names, IsV3) {
 			v3 := v3Env(reader.Session, nil)
 			v3.Endpoints = []string{endpoint}
-			etcdv3.ReadBack(ctx, v3, etcdv2.FinalRetryTime(&env))
+			etcdv3.ReadBack(ctx, v3, reader.Env().RecoveryLimit)
 		}
 	}
 	return env.Recorder.Err()
+}
+
+// Expirations is the result of [AwaitExpirations].
+type Expirations struct {
+	// Key is how late a v2 key expired, and Lock is how late a v3 lock was handed over. Each is nil if it was not tested.
+	Key  *time.Duration `json:"key,omitempty"`
+	Lock *time.Duration `json:"lock,omitempty"`
+	// Error is empty if the member passed.
+	Error string `json:"error,omitempty"`
+}
+
+// AwaitExpirations tests one member with [etcdv2.FinalReader.AwaitExpiration] and, if the named workloads include one for
+// v3, with [etcdv3.AwaitHandover]. The tests run in turn, so that neither advances the cluster's time for the other.
+func AwaitExpirations(reader *etcdv2.FinalReader, names []string, endpoint string) (result Expirations) {
+	late, tested, err := reader.AwaitExpiration(endpoint)
+	if tested {
+		result.Key = new(late)
+	}
+	if err == nil && slices.ContainsFunc(names, IsV3) {
+		v3 := v3Env(reader.Session, nil)
+		v3.Endpoints = []string{endpoint}
+		v3.Timeout = reader.Env().RecoveryLimit
+		late, tested, err = etcdv3.AwaitHandover(reader.Context(), v3)
+		if tested {
+			result.Lock = new(late)
+		}
+	}
+	if err != nil {
+		result.Error = err.Error()
+	}
+	return result
 }

@@ -36,8 +36,8 @@ type Config struct {
 	RestoreBoost int `json:"restore_boost,omitempty"`
 	// Backups is the location for table backups. If empty, backups are disabled.
 	Backups string `json:"backups,omitempty"`
-	// PatientUntil is the time until which failed final reads are retried, because members may still be starting.
-	PatientUntil time.Time `json:"patient_until,omitzero"`
+	// RecoveryLimit is described at jepsen.Env.
+	RecoveryLimit time.Duration `json:"recovery_limit,omitempty"`
 	// RecordCluster makes clients record the cluster ID of each response in the history.
 	RecordCluster bool `json:"record_cluster,omitempty"`
 	// Skips lists the operations to skip.
@@ -90,7 +90,6 @@ func (cfg Config) Args() []string {
 	// Independent of the host's time zone.
 	cfg.Epoch = cfg.Epoch.UTC()
 	cfg.End = cfg.End.UTC()
-	cfg.PatientUntil = cfg.PatientUntil.UTC()
 	b, err := json.Marshal(cfg)
 	if err != nil {
 		panic(fmt.Errorf("client arguments: %w", err)) // fails only for years after 9999

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,14 +16,37 @@ import (
 	"holdfast/transport"
 )
 
-// Run runs all workloads until cfg.End. It then calls await, reads back all keys from the endpoints that await returns,
-// and runs etcdv2.RunStalledReaders. It writes one JSON line per operation to history, including failed operations. An
-// error means that the history is incomplete.
-func Run(network transport.Network, cfg Config, history io.Writer, await func() ([]string, error)) error {
+// The first words of the host's instructions. The other words are endpoints.
+const (
+	Expire   = "expire"    // run suite.AwaitExpirations
+	ReadBack = "read-back" // run etcdv2.RunStalledReaders, read back all keys, and exit
+)
+
+// The process numbers that follow those of the workloads, as offsets from Config.Clients.
+const (
+	stalledProcess    = 1 // and the next two
+	expirationProcess = 4
+	// UnusedProcess is the first offset that no client uses.
+	UnusedProcess = 5
+)
+
+// Host connects the clients to the simulator.
+type Host struct {
+	// History receives one JSON line per operation, including failed operations.
+	History io.Writer
+	// Await returns the words of the next instruction.
+	Await func() ([]string, error)
+	// Expirations receives the result of each Expire instruction as JSON.
+	Expirations io.Writer
+}
+
+// Run runs all workloads until cfg.End, and then follows the host's instructions. An error means that the history is
+// incomplete.
+func Run(network transport.Network, cfg Config, host Host) error {
 	if cfg.Clients() < 1 {
 		return fmt.Errorf("clients: %d workloads but no clients; specify at least one client", len(cfg.Workloads))
 	}
-	rec := jepsen.NewRecorder(history)
+	rec := jepsen.NewRecorder(host.History)
 	epoch := cfg.Epoch.UnixNano()
 	env := jepsen.Env{
 		Endpoints:     cfg.Endpoints,
@@ -37,6 +61,7 @@ func Run(network transport.Network, cfg Config, history io.Writer, await func() 
 		Dial:          network.Dial,
 		Recorder:      rec,
 		RestoreBoost:  cfg.RestoreBoost,
+		RecoveryLimit: cfg.RecoveryLimit,
 		Swarm:         true,
 		Monitors:      true,
 		RecordCluster: cfg.RecordCluster,
@@ -46,9 +71,6 @@ func Run(network transport.Network, cfg Config, history io.Writer, await func() 
 		env.Skip = cfg.skips
 	}
 	env.Users = slices.ContainsFunc(cfg.Workloads, func(w Workload) bool { return w.Name == etcdv2.AccessWorkload })
-	if !cfg.PatientUntil.IsZero() {
-		env.PatientUntil = cfg.PatientUntil.UnixNano() - epoch
-	}
 	ctx, cancel := context.WithDeadline(context.Background(), cfg.End)
 	defer cancel()
 	unread := new(jepsen.UnreadConns)
@@ -66,22 +88,49 @@ func Run(network transport.Network, cfg Config, history io.Writer, await func() 
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	endpoints, err := await()
-	if err != nil {
-		return err
-	}
-	env.Endpoints = endpoints
 	var finished []string
 	for _, w := range cfg.Workloads {
 		finished = append(finished, w.Name)
 	}
 	// env.Process is now the first unused process number.
-	if err := suite.ReadBack(context.Background(), finished, env); err != nil {
+	endpoints, err := host.awaitReadBack(env, finished)
+	if err != nil {
 		return err
 	}
-	env.Process++
-	env.Unread = unread
-	return etcdv2.RunStalledReaders(context.Background(), env)
+	env.Endpoints = endpoints
+	stalled := env
+	stalled.Process += stalledProcess
+	stalled.Unread = unread
+	if err := etcdv2.RunStalledReaders(context.Background(), stalled); err != nil {
+		return err
+	}
+	return suite.ReadBack(context.Background(), finished, env)
+}
+
+// awaitReadBack follows the instructions that precede ReadBack, and returns the endpoints to read from.
+func (host Host) awaitReadBack(env jepsen.Env, workloads []string) ([]string, error) {
+	env.Process += expirationProcess
+	var reader *etcdv2.FinalReader
+	for {
+		words, err := host.Await()
+		switch {
+		case err != nil:
+			return nil, err
+		case words[0] == ReadBack:
+			return words[1:], nil
+		case words[0] != Expire || len(words) != 2:
+			return nil, fmt.Errorf("clients: unknown instruction %q", words)
+		}
+		if reader == nil {
+			env.Endpoints = words[1:]
+			if reader, err = etcdv2.NewFinalReader(context.Background(), nil, env); err != nil {
+				return nil, err
+			}
+		}
+		if err := json.NewEncoder(host.Expirations).Encode(suite.AwaitExpirations(reader, workloads, words[1])); err != nil {
+			return nil, fmt.Errorf("report expirations: %w", err)
+		}
+	}
 }
 
 func (cfg *Config) skips(process, n int) bool {

@@ -44,20 +44,20 @@ func TestClientsRunAllWorkloadsAndFinish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		epoch := time.Now()
 		cfg := Config{
-			Endpoints:    []string{"http://m1:2379", "http://m2:2379"},
-			Seed:         1,
-			Epoch:        epoch,
-			End:          epoch.Add(300 * time.Millisecond),
-			PatientUntil: epoch.Add(time.Second),
+			Endpoints:     []string{"http://m1:2379", "http://m2:2379"},
+			Seed:          1,
+			Epoch:         epoch,
+			End:           epoch.Add(300 * time.Millisecond),
+			RecoveryLimit: time.Second,
 		}
 		for _, w := range All() {
 			w.PauseNanos = int64(20 * time.Millisecond)
 			w.Keys = 1
 			cfg.Workloads = append(cfg.Workloads, w)
 		}
-		await := func() ([]string, error) { return cfg.Endpoints[1:], nil }
+		await := func() ([]string, error) { return []string{ReadBack, cfg.Endpoints[1]}, nil }
 		var out bytes.Buffer
-		require.NoError(t, Run(transporttest.NewMemory().Host("c1"), cfg, &out, await))
+		require.NoError(t, Run(transporttest.NewMemory().Host("c1"), cfg, Host{History: &out, Await: await}))
 		h, err := jepsen.ReadHistory(&out)
 		require.NoError(t, err)
 		members := map[string]bool{}
@@ -76,10 +76,10 @@ func TestClientsRunAllWorkloadsAndFinish(t *testing.T) {
 func TestClientsRejectInvalidConfig(t *testing.T) {
 	now := time.Now()
 	network := transporttest.NewMemory().Host("c1")
-	require.Error(t, Run(network, Config{Endpoints: []string{"http://m1:2379"}, Epoch: now, End: now}, io.Discard, nil))
+	require.Error(t, Run(network, Config{Endpoints: []string{"http://m1:2379"}, Epoch: now, End: now}, Host{History: io.Discard}))
 	require.ErrorContains(t, Run(network, Config{
 		Endpoints: []string{"http://m1:2379"}, Epoch: now, End: now, Workloads: []Workload{{Name: "leisure", Clients: 1}},
-	}, io.Discard, nil), "leisure")
+	}, Host{History: io.Discard}), "leisure")
 	require.Error(t,
-		Run(network, Config{Epoch: now, End: now, Workloads: []Workload{{Name: "register", Clients: 1}}}, io.Discard, nil))
+		Run(network, Config{Epoch: now, End: now, Workloads: []Workload{{Name: "register", Clients: 1}}}, Host{History: io.Discard}))
 }

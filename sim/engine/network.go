@@ -18,7 +18,6 @@ type linkState struct {
 	distance  int64      // see SetDistance
 	drawn     uint64     // number of latency samples drawn so far
 	chances   uint64     // number of fault samples drawn so far
-	freshest  int64      // see Freshest
 	held      []datagram // waiting for a clog to clear
 }
 
@@ -69,7 +68,6 @@ type segment struct {
 	ip   string // destination address of a SYN
 	data []byte
 	size int
-	sent int64 // departure time
 	at   int64 // arrival time
 	tag  int   // value returned by Tap.Sent
 }
@@ -111,9 +109,6 @@ func (n *Network) latency(from, to, size int) int64 {
 // SetDistance adds a fixed latency to one direction between two machines, in addition to that of its [Condition].
 func (n *Network) SetDistance(from, to int, nanos int64) { n.links[from][to].distance = nanos }
 
-// Freshest returns the latest time at which one machine sent data that has arrived at another over a connection, or 0.
-func (n *Network) Freshest(from, to int) int64 { return n.links[from][to].freshest }
-
 // transmit sends a segment to an endpoint at the given time, which must not be in the past.
 func (n *Network) transmit(to *socket, seg segment, at int64) {
 	from := to.peer.m.Index
@@ -124,7 +119,6 @@ func (n *Network) transmit(to *socket, seg segment, at int64) {
 	if seg.kind == segReset {
 		n.senderGone(to) // a sender does not retransmit after a reset
 	}
-	seg.sent = at
 	seg.at = at + n.latency(from, to.m.Index, len(seg.data))
 	if again := n.retransmitDelay(from, to.m.Index); again > 0 {
 		if seg.kind == segReset {
@@ -207,8 +201,6 @@ func (n *Network) deliver(to *socket, seg segment) {
 		to.state = established
 	case segData:
 		to.inbox = append(to.inbox, seg.data...)
-		l := &n.links[to.peer.m.Index][to.m.Index]
-		l.freshest = max(l.freshest, seg.sent)
 		if to.in.tap != nil {
 			to.in.tap.Arrived(seg.tag, seg.data, len(to.inbox) > len(seg.data))
 		}

@@ -26,7 +26,8 @@ func clients(args []string) error {
 	cfg.Aim = aim
 	done := make(chan error, 2)
 	go func() { done <- relayEndpoints(signals, cfg.Endpoints, aim) }()
-	go func() { done <- client.Run(transport.TCP(), cfg, note.Writer(note.History), note.AwaitReadBack) }()
+	host := client.Host{History: note.Writer(note.History), Await: note.AwaitInstruction, Expirations: note.Writer(note.Expirations)}
+	go func() { done <- client.Run(transport.TCP(), cfg, host) }()
 	return <-done
 }
 
@@ -39,7 +40,7 @@ func relayEndpoints(signals net.Listener, known []string, aim chan<- string) err
 			return fmt.Errorf("wait for a signal: %w", err)
 		}
 		_ = signal.Close() // the connection itself is the signal
-		endpoints, err := note.ReadEndpoints()
+		endpoints, err := note.ReadWords()
 		if err != nil {
 			return err
 		}

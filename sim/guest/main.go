@@ -5,7 +5,6 @@ package main
 import (
 	"fmt"
 	"os"
-	"strconv"
 
 	"holdfast/internal/invariant"
 	"holdfast/sim/internal/note"
@@ -43,11 +42,7 @@ func run(args []string) error {
 		}
 		return operator.Run(transport.TCP(), task, func(did operator.Report) { note.Send(note.Operator, did.String()) })
 	case "monitor":
-		rounds, err := strconv.Atoi(args[1])
-		if err != nil {
-			return fmt.Errorf("guest: monitor: number of rounds: %w", err)
-		}
-		operator.Monitor(transport.TCP(), args[2:], rounds, func(s operator.Sample) { sendJSON(note.Sample, s) })
+		operator.Monitor(transport.TCP(), args[1:], func(s operator.Sample) { sendJSON(note.Sample, s) })
 		return nil
 	}
 	return fmt.Errorf("guest: unknown role %q; expected member, node, recover, restore, client, operator, or monitor", args[0])

@@ -41,6 +41,7 @@ type Mutant struct {
 }
 
 // FailsTest runs m.Test with the bug, and reports whether it fails. It returns an error if the test does not run.
+// It assumes that the test passes without the bug.
 func (m Mutant) FailsTest(ctx context.Context) (bool, error) {
 	dir, err := os.MkdirTemp("", "holdfast-mutant")
 	if err != nil {
@@ -67,10 +68,13 @@ func (m Mutant) FailsTest(ctx context.Context) (bool, error) {
 type Focus struct {
 	Faults, Workloads []string
 	Formation         string
+	Recovery          bool
 }
 
 // IsZero reports whether the focus restricts nothing.
-func (f Focus) IsZero() bool { return f.Faults == nil && f.Workloads == nil && f.Formation == "" }
+func (f Focus) IsZero() bool {
+	return f.Faults == nil && f.Workloads == nil && f.Formation == "" && !f.Recovery
+}
 
 // Apply sets the options that are not set yet. Without a formation, a focus selects a static cluster of three members.
 func (f Focus) Apply(o *plan.Options) {
@@ -84,6 +88,7 @@ func (f Focus) Apply(o *plan.Options) {
 		o.Workloads = f.Workloads
 	}
 	o.Formation = cmp.Or(o.Formation, f.Formation)
+	o.Recovery = o.Recovery || f.Recovery
 	o.Nodes = cmp.Or(o.Nodes, 3)
 }
 
@@ -160,6 +165,7 @@ func parse(text []byte) (Mutant, error) {
 		Faults:    slices.Collect(strings.FieldsSeq(fields["Faults"])),
 		Workloads: slices.Collect(strings.FieldsSeq(fields["Workloads"])),
 		Formation: fields["Formation"],
+		Recovery:  fields["Recovery"] == "true",
 	}
 	return Mutant{Fault: fields["Bug"], Known: fields["Origin"], Test: fields["Test"], Focus: focus, Edits: edits}, nil
 }

@@ -2,29 +2,28 @@ package operator
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/jepsen"
 	"holdfast/transport"
+
+	"github.com/valyala/fasthttp"
 )
 
 const (
-	// SampleInterval is the interval between the rounds of [Monitor].
+	// SampleInterval is the minimum interval between the samples of a member.
 	SampleInterval = time.Second
-	// SampleTimeout bounds the wait for each response of a sample.
-	SampleTimeout = 4 * time.Second
+	// sampleTimeout bounds the wait for each response of a sample. It is enough for the slowest clusters.
+	sampleTimeout = 20 * time.Second
 	// largeWriteBytes exceeds the size of a packet, and is below every size limit of a run.
 	largeWriteBytes = 1500
-	// These offsets within a round keep the requests from competing for the short queues of a run.
-	memberOffset    = 70 * time.Millisecond
-	readinessOffset = 310 * time.Millisecond
-	healthOffset    = 470 * time.Millisecond
+	// memberOffset keeps the samples of different members from competing for the short queues of a run.
+	memberOffset = 70 * time.Millisecond
 )
 
 // Sample describes how one member responded to clients and to health checks in one round.
@@ -37,7 +36,7 @@ type Sample struct {
 	Read  Result `json:"read"`
 	Write Result `json:"write"`
 	Watch Result `json:"watch"`
-	// Ready and Healthy are the responses of /readyz and /health.
+	// Ready and Healthy are the responses of /readyz and /health, which are requested afterward.
 	Ready   Result `json:"ready"`
 	Healthy Result `json:"healthy"`
 }
@@ -54,44 +53,45 @@ func SampleWrite(member, round int) (key, value string) {
 	return fmt.Sprint("/sample", member), fmt.Sprintf("sample-%d-%d", member, round)
 }
 
-// Monitor samples every endpoint in each of the given number of rounds. A round does not wait for the previous round.
-// The calls of report are concurrent.
-func Monitor(network transport.Network, endpoints []string, rounds int, report func(Sample)) {
-	o := &operator{network: network, task: &Task{ResponseTimeout: SampleTimeout}}
+// LargeWrite returns a request to an endpoint that does not fit in a packet. It is committed, but changes nothing.
+func LargeWrite(endpoint string) Change {
+	path := "/v2/keys/absent?prevValue=" + strings.Repeat("x", largeWriteBytes)
+	return Change{Op: Request, Endpoint: endpoint, Method: "DELETE", Path: path, Also: "Key not found"}
+}
+
+// Monitor samples every endpoint until its process is killed. The calls of report for different endpoints are concurrent.
+func Monitor(network transport.Network, endpoints []string, report func(Sample)) {
 	var wg sync.WaitGroup
-	for round := range rounds {
-		for member, endpoint := range endpoints {
-			wg.Go(func() {
-				time.Sleep(time.Duration(round)*SampleInterval + time.Duration(member)*memberOffset)
-				report(o.sample(endpoint, member, round))
-			})
-		}
+	for member, endpoint := range endpoints {
+		wg.Go(func() {
+			time.Sleep(time.Duration(member) * memberOffset)
+			for round := 0; ; round++ {
+				next := time.Now().Add(SampleInterval)
+				report(sample(network, endpoint, member, round))
+				time.Sleep(time.Until(next))
+			}
+		})
 	}
 	wg.Wait()
 }
 
-func (o *operator) sample(endpoint string, member, round int) Sample {
+func sample(network transport.Network, endpoint string, member, round int) Sample {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	o := &operator{ctx: ctx, network: network, task: &Task{ResponseTimeout: sampleTimeout}}
 	s := Sample{Member: member, Round: round}
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		time.Sleep(readinessOffset)
-		s.Ready, _ = o.measure(endpoint, "GET", "/readyz?exclude=non_learner")
-	})
-	wg.Go(func() {
-		time.Sleep(healthOffset)
-		s.Healthy, _ = o.measure(endpoint, "GET", "/health")
-	})
 	var read keyError
 	s.Read, read = o.measure(endpoint, "GET", "/v2/keys/absent?quorum=true")
 	if s.Read.Error == "" {
-		// This write is committed, but changes nothing.
-		s.Write, _ = o.measure(endpoint, "DELETE", "/v2/keys/absent?prevValue="+strings.Repeat("x", largeWriteBytes))
+		write := LargeWrite(endpoint)
+		s.Write, _ = o.measure(endpoint, write.Method, write.Path)
 	}
 	if s.Read.Error == "" && s.Write.Error == "" {
 		key, value := SampleWrite(member, round)
 		s.Watch = o.watchWrite(endpoint, key, value, read.Index+1)
 	}
-	wg.Wait()
+	s.Ready, _ = o.measure(endpoint, "GET", "/readyz?exclude=non_learner")
+	s.Healthy, _ = o.measure(endpoint, "GET", "/health")
 	return s
 }
 
@@ -104,7 +104,7 @@ func (o *operator) watchWrite(endpoint, key, value string, index uint64) Result 
 	}()
 	written, rejection := o.measure(endpoint, "PUT", "/v2/keys"+key+"?value="+value)
 	if written.Error != "" || rejection.Code != 0 {
-		return written // there may be no event, and the watch is left to time out
+		return written // there may be no event, and the watch ends with the sample
 	}
 	return <-watched
 }
@@ -120,7 +120,7 @@ type keyError struct {
 func (o *operator) measure(endpoint, method, path string) (Result, keyError) {
 	began := time.Now()
 	status, body, err := o.request(endpoint, method, path, "")
-	for strings.Contains(body, "too many requests in progress") && time.Since(began) < SampleTimeout {
+	for strings.Contains(body, "too many requests in progress") && time.Since(began) < sampleTimeout {
 		time.Sleep(pause)
 		status, body, err = o.request(endpoint, method, path, "")
 	}

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/jepsen"
 	"holdfast/transport"
+
+	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -36,7 +36,13 @@ func Run(network transport.Network, t Task, report func(Report)) error {
 		if t.StopAfter > 0 && time.Since(began) > t.StopAfter {
 			break
 		}
-		o := &operator{network: network, task: &t, last: i == len(t.Changes)-1, report: Report{Change: c, Outcome: Unknown}}
+		o := &operator{
+			ctx:     context.Background(),
+			network: network,
+			task:    &t,
+			last:    i == len(t.Changes)-1,
+			report:  Report{Change: c, Outcome: Unknown},
+		}
 		o.make(time.Now().Add(t.RetryFor))
 		report(o.report)
 		if o.report.Outcome != Done && !c.Once {
@@ -48,6 +54,7 @@ func Run(network transport.Network, t Task, report func(Report)) error {
 
 // operator applies one change.
 type operator struct {
+	ctx     context.Context // cancels the requests in progress
 	network transport.Network
 	task    *Task
 	last    bool // whether this is the last change of the task
@@ -230,13 +237,15 @@ func (o *operator) find(endpoint string) (id string, err error) {
 
 // request sends one request on a new connection.
 func (o *operator) request(endpoint, method, path, body string) (status int, response string, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
+	ctx, cancel := context.WithTimeout(o.ctx, responseTimeout)
 	defer cancel()
 	conn, err := o.network.Dial(ctx, strings.TrimPrefix(endpoint, "http://"))
 	if err != nil {
 		return 0, "", fmt.Errorf("%w to %s: %w", errNotSent, endpoint, err)
 	}
 	defer conn.Close()
+	stop := context.AfterFunc(o.ctx, func() { _ = conn.Close() }) // the request reports the error
+	defer stop()
 	if err := conn.SetDeadline(time.Now().Add(cmp.Or(o.task.ResponseTimeout, responseTimeout))); err != nil {
 		return 0, "", fmt.Errorf("request to %s: %w", endpoint, err)
 	}

@@ -102,22 +102,29 @@ func TestPlanCheckRejectsOnlyInvalidValues(t *testing.T) {
 	}
 }
 
-// Returning members must catch up quickly, unless the plan prevents it.
-func TestCatchUpDeadline(t *testing.T) {
-	for _, c := range []struct {
+func TestOnlyRepresentativeRunsAreMeasured(t *testing.T) {
+	for name, c := range map[string]struct {
 		plan Plan
 		want bool
 	}{
-		{Plan{Nodes: 5}, true},
-		{Plan{Nodes: 5, WorkTakesTime: true}, false},
-		{Plan{Nodes: 5, Limits: []limits.Value{{Limit: appendBytes, Value: 64}}}, true},
-		{Plan{Nodes: 5, Limits: []limits.Value{{Limit: "node.MaxSnapshots", Value: 1}}}, true},
+		"recovery run":    {plan: Draw(Options{Duration: MinDuration, Recovery: true}), want: true},
+		"cheap passwords": {plan: Plan{Limits: []limits.Value{{Limit: PasswordMemory, Value: 8}}}, want: true},
+		"small limit":     {plan: Plan{Limits: []limits.Value{{Limit: chunkBytes, Value: 256}}}},
+		"slow disks":      {plan: Plan{Slowdown: Slowdown{SyncNanos: 1}}},
+		"slow CPUs":       {plan: Plan{WorkTakesTime: true}},
 	} {
-		assert.Equal(t, c.want, c.plan.RequiresFastCatchUp(), "%+v", c.plan)
+		assert.Equal(t, c.want, c.plan.IsMeasured(), name)
 	}
-	assert.True(t, (&Plan{Limits: []limits.Value{{Limit: appendBytes, Value: 64}}}).ShortRequests())
-	assert.False(t, new(Plan).ShortRequests())
-	for _, name := range []string{appendBytes, appendEntries} {
-		assert.GreaterOrEqual(t, limits.ByName(name), 0, "the limit still exists")
+}
+
+func TestRecoveryRunRejectsContradictingOptions(t *testing.T) {
+	for want, o := range map[string]Options{
+		"cannot tolerate a fault": {Nodes: 2},
+		"static cluster":          {Formation: FormGrow},
+		"is not measured":         {Faults: []string{"clock-step"}},
+	} {
+		o.Duration = MinDuration
+		o.Recovery = true
+		assert.ErrorContains(t, o.Check(), want)
 	}
 }

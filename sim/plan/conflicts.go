@@ -20,17 +20,6 @@ func (p *Plan) resolveConflicts() {
 	if p.WorkTakesTime {
 		// A member that takes seconds to install a snapshot never catches up unless enough log is retained.
 		p.Knobs.TrailingBytes = max(p.Knobs.TrailingBytes, 64<<10)
-		// Without its cache, a leader rereads entries for every request and cannot keep up with the clients.
-		p.dropLimit("wal.DefaultCacheBytes")
-	}
-	if p.PreemptsOften || p.WorkTakesTime || p.SyncMinNanos > int64(time.Millisecond) {
-		// Slow members depend on batching. Without it, every command would wait in the queue for seconds.
-		p.dropLimit("node/internal/replica.maxBatchBytes")
-		p.dropLimit("node/internal/replica.kernel.MaxCommandsPerEntry")
-	}
-	if p.ShortRequests() {
-		// Over a slow link, a member that needs a round trip for each entry would not catch up before the run ends.
-		p.LatencyMaxNanos = min(p.LatencyMaxNanos, int64(time.Millisecond))
 	}
 	if len(p.Upgrades) > 0 {
 		// All members must agree on some limits, and the earlier version may not have them.
@@ -50,15 +39,10 @@ func (p *Plan) fitSlowdown() {
 	p.TimeoutNanos = int64(8 * time.Second)
 	p.OpsPerSecond = min(p.OpsPerSecond, 30)
 	p.LongestValues = false
-	p.RotatesLeader = false // its requests have short timeouts
-	if p.Slowdown.PauseNanos > 0 {
-		p.WorkTakesTime = false // at the highest costs, a paused member cannot keep up with the clients
-	}
 	p.Knobs.SegmentBytes = wal.DefaultSegmentBytes
 	p.Knobs.TrailingBytes = replicaDefaults.TrailingBytes
 	p.Knobs.SnapshotEntries = max(p.Knobs.SnapshotEntries, minCostlySnapshotEntries)
 	p.dropLimit(chunkBytes)
-	p.dropLimit(ExpiriesPerEntry)
 	p.dropLimits(func(l limits.Limit) bool {
 		return !strings.HasPrefix(l.Package, "kernel") && l.Package != "node/internal/watch"
 	})

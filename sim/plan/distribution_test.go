@@ -103,11 +103,6 @@ var rarePairs = []struct {
 		reason:   "no write could finish, or none would show that the slow cluster makes progress",
 	},
 	{
-		features: []string{"slowdown"},
-		with:     []string{"liveness mode"},
-		reason:   "raised timeouts leave no deadline for the healed majority",
-	},
-	{
 		features: []string{"longest values"},
 		reason:   "values of a megabyte make a run several times as expensive",
 	},

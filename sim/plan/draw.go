@@ -17,6 +17,9 @@ import (
 
 // Draw returns the plan for a seed. It is a deterministic function of the options, which must be valid.
 func Draw(o Options) Plan {
+	if o.IsRecoveryRun() {
+		return drawRecoveryRun(o)
+	}
 	s := seed(o.Seed)
 	var p Plan
 	kind := o.kind()
@@ -36,8 +39,7 @@ func Draw(o Options) Plan {
 	if o.MixedVersions {
 		p.drawUpgrades(s)
 	}
-	// A slowdown raises the members' timeouts, and thus leaves no deadline that a majority could be held to.
-	p.LivenessMode = o.allowsLivenessMode() && p.Nodes > 1 && p.Slowdown.Step() == 0
+	p.LivenessMode = o.allowsLivenessMode() && p.Nodes > 1
 	p.resolveConflicts()
 	p.OpsPerSecond = cmp.Or(o.OpsPerSecond, p.OpsPerSecond)
 	return p

@@ -32,7 +32,7 @@ var (
 		maxWorkloads:          maxWorkloads,
 		v3Percent:             80,
 		usersPercent:          50,
-		pollPercent:           20,
+		pollPercent:           23,
 		highestRate:           600,
 		longestGap:            700 * time.Millisecond,
 		longestDegradationGap: 3 * time.Second,
@@ -48,7 +48,7 @@ var (
 		maxWorkloads:          1,
 		v3Percent:             55,
 		usersPercent:          15,
-		pollPercent:           8,
+		pollPercent:           10,
 		highestRate:           64,
 		longestGap:            200 * time.Millisecond,
 		longestDegradationGap: 8 * time.Second,
@@ -65,8 +65,11 @@ const faultRunPercent = 63
 // IsFaultRun reports whether the seed selects a run with little traffic and many faults. It never does if the options specify
 // the traffic or the faults.
 func (o *Options) IsFaultRun() bool {
-	specified := o.Workloads != nil || o.OpsPerSecond != 0 || o.Faults != nil || o.Pace != 0
-	return !specified && seed(o.Seed).enables("fault run", faultRunPercent)
+	return !o.specifiesTrafficOrFaults() && !o.IsRecoveryRun() && seed(o.Seed).enables("fault run", faultRunPercent)
+}
+
+func (o *Options) specifiesTrafficOrFaults() bool {
+	return o.Workloads != nil || o.OpsPerSecond != 0 || o.Faults != nil || o.Pace != 0
 }
 
 func (o *Options) kind() runKind {

@@ -16,8 +16,6 @@ const (
 	MinHistoryBytes = "kernel.MinHistoryBytes"
 	// V3BacklogBytes limits the compacted events that running watches can still read.
 	V3BacklogBytes = "node/internal/watch.maxV3BacklogBytes"
-	// ExpiriesPerEntry limits the leases that expire in one log entry, and the v2 keys that expire in one command.
-	ExpiriesPerEntry = "kernel.MaxExpirePerCommand"
 )
 
 // MinPasswordMemory is the lowest value of PasswordMemory. With the default of 19 MiB, hashing would dominate a run.
@@ -25,8 +23,6 @@ const MinPasswordMemory = 8
 
 // Names of other limits that plans refer to.
 const (
-	appendBytes        = "transport/raftrpc.appendSoftBytes"
-	appendEntries      = "transport/raftrpc.maxEntries"
 	chunkBytes         = "kernel.ChunkBytes"
 	v3HistoryDivisor   = "kernel.v3HistoryDivisor"
 	v3MinReserve       = "kernel.minV3HistoryReserve"

@@ -7,31 +7,12 @@ import (
 	"holdfast/sim/fault"
 )
 
-// Timing of liveness mode.
-const (
-	// defaultElectionTimeout is the election timeout for which the deadlines of liveness mode are specified. Shorter
-	// timeouts do not shorten the deadlines.
-	defaultElectionTimeout = 500 * time.Millisecond
-	// observation is how long faults persist after the latest deadline.
-	observation = 6 * time.Second
-)
-
-// ReconnectWithin returns the time in which a healed majority must serve again if connections or members have failed.
-func (p *Plan) ReconnectWithin() time.Duration {
-	return 10 * max(p.Knobs.ElectionTimeout, defaultElectionTimeout)
-}
-
-// HandOverWithin returns the time in which a healed majority must serve again if a leader is slow or cannot commit.
-func (p *Plan) HandOverWithin() time.Duration { return 3 * p.ReconnectWithin() }
-
-// HealedAt returns the time by which all faults are healed. It is the start of the quiet period, except in liveness
-// mode.
-func (p *Plan) HealedAt() int64 {
-	if !p.LivenessMode {
-		return p.QuietAtNanos
-	}
-	return p.QuietAtNanos + int64(p.HandOverWithin()+observation)
-}
+// RecoveryLimit returns the time after which a healthy majority that has not recovered is a violation. It is far above
+// the usual recovery times, which a sweep measures instead.
+//
+// A majority that the plan slows down also gets the time for the slow steps of a few restarts and membership changes. A
+// restart and an election alone take about 20 syncs.
+func (p *Plan) RecoveryLimit() time.Duration { return time.Minute + 100*p.Slowdown.Step() }
 
 // partialFailures lists the actions after which a member still appears to work.
 var partialFailures = []fault.Action{

@@ -25,7 +25,7 @@ const (
 type Options struct {
 	Seed uint64
 	// Duration is the virtual time during which clients send requests, from MinDuration to MaxDuration. Fault runs
-	// take twice as long; see IsFaultRun.
+	// take twice as long; see IsFaultRun. Recovery runs take four times as long.
 	Duration time.Duration
 	// Nodes is the number of members, from MinNodes to MaxNodes. It selects a static cluster, unless Formation is set.
 	Nodes int
@@ -41,6 +41,8 @@ type Options struct {
 	Pace time.Duration
 	// MixedVersions makes some members start on an earlier version.
 	MixedVersions bool
+	// Recovery selects a recovery run; see IsRecoveryRun.
+	Recovery bool
 }
 
 // Check returns an error that identifies an invalid option.
@@ -67,6 +69,9 @@ func (o *Options) Check() error {
 		if !slices.Contains(suite.Workloads(), name) {
 			return fmt.Errorf("workload: %q; valid values: %s", name, strings.Join(suite.Workloads(), " "))
 		}
+	}
+	if err := o.checkRecovery(); err != nil {
+		return err
 	}
 	p := Draw(*o)
 	for _, name := range o.Faults {

@@ -106,10 +106,13 @@ type Plan struct {
 
 	QuietAtNanos int64 `json:"quiet_at"` // start of the quiet period (phase two), in which no faults are injected
 	EndNanos     int64 `json:"end_at"`   // clients start no new operations after this time
-	// LivenessMode heals only a majority of the members at the start of the quiet period, and the others at HealedAt.
+	// RecoveryRun makes each fault last until the other members have recovered from it, and measures how long that takes.
+	RecoveryRun bool `json:"recovery_run,omitempty"`
+	// LivenessMode heals only a majority of the members at the start of the quiet period, and the others once that
+	// majority has recovered.
 	LivenessMode bool `json:"liveness_mode,omitempty"`
-	// Lingers delays the read-back until its deadline, even if the cluster settles earlier. Keys and leases then expire
-	// in an idle cluster, and slow timers fire.
+	// Lingers delays the read-back even if the cluster has settled. Keys and leases then expire in an
+	// idle cluster, and slow timers fire.
 	Lingers bool `json:"lingers,omitempty"`
 	// RotatesLeader makes each voter the leader in turn after the read-back.
 	RotatesLeader bool `json:"rotates_leader,omitempty"`
@@ -117,20 +120,6 @@ type Plan struct {
 
 // Skip is a range of operations that one client omits.
 type Skip = client.Skip
-
-// RequiresFastCatchUp reports whether a returning member must catch up within a few election timeouts. There is no such
-// bound if WorkTakesTime is set or all members are slow.
-func (p *Plan) RequiresFastCatchUp() bool {
-	return !p.WorkTakesTime && p.Slowdown.Step() == 0 && p.SyncMinNanos < int64(time.Millisecond)
-}
-
-// ShortRequests reports whether AppendEntries requests are limited so tightly that a lagging member needs a round trip
-// for every few entries.
-func (p *Plan) ShortRequests() bool {
-	return slices.ContainsFunc(p.Limits, func(v limits.Value) bool {
-		return v.Limit == appendBytes || v.Limit == appendEntries
-	})
-}
 
 // provides reports whether the plan meets a requirement of an action or event.
 func (p *Plan) provides(needs fault.Requirement) bool {
@@ -213,7 +202,10 @@ func (p *Plan) Lines() []string {
 		lines = append(lines, fmt.Sprintf("from %v on, %v", milliseconds(p.Slowdown.AtNanos), p.Slowdown))
 	}
 	if p.LivenessMode {
-		lines = append(lines, fmt.Sprintf("liveness mode: only a majority is healed before %v", milliseconds(p.HealedAt())))
+		lines = append(lines, "liveness mode: only a majority is healed at first")
+	}
+	if p.RecoveryRun {
+		lines = append(lines, "recovery run: each fault lasts until the other members have recovered from it")
 	}
 	if k.PeerDomain != "" {
 		lines = append(lines, "peer URLs have host names")

@@ -54,6 +54,10 @@ func Schedule(o Options, p *Plan) []fault.Fault {
 		aimedPercent:    oneOf(s.stream("aimed faults"), 30, 60, 90),
 		followUpPercent: oneOf(s.stream("follow-up faults"), 10, 30, 50, 60),
 	}
+	if p.RecoveryRun {
+		sc.addMeasuredFaults(o.Faults)
+		return sc.faults
+	}
 	degradeUntil := time.Duration(p.QuietAtNanos)
 	switch {
 	case !o.hasFinalOutage():
@@ -98,7 +102,7 @@ func (o *Options) turn() int {
 	turn := seed(o.Seed / block).stream("first turn").IntN(1 << 16)
 	earlier := *o
 	for earlier.Seed -= o.Seed % block; earlier.Seed < o.Seed; earlier.Seed++ {
-		if typeOf(earlier) == own {
+		if !earlier.IsRecoveryRun() && typeOf(earlier) == own {
 			turn++
 		}
 	}
@@ -290,9 +294,8 @@ func (sc *scheduler) addPermanentFaults() {
 // finalOutage is the time that addFinalOutage reserves.
 const finalOutage = 6 * time.Second
 
-// addFinalOutage adds an episode that lasts until the quiet period, and reports whether a suitable action is enabled. If the
-// checkers can attribute what happens to that fault alone, they apply stricter deadlines to the failover and to the member's
-// return.
+// addFinalOutage adds an episode that lasts until the quiet period, and reports whether a suitable action is enabled. No later
+// fault can then hide that its target is stuck.
 func (sc *scheduler) addFinalOutage() bool {
 	actions := sc.among(fault.Partition, fault.Kill, fault.HungDisk, fault.StaleLeader)
 	if len(actions) == 0 {

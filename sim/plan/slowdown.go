@@ -19,21 +19,13 @@ type Slowdown struct {
 	PauseNanos int64 `json:"pause,omitempty"`
 }
 
-// Timing of a run with a slowdown.
-const (
-	// slowRecovery is the additional time for the cluster to recover from the last fault. It is extended to
-	// recoverySyncs slow fsyncs, because a restart and an election take about 20, and initializing a cluster another 25.
-	slowRecovery  = 30 * time.Second
-	recoverySyncs = 45
-	longestSync   = time.Second
-	// slowService is how long the clients continue afterward, so that the checkers see a settled cluster.
-	slowService = 20 * time.Second
-)
+// slowService is how long the clients of a run with a slowdown continue after the last fault.
+const slowService = 20 * time.Second
 
 // drawSlowdown decides whether the run has a slowdown, and gives such a run more time.
 func (p *Plan) drawSlowdown(s seed, percent int) {
-	latestEnd := p.QuietAtNanos + int64(recoverySyncs*longestSync+slowService)
-	if !s.enables("slowdown", percent) || latestEnd > int64(MaxDuration) {
+	end := p.QuietAtNanos + int64(slowService)
+	if !s.enables("slowdown", percent) || end > int64(MaxDuration) {
 		return
 	}
 	const shortest = 150 * time.Millisecond
@@ -45,9 +37,9 @@ func (p *Plan) drawSlowdown(s seed, percent int) {
 	case 1:
 		p.Slowdown.PauseNanos = int64(uniform(r, shortest, 800*time.Millisecond))
 	default:
-		p.Slowdown.SyncNanos = int64(uniform(r, shortest, longestSync))
+		p.Slowdown.SyncNanos = int64(uniform(r, shortest, time.Second))
 	}
-	p.EndNanos = p.RecoveredAt() + int64(slowService)
+	p.EndNanos = end
 }
 
 // Step returns the duration of the slowest step, or 0 if there is no slowdown.
@@ -71,12 +63,3 @@ func (s Slowdown) String() string {
 }
 
 func milliseconds(nanos int64) time.Duration { return time.Duration(nanos).Round(time.Millisecond) }
-
-// RecoveredAt returns the time from which the deadlines for a recovery count. It is HealedAt, or later if the run has a
-// slowdown.
-func (p *Plan) RecoveredAt() int64 {
-	if p.Slowdown.Step() > 0 {
-		return p.HealedAt() + max(int64(slowRecovery), recoverySyncs*p.Slowdown.SyncNanos)
-	}
-	return p.HealedAt()
-}

@@ -47,6 +47,7 @@ func fewerFeatures(d *sim.Decisions) []*sim.Decisions {
 	var out []*sim.Decisions
 	for _, change := range []func(*plan.Plan){
 		func(p *plan.Plan) { p.Slowdown = plan.Slowdown{} },
+		func(p *plan.Plan) { p.RecoveryRun = false },
 		func(p *plan.Plan) { p.LivenessMode = false },
 		func(p *plan.Plan) { p.WorkTakesTime = false },
 		func(p *plan.Plan) { p.LongestValues = false },

@@ -37,6 +37,7 @@ func warmCache(ctx context.Context, play runner, s Scenario, bar *progress) erro
 	s.Seed = 0
 	s.Nodes = plan.MinNodes
 	s.Duration = plan.MinDuration
+	s.Recovery = false
 	s.Faults = nil
 	s.Workloads = nil
 	s.UntilStep = 1

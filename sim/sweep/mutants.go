@@ -73,9 +73,11 @@ type trial struct {
 	err       error         // why the mutant's Go test did not run
 	// cleanRuns holds the runs with the mutant's focus that were repeated without the mutant.
 	cleanRuns []runResult
+	times     recoveryTimes
 }
 
-// Mutants builds the mutants, and searches for a seed that fails with each one but passes without it.
+// Mutants builds the mutants, and searches for a seed that fails with each one but passes without it. A mutant is also
+// caught if its runs together exceed a threshold for recovery times, and the same seeds do not without it.
 //
 // Every seed first runs without a mutant. A mutant that this clean run does not reach would produce the same run, so it
 // skips the seed but is charged for its CPU time. A mutant with a focus runs first, and only its failures are repeated.
@@ -168,7 +170,7 @@ func (c *campaign) try(ctx context.Context, m mutant.Mutant) trial {
 		t.test(ctx)
 		return t
 	}
-	for seed := c.From; t.caught == "" && t.cpu < c.Budget && ctx.Err() == nil; seed++ {
+	for seed := c.From; t.caught == "" && t.times.exceeded() == nil && t.cpu < c.Budget && ctx.Err() == nil; seed++ {
 		t.seeds++
 		if !m.Focus.IsZero() {
 			c.tryFocused(ctx, &t, seed)
@@ -186,7 +188,31 @@ func (c *campaign) try(ctx context.Context, m mutant.Mutant) trial {
 			t.add(c.play(ctx, s))
 		}
 	}
+	if slow := t.times.exceeded(); slow != nil && t.caught == "" && !c.isSlowWithoutMutant(ctx, &t) {
+		t.caught = fmt.Sprintf("verdict=%s fired=%q", verdictSlow, slow[0])
+	}
 	return t
+}
+
+// isSlowWithoutMutant reports whether the seeds of a trial also exceed a threshold without the mutant.
+func (c *campaign) isSlowWithoutMutant(ctx context.Context, t *trial) bool {
+	var times recoveryTimes
+	for i := range uint64(t.seeds) {
+		times.add(c.repeatClean(ctx, t, c.From+i).report)
+	}
+	return times.exceeded() != nil
+}
+
+// repeatClean returns the result of one of a trial's seeds without the mutant.
+func (c *campaign) repeatClean(ctx context.Context, t *trial, seed uint64) runResult {
+	if t.Focus.IsZero() {
+		return c.cleanRun(ctx, seed)
+	}
+	s := c.Scenario.with(seed)
+	t.Focus.Apply(&s.Options)
+	clean := c.play(ctx, s)
+	t.cleanRuns = append(t.cleanRuns, clean)
+	return clean
 }
 
 // tryFocused runs one seed of a mutant that has a focus. No other mutant could share its clean run, so only a failure is
@@ -198,10 +224,7 @@ func (c *campaign) tryFocused(ctx context.Context, t *trial, seed uint64) {
 	if t.catch == nil {
 		return
 	}
-	s.Mutant = ""
-	s.Module = c.Scenario.Module
-	clean := c.play(ctx, s)
-	t.cleanRuns = append(t.cleanRuns, clean)
+	clean := c.repeatClean(ctx, t, seed)
 	if clean.verdict() != sim.VerdictOK {
 		t.caught = ""
 		t.catch = nil
@@ -220,6 +243,7 @@ func (t *trial) test(ctx context.Context) {
 // add records a run with the mutant.
 func (t *trial) add(r runResult) {
 	t.runs++
+	t.times.add(r.report)
 	switch r.verdict() {
 	case sim.VerdictOK:
 		t.cpu += r.cpu

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 // verdicts lists them. Even seeds reach mutant A.
 type fakeCampaign struct {
 	verdicts map[string]sim.Verdict
+	slow     []string // the runs that exceed a threshold
 	dir      string
 	runs     []string
 	output   bytes.Buffer
@@ -32,6 +34,9 @@ func (f *fakeCampaign) play(_ context.Context, s Scenario) runResult {
 	r := passedRun(s.Seed)
 	if verdict, ok := f.verdicts[name]; ok {
 		r = failedRun(s.Seed, verdict)
+	}
+	if slices.Contains(f.slow, name) {
+		r.report.Measurements = sim.Measurements{"kill": slices.Repeat([]time.Duration{time.Minute}, medianSamples)}
 	}
 	r.scenario = s
 	r.cpu = 5 * time.Second
@@ -97,4 +102,13 @@ func TestFocusedMutantRepeatsOnlyFailuresWithoutMutant(t *testing.T) {
 	assert.Equal(t, Score{Caught: 1, CleanSeeds: 2, CleanFailed: 1}, score)
 	assert.Equal(t, []string{"A/1", "A/2", "/2", "A/3", "/3"}, f.runs)
 	assert.Contains(t, f.output.String(), "--nodes 3 --faults kill")
+}
+
+func TestSlowMutantIsCaughtUnlessCleanRunsAreSlowToo(t *testing.T) {
+	f := fakeCampaign{slow: []string{"A/2"}}
+	assert.Equal(t, 1, f.run(t, mutant.Mutant{ID: "A"}).Caught)
+	assert.Contains(t, f.output.String(), "A caught verdict=slow")
+
+	f = fakeCampaign{slow: []string{"A/2", "/2"}}
+	assert.Zero(t, f.run(t, mutant.Mutant{ID: "A"}).Caught)
 }

@@ -33,9 +33,10 @@ type Result struct {
 	// Operations is the number of operations that each client began.
 	Operations []int `json:"operations,omitempty"`
 
-	Checks        int       `json:"checks"`
-	CheckTimeouts int       `json:"check_timeouts"`
-	Stats         sim.Stats `json:"stats"`
+	Checks        int              `json:"checks"`
+	CheckTimeouts int              `json:"check_timeouts"`
+	Stats         sim.Stats        `json:"stats"`
+	Measurements  sim.Measurements `json:"measurements,omitempty"`
 	// Probes counts how often each probe was reached.
 	Probes       map[string]int `json:"probes,omitempty"`
 	Covered      build.Coverage `json:"covered,omitempty"`
@@ -78,7 +79,7 @@ func NewResult(s Scenario, o sim.Options, rep *sim.Report, failed error) *Result
 		OK: rep.OK, Failed: rep.Failed, Unknown: rep.Unknown, Operations: rep.Operations,
 		Checks: len(rep.Checks), CheckTimeouts: rep.CheckTimeouts,
 		Stats: rep.Stats, Probes: rep.Probes, Covered: rep.Covered, Counts: rep.Counts, VirtualNanos: rep.VirtualNanos,
-		Mutants: rep.Mutants,
+		Mutants: rep.Mutants, Measurements: rep.Measurements,
 	}
 }
 

@@ -68,8 +68,8 @@ func printEnd(w io.Writer, rep *sim.Report) {
 		n.Leaders, n.DiskErrors, n.ExpectedExits, n.Blocked)
 	fmt.Fprintf(w, "faults injected=%d%s\n", sum(n.Faults), perKind(n.Faults))
 	fmt.Fprintf(w,
-		"leader-changes=%d installs=%d lossy-power-cuts=%d wrapped-watches=%d expiries=%d late-expiries=%d restarts=%d max-catch-up=%v\n",
-		s.LeaderChanges, s.Installs, s.LossyPowerCuts, s.WrappedWatches, s.Expiries, s.LateExpiries, s.Restarts, s.MaxCatchUp)
+		"leader-changes=%d installs=%d lossy-power-cuts=%d wrapped-watches=%d expiries=%d late-expiries=%d\n",
+		s.LeaderChanges, s.Installs, s.LossyPowerCuts, s.WrappedWatches, s.Expiries, s.LateExpiries)
 	fmt.Fprintf(w, "operations ok=%d failed=%d unknown=%d\n", rep.OK, rep.Failed, rep.Unknown)
 	fmt.Fprintf(w, "checks=%d timeouts=%d%s\n", len(rep.Checks), rep.CheckTimeouts, perCheck(rep.Checks))
 	if rep.Fired != "" {

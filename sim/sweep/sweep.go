@@ -30,7 +30,7 @@ type sweep struct {
 }
 
 // Run runs a range of seeds and prints a summary. It returns the exit status of the lowest failing seed, or 1 if the
-// sweep missed its coverage requirements.
+// sweep exceeded a threshold for recovery times or missed its coverage requirements.
 func Run(ctx context.Context, o Options, stdout, stderr io.Writer) (code int, err error) {
 	ws := &workerPool{}
 	defer ws.close()
@@ -174,6 +174,7 @@ func (sw *sweep) writeTables(w io.Writer) {
 func (sw *sweep) conclude(interrupted error) int {
 	t := &sw.totals
 	sw.writeTables(sw.details(sw.stdout))
+	t.times.write(sw.stdout)
 	sw.coverage.WriteSummary(sw.stdout)
 	fmt.Fprintln(sw.stdout, t.summary())
 	fmt.Fprintln(sw.stdout, t.variantSummary())
@@ -185,12 +186,18 @@ func (sw *sweep) conclude(interrupted error) int {
 	for _, m := range lacking {
 		fmt.Fprintf(sw.stdout, "missing: %s\n", m)
 	}
+	slow := t.times.exceeded()
+	for _, message := range slow {
+		fmt.Fprintf(sw.stdout, "slow: %s\n", message)
+	}
 	switch {
 	case sw.first != nil:
 		verdict = sw.first.verdict()
 		code = verdict.ExitCode()
 	case interrupted != nil:
 		verdict, code = "interrupted", exitFailed
+	case len(slow) > 0:
+		verdict, code = verdictSlow, exitFailed
 	case len(lacking) > 0:
 		verdict, code = "untested", exitFailed
 	}

@@ -26,6 +26,8 @@ type totals struct {
 	// Number of seeds in which each event occurred at least once.
 	installs, lossyPowerCuts, wrappedWatches, lateExpiries int
 	probes                                                 probes
+
+	times recoveryTimes
 }
 
 // add records the outcome of one seed. A seed without a report counts as failed.
@@ -46,6 +48,7 @@ func (t *totals) add(o *runResult) {
 	if r == nil {
 		return
 	}
+	t.times.add(r)
 	t.virtual += time.Duration(r.VirtualNanos)
 	t.ok += r.OK
 	t.failed += r.Failed

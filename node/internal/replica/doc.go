@@ -51,7 +51,7 @@
 //   - The read index is an entry of the leader's own term. Checked by checkReadServed and checkReadIndex.
 //   - It covers every entry that was committed before the read arrived. Checked by readRound.verify and checkReadServed.
 //   - A majority of the voters in the latest configuration confirm the term after the read has arrived, and before the leader
-//     steps down. Checked by leaderCheck.verify, checkReadIndex and checkReadConfirmed.
+//     steps down. Checked by leaderCheck.verify and checkReadIndex.
 //   - A voter never confirms a term after it has voted in a later one. Checked by checkReportedTerm and, for the term in a
 //     follower's request, by checkReadServed.
 //   - A follower requests the read index after the read has arrived. Checked by checkReadServed.

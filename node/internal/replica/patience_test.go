@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
+	"holdfast/node/internal/forward"
+
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/internal/bubble"
-	"holdfast/node/internal/forward"
 )
 
 var senders = map[string]func(*testing.T, *Replica) error{

@@ -42,9 +42,11 @@ const (
 	// State reports a summary of the kernel state every StateInterval log entries, as the log index, a space, and
 	// opaque text.
 	State Kind = 20
-	// Idle reports that the clients are waiting for the read-back. If it can start, the host responds on standard input
-	// with a line that lists the endpoints to read from.
+	// Idle reports that the clients are waiting. The host may respond on standard input with an instruction; see package
+	// sim/client.
 	Idle Kind = 21
+	// Expirations reports a JSON-encoded suite.Expirations.
+	Expirations Kind = 30
 	// Stamps reports a JSON-encoded list of jepsen.Stamp, which belongs to the process's last Commit.
 	Stamps Kind = 22
 	// Sample reports how a member responded in liveness mode, as a JSON-encoded operator.Sample.

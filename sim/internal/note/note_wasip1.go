@@ -32,22 +32,22 @@ func (w Writer) Write(p []byte) (int, error) {
 // idleInterval is the time between Idle notes.
 const idleInterval = 100 * time.Millisecond
 
-// AwaitReadBack blocks until the host starts the read-back, and returns the endpoints to read from.
-func AwaitReadBack() ([]string, error) {
+// AwaitInstruction blocks until the host has an instruction for the clients, and returns its words.
+func AwaitInstruction() ([]string, error) {
 	for {
-		Send(Idle, "")
-		if endpoints, err := ReadEndpoints(); err != nil || len(endpoints) > 0 {
-			return endpoints, err
-		}
 		time.Sleep(idleInterval)
+		Send(Idle, "")
+		if words, err := ReadWords(); err != nil || len(words) > 0 {
+			return words, err
+		}
 	}
 }
 
-// ReadEndpoints returns the endpoints that the host has written to standard input since the last call. It does not block.
-func ReadEndpoints() ([]string, error) {
+// ReadWords returns the words that the host has written to standard input since the last call. It does not block.
+func ReadWords() ([]string, error) {
 	text, err := io.ReadAll(os.Stdin)
 	if err != nil {
-		return nil, fmt.Errorf("read endpoints from the host: %w", err)
+		return nil, fmt.Errorf("read from the host: %w", err)
 	}
 	return strings.Fields(string(text)), nil
 }

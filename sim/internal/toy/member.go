@@ -29,7 +29,7 @@ func clients(args []string) error {
 	if err != nil {
 		return err
 	}
-	return client.Run(transport.TCP(), cfg, note.Writer(note.History), note.AwaitReadBack)
+	return client.Run(transport.TCP(), cfg, client.Host{History: note.Writer(note.History), Await: note.AwaitInstruction})
 }
 
 // toyMember is a store for testing verdicts. The first member keeps all data in one file, and the others forward
