@@ -180,6 +180,28 @@ func TestLoadIsRestrictedBeforeLogIsReplayed(t *testing.T) {
 	})
 }
 
+// The member's snapshot predates authentication, and there is no leader to commit the rest of its log.
+func TestRestartedMemberUsesPermissionsInItsLog(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := clustertest.Start(t, clustertest.Config{Members: 3})
+		restarted := c.Nodes[2]
+		restarted.Member().SetSnapshotEntries(1)
+		time.Sleep(time.Minute) // the member takes a snapshot
+		restarted.Member().SetSnapshotEntries(1000)
+		enableAuth(t, c)
+		time.Sleep(time.Second) // all members store the change
+		restarted.Stop()
+		c.Isolate(restarted)
+		restarted.Start()
+
+		require.False(t, restarted.Member().Access().Enabled)
+		_, err := restarted.Authorize(node.Caller{}, node.Root)
+		require.ErrorIs(t, err, node.ErrForbidden)
+		_, err = restarted.Member().Snapshot(node.Caller{}, 0)
+		require.ErrorIs(t, err, node.ErrForbidden)
+	})
+}
+
 // Authorization, resource accounting and the audit log agree on the caller for every kind of credential.
 func TestCredentialsIdentifyCaller(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
