@@ -106,9 +106,13 @@ func (c *Cluster) startAll(ctx context.Context) error {
 			return err
 		}
 	}
-	var unready error // of all members, because one that exits can block the others
+	var unready error
 	for _, m := range c.Members {
-		unready = errors.Join(unready, m.WaitReady(ctx))
+		if unready == nil {
+			unready = m.WaitReady(ctx)
+		} else { // another member may have exited and blocked the first
+			unready = errors.Join(unready, m.Unexpected())
+		}
 	}
 	if unready != nil {
 		return unready
