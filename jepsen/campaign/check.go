@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv2"
 	"holdfast/jepsen/etcdv3"
 	"holdfast/jepsen/suite"
 
@@ -36,6 +37,10 @@ func (r *runner) checkCluster(ctx context.Context, env jepsen.Env) error {
 	if exits := r.unexpectedExits(); exits != nil {
 		r.abort("exits", exits)
 		return nil
+	}
+	if recovered == nil && r.cfg.holdfast() {
+		recovered = r.checkExpirations(ctx, env)
+		env.Process++
 	}
 	r.report("recovery", len(r.nodes), recovered)
 	if recovered != nil {
@@ -82,6 +87,21 @@ func (r *runner) checkNode(ctx context.Context, n *node) error {
 	read := r.do(ctx, n, jepsen.Operation{Op: jepsen.Read, Key: key})
 	rewritten := r.do(ctx, n, r.write(key))
 	return errors.Join(failure(&read), failure(&rewritten), watches.Wait())
+}
+
+// checkExpirations checks that keys and leases still expire. The checkers can then tell whether any were forgotten.
+func (r *runner) checkExpirations(ctx context.Context, env jepsen.Env) error {
+	reader, err := etcdv2.NewFinalReader(ctx, nil, env)
+	if err != nil {
+		return err
+	}
+	defer reader.Close()
+	return retry(ctx, func(context.Context) error {
+		if result := suite.AwaitExpirations(reader, r.cfg.Workloads, env.Endpoints[0]); result.Error != "" {
+			return errors.New(result.Error)
+		}
+		return nil
+	})
 }
 
 // compareHashes compares the members' history hashes and state hashes at one log index.
