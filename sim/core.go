@@ -87,6 +87,11 @@ func (m *machine) isActiveVoter() bool {
 	if m.node != nil && (m.node.held || m.node.memberDisk != m.Disk) {
 		return false
 	}
+	// The member table already lists a new member as a voter while it catches up as a learner.
+	votes := func(c jepsen.Configuration) bool { return serverWithID(c.Servers, m.memberID()).Votes }
+	if !slices.ContainsFunc(m.w.configurations.candidates, votes) {
+		return false
+	}
 	return !m.absent() && !m.isForeign() && m.membership.ran && !m.membership.waits && m.w.tableEntry(m.memberID()).Votes
 }
 

@@ -4,6 +4,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -78,6 +79,16 @@ func TestWipedServerIsNotInTheCore(t *testing.T) {
 	require.True(t, m.isActiveVoter())
 	m.Disk = disk.New()
 	assert.False(t, m.isActiveVoter())
+}
+
+// Such a member serves clients, but rightly reports that it is not ready.
+func TestMemberThatAwaitsPromotionIsNotSampled(t *testing.T) {
+	w := testCore(t).w
+	servers := slices.Clone(w.table.Servers)
+	servers[2].Votes = false
+	w.configurations.candidates = []jepsen.Configuration{{Servers: servers}}
+	advance(t, w, w.plan.QuietAtNanos)
+	assert.Len(t, w.core.sampled, 2)
 }
 
 func TestCoreReportsOnlyLastingProblems(t *testing.T) {
