@@ -20,8 +20,6 @@ type View struct {
 	Index        tree.Index
 	AppliedIndex LogIndex
 	ClockSession ClockSession
-	// SessionStart is the cluster time at which ClockSession began.
-	SessionStart clustertime.Time
 	// Clock converts deadlines from cluster time to TTLs and wall-clock times.
 	Clock clustertime.Clock
 	// Members is sorted by ID.
@@ -59,7 +57,6 @@ func (s *State) View() *View {
 		Index:          s.index,
 		AppliedIndex:   s.appliedIndex,
 		ClockSession:   s.clock.session,
-		SessionStart:   s.clock.base,
 		Clock:          s.clock.export(),
 		Members:        s.cluster.members,
 		ClusterVersion: s.version,

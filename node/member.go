@@ -29,9 +29,6 @@ type (
 	ClusterEvent = members.Event   // an election, a membership change, a restore or an outage
 )
 
-// ClockTolerance is how far the clocks may disagree about the time of a revision before that time is ambiguous.
-const ClockTolerance = replica.ClockTolerance
-
 // DiskReserve keeps disk space free for a member's log.
 type DiskReserve = replica.DiskReserve
 

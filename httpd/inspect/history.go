@@ -88,7 +88,7 @@ func (h *handler) serveHistory(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	defer endScan()
-	after, err := query.since.revisionIn(view, query.span, query.isMisleading)
+	after, err := query.since.revisionIn(view.V3)
 	if errors.Is(err, mvcc.ErrCompacted) {
 		after = view.V3.Keys.History().Compacted - 1
 	} else if err != nil {
@@ -96,11 +96,6 @@ func (h *handler) serveHistory(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	httpd.SendJSON(ctx, fasthttp.StatusOK, query.page(view.V3.Keys, max(after, query.after())))
-}
-
-// isMisleading reports whether an event must not be listed if it may precede q.since. Listing a little more is harmless.
-func (q *historyQuery) isMisleading(e mvcc.Event) bool {
-	return q.selects(e) && timeOf(e.KV.Stamp).Sub(q.since.time).Abs() > time.Minute
 }
 
 // page returns the newest revisions that match the query, of those after a revision.

@@ -2,77 +2,93 @@ package inspect
 
 import (
 	"fmt"
+	"iter"
 	"strconv"
 	"time"
 
 	"holdfast/httpd"
+	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
-	"holdfast/node"
 )
+
+// maxFuture is how far a time may be ahead of this member's clock, so that a client with a slightly fast clock can specify
+// the present.
+const maxFuture = 3 * time.Second
 
 // moment is a point in the history, given as a revision, a duration before now, or a time. The zero value precedes all
 // changes.
 type moment struct {
 	revision int64
 	ago      time.Duration
-	// time is set for a duration too, by this member's clock, for the records that have no revisions.
+	// time is set for a duration too, by this member's clock.
 	time time.Time
-	// clientAhead is how far the client's clock is ahead of this member's, or 0 if that is unknown.
-	clientAhead time.Duration
 }
 
-// revisionIn returns the revision that was current at the moment, or 0 for the zero moment. If the clocks leave a range
-// of revisions, it returns the oldest one, unless an event of span in that range matters. The error wraps
-// mvcc.ErrCompacted if a duration or a time precedes the history. Any other error is a message for the client.
-func (m moment) revisionIn(view node.View, span mvcc.Span, matters func(mvcc.Event) bool) (int64, error) {
+// revisionIn returns the revision that was current at the moment, or 0 for the zero moment. A time is compared with the
+// stamps in the history, and is rejected if they are out of order around it. The error wraps mvcc.ErrCompacted if the
+// time precedes the history. Any other error is a message for the client. The cost grows with the size of the history.
+func (m moment) revisionIn(v kernel.V3) (int64, error) {
 	if m.time.IsZero() {
 		return m.revision, nil
 	}
-	clocks, err := view.Clocks()
-	if err != nil {
-		return 0, fmt.Errorf("cannot find the revision of %v: %w; try again, or specify a revision", m, err)
-	}
-	var oldest, newest int64
-	reason := "it precedes a restart or an election, and a clock was wrong"
-	alternative := "a shorter duration"
-	if m.ago != 0 {
-		oldest, newest = clocks.RevisionAgo(view.V3, m.ago)
-	} else {
-		leader := time.UnixMilli(clocks.UnixMilli)
-		clocks.Compare(time.Since(leader) + m.clientAhead)
-		if m.time.Sub(leader)-node.ClockTolerance > clocks.Ahead {
-			return 0, fmt.Errorf("%v is in the future: the leader's clock shows %s", m, leader.In(m.time.Location()).Format(time.RFC3339))
-		}
-		reason = "a leader's clock was wrong or was set"
-		if difference := max(clocks.Behind, clocks.Ahead); difference > node.ClockTolerance/2 {
-			reason = fmt.Sprintf("the leader's clock differs from the client's or another member's by %v", difference.Round(time.Second))
-		}
-		alternative = "a duration such as 10m"
-		oldest, newest = clocks.RevisionAt(view.V3, m.time.UnixMilli())
+	if now := time.Now(); m.time.Sub(now) > maxFuture {
+		return 0, fmt.Errorf("%v is in the future: the member's clock shows %s", m, now.In(m.time.Location()).Format(time.RFC3339))
 	}
 
-	history := view.V3.Keys.History()
-	for e := range history.Backward(span, newest) {
-		if e.KV.Mod <= oldest {
-			break
-		}
-		if matters(e) {
-			return 0, fmt.Errorf(`%v is ambiguous, because %s: it may mean any revision %s; specify a revision from "holdfast history", or %s`,
-				m, reason, describeRange(oldest, newest), alternative)
+	// The time falls between two adjacent revisions, last and next. No stamp before last may be later than last, and no
+	// stamp after next may be earlier than next. Otherwise, a change could be on the wrong side of the time.
+	at := m.time.UnixMilli()
+	var latest, last, next stamp
+	for s := range stampsOf(v) {
+		switch {
+		case next.revision != 0:
+			if s.unixMilli < next.unixMilli {
+				return 0, m.outOfOrderError(next, s)
+			}
+		case s.unixMilli > at:
+			next = s
+		default:
+			last = s
+			if s.unixMilli >= latest.unixMilli {
+				latest = s
+			}
 		}
 	}
-	if oldest == 0 {
+	if last != latest {
+		return 0, m.outOfOrderError(latest, last)
+	}
+	if last.revision == 0 {
 		return 0, fmt.Errorf("%v precedes the history: %w", m, mvcc.ErrCompacted)
 	}
-	return oldest, nil
+	return last.revision, nil
 }
 
-// describeRange describes the revisions that a moment may mean.
-func describeRange(oldest, newest int64) string {
-	if oldest == 0 {
-		return fmt.Sprintf("up to %d", newest)
+// outOfOrderError explains that the newer of two revisions has the earlier stamp.
+func (m moment) outOfOrderError(older, newer stamp) error {
+	return fmt.Errorf(`%v is ambiguous, because a clock was wrong: revision %d has an earlier time than revision %d; `+
+		`specify a revision from "holdfast history"`, m, newer.revision, older.revision)
+}
+
+// stamp is the time on the leader's wall clock at which a revision was created.
+type stamp struct {
+	revision  int64
+	unixMilli int64
+}
+
+// stampsOf returns the stamps of the revisions that are not compacted, oldest first.
+func stampsOf(v kernel.V3) iter.Seq[stamp] {
+	return func(yield func(stamp) bool) {
+		history := v.Keys.History()
+		// The first revision of a new or restored store has no events.
+		current := stamp{revision: max(history.Compacted, 1), unixMilli: v.ResetUnixMilli}
+		for e := range history.Events(mvcc.All, history.Compacted) {
+			if e.KV.Mod != current.revision && !yield(current) {
+				return
+			}
+			current = stamp{revision: e.KV.Mod, unixMilli: e.KV.Stamp.UnixMilli}
+		}
+		yield(current)
 	}
-	return fmt.Sprintf("from %d to %d", oldest, newest)
 }
 
 func (m moment) String() string {
@@ -86,16 +102,8 @@ func (m moment) String() string {
 }
 
 // momentParameter returns a parameter that is a revision, a time in RFC 3339 format, or a duration before now. It returns the
-// zero value if the parameter is absent. It also reads "clock", the optional time on the client's clock.
+// zero value if the parameter is absent.
 func momentParameter(p *httpd.Parameters, name string) moment {
-	var clientAhead time.Duration
-	if p.Has("clock") {
-		clock, err := time.Parse(time.RFC3339, p.Text("clock"))
-		if err != nil {
-			p.Fail(`"clock" must be a time such as 2026-03-01T14:05:00Z`)
-		}
-		clientAhead = time.Until(clock)
-	}
 	if !p.Has(name) {
 		return moment{}
 	}
@@ -110,5 +118,5 @@ func momentParameter(p *httpd.Parameters, name string) moment {
 	if err != nil || at.Unix() <= 0 { // the zero time is what a program sends by mistake
 		p.Fail("%q must be a revision, a duration such as 10m, or a time such as 2026-03-01T14:05:00Z", name)
 	}
-	return moment{time: at, clientAhead: clientAhead}
+	return moment{time: at}
 }

@@ -11,7 +11,6 @@ import (
 	"holdfast/httpd"
 	"holdfast/internal/render"
 	"holdfast/kernel/mvcc"
-	"holdfast/kernel/repair"
 	"holdfast/node"
 	"holdfast/node/changes"
 
@@ -178,7 +177,7 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 // [moment.revisionIn].
 func (q *revertQuery) plan(view node.View) (RevertPreview, *node.RevertPlan, error) {
 	history := view.V3.Keys.History()
-	to, err := q.to.revisionIn(view, q.span, q.affectsPlan)
+	to, err := q.to.revisionIn(view.V3)
 	if err != nil {
 		return RevertPreview{}, nil, err
 	}
@@ -222,16 +221,6 @@ func (q *revertQuery) plan(view node.View) (RevertPreview, *node.RevertPlan, err
 			fmt.Sprintf("The changes up to revision %d are compacted, and are not reverted.", history.Compacted))
 	}
 	return preview, plan, nil
-}
-
-// affectsPlan reports whether the writes can depend on whether an event follows q.to. They cannot if the versions before
-// and after the event would both be skipped.
-func (q *revertQuery) affectsPlan(e mvcc.Event) bool {
-	isSkipped := func(kv *mvcc.KeyValue) bool {
-		step := repair.Step{Key: e.KV.Key, To: repair.VersionOf(kv)}
-		return repair.Rule{IncludeLeased: q.includeLeased}.Plan(step).Action == repair.Skip
-	}
-	return q.selects(e) && (e.Deleted() || !isSkipped(e.Prev) || !isSkipped(e.KV))
 }
 
 func revertResult(reverted node.Reverted, preview RevertPreview) RevertResult {

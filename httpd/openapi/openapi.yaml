@@ -281,7 +281,6 @@ paths:
         - {$ref: "#/components/parameters/ChangeAuthor"}
         - {$ref: "#/components/parameters/KeysOnly"}
         - {$ref: "#/components/parameters/Reveal"}
-        - {$ref: "#/components/parameters/Clock"}
         - name: since
           in: query
           description: List only the changes after this revision, RFC 3339 time, or duration before now, such as `10m`.
@@ -361,7 +360,6 @@ paths:
         - {$ref: "#/components/parameters/IncludeLeased"}
         - {$ref: "#/components/parameters/KeysOnly"}
         - {$ref: "#/components/parameters/Reveal"}
-        - {$ref: "#/components/parameters/Clock"}
         - name: to
           in: query
           description: Undo only the changes after this revision, RFC 3339 time, or a duration before now, such as `10m`.
@@ -1976,7 +1974,6 @@ components:
     IncludeLeased: {name: include_leased, in: query, description: "Also revert keys with a lease, which can move a lock.", schema: {type: boolean}}
     KeysOnly: {name: keys_only, in: query, description: Omit the differences., schema: {type: boolean}}
     Reveal: {name: reveal, in: query, description: Show the contents of Kubernetes Secrets., schema: {type: boolean}}
-    Clock: {name: clock, in: query, description: "The client's current time. If it differs from the cluster's, an ambiguous time is rejected.", schema: {type: string, format: date-time}}
     MemberID: {name: id, in: path, required: true, description: The ID of the member., schema: {$ref: "#/components/schemas/ID"}}
     Action:
       name: action

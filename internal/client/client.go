@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -184,16 +183,6 @@ func (r Response) protocolError() error {
 func (c *Client) Get(ctx context.Context, path string, query url.Values) (Response, error) {
 	return tryEndpoints(ctx, c, func(endpoint string, timeout time.Duration) (Response, error) {
 		return c.getOne(ctx, endpoint, path, query, timeout)
-	})
-}
-
-// GetWithClock is like [Client.Get], but adds the parameter "clock", with which the server detects that the clocks differ.
-// Each attempt has its own time, so that a failover does not look like a slow clock.
-func (c *Client) GetWithClock(ctx context.Context, path string, query url.Values) (Response, error) {
-	return tryEndpoints(ctx, c, func(endpoint string, timeout time.Duration) (Response, error) {
-		stamped := url.Values{"clock": {time.Now().UTC().Format(time.RFC3339Nano)}}
-		maps.Copy(stamped, query)
-		return c.getOne(ctx, endpoint, path, stamped, timeout)
 	})
 }
 

@@ -33,18 +33,6 @@ type revision struct {
 // last returns the last revision of a block that is not empty.
 func (b *block) last() revision { return b.revisions[len(b.revisions)-1] }
 
-// appendTimings appends the times of the block's revisions, in order.
-func (b *block) appendTimings(timings []Timing) []Timing {
-	revisions := b.revisions
-	for _, e := range b.events {
-		if len(revisions) > 0 && e.KV.Mod == revisions[0].number {
-			timings = append(timings, Timing{Revision: e.KV.Mod, Time: revisions[0].time, UnixMilli: e.KV.Stamp.UnixMilli})
-			revisions = revisions[1:]
-		}
-	}
-	return timings
-}
-
 func (b *block) isFull() bool {
 	return len(b.events) >= maxBlockEvents || b.last().end-b.start >= maxBlockBytes
 }

@@ -67,34 +67,6 @@ func (h *History) Backward(span Span, from int64) iter.Seq[Event] {
 	}
 }
 
-// Timing holds the two times of a revision.
-type Timing struct {
-	Revision int64
-	// Time is the cluster time (see [Env]), which never decreases. UnixMilli is the time of the stamp, which can.
-	Time, UnixMilli int64
-}
-
-// Timings returns the times of the revisions that are not compacted, oldest first unless backward is set.
-func (h *History) Timings(backward bool) iter.Seq[Timing] {
-	return func(yield func(Timing) bool) {
-		var timings []Timing
-		first := h.blockOf(h.Compacted)
-		for i := range len(h.full) + 1 - first {
-			if backward {
-				timings = h.block(len(h.full) - i).appendTimings(timings[:0])
-				slices.Reverse(timings)
-			} else {
-				timings = h.block(first + i).appendTimings(timings[:0])
-			}
-			for _, t := range timings {
-				if t.Revision >= h.Compacted && !yield(t) {
-					return
-				}
-			}
-		}
-	}
-}
-
 // Select returns a history with the events for which keep returns true, for [History.Events] and [History.Size].
 func (h *History) Select(keep func(Event) bool) *History {
 	selected := &History{oldest: h.oldest}

@@ -208,14 +208,6 @@ func (h *raftHandle) isLeader() bool {
 	return rf != nil && rf.State() == raft.Leader
 }
 
-// leaderID returns the current leader, or "".
-func (h *raftHandle) leaderID() (id raft.ServerID) {
-	if rf := h.Load(); rf != nil {
-		_, id = rf.LeaderWithID()
-	}
-	return id
-}
-
 func (h *raftHandle) commitIndex() uint64 {
 	if rf := h.Load(); rf != nil {
 		return rf.CommitIndex()

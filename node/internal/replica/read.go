@@ -24,7 +24,6 @@ type View struct {
 	*kernel.View
 	Term uint64
 
-	replica   *Replica        // for Clocks
 	readIndex kernel.LogIndex // for the observer; 0 in a local read
 }
 
@@ -47,7 +46,7 @@ func (r *Replica) checkLocalRead() error {
 
 // localView returns the applied state, even if this member is not ready.
 func (r *Replica) localView() View {
-	view := View{replica: r}
+	var view View
 	if r.state.hasTTLs.Load() {
 		// Cluster time advances only with log entries, so the remaining TTLs need a correction.
 		view.View = r.state.viewWithClock(r.cfg.Tick)

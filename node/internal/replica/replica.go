@@ -98,13 +98,7 @@ func Open(cfg Config) (*Replica, error) {
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.state = newState(r.ctx.Done(), cfg.watchLimits())
-	opened := time.Now()
-	r.clocks = peerClocks{
-		servers:  r.raft.servers,
-		leader:   r.raft.leaderID,
-		revision: r.state.v3Hub.Revision,
-		step:     func() time.Duration { return stepSince(opened) },
-	}
+	r.clocks.servers = r.raft.servers
 	r.timing = timing.NewMonitor(timing.Config{
 		ElectionTimeout: cfg.ElectionTimeout,
 		Dir:             cfg.Dir,
@@ -191,7 +185,6 @@ func (r *Replica) newRPCServer() *peer.Server {
 	r.removal.Register(s)
 	r.campaigns.Register(s)
 	savedSnapshotsMethod.Handle(s, r.serveSavedSnapshots)
-	clocksMethod.Handle(s, r.serveClocks)
 	moveMethod.Handle(s, r.mover.serveMove)
 	replicationMethod.Handle(s, r.serveReplication)
 	transferMethod.Handle(s, r.serveTransfer)

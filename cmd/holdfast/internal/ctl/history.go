@@ -123,7 +123,7 @@ func readHistory(ctx context.Context, c *client.Client, query url.Values, limit 
 	revisions := []inspect.Revision{}
 	for {
 		query.Set("limit", strconv.FormatInt(min(limit, inspect.MaxRevisions), 10))
-		page, err := decodeResponse[inspect.History](c.GetWithClock(ctx, "/v1/history", query))
+		page, err := decodeResponse[inspect.History](c.Get(ctx, "/v1/history", query))
 		if err != nil {
 			return page, err
 		}

@@ -48,7 +48,7 @@ func revert(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return err
 	}
 	query.Set("include_leased", strconv.FormatBool(cmd.Bool("include-leased")))
-	preview, err := decodeResponse[inspect.RevertPreview](c.GetWithClock(ctx, "/v1/revert", query))
+	preview, err := decodeResponse[inspect.RevertPreview](c.Get(ctx, "/v1/revert", query))
 	if err == nil && preview.Preview == nil {
 		err = errors.New("unexpected response: no preview")
 	}

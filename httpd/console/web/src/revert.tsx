@@ -26,8 +26,8 @@ interface Result {
 /** A revert may have to wait for others. The unit is milliseconds. */
 const revertTimeout = 600_000;
 
-/** Returns the parameters for a revision, a duration or a time. The server rejects a time that the browser's clock makes ambiguous. */
-const momentOf = (text: string) => (text ? { to: encode(resolveClock(text)), clock: new Date().toISOString() } : {});
+/** Returns the parameters for a revision, a duration or a time. */
+const momentOf = (text: string) => (text ? { to: encode(resolveClock(text)) } : {});
 
 /** Returns the arguments of "holdfast revert". */
 function argumentsOf({ key, prefix, ...options }: Record<string, Bytes | undefined>) {

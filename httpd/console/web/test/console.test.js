@@ -308,7 +308,7 @@ test("the filters select what is reverted, and an obstacle or an unknown outcome
   assert.equal((await api("POST", "/v3/kv/range", { key: btoa("ns/pods/blog/a") })).kvs, undefined);
 });
 
-test("a local time must occur exactly once, and is sent with the browser's clock", async () => {
+test("a local time must occur exactly once, and is sent in UTC", async () => {
   const berlin = await browser.newPage({ timezoneId: "Europe/Berlin" });
   await berlin.goto(`${served.url}/ui/#/keys/v3?prefix=db/&view=History`);
   await button("Revert these changes", berlin).click();
@@ -323,7 +323,7 @@ test("a local time must occur exactly once, and is sent with the browser's clock
   const sent = berlin.waitForRequest(/\/v1\/revert/);
   await enter("2026-10-25T10:00:00Z", "1:59");
   const { searchParams } = new URL((await sent).url());
-  assert.deepEqual([searchParams.get("to"), searchParams.get("clock")], ["2026-10-24T23:59:00.000Z", "2026-10-25T10:00:00.000Z"]);
+  assert.equal(searchParams.get("to"), "2026-10-24T23:59:00.000Z");
   await berlin.close();
 });
 
