@@ -173,12 +173,11 @@ func (m *Member) CheckLocalRead() error {
 // Metrics returns the counters of the member's log, queues and peers.
 func (m *Member) Metrics() Metrics { return m.replica.Metrics() }
 
-// Events returns the latest elections, membership changes and outages, oldest first. Unless [Member.RecordOutages] is
-// running, it returns only the elections and membership changes since this member started.
+// Events returns the latest elections, membership changes and restores that this member has observed since it started,
+// oldest first. It includes outages if [Member.RecordOutages] is running.
 func (m *Member) Events() []ClusterEvent { return m.replica.Health().Events() }
 
-// RecordOutages records outages, and shares events with the other members so that they outlive a restart. It returns
-// when the member stops, and must be called at most once.
+// RecordOutages records outages for [Member.Events]. It returns when the member stops, and must be called at most once.
 func (m *Member) RecordOutages() { m.replica.Health().RecordOutages() }
 
 // StoreStats returns the counts of key operations applied since startup, and the number of open watches.

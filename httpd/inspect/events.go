@@ -20,11 +20,11 @@ type Events struct {
 // Event is an election, a membership change, a restore or an outage.
 type Event struct {
 	// Kind is "elected", "added", "started", "removed", "restored" or "table_restored" or, for an outage,
-	// "unreachable" or "no_quorum".
+	// "unreachable" or "no_leader".
 	Kind string `json:"kind"`
 	// Time is when the event occurred or the outage began.
 	Time time.Time `json:"time"`
-	// End is when the member returned or the quorum was regained. Until then, the outage is Ongoing.
+	// End is when the member returned or a leader was found. Until then, the outage is Ongoing.
 	End     time.Time `json:"end,omitzero"`
 	Ongoing bool      `json:"ongoing,omitempty"`
 	// DurationMillis is how long an outage has lasted.
@@ -57,12 +57,8 @@ func (h *handler) serveEvents(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		if !isRoot {
 			e.Detail = ""
 		}
-		start := since.time
-		if since.ago != 0 {
-			start = e.Now().Add(-since.ago)
-		}
-		reached = reached || e.Time.After(start)
-		if reached || e.After(start) {
+		reached = reached || e.Time.After(since.time)
+		if reached || e.After(since.time) {
 			response.Events = append(response.Events, eventOf(e))
 		}
 	}
@@ -75,8 +71,8 @@ var errInvalidEventTime = errors.New(`"since" must be one duration such as 10m, 
 func eventOf(e node.ClusterEvent) Event {
 	event := Event{
 		Kind:           string(e.Kind),
-		Time:           e.Time,
-		End:            e.End,
+		Time:           e.Time.UTC(),
+		End:            e.End.UTC(),
 		Ongoing:        e.Ongoing(),
 		DurationMillis: e.Duration().Milliseconds(),
 		Name:           e.Name,

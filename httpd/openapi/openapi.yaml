@@ -215,7 +215,7 @@ paths:
         - {name: since, in: query, schema: {type: string, example: 10m}, description: Omits events that ended before this RFC 3339 time or this long ago.}
       responses:
         "200":
-          description: Up to 256 events, oldest first. The request needs no quorum.
+          description: Up to 256 events that this member has observed since it started, oldest first. The request needs no quorum.
           content:
             application/json:
               schema:
@@ -2285,9 +2285,9 @@ components:
       type: object
       required: [kind, time, message]
       properties:
-        kind: {type: string, enum: [elected, added, started, removed, restored, table_restored, unreachable, no_quorum], description: The last two are outages.}
+        kind: {type: string, enum: [elected, added, started, removed, restored, table_restored, unreachable, no_leader], description: The last two are outages.}
         time: {type: string, format: date-time, description: When the event occurred or the outage began.}
-        end: {type: string, format: date-time, description: When the member returned or the quorum was regained.}
+        end: {type: string, format: date-time, description: When the member returned or a leader was found.}
         ongoing: {type: boolean, description: Set for an outage that has not ended.}
         duration_ms: {type: integer, format: int64, description: How long an outage has lasted.}
         id: {$ref: "#/components/schemas/ID"}

@@ -46,7 +46,7 @@ type Config struct {
 	Local   LocalMember
 	Roster  *members.Roster
 	Auditor *Auditor
-	Journal *members.Journal // including its ClockOffset
+	Journal *members.Journal
 }
 
 // Checker reports the health of a member's cluster. Its methods are safe for concurrent use.
@@ -61,8 +61,7 @@ type Checker struct {
 
 	cached, fresh  Cache
 	warnings       warningReports
-	voteReplicated atomic.Bool     // see CheckVoter
-	suspected      members.Journal // see RecordOutages
+	voteReplicated atomic.Bool // see CheckVoter
 }
 
 // NewChecker returns a checker whose queries are canceled when ctx is done.
@@ -75,8 +74,6 @@ func NewChecker(ctx context.Context, cfg Config) *Checker {
 		roster:  cfg.Roster,
 		auditor: cfg.Auditor,
 		journal: cfg.Journal,
-
-		suspected: members.Journal{ClockOffset: cfg.Journal.ClockOffset},
 	}
 }
 
@@ -91,7 +88,6 @@ var healthMethod = peer.Method[healthRequest, Report]{Service: members.Service, 
 
 // Register registers the RPCs with s. Only the leader responds to health queries, so they never form a cycle.
 func (c *Checker) Register(s *peer.Server) {
-	eventsMethod.Handle(s, c.serveEvents)
 	healthMethod.Handle(s, func(_ context.Context, _ peer.Caller, q healthRequest) (Report, error) {
 		c.recordWarnings(q.Member, q.Warnings)
 		if c.roster.Leader() != c.roster.Self.ID {

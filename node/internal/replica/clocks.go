@@ -2,7 +2,6 @@ package replica
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -28,22 +27,13 @@ type peerClock struct {
 
 // peerClocks compares the other members' wall clocks with this member's. Its methods are safe for concurrent use.
 type peerClocks struct {
-	servers func() []raft.Server // the current configuration
-
 	mu   sync.Mutex
 	byID map[raft.ServerID]peerClock
 }
 
-// lock locks mu, and forgets the members that were removed.
-func (c *peerClocks) lock() {
-	servers := c.servers() // empty while raft is starting
-	c.mu.Lock()
-	maps.DeleteFunc(c.byID, func(id raft.ServerID, _ peerClock) bool { return len(servers) > 0 && indexOfServer(servers, id) < 0 })
-}
-
 // observe records a ping. It reports whether the peer's clock has become skewed, or has ceased to be.
 func (c *peerClocks) observe(id raft.ServerID, p link.Sample) (_ peerClock, changed bool) {
-	c.lock()
+	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	// Change the estimate no more than the ping requires, so that a delay neither begins nor ends a skew.
@@ -65,22 +55,6 @@ func (c *peerClocks) of(id uint64) peerClock {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.byID[members.ServerID(id)]
-}
-
-// majorityOffset returns how far the median clock of all members is ahead of this member's, or 0 if they agree. Of two
-// middle clocks, all members choose the earlier one.
-func (c *peerClocks) majorityOffset() time.Duration {
-	c.lock()
-	defer c.mu.Unlock()
-	offsets := []time.Duration{0}
-	for _, clock := range c.byID {
-		if !clock.skewed {
-			clock.offset = 0
-		}
-		offsets = append(offsets, clock.offset)
-	}
-	slices.Sort(offsets)
-	return offsets[(len(offsets)-1)/2]
 }
 
 // observeClock records the clock of a member, and logs the beginning and the end of a skew.

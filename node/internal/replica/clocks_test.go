@@ -9,14 +9,13 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/transport/link"
 
-	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 )
 
 func TestSkewBeginsAndEndsOnce(t *testing.T) {
 	const ms = time.Millisecond
 	id := members.ServerID(2)
-	c := peerClocks{servers: func() []raft.Server { return []raft.Server{{ID: id}} }}
+	var c peerClocks
 	for _, step := range []struct {
 		name              string
 		offset, roundTrip time.Duration
@@ -34,9 +33,6 @@ func TestSkewBeginsAndEndsOnce(t *testing.T) {
 		assert.Equal(t, step.skewed, clock.skewed, step.name)
 		assert.Equal(t, step.changed, changed, step.name)
 	}
-	assert.Equal(t, -time.Minute, c.majorityOffset())
-	c.servers = func() []raft.Server { return []raft.Server{{ID: members.ServerID(1)}} }
-	assert.Zero(t, c.majorityOffset(), "the member was removed")
 }
 
 func TestSkewIsReportedButHealthy(t *testing.T) {
@@ -44,14 +40,11 @@ func TestSkewIsReportedButHealthy(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.live[c.leader()]
 		other := members.ServerID(c.peers[(c.leader()+1)%3].ID)
-		time.Sleep(settleTime)
 		leader.observePing(string(other), link.Sample{MinClockOffset: time.Hour})
 		report := leader.Health().Report()
 		assert.Equal(t, health.Healthy, report.State)
 		assert.Contains(t, report.Message(), "is 1h0m0s ahead of the clock of this member")
-		assert.Zero(t, leader.clocks.majorityOffset())
 
-		time.Sleep(settleTime)
-		assert.Len(t, leader.Health().Report().Causes, 1, "the next pings correct the offset")
+		c.eventually("the next pings correct the offset", func() bool { return len(leader.Health().Report().Causes) == 1 })
 	})
 }

@@ -194,7 +194,7 @@ func (f *fsm) recordApplied(l *raft.Log, done kernel.EntryResult) *appliedEntry 
 		f.earlyCompactions.record(f.cfg.Log)
 	}
 	if done.Swapped != nil {
-		event := f.journal.ObserveRestore(l.Term, l.Index, done.Swapped, f.gate.serving.Load())
+		event := f.journal.ObserveRestore(l.Index, done.Swapped, f.gate.serving.Load())
 		if event.Kind == members.Restored && f.gate.serving.Load() {
 			f.cfg.Log.Infof("restore: %v", event)
 		}

@@ -98,7 +98,6 @@ func Open(cfg Config) (*Replica, error) {
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.state = newState(r.ctx.Done(), cfg.watchLimits())
-	r.clocks.servers = r.raft.servers
 	r.timing = timing.NewMonitor(timing.Config{
 		ElectionTimeout: cfg.ElectionTimeout,
 		Dir:             cfg.Dir,
@@ -241,7 +240,6 @@ func (r *Replica) connectMembership() {
 		raft:     &r.raft,
 		counters: r.counters,
 		changed:  make(chan struct{}),
-		journal:  members.Journal{ClockOffset: r.clocks.majorityOffset},
 	}
 	r.handover = &handover{
 		cfg:       cfg,

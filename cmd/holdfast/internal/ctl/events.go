@@ -27,8 +27,8 @@ func eventsCommand() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "since", Usage: "omit events that ended before `WHEN`", Local: true},
 		},
-		Description: "The oldest event comes first. Any member can respond, even without a quorum. The members share events\n" +
-			"in memory, so the list starts over if all of them are stopped at the same time.\n\n" +
+		Description: "The oldest event comes first. Any member can respond, even without a quorum. Each member lists\n" +
+			"only the events that it has observed since it started.\n\n" +
 			"WHEN is a duration such as 10m, or a local time such as 14:05 or \"2026-03-01 14:05\".",
 	}
 }

@@ -69,7 +69,7 @@ export function Charts({ outages }: { outages: ClusterEvent[] }) {
         </h2>
         <div class="legend">
           {view.outages.some(({ kind }) => kind === "unreachable") && <span class="unreachable">Member unreachable</span>}
-          {view.outages.some(({ kind }) => kind === "no_quorum") && <span class="no_quorum">No quorum</span>}
+          {view.outages.some(({ kind }) => kind === "no_leader") && <span class="no_quorum">No leader</span>}
         </div>
         <a href="#/clients">Load on all members</a>
         <Choice label="Period" options={Object.keys(periods)} value={period} onChange={setChosen} />
@@ -92,12 +92,12 @@ export function Charts({ outages }: { outages: ClusterEvent[] }) {
   );
 }
 
-/** Shades the outages, with a loss of quorum on top. The colors match .legend in style.css. */
+/** Shades the outages, with the loss of the leader on top. The colors match .legend in style.css. */
 function drawOutages(chart: uPlot, { outages, range: [from, to] }: View) {
   const { ctx, bbox } = chart;
   const x = (time: number) => bbox.left + (bbox.width * (Math.min(Math.max(time, from), to) - from)) / (to - from);
   ctx.save();
-  for (const [kind, color] of Object.entries({ unreachable: "#e0a03050", no_quorum: "#e5484d70" })) {
+  for (const [kind, color] of Object.entries({ unreachable: "#e0a03050", no_leader: "#e5484d70" })) {
     ctx.fillStyle = color;
     for (const { time, end } of outages.filter((outage) => outage.kind === kind)) {
       const left = x(seconds(time));

@@ -9,7 +9,7 @@ export interface ClusterEvent {
   time: string;
   end?: string;
   ongoing?: boolean;
-  kind: "elected" | "added" | "started" | "removed" | "restored" | "table_restored" | "unreachable" | "no_quorum";
+  kind: "elected" | "added" | "started" | "removed" | "restored" | "table_restored" | "unreachable" | "no_leader";
   /** For the root role, it includes the source, the author and the effects of a restore. */
   message: string;
 }

@@ -559,19 +559,29 @@ test("a read-only user logs in", async () => {
   await see("The cluster is healthy");
 });
 
-test("a page whose requests hang claims no health, and the outage leaves a trace", async () => {
-  const other = members.find((m) => m !== served);
+test("a page whose requests hang claims no health", async () => {
   process.kill(served.pid, "SIGSTOP");
   try {
     await see(`Lost the connection to ${served.name}.`);
     await see("The health of the cluster is unknown");
     assert.equal(await page.getByText(/is healthy|^Up$|^Leader$/).count(), 0);
-    while (!(await api("GET", "/v1/events", undefined, other)).events.some((e) => e.ongoing && e.name === served.name));
   } finally {
     process.kill(served.pid, "SIGCONT");
   }
-  await see(new RegExp(`Member ${served.name} was unreachable for .* ago`), page.locator(".health"));
-  await see(`Member ${served.name} was unreachable for`, page.getByRole("list", { name: "Recent events" }));
+  await see(/is healthy/);
+});
+
+test("the outage of another member leaves a trace", async () => {
+  const name = await leader();
+  const other = members.find((m) => m !== served && m.name !== name);
+  process.kill(other.pid, "SIGSTOP");
+  try {
+    await see(`Member ${other.name} has been unreachable for`);
+  } finally {
+    process.kill(other.pid, "SIGCONT");
+  }
+  await see(new RegExp(`Member ${other.name} was unreachable for .* ago`), page.locator(".health"));
+  await see(`Member ${other.name} was unreachable for`, page.getByRole("list", { name: "Recent events" }));
   await see("Member unreachable");
 });
 
@@ -599,7 +609,7 @@ test("a lost quorum and a lost connection say what to do", async () => {
   process.kill(members.find((m) => m !== served && states.some((s) => s.name === m.name && s.state !== "failed")).pid, "SIGKILL");
   await see("The cluster has no leader");
   await see("holdfast recover");
-  await see("This member has not reached a quorum for");
+  await see("This member has had no leader for");
   process.kill(served.pid, "SIGKILL");
   await see(`Lost the connection to ${served.name}.`);
   await checkAccessibility();
