@@ -19,7 +19,6 @@ type View struct {
 	// Index, AppliedIndex and ClockSession are the state's values when the view was created.
 	Index        tree.Index
 	AppliedIndex LogIndex
-	ClockSession ClockSession
 	// Clock converts deadlines from cluster time to TTLs and wall-clock times.
 	Clock clustertime.Clock
 	// Members is sorted by ID.
@@ -56,7 +55,6 @@ func (s *State) View() *View {
 		History:        s.history.Copy(),
 		Index:          s.index,
 		AppliedIndex:   s.appliedIndex,
-		ClockSession:   s.clock.session,
 		Clock:          s.clock.export(),
 		Members:        s.cluster.members,
 		ClusterVersion: s.version,
