@@ -12,7 +12,7 @@
 //   - A deposed leader never sends data from a later term under its old term (checkTerm).
 //   - A request is sent only to the server with the target's ID, and accepted only from the server with the sender's.
 //   - A vote is tied to the candidate's ID, not to its address ([Qualify]).
-//   - A server that has missed a learner's promotion can still vote for it (eligibleID).
+//   - A server that has missed a candidate's addition or promotion can still vote for it (eligibleID).
 //   - Only raft retries failed requests, with one exception: a failed AppendEntries is resent without entries
 //     until the peer responds (resendAppend). Every response that raft sees comes from the peer; a suppressed
 //     heartbeat is backed by a recent response to another request.

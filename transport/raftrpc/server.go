@@ -3,7 +3,6 @@ package raftrpc
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"holdfast/internal/invariant"
@@ -136,21 +135,24 @@ func (t *Transport) admit(from *link.Link, rpc inboundRequest) error {
 	return t.cfg.Admit(ctx, from, rpc.class, sender)
 }
 
-// eligibleID returns the ID under which raft receives a candidate's request: the ID of any voter if the configuration lists
-// the candidate as a learner, and otherwise the candidate's own.
+// eligibleID returns the ID under which raft receives a candidate's request: its own if the configuration lists it as a
+// voter, and otherwise the ID of any voter.
 //
-// raft v1.8.0 denies its vote to a learner, and uses the ID for nothing else. But this server may have missed the
-// promotion, and the candidate may be the only one whose log can win (Raft dissertation, section 4.1). A candidate that has
-// missed its own demotion is still denied, because its log is behind. So is one that the configuration does not list at
-// all, because Config.Admit cannot verify its address.
+// raft v1.8.0 denies its vote to learners and unknown servers, and uses the ID for nothing else. But this server may have
+// missed the addition or the promotion, and the candidate may be the only one whose log can win (Raft dissertation, section
+// 4.1). A candidate that has missed its own demotion or removal is still denied, because its log is behind.
 func (t *Transport) eligibleID(candidate []byte) []byte {
-	servers := t.cfg.Servers()
-	isLearner := func(s raft.Server) bool { return s.ID == raft.ServerID(candidate) && s.Suffrage != raft.Voter }
-	voter := slices.IndexFunc(servers, func(s raft.Server) bool { return s.Suffrage == raft.Voter })
-	if voter < 0 || !slices.ContainsFunc(servers, isLearner) {
-		return candidate
+	eligible := candidate
+	for _, s := range t.cfg.Servers() {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		if s.ID == raft.ServerID(candidate) {
+			return candidate
+		}
+		eligible = []byte(s.ID)
 	}
-	return []byte(servers[voter].ID)
+	return eligible
 }
 
 // endCampaign makes a candidate a follower, with a heartbeat that names no leader. raft v1.8.0 ignores a TimeoutNow

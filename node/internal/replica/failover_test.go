@@ -67,9 +67,8 @@ func TestVoterThatMissedPromotionElectsNewVoter(t *testing.T) {
 	})
 }
 
-// A voter that has missed the addition of a member denies it the vote, and its own log is too short to win. The new
-// member may still be ready, because the leader hands over before it stops, and the lagging voter is not ready.
-func TestVoterThatMissedAdditionFollowsNewVoter(t *testing.T) {
+// The lagging voter's configuration does not list the new voter, and its own log is too short to win.
+func TestVoterThatMissedAdditionElectsNewVoter(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4, nil)
 		lead := c.leader()
@@ -88,11 +87,9 @@ func TestVoterThatMissedAdditionFollowsNewVoter(t *testing.T) {
 			c.stop(i)
 		}
 
+		c.stop(lead)
 		c.start(lagging)
 		require.Len(t, c.live[lagging].Voters(), 4)
-		require.False(t, c.live[lagging].Ready())
-		require.NoError(t, leader.StepDown())
-		c.stop(lead)
 		c.put(added, "/k", "v")
 	})
 }
