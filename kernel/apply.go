@@ -52,6 +52,7 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 		s.clock.open(e.session, e.wall)
 	} else {
 		s.clock.advance(e.session, e.elapsed)
+		s.clock.alignWall(e.session, e.unixMilli)
 		s.unixMilli = e.unixMilli
 		out.Results = make([]Result, len(e.commands))
 		s.events = make([]*tree.Event, 0, len(e.commands))

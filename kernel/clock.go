@@ -20,7 +20,7 @@ type clock struct {
 	session ClockSession
 	now     clustertime.Time
 	base    clustertime.Time // cluster time when the session was opened
-	wall    int64            // the leader's wall clock when the session was opened, in Unix nanoseconds
+	wall    int64            // the leader's wall clock at base, in Unix nanoseconds
 }
 
 // open starts a session. Opening the same session again is a no-op: later entries measure their time from the first
@@ -50,6 +50,17 @@ func (c *clock) advance(s ClockSession, elapsed clustertime.Time) {
 	if s == c.session && s.Term != 0 {
 		elapsed = min(elapsed, clustertime.Max-c.base)
 		c.now = max(c.now, c.base+elapsed)
+	}
+}
+
+// alignWall adopts the wall clock in an entry of session s if it differs from the expected one by a second or more. The
+// expiration times that clients see would otherwise stay wrong after the leader has stopped cluster time during a stall, or
+// its clock was corrected. unixMilli is 0 if the time is unknown.
+func (c *clock) alignWall(s ClockSession, unixMilli int64) {
+	const second = int64(clustertime.Second)
+	drift := unixMilli*(second/1000) - c.export().UnixNano(c.now)
+	if s == c.session && unixMilli != 0 && (drift >= second || drift <= -second) {
+		c.wall += drift
 	}
 }
 

@@ -100,3 +100,24 @@ func TestTTLSecondsRoundsUp(t *testing.T) {
 	}
 	assert.EqualValues(t, 1500, clustertime.Clock{Now: 100, WallOffset: 1000}.UnixNano(500))
 }
+
+func TestExpirationTimesFollowLeaderWallClock(t *testing.T) {
+	const milli = int64(clustertime.Second / 1000)
+	session := ClockSession{Term: 2}
+	for name, tt := range map[string]struct {
+		session         ClockSession
+		unixMilli, want int64
+	}{
+		"small difference": {session: session, unixMilli: 11_999, want: 11_000},
+		"stall":            {session: session, unixMilli: 14_000, want: 14_000},
+		"clock set back":   {session: session, unixMilli: 5000, want: 5000},
+		"deposed leader":   {session: ClockSession{Term: 1}, unixMilli: 14_000, want: 10_000},
+	} {
+		s := New()
+		_, err := s.Apply(1, AppendOpening(nil, session, 10_000*milli))
+		require.NoError(t, err)
+		_, err = s.Apply(2, AppendBatch(nil, tt.session, clustertime.Second, tt.unixMilli, nil))
+		require.NoError(t, err)
+		assert.Equal(t, tt.want*milli, s.View().Clock.UnixNano(s.Now()), name)
+	}
+}

@@ -1,8 +1,8 @@
 package clustertime
 
 // Time is cluster time, in nanoseconds since the cluster was created. It is the only clock of
-// the kernel. Entries advance it by the monotonic time that has passed on the leader. It
-// never goes backwards.
+// the kernel. Entries advance it by the monotonic time that has passed on the leader, except while
+// its disk is overdue. It never goes backwards.
 type Time int64
 
 // Second is one second of cluster time.
@@ -21,9 +21,8 @@ const (
 // Clock converts deadlines to the TTLs and expiration times that clients see.
 type Clock struct {
 	Now Time
-	// WallOffset is added to cluster time to get Unix nanoseconds. It is the leader's wall clock
-	// at the beginning of the clock session minus cluster time at that moment. It is only for
-	// display and does not decide when a node expires.
+	// WallOffset is added to cluster time to get Unix nanoseconds. It follows the leader's wall clock to within a
+	// second. It is only for display and does not decide when a node expires.
 	WallOffset int64
 }
 
